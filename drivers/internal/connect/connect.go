@@ -10,10 +10,10 @@ import (
 	"time"
 )
 
-// Backoff returns how long to wait after a number of failures in a row: 50 ms at first, 4 s at most. It is
-// random by half, so that hosts do not all come back at the same moment.
+// Backoff returns how long to wait after a number of failures in a row: 50 ms at first, and 1.5 s at most, so
+// that work continues soon after a failover. It is random by half, so that hosts do not all come back at once.
 func Backoff(failures int) time.Duration {
-	return Between(50*time.Millisecond, 4*time.Second, failures)
+	return Between(50*time.Millisecond, 1500*time.Millisecond, failures)
 }
 
 // Between is Backoff with other limits.

@@ -27,8 +27,8 @@ func TestAtLeast(t *testing.T) {
 
 func TestBackoff(t *testing.T) {
 	for failures, most := range map[int]time.Duration{
-		0: 50 * time.Millisecond, 1: 100 * time.Millisecond, 6: 3200 * time.Millisecond, 7: 4 * time.Second,
-		1000: 4 * time.Second,
+		0: 50 * time.Millisecond, 1: 100 * time.Millisecond, 4: 800 * time.Millisecond, 5: 1500 * time.Millisecond,
+		1000: 1500 * time.Millisecond,
 	} {
 		if got := connect.Backoff(failures); got < most/2 || got >= most {
 			t.Errorf("after %d failures: %s", failures, got)

@@ -2,6 +2,7 @@ package connect
 
 import (
 	"context"
+	"math"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -71,11 +72,16 @@ func (c *conn) Close() error {
 }
 
 // CloseSilent closes the connections that have received nothing since t.
-func (s *Conns) CloseSilent(t time.Time) {
+func (s *Conns) CloseSilent(t time.Time) { s.closeBefore(t.UnixNano()) }
+
+// CloseAll closes all connections.
+func (s *Conns) CloseAll() { s.closeBefore(math.MaxInt64) }
+
+func (s *Conns) closeBefore(unixNano int64) {
 	s.mu.Lock()
 	var silent []*conn
 	for c := range s.open {
-		if c.last.Load() < t.UnixNano() {
+		if c.last.Load() < unixNano {
 			silent = append(silent, c)
 		}
 	}
