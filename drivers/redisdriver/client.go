@@ -105,7 +105,7 @@ func isTimeout(err error) bool {
 }
 
 var temporaryErrors = []string{"LOADING", "READONLY", "MASTERDOWN", "BUSY", "OOM", "TRYAGAIN", "CLUSTERDOWN",
-	"NOREPLICAS", "MISCONF", "ERR max number of clients"}
+	"NOREPLICAS", "MISCONF", "UNBLOCKED", "ERR max number of clients"}
 
 // temporary reports whether the server will accept the command later: it is starting, failing over,
 // busy or full.

@@ -39,7 +39,8 @@
 //
 // Messages are as durable as the server. Without appendonly, a crash loses everything since the
 // last snapshot; with appendfsync everysec, up to a second. A failover loses what was not
-// replicated yet. In all these cases finished messages can come back.
+// replicated yet; with Options.Copies the driver confirms a change only when replicas have it. In
+// all these cases finished messages can come back.
 //
 // An eviction policy other than noeviction loses messages. If only their entries in the list and
 // the sets were evicted, a slow scan finds the messages and puts them back.

@@ -36,6 +36,13 @@ type Options struct {
 	URL string
 	// User and Password override those in the URL. A password without a user is the server's own.
 	User, Password string
+	// Sentinels are addresses, host:port. With them, the host name in URL is the name under which they know the
+	// primary. SentinelUser and SentinelPassword are for the Sentinels themselves.
+	Sentinels                      []string
+	SentinelUser, SentinelPassword string
+	// Copies is how many servers, the primary included, must have a change before the driver confirms it. Default: 2
+	// with Sentinels, else 1.
+	Copies int
 	// Name is the connection's name in CLIENT LIST. Default: guesthand.
 	Name string
 	// Worker is this host's name in dead letters and logs.
@@ -61,6 +68,9 @@ func (o Options) withDefaults() Options {
 	}
 	if o.AnswerTimeout <= 0 {
 		o.AnswerTimeout = answerTimeout
+	}
+	if o.Copies == 0 && len(o.Sentinels) > 0 {
+		o.Copies = 2
 	}
 	if o.ReapEvery <= 0 {
 		o.ReapEvery = time.Second
@@ -88,17 +98,18 @@ func Caps() drivers.Caps {
 
 // Driver is a pool of connections to one Redis server.
 type Driver struct {
-	o      Options
-	rdb    *redis.Client
-	log    *slog.Logger
-	conns  connect.Conns
-	server server
-	waker  *waker
-	away   atomic.Bool // the connection is lost, and that was logged
+	o         Options
+	rdb       *redis.Client
+	log       *slog.Logger
+	conns     connect.Conns
+	server    server
+	waker     *waker
+	sentinels *sentinels  // nil without Sentinels
+	away      atomic.Bool // the connection is lost, and that was logged
 
-	queues  queues.Set[*queue]
-	done    chan struct{} // closed with the driver
-	inboxes sync.WaitGroup
+	queues   queues.Set[*queue]
+	done     chan struct{}  // closed with the driver
+	watching sync.WaitGroup // the goroutines for inboxes and Sentinels
 }
 
 var (
@@ -117,11 +128,20 @@ func Open(ctx context.Context, o Options) (*Driver, error) {
 	if err != nil {
 		return nil, fmt.Errorf("redis: %w", err)
 	}
+	if len(o.Sentinels) > 0 {
+		if err := d.useSentinels(ctx, co); err != nil {
+			return nil, fmt.Errorf("redis: %w", err)
+		}
+	}
 	d.rdb = redis.NewClient(co)
 	if d.server, err = d.inspect(ctx); err != nil {
+		d.sentinels.close()
 		return nil, errors.Join(fmt.Errorf("redis at %s: %w", d.where(), err), d.rdb.Close())
 	}
 	d.loadScripts(ctx)
+	if d.sentinels != nil {
+		d.watching.Go(d.follow)
+	}
 	if !o.NoWake {
 		d.waker = newWaker(d)
 	}
@@ -165,7 +185,8 @@ func (d *Driver) Close(ctx context.Context) error {
 	err := d.queues.Close(ctx)
 	d.waker.close()
 	err = errors.Join(err, d.rdb.Close())
-	d.inboxes.Wait()
+	d.sentinels.close()
+	d.watching.Wait()
 	return err
 }
 
@@ -180,7 +201,8 @@ func (d *Driver) Abandon() {
 	}
 	d.waker.close()
 	_ = d.rdb.Close() // its connections are cut either way
-	d.inboxes.Wait()
+	d.sentinels.close()
+	d.watching.Wait()
 }
 
 // quiet stops the client from writing to standard error. It returns the same messages as errors.

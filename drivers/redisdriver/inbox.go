@@ -38,7 +38,7 @@ func (d *Driver) OpenInbox(ctx context.Context) (drivers.Inbox, error) {
 		return nil, err
 	}
 	i := &inbox{d: d, key: replyPrefix + uuid.NewString(), arrived: make(chan arrival), closed: make(chan struct{})}
-	if !d.queues.Do(func() { d.inboxes.Go(i.watch) }) {
+	if !d.queues.Do(func() { d.watching.Go(i.watch) }) {
 		return nil, drivers.ErrClosed
 	}
 	return i, nil

@@ -2,6 +2,9 @@ package redisdriver
 
 import (
 	"context"
+	"errors"
+	"net"
+	"strconv"
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/internal/settings"
@@ -15,16 +18,35 @@ var Kind = drivers.Kind{
 			Schemes: []string{"redis", "rediss"}},
 		{Name: "user", Example: "guesthand"},
 		{Name: "password", Form: drivers.Secret},
+		{Name: "sentinels", Form: drivers.List, Example: "a.example:26379", Check: checkSentinel},
+		{Name: "sentinel_user", Example: "guesthand"},
+		{Name: "sentinel_password", Form: drivers.Secret},
+		{Name: "copies", Form: drivers.Integer, Most: 9},
 	},
 	Names: []string{"prefix"},
 	Check: func(s drivers.Settings) (string, error) {
-		if s.Text("user") == "" {
+		switch {
+		case s.Text("sentinel_user") != "" && s.Text("sentinel_password") == "":
+			return "sentinel_user", errors.New(`needs a password; add sentinel_password = "env:NAME"`)
+		case s.Text("sentinel_password") != "" && len(s.List("sentinels")) == 0:
+			return "sentinel_password", errors.New("has an effect only with Sentinels; add sentinels, or remove it")
+		case s.Text("user") == "":
 			return "", nil // a server may need only a password
 		}
 		return settings.Login(s)
 	},
 	Open: func(ctx context.Context, s drivers.Settings, o drivers.OpenOptions) (drivers.Driver, error) {
 		return Open(ctx, Options{URL: s.Text("url"), User: s.Text("user"), Password: s.Text("password"),
+			Sentinels: s.List("sentinels"), SentinelUser: s.Text("sentinel_user"),
+			SentinelPassword: s.Text("sentinel_password"), Copies: s.Integer("copies"),
 			Name: "guesthand-" + o.Broker, Worker: o.Worker, Logger: o.Logger})
 	},
+}
+
+func checkSentinel(s string) error {
+	host, port, err := net.SplitHostPort(s)
+	if _, bad := strconv.ParseUint(port, 10, 16); err != nil || bad != nil || host == "" {
+		return errors.New("is not an address with a port; write one such as a.example:26379")
+	}
+	return nil
 }

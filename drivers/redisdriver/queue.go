@@ -58,7 +58,7 @@ func (d *Driver) newQueue(ctx context.Context, o drivers.QueueOptions) (*queue, 
 	q := &queue{
 		d: d, o: o, prefix: prefix, owner: newOwner(), wake: make(chan struct{}, 1), done: make(chan struct{}),
 		log: d.log.With(slog.String("queue", o.Name)), held: map[*token]struct{}{},
-		info: drivers.Info{Caps: Caps(), Lease: o.Lease, MaxPayload: d.server.bulk, Findings: d.server.findings()},
+		info: drivers.Info{Caps: Caps(), Lease: o.Lease, MaxPayload: d.server.bulk, Findings: d.server.findings(d.o.Copies)},
 	}
 	if err := q.setup(ctx); err != nil {
 		return nil, err

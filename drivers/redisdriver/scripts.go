@@ -6,6 +6,7 @@ import (
 	"embed"
 	"encoding/hex"
 	"errors"
+	"slices"
 
 	"github.com/redis/go-redis/v9"
 )
@@ -108,6 +109,10 @@ func (d *Driver) process(ctx context.Context, calls []*call, by string) {
 	for i, c := range calls {
 		c.cmd = c.command(ctx, by)
 		cmds[i] = c.cmd
+	}
+	if d.o.Copies > 1 && slices.ContainsFunc(calls, (*call).needsCopies) {
+		d.doWithCopies(ctx, calls, cmds)
+		return
 	}
 	d.do(ctx, cmds...)
 }

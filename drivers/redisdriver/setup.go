@@ -1,6 +1,7 @@
 package redisdriver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,6 +26,7 @@ type server struct {
 	snapshot bool   // there are save points, or they cannot be read
 	fsync    string // appendfsync; "" if unknown
 	bulk     int    // proto-max-bulk-len
+	replicas int    // that are connected
 }
 
 // inspect reads the server's settings. It returns an error if the driver cannot use the server.
@@ -37,7 +39,11 @@ func (d *Driver) inspect(ctx context.Context) (server, error) {
 	said := fields(info.Val())
 	s := server{version: said["redis_version"], policy: said["maxmemory_policy"], memory: said["maxmemory_human"],
 		aof: said["aof_enabled"] == "1", snapshot: true, bulk: defaultBulk}
+	s.replicas, _ = strconv.Atoi(said["connected_slaves"]) // 0 if a hosted server does not tell
 	switch {
+	case cmp.Or(said["redis_mode"], said["server_mode"]) == "sentinel":
+		return s, errors.New("the server is a Sentinel: list it in sentinels, and write the name of its primary " +
+			"into url, such as redis://mymaster/0")
 	case !connect.AtLeast(s.version, minimumServer):
 		return s, fmt.Errorf("the server is version %s; guesthand needs %s or newer, since older ones cannot run its "+
 			"scripts when memory is full: upgrade Redis", s.version, minimumServer)
@@ -87,10 +93,16 @@ func fields(info string) map[string]string {
 }
 
 // findings returns remarks about settings that can lose messages.
-func (s server) findings() []drivers.Finding {
+func (s server) findings(copies int) []drivers.Finding {
 	var out []drivers.Finding
 	warn := func(format string, args ...any) {
 		out = append(out, drivers.Finding{Warning: true, Text: fmt.Sprintf(format, args...)})
+	}
+	if copies > 1+s.replicas {
+		warn("copies is %d, but the primary has %d replicas now: sending and retrying fail; start the replicas, "+
+			"or lower copies", copies, s.replicas)
+	} else if copies < 2 && s.replicas > 0 {
+		warn("the host does not wait for the server's replicas: a failover can lose confirmed messages; set copies = 2")
 	}
 	if s.policy != "" && s.policy != "noeviction" {
 		limit := "maxmemory is 0 now, so nothing is evicted yet"

@@ -33,15 +33,20 @@ type Server struct {
 // Without a redis-server the test is skipped.
 func Start(t testing.TB, config ...string) *Server {
 	t.Helper()
+	return start(t, "save \"\"\nappendonly yes\nappendfsync everysec\nrepl-diskless-sync-delay 0\n"+strings.Join(config, "\n"))
+}
+
+func start(t testing.TB, config string, args ...string) *Server {
+	t.Helper()
 	binary, port := find(t), servertest.FreePort(t)
 	addr := fmt.Sprintf("127.0.0.1:%d", port)
 	dir := t.TempDir()
-	text := fmt.Sprintf("bind 127.0.0.1\nport %d\ndir %q\nsave \"\"\nappendonly yes\nappendfsync everysec\n%s\n", port, dir, strings.Join(config, "\n"))
+	text := fmt.Sprintf("bind 127.0.0.1\nport %d\ndir %q\n%s\n", port, dir, config)
 	file := filepath.Join(dir, "redis.conf")
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	p := servertest.Start(t, upWait, func() bool { return answers(addr) }, binary, file)
+	p := servertest.Start(t, upWait, func() bool { return answers(addr) }, binary, append([]string{file}, args...)...)
 	return &Server{Addr: addr, URL: "redis://" + addr + "/0", Process: p}
 }
 
