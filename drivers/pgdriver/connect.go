@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"slices"
 	"strings"
 	"time"
 
@@ -17,6 +18,9 @@ import (
 )
 
 const dialTimeout = 5 * time.Second
+
+// readOnly is the error code of a standby for a write.
+const readOnly = "25006"
 
 // poolConfig returns the URL's settings with the other options applied.
 func (o Options) poolConfig() (*pgxpool.Config, error) {
@@ -39,6 +43,9 @@ func (o Options) adjust(c *pgx.ConnConfig) {
 	if c.RuntimeParams["application_name"] == "" {
 		c.RuntimeParams["application_name"] = o.Name
 	}
+	if c.ValidateConnect == nil && len(servers(&c.Config)) > 1 { // the URL has no target_session_attrs
+		c.ValidateConnect = pgconn.ValidateConnectTargetSessionAttrsReadWrite
+	}
 	if c.ConnectTimeout <= 0 {
 		c.ConnectTimeout = dialTimeout
 	}
@@ -53,7 +60,16 @@ func (o Options) where() string {
 	if err != nil {
 		return "the given url"
 	}
-	return fmt.Sprintf("%s/%s", net.JoinHostPort(c.Host, fmt.Sprint(c.Port)), c.Database)
+	return strings.Join(servers(c), ",") + "/" + c.Database
+}
+
+// servers returns the addresses that a URL names.
+func servers(c *pgconn.Config) []string {
+	all := []string{net.JoinHostPort(c.Host, fmt.Sprint(c.Port))}
+	for _, f := range c.Fallbacks {
+		all = append(all, net.JoinHostPort(f.Host, fmt.Sprint(f.Port)))
+	}
+	return slices.Compact(all) // each may be there with and without TLS
 }
 
 // connect checks the server and creates the pool.
@@ -135,6 +151,9 @@ func (d *Driver) row(ctx context.Context, sql string, args []any, into ...any) e
 
 // note logs when the connection is lost and when it works again. ctx was that of the call.
 func (d *Driver) note(ctx context.Context, begun time.Time, err error) {
+	if sqlstate(err) == readOnly { // after a failover, the same name may lead new connections to the new primary
+		d.pool.Reset()
+	}
 	if !broken(err) {
 		if !temporary(err) && d.away.CompareAndSwap(true, false) {
 			d.log.Info("connection to PostgreSQL is back", slog.String("server", d.o.where()))
@@ -176,7 +195,7 @@ func temporary(err error) bool {
 	switch {
 	case code == "":
 		return broken(err)
-	case code == "25006", code == "55P03": // read only, lock not available
+	case code == readOnly, code == "55P03": // lock not available
 		return true
 	}
 	for _, class := range []string{"08", "40", "53", "57", "58"} {

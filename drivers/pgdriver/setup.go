@@ -14,10 +14,11 @@ import (
 
 // server describes the server as it was when the driver was opened.
 type server struct {
-	shared bool // there is a pooler in transaction mode: each transaction may get another server connection
+	shared  bool // there is a pooler in transaction mode: each transaction may get another server connection
+	several bool // the URL names several servers
 
 	// Settings, as the server writes them.
-	encoding, fsync, synchronousCommit, autovacuum string
+	encoding, fsync, synchronousCommit, autovacuum, standbyNames string
 }
 
 // inspect reads the server's properties over a separate connection. A server that is too old or a standby is an
@@ -32,8 +33,10 @@ func inspect(ctx context.Context, c *pgx.ConnConfig) (s server, err error) {
 	var standby bool
 	var pid uint32
 	err = conn.QueryRow(ctx, `SELECT current_setting('server_version_num')::int / 10000, pg_is_in_recovery(), pg_backend_pid(),
-current_setting('server_encoding'), current_setting('fsync'), current_setting('synchronous_commit'), current_setting('autovacuum')`).
-		Scan(&version, &standby, &pid, &s.encoding, &s.fsync, &s.synchronousCommit, &s.autovacuum)
+current_setting('server_encoding'), current_setting('fsync'), current_setting('synchronous_commit'), current_setting('autovacuum'),
+current_setting('synchronous_standby_names')`).
+		Scan(&version, &standby, &pid, &s.encoding, &s.fsync, &s.synchronousCommit, &s.autovacuum, &s.standbyNames)
+	s.several = len(servers(&c.Config)) > 1
 	switch {
 	case err != nil:
 		return s, err
@@ -41,7 +44,7 @@ current_setting('server_encoding'), current_setting('fsync'), current_setting('s
 		return s, fmt.Errorf("the server is version %d; guesthand needs %d or newer", version, minimumServer)
 	case standby:
 		return s, errors.New("the server is a standby and takes no writes: " +
-			"name the primary, or several hosts with target_session_attrs=read-write")
+			"name the primary, or all servers, separated by commas")
 	}
 	if pid != conn.PgConn().PID() { // there is a pooler
 		if s.shared, err = sharesConnections(ctx, conn, c); err != nil {
@@ -107,6 +110,10 @@ func (d *Driver) findings(ctx context.Context) []drivers.Finding {
 	if s.synchronousCommit == "off" {
 		warn("synchronous_commit is off: if the server crashes, messages sent in the last moments are lost, " +
 			"and messages finished then run again; set synchronous_commit = on for this user or database")
+	}
+	if s.several && (s.standbyNames == "" || s.synchronousCommit == "local") {
+		warn("the url names several servers, but the primary does not wait for a standby: a failover can lose " +
+			"confirmed messages; set synchronous_standby_names, and synchronous_commit = on")
 	}
 	if s.encoding != "UTF8" {
 		warn("the database's encoding is %s: it refuses messages with other characters; use a database in UTF8", s.encoding)

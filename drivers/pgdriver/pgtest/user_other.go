@@ -21,3 +21,6 @@ func kill(pid int) {
 }
 
 func alive(int) bool { return false }
+
+// This system cannot suspend a process, so it is killed.
+func suspend(pid int) { kill(pid) }

@@ -81,3 +81,5 @@ func alive(pid int) bool {
 	_, rest, _ := strings.Cut(string(b), ") ")
 	return !strings.HasPrefix(rest, "Z")
 }
+
+func suspend(pid int) { _ = syscall.Kill(pid, syscall.SIGSTOP) } // it may have ended already
