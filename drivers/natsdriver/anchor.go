@@ -30,9 +30,9 @@ func (n names) anchor() string {
 	return ""
 }
 
-// anchored reports whether the stream should have an anchor.
+// anchored reports whether the stream can have an anchor.
 func (q *queue) anchored(s *jetstream.StreamInfo) bool {
-	return s.Config.Replicas > 1 && ours(s.Config.Metadata) && q.n.anchor() != ""
+	return s.Config.Replicas > 1 && s.Config.Retention != jetstream.LimitsPolicy && q.n.anchor() != ""
 }
 
 // findAnchor returns the stream's anchor, or nil if it has none.
@@ -47,9 +47,10 @@ func (q *queue) findAnchor(ctx context.Context, s *jetstream.StreamInfo) (*store
 	return m, wrap(err, "read the anchor")
 }
 
-// setAnchor stores an anchor if the stream needs one.
+// setAnchor stores an anchor if the stream needs one. In a stream that others made, their own readers would get it,
+// so that is left to them: see checkAnchor.
 func (q *queue) setAnchor(ctx context.Context, s *jetstream.StreamInfo) error {
-	if !q.anchored(s) || !q.mayConfigure() {
+	if !q.anchored(s) || !ours(s.Config.Metadata) || !q.mayConfigure() {
 		return nil
 	}
 	found, err := q.findAnchor(ctx, s)
@@ -64,6 +65,25 @@ func (q *queue) setAnchor(ctx context.Context, s *jetstream.StreamInfo) error {
 		return nil
 	}
 	return wrap(err, "store the anchor")
+}
+
+// checkAnchor warns of a stream that needs an anchor and does not get one from this host. A stream that keeps finished
+// messages needs none.
+func (q *queue) checkAnchor(ctx context.Context, s *jetstream.StreamInfo) {
+	const risk = "nats-server can lose its delayed and running messages if nodes are killed repeatedly"
+	switch {
+	case s.Config.Replicas <= 1 || q.limits:
+	case q.n.anchor() == "":
+		q.addFinding(true, "stream %s cannot have an anchor with the subject %s, so %s: use a subject that ends in .>",
+			q.n.stream, q.n.subject, risk)
+	case !ours(s.Config.Metadata) || !q.o.Create:
+		if found, err := q.findAnchor(ctx, s); err != nil {
+			q.addFinding(false, "stream %s: %v", q.n.stream, err)
+		} else if found == nil {
+			q.addFinding(true, "stream %s has no anchor, so %s: add one with: nats pub '%s' anchor",
+				q.n.stream, risk, q.n.anchor())
+		}
+	}
 }
 
 // keepAnchor removes the anchor from a batch and delays it again.

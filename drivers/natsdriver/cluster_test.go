@@ -293,6 +293,38 @@ func TestAnchor(t *testing.T) {
 	}
 }
 
+// The host does not write into a stream of others. It tells them how to add an anchor, and treats that as its own.
+func TestAnchorInStreamOfOthers(t *testing.T) {
+	t.Parallel()
+	c := natstest.StartCluster(t, 3)
+	_, js := client(t, c.Nodes[0].Server)
+	eventually(t, "a stream with three replicas", func() bool {
+		_, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.>"},
+			Retention: jetstream.WorkQueuePolicy, Replicas: 3})
+		return err == nil
+	})
+	open := func() (q drivers.Queue, findings string) {
+		q = openQueue(t, openURL(t, natsdriver.Options{URL: c.URL()}), drivers.QueueOptions{Names: map[string]string{"stream": "ORDERS"}})
+		return q, fmt.Sprint(q.Info().Findings)
+	}
+	if _, findings := open(); !strings.Contains(findings, "nats pub 'orders.=anchor' anchor") {
+		t.Errorf("without an anchor: %s", findings)
+	}
+	if _, err := js.Publish(t.Context(), "orders.=anchor", []byte("anchor")); err != nil {
+		t.Fatal(err)
+	}
+	q, findings := open()
+	if strings.Contains(findings, "anchor") {
+		t.Errorf("with an anchor: %s", findings)
+	}
+	send(t, q, jobs(1)...)
+	settle(t, q, ack(receive(t, q, 1)[0]))
+	eventually(t, "an empty queue", func() bool {
+		n, err := q.Counts(t.Context())
+		return err == nil && n == (drivers.Counts{})
+	})
+}
+
 // Messages on their way to a leader that dies are stored by the next one, each once.
 func TestSendOutlivesLeader(t *testing.T) {
 	t.Parallel()

@@ -32,6 +32,7 @@ func (q *queue) setup(ctx context.Context) error {
 		return err
 	}
 	q.streamLimits(stream)
+	q.checkAnchor(ctx, stream)
 	if q.o.SendOnly {
 		q.inc.Store(&incarnation{stream: stream.Created.UnixNano()})
 		return nil
