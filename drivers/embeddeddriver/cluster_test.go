@@ -109,7 +109,7 @@ func together(t testing.TB, all ...embeddeddriver.Options) []*embeddeddriver.Dri
 // cluster works: messages with their counts, delays, dead letters and values.
 func TestImport(t *testing.T) {
 	t.Parallel()
-	const n = 3000
+	const n = 10_000
 	all := trio(t)
 	single := filepath.Join(t.TempDir(), "single")
 	fillSingle(t, single, n)

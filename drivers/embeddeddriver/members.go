@@ -121,8 +121,8 @@ func (c *Control) Members(ctx context.Context) ([]Member, error) {
 		m := member(r.Name, r.Peer, health)
 		if r.Offline {
 			m.State, m.Why = Away, "does not answer"
-		} else if m.State == Current && !r.Current {
-			m.State, m.Why = Behind, fmt.Sprintf("%d changes behind", r.Lag)
+		} else if !r.Current {
+			m.behind(fmt.Sprintf("%d changes behind", r.Lag))
 		}
 		ms = append(ms, m)
 	}
@@ -133,32 +133,67 @@ func (c *Control) Members(ctx context.Context) ([]Member, error) {
 	return ms, nil
 }
 
-// addStreams adds the streams that each member leads. It marks the members that lack a part of a stream, and all of
-// them while a stream has too few copies.
+// addStreams adds what the streams' leaders know about the members.
 func (c *Control) addStreams(ctx context.Context, ms []Member) error {
 	ctx, cancel := context.WithTimeout(ctx, requestWait)
 	defer cancel()
-	lister := c.js.ListStreams(ctx)
-	for s := range lister.Info() {
-		if s.Cluster == nil {
-			continue
+	led := map[string]bool{}
+	streams := c.js.ListStreams(ctx)
+	for s := range streams.Info() {
+		if s.Cluster != nil && s.Cluster.Leader != "" {
+			led[s.Config.Name] = true
+			addStream(ms, s)
 		}
-		copies := len(s.Cluster.Replicas)
-		if s.Cluster.Leader != "" {
+	}
+	names := c.js.StreamNames(ctx) // the list above may leave out streams without a leader
+	for name := range names.Name() {
+		if !led[name] {
+			allBehind(ms, name+" has no leader")
+		}
+	}
+	return errors.Join(streams.Err(), names.Err())
+}
+
+// addStream adds a stream to the member that leads it. It marks the members that lack a part of it, and all of them
+// while it has too few copies. The copy of a host that was removed does not count.
+func addStream(ms []Member, s *jetstream.StreamInfo) {
+	copies := 0
+	for i := range ms {
+		m := &ms[i]
+		if m.name == s.Cluster.Leader {
+			m.Leads = append(m.Leads, s.Config.Name)
 			copies++
 		}
-		for i := range ms {
-			m := &ms[i]
-			if m.name == s.Cluster.Leader {
-				m.Leads = append(m.Leads, s.Config.Name)
-			}
-			lacks := func(p *jetstream.PeerInfo) bool { return p.Name == m.name && !p.Current }
-			if m.State == Current && (copies < s.Config.Replicas || slices.ContainsFunc(s.Cluster.Replicas, lacks)) {
-				m.State, m.Why = Behind, "copies of "+s.Config.Name+" are missing"
+		if at := slices.IndexFunc(s.Cluster.Replicas, func(p *jetstream.PeerInfo) bool { return p.Name == m.name }); at >= 0 {
+			copies++
+			if !keepsUp(s.Cluster.Replicas[at]) {
+				m.behind("is still copying " + s.Config.Name)
 			}
 		}
 	}
-	return lister.Err()
+	if copies < s.Config.Replicas {
+		allBehind(ms, "copies of "+s.Config.Name+" are missing")
+	}
+}
+
+// usualLag is how many writes a host may be behind while it keeps up. The leader confirms a write when two hosts have
+// it, so under load the third is almost never current.
+const usualLag = 32
+
+func keepsUp(p *jetstream.PeerInfo) bool {
+	return p.Current || p.Lag > 0 && p.Lag <= usualLag && p.Active > 0 && p.Active < time.Second
+}
+
+func (m *Member) behind(why string) {
+	if m.State == Current {
+		m.State, m.Why = Behind, why
+	}
+}
+
+func allBehind(ms []Member, why string) {
+	for i := range ms {
+		ms[i].behind(why)
+	}
 }
 
 // unknownPeer is a host that has been away since all others started. They know that it exists, but not its address.
