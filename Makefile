@@ -14,11 +14,11 @@ WASI        := GOOS=wasip1 GOARCH=wasm
 # The folders with sources for WASI, testdata included, which ./... leaves out.
 WASI_DIRS = $(shell git ls-files -co --exclude-standard '*.go' | xargs grep -l '^//go:build wasip1' | xargs -r -n1 dirname | sort -u | sed 's,^,./,')
 
-.PHONY: help run build plugins guests test test-long race check cover bench soak soak-cluster release clean
+.PHONY: help run build plugins guests test test-long race check cover bench soak soak-cluster soak-failover release clean
 .PHONY: check-format check-vet check-wasi check-static check-tidy check-build check-guests check-tree
 
 help: ## list the targets
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' Makefile
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-13s %s\n", $$1, $$2 }' Makefile
 
 run: plugins ## build, start the host on its embedded broker with ./config.toml, send sample work
 	@.make/run
@@ -83,6 +83,10 @@ soak: ## run hostile and healthy handlers with kills, for T=30m, then mixed jobs
 
 soak-cluster: ## let nodes, hosts and network of a NATS cluster fail under load, for T=30m, then three hosts that are their own broker; fails if a message is lost
 	@GUESTHAND_CLUSTER_SOAK_FOR=$(or $(T),30m) go test -count=1 -timeout 0 -run '^Test(Cluster|Trio)Soak$$' -v ./cmd/guesthand
+
+soak-failover: ## kill the leaders of PostgreSQL, Redis, RabbitMQ and NATS under load, for T=5m each; fails if a message is lost
+	@found=$$(.make/brokers); eval "$$found"; GUESTHAND_CLUSTER_SOAK_FOR=$(or $(T),5m) \
+		go test -count=1 -timeout 0 -p 1 -run '^Test(Failover|LeaderDeath)Soak' -v ./cmd/guesthand ./drivers/natsdriver
 
 release: ## build archives for all systems and Debian packages into dist/, with checksums
 	@.make/release

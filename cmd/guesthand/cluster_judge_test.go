@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -18,10 +19,13 @@ type witness struct {
 	*httptest.Server
 	t     *testing.T
 	began time.Time
+	// twins: a fault can double a message, because the broker does not drop duplicates. Each twin has its own counts.
+	twins bool
 
 	mu     sync.Mutex
 	sent   map[string]string // payloads of accepted messages, by id
 	runs   []witnessed
+	ended  map[string]bool // messages that have had their last run
 	faults []clusterOutage
 	wrong  map[string]bool // messages about which judge has complained
 }
@@ -39,9 +43,9 @@ type clusterOutage struct {
 	from, to time.Time
 }
 
-func newWitness(t *testing.T) *witness {
-	w := &witness{t: t, began: time.Now(), sent: map[string]string{}, wrong: map[string]bool{}}
-	w.Server = httptest.NewServer(http.HandlerFunc(func(out http.ResponseWriter, r *http.Request) {
+func newWitness(t *testing.T, address string) *witness {
+	w := &witness{t: t, began: time.Now(), sent: map[string]string{}, ended: map[string]bool{}, wrong: map[string]bool{}}
+	report := http.HandlerFunc(func(out http.ResponseWriter, r *http.Request) {
 		body, err := io.ReadAll(r.Body)
 		if err != nil {
 			return // the host was killed during the request
@@ -53,8 +57,17 @@ func newWitness(t *testing.T) *witness {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		w.runs = append(w.runs, one)
+		if one.event == "success" || one.event == "failure" && one.failures == clusterAttempts-1 {
+			w.ended[one.id] = true
+		}
 		out.WriteHeader(http.StatusNoContent)
-	}))
+	})
+	l, err := net.Listen("tcp", address+":0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.Server = &httptest.Server{Listener: l, Config: &http.Server{Handler: report}}
+	w.Start()
 	t.Cleanup(w.Close)
 	return w
 }
@@ -63,6 +76,24 @@ func (w *witness) accept(m drivers.Message) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.sent[m.ID] = string(m.Payload)
+}
+
+func (w *witness) hasEnded(id string) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.ended[id]
+}
+
+// allEnded reports whether all messages have had their last run. A permanent failure cannot be told from the reports.
+func (w *witness) allEnded() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for id, payload := range w.sent {
+		if !w.ended[id] && payload != "permanent" {
+			return false
+		}
+	}
+	return true
 }
 
 // fault records the time of a fault until end is called.
@@ -79,8 +110,17 @@ func (w *witness) fault(name string) (end func()) {
 // aftermath is how long after a fault its consequences may show: two leases, and the wait of a settlement.
 const aftermath = 50 * time.Second
 
-// excused reports whether a fault explains what happened between two times.
-func (w *witness) excused(from, to time.Time) bool {
+// calmPrefix begins the ids of messages that were sent when everything was well again.
+const calmPrefix = "calm-"
+
+// mayHaveTwin reports whether a fault may have doubled a message.
+func (w *witness) mayHaveTwin(id string) bool { return w.twins && !strings.HasPrefix(id, calmPrefix) }
+
+// excused reports whether a fault explains what happened to a message between two times.
+func (w *witness) excused(id string, from, to time.Time) bool {
+	if strings.HasPrefix(id, calmPrefix) {
+		return false
+	}
 	for _, f := range w.faults {
 		if from.Before(f.to.Add(aftermath)) && to.After(f.from.Add(-time.Second)) {
 			return true
@@ -120,7 +160,7 @@ func (w *witness) judgeEnd(id, payload string, runs []witnessed, letters []drive
 	}
 	mustDie := payload == "always" || payload == "permanent"
 	switch {
-	case mustDie && len(letters) != 1:
+	case mustDie && (len(letters) == 0 || len(letters) > 1 && !w.mayHaveTwin(id)):
 		w.complain(id, "%d dead letters after %d runs", len(letters), ends["start"])
 	case mustDie && payload == "always" && letters[0].Tally.Failures != clusterAttempts:
 		w.complain(id, "died after %d failures: %s", letters[0].Tally.Failures, letters[0].Reason)
@@ -143,19 +183,19 @@ func (w *witness) judgeCounts(id string, runs []witnessed) (stalls, repeated int
 		if r.event != "start" {
 			continue
 		}
-		if r.failures < last.failures || r.stalls < last.stalls {
+		if (r.failures < last.failures || r.stalls < last.stalls) && !w.mayHaveTwin(id) {
 			w.complain(id, "counts went back from %d failures and %d stalls to %d and %d", last.failures, last.stalls, r.failures,
 				r.stalls)
 		}
 		if r.stalls > last.stalls {
 			stalls += r.stalls - last.stalls
-			if !w.excused(last.at, r.at) {
+			if !w.excused(id, last.at, r.at) {
 				w.complain(id, "stalled without a fault")
 			}
 		}
 		if failed != nil && r.failures <= failed.failures {
 			repeated++
-			if !w.excused(failed.at, r.at) {
+			if !w.excused(id, failed.at, r.at) {
 				w.complain(id, "a failure was not counted, without a fault")
 			}
 		}

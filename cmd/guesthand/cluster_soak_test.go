@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -22,7 +23,7 @@ import (
 	"github.com/guesthand/guesthand/host/hosttest"
 )
 
-// clusterVariable sets the duration of TestClusterSoak, for example 30m. make soak-cluster sets it.
+// clusterVariable sets the duration of the soaks on clusters, for example 30m. make soak-cluster sets it.
 const clusterVariable = "GUESTHAND_CLUSTER_SOAK_FOR"
 
 const clusterAttempts = 4
@@ -38,80 +39,135 @@ lease = "10s"
 retry = { max_attempts = %d, base = "200ms", max = "2s" }
 [handlers.witness]
 config = { url = %[3]q }
-http = { allow = [%[3]q], allow_private = ["127.0.0.1"] }
+http = { allow = [%[3]q], allow_private = [%[4]q] }
 [admin]
 listen = "none"
 `
 
-// clusterSoak is three hosts on a NATS cluster of three nodes. Nodes, hosts and the network fail at random.
+// clusterSoak is three hosts on a replicated broker. Nodes, hosts and the network fail at random.
 type clusterSoak struct {
-	t       *testing.T
-	cluster *natstest.Cluster
-	hosts   []*clusterHost
-	queue   drivers.Queue // sends, counts and reads dead letters
+	t     *testing.T
+	span  time.Duration // of the faults
+	here  string        // the address at which hosts reach the test
+	wasm  []byte
+	hosts []*clusterHost
+	queue drivers.Queue    // sends, counts and reads dead letters
+	await func(testing.TB) // waits until all nodes of the broker are well
 	*witness
 	stop chan struct{} // closed when the faults and the sending end
 }
 
-// TestClusterSoak lets everything on a cluster fail that can fail, under load. No message may be lost, each must end
-// as it should, and every host must work again by itself.
+// TestClusterSoak lets everything on a NATS cluster fail that can fail, under load. No message may be lost, each must
+// end as it should, and every host must work again by itself.
 //
 //	make soak-cluster T=30m
 func TestClusterSoak(t *testing.T) {
-	span, err := time.ParseDuration(os.Getenv(clusterVariable))
-	if err != nil {
-		t.Skip(clusterVariable + " is not set: make soak-cluster runs this")
+	s := newClusterSoak(t, "127.0.0.1")
+	c := natstest.StartCluster(t, 3)
+	defer keepStores(t, c)
+	var urls []string
+	for _, n := range c.Nodes {
+		urls = append(urls, n.Through(t))
 	}
-	s := newClusterSoak(t)
-	s.soak(span, s.cluster.Await, s.nodeFaults(), s.hostFaults())
-	if t.Failed() {
-		s.keepStores()
-	}
+	s.await = c.Await
+	s.startHosts(fmt.Sprintf("driver = \"nats\"\nurl = %q", strings.Join(urls, ",")))
+	s.soak(s.nodeFaults(c), s.hostFaults())
 }
 
-// soak sends messages and causes faults for that long. Then it waits until everything is done, and judges it. await
-// waits until the brokers are well.
-func (s *clusterSoak) soak(span time.Duration, await func(testing.TB), faults ...[]clusterFault) {
+// soakSpan returns how long the faults go on, or skips the test.
+func soakSpan(t *testing.T) time.Duration {
+	text := os.Getenv(clusterVariable)
+	if text == "" {
+		t.Skip(clusterVariable + " is not set: make soak-cluster and make soak-failover run this")
+	}
+	span, err := time.ParseDuration(text)
+	if err != nil {
+		t.Fatalf("%s: %v", clusterVariable, err)
+	}
+	return span
+}
+
+func newClusterSoak(t *testing.T, here string) *clusterSoak {
+	return &clusterSoak{t: t, span: soakSpan(t), here: here, wasm: buildGuest(t, "witness"), await: func(testing.TB) {},
+		witness: newWitness(t, here), stop: make(chan struct{})}
+}
+
+// soak sends messages and causes faults, one from each list at a time. When everything is well again, it sends some
+// more, for which no fault is an excuse. Then it judges all of them.
+func (s *clusterSoak) soak(faults ...[]clusterFault) {
+	defer s.explain()
 	seed := uint64(time.Now().UnixNano())
 	s.t.Logf("seed %d", seed)
 	var work sync.WaitGroup
 	for i := range uint64(4) {
-		work.Go(func() { s.send(rand.New(rand.NewPCG(seed, i)), fmt.Sprint("m", i)) })
+		work.Go(func() { s.load(rand.New(rand.NewPCG(seed, i)), fmt.Sprint("m", i)) })
 	}
 	for i, fs := range faults {
 		work.Go(func() { s.fail(rand.New(rand.NewPCG(seed, uint64(10+i))), fs) })
 	}
-	time.Sleep(span)
+	for end := time.Now().Add(s.span); time.Now().Before(end) && !s.t.Failed(); {
+		time.Sleep(time.Second)
+	}
 	close(s.stop)
 	work.Wait()
-	await(s.t)
+	if s.t.Failed() {
+		return
+	}
+	s.await(s.t)
 	for _, h := range s.hosts {
 		hosttest.Eventually(s.t, patience, h.dir+" to be ready", h.ready)
 	}
-	hosttest.Eventually(s.t, 5*time.Minute, "everything to be done", func() bool {
-		time.Sleep(300 * time.Millisecond)
-		c, err := s.queue.Counts(s.t.Context())
-		return err == nil && c.Depth == 0
-	})
+	s.awaitEmpty()
+	for i, payload := range slices.Repeat(clusterPayloads, 10) {
+		s.send(fmt.Sprint(calmPrefix, i), payload)
+	}
+	s.awaitEmpty()
 	s.judge(s.letters())
 }
 
-func newClusterSoak(t *testing.T) *clusterSoak {
-	s := &clusterSoak{t: t, cluster: natstest.StartCluster(t, 3), witness: newWitness(t), stop: make(chan struct{})}
-	var urls []string
-	for _, n := range s.cluster.Nodes {
-		urls = append(urls, n.Through(t))
+// awaitEmpty waits until the queue stays empty for a moment. RabbitMQ does not count what other hosts are running.
+func (s *clusterSoak) awaitEmpty() {
+	busy := time.Now()
+	hosttest.Eventually(s.t, 5*time.Minute, "everything to be done", func() bool {
+		time.Sleep(300 * time.Millisecond)
+		if c, err := s.queue.Counts(s.t.Context()); err != nil || c.Depth > 0 {
+			busy = time.Now()
+		}
+		return time.Since(busy) > 2*time.Second && (s.allEnded() || time.Since(busy) > patience)
+	})
+}
+
+// awaitWork sends a message, and logs how long it takes until a host has run it.
+func (s *clusterSoak) awaitWork() {
+	began := time.Now()
+	id := fmt.Sprint("probe-", began.UnixNano())
+	s.send(id, "ok")
+	accepted := time.Since(began)
+	hosttest.Eventually(s.t, 3*patience, "work to continue", func() bool { return s.hasEnded(id) })
+	s.t.Logf("a new message was accepted after %.1f s and done after %.1f s", accepted.Seconds(), time.Since(began).Seconds())
+}
+
+func (s *clusterSoak) must(err error) {
+	s.t.Helper()
+	if err != nil {
+		s.t.Fatal(err)
 	}
-	wasm := buildGuest(t, "witness")
+}
+
+// addHost prepares a host with these settings of its broker.
+func (s *clusterSoak) addHost(broker string) *clusterHost {
+	h := &clusterHost{site: newSite(s.t, fmt.Sprintf(clusterConfig, broker, clusterAttempts, s.URL, s.here))}
+	hosttest.Install(s.t, filepath.Join(h.dir, "plugins"), "witness", s.wasm)
+	s.hosts = append(s.hosts, h)
+	return h
+}
+
+// startHosts starts three hosts on a broker that is running.
+func (s *clusterSoak) startHosts(broker string) {
 	for range 3 {
-		h := &clusterHost{site: newSite(t, fmt.Sprintf(clusterConfig,
-			fmt.Sprintf("driver = \"nats\"\nurl = %q", strings.Join(urls, ",")), clusterAttempts, s.URL))}
-		hosttest.Install(t, filepath.Join(h.dir, "plugins"), "witness", wasm)
-		h.run()
-		s.hosts = append(s.hosts, h)
+		s.addHost(broker).run()
 	}
 	s.openQueue()
-	return s
 }
 
 // openQueue opens the hosts' queue for the test itself.
@@ -130,25 +186,35 @@ func (s *clusterSoak) openQueue() {
 	if s.queue, err = brokers.Queue(s.t.Context(), "q"); err != nil {
 		s.t.Fatal(err)
 	}
+	s.twins = !s.queue.Info().Caps.Keys
 }
 
-// send sends messages until the faults end. It repeats each until it was accepted: the key prevents a second one.
-func (s *clusterSoak) send(r *rand.Rand, prefix string) {
-	kinds := []string{"ok", "ok", "ok", "ok", "ok", "ok", "later", "fail 1", "fail 3", "delay 2", "always", "permanent"}
+var clusterPayloads = []string{"ok", "ok", "ok", "ok", "ok", "ok", "later", "fail 1", "fail 3", "delay 2", "always",
+	"permanent"}
+
+// load sends messages until the faults end.
+func (s *clusterSoak) load(r *rand.Rand, prefix string) {
 	for n := 0; !s.stopped(); n++ {
-		m := drivers.Message{ID: fmt.Sprint(prefix, "-", n), Job: "witness", Payload: []byte(kinds[r.IntN(len(kinds))])}
-		m.Key = m.ID
-		if string(m.Payload) == "later" {
-			m.NotBefore = time.Now().Add(8 * time.Second)
-		}
-		// The server recognizes a key for two minutes.
-		for began := time.Now(); time.Since(began) < 100*time.Second; time.Sleep(200 * time.Millisecond) {
-			if s.queue.Send(s.t.Context(), []drivers.Message{m})[0].Err == nil {
-				s.accept(m)
-				break
-			}
-		}
+		s.send(fmt.Sprint(prefix, "-", n), clusterPayloads[r.IntN(len(clusterPayloads))])
 		time.Sleep(time.Duration(r.ExpFloat64() * float64(200*time.Millisecond)))
+	}
+}
+
+// send repeats a message until it was accepted. If the broker knows keys, the key prevents a second one.
+func (s *clusterSoak) send(id, payload string) {
+	m := drivers.Message{ID: id, Job: "witness", Payload: []byte(payload)}
+	if !s.twins {
+		m.Key = id
+	}
+	if payload == "later" {
+		m.NotBefore = time.Now().Add(8 * time.Second)
+	}
+	// NATS recognizes a key for two minutes.
+	for began := time.Now(); time.Since(began) < 100*time.Second; time.Sleep(200 * time.Millisecond) {
+		if s.queue.Send(s.t.Context(), []drivers.Message{m})[0].Err == nil {
+			s.accept(m)
+			return
+		}
 	}
 }
 
@@ -183,9 +249,9 @@ func (s *clusterSoak) fail(r *rand.Rand, faults []clusterFault) {
 	}
 }
 
-func (s *clusterSoak) nodeFaults() []clusterFault {
-	nodes := s.cluster.Nodes
-	leader := func() *natstest.Node { return s.cluster.Leader(s.t, "guesthand_q", "guesthand") }
+func (s *clusterSoak) nodeFaults(c *natstest.Cluster) []clusterFault {
+	nodes := c.Nodes
+	leader := func() *natstest.Node { return c.Leader(s.t, "guesthand_q", "guesthand") }
 	away := func(r *rand.Rand) { time.Sleep(time.Duration(r.IntN(12)) * time.Second) }
 	restart := func(r *rand.Rand, all ...*natstest.Node) {
 		for _, n := range all {
@@ -195,13 +261,13 @@ func (s *clusterSoak) nodeFaults() []clusterFault {
 		for _, n := range all {
 			n.Restart()
 		}
-		s.cluster.Await(s.t)
+		c.Await(s.t)
 	}
 	freeze := func(n *natstest.Node) {
 		n.Pause()
 		time.Sleep(15 * time.Second)
 		n.Resume()
-		s.cluster.Await(s.t)
+		c.Await(s.t)
 	}
 	return []clusterFault{
 		{"a node is killed", func(r *rand.Rand) { restart(r, nodes[r.IntN(3)]) }},
@@ -210,7 +276,7 @@ func (s *clusterSoak) nodeFaults() []clusterFault {
 			follower := nodes[(slices.Index(nodes, leader())+1+r.IntN(2))%3]
 			follower.Kill()
 			follower.Restart()
-			s.cluster.Await(s.t)
+			c.Await(s.t)
 			time.Sleep(time.Duration(r.IntN(5)) * time.Second)
 			restart(r, leader())
 		}},
@@ -223,19 +289,19 @@ func (s *clusterSoak) nodeFaults() []clusterFault {
 			n.Isolate()
 			time.Sleep(15 * time.Second)
 			n.Rejoin()
-			s.cluster.Await(s.t)
+			c.Await(s.t)
 		}},
 		{"a node is cut off from all", func(r *rand.Rand) {
 			n := nodes[r.IntN(3)]
 			n.CutOff()
 			time.Sleep(15 * time.Second)
 			n.Rejoin()
-			s.cluster.Await(s.t)
+			c.Await(s.t)
 		}},
 		{"the nodes restart in turn", func(*rand.Rand) {
 			for _, n := range nodes {
 				n.Restart()
-				s.cluster.Await(s.t)
+				c.Await(s.t)
 			}
 		}},
 		{"the leaders step down", func(r *rand.Rand) {
@@ -275,7 +341,8 @@ func (s *clusterSoak) hostFaults() []clusterFault {
 // clusterHost is a host with its own directory. Only one goroutine at a time uses it.
 type clusterHost struct {
 	*site
-	p *process
+	p       *process
+	through []string // a command that runs the host, or nil
 }
 
 // runAll starts the hosts at the same time. If they are the brokers too, none of them is ready alone.
@@ -289,14 +356,21 @@ func (s *clusterSoak) runAll() {
 
 // run starts the host. If that fails because the cluster is away, run tries again, as a service manager does.
 func (h *clusterHost) run() {
-	h.p = h.launch(h.command("run"))
+	launch := func() {
+		c := h.command("run")
+		args := slices.Concat(h.through, c.Args)
+		outer := exec.Command(args[0], args[1:]...)
+		outer.Dir, outer.Env = c.Dir, c.Env
+		h.p = h.launch(outer)
+	}
+	launch()
 	hosttest.Eventually(h.t, 3*patience, "a host to start", func() bool {
 		select {
 		case <-h.p.done:
 			if code := h.p.cmd.ProcessState.ExitCode(); code != exitUnreachable {
 				h.t.Errorf("the host ended with status %d:\n%s", code, h.p.tail())
 			}
-			h.p = h.launch(h.command("run"))
+			launch()
 		default:
 		}
 		return h.p.count(`"msg":"ready"`) > 0
@@ -336,15 +410,26 @@ func (s *clusterSoak) letters() map[string][]drivers.DeadLetter {
 	}
 }
 
-// keepStores copies what the nodes have stored, so that a lost message can be explained.
-func (s *clusterSoak) keepStores() {
+// keepStores copies what the nodes have stored if the test has failed, so that a lost message can be explained.
+func keepStores(t *testing.T, c *natstest.Cluster) {
+	if !t.Failed() {
+		return
+	}
 	dir, err := os.MkdirTemp("", "guesthand-cluster-")
-	for _, n := range s.cluster.Nodes {
+	for _, n := range c.Nodes {
 		n.Stop()
 		err = cmp.Or(err, os.CopyFS(filepath.Join(dir, n.Name), os.DirFS(n.Dir)))
 	}
-	s.t.Logf("the nodes' stores are in %s, %v", dir, err)
-	slices.SortFunc(s.runs, func(a, b witnessed) int { return a.at.Compare(b.at) })
+	t.Logf("the nodes' stores are in %s, %v", dir, err)
+}
+
+// explain logs what happened if the test has failed.
+func (s *clusterSoak) explain() {
+	if !s.t.Failed() {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	for _, r := range s.runs {
 		if s.wrong[r.id] {
 			s.t.Log(r)
@@ -352,5 +437,8 @@ func (s *clusterSoak) keepStores() {
 	}
 	for _, f := range s.faults {
 		s.t.Log(f)
+	}
+	for _, h := range s.hosts {
+		s.t.Logf("the end of the log of %s:\n%s", h.dir, h.p.tail())
 	}
 }

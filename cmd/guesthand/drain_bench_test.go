@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -18,6 +19,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/embeddeddriver"
 	"github.com/guesthand/guesthand/drivers/natsdriver/natstest"
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/config"
@@ -43,6 +45,9 @@ func BenchmarkDrain(b *testing.B) {
 	b.Run("embedded/host", func(b *testing.B) { drainHost(b, payload, "driver = \"embedded\"\n") })
 	b.Run("embedded/plain-groups", func(b *testing.B) { drainPlain(b, payload, inProcess(b), ackGroups) })
 	b.Run("embedded/plain-each", func(b *testing.B) { drainPlain(b, payload, inProcess(b), ackEach) })
+	b.Run("trio/host", func(b *testing.B) { drainHost(b, payload, twoOfTrio(b)) })
+	b.Run("trio/plain-groups", func(b *testing.B) { drainPlain(b, payload, trioInProcess(b), ackGroups) })
+	b.Run("trio/plain-each", func(b *testing.B) { drainPlain(b, payload, trioInProcess(b), ackEach) })
 	b.Run("nats/host", func(b *testing.B) {
 		drainHost(b, payload, fmt.Sprintf("driver = \"nats\"\nurl = %q\n", natstest.Start(b).URL))
 	})
@@ -95,8 +100,44 @@ func drainHost(b *testing.B, payload []byte, broker string) {
 func rate(b *testing.B) { b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "msg/s") }
 
 func inProcess(b *testing.B) *nats.Conn {
-	s, err := server.NewServer(&server.Options{ServerName: "bench", JetStream: true, StoreDir: b.TempDir(), DontListen: true,
-		NoSigs: true, NoLog: true, SyncInterval: time.Second})
+	return serveInProcess(b, &server.Options{ServerName: "bench", DontListen: true, SyncInterval: time.Second})
+}
+
+// twoOfTrio runs two brokers of a cluster, and returns the settings for the third.
+func twoOfTrio(b *testing.B) string {
+	peers := trioPeers(b)
+	var opening sync.WaitGroup
+	for _, self := range peers[1:] {
+		o := embeddeddriver.Options{Dir: b.TempDir(), Peers: peers, Self: self, Secret: trioSecret}
+		opening.Go(func() {
+			if d, err := embeddeddriver.Open(b.Context(), o); err != nil {
+				b.Error(err)
+			} else {
+				b.Cleanup(func() { d.Close(context.Background()) })
+			}
+		})
+	}
+	opening.Wait()
+	b.Setenv("CLUSTER_KEY", trioSecret)
+	return strings.Replace(trioBroker(peers, 0), "file:cluster.key", "env:CLUSTER_KEY", 1) + "\n"
+}
+
+// trioInProcess runs three servers like those of an embedded cluster, but without encryption, and connects to one.
+func trioInProcess(b *testing.B) (nc *nats.Conn) {
+	peers := trioPeers(b)
+	for _, self := range peers {
+		ip := strings.TrimSuffix(self, ":6222")
+		nc = serveInProcess(b, &server.Options{ServerName: self, Host: ip, Port: 6223, SyncAlways: true,
+			Cluster: server.ClusterOpts{Name: "bench", Host: ip, Port: 6222},
+			Routes:  server.RoutesFromStr("nats://" + strings.Join(peers, ",nats://"))})
+	}
+	return nc
+}
+
+func serveInProcess(b *testing.B, o *server.Options) *nats.Conn {
+	o.JetStream, o.StoreDir = true, b.TempDir()
+	o.NoSigs, o.NoLog = true, true
+	s, err := server.NewServer(o)
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -124,10 +165,17 @@ func drainPlain(b *testing.B, payload []byte, nc *nats.Conn, ack func(*nats.Conn
 	if err != nil {
 		b.Fatal(err)
 	}
-	s, err := js.CreateStream(b.Context(), jetstream.StreamConfig{Name: "bench", Subjects: []string{"bench"}, Retention: jetstream.WorkQueuePolicy})
-	if err != nil {
-		b.Fatal(err)
+	stream := jetstream.StreamConfig{Name: "bench", Subjects: []string{"bench"}, Retention: jetstream.WorkQueuePolicy}
+	if nc.ConnectedClusterName() != "" {
+		stream.Replicas = 3
 	}
+	var s jetstream.Stream
+	hosttest.Eventually(b, patience, "a stream", func() bool { // a new cluster does not answer at once
+		ctx, cancel := context.WithTimeout(b.Context(), time.Second)
+		defer cancel()
+		s, err = js.CreateStream(ctx, stream)
+		return err == nil
+	})
 	c, err := s.CreateConsumer(b.Context(), jetstream.ConsumerConfig{Durable: "bench", AckPolicy: jetstream.AckExplicitPolicy, MaxAckPending: 100_000})
 	if err != nil {
 		b.Fatal(err)
@@ -135,7 +183,7 @@ func drainPlain(b *testing.B, payload []byte, nc *nats.Conn, ack func(*nats.Conn
 	for i := range b.N {
 		m := &nats.Msg{Subject: "bench", Data: payload, Header: nats.Header{ // the same messages as for the host
 			abi.HeaderID: {fmt.Sprintf("01a22e9b-7f10-7000-8000-%012d", i)}, abi.HeaderJob: {"noop"}}}
-		if _, err := js.PublishMsgAsync(m); err != nil {
+		if _, err := js.PublishMsgAsync(m, jetstream.WithStallWait(patience)); err != nil {
 			b.Fatal(err)
 		}
 	}

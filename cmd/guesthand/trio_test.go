@@ -262,23 +262,3 @@ func TestClusterKeyIsPrivate(t *testing.T) {
 		t.Errorf("status %d: %s", status, talk)
 	}
 }
-
-// TestTrioSoak is TestClusterSoak for hosts that are their own broker: they are killed, frozen and restarted under
-// load.
-func TestTrioSoak(t *testing.T) {
-	span, err := time.ParseDuration(os.Getenv(clusterVariable))
-	if err != nil {
-		t.Skip(clusterVariable + " is not set: make soak-cluster runs this")
-	}
-	s := &clusterSoak{t: t, witness: newWitness(t), stop: make(chan struct{})}
-	peers, wasm := trioPeers(t), buildGuest(t, "witness")
-	for i := range peers {
-		h := &clusterHost{site: newSite(t, fmt.Sprintf(clusterConfig, trioBroker(peers, i), clusterAttempts, s.URL))}
-		h.write("cluster.key", trioSecret+"\n")
-		hosttest.Install(t, filepath.Join(h.dir, "plugins"), "witness", wasm)
-		s.hosts = append(s.hosts, h)
-	}
-	s.runAll()
-	s.openQueue()
-	s.soak(span, func(testing.TB) { s.hosts[0].must("cluster", "status", "--wait", "1m") }, s.hostFaults())
-}

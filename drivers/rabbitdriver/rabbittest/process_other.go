@@ -10,3 +10,6 @@ func killNow(cmd *exec.Cmd) error { return cmd.Process.Kill() }
 
 // This system has no signal for an orderly end, so the node is killed.
 func killOrderly(cmd *exec.Cmd) error { return cmd.Process.Kill() }
+
+// This system cannot suspend a process, so the node is killed.
+func suspend(cmd *exec.Cmd) error { return cmd.Process.Kill() }

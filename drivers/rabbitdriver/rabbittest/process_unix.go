@@ -15,3 +15,5 @@ func killNow(cmd *exec.Cmd) error { return syscall.Kill(-cmd.Process.Pid, syscal
 
 // killOrderly sends a TERM, which the script passes on before it waits.
 func killOrderly(cmd *exec.Cmd) error { return cmd.Process.Signal(syscall.SIGTERM) }
+
+func suspend(cmd *exec.Cmd) error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGSTOP) }

@@ -5,6 +5,7 @@ package rabbittest
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"net"
@@ -36,6 +37,7 @@ type Node struct {
 	binary string
 	dir    string
 	name   string
+	cookie string // the secret that the nodes of a cluster share
 	port   int
 	epmd   int
 	env    []string
@@ -52,6 +54,8 @@ type Options struct {
 	Config string
 	// Erlang is added to the arguments of the Erlang machine, such as "-rabbit channel_tick_interval 500".
 	Erlang string
+
+	join *Node // a node of the cluster that the new one joins
 }
 
 // Find returns the path of the rabbitmq-server script, or an error if there is none.
@@ -101,9 +105,14 @@ func New(o Options) (*Node, error) {
 	if err != nil {
 		return nil, errors.Join(err, os.RemoveAll(dir))
 	}
-	n := &Node{binary: binary, dir: dir, port: ports[0], epmd: ports[1],
+	n := &Node{binary: binary, dir: dir, port: ports[0], epmd: ports[1], cookie: rand.Text(),
 		name: fmt.Sprintf("guesthand%d@localhost", ports[0])}
 	n.URL = fmt.Sprintf("amqp://guest:guest@127.0.0.1:%d/", n.port)
+	if o.join != nil {
+		n.epmd, n.cookie = o.join.epmd, o.join.cookie
+		o.Config += fmt.Sprintf("\ncluster_formation.peer_discovery_backend = classic_config\n"+
+			"cluster_formation.classic_config.nodes.1 = %s\ncluster_formation.classic_config.nodes.2 = %s", o.join.name, n.name)
+	}
 	if err = n.configure(o, ports[2]); err == nil {
 		err = n.up()
 	}
@@ -117,7 +126,7 @@ func (n *Node) configure(o Options, distribution int) error {
 	conf := fmt.Sprintf("listeners.tcp.1 = 127.0.0.1:%d\nlog.console = true\nlog.console.level = warning\nlog.file = "+
 		"false\n%s\n", n.port, o.Config)
 	for name, text := range map[string]string{"rabbitmq.conf": conf, "enabled_plugins": "[].\n", "env.conf": "",
-		"erlang.cookie": ""} {
+		".erlang.cookie": n.cookie} {
 		if err := os.WriteFile(filepath.Join(n.dir, name), []byte(text), 0o600); err != nil {
 			return err
 		}
@@ -148,6 +157,14 @@ func (n *Node) Kill() error {
 	return n.end(killNow)
 }
 
+// Freeze suspends the node until it is killed. Its connections stay open, as those of a machine that has lost its
+// power.
+func (n *Node) Freeze() error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return suspend(n.cmd)
+}
+
 // Stop shuts the node down.
 func (n *Node) Stop() error {
 	n.mu.Lock()
@@ -170,13 +187,19 @@ func (n *Node) Remove() error {
 
 // Ctl runs rabbitmqctl on the node.
 func (n *Node) Ctl(ctx context.Context, args ...string) error {
+	_, err := n.ctl(ctx, args...)
+	return err
+}
+
+func (n *Node) ctl(ctx context.Context, args ...string) (string, error) {
 	script := filepath.Join(filepath.Dir(n.binary), "rabbitmqctl")
 	cmd := exec.CommandContext(ctx, script, append([]string{"-n", n.name}, args...)...)
 	cmd.Env = n.env
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("rabbitmqctl %s: %w: %s", strings.Join(args, " "), err, out)
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		return "", fmt.Errorf("rabbitmqctl %s: %w: %s", strings.Join(args, " "), err, out)
 	}
-	return nil
+	return string(out), nil
 }
 
 func (n *Node) end(kill func(*exec.Cmd) error) error {
