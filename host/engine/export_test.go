@@ -80,3 +80,13 @@ func Compiling(e *Engine) (done func()) {
 	e.compiling.Lock()
 	return e.compiling.Unlock
 }
+
+// Written returns how many bytes of memory the last run of an idle instance changed, or 0 if that is unknown.
+func Written(m *Module) uint64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if len(m.idle) == 0 || m.idle[0].over == nil {
+		return 0
+	}
+	return m.idle[0].over.written()
+}

@@ -1,9 +1,13 @@
 package engine_test
 
 import (
+	"fmt"
+	"net/http"
+	"os"
 	"testing"
 
 	sdk "github.com/guesthand/guesthand/abi/guest"
+	"github.com/guesthand/guesthand/host/egress"
 	"github.com/guesthand/guesthand/host/engine"
 )
 
@@ -44,6 +48,72 @@ export default async function (message) {
 	for _, tt := range []struct{ payload, served string }{{"", "1"}, {"", "2"}, {"forget", "3"}, {"", "1"}, {"", "2"}} {
 		if r, log := logged(m, tt.payload); string(r.Output) != tt.served || log != "" {
 			t.Errorf("%q: served %s, want %s; log %s", tt.payload, r.Output, tt.served, log)
+		}
+	}
+}
+
+// Each waiting instance needs the memory that its message has written.
+func TestScriptWritesFewPages(t *testing.T) {
+	m := startedScript(t, "post.js", scriptPost)
+	r := run(m, scriptOrder)
+	if pages := int(engine.Written(m)) / os.Getpagesize(); r.End.Word() != "success" || pages > 20 {
+		t.Errorf("%+v, %d pages", r.End, pages)
+	}
+}
+
+// The collector frees large values that refer to each other, and keeps what objects of the start refer to.
+func TestScriptCollectsGarbage(t *testing.T) {
+	script := `const kept = { list: [] }, weak = new WeakMap();
+export default function () {
+  for (let i = 0; i < 200; i++) {
+    const circle = { data: new Uint8Array(1 << 20), kept };
+    circle.self = circle;
+    kept["n" + i] = { i, kept };
+    weak.set(kept, { i });
+    delete kept["n" + (i - 2)];
+  }
+  kept.list.push(kept.n198.i + weak.get(kept).i);
+  return kept.list;
+}`
+	e := newEngine(t, engine.Options{})
+	for mode, want := range map[engine.Instances]string{engine.Fresh: "[397]", engine.Reuse: "[397,397]"} {
+		m := started(t, e, sdk.JavaScript("h.js", []byte(script)), engine.Config{Instances: mode})
+		run(m, "")
+		if r := run(m, ""); string(r.Output) != want {
+			t.Errorf("%s: %+v, result %s", mode, r.End, r.Output)
+		}
+	}
+}
+
+func TestScriptFetch(t *testing.T) {
+	header := http.Header{"Set-Cookie": {"a=1", "b=2"}, "X-Empty": {""}}
+	w := &web{response: &egress.Response{Status: 200, Header: header, Body: []byte("\ufeff[1]")}}
+	script := `const u = "https://a.example/";
+export default (message) => eval(message.text).catch((e) => e.name);`
+	m := started(t, newEngine(t, engine.Options{}), sdk.JavaScript("h.js", []byte(script)), engine.Config{HTTP: w})
+	for _, tt := range []struct{ code, sent, result string }{
+		{`fetch(u, null).then((r) => r.json())`, "GET map[] ", "[1]"},
+		{`fetch(new Request(u)).then((r) => [...r.clone().headers].join(" "))`,
+			"GET map[] ", "set-cookie,a=1 set-cookie,b=2 x-empty,"},
+		{`fetch(u, { method: "put", body: "a", headers: { "content-TYPE": "b" } }).then((r) => r.ok)`,
+			"PUT map[Content-Type:[b]] a", "true"},
+		{`fetch(new Request(u, { method: "POST", body: { a: 1 } }), { method: "PUT" }).then((r) => r.ok)`,
+			`PUT map[Content-Type:[application/json]] {"a":1}`, "true"},
+		{`const b = Uint8Array.of(97, 98), p = fetch(u, { method: "POST", body: new DataView(b.buffer, 1) });
+		  b.fill(0); p.then((r) => r.ok)`, "POST map[] b", "true"},
+		{`const c = new AbortController(), p = fetch(u, c); c.abort(); p`, "", "AbortError"},
+		{`fetch(u + "\nA: b")`, "", "HostError"},
+		{`fetch(u, { headers: { a: "b\nC: d" } })`, "", "TypeError"},
+		{`fetch(u, { headers: [["a: b", "c"]] })`, "", "TypeError"},
+		{`fetch(u, { method: "GET https://b.example/?" })`, "", "TypeError"},
+	} {
+		w.asked = nil
+		r, sent := run(m, tt.code), ""
+		for _, a := range w.asked {
+			sent += fmt.Sprintf("%s %v %s", a.Method, a.Header, a.Body)
+		}
+		if sent != tt.sent || string(r.Output) != tt.result {
+			t.Errorf("%s: sent %q, result %q, %+v", tt.code, sent, r.Output, r.End)
 		}
 	}
 }

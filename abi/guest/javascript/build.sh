@@ -33,13 +33,17 @@ fi
 quickjs=$work/q
 cp -r "$QUICKJS" "$quickjs"
 patch -s -p1 -d "$quickjs" <quickjs.patch
+# References are counted with the macros of runtime.c.
+counted='s/([a-z_][a-z_.>-]*COUNT)\+\+/RETAIN(\1)/; s/--([a-z_]+COUNT)|([a-z_]+COUNT)--/RELEASE(\1\2)/'
+sed -i -E "${counted//COUNT/->header\\.ref_count}" "$quickjs/quickjs.c"
+sed -i -E "${counted//COUNT/->ref_count}" "$quickjs/quickjs.h"
 
 # EMSCRIPTEN leaves out threads and what the C library lacks; the stack check comes back. dtoa.c includes setjmp.h
 # without using it, and wasi-libc does not have it.
 # The same goes for two headers of libmd.
 mkdir "$work/include"
 touch "$work/include/"{setjmp,config,local-link}.h
-flags=(--target=wasm32-wasi -Oz -w -D_GNU_SOURCE -DCONFIG_VERSION='"2025-04-26"' -DEMSCRIPTEN
+flags=(--target=wasm32-wasi -O2 -w -D_GNU_SOURCE -DCONFIG_VERSION='"2025-04-26"' -DEMSCRIPTEN
 	-DCONFIG_STACK_CHECK -DFE_DOWNWARD=0 -DFE_UPWARD=0 "-ffile-prefix-map=$work=." -I"$work/include" -I"$quickjs" -I"$LIBMD/include")
 link=(-mexec-model=reactor -Wl,--wrap=__wasi_clock_time_get -Wl,--strip-all -Wl,-z,stack-size=1048576 -Wl,--stack-first)
 "$CC" "${flags[@]}" "${link[@]}" -o runtime.wasm runtime.c "$quickjs"/{libregexp,libunicode,cutils,dtoa}.c \

@@ -89,13 +89,14 @@
   }
 
   // Some producers write a byte order mark, which JSON.parse refuses.
-  const parseJSON = (text) => JSON.parse(text.replace(/^\uFEFF/, ""));
+  const withoutMark = (text) => (text.charCodeAt(0) === 0xfeff ? text.slice(1) : text);
+  const parseJSON = (text) => JSON.parse(withoutMark(text));
 
   // Joins a first line and `Name: value` lines. It refuses line breaks, because they could add other
   // headers.
   function head(doing, first, lines) {
     for (const [name, value] of [[first, ""], ...lines]) {
-      if (/[\r\n]/.test(name + value) || (name !== first && name.includes(":"))) throw new HostError(doing, -5);
+      if (!host.isLine(name + value) || (name !== first && name.includes(":"))) throw new HostError(doing, -5);
     }
     return [first, ...lines.map(([name, value]) => `${name}: ${value}`)].join("\n");
   }
@@ -106,5 +107,7 @@
     return seconds ? new Outcome(10, failure, Number(seconds) * 1000) : failure;
   }
 
-  Object.assign(shared, { Outcome, HostError, ResponseError, chain, said, describe, check, data, parseJSON, head, refused });
+  Object.assign(shared, {
+    Outcome, HostError, ResponseError, chain, said, describe, check, data, withoutMark, parseJSON, head, refused,
+  });
 })

@@ -2,56 +2,52 @@
 (function (host, shared) {
   "use strict";
 
-  const { view, join, install, check, data, parseJSON } = shared;
+  const { view, join, install, check, data, withoutMark } = shared;
 
   const wrong = (name, value) => {
     throw new TypeError(`${JSON.stringify(value)} is not a valid header ${name}`);
   };
 
-  // Names that need no check, which takes as long as a small handler.
-  const common = new Set(
-    ("accept authorization cache-control content-length content-type cookie date etag idempotency-key location retry-after " +
-      "set-cookie user-agent").split(" "),
-  );
-  let received; // adds a header of a response, which the host has checked
+  function headerName(name) {
+    const key = `${name}`.toLowerCase();
+    return host.isToken(key) ? key : wrong("name", key);
+  }
+
+  function headerValue(value) {
+    const text = `${value}`.trim();
+    return host.isLine(text) ? text : wrong("value", text);
+  }
+
+  // Calls a function with each name and value of an object or a list of pairs.
+  function eachHeader(init, call) {
+    if (typeof init[Symbol.iterator] === "function") for (const [name, value] of init) call(name, value);
+    else Object.keys(init).forEach((name) => call(name, init[name]));
+  }
 
   class Headers {
-    static {
-      received = (headers, name, text) => headers.#add(name.toLowerCase(), text);
-    }
     #values = new Map(); // lists by the name in lower case
     constructor(init) {
-      if (!init) return;
-      const pairs = typeof init[Symbol.iterator] === "function" ? init : Object.entries(init);
-      for (const [name, value] of pairs) this.append(name, value);
+      if (init) eachHeader(init, (name, value) => this.append(name, value));
     }
     append(name, value) {
-      const key = this.#key(name);
-      const text = String(value).trim();
-      if (text.includes("\n") || text.includes("\r") || text.includes("\0")) wrong("value", text);
-      this.#add(key, text);
-    }
-    #add(key, text) {
+      const key = headerName(name);
+      const text = headerValue(value);
       const list = this.#values.get(key);
       if (list) list.push(text);
       else this.#values.set(key, [text]);
-    }
-    #key(name) {
-      const key = String(name).toLowerCase();
-      return common.has(key) || /^[!#$%&'*+.^_`|~0-9a-z-]+$/.test(key) ? key : wrong("name", key);
     }
     set(name, value) {
       this.delete(name);
       this.append(name, value);
     }
     get(name) {
-      return this.#values.get(this.#key(name))?.join(", ") ?? null;
+      return this.#values.get(headerName(name))?.join(", ") ?? null;
     }
     has(name) {
-      return this.#values.has(this.#key(name));
+      return this.#values.has(headerName(name));
     }
     delete(name) {
-      this.#values.delete(this.#key(name));
+      this.#values.delete(headerName(name));
     }
     getSetCookie() {
       return [...(this.#values.get("set-cookie") || [])];
@@ -78,11 +74,11 @@
 
   const is = (value, type) => globalThis[type] !== undefined && value instanceof globalThis[type];
 
-  // Returns a body as text or bytes, and its type. A promise means that the body has to be read first.
+  // Returns a body as text or as a copy of its bytes, and its type. A promise means that the body has to be read first.
   function convert(body) {
-    if (body === undefined || body === null) return ["", ""];
+    if (body === undefined || body === null) return [null, ""];
     if (typeof body === "string") return [body, "text/plain;charset=UTF-8"];
-    if (body instanceof ArrayBuffer || ArrayBuffer.isView(body)) return [body, ""];
+    if (ArrayBuffer.isView(body) || body instanceof ArrayBuffer) return [host.bytes(body), ""];
     if (is(body, "URLSearchParams")) return [String(body), "application/x-www-form-urlencoded;charset=UTF-8"];
     if (is(body, "FormData")) return convert(body.encoded());
     if (is(body, "Blob")) return [body.arrayBuffer(), body.type];
@@ -97,54 +93,74 @@
     return join(chunks);
   }
 
-  // The functions that a request and a response have in common.
+  // Returns the headers of a response, from the host's `Name: value` lines.
+  function parseHeaders(lines) {
+    const headers = new Headers();
+    for (const line of host.text(lines).split("\n")) {
+      const colon = line.indexOf(":");
+      const name = line.slice(0, colon);
+      if (host.isToken(name)) headers.append(name, line.slice(colon + 1));
+    }
+    return headers;
+  }
+
+  const asText = (content) => (typeof content === "string" ? content : withoutMark(host.text(content)));
+  const asBytes = (content) => new Uint8Array(host.bytes(content));
+  const asJSON = (content) => JSON.parse(asText(content));
+
+  let contentOf; // returns the content of a Body, without marking it as used
+  let fill; // sets the content of a Body, and optionally its headers
+
+  // What a request and a response have in common. Headers and the stream are made when a script asks for them.
   class Body {
-    #content; // text, bytes, or a promise for them
+    static {
+      contentOf = (body) => body.#content;
+      fill = (body, content, headers) => {
+        body.#content = content;
+        if (headers) body.#headers = headers;
+      };
+    }
+    #content = null; // text, bytes that nobody changes, or a promise for them
+    #headers; // Headers, or the host's lines
+    #stream;
     bodyUsed = false;
     constructor(body, headers) {
+      if (headers) this.#headers = new Headers(headers);
+      if (body === undefined) return;
       const [content, type] = convert(body);
       this.#content = content;
-      this.headers = new Headers(headers);
-      this.empty = body === undefined || body === null;
       if (type && !this.headers.has("Content-Type")) this.headers.set("Content-Type", type);
     }
-    // The body itself, without marking it as used.
-    get content() {
-      return this.#content;
+    get headers() {
+      if (!(this.#headers instanceof Headers)) this.#headers = parseHeaders(this.#headers ?? "");
+      return this.#headers;
     }
     get body() {
-      if (this.empty || !globalThis.ReadableStream) return null;
-      const read = () => this.bytes();
-      return new ReadableStream(
-        {
-          async pull(controller) {
-            const bytes = await read();
-            if (bytes.length) controller.enqueue(bytes);
-            controller.close();
-          },
-        },
-        { highWaterMark: 0 },
-      );
+      if (this.#content === null || !globalThis.ReadableStream) return null;
+      const pull = async (controller) => {
+        const bytes = await this.bytes();
+        if (bytes.length) controller.enqueue(bytes);
+        controller.close();
+      };
+      return (this.#stream ??= new ReadableStream({ pull }, { highWaterMark: 0 }));
     }
-    async #read() {
+    async #read(as) {
       if (this.bodyUsed) throw new TypeError("Body is unusable: Body has already been read");
-      this.bodyUsed = true;
-      return this.#content;
+      const content = this.#content ?? "";
+      this.bodyUsed = this.#content !== null;
+      return as(content instanceof Promise ? await content : content);
     }
-    async text() {
-      const content = await this.#read();
-      return typeof content === "string" ? content : new TextDecoder().decode(content);
+    text() {
+      return this.#read(asText);
     }
-    async bytes() {
-      const content = await this.#read();
-      return typeof content === "string" ? new TextEncoder().encode(content) : view(content);
+    bytes() {
+      return this.#read(asBytes);
     }
-    async arrayBuffer() {
-      const bytes = await this.bytes();
-      return bytes.byteLength === bytes.buffer.byteLength ? bytes.buffer : bytes.slice().buffer;
+    arrayBuffer() {
+      return this.#read(host.bytes);
     }
-    async json() {
-      return parseJSON(await this.text());
+    json() {
+      return this.#read(asJSON);
     }
     async blob() {
       return new Blob([await this.bytes()], { type: this.headers.get("Content-Type") || "" });
@@ -155,13 +171,13 @@
   }
 
   class Request extends Body {
-    constructor(input, init = {}) {
+    constructor(input, init) {
       const from = input instanceof Request ? input : undefined;
-      super(init.body ?? from?.content, init.headers ?? from?.headers);
-      this.empty = (init.body ?? undefined) === undefined && (from?.empty ?? true);
+      super(init?.body, init?.headers ?? from?.headers);
+      if (from && contentOf(this) === null) fill(this, contentOf(from));
       this.url = from ? from.url : String(input);
-      this.method = normal(init.method ?? from?.method ?? "GET");
-      this.signal = init.signal ?? from?.signal ?? new AbortController().signal;
+      this.method = normal(init?.method ?? from?.method);
+      this.signal = init?.signal ?? from?.signal ?? new AbortController().signal;
       this.redirect = "follow";
     }
     clone() {
@@ -169,19 +185,33 @@
     }
   }
 
-  const normal = (method) =>
-    /^(delete|get|head|options|post|put)$/i.test(method) ? method.toUpperCase() : String(method);
+  const methods = ["GET", "POST", "PUT", "DELETE", "HEAD", "OPTIONS"];
+  function normal(method) {
+    const name = `${method ?? "GET"}`;
+    if (methods.includes(name)) return name;
+    if (!host.isToken(name)) throw new TypeError(`${JSON.stringify(name)} is not a valid HTTP method`);
+    return methods.includes(name.toUpperCase()) ? name.toUpperCase() : name;
+  }
 
   class Response extends Body {
-    constructor(body, { status = 200, statusText = "", headers } = {}) {
-      super(body, headers);
-      Object.assign(this, { status, statusText, type: "default", url: "", redirected: false });
+    constructor(body, init) {
+      super(body, init?.headers);
+      this.status = init?.status ?? 200;
+      this.statusText = init?.statusText ?? "";
+      this.url = "";
     }
     get ok() {
       return this.status >= 200 && this.status < 300;
     }
+    get type() {
+      return this.status ? "default" : "error";
+    }
+    get redirected() {
+      return false; // the host does not tell
+    }
     clone() {
-      const copy = new Response(this.empty ? null : this.content, this);
+      const copy = new Response(undefined, this);
+      fill(copy, contentOf(this));
       copy.url = this.url;
       return copy;
     }
@@ -199,7 +229,7 @@
       return new Response(JSON.stringify(value), { ...init, headers });
     }
     static error() {
-      return Object.assign(new Response(null, { status: 0 }), { type: "error" });
+      return new Response(null, { status: 0 });
     }
     static redirect(url, status = 302) {
       return new Response(null, { status, headers: { Location: url } });
@@ -208,14 +238,9 @@
 
   // Reads the latest response. The host keeps only that one.
   function readResponse(status, url) {
-    const response = new Response(host.httpBody(), { status });
-    let last; // a header's name
-    for (const line of host.text(host.httpHeader("")).split("\n")) {
-      const colon = line.indexOf(": ");
-      if (colon > 0) last = line.slice(0, colon);
-      else if (last?.toLowerCase() !== "set-cookie") continue; // several cookies have a line each
-      if (line) received(response.headers, last, line.slice(colon > 0 ? colon + 2 : 0));
-    }
+    const response = new Response();
+    fill(response, host.httpBody(), host.httpHeader(""));
+    response.status = status;
     response.url = url;
     return response;
   }
@@ -223,64 +248,98 @@
   // ---- The loop
 
   const mostRequests = 16; // that a run can have at the same time
-  let requests = new Map(); // by the host's id, what to call when the response is there
-  let queued = []; // functions that start further requests
-  let timers = []; // {id, at, call, every}
+  const queued = []; // exchanges that start when the script next waits, as in Node
+  const open = new Map(); // exchanges by the host's id
+  let timers = []; // {id, at, call, every, quiet}
   let timerId = 0;
+  let used = false; // the lists above may not be empty
 
-  function fetch(input, options = {}) {
+  // Most calls need neither a Request nor Headers. Making them would take longer than all the rest.
+  function fetch(input, init) {
     return new Promise((resolve, reject) => {
-      const request = new Request(input, options);
-      const { signal } = request;
-      signal.throwIfAborted();
-      const doing = `${request.method} ${request.url}`;
-      const lines = shared.head(doing, doing, [...request.headers]);
-      let id;
-      const start = (body) => {
-        queued.push(() =>
-          attempt(reject, () => {
-            if (signal.aborted) return;
-            id = check(doing, host.httpStart(lines, body));
-            requests.set(id, () =>
-              attempt(reject, () => resolve(readResponse(check(doing, host.httpWait(id)), request.url))),
-            );
-          }),
-        );
-        startQueued();
-      };
-      signal.addEventListener("abort", () => {
-        if (requests.delete(id)) host.httpCancel(id);
-        reject(signal.reason);
-        startQueued();
-      });
-      if (request.content instanceof Promise) request.content.then(start).catch(reject);
-      else start(request.content);
+      const request = input instanceof Request ? new Request(input, init) : undefined;
+      const options = request ?? init;
+      const signal = options?.signal;
+      if (signal?.aborted) throw signal.reason;
+      const url = request ? request.url : `${input}`;
+      const doing = normal(options?.method) + " " + url;
+      if (!host.isLine(doing)) throw new shared.HostError(doing, -5);
+      const { 0: body, 1: type } = request ? [contentOf(request), ""] : convert(init?.body);
+      const exchange = { url, doing, head: doing + headerLines(options?.headers, type), body, resolve, reject };
+      signal?.addEventListener("abort", () => cancel(exchange, signal.reason));
+      used = true;
+      if (!(body instanceof Promise)) return queued.push(exchange);
+      body.then((bytes) => {
+        exchange.body = bytes;
+        if (!signal?.aborted) queued.push(exchange);
+      }, reject);
     });
   }
 
-  function attempt(reject, call) {
+  // Returns headers as the host reads them. type is the default for Content-Type.
+  function headerLines(headers, type) {
+    let lines = "";
+    if (headers) {
+      eachHeader(headers, (name, value) => {
+        const key = headerName(name);
+        if (key === "content-type") type = "";
+        lines += "\n" + key + ": " + headerValue(value);
+      });
+    }
+    return type ? lines + "\ncontent-type: " + headerValue(type) : lines;
+  }
+
+  function cancel(exchange, reason) {
+    if (queued.includes(exchange)) queued.splice(queued.indexOf(exchange), 1);
+    if (open.delete(exchange.id)) host.httpCancel(exchange.id);
+    exchange.reject(reason);
+  }
+
+  // Passes on the host's answer to a request: a status, or an error.
+  function settle(exchange, answer) {
     try {
-      call();
+      exchange.resolve(readResponse(check(exchange.doing, answer), exchange.url));
     } catch (e) {
-      reject(e);
+      exchange.reject(e);
     }
   }
 
-  // Passes on the response to a request.
-  function settle(id) {
-    const call = requests.get(id);
-    requests.delete(id);
-    call();
-    startQueued();
-  }
-
+  // Starts as many requests as possible. Returns false if the host has refused one.
   function startQueued() {
-    while (queued.length && requests.size < mostRequests) queued.shift()();
+    while (queued.length && open.size < mostRequests) {
+      const exchange = queued.shift();
+      exchange.id = host.httpStart(exchange.head, exchange.body ?? "");
+      if (exchange.id < 0) {
+        settle(exchange, exchange.id);
+        return false;
+      }
+      open.set(exchange.id, exchange);
+    }
+    return true;
   }
 
-  function addTimer(every, call, ms, args) {
-    const wait = Math.max(every ? 1 : 0, Number(ms) || 0);
-    timers.push({ id: ++timerId, at: Date.now() + wait, call: () => call(...args), every: every ? wait : undefined });
+  // Waits for the next response or timer, and passes it on.
+  function wait() {
+    const next = timers.reduce((a, b) => (a && a.at <= b.at ? a : b), undefined);
+    const id = host.wait(next ? Math.max(0, next.at - Date.now()) : -1, Int32Array.from(open.keys()));
+    if (id) {
+      settle(open.get(id), host.httpWait(id));
+      open.delete(id);
+      return;
+    }
+    if (next.every) next.at = Date.now() + next.every;
+    else clear(next.id);
+    try {
+      next.call();
+    } catch (e) {
+      shared.failed(e);
+    }
+  }
+
+  function addTimer(every, call, ms, args, quiet) {
+    const after = Math.max(every ? 1 : 0, Number(ms) || 0);
+    used = true;
+    timers.push({ id: ++timerId, at: Date.now() + after, call: () => call(...args), every: every && after, quiet });
     return timerId;
   }
   const clear = (id) => {
@@ -289,28 +348,29 @@
 
   shared.loop = {
     reset() {
+      if (!used) return;
+      used = false;
       timers = [];
-      requests = new Map();
-      queued = [];
+      queued.length = 0;
+      open.clear();
     },
-    timers: () => timers.length,
-    // Waits for the next timer or response, and calls its function. Returns false if there is none.
+    // Adds a timer that nobody is expected to wait for.
+    limit: (call, ms) => addTimer(false, call, ms, [], true),
+    // Lets the script continue with a timer or response. Returns false if there is none to wait for.
     tick() {
-      if (!timers.length && !requests.size) return false;
-      if (!timers.length && requests.size === 1) {
-        settle(requests.keys().next().value); // that waits for the response, too
+      if (timers.length || open.size || queued.length > 1) {
+        if (startQueued()) wait();
         return true;
       }
-      const next = timers.reduce((a, b) => (a && a.at <= b.at ? a : b), undefined);
-      const id = host.wait(next ? Math.max(0, next.at - Date.now()) : -1, Int32Array.from(requests.keys()));
-      if (id) {
-        settle(id);
-        return true;
-      }
-      if (next.every) next.at = Date.now() + next.every;
-      else clear(next.id);
-      attempt(shared.failed, next.call);
-      return true;
+      const only = queued.pop(); // the host needs less for a request that it can wait for at once
+      if (only) settle(only, host.httpSend(only.head, only.body ?? ""));
+      return only !== undefined;
+    },
+    // Reports what the handler has not waited for. The host does that for open requests.
+    end() {
+      if (queued.length) host.log(4, `requests that were not sent, because nothing awaited them: ${queued.length}`);
+      const left = timers.length && timers.filter((t) => !t.quiet).length;
+      if (left) host.log(-4, `timers that ended with the message, because nothing awaited them: ${left}`);
     },
   };
 

@@ -44,7 +44,7 @@
       Object.defineProperty(this, "bytes", { value: b });
       return b;
     }
-    get text() { return host.text(this.bytes); }
+    get text() { return host.text(host.payload()); }
     json() {
       try {
         return parseJSON(this.text);
@@ -180,6 +180,20 @@
     outcome = 0;
   }
 
+  function fulfilled(value) {
+    pending = false;
+    try {
+      succeeded(value);
+    } catch (e) {
+      failed(e);
+    }
+  }
+
+  function rejected(e) {
+    pending = false;
+    failed(e);
+  }
+
   return {
     describe,
     begin(handler) {
@@ -190,15 +204,14 @@
       try {
         const value = handler(message);
         pending = typeof value?.then === "function";
-        const settled = (settle) => (value) => { pending = false; settle(value); };
-        if (pending) Promise.resolve(value).then(settled(succeeded)).catch(settled(failed));
+        if (pending) Promise.resolve(value).then(fulfilled, rejected);
         else succeeded(value);
       } catch (e) {
         failed(e);
       }
     },
     outcome() {
-      if (outcome !== undefined && loop.timers()) log.debug(`${loop.timers()} timers ended with the message: they were not awaited`);
+      if (outcome !== undefined) loop.end();
       return outcome;
     },
     unfinished: () => pending,

@@ -2,8 +2,10 @@
  * the custom section guesthand.script. It is evaluated once, when an instance starts. Then its default export is
  * called for each message.
  *
- * QuickJS is included in this file, because the runtime needs its internals: async functions that are waiting, and
- * the state of Math.random. */
+ * QuickJS is included in this file, because the runtime needs its internals: async functions that are waiting,
+ * reference counts, and the state of Math.random. */
+#include <ctype.h>
+#include <malloc.h>
 #include <poll.h>
 #include <stdbool.h>
 #include <stdint.h>
@@ -52,8 +54,12 @@ static const char *locate(const char *file, int *line) {
 
 static uint64_t random_seed(void); /* for Math.random */
 
-#include "quickjs.c"
+/* A value whose reference count is at least IMMORTAL is never freed, and its count stays as it is. See memory.c. */
+#define IMMORTAL (1 << 30)
+#define RETAIN(count) ((count) < IMMORTAL ? ++(count) : IMMORTAL)
+#define RELEASE(count) ((count) < IMMORTAL ? --(count) : IMMORTAL)
 
+#include "quickjs.c"
 
 #define IMPORT(name) __attribute__((import_module("guesthand_v1"), import_name(#name))) extern
 IMPORT(payload_size) int32_t gh_payload_size(void);
@@ -65,6 +71,7 @@ IMPORT(log_write) void gh_log_write(int32_t, const void *, size_t);
 IMPORT(remaining) int64_t gh_remaining(void);
 IMPORT(state_read) int32_t gh_state_read(void *, size_t);
 IMPORT(state_write) int32_t gh_state_write(const void *, size_t);
+IMPORT(http_send) int32_t gh_http_send(const void *, size_t, const void *, size_t);
 IMPORT(http_start) int32_t gh_http_start(const void *, size_t, const void *, size_t);
 IMPORT(http_wait) int32_t gh_http_wait(int32_t);
 IMPORT(http_header_read) int32_t gh_http_header_read(const void *, size_t, void *, size_t);
@@ -105,21 +112,9 @@ static JSRuntime *rt;
 static JSContext *ctx;
 static JSValue entry;   /* the object that guesthand.js returns */
 static JSValue handler; /* the script's default export */
-static bool starved;    /* an allocation has failed */
+static bool started;    /* the top level of the script has run */
 
-/* ---- Memory. Failed allocations are recorded, because the script may catch the exception. */
-
-static void *try_malloc(JSMallocState *s, size_t size) {
-	void *p = js_def_malloc(s, size);
-	starved |= !p;
-	return p;
-}
-static void *try_realloc(JSMallocState *s, void *old, size_t size) {
-	void *p = js_def_realloc(s, old, size);
-	starved |= !p && size;
-	return p;
-}
-static const JSMallocFunctions memory = {try_malloc, js_def_free, try_realloc, js_def_malloc_usable_size};
+#include "memory.c"
 
 /* ---- Arguments and results */
 
@@ -136,18 +131,15 @@ static bool take(bytes *b, JSValueConst v) {
 		b->at = (const uint8_t *)b->text;
 		return b->text != NULL;
 	}
-	size_t offset = 0, len = 0;
-	JSValue buffer = JS_GetTypedArrayBuffer(ctx, v, &offset, &len, NULL);
-	if (JS_IsException(buffer)) { /* not a view: either an ArrayBuffer, or a TypeError */
-		JS_FreeValue(ctx, JS_GetException(ctx));
+	JSClassID class = JS_GetClassID(v);
+	if (class < JS_CLASS_UINT8C_ARRAY || class > JS_CLASS_DATAVIEW) { /* either an ArrayBuffer, or a TypeError */
 		b->at = JS_GetArrayBuffer(ctx, &b->len, v);
 		return b->at != NULL || !JS_HasException(ctx);
 	}
-	size_t whole;
-	uint8_t *at = JS_GetArrayBuffer(ctx, &whole, buffer);
-	JS_FreeValue(ctx, buffer); /* v still holds it */
-	b->at = at ? at + offset : NULL;
-	b->len = len;
+	const JSTypedArray *view = JS_VALUE_GET_OBJ(v)->u.typed_array;
+	const JSArrayBuffer *buffer = view->buffer->u.array_buffer;
+	b->at = buffer->data + view->offset;
+	b->len = buffer->detached ? 0 : view->length;
 	return true;
 }
 
@@ -190,20 +182,36 @@ static int32_t read_state(const void *name, size_t len, void *dst, size_t size) 
 /* ---- The host object */
 
 enum {
+	IS_TOKEN, IS_LINE, HTTP_SEND,
 	PAYLOAD, TEXT, BYTES, ATTRIBUTE, RESULT_WRITE, ERROR_WRITE, LOG, REMAINING, STATE_READ, STATE_WRITE, HTTP_START,
 	HTTP_WAIT, HTTP_HEADER, HTTP_BODY, KV_GET, KV_PUT, KV_CREATE, KV_DELETE, MESSAGE_SEND, WAIT
 };
 
 static JSValue number_or_undefined(JSValue v) { return JS_VALUE_GET_TAG(v) == JS_TAG_INT ? JS_UNDEFINED : v; }
 
+/* These check the name and the value of a header. A regular expression takes as long as a small handler. */
+static bool is_token(const bytes *b) {
+	for (size_t i = 0; i < b->len; i++)
+		if (!isalnum(b->at[i]) && !(b->at[i] && strchr("-!#$%&'*+.^_`|~", b->at[i]))) return false;
+	return b->len > 0;
+}
+static bool is_line(const bytes *b) {
+	for (size_t i = 0; i < b->len; i++)
+		if (b->at[i] == '\n' || b->at[i] == '\r' || !b->at[i]) return false;
+	return true;
+}
+
 static JSValue call_with(int which, const bytes *a, const bytes *b, int64_t n) {
 	switch (which) {
+	case IS_TOKEN: return JS_NewBool(ctx, is_token(a));
+	case IS_LINE: return JS_NewBool(ctx, is_line(a));
 	case TEXT: return JS_NewStringLen(ctx, (const char *)a->at, a->len);
 	case BYTES: return JS_NewArrayBufferCopy(ctx, a->at, a->len);
 	case ATTRIBUTE: return number_or_undefined(read_sized(a, read_attribute));
 	case RESULT_WRITE: return JS_NewInt32(ctx, gh_result_write(a->at, a->len));
 	case ERROR_WRITE: return JS_NewInt32(ctx, gh_error_write(a->at, a->len));
 	case STATE_WRITE: return JS_NewInt32(ctx, gh_state_write(a->at, a->len));
+	case HTTP_SEND: return JS_NewInt32(ctx, gh_http_send(a->at, a->len, b->at, b->len));
 	case HTTP_START: return JS_NewInt32(ctx, gh_http_start(a->at, a->len, b->at, b->len));
 	case HTTP_HEADER: return number_or_undefined(read_sized(a, gh_http_header_read));
 	case KV_GET: return read_sized(a, gh_kv_get);
@@ -255,7 +263,7 @@ static JSValue call_host(JSContext *c, JSValueConst self, int argc, JSValueConst
 		return JS_UNDEFINED;
 	}
 	if (which == PAYLOAD || which == REMAINING || which == STATE_READ || which == HTTP_BODY) return call_plain(which, 0);
-	bool two = which == HTTP_START || which == KV_PUT || which == KV_CREATE || which == MESSAGE_SEND;
+	bool two = which == HTTP_SEND || which == HTTP_START || which == KV_PUT || which == KV_CREATE || which == MESSAGE_SEND;
 	if (!take(&a, argv[0])) return JS_EXCEPTION;
 	JSValue v = JS_EXCEPTION;
 	if ((!two || take(&b, argv[1])) && (argc < 3 || !JS_ToInt64(ctx, &n, argv[2]))) v = call_with(which, &a, &b, n);
@@ -268,6 +276,7 @@ static JSValue call_host(JSContext *c, JSValueConst self, int argc, JSValueConst
 
 #define HOST(name, length, which) JS_CFUNC_MAGIC_DEF(name, length, call_host, which)
 static const JSCFunctionListEntry host_functions[] = {
+	HOST("isToken", 1, IS_TOKEN), HOST("isLine", 1, IS_LINE), HOST("httpSend", 2, HTTP_SEND),
 	HOST("payload", 0, PAYLOAD), HOST("text", 1, TEXT), HOST("bytes", 1, BYTES), HOST("attribute", 1, ATTRIBUTE),
 	HOST("resultWrite", 1, RESULT_WRITE), HOST("errorWrite", 1, ERROR_WRITE), HOST("log", 2, LOG),
 	HOST("remaining", 0, REMAINING), HOST("stateRead", 0, STATE_READ), HOST("stateWrite", 1, STATE_WRITE),
@@ -284,7 +293,6 @@ static const JSCFunctionListEntry host_functions[] = {
 /* If an instance reads the clock or random numbers from WASI while it starts, the host cannot copy it for other
  * messages. But the top level of a script runs once, as in Node, and may share the time and what Math.random returns.
  * So they come from other sources then. crypto still asks the host. */
-static bool started;
 
 static size_t start_attribute(const char *name, char *text, size_t size) {
 	int32_t n = gh_attribute_read(name, strlen(name), text, size - 1);
@@ -464,12 +472,9 @@ __attribute__((constructor)) static void start(void) {
 	JS_AddIntrinsicWeakRef(ctx);
 	load_sdk();
 	load_script();
+	if (!settle_memory()) die_of_exception();
 	waiting_at_start = waiting();
 	started = true;
-	/* A collection writes to every object. Without this one, each message in a fresh instance would need its
-	 * own. */
-	JS_RunGC(rt);
-	JS_SetGCThreshold(rt, rt->malloc_state.malloc_size * 3 / 2 + (4 << 20));
 }
 
 /* ---- A message */

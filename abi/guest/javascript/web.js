@@ -97,7 +97,7 @@
     }
     static timeout(ms) {
       const signal = new AbortSignal();
-      setTimeout(
+      shared.loop.limit(
         () => abort(signal, new DOMException("The operation was aborted due to timeout", "TimeoutError")),
         ms,
       );

@@ -1,0 +1,129 @@
+/* Memory for QuickJS. runtime.c includes this file.
+ *
+ * An instance needs its own copy of each page that a message writes, and the host restores that page afterwards. So
+ * a message should write few pages: its new values lie close together, and the values of the start are only read. */
+
+/* quickjs.c forbids these. */
+#undef malloc
+#undef realloc
+#undef free
+
+/* ---- Allocation. The first small blocks after the start come from the nursery, all others from malloc, which would
+ * spread them over the gaps between older blocks. */
+
+enum { GRAIN = 8, LARGEST = 2048 }; /* the step between sizes of blocks in the nursery, and the last size */
+
+/* Each block has its size in the four bytes before it. A size includes those bytes. */
+static _Alignas(GRAIN) uint8_t nursery[256 << 10];
+static size_t nursery_used = GRAIN;
+static void *nursery_freed[LARGEST / GRAIN + 1]; /* a list for each size */
+
+static bool starved; /* an allocation has failed. The script may have caught the exception. */
+
+static bool in_nursery(const void *p) { return (uintptr_t)p - (uintptr_t)nursery < sizeof nursery; }
+
+static size_t block_size(const void *p) {
+	return in_nursery(p) ? ((const uint32_t *)p)[-1] - sizeof(uint32_t) : malloc_usable_size((void *)p);
+}
+
+static void *nursery_take(size_t size) {
+	if (!started || size > LARGEST - sizeof(uint32_t)) return NULL;
+	size = (size + sizeof(uint32_t) + GRAIN - 1) / GRAIN * GRAIN;
+	void *p = nursery_freed[size / GRAIN];
+	if (p) {
+		nursery_freed[size / GRAIN] = *(void **)p;
+	} else if (nursery_used + size <= sizeof nursery) {
+		p = nursery + nursery_used;
+		((uint32_t *)p)[-1] = size;
+		nursery_used += size;
+	}
+	return p;
+}
+
+/* malloc_size decides when QuickJS collects garbage. */
+static void *block_new(JSMallocState *s, size_t size) {
+	void *p = nursery_take(size);
+	if (!p) p = malloc(size);
+	if (p) s->malloc_size += block_size(p);
+	else starved = true;
+	return p;
+}
+
+static void block_free(JSMallocState *s, void *p) {
+	if (!p) return;
+	s->malloc_size -= block_size(p);
+	if (!in_nursery(p)) return free(p);
+	void **list = &nursery_freed[((uint32_t *)p)[-1] / GRAIN];
+	*(void **)p = *list;
+	*list = p;
+}
+
+static void *block_resize(JSMallocState *s, void *old, size_t size) {
+	if (!size) {
+		block_free(s, old);
+		return NULL;
+	}
+	if (!old) return block_new(s, size);
+	size_t had = block_size(old);
+	if (!in_nursery(old)) {
+		void *p = realloc(old, size);
+		if (p) s->malloc_size += block_size(p) - had;
+		else starved = true;
+		return p;
+	}
+	if (size <= had) return old;
+	void *p = block_new(s, size);
+	if (!p) return NULL;
+	memcpy(p, old, had);
+	block_free(s, old);
+	return p;
+}
+
+static const JSMallocFunctions memory = {block_new, block_free, block_resize, block_size};
+
+/* ---- The end of the start */
+
+/* QuickJS creates a built-in function when it is first used. Each message would do that again. */
+static bool create_builtins(void) {
+	struct list_head *el;
+	list_for_each(el, &rt->gc_obj_list) {
+		JSGCObjectHeader *header = list_entry(el, JSGCObjectHeader, link);
+		if (header->gc_obj_type != JS_GC_OBJ_TYPE_JS_OBJECT) continue;
+		JSObject *o = (JSObject *)header;
+		for (int i = 0; i < o->shape->prop_count; i++) {
+			JSShapeProperty *p = &get_shape_prop(o->shape)[i];
+			if ((p->flags & JS_PROP_TMASK) != JS_PROP_AUTOINIT) continue;
+			if (js_autoinit_get_id(&o->prop[i]) != JS_AUTOINIT_ID_PROP) continue;
+			if (JS_AutoInitProperty(ctx, o, p->atom, &o->prop[i], p)) return false;
+		}
+	}
+	return true;
+}
+
+/* Makes the objects and names that exist now immortal, so that using them does not write to them. Scripts can still
+ * change them. */
+static void make_immortal(void) {
+	const int count = IMMORTAL + IMMORTAL / 2; /* the collector lowers counts for a moment */
+	struct list_head *el;
+	list_for_each(el, &rt->gc_obj_list) {
+		JSGCObjectHeader *header = list_entry(el, JSGCObjectHeader, link);
+		/* QuickJS changes a shape in place if it has only one owner. */
+		if (header->gc_obj_type != JS_GC_OBJ_TYPE_SHAPE || header->ref_count > 1) header->ref_count = count;
+	}
+	for (int i = 1; i < rt->atom_size; i++)
+		if (!atom_is_free(rt->atom_array[i])) rt->atom_array[i]->header.ref_count = count;
+}
+
+/* Prepares the memory for messages. Returns false if there is an exception. */
+static bool settle_memory(void) {
+	JS_RunGC(rt); /* it writes to every object, so messages should seldom need it */
+	JS_SetGCThreshold(rt, SIZE_MAX);
+	if (!create_builtins()) return false;
+	/* If these tables were almost full, each message would enlarge them. */
+	enum { ROOM = 256 };
+	if (2 * (rt->shape_hash_count + ROOM) > rt->shape_hash_size) resize_shape_hash(rt, rt->shape_hash_bits + 1);
+	if (rt->atom_count + ROOM > rt->atom_count_resize) JS_ResizeAtomHash(rt, rt->atom_hash_size * 2);
+	make_immortal();
+	JS_SetGCThreshold(rt, rt->malloc_state.malloc_size * 5 / 4 + (4 << 20));
+	return true;
+}
