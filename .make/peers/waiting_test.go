@@ -29,7 +29,7 @@ const (
 
 // jsPost is the JavaScript handler that posts its payload.
 const jsPost = `export default async function (message) {
-  const r = await fetch(guesthand.config("url"), { method: "POST", body: message.payload });
+  const r = await fetch(guesthand.config("url"), { method: "POST", body: message.bytes });
   if (!r.ok) throw new Error("status " + r.status);
 }`
 
