@@ -66,12 +66,11 @@ func ask[T any](ctx context.Context, question func(context.Context) (T, error)) 
 		try, end := context.WithTimeout(ctx, max(firstAsk, time.Since(began)/4))
 		answer, err = question(try)
 		end()
-		var refused *jetstream.APIError
 		switch {
 		case err == nil || ctx.Err() != nil:
 			return answer, err
 		case errors.Is(err, context.DeadlineExceeded):
-		case errors.As(err, &refused) && refused.ErrorCode == codeUnavailable, isAPIError(err, codeUnavailable):
+		case unavailable(err):
 			if pause(ctx, firstAsk/4) != nil {
 				return answer, err
 			}
@@ -79,6 +78,17 @@ func ask[T any](ctx context.Context, question func(context.Context) (T, error)) 
 			return answer, err
 		}
 	}
+}
+
+func unavailable(err error) bool {
+	var refused *jetstream.APIError
+	return errors.As(err, &refused) && refused.ErrorCode == codeUnavailable || isAPIError(err, codeUnavailable)
+}
+
+// failingOver reports whether an error can come from a node that has just failed: there is no connection or no leader.
+func failingOver(err error) bool {
+	return unavailable(err) || errors.Is(err, nats.ErrNoResponders) || errors.Is(err, nats.ErrReconnectBufExceeded) ||
+		errors.Is(err, errAway) || errors.Is(err, errSevered)
 }
 
 // stream asks for a stream and its state.

@@ -3,9 +3,11 @@ package natsdriver_test
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -224,6 +226,43 @@ func TestOneQueueIsAway(t *testing.T) {
 		})
 		settle(t, q, ack(receive(t, q, 1)[0]))
 	}
+}
+
+// On a cluster, a tally is removed only after the leader has confirmed the acknowledgement of its own message.
+func TestEachAckWithTallyIsConfirmed(t *testing.T) {
+	t.Parallel()
+	n := natstest.StartCluster(t, 3).Nodes[0]
+	q := openQueue(t, openURL(t, natsdriver.Options{URL: n.URL}), drivers.QueueOptions{})
+	send(t, q, jobs(3)...)
+	for _, d := range receive(t, q, 3) {
+		settle(t, q, requeue(d, drivers.Tally{Failures: 1}))
+	}
+	ds := receive(t, q, 3)
+	nc, _ := client(t, n.Server)
+	acks, err := nc.SubscribeSync("$JS.ACK.>")
+	if err = errors.Join(err, nc.Flush()); err != nil {
+		t.Fatal(err)
+	}
+	queuetest.SettleAll(t, q, drivers.Ack, ds...)
+	for range ds {
+		if m, err := acks.NextMsg(queuetest.Patience); err != nil || m.Reply == "" {
+			t.Fatalf("%+v, %v", m, err)
+		}
+	}
+}
+
+// A host starts although it loses its node at that moment.
+func TestNodeDiesWhileOpening(t *testing.T) {
+	t.Parallel()
+	n := natstest.StartCluster(t, 3).Nodes[0]
+	d := openURL(t, natsdriver.Options{URL: n.URL})
+	send(t, openQueue(t, d, drivers.QueueOptions{SendOnly: true}), jobs(1)...)
+	n.Kill()
+	eventually(t, "a lost connection", func() bool { return d.Ping(t.Context()) != nil })
+	var restarting sync.WaitGroup
+	defer restarting.Wait()
+	restarting.Go(n.Restart)
+	receive(t, openQueue(t, d, drivers.QueueOptions{}), 1)
 }
 
 // When the leader of a queue dies, a settlement succeeds as soon as there is a new one, and messages arrive again.

@@ -84,7 +84,7 @@ func (d *Driver) newQueue(ctx context.Context, o drivers.QueueOptions) (*queue, 
 			return nil, err
 		}
 	}
-	err = q.setup(ctx)
+	err = q.setupPatiently(ctx)
 	q.anchor = q.n.anchor()
 	if q.mayWait(ctx, err) {
 		q.log.Warn("the nodes of this queue do not answer, waiting for them", slog.Any("error", err))
@@ -100,12 +100,23 @@ func (d *Driver) newQueue(ctx context.Context, o drivers.QueueOptions) (*queue, 
 	return q, nil
 }
 
+// setupPatiently repeats setup for as long as a cluster needs to replace a node that has just failed.
+func (q *queue) setupPatiently(ctx context.Context) error {
+	for began := time.Now(); ; {
+		q.info.Findings = nil
+		err := q.setup(ctx)
+		if !q.d.cluster || !failingOver(err) || time.Since(began) > askWait || pause(ctx, firstAsk/4) != nil {
+			return err
+		}
+	}
+}
+
 // mayWait reports whether a queue can be used although it could not be read. On a cluster, the nodes of one queue may
 // be away while others work. A host starts then too, and Receive sets the consumer up later. This needs a known subject,
 // and no journal.
 func (q *queue) mayWait(ctx context.Context, err error) bool {
-	return errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil && q.mayConfigure() && q.n.subject != "" &&
-		q.session == nil && q.d.cluster
+	away := errors.Is(err, context.DeadlineExceeded) || failingOver(err)
+	return away && ctx.Err() == nil && q.mayConfigure() && q.n.subject != "" && q.session == nil && q.d.cluster
 }
 
 // Info implements drivers.Queue.

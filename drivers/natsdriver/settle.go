@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -171,7 +172,10 @@ func (q *queue) carryOut(ctx context.Context, t *token, s *drivers.Settlement) e
 // harmless. The result has an error for each message that failed, or is nil.
 func (q *queue) ack(ctx context.Context, ts []*token) map[*token]error {
 	failed := map[*token]error(nil)
-	if q.ackGroup(ctx, ts) != nil {
+	// Between the nodes of a cluster, a part of a group can get lost unnoticed. These messages run again, and must
+	// still have their tallies then.
+	needsProof := q.d.cluster && slices.ContainsFunc(ts, func(t *token) bool { return t.rev > 0 })
+	if needsProof || q.ackGroup(ctx, ts) != nil {
 		failed = q.ackEach(ctx, ts)
 	}
 	proven := ts
