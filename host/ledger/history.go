@@ -98,7 +98,10 @@ type counts struct {
 
 func (c *counts) add(o *counts) {
 	if c.Outcomes == nil {
-		c.Outcomes, c.Took = map[string]int{}, map[int]int{}
+		c.Outcomes = map[string]int{}
+	}
+	if c.Took == nil { // also if the file has a period in which messages ended without a run
+		c.Took = map[int]int{}
 	}
 	for word, n := range o.Outcomes {
 		c.Outcomes[word] += n
