@@ -175,6 +175,7 @@ func (w *witness) judgeEnd(id, payload string, runs []witnessed, letters []drive
 // not counted.
 func (w *witness) judgeCounts(id string, runs []witnessed) (stalls, repeated int) {
 	var failed *witnessed // the last failure
+	overtaken := false    // the last start had older counts than the one before
 	last := witnessed{at: w.began}
 	for _, r := range runs {
 		if r.event == "failure" {
@@ -183,10 +184,18 @@ func (w *witness) judgeCounts(id string, runs []witnessed) (stalls, repeated int
 		if r.event != "start" {
 			continue
 		}
-		if (r.failures < last.failures || r.stalls < last.stalls) && !w.mayHaveTwin(id) {
-			w.complain(id, "counts went back from %d failures and %d stalls to %d and %d", last.failures, last.stalls, r.failures,
-				r.stalls)
+		if r.failures < last.failures || r.stalls < last.stalls {
+			// In a fault two hosts can hold a message, and the older delivery can start later. If the stored counts
+			// went back, the next run shows it too.
+			if (overtaken || !w.excused(id, last.at, r.at)) && !w.mayHaveTwin(id) {
+				w.complain(id, "counts went back from %d failures and %d stalls to %d and %d", last.failures, last.stalls,
+					r.failures, r.stalls)
+			}
+			overtaken = true
+			repeated++
+			continue
 		}
+		overtaken = false
 		if r.stalls > last.stalls {
 			stalls += r.stalls - last.stalls
 			if !w.excused(id, last.at, r.at) {

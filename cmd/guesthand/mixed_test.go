@@ -112,7 +112,9 @@ func TestMixedQueue(t *testing.T) {
 		if n, err = strconv.Atoi(v); err != nil {
 			t.Fatal(err)
 		}
-		most = time.Second // on an idle machine
+	}
+	if n >= 100_000 { // make soak, on an idle machine
+		most = time.Second
 	}
 	s := newSite(t, fmt.Sprintf(mixedConfig, everyBroker["embedded"].start(t)))
 	plugins := filepath.Join(s.dir, "plugins")

@@ -204,7 +204,8 @@ func TestClassicStalls(t *testing.T) {
 func TestConsumerTimeout(t *testing.T) {
 	t.Parallel()
 	n := tuned.get(t)
-	q := openQueue(t, opened(t, n.URL, rabbitdriver.Options{}), drivers.QueueOptions{})
+	// From 3.12 on, quorum queues that the driver creates have their own, long timeout.
+	q := openQueue(t, opened(t, n.URL, rabbitdriver.Options{}), drivers.QueueOptions{Names: map[string]string{"type": "classic"}})
 	send(t, q, drivers.Message{ID: "m", Job: "job"})
 	d := take(t, q, 1)
 	eventually(t, func() error {
