@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"math"
 	"net/http"
 	"slices"
@@ -29,7 +30,20 @@ func pooled(b *awshttp.BuildableClient) *http.Client {
 	t := b.GetTransport()
 	t.MaxIdleConnsPerHost = 4 * parallel
 	t.MaxIdleConns = max(t.MaxIdleConns, 4*parallel)
-	return &http.Client{Transport: t, CheckRedirect: noRedirect}
+	return &http.Client{Transport: plainBodies{t}, CheckRedirect: noRedirect}
+}
+
+// plainBodies hides the method WriteTo of the SDK's request bodies. The SDK closes a body when the answer begins, and
+// from then on WriteTo returns io.EOF as an error. On a busy machine, net/http may look for the body's end only after
+// that. It then closes the connection in the middle of the answer, and received messages stay away for their lease.
+type plainBodies struct{ *http.Transport }
+
+func (t plainBodies) RoundTrip(r *http.Request) (*http.Response, error) {
+	plain := *r
+	if r.Body != nil {
+		plain.Body = struct{ io.ReadCloser }{r.Body}
+	}
+	return t.Transport.RoundTrip(&plain)
 }
 
 func noRedirect(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
