@@ -14,7 +14,7 @@ WASI        := GOOS=wasip1 GOARCH=wasm
 # The folders with sources for WASI, testdata included, which ./... leaves out.
 WASI_DIRS = $(shell git ls-files -co --exclude-standard '*.go' | xargs grep -l '^//go:build wasip1' | xargs -r -n1 dirname | sort -u | sed 's,^,./,')
 
-.PHONY: help run build plugins guests test test-long race check cover bench soak soak-cluster soak-failover release clean
+.PHONY: help run build plugins guests test test-long test-page race check cover bench soak soak-cluster soak-failover release clean
 .PHONY: check-format check-vet check-wasi check-static check-tidy check-build check-guests check-tree
 
 help: ## list the targets
@@ -38,6 +38,11 @@ test: ## run all tests, real brokers included; the last lines say what was skipp
 test-long: ## run short soaks: handlers and brokers with kills, a NATS cluster with faults, then 20,000 messages of mixed jobs
 	@.make/soak 2m 0 20000
 	@$(MAKE) --no-print-directory soak-cluster T=2m
+
+test-page: ## check the dashboard with axe-core from npm: in three widths, light and dark
+	@dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; eval "$$(.make/brokers)"; \
+		npm install --silent --no-audit --no-fund --prefix "$$dir" axe-core@4; \
+		GUESTHAND_TEST_AXE=$$dir/node_modules/axe-core/axe.min.js go test -count=1 -run '^TestPageOfBadInput$$' -v ./cmd/guesthand
 
 race: ## run all tests under the race detector (needs a C compiler)
 	@command -v "$$(go env CC)" >/dev/null || { echo "make race: the race detector needs cgo, and there is no C compiler ($$(go env CC)) here" >&2; exit 1; }

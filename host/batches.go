@@ -1,21 +1,22 @@
 package host
 
 import (
+	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
+	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/causes"
 	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/logkey"
 )
 
 // Selection names dead letters of a queue. Entries and Cause are alternatives; without both, all are selected.
@@ -52,6 +53,7 @@ const (
 // letter that arrives later does not belong to it.
 type Batch struct {
 	ID     string     `json:"id"`
+	Worker string     `json:"worker"` // the host that carries it out
 	Verb   Verb       `json:"verb"`
 	Queue  string     `json:"queue"`
 	Cause  string     `json:"cause"`
@@ -63,7 +65,7 @@ type Batch struct {
 	Done   int        `json:"done"`    // replayed or dropped so far, including letters that were already gone
 	First  string     `json:"message"` // the id of the first message
 	Error  string     `json:"error"`   // why it stopped
-	// These are what became of the replayed messages. Left have not ended on this host.
+	// These are what became of the replayed messages, on all hosts. Left are not known to have ended.
 	Succeeded int `json:"succeeded"`
 	Died      int `json:"died"` // again
 	Other     int `json:"other"`
@@ -75,20 +77,26 @@ const maxBatches = 20
 
 // batches are the batches of a host. The zero value is ready to use.
 type batches struct {
-	counting atomic.Int64 // messages in left; while there are none, ended needs no lock
-	running  sync.WaitGroup
+	running sync.WaitGroup
 
 	mu     sync.Mutex
 	closed bool
-	number int
-	all    []*batch          // oldest first
-	left   map[string]*batch // replayed messages that have not ended, by id
+	all    []*batch  // oldest first
+	active time.Time // when a batch last made progress or was looked at
 }
 
 type batch struct {
 	Batch
-	letters []drivers.DeadLetter // only ID and Entry
+	letters []chosenLetter
+	origins []ledger.Origin // of the causes that it replays
 	stop    context.CancelFunc
+	left    map[replayKey]int // how many of its replayed messages have not ended; ids may repeat
+}
+
+// chosenLetter is a dead letter without its content.
+type chosenLetter struct {
+	entry  string
+	replay replayKey // of its next replay
 }
 
 // StartBatch implements Service.
@@ -96,18 +104,22 @@ func (o *Operations) StartBatch(ctx context.Context, verb Verb, s Selection, wai
 	if verb != Replay && verb != Drop {
 		return Batch{}, fmt.Errorf("%w: %q is not a verb; there are replay and drop", drivers.ErrInvalid, verb)
 	}
+	if s.Limit < 0 || s.Entries != nil && len(s.Entries) == 0 {
+		return Batch{}, fmt.Errorf("%w: limit is negative or entries is empty; leave them out to select all", drivers.ErrInvalid)
+	}
 	d, err := o.Dead(ctx, s.Queue)
 	if err != nil {
 		return Batch{}, err
 	}
-	b := &batch{Batch: Batch{Verb: verb, Queue: s.Queue, Cause: s.Cause, State: BatchWaits}}
+	b := &batch{Batch: Batch{ID: strings.ToLower(rand.Text()[:10]), Worker: o.brokers.options.Worker, Verb: verb,
+		Queue: s.Queue, Cause: s.Cause, State: BatchWaits}, left: map[replayKey]int{}}
 	if err := o.choose(ctx, d, b, s); err != nil {
 		return Batch{}, err
 	}
 	if len(b.letters) == 0 {
 		return Batch{}, fmt.Errorf("queue %s has no such dead letters: %w", s.Queue, drivers.ErrNotFound)
 	}
-	b.Begins, b.Total, b.First = time.Now().Add(wait).UTC(), len(b.letters), b.letters[0].ID
+	b.Begins, b.Total = time.Now().Add(wait).UTC(), len(b.letters)
 	running, stop := context.WithCancel(context.WithoutCancel(ctx))
 	b.stop = stop
 	started, err := o.batches.add(b)
@@ -117,7 +129,9 @@ func (o *Operations) StartBatch(ctx context.Context, verb Verb, s Selection, wai
 	}
 	o.batches.running.Go(func() {
 		defer stop()
+		o.keepOrigins(b.origins)
 		o.carryOut(running, d, b)
+		o.shareOrigins(running, b.origins)
 	})
 	return started, nil
 }
@@ -125,11 +139,12 @@ func (o *Operations) StartBatch(ctx context.Context, verb Verb, s Selection, wai
 // choose adds the selected dead letters to a batch, without their content.
 func (o *Operations) choose(ctx context.Context, d drivers.DeadLetters, b *batch, s Selection) error {
 	add := func(l drivers.DeadLetter) {
-		b.letters = append(b.letters, drivers.DeadLetter{ID: l.ID, Entry: l.Entry})
+		b.First = cmp.Or(b.First, l.ID)
+		b.letters = append(b.letters, chosenLetter{l.Entry, keyOfReplay(s.Queue, l.ID, l.Replays+1)})
 	}
 	for _, entry := range s.Entries {
-		letters, err := d.GetDead(ctx, entry)
-		if err != nil && !errors.Is(err, drivers.ErrNotFound) {
+		letters, err := getEntry(ctx, d, entry)
+		if err != nil {
 			return err
 		}
 		for _, l := range letters {
@@ -140,10 +155,12 @@ func (o *Operations) choose(ctx context.Context, d drivers.DeadLetters, b *batch
 		return nil
 	}
 	groups := o.newGroups()
-	_, err := readDead(ctx, d, "", func(l drivers.DeadLetter) bool {
-		cause := groups.Add(l)
-		mine := s.Customer == "" || groups.Customer != nil && groups.Customer(l) == s.Customer
-		if mine && (s.Cause == "" || cause == s.Cause) {
+	err := readDead(ctx, d, "", func(l drivers.DeadLetter) bool {
+		if s.Cause != "" && causes.Of(l) != s.Cause {
+			return true
+		}
+		groups.Add(l)
+		if s.Customer == "" || groups.Customer != nil && groups.Customer(l) == s.Customer {
 			add(l)
 		}
 		return s.Limit == 0 || len(b.letters) < s.Limit
@@ -152,43 +169,74 @@ func (o *Operations) choose(ctx context.Context, d drivers.DeadLetters, b *batch
 		return err
 	}
 	list := groups.List()
-	if s.Cause != "" {
-		list = slices.DeleteFunc(list, func(c causes.Cause) bool { return c.ID != s.Cause })
-		for _, c := range list {
-			b.Job, b.Text = c.Job, c.Text
-		}
+	if s.Cause != "" && len(list) > 0 {
+		b.Job, b.Text = list[0].Job, list[0].Text
 	}
 	if b.Verb != Replay {
 		return nil
 	}
-	return o.keepOrigins(ctx, list)
-}
-
-// originLasts is how long after a replay new dead letters of the same cause belong to the same problem.
-const originLasts = 24 * time.Hour
-
-// keepOrigins records when causes began, because a replay gives their dead letters new times.
-func (o *Operations) keepOrigins(ctx context.Context, list []causes.Cause) error {
-	err := o.addOrigins(ctx, list)
-	for _, c := range list {
-		o.ledger.Replayed(ledger.Origin{Cause: c.ID, Began: c.First, Digest: c.Digest, Replayed: time.Now()})
+	err = o.addOrigins(ctx, list)
+	for _, c := range list[:min(len(list), overviewCauses)] {
+		if c.ID != "" {
+			b.origins = append(b.origins, ledger.Origin{Cause: c.ID, Began: c.First, Digest: c.Digest, Replayed: time.Now()})
+		}
 	}
 	return err
+}
+
+// getEntry returns the dead letter with this entry, or none. Unlike GetDead, it does not take the entry for an id.
+func getEntry(ctx context.Context, d drivers.DeadLetters, entry string) ([]drivers.DeadLetter, error) {
+	letters, err := d.GetDead(ctx, entry)
+	if err != nil && !errors.Is(err, drivers.ErrNotFound) {
+		return nil, err
+	}
+	return slices.DeleteFunc(letters, func(l drivers.DeadLetter) bool { return l.Entry != entry }), nil
+}
+
+// keepOrigins records when causes began, because a replay gives their dead letters new times.
+func (o *Operations) keepOrigins(origins []ledger.Origin) {
+	for _, origin := range origins {
+		o.ledger.Replayed(origin)
+	}
+}
+
+// shareOrigins lets the other hosts keep the origins too.
+func (o *Operations) shareOrigins(ctx context.Context, origins []ledger.Origin) {
+	if len(origins) == 0 || o.worker == nil {
+		return
+	}
+	if _, errs := o.ask(ctx, question{Origins: origins}); errs != nil {
+		o.worker.Logger.Debug("could not tell other hosts when causes began", logkey.Error, errors.Join(errs...))
+	}
 }
 
 // addOrigins sets when causes really began, if their dead letters were replayed since.
 func (o *Operations) addOrigins(ctx context.Context, list []causes.Cause) error {
 	origins, err := o.ledger.Origins(ctx)
-	for i, c := range list {
-		if was, ok := origins[c.ID]; ok && was.Began.Before(c.First) && c.First.Sub(was.Replayed) < originLasts {
-			list[i].First, list[i].Digest = was.Began, was.Digest
-		}
+	for i := range list {
+		addOrigin(&list[i], origins)
 	}
 	return err
 }
 
+// addOrigin does nothing if all letters are from new messages since the replay: then the cause has come back.
+func addOrigin(c *causes.Cause, origins map[string]ledger.Origin) {
+	was, ok := origins[c.ID]
+	if ok && was.Began.Before(c.First) && (c.Replayed || c.First.Before(was.Replayed)) {
+		c.First, c.Digest = was.Began, was.Digest
+	}
+}
+
 // Batches implements Service.
-func (o *Operations) Batches(context.Context) ([]Batch, error) { return o.batches.list(), nil }
+func (o *Operations) Batches(ctx context.Context) ([]Batch, error) {
+	others, err := gather[Batch](ctx, o, question{Batches: true})
+	return newestFirst(append(o.batches.list(), others.Items...)), err
+}
+
+func newestFirst(all []Batch) []Batch {
+	slices.SortStableFunc(all, func(a, b Batch) int { return b.Begins.Compare(a.Begins) })
+	return all
+}
 
 // BatchLetters calls f for each dead letter of a batch that is still there.
 func (o *Operations) BatchLetters(ctx context.Context, id string, f func(drivers.DeadLetter) error) error {
@@ -201,8 +249,8 @@ func (o *Operations) BatchLetters(ctx context.Context, id string, f func(drivers
 		return err
 	}
 	for _, l := range b.letters {
-		letters, err := d.GetDead(ctx, l.Entry)
-		if err != nil && !errors.Is(err, drivers.ErrNotFound) {
+		letters, err := getEntry(ctx, d, l.entry)
+		if err != nil {
 			return err
 		}
 		for _, l := range letters {
@@ -215,13 +263,27 @@ func (o *Operations) BatchLetters(ctx context.Context, id string, f func(drivers
 }
 
 // StopBatch implements Service.
-func (o *Operations) StopBatch(_ context.Context, id string) error {
-	b := o.batches.find(id)
-	if b == nil {
-		return fmt.Errorf("batch %s: %w", id, drivers.ErrNotFound)
+func (o *Operations) StopBatch(ctx context.Context, id string) error {
+	if o.batches.stop(id) {
+		return nil
 	}
-	b.stop()
-	return nil
+	found, err := gather[bool](ctx, o, question{StopBatch: id})
+	switch {
+	case err != nil || slices.Contains(found.Items, true):
+		return err
+	case len(found.Silent) > 0:
+		return fmt.Errorf("batch %s may not have stopped: no answer from %s", id, strings.Join(found.Silent, ", "))
+	}
+	return fmt.Errorf("batch %s: %w", id, drivers.ErrNotFound)
+}
+
+// stop stops a batch, and reports whether this host has it.
+func (s *batches) stop(id string) bool {
+	b := s.find(id)
+	if b != nil {
+		b.stop()
+	}
+	return b != nil
 }
 
 // find returns a batch, or nil. Its id, queue, letters and stop never change.
@@ -239,6 +301,9 @@ func (s *batches) find(id string) *batch {
 // batchWorkers is how many dead letters of a batch are changed at the same time.
 const batchWorkers = 4
 
+// changeBudget is how long the broker may take to replay or drop one letter.
+const changeBudget = 20 * time.Second
+
 // carryOut waits until the batch begins, and then changes its letters until ctx ends or one cannot be changed.
 func (o *Operations) carryOut(ctx context.Context, d drivers.DeadLetters, b *batch) {
 	select {
@@ -247,7 +312,7 @@ func (o *Operations) carryOut(ctx context.Context, d drivers.DeadLetters, b *bat
 		o.batches.end(b, nil)
 		return
 	}
-	o.batches.begin(b, o.worker != nil)
+	o.batches.begin(b)
 	change := d.DropDead
 	if b.Verb == Replay {
 		change = d.ReplayDead
@@ -259,19 +324,19 @@ func (o *Operations) carryOut(ctx context.Context, d drivers.DeadLetters, b *bat
 			break
 		}
 		changing.Go(func() error {
-			err := change(ctx, l.Entry)
-			gone := errors.Is(err, drivers.ErrNotFound)
-			if err != nil && !gone {
-				return err
+			if b.Verb == Replay && o.worker != nil {
+				o.batches.expect(b, l.replay) // first, because the message may end before change returns
 			}
-			o.batches.changed(b, l.ID, gone)
-			return nil
+			// If a stop cut a replay short, the message might be sent and its letter stay.
+			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), changeBudget)
+			defer cancel()
+			return o.batches.changed(b, l.replay, change(ctx, l.entry))
 		})
 	}
 	o.batches.end(b, changing.Wait())
 }
 
-// add gives a batch its id. It forgets the oldest one that has ended.
+// add adds a batch. It forgets the oldest one that has ended.
 func (s *batches) add(b *batch) (Batch, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -283,62 +348,52 @@ func (s *batches) add(b *batch) (Batch, error) {
 		if old < 0 {
 			return Batch{}, fmt.Errorf("%w: %d batches are running already", drivers.ErrInvalid, maxBatches)
 		}
-		s.forget(s.all[old])
 		s.all = slices.Delete(s.all, old, old+1)
 	}
-	s.number++
-	b.ID = strconv.FormatInt(b.Begins.Unix(), 36) + strconv.Itoa(s.number)
 	s.all = append(s.all, b)
 	return b.Batch, nil
 }
 
-// begin marks a batch as running. With count, it will count how the replayed messages end.
-func (s *batches) begin(b *batch, count bool) {
+func (s *batches) begin(b *batch) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	b.State = BatchRuns
-	if !count || b.Verb != Replay {
-		return
-	}
-	if s.left == nil {
-		s.left = map[string]*batch{}
-	}
-	for _, l := range b.letters {
-		s.remove(l.ID)
-		s.left[l.ID] = b
-		b.Left++
-		s.counting.Add(1)
-	}
 }
 
-// remove stops waiting for the end of a message, and returns its batch, or nil if there is none. The caller holds the lock.
-func (s *batches) remove(id string) *batch {
-	b := s.left[id]
-	if b != nil {
-		delete(s.left, id)
-		b.Left--
-		s.counting.Add(-1)
-	}
-	return b
-}
-
-// forget stops waiting for the messages of a batch. The caller holds the lock.
-func (s *batches) forget(b *batch) {
-	for _, l := range b.letters {
-		if s.left[l.ID] == b {
-			s.remove(l.ID)
-		}
-	}
-}
-
-// changed counts a letter that was replayed or dropped, or was gone already.
-func (s *batches) changed(b *batch, id string, gone bool) {
+// expect makes a batch wait for the end of a message.
+func (s *batches) expect(b *batch, key replayKey) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	b.Done++
-	if gone {
-		s.remove(id)
+	b.left[key]++
+	b.Left++
+	s.active = time.Now()
+}
+
+// remove stops waiting for the end of a message, and reports whether the batch did. The caller holds the lock.
+func (b *batch) remove(key replayKey) bool {
+	if b.left[key] == 0 {
+		return false
 	}
+	b.Left--
+	b.left[key]--
+	if b.left[key] == 0 {
+		delete(b.left, key)
+	}
+	return true
+}
+
+// changed takes the result of replaying or dropping a letter. It returns the error, unless the letter was gone already.
+func (s *batches) changed(b *batch, key replayKey, err error) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err != nil {
+		b.remove(key)
+		if !errors.Is(err, drivers.ErrNotFound) {
+			return err
+		}
+	}
+	b.Done++
+	return nil
 }
 
 func (s *batches) end(b *batch, err error) {
@@ -349,35 +404,43 @@ func (s *batches) end(b *batch, err error) {
 		return
 	}
 	b.State = BatchStopped
-	s.forget(b) // it is not known which messages will run
-	if err != nil && !errors.Is(err, context.Canceled) {
+	if err != nil {
 		b.Error = err.Error()
 	}
 }
 
-// ended notes how a message ended on this host.
-func (s *batches) ended(id, outcome, settlement string) {
-	if s.counting.Load() == 0 {
-		return
-	}
+// ended counts how replayed messages ended.
+func (s *batches) ended(ends ...replayEnd) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	b := s.remove(id)
-	switch {
-	case b == nil:
-	case settlement == ledger.DeadLettered:
-		b.Died++
-	case outcome == abi.Success.String():
-		b.Succeeded++
-	default:
-		b.Other++
+	for _, end := range ends {
+		i := slices.IndexFunc(s.all, func(b *batch) bool { return b.remove(end.Key) })
+		switch {
+		case i < 0:
+			continue
+		case end.Died:
+			s.all[i].Died++
+		case end.Succeeded:
+			s.all[i].Succeeded++
+		default:
+			s.all[i].Other++
+		}
+		s.active = time.Now()
 	}
+}
+
+// awaited reports whether it is worth asking other hosts for results. Some never come, for example if a host died.
+func (s *batches) awaited() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return time.Since(s.active) < time.Minute && slices.ContainsFunc(s.all, func(b *batch) bool { return b.Left > 0 })
 }
 
 // list returns the batches, newest first.
 func (s *batches) list() []Batch {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.active = time.Now()
 	all := make([]Batch, len(s.all))
 	for i, b := range s.all {
 		all[len(all)-1-i] = b.Batch

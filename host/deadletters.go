@@ -2,6 +2,7 @@ package host
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"sync"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/causes"
+	"github.com/guesthand/guesthand/host/logkey"
 )
 
 // Dead letters are read in groups of deadChunk, or of up to mostDead while a group has less than smallDead bytes.
@@ -19,18 +21,17 @@ const (
 	smallDead = 64 << 10
 )
 
-// readDead calls f for each dead letter after an entry, oldest first, as long as f returns true. It reports whether it
-// reached the end.
-func readDead(ctx context.Context, d drivers.DeadLetters, after string, f func(drivers.DeadLetter) bool) (bool, error) {
+// readDead calls f for each dead letter after an entry, oldest first, as long as f returns true.
+func readDead(ctx context.Context, d drivers.DeadLetters, after string, f func(drivers.DeadLetter) bool) error {
 	for n := deadChunk; ; {
 		letters, err := d.ListDead(ctx, after, n)
 		if err != nil || len(letters) == 0 {
-			return err == nil, err
+			return err
 		}
 		size := 0
 		for _, l := range letters {
 			if !f(l) {
-				return false, nil
+				return nil
 			}
 			size += len(l.Payload)
 		}
@@ -55,7 +56,7 @@ func (o *Operations) Causes(ctx context.Context, queue string) ([]causes.Cause, 
 			return nil, err
 		}
 		g := o.newGroups()
-		if _, err := readDead(ctx, d, "", func(l drivers.DeadLetter) bool { g.Add(l); return true }); err != nil {
+		if err := readDead(ctx, d, "", func(l drivers.DeadLetter) bool { g.Add(l); return true }); err != nil {
 			return nil, err
 		}
 		all = append(all, g.List()...)
@@ -67,82 +68,104 @@ func (o *Operations) newGroups() *causes.Groups {
 	return &causes.Groups{Customer: causes.CustomerAt(o.config().Customer)}
 }
 
-// deadIndex knows the causes of a queue's dead letters. There may be 100,000 of them, so it reads them in steps. It
-// reads each only once, as long as none is removed.
+// deadIndex knows the causes of a queue's dead letters. There may be 100,000 of them, so it reads each only once, as
+// long as none is removed.
 type deadIndex struct {
 	operations *Operations
 	queue      string
-
-	list atomic.Pointer[[]causes.Cause] // as of caught; nil until all letters were read once
+	known      atomic.Pointer[knownCauses]
 
 	mu      sync.Mutex
 	groups  *causes.Groups // of the letters up to after
 	after   string         // the entry that was read last
-	caught  time.Time      // when the end was last reached; zero while all letters are read again
-	resting time.Time      // no step before this time, unless the caller wants all letters
+	resting time.Time      // until then, a few removed letters are no reason to read all again
+}
+
+// knownCauses are the causes of the letters that were read so far.
+type knownCauses struct {
+	causes   []causes.Cause
+	letters  int
+	complete bool  // there were no more letters
+	err      error // why the rest could not be read
 }
 
 const (
-	// indexStep is how long one step reads. Then the index rests indexRest times as long, so that an open page takes
-	// little of the broker's time. While it reads all letters again, it rests for a shorter time.
-	indexStep  = 200 * time.Millisecond
-	indexRest  = 20
-	indexAgain = 4
+	// indexStep is after how many new letters the index shows what it has found so far.
+	indexStep = 2000
+	// After reading all letters again, the index rests indexRest times as long, so that an open page costs little while
+	// old letters expire. It can save up rest for indexBurst of reading.
+	indexRest  = 100
+	indexBurst = time.Minute
 )
 
-// causes returns the causes of all dead letters. At the time counted there were count letters. Without all, they may be
-// out of date, and are missing until all letters were read once.
-func (x *deadIndex) causes(ctx context.Context, count int, counted time.Time, all bool) ([]causes.Cause, error) {
-	var err error
-	if all {
-		x.mu.Lock()
-		err = x.read(ctx, count, counted, func() bool { return true })
-		x.mu.Unlock()
-	} else if x.mu.TryLock() {
-		if began := time.Now(); began.After(x.resting) {
-			err = x.read(ctx, count, counted, func() bool { return time.Since(began) < indexStep })
-			x.resting = time.Now().Add(x.rest() * time.Since(began))
+func newDeadIndex(o *Operations, queue string) *deadIndex {
+	x := &deadIndex{operations: o, queue: queue, groups: o.newGroups()}
+	x.known.Store(&knownCauses{})
+	return x
+}
+
+// refreshDead updates the indexes for overviews, which also show the errors.
+func (h *Host) refreshDead(ctx context.Context) {
+	queues, _ := h.brokerStates(ctx)
+	if err := h.indexDead(ctx, queues, false); err != nil {
+		h.log.Debug("could not read all dead letters for the overview", logkey.Error, err)
+	}
+}
+
+// indexDead updates the indexes of these queues. Without exact, they may still count some letters that are gone.
+func (h *Host) indexDead(ctx context.Context, queues []QueueStatus, exact bool) (err error) {
+	for _, q := range queues {
+		if q.Error == "" && h.worker.QueueInfo(q.Queue).Caps.BrowseDead {
+			err = errors.Join(err, h.dead[q.Queue].update(ctx, q.Dead, exact))
 		}
-		x.mu.Unlock()
 	}
-	if list := x.list.Load(); list != nil {
-		return *list, err
-	}
-	return nil, err
+	return err
 }
 
-func (x *deadIndex) rest() time.Duration {
-	switch {
-	case x.list.Load() == nil: // a person may be waiting
-		return 0
-	case x.caught.IsZero():
-		return indexAgain
+// update reads the new letters, and all of them again if some were removed. A moment ago there were count letters.
+func (x *deadIndex) update(ctx context.Context, count int, exact bool) error {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if count == 0 && x.groups.Len() == 0 {
+		return nil
 	}
-	return indexRest
+	err := x.read(ctx, count)
+	if err == nil && count < x.groups.Len() && (exact || count < x.groups.Len()/2 || time.Now().After(x.resting)) {
+		err = x.readAgain(ctx)
+	}
+	if ctx.Err() == nil {
+		x.known.Store(&knownCauses{causes: x.groups.List(), letters: x.groups.Len(), complete: err == nil, err: err})
+	}
+	return err
 }
 
-// read reads further letters as long as more returns true. If some were removed since the end was reached, it starts
-// again with the oldest.
-func (x *deadIndex) read(ctx context.Context, count int, counted time.Time, more func() bool) error {
+// readAgain starts again with the oldest letter, if the broker has fewer letters than the index.
+func (x *deadIndex) readAgain(ctx context.Context) error {
+	n, err := x.operations.count(ctx, x.queue)
+	if err != nil || n.Dead >= x.groups.Len() {
+		return err
+	}
+	began := time.Now()
+	x.groups, x.after = x.operations.newGroups(), ""
+	err = x.read(ctx, n.Dead)
+	saved := min(time.Since(x.resting), indexRest*indexBurst)
+	x.resting = time.Now().Add(indexRest*time.Since(began) - saved)
+	return err
+}
+
+// read reads to the end of about count letters.
+func (x *deadIndex) read(ctx context.Context, count int) error {
 	d, err := x.operations.Dead(ctx, x.queue)
 	if err != nil {
 		return err
 	}
-	if x.groups == nil || !x.caught.IsZero() && counted.After(x.caught) && count < x.groups.Len() {
-		x.groups, x.after, x.caught = x.operations.newGroups(), "", time.Time{}
-	}
-	before := x.groups.Len()
-	end, err := readDead(ctx, d, x.after, func(l drivers.DeadLetter) bool {
+	return readDead(ctx, d, x.after, func(l drivers.DeadLetter) bool {
 		x.groups.Add(l)
 		x.after = l.Entry
-		return more()
+		n := x.groups.Len()
+		if n >= x.known.Load().letters+indexStep && n < count {
+			x.known.Store(&knownCauses{causes: x.groups.List(), letters: n})
+		}
+		return true
 	})
-	if !end {
-		return err
-	}
-	if x.caught.IsZero() || x.groups.Len() > before {
-		x.list.Store(new(x.groups.List()))
-	}
-	x.caught = time.Now()
-	return nil
 }

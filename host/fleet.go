@@ -52,6 +52,16 @@ type question struct {
 	// Last asks for the last run of each message with these ids, without results that are larger than MaxResult.
 	Last      []string `json:"last,omitempty"`
 	MaxResult int      `json:"max_result,omitempty"`
+	// Problems asks for a report that also has the host's problems and batches.
+	Problems  bool                  `json:"problems,omitempty"`
+	History   *ledger.HistoryFilter `json:"history,omitempty"`
+	Calls     *ledger.Filter        `json:"calls,omitempty"`
+	Batches   bool                  `json:"batches,omitempty"`
+	StopBatch string                `json:"stop_batch,omitempty"`
+	// Replayed asks how replayed messages ended. It says how many ends of each replayLog the asking host has read.
+	Replayed map[string]int `json:"replayed,omitzero"`
+	// Origins are for the ledgers of the other hosts.
+	Origins []ledger.Origin `json:"origins,omitempty"`
 	// Now is the time of the asking host.
 	Now time.Time `json:"now"`
 }
@@ -63,6 +73,22 @@ func (h *Host) answer(ctx context.Context, text json.RawMessage) (any, error) {
 		return nil, err
 	}
 	switch {
+	case q.Problems:
+		return h.fullReport(ctx), nil
+	case q.History != nil:
+		own, err := h.history(ctx, *q.History)
+		return []History{own}, err
+	case q.Calls != nil:
+		return h.calls(ctx, *q.Calls, h.worker.Holds(q.Calls.Queue, q.Calls.ID))
+	case q.Batches:
+		return h.batches.list(), nil
+	case q.StopBatch != "":
+		return []bool{h.batches.stop(q.StopBatch)}, nil
+	case q.Replayed != nil:
+		return []replayNews{h.replayed.after(q.Replayed)}, nil
+	case q.Origins != nil:
+		h.keepOrigins(q.Origins)
+		return []any{}, nil
 	case q.Report:
 		return h.report(), nil
 	case q.Runs != nil, q.Waiting != nil, q.Last != nil:

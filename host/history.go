@@ -3,29 +3,56 @@ package host
 import (
 	"context"
 	"slices"
-	"time"
 
 	"github.com/guesthand/guesthand/host/ledger"
 )
 
-// History is how runs ended on this host over time. Periods without runs are left out.
+// History is how runs ended over time, oldest first. Periods without runs are left out.
 type History struct {
-	Items    []ledger.Period  `json:"items"`    // oldest first
+	Gathered[ledger.Period]
 	Versions []ledger.Version `json:"versions"` // modules that began to serve in this time
 }
 
-// History returns what ended since a time, by ledger.Minute or ledger.Hour. An empty queue or job selects all.
-func (h *Host) History(ctx context.Context, step time.Duration, queue, job string, since time.Time) (History, error) {
-	if h.ledger == nil {
+// History adds up the histories of all hosts.
+func (h *Host) History(ctx context.Context, f ledger.HistoryFilter) (History, error) {
+	others, err := gather[History](ctx, h.Operations, question{History: &f})
+	if err != nil {
+		return History{}, err
+	}
+	if h.ledger == nil && len(others.Items) == 0 {
 		return History{}, ErrNoLedger
 	}
-	all := History{Items: []ledger.Period{}, Versions: []ledger.Version{}}
-	periods, err := h.ledger.History(ctx, step, queue, job, since)
+	own, err := h.history(ctx, f)
 	if err != nil {
-		return all, err
+		return History{}, err
 	}
-	versions, err := h.ledger.Versions(ctx, job)
-	all.Items = append(all.Items, periods...)
-	all.Versions = append(all.Versions, slices.DeleteFunc(versions, func(v ledger.Version) bool { return v.Loaded.Before(since) })...)
-	return all, err
+	sums, versions := ledger.Periods{}, []ledger.Version{}
+	for _, one := range append(others.Items, own) {
+		for _, p := range one.Items {
+			sums.Add(p)
+		}
+		versions = append(versions, one.Versions...)
+	}
+	periods := sums.List()
+	for i := range periods {
+		periods[i].Took = nil // only needed for adding
+	}
+	// A version is listed once, with the time of the first host that loaded it.
+	slices.SortStableFunc(versions, func(a, b ledger.Version) int { return a.Loaded.Compare(b.Loaded) })
+	serving := map[string]string{}
+	versions = slices.DeleteFunc(versions, func(v ledger.Version) bool {
+		known := serving[v.Job] == v.Digest
+		serving[v.Job] = v.Digest
+		return known || v.Loaded.Before(f.Since)
+	})
+	return History{Gathered[ledger.Period]{periods, others.Silent}, versions}, nil
+}
+
+// history returns the history of this host, with the versions of all times.
+func (h *Host) history(ctx context.Context, f ledger.HistoryFilter) (own History, err error) {
+	if own.Items, err = h.ledger.History(ctx, f); err != nil {
+		return own, err
+	}
+	own.Versions, err = h.ledger.Versions(ctx, f.Job)
+	return own, err
 }

@@ -64,7 +64,11 @@ type Host struct {
 	tracer    *tracing.Tracer // nil if nothing is traced
 	states    stateCache
 	dead      map[string]*deadIndex // by queue
-	latest    problemCache          // for overviews
+	indexing  *refresher            // updates dead
+	surveyed  atomic.Pointer[survey]
+	surveys   *refresher // updates surveyed
+	refused   sync.Map   // by job, the time.Time at which its newest module was refused
+	replayed  replayLog
 	// stopping is true once Run drains.
 	stopping atomic.Bool
 }
@@ -88,12 +92,14 @@ func New(ctx context.Context, o Options) (*Host, error) {
 		o.Logger = slog.Default()
 	}
 	h := &Host{log: o.Logger, name: WorkerName(), version: o.Version, started: time.Now(), followers: map[string]*follower{},
-		limits: map[string]*limit.Limiter{}, metrics: metrics.New(o.Version), dead: map[string]*deadIndex{}}
+		limits: map[string]*limit.Limiter{}, metrics: metrics.New(o.Version), dead: map[string]*deadIndex{},
+		indexing: newRefresher(), surveys: newRefresher(), replayed: replayLog{id: rand.Text()}}
+	h.surveyed.Store(&survey{})
 	h.current.Store(o.Config)
 	brokers := NewBrokers(o.Config, drivers.OpenOptions{Worker: h.name, Logger: o.Logger, LockWait: o.LockWait}, drivers.QueueOptions{})
 	h.Operations = &Operations{config: h.Config, brokers: brokers}
 	for name := range o.Config.Queues {
-		h.dead[name] = &deadIndex{operations: h.Operations, queue: name}
+		h.dead[name] = newDeadIndex(h.Operations, name)
 	}
 	h.fleets = newFleets(o.Config, brokers, fleet.Options{ID: rand.Text(), Name: h.name, Logger: h.log,
 		Entry: func() any { return h.status() }, Answer: h.answer}, h.sharedChanged)
@@ -251,6 +257,9 @@ func (h *Host) Run(ctx context.Context) error {
 		watching.Go(func() { l.Run(watchCtx) })
 	}
 	watching.Go(func() { h.watchEnds(watchCtx) })
+	watching.Go(func() { h.watchReplays(watchCtx) })
+	watching.Go(func() { h.surveys.run(watchCtx, surveyEvery, h.refreshSurvey) })
+	watching.Go(func() { h.indexing.run(watchCtx, time.Second, h.refreshDead) })
 	h.awaitHandlers(ctx)
 	h.log.Info("ready", logkey.Worker, h.name, "queues", len(h.Config().Queues), "handlers", len(h.plugins.Handlers()))
 	watching.Go(func() { h.runSchedules(ctx) })
@@ -306,9 +315,12 @@ func (h *Host) Close(ctx context.Context) error {
 }
 
 // messageEnded is called for each message that has ended here.
-func (h *Host) messageEnded(id, outcome, settlement string) {
-	h.batches.ended(id, outcome, settlement)
-	h.ends.tell(id)
+func (h *Host) messageEnded(queue string, d *drivers.Delivery, outcome, settlement string) {
+	if end, ok := replayEndOf(queue, d, outcome, settlement); ok {
+		h.batches.ended(end)
+		h.replayed.add(end)
+	}
+	h.ends.tell(d.ID)
 }
 
 // pluginChanged is called for each version of a plug-in that took over, was refused or was removed.
@@ -320,8 +332,10 @@ func (h *Host) pluginChanged(c plugindir.Change) {
 		h.ledger.Loaded(ledger.Version{Job: c.Job, Digest: c.Digest, Loaded: time.Now()})
 	case plugindir.Refused:
 		h.metrics.Reloaded(c.Job, false)
+		h.refused.Store(c.Job, time.Now().UTC())
 		ev.Error = c.Err.Error()
 	case plugindir.Removed:
+		h.refused.Delete(c.Job)
 		ev.Reason = "removed"
 	}
 	if c.Kind == plugindir.Loaded && c.Old == "" { // the first version is not a reload

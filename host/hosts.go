@@ -4,15 +4,18 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/fleet"
 	"github.com/guesthand/guesthand/host/metrics"
 	"github.com/guesthand/guesthand/host/plugindir"
+	"github.com/guesthand/guesthand/host/worker"
 )
 
 // HostStatus is one line of `guesthand hosts`.
@@ -43,6 +46,10 @@ type hostReport struct {
 	HostStatus
 	Now      time.Time         `json:"now"`
 	Sections map[string]string `json:"sections"` // hashes of the settings
+	// Only fullReport sets these.
+	Problems []Problem                 `json:"problems,omitempty"`
+	Batches  []Batch                   `json:"batches,omitempty"`
+	Failures map[string]worker.Failure `json:"failures,omitempty"` // the latest one of each job
 
 	behind, ahead time.Duration // how far its clock is wrong at least
 }
@@ -78,29 +85,39 @@ func (o *Operations) Hosts(ctx context.Context) (Gathered[HostStatus], error) { 
 
 // hosts asks the other hosts. own has the report of this one, if it is one.
 func (o *Operations) hosts(ctx context.Context, own ...hostReport) (list Gathered[HostStatus], err error) {
-	answers, errs := o.ask(ctx, question{Report: true})
-	for _, err := range errs {
-		list.Silent = append(list.Silent, err.Error())
-	}
-	all := own
-	for _, a := range answers {
-		r, err := reportOf(a)
-		if err != nil {
-			return list, fmt.Errorf("the answer of host %s: %w", a.Name, err)
-		}
+	all, err := o.reports(ctx, question{Report: true}, own...)
+	list.Silent = all.Silent
+	for _, r := range all.Items {
+		list.Items = append(list.Items, r.HostStatus)
 		if r.Silent {
 			list.Silent = append(list.Silent, r.Worker)
 		}
-		all = append(all, r)
 	}
-	compareHosts(all)
-	for _, r := range all {
-		list.Items = append(list.Items, r.HostStatus)
+	return list, err
+}
+
+// reports asks the other hosts for their reports, and compares them. Silent has only the brokers whose hosts could not
+// be asked.
+func (o *Operations) reports(ctx context.Context, q question, own ...hostReport) (all Gathered[hostReport], err error) {
+	answers, errs := o.ask(ctx, q)
+	for _, err := range errs {
+		if !errors.Is(err, drivers.ErrUnsupported) {
+			all.Silent = append(all.Silent, err.Error())
+		}
 	}
-	slices.SortFunc(list.Items, func(a, b HostStatus) int {
+	all.Items = own
+	for _, a := range answers {
+		r, err := reportOf(a)
+		if err != nil {
+			return all, fmt.Errorf("the answer of host %s: %w", a.Name, err)
+		}
+		all.Items = append(all.Items, r)
+	}
+	compareHosts(all.Items)
+	slices.SortFunc(all.Items, func(a, b hostReport) int {
 		return cmp.Or(cmp.Compare(a.Worker, b.Worker), a.Started.Compare(b.Started))
 	})
-	return list, nil
+	return all, nil
 }
 
 func reportOf(a fleet.Answer) (r hostReport, err error) {

@@ -1,6 +1,7 @@
 package host
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -15,7 +16,7 @@ import (
 	"github.com/guesthand/guesthand/host/plugindir"
 )
 
-// Overview is the state of a host: what the page shows first.
+// Overview is what the page shows first. What it says about other hosts is a few seconds old.
 type Overview struct {
 	Version  string            `json:"version"`
 	Worker   string            `json:"worker"`
@@ -24,7 +25,8 @@ type Overview struct {
 	Unready  []string          `json:"unready"` // why it should get no work; empty if it is ready
 	Queues   []QueueOverview   `json:"queues"`
 	Handlers []HandlerOverview `json:"handlers"`
-	// Problems are the most urgent ones, of ProblemCount in all. The first overviews after the start may lack dead letters.
+	Hosts    []HostOverview    `json:"hosts"`
+	// Problems are the most urgent ones, of ProblemCount in all.
 	Problems     []Problem `json:"problems"`
 	ProblemCount int       `json:"problem_count"`
 	Batches      []Batch   `json:"batches"` // newest first
@@ -32,17 +34,44 @@ type Overview struct {
 	LedgerDropped int64 `json:"ledger_dropped"`
 }
 
-// overviewProblems is the most problems in an overview, because pages get one each second.
-const overviewProblems = 50
+// An overview has at most overviewCauses causes of dead letters, and overviewOthers problems of each other kind, because
+// pages get one each second.
+const (
+	overviewCauses = 50
+	overviewOthers = 10
+)
 
-// QueueOverview is a queue with what this host ran of it since its start.
-type QueueOverview struct {
-	QueueStatus
-	Running int              `json:"running"` // runs in progress on this host
-	Jobs    []metrics.Totals `json:"jobs"`
+func mostUrgent(all []Problem) []Problem {
+	seen := map[ProblemKind]int{}
+	return slices.DeleteFunc(all, func(p Problem) bool {
+		seen[p.Kind]++
+		return seen[p.Kind] > overviewCauses || p.Kind != DeadLetter && seen[p.Kind] > overviewOthers
+	})
 }
 
-// HandlerOverview is a handler with its most recent failed run.
+// QueueOverview is a queue with what the hosts run of it.
+type QueueOverview struct {
+	QueueStatus
+	Running int              `json:"running"` // runs in progress on all hosts
+	Ended   int64            `json:"ended"`   // attempts on all hosts since they started
+	Rate    float64          `json:"rate"`    // attempts a second on all hosts, in the last seconds
+	Jobs    []metrics.Totals `json:"jobs"`    // on this host since its start
+}
+
+// HostOverview is the short form of a HostStatus.
+type HostOverview struct {
+	Worker  string    `json:"worker"`
+	Version string    `json:"version"`
+	Address string    `json:"address"`
+	Started time.Time `json:"started"`
+	Running int       `json:"running"`
+	Unready []string  `json:"unready"`
+	Silent  bool      `json:"silent"`
+	Differs []string  `json:"differs"`
+}
+
+// HandlerOverview is a handler with its most recent failed run on any host. If only other hosts have the handler,
+// its state is absent.
 type HandlerOverview struct {
 	plugindir.Status
 	LastError   string    `json:"last_error"`
@@ -93,11 +122,11 @@ type stateCache struct {
 	away   map[string]error // brokers that did not answer
 }
 
-// at returns when the brokers were last asked.
-func (s *stateCache) at() time.Time {
+// expire makes the next caller ask the brokers.
+func (s *stateCache) expire() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.asked
+	s.asked = time.Time{}
 }
 
 const (
@@ -134,50 +163,64 @@ func (h *Host) brokerStates(ctx context.Context) (queues []QueueStatus, away map
 // Overview returns how everything stands now. Brokers are asked at most every two seconds, however many callers
 // there are.
 func (h *Host) Overview(ctx context.Context) Overview {
+	var reading sync.WaitGroup
+	reading.Go(h.surveys.want)
+	reading.Go(h.indexing.want)
 	queues, away := h.brokerStates(ctx)
+	reading.Wait()
+	all := h.surveyed.Load()
 	o := Overview{Version: h.version, Worker: h.name, Started: h.started.UTC(), Now: time.Now().UTC(),
-		Unready: h.unready(away), Queues: []QueueOverview{}, Handlers: []HandlerOverview{},
-		Batches: h.batches.list(), LedgerDropped: scraped{h}.LedgerDropped()}
-	o.addProblems(ctx, h, queues)
-	if o.Unready == nil {
-		o.Unready = []string{}
+		Unready: append([]string{}, h.unready(away)...), Queues: []QueueOverview{}, Handlers: []HandlerOverview{},
+		Hosts: []HostOverview{}, Batches: h.batches.list(), LedgerDropped: scraped{h}.LedgerDropped()}
+	problems := h.problems(queues, away, all)
+	o.Problems, o.ProblemCount = mostUrgent(problems), len(problems)
+	if err := h.addBeginnings(ctx, o.Problems); err != nil {
+		h.log.Debug("could not read when problems began", logkey.Error, err)
 	}
 	for _, s := range queues {
-		q := h.worker.QueueMetrics(s.Queue)
-		o.Queues = append(o.Queues, QueueOverview{QueueStatus: s, Running: q.Running(), Jobs: q.Totals()})
+		m := h.worker.QueueMetrics(s.Queue)
+		own := HostQueue{Jobs: m.Totals()}
+		o.Queues = append(o.Queues, QueueOverview{QueueStatus: s, Running: m.Running(), Ended: own.ended(),
+			Rate: all.rates[s.Queue], Jobs: own.Jobs})
 	}
 	for _, s := range h.plugins.Status() {
-		v := HandlerOverview{Status: s}
-		if f, ok := h.worker.LastFailure(s.Job); ok {
-			v.LastError, v.LastErrorAt = f.Text, f.At.UTC()
-		}
-		o.Handlers = append(o.Handlers, v)
+		f, _ := h.worker.LastFailure(s.Job)
+		o.Handlers = append(o.Handlers, HandlerOverview{Status: s, LastError: f.Text, LastErrorAt: f.At.UTC()})
 	}
+	for _, r := range all.Items {
+		o.Hosts = append(o.Hosts, HostOverview{Worker: r.Worker, Version: r.Version, Address: r.Address,
+			Started: r.here(r.Started), Running: r.Running, Unready: append([]string{}, r.Unready...), Silent: r.Silent,
+			Differs: r.Differs})
+		if !r.is(h.name, h.started) {
+			o.add(&r)
+		}
+	}
+	o.Batches = newestFirst(o.Batches)[:min(len(o.Batches), maxBatches)]
 	return o
 }
 
-// problemCache keeps the problems as long as the answers of the brokers on which they are based.
-type problemCache struct {
-	mu   sync.Mutex
-	asOf time.Time
-	list []Problem
-}
-
-func (o *Overview) addProblems(ctx context.Context, h *Host, queues []QueueStatus) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stateBudget)
-	defer cancel()
-	c := &h.latest
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if at := h.states.at(); at != c.asOf {
-		list, err := h.problems(ctx, queues, false)
-		if err != nil {
-			h.log.Debug("could not read all dead letters for the overview", logkey.Error, err)
-		}
-		c.asOf, c.list = at, list
+// add adds what another host reported.
+func (o *Overview) add(r *hostReport) {
+	for i := range o.Queues {
+		q := r.queue(o.Queues[i].Queue)
+		o.Queues[i].Running += q.Running
+		o.Queues[i].Ended += q.ended()
 	}
-	o.ProblemCount = len(c.list)
-	o.Problems = append([]Problem{}, c.list[:min(len(c.list), overviewProblems)]...)
+	for job, digest := range r.Handlers {
+		i, found := slices.BinarySearchFunc(o.Handlers, job, func(h HandlerOverview, job string) int { return cmp.Compare(h.Job, job) })
+		if !found {
+			s := plugindir.Status{Job: job, State: plugindir.Absent, Digest: digest}
+			o.Handlers = slices.Insert(o.Handlers, i, HandlerOverview{Status: s})
+		}
+		f := r.Failures[job]
+		if r.here(f.At).After(o.Handlers[i].LastErrorAt) {
+			o.Handlers[i].LastError, o.Handlers[i].LastErrorAt = f.Text, r.here(f.At)
+		}
+	}
+	for _, b := range r.Batches {
+		b.Begins = r.here(b.Begins)
+		o.Batches = append(o.Batches, b)
+	}
 }
 
 // Setup returns the settings in force of queues and handlers.

@@ -3,9 +3,9 @@ package host
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/guesthand/guesthand/host/causes"
@@ -20,19 +20,21 @@ type ProblemKind string
 // The kinds of problems.
 const (
 	NoHost     ProblemKind = "no-host"    // no host runs on the data directory
+	HostAway   ProblemKind = "host"       // another host does not answer
 	BrokerAway ProblemKind = "broker"     // a broker does not answer
 	Broken     ProblemKind = "handler"    // the newest module of a job cannot be used
 	NoHandler  ProblemKind = "no-handler" // messages wait for a job that has no handler
+	Failing    ProblemKind = "failing"    // all recent runs of a job failed, and their messages wait for a retry
 	DeadLetter ProblemKind = "dead"       // dead letters with one cause
 	Paused     ProblemKind = "paused"     // a person paused a queue or job, without an end
 )
 
-// Problem is something that a person should look at. Count is how many messages it concerns, and First is when it
-// began.
+// Problem is something that a person should look at. Count is how many messages or runs it concerns, and First is
+// when it began.
 type Problem struct {
 	Kind ProblemKind `json:"kind"`
-	// Worker is the host that has the problem; "" if it is at the broker, so that all hosts report it.
-	Worker string `json:"worker,omitempty"`
+	// Workers are the hosts that have the problem; none if it is at the broker.
+	Workers []string `json:"workers,omitempty"`
 	causes.Cause
 	// Loaded is when the version Digest began to serve on this host; zero if that is not known.
 	Loaded time.Time `json:"loaded"`
@@ -40,7 +42,7 @@ type Problem struct {
 
 // problem returns a problem that is not about dead letters.
 func problem(kind ProblemKind, queue, job, text string, since time.Time) Problem {
-	return Problem{Kind: kind, Cause: causes.Cause{ID: causes.ID(queue, job, string(kind)), Queue: queue, Job: job,
+	return Problem{Kind: kind, Cause: causes.Cause{ID: causes.ID(queue, job, string(kind)+text), Queue: queue, Job: job,
 		Text: text, First: since, Customers: []causes.Customer{}}}
 }
 
@@ -51,7 +53,7 @@ func (o *Operations) Problems(ctx context.Context) ([]Problem, error) {
 		return nil, err
 	}
 	all := []Problem{problem(NoHost, "", "", "no host is running on "+o.config().Data, time.Time{})}
-	all = append(all, queueProblems(queues)...)
+	all = slices.Concat(all, queueProblems(queues, nil), o.survey(ctx).problems())
 	for _, q := range queues {
 		if q.Dead == 0 {
 			continue
@@ -62,42 +64,87 @@ func (o *Operations) Problems(ctx context.Context) ([]Problem, error) {
 		}
 		all = append(all, deadProblems(list)...)
 	}
-	return all, nil
+	return byUrgency(all), nil
 }
 
 // Problems implements Service.
 func (h *Host) Problems(ctx context.Context) ([]Problem, error) {
-	queues, _ := h.brokerStates(ctx)
-	return h.problems(ctx, queues, true)
-}
-
-// problems returns the problems of a host whose queues have these counts. Without all, some dead letters may be missing.
-func (h *Host) problems(ctx context.Context, queues []QueueStatus, all bool) ([]Problem, error) {
-	list := append(queueProblems(queues), h.handlerProblems()...)
-	var errs []error
-	for _, q := range queues {
-		dead, err := h.deadProblems(ctx, q, all)
-		list = append(list, dead...)
-		errs = append(errs, err)
+	others := h.survey(ctx)
+	h.states.expire()
+	queues, away := h.brokerStates(ctx)
+	if err := h.indexDead(ctx, queues, true); err != nil {
+		return nil, err
 	}
-	errs = append(errs, h.addLoaded(ctx, list))
-	urgency := map[ProblemKind]int{BrokerAway: 2, Paused: -1}
-	slices.SortStableFunc(list, func(a, b Problem) int { return cmp.Or(urgency[b.Kind]-urgency[a.Kind], b.Count-a.Count) })
-	return list, errors.Join(errs...)
+	list := h.problems(queues, away, others)
+	return list, h.addBeginnings(ctx, list)
 }
 
-// queueProblems lists the brokers that do not answer, and pauses without an end.
-func queueProblems(queues []QueueStatus) (all []Problem) {
-	away := map[string]bool{}
+// problems returns the problems of all hosts, and the causes of the dead letters that were read so far.
+func (h *Host) problems(queues []QueueStatus, away map[string]error, others *survey) []Problem {
+	list := slices.Concat(queueProblems(queues, away), h.ownProblems(away), others.problems())
 	for _, q := range queues {
-		if q.Error != "" && !away[q.Broker] {
-			away[q.Broker] = true
+		list = append(list, h.deadProblems(q)...)
+	}
+	return byUrgency(list)
+}
+
+// byUrgency sorts problems. If several hosts have the same problem, it is listed once.
+func byUrgency(all []Problem) []Problem {
+	list, places := make([]Problem, 0, len(all)), map[string]int{}
+	for _, p := range all {
+		i, twice := places[p.ID]
+		if !twice || p.Workers == nil {
+			places[p.ID] = len(list)
+			list = append(list, p)
+			continue
+		}
+		same := &list[i]
+		same.Workers = slices.Sorted(slices.Values(slices.Concat(same.Workers, p.Workers)))
+		same.Count += p.Count
+		if same.First.IsZero() || !p.First.IsZero() && p.First.Before(same.First) {
+			same.First = p.First
+		}
+	}
+	// What stops messages now comes before dead letters, which may have a thousand causes.
+	order := []ProblemKind{NoHost, BrokerAway, HostAway, Broken, Failing, NoHandler, DeadLetter, Paused}
+	slices.SortFunc(list, func(a, b Problem) int {
+		return cmp.Or(slices.Index(order, a.Kind)-slices.Index(order, b.Kind), b.Count-a.Count, strings.Compare(a.ID, b.ID))
+	})
+	return list
+}
+
+// problems lists the problems that other hosts reported, and the hosts that did not answer.
+func (s *survey) problems() (all []Problem) {
+	for _, text := range s.Silent {
+		all = append(all, problem(HostAway, "", "", "cannot ask "+text, time.Time{}))
+	}
+	for _, r := range s.Items {
+		if r.Silent {
+			all = append(all, problem(HostAway, "", "", "host "+r.Worker+" does not answer", time.Time{}))
+		}
+		for _, p := range r.Problems {
+			p.First = r.here(p.First)
+			all = append(all, p)
+		}
+	}
+	return all
+}
+
+// queueProblems lists the pauses of all hosts that have no end, and a queue of each broker that cannot count its
+// messages, unless the broker is known to be away.
+func queueProblems(queues []QueueStatus, away map[string]error) (all []Problem) {
+	listed := map[string]bool{}
+	for _, q := range queues {
+		if q.Error != "" && !listed[q.Broker] && away[q.Broker] == nil {
+			listed[q.Broker] = true
 			all = append(all, problem(BrokerAway, q.Queue, "", fmt.Sprintf("broker %s: %s", q.Broker, q.Error), time.Time{}))
 		}
 		for _, p := range q.Pauses {
-			if p.Until.IsZero() && !p.ByHandler {
+			if p.Until.IsZero() && !p.ByHandler && !p.Here {
 				paused := problem(Paused, q.Queue, p.Job, "paused until someone resumes it", p.Since)
-				paused.Count = q.Depth
+				if q.Paused { // brokers do not count by job
+					paused.Count = q.Depth
+				}
 				all = append(all, paused)
 			}
 		}
@@ -113,44 +160,92 @@ func deadProblems(list []causes.Cause) []Problem {
 	return all
 }
 
-// deadProblems lists the causes of a queue's dead letters. If the broker cannot list them without consuming them, they
-// are one problem.
-func (h *Host) deadProblems(ctx context.Context, q QueueStatus, all bool) ([]Problem, error) {
+// deadProblems lists the causes of a queue's dead letters. Letters whose causes are not known are one problem.
+func (h *Host) deadProblems(q QueueStatus) []Problem {
 	if q.Dead == 0 || q.Error != "" {
-		return nil, nil
+		return nil
 	}
-	whole := problem(DeadLetter, q.Queue, "", "this broker cannot list its dead letters by cause", time.Time{})
-	whole.Count = q.Dead
-	if !h.worker.QueueInfo(q.Queue).Caps.BrowseDead {
-		return []Problem{whole}, nil
+	known := h.dead[q.Queue].known.Load()
+	all := deadProblems(known.causes)
+	text := "the host is still reading these dead letters"
+	switch {
+	case !h.worker.QueueInfo(q.Queue).Caps.BrowseDead:
+		text = "this broker cannot list its dead letters by cause"
+	case known.err != nil:
+		text = "cannot read the dead letters: " + known.err.Error()
+	case known.letters >= q.Dead, known.complete && known.letters > 0:
+		return all
 	}
-	list, err := h.dead[q.Queue].causes(ctx, q.Dead, h.states.at(), all)
-	if list == nil {
-		whole.Text = "their causes are not known yet"
-		return []Problem{whole}, err
-	}
-	list = slices.Clone(list)
-	err = errors.Join(err, h.addOrigins(ctx, list))
-	return deadProblems(list), err
+	rest := problem(DeadLetter, q.Queue, "", text, time.Time{})
+	rest.Count = max(0, q.Dead-known.letters)
+	return append(all, rest)
 }
 
-// addLoaded sets when the versions began to serve that caused the problems.
-func (h *Host) addLoaded(ctx context.Context, problems []Problem) error {
-	versions, err := h.ledger.Versions(ctx, "")
-	for i, p := range problems {
-		for _, v := range versions {
-			if v.Job == p.Job && v.Digest == p.Digest && !v.Loaded.After(p.First) {
-				problems[i].Loaded = v.Loaded
+// addBeginnings sets when the causes of dead letters began, and when the versions began to serve that ran then.
+func (h *Host) addBeginnings(ctx context.Context, problems []Problem) error {
+	if !slices.ContainsFunc(problems, func(p Problem) bool { return p.Kind == DeadLetter }) {
+		return nil
+	}
+	origins, err := h.ledger.Origins(ctx)
+	if err != nil {
+		return err
+	}
+	versions := map[string][]ledger.Version{"": nil} // by job
+	for i := range problems {
+		p := &problems[i]
+		addOrigin(&p.Cause, origins)
+		if _, read := versions[p.Job]; !read {
+			if versions[p.Job], err = h.ledger.Versions(ctx, p.Job); err != nil {
+				return err
+			}
+		}
+		for _, v := range versions[p.Job] {
+			if v.Digest == p.Digest && !v.Loaded.After(p.First) {
+				p.Loaded = v.Loaded
 			}
 		}
 	}
-	return err
+	return nil
 }
 
-// handlerProblems lists modules that cannot be used, and jobs whose messages wait for a module.
+// ownProblems lists what only this host can know. away has the errors of the brokers that did not answer.
+func (h *Host) ownProblems(away map[string]error) []Problem {
+	all := h.handlerProblems()
+	for broker, err := range away {
+		all = append(all, problem(BrokerAway, "", "", fmt.Sprintf("broker %s: %v", broker, err), time.Time{}))
+	}
+	for queue := range h.Config().Queues {
+		for _, p := range h.worker.Pauses.Of(queue) {
+			if p.Here && p.Until.IsZero() {
+				all = append(all, problem(Paused, queue, p.Job, "paused with --here until someone resumes it", p.Since))
+			}
+		}
+	}
+	for i := range all {
+		all[i].Workers = []string{h.name}
+	}
+	return all
+}
+
+// A job is failing if its last failingRuns runs failed, the last of them less than failingFor ago.
+const (
+	failingRuns = 10
+	failingFor  = 15 * time.Minute
+)
+
+// handlerProblems lists jobs that are failing, modules that cannot be used, and jobs whose messages wait for a module.
 func (h *Host) handlerProblems() (all []Problem) {
 	waiting := h.unhandled()
 	for _, s := range h.plugins.Status() {
+		f, _ := h.worker.LastFailure(s.Job)
+		if f.Retried >= failingRuns && time.Since(f.At) < failingFor {
+			p := problem(Failing, "", s.Job, "", f.Since.UTC()) // the same problem, whatever the latest error is
+			p.Text, _, _ = strings.Cut(cmp.Or(f.Text, "its runs fail"), "\n")
+			p.Count = f.Retried
+			all = append(all, p)
+		}
+		w := waiting[s.Job]
+		delete(waiting, s.Job) // it has a module, which may still be loading
 		if s.Error == "" {
 			continue
 		}
@@ -159,17 +254,16 @@ func (h *Host) handlerProblems() (all []Problem) {
 			text = "its new version cannot be used, so the old one stays: " + s.Error
 		}
 		p := problem(Broken, "", s.Job, text, time.Time{})
-		if w := waiting[s.Job]; w != nil {
-			p.Count, p.First = w.Count, w.First
-			delete(waiting, s.Job)
+		if at, ok := h.refused.Load(s.Job); ok {
+			p.First = at.(time.Time)
+		}
+		if w != nil {
+			p.Count = w.Count
 		}
 		all = append(all, p)
 	}
 	for _, p := range waiting {
 		all = append(all, *p)
-	}
-	for i := range all {
-		all[i].Worker = h.name
 	}
 	return all
 }

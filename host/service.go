@@ -53,14 +53,14 @@ type Service interface {
 	RunSchedule(ctx context.Context, name string) (id string, err error)
 	// Hosts lists all hosts that share a broker with this one, and itself.
 	Hosts(ctx context.Context) (Gathered[HostStatus], error)
-	// Problems lists what a person should look at, such as the causes of dead letters. The most urgent comes first.
+	// Problems lists what a person should look at, on all hosts and among the dead letters. The most urgent comes first.
 	Problems(ctx context.Context) ([]Problem, error)
 	// Causes groups the dead letters of a queue by their cause, or those of all queues for "".
 	Causes(ctx context.Context, queue string) ([]causes.Cause, error)
 	// StartBatch replays or drops many dead letters, after a wait in which it can be undone. It returns once the letters
 	// are selected.
 	StartBatch(ctx context.Context, verb Verb, s Selection, wait time.Duration) (Batch, error)
-	// Batches lists the latest batches, newest first. They are forgotten when the host stops.
+	// Batches lists the latest batches of all hosts, newest first. A host forgets its batches when it stops.
 	Batches(ctx context.Context) ([]Batch, error)
 	// StopBatch ends a batch early. If it has not begun, nothing happens to its letters.
 	StopBatch(ctx context.Context, id string) error

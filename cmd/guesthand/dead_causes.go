@@ -28,7 +28,7 @@ func (g *globals) listCauses(ctx context.Context, out io.Writer, queue string) e
 	}
 	return table(out, "CAUSE COUNT FIRST LAST QUEUE JOB REASON", func(add func(...any)) {
 		for _, c := range all {
-			add(c.ID, c.Count, clock(c.First), clock(c.Last), c.Queue, orDash(c.Job), causeText(c))
+			add(orDash(c.ID), c.Count, clock(c.First), clock(c.Last), c.Queue, orDash(c.Job), causeText(c))
 		}
 	})
 }
@@ -43,12 +43,12 @@ func causeText(c causes.Cause) string {
 const (
 	// batchTick is how often the state of a batch is read.
 	batchTick = 200 * time.Millisecond
-	// batchPatience is how long a replay waits for the ends of its messages.
+	// batchPatience is how long a replay waits for the next of its messages to end.
 	batchPatience = time.Minute
 )
 
 // changeCause lets the host replay or drop the dead letters of one cause, at most limit of them. After a replay it waits
-// for the results, and returns an error if a message died again.
+// for the results, and returns an error if a message died again or has not ended.
 func (g *globals) changeCause(ctx context.Context, out io.Writer, verb host.Verb, selection host.Selection) error {
 	s, done, err := g.connect(ctx)
 	if err != nil {
@@ -60,15 +60,20 @@ func (g *globals) changeCause(ctx context.Context, out io.Writer, verb host.Verb
 		return err
 	}
 	p := newProgress(string(verb))
-	for tick := time.NewTicker(batchTick); !over(b); {
+	moved := time.Now()
+	for tick := time.NewTicker(batchTick); !over(b, moved); {
 		select {
 		case <-ctx.Done():
 			p.end()
 			return fmt.Errorf("the host continues with the %s: %w", verb, ctx.Err())
 		case <-tick.C:
 		}
+		before := b
 		if b, err = latest(ctx, s, b); err != nil {
 			return err
+		}
+		if b.Done != before.Done || b.Left != before.Left {
+			moved = time.Now()
 		}
 		p.at(b.Done, b.Total)
 	}
@@ -78,16 +83,16 @@ func (g *globals) changeCause(ctx context.Context, out io.Writer, verb host.Verb
 	} else {
 		_, err = fmt.Fprintln(os.Stderr, batchText(b))
 	}
-	if err == nil && (b.Died > 0 || b.Error != "") {
+	if err == nil && (b.Died > 0 || b.Left > 0 || b.State == host.BatchStopped) {
 		return notFine
 	}
 	return err
 }
 
-// over reports whether there is nothing to wait for: the batch has ended, and so have its messages, unless that takes
-// too long.
-func over(b host.Batch) bool {
-	return b.State == host.BatchStopped || b.State == host.BatchEnded && (b.Left == 0 || time.Since(b.Begins) > batchPatience)
+// over reports whether there is nothing to wait for: the batch has ended, and so have its messages, unless nothing has
+// moved for too long.
+func over(b host.Batch, moved time.Time) bool {
+	return b.State == host.BatchStopped || b.State == host.BatchEnded && (b.Left == 0 || time.Since(moved) > batchPatience)
 }
 
 // latest returns the current state of a batch.
@@ -111,7 +116,7 @@ func batchText(b host.Batch) string {
 	for _, e := range []struct {
 		n    int
 		what string
-	}{{b.Succeeded, "succeeded"}, {b.Died, "died again"}, {b.Other, "ended in another way"}, {b.Left, "have not ended here yet"}} {
+	}{{b.Succeeded, "succeeded"}, {b.Died, "died again"}, {b.Other, "ended in another way"}, {b.Left, "have not ended yet"}} {
 		if e.n > 0 {
 			ends = append(ends, fmt.Sprintf("%d %s", e.n, e.what))
 		}

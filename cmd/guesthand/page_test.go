@@ -14,6 +14,7 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
+	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/hosttest"
 )
 
@@ -34,11 +35,11 @@ listen = %q
 
 // tab is the dashboard in a headless Chromium.
 type tab struct {
-	t   *testing.T
+	t   testing.TB
 	ctx context.Context
 }
 
-func freeAddress(t *testing.T) string {
+func freeAddress(t testing.TB) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -49,14 +50,14 @@ func freeAddress(t *testing.T) string {
 }
 
 // browse opens the page at an address.
-func browse(t *testing.T, url string) *tab {
+func browse(t testing.TB, url string) *tab {
 	t.Helper()
 	binary := os.Getenv("GUESTHAND_TEST_CHROMIUM")
 	if binary == "" {
 		t.Skip("GUESTHAND_TEST_CHROMIUM names no Chromium; make test sets it")
 	}
 	o := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(binary), chromedp.NoSandbox, chromedp.DisableGPU,
-		chromedp.UserDataDir(t.TempDir()), chromedp.WindowSize(1200, 760), chromedp.WSURLReadTimeout(patience),
+		chromedp.UserDataDir(t.TempDir()), chromedp.WindowSize(1200, 1040), chromedp.WSURLReadTimeout(patience),
 		chromedp.Flag("disable-quic", true), chromedp.Flag("disable-component-update", true))
 	allocated, end := chromedp.NewExecAllocator(context.Background(), o...)
 	t.Cleanup(end)
@@ -120,10 +121,11 @@ func (b *tab) open(hash string) {
 	do(b, chromedp.Evaluate[string](fmt.Sprintf("location.hash = %q", hash)))
 }
 
-// click presses the button with this text.
+// click presses the button with this text. It does not aim with the mouse, because a live update may move the button.
 func (b *tab) click(button string) {
 	b.t.Helper()
-	do(b, chromedp.Click(fmt.Sprintf(`//button[normalize-space()=%q]`, button)))
+	b.until(fmt.Sprintf(`[...document.querySelectorAll('main[aria-busy=false] button:not([data-busy]), aside button')]
+		.some((e) => e.innerText === %q && !e.click())`, button))
 }
 
 // shot saves a screenshot for the docs.
@@ -149,14 +151,13 @@ func TestPage(t *testing.T) {
 	s.puppet("mail")
 	p := s.start()
 	b := browse(t, "http://"+address+"/")
-	b.sees("No problems", "Queues", "default", "mail", "no runs yet")
+	b.sees("No problems", "Queues", "default", "mail", "no runs")
 
 	// New messages appear without a reload.
 	s.must("send", "default", "orders", "--payload", "0", "--count", "20")
 	failing := s.sendTo("default", "orders", "1;upstream said 503|12;no such order <b>x</b>")
 	retried := s.sendTo("default", "orders", "1;upstream said 503|0")
-	b.sees("success 21", "retry 2", "permanent 1", "1 problem", "orders on default: no such order <b>x</b>", "1 dead letter")
-	b.shot("overview")
+	b.sees("1 problem", "orders on default", "no such order <b>x</b>", "1 dead letter")
 
 	// The history of a message.
 	b.open("#/runs")
@@ -179,8 +180,8 @@ func TestPage(t *testing.T) {
 
 	// A dead letter can be shown and replayed. It dies again, with the next attempt number.
 	b.open("#/dead/default")
-	b.sees("permanent: no such order <b>x</b>", tail(failing))
-	b.click("permanent: no such order <b>x</b>")
+	b.sees("no such order <b>x</b>", tail(failing))
+	b.click("no such order <b>x</b>")
 	b.sees("2 failures", "1;upstream said 503|12;no such order <b>x</b>")
 	b.shot("dead")
 	b.click("Replay")
@@ -189,7 +190,7 @@ func TestPage(t *testing.T) {
 		return len(dead) == 1 && dead[0].Replays == 1
 	})
 	b.open("#/runs/" + failing)
-	b.sees("Replayed after ", "Attempt 3: failed permanently", "Dead letter")
+	b.sees("Replayed after ", "Attempt 3: failed for good", "Dead letter")
 	b.click("Drop")
 	b.sees("Its message is deleted permanently.")
 	do(b, chromedp.Click("#confirm-yes"))
@@ -213,7 +214,7 @@ func TestPage(t *testing.T) {
 
 	// Waiting messages are shown with the time until which they wait.
 	b.open("#/waiting")
-	b.sees("This host knows no unfinished messages.")
+	b.sees("The hosts know no unfinished messages.")
 	waits := s.sendTo("default", "orders", "11 3600000")
 	b.sees(tail(waits), "delayed")
 	b.shot("waiting")
@@ -228,27 +229,15 @@ func TestPage(t *testing.T) {
 	do(b, chromedp.Click("#confirm-yes"))
 	b.sees("An operator cancelled it.")
 
-	// Many dead letters with one cause: try one, replay the others, and read the results. A drop can be undone.
+	// Letters that die again are counted. An open letter has an address.
 	s.must("send", "default", "orders", "--payload", "12;no such order", "--count", "120")
-	hosttest.Eventually(t, patience, "the dead letters", func() bool { return s.queue("default").Dead == 120 })
 	b.open("#/overview")
-	b.sees("120 dead letters")
-	b.click("Try one")
-	b.sees("Replayed 1 of 1: 1 died again")
 	b.click("Replay 120")
-	b.sees("Replayed 120 of 120: 120 died again")
+	b.sees("Replayed 120 of 120: 120 died again", "120 dead letters")
 	b.open("#/dead/default")
-	b.sees("showing 100 of 120")
-	do(b, chromedp.Click("thead input"))
-	b.click("Drop 100 chosen")
-	b.sees("Drop 100 dead letters?")
-	do(b, chromedp.Click("#confirm-yes"))
-	b.sees("Dropping 100 dead letters in ")
-	b.click("Undo")
-	b.sees("Drop of 100 dead letters undone")
-	if n := s.queue("default").Dead; n != 120 {
-		t.Errorf("%d dead letters after the drop was undone", n)
-	}
+	b.click("no such order")
+	do(b, chromedp.Reload())
+	b.sees("Copy payload", "1 replay")
 
 	b.open("#/setup")
 	b.sees("2 attempts", "64 MiB", "config.toml")
@@ -259,25 +248,132 @@ func TestPage(t *testing.T) {
 		return do(b, chromedp.Evaluate[string]("document.title")) == "2 problems · guesthand"
 	})
 
-	for _, problem := range do(b, chromedp.Evaluate[[]string](accessibility)) {
-		t.Error(problem)
-	}
-
 	// The page shows that the host is away, and recovers when it is back.
 	p.kill()
 	b.sees("No answer", "The host does not answer; trying again. What you see is from ")
 	s.start()
-	b.sees("2 problems", "mail: its module cannot be used") // the old version was lost with the host
+	b.sees("2 problems", "its module cannot be used") // the old version was lost with the host
 
-	// Everything fits on the screen of a phone.
-	do(b, chromedp.EmulateViewport(390, 800))
-	for _, view := range []string{"overview", "handlers", "runs", "waiting", "dead", "setup", "runs/" + failing} {
-		b.open("#/" + view)
-		b.sees("guesthand")
-		hosttest.Eventually(t, patience, view+" to be as wide as the screen", func() bool {
-			return do(b, chromedp.Evaluate[bool]("document.title !== '...' && document.documentElement.scrollWidth <= innerWidth"))
-		})
+	// The history is still there.
+	do(b, chromedp.Reload())
+	b.sees(" failed")
+}
+
+// inspect opens views, and checks that they fit the screen and that a screen reader can describe them. With
+// GUESTHAND_TEST_AXE, the path of axe.min.js, that checker reads them in three widths, light and dark.
+func (b *tab) inspect(views ...string) {
+	b.t.Helper()
+	widths, schemes, check := []int64{390}, []string{"light"}, accessibility
+	if path := os.Getenv("GUESTHAND_TEST_AXE"); path != "" {
+		axe, err := os.ReadFile(path)
+		if err != nil {
+			b.t.Fatal(err)
+		}
+		do(b, chromedp.Evaluate[bool](string(axe)+";true"))
+		widths, schemes, check = []int64{1440, 768, 390}, []string{"light", "dark"}, axeFindings
 	}
+	for _, view := range views {
+		do(b, chromedp.Evaluate[string]("document.querySelector('main').ariaBusy = 'true'"))
+		b.open(view)
+		b.until("document.querySelector('main').ariaBusy === 'false'")
+		for _, width := range widths {
+			do(b, chromedp.EmulateViewport(width, 800))
+			b.until("document.documentElement.scrollWidth <= innerWidth")
+			for _, scheme := range schemes {
+				do(b, chromedp.Evaluate[bool](fmt.Sprintf(`document.documentElement.style.colorScheme = %q;
+					window.found = null; Promise.resolve(%s).then((all) => { found = all; }); true`, scheme, check)))
+				b.until("found !== null")
+				for _, finding := range do(b, chromedp.Evaluate[[]string]("found")) {
+					b.t.Errorf("%.40s, %d pixels, %s: %s", view, width, scheme, finding)
+				}
+			}
+		}
+	}
+}
+
+const axeFindings = `axe.run({rules: {'target-size': {enabled: true}}}).then((r) => r.violations.map((v) => v.help + ': ' + v.nodes[0].html))`
+
+// until waits until an expression is true.
+func (b *tab) until(expression string) {
+	b.t.Helper()
+	hosttest.Eventually(b.t, patience, expression, func() bool { return do(b, chromedp.Evaluate[bool](expression)) })
+}
+
+// Markup, escape sequences, text that runs backwards and very long names stay text, and fit the screen.
+func TestPageOfBadInput(t *testing.T) {
+	t.Parallel()
+	address := freeAddress(t)
+	s := newSite(t, "customer = \"header.X-Customer\"\n"+fmt.Sprintf(pageConfig, address))
+	s.puppet("orders")
+	s.start()
+	long, markup := strings.Repeat("w", drivers.MaxName), "<img src=x onerror=alert()>"
+	s.sendAll("default", []drivers.Message{{Job: long}, {ID: long, Key: "Order-7", Job: "orders",
+		Headers: drivers.Header{"X-Customer": {markup + long}}, Payload: []byte("12;" + markup + "\x1b[31m\u202ederorrim" + long)}})
+	b := browse(t, "http://"+address+"/")
+	b.sees(markup+"·[31m·derorrim", "1 waiting message")
+	entry := s.dead("default")[0].Entry
+	b.inspect("#/handlers", "#/runs", "#/runs/"+long, "#/runs/"+strings.Repeat("w", 1000),
+		"#/waiting", "#/dead", "#/dead/default?open="+entry, "#/setup", "#/overview?span=month", "#/send/default/"+entry)
+
+	// A copy has the same bytes, and only the original is found by its key.
+	b.click("Send")
+	b.sees("Attempt 1: failed for good")
+	if dead := s.dead("default"); len(dead) != 2 || string(dead[0].Payload) != string(dead[1].Payload) {
+		t.Errorf("%+v", dead)
+	}
+	b.open("#/runs?text=order-7")
+	b.sees("…"+tail(long), "There are no older runs.")
+	b.until("document.querySelectorAll('tbody tr').length === 1")
+}
+
+// A bad version of one of ten jobs hits two customers, on two hosts. The first screen explains it, and two clicks end it.
+func TestPageOfAnIncident(t *testing.T) {
+	t.Parallel()
+	address, broker := freeAddress(t), everyBroker["nats"].start(t)
+	jobs := strings.Fields("orders checkout invoices mail receipts refunds resize search shipping webhooks")
+	var sites []*site
+	for _, listen := range []string{address, "none"} {
+		s := newSite(t, fmt.Sprintf("customer = \"header.X-Customer\"\n%s\n[queues.default]\nbroker = \"b\"\nretry = {}\n"+
+			"[admin]\nlisten = %q\n", broker, listen))
+		for _, job := range jobs {
+			hosttest.Install(t, filepath.Join(s.dir, "plugins"), job, hosttest.Noop(t))
+		}
+		s.start()
+		sites = append(sites, s)
+	}
+	deploy := func(wasm []byte) (digest string) {
+		for _, s := range sites {
+			s.write("orders.wasm", string(wasm))
+			s.must("deploy", "orders.wasm")
+		}
+		return short(sites[0].digest("orders"))
+	}
+	s, bad := sites[0], deploy(hosttest.Puppet(t))
+	var ms []drivers.Message
+	for i := range 1000 {
+		ms = append(ms, drivers.Message{Job: jobs[1+i%9]}, drivers.Message{Job: "orders",
+			Payload: fmt.Appendf(nil, "12;no exchange rate for order %d", i),
+			Headers: drivers.Header{"X-Customer": {[]string{"contoso", "acme"}[i%5/3]}}})
+	}
+	s.sendAll("default", ms)
+	hosttest.Eventually(t, patience, "the runs", func() bool { return s.depth("default") == 0 })
+	b := browse(t, "http://"+address+"/")
+	b.sees("orders on default", "no exchange rate for order …", "1,000 dead letters", "Since", bad,
+		"after it was deployed", "still in use", "contoso 600", "acme 400", "Hosts")
+	b.shot("overview")
+
+	// A drop by mistake.
+	b.click("Drop 1,000")
+	b.sees("Drop 1,000 dead letters?")
+	do(b, chromedp.Click("#confirm-yes"))
+	b.click("Undo")
+	b.sees("Drop of 1,000 dead letters undone")
+
+	b.sees("replaced by " + deploy(hosttest.Noop(t)))
+	b.click("Try one")
+	b.sees("Replayed 1 of 1: 1 succeeded")
+	b.click("Replay 999")
+	b.sees("Replayed 999 of 999: 999 succeeded", "No problems")
 }
 
 // Live updates keep the focus, a selection, an open question, and the place in a list.
@@ -290,11 +386,11 @@ func TestPageKeepsStill(t *testing.T) {
 	b := browse(t, "http://"+address+"/")
 	b.sees("Queues", "mail", "No problems")
 	sent := 0
-	work := func() { // waits until the page shows the new message, so it was redrawn
+	work := func() { // waits until the page knows the new messages, so it was redrawn
 		t.Helper()
 		s.must("send", "default", "orders", "--payload", "0", "--count", "100")
 		sent += 100
-		b.sees(fmt.Sprintf("success %d", sent))
+		b.until(fmt.Sprintf("ended() === %d", sent))
 	}
 	holds := func(what string) {
 		t.Helper()
@@ -343,7 +439,7 @@ func TestPageKeepsStill(t *testing.T) {
 
 // accessibility returns elements that a screen reader cannot describe.
 const accessibility = `[
-  ...[...document.querySelectorAll('button,a,select,input')].filter((e) => !(e.innerText || e.ariaLabel || (e.labels && e.labels.length))).map((e) => 'without a name: ' + e.outerHTML),
+  ...[...document.querySelectorAll('button,a,select,input')].filter((e) => !(e.textContent || e.ariaLabel || (e.labels && e.labels.length))).map((e) => 'without a name: ' + e.outerHTML),
   ...[...document.querySelectorAll('th')].filter((e) => !e.scope).map((e) => 'a heading without scope: ' + e.innerText),
   ...(document.documentElement.lang ? [] : ['no language']),
   ...(document.querySelectorAll('main').length === 1 ? [] : ['not one main']),

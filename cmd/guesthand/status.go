@@ -15,9 +15,9 @@ import (
 func newStatus(g *globals) *cobra.Command {
 	return &cobra.Command{
 		Use: "status", Short: "List what is broken, since when, and what to do about it", Args: cobra.NoArgs,
-		Long: "List the problems of a host and its queues: brokers that do not answer, modules that cannot be used, jobs\n" +
-			"without a handler, dead letters by their cause, and pauses without an end. The exit status is 0 if there are\n" +
-			"none, and otherwise 1.",
+		Long: "List the problems of all hosts and of the queues: brokers and hosts that do not answer, modules that cannot be\n" +
+			"used, jobs that keep failing or have no handler, dead letters by their cause, and pauses without an end. The\n" +
+			"exit status is 0 if there are none, and otherwise 1.",
 		RunE: func(c *cobra.Command, _ []string) error {
 			s, done, err := g.connect(c.Context())
 			if err != nil {
@@ -41,6 +41,9 @@ func newStatus(g *globals) *cobra.Command {
 	}
 }
 
+// printedProblems is the most problems that status prints for people.
+const printedProblems = 20
+
 func printProblems(w io.Writer, problems []host.Problem) error {
 	if len(problems) == 0 {
 		_, err := fmt.Fprintln(w, "no problems")
@@ -49,6 +52,10 @@ func printProblems(w io.Writer, problems []host.Problem) error {
 	for i, p := range problems {
 		if i > 0 {
 			fmt.Fprintln(w)
+		}
+		if i == printedProblems {
+			_, err := fmt.Fprintf(w, "and %d more; to list all: guesthand status --json\n", len(problems)-i)
+			return err
 		}
 		where := p.Job
 		if p.Queue != "" {
@@ -77,6 +84,8 @@ func numbers(p host.Problem) string {
 	case p.Count == 0:
 	case p.Kind == host.DeadLetter:
 		parts = append(parts, counted(p.Count, "dead letter"))
+	case p.Kind == host.Failing:
+		parts = append(parts, counted(p.Count, "run")+" in a row failed")
 	default:
 		parts = append(parts, counted(p.Count, "message")+" waiting")
 	}
@@ -91,6 +100,9 @@ func numbers(p host.Problem) string {
 	}
 	if !p.Loaded.IsZero() {
 		parts = append(parts, "in use since "+moment(p.Loaded))
+	}
+	if len(p.Workers) > 0 {
+		parts = append(parts, "on "+strings.Join(p.Workers, ", "))
 	}
 	return strings.Join(parts, ", ")
 }
@@ -120,6 +132,10 @@ func advice(p host.Problem) string {
 			return "to list them: guesthand dead list " + p.Queue
 		}
 		return fmt.Sprintf("to try one: guesthand dead replay %s --cause %s --limit 1", p.Queue, p.ID)
+	case host.HostAway:
+		return "to list the hosts: guesthand hosts"
+	case host.Failing:
+		return "to read the errors: guesthand runs --job " + p.Job
 	case host.NoHandler:
 		return "to add one: guesthand deploy " + p.Job + ".wasm"
 	case host.Paused:

@@ -1,12 +1,17 @@
 package main
 
 import (
+	"fmt"
+	"net/http"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/causes"
 	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/records"
 )
 
 const statusConfig = `customer = "header.X-Customer"
@@ -48,8 +53,9 @@ func TestStatus(t *testing.T) {
 	s.write("plugins/mail.wasm", "garbage")
 	var all []host.Problem
 	hosttest.Eventually(t, patience, "the broken module", func() bool { all = s.problems(); return len(all) == 3 })
-	quantity, broken := all[0], all[2] // the one with the most messages first
-	if broken.Kind != host.Broken || broken.Job != "mail" || broken.Worker == "" || !strings.Contains(broken.Text, "WebAssembly module") {
+	broken, quantity := all[0], all[1]
+	if broken.Kind != host.Broken || broken.Job != "mail" || len(broken.Workers) != 1 || broken.First.IsZero() ||
+		!strings.Contains(broken.Text, "WebAssembly module") {
 		t.Errorf("%+v", broken)
 	}
 	if quantity.Kind != host.DeadLetter || quantity.Text != "quantity …" || quantity.Count != 5 || quantity.Digest != s.digest("orders") ||
@@ -86,6 +92,7 @@ func TestStatus(t *testing.T) {
 	if !strings.Contains(talk, "replayed 2 of 2: 2 died again") {
 		t.Errorf("%s", talk)
 	}
+	hosttest.Eventually(t, patience, "the time of the first death", func() bool { return s.problems()[1].First.Equal(quantity.First) })
 	if _, talk, _ := s.do("dead", "drop", "q", "--cause", quantity.ID, "--customer", "tea"); !strings.Contains(talk, "dropped 1 of 1") {
 		t.Errorf("%s", talk)
 	}
@@ -95,9 +102,112 @@ func TestStatus(t *testing.T) {
 	}
 	hosttest.Eventually(t, patience, "the cause to be gone", func() bool { return len(s.problems()) == 2 })
 
+	// If the cause comes back, that is a new incident.
+	s.must("send", "q", "orders", "--payload", "12;quantity 6", "--count", "2")
+	hosttest.Eventually(t, patience, "new dead letters", func() bool { return s.queue("q").Dead == 3 })
+	if again := s.problems()[1]; again.ID != quantity.ID || again.Count != 2 || !again.First.After(quantity.Last) {
+		t.Errorf("%+v", again)
+	}
+
 	s.must("dead", "drop", "q", "--all")
 	p.stop()
 	if all := s.problems(); len(all) != 1 || all[0].Kind != host.NoHost {
 		t.Errorf("without a host: %+v", all)
+	}
+}
+
+// answerOf asks the API of a site's host.
+func answerOf[T any](s *site, path string) T {
+	s.t.Helper()
+	text, err := s.get(path)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	return lines[T](s.t, text)[0]
+}
+
+// One host knows the problems, the history and the batches of another, and how its own replays ended there.
+func TestStatusOfAllHosts(t *testing.T) {
+	t.Parallel()
+	sites := threeSites(t, "nats")
+	a, b := sites[0], sites[1]
+	a.must("pause", "q", "--here") // so that b runs all messages
+	a.write("plugins/mail.wasm", "garbage")
+	b.write("plugins/mail.wasm", "garbage")
+	a.start()
+	other := b.start()
+	a.awaitHosts(2)
+	awaitProblem := func(s *site, kind host.ProblemKind, hosts int) (found host.Problem) {
+		t.Helper()
+		hosttest.Eventually(t, patience, fmt.Sprintf("the problem %s on %d hosts", kind, hosts), func() bool {
+			return slices.ContainsFunc(s.problems(), func(p host.Problem) bool { found = p; return p.Kind == kind && len(p.Workers) == hosts })
+		})
+		return found
+	}
+	awaitProblem(a, host.Broken, 2)
+	awaitProblem(b, host.Paused, 1)
+	for _, payload := range []string{"12;no stock|0", "12;no stock|0", "12;no stock"} {
+		a.must("send", "q", "slow", "--payload", payload, "--header", "Guesthand-Id=same")
+	}
+	hosttest.Eventually(t, patience, "the dead letters", func() bool { return a.queue("q").Dead == 3 })
+	cause := awaitProblem(a, host.DeadLetter, 0)
+
+	drop, err := b.client().StartBatch(t.Context(), host.Drop, host.Selection{Queue: "q"}, time.Hour)
+	if err != nil {
+		t.Fatal(err)
+	}
+	hosttest.Eventually(t, patience, "the other host's drop to be undone", func() bool {
+		all := answerOf[host.Overview](a, "/v1/overview").Batches
+		return a.client().StopBatch(t.Context(), drop.ID) == nil && len(all) == 1 && all[0].State == host.BatchStopped
+	})
+	if _, talk, _ := a.do("dead", "replay", "q", "--cause", cause.ID); !strings.Contains(talk, "3 of 3: 2 succeeded, 1 died again\n") {
+		t.Errorf("%s", talk)
+	}
+	hosttest.Eventually(t, patience, "the other host's history", func() bool {
+		h := answerOf[host.History](a, "/v1/history?by=job")
+		return len(h.Items) == 1 && h.Items[0].Dead == 4 && h.Items[0].P95MS > 0 && len(h.Versions) == 1
+	})
+
+	a.must("send", "q", "slow", "--payload", "10 3600000;upstream said 503", "--count", "40")
+	if p := awaitProblem(a, host.Failing, 1); !strings.Contains(p.Text, "upstream said 503") {
+		t.Errorf("%+v", p)
+	}
+	other.kill()
+	hosttest.Eventually(t, patience, "the problems of the dead host to go", func() bool {
+		return !slices.ContainsFunc(a.problems(), func(p host.Problem) bool { return p.Kind == host.Failing })
+	})
+}
+
+// The API shows what recorded and durable runs asked and were answered, without passwords.
+func TestCallsOfAMessage(t *testing.T) {
+	t.Parallel()
+	for setting, want := range map[string]string{
+		"durable = true":      "1 charge 200, 1 label 503, 2 label 503, 3 label 503",
+		`record = "failures"`: "1 charge 200, 1 label 503, 2 charge 200, 2 label 503, 3 charge 200, 3 label 503",
+	} {
+		shop := newShop(t, "charge label", func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == "/label" {
+				w.WriteHeader(http.StatusServiceUnavailable)
+			}
+			fmt.Fprint(w, `{"access_token":"sesame"}`)
+		})
+		broker := everyBroker["embedded"].start(t)
+		s := newDurableSite(t, broker, shop)
+		s.write("config.toml", fmt.Sprintf(strings.Replace(durableConfig, "durable = true", setting, 1), broker, shop.URL, "charge label"))
+		s.start()
+		id := s.sendTo("q", "order", "7")
+		hosttest.Eventually(t, patience, "the dead letter", func() bool { return s.queue("q").Dead == 1 })
+		hosttest.Eventually(t, patience, want, func() bool {
+			var calls []string
+			for _, run := range answerOf[host.Gathered[records.Transcript]](s, "/v1/messages/"+id+"/calls?queue=q&job=order").Items {
+				for _, c := range run.Calls {
+					calls = append(calls, fmt.Sprint(run.Attempt, " ", strings.TrimPrefix(c.Target, shop.URL+"/"), " ", c.Status))
+					if c.Answer != `{"access_token":"redacted"}` {
+						t.Fatalf("%+v", c)
+					}
+				}
+			}
+			return strings.Join(calls, ", ") == want
+		})
 	}
 }

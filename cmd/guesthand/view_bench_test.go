@@ -2,9 +2,11 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -66,5 +68,67 @@ func BenchmarkViews(b *testing.B) {
 			}
 			b.ReportMetric(float64(size)/1024, "KiB")
 		})
+	}
+}
+
+// BenchmarkOpenPage measures how much of a core a host uses without a dashboard, and with each of its views open in
+// Chromium. The host has 200 handlers and 1,000,000 runs, and runs a message each second, so that the views refresh.
+//
+//	eval "$(.make/brokers)"; go test ./cmd/guesthand -run '^$' -bench OpenPage -benchtime 60x
+func BenchmarkOpenPage(b *testing.B) {
+	address := freeAddress(b)
+	s := newSite(b, strings.Replace(viewConfig, "none", address, 1))
+	ms := make([]drivers.Message, 200)
+	for i := range ms {
+		ms[i].Job = fmt.Sprintf("job%d", i)
+		hosttest.Install(b, filepath.Join(s.dir, "plugins"), ms[i].Job, hosttest.Noop(b))
+	}
+	fillLedger(b, filepath.Join(s.dir, "data", "ledger.db"))
+	s.start()
+	s.sendAll("q", ms)
+	hosttest.Eventually(b, patience, "the runs", func() bool { return s.depth("q") == 0 })
+	used := func() (seconds float64) {
+		text, err := s.get("/metrics")
+		if err == nil {
+			_, text, _ = strings.Cut(text, "\nprocess_cpu_seconds_total ")
+			_, err = fmt.Sscan(text, &seconds)
+		}
+		if err != nil {
+			b.Fatal(err)
+		}
+		return seconds
+	}
+	for _, view := range []string{"overview", "handlers", "runs", "waiting", "closed"} {
+		b.Run(view, func(b *testing.B) {
+			if view != "closed" {
+				browse(b, "http://"+address+"/#/"+view).sees("No problems")
+			}
+			before := used()
+			for b.Loop() {
+				s.sendAll("q", ms[:1])
+				time.Sleep(time.Second)
+			}
+			b.ReportMetric(100*(used()-before)/b.Elapsed().Seconds(), "%core")
+		})
+	}
+}
+
+// fillLedger records 1,000,000 runs of 200 jobs in the last day.
+func fillLedger(b *testing.B, path string) {
+	l, err := ledger.Open(b.Context(), ledger.Options{Path: path})
+	if err != nil {
+		b.Fatal(err)
+	}
+	at := time.Now().Add(-24 * time.Hour)
+	for i := 0; i < 1_000_000 && err == nil; i++ {
+		at = at.Add(86 * time.Millisecond)
+		l.Record(ledger.Row{ID: fmt.Sprint(i), Queue: "q", Job: fmt.Sprintf("job%d", i/200%200), Attempt: 1, Outcome: "success",
+			Settlement: ledger.Acked, Started: at.Add(-time.Millisecond), Finished: at})
+		if i%5000 == 0 { // writes the rows and their history, so that none are dropped
+			_, err = l.History(b.Context(), ledger.HistoryFilter{Step: ledger.Hour})
+		}
+	}
+	if err := errors.Join(err, l.Close(b.Context())); err != nil {
+		b.Fatal(err)
 	}
 }

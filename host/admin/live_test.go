@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net/http"
 	"strings"
 	"testing"
@@ -108,6 +109,9 @@ func TestPageDocument(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer res.Body.Close()
+	if body, err := io.ReadAll(res.Body); err != nil || len(body) >= 100<<10 {
+		t.Errorf("the page has %d bytes, and must stay under 100 KiB: %v", len(body), err)
+	}
 	policy := res.Header.Get("Content-Security-Policy")
 	for _, want := range []string{"default-src 'none'", "script-src 'sha256-", "frame-ancestors 'none'", "connect-src 'self'"} {
 		if !strings.Contains(policy, want) {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
@@ -53,8 +54,19 @@ func (s *Server) message(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
-	f, err := s.fate(r.Context(), id)
+	f, err := s.fate(r.Context(), id, r.URL.Query().Get("queue"))
 	respond(s, w, f, err)
+}
+
+// calls handles GET /v1/messages/ID/calls?queue=Q&job=J.
+func (s *Server) calls(w http.ResponseWriter, r *http.Request) {
+	f := ledger.Filter{ID: r.PathValue("id"), Queue: r.URL.Query().Get("queue"), Job: r.URL.Query().Get("job")}
+	if f.Queue == "" || f.Job == "" {
+		s.fail(w, http.StatusBadRequest, errors.New("name the message's queue and job: ?queue=default&job=orders"))
+		return
+	}
+	all, err := s.host.Calls(r.Context(), f)
+	respond(s, w, whole(all), err)
 }
 
 // awaitEnd returns when the message has ended, the time is over, or the server stops.
@@ -112,7 +124,8 @@ func (c *Client) End(ctx context.Context, id string) (*ledger.Row, error) {
 	}
 }
 
-func (s *Server) fate(ctx context.Context, id string) (Fate, error) {
+// fate also looks for dead letters in queue, if it is not "", because no ledger may know the message any more.
+func (s *Server) fate(ctx context.Context, id, queue string) (Fate, error) {
 	f := Fate{ID: id, State: "unknown", Runs: []ledger.Row{}, Dead: []drivers.DeadLetter{}}
 	waiting, err := s.host.AllWaiting(ctx, ledger.Filter{ID: id, Limit: 1})
 	if err != nil {
@@ -120,17 +133,21 @@ func (s *Server) fate(ctx context.Context, id string) (Fate, error) {
 	}
 	runs, err := s.host.AllRuns(ctx, ledger.Filter{ID: id, Limit: maxPage})
 	now, rows := waiting.Items, runs.Items
-	if err != nil && !(errors.Is(err, host.ErrNoLedger) && len(now) > 0) {
+	if err != nil && !(errors.Is(err, host.ErrNoLedger) && (len(now) > 0 || queue != "")) {
 		return f, err
 	}
 	f.Runs, f.Silent = append(f.Runs, rows...), runs.Silent
-	asked := map[string]bool{}
+	var queues []string
+	if queue != "" && len(now) == 0 {
+		queues = append(queues, queue)
+	}
 	for _, row := range rows {
-		if asked[row.Queue] || row.Settlement != ledger.DeadLettered {
-			continue
+		if row.Settlement == ledger.DeadLettered && !slices.Contains(queues, row.Queue) {
+			queues = append(queues, row.Queue)
 		}
-		asked[row.Queue] = true
-		letters, err := s.letters(ctx, row.Queue, id)
+	}
+	for _, queue := range queues {
+		letters, err := s.letters(ctx, queue, id)
 		if err != nil {
 			return f, err
 		}
@@ -144,6 +161,8 @@ func (s *Server) fate(ctx context.Context, id string) (Fate, error) {
 		}
 	case len(rows) > 0:
 		f.State = stateOf(rows[0])
+	case len(f.Dead) > 0:
+		f.State = "dead"
 	}
 	return f, nil
 }

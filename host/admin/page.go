@@ -14,7 +14,8 @@ import (
 var pageFiles embed.FS
 
 // pageScripts are the parts of the dashboard's script, in their order.
-var pageScripts = []string{"base.js", "chart.js", "overview.js", "setup.js", "runs.js", "message.js", "dead.js", "send.js", "start.js"}
+var pageScripts = []string{"base.js", "chart.js", "problems.js", "overview.js", "setup.js", "runs.js",
+	"message.js", "dead.js", "send.js", "start.js"}
 
 // page is the dashboard. pagePolicy lets the browser run only its script, so that text from handlers and
 // producers stays text.

@@ -85,6 +85,7 @@ func NewServer(h Host, c config.Admin, log *slog.Logger) *Server {
 	s.mux.HandleFunc("GET /v1/live", s.live)
 	s.mux.HandleFunc("GET /v1/setup", s.setup)
 	s.mux.HandleFunc("GET /v1/messages/{id}", s.message)
+	s.mux.HandleFunc("GET /v1/messages/{id}/calls", s.calls)
 	s.mux.HandleFunc("GET /v1/hosts", s.hosts)
 	s.mux.HandleFunc("GET /v1/queues", s.queues)
 	s.mux.HandleFunc("GET /v1/handlers", s.handlers)

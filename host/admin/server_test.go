@@ -27,6 +27,7 @@ import (
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/plugindir"
+	"github.com/guesthand/guesthand/host/records"
 	"github.com/guesthand/guesthand/host/worker"
 )
 
@@ -116,7 +117,10 @@ func (f *fake) Hosts(context.Context) (host.Gathered[host.HostStatus], error) {
 }
 func (f *fake) Alive() error                                     { return f.stuck }
 func (f *fake) Problems(context.Context) ([]host.Problem, error) { return nil, nil }
-func (f *fake) History(context.Context, time.Duration, string, string, time.Time) (host.History, error) {
+func (f *fake) Calls(context.Context, ledger.Filter) (all host.Gathered[records.Transcript], err error) {
+	return all, nil
+}
+func (f *fake) History(context.Context, ledger.HistoryFilter) (host.History, error) {
 	return host.History{}, nil
 }
 func (f *fake) BatchLetters(_ context.Context, _ string, each func(drivers.DeadLetter) error) error {

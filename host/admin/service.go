@@ -5,10 +5,11 @@ package admin
 import (
 	"context"
 	"net/http"
-	"time"
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host"
+	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/records"
 )
 
 // Host is the part of a running host that the server uses.
@@ -27,8 +28,10 @@ type Host interface {
 	Overview(ctx context.Context) host.Overview
 	// BatchLetters calls f for each dead letter of a batch that is still there.
 	BatchLetters(ctx context.Context, id string, f func(drivers.DeadLetter) error) error
-	// History returns how runs ended over time.
-	History(ctx context.Context, step time.Duration, queue, job string, since time.Time) (host.History, error)
+	// History returns how runs ended over time, on all hosts.
+	History(ctx context.Context, f ledger.HistoryFilter) (host.History, error)
+	// Calls returns what the recorded and durable runs of a message asked and were answered.
+	Calls(ctx context.Context, f ledger.Filter) (host.Gathered[records.Transcript], error)
 	// Deploy makes a module the newest version of a job. It returns before the module is loaded.
 	Deploy(job string, module []byte) error
 	// Setup returns the effective settings of queues and handlers.

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -14,7 +15,7 @@ import (
 )
 
 const (
-	// maxCauses is the most causes of a Groups. The letters of further causes are in one group for each queue.
+	// maxCauses is the most causes of a Groups. If there are more, the rarest ones become one group.
 	maxCauses = 1000
 	// maxCustomers is the most customers that are counted for each cause, and topCustomers the most that are listed.
 	maxCustomers = 1000
@@ -23,7 +24,7 @@ const (
 
 // Cause is what a group of dead letters has in common.
 type Cause struct {
-	ID    string `json:"id"` // the same on every host and after a restart
+	ID    string `json:"id"` // the same on every host and after a restart; "" for the group of rare causes
 	Queue string `json:"queue"`
 	Job   string `json:"job"`
 	// Text is the reason. A "…" stands for parts that differ.
@@ -38,6 +39,8 @@ type Cause struct {
 	// Customers are the customers with the most letters. Others is how many more there are.
 	Customers []Customer `json:"customers"`
 	Others    int        `json:"other_customers"`
+	// Replayed: one of the letters has died before, so the cause may be older than First.
+	Replayed bool `json:"-"`
 }
 
 // Customer is how many dead letters of a cause one customer has.
@@ -57,13 +60,15 @@ func Of(l drivers.DeadLetter) string {
 	return ID(l.Queue, l.Job, common(line(cmp.Or(l.Reason, l.Outcome))))
 }
 
-// Groups collects dead letters by cause. The zero value is empty.
+// Groups collects the dead letters of a queue by cause. The zero value is empty.
 type Groups struct {
 	// Customer returns the customer of a dead letter, or "". It may be nil.
 	Customer func(drivers.DeadLetter) string
 
 	groups map[string]*group
+	rare   Cause // the letters of causes for which there was no room
 	count  int
+	list   []Cause // what List returned, until the next Add
 }
 
 // group is a cause whose Text is what all reasons have in common.
@@ -86,7 +91,9 @@ func (g *Groups) Add(l drivers.DeadLetter) string {
 	}
 	c.varies = c.varies || c.reason != reason
 	g.count++
+	g.list = nil
 	c.Count++
+	c.Replayed = c.Replayed || l.Replays > 0
 	if c.First.IsZero() || l.Died.Before(c.First) {
 		c.First, c.Digest = l.Died, l.Digest
 	}
@@ -109,31 +116,52 @@ func (c *group) count(customer string) {
 func (g *Groups) group(queue, job, text string) *group {
 	id := ID(queue, job, text)
 	c := g.groups[id]
-	if c == nil && len(g.groups) >= maxCauses {
-		job, text = "", "many other reasons"
-		id = ID(queue, job, text)
-		c = g.groups[id]
-	}
 	if c != nil {
 		return c
+	}
+	if len(g.groups) >= maxCauses {
+		g.makeRoom()
 	}
 	if g.groups == nil {
 		g.groups = map[string]*group{}
 	}
-	c = &group{Cause: Cause{ID: id, Queue: queue, Job: job, Text: text}, varies: len(g.groups) >= maxCauses,
-		customers: map[string]int{}}
+	c = &group{Cause: Cause{ID: id, Queue: queue, Job: job, Text: text}, customers: map[string]int{}}
 	g.groups[id] = c
 	return c
 }
 
+// makeRoom forgets the rarer half of the causes. So a frequent cause is found even if it begins after many others.
+func (g *Groups) makeRoom() {
+	all := slices.SortedFunc(maps.Values(g.groups), func(a, b *group) int { return byCount(a.Cause, b.Cause) })
+	for _, c := range all[maxCauses/2:] {
+		if g.rare.Count == 0 {
+			g.rare = Cause{Queue: c.Queue, Text: "many other reasons", First: c.First, Customers: []Customer{}}
+		}
+		g.rare.Count += c.Count
+		if c.First.Before(g.rare.First) {
+			g.rare.First = c.First
+		}
+		if c.Last.After(g.rare.Last) {
+			g.rare.Last = c.Last
+		}
+		delete(g.groups, c.ID)
+	}
+}
+
+func byCount(a, b Cause) int { return cmp.Or(b.Count-a.Count, strings.Compare(a.ID, b.ID)) }
+
 // List returns the causes, those with the most dead letters first.
 func (g *Groups) List() []Cause {
-	all := make([]Cause, 0, len(g.groups))
-	for _, c := range g.groups {
-		all = append(all, c.summary())
+	if g.list == nil {
+		for _, c := range g.groups {
+			g.list = append(g.list, c.summary())
+		}
+		if g.rare.Count > 0 {
+			g.list = append(g.list, g.rare)
+		}
+		slices.SortFunc(g.list, byCount)
 	}
-	slices.SortFunc(all, func(a, b Cause) int { return cmp.Or(b.Count-a.Count, strings.Compare(a.ID, b.ID)) })
-	return all
+	return slices.Clone(g.list)
 }
 
 func (c *group) summary() Cause {

@@ -97,23 +97,27 @@ func TestCustomerAt(t *testing.T) {
 	}
 }
 
-// A hundred thousand causes take little memory. The most frequent ones stay apart.
+// A hundred thousand causes take little memory. A frequent one stays apart, even if it begins late.
 func TestManyCauses(t *testing.T) {
 	var g causes.Groups
-	frequent := g.Add(letter("frequent"))
+	frequent := causes.Of(letter("frequent"))
 	word := func(n int) string { // without digits
 		return strings.Map(func(r rune) rune { return r - '0' + 'a' }, fmt.Sprint(n))
 	}
-	ids := map[string]bool{}
 	for i := range 100_000 {
-		ids[g.Add(letter("no "+word(i)))] = true
-		g.Add(letter("frequent"))
+		g.Add(letter("no " + word(i)))
+		if i >= 99_000 {
+			g.Add(letter("frequent"))
+		}
 	}
-	all := g.List()
-	if len(all) > 1001 || len(ids) != len(all)-1 {
-		t.Errorf("%d causes, %d ids", len(all), len(ids))
+	all, letters := g.List(), 0
+	for _, c := range all {
+		letters += c.Count
 	}
-	if all[0].ID != frequent || all[0].Count != 100_001 || all[1].Text != "many other reasons" || all[1].Count < 99_000 {
+	if len(all) > 1001 || letters != g.Len() {
+		t.Errorf("%d causes with %d letters", len(all), letters)
+	}
+	if all[0].Text != "many other reasons" || all[1].ID != frequent || all[1].Count < 999 {
 		t.Errorf("%+v, %+v", all[0], all[1])
 	}
 }

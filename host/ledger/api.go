@@ -26,6 +26,7 @@ import (
 // run, without a start time.
 type Row struct {
 	ID         string
+	Key        string // against duplicates, if the producer set one
 	Queue      string
 	Job        string
 	Attempt    int
@@ -75,7 +76,7 @@ type Filter struct {
 	Before                  time.Time // finished before this time
 	Failed                  bool      // only failures
 	Dead                    bool      // only runs after which the message became a dead letter
-	Text                    string    // only rows with this text in their id or error, in upper or lower case
+	Text                    string    // only rows with this text in their id, key or error, in upper or lower case
 	Limit                   int       // of the newest rows; 0: DefaultLimit
 	MaxResult               int       // larger results are left out of their rows, in bytes; 0: no limit
 
@@ -113,7 +114,8 @@ func (f Filter) matches(r *Row) bool {
 	return (f.Queue == "" || f.Queue == r.Queue) && (f.Job == "" || f.Job == r.Job) &&
 		(f.Outcome == "" || f.Outcome == r.Outcome) && (f.ID == "" || f.ID == r.ID) &&
 		(!f.again || r.runsAgain()) && (!f.Failed || slices.Contains(failures, r.Outcome)) &&
-		(!f.Dead || r.Settlement == DeadLettered) && (f.Text == "" || contains(r.ID, f.Text) || contains(r.Error, f.Text)) &&
+		(!f.Dead || r.Settlement == DeadLettered) &&
+		(f.Text == "" || contains(r.ID, f.Text) || contains(r.Key, f.Text) || contains(r.Error, f.Text)) &&
 		!r.Finished.Before(f.Since) && (f.Before.IsZero() || r.Finished.Before(f.Before))
 }
 

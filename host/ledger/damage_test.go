@@ -113,7 +113,7 @@ func TestNewerFileIsRefused(t *testing.T) {
 	execute(t, path, "PRAGMA user_version = 9")
 	for _, readOnly := range []bool{false, true} {
 		_, err := ledger.Open(t.Context(), ledger.Options{Path: path, ReadOnly: readOnly})
-		want := "ledger version 9 and this guesthand knows 4: use the newer guesthand or another path"
+		want := "ledger version 9 and this guesthand knows 5: use the newer guesthand or another path"
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("read-only %v: %v", readOnly, err)
 		}
@@ -122,10 +122,11 @@ func TestNewerFileIsRefused(t *testing.T) {
 
 // A file of an earlier version can be read as it is. The next host upgrades it.
 func TestOlderFileIsUpgraded(t *testing.T) {
-	to3 := "ALTER TABLE runs DROP COLUMN log; PRAGMA user_version = 3;"
+	to4 := "ALTER TABLE runs DROP COLUMN key; PRAGMA user_version = 4;"
+	to3 := to4 + "ALTER TABLE runs DROP COLUMN log; PRAGMA user_version = 3;"
 	to2 := to3 + "ALTER TABLE blocks DROP COLUMN low_id; ALTER TABLE blocks DROP COLUMN high_id; PRAGMA user_version = 2;"
 	to1 := to2 + "ALTER TABLE runs DROP COLUMN failures; ALTER TABLE runs DROP COLUMN delays; PRAGMA user_version = 1"
-	for version, downgrade := range map[int]string{1: to1, 2: to2, 3: to3} {
+	for version, downgrade := range map[int]string{1: to1, 2: to2, 3: to3, 4: to4} {
 		t.Run(fmt.Sprint(version), func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "ledger.db")
 			at := func(o *ledger.Options) { o.Path = path }

@@ -1,7 +1,6 @@
 package ledger
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
 	"encoding/json"
@@ -27,6 +26,7 @@ CREATE TABLE IF NOT EXISTS history (
 	counts TEXT NOT NULL,
 	PRIMARY KEY (step, queue, job, time)
 ) STRICT, WITHOUT ROWID;
+CREATE INDEX IF NOT EXISTS history_time ON history (step, time);
 CREATE TABLE IF NOT EXISTS versions (
 	job    TEXT NOT NULL,
 	loaded INTEGER NOT NULL,
@@ -63,17 +63,6 @@ const (
 	maxVersions  = 1000
 )
 
-// Period is what ended in a minute or an hour.
-type Period struct {
-	Time     time.Time      `json:"time"` // its start
-	Outcomes map[string]int `json:"outcomes"`
-	Dead     int            `json:"dead"` // how many messages became dead letters
-	// Half of the runs took at most MedianMS, and 95 % at most P95MS, in milliseconds and accurate to within 40 %. They are 0 if
-	// there were no runs.
-	MedianMS float64 `json:"median_ms"`
-	P95MS    float64 `json:"p95_ms"`
-}
-
 // Version is a module that began to serve a job.
 type Version struct {
 	Job    string    `json:"job"`
@@ -92,7 +81,7 @@ type Origin struct {
 // counts are the counts of a period, as they are in the file.
 type counts struct {
 	Outcomes map[string]int `json:"outcomes"`
-	Dead     int            `json:"dead,omitempty"`
+	Dead     int            `json:"dead"`           // how many messages became dead letters
 	Took     map[int]int    `json:"took,omitempty"` // runs by duration, see tookBucket
 }
 
@@ -202,6 +191,8 @@ func (l *Ledger) Loaded(v Version) {
 	if len(l.loaded) < maxVersions {
 		l.loaded = append(l.loaded, v)
 	}
+	l.historyWanted.Store(true) // before its first dead letter is shown
+	signal(l.wake)
 }
 
 // Replayed records when a cause began, because its dead letters are replayed and will have new times.
@@ -277,7 +268,8 @@ func (s *store) addHistory(ctx context.Context, r recent) error {
 	return tx.Commit()
 }
 
-// pruneHistory deletes what is too old, and the minutes if the history is too large. The hours have their sums.
+// pruneHistory deletes what is too old, and more if the history is too large: first the minutes of single jobs, then
+// their hours, then the sums. Of each, the oldest go first.
 func (s *store) pruneHistory(ctx context.Context, now time.Time, maxBytes int64) error {
 	minutes, hours := int64(Minute.Seconds()), int64(Hour.Seconds())
 	_, err := s.write.ExecContext(ctx, "DELETE FROM history WHERE step = ? AND time < ? OR step = ? AND time < ?",
@@ -294,8 +286,9 @@ func (s *store) pruneHistory(ctx context.Context, now time.Time, maxBytes int64)
 	}
 	var n int64
 	err = s.write.QueryRowContext(ctx, "SELECT count(*) FROM history").Scan(&n)
-	if err == nil && n > maxBytes/historyShare/periodSize {
-		_, err = s.write.ExecContext(ctx, "DELETE FROM history WHERE step = ?", minutes)
+	if over := n - maxBytes/historyShare/periodSize; err == nil && over > 0 {
+		_, err = s.write.ExecContext(ctx, `DELETE FROM history WHERE (step, queue, job, time) IN
+			(SELECT step, queue, job, time FROM history ORDER BY queue = '', step, time LIMIT ?)`, over)
 	}
 	return err
 }
@@ -320,53 +313,6 @@ func addPeriod(ctx context.Context, tx *sql.Tx, step int64, key periodKey, c *co
 	_, err = tx.ExecContext(ctx, "INSERT OR REPLACE INTO history (step, queue, job, time, counts) VALUES (?, ?, ?, ?, ?)",
 		step, key.queue, key.job, start, string(b))
 	return err
-}
-
-// History returns what ended in each Minute or Hour since a time, oldest first. It leaves out periods without runs. An
-// empty queue or job selects all.
-func (l *Ledger) History(ctx context.Context, step time.Duration, queue, job string, since time.Time) ([]Period, error) {
-	if l == nil {
-		return nil, nil
-	}
-	l.historyWanted.Store(true)
-	if err := l.Flush(ctx); err != nil && ctx.Err() != nil {
-		return nil, ctx.Err()
-	}
-	query, args := "SELECT time, counts FROM history WHERE step = ? AND time >= ?", []any{int64(step.Seconds()), since.Unix()}
-	switch {
-	case queue == "" && job == "":
-		query += " AND queue = '' AND job = ''"
-	case queue == "":
-		query, args = query+" AND queue IN (SELECT DISTINCT queue FROM history) AND job = ?", append(args, job)
-	case job == "":
-		query, args = query+" AND queue = ?", append(args, queue)
-	default:
-		query, args = query+" AND queue = ? AND job = ?", append(args, queue, job)
-	}
-	rows, err := l.store.Load().read.QueryContext(ctx, query, args...)
-	if err != nil {
-		return nil, fmt.Errorf("read ledger: %w", err)
-	}
-	defer rows.Close()
-	sums := map[int64]*counts{}
-	for rows.Next() {
-		var at int64
-		var text string
-		var c counts
-		if err := errors.Join(rows.Scan(&at, &text), json.Unmarshal([]byte(text), &c)); err != nil {
-			return nil, fmt.Errorf("read ledger: %w", err)
-		}
-		if sums[at] == nil {
-			sums[at] = &counts{}
-		}
-		sums[at].add(&c)
-	}
-	all := make([]Period, 0, len(sums))
-	for at, c := range sums {
-		all = append(all, Period{Time: time.Unix(at, 0).UTC(), Outcomes: c.Outcomes, Dead: c.Dead, MedianMS: c.quantile(.5), P95MS: c.quantile(.95)})
-	}
-	slices.SortFunc(all, func(a, b Period) int { return cmp.Compare(a.Time.Unix(), b.Time.Unix()) })
-	return all, rows.Err()
 }
 
 // Versions returns when modules began to serve their jobs, oldest first. An empty job selects all.

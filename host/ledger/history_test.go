@@ -34,7 +34,7 @@ func TestHistory(t *testing.T) {
 	l.Replayed(origin)
 	check := func() {
 		t.Helper()
-		all, err := l.History(t.Context(), ledger.Hour, "", "", hour)
+		all, err := l.History(t.Context(), ledger.HistoryFilter{Step: ledger.Hour, Since: hour, ByTime: true})
 		if err != nil || len(all) != 1 {
 			t.Fatalf("%v, %v", all, err)
 		}
@@ -46,13 +46,17 @@ func TestHistory(t *testing.T) {
 			t.Errorf("median %v ms, 95 %% %v ms", h.MedianMS, h.P95MS)
 		}
 		for _, names := range [][2]string{{"q", "orders"}, {"", "orders"}} { // in every second minute
-			all, err = l.History(t.Context(), ledger.Minute, names[0], names[1], hour)
+			all, err = l.History(t.Context(), ledger.HistoryFilter{Step: ledger.Minute, Queue: names[0], Job: names[1], Since: hour, ByTime: true})
 			if err != nil || len(all) != 2 || all[0].Outcomes["success"] != 40 || !all[1].Time.Equal(hour.Add(2*time.Minute)) {
 				t.Errorf("%q: %+v, %v", names, all, err)
 			}
 		}
-		if all, err := l.History(t.Context(), ledger.Minute, "q", "", hour); err != nil || len(all) != 4 {
+		if all, err := l.History(t.Context(), ledger.HistoryFilter{Step: ledger.Minute, Queue: "q", Since: hour, ByTime: true}); err != nil || len(all) != 4 {
 			t.Errorf("%+v, %v", all, err)
+		}
+		all, err = l.History(t.Context(), ledger.HistoryFilter{Step: ledger.Minute, ByJob: true})
+		if err != nil || len(all) != 2 || all[1].Job != "orders" || all[1].Queue != "" || all[1].Dead != 20 {
+			t.Errorf("by job: %+v, %v", all, err)
 		}
 		versions, err := l.Versions(t.Context(), "orders")
 		if err != nil || len(versions) != 2 || versions[1] != (ledger.Version{Job: "orders", Digest: "b", Loaded: second}) {
@@ -70,4 +74,22 @@ func TestHistory(t *testing.T) {
 	defer closed(t, l)
 	l.Loaded(ledger.Version{Job: "orders", Digest: "b", Loaded: time.Unix(3000, 0)}) // the same version after a restart
 	check()
+}
+
+// A period may begin with a message that ended without a run, such as a cancelled one.
+func TestHistoryBeginsWithoutARun(t *testing.T) {
+	t.Parallel()
+	l, err := ledger.Open(t.Context(), ledger.Options{Path: filepath.Join(t.TempDir(), "ledger.db")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer closed(t, l)
+	now := time.Now()
+	for i, started := range []time.Time{{}, now.Add(-time.Second)} {
+		l.Record(ledger.Row{ID: "m", Queue: "q", Job: "orders", Outcome: "cancelled", Started: started, Finished: now})
+		all, err := l.History(t.Context(), ledger.HistoryFilter{Step: ledger.Minute})
+		if err != nil || len(all) != 1 || all[0].Outcomes["cancelled"] != i+1 {
+			t.Fatalf("%+v, %v", all, err)
+		}
+	}
 }

@@ -16,9 +16,10 @@ import (
 //	  finished in ns after the previous row, duration in ns plus one (0: start unknown),
 //	  result (length, bytes),
 //	  and the indexes of queue, job, outcome, cause, error, settlement, digest, worker,
-//	  log (since version 3)
+//	  log (since version 3),
+//	  key (length, bytes; since version 4)
 
-const packVersion = 3
+const packVersion = 4
 
 var errBlock = errors.New("damaged block")
 
@@ -89,6 +90,7 @@ func pack(rows []Row) packed {
 			}
 			body = binary.AppendUvarint(body, before[k].index)
 		}
+		body = appendText(body, r.Key)
 	}
 	p.data = binary.AppendUvarint(nil, packVersion)
 	p.data = binary.AppendUvarint(p.data, uint64(len(texts)))
@@ -151,6 +153,9 @@ func unpack(data []byte) ([]Row, error) {
 		}
 		if version >= 3 {
 			r.Log = d.ref(texts)
+		}
+		if version >= 4 {
+			r.Key = d.text()
 		}
 		if d.err != nil {
 			break

@@ -98,7 +98,7 @@ func (r *reader) plain(ctx context.Context) ([]Row, error) {
 		var finished int64
 		err := rows.Scan(&row.ID, &row.Queue, &row.Job, &row.Attempt, &row.Outcome, &row.Cause, &row.Code, &row.Delay,
 			&row.Error, &row.Result, &started, &finished, &row.Settlement, &row.Digest, &row.Worker,
-			&row.Failures, &row.Delays, &row.Log)
+			&row.Failures, &row.Delays, &row.Log, &row.Key)
 		if err != nil {
 			return nil, err
 		}
@@ -157,8 +157,8 @@ func conditions(f Filter) (where string, args []any) {
 		parts = append(parts, "settlement = '"+DeadLettered+"'")
 	}
 	if f.Text != "" {
-		parts = append(parts, "(instr(lower(id), lower(?)) OR instr(lower(error), lower(?)))")
-		args = append(args, f.Text, f.Text)
+		parts = append(parts, "(instr(lower(id), lower(?)) OR instr(lower(key), lower(?)) OR instr(lower(error), lower(?)))")
+		args = append(args, f.Text, f.Text, f.Text)
 	}
 	if len(parts) == 0 {
 		return "", nil

@@ -18,7 +18,7 @@ import (
 )
 
 // schemaVersion is the user_version of the files that this code writes.
-const schemaVersion = 4
+const schemaVersion = 5
 
 // Times are Unix nanoseconds, durations nanoseconds. The table runs is for any SQLite tool to read.
 // pack.go describes the blocks. Their rows are in a table of their own, so that a search need not
@@ -43,7 +43,8 @@ CREATE TABLE runs (
 	worker     TEXT NOT NULL,
 	failures   INTEGER NOT NULL DEFAULT 0,
 	delays     INTEGER NOT NULL DEFAULT 0,
-	log        TEXT NOT NULL DEFAULT ''
+	log        TEXT NOT NULL DEFAULT '',
+	key        TEXT NOT NULL DEFAULT ''
 ) STRICT;
 CREATE TABLE blocks (
 	n         INTEGER PRIMARY KEY,
@@ -81,6 +82,11 @@ const from3 = `
 ALTER TABLE runs ADD COLUMN log TEXT NOT NULL DEFAULT '';
 `
 
+// from4 upgrades a file from version 4 to 5.
+const from4 = `
+ALTER TABLE runs ADD COLUMN key TEXT NOT NULL DEFAULT '';
+`
+
 // indexes are the indexes of the table runs. Opening a file creates missing ones. Each serves one
 // column of a filter, newest rows first; see conditions. runs_again covers only the few rows after
 // which a message was to run again.
@@ -97,14 +103,15 @@ CREATE INDEX IF NOT EXISTS runs_again ON runs (finished) WHERE ` + again + `;
 const again = "settlement IN ('" + Retried + "', '" + Delayed + "', '" + None + "', '" + Failed + "')"
 
 const columns = `id, queue, job, attempt, outcome, cause, code, delay, error, result, started, finished, settlement,
-	digest, worker, failures, delays, log`
+	digest, worker, failures, delays, log, key`
 
 // These are the columns to read, with results up to a given size. A command may read a file of
 // an earlier version before the first new host has upgraded it.
 const (
-	selected1 = selectedAlways + ", 0, 0, ''"
-	selected2 = selectedAlways + ", failures, delays, ''"
-	selected  = selectedAlways + ", failures, delays, log"
+	selected1 = selectedAlways + ", 0, 0, '', '' AS key"
+	selected2 = selectedAlways + ", failures, delays, '', '' AS key"
+	selected4 = selectedAlways + ", failures, delays, log, '' AS key"
+	selected  = selectedAlways + ", failures, delays, log, key"
 
 	selectedAlways = `id, queue, job, attempt, outcome, cause, code, delay, error, iif(length(result) <= ?, result, NULL),
 	started, finished, settlement, digest, worker`
@@ -170,6 +177,8 @@ func (s *store) openReader(ctx context.Context) (err error) {
 	switch s.version {
 	case schemaVersion:
 		s.selected = selected
+	case 4:
+		s.selected = selected4
 	case 2, 3:
 		s.selected = selected2
 	case 1:
@@ -229,13 +238,8 @@ func (s *store) migrate(ctx context.Context) error {
 	}
 	upgrade := ""
 	switch v {
-	case schemaVersion:
-	case 3:
-		upgrade = from3
-	case 2:
-		upgrade = from2 + from3
-	case 1:
-		upgrade = from1 + from2 + from3
+	case 1, 2, 3, 4, schemaVersion:
+		upgrade = strings.Join([]string{from1, from2, from3, from4}[v-1:], "")
 	case 0:
 		var tables int
 		if err := tx.QueryRowContext(ctx, "SELECT count(*) FROM sqlite_master").Scan(&tables); err != nil {
@@ -274,7 +278,7 @@ func (s *store) prepare(ctx context.Context) (err error) {
 		to  **sql.Stmt
 		sql string
 	}{
-		{&s.insert, "INSERT INTO runs (" + columns + ") VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)"},
+		{&s.insert, "INSERT INTO runs (" + columns + ") VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)"},
 		{&s.block, "INSERT INTO blocks (first, last, rows, successes, names, low_id, high_id) VALUES (?, ?, ?, ?, ?, ?, ?)"},
 		{&s.rows, "INSERT INTO block_rows (n, ids, rows) VALUES (?, ?, ?)"},
 	} {
@@ -333,7 +337,7 @@ func values(r *Row) []any {
 	}
 	return []any{r.ID, r.Queue, r.Job, r.Attempt, r.Outcome, r.Cause, r.Code, int64(r.Delay), r.Error,
 		r.Result, started, unixNano(r.Finished), r.Settlement, r.Digest, r.Worker, r.Failures, r.Delays,
-		r.Log}
+		r.Log, r.Key}
 }
 
 func (s *store) addBlocks(ctx context.Context, tx *sql.Tx, rows []Row, successes bool) error {

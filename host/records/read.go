@@ -14,10 +14,13 @@ import (
 )
 
 // Read returns the stored runs of a job, oldest first. A host may write at the same time. An error ends the sequence.
-func Read(dir, job string) iter.Seq2[*Run, error] {
+func Read(dir, job string) iter.Seq2[*Run, error] { return readWith(dir, job, nil) }
+
+// readWith is Read for the runs whose lines contain part. Skipping a line is much faster than decoding it.
+func readWith(dir, job string, part []byte) iter.Seq2[*Run, error] {
 	return func(yield func(*Run, error) bool) {
 		for _, name := range files(dir, job) {
-			if !readFile(name, yield) {
+			if !readFile(name, part, yield) {
 				return
 			}
 		}
@@ -34,7 +37,7 @@ func files(dir, job string) []string {
 	return names
 }
 
-func readFile(name string, yield func(*Run, error) bool) (more bool) {
+func readFile(name string, part []byte, yield func(*Run, error) bool) (more bool) {
 	f, err := os.Open(name)
 	if errors.Is(err, fs.ErrNotExist) { // deleted in the meantime, because it was old
 		return true
@@ -48,6 +51,9 @@ func readFile(name string, yield func(*Run, error) bool) (more bool) {
 		line, err := lines.ReadBytes('\n')
 		if errors.Is(err, io.EOF) { // what follows the last line break is not complete
 			return true
+		}
+		if err == nil && !bytes.Contains(line, part) {
+			continue
 		}
 		run := &Run{}
 		if err == nil {

@@ -28,11 +28,12 @@ func (a *attempt) report(err error) {
 		a.trace.Settled(a.outcome, a.failureText(), err)
 	}
 	a.count(err)
+	key, _ := d.Headers.Get(abi.HeaderKey)
 	q.worker.Ledger.Record(ledger.Row{
-		ID: d.ID, Queue: q.name, Job: a.job, Attempt: a.number(),
+		ID: d.ID, Key: key, Queue: q.name, Job: a.job, Attempt: a.number(),
 		Failures: a.decision.Tally.Failures, Delays: a.decision.Tally.Delays, Outcome: a.outcome,
 		Cause: a.end.CauseWord(), Code: a.end.CodeOrNone(), Delay: a.end.Outcome.Delay, Error: a.errorText(),
-		Log: a.result.Log, Result: a.result.Output, Started: a.result.Started, Finished: time.Now(), Settlement: confirmed,
+		Log: a.result.Log, Result: a.result.Output, Started: a.result.Started, Finished: a.finished(), Settlement: confirmed,
 		Digest: a.digest, Worker: q.worker.Name,
 	})
 	if err != nil {
@@ -42,9 +43,23 @@ func (a *attempt) report(err error) {
 	if a.ended {
 		a.dropJournal()
 		q.marks.Done(q.name, d.ID)
-		q.worker.OnEnd(d.ID, a.outcome, confirmed)
+		q.worker.OnEnd(q.name, d.Delivery, a.outcome, confirmed)
 	}
 	a.log()
+}
+
+// finished returns the time of the ledger's row: now, but no later than the next run could begin. That run may end
+// before the broker's confirmation of this one arrives, and the ledger orders runs by this time.
+func (a *attempt) finished() time.Time {
+	now := time.Now()
+	if a.decision.Verdict != drivers.Requeue || a.result.Started.IsZero() {
+		return now
+	}
+	next := a.result.Started.Add(a.result.Duration).Add(a.decision.Delay)
+	if next.Before(now) {
+		return next
+	}
+	return now
 }
 
 func (a *attempt) logUnsettled(err error) {
@@ -115,10 +130,31 @@ func (a *attempt) count(err error) {
 	if err == nil && a.decision.Verdict == drivers.Dead {
 		j.Died()
 	}
-	if a.decision.Failure && a.plugin != nil {
-		q.worker.failures.Store(a.job, Failure{drivers.Abridge(a.errorText(), drivers.MaxErrorText), time.Now()})
+	if a.plugin != nil {
+		a.noteFailure()
 	}
 	q.worker.settled.Add(1) // last, so that a reader of this number finds the rest counted
+}
+
+// noteFailure keeps the job's latest failure. Of runs that end at the same moment, it may count only one.
+func (a *attempt) noteFailure() {
+	w := a.q.worker
+	f, _ := w.LastFailure(a.job)
+	if !a.decision.Failure && f.Retried == 0 {
+		return
+	}
+	if a.decision.Failure {
+		f.Text, f.At = drivers.Abridge(a.errorText(), drivers.MaxErrorText), time.Now()
+	}
+	switch {
+	case !a.decision.Failure || a.decision.Verdict != drivers.Requeue:
+		f.Retried = 0
+	case f.Retried == 0:
+		f.Retried, f.Since = 1, f.At
+	default:
+		f.Retried++
+	}
+	w.failures.Store(a.job, f)
 }
 
 // number returns which attempt this was, or the last one before if nothing ran.

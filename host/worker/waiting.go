@@ -115,6 +115,22 @@ func (q *queue) held(f ledger.Filter, ids map[string]bool) (here, back []Waiting
 	return here, q.away.list(f, ids)
 }
 
+// Holds returns the message with this id as it was sent, if this host holds it. Otherwise it returns nil.
+func (w *Worker) Holds(queue, id string) *drivers.Delivery {
+	q := w.queues[queue]
+	if q == nil {
+		return nil
+	}
+	q.leases.mu.Lock()
+	defer q.leases.mu.Unlock()
+	for d := q.leases.head.next; d != &q.leases.head; d = d.next {
+		if d.ID == id {
+			return &drivers.Delivery{ID: id, Job: d.Job, Payload: d.Payload, EnqueuedAt: d.EnqueuedAt, Carry: d.Carry}
+		}
+	}
+	return nil
+}
+
 // AtBroker describes a message that waits at the broker of a queue.
 func AtBroker(c config.Queue, d *drivers.Delivery) Waiting {
 	w := Waiting{ID: d.ID, Queue: c.Name, Job: route(c, d.Job), Attempt: d.Carry.Attempt() - 1,

@@ -44,7 +44,7 @@ type Options struct {
 	// Limits returns this host's part in the limits of a queue's messages.
 	Limits func(queue string) *limit.Limiter
 	// OnEnd is called for each message that has ended, with the outcome and settlement of its last run.
-	OnEnd func(id, outcome, settlement string)
+	OnEnd func(queue string, d *drivers.Delivery, outcome, settlement string)
 }
 
 // Worker runs the messages of all queues of one host. Its methods may be called concurrently.
@@ -64,6 +64,9 @@ type Worker struct {
 type Failure struct {
 	Text string
 	At   time.Time
+	// Retried is how many of the latest runs in a row failed and will be retried. The first of them ended at Since.
+	Retried int
+	Since   time.Time
 }
 
 // Marks are the messages of a broker's queues that were cancelled and must end at their next delivery.

@@ -7,7 +7,7 @@ const $ = (id) => document.getElementById(id);
 
 // --- Elements -----------------------------------------------------------------------------
 
-const listeners = ['onclick', 'onchange', 'oninput', 'onsubmit'];
+const listeners = ['onclick', 'onchange', 'oninput', 'onsubmit', 'onpointermove'];
 
 // el creates an element: el('tr', {class: 'bad', key: id, onclick: f}, 'text', child, [children]). It skips
 // children that are null or false. fill uses the key to find an element again.
@@ -15,14 +15,15 @@ function el(name, attributes, ...children) {
   const e = name === 'svg' || name === 'path' ? document.createElementNS('http://www.w3.org/2000/svg', name) : document.createElement(name);
   for (const [k, v] of Object.entries(attributes || {})) {
     if (k === 'key' || listeners.includes(k)) e[k] = v;
+    else if (k === 'style') e.style.cssText = v; // the page's policy forbids the attribute
     else if (v !== false && v != null) e.setAttribute(k, v === true ? '' : v);
   }
-  e.append(...children.flat(3).filter((c) => c != null && c !== false).map((c) => (typeof c === 'string' ? plain(c) : c)));
+  e.append(...children.flat(Infinity).filter((c) => c != null && c !== false && c !== '').map((c) => (typeof c === 'string' ? plain(c) : c)));
   return e;
 }
 
 // plain makes characters visible that would change the direction of the text around them, or that have no picture.
-const plain = (text) => text.replace(/[\0-\x08\x0b-\x1f\x7f-\x9f\u200e\u200f\u202a-\u202e\u2066-\u2069]/g, '\u00b7');
+const plain = (text) => text.replace(/[\0-\x08\x0b-\x1f\x7f-\x9f\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069]/g, '\u00b7');
 
 // fill replaces the children of an element, but reuses existing ones. So live updates keep the focus,
 // selections, open details, and clicks that have begun.
@@ -37,6 +38,7 @@ function fill(parent, fresh) {
   let at = parent.firstChild;
   for (const f of fresh) {
     const old = f.key != null ? keyed.get(f.key) : at && at.key == null && at.nodeName === f.nodeName ? at : null;
+    keyed.delete(f.key);
     if (!old) {
       parent.insertBefore(f, at);
       continue;
@@ -55,25 +57,33 @@ function fill(parent, fresh) {
 
 // morph gives an element the attributes and children of another one, but keeps what the user did to it.
 function morph(old, fresh) {
+  if (old.nodeName === 'INPUT' && old.defaultValue !== fresh.defaultValue) old.value = fresh.defaultValue;
+  const chosen = fresh.value; // fill may take its options
   for (const {name} of [...old.attributes]) {
     if (!fresh.hasAttribute(name) && name !== 'open' && name !== 'data-busy') old.removeAttribute(name);
   }
   for (const {name, value} of fresh.attributes) {
-    if (old.getAttribute(name) !== value) old.setAttribute(name, value);
+    if (old.getAttribute(name) === value) continue;
+    if (name === 'style') old.style.cssText = value;
+    else old.setAttribute(name, value);
   }
   for (const on of listeners) old[on] = fresh[on];
   fill(old, [...fresh.childNodes]);
-  if (old.nodeName === 'SELECT' && old.value !== fresh.value) old.value = fresh.value;
+  if (old.nodeName === 'SELECT' && old.value !== chosen) old.value = chosen;
   if (old.type === 'checkbox') old.checked = fresh.checked;
 }
 
-// table creates a table. Each head is [text, class, explanation]. On a narrow screen each row becomes a card,
-// with the heads as labels.
-function table(name, heads, rows) {
+// table creates a table. Each head is [text, class, explanation]. A narrow screen leaves out the heads, and the columns
+// of the class minor. The form list has rows of two lines there, and facts has a label for each cell.
+function table(name, heads, rows, form = '') {
   for (const row of rows) {
-    [...row.children].forEach((c, i) => { if (c.colSpan === 1 && typeof heads[i][0] === 'string') c.dataset.label = heads[i][0]; });
+    [...row.children].forEach((c, i) => {
+      const [text, kind = ''] = heads[i];
+      if (text && typeof text === 'string') c.dataset.label = text;
+      if (kind.includes('minor')) c.classList.add('minor');
+    });
   }
-  return el('div', {class: 'wide'}, el('table', {'aria-label': name},
+  return el('div', {key: name, class: 'wide ' + form}, el('table', {'aria-label': name},
     el('thead', {}, el('tr', {}, heads.map(([text, kind, why]) => (text === '' ? el('td') : el('th', {scope: 'col', class: kind, title: why}, text))))),
     el('tbody', {}, rows)));
 }
@@ -81,13 +91,26 @@ function table(name, heads, rows) {
 const count = (n) => n.toLocaleString('en');
 const many = (n, word) => count(n) + ' ' + word + (n === 1 ? '' : 's');
 const cell = (...c) => el('td', {}, c);
-const num = (n) => el('td', {class: 'number'}, typeof n === 'number' ? count(n) : n);
+const num = (n) => el('td', {class: n === 0 ? 'number muted' : 'number'}, typeof n === 'number' ? count(n) : n);
 const prose = (...c) => el('td', {class: 'prose'}, c);
 const muted = (...c) => el('span', {class: 'muted'}, c);
 const badge = (word, kind) => el('span', {class: 'badge ' + (kind || '')}, word);
 const empty = (...c) => el('div', {class: 'empty'}, c);
-const heading = (text, ...more) => el('div', {class: 'row'}, el('h2', {}, text), more);
+const heading = (text, ...more) => el('div', {key: 'heading ' + text, class: 'row'}, el('h2', {}, text), more);
 const firstLine = (s) => s.split('\n', 1)[0].replace(/^(.{200}).+/u, '$1\u2026');
+const clip = (name) => name.replace(/^(.{36}).+/su, '$1\u2026');
+const pre = (text) => el('pre', {tabindex: 0}, text.replaceAll('\r\n', '\n')); // the keyboard can scroll it
+const fold = (title, ...c) => el('details', {}, el('summary', {}, title), c);
+const fact = (name, ...value) => el('div', {}, el('dt', {}, name), el('dd', {}, value));
+const version = (digest) => el('span', {class: 'mono', title: digest}, digest.slice(0, 12));
+const link = (text, href) => el('a', {key: text, class: 'button', href}, text);
+const unanswered = (silent) => silent?.length > 0 && el('p', {class: 'warn'}, `No answer from ${silent.join(', ')}, so something may be missing here.`);
+
+// address returns a path with the parameters that have a value.
+function address(path, params) {
+  const query = String(new URLSearchParams(Object.entries(params).filter(([, v]) => v)));
+  return query ? `${path}?${query}` : path;
+}
 
 // kinds are the colours of outcomes, settlements and states.
 const kinds = {success: 'good', succeeded: 'good',
@@ -99,11 +122,12 @@ const kinds = {success: 'good', succeeded: 'good',
 let skew = 0; // the host's clock minus this one, in ms
 const now = () => Date.now() + skew;
 const known = (t) => t && !t.startsWith('0001');
-let timeOfDay, dayAndTime, day;
+let timeOfDay, dayAndTime, day, utc;
 
 // setZone shows all times in UTC, or in the local time for "".
 function setZone(zone) {
   localStorage.setItem('guesthand-zone', zone);
+  utc = Boolean(zone);
   const format = (options) => new Intl.DateTimeFormat('en-GB', {...options, timeZone: zone || undefined});
   [timeOfDay, dayAndTime, day] = [format({timeStyle: 'medium'}), format({day: 'numeric', month: 'short', hour: '2-digit', minute: '2-digit', second: '2-digit'}), format({dateStyle: 'short'})];
   fill($('zone'), [document.createTextNode(zone || 'Local time')]);
@@ -118,6 +142,10 @@ function when(t) {
   const today = day.format(d) === day.format(now());
   return el('time', {datetime: t, title: t}, (today ? timeOfDay : dayAndTime).format(d));
 }
+
+// toField and fromField convert between a time and the value of an input, which is in the chosen zone.
+const toField = (t) => new Date(new Date(t) - (utc ? 0 : new Date(t).getTimezoneOffset() * 60000)).toISOString().slice(0, 19);
+const fromField = (v) => v && new Date(v + (utc ? 'Z' : '')).toISOString();
 
 function length(ms) {
   if (ms < 1) return '<1 ms';
@@ -177,7 +205,6 @@ function askToken(refused) {
 
 let overview = null; // the latest one
 let heard = 0; // when it arrived, by this clock
-let samples = []; // counters of the last minute, oldest first
 let tick = null; // called for each overview, set by the open view
 let started; // called for the first overview
 const start = new Promise((done) => { started = done; });
@@ -228,17 +255,16 @@ async function follow() {
 
 // state shows the state of the host in a word, and the reasons below it.
 function state(kind, word, reasons) {
-  fill($('status'), [el('span', {class: 'dot ' + kind}), document.createTextNode(word)]);
+  $('status').className = kind;
+  fill($('status'), [el('span', {class: 'dot'}), document.createTextNode(word)]);
   $('reasons').hidden = !reasons.length;
   fill($('reasons'), reasons.map((r) => el('p', {}, r)));
 }
 
 function hear(o) {
-  if (overview && overview.started !== o.started) samples = []; // the host has restarted, and so have its counters
   overview = o;
   heard = Date.now();
   skew = new Date(o.now) - heard;
-  samples = samples.concat(sample(o)).slice(-61);
   if (o.problem_count) state('bad', many(o.problem_count, 'problem'), []);
   else if (o.unready.length) state('bad', 'Not ready', o.unready);
   else state('good', 'No problems', []);
@@ -251,40 +277,20 @@ function hear(o) {
   if (tick) tick();
 }
 
-// sample returns the counters that rates need: ended runs by queue, and runs and their time by job. The objects
-// have no prototype, because a queue may be called "constructor".
-function sample(o) {
-  const s = {at: new Date(o.now).getTime(), queue: Object.create(null), job: Object.create(null)};
-  for (const x of o.queues) {
-    s.queue[x.queue] = x.jobs.reduce((n, j) => n + sum(j.outcomes), 0);
-    for (const j of x.jobs) {
-      const all = s.job[j.job] = s.job[j.job] || {runs: 0, ms: 0};
-      all.runs += j.runs;
-      all.ms += j.run_ms;
-    }
-  }
-  return s;
-}
-
 const sum = (counts) => Object.values(counts).reduce((a, b) => a + b, 0);
 
-// rate returns the growth of a counter per second, over the last ten seconds.
-function rate(get) {
-  const last = samples[samples.length - 1], first = samples[Math.max(0, samples.length - 11)];
-  const seconds = (last.at - first.at) / 1000;
-  if (seconds <= 0) return '';
-  const r = (get(last) - get(first)) / seconds;
-  return r === 0 ? '0' : r >= 10 ? count(Math.round(r)) : r >= 0.1 ? r.toFixed(1) : '<0.1';
-}
+// ended changes whenever a run has ended on any host.
+const ended = () => sum(overview.queues.map((s) => s.ended));
 
-// paced limits how often a request is repeated: after each answer it waits 20 times as long as the host needed.
-function paced(question) {
+// paced limits how often a request is repeated, so that an open page costs the hosts little: after each answer it waits
+// 200 times as long as they needed, but no longer than most.
+function paced(question, most = 10000) {
   let next = 0;
   return async () => {
     if (Date.now() < next) return;
     next = Infinity; // until there is an answer
     const began = Date.now();
-    try { await question(); } finally { next = Date.now() + 20 * (Date.now() - began); }
+    try { await question(); } finally { next = Date.now() + Math.min(most, 200 * (Date.now() - began)); }
   };
 }
 
@@ -296,15 +302,15 @@ let fading;
 function note(text, kind) {
   clearTimeout(fading);
   $('note').className = kind || '';
-  $('note-text').textContent = text;
+  $('note-text').textContent = plain(text);
   $('note').hidden = !text;
   if (!kind) fading = setTimeout(() => { $('note').hidden = true; }, 6000);
 }
 
 // act creates a button that runs an action and shows its error. While the action runs, further clicks do
-// nothing.
+// nothing. Its key keeps a live update from turning a button with the focus into another one.
 function act(label, action, kind) {
-  return el('button', {type: 'button', class: kind, onclick: async (e) => {
+  return el('button', {key: label.replace(/ [\d,]+/, ''), type: 'button', class: kind, onclick: async (e) => {
     const b = e.currentTarget;
     if ('busy' in b.dataset) return;
     b.dataset.busy = '';
@@ -329,7 +335,7 @@ const copy = (label, text) => act(label, async () => {
 // sure asks for a confirmation, and returns null if the answer is no. Each choice is [value, text].
 function sure(title, what, yes, kind = 'strong', choices = []) {
   const d = $('confirm');
-  $('confirm-title').textContent = title;
+  $('confirm-title').textContent = plain(title);
   $('confirm-text').textContent = what;
   $('confirm-yes').textContent = yes;
   $('confirm-yes').className = kind;

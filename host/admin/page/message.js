@@ -1,58 +1,68 @@
 // --- One message --------------------------------------------------------------------------
 
 const stories = {succeeded: '', cancelled: 'An operator cancelled it.', dead: 'It failed and became a dead letter.', rejected: 'Its handler rejected it, and the broker’s own policy applies.',
-  gone: 'It failed. Its dead letter was replayed or dropped, or this broker cannot find it by its message.', waiting: 'It will run again.', unknown: 'This host does not know this message. Another host may have it, or it ended so long ago that the ledger has deleted it.'};
+  gone: 'It failed. Its dead letter was replayed or dropped, or this broker cannot find it by its message.', waiting: 'It will run again.', unknown: 'No host knows this message. It may wait for its first run, or it ended so long ago that the ledgers have deleted it.'};
 
-function step(r) {
+// callItem shows what a run asked, and what it was answered.
+function callItem(c) {
+  const kind = c.error || c.status >= 400 ? 'bad' : c.answered ? 'good' : 'warn';
+  return fold([badge(c.error ? 'error' : String(c.status || (c.answered ? 'ok' : 'no answer')), kind), ' ', el('span', {class: 'mono'}, `${c.name} ${firstLine(c.target)}`)],
+    c.request && [el('h3', {}, 'Asked'), pre(c.request)], el('h3', {}, 'Answered'), pre(c.error || c.answer || '(nothing)'));
+}
+
+const callList = (t) => el('div', {class: 'calls'}, t.calls.map(callItem), t.more > 0 && small(`and ${count(t.more)} more`),
+  small(t.run ? ['Recorded on ', t.worker, '. To repeat it there: ', el('code', {}, 'guesthand replay ' + t.run)] : 'From the message’s journal.'));
+
+// step shows a run, with its transcript if there is one.
+function step(r, transcript) {
   return el('li', {key: r.attempt + r.finished, class: verdict(r)[1]},
     el('div', {}, el('strong', {}, `Attempt ${r.attempt}: ${verdict(r)[0]}`), r.cause && r.cause !== 'returned' && ` (${r.cause})`,
       r.settlement === 'failed' && el('span', {class: 'bad'}, ', and the broker did not confirm the settlement'),
       r.delay_ms > 0 && `, asked to wait ${length(r.delay_ms)}`),
-    el('div', {class: 'muted'}, when(r.finished), r.started && ', took ' + took(r), ', on ', r.worker, r.digest && [', version ', el('span', {class: 'mono'}, r.digest.slice(0, 12))]),
-    r.error && el('pre', {}, r.error),
-    r.log && el('details', {}, el('summary', {}, 'Log'), el('pre', {}, r.log)),
-    (r.result || r.result_base64) && el('details', {}, el('summary', {}, 'Result'), el('pre', {}, r.result || 'base64 ' + r.result_base64)));
+    el('div', {class: 'muted'}, when(r.finished), r.started && ', took ' + took(r), ', on ', r.worker, r.digest && [', version ', version(r.digest)]),
+    transcript && callList(transcript), r.error && pre(r.error), r.log && fold('Log', pre(r.log)),
+    (r.result || r.result_base64) && fold('Result', pre(r.result || 'base64 ' + r.result_base64)));
 }
 
 // sentAt returns when a message was sent, if its id says so: ids that the host makes begin with the time.
 const sentAt = (id) => (/^[0-9a-f]{8}-[0-9a-f]{4}-7/.test(id) ? parseInt(id.slice(0, 8) + id.slice(9, 13), 16) : 0);
 
-// life shows the runs of a message, oldest first, with the times between them. The bar above has a part for each, which
-// grows slowly with its length, so that short runs stay visible.
-function life(id, runs) {
-  const parts = [], items = [];
-  const part = (key, kind, ms) => {
-    const e = el('i', {key, class: kind});
-    e.style.flexGrow = Math.log10(10 + ms).toFixed(2);
-    parts.push(e);
-  };
+// life shows the runs of a message, oldest first, with the times between them.
+function life(id, runs, transcripts) {
+  const items = [], left = new Map(transcripts.map((t) => [t.attempt, t]));
   let last = sentAt(id), died = false;
   for (const r of runs) {
     const from = +new Date(r.started || r.finished), wait = from - last;
-    if (last && wait > 0) {
-      part('before ' + r.finished, '', wait);
+    if (died || last && wait > 0) { // the clocks of hosts may disagree
       items.push(el('li', {key: 'before ' + r.attempt + r.finished}, muted(died ? `Replayed after ${length(wait)} as a dead letter` : `Waited ${length(wait)}`)));
     }
-    part(r.attempt + r.finished, verdict(r)[1], new Date(r.finished) - from);
-    items.push(step(r));
+    items.push(step(r, left.get(r.attempt)));
+    left.delete(r.attempt);
     [last, died] = [+new Date(r.finished), r.settlement === 'dead'];
   }
-  return [el('div', {class: 'bar life', 'aria-hidden': 'true'}, parts), el('ol', {class: 'timeline'}, items)];
+  for (const t of left.values()) items.push(el('li', {}, el('strong', {}, `Attempt ${t.attempt}`), callList(t)));
+  return items.length > 0 && el('ol', {key: 'life', class: 'timeline panel'}, items);
 }
 
-async function messageView(show, id) {
-  let at = 0, final = false;
+async function messageView(show, id, params) {
+  let f, at, calls = {items: []};
+  const trace = () => f.now || f.runs[0] || f.dead[0];
+  const draw = () => show(heading(['Message ', el('span', {class: 'mono'}, clip(id))], copy('Copy id', id), copy('Copy link', location.href), f.now && steer(f.now, refresh)),
+    el('p', {}, badge(f.state, kinds[f.state]), ' ', trace() && el('strong', {}, where(trace()), '. '), f.now ? waitText(f.now) : stories[f.state === 'dead' && !f.dead.length ? 'gone' : f.state],
+      f.runs[0]?.key && muted(' Key: ', f.runs[0].key)),
+    unanswered(f.silent || calls.silent), calls.failed && el('p', {class: 'warn'}, 'Cannot show its requests: ', calls.failed),
+    el('div', {key: 'parts', class: 'figures'}, life(id, f.runs.toReversed(), calls.items),
+      f.dead.map((d) => el('section', {key: d.entry, class: 'panel'}, el('h2', {}, 'Dead letter'), letter(d, refresh)))));
   const refresh = async () => {
+    const runs = f?.runs.length;
     at = ended();
-    const f = await api('/v1/messages/' + q(id));
-    final = ['succeeded', 'cancelled', 'rejected'].includes(f.state) || f.dead.length > 0;
-    show(heading(['Message ', el('span', {class: 'mono'}, f.id)], copy('Copy id', f.id), f.now && steer(f.now, refresh)),
-    el('p', {}, badge(f.state, kinds[f.state]), ' ', f.now ? waitText(f.now) : stories[f.state === 'dead' && !f.dead.length ? 'gone' : f.state]),
-    f.runs.length > 0 && life(f.id, f.runs.toReversed()),
-    f.dead.map((d) => el('section', {key: d.entry, class: 'panel'}, el('h3', {}, 'Dead letter'), letter(d, refresh))));
+    f = await api(address('/v1/messages/' + q(id), {queue: params.get('queue')}));
+    draw();
+    if (!trace()?.job || runs === f.runs.length && f.state !== 'running') return;
+    calls = await api(address(`/v1/messages/${q(id)}/calls`, {queue: trace().queue, job: trace().job})).catch((err) => ({items: [], failed: err.message}));
+    draw();
   };
   await refresh();
-  const live = paced(refresh);
-  return () => { if (ended() !== at && !final) return live(); };
+  const live = paced(refresh, 5000), final = () => ['succeeded', 'cancelled', 'rejected'].includes(f.state) || f.dead.length > 0;
+  return () => { if (f.now || ended() !== at && !final()) return live(); };
 }
-

@@ -3,26 +3,26 @@
 const outcomes = ['success', 'retry', 'retry-after', 'delay', 'permanent', 'reject', 'pause', 'interrupted', 'stalled', 'lease-lost', 'cancelled'];
 const page = 100;
 // Ids begin with the time, so those of one list differ at the end.
-const messageLink = (id) => el('a', {class: 'mono', href: '#/runs/' + q(id), title: id}, id.length > 12 ? '\u2026' + id.slice(-8) : id);
-// ended returns the number of runs that have ended on this host since its start.
-const ended = () => sum(samples[samples.length - 1].queue);
+const messageLink = (id, queue) => el('a', {class: 'mono', href: address('#/runs/' + q(id), {queue}), title: id}, id.length > 12 ? '\u2026' + id.slice(-8) : id);
 
-const runHeads = [['Finished'], ['Queue'], ['Job'], ['Attempt', 'number'], ['Failures', 'number', 'Of this message so far'], ['Delays', 'number', 'Of this message so far'], ['Outcome'],
-  ['Took', 'number', 'From the start of the run until the broker confirmed the settlement'], ['Message'], ['Error']];
+const runHeads = [['Finished'], ['Result'], ['Job'], ['Queue', 'minor'], ['Attempt', 'number minor'],
+  ['Took', 'number minor', 'From the start of the run until the broker confirmed the settlement'], ['Message'], ['Error']];
+
+// reasonOf leaves out what the host puts before the error of a last attempt, so that a short line shows the error.
+const reasonOf = (text) => firstLine(text.replace(/^(max attempts \(\d+\) exhausted[^:]*: )?((retry(-after)?|permanent): )?/, ''));
 
 // verdict returns the final result of a run in words, with its colour: what became of the message counts more than the
 // outcome.
 function verdict(r) {
   if (r.settlement === 'failed') return [`${r.outcome}, not settled`, 'bad'];
-  if (r.settlement === 'dead') return [r.outcome === 'permanent' ? 'failed permanently' : 'gave up', 'bad'];
+  if (r.settlement === 'dead') return [r.outcome === 'permanent' ? 'failed for good' : 'gave up', 'bad'];
   return [{success: 'succeeded', retry: 'failed, retried', 'retry-after': 'failed, retried', reject: 'rejected', delay: 'delayed', pause: 'paused its job'}[r.outcome] || r.outcome, kinds[r.outcome]];
 }
 
 function runRow(r) {
   const [word, kind] = verdict(r);
-  return el('tr', {key: [r.id, r.attempt, r.finished].join(), class: kind === 'bad' ? 'bad' : null}, cell(when(r.finished)), cell(r.queue), cell(r.job), num(r.attempt), num(r.failures), num(r.delays),
-    el('td', {class: 'whole', title: 'outcome: ' + r.outcome}, badge(word, kind)),
-    num(took(r)), cell(messageLink(r.id)), prose(firstLine(r.error)));
+  return el('tr', {key: [r.id, r.attempt, r.finished].join()}, cell(when(r.finished)), el('td', {title: 'outcome: ' + r.outcome}, badge(word, kind)),
+    cell(clip(r.job)), cell(r.queue), num(r.attempt), num(took(r)), cell(messageLink(r.id)), prose(reasonOf(r.error)));
 }
 
 let pointed = 0; // when the pointer last moved
@@ -35,7 +35,7 @@ const mayMove = (list) => !(list.matches(':hover') && Date.now() - pointed < 100
 async function runsView(show, params) {
   const filter = {};
   for (const name of ['queue', 'job', 'outcome', 'end', 'text', 'since', 'before']) if (params.get(name)) filter[name] = params.get(name);
-  const go = (changes) => { location.hash = '#/runs?' + new URLSearchParams(Object.entries({...filter, ...changes}).filter(([, v]) => v)); };
+  const go = (changes) => { location.hash = address('#/runs', {...filter, ...changes}); };
   const options = (name, values) => [...new Set(values.concat(filter[name] || []))].map((o) => el('option', {value: o, selected: o === filter[name]}, o));
   const pick = (name, label, names) => el('label', {}, label, el('select', {onchange: (e) => go({[name]: e.target.value})}, el('option', {value: ''}, 'all'), options(name, names)));
   const result = () => el('label', {}, 'Result', el('select', {onchange: (e) => go({outcome: '', end: '', [['failed', 'dead'].includes(e.target.value) ? 'end' : 'outcome']: e.target.value})},
@@ -44,29 +44,30 @@ async function runsView(show, params) {
   const find = async (e) => {
     e.preventDefault();
     const text = e.target.elements.text.value.trim();
-    if (text && !text.includes(' ') && (await api('/v1/messages/' + q(text))).state !== 'unknown') location.hash = '#/runs/' + q(text);
+    const found = /^\S+$/.test(text) && await api('/v1/messages/' + q(text)).then((f) => f.state !== 'unknown', () => false);
+    if (found) location.hash = '#/runs/' + q(text);
     else go({text});
   };
-  const local = (t) => new Date(new Date(t) - new Date(t).getTimezoneOffset() * 60000).toISOString().slice(0, 19);
-  const time = (name, label) => el('label', {}, label, el('input', {type: 'datetime-local', step: 1, value: filter[name] && local(filter[name]),
-    onchange: (e) => go({[name]: e.target.value && new Date(e.target.value).toISOString()})}));
-  const bar = () => heading('Runs',
-    pick('queue', 'Queue', overview.queues.map((x) => x.queue)), pick('job', 'Job', overview.handlers.map((h) => h.job)), result(), time('since', 'Finished since'), time('before', 'Finished before'),
-    el('form', {onsubmit: find}, el('label', {}, 'Search', el('input', {name: 'text', type: 'search', placeholder: 'id or error, then Enter', value: filter.text, autocomplete: 'off'}))));
+  const time = (name, label) => el('label', {}, label, el('input', {type: 'datetime-local', step: 1, value: filter[name] && toField(filter[name]),
+    onchange: (e) => { if (!e.target.value.startsWith('0')) go({[name]: fromField(e.target.value)}); }})); // not while the year is being typed
+  const bar = () => [heading('Runs'), el('div', {class: 'filters'},
+    el('form', {onsubmit: find}, el('label', {}, 'Search', el('input', {name: 'text', type: 'search', placeholder: 'id, key or error, then Enter', value: filter.text, autocomplete: 'off'}))),
+    pick('queue', 'Queue', overview.queues.map((x) => x.queue)), pick('job', 'Job', overview.handlers.map((h) => h.job)), result(), time('since', 'Finished since'), time('before', 'Finished before'))];
 
-  let rows = [], more = false, older = false, at = 0;
+  const still = filter.text || filter.end; // such a search may read whole ledgers, so it is not repeated by itself
+  let rows = [], silent, more = false, older = false, at = 0;
   const load = async (before) => {
-    const items = (await api('/v1/runs?' + new URLSearchParams({...filter, limit: page, ...(before && {before})}))).items;
-    more = items.length === page;
-    return items;
+    const answer = await api(address('/v1/runs', {...filter, limit: page, ...(before && {before})}));
+    [more, silent] = [answer.items.length === page, answer.silent];
+    return answer.items;
   };
   const draw = () => {
-    const newer = !filter.before && ended() !== at && rows.length > 0;
-    show(bar(),
+    const newer = !filter.before && ended() !== at;
+    show(bar(), unanswered(silent),
       el('p', {class: 'slot muted'}, newer
         ? act('Show newer runs', async () => { scrollTo(0, 0); await refresh(); })
-        : filter.before ? 'Runs that finished before this time, newest first.' : 'Newest first, live.'),
-      rows.length ? table('Runs', runHeads, rows.map(runRow)) : empty(Object.keys(filter).length ? 'No runs match.' : 'There are no runs yet.'),
+        : filter.before || still ? 'Newest first.' : 'Newest first, live.'),
+      rows.length ? table('Runs', runHeads, rows.map(runRow), 'list') : empty(Object.keys(filter).length ? 'No runs match.' : 'There are no runs yet.'),
       more ? el('p', {}, act('Older runs', async () => {
         const next = await load(rows[rows.length - 1].finished);
         older = true;
@@ -84,7 +85,7 @@ async function runsView(show, params) {
   const live = paced(refresh);
   return () => {
     if (ended() === at || filter.before) return;
-    if (!older && mayMove(view.querySelector('.wide') || view)) return live();
+    if (!still && !older && mayMove(view.querySelector('.wide') || view)) return live();
     draw();
   };
 }
@@ -108,34 +109,33 @@ function steer(w, done) {
     }, 'danger')];
 }
 
-const whys = {running: ['running', 'good', 'It runs on this host'], cancelled: ['cancelled', '', 'It was cancelled, and ends at its next delivery'],
-  paused: ['paused', 'bad', 'Its queue or job is paused on this host'], 'no-handler': ['no handler', 'bad', 'Its job has no working handler'],
+const whys = {running: ['running', 'good', 'A host runs it now'], cancelled: ['cancelled', '', 'It was cancelled, and ends at its next delivery'],
+  paused: ['paused', 'bad', 'Its queue or job is paused'], 'no-handler': ['no handler', 'bad', 'Its job has no working handler'],
   delayed: ['delayed', 'warn', 'Its sender or handler asked for a later time'], retry: ['retry', 'warn', 'Its last run failed or was interrupted'], limit: ['limit', '', 'Others of its group run, and a limit over all hosts allows no more'], turn: ['its turn', '', 'There is no free slot, or its handler has reached its concurrency or rate limit']};
 
 const inTime = (t) => (new Date(t) > now() ? `in ${length(new Date(t) - now())}` : 'any moment');
 const waitText = (w) => w.why === 'running' ? `It has been running on ${w.worker} for ${age(w.since)}, in attempt ${w.attempt}.` : [`It is waiting. ${whys[w.why][2]}.`, known(w.until) && [' It will run at ', when(w.until), ' or soon after.']];
 
-async function waitingView(show) {
-  let items = [], asked = 0;
-  const timeouts = Object.fromEntries((await api('/v1/setup')).handlers.map((h) => [h.job, h.timeout_ms]));
-  const runs = (w) => `${age(w.since)}${Object.hasOwn(timeouts, w.job) ? ' of ' + length(timeouts[w.job]) : ''}`;
-  const draw = () => {
-    const queued = overview.queues.reduce((n, x) => n + x.depth, 0);
-    show(heading('Unfinished'),
-      items.length ? table('Unfinished', [['Next run'], ['State'], ['Queue'], ['Job'], ['Attempts', 'number', 'Runs that have begun'], ['Failures', 'number'], ['Delays', 'number'], ['Since'], ['Message'], ['Last error'], ['']], items.map((w) => {
-        const [word, kind, why] = whys[w.why];
-        return el('tr', {key: w.queue + ' ' + w.id}, cell(known(w.until) ? [inTime(w.until), el('div', {class: 'muted'}, when(w.until))] : muted(w.why === 'running' ? 'now' : 'not known')), el('td', {title: why}, badge(word, kind), w.why === 'running' && el('div', {class: 'muted', title: 'So far, and its timeout'}, runs(w))), cell(w.queue), cell(w.job),
-          num(w.attempt), num(w.failures), num(w.delays), cell(when(w.since)), cell(messageLink(w.id)), prose(firstLine(w.error)), el('td', {class: 'actions'}, steer(w, refresh)));
-      })) : empty('This host knows no unfinished messages.'),
-      el('p', {class: 'muted'}, `These are ${items.length === 200 ? 'the first 200' : 'the'} unfinished messages that this host has received. Brokers cannot list the others. The queues have ${count(queued)} unfinished messages in total.`));
+async function waitingView(show, _, params) {
+  let items = [], silent, asked = 0;
+  const job = params.get('job'), timeouts = new Map((await api('/v1/setup')).handlers.map((h) => [h.job, h.timeout_ms]));
+  const time = (w) => (w.why === 'running' ? [`for ${age(w.since)}`, timeouts.has(w.job) && muted(`, timeout ${length(timeouts.get(w.job))}`)]
+    : known(w.until) ? el('span', {title: w.until}, 'runs ' + inTime(w.until)) : ['since ', when(w.since)]);
+  const row = (w) => {
+    const [word, kind, why] = whys[w.why];
+    return el('tr', {key: w.queue + ' ' + w.id}, el('td', {title: why}, badge(word, kind), ' ', time(w)), cell(clip(w.job)), cell(w.queue), cell(w.worker),
+      num(w.attempt), cell(messageLink(w.id)), prose(firstLine(w.error)), el('td', {class: 'actions'}, steer(w, refresh)));
   };
+  const draw = () => show(heading(job ? `Unfinished: ${clip(job)}` : 'Unfinished'), unanswered(silent),
+    items.length ? table('Unfinished', [['State'], ['Job'], ['Queue', 'minor'], ['Host', 'minor'], ['Attempts', 'number minor', 'Runs that have begun'], ['Message'], ['Last error'], ['']], items.map(row))
+      : empty('The hosts know no unfinished messages.'),
+    el('p', {class: 'muted'}, `The queues have ${many(sum(overview.queues.map((s) => s.depth)), 'unfinished message')}. This list has ${items.length === 200 ? 'the first 200' : 'those'} that a host has received. Brokers cannot list the others.`));
   const refresh = async () => {
     asked = Date.now();
-    items = (await api('/v1/waiting?limit=200')).items;
+    ({items, silent} = await api(address('/v1/waiting', {limit: 200, job})));
     draw();
   };
   await refresh();
-  const live = paced(refresh);
-  return () => (Date.now() - asked >= 5000 ? live() : draw());
+  const live = paced(refresh, 30000);
+  return () => { draw(); if (Date.now() - asked >= 5000) return live(); };
 }
-

@@ -1,36 +1,37 @@
 // --- Handlers -----------------------------------------------------------------------------
 
-function handlerRow(h) {
-  const last = samples[samples.length - 1].job[h.job] || {runs: 0, ms: 0};
-  const early = samples[0].job[h.job] || {runs: 0, ms: 0};
-  const [runs, ms] = last.runs > early.runs ? [last.runs - early.runs, last.ms - early.ms] : [last.runs, last.ms];
-  return el('tr', {key: h.job, class: h.state !== 'ready' ? 'bad' : h.error ? 'warn' : null},
-    cell(el('strong', {}, h.job), h.digest && el('div', {class: 'muted mono', title: h.digest}, h.digest.slice(0, 12))),
-    cell(badge(h.state, {ready: 'good', loading: 'warn'}[h.state] || 'bad'), h.pending && h.state === 'ready' && el('div', {class: 'muted'}, 'a new version is loading')),
-    cell(h.dialect, h.instances && el('div', {class: 'muted', title: h.instances_why}, h.instances)),
-    num(last.runs), num(rate((x) => (x.job[h.job] || {runs: 0}).runs)), num(runs ? length(ms / runs) : ''),
+// handlerRow shows a handler with the sum of its last day, if it has run.
+function handlerRow(h, day) {
+  const [word, kind] = {ready: ['ready', 'good'], loading: ['loading', 'warn'], absent: ['on other hosts', '']}[h.state] || [h.state, 'bad'];
+  const t = tally(day ? [day] : []);
+  return el('tr', {key: h.job, class: kind === 'bad' ? 'bad' : h.error ? 'warn' : null},
+    cell(el('strong', {}, h.job), ' ', badge(word, kind), h.pending && h.state === 'ready' && small('a new version is loading')),
+    el('td', {title: h.dialect && `${h.dialect}; ${h.instances_why}`}, version(h.digest)),
+    num(sum(t)), num(failedLink(t, {job: h.job}) || 0), num(day?.p95_ms ? length(day.median_ms) : ''), num(day?.p95_ms ? length(day.p95_ms) : ''),
     prose(h.error && el('div', {class: 'bad'}, h.state === 'ready' ? 'The new file was refused, and the old version is still in use: ' : '', h.error),
-      h.last_error && el('div', {}, el('a', {href: '#/runs?end=failed&job=' + q(h.job)}, firstLine(h.last_error)), ' ', muted(age(h.last_error_at), ' ago'))),
+      !h.error && overview.problems.filter((p) => p.kind === 'handler' && p.job === h.job).map((p) => el('div', {class: 'bad'}, hostsOf(p), ': ', p.text)),
+      h.last_error && el('div', {}, el('a', {href: '#/runs?end=failed&job=' + q(h.job)}, reasonOf(h.last_error)), ' ', muted(age(h.last_error_at), ' ago'))),
     el('td', {class: 'actions'}, steerJob(h.job)));
 }
 
-// steerJob returns the buttons that pause and resume a job on all queues where it has run, or that belong to it.
+// steerJob returns the button that resumes a job, or pauses it on all queues that can have it.
 function steerJob(job) {
-  const queues = overview.queues.filter((s) => s.jobs.some((j) => j.job === job) || (s.pauses || []).some((p) => p.job === job));
-  const paused = queues.filter((s) => (s.pauses || []).some((p) => p.job === job));
-  return [paused.length < queues.length && act('Pause', () => pause(queues.map((s) => s.queue), job)),
-    paused.length > 0 && act('Resume', () => Promise.all(paused.map((s) => api(`/v1/queues/${q(s.queue)}/resume?job=${q(job)}`, 'POST'))))];
+  const paused = overview.queues.filter((s) => pausesOf(s.queue).some((p) => p.job === job));
+  if (paused.length) return act('Resume', () => Promise.all(paused.map((s) => resume(s.queue, job))), 'strong');
+  return act('Pause', async () => pause((await api('/v1/setup')).queues.filter((s) => !s.handler || s.handler === job).map((s) => s.queue), job));
 }
 
 function handlersView(show) {
+  const byJob = watchHistory(lastDay, {by: 'job'}, () => draw());
   const draw = () => {
     if (!overview.handlers.length) {
       return show(heading('Handlers'), empty('There are no handlers yet. Copy a module into the plug-in directory. For example, ', el('code', {}, 'resize.wasm'), ' will handle the job ', el('code', {}, 'resize'), '.'));
     }
     const trouble = (h) => (h.state !== 'ready' ? 0 : h.error ? 1 : 2);
-    show(heading('Handlers'),
-      table('Handlers', [['Handler'], ['State'], ['Dialect'], ['Runs', 'number', 'On this host since its start'], ['Runs/s', 'number', 'Over the last ten seconds'], ['Mean run', 'number', 'In the last minute, or since the start if there were none'], ['Latest failure'], ['']],
-        overview.handlers.toSorted((a, b) => trouble(a) - trouble(b)).map(handlerRow)));
+    const history = byJob(), days = new Map(history.items.map((p) => [p.job, p]));
+    show(heading('Handlers', muted(history.failed || 'Runs on all hosts in the last 24 hours')), unanswered(history.silent),
+      table('Handlers', [['Handler'], ['Version', 'minor'], ['Runs', 'number'], ['Failed', 'number'], ['Median', 'number', 'Half of the runs took no longer'], ['p95', 'number', '95 % of the runs took no longer'], ['Latest failure'], ['']],
+        overview.handlers.toSorted((a, b) => trouble(a) - trouble(b)).map((h) => handlerRow(h, days.get(h.job)))));
   };
   draw();
   return draw;
@@ -43,12 +44,12 @@ async function setupView(show) {
   const yes = (b) => (b ? 'yes' : 'no');
   show(heading('Setup'), el('p', {class: 'muted'}, 'The effective settings, from ', el('code', {}, s.file || 'the defaults'), '.'),
     s.queues.length > 0 && table('Queues', [['Queue'], ['Concurrency', 'number', 'Most runs at the same time on this host'], ['Lease', 'number'], ['Handler'], ['Retry'], ['Exact counts', '', 'Are failures, delays and stalls counted exactly?'], ['Fenced', '', 'Does the broker refuse settlements from a host that has lost the message?'],
-      ['Longest native delay', 'number', 'Longer delays take several steps'], ['Problems']],
+      ['Longest native delay', 'number', 'Longer delays take several steps'], ['Warnings']],
     s.queues.map((x) => el('tr', {class: x.findings.length ? 'warn' : null}, cell(el('strong', {}, x.queue), el('div', {class: 'muted'}, `${x.broker}, ${x.driver}`)), num(x.concurrency), num(length(x.lease_ms)),
       cell(x.handler || muted('by job')), cell(x.retry), cell(yes(x.caps.ExactCounts)), cell(yes(x.caps.Fenced)),
-      num(x.caps.MaxDelay ? length(x.caps.MaxDelay / 1e6) : 'any'), prose(x.findings.map((f) => el('div', {class: 'warn'}, f)))))),
+      num(x.caps.MaxDelay ? length(x.caps.MaxDelay / 1e6) : 'any'), prose(x.findings.map((f) => el('div', {class: 'warn'}, f))))), 'facts'),
     s.handlers.length > 0 && table('Handlers', [['Handler'], ['Timeout', 'number'], ['Memory', 'number'], ['Concurrency', 'number'], ['Rate'], ['Instances'], ['Retry'], ['May']],
       s.handlers.map((h) => el('tr', {}, cell(el('strong', {}, h.job)), num(length(h.timeout_ms)), num(bytes(h.memory_bytes)), num(h.concurrency || 'its queue’s'), cell([h.rate || 'any', ...(h.limits || [])].join('; ')),
-        cell(h.instances), cell(h.retry || muted('its queue’s')), cell(h.grants.length ? h.grants.join(', ') : muted('compute'))))));
+        cell(h.instances), cell(h.retry || muted('its queue’s')), cell(h.grants.length ? h.grants.join(', ') : muted('compute')))), 'facts'));
 }
 

@@ -3,30 +3,32 @@
 
 const view = $('main');
 
-const views = {overview: overviewView, handlers: handlersView, runs: (show, arg, params) => (arg ? messageView(show, arg) : runsView(show, params)), waiting: waitingView, dead: deadView, send: sendView, setup: setupView};
+const views = {overview: overviewView, handlers: handlersView, runs: (show, arg, params) => (arg ? messageView(show, arg, params) : runsView(show, params)), waiting: waitingView, dead: deadView, send: sendView, setup: setupView};
 
 let opened = 0; // the number of views opened so far
+let drawn = ''; // the path of the view that is shown. If only its parameters change, it keeps focus and place.
+const pathAndQuery = () => location.hash.slice(1).split(/\?(.*)/s);
 
 async function route() {
   const mine = ++opened;
-  let blank = true;
+  const [path, query] = pathAndQuery();
   const show = (...nodes) => {
     if (mine !== opened) return;
-    if (blank) view.replaceChildren(); // remove the previous view
-    blank = false;
-    fill(view, nodes.flat(3).filter(Boolean));
+    if (drawn !== path) view.replaceChildren(); // remove the previous view
+    drawn = path;
+    fill(view, nodes.flat(Infinity).filter(Boolean));
     document.title = (view.querySelector('h2') || {textContent: '...'}).textContent + ' · guesthand';
   };
   tick = null;
   if ($('confirm').open) $('confirm').close('no');
-  const [path, query] = location.hash.slice(1).split('?');
   const [, word, rest] = path.match(/^\/([^/]*)\/?(.*)$/) || [];
   const name = Object.hasOwn(views, word) ? word : 'overview';
   for (const a of document.querySelectorAll('nav a')) {
     if (a.hash !== '#/' + name) a.removeAttribute('aria-current');
     else a.setAttribute('aria-current', 'page');
   }
-  setTimeout(() => { if (blank) show(empty('Loading.')); }, 300);
+  setTimeout(() => { if (drawn !== path) show(empty('Loading.')); }, 300);
+  view.ariaBusy = 'true';
   await start;
   try {
     const update = await views[name](show, decodeURIComponent(rest || ''), new URLSearchParams(query || ''));
@@ -34,13 +36,17 @@ async function route() {
   } catch (err) {
     show(empty(el('p', {class: 'bad'}, err.message), act('Try again', route)));
   }
+  if (mine === opened) view.ariaBusy = 'false';
 }
 
 addEventListener('hashchange', () => {
-  scrollTo(0, 0);
-  view.focus({preventScroll: true});
+  if (pathAndQuery()[0] !== drawn) {
+    scrollTo(0, 0);
+    view.focus({preventScroll: true});
+  }
   route();
 });
+$('skip').onclick = (e) => { e.preventDefault(); view.focus(); };
 $('note-close').onclick = () => note('');
 if (!location.hash) history.replaceState(null, '', '#/overview');
 route();

@@ -1,0 +1,120 @@
+// --- Replays and drops --------------------------------------------------------------------
+
+// The host carries out a batch by itself. A drop can be undone for this time.
+const undoTime = '15s';
+
+async function startBatch(body) {
+  const b = await api('/v1/batches', 'POST', body);
+  if (!overview.batches.some((x) => x.id === b.id)) overview.batches.unshift(b);
+  drawPending();
+  if (tick) tick();
+}
+
+const replayAll = (selection) => startBatch({verb: 'replay', ...selection});
+
+// dropAll drops the n oldest letters of a selection, and so not those that arrived after the user saw that number.
+async function dropAll(selection, n) {
+  if (n > 0 && await sure(`Drop ${many(n, 'dead letter')}?`, 'You can undo this for 15 seconds. Then their messages are deleted permanently.', 'Drop', 'danger')) {
+    await startBatch({verb: 'drop', wait: undoTime, limit: n, ...selection});
+  }
+}
+
+// batchText says how far a batch is, or how its messages ended.
+function batchText(b) {
+  const [doing, done] = b.verb === 'replay' ? ['Replaying', 'Replayed'] : ['Dropping', 'Dropped'];
+  const wait = Math.ceil((new Date(b.begins) - now()) / 1000);
+  if (b.state === 'waiting') return `${doing} ${many(b.total, 'dead letter')}` + (wait > 0 ? ` in ${wait} s` : '');
+  if (b.state === 'stopped' && !b.done && !b.error) return `${b.verb === 'replay' ? 'Replay' : 'Drop'} of ${many(b.total, 'dead letter')} undone`;
+  const ends = [['succeeded', 'good', 'succeeded'], ['died', 'bad', 'died again'], ['other', '', 'ended in another way'], ['left', 'muted', 'not finished yet']]
+    .filter(([key]) => b[key]).map(([key, kind, text], i) => [i ? ', ' : ': ', el('span', {class: kind}, `${count(b[key])} ${text}`)]);
+  return [`${b.state === 'running' ? doing : done} ${count(b.done)} of ${count(b.total)}`, ends, b.error && el('span', {class: 'bad'}, `; stopped: ${b.error}`)];
+}
+
+const stopButton = (b) => (b.state === 'waiting' || b.state === 'running') &&
+  act(b.state === 'waiting' ? 'Undo' : 'Stop', () => api('/v1/batches/' + q(b.id), 'DELETE'));
+
+// save downloads the dead letters of a batch, as long as they exist.
+const save = (b) => b.verb === 'drop' && b.state === 'waiting' && b.worker === overview.worker && act('Save them', async () => {
+  const res = await ask(`/v1/batches/${q(b.id)}/letters`);
+  if (!res.ok) throw new Error((await res.json()).error.text);
+  const a = el('a', {download: `dead-letters-${b.queue}.jsonl`, href: URL.createObjectURL(await res.blob())});
+  a.click();
+  URL.revokeObjectURL(a.href);
+});
+
+// drawPending shows the batches that have not ended, in every view.
+function drawPending() {
+  fill($('pending'), overview.batches.filter((b) => b.state === 'waiting' || b.state === 'running')
+    .map((b) => el('p', {key: b.id, class: 'toast'}, el('span', {}, batchText(b)), stopButton(b), save(b))));
+}
+
+const batchList = (batches) => batches.length > 0 && [heading('Replays and drops'), table('Replays and drops', [['Began'], ['Result'], ['Dead letters']],
+  batches.map((b) => el('tr', {key: b.id}, cell(when(b.begins)), cell(el('strong', {}, batchText(b)), b.total === 1 && [' ', messageLink(b.message)]),
+    prose(muted(where(b), b.text && `: ${b.text}`)))), 'list')];
+
+// --- Problems -----------------------------------------------------------------------------
+
+const problemNames = {host: 'Host away', broker: 'Broker away', handler: 'Broken module', failing: 'Failing', 'no-handler': 'No handler', dead: 'Dead letters', paused: 'Paused'};
+const where = (x) => [clip(x.job), x.queue].filter(Boolean).join(' on ');
+const lettersOf = (p, customer) => address('#/dead/' + q(p.queue), {cause: p.example && p.id, customer});
+const small = (...c) => el('div', {class: 'muted'}, c);
+
+// versionFact says which version ran when a cause began, and whether it still serves.
+function versionFact(p) {
+  const serving = overview.handlers.find((h) => h.job === p.job)?.digest;
+  return fact('Began with version', version(p.digest), known(p.loaded) && small(`${length(Math.max(1000, new Date(p.first) - new Date(p.loaded)))} after it was deployed`),
+    serving && (serving === p.digest ? small('still in use') : el('div', {class: 'good'}, 'replaced by ', version(serving))));
+}
+
+function problemFacts(p) {
+  return el('dl', {class: 'columns'},
+    fact('How many', el('strong', {}, many(p.count, 'dead letter')), p.count > 1 && small(`the last one ${age(p.last)} ago`)),
+    known(p.first) && fact('Since', when(p.first), small(age(p.first), ' ago')),
+    p.digest && versionFact(p),
+    p.customers.length > 0 && fact('Customers', el('div', {class: 'words'}, p.customers.map((c) => el('span', {}, el('a', {href: lettersOf(p, c.name)}, clip(c.name)), ' ' + count(c.count))),
+      p.other_customers > 0 && muted(`and ${count(p.other_customers)} more`))));
+}
+
+function problemActions(p) {
+  if (p.kind === 'paused') return act('Resume', () => resume(p.queue, p.job));
+  if (p.kind === 'failing') return [link('See the failures', address('#/runs', {job: p.job, end: 'failed'})), steerJob(p.job)];
+  if (p.kind !== 'dead') return p.count > 0 && link('List', address('#/waiting', {job: p.job}));
+  const these = {queue: p.queue, cause: p.id};
+  return [link('See one', address('#/runs/' + q(p.example), {queue: p.queue})), link('List', lettersOf(p)),
+    p.count > 1 && act('Try one', () => replayAll({...these, limit: 1}), 'strong'),
+    act(`Replay ${count(p.count)}`, () => replayAll(these)),
+    p.job && !pausesOf(p.queue).some((x) => x.job === p.job) && act(`Pause ${clip(p.job)}`, () => pause([p.queue], p.job)),
+    act(`Drop ${count(p.count)}`, () => dropAll(these, p.count), 'danger')];
+}
+
+const hostsOf = (p) => p.workers && overview.hosts.length > 1 && 'on ' + (p.workers.length === overview.hosts.length ? 'all hosts' : p.workers.join(', '));
+const problemTitle = (p) => el('span', {}, badge(problemNames[p.kind] || p.kind, p.kind === 'paused' ? 'warn' : 'bad'), ' ', el('strong', {}, where(p)));
+
+// briefItem shows a problem in two lines.
+const briefItem = (p) => el('li', {key: p.id + p.queue, class: 'brief'},
+  el('div', {}, el('p', {class: 'words'}, problemTitle(p), p.count > 0 && muted(many(p.count, {dead: 'dead letter', failing: 'failed run'}[p.kind] || 'waiting message')),
+    known(p.first) && muted('since ', when(p.first)), hostsOf(p) && muted(hostsOf(p))), el('p', {}, p.text)),
+  el('div', {class: 'actions'}, p.kind === 'dead' ? link('Open', lettersOf(p)) : problemActions(p)));
+
+// causeItem shows a cause of dead letters in full.
+function causeItem(p) {
+  const last = overview.batches.find((b) => b.cause === p.id);
+  return el('li', {key: p.id + p.queue}, el('p', {}, problemTitle(p)), el('h3', {}, p.text || 'no reason'), problemFacts(p),
+    el('div', {class: 'actions'}, problemActions(p), last && el('span', {role: 'status'}, batchText(last))));
+}
+
+const problemList = (items) => items.length > 0 && el('ul', {key: 'problems', class: 'problems panel'}, items);
+
+// causeTable is the short form of problems with dead letters.
+const causeTable = (problems) => problems.length > 0 && table('Causes', [['Letters', 'number'], ['Job'], ['Cause'], ['First', 'minor'], ['Last', 'minor']],
+  problems.map((p) => el('tr', {key: p.id + p.queue}, num(p.count), cell(where(p)), prose(el('a', {href: lettersOf(p)}, p.text || 'no reason')), cell(when(p.first)), cell(when(p.last)))), 'list');
+
+// problemsPart shows the largest causes of dead letters in full, and the other problems briefly.
+function problemsPart() {
+  const n = overview.problem_count, dead = overview.problems.filter((p) => p.kind === 'dead');
+  const full = dead.filter((p) => p.example).filter((p, i, all) => i < 3 && p.count * 10 > all[0].count);
+  const shown = overview.problems.filter((p) => dead.indexOf(p) < 6);
+  return [heading(n ? many(n, 'problem') : 'No problems'),
+    problemList(shown.map((p) => (full.includes(p) ? causeItem(p) : briefItem(p)))) || el('p', {class: 'muted'}, 'Brokers and hosts answer, no job keeps failing, and there are no dead letters.'),
+    n > shown.length && el('p', {class: 'muted'}, `There are ${count(n - shown.length)} more. See `, el('a', {href: '#/dead'}, 'the causes'), ', or run ', el('code', {}, 'guesthand status --json'), '.')];
+}

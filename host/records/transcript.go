@@ -1,0 +1,74 @@
+package records
+
+import (
+	"slices"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/engine"
+)
+
+// Transcript is what one run asked and was answered, for people to read.
+type Transcript struct {
+	Attempt int `json:"attempt"`
+	// Run is the id of the recorded run, and Worker the host that has it. Both are "" for a run from a journal.
+	Run    string     `json:"run"`
+	Worker string     `json:"worker"`
+	Calls  []Exchange `json:"calls"`
+	More   int        `json:"more"` // calls that were left out
+}
+
+// Exchange is an engine.OutsideCall without headers, and with its texts cut short.
+type Exchange struct {
+	Name     string `json:"name"`
+	Target   string `json:"target"`
+	Request  string `json:"request"`
+	Answered bool   `json:"answered"`
+	Status   int    `json:"status"`
+	Answer   string `json:"answer"`
+	Error    string `json:"error"`
+}
+
+const (
+	// MaxTranscripts is the most transcripts of one message.
+	MaxTranscripts  = 20
+	maxExchanges    = 100
+	maxExchangeText = 2 << 10
+)
+
+// tokenFields are the fields in which OAuth servers return passwords.
+var tokenFields = []string{"access_token", "refresh_token", "id_token"}
+
+// Transcribe returns the transcript of a run, without the handler's secrets and what its records leave out.
+func Transcribe(r engine.Record, h config.Handler) Transcript {
+	t := Transcript{Attempt: r.Tally.Attempt(), Calls: []Exchange{}, More: max(0, len(r.Calls)-maxExchanges)}
+	names := tokenFields
+	if h.Record != nil {
+		names = slices.Concat(names, h.Record.Redact)
+	}
+	hidden := newRedactor(names, h.Secrets)
+	shown := func(b []byte) string { return drivers.Abridge(text(hidden.body(b)), maxExchangeText) }
+	for _, c := range r.Calls[:len(r.Calls)-t.More] {
+		e := Exchange{Name: c.Name, Target: shown([]byte(c.Target)), Request: shown(c.Body)}
+		if a := c.Answer; a != nil {
+			e.Answered, e.Status, e.Answer, e.Error = true, a.Status, shown(a.Body), shown([]byte(a.Error))
+		}
+		t.Calls = append(t.Calls, e)
+	}
+	return t
+}
+
+// Transcripts returns the latest recorded runs of a message, oldest first.
+func Transcripts(dir, id string, h config.Handler) (all []Transcript, err error) {
+	for run, err := range readWith(dir, h.Job, []byte(`"ID":"`+inJSON(id, true)+`"`)) {
+		if err != nil {
+			return nil, err
+		}
+		if run.ID == id {
+			t := Transcribe(run.Record, h)
+			t.Run = run.RunID
+			all = append(all[max(0, len(all)-MaxTranscripts+1):], t)
+		}
+	}
+	return all, nil
+}
