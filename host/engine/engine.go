@@ -269,10 +269,14 @@ func (e *Engine) buildUnmetered(c *code, core []byte) {
 	}
 }
 
+// lazyTable is the number of entries from which a table is filled lazily. wazero allocates twice for each entry of each
+// instance, and the table of a Go module lists all of its functions.
+const lazyTable = 1000
+
 // meter adds the counters that end a run at its deadline. If an instance's state can be kept, it also takes out
 // the data segments and the start function, and records in c what the host has to do instead.
 func (e *Engine) meter(c *code, module *rewrite.Module) ([]byte, error) {
-	o := rewrite.Options{Every: e.every, MaxDepth: int32(min(c.key.depth, math.MaxInt32))}
+	o := rewrite.Options{Every: e.every, MaxDepth: int32(min(c.key.depth, math.MaxInt32)), LazyTable: lazyTable}
 	facts := module.Facts()
 	if len(facts.NoDetach) > 0 {
 		c.noImage = facts.NoDetach[0]

@@ -63,6 +63,9 @@ func Kept(m *Module) [][]byte {
 	return kept
 }
 
+// CloseIdle closes the idle instances of e, so that the next run needs a new one.
+func CloseIdle(e *Engine) { e.closeIdle() }
+
 // Imports returns the functions that a guest may import, by module and name.
 func Imports(e *Engine) map[string]map[string]api.FunctionDefinition { return e.metered.imports }
 

@@ -360,3 +360,24 @@ func TestNothingIsRemembered(t *testing.T) {
 		})
 	}
 }
+
+// The table of a Go module has thousands of entries. A new instance must not pay for each.
+func TestGoInstanceAllocatesLittle(t *testing.T) {
+	e := newEngine(t, engine.Options{})
+	m := load(t, e, goGuest(t, "native"), engine.Config{})
+	if err := m.Start(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if m.Info().Image == nil {
+		t.Skip("no memory image: " + m.Info().NoImage)
+	}
+	allocations := testing.AllocsPerRun(20, func() {
+		engine.CloseIdle(e)
+		if r := m.Run(&engine.Call{Input: engine.Input{Payload: []byte("hello")}}); r.End.Cause != abi.Returned {
+			t.Fatal(r.End)
+		}
+	})
+	if allocations > 1000 {
+		t.Errorf("a run on a new instance allocates %.0f times", allocations)
+	}
+}

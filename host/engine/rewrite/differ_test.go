@@ -294,7 +294,7 @@ func differ(t *testing.T, core []byte, every int32) int {
 	if l == nil {
 		return 0
 	}
-	o := rewrite.Options{Every: every, MaxDepth: 500, ExportGlobals: true}
+	o := rewrite.Options{Every: every, MaxDepth: 500, ExportGlobals: true, LazyTable: 1}
 	metered := meter(t, core, o)
 	start := func(wasm []byte) (*instance, error) {
 		in, err := l.instantiate(wasm, nil)

@@ -7,8 +7,8 @@ type emitter struct {
 	counted bool
 	d       []byte
 	// Indices of the added locals: ticks holds the yield counter in loops without calls, depth the function's
-	// depth, and length the length of a bulk instruction.
-	ticks, depth, length uint32
+	// depth, and operand the length of a bulk instruction or the entry of an indirect call.
+	ticks, depth, operand uint32
 }
 
 // op writes an opcode with an index.
@@ -41,12 +41,12 @@ func (e *emitter) declare(f *function) {
 			break
 		}
 	}
-	e.length = e.depth
+	e.operand = e.depth
 	if e.counted {
 		extra++
-		e.length++
+		e.operand++
 	}
-	if e.shape.bulk {
+	if e.shape.bulk || e.shape.indirect && e.p.lazy != nil {
 		extra++
 	}
 	r := f.code.reader()
@@ -111,6 +111,9 @@ func (e *emitter) instructions(f *function) {
 			}
 			e.op(opCall, e.p.to(in.index))
 		case opCallIndirect:
+			if e.p.lazy != nil {
+				e.fillIfEmpty()
+			}
 			e.publish()
 			e.d = append(e.d, r.b[start:r.pos]...)
 		case opRefFunc:
@@ -183,9 +186,9 @@ func (e *emitter) chargeLocal(r region) {
 // counter, the guest yields before the instruction runs, because thousands of them may follow each other.
 func (e *emitter) chargeBulk() {
 	g := e.p.yieldGlobal()
-	e.op(opLocalTee, e.length)
+	e.op(opLocalTee, e.operand)
 	e.op(opGlobalGet, g)
-	e.op(opLocalGet, e.length)
+	e.op(opLocalGet, e.operand)
 	e.i32(bulkShift)
 	e.d = append(e.d, opI32ShrU, opI32Sub)
 	e.op(opGlobalSet, g)

@@ -1,5 +1,7 @@
 package rewrite
 
+import "slices"
+
 // added is the number of imports that Meter appends. The index of every defined function grows by it.
 func (p *plan) added() int {
 	if p.o.MaxDepth > 0 {
@@ -104,10 +106,20 @@ func (p *plan) grown(id byte, n, more int) []byte {
 }
 
 func (p *plan) types() []byte {
-	if !p.moves {
-		return append(p.grown(secType, len(p.m.types), 1), 0x60, 0, 0)
+	added := p.addedTypes()
+	return append(p.grown(secType, len(p.m.types), len(added)), slices.Concat(added...)...)
+}
+
+// addedTypes are the types of the added imports, of the functions that move memory, and of the one that fills the table.
+func (p *plan) addedTypes() [][]byte {
+	added := [][]byte{{0x60, 0, 0}}
+	if p.moves {
+		added = append(added, []byte{0x60, 3, typeI32, typeI32, typeI32, 0})
 	}
-	return append(p.grown(secType, len(p.m.types), 2), 0x60, 0, 0, 0x60, 3, typeI32, typeI32, typeI32, 0)
+	if p.lazy != nil {
+		added = append(added, []byte{0x60, 1, typeI32, 0})
+	}
+	return added
 }
 
 func (p *plan) imports() []byte {
@@ -123,13 +135,17 @@ func appendName(d []byte, s string) []byte {
 	return append(appendU32(d, uint32(len(s))), s...)
 }
 
-// addedFuncs is the number of functions that are added after the module's own: the wrappers, and the functions
-// that move memory in portions.
+// addedFuncs is the number of functions that are added after the module's own: the wrappers, the functions
+// that move memory in portions, and the one that fills the table.
 func (p *plan) addedFuncs() int {
+	n := len(p.wrapped)
 	if p.moves {
-		return len(p.wrapped) + len(moves)
+		n += len(moves)
 	}
-	return len(p.wrapped)
+	if p.lazy != nil {
+		n++
+	}
+	return n
 }
 
 func (p *plan) functions() []byte {
@@ -144,6 +160,9 @@ func (p *plan) functions() []byte {
 		for range moves {
 			d = appendU32(d, p.moveType())
 		}
+	}
+	if p.lazy != nil {
+		d = appendU32(d, p.fillType())
 	}
 	return d
 }
@@ -255,13 +274,20 @@ func (p *plan) elements() []byte {
 			declare = append(declare, p.to(uint32(i+len(p.m.funcImports))))
 		}
 	}
+	kept := p.m.elems
+	if p.lazy != nil { // the only segment just declares its functions
+		kept = 0
+		for _, f := range p.lazy.funcs {
+			declare = append(declare, p.to(f))
+		}
+	}
 	more := min(len(declare), 1)
 	if p.m.secs[secElement] == nil && more == 0 {
 		return nil
 	}
-	d := appendU32(nil, uint32(p.m.elems+more))
+	d := appendU32(nil, uint32(kept+more))
 	r := p.old(secElement)
-	for range p.m.elems {
+	for range kept {
 		d = p.m.copyElem(d, r, p.to)
 	}
 	if more == 0 {
@@ -293,6 +319,10 @@ func (p *plan) code() []byte {
 			body = p.moveBody(body[:0], move)
 			d = append(appendU32(d, uint32(len(body))), body...)
 		}
+	}
+	if p.lazy != nil {
+		body = p.fillBody(body[:0])
+		d = append(appendU32(d, uint32(len(body))), body...)
 	}
 	return d
 }

@@ -72,7 +72,7 @@ func keepsValid(t *testing.T, core []byte) {
 			t.Fatalf("%s: %v", what, err)
 		}
 	}
-	o := rewrite.Options{Every: 3, MaxDepth: 10, ExportGlobals: true}
+	o := rewrite.Options{Every: 3, MaxDepth: 10, ExportGlobals: true, LazyTable: 1}
 	out, err := rewritten(core, o)
 	accepted("exported", out, err)
 	o.Detach = true

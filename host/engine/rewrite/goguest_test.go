@@ -44,7 +44,7 @@ func goGuest(t testing.TB) []byte {
 }
 
 // goOptions are the options of all tests with the Go guest.
-var goOptions = rewrite.Options{Every: 100, MaxDepth: 10000}
+var goOptions = rewrite.Options{Every: 100, MaxDepth: 10000, LazyTable: 1}
 
 // TestGo compiles the Go guest only twice, once plain and once metered, because compiling takes most of the
 // time.

@@ -32,7 +32,8 @@ const (
 	opI64Const     = 0x42
 	opF32Const     = 0x43
 	opF64Const     = 0x44
-	opFirstNumeric = 0x45 // i32.eqz
+	opFirstNumeric = opI32Eqz
+	opI32Eqz       = 0x45
 	opI32LtU       = 0x49
 	opI32GtU       = 0x4b
 	opI32GeS       = 0x4e
@@ -64,13 +65,15 @@ const (
 // effects says what instructions do to the parts of an instance's state that are neither locals, globals nor
 // bytes of the memory.
 type effects struct {
-	data   bool // uses data segments: memory.init, data.drop
-	alters bool // changes a table, or drops a segment
+	data       bool // uses data segments: memory.init, data.drop
+	alters     bool // changes a table, or drops a segment
+	readsTable bool // table.get
 }
 
 func (e *effects) add(more effects) {
 	e.data = e.data || more.data
 	e.alters = e.alters || more.alters
+	e.readsTable = e.readsTable || more.readsTable
 }
 
 // instr is one instruction of a function.
@@ -93,8 +96,11 @@ func (m *module) instr(r *reader, locals int) instr {
 		op == opRefIsNull, op >= opFirstNumeric && op <= opLastNumeric:
 	case op >= opBlock && op <= opIf:
 		m.blockType(r)
-	case op == opBr, op == opBrIf, op == opTableGet:
+	case op == opBr, op == opBrIf:
 		r.u32()
+	case op == opTableGet:
+		r.u32()
+		in.readsTable = true
 	case op == opTableSet:
 		r.u32()
 		in.alters = true

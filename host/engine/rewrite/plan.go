@@ -16,7 +16,7 @@ const freeCost = 256
 // without its loops, or a loop without the loops inside it.
 type region struct {
 	parent int  // the surrounding region; -1 for the function itself
-	cost   int  // number of instructions, including those of free callees
+	cost   int  // instructions on its longest path, including those of free callees; until measure, all of its own
 	calls  bool // has calls or bulk instructions, which change the global counter
 }
 
@@ -61,6 +61,8 @@ type plan struct {
 	wrapper map[int]int
 	// state holds the mutable globals. It is empty unless Options.ExportGlobals is set.
 	state []Global
+	// lazy holds the entries of the table if they are filled at their first call. Otherwise it is nil.
+	lazy *entries
 }
 
 // Read decodes a module without custom sections. The error wraps ErrUnknown or ErrMalformed.
@@ -76,7 +78,9 @@ func Read(core []byte) (*Module, error) {
 		}
 	}
 	p.findFree()
-	p.charge()
+	for i := range m.funcs {
+		p.measure(i)
+	}
 	return p, nil
 }
 
@@ -90,6 +94,7 @@ func newPlan(m *Module, o Options) (*plan, error) {
 	if o.ExportGlobals {
 		p.state = m.m.mutableGlobals()
 	}
+	p.lazy = m.m.lazyEntries(o.LazyTable)
 	p.findCounted()
 	p.wrap()
 	return p, nil
@@ -155,7 +160,6 @@ func (m *Module) scan(i int) error {
 			}
 		case opCallIndirect:
 			at.calls = true
-			at.cost += freeCost
 			s.indirect = true
 		case opRefFunc:
 			if n, ok := m.defined(in.index); ok {
@@ -202,17 +206,6 @@ func (m *Module) findFree() {
 		for _, caller := range callers[i] {
 			if waits[caller]--; waits[caller] == 0 {
 				ready = append(ready, caller)
-			}
-		}
-	}
-}
-
-// charge adds the cost of free callees to the regions that call them.
-func (m *Module) charge() {
-	for _, s := range m.shapes {
-		for _, c := range s.calls {
-			if cost := m.free[c.callee]; cost > 0 {
-				s.regions[c.region].cost += cost
 			}
 		}
 	}

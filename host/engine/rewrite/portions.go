@@ -31,7 +31,7 @@ func (p *plan) moveFunc(move byte) uint32 {
 // inPortions writes one of the moves. Its operands are on the stack, and its length is also in a local. If the
 // length is more than a portion, the function does the work.
 func (e *emitter) inPortions(move byte) {
-	e.op(opLocalGet, e.length)
+	e.op(opLocalGet, e.operand)
 	e.i32(portion)
 	e.d = append(e.d, opI32GtU, opIf)
 	e.d = appendSigned(e.d, int64(e.p.moveType()))

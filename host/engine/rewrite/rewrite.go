@@ -124,6 +124,10 @@ type Options struct {
 	// memory and calls StartName, or writes the memory of an instance that was started before. Meter fails with
 	// ErrInexact if there are reasons in Facts.NoDetach.
 	Detach bool
+	// LazyTable is the number of entries from which a table is filled lazily; 0 means never. An instance then gets each
+	// entry when it first calls through it, instead of thousands of them when it is made. The guest cannot tell the
+	// difference, so the filled entries are not part of its state.
+	LazyTable int
 }
 
 func (o Options) withDefaults() Options {

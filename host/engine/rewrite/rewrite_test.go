@@ -112,7 +112,7 @@ func (h *host) start(t testing.TB, wasm []byte) api.Module {
 // limit on the depth.
 var optionSets = []rewrite.Options{
 	{Every: 1, MaxDepth: 1000},
-	{Every: 7},
+	{Every: 7, LazyTable: 1},
 	{MaxDepth: 10000},
 }
 

@@ -115,7 +115,7 @@ func TestEvery(t *testing.T) {
 		charges int
 		price   int // of each charge
 	}{
-		{"sum", 65535, 65537, 2}, // 17 instructions
+		{"sum", 65535, 65537, 1},
 		// The charges of the entry, the outer and the inner loop, and of the callee's entry and loop.
 		{"cube", 0, 1 + 100 + 100*100*(1+1+100), 1},
 	}

@@ -1,0 +1,45 @@
+package rewrite_test
+
+import (
+	"bytes"
+	"slices"
+	"testing"
+
+	"github.com/tetratelabs/wazero"
+
+	"github.com/guesthand/guesthand/host/engine/rewrite"
+)
+
+// A function pays for its longest path: not for all branches together, and not for less than it can run.
+func TestLongestPathIsCharged(t *testing.T) {
+	type code = []byte
+	work := bytes.Repeat(code{0x01}, 1600) // nops for 100 charges
+	zero, block, loop, end := code{0x41, 0}, code{0x02, 0x40}, code{0x03, 0x40}, code{0x0b}
+	when, otherwise := code{0x41, 0, 0x04, 0x40}, code{0x05}
+	br := func(depth byte) code { return code{0x0c, depth} }
+	tests := map[string]struct {
+		code  []code
+		works int
+	}{
+		"in a row":       {[]code{work, work}, 2},
+		"if and else":    {[]code{when, work, otherwise, work, end, work}, 2},
+		"long if":        {[]code{when, work, work, otherwise, end, work}, 3},
+		"if that leaves": {[]code{work, when, zero, {0x0f}, end, work}, 2},
+		"br":             {[]code{block, work, br(0), end, work}, 2},
+		"br_if":          {[]code{block, work, zero, {0x0d, 0}, work, end}, 2},
+		"br_table":       {[]code{block, block, block, work, zero, {0x0e, 1, 0, 1}, end, work, br(1), end, work, work, end}, 3},
+		"out of a loop":  {[]code{block, work, loop, br(1), end, {0x00}, end, work}, 2},
+		"through a loop": {[]code{work, loop, work, end, work}, 3},
+	}
+	for name, test := range tests {
+		h := newHost(t, wazero.NewRuntimeConfig())
+		wasm := withTable(append(slices.Concat(test.code...), zero...)...)
+		m := h.start(t, meter(t, wasm, rewrite.Options{Every: 10_000}))
+		for range 1000 {
+			call(t, m, "f")
+		}
+		if want := 10 * test.works; h.yields < want-2 || h.yields > want+2 {
+			t.Errorf("%s: %d yields, want about %d", name, h.yields, want)
+		}
+	}
+}
