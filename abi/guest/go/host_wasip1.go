@@ -85,19 +85,20 @@ var open = make(chan struct{}, 16)
 
 // exchange sends a request and waits for the response. Other goroutines continue meanwhile.
 func exchange(ctx context.Context, what, head string, body []byte) (*Response, error) {
-	select {
-	case open <- struct{}{}:
-		defer func() { <-open }()
-	case <-ctx.Done():
-		return nil, ctx.Err()
+	if err := enter(ctx); err != nil {
+		return nil, err
 	}
+	defer func() { <-open }()
 	id := httpStart(head, addr(body), uint32(len(body)))
 	if id < 0 {
 		return nil, HostError(id)
 	}
 	file := os.NewFile(uintptr(id), what)
 	defer file.Close() // cancels the request if its response was not taken
-	stop := context.AfterFunc(ctx, func() { file.Close() })
+	stop := func() bool { return true }
+	if ctx.Done() != nil {
+		stop = context.AfterFunc(ctx, func() { file.Close() })
+	}
 	err := waitUntilReadable(file)
 	if !stop() {
 		err = ctx.Err()
@@ -106,6 +107,24 @@ func exchange(ctx context.Context, what, head string, body []byte) (*Response, e
 		return nil, err
 	}
 	return response(id)
+}
+
+// enter waits for room in open. Usually there is some, and a select with one case costs much less than one with two.
+func enter(ctx context.Context) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	select {
+	case open <- struct{}{}:
+		return nil
+	default:
+	}
+	select {
+	case open <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }
 
 // waitUntilReadable blocks only this goroutine: Go's runtime waits for the file together with all timers.
