@@ -35,11 +35,14 @@ func (g *group) measure() {
 		for _, name := range g.names {
 			began := time.Now()
 			v := g.run[name]()
-			g.results[name] = append(g.results[name], v)
+			g.record(name, v)
 			fmt.Fprintf(os.Stderr, "bench: round %d: %s: %s (%.1f s)\n", r+1, name, number(v), time.Since(began).Seconds())
 		}
 	}
 }
+
+// record adds the figure of one round.
+func (g *group) record(name string, v float64) { g.results[name] = append(g.results[name], v) }
 
 func median(vs []float64) float64 {
 	vs = slices.Clone(vs)

@@ -24,6 +24,7 @@ type measuredHost struct {
 // report has the fields of bench --json that the tables need.
 type report struct {
 	Drain struct {
+		Seconds   float64 `json:"seconds"`
 		PerSecond float64 `json:"per_second"`
 		CPU       float64 `json:"cpu_us"`
 		Allocs    float64 `json:"allocs"`

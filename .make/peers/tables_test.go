@@ -155,7 +155,7 @@ func latencyTable(host *measuredHost, p *page, plain *natsPeer, queue []string, 
 	both := func(name string, f func() (float64, float64)) {
 		p50.add(name, func() float64 {
 			mid, tail := f()
-			p99.results[name] = append(p99.results[name], tail)
+			p99.record(name, tail)
 			return mid
 		})
 	}

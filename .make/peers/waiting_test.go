@@ -33,54 +33,78 @@ const jsPost = `export default async function (message) {
   if (!r.ok) throw new Error("status " + r.status);
 }`
 
+// waitingHandler is a module that posts its payload.
+type waitingHandler struct{ name, file string }
+
+// waitingHandlers builds the handler in each language. It leaves out Rust if there is no compiler.
+func waitingHandlers(t *testing.T, host *measuredHost) []waitingHandler {
+	sources := filepath.Join(host.root, "cmd/guesthand/bench")
+	all := []waitingHandler{{"host, C", filepath.Join(sources, "post.wasm")}}
+	rust := filepath.Join(host.dir, "rustpost.wasm")
+	for _, rustc := range []string{"/usr/bin/rustc", "rustc"} { // either may lack the target
+		text, err := exec.Command(rustc, "--edition=2021", "-O", "-Clto", "-Cpanic=abort", "--crate-type=cdylib",
+			"--target=wasm32-unknown-unknown", filepath.Join(sources, "post.rs"), "-o", rust).CombinedOutput()
+		if err == nil {
+			all = append(all, waitingHandler{"host, Rust", rust})
+			break
+		}
+		t.Logf("%s cannot build the Rust handler: %v\n%s", rustc, err, text)
+	}
+	js := filepath.Join(host.dir, "jspost.wasm")
+	if text, err := exec.Command(host.binary, "build", host.write("jspost.js", []byte(jsPost)), "-o", js).CombinedOutput(); err != nil {
+		t.Fatalf("build jspost: %v\n%s", err, text)
+	}
+	return append(all, waitingHandler{"host, Go", host.write("gopost.wasm", goWasm(t, "gopost"))}, waitingHandler{"host, JavaScript", js})
+}
+
 // waitingTable measures handlers that wait for another server.
 func waitingTable(t *testing.T, host *measuredHost, p *page) {
 	s := natstest.Start(t)
 	config := host.configure("waiting", fmt.Sprintf("[brokers.b]\ndriver = \"nats\"\nurl = %q\n", s.URL))
-	gopost := host.write("gopost.wasm", goWasm(t, "gopost"))
-	jspost := filepath.Join(host.dir, "jspost.wasm")
-	script := host.write("jspost.js", []byte(jsPost))
-	if text, err := exec.Command(host.binary, "build", script, "-o", jspost).CombinedOutput(); err != nil {
-		t.Fatalf("build jspost: %v\n%s", err, text)
-	}
+	handlers := waitingHandlers(t, host)
 	url := slowServer(t, host)
 	plain := newNATSPeer(t, dialNATS(t, s.URL))
-	const c, golang, js, peer = "host, C", "host, Go", "host, JavaScript", "a Go program with nats.go"
+	const peer = "a Go program with nats.go"
 	n := scaled(20_000)
-	cpu, memory := map[string][]float64{}, map[string][]float64{}
-	g := newGroup()
-	ours := func(name string, args ...string) {
-		args = append(args, "-c", config, "--queue", "q", "--wait", waits.String(), "--concurrency", strconv.Itoa(waitingRuns), "--rate", "0")
-		g.add(name, func() float64 {
-			r := host.bench(n, args...)
-			cpu[name] = append(cpu[name], r.Drain.CPU)
-			memory[name] = append(memory[name], r.Drain.Memory/(1<<20))
+	bench := func(h waitingHandler, count int, wait time.Duration, rate int) report {
+		return host.bench(count, "-c", config, "--queue", "q", "--plugin", h.file, "--wait", wait.String(),
+			"--concurrency", strconv.Itoa(waitingRuns), "--rate", strconv.Itoa(rate), "--for", "3s")
+	}
+	g, cpu, memory, p99 := newGroup(), newGroup(), newGroup(), newGroup()
+	g.add(peer, func() float64 {
+		rate, micros := plain.post(n, url)
+		cpu.record(peer, micros)
+		return rate
+	})
+	for _, h := range handlers {
+		g.add(h.name, func() float64 {
+			r := bench(h, n, waits, waitingRuns*int(time.Second/waits)) // bench lowers the rate to half of what it drained
+			cpu.record(h.name, r.Drain.CPU)
+			memory.record(h.name, r.Drain.Memory/1e6)
+			p99.record(h.name, r.Latency.Start.P99)
 			return r.Drain.PerSecond
 		})
 	}
-	ours(c)
-	g.add(peer, func() float64 {
-		rate, micros := plain.post(n, url)
-		cpu[peer] = append(cpu[peer], micros)
-		return rate
-	})
-	ours(golang, "--plugin", gopost)
-	ours(js, "--plugin", jspost)
 	g.measure()
 	p.heading("Handlers that wait", fmt.Sprintf(`
 Each message makes the handler post 1 KiB to a server on the same machine, which answers after %s. %d run at
 the same time. The Go program does the same with a goroutine for each message, without isolation or deadlines.
-%s messages wait on a separate nats-server.`, waits, waitingRuns, number(float64(n))))
+%s messages wait on a separate nats-server. Both begin without connections, and the host without instances.`,
+		waits, waitingRuns, number(float64(n))))
 	p.table("messages", "rate", "against", "rate", "ratio", "target")
-	for _, name := range []string{c, golang, js} {
-		p.row(g, name, peer, "/s", false, "at least 0.8")
+	for _, h := range handlers {
+		p.row(g, h.name, peer, "/s", false, "at least 0.8")
 	}
 	p.line("")
-	p.table("", "CPU time for each message", "memory")
-	for _, name := range []string{c, golang, js} {
-		p.line("| %s | %s us | %s MiB |", name, number(median(cpu[name])), number(median(memory[name])))
+	p.table("", "CPU time for each message", "ratio", "memory", "p99 of the wait in the queue, at half the rate", "from 0 to 1000 running")
+	for _, h := range handlers {
+		const long = 2 * time.Second // so that the first run still waits when the last one starts
+		ramp := bench(h, waitingRuns, long, 0).Drain.Seconds - long.Seconds()
+		p.line("| %s | %s us | %s | %s MB | %s ms | %.2f s |", h.name, number(cpu.median(h.name)), number(cpu.ratio(h.name, peer)),
+			number(memory.median(h.name)), number(p99.median(h.name)), ramp)
 	}
-	p.line("| %s | %s us | |", peer, number(median(cpu[peer])))
+	p.line("| %s | %s us | | | | |", peer, number(cpu.median(peer)))
+	p.line("| target | | at most 3 | Go 500 MB, JavaScript 300 MB | under 50 ms | Go 1 s |")
 	p.line("")
 	const most = 10_000
 	r := host.bench(max(2*most, 3*n), "--broker", "memory", "--wait", waits.String(), "--concurrency", strconv.Itoa(most), "--rate", "0")

@@ -83,7 +83,7 @@ func newBench(g *globals) *cobra.Command {
 	fl.StringVar(&f.wait, "wait", "", "the handler posts its payload to a server that answers after this `duration`; "+
 		"a --plugin finds its address in config.url")
 	fl.IntVar(&f.rate, "rate", 500, "measure the latency at this `number` of messages a second, "+
-		"but at most at a quarter of the measured speed; 0 turns this off")
+		"but at most at half of the measured speed; 0 turns this off")
 	fl.StringVar(&f.span, "for", "5s", "measure the latency for this `duration`")
 	fl.BoolVar(&f.ledger, "ledger", false, "record the runs in a ledger, as a host does by default")
 	fl.BoolVar(&f.page, "page", false, "keep a dashboard open meanwhile")

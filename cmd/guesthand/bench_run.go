@@ -224,7 +224,7 @@ const benchSenders = 64
 
 // latency sends messages at a steady rate, without waiting for earlier ones, and returns their latencies.
 func (b *benchPlan) latency(ctx context.Context, h *host.Host, m *benchMeter, most float64) (*benchLatency, error) {
-	perSecond := min(float64(b.rate), max(1, most/4))
+	perSecond := min(float64(b.rate), max(1, most/2))
 	n := min(max(1, int(perSecond*b.span.Seconds())), len(m.samples)-b.count)
 	done := m.expect(n)
 	began := time.Now()

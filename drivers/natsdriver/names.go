@@ -165,7 +165,12 @@ func targetOf(filter string) target {
 }
 
 func wildcard(s string) bool {
-	return slices.ContainsFunc(strings.Split(s, "."), func(t string) bool { return t == "*" || t == ">" })
+	for t := range strings.SplitSeq(s, ".") {
+		if t == "*" || t == ">" {
+			return true
+		}
+	}
+	return false
 }
 
 // subjectFor returns the subject for messages of a job.
