@@ -222,7 +222,8 @@ func shapeBreaks(s source) string {
 			return "a package is named for what it does, not " + name
 		}
 	}
-	if s.inits > 0 && !strings.HasSuffix(s.file, "_test.go") {
+	// In a handler, func init is the way to do something before the image of its memory is taken.
+	if s.inits > 0 && !strings.HasSuffix(s.file, "_test.go") && !strings.HasSuffix(s.file, "_wasip1.go") {
 		return "it has a func init; packages do not register themselves, cmd has the tables"
 	}
 	return ""
