@@ -178,7 +178,7 @@ func (c *Call) awaitAny(subs []subscription, d time.Duration) (due bool) {
 			x.done = true
 		case <-clock:
 			due = true
-		case <-c.Done():
+		case <-c.context().Done(): // requests have made it already; c.Done would start another timer
 		}
 		c.resume()
 	}

@@ -117,10 +117,10 @@ const (
 )
 
 // fdStat describes a stream or a request. A request never blocks, so that Go waits for it in
-// poll_oneoff and lets other goroutines run.
+// poll_oneoff and lets other goroutines run. A guest that is starting may already ask about its first request.
 func fdStat(c *Call, mod api.Module, stack []uint64) {
 	fd, kind, flags := uint32(stack[0]), byte(typeBlockDevice), byte(0)
-	if c.openRequest(fd) != nil {
+	if c.openRequest(fd) != nil || c.run.starting && fd == fdStderr+1 {
 		kind, flags = typeSocket, flagNonblock
 	} else if !c.hasOpen(fd) {
 		fail(stack, errnoBadf)

@@ -93,11 +93,14 @@ func exchange(ctx context.Context, what, head string, body []byte) (*Response, e
 	if id < 0 {
 		return nil, HostError(id)
 	}
-	file := os.NewFile(uintptr(id), what)
-	defer file.Close() // cancels the request if its response was not taken
+	file := firstFile
+	if id != firstRequest || file == nil {
+		file = os.NewFile(uintptr(id), what)
+		defer file.Close()
+	}
 	stop := func() bool { return true }
 	if ctx.Done() != nil {
-		stop = context.AfterFunc(ctx, func() { file.Close() })
+		stop = context.AfterFunc(ctx, func() { file.Close() }) // cancels the request
 	}
 	err := waitUntilReadable(file)
 	if !stop() {
