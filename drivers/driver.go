@@ -143,6 +143,25 @@ type Finder interface {
 	PromoteWaiting(ctx context.Context, id string) ([]*Delivery, error)
 }
 
+// Subqueues is implemented by the queues of a Kind with Fair, at least once a host has opened them
+// with QueueOptions.Fair. A subqueue holds ready messages out of the way of the others: Receive does
+// not return them. Message.Subqueue and Settlement.Subqueue put them there. They still belong to the
+// queue, so Counts and a Finder include them.
+//
+// A subqueue's name has 1 to 64 lower-case letters and digits. It exists while it has messages.
+type Subqueues interface {
+	// ListSubqueues returns the subqueues that have messages. It may include those whose messages
+	// are all delayed or in flight.
+	ListSubqueues(ctx context.Context) ([]string, error)
+	// ReceiveFrom returns the first messages of subqueues, of each at most as many as want says. It
+	// does not wait for messages, and it may return some together with an error. Only one goroutine
+	// at a time calls it, possibly during a Receive.
+	//
+	// The deliveries are like those of Receive. After a delay, a stall or Close, a message may come
+	// from either of the two.
+	ReceiveFrom(ctx context.Context, want map[string]int) (map[string][]*Delivery, error)
+}
+
 // StartRecorder is implemented by queues whose broker runs inside the host's process. When
 // both crash, the broker's delivery counts can go back to an older value, so the queue keeps
 // its own record of started runs.
@@ -270,6 +289,7 @@ type QueueOptions struct {
 	Lease    time.Duration // 0: 30 s
 	Create   bool          // create what is missing on the broker
 	SendOnly bool          // the caller never receives: it only sends, counts or reads dead letters
+	Fair     bool          // the caller uses Subqueues
 	DeadKeep time.Duration // how long to keep dead letters; 0: for ever
 	DeadMax  int           // how many dead letters to keep; 0: no limit
 	// Names overrides names on the broker. Its keys are those of [queues.NAME.<driver>].
@@ -365,6 +385,9 @@ type Message struct {
 	Payload []byte
 	// NotBefore delays the first delivery; the zero time means now.
 	NotBefore time.Time
+	// Subqueue, unless it is "", sends the message to the end of this subqueue. Such a message has
+	// no key and no delay.
+	Subqueue string
 }
 
 // Sent is the result of sending one message.
@@ -526,6 +549,9 @@ type Settlement struct {
 	// Delay is the least time until a Requeue is delivered again; 0 means at once. Drivers round
 	// it up, never down, and serve it in several parts if it exceeds the broker's limit.
 	Delay time.Duration
+	// Subqueue, unless it is "", is where a Requeue without a delay puts the message. One that came
+	// from there returns to the front. The caller must not have changed the delivery.
+	Subqueue string
 	// Carry replaces the message's carry for Requeue. For Dead and for a Reject that keeps
 	// counts, it is what the dead letter shows. To put a message back without counting an
 	// attempt, pass the carry it came with.

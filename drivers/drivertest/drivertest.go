@@ -202,6 +202,10 @@ var cases = []testCase{
 	{name: "PromoteWaiting", run: promoteWaiting},
 	{name: "DropWaitingForeign", run: dropWaitingForeign},
 	{name: "DropWaitingRace", run: dropWaitingRace},
+	// subqueues.go
+	{name: "SubqueueOrder", run: subqueueOrder},
+	{name: "SubqueueKeepsMessage", run: subqueueKeepsMessage},
+	{name: "SubqueueStall", run: subqueueStall},
 	// remove.go
 	{name: "RemoveQueue", run: removeQueue},
 	// restart.go

@@ -2,6 +2,7 @@ package memdriver
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -19,7 +20,7 @@ func (q *queue) FindWaiting(ctx context.Context, id string) ([]*drivers.Delivery
 // DropWaiting implements drivers.Finder.
 func (q *queue) DropWaiting(ctx context.Context, id string) ([]*drivers.Delivery, error) {
 	return q.find(ctx, id, func(h *msgHeap, m *message) {
-		h.remove(m)
+		q.s.remove(h, m)
 		q.s.bytes -= len(m.payload)
 	})
 }
@@ -37,7 +38,7 @@ func (q *queue) PromoteWaiting(ctx context.Context, id string) ([]*drivers.Deliv
 // find returns the waiting messages with an id, and calls found for each.
 func (q *queue) find(ctx context.Context, id string, found func(*msgHeap, *message)) (ds []*drivers.Delivery, err error) {
 	err = q.each(ctx, 1, func(_ int, now time.Time) error {
-		for _, h := range []*msgHeap{&q.s.ready, &q.s.delayed} {
+		for _, h := range slices.AppendSeq([]*msgHeap{&q.s.ready, &q.s.delayed}, maps.Values(q.s.subqueues)) {
 			for _, m := range slices.Clone(h.ms) {
 				if m.id != id {
 					continue

@@ -79,15 +79,19 @@ func (q *queue) take(max int) ([]*drivers.Delivery, time.Time, error) {
 	}
 	ds := make([]*drivers.Delivery, n)
 	for i := range ds {
-		ds[i] = q.s.hold(q, now)
+		ds[i] = q.s.hold(q, &q.s.ready, now)
 	}
 	q.s.mu.Unlock()
+	detach(ds)
+	return ds, time.Time{}, nil
+}
 
+// detach gives deliveries their own copies of what they share with the store.
+func detach(ds []*drivers.Delivery) {
 	for _, d := range ds {
 		d.Headers, d.Payload, d.Carry = d.Headers.Clone(), slices.Clone(d.Payload), records.Clone(d.Carry)
 		d.Steer()
 	}
-	return ds, time.Time{}, nil
 }
 
 func (q *queue) sleep(ctx context.Context, until time.Time) {
@@ -171,9 +175,13 @@ func (q *queue) settle(s drivers.Settlement, now time.Time) error {
 	case drivers.Requeue:
 		q.s.release(m)
 		m.carry = records.Clone(s.Carry)
-		if s.Delay > 0 {
+		switch {
+		case s.Delay > 0:
 			q.s.delay(m, now.Add(s.Delay))
-		} else {
+		case s.Subqueue != "":
+			m.subqueue = s.Subqueue
+			q.s.setAside(m)
+		default:
 			q.s.append(m)
 		}
 	case drivers.Dead:
@@ -222,7 +230,8 @@ func (q *queue) send(m drivers.Message, sent *drivers.Sent, now time.Time) error
 			return fmt.Errorf("queue %s: the memory driver remembers only %d keys in %s", q.o.Name, maxKeys, keyWindow)
 		}
 	}
-	made := &message{id: m.ID, job: m.Job, headers: m.Headers, payload: slices.Clone(m.Payload), enqueued: now.Round(0)}
+	made := &message{id: m.ID, job: m.Job, headers: m.Headers, payload: slices.Clone(m.Payload), enqueued: now.Round(0),
+		subqueue: m.Subqueue}
 	if err := q.s.admit(made, m.NotBefore, now); err != nil {
 		return err
 	}

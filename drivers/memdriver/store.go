@@ -20,6 +20,7 @@ type message struct {
 	enqueued time.Time
 	carry    drivers.Carry
 	replays  int
+	subqueue string // the one that it waits in, or ""
 
 	order   uint64    // place among ready messages
 	due     time.Time // end of the delay or lease
@@ -52,6 +53,9 @@ type store struct {
 	keys    keys
 	dead    deadList
 
+	subqueues map[string]*msgHeap // none is empty
+	aside     int                 // messages in them
+
 	deadLog deadlog.Log
 
 	// waiters has the time at which each waiting Receive wakes up; zero means that it waits for a signal. While a
@@ -63,16 +67,20 @@ func newStore(name string, o Options) *store {
 	byDue := func(a, b *message) bool { return a.due.Before(b.due) }
 	return &store{
 		name: name, o: o, log: o.Logger.With(slog.String("queue", name)),
-		ready:   msgHeap{less: func(a, b *message) bool { return a.order < b.order }},
+		ready:   msgHeap{less: byOrder},
 		delayed: msgHeap{less: byDue},
 		leased:  msgHeap{less: byDue},
 		keys:    keys{seen: map[string]seen{}},
 		dead:    deadList{maxBytes: o.MaxBytes, max: o.DeadMax},
 		waiters: map[*queue]time.Time{},
+
+		subqueues: map[string]*msgHeap{},
 	}
 }
 
-func (s *store) depth() int { return s.ready.Len() + s.delayed.Len() + s.leased.Len() }
+func byOrder(a, b *message) bool { return a.order < b.order }
+
+func (s *store) depth() int { return s.ready.Len() + s.delayed.Len() + s.leased.Len() + s.aside }
 
 // advance makes messages ready whose delay or lease has ended.
 func (s *store) advance(now time.Time) {
@@ -91,6 +99,10 @@ func (s *store) advance(now time.Time) {
 func (s *store) append(m *message) {
 	s.order++
 	m.order = s.order
+	if m.subqueue != "" {
+		s.setAside(m)
+		return
+	}
 	s.ready.add(m)
 	s.wakeAll()
 }
@@ -121,10 +133,10 @@ func (s *store) finish(m *message) {
 	s.bytes -= len(m.payload)
 }
 
-// hold delivers the first ready message to q.
-func (s *store) hold(q *queue, now time.Time) *drivers.Delivery {
-	m := s.ready.first()
-	s.ready.remove(m)
+// hold delivers the first message of a heap to q.
+func (s *store) hold(q *queue, from *msgHeap, now time.Time) *drivers.Delivery {
+	m := from.first()
+	s.remove(from, m)
 	m.lease = &token{m: m, q: q}
 	m.due = now.Add(q.o.Lease)
 	s.leased.add(m)

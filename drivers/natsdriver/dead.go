@@ -107,8 +107,9 @@ func (q *queue) deadMessage(subject string, original *storedMessage, t *token,
 			m.Header[name] = values
 		}
 	}
+	enqueued := q.n.enqueued(drivers.Header(original.Header), original.Time)
 	for name, value := range records.DeathHeaders(records.Bury(drivers.DeadLetter{
-		ID: t.messageID, Job: t.job, Queue: q.n.queue, Enqueued: original.Time}, s, q.o.Worker)) {
+		ID: t.messageID, Job: t.job, Queue: q.n.queue, Enqueued: enqueued}, s, q.o.Worker)) {
 		m.Header[name] = []string{escapeText(fmt.Sprint(value))}
 	}
 	m.Header[headerDeathSubject] = []string{escapeText(original.Subject)}

@@ -45,6 +45,10 @@
 // Dead letters go to the stream guesthand-dead_NAME. Each has its own subject, so the server refuses to store one
 // twice. Then the message is acknowledged.
 //
+// # Subqueues
+//
+// A fair queue has a second stream, with a subject and a consumer for each subqueue: see fair.go.
+//
 // # Values and replies
 //
 // A bucket is the stream KV_guesthand-kv_NAME, with one message for each key. Deleted keys leave no message, so the

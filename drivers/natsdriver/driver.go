@@ -264,6 +264,9 @@ func (d *Driver) OpenQueue(ctx context.Context, o drivers.QueueOptions) (drivers
 	if err != nil {
 		return nil, err
 	}
+	if o.Fair || q.wasFair.Load() {
+		return q.withSubqueues(ctx)
+	}
 	if q.session != nil {
 		return journaledQueue{q}, nil
 	}

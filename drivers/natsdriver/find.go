@@ -45,6 +45,7 @@ type found struct {
 // position is how far the consumer has read its stream.
 type position struct {
 	jetstream.SequenceInfo
+	name   string // of the consumer
 	shared bool
 }
 
@@ -158,10 +159,11 @@ func (q *queue) search(ctx context.Context, id string) ([]*found, error) {
 	if err != nil {
 		return nil, err
 	}
-	at, err := q.position(ctx, stream)
+	at, err := q.position(ctx, q.n.consumer)
 	if err != nil {
 		return nil, err
 	}
+	at.shared = stream.CachedInfo().Config.Retention != jetstream.WorkQueuePolicy && !q.n.subqueues()
 	state := stream.CachedInfo().State
 	if number, ok := strings.CutPrefix(id, q.n.stream+":"); ok {
 		if seq, err := parseNumber(number); err == nil {
@@ -190,9 +192,9 @@ func (q *queue) search(ctx context.Context, id string) ([]*found, error) {
 	return fs, err
 }
 
-func (q *queue) position(ctx context.Context, stream jetstream.Stream) (position, error) {
-	at := position{shared: stream.CachedInfo().Config.Retention != jetstream.WorkQueuePolicy}
-	c, err := q.d.consumer(ctx, q.n.stream, q.n.consumer)
+func (q *queue) position(ctx context.Context, consumer string) (position, error) {
+	at := position{name: consumer}
+	c, err := q.d.consumer(ctx, q.n.stream, consumer)
 	switch {
 	case errors.Is(err, jetstream.ErrConsumerNotFound): // no host has read the queue yet
 		return at, nil
@@ -260,7 +262,7 @@ func (q *queue) read(ctx context.Context, id string, m *storedMessage, at positi
 	f := &found{shared: at.shared}
 	stamp := m.Time.UnixNano()
 	reply := func(deliveries uint64) string {
-		return fmt.Sprintf("$JS.ACK.%s.%s.%d.%d.%d.%d.0", q.n.stream, q.n.consumer, deliveries, m.Seq, at.Consumer,
+		return fmt.Sprintf("$JS.ACK.%s.%s.%d.%d.%d.%d.0", q.n.stream, at.name, deliveries, m.Seq, at.Consumer,
 			stamp)
 	}
 	msg := &nats.Msg{Subject: m.Subject, Header: m.Header, Data: m.Data, Reply: reply(0)}
@@ -273,6 +275,12 @@ func (q *queue) read(ctx context.Context, id string, m *storedMessage, at positi
 	}
 	if rec != nil && rec.V > recordVersion {
 		return nil, fmt.Errorf("a newer version of guesthand wrote its tally: %w", drivers.ErrUnsupported)
+	}
+	if q.n.subqueues() {
+		q.asSent(&f.d)
+		if at, err = q.position(ctx, subqueueConsumer(subqueueOf(m.Subject))); err != nil {
+			return nil, err
+		}
 	}
 	notBefore := f.notBefore
 	if m.Seq <= at.Stream {

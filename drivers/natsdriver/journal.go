@@ -177,6 +177,9 @@ func (q *queue) addStall(ctx context.Context, s Started) error {
 			return err
 		}
 		if rec == nil {
+			rec = q.arrivedWith(drivers.Header(m.Header))
+		}
+		if rec == nil {
 			rec = &record{Carried: records.Carried{Prior: drivers.Header(m.Header).Count(abi.HeaderPrior)}}
 		}
 		if rec.V > recordVersion || rec.E == s.Epoch && rec.N >= s.Delivered {

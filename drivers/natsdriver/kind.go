@@ -11,7 +11,7 @@ import (
 
 // Kind describes this driver to the host.
 var Kind = drivers.Kind{
-	Name: "nats", System: "nats", Values: true,
+	Name: "nats", System: "nats", Values: true, Fair: true,
 	Settings: []drivers.Setting{
 		{Name: "url", Form: drivers.URL, Required: true, Several: true, Example: "nats://127.0.0.1:4222",
 			Schemes: []string{"nats", "tls", "ws", "wss"}},

@@ -301,10 +301,10 @@ func (m *mover) sendOnce(ctx context.Context, batch []*nats.Msg) (left []*nats.M
 	return left, first
 }
 
-// arrivedWith returns the record with which a message came from another server, or nil.
+// arrivedWith returns the record with which a message came from another server or into a subqueue, or nil.
 func (q *queue) arrivedWith(h drivers.Header) *record {
 	values := h[HeaderCarried]
-	if !q.d.o.Moved || len(values) == 0 {
+	if len(values) == 0 || !q.d.o.Moved && !q.n.subqueues() {
 		return nil
 	}
 	rec := &record{}

@@ -197,7 +197,7 @@ func (n names) subjectFor(job string) (string, error) {
 func (n names) jobOf(subject string) string {
 	t := targetOf(n.subject)
 	rest, ok := strings.CutPrefix(subject, t.prefix)
-	if !ok || t.exact {
+	if !ok || t.exact || n.subqueues() {
 		return ""
 	}
 	return unescapeJob(rest)

@@ -38,6 +38,7 @@ type queue struct {
 	pullMax atomic.Int64 // most messages in one pull request
 	acked   *ackedSet
 	bounds  deadBounds
+	wasFair atomic.Bool // a host has opened the queue with subqueues; written by setupDead
 
 	pump     pump
 	inFlight tokenList

@@ -22,7 +22,8 @@ func (d *Driver) RemoveQueue(ctx context.Context, name string) error {
 		return fmt.Errorf("queue %s: %w", name, err)
 	}
 	var errs []error
-	for _, stream := range []string{n.stream, n.deadStream, "KV_" + n.bucket} {
+	fair := fairPrefix + name
+	for _, stream := range []string{n.stream, n.deadStream, "KV_" + n.bucket, fair, "KV_" + bucketOf(name, fair)} {
 		err := d.js.DeleteStream(ctx, stream)
 		if !errors.Is(err, jetstream.ErrStreamNotFound) {
 			errs = append(errs, wrap(err, "delete stream "+stream))

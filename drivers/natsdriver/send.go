@@ -214,7 +214,7 @@ func (q *queue) message(m drivers.Message) (*nats.Msg, error) {
 		return nil, fmt.Errorf("payload of %d bytes, the server takes %d: %w",
 			len(m.Payload), q.info.MaxPayload, drivers.ErrTooLarge)
 	}
-	subject, err := q.n.subjectFor(m.Job)
+	subject, err := q.n.subjectOf(m)
 	if err != nil {
 		return nil, err
 	}

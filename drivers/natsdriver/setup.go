@@ -87,12 +87,15 @@ func (q *queue) createStream(ctx context.Context) (*jetstream.StreamInfo, error)
 		Retention:   jetstream.WorkQueuePolicy, Storage: jetstream.FileStorage,
 		Metadata: ourMetadata(),
 	}
+	if q.n.subqueues() {
+		want.Retention = jetstream.LimitsPolicy
+	}
 	s, err := q.d.createStream(ctx, want)
 	if err != nil {
 		return nil, fmt.Errorf("create stream %s with subject %s: %w", q.n.stream, q.n.subject, err)
 	}
 	info := s.CachedInfo()
-	if info.Config.Retention != jetstream.WorkQueuePolicy || !ours(info.Config.Metadata) {
+	if info.Config.Retention != want.Retention || !ours(info.Config.Metadata) {
 		return nil, fmt.Errorf("the server made stream %s with other settings than asked for: "+
 			"is a server of the cluster older than %s?", q.n.stream, minimumServer)
 	}
@@ -206,6 +209,7 @@ func (q *queue) setupDead(ctx context.Context) error {
 		return fmt.Errorf("stream %s: %w", q.n.deadStream, err)
 	}
 	have := s.CachedInfo().Config
+	q.wasFair.Store(have.Metadata[metaFair] != "")
 	if !coveredBy(have.Subjects, q.n.deadPrefix+">") {
 		return fmt.Errorf("stream %s has the subjects %q and does not take %s: add that subject",
 			q.n.deadStream, have.Subjects, q.n.deadPrefix+">")
@@ -283,7 +287,7 @@ func (q *queue) createConsumer(ctx context.Context, stream jetstream.Stream, ope
 		return nil, err
 	}
 	again := !opening || known != nil && known.Consumer != 0 && known.Stream == stream.CachedInfo().Created.UnixNano()
-	if again && stream.CachedInfo().Config.Retention == jetstream.LimitsPolicy {
+	if again && stream.CachedInfo().Config.Retention == jetstream.LimitsPolicy && !q.n.subqueues() {
 		return nil, fmt.Errorf("%w: it was deleted, and on a stream that keeps finished messages a new one would run "+
 			"all of them again; "+
 			"create it yourself with the start sequence you want", errGone)

@@ -193,6 +193,8 @@ func (q *queue) close(ctx context.Context) error {
 	q.d.queues.Remove(q)
 	q.receiving.Lock()
 	defer q.receiving.Unlock()
+	q.intake.mu.Lock()
+	defer q.intake.mu.Unlock()
 	if q.o.SendOnly {
 		return nil
 	}

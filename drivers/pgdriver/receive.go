@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"slices"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -26,8 +27,11 @@ const (
 	frontEvery = time.Second
 )
 
-// intake is the state of Receive. queue.receiving protects it.
+// intake is the state of Receive and ReceiveFrom.
 type intake struct {
+	// mu is held from a claim until its messages are known to be held. It guards leased and unsure; only Receive uses the
+	// other fields.
+	mu     sync.Mutex
 	leased time.Time // when the worker's lease ends
 	// unsure is set after a claim that got no answer. Until then the claimed messages may still appear.
 	unsure time.Time
@@ -93,6 +97,8 @@ func (q *queue) withGrace(ctx context.Context) (context.Context, context.CancelF
 func (q *queue) take(ctx context.Context, max int) ([]*drivers.Delivery, error) {
 	ctx, cancel := q.withGrace(ctx)
 	defer cancel()
+	q.intake.mu.Lock()
+	defer q.intake.mu.Unlock()
 	if err := q.touch(ctx); err != nil {
 		return nil, err
 	}
@@ -177,8 +183,8 @@ func (q *queue) rows(ctx context.Context, sql string, args ...any) ([]*drivers.D
 	return ds, nil
 }
 
-// delivery reads a row with the columns of returned.
-func (q *queue) delivery(rows pgx.Rows, begun time.Time) (*drivers.Delivery, error) {
+// delivery reads a row with the columns of returned. Further columns go to more.
+func (q *queue) delivery(rows pgx.Rows, begun time.Time, more ...any) (*drivers.Delivery, error) {
 	t := &token{q: q}
 	d := &drivers.Delivery{Received: begun, Token: t}
 	var headers string
@@ -186,9 +192,9 @@ func (q *queue) delivery(rows pgx.Rows, begun time.Time) (*drivers.Delivery, err
 	var c [6]int32
 	var stalled bool
 	var size int
-	err := rows.Scan(&t.entry, &t.claims, &size, &d.Payload, &headers, &d.Job, &id,
+	err := rows.Scan(append([]any{&t.entry, &t.claims, &size, &d.Payload, &headers, &d.Job, &id,
 		(*moment)(&d.EnqueuedAt), (*moment)(&t.due),
-		&c[0], &c[1], &c[2], &c[3], &c[4], &c[5], &stalled, &d.Carry.State, &errs)
+		&c[0], &c[1], &c[2], &c[3], &c[4], &c[5], &stalled, &d.Carry.State, &errs}, more...)...)
 	if err != nil {
 		return nil, err
 	}

@@ -25,7 +25,8 @@ type outgoing struct {
 	ids      []string
 	keys     []*string
 	due      []*time.Time
-	keyed    bool // some have a key
+	aside    []string // subqueues
+	keyed    bool     // some have a key
 	bytes    int
 }
 
@@ -87,6 +88,7 @@ func (q *queue) prepare(out *outgoing, place int, m drivers.Message) error {
 	out.ids = append(out.ids, m.ID)
 	out.keys = append(out.keys, key)
 	out.due = append(out.due, due)
+	out.aside = append(out.aside, m.Subqueue)
 	out.bytes += len(payload) + len(headers)
 	return nil
 }
@@ -110,7 +112,7 @@ func (q *queue) flush(ctx context.Context, out *outgoing, sent []drivers.Sent) {
 		for i := range out.places {
 			one := &outgoing{places: out.places[i : i+1], jobs: out.jobs[i : i+1], payloads: out.payloads[i : i+1],
 				headers: out.headers[i : i+1], ids: out.ids[i : i+1], keys: out.keys[i : i+1], due: out.due[i : i+1],
-				keyed: out.keyed}
+				aside: out.aside[i : i+1], keyed: out.keyed}
 			q.flush(ctx, one, sent)
 		}
 		return
@@ -122,7 +124,7 @@ func (q *queue) flush(ctx context.Context, out *outgoing, sent []drivers.Sent) {
 
 // insert runs the statement. The rows that it returns lack the messages whose key was known: they were dropped.
 func (q *queue) insert(ctx context.Context, out *outgoing, sent []drivers.Sent) error {
-	args := []any{q.name, out.jobs, out.payloads, out.headers, out.ids, out.keys, out.due}
+	args := []any{q.name, out.jobs, out.payloads, out.headers, out.ids, out.keys, out.due, out.aside}
 	if !out.keyed {
 		_, err := q.d.exec(ctx, q.d.sql.send, args...)
 		return err

@@ -78,6 +78,7 @@ type group struct {
 	tallies tallies
 	delays  []int64
 	states  [][]byte
+	aside   []string // subqueues
 	errors  []*string
 	died    []time.Time
 	fates   []string
@@ -172,6 +173,7 @@ func (q *queue) add(g *group, s drivers.Settlement) error {
 	switch s.Verdict {
 	case drivers.Requeue:
 		g.delays, g.states = append(g.delays, ceilMicro(s.Delay)), append(g.states, s.Carry.State)
+		g.aside = append(g.aside, s.Subqueue)
 	case drivers.Dead:
 		q.addDeath(g, t, "dead", *s.Death)
 	case drivers.Reject:
@@ -199,7 +201,8 @@ func (g *group) args(s statements, worker int64) []any {
 	c := g.tallies
 	switch g.sql {
 	case s.requeue:
-		return []any{worker, g.entries, g.claims, g.delays, c[0], c[1], c[2], c[3], c[4], c[5], g.states, g.errors}
+		return []any{worker, g.entries, g.claims, g.delays, c[0], c[1], c[2], c[3], c[4], c[5], g.states, g.errors,
+			g.aside}
 	case s.bury:
 		return []any{worker, g.entries, g.claims, g.fates, c[0], c[1], c[2], c[3], c[4], c[5], g.errors,
 			g.reasons, g.outcome, g.causes, g.digests, g.workers, g.died, g.ids, g.jobs}

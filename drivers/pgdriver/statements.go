@@ -9,6 +9,7 @@ import (
 type statements struct {
 	hasQueue, makeQueue                       string
 	touch, claim, missed, next, renew         string
+	subqueues, claimFrom                      string
 	ack, requeue, bury, fate                  string
 	release, leave, reclaim, sweep            string
 	send, sendKeyed, firstOfKey               string
@@ -37,10 +38,10 @@ const letter = `d.entry, d.id, d.job, CASE WHEN octet_length(d.payload) > {max} 
 	d.stalls, d.interruptions, d.unrouted, d.prior, d.errors::text, d.reason, d.outcome, d.cause, d.digest, d.worker`
 
 // send stores messages in the order of the arrays. Messages with a known key are dropped by a trigger.
-const send = `INSERT INTO guesthand.messages (queue, job, payload, headers, id, key, run_at)
-SELECT $1, s.job, s.payload, s.headers::jsonb, s.id, s.key, coalesce(s.run_at, now())
-FROM unnest($2::text[], $3::bytea[], $4::text[], $5::text[], $6::text[], $7::timestamptz[])
-	WITH ORDINALITY AS s(job, payload, headers, id, key, run_at, place)
+const send = `INSERT INTO guesthand.messages (queue, job, payload, headers, id, key, run_at, subqueue)
+SELECT $1, s.job, s.payload, s.headers::jsonb, s.id, s.key, coalesce(s.run_at, now()), nullif(s.subqueue, '')
+FROM unnest($2::text[], $3::bytea[], $4::text[], $5::text[], $6::text[], $7::timestamptz[], $8::text[])
+	WITH ORDINALITY AS s(job, payload, headers, id, key, run_at, subqueue, place)
 ORDER BY s.place`
 
 func newStatements(schema string) statements {
@@ -63,7 +64,7 @@ ON CONFLICT (worker) DO UPDATE SET expires_at = excluded.expires_at WHERE w.expi
 		// subquery twice and claim too much.
 		claim: s(`WITH due AS MATERIALIZED (
 	SELECT m.entry, m.run_at, octet_length(m.payload) + coalesce(octet_length(m.body), 0) AS size FROM guesthand.messages m
-	WHERE m.queue = $2 AND m.worker IS NULL AND m.run_at <= now() AND m.run_at >= $5
+	WHERE m.queue = $2 AND m.worker IS NULL AND m.subqueue IS NULL AND m.run_at <= now() AND m.run_at >= $5
 	AND (SELECT set_config('synchronous_commit', 'off', true)) = 'off'
 	AND EXISTS (
 		SELECT FROM guesthand.workers w WHERE w.worker = $1 AND w.expires_at >= now() + $3::bigint * interval '1 microsecond'
@@ -75,12 +76,35 @@ ON CONFLICT (worker) DO UPDATE SET expires_at = excluded.expires_at WHERE w.expi
 	) AS sized WHERE earlier < $6::bigint
 )
 UPDATE guesthand.messages m SET worker = $1, claims = m.claims + 1 FROM fit WHERE m.entry = fit.entry RETURNING {returned}`),
+		// Like claim, but it takes $5[i] messages of the subqueue $4[i]. The first of each comes whatever its size.
+		claimFrom: s(`WITH due AS MATERIALIZED (
+	SELECT s.subqueue, f.entry, f.earlier FROM unnest($4::text[], $5::integer[]) AS s(subqueue, most), LATERAL (
+		SELECT entry, sum(size) OVER (ORDER BY enqueued_at, entry) - size AS earlier FROM (
+			SELECT m.entry, m.enqueued_at, octet_length(m.payload) + coalesce(octet_length(m.body), 0) AS size
+			FROM guesthand.messages m WHERE m.queue = $2 AND m.subqueue = s.subqueue
+			ORDER BY m.enqueued_at, m.entry LIMIT s.most FOR UPDATE OF m SKIP LOCKED
+		) AS locked
+	) AS f
+	WHERE (SELECT set_config('synchronous_commit', 'off', true)) = 'off'
+	AND EXISTS (
+		SELECT FROM guesthand.workers w WHERE w.worker = $1 AND w.expires_at >= now() + $3::bigint * interval '1 microsecond'
+	)
+)
+UPDATE guesthand.messages m SET worker = $1, claims = m.claims + 1, subqueue = NULL
+FROM due WHERE m.entry = due.entry AND due.earlier < $6::bigint RETURNING {returned}, due.subqueue`),
+		// Jumps from one subqueue to the next in the index. DISTINCT would read all of their messages.
+		subqueues: s(`WITH RECURSIVE found(subqueue) AS (
+	SELECT ''::text UNION ALL SELECT (
+		SELECT m.subqueue FROM guesthand.messages m WHERE m.queue = $1 AND m.subqueue > f.subqueue ORDER BY m.subqueue LIMIT 1
+	) FROM found f WHERE f.subqueue IS NOT NULL
+)
+SELECT subqueue FROM found WHERE subqueue > ''`),
 		// Messages that we hold without knowing, because the answer to a claim was lost. $2 is the known ones.
 		missed: s(`SELECT {returned} FROM guesthand.messages m
 WHERE m.worker = $1 AND m.entry <> ALL ($2::bigint[]) LIMIT $3`),
 		// This could be min(run_at), but with outdated statistics the planner then reads all rows.
 		next: s(`SELECT (SELECT ceil(extract(epoch FROM run_at - now()) * 1000)::bigint FROM guesthand.messages
-WHERE queue = $1 AND worker IS NULL AND run_at > now() ORDER BY run_at LIMIT 1)`),
+WHERE queue = $1 AND worker IS NULL AND subqueue IS NULL AND run_at > now() ORDER BY run_at LIMIT 1)`),
 		renew: s(`WITH alive AS (
 	UPDATE guesthand.workers SET expires_at = greatest(expires_at, now() + $2::bigint * interval '1 microsecond')
 	WHERE worker = $1 RETURNING worker
@@ -91,11 +115,12 @@ JOIN guesthand.messages m ON m.entry = s.entry AND m.claims = s.claims WHERE m.w
 		ack: s(`DELETE FROM guesthand.messages m USING unnest($2::bigint[], $3::integer[]) AS s(entry, claims)
 WHERE m.entry = s.entry AND m.claims = s.claims AND m.worker = $1 RETURNING m.entry`),
 		requeue: s(`UPDATE guesthand.messages m SET worker = NULL, settled = m.claims, stalled = false,
+	subqueue = nullif(s.subqueue, ''),
 	run_at = now() + s.delay * interval '1 microsecond', failures = s.failures, delays = s.delays, stalls = s.stalls,
 	interruptions = s.interruptions, unrouted = s.unrouted, prior = s.prior, handler_state = s.state, errors = s.errors::json
 FROM unnest($2::bigint[], $3::integer[], $4::bigint[], $5::integer[], $6::integer[], $7::integer[], $8::integer[],
-	$9::integer[], $10::integer[], $11::bytea[], $12::text[])
-	AS s(entry, claims, delay, failures, delays, stalls, interruptions, unrouted, prior, state, errors)
+	$9::integer[], $10::integer[], $11::bytea[], $12::text[], $13::text[])
+	AS s(entry, claims, delay, failures, delays, stalls, interruptions, unrouted, prior, state, errors, subqueue)
 WHERE m.entry = s.entry AND m.claims = s.claims AND m.worker = $1 RETURNING m.entry`),
 		bury: s(`WITH s AS MATERIALIZED (
 	SELECT * FROM unnest($2::bigint[], $3::integer[], $4::text[], $5::integer[], $6::integer[], $7::integer[], $8::integer[],
@@ -143,17 +168,22 @@ SELECT queue, count(*) FROM back GROUP BY queue`),
 		sendKeyed: s(send + ` RETURNING job, key`),
 		firstOfKey: s(`SELECT k.job, k.key, k.id
 FROM guesthand.keys k JOIN unnest($2::text[], $3::text[]) AS s(job, key) USING (job, key) WHERE k.queue = $1`),
-		counts: s(`SELECT (SELECT count(*) FROM guesthand.messages WHERE queue = $1 AND worker IS NULL),
+		counts: s(`SELECT (SELECT count(*) FROM guesthand.messages WHERE queue = $1 AND worker IS NULL AND subqueue IS NULL)
+		+ aside.messages,
 	(SELECT count(*) FROM guesthand.messages m JOIN guesthand.workers w ON w.worker = m.worker WHERE w.queue = $1),
-	(SELECT count(*) FROM guesthand.messages WHERE queue = $1 AND worker IS NULL AND run_at > now()),
+	(SELECT count(*) FROM guesthand.messages WHERE queue = $1 AND worker IS NULL AND subqueue IS NULL AND run_at > now()),
 	(SELECT count(*) FROM guesthand.dead_letters WHERE queue = $1 AND state = 'dead'),
-	least((
+	least(aside.oldest, (
 		SELECT min(enqueued_at) FROM (
-			SELECT enqueued_at FROM guesthand.messages WHERE queue = $1 AND worker IS NULL ORDER BY run_at, entry LIMIT 100
+			SELECT enqueued_at FROM guesthand.messages WHERE queue = $1 AND worker IS NULL AND subqueue IS NULL
+			ORDER BY run_at, entry LIMIT 100
 		) AS waiting
 	), (
 		SELECT min(m.enqueued_at) FROM guesthand.messages m JOIN guesthand.workers w ON w.worker = m.worker WHERE w.queue = $1
-	))`),
+	))
+FROM (
+	SELECT count(*) AS messages, min(enqueued_at) AS oldest FROM guesthand.messages WHERE queue = $1 AND subqueue IS NOT NULL
+) AS aside`),
 		notify: `SELECT pg_notify($1, q) FROM unnest($2::text[]) AS q`,
 
 		listDead: s(`SELECT {letter} FROM guesthand.dead_letters d

@@ -11,6 +11,7 @@
 //   - :m:ID is a hash with one message. Its fields are payload, headers (a JSON object, from name
 //     to list of values), job, id, at (when it was enqueued, Unix ms), n (its deliveries), lease
 //     (who holds it), ms (how long that lease is), stalls, carry (JSON) and state.
+//   - :sub:NAME is a sorted set with the message ids of one subqueue, and the set :sub has their names.
 //   - :d:N is a hash with one dead letter, and the sorted set :dead has their order.
 //
 // Any client can enqueue with HSET and RPUSH in one MULTI. The job is the field job, or else the

@@ -33,6 +33,9 @@ type queue struct {
 	requests  requests     // the requests of Receive
 	settling  sync.RWMutex // read-locked by Settle, locked while Close gives messages back
 
+	fetching sync.Mutex // held by ReceiveFrom
+	fetches  int64      // the number of its last request
+
 	mu    sync.Mutex
 	held  map[*token]struct{}
 	order uint64 // of the last token
@@ -185,6 +188,8 @@ func (q *queue) close(ctx context.Context) error {
 	q.working.Wait()
 	q.receiving.Lock()
 	defer q.receiving.Unlock()
+	q.fetching.Lock()
+	defer q.fetching.Unlock()
 	var err error
 	if !q.o.SendOnly {
 		q.d.waker.remove(ctx, q)

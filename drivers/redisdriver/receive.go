@@ -229,11 +229,11 @@ func (q *queue) ask(ctx context.Context, r *request) {
 		r.err, r.lost = err, r.again || !errors.As(err, &refusal)
 		return
 	}
-	r.err = q.read(r, begun, answer)
+	r.err = q.read(r, q.owner, begun, answer)
 }
 
 // read decodes the script's answer.
-func (q *queue) read(r *request, begun time.Time, answer []any) error {
+func (q *queue) read(r *request, owner string, begun time.Time, answer []any) error {
 	if len(answer) < 3 {
 		return errAnswer
 	}
@@ -248,7 +248,7 @@ func (q *queue) read(r *request, begun time.Time, answer []any) error {
 		q.log.Warn("skipped ids without a message: the message was evicted or deleted, or its id was listed twice",
 			slog.Int64("count", missing))
 	}
-	lease := q.owner + ":" + strconv.FormatInt(r.number, 10)
+	lease := owner + ":" + strconv.FormatInt(r.number, 10)
 	for _, m := range answer[3:] {
 		fields, ok := m.([]any)
 		if !ok || len(fields) < 7 {

@@ -6,10 +6,15 @@ local id, key, action = ARGV[2], messages .. ARGV[2], ARGV[3]
 local f = redis.call('HMGET', key, 'lease', 'n', 'payload', 'headers', 'job', 'id', 'at', 'stalls', 'carry', 'state')
 if f[1] then return {} end
 local due = tonumber(redis.call('ZSCORE', delayed, id) or 0)
+local subqueue = subqueueOf(id)
 if action == 'drop' then
-  if redis.call('ZREM', delayed, id) + redis.call('LREM', ready, 0, id) == 0 then return {} end
+  if subqueue then
+    takeOut(subqueue, {id})
+  elseif redis.call('ZREM', delayed, id) + redis.call('LREM', ready, 0, id) == 0 then
+    return {}
+  end
   redis.call('UNLINK', key)
-elseif due == 0 and not redis.call('LPOS', ready, id) then
+elseif due == 0 and not subqueue and not redis.call('LPOS', ready, id) then
   return {}
 elseif action == 'promote' and due > now then
   if ARGV[4] ~= '' then redis.call('HSET', key, 'headers', ARGV[4]) end

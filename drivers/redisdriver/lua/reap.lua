@@ -16,7 +16,10 @@ for i = 4, #ARGV do
   local id, key = ARGV[i], messages .. ARGV[i]
   local there = redis.call('TYPE', key).ok == 'hash'
   local f = there and redis.call('HMGET', key, 'lease', 'ms') or {}
-  if f[1] then
+  local subqueue = there and subqueueOf(id)
+  if subqueue then
+    redis.call('SADD', subqueues, subqueue)
+  elseif f[1] then
     redis.call('ZADD', leased, 'NX', now + tonumber(f[2] or ARGV[3]) + 1, id)
   elseif there and listed and not listed[id] and not redis.call('ZSCORE', delayed, id) then
     out[#out + 1] = id

@@ -5,7 +5,7 @@ if redis.call('ZSCORE', dead, ARGV[2]) == false or redis.call('EXISTS', letter) 
 local id = redis.call('INCR', prefix .. ':seq')
 local key = messages .. id
 redis.call('RENAME', letter, key)
-redis.call('HDEL', key, 'stored', 'key',
+redis.call('HDEL', key, 'stored', 'key', 'subqueue', 'place',
   'Guesthand-Death-Reason', 'Guesthand-Death-Outcome', 'Guesthand-Death-Cause', 'Guesthand-Death-Queue',
   'Guesthand-Death-Time', 'Guesthand-Death-Digest', 'Guesthand-Death-Worker', 'Guesthand-Death-Attempt')
 redis.call('HSET', key, 'headers', ARGV[3], 'carry', ARGV[4], 'job', ARGV[5], 'id', ARGV[6],

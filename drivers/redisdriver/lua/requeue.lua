@@ -1,9 +1,9 @@
 -- Puts messages back with a new carry. ARGV from 2: id, token, delay in ms (0: at once), stalls,
--- carry and state of each.
+-- carry, state and subqueue (or '') of each.
 -- Returns for each: 1 done, now or by an earlier call with this token; 0 another worker has the
 -- lease or none; -1 there is no such message.
 local out, woken = {}, false
-for i = 2, #ARGV, 6 do
+for i = 2, #ARGV, 7 do
   local id, token, delay = ARGV[i], ARGV[i + 1], tonumber(ARGV[i + 2])
   local key = messages .. id
   local f = redis.call('HMGET', key, 'lease', 'settled')
@@ -15,6 +15,8 @@ for i = 2, #ARGV, 6 do
       -- The clock was rounded down to ms, so add one: the message must never come too early.
       redis.call('ZADD', delayed, now + delay + 1, id)
       woken = woken or redis.call('ZRANGE', delayed, 0, 0)[1] == id
+    elseif ARGV[i + 6] ~= '' then
+      setAside(id, ARGV[i + 6])
     else
       woken = redis.call('RPUSH', ready, id) == 1 or woken
     end

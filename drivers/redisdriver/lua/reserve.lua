@@ -1,7 +1,7 @@
 -- Hands out messages under a lease. Before that it puts back messages that are due or whose lease
 -- has ended.
 -- ARGV: 2 owner, 3 number of the request, 4 how many messages, 5 lease in ms, 6 largest total size
--- in bytes, 7 '1' if the request is repeated because its answer was lost.
+-- in bytes, 7 '1' if the request is repeated because its answer was lost, 8 the subqueue to read, if any.
 -- Returns now, when the next message is due (or 0), the number of ids without a message, then the
 -- messages.
 local owner, request, most, lease = ARGV[2], tonumber(ARGV[3]), tonumber(ARGV[4]), tonumber(ARGV[5])
@@ -81,6 +81,14 @@ if #expired > 0 then
   front(expired)
 end
 
+-- The messages of a subqueue pass through the front of the list.
+if ARGV[8] then
+  local ids = redis.call('ZRANGE', subqueues .. ':' .. ARGV[8], 0, most - 1)
+  takeOut(ARGV[8], ids)
+  front(ids)
+  most = #ids
+end
+
 local missing, bytes, full = 0, 0, false
 while #handed < most and not full do
   local ids = redis.call('LPOP', ready, math.min(most - #handed, 64))
@@ -110,7 +118,7 @@ if #handed > 0 or again then
   for i, m in ipairs(handed) do was[i + 1] = m[1] end
   redis.call('SET', record, cmsgpack.pack(was), 'PX', lease + 60000)
 end
-if #due + #expired > #handed then wake() end
+if #due + #expired > (ARGV[8] and 0 or #handed) then wake() end
 
 local next = 0
 if #handed < most then

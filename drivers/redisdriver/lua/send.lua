@@ -1,12 +1,12 @@
 -- Stores messages. ARGV: 2 how long to remember keys, ms, then for each message: id, job, headers,
--- payload, not-before in Unix ms or 0, key or ''.
+-- payload, not-before in Unix ms or 0, key or '', subqueue or ''.
 -- Returns the duplicates: for each its index, from 0, and the id of the first message with the key.
 local window, known, woken = tonumber(ARGV[2]), {}, false
-for i = 3, #ARGV, 6 do
+for i = 3, #ARGV, 7 do
   local due, dedupe = tonumber(ARGV[i + 4]), ARGV[i + 5]
   local first = dedupe ~= '' and redis.call('SET', prefix .. ':k:' .. dedupe, ARGV[i], 'NX', 'GET', 'PX', window)
   if first then
-    known[#known + 1] = (i - 3) / 6
+    known[#known + 1] = (i - 3) / 7
     known[#known + 1] = first
   else
     local id = redis.call('INCR', prefix .. ':seq')
@@ -20,6 +20,8 @@ for i = 3, #ARGV, 6 do
     if due > now then
       redis.call('ZADD', delayed, due, id)
       woken = woken or redis.call('ZRANGE', delayed, 0, 0)[1] == tostring(id)
+    elseif ARGV[i + 6] ~= '' then
+      setAside(id, ARGV[i + 6])
     else
       woken = redis.call('RPUSH', ready, id) == 1 or woken
     end

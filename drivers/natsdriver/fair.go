@@ -1,0 +1,280 @@
+package natsdriver
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/internal/records"
+)
+
+// The subqueues of a queue NAME are in a second stream, guesthand-fair_NAME. Each has a subject, and a consumer that
+// expires when it is not used any more. A message gets there as a copy with its carry in a header. It stays until it has
+// ended, also through retries.
+//
+// The stream is not a work queue: the driver itself deletes what has ended. So no fault of a consumer can lose a
+// message, and the consumers need no anchors.
+//
+// The driver opens this stream as a second queue, for its tallies, leases and dead letters. That queue's own consumer
+// hands out nothing; it only has the lease on which the hosts agree.
+
+const (
+	fairPrefix = "guesthand-fair_"
+	// metaFair marks a queue that has the second stream. The mark is on the stream of dead letters, which each host
+	// reads anyway, so other queues need no further request.
+	metaFair = "guesthand-fair"
+	// oversizeDelay is the delay of a message whose copy would be too large for the server.
+	oversizeDelay = 5 * time.Second
+)
+
+// subqueues reports whether these are the names of the second stream.
+func (n names) subqueues() bool { return strings.HasPrefix(n.stream, fairPrefix) }
+
+// subqueueSubject returns the subject of a subqueue. It ends with a fixed word, so that the stream gets no anchor.
+func (n names) subqueueSubject(name string) string {
+	return "guesthand-fair." + n.queue + "." + name + ".work"
+}
+
+// subqueueOf reverses subqueueSubject.
+func subqueueOf(subject string) string {
+	subject = strings.TrimSuffix(subject, ".work")
+	return subject[strings.LastIndexByte(subject, '.')+1:]
+}
+
+func subqueueConsumer(name string) string { return "sub-" + name }
+
+// subjectOf returns the subject for a new message.
+func (n names) subjectOf(m drivers.Message) (string, error) {
+	if n.subqueues() {
+		return n.subqueueSubject(m.Subqueue), nil
+	}
+	return n.subjectFor(m.Job)
+}
+
+// enqueued returns when the broker accepted a message, which is earlier than when a copy of it was stored.
+func (n names) enqueued(h drivers.Header, stored time.Time) time.Time {
+	text, _ := h.Get(abi.HeaderEnqueued)
+	if at, err := time.Parse(time.RFC3339Nano, text); err == nil && n.subqueues() {
+		return at
+	}
+	return stored
+}
+
+// asSent makes the delivery of a copy look like that of the original.
+func (q *queue) asSent(d *drivers.Delivery) {
+	d.EnqueuedAt = q.n.enqueued(d.Headers, d.EnqueuedAt)
+	for _, name := range []string{abi.HeaderEnqueued, HeaderCarried, headerMsgID, headerExpectStream} {
+		delete(d.Headers, name)
+	}
+}
+
+// fairQueue is a queue with subqueues. It passes each call on to the stream that it concerns.
+type fairQueue struct {
+	*queue
+	*subqueues
+}
+
+// journaledFairQueue is a fairQueue that notes started messages in journals.
+type journaledFairQueue struct{ fairQueue }
+
+// RecordStart implements drivers.StartRecorder. Each stream ignores the deliveries of the other.
+func (f journaledFairQueue) RecordStart(d *drivers.Delivery) {
+	journaledQueue{f.queue}.RecordStart(d)
+	journaledQueue{f.second}.RecordStart(d)
+}
+
+// withSubqueues opens the second stream. If that fails, it closes q.
+func (q *queue) withSubqueues(ctx context.Context) (drivers.Queue, error) {
+	if err := q.markFair(ctx); err != nil {
+		return nil, errors.Join(err, q.Close(ctx))
+	}
+	o := q.o
+	o.Names = map[string]string{nameStream: fairPrefix + o.Name, nameSubject: q.n.subqueueSubject("*"),
+		nameDeadStream: q.n.deadStream}
+	second, err := q.d.queues.Open(ctx, o, o.Worker, q.d.newQueue)
+	if err != nil {
+		return nil, errors.Join(err, q.Close(ctx))
+	}
+	f := fairQueue{q, &subqueues{second: second}}
+	if q.session != nil {
+		return journaledFairQueue{f}, nil
+	}
+	return f, nil
+}
+
+// markFair makes hosts without QueueOptions.Fair open the second stream too, so that no message is left there.
+func (q *queue) markFair(ctx context.Context) error {
+	if q.wasFair.Load() {
+		return nil
+	}
+	s, err := q.d.stream(ctx, q.n.deadStream)
+	if err != nil {
+		return wrap(err, "stream "+q.n.deadStream)
+	}
+	c := s.CachedInfo().Config
+	if !q.o.Create || !ours(c.Metadata) {
+		return fmt.Errorf("with fair, guesthand creates streams and consumers, also %s for dead letters: "+
+			"set create = true and name no dead_stream of your own, or remove fair", q.n.deadStream)
+	}
+	c.Metadata[metaFair] = "1"
+	_, err = q.d.js.UpdateStream(ctx, c)
+	return wrap(err, "stream "+q.n.deadStream)
+}
+
+// divide passes the items that match to one function and the rest to another. The results are in the order of items.
+func divide[T, R any](ctx context.Context, items []T, match func(T) bool, yes, no func(context.Context, []T) []R) []R {
+	results := make([]R, len(items))
+	for k, handle := range []func(context.Context, []T) []R{yes, no} {
+		var some []T
+		var places []int
+		for i, item := range items {
+			if match(item) == (k == 0) {
+				some = append(some, item)
+				places = append(places, i)
+			}
+		}
+		if len(some) == 0 {
+			continue
+		}
+		for i, r := range handle(ctx, some) {
+			results[places[i]] = r
+		}
+	}
+	return results
+}
+
+// Send implements drivers.Queue.
+func (f fairQueue) Send(ctx context.Context, ms []drivers.Message) []drivers.Sent {
+	return divide(ctx, ms, func(m drivers.Message) bool { return m.Subqueue != "" }, f.second.Send, f.queue.Send)
+}
+
+// Renew implements drivers.Queue.
+func (f fairQueue) Renew(ctx context.Context, ds []*drivers.Delivery) []error {
+	return divide(ctx, ds, f.handedOut, f.second.Renew, f.queue.Renew)
+}
+
+// Settle implements drivers.Queue.
+func (f fairQueue) Settle(ctx context.Context, ss []drivers.Settlement) []error {
+	return divide(ctx, ss, func(s drivers.Settlement) bool { return f.handedOut(s.Delivery) }, f.settleCopies,
+		func(ctx context.Context, ss []drivers.Settlement) []error {
+			return divide(ctx, ss, toSubqueue, f.setAside, f.queue.Settle)
+		})
+}
+
+func toSubqueue(s drivers.Settlement) bool { return s.Verdict == drivers.Requeue && s.Subqueue != "" }
+
+// setAside copies messages to their subqueues, then acknowledges the originals.
+func (f fairQueue) setAside(ctx context.Context, ss []drivers.Settlement) []error {
+	ctx, cancel := context.WithTimeout(ctx, sendWait)
+	defer cancel()
+	copies := make([]*outgoing, len(ss))
+	for i, s := range ss {
+		copies[i] = &outgoing{}
+		copies[i].msg, copies[i].err = f.copyOf(s)
+	}
+	f.second.publishAll(ctx, copies)
+	errs := make([]error, len(ss))
+	var next []drivers.Settlement
+	var places []int
+	for i, s := range ss {
+		switch err := copies[i].err; {
+		case err == nil, errors.Is(err, errSettled):
+			s.Verdict = drivers.Ack
+		case errors.Is(err, drivers.ErrTooLarge):
+			s.Delay = oversizeDelay
+		default:
+			errs[i] = wrap(err, "copy to a subqueue")
+			continue
+		}
+		next = append(next, s)
+		places = append(places, i)
+	}
+	for i, err := range f.queue.Settle(ctx, next) {
+		errs[places[i]] = err
+	}
+	if i := slices.IndexFunc(errs, streamGone); i >= 0 { // so that the next try finds the stream
+		errs[i] = errors.Join(errs[i], f.second.restore(ctx))
+	}
+	return errs
+}
+
+var errSettled = errors.New("the delivery is settled")
+
+// copyOf returns a message as its subqueue stores it. The server drops a second copy of the same message.
+func (f fairQueue) copyOf(s drivers.Settlement) (*nats.Msg, error) {
+	d := s.Delivery
+	t, err := f.token(d)
+	switch {
+	case err != nil:
+		return nil, err
+	case t.state.Load() >= settledAs:
+		return nil, errSettled
+	case t.lost.Load():
+		return nil, drivers.ErrLeaseLost
+	}
+	var carried records.Carried
+	carried.SetCarry(s.Carry)
+	text, err := json.Marshal(carried)
+	if err != nil {
+		return nil, err
+	}
+	m := copied(&storedMessage{Subject: f.n.subqueueSubject(s.Subqueue), Header: nats.Header(d.Headers), Data: d.Payload})
+	h := drivers.Header(m.Header)
+	h.Del(abi.HeaderNotBefore) // it is over, or the message was promoted
+	h.Set(abi.HeaderID, t.messageID)
+	h.Set(abi.HeaderJob, t.job)
+	h.Set(abi.HeaderEnqueued, d.EnqueuedAt.UTC().Format(time.RFC3339Nano))
+	h.Set(HeaderCarried, string(text))
+	h.Set(headerMsgID, number(t.seq)+"."+stampToken(t.stamp))
+	if !f.fits(m) {
+		return nil, drivers.ErrTooLarge
+	}
+	return m, nil
+}
+
+// Counts implements drivers.Queue.
+func (f fairQueue) Counts(ctx context.Context) (drivers.Counts, error) {
+	c, err := f.queue.Counts(ctx)
+	if err == nil {
+		err = wrap(f.addCounts(ctx, &c), "counts of "+f.n.queue)
+	}
+	return c, err
+}
+
+// FindWaiting implements drivers.Finder.
+func (f fairQueue) FindWaiting(ctx context.Context, id string) ([]*drivers.Delivery, error) {
+	return f.inEither(ctx, id, (*queue).FindWaiting)
+}
+
+// DropWaiting implements drivers.Finder.
+func (f fairQueue) DropWaiting(ctx context.Context, id string) ([]*drivers.Delivery, error) {
+	return f.inEither(ctx, id, (*queue).DropWaiting)
+}
+
+// PromoteWaiting implements drivers.Finder.
+func (f fairQueue) PromoteWaiting(ctx context.Context, id string) ([]*drivers.Delivery, error) {
+	return f.inEither(ctx, id, (*queue).PromoteWaiting)
+}
+
+// inEither searches the second stream if the first does not have the message.
+func (f fairQueue) inEither(ctx context.Context, id string,
+	find func(*queue, context.Context, string) ([]*drivers.Delivery, error)) ([]*drivers.Delivery, error) {
+	ds, err := find(f.queue, ctx, id)
+	if errors.Is(err, drivers.ErrNotFound) {
+		return find(f.second, ctx, id)
+	}
+	return ds, err
+}
+
+// Close implements drivers.Queue.
+func (f fairQueue) Close(ctx context.Context) error {
+	return errors.Join(f.second.Close(ctx), f.queue.Close(ctx))
+}
