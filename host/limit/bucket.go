@@ -63,13 +63,26 @@ func (l *Limiter) ask(ctx context.Context, g *group) {
 		g.pause = 0
 	default:
 		g.pause = min(max(firstPause, 2*g.pause), longestPause)
+		if g.starves() {
+			g.pause = min(g.pause, lookEvery)
+		}
 		g.retry = now.Add(g.pause)
 	}
+	if had == 0 {
+		g.looked = now
+	}
 	l.keep(g, a, err)
+	if err == nil {
+		l.request(ctx, g)
+	}
 }
 
 // shrink returns slots until so many are left. The caller holds the lock, which is released meanwhile.
 func (l *Limiter) shrink(ctx context.Context, g *group, to int) {
+	if g.giving > 0 {
+		g.giving = max(0, g.giving-max(0, g.slots-to))
+		g.retry = time.Now().Add(3 * lookEvery) // the other host asks first
+	}
 	g.slots = min(g.slots, to) // before the others can have them
 	var a answer
 	err := l.unlocked(ctx, g, func(ctx context.Context) (err error) {

@@ -74,7 +74,7 @@ func (l *Limiter) lose(id string) {
 			running = append(running, c)
 		}
 		clear(g.runs)
-		g.slots, g.peak = 0, 0
+		g.slots, g.peak, g.giving = 0, 0, 0
 		l.arm(g)
 	}
 	l.mu.Unlock()
@@ -213,7 +213,7 @@ func (l *Limiter) renew(ctx context.Context) {
 // returning is how many entries are changed at the same time.
 const returning = 16
 
-// returnUnused returns slots that were not needed since the last look.
+// returnUnused returns slots that were not needed since the last look, or that another host has asked for.
 func (l *Limiter) returnUnused(ctx context.Context) {
 	var working sync.WaitGroup
 	free := make(chan struct{}, returning)
@@ -223,7 +223,11 @@ func (l *Limiter) returnUnused(ctx context.Context) {
 		free <- struct{}{}
 		working.Go(func() {
 			l.mu.Lock()
-			if to = max(to, len(g.runs)); g.asking == nil {
+			if g.asking == nil && g.mustLook(time.Now()) {
+				l.answerRequest(ctx, g)
+			}
+			to = max(min(to, g.slots-g.giving), len(g.runs))
+			if g.asking == nil && g.mustWrite(to, time.Now()) {
 				l.shrink(ctx, g, to)
 			}
 			l.mu.Unlock()
@@ -235,11 +239,16 @@ func (l *Limiter) returnUnused(ctx context.Context) {
 	working.Wait()
 }
 
-// unused returns the groups whose entries must be written, with the slots that the host still needs.
+// mustWrite reports whether the entry of a group must be written, if this host needs so many slots.
+func (g *group) mustWrite(need int, now time.Time) bool {
+	return g.slots > need || g.unclear || g.slots > 0 && now.Sub(g.written) > entryLife/2
+}
+
+// unused returns the groups that may have slots to return, with the slots that the host still needs.
 func (l *Limiter) unused(now time.Time) map[*group]int {
 	some := map[*group]int{}
 	for _, g := range l.groups {
-		if g.slots > g.peak || g.unclear || g.slots > 0 && now.Sub(g.written) > entryLife/2 {
+		if g.mustWrite(g.peak, now) || g.giving > 0 || g.mustLook(now) {
 			some[g] = g.peak
 		}
 		g.peak = len(g.runs)

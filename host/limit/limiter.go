@@ -45,12 +45,13 @@ func New(o Options) *Limiter {
 
 // Claim is what a message needs to run: a slot or a start in each of its groups.
 type Claim struct {
-	l      *Limiter
-	places []place
-	sent   time.Time // older messages go first
-	number uint64    // of the claim, for messages of the same time
-	wake   chan struct{}
-	lost   func()
+	l       *Limiter
+	places  []place
+	sent    time.Time // older messages go first
+	number  uint64    // of the claim, for messages of the same time
+	wake    chan struct{}
+	lost    func()
+	patient bool // no message waits in this host for it
 }
 
 // place is one group of a message, with the limit that is in force for it.
@@ -70,16 +71,19 @@ type Group struct {
 // Claim returns the claim of a message. lost is called if another host may have taken over the message's slot, because
 // this host could not renew its lease: the run must stop.
 func (l *Limiter) Claim(job string, limits []Limit, d *drivers.Delivery, lost func()) *Claim {
-	c := &Claim{l: l, sent: d.EnqueuedAt, wake: make(chan struct{}, 1), lost: lost, places: make([]place, len(limits))}
+	places := make([]place, len(limits))
 	for i, one := range limits {
 		name := job + " " + one.Name() + "=" + one.Key.Of(d.Headers, d.Payload)
-		c.places[i] = place{drivers.Shorten(name), one}
+		places[i] = place{drivers.Shorten(name), one}
 	}
+	return l.newClaim(places, d.EnqueuedAt, lost)
+}
+
+func (l *Limiter) newClaim(places []place, sent time.Time, lost func()) *Claim {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.claims++
-	c.number = l.claims
-	return c
+	return &Claim{l: l, places: places, sent: sent, number: l.claims, wake: make(chan struct{}, 1), lost: lost}
 }
 
 // Enter takes all that the message needs, or nothing. Then full is the number of the group without room. Enter asks the
@@ -95,6 +99,30 @@ func (c *Claim) Enter(ctx context.Context) (full int, ok bool) {
 		}
 	}
 	return 0, true
+}
+
+// IgnoreAge makes the message wait behind all that wait already, even if it is older. Call it before Enter.
+func (c *Claim) IgnoreAge() { c.sent = time.Now() }
+
+// AwaitRoom returns when this host has room for another message of the same groups, or when ctx ends. It does not use c
+// itself, which may be given up meanwhile.
+func (c *Claim) AwaitRoom(ctx context.Context) {
+	l := c.l
+	other := l.newClaim(c.places, time.Now(), func() {})
+	other.patient = true
+	defer other.Quit()
+	for {
+		full, ok := other.Enter(ctx)
+		if ok {
+			l.mu.Lock()
+			defer l.mu.Unlock()
+			other.giveBack(len(other.places), false)
+			return
+		}
+		if !other.Wait(ctx, full) {
+			return
+		}
+	}
 }
 
 // Names returns the names of the message's groups.
@@ -190,6 +218,7 @@ type group struct {
 	peak    int             // most runs since the last look
 	written time.Time       // the entry in the bucket; it must not expire
 	unclear bool            // the last request got no answer: the bucket may say that this host has more slots
+	sharing
 
 	// For a rate:
 	starts    int // that this host may still use
@@ -222,7 +251,7 @@ func (l *Limiter) room(g *group, now time.Time) int {
 	if l.lease.over(now) {
 		return 0
 	}
-	return min(g.slots, g.limit.Running) - len(g.runs)
+	return min(g.slots-g.giving, g.limit.Running) - len(g.runs)
 }
 
 // take gives a claim its place in a group if there is room. The caller holds the lock, which is released while the
@@ -236,6 +265,7 @@ func (l *Limiter) take(ctx context.Context, g *group, c *Claim) bool {
 				g.starts--
 			} else {
 				g.runs[c] = true
+				g.started = true
 				g.peak = max(g.peak, len(g.runs))
 			}
 			g.quit(c)
@@ -268,8 +298,10 @@ func (l *Limiter) awaitAnswer(ctx context.Context, g *group) {
 	g.callers--
 }
 
-// hasAll reports whether this host has all slots of the group.
-func (g *group) hasAll() bool { return g.limit.Running > 0 && g.slots >= g.limit.Running }
+// hasAll reports whether this host has all slots of the group that it may have now.
+func (g *group) hasAll() bool {
+	return g.giving > 0 || g.limit.Running > 0 && g.slots >= g.limit.Running
+}
 
 // next wakes the messages that may find room now, or the first one when it is worth asking the bucket again.
 func (l *Limiter) next(g *group) {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"os"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -18,7 +19,10 @@ import (
 	"github.com/guesthand/guesthand/host/limit"
 )
 
-const lease = 10 * time.Second
+const (
+	lease      = 10 * time.Second
+	maxEntries = 5000 // of the bucket
+)
 
 // fleet is a broker with the hosts that use it.
 type fleet struct {
@@ -63,7 +67,7 @@ type host struct {
 var errAway = errors.New("no answer")
 
 func (f *fleet) host(name string) *host {
-	b, err := f.broker.OpenBucket(f.Context(), drivers.BucketOptions{Name: "limits"})
+	b, err := f.broker.OpenBucket(f.Context(), drivers.BucketOptions{Name: "limits", MaxKeys: maxEntries})
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -320,5 +324,60 @@ func TestRequests(t *testing.T) {
 			t.Errorf("%d requests while idle", n)
 		}
 		stop()
+	})
+}
+
+// A host that always has work shares its slots with another one.
+func TestBusyHostShares(t *testing.T) {
+	for _, slots := range []int{1, 6} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFleet(t)
+			busy, other := f.host("busy"), f.host("other")
+			busy.start()
+			other.start()
+			limits := []limit.Limit{{Running: slots}}
+			end := time.Now().Add(time.Minute)
+			var working sync.WaitGroup
+			for range 10 {
+				working.Go(func() {
+					for time.Now().Before(end) {
+						busy.run(limits, "x", 100*time.Millisecond)
+					}
+				})
+			}
+			time.Sleep(10 * time.Second)
+			began := time.Now()
+			other.run(limits, "y", time.Second)
+			if took := time.Since(began); took > 8*time.Second {
+				t.Errorf("with %d slots, the message of the other host took %s", slots, took)
+			}
+			working.Wait()
+			if f.most["all"] != slots {
+				t.Errorf("%d runs at once, want %d", f.most["all"], slots)
+			}
+		})
+	}
+}
+
+// Groups that are used once leave nothing behind, neither in the host nor in the bucket, which has a quota here.
+func TestManyGroups(t *testing.T) {
+	groups := 12_000
+	if os.Getenv("GUESTHAND_FLEET_SOAK") != "" {
+		groups = 1_000_000
+	}
+	synctest.Test(t, func(t *testing.T) {
+		h := newFleet(t).host("a")
+		h.start()
+		limits := []limit.Limit{{Running: 5, Key: byTenant}, {Starts: 100, Per: time.Minute, Key: byTenant}}
+		for i := range groups {
+			c := h.Claim("job", limits, message(fmt.Sprint(i)), func() {})
+			if _, ok := c.Enter(t.Context()); !ok {
+				t.Fatalf("no room for group %d", i)
+			}
+			c.Leave()
+		}
+		if n := h.Groups(); n > maxEntries {
+			t.Errorf("the host remembers %d groups", n)
+		}
 	})
 }
