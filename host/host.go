@@ -188,7 +188,9 @@ func (h *Host) openQueues(ctx context.Context, c *config.Config) (err error) {
 		for _, text := range warnings {
 			h.log.Warn(text, logkey.Queue, name)
 		}
-		h.worker.Add(qc, q, &h.followers[c.BucketBroker(name)].marks)
+		if err := h.worker.Add(ctx, qc, q, &h.followers[c.BucketBroker(name)].marks); err != nil {
+			return err
+		}
 	}
 	h.openLimits(c)
 	return nil

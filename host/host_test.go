@@ -89,7 +89,7 @@ func (r *rig) parse() *config.Config {
 			return shared{r.driver, r.wrap}, nil
 		}
 	}
-	kind := drivers.Kind{Name: "memory", System: "memory", Values: true, Open: open}
+	kind := drivers.Kind{Name: "memory", System: "memory", Values: true, Fair: true, Open: open}
 	c, err := config.Parse(filepath.Join(r.dir, "config.toml"), []byte(r.config), os.LookupEnv, []*drivers.Kind{&kind})
 	if err != nil {
 		r.t.Fatal(err)

@@ -59,8 +59,15 @@ func (o *Operations) Send(ctx context.Context, queue string, ms []drivers.Messag
 			places = append(places, i)
 		}
 	}
+	subqueues, err := worker.SetAside(ctx, o.config().Queues[queue], q, valid)
+	if err != nil {
+		return nil, err
+	}
 	for k, s := range q.Send(ctx, valid) {
 		sent[places[k]] = s
+	}
+	if o.worker != nil {
+		o.worker.Filled(queue, subqueues)
 	}
 	return sent, nil
 }

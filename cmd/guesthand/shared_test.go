@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"path/filepath"
 	"slices"
 	"sync"
 	"testing"
@@ -21,13 +20,14 @@ type callees struct {
 	mu       sync.Mutex
 	now, top map[string]int
 	answered int
+	called   func(*http.Request) // may be nil; called with the lock
 }
 
 func newCallees(t *testing.T, takes time.Duration) *callees {
 	c := &callees{now: map[string]int{}, top: map[string]int{}}
 	c.Server = httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-		c.count(r.URL.Path, 1)
-		defer c.count(r.URL.Path, -1)
+		c.count(r, 1)
+		defer c.count(r, -1)
 		select {
 		case <-time.After(takes):
 		case <-r.Context().Done(): // the host was killed
@@ -37,15 +37,17 @@ func newCallees(t *testing.T, takes time.Duration) *callees {
 	return c
 }
 
-func (c *callees) count(path string, n int) {
+func (c *callees) count(r *http.Request, n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, what := range []string{path, "all"} {
+	for _, what := range []string{r.URL.Path, "all"} {
 		c.now[what] += n
 		c.top[what] = max(c.top[what], c.now[what])
 	}
 	if n < 0 {
 		c.answered++
+	} else if c.called != nil {
+		c.called(r)
 	}
 }
 
@@ -70,17 +72,8 @@ retry = { max_stalls = 20 }
 [handlers.ask]
 limits = [{ running = 2, key = "header:Tenant" }, { running = 5 }]
 http = { allow = [%q], allow_private = ["127.0.0.1"] }
-[limits]
-max_stalls = 20
-[admin]
-listen = "none"
 `, server.URL)
-			sites, hosts := make([]*site, 3), make([]*process, 3)
-			for i := range sites {
-				sites[i] = newSite(t, config)
-				hosttest.Install(t, filepath.Join(sites[i].dir, "plugins"), "ask", hosttest.HTTP(t))
-				hosts[i] = sites[i].start()
-			}
+			sites, hosts := threeHosts(t, config)
 			const n = 160
 			ms := make([]drivers.Message, n)
 			for i := range ms {

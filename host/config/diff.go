@@ -90,6 +90,7 @@ func (c *Config) settings() map[string]setting {
 		fixed(q.Concurrency, "queues", name, "concurrency")
 		fixed(q.Lease, "queues", name, "lease")
 		fixed(q.Handler, "queues", name, "handler")
+		fixed(q.Fair, "queues", name, "fair")
 		live(q.Jobs, "queues", name, "jobs")
 		live(q.UnknownJob, "queues", name, "unknown_job")
 		live(q.Retry, "queues", name, "retry")

@@ -126,6 +126,7 @@ func (c *Config) check(root node) {
 	}
 	c.checkBuckets(root)
 	c.checkLimits(root)
+	c.checkFair(root)
 	c.checkEvents(root)
 	// If a token is written but could not be resolved, that is already reported.
 	if c.Admin.Listen != "" && !loopback(c.Admin.Listen) && !root.key("admin", "token").written() {

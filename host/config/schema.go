@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/host/limit"
 	"github.com/guesthand/guesthand/host/policy"
 	"github.com/guesthand/guesthand/host/schedule"
 )
@@ -127,6 +128,7 @@ func readQueue(n node) Queue {
 		"lease":       durationFrom(&q.Lease, time.Second),
 		"handler":     jobText(&q.Handler),
 		"jobs":        texts(&q.Jobs, jobText),
+		"fair":        parsed(&q.Fair, "header:Tenant", limit.ParseKey),
 		"unknown_job": func(n node) {
 			n.table(fields{"wait": duration(&q.UnknownJob.Wait), "tries": integer(&q.UnknownJob.Tries, 0, maxCount)})
 		},

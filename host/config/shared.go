@@ -102,3 +102,21 @@ func (c *Config) checkLimits(root node) {
 		}
 	}
 }
+
+// checkFair refuses fair queues on brokers that cannot set messages aside.
+func (c *Config) checkFair(root node) {
+	var able []string
+	for _, kind := range root.kinds {
+		if kind.Fair {
+			able = append(able, kind.Name)
+		}
+	}
+	slices.Sort(able)
+	for name, q := range c.Queues {
+		b := c.Brokers[q.Broker]
+		if q.Fair != "" && b.Kind != nil && !b.Kind.Fair {
+			root.key("queues", name, "fair").fail("broker %s (%s) cannot serve customers in turn; remove fair and give large "+
+				"customers a queue of their own, or use one of these drivers: %s", b.Name, b.Driver, strings.Join(able, ", "))
+		}
+	}
+}

@@ -129,6 +129,7 @@ func (a *attempt) process(ctx context.Context, call *engine.Call) progress {
 	if leave != nil {
 		defer leave()
 	}
+	defer q.fair.end(q.fair.begin(d))
 	if !a.openJournal(ctx) {
 		return released
 	}
@@ -169,6 +170,7 @@ func (a *attempt) dropLost() bool {
 	if !a.d.lost.Load() {
 		return false
 	}
+	a.q.fair.pass(a.d)
 	a.q.worker.suspects.remove(a.d)
 	a.q.leases.remove(a.d)
 	return true
@@ -300,6 +302,7 @@ func (a *attempt) deadLetter(reason string) {
 
 // settle hands the decision to the settler, which calls queue.settled once the broker has answered.
 func (a *attempt) settle(end abi.End, decision policy.Decision) {
+	a.q.fair.pass(a.d)
 	if decision.Verdict == drivers.Requeue && a.d.cancel.Load() != nil { // cancelled too late to stop this run
 		end = abi.End{Cause: abi.Cancelled, Text: end.Text}
 		decision = policy.Decide(end, a.message, a.policy, time.Now(), nil)
@@ -340,6 +343,7 @@ func (a *attempt) settle(end abi.End, decision policy.Decision) {
 func (q *queue) settled(s settlement, err error) {
 	q.worker.suspects.remove(s.d)
 	if !s.reported {
+		q.fair.givenBack(s.d)
 		if err != nil {
 			q.metrics.SettleErrors.Inc()
 			q.log.Warn("could not put a message back, it will come again", logkey.ID, s.d.ID, logkey.Error, err)
@@ -407,6 +411,10 @@ func (q *queue) putBackWith(d *delivery, c drivers.Carry, delay time.Duration) {
 		q.endCancelled(d)
 		return
 	}
+	if delay == 0 && q.fair.rest(d, func() {}) { // the queue stops
+		return
+	}
+	q.fair.pass(d)
 	if delay >= time.Second {
 		w := AtBroker(q.config(), d.Delivery)
 		w.Why, w.Until = d.why(), time.Now().Add(delay).UTC()

@@ -145,7 +145,7 @@ func (ln *lane) offer(batch []settlement) bool {
 	return true
 }
 
-// put returns settlements that were taken from the lane.
+// put queues settlements even if the backlog is full.
 func (ln *lane) put(batch []settlement) {
 	ln.mu.Lock()
 	defer ln.mu.Unlock()

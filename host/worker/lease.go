@@ -33,6 +33,8 @@ type delivery struct {
 	counted bool
 	// claim is the message's claim to run under the limits of all hosts; nil if its handler has none.
 	claim *limit.Claim
+	// seat is its place in a fair queue until it runs; nil in other queues.
+	seat atomic.Pointer[seat]
 	// limited is true while the message waits because of such a limit.
 	limited atomic.Bool
 	turn    *turn // what it got while it waited on standby; guarded by the queue's lock until it leaves the backlog

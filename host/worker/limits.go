@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"sync"
 	"time"
@@ -14,7 +15,8 @@ import (
 )
 
 // A message over a limit of all hosts waits like one on standby: a few of each group wait in this host, without a slot,
-// and the others go back to the broker for about as long as those before them take.
+// and the others go back to the broker for about as long as those before them take. In a fair queue they
+// stay in their subqueue instead.
 
 const (
 	// roomWait is how long a message waits in this host for room in its group.
@@ -34,10 +36,14 @@ func (a *attempt) enterLimits(ctx context.Context, leave func()) (leaveAll func(
 	c := d.claim
 	if c == nil {
 		c = q.worker.Limits(q.name).Claim(a.job, a.plugin.Handler().Limits, d.Delivery, func() { d.stop(abi.Interrupted) })
+		if q.fair != nil {
+			c.IgnoreAge()
+		}
 		d.claim = c
 	}
 	full, behind := q.rests.ahead(c, time.Now())
-	if behind = behind && !d.Redelivered; !behind {
+	behind = behind && !d.Redelivered && !q.fair.holdsUp(d, c.Group(full).Limit)
+	if !behind {
 		entered := false
 		if full, entered = c.Enter(ctx); entered {
 			d.limited.Store(false)
@@ -58,27 +64,58 @@ func (a *attempt) enterLimits(ctx context.Context, leave func()) (leaveAll func(
 		defer cancel()
 		c.Wait(waiting, full)
 		return nil, retry
-	case behind || !a.waitForRoom(ctx, c, full, group):
-		a.putBackOverLimit(ctx, group)
+	case q.fair.holdsUp(d, group.Limit):
+		a.waitWithCustomer(ctx, full, group)
+	default:
+		q.fair.pass(d)
+		if behind || !a.mayWait(group) || !a.waitForRoom(ctx, full, group) {
+			a.putBackOverLimit(ctx, group)
+		}
 	}
 	return nil, released
 }
 
-// waitForRoom lets a message wait for room in its group, without a slot. It returns false if enough others do so already.
-// If it returns true, the caller must not touch the message any more.
-func (a *attempt) waitForRoom(ctx context.Context, c *limit.Claim, full int, group limit.Group) bool {
-	q, d := a.q, a.d
-	size, bytes := int64(len(d.Payload)), &q.worker.gates.standbyBytes
+// waitWithCustomer lets the first message of a fair queue's customer wait, and the others behind it. If other hosts use up
+// the limit, they get the messages, so that these stay in order.
+func (a *attempt) waitWithCustomer(ctx context.Context, full int, group limit.Group) {
+	d, l := a.d, group.Limit
+	var patience time.Duration
+	switch {
+	case l.Running == 0:
+		patience = roomWait + 2*l.Per/time.Duration(l.Starts)
+	case l.Key == "":
+		patience = roomWait
+	}
+	stays := group.Slots > 0 || time.Since(d.Received) < patience
+	if stays && a.waitForRoom(ctx, full, group) {
+		return
+	}
+	claim := d.claim
+	if !a.q.fair.rest(d, func() { claim.AwaitRoom(ctx) }) && !a.waitForRoom(ctx, full, group) {
+		a.putBackOverLimit(ctx, group)
+	}
+}
+
+// mayWait reports whether a message may wait in this host for room in its group.
+func (a *attempt) mayWait(group limit.Group) bool {
+	d := a.d
 	enough := max(1, 1.5*a.startsPerSecond(group, group.Slots))
 	if d.Redelivered { // it was put back before, so messages behind it may be on their way
 		enough *= 4
 	}
-	switch {
-	case d.Redelivered && d.Held, policy.Suspect(a.message.Tally): // the wait could count as a stall
-		return false
-	case float64(group.Waiting) >= enough, q.inRoom.Load() >= maxRoomWaiting, bytes.Load()+size > maxStandbyBytes:
+	stalled := d.Redelivered && d.Held || policy.Suspect(a.message.Tally) // the wait could count as another stall
+	return !stalled && float64(group.Waiting) < enough
+}
+
+// waitForRoom lets a message wait for room in its group, without a slot. It returns false if too many do so already. If it
+// returns true, the caller must not touch the message any more.
+func (a *attempt) waitForRoom(ctx context.Context, full int, group limit.Group) bool {
+	q, d := a.q, a.d
+	size, bytes := int64(len(d.Payload)), &q.worker.gates.standbyBytes
+	if q.inRoom.Load() >= maxRoomWaiting || bytes.Load()+size > maxStandbyBytes {
 		return false
 	}
+	q.fair.block(d)
 	q.inRoom.Add(1)
 	bytes.Add(size)
 	q.standby.Go(func() {
@@ -87,7 +124,9 @@ func (a *attempt) waitForRoom(ctx context.Context, c *limit.Claim, full int, gro
 		waiting, cancel := context.WithTimeout(ctx, roomWait)
 		defer cancel()
 		d.callOnStop(cancel)
-		if c.Wait(waiting, full) && q.again(d) {
+		woken := d.claim.Wait(waiting, full)
+		keepsSeat := d.seat.Load() != nil && errors.Is(waiting.Err(), context.DeadlineExceeded)
+		if (woken || keepsSeat) && q.again(d) {
 			return
 		}
 		if !a.dropLost() {

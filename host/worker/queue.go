@@ -39,6 +39,7 @@ type queue struct {
 	standby sync.WaitGroup
 	inRoom  atomic.Int64 // messages that wait for room under a limit of all hosts
 	rests   rests        // of messages over such a limit
+	fair    *fair        // nil unless the queue serves customers in turn
 	marks   Marks
 	// drainEnd is when runs are interrupted; nil until the queue stops.
 	drainEnd atomic.Pointer[time.Time]
@@ -84,6 +85,9 @@ func (q *queue) run(ctx context.Context) {
 	var renewing, working sync.WaitGroup
 	renewing.Go(func() { q.leases.keep(leaseCtx) })
 	working.Go(func() { q.receive(ctx) })
+	if q.fair != nil {
+		working.Go(func() { q.fair.run(ctx) })
+	}
 	for range q.config().Concurrency {
 		working.Go(func() { q.work(ctx) })
 	}
@@ -102,6 +106,9 @@ func (q *queue) drain(working *sync.WaitGroup) {
 	q.stopped = true
 	unstarted := q.backlog
 	q.backlog = nil
+	if q.fair != nil {
+		q.fair.feed()
+	}
 	q.mu.Unlock()
 	q.waiting.Broadcast()
 	q.slotFree.Broadcast()
@@ -204,10 +211,7 @@ func (q *queue) room() int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for !q.stopped {
-		concurrency := q.config().Concurrency
-		// Wait until half of the read-ahead is used up, so that batches stay large.
-		ahead := q.ahead.size(concurrency)
-		if n := q.idle + ahead - len(q.backlog); n > ahead/2 {
+		if n := q.roomNow(); n > 0 {
 			return n
 		}
 		q.slotFree.Wait()
@@ -215,8 +219,20 @@ func (q *queue) room() int {
 	return 0
 }
 
-// accept puts a batch under leases and hands it to the slots.
-func (q *queue) accept(received []*drivers.Delivery) {
+func (q *queue) roomNow() int {
+	if q.fair != nil {
+		return q.fair.room()
+	}
+	// Wait until half of the read-ahead is used up, so that batches stay large.
+	ahead := q.ahead.size(q.config().Concurrency)
+	if n := q.idle + ahead - len(q.backlog); n > ahead/2 {
+		return n
+	}
+	return 0
+}
+
+// lease puts a batch under leases, and notes which messages were cancelled or have stalled.
+func (q *queue) lease(received []*drivers.Delivery) []delivery {
 	ds := q.leases.add(received)
 	for i := range ds {
 		d := &ds[i]
@@ -230,6 +246,16 @@ func (q *queue) accept(received []*drivers.Delivery) {
 		if d.alone {
 			q.worker.suspects.add(d)
 		}
+	}
+	return ds
+}
+
+// accept hands a batch to the slots.
+func (q *queue) accept(received []*drivers.Delivery) {
+	ds := q.lease(received)
+	if q.fair != nil {
+		q.fair.sort(ds)
+		return
 	}
 	back, stopped := q.enqueue(ds)
 	for _, d := range back {
@@ -290,6 +316,9 @@ func (q *queue) next() *delivery {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.idle++
+	if q.fair != nil {
+		q.fair.feed()
+	}
 	// The same formula as in room: goroutines that were woken still count as idle until they run.
 	if 2*(len(q.backlog)-q.idle) < q.ahead.now {
 		q.slotFree.Signal()

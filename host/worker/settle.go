@@ -48,6 +48,7 @@ type settler struct {
 	// replace may return another settlement for one that the broker can never carry out. It may be nil.
 	replace              func(settlement, error) (settlement, bool)
 	acks, others, failed lane
+	inOrder              lane // with one call at a time
 	lanes, retrying      sync.WaitGroup
 	// end is when everything must be done, in ticks; 0 until the queue stops.
 	end atomic.Int64
@@ -55,7 +56,7 @@ type settler struct {
 
 func newSettler(q drivers.Queue, l *leases, done func(settlement, error)) *settler {
 	s := &settler{queue: q, leases: l, done: done}
-	for _, ln := range []*lane{&s.acks, &s.others, &s.failed} {
+	for _, ln := range []*lane{&s.acks, &s.others, &s.failed, &s.inOrder} {
 		ln.ready.L, ln.room.L = &ln.mu, &ln.mu
 	}
 	s.acks.collect()
@@ -63,6 +64,7 @@ func newSettler(q drivers.Queue, l *leases, done func(settlement, error)) *settl
 		s.lanes.Go(func() { s.work(&s.acks) })
 		s.lanes.Go(func() { s.work(&s.others) })
 	}
+	s.lanes.Go(func() { s.work(&s.inOrder) })
 	s.retrying.Go(s.retry)
 	return s
 }
@@ -74,6 +76,12 @@ func (s *settler) add(one settlement) {
 		return
 	}
 	s.others.add(one)
+}
+
+// addInOrder queues a settlement that must not overtake earlier ones. It never waits.
+func (s *settler) addInOrder(one settlement) {
+	s.inOrder.put([]settlement{one})
+	s.inOrder.ready.Signal()
 }
 
 // finishBy bounds what is still to settle, so that an unreachable broker does not stop the host from stopping. The
@@ -101,6 +109,7 @@ func (s *settler) close() {
 	s.finishBy(time.Now().Add(settleBudget))
 	s.acks.close()
 	s.others.close()
+	s.inOrder.close()
 	s.lanes.Wait()
 	s.failed.close()
 	s.retrying.Wait()

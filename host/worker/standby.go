@@ -54,7 +54,9 @@ func (a *attempt) admit(ctx context.Context, now time.Time, hasTurn bool) (leave
 	switch d := a.paused(now); {
 	case d > slotWait && (single || q.worker.Pauses.left(q.name, "", now) > 0):
 		// This host does not receive. Other hosts may have the message, or this one after a resume.
-		q.putBack(a.d, spread(0))
+		if !q.fair.restFor(ctx, a.d, slotWait) {
+			q.putBack(a.d, spread(0))
+		}
 		return nil, released
 	case d > slotWait:
 		a.putBackInTurn(ctx, min(d, pauseCheck), 0)
@@ -88,6 +90,9 @@ func (a *attempt) paused(now time.Time) time.Duration {
 // putBackInTurn puts a message back, uncounted, for at least so long. runs is how many messages of its job start each
 // second meanwhile.
 func (a *attempt) putBackInTurn(ctx context.Context, least time.Duration, runs float64) {
+	if a.q.fair.restFor(ctx, a.d, min(least, standbyWait)) {
+		return
+	}
 	g := a.gate
 	g.putBackRate.SetLimit(rate.Limit(max(passing-runs, returning)))
 	if g.putBackRate.Wait(ctx) != nil { // the queue stops
@@ -132,9 +137,12 @@ func (a *attempt) waitInSlot(ctx context.Context, suspect, single bool) (leave f
 func (a *attempt) waitOnStandby(ctx context.Context, suspect bool) bool {
 	q, d, g := a.q, a.d, a.gate
 	size := int64(len(d.Payload))
-	if g.standbyFull(int(size), time.Now()) {
+	// In a fair queue, each customer has one message here, so that they get their turns.
+	seated := d.seat.Load() != nil && g.standby.Load() < maxAhead && g.standbyBytes.Load()+size <= maxStandbyBytes
+	if !seated && g.standbyFull(int(size), time.Now()) {
 		return false
 	}
+	q.fair.block(d)
 	g.standby.Add(1)
 	g.standbyBytes.Add(size)
 	q.standby.Go(func() {

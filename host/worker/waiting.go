@@ -54,7 +54,8 @@ const (
 
 // why returns the reason why a message waits that does not run.
 func (d *delivery) why() Why {
-	if d.limited.Load() {
+	s := d.seat.Load()
+	if d.limited.Load() || s != nil && s.c.limited.Load() {
 		return WhyLimit
 	}
 	return WhyTurn

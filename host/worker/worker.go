@@ -3,7 +3,7 @@
 //
 // attempt.go follows one message from top to bottom. The other files hold what it calls on the way:
 // queue.go receives, lease.go renews, gate.go and standby.go hold back what may not run yet,
-// settle.go talks to the broker, report.go records what happened.
+// fair.go serves customers in turn, settle.go talks to the broker, report.go records what happened.
 package worker
 
 import (
@@ -82,9 +82,10 @@ func New(o Options) *Worker {
 }
 
 // Add gives the worker an open queue.
-func (w *Worker) Add(c config.Queue, dq drivers.Queue, marks Marks) {
+func (w *Worker) Add(ctx context.Context, c config.Queue, dq drivers.Queue, marks Marks) error {
 	w.outbox.add(c.Name, dq)
 	w.queues[c.Name] = newQueue(w, c, dq, marks)
+	return w.queues[c.Name].openFair(ctx, c)
 }
 
 // Run works until ctx ends. Then it stops receiving, gives back what has not started, lets runs finish for the

@@ -1,0 +1,142 @@
+package host_test
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/worker"
+)
+
+const fairByTenant = "fair = \"header:Tenant\"\n"
+
+// produce sends n messages as another producer would, which knows nothing of subqueues. Their tenants alternate.
+func (r *rig) produce(n, tenants int, job, payload string) drivers.Queue {
+	r.t.Helper()
+	q, err := r.driver.OpenQueue(r.t.Context(), drivers.QueueOptions{Name: "q", Create: true, SendOnly: true})
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	ms := make([]drivers.Message, n)
+	for i := range ms {
+		ms[i] = drivers.Message{ID: fmt.Sprintf("m%05d", i), Job: job, Payload: []byte(payload),
+			Headers: drivers.Header{"Tenant": {fmt.Sprint(i % tenants)}}}
+	}
+	if err := drivers.FirstError(q.Send(r.t.Context(), ms)); err != nil {
+		r.t.Fatal(err)
+	}
+	return q
+}
+
+func (r *rig) awaitEmpty(q drivers.Queue) {
+	r.t.Helper()
+	hosttest.Eventually(r.t, 4*patience, "an empty queue", func() bool {
+		c, err := q.Counts(r.t.Context())
+		return err == nil && c.Depth == 0
+	})
+}
+
+// countingFetches counts the messages that come from subqueues.
+type countingFetches struct {
+	drivers.Queue
+	drivers.Subqueues
+	fetched *atomic.Int64
+}
+
+func (c countingFetches) ReceiveFrom(ctx context.Context, want map[string]int) (map[string][]*drivers.Delivery, error) {
+	got, err := c.Subqueues.ReceiveFrom(ctx, want)
+	for _, ds := range got {
+		c.fetched.Add(int64(len(ds)))
+	}
+	return got, err
+}
+
+// A backlog that would take many minutes does not delay another customer, and does not circle between host and broker.
+func TestFairQueueReachesOthers(t *testing.T) {
+	for name, tt := range map[string]struct {
+		tenants int
+		handler string
+	}{
+		"one customer":       {1, ""},
+		"forty customers":    {40, ""},
+		"full handler":       {1, "concurrency = 1"},
+		"limit per customer": {1, `limits = [{ running = 1, key = "header:Tenant" }]`},
+		"rate per customer":  {40, `limits = [{ rate = "1/h", key = "header:Tenant" }]`},
+		"limit of the job":   {3, `limits = [{ running = 1 }]`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newRig(t, quick+fairByTenant+"[handlers.puppet]\n"+tt.handler+"\n")
+			var fetched atomic.Int64
+			r.wrap = func(q drivers.Queue) drivers.Queue { return countingFetches{q, q.(drivers.Subqueues), &fetched} }
+			r.install("puppet")
+			r.produce(20_000, tt.tenants, "puppet", "sleep 50")
+			h := r.start()
+			h.end(h.send("puppet", "0", "Tenant", "small"))
+			h.end(h.send("puppet", "0")) // without the header
+			n := int(fetched.Load())
+			if runs, err := h.Runs(t.Context(), ledger.Filter{Limit: 1000}); err != nil || n > 2*len(runs)+500 {
+				t.Errorf("%d messages were fetched for %d runs, %v", n, len(runs), err)
+			}
+		})
+	}
+}
+
+// The messages of a customer start in order, and waiting costs no attempt.
+func TestFairQueueKeepsOrder(t *testing.T) {
+	t.Parallel()
+	const n = 600
+	r := newRig(t, quick+fairByTenant+"[handlers.puppet]\nlimits = [{ running = 1, key = \"header:Tenant\" }]\n")
+	r.install("puppet")
+	h := r.start()
+	h.end(h.send("puppet", "0"))
+	r.awaitEmpty(r.produce(n, 1, "puppet", "sleep 2"))
+	h.end(fmt.Sprintf("m%05d", n-1))
+	rows, err := h.Runs(t.Context(), ledger.Filter{Limit: 2 * n})
+	if err != nil {
+		t.Fatal(err)
+	}
+	rows = slices.DeleteFunc(rows, func(r ledger.Row) bool { return !strings.HasPrefix(r.ID, "m") })
+	slices.SortFunc(rows, func(a, b ledger.Row) int { return a.Started.Compare(b.Started) })
+	for i := 1; i < len(rows); i++ {
+		if rows[i].ID <= rows[i-1].ID || rows[i].Attempt != 1 {
+			t.Fatalf("attempt %d of %s ran after %s", rows[i].Attempt, rows[i].ID, rows[i-1].ID)
+		}
+	}
+}
+
+// Messages over a limit are shown as such. They still run after the operator has removed fair.
+func TestFairQueueLeavesNothingBehind(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, quick+fairByTenant+"[handlers.puppet]\nlimits = [{ rate = \"1/h\", key = \"header:Tenant\" }]\n")
+	r.install("puppet")
+	h := r.start()
+	q := r.produce(300, 1, "puppet", "0")
+	hosttest.Eventually(t, patience, "a message that waits for the limit", func() bool {
+		all, err := h.Waiting(t.Context(), ledger.Filter{})
+		return err == nil && slices.ContainsFunc(all, func(w worker.Waiting) bool { return w.Why == worker.WhyLimit })
+	})
+	h.end(h.send("puppet", "0", "Tenant", "small"))
+	h.stop()
+	if names, err := q.(drivers.Subqueues).ListSubqueues(t.Context()); len(names) != 1 {
+		t.Fatalf("subqueues %q, %v", names, err)
+	}
+	r.config = baseConfig + quick
+	r.start()
+	r.awaitEmpty(q)
+}
+
+// There can be far more customers than subqueues.
+func TestFairQueueWithManyCustomers(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, quick+fairByTenant+"[handlers.puppet]\nlimits = [{ running = 1, key = \"header:Tenant\" }]\n")
+	r.install("puppet")
+	r.start()
+	r.awaitEmpty(r.produce(4000, 900, "puppet", "0"))
+}
