@@ -91,9 +91,9 @@ func (o *Operations) Schedules(ctx context.Context) ([]ScheduleStatus, error) {
 		s := c.Schedules[name]
 		status := ScheduleStatus{Schedule: name, Times: s.Times.String(), Queue: s.Queue, Job: s.Job, Next: s.Times.Next(time.Now())}
 		state, err := schedule.Read(ctx, scheduleBucket(o.brokers, c.BucketBroker(s.Queue)), name)
+		status.Last, status.Message = state.Sent, state.Message
 		switch {
 		case err == nil && state.Message != "":
-			status.Last, status.Message = state.Last, state.Message
 			ids = append(ids, state.Message)
 		case errors.Is(err, drivers.ErrNotFound):
 			err = nil

@@ -1,13 +1,21 @@
 package main
 
 import (
+	"context"
 	"fmt"
+	"log/slog"
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/natsdriver/natstest"
 	"github.com/guesthand/guesthand/host"
+	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/schedule"
 )
 
 // TestSchedules: two hosts on one broker send one message for each second, also after one of them was killed.
@@ -78,4 +86,74 @@ listen = "none"
 	if _, talk, status := b.do("schedules", "run", "repport"); status != 1 || !strings.Contains(talk, "[schedules.repport]") {
 		t.Errorf("status %d\n%s", status, talk)
 	}
+}
+
+// TestSchedulesUnderKill: three hosts send the messages of 50 schedules each second, and one of them is killed every five
+// seconds. Each of 10,000 times brings exactly one message.
+func TestSchedulesUnderKill(t *testing.T) {
+	if !fleetSoak {
+		t.Skip("takes four minutes: make soak-fleet")
+	}
+	const schedules, seconds = 50, 200
+	for _, driver := range []string{"nats", "redis", "postgres"} {
+		t.Run(driver, func(t *testing.T) {
+			t.Parallel()
+			// The handler is missing, so the hosts leave the messages in the queue.
+			text := everyBroker[driver].start(t) + "[queues.q]\nbroker = \"b\"\nretry = {}\nhandler = \"absent\"\n"
+			for i := range schedules {
+				text += fmt.Sprintf("[schedules.s%d]\nevery = \"1s\"\nqueue = \"q\"\njob = \"absent\"\nmissed = \"all\"\n", i)
+			}
+			sites, hosts := threeHosts(t, text)
+			reach := func(at time.Time) {
+				hosttest.Eventually(t, 5*patience, "all schedules", func() bool {
+					all, err := sites[0].client().Schedules(t.Context())
+					return err == nil && !slices.ContainsFunc(all, func(s host.ScheduleStatus) bool { return s.Last.Before(at) })
+				})
+			}
+			reach(time.Now())
+			first := time.Now().Truncate(time.Second)
+			end := first.Add(seconds * time.Second)
+			for i := 0; time.Now().Before(end); i++ {
+				// just after a full second, while the hosts are sending
+				time.Sleep(time.Until(time.Now().Truncate(5 * time.Second).Add(5*time.Second + 10*time.Millisecond)))
+				hosts[i%3].kill()
+				hosts[i%3] = sites[i%3].start()
+			}
+			reach(end)
+			got := scheduledMessages(t, sites[0])
+			for i := range schedules {
+				for due := first; due.Before(end); due = due.Add(time.Second) {
+					if name := fmt.Sprintf("s%d %s", i, due.UTC().Format(time.RFC3339)); got[name] != 1 {
+						t.Errorf("%s: %d messages", name, got[name])
+					}
+				}
+			}
+		})
+	}
+}
+
+// scheduledMessages takes the messages out of queue q, and counts them by schedule and time.
+func scheduledMessages(t *testing.T, s *site) map[string]int {
+	c, err := config.Load(filepath.Join(s.dir, "config.toml"), kinds)
+	if err != nil {
+		t.Fatal(err)
+	}
+	brokers := host.NewBrokers(c, drivers.OpenOptions{Logger: slog.New(slog.DiscardHandler)}, drivers.QueueOptions{})
+	defer brokers.Close(context.Background())
+	q, err := brokers.Queue(t.Context(), "q")
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := map[string]int{}
+	for left := s.depth("q"); left > 0; {
+		ds, err := q.Receive(t.Context(), left)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, d := range ds {
+			got[d.Headers[schedule.HeaderName][0]+" "+d.Headers[schedule.HeaderTime][0]]++
+		}
+		left -= len(ds)
+	}
+	return got
 }

@@ -1,7 +1,11 @@
 package schedule
 
 import (
+	"cmp"
 	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -37,8 +41,10 @@ const (
 	lateness = time.Minute
 	// maxMissed is the most messages for missed times of a schedule.
 	maxMissed = 1000
-	// sentLife is how long a bucket shows that a message was sent. It outlives a host that was stopped in between.
-	sentLife = 10 * time.Minute
+	// claimLife is how long the other hosts wait for one that began to send a message. Then they take it for dead.
+	claimLife = 30 * time.Second
+	// sendBudget is how long the brokers may take for one message.
+	sendBudget = 10 * time.Second
 	// retryAfter is the time until the next try if the broker did not answer, or another host is sending.
 	retryAfter = time.Second
 )
@@ -59,48 +65,68 @@ func (s *Schedule) Message(due time.Time) drivers.Message {
 		HeaderName: {s.Name}, HeaderTime: {due.UTC().Format(time.RFC3339)}}}
 }
 
-// State is what the hosts know about a schedule.
+// digest tells different definitions of a schedule apart.
+func (s *Schedule) digest() string {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q", s.Times, s.Queue, s.Job, s.Payload))
+	return hex.EncodeToString(sum[:8])
+}
+
+// State is what the hosts know about a schedule. A host changes it only if no other one has done so since it was read.
 type State struct {
 	Last    time.Time `json:"last"`              // the last time that is done
-	Message string    `json:"message,omitempty"` // the id of the last message
+	Sent    time.Time `json:"sent,omitzero"`     // the last time that had a message
+	Message string    `json:"message,omitempty"` // its id, if the broker has told it
 	Times   string    `json:"times"`             // of the host that wrote this
+	Digest  string    `json:"digest"`            // of that host's definition
+	Claim   *Claim    `json:"claim,omitempty"`   // nil unless a host is sending a message
+
+	text []byte // as it was read; nil if there was none
+}
+
+// Claim says that a host is sending the message for a time.
+type Claim struct {
+	Due   time.Time `json:"due"`
+	By    string    `json:"by"`
+	Until time.Time `json:"until"`
 }
 
 // Options configures a Scheduler.
 type Options struct {
 	// Bucket is where the hosts agree.
-	Bucket drivers.Bucket
+	Bucket interface {
+		drivers.Bucket
+		drivers.Replacer
+	}
 	// Send sends one message. With a key, a broker that supports keys drops a second one.
-	Send func(ctx context.Context, queue string, m drivers.Message, key string) (id string, err error)
-	// ClaimLife is how long the other hosts wait for one that began to send a message, and died. 0: 30 s
-	ClaimLife time.Duration
-	Logger    *slog.Logger
+	Send   func(ctx context.Context, queue string, m drivers.Message, key string) (id string, err error)
+	Logger *slog.Logger
 }
 
 // Scheduler sends the messages of schedules. Use it from one goroutine.
 type Scheduler struct {
 	o     Options
+	id    string    // in claims
+	began time.Time // the current Step, which can take long if many times were missed
 	known map[string]*known
 }
 
 // known is what this host remembers, so that it only asks the broker when a time has come.
 type known struct {
-	times string
-	last  time.Time
-	tried time.Time // the last failure, or another host was sending
-	ill   bool      // a failure was logged, and no success since
+	digest string
+	warned bool // about another definition
+	last   time.Time
+	tried  time.Time // the last failure, or another host was sending
+	ill    bool      // a failure was logged, and no success since
 }
 
 // New returns a scheduler.
 func New(o Options) *Scheduler {
-	if o.ClaimLife == 0 {
-		o.ClaimLife = 30 * time.Second
-	}
-	return &Scheduler{o: o, known: map[string]*known{}}
+	return &Scheduler{o: o, id: rand.Text(), known: map[string]*known{}}
 }
 
 // Step sends all messages that are due, and returns when to call it again.
 func (s *Scheduler) Step(ctx context.Context, now time.Time, all []Schedule) (next time.Time) {
+	s.began = time.Now()
 	next = now.Add(lateness)
 	for i := range all {
 		if t := s.step(ctx, now, &all[i]); t.Before(next) {
@@ -112,15 +138,15 @@ func (s *Scheduler) Step(ctx context.Context, now time.Time, all []Schedule) (ne
 
 func (s *Scheduler) step(ctx context.Context, now time.Time, c *Schedule) (next time.Time) {
 	k := s.known[c.Name]
-	if k == nil || k.times != c.Times.String() {
-		k = &known{times: c.Times.String()}
+	digest := c.digest()
+	if k == nil || k.digest != digest {
+		k = &known{digest: digest}
 		s.known[c.Name] = k
 	}
 	if again := k.tried.Add(retryAfter); !k.tried.IsZero() && now.Before(again) {
 		return again
 	}
-	k.tried = time.Time{}
-	if !k.last.IsZero() {
+	if !k.last.IsZero() && k.tried.IsZero() {
 		if next := c.Times.Next(k.last); next.IsZero() || next.After(now) {
 			return later(next, now)
 		}
@@ -133,7 +159,7 @@ func (s *Scheduler) step(ctx context.Context, now time.Time, c *Schedule) (next 
 		}
 		return now.Add(retryAfter)
 	}
-	k.ill = false
+	k.tried, k.ill = time.Time{}, false
 	return later(c.Times.Next(k.last), now)
 }
 
@@ -147,37 +173,56 @@ func later(next, now time.Time) time.Time {
 
 // catchUp sends a message for each time since the last one that any host has done.
 func (s *Scheduler) catchUp(ctx context.Context, now time.Time, c *Schedule, k *known) error {
-	b := s.o.Bucket
-	state, err := Read(ctx, b, c.Name)
-	if errors.Is(err, drivers.ErrNotFound) { // the schedule is new
-		if err = create(ctx, b, c.Name, State{Last: now, Times: k.times}); err == nil {
-			state, err = Read(ctx, b, c.Name) // another host may have been faster
-		}
-	}
-	if err != nil {
+	state, err := Read(ctx, s.o.Bucket, c.Name)
+	if err != nil && !errors.Is(err, drivers.ErrNotFound) {
 		return err
 	}
-	missed := c.Missed
-	if state.Times != k.times { // the times between are those of another definition
-		missed = MissedNone
+	if err := s.adopt(ctx, now, c, k, &state); err != nil {
+		return err
 	}
 	k.last = state.Last
-	for _, due := range c.due(state.Last, now, missed) {
-		if err := s.send(ctx, b, c, due); err != nil {
+	if claim := state.Claim; claim != nil {
+		if claim.By != s.id && now.Before(claim.Until) {
+			return errBusy
+		}
+		if err := s.send(ctx, now, c, &state, claim.Due); err != nil {
 			return err
 		}
-		k.last = due
 	}
+	for _, due := range c.due(state.Last, now) {
+		if err := s.send(ctx, now, c, &state, due); err != nil {
+			return err
+		}
+	}
+	k.last = state.Last
 	if k.last.Before(now) { // nothing is left before now, also where missed times were dropped
 		k.last = now
 	}
 	return nil
 }
 
+// adopt notes this host's definition if the schedule is new, or was changed. With new times it begins now. If the
+// definition changes again later, another host has a different one.
+func (s *Scheduler) adopt(ctx context.Context, now time.Time, c *Schedule, k *known, state *State) error {
+	switch {
+	case state.Digest == k.digest:
+	case k.last.IsZero() || state.text == nil:
+		if state.Times != c.Times.String() && state.Last.Before(now) {
+			state.Last = cmp.Or(k.last, now) // this host knows better if the broker has lost the state
+		}
+		return s.write(ctx, c, state)
+	case !k.warned:
+		k.warned = true
+		s.o.Logger.Warn("another host has a different schedule of this name; give all hosts the same one",
+			"schedule", c.Name, "here", c.Times.String(), "there", state.Times)
+	}
+	return nil
+}
+
 // due returns the times after last for which a message is to be sent now.
-func (c *Schedule) due(last, now time.Time, missed Missed) (due []time.Time) {
+func (c *Schedule) due(last, now time.Time) (due []time.Time) {
 	late := now.Add(-lateness)
-	if missed == MissedNone && last.Before(late) {
+	if c.Missed == MissedNone && last.Before(late) {
 		last = late
 	}
 	longest := min(c.Times.every, math.MaxInt64/maxMissed) // a time.Duration cannot hold a thousand long intervals
@@ -189,7 +234,7 @@ func (c *Schedule) due(last, now time.Time, missed Missed) (due []time.Time) {
 			due = due[1:]
 		}
 	}
-	if missed != MissedLast {
+	if c.Missed != MissedLast {
 		return due
 	}
 	onTime := 0
@@ -202,44 +247,29 @@ func (c *Schedule) due(last, now time.Time, missed Missed) (due []time.Time) {
 // errBusy: another host is sending the message at this moment.
 var errBusy = errors.New("another host is sending the message")
 
-// sent marks a time whose message was sent.
-const sent = "sent"
-
-// send sends the message for one time, unless another host has done so.
-//
-// The host that creates the time's entry in the bucket sends the message. If it dies before it can note that, the entry
-// disappears, and the next host sends the message again. The key lets the broker drop it then.
-func (s *Scheduler) send(ctx context.Context, b drivers.Bucket, c *Schedule, due time.Time) error {
-	name := c.Name + "@" + strconv.FormatInt(due.Unix(), 10)
-	entry := []byte(name)
-	err := b.Create(ctx, entry, []byte("sending"), s.o.ClaimLife)
-	if errors.Is(err, drivers.ErrExists) {
-		value, err := b.Get(ctx, entry)
-		if err == nil && string(value) == sent {
-			return nil
-		}
-		return errBusy
-	}
-	if err != nil {
+// send claims a time, sends its message, and notes that. If the host dies in between, another one sends the message
+// again after claimLife. The key lets the broker drop it then.
+func (s *Scheduler) send(ctx context.Context, now time.Time, c *Schedule, state *State, due time.Time) error {
+	state.Claim = &Claim{Due: due, By: s.id, Until: now.Add(time.Since(s.began) + claimLife)}
+	if err := ctx.Err(); err != nil {
 		return err
 	}
-	// The entry of a time that was done long ago has disappeared.
-	state, err := Read(ctx, b, c.Name)
-	if err == nil && !state.Last.Before(due) {
-		return nil
+	// A host that stops finishes what it has claimed, or the schedule would stand still for claimLife.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), sendBudget)
+	defer cancel()
+	if err := s.write(ctx, c, state); err != nil {
+		return err
 	}
-	if err != nil && !errors.Is(err, drivers.ErrNotFound) {
-		return errors.Join(err, b.Delete(ctx, entry))
-	}
-	id, err := s.o.Send(ctx, c.Queue, c.Message(due), "schedule/"+name)
+	id, err := s.o.Send(ctx, c.Queue, c.Message(due), "schedule/"+c.Name+"@"+strconv.FormatInt(due.Unix(), 10))
 	if err != nil {
-		return err // it may have been sent: the entry stays until others may try
-	}
-	if err := b.Put(ctx, entry, []byte(sent), sentLife); err != nil {
 		return err
 	}
 	s.o.Logger.Debug("sent a scheduled message", "schedule", c.Name, logkey.Queue, c.Queue, logkey.Job, c.Job, logkey.ID, id)
-	return write(ctx, b, c.Name, State{Last: due, Message: id, Times: c.Times.String()})
+	state.Claim, state.Sent, state.Message = nil, due, id
+	if state.Last.Before(due) {
+		state.Last = due
+	}
+	return s.write(ctx, c, state)
 }
 
 // Read returns the state of a schedule, or drivers.ErrNotFound if no host has run it yet.
@@ -251,25 +281,25 @@ func Read(ctx context.Context, b drivers.Bucket, name string) (s State, err erro
 	if err := json.Unmarshal(text, &s); err != nil {
 		return s, fmt.Errorf("key %s of bucket %s: %w", name, Bucket, err)
 	}
+	s.text = text
 	return s, nil
 }
 
-func write(ctx context.Context, b drivers.Bucket, name string, s State) error {
-	text, err := json.Marshal(s)
+// write stores a state with this host's definition. It returns errBusy if another host has changed it meanwhile.
+func (s *Scheduler) write(ctx context.Context, c *Schedule, state *State) error {
+	state.Times, state.Digest = c.Times.String(), c.digest()
+	text, err := json.Marshal(state)
 	if err != nil {
 		return err
 	}
-	return b.Put(ctx, []byte(name), text, 0)
-}
-
-// create writes the first state, unless another host has done so.
-func create(ctx context.Context, b drivers.Bucket, name string, s State) error {
-	text, err := json.Marshal(s)
-	if err != nil {
-		return err
+	if state.text == nil {
+		err = s.o.Bucket.Create(ctx, []byte(c.Name), text, 0)
+	} else {
+		err = s.o.Bucket.Replace(ctx, []byte(c.Name), state.text, text, 0)
 	}
-	if err := b.Create(ctx, []byte(name), text, 0); !errors.Is(err, drivers.ErrExists) {
-		return err
+	if errors.Is(err, drivers.ErrExists) || errors.Is(err, drivers.ErrNotFound) {
+		return errBusy
 	}
-	return nil
+	state.text = text
+	return err
 }

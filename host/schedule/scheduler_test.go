@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -19,7 +20,12 @@ import (
 // broker is a queue and a bucket that several hosts share.
 type broker struct {
 	queue  drivers.Queue
-	bucket drivers.Bucket
+	bucket bucket
+}
+
+type bucket interface {
+	drivers.Bucket
+	drivers.Replacer
 }
 
 func newBroker(t *testing.T) *broker {
@@ -41,12 +47,11 @@ func newBroker(t *testing.T) *broker {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &broker{q, b}
+	return &broker{q, b.(bucket)}
 }
 
 func (b *broker) options() schedule.Options {
-	return schedule.Options{Bucket: b.bucket, Send: b.send,
-		Logger: slog.New(slog.DiscardHandler), ClaimLife: 40 * time.Millisecond}
+	return schedule.Options{Bucket: b.bucket, Send: b.send, Logger: slog.New(slog.DiscardHandler)}
 }
 
 func (b *broker) send(ctx context.Context, _ string, m drivers.Message, key string) (string, error) {
@@ -218,5 +223,47 @@ func TestMissed(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func every(d time.Duration) []schedule.Schedule {
+	return []schedule.Schedule{{Name: "s", Times: schedule.Every(d), Queue: "q", Job: "job", Missed: schedule.MissedAll}}
+}
+
+var noon = time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
+
+// A host that was frozen while it sent a message does not take the schedule back to that time.
+func TestFrozenHost(t *testing.T) {
+	b, all := newBroker(t), every(time.Minute)
+	o := b.options()
+	o.Send = func(ctx context.Context, queue string, m drivers.Message, key string) (string, error) {
+		schedule.New(b.options()).Step(ctx, noon.Add(time.Hour), all)
+		return b.send(ctx, queue, m, key)
+	}
+	frozen := schedule.New(o)
+	frozen.Step(t.Context(), noon, all)
+	frozen.Step(t.Context(), noon.Add(time.Minute), all)
+	if s, err := schedule.Read(t.Context(), b.bucket, "s"); err != nil || !s.Last.Equal(noon.Add(time.Hour)) {
+		t.Errorf("the last time is %s, %v", s.Last, err)
+	}
+}
+
+// A schedule with new times begins with the next one. A host that still has the old ones says so.
+func TestDifferentDefinitions(t *testing.T) {
+	b := newBroker(t)
+	var log strings.Builder
+	o := b.options()
+	o.Logger = slog.New(slog.NewTextHandler(&log, nil))
+	old, changed := schedule.New(o), schedule.New(b.options())
+	old.Step(t.Context(), noon, every(time.Hour))
+	one := noon.Add(time.Hour)
+	changed.Step(t.Context(), one.Add(-time.Second), every(time.Second))
+	changed.Step(t.Context(), one, every(time.Second))
+	old.Step(t.Context(), one, every(time.Hour))
+	if got := b.received(t); len(got) != 1 || got["s "+one.Format(time.RFC3339)] != 1 {
+		t.Errorf("got %v, want one message", got)
+	}
+	if !strings.Contains(log.String(), "another host has a different schedule") {
+		t.Errorf("no warning in %q", log.String())
 	}
 }
