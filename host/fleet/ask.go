@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strconv"
 	"sync"
@@ -133,6 +134,7 @@ func (f *Fleet) await(ctx context.Context, question string, m member) Answer {
 	value, err := f.fetch(waiting, question, m.ID)
 	a.Received = time.Now()
 	f.mu.Lock()
+	maps.DeleteFunc(f.silent, func(_ string, at time.Time) bool { return time.Since(at) > silentFor })
 	if err == nil {
 		delete(f.silent, m.ID)
 	} else {

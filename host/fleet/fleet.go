@@ -76,7 +76,8 @@ type Fleet struct {
 	running   bool   // answer questions
 	text      []byte // the board as last read; nil before that
 	board     board  // the same, decoded
-	changes   int    // how often this host has changed the board
+	requests  int    // for the board, so far
+	newest    int    // the one that text is from
 	busyUntil time.Time
 	silent    map[string]time.Time // hosts that did not answer, and when
 }
@@ -226,7 +227,8 @@ func (f *Fleet) Sync(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, requestBudget)
 	defer cancel()
 	f.mu.Lock()
-	before := f.changes
+	f.requests++
+	request := f.requests
 	f.mu.Unlock()
 	var from drivers.Bucket = f.o.Bucket
 	if f.o.Existing != nil {
@@ -238,9 +240,10 @@ func (f *Fleet) Sync(ctx context.Context) error {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.changes != before { // text may be older than what this host has written meanwhile
+	if request < f.newest { // text may be older than what this host has read or written meanwhile
 		return nil
 	}
+	f.newest = request
 	return f.take(text)
 }
 
@@ -342,6 +345,7 @@ func (f *Fleet) rewrite(ctx context.Context, edit func(context.Context, *board) 
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.changes++
+	f.requests++
+	f.newest = f.requests
 	return f.take(text)
 }
