@@ -14,7 +14,7 @@ WASI        := GOOS=wasip1 GOARCH=wasm
 # The folders with sources for WASI, testdata included, which ./... leaves out.
 WASI_DIRS = $(shell git ls-files -co --exclude-standard '*.go' | xargs grep -l '^//go:build wasip1' | xargs -r -n1 dirname | sort -u | sed 's,^,./,')
 
-.PHONY: help run build plugins guests test test-long test-page race check cover bench soak soak-cluster soak-failover release clean
+.PHONY: help run build plugins guests test test-long test-page race check cover bench soak soak-fleet soak-cluster soak-failover release clean
 .PHONY: check-format check-vet check-wasi check-static check-tidy check-build check-guests check-tree
 
 help: ## list the targets
@@ -85,6 +85,10 @@ bench: ## compare with other programs and write docs/benchmarks.md (15 minutes, 
 
 soak: ## run hostile and healthy handlers with kills, for T=30m, then mixed jobs on one queue, then N=1000000 messages; fails on a leak or a lost message
 	@.make/soak $(or $(T),30m) $(or $(N),1000000)
+
+soak-fleet: ## kill three hosts that share limits, a fair queue with 100,000 messages, and schedules; 25 minutes on an idle machine
+	@found=$$(.make/brokers) && eval "$$found" && GUESTHAND_FLEET_SOAK=1 go test -count=1 -timeout 0 -p 1 \
+		-run '^Test(FairFleet|SchedulesUnderKill|ManyGroups)$$' -v ./cmd/guesthand ./host/limit
 
 soak-cluster: ## let nodes, hosts and network of a NATS cluster fail under load, for T=30m, then three hosts that are their own broker; fails if a message is lost
 	@GUESTHAND_CLUSTER_SOAK_FOR=$(or $(T),30m) go test -count=1 -timeout 0 -run '^Test(Cluster|Trio)Soak$$' -v ./cmd/guesthand

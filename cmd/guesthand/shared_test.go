@@ -11,6 +11,8 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/natsdriver/natstest"
+	"github.com/guesthand/guesthand/drivers/pgdriver/pgtest"
+	"github.com/guesthand/guesthand/drivers/redisdriver/redistest"
 	"github.com/guesthand/guesthand/host/hosttest"
 )
 
@@ -102,32 +104,55 @@ http = { allow = [%q], allow_private = ["127.0.0.1"] }
 	}
 }
 
-// BenchmarkSharedLimits compares handlers that take 20 ms, without limits and with limits that leave enough room. One op
-// is one message.
+// BenchmarkSharedLimits compares a handler without limits to one with limits that leave enough room, and to one in a fair
+// queue. The messages are from 100 customers. One op is one message of each kind.
 //
-//	go test ./cmd/guesthand -run '^$' -bench SharedLimits -benchtime 5000x
+//	go test ./cmd/guesthand -run '^$' -bench SharedLimits -benchtime 3000x
 func BenchmarkSharedLimits(b *testing.B) {
-	server := natstest.Start(b)
-	for name, limits := range map[string]string{
-		"without": "", "with": `limits = [{ running = 10, key = "header:Tenant" }, { running = 100 }]`,
+	for driver, start := range map[string]func(*testing.B) string{
+		"nats":     func(b *testing.B) string { return natstest.Start(b).URL },
+		"redis":    func(b *testing.B) string { return redistest.Start(b).URL },
+		"postgres": func(b *testing.B) string { return pgtest.Start(b).URL },
 	} {
-		b.Run(name, func(b *testing.B) {
-			s := newSite(b, fmt.Sprintf("[brokers.b]\ndriver = \"nats\"\nurl = %q\n[queues.%s]\nbroker = \"b\"\nretry = {}\n[handlers.puppet]\n%s\n"+
-				"[admin]\nlisten = \"none\"\n", server.URL, name, limits))
-			s.puppet("puppet")
+		b.Run(driver, func(b *testing.B) {
+			s := newSite(b, fmt.Sprintf(`[brokers.b]
+driver = %q
+url = %q
+[queues]
+q = { broker = "b", retry = {} }
+fair = { broker = "b", retry = {}, fair = "header:Tenant" }
+[handlers.limited]
+limits = [{ running = 10, key = "header:Tenant" }, { running = 100 }]
+[admin]
+listen = "none"
+`, driver, start(b)))
+			s.puppet("free")
+			s.puppet("limited")
 			s.start()
-			ms := make([]drivers.Message, b.N)
-			for i := range ms {
-				ms[i] = drivers.Message{Job: "puppet", Payload: []byte("sleep 20"), Headers: drivers.Header{"Tenant": {fmt.Sprint(i % 100)}}}
+			for name, payload := range map[string]string{"20ms": "sleep 20", "empty": "0"} {
+				b.Run(name, func(b *testing.B) {
+					free := s.drainRate(b.N, "q", "free", payload)
+					b.ReportMetric(free, "msg/s")
+					b.ReportMetric(100*s.drainRate(b.N, "q", "limited", payload)/free, "%-with-limits")
+					b.ReportMetric(100*s.drainRate(b.N, "fair", "free", payload)/free, "%-if-fair")
+				})
 			}
-			b.ResetTimer()
-			for some := range slices.Chunk(ms, 500) {
-				s.sendAll(name, some)
-			}
-			for s.depth(name) > 0 {
-				time.Sleep(10 * time.Millisecond)
-			}
-			rate(b)
 		})
 	}
+}
+
+// drainRate sends n messages of 100 customers, and returns how many of them ended each second.
+func (s *site) drainRate(n int, queue, job, payload string) float64 {
+	ms := make([]drivers.Message, n)
+	for i := range ms {
+		ms[i] = drivers.Message{Job: job, Payload: []byte(payload), Headers: drivers.Header{"Tenant": {fmt.Sprint(i % 100)}}}
+	}
+	began := time.Now()
+	for some := range slices.Chunk(ms, 500) {
+		s.sendAll(queue, some)
+	}
+	for s.depth(queue) > 0 {
+		time.Sleep(25 * time.Millisecond)
+	}
+	return float64(n) / time.Since(began).Seconds()
 }
