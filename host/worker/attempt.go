@@ -109,7 +109,7 @@ func (a *attempt) process(ctx context.Context, call *engine.Call) progress {
 	}
 	var state plugindir.State
 	if a.plugin, state = q.worker.Plugins.Acquire(a.job); a.plugin == nil {
-		a.unhandled(state)
+		a.unhandled(ctx, state)
 		return released
 	}
 	defer a.plugin.Release()
@@ -264,18 +264,22 @@ func succeeded(end abi.End) bool {
 
 // unhandled settles a message that has no handler. A module that exists but cannot be loaded is for the operator
 // to fix, so its messages wait without limit.
-func (a *attempt) unhandled(state plugindir.State) {
+func (a *attempt) unhandled(ctx context.Context, state plugindir.State) {
 	w, c := a.q.worker, a.q.config()
 	if state == plugindir.Absent && w.Plugins.Arrived(a.job) {
 		state = plugindir.Loading
 	}
 	switch state {
 	case plugindir.Loading:
-		a.q.putBack(a.d, a.q.loading.next(time.Now(), slotWait, longestRest, passing/4))
+		if !a.q.fair.restFor(ctx, a.d, slotWait) {
+			a.q.putBack(a.d, a.q.loading.next(time.Now(), slotWait, longestRest, passing/4))
+		}
 		return
 	case plugindir.Broken:
 		w.once.warn(a.q.log, "broken "+a.job, "handler cannot be loaded; its messages are put back", logkey.Job, a.job)
-		a.q.putBack(a.d, a.q.unserved.next(time.Now(), c.UnknownJob.Wait, longestRest, passing/4))
+		if !a.q.fair.restFor(ctx, a.d, standbyWait) {
+			a.q.putBack(a.d, a.q.unserved.next(time.Now(), c.UnknownJob.Wait, longestRest, passing/4))
+		}
 		return
 	}
 	decision := policy.Unrouted(a.message, c.UnknownJob.Wait, c.UnknownJob.Tries, a.job, time.Now())
