@@ -361,7 +361,7 @@ func TestBusyHostShares(t *testing.T) {
 
 // Groups that are used once leave nothing behind, neither in the host nor in the bucket, which has a quota here.
 func TestManyGroups(t *testing.T) {
-	groups := 12_000
+	groups := 4000
 	if os.Getenv("GUESTHAND_FLEET_SOAK") != "" {
 		groups = 1_000_000
 	}

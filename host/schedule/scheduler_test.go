@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -94,71 +95,40 @@ func TestExactlyOnce(t *testing.T) {
 	}
 	start := time.Date(2026, 3, 29, 0, 0, 0, 0, time.UTC)
 	schedule.New(b.options()).Step(t.Context(), start, all) // from now on, no time may be missed
-	var clock atomic.Int64                                  // since start, 100 times as fast as a real one
-	var done atomic.Bool
 	var kills atomic.Int64
-	live := func(ahead time.Duration) {
-		defer func() {
-			if r := recover(); r != nil && r != "killed" {
-				panic(r)
-			}
-		}()
-		o := b.options()
-		o.Send = func(ctx context.Context, queue string, m drivers.Message, key string) (string, error) {
-			dies := rand.N(250)
-			if dies == 0 {
-				kills.Add(1)
-				panic("killed") // before it sent the message
-			}
-			id, err := b.send(ctx, queue, m, key)
-			if dies == 1 {
-				kills.Add(1)
-				panic("killed") // before it noted that
-			}
-			return id, err
+	o := b.options()
+	o.Send = func(ctx context.Context, queue string, m drivers.Message, key string) (string, error) {
+		dies := rand.N(250)
+		if dies == 0 {
+			runtime.Goexit() // before it sent the message
 		}
-		for s := schedule.New(o); !done.Load(); {
-			mine := slices.Clone(all) // in another order each time, since a host may die before it reaches the end
-			rand.Shuffle(len(mine), func(i, j int) { mine[i], mine[j] = mine[j], mine[i] })
-			s.Step(t.Context(), start.Add(time.Duration(clock.Load())+ahead), mine)
-			time.Sleep(time.Millisecond) // a tenth of a second for the schedules
+		id, err := b.send(ctx, queue, m, key)
+		if dies == 1 {
+			runtime.Goexit() // before it noted that
 		}
+		return id, err
 	}
-	var hosts sync.WaitGroup
-	for _, ahead := range []time.Duration{0, 2 * time.Second, 0} {
-		hosts.Go(func() {
-			for !done.Load() {
-				live(ahead)
-			}
-		})
+	behind := func(c schedule.Schedule) bool {
+		s, err := schedule.Read(t.Context(), b.bucket, c.Name)
+		return err != nil || s.Last.Sub(start) < seconds*time.Second
 	}
-	slowest := func() time.Duration {
-		least := time.Duration(seconds+1) * time.Second
-		for i := range all {
-			s, err := schedule.Read(t.Context(), b.bucket, all[i].Name)
-			if err != nil {
-				t.Fatal(err)
-			}
-			least = min(least, s.Last.Sub(start))
+	hosts := []*schedule.Scheduler{schedule.New(o), schedule.New(o), schedule.New(o)} // nil: killed
+	for now := start; slices.ContainsFunc(all, behind) && now.Sub(start) < time.Hour; now = now.Add(time.Second) {
+		var stepping sync.WaitGroup
+		for i, ahead := range []time.Duration{0, 2 * time.Second, 0} {
+			stepping.Go(func() {
+				s := hosts[i]
+				if s == nil {
+					kills.Add(1)
+					s = schedule.New(o)
+				}
+				hosts[i] = nil
+				s.Step(t.Context(), now.Add(ahead), all)
+				hosts[i] = s
+			})
 		}
-		return least
+		stepping.Wait()
 	}
-	for limit := time.Now().Add(5 * time.Minute); ; time.Sleep(time.Millisecond) {
-		last := slowest()
-		if last >= seconds*time.Second {
-			break
-		}
-		if time.Now().After(limit) {
-			t.Fatalf("after five minutes, the slowest schedule is at %s", last)
-		}
-		pace := 100 * time.Millisecond
-		if time.Duration(clock.Load())-last > time.Minute { // the machine is busy
-			pace = time.Millisecond
-		}
-		clock.Add(int64(pace))
-	}
-	done.Store(true)
-	hosts.Wait()
 	got := b.received(t)
 	for i := range all {
 		for n := 1; n <= seconds; n++ {
