@@ -38,16 +38,10 @@ const (
 // subqueues reports whether these are the names of the second stream.
 func (n names) subqueues() bool { return strings.HasPrefix(n.stream, fairPrefix) }
 
-// subqueueSubject returns the subject of a subqueue. It ends with a fixed word, so that the stream gets no anchor.
-func (n names) subqueueSubject(name string) string {
-	return "guesthand-fair." + n.queue + "." + name + ".work"
-}
+func (n names) subqueueSubject(name string) string { return "guesthand-fair." + n.queue + "." + name }
 
 // subqueueOf reverses subqueueSubject.
-func subqueueOf(subject string) string {
-	subject = strings.TrimSuffix(subject, ".work")
-	return subject[strings.LastIndexByte(subject, '.')+1:]
-}
+func subqueueOf(subject string) string { return subject[strings.LastIndexByte(subject, '.')+1:] }
 
 func subqueueConsumer(name string) string { return "sub-" + name }
 
