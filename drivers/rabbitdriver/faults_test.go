@@ -291,8 +291,13 @@ func TestHoldQueuesLive(t *testing.T) {
 			"x-dead-letter-routing-key": "guesthand." + kind + "-hold",
 			"x-dead-letter-strategy":    "at-least-once", "x-overflow": "reject-publish"}
 		// The broker compares each argument that it knows with those of the queue.
-		if _, err := channel(t, n.URL).QueueDeclare("guesthand.hold."+kind+"-hold.2048s", true, false, false, false,
-			args); err != nil {
+		name := "guesthand.hold." + kind + "-hold.2048s"
+		_, err := channel(t, n.URL).QueueDeclare(name, true, false, false, false, args)
+		if err != nil {
+			args["x-delivery-limit"] = int32(-1) // from RabbitMQ 4.0 on
+			_, err = channel(t, n.URL).QueueDeclare(name, true, false, false, false, args)
+		}
+		if err != nil {
 			t.Errorf("%s: %v", kind, err)
 		}
 	}

@@ -330,6 +330,7 @@ const maxProbes = 24
 // understand the error, it returns what it knows by then.
 func (q *queue) argsOf(ctx context.Context, s *session, name string, ours amqp.Table) (amqp.Table, error) {
 	args := maps.Clone(ours)
+	delete(args, argConsumerWait) // RabbitMQ 4.2 does not compare it, so every queue would seem to have ours
 	for range maxProbes {
 		err := withChannel(ctx, s, func(ch *amqp.Channel) error { return declare(ch, name, args) })
 		if err == nil {
@@ -397,7 +398,8 @@ func (q *queue) checkWork(args amqp.Table) {
 			q.n.work, wait)
 	} else {
 		q.addFinding(false, "the broker's consumer_timeout, 30m by default, cannot be read over AMQP: "+
-			"if a run takes longer, the host loses all messages that it has of this queue")
+			"if a run takes longer, the host loses all messages that it has of this queue; "+
+			"quorum queues that guesthand creates on RabbitMQ %s or newer allow %s", consumerWaitSince, consumerWait)
 	}
 	if n := number(args[argTTL]); n > 0 { // not an Info.Retention, because the message's age does not matter
 		q.addFinding(true, "queue %s drops messages that wait in it for %s (x-message-ttl); "+
