@@ -74,8 +74,8 @@ func (n *node) awaitQuorum(ctx context.Context, s *server.Server, log *slog.Logg
 		}
 		if !told && time.Since(began) > quorumQuiet {
 			told = true
-			log.Warn("waiting until more than half of the cluster's hosts are there", slog.String("self", n.self),
-				slog.Any("reached", reached(s)), slog.Any("peers", n.peers))
+			log.Warn("waiting until more than half of the cluster's hosts are there, or all of them if the cluster is new",
+				slog.String("self", n.self), slog.Any("reached", reached(s)), slog.Any("peers", n.peers))
 		}
 	}
 	if told {
