@@ -106,18 +106,19 @@ func inProcess(b *testing.B) *nats.Conn {
 // twoOfTrio runs two brokers of a cluster, and returns the settings for the third.
 func twoOfTrio(b *testing.B) string {
 	peers := trioPeers(b)
-	var opening sync.WaitGroup
+	var running sync.WaitGroup
 	for _, self := range peers[1:] {
 		o := embeddeddriver.Options{Dir: b.TempDir(), Peers: peers, Self: self, Secret: trioSecret}
-		opening.Go(func() {
+		running.Go(func() {
 			if d, err := embeddeddriver.Open(b.Context(), o); err != nil {
 				b.Error(err)
 			} else {
-				b.Cleanup(func() { d.Close(context.Background()) })
+				<-b.Context().Done()
+				d.Close(context.Background())
 			}
 		})
 	}
-	opening.Wait()
+	b.Cleanup(running.Wait)
 	b.Setenv("CLUSTER_KEY", trioSecret)
 	return strings.Replace(trioBroker(peers, 0), "file:cluster.key", "env:CLUSTER_KEY", 1) + "\n"
 }

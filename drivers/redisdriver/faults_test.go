@@ -131,6 +131,7 @@ func failover(t *testing.T) (primary, replica *redistest.Server, between *server
 func caughtUp(t *testing.T, primary *redis.Client) {
 	t.Helper()
 	eventually(t, "the replica follows", func() bool {
+		raw(t, primary, "incr", "caught-up") // newer servers wait only for the writes of this connection
 		n, ok := raw(t, primary, "wait", 1, 100).(int64)
 		return ok && n == 1
 	})

@@ -41,10 +41,10 @@ END $$`)
 	primary.Exec("CHECKPOINT") // commits wait for the standby only after the checkpointer has read the setting
 }
 
-// Promote makes a standby the primary. It confirms commits alone until another server follows it.
+// Promote tells a standby to become the primary. It then confirms commits alone until another server follows it.
 func (s *Server) Promote() {
 	s.t.Helper()
-	s.Exec("SELECT pg_promote()")
+	s.Exec("SELECT pg_promote(wait => false)") // a statement that waits can block the end of the recovery
 }
 
 // Freeze suspends the server's processes until they are killed. Its connections stay open, as those of a machine that
