@@ -43,7 +43,7 @@ func TestFailoverSoakPostgres(t *testing.T) {
 
 func TestFailoverSoakRedis(t *testing.T) {
 	s := newClusterSoak(t, "127.0.0.1")
-	g := redistest.StartGroup(t, 2*time.Second)
+	g := redistest.StartGroup(t, 5*time.Second) // replacing a primary that is only slow can lose messages
 	s.startHosts(fmt.Sprintf("driver = \"redis\"\nurl = \"redis://%s/0\"\nsentinels = [\"%s\"]",
 		redistest.GroupName, strings.Join(g.Addrs(), `", "`)))
 	// The primary's machine also has a Sentinel.
