@@ -25,7 +25,7 @@ limits = [{ running = 1, key = "header:Tenant" }, { running = 9 }]
 			r.install("puppet")
 			hosts := []*running{r.start(), r.start()}
 			first := hosts[0].send("puppet", "sleep 600000", "Tenant", "a")
-			hosttest.Eventually(t, patience, "a run", func() bool { return runs(hosts[0])+runs(hosts[1]) == 1 })
+			hosttest.Eventually(t, patience, "a run", func() bool { return runs(hosts[0]) == 1 })
 			var waits []string
 			for range 20 {
 				waits = append(waits, hosts[0].send("puppet", "0", "Tenant", "a"))
