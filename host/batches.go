@@ -26,6 +26,7 @@ type Selection struct {
 	Cause   string   `json:"cause,omitempty"` // the id of their cause
 	// Customer selects only the letters of one customer. It needs the configuration's key customer.
 	Customer string `json:"customer,omitempty"`
+	After    string `json:"after,omitempty"` // only letters after this entry
 	Limit    int    `json:"limit,omitempty"` // at most this many, the oldest first; 0: all
 }
 
@@ -155,7 +156,7 @@ func (o *Operations) choose(ctx context.Context, d drivers.DeadLetters, b *batch
 		return nil
 	}
 	groups := o.newGroups()
-	err := readDead(ctx, d, "", func(l drivers.DeadLetter) bool {
+	err := readDead(ctx, d, s.After, func(l drivers.DeadLetter) bool {
 		if s.Cause != "" && causes.Of(l) != s.Cause {
 			return true
 		}

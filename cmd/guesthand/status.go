@@ -59,7 +59,7 @@ func printProblems(w io.Writer, problems []host.Problem) error {
 		}
 		where := p.Job
 		if p.Queue != "" {
-			where = strings.TrimSpace(p.Job + " on " + p.Queue)
+			where = strings.TrimPrefix(p.Job+" on "+p.Queue, " on ")
 		}
 		if where != "" {
 			where += ": "

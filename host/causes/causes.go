@@ -36,6 +36,8 @@ type Cause struct {
 	Digest string `json:"digest"`
 	// Example is the id of the message that died last.
 	Example string `json:"example"`
+	// After is the entry before the first of the letters, so that a search for them can begin there.
+	After string `json:"after,omitempty"`
 	// Customers are the customers with the most letters. Others is how many more there are.
 	Customers []Customer `json:"customers"`
 	Others    int        `json:"other_customers"`
@@ -68,6 +70,7 @@ type Groups struct {
 	groups map[string]*group
 	rare   Cause // the letters of causes for which there was no room
 	count  int
+	last   string  // the entry that was added last
 	list   []Cause // what List returned, until the next Add
 }
 
@@ -87,8 +90,9 @@ func (g *Groups) Add(l drivers.DeadLetter) string {
 	reason := line(cmp.Or(l.Reason, l.Outcome))
 	c := g.group(l.Queue, l.Job, common(reason))
 	if c.Count == 0 {
-		c.reason = reason
+		c.reason, c.After = reason, g.last
 	}
+	g.last = l.Entry
 	c.varies = c.varies || c.reason != reason
 	g.count++
 	g.list = nil

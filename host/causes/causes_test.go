@@ -105,7 +105,9 @@ func TestManyCauses(t *testing.T) {
 		return strings.Map(func(r rune) rune { return r - '0' + 'a' }, fmt.Sprint(n))
 	}
 	for i := range 100_000 {
-		g.Add(letter("no " + word(i)))
+		l := letter("no " + word(i))
+		l.Entry = fmt.Sprint(i)
+		g.Add(l)
 		if i >= 99_000 {
 			g.Add(letter("frequent"))
 		}
@@ -117,7 +119,7 @@ func TestManyCauses(t *testing.T) {
 	if len(all) > 1001 || letters != g.Len() {
 		t.Errorf("%d causes with %d letters", len(all), letters)
 	}
-	if all[0].Text != "many other reasons" || all[1].ID != frequent || all[1].Count < 999 {
+	if all[0].Text != "many other reasons" || all[1].ID != frequent || all[1].Count != 1000 || all[1].After != "99000" {
 		t.Errorf("%+v, %+v", all[0], all[1])
 	}
 }

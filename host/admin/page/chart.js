@@ -23,7 +23,7 @@ function watchHistory(span, params, changed) {
     changed();
   }, minute);
   return () => {
-    if (at !== ended() || h.from !== begin() || h.failed) load();
+    if (at !== ended() || h.from !== begin() || h.failed || h.silent) load();
     return h;
   };
 }

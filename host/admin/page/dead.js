@@ -52,7 +52,8 @@ async function deadView(show, queue, params) {
   const chosen = new Set();
   let open = params.get('open'), rows = [], more = false, at = 0, asked = 0, problem = null;
 
-  const load = async (after = '') => (await api(`${base}?` + new URLSearchParams({limit: page, after, cause, customer}))).items;
+  const causeNow = () => cause && overview.problems.find((p) => p.id === cause);
+  const load = async (after = causeNow()?.after || '') => (await api(`${base}?` + new URLSearchParams({limit: page, after, cause, customer}))).items;
   const refresh = async () => {
     [at, asked] = [stands(queue).dead, Date.now()];
     [rows, problem] = await load().then((items) => [items, null], (err) => [[], err]);
@@ -74,10 +75,10 @@ async function deadView(show, queue, params) {
     num(d.attempt), cell(messageLink(d.id, queue)));
   const detail = (d) => el('tr', {key: 'open ' + d.entry, class: 'detail'}, el('td', {colspan: 6}, letter(d, () => { unfold(null); return refresh(); })));
   const bar = () => {
-    const known = overview.problems.find((p) => p.id === cause);
+    const known = causeNow();
     const total = !known ? rows.length : customer ? (known.customers.find((c) => c.name === customer) || {count: rows.length}).count : known.count;
     const [which, n, these] = chosen.size ? [`${count(chosen.size)} chosen`, chosen.size, {queue, entries: [...chosen]}]
-      : cause || customer ? [`these ${count(total)}`, total, {queue, cause, customer, limit: total}] : ['all', Math.max(at, rows.length), {queue}];
+      : cause || customer ? [`these ${count(total)}`, total, {queue, cause, customer, limit: total, after: known?.after}] : ['all', Math.max(at, rows.length), {queue}];
     return el('div', {key: 'bar', class: 'slot'},
       act(`Replay ${which}`, async () => {
         if (chosen.size || await sure(`Replay ${many(n, 'dead letter')} of ${queue}?`, 'They will run again, with all their attempts. Fix the cause of the failures first, or try one.', 'Replay')) await replayAll(these);

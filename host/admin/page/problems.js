@@ -79,7 +79,7 @@ function problemActions(p) {
   if (p.kind === 'paused') return act('Resume', () => resume(p.queue, p.job));
   if (p.kind === 'failing') return [link('See the failures', address('#/runs', {job: p.job, end: 'failed'})), steerJob(p.job)];
   if (p.kind !== 'dead') return p.count > 0 && link('List', address('#/waiting', {job: p.job}));
-  const these = {queue: p.queue, cause: p.id};
+  const these = {queue: p.queue, cause: p.id, after: p.after};
   return [link('See one', address('#/runs/' + q(p.example), {queue: p.queue})), link('List', lettersOf(p)),
     p.count > 1 && act('Try one', () => replayAll({...these, limit: 1}), 'strong'),
     act(`Replay ${count(p.count)}`, () => replayAll(these)),
