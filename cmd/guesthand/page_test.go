@@ -366,7 +366,8 @@ func TestPageOfAnIncident(t *testing.T) {
 	b.click("Drop 1,000")
 	b.sees("Drop 1,000 dead letters?")
 	do(b, chromedp.Click("#confirm-yes"))
-	b.click("Undo")
+	b.until("document.activeElement.innerText === 'Undo'")
+	do(b, chromedp.KeyEvent(kb.Enter))
 	b.sees("Drop of 1,000 dead letters undone")
 
 	b.sees("replaced by " + deploy(hosttest.Noop(t)))

@@ -136,13 +136,16 @@ func (a *attempt) count(err error) {
 	q.worker.settled.Add(1) // last, so that a reader of this number finds the rest counted
 }
 
-// noteFailure keeps the job's latest failure. Of runs that end at the same moment, it may count only one.
+// noteFailure keeps the job's latest failure.
 func (a *attempt) noteFailure() {
 	w := a.q.worker
 	f, _ := w.LastFailure(a.job)
 	if !a.decision.Failure && f.Retried == 0 {
 		return
 	}
+	w.failing.Lock()
+	defer w.failing.Unlock()
+	f, _ = w.LastFailure(a.job)
 	if a.decision.Failure {
 		f.Text, f.At = drivers.Abridge(a.errorText(), drivers.MaxErrorText), time.Now()
 	}

@@ -57,7 +57,8 @@ type Worker struct {
 	once     onceLog
 	lines    lineLog
 	settled  atomic.Int64
-	failures sync.Map // the most recent Failure by job
+	failing  sync.Mutex // held while failures is changed
+	failures sync.Map   // the most recent Failure by job
 }
 
 // Failure is how a run failed.

@@ -66,7 +66,7 @@ async function deadView(show, queue, params) {
 
   const unfold = (entry) => {
     open = entry;
-    history.replaceState(null, '', address('#/dead/' + q(queue), {cause, customer, open}));
+    if (location.hash.startsWith('#/dead/')) history.replaceState(null, '', address('#/dead/' + q(queue), {cause, customer, open}));
     draw();
   };
   const row = (d) => el('tr', {key: d.entry, class: open === d.entry ? 'open' : null},

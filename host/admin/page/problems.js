@@ -3,9 +3,10 @@
 // The host carries out a batch by itself. A drop can be undone for this time.
 const undoTime = '15s';
 
+let justStarted = null; // the next overview may be older than this batch
+
 async function startBatch(body) {
-  const b = await api('/v1/batches', 'POST', body);
-  if (!overview.batches.some((x) => x.id === b.id)) overview.batches.unshift(b);
+  justStarted = {batch: await api('/v1/batches', 'POST', body), on: overview.started};
   drawPending();
   if (tick) tick();
 }
@@ -16,6 +17,7 @@ const replayAll = (selection) => startBatch({verb: 'replay', ...selection});
 async function dropAll(selection, n) {
   if (n > 0 && await sure(`Drop ${many(n, 'dead letter')}?`, 'You can undo this for 15 seconds. Then their messages are deleted permanently.', 'Drop', 'danger')) {
     await startBatch({verb: 'drop', wait: undoTime, limit: n, ...selection});
+    $('pending').querySelector('button')?.focus(); // on Undo, which a keyboard could not reach in time
   }
 }
 
@@ -44,6 +46,8 @@ const save = (b) => b.verb === 'drop' && b.state === 'waiting' && b.worker === o
 
 // drawPending shows the batches that have not ended, in every view.
 function drawPending() {
+  if (justStarted?.on !== overview.started || overview.batches.some((b) => b.id === justStarted.batch.id)) justStarted = null;
+  else overview.batches.unshift(justStarted.batch);
   fill($('pending'), overview.batches.filter((b) => b.state === 'waiting' || b.state === 'running')
     .map((b) => el('p', {key: b.id, class: 'toast'}, el('span', {}, batchText(b)), stopButton(b), save(b))));
 }

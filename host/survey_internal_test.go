@@ -1,0 +1,36 @@
+package host
+
+import (
+	"encoding/json"
+	"testing"
+	"time"
+
+	"github.com/guesthand/guesthand/host/fleet"
+)
+
+// Problems and batches of a host with a wrong clock have the times of this host. A silent host is a problem.
+func TestSurveyOfWrongClocks(t *testing.T) {
+	now := time.Now()
+	for _, wrong := range []time.Duration{time.Hour, -time.Hour} {
+		there := now.Add(wrong)
+		text, err := json.Marshal(hostReport{Now: there, Batches: []Batch{{Begins: there}},
+			Problems: []Problem{problem(Broken, "", "orders", "broken", there)}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		r, err := reportOf(fleet.Answer{Value: text, Asked: now, Received: now})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var s survey
+		s.Items = []hostReport{r, {HostStatus: HostStatus{Worker: "web2", Silent: true}}}
+		if all := s.problems(); len(all) != 2 || !all[0].First.Equal(now) || all[1].Kind != HostAway {
+			t.Errorf("%s: %+v", wrong, all)
+		}
+		var o Overview
+		o.add(&r)
+		if !o.Batches[0].Begins.Equal(now) {
+			t.Errorf("%s: %+v", wrong, o.Batches)
+		}
+	}
+}
