@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"strings"
 	"testing"
 
 	sdk "github.com/guesthand/guesthand/abi/guest"
@@ -114,6 +115,27 @@ export default (message) => eval(message.text).catch((e) => e.name);`
 		}
 		if sent != tt.sent || string(r.Output) != tt.result {
 			t.Errorf("%s: sent %q, result %q, %+v", tt.code, sent, r.Output, r.End)
+		}
+	}
+}
+
+func TestScriptExplainsItself(t *testing.T) {
+	m := startedScript(t, "h.js", `class Own extends Error {}
+const own = () => { throw new Own("a"); }, deep = (n) => n && 1 + deep(n - 1);
+export default (message) => eval(message.text);`)
+	for _, tt := range []struct{ code, text, log string }{
+		{`own()`, "a at own (h.js:2)", ""},
+		{`deep(1800)`, "", ""},
+		{`deep(-1)`, "InternalError: stack overflow at deep (h.js:2)", ""},
+		{`void Promise.reject("lost")`, "", "nothing awaited has failed: lost"},
+		{`Promise.reject("caught").catch(() => void AbortSignal.timeout(1000))`, "", ""},
+		{`void fetch("https://a.example/")`, "", "not sent, because nothing awaited them: 1"},
+		{`console.log(new Map([[1, new Set([2])]]))`, "", "[[1,[2]]]"},
+	} {
+		r, log := logged(m, tt.code)
+		silent := tt.text == "" && tt.log == ""
+		if r.End.Text != tt.text || !strings.Contains(log, tt.log) || silent && log != "" || strings.Contains(log, "guesthand:") {
+			t.Errorf("%s: %+v, log %.500s", tt.code, r.End, log)
 		}
 	}
 }

@@ -73,6 +73,9 @@
     if (!(first instanceof Error) || plain.some((c) => first instanceof c)) return "";
     const frames = String(first.stack).split("\n").map((line) => /^ *at (.*:\d+\)?)$/.exec(line)?.[1])
       .filter((at) => at && !at.includes("guesthand:"));
+    const classes = []; // the stack begins in the constructors of the error's classes
+    for (let c = first.constructor; c?.prototype instanceof Error; c = Object.getPrototypeOf(c)) classes.push(c.name);
+    while (frames.length > 1 && classes.includes(frames[0].split(" ")[0])) frames.shift();
     const own = frames.find((at) => !at.includes("node_modules/")) || frames[0] || "";
     return own.replace(/^\w+_default /, "default "); // the name that a bundle gives to a default export
   }

@@ -250,7 +250,7 @@
   const mostRequests = 16; // that a run can have at the same time
   const queued = []; // exchanges that start when the script next waits, as in Node
   const open = new Map(); // exchanges by the host's id
-  let timers = []; // {id, at, call, every, quiet}
+  let timers = [];
   let timerId = 0;
   let used = false; // the lists above may not be empty
 
@@ -327,7 +327,7 @@
       open.delete(id);
       return;
     }
-    if (next.every) next.at = Date.now() + next.every;
+    if (next.repeats) next.refresh();
     else clear(next.id);
     try {
       next.call();
@@ -336,14 +336,41 @@
     }
   }
 
-  function addTimer(every, call, ms, args, quiet) {
-    const after = Math.max(every ? 1 : 0, Number(ms) || 0);
-    used = true;
-    timers.push({ id: ++timerId, at: Date.now() + after, call: () => call(...args), every: every && after, quiet });
-    return timerId;
+  // A timer has Node's methods, and can be used as a number like those of browsers.
+  class Timer {
+    id = ++timerId;
+    awaited = true; // if it is left at the end, that is probably a mistake
+    constructor(repeats, call, ms, args) {
+      this.repeats = repeats;
+      this.call = () => call(...args);
+      this.after = Math.max(repeats ? 1 : 0, Number(ms) || 0);
+      this.refresh();
+    }
+    refresh() {
+      if (this.at === undefined || !timers.includes(this)) timers.push(this);
+      this.at = Date.now() + this.after;
+      used = true;
+      return this;
+    }
+    ref() {
+      this.awaited = true;
+      return this;
+    }
+    unref() {
+      this.awaited = false;
+      return this;
+    }
+    hasRef() {
+      return this.awaited;
+    }
+    [Symbol.toPrimitive]() {
+      return this.id;
+    }
   }
-  const clear = (id) => {
-    timers = timers.filter((t) => t.id !== Number(id));
+
+  const clear = (timer) => {
+    const id = Number(timer);
+    timers = timers.filter((t) => t.id !== id);
   };
 
   shared.loop = {
@@ -354,8 +381,6 @@
       queued.length = 0;
       open.clear();
     },
-    // Adds a timer that nobody is expected to wait for.
-    limit: (call, ms) => addTimer(false, call, ms, [], true),
     // Lets the script continue with a timer or response. Returns false if there is none to wait for.
     tick() {
       if (timers.length || open.size || queued.length > 1) {
@@ -369,7 +394,7 @@
     // Reports what the handler has not waited for. The host does that for open requests.
     end() {
       if (queued.length) host.log(4, `requests that were not sent, because nothing awaited them: ${queued.length}`);
-      const left = timers.length && timers.filter((t) => !t.quiet).length;
+      const left = timers.length && timers.filter((t) => t.awaited).length;
       if (left) host.log(-4, `timers that ended with the message, because nothing awaited them: ${left}`);
     },
   };
@@ -379,9 +404,9 @@
     Headers,
     Request,
     Response,
-    setTimeout: (call, ms, ...args) => addTimer(false, call, ms, args),
-    setInterval: (call, ms, ...args) => addTimer(true, call, ms, args),
-    setImmediate: (call, ...args) => addTimer(false, call, 0, args),
+    setTimeout: (call, ms, ...args) => new Timer(false, call, ms, args),
+    setInterval: (call, ms, ...args) => new Timer(true, call, ms, args),
+    setImmediate: (call, ...args) => new Timer(false, call, 0, args),
     clearTimeout: clear,
     clearInterval: clear,
     clearImmediate: clear,

@@ -433,12 +433,19 @@ declare const crypto: {
 
 declare function structuredClone<T>(value: T): T;
 declare function queueMicrotask(call: () => void): void;
-declare function setTimeout<A extends any[]>(call: (...args: A) => void, ms?: number, ...args: A): number;
-declare function setInterval<A extends any[]>(call: (...args: A) => void, ms?: number, ...args: A): number;
-declare function setImmediate<A extends any[]>(call: (...args: A) => void, ...args: A): number;
-declare function clearTimeout(id: number | undefined): void;
-declare function clearInterval(id: number | undefined): void;
-declare function clearImmediate(id: number | undefined): void;
+interface Timer {
+  refresh(): this;
+  ref(): this;
+  unref(): this;
+  hasRef(): boolean;
+  [Symbol.toPrimitive](): number;
+}
+declare function setTimeout<A extends any[]>(call: (...args: A) => void, ms?: number, ...args: A): Timer;
+declare function setInterval<A extends any[]>(call: (...args: A) => void, ms?: number, ...args: A): Timer;
+declare function setImmediate<A extends any[]>(call: (...args: A) => void, ...args: A): Timer;
+declare function clearTimeout(timer: Timer | number | undefined): void;
+declare function clearInterval(timer: Timer | number | undefined): void;
+declare function clearImmediate(timer: Timer | number | undefined): void;
 declare const performance: { now(): number; readonly timeOrigin: number };
 declare const self: typeof globalThis;
 
@@ -455,6 +462,9 @@ declare const console: {
   group(...values: unknown[]): void;
   groupCollapsed(...values: unknown[]): void;
   groupEnd(): void;
+  table(value: unknown): void;
+  time(label?: string): void;
+  timeEnd(label?: string): void;
 };
 
 // ---- What packages for Node expect

@@ -105,12 +105,21 @@
     },
   };
 
+  const ownFrames = (stack) => String(stack).split("\n").filter((line) => !line.includes("(guesthand:")).join("\n");
+
+  // Replaces values that JSON would show as {}, or refuse.
+  function loggable(key, value) {
+    if (value instanceof Map || value instanceof Set || value instanceof Headers) return [...value];
+    if (value instanceof Error) return said(value);
+    return typeof value === "bigint" ? String(value) : value;
+  }
+
   function shown(value) {
     if (typeof value === "string") return value;
-    if (value instanceof Error) return `${said(value)}\n${value.stack}`.trimEnd();
+    if (value instanceof Error) return `${said(value)}\n${ownFrames(value.stack)}`.trimEnd();
     if (typeof value === "object" && value !== null) {
       try {
-        return JSON.stringify(value);
+        return JSON.stringify(value, loggable);
       } catch (e) { // the value contains itself
       }
     }
@@ -130,6 +139,7 @@
   }
   const logger = (level) => (...values) => host.log(level, line(values));
   const log = { debug: logger(-4), info: logger(0), warn: logger(4), error: logger(8) };
+  const stopwatches = new Map(); // the times of console.time, by label
 
   shared.install({
     guesthand: Object.freeze({
@@ -158,13 +168,19 @@
     console: {
       ...log, log: log.info, dir: log.info, trace: (...values) => log.info(new Error(line(values))),
       assert(condition, ...values) { if (!condition) log.error("Assertion failed:", ...values); },
-      group: log.info, groupCollapsed: log.info, groupEnd() {},
+      group: log.info, groupCollapsed: log.info, groupEnd() {}, table: log.info,
+      time(label = "default") { stopwatches.set(label, host.now()); },
+      timeEnd(label = "default") {
+        if (stopwatches.has(label)) log.info(`${label}: ${(host.now() - stopwatches.get(label)).toFixed(3)}ms`);
+        stopwatches.delete(label);
+      },
     },
   });
 
   let outcome; // of the run, undefined while it is running
   let message; // of the run
   let pending = false; // true until the handler's promise is settled
+  let uncaught; // the errors of rejected promises that nothing waits for, by promise
 
   function failed(e) {
     const mark = chain(e).find((e) => e instanceof Outcome);
@@ -211,8 +227,16 @@
       }
     },
     outcome() {
-      if (outcome !== undefined) loop.end();
+      if (outcome === undefined) return undefined;
+      loop.end();
+      uncaught?.forEach((e) => log.warn("a promise that nothing awaited has failed:", e));
+      uncaught?.clear();
       return outcome;
+    },
+    track(promise, e, handled) {
+      uncaught ??= new Map();
+      if (handled) uncaught.delete(promise);
+      else if (uncaught.size < 100) uncaught.set(promise, e);
     },
     unfinished: () => pending,
     tick() {

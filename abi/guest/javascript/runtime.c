@@ -349,6 +349,13 @@ static _Noreturn void die_of_exception(void) {
 	die(s, len);
 }
 
+/* QuickJS calls this when it rejects a promise that nothing waits for, and again if something does later. */
+static void track_rejection(JSContext *c, JSValueConst promise, JSValueConst reason, BOOL handled, void *opaque) {
+	if (!started) return;
+	JSValue v = call_entry("track", 3, (JSValueConst[]){promise, reason, JS_NewBool(ctx, handled)});
+	if (JS_IsException(v)) JS_FreeValue(ctx, JS_GetException(ctx)); /* out of stack or memory: only a warning is lost */
+}
+
 static void run_jobs(void) {
 	JSContext *c;
 	int n;
@@ -456,7 +463,7 @@ __attribute__((constructor)) static void start(void) {
 	rt = JS_NewRuntime2(&memory, NULL);
 	/* The stack has 1 MiB. This limit is reached before the host's limit for nested calls, so a script
 	 * with an endless recursion gets an exception with its line. */
-	JS_SetMaxStackSize(rt, 256 << 10);
+	JS_SetMaxStackSize(rt, 560 << 10);
 	ctx = JS_NewContextRaw(rt);
 	JS_AddIntrinsicBaseObjects(ctx);
 	JS_AddIntrinsicDate(ctx);
@@ -471,6 +478,7 @@ __attribute__((constructor)) static void start(void) {
 	JS_AddIntrinsicPromise(ctx);
 	JS_AddIntrinsicWeakRef(ctx);
 	load_sdk();
+	JS_SetHostPromiseRejectionTracker(rt, track_rejection, NULL);
 	load_script();
 	if (!settle_memory()) die_of_exception();
 	waiting_at_start = waiting();

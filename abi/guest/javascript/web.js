@@ -97,10 +97,10 @@
     }
     static timeout(ms) {
       const signal = new AbortSignal();
-      shared.loop.limit(
+      setTimeout(
         () => abort(signal, new DOMException("The operation was aborted due to timeout", "TimeoutError")),
         ms,
-      );
+      ).unref();
       return signal;
     }
     static any(signals) {
