@@ -2,6 +2,7 @@ package engine
 
 import (
 	"bytes"
+	"fmt"
 	"log/slog"
 	"path"
 	"strings"
@@ -12,6 +13,8 @@ const (
 	recentSize = 2 << 10
 	// recentLine is how much of one line is kept, in bytes.
 	recentLine = 400
+	// recentStack is how much of a record with several lines is kept, in bytes. Scripts log their stacks like that.
+	recentStack = 1400
 	// traceSize is how much of Go's stack traces is read, in bytes. The goroutine that crashed comes first.
 	traceSize = 16 << 10
 	// maxFrames is how many calls of a stack are kept with a failed run.
@@ -47,7 +50,14 @@ func (r *recentLines) add(level slog.Level, text []byte, attrs []slog.Attr) {
 	}
 	r.text = append(r.text, level.String()...)
 	r.text = append(r.text, ' ')
-	r.text = append(r.text, text[:min(len(text), recentLine)]...)
+	switch first := text[:min(len(text), recentLine)]; {
+	case !bytes.ContainsRune(first, '\n'):
+		r.text = append(r.text, first...)
+	case len(text) <= recentStack:
+		r.text = append(r.text, text...)
+	default: // the innermost call is the first in JavaScript, and the last in Python
+		r.text = fmt.Appendf(r.text, "%s ... %s", text[:recentStack/2], text[len(text)-recentStack/2:])
+	}
 	for _, a := range attrs {
 		value := a.Value.String()
 		r.text = append(append(append(r.text, ' '), a.Key...), '=')

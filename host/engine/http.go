@@ -128,7 +128,8 @@ func (c *Call) logExchange(x *exchange) error {
 	if x.err != nil {
 		return c.httpFailed(x.request, x.err)
 	}
-	if c.logger().Enabled(context.Background(), slog.LevelDebug) {
+	// If the run fails, its log shows which server refused.
+	if x.response.Status >= http.StatusBadRequest || c.logger().Enabled(context.Background(), slog.LevelDebug) {
 		c.log(slog.LevelDebug, []byte("HTTP response"),
 			slog.String("method", x.request.Method), slog.String("host", hostOf(x.request.URL)),
 			slog.Int("status", x.response.Status), slog.Duration(logkey.Duration, x.took))

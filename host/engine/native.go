@@ -3,6 +3,7 @@ package engine
 import (
 	"encoding/hex"
 	"io"
+	"log/slog"
 	"strconv"
 	"strings"
 	"time"
@@ -144,9 +145,16 @@ func (c *Call) handlerAttribute(name []byte) (value string, ok, known bool) {
 		section, ok := m.sections[string(rest)]
 		return string(section), ok, true
 	}
-	if rest, is := cutPrefix(name, "secret."); is && !c.run.starting {
+	if rest, is := cutPrefix(name, "secret."); is {
 		value, ok = m.cfg.Secrets[string(rest)]
-		return value, ok, true
+		if !c.run.starting {
+			return value, ok, true
+		}
+		if ok { // to the guest, the secret only seems to be missing
+			c.log(slog.LevelWarn, []byte("a module cannot read secrets while it starts; read this one in the handler"),
+				slog.String("name", string(rest)))
+		}
+		return "", false, false
 	}
 	if c.run.starting {
 		value, ok = c.startAttribute(string(name))

@@ -129,7 +129,9 @@ func TestWhileStarting(t *testing.T) {
 	if r.StateWritten || r.End.Text != "" {
 		t.Errorf("a start left something behind: %+v", r)
 	}
-	if got := log.take(); len(got) != 1 || got[0].Message != "id" || got[0].Level != slog.LevelWarn {
+	got := log.take()
+	if len(got) != 2 || got[0].Message != "id" || got[0].Level != slog.LevelWarn ||
+		!strings.Contains(got[1].Message, "cannot read secrets while it starts") {
 		t.Errorf("log: %v", got)
 	}
 }

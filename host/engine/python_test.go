@@ -56,6 +56,11 @@ async def late(m):
     try:
         async with asyncio.timeout(0.01): await guesthand.fetch_async("https://example.com/first")
     except TimeoutError: return "late"
+def slow(m): urllib.request.urlopen("https://example.com/first", timeout=0.01)
+async def slower(m): await guesthand.fetch_async("https://example.com/first", timeout=0.01)
+def patient(m): return guesthand.fetch("https://example.com/ok", timeout=60).text
+def ping(m, n=40): pong(m, n - 1) if n else 1 / 0
+def pong(m, n): ping(m, n)
 async def group(m):
     async with asyncio.TaskGroup() as tasks: tasks.create_task(pause())
 async def pause(): raise guesthand.Pause("closed", 60)
@@ -83,6 +88,9 @@ func TestPythonScript(t *testing.T) {
 		{"again", "success", "", "405"}, // the server accepts only GET
 		{"refused", "retry", "HTTPError: HTTP Error 404: Not Found at refused (h.py:", ""},
 		{"down", "retry", "ConnectionError: GET https://down.example/: not available at down (h.py:", ""},
+		{"slow", "retry", "TimeoutError: GET https://example.com/first: timed out", ""},
+		{"slower", "retry", "GET https://example.com/first: timed out", ""},
+		{"patient", "success", "", "body"},
 		{"never", "retry", "RuntimeError: the handler waits for something that never happens", ""},
 		{"group", "pause", "closed", ""},
 		{"nested", "retry", "AttributeError: 'Message' object has no attribute 'nothing' at nested (h.py:", ""},
@@ -95,6 +103,12 @@ func TestPythonScript(t *testing.T) {
 		if r.End.Word() != tt.outcome || !strings.HasPrefix(r.End.Text, tt.text) || string(r.Output) != tt.result {
 			t.Errorf("%s: %s, error %q, result %q", tt.function, r.End.Word(), r.End.Text, r.Output)
 		}
+	}
+	if log := run(m, "ping").Log; !strings.HasSuffix(log, "ZeroDivisionError: division by zero") {
+		t.Errorf("the end of a long traceback is missing:\n%s", log)
+	}
+	if log := run(m, "refused").Log; !strings.Contains(log, "host=example.com status=404") {
+		t.Errorf("the log does not name the server that refused:\n%s", log)
 	}
 	// Each message gets its own random numbers, although all instances are copies of one image.
 	a, b := strings.Fields(string(run(m, "numbers").Output)), strings.Fields(string(run(m, "numbers").Output))

@@ -190,7 +190,7 @@ func (c *Call) failed(inst *instance, err error, stopped abi.Cause) abi.End {
 		}
 		// The guest's own text says more than the kind of trap.
 		if text, crashed := c.guestText(); text != "" {
-			if (crashed || c.run.errorText != "") && strings.HasPrefix(end.Text, "trap: unreachable") {
+			if (crashed || c.run.errorText != "" || c.run.starting) && strings.HasPrefix(end.Text, "trap: unreachable") {
 				return withText(end, c.explained(text)) // how languages end a program that crashed
 			}
 			return withText(end, c.explained(text)+" ("+end.Text+")")

@@ -59,10 +59,12 @@ class Socket:
         if any(name.lower() == "transfer-encoding" for name in headers):
             body = joined(body)
         name, port = self.address[:2]
+        name = f"[{name}]" if ":" in name else name
         port = "" if port == {"http": 80, "https": 443}[self.scheme] else f":{port}"
         headers = {name: value for name, value in headers.items() if name.lower() not in left_out}
         try:
-            response = fetch(f"{self.scheme}://{name}{port}{path}", method=method, headers=headers, body=body)
+            response = fetch(f"{self.scheme}://{name}{port}{path}", method=method, headers=headers, body=body,
+                             timeout=self.timeout or None)
         except HostError as e:
             if e.code in errors:  # packages expect these, and often try again
                 raise errors[e.code](str(e)) from None

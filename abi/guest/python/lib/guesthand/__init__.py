@@ -146,7 +146,7 @@ def config(name: str) -> str | None:
 
 
 def secret(name: str) -> str | None:
-    """Returns a secret from the handler's configuration."""
+    """Returns a secret from the handler's configuration. At the top level of the script it returns None."""
     return attribute("secret." + name)
 
 
@@ -329,23 +329,30 @@ def _request(url: str, method: str, headers: Mapping[str, str] | None, body: Dat
 
 
 def fetch(url: str, *, method: str = "GET", headers: Mapping[str, str] | None = None, body: Data = b"",
-          json: Any = None) -> Response:
-    """Makes an HTTP request and waits for the response. `json` is a value to send as JSON instead of a body."""
+          json: Any = None, timeout: Seconds | None = None) -> Response:
+    """Makes an HTTP request and waits for the response. `json` is a value to send as JSON instead of a body. After
+    `timeout`, it raises a HostError "timed out"."""
     request = _request(url, method, headers, body, json)
+    if timeout is not None and not _host.wait(min(2**31 - 1, _ms(timeout)), [request]):
+        _host.cancel(request)
+        raise HostError(f"{method} {url}", -6)
     return Response(_check(f"{method} {url}", _host.http_wait(request)))
 
 
 async def fetch_async(url: str, *, method: str = "GET", headers: Mapping[str, str] | None = None, body: Data = b"",
-                      json: Any = None) -> Response:
+                      json: Any = None, timeout: Seconds | None = None) -> Response:
     """Like fetch, but other tasks continue while it waits. The host sends up to 16 requests at the same time:
 
         pages = await asyncio.gather(*map(guesthand.fetch_async, urls))
     """
-    from asyncio import get_running_loop
+    from asyncio import TimeoutError, get_running_loop, wait_for
     loop: Any = get_running_loop()
     async with loop.requests:
         request = _request(url, method, headers, body, json)
-        await loop.response(request)
+        try:
+            await wait_for(loop.response(request), None if timeout is None else max(1, _ms(timeout)) / 1000)
+        except TimeoutError:
+            raise HostError(f"{method} {url}", -6) from None
         return Response(_check(f"{method} {url}", _host.http_wait(request)))
 
 
