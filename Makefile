@@ -14,7 +14,7 @@ WASI        := GOOS=wasip1 GOARCH=wasm
 # The folders with sources for WASI, testdata included, which ./... leaves out.
 WASI_DIRS = $(shell git ls-files -co --exclude-standard '*.go' | xargs grep -l '^//go:build wasip1' | xargs -r -n1 dirname | sort -u | sed 's,^,./,')
 
-.PHONY: help run build plugins guests test test-long test-page race check cover bench soak soak-fleet soak-cluster soak-failover release clean
+.PHONY: help run build plugins guests test test-long test-page test-npm race check cover bench soak soak-fleet soak-cluster soak-failover release clean
 .PHONY: check-format check-vet check-wasi check-static check-tidy check-build check-guests check-tree
 
 help: ## list the targets
@@ -43,6 +43,11 @@ test-page: ## check the dashboard with axe-core from npm: in three widths, light
 	@dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; eval "$$(.make/brokers)"; \
 		npm install --silent --no-audit --no-fund --prefix "$$dir" axe-core@4; \
 		GUESTHAND_TEST_AXE=$$dir/node_modules/axe-core/axe.min.js go test -count=1 -run '^TestPageOfBadInput$$' -v ./cmd/guesthand
+
+test-npm: ## install popular packages from npm, and compare their results in a handler with those in Node
+	@dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; cp cmd/guesthand/testdata/javascript/npm/package.json "$$dir"; \
+	npm install --prefix "$$dir" --ignore-scripts --no-audit --no-fund --loglevel=error; \
+	GUESTHAND_NPM=$$dir go test -count=1 -timeout 0 -run '^TestPopularPackages$$' -v ./cmd/guesthand
 
 race: ## run all tests under the race detector (needs a C compiler)
 	@command -v "$$(go env CC)" >/dev/null || { echo "make race: the race detector needs cgo, and there is no C compiler ($$(go env CC)) here" >&2; exit 1; }

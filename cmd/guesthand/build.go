@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -16,12 +17,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/guesthand/guesthand/cmd/guesthand/bundle"
+	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/plugindir"
 )
 
 func newBuild(g *globals) *cobra.Command {
 	var out string
-	var noStart bool
+	var noStart, node bool
 	c := &cobra.Command{
 		Use: "build handler.py -o handler.wasm", Short: "Build a module from a Python, JavaScript or TypeScript handler",
 		Args: cobra.ExactArgs(1),
@@ -33,12 +36,13 @@ func newBuild(g *globals) *cobra.Command {
 			if out == "" {
 				out = strings.TrimSuffix(args[0], filepath.Ext(args[0])) + ".wasm"
 			}
-			return g.build(c, args[0], out, !noStart)
+			return g.build(c, args[0], out, !noStart, node)
 		},
 	}
 	c.Flags().StringVarP(&out, "output", "o", "", "the `FILE` to write (default the script's name with .wasm)")
 	c.Flags().BoolVar(&noStart, "no-start", false, "do not start the module, for scripts whose top level needs "+
-		"their configuration")
+		"a configuration that is not here")
+	c.Flags().BoolVar(&node, "node", false, "use the version for Node of npm packages that also have one for browsers")
 	return c
 }
 
@@ -49,7 +53,7 @@ type built struct {
 	Digest string `json:"digest"`
 }
 
-func (g *globals) build(c *cobra.Command, file, out string, start bool) error {
+func (g *globals) build(c *cobra.Command, file, out string, start, node bool) error {
 	if filepath.Ext(file) != ".py" && !slices.Contains(bundle.Extensions, filepath.Ext(file)) {
 		return fail(exitUsage, "for other languages, use their compilers; see docs/handlers.md",
 			fmt.Errorf("%s is not a .js, .ts or .py file", file))
@@ -57,18 +61,20 @@ func (g *globals) build(c *cobra.Command, file, out string, start bool) error {
 	if _, err := os.Stat(file); err != nil {
 		return fail(exitUsage, "", err)
 	}
-	e, err := engine.New(engine.Options{CacheDir: g.cacheDir(nil), Logger: slog.New(slog.DiscardHandler), Compiler: compilerProcess})
+	log := slog.New(plainLog{w: os.Stderr, level: slog.LevelWarn})
+	e, err := engine.New(engine.Options{CacheDir: g.cacheDir(nil), Logger: log, Compiler: compilerProcess})
 	if err != nil {
 		return err
 	}
 	defer e.Close(c.Context())
-	wasm, err := scriptModule(c.Context(), e, file)
+	wasm, err := scriptModule(c.Context(), e, file, node)
 	if err != nil {
 		return fail(exitNotFine, "", err)
 	}
 	if start {
-		if err := startOnce(c.Context(), e, wasm); err != nil {
-			return fail(exitNotFine, missingPackage(err), fmt.Errorf("%s: %w", file, err))
+		cfg, hint := g.startConfig(out)
+		if err := startOnce(c.Context(), e, wasm, cfg); err != nil {
+			return fail(exitNotFine, cmp.Or(missingPackage(err), hint), fmt.Errorf("%s: %w", file, err))
 		}
 	}
 	if err := replaceFile(out, wasm); err != nil {
@@ -79,17 +85,35 @@ func (g *globals) build(c *cobra.Command, file, out string, start bool) error {
 }
 
 // scriptModule returns a module with a script, what it imports, and the runtime of its language.
-func scriptModule(ctx context.Context, e *engine.Engine, file string) ([]byte, error) {
+func scriptModule(ctx context.Context, e *engine.Engine, file string, node bool) ([]byte, error) {
 	if filepath.Ext(file) == ".py" {
 		return buildPython(ctx, e, file)
 	}
-	script, err := bundle.Script(file)
+	script, err := bundle.Script(file, node)
 	return script.Module(), err
 }
 
+// startConfig returns the settings that a host would start the module with. Most scripts need none, and a build
+// machine often lacks the host's secrets. So if the configuration cannot be read, only the hint says so.
+func (g *globals) startConfig(module string) (cfg engine.Config, hint string) {
+	job := strings.TrimSuffix(filepath.Base(module), ".wasm")
+	c, err := g.loadIfThere()
+	if err == nil && c == nil {
+		err = config.ErrNoFile
+	}
+	if err != nil {
+		hint = "if the script needs its configuration to start, use --no-start (" + firstLine(err.Error()) + ")"
+	}
+	h, err := invokedHandler(c, invokeFlags{job: job}, module)
+	if err != nil {
+		return engine.Config{Job: job}, "the script started without its settings: " + firstLine(err.Error())
+	}
+	return plugindir.EngineConfig(h), hint
+}
+
 // startOnce runs the top level of the script.
-func startOnce(ctx context.Context, e *engine.Engine, wasm []byte) error {
-	m, err := e.Load(ctx, wasm, engine.Config{Job: "build"})
+func startOnce(ctx context.Context, e *engine.Engine, wasm []byte, cfg engine.Config) error {
+	m, err := e.Load(ctx, wasm, cfg)
 	if err != nil {
 		return err
 	}

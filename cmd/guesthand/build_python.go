@@ -202,6 +202,9 @@ func (b *pythonBuild) compile(m *guest.PythonModule) error {
 }
 
 func (b *pythonBuild) runCompiler(name string, file []byte) ([]byte, error) {
+	if err := b.compiler.Start(b.ctx); err != nil { // only the first call starts an interpreter
+		return nil, err
+	}
 	r := b.compiler.Run(&engine.Call{Input: engine.Input{Payload: file}})
 	switch {
 	case r.End.Cause != abi.Returned:

@@ -38,7 +38,7 @@ func TestBuildAndRun(t *testing.T) {
 		{"thrown late", `export default async () => { await null; throw guesthand.permanent("late"); }`, "permanent", "late", ""},
 		{"thrown in a timer", `export default () => new Promise(() => setTimeout(() => { throw new Error("tick"); }, 1))`, "retry", "tick at <anonymous> (h.js:1)", ""},
 		{"thrown text", `export default () => { throw "oops"; }`, "retry", "oops", ""},
-		{"a line", "export default function () {\n  const a = undefined;\n  return a.b;\n}", "retry", "TypeError: cannot read property 'b' of undefined at default (h.js:3)", ""},
+		{"a line", "export default function () {\n  const a = undefined;\n  return a.b;\n}", "retry", "TypeError: cannot read property 'b' of undefined at default (h.js:3)\n", ""},
 		{"deep", `const f = (n) => 1 + f(n + 1); export default () => f(0)`, "retry", "InternalError: stack overflow at f (h.js:1)", ""},
 		{"circular causes", `export default () => { const e = new Error("a"); e.cause = e; throw e; }`, "retry", "a: a: ", ""},
 		{"ties", `export default () => [2.5, -2.5, 1.5].map((n) => n.toFixed()).concat((0.125).toFixed(2), (1.005).toFixed(2), (1e21).toFixed(2)).join()`,
@@ -82,6 +82,12 @@ func TestBuildRefuses(t *testing.T) {
 	}
 	s.write("h.js", `if (!guesthand.config("url")) throw new Error("no url"); export default () => {}`)
 	s.must("build", "h.js", "--no-start")
+	s.write("config.toml", quiet+"[handlers.h]\nconfig = { url = 'a' }\nsecrets = { KEY = 'env:MISTAKES_TOKEN' }\n")
+	s.must("build", "h.js")
+	s.write("h.js", `const key = process.env.KEY; export default () => key`)
+	if _, talk, _ := s.do("build", "h.js"); !strings.Contains(talk, "read this one in the handler name=KEY") {
+		t.Errorf("a secret at the top level: %s", talk)
+	}
 	if left, _ := filepath.Glob(filepath.Join(s.dir, ".guesthand-*")); left != nil {
 		t.Errorf("left behind: %v", left)
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host"
+	"github.com/guesthand/guesthand/host/causes"
 )
 
 // deadPage is the number of dead letters in one answer. They may be large.
@@ -101,7 +102,7 @@ func newDeadList(g *globals) *cobra.Command {
 				var failed error
 				err := table(c.OutOrStdout(), "DIED JOB ATTEMPT REASON ID ENTRY", func(add func(...any)) {
 					failed = each(func(l drivers.DeadLetter) error {
-						add(clock(l.Died), orDash(l.Job), l.LastAttempt(), firstLine(l.Reason), l.ID, l.Entry)
+						add(clock(l.Died), orDash(l.Job), l.LastAttempt(), printable(causes.First(l.Reason)), l.ID, l.Entry)
 						return nil
 					})
 				})

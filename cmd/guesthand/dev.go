@@ -16,6 +16,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/ledger"
 )
 
@@ -28,11 +29,14 @@ func newDev(g *globals) *cobra.Command {
 		Use: "dev [DIR]", Short: "Build and test a handler whenever its files change", Args: cobra.MaximumNArgs(1),
 		Long: "Run build.sh of a project, then its sample messages like `guesthand test`, and again whenever a file\n" +
 			"changes. With --deploy, each version that passes goes to the running host, and the command also prints the\n" +
-			"job's runs there. Secrets can be in .env, as NAME=VALUE lines.",
+			"job's runs there, with the logs of those that fail. Secrets can be in .env, as NAME=VALUE lines.",
 		Example: "  guesthand dev hello\n  guesthand dev hello --deploy",
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := g.enter(append(args, ".")[0]); err != nil {
 				return fail(exitUsage, "", err)
+			}
+			if _, err := os.Stat("build.sh"); err != nil {
+				return fail(exitUsage, "name the folder of a project; guesthand new creates one", err)
 			}
 			return (&devLoop{g: g, out: c.OutOrStdout(), deploy: deploy}).run(c.Context(), once)
 		},
@@ -63,7 +67,7 @@ type devLoop struct {
 // run repeats the round whenever a file changes, until ctx ends.
 func (d *devLoop) run(ctx context.Context, once bool) error {
 	for {
-		before, err := sources()
+		before, err := d.sources()
 		if err != nil {
 			return err
 		}
@@ -73,13 +77,16 @@ func (d *devLoop) run(ctx context.Context, once bool) error {
 		}
 		if err != nil && err.Error() != "" {
 			fmt.Fprintf(os.Stderr, "guesthand: %s\n", printableLines(err.Error()))
+			if _, hint := classify(err); hint != "" {
+				fmt.Fprintf(os.Stderr, "hint: %s\n", printable(hint))
+			}
 		}
 		fmt.Fprintln(os.Stderr, "waiting for changes")
 		for now := before; slices.Equal(now, before); {
 			if !sleepFor(ctx, devTick) {
 				return nil
 			}
-			if now, err = sources(); err != nil {
+			if now, err = d.sources(); err != nil {
 				return err
 			}
 		}
@@ -124,6 +131,7 @@ func (d *devLoop) serve(ctx context.Context, module string) error {
 		return err
 	}
 	g := d.g.inProject()
+	runs := ledger.Filter{Job: job, Since: time.Now(), Limit: followPage}
 	s, err := g.deploy(ctx, job, b, time.Minute)
 	if err != nil {
 		return err
@@ -140,7 +148,7 @@ func (d *devLoop) serve(ctx context.Context, module string) error {
 	go func() {
 		defer d.follows.Store(false) // the host may have stopped; the next version finds it again
 		defer done()
-		if err := g.follow(ctx, d.out, host, ledger.Filter{Job: job, Since: time.Now(), Limit: followPage}); err != nil {
+		if err := g.follow(ctx, d.out, host, runs, !g.json); err != nil {
 			fmt.Fprintf(os.Stderr, "guesthand: the runs of %s are no longer shown: %s\n", job, printable(err.Error()))
 		}
 	}()
@@ -165,9 +173,19 @@ func newestModule() (newest string, err error) {
 	return newest, nil
 }
 
-// sources lists the project's files with their sizes and times. It leaves out modules, hidden files, and what
-// .gitignore names, because builds write such files.
-func sources() (list []string, err error) {
+// sources lists the project's files, the configuration and the secrets, with their sizes and times. It leaves out
+// modules, other hidden files, and what .gitignore names, because builds write such files.
+func (d *devLoop) sources() (list []string, err error) {
+	add := func(path string) {
+		if info, err := os.Stat(path); err == nil && !info.IsDir() {
+			list = append(list, fmt.Sprintf("%s %d %d", path, info.Size(), info.ModTime().UnixNano()))
+		}
+	}
+	add(config.DotEnv)
+	if file, err := config.Find(d.g.inProject().config); err == nil {
+		add(file)
+		add(filepath.Join(filepath.Dir(file), config.DotEnv))
+	}
 	ignored := []string{".?*", "*.wasm"}
 	if b, err := os.ReadFile(".gitignore"); err == nil {
 		for line := range strings.Lines(string(b)) {
@@ -189,9 +207,7 @@ func sources() (list []string, err error) {
 				return nil
 			}
 		}
-		if info, err := e.Info(); err == nil && !e.IsDir() {
-			list = append(list, fmt.Sprintf("%s %d %d", path, info.Size(), info.ModTime().UnixNano()))
-		}
+		add(path)
 		return nil
 	})
 	return list, err

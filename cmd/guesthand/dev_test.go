@@ -27,6 +27,7 @@ func (s *site) handlerProject() {
 	s.write("hello/payloads/other.txt", "10 30000")
 	s.write("hello/payloads/expected.json", `{
 		"good.txt": {"outcome": "success", "result": "attempt 1"},
+		"other.txt": {"outcome": "retry-after"},
 		"bad.txt": {"outcome": "permanent", "error": "customer"}}`)
 }
 
@@ -48,7 +49,12 @@ func TestExpectedOutcomes(t *testing.T) {
 		want     string
 	}{
 		{`{"good.txt": {"outcome": "retry"}}`, exitNotFine, "FAIL  good.txt: success, attempt 1\n      want outcome retry"},
-		{`{"good.txt": {"result": "attempt 2"}}`, exitNotFine, `want result "attempt 2"`},
+		{`{"good.txt": {"result": "attempt 2"}}`, exitNotFine, "want result `attempt 2`, not `attempt 1`"},
+		{`{}`, exitNotFine, "want outcome success, or another one in expected.json"},
+		{`{"good.txt": {"http": [{"url": "/a"}]}}`, exitNotFine, "want a request /a"},
+		{`{"good.txt": {"http": [{"status": -2}]}}`, exitUsage, "good.txt: the status -2 is not between"},
+		{`{"good.txt": {"outcome": "ok"}}`, exitUsage, `good.txt: the outcome "ok" is not one of success, `},
+		{"{\n,}", exitUsage, "expected.json:2: invalid character"},
 		{`{"bad.txt": {"error": "money"}}`, exitNotFine, `want an error with "money"`},
 		{`{"gone.txt": {}}`, exitUsage, "names gone.txt, which does not exist"},
 		{`{"good.txt": {"outcme": ""}}`, exitUsage, `unknown field "outcme"`},
@@ -83,6 +89,8 @@ func TestDevDeploys(t *testing.T) {
 	if n := dev.count("hello serves "); n != 1 {
 		t.Errorf("deployed %d times", n)
 	}
+	s.write("hello/.env", "KEY=new")
+	dev.waitForCount("waiting for changes", 3)
 }
 
 // invoke in a project uses the configuration beside it, and the secrets in .env.

@@ -12,10 +12,10 @@ import (
 )
 
 // result builds a script, runs it and returns its result.
-func (s *site) result(t *testing.T, name, script string) string {
+func (s *site) result(t *testing.T, name, script string, flags ...string) string {
 	t.Helper()
 	s.write(name, script)
-	s.must("build", name, "-o", "script.wasm")
+	s.must(append([]string{"build", name, "-o", "script.wasm"}, flags...)...)
 	out, talk, _ := s.do("invoke", "script.wasm", "--json", "--job", "script")
 	got := lines[invocation](t, out)
 	if len(got) != 1 || got[0].Outcome != "success" {

@@ -22,7 +22,7 @@ var languages = []language{
 		needs: "Go 1.24 or later"},
 	{name: "rust", title: "Rust", commands: true, source: "handler.rs", ignore: "target/\n",
 		sdk: "guesthand.rs", embedded: "rust/guesthand.rs", sdkIs: vendored,
-		needs: "Rust 1.63 or later with its target for WASI: `rustup target add wasm32-wasip1` (Debian: `apt-get install rustc libstd-rust-dev-wasm32`, with `RUSTC=/usr/bin/rustc` if rustup is installed too)"},
+		needs: "Rust 1.63 or later with its target for WASI: `rustup target add wasm32-wasip1` (Debian: `apt-get install rustc libstd-rust-dev-wasm32`)"},
 	{name: "c", title: "C", commands: true, source: "handler.c",
 		sdk: "guesthand.h", embedded: "c/guesthand.h", sdkIs: vendored,
 		needs: "clang 14 or later with a C library for WASI: wasi-sdk, `CC=/opt/wasi-sdk/bin/clang` (Debian: `apt-get install clang lld wasi-libc libclang-rt-dev-wasm32`; for a numbered version, `CC=clang-19` and `libclang-rt-19-dev-wasm32`)"},

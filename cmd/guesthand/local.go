@@ -1,15 +1,12 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"log/slog"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -24,6 +21,7 @@ import (
 type localModule struct {
 	*engine.Module
 	handler config.Handler
+	http    *localHTTP
 	close   func()
 }
 
@@ -39,6 +37,8 @@ func (g *globals) openModule(ctx context.Context, file string, c *config.Config,
 		return nil, err
 	}
 	granted, closeHTTP := plugindir.WithHTTP(plugindir.EngineConfig(handler), handler, nil)
+	web := &localHTTP{client: granted.HTTP, log: log}
+	granted.HTTP = web
 	closeAll := func() {
 		closeHTTP()
 		if err := e.Close(context.WithoutCancel(ctx)); err != nil {
@@ -54,7 +54,7 @@ func (g *globals) openModule(ctx context.Context, file string, c *config.Config,
 		}
 		return nil, err
 	}
-	return &localModule{m, handler, func() { m.Close(); closeAll() }}, nil
+	return &localModule{m, handler, web, func() { m.Close(); closeAll() }}, nil
 }
 
 // run runs one message. Its stored values begin empty.
@@ -83,52 +83,13 @@ func (g *globals) inProject() *globals {
 }
 
 // loadIfThere reads the configuration for a command that runs a module itself. It returns nil if there is none, because
-// such commands work without one. Before that, it reads the secrets in .env.
+// such commands work without one. Secrets can also be in the project's .env.
 func (g *globals) loadIfThere() (*config.Config, error) {
-	if err := readEnv(".env"); err != nil {
-		return nil, err
-	}
 	g = g.inProject()
 	if _, err := config.Find(g.config); errors.Is(err, config.ErrNoFile) {
 		return nil, nil
 	}
-	if err := readEnv(filepath.Join(filepath.Dir(g.config), ".env")); err != nil {
-		return nil, err
-	}
-	return g.load()
-}
-
-// readEnv sets environment variables from the NAME=VALUE lines of a file, if it exists. It changes none that are set.
-func readEnv(file string) error {
-	f, err := os.Open(file)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
-		return fail(exitUsage, "", err)
-	}
-	defer f.Close() // only read from
-	lines := bufio.NewScanner(f)
-	for n := 1; lines.Scan(); n++ {
-		line := strings.TrimSpace(lines.Text())
-		if line == "" || line[0] == '#' {
-			continue
-		}
-		name, value, found := strings.Cut(strings.TrimPrefix(line, "export "), "=")
-		if !found {
-			return fail(exitUsage, "", fmt.Errorf("%s:%d: write NAME=VALUE", file, n))
-		}
-		name, value = strings.TrimSpace(name), strings.TrimSpace(value)
-		if q := value[:min(1, len(value))]; (q == `"` || q == "'") && len(value) > 1 && strings.HasSuffix(value, q) {
-			value = value[1 : len(value)-1]
-		}
-		if _, set := os.LookupEnv(name); !set {
-			if err := os.Setenv(name, value); err != nil {
-				return fail(exitUsage, "", fmt.Errorf("%s:%d: %w", file, n, err))
-			}
-		}
-	}
-	return lines.Err()
+	return g.load(".")
 }
 
 // plainLog writes log lines for a person who tests a module: the level, the text and what else is said, but not what
@@ -151,6 +112,6 @@ func (l plainLog) Handle(_ context.Context, r slog.Record) error {
 		}
 		return true
 	})
-	_, err := fmt.Fprintln(l.w, printable(line))
+	_, err := fmt.Fprintln(l.w, strings.ReplaceAll(printableLines(line), "\n", "\n  "+l.prefix))
 	return err
 }

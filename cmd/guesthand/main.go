@@ -167,12 +167,12 @@ func usageErrors(c *cobra.Command) {
 }
 
 // load reads the configuration file.
-func (g *globals) load() (*config.Config, error) {
+func (g *globals) load(envDirs ...string) (*config.Config, error) {
 	file, err := config.Find(g.config)
 	if err != nil {
 		return nil, fail(exitUsage, "name a file with -c FILE, or copy config.toml from the repository", err)
 	}
-	c, err := config.Load(file, kinds)
+	c, err := config.Load(file, kinds, envDirs...)
 	if err != nil {
 		var bad *config.Error
 		if errors.As(err, &bad) {

@@ -106,7 +106,7 @@ func (p *project) fill() error {
   "empty.txt": {"outcome": "permanent", "error": "no name"}
 }
 `),
-		".gitignore": []byte(p.module() + "\n" + p.lang.ignore),
+		".gitignore": []byte(p.module() + "\n.env\n" + p.lang.ignore),
 	}
 	if p.lang.sdk != "" {
 		sdk, err := guest.Files.ReadFile(p.lang.embedded)

@@ -163,12 +163,16 @@ func TestHandlersTutorials(t *testing.T) {
 			t.Run(l.name+"/"+string(dialect), func(t *testing.T) {
 				env := toolchain(t, l.name)
 				s := newSite(t, tutorialConfig(t))
-				s.start()
+				host := s.start()
 				out := s.shell(tutorial(t, l, dialect), env...)
 				if !strings.Contains(out, "ok    hello.txt: success, Hello, Ada!\n") || !strings.HasSuffix(out, "\nHello, Grace!") {
 					t.Errorf("the commands print\n%s", out)
 				}
 				s.tryProject(dialect)
+				if dialect == engine.Native {
+					s.tryCrash(l, env)
+					s.tryAPI(l, env, host)
+				}
 			})
 		}
 	}
@@ -182,6 +186,8 @@ func tutorialConfig(t *testing.T) string {
 	_, config, _ := strings.Cut(section, "```toml\n")
 	config, _, _ = strings.Cut(config, "```")
 	return config + `unknown_job = { wait = "200ms", tries = 0 }
+[queues.once]
+broker = "local"
 [admin]
 listen = "none"
 `

@@ -47,7 +47,7 @@ func newRuns(g *globals) *cobra.Command {
 			case f.wait:
 				return g.await(c.Context(), out, s, f.filter.ID, f.longest)
 			case f.follow:
-				return g.follow(c.Context(), out, s, f.filter)
+				return g.follow(c.Context(), out, s, f.filter, false)
 			default:
 				return g.printRuns(c.Context(), out, s, f.filter)
 			}
@@ -143,7 +143,8 @@ type shownRun struct {
 func shown(r ledger.Row) shownRun { return shownRun{r.ID, r.Attempt, r.Finished} }
 
 // follow prints runs in the order in which they end, until ctx ends.
-func (g *globals) follow(ctx context.Context, out io.Writer, s host.Service, f ledger.Filter) error {
+// With logs, each failed run is followed by the end of its log.
+func (g *globals) follow(ctx context.Context, out io.Writer, s host.Service, f ledger.Filter, logs bool) error {
 	seen := map[shownRun]bool{} // printed runs that the next answer may repeat
 	var silent []string
 	runs := func(ctx context.Context, f ledger.Filter) ([]ledger.Row, error) {
@@ -172,6 +173,11 @@ func (g *globals) follow(ctx context.Context, out io.Writer, s host.Service, f l
 			if err := g.printRun(out, r); err != nil {
 				return err
 			}
+			if logs && r.Error != "" {
+				if err := printLogOf(ctx, out, s, r); err != nil {
+					return err
+				}
+			}
 			// Ask from a little earlier on, because hosts write runs in batches and not quite in order. The clock of
 			// the run's host may be ahead.
 			later := r.Finished.Add(-2 * followTick)
@@ -188,6 +194,17 @@ func (g *globals) follow(ctx context.Context, out io.Writer, s host.Service, f l
 		}
 		rows, err = since(ctx, runs, f)
 	}
+}
+
+// printLogOf prints the log that is kept with a run. Only the runs of a single message come with their logs.
+func printLogOf(ctx context.Context, out io.Writer, s host.Service, r ledger.Row) error {
+	all, err := s.AllRuns(ctx, ledger.Filter{ID: r.ID})
+	for _, row := range all.Items {
+		if shown(row) == shown(r) {
+			printLog(out, row.Log)
+		}
+	}
+	return err
 }
 
 // since returns all runs from f.Since on, newest first. It asks for one page after another.

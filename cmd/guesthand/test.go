@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -11,11 +12,14 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/engine"
 )
 
@@ -29,9 +33,13 @@ func newTest(g *globals) *cobra.Command {
 		Long: "Run each file of the folder payloads, beside the module, as a message, and compare the outcome with\n" +
 			"payloads/" + expectedFile + ":\n\n" +
 			`  {"hello.txt": {"outcome": "success", "result": "Hello, Ada!"},` + "\n" +
-			`   "busy.txt":  {"outcome": "retry-after", "error": "asleep", "headers": {"x-try": "1"}}}` + "\n\n" +
-			"`result` is the whole result, and `error` a part of the error text. The exit status is 1 if a message ends\n" +
-			"differently. As with invoke, the section [handlers.JOB] of the configuration applies.",
+			`   "busy.txt":  {"outcome": "retry-after", "error": "asleep", "headers": {"x-try": "1"}},` + "\n" +
+			`   "tea.json":  {"result": {"total": 14}, "http": [{"url": "/prices", "body": {"price": 7}}]}}` + "\n\n" +
+			"`result` is the whole result, as text or JSON, and `error` a part of the error text. Without `outcome` and\n" +
+			"`error`, the message must succeed. The exit status is 1 if a message ends differently.\n\n" +
+			"With `http`, no server is called, and the message must make exactly the listed requests. `method`, `url` (a\n" +
+			"part of it) and `sent` (the body) describe a request; `status`, `headers` and `body` are its response.\n\n" +
+			"As with invoke, the section [handlers.JOB] of the configuration applies.",
 		RunE: func(c *cobra.Command, args []string) error {
 			passed, err := g.test(c.Context(), c.OutOrStdout(), args[0], job)
 			if err == nil && !passed {
@@ -44,21 +52,60 @@ func newTest(g *globals) *cobra.Command {
 	return c
 }
 
-// expectation is how a message must end. What is not set may be anything.
+// expectation is how a message must end. Without an outcome and an error, it must succeed.
 type expectation struct {
 	Outcome string            `json:"outcome"`
-	Result  *string           `json:"result"`
+	Result  content           `json:"result"`
 	Error   string            `json:"error"` // a part of the text
 	Headers map[string]string `json:"headers"`
+	HTTP    []sampleRequest   `json:"http"`
+}
+
+// content is a result or a body in expectedFile. A string stands for its text, and any other value for JSON.
+type content struct {
+	text        string
+	set, isJSON bool
+}
+
+func (c *content) UnmarshalJSON(b []byte) error {
+	c.set = true
+	if b[0] == '"' {
+		return json.Unmarshal(b, &c.text)
+	}
+	c.text, c.isJSON = normalJSON(b)
+	return nil
+}
+
+// matches reports whether b is this content. If none is set, everything matches.
+func (c content) matches(b []byte) bool {
+	if !c.isJSON {
+		return !c.set || c.text == string(b)
+	}
+	text, _ := normalJSON(b)
+	return text == c.text
+}
+
+// normalJSON returns JSON with sorted keys and without spaces. Numbers keep all their digits.
+func normalJSON(b []byte) (text string, ok bool) {
+	var v any
+	d := json.NewDecoder(bytes.NewReader(b))
+	d.UseNumber()
+	if !json.Valid(b) || d.Decode(&v) != nil {
+		return "", false
+	}
+	b, err := json.Marshal(v)
+	return string(b), err == nil
 }
 
 // unlike returns how a run differs from what is expected, or "".
-func (e expectation) unlike(v invocation) string {
+func (e expectation) unlike(v invocation, result []byte) string {
 	switch {
+	case e.Outcome == "" && e.Error == "" && v.Outcome != abi.Success.String():
+		return "outcome success, or another one in " + expectedFile
 	case e.Outcome != "" && v.Outcome != e.Outcome:
 		return "outcome " + e.Outcome
-	case e.Result != nil && v.Result != *e.Result:
-		return fmt.Sprintf("result %q", *e.Result)
+	case !e.Result.matches(result):
+		return fmt.Sprintf("result %#q, not %#q", e.Result.text, drivers.Abridge(string(result), shownBody))
 	case !strings.Contains(v.Error, e.Error):
 		return fmt.Sprintf("an error with %q", e.Error)
 	}
@@ -79,16 +126,9 @@ func readSamples(dir string) ([]sample, error) {
 	if err != nil {
 		return nil, fail(exitUsage, "put sample messages into this folder", err)
 	}
-	want := map[string]expectation{}
-	b, err := os.ReadFile(filepath.Join(dir, expectedFile))
-	if err == nil {
-		d := json.NewDecoder(bytes.NewReader(b))
-		d.DisallowUnknownFields() // otherwise a misspelt key would expect nothing
-		err = d.Decode(&want)
-	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fail(exitUsage, "see: guesthand test --help",
-			fmt.Errorf("%s: %w", filepath.Join(dir, expectedFile), err))
+	want, err := readExpected(filepath.Join(dir, expectedFile))
+	if err != nil {
+		return nil, fail(exitUsage, "see: guesthand test --help", err)
 	}
 	var samples []sample
 	for _, f := range files {
@@ -109,6 +149,36 @@ func readSamples(dir string) ([]sample, error) {
 		return nil, fail(exitUsage, "", fmt.Errorf("%s names %s, which does not exist", filepath.Join(dir, expectedFile), name))
 	}
 	return samples, nil
+}
+
+// readExpected returns the expectations by the name of their sample. The file does not have to exist.
+func readExpected(file string) (want map[string]expectation, err error) {
+	b, err := os.ReadFile(file)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	d := json.NewDecoder(bytes.NewReader(b))
+	d.DisallowUnknownFields() // otherwise a misspelt key would expect nothing
+	if err := d.Decode(&want); err != nil {
+		if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
+			file += fmt.Sprint(":", 1+bytes.Count(b[:syntax.Offset], []byte("\n")))
+		}
+		return nil, fmt.Errorf("%s: %w", file, err)
+	}
+	for name, e := range want {
+		if words := abi.Words(); e.Outcome != "" && !slices.Contains(words, e.Outcome) {
+			return nil, fmt.Errorf("%s: %s: the outcome %q is not one of %s", file, name, e.Outcome, strings.Join(words, ", "))
+		}
+		for _, x := range e.HTTP {
+			if x.Status != 0 && (x.Status < 200 || x.Status > 599) {
+				return nil, fmt.Errorf("%s: %s: the status %d is not between 200 and 599", file, name, x.Status)
+			}
+		}
+	}
+	return want, nil
 }
 
 // tested is what test --json prints for a message.
@@ -143,6 +213,9 @@ func (g *globals) test(ctx context.Context, out io.Writer, file, job string) (pa
 		return false, err
 	}
 	defer m.close()
+	if err := m.Start(ctx); err != nil { // once for all messages, as in a host
+		return false, fail(exitNotFine, "", fmt.Errorf("%s: %w", file, err))
+	}
 	passed = true
 	for _, s := range samples {
 		f.headers = nil
@@ -154,12 +227,13 @@ func (g *globals) test(ctx context.Context, out io.Writer, file, job string) (pa
 			return false, err
 		}
 		in.Payload, in.Logger = s.payload, log
+		m.http.expect(s.want.HTTP)
 		r, err := m.run(ctx, in)
 		if err != nil {
 			return false, err
 		}
 		t := tested{Payload: s.name, invocation: newInvocation(m.Info(), r)}
-		t.Want = s.want.unlike(t.invocation)
+		t.Want = cmp.Or(m.http.unlike(), s.want.unlike(t.invocation, r.Output))
 		t.Passed = t.Want == ""
 		passed = passed && t.Passed
 		if err := g.printTested(out, t, r); err != nil {
@@ -181,10 +255,11 @@ func (g *globals) printTested(out io.Writer, t tested, r engine.Result) error {
 	if t.DelayMS > 0 {
 		line += " in " + (time.Duration(t.DelayMS) * time.Millisecond).String()
 	}
-	for _, text := range []string{t.Error, t.Result} {
-		if text != "" {
-			line += ", " + firstLine(text)
-		}
+	if t.Error != "" {
+		line += ", " + printableLines(t.Error)
+	}
+	if t.Result != "" {
+		line += ", " + firstLine(strings.TrimSuffix(t.Result, "\n"))
 	}
 	if !t.Passed {
 		line += "\n      want " + printable(t.Want)

@@ -189,6 +189,20 @@ func answered(id string, a drivers.Answer) *ledger.Row {
 	return row
 }
 
+// lastError returns why the latest run of a message did not succeed, or nil if the ledger does not tell at once.
+func (w *waiter) lastError(ctx context.Context, id string) error {
+	if !w.ledger {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)
+	defer cancel()
+	rows, err := w.s.Runs(ctx, ledger.Filter{ID: id, Limit: 1})
+	if err != nil || len(rows) == 0 || rows[0].Error == "" {
+		return nil
+	}
+	return fmt.Errorf("its last run ended with %s: %s", rows[0].Outcome, rows[0].Error)
+}
+
 // printFate waits for the end of a message and prints it.
 func (g *globals) printFate(ctx context.Context, out io.Writer, w *waiter, id string, timeout time.Duration) error {
 	waiting, cancel := context.WithTimeout(ctx, timeout)
@@ -199,7 +213,7 @@ func (g *globals) printFate(ctx context.Context, out io.Writer, w *waiter, id st
 		if ctx.Err() != nil {
 			err = fmt.Errorf("stopped waiting for message %s", id)
 		}
-		return fail(exitUnreachable, "it may still end; see: guesthand runs --id "+id, err)
+		return fail(exitUnreachable, "it may still end; see: guesthand runs --id "+id, errors.Join(err, w.lastError(ctx, id)))
 	}
 	if err != nil {
 		return err

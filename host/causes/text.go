@@ -6,20 +6,23 @@ import (
 	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/guesthand/guesthand/drivers"
 )
 
 // gap stands for a part of a text that differs from message to message.
 const gap = "…"
 
 const (
-	maxText = 200     // characters of a cause's text
-	maxLine = 4 << 10 // bytes of a reason that are compared
+	maxText  = 200     // characters of a cause's text
+	maxFirst = 400     // bytes of a cause that First returns
+	maxLine  = 4 << 10 // bytes of a reason that are compared
 )
 
 var (
 	// budget is what the host puts before the error of the last run. Without it, a failure has the same text as the
 	// dead letter that it leads to.
-	budget = regexp.MustCompile(`^(?:max (?:attempts|delays) \(\d+\) exhausted(?: after failure \d+)?: |` +
+	budget = regexp.MustCompile(`^(max (?:attempts|delays) \(\d+\) exhausted(?: after failure \d+)?: |` +
 		`max age \([^)]*\) exceeded at age \S+: |a wait of .* retention \([^)]*\): )?` +
 		`(?:(?:retry|retry-after|permanent|reject): )?`)
 	// detail is quoted text, a word with a digit or an @, or a very long word.
@@ -31,6 +34,17 @@ var (
 	beforeStatus = regexp.MustCompile(`(?i)(?:^|http|http/[\d.]+|status|code|error|said|answered|returned|responded|with|` +
 		`got|received|response)[ :=]*$`)
 )
+
+// First returns the first line of a reason with its cause first: what the host says about the attempts comes last.
+func First(reason string) string {
+	first, _, _ := strings.Cut(strings.TrimSpace(reason), "\n")
+	spent := budget.FindStringSubmatch(first)[1]
+	cause := drivers.Abridge(first[len(spent):], maxFirst)
+	if spent == "" {
+		return cause
+	}
+	return cause + "; " + strings.TrimSuffix(spent, ": ")
+}
 
 // line returns the first line of a reason, without what the host says about the message's attempts.
 func line(reason string) string {

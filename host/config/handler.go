@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"path/filepath"
@@ -119,7 +120,9 @@ type Sidecar struct {
 // ParseSidecar reads a sidecar. The file's name is the job's. Keys that only config.toml may set are issues.
 // If the sidecar is not trusted, so are keys that grant access, and it cannot use environment variables.
 func ParseSidecar(file string, data []byte, trusted bool) (*Sidecar, error) {
-	return parseSidecar(file, data, trusted, osEnv)
+	env := environment{dirs: []string{filepath.Dir(file)}}
+	s, err := parseSidecar(file, data, trusted, env.lookup)
+	return s, cmp.Or(env.err, err)
 }
 
 func parseSidecar(file string, data []byte, trusted bool, getenv func(string) (string, bool)) (*Sidecar, error) {

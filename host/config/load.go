@@ -2,6 +2,7 @@ package config
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -27,8 +28,6 @@ const defaultFile = "config.toml"
 // ErrNoFile means that no file was named and ./config.toml does not exist.
 var ErrNoFile = errors.New("no configuration: ./config.toml does not exist")
 
-func osEnv(name string) (string, bool) { return os.LookupEnv(name) }
-
 // Find returns the name of the configuration file: flag, else $GUESTHAND_CONFIG, else ./config.toml. It returns
 // an error if the file does not exist.
 func Find(flag string) (file string, err error) {
@@ -49,7 +48,8 @@ func Find(flag string) (file string, err error) {
 }
 
 // Load reads a configuration file. For "" it returns Defaults. Mistakes in the file are an *Error.
-func Load(file string, kinds []*drivers.Kind) (*Config, error) {
+// Variables come from the environment, else from a DotEnv file in one of envDirs, else from the one beside the file.
+func Load(file string, kinds []*drivers.Kind, envDirs ...string) (*Config, error) {
 	if file == "" {
 		return Defaults(), nil
 	}
@@ -57,7 +57,9 @@ func Load(file string, kinds []*drivers.Kind) (*Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	return Parse(file, data, osEnv, kinds)
+	env := environment{dirs: append(slices.Clip(envDirs), filepath.Dir(file))}
+	c, err := Parse(file, data, env.lookup, kinds)
+	return c, cmp.Or(env.err, err)
 }
 
 func readFile(file string) ([]byte, error) {
@@ -80,7 +82,12 @@ func DataDir(file string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return dataDir(file, text, osEnv)
+	env := environment{dirs: []string{filepath.Dir(file)}}
+	dir, err := dataDir(file, text, env.lookup)
+	if err != nil {
+		return "", cmp.Or(env.err, err)
+	}
+	return dir, nil
 }
 
 func dataDir(file string, text []byte, getenv func(string) (string, bool)) (string, error) {

@@ -18,14 +18,18 @@ import (
 var Extensions = []string{".js", ".mjs", ".ts", ".mts"}
 
 // Script returns the script of a handler. It removes types without checking them. An error has a line for each
-// mistake, with its place.
-func Script(file string) (guest.Script, error) {
+// mistake, with its place. If a package has a version for browsers and one for Node, node selects the latter.
+func Script(file string, node bool) (guest.Script, error) {
 	path, err := filepath.Abs(file)
 	if err != nil {
 		return guest.Script{}, err
 	}
 	builtin := &library{handler: path}
-	build, failed := api.Context(options(filepath.Dir(path), builtin))
+	o := options(filepath.Dir(path), builtin)
+	if node {
+		o.Platform = api.PlatformNode
+	}
+	build, failed := api.Context(o)
 	if failed != nil {
 		return guest.Script{}, mistakes(failed.Errors)
 	}

@@ -53,7 +53,7 @@ func TestPlaces(t *testing.T) {
 		"node_modules/two/package.json": `{ "main": "main.js" }`,
 		"node_modules/two/main.js":      "\n\n\n\nmodule.exports = function (a) {\n  return a + \"second\";\n};",
 	})
-	s, err := bundle.Script(filepath.Join(dir, "h.ts"))
+	s, err := bundle.Script(filepath.Join(dir, "h.ts"), false)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -79,12 +79,27 @@ func TestGlobals(t *testing.T) {
 		"url.js":   `export default (m) => new URL(m.text).host;`,
 	})
 	for name, want := range map[string]bool{"small.js": false, "url.js": true} {
-		s, err := bundle.Script(filepath.Join(dir, name))
+		s, err := bundle.Script(filepath.Join(dir, name), false)
 		if err != nil {
 			t.Fatal(err)
 		}
 		if got := strings.Contains(string(s.Code), "URLSearchParams"); got != want {
 			t.Errorf("%s: URLSearchParams is there: %v", name, got)
+		}
+	}
+}
+
+func TestVersionOfPackage(t *testing.T) {
+	t.Parallel()
+	dir := write(t, map[string]string{
+		"h.js":                        `export { default } from "p";`,
+		"node_modules/p/package.json": `{ "main": "n.js", "browser": "b.js" }`,
+		"node_modules/p/n.js":         `export default () => "for Node";`,
+		"node_modules/p/b.js":         `export default () => "for browsers";`,
+	})
+	for node, want := range map[bool]string{false: "for browsers", true: "for Node"} {
+		if s, err := bundle.Script(filepath.Join(dir, "h.js"), node); err != nil || !strings.Contains(string(s.Code), want) {
+			t.Errorf("want the version %s: %v\n%s", want, err, s.Code)
 		}
 	}
 }

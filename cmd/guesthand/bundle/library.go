@@ -34,8 +34,8 @@ var globals = []struct {
 	{"url", regexp.MustCompile(`\bURL(SearchParams)?\b`)},
 	{"buffer", regexp.MustCompile(`\bBuffer\b`)},
 	{"process", regexp.MustCompile(`\bprocess\b`)},
-	{"blob", regexp.MustCompile(`\b(Blob|File|FormData)\b`)},
-	{"streams", regexp.MustCompile(`\b(Readable|Writable|Transform)Stream\b`)},
+	{"blob", regexp.MustCompile(`\b(Blob|File|FormData)\b|\.(blob|formData)\(\)`)},
+	{"streams", regexp.MustCompile(`\b(Readable|Writable|Transform)Stream\b|\.body\??\.(getReader|pipeT)|for await .*\.body\)`)},
 	{"intl", regexp.MustCompile(`\bIntl\b|\btoLocale(Date|Time)?String\b`)},
 	{"collator", regexp.MustCompile(`\blocaleCompare\b`)},
 	{"signatures", regexp.MustCompile(`\b(RSASSA-PKCS1-v1_5|ECDSA)\b`)},
@@ -60,7 +60,7 @@ func (l *library) setup(build api.PluginBuild) {
 	build.OnResolve(api.OnResolveOptions{Filter: `^guesthand:`}, func(a api.OnResolveArgs) (api.OnResolveResult, error) {
 		return api.OnResolveResult{Namespace: "guesthand", Path: strings.TrimPrefix(a.Path, "guesthand:")}, nil
 	})
-	build.OnResolve(api.OnResolveOptions{Filter: `^(node:)?[a-z][a-z0-9_]*(/[a-z]+)?$`}, l.resolveNode)
+	build.OnResolve(api.OnResolveOptions{Filter: `^(node:)?[a-z][a-z0-9_-]*(/[a-z]+)?$`}, l.resolveNode)
 	build.OnLoad(api.OnLoadOptions{Filter: ".*", Namespace: "guesthand"}, l.load)
 }
 

@@ -65,6 +65,7 @@ class ClientRequest extends Writable {
   }
 
   async #send() {
+    this.removeHeader("Accept-Encoding"); // the host then decompresses; zlib here lacks Brotli
     const headers = [...this.#headers.values()].flatMap(([name, value]) =>
       [].concat(value).map((v) => [name, String(v)]),
     );
@@ -148,6 +149,7 @@ function client(protocol) {
     globalAgent: new Agent(),
     IncomingMessage,
     ClientRequest,
+    ServerResponse: class {}, // for instanceof
     createServer,
     get: (...args) => request(...args).end(),
     METHODS: ["DELETE", "GET", "HEAD", "OPTIONS", "PATCH", "POST", "PUT"],

@@ -1,0 +1,123 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/guesthand/guesthand/host/engine"
+)
+
+// sampleSource returns the handler of a new project.
+func sampleSource(t testing.TB, l language) string {
+	p, err := newProject("hello", l.name, string(engine.Native))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(p.files[l.source])
+}
+
+// tryCrash makes the project's handler crash on an empty name. The list of dead letters must show file and line.
+func (s *site) tryCrash(l language, env []string) {
+	crash, ok := map[string]string{
+		"go":             `m.Payload()[0] = 1`,
+		"rust":           `m.payload()[0] = 1;`,
+		"c":              `assert(*name);`,
+		"assemblyscript": `assert(name.length, "no name");`,
+		"javascript":     `name[0].trim();`,
+		"typescript":     `name[0].trim();`,
+		"python":         `        name[0]`,
+	}[l.name]
+	if !ok {
+		return // the module has no lines
+	}
+	source := sampleSource(s.t, l)
+	if l.name == "c" {
+		source = "#include <assert.h>\n" + source
+	}
+	at := regexp.MustCompile(`.*"no name".*`).FindStringIndex(source)
+	s.write("hello/"+l.source, source[:at[0]]+crash+source[at[1]:])
+	out := s.shell(`cd hello; ./build.sh >&2; guesthand deploy hello.wasm; ! guesthand send once hello --wait`, env...)
+	place := fmt.Sprintf(`%s(:|: handle: )%d\b.*; max attempts`, l.source, 1+strings.Count(source[:at[0]], "\n"))
+	list := s.must("dead", "list", "once")
+	s.t.Log(list)
+	if !regexp.MustCompile(place).MatchString(list) {
+		s.t.Errorf("the list lacks %s\n%s", place, out)
+	}
+}
+
+// tryAPI follows the section "Call an API" of docs/handlers.md, if it shows the language. The host is already running.
+func (s *site) tryAPI(l language, env []string, host *process) {
+	block := func(kind string) string {
+		_, text, _ := strings.Cut(handlersSection(s.t.(*testing.T), "Call an API"), "```"+kind+"\n")
+		text, _, _ = strings.Cut(text, "```")
+		return text
+	}
+	if block(l.name) == "" {
+		return
+	}
+	api := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if body, err := io.ReadAll(r.Body); err != nil || string(body) != "1" {
+			http.Error(w, "unknown article", http.StatusNotFound)
+			return
+		}
+		fmt.Fprintf(w, `[%q]`, r.Header.Get("Authorization"))
+	}))
+	defer api.Close()
+	old, err := os.ReadFile(filepath.Join(s.dir, "config.toml"))
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	local := strings.NewReplacer("https://api.example.com", api.URL, "{ allow", `{ allow_private = ["127.0.0.1"], allow`)
+	s.write("config.toml", string(old)+local.Replace(block("toml")))
+	s.write(".env", "API_TOKEN=sesame")
+	host.signal(syscall.SIGHUP)
+	host.waitFor(`"msg":"reloaded"`)
+
+	handler := regexp.MustCompile(`(?s)\n(def handle|export default|func handle|fn on_message).*?\n\n`)
+	s.write("hello/"+l.source, handler.ReplaceAllLiteralString(sampleSource(s.t, l), "\n"+block(l.name)+"\n"))
+	s.write("hello/payloads/expected.json", block("json"))
+	out := s.shell(`cd hello; rm payloads/*.txt; echo '{"sku": "tea"}' | tee payloads/tea.json >payloads/busy.json
+		guesthand dev --once --deploy
+		guesthand send once hello --payload 1 --wait
+		! guesthand invoke hello.wasm --payload 2
+		echo 3 >payloads/tea.json; ! guesthand test hello.wasm`, env...)
+	for _, want := range []string{
+		"ok    busy.json: retry-after in 30s", `["Bearer sesame"]`, "body=unknown article", "want no request POST " + api.URL + "/v1 3",
+	} {
+		if !strings.Contains(out, want) {
+			s.t.Errorf("%s is missing in\n%s", want, out)
+		}
+	}
+}
+
+// BenchmarkEditToServed changes a text in the handler of a new project, builds it, and waits until a host serves it.
+func BenchmarkEditToServed(b *testing.B) {
+	for _, l := range languages {
+		if l.name != "typescript" && l.name != "python" && l.name != "go" {
+			continue
+		}
+		b.Run(l.name, func(b *testing.B) {
+			s := newSite(b, quiet+"[admin]\nlisten = \"none\"\n")
+			s.start()
+			s.must("new", "hello", "--lang", l.name)
+			greeting := s.dir // no cache has seen it
+			edit := func() {
+				greeting += "!"
+				s.write("hello/"+l.source, strings.Replace(sampleSource(b, l), "Hello", greeting, 1))
+				s.shell("hello/build.sh; guesthand deploy hello/hello.wasm")
+			}
+			edit()
+			for b.Loop() {
+				edit()
+			}
+		})
+	}
+}
