@@ -31,13 +31,24 @@ const (
 	tooLarge   = "too large"
 )
 
+// goLacks are errors of Go's library that read like a broken network or a wrong name, but mean that a handler has no
+// sockets and no files. Only Go for WASI writes "Connection" with a capital.
+var goLacks = []refusal{
+	{":53: write: Connection reset by peer", noSockets},
+	{": connect: Connection refused", noSockets},
+	{"unknown time zone ", `Go needs import _ "time/tzdata" for time zones`},
+}
+
+const noSockets = "a handler has no sockets; for net/http, set http.DefaultTransport = guesthttp.Transport{}"
+
 // explained adds the reason to the error text of a run that failed because of a refusal.
 func (c *Call) explained(text string) string {
-	r := c.run.refusal
-	if r.why == "" || !strings.Contains(text, r.answer) {
-		return text
+	for _, r := range append([]refusal{c.run.refusal}, goLacks...) {
+		if r.why != "" && strings.Contains(text, r.answer) {
+			return text + " (" + r.why + ")"
+		}
 	}
-	return text + " (" + r.why + ")"
+	return text
 }
 
 // recentLines is the end of a run's log, as text.

@@ -1,6 +1,23 @@
 package engine
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
+
+func TestGoErrorsAreExplained(t *testing.T) {
+	for text, want := range map[string]string{
+		"dial tcp: lookup a.example on [::1]:53: write udp 127.0.0.1:8->[::1]:53: write: Connection reset by peer": "Transport{})",
+
+		"dial tcp 127.0.0.1:80: connect: Connection refused": "Transport{})",
+		"dial tcp 127.0.0.1:80: connect: connection refused": "refused", // from a server
+		"unknown time zone Europe/Berlin":                    `"time/tzdata" for time zones)`,
+	} {
+		if got := new(Call).explained(text); !strings.HasSuffix(got, want) {
+			t.Error(got)
+		}
+	}
+}
 
 func TestOwnFrame(t *testing.T) {
 	const mine = "main.handle(0xc000010000)\n\thandler/main.go:20 +0x1\n" +
