@@ -100,9 +100,9 @@ func newDeadList(g *globals) *cobra.Command {
 					return each(func(l drivers.DeadLetter) error { return jsonLine(c.OutOrStdout(), l) })
 				}
 				var failed error
-				err := table(c.OutOrStdout(), "DIED JOB ATTEMPT REASON ID ENTRY", func(add func(...any)) {
+				err := table(c.OutOrStdout(), "DIED JOB ATTEMPT ID ENTRY REASON", func(add func(...any)) {
 					failed = each(func(l drivers.DeadLetter) error {
-						add(clock(l.Died), orDash(l.Job), l.LastAttempt(), printable(causes.First(l.Reason)), l.ID, l.Entry)
+						add(clock(l.Died), orDash(l.Job), l.LastAttempt(), l.ID, l.Entry, causes.First(l.Reason))
 						return nil
 					})
 				})

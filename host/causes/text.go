@@ -14,9 +14,8 @@ import (
 const gap = "…"
 
 const (
-	maxText  = 200     // characters of a cause's text
-	maxFirst = 400     // bytes of a cause that First returns
-	maxLine  = 4 << 10 // bytes of a reason that are compared
+	maxText = 200     // characters of a cause's text
+	maxLine = 4 << 10 // bytes of a reason that are compared
 )
 
 var (
@@ -39,7 +38,7 @@ var (
 func First(reason string) string {
 	first, _, _ := strings.Cut(strings.TrimSpace(reason), "\n")
 	spent := budget.FindStringSubmatch(first)[1]
-	cause := drivers.Abridge(first[len(spent):], maxFirst)
+	cause := drivers.Abridge(first[len(spent):], maxLine)
 	if spent == "" {
 		return cause
 	}

@@ -55,7 +55,9 @@ func options(dir string, builtin *library) api.BuildOptions {
 		Sourcemap: api.SourceMapExternal, SourcesContent: api.SourcesContentExclude,
 		// Packages have a version for browsers and workers, which uses fetch and Web Crypto instead of Node's modules.
 		Platform: api.PlatformBrowser, Conditions: []string{"workerd", "worker", "module"},
-		Define:       map[string]string{"process.env.NODE_ENV": `"production"`, "global": "globalThis"},
+		Define: map[string]string{
+			"process.env.NODE_ENV": `"production"`, "global": "globalThis", "import.meta.url": `"file:///handler.js"`,
+		},
 		MinifySyntax: true, // drops code for development
 		Plugins:      []api.Plugin{{Name: "guesthand", Setup: builtin.setup}},
 	}
