@@ -400,6 +400,9 @@ func (s *batches) changed(b *batch, key replayKey, err error) error {
 func (s *batches) end(b *batch, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if b.State == BatchWaits { // undone; with its planned time, it would be listed as newer than later batches
+		b.Begins = time.Now().UTC()
+	}
 	b.State = BatchEnded
 	if b.Done == b.Total {
 		return

@@ -76,7 +76,7 @@ func (l *replayLog) add(end replayEnd) {
 	l.ends = append(l.ends, end)
 }
 
-// after returns the ends that follow those which a host has read.
+// after returns the next ends that a host has not read yet.
 func (l *replayLog) after(read map[string]int) replayNews {
 	l.mu.Lock()
 	defer l.mu.Unlock()

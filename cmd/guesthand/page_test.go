@@ -349,8 +349,12 @@ func TestPageOfAnIncident(t *testing.T) {
 		return short(sites[0].digest("orders"))
 	}
 	s, bad := sites[0], deploy(hosttest.Puppet(t))
+	n, all := 50, "50"
+	if soak() || *screenshots {
+		n, all = 1000, "1,000"
+	}
 	var ms []drivers.Message
-	for i := range 1000 {
+	for i := range n {
 		ms = append(ms, drivers.Message{Job: jobs[1+i%9]}, drivers.Message{Job: "orders",
 			Payload: fmt.Appendf(nil, "12;no exchange rate for order %d", i),
 			Headers: drivers.Header{"X-Customer": {[]string{"contoso", "acme"}[i%5/3]}}})
@@ -358,23 +362,23 @@ func TestPageOfAnIncident(t *testing.T) {
 	s.sendAll("default", ms)
 	hosttest.Eventually(t, patience, "the runs", func() bool { return s.depth("default") == 0 })
 	b := browse(t, "http://"+address+"/")
-	b.sees("orders on default", "no exchange rate for order …", "1,000 dead letters", "Since", bad,
-		"after it was deployed", "still in use", "contoso 600", "acme 400", "Hosts")
+	b.sees("orders on default", "no exchange rate for order …", all+" dead letters", "Since", bad,
+		"after it was deployed", "still in use", fmt.Sprint("contoso ", n*3/5), fmt.Sprint("acme ", n*2/5), "Hosts")
 	b.shot("overview")
 
 	// A drop by mistake.
-	b.click("Drop 1,000")
-	b.sees("Drop 1,000 dead letters?")
+	b.click("Drop " + all)
+	b.sees("Drop " + all + " dead letters?")
 	do(b, chromedp.Click("#confirm-yes"))
 	b.until("document.activeElement.innerText === 'Undo'")
 	do(b, chromedp.KeyEvent(kb.Enter))
-	b.sees("Drop of 1,000 dead letters undone")
+	b.sees("Drop of " + all + " dead letters undone")
 
 	b.sees("replaced by " + deploy(hosttest.Noop(t)))
 	b.click("Try one")
 	b.sees("Replayed 1 of 1: 1 succeeded")
-	b.click("Replay 999")
-	b.sees("Replayed 999 of 999: 999 succeeded", "No problems")
+	b.click(fmt.Sprint("Replay ", n-1))
+	b.sees(fmt.Sprintf("Replayed %d of %[1]d: %[1]d succeeded", n-1), "No problems")
 }
 
 // Live updates keep the focus, a selection, an open question, and the place in a list.

@@ -158,7 +158,8 @@ func TestStatusOfAllHosts(t *testing.T) {
 	}
 	hosttest.Eventually(t, patience, "the other host's drop to be undone", func() bool {
 		all := answerOf[host.Overview](a, "/v1/overview").Batches
-		return a.client().StopBatch(t.Context(), drop.ID) == nil && len(all) == 1 && all[0].State == host.BatchStopped
+		return a.client().StopBatch(t.Context(), drop.ID) == nil && len(all) == 1 && all[0].State == host.BatchStopped &&
+			all[0].Begins.Before(drop.Begins)
 	})
 	if _, talk, _ := a.do("dead", "replay", "q", "--cause", cause.ID); !strings.Contains(talk, "3 of 3: 2 succeeded, 1 died again\n") {
 		t.Errorf("%s", talk)

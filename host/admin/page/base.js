@@ -308,7 +308,7 @@ function note(text, kind) {
 }
 
 // act creates a button that runs an action and shows its error. While the action runs, further clicks do
-// nothing. Its key keeps a live update from turning a button with the focus into another one.
+// nothing. It has a key, so that a live update cannot turn the button with the focus into another one.
 function act(label, action, kind) {
   return el('button', {key: label.replace(/ [\d,]+/, ''), type: 'button', class: kind, onclick: async (e) => {
     const b = e.currentTarget;

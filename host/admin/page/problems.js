@@ -13,7 +13,7 @@ async function startBatch(body) {
 
 const replayAll = (selection) => startBatch({verb: 'replay', ...selection});
 
-// dropAll drops the n oldest letters of a selection, and so not those that arrived after the user saw that number.
+// dropAll drops the n oldest letters of a selection. So letters stay if they arrived after the user saw that number.
 async function dropAll(selection, n) {
   if (n > 0 && await sure(`Drop ${many(n, 'dead letter')}?`, 'You can undo this for 15 seconds. Then their messages are deleted permanently.', 'Drop', 'danger')) {
     await startBatch({verb: 'drop', wait: undoTime, limit: n, ...selection});
