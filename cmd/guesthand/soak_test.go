@@ -80,7 +80,6 @@ func TestSoak(t *testing.T) {
 	}
 	modules := soakModules(t)
 	compileOnce(t, modules)
-	end := time.Now().Add(span)
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", seed)
 	var board soakBoard
@@ -98,7 +97,6 @@ func TestSoak(t *testing.T) {
 		{"rabbitmq", "rabbitmq", "15s", false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			t.Parallel()
 			s := &soakSite{name: c.name, killed: c.killed, rand: rand.New(rand.NewPCG(seed, uint64(i))), proofs: map[string]bool{},
 				site: newSite(t, fmt.Sprintf(soakConfig, everyBroker[c.broker].start(t), c.lease))}
 			for job, wasm := range modules {
@@ -108,8 +106,10 @@ func TestSoak(t *testing.T) {
 				}
 			}
 			slices.Sort(s.jobs)
+			s.p = s.start()
+			t.Parallel() // only now: beside hostile handlers, a broker can take minutes to start
 			board.add(s)
-			s.soak(end)
+			s.soak(time.Now().Add(span))
 			s.verdict(span)
 		})
 	}
@@ -168,7 +168,6 @@ func soakModules(t *testing.T) map[string][]byte {
 
 // soak sends messages until end, and then waits until all of them have ended.
 func (s *soakSite) soak(end time.Time) {
-	s.p = s.start()
 	kill := s.nextKill()
 	for time.Now().Before(end) {
 		if depth := s.look(); depth < 60 {
@@ -298,8 +297,9 @@ func (s *soakSite) verdict(span time.Duration) {
 		s.t.Errorf("%.0f leases lost, %.0f renewals and settlements not confirmed, %.0f renewals; the log says\n%s", s.leaseLost, s.trouble, s.renewed,
 			strings.Join(s.p.find(20, `"lease lost"`, "onnection", "renew", "settle"), "\n"))
 	}
-	// Instances for reuse and pages of the ledger may cause this much growth.
-	if most := early + early/8 + 32<<10; late > most {
+	// Instances for reuse and pages of the ledger may cause this much growth. In a short run, the hostile handlers
+	// alone move the figure by more.
+	if most := early + early/8 + 32<<10; late > most && span >= 10*time.Minute {
 		s.t.Errorf("the host grew from %d to %d MiB", early>>10, late>>10)
 	}
 }
