@@ -496,3 +496,20 @@ func TestDeadBoundsAreSaid(t *testing.T) {
 		}
 	}
 }
+
+// A write into a bucket does not read its other values.
+func TestLargeBucket(t *testing.T) {
+	t.Parallel()
+	s := pgtest.Shared(t)
+	worker(t, s, pgdriver.Options{}, drivers.QueueOptions{})
+	c := client(t, s.URL)
+	sql(t, c, `INSERT INTO guesthand.bucket_values SELECT 'b', int4send(n), '', now() + interval '1 hour'
+FROM generate_series(1, 5000) AS n`)
+	sql(t, c, "BEGIN")
+	sql(t, c, "SET LOCAL enable_seqscan = off") // as in the driver's connections
+	sql(t, c, "SELECT guesthand.bucket_put('b', 'key', '', 0, 0, 0, false)")
+	read := value[int](t, c, "SELECT seq_tup_read + idx_tup_fetch FROM pg_stat_xact_user_tables WHERE relname = 'bucket_values'")
+	if read > 10 {
+		t.Errorf("%d values were read", read)
+	}
+}
