@@ -120,22 +120,26 @@ http = { allow = [%q], allow_private = ["127.0.0.1"] }
 				hosts[i%3].kill()
 				hosts[i%3] = sites[i%3].start()
 			}
-			t.Logf("%d messages are left after %d kills", sites[0].depth("q"), kills)
+			c.checkLimit(t, fmt.Sprintf("after %d kills", kills))
 			hosttest.Eventually(t, time.Duration(3+backlog/2000)*patience, "a call for each message", func() bool {
 				c.mu.Lock()
 				defer c.mu.Unlock()
 				return len(c.waits) == len(c.sent)
 			})
 			hosttest.Eventually(t, 3*patience, "an empty queue", func() bool { return sites[0].depth("q") == 0 })
-			c.mu.Lock()
-			defer c.mu.Unlock()
-			t.Logf("%d calls for %d messages, at most %d at once for the large customer", c.answered, len(c.sent), c.top["/large"])
-			for tenant, most := range c.top {
-				if tenant != "all" && most > 5 {
-					t.Errorf("%d calls at the same time for %s, the limit is 5", most, tenant)
-				}
-			}
+			c.checkLimit(t, "at the end")
 		})
+	}
+}
+
+func (c *tenants) checkLimit(t *testing.T, when string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	t.Logf("%s: %d calls for %d messages, at most %d at once for the large customer", when, c.answered, len(c.sent), c.top["/large"])
+	for tenant, most := range c.top {
+		if tenant != "all" && most > 5 {
+			t.Errorf("%d calls at the same time for %s, the limit is 5", most, tenant)
+		}
 	}
 }
 

@@ -151,8 +151,9 @@ func (s *site) drainRate(n int, queue, job, payload string) float64 {
 	for some := range slices.Chunk(ms, 500) {
 		s.sendAll(queue, some)
 	}
-	for s.depth(queue) > 0 {
-		time.Sleep(25 * time.Millisecond)
+	for left := s.depth(queue); left > 0; left = s.depth(queue) { // rarely, because counting is work for the broker
+		rest := time.Since(began) * time.Duration(left) / time.Duration(max(n-left, n/2, 1))
+		time.Sleep(max(rest/2, 5*time.Millisecond))
 	}
 	return float64(n) / time.Since(began).Seconds()
 }

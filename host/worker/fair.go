@@ -44,7 +44,7 @@ type fair struct {
 	wake   chan struct{} // there may be something to fetch
 
 	customers map[string]*customer // by the name of their subqueue
-	ready     []*customer          // those that may have a message for a free slot
+	ready     []*customer          // customers that may have a message for a free slot
 	seen      map[string]int       // how many messages of each came since the queue became busy
 	turns     uint64               // given so far
 	started   time.Time            // the last run

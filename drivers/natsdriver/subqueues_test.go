@@ -1,0 +1,71 @@
+package natsdriver_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/natsdriver"
+	"github.com/guesthand/guesthand/drivers/natsdriver/natstest"
+)
+
+// fromSubqueue waits for a message of subqueue x.
+func fromSubqueue(t *testing.T, q drivers.Queue) *drivers.Delivery {
+	t.Helper()
+	var got map[string][]*drivers.Delivery
+	eventually(t, "a message of the subqueue", func() bool {
+		got, _ = q.(drivers.Subqueues).ReceiveFrom(t.Context(), map[string]int{"x": 1})
+		return len(got["x"]) > 0
+	})
+	return got["x"][0]
+}
+
+// A subqueue loses neither a message nor its counts if the consumer expires, or takes the message for finished.
+func TestSubqueueOutlivesConsumer(t *testing.T) {
+	t.Parallel()
+	s := natstest.Start(t)
+	q := opened(t, s, natsdriver.Options{}, drivers.QueueOptions{Fair: true})
+	_, js := client(t, s)
+	send(t, q, drivers.Message{ID: "m", Job: "job", Subqueue: "x"})
+	settle(t, q, requeue(fromSubqueue(t, q), drivers.Tally{Failures: 1}))
+	if err := js.DeleteConsumer(t.Context(), "guesthand-fair_q", "sub-x"); err != nil {
+		t.Fatal(err)
+	}
+	d := fromSubqueue(t, q)
+	settle(t, q, requeue(d, d.Carry.Tally))
+	c, err := js.Consumer(t.Context(), "guesthand-fair_q", "sub-x")
+	if err != nil {
+		t.Fatal(err)
+	}
+	m, err := c.Next(jetstream.FetchMaxWait(time.Minute))
+	if err == nil {
+		err = m.DoubleAck(t.Context())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := fromSubqueue(t, q).Carry.Tally; got != (drivers.Tally{Failures: 1}) {
+		t.Errorf("tally %+v, want one failure", got)
+	}
+}
+
+// On a cluster, a subqueue goes on when the leader of its consumer is killed.
+func TestSubqueueOnCluster(t *testing.T) {
+	t.Parallel()
+	c := natstest.StartCluster(t, 3)
+	q := openQueue(t, openURL(t, natsdriver.Options{URL: c.URL()}), drivers.QueueOptions{Fair: true, Lease: 5 * time.Second})
+	const n = 10
+	for i := range n {
+		send(t, q, drivers.Message{ID: fmt.Sprint(i), Job: "job", Subqueue: "x"})
+	}
+	fromSubqueue(t, q) // it is in flight during the kill
+	c.Leader(t, "guesthand-fair_q", "sub-x").Kill()
+	for seen := map[string]bool{}; len(seen) < n; {
+		d := fromSubqueue(t, q)
+		seen[d.ID] = true
+		eventually(t, "the acknowledgement", func() bool { return q.Settle(t.Context(), []drivers.Settlement{ack(d)})[0] == nil })
+	}
+}
