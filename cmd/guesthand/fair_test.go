@@ -81,7 +81,7 @@ func TestFairFleet(t *testing.T) {
 	t.Parallel()
 	backlog, kills, seconds, lease := 1000, 1, 1, "10s"
 	if fleetSoak {
-		backlog, kills, seconds, lease = 100_000, 50, 30, "3s"
+		backlog, kills, seconds, lease = 100_000, 50, 30, "6s"
 	}
 	for _, driver := range []string{"nats", "redis", "postgres"} {
 		t.Run(driver, func(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -136,14 +137,26 @@ func (s *subqueues) pullOnce(ctx context.Context, name string, n int, bytes int6
 	asked := time.Now()
 	err = q.d.nc.PublishRequest("$JS.API.CONSUMER.MSG.NEXT."+q.n.stream+"."+subqueueConsumer(name), inbox.Subject,
 		fmt.Appendf(nil, `{"no_wait":true,"batch":%d,"max_bytes":%d}`, n, bytes))
-	for err == nil && len(arrived) < n {
-		var m *nats.Msg
-		if m, err = inbox.NextMsgWithContext(ctx); err != nil || !strings.HasPrefix(m.Reply, "$JS.ACK.") {
-			break // a notice of the server ends the request
-		}
-		arrived = append(arrived, arrival{msg: m, at: asked})
+	if err != nil {
+		return nil, err
 	}
-	return arrived, err
+	for len(arrived) < n {
+		m, err := inbox.NextMsgWithContext(ctx)
+		if err != nil {
+			return arrived, err
+		}
+		if strings.HasPrefix(m.Reply, "$JS.ACK.") {
+			arrived = append(arrived, arrival{msg: m, at: asked})
+			continue
+		}
+		// This notice ends the request. On a cluster it overtakes the messages, but it says how many will not come.
+		unsent, err := strconv.Atoi(m.Header.Get("Nats-Pending-Messages"))
+		if err != nil {
+			break
+		}
+		n -= unsent
+	}
+	return arrived, nil
 }
 
 // checkConsumer deletes a consumer that takes a message for finished although the stream has it. A crash of a host or a

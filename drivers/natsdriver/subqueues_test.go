@@ -17,7 +17,10 @@ func fromSubqueue(t *testing.T, q drivers.Queue) *drivers.Delivery {
 	t.Helper()
 	var got map[string][]*drivers.Delivery
 	eventually(t, "a message of the subqueue", func() bool {
-		got, _ = q.(drivers.Subqueues).ReceiveFrom(t.Context(), map[string]int{"x": 1})
+		var err error
+		if got, err = q.(drivers.Subqueues).ReceiveFrom(t.Context(), map[string]int{"x": 1}); err != nil {
+			t.Log(err)
+		}
 		return len(got["x"]) > 0
 	})
 	return got["x"][0]
@@ -57,6 +60,11 @@ func TestSubqueueOnCluster(t *testing.T) {
 	t.Parallel()
 	c := natstest.StartCluster(t, 3)
 	q := openQueue(t, openURL(t, natsdriver.Options{URL: c.URL()}), drivers.QueueOptions{Fair: true, Lease: 5 * time.Second})
+	send(t, q, drivers.Message{ID: "few", Job: "job", Subqueue: "y"})
+	eventually(t, "fewer messages than asked for", func() bool {
+		got, err := q.(drivers.Subqueues).ReceiveFrom(t.Context(), map[string]int{"y": 5})
+		return err == nil && len(got["y"]) == 1
+	})
 	const n = 10
 	for i := range n {
 		send(t, q, drivers.Message{ID: fmt.Sprint(i), Job: "job", Subqueue: "x"})
