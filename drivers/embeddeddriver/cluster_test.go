@@ -113,6 +113,7 @@ func TestImport(t *testing.T) {
 	all := trio(t)
 	single := filepath.Join(t.TempDir(), "single")
 	fillSingle(t, single, n)
+	filled := time.Now()
 
 	joining := all[0]
 	joining.Dir = single
@@ -167,6 +168,9 @@ func TestImport(t *testing.T) {
 		want := i % 2 * 3
 		if !found || d.Carry.Failures != want || d.Carry.Stalls != 0 || string(d.Carry.State) != strings.Repeat("s", want) {
 			t.Fatalf("message %d: found %v, carry %+v, want %d failures", i, found, d.Carry, want)
+		}
+		if want > 0 && d.EnqueuedAt.After(filled) {
+			t.Fatalf("message %d has a new time, so a durable handler would not find its journal", i)
 		}
 	}
 	dead, err := q.(drivers.DeadLetters).ListDead(t.Context(), "", 10)

@@ -21,6 +21,13 @@ import (
 // HeaderCarried has the counts of a message that came from another server, as JSON. A tally replaces it.
 const HeaderCarried = "Guesthand-Carried"
 
+// carried is the content of HeaderCarried.
+type carried struct {
+	records.Carried
+	// Enqueued is when the first server accepted the message. The host needs it to find the journal of a durable run.
+	Enqueued time.Time `json:"enqueued,omitzero"`
+}
+
 // Moved says what Move has carried over of one stream.
 type Moved struct {
 	Stream   string `json:"stream"`
@@ -44,15 +51,19 @@ const (
 // Hosts may already work there. Messages that have arrived are removed here, so Move can be repeated after an
 // interruption. No host may use the queues here. progress is called after each batch.
 func (d *Driver) Move(ctx context.Context, to *Driver, progress func(Moved)) error {
-	var streams []*jetstream.StreamInfo
+	var buckets, others []*jetstream.StreamInfo
 	lister := d.js.ListStreams(ctx)
 	for s := range lister.Info() {
-		streams = append(streams, s)
+		if strings.HasPrefix(s.Config.Name, "KV_") {
+			buckets = append(buckets, s)
+		} else {
+			others = append(others, s)
+		}
 	}
 	if err := lister.Err(); err != nil {
 		return fmt.Errorf("list the streams: %w", err)
 	}
-	for _, s := range streams {
+	for _, s := range append(buckets, others...) { // a message may run at once, and must find its values and its journal
 		m := mover{from: d, to: to, stream: s.Config.Name, filter: ">", moved: Moved{Stream: s.Config.Name}}
 		if bucket := strings.TrimPrefix(m.stream, "KV_"); strings.HasPrefix(bucket, tallyPrefix) {
 			m.filter = tailPrefix(bucket) + ">" // the counts go with their messages
@@ -193,11 +204,11 @@ func (m *mover) work(ctx context.Context, s *storedMessage) (*nats.Msg, error) {
 			producers = due.UnixNano()
 		}
 		due = time.Unix(0, rec.due(producers))
-		carried, err := json.Marshal(rec.Carried)
+		text, err := json.Marshal(carried{rec.Carried, s.Time})
 		if err != nil {
 			return nil, err
 		}
-		h.Set(HeaderCarried, string(carried))
+		h.Set(HeaderCarried, string(text))
 		if c := rec.carry(); c.Attempt() > 1 {
 			m.moved.Counted++
 		}
@@ -301,18 +312,20 @@ func (m *mover) sendOnce(ctx context.Context, batch []*nats.Msg) (left []*nats.M
 	return left, first
 }
 
-// arrivedWith returns the record with which a message came from another server or into a subqueue, or nil.
-func (q *queue) arrivedWith(h drivers.Header) *record {
-	values := h[HeaderCarried]
+// arrivedWith returns the record with which a message came from another server or into a subqueue, or nil. It gives
+// the delivery the time that it had on the other server.
+func (q *queue) arrivedWith(d *drivers.Delivery) *record {
+	values := d.Headers[HeaderCarried]
 	if len(values) == 0 || !q.d.o.Moved && !q.n.subqueues() {
 		return nil
 	}
-	rec := &record{}
-	if err := json.Unmarshal([]byte(values[0]), &rec.Carried); err != nil {
+	c := carried{Enqueued: d.EnqueuedAt}
+	if err := json.Unmarshal([]byte(values[0]), &c); err != nil {
 		q.log.Error("could not read the counts of a message from another server, they start from 0", slog.Any("error", err))
 		return nil
 	}
-	return rec
+	d.EnqueuedAt = c.Enqueued
+	return &record{Carried: c.Carried}
 }
 
 // begin returns the record of a message that has no tally yet.

@@ -500,7 +500,7 @@ func (q *queue) fill(it *item, a *arrival) error {
 	}
 	t.prior = d.Headers.Count(abi.HeaderPrior)
 	d.Carry.Prior = t.prior
-	if t.rec = q.arrivedWith(d.Headers); t.rec != nil {
+	if t.rec = q.arrivedWith(d); t.rec != nil {
 		d.Carry = t.rec.carry()
 	}
 	if d.Job == "" {
