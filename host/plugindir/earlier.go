@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"sync"
 	"time"
 
@@ -70,39 +71,42 @@ func (d *Directory) keptFile(job, digest string) string {
 	return filepath.Join(d.o.Kept, job, digest+moduleExt)
 }
 
-// keep stores the module of a durable handler. It removes the versions that were last served before all journals that are
-// left.
-func (d *Directory) keep(h config.Handler, digest string, module []byte, serving *Plugin) {
+// keep stores the module of a durable handler. The time of its file is when it was last loaded.
+func (d *Directory) keep(h config.Handler, digest string, module []byte) {
 	if h.Durable == nil || d.o.Kept == "" {
 		return
 	}
-	now := time.Now()
-	if serving != nil && serving.handler.Durable != nil { // it is about to be replaced
-		if err := os.Chtimes(d.keptFile(h.Job, serving.Digest()), now, now); err != nil {
-			d.warnKept(h.Job, err)
-		}
+	file, now := d.keptFile(h.Job, digest), time.Now()
+	err := os.Chtimes(file, now, now)
+	if err != nil { // it is not there yet
+		err = writeFile(file, module)
 	}
-	if os.Chtimes(d.keptFile(h.Job, digest), now, now) != nil { // it is not there yet
-		if err := writeFile(d.keptFile(h.Job, digest), module); err != nil {
-			d.warnKept(h.Job, err)
-		}
+	if err == nil {
+		err = removeReplaced(filepath.Dir(file), now.Add(-h.Durable.Keep))
 	}
-	files, err := filepath.Glob(d.keptFile(h.Job, "*"))
 	if err != nil {
-		d.warnKept(h.Job, err)
-	}
-	for _, file := range files {
-		if info, err := os.Stat(file); err == nil && now.Sub(info.ModTime()) > h.Durable.Keep {
-			if err := os.Remove(file); err != nil {
-				d.warnKept(h.Job, err)
-			}
-		}
+		d.o.Logger.Warn("could not keep the module of a durable handler; messages in progress may not survive its replacement",
+			logkey.Job, h.Job, logkey.Error, err)
 	}
 }
 
-func (d *Directory) warnKept(job string, err error) {
-	d.o.Logger.Warn("could not keep the module of a durable handler; messages in progress may not survive its replacement",
-		logkey.Job, job, logkey.Error, err)
+// removeReplaced removes the versions that were loaded before a time, except the last of them, which still served then.
+func removeReplaced(dir string, before time.Time) error {
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return err
+	}
+	var old []fs.FileInfo
+	for _, e := range entries {
+		if info, err := e.Info(); err == nil && info.ModTime().Before(before) {
+			old = append(old, info)
+		}
+	}
+	slices.SortFunc(old, func(a, b fs.FileInfo) int { return a.ModTime().Compare(b.ModTime()) })
+	for _, info := range old[:max(0, len(old)-1)] {
+		err = errors.Join(err, os.Remove(filepath.Join(dir, info.Name())))
+	}
+	return err
 }
 
 func writeFile(name string, data []byte) error {

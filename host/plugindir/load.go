@@ -266,7 +266,7 @@ func (d *Directory) prepare(ctx context.Context, name string, s stamp, serving *
 	}
 	p, err := d.start(ctx, src.module, digest, h)
 	if err == nil {
-		d.keep(h, digest, src.module, serving)
+		d.keep(h, digest, src.module)
 	}
 	return p, digest, err
 }
