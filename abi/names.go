@@ -20,6 +20,12 @@ const (
 // MaxState is the largest state that a message carries from run to run, in bytes.
 const MaxState = 4 << 10
 
+// The largest name and payload of a signal, in bytes.
+const (
+	MaxSignalName = 256
+	MaxSignal     = 256 << 10
+)
+
 // MaxOpenRequests is how many HTTP requests a run can have open at the same time.
 const MaxOpenRequests = 16
 

@@ -420,6 +420,9 @@ type Delivery struct {
 	Payload []byte // the producer's bytes; nil or empty if there are none
 	// EnqueuedAt is when the broker accepted the message, or when it was last replayed.
 	EnqueuedAt time.Time
+	// Provisional is true if the message has no id or no time, so that the driver made one up. After a crash it would
+	// get another one. A Requeue stores both with the message.
+	Provisional bool
 	// NotBefore is when the message is due, or zero if it is ready. Only a Finder sets it.
 	NotBefore time.Time
 	// Received is when the lease began, or slightly earlier.

@@ -28,6 +28,8 @@ type Selection struct {
 	Customer string `json:"customer,omitempty"`
 	After    string `json:"after,omitempty"` // only letters after this entry
 	Limit    int    `json:"limit,omitempty"` // at most this many, the oldest first; 0: all
+	// FromStart makes a replay forget the journals of durable handlers, so that they repeat all their calls.
+	FromStart bool `json:"from_start,omitempty"`
 }
 
 // Verb says what a batch does with dead letters.
@@ -114,6 +116,13 @@ func (o *Operations) StartBatch(ctx context.Context, verb Verb, s Selection, wai
 	}
 	b := &batch{Batch: Batch{ID: strings.ToLower(rand.Text()[:10]), Worker: o.brokers.options.Worker, Verb: verb,
 		Queue: s.Queue, Cause: s.Cause, State: BatchWaits}, left: map[replayKey]int{}}
+	if s.FromStart {
+		store, err := o.journal(s.Queue)
+		if err != nil {
+			return Batch{}, err
+		}
+		d = fromStart{d, s.Queue, store}
+	}
 	if err := o.choose(ctx, d, b, s); err != nil {
 		return Batch{}, err
 	}

@@ -55,7 +55,6 @@ type Host struct {
 	plugins   *plugindir.Directory
 	records   *records.Store
 	buckets   buckets
-	journals  *journals
 	followers map[string]*follower      // by broker
 	limits    map[string]*limit.Limiter // by broker
 	ends      ends

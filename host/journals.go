@@ -1,6 +1,7 @@
 package host
 
 import (
+	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"time"
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
@@ -86,6 +88,58 @@ func (j *journals) close() {
 }
 
 // journal returns where the journals for messages of a queue are.
-func (h *Host) journal(queue string) (*journal.Store, error) {
-	return h.journals.at(h.Config().BucketBroker(queue))
+func (o *Operations) journal(queue string) (*journal.Store, error) {
+	c := o.config()
+	if why := c.LacksJournals(queue); why != "" {
+		return nil, fmt.Errorf("%w: a durable handler %s", drivers.ErrUnsupported, why)
+	}
+	return o.journals.at(c.BucketBroker(queue))
+}
+
+// wakeBudget is how long a signal may take to wake the messages that wait for it.
+const wakeBudget = 5 * time.Second
+
+// Signal implements Service.
+func (o *Operations) Signal(ctx context.Context, queue, name string, payload []byte) ([]string, error) {
+	if _, err := o.brokers.Queue(ctx, queue); err != nil {
+		return nil, err
+	}
+	store, err := o.journal(queue)
+	if err != nil {
+		return nil, err
+	}
+	ids, err := store.Signal(ctx, queue, name, payload)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, wakeBudget)
+	defer cancel()
+	for _, id := range ids {
+		if err := o.Promote(ctx, queue, id); err != nil {
+			o.journals.log.Debug("could not wake a message, it will find the signal at its next delivery",
+				logkey.Queue, queue, logkey.ID, id, logkey.Error, err)
+		}
+	}
+	return ids, nil
+}
+
+// fromStart replays dead letters without their journals.
+type fromStart struct {
+	drivers.DeadLetters
+	queue string
+	store *journal.Store
+}
+
+// ReplayDead implements drivers.DeadLetters.
+func (f fromStart) ReplayDead(ctx context.Context, entry string) error {
+	letters, err := f.GetDead(ctx, entry)
+	if err != nil {
+		return err
+	}
+	for _, l := range letters {
+		if err := f.store.Abandon(ctx, f.queue, l); err != nil {
+			return fmt.Errorf("forget the journal of %s: %w", l.ID, err)
+		}
+	}
+	return f.DeadLetters.ReplayDead(ctx, entry)
 }

@@ -20,20 +20,21 @@ import (
 
 // Operations implements Service on brokers and ledger, with or without a running host.
 type Operations struct {
-	config  func() *config.Config
-	brokers *Brokers
-	ledger  *ledger.Ledger
-	pauses  func() (*worker.Pauses, error)
-	worker  *worker.Worker          // nil if no host runs
-	fleets  map[string]*fleet.Fleet // by broker
-	batches batches
+	config   func() *config.Config
+	brokers  *Brokers
+	ledger   *ledger.Ledger
+	pauses   func() (*worker.Pauses, error)
+	worker   *worker.Worker          // nil if no host runs
+	fleets   map[string]*fleet.Fleet // by broker
+	journals *journals
+	batches  batches
 }
 
 var _ Service = (*Operations)(nil)
 
 // NewOperations returns the operations for commands while no host runs.
 func NewOperations(c *config.Config, b *Brokers, l *ledger.Ledger) *Operations {
-	o := &Operations{config: func() *config.Config { return c }, brokers: b, ledger: l,
+	o := &Operations{config: func() *config.Config { return c }, brokers: b, ledger: l, journals: newJournals(b, c, b.options.Logger),
 		pauses: sync.OnceValues(func() (*worker.Pauses, error) { return worker.OpenPauses(pausesFile(c)) })}
 	o.fleets = newFleets(c, b, fleet.Options{ID: rand.Text(), Name: b.options.Worker, Logger: b.options.Logger},
 		func(broker string, s shared) error { return o.sharePauses(broker, s.Pauses) })

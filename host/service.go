@@ -47,6 +47,9 @@ type Service interface {
 	Cancel(ctx context.Context, queue, id string) (Cancelled, error)
 	// Promote starts a delayed message now. It returns ErrUnsupported if the broker cannot find a message by its id.
 	Promote(ctx context.Context, queue, id string) error
+	// Signal sends a signal to the durable handlers of a queue. It returns the ids of messages that have waited for it.
+	// Messages that ask for it later get it, too.
+	Signal(ctx context.Context, queue, name string, payload []byte) ([]string, error)
 	// Schedules lists the configured schedules.
 	Schedules(ctx context.Context) ([]ScheduleStatus, error)
 	// RunSchedule sends the message of a schedule now, and returns its id. The schedule's own times stay as they are.

@@ -88,8 +88,7 @@ func (g *globals) compare(ctx context.Context, out io.Writer, file, job string) 
 		progress.at(sum.Compared, total)
 	}
 	if sum.Compared == 0 {
-		hint := fmt.Sprintf("set record = { share = 0.01 } under [handlers.%s], and let the host run for a while", job)
-		return fail(exitUsage, hint, fmt.Errorf("no messages of %s were recorded", job))
+		return nothingRecorded(job)
 	}
 	progress.end()
 	if err := g.printSum(out, sum); err != nil {

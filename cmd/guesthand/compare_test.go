@@ -37,11 +37,15 @@ record = { share = 1, redact = ["card"] }
 listen = "none"
 `
 
-// A host records 200 orders. The same module does the same with each of them. A version with a discount differs exactly
-// for the orders that get one. Neither comparison sends a request.
+// A host records 200 orders, or 10,000 in a soak. The same module does the same with each of them. A version with a
+// discount differs exactly for the orders that get one. Neither comparison sends a request.
 func TestCompare(t *testing.T) {
 	t.Parallel()
-	const orders, over = 200, 150
+	orders := 200
+	if soak() {
+		orders = 10_000
+	}
+	over := orders * 3 / 4
 	var requests atomic.Int64
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprintf(w, "%s %d;", r.URL.Path, requests.Add(1))
@@ -68,7 +72,7 @@ func TestCompare(t *testing.T) {
 		t.Fatal(err)
 	}
 	done()
-	hosttest.Eventually(t, patience, "every order ends", func() bool { return len(s.runs("--job", "shop", "-n", "1000")) >= orders })
+	hosttest.Eventually(t, 10*patience, "every order ends", func() bool { return s.depth("q") == 0 })
 	host.stop()
 	asked := requests.Load()
 
@@ -93,6 +97,11 @@ func TestCompare(t *testing.T) {
 	if status != 0 || !strings.Contains(out, `/charge {"total":7,"card":"redacted",`) || !strings.Contains(out, "outcome   success") {
 		t.Errorf("replay: status %d\n%s%s", status, out, talk)
 	}
+	listed := lines[recordedRun](t, s.must("record", "shop", "--json"))
+	if len(listed) != 20 || listed[0].Calls != 4 {
+		t.Fatalf("record: %+v", listed)
+	}
+	s.must("replay", listed[0].Run)
 	if n := requests.Load(); n != asked {
 		t.Errorf("%d requests went out", n-asked)
 	}

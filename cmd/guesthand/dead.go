@@ -206,8 +206,8 @@ func newDeadChange(g *globals, verb, short, done string, change func(drivers.Dea
 			return nil
 		},
 		RunE: func(c *cobra.Command, args []string) error {
-			if some.Cause != "" {
-				some.Queue = args[0]
+			if some.Cause != "" || some.FromStart {
+				some.Queue, some.Entries = args[0], args[1:]
 				return g.changeCause(c.Context(), c.OutOrStdout(), host.Verb(verb), some)
 			}
 			return g.withDead(c.Context(), args[0], func(d drivers.DeadLetters) error {
@@ -235,6 +235,9 @@ func newDeadChange(g *globals, verb, short, done string, change func(drivers.Dea
 	c.Flags().StringVar(&some.Cause, "cause", "", "all dead letters with this `cause`; see: guesthand dead list --by-cause")
 	c.Flags().StringVar(&some.Customer, "customer", "", "with --cause, only those of this `customer`")
 	c.Flags().IntVarP(&some.Limit, "limit", "n", 0, "with --cause, only this `number`, the oldest first")
+	if host.Verb(verb) == host.Replay {
+		c.Flags().BoolVar(&some.FromStart, "from-start", false, "forget what durable handlers have done, so that they repeat all requests")
+	}
 	return c
 }
 

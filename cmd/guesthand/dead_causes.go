@@ -47,7 +47,7 @@ const (
 	batchPatience = time.Minute
 )
 
-// changeCause lets the host replay or drop the dead letters of one cause, at most limit of them. After a replay it waits
+// changeCause lets the host replay or drop the selected dead letters, such as those of one cause. After a replay it waits
 // for the results, and returns an error if a message died again or has not ended.
 func (g *globals) changeCause(ctx context.Context, out io.Writer, verb host.Verb, selection host.Selection) error {
 	s, done, err := g.connect(ctx)
@@ -55,6 +55,13 @@ func (g *globals) changeCause(ctx context.Context, out io.Writer, verb host.Verb
 		return err
 	}
 	defer done()
+	d, err := s.Dead(ctx, selection.Queue)
+	if err == nil { // a batch would leave out unknown ids without a word
+		_, err = deadEntries(ctx, d, selection.Queue, selection.Entries, false)
+	}
+	if err != nil {
+		return err
+	}
 	b, err := s.StartBatch(ctx, verb, selection, 0)
 	if err != nil {
 		return err

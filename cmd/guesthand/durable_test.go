@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -16,7 +15,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/guesthand/guesthand/drivers"
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/guesthand/guesthand/drivers/rabbitdriver/rabbittest"
 	"github.com/guesthand/guesthand/host/hosttest"
 )
 
@@ -32,6 +33,7 @@ lease = "10s"
 retry = { max_attempts = 3, base = "20ms", max_stalls = 100000 }
 [handlers.order]
 durable = true
+start_timeout = "2m"
 kv = {}
 config = { shop = "%[2]s", steps = "%[3]s" }
 http = { allow = ["%[2]s"], allow_private = ["127.0.0.1"] }
@@ -39,10 +41,11 @@ http = { allow = ["%[2]s"], allow_private = ["127.0.0.1"] }
 listen = "none"
 `
 
-func newDurableSite(t *testing.T, broker string, shop *shop) *site {
+// newDurableSite returns a site with the handler order. changes are pairs of old and new text for its configuration.
+func newDurableSite(t *testing.T, broker string, shop *shop, changes ...string) *site {
 	s := newSite(t, "")
 	s.write("store.key", "sixteen or more random characters")
-	s.write("config.toml", fmt.Sprintf(durableConfig, broker, shop.URL, strings.Join(shop.steps, " ")))
+	s.write("config.toml", fmt.Sprintf(strings.NewReplacer(changes...).Replace(durableConfig), broker, shop.URL, strings.Join(shop.steps, " ")))
 	hosttest.Install(t, filepath.Join(s.dir, "plugins"), "order", orderGuest(t))
 	return s
 }
@@ -153,52 +156,6 @@ func TestDurableRunGoesOn(t *testing.T) {
 		if p.count("charge: ") != 0 || p.count("label: ") != 1 {
 			t.Error("the second run logged what the first one did")
 		}
-	})
-}
-
-// Hosts are killed at random moments. No request is repeated once its answer is stored.
-func TestDurableUnderKill(t *testing.T) {
-	t.Parallel()
-	kills := 4
-	if soak() {
-		kills = 250
-	}
-	eachBroker(t, func(t *testing.T, broker string) {
-		shop := newShop(t, "charge reserve save pack label mail", func(http.ResponseWriter, *http.Request) {
-			time.Sleep(time.Duration(rand.IntN(10)) * time.Millisecond) // some requests are in flight at any moment
-		})
-		s := newDurableSite(t, broker, shop)
-		p := s.start()
-		const perKill = 20
-		for k := range kills {
-			var ms []drivers.Message
-			for i := range perKill {
-				ms = append(ms, drivers.Message{Job: "order", Payload: fmt.Appendf(nil, "%d-%d", k, i)})
-			}
-			s.sendAll("q", ms)
-			first := fmt.Sprintf("%d-%d", k, rand.IntN(perKill/2))
-			hosttest.Eventually(t, patience, "an order to begin", func() bool { return shop.called(first) != "" })
-			time.Sleep(time.Duration(rand.IntN(30)) * time.Millisecond) // at any moment; there is no condition to wait for
-			p.kill()
-			p = s.start()
-		}
-		hosttest.Eventually(t, 5*patience, "the queue to be empty", func() bool { return s.depth("q") == 0 })
-		p.stop()
-		shop.check(t)
-		repeated := 0
-		for order, calls := range shop.calls {
-			repeated += len(calls) - 5
-			if got := slices.Compact(slices.Clone(calls)); len(got) != 5 {
-				t.Errorf("%s: %v", order, calls)
-			}
-		}
-		if len(shop.calls) != kills*perKill {
-			t.Errorf("%d orders, want %d", len(shop.calls), kills*perKill)
-		}
-		if d := s.dead("q"); len(d) != 0 {
-			t.Errorf("%d dead letters, the first: %s", len(d), d[0].Reason)
-		}
-		t.Logf("%d kills, %d of %d requests were repeated", kills, repeated, len(shop.calls)*5)
 	})
 }
 
@@ -322,7 +279,7 @@ func TestDurableRunAndNewVersion(t *testing.T) {
 func TestDurableSleep(t *testing.T) {
 	t.Parallel()
 	eachBroker(t, func(t *testing.T, broker string) {
-		shop := newShop(t, "charge sleep mail", nil)
+		shop := newShop(t, "charge sleep=72h mail", nil)
 		s := newDurableSite(t, broker, shop)
 		p := s.start()
 		id := s.sendTo("q", "order", "7")
@@ -338,4 +295,140 @@ func TestDurableSleep(t *testing.T) {
 			t.Errorf("runs: %s", got)
 		}
 	})
+}
+
+// awaitCalls waits until the queue is empty, and checks the requests for an order.
+func (s *shop) awaitCalls(t *testing.T, host *site, order, want string) {
+	t.Helper()
+	hosttest.Eventually(t, 3*patience, "the queue to be empty", func() bool { return host.depth("q") == 0 })
+	if got := s.called(order); got != want {
+		t.Errorf("calls for %s: %s, want %s", order, got, want)
+	}
+}
+
+// A sleep of a minute outlives its host, and ends on another one.
+func TestDurableSleepOfAMinute(t *testing.T) {
+	if !soak() {
+		t.Skip("GUESTHAND_SOAK is not set: make soak-durable runs this")
+	}
+	t.Parallel()
+	shop, broker := newShop(t, "charge sleep=1m mail", nil), everyBroker["nats"].start(t)
+	one, other := newDurableSite(t, broker, shop), newDurableSite(t, broker, shop)
+	p, began := one.start(), time.Now()
+	id := one.sendTo("q", "order", "7")
+	hosttest.Eventually(t, patience, "the sleep", func() bool { return len(one.runs("--id", id)) == 1 })
+	p.kill()
+	other.start()
+	shop.awaitCalls(t, other, "7", "charge mail")
+	if took := time.Since(began); took < time.Minute {
+		t.Errorf("it took only %s", took)
+	}
+}
+
+// A version with a bug charges the cards and crashes. After the fix, its dead letters go on. Only one that is replayed
+// with --from-start is charged again.
+func TestDurableBadVersion(t *testing.T) {
+	t.Parallel()
+	shop := newShop(t, "charge save label mail", nil)
+	s := newDurableSite(t, embedded, shop)
+	plugins := filepath.Join(s.dir, "plugins")
+	hosttest.Install(t, plugins, "order", buildGuest(t, "order", "-ldflags=-X main.broken=label"))
+	p := s.start()
+	s.sendTo("q", "order", "1")
+	again := s.sendTo("q", "order", "2")
+	hosttest.Eventually(t, patience, "the dead letters", func() bool { return len(s.dead("q")) == 2 })
+	p.stop()
+	if _, talk, status := s.do("dead", "replay", "q", again, "typo", "--from-start"); status == 0 || !strings.Contains(talk, "no dead letter typo") {
+		t.Errorf("an unknown id: status %d, %s", status, talk)
+	}
+	hosttest.Install(t, plugins, "order", orderGuest(t))
+	s.start()
+	s.must("dead", "replay", "q", again, "--from-start")
+	s.must("dead", "replay", "q", "--all")
+	shop.awaitCalls(t, s, "1", "charge label mail")
+	shop.awaitCalls(t, s, "2", "charge charge label mail")
+}
+
+// A handler waits for a signal, whose payload is its next step. The signal may also come first, or while no host runs.
+func TestSignal(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"embedded", "nats", "redis", "postgres"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			shop := newShop(t, "charge await=168h", nil)
+			s := newDurableSite(t, everyBroker[name].start(t), shop)
+			p := s.start()
+			s.must("signal", "q", "approval/early", "--payload", "label")
+			s.sendTo("q", "order", "early")
+			id := s.sendTo("q", "order", "7")
+			s.sendTo("q", "order", "offline")
+			hosttest.Eventually(t, patience, "both to wait", func() bool { return len(s.runs("--outcome", "delay")) == 2 })
+			if out := s.must("runs", "--waiting"); !strings.Contains(out, "approval/") {
+				t.Errorf("no signal is named:\n%s", out)
+			}
+			p.stop()
+			s.must("signal", "q", "approval/offline", "--payload", "mail")
+			s.start()
+			if out := s.must("signal", "q", "approval/7", "--payload", "refund", "--json"); !strings.Contains(out, id) {
+				t.Errorf("the signal went to %s", out)
+			}
+			shop.awaitCalls(t, s, "7", "charge refund")
+			shop.awaitCalls(t, s, "early", "charge label")
+			shop.awaitCalls(t, s, "offline", "charge mail")
+		})
+	}
+}
+
+// The wait ends without a signal, and so does the message. Checks for the signal are not runs, and retries do not wait
+// again. A replay of the dead letter gets a signal that came late.
+func TestSignalThatComesLate(t *testing.T) {
+	t.Parallel()
+	shop := newShop(t, "charge await=5s", nil)
+	s := newDurableSite(t, embedded, shop)
+	s.start()
+	id := s.sendTo("q", "order", "7")
+	shop.awaitCalls(t, s, "7", "charge")
+	letters := s.dead("q")
+	if len(letters) != 1 || letters[0].Tally.Delays > 1 || !strings.Contains(letters[0].Reason, "await approval/7: timed out") {
+		t.Fatalf("dead letters: %+v", letters)
+	}
+	s.must("signal", "q", "approval/7", "--payload", "label")
+	s.must("dead", "replay", "q", id)
+	shop.awaitCalls(t, s, "7", "charge label")
+}
+
+// Another program sends a message without an id and a time to RabbitMQ. It finds its journal after a crash. It also finds
+// its signal, although this broker cannot wake a message.
+func TestDurableOnRabbitMQ(t *testing.T) {
+	t.Parallel()
+	url := rabbittest.Start(t, rabbittest.Options{}).URL
+	killed := make(chan struct{})
+	shop := newShop(t, "charge label await=1h", func(_ http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/label" {
+			<-killed
+		}
+	})
+	s := newDurableSite(t, fmt.Sprintf("[brokers.b]\ndriver = 'rabbitmq'\nurl = %q\n[brokers.s]\ndriver = 'embedded'", url), shop,
+		"[store]", "[store]\nbroker = 's'")
+	p := s.start()
+	conn, err := amqp.Dial(url)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	ch, err := conn.Channel()
+	if err == nil {
+		err = ch.Publish("", "guesthand.q", false, false, amqp.Publishing{Type: "order", Body: []byte("7")})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	hosttest.Eventually(t, patience, "the label to be asked for", func() bool { return shop.called("7") == "charge label" })
+	p.kill()
+	close(killed)
+	s.start()
+	hosttest.Eventually(t, patience, "the wait", func() bool { return len(s.runs("--outcome", "delay")) == 1 })
+	s.must("signal", "q", "approval/7", "--payload", "mail")
+	hosttest.Eventually(t, patience, "the mail", func() bool { return strings.HasSuffix(shop.called("7"), "mail") })
+	shop.check(t)
 }

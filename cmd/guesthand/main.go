@@ -142,7 +142,8 @@ func newRoot() *cobra.Command {
 		"$GUESTHAND_TOKEN is its token")
 	root.AddCommand(newRun(g), newCheck(g), newNew(g), newBuild(g), newInvoke(g), newTest(g), newDev(g), newInspect(g),
 		newCompare(g), newReplay(g), newDeploy(g), newSend(g), newStatus(g), newDead(g), newRuns(g), newQueues(g), newHosts(g), newSchedules(g),
-		newPause(g), newResume(g), newCancel(g), newPromote(g), newMigrate(g), newCluster(g), newBench(g), newVersion(g), newCompile(), newAnswer())
+		newPause(g), newResume(g), newCancel(g), newPromote(g), newSignal(g), newRecord(g),
+		newMigrate(g), newCluster(g), newBench(g), newVersion(g), newCompile(), newAnswer())
 	usageErrors(root)
 	g.completeNames(root)
 	return root

@@ -177,7 +177,7 @@ func (q *queue) addStall(ctx context.Context, s Started) error {
 			return err
 		}
 		if rec == nil {
-			rec = q.arrivedWith(drivers.Header(m.Header))
+			rec = q.arrivedWith(&drivers.Delivery{Headers: drivers.Header(m.Header)})
 		}
 		if rec == nil {
 			rec = &record{Carried: records.Carried{Prior: drivers.Header(m.Header).Count(abi.HeaderPrior)}}

@@ -246,6 +246,7 @@ func (q *queue) newItem(in *intake, m *amqp.Delivery, at time.Time) (*item, erro
 	}
 	d.EnqueuedAt = t.enqueued
 	q.steer(t, m)
+	d.Provisional = rec == nil && (t.ownID || t.enqueued.Equal(at))
 	return it, err
 }
 

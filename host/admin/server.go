@@ -105,6 +105,7 @@ func NewServer(h Host, c config.Admin, log *slog.Logger) *Server {
 	s.mux.HandleFunc("POST /v1/queues/{queue}/messages", s.send)
 	s.mux.HandleFunc("POST /v1/queues/{queue}/messages/{id}/cancel", s.cancel)
 	s.mux.HandleFunc("POST /v1/queues/{queue}/messages/{id}/promote", s.promote)
+	s.mux.HandleFunc("POST /v1/queues/{queue}/signals/{name...}", s.signal)
 	s.mux.HandleFunc("POST /v1/queues/{queue}/pause", s.pause)
 	s.mux.HandleFunc("POST /v1/queues/{queue}/resume", s.resume)
 	s.mux.HandleFunc("GET /v1/queues/{queue}/dead", s.deadList)

@@ -137,6 +137,9 @@ func (f *fake) StartBatch(context.Context, host.Verb, host.Selection, time.Durat
 	return host.Batch{}, nil
 }
 func (f *fake) Causes(context.Context, string) ([]causes.Cause, error) { return nil, nil }
+func (f *fake) Signal(context.Context, string, string, []byte) ([]string, error) {
+	return nil, nil
+}
 func (f *fake) Dead(_ context.Context, queue string) (drivers.DeadLetters, error) {
 	if queue != "q" {
 		return nil, unknownQueue(queue)

@@ -50,7 +50,7 @@ func (c *Config) checkDurable(root node) {
 				continue
 			}
 			b := c.Brokers[c.BucketBroker(name)]
-			if text := c.lacksJournals(name, b); b.Driver != "" && text != "" {
+			if text := c.LacksJournals(name); b.Driver != "" && text != "" {
 				root.key("handlers", job, "durable").fail("%s", text)
 				break
 			}
@@ -58,8 +58,9 @@ func (c *Config) checkDurable(root node) {
 	}
 }
 
-// lacksJournals says why a broker cannot keep journals for a queue, or returns "".
-func (c *Config) lacksJournals(queue string, b Broker) string {
+// LacksJournals says why the messages of a queue cannot have journals, or returns "".
+func (c *Config) LacksJournals(queue string) string {
+	b := c.Brokers[c.BucketBroker(queue)]
 	switch {
 	case b.NeedsStore():
 		return fmt.Sprintf("does not work for messages of queue %s, because broker %s (%s) cannot store values; "+

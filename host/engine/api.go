@@ -98,6 +98,8 @@ type Result struct {
 	Difference *Difference
 	// Asleep is true if a durable run ended because the guest sleeps for long. The next run goes on after the sleep.
 	Asleep bool
+	// Awaits is the name of the signal that ends that sleep early, or "".
+	Awaits string
 }
 
 // RefusedError says why a module cannot be loaded, and what to change.

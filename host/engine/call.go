@@ -38,6 +38,8 @@ type Call struct {
 	ctx    context.Context
 	cancel context.CancelFunc
 
+	seeMemory func(api.Memory) // if set, it is called at the end of the run; for tests
+
 	run run
 }
 
@@ -91,7 +93,8 @@ type run struct {
 	function    api.Function // the guest's function that the host called
 	tape        *tape        // nil if the run is neither recorded, replayed nor durable
 	difference  *Difference
-	asleep      bool // the run ended for a long sleep
+	asleep      bool   // the run ended for a long sleep, or to wait for a signal
+	awaits      string // the name of that signal
 }
 
 // reset keeps the line buffers, which are never handed out. They are not empty only if the run wrote to a

@@ -160,7 +160,7 @@ func TestRefused(t *testing.T) {
 		{"unknown_module", nil, "the import spin.go is unknown: import only from guesthand_v1, extism:host/env and wasi_snapshot_preview1, or env.abort"},
 		{"unknown_name", nil, "the import guesthand_v1.payload_len is unknown: the functions of guesthand_v1 are attribute_read, error_write, http_body_read, " +
 			"http_body_size, http_header_read, http_send, http_start, http_wait, kv_create, kv_delete, kv_get, kv_put, log_write, " +
-			"message_send, payload_read, payload_size, remaining, result_write, state_read, state_write"},
+			"message_send, payload_read, payload_size, remaining, result_write, signal_await, state_read, state_write"},
 		{"wrong_import", nil, "the import guesthand_v1.payload_size is declared as () -> i64: its type is () -> i32"},
 		{"unknown_wasi", nil, "the import wasi_snapshot_preview1.sock_open is unknown: WASI preview 1 has no such function"},
 		{"unknown_env", nil, "the import env.console_log is unknown: compilers import undefined functions from env, so link the library that defines console_log"},

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"hash/crc32"
 	"time"
 
 	"github.com/tetratelabs/wazero/api"
@@ -33,6 +34,15 @@ func WithoutCode(e *Engine, m *Module, run func()) (reserved uint64) {
 	e.budget.mu.Lock()
 	defer e.budget.mu.Unlock()
 	return e.budget.instances
+}
+
+// MemoryAfter runs a message, and returns a checksum of the guest's memory at the end.
+func MemoryAfter(m *Module, in Input) (sum uint32) {
+	m.Run(&Call{Input: in, seeMemory: func(memory api.Memory) {
+		all, _ := memory.Read(0, memory.Size())
+		sum = crc32.ChecksumIEEE(all)
+	}})
+	return sum
 }
 
 // ExpireCache makes the next compilation check the size of the code cache.

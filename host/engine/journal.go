@@ -15,6 +15,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/egress"
 )
 
 // Journal keeps what the runs of one message did. A run with a journal is durable: it repeats the earlier runs without
@@ -26,12 +27,16 @@ type Journal interface {
 	Add(s Step, soon bool)
 	// Sync waits until all steps are stored. The error is ErrTaken or ErrJournalFull if trying again is useless.
 	Sync(ctx context.Context) error
+	// Signal returns the payload of a signal. The error is drivers.ErrNotFound if it has not been sent, and ErrBadSignal
+	// if trying again is useless.
+	Signal(ctx context.Context, name string) ([]byte, error)
 }
 
-// Errors of Journal.Sync.
+// Errors of a Journal.
 var (
 	ErrTaken       = errors.New("another worker has this message")
 	ErrJournalFull = errors.New("the message's journal is full")
+	ErrBadSignal   = errors.New("a signal cannot be read")
 )
 
 // Step is something that a durable run did or learned. One of the fields is set.
@@ -48,11 +53,14 @@ type Step struct {
 // RunStart says that a run took over. Times are Unix nanoseconds.
 type RunStart struct {
 	Digest       string // of the module
-	Seed         []byte `json:",omitempty"` // of the random numbers; only in the first run of a journal
 	At, Deadline int64
 	Tally        drivers.Tally
 	MaxAttempts  int
-	State        []byte `json:",omitempty"` // a hash of the state that the run was given
+
+	// Only a run that starts from the beginning has these. Later runs find the same.
+	Seed       []byte    `json:",omitempty"` // of the random numbers
+	State      []byte    `json:",omitempty"`
+	EnqueuedAt time.Time `json:",omitzero"`
 }
 
 // Sleep is a sleep for which the run ended. The next run begins when it is over.
@@ -78,6 +86,14 @@ type StepAnswer struct {
 
 // Worked reports whether the call did what it was asked for.
 func (a *StepAnswer) Worked() bool { return a.Error == "" && a.Status < http.StatusBadRequest }
+
+// TimedOut reports whether the host or the guest stopped waiting for the answer to a request.
+func (a *StepAnswer) TimedOut() bool {
+	return a.Kind == egress.ErrTimedOut.Error() || a.Error == errLeft.Error()
+}
+
+// NoSignal reports whether a wait ended without its signal.
+func (a *StepAnswer) NoSignal() bool { return a.Kind == errNoSignal.Error() }
 
 // callSum identifies a call by all that it asks for, except for headers: they may hold a secret that was renewed.
 type callSum [16]byte
@@ -118,7 +134,7 @@ func (o *OutsideCall) changes(reads []string) bool {
 
 // Difference is a call with which a run left the path of the runs before it.
 type Difference struct {
-	Digest  string // of the module that made the earlier call
+	Digest  string // of the last module that made all earlier calls
 	Was, Is string
 }
 
@@ -129,7 +145,8 @@ type durable struct {
 	deadline int64
 	past     []StepCall // calls of earlier runs that this one has not repeated yet
 	runs     []takeover // runs that have not taken over yet; empty once this run is live
-	digest   string     // of the module whose run is repeated
+	digest   string     // of the module that took the last step
+	waited   []int      // for each call of earlier runs, how many waits came before it
 	sleeps   []int64    // when the sleeps end that earlier runs ended for, and that this one has not repeated yet
 	repeated int        // calls, answers, waits and sleeps
 	sums     map[callSum]int
@@ -144,7 +161,7 @@ type takeover struct {
 // resume prepares a tape to repeat the past of a journal.
 func (t *tape) resume(c *Call, j Journal) {
 	d := &durable{journal: j, reads: c.run.m.cfg.Reads}
-	past := &Record{}
+	var past Record
 	steps, ticks, refused := 0, 0, 0
 	for _, s := range j.Past() {
 		switch {
@@ -160,6 +177,7 @@ func (t *tape) resume(c *Call, j Journal) {
 			continue
 		case s.Call != nil:
 			d.past = append(d.past, *s.Call)
+			d.waited = append(d.waited, len(past.Waits))
 			past.Calls = append(past.Calls, OutsideCall{})
 		case s.Answer != nil:
 			past.Calls[s.Answer.Call].Answer = s.Answer.answer()
@@ -169,15 +187,17 @@ func (t *tape) resume(c *Call, j Journal) {
 			d.sleeps = append(d.sleeps, s.Sleep.Until)
 		}
 		steps, ticks, refused = steps+1, len(past.Ticks), len(past.Refused)
+		d.digest = d.runs[len(d.runs)-1].run.Digest
 	}
 	first := d.runs[0].run
 	d.runs = d.runs[1:]
-	d.digest, d.deadline = first.Digest, first.Deadline
+	d.deadline = first.Deadline
+	c.State, c.EnqueuedAt = first.State, first.EnqueuedAt
 	c.Tally, c.MaxAttempts = first.Tally, first.MaxAttempts
 	t.durable = d
 	t.record.Seed, t.record.Began = first.Seed, first.At
 	if len(d.runs) > 0 {
-		t.replay, t.ticks, t.waits = past, past.Ticks, past.Waits
+		t.replay, t.ticks, t.waits = new(past), past.Ticks, past.Waits
 		t.giveUp("the run continued an earlier one")
 	}
 }
@@ -201,7 +221,6 @@ func (t *tape) takeOver(c *Call) {
 		t.now += gap
 		t.zero += gap
 		t.record.Deadline = r.Deadline
-		t.digest = r.Digest
 		c.Tally, c.MaxAttempts = r.Tally, r.MaxAttempts
 	}
 	if len(t.runs) == 0 {
@@ -220,7 +239,7 @@ func (t *tape) step(c *Call) {
 	}
 }
 
-// maxNap is the longest sleep for which a durable run stays in memory.
+// maxNap is the length from which a durable run does not stay in memory for a sleep.
 const maxNap = time.Minute
 
 // sleepLong ends a durable run that wants to sleep for long, so that the message waits at the broker. In the next run the
@@ -229,7 +248,10 @@ func (t *tape) sleepLong(c *Call, subs []subscription, d time.Duration) (over bo
 	if t.durable == nil || slices.ContainsFunc(subs, subscription.ready) {
 		return false
 	}
-	until, long := t.now+int64(d), d > min(maxNap, c.run.m.cfg.Timeout)
+	if d > abi.MaxDelay {
+		c.giveUp(fmt.Sprintf("the handler sleeps for %s, which is over the limit of 365 days", d))
+	}
+	until, long := t.now+int64(d), d >= min(maxNap, c.run.m.cfg.Timeout)
 	if t.replay != nil {
 		if len(t.sleeps) == 0 || !long && t.sleeps[0] != until { // the timeout may be another one now
 			return false
@@ -244,9 +266,14 @@ func (t *tape) sleepLong(c *Call, subs []subscription, d time.Duration) (over bo
 	}
 	t.journal.Add(Step{Sleep: &Sleep{until}}, false)
 	t.sync(c)
-	c.run.asleep = true
-	c.end(abi.Outcome{Kind: abi.Delay, Code: abi.CodeDelay, Delay: max(time.Until(time.Unix(0, until)), time.Millisecond), Text: "the handler sleeps"})
+	c.suspend(time.Unix(0, until), "the handler sleeps")
 	return false
+}
+
+// suspend ends a durable run with a delay.
+func (c *Call) suspend(until time.Time, text string) {
+	c.run.asleep = true
+	c.end(abi.Outcome{Kind: abi.Delay, Code: abi.CodeDelay, Delay: max(time.Until(until), time.Millisecond), Text: text})
 }
 
 // note adds a step to the journal, if there is one.
@@ -269,6 +296,9 @@ func (t *tape) learn(c *Call, m mark, a *Answer) {
 // now. A call that may change something is made only when everything before it is stored.
 func (t *tape) meet(c *Call, m *mark, o *OutsideCall) *Answer {
 	call := StepCall{Name: o.Name, Target: strings.ToValidUTF8(o.Target, "\ufffd"), Sum: m.sum, Write: m.write}
+	if t.replay != nil {
+		t.skipWaits(c, m.index)
+	}
 	if t.replay == nil {
 		t.journal.Add(Step{Call: &call}, false)
 		if m.write {
@@ -284,6 +314,19 @@ func (t *tape) meet(c *Call, m *mark, o *OutsideCall) *Answer {
 	m.replayed = answer != nil
 	t.step(c)
 	return answer
+}
+
+// skipWaits passes over the waits before a call that the guest has not repeated. A new version may ask less often whether
+// its requests have an answer, and still make the same calls.
+func (t *tape) skipWaits(c *Call, call int) {
+	later := 0
+	if call < len(t.waited) {
+		later = len(t.replay.Waits) - t.waited[call]
+	}
+	for len(t.waits) > later {
+		t.waits = t.waits[1:]
+		t.step(c)
+	}
 }
 
 // differ ends a run that asks for something else than the runs before it.
@@ -316,17 +359,19 @@ func (c *Call) end(o abi.Outcome) {
 }
 
 // sync waits until the journal is stored. If that is not possible, the run ends.
-func (t *tape) sync(c *Call) {
-	err := t.journal.Sync(c.context())
+func (t *tape) sync(c *Call) { c.afterJournal(t.journal.Sync(c.context())) }
+
+// afterJournal follows an operation of the journal, and ends the run if it has failed.
+func (c *Call) afterJournal(err error) {
 	c.resume()
 	switch {
 	case err == nil:
 	case errors.Is(err, ErrTaken):
 		c.abort(abi.LeaseLost, err.Error())
-	case errors.Is(err, ErrJournalFull):
+	case errors.Is(err, ErrJournalFull), errors.Is(err, ErrBadSignal):
 		c.giveUp(err.Error())
 	default:
-		c.abort(abi.Interrupted, "the message's journal could not be stored: "+err.Error())
+		c.abort(abi.Interrupted, "the message's journal is not available: "+err.Error())
 	}
 }
 

@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"errors"
 	"log/slog"
+	"os"
+	"slices"
 	"testing"
 	"time"
 
@@ -17,6 +19,7 @@ import (
 type memoryJournal struct {
 	past, steps []engine.Step
 	syncs       int // that work
+	signals     map[string]string
 }
 
 func (j *memoryJournal) Past() []engine.Step       { return j.past }
@@ -27,6 +30,14 @@ func (j *memoryJournal) Sync(context.Context) error {
 		return errors.New("the store is away")
 	}
 	return nil
+}
+
+func (j *memoryJournal) Signal(_ context.Context, name string) ([]byte, error) {
+	payload, ok := j.signals[name]
+	if !ok {
+		return nil, drivers.ErrNotFound
+	}
+	return []byte(payload), nil
 }
 
 // next returns the journal that the next run finds.
@@ -53,12 +64,15 @@ func (j *memoryJournal) next(t *testing.T, syncs int) *memoryJournal {
 func TestResume(t *testing.T) {
 	cache := t.TempDir()
 	for _, g := range guests {
-		if g.name == "python" { // takes long to compile
+		if g.name == "python" && os.Getenv("GUESTHAND_REPLAYS") == "" { // takes long to compile
 			continue
 		}
 		t.Run(g.name, func(t *testing.T) {
 			t.Parallel()
 			m := replayModules(t, cache, g, engine.NewOrigin())[true]
+			if g.dialect != engine.Extism && !slices.Contains([]string{"wat", "rust-nostd", "python", "javascript"}, g.name) {
+				t.Run("await", func(t *testing.T) { testAwait(t, m) })
+			}
 			for _, row := range conformance {
 				if g.cannot[row.name] != "" || row.cfg != "granted" {
 					continue
@@ -98,5 +112,46 @@ func (row conformanceRow) resume(t *testing.T, m *engine.Module, syncs int) (r e
 			return r, cuts
 		}
 		cuts++
+	}
+}
+
+// testAwait checks an SDK's function for signals.
+func testAwait(t *testing.T, m *engine.Module) {
+	run := func(j engine.Journal, want string) engine.Result {
+		t.Helper()
+		r := m.Run(&engine.Call{Input: engine.Input{Payload: []byte("await"), Journal: j}})
+		if string(r.Output) != want {
+			t.Errorf("%+v %q, want %q", r.End, r.Output, want)
+		}
+		return r
+	}
+	run(nil, "not granted")
+	first := new(memoryJournal).next(t, 10)
+	if r := run(first, ""); r.Awaits != "approval" || r.End.Outcome.Delay.Round(time.Hour) != time.Hour {
+		t.Errorf("%+v, waits for %q", r.End, r.Awaits)
+	}
+	second := first.next(t, 10)
+	second.signals = map[string]string{"approval": longValue}
+	run(second, longValue)
+	run(second.next(t, 10), longValue) // from the journal
+
+	late := first.next(t, 10)
+	late.past = slices.DeleteFunc(late.past, func(s engine.Step) bool { return s.Tick != nil })
+	late.past[0].Run.At -= int64(time.Hour)
+	run(late, "timed out")
+	run(late.next(t, 10), "timed out")
+}
+
+// A new version makes the same calls, but asks less often whether they have an answer.
+func TestResumeWithFewerWaits(t *testing.T) {
+	m := load(t, newEngine(t, engine.Options{}), wat(t, "effects"), engine.Config{Origin: engine.NewOrigin()})
+	in := engine.Input{Payload: []byte(op('p', "a", 0, "") + op('p', "b", 0, "") + op('p', "c", 0, "")), Bucket: bucket(t, drivers.BucketOptions{})}
+	j := new(memoryJournal).next(t, 1)
+	in.Journal = j
+	m.Run(&engine.Call{Input: in})
+	j.steps = slices.Insert(j.steps, 1, engine.Step{Wait: &engine.Wait{}})
+	in.Journal = j.next(t, 10)
+	if r := m.Run(&engine.Call{Input: in}); r.End.Word() != "success" {
+		t.Errorf("%+v", r.End)
 	}
 }

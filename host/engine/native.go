@@ -39,6 +39,7 @@ var nativeFuncs = []hostFunc{
 	{"kv_create", []api.ValueType{i32, i32, i32, i32, i64}, []api.ValueType{i32}, kvCreate},
 	{"kv_delete", []api.ValueType{i32, i32}, []api.ValueType{i32}, kvDelete},
 	{"message_send", []api.ValueType{i32, i32, i32, i32}, []api.ValueType{i32}, messageSend},
+	{"signal_await", []api.ValueType{i32, i32, i32, i32, i64}, []api.ValueType{i32}, signalAwait},
 }
 
 // refusedWhileStarting reports whether the instance is still starting, and then refuses the call. Functions that

@@ -55,10 +55,10 @@ type Origin struct {
 	Time int64
 }
 
-// OutsideCall is an HTTP request or an operation on the bucket.
+// OutsideCall is an HTTP request, an operation on the bucket, or a wait for a signal.
 type OutsideCall struct {
-	Name   string // the HTTP method, or kv_get, kv_put, kv_create or kv_delete
-	Target string // the URL or the key
+	Name   string // the HTTP method, or kv_get, kv_put, kv_create, kv_delete or signal_await
+	Target string // the URL, the key or the signal's name
 	Header http.Header
 	Body   []byte // or the value
 	TTL    time.Duration
@@ -108,7 +108,7 @@ func (r *Record) Input() Input {
 var outsideErrors = []error{
 	egress.ErrNotGranted, egress.ErrTooLarge, egress.ErrUnavailable, egress.ErrMalformed, egress.ErrTimedOut,
 	drivers.ErrNotFound, drivers.ErrExists, drivers.ErrQuota, drivers.ErrTooLarge, drivers.ErrInvalid, drivers.ErrUnsupported,
-	context.DeadlineExceeded,
+	context.DeadlineExceeded, errNoSignal,
 }
 
 // recordedError is an error from a record. It has the text and the kind of the original.

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"log/slog"
 	"os"
+	"slices"
 	"strconv"
 	"testing"
 	"time"
@@ -13,15 +14,16 @@ import (
 )
 
 // TestReplay runs the conformance handlers once with a record, and then several times from that record, in instances
-// that another engine started. Every run must do the same and end the same. GUESTHAND_REPLAYS sets how often.
+// that another engine started. Every run must do the same, end the same and leave the same memory. GUESTHAND_REPLAYS sets
+// how often each handler runs, over all rows.
 func TestReplay(t *testing.T) {
 	times, err := strconv.Atoi(os.Getenv("GUESTHAND_REPLAYS"))
 	if err != nil {
-		times = 3
+		times = 100
 	}
 	cache := t.TempDir()
 	for _, g := range guests {
-		if g.name == "python" && times < 100 { // takes long to compile
+		if g.name == "python" && times < 1000 { // takes long to compile
 			continue
 		}
 		t.Run(g.name, func(t *testing.T) {
@@ -29,17 +31,19 @@ func TestReplay(t *testing.T) {
 			origin := engine.NewOrigin()
 			first := replayModules(t, cache, g, origin)
 			second := replayModules(t, cache, g, origin)
-			for _, row := range conformance {
-				if g.cannot[row.name] != "" || row.name == "loop" || row.name == "grow" {
-					continue
-				}
+			rows := slices.DeleteFunc(slices.Clone(conformance), func(row conformanceRow) bool {
+				return g.cannot[row.name] != "" || row.name == "loop" || row.name == "grow"
+			})
+			for _, row := range rows {
 				t.Run(row.name, func(t *testing.T) {
-					recorded := row.record(t, first[row.cfg == "granted"])
-					for range times {
+					recorded, memory := row.record(t, first[row.cfg == "granted"])
+					for range times/len(rows) + 1 {
 						var again engine.Record
 						in := recorded.Input()
 						in.Logger, in.Record = slog.New(slog.DiscardHandler), &again
-						second[row.cfg == "granted"].Run(&engine.Call{Input: in})
+						if engine.MemoryAfter(second[row.cfg == "granted"], in) != memory {
+							t.Error("the memory differs")
+						}
 						equalRuns(t, recorded, &again)
 					}
 				})
@@ -55,7 +59,7 @@ func TestReplayOfBinaryKeys(t *testing.T) {
 		t.Fatal(err)
 	}
 	row := conformanceRow{cfg: "granted", payload: op('p', "\xff", 0, "value") + op('g', "\xff", 0, "")}
-	recorded := row.record(t, m)
+	recorded, _ := row.record(t, m)
 	var again engine.Record
 	in := recorded.Input()
 	in.Record = &again
@@ -79,8 +83,8 @@ func replayModules(t *testing.T, cache string, g guest, origin *engine.Origin) m
 	return modules
 }
 
-// record runs the row and returns its record, as it is after it was stored.
-func (row conformanceRow) record(t *testing.T, m *engine.Module) *engine.Record {
+// record runs the row and returns its record, as it is after it was stored, and a checksum of its memory.
+func (row conformanceRow) record(t *testing.T, m *engine.Module) (*engine.Record, uint32) {
 	var r engine.Record
 	in := engine.Input{
 		ID: "id-1", Job: "conform", Queue: "default", Payload: []byte(row.payload), Headers: row.headers,
@@ -90,7 +94,7 @@ func (row conformanceRow) record(t *testing.T, m *engine.Module) *engine.Record 
 	if row.cfg == "granted" {
 		in.Bucket = bucket(t, drivers.BucketOptions{})
 	}
-	m.Run(&engine.Call{Input: in})
+	memory := engine.MemoryAfter(m, in)
 	if r.Incomplete != "" {
 		t.Fatal(r.Incomplete)
 	}
@@ -102,7 +106,7 @@ func (row conformanceRow) record(t *testing.T, m *engine.Module) *engine.Record 
 	if err := json.Unmarshal(b, &stored); err != nil {
 		t.Fatal(err)
 	}
-	return &stored
+	return &stored, memory
 }
 
 func equalRuns(t *testing.T, want, got *engine.Record) {

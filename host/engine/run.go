@@ -44,6 +44,9 @@ func (m *Module) Run(c *Call) (r Result) {
 	if inst != nil {
 		c.begin(now, m.cfg.Timeout)
 		m.call(c, inst, &r.End)
+		if c.seeMemory != nil {
+			c.seeMemory(inst.guest)
+		}
 		r.Memory = inst.size()
 		keep = r.End.Cause == abi.Returned && inst.reusable(r.Memory)
 	}
@@ -52,6 +55,7 @@ func (m *Module) Run(c *Call) (r Result) {
 	r.Sends = c.run.sends
 	r.ToldToStop = c.run.toldToStop
 	r.Difference, r.Asleep = c.run.difference, c.run.asleep
+	r.Awaits = c.run.awaits
 	if r.End.Cause != abi.Returned || r.End.Outcome.Kind != abi.Success {
 		r.Log = c.story()
 	}

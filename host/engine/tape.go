@@ -412,20 +412,13 @@ func (t *tape) repeat(c *Call, subs []subscription, d time.Duration) (due bool) 
 	return false
 }
 
-// tapedBucket notes or replays the operations on a bucket.
-type tapedBucket struct {
-	c *Call
-	t *tape
-	b drivers.Bucket // not used in a replay
-}
-
-func (b *tapedBucket) do(o OutsideCall, op func() ([]byte, error)) ([]byte, error) {
-	t := b.t
+// do notes or replays a call that is not an HTTP request. op makes the call.
+func (t *tape) do(c *Call, o OutsideCall, op func() ([]byte, error)) ([]byte, error) {
 	m := t.ask(o)
 	var known *Answer
 	switch {
 	case t.durable != nil:
-		known = t.meet(b.c, &m, &o)
+		known = t.meet(c, &m, &o)
 	case t.replay != nil:
 		r := t.find(o)
 		if r == nil && o.Name == "kv_get" {
@@ -435,21 +428,28 @@ func (b *tapedBucket) do(o OutsideCall, op func() ([]byte, error)) ([]byte, erro
 			return nil, nil
 		}
 		if known = r.Answer; known == nil {
-			b.c.abort(abi.Timeout, b.c.timeoutText())
+			c.abort(abi.Timeout, c.timeoutText())
 		}
 	}
 	if known != nil {
-		t.answer(b.c, m, *known)
+		t.answer(c, m, *known)
 		return known.Body, errorFrom(known.Error, known.Kind)
 	}
 	value, err := op()
-	if b.c.stopCause() != "" || errors.Is(err, context.DeadlineExceeded) && time.Until(b.c.run.deadline) <= 0 {
+	if c.stopCause() != "" || errors.Is(err, context.DeadlineExceeded) && time.Until(c.run.deadline) <= 0 {
 		return value, err // the run ends here
 	}
 	a := Answer{Body: bytes.Clone(value)}
 	a.Error, a.Kind = describeError(err)
-	t.answer(b.c, m, a)
+	t.answer(c, m, a)
 	return value, err
+}
+
+// tapedBucket notes or replays the operations on a bucket.
+type tapedBucket struct {
+	c *Call
+	t *tape
+	b drivers.Bucket // not used in a replay
 }
 
 // keyText returns how a record names a key. JSON can only hold text.
@@ -461,23 +461,23 @@ func keyText(key []byte) string {
 }
 
 func (b *tapedBucket) Get(ctx context.Context, key []byte) ([]byte, error) {
-	return b.do(OutsideCall{Name: "kv_get", Target: keyText(key)}, func() ([]byte, error) { return b.b.Get(ctx, key) })
+	return b.t.do(b.c, OutsideCall{Name: "kv_get", Target: keyText(key)}, func() ([]byte, error) { return b.b.Get(ctx, key) })
 }
 
 func (b *tapedBucket) Put(ctx context.Context, key, value []byte, ttl time.Duration) error {
-	_, err := b.do(OutsideCall{Name: "kv_put", Target: keyText(key), Body: value, TTL: ttl},
+	_, err := b.t.do(b.c, OutsideCall{Name: "kv_put", Target: keyText(key), Body: value, TTL: ttl},
 		func() ([]byte, error) { return nil, b.b.Put(ctx, key, value, ttl) })
 	return err
 }
 
 func (b *tapedBucket) Create(ctx context.Context, key, value []byte, ttl time.Duration) error {
-	_, err := b.do(OutsideCall{Name: "kv_create", Target: keyText(key), Body: value, TTL: ttl},
+	_, err := b.t.do(b.c, OutsideCall{Name: "kv_create", Target: keyText(key), Body: value, TTL: ttl},
 		func() ([]byte, error) { return nil, b.b.Create(ctx, key, value, ttl) })
 	return err
 }
 
 func (b *tapedBucket) Delete(ctx context.Context, key []byte) error {
-	_, err := b.do(OutsideCall{Name: "kv_delete", Target: keyText(key)}, func() ([]byte, error) { return nil, b.b.Delete(ctx, key) })
+	_, err := b.t.do(b.c, OutsideCall{Name: "kv_delete", Target: keyText(key)}, func() ([]byte, error) { return nil, b.b.Delete(ctx, key) })
 	return err
 }
 

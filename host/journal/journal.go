@@ -22,16 +22,18 @@ import (
 // Journal is the journal of one message during one run.
 type Journal struct {
 	store *Store
-	row   row
-	keep  time.Duration
-	max   int64
-	held  func() bool
+	m     *Message
 	past  []engine.Step
-	own   int  // answers that this run got from outside
-	used  bool // there may be stored parts
+	began time.Time // when the oldest part was stored, or earlier
+	own   int       // answers that this run got from outside
+	used  bool      // there may be stored parts
+
+	naming sync.Once
+	named  row // see row
 
 	mu    sync.Mutex
 	steps []engine.Step // not stored yet
+	added int64         // the least size of all steps of this run, bytes
 
 	busy    chan struct{} // holds one while a goroutine stores parts; guards what follows
 	waiting [][]byte      // parts that are not stored yet
@@ -42,6 +44,12 @@ type Journal struct {
 
 var _ engine.Journal = (*Journal)(nil)
 
+// row returns where the parts are. It is made late, because runs that change nothing outside do not need it.
+func (j *Journal) row() *row {
+	j.naming.Do(func() { j.named = newRow(j.store.secret, nameOf("", j.m, j.m.EnqueuedAt.UnixMilli())) })
+	return &j.named
+}
+
 // Past implements engine.Journal.
 func (j *Journal) Past() []engine.Step { return j.past }
 
@@ -51,7 +59,7 @@ func (j *Journal) OnlyRepeated() bool { return len(j.past) > 1 && j.own == 0 }
 // Use notes that an earlier version of the module runs the message, because the current one does not fit.
 func (j *Journal) Use(digest string) {
 	run := *lastRun(j.past)
-	run.Digest, run.Seed = digest, nil
+	run.Digest, run.Seed, run.State = digest, nil, nil
 	j.past = append(j.past, engine.Step{Run: &run})
 	j.Add(engine.Step{Run: &run}, false)
 }
@@ -63,7 +71,10 @@ func (j *Journal) Add(s engine.Step, soon bool) {
 	}
 	j.used = j.used || s.Call != nil && s.Call.Write || s.Sleep != nil
 	j.mu.Lock()
-	j.steps = append(j.steps, s)
+	j.added += leastSize(s)
+	if j.added <= j.m.Max { // otherwise Sync fails, but a run that only reads can finish
+		j.steps = append(j.steps, s)
+	}
 	j.mu.Unlock()
 	if soon {
 		j.store.working.Go(func() {
@@ -72,6 +83,18 @@ func (j *Journal) Add(s engine.Step, soon bool) {
 			_ = j.Sync(ctx) // whatever is not stored yet is stored before the next call that changes something
 		})
 	}
+}
+
+// leastSize returns how many bytes a stored step takes at least.
+func leastSize(s engine.Step) int64 {
+	n := 32
+	if s.Call != nil {
+		n += len(s.Call.Target)
+	}
+	if s.Answer != nil {
+		n += len(s.Answer.Header) + len(s.Answer.Body)
+	}
+	return int64(n)
 }
 
 // patience is how long operations in the background may take.
@@ -89,17 +112,20 @@ func (j *Journal) Sync(ctx context.Context) error {
 		return nil
 	}
 	// The journal does not show that another worker has the message if that one has finished it, and deleted the journal.
-	if !j.held() {
+	if !j.m.Held() {
 		return engine.ErrTaken
 	}
 	j.mu.Lock()
-	steps := j.steps
+	steps, added := j.steps, j.added
 	j.steps = nil
 	j.mu.Unlock()
 	if len(steps) > 0 {
 		if err := j.pack(steps); err != nil {
 			return err
 		}
+	}
+	if max(j.size, added) > j.m.Max {
+		return fmt.Errorf("%w: it may have %d bytes (durable.max)", engine.ErrJournalFull, j.m.Max)
 	}
 	for len(j.waiting) > 0 {
 		if err := j.create(ctx, j.waiting[0]); err != nil {
@@ -120,14 +146,20 @@ func (j *Journal) Close(ctx context.Context) error {
 	return j.Sync(ctx)
 }
 
-// Extend stores all parts again, so that they are kept until the message has run again after the delay.
+// spare is how much longer than Message.Keep a new part is kept, so that most journals never have to be extended.
+func (j *Journal) spare() time.Duration { return j.m.Keep / 10 }
+
+// Extend keeps the journal for the delay, and for Message.Keep after that.
 func (j *Journal) Extend(ctx context.Context, delay time.Duration) error {
+	if time.Since(j.began)+delay <= j.spare() {
+		return nil
+	}
 	j.busy <- struct{}{}
 	defer func() { <-j.busy }()
 	for n := range j.stored {
-		part, err := j.store.bucket.Get(ctx, j.row.key(n))
+		part, err := j.store.bucket.Get(ctx, j.row().key(n))
 		if err == nil {
-			err = j.store.bucket.Put(ctx, j.row.key(n), part, delay+j.keep)
+			err = j.store.bucket.Put(ctx, j.row().key(n), part, delay+j.m.Keep+j.spare())
 		}
 		if err != nil {
 			return err
@@ -144,22 +176,19 @@ func (j *Journal) pack(steps []engine.Step) error {
 	}
 	for first := true; first || len(text) > 0; first = false {
 		n := min(len(text), maxPart)
-		part := j.row.seal(j.stored+len(j.waiting), text[:n], first, n == len(text))
+		part := j.row().seal(j.stored+len(j.waiting), text[:n], first, n == len(text))
 		text = text[n:]
 		j.waiting = append(j.waiting, part)
 		j.size += int64(len(part))
-	}
-	if j.size > j.max {
-		return fmt.Errorf("%w: it may have %d bytes (durable.max)", engine.ErrJournalFull, j.max)
 	}
 	return nil
 }
 
 // create stores the next part. If an earlier try has stored it although it failed, that is a success.
 func (j *Journal) create(ctx context.Context, part []byte) error {
-	key := j.row.key(j.stored)
+	key := j.row().key(j.stored)
 	for wait := 20 * time.Millisecond; ; wait = min(2*wait, time.Second) {
-		err := j.store.bucket.Create(ctx, key, part, j.keep)
+		err := j.store.bucket.Create(ctx, key, part, j.m.Keep+j.spare())
 		if errors.Is(err, drivers.ErrExists) {
 			var there []byte
 			if there, err = j.store.bucket.Get(ctx, key); err == nil && !bytes.Equal(there, part) {
@@ -182,7 +211,11 @@ func (j *Journal) Forget() {
 	if !j.used {
 		return
 	}
-	s := j.store
+	s, row := j.store, j.row()
+	var keys [][]byte
+	if j.m.Carry.Prior > 0 {
+		keys = append(keys, graveOf(j.m))
+	}
 	s.slots <- struct{}{}
 	s.working.Go(func() {
 		defer func() { <-s.slots }()
@@ -192,7 +225,10 @@ func (j *Journal) Forget() {
 		defer func() { <-j.busy }()
 		j.gone = true
 		for n := j.stored - 1; n >= 0; n-- {
-			if err := s.bucket.Delete(ctx, j.row.key(n)); err != nil && !errors.Is(err, drivers.ErrNotFound) {
+			keys = append(keys, row.key(n))
+		}
+		for _, key := range keys {
+			if err := s.bucket.Delete(ctx, key); err != nil && !errors.Is(err, drivers.ErrNotFound) {
 				s.log.Debug("could not delete the journal of a message that has ended, it will expire", logkey.Error, err)
 				return
 			}

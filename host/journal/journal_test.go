@@ -7,11 +7,14 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/memdriver"
+	"github.com/guesthand/guesthand/host/egress"
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/journal"
 )
@@ -92,6 +95,10 @@ func TestPast(t *testing.T) {
 	cut, failed, delayed := drivers.Tally{Stalls: 1}, drivers.Tally{Failures: 1}, drivers.Tally{Delays: 1}
 	replayed := drivers.Tally{Prior: 1}
 	get, post := call("GET", false), call("POST", true)
+	sleep := engine.Step{Sleep: &engine.Sleep{Until: time.Now().Add(time.Hour).UnixNano()}}
+	late := func(call int) engine.Step {
+		return engine.Step{Answer: &engine.StepAnswer{Call: call, Error: "late", Kind: egress.ErrTimedOut.Error()}}
+	}
 	for _, tt := range []struct {
 		name  string
 		steps []engine.Step
@@ -105,7 +112,11 @@ func TestPast(t *testing.T) {
 		{"a failure that was overcome", []engine.Step{post, answer(0, 503), post, answer(1, 200)}, failed, "run POST 0:503 POST 1:200 run"},
 		{"a write that took too long", []engine.Step{get, answer(0, 200), post}, failed, "run GET 0:200 POST run"},
 		{"the same, as a dead letter", []engine.Step{get, answer(0, 200), post}, replayed, "run run"},
-		{"a long sleep, and a read before it", []engine.Step{get, answer(0, 200), {Sleep: &engine.Sleep{}}}, delayed, "run GET 0:200 sleep run"},
+		{"a long sleep, and a read before it", []engine.Step{get, answer(0, 200), sleep}, delayed, "run GET 0:200 sleep run"},
+		{"the host died before the broker knew of the sleep", []engine.Step{get, answer(0, 200), sleep}, cut, "run GET 0:200 run"},
+		{"the same, and the time is over", []engine.Step{{Sleep: &engine.Sleep{}}}, cut, "run sleep run"},
+		{"a write that timed out", []engine.Step{post, late(0), post, late(1)}, failed, "run POST run"},
+		{"the same after a refusal", []engine.Step{post, answer(0, 503), post, late(1)}, failed, "run run"},
 		{"two writes together", []engine.Step{post, post, answer(1, 200), get}, failed, "run POST POST 1:200 run"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -139,6 +150,11 @@ func TestStateStartsAnew(t *testing.T) {
 	m.Carry.Stalls = 1
 	if got := shown(open(t, s, m).Past()); got != "run PUT 0:200 run" {
 		t.Errorf("repeats %s", got)
+	}
+	// A replayed dead letter has lost its state, but the journal has not.
+	past := open(t, s, message(drivers.Tally{Prior: 3})).Past()
+	if got := shown(past); got != "run PUT 0:200 run" || string(past[0].Run.State) != "paid" {
+		t.Errorf("the replay repeats %s with the state %q", got, past[0].Run.State)
 	}
 }
 
@@ -224,7 +240,7 @@ func TestBadJournal(t *testing.T) {
 		{"another key", "other", 4 << 20, same, "it was encrypted with another key (store.key)"},
 		{"damaged", "secret", 4 << 20, func(b []byte) []byte { b[20] ^= 1; return b }, "part 0 cannot be decrypted"},
 		{"cut off", "secret", 4 << 20, func(b []byte) []byte { return b[:3] }, "a part is cut off"},
-		{"another format", "secret", 4 << 20, func(b []byte) []byte { b[0] = 9; return b }, "it has format 9, and this host reads format 1"},
+		{"another format", "secret", 4 << 20, func(b []byte) []byte { b[0] = 9; return b }, "it has format 9, and this host reads format 2"},
 		{"too large", "secret", 100, same, "it is over 100 bytes (durable.max)"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -304,5 +320,103 @@ func TestForget(t *testing.T) {
 	s.Close()
 	if got := shown(open(t, s, message(drivers.Tally{Stalls: 2})).Past()); got != "run" {
 		t.Errorf("left: %s", got)
+	}
+}
+
+func wantBad(t *testing.T, s *journal.Store, m *journal.Message, reason string) {
+	t.Helper()
+	_, err := s.Open(t.Context(), m)
+	var bad *journal.BadError
+	if !errors.As(err, &bad) || !strings.Contains(bad.Reason, reason) {
+		t.Errorf("%v, want %s", err, reason)
+	}
+}
+
+// Many short delays together take longer than Keep. In the end the dead letter's journal expires, which a replay notices.
+func TestJournalLivesAsLongAsItsMessage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, m := newStore(t, newBucket(t), "secret"), message(drivers.Tally{})
+		j := open(t, s, m)
+		add(t, j, call("POST", true), answer(0, 200))
+		for range 50 {
+			if err := j.Extend(t.Context(), m.Keep/20); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(m.Keep / 20)
+			m.Carry.Delays++
+			j = open(t, s, m)
+		}
+		if got := shown(j.Past()); got != "run POST 0:200 run" {
+			t.Fatalf("repeats %s", got)
+		}
+		if err := s.Bury(t.Context(), m, j); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(2 * m.Keep)
+		wantBad(t, s, message(m.Carry.Replayed()), "it has expired")
+	})
+}
+
+// losing is a bucket that has lost the first part of each journal.
+type losing struct{ drivers.Bucket }
+
+func (l losing) Get(ctx context.Context, key []byte) ([]byte, error) {
+	if bytes.HasSuffix(key, []byte("-0")) {
+		return nil, drivers.ErrNotFound
+	}
+	return l.Bucket.Get(ctx, key)
+}
+
+func TestMissingPart(t *testing.T) {
+	s := newStore(t, losing{newBucket(t)}, "secret")
+	j := open(t, s, message(drivers.Tally{}))
+	add(t, j, call("POST", true))
+	add(t, j, answer(0, 200))
+	wantBad(t, s, message(drivers.Tally{Stalls: 1}), "part 0 is missing")
+}
+
+// A journal that has no room for another run ends its message, which would otherwise be put back for ever.
+func TestNoRoomForAnotherRun(t *testing.T) {
+	s, m := newStore(t, newBucket(t), "secret"), message(drivers.Tally{})
+	m.Max = 2000
+	add(t, open(t, s, m), call("POST", true))
+	for err := error(nil); err == nil; _, err = s.Open(t.Context(), m) {
+		m.Carry.Stalls++
+	}
+	wantBad(t, s, m, "durable.max")
+}
+
+func TestSignal(t *testing.T) {
+	b := newBucket(t)
+	s := newStore(t, b, "secret")
+	var waiting sync.WaitGroup
+	for _, id := range strings.Split("ijklmm", "") {
+		m := message(drivers.Tally{})
+		m.ID = id
+		j := open(t, s, m)
+		waiting.Go(func() {
+			if err := j.Await(t.Context(), "go", time.Hour); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	waiting.Wait()
+	for _, tt := range []struct {
+		queue, name string
+		woken       int
+	}{{"other", "go", 0}, {"q", "other", 0}, {"q", "go", 5}} {
+		if ids, err := s.Signal(t.Context(), tt.queue, tt.name, nil); err != nil || len(ids) != tt.woken {
+			t.Errorf("%+v: %v, %v", tt, ids, err)
+		}
+		if _, left, err := s.Waits(t.Context(), message(drivers.Tally{Delays: 1})); err != nil || (left == 0) != (tt.woken > 0) {
+			t.Errorf("%+v: waits for %s, %v", tt, left, err)
+		}
+	}
+	stranger := open(t, newStore(t, b, "other"), message(drivers.Tally{}))
+	if _, err := stranger.Signal(t.Context(), "go"); !errors.Is(err, engine.ErrBadSignal) {
+		t.Errorf("with another key: %v", err)
+	}
+	if _, err := s.Signal(t.Context(), "q", "", nil); !errors.Is(err, drivers.ErrInvalid) {
+		t.Errorf("without a name: %v", err)
 	}
 }

@@ -28,7 +28,7 @@ func pastOf(steps []engine.Step) ([]engine.Step, error) {
 		case s == engine.Step{}, last == nil:
 			return nil, &BadError{"a step is missing"}
 		case s.Run != nil:
-			past = past[:kept(past, last.Tally, s.Run.Tally)]
+			past = past[:kept(past, last.Tally, s.Run)]
 			last, calls = s.Run, countCalls(past)
 		case s.Call != nil:
 			calls++
@@ -49,39 +49,54 @@ func countCalls(steps []engine.Step) (n int) {
 	return n
 }
 
-// kept returns how many steps are repeated by a run with the tally now, if the run before it had the tally then.
-//
-// If that run was cut off, all are. If it ended by itself, something must be different this time: only what changed
-// something outside is repeated, and what came before it. Requests that were refused, and what the run learned last, are
-// made again. Whether a request without an answer was carried out is unknown, so it is repeated as it was, unless an
-// operator replays a dead letter: the handler may have been corrected.
-func kept(steps []engine.Step, then, now drivers.Tally) int {
-	replayed := now.Prior > then.Prior
-	if !replayed && now.Failures == then.Failures && now.Delays == then.Delays {
+// kept returns how many steps the next run repeats, if the run before it had the tally then. If that run was cut off, it
+// repeats all of them.
+func kept(steps []engine.Step, then drivers.Tally, next *engine.RunStart) int {
+	replayed := next.Tally.Prior > then.Prior
+	delayed := !replayed && next.Tally.Delays != then.Delays
+	if sleep := steps[len(steps)-1].Sleep; sleep != nil && !delayed && next.At < sleep.Until {
+		return len(steps) - 1 // the broker was never told to wait, so the handler must sleep again
+	}
+	if !replayed && !delayed && next.Tally.Failures == then.Failures {
 		return len(steps)
 	}
-	n := 1 // the first run's start
-	var calls []bool
-	open := map[int]int{} // steps of calls that have no answer
+	return keptAfterEnd(steps, replayed)
+}
+
+// keptAfterEnd is kept for a run that ended by itself. Something must be different this time, so only what changed
+// something outside is repeated, and what came before it. Requests that were refused, and what the run learned last, are
+// made again.
+//
+// A request without an answer may have been carried out, so it is sent again as it was. A wait for a signal that has timed
+// out stays over. Neither holds if an operator replays a dead letter, because the cause may have been corrected.
+func keptAfterEnd(steps []engine.Step, replayed bool) int {
+	n := 1                 // the first run's start
+	var ends []int         // for each call, the number of steps up to it
+	open := map[int]bool{} // calls that may change something and have no answer
+	failed := false        // one of those calls has failed since step n
 	for i, s := range steps {
 		switch {
 		case s.Call != nil:
 			if s.Call.Write {
-				open[len(calls)] = i + 1
+				open[len(ends)] = true
 			}
-			calls = append(calls, s.Call.Write)
+			ends = append(ends, i+1)
 		case s.Sleep != nil:
-			n = i + 1
-		case s.Answer != nil && calls[s.Answer.Call]:
+			n, failed = i+1, false
+		case s.Answer == nil || !open[s.Answer.Call]:
+		case s.Answer.Worked(), s.Answer.NoSignal() && !replayed:
 			delete(open, s.Answer.Call)
-			if s.Answer.Worked() {
-				n = i + 1
-			}
+			n, failed = i+1, false
+		case s.Answer.TimedOut() && !failed: // it stays open
+			failed = true
+		default:
+			delete(open, s.Answer.Call)
+			failed = true
 		}
 	}
 	if !replayed {
-		for _, i := range open {
-			n = max(n, i)
+		for call := range open {
+			n = max(n, ends[call])
 		}
 	}
 	return n

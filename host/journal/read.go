@@ -10,8 +10,8 @@ import (
 // Read returns the last runs of a message, oldest first, without changing its journal. Each record has the run's tally
 // and the calls that it made itself. A journal does not have the bodies of requests.
 func (s *Store) Read(ctx context.Context, m *Message, most int) ([]engine.Record, error) {
-	j := &Journal{store: s, row: newRow(s.secret, nameOf("", m, m.EnqueuedAt.UnixMilli())), max: m.Max}
-	steps, err := s.find(ctx, j, m)
+	j := &Journal{store: s, m: m}
+	steps, err := j.find(ctx)
 	if err != nil {
 		return nil, err
 	}

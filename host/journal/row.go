@@ -14,7 +14,7 @@ import (
 
 // A part begins with the format, its flags, and a hash of the key that it is encrypted with.
 const (
-	format     = 1
+	format     = 2
 	headSize   = 2 + 4
 	firstPiece = 1 // of some steps
 	lastPiece  = 2

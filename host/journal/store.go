@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"crypto/rand"
-	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -65,93 +64,140 @@ func (e *BadError) Error() string { return "its journal cannot be used: " + e.Re
 func (s *Store) Open(ctx context.Context, m *Message) (*Journal, error) {
 	now := time.Now()
 	run := &engine.RunStart{Digest: m.Digest, At: now.UnixNano(), Deadline: now.Add(m.Timeout).UnixNano(), Tally: m.Carry.Tally,
-		MaxAttempts: m.MaxAttempts, State: hashOf(m.Carry.State)}
-	j := &Journal{store: s, row: newRow(s.secret, nameOf("", m, m.EnqueuedAt.UnixMilli())), keep: m.Keep, max: m.Max,
-		held: m.Held, busy: make(chan struct{}, 1)}
-	var steps []engine.Step
-	if m.Redelivered || m.Carry.Attempt() > 1 {
-		var err error
-		if steps, err = s.find(ctx, j, m); err != nil {
-			return nil, err
-		}
+		MaxAttempts: m.MaxAttempts}
+	j := &Journal{store: s, m: m, began: now, busy: make(chan struct{}, 1), steps: []engine.Step{{Run: run}}}
+	if !m.Redelivered && m.Carry.Attempt() == 1 {
+		j.begin(run)
+		return j, nil
 	}
-	// A handler that left a state says by that where it was. It starts a new journal.
-	if last := lastRun(steps); last == nil || !bytes.Equal(last.State, run.State) {
-		run.Seed = make([]byte, 32)
-		rand.Read(run.Seed) // never fails
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	steps, err := j.find(ctx)
+	if err != nil {
+		return nil, err
 	}
-	var err error
+	if len(steps) == 0 {
+		j.begin(run)
+		return j, nil
+	}
 	if j.past, err = pastOf(append(steps, engine.Step{Run: run})); err != nil {
 		return nil, err
 	}
-	j.steps = []engine.Step{{Run: run}}
-	if len(steps) == 0 {
-		return j, nil
+	if hasNewState(m, j.past[0].Run) {
+		j.begin(run)
 	}
-	j.used = true
-	return j, j.Sync(ctx) // from now on, an earlier run that is still at work cannot go on
+	j.used, j.began = true, time.Unix(0, steps[0].Run.At)
+	err = j.Sync(ctx) // from now on, an earlier run that is still at work cannot go on
+	if errors.Is(err, engine.ErrJournalFull) {
+		return nil, j.tooLarge()
+	}
+	return j, err
 }
 
-func hashOf(state []byte) []byte {
-	if len(state) == 0 {
-		return nil
-	}
-	sum := sha256.Sum256(state)
-	return sum[:8]
+// begin makes a run start from the beginning.
+func (j *Journal) begin(run *engine.RunStart) {
+	run.Seed, run.State, run.EnqueuedAt = make([]byte, 32), j.m.Carry.State, j.m.EnqueuedAt
+	rand.Read(run.Seed) // never fails
+	j.past = []engine.Step{{Run: run}}
 }
 
-// find reads the journal of a message. The journal of a replayed dead letter still has its old name.
-func (s *Store) find(ctx context.Context, j *Journal, m *Message) ([]engine.Step, error) {
+// hasNewState reports whether the handler has stored another state since the first run. The state then says where the
+// handler was. It does not count that the replay of a dead letter clears the state.
+func hasNewState(m *Message, first *engine.RunStart) bool {
+	cleared := len(m.Carry.State) == 0 && m.Carry.Prior > first.Tally.Prior
+	return !cleared && !bytes.Equal(first.State, m.Carry.State)
+}
+
+func (j *Journal) tooLarge() error {
+	return &BadError{fmt.Sprintf("it is over %d bytes (durable.max)", j.m.Max)}
+}
+
+// find reads the journal. The journal of a replayed dead letter still has its old name.
+func (j *Journal) find(ctx context.Context) ([]engine.Step, error) {
 	steps, err := j.load(ctx)
-	if len(steps) > 0 || err != nil || m.Carry.Prior == 0 {
+	if len(steps) > 0 || err != nil || j.m.Carry.Prior == 0 {
 		return steps, err
 	}
-	name, err := s.bucket.Get(ctx, graveOf(m))
+	name, err := j.store.bucket.Get(ctx, graveOf(j.m))
 	if errors.Is(err, drivers.ErrNotFound) {
 		return nil, nil
 	}
 	if err != nil {
 		return nil, err
 	}
-	j.row = newRow(s.secret, string(name))
-	return j.load(ctx)
+	*j.row() = newRow(j.store.secret, string(name))
+	steps, err = j.load(ctx)
+	if err == nil && j.stored == 0 {
+		return nil, &BadError{"it has expired (durable.keep)"}
+	}
+	return steps, err
 }
 
 // graveOf is the key under which a dead letter's journal is found. A replay changes the time of the message.
 func graveOf(m *Message) []byte { return []byte(nameOf("dead", m, 0)) }
 
+// graveTime is how long the store remembers that a dead letter had a journal, after the journal has expired.
+const graveTime = 365 * 24 * time.Hour
+
 // Bury lets a replay of the message's dead letter find the journal, if there is one. j is nil if the message did not run
 // this time.
 func (s *Store) Bury(ctx context.Context, m *Message, j *Journal) error {
 	if j == nil {
-		j = &Journal{store: s, row: newRow(s.secret, nameOf("", m, m.EnqueuedAt.UnixMilli()))}
-		switch _, err := s.bucket.Get(ctx, j.row.key(0)); {
-		case errors.Is(err, drivers.ErrNotFound): // it has none, or one from before its last replay
-			return nil
-		case err != nil:
-			return err
-		}
+		j = &Journal{store: s, m: m}
 	} else if !j.used {
 		return nil
 	}
-	return s.bucket.Put(ctx, graveOf(m), []byte(j.row.name), m.Keep)
+	var bad *BadError
+	switch _, err := j.part(ctx, 0); {
+	case errors.Is(err, drivers.ErrNotFound): // it has none, or one from before its last replay
+		return nil
+	case err != nil && !errors.As(err, &bad):
+		return err
+	}
+	return s.bucket.Put(ctx, graveOf(m), []byte(j.row().name), m.Keep+graveTime)
+}
+
+// Abandon makes a replay of a dead letter start from the beginning. Its journal expires by itself.
+func (s *Store) Abandon(ctx context.Context, queue string, l drivers.DeadLetter) error {
+	err := s.bucket.Delete(ctx, graveOf(&Message{Queue: queue, Delivery: &drivers.Delivery{ID: l.ID, Payload: l.Payload}}))
+	if errors.Is(err, drivers.ErrNotFound) {
+		return nil
+	}
+	return err
+}
+
+// part reads a part. The error is drivers.ErrNotFound at the end of the journal, and a *BadError at a gap.
+func (j *Journal) part(ctx context.Context, n int) ([]byte, error) {
+	b, row := j.store.bucket, j.row()
+	part, err := b.Get(ctx, row.key(n))
+	if !errors.Is(err, drivers.ErrNotFound) {
+		return part, err
+	}
+	if _, err := b.Get(ctx, row.key(n+1)); err != nil {
+		return nil, err
+	}
+	part, err = b.Get(ctx, row.key(n)) // an earlier run may have stored both just now
+	if errors.Is(err, drivers.ErrNotFound) {
+		return nil, &BadError{fmt.Sprintf("part %d is missing", n)}
+	}
+	return part, err
 }
 
 // load reads all parts.
 func (j *Journal) load(ctx context.Context) (steps []engine.Step, err error) {
 	var text []byte
 	for ; ; j.stored++ {
-		part, err := j.store.bucket.Get(ctx, j.row.key(j.stored))
+		part, err := j.part(ctx, j.stored)
 		if errors.Is(err, drivers.ErrNotFound) {
 			return steps, nil
 		}
 		if err != nil {
 			return nil, err
 		}
-		if j.size += int64(len(part)); j.size > j.max {
-			return nil, &BadError{fmt.Sprintf("it is over %d bytes (durable.max)", j.max)}
+		if j.size += int64(len(part)); j.size > j.m.Max {
+			return nil, j.tooLarge()
 		}
-		piece, first, last, err := j.row.open(j.stored, part)
+		piece, first, last, err := j.row().open(j.stored, part)
 		if err != nil {
 			return nil, &BadError{err.Error()}
 		}

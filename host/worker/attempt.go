@@ -116,7 +116,7 @@ func (a *attempt) process(ctx context.Context, call *engine.Call) progress {
 	a.digest = a.plugin.Digest()
 	a.policy = q.worker.Config().Policy(q.name, a.plugin.Handler())
 	now := time.Now()
-	if a.refused(now) {
+	if a.refused(now) || a.awaitsSignal(ctx) {
 		return released
 	}
 	leave, progress := a.admit(ctx, now, turn != nil)
@@ -193,7 +193,6 @@ func (a *attempt) run(call *engine.Call) {
 	a.closeJournal(end)
 	a.message.Tally.Unrouted = 0 // a handler was found
 	decision := policy.Decide(end, a.message, a.policy, time.Now(), rand.Float64)
-	a.extendJournal(decision.Delay)
 	if decision.Shortened {
 		q.worker.once.warn(q.log, "max_wait "+a.job, "max_wait shortened what the handler asked for",
 			logkey.Job, a.job, logkey.Delay, end.Outcome.Delay)
@@ -307,6 +306,12 @@ func (a *attempt) deadLetter(reason string) {
 // settle hands the decision to the settler, which calls queue.settled once the broker has answered.
 func (a *attempt) settle(end abi.End, decision policy.Decision) {
 	a.q.fair.pass(a.d)
+	if err := a.keepJournal(decision); err != nil { // without its journal, the message would start from the beginning
+		end = abi.End{Cause: abi.Interrupted, Text: "the message's journal could not be kept: " + err.Error()}
+		decision = policy.Decide(end, a.message, a.policy, time.Now(), nil)
+		decision.Delay = spread(0)
+		a.outcome, a.keepState = "", false
+	}
 	if decision.Verdict == drivers.Requeue && a.d.cancel.Load() != nil { // cancelled too late to stop this run
 		end = abi.End{Cause: abi.Cancelled, Text: end.Text}
 		decision = policy.Decide(end, a.message, a.policy, time.Now(), nil)
@@ -330,9 +335,11 @@ func (a *attempt) settle(end abi.End, decision policy.Decision) {
 	} else {
 		s.Delay, s.Reason, s.Carry = decision.Delay, decision.Reason, a.carry()
 	}
+	if a.result.Awaits != "" {
+		s.Delay = min(s.Delay, firstCheck)
+	}
 	if decision.Verdict == drivers.Dead {
 		s.Death = a.death()
-		a.buryJournal()
 		if n := len(s.Carry.Errors); n > 0 && decision.Failure {
 			s.Carry.Errors[n-1].Log = drivers.Abridge(a.result.Log, drivers.MaxErrorLog)
 		}
@@ -371,6 +378,9 @@ func (q *queue) replace(s settlement, err error) (settlement, bool) {
 		return s, false // nothing failed: the message comes back as it was
 	}
 	a := s.d.attempt
+	if a.keepJournal(policy.Decision{Verdict: drivers.Dead}) != nil {
+		return s, false // the message stalls, and the next worker tries again
+	}
 	a.decision.Verdict = drivers.Dead
 	a.decision.Reason = fmt.Sprintf("%s refused: %v", a.outcome, err)
 	s.Verdict, s.Reason, s.Death = drivers.Dead, a.decision.Reason, a.death()

@@ -7,9 +7,11 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/journal"
 	"github.com/guesthand/guesthand/host/logkey"
+	"github.com/guesthand/guesthand/host/policy"
 )
 
 // journalTime is how long reading or writing a journal may take outside a run.
@@ -21,8 +23,10 @@ func (a *attempt) openJournal(ctx context.Context) bool {
 	if a.plugin.Handler().Durable == nil {
 		return true
 	}
-	ctx, cancel := context.WithTimeout(ctx, journalTime)
-	defer cancel()
+	if a.d.Provisional { // after a crash, the next run would not find the journal
+		a.q.putBack(a.d, 0)
+		return false
+	}
 	store, err := a.q.worker.Journals(a.q.name)
 	if err == nil {
 		a.journal, err = store.Open(ctx, a.journaled())
@@ -32,7 +36,7 @@ func (a *attempt) openJournal(ctx context.Context) bool {
 	case err == nil:
 		return true
 	case errors.As(err, &bad):
-		a.deadLetter(bad.Error())
+		a.deadLetter(bad.Error() + "; to run it from the beginning, replay it with --from-start")
 	default:
 		if ctx.Err() == nil || !errors.Is(err, context.Canceled) {
 			a.q.worker.once.warn(a.q.log, "journal "+a.job, "could not open the journal of a message; it is put back",
@@ -43,8 +47,51 @@ func (a *attempt) openJournal(ctx context.Context) bool {
 	return false
 }
 
+// A message that waits for a signal comes back from time to time, in case that the signal could not wake it. The times
+// between these checks double.
+const (
+	firstCheck = 2 * time.Second
+	// slowestCheck is for brokers that cannot start a delayed message early. The others need only a rareCheck.
+	slowestCheck = time.Minute
+	rareCheck    = 15 * time.Minute
+)
+
+// awaitsSignal puts a message back if it still waits for a signal, and reports whether it did.
+func (a *attempt) awaitsSignal(ctx context.Context) bool {
+	if a.d.Carry.Delays == 0 || a.plugin.Handler().Durable == nil {
+		return false
+	}
+	store, err := a.q.worker.Journals(a.q.name)
+	if err != nil {
+		return false // openJournal reports it
+	}
+	ctx, cancel := context.WithTimeout(ctx, journalTime)
+	defer cancel()
+	waited, left, err := store.Waits(ctx, a.journaled())
+	if err != nil || left == 0 || a.d.cancel.Load() != nil { // after an error, the run looks for the signal itself
+		return false
+	}
+	slowest := slowestCheck
+	if a.q.driver.Info().Caps.FindDelayed {
+		slowest = rareCheck
+	}
+	a.q.fair.pass(a.d)
+	// putBack would list the message as waiting for its turn. Its last run says what it really waits for.
+	a.q.settle.add(settlement{d: a.d, Settlement: drivers.Settlement{Delivery: a.d.Delivery, Verdict: drivers.Requeue,
+		Delay: min(max(waited, firstCheck), slowest, left), Carry: a.d.Carry}})
+	return true
+}
+
+// handler returns the settings of the message's handler, even if its module is missing.
+func (a *attempt) handler() config.Handler {
+	if a.plugin == nil {
+		return a.q.worker.Config().Handlers[a.job]
+	}
+	return a.plugin.Handler()
+}
+
 func (a *attempt) journaled() *journal.Message {
-	h := a.plugin.Handler()
+	h := a.handler()
 	budget, _ := a.policy.Budget(a.message)
 	d := a.d
 	return &journal.Message{Queue: a.q.name, Delivery: d.Delivery, Digest: a.digest, Timeout: h.Timeout, MaxAttempts: budget,
@@ -91,34 +138,30 @@ func (a *attempt) closeJournal(end abi.End) {
 	}
 }
 
-// extendJournal keeps the journal for a message that runs again only after a long time.
-func (a *attempt) extendJournal(delay time.Duration) {
-	if a.journal == nil || delay < a.plugin.Handler().Durable.Keep/2 {
-		return
+// keepJournal makes sure that the next run finds the journal, after a delay or the replay of a dead letter.
+func (a *attempt) keepJournal(d policy.Decision) error {
+	again := d.Verdict == drivers.Requeue && a.journal != nil
+	if !again && (d.Verdict != drivers.Dead || a.handler().Durable == nil) {
+		return nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), journalTime)
 	defer cancel()
-	if err := a.journal.Extend(ctx, delay); err != nil {
-		a.q.log.Error("could not keep the journal of a message for as long as the message waits",
-			logkey.Job, a.job, logkey.ID, a.d.ID, logkey.Delay, delay, logkey.Error, err)
+	if a.journal != nil {
+		if err := a.journal.Extend(ctx, d.Delay); err != nil {
+			return err
+		}
 	}
-}
-
-// buryJournal lets a replay of the message's dead letter go on from its journal.
-func (a *attempt) buryJournal() {
-	if a.plugin == nil || a.plugin.Handler().Durable == nil || a.journal == nil && a.message.Tally.Attempt() == 1 {
-		return
+	switch {
+	case again && a.result.Awaits != "":
+		return a.journal.Await(ctx, a.result.Awaits, d.Delay)
+	case again:
+		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), journalTime)
-	defer cancel()
 	store, err := a.q.worker.Journals(a.q.name)
-	if err == nil {
-		err = store.Bury(ctx, a.journaled(), a.journal)
-	}
 	if err != nil {
-		a.q.log.Error("could not keep the journal of a dead letter; if it is replayed, it starts from the beginning",
-			logkey.Job, a.job, logkey.ID, a.d.ID, logkey.Error, err)
+		return err
 	}
+	return store.Bury(ctx, a.journaled(), a.journal)
 }
 
 // dropJournal deletes the journal of a message that has ended. A dead letter keeps it.

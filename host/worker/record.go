@@ -23,7 +23,7 @@ func (a *attempt) keepRecord(r *engine.Record) {
 	if r == nil {
 		return
 	}
-	if a.result.ToldToStop {
+	if a.result.ToldToStop || a.result.Asleep { // a replay would not end there
 		return
 	}
 	switch a.result.End.Cause {

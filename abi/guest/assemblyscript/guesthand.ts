@@ -449,6 +449,21 @@ export function kvDelete(key: string): i32 {
   return host.kv_delete(changetype<usize>(k), k.byteLength);
 }
 
+/**
+ * Waits until `guesthand signal` or the API sends the signal with this name, and returns its payload. After
+ * timeout ms the answer is TimedOut. The handler must be durable, and needs no worker while it waits.
+ */
+export function awaitSignal(name: string, timeout: i64): Value {
+  const text = String.UTF8.encode(name);
+  let b = new Uint8Array(256);
+  while (true) {
+    const n = host.signal_await(changetype<usize>(text), text.byteLength, b.dataStart, b.length, timeout);
+    if (n < 0) return new Value(n, new Uint8Array(0));
+    if (n <= b.length) return new Value(Answer.OK, b.subarray(0, n));
+    b = new Uint8Array(n);
+  }
+}
+
 /** A message that the host sends if the run succeeds. */
 export class Outgoing {
   /** The broker drops a second message with the same key. */
@@ -493,6 +508,7 @@ namespace host {
   @external("guesthand_v1", "kv_put") export declare function kv_put(key: usize, keyLen: i32, val: usize, valLen: i32, ttl: i64): i32;
   @external("guesthand_v1", "kv_create") export declare function kv_create(key: usize, keyLen: i32, val: usize, valLen: i32, ttl: i64): i32;
   @external("guesthand_v1", "kv_delete") export declare function kv_delete(key: usize, keyLen: i32): i32;
+  @external("guesthand_v1", "signal_await") export declare function signal_await(name: usize, nameLen: i32, dst: usize, len: i32, timeout: i64): i32;
   @external("guesthand_v1", "message_send") export declare function message_send(head: usize, headLen: i32, body: usize, bodyLen: i32): i32;
   @external("wasi_snapshot_preview1", "proc_exit") export declare function proc_exit(code: u32): void;
 }

@@ -84,6 +84,9 @@ GH_IMPORT(kv_put) int32_t gh_kv_put(const void *key, size_t key_len, const void 
 GH_IMPORT(kv_create) int32_t gh_kv_create(const void *key, size_t key_len, const void *value, size_t len, int64_t ttl_ms);
 GH_IMPORT(kv_delete) int32_t gh_kv_delete(const void *key, size_t key_len);
 GH_IMPORT(message_send) int32_t gh_message_send(const char *head, size_t head_len, const void *body, size_t body_len);
+/* Waits until `guesthand signal` or the API sends the signal with this name. Returns the full size of its payload,
+ * GH_TIMED_OUT or another error. The handler must be durable, and needs no worker while it waits. */
+GH_IMPORT(signal_await) int32_t gh_await(const char *name, size_t name_len, void *dst, size_t len, int64_t timeout_ms);
 
 /* The errors of host functions. */
 enum {

@@ -488,6 +488,16 @@ func lifetime(ttl time.Duration) int64 {
 // KVDelete deletes a key. The error is [ErrAbsent] if the key does not exist.
 func KVDelete(key string) error { return resultError("kv delete", kvDelete(key)) }
 
+// Await waits until `guesthand signal` or the API sends the signal with this name, and returns its payload. After the
+// timeout the error is [ErrTimedOut]. The handler must be durable. All its goroutines stand still meanwhile, and it needs
+// no worker.
+func Await(name string, timeout time.Duration) ([]byte, error) {
+	b, n := sized(func(dst unsafe.Pointer, size uint32) int32 {
+		return signalAwait(name, dst, size, milliseconds(timeout))
+	})
+	return b, resultError("await "+name, n)
+}
+
 // Outgoing is a message that the host sends if the run succeeds.
 type Outgoing struct {
 	Queue, Job string

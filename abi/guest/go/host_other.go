@@ -24,6 +24,8 @@ type Host interface {
 	KVGet(key string) (value []byte, n int32)
 	KVPut(key string, value []byte, ttl time.Duration, create bool) int32
 	KVDelete(key string) int32
+	// Signal returns the payload of a signal. If there is none, the wait for it times out at once.
+	Signal(name string) (payload string, ok bool)
 	// Send keeps a message. head is `QUEUE JOB` and a line for each header.
 	Send(head string, body []byte) int32
 }
@@ -117,6 +119,14 @@ func kvCreate(key string, value unsafe.Pointer, size uint32, ttl int64) int32 {
 }
 
 func kvDelete(key string) int32 { return here().KVDelete(key) }
+
+func signalAwait(name string, dst unsafe.Pointer, size uint32, _ int64) int32 {
+	payload, ok := here().Signal(name)
+	if !ok {
+		return int32(ErrTimedOut)
+	}
+	return fill(dst, size, []byte(payload))
+}
 
 func messageSend(head string, body unsafe.Pointer, size uint32) int32 {
 	return here().Send(head, bytesAt(body, size))

@@ -215,6 +215,9 @@ func kvCreate(key string, value unsafe.Pointer, size uint32, ttl int64) int32
 //go:wasmimport guesthand_v1 kv_delete
 func kvDelete(key string) int32
 
+//go:wasmimport guesthand_v1 signal_await
+func signalAwait(name string, dst unsafe.Pointer, size uint32, timeout int64) int32
+
 //go:wasmimport guesthand_v1 message_send
 func messageSend(head string, body unsafe.Pointer, size uint32) int32
 

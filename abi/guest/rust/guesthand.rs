@@ -835,6 +835,37 @@ pub fn kv_delete(key: impl AsRef<[u8]>) -> core::result::Result<bool, Error> {
     Ok(absent("kv delete", n)?.is_some())
 }
 
+// ---- Signals
+
+/// Waits until `guesthand signal` or the API sends the signal with this name, and returns its payload, or
+/// `None` after the timeout. The handler must be durable, and needs no worker while it waits.
+#[cfg(not(feature = "no_std"))]
+pub fn await_signal(name: &str, timeout: Duration) -> core::result::Result<Option<Vec<u8>>, Error> {
+    let mut buf = vec![0; 256];
+    while let Some(size) = await_signal_into(name, timeout, &mut buf)? {
+        let fits = size <= buf.len();
+        buf.resize(size, 0);
+        if fits {
+            return Ok(Some(buf));
+        }
+    }
+    Ok(None)
+}
+
+/// Like `await_signal`, but copies as much of the payload as fits into `buf`, and returns its full size.
+pub fn await_signal_into(
+    name: &str,
+    timeout: Duration,
+    buf: &mut [u8],
+) -> core::result::Result<Option<usize>, Error> {
+    let (dst, ms) = (buf.as_mut_ptr(), millis(timeout) as i64);
+    let n = unsafe { host::signal_await(name.as_ptr(), name.len(), dst, buf.len(), ms) };
+    if Answer::from(n) == Answer::TimedOut {
+        return Ok(None);
+    }
+    asked("await a signal", n).map(Some)
+}
+
 // ---- Sending
 
 /// A message that the host sends if the run succeeds.
@@ -1031,6 +1062,13 @@ mod host {
             ttl_ms: i64,
         ) -> i32;
         pub fn kv_delete(key: *const u8, key_len: usize) -> i32;
+        pub fn signal_await(
+            name: *const u8,
+            name_len: usize,
+            dst: *mut u8,
+            len: usize,
+            timeout_ms: i64,
+        ) -> i32;
         pub fn message_send(
             head: *const u8,
             head_len: usize,

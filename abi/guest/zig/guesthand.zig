@@ -520,6 +520,14 @@ pub fn kvDelete(key: []const u8) HostError!void {
     _ = try answered(host.kv_delete(key.ptr, key.len));
 }
 
+/// Waits until `guesthand signal` or the API sends the signal with this name, and reads its payload into buf.
+/// The error is error.TimedOut after timeout ms, and error.TooLarge if the payload does not fit. The handler
+/// must be durable, and needs no worker while it waits.
+pub fn awaitSignal(name: []const u8, timeout: u63, buf: []u8) HostError![]u8 {
+    const n = try answered(host.signal_await(name.ptr, name.len, buf.ptr, buf.len, timeout));
+    return if (n <= buf.len) buf[0..n] else error.TooLarge;
+}
+
 /// A message that the host sends if the run succeeds.
 pub const Outgoing = struct {
     queue: []const u8,
@@ -569,6 +577,7 @@ const host = struct {
     extern "guesthand_v1" fn kv_put(key: [*]const u8, key_len: usize, val: [*]const u8, val_len: usize, ttl_ms: i64) i32;
     extern "guesthand_v1" fn kv_create(key: [*]const u8, key_len: usize, val: [*]const u8, val_len: usize, ttl_ms: i64) i32;
     extern "guesthand_v1" fn kv_delete(key: [*]const u8, key_len: usize) i32;
+    extern "guesthand_v1" fn signal_await(name: [*]const u8, name_len: usize, dst: [*]u8, len: usize, timeout_ms: i64) i32;
     extern "guesthand_v1" fn message_send(head: [*]const u8, head_len: usize, body: [*]const u8, body_len: usize) i32;
     extern "wasi_snapshot_preview1" fn proc_exit(code: u32) noreturn;
 };

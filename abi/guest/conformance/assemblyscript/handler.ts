@@ -1,7 +1,7 @@
 /** The conformance handler in AssemblyScript. See README.md in the parent folder. */
 import {
   Level, Message, Outcome, Outgoing, answerName, attribute, config, fetch, kvCreate, kvDelete, kvGet, kvPut, log,
-  remaining, secret, section, send, startFetch,
+  awaitSignal, remaining, secret, section, send, startFetch,
 } from "../../assemblyscript/guesthand";
 
 let remembered = "";
@@ -69,6 +69,10 @@ function operate(m: Message, op: string, arg: string[]): Outcome | null {
     return m.write(text + second.wait().text);
   }
   if (op == "kv") return m.write(kv());
+  if (op == "await") {
+    const signal = awaitSignal("approval", 3600 * 1000);
+    return m.write(answer(signal.answer, signal.text, ""));
+  }
   if (op == "send") return m.write(answer(sendOne("X-Test", "yes"), "ok", "ok"));
   if (op == "send-broken") return m.write(answer(sendOne("X-Test", "yes\nno"), "ok", "ok") + "," + answer(sendOne("X:Test", "yes"), "ok", "ok"));
   return crash(op);

@@ -247,6 +247,10 @@ static gh_outcome operate(const char *op, char *rest) {
 	if (is(op, "http")) return fetch(first);
 	if (is(op, "together")) return together(first, second);
 	if (is(op, "kv")) return kv();
+	if (is(op, "await")) {
+		int32_t n = gh_await("approval", 8, payload, sizeof payload, 3600 * 1000);
+		return n < 0 ? gh_result(gh_error_name(n)) : gh_result_bytes(payload, (size_t)n);
+	}
 	if (is(op, "send")) return send("X-Test", "yes");
 	if (is(op, "send-broken")) return send_broken();
 	return crash(op);

@@ -69,6 +69,9 @@ func Handle(m *guesthand.Message) error {
 		return together(m, arg[0], arg[1])
 	case "kv":
 		return write(m, strings.Join(kv(), ","))
+	case "await":
+		payload, err := guesthand.Await("approval", time.Hour)
+		return write(m, answer(err, string(payload)))
 	case "send":
 		return write(m, answer(send("X-Test", "yes"), "ok"))
 	case "send-broken":

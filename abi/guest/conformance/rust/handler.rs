@@ -94,6 +94,11 @@ fn operate(m: &Message, op: &str, rest: &str) -> guesthand::Result {
             Ok(())
         }
         "kv" => write(m, &kv().join(",")),
+        "await" => {
+            let signal = await_signal("approval", Duration::from_secs(3600));
+            let text = |b: Vec<u8>| String::from_utf8_lossy(&b).into_owned();
+            write(m, &answer(signal, |s| s.map_or("timed out".into(), text)))
+        }
         "send" => write(m, &answer(send_one("X-Test", "yes"), |()| "ok".into())),
         "send-broken" => {
             let broken = [("X-Test", "yes\nno"), ("X:Test", "yes")];

@@ -70,6 +70,10 @@ fn operate(m: *Message, op: []const u8, arg: [3][]const u8) !void {
         return;
     }
     if (is(op, "kv")) return kv(m);
+    if (is(op, "await")) {
+        var buf: [2048]u8 = undefined;
+        return m.write(guesthand.awaitSignal("approval", 3600 * 1000, &buf) catch |e| guesthand.errorText(e));
+    }
     if (is(op, "send")) return m.write(answer(send("X-Test", "yes"), "ok"));
     if (is(op, "send-broken")) return print(m, "{s},{s}", .{ answer(send("X-Test", "yes\nno"), "ok"), answer(send("X:Test", "yes"), "ok") });
     return crash(m, op);

@@ -56,6 +56,8 @@ type Message struct {
 	KV map[string]string
 	// Send lists the queues to which the handler may send messages.
 	Send []string
+	// Signals has the payloads of signals by name. A wait for any other signal times out at once.
+	Signals map[string]string
 }
 
 // Result is how a run ended.
@@ -336,6 +338,11 @@ func (h *host) KVDelete(key string) int32 {
 	defer h.mu.Unlock()
 	delete(h.m.KV, key)
 	return 0
+}
+
+func (h *host) Signal(name string) (payload string, ok bool) {
+	payload, ok = h.m.Signals[name]
+	return payload, ok
 }
 
 func (h *host) Send(head string, body []byte) int32 {

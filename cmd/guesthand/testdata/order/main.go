@@ -13,7 +13,11 @@ import (
 	guesthand "github.com/guesthand/guesthand/abi/guest/go"
 )
 
-var version = "one" // the test builds another one
+// Tests build the handler with other values.
+var (
+	version = "one"
+	broken  = "nothing" // the step at which it crashes
+)
 
 func main() {} // required by the compiler, never called
 
@@ -23,25 +27,37 @@ func export() int64 { return guesthand.Run(handle) }
 func handle(m *guesthand.Message) error {
 	order := string(m.Payload())
 	for _, step := range strings.Split(guesthand.Config("steps"), " ") {
-		body := fmt.Sprintf("%s by %s at %s %s", order, version, time.Now().UTC().Format(time.RFC3339Nano), rand.Text())
-		if step == "sleep" {
-			time.Sleep(72 * time.Hour)
-			continue
+		if err := take(order, step); err != nil {
+			return err
 		}
-		if step == "save" {
-			if err := guesthand.KVPut("order/"+order, []byte(body), time.Hour); err != nil {
-				return err
-			}
-			continue
-		}
-		response, err := guesthand.Fetch(guesthand.Request{Method: "POST", URL: guesthand.Config("shop") + "/" + step, Body: []byte(body)})
-		if err == nil {
-			err = response.Err()
-		}
+	}
+	return nil
+}
+
+// take takes a step: save, sleep=DURATION, await=DURATION, or the path of a request.
+func take(order, step string) error {
+	body := fmt.Sprintf("%s by %s at %s %s", order, version, time.Now().UTC().Format(time.RFC3339Nano), rand.Text())
+	step, value, _ := strings.Cut(step, "=")
+	d, _ := time.ParseDuration(value) // 0 for steps without one
+	switch step {
+	case broken:
+		panic("a bug")
+	case "sleep":
+		time.Sleep(d)
+		return nil
+	case "await":
+		next, err := guesthand.Await("approval/"+order, d)
 		if err != nil {
 			return err
 		}
-		guesthand.Logf(guesthand.LevelInfo, "%s: %s", step, response.Body)
+		return take(order, string(next))
+	case "save":
+		return guesthand.KVPut("order/"+order, []byte(body), time.Hour)
 	}
-	return nil
+	response, err := guesthand.Fetch(guesthand.Request{Method: "POST", URL: guesthand.Config("shop") + "/" + step, Body: []byte(body)})
+	if err != nil {
+		return err
+	}
+	guesthand.Logf(guesthand.LevelInfo, "%s: %s", step, response.Body)
+	return response.Err()
 }

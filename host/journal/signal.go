@@ -1,0 +1,158 @@
+package journal
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/engine"
+)
+
+// A signal is a row with two parts: its payload, and the list of the messages that wait for it. A waiting message is
+// delayed at its broker. The list lets the sender end that delay. Not every broker can do so, and the sender may die,
+// so the message also comes back by itself from time to time. A note then tells the worker whether a run is needed.
+const (
+	payloadPart = 0
+	waitersPart = 1
+)
+
+const (
+	// signalTime is how long a signal is kept.
+	signalTime = 30 * 24 * time.Hour
+	// maxWaiters is the most messages that a signal wakes. Others find it when they come back.
+	maxWaiters = 100
+)
+
+// signalRow returns the row of a signal. Its name does not depend on the secret, so that a wrong secret is noticed.
+func (s *Store) signalRow(queue, name string) row {
+	return newRow(s.secret, fmt.Sprintf("signal-%.16x", sha256.Sum256([]byte(queue+"\n"+name))))
+}
+
+// waiters is the list of the messages that wait for a signal.
+type waiters struct {
+	IDs   []string
+	Until time.Time // when the last wait ends
+}
+
+// note says what a message waits for.
+type note struct {
+	Signal       []byte // the key of its payload
+	Since, Until time.Time
+	Delays       int // of the message while it waits
+}
+
+func noteKey(m *Message) []byte { return []byte(nameOf("waits", m, m.EnqueuedAt.UnixMilli())) }
+
+// Signal stores a signal for the messages of a queue. It returns the ids of those that have waited for it since it was
+// last sent.
+func (s *Store) Signal(ctx context.Context, queue, name string, payload []byte) (ids []string, err error) {
+	if name == "" || len(name) > abi.MaxSignalName {
+		return nil, fmt.Errorf("%w: the name of a signal has 1 to %d bytes, not %d", drivers.ErrInvalid, abi.MaxSignalName, len(name))
+	}
+	if len(payload) > abi.MaxSignal {
+		return nil, fmt.Errorf("%w: the payload of a signal has at most %d bytes, not %d", drivers.ErrInvalid, abi.MaxSignal, len(payload))
+	}
+	r := s.signalRow(queue, name)
+	if err := s.bucket.Put(ctx, r.key(payloadPart), r.seal(payloadPart, payload, true, true), signalTime); err != nil {
+		return nil, err
+	}
+	var w waiters
+	if _, err = s.readHint(ctx, r.key(waitersPart), &w); err == nil {
+		err = s.bucket.Delete(ctx, r.key(waitersPart))
+	}
+	if errors.Is(err, drivers.ErrNotFound) {
+		return nil, nil
+	}
+	return w.IDs, err
+}
+
+// readHint decodes a list of waiters or a note. Both only save time, so a damaged one counts as empty.
+func (s *Store) readHint(ctx context.Context, key []byte, v any) (text []byte, err error) {
+	text, err = s.bucket.Get(ctx, key)
+	if err == nil && json.Unmarshal(text, v) != nil {
+		s.log.Warn("ignoring a damaged value in the bucket of the journals", "key", string(key))
+	}
+	return text, err
+}
+
+// Signal implements engine.Journal.
+func (j *Journal) Signal(ctx context.Context, name string) ([]byte, error) {
+	r := j.store.signalRow(j.m.Queue, name)
+	part, err := j.store.bucket.Get(ctx, r.key(payloadPart))
+	if err != nil {
+		return nil, err
+	}
+	payload, _, _, err := r.open(payloadPart, part)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %q: %w", engine.ErrBadSignal, name, err)
+	}
+	return payload, nil
+}
+
+// Await notes that the message is about to be delayed, because it waits for a signal.
+func (j *Journal) Await(ctx context.Context, name string, timeout time.Duration) error {
+	r, now := j.store.signalRow(j.m.Queue, name), time.Now()
+	n := note{Signal: r.key(payloadPart), Since: now, Until: now.Add(timeout), Delays: j.m.Carry.Delays + 1}
+	text, err := json.Marshal(n)
+	if err != nil {
+		return err
+	}
+	if err := j.store.bucket.Put(ctx, noteKey(j.m), text, timeout); err != nil {
+		return err
+	}
+	for {
+		err := j.store.addWaiter(ctx, r.key(waitersPart), j.m.ID, n.Until)
+		if !errors.Is(err, drivers.ErrExists) && !errors.Is(err, drivers.ErrNotFound) {
+			return err
+		}
+	}
+}
+
+// addWaiter adds a message to a list. The error is drivers.ErrExists or ErrNotFound if another run changed the list first.
+func (s *Store) addWaiter(ctx context.Context, key []byte, id string, until time.Time) error {
+	var w waiters
+	old, err := s.readHint(ctx, key, &w)
+	first := errors.Is(err, drivers.ErrNotFound)
+	if err != nil && !first {
+		return err
+	}
+	w.IDs = append(slices.DeleteFunc(w.IDs, func(other string) bool { return other == id }), id)
+	if len(w.IDs) > maxWaiters {
+		return nil
+	}
+	if until.After(w.Until) {
+		w.Until = until
+	}
+	text, err := json.Marshal(w)
+	if err != nil {
+		return err
+	}
+	ttl := max(time.Until(w.Until), time.Second)
+	if first {
+		return s.bucket.Create(ctx, key, text, ttl)
+	}
+	return s.bucket.(drivers.Replacer).Replace(ctx, key, old, text, ttl)
+}
+
+// Waits returns how long a message has waited for a signal that has not come, and how long it still may. If left is 0,
+// the message should run.
+func (s *Store) Waits(ctx context.Context, m *Message) (waited, left time.Duration, err error) {
+	var n note
+	_, err = s.readHint(ctx, noteKey(m), &n)
+	if errors.Is(err, drivers.ErrNotFound) {
+		return 0, 0, nil
+	}
+	if err != nil || n.Delays != m.Carry.Delays {
+		return 0, 0, err
+	}
+	if _, err := s.bucket.Get(ctx, n.Signal); !errors.Is(err, drivers.ErrNotFound) {
+		return 0, 0, err
+	}
+	return time.Since(n.Since), max(0, time.Until(n.Until)), nil
+}
