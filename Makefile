@@ -14,7 +14,7 @@ WASI        := GOOS=wasip1 GOARCH=wasm
 # The folders with sources for WASI, testdata included, which ./... leaves out.
 WASI_DIRS = $(shell git ls-files -co --exclude-standard '*.go' | xargs grep -l '^//go:build wasip1' | xargs -r -n1 dirname | sort -u | sed 's,^,./,')
 
-.PHONY: help run build plugins guests test test-long test-page test-npm race check cover bench soak soak-fleet soak-cluster soak-failover release clean
+.PHONY: help run build plugins guests test test-long test-page test-npm race check cover bench soak soak-fleet soak-cluster soak-failover soak-durable release clean
 .PHONY: check-format check-vet check-wasi check-static check-tidy check-build check-guests check-tree
 
 help: ## list the targets
@@ -101,6 +101,10 @@ soak-cluster: ## let nodes, hosts and network of a NATS cluster fail under load,
 soak-failover: ## kill the leaders of PostgreSQL, Redis, RabbitMQ and NATS under load, for T=5m each; fails if a message is lost
 	@found=$$(.make/brokers); eval "$$found"; GUESTHAND_CLUSTER_SOAK_FOR=$(or $(T),5m) \
 		go test -count=1 -timeout 0 -p 1 -run '^Test(Failover|LeaderDeath)Soak' -v ./cmd/guesthand ./drivers/natsdriver
+
+soak-durable: ## kill hosts and brokers 1,000 times under durable handlers, replay and compare thousands of runs (15 minutes)
+	@GUESTHAND_REPLAYS=1000 go test -count=1 -timeout 0 -run '^Test(Replay|Resume)$$' ./host/engine
+	@found=$$(.make/brokers); eval "$$found"; GUESTHAND_SOAK=1 go test -count=1 -timeout 0 -run '^Test(DurableUnderKill|DurableSleepOfAMinute|Compare)$$' -v ./cmd/guesthand
 
 release: ## build archives for all systems and Debian packages into dist/, with checksums
 	@.make/release

@@ -71,6 +71,7 @@ leases for each message. For SQS the server is an emulator, for Cloudflare a par
 	part("postgres", func(t *testing.T) { postgresTable(t, host, &p) })
 	part("sqs", func(t *testing.T) { sqsTable(t, host, &p) })
 	part("cloudflare", func(t *testing.T) { cloudflareTable(t, host, &p) })
+	part("durable", func(t *testing.T) { durableTable(t, &p) })
 	part("handlers", func(t *testing.T) { handlersTable(t, host, &p) })
 	if len(skipped) > 0 {
 		p.line("\nNot measured, because a program was not found: %s.", strings.Join(skipped, ", "))

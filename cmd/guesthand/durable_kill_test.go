@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -22,7 +23,7 @@ import (
 )
 
 // Hosts are killed at random moments. No request is repeated once its answer is stored. A soak kills the brokers too,
-// and each kill hits handlers in all languages.
+// and each kill hits handlers in all languages. GUESTHAND_KILLS sets the number of kills for each broker.
 func TestDurableUnderKill(t *testing.T) {
 	t.Parallel()
 	kills, brokers, lease := 4, []string{"embedded", "nats"}, `"10s"`
@@ -30,6 +31,9 @@ func TestDurableUnderKill(t *testing.T) {
 	if soak() {
 		kills, brokers, lease = 250, append(brokers, "redis", "postgres"), `"3s"`
 		modules = ordersInOtherLanguages(t)
+	}
+	if n, err := strconv.Atoi(os.Getenv("GUESTHAND_KILLS")); err == nil {
+		kills = n
 	}
 	jobs := append(slices.Collect(maps.Keys(modules)), "order", "order")
 	handler := durableConfig[strings.Index(durableConfig, "[handlers.order]"):strings.Index(durableConfig, "[admin]")]
