@@ -121,6 +121,12 @@ declare const guesthand: {
     headers?: Record<string, string>;
   }): void;
 
+  /**
+   * Waits until `guesthand signal` or the API sends the signal with this name, and returns its payload, or undefined
+   * after ms. The handler must be durable. The whole script stands still meanwhile, and needs no worker.
+   */
+  awaitSignal(name: string, ms: number): string | undefined;
+
   /** Values by key. A key has up to 256 bytes. Each handler has its own keys, which all hosts share. */
   readonly kv: {
     get(key: guesthand.Data): Uint8Array | undefined;

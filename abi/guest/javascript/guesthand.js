@@ -114,6 +114,13 @@
     return typeof value === "bigint" ? String(value) : value;
   }
 
+  function awaitSignal(name, ms) {
+    if (!Number.isFinite(ms)) throw new TypeError("awaitSignal needs a timeout in milliseconds");
+    const payload = host.signalAwait(String(name), Math.ceil(ms));
+    if (payload === -6) return undefined;
+    return typeof payload === "number" ? check(`await ${name}`, payload) : text(payload);
+  }
+
   function shown(value) {
     if (typeof value === "string") return value;
     if (value instanceof Error) return `${said(value)}\n${ownFrames(value.stack)}`.trimEnd();
@@ -149,7 +156,7 @@
       permanent: (reason, options) => new Outcome(12, reason, 0, options),
       reject: (reason, options) => new Outcome(13, reason, 0, options),
       pause: (reason, ms, options) => new Outcome(14, reason, ms, options),
-      Outcome, HostError, ResponseError, attribute, send,
+      Outcome, HostError, ResponseError, attribute, send, awaitSignal,
       config: (name) => attribute(`config.${name}`),
       secret: (name) => attribute(`secret.${name}`),
       section(name) {

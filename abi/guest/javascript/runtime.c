@@ -81,6 +81,7 @@ IMPORT(kv_get) int32_t gh_kv_get(const void *, size_t, void *, size_t);
 IMPORT(kv_put) int32_t gh_kv_put(const void *, size_t, const void *, size_t, int64_t);
 IMPORT(kv_create) int32_t gh_kv_create(const void *, size_t, const void *, size_t, int64_t);
 IMPORT(kv_delete) int32_t gh_kv_delete(const void *, size_t);
+IMPORT(signal_await) int32_t gh_signal_await(const void *, size_t, void *, size_t, int64_t);
 IMPORT(message_send) int32_t gh_message_send(const void *, size_t, const void *, size_t);
 
 /* The files of the SDK, in the order in which they are evaluated. */
@@ -272,6 +273,19 @@ static JSValue call_host(JSContext *c, JSValueConst self, int argc, JSValueConst
 	return v;
 }
 
+static int64_t signal_timeout; /* of the current js_signal_await, ms */
+static int32_t read_signal(const void *name, size_t len, void *dst, size_t size) {
+	return gh_signal_await(name, len, dst, size, signal_timeout);
+}
+
+static JSValue js_signal_await(JSContext *c, JSValueConst self, int argc, JSValueConst *argv) {
+	bytes name;
+	if (JS_ToInt64(ctx, &signal_timeout, argv[1]) || !take(&name, argv[0])) return JS_EXCEPTION;
+	JSValue v = read_sized(&name, read_signal);
+	drop(&name);
+	return v;
+}
+
 #include "codec.c"
 
 #define HOST(name, length, which) JS_CFUNC_MAGIC_DEF(name, length, call_host, which)
@@ -282,7 +296,7 @@ static const JSCFunctionListEntry host_functions[] = {
 	HOST("remaining", 0, REMAINING), HOST("stateRead", 0, STATE_READ), HOST("stateWrite", 1, STATE_WRITE),
 	HOST("httpStart", 2, HTTP_START), HOST("httpWait", 1, HTTP_WAIT), HOST("httpHeader", 1, HTTP_HEADER), HOST("httpBody", 0, HTTP_BODY),
 	HOST("kvGet", 1, KV_GET), HOST("kvPut", 3, KV_PUT), HOST("kvCreate", 3, KV_CREATE), HOST("kvDelete", 1, KV_DELETE),
-	HOST("messageSend", 2, MESSAGE_SEND), HOST("wait", 2, WAIT),
+	HOST("messageSend", 2, MESSAGE_SEND), HOST("wait", 2, WAIT), JS_CFUNC_DEF("signalAwait", 2, js_signal_await),
 	JS_CFUNC_DEF("digest", 3, js_digest), JS_CFUNC_DEF("random", 1, js_random), JS_CFUNC_DEF("now", 0, js_now),
 	JS_CFUNC_DEF("toBase64", 1, js_to_base64), JS_CFUNC_DEF("fromBase64", 1, js_from_base64),
 	JS_CFUNC_DEF("httpCancel", 1, js_http_cancel),

@@ -58,6 +58,7 @@ const operations = {
     return pages.join("");
   },
   kv,
+  await: () => answer(() => guesthand.awaitSignal("approval", 3600_000), (payload) => payload ?? "timed out"),
   send: () => answer(() => send("X-Test", "yes")),
   "send-broken": () => answer(() => send("X-Test", "yes\nno")) + "," + answer(() => send("X:Test", "yes")),
   panic: crash,
