@@ -29,7 +29,7 @@ func newDev(g *globals) *cobra.Command {
 		Use: "dev [DIR]", Short: "Build and test a handler whenever its files change", Args: cobra.MaximumNArgs(1),
 		Long: "Run build.sh of a project, then its sample messages like `guesthand test`, and again whenever a file\n" +
 			"changes. With --deploy, each version that passes goes to the running host, and the command also prints the\n" +
-			"job's runs there, with the logs of those that fail. Secrets can be in .env, as NAME=VALUE lines.",
+			"job's runs there, with the logs of failed runs. Secrets can be in .env, as NAME=VALUE lines.",
 		Example: "  guesthand dev hello\n  guesthand dev hello --deploy",
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := g.enter(append(args, ".")[0]); err != nil {
