@@ -38,7 +38,7 @@ func TestBuildAndRun(t *testing.T) {
 		{"thrown late", `export default async () => { await null; throw guesthand.permanent("late"); }`, "permanent", "late", ""},
 		{"thrown in a timer", `export default () => new Promise(() => setTimeout(() => { throw new Error("tick"); }, 1))`, "retry", "tick at <anonymous> (h.js:1)", ""},
 		{"thrown text", `export default () => { throw "oops"; }`, "retry", "oops", ""},
-		{"a line", "export default function () {\n  const a = undefined;\n  return a.b;\n}", "retry", "TypeError: cannot read property 'b' of undefined at default (h.js:3)\n", ""},
+		{"a line", "export default function () {\n  const a = undefined;\n  return a.b;\n}", "retry", "TypeError: cannot read property 'b' of undefined at default (h.js:3)", ""},
 		{"deep", `const f = (n) => 1 + f(n + 1); export default () => f(0)`, "retry", "InternalError: stack overflow at f (h.js:1)", ""},
 		{"circular causes", `export default () => { const e = new Error("a"); e.cause = e; throw e; }`, "retry", "a: a: ", ""},
 		{"ties", `export default () => [2.5, -2.5, 1.5].map((n) => n.toFixed()).concat((0.125).toFixed(2), (1.005).toFixed(2), (1e21).toFixed(2)).join()`,
@@ -66,7 +66,7 @@ func TestBuildRefuses(t *testing.T) {
 		status             int
 	}{
 		{"h.js", "let a = 1;\nlet b = ;\n", "h.js:2:9: Unexpected \";\"", exitNotFine},
-		{"h.js", "const a = undefined;\n\na.b.c;\nexport default () => {}", "TypeError: cannot read property 'b' of undefined at <anonymous> (h.js:3)", exitNotFine},
+		{"h.js", "const a = undefined;\n\na.b.c;\nexport default () => {}", "TypeError: cannot read property 'b' of undefined at <anonymous> (h.js:3)\n", exitNotFine},
 		{"h.js", "export const a = 1", "the script exports no default function", exitNotFine},
 		{"h.js", `import left from "left-pad"; export default () => {}`, `h.js:1:18: the package "left-pad" is not installed: run npm install`, exitNotFine},
 		{"h.ts", "import { total } from \"./prices\";\nexport default total;", `h.ts:1:23: Could not resolve "./prices"`, exitNotFine},

@@ -13,6 +13,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host"
+	"github.com/guesthand/guesthand/host/causes"
 	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/worker"
 )
@@ -118,7 +119,7 @@ func (g *globals) printRuns(ctx context.Context, out io.Writer, s host.Service, 
 	return table(out, heading, func(add func(...any)) {
 		for _, r := range rows {
 			add(clock(r.Finished), r.Queue, orDash(r.Job), r.Attempt, r.Failures, r.Delays, r.Outcome,
-				orDash(r.Cause), r.Settlement, tookMS(r), r.ID, firstLine(r.Error))
+				orDash(r.Cause), r.Settlement, tookMS(r), r.ID, causes.First(r.Error))
 		}
 	})
 }
@@ -283,7 +284,7 @@ func (g *globals) waiting(ctx context.Context, out io.Writer, s host.Service, f 
 			if !w.Until.IsZero() {
 				until = clock(w.Until)
 			}
-			add(until, string(w.Why), w.Queue, orDash(w.Job), w.Attempt, w.Failures, w.Delays, clock(w.Since), w.ID, firstLine(w.Error))
+			add(until, string(w.Why), w.Queue, orDash(w.Job), w.Attempt, w.Failures, w.Delays, clock(w.Since), w.ID, causes.First(w.Error))
 		}
 	})
 }
@@ -293,7 +294,7 @@ func (g *globals) printRun(out io.Writer, r ledger.Row) error {
 		return jsonLine(out, r)
 	}
 	_, err := fmt.Fprintf(out, "%s  %s  %s  attempt %d  %s  %s  %v ms  %s  %s\n", clock(r.Finished), r.Queue, printable(orDash(r.Job)), r.Attempt,
-		r.Outcome, r.Settlement, tookMS(r), printable(r.ID), firstLine(r.Error))
+		r.Outcome, r.Settlement, tookMS(r), printable(r.ID), printable(causes.First(r.Error)))
 	return err
 }
 

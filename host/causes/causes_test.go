@@ -123,3 +123,15 @@ func TestManyCauses(t *testing.T) {
 		t.Errorf("%+v, %+v", all[0], all[1])
 	}
 }
+
+func TestFirst(t *testing.T) {
+	for reason, want := range map[string]string{
+		"max delays (2) exhausted: delay 1s: a\nb": "delay 1s: a ...; max delays (2) exhausted",
+		"permanent: no name":                       "permanent: no name",
+		"":                                         "",
+	} {
+		if got := causes.First(reason); got != want {
+			t.Errorf("%q: %q, want %q", reason, got, want)
+		}
+	}
+}

@@ -36,9 +36,12 @@ var (
 
 // First returns the first line of a reason with its cause first: what the host says about the attempts comes last.
 func First(reason string) string {
-	first, _, _ := strings.Cut(strings.TrimSpace(reason), "\n")
+	first, _, more := strings.Cut(strings.TrimSpace(reason), "\n")
 	spent := budget.FindStringSubmatch(first)[1]
 	cause := drivers.Abridge(first[len(spent):], maxLine)
+	if more {
+		cause += " ..."
+	}
 	if spent == "" {
 		return cause
 	}
