@@ -28,6 +28,7 @@ began = time.time()
 def handle(m): return globals()[m.text](m)
 def result(m): return {"name": m.text}
 def nothing(m): pass
+def charsets(m): from _multibytecodec import MultibyteIncrementalDecoder  # as requests does
 def own_loop(m): return asyncio.run(awaited(m))
 def nested(m): return m.nothing["a"]
 def leave(m): sys.exit(3)
@@ -79,6 +80,7 @@ func TestPythonScript(t *testing.T) {
 	for _, tt := range []struct{ function, outcome, text, result string }{
 		{"result", "success", "", `{"name":"result"}`},
 		{"nothing", "success", "", ""},
+		{"charsets", "success", "", ""},
 		{"awaited", "success", "", "awaited"},
 		{"own_loop", "success", "", "awaited"},
 		{"zone", "success", "", "2026-07-01T14:00:00+02:00"},
