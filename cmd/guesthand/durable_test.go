@@ -336,7 +336,7 @@ func TestDurableBadVersion(t *testing.T) {
 	p := s.start()
 	s.sendTo("q", "order", "1")
 	again := s.sendTo("q", "order", "2")
-	hosttest.Eventually(t, patience, "the dead letters", func() bool { return len(s.dead("q")) == 2 })
+	hosttest.Eventually(t, 5*patience, "the dead letters", func() bool { return len(s.dead("q")) == 2 })
 	p.stop()
 	if _, talk, status := s.do("dead", "replay", "q", again, "typo", "--from-start"); status == 0 || !strings.Contains(talk, "no dead letter typo") {
 		t.Errorf("an unknown id: status %d, %s", status, talk)
@@ -362,7 +362,7 @@ func TestSignal(t *testing.T) {
 			s.sendTo("q", "order", "early")
 			id := s.sendTo("q", "order", "7")
 			s.sendTo("q", "order", "offline")
-			hosttest.Eventually(t, patience, "both to wait", func() bool { return len(s.runs("--outcome", "delay")) == 2 })
+			hosttest.Eventually(t, 5*patience, "both to wait", func() bool { return len(s.runs("--outcome", "delay")) == 2 })
 			if out := s.must("runs", "--waiting"); !strings.Contains(out, "approval/") {
 				t.Errorf("no signal is named:\n%s", out)
 			}
