@@ -117,7 +117,7 @@ func (e *emitter) instructions(f *function) {
 			e.publish()
 			e.d = append(e.d, r.b[start:r.pos]...)
 		case opRefFunc:
-			e.op(opRefFunc, e.p.to(in.index))
+			e.op(opGlobalGet, e.p.refGlobal(in.index))
 		}
 	}
 	e.d = append(e.d, r.b[copied:]...)

@@ -39,6 +39,16 @@ func (p *plan) watches() bool { return p.o.ExportGlobals && p.m.effects.alters }
 
 func (p *plan) alteredGlobal() uint32 { return p.yieldGlobal() + uint32(p.added()) }
 
+// refGlobal is the constant global that takes the place of ref.func f. Each time that instruction runs, wazero allocates
+// on the host's heap and keeps the memory until the instance ends. So a loop could end the process.
+func (p *plan) refGlobal(f uint32) uint32 {
+	first := p.alteredGlobal()
+	if p.watches() {
+		first++
+	}
+	return first + uint32(p.refAt[f])
+}
+
 // encode writes the module with all additions.
 func (p *plan) encode() []byte {
 	out := []byte(Header)
@@ -213,7 +223,7 @@ func (p *plan) globals() []byte {
 	if p.watches() {
 		added = append(added, 0)
 	}
-	d := appendU32(nil, uint32(p.m.globalDefs+len(added)))
+	d := appendU32(nil, uint32(p.m.globalDefs+len(added)+len(p.refs)))
 	r := p.old(secGlobal)
 	for range p.m.globalDefs {
 		d = append(d, r.byte(), r.byte())
@@ -221,6 +231,10 @@ func (p *plan) globals() []byte {
 	}
 	for _, initial := range added {
 		d = appendS32(append(d, typeI32, 1, opI32Const), initial)
+		d = append(d, opEnd)
+	}
+	for _, f := range p.refs {
+		d = appendU32(append(d, typeFuncref, 0, opRefFunc), p.to(f))
 		d = append(d, opEnd)
 	}
 	return d
@@ -265,15 +279,8 @@ func (p *plan) addedExports() []export {
 	return added
 }
 
-// elements also declares functions for ref.func. A module may refer to a function just because it exports it.
-// After Meter it may export the wrapper instead.
 func (p *plan) elements() []byte {
 	var declare []uint32
-	for _, i := range p.wrapped {
-		if p.refs[i] {
-			declare = append(declare, p.to(uint32(i+len(p.m.funcImports))))
-		}
-	}
 	kept := p.m.elems
 	if p.lazy != nil { // the only segment just declares its functions
 		kept = 0

@@ -43,8 +43,9 @@ type Module struct {
 	shapes []shape
 	// free holds the cost of each free function, and -1 for all others.
 	free []int
-	// refs marks the functions that ref.func instructions refer to.
-	refs []bool
+	// refs lists the functions that ref.func instructions refer to. refAt maps each to its position in refs.
+	refs  []uint32
+	refAt map[uint32]int
 	// moves is true if the module has memory.copy or memory.fill.
 	moves bool
 }
@@ -71,7 +72,7 @@ func Read(core []byte) (*Module, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &Module{m: m, shapes: make([]shape, len(m.funcs)), refs: make([]bool, len(m.funcs))}
+	p := &Module{m: m, shapes: make([]shape, len(m.funcs)), refAt: map[uint32]int{}}
 	for i := range m.funcs {
 		if err := p.scan(i); err != nil {
 			return nil, err
@@ -162,8 +163,9 @@ func (m *Module) scan(i int) error {
 			at.calls = true
 			s.indirect = true
 		case opRefFunc:
-			if n, ok := m.defined(in.index); ok {
-				m.refs[n] = true
+			if _, known := m.refAt[in.index]; !known {
+				m.refAt[in.index] = len(m.refs)
+				m.refs = append(m.refs, in.index)
 			}
 			m.m.refer(in.index)
 		}
