@@ -118,6 +118,7 @@ func (l *Limiter) keep(g *group, a answer, err error) {
 		g.unclear = true
 	case a.lease == l.lease.id: // else the lease was lost meanwhile
 		g.slots, g.unclear, g.written = a.slots, false, time.Now()
+		g.giving = min(g.giving, g.slots) // if the broker has lost the entry, others may have the slots already
 	}
 }
 
