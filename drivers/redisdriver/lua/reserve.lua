@@ -81,17 +81,18 @@ if #expired > 0 then
   front(expired)
 end
 
--- The messages of a subqueue pass through the front of the list.
-if ARGV[8] then
-  local ids = redis.call('ZRANGE', subqueues .. ':' .. ARGV[8], 0, most - 1)
+-- pop removes up to n ids from the front and returns them, or false. From a subqueue it takes only
+-- one, so that what does not fit into the answer stays there.
+local function pop(n)
+  if not ARGV[8] then return redis.call('LPOP', ready, n) end
+  local ids = redis.call('ZRANGE', subqueues .. ':' .. ARGV[8], 0, 0)
   takeOut(ARGV[8], ids)
-  front(ids)
-  most = #ids
+  return #ids > 0 and ids
 end
 
 local missing, bytes, full = 0, 0, false
 while #handed < most and not full do
-  local ids = redis.call('LPOP', ready, math.min(most - #handed, 64))
+  local ids = pop(math.min(most - #handed, 64))
   if not ids then break end
   for i, id in ipairs(ids) do
     if full then
