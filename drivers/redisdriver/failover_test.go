@@ -36,6 +36,12 @@ func TestSentinelsDisagree(t *testing.T) {
 	silent.Pause()
 	informed.Restart()
 	settle(t, q, drivers.Ack, receive(t, q, 1)...)
+
+	// It does not go back when only the Sentinel with the old news is left.
+	send(t, worker(t, elected, redisdriver.Options{}, drivers.QueueOptions{}), drivers.Message{ID: "later"})
+	informed.Kill()
+	time.Sleep(4 * time.Second) // two rounds of questions
+	hasCounts(t, q, drivers.Counts{Depth: 1})
 }
 
 func TestSentinelMistakes(t *testing.T) {

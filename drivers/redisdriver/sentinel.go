@@ -31,6 +31,7 @@ type sentinels struct {
 	addrs   []string
 	clients []*redis.SentinelClient // one for each address
 	primary atomic.Value            // its host:port; written by follow, read when a connection is opened
+	epoch   int                     // the number of the failover that elected it; only find uses it
 }
 
 // newSentinels prepares the connections to the Sentinels. server is the options for the primary, whose host name is
@@ -66,6 +67,13 @@ func (s *sentinels) find(ctx context.Context, wait time.Duration) (string, error
 	if errs[latest] != nil {
 		return "", fmt.Errorf("no Sentinel names a primary for %q, the host name in url: %w", s.name, errors.Join(errs...))
 	}
+	// A few Sentinels with older news may be cut off with the old primary. Most of them have it only if the group is new.
+	epoch := epochs[latest]
+	answered := len(slices.DeleteFunc(epochs, func(e int) bool { return e < 0 }))
+	if epoch < s.epoch && 2*answered <= len(s.clients) {
+		return s.primary.Load().(string), nil
+	}
+	s.epoch = epoch
 	return addrs[latest], nil
 }
 
