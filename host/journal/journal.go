@@ -157,15 +157,20 @@ func (j *Journal) Extend(ctx context.Context, delay time.Duration) error {
 	j.busy <- struct{}{}
 	defer func() { <-j.busy }()
 	for n := range j.stored {
-		part, err := j.store.bucket.Get(ctx, j.row().key(n))
-		if err == nil {
-			err = j.store.bucket.Put(ctx, j.row().key(n), part, delay+j.m.Keep+j.spare())
-		}
-		if err != nil {
+		if err := j.store.expire(ctx, j.row().key(n), delay+j.m.Keep+j.spare()); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// expire sets how long a value is kept from now on.
+func (s *Store) expire(ctx context.Context, key []byte, ttl time.Duration) error {
+	value, err := s.bucket.Get(ctx, key)
+	if err != nil {
+		return err
+	}
+	return s.bucket.Put(ctx, key, value, ttl)
 }
 
 // pack turns steps into parts.
@@ -206,7 +211,11 @@ func (j *Journal) create(ctx context.Context, part []byte) error {
 	}
 }
 
-// Forget deletes the journal after its message has ended. It does not wait for that.
+// afterEnd is how long a journal outlives its message. A broker that crashes may lose an acknowledgement that it has
+// confirmed, and deliver the message again.
+const afterEnd = 15 * time.Minute
+
+// Forget lets the journal expire soon, after its message has ended. It does not wait for that.
 func (j *Journal) Forget() {
 	if !j.used {
 		return
@@ -228,8 +237,8 @@ func (j *Journal) Forget() {
 			keys = append(keys, row.key(n))
 		}
 		for _, key := range keys {
-			if err := s.bucket.Delete(ctx, key); err != nil && !errors.Is(err, drivers.ErrNotFound) {
-				s.log.Debug("could not delete the journal of a message that has ended, it will expire", logkey.Error, err)
+			if err := s.expire(ctx, key, afterEnd); err != nil && !errors.Is(err, drivers.ErrNotFound) {
+				s.log.Debug("could not release the journal of a message that has ended, it will expire later", logkey.Error, err)
 				return
 			}
 		}

@@ -309,17 +309,19 @@ func TestJournalOverItsSize(t *testing.T) {
 	}
 }
 
-// Of a message that has ended, nothing is left.
+// A message that has ended still finds its journal if the broker delivers it again. Later nothing is left.
 func TestForget(t *testing.T) {
-	b := newBucket(t)
-	s := newStore(t, b, "secret")
-	add(t, open(t, s, message(drivers.Tally{})), call("POST", true))
-	j := open(t, s, message(drivers.Tally{Stalls: 1}))
-	j.Add(answer(0, 200), true)
-	j.Forget()
-	s.Close()
-	if got := shown(open(t, s, message(drivers.Tally{Stalls: 2})).Past()); got != "run" {
-		t.Errorf("left: %s", got)
+	for after, want := range map[time.Duration]string{time.Minute: "run POST 0:200 run", 20 * time.Minute: "run"} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newStore(t, newBucket(t), "secret")
+			j := open(t, s, message(drivers.Tally{}))
+			add(t, j, call("POST", true), answer(0, 200))
+			j.Forget()
+			time.Sleep(after)
+			if got := shown(open(t, s, message(drivers.Tally{Stalls: 1})).Past()); got != want {
+				t.Errorf("after %s: %s", after, got)
+			}
+		})
 	}
 }
 
