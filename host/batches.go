@@ -132,18 +132,16 @@ func (o *Operations) StartBatch(ctx context.Context, verb Verb, s Selection, wai
 	b.Begins, b.Total = time.Now().Add(wait).UTC(), len(b.letters)
 	running, stop := context.WithCancel(context.WithoutCancel(ctx))
 	b.stop = stop
-	started, err := o.batches.add(b)
-	if err != nil {
-		stop()
-		return Batch{}, err
-	}
-	o.batches.running.Go(func() {
+	started, err := o.batches.start(b, func() {
 		defer stop()
 		o.keepOrigins(b.origins)
 		o.carryOut(running, d, b)
 		o.shareOrigins(running, b.origins)
 	})
-	return started, nil
+	if err != nil {
+		stop()
+	}
+	return started, err
 }
 
 // choose adds the selected dead letters to a batch, without their content.
@@ -346,8 +344,8 @@ func (o *Operations) carryOut(ctx context.Context, d drivers.DeadLetters, b *bat
 	o.batches.end(b, changing.Wait())
 }
 
-// add adds a batch. It forgets the oldest one that has ended.
-func (s *batches) add(b *batch) (Batch, error) {
+// start adds a batch and calls run in a goroutine. It forgets the oldest one that has ended.
+func (s *batches) start(b *batch, run func()) (Batch, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
@@ -361,6 +359,7 @@ func (s *batches) add(b *batch) (Batch, error) {
 		s.all = slices.Delete(s.all, old, old+1)
 	}
 	s.all = append(s.all, b)
+	s.running.Go(run) // under the lock, so that close waits for it
 	return b.Batch, nil
 }
 

@@ -14,6 +14,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/logkey"
@@ -156,13 +158,17 @@ func (j *Journal) Extend(ctx context.Context, delay time.Duration) error {
 	}
 	j.busy <- struct{}{}
 	defer func() { <-j.busy }()
+	parts, ctx := errgroup.WithContext(ctx)
+	parts.SetLimit(extendAtOnce)
 	for n := range j.stored {
-		if err := j.store.expire(ctx, j.row().key(n), delay+j.m.Keep+j.spare()); err != nil {
-			return err
-		}
+		key := j.row().key(n)
+		parts.Go(func() error { return j.store.expire(ctx, key, delay+j.m.Keep+j.spare()) })
 	}
-	return nil
+	return parts.Wait()
 }
+
+// extendAtOnce is the number of parts that are extended at the same time. Each takes two round trips.
+const extendAtOnce = 16
 
 // expire sets how long a value is kept from now on.
 func (s *Store) expire(ctx context.Context, key []byte, ttl time.Duration) error {

@@ -422,3 +422,25 @@ func TestSignal(t *testing.T) {
 		t.Errorf("without a name: %v", err)
 	}
 }
+
+// distant is a bucket in which Put takes a tenth of a second.
+type distant struct{ drivers.Bucket }
+
+func (d distant) Put(ctx context.Context, key, value []byte, ttl time.Duration) error {
+	time.Sleep(100 * time.Millisecond)
+	return errors.Join(ctx.Err(), d.Bucket.Put(ctx, key, value, ttl))
+}
+
+func TestLongJournalIsExtendedInTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		j := open(t, newStore(t, distant{newBucket(t)}, "secret"), message(drivers.Tally{}))
+		for n := range 500 {
+			add(t, j, call("POST", true), answer(n, 200))
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		if err := j.Extend(ctx, 72*time.Hour); err != nil {
+			t.Fatal(err)
+		}
+	})
+}
