@@ -27,7 +27,7 @@ func durableTable(t *testing.T, p *page) {
 	g := newGroup()
 	add := func(name string, f func()) {
 		g.add(name, func() float64 {
-			defer r.store.Close() // so that the next measurement does not pay for deleting journals
+			defer r.store.Close() // so that the next measurement does not pay for releasing journals
 			runtime.GC()
 			return micros(f)
 		})
@@ -44,6 +44,7 @@ func durableTable(t *testing.T, p *page) {
 
 	asking := r.load(hosttest.HTTP(t))
 	fifty := r.message([]byte(hosttest.Asking(50, "POST http://shop.example/", "", string(payload[:200]))))
+	fifty.Delivery = new(r.delivery) // it outlives the next message
 	r.run(asking, fifty.Payload, r.open(fifty))
 	r.store.Close()
 	fifty.Carry.Stalls++
@@ -59,7 +60,7 @@ func durableTable(t *testing.T, p *page) {
 
 	p.heading("Durable runs", `
 One run follows the other, each in fresh memory. Requests are answered at once, without a network. The journals are on
-an embedded broker, and the times include deleting them. Handlers that are not durable are those of the other tables.`)
+an embedded broker, and the times include releasing them. Handlers that are not durable are those of the other tables.`)
 	p.table("run", "time", "against", "time", "ratio", "target")
 	p.row(g, idle, plainIdle, "us", false, "at most 1.1")
 	p.row(g, one, plainOne, "us", false, "at most 300 us more")
@@ -117,7 +118,7 @@ func (r *durableRuns) open(m *journal.Message) *journal.Journal {
 	return j
 }
 
-// whole runs a new durable message, and deletes its journal.
+// whole runs a new durable message, and releases its journal.
 func (r *durableRuns) whole(m *engine.Module, payload []byte) {
 	j := r.open(r.message(payload))
 	r.run(m, payload, j)

@@ -72,7 +72,7 @@ func TestCompare(t *testing.T) {
 		t.Fatal(err)
 	}
 	done()
-	hosttest.Eventually(t, 10*patience, "every order ends", func() bool { return s.depth("q") == 0 })
+	hosttest.Eventually(t, 10*patience, "every order ends", func() bool { return s.queue("q").Depth == 0 })
 	host.stop()
 	asked := requests.Load()
 
