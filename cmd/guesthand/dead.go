@@ -207,8 +207,8 @@ func newDeadChange(g *globals, verb, short, done string, change func(drivers.Dea
 		},
 		RunE: func(c *cobra.Command, args []string) error {
 			if some.Cause != "" || some.FromStart {
-				some.Queue, some.Entries = args[0], args[1:]
-				return g.changeCause(c.Context(), c.OutOrStdout(), host.Verb(verb), some)
+				some.Queue = args[0]
+				return g.changeCause(c.Context(), c.OutOrStdout(), host.Verb(verb), some, args[1:])
 			}
 			return g.withDead(c.Context(), args[0], func(d drivers.DeadLetters) error {
 				entries, err := deadEntries(c.Context(), d, args[0], args[1:], all)

@@ -47,20 +47,24 @@ const (
 	batchPatience = time.Minute
 )
 
-// changeCause lets the host replay or drop the selected dead letters, such as those of one cause. After a replay it waits
+// changeCause lets the host replay or drop the selected dead letters, or those with the ids. After a replay it waits
 // for the results, and returns an error if a message died again or has not ended.
-func (g *globals) changeCause(ctx context.Context, out io.Writer, verb host.Verb, selection host.Selection) error {
+func (g *globals) changeCause(ctx context.Context, out io.Writer, verb host.Verb, selection host.Selection, ids []string) error {
 	s, done, err := g.connect(ctx)
 	if err != nil {
 		return err
 	}
 	defer done()
 	d, err := s.Dead(ctx, selection.Queue)
-	if err == nil { // a batch would leave out unknown ids without a word
-		_, err = deadEntries(ctx, d, selection.Queue, selection.Entries, false)
-	}
 	if err != nil {
 		return err
+	}
+	named, err := deadEntries(ctx, d, selection.Queue, ids, false)
+	if err != nil {
+		return err
+	}
+	for _, l := range named {
+		selection.Entries = append(selection.Entries, l.Entry)
 	}
 	b, err := s.StartBatch(ctx, verb, selection, 0)
 	if err != nil {
