@@ -139,6 +139,15 @@ pub fn panic(message: []const u8, _: ?*std.builtin.StackTrace, _: ?usize) noretu
     @trap();
 }
 
+/// Like @panic, but the error text also names the function, file and line: `guesthand.panicAt(@src(), "no price")`.
+pub fn panicAt(src: std.builtin.SourceLocation, message: []const u8) noreturn {
+    var buf: [12]u8 = undefined;
+    const line = std.fmt.bufPrint(&buf, ":{d})", .{src.line}) catch unreachable;
+    var text = Text(1024){};
+    for ([_][]const u8{ message, " at ", src.fn_name, " (", std.fs.path.basename(src.file), line }) |part| text.add(part);
+    panic(text.slice(), null, null);
+}
+
 /// A buffer for text. Text that does not fit is cut.
 fn Text(comptime size: usize) type {
     return struct {

@@ -195,7 +195,7 @@ fn send(name: []const u8, value: []const u8) !void {
 }
 
 fn crash(m: *Message, op: []const u8) !void {
-    if (is(op, "panic")) @panic("boom");
+    if (is(op, "panic")) guesthand.panicAt(@src(), "boom");
     if (is(op, "bounds")) {
         const one = payload[0 .. op.len - 5];
         return print(m, "read {d}", .{one[op.len]});
