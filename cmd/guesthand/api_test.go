@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/guesthand/guesthand/drivers/drivertest"
 	"github.com/guesthand/guesthand/host/hosttest"
 )
 
@@ -109,7 +110,7 @@ const pageEntry = "1.dn92zv8ocylq"
 // The examples in docs/api.md work, in the order of the page.
 func TestAPIExamples(t *testing.T) {
 	t.Parallel()
-	address := freeAddress(t)
+	address := drivertest.FreeAddress(t)
 	s := newSite(t, fmt.Sprintf("[brokers.local]\ndriver = \"embedded\"\n[queues.default]\nbroker = \"local\"\nretry = { max_attempts = 3, base = \"10ms\" }\n"+
 		"[schedules.report]\ncron = \"0 6 * * 1-5\"\nqueue = \"default\"\njob = \"orders\"\npayload = \"0\"\n[admin]\nlisten = %q\n", address))
 	s.puppet("orders")

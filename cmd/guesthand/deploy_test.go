@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/guesthand/guesthand/drivers/drivertest"
 	"github.com/guesthand/guesthand/host/hosttest"
 )
 
@@ -57,7 +58,7 @@ func TestDeployElsewhere(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			address := freeAddress(t)
+			address := drivertest.FreeAddress(t)
 			s := newSite(t, quiet+fmt.Sprintf("[admin]\nlisten = %q\ntoken = \"file:token\"\ndeploy = %v\n", address, tt.deploy))
 			s.write("token", "open sesame")
 			if err := os.WriteFile(filepath.Join(s.dir, "hello.wasm"), hosttest.Puppet(t), 0o600); err != nil {

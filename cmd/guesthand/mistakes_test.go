@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/guesthand/guesthand/drivers/drivertest"
 )
 
 // knock sends raw bytes to an address and returns the status of the answer, or 0 if the host closes the
@@ -123,7 +125,7 @@ func (s *site) metric(name string) float64 {
 // the end it has enqueued nothing and uses little memory.
 func TestMistakes(t *testing.T) {
 	t.Parallel()
-	open, locked := freeAddress(t), freeAddress(t)
+	open, locked := drivertest.FreeAddress(t), drivertest.FreeAddress(t)
 	s := newSite(t, fmt.Sprintf(mistakesConfig, open))
 	l := newSite(t, fmt.Sprintf(mistakesConfig, locked)+"token = \"env:MISTAKES_TOKEN\"\n")
 	for _, s := range []*site{s, l} {
@@ -236,7 +238,7 @@ func TestMistakes(t *testing.T) {
 // Without a token, they cannot keep a connection open after an answer.
 func TestTooManyConnections(t *testing.T) {
 	t.Parallel()
-	address := freeAddress(t)
+	address := drivertest.FreeAddress(t)
 	s := newSite(t, fmt.Sprintf(mistakesConfig, address))
 	s.start()
 	starts := []string{

@@ -20,6 +20,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/guesthand/guesthand/drivers/drivertest"
 	"github.com/guesthand/guesthand/host/hosttest"
 	"github.com/guesthand/guesthand/host/ledger"
 )
@@ -113,7 +114,7 @@ func (s *site) certify(serial int64) {
 
 // The API works over TLS and refuses plain HTTP. A renewed certificate is used without a restart.
 func TestAdminTLS(t *testing.T) {
-	address := freeAddress(t)
+	address := drivertest.FreeAddress(t)
 	s := newSite(t, fmt.Sprintf("[brokers.b]\ndriver = \"embedded\"\n[queues.q]\nbroker = \"b\"\nretry = {}\n"+
 		"[admin]\nlisten = %q\ncert = \"cert.pem\"\nkey = \"key.pem\"\n", address))
 	if _, talk, status := s.do("run"); status != exitConfig || !strings.Contains(talk, "cert.pem") {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"flag"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -15,6 +14,7 @@ import (
 	"github.com/chromedp/chromedp/kb"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/drivertest"
 	"github.com/guesthand/guesthand/host/hosttest"
 )
 
@@ -37,16 +37,6 @@ listen = %q
 type tab struct {
 	t   testing.TB
 	ctx context.Context
-}
-
-func freeAddress(t testing.TB) string {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return l.Addr().String()
 }
 
 // browse opens the page at an address.
@@ -145,7 +135,7 @@ func tail(id string) string { return id[len(id)-8:] }
 
 func TestPage(t *testing.T) {
 	t.Parallel()
-	address := freeAddress(t)
+	address := drivertest.FreeAddress(t)
 	s := newSite(t, fmt.Sprintf(pageConfig, address))
 	s.puppet("orders")
 	s.puppet("mail")
@@ -302,7 +292,7 @@ func (b *tab) until(expression string) {
 // Markup, escape sequences, text that runs backwards and very long names stay text, and fit the screen.
 func TestPageOfBadInput(t *testing.T) {
 	t.Parallel()
-	address := freeAddress(t)
+	address := drivertest.FreeAddress(t)
 	s := newSite(t, "customer = \"header.X-Customer\"\n"+fmt.Sprintf(pageConfig, address))
 	s.puppet("orders")
 	s.start()
@@ -329,7 +319,7 @@ func TestPageOfBadInput(t *testing.T) {
 // A bad version of one of ten jobs hits two customers, on two hosts. The first screen explains it, and two clicks end it.
 func TestPageOfAnIncident(t *testing.T) {
 	t.Parallel()
-	address, broker := freeAddress(t), everyBroker["nats"].start(t)
+	address, broker := drivertest.FreeAddress(t), everyBroker["nats"].start(t)
 	jobs := strings.Fields("orders checkout invoices mail receipts refunds resize search shipping webhooks")
 	var sites []*site
 	for _, listen := range []string{address, "none"} {
@@ -383,7 +373,7 @@ func TestPageOfAnIncident(t *testing.T) {
 
 // Live updates keep the focus, a selection, an open question, and the place in a list.
 func TestPageKeepsStill(t *testing.T) {
-	address := freeAddress(t)
+	address := drivertest.FreeAddress(t)
 	s := newSite(t, fmt.Sprintf(pageConfig, address))
 	s.puppet("orders")
 	s.puppet("mail")
@@ -452,7 +442,7 @@ const accessibility = `[
 
 // If the address is not a loopback address, the page asks for the token first.
 func TestPageAsksForToken(t *testing.T) {
-	address := freeAddress(t)
+	address := drivertest.FreeAddress(t)
 	s := newSite(t, fmt.Sprintf(pageConfig, address)+"token = \"env:PAGE_TOKEN\"\n")
 	t.Setenv("PAGE_TOKEN", "open sesame")
 	s.puppet("mail")
@@ -470,7 +460,7 @@ func TestPageAsksForToken(t *testing.T) {
 // time.
 func TestPageOfManyRuns(t *testing.T) {
 	t.Parallel()
-	address := freeAddress(t)
+	address := drivertest.FreeAddress(t)
 	s := newSite(t, fmt.Sprintf(pageConfig, address))
 	hosttest.Install(t, filepath.Join(s.dir, "plugins"), "noop", hosttest.Noop(t))
 	s.start()

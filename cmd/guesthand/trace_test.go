@@ -17,6 +17,7 @@ import (
 	trace "go.opentelemetry.io/proto/otlp/trace/v1"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/guesthand/guesthand/drivers/drivertest"
 	"github.com/guesthand/guesthand/host/hosttest"
 )
 
@@ -248,7 +249,7 @@ func TestTraceOfHostCalls(t *testing.T) {
 // If the collector is away, the host keeps working.
 func TestTraceWithoutACollector(t *testing.T) {
 	t.Parallel()
-	s := newSite(t, plainConfig+"[trace]\nendpoint = \"http://"+freeAddress(t)+"\"\n")
+	s := newSite(t, plainConfig+"[trace]\nendpoint = \"http://"+drivertest.FreeAddress(t)+"\"\n")
 	s.puppet("puppet")
 	p := s.start()
 	s.must("send", "q", "puppet", "--payload", "0", "--wait")

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/drivertest"
 	"github.com/guesthand/guesthand/host/hosttest"
 	"github.com/guesthand/guesthand/host/ledger"
 )
@@ -76,7 +77,7 @@ func BenchmarkViews(b *testing.B) {
 //
 //	eval "$(.make/brokers)"; go test ./cmd/guesthand -run '^$' -bench OpenPage -benchtime 60x
 func BenchmarkOpenPage(b *testing.B) {
-	address := freeAddress(b)
+	address := drivertest.FreeAddress(b)
 	s := newSite(b, strings.Replace(viewConfig, "none", address, 1))
 	ms := make([]drivers.Message, 200)
 	for i := range ms {

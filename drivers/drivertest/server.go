@@ -37,3 +37,9 @@ func ServerHarness(s Server, url string, exclusive bool,
 		},
 	}
 }
+
+// FreeAddress returns a loopback address that no other test gets until this one ends.
+func FreeAddress(t testing.TB) string {
+	t.Helper()
+	return servertest.FreeAddress(t)
+}

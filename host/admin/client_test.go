@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/drivertest"
 	"github.com/guesthand/guesthand/host/admin"
 	"github.com/guesthand/guesthand/host/ledger"
 )
@@ -74,12 +75,7 @@ func TestClientDoesNotRepeatASend(t *testing.T) {
 }
 
 func TestClientThatNeverMetAHostDoesNotWait(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	l.Close()
-	c, err := admin.NewClient("http://"+l.Addr().String(), "")
+	c, err := admin.NewClient("http://"+drivertest.FreeAddress(t), "")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/guesthand/guesthand/drivers/internal/servertest"
 )
 
 // Account and Token are the credentials that the server accepts.
@@ -73,7 +75,7 @@ type Server struct {
 // Start runs a server on a free port until the test ends.
 func Start(t testing.TB) *Server {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := net.Listen("tcp", servertest.FreeAddress(t))
 	if err != nil {
 		t.Fatal(err)
 	}

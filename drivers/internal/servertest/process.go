@@ -6,9 +6,6 @@ import (
 	"bytes"
 	"errors"
 	"flag"
-	"fmt"
-	"math/rand/v2"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -130,34 +127,4 @@ func Parallel(n int) {
 			panic(err)
 		}
 	}
-}
-
-// FreePort returns a free port on this machine.
-func FreePort(t testing.TB) int {
-	t.Helper()
-	ports, err := FreePorts(1)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return ports[0]
-}
-
-// FreePorts returns n different free ports on this machine. They are below those that systems give to outgoing
-// connections, so that they are still free when a server restarts.
-func FreePorts(n int) ([]int, error) {
-	const first, last = 20000, 32000
-	var ports []int
-	var err error
-	for range 100 * n {
-		var l net.Listener
-		port := first + rand.IntN(last-first)
-		if l, err = net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(port))); err != nil {
-			continue
-		}
-		defer func() { _ = l.Close() }() // keep all ports in use until the last is found
-		if ports = append(ports, port); len(ports) == n {
-			return ports, nil
-		}
-	}
-	return nil, fmt.Errorf("no %d free ports from %d to %d: %w", n, first, last, err)
 }

@@ -36,10 +36,11 @@ type Node struct {
 // StartCluster starts a cluster of n nodes, which runs until the test ends. It returns when all nodes are healthy.
 func StartCluster(t testing.TB, n int) *Cluster {
 	t.Helper()
-	ports, err := servertest.FreePorts(3 * n)
+	ports, release, err := servertest.FreePorts(3 * n)
 	if err != nil {
 		t.Fatal(err)
 	}
+	t.Cleanup(release)
 	c := &Cluster{}
 	for i := range n {
 		c.Nodes = append(c.Nodes, &Node{Name: fmt.Sprintf("n%d", i+1), Dir: t.TempDir(),

@@ -51,7 +51,7 @@ func StartWith(t testing.TB, o Options) *Server {
 	if o.Binary == "" {
 		o.Binary = build(t)
 	}
-	addr, dir := fmt.Sprintf("127.0.0.1:%d", servertest.FreePort(t)), t.TempDir()
+	addr, dir := servertest.FreeAddress(t), t.TempDir()
 	config := filepath.Join(dir, "nats.conf")
 	text := fmt.Sprintf("listen: %q\njetstream { store_dir: %q }\n%s\n", addr, filepath.Join(dir, "store"), o.Config)
 	if err := os.WriteFile(config, []byte(text), 0o600); err != nil {

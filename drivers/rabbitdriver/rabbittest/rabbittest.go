@@ -42,6 +42,8 @@ type Node struct {
 	epmd   int
 	env    []string
 
+	releasePorts func()
+
 	mu    sync.Mutex
 	cmd   *exec.Cmd
 	ended chan struct{} // closed when cmd has ended
@@ -101,11 +103,11 @@ func New(o Options) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	ports, err := servertest.FreePorts(3)
+	ports, release, err := servertest.FreePorts(3)
 	if err != nil {
 		return nil, errors.Join(err, os.RemoveAll(dir))
 	}
-	n := &Node{binary: binary, dir: dir, port: ports[0], epmd: ports[1], cookie: rand.Text(),
+	n := &Node{binary: binary, dir: dir, port: ports[0], epmd: ports[1], cookie: rand.Text(), releasePorts: release,
 		name: fmt.Sprintf("guesthand%d@localhost", ports[0])}
 	n.URL = fmt.Sprintf("amqp://guest:guest@127.0.0.1:%d/", n.port)
 	if o.join != nil {
@@ -180,6 +182,7 @@ func (n *Node) Restart() error { return errors.Join(n.Stop(), n.up()) }
 
 // Remove stops the node and its port mapper, and deletes its data.
 func (n *Node) Remove() error {
+	defer n.releasePorts()
 	err := n.Kill()
 	endEpmd(n.epmd)
 	return errors.Join(err, os.RemoveAll(n.dir))

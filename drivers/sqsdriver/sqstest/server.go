@@ -11,6 +11,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/guesthand/guesthand/drivers/internal/servertest"
 )
 
 // Fault says what goes wrong with one request.
@@ -51,7 +53,7 @@ type Server struct {
 func Start(t testing.TB) *Server {
 	t.Helper()
 	s := &Server{
-		addr: "127.0.0.1:0", queues: map[string]*queue{}, calls: map[string]int{},
+		addr: servertest.FreeAddress(t), queues: map[string]*queue{}, calls: map[string]int{},
 		wake: make(chan struct{}), second: time.Second, most: maxVisibility * time.Second,
 	}
 	s.start(t)
@@ -64,7 +66,6 @@ func (s *Server) start(t testing.TB) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.addr = l.Addr().String()
 	s.URL = "http://" + s.addr
 	h := &http.Server{Handler: http.HandlerFunc(s.serve), ReadHeaderTimeout: time.Minute}
 	s.mu.Lock()
