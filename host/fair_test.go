@@ -132,6 +132,21 @@ func TestFairQueueLeavesNothingBehind(t *testing.T) {
 	r.awaitEmpty(q)
 }
 
+// While a queue that is no longer fair empties its subqueues, a job over its limit does not hold up the other jobs.
+func TestFormerlyFairQueueReachesOthers(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, quick+"[handlers.limited]\nlimits = [{ rate = \"1/h\" }]\n")
+	r.install("limited")
+	r.install("puppet")
+	left := []drivers.Message{{ID: "left", Job: "puppet", Payload: []byte("0"), Subqueue: "old"}}
+	if err := drivers.FirstError(r.produce(1000, 1, "limited", "0").Send(t.Context(), left)); err != nil {
+		t.Fatal(err)
+	}
+	h := r.start()
+	h.end(h.send("puppet", "0"))
+	h.end("left")
+}
+
 // There can be far more customers than subqueues.
 func TestFairQueueWithManyCustomers(t *testing.T) {
 	t.Parallel()

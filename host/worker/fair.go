@@ -217,6 +217,10 @@ func (f *fair) feed() {
 			c.held = c.held[1:]
 			f.countHeld(c.next, -1)
 			q.backlog = append(q.backlog, c.next)
+			if f.key == "" && isDirect(c.next) { // it cannot get a subqueue, so it waits as in any other queue
+				f.started = time.Now()
+				f.unseat(c.next, c)
+			}
 		}
 	}
 	q.wakeOne()
@@ -320,6 +324,7 @@ func (f *fair) pass(d *delivery) {
 		f.q.mu.Lock()
 		defer f.q.mu.Unlock()
 		f.unseat(d, s.c)
+		f.feed()
 	}
 }
 
@@ -335,6 +340,7 @@ func (f *fair) begin(d *delivery) *customer {
 	s.c.running++
 	s.c.starts[0]++
 	f.unseat(d, s.c)
+	f.feed()
 	return s.c
 }
 
@@ -351,7 +357,6 @@ func (f *fair) unseat(d *delivery, c *customer) {
 	d.seat.Store(nil)
 	c.clearNext()
 	f.update(c)
-	f.feed()
 }
 
 func (c *customer) clearNext() {
