@@ -3,6 +3,7 @@ package redisdriver_test
 import (
 	"encoding/json"
 	"testing"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -20,7 +21,7 @@ func TestConformance(t *testing.T) {
 			s = redistest.Start(t)
 		}
 		h := drivertest.ServerHarness(s, s.URL, exclusive, func(t *testing.T, url, worker string, o drivertest.Tuning) drivers.Driver {
-			return open(t, s, redisdriver.Options{URL: url, Worker: worker})
+			return open(t, s, redisdriver.Options{URL: url, Worker: worker, ReapEvery: 200 * time.Millisecond})
 		})
 		h.Caps = redisdriver.Caps()
 		h.Native = func(t *testing.T, queue string, payload []byte, h drivers.Header) { enqueue(t, s, queue, payload, h) }

@@ -53,7 +53,7 @@ type Options struct {
 	// AnswerTimeout is how long to wait for an answer before closing the connection. Default: 5 s.
 	AnswerTimeout time.Duration
 	// ReapEvery is the time between two steps of the search for orphaned messages, and between two
-	// checks of the limits on dead letters. Default: 1 s.
+	// checks of the limits on dead letters. It is ten times as long after both are done. Default: 1 s.
 	ReapEvery time.Duration
 	// NoWake: workers poll instead of subscribing to be woken.
 	NoWake bool

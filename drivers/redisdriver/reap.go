@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -16,53 +17,66 @@ const (
 	scanStep = 1000
 	// maxSuspects bounds the number of suspects to remember.
 	maxSuspects = 10_000
+	// restSteps is the rest between two searches, in steps.
+	restSteps = 10
 )
 
 // maintain applies the limits on dead letters and searches for orphans: messages that are in no
-// list or set.
+// list or set. When both are done it rests, because hosted servers charge for each command.
 func (q *queue) maintain() {
-	tick := time.NewTicker(q.d.o.ReapEvery)
-	defer tick.Stop()
-	suspects := map[string]time.Time{}
-	for {
+	s := search{suspects: map[string]time.Time{}}
+	for wait := q.d.o.ReapEvery; ; {
 		select {
 		case <-q.done:
 			return
-		case <-tick.C:
+		case <-time.After(wait):
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), q.d.o.AnswerTimeout)
 		q.dropLost()
-		err := q.boundDead(ctx)
+		dropped, err := q.boundDead(ctx)
 		if err == nil {
-			err = q.reap(ctx, suspects)
+			err = q.reap(ctx, &s)
 		}
 		cancel()
+		wait = q.d.o.ReapEvery
 		if err != nil {
 			q.log.Debug("could not clean up the queue, trying again", slog.Any("error", err))
+		} else if !dropped && s.cursor == 0 && len(s.suspects) == 0 {
+			wait *= restSteps
 		}
 	}
 }
 
-func (q *queue) boundDead(ctx context.Context) error {
+// search is one worker's part in the search for orphans.
+type search struct {
+	cursor   uint64               // after its last step; 0 at the end, or if another worker went on
+	suspects map[string]time.Time // since when each is an orphan
+}
+
+// boundDead drops some of the dead letters that are over the limits, and reports whether there were any.
+func (q *queue) boundDead(ctx context.Context) (dropped bool, err error) {
 	if q.o.DeadMax <= 0 && q.o.DeadKeep <= 0 {
-		return nil
+		return false, nil
 	}
 	c := q.call(boundScript, q.o.DeadMax, q.o.DeadKeep.Milliseconds())
 	q.d.run(ctx, c)
-	if err := c.cmd.Err(); err != nil {
-		return err
+	counts, err := c.cmd.Int64Slice()
+	if err != nil {
+		return false, err
 	}
 	q.reportDropped(c)
-	return nil
+	return slices.ContainsFunc(counts, func(n int64) bool { return n > 0 }), nil
 }
 
 // reap takes one step of the search. It puts an orphan back only if it is still one after a whole
 // lease, because a producer that does not use MULTI needs a moment between its commands.
-func (q *queue) reap(ctx context.Context, suspects map[string]time.Time) error {
-	ids, err := q.scan(ctx)
+func (q *queue) reap(ctx context.Context, s *search) error {
+	ids, next, err := q.scan(ctx)
 	if err != nil {
 		return err
 	}
+	s.cursor = next
+	suspects := s.suspects
 	if len(ids) > 0 {
 		found, err := q.orphans(ctx, "look", ids)
 		if err != nil {
@@ -103,26 +117,26 @@ func (q *queue) orphans(ctx context.Context, how string, ids []string) ([]string
 
 // scan reads the next part of the server's keys. All workers of the queue share the scan: a lock
 // lets one of them continue where the last one stopped.
-func (q *queue) scan(ctx context.Context) ([]string, error) {
+func (q *queue) scan(ctx context.Context) (ids []string, next uint64, err error) {
 	pause := max(1, q.d.o.ReapEvery.Milliseconds()*9/10)
 	lock := redis.NewStatusCmd(ctx, "set", q.prefix+":scan", q.owner, "nx", "px", pause)
 	at := redis.NewStringCmd(ctx, "get", q.prefix+":scanned")
 	q.d.do(ctx, lock, at)
 	if errors.Is(lock.Err(), redis.Nil) {
-		return nil, nil
+		return nil, 0, nil
 	}
 	if lock.Err() != nil {
-		return nil, lock.Err()
+		return nil, 0, lock.Err()
 	}
 	cursor, err := strconv.ParseUint(at.Val(), 10, 64)
 	if err != nil {
 		cursor = 0
 	}
-	ids, next, err := q.step(ctx, cursor)
+	ids, next, err = q.step(ctx, cursor)
 	if err == nil {
 		q.d.do(ctx, redis.NewStatusCmd(ctx, "set", q.prefix+":scanned", next))
 	}
-	return ids, err
+	return ids, next, err
 }
 
 // step reads some of the server's keys. It returns the ids of this queue's messages among them, and
