@@ -1,10 +1,15 @@
 package main
 
 import (
+	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
+	"github.com/chromedp/chromedp"
+
+	"github.com/guesthand/guesthand/drivers/drivertest"
 	"github.com/guesthand/guesthand/host/hosttest"
 	"github.com/guesthand/guesthand/host/worker"
 )
@@ -142,5 +147,28 @@ func TestViewOfAllHosts(t *testing.T) {
 				return status == 0 && !strings.Contains(talk, "no answer")
 			})
 		})
+	}
+}
+
+// The page of each host lists the runs of all.
+func TestPageShowsRunsOfAllHosts(t *testing.T) {
+	t.Parallel()
+	config := fmt.Sprintf(fleetConfig, everyBroker["nats"].start(t))
+	var pages, ids []string
+	for range 2 {
+		address := drivertest.FreeAddress(t)
+		s := newSite(t, strings.Replace(config, `"none"`, strconv.Quote(address), 1))
+		s.puppet("slow")
+		s.start()
+		id := s.sendTo("q", "slow", "0")
+		hosttest.Eventually(t, patience, "a run on this host", func() bool { return len(s.runs("--here")) == 1 })
+		s.must("pause", "q", "--here") // the next message is for the next host
+		pages = append(pages, "http://"+address+"/#/runs")
+		ids = append(ids, tail(id))
+	}
+	b := browse(t, "about:blank")
+	for _, page := range pages {
+		do(b, chromedp.Navigate(page))
+		b.sees(ids...)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -89,7 +90,8 @@ listen = "none"
 }
 
 // TestSchedulesUnderKill: three hosts send the messages of 50 schedules each second, and one of them is killed every five
-// seconds. Each of 10,000 times brings exactly one message.
+// seconds. Half of the time, a scheduler whose clock is 2 s ahead joins them. Each of 10,000 times brings
+// exactly one message.
 func TestSchedulesUnderKill(t *testing.T) {
 	if !fleetSoak {
 		t.Skip("takes four minutes: make soak-fleet")
@@ -113,9 +115,14 @@ func TestSchedulesUnderKill(t *testing.T) {
 			reach(time.Now())
 			first := time.Now().Truncate(time.Second)
 			end := first.Add(seconds * time.Second)
+			stepAhead := schedulerAhead(t, sites[0], 2*time.Second)
 			for i := 0; time.Now().Before(end); i++ {
 				// just after a full second, while the hosts are sending
-				time.Sleep(time.Until(time.Now().Truncate(5 * time.Second).Add(5*time.Second + 10*time.Millisecond)))
+				kill := time.Now().Truncate(5 * time.Second).Add(5*time.Second + 10*time.Millisecond)
+				for i%2 == 1 && time.Now().Before(kill) {
+					time.Sleep(min(stepAhead(), time.Until(kill)))
+				}
+				time.Sleep(time.Until(kill))
 				hosts[i%3].kill()
 				hosts[i%3] = sites[i%3].start()
 			}
@@ -132,18 +139,59 @@ func TestSchedulesUnderKill(t *testing.T) {
 	}
 }
 
-// scheduledMessages takes the messages out of queue q, and counts them by schedule and time.
-func scheduledMessages(t *testing.T, s *site) map[string]int {
+// schedulerAhead returns the step of a scheduler whose clock is ahead. A step returns the time until the next one.
+func schedulerAhead(t *testing.T, s *site, ahead time.Duration) (step func() time.Duration) {
+	c, d, q := openQueue(t, s, drivers.QueueOptions{SendOnly: true})
+	bucket, err := d.(drivers.KeyValue).OpenBucket(t.Context(), drivers.BucketOptions{Name: schedule.Bucket})
+	if err != nil {
+		t.Fatal(err)
+	}
+	sent := 0
+	t.Cleanup(func() {
+		if sent == 0 {
+			t.Error("the scheduler that is ahead sent nothing")
+		}
+	})
+	scheduler := schedule.New(schedule.Options{Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
+		Bucket: bucket.(interface {
+			drivers.Bucket
+			drivers.Replacer
+		}),
+		Send: func(ctx context.Context, _ string, m drivers.Message, key string) (string, error) {
+			sent++
+			m.Key = key
+			result := q.Send(ctx, []drivers.Message{m})
+			return result[0].ID, drivers.FirstError(result)
+		}})
+	all := slices.Collect(maps.Values(c.Schedules))
+	return func() time.Duration {
+		return time.Until(scheduler.Step(t.Context(), time.Now().Add(ahead), all)) - ahead
+	}
+}
+
+// openQueue opens queue q on broker b without a host.
+func openQueue(t *testing.T, s *site, o drivers.QueueOptions) (*config.Config, drivers.Driver, drivers.Queue) {
 	c, err := config.Load(filepath.Join(s.dir, "config.toml"), kinds)
 	if err != nil {
 		t.Fatal(err)
 	}
-	brokers := host.NewBrokers(c, drivers.OpenOptions{Logger: slog.New(slog.DiscardHandler)}, drivers.QueueOptions{})
-	defer brokers.Close(context.Background())
-	q, err := brokers.Queue(t.Context(), "q")
+	b := c.Brokers["b"]
+	d, err := b.Kind.Open(t.Context(), b.Settings, drivers.OpenOptions{Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}
+	t.Cleanup(func() { d.Close(context.Background()) })
+	o.Name, o.Lease, o.Create = "q", c.Queues["q"].Lease, true
+	q, err := d.OpenQueue(t.Context(), o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c, d, q
+}
+
+// scheduledMessages takes the messages out of queue q, and counts them by schedule and time.
+func scheduledMessages(t *testing.T, s *site) map[string]int {
+	_, _, q := openQueue(t, s, drivers.QueueOptions{})
 	got := map[string]int{}
 	for left := s.depth("q"); left > 0; {
 		ds, err := q.Receive(t.Context(), left)
