@@ -120,6 +120,9 @@ func (c *Client) read(res *http.Response) ([]byte, error) {
 	if res.ContentLength > int64(c.o.MaxResponse) && res.Request.Method != http.MethodHead {
 		return nil, c.tooLarge(res)
 	}
+	if res.Body == http.NoBody {
+		return []byte{}, nil
+	}
 	var body bytes.Buffer
 	body.Grow(int(min(max(res.ContentLength, 0), 64<<10)) + bytes.MinRead)
 	if _, err := body.ReadFrom(io.LimitReader(res.Body, int64(c.o.MaxResponse)+1)); err != nil {

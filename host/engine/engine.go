@@ -271,7 +271,7 @@ func (e *Engine) buildUnmetered(c *code, core []byte) {
 
 // lazyTable is the number of entries from which a table is filled lazily. wazero allocates twice for each entry of each
 // instance, and the table of a Go module lists all of its functions.
-const lazyTable = 1000
+const lazyTable = 200
 
 // meter adds the counters that end a run at its deadline. If an instance's state can be kept, it also takes out
 // the data segments and the start function, and records in c what the host has to do instead.

@@ -239,13 +239,16 @@ func httpHeaderRead(c *Call, mod api.Module, stack []uint64) {
 
 // headerLines returns all headers as `Name: value` lines, ordered by name.
 func headerLines(h http.Header) string {
-	var b strings.Builder
-	for _, name := range slices.Sorted(maps.Keys(h)) {
+	names := slices.AppendSeq(make([]string, 0, 32), maps.Keys(h))
+	slices.Sort(names)
+	b := make([]byte, 0, 512)
+	for _, name := range names {
 		for _, value := range h[name] {
-			b.WriteString(name + ": " + value + "\n")
+			b = append(append(b, name...), ": "...)
+			b = append(append(b, value...), '\n')
 		}
 	}
-	return b.String()
+	return string(b)
 }
 
 // headerValue returns a header's value. Several values are joined by commas, as HTTP allows, except for

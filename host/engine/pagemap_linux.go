@@ -123,7 +123,8 @@ func (p *pagemapFile) scan(s *pageSearch, base uintptr, size int, found func(at,
 			inverted: scanOfFile | scanZeroPage, mask: scanOfFile | scanZeroPage,
 			anyOf: scanPresent | scanSwapped, report: scanOfFile,
 		}
-		n, _, e := unix.Syscall(unix.SYS_IOCTL, uintptr(p.fd), pagemapScan, uintptr(unsafe.Pointer(&s.scan)))
+		// It waits no longer than a page fault does, so the scheduler need not know.
+		n, _, e := unix.RawSyscall(unix.SYS_IOCTL, uintptr(p.fd), pagemapScan, uintptr(unsafe.Pointer(&s.scan)))
 		if e != 0 {
 			return fmt.Errorf("scan the pagemap: %w", e)
 		}

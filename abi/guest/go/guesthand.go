@@ -531,9 +531,12 @@ func Send(o Outgoing) error {
 // heads joins a first line and the `Name: value` lines. It refuses line breaks, because these could add
 // other headers.
 func heads(first string, lines map[string]string) (string, error) {
+	broken := strings.ContainsAny(first, "\r\n")
+	if len(lines) == 0 && !broken {
+		return first, nil
+	}
 	var b strings.Builder
 	b.WriteString(first)
-	broken := strings.ContainsAny(first, "\r\n")
 	for name, value := range lines {
 		broken = broken || strings.ContainsAny(name+value, "\r\n") || strings.Contains(name, ":")
 		b.WriteString("\n" + name + ": " + value)
@@ -582,8 +585,11 @@ func attribute(name string) ([]byte, bool) {
 
 func text(name string) string {
 	b, _ := attribute(name)
-	return string(b)
+	return asString(b)
 }
+
+// asString makes a string of bytes that nobody changes any more. Each allocation costs a page that the host must restore.
+func asString(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
 
 func number(name string) int64 {
 	n, err := strconv.ParseInt(text(name), 10, 64)

@@ -93,16 +93,17 @@ func exchange(ctx context.Context, what, head string, body []byte) (*Response, e
 	if id < 0 {
 		return nil, HostError(id)
 	}
-	file := firstFile
-	if id != firstRequest || file == nil {
-		file = os.NewFile(uintptr(id), what)
-		defer file.Close()
+	w := firstWaiter
+	if id != firstRequest || w == nil {
+		w = newWaiter(id, what)
+		defer w.file.Close()
 	}
 	stop := func() bool { return true }
 	if ctx.Done() != nil {
+		file := w.file
 		stop = context.AfterFunc(ctx, func() { file.Close() }) // cancels the request
 	}
-	err := waitUntilReadable(file)
+	err := w.wait()
 	if !stop() {
 		err = ctx.Err()
 	}
@@ -130,18 +131,23 @@ func enter(ctx context.Context) error {
 	}
 }
 
-// waitUntilReadable blocks only this goroutine: Go's runtime waits for the file together with all timers.
-func waitUntilReadable(file *os.File) error {
-	conn, err := file.SyscallConn()
-	if err != nil {
-		return err
-	}
+// waiter waits for the response to one request.
+type waiter struct {
+	file *os.File
+	// wait blocks only its goroutine: Go's runtime waits for the file together with all timers.
+	wait func() error
+}
+
+func newWaiter(id int32, name string) *waiter {
+	file := os.NewFile(uintptr(id), name)
+	conn, _ := file.SyscallConn() // it fails only without a file
 	waited := false
-	return conn.Read(func(uintptr) bool {
+	once := func(uintptr) bool {
 		done := waited
 		waited = true
 		return done
-	})
+	}
+	return &waiter{file, func() error { return conn.Read(once) }}
 }
 
 // taking is held while a response is read: the host keeps only the latest one.
@@ -156,7 +162,7 @@ func response(id int32) (*Response, error) {
 		return nil, HostError(status)
 	}
 	lines, _ := sized(func(dst unsafe.Pointer, size uint32) int32 { return httpHeaderRead("", dst, size) })
-	return &Response{Status: int(status), Headers: headers(string(lines)), Body: readAll(httpBodySize(), httpBodyRead)}, nil
+	return &Response{Status: int(status), Headers: headers(asString(lines)), Body: readAll(httpBodySize(), httpBodyRead)}, nil
 }
 
 // The functions of the host. A string is passed as its address and length.
@@ -221,12 +227,22 @@ func signalAwait(name string, dst unsafe.Pointer, size uint32, timeout int64) in
 //go:wasmimport guesthand_v1 message_send
 func messageSend(head string, body unsafe.Pointer, size uint32) int32
 
-// headers reads `Name: value` lines.
+// headers reads `Name: value` lines, which are ordered by name.
 func headers(lines string) map[string][]string {
-	h := map[string][]string{}
+	h := firstHeaders
+	firstHeaders = nil
+	if h == nil {
+		h = map[string][]string{}
+	}
+	values := make([]string, 0, strings.Count(lines, "\n"))
+	last, from := "", 0
 	for line := range strings.Lines(lines) {
 		name, value, _ := strings.Cut(strings.TrimSuffix(line, "\n"), ": ")
-		h[name] = append(h[name], value)
+		if name != last {
+			last, from = name, len(values)
+		}
+		values = append(values, value)
+		h[name] = slices.Clip(values[from:])
 	}
 	return h
 }

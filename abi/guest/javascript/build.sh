@@ -37,6 +37,9 @@ patch -s -p1 -d "$quickjs" <quickjs.patch
 counted='s/([a-z_][a-z_.>-]*COUNT)\+\+/RETAIN(\1)/; s/--([a-z_]+COUNT)|([a-z_]+COUNT)--/RELEASE(\1\2)/'
 sed -i -E "${counted//COUNT/->header\\.ref_count}" "$quickjs/quickjs.c"
 sed -i -E "${counted//COUNT/->ref_count}" "$quickjs/quickjs.h"
+# The allocator of memory.c is called directly, which is much cheaper in WebAssembly.
+sed -i 's/rt->mf.js_malloc(/block_new(/; s/rt->mf.js_free(/block_free(/; s/rt->mf.js_realloc(/block_resize(/
+	s/rt->mf.js_malloc_usable_size(/block_size(/' "$quickjs/quickjs.c"
 
 # EMSCRIPTEN leaves out threads and what the C library lacks; the stack check comes back. dtoa.c includes setjmp.h
 # without using it, and wasi-libc does not have it.

@@ -256,8 +256,9 @@
 
   // Most calls need neither a Request nor Headers. Making them would take longer than all the rest.
   function fetch(input, init) {
-    return new Promise((resolve, reject) => {
-      const request = input instanceof Request ? new Request(input, init) : undefined;
+    const promise = host.pending();
+    try {
+      const request = typeof input !== "string" && input instanceof Request ? new Request(input, init) : undefined;
       const options = request ?? init;
       const signal = options?.signal;
       if (signal?.aborted) throw signal.reason;
@@ -265,15 +266,24 @@
       const doing = normal(options?.method) + " " + url;
       if (!host.isLine(doing)) throw new shared.HostError(doing, -5);
       const { 0: body, 1: type } = request ? [contentOf(request), ""] : convert(init?.body);
-      const exchange = { url, doing, head: doing + headerLines(options?.headers, type), body, resolve, reject };
+      const exchange = { url, doing, head: doing + headerLines(options?.headers, type), body, promise };
       signal?.addEventListener("abort", () => cancel(exchange, signal.reason));
       used = true;
-      if (!(body instanceof Promise)) return queued.push(exchange);
-      body.then((bytes) => {
-        exchange.body = bytes;
-        if (!signal?.aborted) queued.push(exchange);
-      }, reject);
-    });
+      if (body instanceof Promise) queueWhenRead(exchange, signal);
+      else queued.push(exchange);
+    } catch (e) {
+      host.reject(promise, e);
+    }
+    return promise;
+  }
+
+  async function queueWhenRead(exchange, signal) {
+    try {
+      exchange.body = await exchange.body;
+      if (!signal?.aborted) queued.push(exchange);
+    } catch (e) {
+      host.reject(exchange.promise, e);
+    }
   }
 
   // Returns headers as the host reads them. type is the default for Content-Type.
@@ -292,15 +302,15 @@
   function cancel(exchange, reason) {
     if (queued.includes(exchange)) queued.splice(queued.indexOf(exchange), 1);
     if (open.delete(exchange.id)) host.httpCancel(exchange.id);
-    exchange.reject(reason);
+    host.reject(exchange.promise, reason);
   }
 
   // Passes on the host's answer to a request: a status, or an error.
   function settle(exchange, answer) {
     try {
-      exchange.resolve(readResponse(check(exchange.doing, answer), exchange.url));
+      host.fulfill(exchange.promise, readResponse(check(exchange.doing, answer), exchange.url));
     } catch (e) {
-      exchange.reject(e);
+      host.reject(exchange.promise, e);
     }
   }
 

@@ -37,12 +37,12 @@
   const number = (name) => Number(attribute(name) || 0);
   const date = (name) => (number(name) ? new Date(number(name)) : null);
 
+  let payload; // of the current message, once the script has asked for its bytes
+
   // The current message. Its getters read the values from the host.
   class Message {
     get bytes() {
-      const b = new Uint8Array(host.payload());
-      Object.defineProperty(this, "bytes", { value: b });
-      return b;
+      return (payload ??= new Uint8Array(host.payload()));
     }
     get text() { return host.text(host.payload()); }
     json() {
@@ -224,10 +224,11 @@
       loop.reset();
       if (message) Object.setPrototypeOf(message, spent);
       message = new Message();
+      payload = undefined;
       try {
         const value = handler(message);
         pending = typeof value?.then === "function";
-        if (pending) Promise.resolve(value).then(fulfilled, rejected);
+        if (pending) host.when(value, fulfilled, rejected);
         else succeeded(value);
       } catch (e) {
         failed(e);

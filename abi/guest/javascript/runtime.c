@@ -59,6 +59,13 @@ static uint64_t random_seed(void); /* for Math.random */
 #define RETAIN(count) ((count) < IMMORTAL ? ++(count) : IMMORTAL)
 #define RELEASE(count) ((count) < IMMORTAL ? --(count) : IMMORTAL)
 
+/* From memory.c. QuickJS calls them in too many places to inline them. */
+struct JSMallocState;
+__attribute__((noinline)) static void *block_new(struct JSMallocState *s, size_t size);
+__attribute__((noinline)) static void block_free(struct JSMallocState *s, void *p);
+__attribute__((noinline)) static void *block_resize(struct JSMallocState *s, void *old, size_t size);
+static size_t block_size(const void *p);
+
 #include "quickjs.c"
 
 #define IMPORT(name) __attribute__((import_module("guesthand_v1"), import_name(#name))) extern
@@ -111,7 +118,10 @@ static const struct {
 
 static JSRuntime *rt;
 static JSContext *ctx;
-static JSValue entry;   /* the object that guesthand.js returns */
+/* The functions that guesthand.js returns. */
+static struct {
+	JSValue describe, begin, outcome, track, unfinished, tick;
+} entry;
 static JSValue handler; /* the script's default export */
 static bool started;    /* the top level of the script has run */
 
@@ -287,6 +297,7 @@ static JSValue js_signal_await(JSContext *c, JSValueConst self, int argc, JSValu
 }
 
 #include "codec.c"
+#include "promise.c"
 
 #define HOST(name, length, which) JS_CFUNC_MAGIC_DEF(name, length, call_host, which)
 static const JSCFunctionListEntry host_functions[] = {
@@ -299,7 +310,8 @@ static const JSCFunctionListEntry host_functions[] = {
 	HOST("messageSend", 2, MESSAGE_SEND), HOST("wait", 2, WAIT), JS_CFUNC_DEF("signalAwait", 2, js_signal_await),
 	JS_CFUNC_DEF("digest", 3, js_digest), JS_CFUNC_DEF("random", 1, js_random), JS_CFUNC_DEF("now", 0, js_now),
 	JS_CFUNC_DEF("toBase64", 1, js_to_base64), JS_CFUNC_DEF("fromBase64", 1, js_from_base64),
-	JS_CFUNC_DEF("httpCancel", 1, js_http_cancel),
+	JS_CFUNC_DEF("httpCancel", 1, js_http_cancel), JS_CFUNC_DEF("pending", 0, js_pending), JS_CFUNC_DEF("when", 3, js_when),
+	JS_CFUNC_MAGIC_DEF("fulfill", 2, js_settle, false), JS_CFUNC_MAGIC_DEF("reject", 2, js_settle, true),
 };
 
 /* ---- Start */
@@ -345,17 +357,12 @@ static _Noreturn void die(const char *text, size_t len) {
 	__builtin_trap();
 }
 
-static JSValue call_entry(const char *name, int argc, JSValueConst *argv) {
-	JSValue f = JS_GetPropertyStr(ctx, entry, name);
-	JSValue v = JS_Call(ctx, f, entry, argc, argv);
-	JS_FreeValue(ctx, f);
-	return v;
-}
+static JSValue call_entry(JSValueConst f, int argc, JSValueConst *argv) { return JS_Call(ctx, f, JS_UNDEFINED, argc, argv); }
 
 /* Ends the instance with the pending exception. */
 static _Noreturn void die_of_exception(void) {
 	JSValue e = JS_GetException(ctx);
-	JSValue text = JS_IsUndefined(entry) ? JS_DupValue(ctx, e) : call_entry("describe", 1, &e);
+	JSValue text = JS_IsUndefined(entry.describe) ? JS_DupValue(ctx, e) : call_entry(entry.describe, 1, &e);
 	size_t len = 0;
 	const char *s = JS_IsException(text) ? NULL : JS_ToCStringLen(ctx, &len, text);
 	if (!s) die("out of memory", 13);
@@ -366,7 +373,7 @@ static _Noreturn void die_of_exception(void) {
 /* QuickJS calls this when it rejects a promise that nothing waits for, and again if something does later. */
 static void track_rejection(JSContext *c, JSValueConst promise, JSValueConst reason, BOOL handled, void *opaque) {
 	if (!started) return;
-	JSValue v = call_entry("track", 3, (JSValueConst[]){promise, reason, JS_NewBool(ctx, handled)});
+	JSValue v = call_entry(entry.track, 3, (JSValueConst[]){promise, reason, JS_NewBool(ctx, handled)});
 	if (JS_IsException(v)) JS_FreeValue(ctx, JS_GetException(ctx)); /* out of stack or memory: only a warning is lost */
 }
 
@@ -391,7 +398,7 @@ static char *section(const char *name, size_t *len) {
 }
 
 static void load_sdk(void) {
-	entry = JS_UNDEFINED;
+	entry.describe = JS_UNDEFINED;
 	JSValue host = JS_NewObject(ctx), shared = JS_NewObject(ctx), made = JS_UNDEFINED;
 	JS_SetPropertyFunctionList(ctx, host, host_functions, countof(host_functions));
 	for (size_t i = 0; i < countof(sdk); i++) {
@@ -402,7 +409,13 @@ static void load_sdk(void) {
 		if (JS_IsException(made)) die_of_exception();
 		JS_FreeValue(ctx, make);
 	}
-	entry = made;
+	entry.describe = JS_GetPropertyStr(ctx, made, "describe");
+	entry.begin = JS_GetPropertyStr(ctx, made, "begin");
+	entry.outcome = JS_GetPropertyStr(ctx, made, "outcome");
+	entry.track = JS_GetPropertyStr(ctx, made, "track");
+	entry.unfinished = JS_GetPropertyStr(ctx, made, "unfinished");
+	entry.tick = JS_GetPropertyStr(ctx, made, "tick");
+	JS_FreeValue(ctx, made);
 	JS_FreeValue(ctx, host);
 	JS_FreeValue(ctx, shared);
 }
@@ -505,13 +518,13 @@ __attribute__((export_name("handle"))) int64_t handle(void) {
 	ctx->random_state = 0; /* each message needs its own random numbers */
 	starved = false;
 	JS_UpdateStackTop(rt);
-	JSValue v = call_entry("begin", 1, &handler);
+	JSValue v = call_entry(entry.begin, 1, &handler);
 	for (;;) {
 		if (JS_IsException(v)) die_of_exception();
 		run_jobs();
-		v = call_entry("outcome", 0, NULL);
+		v = call_entry(entry.outcome, 0, NULL);
 		if (!JS_IsUndefined(v)) break;
-		v = call_entry("tick", 0, NULL);
+		v = call_entry(entry.tick, 0, NULL);
 	}
 	int64_t outcome = 1;
 	if (JS_IsException(v) || JS_ToInt64(ctx, &outcome, v)) die_of_exception();
@@ -522,5 +535,5 @@ __attribute__((export_name("handle"))) int64_t handle(void) {
 /* Reports whether an async function or the handler's promise could continue during the next message. */
 __attribute__((export_name("guesthand_unfinished"))) int32_t unfinished(void) {
 	JS_UpdateStackTop(rt);
-	return waiting() > waiting_at_start || JS_ToBool(ctx, call_entry("unfinished", 0, NULL)) != 0;
+	return waiting() > waiting_at_start || JS_ToBool(ctx, call_entry(entry.unfinished, 0, NULL)) != 0;
 }

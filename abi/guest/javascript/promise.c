@@ -1,0 +1,41 @@
+/* Promises that need fewer objects than the constructor makes. runtime.c includes this file. */
+
+/* Returns a pending promise. Only js_settle can settle it. */
+static JSValue js_pending(JSContext *c, JSValueConst self, int argc, JSValueConst *argv) {
+	JSValue promise = JS_NewObjectClass(ctx, JS_CLASS_PROMISE);
+	if (JS_IsException(promise)) return promise;
+	JSPromiseData *s = js_mallocz(ctx, sizeof *s);
+	if (!s) {
+		JS_FreeValue(ctx, promise);
+		return JS_EXCEPTION;
+	}
+	s->promise_state = JS_PROMISE_PENDING;
+	s->promise_result = JS_UNDEFINED;
+	init_list_head(&s->promise_reactions[0]);
+	init_list_head(&s->promise_reactions[1]);
+	JS_SetOpaque(promise, s);
+	return promise;
+}
+
+/* Fulfills or rejects a promise with a value, unless it is settled already. */
+static JSValue js_settle(JSContext *c, JSValueConst self, int argc, JSValueConst *argv, int reject) {
+	fulfill_or_reject_promise(ctx, argv[0], argv[1], reject);
+	return JS_UNDEFINED;
+}
+
+/* Waits for a value like await, and then calls the first or the second function. They must not throw. */
+static JSValue js_when(JSContext *c, JSValueConst self, int argc, JSValueConst *argv) {
+	JSValue promise = js_promise_resolve(ctx, ctx->promise_ctor, 1, argv, 0);
+	if (JS_IsException(promise)) return promise;
+	int failed = perform_promise_then(ctx, promise, argv + 1, (JSValueConst[]){JS_UNDEFINED, JS_UNDEFINED});
+	JS_FreeValue(ctx, promise);
+	return failed ? JS_EXCEPTION : JS_UNDEFINED;
+}
+
+/* Returns a promise and its two resolving functions, for async functions and for then. quickjs.patch calls it. */
+static JSValue new_promise(JSValue *resolving) {
+	JSValue promise = js_pending(ctx, JS_UNDEFINED, 0, NULL);
+	if (JS_IsException(promise) || !js_create_resolving_functions(ctx, resolving, promise)) return promise;
+	JS_FreeValue(ctx, promise);
+	return JS_EXCEPTION;
+}
