@@ -43,6 +43,7 @@ type attempt struct {
 	digest  string            // of the module
 	message policy.Message
 	policy  policy.Policy
+	began   time.Time // the run
 	result  engine.Result
 	journal *journal.Journal // nil unless the handler is durable
 	// keepState is true if the module itself asked for another run: the next one gets the state that this one wrote.
@@ -79,16 +80,21 @@ func (q *queue) newAttempt(d *delivery) *attempt {
 	return a
 }
 
-// process takes one delivery to its settlement and reports whether a handler ran.
-func (q *queue) process(ctx context.Context, d *delivery, call *engine.Call) bool {
-	for {
-		if p := q.newAttempt(d).process(ctx, call); p != retry {
-			return p == ran
+// process takes one delivery to its settlement.
+func (q *queue) process(ctx context.Context, d *delivery, call *engine.Call) {
+	taken := time.Now()
+	for now := taken; ; now = time.Now() {
+		p := q.newAttempt(d).process(ctx, call, now)
+		if p == ran {
+			q.ahead.average.add(time.Since(taken))
+		}
+		if p != retry {
+			return
 		}
 	}
 }
 
-func (a *attempt) process(ctx context.Context, call *engine.Call) progress {
+func (a *attempt) process(ctx context.Context, call *engine.Call, now time.Time) progress {
 	q, d := a.q, a.d
 	turn := d.turn
 	if d.turn = nil; turn != nil {
@@ -115,7 +121,6 @@ func (a *attempt) process(ctx context.Context, call *engine.Call) progress {
 	defer a.plugin.Release()
 	a.digest = a.plugin.Digest()
 	a.policy = q.worker.Config().Policy(q.name, a.plugin.Handler())
-	now := time.Now()
 	if a.refused(now) || a.awaitsSignal(ctx) {
 		return released
 	}
@@ -133,7 +138,8 @@ func (a *attempt) process(ctx context.Context, call *engine.Call) progress {
 	if !a.openJournal(ctx) {
 		return released
 	}
-	gate, began := a.gate, time.Now() // run gives the attempt away
+	a.began = advance(now)
+	gate, began := a.gate, a.began // run gives the attempt away
 	gate.begin(began)
 	a.run(call)
 	gate.end(began)
@@ -207,7 +213,7 @@ func (a *attempt) run(call *engine.Call) {
 func (a *attempt) runOn(call *engine.Call, p *plugindir.Plugin) (headers drivers.Header) {
 	call.Input = a.input()
 	a.traceRun(&call.Input)
-	a.d.begin(call)
+	a.d.begin(call, a.began)
 	if end := a.q.drainEnd.Load(); end != nil {
 		call.SetDrainEnd(*end)
 	}
@@ -430,7 +436,7 @@ func (q *queue) putBackWith(d *delivery, c drivers.Carry, delay time.Duration) {
 	}
 	q.fair.pass(d)
 	if delay >= time.Second {
-		w := AtBroker(q.config(), d.Delivery)
+		w := AtBroker(*q.config(), d.Delivery)
 		w.Why, w.Until = d.why(), time.Now().Add(delay).UTC()
 		q.away.add(w)
 	}
@@ -442,7 +448,7 @@ func (q *queue) putBackWith(d *delivery, c drivers.Carry, delay time.Duration) {
 // job that the message names.
 func (q *queue) route(job string) string { return route(q.config(), job) }
 
-func route(c config.Queue, job string) string {
+func route(c *config.Queue, job string) string {
 	if c.Handler != "" {
 		return c.Handler
 	}

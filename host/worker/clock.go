@@ -12,6 +12,9 @@ var epoch = time.Now().Add(-time.Hour)
 // move it.
 func ticks(t time.Time) int64 { return int64(t.Sub(epoch)) }
 
+// advance returns the present from an earlier time. It reads one clock, where time.Now reads two.
+func advance(t time.Time) time.Time { return t.Add(time.Since(t)) }
+
 // leaseEnd is when a lease ends, by two clocks, of which the first one to pass counts. The wall clock may be set back,
 // and the monotonic clock stands still while the machine sleeps. The broker's clock does neither.
 type leaseEnd struct{ wall, monotonic atomic.Int64 }

@@ -210,7 +210,7 @@ func (g *gate) begin(now time.Time) {
 }
 
 func (g *gate) end(began time.Time) {
-	now := time.Now()
+	now := advance(began)
 	g.running.Add(-1)
 	g.ended.Add(1)
 	g.progressed.Store(ticks(now))

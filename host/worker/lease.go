@@ -54,10 +54,10 @@ func (d *delivery) settleable(now time.Time) bool {
 }
 
 // begin lets stop reach the run. The call belongs to the slot and serves other messages later, so end must follow.
-func (d *delivery) begin(call *engine.Call) {
+func (d *delivery) begin(call *engine.Call, now time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.running, d.since = call, time.Now()
+	d.running, d.since = call, now
 	if d.stopped != "" {
 		call.Stop(d.stopped)
 	}

@@ -34,13 +34,14 @@ type queue struct {
 	loading   schedule // for messages whose handler is being loaded
 	unserved  schedule // for messages without a handler
 	// shared has room for all runs but one: the last slot is for short runs. It is nil if one job may have all slots.
-	shared  chan struct{}
-	unshare func() // gives a shared slot back
-	standby sync.WaitGroup
-	inRoom  atomic.Int64 // messages that wait for room under a limit of all hosts
-	rests   rests        // of messages over such a limit
-	fair    *fair        // nil unless the queue serves customers in turn
-	marks   Marks
+	shared   chan struct{}
+	unshare  func() // gives a shared slot back
+	standby  sync.WaitGroup
+	inRoom   atomic.Int64 // messages that wait for room under a limit of all hosts
+	rests    rests        // of messages over such a limit
+	fair     *fair        // nil unless the queue serves customers in turn
+	marks    Marks
+	settings atomic.Pointer[settings]
 	// drainEnd is when runs are interrupted; nil until the queue stops.
 	drainEnd atomic.Pointer[time.Time]
 	// replyFailed is when a reply could last not be sent, in ticks.
@@ -76,7 +77,20 @@ func newQueue(w *Worker, c config.Queue, dq drivers.Queue, marks Marks) *queue {
 }
 
 // config returns the queue's settings in force: a reload may change them.
-func (q *queue) config() config.Queue { return q.worker.Config().Queues[q.name] }
+func (q *queue) config() *config.Queue {
+	all, s := q.worker.Config(), q.settings.Load()
+	if s == nil || s.from != all {
+		s = &settings{all, all.Queues[q.name]}
+		q.settings.Store(s)
+	}
+	return &s.queue
+}
+
+// settings saves each message several lookups and copies. Nobody changes it.
+type settings struct {
+	from  *config.Config
+	queue config.Queue
+}
 
 // run works until ctx ends, then drains.
 func (q *queue) run(ctx context.Context) {
@@ -304,10 +318,7 @@ func (q *queue) work(ctx context.Context) {
 		if d == nil {
 			return
 		}
-		started := time.Now()
-		if q.process(ctx, d, &call) {
-			q.ahead.average.add(time.Since(started))
-		}
+		q.process(ctx, d, &call)
 	}
 }
 
