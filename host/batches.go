@@ -220,6 +220,10 @@ func (o *Operations) shareOrigins(ctx context.Context, origins []ledger.Origin) 
 
 // addOrigins sets when causes really began, if their dead letters were replayed since.
 func (o *Operations) addOrigins(ctx context.Context, list []causes.Cause) error {
+	// The last replay's origins may not be written yet. A ledger that cannot write can still be read.
+	if err := o.ledger.Flush(ctx); err != nil && ctx.Err() != nil {
+		return err
+	}
 	origins, err := o.ledger.Origins(ctx)
 	for i := range list {
 		addOrigin(&list[i], origins)
