@@ -52,19 +52,24 @@ func (s *site) sendAll(queue string, ms []drivers.Message) {
 	}
 }
 
-func (s *site) depth(queue string) int {
+// depth returns the number of unfinished messages. If the broker cannot count them, it asks again.
+func (s *site) depth(queue string) (n int) {
 	s.t.Helper()
-	qs, err := s.client().Queues(s.t.Context())
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	for _, q := range qs {
-		if q.Queue == queue {
-			return q.Depth
+	hosttest.Eventually(s.t, patience, "a count of queue "+queue, func() bool {
+		qs, err := s.client().Queues(s.t.Context())
+		if err != nil {
+			s.t.Fatal(err)
 		}
-	}
-	s.t.Fatalf("no queue %s", queue)
-	return 0
+		for _, q := range qs {
+			if q.Queue == queue {
+				n = q.Depth
+				return q.Error == ""
+			}
+		}
+		s.t.Fatalf("no queue %s", queue)
+		return false
+	})
+	return n
 }
 
 // A chain of three jobs, on a host that is killed again and again. For every first message that succeeds, the

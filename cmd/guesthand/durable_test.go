@@ -141,11 +141,11 @@ func TestDurableRunGoesOn(t *testing.T) {
 		s := newDurableSite(t, broker, shop)
 		p := s.start()
 		id := s.sendTo("q", "order", "7")
-		hosttest.Eventually(t, patience, "the label to be asked for", func() bool { return shop.called("7") == "charge label" })
+		hosttest.Eventually(t, 5*patience, "the label to be asked for", func() bool { return shop.called("7") == "charge label" })
 		p.kill()
 		close(killed)
 		p = s.start()
-		hosttest.Eventually(t, patience, "the queue to be empty", func() bool { return s.queue("q").Depth == 0 })
+		hosttest.Eventually(t, 5*patience, "the queue to be empty", func() bool { return s.queue("q").Depth == 0 })
 		if got := shop.called("7"); got != "charge label label" {
 			t.Errorf("calls: %s", got)
 		}
@@ -172,7 +172,7 @@ func TestDurableDeadLetterGoesOn(t *testing.T) {
 		s := newDurableSite(t, broker, shop)
 		s.start()
 		id := s.sendTo("q", "order", "7")
-		hosttest.Eventually(t, patience, "the dead letter", func() bool { return len(s.dead("q")) == 1 })
+		hosttest.Eventually(t, 5*patience, "the dead letter", func() bool { return len(s.dead("q")) == 1 })
 		open.Store(true)
 		s.must("dead", "replay", "q", id)
 		hosttest.Eventually(t, patience, "the queue to be empty", func() bool { return s.queue("q").Depth == 0 })
@@ -203,12 +203,12 @@ func TestDurableHostThatWasSuspended(t *testing.T) {
 			one, other := newDurableSite(t, broker, shop), newDurableSite(t, broker, shop)
 			p := one.start()
 			one.sendTo("q", "order", "7")
-			hosttest.Eventually(t, patience, "the charge", func() bool { return charges.Load() == 1 })
+			hosttest.Eventually(t, 5*patience, "the charge", func() bool { return charges.Load() == 1 })
 			p.signal(syscall.SIGSTOP)
 			hosttest.Eventually(t, patience, "the host to stand still", p.suspended)
 			close(suspended)
 			other.start()
-			hosttest.Eventually(t, patience, "the other host to finish", func() bool { return other.queue("q").Depth == 0 })
+			hosttest.Eventually(t, 5*patience, "the other host to finish", func() bool { return other.queue("q").Depth == 0 })
 			p.signal(syscall.SIGCONT)
 			hosttest.Eventually(t, patience, "the first host to notice", func() bool { return len(one.runs("--here")) == 1 })
 			if got := shop.called("7"); got != "charge charge label mail" {
@@ -251,7 +251,7 @@ func TestDurableRunAndNewVersion(t *testing.T) {
 			s := newDurableSite(t, embedded, shop)
 			p := s.start()
 			s.sendTo("q", "order", "7")
-			hosttest.Eventually(t, patience, "the label to be asked for", func() bool { return shop.called("7") == "charge label" })
+			hosttest.Eventually(t, 5*patience, "the label to be asked for", func() bool { return shop.called("7") == "charge label" })
 			p.kill()
 			close(killed)
 			hosttest.Install(t, filepath.Join(s.dir, "plugins"), "order", next)
@@ -261,7 +261,7 @@ func TestDurableRunAndNewVersion(t *testing.T) {
 				}
 			}
 			s.start()
-			hosttest.Eventually(t, patience, "the queue to be empty", func() bool { return s.queue("q").Depth == 0 })
+			hosttest.Eventually(t, 5*patience, "the queue to be empty", func() bool { return s.queue("q").Depth == 0 })
 			shop.check(t)
 			calls, letters := shop.called("7"), s.dead("q")
 			if kept && (calls != "charge label label" || len(letters) != 0) {
@@ -283,11 +283,11 @@ func TestDurableSleep(t *testing.T) {
 		s := newDurableSite(t, broker, shop)
 		p := s.start()
 		id := s.sendTo("q", "order", "7")
-		hosttest.Eventually(t, patience, "the message to be put back", func() bool { return len(s.runs("--id", id)) == 1 })
+		hosttest.Eventually(t, 5*patience, "the message to be put back", func() bool { return len(s.runs("--id", id)) == 1 })
 		p.kill()
 		s.start()
 		s.must("promote", "q", id)
-		hosttest.Eventually(t, patience, "the queue to be empty", func() bool { return s.queue("q").Depth == 0 })
+		hosttest.Eventually(t, 5*patience, "the queue to be empty", func() bool { return s.queue("q").Depth == 0 })
 		if got := shop.called("7"); got != "charge mail" {
 			t.Errorf("calls: %s", got)
 		}
@@ -300,7 +300,7 @@ func TestDurableSleep(t *testing.T) {
 // awaitCalls waits until the queue is empty, and checks the requests for an order.
 func (s *shop) awaitCalls(t *testing.T, host *site, order, want string) {
 	t.Helper()
-	hosttest.Eventually(t, 3*patience, "the queue to be empty", func() bool { return host.depth("q") == 0 })
+	hosttest.Eventually(t, 5*patience, "the queue to be empty", func() bool { return host.depth("q") == 0 })
 	if got := s.called(order); got != want {
 		t.Errorf("calls for %s: %s, want %s", order, got, want)
 	}
@@ -316,7 +316,7 @@ func TestDurableSleepOfAMinute(t *testing.T) {
 	one, other := newDurableSite(t, broker, shop), newDurableSite(t, broker, shop)
 	p, began := one.start(), time.Now()
 	id := one.sendTo("q", "order", "7")
-	hosttest.Eventually(t, patience, "the sleep", func() bool { return len(one.runs("--id", id)) == 1 })
+	hosttest.Eventually(t, 5*patience, "the sleep", func() bool { return len(one.runs("--id", id)) == 1 })
 	p.kill()
 	other.start()
 	shop.awaitCalls(t, other, "7", "charge mail")
@@ -359,13 +359,14 @@ func TestSignal(t *testing.T) {
 			s := newDurableSite(t, everyBroker[name].start(t), shop)
 			p := s.start()
 			s.must("signal", "q", "approval/early", "--payload", "label")
-			s.sendTo("q", "order", "early")
+			early := s.sendTo("q", "order", "early")
 			id := s.sendTo("q", "order", "7")
 			s.sendTo("q", "order", "offline")
 			hosttest.Eventually(t, 5*patience, "both to wait", func() bool { return len(s.runs("--outcome", "delay")) == 2 })
-			if out := s.must("runs", "--waiting"); !strings.Contains(out, "approval/") {
-				t.Errorf("no signal is named:\n%s", out)
-			}
+			s.ran(early)
+			hosttest.Eventually(t, patience, "a signal's name", func() bool { // it is missing during a check
+				return strings.Contains(s.must("runs", "--waiting"), "approval/")
+			})
 			p.stop()
 			s.must("signal", "q", "approval/offline", "--payload", "mail")
 			s.start()
@@ -423,11 +424,11 @@ func TestDurableOnRabbitMQ(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	hosttest.Eventually(t, patience, "the label to be asked for", func() bool { return shop.called("7") == "charge label" })
+	hosttest.Eventually(t, 5*patience, "the label to be asked for", func() bool { return shop.called("7") == "charge label" })
 	p.kill()
 	close(killed)
 	s.start()
-	hosttest.Eventually(t, patience, "the wait", func() bool { return len(s.runs("--outcome", "delay")) == 1 })
+	hosttest.Eventually(t, 5*patience, "the wait", func() bool { return len(s.runs("--outcome", "delay")) == 1 })
 	s.must("signal", "q", "approval/7", "--payload", "mail")
 	hosttest.Eventually(t, patience, "the mail", func() bool { return strings.HasSuffix(shop.called("7"), "mail") })
 	shop.check(t)

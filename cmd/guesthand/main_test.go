@@ -15,6 +15,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -24,6 +25,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/cfdriver/cftest"
 	"github.com/guesthand/guesthand/host"
+	"github.com/guesthand/guesthand/host/admin"
 	"github.com/guesthand/guesthand/host/hosttest"
 	"github.com/guesthand/guesthand/host/ledger"
 )
@@ -57,6 +59,8 @@ const patience = 60 * time.Second
 type site struct {
 	t   testing.TB
 	dir string
+
+	dialed atomic.Pointer[admin.Client]
 }
 
 func newSite(t testing.TB, config string) *site {

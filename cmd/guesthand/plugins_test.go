@@ -101,13 +101,17 @@ func (s *site) remove(name string) {
 	}
 }
 
-// client connects to the host's socket.
+// client connects to the host's socket. All calls share one client, because each client keeps a connection open.
 func (s *site) client() *admin.Client {
 	s.t.Helper()
+	if c := s.dialed.Load(); c != nil {
+		return c
+	}
 	c, err := admin.DialSocket(s.t.Context(), filepath.Join(s.dir, "data", "guesthand.sock"))
 	if err != nil {
 		s.t.Fatal(err)
 	}
+	s.dialed.Store(c)
 	return c
 }
 

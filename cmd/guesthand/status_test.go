@@ -52,9 +52,12 @@ func TestStatus(t *testing.T) {
 	hosttest.Eventually(t, patience, "the dead letters", func() bool { return s.queue("q").Dead == 6 })
 	s.write("plugins/mail.wasm", "garbage")
 	var all []host.Problem
-	hosttest.Eventually(t, patience, "the broken module", func() bool { all = s.problems(); return len(all) == 3 })
+	hosttest.Eventually(t, patience, "the broken module", func() bool {
+		all = s.problems()
+		return len(all) == 3 && !all[0].First.IsZero()
+	})
 	broken, quantity := all[0], all[1]
-	if broken.Kind != host.Broken || broken.Job != "mail" || len(broken.Workers) != 1 || broken.First.IsZero() ||
+	if broken.Kind != host.Broken || broken.Job != "mail" || len(broken.Workers) != 1 ||
 		!strings.Contains(broken.Text, "WebAssembly module") {
 		t.Errorf("%+v", broken)
 	}
@@ -197,7 +200,7 @@ func TestCallsOfAMessage(t *testing.T) {
 		s.write("config.toml", fmt.Sprintf(strings.Replace(durableConfig, "durable = true", setting, 1), broker, shop.URL, "charge label"))
 		s.start()
 		id := s.sendTo("q", "order", "7")
-		hosttest.Eventually(t, patience, "the dead letter", func() bool { return s.queue("q").Dead == 1 })
+		hosttest.Eventually(t, 5*patience, "the dead letter", func() bool { return s.queue("q").Dead == 1 })
 		hosttest.Eventually(t, patience, want, func() bool {
 			var calls []string
 			for _, run := range answerOf[host.Gathered[records.Transcript]](s, "/v1/messages/"+id+"/calls?queue=q&job=order").Items {

@@ -27,11 +27,15 @@ func TestFailover(t *testing.T) {
 
 	// A commit whose client gives up stays on the primary alone. It must not make the second try a duplicate.
 	standby.Kill()
+	c := client(t, primary.URL)
 	for try := range 2 {
 		sent := hasty.Send(t.Context(), []drivers.Message{{Job: "job", ID: "alone", Key: "k"}})[0]
 		if !errors.Is(sent.Err, context.DeadlineExceeded) && !errors.Is(sent.Err, net.ErrClosed) {
 			t.Fatalf("try %d did not wait for the standby: %+v", try+1, sent)
 		}
+		eventually(t, "the key on the primary", func() bool {
+			return value[bool](t, c, "SELECT EXISTS (SELECT FROM guesthand.keys)")
+		})
 	}
 	primary.Kill()
 	standby.Restart()
