@@ -94,6 +94,8 @@ type batch struct {
 	origins []ledger.Origin // of the causes that it replays
 	stop    context.CancelFunc
 	left    map[replayKey]int // how many of its replayed messages have not ended; ids may repeat
+	// downloads counts the calls of BatchLetters in progress. The lock of batches guards it.
+	downloads int
 }
 
 // chosenLetter is a dead letter without its content.
@@ -250,12 +252,17 @@ func newestFirst(all []Batch) []Batch {
 	return all
 }
 
-// BatchLetters calls f for each dead letter of a batch that is still there.
-func (o *Operations) BatchLetters(ctx context.Context, id string, f func(drivers.DeadLetter) error) error {
+// BatchLetters calls f for each dead letter of a batch that is still there. The batch does not begin meanwhile, and
+// an error stops it, so that no letter is dropped that someone wanted to save.
+func (o *Operations) BatchLetters(ctx context.Context, id string, f func(drivers.DeadLetter) error) (err error) {
 	b := o.batches.find(id)
 	if b == nil {
 		return fmt.Errorf("batch %s: %w", id, drivers.ErrNotFound)
 	}
+	if err := o.batches.beginDownload(b); err != nil {
+		return err
+	}
+	defer func() { o.batches.endDownload(b, err) }()
 	d, err := o.Dead(ctx, b.Queue)
 	if err != nil {
 		return err
@@ -318,13 +325,10 @@ const changeBudget = 20 * time.Second
 
 // carryOut waits until the batch begins, and then changes its letters until ctx ends or one cannot be changed.
 func (o *Operations) carryOut(ctx context.Context, d drivers.DeadLetters, b *batch) {
-	select {
-	case <-time.After(time.Until(b.Begins)):
-	case <-ctx.Done():
-		o.batches.end(b, nil)
+	if begun, err := o.batches.awaitBegin(ctx, b); !begun {
+		o.batches.end(b, err)
 		return
 	}
-	o.batches.begin(b)
 	change := d.DropDead
 	if b.Verb == Replay {
 		change = d.ReplayDead
@@ -367,10 +371,58 @@ func (s *batches) start(b *batch, run func()) (Batch, error) {
 	return b.Batch, nil
 }
 
-func (s *batches) begin(b *batch) {
+// A batch waits at most downloadBudget for downloads of its letters, and checks them every downloadTick.
+const (
+	downloadBudget = 5 * time.Minute
+	downloadTick   = 100 * time.Millisecond
+)
+
+// awaitBegin waits for the batch's time and for downloads, and reports whether the batch has begun.
+func (s *batches) awaitBegin(ctx context.Context, b *batch) (bool, error) {
+	for wait := time.Until(b.Begins); ; wait = downloadTick {
+		select {
+		case <-time.After(wait):
+		case <-ctx.Done():
+			return false, nil
+		}
+		if s.begin(b) {
+			return true, nil
+		}
+		if time.Since(b.Begins) > downloadBudget {
+			return false, errors.New("saving the letters took too long")
+		}
+	}
+}
+
+// begin marks a batch as running. It returns false during a download.
+func (s *batches) begin(b *batch) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if b.downloads > 0 {
+		return false
+	}
 	b.State = BatchRuns
+	return true
+}
+
+func (s *batches) beginDownload(b *batch) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if b.State == BatchRuns || b.Done > 0 {
+		return fmt.Errorf("%w: the %s has begun, so it is too late to save its letters", drivers.ErrInvalid, b.Verb)
+	}
+	b.downloads++
+	return nil
+}
+
+func (s *batches) endDownload(b *batch, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	b.downloads--
+	if err != nil && b.State == BatchWaits {
+		b.Error = "could not save the letters: " + err.Error()
+		b.stop()
+	}
 }
 
 // expect makes a batch wait for the end of a message.

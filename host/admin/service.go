@@ -26,7 +26,7 @@ type Host interface {
 	Metrics() http.Handler
 	// Overview returns the current state of queues and handlers. It asks the brokers at most every two seconds.
 	Overview(ctx context.Context) host.Overview
-	// BatchLetters calls f for each dead letter of a batch that is still there.
+	// BatchLetters calls f for each dead letter of a batch that is still there. It fails if the batch has begun.
 	BatchLetters(ctx context.Context, id string, f func(drivers.DeadLetter) error) error
 	// History returns how runs ended over time, on all hosts.
 	History(ctx context.Context, f ledger.HistoryFilter) (host.History, error)
