@@ -188,10 +188,15 @@ func newDeadChange(g *globals, verb, short, done string, change func(drivers.Dea
 	all, some := false, host.Selection{}
 	c := &cobra.Command{
 		Use: verb + " QUEUE ID...", Short: short,
-		Args: func(_ *cobra.Command, args []string) error {
+		Args: func(c *cobra.Command, args []string) error {
+			set := c.Flags().Changed // an empty variable in a script must not select more letters
 			switch {
 			case len(args) == 0:
 				return errors.New("name a queue")
+			case set("cause") && some.Cause == "", set("customer") && some.Customer == "":
+				return errors.New("--cause and --customer must not be empty")
+			case set("limit") && some.Limit < 1:
+				return errors.New("--limit must be at least 1")
 			case (some.Limit != 0 || some.Customer != "") && some.Cause == "":
 				return errors.New("--limit and --customer need a --cause")
 			case some.Cause != "" && (all || len(args) > 1):

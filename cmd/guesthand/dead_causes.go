@@ -76,6 +76,9 @@ func (g *globals) changeCause(ctx context.Context, out io.Writer, verb host.Verb
 		select {
 		case <-ctx.Done():
 			p.end()
+			if _, hostless := s.(*host.Operations); hostless {
+				return fmt.Errorf("the %s stops here, because no host is running: %w", verb, ctx.Err())
+			}
 			return fmt.Errorf("the host continues with the %s: %w", verb, ctx.Err())
 		case <-tick.C:
 		}

@@ -76,6 +76,8 @@ func newRuns(g *globals) *cobra.Command {
 func (f *runsFlags) validate() (err error) {
 	ended := f.follow || f.since != "" || f.filter.Outcome != ""
 	switch {
+	case f.filter.Limit < 1:
+		return fail(exitUsage, "", errors.New("--limit must be at least 1"))
 	case (f.waiting || f.unfinished) && (ended || f.wait):
 		return fail(exitUsage, "--unfinished and --waiting work with --queue, --job, --id and -n",
 			errors.New("unfinished messages have no outcome yet"))
