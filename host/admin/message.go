@@ -124,21 +124,22 @@ func (c *Client) End(ctx context.Context, id string) (*ledger.Row, error) {
 	}
 }
 
-// fate also looks for dead letters in queue, if it is not "", because no ledger may know the message any more.
+// fate looks only in queue, if it is not "". There it also finds dead letters that no ledger knows any more.
 func (s *Server) fate(ctx context.Context, id, queue string) (Fate, error) {
 	f := Fate{ID: id, State: "unknown", Runs: []ledger.Row{}, Dead: []drivers.DeadLetter{}}
-	waiting, err := s.host.AllWaiting(ctx, ledger.Filter{ID: id, Limit: 1})
+	waiting, err := s.host.AllWaiting(ctx, ledger.Filter{ID: id, Queue: queue, Limit: 1})
 	if err != nil {
 		return f, err
 	}
-	runs, err := s.host.AllRuns(ctx, ledger.Filter{ID: id, Limit: maxPage})
+	runs, err := s.host.AllRuns(ctx, ledger.Filter{ID: id, Queue: queue, Limit: maxPage})
 	now, rows := waiting.Items, runs.Items
 	if err != nil && !(errors.Is(err, host.ErrNoLedger) && (len(now) > 0 || queue != "")) {
 		return f, err
 	}
 	f.Runs, f.Silent = append(f.Runs, rows...), runs.Silent
 	var queues []string
-	if queue != "" && len(now) == 0 {
+	acked := len(rows) > 0 && rows[0].Settlement == ledger.Acked
+	if queue != "" && len(now) == 0 && !acked { // the search may read all dead letters
 		queues = append(queues, queue)
 	}
 	for _, row := range rows {

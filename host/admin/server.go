@@ -266,6 +266,10 @@ func (s *Server) runs(w http.ResponseWriter, r *http.Request) {
 		f.Failed = true
 	case "dead":
 		f.Dead = true
+	case "":
+	default:
+		s.fail(w, http.StatusBadRequest, fmt.Errorf("end: %q is neither failed nor dead", q.Get("end")))
+		return
 	}
 	err := f.Validate()
 	if err != nil {

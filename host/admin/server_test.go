@@ -439,7 +439,7 @@ func TestListLimits(t *testing.T) {
 			t.Errorf("%q: %d %s, limit %d", query, status, answer, f.filter.Limit)
 		}
 	}
-	for _, query := range []string{"?limit=0", "?limit=x", "?since=yesterday"} {
+	for _, query := range []string{"?limit=0", "?limit=x", "?since=yesterday", "?end=died"} {
 		if status, _ := request(t, "GET", "http://"+address+"/v1/runs"+query, "", nil); status != 400 {
 			t.Errorf("%q: %d", query, status)
 		}

@@ -53,7 +53,7 @@ function drawPending() {
 }
 
 const batchList = (batches) => batches.length > 0 && [heading('Replays and drops'), table('Replays and drops', [['Began'], ['Result'], ['Dead letters']],
-  batches.map((b) => el('tr', {key: b.id}, cell(when(b.begins)), cell(el('strong', {}, batchText(b)), b.total === 1 && [' ', messageLink(b.message)]),
+  batches.map((b) => el('tr', {key: b.id}, cell(when(b.begins)), cell(el('strong', {}, batchText(b)), b.total === 1 && [' ', messageLink(b.message, b.queue)]),
     prose(muted(where(b), b.text && `: ${b.text}`)))), 'list')];
 
 // --- Problems -----------------------------------------------------------------------------

@@ -22,7 +22,7 @@ function verdict(r) {
 function runRow(r) {
   const [word, kind] = verdict(r);
   return el('tr', {key: [r.id, r.attempt, r.finished].join()}, cell(when(r.finished)), el('td', {title: 'outcome: ' + r.outcome}, badge(word, kind)),
-    cell(clip(r.job)), cell(r.queue), num(r.attempt), num(took(r)), cell(messageLink(r.id)), prose(reasonOf(r.error)));
+    cell(clip(r.job)), cell(r.queue), num(r.attempt), num(took(r)), cell(messageLink(r.id, r.queue)), prose(reasonOf(r.error)));
 }
 
 let pointed = 0; // when the pointer last moved
@@ -124,7 +124,7 @@ async function waitingView(show, _, params) {
   const row = (w) => {
     const [word, kind, why] = whys[w.why];
     return el('tr', {key: w.queue + ' ' + w.id}, el('td', {title: why}, badge(word, kind), ' ', time(w)), cell(clip(w.job)), cell(w.queue), cell(w.worker),
-      num(w.attempt), cell(messageLink(w.id)), prose(firstLine(w.error)), el('td', {class: 'actions'}, steer(w, refresh)));
+      num(w.attempt), cell(messageLink(w.id, w.queue)), prose(firstLine(w.error)), el('td', {class: 'actions'}, steer(w, refresh)));
   };
   const draw = () => show(heading(job ? `Unfinished: ${clip(job)}` : 'Unfinished'), unanswered(silent),
     items.length ? table('Unfinished', [['State'], ['Job'], ['Queue', 'minor'], ['Host', 'minor'], ['Attempts', 'number minor', 'Runs that have begun'], ['Message'], ['Last error'], ['']], items.map(row))
