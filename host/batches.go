@@ -28,6 +28,8 @@ type Selection struct {
 	Customer string `json:"customer,omitempty"`
 	After    string `json:"after,omitempty"` // only letters after this entry
 	Limit    int    `json:"limit,omitempty"` // at most this many, the oldest first; 0: all
+	// Before selects only letters that died before this time.
+	Before time.Time `json:"before,omitzero"`
 	// FromStart makes a replay forget the journals of durable handlers, so that they repeat all their calls.
 	FromStart bool `json:"from_start,omitempty"`
 }
@@ -166,7 +168,7 @@ func (o *Operations) choose(ctx context.Context, d drivers.DeadLetters, b *batch
 	}
 	groups := o.newGroups()
 	err := readDead(ctx, d, s.After, func(l drivers.DeadLetter) bool {
-		if s.Cause != "" && causes.Of(l) != s.Cause {
+		if s.Cause != "" && causes.Of(l) != s.Cause || !s.Before.IsZero() && !l.Died.Before(s.Before) {
 			return true
 		}
 		groups.Add(l)

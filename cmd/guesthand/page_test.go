@@ -225,6 +225,8 @@ func TestPage(t *testing.T) {
 	b.click("Replay 120")
 	b.sees("Replayed 120 of 120: 120 died again", "120 dead letters")
 	b.open("#/dead/default")
+	b.click("More")
+	b.until("document.querySelectorAll('tbody tr').length === 120")
 	b.click("no such order")
 	do(b, chromedp.Reload())
 	b.sees("Copy payload", "1 replay")
@@ -316,6 +318,50 @@ func TestPageOfBadInput(t *testing.T) {
 	b.until("document.querySelectorAll('tbody tr').length === 1")
 }
 
+// Buttons and links concern only what the page showed.
+func TestPageDoesWhatItShows(t *testing.T) {
+	t.Parallel()
+	address := drivertest.FreeAddress(t)
+	s := newSite(t, fmt.Sprintf(pageConfig, address))
+	s.puppet("orders")
+	s.puppet("mail")
+	s.start()
+	awaitDead := func(n int) {
+		t.Helper()
+		hosttest.Eventually(t, patience, fmt.Sprint(n, " dead letters"), func() bool {
+			return s.depth("default") == 0 && len(s.dead("default")) == n
+		})
+	}
+	s.sendAll("default", []drivers.Message{{ID: "same", Job: "orders", Payload: []byte("12;no stock|\xff")}})
+	awaitDead(1)
+
+	// Another queue has a message with the same id.
+	s.sendAll("mail", []drivers.Message{{ID: "same", Job: "mail"}})
+	hosttest.Eventually(t, patience, "both runs", func() bool { return len(s.runs("--id", "same")) == 2 })
+	b := browse(t, "http://"+address+"/#/runs?queue=default")
+	b.until(`[...document.querySelectorAll('a[title=same]')].some((a) => !a.click())`)
+	b.sees("It failed and became a dead letter.")
+
+	// A double click sends one copy, and the form remembers bytes that are not text.
+	for i, view := range []string{"#/send/default/" + s.dead("default")[0].Entry, "#/send"} {
+		b.open(view)
+		b.sees("the same bytes as before")
+		b.until(`[...document.querySelectorAll('main form button')].some((e) => !e.click() && !e.click())`)
+		b.sees("Attempt 1: failed for good")
+		awaitDead(2 + i)
+	}
+
+	// While the question is open, a new letter takes the place of an old one.
+	b.open("#/dead/default")
+	b.click("Drop all")
+	b.sees("Drop 3 dead letters?")
+	s.must("dead", "drop", "default", "same")
+	s.sendTo("default", "orders", "12;no stock")
+	awaitDead(3)
+	do(b, chromedp.Click("#confirm-yes"))
+	b.until("overview.batches[0]?.total === 2")
+}
+
 // A bad version of one of ten jobs hits two customers, on two hosts. The first screen explains it, and two clicks end it.
 func TestPageOfAnIncident(t *testing.T) {
 	t.Parallel()
@@ -369,6 +415,13 @@ func TestPageOfAnIncident(t *testing.T) {
 	b.sees("Replayed 1 of 1: 1 succeeded")
 	b.click(fmt.Sprint("Replay ", n-1))
 	b.sees(fmt.Sprintf("Replayed %d of %[1]d: %[1]d succeeded", n-1), "No problems")
+
+	// Ending the pause of another host would end other pauses too, so the page asks.
+	sites[1].must("pause", "default", "--here")
+	b.click("Resume")
+	b.sees("Resume default on all hosts?")
+	do(b, chromedp.Click("#confirm-yes"))
+	b.sees("No problems")
 }
 
 // Live updates keep the focus, a selection, an open question, and the place in a list.

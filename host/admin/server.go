@@ -403,8 +403,7 @@ func (s *Server) deadList(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	s.withDead(w, r, func(d drivers.DeadLetters) (any, error) {
-		ls, err := deadPage(r.Context(), d, r.URL.Query().Get("after"), limit, s.chosen(r.URL.Query()))
-		return orEmpty(ls), err
+		return deadPage(r.Context(), d, r.URL.Query().Get("after"), limit, s.chosen(r.URL.Query()))
 	})
 }
 
@@ -422,14 +421,21 @@ func (s *Server) chosen(q url.Values) func(drivers.DeadLetter) bool {
 	}
 }
 
+// letterPage is a part of a list of dead letters.
+type letterPage struct {
+	list[drivers.DeadLetter]
+	More bool `json:"more,omitempty"` // the page is full, so more may follow
+}
+
 // deadPage returns at most limit of the chosen dead letters, or fewer if they are large. Only an empty page means the
 // end.
-func deadPage(ctx context.Context, d drivers.DeadLetters, after string, limit int, chosen func(drivers.DeadLetter) bool) (page []drivers.DeadLetter, err error) {
+func deadPage(ctx context.Context, d drivers.DeadLetters, after string, limit int, chosen func(drivers.DeadLetter) bool) (letterPage, error) {
+	var page []drivers.DeadLetter
 	for size := 0; len(page) < limit && size < fullPage; {
 		most := min(deadChunk, limit-len(page))
 		ls, err := d.ListDead(ctx, after, most)
 		if err != nil {
-			return nil, err
+			return letterPage{}, err
 		}
 		for _, l := range ls {
 			if chosen(l) {
@@ -438,11 +444,11 @@ func deadPage(ctx context.Context, d drivers.DeadLetters, after string, limit in
 			}
 		}
 		if len(ls) < most {
-			break
+			return letterPage{list: orEmpty(page)}, nil
 		}
 		after = ls[len(ls)-1].Entry
 	}
-	return page, nil
+	return letterPage{list: orEmpty(page), More: true}, nil
 }
 
 func (s *Server) deadGet(w http.ResponseWriter, r *http.Request) {

@@ -37,7 +37,8 @@ function letter(d, done) {
 // causesView lists the causes of the dead letters of all queues.
 function causesView(show) {
   const draw = () => show(heading('Dead letters by cause', overview.queues.map((s) => s.dead > 0 && link(`All ${count(s.dead)} of ${s.queue}`, '#/dead/' + q(s.queue)))),
-    causeTable(overview.problems.filter((p) => p.kind === 'dead')) || empty('There are no dead letters.'),
+    overview.queues.map((s) => s.error && el('p', {class: 'bad'}, `Cannot count the dead letters of ${s.queue}: ${s.error}`)),
+    causeTable(overview.problems.filter((p) => p.kind === 'dead')) || !overview.queues.some((s) => s.error) && empty('There are no dead letters.'),
     overview.problem_count > overview.problems.length && el('p', {class: 'muted'}, 'These are the most frequent causes. To list all: ', el('code', {}, 'guesthand dead list --by-cause')),
     batchList(overview.batches));
   draw();
@@ -50,14 +51,13 @@ async function deadView(show, queue, params) {
   const base = `/v1/queues/${q(queue)}/dead`, cause = params.get('cause') || '', customer = params.get('customer') || '';
   const sampled = !(await api('/v1/setup')).queues.find((x) => x.queue === queue)?.caps.BrowseDead;
   const chosen = new Set();
-  let open = params.get('open'), rows = [], more = false, at = 0, asked = 0, problem = null;
+  let open = params.get('open'), rows = [], more = false, at = 0, asked = 0, counted = 0, problem = null;
 
   const causeNow = () => cause && overview.problems.find((p) => p.id === cause);
-  const load = async (after = causeNow()?.after || '') => (await api(`${base}?` + new URLSearchParams({limit: page, after, cause, customer}))).items;
+  const load = (after = causeNow()?.after || '') => api(`${base}?` + new URLSearchParams({limit: page, after, cause, customer}));
   const refresh = async () => {
-    [at, asked] = [stands(queue).dead, Date.now()];
-    [rows, problem] = await load().then((items) => [items, null], (err) => [[], err]);
-    more = rows.length === page;
+    [at, asked, counted] = [stands(queue).dead, Date.now(), +new Date(overview.now)];
+    [rows, more, problem] = await load().then((a) => [a.items, Boolean(a.more), null], (err) => [[], false, err]);
     // The letter of an address may be far down in the list, or gone.
     if (open && more && !rows.some((d) => d.entry === open)) rows.unshift(...await api(`${base}/${q(open)}`).then((a) => a.items, () => []));
     for (const entry of chosen) if (!rows.some((d) => d.entry === entry)) chosen.delete(entry);
@@ -79,11 +79,12 @@ async function deadView(show, queue, params) {
     const total = !known ? rows.length : customer ? (known.customers.find((c) => c.name === customer) || {count: rows.length}).count : known.count;
     const [which, n, these] = chosen.size ? [`${count(chosen.size)} chosen`, chosen.size, {queue, entries: [...chosen]}]
       : cause || customer ? [`these ${count(total)}`, total, {queue, cause, customer, limit: total, after: known?.after}] : ['all', Math.max(at, rows.length), {queue}];
+    const last = known ? known.last : rows.reduce((t, d) => Math.max(t, new Date(d.died)), counted);
     return el('div', {key: 'bar', class: 'slot'},
       act(`Replay ${which}`, async () => {
         if (chosen.size || await sure(`Replay ${many(n, 'dead letter')} of ${queue}?`, 'They will run again, with all their attempts. Fix the cause of the failures first, or try one.', 'Replay')) await replayAll(these);
       }),
-      act(`Drop ${which}`, () => dropAll(these, n), 'danger'),
+      act(`Drop ${which}`, () => dropAll(these, n, last), 'danger'),
       stands(queue).dead === at ? muted(more && !cause && !customer ? `Oldest first, showing ${count(rows.length)} of ${count(at)}.` : 'Oldest first.') : act(`Reload: there are now ${count(stands(queue).dead)}`, refresh));
   };
   const all = () => el('input', {type: 'checkbox', 'aria-label': 'choose all shown dead letters', checked: rows.length > 0 && rows.every((d) => chosen.has(d.entry)),
@@ -97,9 +98,9 @@ async function deadView(show, queue, params) {
     rows.length ? [bar(), table('Dead letters', [[all()], ['Died'], ['Job'], ['Reason'], ['Attempts', 'number minor'], ['Message']], rows.flatMap((d) => (open === d.entry ? [row(d), detail(d)] : [row(d)])), 'list')]
       : empty(problem ? [el('p', {class: 'bad'}, problem.message), act('Try again', refresh)] : `No ${cause || customer ? 'such ' : ''}dead letters in ${queue}.`),
     more && el('p', {}, act('More', async () => {
-      const next = await load(rows[rows.length - 1].entry);
+      const answer = await load(rows[rows.length - 1].entry), next = answer.items;
       rows = rows.filter((d) => !next.some((n) => n.entry === d.entry)).concat(next);
-      more = next.length > 0;
+      more = Boolean(answer.more);
       draw();
     })),
     sampled && el('p', {class: 'muted'}, 'This broker cannot list its dead letters. This is a sample, and reading it hides these dead letters from other readers for a moment.'));

@@ -18,6 +18,13 @@ function resume(queue, job) {
   return api(`/v1/queues/${q(queue)}/` + (whole ? address('pause', {for: '1ms', here: whole.here}) : address('resume', {job})), 'POST');
 }
 
+// resumeEverywhere is the only way to end a pause of another host from here. It ends other pauses too, so it asks first.
+async function resumeEverywhere(queue, job) {
+  const name = job ? `${queue}/${job}` : queue;
+  const text = `This ends all its pauses${job ? '' : ', and those of its jobs'}. To resume only one host, run this there: guesthand resume ${name} --here`;
+  if (await sure(`Resume ${name} on all hosts?`, text, 'Resume all')) await api(address(`/v1/queues/${q(queue)}/resume`, {job}), 'POST');
+}
+
 const pauseText = (p) => (p.job ? 'job ' + p.job + ' paused' : 'paused') + (p.by_handler ? ' by its handler' : '') + (p.here ? ' on this host' : '') +
   (p.until ? ` until ${timeOfDay.format(new Date(p.until))}` : ' until you resume it');
 

@@ -13,10 +13,11 @@ async function startBatch(body) {
 
 const replayAll = (selection) => startBatch({verb: 'replay', ...selection});
 
-// dropAll drops the n oldest letters of a selection. So letters stay if they arrived after the user saw that number.
-async function dropAll(selection, n) {
+// dropAll drops the n oldest letters of a selection. Letters stay if they died after last, because n does not count them.
+async function dropAll(selection, n, last) {
+  const before = new Date(+new Date(last) + 1); // a Date cuts off parts of a millisecond
   if (n > 0 && await sure(`Drop ${many(n, 'dead letter')}?`, 'You can undo this for 15 seconds. Then their messages are deleted permanently.', 'Drop', 'danger')) {
-    await startBatch({verb: 'drop', wait: undoTime, limit: n, ...selection});
+    await startBatch({verb: 'drop', wait: undoTime, limit: n, before, ...selection});
     $('pending').querySelector('button')?.focus(); // on Undo, which a keyboard could not reach in time
   }
 }
@@ -80,7 +81,7 @@ function problemFacts(p) {
 }
 
 function problemActions(p) {
-  if (p.kind === 'paused') return act('Resume', () => resume(p.queue, p.job));
+  if (p.kind === 'paused') return act('Resume', () => (p.workers?.some((w) => w !== overview.worker) ? resumeEverywhere : resume)(p.queue, p.job));
   if (p.kind === 'failing') return [link('See the failures', address('#/runs', {job: p.job, end: 'failed'})), steerJob(p.job)];
   if (p.kind !== 'dead') return p.count > 0 && link('List', address('#/waiting', {job: p.job}));
   const these = {queue: p.queue, cause: p.id, after: p.after};
@@ -88,7 +89,7 @@ function problemActions(p) {
     p.count > 1 && act('Try one', () => replayAll({...these, limit: 1}), 'strong'),
     act(`Replay ${count(p.count)}`, () => replayAll(these)),
     p.job && !pausesOf(p.queue).some((x) => x.job === p.job) && act(`Pause ${clip(p.job)}`, () => pause([p.queue], p.job)),
-    act(`Drop ${count(p.count)}`, () => dropAll(these, p.count), 'danger')];
+    act(`Drop ${count(p.count)}`, () => dropAll(these, p.count, p.last), 'danger')];
 }
 
 const hostsOf = (p) => p.workers && overview.hosts.length > 1 && 'on ' + (p.workers.length === overview.hosts.length ? 'all hosts' : p.workers.join(', '));

@@ -18,8 +18,10 @@ async function sendView(show, from, params) {
   const old = entry ? (await api(`/v1/queues/${q(queue)}/dead/${q(entry)}`)).items[0] : lastSent;
   const input = (name, label, value, more) => el('label', {}, label, el('input', {name, value, autocomplete: 'off', ...more}));
   const area = (name, label, value, rows) => el('label', {}, label, el('textarea', {name, rows, spellcheck: 'false', class: 'mono'}, document.createTextNode(value)));
+  let busy = false;
   const send = async (e) => {
     e.preventDefault();
+    if (busy) return;
     const f = Object.fromEntries(new FormData(e.target));
     const headers = Object.create(null);
     for (const line of f.headers.split('\n').filter((l) => l.trim())) {
@@ -29,15 +31,19 @@ async function sendView(show, from, params) {
       headers[name] = (headers[name] || []).concat(line.slice(at + 1).trim());
     }
     if (f.payload === old?.payload?.replace(/\r\n?/g, '\n')) f.payload = old.payload; // the field changes the ends of lines
-    const m = {job: f.job.trim(), key: f.key, headers, payload_base64: old && old.payload == null && !f.payload ? old.payload_base64 : base64(f.payload)};
+    const binary = old && old.payload == null && !f.payload;
+    const m = {job: f.job.trim(), key: f.key, headers, payload_base64: binary ? old.payload_base64 : base64(f.payload)};
     if (f.at) m.not_before = fromField(f.at);
+    busy = true; // until the next view replaces this form
     try {
       const [sent] = (await api(`/v1/queues/${q(f.queue)}/messages`, 'POST', {messages: [m]})).messages;
       if (sent.error) throw new Error(sent.error.text);
-      lastSent = {queue: f.queue, job: m.job, payload: f.payload, headers};
+      lastSent = {queue: f.queue, job: m.job, payload: binary ? null : f.payload, payload_base64: m.payload_base64, headers};
       note(sent.duplicate ? 'The broker already has a message with this key.' : 'Sent.');
       if (sent.id) location.hash = '#/runs/' + q(sent.id);
+      else busy = false;
     } catch (err) {
+      busy = false;
       note(err.message, 'bad');
     }
   };
