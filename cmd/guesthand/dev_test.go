@@ -1,11 +1,13 @@
 package main
 
 import (
+	"encoding/json"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/guesthand/guesthand/host/egress"
 	"github.com/guesthand/guesthand/host/hosttest"
 )
 
@@ -54,6 +56,7 @@ func TestExpectedOutcomes(t *testing.T) {
 		{`{"good.txt": {"http": [{"url": "/a"}]}}`, exitNotFine, "want a request /a"},
 		{`{"good.txt": {"http": [{"status": -2}]}}`, exitUsage, "good.txt: the status -2 is not between"},
 		{`{"good.txt": {"outcome": "ok"}}`, exitUsage, `good.txt: the outcome "ok" is not one of success, `},
+		{"{\n}, {}", exitUsage, "expected.json:2: text follows"},
 		{"{\n,}", exitUsage, "expected.json:2: invalid character"},
 		{`{"bad.txt": {"error": "money"}}`, exitNotFine, `want an error with "money"`},
 		{`{"gone.txt": {}}`, exitUsage, "names gone.txt, which does not exist"},
@@ -72,6 +75,27 @@ func TestExpectedOutcomes(t *testing.T) {
 	}
 	if _, talk, status := s.do("test", "hello/hello.wasm"); status != exitUsage || !strings.Contains(talk, "payloads is empty") {
 		t.Errorf("without messages: status %d\n%s", status, talk)
+	}
+}
+
+func TestSampleRequests(t *testing.T) {
+	const body = `{"z": "<", "a": 1.0}`
+	var requests []sampleRequest
+	if err := json.Unmarshal([]byte(`[{"url": "/orders", "body": "other"},
+		{"url": "/orders/7", "sent": {"n": [14, 9007199254740993]}, "body": `+body+`}]`), &requests); err != nil {
+		t.Fatal(err)
+	}
+	for sent, want := range map[string]string{
+		`{"n":[14.0,9007199254740993]}`: body,
+		`{"n":[14,9007199254740992]}`:   "other",
+		`{"n":["14",9007199254740993]}`: "other",
+	} {
+		var h localHTTP
+		h.expect(requests)
+		got, err := h.answer(egress.Request{URL: "https://shop.example/orders/7", Body: []byte(sent)})
+		if err != nil || string(got.Body) != want {
+			t.Errorf("%s: %+v, %v", sent, got, err)
+		}
 	}
 }
 

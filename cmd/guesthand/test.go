@@ -10,6 +10,8 @@ import (
 	"io"
 	"io/fs"
 	"log/slog"
+	"maps"
+	"math/big"
 	"os"
 	"path/filepath"
 	"slices"
@@ -72,7 +74,8 @@ func (c *content) UnmarshalJSON(b []byte) error {
 	if b[0] == '"' {
 		return json.Unmarshal(b, &c.text)
 	}
-	c.text, c.isJSON = normalJSON(b)
+	c.text = string(b)
+	c.isJSON = true
 	return nil
 }
 
@@ -81,20 +84,44 @@ func (c content) matches(b []byte) bool {
 	if !c.isJSON {
 		return !c.set || c.text == string(b)
 	}
-	text, _ := normalJSON(b)
-	return text == c.text
+	want, _ := parseJSON([]byte(c.text))
+	got, ok := parseJSON(b)
+	return ok && sameJSON(want, got)
 }
 
-// normalJSON returns JSON with sorted keys and without spaces. Numbers keep all their digits.
-func normalJSON(b []byte) (text string, ok bool) {
-	var v any
+// String returns the content for a report, where JSON has one line.
+func (c content) String() string {
+	var line bytes.Buffer
+	if c.isJSON && json.Compact(&line, []byte(c.text)) == nil {
+		return line.String()
+	}
+	return c.text
+}
+
+// parseJSON decodes one value. Numbers keep all their digits.
+func parseJSON(b []byte) (v any, ok bool) {
 	d := json.NewDecoder(bytes.NewReader(b))
 	d.UseNumber()
-	if !json.Valid(b) || d.Decode(&v) != nil {
-		return "", false
+	ok = json.Valid(b) && d.Decode(&v) == nil
+	return v, ok
+}
+
+// sameJSON compares results of parseJSON. Numbers are compared by their exact value, so 14.0 equals 14.
+func sameJSON(a, b any) bool {
+	switch a := a.(type) {
+	case map[string]any:
+		b, ok := b.(map[string]any)
+		return ok && maps.EqualFunc(a, b, sameJSON)
+	case []any:
+		b, ok := b.([]any)
+		return ok && slices.EqualFunc(a, b, sameJSON)
+	case json.Number:
+		b, _ := b.(json.Number)
+		x, okX := new(big.Rat).SetString(string(a))
+		y, okY := new(big.Rat).SetString(string(b))
+		return a == b || okX && okY && x.Cmp(y) == 0
 	}
-	b, err := json.Marshal(v)
-	return string(b), err == nil
+	return a == b
 }
 
 // unlike returns how a run differs from what is expected, or "".
@@ -105,7 +132,7 @@ func (e expectation) unlike(v invocation, result []byte) string {
 	case e.Outcome != "" && v.Outcome != e.Outcome:
 		return "outcome " + e.Outcome
 	case !e.Result.matches(result):
-		return fmt.Sprintf("result %#q, not %#q", e.Result.text, drivers.Abridge(string(result), shownBody))
+		return fmt.Sprintf("result %#q, not %#q", e.Result, drivers.Abridge(string(result), shownBody))
 	case !strings.Contains(v.Error, e.Error):
 		return fmt.Sprintf("an error with %q", e.Error)
 	}
@@ -167,6 +194,10 @@ func readExpected(file string) (want map[string]expectation, err error) {
 			file += fmt.Sprint(":", 1+bytes.Count(b[:syntax.Offset], []byte("\n")))
 		}
 		return nil, fmt.Errorf("%s: %w", file, err)
+	}
+	end := d.InputOffset()
+	if len(bytes.TrimSpace(b[end:])) > 0 {
+		return nil, fmt.Errorf("%s:%d: text follows the closing brace", file, 1+bytes.Count(b[:end], []byte("\n")))
 	}
 	for name, e := range want {
 		if words := abi.Words(); e.Outcome != "" && !slices.Contains(words, e.Outcome) {

@@ -89,18 +89,24 @@ func (h *localHTTP) Do(ctx context.Context, r egress.Request) (*egress.Response,
 	return response, err
 }
 
-// answer uses up the first expected request that matches. It returns nil twice if requests go to the servers.
+// answer uses up the matching request with the longest url, or the first of several.
+// It returns nil twice if requests go to the servers.
 func (h *localHTTP) answer(r egress.Request) (*egress.Response, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.left == nil {
 		return nil, nil
 	}
+	best := -1
 	for i, x := range h.left {
-		if x.matches(r) {
-			h.left = slices.Delete(h.left, i, i+1)
-			return x.response(), nil
+		if x.matches(r) && (best < 0 || len(x.URL) > len(h.left[best].URL)) {
+			best = i
 		}
+	}
+	if best >= 0 {
+		response := h.left[best].response()
+		h.left = slices.Delete(h.left, best, best+1)
+		return response, nil
 	}
 	h.unexpected = cmp.Or(h.unexpected, r.Method+" "+r.URL+" "+drivers.Abridge(string(r.Body), shownBody))
 	return nil, fmt.Errorf("%w: %s has no response for this request", egress.ErrUnavailable, expectedFile)
