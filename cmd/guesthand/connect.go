@@ -24,7 +24,11 @@ func socketPath(data string) string { return filepath.Join(data, "guesthand.sock
 // whole configuration. The caller must call done.
 func (g *globals) connect(ctx context.Context) (s host.Service, done func(), err error) {
 	if g.host != "" {
-		c, err := admin.NewClient(g.host, os.Getenv("GUESTHAND_TOKEN"))
+		token, err := config.Getenv("GUESTHAND_TOKEN", g.tokenDirs...)
+		if err != nil {
+			return nil, nil, fail(exitUsage, "", err)
+		}
+		c, err := admin.NewClient(g.host, token)
 		if err != nil {
 			return nil, nil, fail(exitUsage, "", err)
 		}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -46,14 +47,19 @@ func newDev(g *globals) *cobra.Command {
 	return c
 }
 
-// enter changes to the directory of a project. A configuration that a flag names stays the same.
+// enter changes to the directory of a project. A configuration that a flag or the environment names stays the same.
 func (g *globals) enter(dir string) (err error) {
+	g.config = cmp.Or(g.config, os.Getenv(config.EnvFile))
 	if g.config != "" {
 		if g.config, err = filepath.Abs(g.config); err != nil {
 			return err
 		}
 	}
-	return os.Chdir(dir)
+	if err := os.Chdir(dir); err != nil {
+		return err
+	}
+	g.tokenDirs = []string{".", filepath.Dir(g.inProject().config)}
+	return nil
 }
 
 // devLoop builds and tests the project in the current directory.
@@ -98,7 +104,7 @@ func (d *devLoop) round(ctx context.Context) error {
 	began := time.Now()
 	build := exec.CommandContext(ctx, "./build.sh")
 	build.Stdout, build.Stderr = os.Stderr, os.Stderr
-	build.Env = os.Environ()
+	build.Env = append(os.Environ(), config.EnvFile+"="+d.g.config)
 	if self, err := os.Executable(); err == nil && os.Getenv("GUESTHAND") == "" {
 		build.Env = append(build.Env, "GUESTHAND="+self) // build.sh of scripts runs guesthand build
 	}

@@ -2,11 +2,13 @@ package main
 
 import (
 	"encoding/json"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/guesthand/guesthand/drivers/drivertest"
 	"github.com/guesthand/guesthand/host/egress"
 	"github.com/guesthand/guesthand/host/hosttest"
 )
@@ -115,6 +117,23 @@ func TestDevDeploys(t *testing.T) {
 	}
 	s.write("hello/.env", "KEY=new")
 	dev.waitForCount("waiting for changes", 3)
+}
+
+// dev passes the named configuration to build.sh, and finds the host's token in .env.
+func TestDevEnvironment(t *testing.T) {
+	t.Parallel()
+	address := drivertest.FreeAddress(t)
+	s := newSite(t, quiet+fmt.Sprintf("[admin]\nlisten = %q\ntoken = 'env:GUESTHAND_TOKEN'\ndeploy = true\n", address))
+	s.handlerProject()
+	s.write(".env", "GUESTHAND_TOKEN=sesame")
+	s.write("hello/build.sh", "#!/bin/sh\ntest -f \"$GUESTHAND_CONFIG\" && cp source hello.wasm\n")
+	s.start()
+	s.must("dev", "hello", "--once", "-c", s.minimal(), "--deploy", "--host", "http://"+address)
+	c := s.command("dev", "hello", "--once")
+	c.Env = append(c.Env, "GUESTHAND_CONFIG="+s.minimal())
+	if out, err := c.CombinedOutput(); err != nil {
+		t.Errorf("%v: %s", err, out)
+	}
 }
 
 // invoke in a project uses the configuration beside it, and the secrets in .env.

@@ -119,6 +119,8 @@ type globals struct {
 	config string
 	json   bool
 	host   string
+	// tokenDirs are the directories whose .env may have the token for host. Only dev sets them.
+	tokenDirs []string
 }
 
 func newRoot() *cobra.Command {

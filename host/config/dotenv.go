@@ -32,6 +32,13 @@ func (e *environment) lookup(name string) (string, bool) {
 	return value, ok
 }
 
+// Getenv returns a variable from the environment, else from the first DotEnv file in dirs that has it, else "".
+func Getenv(name string, dirs ...string) (string, error) {
+	e := environment{dirs: dirs}
+	value, _ := e.lookup(name)
+	return value, e.err
+}
+
 // readDotEnv returns the NAME=VALUE lines of a file, if it exists. Errors do not show the lines.
 func readDotEnv(file string) (map[string]string, error) {
 	text, err := readSmall(file, maxFile)

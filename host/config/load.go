@@ -16,13 +16,13 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 )
 
-// envFile is the environment variable that names the configuration file if no flag does.
-const envFile = "GUESTHAND_CONFIG"
+// EnvFile is the environment variable that names the configuration file if no flag does.
+const EnvFile = "GUESTHAND_CONFIG"
 
 // byteOrderMark is written by some editors before the first line.
 const byteOrderMark = "\xef\xbb\xbf"
 
-// defaultFile is the configuration file if neither a flag nor envFile names one.
+// defaultFile is the configuration file if neither a flag nor EnvFile names one.
 const defaultFile = "config.toml"
 
 // ErrNoFile means that no file was named and ./config.toml does not exist.
@@ -33,7 +33,7 @@ var ErrNoFile = errors.New("no configuration: ./config.toml does not exist")
 func Find(flag string) (file string, err error) {
 	source := "-c"
 	if file = flag; file == "" {
-		file, source = os.Getenv(envFile), "$"+envFile
+		file, source = os.Getenv(EnvFile), "$"+EnvFile
 	}
 	if file == "" {
 		if _, err := os.Stat(defaultFile); errors.Is(err, fs.ErrNotExist) {
