@@ -90,3 +90,14 @@ export default () => Mustache.render("{{time}} " + id, { time: ms("2 days"), id:
 		t.Errorf("the error is %s", got)
 	}
 }
+
+// The options of Node's http.request replace parts of its URL.
+func TestNodeRequestOptions(t *testing.T) {
+	t.Parallel()
+	got := newSite(t, quiet).result(t, "options.js", `import http from "node:http";
+		export default () => [undefined, {path: "/b?c"}, {hostname: "two", port: 82}]
+			.map((options) => http.request("http://one:81/a?x", options).url.href).join(" ");`)
+	if want := "http://one:81/a?x http://one:81/b?c http://two:82/a?x"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}

@@ -123,13 +123,23 @@ function address(options, protocol) {
   return new URL(`${options.protocol || protocol}//${host.replace(/:\d+$/, "")}${port}${options.path || "/"}`);
 }
 
+// As in Node, options replace parts of the URL, but its hostname wins over the option host.
+function withOptions(url, options) {
+  const { protocol, hostname, port, username, password } = url;
+  const merged = address({ hostname, port, path: url.pathname + url.search, ...given(options) }, protocol);
+  return Object.assign(merged, { username, password });
+}
+
+const given = (options) => Object.fromEntries(Object.entries(options).filter(([, value]) => value != null));
+
 // Returns the module http or https.
 function client(protocol) {
   function request(url, options, done) {
     if (typeof url !== "string" && !(url instanceof URL))
       [url, options, done] = [address(url, protocol), url, options];
     if (typeof options === "function") [options, done] = [{}, options];
-    const made = new ClientRequest(new URL(url), options || {});
+    options ||= {};
+    const made = new ClientRequest(withOptions(new URL(url), options), options);
     if (done) made.once("response", done);
     return made;
   }
