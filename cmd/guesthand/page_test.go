@@ -225,8 +225,9 @@ func TestPage(t *testing.T) {
 	b.click("Replay 120")
 	b.sees("Replayed 120 of 120: 120 died again", "120 dead letters")
 	b.open("#/dead/default")
-	b.click("More")
-	b.until("document.querySelectorAll('tbody tr').length === 120")
+	// The list may reload once after the replay, so this may need a second click.
+	b.until(`[...document.querySelectorAll('button')].find((e) => e.innerText === 'More')?.click(),
+		document.querySelectorAll('tbody tr').length === 120`)
 	b.click("no such order")
 	do(b, chromedp.Reload())
 	b.sees("Copy payload", "1 replay")

@@ -54,8 +54,7 @@ func TestRecipes(t *testing.T) {
 		files := recipeFile.FindAllStringSubmatch(recipe, -1)
 		shown += len(files)
 		t.Run(title, func(t *testing.T) {
-			own := *s
-			own.t = t
+			own := site{t: t, dir: s.dir}
 			own.tryRecipe(intro, files, recipe)
 		})
 	}

@@ -66,8 +66,7 @@ func TestSamples(t *testing.T) {
 	s.start()
 	for _, ending := range endings {
 		t.Run("language"+ending, func(t *testing.T) {
-			own := *s
-			own.t = t
+			own := site{t: t, dir: s.dir}
 			own.trySamples(server, web.URL, ending)
 		})
 	}
