@@ -87,7 +87,7 @@ const findBudget = 3 * time.Second
 
 // find asks the brokers for a message that no host holds. last has its last run, if there is one.
 func (o *Operations) find(ctx context.Context, f ledger.Filter, last []ledger.Row) ([]worker.Waiting, error) {
-	if len(last) > 0 && last[0].Final() {
+	if len(last) > 0 && last[0].Final() && (f.Queue == "" || f.Queue == last[0].Queue) {
 		if last[0].Settlement != ledger.DeadLettered {
 			return nil, nil
 		}
