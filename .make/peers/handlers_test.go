@@ -65,7 +65,7 @@ func different(t *testing.T, wasm []byte, i int) []byte {
 	return bytes.Replace(wasm, []byte(text), fmt.Appendf(nil, "%05x\x00", i), 1)
 }
 
-// idleHost starts a host and returns the time until it was ready. If watch is not 0, it also returns the
+// idleHost starts a host and returns the time until it had all handlers. If watch is not 0, it also returns the
 // resident memory after that time, and the share of a core that the host used.
 func idleHost(t *testing.T, binary, config string, watch time.Duration) (start time.Duration, rss int, cpu float64) {
 	c := exec.Command(binary, "-c", config, "run")
@@ -81,8 +81,13 @@ func idleHost(t *testing.T, binary, config string, watch time.Duration) (start t
 	ready := make(chan struct{}, 1)
 	go func() {
 		defer close(ended)
+		loaded := 0 // the host calls itself ready before it has all handlers
 		for r := bufio.NewScanner(talk); r.Scan(); {
-			if strings.Contains(r.Text(), `"msg":"ready"`) {
+			if !strings.Contains(r.Text(), `"msg":"plugin loaded"`) {
+				continue
+			}
+			loaded++
+			if loaded == manyHandlers {
 				ready <- struct{}{}
 			}
 		}
