@@ -36,6 +36,7 @@ static JSValue js_when(JSContext *c, JSValueConst self, int argc, JSValueConst *
 static JSValue new_promise(JSValue *resolving) {
 	JSValue promise = js_pending(ctx, JS_UNDEFINED, 0, NULL);
 	if (JS_IsException(promise) || !js_create_resolving_functions(ctx, resolving, promise)) return promise;
+	resolving[0] = JS_UNDEFINED; /* it may be freed already, and the caller would free it again */
 	JS_FreeValue(ctx, promise);
 	return JS_EXCEPTION;
 }
