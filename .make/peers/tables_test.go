@@ -131,10 +131,10 @@ acknowledgement. *Fresh* means that each message finds the memory of a handler t
 The *stream of other programs* existed before the host started, with twice as many messages. There the host has its
 ledger, and the server's own counts show when the first and the last message were acknowledged.`, number(float64(n)), server.VERSION))
 	p.table("drain", "rate", "against", "rate", "ratio", "target")
-	p.row(g, c, ack, "/s", false, "at least 0.65")
+	p.row(g, c, ack, "/s", false, "at least 0.75")
 	p.row(g, c, double, "/s", false, "at least 2")
 	p.row(g, goReuse, ack, "/s", false, "at least 0.5")
-	p.row(g, emb, embPlain, "/s", false, "at least 0.65")
+	p.row(g, emb, embPlain, "/s", false, "at least 0.75")
 	p.row(g, own, ownPlain, "/s", false, "at least 0.75")
 	p.row(g, reuse, c, "/s", false, "")
 	p.row(g, ledger, c, "/s", false, "")
