@@ -93,7 +93,7 @@ soak: ## run hostile and healthy handlers with kills, for T=30m, then mixed jobs
 
 soak-fleet: ## kill three hosts that share limits, a fair queue with 100,000 messages, and schedules; 25 minutes on an idle machine
 	@found=$$(.make/brokers) && eval "$$found" && GUESTHAND_FLEET_SOAK=1 go test -count=1 -timeout 0 -p 1 \
-		-run '^Test(FairFleet|SchedulesUnderKill|ManyGroups)$$' -v ./cmd/guesthand ./host/limit
+		-run '^Test(FairFleet|SchedulesUnderKill|FairShareOfARate|ManyGroups)$$' -v ./cmd/guesthand ./host ./host/limit
 
 soak-cluster: ## let nodes, hosts and network of a NATS cluster fail under load, for T=30m, then three hosts that are their own broker; fails if a message is lost
 	@GUESTHAND_CLUSTER_SOAK_FOR=$(or $(T),30m) go test -count=1 -timeout 0 -run '^Test(Cluster|Trio)Soak$$' -v ./cmd/guesthand

@@ -3,6 +3,7 @@ package host_test
 import (
 	"context"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -154,4 +155,22 @@ func TestFairQueueWithManyCustomers(t *testing.T) {
 	r.install("puppet")
 	r.start()
 	r.awaitEmpty(r.produce(4000, 900, "puppet", "0"))
+}
+
+// Customers get the starts of a job's rate in turn, although the last ones wait for over a minute.
+func TestFairShareOfARate(t *testing.T) {
+	if os.Getenv("GUESTHAND_FLEET_SOAK") == "" {
+		t.Skip("takes two minutes: make soak-fleet")
+	}
+	const tenants = 300
+	r := newRig(t, quick+fairByTenant+"[handlers.puppet]\nlimits = [{ rate = \"3/s\" }]\n")
+	r.install("puppet")
+	r.produce(5*tenants, tenants, "puppet", "0")
+	h := r.start()
+	hosttest.Eventually(t, 10*patience, "a turn for each, and a few more", func() bool { return h.Settled() >= tenants*5/4 })
+	for i := range tenants {
+		if len(h.history(fmt.Sprintf("m%05d", i))) == 0 {
+			t.Fatalf("tenant %d has had no run", i)
+		}
+	}
 }

@@ -59,3 +59,54 @@ limits = [{ running = 1, key = "header:Tenant" }, { running = 9 }]
 		})
 	}
 }
+
+// awaitLimited waits until n messages wait for a limit.
+func awaitLimited(t *testing.T, h *running, n int) {
+	t.Helper()
+	hosttest.Eventually(t, patience, "messages that wait for a limit", func() bool {
+		all, err := h.Waiting(t.Context(), ledger.Filter{Limit: 1000})
+		return err == nil && len(slices.DeleteFunc(all, func(w worker.Waiting) bool { return w.Why != worker.WhyLimit })) >= n
+	})
+}
+
+// A message that waits for a limit follows the new one after a reload.
+func TestReloadOfLimits(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, quick+"handler = \"puppet\"\n[handlers.puppet]\nlimits = [{ rate = \"1/h\" }]\n")
+	r.install("puppet")
+	h := r.start()
+	h.end(h.send("puppet", "0"))
+	id := h.send("puppet", "0")
+	awaitLimited(t, h, 1)
+	r.config = strings.Replace(r.config, "1/h", "9/s", 1)
+	if _, _, errs := h.Reload(t.Context(), r.parse()); len(errs) != 0 {
+		t.Fatal(errs)
+	}
+	h.end(id)
+}
+
+// A burst was put back for minutes, because the runs were long. Once the group is idle, new messages do not wait for it.
+func TestIdleGroupTakesNewMessages(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, quick+"[handlers.puppet]\ntimeout = \"15m\"\nlimits = [{ running = 1, key = \"header:Tenant\" }]\n")
+	r.hasty()
+	r.install("puppet")
+	h := r.start()
+	for range 8 { // so many make the host trust their length
+		h.end(h.send("puppet", "sleep 400"))
+	}
+	long := h.send("puppet", "sleep 600000", "Tenant", "0")
+	hosttest.Eventually(t, patience, "a run", func() bool { return runs(h) == 1 })
+	r.produce(500, 1, "puppet", "0")
+	awaitLimited(t, h, 490)
+	if _, err := h.Cancel(t.Context(), "q", long); err != nil {
+		t.Fatal(err)
+	}
+	var ids []string
+	hosttest.Eventually(t, patience, "a run of a new message", func() bool {
+		if h.Settled() > int64(len(ids)) { // again and again, because it may meet a returning message in the line
+			ids = append(ids, h.send("puppet", "0", "Tenant", "0"))
+		}
+		return slices.ContainsFunc(ids, func(id string) bool { return len(h.history(id)) > 0 })
+	})
+}

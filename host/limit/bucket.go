@@ -84,9 +84,10 @@ func (l *Limiter) shrink(ctx context.Context, g *group, to int) {
 		g.retry = time.Now().Add(3 * lookEvery) // the other host asks first
 	}
 	g.slots = min(g.slots, to) // before the others can have them
+	limit := max(g.limit.Running, to)
 	var a answer
 	err := l.unlocked(ctx, g, func(ctx context.Context) (err error) {
-		a, err = l.takeSlots(ctx, g, max(g.limit.Running, to), to)
+		a, err = l.takeSlots(ctx, g, limit, to)
 		return err
 	})
 	l.keep(g, a, err)
@@ -199,7 +200,7 @@ func (l *Limiter) takeSlots(ctx context.Context, g *group, limit, want int) (a a
 // The entry is the time at which all starts that were taken will have been due, one after the other. Up to a second's worth
 // may be taken in advance.
 func (l *Limiter) takeStarts(ctx context.Context, g *group, limit Limit, want int) (a answer, err error) {
-	every := max(1, limit.Per/time.Duration(limit.Starts))
+	every := limit.Every()
 	advance := max(1, time.Second/every) * every
 	want = max(want, int(advance/every)/20)
 	text, read := g.text, false

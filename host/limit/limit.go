@@ -33,6 +33,14 @@ type Limit struct {
 	Key     Key
 }
 
+// Every returns the time between two starts of a rate, and 0 for a limit of running messages.
+func (l Limit) Every() time.Duration {
+	if l.Running > 0 {
+		return 0
+	}
+	return max(1, l.Per/time.Duration(l.Starts))
+}
+
 // Name tells the limits of a job apart. It stays the same if the number of running messages changes.
 func (l Limit) Name() string {
 	if l.Running > 0 {

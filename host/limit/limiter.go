@@ -76,7 +76,15 @@ func (l *Limiter) Claim(job string, limits []Limit, d *drivers.Delivery, lost fu
 		name := job + " " + one.Name() + "=" + one.Key.Of(d.Headers, d.Payload)
 		places[i] = place{drivers.Shorten(name), one}
 	}
+	// A start is lost if a later limit has no room, so the rarest one is taken last.
+	slices.SortStableFunc(places, func(a, b place) int { return cmp.Compare(a.limit.Every(), b.limit.Every()) })
 	return l.newClaim(places, d.EnqueuedAt, lost)
+}
+
+// Under reports whether the claim was made for these limits.
+func (c *Claim) Under(limits []Limit) bool {
+	gone := func(p place) bool { return !slices.Contains(limits, p.limit) }
+	return len(limits) == len(c.places) && !slices.ContainsFunc(c.places, gone)
 }
 
 func (l *Limiter) newClaim(places []place, sent time.Time, lost func()) *Claim {
@@ -101,14 +109,14 @@ func (c *Claim) Enter(ctx context.Context) (full int, ok bool) {
 	return 0, true
 }
 
-// IgnoreAge makes the message wait behind all that wait already, even if it is older. Call it before Enter.
-func (c *Claim) IgnoreAge() { c.sent = time.Now() }
+// WaitsSince sets the claim's place in each line, which is otherwise the age of its message. Call it before Enter.
+func (c *Claim) WaitsSince(t time.Time) { c.sent = t }
 
 // AwaitRoom returns when this host has room for another message of the same groups, or when ctx ends. It does not use c
 // itself, which may be given up meanwhile.
 func (c *Claim) AwaitRoom(ctx context.Context) {
 	l := c.l
-	other := l.newClaim(c.places, time.Now(), func() {})
+	other := l.newClaim(c.places, c.sent, func() {})
 	other.patient = true
 	defer other.Quit()
 	for {

@@ -381,3 +381,21 @@ func TestManyGroups(t *testing.T) {
 		}
 	})
 }
+
+// A message that waits for a slot does not use up the starts of its rate.
+func TestRateBehindFullSlots(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newFleet(t).host("a")
+		h.start()
+		limits := []limit.Limit{{Starts: 1, Per: time.Hour, Key: byTenant}, {Running: 1}}
+		began := time.Now()
+		var working sync.WaitGroup
+		for _, tenant := range []string{"x", "y", "z"} {
+			working.Go(func() { h.run(limits, tenant, 3*time.Second) })
+		}
+		working.Wait()
+		if took := time.Since(began); took > 15*time.Second {
+			t.Errorf("three runs of 3 s took %s", took)
+		}
+	})
+}

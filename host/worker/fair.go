@@ -64,8 +64,9 @@ type customer struct {
 	limited atomic.Bool // it does so because of a limit; read without the lock
 	ready   bool        // it is in fair.ready
 	running int
-	turn    uint64 // its last one
-	starts  [2]int // in this tick, and in the one before
+	turn    uint64    // its last one
+	served  time.Time // when its last run began, or else when it appeared
+	starts  [2]int    // in this tick, and in the one before
 
 	filled    bool // its subqueue may have messages
 	fetching  bool
@@ -98,7 +99,7 @@ func subqueueFor(key limit.Key, job string, h drivers.Header, payload []byte) st
 func (f *fair) customer(name string) *customer {
 	c := f.customers[name]
 	if c == nil {
-		c = &customer{name: name, turn: f.turns}
+		c = &customer{name: name, turn: f.turns, served: time.Now()}
 		f.customers[name] = c
 	}
 	return c
@@ -337,6 +338,7 @@ func (f *fair) begin(d *delivery) *customer {
 	f.q.mu.Lock()
 	defer f.q.mu.Unlock()
 	f.started = time.Now()
+	s.c.served = f.started
 	s.c.running++
 	s.c.starts[0]++
 	f.unseat(d, s.c)
@@ -374,6 +376,18 @@ func (f *fair) block(d *delivery) {
 		s.c.limited.Store(d.limited.Load())
 		f.thinOut()
 	}
+}
+
+// lastServed returns since when the customer of d has waited for a run. So it keeps its place under a limit while its
+// messages are set aside.
+func (f *fair) lastServed(d *delivery) time.Time {
+	s := d.seat.Load()
+	if s == nil {
+		return time.Now()
+	}
+	f.q.mu.Lock()
+	defer f.q.mu.Unlock()
+	return s.c.served
 }
 
 // holdsUp reports whether a limit without room for d has none for the other messages of its customer either.

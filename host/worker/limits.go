@@ -33,16 +33,12 @@ const (
 // host, and may be nil. If there is no room, enterLimits calls it, and the message waits elsewhere.
 func (a *attempt) enterLimits(ctx context.Context, leave func()) (leaveAll func(), p progress) {
 	q, d := a.q, a.d
-	c := d.claim
-	if c == nil {
-		c = q.worker.Limits(q.name).Claim(a.job, a.plugin.Handler().Limits, d.Delivery, func() { d.stop(abi.Interrupted) })
-		if q.fair != nil {
-			c.IgnoreAge()
-		}
-		d.claim = c
-	}
+	c := a.claim()
 	full, behind := q.rests.ahead(c, time.Now())
-	behind = behind && !d.Redelivered && !q.fair.holdsUp(d, c.Group(full).Limit)
+	if behind { // unless the group has room to spare: then each new message would keep the next one away, for ever
+		group := c.Group(full)
+		behind = group.Waiting > 0 && !d.Redelivered && !d.limited.Load() && !q.fair.holdsUp(d, group.Limit)
+	}
 	if !behind {
 		entered := false
 		if full, entered = c.Enter(ctx); entered {
@@ -75,6 +71,22 @@ func (a *attempt) enterLimits(ctx context.Context, leave func()) (leaveAll func(
 	return nil, released
 }
 
+// claim returns the message's claim under the limits in force. A reload may have changed them while it waited.
+func (a *attempt) claim() *limit.Claim {
+	q, d, limits := a.q, a.d, a.plugin.Handler().Limits
+	if d.claim != nil {
+		if d.claim.Under(limits) {
+			return d.claim
+		}
+		d.claim.Quit()
+	}
+	d.claim = q.worker.Limits(q.name).Claim(a.job, limits, d.Delivery, func() { d.stop(abi.Interrupted) })
+	if q.fair != nil {
+		d.claim.WaitsSince(q.fair.lastServed(d))
+	}
+	return d.claim
+}
+
 // waitWithCustomer lets the first message of a fair queue's customer wait, and the others behind it. If other hosts use up
 // the limit, they get the messages, so that these stay in order.
 func (a *attempt) waitWithCustomer(ctx context.Context, full int, group limit.Group) {
@@ -82,7 +94,7 @@ func (a *attempt) waitWithCustomer(ctx context.Context, full int, group limit.Gr
 	var patience time.Duration
 	switch {
 	case l.Running == 0:
-		patience = roomWait + 2*l.Per/time.Duration(l.Starts)
+		patience = roomWait + 2*l.Every()
 	case l.Key == "":
 		patience = roomWait
 	}
@@ -91,7 +103,12 @@ func (a *attempt) waitWithCustomer(ctx context.Context, full int, group limit.Gr
 		return
 	}
 	claim := d.claim
-	if !a.q.fair.rest(d, func() { claim.AwaitRoom(ctx) }) && !a.waitForRoom(ctx, full, group) {
+	await := func() {
+		waiting, cancel := context.WithTimeout(ctx, roomWait) // the limits may change
+		defer cancel()
+		claim.AwaitRoom(waiting)
+	}
+	if !a.q.fair.rest(d, await) && !a.waitForRoom(ctx, full, group) {
 		a.putBackOverLimit(ctx, group)
 	}
 }
@@ -112,7 +129,11 @@ func (a *attempt) mayWait(group limit.Group) bool {
 func (a *attempt) waitForRoom(ctx context.Context, full int, group limit.Group) bool {
 	q, d := a.q, a.d
 	size, bytes := int64(len(d.Payload)), &q.worker.gates.standbyBytes
-	if q.inRoom.Load() >= maxRoomWaiting || bytes.Load()+size > maxStandbyBytes {
+	most := int64(maxRoomWaiting)
+	if d.seat.Load() != nil { // one for each customer, or some would never get their turn
+		most += maxSubqueues
+	}
+	if q.inRoom.Load() >= most || bytes.Load()+size > maxStandbyBytes {
 		return false
 	}
 	q.fair.block(d)
