@@ -11,6 +11,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/limit"
 	"github.com/guesthand/guesthand/host/logkey"
 	"github.com/guesthand/guesthand/host/metrics"
 	"github.com/guesthand/guesthand/host/plugindir"
@@ -81,7 +82,7 @@ type HandlerOverview struct {
 // Setup has the settings in force of queues and handlers.
 type Setup struct {
 	File     string         `json:"file"`
-	Customer string         `json:"customer"` // where messages name their customer; "" if they do not
+	Customer limit.Key      `json:"customer"` // where messages name their customer; "" if they do not
 	Queues   []QueueSetup   `json:"queues"`
 	Handlers []HandlerSetup `json:"handlers"`
 }
@@ -289,4 +290,18 @@ func grants(c config.Handler) []string {
 		g = append(g, "secret "+name)
 	}
 	return g
+}
+
+// GroupsBy reports whether the configuration tells the customers of a job apart by this header.
+func (h *Host) GroupsBy(queue, job, header string) bool {
+	c := h.Config()
+	q := c.Queues[queue]
+	job = q.Route(job)
+	limits := c.Handlers[job].Limits
+	if p, _ := h.plugins.Acquire(job); p != nil { // it may have settings beside its module
+		limits = p.Handler().Limits
+		p.Release()
+	}
+	return c.Customer.IsHeader(header) || q.Fair.IsHeader(header) ||
+		slices.ContainsFunc(limits, func(l limit.Limit) bool { return l.Key.IsHeader(header) })
 }

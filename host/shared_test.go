@@ -95,6 +95,7 @@ func TestIdleGroupTakesNewMessages(t *testing.T) {
 	for range 8 { // so many make the host trust their length
 		h.end(h.send("puppet", "sleep 400"))
 	}
+	hosttest.Eventually(t, patience, "a warning about their tenant", r.logged("no value for the key of a limit"))
 	long := h.send("puppet", "sleep 600000", "Tenant", "0")
 	hosttest.Eventually(t, patience, "a run", func() bool { return runs(h) == 1 })
 	r.produce(500, 1, "puppet", "0")

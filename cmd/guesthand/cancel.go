@@ -41,7 +41,7 @@ func newCancel(g *globals) *cobra.Command {
 			}
 			fmt.Fprintf(os.Stderr, "cancelled %d of %d\n", n, len(args)-1)
 			if later > 0 {
-				fmt.Fprintf(os.Stderr, "note: the broker cannot find %d of them by id; "+
+				fmt.Fprintf(os.Stderr, "note: %d of them may not have ended yet; "+
 					"they end within seconds if they are running, or at their next delivery\n", later)
 			}
 			return errors.Join(errs...)

@@ -144,7 +144,21 @@ func checkPlugins(ctx context.Context, c *config.Config, log *slog.Logger) (map[
 				fmt.Sprintf("[handlers.%s] is configured, but there is no %s.wasm in %s", job, job, c.Plugins)})
 		}
 	}
-	return jobs, fs, nil
+	return jobs, append(fs, checkSchedules(c, jobs)...), nil
+}
+
+// checkSchedules warns of schedules whose job has no handler. A misspelt one would only show when its time comes.
+func checkSchedules(c *config.Config, jobs map[string]config.Handler) (fs []finding) {
+	for _, name := range slices.Sorted(maps.Keys(c.Schedules)) {
+		s := c.Schedules[name]
+		q := c.Queues[s.Queue]
+		job := q.Route(s.Job)
+		if _, ok := jobs[job]; !ok {
+			fs = append(fs, finding{"plugin", job, "warning",
+				fmt.Sprintf("[schedules.%s] needs %s.wasm, which is not in %s", name, job, c.Plugins)})
+		}
+	}
+	return fs
 }
 
 // checkQueues opens every queue and compares the broker's limits with the retry policies.

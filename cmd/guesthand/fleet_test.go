@@ -44,6 +44,9 @@ func TestControlOfAllHosts(t *testing.T) {
 			}
 			a.must("pause", "q")
 			paused(b, true)
+			if _, talk, _ := a.do("resume", "q/slow"); !strings.Contains(talk, "still paused") {
+				t.Errorf("resume of a job: %s", talk)
+			}
 			first.kill()
 			second.kill()
 			a.start()
@@ -163,6 +166,9 @@ func TestPageShowsRunsOfAllHosts(t *testing.T) {
 		id := s.sendTo("q", "slow", "0")
 		hosttest.Eventually(t, patience, "a run on this host", func() bool { return len(s.runs("--here")) == 1 })
 		s.must("pause", "q", "--here") // the next message is for the next host
+		hosttest.Eventually(t, patience, "a column for the host, if there are several", func() bool {
+			return strings.Contains(s.must("runs"), "HOST") == (len(pages) > 0)
+		})
 		pages = append(pages, "http://"+address+"/#/runs")
 		ids = append(ids, tail(id))
 	}

@@ -1,15 +1,18 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/worker"
 )
@@ -85,11 +88,22 @@ func newResume(g *globals) *cobra.Command {
 				return err
 			}
 			fmt.Fprintf(os.Stderr, "resumed %s\n", args[0]+where(here))
+			if job != "" || here {
+				noteStillPaused(c.Context(), s, queue)
+			}
 			return nil
 		},
 	}
 	c.Flags().BoolVar(&here, "here", false, "end only the pauses of this host")
 	return c
+}
+
+// noteStillPaused prints a note if a wider pause than the one that has ended still holds.
+func noteStillPaused(ctx context.Context, s host.Service, queue string) {
+	all, _ := s.Queues(ctx) // the resume has worked, so an error only costs the note
+	if slices.ContainsFunc(all, func(q host.QueueStatus) bool { return q.Queue == queue && q.Paused }) {
+		fmt.Fprintf(os.Stderr, "note: the whole queue is still paused; to resume: guesthand resume %s\n", queue)
+	}
 }
 
 // queueAndJob parses QUEUE or QUEUE/JOB.

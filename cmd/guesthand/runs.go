@@ -118,10 +118,18 @@ func (g *globals) printRuns(ctx context.Context, out io.Writer, s host.Service, 
 		}
 	}()
 	heading := "FINISHED QUEUE JOB ATTEMPT FAILURES DELAYS OUTCOME CAUSE SETTLEMENT MS ID ERROR"
+	several := slices.ContainsFunc(rows, func(r ledger.Row) bool { return r.Worker != rows[0].Worker })
+	if several {
+		heading = strings.Replace(heading, "ERROR", "HOST ERROR", 1)
+	}
 	return table(out, heading, func(add func(...any)) {
 		for _, r := range rows {
-			add(clock(r.Finished), r.Queue, orDash(r.Job), r.Attempt, r.Failures, r.Delays, r.Outcome,
-				orDash(r.Cause), r.Settlement, tookMS(r), r.ID, causes.First(r.Error))
+			cells := []any{clock(r.Finished), r.Queue, orDash(r.Job), r.Attempt, r.Failures, r.Delays, r.Outcome,
+				orDash(r.Cause), r.Settlement, tookMS(r), r.ID}
+			if several {
+				cells = append(cells, orDash(r.Worker))
+			}
+			add(append(cells, causes.First(r.Error))...)
 		}
 	})
 }

@@ -45,6 +45,9 @@ payload = "0"
 listen = "none"
 `, server.URL)
 	a, b := newSite(t, config), newSite(t, config)
+	if out, _, _ := a.do("check"); !strings.Contains(out, "[schedules.report] needs puppet.wasm") {
+		t.Errorf("check without the handler:\n%s", out)
+	}
 	a.puppet("puppet")
 	b.puppet("puppet")
 	first, second := a.start(), b.start()

@@ -5,11 +5,13 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/drivertest"
 	"github.com/guesthand/guesthand/drivers/natsdriver/natstest"
 	"github.com/guesthand/guesthand/drivers/pgdriver/pgtest"
 	"github.com/guesthand/guesthand/drivers/redisdriver/redistest"
@@ -101,6 +103,36 @@ http = { allow = [%q], allow_private = ["127.0.0.1"] }
 				}
 			}
 		})
+	}
+}
+
+// The API keeps the header that a limit names. Otherwise all customers would share one start an hour.
+func TestLimitByHeaderOfRequest(t *testing.T) {
+	t.Parallel()
+	address := drivertest.FreeAddress(t)
+	s := newSite(t, fmt.Sprintf(`[brokers.b]
+driver = "memory"
+[queues.q]
+broker = "b"
+[handlers.puppet]
+limits = [{ rate = "1/h", key = "header:tenant" }]
+[admin]
+listen = %q
+`, address))
+	s.puppet("puppet")
+	s.start()
+	for _, tenant := range []string{"a", "b"} {
+		r, err := http.NewRequest(http.MethodPost, "http://"+address+"/v1/queues/q/jobs/puppet", strings.NewReader("0"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.Header = http.Header{"Tenant": {tenant}, "Guesthand-Id": {tenant}}
+		answer, err := http.DefaultClient.Do(r)
+		if err != nil {
+			t.Fatal(err)
+		}
+		answer.Body.Close()
+		s.ran(tenant)
 	}
 }
 

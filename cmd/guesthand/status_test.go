@@ -14,7 +14,7 @@ import (
 	"github.com/guesthand/guesthand/host/records"
 )
 
-const statusConfig = `customer = "header.X-Customer"
+const statusConfig = `customer = "header:X-Customer"
 [brokers.b]
 driver = "embedded"
 [queues.q]

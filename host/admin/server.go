@@ -304,7 +304,8 @@ func limitOf(q url.Values) (int, error) {
 }
 
 // enqueue sends the body as the payload of a message, whatever its content type is, so that curl works. The
-// message gets the headers Guesthand-*, ce-*, x-*, traceparent, tracestate and Content-Type.
+// message gets the headers Guesthand-*, ce-*, x-*, traceparent, tracestate and Content-Type, and those that name its
+// customer.
 func (s *Server) enqueue(w http.ResponseWriter, r *http.Request) {
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxBody))
 	if err != nil {
@@ -317,7 +318,8 @@ func (s *Server) enqueue(w http.ResponseWriter, r *http.Request) {
 		m.Key = r.Header.Get(abi.HeaderKey)
 	}
 	for name, values := range r.Header {
-		if carried(name) {
+		secret := name == "Authorization" || name == "Cookie"
+		if carried(name) || !secret && s.host.GroupsBy(r.PathValue("queue"), m.Job, name) {
 			m.Headers[name] = values
 		}
 	}

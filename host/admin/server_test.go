@@ -93,6 +93,7 @@ func (f *fake) AllWaiting(ctx context.Context, filter ledger.Filter) (all host.G
 func (f *fake) Pause(context.Context, worker.Pause) error  { return nil }
 func (f *fake) Resume(context.Context, worker.Pause) error { return nil }
 func (f *fake) Overview(context.Context) host.Overview     { return host.Overview{Version: "v1"} }
+func (f *fake) GroupsBy(_, _, header string) bool          { return header == "Authorization" }
 func (f *fake) Setup() host.Setup                          { return host.Setup{File: "config.toml"} }
 func (f *fake) Deploy(string, []byte) error                { return nil }
 func (f *fake) Refused(string)                             {}

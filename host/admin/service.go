@@ -34,6 +34,8 @@ type Host interface {
 	Calls(ctx context.Context, f ledger.Filter) (host.Gathered[records.Transcript], error)
 	// Deploy makes a module the newest version of a job. It returns before the module is loaded.
 	Deploy(job string, module []byte) error
+	// GroupsBy reports whether the configuration tells the customers of a job apart by this header.
+	GroupsBy(queue, job, header string) bool
 	// Setup returns the effective settings of queues and handlers.
 	Setup() host.Setup
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/causes"
+	"github.com/guesthand/guesthand/host/limit"
 )
 
 func letter(reason string) drivers.DeadLetter {
@@ -52,7 +53,7 @@ func TestSameCause(t *testing.T) {
 // A cause says when it began, with which version, and for which customers.
 func TestGroups(t *testing.T) {
 	at := func(minute int) time.Time { return time.Date(2026, 12, 21, 3, minute, 0, 0, time.UTC) }
-	g := causes.Groups{Customer: causes.CustomerAt("payload.order.shop")}
+	g := causes.Groups{Customer: causes.CustomerAt("json:/order/shop")}
 	for i := range 20 {
 		l := letter("permanent: quantity 0")
 		l.ID, l.Died, l.Digest = fmt.Sprint(i), at(30+(i+5)%20), fmt.Sprintf("v%d", i)
@@ -84,9 +85,9 @@ func TestGroups(t *testing.T) {
 
 func TestCustomerAt(t *testing.T) {
 	l := drivers.DeadLetter{Headers: drivers.Header{"X-Customer": {"acme"}}, Payload: []byte(`{"id":7,"big":{"n":1e3},"deep":{"er":"x"},"none":null,"list":[1]}`)}
-	for where, want := range map[string]string{
-		"header.x-customer": "acme", "header.other": "", "payload.id": "7", "payload.deep.er": "x", "payload.big.n": "1e3",
-		"payload.none": "", "payload.list": "", "payload.deep": "", "payload.id.more": "", "payload.missing.more": "",
+	for where, want := range map[limit.Key]string{
+		"header:x-customer": "acme", "header:other": "", "json:/id": "7", "json:/deep/er": "x", "json:/big/n": "1e3",
+		"json:/none": "", "json:/list": "", "json:/deep": "", "json:/id/more": "", "json:/missing/more": "",
 	} {
 		if got := causes.CustomerAt(where)(l); got != want {
 			t.Errorf("%s: %q, want %q", where, got, want)

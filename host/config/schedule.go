@@ -36,7 +36,7 @@ func readSchedule(n node) schedule.Schedule {
 	}
 	switch {
 	case given["cron"] == given["every"]:
-		n.fail(`needs either cron = "0 6 * * 1-5" or every = "10m"`)
+		n.fail(`needs either cron = "0 6 * * 1-5" or every = "10m", but not both`)
 	case given["every"]:
 		s.Times = schedule.Every(every)
 		if given["timezone"] {

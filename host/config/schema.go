@@ -80,10 +80,9 @@ func (c *Config) read(root node) {
 		"log":            func(n node) { readLog(n, &c.Log) },
 		"on_dead":        text(&c.OnDead, "bury"),
 		"events":         text(&c.Events, "ops"),
-		"customer": parsed(&c.Customer, "header.X-Customer", must(customerPlace.MatchString,
-			"names no header or field; write header.NAME or payload.FIELD")),
-		"store": func(n node) { readStore(n, &c.Store) },
-		"trace": func(n node) { readTrace(n, &c.Trace) },
+		"customer":       parsed(&c.Customer, "header:Tenant", parseCustomer),
+		"store":          func(n node) { readStore(n, &c.Store) },
+		"trace":          func(n node) { readTrace(n, &c.Trace) },
 	})
 	c.complete(ledger, limits)
 	c.check(root)

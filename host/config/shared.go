@@ -44,7 +44,7 @@ func readLimit(n node) (l limit.Limit, ok bool) {
 		"key":     parsed(&l.Key, "header:Tenant", limit.ParseKey),
 	})
 	if l.Starts, l.Per = rate.N, rate.Per; len(n.issues) == before && given["running"] == given["rate"] {
-		n.fail(`a limit needs either running = 5, for example, or rate = "100/m"`)
+		n.fail(`a limit needs either running = 5, for example, or rate = "100/m"; for both, write two limits`)
 	}
 	return l, len(n.issues) == before
 }
@@ -119,4 +119,14 @@ func (c *Config) checkFair(root node) {
 				"customers a queue of their own, or use one of these drivers: %s", b.Name, b.Driver, strings.Join(able, ", "))
 		}
 	}
+}
+
+// parseCustomer reads a key like that of a limit, or its earlier forms header.NAME and payload.FIELD.
+func parseCustomer(text string) (limit.Key, error) {
+	if name, ok := strings.CutPrefix(text, "header."); ok {
+		text = "header:" + name
+	} else if path, ok := strings.CutPrefix(text, "payload."); ok {
+		text = "json:/" + strings.NewReplacer("~", "~0", "/", "~1", ".", "/").Replace(path)
+	}
+	return limit.ParseKey(text)
 }

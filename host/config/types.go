@@ -26,8 +26,8 @@ type Config struct {
 	// Events is the queue for events. OnDead is the JOB or QUEUE/JOB that receives every dead letter.
 	// "" switches either off.
 	Events, OnDead string
-	// Customer says where messages name their customer: header.NAME or payload.FIELD; "" if they do not.
-	Customer string
+	// Customer says where messages name their customer; "" if they do not.
+	Customer limit.Key
 
 	Brokers   map[string]Broker
 	Queues    map[string]Queue
@@ -185,4 +185,16 @@ func (e *Error) Error() string {
 		lines[i] = issue.String()
 	}
 	return strings.Join(lines, "\n")
+}
+
+// Route returns the job that runs a message: the queue's handler, else what its jobs table says, else the
+// job that the message names.
+func (q *Queue) Route(job string) string {
+	if q.Handler != "" {
+		return q.Handler
+	}
+	if ours, ok := q.Jobs[job]; ok {
+		return ours
+	}
+	return job
 }

@@ -23,8 +23,6 @@ var (
 	jobName   = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]*$`)
 	hostName  = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9.-]{0,251}[A-Za-z0-9])?$`)
 	digest    = regexp.MustCompile(`^[0-9a-f]{64}$`)
-	// customerPlace is what the key customer may say.
-	customerPlace = regexp.MustCompile(`^(header|payload)\.\S+$`)
 )
 
 // Remedies for wrong names.

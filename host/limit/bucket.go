@@ -24,6 +24,8 @@ const (
 	lookEvery = 250 * time.Millisecond
 	// loanTime is how long starts that were taken in advance are good for.
 	loanTime = time.Second
+	// burstTime is how early a start may come. Without it, each delay on the way to the broker would lower a high rate.
+	burstTime = 100 * time.Millisecond
 	// maxTries is how often a change of an entry is repeated if other hosts change it too.
 	maxTries = 50
 )
@@ -197,12 +199,12 @@ func (l *Limiter) takeSlots(ctx context.Context, g *group, limit, want int) (a a
 
 // takeStarts takes starts for a rate. A few more than wanted are taken at once if the rate is high.
 //
-// The entry is the time at which all starts that were taken will have been due, one after the other. Up to a second's worth
+// The entry is the time at which all starts that were taken will have been due, one after the other. Those of burstTime
 // may be taken in advance.
 func (l *Limiter) takeStarts(ctx context.Context, g *group, limit Limit, want int) (a answer, err error) {
 	every := limit.Every()
-	advance := max(1, time.Second/every) * every
-	want = max(want, int(advance/every)/20)
+	advance := max(1, burstTime/every) * every
+	want = max(want, int(advance/every)/2)
 	text, read := g.text, false
 	for range maxTries {
 		now := time.Now()

@@ -63,11 +63,14 @@ const (
 func ParseKey(text string) (Key, error) {
 	name, ofHeader := strings.CutPrefix(text, headerKey)
 	pointer, ofJSON := strings.CutPrefix(text, jsonKey)
-	if ofHeader && strings.TrimSpace(name) != "" || ofJSON && strings.HasPrefix(pointer, "/") {
+	if ofHeader && name != "" && !strings.ContainsAny(name, " \t:") || ofJSON && strings.HasPrefix(pointer, "/") {
 		return Key(text), nil
 	}
 	return "", errors.New(`is not a key; write "header:NAME", or "json:/PLACE" for a place in a JSON payload such as "json:/account/id"`)
 }
+
+// IsHeader reports whether the key is the header with this name.
+func (k Key) IsHeader(name string) bool { return strings.EqualFold(string(k), headerKey+name) }
 
 // Of returns the group of a message, "" if it lacks the value.
 func (k Key) Of(h drivers.Header, payload []byte) string {

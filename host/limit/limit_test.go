@@ -39,7 +39,7 @@ func TestKey(t *testing.T) {
 			t.Errorf("%s of %s: %q, want %q", c.key, c.payload, got, c.want)
 		}
 	}
-	for _, text := range []string{"", "Tenant", "header:", "header: ", "json:", "json:account", "path:/x"} {
+	for _, text := range []string{"", "Tenant", "header:", "header: ", "header: Tenant", "header:Tenant:", "json:", "json:account", "path:/x"} {
 		if key, err := limit.ParseKey(text); err == nil {
 			t.Errorf("%q is %q, want an error", text, key)
 		}

@@ -45,6 +45,8 @@ func New(o Options) *Limiter {
 
 // Claim is what a message needs to run: a slot or a start in each of its groups.
 type Claim struct {
+	Missing Key // a key for which the message has no value, or ""
+
 	l       *Limiter
 	places  []place
 	sent    time.Time // older messages go first
@@ -72,13 +74,19 @@ type Group struct {
 // this host could not renew its lease: the run must stop.
 func (l *Limiter) Claim(job string, limits []Limit, d *drivers.Delivery, lost func()) *Claim {
 	places := make([]place, len(limits))
+	var missing Key
 	for i, one := range limits {
-		name := job + " " + one.Name() + "=" + one.Key.Of(d.Headers, d.Payload)
-		places[i] = place{drivers.Shorten(name), one}
+		value := one.Key.Of(d.Headers, d.Payload)
+		if value == "" {
+			missing = cmp.Or(missing, one.Key)
+		}
+		places[i] = place{drivers.Shorten(job + " " + one.Name() + "=" + value), one}
 	}
 	// A start is lost if a later limit has no room, so the rarest one is taken last.
 	slices.SortStableFunc(places, func(a, b place) int { return cmp.Compare(a.limit.Every(), b.limit.Every()) })
-	return l.newClaim(places, d.EnqueuedAt, lost)
+	c := l.newClaim(places, d.EnqueuedAt, lost)
+	c.Missing = missing
+	return c
 }
 
 // Under reports whether the claim was made for these limits.

@@ -257,7 +257,7 @@ func TestRate(t *testing.T) {
 				}
 				working.Wait()
 				want := float64(one.Starts) * time.Minute.Seconds() / one.Per.Seconds()
-				burst := max(1, float64(one.Starts)/one.Per.Seconds())
+				burst := max(1, float64(one.Starts)/one.Per.Seconds()/10)
 				if n := float64(starts.Load()); n > want+burst+1 || n < 0.9*want {
 					t.Errorf("%v started in a minute, want %v", n, want)
 				}

@@ -222,7 +222,8 @@ func (s *Scheduler) adopt(ctx context.Context, now time.Time, c *Schedule, k *kn
 // due returns the times after last for which a message is to be sent now.
 func (c *Schedule) due(last, now time.Time) (due []time.Time) {
 	late := now.Add(-lateness)
-	if c.Missed == MissedNone && last.Before(late) {
+	missed := c.Times.Next(last).Before(late)
+	if c.Missed == MissedNone && missed {
 		last = late
 	}
 	longest := min(c.Times.every, math.MaxInt64/maxMissed) // a time.Duration cannot hold a thousand long intervals
@@ -234,14 +235,10 @@ func (c *Schedule) due(last, now time.Time) (due []time.Time) {
 			due = due[1:]
 		}
 	}
-	if c.Missed != MissedLast {
-		return due
+	if missed && c.Missed != MissedAll { // not even the times of the last minute come in a burst
+		return due[max(0, len(due)-1):]
 	}
-	onTime := 0
-	for onTime < len(due) && due[onTime].Before(late) {
-		onTime++
-	}
-	return due[max(0, min(onTime, len(due)-1)):]
+	return due
 }
 
 // errBusy: another host is sending the message at this moment.

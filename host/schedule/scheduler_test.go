@@ -237,3 +237,26 @@ func TestDifferentDefinitions(t *testing.T) {
 		t.Errorf("no warning in %q", log.String())
 	}
 }
+
+// After all hosts were down, a frequent schedule sends no burst.
+func TestMissedOften(t *testing.T) {
+	for _, missed := range []schedule.Missed{schedule.MissedNone, schedule.MissedLast} {
+		b, all := newBroker(t), every(5*time.Second)
+		all[0].Missed = missed
+		schedule.New(b.options()).Step(t.Context(), noon, all)
+		schedule.New(b.options()).Step(t.Context(), noon.Add(102*time.Second), all)
+		if got := b.received(t); len(got) != 1 || got["s 2026-01-01T12:01:40Z"] != 1 {
+			t.Errorf("%s: %v", missed, got)
+		}
+	}
+}
+
+func TestSundayIsSeven(t *testing.T) {
+	saturday := noon.AddDate(0, 0, 2)
+	for _, days := range []string{"7", "3,7", "5-7"} {
+		times, err := schedule.Cron("0 6 * * "+days, time.UTC)
+		if next := times.Next(saturday); err != nil || next.Weekday() != time.Sunday {
+			t.Errorf("%s: %s, %v", days, next, err)
+		}
+	}
+}

@@ -31,7 +31,7 @@ func Cron(spec string, zone *time.Location) (Times, error) {
 	if strings.Contains(spec, "TZ=") {
 		return Times{}, errors.New("contains a time zone; write it in the key timezone")
 	}
-	parsed, err := cron.ParseStandard(spec)
+	parsed, err := cron.ParseStandard(sundayAsZero(spec))
 	if err != nil {
 		return Times{}, fmt.Errorf(`is not a cron expression: %w; write five fields such as "0 6 * * 1-5"`, err)
 	}
@@ -45,6 +45,24 @@ func Cron(spec string, zone *time.Location) (Times, error) {
 		return Times{}, errors.New("never comes within five years; correct its day or month")
 	}
 	return t, nil
+}
+
+// sundayAsZero rewrites the day 7, which crontab(5) allows and the library does not.
+func sundayAsZero(spec string) string {
+	fields := strings.Fields(spec)
+	if len(fields) != 5 {
+		return spec
+	}
+	days := strings.Split(fields[4], ",")
+	for i, day := range days {
+		if day == "7" {
+			days[i] = "0"
+		} else if from, ok := strings.CutSuffix(day, "-7"); ok {
+			days[i] = from + "-6,0"
+		}
+	}
+	fields[4] = strings.Join(days, ",")
+	return strings.Join(fields, " ")
 }
 
 // String returns the expression or the interval, and the time zone.

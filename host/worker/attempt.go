@@ -10,7 +10,6 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/journal"
 	"github.com/guesthand/guesthand/host/logkey"
@@ -444,19 +443,7 @@ func (q *queue) putBackWith(d *delivery, c drivers.Carry, delay time.Duration) {
 	q.settle.add(settlement{d: d, Settlement: s})
 }
 
-// route returns the job that runs a message: the queue's handler, else what its jobs table says, else the
-// job that the message names.
-func (q *queue) route(job string) string { return route(q.config(), job) }
-
-func route(c *config.Queue, job string) string {
-	if c.Handler != "" {
-		return c.Handler
-	}
-	if ours, ok := c.Jobs[job]; ok {
-		return ours
-	}
-	return job
-}
+func (q *queue) route(job string) string { return q.config().Route(job) }
 
 // spread returns a random delay of at least a second, so that what is put back together does not return together.
 func spread(window time.Duration) time.Duration {

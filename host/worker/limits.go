@@ -11,6 +11,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/limit"
+	"github.com/guesthand/guesthand/host/logkey"
 	"github.com/guesthand/guesthand/host/policy"
 )
 
@@ -81,6 +82,10 @@ func (a *attempt) claim() *limit.Claim {
 		d.claim.Quit()
 	}
 	d.claim = q.worker.Limits(q.name).Claim(a.job, limits, d.Delivery, func() { d.stop(abi.Interrupted) })
+	if key := d.claim.Missing; key != "" {
+		q.worker.once.warn(q.log, "key "+a.job, "a message has no value for the key of a limit; all such messages share one limit",
+			logkey.Job, a.job, logkey.ID, d.ID, "key", key)
+	}
 	if q.fair != nil {
 		d.claim.WaitsSince(q.fair.lastServed(d))
 	}

@@ -211,7 +211,7 @@ func SetAside(ctx context.Context, c config.Queue, q drivers.Queue, ms []drivers
 	places := map[string][]int{}
 	for i, m := range ms {
 		if out, err := m.Outgoing(""); err == nil && out.Key == "" && out.NotBefore.IsZero() {
-			name := subqueueFor(c.Fair, route(&c, m.Job), m.Headers, m.Payload)
+			name := subqueueFor(c.Fair, c.Route(m.Job), m.Headers, m.Payload)
 			places[name] = append(places[name], i)
 		}
 	}

@@ -134,7 +134,7 @@ func (w *Worker) Holds(queue, id string) *drivers.Delivery {
 
 // AtBroker describes a message that waits at the broker of a queue.
 func AtBroker(c config.Queue, d *drivers.Delivery) Waiting {
-	w := Waiting{ID: d.ID, Queue: c.Name, Job: route(&c, d.Job), Attempt: d.Carry.Attempt() - 1,
+	w := Waiting{ID: d.ID, Queue: c.Name, Job: c.Route(d.Job), Attempt: d.Carry.Attempt() - 1,
 		Failures: d.Carry.Failures, Delays: d.Carry.Delays, Why: WhyTurn, Until: d.NotBefore.UTC(), Since: d.EnqueuedAt.UTC()}
 	if n := len(d.Carry.Errors); n > 0 {
 		w.Error = d.Carry.Errors[n-1].Text
