@@ -10,7 +10,7 @@ import (
 )
 
 // rounds is how often each measurement of a group runs. The tables show medians.
-const rounds = 3
+const rounds = 5
 
 // group holds measurements that run in turn and are compared with each other.
 type group struct {

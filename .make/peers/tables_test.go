@@ -45,7 +45,7 @@ func TestTables(t *testing.T) {
 	host := newHost(t)
 	var p page
 	probe := host.bench(100, "--broker", "memory", "--rate", "0")
-	p.line("\nMeasured by `make bench` on %s", machineLine(probe, "messages of 1 KiB, medians of 3 alternating rounds"))
+	p.line("\nMeasured by `make bench` on %s", machineLine(probe, "messages of 1 KiB, medians of 5 alternating rounds"))
 	var skipped []string
 	part := func(name string, f func(t *testing.T)) {
 		t.Run(name, func(t *testing.T) {
