@@ -101,9 +101,7 @@ func (i *image) newSpace() (*imageSpace, error) {
 	// With huge pages, one written byte would mean restoring a whole huge page. Kernels without them return
 	// EINVAL.
 	_ = unix.Madvise(b, unix.MADV_NOHUGEPAGE)
-	_, err = unix.MmapPtr(i.fd, 0, unsafe.Pointer(unsafe.SliceData(b)), uintptr(i.size),
-		unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_FIXED)
-	if err != nil {
+	if err := s.mapFile(i.fd); err != nil {
 		return nil, errors.Join(fmt.Errorf("map the image: %w", err), unix.Munmap(b))
 	}
 	return s, nil
@@ -136,6 +134,17 @@ type imageSpace struct {
 	search pageSearch
 	held   int // pages that the last restore found written
 	copied int // pages restored since the space was last entirely mapped from the image
+
+	mirror  []byte // nil until the instance is busy; see mirror_linux.go
+	runs    int    // since counted
+	counted int64  // as nanotime returns it
+}
+
+// mapFile maps a file that holds the image over the beginning of the space, copy-on-write.
+func (s *imageSpace) mapFile(fd int) error {
+	_, err := unix.MmapPtr(fd, 0, unsafe.Pointer(unsafe.SliceData(s.b)), uintptr(s.image.size),
+		unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_FIXED)
+	return err
 }
 
 func (s *imageSpace) resize(size uint64) []byte {
@@ -152,6 +161,9 @@ func (s *imageSpace) resize(size uint64) []byte {
 func (s *imageSpace) free() {
 	// Munmap fails only for an address that is not mapped.
 	_ = unix.Munmap(s.b)
+	if s.mirror != nil {
+		_ = unix.Munmap(s.mirror)
+	}
 }
 
 const (
@@ -168,6 +180,9 @@ func (s *imageSpace) restore() error {
 	high := s.high
 	if !pagemap.works() {
 		return s.drop()
+	}
+	if s.needsMirror() {
+		return s.addMirror()
 	}
 	if high-s.image.size > longTail {
 		s.held = 0 // the budget needs to know how much of the image a run changes
@@ -205,18 +220,25 @@ func (s *imageSpace) drop() error {
 // putBack restores every page that was written since it was mapped, among the first high bytes. Pages of the
 // image are copied, and pages after it are cleared. It returns the number of pages.
 func (s *imageSpace) putBack(high uint64) (written int, err error) {
+	if s.mirror != nil && high == s.image.size {
+		return s.putBackByMirror(), nil
+	}
 	err = s.find(high, func(at, size int) {
 		for p := at / osPage; p < (at+size)/osPage; p++ {
 			written++
-			page := s.b[p*osPage:][:osPage]
-			if p >= len(s.image.blank) || s.image.blank[p] {
-				clear(page)
-			} else {
-				copy(page, s.image.view[p*osPage:])
-			}
+			s.putPageBack(p)
 		}
 	})
 	return written, err
+}
+
+func (s *imageSpace) putPageBack(p int) {
+	page := s.b[p*osPage:][:osPage]
+	if p >= len(s.image.blank) || s.image.blank[p] {
+		clear(page)
+	} else {
+		copy(page, s.image.view[p*osPage:])
+	}
 }
 
 // find calls found for the ranges of pages that were written since they were mapped, among the first high bytes.

@@ -8,21 +8,25 @@ import (
 )
 
 // After restoring, a space equals the image, whatever was written to it and however much it grew. The test uses
-// both ways of restoring: with the pagemap, and by dropping all pages.
+// all ways of restoring: with the pagemap, with a mirror, and by dropping all pages.
 func TestRestoreIsExact(t *testing.T) {
 	if err := pagemap.check(); err != nil {
 		t.Fatalf("no pagemap: %v", err)
 	}
 	scans := pagemap.scans
-	t.Run("read", func(t *testing.T) { pagemap.scans = false; restoreIsExact(t) })
+	t.Run("read", func(t *testing.T) { pagemap.scans = false; restoreIsExact(t, false) })
 	if pagemap.scans = scans; scans {
-		t.Run("scan", restoreIsExact)
+		t.Run("scan", func(t *testing.T) { restoreIsExact(t, false) })
 	}
+	t.Run("mirror", func(t *testing.T) { restoreIsExact(t, true) })
 }
 
-func restoreIsExact(t *testing.T) {
+func restoreIsExact(t *testing.T, mirror bool) {
 	r := rand.New(rand.NewPCG(1, 2))
-	memory := make([]byte, 5*pageSize)
+	memory := make([]byte, maxMirror+pageSize)
+	if mirror {
+		memory = memory[:maxMirror]
+	}
 	for range 40 { // so that many pages stay blank
 		memory[r.IntN(len(memory))] = byte(r.Uint32())
 	}
@@ -37,7 +41,7 @@ func restoreIsExact(t *testing.T) {
 	}
 	defer s.free()
 	for round := range 400 {
-		size := uint64(5+r.IntN(3)) * pageSize
+		size := uint64(len(memory) + r.IntN(3)*pageSize)
 		if round%50 == 0 {
 			size = 60 * pageSize // so large that it is not searched
 		}
@@ -50,9 +54,15 @@ func restoreIsExact(t *testing.T) {
 				b[p] = 0xff
 			}
 		}
-		if round%3 == 0 {
+		if mirror { // a guest that knows which byte the host changes
+			b[r.IntN(len(memory)/osPage)*(osPage+64)] ^= 0xff
+		}
+		switch {
+		case mirror && s.mirror == nil && size == i.size:
+			err = s.addMirror()
+		case round%3 == 0:
 			err = s.drop()
-		} else {
+		default:
 			err = s.restore()
 		}
 		if err != nil {
@@ -62,6 +72,30 @@ func restoreIsExact(t *testing.T) {
 		if !bytes.Equal(all[:len(memory)], memory) || bytes.Count(all[len(memory):], []byte{0}) != len(all)-len(memory) {
 			t.Fatalf("round %d: %d bytes are not as in the image", round, size)
 		}
+	}
+}
+
+// A busy instance gets a mirror, which shows exactly the written pages.
+func TestBusySpaceGetsMirror(t *testing.T) {
+	i, err := newImage(make([]byte, 2*pageSize), 2*pageSize)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer i.free()
+	s, err := i.newSpace()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.free()
+	for runs := 0; s.mirror == nil; runs++ {
+		s.b[1] = 1
+		if err := s.restore(); err != nil || s.b[1] != 0 || runs > 1000*busyRuns {
+			t.Fatalf("after %d runs without a mirror: byte %d, %v", runs, s.b[1], err)
+		}
+	}
+	s.b[pageSize] = 1
+	if n := s.putBackByMirror(); n != 1 || s.b[pageSize] != 0 {
+		t.Errorf("%d pages put back for one that was written", n)
 	}
 }
 
