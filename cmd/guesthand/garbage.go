@@ -8,13 +8,14 @@ import (
 	"sync/atomic"
 )
 
-// heapFloor is the size in bytes that the heap reaches before garbage is collected. A busy host keeps a few
+// heapGrowth is how many bytes the heap grows by before garbage is collected. A busy host keeps a few
 // megabytes and allocates a hundred each second. With Go's default, which collects whenever the heap has
 // doubled, it spent a tenth of its time on collections.
-const heapFloor = 64 << 20
+const heapGrowth = 64 << 20
 
-// spareCollector lets the heap grow to heapFloor or by half of the live memory, whichever is more, until stop is
-// called. With a thousand instances the live memory is large, and grows slowly. It changes nothing if the operator set GOGC or GOMEMLIMIT in the environment.
+// spareCollector lets the heap grow by heapGrowth or by half of the live memory, whichever is more, until stop is
+// called. With a thousand instances the live memory is large, and grows slowly.
+// It changes nothing if the operator set GOGC or GOMEMLIMIT in the environment.
 func spareCollector() (stop func()) {
 	p := &pacer{percent: 100}
 	if os.Getenv("GOGC") == "" && os.Getenv("GOMEMLIMIT") == "" {
@@ -56,5 +57,5 @@ func (p *pacer) adjust() {
 
 // collectAt returns the growth of the heap, in percent of the live memory, at which the next collection is due.
 func collectAt(live uint64) int {
-	return max(50, int(heapFloor*100/max(live, 1<<20))-100)
+	return max(50, int(heapGrowth*100/max(live, 1<<20)))
 }

@@ -49,7 +49,7 @@ func TestCollectAt(t *testing.T) {
 		live uint64
 		want int
 	}{
-		{0, 6300}, {1 << 20, 6300}, {4 << 20, 1500}, {16 << 20, 300}, {31 << 20, 106}, {32 << 20, 100}, {1 << 30, 50},
+		{0, 6400}, {1 << 20, 6400}, {4 << 20, 1600}, {16 << 20, 400}, {64 << 20, 100}, {1 << 30, 50},
 	} {
 		if got := collectAt(tt.live); got != tt.want {
 			t.Errorf("collectAt(%d MiB) = %d, want %d", tt.live>>20, got, tt.want)
