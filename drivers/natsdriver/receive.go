@@ -212,7 +212,7 @@ func (q *queue) inspectAll(ctx context.Context, items []item, slow []int) {
 	defer cancel()
 	err := q.readOlder(half, items, slow)
 	if err == nil {
-		slow = slices.DeleteFunc(slow, func(i int) bool { return q.untallied(&items[i]) })
+		slow = slices.DeleteFunc(slow, func(i int) bool { return q.untallied(&items[i], &q.older) })
 		err = q.inspectEach(half, items, slow)
 	}
 	if streamGone(err) && q.o.Create {
@@ -226,9 +226,9 @@ func (q *queue) inspectAll(ctx context.Context, items []item, slow []int) {
 }
 
 // untallied reports whether the item is known to have no tally. Then it is ready.
-func (q *queue) untallied(it *item) bool {
+func (q *queue) untallied(it *item, o *older) bool {
 	q.inFlight.markLost(&it.t)
-	if !it.first() || !q.older.lacks(it.t.seq) || q.acked.has(it.t.seq) {
+	if !it.first() || !o.lacks(it.t.seq) || q.acked.has(it.t.seq) {
 		return false
 	}
 	if q.session != nil {
@@ -299,6 +299,9 @@ type older struct {
 // maxOlder is the most tallies that are read in advance. If there are more, each message's tally is read on its own.
 const maxOlder = 10_000
 
+// fewFirsts is from how many first deliveries it pays to list the tallies.
+const fewFirsts = 4
+
 func (o *older) lacks(seq uint64) bool { return o.seqs != nil && !o.seqs[seq] }
 
 // readOlder reads which messages below the birth mark have a tally, once for each mark. A new host may find a long
@@ -311,7 +314,7 @@ func (q *queue) readOlder(ctx context.Context, items []item, slow []int) error {
 		}
 	}
 	inc := q.inc.Load()
-	if firsts < 4 || q.older.inc == inc {
+	if firsts < fewFirsts || q.older.inc == inc {
 		return nil
 	}
 	seqs, err := q.tally.sequences(ctx, maxOlder)

@@ -197,9 +197,14 @@ func (s *subqueues) deliverCopies(ctx context.Context, batch []arrival) (ds []*d
 			return nil, err
 		}
 		q.asSent(&items[i].d)
-		q.inFlight.markLost(&items[i].t)
 		all[i] = i
 	}
+	// Hardly any have one, and a request for each would delay those for other customers.
+	var tallies older
+	if len(batch) >= fewFirsts {
+		tallies.seqs, _ = q.tally.sequences(ctx, 8*uint64(len(batch))) // after an error, each is read on its own
+	}
+	all = slices.DeleteFunc(all, func(i int) bool { return q.untallied(&items[i], &tallies) })
 	err = q.inspectEach(ctx, items, all)
 	for i := range items {
 		if items[i].state == ready {

@@ -55,6 +55,33 @@ func TestSubqueueOutlivesConsumer(t *testing.T) {
 	}
 }
 
+// In a batch from a new consumer, the one message that has a tally keeps it.
+func TestSubqueueBatchKeepsTally(t *testing.T) {
+	t.Parallel()
+	s := natstest.Start(t)
+	q := opened(t, s, natsdriver.Options{}, drivers.QueueOptions{Fair: true})
+	_, js := client(t, s)
+	const n = 10
+	for i := range n {
+		send(t, q, drivers.Message{ID: fmt.Sprint(i), Job: "job", Subqueue: "x"})
+	}
+	settle(t, q, requeue(fromSubqueue(t, q), drivers.Tally{Failures: 1}))
+	if err := js.DeleteConsumer(t.Context(), "guesthand-fair_q", "sub-x"); err != nil {
+		t.Fatal(err)
+	}
+	var ds []*drivers.Delivery
+	eventually(t, "all messages", func() bool {
+		got, err := q.(drivers.Subqueues).ReceiveFrom(t.Context(), map[string]int{"x": n})
+		ds = append(ds, got["x"]...)
+		return err == nil && len(ds) >= n
+	})
+	for _, d := range ds {
+		if (d.Carry.Failures == 1) != (d.ID == "0") {
+			t.Errorf("message %s has the tally %+v", d.ID, d.Carry.Tally)
+		}
+	}
+}
+
 // On a cluster, a subqueue goes on when the leader of its consumer is killed.
 func TestSubqueueOnCluster(t *testing.T) {
 	t.Parallel()
