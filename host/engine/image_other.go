@@ -31,3 +31,5 @@ type imageSpace struct{ heapSpace }
 func (*imageSpace) restore() error { return errors.ErrUnsupported }
 
 func (*imageSpace) written() uint64 { return 0 }
+
+func (*imageSpace) mirrored() uint64 { return 0 }

@@ -26,7 +26,7 @@ type linearMemory struct {
 	reserved uint64
 	starved  bool
 	shared   uint64 // the size of the image that the memory is mapped from
-	copied   uint64 // how much of that the last run changed, in steps of copiedStep
+	copied   uint64 // how much of that the last run changed, in steps of copiedStep, plus the mirror
 	// fixed, if not 0, is the size that the next Reallocate returns, whatever it is asked for.
 	fixed uint64
 	space space // made by Allocate, unless it is already set

@@ -1,9 +1,7 @@
 package engine
 
 import (
-	"cmp"
 	"errors"
-	"io"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -15,7 +13,7 @@ import (
 // Every other page is restored.
 
 const (
-	// maxMirror is the size of the largest mirror. ownCost covers it.
+	// maxMirror is the size of the largest mirror.
 	maxMirror = 256 << 10
 	// An instance is busy if it has busyRuns within busyTime.
 	busyRuns = 100
@@ -41,15 +39,23 @@ func (s *imageSpace) addMirror() (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, unix.Close(fd)) }()
-	if n, err := unix.Pwrite(fd, s.image.view, 0); n != len(s.image.view) {
-		return cmp.Or(err, io.ErrShortWrite)
+	if err := unix.Fallocate(fd, 0, 0, int64(s.image.size)); err != nil {
+		return err
 	}
 	s.mirror, err = unix.Mmap(fd, 0, len(s.image.view), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
 	if err != nil {
 		return err
 	}
+	for p, blank := range s.image.blank {
+		if !blank {
+			copy(s.mirror[p*osPage:][:osPage], s.image.view[p*osPage:])
+		}
+	}
 	return s.mapFile(fd)
 }
+
+// mirrored returns the size of the mirror in bytes, or 0.
+func (s *imageSpace) mirrored() uint64 { return uint64(len(s.mirror)) }
 
 // putBackByMirror restores every page of the image that was written since it was mapped, and returns their number.
 func (s *imageSpace) putBackByMirror() (written int) {

@@ -159,7 +159,7 @@ func (i *instance) restore() bool {
 	if i.altered() || !i.resizeTo(i.snapshot.image.size) || i.over.restore() != nil {
 		return false
 	}
-	i.memory.copied = i.over.written() / copiedStep * copiedStep
+	i.memory.copied = i.over.written()/copiedStep*copiedStep + i.over.mirrored()
 	i.setGlobals()
 	i.lastRequest = 0
 	if i.kernel != nil {
