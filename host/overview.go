@@ -296,12 +296,7 @@ func grants(c config.Handler) []string {
 func (h *Host) GroupsBy(queue, job, header string) bool {
 	c := h.Config()
 	q := c.Queues[queue]
-	job = q.Route(job)
-	limits := c.Handlers[job].Limits
-	if p, _ := h.plugins.Acquire(job); p != nil { // it may have settings beside its module
-		limits = p.Handler().Limits
-		p.Release()
-	}
+	limits := c.Handlers[q.Route(job)].Limits // not a sidecar's: it could name a header with a proxy's secret
 	return c.Customer.IsHeader(header) || q.Fair.IsHeader(header) ||
 		slices.ContainsFunc(limits, func(l limit.Limit) bool { return l.Key.IsHeader(header) })
 }

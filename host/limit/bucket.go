@@ -26,6 +26,8 @@ const (
 	loanTime = time.Second
 	// burstTime is how early a start may come. Without it, each delay on the way to the broker would lower a high rate.
 	burstTime = 100 * time.Millisecond
+	// rememberFull is how long the host remembers that it took the last start of a group, if no message asks.
+	rememberFull = 3 * time.Second
 	// maxTries is how often a change of an entry is repeated if other hosts change it too.
 	maxTries = 50
 )
@@ -226,6 +228,7 @@ func (l *Limiter) takeStarts(ctx context.Context, g *group, limit Limit, want in
 			return a, nil
 		}
 		due = due.Add(time.Duration(a.start) * every)
+		a.retry = now.Add(min(due.Sub(now)+every-advance, rememberFull))
 		next := strconv.AppendInt(nil, due.UnixNano(), 10)
 		done, err := l.change(ctx, g.name, text, next, due.Sub(now)+time.Second)
 		if done || err != nil {

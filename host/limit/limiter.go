@@ -108,6 +108,11 @@ func (c *Claim) Enter(ctx context.Context) (full int, ok bool) {
 	l := c.l
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	for i, p := range c.places { // a customer over its own rate must not stand in the line of the whole job
+		if p.limit.Running == 0 && p.limit.Key != "" && l.knownFull(l.group(p), c) {
+			return i, false
+		}
+	}
 	for i, p := range c.places {
 		if !l.take(ctx, l.group(p), c) {
 			c.giveBack(i, false)
@@ -268,6 +273,12 @@ func (l *Limiter) room(g *group, now time.Time) int {
 		return 0
 	}
 	return min(g.slots-g.giving, g.limit.Running) - len(g.runs)
+}
+
+// knownFull reports whether take would refuse a claim without asking the bucket.
+func (l *Limiter) knownFull(g *group, c *Claim) bool {
+	now, ahead := time.Now(), g.ahead(c)
+	return l.room(g, now) <= ahead && (ahead > 0 || now.Before(g.retry))
 }
 
 // take gives a claim its place in a group if there is room. The caller holds the lock, which is released while the

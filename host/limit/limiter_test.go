@@ -399,3 +399,17 @@ func TestRateBehindFullSlots(t *testing.T) {
 		}
 	})
 }
+
+// A customer that has used up its own rate waits for that, and not in the line of the whole job.
+func TestOwnRateIsBlamed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newFleet(t).host("a")
+		h.start()
+		limits := []limit.Limit{{Starts: 10, Per: time.Minute, Key: byTenant}, {Starts: 1, Per: time.Second}}
+		h.run(limits, "x", time.Millisecond)
+		c := h.Claim("job", limits, message("x"), func() {})
+		if full, ok := c.Enter(t.Context()); ok || c.Group(full).Limit != limits[0] {
+			t.Errorf("entered: %v, waits for %+v", ok, c.Group(full))
+		}
+	})
+}
