@@ -10,7 +10,7 @@ import (
 // The ratio is the median of the ratios of each round, not the ratio of the medians.
 func TestRatio(t *testing.T) {
 	g := newGroup()
-	for name, vs := range map[string][]float64{"a": {10, 40, 30}, "b": {20, 10, 30}} {
+	for name, vs := range map[string][]float64{"a": {10, 40, 30, 10, 40}, "b": {20, 10, 30, 20, 10}} {
 		i := 0
 		g.add(name, func() float64 { i++; return vs[i-1] })
 	}

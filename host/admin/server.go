@@ -304,7 +304,7 @@ func limitOf(q url.Values) (int, error) {
 }
 
 // enqueue sends the body as the payload of a message, whatever its content type is, so that curl works. The
-// message gets the headers Guesthand-*, ce-*, x-*, traceparent, tracestate and Content-Type, and those that name its
+// message gets the headers Guesthand-*, ce-*, x-*, traceparent, tracestate and Content-Type, and any that names its
 // customer.
 func (s *Server) enqueue(w http.ResponseWriter, r *http.Request) {
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxBody))

@@ -86,7 +86,7 @@ func (q *queue) config() *config.Queue {
 	return &s.queue
 }
 
-// settings saves each message several lookups and copies. Nobody changes it.
+// settings saves each message several lookups and copies. It is read-only.
 type settings struct {
 	from  *config.Config
 	queue config.Queue
