@@ -21,6 +21,22 @@ func TestRestoreIsExact(t *testing.T) {
 	t.Run("mirror", func(t *testing.T) { restoreIsExact(t, true) })
 }
 
+// spaceOf returns a space with an image of memory, which may grow to most bytes.
+func spaceOf(t *testing.T, memory []byte, most uint64) *imageSpace {
+	t.Helper()
+	i, err := newImage(memory, most)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(i.free)
+	s, err := i.newSpace()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(s.free)
+	return s
+}
+
 func restoreIsExact(t *testing.T, mirror bool) {
 	r := rand.New(rand.NewPCG(1, 2))
 	memory := make([]byte, maxMirror+pageSize)
@@ -30,16 +46,7 @@ func restoreIsExact(t *testing.T, mirror bool) {
 	for range 40 { // so that many pages stay blank
 		memory[r.IntN(len(memory))] = byte(r.Uint32())
 	}
-	i, err := newImage(memory, 100*pageSize)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer i.free()
-	s, err := i.newSpace()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer s.free()
+	s := spaceOf(t, memory, 100*pageSize)
 	for round := range 400 {
 		size := uint64(len(memory) + r.IntN(3)*pageSize)
 		if round%50 == 0 {
@@ -57,8 +64,9 @@ func restoreIsExact(t *testing.T, mirror bool) {
 		if mirror { // a guest that knows which byte the host changes
 			b[r.IntN(len(memory)/osPage)*(osPage+64)] ^= 0xff
 		}
+		var err error
 		switch {
-		case mirror && s.mirror == nil && size == i.size:
+		case mirror && s.mirror == nil && size == s.image.size:
 			err = s.addMirror()
 		case round%3 == 0:
 			err = s.drop()
@@ -77,16 +85,7 @@ func restoreIsExact(t *testing.T, mirror bool) {
 
 // A busy instance gets a mirror, which shows exactly the written pages.
 func TestBusySpaceGetsMirror(t *testing.T) {
-	i, err := newImage(make([]byte, 2*pageSize), 2*pageSize)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer i.free()
-	s, err := i.newSpace()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer s.free()
+	s := spaceOf(t, make([]byte, 2*pageSize), 2*pageSize)
 	for runs := 0; s.mirror == nil; runs++ {
 		s.b[1] = 1
 		if err := s.restore(); err != nil || s.b[1] != 0 || runs > 1000*busyRuns {
@@ -102,16 +101,7 @@ func TestBusySpaceGetsMirror(t *testing.T) {
 // Restoring copies the pages that the last message wrote, not all that any message ever wrote.
 func TestRestoreForgets(t *testing.T) {
 	memory := make([]byte, 64*pageSize)
-	i, err := newImage(memory, uint64(len(memory)))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer i.free()
-	s, err := i.newSpace()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer s.free()
+	s := spaceOf(t, memory, uint64(len(memory)))
 	b := s.resize(uint64(len(memory)))
 	for p := 0; p < len(b); p += osPage {
 		b[p] = 1

@@ -588,7 +588,7 @@ func text(name string) string {
 	return asString(b)
 }
 
-// asString makes a string of bytes that nobody changes any more. Each allocation costs a page that the host must restore.
+// asString makes a string without a copy, so the host has less memory to restore. The caller must not change b afterwards.
 func asString(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
 
 func number(name string) int64 {

@@ -29,7 +29,7 @@ func FreeAddress(t testing.TB) string {
 func loopback(port int) string { return fmt.Sprint("127.0.0.1:", port) }
 
 // FreePorts reserves n TCP ports until release is called. They stay free while a server starts or is down: no other
-// test on this machine gets them, and they are below those that systems give to outgoing connections.
+// test on this machine gets them, and outgoing connections use higher ports.
 func FreePorts(n int) (ports []int, release func(), err error) {
 	const first, last = 20000, 32000
 	var locks []io.Closer
