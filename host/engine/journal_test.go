@@ -155,3 +155,19 @@ func TestResumeWithFewerWaits(t *testing.T) {
 		t.Errorf("%+v", r.End)
 	}
 }
+
+// The waits that a new version leaves out must not make it skip a sleep that is still to come.
+func TestSleepAfterFewerWaits(t *testing.T) {
+	s := newMeeting(t, 1)
+	m := started(t, newEngine(t, engine.Options{}), goGuest(t, "fetches"),
+		engine.Config{Timeout: time.Minute, HTTP: s.client, Origin: engine.NewOrigin()})
+	j := new(memoryJournal).next(t, 10)
+	in := engine.Input{Payload: []byte("sleep " + s.URL), Journal: j}
+	m.Run(&engine.Call{Input: in})
+	answer := slices.IndexFunc(j.steps, func(s engine.Step) bool { return s.Answer != nil })
+	j.steps = slices.Insert(j.steps, answer, engine.Step{Wait: &engine.Wait{Ready: []uint32{3}}})
+	in.Journal = j.next(t, 10)
+	if r := m.Run(&engine.Call{Input: in}); r.End.Outcome.Delay.Round(time.Hour) != 2*time.Hour {
+		t.Errorf("%+v, want the second sleep", r.End)
+	}
+}

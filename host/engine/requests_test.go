@@ -95,9 +95,31 @@ func TestGoFetchesTogether(t *testing.T) {
 func TestGoFetchStopsNoTimer(t *testing.T) {
 	s := newMeeting(t, 2)
 	m := started(t, newEngine(t, engine.Options{}), goGuest(t, "fetches"), engine.Config{Timeout: time.Minute, HTTP: s.client})
-	payload, want := s.asking("tick", 2)
-	if r := run(m, payload); r.End.Word() != "success" || string(r.Output) != want {
-		t.Errorf("%+v, %.200q", r.End, r.Output)
+	for _, how := range []string{"tick", "timer"} {
+		payload, want := s.asking(how, 2)
+		if r := run(m, payload); r.End.Word() != "success" || string(r.Output) != want {
+			t.Errorf("%s: %+v, %.200q", how, r.End, r.Output)
+		}
+	}
+	if r := run(m, "timeout "+s.URL+"/never"); !bytes.HasSuffix(r.Output, []byte("context deadline exceeded")) {
+		t.Errorf("timeout: %+v, %.200q", r.End, r.Output)
+	}
+}
+
+// A handler without other goroutines or timers does not poll. If this fails with a new version of Go, check
+// findTimers in the SDK against that version.
+func TestGoFetchesAlone(t *testing.T) {
+	s := newMeeting(t, 1)
+	m := started(t, newEngine(t, engine.Options{}), goGuest(t, "fetches"),
+		engine.Config{Timeout: time.Minute, HTTP: s.client, Origin: engine.NewOrigin()})
+	for how, polls := range map[string]bool{"alone": false, "fetch": true} {
+		payload, want := s.asking(how, 2)
+		j := new(memoryJournal).next(t, 10)
+		r := m.Run(&engine.Call{Input: engine.Input{Payload: []byte(payload), Journal: j}})
+		polled := slices.ContainsFunc(j.steps, func(s engine.Step) bool { return s.Wait != nil })
+		if string(r.Output) != want || polled != polls {
+			t.Errorf("%s: polled is %t; %+v, %.200q", how, polled, r.End, r.Output)
+		}
 	}
 }
 

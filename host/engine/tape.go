@@ -334,6 +334,9 @@ func (t *tape) answered(c *Call, x *exchange) {
 	if x.unanswered {
 		c.abort(abi.Timeout, c.timeoutText())
 	}
+	if t.repeating() && len(c.run.open) == 0 { // the guest has nothing to wait for before its next call
+		t.skipWaits(c, t.calls)
+	}
 	a := Answer{At: x.at}
 	a.Error, a.Kind = describeError(x.err)
 	if x.err == nil {

@@ -85,6 +85,16 @@ var open = make(chan struct{}, 16)
 
 // exchange sends a request and waits for the response. Other goroutines continue meanwhile.
 func exchange(ctx context.Context, what, head string, body []byte) (*Response, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	if alone() { // the way through Go's scheduler costs more than the rest of a small handler
+		id := httpStart(head, addr(body), uint32(len(body)))
+		if id < 0 {
+			return nil, HostError(id)
+		}
+		return response(id)
+	}
 	if err := enter(ctx); err != nil {
 		return nil, err
 	}
@@ -115,9 +125,6 @@ func exchange(ctx context.Context, what, head string, body []byte) (*Response, e
 
 // enter waits for room in open. Usually there is some, and a select with one case costs much less than one with two.
 func enter(ctx context.Context) error {
-	if err := ctx.Err(); err != nil {
-		return err
-	}
 	select {
 	case open <- struct{}{}:
 		return nil

@@ -27,6 +27,7 @@ func init() {
 	}
 	firstHeaders = map[string][]string{"": nil} // a map gets its memory with its first key
 	clear(firstHeaders)
+	timers = findTimers()
 	time.Sleep(1) // lets the runtime's goroutines run until they wait
 	// The allocator needs a span for each size of object, with and without pointers.
 	for size := 8; size <= 2<<10; size += max(8, size/16) {

@@ -33,6 +33,27 @@ func handle(m *guesthand.Message) error {
 		wg.Go(func() { answers[0] = fetch(urls[0]) })
 		time.Sleep(5 * time.Millisecond)
 		answers[1] = fetch(urls[1])
+	case "timer": // the same without a goroutine until the timer fires
+		wg.Add(1)
+		time.AfterFunc(20*time.Millisecond, func() {
+			defer wg.Done()
+			answers[1] = fetch(urls[1])
+		})
+		answers[0] = fetch(urls[0])
+	case "timeout":
+		ctx, cancel := context.WithTimeout(context.Background(), 20*time.Millisecond)
+		defer cancel()
+		_, err := guesthand.FetchContext(ctx, guesthand.Request{URL: urls[0]})
+		answers[0] = err.Error()
+	case "alone":
+		time.AfterFunc(time.Hour, func() {}).Stop()
+		for i, url := range urls {
+			answers[i] = fetch(url)
+		}
+	case "sleep":
+		answers[0] = fetch(urls[0])
+		time.Sleep(time.Hour)
+		time.Sleep(2 * time.Hour)
 	case "cancel": // when the second response is there, which the first request never gets
 		ctx, cancel := context.WithCancel(context.Background())
 		wg.Go(func() {
