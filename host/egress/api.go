@@ -41,6 +41,9 @@ type Request struct {
 	// Body belongs to the caller again when Do calls Copied or returns.
 	Body   []byte
 	Copied func() // may be nil
+	// Reserve is asked before Do takes that many more bytes for a large body. If it returns false, the request fails
+	// with ErrUnavailable. It may be nil.
+	Reserve func(size int) bool
 }
 
 // Response is a server's complete response.

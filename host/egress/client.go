@@ -24,6 +24,7 @@ const (
 	maxHeaders        = 100       // lines of a request
 	maxHeaderBytes    = 64 << 10  // in bytes, of a request
 	maxResponseHeader = 128 << 10 // in bytes, of each response, including redirects and 1xx
+	smallBody         = 64 << 10  // in bytes; larger bodies need Request.Reserve
 	connectTimeout    = 10 * time.Second
 	idleTimeout       = 60 * time.Second
 	pingAfter         = 30 * time.Second // silence on an HTTP/2 connection before a ping
@@ -108,7 +109,7 @@ func (c *Client) do(ctx context.Context, r Request) (*Response, error) {
 	if res.StatusCode < http.StatusOK { // a protocol switch, or nonsense below 100
 		return nil, fmt.Errorf("%w: %s answered with status %d", ErrUnavailable, res.Request.URL.Host, res.StatusCode)
 	}
-	body, err := c.read(res)
+	body, err := c.read(res, r)
 	if err != nil {
 		return nil, c.failure(err)
 	}
@@ -116,23 +117,38 @@ func (c *Client) do(ctx context.Context, r Request) (*Response, error) {
 }
 
 // read reads the body. A compressed body can be larger than its stated length.
-func (c *Client) read(res *http.Response) ([]byte, error) {
+func (c *Client) read(res *http.Response, r Request) ([]byte, error) {
 	if res.ContentLength > int64(c.o.MaxResponse) && res.Request.Method != http.MethodHead {
 		return nil, c.tooLarge(res)
 	}
 	if res.Body == http.NoBody {
 		return []byte{}, nil
 	}
-	var body bytes.Buffer
-	body.Grow(int(min(max(res.ContentLength, 0), 64<<10)) + bytes.MinRead)
-	if _, err := body.ReadFrom(io.LimitReader(res.Body, int64(c.o.MaxResponse)+1)); err != nil {
-		return nil, err
+	body := make([]byte, 0, min(max(res.ContentLength, 0), smallBody)+bytes.MinRead)
+	for {
+		n, err := res.Body.Read(body[len(body):cap(body)])
+		body = body[:len(body)+n]
+		switch {
+		case len(body) > c.o.MaxResponse:
+			return nil, c.tooLarge(res)
+		case err == io.EOF: //nolint:errorlint // a reader does not wrap its end
+			return body, nil
+		case err != nil:
+			return nil, err
+		case len(body) < cap(body):
+			continue
+		}
+		size := min(max(2*len(body), int(res.ContentLength)), c.o.MaxResponse) + 1 // one more, to find the end
+		if size > smallBody && !r.reserve(size-len(body)) {
+			return nil, errNoMemory
+		}
+		body = append(make([]byte, 0, size), body...)
 	}
-	if body.Len() > c.o.MaxResponse {
-		return nil, c.tooLarge(res)
-	}
-	return body.Bytes(), nil
 }
+
+var errNoMemory = fmt.Errorf("%w: the host has no memory for the body", ErrUnavailable)
+
+func (r *Request) reserve(size int) bool { return r.Reserve == nil || r.Reserve(size) }
 
 func (c *Client) tooLarge(res *http.Response) error {
 	return fmt.Errorf("%w: the response of %s is over %d bytes (http.response)", ErrTooLarge, res.Request.URL.Host, c.o.MaxResponse)
@@ -154,6 +170,9 @@ func (c *Client) request(ctx context.Context, r Request) (*http.Request, error) 
 	header, err := requestHeader(r.Header)
 	if err != nil {
 		return nil, err
+	}
+	if len(r.Body) > smallBody && !r.reserve(len(r.Body)) {
+		return nil, errNoMemory
 	}
 	var body io.Reader
 	if len(r.Body) > 0 { // the transport may still read the body after the request was given up

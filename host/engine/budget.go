@@ -1,11 +1,15 @@
 package engine
 
 import (
+	"cmp"
 	"log/slog"
 	"math"
+	"runtime/debug"
 	"runtime/metrics"
 	"sync"
 	"time"
+
+	"github.com/guesthand/guesthand/abi"
 )
 
 const (
@@ -15,37 +19,42 @@ const (
 	// copiedStep is the accuracy, in bytes, with which more changed pages are counted. So not every run changes the
 	// budget.
 	copiedStep = 1 << 20
-	// measureEvery is how long a measurement of the Go runtime's memory is valid, and how often a waiting run tries
+	// measureEvery is how long a measurement of the process's memory is valid, and how often a waiting run tries
 	// again.
 	measureEvery = 20 * time.Millisecond
 	// giveWay is how long a new run lets those go first that already wait for memory.
 	giveWay = time.Millisecond
+	// collectEvery is how often a shortage may force a garbage collection.
+	collectEvery = time.Second
 )
 
 // budget keeps the process below its memory limit. It adds up the memory that is reserved for instances and the
-// memory of the Go runtime. Measuring alone would notice a shortage too late, because a guest uses its memory
+// rest of the process. Measuring alone would notice a shortage too late, because a guest uses its memory
 // only when it writes to it.
 type budget struct {
 	limit  uint64
+	most   uint64 // for one run, which may exceed the limit if it is the only one
 	logger *slog.Logger
 
 	mu        sync.Mutex
 	instances uint64    // reserved for instances
-	rest      uint64    // used by the Go runtime at the last measurement
+	rest      uint64    // used but not reserved at the last measurement
+	resident  uint64    // really used at that time; 0 if the system does not say
 	measured  time.Time // the zero time: never
 	warned    time.Time
+
+	collecting sync.Mutex // guards collected
+	collected  time.Time
 }
 
 // newBudget makes a budget with the given limit. If that is 0, the limit is the memory that the process has
 // now, plus three quarters of the free memory.
 func newBudget(limit uint64, logger *slog.Logger) *budget {
-	if limit == 0 {
-		limit = math.MaxUint64
-		if free := freeMemory(); free < math.MaxUint64 {
-			limit = runtimeMemory() + free/4*3
-		}
+	safe := uint64(math.MaxUint64)
+	if free := freeMemory(); free < math.MaxUint64 {
+		safe = runtimeMemory() + free/4*3
 	}
-	return &budget{limit: limit, logger: logger}
+	return &budget{limit: cmp.Or(limit, safe), most: max(limit, safe), logger: logger}
 }
 
 // take reserves size bytes for an instance that already holds some. It reports whether they fit below the limit. If no
@@ -53,14 +62,43 @@ func newBudget(limit uint64, logger *slog.Logger) *budget {
 func (b *budget) take(size, holds uint64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if now := time.Now(); now.Sub(b.measured) > measureEvery {
-		b.rest, b.measured = runtimeMemory(), now
-	}
+	b.measure(time.Now())
 	if b.instances > holds && b.rest+b.instances+size > b.limit {
 		return false
 	}
 	b.instances += size
 	return true
+}
+
+// measure repeats a measurement that is no longer valid. The caller holds mu.
+func (b *budget) measure(now time.Time) {
+	if now.Sub(b.measured) > measureEvery {
+		b.measured = now
+		b.resident = residentMemory()
+		b.rest = max(runtimeMemory(), b.resident-min(b.resident, b.instances))
+	}
+}
+
+// exceeded reports whether the process really uses more than the limit.
+func (b *budget) exceeded(now time.Time) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.measure(now)
+	return b.resident > b.limit
+}
+
+// collect gives garbage back to the system, unless it did so a moment ago.
+func (b *budget) collect() {
+	b.collecting.Lock()
+	defer b.collecting.Unlock()
+	if time.Since(b.collected) < collectEvery {
+		return
+	}
+	debug.FreeOSMemory()
+	b.collected = time.Now()
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.measured = time.Time{}
 }
 
 func (b *budget) giveBack(size uint64) {
@@ -108,40 +146,82 @@ func (m *Module) learn(cost uint64) {
 	}
 }
 
+// topUp reserves for an instance that was idle what runs of m have needed lately. Otherwise its run would find out
+// only halfway that there is not enough. It returns the instance, or closes it and returns nil. inst may be nil.
+func (m *Module) topUp(inst *instance) *instance {
+	need := m.need.Load()
+	if inst == nil || need < inst.memory.reserved+copiedStep {
+		return inst
+	}
+	if !m.engine.grow(need-inst.memory.reserved, inst.memory.reserved) {
+		inst.close()
+		return nil
+	}
+	inst.memory.reserved = need
+	return inst
+}
+
 // room reserves memory for a new instance of m. If there is not enough, it waits until other runs have ended.
-// If an instance of m becomes idle in the meantime, room returns that one. If the run is stopped, it returns neither.
+// If an instance of m becomes idle in the meantime, room returns that one. If the run or the host is stopped, it
+// returns neither.
 func (m *Module) room(c *Call) (reserved uint64, idle *instance) {
 	need := max(ownCost, m.need.Load())
 	e := m.engine
 	if e.waiting.Load() == 0 && e.budget.take(need, 0) {
 		return need, nil
 	}
-	pause := time.Duration(0)
 	if e.waiting.Add(1) > 1 {
-		pause = giveWay
+		time.Sleep(giveWay)
 	}
 	defer e.waiting.Add(-1)
-	for {
-		again := time.NewTimer(pause)
-		select {
-		case <-again.C:
-		case <-e.freed:
-		case <-c.Done():
-		}
-		again.Stop()
-		if c.stopCause() != "" {
-			return 0, nil
-		}
-		if inst := m.idleInstance(); inst != nil {
+	select {
+	case m.firstInLine <- struct{}{}:
+		defer func() { <-m.firstInLine }()
+	case <-c.Done():
+	}
+	for c.stopCause() == "" && c.drainEnd.Load() == nil {
+		if inst := m.topUp(m.idleInstance()); inst != nil {
 			return 0, inst
 		}
-		e.closeIdle()
-		if e.budget.take(need, 0) {
+		need = max(ownCost, m.need.Load())
+		if e.grow(need, 0) {
 			return need, nil
 		}
 		e.budget.warn()
-		pause = measureEvery
+		select {
+		case <-time.After(measureEvery):
+		case <-e.freed:
+		case <-c.Done():
+		}
 	}
+	c.Stop(abi.Interrupted) // an earlier cause stands
+	return 0, nil
+}
+
+// checkMemory ends a run that took more than was reserved for it, if the process is over its limit. A guest need not
+// ask before it writes to the pages of its image, or before its stack grows.
+func (c *Call) checkMemory(now time.Time) {
+	inst := c.run.instance
+	if inst == nil || now.Sub(c.run.memoryChecked) < turn {
+		return
+	}
+	c.run.memoryChecked = now
+	if c.run.m.engine.budget.exceeded(now) && !inst.memory.found(inst.unasked()) {
+		c.abort(abi.Interrupted, c.run.m.engine.budget.text())
+	}
+}
+
+// unasked measures the memory that the instance took without asking, in steps of copiedStep.
+func (i *instance) unasked() uint64 {
+	size := uint64(stackSize(i.entry))
+	if i.over != nil {
+		size += i.over.measure()
+	}
+	return size / copiedStep * copiedStep
+}
+
+func (b *budget) text() string {
+	return "the host has reached its memory limit of " + sizeText(b.limit)
 }
 
 // passOn lets the run that has waited longest for memory try again, after another one has ended.
@@ -160,6 +240,10 @@ func (e *Engine) grow(size, holds uint64) bool {
 		return true
 	}
 	e.closeIdle()
+	if e.budget.take(size, holds) {
+		return true
+	}
+	e.budget.collect()
 	return e.budget.take(size, holds)
 }
 

@@ -3,15 +3,22 @@ package engine_test
 import (
 	"fmt"
 	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"net/netip"
 	"os"
 	"runtime"
+	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/host/egress"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/engine/extismtest"
 )
 
 // If many messages need much memory, only a few run at a time. A message for which there was not enough is
@@ -105,6 +112,95 @@ func TestMemoryAfterPanic(t *testing.T) {
 	})
 	if reserved != 0 {
 		t.Errorf("%d bytes stay reserved", reserved)
+	}
+}
+
+// After small messages, many large ones write to memory that they need not ask for.
+func TestSuddenWritesToTheImage(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("only Linux has images")
+	}
+	e := newEngine(t, engine.Options{Memory: engine.Used() + 128<<20})
+	m := started(t, e, wat(t, "crowd_sudden"), engine.Config{Timeout: 30 * time.Second})
+	for range 100 {
+		run(m, "")
+	}
+	calls := make([]engine.Call, 48)
+	ended := make(chan engine.Result, len(calls))
+	var wg sync.WaitGroup
+	for i := range calls {
+		calls[i].Payload = []byte("x")
+		wg.Go(func() { ended <- m.Run(&calls[i]) })
+	}
+	if r := <-ended; !r.Starved {
+		t.Errorf("%+v, want an interruption for lack of memory", r.End)
+	}
+	for i := range calls {
+		calls[i].Stop(abi.Cancelled)
+	}
+	wg.Wait()
+}
+
+// The next run reserves what the last one took, whichever way it took it and however it ended.
+func TestMemoryIsLearned(t *testing.T) {
+	e := newEngine(t, engine.Options{})
+	blocks := string(extismtest.Script{}.Set(1, 16<<20).Op('a', 0, 1))
+	for payload, wasm := range map[string][]byte{"xx": wat(t, "crowd_sudden"), blocks: extismtest.Interpreter} {
+		m := started(t, e, wasm, engine.Config{})
+		for range 100 {
+			run(m, "")
+		}
+		if r := run(m, payload); engine.Need(m) < 16<<20 {
+			t.Errorf("after %+v, a run reserves %d bytes", r.End, engine.Need(m))
+		}
+	}
+}
+
+// A response for which the host has no memory interrupts the run. The next run waits before it makes the request
+// again, until the host stops.
+func TestResponseNeedsMemory(t *testing.T) {
+	const huge = 1 << 30
+	var requests atomic.Int32
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/huge" {
+			requests.Add(1)
+			w.Header().Set("Content-Length", strconv.Itoa(huge))
+		}
+		fmt.Fprint(w, strings.Repeat("x", 1<<20))
+	}))
+	defer s.Close()
+	client := egress.New(egress.Options{Allow: allow(t, s.URL), MaxResponse: huge,
+		Private: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}})
+	defer client.Close()
+	e := newEngine(t, engine.Options{Memory: engine.Used() + huge/2})
+	m := started(t, e, wat(t, "download"), engine.Config{HTTP: client})
+	engine.Occupy(e, 1)
+	if r := run(m, "GET "+s.URL); r.End.Word() != "success" || engine.Need(m) > 4<<20 {
+		t.Errorf("one response after the other: %+v, %d bytes", r.End, engine.Need(m))
+	}
+	in := engine.Input{Payload: []byte("GET " + s.URL + "/huge")}
+	if r := m.Run(&engine.Call{Input: in}); !r.Starved {
+		t.Fatalf("%+v", r.End)
+	}
+	next := engine.Call{Input: in}
+	ended := make(chan engine.Result, 1)
+	go func() { ended <- m.Run(&next) }()
+	for engine.Waiting(e) == 0 && len(ended) == 0 {
+		runtime.Gosched()
+	}
+	next.SetDrainEnd(time.Now().Add(time.Hour))
+	if r := <-ended; r.End.Text != "interrupted: the host is stopping" || requests.Load() != 1 {
+		t.Errorf("%+v after %d requests", r.End, requests.Load())
+	}
+}
+
+// Even the only run cannot take more than the machine has.
+func TestMemoryOfTheMachine(t *testing.T) {
+	e := newEngine(t, engine.Options{})
+	engine.SetFree(e, 8<<20)
+	r := run(started(t, e, wat(t, "crowd"), engine.Config{}), "")
+	if r.End.Cause != abi.Memory || !strings.Contains(r.End.Text, "8 MiB") {
+		t.Errorf("%+v", r.End)
 	}
 }
 

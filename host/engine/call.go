@@ -45,8 +45,10 @@ type Call struct {
 
 // run is the state of a run in progress. Only the goroutine that runs it uses it.
 type run struct {
-	m        *Module
-	deadline time.Time
+	m             *Module
+	instance      *instance // nil until it has started
+	deadline      time.Time
+	memoryChecked time.Time
 	// slice is when the guest last let other goroutines use its processor.
 	slice time.Time
 	// starting is true until the instance has started. Until then most host functions answer that they are not
@@ -85,6 +87,7 @@ type run struct {
 	httpCalls  int
 	httpWarned bool
 	response   *egress.Response // the latest one
+	held       uint64           // reserved for the bodies of the latest exchange
 	// open are the requests that http_start began. Each is sent to answered when it is over.
 	open        []*openRequest
 	answered    chan *openRequest
@@ -174,6 +177,7 @@ func (c *Call) prepare(m *Module) {
 func (c *Call) begin(now time.Time, d time.Duration) {
 	c.run.deadline = now.Add(d)
 	c.run.slice = now
+	c.run.memoryChecked = now
 	if c.waited.Load() {
 		c.waiting.Lock()
 		c.stopWaiting()
@@ -227,9 +231,11 @@ func (c *Call) check() {
 	if cause := c.stopCause(); cause != "" {
 		c.abort(cause, stopText(cause))
 	}
-	if time.Until(c.run.deadline) <= 0 {
+	left := time.Until(c.run.deadline)
+	if left <= 0 {
 		c.abort(abi.Timeout, c.timeoutText())
 	}
+	c.checkMemory(c.run.deadline.Add(-left))
 }
 
 // turn is how long a guest computes before it lets other goroutines use its processor. Without that, Go would
@@ -246,6 +252,7 @@ func (c *Call) yield() {
 		c.abort(abi.Timeout, c.timeoutText())
 	}
 	c.checkStack()
+	c.checkMemory(now)
 	if now.Sub(c.run.slice) >= turn {
 		runtime.Gosched()
 		c.run.slice = time.Now()

@@ -379,6 +379,11 @@ func (e *Engine) Inspect(wasm []byte) (ModuleInfo, error) {
 // or the engine. The caller must close the Module.
 func (e *Engine) Load(ctx context.Context, wasm []byte, cfg Config) (*Module, error) {
 	cfg = cfg.withDefaults()
+	if cfg.Memory > e.budget.most { // a single run could get the process killed
+		cfg.Memory = e.budget.most &^ (1<<20 - 1)
+		e.logger.Warn("the machine has less free memory than the handler may use, lowering the handler's limit",
+			logkey.Job, cfg.Job, "limit", sizeText(cfg.Memory))
+	}
 	if err := e.compilers.try(ctx, wasm, cfg); err != nil {
 		return nil, err
 	}

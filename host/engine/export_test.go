@@ -2,6 +2,7 @@ package engine
 
 import (
 	"hash/crc32"
+	"runtime/debug"
 	"time"
 
 	"github.com/tetratelabs/wazero/api"
@@ -102,4 +103,26 @@ func Written(m *Module) uint64 {
 		return 0
 	}
 	return m.idle[0].over.written()
+}
+
+// Need returns how many bytes the next run of m reserves.
+func Need(m *Module) uint64 { return m.need.Load() }
+
+// Waiting returns the number of runs that wait for memory.
+func Waiting(e *Engine) int { return int(e.waiting.Load()) }
+
+// SetFree makes e believe that the machine has only so many bytes for it.
+func SetFree(e *Engine, size uint64) { e.budget.most = size }
+
+// Occupy reserves memory as another run would.
+func Occupy(e *Engine, size uint64) {
+	e.budget.mu.Lock()
+	defer e.budget.mu.Unlock()
+	e.budget.instances += size
+}
+
+// Used returns how much memory a budget counts for this process, without its garbage.
+func Used() uint64 {
+	debug.FreeOSMemory()
+	return max(runtimeMemory(), residentMemory())
 }

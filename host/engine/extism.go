@@ -371,7 +371,7 @@ type extismRequest struct {
 func extismHTTPRequest(c *Call, _ api.Module, stack []uint64) {
 	k := c.run.kernel
 	k.status = 0
-	c.run.response = nil
+	c.dropResponse()
 	r, err := parseExtismRequest(c.text("http_request", stack[0]))
 	k.release(stack[0])
 	switch {

@@ -3,6 +3,7 @@ package engine
 import (
 	"bufio"
 	"bytes"
+	"fmt"
 	"math"
 	"os"
 	"path"
@@ -57,6 +58,19 @@ func groupFree(dir, limit, usage, cached string) uint64 {
 	files, _ := field(path.Join(dir, "memory.stat"), cached)
 	used -= min(files, used)
 	return most - min(used, most)
+}
+
+// residentMemory is the memory that this process uses, without mapped files. It is 0 if the system does not say.
+func residentMemory() uint64 {
+	b, err := os.ReadFile("/proc/self/statm")
+	if err != nil {
+		return 0
+	}
+	var size, resident, shared uint64
+	if _, err := fmt.Sscan(string(b), &size, &resident, &shared); err != nil {
+		return 0
+	}
+	return (resident - min(shared, resident)) * uint64(os.Getpagesize())
 }
 
 func number(file string) (uint64, bool) {

@@ -29,7 +29,7 @@ type HTTP interface {
 
 // httpSend makes a request and keeps the response for the functions below.
 func httpSend(c *Call, mod api.Module, stack []uint64) {
-	c.run.response = nil
+	c.dropResponse()
 	r, ok := c.readRequest(mod, "http_send", stack)
 	if !ok {
 		return
@@ -74,7 +74,7 @@ func (c *Call) doHTTP(r egress.Request) (*egress.Response, error) {
 		x.do(c.context(), c)
 		c.resume()
 	}
-	return x.response, c.logExchange(&x)
+	return x.response, c.accept(&x)
 }
 
 // admit counts a request against the run's limit. If the request is not allowed, it returns the reason.
@@ -98,6 +98,8 @@ type exchange struct {
 	response *egress.Response // nil if there is an error
 	err      error
 	took     time.Duration
+	held     uint64 // reserved for its bodies, bytes
+	starved  bool   // the host had no memory for one of them
 
 	// These are only used by a tape. at and unanswered are set in a replay: when the response came, or that it never did.
 	mark
@@ -108,6 +110,13 @@ type exchange struct {
 // do makes the request. It may run in its own goroutine.
 func (x *exchange) do(ctx context.Context, c *Call) {
 	start := time.Now()
+	x.request.Reserve = func(size int) bool {
+		x.starved = !c.run.instance.memory.holdBody(uint64(size))
+		if !x.starved {
+			x.held += uint64(size)
+		}
+		return !x.starved
+	}
 	x.response, x.err = c.run.m.cfg.HTTP.Do(ctx, x.request)
 	x.took = time.Since(start)
 	status := 0
@@ -120,8 +129,21 @@ func (x *exchange) do(ctx context.Context, c *Call) {
 	}
 }
 
-// logExchange logs the response or the error, and returns the error.
-func (c *Call) logExchange(x *exchange) error {
+// dropResponse forgets the latest response.
+func (c *Call) dropResponse() {
+	c.run.response = nil
+	if c.run.held > 0 {
+		c.run.instance.memory.dropBody(c.run.held)
+		c.run.held = 0
+	}
+}
+
+// accept makes an exchange the run's latest. It logs the response or the error, and returns the error.
+func (c *Call) accept(x *exchange) error {
+	if x.starved { // the guest would blame the server, and a journal would repeat that
+		c.abort(abi.Interrupted, c.run.m.engine.budget.text())
+	}
+	c.run.held += x.held
 	if c.run.tape != nil {
 		c.run.tape.answered(c, x)
 	}

@@ -179,16 +179,14 @@ const (
 func (s *imageSpace) restore() error {
 	high := s.high
 	if !pagemap.works() {
+		s.measure()
 		return s.drop()
 	}
 	if s.needsMirror() {
 		return s.addMirror()
 	}
 	if high-s.image.size > longTail {
-		s.held = 0 // the budget needs to know how much of the image a run changes
-		if err := s.find(s.image.size, func(_, size int) { s.held += size / osPage }); err != nil {
-			return err
-		}
+		s.measure() // the budget needs to know how much of the image a run changes
 		return s.drop()
 	}
 	n, err := s.putBack(high)
@@ -204,7 +202,16 @@ func (s *imageSpace) restore() error {
 	return nil
 }
 
-// written returns how many bytes the last run changed. It returns 0 if the pagemap cannot be used.
+// measure finds out how many bytes of the image are changed now. Without the pagemap, it must assume all of them.
+func (s *imageSpace) measure() uint64 {
+	s.held = 0
+	if !pagemap.works() || s.find(s.image.size, func(_, size int) { s.held += size / osPage }) != nil {
+		s.held = len(s.image.blank)
+	}
+	return s.written()
+}
+
+// written returns how many bytes the last run changed.
 func (s *imageSpace) written() uint64 { return uint64(s.held * osPage) }
 
 // drop makes the system forget every page that was written.

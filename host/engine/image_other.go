@@ -30,6 +30,7 @@ type imageSpace struct{ heapSpace }
 
 func (*imageSpace) restore() error { return errors.ErrUnsupported }
 
+func (*imageSpace) measure() uint64 { return 0 }
 func (*imageSpace) written() uint64 { return 0 }
 
 func (*imageSpace) mirrored() uint64 { return 0 }

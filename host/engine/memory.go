@@ -1,6 +1,8 @@
 package engine
 
 import (
+	"sync"
+
 	"github.com/tetratelabs/wazero/experimental"
 
 	"github.com/guesthand/guesthand/host/engine/rewrite"
@@ -15,6 +17,8 @@ const pageSize = rewrite.PageSize
 // An instance is never closed while a call runs on it, with one exception: a runtime with close-on-context-done
 // may mark it closed. The calling goroutine then frees the memory.
 type linearMemory struct {
+	// mu guards the sizes during a run, because requests reserve memory from their own goroutines.
+	mu      sync.Mutex
 	limit   uint64 // bytes
 	size    uint64
 	beside  uint64 // what the host holds for the guest outside this memory; it counts against limit
@@ -25,6 +29,8 @@ type linearMemory struct {
 	engine   *Engine
 	reserved uint64
 	starved  bool
+	wanted   uint64 // the highest cost that the run asked for, granted or not
+	bodies   uint64 // of the run's HTTP requests and responses
 	shared   uint64 // the size of the image that the memory is mapped from
 	copied   uint64 // how much of that the last run changed, in steps of copiedStep, plus the mirror
 	// fixed, if not 0, is the size that the next Reallocate returns, whatever it is asked for.
@@ -50,12 +56,14 @@ func (l *linearMemory) Allocate(_, most uint64) experimental.LinearMemory {
 
 // Reallocate implements experimental.LinearMemory.
 func (l *linearMemory) Reallocate(size uint64) []byte {
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	if l.fixed != 0 {
 		l.size = l.fixed
 		return l.space.resize(l.fixed)
 	}
 	if size <= l.limit && l.beside <= l.limit-size {
-		if l.engine != nil && !l.reserve(size) {
+		if !l.reserve(l.cost(size)) {
 			return nil
 		}
 		if b := l.space.resize(size); b != nil {
@@ -69,14 +77,14 @@ func (l *linearMemory) Reallocate(size uint64) []byte {
 
 // cost returns how much of the host's memory the instance takes at the given size.
 func (l *linearMemory) cost(size uint64) uint64 {
-	return ownCost + l.copied + size - min(size, l.shared)
+	return ownCost + l.copied + l.beside + l.bodies + size - min(size, l.shared)
 }
 
-// reserve reserves as much of the budget as the memory needs at the given size. It reports whether there was
-// enough.
-func (l *linearMemory) reserve(size uint64) bool {
-	need := l.cost(size)
-	if need > l.reserved {
+// reserve reserves need bytes of the budget in all. It reports whether there was enough.
+// The caller holds mu.
+func (l *linearMemory) reserve(need uint64) bool {
+	l.wanted = max(l.wanted, need)
+	if l.engine != nil && need > l.reserved {
 		if !l.engine.grow(need-l.reserved, l.reserved) {
 			l.starved = true
 			return false
@@ -86,11 +94,45 @@ func (l *linearMemory) reserve(size uint64) bool {
 	return true
 }
 
+// found reserves memory that the run has taken already. It reports whether there was enough.
+func (l *linearMemory) found(unasked uint64) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if unasked <= l.copied {
+		return true
+	}
+	l.copied = unasked
+	return l.reserve(l.cost(l.size))
+}
+
+// holdBody reserves memory for an HTTP body. It reports whether there was enough.
+func (l *linearMemory) holdBody(size uint64) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !l.reserve(l.cost(l.size) + size) {
+		return false
+	}
+	l.bodies += size
+	return true
+}
+
+// dropBody lets the run use the memory of a body for something else.
+func (l *linearMemory) dropBody(size uint64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.bodies -= size
+}
+
 // claim sets how much the host holds for the guest outside its memory. That counts against the same limit. If
 // the limit would be exceeded, the previous claim stands and claim returns false.
 func (l *linearMemory) claim(total uint64) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	if total > l.beside && (total > l.limit || total > l.limit-min(l.size, l.limit)) {
 		l.refused = true
+		return false
+	}
+	if total > l.beside && !l.reserve(l.cost(l.size)+total-l.beside) {
 		return false
 	}
 	l.beside = total

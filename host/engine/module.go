@@ -46,6 +46,7 @@ type Module struct {
 	logs         *logMeter
 	starting     sync.Mutex    // held by Start
 	starts       chan struct{} // holds a value for each run that starts an instance
+	firstInLine  chan struct{} // holds a value while a run waits for memory; the others wait for that run
 	envWarning   sync.Once
 	imageWarning sync.Once
 }
@@ -72,6 +73,7 @@ func newModule(e *Engine, cfg Config, l loadable, c *code) *Module {
 		logs:     newLogMeter(cfg.Log),
 		starts:   make(chan struct{}, maxStarts()),
 
+		firstInLine:       make(chan struct{}, 1),
 		reportsUnfinished: exportsFunction(&l.outline, unfinishedExport, returnsI32),
 	}
 }

@@ -73,12 +73,17 @@ func (m *Module) leave(inst *instance, keep bool) {
 
 // renew prepares an instance for another message if keep is true. It reports whether the instance may serve one.
 func (m *Module) renew(inst *instance, keep bool) bool {
+	if !keep && inst.entry != nil { // otherwise restore finds out how much of the image was changed
+		inst.memory.copied = inst.unasked()
+	}
 	if keep && stackSize(inst.entry) > keptStack {
 		keep = inst.findEntry() == nil // looking the export up again makes a new, small stack
 	}
 	size := inst.memory.size
 	keep = keep && (m.reuse || inst.snapshot != nil && inst.restore())
-	m.learn(inst.memory.cost(size)) // after restore, which finds out how much of the image was changed
+	inst.memory.bodies = 0
+	m.learn(max(inst.memory.wanted, inst.memory.cost(size)))
+	inst.memory.wanted = 0
 	return keep
 }
 

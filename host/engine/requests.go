@@ -88,10 +88,10 @@ func httpWait(c *Call, _ api.Module, stack []uint64) {
 		result(stack, abi.ErrAbsent)
 		return
 	}
-	c.run.response = nil
+	c.dropResponse()
 	c.endRequest(x)
 	c.resume()
-	if err := c.logExchange(&x.exchange); err != nil {
+	if err := c.accept(&x.exchange); err != nil {
 		result(stack, httpError(err))
 		return
 	}
@@ -127,6 +127,7 @@ func (c *Call) endRequest(x *openRequest) {
 func (c *Call) leave(x *openRequest) {
 	x.cancel()
 	c.endRequest(x)
+	c.run.instance.memory.dropBody(x.held)
 	if t := c.run.tape; t != nil && t.durable != nil { // otherwise the next run would make the request again
 		x.response, x.err = nil, errLeft
 		t.answered(c, &x.exchange)

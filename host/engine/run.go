@@ -35,6 +35,7 @@ func (m *Module) Run(c *Call) (r Result) {
 		}
 		m.leave(inst, keep)
 	}()
+	inst = m.topUp(inst)
 	if inst == nil {
 		inst, r.End = m.ready(c, snap)
 		if inst != nil {
@@ -48,6 +49,7 @@ func (m *Module) Run(c *Call) (r Result) {
 			c.seeMemory(inst.guest)
 		}
 		r.Memory = inst.size()
+		r.Starved = inst.memory.starved && r.End.Cause == abi.Interrupted
 		keep = r.End.Cause == abi.Returned && inst.reusable(r.Memory)
 	}
 	r.Output = c.run.output
@@ -117,6 +119,7 @@ func (m *Module) create(c *Call, s *snapshot) (*instance, abi.End) {
 func (m *Module) call(c *Call, inst *instance, end *abi.End) {
 	c.run.starting = false
 	inst.memory.refused, inst.memory.starved, inst.memory.engine = false, false, m.engine
+	c.run.instance = inst
 	c.run.kernel = inst.kernel
 	if inst.kernel != nil {
 		inst.kernel.begin(inst.runs == 0, len(c.Payload))
@@ -140,6 +143,7 @@ func (m *Module) call(c *Call, inst *instance, end *abi.End) {
 		inst.spent = err == nil && inst.leftBehind(c)
 	}
 	stopped := c.finish()
+	c.run.instance = nil
 	c.flushLines()
 	c.collect()
 	switch {
@@ -155,7 +159,7 @@ func (m *Module) call(c *Call, inst *instance, end *abi.End) {
 	}
 	if inst.memory.starved && end.Outcome.Kind != abi.Success &&
 		end.Cause != abi.LeaseLost && end.Cause != abi.Cancelled {
-		*end = abi.End{Cause: abi.Interrupted, Text: "the host has reached its memory limit of " + sizeText(m.engine.budget.limit)}
+		*end = abi.End{Cause: abi.Interrupted, Text: m.engine.budget.text()}
 	}
 }
 
