@@ -27,11 +27,11 @@ type bucketKey struct {
 }
 
 // bucket returns the bucket of a handler for messages of this queue, nil if it was granted none.
-func (h *Host) bucket(queue string, handler config.Handler) drivers.Bucket {
+func (h *Host) bucket(queue string, handler *config.Handler) drivers.Bucket {
 	return h.buckets.of(h.Config(), queue, handler)
 }
 
-func (b *buckets) of(c *config.Config, queue string, h config.Handler) drivers.Bucket {
+func (b *buckets) of(c *config.Config, queue string, h *config.Handler) drivers.Bucket {
 	if h.KV == nil {
 		return nil
 	}

@@ -151,7 +151,7 @@ type target struct {
 func targetOf(filter string) target {
 	for _, wild := range []string{".>", ".*"} {
 		if p, ok := strings.CutSuffix(filter, wild); ok && !wildcard(p) {
-			return target{prefix: p + "."}
+			return target{prefix: filter[:len(p)+1]}
 		}
 	}
 	switch {

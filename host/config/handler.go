@@ -228,10 +228,16 @@ func (c *Config) overLimits(s *Sidecar, own keys) (issues []Issue) {
 // Policy returns the retry policy for messages of a queue that h runs: the handler's, else the queue's, else
 // policy.Unset.
 func (c *Config) Policy(queue string, h Handler) policy.Policy {
+	q := c.Queues[queue]
+	return q.Policy(&h)
+}
+
+// Policy returns the retry policy of a handler on this queue: the handler's own, else the queue's, else the default.
+func (q *Queue) Policy(h *Handler) policy.Policy {
 	if h.Retry != nil {
 		return *h.Retry
 	}
-	if q := c.Queues[queue]; q.Retry != nil {
+	if q.Retry != nil {
 		return *q.Retry
 	}
 	return policy.Unset()

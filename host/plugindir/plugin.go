@@ -62,9 +62,9 @@ type Plugin struct {
 // Module returns the started module. Do not use it after Release, and do not close it.
 func (p *Plugin) Module() *engine.Module { return p.version.module }
 
-// Handler returns the job's effective settings, from configuration, sidecar and defaults. Its maps
+// Handler returns the job's effective settings, from configuration, sidecar and defaults. They
 // are shared; do not change them.
-func (p *Plugin) Handler() config.Handler { return p.handler }
+func (p *Plugin) Handler() *config.Handler { return &p.handler }
 
 // Digest is the SHA-256 of the module file, in hex.
 func (p *Plugin) Digest() string { return p.version.info.Digest }

@@ -54,7 +54,7 @@ func (d *Directory) Handlers() map[string]config.Handler {
 	all := make(map[string]config.Handler, len(d.jobs))
 	for name, j := range d.jobs {
 		if j.serving != nil {
-			all[name] = j.serving.Handler()
+			all[name] = j.serving.handler
 		}
 	}
 	return all

@@ -119,7 +119,7 @@ func (a *attempt) process(ctx context.Context, call *engine.Call, now time.Time)
 	}
 	defer a.plugin.Release()
 	a.digest = a.plugin.Digest()
-	a.policy = q.worker.Config().Policy(q.name, a.plugin.Handler())
+	a.policy = q.config().Policy(a.plugin.Handler())
 	if a.refused(now) || a.awaitsSignal(ctx) {
 		return released
 	}
@@ -198,6 +198,9 @@ func (a *attempt) run(call *engine.Call) {
 	a.closeJournal(end)
 	a.message.Tally.Unrouted = 0 // a handler was found
 	decision := policy.Decide(end, a.message, a.policy, time.Now(), rand.Float64)
+	if a.result.Starved { // at once it would find no more memory, and only repeat its requests
+		decision.Delay = spread(time.Duration(min(decision.Tally.Interruptions, 60)) * time.Second)
+	}
 	if decision.Shortened {
 		q.worker.once.warn(q.log, "max_wait "+a.job, "max_wait shortened what the handler asked for",
 			logkey.Job, a.job, logkey.Delay, end.Outcome.Delay)

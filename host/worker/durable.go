@@ -87,7 +87,7 @@ func (a *attempt) handler() config.Handler {
 	if a.plugin == nil {
 		return a.q.worker.Config().Handlers[a.job]
 	}
-	return a.plugin.Handler()
+	return *a.plugin.Handler()
 }
 
 func (a *attempt) journaled() *journal.Message {

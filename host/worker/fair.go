@@ -110,9 +110,9 @@ func (f *fair) window() int {
 	q := f.q
 	n := q.idle
 	if average := q.ahead.average.get(); average > 0 {
-		n += int(min(aheadWindow/average, maxAhead)) * q.config().Concurrency
+		n += int(min(aheadWindow/average, maxStandby)) * q.config().Concurrency
 	}
-	return min(max(n, leastWindow), maxAhead)
+	return min(max(n, leastWindow), maxStandby)
 }
 
 // hungry reports whether this host should take more messages. If long runs have all its slots, it leaves them to others.
@@ -123,10 +123,10 @@ func (f *fair) hungry() bool {
 // room returns how many messages the queue may receive now.
 func (f *fair) room() int {
 	switch window := f.window(); {
-	case f.direct > window, len(f.q.backlog) > f.q.idle+window, f.leaving > settleBatch, f.bytes >= maxStandbyBytes:
+	case f.direct > window, len(f.q.backlog) > f.q.idle+window, f.leaving > maxStandby, f.bytes >= maxStandbyBytes:
 		return 0
 	case f.sweeping:
-		return settleBatch
+		return maxStandby
 	case f.hungry():
 		return window
 	}

@@ -50,7 +50,7 @@ type gateLimits struct {
 
 // of returns the job's gate with the limits now in force. New limits make new slots; runs that hold an old slot give
 // it back to the old ones.
-func (g *gates) of(h config.Handler) *gate {
+func (g *gates) of(h *config.Handler) *gate {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	gt := g.m[h.Job]
@@ -67,7 +67,7 @@ func (g *gates) of(h config.Handler) *gate {
 	return gt
 }
 
-func newGateLimits(h config.Handler) *gateLimits {
+func newGateLimits(h *config.Handler) *gateLimits {
 	l := &gateLimits{concurrency: h.Concurrency, rate: h.Rate}
 	if h.Concurrency > 0 {
 		l.slots = make(chan struct{}, h.Concurrency)
@@ -282,7 +282,7 @@ func (g *gate) perSecond(now time.Time) float64 {
 func (g *gate) standbyFull(payload int, now time.Time) bool {
 	enough := max(g.limits.Load().concurrency, int(1.5*g.perSecond(now)), 1)
 	n := g.standby.Load()
-	return n >= int64(min(enough, maxAhead)) || n > 0 && g.standbyBytes.Load()+int64(payload) > maxStandbyBytes
+	return n >= int64(min(enough, maxStandby)) || n > 0 && g.standbyBytes.Load()+int64(payload) > maxStandbyBytes
 }
 
 // seenOn notes that a message of the job came to a queue.

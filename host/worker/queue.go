@@ -286,9 +286,10 @@ func (q *queue) accept(received []*drivers.Delivery) {
 func (q *queue) enqueue(ds []delivery) (back []*delivery, stopped bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	free, again := q.idle-len(q.backlog), 0
+	free, again, bytes := q.idle-len(q.backlog), 0, 0
 	for i := range ds {
 		d := &ds[i]
+		bytes += len(d.Payload)
 		if !d.alone && (!d.Redelivered || !d.Held) {
 			q.backlog = append(q.backlog, d)
 			continue
@@ -301,7 +302,7 @@ func (q *queue) enqueue(ds []delivery) (back []*delivery, stopped bool) {
 			back = append(back, d)
 		}
 	}
-	q.ahead.received(len(ds), again)
+	q.ahead.received(len(ds), again, bytes)
 	if q.stopped {
 		back = append(back, q.backlog...)
 		q.backlog = nil

@@ -16,14 +16,17 @@ type readAhead struct {
 }
 
 const (
-	// maxAhead: a larger read-ahead gained nothing (measured on JetStream).
-	maxAhead = 256
+	// maxAhead: a larger read-ahead gained nothing (measured on JetStream). It only pays with a settleBatch as large.
+	maxAhead = 512
+	// aheadBytes limits the read-ahead of large messages.
+	aheadBytes = 32 << 20
 	// aheadWindow is the longest that a message should wait here for a slot.
 	aheadWindow = 200 * time.Millisecond
 )
 
-// received adjusts the read-ahead to a batch of n messages, of which so many had been delivered before.
-func (r *readAhead) received(n, again int) {
+// received adjusts the read-ahead to a batch of n messages with so many bytes. again is how many of them had been
+// delivered before.
+func (r *readAhead) received(n, again, bytes int) {
 	switch {
 	case again > 0:
 		r.now, r.disabled = 0, 8
@@ -33,6 +36,9 @@ func (r *readAhead) received(n, again int) {
 		r.now = 16
 	case n >= r.now/2:
 		r.now = min(2*r.now, maxAhead)
+	}
+	if bytes > n {
+		r.now = min(r.now, aheadBytes/(bytes/n))
 	}
 }
 

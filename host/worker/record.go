@@ -40,7 +40,7 @@ func (a *attempt) keepRecord(r *engine.Record) {
 			logkey.Job, a.job, logkey.ID, a.d.ID, logkey.Reason, r.Incomplete)
 		return
 	}
-	w.Records.Add(r, h)
+	w.Records.Add(r, *h)
 }
 
 // failed reports whether a run neither succeeded nor asked for a delay or a pause.

@@ -252,7 +252,7 @@ func (q *queue) diesOnArrival(d *delivery, job string) bool {
 		return false
 	}
 	defer p.Release()
-	policies := q.worker.Config().Policy(q.name, p.Handler())
+	policies := q.config().Policy(p.Handler())
 	_, dies := policy.Arrival(policy.Message{Tally: d.Carry.Tally}, policies, time.Now())
 	return dies
 }

@@ -17,7 +17,7 @@ const (
 	settleBudget = 30 * time.Second
 	// settleBatch is the most settlements in one call to the driver, settleCalls how many calls a lane has in
 	// flight. A busy broker takes milliseconds to answer, however small the batch: two of 64 held up the slots.
-	settleBatch = 256
+	settleBatch = 512
 	settleCalls = 2
 	// settleBacklog is how many settlements may wait before the slots wait for the broker.
 	settleBacklog = 2 * settleBatch

@@ -21,6 +21,8 @@ const (
 	slotWait = time.Second
 	// standbyWait is how long a message stays on standby. Then another host may have it.
 	standbyWait = 5 * time.Second
+	// maxStandby is the most messages of one job on standby, and the most that a fair queue sorts at a time.
+	maxStandby = 256
 	// maxStandbyBytes is roughly the most payload on standby, of all jobs together.
 	maxStandbyBytes = 64 << 20
 
@@ -138,7 +140,7 @@ func (a *attempt) waitOnStandby(ctx context.Context, suspect bool) bool {
 	q, d, g := a.q, a.d, a.gate
 	size := int64(len(d.Payload))
 	// In a fair queue, each customer has one message here, so that they get their turns.
-	seated := d.seat.Load() != nil && g.standby.Load() < maxAhead && g.standbyBytes.Load()+size <= maxStandbyBytes
+	seated := d.seat.Load() != nil && g.standby.Load() < maxStandby && g.standbyBytes.Load()+size <= maxStandbyBytes
 	if !seated && g.standbyFull(int(size), time.Now()) {
 		return false
 	}

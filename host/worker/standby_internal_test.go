@@ -34,7 +34,7 @@ func TestScheduleSpreadsReturns(t *testing.T) {
 // Large messages of many full handlers do not fill the memory while they wait beside the slots.
 func TestBytesBesideTheSlotsAreBoundedForAllJobs(t *testing.T) {
 	var all gates
-	one, other := all.of(config.Handler{Job: "one", Concurrency: 8}), all.of(config.Handler{Job: "other", Concurrency: 8})
+	one, other := all.of(&config.Handler{Job: "one", Concurrency: 8}), all.of(&config.Handler{Job: "other", Concurrency: 8})
 	one.standby.Add(1)
 	one.standbyBytes.Add(maxStandbyBytes)
 	if now := time.Now(); !one.standbyFull(1, now) || other.standbyFull(1, now) {
@@ -52,7 +52,7 @@ func TestUnusedTurnDoesNotCountAgainstTheRate(t *testing.T) {
 		d := newDesk(func(context.Context, drivers.Settlement) error { return nil })
 		w := New(Options{Config: func() *config.Config { return &config.Config{} }})
 		q := &queue{worker: w, leases: d.l, settle: d.settler}
-		g := w.gates.of(config.Handler{Job: "job", Rate: config.Rate{N: 1, Per: time.Hour}})
+		g := w.gates.of(&config.Handler{Job: "job", Rate: config.Rate{N: 1, Per: time.Hour}})
 		message := &d.l.add([]*drivers.Delivery{{ID: "message", Received: time.Now()}})[0]
 		a := &attempt{q: q, d: message, job: "job", gate: g}
 		if !a.waitOnStandby(t.Context(), false) {
@@ -73,7 +73,7 @@ func TestUnusedTurnDoesNotCountAgainstTheRate(t *testing.T) {
 func TestPauseDoesNotCountAgainstTheRate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var all gates
-		g := all.of(config.Handler{Job: "job", Concurrency: 1, Rate: config.Rate{N: 2, Per: time.Second}})
+		g := all.of(&config.Handler{Job: "job", Concurrency: 1, Rate: config.Rate{N: 2, Per: time.Second}})
 		first, _ := g.tryEnter(time.Now())
 		go func() {
 			if _, ok := g.enter(t.Context()); ok {

@@ -38,7 +38,7 @@ type Options struct {
 	Records *records.Store  // of handlers with a record key
 	Logger  *slog.Logger
 	// Bucket returns the values of a handler that runs for this queue, nil if it was granted none.
-	Bucket func(queue string, h config.Handler) drivers.Bucket
+	Bucket func(queue string, h *config.Handler) drivers.Bucket
 	// Journals returns where the journals of durable handlers are, for messages of this queue.
 	Journals func(queue string) (*journal.Store, error)
 	// Limits returns this host's part in the limits of a queue's messages.
