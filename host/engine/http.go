@@ -247,16 +247,16 @@ func httpHeaderRead(c *Call, mod api.Module, stack []uint64) {
 	if c.withoutHTTP(stack) {
 		return
 	}
-	c.charge(len(name) + len(dst))
+	value, ok := "", false
 	switch {
 	case c.run.response == nil || len(name) > maxHead:
-		result(stack, abi.ErrAbsent)
 	case len(name) == 0:
-		answer(stack, dst, headerLines(c.run.response.Header), true)
+		value, ok = headerLines(c.run.response.Header), true
 	default:
-		value, ok := headerValue(c.run.response.Header, string(name))
-		answer(stack, dst, value, ok)
+		value, ok = headerValue(c.run.response.Header, string(name))
 	}
+	c.charge(len(name) + len(dst) + len(value)) // the whole value is built, even if dst is empty
+	answer(stack, dst, value, ok)
 }
 
 // headerLines returns all headers as `Name: value` lines, ordered by name.

@@ -326,16 +326,27 @@ export class Headers {
 
 function oneLine(s: string): bool { return !s.includes("\n") && !s.includes("\r"); }
 
+/** The number of the response that the host has. */
+let latestResponse: u32 = 0;
+
 /**
  * An HTTP response. The host keeps only the latest response, so read what you need before the next
- * request.
+ * fetch or wait. Reading it later aborts the run.
  */
 export class Response {
+  private serial: u32 = ++latestResponse;
+
   /** The status, or a negative Answer if there was no response. */
   constructor(private what: string, readonly status: i32) {}
 
+  private assertLatest(): void {
+    if (this.serial != latestResponse) throw new Error("read a response before the next fetch or wait");
+  }
+
   /** The value of a header. */
   header(name: string): string | null {
+    if (this.status < 0) return null;
+    this.assertLatest();
     const key = String.UTF8.encode(name);
     let b = new Uint8Array(256);
     while (true) {
@@ -348,6 +359,8 @@ export class Response {
 
   /** The body. */
   get body(): Uint8Array {
+    if (this.status < 0) return new Uint8Array(0);
+    this.assertLatest();
     const b = new Uint8Array(max(0, host.http_body_size()));
     host.http_body_read(b.dataStart, b.length, 0);
     return b;

@@ -267,7 +267,7 @@
       if (!host.isLine(doing)) throw new shared.HostError(doing, -5);
       const { 0: body, 1: type } = request ? [contentOf(request), ""] : convert(init?.body);
       const exchange = { url, doing, head: doing + headerLines(options?.headers, type), body, promise };
-      signal?.addEventListener("abort", () => cancel(exchange, signal.reason));
+      if (signal) listen(exchange, signal);
       used = true;
       if (body instanceof Promise) queueWhenRead(exchange, signal);
       else queued.push(exchange);
@@ -277,12 +277,22 @@
     return promise;
   }
 
+  // The listener holds the request and its response in memory, so it is removed when the exchange ends.
+  function listen(exchange, signal) {
+    const abort = () => cancel(exchange, signal.reason);
+    signal.addEventListener("abort", abort);
+    exchange.unlisten = () => {
+      signal.removeEventListener("abort", abort);
+      exchange.unlisten = undefined; // a cycle would have to wait for the garbage collector
+    };
+  }
+
   async function queueWhenRead(exchange, signal) {
     try {
       exchange.body = await exchange.body;
       if (!signal?.aborted) queued.push(exchange);
     } catch (e) {
-      host.reject(exchange.promise, e);
+      cancel(exchange, e);
     }
   }
 
@@ -300,6 +310,7 @@
   }
 
   function cancel(exchange, reason) {
+    exchange.unlisten?.();
     if (queued.includes(exchange)) queued.splice(queued.indexOf(exchange), 1);
     if (open.delete(exchange.id)) host.httpCancel(exchange.id);
     host.reject(exchange.promise, reason);
@@ -307,6 +318,7 @@
 
   // Passes on the host's answer to a request: a status, or an error.
   function settle(exchange, answer) {
+    exchange.unlisten?.();
     try {
       host.fulfill(exchange.promise, readResponse(check(exchange.doing, answer), exchange.url));
     } catch (e) {

@@ -55,6 +55,7 @@
 #![allow(clippy::manual_is_multiple_of)] // Rust 1.63 does not have it
 
 use core::fmt::{self, Display, Write};
+use core::sync::atomic::{AtomicI32, Ordering::Relaxed};
 use core::time::Duration;
 
 #[cfg(not(feature = "no_std"))]
@@ -638,43 +639,73 @@ impl Default for Request<'_> {
     }
 }
 
-/// An HTTP response. The host keeps only the latest response, so read what you need before the next
-/// request.
+/// An HTTP response. The host keeps only the latest one. So if a response is still in scope at the next
+/// [`fetch`] or [`Fetch::wait`], it is copied into the handler's memory; drop a large one first. Without std
+/// there is no copy, and reading such a response panics.
 pub struct Response {
     pub status: u16,
-    latest: (),
+    content: Content,
 }
 
 /// Sends an HTTP request and returns the response, whatever its status is. It returns an error only if
 /// there was no response. [`Response::check`] turns a status into an error. Without std, the URL and the
 /// headers together can have 2048 bytes.
 pub fn fetch(r: &Request) -> core::result::Result<Response, Error> {
+    let content = Content::next();
     let status = r.pass_to(host::http_send)? as u16;
-    Ok(Response { status, latest: () })
+    Ok(Response { status, content })
 }
 
 /// Starts an HTTP request and returns at once, so that several can run at the same time:
 ///
 /// ```ignore
 /// let (a, b) = (start_fetch(&first)?, start_fetch(&second)?);
-/// let page = a.wait()?; // read it before you wait for b
+/// let page = a.wait()?; // without std, read it before you wait for b
 /// ```
 pub fn start_fetch<'a>(r: &Request<'a>) -> core::result::Result<Fetch<'a>, Error> {
-    let id = r.pass_to(host::http_start)? as i32;
+    for id in DROPPED.iter().map(|place| place.swap(0, Relaxed)) {
+        if id != 0 {
+            unsafe { host::fd_close(id) };
+        }
+    }
+    let id = Open(r.pass_to(host::http_start)? as i32);
     Ok(Fetch { request: *r, id })
 }
 
-/// A request that was started. The host cancels it if the handler returns before it has waited.
+/// A request that was started. The host cancels it if the handler returns before it has waited. If you
+/// drop it, the next [`start_fetch`] cancels it.
+#[must_use = "a request is cancelled unless you wait for it"]
 pub struct Fetch<'a> {
     request: Request<'a>,
-    id: i32,
+    id: Open,
+}
+
+/// The id of a request that nobody has waited for.
+struct Open(i32);
+
+/// The ids of dropped requests, or 0. They are not cancelled at once, because returning drops them too. The
+/// host must then find them open, to warn about them and to repeat them in a durable handler.
+static DROPPED: [AtomicI32; 16] = {
+    #[allow(clippy::declare_interior_mutable_const)]
+    const FREE: AtomicI32 = AtomicI32::new(0);
+    [FREE; 16]
+};
+
+impl Drop for Open {
+    fn drop(&mut self) {
+        if let Some(place) = DROPPED.iter().find(|place| place.load(Relaxed) == 0) {
+            place.store(self.0, Relaxed);
+        }
+    }
 }
 
 impl Fetch<'_> {
     /// Waits for the response, with the same result as [`fetch`].
     pub fn wait(self) -> core::result::Result<Response, Error> {
-        let status = self.request.answered(unsafe { host::http_wait(self.id) })? as u16;
-        Ok(Response { status, latest: () })
+        let id = core::mem::ManuallyDrop::new(self.id).0;
+        let content = Content::next();
+        let status = self.request.answered(unsafe { host::http_wait(id) })? as u16;
+        Ok(Response { status, content })
     }
 }
 
@@ -706,12 +737,21 @@ impl Response {
     /// The value of a header.
     #[cfg(not(feature = "no_std"))]
     pub fn header(&self, name: &str) -> Option<String> {
-        sized(|p, n| unsafe { host::http_header_read(name.as_ptr(), name.len(), p, n) })
-            .map(|bytes| String::from_utf8_lossy(&bytes).into_owned())
+        let bytes = match self.content.saved().as_ref() {
+            Some(saved) => saved.header(name),
+            None => latest_header(name),
+        };
+        Some(String::from_utf8_lossy(&bytes?).into_owned())
     }
 
     /// Reads the value of a header into `buf`, as much of it as fits.
     pub fn header_into<'a>(&self, name: &str, buf: &'a mut [u8]) -> Option<&'a [u8]> {
+        #[cfg(not(feature = "no_std"))]
+        if let Some(saved) = self.content.saved().as_ref() {
+            return Some(copy_into(buf, &saved.header(name)?));
+        }
+        #[cfg(feature = "no_std")]
+        self.content.assert_latest();
         let n = unsafe {
             host::http_header_read(name.as_ptr(), name.len(), buf.as_mut_ptr(), buf.len())
         };
@@ -725,14 +765,20 @@ impl Response {
     /// The whole body.
     #[cfg(not(feature = "no_std"))]
     pub fn body(&self) -> Vec<u8> {
-        let mut bytes = vec![0; unsafe { host::http_body_size() }.max(0) as usize];
-        let n = self.body_into(&mut bytes).len();
-        bytes.truncate(n);
-        bytes
+        match self.content.saved().as_ref() {
+            Some(saved) => saved.body.clone(),
+            None => latest_body(),
+        }
     }
 
     /// Reads the body into `buf`, as much of it as fits.
     pub fn body_into<'a>(&self, buf: &'a mut [u8]) -> &'a [u8] {
+        #[cfg(not(feature = "no_std"))]
+        if let Some(saved) = self.content.saved().as_ref() {
+            return copy_into(buf, &saved.body);
+        }
+        #[cfg(feature = "no_std")]
+        self.content.assert_latest();
         let n = unsafe { host::http_body_read(buf.as_mut_ptr(), buf.len(), 0) };
         &buf[..n.max(0) as usize]
     }
@@ -756,6 +802,100 @@ impl Response {
                 Err(retry_after(e, Duration::from_secs(decimal(digits))))
             }
             _ => Err(e),
+        }
+    }
+}
+
+use self::content::*;
+
+#[cfg(not(feature = "no_std"))]
+mod content {
+    use super::{host, sized};
+    use std::sync::{Arc, Mutex, MutexGuard};
+
+    /// The headers and body of a response. It is empty while the host has them.
+    #[derive(Clone, Default)]
+    pub struct Content(Arc<Mutex<Option<Saved>>>);
+
+    pub struct Saved {
+        lines: Vec<u8>,
+        pub body: Vec<u8>,
+    }
+
+    impl Content {
+        /// Prepares for the next response. It saves the latest one if that is still in use.
+        pub fn next() -> Content {
+            static LATEST: Mutex<Option<Content>> = Mutex::new(None);
+            let mut latest = LATEST.lock().unwrap();
+            let latest = latest.get_or_insert_with(Content::default);
+            if Arc::strong_count(&latest.0) > 1 {
+                *std::mem::take(latest).saved() = Some(Saved {
+                    lines: latest_header("").unwrap_or_default(),
+                    body: latest_body(),
+                });
+            }
+            latest.clone()
+        }
+
+        pub fn saved(&self) -> MutexGuard<'_, Option<Saved>> {
+            self.0.lock().unwrap()
+        }
+    }
+
+    impl Saved {
+        /// Returns what `http_header_read` would have returned.
+        pub fn header(&self, name: &str) -> Option<Vec<u8>> {
+            if name.is_empty() {
+                return Some(self.lines.clone());
+            }
+            let start = name.to_ascii_lowercase() + ": ";
+            let lines = self.lines.split(|&b| b == b'\n');
+            let values: Vec<_> = lines
+                .map(|line| line.split_at(start.len().min(line.len())))
+                .filter(|(key, _)| key.eq_ignore_ascii_case(start.as_bytes()))
+                .map(|(_, value)| value)
+                .collect();
+            let between = if start == "set-cookie: " { "\n" } else { ", " };
+            (!values.is_empty()).then(|| values.join(between.as_bytes()))
+        }
+    }
+
+    pub fn latest_header(name: &str) -> Option<Vec<u8>> {
+        sized(|p, n| unsafe { host::http_header_read(name.as_ptr(), name.len(), p, n) })
+    }
+
+    pub fn latest_body() -> Vec<u8> {
+        let mut bytes = vec![0; unsafe { host::http_body_size() }.max(0) as usize];
+        unsafe { host::http_body_read(bytes.as_mut_ptr(), bytes.len(), 0) };
+        bytes
+    }
+
+    pub fn copy_into<'a>(buf: &'a mut [u8], bytes: &[u8]) -> &'a [u8] {
+        let n = bytes.len().min(buf.len());
+        buf[..n].copy_from_slice(&bytes[..n]);
+        &buf[..n]
+    }
+}
+
+#[cfg(feature = "no_std")]
+mod content {
+    use super::{AtomicI32, Relaxed};
+
+    /// The number of a response.
+    pub struct Content(i32);
+
+    static LATEST: AtomicI32 = AtomicI32::new(0);
+
+    impl Content {
+        pub fn next() -> Content {
+            LATEST.fetch_add(1, Relaxed);
+            Content(LATEST.load(Relaxed))
+        }
+
+        pub fn assert_latest(&self) {
+            if self.0 != LATEST.load(Relaxed) {
+                panic!("read a response before the next fetch or wait");
+            }
         }
     }
 }
@@ -1027,6 +1167,11 @@ fn sized(read: impl Fn(*mut u8, usize) -> i32) -> Option<Vec<u8>> {
 }
 
 mod host {
+    #[link(wasm_import_module = "wasi_snapshot_preview1")]
+    extern "C" {
+        pub fn fd_close(fd: i32) -> i32;
+    }
+
     #[link(wasm_import_module = "guesthand_v1")]
     extern "C" {
         pub fn payload_size() -> i32;

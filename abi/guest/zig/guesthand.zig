@@ -431,8 +431,9 @@ pub const Request = struct {
 /// Sends an HTTP request and returns the response, whatever its status is. It returns an error only if
 /// there was no response. Response.check turns a status into an error.
 pub fn fetch(m: *Message, r: Request) HostError!Response {
+    latest_response +%= 1;
     const status = passRequest(r, host.http_send) catch |e| return r.failed(m, e);
-    return .{ .status = @truncate(status) };
+    return .{ .status = @truncate(status), .number = latest_response };
 }
 
 /// Starts an HTTP request and returns at once, so that several can run at the same time:
@@ -452,8 +453,9 @@ pub const Fetch = struct {
 
     /// Waits for the response, with the same result as fetch.
     pub fn wait(f: Fetch, m: *Message) HostError!Response {
+        latest_response +%= 1;
         const status = answered(host.http_wait(f.id)) catch |e| return f.request.failed(m, e);
-        return .{ .status = @truncate(status) };
+        return .{ .status = @truncate(status), .number = latest_response };
     }
 };
 
@@ -467,24 +469,35 @@ fn passRequest(r: Request, comptime start: anytype) HostError!usize {
     return answered(start(head.ptr, head.len, r.body.ptr, r.body.len));
 }
 
+/// The number of the response that the host has.
+var latest_response: u32 = 0;
+
 /// An HTTP response. The host keeps only the latest response, so read what you need before the next
-/// request.
+/// fetch or wait. Reading it later panics.
 pub const Response = struct {
     status: u16,
+    number: u32,
+
+    fn assertLatest(r: Response) void {
+        if (r.number != latest_response) @panic("read a response before the next fetch or wait");
+    }
 
     /// The value of a header. If buf is too short, it is cut.
-    pub fn header(_: Response, name: []const u8, buf: []u8) ?[]u8 {
+    pub fn header(r: Response, name: []const u8, buf: []u8) ?[]u8 {
+        r.assertLatest();
         const n = answered(host.http_header_read(name.ptr, name.len, buf.ptr, buf.len)) catch return null;
         return buf[0..@min(n, buf.len)];
     }
 
     /// The size of the body in bytes.
-    pub fn bodySize(_: Response) usize {
+    pub fn bodySize(r: Response) usize {
+        r.assertLatest();
         return answered(host.http_body_size()) catch 0;
     }
 
     /// Reads the body into buf, as much of it as fits.
-    pub fn body(_: Response, buf: []u8) []u8 {
+    pub fn body(r: Response, buf: []u8) []u8 {
+        r.assertLatest();
         return buf[0 .. answered(host.http_body_read(buf.ptr, buf.len, 0)) catch 0];
     }
 

@@ -68,6 +68,11 @@ function operate(m: Message, op: string, arg: string[]): Outcome | null {
     const text = first.wait().text;
     return m.write(text + second.wait().text);
   }
+  if (op == "earlier") {
+    const response = fetch(arg[0]);
+    const next = startFetch(arg[1]).wait();
+    return m.write(next.status < 0 ? next.text : response.text);
+  }
   if (op == "kv") return m.write(kv());
   if (op == "await") {
     const signal = awaitSignal("approval", 3600 * 1000);

@@ -93,6 +93,27 @@ fn operate(m: &Message, op: &str, rest: &str) -> guesthand::Result {
             }
             Ok(())
         }
+        "earlier" => {
+            let [a, b] = [first, second].map(|url| Request {
+                url,
+                ..Request::default()
+            });
+            for r in [fetch(&a)?, start_fetch(&b)?.wait()?, fetch(&a)?] {
+                m.write(r.header("x-list").unwrap_or_default().as_bytes())?;
+                m.write(r.header_into("set-cookie", &mut [0; 5]).unwrap_or(b"-"))?;
+                m.write(&r.body())?;
+            }
+            Ok(())
+        }
+        "drop" => {
+            for _ in 0..20 {
+                drop(start_fetch(&Request {
+                    url: first,
+                    ..Request::default()
+                })?);
+            }
+            Ok(())
+        }
         "kv" => write(m, &kv().join(",")),
         "await" => {
             let signal = await_signal("approval", Duration::from_secs(3600));

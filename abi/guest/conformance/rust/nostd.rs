@@ -112,6 +112,25 @@ fn operate(m: &Message, op: &str, rest: &str) -> guesthand::Result {
             }
             Ok(())
         }
+        "earlier" => {
+            let [a, b] = [first, second].map(|url| Request {
+                url,
+                ..Request::default()
+            });
+            for r in [fetch(&a)?, start_fetch(&b)?.wait()?, fetch(&a)?] {
+                m.write(r.body_into(&mut [0; 4096]))?;
+            }
+            Ok(())
+        }
+        "drop" => {
+            for _ in 0..20 {
+                drop(start_fetch(&Request {
+                    url: first,
+                    ..Request::default()
+                })?);
+            }
+            Ok(())
+        }
         "kv" => kv(m),
         "send" => say(m, send_one("X-Test", "yes").map(|()| "ok")),
         "send-broken" => {

@@ -69,6 +69,12 @@ fn operate(m: *Message, op: []const u8, arg: [3][]const u8) !void {
         }
         return;
     }
+    if (is(op, "earlier")) {
+        const request = try guesthand.startFetch(m, .{ .url = arg[1] });
+        const response = try guesthand.fetch(m, .{ .url = arg[0] });
+        _ = try request.wait(m);
+        return m.write(response.body(&payload));
+    }
     if (is(op, "kv")) return kv(m);
     if (is(op, "await")) {
         var buf: [2048]u8 = undefined;

@@ -1,7 +1,10 @@
-// Package guesthttp lets net/http, and every client library that is built on it, send requests through
+// Package guesthttp lets net/http, and client libraries that are built on it, send requests through
 // the host:
 //
 //	http.DefaultTransport = guesthttp.Transport{}
+//
+// After that, http.DefaultTransport.(*http.Transport) panics. If a library does this, or has its own transport,
+// pass it &http.Client{Transport: guesthttp.Transport{}}.
 //
 // It is a package of its own because net/http makes a module some megabytes larger.
 package guesthttp
@@ -12,6 +15,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"strconv"
 	"strings"
 
 	guesthand "github.com/guesthand/guesthand/abi/guest/go"
@@ -33,7 +37,11 @@ func (Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 		}
 	}
 	for name, values := range r.Header {
-		out.Header[name] = strings.Join(values, ", ")
+		between := ", "
+		if strings.EqualFold(name, "Cookie") {
+			between = "; "
+		}
+		out.Header[name] = strings.Join(values, between)
 	}
 	in, err := guesthand.FetchContext(r.Context(), out)
 	if err != nil {
@@ -42,6 +50,18 @@ func (Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	return &http.Response{
 		Status: fmt.Sprintf("%d %s", in.Status, http.StatusText(in.Status)), StatusCode: in.Status,
 		Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1,
-		Header: in.Headers, Body: io.NopCloser(bytes.NewReader(in.Body)), ContentLength: int64(len(in.Body)), Request: r,
+		Header: in.Headers, Body: io.NopCloser(bytes.NewReader(in.Body)), ContentLength: length(r, in), Request: r,
 	}, nil
+}
+
+// length returns the size of the body. For HEAD it is the size that the server states, or -1.
+func length(r *http.Request, in *guesthand.Response) int64 {
+	if r.Method != http.MethodHead {
+		return int64(len(in.Body))
+	}
+	n, err := strconv.ParseUint(http.Header(in.Headers).Get("Content-Length"), 10, 63)
+	if err != nil {
+		return -1
+	}
+	return int64(n)
 }
