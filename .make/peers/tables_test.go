@@ -140,9 +140,9 @@ ledger, and the server's own counts show when the first and the last message wer
 	p.row(g, ledger, c, "/s", false, "")
 	p.row(g, open, c, "/s", false, "")
 	p.row(g, mem, emb, "/s", false, "")
-	p.line("\nCPU time of the host's process for each message, in microseconds: %s %s (target: at most 12); %s %s; %s %s; with the ledger %s; with the page open %s; memory %s.",
+	p.line("\nCPU time of the host's process for each message, in microseconds: %s %s (target: at most 12); %s %s; %s %s; with the ledger %s; on the stream of other programs, with the start of the host, %s; with the page open %s; memory %s.",
 		c, number(median(*cpu[c])), reuse, number(median(*cpu[reuse])), goReuse, number(median(*cpu[goReuse])),
-		number(median(*cpu[ledger])), number(median(*cpu[open])), number(median(*cpu[mem])))
+		number(median(*cpu[ledger])), number(median(*cpu[own])), number(median(*cpu[open])), number(median(*cpu[mem])))
 	latencyTable(host, p, plain, queue, gosum)
 }
 

@@ -54,7 +54,9 @@ func waitingHandlers(t *testing.T, host *measuredHost) []waitingHandler {
 	if text, err := exec.Command(host.binary, "build", host.write("jspost.js", []byte(jsPost)), "-o", js).CombinedOutput(); err != nil {
 		t.Fatalf("build jspost: %v\n%s", err, text)
 	}
-	return append(all, waitingHandler{"host, Go", host.write("gopost.wasm", goWasm(t, "gopost"))}, waitingHandler{"host, JavaScript", js})
+	return append(all, waitingHandler{"host, Go", host.write("gopost.wasm", goWasm(t, "gopost"))},
+		waitingHandler{"host, Go with a timer", host.write("gotimer.wasm", goWasm(t, "gotimer"))},
+		waitingHandler{"host, JavaScript", js})
 }
 
 // waitingTable measures handlers that wait for another server.
@@ -89,7 +91,8 @@ func waitingTable(t *testing.T, host *measuredHost, p *page) {
 	p.heading("Handlers that wait", fmt.Sprintf(`
 Each message makes the handler post 1 KiB to a server on the same machine, which answers after %s. %d run at
 the same time. The Go program does the same with a goroutine for each message, without isolation or deadlines.
-%s messages wait on a separate nats-server. Both begin without connections, and the host without instances.`,
+%s messages wait on a separate nats-server. Both begin without connections, and the host without instances.
+*Go with a timer* sets a timeout of its own. A Go handler with timers or goroutines waits in Go's scheduler, which costs more.`,
 		waits, waitingRuns, number(float64(n))))
 	p.table("messages", "rate", "against", "rate", "ratio", "target")
 	for _, h := range handlers {

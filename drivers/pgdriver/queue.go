@@ -17,7 +17,7 @@ import (
 )
 
 // batch is the largest number of messages in one statement.
-const batch = 500
+const batch = 512
 
 // nameQueue is the key of QueueOptions.Names that sets the queue's name in the tables.
 const nameQueue = "queue"

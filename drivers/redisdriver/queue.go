@@ -16,7 +16,7 @@ import (
 )
 
 // batch is the largest number of messages for one script.
-const batch = 500
+const batch = 512
 
 // queue implements drivers.Queue, drivers.DeadLetters and drivers.Replier.
 type queue struct {

@@ -165,31 +165,44 @@ func (m *Module) topUp(inst *instance) *instance {
 // If an instance of m becomes idle in the meantime, room returns that one. If the run or the host is stopped, it
 // returns neither.
 func (m *Module) room(c *Call) (reserved uint64, idle *instance) {
-	need := max(ownCost, m.need.Load())
 	e := m.engine
-	if e.waiting.Load() == 0 && e.budget.take(need, 0) {
+	if e.waiting.Load() > 0 {
+		time.Sleep(giveWay) // this must not count as waiting, or new runs would give way to each other for ever
+		if inst := m.topUp(m.idleInstance()); inst != nil {
+			return 0, inst
+		}
+	}
+	need := max(ownCost, m.need.Load())
+	if e.budget.take(need, 0) {
 		return need, nil
 	}
-	if e.waiting.Add(1) > 1 {
-		time.Sleep(giveWay)
-	}
+	return m.waitForRoom(c)
+}
+
+func (m *Module) waitForRoom(c *Call) (reserved uint64, idle *instance) {
+	e := m.engine
+	e.waiting.Add(1)
 	defer e.waiting.Add(-1)
 	select {
 	case m.firstInLine <- struct{}{}:
 		defer func() { <-m.firstInLine }()
 	case <-c.Done():
 	}
+	forget := time.NewTicker(time.Second)
+	defer forget.Stop()
 	for c.stopCause() == "" && c.drainEnd.Load() == nil {
 		if inst := m.topUp(m.idleInstance()); inst != nil {
 			return 0, inst
 		}
-		need = max(ownCost, m.need.Load())
+		need := max(ownCost, m.need.Load())
 		if e.grow(need, 0) {
 			return need, nil
 		}
 		e.budget.warn()
 		select {
 		case <-time.After(measureEvery):
+		case <-forget.C: // otherwise one message that asked for too much would block its module
+			m.learn(ownCost)
 		case <-e.freed:
 		case <-c.Done():
 		}
@@ -207,8 +220,14 @@ func (c *Call) checkMemory(now time.Time) {
 	}
 	c.run.memoryChecked = now
 	if c.run.m.engine.budget.exceeded(now) && !inst.memory.found(inst.unasked()) {
-		c.abort(abi.Interrupted, c.run.m.engine.budget.text())
+		c.starve()
 	}
+}
+
+// starve ends a run for which the host has no more memory.
+func (c *Call) starve() {
+	c.run.instance.memory.starved = true
+	c.abort(abi.Interrupted, c.run.m.engine.budget.text())
 }
 
 // unasked measures the memory that the instance took without asking, in steps of copiedStep.

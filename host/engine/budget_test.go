@@ -194,6 +194,31 @@ func TestResponseNeedsMemory(t *testing.T) {
 	}
 }
 
+// One message asked for more than there is. The small ones after it run all the same.
+func TestAfterShortageOfMemory(t *testing.T) {
+	const limit = 1 << 40
+	e := newEngine(t, engine.Options{Memory: limit})
+	m := started(t, e, wat(t, "echo"), engine.Config{})
+	engine.Occupy(e, 1)
+	engine.Learn(m, limit)
+	var wg sync.WaitGroup
+	for range 32 {
+		wg.Go(func() {
+			for range 200 {
+				var c engine.Call
+				giveUp := time.AfterFunc(30*time.Second, func() { c.Stop(abi.Cancelled) })
+				r := m.Run(&c)
+				giveUp.Stop()
+				if r.End.Word() != "success" {
+					t.Errorf("%+v", r.End)
+					return
+				}
+			}
+		})
+	}
+	wg.Wait()
+}
+
 // Even the only run cannot take more than the machine has.
 func TestMemoryOfTheMachine(t *testing.T) {
 	e := newEngine(t, engine.Options{})

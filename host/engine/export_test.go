@@ -126,3 +126,6 @@ func Used() uint64 {
 	debug.FreeOSMemory()
 	return max(runtimeMemory(), residentMemory())
 }
+
+// Learn makes m believe that a run needed so many bytes.
+func Learn(m *Module, cost uint64) { m.learn(cost) }

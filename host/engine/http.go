@@ -141,7 +141,7 @@ func (c *Call) dropResponse() {
 // accept makes an exchange the run's latest. It logs the response or the error, and returns the error.
 func (c *Call) accept(x *exchange) error {
 	if x.starved { // the guest would blame the server, and a journal would repeat that
-		c.abort(abi.Interrupted, c.run.m.engine.budget.text())
+		c.starve()
 	}
 	c.run.held += x.held
 	if c.run.tape != nil {

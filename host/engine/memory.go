@@ -64,6 +64,7 @@ func (l *linearMemory) Reallocate(size uint64) []byte {
 	}
 	if size <= l.limit && l.beside <= l.limit-size {
 		if !l.reserve(l.cost(size)) {
+			l.starved = true
 			return nil
 		}
 		if b := l.space.resize(size); b != nil {
@@ -86,7 +87,6 @@ func (l *linearMemory) reserve(need uint64) bool {
 	l.wanted = max(l.wanted, need)
 	if l.engine != nil && need > l.reserved {
 		if !l.engine.grow(need-l.reserved, l.reserved) {
-			l.starved = true
 			return false
 		}
 		l.reserved = need
@@ -133,6 +133,7 @@ func (l *linearMemory) claim(total uint64) bool {
 		return false
 	}
 	if total > l.beside && !l.reserve(l.cost(l.size)+total-l.beside) {
+		l.starved = true
 		return false
 	}
 	l.beside = total

@@ -1,4 +1,4 @@
-;; Without a payload it does nothing. Otherwise it writes to 16 MiB of its image, and sleeps for a minute. A payload
+;; Without a payload it does nothing. Otherwise it writes to 16 MiB of its image, and sleeps for ever. A payload
 ;; of two bytes makes it trap instead of sleeping.
 (module
   (import "guesthand_v1" "payload_size" (func $payload_size (result i32)))
@@ -9,7 +9,7 @@
     (call $sleep (i64.const 50000000))
     (memory.fill (i32.const 65536) (i32.const 1) (i32.const 16777216))
     (if (i32.eq (call $payload_size) (i32.const 2)) (then (unreachable)))
-    (call $sleep (i64.const 60000000000))
+    (loop $again (call $sleep (i64.const 500000000)) (br $again))
     (i64.const 0))
   (func $sleep (param $nanoseconds i64)
     (i32.store (i32.const 16) (i32.const 1))
