@@ -125,6 +125,12 @@ func TestSuddenWritesToTheImage(t *testing.T) {
 	for range 100 {
 		run(m, "")
 	}
+	if plain { // without an image, each instance reserves all of its memory
+		if need := engine.Need(m); need < 16<<20 {
+			t.Errorf("a run reserves %d bytes, want its whole memory", need)
+		}
+		return
+	}
 	calls := make([]engine.Call, 48)
 	ended := make(chan engine.Result, len(calls))
 	var wg sync.WaitGroup

@@ -36,6 +36,7 @@ type web struct {
 
 func (w *web) Do(ctx context.Context, r egress.Request) (*egress.Response, error) {
 	r.Body = bytes.Clone(r.Body)
+	r.Reserve = nil // functions cannot be compared
 	w.mu.Lock()
 	w.asked = append(w.asked, r)
 	w.mu.Unlock()
