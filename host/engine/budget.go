@@ -146,8 +146,8 @@ func (m *Module) learn(cost uint64) {
 	}
 }
 
-// topUp reserves for an instance that was idle what runs of m have needed lately. Otherwise its run would find out
-// only halfway that there is not enough. It returns the instance, or closes it and returns nil. inst may be nil.
+// topUp raises an idle instance's reservation to what recent runs of m needed, so that its run does not fail halfway.
+// If there is not enough memory, it closes the instance and returns nil. inst may be nil.
 func (m *Module) topUp(inst *instance) *instance {
 	need := m.need.Load()
 	if inst == nil || need < inst.memory.reserved+copiedStep {

@@ -641,7 +641,7 @@ impl Default for Request<'_> {
 
 /// An HTTP response. The host keeps only the latest one. So if a response is still in scope at the next
 /// [`fetch`] or [`Fetch::wait`], it is copied into the handler's memory; drop a large one first. Without std
-/// there is no copy, and reading such a response panics.
+/// it is not copied, and reading it panics.
 pub struct Response {
     pub status: u16,
     content: Content,
@@ -680,7 +680,7 @@ pub struct Fetch<'a> {
     id: Open,
 }
 
-/// The id of a request that nobody has waited for.
+/// The id of a request that the handler has not waited for.
 struct Open(i32);
 
 /// The ids of dropped requests, or 0. They are not cancelled at once, because returning drops them too. The
