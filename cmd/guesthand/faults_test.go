@@ -364,6 +364,7 @@ func TestModuleThatNeverStarts(t *testing.T) {
 		t.Errorf("the healthy one: %q", out)
 	}
 	s.refused("late", why)
+	p.waitFor(`"msg":"plugin refused","job":"late"`) // the status can be ahead of the log
 	if p.count("plugin refused") != 2 {
 		t.Errorf("the log:\n%s", p.tail())
 	}
