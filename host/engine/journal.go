@@ -316,14 +316,19 @@ func (t *tape) meet(c *Call, m *mark, o *OutsideCall) *Answer {
 	return answer
 }
 
+// waitsBefore reports whether a wait that has not been repeated came before a call. Only journals know this order.
+func (t *tape) waitsBefore(call int) bool {
+	if t.repeating() && call < len(t.waited) {
+		return len(t.replay.Waits)-len(t.waits) < t.waited[call]
+	}
+	return len(t.waits) > 0
+}
+
 // skipWaits passes over the waits before a call that the guest has not repeated. A new version may ask less often whether
 // its requests have an answer, and still make the same calls.
 func (t *tape) skipWaits(c *Call, call int) {
-	later := 0
-	if call < len(t.waited) {
-		later = len(t.replay.Waits) - t.waited[call]
-	}
-	for len(t.waits) > later {
+	t.wasDue = false
+	for t.waitsBefore(call) {
 		t.waits = t.waits[1:]
 		t.step(c)
 	}

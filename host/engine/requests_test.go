@@ -95,7 +95,7 @@ func TestGoFetchesTogether(t *testing.T) {
 func TestGoFetchStopsNoTimer(t *testing.T) {
 	s := newMeeting(t, 2)
 	m := started(t, newEngine(t, engine.Options{}), goGuest(t, "fetches"), engine.Config{Timeout: time.Minute, HTTP: s.client})
-	for _, how := range []string{"tick", "timer"} {
+	for _, how := range []string{"tick", "timer", "reset"} {
 		payload, want := s.asking(how, 2)
 		if r := run(m, payload); r.End.Word() != "success" || string(r.Output) != want {
 			t.Errorf("%s: %+v, %.200q", how, r.End, r.Output)
@@ -106,20 +106,43 @@ func TestGoFetchStopsNoTimer(t *testing.T) {
 	}
 }
 
-// A handler without other goroutines or timers does not poll. If this fails with a new version of Go, check
-// findTimers in the SDK against that version.
+// A handler without other goroutines or timers does not poll. With a timer it polls once for each request, where Go's
+// scheduler would poll twice. If this fails with a new version of Go, check findTimers in the SDK.
 func TestGoFetchesAlone(t *testing.T) {
 	s := newMeeting(t, 1)
 	m := started(t, newEngine(t, engine.Options{}), goGuest(t, "fetches"),
 		engine.Config{Timeout: time.Minute, HTTP: s.client, Origin: engine.NewOrigin()})
-	for how, polls := range map[string]bool{"alone": false, "fetch": true} {
+	for how, polls := range map[string]int{"alone": 0, "patient": 2} {
 		payload, want := s.asking(how, 2)
 		j := new(memoryJournal).next(t, 10)
 		r := m.Run(&engine.Call{Input: engine.Input{Payload: []byte(payload), Journal: j}})
-		polled := slices.ContainsFunc(j.steps, func(s engine.Step) bool { return s.Wait != nil })
+		polled := len(slices.DeleteFunc(j.steps, func(s engine.Step) bool { return s.Wait == nil }))
 		if string(r.Output) != want || polled != polls {
-			t.Errorf("%s: polled is %t; %+v, %.200q", how, polled, r.End, r.Output)
+			t.Errorf("%s: polled %d times; %+v, %.200q", how, polled, r.End, r.Output)
 		}
+	}
+}
+
+// A request that timed out in an earlier run times out again, also if the handler now polls more often or less often.
+func TestTimeoutAfterUpgrade(t *testing.T) {
+	s := newMeeting(t, 1)
+	e := newEngine(t, engine.Options{Logger: slog.New(slog.DiscardHandler)})
+	m := started(t, e, goGuest(t, "fetches"), engine.Config{Timeout: time.Minute, HTTP: s.client, Origin: engine.NewOrigin()})
+	upgrade := func(later int, versions ...string) {
+		j := new(memoryJournal)
+		for _, how := range versions {
+			payload, want := s.asking(how+" "+s.URL+"/never", later)
+			j = j.next(t, 10)
+			r := m.Run(&engine.Call{Input: engine.Input{Payload: []byte(payload), Journal: j}})
+			first, rest, _ := strings.Cut(string(r.Output), "\n")
+			if !strings.HasSuffix(first, "context deadline exceeded") || rest != want {
+				t.Errorf("%s of %q, %d later requests: %+v, %.200q", how, versions, later, r.End, r.Output)
+			}
+		}
+	}
+	for _, later := range []int{0, 2} {
+		upgrade(later, "timeout", "timeout+goroutine")
+		upgrade(later, "timeout+goroutine", "timeout")
 	}
 }
 

@@ -38,6 +38,8 @@ type tape struct {
 	left  []*OutsideCall
 	ticks []Tick
 	waits []Wait
+	// wasDue is true if a timer ended the last wait that was repeated, and no call has followed.
+	wasDue bool
 
 	*durable // nil unless the run is durable
 }
@@ -391,9 +393,12 @@ func (t *tape) sleep(c *Call, subs []subscription, d time.Duration) (due bool) {
 // its oldest request.
 func (t *tape) repeat(c *Call, subs []subscription, d time.Duration) (due bool) {
 	var w Wait
-	if len(t.waits) > 0 {
+	if t.waitsBefore(t.calls) {
 		w, t.waits = t.waits[0], t.waits[1:]
+		t.wasDue = w.Due
 		defer t.step(c)
+	} else if t.repeating() { // another version of the guest may poll once more before it looks at its timers
+		w.Due, t.wasDue = t.wasDue, false
 	}
 	t.passed(w.At)
 	any := false

@@ -88,13 +88,6 @@ func exchange(ctx context.Context, what, head string, body []byte) (*Response, e
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	if alone() { // the way through Go's scheduler costs more than the rest of a small handler
-		id := httpStart(head, addr(body), uint32(len(body)))
-		if id < 0 {
-			return nil, HostError(id)
-		}
-		return response(id)
-	}
 	if err := enter(ctx); err != nil {
 		return nil, err
 	}
@@ -102,6 +95,9 @@ func exchange(ctx context.Context, what, head string, body []byte) (*Response, e
 	id := httpStart(head, addr(body), uint32(len(body)))
 	if id < 0 {
 		return nil, HostError(id)
+	}
+	if alone() && beforeTimers(id) { // the way through Go's scheduler costs more than the rest of a small handler
+		return response(id)
 	}
 	w := firstWaiter
 	if id != firstRequest || w == nil {

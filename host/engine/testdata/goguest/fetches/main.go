@@ -33,20 +33,38 @@ func handle(m *guesthand.Message) error {
 		wg.Go(func() { answers[0] = fetch(urls[0]) })
 		time.Sleep(5 * time.Millisecond)
 		answers[1] = fetch(urls[1])
-	case "timer": // the same without a goroutine until the timer fires
+	case "timer", "reset": // the same without a goroutine until the timer fires
 		wg.Add(1)
-		time.AfterFunc(20*time.Millisecond, func() {
+		second := func() {
 			defer wg.Done()
 			answers[1] = fetch(urls[1])
-		})
+		}
+		time.AfterFunc(time.Hour, func() {})
+		if how == "reset" {
+			time.AfterFunc(2*time.Hour, second).Reset(20 * time.Millisecond)
+		} else {
+			time.AfterFunc(20*time.Millisecond, second)
+		}
 		answers[0] = fetch(urls[0])
-	case "timeout":
+	case "timeout", "timeout+goroutine":
+		if how != "timeout" {
+			go func() { select {} }()
+		}
+		time.AfterFunc(time.Hour, func() {})
 		ctx, cancel := context.WithTimeout(context.Background(), 20*time.Millisecond)
 		defer cancel()
 		_, err := guesthand.FetchContext(ctx, guesthand.Request{URL: urls[0]})
 		answers[0] = err.Error()
+		for i, url := range urls[1:] {
+			answers[i+1] = fetch(url)
+		}
 	case "alone":
 		time.AfterFunc(time.Hour, func() {}).Stop()
+		for i, url := range urls {
+			answers[i] = fetch(url)
+		}
+	case "patient":
+		time.AfterFunc(time.Hour, func() {})
 		for i, url := range urls {
 			answers[i] = fetch(url)
 		}
