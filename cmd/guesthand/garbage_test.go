@@ -44,6 +44,25 @@ func TestSmallHeapIsCollectedSeldom(t *testing.T) {
 	}
 }
 
+// The percentage of a small heap must not apply to a heap that has grown before the pacer noticed it.
+func TestSuddenGrowthOfTheHeap(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(100))
+	runtime.GC()
+	p := &pacer{percent: 100}
+	defer p.stop()
+	p.adjust()
+	p.mu.Lock() // the next adjust is late
+	defer p.mu.Unlock()
+	held := make([]byte, 2*heapGrowth)
+	runtime.GC()
+	var m runtime.MemStats
+	runtime.ReadMemStats(&m)
+	if m.NextGC > m.HeapAlloc*9/4 {
+		t.Errorf("a heap of %d MiB may grow to %d MiB", m.HeapAlloc>>20, m.NextGC>>20)
+	}
+	runtime.KeepAlive(held)
+}
+
 func TestCollectAt(t *testing.T) {
 	for _, tt := range []struct {
 		live uint64

@@ -139,7 +139,8 @@ func (c *Client) read(res *http.Response, r Request) ([]byte, error) {
 			continue
 		}
 		size := min(max(2*len(body), int(res.ContentLength)), c.o.MaxResponse) + 1 // one more, to find the end
-		if size > smallBody && !r.reserve(size-len(body)) {
+		// The old buffer stays reserved too: it takes memory until the next garbage collection.
+		if size > smallBody && !r.reserve(size) {
 			return nil, errNoMemory
 		}
 		body = append(make([]byte, 0, size), body...)

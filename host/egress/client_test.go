@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -305,6 +306,28 @@ func TestBodyIsLetGo(t *testing.T) {
 	close(changed)
 	if sent := <-got; bytes.Contains(sent, []byte("b")) {
 		t.Errorf("the last of %d bytes are another message's", len(sent))
+	}
+}
+
+// All memory that a response takes is reserved, also that of the buffers which it has outgrown.
+func TestResponseIsReserved(t *testing.T) {
+	body := make([]byte, 5<<20)
+	s := newSite(t, false, func(w http.ResponseWriter, _ *http.Request) {
+		if _, err := w.Write(body); err != nil { // without a Content-Length
+			t.Error(err)
+		}
+	}, nil)
+	reserved := 0
+	reserve := func(size int) bool {
+		reserved += size
+		return true
+	}
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	_, err := s.client.Do(t.Context(), egress.Request{Method: "GET", URL: s.URL, Reserve: reserve})
+	runtime.ReadMemStats(&after)
+	if taken := int(after.TotalAlloc - before.TotalAlloc); err != nil || taken > reserved+2<<20 {
+		t.Errorf("took %d bytes, reserved %d: %v", taken, reserved, err)
 	}
 }
 
