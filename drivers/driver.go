@@ -440,6 +440,8 @@ type Delivery struct {
 	// ReplyTo is the address for a reply, or "" if the producer expects none. It comes from
 	// the broker's own field or from Guesthand-Reply-To, and only the driver interprets it.
 	ReplyTo string
+	// Key is the producer's deduplication key, or "". It comes from Guesthand-Key.
+	Key string
 	// MaxAttempts and MaxDelays are limits that the producer set. They apply if they are smaller
 	// than the policy's; 0 means none.
 	MaxAttempts, MaxDelays int

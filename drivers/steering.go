@@ -98,6 +98,7 @@ func (d *Delivery) Steer() (notBefore time.Time) {
 	}
 	d.ID = Shorten(cmp.Or(d.ID, asked.id, asked.eventID))
 	d.Job = Shorten(cmp.Or(d.Job, asked.job, asked.eventType))
+	d.Key = asked.key
 	d.ReplyTo = cmp.Or(d.ReplyTo, asked.replyTo)
 	d.MaxAttempts, d.MaxDelays = asked.attempts, asked.delays
 	return asked.due
@@ -125,30 +126,30 @@ type steering struct {
 // steering reads the headers that control how a message is handled. An error names the header;
 // the other headers are still read.
 func (h Header) steering() (s steering, err error) {
-	for name := range h {
+	for name, values := range h {
 		if len(name) < len(abi.HeaderCEID) {
 			continue
 		}
 		var wrong error
 		switch {
 		case is(name, abi.HeaderID):
-			s.id = h.value(name, abi.HeaderID)
+			s.id = h.value(name, values, abi.HeaderID)
 		case is(name, abi.HeaderJob):
-			s.job = h.value(name, abi.HeaderJob)
+			s.job = h.value(name, values, abi.HeaderJob)
 		case is(name, abi.HeaderKey):
-			s.key = h.value(name, abi.HeaderKey)
+			s.key = h.value(name, values, abi.HeaderKey)
 		case is(name, abi.HeaderReplyTo):
-			s.replyTo = h.value(name, abi.HeaderReplyTo)
+			s.replyTo = h.value(name, values, abi.HeaderReplyTo)
 		case is(name, abi.HeaderCEID):
-			s.eventID = h.value(name, abi.HeaderCEID)
+			s.eventID = h.value(name, values, abi.HeaderCEID)
 		case is(name, abi.HeaderCEType):
-			s.eventType = h.value(name, abi.HeaderCEType)
+			s.eventType = h.value(name, values, abi.HeaderCEType)
 		case is(name, abi.HeaderNotBefore):
-			s.due, wrong = ParseTime(h.value(name, abi.HeaderNotBefore))
+			s.due, wrong = ParseTime(h.value(name, values, abi.HeaderNotBefore))
 		case is(name, abi.HeaderMaxAttempts):
-			s.attempts, wrong = parseCount(h.value(name, abi.HeaderMaxAttempts))
+			s.attempts, wrong = parseCount(h.value(name, values, abi.HeaderMaxAttempts))
 		case is(name, abi.HeaderMaxDelays):
-			s.delays, wrong = parseCount(h.value(name, abi.HeaderMaxDelays))
+			s.delays, wrong = parseCount(h.value(name, values, abi.HeaderMaxDelays))
 		}
 		if wrong != nil {
 			wrong = fmt.Errorf("header %s: %w", name, wrong)
@@ -162,13 +163,15 @@ func (h Header) steering() (s steering, err error) {
 }
 
 // is reports whether two header names are equal. Most differ in length, which is cheap to see.
-func is(name, known string) bool { return len(name) == len(known) && strings.EqualFold(name, known) }
+func is(name, known string) bool {
+	return len(name) == len(known) && (name == known || strings.EqualFold(name, known))
+}
 
 // value returns the value of the header known, which was found spelt as name. If the message has
 // several spellings of it, every one of them gives the same answer.
-func (h Header) value(name, known string) string {
-	if name == known && len(h[name]) > 0 {
-		return h[name][0]
+func (h Header) value(name string, values []string, known string) string {
+	if name == known && len(values) > 0 {
+		return values[0]
 	}
 	v, _ := h.Get(known)
 	return v

@@ -9,18 +9,19 @@ import (
 	"time"
 )
 
-// rounds is how often each measurement of a group runs. The tables show medians.
+// rounds is how often each measurement of a group usually runs. The tables show medians.
 const rounds = 5
 
 // group holds measurements that run in turn and are compared with each other.
 type group struct {
+	rounds  int
 	names   []string
 	run     map[string]func() float64
 	results map[string][]float64
 }
 
 func newGroup() *group {
-	return &group{run: map[string]func() float64{}, results: map[string][]float64{}}
+	return &group{rounds: rounds, run: map[string]func() float64{}, results: map[string][]float64{}}
 }
 
 // add adds a measurement to the group. run returns its figure.
@@ -31,7 +32,7 @@ func (g *group) add(name string, run func() float64) {
 
 // measure runs all measurements in turn, for several rounds.
 func (g *group) measure() {
-	for r := range rounds {
+	for r := range g.rounds {
 		for _, name := range g.names {
 			began := time.Now()
 			v := g.run[name]()
@@ -54,7 +55,7 @@ func (g *group) median(name string) float64 { return median(g.results[name]) }
 
 // ratio returns the median of a's figures, each divided by b's figure of the same round.
 func (g *group) ratio(a, b string) float64 {
-	vs := make([]float64, rounds)
+	vs := make([]float64, g.rounds)
 	for r := range vs {
 		vs[r] = g.results[a][r] / g.results[b][r]
 	}

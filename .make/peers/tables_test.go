@@ -3,6 +3,7 @@ package peers_test
 import (
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -100,7 +101,6 @@ func natsTables(t *testing.T, host *measuredHost, p *page, gosum string) {
 		ack, double       = "nats.go, `Consume` and `Ack`", "nats.go, 16 workers, `DoubleAck`"
 		emb, embPlain     = "host, C, fresh, embedded", "nats.go, `Consume` and `Ack`, embedded"
 		mem               = "host, C, fresh, memory"
-		own, ownPlain     = "`guesthand run`, a stream of other programs", "nats.go, `Consume` and `Ack`, the same stream"
 	)
 	cpu := map[string]*[]float64{}
 	g := newGroup()
@@ -120,30 +120,51 @@ func natsTables(t *testing.T, host *measuredHost, p *page, gosum string) {
 	drains(emb, "--broker", "embedded", "--instances", "fresh")
 	g.add(embPlain, func() float64 { return embedded.drain(n, false) })
 	drains(mem, "--broker", "memory", "--instances", "fresh")
-	cpu[own] = &[]float64{}
-	g.add(own, func() float64 { return host.drainForeign(plain, s.URL, 2*n, cpu[own]) })
-	g.add(ownPlain, func() float64 { return plain.drainForeign(2 * n) })
 	g.measure()
 	p.heading("A queue drained: NATS", fmt.Sprintf(`
 %s messages wait on a separate nats-server %s. 16 run at the same time, and the server confirms every
 acknowledgement. *Fresh* means that each message finds the memory of a handler that has just started.
-*nats.go* calls a Go function that does nothing. *Embedded* means that the server runs in the same process.
-The *stream of other programs* existed before the host started, with twice as many messages. There the host has its
-ledger, and the server's own counts show when the first and the last message were acknowledged.`, number(float64(n)), server.VERSION))
+*nats.go* calls a Go function that does nothing. *Embedded* means that the server runs in the same process.`, number(float64(n)), server.VERSION))
 	p.table("drain", "rate", "against", "rate", "ratio", "target")
 	p.row(g, c, ack, "/s", false, "at least 0.75")
 	p.row(g, c, double, "/s", false, "at least 2")
 	p.row(g, goReuse, ack, "/s", false, "at least 0.5")
 	p.row(g, emb, embPlain, "/s", false, "at least 0.75")
-	p.row(g, own, ownPlain, "/s", false, "at least 0.75")
 	p.row(g, reuse, c, "/s", false, "")
 	p.row(g, ledger, c, "/s", false, "")
 	p.row(g, open, c, "/s", false, "")
 	p.row(g, mem, emb, "/s", false, "")
-	p.line("\nCPU time of the host's process for each message, in microseconds: %s %s (target: at most 12); %s %s; %s %s; with the ledger %s; on the stream of other programs, with the start of the host, %s; with the page open %s; memory %s.",
+	p.line("\nCPU time of the host's process for each message, in microseconds: %s %s (target: at most 12); %s %s; %s %s; with the ledger %s; with the page open %s; memory %s.",
 		c, number(median(*cpu[c])), reuse, number(median(*cpu[reuse])), goReuse, number(median(*cpu[goReuse])),
-		number(median(*cpu[ledger])), number(median(*cpu[own])), number(median(*cpu[open])), number(median(*cpu[mem])))
+		number(median(*cpu[ledger])), number(median(*cpu[open])), number(median(*cpu[mem])))
+	backlogTable(host, p, plain, s.URL, queue)
 	latencyTable(host, p, plain, queue, gosum)
+}
+
+// backlogTable measures the drain as users run it, with the ledger.
+func backlogTable(host *measuredHost, p *page, plain *natsPeer, url string, queue []string) {
+	const own, foreign, ownPlain, foreignPlain = "the host's own", "of other programs", "plain, own", "plain, foreign"
+	n := scaled(100_000)
+	cpu := map[string]*[]float64{own: {}, foreign: {}}
+	g := newGroup()
+	g.rounds = 15 // two rounds can differ by a third
+	g.add(own, host.drains(cpu[own], n, append([]string{"--instances", "fresh", "--ledger"}, queue...)...))
+	g.add(ownPlain, func() float64 { return plain.drain(n, false) })
+	g.add(foreign, func() float64 { return host.drainForeign(plain, url, n, cpu[foreign]) })
+	g.add(foreignPlain, func() float64 { return plain.drainForeign(n) })
+	g.measure()
+	p.heading("A backlog, with everything on", fmt.Sprintf(`
+The C handler drains %s messages with a deadline, fresh memory and the ledger. These are medians of %d rounds. The
+stream of other programs existed before the host started. There the server's counts show when the first and the last
+message were acknowledged, and the CPU time includes the start of the host.`, number(float64(n)), g.rounds))
+	p.table("stream", "host", "nats.go, `Consume` and `Ack`", "ratio", "CPU time for each message", "best and worst round")
+	for _, pair := range [][2]string{{own, ownPlain}, {foreign, foreignPlain}} {
+		ours, peer := pair[0], pair[1]
+		used := *cpu[ours]
+		p.line("| %s | %s /s | %s /s | %s | %s us | %s to %s us |", ours, number(g.median(ours)), number(g.median(peer)),
+			number(g.ratio(ours, peer)), number(median(used)), number(slices.Min(used)), number(slices.Max(used)))
+	}
+	p.line("| target | | | at least 0.75 | under 12 us | |")
 }
 
 // latencyRate is the number of messages a second while the latency is measured.

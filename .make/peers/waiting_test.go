@@ -92,7 +92,8 @@ func waitingTable(t *testing.T, host *measuredHost, p *page) {
 Each message makes the handler post 1 KiB to a server on the same machine, which answers after %s. %d run at
 the same time. The Go program does the same with a goroutine for each message, without isolation or deadlines.
 %s messages wait on a separate nats-server. Both begin without connections, and the host without instances.
-*Go with a timer* sets a timeout of its own. A Go handler with timers or goroutines waits in Go's scheduler, which costs more.`,
+*Go with a timer* sets a timeout of its own. A Go handler with several goroutines waits in Go's scheduler, which costs
+more than either Go row shows. An http.Client with a Timeout starts such a goroutine.`,
 		waits, waitingRuns, number(float64(n))))
 	p.table("messages", "rate", "against", "rate", "ratio", "target")
 	for _, h := range handlers {

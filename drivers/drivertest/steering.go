@@ -132,6 +132,9 @@ func sendKeys(s *suite) {
 	}
 	dropped(sent[1], "4", false)
 	ds := s.takeByID(q, "1", "2", "3", "4", "6")
+	if ds[0].Key != "k" || ds[4].Key != "" {
+		s.Errorf("the deliveries have the keys %q and %q, want k and none", ds[0].Key, ds[4].Key)
+	}
 	s.ack(q, ds[1:]...)
 	// A key never suppresses a redelivery, and the broker remembers it after the message is
 	// finished.

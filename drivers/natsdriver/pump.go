@@ -11,8 +11,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/guesthand/guesthand/drivers/internal/connect"
 	"github.com/nats-io/nats.go"
+
+	"github.com/guesthand/guesthand/drivers/internal/connect"
 )
 
 const (
@@ -113,6 +114,9 @@ func (p *pump) arrived(m *nats.Msg) {
 	// Its lease may be as old as the request.
 	if asked := p.deadline.Add(-pullExpiry - pullGrace); now.Sub(asked) > pullExpiry+pullGrace/4 {
 		a.at, a.late = asked, true
+	}
+	if len(p.buf) == cap(p.buf) && len(p.buf) > 1 { // a backlog: more messages will arrive
+		p.buf = slices.Grow(p.buf, p.outstanding)
 	}
 	p.buf = append(p.buf, a)
 	p.ended(1)

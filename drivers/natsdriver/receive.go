@@ -501,7 +501,9 @@ func (q *queue) fill(it *item, a *arrival) error {
 	if due := d.Steer(); !due.IsZero() {
 		it.notBefore = due.UnixNano()
 	}
-	t.prior = d.Headers.Count(abi.HeaderPrior)
+	if d.Headers[abi.HeaderPrior] != nil { // only hosts set it, so it has this spelling
+		t.prior = d.Headers.Count(abi.HeaderPrior)
+	}
 	d.Carry.Prior = t.prior
 	if t.rec = q.arrivedWith(d); t.rec != nil {
 		d.Carry = t.rec.carry()

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
@@ -260,6 +261,9 @@ func (q *queue) setupConsumer(ctx context.Context, opening bool) error {
 		created = true
 		cons, err = q.createConsumer(ctx, stream, opening)
 	}
+	if errors.Is(err, jetstream.ErrConsumerExists) { // a host with other settings was faster
+		cons, err = q.d.consumer(ctx, q.n.stream, q.n.consumer)
+	}
 	if err != nil {
 		return fmt.Errorf("consumer %s of stream %s: %w", q.n.consumer, q.n.stream, err)
 	}
@@ -299,9 +303,8 @@ func (q *queue) createConsumer(ctx context.Context, stream jetstream.Stream, ope
 	if again {
 		q.log.Warn("the consumer was deleted, creating it again", slog.String("consumer", q.n.consumer))
 	}
-	filter := q.n.subject
 	return stream.CreateConsumer(ctx, jetstream.ConsumerConfig{
-		Durable: q.n.consumer, FilterSubject: filter,
+		Durable: q.n.consumer, FilterSubject: q.filter(stream.CachedInfo().Config),
 		Description: "workers of the guesthand queue " + q.n.queue,
 		AckPolicy:   jetstream.AckExplicitPolicy, AckWait: q.o.Lease,
 		DeliverPolicy: jetstream.DeliverAllPolicy,
@@ -310,6 +313,16 @@ func (q *queue) createConsumer(ctx context.Context, stream jetstream.Stream, ope
 		MaxDeliver: -1, MaxAckPending: maxAckPending,
 		Metadata: ourMetadata(),
 	})
+}
+
+// filter returns the subject that a new consumer reads, or "" if the whole stream belongs to this queue. The server
+// matches a filter at each delivery and each acknowledgement. Clusters keep it, because the failover soaks ran with it.
+func (q *queue) filter(c jetstream.StreamConfig) string {
+	own := ours(c.Metadata) && c.Name == streamPrefix+q.n.queue && slices.Equal(c.Subjects, []string{q.n.subject})
+	if own && !q.d.cluster {
+		return ""
+	}
+	return q.n.subject
 }
 
 // errGone: the consumer is missing, and the driver must not create it.

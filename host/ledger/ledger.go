@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -162,6 +163,9 @@ func (b *batch) put(r Row, success bool) bool {
 	if success {
 		if len(b.successes) >= maxSuccesses || b.successBytes+size > maxSuccessBytes {
 			return false
+		}
+		if n := len(b.successes); n == cap(b.successes) {
+			b.successes = slices.Grow(b.successes, n+1) // append adds only a quarter, and rows are large
 		}
 		b.successes = append(b.successes, r)
 		b.successBytes += size

@@ -28,9 +28,8 @@ func (a *attempt) report(err error) {
 		a.trace.Settled(a.outcome, a.failureText(), err)
 	}
 	a.count(err)
-	key, _ := d.Headers.Get(abi.HeaderKey)
 	q.worker.Ledger.Record(ledger.Row{
-		ID: d.ID, Key: key, Queue: q.name, Job: a.job, Attempt: a.number(),
+		ID: d.ID, Key: d.Key, Queue: q.name, Job: a.job, Attempt: a.number(),
 		Failures: a.decision.Tally.Failures, Delays: a.decision.Tally.Delays, Outcome: a.outcome,
 		Cause: a.end.CauseWord(), Code: a.end.CodeOrNone(), Delay: a.end.Outcome.Delay, Error: a.errorText(),
 		Log: a.result.Log, Result: a.result.Output, Started: a.result.Started, Finished: a.finished(), Settlement: confirmed,
