@@ -64,6 +64,7 @@ func (p *natsPeer) foreign(count int, drain func(jetstream.Consumer) (stop func(
 // drainForeign empties a foreign stream with Consume and a Go function that does nothing.
 func (p *natsPeer) drainForeign(count int) float64 {
 	return p.foreign(count, func(c jetstream.Consumer) func() {
+		before := processTime(p.t)
 		consuming, err := c.Consume(func(m jetstream.Msg) {
 			noop(m.Data())
 			if err := m.Ack(); err != nil {
@@ -73,7 +74,10 @@ func (p *natsPeer) drainForeign(count int) float64 {
 		if err != nil {
 			p.t.Fatal(err)
 		}
-		return consuming.Stop
+		return func() {
+			p.used(before, count)
+			consuming.Stop()
+		}
 	})
 }
 

@@ -55,7 +55,7 @@ func (g *group) median(name string) float64 { return median(g.results[name]) }
 
 // ratio returns the median of a's figures, each divided by b's figure of the same round.
 func (g *group) ratio(a, b string) float64 {
-	vs := make([]float64, g.rounds)
+	vs := make([]float64, len(g.results[a]))
 	for r := range vs {
 		vs[r] = g.results[a][r] / g.results[b][r]
 	}

@@ -26,6 +26,8 @@ const (
 type natsPeer struct {
 	t  testing.TB
 	js jetstream.JetStream
+	// micros is the CPU time of this process for each message of the last drain, in microseconds.
+	micros float64
 }
 
 func newNATSPeer(t testing.TB, nc *nats.Conn) *natsPeer {
@@ -35,7 +37,7 @@ func newNATSPeer(t testing.TB, nc *nats.Conn) *natsPeer {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &natsPeer{t, js}
+	return &natsPeer{t: t, js: js}
 }
 
 func dialNATS(t testing.TB, url string, o ...nats.Option) *nats.Conn {
@@ -136,7 +138,7 @@ func (p *natsPeer) drain(count int, confirmed bool) (perSecond float64) {
 				})
 			}
 		}
-		began := time.Now()
+		before, began := processTime(p.t), time.Now()
 		consuming, err := c.Consume(handle)
 		if err != nil {
 			p.t.Fatal(err)
@@ -146,11 +148,17 @@ func (p *natsPeer) drain(count int, confirmed bool) (perSecond float64) {
 			p.t.Error(err)
 		}
 		perSecond = float64(count) / time.Since(began).Seconds()
+		p.used(before, count)
 		consuming.Stop()
 		close(work)
 		workers.Wait()
 	})
 	return perSecond
+}
+
+// used sets micros after a drain of count messages.
+func (p *natsPeer) used(before time.Duration, count int) {
+	p.micros = float64((processTime(p.t) - before).Microseconds()) / float64(count)
 }
 
 // latency sends at a steady rate, as guesthand bench does. It returns the time from the start of a publish

@@ -145,26 +145,37 @@ acknowledgement. *Fresh* means that each message finds the memory of a handler t
 func backlogTable(host *measuredHost, p *page, plain *natsPeer, url string, queue []string) {
 	const own, foreign, ownPlain, foreignPlain = "the host's own", "of other programs", "plain, own", "plain, foreign"
 	n := scaled(100_000)
-	cpu := map[string]*[]float64{own: {}, foreign: {}}
-	g := newGroup()
+	g, cpu := newGroup(), newGroup()
 	g.rounds = 15 // two rounds can differ by a third
-	g.add(own, host.drains(cpu[own], n, append([]string{"--instances", "fresh", "--ledger"}, queue...)...))
-	g.add(ownPlain, func() float64 { return plain.drain(n, false) })
-	g.add(foreign, func() float64 { return host.drainForeign(plain, url, n, cpu[foreign]) })
-	g.add(foreignPlain, func() float64 { return plain.drainForeign(n) })
+	var ownCPU, foreignCPU []float64
+	addPlain := func(name string, drain func() float64) {
+		g.add(name, func() float64 {
+			rate := drain()
+			cpu.record(name, plain.micros)
+			return rate
+		})
+	}
+	g.add(own, host.drains(&ownCPU, n, append([]string{"--instances", "fresh", "--ledger"}, queue...)...))
+	addPlain(ownPlain, func() float64 { return plain.drain(n, false) })
+	g.add(foreign, func() float64 { return host.drainForeign(plain, url, n, &foreignCPU) })
+	addPlain(foreignPlain, func() float64 { return plain.drainForeign(n) })
 	g.measure()
+	cpu.results[own], cpu.results[foreign] = ownCPU, foreignCPU
 	p.heading("A backlog, with everything on", fmt.Sprintf(`
 The C handler drains %s messages with a deadline, fresh memory and the ledger. These are medians of %d rounds. The
 stream of other programs existed before the host started. There the server's counts show when the first and the last
 message were acknowledged, and the CPU time includes the start of the host.`, number(float64(n)), g.rounds))
-	p.table("stream", "host", "nats.go, `Consume` and `Ack`", "ratio", "CPU time for each message", "best and worst round")
+	p.table("stream", "host", "nats.go, `Consume` and `Ack`", "ratio", "CPU time for each message", "best and worst round",
+		"nats.go", "ratio")
 	for _, pair := range [][2]string{{own, ownPlain}, {foreign, foreignPlain}} {
 		ours, peer := pair[0], pair[1]
-		used := *cpu[ours]
-		p.line("| %s | %s /s | %s /s | %s | %s us | %s to %s us |", ours, number(g.median(ours)), number(g.median(peer)),
-			number(g.ratio(ours, peer)), number(median(used)), number(slices.Min(used)), number(slices.Max(used)))
+		used := cpu.results[ours]
+		p.line("| %s | %s /s | %s /s | %s | %s us | %s to %s us | %s us | %s |", ours,
+			number(g.median(ours)), number(g.median(peer)),
+			number(g.ratio(ours, peer)), number(median(used)), number(slices.Min(used)), number(slices.Max(used)),
+			number(cpu.median(peer)), number(cpu.ratio(ours, peer)))
 	}
-	p.line("| target | | | at least 0.75 | under 12 us | |")
+	p.line("| target | | | at least 0.75 | under 12 us | | | |")
 }
 
 // latencyRate is the number of messages a second while the latency is measured.

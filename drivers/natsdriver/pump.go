@@ -46,6 +46,7 @@ type pump struct {
 	inbox string
 	next  string // the API subject to ask at
 	wake  chan struct{}
+	taken []arrival // only Receive uses it
 
 	// All fields below are shared by Receive, the client's callback, the maintenance and Close.
 	mu          sync.Mutex
@@ -114,9 +115,6 @@ func (p *pump) arrived(m *nats.Msg) {
 	// Its lease may be as old as the request.
 	if asked := p.deadline.Add(-pullExpiry - pullGrace); now.Sub(asked) > pullExpiry+pullGrace/4 {
 		a.at, a.late = asked, true
-	}
-	if len(p.buf) == cap(p.buf) && len(p.buf) > 1 { // a backlog: more messages will arrive
-		p.buf = slices.Grow(p.buf, p.outstanding)
 	}
 	p.buf = append(p.buf, a)
 	p.ended(1)
@@ -242,21 +240,17 @@ func (p *pump) leave() {
 	p.mu.Unlock()
 }
 
-// take returns at most n of the messages that came.
+// take returns at most n of the messages that came. The next call reuses the list.
 func (p *pump) take(n int) []arrival {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if len(p.buf) == 0 || time.Now().Before(p.retryAt) && p.buf[0].seen {
 		return nil
 	}
-	if n >= len(p.buf) {
-		out := p.buf
-		p.buf = nil
-		return out
-	}
-	out := p.buf[:n:n]
-	p.buf = p.buf[n:]
-	return out
+	n = min(n, len(p.buf))
+	p.taken = append(p.taken[:0], p.buf[:n]...)
+	p.buf = slices.Delete(p.buf, 0, n)
+	return p.taken
 }
 
 func (p *pump) takeAll() []arrival {
@@ -277,7 +271,7 @@ func (p *pump) waiting() int {
 // putBack returns messages to the front, for the next call of take.
 func (p *pump) putBack(some []arrival) {
 	p.mu.Lock()
-	p.buf = append(slices.Clip(some), p.buf...)
+	p.buf = slices.Insert(p.buf, 0, some...)
 	p.mu.Unlock()
 }
 

@@ -45,7 +45,9 @@ func (q *queue) Receive(ctx context.Context, max int) ([]*drivers.Delivery, erro
 		batch := q.pump.take(max)
 		q.pull(max - len(batch))
 		if len(batch) > 0 {
-			if ds := q.deliver(ctx, batch); len(ds) > 0 && !q.closing.Load() {
+			ds := q.deliver(ctx, batch)
+			clear(batch) // or the pump would keep the payloads
+			if len(ds) > 0 && !q.closing.Load() {
 				return ds, nil
 			}
 			continue // if the queue is closing, Close gives them back

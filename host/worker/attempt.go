@@ -61,7 +61,6 @@ type progress int
 
 const (
 	admitted progress = iota + 1 // it may run now
-	ran                          // its handler ran
 	released                     // it was settled, put back, or waits elsewhere: the worker is done with it
 	retry                        // it still waits for its handler, which may have been replaced: start over
 )
@@ -82,18 +81,13 @@ func (q *queue) newAttempt(d *delivery) *attempt {
 // process takes one delivery to its settlement.
 func (q *queue) process(ctx context.Context, d *delivery, call *engine.Call) {
 	taken := time.Now()
-	for now := taken; ; now = time.Now() {
-		p := q.newAttempt(d).process(ctx, call, now)
-		if p == ran {
-			q.ahead.average.add(time.Since(taken))
-		}
-		if p != retry {
-			return
-		}
+	for now := taken; q.newAttempt(d).process(ctx, call, taken, now) == retry; {
+		now = time.Now()
 	}
 }
 
-func (a *attempt) process(ctx context.Context, call *engine.Call, now time.Time) progress {
+// process makes one try, which begins now. taken is when the slot took the delivery.
+func (a *attempt) process(ctx context.Context, call *engine.Call, taken, now time.Time) progress {
 	q, d := a.q, a.d
 	turn := d.turn
 	if d.turn = nil; turn != nil {
@@ -141,8 +135,10 @@ func (a *attempt) process(ctx context.Context, call *engine.Call, now time.Time)
 	gate, began := a.gate, a.began // run gives the attempt away
 	gate.begin(began)
 	a.run(call)
-	gate.end(began)
-	return ran
+	ended := advance(began)
+	gate.end(began, ended)
+	q.ahead.average.add(ended.Sub(taken))
+	return released
 }
 
 // refused settles a delivery that must not run: it stalled too often, is too large, or its lease is too short.

@@ -209,8 +209,7 @@ func (g *gate) begin(now time.Time) {
 	}
 }
 
-func (g *gate) end(began time.Time) {
-	now := advance(began)
+func (g *gate) end(began, now time.Time) {
 	g.running.Add(-1)
 	g.ended.Add(1)
 	g.progressed.Store(ticks(now))
