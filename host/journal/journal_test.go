@@ -117,6 +117,9 @@ func TestPast(t *testing.T) {
 		{"the same, and the time is over", []engine.Step{{Sleep: &engine.Sleep{}}}, cut, "run sleep run"},
 		{"a write that timed out", []engine.Step{post, late(0), post, late(1)}, failed, "run POST run"},
 		{"the same after a refusal", []engine.Step{post, answer(0, 503), post, late(1)}, failed, "run run"},
+		{"two writes timed out together", []engine.Step{post, post, late(0), late(1)}, failed, "run POST POST run"},
+		{"a write was in flight at a refusal", []engine.Step{post, post, answer(0, 503), late(1)}, failed, "run POST POST run"},
+		{"the same, and one more after it", []engine.Step{post, post, answer(0, 503), post, late(1), late(2)}, failed, "run POST POST run"},
 		{"two writes together", []engine.Step{post, post, answer(1, 200), get}, failed, "run POST POST 1:200 run"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

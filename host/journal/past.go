@@ -74,6 +74,7 @@ func keptAfterEnd(steps []engine.Step, replayed bool) int {
 	var ends []int         // for each call, the number of steps up to it
 	open := map[int]bool{} // calls that may change something and have no answer
 	failed := false        // one of those calls has failed since step n
+	before := 0            // how many calls were made before that failure
 	for i, s := range steps {
 		switch {
 		case s.Call != nil:
@@ -87,11 +88,14 @@ func keptAfterEnd(steps []engine.Step, replayed bool) int {
 		case s.Answer.Worked(), s.Answer.NoSignal() && !replayed:
 			delete(open, s.Answer.Call)
 			n, failed = i+1, false
-		case s.Answer.TimedOut() && !failed: // it stays open
-			failed = true
 		default:
-			delete(open, s.Answer.Call)
-			failed = true
+			if !failed {
+				failed, before = true, len(ends)
+			}
+			// A call that timed out stays open, unless the handler made it after the failure.
+			if !s.Answer.TimedOut() || s.Answer.Call >= before {
+				delete(open, s.Answer.Call)
+			}
 		}
 	}
 	if !replayed {
