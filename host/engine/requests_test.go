@@ -143,6 +143,8 @@ func TestTimeoutAfterUpgrade(t *testing.T) {
 	for _, later := range []int{0, 2} {
 		upgrade(later, "timeout", "timeout+goroutine")
 		upgrade(later, "timeout+goroutine", "timeout")
+		upgrade(later, "late", "late+goroutine")
+		upgrade(later, "late+goroutine", "late") // the first run does not poll at all
 	}
 }
 

@@ -399,6 +399,9 @@ func (t *tape) repeat(c *Call, subs []subscription, d time.Duration) (due bool) 
 		defer t.step(c)
 	} else if t.repeating() { // another version of the guest may poll once more before it looks at its timers
 		w.Due, t.wasDue = t.wasDue, false
+		if at, ok := t.leftAfter(subs, d); ok { // the earlier run may have found its timer due without any poll
+			w.At, w.Due = at, true
+		}
 	}
 	t.passed(w.At)
 	any := false
@@ -418,6 +421,21 @@ func (t *tape) repeat(c *Call, subs []subscription, d time.Duration) (due bool) 
 		}
 	}
 	return false
+}
+
+// leftAfter returns when an earlier run cancelled one of these requests, if the timer that is due in d came first. Once
+// the clock is there, it returns false, so the guest cannot poll for ever.
+func (t *tape) leftAfter(subs []subscription, d time.Duration) (at int64, ok bool) {
+	for _, s := range subs {
+		x := s.request
+		if x == nil || !x.replayed || x.err == nil || x.err.Error() != errLeft.Error() { // a journal keeps only the text
+			continue
+		}
+		if d >= 0 && x.at > t.now && x.at-t.now >= int64(d) {
+			return x.at, true
+		}
+	}
+	return 0, false
 }
 
 // do notes or replays a call that is not an HTTP request. op makes the call.

@@ -46,13 +46,17 @@ func handle(m *guesthand.Message) error {
 			time.AfterFunc(20*time.Millisecond, second)
 		}
 		answers[0] = fetch(urls[0])
-	case "timeout", "timeout+goroutine":
-		if how != "timeout" {
+	case "timeout", "timeout+goroutine", "late", "late+goroutine":
+		if strings.HasSuffix(how, "+goroutine") {
 			go func() { select {} }()
 		}
 		time.AfterFunc(time.Hour, func() {})
 		ctx, cancel := context.WithTimeout(context.Background(), 20*time.Millisecond)
 		defer cancel()
+		if strings.HasPrefix(how, "late") { // the deadline passes before the request, but its timer cannot fire yet
+			for start := time.Now(); time.Since(start) < 30*time.Millisecond; {
+			}
+		}
 		_, err := guesthand.FetchContext(ctx, guesthand.Request{URL: urls[0]})
 		answers[0] = err.Error()
 		for i, url := range urls[1:] {
