@@ -24,6 +24,8 @@ const (
 	measureEvery = 20 * time.Millisecond
 	// giveWay is how long a new run lets those go first that already wait for memory.
 	giveWay = time.Millisecond
+	// overdueAfter is how long the first run in a module's line waits for memory before it is overdue.
+	overdueAfter = time.Second
 	// collectEvery is how often a shortage may force a garbage collection.
 	collectEvery = time.Second
 )
@@ -107,6 +109,13 @@ func (b *budget) giveBack(size uint64) {
 	b.instances -= size
 }
 
+// reserved returns the memory that is reserved for instances.
+func (b *budget) reserved() uint64 {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.instances
+}
+
 // warn logs that messages wait, at most once a minute.
 func (b *budget) warn() {
 	b.mu.Lock()
@@ -168,6 +177,9 @@ func (m *Module) room(c *Call) (reserved uint64, idle *instance) {
 	e := m.engine
 	if e.waiting.Load() > 0 {
 		time.Sleep(giveWay) // this must not count as waiting, or new runs would give way to each other for ever
+		if !e.awaitOverdue(c) {
+			return 0, nil
+		}
 		if inst := m.topUp(m.idleInstance()); inst != nil {
 			return 0, inst
 		}
@@ -188,9 +200,11 @@ func (m *Module) waitForRoom(c *Call) (reserved uint64, idle *instance) {
 		defer func() { <-m.firstInLine }()
 	case <-c.Done():
 	}
-	forget := time.NewTicker(time.Second)
-	defer forget.Stop()
-	for c.stopCause() == "" && c.drainEnd.Load() == nil {
+	tick := time.NewTicker(overdueAfter)
+	defer tick.Stop()
+	overdue := false
+	var before uint64 // what all instances had reserved at the last tick
+	for c.mayWait() && (overdue || e.awaitOverdue(c)) {
 		if inst := m.topUp(m.idleInstance()); inst != nil {
 			return 0, inst
 		}
@@ -201,14 +215,41 @@ func (m *Module) waitForRoom(c *Call) (reserved uint64, idle *instance) {
 		e.budget.warn()
 		select {
 		case <-time.After(measureEvery):
-		case <-forget.C: // otherwise one message that asked for too much would block its module
-			m.learn(ownCost)
+		case <-tick.C:
+			now := e.budget.reserved()
+			if !overdue {
+				overdue = true
+				e.overdue.Add(1)
+				defer e.overdue.Add(-1)
+			} else if now >= before { // waiting does not help, and one message that asked for too much must not block all
+				m.learn(ownCost)
+			}
+			before = now
 		case <-e.freed:
 		case <-c.Done():
 		}
 	}
-	c.Stop(abi.Interrupted) // an earlier cause stands
 	return 0, nil
+}
+
+// awaitOverdue waits until no run is overdue. Otherwise small runs would take all memory that becomes free, and a large
+// one would never fit. It returns false if the run or the host is stopped first.
+func (e *Engine) awaitOverdue(c *Call) bool {
+	for e.overdue.Load() > 0 {
+		if !c.mayWait() {
+			return false
+		}
+		time.Sleep(measureEvery)
+	}
+	return true
+}
+
+// mayWait reports whether a run may go on waiting for memory. If the host is stopping, it interrupts the run.
+func (c *Call) mayWait() bool {
+	if c.drainEnd.Load() != nil {
+		c.Stop(abi.Interrupted) // an earlier cause stands
+	}
+	return c.stopCause() == ""
 }
 
 // checkMemory ends a run that took more than was reserved for it, if the process is over its limit. A guest need not
