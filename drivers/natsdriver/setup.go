@@ -271,6 +271,11 @@ func (q *queue) setupConsumer(ctx context.Context, opening bool) error {
 	if info, err = q.adjustConsumer(ctx, info, opening); err != nil {
 		return err
 	}
+	if opening {
+		if err := q.adjustFilter(ctx, info.Config, stream.CachedInfo().Config); err != nil {
+			return err
+		}
+	}
 	// Read the stream after the consumer: messages stored later can only have been handed out by this consumer.
 	sinfo, err := stream.Info(ctx)
 	if err != nil {
@@ -323,6 +328,26 @@ func (q *queue) filter(c jetstream.StreamConfig) string {
 		return ""
 	}
 	return q.n.subject
+}
+
+// adjustFilter gives a consumer of ours a filter if it has none, and the stream no longer belongs to this queue alone.
+// Otherwise the queue would take the messages of other readers.
+func (q *queue) adjustFilter(ctx context.Context, c jetstream.ConsumerConfig, s jetstream.StreamConfig) error {
+	filtered := c.FilterSubject != "" || len(c.FilterSubjects) > 0
+	if !ours(c.Metadata) || filtered || slices.Equal(s.Subjects, []string{q.n.subject}) {
+		return nil
+	}
+	if !q.mayConfigure() {
+		q.addFinding(true, "consumer %s has no filter, so it reads all subjects %q of stream %s: "+
+			"set its filter to %s, or start a host with create = true", q.n.consumer, s.Subjects, q.n.stream, q.n.subject)
+		return nil
+	}
+	q.log.Info("the stream has other subjects too, setting the consumer's filter",
+		slog.String("stream", q.n.stream), slog.String("filter", q.n.subject))
+	c.FilterSubject = q.n.subject
+	_, err := q.d.js.UpdateConsumer(ctx, q.n.stream, c)
+	return wrap(err, fmt.Sprintf("stream %s has the subjects %q: set the filter of consumer %s to %s",
+		q.n.stream, s.Subjects, q.n.consumer, q.n.subject))
 }
 
 // errGone: the consumer is missing, and the driver must not create it.
