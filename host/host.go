@@ -321,7 +321,7 @@ func (h *Host) messageEnded(queue string, d *drivers.Delivery, outcome, settleme
 		h.batches.ended(end)
 		h.replayed.add(end)
 	}
-	h.ends.tell(d.ID)
+	h.ends.tell(queue, d.ID)
 }
 
 // pluginChanged is called for each version of a plug-in that took over, was refused or was removed.

@@ -138,7 +138,7 @@ func (o *Operations) lastRuns(ctx context.Context, ids []string) ([]ledger.Row, 
 	if err != nil {
 		return nil, err
 	}
-	own, err := o.last(ctx, ids, 1)
+	own, err := o.last(ctx, "", ids, 1)
 	if err != nil && !errors.Is(err, ErrNoLedger) {
 		return nil, err
 	}
@@ -152,9 +152,10 @@ func (o *Operations) lastRuns(ctx context.Context, ids []string) ([]ledger.Row, 
 }
 
 // last returns the last run on this host of each of these messages. It leaves out larger results.
-func (o *Operations) last(ctx context.Context, ids []string, maxResult int) (all []ledger.Row, err error) {
+// If queue is not "", it looks only there.
+func (o *Operations) last(ctx context.Context, queue string, ids []string, maxResult int) (all []ledger.Row, err error) {
 	for _, id := range ids {
-		rows, err := o.Runs(ctx, ledger.Filter{ID: id, Limit: 1, MaxResult: maxResult})
+		rows, err := o.Runs(ctx, ledger.Filter{ID: id, Queue: queue, Limit: 1, MaxResult: maxResult})
 		if err != nil {
 			return nil, err
 		}
@@ -175,7 +176,7 @@ func (h *Host) answerView(ctx context.Context, q question) (any, error) {
 	case q.Waiting != nil:
 		answer, err = h.known(ctx, *q.Waiting)
 	default:
-		answer, err = h.last(ctx, q.Last, q.MaxResult)
+		answer, err = h.last(ctx, q.Queue, q.Last, q.MaxResult)
 	}
 	if errors.Is(err, ErrNoLedger) {
 		return []any{}, nil

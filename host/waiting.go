@@ -24,7 +24,7 @@ func (o *Operations) Waiting(ctx context.Context, f ledger.Filter) ([]worker.Wai
 	if err != nil || f.ID == "" || len(all) > 0 {
 		return all, err
 	}
-	last, err := o.last(ctx, []string{f.ID}, 1)
+	last, err := o.last(ctx, "", []string{f.ID}, 1)
 	if err != nil && !errors.Is(err, ErrNoLedger) {
 		return nil, err
 	}

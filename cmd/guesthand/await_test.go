@@ -3,11 +3,14 @@ package main
 import (
 	"encoding/json"
 	"fmt"
+	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/admin"
 	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/worker"
 )
 
@@ -61,7 +64,7 @@ func testMessageToItsEnd(t *testing.T, driver string) {
 	ended := make(chan string, 2)
 	go func() { ended <- s.fate(id, "?wait=1m").State }()
 	go func() {
-		_, talk, status := s.do("runs", "--id", id, "--wait")
+		_, talk, status := s.do("runs", "--id", id, "--queue", "q", "--wait")
 		ended <- fmt.Sprint(status, " ", talk)
 	}()
 	s.must("cancel", "q", id)
@@ -83,4 +86,46 @@ func testMessageToItsEnd(t *testing.T, driver string) {
 	if _, talk, status := s.do("runs", "--id", "other", "--wait"); status != exitUnreachable || !strings.Contains(talk, "no host is running here") {
 		t.Errorf("an unknown one without a host: status %d, %s", status, talk)
 	}
+}
+
+// If two queues have a message with the same id, --queue says which one to wait for. Any host can answer.
+func TestWaitInOneQueue(t *testing.T) {
+	t.Parallel()
+	config := fmt.Sprintf(fleetConfig, everyBroker["nats"].start(t)) +
+		"[queues.other]\nbroker = \"b\"\nretry = { max_attempts = 3, backoff = \"fixed\", delay = \"1h\" }\n"
+	busy, idle := newSite(t, config), newSite(t, config)
+	busy.puppet("slow")
+	p := busy.start()
+	p.waitFor("plugin loaded")
+	c, err := admin.DialSocket(t.Context(), socketPath(filepath.Join(busy.dir, "data")))
+	if err != nil {
+		t.Fatal(err)
+	}
+	const succeeds, waits = "0", "1"
+	for _, m := range []struct{ queue, id, payload string }{
+		{"q", "first", succeeds}, {"other", "first", waits},
+		{"other", "last", waits}, {"q", "last", succeeds},
+	} {
+		sent, err := c.Send(t.Context(), m.queue, []drivers.Message{{ID: m.id, Job: "slow", Payload: []byte(m.payload)}})
+		if err != nil || sent[0].Err != nil {
+			t.Fatal(sent, err)
+		}
+		hosttest.Eventually(t, patience, "its run", func() bool { return len(busy.runs("--id", m.id, "--queue", m.queue)) == 1 })
+	}
+	idle.start()
+	idle.awaitHosts(2)
+	ask := func(name string, s *site) {
+		out, talk, status := s.do("runs", "--id", "first", "--queue", "q", "--wait", "--timeout", "20s", "--json")
+		if status != 0 || lines[ledger.Row](t, out)[0].Queue != "q" {
+			t.Errorf("%s, the message that has ended: status %d, %s%s", name, status, out, talk)
+		}
+		out, talk, status = s.do("runs", "--id", "last", "--queue", "other", "--wait", "--timeout", "2s", "--json")
+		if status != exitUnreachable || !strings.Contains(talk, "has not ended") {
+			t.Errorf("%s, the message that waits: status %d, %s%s", name, status, out, talk)
+		}
+	}
+	ask("its own host", busy)
+	ask("another host", idle)
+	p.stop()
+	ask("no host", busy)
 }

@@ -46,7 +46,7 @@ func newRuns(g *globals) *cobra.Command {
 			case f.waiting, f.unfinished:
 				return g.waiting(c.Context(), out, s, f.filter, f.unfinished)
 			case f.wait:
-				return g.await(c.Context(), out, s, f.filter.ID, f.longest)
+				return g.await(c.Context(), out, s, f.filter.Queue, f.filter.ID, f.longest)
 			case f.follow:
 				return g.follow(c.Context(), out, s, f.filter, false)
 			default:
@@ -255,9 +255,9 @@ func (s onlyHere) AllWaiting(ctx context.Context, f ledger.Filter) (all host.Gat
 }
 
 // await waits for a message that was sent earlier and prints its end, like send --wait.
-func (g *globals) await(ctx context.Context, out io.Writer, s host.Service, id string, timeout time.Duration) error {
+func (g *globals) await(ctx context.Context, out io.Writer, s host.Service, queue, id string, timeout time.Duration) error {
 	if _, hostless := s.(*host.Operations); hostless {
-		rows, err := s.Runs(ctx, ledger.Filter{ID: id, Limit: 1})
+		rows, err := s.Runs(ctx, ledger.Filter{ID: id, Queue: queue, Limit: 1})
 		if err != nil {
 			return err
 		}
@@ -266,7 +266,7 @@ func (g *globals) await(ctx context.Context, out io.Writer, s host.Service, id s
 				fmt.Errorf("message %s has not ended, and no host is running here", id))
 		}
 	}
-	return g.printFate(ctx, out, &waiter{s: s, ledger: true}, id, timeout)
+	return g.printFate(ctx, out, &waiter{s: s, queue: queue, ledger: true}, id, timeout)
 }
 
 // waiting prints messages that have not finished.

@@ -22,6 +22,7 @@ import (
 // message, and asks the ledger of the connected host.
 type waiter struct {
 	s       host.Service
+	queue   string // of the message; "" for any
 	ledger  bool
 	inbox   drivers.Inbox // nil without replies
 	brokers *host.Brokers // opened for the inbox
@@ -30,7 +31,7 @@ type waiter struct {
 // newWaiter opens an inbox on the queue's broker. Brokers inside a host cannot be reached from another process,
 // but there the ledger has every run.
 func (g *globals) newWaiter(ctx context.Context, s host.Service, queue string) (*waiter, error) {
-	w := &waiter{s: s}
+	w := &waiter{s: s, queue: queue}
 	_, noLedger := s.Runs(ctx, ledger.Filter{Limit: 1})
 	if w.ledger = noLedger == nil; w.ledger {
 		if err := g.requireHost(s, queue); err != nil {
@@ -140,7 +141,7 @@ func (w *waiter) end(ctx context.Context, id string) (*ledger.Row, error) {
 	}
 	if w.ledger { // also with an inbox, since a reply may be lost
 		go func() {
-			row, err := w.s.End(ctx, id)
+			row, err := w.s.End(ctx, w.queue, id)
 			endings <- ending{row, err}
 		}()
 	}
@@ -196,7 +197,7 @@ func (w *waiter) lastError(ctx context.Context, id string) error {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)
 	defer cancel()
-	rows, err := w.s.Runs(ctx, ledger.Filter{ID: id, Limit: 1})
+	rows, err := w.s.Runs(ctx, ledger.Filter{ID: id, Queue: w.queue, Limit: 1})
 	if err != nil || len(rows) == 0 || rows[0].Error == "" {
 		return nil
 	}

@@ -43,18 +43,19 @@ type Fate struct {
 // message handles GET /v1/messages/ID. With ?wait=30s, it waits for the end of the message first.
 func (s *Server) message(w http.ResponseWriter, r *http.Request) {
 	id := r.PathValue("id")
+	queue := r.URL.Query().Get("queue")
 	if v := r.URL.Query().Get("wait"); v != "" {
 		wait, err := config.ParseDuration(v)
 		if err != nil || wait < 0 {
 			s.fail(w, http.StatusBadRequest, fmt.Errorf("wait: %q is not a duration; write 30s, at most %s", v, maxWait))
 			return
 		}
-		if status, err := s.awaitEnd(r.Context(), id, min(wait, maxWait)); err != nil {
+		if status, err := s.awaitEnd(r.Context(), queue, id, min(wait, maxWait)); err != nil {
 			s.fail(w, status, err)
 			return
 		}
 	}
-	f, err := s.fate(r.Context(), id, r.URL.Query().Get("queue"))
+	f, err := s.fate(r.Context(), id, queue)
 	respond(s, w, f, err)
 }
 
@@ -70,7 +71,7 @@ func (s *Server) calls(w http.ResponseWriter, r *http.Request) {
 }
 
 // awaitEnd returns when the message has ended, the time is over, or the server stops.
-func (s *Server) awaitEnd(ctx context.Context, id string, wait time.Duration) (status int, err error) {
+func (s *Server) awaitEnd(ctx context.Context, queue, id string, wait time.Duration) (status int, err error) {
 	select {
 	case s.waiters <- struct{}{}:
 		defer func() { <-s.waiters }()
@@ -86,22 +87,25 @@ func (s *Server) awaitEnd(ctx context.Context, id string, wait time.Duration) (s
 		case <-waiting.Done():
 		}
 	}()
-	if _, err := s.host.End(waiting, id); err != nil && waiting.Err() == nil {
+	if _, err := s.host.End(waiting, queue, id); err != nil && waiting.Err() == nil {
 		return statusOf(err), err
 	}
 	return 0, nil
 }
 
 // End implements Service.
-func (c *Client) End(ctx context.Context, id string) (*ledger.Row, error) {
+func (c *Client) End(ctx context.Context, queue, id string) (*ledger.Row, error) {
 	path := "/v1/messages/" + url.PathEscape(id)
 	for wait := true; ; {
 		var f Fate
-		query := ""
-		if wait {
-			query = "?wait=" + maxWait.String()
+		query := url.Values{}
+		if queue != "" {
+			query.Set("queue", queue)
 		}
-		err := c.do(ctx, http.MethodGet, path+query, nil, &f)
+		if wait {
+			query.Set("wait", maxWait.String())
+		}
+		err := c.do(ctx, http.MethodGet, path+"?"+query.Encode(), nil, &f)
 		var busy *RemoteError
 		switch {
 		case ctx.Err() != nil:

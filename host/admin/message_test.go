@@ -39,7 +39,7 @@ func TestWaitersAreBounded(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if row, err := c.End(t.Context(), "m"); err != nil || row.ID != "m" {
+	if row, err := c.End(t.Context(), "", "m"); err != nil || row.ID != "m" {
 		t.Errorf("%+v, %v", row, err)
 	}
 	if err := stop(); err != nil {

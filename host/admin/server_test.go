@@ -108,7 +108,7 @@ func (f *fake) Cancel(context.Context, string, string) (host.Cancelled, error) {
 func (f *fake) Schedules(context.Context) ([]host.ScheduleStatus, error) { return nil, nil }
 func (f *fake) RunSchedule(context.Context, string) (string, error)      { return "", drivers.ErrNotFound }
 func (f *fake) Promote(context.Context, string, string) error            { return nil }
-func (f *fake) End(ctx context.Context, _ string) (*ledger.Row, error) {
+func (f *fake) End(ctx context.Context, _, _ string) (*ledger.Row, error) {
 	f.waiting.Add(1)
 	<-ctx.Done()
 	return nil, ctx.Err()
