@@ -60,7 +60,7 @@ func (d *typed) settled(t *testing.T) {
 			last, since = c.InFlight, time.Now()
 		}
 		// Twice the time that the driver waits before it cancels a consumer.
-		if time.Since(since) < 2*time.Second {
+		if time.Since(since) < 3*time.Second {
 			return fmt.Errorf("in flight %d", last)
 		}
 		return nil

@@ -96,3 +96,13 @@ func TestArguments(t *testing.T) {
 		}
 	}
 }
+
+// A worker that stops cancels its consumer at the time quiet after its last retry. If the retry came back just then, the
+// broker would count a stall.
+func TestQuietIsNoHoldTime(t *testing.T) {
+	for step := range maxStep + 1 {
+		if apart := (holdTime(step) - quiet).Abs(); apart < 500*time.Millisecond {
+			t.Errorf("quiet is only %s from the hold of %s", apart, holdTime(step))
+		}
+	}
+}

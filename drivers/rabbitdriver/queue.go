@@ -19,8 +19,9 @@ import (
 const grace = 100 * time.Millisecond
 
 // quiet is how long no message must have moved before a consumer with credit is cancelled. On a busy machine a
-// message may be on its way for a while.
-const quiet = time.Second
+// message may be on its way for a while. It must differ from every holdTime, or the consumer would be cancelled just
+// as its last retry comes back, and the broker would count a stall.
+const quiet = 1500 * time.Millisecond
 
 // queue implements drivers.Queue, drivers.DeadLetters and drivers.Replier. Fields without a note do not change
 // after setup.
