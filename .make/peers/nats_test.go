@@ -91,6 +91,18 @@ func message(i int, payload []byte) *nats.Msg {
 		abi.HeaderID: {fmt.Sprintf("01a22e9b-7f10-7000-8000-%012d", i)}, abi.HeaderJob: {"sum"}}}
 }
 
+// fill sends count messages, and waits until the server has stored them.
+func (p *natsPeer) fill(count int, message func(i int, payload []byte) *nats.Msg) {
+	payload := make([]byte, drainBytes)
+	for i := range count {
+		// By default the client gives up if a slow server is 200 ms behind.
+		if _, err := p.js.PublishMsgAsync(message(i, payload), jetstream.WithStallWait(time.Minute)); err != nil {
+			p.t.Fatal(err)
+		}
+	}
+	<-p.js.PublishAsyncComplete()
+}
+
 var sink int
 
 //go:noinline
@@ -100,13 +112,7 @@ func noop(p []byte) { sink = len(p) }
 // set, it waits for the server to confirm each acknowledgement. It returns messages a second.
 func (p *natsPeer) drain(count int, confirmed bool) (perSecond float64) {
 	p.stream(func(c jetstream.Consumer) {
-		payload := make([]byte, drainBytes)
-		for i := range count {
-			if _, err := p.js.PublishMsgAsync(message(i, payload)); err != nil {
-				p.t.Fatal(err)
-			}
-		}
-		<-p.js.PublishAsyncComplete()
+		p.fill(count, message)
 		work := make(chan jetstream.Msg, 256)
 		var left atomic.Int64
 		left.Store(int64(count))

@@ -144,10 +144,12 @@ acknowledgement. *Fresh* means that each message finds the memory of a handler t
 // backlogTable measures the drain as users run it, with the ledger.
 func backlogTable(host *measuredHost, p *page, plain *natsPeer, url string, queue []string) {
 	const own, foreign, ownPlain, foreignPlain = "the host's own", "of other programs", "plain, own", "plain, foreign"
+	const bentoName = "Bento 1.4.0"
 	n := scaled(100_000)
 	g, cpu := newGroup(), newGroup()
 	g.rounds = 15 // two rounds can differ by a third
-	var ownCPU, foreignCPU []float64
+	var ownCPU, foreignCPU, bentoCPU []float64
+	bento := newBento(host, url)
 	addPlain := func(name string, drain func() float64) {
 		g.add(name, func() float64 {
 			rate := drain()
@@ -159,6 +161,7 @@ func backlogTable(host *measuredHost, p *page, plain *natsPeer, url string, queu
 	addPlain(ownPlain, func() float64 { return plain.drain(n, false) })
 	g.add(foreign, func() float64 { return host.drainForeign(plain, url, n, &foreignCPU) })
 	addPlain(foreignPlain, func() float64 { return plain.drainForeign(n) })
+	g.add(bentoName, func() float64 { return bento.drainForeign(plain, n, &bentoCPU) })
 	g.measure()
 	cpu.results[own], cpu.results[foreign] = ownCPU, foreignCPU
 	p.heading("A backlog, with everything on", fmt.Sprintf(`
@@ -176,6 +179,13 @@ message were acknowledged, and the CPU time includes the start of the host.`, nu
 			number(cpu.median(peer)), number(cpu.ratio(ours, peer)))
 	}
 	p.line("| target | | | at least 0.75 | under 12 us | | | |")
+	p.line(`
+Bento drains the same stream of other programs, and its module adds up the same bytes. It has no deadline, no fresh
+memory and no ledger, and the server does not confirm its acknowledgements. It takes %s us of CPU time for each message.
+`, number(median(bentoCPU)))
+	p.table("drain", "rate", "against", "rate", "ratio", "target")
+	p.line("| host | %s /s | %s | %s /s | %s | above 1 |", number(g.median(foreign)), bentoName,
+		number(g.median(bentoName)), number(g.ratio(foreign, bentoName)))
 }
 
 // latencyRate is the number of messages a second while the latency is measured.

@@ -154,13 +154,7 @@ func (p *natsPeer) post(count int, url string) (perSecond, micros float64) {
 	client := http.Client{Transport: transport}
 	defer client.CloseIdleConnections()
 	p.stream(func(c jetstream.Consumer) {
-		payload := make([]byte, drainBytes)
-		for i := range count {
-			if _, err := p.js.PublishMsgAsync(message(i, payload)); err != nil {
-				p.t.Fatal(err)
-			}
-		}
-		<-p.js.PublishAsyncComplete()
+		p.fill(count, message)
 		var left atomic.Int64
 		left.Store(int64(count))
 		all := make(chan struct{})
