@@ -56,6 +56,7 @@ func waitingHandlers(t *testing.T, host *measuredHost) []waitingHandler {
 	}
 	return append(all, waitingHandler{"host, Go", host.write("gopost.wasm", goWasm(t, "gopost"))},
 		waitingHandler{"host, Go with a timer", host.write("gotimer.wasm", goWasm(t, "gotimer"))},
+		waitingHandler{"host, Go with net/http", host.write("gohttp.wasm", goWasm(t, "gohttp"))},
 		waitingHandler{"host, JavaScript", js})
 }
 
@@ -92,8 +93,8 @@ func waitingTable(t *testing.T, host *measuredHost, p *page) {
 Each message makes the handler post 1 KiB to a server on the same machine, which answers after %s. %d run at
 the same time. The Go program does the same with a goroutine for each message, without isolation or deadlines.
 %s messages wait on a separate nats-server. Both begin without connections, and the host without instances.
-*Go with a timer* sets a timeout of its own. A Go handler with several goroutines waits in Go's scheduler, which costs
-more than either Go row shows. An http.Client with a Timeout starts such a goroutine.`,
+*Go with a timer* sets a timeout of its own. *Go with net/http* uses an http.Client with a Timeout instead of the SDK's
+Fetch, as most client libraries do.`,
 		waits, waitingRuns, number(float64(n))))
 	p.table("messages", "rate", "against", "rate", "ratio", "target")
 	for _, h := range handlers {

@@ -153,6 +153,12 @@ func TestGoClient(t *testing.T) {
 	s := newMeeting(t, 4)
 	e := newEngine(t, engine.Options{Logger: slog.New(slog.DiscardHandler)})
 	m := started(t, e, goGuest(t, "client"), engine.Config{Timeout: time.Minute, HTTP: s.client})
+	if info := m.Info(); (info.Image != nil) != images() {
+		t.Errorf("the requests during the start prevent an image: %s", info.Note)
+	}
+	if r := run(m, "warm"); r.End.Word() != "success" {
+		t.Error(r.End.Text)
+	}
 	payload, want := s.asking("", 4)
 	if r := run(m, payload); string(r.Output) != want {
 		t.Errorf("%+v, %.200q", r.End, r.Output)

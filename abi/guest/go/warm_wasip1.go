@@ -28,12 +28,28 @@ func init() {
 	firstHeaders = map[string][]string{"": nil} // a map gets its memory with its first key
 	clear(firstHeaders)
 	timers = findTimers()
+	growStack(0)
+	for range spareGoroutines {
+		go func() {}()
+	}
 	time.Sleep(1) // lets the runtime's goroutines run until they wait
 	// The allocator needs a span for each size of object, with and without pointers.
 	for size := 8; size <= 2<<10; size += max(8, size/16) {
 		warm.bytes = make([]byte, size)
 		warm.pointers = make([]*byte, size/8)
 	}
+}
+
+// spareGoroutines is how many goroutines begin and end during the start. The runtime keeps them for later ones.
+const spareGoroutines = 4
+
+// growStack enlarges the stack on which handlers will run. Otherwise the runtime would copy it, several times for each
+// message that calls a large library. Its unused part costs a message nothing.
+//
+//go:noinline
+func growStack(i int) byte {
+	var frame [40 << 10]byte
+	return frame[i] // the index keeps the compiler from removing the array
 }
 
 // warm keeps what init made, so that it is on the heap and no finalizer closes the file.

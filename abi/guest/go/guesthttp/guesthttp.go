@@ -11,6 +11,7 @@ package guesthttp
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -26,6 +27,13 @@ type Transport struct{}
 
 // RoundTrip implements [http.RoundTripper]. Its errors are a [guesthand.HostError] or the context's.
 func (Transport) RoundTrip(r *http.Request) (*http.Response, error) {
+	return fetcher(guesthand.FetchContext).RoundTrip(r)
+}
+
+// fetcher is a transport that gets its responses from a function.
+type fetcher func(context.Context, guesthand.Request) (*guesthand.Response, error)
+
+func (fetch fetcher) RoundTrip(r *http.Request) (*http.Response, error) {
 	url := *r.URL
 	url.User = nil // the client has put it into the Authorization header
 	out := guesthand.Request{Method: r.Method, URL: url.String(), Header: map[string]string{}}
@@ -43,12 +51,12 @@ func (Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 		}
 		out.Header[name] = strings.Join(values, between)
 	}
-	in, err := guesthand.FetchContext(r.Context(), out)
+	in, err := fetch(r.Context(), out)
 	if err != nil {
 		return nil, errors.Unwrap(err) // the client adds method and URL itself
 	}
 	return &http.Response{
-		Status: fmt.Sprintf("%d %s", in.Status, http.StatusText(in.Status)), StatusCode: in.Status,
+		Status: strconv.Itoa(in.Status) + " " + http.StatusText(in.Status), StatusCode: in.Status,
 		Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1,
 		Header: in.Headers, Body: io.NopCloser(bytes.NewReader(in.Body)), ContentLength: length(r, in), Request: r,
 	}, nil

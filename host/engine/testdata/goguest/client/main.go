@@ -9,8 +9,10 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"runtime"
 	"strings"
 	"sync"
+	"unsafe"
 
 	guesthand "github.com/guesthand/guesthand/abi/guest/go"
 	"github.com/guesthand/guesthand/abi/guest/go/guesthttp"
@@ -24,6 +26,9 @@ func main() {}
 func export() int64 { return guesthand.Run(handle) }
 
 func handle(m *guesthand.Message) error {
+	if string(m.Payload()) == "warm" {
+		return warm()
+	}
 	urls := strings.Fields(string(m.Payload()))
 	answers := make([]string, len(urls))
 	var wg sync.WaitGroup
@@ -33,6 +38,26 @@ func handle(m *guesthand.Message) error {
 	wg.Wait()
 	_, err := m.WriteString(strings.Join(answers, "\n"))
 	return err
+}
+
+// warm checks what the SDK has prepared during the start.
+func warm() error {
+	if n := runtime.NumGoroutine(); n != 1 {
+		return fmt.Errorf("the start has left %d goroutines", n)
+	}
+	var local byte
+	before := uintptr(unsafe.Pointer(&local))
+	deep(0)
+	if uintptr(unsafe.Pointer(&local)) != before {
+		return errors.New("the stack was copied")
+	}
+	return nil
+}
+
+//go:noinline
+func deep(i int) byte {
+	var frame [32 << 10]byte
+	return frame[i]
 }
 
 func get(url string) string {
