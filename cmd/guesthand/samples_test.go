@@ -63,7 +63,9 @@ func TestSamples(t *testing.T) {
 		}
 	}
 	s.write("config.toml", config)
-	s.start()
+	p := s.start()
+	// On a slow machine, compiling the modules takes longer than a test waits for its messages.
+	hosttest.Eventually(t, 5*patience, "all handlers to load", func() bool { return p.count("plugin loaded") >= 4*len(endings) })
 	for _, ending := range endings {
 		t.Run("language"+ending, func(t *testing.T) {
 			own := site{t: t, dir: s.dir}

@@ -320,14 +320,19 @@ func TestPlain(t *testing.T) {
 	if plain {
 		t.Skip("runs within itself")
 	}
+	var timeout time.Duration // none
+	if end, ok := t.Deadline(); ok {
+		timeout = time.Until(end) * 9 / 10 // so that the child says first where it hangs
+	}
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.skip", strings.Join([]string{
 		"^TestPlain$",                                                            // itself
 		"^TestCodeCache", "^TestSuite", "^TestLiveness$", "^TestHandlersMatrix$", // not affected by plainEnv
 		"^TestNotMetered$", "^TestHalfAFile$", "^TestLoadsShareCode$",
 		"^TestOnlyConstantsChanged$", "^TestPython", "^TestReplay$",
+		"^TestTimeoutAfterUpgrade$", "^TestScriptSignalFreesResponses$",
 		"^TestGo(Native|RandomDiffers)$", "^TestForgottenGoroutines$", "^TestKeptMessage$", "^TestNothingIsRemembered$/^(go|javascript)",
 		"^TestConformance$/^(go|javascript|python|rust-command|zig|assemblyscript)", // slow to compile
-	}, "|"), "-test.timeout", "5m")
+	}, "|"), "-test.timeout", timeout.String())
 	cmd.Env = append(os.Environ(), plainEnv+"=1")
 	out, err := cmd.CombinedOutput()
 	if err != nil {
