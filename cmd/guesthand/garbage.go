@@ -79,7 +79,7 @@ func backstop(live, fixed uint64) int64 {
 	return int64(fixed + live + 2*heapGrowth)
 }
 
-// heapSizes returns the bytes of live objects, and those that the runtime needs besides objects, such as stacks.
+// heapSizes returns the bytes of live objects, and the bytes of the rest of the runtime, such as stacks.
 func heapSizes() (live, fixed uint64) {
 	s := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/total:bytes"},
 		{Name: "/memory/classes/heap/objects:bytes"}, {Name: "/memory/classes/heap/free:bytes"},

@@ -30,7 +30,7 @@ type Engine struct {
 	budget    *budget
 	waiting   atomic.Int64  // runs that wait for memory
 	freed     chan struct{} // wakes one of them
-	overdue   atomic.Int64  // those that have been first in line for overdueAfter; all others give way to them
+	overdue   atomic.Int64  // runs that were first in line for overdueAfter; all others give way to them
 
 	// read is rewrite.Read. every is Options.Every for metered modules; 0 is the default. Tests change both.
 	read  func(core []byte) (*rewrite.Module, error)

@@ -49,7 +49,7 @@ const spareGoroutines = 4
 //go:noinline
 func growStack(i int) byte {
 	var frame [40 << 10]byte
-	return frame[i] // the index keeps the compiler from removing the array
+	return frame[i] // without the index, the compiler would remove the array
 }
 
 // warm keeps what init made, so that it is on the heap and no finalizer closes the file.
