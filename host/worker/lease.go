@@ -254,10 +254,26 @@ func (l *leases) renewAll(ctx context.Context) {
 	ds, received := l.snapshot()
 	for len(ds) > 0 {
 		n := min(len(ds), renewBatch)
-		l.renew(ctx, ds[:n], received[:n])
+		answered := l.renew(ctx, ds[:n], received[:n])
 		l.beat.Store(ticks(time.Now()))
 		ds, received = ds[n:], received[n:]
+		if !answered { // each batch may take a third of a lease, so the others cannot wait for their turn
+			l.expire(time.Now())
+			ds, received = withoutLost(ds, received)
+		}
 	}
+}
+
+// withoutLost removes the deliveries whose lease has ended from a snapshot.
+func withoutLost(ds []*delivery, received []*drivers.Delivery) ([]*delivery, []*drivers.Delivery) {
+	n := 0
+	for i, d := range ds {
+		if !d.lost.Load() {
+			ds[n], received[n] = d, received[i]
+			n++
+		}
+	}
+	return ds[:n], received[:n]
 }
 
 // expire gives up deliveries whose lease has ended by the local clock, for example because this process was
@@ -271,12 +287,13 @@ func (l *leases) expire(now time.Time) {
 	}
 }
 
-func (l *leases) renew(ctx context.Context, ds []*delivery, received []*drivers.Delivery) {
+// renew renews a batch, and reports whether the broker answered for all of it.
+func (l *leases) renew(ctx context.Context, ds []*delivery, received []*drivers.Delivery) (answered bool) {
 	asked := time.Now()
 	renewCtx, cancel := context.WithTimeout(ctx, l.renewEvery())
 	errs := l.queue.Renew(renewCtx, received)
 	cancel()
-	renewed, failed, now := 0, 0, time.Now()
+	renewed, failed := 0, 0
 	var cause error
 	for i, d := range ds {
 		switch err := errs[i]; {
@@ -290,15 +307,13 @@ func (l *leases) renew(ctx context.Context, ds []*delivery, received []*drivers.
 		default:
 			failed++
 			cause = err
-			if d.leaseEnd.passed(now) {
-				l.lose(d)
-			}
 		}
 	}
 	if ctx.Err() != nil { // the queue has stopped
 		failed = 0
 	}
 	l.onRenew(renewed, failed, cause)
+	return cause == nil
 }
 
 // lose stops the run of a delivery whose lease has ended. During or after a settlement it does nothing: the

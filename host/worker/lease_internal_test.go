@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -93,5 +94,42 @@ func TestLeaseEndsByEitherClock(t *testing.T) {
 		if e.passed(now) || !e.passed(now.Add(time.Minute)) {
 			t.Errorf("%s: passed at once %t, after its time %t", name, e.passed(now), e.passed(now.Add(time.Minute)))
 		}
+	}
+}
+
+// silent is a queue whose broker does not answer renewals.
+type silent struct{ lenient }
+
+func (s silent) Renew(ctx context.Context, ds []*drivers.Delivery) []error {
+	s.lenient.Renew(ctx, ds)
+	<-ctx.Done()
+	return slices.Repeat([]error{ctx.Err()}, len(ds))
+}
+
+// However many messages a host holds, their runs stop when the broker may give them to another host.
+func TestManyLeasesEndInTime(t *testing.T) {
+	for _, fenced := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			q := silent{lenient{caps: drivers.Caps{Renewable: true, Fenced: fenced}, asked: map[string]int{}}}
+			began, lost, last := time.Now(), 0, time.Duration(0)
+			l := newLeases(q, func(*drivers.Delivery) {
+				lost++
+				last = time.Since(began)
+			}, func(int, int, error) {})
+			received := make([]*drivers.Delivery, 4*renewBatch)
+			for i := range received {
+				received[i] = &drivers.Delivery{ID: "any", Received: began}
+			}
+			l.add(received)
+			ctx, stop := context.WithTimeout(t.Context(), 5*time.Minute)
+			defer stop()
+			l.keep(ctx)
+			if lost != len(received) || last != 30*time.Second {
+				t.Errorf("fenced %t: %d leases of 30s were lost, the last one after %s", fenced, lost, last)
+			}
+			if n := q.asked["any"]; n != 2*renewBatch {
+				t.Errorf("fenced %t: asked for %d renewals, want two batches before the leases ended and none after", fenced, n)
+			}
+		})
 	}
 }
