@@ -21,9 +21,13 @@ type lane struct {
 	isLate bool
 	calls  int    // in flight
 	last   uint64 // the highest delivery number that was sent
+	// held is the number of an acknowledgement that has waited for an older message since heldSince. It was sent if it
+	// is not above last.
+	held      uint64
+	heldSince time.Time
 }
 
-// patience is how long a call may take before the next one no longer waits for half a batch.
+// patience is how long acknowledgements wait for a call in flight, or for an older message.
 const patience = 50 * time.Millisecond
 
 // collect makes the lane one that collects. It must not be in use yet.
@@ -102,20 +106,29 @@ func (ln *lane) take(batch []settlement, most int) []settlement {
 	return batch
 }
 
-// next returns the size of the next batch. A lane that collects sends no acknowledgement ahead of an older message that
-// still runs, as long as it has others to send. Brokers remove their oldest messages cheaply, but NATS copies a file
-// to remove one from its middle.
+// next returns the size of the next batch. If a lane that collects has others to send, it briefly holds back the
+// acknowledgements that are ahead of an older message. Brokers remove their oldest messages cheaply, but NATS copies a
+// file to remove one from its middle.
 func (ln *lane) next(most int) (n int) {
 	most = min(most, len(ln.pending))
 	for ln.late != nil && n < most && ln.pending[n].d.number <= ln.last+1 {
 		ln.last = max(ln.last, ln.pending[n].d.number)
 		n++
 	}
-	if n > 0 {
+	if n == most || n > 0 && ln.mayHold(ln.pending[n].d.number) {
 		return n
 	}
 	ln.last = ln.pending[most-1].d.number
 	return most
+}
+
+// mayHold reports whether the acknowledgements from that number on may wait for another batch.
+func (ln *lane) mayHold(number uint64) bool {
+	if ln.held <= ln.last {
+		ln.held = number
+		ln.heldSince = time.Now()
+	}
+	return time.Since(ln.heldSince) < patience
 }
 
 // answered ends a call.

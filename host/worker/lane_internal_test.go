@@ -123,3 +123,21 @@ func TestHalfAGroupGoesAtOnce(t *testing.T) {
 		s.close()
 	})
 }
+
+// Handlers that wait end in any order. An older message that ends during each call must not hold up the newer ones.
+func TestAcknowledgementsDoNotWaitForStragglers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, s, hs := newClerk(10)
+		acknowledge(s, hs, 5)
+		c.expect(t, "5")
+		acknowledge(s, hs, 8, 9)
+		for i, want := range []string{"0", "1", "2 8 9"} {
+			acknowledge(s, hs, i)
+			time.Sleep(patience / 2)
+			c.answer <- struct{}{}
+			c.expect(t, want)
+		}
+		close(c.answer)
+		s.close()
+	})
+}
