@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
-	"maps"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -240,10 +239,15 @@ func (f *fair) thinOut() {
 	if f.direct <= window {
 		return
 	}
-	largest := func(a, b *customer) int { return cmp.Compare(f.seen[b.name], f.seen[a.name]) }
-	for _, c := range slices.SortedFunc(maps.Values(f.customers), largest) {
-		large := c.blocked || f.seen[c.name] >= manyMessages
-		if f.direct > window && large && slices.ContainsFunc(c.held, isDirect) && f.getSubqueue(c) {
+	var large []*customer
+	for _, c := range f.customers { // most of them may only have runs
+		if slices.ContainsFunc(c.held, isDirect) && (c.blocked || f.seen[c.name] >= manyMessages) {
+			large = append(large, c)
+		}
+	}
+	slices.SortFunc(large, func(a, b *customer) int { return cmp.Compare(f.seen[b.name], f.seen[a.name]) })
+	for _, c := range large {
+		if f.direct > window && f.getSubqueue(c) {
 			f.giveBackHeld(c, c.name)
 		}
 	}
