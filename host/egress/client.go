@@ -44,11 +44,12 @@ type Client struct {
 func New(o Options) *Client {
 	c := &Client{o: o.withDefaults(), scrub: scrubber(o.Inject)}
 	dialer := &net.Dialer{Timeout: connectTimeout, Resolver: o.Resolver, ControlContext: c.dialling}
+	encryption := &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: o.Roots} // the transport adds its protocols
 	c.transport = &http.Transport{
 		Proxy:                  nil, // ignore proxies from the environment
 		DialContext:            dialer.DialContext,
-		TLSClientConfig:        &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: o.Roots},
-		TLSHandshakeTimeout:    connectTimeout,
+		DialTLSContext:         newTLSDialer(dialer, encryption).dial,
+		TLSClientConfig:        encryption,
 		ForceAttemptHTTP2:      true,
 		HTTP2:                  &http.HTTP2Config{SendPingTimeout: pingAfter, PingTimeout: connectTimeout},
 		MaxIdleConns:           c.o.MaxConnections,

@@ -49,6 +49,11 @@ func (g guard) RoundTrip(req *http.Request) (*http.Response, error) {
 		}
 		return nil, err
 	}
+	if out.URL.Scheme == "https" {
+		var wait connWait
+		defer wait.end()
+		out = out.WithContext(wait.watch(out.Context()))
+	}
 	res, err := g.c.transport.RoundTrip(out)
 	if err != nil {
 		return nil, err
