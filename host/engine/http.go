@@ -69,6 +69,7 @@ func (c *Call) doHTTP(r egress.Request) (*egress.Response, error) {
 	if err := c.admit(r); err != nil {
 		return nil, err
 	}
+	c.nextRequest() // journals contain ids, and another version of the guest may use http_start for this request
 	x := exchange{request: r}
 	if t := c.run.tape; t == nil || !t.request(c, &x) {
 		x.do(c.context(), c)

@@ -52,8 +52,7 @@ func (c *Call) startRequest(r egress.Request) (id uint32) {
 	}
 	answered, copied := c.run.answered, make(chan struct{})
 	r.Copied = sync.OnceFunc(func() { close(copied) })
-	c.run.lastRequest = max(c.run.lastRequest, fdStderr) + 1
-	x := &openRequest{exchange: exchange{request: r}, id: c.run.lastRequest, cancel: func() {}}
+	x := &openRequest{exchange: exchange{request: r}, id: c.nextRequest(), cancel: func() {}}
 	if t := c.run.tape; t != nil && t.request(c, &x.exchange) {
 		c.run.open = append(c.run.open, x)
 		return x.id
@@ -76,6 +75,12 @@ func (c *Call) startRequest(r egress.Request) (id uint32) {
 	}()
 	<-copied
 	return x.id
+}
+
+// nextRequest returns the id for a new request.
+func (c *Call) nextRequest() uint32 {
+	c.run.lastRequest = max(c.run.lastRequest, fdStderr) + 1
+	return c.run.lastRequest
 }
 
 // httpWait waits for the response to a request, and keeps it as http_send does.

@@ -123,6 +123,25 @@ func TestGoFetchesAlone(t *testing.T) {
 	}
 }
 
+// A journal names requests by their ids. They must not depend on whether earlier requests used http_send or http_start.
+func TestRequestIDsAfterUpgrade(t *testing.T) {
+	s := newMeeting(t, 1)
+	m := started(t, newEngine(t, engine.Options{}), goGuest(t, "fetches"),
+		engine.Config{Timeout: time.Minute, HTTP: s.client, Origin: engine.NewOrigin()})
+	for _, how := range []string{"second", "second+timer"} {
+		payload, want := s.asking(how, 2)
+		j := new(memoryJournal).next(t, 10)
+		r := m.Run(&engine.Call{Input: engine.Input{Payload: []byte(payload), Journal: j}})
+		ready := slices.DeleteFunc(j.steps, func(s engine.Step) bool { return s.Wait == nil || len(s.Wait.Ready) == 0 })
+		if string(r.Output) != want || len(ready) == 0 {
+			t.Fatalf("%s: %d waits; %+v, %.200q", how, len(ready), r.End, r.Output)
+		}
+		if got := ready[len(ready)-1].Wait.Ready; !slices.Equal(got, []uint32{4}) {
+			t.Errorf("%s: the second request has the id %v, want 4", how, got)
+		}
+	}
+}
+
 // A request that timed out in an earlier run times out again, also if the handler now polls more often or less often.
 func TestTimeoutAfterUpgrade(t *testing.T) {
 	s := newMeeting(t, 1)

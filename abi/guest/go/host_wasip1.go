@@ -88,6 +88,9 @@ func exchange(ctx context.Context, what, head string, body []byte) (*Response, e
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
+	if alone() && timers.pending() == 0 { // nothing can happen meanwhile, and http_send costs the host less
+		return response(httpSend(head, addr(body), uint32(len(body))))
+	}
 	if err := enter(ctx); err != nil {
 		return nil, err
 	}
@@ -97,7 +100,7 @@ func exchange(ctx context.Context, what, head string, body []byte) (*Response, e
 		return nil, HostError(id)
 	}
 	if alone() && beforeTimers(id) { // the way through Go's scheduler costs more than the rest of a small handler
-		return response(id)
+		return take(id)
 	}
 	w := firstWaiter
 	if id != firstRequest || w == nil {
@@ -116,7 +119,7 @@ func exchange(ctx context.Context, what, head string, body []byte) (*Response, e
 	if err != nil {
 		return nil, err
 	}
-	return response(id)
+	return take(id)
 }
 
 // enter waits for room in open. Usually there is some, and a select with one case costs much less than one with two.
@@ -156,11 +159,15 @@ func newWaiter(id int32, name string) *waiter {
 // taking is held while a response is read: the host keeps only the latest one.
 var taking sync.Mutex
 
-// response takes a response that is there.
-func response(id int32) (*Response, error) {
+// take takes a response that has arrived.
+func take(id int32) (*Response, error) {
 	taking.Lock()
 	defer taking.Unlock()
-	status := httpWait(id)
+	return response(httpWait(id))
+}
+
+// response reads the latest response. A negative status is the host's error.
+func response(status int32) (*Response, error) {
 	if status < 0 {
 		return nil, HostError(status)
 	}
@@ -196,6 +203,9 @@ func stateRead(dst unsafe.Pointer, size uint32) int32
 
 //go:wasmimport guesthand_v1 state_write
 func stateWrite(src unsafe.Pointer, size uint32) int32
+
+//go:wasmimport guesthand_v1 http_send
+func httpSend(head string, body unsafe.Pointer, size uint32) int32
 
 //go:wasmimport guesthand_v1 http_start
 func httpStart(head string, body unsafe.Pointer, size uint32) int32

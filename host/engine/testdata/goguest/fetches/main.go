@@ -72,6 +72,12 @@ func handle(m *guesthand.Message) error {
 		for i, url := range urls {
 			answers[i] = fetch(url)
 		}
+	case "second", "second+timer": // only the second request has a goroutine
+		if how == "second+timer" {
+			time.AfterFunc(time.Hour, func() {})
+		}
+		answers[0] = fetch(urls[0])
+		wg.Go(func() { answers[1] = fetch(urls[1]) })
 	case "sleep":
 		answers[0] = fetch(urls[0])
 		time.Sleep(time.Hour)
