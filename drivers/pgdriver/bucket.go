@@ -52,13 +52,18 @@ func (b *bucket) check(ctx context.Context, key []byte) error {
 	return drivers.CheckKey(key)
 }
 
+// row is Driver.row within the handlers' share of the pool.
+func (b *bucket) row(ctx context.Context, sql string, args []any, into ...any) error {
+	return b.d.handlers.Do(ctx, func() error { return b.d.row(ctx, sql, args, into...) })
+}
+
 // Get implements drivers.Bucket.
 func (b *bucket) Get(ctx context.Context, key []byte) ([]byte, error) {
 	if err := b.check(ctx, key); err != nil {
 		return nil, err
 	}
 	var value []byte
-	err := b.d.row(ctx, b.d.sql.kvGet, []any{b.o.Name, key}, &value)
+	err := b.row(ctx, b.d.sql.kvGet, []any{b.o.Name, key}, &value)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return nil, drivers.ErrNotFound
 	}
@@ -87,7 +92,7 @@ func (b *bucket) write(ctx context.Context, key, value []byte, ttl time.Duration
 	}
 	var answer int
 	args := []any{b.o.Name, key, value, ceilMicro(min(ttl, maxTTL)), b.o.MaxKeys, b.o.MaxBytes, onlyNew}
-	err := b.d.row(ctx, b.d.sql.kvPut, args, &answer)
+	err := b.row(ctx, b.d.sql.kvPut, args, &answer)
 	switch {
 	case err != nil:
 		return b.d.wrap("put into bucket "+b.o.Name, err)
@@ -112,7 +117,7 @@ func (b *bucket) Replace(ctx context.Context, key, old, value []byte, ttl time.D
 	}
 	var replaced int
 	args := []any{b.o.Name, key, old, value, ceilMicro(min(ttl, maxTTL)), len(value) - len(old)}
-	err := b.d.row(ctx, b.d.sql.kvReplace, args, &replaced)
+	err := b.row(ctx, b.d.sql.kvReplace, args, &replaced)
 	if err == nil && replaced == 0 {
 		return drivers.ErrNotFound
 	}
@@ -125,7 +130,7 @@ func (b *bucket) Delete(ctx context.Context, key []byte) error {
 		return err
 	}
 	var there bool
-	err := b.d.row(ctx, b.d.sql.kvDelete, []any{b.o.Name, key}, &there)
+	err := b.row(ctx, b.d.sql.kvDelete, []any{b.o.Name, key}, &there)
 	if err == nil && !there {
 		return drivers.ErrNotFound
 	}

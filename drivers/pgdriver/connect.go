@@ -15,6 +15,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/internal/connect"
 )
 
 const dialTimeout = 5 * time.Second
@@ -88,6 +89,7 @@ func (d *Driver) connect(ctx context.Context) error {
 	} else {
 		c.AfterConnect = d.session
 	}
+	d.handlers = connect.NewShare(max(1, int(c.MaxConns)-1), d.o.AnswerTimeout)
 	d.pool, err = pgxpool.NewWithConfig(ctx, c)
 	return err
 }

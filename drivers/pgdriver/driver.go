@@ -99,14 +99,15 @@ func Caps() drivers.Caps {
 
 // Driver is a pool of connections to one database, plus one that listens for notifications.
 type Driver struct {
-	o      Options
-	log    *slog.Logger
-	pool   *pgxpool.Pool
-	sql    statements
-	conns  connect.Conns
-	server server
-	hints  *hints
-	away   atomic.Bool // the connection is lost, and the log says so
+	o        Options
+	log      *slog.Logger
+	pool     *pgxpool.Pool
+	handlers connect.Share // of the pool, for buckets, sends and replies
+	sql      statements
+	conns    connect.Conns
+	server   server
+	hints    *hints
+	away     atomic.Bool // the connection is lost, and the log says so
 
 	queues   queues.Set[*queue]
 	keeping  sync.Once // starts the maintenance

@@ -35,10 +35,12 @@ func (q *queue) Reply(ctx context.Context, d *drivers.Delivery, r drivers.Reply)
 	if payload == nil {
 		payload = []byte{}
 	}
-	_, err := q.d.exec(ctx, q.d.sql.reply, d.ReplyTo, clean(d.ID), clean(r.Outcome), payload,
-		replyKeep.Microseconds(), q.d.replyChannel())
-	if err == nil {
-		_, err = q.d.exec(ctx, q.d.sql.trimReplies, d.ReplyTo, replyMost)
-	}
-	return q.d.wrap(what, err)
+	return q.d.wrap(what, q.d.handlers.Do(ctx, func() error {
+		_, err := q.d.exec(ctx, q.d.sql.reply, d.ReplyTo, clean(d.ID), clean(r.Outcome), payload,
+			replyKeep.Microseconds(), q.d.replyChannel())
+		if err == nil {
+			_, err = q.d.exec(ctx, q.d.sql.trimReplies, d.ReplyTo, replyMost)
+		}
+		return err
+	}))
 }

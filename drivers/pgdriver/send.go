@@ -101,7 +101,7 @@ func (q *queue) flush(ctx context.Context, out *outgoing, sent []drivers.Sent) {
 	}
 	err := ctx.Err()
 	if err == nil {
-		err = q.insert(ctx, out, sent)
+		err = q.d.handlers.Do(ctx, func() error { return q.insert(ctx, out, sent) })
 	}
 	if err == nil {
 		q.d.wakeLocal(q.name)

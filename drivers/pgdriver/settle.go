@@ -39,7 +39,7 @@ func (q *queue) renew(ctx context.Context, ds []*drivers.Delivery, errs []error)
 		return
 	}
 	until := time.Now().Add(q.o.Lease).UnixNano()
-	ours, err := q.entries(ctx, q.d.sql.renew, q.worker, q.o.Lease.Microseconds(), entries, claims)
+	ours, err := q.claims(ctx, q.d.sql.renew, q.worker, q.o.Lease.Microseconds(), entries, claims)
 	for i, d := range ds {
 		if errs[i] != nil {
 			continue
@@ -48,7 +48,7 @@ func (q *queue) renew(ctx context.Context, ds []*drivers.Delivery, errs []error)
 		switch {
 		case err != nil:
 			errs[i] = q.d.wrap("renew "+t.id, err)
-		case !ours[t.entry]:
+		case !ours[claim{t.entry, t.claims}]:
 			errs[i] = drivers.ErrLeaseLost
 			q.forget(t)
 		default:
@@ -57,13 +57,19 @@ func (q *queue) renew(ctx context.Context, ds []*drivers.Delivery, errs []error)
 	}
 }
 
-// entries runs a statement that returns entries, and returns them as a set.
-func (q *queue) entries(ctx context.Context, sql string, args ...any) (map[int64]bool, error) {
-	found := map[int64]bool{}
+// claim identifies one delivery of a message. A batch can have several of the same message.
+type claim struct {
+	entry  int64
+	number int32
+}
+
+// claims runs a statement that returns claims, and returns them as a set.
+func (q *queue) claims(ctx context.Context, sql string, args ...any) (map[claim]bool, error) {
+	found := map[claim]bool{}
 	err := q.d.each(ctx, sql, args, func(rows pgx.Rows) error {
-		var e int64
-		err := rows.Scan(&e)
-		found[e] = true
+		var c claim
+		err := rows.Scan(&c.entry, &c.number)
+		found[c] = true
 		return err
 	})
 	return found, err
@@ -215,12 +221,12 @@ func (q *queue) carryOut(ctx context.Context, g *group, ss []drivers.Settlement,
 	if len(g.places) == 0 {
 		return
 	}
-	settled, err := q.entries(ctx, g.sql, g.args(q.d.sql, q.worker)...)
+	settled, err := q.claims(ctx, g.sql, g.args(q.d.sql, q.worker)...)
 	ended := make([]*token, 0, len(g.places))
 	for _, i := range g.places {
 		s := ss[i]
 		t := s.Delivery.Token.(*token)
-		done := err == nil && settled[t.entry]
+		done := err == nil && settled[claim{t.entry, t.claims}]
 		tried := t.tried.Load()
 		if uncertain(err) {
 			t.tried.Or(1 << s.Verdict)

@@ -109,11 +109,11 @@ WHERE queue = $1 AND worker IS NULL AND subqueue IS NULL AND run_at > now() ORDE
 	UPDATE guesthand.workers SET expires_at = greatest(expires_at, now() + $2::bigint * interval '1 microsecond')
 	WHERE worker = $1 RETURNING worker
 )
-SELECT m.entry FROM alive, unnest($3::bigint[], $4::integer[]) AS s(entry, claims)
+SELECT m.entry, m.claims FROM alive, unnest($3::bigint[], $4::integer[]) AS s(entry, claims)
 JOIN guesthand.messages m ON m.entry = s.entry AND m.claims = s.claims WHERE m.worker = $1`),
 
 		ack: s(`DELETE FROM guesthand.messages m USING unnest($2::bigint[], $3::integer[]) AS s(entry, claims)
-WHERE m.entry = s.entry AND m.claims = s.claims AND m.worker = $1 RETURNING m.entry`),
+WHERE m.entry = s.entry AND m.claims = s.claims AND m.worker = $1 RETURNING m.entry, m.claims`),
 		requeue: s(`UPDATE guesthand.messages m SET worker = NULL, settled = m.claims, stalled = false,
 	subqueue = nullif(s.subqueue, ''),
 	run_at = now() + s.delay * interval '1 microsecond', failures = s.failures, delays = s.delays, stalls = s.stalls,
@@ -121,7 +121,7 @@ WHERE m.entry = s.entry AND m.claims = s.claims AND m.worker = $1 RETURNING m.en
 FROM unnest($2::bigint[], $3::integer[], $4::bigint[], $5::integer[], $6::integer[], $7::integer[], $8::integer[],
 	$9::integer[], $10::integer[], $11::bytea[], $12::text[], $13::text[])
 	AS s(entry, claims, delay, failures, delays, stalls, interruptions, unrouted, prior, state, errors, subqueue)
-WHERE m.entry = s.entry AND m.claims = s.claims AND m.worker = $1 RETURNING m.entry`),
+WHERE m.entry = s.entry AND m.claims = s.claims AND m.worker = $1 RETURNING m.entry, m.claims`),
 		bury: s(`WITH s AS MATERIALIZED (
 	SELECT * FROM unnest($2::bigint[], $3::integer[], $4::text[], $5::integer[], $6::integer[], $7::integer[], $8::integer[],
 		$9::integer[], $10::integer[], $11::text[], $12::text[], $13::text[], $14::text[], $15::text[], $16::text[],
@@ -138,7 +138,7 @@ INSERT INTO guesthand.dead_letters (state, queue, job, payload,
 SELECT s.fate, g.queue, s.job, CASE WHEN g.body IS NULL THEN g.payload ELSE convert_to(g.body, 'UTF8') END,
 	g.headers, s.id, g.entry, g.claims, g.enqueued_at, s.died_at, s.failures, s.delays, s.stalls,
 	s.interruptions, s.unrouted, s.prior, s.errors::json, s.reason, s.outcome, s.cause, s.digest, s.worker
-FROM gone g JOIN s ON s.entry = g.entry RETURNING message`),
+FROM gone g JOIN s ON s.entry = g.entry AND s.claims = g.claims RETURNING message, claims`),
 		// How a delivery was settled: whether its message still exists, whether a settlement put it back, and the state
 		// of its row in dead_letters.
 		fate: s(`SELECT EXISTS (SELECT FROM guesthand.messages m WHERE m.entry = $1),

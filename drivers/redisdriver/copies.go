@@ -26,7 +26,15 @@ func (d *Driver) doWithCopies(ctx context.Context, calls []*call, cmds []redis.C
 	limit := d.o.AnswerTimeout / 2
 	touch := redis.NewCmd(ctx, "eval", touchScript.text, 1, calls[0].keys[0]+":touch")
 	wait := redis.NewIntCmd(ctx, "wait", d.o.Copies-1, max(1, limit.Milliseconds()))
-	d.do(ctx, append(cmds, touch, wait)...)
+	if err := d.copying.Do(ctx, func() error {
+		d.do(ctx, append(cmds, touch, wait)...)
+		return nil
+	}); err != nil {
+		for _, c := range cmds {
+			c.SetErr(fmt.Errorf("other changes wait for replicas: %w", err))
+		}
+		return
+	}
 	err := cmp.Or(touch.Err(), wait.Err())
 	switch has := 1 + int(wait.Val()); {
 	case err != nil:

@@ -100,6 +100,7 @@ func Caps() drivers.Caps {
 type Driver struct {
 	o         Options
 	rdb       *redis.Client
+	copying   connect.Share // of the pool, for calls that wait for replicas
 	log       *slog.Logger
 	conns     connect.Conns
 	server    server
@@ -123,7 +124,8 @@ var (
 func Open(ctx context.Context, o Options) (*Driver, error) {
 	o = o.withDefaults()
 	quiet()
-	d := &Driver{o: o, log: o.Logger, done: make(chan struct{})}
+	d := &Driver{o: o, log: o.Logger, done: make(chan struct{}),
+		copying: connect.NewShare(poolSize*3/4, o.AnswerTimeout)}
 	co, err := d.clientOptions()
 	if err != nil {
 		return nil, fmt.Errorf("redis: %w", err)

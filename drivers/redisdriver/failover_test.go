@@ -85,6 +85,37 @@ func TestCopies(t *testing.T) {
 	hasCounts(t, q, drivers.Counts{Depth: 2})
 }
 
+// While many changes wait for a replica, the host can renew and acknowledge messages.
+func TestWaitingForCopiesLeavesAConnection(t *testing.T) {
+	t.Parallel()
+	primary := redistest.Start(t)
+	q := worker(t, primary, redisdriver.Options{Copies: 2, AnswerTimeout: time.Hour}, drivers.QueueOptions{Lease: time.Hour})
+	send(t, worker(t, primary, redisdriver.Options{}, drivers.QueueOptions{SendOnly: true}), drivers.Message{ID: "m"})
+	ds := receive(t, q, 1)
+	var senders sync.WaitGroup
+	defer senders.Wait()
+	for range 100 {
+		senders.Go(func() {
+			if err := q.Send(t.Context(), []drivers.Message{{Job: "job"}})[0].Err; err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	watcher := client(t, primary)
+	eventually(t, "senders to wait for a replica", func() bool {
+		return strings.Count(fmt.Sprint(raw(t, watcher, "client", "list")), "cmd=wait") >= 24
+	})
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	if err := q.Renew(ctx, ds)[0]; err != nil {
+		t.Error(err)
+	}
+	if err := q.Settle(ctx, []drivers.Settlement{{Delivery: ds[0], Verdict: drivers.Ack}})[0]; err != nil {
+		t.Error(err)
+	}
+	primary.Replica(t)
+}
+
 // BenchmarkFailoverLoss counts the confirmed messages that one failover loses, of at most 200 a second.
 //
 //	go test ./drivers/redisdriver -run '^$' -bench FailoverLoss -benchtime 1x
