@@ -39,24 +39,27 @@ func (q *Queue) carryOut(ctx context.Context, es []*exit) {
 	if len(ends) == 0 {
 		return
 	}
+	calls := placeCalls()
+	defer calls.Wait()
 	for i, err := range q.b.End(ctx, ends) {
-		if of[i].err = err; err == nil {
-			q.ended(ctx, of[i])
+		e := of[i]
+		e.err = err
+		switch {
+		case err != nil:
+		case e.stays:
+			q.pump.Expect(time.Now().Add(WholeSeconds(e.delay)))
+		default:
+			q.recent.Put(e.m.ID, e.verdict)
+			q.refused.Drop(e.m.ID)
+			if e.m.mayHaveRecord() {
+				calls.Go(func() { q.dropRecord(ctx, e) })
+			}
 		}
 	}
 }
 
-// ended notes a lease that the broker has ended.
-func (q *Queue) ended(ctx context.Context, e *exit) {
-	if e.stays {
-		q.pump.Expect(time.Now().Add(WholeSeconds(e.delay)))
-		return
-	}
-	q.recent.Put(e.m.ID, e.verdict)
-	q.refused.Drop(e.m.ID)
-	if e.m.Count < 2 {
-		return
-	}
+// dropRecord deletes the record of a message that has left its queue.
+func (q *Queue) dropRecord(ctx context.Context, e *exit) {
 	if err := q.o.Place.Drop(ctx, e.m.ID); err != nil { // harmless: the record expires
 		q.o.Log.Debug("could not delete the counts of a finished message",
 			slog.String("message", e.m.ID), slog.Any("error", err))
@@ -67,6 +70,8 @@ func (q *Queue) ended(ctx context.Context, e *exit) {
 func (q *Queue) store(ctx context.Context, es []*exit) {
 	var letters, copies []*Outgoing
 	var died, copied []*exit
+	calls := placeCalls()
+	defer calls.Wait()
 	for _, e := range es {
 		if e.err != nil || e.stays || q.isCopied(e.m) {
 			continue
@@ -80,7 +85,7 @@ func (q *Queue) store(ctx context.Context, es []*exit) {
 		case drivers.Requeue:
 			out, err := q.copyOf(e)
 			if errors.Is(err, ErrInPlace) {
-				e.err = q.keepInPlace(ctx, e)
+				calls.Go(func() { e.err = q.keepInPlace(ctx, e) })
 				continue
 			}
 			if e.err = err; err == nil {
@@ -170,10 +175,8 @@ func (q *Queue) keepInPlace(ctx context.Context, e *exit) error {
 	r := Record{V: recordVersion, N: e.m.Count, Packed: e.packed()}
 	e.stays = true
 	if !e.due.IsZero() {
-		e.delay = max(0, time.Until(e.due))
-		if most := q.longestDelay(e.m); e.delay > most {
-			e.delay, r.NotBefore = most, UnixMilliUp(e.due)
-		}
+		e.delay = min(max(0, time.Until(e.due)), q.longestDelay(e.m))
+		r.NotBefore = UnixMilliUp(e.due) // also for a short delay, which a renewal on its way may replace
 	}
 	return q.o.Place.Put(ctx, e.m.ID, r)
 }
@@ -205,18 +208,14 @@ func (q *Queue) giveBackHeld(ctx context.Context) error {
 // giveBack gives back messages that polls brought and Receive did not take.
 func (q *Queue) giveBack(ctx context.Context, got []Arrival) error {
 	var es []*exit
-	for _, a := range got {
-		if time.Since(a.At) > q.o.Lease {
-			continue
-		}
+	for _, a := range q.openAll(ctx, got) {
 		m := a.Message
-		d, err := q.open(ctx, a)
-		if err != nil {
-			es = append(es, &exit{m: m, err: err})
+		if a.err != nil {
+			es = append(es, &exit{m: m, err: a.err})
 			continue
 		}
 		e := &exit{m: m, verdict: drivers.Requeue, carry: m.carry,
-			again: m.Packed.Again || m.Count > 1, untold: d.Stalled > 0}
+			again: m.Packed.Again || m.Count > 1, untold: a.d.Stalled > 0}
 		if m.due.After(time.Now()) {
 			e.due = m.due
 		}

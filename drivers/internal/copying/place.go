@@ -31,6 +31,26 @@ type Place interface {
 	Drop(ctx context.Context, id string) error
 }
 
+// calls runs a batch's calls to the Place, several at a time. One after another they could outlast the leases.
+type calls struct {
+	group sync.WaitGroup
+	room  chan struct{}
+}
+
+func placeCalls() *calls { return &calls{room: make(chan struct{}, 32)} }
+
+// Go waits for room, and calls f in a goroutine.
+func (c *calls) Go(f func()) {
+	c.room <- struct{}{}
+	c.group.Go(func() {
+		defer func() { <-c.room }()
+		f()
+	})
+}
+
+// Wait waits until all calls have returned.
+func (c *calls) Wait() { c.group.Wait() }
+
 // NewPlace returns a place in the [store], or in this process if store is nil.
 func NewPlace(store drivers.KeyValue, bucket string, log *slog.Logger) Place {
 	if store == nil {

@@ -49,30 +49,30 @@ func (q *Queue) deliver(ctx context.Context, got []Arrival) []*drivers.Delivery 
 	defer cancel()
 	var ds []*drivers.Delivery
 	var others []*exit
+	var unfinished []Arrival
 	for _, a := range got {
-		if time.Since(a.At) > q.o.Lease {
-			continue // the broker hands it out again
-		}
-		if done, ok := q.recent.Get(a.Message.ID); ok {
+		if done, ok := q.recent.Get(a.Message.ID); !ok {
+			unfinished = append(unfinished, a)
+		} else if !q.expired(a) {
 			q.adopt(a)
 			a.Message.copied = done // so that no second copy is sent
 			others = append(others, &exit{m: a.Message, verdict: done})
-			continue
 		}
-		d, err := q.open(ctx, a)
+	}
+	for _, a := range q.openAll(ctx, unfinished) {
 		m := a.Message
 		switch {
-		case errors.Is(err, ErrNewer):
+		case errors.Is(a.err, ErrNewer):
 			q.o.Log.Warn("a newer version wrote this message, so it is left to newer workers", slog.String("message", m.ID))
 			others = append(others, &exit{m: m, stays: true, delay: newerWait})
-		case err != nil:
-			q.pump.PutBack(a, err)
+		case a.err != nil:
+			q.pump.PutBack(a.Arrival, a.err)
 		case m.due.After(time.Now()):
 			// The carry is the one before this delivery: nothing that happened to a waiting message counts.
 			others = append(others, &exit{m: m, verdict: drivers.Requeue, carry: m.Packed.Carry(), due: m.due,
 				again: m.Packed.Again, untold: m.Packed.Untold})
 		default:
-			ds = append(ds, d)
+			ds = append(ds, a.d)
 		}
 	}
 	q.hold(ds)
@@ -101,6 +101,38 @@ func (q *Queue) adopt(a Arrival) {
 	m := a.Message
 	m.q, m.received, m.leased = q, a.At, a.At.Add(q.o.Lease)
 }
+
+// expired reports whether an arrival's lease has ended. The broker then hands the message out again.
+func (q *Queue) expired(a Arrival) bool { return time.Since(a.At) > q.o.Lease }
+
+// opened is an arrival with the results of open.
+type opened struct {
+	Arrival
+	d   *drivers.Delivery
+	err error
+}
+
+// openAll opens the arrivals that have not expired, and keeps their order.
+func (q *Queue) openAll(ctx context.Context, got []Arrival) (all []*opened) {
+	calls := placeCalls()
+	defer calls.Wait()
+	for _, a := range got {
+		if q.expired(a) {
+			continue
+		}
+		o := &opened{Arrival: a}
+		all = append(all, o)
+		if a.Message.mayHaveRecord() {
+			calls.Go(func() { o.d, o.err = q.open(ctx, a) })
+		} else {
+			o.d, o.err = q.open(ctx, a)
+		}
+	}
+	return all
+}
+
+// mayHaveRecord reports whether m was delivered before. Otherwise the Place knows nothing about it.
+func (m *Message) mayHaveRecord() bool { return m.Count > 1 }
 
 // open makes the delivery of one message. It returns ErrNewer, or an error of the place where counts are kept, which
 // is worth another try.
@@ -155,7 +187,7 @@ func (m *Message) enqueued() time.Time {
 // accounted returns how many of m's earlier deliveries ended in a way that is known, and restores what m carried
 // then. hopped: no host has had m, only drivers that waited for it to be due.
 func (q *Queue) accounted(ctx context.Context, m *Message) (n int, hopped bool, err error) {
-	if m.Count < 2 {
+	if !m.mayHaveRecord() {
 		return 0, false, nil
 	}
 	r, ok, err := q.record(ctx, m.ID)
