@@ -42,6 +42,8 @@ type intake struct {
 	slots     []slot    // by delivery tag, from base on
 	open      int       // messages that are not settled, including buf
 	moved     time.Time // when a message last came, or was settled and made room for another
+	acked     int       // messages since the consumers were last cancelled
+	cancelled time.Time // when that was, or when the channel was opened
 }
 
 // arrival is a message that waits for Receive.
@@ -79,7 +81,7 @@ func (q *queue) openIntake(ctx context.Context, s *session) (*intake, error) {
 	if err != nil {
 		return nil, err
 	}
-	in := &intake{q: q, s: s, ch: ch, gone: make(chan struct{}), base: 1}
+	in := &intake{q: q, s: s, ch: ch, gone: make(chan struct{}), base: 1, cancelled: time.Now()}
 	closes, cancels := ch.NotifyClose(make(chan *amqp.Error, 1)), ch.NotifyCancel(make(chan string, maxConsumers))
 	in.ending.Go(func() { in.watch(closes, cancels) })
 	return in, nil
@@ -162,6 +164,7 @@ func (in *intake) cancelAll(quiet time.Duration) (bool, error) {
 	}
 	cs := in.consumers
 	in.consumers = nil
+	in.acked, in.cancelled = 0, time.Now()
 	in.mu.Unlock()
 	for _, c := range cs {
 		if err := in.bounded(func() error { return in.ch.Cancel(c.tag, false) }); err != nil {
@@ -277,6 +280,13 @@ func (in *intake) credit() (n int) {
 	return n
 }
 
+// endingSoon estimates how many open messages are settled before unwanted ones would be given back; in.mu is held. A
+// new consumer may take that many more, because the messages of cancelled consumers make no room for others.
+func (in *intake) endingSoon() int {
+	const soon = grace / 2
+	return min(in.open, int(time.Duration(in.acked)*soon/max(soon, time.Since(in.cancelled))))
+}
+
 // done marks a tag as settled. It returns false if the tag was settled before: the broker would close the channel
 // if it got a second settlement. in.mu is held.
 func (in *intake) done(tag uint64) bool {
@@ -298,6 +308,7 @@ func (in *intake) ack(tags []uint64) error {
 	in.mu.Lock()
 	tags = slices.DeleteFunc(tags, func(tag uint64) bool { return !in.done(tag) })
 	in.moved = time.Now()
+	in.acked += len(tags)
 	n := 0
 	for n < len(in.slots) && in.slots[n].state == slotDone {
 		n++

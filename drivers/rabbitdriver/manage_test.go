@@ -7,6 +7,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/internal/queuetest"
 	"github.com/guesthand/guesthand/drivers/rabbitdriver/rabbittest"
 )
 
@@ -74,5 +75,30 @@ func TestUntake(t *testing.T) {
 	case <-in.q.arrived:
 	default:
 		t.Error("a Receive that waits is not told")
+	}
+}
+
+// A host with many long runs asks for one message whenever a slot becomes free. It must not take hundreds: it would
+// keep them from other hosts, and then move them to the end of the queue.
+func TestFewFreeSlotsOfMany(t *testing.T) {
+	t.Parallel()
+	const slots = 300
+	d, err := Open(t.Context(), Options{URL: rabbittest.Start(t, rabbittest.Options{}).URL})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer queuetest.Close(t, d)
+	q := queuetest.Open(t, d, drivers.QueueOptions{Name: "q", Lease: time.Hour}).(*queue)
+	queuetest.Send(t, q, make([]drivers.Message, 4*slots)...)
+	queuetest.Take(t, q, slots)
+	for taken := slots + 1; taken <= slots+3*maxConsumers; taken++ {
+		queuetest.Take(t, q, 1)
+		in := q.intake()
+		in.mu.Lock()
+		held := in.open + in.credit()
+		in.mu.Unlock()
+		if held > taken+maxConsumers {
+			t.Fatalf("asked the broker for %d messages, but only %d were wanted", held, taken)
+		}
 	}
 }

@@ -169,7 +169,7 @@ func (q *queue) step(idle *time.Time, failures *int) time.Duration {
 	}
 	in.mu.Lock()
 	buffered, credit := len(in.buf), in.credit()
-	open, consumers := in.open, len(in.consumers)
+	ending, consumers := in.endingSoon(), len(in.consumers)
 	total := 0 // the credit of all consumers, if they had no messages
 	for _, c := range in.consumers {
 		total += c.prefetch
@@ -184,7 +184,7 @@ func (q *queue) step(idle *time.Time, failures *int) time.Duration {
 	case short <= 0, buffered+credit > 0 && 4*short < total:
 		return 0 // Receive has enough messages for now
 	case consumers >= maxConsumers:
-		return q.adjust(in, demand-buffered+open)
+		return q.adjust(in, demand-buffered+ending)
 	}
 	if err := in.consume(short); err != nil {
 		return q.broken(in, err)
