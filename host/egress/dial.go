@@ -19,7 +19,7 @@ var dialPatience = time.Second
 
 // tlsDialer makes TLS connections. net/http dials for each request that finds no free connection, although one HTTP/2
 // connection serves about a hundred. A burst would pay for a thousand handshakes, and close most of the connections at
-// once. So tlsDialer makes a few at a time, and skips those that are no longer needed.
+// once. So tlsDialer makes a few at a time, and skips the dials that are no longer needed.
 type tlsDialer struct {
 	dialer tls.Dialer
 

@@ -81,7 +81,7 @@ func TestBurstThatNeedsManyConnections(t *testing.T) {
 	}
 }
 
-// Dials that hang do not keep other requests from dialling.
+// Dials that hang do not block the dials of other requests.
 func TestDialsThatHang(t *testing.T) {
 	t.Run("no deadline", func(t *testing.T) { dialsThatHang(t, 0) })
 	t.Run("early deadline", func(t *testing.T) {

@@ -128,7 +128,7 @@ func TestManyLeasesEndInTime(t *testing.T) {
 				t.Errorf("fenced %t: %d leases of 30s were lost, the last one after %s", fenced, lost, last)
 			}
 			if n := q.asked["any"]; n != 2*renewBatch {
-				t.Errorf("fenced %t: asked for %d renewals, want two batches before the leases ended and none after", fenced, n)
+				t.Errorf("fenced %t: asked for %d renewals, want only two batches", fenced, n)
 			}
 		})
 	}
