@@ -63,17 +63,17 @@ func TestTwoDeliveriesInOneBatch(t *testing.T) {
 	t.Parallel()
 	s := pgtest.Shared(t)
 	q := worker(t, s, pgdriver.Options{}, drivers.QueueOptions{Lease: time.Hour})
-	send(t, q, drivers.Message{ID: "m"})
-	old := receive(t, q, 1)[0]
-	sql(t, client(t, s.URL), "UPDATE guesthand.messages SET worker = NULL")
-	current := receive(t, q, 1)[0]
-	for what, errs := range map[string][]error{
-		"renew": q.Renew(t.Context(), []*drivers.Delivery{old, current}),
-		"settle": q.Settle(t.Context(), []drivers.Settlement{{Delivery: old, Verdict: drivers.Ack},
-			{Delivery: current, Verdict: drivers.Ack}}),
-	} {
-		if !errors.Is(errs[0], drivers.ErrLeaseLost) || errs[1] != nil {
-			t.Errorf("%s: %v, want that only the old delivery has lost its lease", what, errs)
+	for _, verdict := range []drivers.Verdict{drivers.Ack, drivers.Reject, drivers.Requeue} {
+		send(t, q, drivers.Message{ID: "m"})
+		old := receive(t, q, 1)[0]
+		sql(t, client(t, s.URL), "UPDATE guesthand.messages SET worker = NULL")
+		current := receive(t, q, 1)[0]
+		renewed := q.Renew(t.Context(), []*drivers.Delivery{old, current})
+		settled := q.Settle(t.Context(), []drivers.Settlement{{Delivery: old, Verdict: verdict}, {Delivery: current, Verdict: verdict}})
+		for what, errs := range map[string][]error{"renew": renewed, verdict.String(): settled} {
+			if !errors.Is(errs[0], drivers.ErrLeaseLost) || errs[1] != nil {
+				t.Errorf("%s: %v, want that only the old delivery has lost its lease", what, errs)
+			}
 		}
 	}
 }

@@ -280,8 +280,8 @@ func (in *intake) credit() (n int) {
 	return n
 }
 
-// endingSoon estimates how many open messages are settled before unwanted ones would be given back; in.mu is held. A
-// new consumer may take that many more, because the messages of cancelled consumers make no room for others.
+// endingSoon estimates how many open messages will be settled within half of grace; in.mu is held. A new consumer asks
+// for that many more, because the broker does not replace the settled messages of a cancelled consumer.
 func (in *intake) endingSoon() int {
 	const soon = grace / 2
 	return min(in.open, int(time.Duration(in.acked)*soon/max(soon, time.Since(in.cancelled))))

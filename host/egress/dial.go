@@ -42,7 +42,7 @@ func newTLSDialer(dialer *net.Dialer, config *tls.Config) *tlsDialer {
 // errNotNeeded reaches no request: net/http drops it.
 var errNotNeeded = errors.New("the request no longer needs a connection")
 
-// dial is the transport's DialTLSContext. ctx must have the values of one from connWait.watch.
+// dial is the transport's DialTLSContext. The request's context must come from connWait.watch.
 func (d *tlsDialer) dial(ctx context.Context, network, address string) (net.Conn, error) {
 	line := d.join(address)
 	defer d.leave(address, line)

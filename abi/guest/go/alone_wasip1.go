@@ -12,12 +12,9 @@ import (
 // alone reports whether this is the only goroutine. Then nothing else can run until the next timer is due.
 func alone() bool { return timers != nil && runtime.NumGoroutine() == 1 }
 
-// beforeTimers reports whether the response to a request comes before the next timer is due. If there is a timer, it
-// waits for the first of the two, and the whole program waits with it.
+// beforeTimers reports whether the response to a request comes before the next timer is due. It waits for the first
+// of the two, and the whole program waits with it.
 func beforeTimers(id int32) bool {
-	if timers.pending() == 0 {
-		return true
-	}
 	// The layout and the numbers are those of WASI preview 1.
 	const clock, readable, monotonic, absolute = 0, 1, 1, 1
 	subscriptions := [2]struct{ userdata, kind, id, time, precision, flags uint64 }{
