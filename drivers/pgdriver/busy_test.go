@@ -76,4 +76,7 @@ func TestTwoDeliveriesInOneBatch(t *testing.T) {
 			}
 		}
 	}
+	if n := value[int](t, client(t, s.URL), "SELECT count(*) FROM guesthand.dead_letters"); n != 1 {
+		t.Errorf("the rejected message was stored %d times", n)
+	}
 }
