@@ -209,9 +209,8 @@ func (l *Ledger) Replayed(o Origin) {
 	signal(l.wake)
 }
 
-// writeHistory adds the latest minutes to the file, if it is time or if History or Close waits for it.
-func (w *writing) writeHistory(ctx context.Context, now time.Time) error {
-	wanted := w.historyWanted.Swap(false)
+// writeHistory adds the latest minutes to the file, if it is time or if they are wanted.
+func (w *writing) writeHistory(ctx context.Context, now time.Time, wanted bool) error {
 	if !wanted && now.Sub(w.historyAt) < historyEvery {
 		return nil
 	}

@@ -76,6 +76,7 @@ func (l *Ledger) writer(ctx context.Context) {
 // meanwhile are left for the next call, or a busy host might never return. Rows whose write failed
 // are kept. The buffer then fills up and drops new rows, successes first.
 func (w *writing) write(ctx context.Context) error {
+	wanted := w.historyWanted.Swap(false) // before the rows are taken, or the history could lack some that its reader recorded
 	err := w.renew(ctx)
 	if err == nil {
 		err = w.writePending(ctx)
@@ -85,12 +86,13 @@ func (w *writing) write(ctx context.Context) error {
 		err = w.writePending(ctx)
 	}
 	if err == nil {
-		if err = w.writeHistory(ctx, time.Now()); corrupt(err) {
+		if err = w.writeHistory(ctx, time.Now(), wanted); corrupt(err) {
 			w.broken = err
 		}
 	}
 	if err != nil {
 		w.failed(err)
+		w.historyWanted.CompareAndSwap(false, wanted)
 	}
 	return err
 }
