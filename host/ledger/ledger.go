@@ -29,6 +29,7 @@ const (
 	maxOthers        = 128 << 10
 	maxOtherBytes    = 64 << 20
 	batchRows        = 4096                   // write at once if this many rows are waiting
+	batchBytes       = maxSuccessBytes / 4    // or this many bytes
 	batchWait        = 200 * time.Millisecond // fewer rows wait this long for others
 	retryWait        = time.Second            // after a failed write
 	retainEvery      = 10 * time.Second
@@ -148,11 +149,12 @@ func (l *Ledger) Record(r Row) {
 		return
 	}
 	n := len(l.waiting.successes) + len(l.waiting.others)
+	bytes := l.waiting.successBytes + l.waiting.othersBytes
 	l.mu.Unlock()
-	switch n {
-	case 1:
+	if n == 1 {
 		signal(l.wake)
-	case batchRows:
+	}
+	if n == batchRows || bytes >= batchBytes && bytes-r.size() < batchBytes {
 		signal(l.full)
 	}
 }

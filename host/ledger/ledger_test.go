@@ -16,6 +16,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
@@ -522,6 +523,23 @@ func TestWrittenWithoutFlush(t *testing.T) {
 			t.Errorf("written after %v", took)
 		}
 	}
+}
+
+// Large results are written before they fill the buffer. No time passes here, so the writer's timer does not help.
+func TestBurstOfLargeResults(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := open(t, func(o *ledger.Options) { o.Path = filepath.Join(t.TempDir(), "ledger.db") })
+		defer closed(t, l)
+		row := success("large")
+		row.Result = make([]byte, 100<<10)
+		for range 200 {
+			l.Record(row)
+			synctest.Wait()
+		}
+		if successes, others := l.Dropped(); successes+others > 0 {
+			t.Errorf("dropped %d rows while the writer was idle", successes+others)
+		}
+	})
 }
 
 // logBuffer collects log lines.
