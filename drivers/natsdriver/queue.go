@@ -1,6 +1,7 @@
 package natsdriver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -41,7 +42,7 @@ type queue struct {
 	wasFair atomic.Bool // a host has opened the queue with subqueues; written by setupDead
 
 	pump     pump
-	inFlight tokenList
+	inFlight tokenSet
 	// receiving is locked during Receive. Close takes it to give back what Receive was about to return.
 	receiving sync.Mutex
 	// lastOrder is the consumer's own number of the last delivery. Only Receive uses it.
@@ -152,7 +153,7 @@ type token struct {
 	tracked        bool        // the session remembers the first delivery
 	gap            bool        // earlier deliveries have no record; set by inspect
 
-	prev, next *token // links of tokenList, guarded by its lock
+	earlier *token // another delivery with this sequence in the tokenSet, whose lock guards it
 }
 
 // The states of a token. A settled one has settledAs plus the verdict.
@@ -176,73 +177,64 @@ func (t *token) carry() drivers.Carry {
 	return drivers.Carry{Tally: drivers.Tally{Prior: t.prior}}
 }
 
-// tokenList is the deliveries that were handed out and are not settled, oldest first.
-type tokenList struct {
-	mu    sync.Mutex
-	first *token
-	last  *token
-	top   uint64 // no token has a higher sequence
+// tokenSet is the deliveries that were handed out and are not settled.
+type tokenSet struct {
+	mu     sync.Mutex
+	latest map[uint64]*token // by sequence
 }
 
-func (l *tokenList) add(ts []*drivers.Delivery) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, d := range ts {
-		l.append(d.Token.(*token))
+func (s *tokenSet) add(ds []*drivers.Delivery) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.latest == nil {
+		s.latest = map[uint64]*token{}
+	}
+	for _, d := range ds {
+		t := d.Token.(*token)
+		t.earlier, s.latest[t.seq] = s.latest[t.seq], t
 	}
 }
 
-func (l *tokenList) append(t *token) {
-	t.prev, t.next = l.last, nil
-	if l.last != nil {
-		l.last.next = t
-	} else {
-		l.first = t
+// remove does nothing if t is not in the set.
+func (s *tokenSet) remove(t *token) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch later := s.latest[t.seq]; {
+	case later == t && t.earlier == nil:
+		delete(s.latest, t.seq)
+	case later == t:
+		s.latest[t.seq] = t.earlier
+	default:
+		for ; later != nil; later = later.earlier {
+			if later.earlier == t {
+				later.earlier = t.earlier
+			}
+		}
 	}
-	l.last = t
-	l.top = max(l.top, t.seq)
-}
-
-func (l *tokenList) remove(t *token) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if t.prev == nil && t.next == nil && l.first != t {
-		return
-	}
-	if t.prev != nil {
-		t.prev.next = t.next
-	} else {
-		l.first = t.next
-	}
-	if t.next != nil {
-		t.next.prev = t.prev
-	} else {
-		l.last = t.prev
-	}
-	t.prev, t.next = nil, nil
+	t.earlier = nil
 }
 
 // markLost marks earlier deliveries of the same message as lost. It cannot compare delivery counts: a server that
 // was killed may count from one again.
-func (l *tokenList) markLost(by *token) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if by.seq > l.top { // the usual case while a backlog is drained
-		return
-	}
-	for t := l.first; t != nil; t = t.next {
-		if t.seq == by.seq && t.stamp == by.stamp && t != by {
+func (s *tokenSet) markLost(by *token) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for t := s.latest[by.seq]; t != nil; t = t.earlier {
+		if t.stamp == by.stamp && t != by {
 			t.lost.Store(true)
 		}
 	}
 }
 
-func (l *tokenList) all() []*token {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+// all returns the deliveries in no particular order.
+func (s *tokenSet) all() []*token {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	var ts []*token
-	for t := l.first; t != nil; t = t.next {
-		ts = append(ts, t)
+	for _, t := range s.latest {
+		for ; t != nil; t = t.earlier {
+			ts = append(ts, t)
+		}
 	}
 	return ts
 }
@@ -265,7 +257,7 @@ func (q *queue) settled(t *token) {
 	q.forget(t)
 }
 
-// forget removes a delivery from the list and the journal, however it ended.
+// forget removes a delivery from the set and the journal, however it ended.
 func (q *queue) forget(t *token) {
 	if slot := t.slot.Swap(0); slot != 0 {
 		q.session.journal.Clear(int(slot) - 1)
@@ -316,6 +308,7 @@ func (q *queue) close(ctx context.Context) error {
 func (q *queue) giveBackAll(ctx context.Context) error {
 	waiting, broken := q.tokensOf(q.pump.takeAll())
 	held := q.inFlight.all()
+	slices.SortFunc(held, func(a, b *token) int { return cmp.Compare(a.seq, b.seq) }) // they return in this order
 	all := append(waiting, held...)
 	err := inParallel(len(all), func(i int) error { return q.giveBack(ctx, all[i], i < len(waiting)) })
 	for _, t := range held {
