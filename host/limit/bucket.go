@@ -45,7 +45,11 @@ type answer struct {
 // ask asks the bucket for room in a group: for the caller, and for the messages that wait for the answer. The caller holds the
 // lock, which is released meanwhile.
 func (l *Limiter) ask(ctx context.Context, g *group) {
-	limit, want, had := g.limit, len(g.runs)+1+g.callers, g.slots
+	limit, want, had := g.limit, 1+g.callers, g.slots
+	if limit.Running > 0 {
+		// Messages in a line ask one after the other. Without spare slots, each would need a request of its own.
+		want = len(g.runs) + max(want, len(g.runs)/4)
+	}
 	var a answer
 	err := l.unlocked(ctx, g, func(ctx context.Context) (err error) {
 		if limit.Running > 0 {

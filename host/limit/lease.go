@@ -210,15 +210,17 @@ func (l *Limiter) renew(ctx context.Context) {
 	}
 }
 
-// returning is how many entries are changed at the same time.
-const returning = 16
+// leastReturning and mostReturning bound how many entries are changed at the same time. With more entries it must be
+// more, or runs would take the slots of new groups faster than they are returned.
+const leastReturning, mostReturning = 16, 256
 
 // returnUnused returns slots that were not needed since the last look, or that another host has asked for.
 func (l *Limiter) returnUnused(ctx context.Context) {
 	var working sync.WaitGroup
-	free := make(chan struct{}, returning)
 	l.mu.Lock()
-	for g, to := range l.unused(time.Now()) {
+	unused := l.unused(time.Now())
+	free := make(chan struct{}, min(max(leastReturning, len(unused)/leastReturning), mostReturning))
+	for g, to := range unused {
 		l.mu.Unlock()
 		free <- struct{}{}
 		working.Go(func() {

@@ -66,7 +66,7 @@ type place struct {
 type Group struct {
 	Name    string
 	Limit   Limit
-	Waiting int // messages that wait for it in this host
+	Waiting int // other messages that wait for it in this host
 	Slots   int // that this host has
 }
 
@@ -162,7 +162,11 @@ func (c *Claim) Group(i int) Group {
 	c.l.mu.Lock()
 	defer c.l.mu.Unlock()
 	g := c.l.group(c.places[i])
-	return Group{g.name, g.limit, len(g.line), g.slots}
+	others := len(g.line)
+	if _, there := slices.BinarySearchFunc(g.line, c, older); there {
+		others--
+	}
+	return Group{g.name, g.limit, others, g.slots}
 }
 
 // Wait returns true when there may be room in a group, so that it is worth calling Enter again. It returns false when

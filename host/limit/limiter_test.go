@@ -57,7 +57,8 @@ type host struct {
 	ctx      context.Context
 	kill     context.CancelFunc
 	requests atomic.Int64
-	away     atomic.Bool // the bucket cannot be reached
+	away     atomic.Bool   // the bucket cannot be reached
+	distance time.Duration // added to each request
 	bucket   interface {
 		drivers.Bucket
 		drivers.Replacer
@@ -97,7 +98,7 @@ func (h *host) start() (stop func()) {
 // reach takes as long as a request to a broker.
 func (h *host) reach(ctx context.Context) error {
 	h.requests.Add(1)
-	time.Sleep(time.Duration(rand.N(2000)) * time.Microsecond)
+	time.Sleep(h.distance + time.Duration(rand.N(2000))*time.Microsecond)
 	if h.ctx.Err() != nil || h.away.Load() {
 		return errAway
 	}
@@ -379,6 +380,59 @@ func TestManyGroups(t *testing.T) {
 		if n := h.Groups(); n > maxEntries {
 			t.Errorf("the host remembers %d groups", n)
 		}
+	})
+}
+
+// A host returns the slots of new groups as fast as its runs take them, even if the broker is far away.
+func TestManyGroupsOfADistantBroker(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newFleet(t).host("a")
+		h.distance = 40 * time.Millisecond
+		h.start()
+		var working sync.WaitGroup
+		for i := range 4000 {
+			time.Sleep(time.Millisecond)
+			working.Go(func() { h.run([]limit.Limit{{Running: 5, Key: byTenant}}, fmt.Sprint(i), 0) })
+		}
+		if n := h.Groups(); n > 2300 {
+			t.Errorf("the host remembers %d groups", n)
+		}
+		working.Wait()
+	})
+}
+
+// Runs that start one after the other get many slots with few requests. The spare ones go to other hosts.
+func TestGrowingGroup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFleet(t)
+		enter := func(h *host, n int) {
+			h.start()
+			for i := range n {
+				if _, ok := h.Claim("job", []limit.Limit{{Running: 1000}}, message("x"), func() {}).Enter(t.Context()); !ok {
+					t.Fatalf("no room for run %d of %d", i, n)
+				}
+			}
+			if requests := h.requests.Load(); requests > 50 {
+				t.Errorf("%d requests for %d slots", requests, n)
+			}
+		}
+		enter(f.host("a"), 800)
+		time.Sleep(time.Second)
+		enter(f.host("b"), 200)
+	})
+}
+
+// A message that asks again is not told that it waits behind itself.
+func TestOthersThatWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newFleet(t).host("a")
+		limits := []limit.Limit{{Running: 1}}
+		first, second := h.Claim("job", limits, message("x"), nil), h.Claim("job", limits, message("x"), nil)
+		first.Wait(t.Context(), 0)
+		if own, other := first.Group(0).Waiting, second.Group(0).Waiting; own != 0 || other != 1 {
+			t.Errorf("the message in the line sees %d others, and a new one %d", own, other)
+		}
+		first.Quit()
 	})
 }
 
