@@ -44,6 +44,7 @@ type fair struct {
 
 	customers map[string]*customer // by the name of their subqueue
 	ready     []*customer          // customers that may have a message for a free slot
+	filled    map[*customer]bool   // those with the mark filled. Thousands of others may only have runs.
 	seen      map[string]int       // how many messages of each came since the queue became busy
 	turns     uint64               // given so far
 	started   time.Time            // the last run
@@ -85,7 +86,7 @@ type seat struct {
 
 func newFair(q *queue, key limit.Key, broker drivers.Subqueues) *fair {
 	return &fair{q: q, key: key, broker: broker, making: rate.NewLimiter(subqueueRate, subqueueBurst),
-		wake: make(chan struct{}, 1), customers: map[string]*customer{}, seen: map[string]int{}}
+		wake: make(chan struct{}, 1), customers: map[string]*customer{}, filled: map[*customer]bool{}, seen: map[string]int{}}
 }
 
 // subqueueFor returns the name of a message's subqueue. Each job has its own, so that a job that cannot run does not hold
@@ -239,9 +240,10 @@ func (f *fair) thinOut() {
 	if f.direct <= window {
 		return
 	}
+	lacksSlots := f.direct > f.q.idle-len(f.q.backlog) // otherwise the messages start soon, one after the other
 	var large []*customer
 	for _, c := range f.customers { // most of them may only have runs
-		if slices.ContainsFunc(c.held, isDirect) && (c.blocked || f.seen[c.name] >= manyMessages) {
+		if slices.ContainsFunc(c.held, isDirect) && (c.blocked || lacksSlots && f.seen[c.name] >= manyMessages) {
 			large = append(large, c)
 		}
 	}
@@ -318,9 +320,18 @@ func (f *fair) givenBack(d *delivery) {
 
 // fill notes that a customer's subqueue has messages. The caller holds the lock.
 func (f *fair) fill(c *customer) {
-	c.filled = true
+	f.setFilled(c, true)
 	f.subqueues = max(f.subqueues, 1)
 	f.feed()
+}
+
+func (f *fair) setFilled(c *customer, filled bool) {
+	c.filled = filled
+	if filled {
+		f.filled[c] = true
+	} else {
+		delete(f.filled, c)
+	}
 }
 
 // pass lets the customer's next message follow d, which does not run now.

@@ -106,7 +106,7 @@ func (f *fair) fetch(ctx context.Context) error {
 	defer q.mu.Unlock()
 	for name := range want {
 		c, ds := f.customers[name], leased[name]
-		c.filled = c.filled || len(ds) > 0 || err != nil
+		f.setFilled(c, c.filled || len(ds) > 0 || err != nil)
 		for i := range ds {
 			f.add(&ds[i], c, true)
 		}
@@ -127,11 +127,11 @@ func (f *fair) plan() map[string]int {
 	window := f.window()
 	left := window
 	var waiting []*customer
-	for _, c := range f.customers {
-		if c.filled && !c.resting && c.returning == 0 {
+	for c := range f.filled {
+		if !c.resting && c.returning == 0 {
 			waiting = append(waiting, c)
 		}
-		if c.filled && !c.blocked {
+		if !c.blocked {
 			left -= len(c.held)
 		}
 	}
@@ -145,7 +145,7 @@ func (f *fair) plan() map[string]int {
 		}
 		want[c.name] = n
 		left -= n
-		c.filled = false
+		f.setFilled(c, false)
 		c.fetching = true
 	}
 	return want
