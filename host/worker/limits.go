@@ -4,10 +4,9 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"slices"
 	"sync"
 	"time"
-
-	"golang.org/x/time/rate"
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/limit"
@@ -57,19 +56,28 @@ func (a *attempt) enterLimits(ctx context.Context, leave func()) (leaveAll func(
 	case ctx.Err() != nil:
 		q.putBack(d, 0)
 	case group.Limit.Key == "" && q.config().Handler != "": // no other message could use the slot
-		waiting, cancel := context.WithTimeout(ctx, slotWait)
-		defer cancel()
-		c.Wait(waiting, full)
-		return nil, retry
+		return nil, a.waitInLine(ctx, full)
 	case q.fair.holdsUp(d, group.Limit):
 		a.waitWithCustomer(ctx, full, group)
 	default:
 		q.fair.pass(d)
-		if behind || !a.mayWait(group) || !a.waitForRoom(ctx, full, group) {
-			a.putBackOverLimit(ctx, group)
+		if !behind && a.mayWait(group) && a.waitForRoom(ctx, full, group) {
+			break
 		}
+		if a.gate.putBacksLag(time.Now()) {
+			return nil, a.waitInLine(ctx, full)
+		}
+		a.putBackOverLimit(ctx, group)
 	}
 	return nil, released
+}
+
+// waitInLine waits a while for room in a group, without giving up the slot.
+func (a *attempt) waitInLine(ctx context.Context, full int) progress {
+	waiting, cancel := context.WithTimeout(ctx, slotWait)
+	defer cancel()
+	a.d.claim.Wait(waiting, full)
+	return retry
 }
 
 // claim returns the message's claim under the limits in force. A reload may have changed them while it waited.
@@ -169,16 +177,15 @@ func (q *queue) again(d *delivery) bool {
 	if q.stopped {
 		return false
 	}
-	q.backlog = append([]*delivery{d}, q.backlog...)
+	q.backlog = slices.Insert(q.backlog, 0, d)
 	q.wakeOne()
 	return true
 }
 
 // putBackOverLimit puts a message back until about the time when those before it have run.
 func (a *attempt) putBackOverLimit(ctx context.Context, group limit.Group) {
-	q, g := a.q, a.gate
-	g.putBackRate.SetLimit(rate.Limit(max(passing-g.perSecond(time.Now()), returning)))
-	if g.putBackRate.Wait(ctx) != nil { // the queue stops
+	q := a.q
+	if !a.awaitPutBack(ctx, a.gate.perSecond(time.Now())) {
 		q.putBack(a.d, 0)
 		return
 	}
@@ -204,7 +211,7 @@ func (a *attempt) startsPerSecond(group limit.Group, slots int) float64 {
 	if length == 0 { // it is not known yet
 		return passing / 4
 	}
-	return min(passing/4, float64(slots)/length.Seconds())
+	return min(passing/2, float64(slots)/length.Seconds())
 }
 
 // rests knows for each group which of its messages are away, because this queue has put them back.

@@ -75,7 +75,7 @@ func (a *attempt) admit(ctx context.Context, now time.Time, hasTurn bool) (leave
 			return leave, admitted
 		}
 	}
-	if single || a.d.alone || g.perSecond(now) >= passing && g.standbyFull(len(a.d.Payload), now) {
+	if single || a.d.alone || g.standbyFull(len(a.d.Payload), now) && (g.perSecond(now) >= passing || g.putBacksLag(now)) {
 		return a.waitInSlot(ctx, suspect, single)
 	}
 	if !a.waitOnStandby(ctx, suspect) {
@@ -95,17 +95,30 @@ func (a *attempt) putBackInTurn(ctx context.Context, least time.Duration, runs f
 	if a.q.fair.restFor(ctx, a.d, min(least, standbyWait)) {
 		return
 	}
-	g := a.gate
-	g.putBackRate.SetLimit(rate.Limit(max(passing-runs, returning)))
-	if g.putBackRate.Wait(ctx) != nil { // the queue stops
+	if !a.awaitPutBack(ctx, runs) {
 		a.q.putBack(a.d, 0)
 		return
 	}
-	longest := longestRest
+	g, longest := a.gate, longestRest
 	if g.limits.Load().tokens != nil {
 		longest = longestRatedRest
 	}
 	a.q.putBack(a.d, g.returns.next(time.Now(), least, longest, max(returning, 1.25*runs)))
+}
+
+// awaitPutBack waits until the job may put back one more message. It returns false if the queue stops.
+func (a *attempt) awaitPutBack(ctx context.Context, runs float64) bool {
+	if a.d.claim != nil { // or the messages behind it would wait too
+		a.d.claim.Quit()
+	}
+	a.gate.putBackRate.SetLimit(rate.Limit(max(passing-runs, returning)))
+	return a.gate.putBackRate.Wait(ctx) == nil
+}
+
+// putBacksLag reports whether so many messages wait to be put back that one more had better wait for a run. Otherwise
+// they could fill hundreds of slots for seconds, while their handler is idle.
+func (g *gate) putBacksLag(now time.Time) bool {
+	return -g.putBackRate.TokensAt(now) > float64(g.putBackRate.Limit())*returnStep.Seconds()
 }
 
 // waitInSlot waits for a turn without giving up the slot. That is right if no other job needs the slot: the queue has

@@ -8,6 +8,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/limit"
 )
 
 func TestScheduleSpreadsReturns(t *testing.T) {
@@ -87,6 +88,36 @@ func TestPauseDoesNotCountAgainstTheRate(t *testing.T) {
 		all.resume("job")
 		if _, ok := g.tryEnter(time.Now()); !ok {
 			t.Error("no run can start after the pause")
+		}
+	})
+}
+
+// Messages that wait to be put back do not hold up the line of their group. If they wait for long, no more join them.
+func TestWaitingToBePutBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := new(gates).of(&config.Handler{Job: "job"})
+		limiter := limit.New(limit.Options{})
+		claim := func() *limit.Claim {
+			return limiter.Claim("job", []limit.Limit{{Running: 1}}, &drivers.Delivery{}, nil)
+		}
+		putBack := func(n int) {
+			for range n {
+				a := &attempt{gate: g, d: &delivery{claim: claim()}}
+				a.d.claim.Wait(t.Context(), 0)
+				go a.awaitPutBack(t.Context(), passing)
+				synctest.Wait()
+				if n := claim().Group(0).Waiting; n > 0 {
+					t.Fatalf("%d messages keep their place in the line", n)
+				}
+			}
+		}
+		putBack(g.putBackRate.Burst() + returning/10)
+		if g.putBacksLag(time.Now()) {
+			t.Error("put-backs lag after a tenth of a second")
+		}
+		putBack(returning)
+		if !g.putBacksLag(time.Now()) {
+			t.Error("put-backs do not lag after a second")
 		}
 	})
 }
