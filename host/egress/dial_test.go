@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -20,6 +21,7 @@ type burstServer struct {
 	*httptest.Server
 	size       int
 	handshakes atomic.Int64
+	hello      func(n int64) // if not nil, it is called during the nth handshake
 }
 
 // newBurstServer returns a server that allows so many requests on a connection. With 0 it only supports HTTP/1.
@@ -40,7 +42,9 @@ func newBurstServer(size, streams int) *burstServer {
 	s.Config.HTTP2 = &http.HTTP2Config{MaxConcurrentStreams: streams}
 	s.Config.ErrorLog = quiet
 	s.TLS = &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
-		s.handshakes.Add(1)
+		if n := s.handshakes.Add(1); s.hello != nil {
+			s.hello(n)
+		}
 		return nil, nil
 	}}
 	s.StartTLS()
@@ -78,6 +82,27 @@ func TestBurstSharesConnections(t *testing.T) {
 func TestBurstThatNeedsManyConnections(t *testing.T) {
 	for name, streams := range map[string]int{"HTTP/1": 0, "HTTP/2 with few streams": 10} {
 		t.Run(name, func(t *testing.T) { newBurstServer(100, streams).burst(t) })
+	}
+}
+
+// Once a server has chosen HTTP/1, all requests dial at the same time.
+func TestBurstToHTTP1DialsAtOnce(t *testing.T) {
+	defer egress.SetDialPatience(time.Hour)()
+	const requests = 20
+	s := newBurstServer(requests, 0)
+	all, arrived := context.WithTimeout(t.Context(), 8*time.Second)
+	defer arrived()
+	s.hello = func(n int64) {
+		if n == requests {
+			arrived()
+		}
+		if n != 2 { // the first dial keeps the others in its line
+			<-all.Done()
+		}
+	}
+	s.burst(t)
+	if errors.Is(all.Err(), context.DeadlineExceeded) {
+		t.Error("dials waited for each other")
 	}
 }
 
