@@ -89,6 +89,17 @@ func TestFairQueueReachesOthers(t *testing.T) {
 	}
 }
 
+// Free slots do not help a customer whose handler has a rate, so its backlog is set aside.
+func TestWideFairQueueReachesOthers(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, wide+fairByTenant+"handler = \"puppet\"\n[handlers.puppet]\nrate = \"150/s\"\n")
+	r.install("puppet")
+	h := r.start()
+	h.end(h.send("puppet", "0")) // now all slots are free
+	r.produce(20_000, 1, "puppet", "0")
+	h.end(h.send("puppet", "0", "Tenant", "small"))
+}
+
 // The messages of a customer start in order, and waiting costs no attempt.
 func TestFairQueueKeepsOrder(t *testing.T) {
 	t.Parallel()

@@ -89,9 +89,10 @@ func (q *queue) process(ctx context.Context, d *delivery, call *engine.Call) {
 // process makes one try, which begins now. taken is when the slot took the delivery.
 func (a *attempt) process(ctx context.Context, call *engine.Call, taken, now time.Time) progress {
 	q, d := a.q, a.d
-	turn := d.turn
-	if d.turn = nil; turn != nil {
-		defer turn.leave()
+	var leaveTurn func()
+	if d.turn != nil {
+		leaveTurn, d.turn = sync.OnceFunc(d.turn.leave), nil // a message over a limit leaves before it waits
+		defer leaveTurn()
 	}
 	if a.dropLost() { // the lease ended while it waited
 		return released
@@ -117,7 +118,7 @@ func (a *attempt) process(ctx context.Context, call *engine.Call, taken, now tim
 	if a.refused(now) || a.awaitsSignal(ctx) {
 		return released
 	}
-	leave, progress := a.admit(ctx, now, turn != nil)
+	leave, progress := a.admit(ctx, now, leaveTurn)
 	if progress == admitted && len(a.plugin.Handler().Limits) > 0 {
 		leave, progress = a.enterLimits(ctx, leave)
 	}

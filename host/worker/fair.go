@@ -240,10 +240,15 @@ func (f *fair) thinOut() {
 	if f.direct <= window {
 		return
 	}
-	lacksSlots := f.direct > f.q.idle-len(f.q.backlog) // otherwise the messages start soon, one after the other
+	lacksSlots := f.direct > f.q.idle-len(f.q.backlog)
 	var large []*customer
 	for _, c := range f.customers { // most of them may only have runs
-		if slices.ContainsFunc(c.held, isDirect) && (c.blocked || lacksSlots && f.seen[c.name] >= manyMessages) {
+		if !slices.ContainsFunc(c.held, isDirect) {
+			continue
+		}
+		// A burst that free slots take quickly needs no detour through the broker.
+		slow := lacksSlots || time.Since(c.held[0].Received) > fairTick
+		if c.blocked || slow && f.seen[c.name] >= manyMessages {
 			large = append(large, c)
 		}
 	}

@@ -47,8 +47,9 @@ type turn struct {
 }
 
 // admit gets what a run needs: the handler's concurrency and rate, a share of the queue's slots, and for a suspect its
-// turn. If the result is admitted, leave must be called after the run; it may be nil.
-func (a *attempt) admit(ctx context.Context, now time.Time, hasTurn bool) (leave func(), p progress) {
+// turn. If the result is admitted, leave must be called after the run; it may be nil. leaveTurn is nil unless the message
+// got all that on standby.
+func (a *attempt) admit(ctx context.Context, now time.Time, leaveTurn func()) (leave func(), p progress) {
 	q, g := a.q, a.q.worker.gates.of(a.plugin.Handler())
 	a.gate = g
 	g.seenOn(q)
@@ -66,8 +67,8 @@ func (a *attempt) admit(ctx context.Context, now time.Time, hasTurn bool) (leave
 	case ctx.Err() != nil:
 		q.putBack(a.d, 0)
 		return nil, released
-	case hasTurn:
-		return nil, admitted
+	case leaveTurn != nil:
+		return leaveTurn, admitted
 	}
 	suspect := policy.Suspect(a.message.Tally)
 	if !suspect {
@@ -75,7 +76,8 @@ func (a *attempt) admit(ctx context.Context, now time.Time, hasTurn bool) (leave
 			return leave, admitted
 		}
 	}
-	if single || a.d.alone || g.standbyFull(len(a.d.Payload), now) && (g.perSecond(now) >= passing || g.putBacksLag(now)) {
+	lag := a.d.seat.Load() == nil && g.putBacksLag(now) // a message with a seat would go to its subqueue at once
+	if single || a.d.alone || g.standbyFull(len(a.d.Payload), now) && (lag || g.perSecond(now) >= passing) {
 		return a.waitInSlot(ctx, suspect, single)
 	}
 	if !a.waitOnStandby(ctx, suspect) {
