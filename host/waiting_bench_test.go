@@ -1,12 +1,10 @@
 package host_test
 
 import (
-	"context"
 	"fmt"
 	"testing"
 	"time"
 
-	"github.com/guesthand/guesthand/drivers/embeddeddriver"
 	"github.com/guesthand/guesthand/host/hosttest"
 )
 
@@ -21,7 +19,7 @@ func perTenant(running int) string {
 // BenchmarkWaitingCustomers drains a backlog of runs that wait for 200 ms. It reports which share of the slots that
 // the customers may use is used.
 func BenchmarkWaitingCustomers(b *testing.B) {
-	const length = 200 * time.Millisecond
+	const rounds, length = 40, 200 * time.Millisecond
 	for _, tt := range []struct {
 		name, config   string
 		tenants, slots int
@@ -43,27 +41,16 @@ func BenchmarkWaitingCustomers(b *testing.B) {
 		{"fair-limit-10x50", fairByTenant + perTenant(50), 10, 500},
 	} {
 		b.Run(tt.name, func(b *testing.B) {
-			d, err := embeddeddriver.Open(b.Context(), embeddeddriver.Options{Dir: b.TempDir()})
-			if err != nil {
-				b.Fatal(err)
-			}
-			b.Cleanup(func() {
-				if err := d.Close(context.Background()); err != nil {
-					b.Error(err)
-				}
-			})
 			r := newRig(b, wide+tt.config)
-			r.driver = d
 			r.install("puppet")
-			n := 40 * tt.slots
+			n := rounds * tt.slots
 			r.produce(n, tt.tenants, "puppet", fmt.Sprint("sleep ", length.Milliseconds()))
 			h := r.start()
 			hosttest.Eventually(b, patience, "the first run", func() bool { return runs(h) > 0 })
-			began, cpu := time.Now(), hosttest.CPUTime()
+			began := time.Now()
 			hosttest.Eventually(b, patience, "all runs", func() bool { return ended(h) >= n })
 			b.ReportMetric(0, "ns/op")
-			b.ReportMetric(float64(40*length)/float64(time.Since(began)), "used")
-			b.ReportMetric(float64((hosttest.CPUTime()-cpu).Microseconds())/float64(n), "cpu-us/message")
+			b.ReportMetric(float64(rounds*length)/float64(time.Since(began)), "used")
 		})
 	}
 }
