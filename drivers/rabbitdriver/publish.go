@@ -16,7 +16,8 @@ import (
 const window = 256
 
 // refusals is how often a message is published that the broker refuses. refusalWait is the first delay between two
-// attempts, and doubles each time. Together the delays are three seconds, because a busy broker is slow to start a new queue.
+// attempts, and doubles each time. Together the delays are three seconds, because a busy broker may be slow to
+// start a new queue.
 const (
 	refusals    = 7
 	refusalWait = 50 * time.Millisecond

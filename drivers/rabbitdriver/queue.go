@@ -160,14 +160,15 @@ func (q *queue) step(idle *time.Time, failures *int) time.Duration {
 	if in != nil && in.isGone() {
 		q.in, in = nil, nil
 	}
-	q.mu.Unlock()
 	if in == nil {
+		q.mu.Unlock()
 		if !waiting {
 			return 0
 		}
 		return q.reopen(failures)
 	}
-	in.mu.Lock()
+	in.mu.Lock() // before Receive can take messages, so that the buffer matches the demand
+	q.mu.Unlock()
 	buffered, credit := len(in.buf), in.credit()
 	ending, consumers := in.endingSoon(), len(in.consumers)
 	total := 0 // the credit of all consumers, if they had no messages

@@ -46,7 +46,7 @@ func (q *queue) Receive(ctx context.Context, max int) ([]*drivers.Delivery, erro
 			q.wait(ctx, 0)
 			continue
 		}
-		batch := in.take(max)
+		batch := q.take(in, max)
 		q.want(max - len(batch))
 		if len(batch) == 0 {
 			q.wait(ctx, 0)
@@ -60,6 +60,16 @@ func (q *queue) Receive(ctx context.Context, max int) ([]*drivers.Delivery, erro
 			q.wait(ctx, retryWait)
 		}
 	}
+}
+
+// take takes messages from the buffer, and lowers the demand in the same step. Otherwise the manager could see an empty
+// buffer with the old demand, and ask the broker for as many messages again.
+func (q *queue) take(in *intake, n int) []arrival {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	batch := in.take(n)
+	q.demand = max(0, q.demand-len(batch))
+	return batch
 }
 
 // want tells the manager how many messages Receive waits for.
