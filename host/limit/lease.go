@@ -210,8 +210,8 @@ func (l *Limiter) renew(ctx context.Context) {
 	}
 }
 
-// leastReturning and mostReturning bound how many entries are changed at the same time. With more entries it must be
-// more, or runs would take the slots of new groups faster than they are returned.
+// leastReturning and mostReturning bound how many entries are changed at the same time. The number grows with the
+// entries that wait. Otherwise runs would take the slots of new groups faster than the host returns them.
 const leastReturning, mostReturning = 16, 256
 
 // returnUnused returns slots that were not needed since the last look, or that another host has asked for.

@@ -44,7 +44,7 @@ type fair struct {
 
 	customers map[string]*customer // by the name of their subqueue
 	ready     []*customer          // customers that may have a message for a free slot
-	filled    map[*customer]bool   // those with the mark filled. Thousands of others may only have runs.
+	filled    map[*customer]bool   // those whose subqueue may have messages, so that plan need not look at all
 	seen      map[string]int       // how many messages of each came since the queue became busy
 	turns     uint64               // given so far
 	started   time.Time            // the last run

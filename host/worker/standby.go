@@ -117,15 +117,15 @@ func (a *attempt) awaitPutBack(ctx context.Context, runs float64) bool {
 	return a.gate.putBackRate.Wait(ctx) == nil
 }
 
-// putBacksLag reports whether so many messages wait to be put back that one more had better wait for a run. Otherwise
-// they could fill hundreds of slots for seconds, while their handler is idle.
+// putBacksLag reports whether the next put-back would wait longer than returnStep. Then the message should wait for a
+// run instead. Otherwise such messages could fill hundreds of slots for seconds, while their handler is idle.
 func (g *gate) putBacksLag(now time.Time) bool {
 	return -g.putBackRate.TokensAt(now) > float64(g.putBackRate.Limit())*returnStep.Seconds()
 }
 
 // waitInSlot waits for a turn without giving up the slot. That is right if no other job needs the slot: the queue has
-// a single handler, or the handler takes messages as fast as they could be put back. A suspect that must be the only one
-// held cannot go on standby either.
+// a single handler, or the handler takes messages as fast as they could be put back. It is also right if put-backs lag.
+// A suspect that must be the only one held cannot go on standby either.
 func (a *attempt) waitInSlot(ctx context.Context, suspect, single bool) (leave func(), p progress) {
 	waiting, cancel := context.WithTimeout(ctx, slotWait)
 	defer cancel()
