@@ -37,7 +37,10 @@ type publication struct {
 	err   error
 	// optional: it is not an error if there is no such queue.
 	optional bool
-	done     chan struct{} // closed when err is final; nil if the message was not written
+	done     chan struct{} // closed when the broker has answered or err is set; nil if the message was not written
+	// answer says whether the broker has stored the message. The library's stream of confirmations cannot be trusted
+	// with that: it reports a refused message as stored if one later answer confirms the messages around it.
+	answer *amqp.DeferredConfirmation
 }
 
 // publisher publishes with confirmations, over one channel for the whole driver.
@@ -113,6 +116,9 @@ func (p *publisher) publishSome(ctx context.Context, ps []*publication) {
 		case <-o.s.ended:
 			<-m.done // the end of the session ends the outlet, which sets the error
 		}
+		if m.err == nil && !m.answer.Acked() {
+			m.err = errRefused
+		}
 	}
 }
 
@@ -131,7 +137,8 @@ func (p *publisher) write(ctx context.Context, o *outlet, ps []*publication) err
 		if !o.expect(tag, m) {
 			return errUnconfirmed
 		}
-		if _, err := o.ch.PublishWithDeferredConfirm("", m.queue, !m.optional, false, m.msg); err != nil {
+		var err error
+		if m.answer, err = o.ch.PublishWithDeferredConfirm("", m.queue, !m.optional, false, m.msg); err != nil {
 			o.forget(tag)
 			m.done = nil
 			return err
@@ -241,7 +248,7 @@ func (o *outlet) listen(returns <-chan amqp.Return, confirms <-chan amqp.Confirm
 					drained = true
 				}
 			}
-			o.confirmed(c)
+			o.answered(c.DeliveryTag)
 		}
 	}
 }
@@ -258,18 +265,13 @@ func (o *outlet) returned(r *amqp.Return) {
 	}
 }
 
-func (o *outlet) confirmed(c amqp.Confirmation) {
+func (o *outlet) answered(tag uint64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	m := o.pending[c.DeliveryTag]
-	if m == nil {
-		return
+	if m := o.pending[tag]; m != nil {
+		delete(o.pending, tag)
+		close(m.done)
 	}
-	delete(o.pending, c.DeliveryTag)
-	if !c.Ack && m.err == nil {
-		m.err = errRefused
-	}
-	close(m.done)
 }
 
 // end sets an error for all publications without an answer. If the broker closes the channel with "precondition
