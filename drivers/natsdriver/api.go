@@ -19,7 +19,7 @@ const (
 	codeStreamNotFound      = 10059
 	codeDuplicateInProgress = 10158
 	codeWrongLastSequence   = 10071
-	codeWrongLastSequence2  = 10164
+	codeWriteInProgress     = 10164 // another write to the subject is not stored yet, and may still fail
 )
 
 // parallel is the most requests of one batch at a time.
@@ -42,9 +42,9 @@ func isAPIError(err error, code int) bool {
 	return errors.As(err, &e) && e.ErrCode == code
 }
 
-// isConflict reports whether a write was refused because the subject has a newer message.
+// isConflict reports whether a write was refused because the subject has a newer message, or is about to get one.
 func isConflict(err error) bool {
-	return isAPIError(err, codeWrongLastSequence) || isAPIError(err, codeWrongLastSequence2)
+	return isAPIError(err, codeWrongLastSequence) || isAPIError(err, codeWriteInProgress)
 }
 
 const (

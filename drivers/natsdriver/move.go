@@ -299,8 +299,7 @@ func (m *mover) sendOnce(ctx context.Context, batch []*nats.Msg) (left []*nats.M
 		switch {
 		case errs[i] == nil:
 			m.moved.Messages++
-		case errors.As(errs[i], &refused) &&
-			(refused.ErrorCode == codeWrongLastSequence || refused.ErrorCode == codeWrongLastSequence2):
+		case errors.As(errs[i], &refused) && refused.ErrorCode == codeWrongLastSequence:
 			m.moved.Known++
 		default:
 			left = append(left, batch[i])
