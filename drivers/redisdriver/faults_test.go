@@ -500,3 +500,21 @@ func TestPausedServer(t *testing.T) {
 		return q.Settle(t.Context(), []drivers.Settlement{{Delivery: d[0], Verdict: drivers.Ack}})[0] == nil
 	})
 }
+
+// A send that fails halfway does not leave its key behind. The next try would be dropped as a duplicate.
+func TestFailedSendLeavesNoKey(t *testing.T) {
+	t.Parallel()
+	s := redistest.Start(t)
+	q := worker(t, s, redisdriver.Options{}, drivers.QueueOptions{})
+	c := client(t, s)
+	ms := []drivers.Message{{ID: "m", Job: "job", Key: "k"}}
+	raw(t, c, "set", "guesthand:{q}:seq", "not a number")
+	if q.Send(t.Context(), ms)[0].Err == nil {
+		t.Fatal("the send did not fail")
+	}
+	raw(t, c, "del", "guesthand:{q}:seq")
+	if sent := q.Send(t.Context(), ms)[0]; sent.Err != nil || sent.Duplicate {
+		t.Fatalf("second try: %+v", sent)
+	}
+	settle(t, q, drivers.Ack, receive(t, q, 1)...)
+}

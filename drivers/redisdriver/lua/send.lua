@@ -4,7 +4,7 @@
 local window, known, woken = tonumber(ARGV[2]), {}, false
 for i = 3, #ARGV, 7 do
   local due, dedupe = tonumber(ARGV[i + 4]), ARGV[i + 5]
-  local first = dedupe ~= '' and redis.call('SET', prefix .. ':k:' .. dedupe, ARGV[i], 'NX', 'GET', 'PX', window)
+  local first = dedupe ~= '' and redis.call('GET', prefix .. ':k:' .. dedupe)
   if first then
     known[#known + 1] = (i - 3) / 7
     known[#known + 1] = first
@@ -25,6 +25,8 @@ for i = 3, #ARGV, 7 do
     else
       woken = redis.call('RPUSH', ready, id) == 1 or woken
     end
+    -- The key comes last. Redis does not undo a script that fails, and the next try must not count as a duplicate.
+    if dedupe ~= '' then redis.call('SET', prefix .. ':k:' .. dedupe, ARGV[i], 'PX', window) end
   end
 end
 if woken then wake() end
