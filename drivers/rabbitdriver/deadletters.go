@@ -200,7 +200,10 @@ func (q *queue) sampleSome(ctx context.Context, s *session, n int, choose func([
 		}
 	}
 	back = len(all)
-	if chosen != nil && err == nil {
+	if err != nil {
+		chosen = nil // it is put back like the others
+	}
+	if chosen != nil {
 		back--
 	}
 	if back > 0 {
@@ -247,7 +250,8 @@ func (l *letter) again(keep time.Duration) amqp.Publishing {
 		}
 	}
 	m.Expiration = l.m.Expiration
-	if keep > 0 && !l.d.Died.IsZero() {
+	// Without this header Died is only the producer's timestamp, which may be much older than the letter.
+	if _, dated := l.m.Headers[abi.HeaderDeathTime]; dated && keep > 0 && !l.d.Died.IsZero() {
 		m.Expiration = strconv.FormatInt(ttl(keep-time.Since(l.d.Died)), 10)
 	}
 	return m

@@ -229,3 +229,38 @@ func TestOldDeadLettersAreAnnounced(t *testing.T) {
 		}
 	}
 }
+
+// A replay that fails has read the letter, and must not use up the delivery limit.
+func TestFailedReplaysKeepLetter(t *testing.T) {
+	t.Parallel()
+	n := plain.get(t)
+	name := "limited-dead-" + queueName(t)
+	declare(t, n.URL, name, amqp.Table{"x-queue-type": "quorum", "x-delivery-limit": 2})
+	q := openQueue(t, opened(t, n.URL, rabbitdriver.Options{}),
+		drivers.QueueOptions{Names: map[string]string{"dead_queue": name}})
+	publish(t, n.URL, name, amqp.Publishing{Type: "job", Headers: amqp.Table{"Guesthand-Death-Entry": "e"}})
+	if _, err := channel(t, n.URL).QueueDelete("guesthand."+queueName(t), false, false, false); err != nil {
+		t.Fatal(err)
+	}
+	for range 5 {
+		eventually(t, func() error { // the letter may still be on its way back
+			if err := q.(drivers.DeadLetters).ReplayDead(t.Context(), "e"); !strings.Contains(fmt.Sprint(err), "no such queue") {
+				return fmt.Errorf("replay: %v", err)
+			}
+			return nil
+		})
+	}
+}
+
+// The timestamp of another program's letter says when the message was sent, not when it died.
+func TestLookingKeepsOldForeignLetter(t *testing.T) {
+	t.Parallel()
+	n := plain.get(t)
+	q := openQueue(t, opened(t, n.URL, rabbitdriver.Options{}), drivers.QueueOptions{DeadKeep: time.Hour})
+	publish(t, n.URL, "guesthand.dead."+queueName(t), amqp.Publishing{MessageId: "m", Timestamp: time.Now().Add(-2 * time.Hour)})
+	for look := range 8 {
+		if _, err := q.(drivers.DeadLetters).GetDead(t.Context(), "m"); err != nil {
+			t.Fatalf("look %d: %v", look, err)
+		}
+	}
+}

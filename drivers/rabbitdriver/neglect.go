@@ -62,7 +62,7 @@ func (q *queue) reclaimFrom(ctx context.Context, in *intake) {
 		err = rerr
 	}
 	for _, r := range rs {
-		if r.p != nil && r.p.err == nil {
+		if r.p.err == nil {
 			r.t.state.Store(settledAs) // without a verdict
 		} else {
 			r.t.state.Store(tokenOpen)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 
@@ -37,31 +38,32 @@ type publication struct {
 	err   error
 	// optional: it is not an error if there is no such queue.
 	optional bool
-	done     chan struct{} // closed when the broker has answered or err is set; nil if the message was not written
-	// answer says whether the broker has stored the message. The library's stream of confirmations cannot be trusted
-	// with that: it reports a refused message as stored if one later answer confirms the messages around it.
-	answer *amqp.DeferredConfirmation
 }
 
 // publisher publishes with confirmations, over one channel for the whole driver.
 type publisher struct {
 	d *Driver
 
-	// sending is locked while messages get their numbers and are written, because the order must be the same.
-	sending sync.Mutex
 	mu      sync.Mutex
 	cur     *outlet
 	running sync.WaitGroup
 }
 
 // outlet is a channel for publishing, from its opening to its end.
+//
+// It waits for each message's own confirmation, and does not use the library's stream of confirmations. That stream
+// reports a refused message as stored if one later answer confirms the messages around it. It also holds back all
+// answers while one queue does not answer.
 type outlet struct {
 	s  *session
 	ch *amqp.Channel
 
+	flushes chan chan struct{} // listen closes such a channel when it has read all returned messages
+	gone    chan struct{}      // closed when the channel has ended
+	why     *amqp.Error        // the reason, if there is one; read only after gone is closed
+
 	mu      sync.Mutex
-	pending map[uint64]*publication
-	ended   error // why the channel ended; nil while it is open
+	pending map[*publication]error // the error is set if the broker has returned the message
 }
 
 func newPublisher(d *Driver) *publisher { return &publisher{d: d} }
@@ -92,59 +94,24 @@ func (p *publisher) publish(ctx context.Context, ps []*publication) {
 		if ctx.Err() != nil {
 			return
 		}
-		for _, m := range refused {
-			m.err, m.done = nil, nil
-		}
 		ps = refused
 	}
 }
 
 func (p *publisher) publishSome(ctx context.Context, ps []*publication) {
+	var answers []*amqp.DeferredConfirmation
 	o, err := p.outlet(ctx)
 	if err == nil {
-		err = p.write(ctx, o, ps)
+		o.expect(ps)
+		defer o.finish(ps)
+		answers, err = o.write(ctx, ps)
 	}
-	for _, m := range ps {
-		if m.done == nil { // the message was not written
-			m.err = err
-			continue
-		}
-		select {
-		case <-m.done:
-		case <-ctx.Done():
-			o.abandon(m, fmt.Errorf("%w: %w", errUnconfirmed, ctx.Err()))
-		case <-o.s.ended:
-			<-m.done // the end of the session ends the outlet, which sets the error
-		}
-		if m.err == nil && !m.answer.Acked() {
-			m.err = errRefused
+	for i, m := range ps {
+		m.err = err
+		if i < len(answers) {
+			m.err = o.await(ctx, answers[i], len(m.msg.Body))
 		}
 	}
-}
-
-// write writes messages to the broker. Messages that it does not write have no done channel. A write may block, so
-// the connection is closed if that takes too long.
-func (p *publisher) write(ctx context.Context, o *outlet, ps []*publication) error {
-	timer := time.AfterFunc(callWait, o.s.kill)
-	defer timer.Stop()
-	p.sending.Lock()
-	defer p.sending.Unlock()
-	for _, m := range ps {
-		if err := ctx.Err(); err != nil {
-			return err
-		}
-		tag := o.ch.GetNextPublishSeqNo()
-		if !o.expect(tag, m) {
-			return errUnconfirmed
-		}
-		var err error
-		if m.answer, err = o.ch.PublishWithDeferredConfirm("", m.queue, !m.optional, false, m.msg); err != nil {
-			o.forget(tag)
-			m.done = nil
-			return err
-		}
-	}
-	return nil
 }
 
 // outlet returns the open channel, or opens one.
@@ -158,18 +125,17 @@ func (p *publisher) outlet(ctx context.Context) (*outlet, error) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.cur != nil && p.cur.s == s && p.cur.usable() {
+	if p.cur != nil && p.cur.s == s && !p.cur.ch.IsClosed() {
 		return p.cur, nil
 	}
 	ch, err := s.channel(ctx)
 	if err != nil {
 		return nil, err
 	}
-	o := &outlet{s: s, ch: ch, pending: map[uint64]*publication{}}
-	returns := ch.NotifyReturn(make(chan amqp.Return, window))
-	confirms := ch.NotifyPublish(make(chan amqp.Confirmation, window))
-	closes := ch.NotifyClose(make(chan *amqp.Error, 1))
-	p.running.Go(func() { o.listen(returns, confirms, closes) })
+	o := &outlet{s: s, ch: ch, flushes: make(chan chan struct{}), gone: make(chan struct{}),
+		pending: map[*publication]error{}}
+	returns, closes := ch.NotifyReturn(make(chan amqp.Return, window)), ch.NotifyClose(make(chan *amqp.Error, 1))
+	p.running.Go(func() { o.listen(returns, closes) })
 	if err := s.call(ctx, func() error { return ch.Confirm(false) }); err != nil {
 		go s.closeChannel(ch)
 		return nil, err
@@ -178,126 +144,105 @@ func (p *publisher) outlet(ctx context.Context) (*outlet, error) {
 	return o, nil
 }
 
-func (o *outlet) usable() bool {
+// expect registers messages before they are written. finish must follow.
+func (o *outlet) expect(ps []*publication) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.ended == nil
-}
-
-// expect registers a publication before it is written. It returns false if the channel has ended.
-func (o *outlet) expect(tag uint64, m *publication) bool {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if o.ended != nil {
-		return false
+	for _, m := range ps {
+		o.pending[m] = nil
 	}
-	m.done = make(chan struct{})
-	o.pending[tag] = m
-	return true
 }
 
-func (o *outlet) forget(tag uint64) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	delete(o.pending, tag)
-}
-
-// abandon sets the error of a publication, unless its answer has just arrived.
-func (o *outlet) abandon(m *publication, err error) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	for tag, other := range o.pending {
-		if other == m {
-			delete(o.pending, tag)
-			m.err = err
-			close(m.done)
+// write writes messages to the broker, up to the first error. A write may block, so the connection is closed if that
+// takes too long.
+func (o *outlet) write(ctx context.Context, ps []*publication) ([]*amqp.DeferredConfirmation, error) {
+	timer := time.AfterFunc(callWait, o.s.kill)
+	defer timer.Stop()
+	answers := make([]*amqp.DeferredConfirmation, 0, len(ps))
+	for _, m := range ps {
+		answer, err := o.ch.PublishWithDeferredConfirmWithContext(ctx, "", m.queue, !m.optional, false, m.msg)
+		if err != nil {
+			return answers, err
 		}
+		answers = append(answers, answer)
+	}
+	return answers, nil
+}
+
+// await returns nil if the broker confirms a message. size is the length of its body.
+func (o *outlet) await(ctx context.Context, answer *amqp.DeferredConfirmation, size int) error {
+	var late error
+	select {
+	case <-answer.Done():
+	case <-ctx.Done():
+		late = ctx.Err()
+	}
+	switch {
+	case answer.Acked():
+		return nil
+	case late != nil:
+		return fmt.Errorf("%w: %w", errUnconfirmed, late)
+	case !o.ch.IsClosed(): // the end of the channel also looks like a refusal
+		return errRefused
+	}
+	<-o.gone
+	switch why := o.why; {
+	case why == nil:
+		return errUnconfirmed
+	case why.Code == amqp.PreconditionFailed && strings.Contains(why.Reason, fmt.Sprintf("message size %d ", size)):
+		return fmt.Errorf("%d bytes: %w: %w", size, drivers.ErrTooLarge, why)
+	default:
+		return fmt.Errorf("%w: %w", errUnconfirmed, why)
 	}
 }
 
-// listen reads the broker's answers until the channel ends. The library puts a returned message into its channel
-// before the confirmation of the same message. So after reading a confirmation, listen first reads all returned
-// messages that are there.
-func (o *outlet) listen(returns <-chan amqp.Return, confirms <-chan amqp.Confirmation, closes <-chan *amqp.Error) {
+// finish sets the error of messages that the broker could not route. The broker confirms these too, but it returns
+// them first.
+func (o *outlet) finish(ps []*publication) {
+	flushed := make(chan struct{})
+	select {
+	case o.flushes <- flushed:
+		<-flushed
+	case <-o.gone:
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, m := range ps {
+		if err := o.pending[m]; err != nil {
+			m.err = err
+		}
+		delete(o.pending, m)
+	}
+}
+
+// listen reads returned messages until the channel ends.
+func (o *outlet) listen(returns <-chan amqp.Return, closes <-chan *amqp.Error) {
+	defer close(o.gone)
 	for {
 		select {
 		case r, ok := <-returns:
 			if !ok {
-				returns = nil
-				continue
-			}
-			o.returned(&r)
-		case c, ok := <-confirms:
-			if !ok {
-				err, told := <-closes
-				if !told {
-					err = nil
-				}
-				o.end(err)
+				o.why = <-closes
 				return
 			}
-			for drained := false; !drained; {
-				select {
-				case r, ok := <-returns:
-					if !ok {
-						returns = nil // blocks from now on, so the next round is the last
-						continue
-					}
-					o.returned(&r)
-				default:
-					drained = true
-				}
+			o.returned(r)
+		case flushed := <-o.flushes:
+			for range len(returns) {
+				o.returned(<-returns)
 			}
-			o.answered(c.DeliveryTag)
+			close(flushed)
 		}
 	}
 }
 
-// returned sets the error of a message that the broker could not route. A return does not say which publication it
-// belongs to. Queue and message id are good enough: a wrong error only costs a repetition.
-func (o *outlet) returned(r *amqp.Return) {
+// returned notes a message that the broker could not route. A return does not say which publication it belongs to.
+// Queue and message id are good enough: a wrong error only costs a repetition.
+func (o *outlet) returned(r amqp.Return) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	for _, m := range o.pending {
+	for m := range o.pending {
 		if m.queue == r.RoutingKey && m.msg.MessageId == r.MessageId {
-			m.err = fmt.Errorf("%w: %s (%s)", errUnroutable, m.queue, r.ReplyText)
+			o.pending[m] = fmt.Errorf("%w: %s (%s)", errUnroutable, m.queue, r.ReplyText)
 		}
-	}
-}
-
-func (o *outlet) answered(tag uint64) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if m := o.pending[tag]; m != nil {
-		delete(o.pending, tag)
-		close(m.done)
-	}
-}
-
-// end sets an error for all publications without an answer. If the broker closes the channel with "precondition
-// failed", a message was too large, since no other message published here can cause that. It must be the largest of
-// the pending ones.
-func (o *outlet) end(why *amqp.Error) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.ended = errUnconfirmed
-	var largest *publication
-	if why != nil {
-		o.ended = fmt.Errorf("%w: %w", errUnconfirmed, why)
-		if why.Code == amqp.PreconditionFailed {
-			for _, m := range o.pending {
-				if largest == nil || len(m.msg.Body) > len(largest.msg.Body) {
-					largest = m
-				}
-			}
-		}
-	}
-	for tag, m := range o.pending {
-		delete(o.pending, tag)
-		m.err = o.ended
-		if m == largest {
-			m.err = fmt.Errorf("%d bytes: %w: %w", len(m.msg.Body), drivers.ErrTooLarge, why)
-		}
-		close(m.done)
 	}
 }

@@ -38,10 +38,11 @@ type queue struct {
 	reading sync.Mutex // locked while dead letters are out of their queue
 
 	// receiving is locked during Receive.
-	receiving sync.Mutex
-	arrived   chan struct{} // wakes Receive: a message came, or the channel changed
-	kick      chan struct{} // wakes the manager
-	asleep    atomic.Bool   // the manager sleeps until it is woken
+	receiving  sync.Mutex
+	copiesFail bool          // Receive could not store its last copies, and has said so
+	arrived    chan struct{} // wakes Receive: a message came, or the channel changed
+	kick       chan struct{} // wakes the manager
+	asleep     atomic.Bool   // the manager sleeps until it is woken
 
 	mu      sync.Mutex
 	in      *intake // the open channel, nil for none; set by the manager

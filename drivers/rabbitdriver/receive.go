@@ -2,6 +2,7 @@ package rabbitdriver
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"time"
@@ -146,18 +147,40 @@ func (q *queue) deliver(in *intake, batch []arrival) (ds []*drivers.Delivery, re
 	if len(slow) > 0 {
 		ctx, cancel := context.WithTimeout(q.d.stop, sendWait)
 		defer cancel()
-		if err := q.replace(ctx, in, slow); err != nil {
-			q.log.Debug("could not put back delayed messages, retrying", slog.Any("error", err))
-			left := make([]arrival, len(slow))
-			for i, r := range slow {
-				left[i] = r.a
+		err := q.replace(ctx, in, slow)
+		var left []arrival
+		for _, r := range slow {
+			if d := q.withoutCopy(r); d != nil {
+				ds = append(ds, d)
+			} else if r.p.err != nil {
+				left, err = append(left, r.a), r.p.err
 			}
-			in.returnToBuffer(left)
-			retry = true
 		}
+		retry = len(left) > 0
+		if retry && !q.copiesFail {
+			q.log.Warn("could not put back delayed or stalled messages, retrying; they may hold up the queue",
+				slog.Any("error", err))
+		}
+		q.copiesFail = retry
+		in.returnToBuffer(left)
 	}
 	in.handOut(ds)
 	return ds, retry
+}
+
+// withoutCopy returns the delivery of a message whose copy may never be stored, or else nil. If such messages stayed
+// in the buffer, they would stop the queue.
+func (q *queue) withoutCopy(r *replacement) *drivers.Delivery {
+	d := r.t.d
+	switch err := r.p.err; {
+	case errors.Is(err, drivers.ErrTooLarge):
+		d.Broken = "it is too large to be put back: " + err.Error()
+	case errors.Is(err, errRefused) && r.p.queue == q.n.work: // the queue is full, and only runs make room
+		d.Carry.Stalls, d.Stalled, d.Held = r.rec.Stalls, r.rec.Unreported, r.rec.Unreported > 0
+	default:
+		return nil
+	}
+	return d
 }
 
 // replacement is a message with the copy that takes its place.
@@ -165,7 +188,7 @@ type replacement struct {
 	t   *token
 	a   arrival
 	rec record
-	p   *publication
+	p   *publication // set by replace; its error says whether the copy is stored
 }
 
 // replacementFor returns nil if the message can be handed out.
@@ -210,33 +233,30 @@ func (t *token) incoming() record {
 // replace publishes the copies, and acknowledges the originals of confirmed ones.
 func (q *queue) replace(ctx context.Context, in *intake, rs []*replacement) error {
 	var ps []*publication
-	var first error
 	for _, r := range rs {
-		p, err := q.copyFor(ctx, r)
-		if err != nil {
-			first = err
+		var err error
+		if r.p, err = q.copyFor(ctx, r); err != nil {
+			r.p = &publication{err: err}
 			continue
 		}
-		r.p = p
-		ps = append(ps, p)
+		ps = append(ps, r.p)
 	}
 	q.publish(ctx, ps)
 	var tags []uint64
+	var failed error
 	for _, r := range rs {
-		switch {
-		case r.p == nil:
-		case r.p.err != nil:
-			first = r.p.err
-		default:
-			tags = append(tags, r.t.tag)
+		if r.p.err != nil {
+			failed = r.p.err
+			continue
 		}
+		tags = append(tags, r.t.tag)
 	}
 	if len(tags) > 0 {
 		if err := in.ack(tags); err != nil {
 			return err
 		}
 	}
-	return first
+	return failed
 }
 
 // copyFor makes a copy with its record, for the queue or for the hold queue of its delay.

@@ -164,7 +164,9 @@ func (q *queue) holdQueue(ctx context.Context, step int) (string, error) {
 	if q.holds.has(step, s) {
 		return name, nil
 	}
-	if _, err = q.inspect(ctx, s, name); errors.Is(err, errNoQueue) {
+	if _, err = q.inspect(ctx, s, name); err == nil {
+		err = q.checkHoldTarget(ctx, s, step)
+	} else if errors.Is(err, errNoQueue) {
 		err = withChannel(ctx, s, func(ch *amqp.Channel) error { return declare(ch, name, q.holdArgs(step)) })
 		if err == nil {
 			pause(ctx, newborn)
@@ -176,6 +178,17 @@ func (q *queue) holdQueue(ctx context.Context, step int) (string, error) {
 	}
 	q.holds.add(step, s)
 	return name, nil
+}
+
+// checkHoldTarget returns an error if an existing hold queue returns its messages to another queue. That happens
+// if the work queue got a new name, or if two queues have the same hold_prefix.
+func (q *queue) checkHoldTarget(ctx context.Context, s *session, step int) error {
+	args, err := q.argsOf(ctx, s, q.n.holdName(step), q.holdArgs(step))
+	if target, known := args[argDeadKey].(string); known && args[argDeadExchange] == "" && target != q.n.work {
+		return fmt.Errorf("it returns its messages to %s, not to %s: set another hold_prefix, or delete it when it is empty",
+			target, q.n.work)
+	}
+	return err
 }
 
 // publish publishes messages. Unused hold queues look superfluous, so people delete them. If one is missing,
@@ -192,7 +205,6 @@ func (q *queue) publish(ctx context.Context, ps []*publication) {
 			made[p.queue] = q.remake(ctx, p.queue)
 		}
 		if made[p.queue] {
-			p.err, p.done = nil, nil
 			again = append(again, p)
 		}
 	}
@@ -432,22 +444,27 @@ func (q *queue) checkDead(args amqp.Table) {
 	}
 }
 
-// checkHolds reports missing hold queues if the driver must not make them.
+// checkHolds reports missing hold queues if the driver must not make them. A wrong one is an error.
 func (q *queue) checkHolds(ctx context.Context, s *session) error {
 	if q.o.Create {
 		return nil
 	}
 	for step := range q.maxStep + 1 {
-		_, err := q.inspect(ctx, s, q.n.holdName(step))
+		name := q.n.holdName(step)
+		_, err := q.inspect(ctx, s, name)
 		if errors.Is(err, errNoQueue) {
 			q.addFinding(true, "hold queue %s is missing, and create is false: "+
-				"retries and delays that need it will fail; declare it with x-message-ttl = %d, "+
-				"x-dead-letter-exchange = \"\" and x-dead-letter-routing-key = %q",
-				q.n.holdName(step), ttl(holdTime(step)+spare), q.n.work)
+				"retries and delays that need it will fail; declare it as a quorum queue with x-message-ttl = %d, "+
+				`x-dead-letter-exchange = "", x-dead-letter-routing-key = %q, `+
+				`x-dead-letter-strategy = "at-least-once" and x-overflow = "reject-publish"`,
+				name, ttl(holdTime(step)+spare), q.n.work)
 			continue
 		}
+		if err == nil {
+			err = q.checkHoldTarget(ctx, s, step)
+		}
 		if err != nil {
-			return err
+			return fmt.Errorf("hold queue %s: %w", name, err)
 		}
 	}
 	return nil
