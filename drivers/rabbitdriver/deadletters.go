@@ -207,6 +207,8 @@ func (q *queue) sampleSome(ctx context.Context, s *session, n int, choose func([
 		back--
 	}
 	if back > 0 {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callWait) // act may have used up the time
+		defer cancel()
 		q.renew(ctx, s, ch, all, chosen)
 		if nerr := s.call(ctx, func() error { return ch.Nack(0, true, true) }); err == nil {
 			err = nerr

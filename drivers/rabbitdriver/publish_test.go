@@ -137,4 +137,10 @@ func TestHoldQueueOfAnotherQueue(t *testing.T) {
 	if _, err := d.OpenQueue(t.Context(), o); !strings.Contains(fmt.Sprint(err), want) {
 		t.Errorf("open without create: %v", err)
 	}
+	for _, length := range []int{40, 70, 150} { // the broker cuts its answer before or in the old name
+		o.Names["queue"] = strings.Repeat("n", length)
+		if err := queuetest.SendResults(t, openQueue(t, d, o), later)[0]; !strings.Contains(fmt.Sprint(err), "hold_prefix") {
+			t.Errorf("send with a name of %d bytes: %v", length, err)
+		}
+	}
 }

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"regexp"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -188,6 +189,9 @@ func (q *queue) checkHoldTarget(ctx context.Context, s *session, step int) error
 		return fmt.Errorf("it returns its messages to %s, not to %s: set another hold_prefix, or delete it when it is empty",
 			target, q.n.work)
 	}
+	if code(err) == amqp.AccessRefused { // the user may use the queue, but not see its arguments
+		return nil
+	}
 	return err
 }
 
@@ -328,9 +332,10 @@ func (q *queue) setup(ctx context.Context) error {
 }
 
 // inequivalent matches the broker's error about a queue that is declared with other arguments than it has:
-// "inequivalent arg 'x' for queue 'q' in vhost '/': received V but current is V".
+// "inequivalent arg 'x' for queue 'q' in vhost '/': received V but current is V". The broker cuts a long text short,
+// and ends it with three dots.
 var (
-	inequivalent = regexp.MustCompile(`(?s)inequivalent arg '([^']+)'.* but current is (.*)$`)
+	inequivalent = regexp.MustCompile(`(?s)inequivalent arg '([^']+)'(?:.* but current is (.*)$)?`)
 	valueOfType  = regexp.MustCompile(`(?s)^(?:the value )?'(.*)'(?: of type '([a-z]+)')?$`)
 )
 
@@ -355,6 +360,10 @@ func (q *queue) argsOf(ctx context.Context, s *session, name string, ours amqp.T
 		errors.As(err, &e)
 		m := inequivalent.FindStringSubmatch(e.Reason)
 		if m == nil || m[1] == "durable" || m[1] == "auto_delete" || m[1] == "exclusive" {
+			break
+		}
+		if m[2] == "" || strings.HasSuffix(m[2], "...") {
+			args[m[1]] = "(not readable)"
 			break
 		}
 		if v := valueOfType.FindStringSubmatch(m[2]); v == nil {
