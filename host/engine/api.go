@@ -90,7 +90,7 @@ type Result struct {
 	// ToldToStop reports that the guest asked for its remaining time, learned that the host is stopping, and
 	// made no request and sent no message after that.
 	ToldToStop bool
-	// Starved reports that the run was interrupted because the host had no more memory.
+	// Starved reports that the run was interrupted because the host had no more memory, or could not use the journal.
 	Starved bool
 	// Memory is the size of the instance's linear memory after the run, bytes.
 	Memory   uint64

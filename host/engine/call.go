@@ -98,6 +98,7 @@ type run struct {
 	difference  *Difference
 	asleep      bool   // the run ended for a long sleep, or to wait for a signal
 	awaits      string // the name of that signal
+	noJournal   bool   // the store of the journal has failed
 }
 
 // reset keeps the line buffers, which are never handed out. They are not empty only if the run wrote to a

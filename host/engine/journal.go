@@ -364,11 +364,19 @@ func (c *Call) end(o abi.Outcome) {
 }
 
 // sync waits until the journal is stored. If that is not possible, the run ends.
-func (t *tape) sync(c *Call) { c.afterJournal(t.journal.Sync(c.context())) }
+func (t *tape) sync(c *Call) {
+	began := time.Now()
+	c.afterJournal(began, t.journal.Sync(c.context()))
+}
+
+// slowJournal is how long a run must have waited for its journal so that a missed deadline is not the handler's failure.
+const slowJournal = time.Second
 
 // afterJournal follows an operation of the journal, and ends the run if it has failed.
-func (c *Call) afterJournal(err error) {
-	c.resume()
+func (c *Call) afterJournal(began time.Time, err error) {
+	if err == nil || c.stopCause() != "" || time.Since(began) < slowJournal {
+		c.resume()
+	}
 	switch {
 	case err == nil:
 	case errors.Is(err, ErrTaken):
@@ -376,6 +384,7 @@ func (c *Call) afterJournal(err error) {
 	case errors.Is(err, ErrJournalFull), errors.Is(err, ErrBadSignal):
 		c.giveUp(err.Error())
 	default:
+		c.run.noJournal = true
 		c.abort(abi.Interrupted, "the message's journal is not available: "+err.Error())
 	}
 }

@@ -142,6 +142,27 @@ func testAwait(t *testing.T, m *engine.Module) {
 	run(late.next(t, 10), "timed out")
 }
 
+// hanging is a journal whose store does not answer.
+type hanging struct{ *memoryJournal }
+
+func (hanging) Sync(ctx context.Context) error {
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+// If the store of the journal fails or hangs, the handler has not failed, and the message must not run again at once.
+func TestJournalNotAvailable(t *testing.T) {
+	t.Parallel()
+	m := started(t, newEngine(t, engine.Options{}), wat(t, "effects"), engine.Config{Origin: engine.NewOrigin(), Timeout: 5 * time.Second})
+	j := new(memoryJournal).next(t, 0)
+	for _, j := range []engine.Journal{j, hanging{j}} {
+		r := m.Run(&engine.Call{Input: engine.Input{Payload: []byte(op('p', "a", 0, "")), Bucket: bucket(t, drivers.BucketOptions{}), Journal: j}})
+		if r.End.Cause != abi.Interrupted || !r.Starved {
+			t.Errorf("%T: %+v, starved %t", j, r.End, r.Starved)
+		}
+	}
+}
+
 // A new version makes the same calls, but asks less often whether they have an answer.
 func TestResumeWithFewerWaits(t *testing.T) {
 	m := load(t, newEngine(t, engine.Options{}), wat(t, "effects"), engine.Config{Origin: engine.NewOrigin()})

@@ -49,7 +49,7 @@ func (m *Module) Run(c *Call) (r Result) {
 			c.seeMemory(inst.guest)
 		}
 		r.Memory = inst.size()
-		r.Starved = inst.memory.starved && r.End.Cause == abi.Interrupted
+		r.Starved = (inst.memory.starved || c.run.noJournal) && r.End.Cause == abi.Interrupted
 		keep = r.End.Cause == abi.Returned && inst.reusable(r.Memory)
 	}
 	r.Output = c.run.output

@@ -52,9 +52,10 @@ func (c *Call) awaitSignal(name []byte, timeout time.Duration) ([]byte, error) {
 		if t.durable == nil {
 			return nil, errNotDurable
 		}
+		began := time.Now()
 		payload, err := t.journal.Signal(c.context(), string(name))
 		if !errors.Is(err, drivers.ErrNotFound) {
-			c.afterJournal(err)
+			c.afterJournal(began, err)
 			return payload, nil
 		}
 		c.resume()

@@ -221,6 +221,27 @@ func (j *Journal) create(ctx context.Context, part []byte) error {
 // confirmed, and deliver the message again.
 const afterEnd = 15 * time.Minute
 
+// slotWait is the longest time that Forget waits. Its caller also acknowledges other messages.
+const slotWait = time.Second
+
+// takeSlot waits for a slot. If none becomes free, the next callers do not wait, until the store works again.
+func (s *Store) takeSlot() bool {
+	select {
+	case s.slots <- struct{}{}:
+		return true
+	default:
+	}
+	if !s.stuck.Load() {
+		select {
+		case s.slots <- struct{}{}:
+			return true
+		case <-time.After(slotWait):
+			s.stuck.Store(true)
+		}
+	}
+	return false
+}
+
 // Forget lets the journal expire soon, after its message has ended. It does not wait for that.
 func (j *Journal) Forget() {
 	if !j.used {
@@ -231,7 +252,10 @@ func (j *Journal) Forget() {
 	if j.m.Carry.Prior > 0 {
 		keys = append(keys, graveOf(j.m))
 	}
-	s.slots <- struct{}{}
+	if !s.takeSlot() {
+		s.log.Debug("the store is too slow to release the journal of a message that has ended, it will expire later")
+		return
+	}
 	s.working.Go(func() {
 		defer func() { <-s.slots }()
 		ctx, cancel := context.WithTimeout(context.Background(), patience)
@@ -248,5 +272,6 @@ func (j *Journal) Forget() {
 				return
 			}
 		}
+		s.stuck.Store(false)
 	})
 }

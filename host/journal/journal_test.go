@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -444,6 +445,85 @@ func TestLongJournalIsExtendedInTime(t *testing.T) {
 		defer cancel()
 		if err := j.Extend(ctx, 72*time.Hour); err != nil {
 			t.Fatal(err)
+		}
+	})
+}
+
+// slow is a bucket in which the answer to a Get takes some time. It counts the Gets.
+type slow struct {
+	drivers.Bucket
+	delay time.Duration
+	gets  atomic.Int64
+}
+
+func (s *slow) Get(ctx context.Context, key []byte) ([]byte, error) {
+	s.gets.Add(1)
+	value, err := s.Bucket.Get(ctx, key)
+	select {
+	case <-time.After(s.delay):
+		return value, err
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+func (s *slow) Replace(ctx context.Context, key, old, value []byte, ttl time.Duration) error {
+	return s.Bucket.(drivers.Replacer).Replace(ctx, key, old, value, ttl)
+}
+
+func TestLongJournalIsReadFromSlowStore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newStore(t, &slow{Bucket: newBucket(t), delay: time.Second}, "secret")
+		j := open(t, s, message(drivers.Tally{}))
+		for n := range 30 {
+			add(t, j, call("POST", true), answer(n, 200))
+		}
+		if got := shown(open(t, s, message(drivers.Tally{Stalls: 1})).Past()); strings.Count(got, "POST") != 30 {
+			t.Errorf("repeats %s", got)
+		}
+	})
+}
+
+// The caller of Forget also acknowledges messages, so a store that hangs must not hold it up.
+func TestForgetWhileStoreHangs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newStore(t, &slow{Bucket: newBucket(t), delay: time.Hour}, "secret")
+		began := time.Now()
+		for n := range 1000 {
+			m := message(drivers.Tally{})
+			m.ID = fmt.Sprint(n)
+			j := open(t, s, m)
+			add(t, j, call("POST", true))
+			j.Forget()
+		}
+		if took := time.Since(began); took > time.Second {
+			t.Errorf("took %s", took)
+		}
+	})
+}
+
+// A thousand messages begin to wait for the same signal at once.
+func TestManyWaiters(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := &slow{Bucket: newBucket(t), delay: 5 * time.Millisecond}
+		s := newStore(t, b, "secret")
+		var waiting sync.WaitGroup
+		for n := range 1000 {
+			m := message(drivers.Tally{})
+			m.ID = fmt.Sprint(n)
+			j := open(t, s, m)
+			waiting.Go(func() {
+				if err := j.Await(t.Context(), "go", time.Hour); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		waiting.Wait()
+		if n := b.gets.Load(); n > 20_000 {
+			t.Errorf("the list of waiters was read %d times", n)
+		}
+		if ids, err := s.Signal(t.Context(), "q", "go", nil); err != nil || len(ids) != 100 {
+			t.Errorf("%d woken, %v", len(ids), err)
 		}
 	})
 }

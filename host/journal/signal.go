@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -106,10 +107,15 @@ func (j *Journal) Await(ctx context.Context, name string, timeout time.Duration)
 	if err := j.store.bucket.Put(ctx, noteKey(j.m), text, timeout); err != nil {
 		return err
 	}
-	for {
+	for window := 10 * time.Millisecond; ; window = min(2*window, time.Second) {
 		err := j.store.addWaiter(ctx, r.key(waitersPart), j.m.ID, n.Until)
 		if !errors.Is(err, drivers.ErrExists) && !errors.Is(err, drivers.ErrNotFound) {
 			return err
+		}
+		select { // only one of the runs that try at the same time succeeds
+		case <-time.After(rand.N(window)):
+		case <-ctx.Done():
+			return ctx.Err()
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
@@ -22,6 +23,7 @@ type Store struct {
 	log     *slog.Logger
 	working sync.WaitGroup
 	slots   chan struct{} // holds one for each journal that is being deleted
+	stuck   atomic.Bool   // no slot became free within slotWait, and no journal was released since
 }
 
 // BucketName is the name of the bucket with the journals.
@@ -70,8 +72,6 @@ func (s *Store) Open(ctx context.Context, m *Message) (*Journal, error) {
 		j.begin(run)
 		return j, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
 	steps, err := j.find(ctx)
 	if err != nil {
 		return nil, err
@@ -87,6 +87,8 @@ func (s *Store) Open(ctx context.Context, m *Message) (*Journal, error) {
 		j.begin(run)
 	}
 	j.used, j.began = true, time.Unix(0, steps[0].Run.At)
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
 	err = j.Sync(ctx) // from now on, an earlier run that is still at work cannot go on
 	if errors.Is(err, engine.ErrJournalFull) {
 		return nil, j.tooLarge()
@@ -118,7 +120,7 @@ func (j *Journal) find(ctx context.Context) ([]engine.Step, error) {
 	if len(steps) > 0 || err != nil || j.m.Carry.Prior == 0 {
 		return steps, err
 	}
-	name, err := j.store.bucket.Get(ctx, graveOf(j.m))
+	name, err := j.store.get(ctx, graveOf(j.m))
 	if errors.Is(err, drivers.ErrNotFound) {
 		return nil, nil
 	}
@@ -166,17 +168,24 @@ func (s *Store) Abandon(ctx context.Context, queue string, l drivers.DeadLetter)
 	return err
 }
 
+// get reads a value. Each has its own time limit, or a long journal could never be read from a slow store.
+func (s *Store) get(ctx context.Context, key []byte) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	return s.bucket.Get(ctx, key)
+}
+
 // part reads a part. The error is drivers.ErrNotFound at the end of the journal, and a *BadError at a gap.
 func (j *Journal) part(ctx context.Context, n int) ([]byte, error) {
-	b, row := j.store.bucket, j.row()
-	part, err := b.Get(ctx, row.key(n))
+	s, row := j.store, j.row()
+	part, err := s.get(ctx, row.key(n))
 	if !errors.Is(err, drivers.ErrNotFound) {
 		return part, err
 	}
-	if _, err := b.Get(ctx, row.key(n+1)); err != nil {
+	if _, err := s.get(ctx, row.key(n+1)); err != nil {
 		return nil, err
 	}
-	part, err = b.Get(ctx, row.key(n)) // an earlier run may have stored both just now
+	part, err = s.get(ctx, row.key(n)) // an earlier run may have stored both just now
 	if errors.Is(err, drivers.ErrNotFound) {
 		return nil, &BadError{fmt.Sprintf("part %d is missing", n)}
 	}

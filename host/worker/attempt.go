@@ -195,7 +195,7 @@ func (a *attempt) run(call *engine.Call) {
 	a.closeJournal(end)
 	a.message.Tally.Unrouted = 0 // a handler was found
 	decision := policy.Decide(end, a.message, a.policy, time.Now(), rand.Float64)
-	if a.result.Starved { // an immediate retry would lack memory too, and only repeat its requests
+	if a.result.Starved { // an immediate retry would end the same way, and only repeat its requests
 		decision.Delay = spread(time.Duration(min(decision.Tally.Interruptions, 60)) * time.Second)
 	}
 	if decision.Shortened {

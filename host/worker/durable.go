@@ -127,7 +127,8 @@ func (a *attempt) closeJournal(end abi.End) {
 	ctx, cancel := context.WithTimeout(context.Background(), journalTime)
 	defer cancel()
 	err := a.journal.Close(ctx)
-	if err != nil && !errors.Is(err, engine.ErrTaken) && !errors.Is(err, engine.ErrJournalFull) {
+	reported := errors.Is(err, engine.ErrJournalFull) && end.Outcome.Kind == abi.Permanent // as the reason of the death
+	if err != nil && !errors.Is(err, engine.ErrTaken) && !reported {
 		a.q.log.Warn("could not store the end of a journal, the next run may repeat the last request",
 			logkey.Job, a.job, logkey.ID, a.d.ID, logkey.Error, err)
 	}
