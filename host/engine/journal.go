@@ -370,11 +370,12 @@ func (t *tape) sync(c *Call) {
 }
 
 // slowJournal is how long a run must have waited for its journal so that a missed deadline is not the handler's failure.
+// Half of a short timeout is enough.
 const slowJournal = time.Second
 
 // afterJournal follows an operation of the journal, and ends the run if it has failed.
 func (c *Call) afterJournal(began time.Time, err error) {
-	if err == nil || c.stopCause() != "" || time.Since(began) < slowJournal {
+	if err == nil || c.stopCause() != "" || time.Since(began) < min(slowJournal, c.run.m.cfg.Timeout/2) {
 		c.resume()
 	}
 	switch {

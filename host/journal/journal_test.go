@@ -478,8 +478,12 @@ func TestLongJournalIsReadFromSlowStore(t *testing.T) {
 		for n := range 30 {
 			add(t, j, call("POST", true), answer(n, 200))
 		}
-		if got := shown(open(t, s, message(drivers.Tally{Stalls: 1})).Past()); strings.Count(got, "POST") != 30 {
+		past := open(t, s, message(drivers.Tally{Stalls: 1})).Past()
+		if got := shown(past); strings.Count(got, "POST") != 30 {
 			t.Errorf("repeats %s", got)
+		}
+		if left := time.Until(time.Unix(0, past[len(past)-1].Run.Deadline)); left != time.Minute {
+			t.Errorf("the run has %s of its minute", left)
 		}
 	})
 }

@@ -76,6 +76,8 @@ func (s *Store) Open(ctx context.Context, m *Message) (*Journal, error) {
 	if err != nil {
 		return nil, err
 	}
+	now = time.Now() // reading does not count as the run's time
+	run.At, run.Deadline = now.UnixNano(), now.Add(m.Timeout).UnixNano()
 	if len(steps) == 0 {
 		j.begin(run)
 		return j, nil

@@ -9,6 +9,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/limit"
+	"github.com/guesthand/guesthand/host/plugindir"
 )
 
 func TestScheduleSpreadsReturns(t *testing.T) {
@@ -118,6 +119,31 @@ func TestWaitingToBePutBack(t *testing.T) {
 		putBack(returning)
 		if !g.putBacksLag(time.Now()) {
 			t.Error("put-backs do not lag after a second")
+		}
+	})
+}
+
+// While put-backs lag, a message waits for its handler instead of joining them.
+func TestRunInsteadOfLatePutBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &config.Config{Queues: map[string]config.Queue{"q": {Concurrency: 1000}}}
+		pauses, err := OpenPauses(t.TempDir() + "/pauses.json")
+		if err != nil {
+			t.Fatal(err)
+		}
+		q := &queue{worker: New(Options{Pauses: pauses, Config: func() *config.Config { return c }}), name: "q"}
+		p := new(plugindir.Plugin)
+		*p.Handler() = config.Handler{Job: "job", Concurrency: 1}
+		g := q.worker.gates.of(p.Handler())
+		running, _ := g.tryEnter(time.Now())
+		g.standby.Store(maxStandby)
+		for range 2 * passing {
+			g.putBackRate.Reserve()
+		}
+		time.AfterFunc(slotWait/2, running.leave)
+		a := &attempt{q: q, job: "job", plugin: p, d: &delivery{Delivery: &drivers.Delivery{}}}
+		if _, got := a.admit(t.Context(), time.Now(), nil); got != admitted {
+			t.Errorf("progress %d, want admitted", got)
 		}
 	})
 }
