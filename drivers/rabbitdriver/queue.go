@@ -39,7 +39,7 @@ type queue struct {
 
 	// receiving is locked during Receive.
 	receiving  sync.Mutex
-	copiesFail bool          // Receive could not store its last copies, and has said so
+	copiesFail bool          // Receive has warned that it cannot store copies; guarded by receiving
 	arrived    chan struct{} // wakes Receive: a message came, or the channel changed
 	kick       chan struct{} // wakes the manager
 	asleep     atomic.Bool   // the manager sleeps until it is woken

@@ -224,7 +224,8 @@ const afterEnd = 15 * time.Minute
 // slotWait is the longest time that Forget waits. Its caller also acknowledges other messages.
 const slotWait = time.Second
 
-// takeSlot waits for a slot. If none becomes free, the next callers do not wait, until the store works again.
+// takeSlot waits for a slot and reports whether it got one. After a wait in vain, nobody waits until the store has
+// released a journal again.
 func (s *Store) takeSlot() bool {
 	select {
 	case s.slots <- struct{}{}:
@@ -242,7 +243,8 @@ func (s *Store) takeSlot() bool {
 	return false
 }
 
-// Forget lets the journal expire soon, after its message has ended. It does not wait for that.
+// Forget lets the journal expire soon, after its message has ended. It works in the background, and gives up if the store
+// is too slow.
 func (j *Journal) Forget() {
 	if !j.used {
 		return
