@@ -224,8 +224,8 @@ const afterEnd = 15 * time.Minute
 // slotWait is the longest time that Forget waits. Its caller also acknowledges other messages.
 const slotWait = time.Second
 
-// takeSlot waits for a slot and reports whether it got one. After a wait in vain, nobody waits until the store has
-// released a journal again.
+// takeSlot waits for a slot and reports whether it got one. If the wait times out, later calls skip it until the
+// store has released a journal again.
 func (s *Store) takeSlot() bool {
 	select {
 	case s.slots <- struct{}{}:
