@@ -205,6 +205,18 @@ func deadGet(s *suite) {
 	}
 }
 
+// deadNumbers: producers often use numbers as ids. No id may be taken for the entry of another letter.
+func deadNumbers(s *suite) {
+	q := s.worker("a")
+	ids := []string{"3", "0", "1", "2"}
+	s.bury(q, ids...)
+	for _, id := range ids {
+		if ls, err := s.deadLetters(q).GetDead(s.Context(), id); err != nil || len(ls) != 1 || ls[0].ID != id {
+			s.Errorf("id %s: %+v, %v", id, ls, err)
+		}
+	}
+}
+
 // deadReplay: a dead letter is sent again twice, and another worker receives it.
 func deadReplay(s *suite) {
 	q := s.worker("a")

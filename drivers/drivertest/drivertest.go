@@ -192,6 +192,7 @@ var cases = []testCase{
 	{name: "DeadLetter", run: deadLetter},
 	{name: "DeadList", run: deadList},
 	{name: "DeadGet", run: deadGet},
+	{name: "DeadNumbers", run: deadNumbers},
 	{name: "DeadReplay", run: deadReplay},
 	{name: "DeadDrop", run: deadDrop},
 	{name: "DeadMax", run: deadMax},

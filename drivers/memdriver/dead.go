@@ -13,9 +13,9 @@ import (
 	"github.com/guesthand/guesthand/drivers/internal/records"
 )
 
-// deadEntry is a dead letter. Its number is the letter's Entry.
+// deadEntry is a dead letter. The letter's Entry is made from its number.
 type deadEntry struct {
-	number uint64
+	number int64
 	stored time.Time
 	letter drivers.DeadLetter // never changed in place
 }
@@ -27,7 +27,7 @@ type deadList struct {
 	keep     time.Duration // 0: for ever
 
 	entries []*deadEntry
-	number  uint64
+	number  int64
 	bytes   int
 
 	dropped int64 // because of max or maxBytes, and not logged yet
@@ -36,7 +36,7 @@ type deadList struct {
 
 func (l *deadList) add(d drivers.DeadLetter, now time.Time) {
 	l.number++
-	d.Entry = strconv.FormatUint(l.number, 10)
+	d.Entry = records.Entry(l.number)
 	l.entries = append(l.entries, &deadEntry{number: l.number, stored: now, letter: d})
 	l.bytes += len(d.Payload)
 	l.expire(now)
@@ -70,11 +70,11 @@ func (l *deadList) remove(i int) {
 
 // find returns the place of an entry and whether it exists. If it does not, the place is that of the next one.
 func (l *deadList) find(entry string) (int, bool, error) {
-	n, err := strconv.ParseUint(entry, 10, 64)
+	n, err := records.EntryNumber(entry)
 	if err != nil {
-		return 0, false, fmt.Errorf("dead letter %q: %w", entry, drivers.ErrNotFound)
+		return 0, false, err
 	}
-	i, ok := slices.BinarySearchFunc(l.entries, n, func(e *deadEntry, n uint64) int {
+	i, ok := slices.BinarySearchFunc(l.entries, n, func(e *deadEntry, n int64) int {
 		return cmp.Compare(e.number, n)
 	})
 	return i, ok, nil

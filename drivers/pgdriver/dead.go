@@ -75,7 +75,7 @@ func (q *queue) scanDead(rows pgx.Rows) (drivers.DeadLetter, error) {
 	if err != nil {
 		return l, err
 	}
-	l.Entry, l.Queue, l.Tally = strconv.FormatInt(entry, 10), q.o.Name, tallyOf(c)
+	l.Entry, l.Queue, l.Tally = records.Entry(entry), q.o.Name, tallyOf(c)
 	if l.Headers, err = records.DecodeHeaders(headers); err != nil {
 		q.log.Debug("could not decode a dead letter's headers", slog.String("entry", l.Entry), slog.Any("error", err))
 	}
@@ -95,20 +95,11 @@ func (q *queue) scanDead(rows pgx.Rows) (drivers.DeadLetter, error) {
 	return l, nil
 }
 
-// number parses an entry: the row's number in dead_letters.
-func number(entry string) (int64, error) {
-	n, err := strconv.ParseInt(entry, 10, 64)
-	if err != nil || n < 0 {
-		return 0, fmt.Errorf("dead letter %q: %w", entry, drivers.ErrNotFound)
-	}
-	return n, nil
-}
-
 // ListDead implements drivers.DeadLetters.
 func (q *queue) ListDead(ctx context.Context, after string, limit int) ([]drivers.DeadLetter, error) {
 	from := int64(-1)
 	if after != "" {
-		n, err := number(after)
+		n, err := records.EntryNumber(after)
 		if err != nil {
 			return nil, err
 		}
@@ -125,7 +116,7 @@ func (q *queue) ListDead(ctx context.Context, after string, limit int) ([]driver
 		}
 		all = append(all, page...)
 		limit -= len(page)
-		if from, err = number(page[len(page)-1].Entry); err != nil {
+		if from, err = records.EntryNumber(page[len(page)-1].Entry); err != nil {
 			return nil, err
 		}
 	}
@@ -135,7 +126,7 @@ func (q *queue) ListDead(ctx context.Context, after string, limit int) ([]driver
 // GetDead implements drivers.DeadLetters.
 func (q *queue) GetDead(ctx context.Context, entryOrID string) ([]drivers.DeadLetter, error) {
 	what := fmt.Sprintf("dead letter %q", entryOrID)
-	if n, err := number(entryOrID); err == nil {
+	if n, err := records.EntryNumber(entryOrID); err == nil {
 		if ls, err := q.readDead(ctx, what, q.d.sql.getDead, n); err != nil || len(ls) > 0 {
 			return ls, err
 		}
@@ -152,7 +143,7 @@ func (q *queue) GetDead(ctx context.Context, entryOrID string) ([]drivers.DeadLe
 
 // ReplayDead implements drivers.DeadLetters.
 func (q *queue) ReplayDead(ctx context.Context, entry string) error {
-	n, err := number(entry)
+	n, err := records.EntryNumber(entry)
 	if err != nil {
 		return err
 	}
@@ -183,7 +174,7 @@ func (q *queue) ReplayDead(ctx context.Context, entry string) error {
 
 // DropDead implements drivers.DeadLetters.
 func (q *queue) DropDead(ctx context.Context, entry string) error {
-	n, err := number(entry)
+	n, err := records.EntryNumber(entry)
 	if err != nil {
 		return err
 	}

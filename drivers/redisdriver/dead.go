@@ -30,10 +30,11 @@ func (q *queue) reportDropped(c *call) {
 func (q *queue) ListDead(ctx context.Context, after string, limit int) ([]drivers.DeadLetter, error) {
 	from := "-inf"
 	if after != "" {
-		if _, err := strconv.ParseUint(after, 10, 63); err != nil {
-			return nil, fmt.Errorf("dead letter %q: %w", after, drivers.ErrNotFound)
+		n, err := records.EntryNumber(after)
+		if err != nil {
+			return nil, err
 		}
-		from = "(" + after
+		from = "(" + strconv.FormatInt(n, 10)
 	}
 	var found []drivers.DeadLetter
 	err := q.eachDead(ctx, from, limit, func(l drivers.DeadLetter) { found = append(found, l) })
@@ -60,6 +61,7 @@ func (q *queue) eachDead(ctx context.Context, from string, limit int, f func(l d
 	return nil
 }
 
+// deadEntries returns the numbers of dead letters, as Redis stores them.
 func (q *queue) deadEntries(ctx context.Context, from string, limit int) ([]string, error) {
 	if q.isDone() {
 		return nil, drivers.ErrClosed
@@ -69,7 +71,7 @@ func (q *queue) deadEntries(ctx context.Context, from string, limit int) ([]stri
 	return c.Val(), q.d.wrap("dead letters of "+q.o.Name, c.Err())
 }
 
-// readDead reads the dead letters of these entries. It skips entries that are gone.
+// readDead reads the dead letters with these numbers. It skips those that are gone.
 func (q *queue) readDead(ctx context.Context, entries []string) ([]drivers.DeadLetter, error) {
 	cmds := make([]redis.Cmder, len(entries))
 	for i, e := range entries {
@@ -83,7 +85,7 @@ func (q *queue) readDead(ctx context.Context, entries []string) ([]drivers.DeadL
 			return nil, q.d.wrap("dead letter "+entries[i], err)
 		}
 		if len(f) > 0 {
-			out = append(out, q.deadLetter(entries[i], f))
+			out = append(out, q.deadLetter(records.Entry(number(entries[i])), f))
 		}
 	}
 	return out, nil
@@ -143,13 +145,13 @@ func (q *queue) GetDead(ctx context.Context, entryOrID string) ([]drivers.DeadLe
 
 // oneDead reads the dead letter of one entry.
 func (q *queue) oneDead(ctx context.Context, entry string) (drivers.DeadLetter, error) {
-	missing := fmt.Errorf("dead letter %q: %w", entry, drivers.ErrNotFound)
-	if _, err := strconv.ParseUint(entry, 10, 63); err != nil {
-		return drivers.DeadLetter{}, missing
+	n, err := records.EntryNumber(entry)
+	if err != nil {
+		return drivers.DeadLetter{}, err
 	}
-	letters, err := q.readDead(ctx, []string{entry})
+	letters, err := q.readDead(ctx, []string{strconv.FormatInt(n, 10)})
 	if err == nil && len(letters) == 0 {
-		err = missing
+		err = fmt.Errorf("dead letter %q: %w", entry, drivers.ErrNotFound)
 	}
 	if err != nil {
 		return drivers.DeadLetter{}, err
@@ -157,7 +159,7 @@ func (q *queue) oneDead(ctx context.Context, entry string) (drivers.DeadLetter, 
 	return letters[0], nil
 }
 
-// deadWithID returns the entries of dead letters with this id. It reads all of them, without
+// deadWithID returns the numbers of dead letters with this id. It reads all of them, without
 // payloads.
 func (q *queue) deadWithID(ctx context.Context, id string) ([]string, error) {
 	var found []string
@@ -210,7 +212,7 @@ func (q *queue) ReplayDead(ctx context.Context, entry string) error {
 	if err != nil {
 		return fmt.Errorf("replay %q: %w", entry, err)
 	}
-	return q.onDead(ctx, "replay", entry, q.call(replayScript, entry, headers, carry, l.Job, l.ID))
+	return q.onDead(ctx, "replay", entry, replayScript, headers, carry, l.Job, l.ID)
 }
 
 // DropDead implements drivers.DeadLetters.
@@ -218,10 +220,16 @@ func (q *queue) DropDead(ctx context.Context, entry string) error {
 	if q.isDone() {
 		return drivers.ErrClosed
 	}
-	return q.onDead(ctx, "drop", entry, q.call(dropScript, entry))
+	return q.onDead(ctx, "drop", entry, dropScript)
 }
 
-func (q *queue) onDead(ctx context.Context, what, entry string, c *call) error {
+// onDead runs a script that removes one dead letter. The letter's number is its first argument.
+func (q *queue) onDead(ctx context.Context, what, entry string, s *script, args ...any) error {
+	letter, err := records.EntryNumber(entry)
+	if err != nil {
+		return err
+	}
+	c := q.call(s, append([]any{letter}, args...)...)
 	q.d.run(ctx, c)
 	n, err := c.cmd.Int64()
 	if err == nil && n != done {

@@ -374,6 +374,32 @@ func TestRejectAndRedrive(t *testing.T) {
 	}
 }
 
+// SQS hands out dead letters in any order. Pages must not skip those that it hands out late.
+func TestPagesOfDeadLetters(t *testing.T) {
+	t.Parallel()
+	const letters = 40
+	b := newBench(t, setting{})
+	for i := range letters {
+		b.sendIDs(fmt.Sprint("m", i))
+		b.mustSettle(drivers.Settlement{Delivery: b.take(1)[0], Verdict: drivers.Dead, Death: &drivers.Death{Reason: "r"}})
+	}
+	b.s.Reverse("guesthand-dead_q")
+	listed := 0
+	for after := ""; ; {
+		page, err := b.q.(drivers.DeadLetters).ListDead(t.Context(), after, 5)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if len(page) == 0 {
+			break
+		}
+		listed, after = listed+len(page), page[len(page)-1].Entry
+	}
+	if listed != letters {
+		t.Errorf("%d of %d letters", listed, letters)
+	}
+}
+
 func TestFindings(t *testing.T) {
 	t.Parallel()
 	b := newBench(t, setting{fifo: true, Options: sqsdriver.Options{Store: store(t)}})

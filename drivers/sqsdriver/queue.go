@@ -64,7 +64,7 @@ func (d *Driver) newQueue(ctx context.Context, o drivers.QueueOptions) (*queue, 
 	q.describe(work, dead)
 	q.Queue = copying.New(copying.Options{
 		QueueOptions: o, Log: q.log, Lease: q.lease, MaxDelay: q.maxDelay, Longest: q.longest, MaxSize: q.maxSize,
-		CallTimeout: d.o.CallTimeout, SampleDead: true, OnClose: func() { d.queues.Remove(q) },
+		CallTimeout: d.o.CallTimeout, OnClose: func() { d.queues.Remove(q) },
 		Place: copying.NewPlace(d.o.Store, bucketOf(work.arn, q.n.url), q.log),
 		Polling: polling.Options[*copying.Message]{
 			Broker: "SQS", Log: q.log, Batch: batchMax, Parallel: parallel, Fresh: q.lease / 2,

@@ -53,7 +53,7 @@ func (q *Queue) ListDead(ctx context.Context, after string, limit int) ([]driver
 		if l.Dead.Entry > after {
 			out = append(out, l.Dead)
 		}
-		return true, !q.o.SampleDead || after != "" || len(out) < limit
+		return true, true // letters come in any order, and the caller continues after the last one of this list
 	})
 	slices.SortFunc(out, byEntry)
 	return out[:min(len(out), limit)], Wrap(err, "dead letters of "+q.o.Name)

@@ -24,7 +24,7 @@ const (
 	stallKeep = 5 * time.Minute
 )
 
-// Options describe a queue. All but Longest and SampleDead are required.
+// Options describe a queue. All but Longest are required.
 type Options struct {
 	drivers.QueueOptions
 	Log *slog.Logger
@@ -40,9 +40,6 @@ type Options struct {
 	CallTimeout time.Duration
 	// Place keeps the counts of messages that stay in their queue.
 	Place Place
-	// SampleDead: a list of dead letters ends with the first ones found, in no particular order. Otherwise it reads
-	// all of them, to return the oldest.
-	SampleDead bool
 	// Polling says how to poll. New sets its functions Ask, Deliver and GiveBack.
 	Polling polling.Options[*Message]
 	// OnClose is called when the queue is closed.

@@ -3,6 +3,9 @@ package records
 import (
 	"cmp"
 	"encoding/json"
+	"fmt"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
@@ -86,4 +89,20 @@ func ReadDeath(h drivers.Header, text func(name string) string, stored time.Time
 		return l, nil
 	}
 	return l, json.Unmarshal([]byte(raw), &l.Errors)
+}
+
+// entryPrefix keeps entries apart from message ids, which are often numbers too. Commands accept both.
+const entryPrefix = "dead."
+
+// Entry returns the entry of a dead letter on a broker that numbers them.
+func Entry(number int64) string { return entryPrefix + strconv.FormatInt(number, 10) }
+
+// EntryNumber is the inverse of Entry. The error is drivers.ErrNotFound.
+func EntryNumber(entry string) (int64, error) {
+	digits, ok := strings.CutPrefix(entry, entryPrefix)
+	n, err := strconv.ParseUint(digits, 10, 63)
+	if !ok || err != nil {
+		return 0, fmt.Errorf("dead letter %q: %w", entry, drivers.ErrNotFound)
+	}
+	return int64(n), nil
 }

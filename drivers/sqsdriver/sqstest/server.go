@@ -162,6 +162,13 @@ func (s *Server) Redeliver(name string) int {
 	return n
 }
 
+// Reverse makes a queue hand out its newest messages first. Standard queues promise no order.
+func (s *Server) Reverse(name string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	slices.Reverse(s.named(name).messages)
+}
+
 // Expire ends all leases.
 func (s *Server) Expire(name string) {
 	s.mu.Lock()
