@@ -46,7 +46,7 @@ func New(o Options) *Client {
 	dialer := &net.Dialer{Timeout: connectTimeout, Resolver: o.Resolver, ControlContext: c.dialling}
 	encryption := &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: o.Roots} // the transport adds its protocols
 	c.transport = &http.Transport{
-		Proxy:                  nil, // ignore proxies from the environment
+		Proxy:                  c.beforeTry, // it returns no proxy, whatever the environment says
 		DialContext:            dialer.DialContext,
 		DialTLSContext:         newTLSDialer(dialer, encryption).dial,
 		TLSClientConfig:        encryption,

@@ -49,6 +49,7 @@ func (g guard) RoundTrip(req *http.Request) (*http.Response, error) {
 		}
 		return nil, err
 	}
+	out = countTries(out)
 	if out.URL.Scheme == "https" {
 		var wait connWait
 		defer wait.end()
