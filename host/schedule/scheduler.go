@@ -45,8 +45,10 @@ const (
 	claimLife = 30 * time.Second
 	// sendBudget is how long the brokers may take for one message.
 	sendBudget = 10 * time.Second
-	// retryAfter is the time until the next try if the broker did not answer, or another host is sending.
+	// retryAfter is the time until the next try if another host is sending.
 	retryAfter = time.Second
+	// restAfter is the time from a failure to the next try. It is longer, so that another host gets its turn.
+	restAfter = 2 * retryAfter
 )
 
 // Schedule says when to send which message.
@@ -115,7 +117,7 @@ type known struct {
 	digest string
 	warned bool // about another definition
 	last   time.Time
-	tried  time.Time // the last failure, or another host was sending
+	again  time.Time // the next try, after a failure or while another host is sending
 	ill    bool      // a failure was logged, and no success since
 }
 
@@ -143,23 +145,27 @@ func (s *Scheduler) step(ctx context.Context, now time.Time, c *Schedule) (next 
 		k = &known{digest: digest}
 		s.known[c.Name] = k
 	}
-	if again := k.tried.Add(retryAfter); !k.tried.IsZero() && now.Before(again) {
-		return again
+	if now.Before(k.again) {
+		return k.again
 	}
-	if !k.last.IsZero() && k.tried.IsZero() {
+	if !k.last.IsZero() && k.again.IsZero() {
 		if next := c.Times.Next(k.last); next.IsZero() || next.After(now) {
 			return later(next, now)
 		}
 	}
-	if err := s.catchUp(ctx, now, c, k); err != nil {
-		k.tried = now
-		if !errors.Is(err, errBusy) && ctx.Err() == nil && !k.ill {
+	switch err := s.catchUp(ctx, now, c, k); {
+	case errors.Is(err, errBusy):
+		k.again = now.Add(retryAfter)
+		return k.again
+	case err != nil:
+		if ctx.Err() == nil && !k.ill {
 			k.ill = true
 			s.o.Logger.Warn("could not send a scheduled message, trying again", "schedule", c.Name, logkey.Queue, c.Queue, logkey.Error, err)
 		}
-		return now.Add(retryAfter)
+		k.again = now.Add(time.Since(s.began) + restAfter)
+		return k.again
 	}
-	k.tried, k.ill = time.Time{}, false
+	k.again, k.ill = time.Time{}, false
 	return later(c.Times.Next(k.last), now)
 }
 
@@ -185,8 +191,10 @@ func (s *Scheduler) catchUp(ctx context.Context, now time.Time, c *Schedule, k *
 		if claim.By != s.id && now.Before(claim.Until) {
 			return errBusy
 		}
-		if err := s.send(ctx, now, c, &state, claim.Due); err != nil {
-			return err
+		if now.Sub(claim.Due) <= lateness { // else the time was missed, and c.due decides
+			if err := s.send(ctx, now, c, &state, claim.Due); err != nil {
+				return err
+			}
 		}
 	}
 	for _, due := range c.due(state.Last, now) {
@@ -259,13 +267,21 @@ func (s *Scheduler) send(ctx context.Context, now time.Time, c *Schedule, state 
 	}
 	id, err := s.o.Send(ctx, c.Queue, c.Message(due), "schedule/"+c.Name+"@"+strconv.FormatInt(due.Unix(), 10))
 	if err != nil {
-		return err
+		return errors.Join(err, s.giveUp(ctx, c, state))
 	}
 	s.o.Logger.Debug("sent a scheduled message", "schedule", c.Name, logkey.Queue, c.Queue, logkey.Job, c.Job, logkey.ID, id)
 	state.Claim, state.Sent, state.Message = nil, due, id
 	if state.Last.Before(due) {
 		state.Last = due
 	}
+	return s.write(ctx, c, state)
+}
+
+// giveUp ends this host's claim after a failed send, because another host may be able to reach the queue.
+func (s *Scheduler) giveUp(ctx context.Context, c *Schedule, state *State) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), retryAfter) // the send may have used up its time
+	defer cancel()
+	state.Claim.Until = time.Time{}
 	return s.write(ctx, c, state)
 }
 

@@ -260,3 +260,39 @@ func TestSundayIsSeven(t *testing.T) {
 		}
 	}
 }
+
+// cutOff returns the options of a host that reaches the bucket, but not the queue.
+func (b *broker) cutOff() schedule.Options {
+	o := b.options()
+	o.Send = func(context.Context, string, drivers.Message, string) (string, error) { return "", drivers.ErrClosed }
+	return o
+}
+
+// A host that cannot reach the queue leaves the message to one that can, even if it always comes first.
+func TestHostThatCannotSend(t *testing.T) {
+	b, all := newBroker(t), every(time.Minute)
+	all[0].Missed = schedule.MissedNone
+	cutOff, healthy := schedule.New(b.cutOff()), schedule.New(b.options())
+	for now := noon; now.Sub(noon) < 5*time.Minute+5*time.Second; now = now.Add(time.Second) {
+		cutOff.Step(t.Context(), now, all)
+		healthy.Step(t.Context(), now, all)
+	}
+	if got := b.received(t); len(got) != 5 {
+		t.Errorf("got %v, want five messages", got)
+	}
+}
+
+// A time whose send has failed counts as missed like any other.
+func TestMissedAfterAFailure(t *testing.T) {
+	for missed, want := range map[schedule.Missed]int{schedule.MissedNone: 0, schedule.MissedLast: 1, schedule.MissedAll: 8} {
+		b, all := newBroker(t), every(time.Hour)
+		all[0].Missed = missed
+		s := schedule.New(b.cutOff())
+		s.Step(t.Context(), noon, all)
+		s.Step(t.Context(), noon.Add(time.Hour), all)
+		schedule.New(b.options()).Step(t.Context(), noon.Add(8*time.Hour+30*time.Minute), all)
+		if got := b.received(t); len(got) != want {
+			t.Errorf("%s: got %v, want %d messages", missed, got, want)
+		}
+	}
+}

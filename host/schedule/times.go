@@ -83,7 +83,8 @@ func (t Times) Next(after time.Time) time.Time {
 		hourly.Location = t.zone
 		return hourly.Next(after.In(t.zone))
 	}
-	wall := atUTC(after.In(t.zone))
+	// Just after the clocks were put forward, the times of the skipped hour are still to come.
+	wall := after.UTC().Add(min(offset(after.In(t.zone)), offset(after.Add(-longestSkip).In(t.zone))))
 	for {
 		wall = t.cron.Next(wall)
 		if wall.IsZero() {
@@ -95,10 +96,8 @@ func (t Times) Next(after time.Time) time.Time {
 	}
 }
 
-// atUTC returns the time at which UTC's clocks show what t's clocks show.
-func atUTC(t time.Time) time.Time {
-	return time.Date(t.Year(), t.Month(), t.Day(), t.Hour(), t.Minute(), t.Second(), t.Nanosecond(), time.UTC)
-}
+// longestSkip is the most that any zone puts its clocks forward for the summer (Antarctica/Troll).
+const longestSkip = 2 * time.Hour
 
 // showing returns when the clocks of a zone show what UTC's clocks show at wall. If they show it twice, it returns the
 // first time. If they never do, it returns the time at which they would have, had they not been changed.
