@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -239,9 +240,10 @@ func (p *process) suspended() bool {
 func TestDurableRunAndNewVersion(t *testing.T) {
 	t.Parallel()
 	next := buildGuest(t, "order", "-ldflags=-X main.version=two")
-	for _, kept := range []bool{true, false} {
-		t.Run(fmt.Sprintf("kept %t", kept), func(t *testing.T) {
+	for _, old := range []string{"kept", "unreadable at first", "gone"} {
+		t.Run(old, func(t *testing.T) {
 			t.Parallel()
+			kept := old != "gone"
 			killed := make(chan struct{})
 			shop := newShop(t, "charge save label", func(_ http.ResponseWriter, r *http.Request) {
 				if r.URL.Path == "/label" {
@@ -255,12 +257,21 @@ func TestDurableRunAndNewVersion(t *testing.T) {
 			p.kill()
 			close(killed)
 			hosttest.Install(t, filepath.Join(s.dir, "plugins"), "order", next)
-			if !kept {
-				if err := os.RemoveAll(filepath.Join(s.dir, "data", "modules")); err != nil {
+			modules := filepath.Join(s.dir, "data", "modules")
+			if old != "kept" {
+				if err := os.Rename(modules, modules+".away"); err != nil {
 					t.Fatal(err)
 				}
 			}
-			s.start()
+			if old == "unreadable at first" {
+				s.write("data/modules", "not a directory")
+				s.start().waitFor("could not load the version of the message's earlier runs")
+				if err := errors.Join(os.Symlink(modules+".away", modules+".link"), os.Rename(modules+".link", modules)); err != nil {
+					t.Fatal(err)
+				}
+			} else {
+				s.start()
+			}
 			hosttest.Eventually(t, 5*patience, "the queue to be empty", func() bool { return s.queue("q").Depth == 0 })
 			shop.check(t)
 			calls, letters := shop.called("7"), s.dead("q")

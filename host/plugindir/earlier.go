@@ -20,8 +20,11 @@ import (
 // kept for as long as journals are.
 type earlier struct {
 	mu     sync.Mutex
-	loaded map[string]*Plugin // the version that a message of the job needed last
+	loaded map[string][]*Plugin // for each job, the one that was needed last comes last
 }
+
+// maxEarlier is how many earlier versions of a job stay loaded. Messages of several versions can wake together.
+const maxEarlier = 8
 
 // ErrNoVersion says that a version is neither served nor kept.
 var ErrNoVersion = errors.New("this host does not have that version")
@@ -31,38 +34,60 @@ func (d *Directory) Earlier(ctx context.Context, p *Plugin, digest string) (*Plu
 	e, job := &d.earlier, p.handler.Job
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if old := e.loaded[job]; old != nil {
-		if old.Digest() == digest && reflect.DeepEqual(old.handler, p.handler) {
-			old.version.acquire()
-			return old, nil
-		}
-		delete(e.loaded, job)
+	old := e.take(job, digest)
+	if old != nil && !reflect.DeepEqual(old.handler, p.handler) {
 		old.Release()
+		old = nil
 	}
-	module, err := os.ReadFile(d.keptFile(job, digest))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, ErrNoVersion
+	if old == nil {
+		module, err := os.ReadFile(d.keptFile(job, digest))
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil, ErrNoVersion
+		}
+		if err != nil {
+			return nil, err
+		}
+		if old, err = d.start(ctx, module, digest, p.handler); err != nil {
+			return nil, err
+		}
 	}
-	if err != nil {
-		return nil, err
-	}
-	old, err := d.start(ctx, module, digest, p.handler)
-	if err != nil {
-		return nil, err
-	}
-	if e.loaded == nil {
-		e.loaded = map[string]*Plugin{}
-	}
-	e.loaded[job] = old
+	e.put(job, old)
 	old.version.acquire()
 	return old, nil
+}
+
+// take removes a loaded version from the list and returns it, or nil. The caller holds mu.
+func (e *earlier) take(job, digest string) *Plugin {
+	for i, p := range e.loaded[job] {
+		if p.Digest() == digest {
+			e.loaded[job] = slices.Delete(e.loaded[job], i, i+1)
+			return p
+		}
+	}
+	return nil
+}
+
+// put adds a version. If there are too many, it releases the one that was not needed for the longest time. The caller
+// holds mu.
+func (e *earlier) put(job string, p *Plugin) {
+	all := append(e.loaded[job], p)
+	if len(all) > maxEarlier {
+		all[0].Release()
+		all = slices.Delete(all, 0, 1)
+	}
+	if e.loaded == nil {
+		e.loaded = map[string][]*Plugin{}
+	}
+	e.loaded[job] = all
 }
 
 func (e *earlier) close() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	for _, p := range e.loaded {
-		p.Release()
+	for _, all := range e.loaded {
+		for _, p := range all {
+			p.Release()
+		}
 	}
 	clear(e.loaded)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/journal"
 	"github.com/guesthand/guesthand/host/logkey"
+	"github.com/guesthand/guesthand/host/plugindir"
 	"github.com/guesthand/guesthand/host/policy"
 )
 
@@ -102,14 +103,20 @@ func (a *attempt) journaled() *journal.Message {
 const earlierTime = time.Minute
 
 // runEarlier runs the message on the version that made the earlier calls, because the current one asks for something else.
-// If this host does not have it, the message dies.
+// If this host does not have it, the message dies. If it cannot load it, the message waits.
 func (a *attempt) runEarlier(call *engine.Call, headers drivers.Header) drivers.Header {
 	ctx, cancel := context.WithTimeout(context.Background(), earlierTime)
 	defer cancel()
 	digest := a.result.Difference.Digest
 	p, err := a.q.worker.Plugins.Earlier(ctx, a.plugin, digest)
-	if err != nil {
+	if errors.Is(err, plugindir.ErrNoVersion) {
 		a.result.End.Text += "; " + err.Error()
+		return headers
+	}
+	if err != nil {
+		const what = "could not load the version of the message's earlier runs"
+		a.q.worker.once.warn(a.q.log, "earlier "+a.job, what+"; it waits", logkey.Job, a.job, logkey.Digest, digest, logkey.Error, err)
+		a.result.End, a.result.Starved = abi.End{Cause: abi.Interrupted, Text: what + ": " + err.Error()}, true
 		return headers
 	}
 	defer p.Release()
