@@ -19,7 +19,7 @@ import (
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
-// Selection names dead letters of a queue. Entries and Cause are alternatives; without both, all are selected.
+// Selection names dead letters of a queue. It has either Entries or any of the filters. With neither, it selects all.
 type Selection struct {
 	Queue   string   `json:"queue"`
 	Entries []string `json:"entries,omitempty"`
@@ -114,6 +114,9 @@ func (o *Operations) StartBatch(ctx context.Context, verb Verb, s Selection, wai
 	if s.Limit < 0 || s.Entries != nil && len(s.Entries) == 0 {
 		return Batch{}, fmt.Errorf("%w: limit is negative or entries is empty; leave them out to select all", drivers.ErrInvalid)
 	}
+	if s.Entries != nil && (s.Cause != "" || s.Customer != "" || s.After != "" || s.Limit != 0 || !s.Before.IsZero()) {
+		return Batch{}, fmt.Errorf("%w: entries cannot be combined with cause, customer, after, before or limit", drivers.ErrInvalid)
+	}
 	d, err := o.Dead(ctx, s.Queue)
 	if err != nil {
 		return Batch{}, err
@@ -167,7 +170,7 @@ func (o *Operations) choose(ctx context.Context, d drivers.DeadLetters, b *batch
 		return nil
 	}
 	groups := o.newGroups()
-	err := readDead(ctx, d, s.After, func(l drivers.DeadLetter) bool {
+	err := ReadDead(ctx, d, s.After, func(l drivers.DeadLetter) bool {
 		if s.Cause != "" && causes.Of(l) != s.Cause || !s.Before.IsZero() && !l.Died.Before(s.Before) {
 			return true
 		}

@@ -24,6 +24,21 @@ func (h *running) awaitBatch(state host.BatchState) (b host.Batch) {
 	return b
 }
 
+// A batch must not drop a letter that one of its filters leaves out.
+func TestEntriesWithAFilter(t *testing.T) {
+	r := newRig(t, quick)
+	r.install("puppet")
+	h := r.start()
+	id := h.send("puppet", "12")
+	h.end(id)
+	for _, s := range []host.Selection{{Cause: "c"}, {Customer: "c"}, {After: "a"}, {Limit: 1}, {Before: time.Unix(1, 0)}} {
+		s.Queue, s.Entries = "q", []string{h.dead(id).Entry}
+		if _, err := h.StartBatch(t.Context(), host.Drop, s, time.Hour); !errors.Is(err, drivers.ErrInvalid) {
+			t.Errorf("%+v: %v", s, err)
+		}
+	}
+}
+
 // A download has all letters of a drop, or it fails. A failed download stops the drop.
 func TestDropWaitsForDownload(t *testing.T) {
 	r := newRig(t, quick)

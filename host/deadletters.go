@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/causes"
+	"github.com/guesthand/guesthand/host/limit"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -21,9 +23,16 @@ const (
 	smallDead = 64 << 10
 )
 
-// readDead calls f for each dead letter after an entry, oldest first, as long as f returns true.
-func readDead(ctx context.Context, d drivers.DeadLetters, after string, f func(drivers.DeadLetter) bool) error {
-	for n := deadChunk; ; {
+// wholeSample is the group for a broker that cannot browse. Its driver receives the whole sample in each call anyway.
+const wholeSample = math.MaxInt
+
+// ReadDead calls f for each dead letter after an entry, oldest first, as long as f returns true.
+func ReadDead(ctx context.Context, d drivers.DeadLetters, after string, f func(drivers.DeadLetter) bool) error {
+	n := deadChunk
+	if q, ok := d.(drivers.Queue); ok && !q.Info().Caps.BrowseDead {
+		n = wholeSample
+	}
+	for {
 		letters, err := d.ListDead(ctx, after, n)
 		if err != nil || len(letters) == 0 {
 			return err
@@ -34,6 +43,9 @@ func readDead(ctx context.Context, d drivers.DeadLetters, after string, f func(d
 				return nil
 			}
 			size += len(l.Payload)
+		}
+		if n == wholeSample {
+			return nil
 		}
 		after = letters[len(letters)-1].Entry
 		n = deadChunk
@@ -56,7 +68,7 @@ func (o *Operations) Causes(ctx context.Context, queue string) ([]causes.Cause, 
 			return nil, err
 		}
 		g := o.newGroups()
-		if err := readDead(ctx, d, "", func(l drivers.DeadLetter) bool { g.Add(l); return true }); err != nil {
+		if err := ReadDead(ctx, d, "", func(l drivers.DeadLetter) bool { g.Add(l); return true }); err != nil {
 			return nil, err
 		}
 		all = append(all, g.List()...)
@@ -76,6 +88,7 @@ type deadIndex struct {
 	known      atomic.Pointer[knownCauses]
 
 	mu      sync.Mutex
+	by      limit.Key      // names the customer in groups
 	groups  *causes.Groups // of the letters up to after
 	after   string         // the entry that was read last
 	resting time.Time      // until then, a few removed letters are no reason to read all again
@@ -99,7 +112,7 @@ const (
 )
 
 func newDeadIndex(o *Operations, queue string) *deadIndex {
-	x := &deadIndex{operations: o, queue: queue, groups: o.newGroups()}
+	x := &deadIndex{operations: o, queue: queue, by: o.config().Customer, groups: o.newGroups()}
 	x.known.Store(&knownCauses{})
 	return x
 }
@@ -126,6 +139,9 @@ func (h *Host) indexDead(ctx context.Context, queues []QueueStatus, exact bool) 
 func (x *deadIndex) update(ctx context.Context, count int, exact bool) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
+	if by := x.operations.config().Customer; by != x.by { // after a reload
+		x.by, x.groups, x.after = by, x.operations.newGroups(), ""
+	}
 	if count == 0 && x.groups.Len() == 0 {
 		return nil
 	}
@@ -159,7 +175,7 @@ func (x *deadIndex) read(ctx context.Context, count int) error {
 	if err != nil {
 		return err
 	}
-	return readDead(ctx, d, x.after, func(l drivers.DeadLetter) bool {
+	return ReadDead(ctx, d, x.after, func(l drivers.DeadLetter) bool {
 		x.groups.Add(l)
 		x.after = l.Entry
 		n := x.groups.Len()

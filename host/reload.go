@@ -6,7 +6,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/BurntSushi/toml"
+
 	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/schedule"
 )
 
 // Reload applies the parts of a new configuration that a running host can change. It returns the changed keys:
@@ -17,7 +20,11 @@ func (h *Host) Reload(ctx context.Context, c *config.Config) (applied, restart [
 	applied, restart = config.Diff(old, c)
 	now := reloaded(old, c)
 	h.current.Store(now)
-	for key, waits := range map[string]bool{"events": now.Events != c.Events, "on_dead": now.OnDead != c.OnDead} {
+	waiting := map[string]bool{"events": now.Events != c.Events, "on_dead": now.OnDead != c.OnDead}
+	for name, s := range c.Schedules {
+		waiting[toml.Key{"schedules", name}.String()] = now.Schedules[name].Queue != s.Queue
+	}
+	for key, waits := range waiting {
 		if i := slices.Index(applied, key); waits && i >= 0 {
 			applied, restart = slices.Delete(applied, i, i+1), append(restart, key)
 		}
@@ -36,7 +43,7 @@ func (h *Host) Reload(ctx context.Context, c *config.Config) (applied, restart [
 // reloaded returns the old configuration with the parts of the new one that can change while queues are open.
 func reloaded(old, c *config.Config) *config.Config {
 	r := *old
-	r.Handlers, r.Limits, r.Log, r.Schedules = c.Handlers, c.Limits, c.Log, c.Schedules
+	r.Handlers, r.Limits, r.Log, r.Customer = c.Handlers, c.Limits, c.Log, c.Customer
 	// If the new target is a queue that only opens with the next start, keep the old target until then.
 	if _, open := old.Queues[c.Events]; open || c.Events == "" {
 		r.Events = c.Events
@@ -44,6 +51,14 @@ func reloaded(old, c *config.Config) *config.Config {
 	queue, _, named := strings.Cut(c.OnDead, "/")
 	if _, open := old.Queues[queue]; open || !named {
 		r.OnDead = c.OnDead
+	}
+	r.Schedules = map[string]schedule.Schedule{}
+	for name, s := range c.Schedules {
+		if _, open := old.Queues[s.Queue]; open {
+			r.Schedules[name] = s
+		} else if was, ok := old.Schedules[name]; ok {
+			r.Schedules[name] = was
+		}
 	}
 	r.Drain, r.TrustSidecars, r.Warnings = c.Drain, c.TrustSidecars, c.Warnings
 	r.Queues = maps.Clone(old.Queues)

@@ -197,6 +197,11 @@ func TestDeadLettersByName(t *testing.T) {
 				t.Errorf("show %s:\n%s", name, text)
 			}
 		}
+		for _, name := range []string{".", "..", "1"} { // they could be taken for a part of a path, or for an entry
+			if _, talk, status := s.do("dead", "drop", "q", name); status != exitNotFine || len(s.dead("q")) != 2 {
+				t.Fatalf("drop %s: status %d, %s", name, status, talk)
+			}
+		}
 		s.must("dead", "replay", "q", letters[0].Entry, id) // the same dead letter twice
 		s.idle()
 		rows := s.runs("--id", id)

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"net/url"
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
@@ -87,5 +86,5 @@ func (c *Client) Batches(ctx context.Context) ([]host.Batch, error) {
 
 // StopBatch implements Service.
 func (c *Client) StopBatch(ctx context.Context, id string) error {
-	return c.do(ctx, http.MethodDelete, "/v1/batches/"+url.PathEscape(id), nil, nil)
+	return c.do(ctx, http.MethodDelete, "/v1/batches/"+segment(id), nil, nil)
 }

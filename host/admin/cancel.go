@@ -3,7 +3,6 @@ package admin
 import (
 	"context"
 	"net/http"
-	"net/url"
 
 	"github.com/guesthand/guesthand/host"
 )
@@ -23,6 +22,6 @@ func (s *Server) cancel(w http.ResponseWriter, r *http.Request) {
 // Cancel implements Service.
 func (c *Client) Cancel(ctx context.Context, queue, id string) (host.Cancelled, error) {
 	var answer cancelResponse
-	err := c.do(ctx, http.MethodPost, "/v1/queues/"+url.PathEscape(queue)+"/messages/"+url.PathEscape(id)+"/cancel", nil, &answer)
+	err := c.do(ctx, http.MethodPost, "/v1/queues/"+segment(queue)+"/messages/"+segment(id)+"/cancel", nil, &answer)
 	return answer.State, err
 }

@@ -12,6 +12,7 @@ import (
 	"net/url"
 	"os"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -146,7 +147,7 @@ func (c *Client) Send(ctx context.Context, queue string, ms []drivers.Message) (
 		req, n := batch(ms)
 		ms = ms[n:]
 		var res sendResponse
-		if err := c.do(ctx, http.MethodPost, "/v1/queues/"+url.PathEscape(queue)+"/messages", req, &res); err != nil {
+		if err := c.do(ctx, http.MethodPost, "/v1/queues/"+segment(queue)+"/messages", req, &res); err != nil {
 			return all, err
 		}
 		for _, m := range res.Messages {
@@ -169,6 +170,14 @@ func batch(ms []drivers.Message) (req sendRequest, n int) {
 		n++
 	}
 	return req, n
+}
+
+// segment escapes a name for a path. Unescaped, "." and ".." would lead to another route.
+func segment(name string) string {
+	if name == "." || name == ".." {
+		return strings.Repeat("%2E", len(name))
+	}
+	return url.PathEscape(name)
 }
 
 func get[T any](ctx context.Context, c *Client, path string) ([]T, error) {
@@ -219,7 +228,7 @@ func filterQuery(f ledger.Filter) string {
 
 // Dead implements Service.
 func (c *Client) Dead(_ context.Context, queue string) (drivers.DeadLetters, error) {
-	return remoteDead{c, "/v1/queues/" + url.PathEscape(queue) + "/dead"}, nil
+	return remoteDead{c, "/v1/queues/" + segment(queue) + "/dead"}, nil
 }
 
 type remoteDead struct {
@@ -236,13 +245,13 @@ func (d remoteDead) ListDead(ctx context.Context, after string, limit int) ([]dr
 }
 
 func (d remoteDead) GetDead(ctx context.Context, id string) ([]drivers.DeadLetter, error) {
-	return get[drivers.DeadLetter](ctx, d.c, d.path+"/"+url.PathEscape(id))
+	return get[drivers.DeadLetter](ctx, d.c, d.path+"/"+segment(id))
 }
 
 func (d remoteDead) ReplayDead(ctx context.Context, entry string) error {
-	return d.c.do(ctx, http.MethodPost, d.path+"/"+url.PathEscape(entry)+"/replay", nil, nil)
+	return d.c.do(ctx, http.MethodPost, d.path+"/"+segment(entry)+"/replay", nil, nil)
 }
 
 func (d remoteDead) DropDead(ctx context.Context, entry string) error {
-	return d.c.do(ctx, http.MethodDelete, d.path+"/"+url.PathEscape(entry), nil, nil)
+	return d.c.do(ctx, http.MethodDelete, d.path+"/"+segment(entry), nil, nil)
 }

@@ -35,8 +35,11 @@ const (
 type limitedConn struct {
 	net.Conn
 	all    *limitListener
-	moved  atomic.Int64 // the time of the last read or write, in Unix nanoseconds
+	moved  atomic.Int64 // when it was accepted or last in use, in Unix nanoseconds
 	inWork atomic.Bool  // the host is working on a request
+	// known is set by the first authorized request. Before that, reads and writes do not count as use, or a stranger
+	// could keep the connection by sending a byte now and then.
+	known atomic.Bool
 }
 
 // LimitConnections limits the number of open connections of a listener. It must be below TLS.
@@ -127,11 +130,12 @@ func (b *arriving) Read(p []byte) (int, error) {
 
 // work keeps the connection of a request open until done is called. If other clients wait, the connection ends with
 // the answer, so that each client gets its turn.
-func work(w http.ResponseWriter, r *http.Request) (done func()) {
+func work(w http.ResponseWriter, r *http.Request, authorized bool) (done func()) {
 	m, ok := r.Context().Value(connKey{}).(*limitedConn)
 	if !ok {
 		return func() {}
 	}
+	m.known.Store(authorized)
 	m.inWork.Store(true)
 	r.Body = &arriving{r.Body, m}
 	if m.all.waiting.Load() {
@@ -148,7 +152,7 @@ func (m *limitedConn) touch() { m.moved.Store(time.Now().UnixNano()) }
 // Read implements net.Conn.
 func (m *limitedConn) Read(p []byte) (int, error) {
 	n, err := m.Conn.Read(p)
-	if n > 0 {
+	if n > 0 && m.known.Load() {
 		m.touch()
 	}
 	return n, err
@@ -157,7 +161,7 @@ func (m *limitedConn) Read(p []byte) (int, error) {
 // Write implements net.Conn.
 func (m *limitedConn) Write(p []byte) (int, error) {
 	n, err := m.Conn.Write(p)
-	if n > 0 {
+	if n > 0 && m.known.Load() {
 		m.touch()
 	}
 	return n, err

@@ -24,7 +24,7 @@ import (
 const most = 256
 
 // serveLimited answers for h on an address with the limit on connections.
-func serveLimited(tb testing.TB, h admin.Host) (address string) {
+func serveLimited(tb testing.TB, h admin.Host, token string) (address string) {
 	tb.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -33,7 +33,7 @@ func serveLimited(tb testing.TB, h admin.Host) (address string) {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() {
-		s := admin.NewServer(h, config.Admin{}, slog.New(slog.DiscardHandler))
+		s := admin.NewServer(h, config.Admin{Token: config.Secret(token)}, slog.New(slog.DiscardHandler))
 		done <- s.Serve(ctx, admin.LimitConnections(l))
 	}()
 	tb.Cleanup(func() {
@@ -92,7 +92,7 @@ func (s *slowBroker) Send(ctx context.Context, queue string, ms []drivers.Messag
 // Producers beyond the limit get their answer when others have theirs, however long the broker takes.
 func TestProducersWaitForTheirTurn(t *testing.T) {
 	h := &slowBroker{fake: &fake{}, confirm: make(chan struct{})}
-	address := serveLimited(t, h)
+	address := serveLimited(t, h, "")
 	var producing sync.WaitGroup
 	producing.Go(func() { produce(t, address, most+100, 3) })
 	hosttest.Eventually(t, time.Minute, "all connections to be in use", func() bool { return h.sending.Load() == most })
@@ -114,7 +114,7 @@ func TestSilentClientsMakeRoom(t *testing.T) {
 		"half a body": "POST /v1/queues/q/jobs/job HTTP/1.1\r\nHost: localhost\r\nContent-Length: 9\r\n\r\nhalf",
 	} {
 		t.Run(name, func(t *testing.T) {
-			address := serveLimited(t, &fake{})
+			address := serveLimited(t, &fake{}, "")
 			for range most {
 				c, err := net.Dial("tcp", address)
 				if err != nil {
@@ -136,11 +136,43 @@ func TestSilentClientsMakeRoom(t *testing.T) {
 	}
 }
 
+// Strangers who send a byte now and then do not keep out a health probe.
+func TestSlowStrangersMakeRoom(t *testing.T) {
+	for name, sent := range map[string]string{
+		"a refused body": "POST /v1/queues/q/jobs/job HTTP/1.1\r\nHost: localhost\r\nContent-Length: 9000\r\n\r\n",
+		"a probe's body": "GET /healthz HTTP/1.1\r\nHost: localhost\r\nContent-Length: 9000\r\n\r\n",
+	} {
+		t.Run(name, func(t *testing.T) {
+			address := serveLimited(t, &fake{}, "secret")
+			var sending sync.WaitGroup
+			defer sending.Wait()
+			for range most {
+				c, err := net.Dial("tcp", address)
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer c.Close()
+				sending.Go(func() {
+					for _, err := io.WriteString(c, sent); err == nil; _, err = io.WriteString(c, "x") {
+						time.Sleep(200 * time.Millisecond)
+					}
+				})
+			}
+			probe := http.Client{Timeout: 20 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
+			res, err := probe.Get("http://" + address + "/healthz")
+			if err != nil {
+				t.Fatal(err)
+			}
+			res.Body.Close()
+		})
+	}
+}
+
 // BenchmarkProducers measures what one message costs while so many producers send at once.
 func BenchmarkProducers(b *testing.B) {
 	for _, n := range []int{100, 1000} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
-			address := serveLimited(b, &fake{})
+			address := serveLimited(b, &fake{}, "")
 			const each = 5
 			messages := 0
 			before := hosttest.CPUTime()

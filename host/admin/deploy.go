@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/url"
 )
 
 // errNoDeploy answers network clients that may not replace handlers.
@@ -34,5 +33,5 @@ func (s *Server) deploy(w http.ResponseWriter, r *http.Request) {
 // Deploy gives the host a module as the newest version of a job. The host loads it afterwards; Handlers tells how that
 // ends.
 func (c *Client) Deploy(ctx context.Context, job string, module []byte) error {
-	return c.once(ctx, http.MethodPut, "/v1/handlers/"+url.PathEscape(job), module, nil)
+	return c.once(ctx, http.MethodPut, "/v1/handlers/"+segment(job), module, nil)
 }

@@ -50,7 +50,7 @@ func (s *Server) guard(addr net.Addr, next http.Handler) http.Handler {
 			s.refuse(w, r, http.StatusForbidden, refusedSite, errors.New("a page of another site sent this request"))
 		default:
 			defer s.bodies.limit(w, r)()
-			defer work(w, r)()
+			defer work(w, r, authorized)()
 			next.ServeHTTP(w, r)
 		}
 	})

@@ -95,7 +95,7 @@ func (s *Server) awaitEnd(ctx context.Context, queue, id string, wait time.Durat
 
 // End implements Service.
 func (c *Client) End(ctx context.Context, queue, id string) (*ledger.Row, error) {
-	path := "/v1/messages/" + url.PathEscape(id)
+	path := "/v1/messages/" + segment(id)
 	for wait := true; ; {
 		var f Fate
 		query := url.Values{}

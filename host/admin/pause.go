@@ -69,12 +69,12 @@ func (c *Client) Pause(ctx context.Context, p worker.Pause) error {
 	if !p.Until.IsZero() {
 		q.Set("for", max(time.Millisecond, time.Until(p.Until)).String())
 	}
-	return c.do(ctx, http.MethodPost, "/v1/queues/"+url.PathEscape(p.Queue)+"/pause?"+q.Encode(), nil, nil)
+	return c.do(ctx, http.MethodPost, "/v1/queues/"+segment(p.Queue)+"/pause?"+q.Encode(), nil, nil)
 }
 
 // Resume implements Service.
 func (c *Client) Resume(ctx context.Context, p worker.Pause) error {
-	return c.do(ctx, http.MethodPost, "/v1/queues/"+url.PathEscape(p.Queue)+"/resume?"+pauseQuery(p).Encode(), nil, nil)
+	return c.do(ctx, http.MethodPost, "/v1/queues/"+segment(p.Queue)+"/resume?"+pauseQuery(p).Encode(), nil, nil)
 }
 
 func pauseQuery(p worker.Pause) url.Values {

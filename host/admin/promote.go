@@ -3,7 +3,6 @@ package admin
 import (
 	"context"
 	"net/http"
-	"net/url"
 )
 
 // promote handles POST /v1/queues/Q/messages/ID/promote.
@@ -14,5 +13,5 @@ func (s *Server) promote(w http.ResponseWriter, r *http.Request) {
 
 // Promote implements Service.
 func (c *Client) Promote(ctx context.Context, queue, id string) error {
-	return c.do(ctx, http.MethodPost, "/v1/queues/"+url.PathEscape(queue)+"/messages/"+url.PathEscape(id)+"/promote", nil, nil)
+	return c.do(ctx, http.MethodPost, "/v1/queues/"+segment(queue)+"/messages/"+segment(id)+"/promote", nil, nil)
 }

@@ -3,7 +3,6 @@ package admin
 import (
 	"context"
 	"net/http"
-	"net/url"
 
 	"github.com/guesthand/guesthand/host"
 )
@@ -33,6 +32,6 @@ func (c *Client) Schedules(ctx context.Context) ([]host.ScheduleStatus, error) {
 // RunSchedule implements Service.
 func (c *Client) RunSchedule(ctx context.Context, name string) (string, error) {
 	var answer started
-	err := c.do(ctx, http.MethodPost, "/v1/schedules/"+url.PathEscape(name)+"/run", nil, &answer)
+	err := c.do(ctx, http.MethodPost, "/v1/schedules/"+segment(name)+"/run", nil, &answer)
 	return answer.ID, err
 }

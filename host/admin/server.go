@@ -32,10 +32,7 @@ const (
 	maxMessages = 1000     // in one request
 	maxPage     = 1000     // dead letters or runs in one answer
 	pingBudget  = 2 * time.Second
-	// An answer ends when it has fullPage bytes of payloads. To check that, dead letters are read in groups of
-	// deadChunk.
-	fullPage  = 32 << 20
-	deadChunk = 8
+	fullPage    = 32 << 20 // an answer ends when it has this many bytes of payloads
 	// The limits of one address: open connections, bytes in the head of a request, and bytes in memory for the
 	// bodies of all requests.
 	maxConnections = 256
@@ -365,8 +362,8 @@ func (s *Server) send(w http.ResponseWriter, r *http.Request) {
 		s.badBody(w, err)
 		return
 	}
-	if len(req.Messages) == 0 || len(req.Messages) > maxMessages {
-		s.fail(w, http.StatusBadRequest, fmt.Errorf("the request has %d messages; send 1 to %d", len(req.Messages), maxMessages))
+	if len(req.Messages) == 0 {
+		s.fail(w, http.StatusBadRequest, fmt.Errorf("the request has 0 messages; send 1 to %d", maxMessages))
 		return
 	}
 	ms := make([]drivers.Message, len(req.Messages))
@@ -433,24 +430,16 @@ type letterPage struct {
 // end.
 func deadPage(ctx context.Context, d drivers.DeadLetters, after string, limit int, chosen func(drivers.DeadLetter) bool) (letterPage, error) {
 	var page []drivers.DeadLetter
-	for size := 0; len(page) < limit && size < fullPage; {
-		most := min(deadChunk, limit-len(page))
-		ls, err := d.ListDead(ctx, after, most)
-		if err != nil {
-			return letterPage{}, err
+	size, full := 0, false
+	err := host.ReadDead(ctx, d, after, func(l drivers.DeadLetter) bool {
+		if chosen(l) {
+			page = append(page, l)
+			size += len(l.Payload)
 		}
-		for _, l := range ls {
-			if chosen(l) {
-				page = append(page, l)
-				size += len(l.Payload)
-			}
-		}
-		if len(ls) < most {
-			return letterPage{list: orEmpty(page)}, nil
-		}
-		after = ls[len(ls)-1].Entry
-	}
-	return letterPage{list: orEmpty(page), More: true}, nil
+		full = len(page) == limit || size >= fullPage
+		return !full
+	})
+	return letterPage{list: orEmpty(page), More: full}, err
 }
 
 func (s *Server) deadGet(w http.ResponseWriter, r *http.Request) {

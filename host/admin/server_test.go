@@ -12,6 +12,7 @@ import (
 	"net"
 	"net/http"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -419,7 +420,7 @@ func TestSendRefuses(t *testing.T) {
 	}{
 		{"no JSON", "hello", 400, "invalid character"},
 		{"nothing to send", `{"messages":[]}`, 400, "1 to 1000"},
-		{"too many", `{"messages":[` + strings.TrimSuffix(strings.Repeat(`{"job":"j"},`, 1001), ",") + `]}`, 400, "1001"},
+		{"too many", `{"messages":[` + strings.TrimSuffix(strings.Repeat(`{"job":"j"},`, 1001), ",") + `]}`, 400, "send 1 to 1000"},
 		{"a field that would be lost", `{"messages":[{"job":"j","payload":"hi"}]}`, 400, "payload"},
 		{"a large body", `{"messages":[{"job":"` + strings.Repeat("x", 32<<20) + `"}]}`, 413, "33554432"},
 	} {
@@ -578,5 +579,21 @@ func TestListenSocket(t *testing.T) {
 	long := filepath.Join(t.TempDir(), strings.Repeat("x", 120))
 	if _, err := admin.ListenSocket(t.Context(), long); err == nil || !strings.Contains(err.Error(), "shorter") {
 		t.Errorf("a long path: %v", err)
+	}
+}
+
+// A request with millions of messages is refused before they fill the memory.
+func TestCountlessMessages(t *testing.T) {
+	address, _, _ := serve(t, &fake{}, "")
+	body := `{"messages":[{}` + strings.Repeat(",{}", 2<<20) + `]}`
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	status, answer := request(t, http.MethodPost, "http://"+address+"/v1/queues/q/messages", body, nil)
+	runtime.ReadMemStats(&after)
+	if status != http.StatusBadRequest || !strings.Contains(answer, "send 1 to 1000") {
+		t.Errorf("%d %s", status, answer)
+	}
+	if used := after.TotalAlloc - before.TotalAlloc; used > 10*uint64(len(body)) {
+		t.Errorf("%d MiB for a body of %d MiB", used>>20, len(body)>>20)
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"io"
 	"net/http"
-	"net/url"
 
 	"github.com/guesthand/guesthand/abi"
 )
@@ -28,6 +27,6 @@ func (s *Server) signal(w http.ResponseWriter, r *http.Request) {
 // Signal implements Service.
 func (c *Client) Signal(ctx context.Context, queue, name string, payload []byte) ([]string, error) {
 	var answer signalled
-	err := c.once(ctx, http.MethodPost, "/v1/queues/"+url.PathEscape(queue)+"/signals/"+url.PathEscape(name), payload, &answer)
+	err := c.once(ctx, http.MethodPost, "/v1/queues/"+segment(queue)+"/signals/"+segment(name), payload, &answer)
 	return answer.Waited, err
 }

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -40,7 +41,30 @@ func (t *notBefore) UnmarshalJSON(b []byte) (err error) {
 }
 
 type sendRequest struct {
-	Messages []message `json:"messages"`
+	Messages messages `json:"messages"`
+}
+
+type messages []message
+
+// UnmarshalJSON implements json.Unmarshaler. It stops after maxMessages, because a body full of {} would take
+// gigabytes.
+func (ms *messages) UnmarshalJSON(b []byte) error {
+	d := json.NewDecoder(bytes.NewReader(b))
+	d.DisallowUnknownFields()
+	if first, err := d.Token(); err != nil || first != json.Delim('[') {
+		return errors.New("messages must be a list")
+	}
+	for d.More() {
+		if len(*ms) == maxMessages {
+			return fmt.Errorf("the request has too many messages; send 1 to %d", maxMessages)
+		}
+		var m message
+		if err := d.Decode(&m); err != nil {
+			return err
+		}
+		*ms = append(*ms, m)
+	}
+	return nil
 }
 
 // sent is the result for one message, like drivers.Sent.

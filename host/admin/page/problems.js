@@ -38,9 +38,11 @@ const stopButton = (b) => (b.state === 'waiting' || b.state === 'running') &&
 
 // save downloads the dead letters of a batch, as long as they exist.
 const save = (b) => b.verb === 'drop' && b.state === 'waiting' && b.worker === overview.worker && act('Save them', async () => {
-  const res = await ask(`/v1/batches/${q(b.id)}/letters`);
+  const path = '/v1/batches/' + q(b.id);
+  const undo = async (error) => { await api(path, 'DELETE'); throw error; }; // the host may think that the download worked
+  const res = await ask(path + '/letters').catch(undo);
   if (!res.ok) throw new Error((await res.json()).error.text);
-  const a = el('a', {download: `dead-letters-${b.queue}.jsonl`, href: URL.createObjectURL(await res.blob())});
+  const a = el('a', {download: `dead-letters-${b.queue}.jsonl`, href: URL.createObjectURL(await res.blob().catch(undo))});
   a.click();
   URL.revokeObjectURL(a.href);
 });
