@@ -189,11 +189,11 @@ func (q *meteredQueue) Settle(ctx context.Context, ss []drivers.Settlement) []er
 	for i, s := range ss {
 		switch {
 		case s.Verdict == drivers.Dead:
-			q.m.fail(fmt.Errorf("a run did not succeed: %s", s.Death.Reason))
+			q.m.fail(failedRun(s.Death.Reason))
 		case s.Verdict == drivers.Reject:
-			q.m.fail(errors.New("a run did not succeed: the handler rejected the message"))
+			q.m.fail(failedRun("the handler rejected the message"))
 		case s.Verdict == drivers.Requeue && s.Carry.Delays+s.Carry.Failures > 0:
-			q.m.fail(errors.New("a run did not succeed: the handler asked for a retry or a delay"))
+			q.m.fail(failedRun("the handler asked for a retry or a delay"))
 		case s.Verdict == drivers.Ack && errs[i] == nil:
 			q.m.finish(q.m.of(s.Delivery), now)
 			q.m.settles.Add(1)
@@ -224,3 +224,7 @@ func (m *benchMeter) percentiles(first, n int, of func(*benchSample) int64) benc
 
 // rounded rounds to three decimals.
 func rounded(v float64) float64 { return math.Round(v*1000) / 1000 }
+
+func failedRun(why string) error {
+	return fail(exitNotFine, "run the message with guesthand invoke", errors.New("a run did not succeed: "+why))
+}

@@ -86,6 +86,9 @@ func (b *benchPlan) measure(ctx context.Context) (r *benchReport, err error) {
 	q := b.config.Queues[b.queue]
 	r = &benchReport{Version: buildVersion(), Broker: q.Broker, Driver: b.config.Brokers[q.Broker].Driver, Handler: module,
 		Count: b.count, SizeBytes: len(b.payload), Concurrency: q.Concurrency, Ledger: b.ledger, Page: b.page, WaitMillis: float64(b.waits.Microseconds()) / 1000, Machine: thisMachine()}
+	if settings, err := b.config.Handler(b.job, nil); err == nil && settings.Concurrency > 0 {
+		r.Concurrency = min(r.Concurrency, settings.Concurrency)
+	}
 	if r.Enqueue, err = b.fill(ctx, h, m); err != nil {
 		return nil, err
 	}
@@ -168,7 +171,7 @@ func (b *benchPlan) drain(ctx context.Context, h *host.Host, m *benchMeter, star
 		return d, err
 	}
 	d.benchRate = rateOf(b.count, time.Since(began))
-	d.Memory = m.memory
+	d.Memory = max(m.memory, ownMemory()) // a short drain has no sample
 	cpuAfter, _ := cpuTime()
 	runtime.ReadMemStats(&after)
 	n := float64(b.count)
@@ -202,7 +205,7 @@ func (b *benchPlan) wait(ctx context.Context, m *benchMeter, done <-chan struct{
 		case <-done:
 			return nil
 		case err := <-m.failure:
-			return fail(exitNotFine, "run the message with guesthand invoke", err)
+			return err
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-tick.C:
@@ -231,7 +234,8 @@ func (b *benchPlan) latency(ctx context.Context, h *host.Host, m *benchMeter, mo
 	if err := b.steady(ctx, h, m, n, perSecond); err != nil {
 		return nil, err
 	}
-	l := &benchLatency{Count: n, benchRate: rateOf(n, time.Since(began))}
+	planned := time.Duration(float64(n) / perSecond * float64(time.Second)) // the last message has an interval too
+	l := &benchLatency{Count: n, benchRate: rateOf(n, max(time.Since(began), planned))}
 	if err := b.wait(ctx, m, done); err != nil {
 		return nil, err
 	}
@@ -244,13 +248,15 @@ func (b *benchPlan) latency(ctx context.Context, h *host.Host, m *benchMeter, mo
 // steady sends n messages at a steady rate, and returns when the broker has confirmed all of them.
 func (b *benchPlan) steady(ctx context.Context, h *host.Host, m *benchMeter, n int, perSecond float64) error {
 	var sending sync.WaitGroup
+	defer sending.Wait()
 	free := make(chan struct{}, benchSenders)
 	began, every := time.Now(), time.Duration(float64(time.Second)/perSecond)
 	for i := range n {
 		select {
 		case <-ctx.Done():
-			sending.Wait()
 			return ctx.Err()
+		case err := <-m.failure:
+			return err
 		case <-time.After(time.Until(began.Add(time.Duration(i) * every))):
 		}
 		free <- struct{}{}
@@ -261,7 +267,6 @@ func (b *benchPlan) steady(ctx context.Context, h *host.Host, m *benchMeter, n i
 			}
 		})
 	}
-	sending.Wait()
 	return nil
 }
 

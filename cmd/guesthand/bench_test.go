@@ -5,10 +5,14 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 
@@ -114,8 +118,11 @@ func TestBench(t *testing.T) {
 			if r.Enqueue.PerSecond <= 0 || r.Drain.PerSecond <= 0 || r.Drain.RunMicros <= 0 || r.Drain.Allocs <= 0 {
 				t.Errorf("rates %+v %+v", r.Enqueue, r.Drain)
 			}
+			if runtime.GOOS == "linux" && r.Drain.Memory == 0 {
+				t.Error("no figure for memory")
+			}
 			l := r.Latency
-			if l == nil || l.Count < 1 || l.EnqueueToStart.P50 <= 0 || l.EnqueueToStart.Max < l.EnqueueToStart.P99 || l.StartToSettled.P50 <= 0 {
+			if l == nil || l.Count < 1 || l.PerSecond > 200 || l.EnqueueToStart.P50 <= 0 || l.EnqueueToStart.Max < l.EnqueueToStart.P99 || l.StartToSettled.P50 <= 0 {
 				t.Errorf("latency %+v", l)
 			}
 			if len(args) > 2 && (!r.Ledger || !r.Page || r.Handler.Instances != "reuse" || r.Concurrency != 3) {
@@ -128,6 +135,44 @@ func TestBench(t *testing.T) {
 	}
 	if left, err := os.ReadDir(s.dir); err != nil || len(left) != 0 {
 		t.Errorf("left behind: %v, %v", left, err)
+	}
+}
+
+// postSite has the handler of bench --wait as a plug-in of the user's, which posts to a server.
+func postSite(t *testing.T, server http.HandlerFunc) *site {
+	web := httptest.NewServer(server)
+	t.Cleanup(web.Close)
+	s := newSite(t, plainConfig+fmt.Sprintf(`[handlers.mine]
+concurrency = 4
+config = { url = %q }
+http = { allow = [%[1]q], allow_private = ["127.0.0.1/32"] }
+`, web.URL))
+	s.write("mine.wasm", string(postHandler))
+	return s
+}
+
+// With --wait, the user's handler posts to the benchmark's server and not to its real one.
+func TestBenchWaitsForItsOwnServer(t *testing.T) {
+	t.Parallel()
+	s := postSite(t, func(http.ResponseWriter, *http.Request) { t.Error("the real server got a request") })
+	r := benched(t, s.must("bench", "--json", "--broker", "memory", "--plugin", "mine.wasm", "--wait", "50ms",
+		"--concurrency", "1000", "--count", "8", "--rate", "0"))
+	if r.Concurrency != 4 || r.Drain.RunMicros < 50_000 {
+		t.Errorf("%d at the same time, %.0f us each", r.Concurrency, r.Drain.RunMicros)
+	}
+}
+
+func TestBenchStopsAtALateFailure(t *testing.T) {
+	t.Parallel()
+	var requests atomic.Int64
+	s := postSite(t, func(w http.ResponseWriter, _ *http.Request) {
+		if requests.Add(1) > 8 {
+			w.WriteHeader(http.StatusInternalServerError)
+		}
+	})
+	p := s.launch(s.command("bench", "--broker", "memory", "--plugin", "mine.wasm", "--count", "8", "--rate", "10", "--for", "1h"))
+	if status := p.wait(); status != exitNotFine || p.count("a run did not succeed") != 1 {
+		t.Errorf("status %d: %s", status, p.tail())
 	}
 }
 

@@ -115,5 +115,8 @@ func (b *benchPlan) allow(url string) error {
 	}
 	values["url"] = url
 	b.config.Limits.Default.Config = values
+	if own := b.config.Handlers[b.job].Config; own != nil {
+		own["url"] = url // else the benchmark would flood the real server
+	}
 	return nil
 }

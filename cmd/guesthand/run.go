@@ -34,8 +34,8 @@ func newRun(g *globals) *cobra.Command {
 			"handlers, at most for the time `drain`. The second signal ends it at once. SIGHUP reads the\n" +
 			"configuration again.\n\n" +
 			"The exit status is 78 if the configuration is wrong, and 3 if a broker cannot be reached.",
-		RunE: func(*cobra.Command, []string) error {
-			err := g.run()
+		RunE: func(c *cobra.Command, _ []string) error {
+			err := g.run(c.Context())
 			if code, hint := classify(err); err != nil && code == exitUsage {
 				return fail(exitConfig, hint, err)
 			}
@@ -44,7 +44,13 @@ func newRun(g *globals) *cobra.Command {
 	}
 }
 
-func (g *globals) run() error {
+// run runs the host. The first signal to stop ends early.
+func (g *globals) run(early context.Context) error {
+	signals := make(chan os.Signal, 4)
+	signal.Notify(signals, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
+	if early.Err() != nil { // it may have come before Notify
+		return nil
+	}
 	c, err := g.load()
 	if err != nil {
 		return err
@@ -57,8 +63,6 @@ func (g *globals) run() error {
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
-	signals := make(chan os.Signal, 4)
-	signal.Notify(signals, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	reload := make(chan struct{}, 1)
 	go onSignals(ctx, stop, signals, reload, log)
 

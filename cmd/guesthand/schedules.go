@@ -48,6 +48,9 @@ func newSchedules(g *globals) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if g.json {
+				return jsonLine(c.OutOrStdout(), map[string]string{"id": id})
+			}
 			_, err = fmt.Fprintln(c.OutOrStdout(), id)
 			return err
 		},

@@ -87,6 +87,7 @@ listen = "none"
 		t.Errorf("%+v", report)
 	}
 	b.ran(strings.TrimSpace(b.must("schedules", "run", "report")))
+	b.ran(lines[map[string]string](t, b.must("schedules", "run", "report", "--json"))[0]["id"])
 	if _, talk, status := b.do("schedules", "run", "repport"); status != 1 || !strings.Contains(talk, "[schedules.repport]") {
 		t.Errorf("status %d\n%s", status, talk)
 	}

@@ -65,6 +65,28 @@ func TestStopWhileReadingAPayload(t *testing.T) {
 	}
 }
 
+// The host does not miss a signal that comes while it reads its configuration.
+func TestStopWhileReadingTheConfiguration(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, plainConfig)
+	c := s.command("run", "-c", "/dev/stdin")
+	in, err := c.StdinPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer in.Close()
+	p := s.launch(c)
+	text := fmt.Sprintf("data = %q\nplugins = %q\n%s", filepath.Join(s.dir, "data"), filepath.Join(s.dir, "plugins"), plainConfig)
+	if _, err := io.WriteString(in, text+strings.Repeat("\n", 256<<10)); err != nil { // more than fits into a pipe
+		t.Fatal(err)
+	}
+	p.signal(syscall.SIGTERM)
+	in.Close()
+	if status := p.wait(); status != 0 {
+		t.Errorf("status %d: %s", status, p.tail())
+	}
+}
+
 // After Ctrl-C, the command does not claim that the timeout has expired.
 func TestStopWaiting(t *testing.T) {
 	t.Parallel()
