@@ -3,6 +3,7 @@ package peers_test
 import (
 	"bufio"
 	"bytes"
+	"encoding/binary"
 	"fmt"
 	"os"
 	"os/exec"
@@ -55,14 +56,16 @@ func handlersTable(t *testing.T, host *measuredHost, p *page) {
 	p.line("| CPU when idle, one core | %.2f %% | under 1 %% |", cpu*100)
 }
 
-// different returns the module with another text of the same length in its data.
+// different returns the module with another constant in its code. Modules that differ only in their data would share
+// their compiled code.
 func different(t *testing.T, wasm []byte, i int) []byte {
 	t.Helper()
-	const text = "empty\x00"
-	if bytes.Count(wasm, []byte(text)) != 1 {
-		t.Fatalf("the module does not have %q once", text)
+	const i32Const, retr = 0x41, 0x72746572 // the compiler stores the start of the word "retry" as a number
+	instruction := func(n int) []byte { return binary.AppendUvarint([]byte{i32Const}, uint64(n)) }
+	if bytes.Count(wasm, instruction(retr)) != 1 {
+		t.Fatalf("the module does not have the constant %#x once", retr)
 	}
-	return bytes.Replace(wasm, []byte(text), fmt.Appendf(nil, "%05x\x00", i), 1)
+	return bytes.Replace(wasm, instruction(retr), instruction(retr+i), 1)
 }
 
 // idleHost starts a host and returns the time until it had all handlers. If watch is not 0, it also returns the
