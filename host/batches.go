@@ -123,15 +123,15 @@ func (o *Operations) StartBatch(ctx context.Context, verb Verb, s Selection, wai
 	}
 	b := &batch{Batch: Batch{ID: strings.ToLower(rand.Text()[:10]), Worker: o.brokers.options.Worker, Verb: verb,
 		Queue: s.Queue, Cause: s.Cause, State: BatchWaits}, left: map[replayKey]int{}}
+	if err := o.choose(ctx, d, b, s); err != nil {
+		return Batch{}, err
+	}
 	if s.FromStart {
 		store, err := o.journal(s.Queue)
 		if err != nil {
 			return Batch{}, err
 		}
 		d = fromStart{d, s.Queue, store}
-	}
-	if err := o.choose(ctx, d, b, s); err != nil {
-		return Batch{}, err
 	}
 	if len(b.letters) == 0 {
 		return Batch{}, fmt.Errorf("queue %s has no such dead letters: %w", s.Queue, drivers.ErrNotFound)

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/BurntSushi/toml"
-
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/schedule"
 )
@@ -22,7 +20,7 @@ func (h *Host) Reload(ctx context.Context, c *config.Config) (applied, restart [
 	h.current.Store(now)
 	waiting := map[string]bool{"events": now.Events != c.Events, "on_dead": now.OnDead != c.OnDead}
 	for name, s := range c.Schedules {
-		waiting[toml.Key{"schedules", name}.String()] = now.Schedules[name].Queue != s.Queue
+		waiting["schedules."+name] = now.Schedules[name].Queue != s.Queue
 	}
 	for key, waits := range waiting {
 		if i := slices.Index(applied, key); waits && i >= 0 {

@@ -361,6 +361,17 @@ func TestPageDoesWhatItShows(t *testing.T) {
 	awaitDead(3)
 	do(b, chromedp.Click("#confirm-yes"))
 	b.until("overview.batches[0]?.total === 2")
+	b.click("Undo")
+	b.until("overview.batches[0].state === 'stopped'")
+
+	// The download of a chosen letter breaks after the host has sent all of it.
+	b.until("[...document.querySelectorAll('main td input[type=checkbox]')].slice(-1).some((e) => !e.click())")
+	b.click("Drop 1 chosen")
+	do(b, chromedp.Click("#confirm-yes"))
+	b.until("overview.batches[0].total === 1")
+	b.until("!!(Response.prototype.blob = () => Promise.reject(new Error('connection lost')))")
+	b.click("Save them")
+	b.until("overview.batches[0].state === 'stopped'")
 }
 
 // A bad version of one of ten jobs hits two customers, on two hosts. The first screen explains it, and two clicks end it.

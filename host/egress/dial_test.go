@@ -62,7 +62,7 @@ func (s *burstServer) burst(t testing.TB) {
 	var requests sync.WaitGroup
 	for range s.size {
 		requests.Go(func() {
-			if _, err := client.Do(t.Context(), egress.Request{Method: "POST", URL: s.URL, Body: []byte("{}")}); err != nil {
+			if _, err := client.Do(t.Context(), egress.Request{Method: "GET", URL: s.URL}); err != nil {
 				t.Error(err)
 			}
 		})

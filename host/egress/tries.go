@@ -2,8 +2,11 @@ package egress
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
+	"net"
 	"net/http"
+	"net/http/httptrace"
 	"net/url"
 )
 
@@ -24,7 +27,19 @@ func countTries(req *http.Request) *http.Request {
 	if req.Method == http.MethodPost && req.Header["Idempotency-Key"] == nil && req.Header["X-Idempotency-Key"] == nil {
 		return req
 	}
-	return req.WithContext(context.WithValue(req.Context(), triesKey{}, new(int)))
+	tries := new(int)
+	return req.WithContext(httptrace.WithClientTrace(context.WithValue(req.Context(), triesKey{}, tries), &httptrace.ClientTrace{
+		GotConn: func(got httptrace.GotConnInfo) {
+			if !isHTTP2(got.Conn) { // there, a request only starts over if the server has not taken it
+				*tries++
+			}
+		},
+	}))
+}
+
+func isHTTP2(conn net.Conn) bool {
+	secure, ok := conn.(*tls.Conn)
+	return ok && secure.ConnectionState().NegotiatedProtocol == "h2"
 }
 
 // beforeTry is the transport's Proxy function, the only one that is called before each try and can end a request.
@@ -39,6 +54,5 @@ func (c *Client) beforeTry(req *http.Request) (*url.URL, error) {
 	case maxTries:
 		return nil, errTries
 	}
-	*tries++
 	return nil, nil
 }

@@ -99,17 +99,22 @@ func (a *attempt) journaled() *journal.Message {
 		Keep: h.Durable.Keep, Max: h.Durable.Max, Held: func() bool { return d.settleable(time.Now()) }}
 }
 
-// earlierTime is how long loading an earlier version may take.
-const earlierTime = time.Minute
+const (
+	// earlierTime is how long loading an earlier version may take.
+	earlierTime = time.Minute
+	// earlierTries is how often a message waits for a version that cannot be loaded. That takes about half an hour. Each try
+	// makes its journal longer.
+	earlierTries = 100
+)
 
 // runEarlier runs the message on the version that made the earlier calls, because the current one asks for something else.
-// If this host does not have it, the message dies. If it cannot load it, the message waits.
+// If this host does not have it, the message dies. If it cannot load it, the message waits for a while.
 func (a *attempt) runEarlier(call *engine.Call, headers drivers.Header) drivers.Header {
 	ctx, cancel := context.WithTimeout(context.Background(), earlierTime)
 	defer cancel()
 	digest := a.result.Difference.Digest
 	p, err := a.q.worker.Plugins.Earlier(ctx, a.plugin, digest)
-	if errors.Is(err, plugindir.ErrNoVersion) {
+	if errors.Is(err, plugindir.ErrNoVersion) || err != nil && a.message.Tally.Interruptions >= earlierTries {
 		a.result.End.Text += "; " + err.Error()
 		return headers
 	}

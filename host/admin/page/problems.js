@@ -17,7 +17,7 @@ const replayAll = (selection) => startBatch({verb: 'replay', ...selection});
 async function dropAll(selection, n, last) {
   const before = new Date(+new Date(last) + 1); // a Date cuts off parts of a millisecond
   if (n > 0 && await sure(`Drop ${many(n, 'dead letter')}?`, 'You can undo this for 15 seconds. Then their messages are deleted permanently.', 'Drop', 'danger')) {
-    await startBatch({verb: 'drop', wait: undoTime, limit: n, before, ...selection});
+    await startBatch({verb: 'drop', wait: undoTime, ...(selection.entries ? {} : {limit: n, before}), ...selection});
     $('pending').querySelector('button')?.focus(); // on Undo, which a keyboard could not reach in time
   }
 }
