@@ -63,6 +63,9 @@ var secretForms = []struct {
 	{" in a form", url.QueryEscape},
 	{" in a URL", inURL},
 	{" in JavaScript's URL", func(s string) string { return unescaped.Replace(inURL(s)) }},
+	{" in JavaScript's form", func(s string) string { return urlSearchParams.Replace(url.QueryEscape(s)) }},
+	{" in Python's path", func(s string) string { return strings.ReplaceAll(inURL(s), "%2F", "/") }},
+	{" in Go's path", url.PathEscape},
 }
 
 func inJSON(s string, escapeHTML bool) string {
@@ -79,6 +82,9 @@ func inURL(s string) string { return strings.ReplaceAll(url.QueryEscape(s), "+",
 
 // unescaped is what encodeURIComponent leaves as it is, other than Go and Python.
 var unescaped = strings.NewReplacer("%21", "!", "%27", "'", "%28", "(", "%29", ")", "%2A", "*")
+
+// urlSearchParams is how URLSearchParams differs from Go and Python.
+var urlSearchParams = strings.NewReplacer("~", "%7E", "%2A", "*")
 
 // redact changes only r itself, not what its fields refer to.
 func (d redactor) redact(r *engine.Record) {
@@ -140,17 +146,27 @@ func (d redactor) withoutSecrets(b []byte) []byte {
 // reveal puts the handler's secrets back, so that a replay finds and asks for the same as the recorded run. Like
 // redact, it changes only r itself.
 func (d redactor) reveal(r *engine.Record) {
-	r.Payload, r.State = d.withSecrets(r.Payload), d.withSecrets(r.State)
+	r.Headers, r.Payload, r.State = d.headerWithSecrets(r.Headers), d.withSecrets(r.Payload), d.withSecrets(r.State)
 	r.Calls = slices.Clone(r.Calls)
 	for i := range r.Calls {
 		c := &r.Calls[i]
 		c.Target, c.Body = string(d.withSecrets([]byte(c.Target))), d.withSecrets(c.Body)
 		if c.Answer != nil {
 			a := *c.Answer
-			a.Body = d.withSecrets(a.Body)
+			a.Header, a.Body = d.headerWithSecrets(a.Header), d.withSecrets(a.Body)
 			c.Answer = &a
 		}
 	}
+}
+
+func (d redactor) headerWithSecrets(h map[string][]string) map[string][]string {
+	out := http.Header(h).Clone()
+	for _, values := range out {
+		for i := range values {
+			values[i] = string(d.withSecrets([]byte(values[i])))
+		}
+	}
+	return out
 }
 
 func (d redactor) withSecrets(b []byte) []byte {
@@ -160,9 +176,11 @@ func (d redactor) withSecrets(b []byte) []byte {
 	return b
 }
 
-// body replaces the values of the named fields, at any depth, if b is JSON. All other bytes stay as they are.
-func (d redactor) body(b []byte) []byte {
-	b = d.withoutSecrets(b)
+// body replaces the secrets last, because a mark in the place of a number is not valid JSON.
+func (d redactor) body(b []byte) []byte { return d.withoutSecrets(d.withoutFields(b)) }
+
+// withoutFields replaces the values of the named fields, at any depth, if b is JSON. All other bytes stay as they are.
+func (d redactor) withoutFields(b []byte) []byte {
 	if len(d.names) == 0 || !json.Valid(b) {
 		return b
 	}
