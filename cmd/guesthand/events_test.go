@@ -131,6 +131,30 @@ func TestOnDeadOfASingleHandler(t *testing.T) {
 	}
 }
 
+// The examples of config.toml: work, events and on_dead share a queue. Failed events cause nothing more.
+func TestEventsOnTheQueueOfTheWork(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "events = \"q\"\non_dead = \"q/bury\"\n[brokers.b]\ndriver = \"embedded\"\n[queues.q]\nbroker = \"b\"\nhandler = \"puppet\"\n[admin]\nlisten = \"none\"\n")
+	s.puppet("puppet")
+	s.start()
+	s.sendTo("q", "puppet", "12;no such order")
+	jobs := func() (names []string) {
+		for _, l := range s.dead("q") {
+			if name, _ := l.Headers.Get("Guesthand-Job"); name != events.Reloaded {
+				names = append(names, name)
+			}
+		}
+		slices.Sort(names)
+		return names
+	}
+	want := []string{"bury", events.Dead, events.Dead, "puppet"}
+	hosttest.Eventually(t, patience, "the messages about the dead letter to die", func() bool { return len(jobs()) >= len(want) })
+	s.idle()
+	if got := jobs(); !slices.Equal(got, want) {
+		t.Errorf("dead letters of %q, want %q", got, want)
+	}
+}
+
 // If all messages of a job fail, the log stays short. A later line says how many were left out.
 func TestFailuresDoNotBuryTheLog(t *testing.T) {
 	t.Parallel()

@@ -71,7 +71,7 @@ func (q *queue) deadEntries(ctx context.Context, from string, limit int) ([]stri
 	return c.Val(), q.d.wrap("dead letters of "+q.o.Name, c.Err())
 }
 
-// readDead reads the dead letters with these numbers. It skips those that are gone.
+// readDead reads the dead letters with these numbers. It skips letters that are gone.
 func (q *queue) readDead(ctx context.Context, entries []string) ([]drivers.DeadLetter, error) {
 	cmds := make([]redis.Cmder, len(entries))
 	for i, e := range entries {

@@ -374,7 +374,7 @@ func TestRejectAndRedrive(t *testing.T) {
 	}
 }
 
-// SQS hands out dead letters in any order. Pages must not skip those that it hands out late.
+// SQS hands out dead letters in any order. Pages must not skip a letter that comes late.
 func TestPagesOfDeadLetters(t *testing.T) {
 	t.Parallel()
 	const letters = 40

@@ -6,7 +6,9 @@ import (
 	"context"
 	"encoding/json"
 	"log/slog"
+	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/google/uuid"
@@ -41,7 +43,7 @@ type Event struct {
 	Digest  string    `json:"digest,omitempty"`
 	Error   string    `json:"error,omitempty"`
 
-	// About is the finished message. Its bound on follow-up messages is passed on to the event.
+	// About is the message, if the event concerns one. Its bound on follow-up messages is passed on to the event.
 	About *drivers.Delivery `json:"-"`
 }
 
@@ -59,36 +61,47 @@ type Options struct {
 // Events sends events. Its methods may be called concurrently, and never wait for a broker.
 type Events struct {
 	Options
-	sender *sender
+	// Each has a sender of its own, so that a broker that is away does not make the other one's backlog overflow.
+	events, letters *sender
 }
 
 // New starts to send. Close must follow.
 func New(o Options) *Events {
 	e := &Events{Options: o}
-	e.sender = newSender(o.Logger, e.publish)
+	e.events, e.letters = newSender(o.Logger, e.publish), newSender(o.Logger, e.publish)
 	return e
 }
 
 // Close sends what is left, for a bounded time. It is safe to call twice.
-func (e *Events) Close() { e.sender.close() }
+func (e *Events) Close() {
+	var closing sync.WaitGroup
+	closing.Go(e.events.close)
+	e.letters.close()
+	closing.Wait()
+}
 
-// Emit counts an event, and sends it if the configuration names an events queue. Events about messages of that
-// queue are not sent: one failure there would cause the next for ever.
+// isEvent reports whether a message of a queue is an event. Nothing is reported about those: one failure would cause
+// the next for ever.
+func isEvent(c *config.Config, queue string, d *drivers.Delivery) bool {
+	return queue == c.Events && slices.Contains([]string{Dead, Rejected, Stalled, Reloaded, LeaseLost, Cancelled}, d.Job)
+}
+
+// Emit counts an event, and sends it if the configuration names an events queue.
 func (e *Events) Emit(ev Event) {
 	e.Count(ev.Kind)
-	queue := e.Config().Events
-	if queue == "" || ev.Queue == queue {
+	c := e.Config()
+	if c.Events == "" || ev.About != nil && isEvent(c, ev.Queue, ev.About) {
 		return
 	}
 	ev.Time, ev.Worker = time.Now().UTC(), e.Worker
-	e.send(queue, ev.Kind, ev.ID, ev.About, ev)
+	e.send(e.events, c.Events, ev.Kind, ev.ID, ev.About, ev)
 }
 
 // OnDead hands a dead letter to the job that on_dead names: JOB on the message's own queue, or QUEUE/JOB. Dead
 // messages of that job, and events, are not handed to it again.
 func (e *Events) OnDead(d *drivers.Delivery, queue, job string, carry drivers.Carry, death *drivers.Death) {
 	c := e.Config()
-	if c.OnDead == "" || queue == c.Events {
+	if c.OnDead == "" || isEvent(c, queue, d) {
 		return
 	}
 	to, toJob, named := strings.Cut(c.OnDead, "/")
@@ -98,14 +111,14 @@ func (e *Events) OnDead(d *drivers.Delivery, queue, job string, carry drivers.Ca
 	if job == toJob || d.Job == toJob { // d.Job differs if the queue sends everything to one handler
 		return
 	}
-	e.send(to, toJob, d.ID, d, drivers.DeadLetter{ID: d.ID, Job: job, Queue: queue, Reason: death.Reason,
+	e.send(e.letters, to, toJob, d.ID, d, drivers.DeadLetter{ID: d.ID, Job: job, Queue: queue, Reason: death.Reason,
 		Outcome: death.Outcome, Cause: death.Cause, Tally: carry.Tally, Enqueued: d.EnqueuedAt, Died: death.Time,
 		Digest: death.Digest, Worker: death.Worker, Headers: d.Headers, Payload: d.Payload, Errors: carry.Errors})
 }
 
 // send sends a value as JSON. The message that it is about, if any, passes on how many messages may still follow: a
 // handler that sends dead messages again could otherwise fill the broker.
-func (e *Events) send(queue, job, parent string, about *drivers.Delivery, v any) {
+func (e *Events) send(s *sender, queue, job, parent string, about *drivers.Delivery, v any) {
 	payload, err := json.Marshal(v)
 	if err != nil {
 		e.Logger.Error("an event could not be encoded and is dropped", logkey.Job, job, logkey.Error, err)
@@ -120,7 +133,7 @@ func (e *Events) send(queue, job, parent string, about *drivers.Delivery, v any)
 			headers[abi.HeaderFollowUps] = []string{left}
 		}
 	}
-	e.sender.offer(notice{queue, drivers.Message{
+	s.offer(notice{queue, drivers.Message{
 		ID: uuid.Must(uuid.NewV7()).String(), Job: job, Payload: payload, Headers: headers}})
 }
 

@@ -99,3 +99,22 @@ func TestEventsAreBoundedInSize(t *testing.T) {
 		}
 	})
 }
+
+// All runs of a large queue fail at the same moment.
+func TestBurstOfEvents(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		sent := 0
+		e := newSender(slog.New(slog.DiscardHandler), func(_ context.Context, _ string, ms []drivers.Message) []drivers.Sent {
+			time.Sleep(5 * time.Millisecond)
+			sent += len(ms)
+			return make([]drivers.Sent, len(ms))
+		})
+		for range 10_000 {
+			e.offer(notice{"ops", drivers.Message{Payload: make([]byte, 2<<10)}})
+		}
+		e.close()
+		if sent != 10_000 {
+			t.Errorf("%d sent, %d dropped", sent, e.dropped.Load())
+		}
+	})
+}

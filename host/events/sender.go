@@ -12,10 +12,11 @@ import (
 )
 
 const (
-	// maxPending and maxBytes bound what waits to be sent. Dead letters for on_dead have whole payloads.
-	maxPending = 1024
+	// maxPending and maxBytes bound what waits to be sent. Dead letters for on_dead have whole payloads. A queue can
+	// have 10,000 runs, which may all fail at once.
+	maxPending = 32 << 10
 	maxBytes   = 64 << 20
-	batchSize  = 64
+	batchSize  = 512
 	// budget is how long one batch is tried, and how long close waits for the last ones.
 	budget = 10 * time.Second
 	// The first and the longest wait between two tries.
@@ -42,11 +43,11 @@ type sender struct {
 	bytes atomic.Int64 // payloads that are neither sent nor dropped
 
 	mu      sync.Mutex
-	pending chan notice // nil once closed
+	pending chan *notice // nil once closed
 }
 
 func newSender(log *slog.Logger, publish func(context.Context, string, []drivers.Message) []drivers.Sent) *sender {
-	s := &sender{log: log, publish: publish, pending: make(chan notice, maxPending)}
+	s := &sender{log: log, publish: publish, pending: make(chan *notice, maxPending)}
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	pending := s.pending
 	s.sending.Go(func() { s.work(pending) })
@@ -63,7 +64,7 @@ func (s *sender) offer(n notice) {
 		return
 	}
 	select {
-	case s.pending <- n: // blocks for ever once closed
+	case s.pending <- &n: // blocks for ever once closed
 		s.bytes.Add(size)
 	default:
 		s.drop(1, "the backlog is full, or the host has stopped")
@@ -90,7 +91,7 @@ func (s *sender) close() {
 	s.stop()
 }
 
-func (s *sender) work(pending <-chan notice) {
+func (s *sender) work(pending <-chan *notice) {
 	for n := range pending {
 		batch := map[string][]drivers.Message{n.queue: {n.m}}
 		for i := 1; i < batchSize; i++ {
