@@ -3,6 +3,7 @@ package engine_test
 import (
 	"context"
 	"crypto/rand"
+	"slices"
 	"testing"
 	"time"
 
@@ -32,19 +33,44 @@ func BenchmarkLanguages(b *testing.B) {
 	}
 }
 
-func benchmarkLanguage(b *testing.B, g guest, mode engine.Instances) {
-	wasm := g.module(b)
+// BenchmarkFreshMemory measures how much longer a run takes in fresh memory. Both kinds of runs take turns, because the
+// speed of a machine can change by more than that.
+func BenchmarkFreshMemory(b *testing.B) {
+	for _, g := range guests {
+		if g.dialect == engine.Command {
+			continue
+		}
+		b.Run(g.name, func(b *testing.B) {
+			wasm := g.module(b)
+			reused, fresh := engineRuns(b, wasm, engine.Reuse), engineRuns(b, wasm, engine.Fresh)
+			var extra []time.Duration
+			for b.Loop() {
+				extra = append(extra, oneRound(fresh)-oneRound(reused))
+			}
+			slices.Sort(extra)
+			b.ReportMetric(float64(extra[len(extra)/2].Nanoseconds()), "extra-ns")
+		})
+	}
+}
+
+// engineRuns returns a function that runs the handler once.
+func engineRuns(b *testing.B, wasm []byte, mode engine.Instances) func() {
 	m := load(b, newEngine(b, engine.Options{}), wasm, engine.Config{Job: "conform", Instances: mode})
 	if err := m.Start(b.Context()); err != nil {
 		b.Fatal(err)
 	}
 	var c engine.Call
-	run := func() {
+	return func() {
 		c.Reset(engine.Input{Payload: summed})
 		if r := m.Run(&c); r.End.Cause != abi.Returned || string(r.Output) != "0" {
 			b.Fatal(r.End, string(r.Output))
 		}
 	}
+}
+
+func benchmarkLanguage(b *testing.B, g guest, mode engine.Instances) {
+	wasm := g.module(b)
+	run := engineRuns(b, wasm, mode)
 	bare := bestOf(bareRuns(b, g, wasm, mode))
 	ours := bestOf(run)
 	for b.Loop() {
@@ -54,19 +80,24 @@ func benchmarkLanguage(b *testing.B, g guest, mode engine.Instances) {
 	b.ReportMetric(float64(ours.Nanoseconds()), "best-ns")
 }
 
-// bestOf returns the shortest time of a call in many rounds. Each round is shorter than the system's time
-// slice, so other processes do not distort the result.
+// bestOf returns the shortest time of a call in many rounds.
 func bestOf(call func()) time.Duration {
 	best := time.Duration(1<<63 - 1)
 	for range 400 {
-		start, n := time.Now(), time.Duration(0)
-		for n == 0 || time.Since(start) < 500*time.Microsecond {
-			call()
-			n++
-		}
-		best = min(best, time.Since(start)/n)
+		best = min(best, oneRound(call))
 	}
 	return max(best, 1)
+}
+
+// oneRound returns the mean time of a call. A round is shorter than the system's time slice, so other processes do not
+// distort the result.
+func oneRound(call func()) time.Duration {
+	start, n := time.Now(), time.Duration(0)
+	for n == 0 || time.Since(start) < 500*time.Microsecond {
+		call()
+		n++
+	}
+	return time.Since(start) / n
 }
 
 // bareRuns returns a function that runs the handler once on wazero alone.
