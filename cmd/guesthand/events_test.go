@@ -131,27 +131,26 @@ func TestOnDeadOfASingleHandler(t *testing.T) {
 	}
 }
 
-// The examples of config.toml: work, events and on_dead share a queue. Failed events cause nothing more.
-func TestEventsOnTheQueueOfTheWork(t *testing.T) {
+// on_dead also gets the dead letters of the events queue, unless they are events.
+func TestOnDeadOfTheEventsQueue(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, "events = \"q\"\non_dead = \"q/bury\"\n[brokers.b]\ndriver = \"embedded\"\n[queues.q]\nbroker = \"b\"\nhandler = \"puppet\"\n[admin]\nlisten = \"none\"\n")
 	s.puppet("puppet")
 	s.start()
 	s.sendTo("q", "puppet", "12;no such order")
-	jobs := func() (names []string) {
+	s.sendTo("q", events.Dead, "12;a failed event")
+	buried := func() (n int) {
 		for _, l := range s.dead("q") {
-			if name, _ := l.Headers.Get("Guesthand-Job"); name != events.Reloaded {
-				names = append(names, name)
+			if job, _ := l.Headers.Get("Guesthand-Job"); job == "bury" {
+				n++
 			}
 		}
-		slices.Sort(names)
-		return names
+		return n
 	}
-	want := []string{"bury", events.Dead, events.Dead, "puppet"}
-	hosttest.Eventually(t, patience, "the messages about the dead letter to die", func() bool { return len(jobs()) >= len(want) })
+	hosttest.Eventually(t, patience, "the dead letter's message to die", func() bool { return buried() > 0 })
 	s.idle()
-	if got := jobs(); !slices.Equal(got, want) {
-		t.Errorf("dead letters of %q, want %q", got, want)
+	if n := buried(); n != 1 {
+		t.Errorf("%d messages for on_dead", n)
 	}
 }
 

@@ -43,7 +43,7 @@ type Event struct {
 	Digest  string    `json:"digest,omitempty"`
 	Error   string    `json:"error,omitempty"`
 
-	// About is the message, if the event concerns one. Its bound on follow-up messages is passed on to the event.
+	// About is the finished message. Its bound on follow-up messages is passed on to the event.
 	About *drivers.Delivery `json:"-"`
 }
 
@@ -80,21 +80,21 @@ func (e *Events) Close() {
 	closing.Wait()
 }
 
-// isEvent reports whether a message of a queue is an event. Nothing is reported about those: one failure would cause
-// the next for ever.
+// isEvent reports whether a message of a queue is an event.
 func isEvent(c *config.Config, queue string, d *drivers.Delivery) bool {
 	return queue == c.Events && slices.Contains([]string{Dead, Rejected, Stalled, Reloaded, LeaseLost, Cancelled}, d.Job)
 }
 
-// Emit counts an event, and sends it if the configuration names an events queue.
+// Emit counts an event, and sends it if the configuration names an events queue. Events about messages of that
+// queue are not sent: one failure there would cause the next for ever.
 func (e *Events) Emit(ev Event) {
 	e.Count(ev.Kind)
-	c := e.Config()
-	if c.Events == "" || ev.About != nil && isEvent(c, ev.Queue, ev.About) {
+	queue := e.Config().Events
+	if queue == "" || ev.Queue == queue {
 		return
 	}
 	ev.Time, ev.Worker = time.Now().UTC(), e.Worker
-	e.send(e.events, c.Events, ev.Kind, ev.ID, ev.About, ev)
+	e.send(e.events, queue, ev.Kind, ev.ID, ev.About, ev)
 }
 
 // OnDead hands a dead letter to the job that on_dead names: JOB on the message's own queue, or QUEUE/JOB. Dead

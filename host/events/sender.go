@@ -16,7 +16,7 @@ const (
 	// have 10,000 runs, which may all fail at once.
 	maxPending = 32 << 10
 	maxBytes   = 64 << 20
-	batchSize  = 512
+	batchSize  = 64
 	// budget is how long one batch is tried, and how long close waits for the last ones.
 	budget = 10 * time.Second
 	// The first and the longest wait between two tries.

@@ -16,7 +16,8 @@ import (
 
 func TestRedactedBody(t *testing.T) {
 	d := newRedactor([]string{"card", "Tags"}, map[string]string{
-		"key": "s3cret-key", "short": "ab", "longer": "s3cret-key-2", "odd": `a&b "c"!`, "azure": "8Q~x*y/z+=", "number": "12345678"})
+		"key": "s3cret-key", "short": "ab", "longer": "s3cret-key-2", "odd": `a&b "c"!`, "azure": "8Q~x*y/z+=", "number": "12345678",
+		"account": `{"user":"u","card":1}`})
 	for body, want := range map[string]string{
 		`{"card":"4111", "n":1}`:                  `{"card":"redacted", "n":1}`,
 		`{ "a": [{"CARD" : 4111}], "card":true }`: `{ "a": [{"CARD" : 0}], "card":false }`,
@@ -32,13 +33,14 @@ func TestRedactedBody(t *testing.T) {
 		`/8Q~x%2Ay/z%2B%3D`:                       `/[secret.azure in Python's path]`,
 		`/8Q~x%2Ay%2Fz+=`:                         `/[secret.azure in Go's path]`,
 		`{"shop":12345678,"card":"4111"}`:         `{"shop":[secret.number],"card":"redacted"}`,
+		`[{"user":"u","card":1},{"card":1}]`:      `[[secret.account],{"card":0}]`,
 		``:                                        ``,
 	} {
 		got := d.body([]byte(body))
 		if string(got) != want {
 			t.Errorf("%s\n got  %s\n want %s", body, got, want)
 		}
-		if again := string(d.withSecrets(got)); strings.Contains(want, "[secret.") && !strings.Contains(want, redacted) && again != body {
+		if again := string(d.withSecrets(got)); strings.Contains(want, "[secret.") && !strings.Contains(want, "card\":") && again != body {
 			t.Errorf("a replay finds %s instead of %s", again, body)
 		}
 	}

@@ -150,7 +150,8 @@ func (d redactor) reveal(r *engine.Record) {
 	r.Calls = slices.Clone(r.Calls)
 	for i := range r.Calls {
 		c := &r.Calls[i]
-		c.Target, c.Body = string(d.withSecrets([]byte(c.Target))), d.withSecrets(c.Body)
+		c.Target = string(d.withSecrets([]byte(c.Target)))
+		c.Header, c.Body = d.headerWithSecrets(c.Header), d.withSecrets(c.Body)
 		if c.Answer != nil {
 			a := *c.Answer
 			a.Header, a.Body = d.headerWithSecrets(a.Header), d.withSecrets(a.Body)
@@ -187,10 +188,21 @@ func (d redactor) withoutFields(b []byte) []byte {
 	var out []byte
 	kept := 0 // what of b is in out
 	for _, v := range d.values(b) {
+		if d.inSecret(b, v) { // withoutSecrets would no longer find the rest of it
+			continue
+		}
 		out = append(append(out, b[kept:v.from]...), standIn(b[v.from])...)
 		kept = v.to
 	}
 	return append(out, b[kept:]...)
+}
+
+// inSecret reports whether a value is a part of a secret that is itself JSON.
+func (d redactor) inSecret(b []byte, v span) bool {
+	return slices.ContainsFunc(d.secrets, func(s secretText) bool {
+		n := len(s.text)
+		return n > v.to-v.from && bytes.Contains(b[max(0, v.to-n):min(len(b), v.from+n)], []byte(s.text))
+	})
 }
 
 // standIn returns a value of the same type as the one that begins with c, so that the handler can still read it.

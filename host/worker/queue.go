@@ -368,7 +368,7 @@ func (q *queue) wakeOne() {
 func (q *queue) leaseLost(d *drivers.Delivery) {
 	q.metrics.LeaseLost.Inc()
 	q.worker.Events.Emit(events.Event{Kind: events.LeaseLost, Queue: q.name, Job: q.route(d.Job), ID: d.ID,
-		Attempt: d.Carry.Attempt(), About: d})
+		Attempt: d.Carry.Attempt()})
 	q.log.Warn("lease lost", logkey.ID, d.ID, logkey.Job, d.Job, logkey.Attempt, d.Carry.Attempt())
 }
 

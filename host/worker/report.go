@@ -230,7 +230,7 @@ func (q *queue) recordStalls(d *delivery) {
 	}
 	job, last := q.route(d.Job), d.Carry.Attempt()-1
 	q.log.Warn("stalled", logkey.ID, d.ID, logkey.Job, d.Job, logkey.Stalls, d.Carry.Stalls)
-	q.worker.Events.Emit(events.Event{Kind: events.Stalled, Queue: q.name, Job: job, ID: d.ID, Attempt: last, About: d.Delivery})
+	q.worker.Events.Emit(events.Event{Kind: events.Stalled, Queue: q.name, Job: job, ID: d.ID, Attempt: last})
 	newest := 0
 	if q.diesOnArrival(d, job) { // the row of its dead letter records the newest stall
 		newest = 1
