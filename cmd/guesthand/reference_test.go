@@ -95,7 +95,7 @@ func TestReferenceExamples(t *testing.T) {
 		text = strings.Replace(text, `# roots =`, `#  roots =`, 1) // the file does not exist
 		return uncomment(defaultLine, exampleLine)(text)
 	})
-	if len(c.Brokers) != 9 || len(c.Queues) != 8 || c.Queues["orders"].Names["stream"] != "ORDERS" {
+	if len(c.Brokers) != 9 || len(c.Queues) != 9 || c.Queues["orders"].Names["stream"] != "ORDERS" {
 		t.Errorf("brokers %v, queues %v", c.Brokers, c.Queues)
 	}
 }

@@ -44,11 +44,11 @@ func newRun(g *globals) *cobra.Command {
 	}
 }
 
-// run runs the host. The first signal to stop ends early.
+// run runs the host until a signal stops it. early is the command's context, which also ends with such a signal.
 func (g *globals) run(early context.Context) error {
 	signals := make(chan os.Signal, 4)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
-	if early.Err() != nil { // it may have come before Notify
+	if early.Err() != nil { // the signal came before Notify
 		return nil
 	}
 	c, err := g.load()
