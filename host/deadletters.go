@@ -23,7 +23,7 @@ const (
 	smallDead = 64 << 10
 )
 
-// wholeSample is the group for a broker that cannot browse. Its driver receives the whole sample in each call anyway.
+// wholeSample asks for all dead letters at once. Without Caps.BrowseDead, a driver receives all of them in each call anyway.
 const wholeSample = math.MaxInt
 
 // ReadDead calls f for each dead letter after an entry, oldest first, as long as f returns true.

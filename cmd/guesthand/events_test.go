@@ -117,10 +117,13 @@ func TestOnDead(t *testing.T) {
 	}
 }
 
+// singleHandler is a configuration whose only queue sends every job to the puppet.
+const singleHandler = "[brokers.b]\ndriver = \"embedded\"\n[queues.q]\nbroker = \"b\"\nhandler = \"puppet\"\n[admin]\nlisten = \"none\"\n"
+
 // The same is true for a queue that sends every job to one handler, which does not know about dead letters.
 func TestOnDeadOfASingleHandler(t *testing.T) {
 	t.Parallel()
-	s := newSite(t, "on_dead = \"bury\"\n[brokers.b]\ndriver = \"embedded\"\n[queues.q]\nbroker = \"b\"\nhandler = \"puppet\"\n[admin]\nlisten = \"none\"\n")
+	s := newSite(t, "on_dead = \"bury\"\n"+singleHandler)
 	s.puppet("puppet")
 	s.start()
 	s.sendTo("q", "puppet", "12;no such order")
@@ -134,7 +137,7 @@ func TestOnDeadOfASingleHandler(t *testing.T) {
 // on_dead also gets the dead letters of the events queue, unless they are events.
 func TestOnDeadOfTheEventsQueue(t *testing.T) {
 	t.Parallel()
-	s := newSite(t, "events = \"q\"\non_dead = \"q/bury\"\n[brokers.b]\ndriver = \"embedded\"\n[queues.q]\nbroker = \"b\"\nhandler = \"puppet\"\n[admin]\nlisten = \"none\"\n")
+	s := newSite(t, "events = \"q\"\non_dead = \"q/bury\"\n"+singleHandler)
 	s.puppet("puppet")
 	s.start()
 	s.sendTo("q", "puppet", "12;no such order")

@@ -30,7 +30,7 @@ func countTries(req *http.Request) *http.Request {
 	tries := new(int)
 	return req.WithContext(httptrace.WithClientTrace(context.WithValue(req.Context(), triesKey{}, tries), &httptrace.ClientTrace{
 		GotConn: func(got httptrace.GotConnInfo) {
-			if !isHTTP2(got.Conn) { // there, a request only starts over if the server has not taken it
+			if !isHTTP2(got.Conn) { // HTTP/2 only repeats a request that the server has not taken
 				*tries++
 			}
 		},

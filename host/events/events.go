@@ -61,7 +61,7 @@ type Options struct {
 // Events sends events. Its methods may be called concurrently, and never wait for a broker.
 type Events struct {
 	Options
-	// Each has a sender of its own, so that a broker that is away does not make the other one's backlog overflow.
+	// Events and dead letters have separate senders. If the broker of one is away, the other still gets through.
 	events, letters *sender
 }
 

@@ -20,7 +20,7 @@ import (
 // kept for as long as journals are.
 type earlier struct {
 	mu     sync.Mutex
-	loaded map[string][]*Plugin // for each job, the one that was needed last comes last
+	loaded map[string][]*Plugin // by job, least recently used first
 }
 
 // maxEarlier is how many earlier versions of a job stay loaded. Messages of several versions can wake together.
