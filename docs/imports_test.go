@@ -87,6 +87,8 @@ func TestImportRule(t *testing.T) {
 		{"plugins/examples/orders/main.go", module + "/host", false},
 		{"plugins/examples/examplestest/orders_test.go", module + "/host", true},
 		{"host/queue.go", module + "/host/hosttest", false},
+		{"drivers/natsdriver/main_test.go", module + "/" + barrier, true},
+		{"cmd/guesthand/main.go", module + "/" + barrier, false},
 		{"host/host.go", module + "/host/worker", true},
 		{"host/host.go", module + "/host/admin", false},
 		{"host/worker/queue.go", module + "/host", false},
@@ -180,6 +182,8 @@ func ownBreaks(dir, own string, test bool) string {
 		return "only tests may import packages whose name ends in test"
 	}
 	switch {
+	case own == barrier && test:
+		return ""
 	case under(dir, "abi") && !under(own, "abi"):
 		return "abi imports the standard library only"
 	case dir == "drivers" && !under(own, "abi") && !(test && own == "drivers"):

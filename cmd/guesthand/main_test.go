@@ -28,6 +28,7 @@ import (
 	"github.com/guesthand/guesthand/host/admin"
 	"github.com/guesthand/guesthand/host/hosttest"
 	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/loopbacktest"
 )
 
 // beMain makes the test binary run the command instead of the tests. So tests can start it like a user, and
@@ -35,6 +36,7 @@ import (
 const beMain = "GUESTHAND_TEST_BE_MAIN"
 
 func TestMain(m *testing.M) {
+	tests := loopbacktest.Confine(m)
 	if os.Getenv(beMain) != "" {
 		os.Exit(command())
 	}
@@ -49,7 +51,7 @@ func TestMain(m *testing.M) {
 	if err := flag.Set("test.parallel", strconv.Itoa(2*runtime.GOMAXPROCS(0))); err != nil {
 		panic(err)
 	}
-	testscript.Main(m, map[string]func(){"guesthand": main})
+	testscript.Main(tests, map[string]func(){"guesthand": main})
 }
 
 // patience is the longest time that a test waits for something.
@@ -311,6 +313,7 @@ func TestScripts(t *testing.T) {
 	puppet := hosttest.Puppet(t)
 	testscript.Run(t, testscript.Params{Dir: "testdata/script", Cmds: map[string]func(*testscript.TestScript, bool, []string){"status": cmdStatus}, Setup: func(e *testscript.Env) error {
 		e.Setenv("HOME", e.WorkDir)
+		e.Setenv(loopbacktest.Record, os.Getenv(loopbacktest.Record))
 		return os.WriteFile(filepath.Join(e.WorkDir, "puppet.wasm"), puppet, 0o600)
 	}})
 }

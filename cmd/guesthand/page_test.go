@@ -48,7 +48,9 @@ func browse(t testing.TB, url string) *tab {
 	}
 	o := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(binary), chromedp.NoSandbox, chromedp.DisableGPU,
 		chromedp.UserDataDir(t.TempDir()), chromedp.WindowSize(1200, 1040), chromedp.WSURLReadTimeout(patience),
-		chromedp.Flag("disable-quic", true), chromedp.Flag("disable-component-update", true))
+		chromedp.Flag("disable-quic", true), chromedp.Flag("disable-component-update", true),
+		// Chromium calls its makers in the background. The rule also holds for IP addresses.
+		chromedp.Flag("host-resolver-rules", "MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE localhost"), chromedp.Flag("no-proxy-server", true))
 	allocated, end := chromedp.NewExecAllocator(context.Background(), o...)
 	t.Cleanup(end)
 	ctx, cancel := chromedp.NewContext(allocated)

@@ -2,6 +2,7 @@ package cfdriver_test
 
 import (
 	"context"
+	"os"
 	"testing"
 	"time"
 
@@ -10,11 +11,13 @@ import (
 	"github.com/guesthand/guesthand/drivers/cfdriver/cftest"
 	"github.com/guesthand/guesthand/drivers/internal/queuetest"
 	"github.com/guesthand/guesthand/drivers/internal/servertest"
+	"github.com/guesthand/guesthand/host/loopbacktest"
 )
 
 func TestMain(m *testing.M) {
+	tests := loopbacktest.Confine(m)
 	servertest.Parallel(48)
-	m.Run()
+	os.Exit(tests.Run())
 }
 
 // patience is how long tests wait for something that must happen.

@@ -80,8 +80,9 @@ func TestUnusableStore(t *testing.T) {
 		{embeddeddriver.Options{Dir: file}, file},
 		{embeddeddriver.Options{Dir: t.TempDir(), Listen: "nowhere"}, "listen"},
 		{embeddeddriver.Options{Dir: t.TempDir(), Listen: "127.0.0.1:x"}, "valid port"},
-		{embeddeddriver.Options{Dir: t.TempDir(), Listen: "0.0.0.0:0"}, "user and password"},
-		{embeddeddriver.Options{Dir: t.TempDir(), Listen: ":0"}, "user and password"},
+		// The directory is unusable, so that nothing listens on all addresses even if the check is broken.
+		{embeddeddriver.Options{Dir: file, Listen: "0.0.0.0:0"}, "user and password"},
+		{embeddeddriver.Options{Dir: file, Listen: ":0"}, "user and password"},
 		{embeddeddriver.Options{Dir: t.TempDir(), Listen: "127.0.0.1:0", User: "u"}, "go together"},
 	} {
 		d, err := embeddeddriver.Open(t.Context(), c.o)

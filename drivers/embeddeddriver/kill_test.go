@@ -14,6 +14,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/embeddeddriver"
 	"github.com/guesthand/guesthand/drivers/internal/queuetest"
+	"github.com/guesthand/guesthand/host/loopbacktest"
 )
 
 // The tests start child processes as workers and kill them. These variables tell a child its part and its store.
@@ -23,9 +24,10 @@ const (
 )
 
 func TestMain(m *testing.M) {
+	tests := loopbacktest.Confine(m)
 	p, ok := children[os.Getenv(childPart)]
 	if !ok {
-		os.Exit(m.Run())
+		os.Exit(tests.Run())
 	}
 	if err := child(p); err != nil {
 		fmt.Println("error", err)

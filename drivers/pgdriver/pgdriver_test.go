@@ -11,9 +11,13 @@ import (
 	"github.com/guesthand/guesthand/drivers/internal/queuetest"
 	"github.com/guesthand/guesthand/drivers/pgdriver"
 	"github.com/guesthand/guesthand/drivers/pgdriver/pgtest"
+	"github.com/guesthand/guesthand/host/loopbacktest"
 )
 
-func TestMain(m *testing.M) { pgtest.Main(m) }
+func TestMain(m *testing.M) {
+	loopbacktest.Confine(m) // pgtest runs the tests, so a refusal ends the process at once
+	pgtest.Main(m)
+}
 
 // The steps of most tests.
 var (

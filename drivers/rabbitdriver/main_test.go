@@ -16,13 +16,15 @@ import (
 	"github.com/guesthand/guesthand/drivers/internal/servertest"
 	"github.com/guesthand/guesthand/drivers/rabbitdriver"
 	"github.com/guesthand/guesthand/drivers/rabbitdriver/rabbittest"
+	"github.com/guesthand/guesthand/host/loopbacktest"
 )
 
 // TestMain allows many parallel tests, which mostly wait: they share nodes, whose start takes seconds, and their
 // restarts.
 func TestMain(m *testing.M) {
+	tests := loopbacktest.Confine(m)
 	servertest.Parallel(32)
-	code := m.Run()
+	code := tests.Run()
 	for _, n := range []*sharedNode{&plain, &restartable, &tuned} {
 		n.end()
 	}

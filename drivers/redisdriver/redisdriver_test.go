@@ -2,6 +2,7 @@ package redisdriver_test
 
 import (
 	"errors"
+	"os"
 	"testing"
 
 	"github.com/redis/go-redis/v9"
@@ -11,6 +12,7 @@ import (
 	"github.com/guesthand/guesthand/drivers/internal/servertest"
 	"github.com/guesthand/guesthand/drivers/redisdriver"
 	"github.com/guesthand/guesthand/drivers/redisdriver/redistest"
+	"github.com/guesthand/guesthand/host/loopbacktest"
 )
 
 // Steps that most tests use.
@@ -29,8 +31,9 @@ var (
 const patience = queuetest.Patience
 
 func TestMain(m *testing.M) {
+	tests := loopbacktest.Confine(m)
 	servertest.Parallel(6)
-	m.Run()
+	os.Exit(tests.Run())
 }
 
 func open(t testing.TB, s *redistest.Server, o redisdriver.Options) *redisdriver.Driver {

@@ -2,6 +2,7 @@ package sqsdriver_test
 
 import (
 	"context"
+	"os"
 	"testing"
 	"time"
 
@@ -10,12 +11,14 @@ import (
 	"github.com/guesthand/guesthand/drivers/internal/servertest"
 	"github.com/guesthand/guesthand/drivers/sqsdriver"
 	"github.com/guesthand/guesthand/drivers/sqsdriver/sqstest"
+	"github.com/guesthand/guesthand/host/loopbacktest"
 )
 
 func TestMain(m *testing.M) {
+	tests := loopbacktest.Confine(m)
 	sqstest.Credentials()
 	servertest.Parallel(24)
-	m.Run()
+	os.Exit(tests.Run())
 }
 
 // patience is how long tests wait for something that must happen.

@@ -16,6 +16,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/guesthand/guesthand/host/internal/dialer"
 )
 
 // Fixed limits.
@@ -43,12 +45,12 @@ type Client struct {
 // New returns a client. Close it to release its connections.
 func New(o Options) *Client {
 	c := &Client{o: o.withDefaults(), scrub: scrubber(o.Inject)}
-	dialer := &net.Dialer{Timeout: connectTimeout, Resolver: o.Resolver, ControlContext: c.dialling}
+	plain := dialer.Confined(&net.Dialer{Timeout: connectTimeout, Resolver: o.Resolver, ControlContext: c.dialling})
 	encryption := &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: o.Roots} // the transport adds its protocols
 	c.transport = &http.Transport{
 		Proxy:                  c.beforeTry, // it returns no proxy, whatever the environment says
-		DialContext:            dialer.DialContext,
-		DialTLSContext:         newTLSDialer(dialer, encryption).dial,
+		DialContext:            plain.DialContext,
+		DialTLSContext:         newTLSDialer(plain, encryption).dial,
 		TLSClientConfig:        encryption,
 		ForceAttemptHTTP2:      true,
 		HTTP2:                  &http.HTTP2Config{SendPingTimeout: pingAfter, PingTimeout: connectTimeout},

@@ -23,9 +23,10 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/guesthand/guesthand/host/egress"
+	"github.com/guesthand/guesthand/host/loopbacktest"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) { goleak.VerifyTestMain(loopbacktest.Confine(m)) }
 
 // site is a server on loopback, with a client that may reach it.
 type site struct {

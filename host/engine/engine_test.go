@@ -17,16 +17,18 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/loopbacktest"
 )
 
 func TestMain(m *testing.M) {
+	tests := loopbacktest.Confine(m)
 	if os.Getenv(beCompiler) != "" {
 		if err := engine.ServeCompiler(os.Stdin, os.Stdout); err != nil {
 			panic(err)
 		}
 		os.Exit(0)
 	}
-	goleak.VerifyTestMain(m)
+	goleak.VerifyTestMain(tests)
 }
 
 var quiet = slog.New(slog.NewTextHandler(io.Discard, nil))

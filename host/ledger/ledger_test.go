@@ -22,14 +22,16 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/loopbacktest"
 )
 
 func TestMain(m *testing.M) {
+	tests := loopbacktest.Confine(m)
 	if role := os.Getenv(childRole); role != "" {
 		child(role)
 		return
 	}
-	goleak.VerifyTestMain(m)
+	goleak.VerifyTestMain(tests)
 }
 
 // start is when the first row finishes. It is long enough ago to be distinct from now.

@@ -21,11 +21,12 @@ import (
 	"github.com/guesthand/guesthand/drivers/memdriver"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/loopbacktest"
 	"github.com/guesthand/guesthand/host/plugindir"
 )
 
 func TestMain(m *testing.M) {
-	goleak.VerifyTestMain(m)
+	goleak.VerifyTestMain(loopbacktest.Confine(m))
 }
 
 // patience is how long a test waits for something that should take well under a second.

@@ -14,10 +14,11 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/guesthand/guesthand/host/loopbacktest"
 	"github.com/guesthand/guesthand/host/tracing"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) { goleak.VerifyTestMain(loopbacktest.Confine(m)) }
 
 // Many messages can be traced at the same time. Close leaves no goroutines behind.
 func TestManyMessages(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/loopbacktest"
 	"github.com/guesthand/guesthand/plugins/examples/examplestest"
 )
 
@@ -22,12 +23,13 @@ import (
 var cache string
 
 func TestMain(m *testing.M) {
+	tests := loopbacktest.Confine(m)
 	dir, err := os.MkdirTemp("", "guesthand-examples-")
 	if err != nil {
 		panic(err)
 	}
 	cache = dir
-	code := m.Run()
+	code := tests.Run()
 	os.RemoveAll(dir)
 	os.Exit(code)
 }
