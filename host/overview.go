@@ -11,6 +11,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/limit"
 	"github.com/guesthand/guesthand/host/logkey"
 	"github.com/guesthand/guesthand/host/metrics"
@@ -243,6 +244,12 @@ func (h *Host) Setup() Setup {
 			}
 		}
 		s.Queues = append(s.Queues, v)
+	}
+	for _, p := range h.plugins.Status() {
+		if settings, ok := handlers[p.Job]; ok && p.Instances == engine.Reuse { // it may be the module's own default
+			settings.Instances = string(p.Instances)
+			handlers[p.Job] = settings
+		}
 	}
 	for _, job := range slices.Sorted(maps.Keys(handlers)) {
 		s.Handlers = append(s.Handlers, handlerSetup(handlers[job]))

@@ -125,9 +125,14 @@ func invokedHandler(c *config.Config, f invokeFlags, file string) (h config.Hand
 			return h, err
 		}
 	}
-	if h, err = c.Handler(f.job, sidecar); err != nil {
+	r, err := c.Resolve(f.job, sidecar)
+	if err != nil {
 		return h, err
 	}
+	for _, w := range r.Warnings {
+		slog.New(plainLog{w: os.Stderr, level: slog.LevelWarn}).Warn(w.String())
+	}
+	h = r.Handler
 	if f.timeout != "" {
 		if h.Timeout, err = positive("timeout", f.timeout); err != nil {
 			return h, err

@@ -2,12 +2,10 @@ package config
 
 import (
 	"cmp"
-	"fmt"
 	"math"
 	"path/filepath"
 	"reflect"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -30,7 +28,7 @@ const maxConcurrency = 10000
 const maxSendTotal = 1_000_000
 
 func defaultHandler() Handler {
-	return Handler{Timeout: 30 * time.Second, Memory: 64 << 20, Instances: "fresh", Recycle: 10000,
+	return Handler{Timeout: 30 * time.Second, Memory: 64 << 20, Recycle: 10000,
 		Payload: 8 << 20, Result: 1 << 20, Error: 16 << 10, Log: 256 << 10, CallDepth: 10000,
 		SendMax: 100, SendTotal: maxSendTotal, SendBytes: 8 << 20,
 		StartTimeout: 10 * time.Second, CompileMemory: 512 << 20, CompileTime: 30 * time.Second}
@@ -44,7 +42,7 @@ func handlerFields(h *Handler) fields {
 		"concurrency":    integer(&h.Concurrency, 0, maxConcurrency),
 		"rate":           optional(&h.Rate, parsed(&h.Rate, "10/s", parseRate)),
 		"limits":         sharedLimits(&h.Limits),
-		"instances":      oneOf(&h.Instances, "fresh", "reuse"),
+		"instances":      instances(&h.Instances),
 		"retry":          retry(&h.Retry),
 		"recycle":        integer(&h.Recycle, 1, math.MaxInt32),
 		"payload":        size(&h.Payload, 1, maxBytes),
@@ -67,6 +65,15 @@ func handlerFields(h *Handler) fields {
 		"send_max":       integer(&h.SendMax, 1, 10000),
 		"send_total":     integer(&h.SendTotal, 0, maxSendTotal),
 		"send_bytes":     size(&h.SendBytes, 1, maxBytes),
+	}
+}
+
+// instances reads "auto" as "", which also stands for a key that is not written.
+func instances(p *string) setter {
+	return func(n node) {
+		if oneOf(p, "auto", "fresh", "reuse")(n); *p == "auto" {
+			*p = ""
+		}
 	}
 }
 
@@ -159,28 +166,50 @@ func parseSidecar(file string, data []byte, trusted bool, getenv func(string) (s
 }
 
 // Handler returns the settings of a job. Each key comes from the first of these that has it: [handlers.JOB],
-// the sidecar, [limits], the defaults. s may be nil. The error is an *Error if the sidecar
-// exceeds its rights. Callers must not change maps, slices and pointers of the result: they are shared.
+// the sidecar, [limits], the defaults. s may be nil. Its values are lowered to the maximums in [limits]. The error is an
+// *Error if the sidecar exceeds its rights. Callers must not change maps, slices and pointers of the result: they are
+// shared.
 func (c *Config) Handler(job string, s *Sidecar) (Handler, error) {
+	r, err := c.Resolve(job, s)
+	return r.Handler, err
+}
+
+// Resolved is the settings of a job, and how they came about.
+type Resolved struct {
+	Handler Handler
+	// AutoInstances is true if instances is "auto" or not written. Handler.Instances is "fresh" then, but a module may
+	// have another default.
+	AutoInstances bool
+	// Warnings name the values of the sidecar that were lowered.
+	Warnings []Issue
+}
+
+// Resolve is Handler with more details.
+func (c *Config) Resolve(job string, s *Sidecar) (r Resolved, err error) {
 	h := c.Limits.Default
 	h.Job, h.given = job, nil
 	own := c.Handlers[job]
 	if s != nil {
 		if issues := c.overreach(s, own.given); len(issues) > 0 {
-			return Handler{}, &Error{Issues: issues}
+			return r, &Error{Issues: issues}
 		}
-		h.overlay(&s.handler)
+		var allowed Handler
+		allowed, r.Warnings = c.capped(s, own.given)
+		h.overlay(&allowed)
 	}
 	h.overlay(&own)
 	if h.Concurrency == 0 && !own.given["concurrency"] {
 		h.Concurrency = c.Limits.Concurrency
 	}
-	return h, nil
+	r.AutoInstances = h.Instances == ""
+	h.Instances = cmp.Or(h.Instances, "fresh")
+	r.Handler = h
+	return r, nil
 }
 
 // overreach returns an issue for each key of the sidecar that this configuration does not allow.
 func (c *Config) overreach(s *Sidecar, own keys) []Issue {
-	issues := c.overLimits(s, own)
+	var issues []Issue
 	if !c.TrustSidecars {
 		issues = append(issues, s.grants...)
 	}
@@ -195,34 +224,6 @@ func (c *Config) overreach(s *Sidecar, own keys) []Issue {
 	}
 	sortIssues(issues)
 	return slices.Clip(issues)
-}
-
-// overLimits returns an issue for each key of the sidecar that exceeds a maximum in [limits].
-func (c *Config) overLimits(s *Sidecar, own keys) (issues []Issue) {
-	check := func(over bool, asked, most string, key ...string) {
-		if !over || !s.handler.given[key[0]] || own[key[0]] {
-			return
-		}
-		i := s.at(key...)
-		i.Text = fmt.Sprintf("%s is over this host's maximum of %s (limits.max_%s); "+
-			"lower it, or set it in config.toml under [handlers.%s]",
-			asked, most, strings.TrimPrefix(key[len(key)-1], "max_"), s.Job)
-		issues = append(issues, i)
-	}
-	h, l := &s.handler, c.Limits
-	check(h.Memory > l.Memory, FormatSize(h.Memory), FormatSize(l.Memory), "memory")
-	check(h.Timeout > l.Timeout, FormatDuration(h.Timeout), FormatDuration(l.Timeout), "timeout")
-	check(l.Concurrency > 0 && h.Concurrency > l.Concurrency,
-		strconv.Itoa(h.Concurrency), strconv.Itoa(l.Concurrency), "concurrency")
-	if r := h.Retry; r != nil {
-		attempts := strconv.Itoa(r.MaxAttempts)
-		if r.MaxAttempts == 0 {
-			attempts = "0 (no limit)"
-		}
-		check(r.MaxAttempts == 0 || r.MaxAttempts > l.Attempts, attempts, strconv.Itoa(l.Attempts), "retry", "max_attempts")
-		check(r.MaxStalls > l.Stalls, strconv.Itoa(r.MaxStalls), strconv.Itoa(l.Stalls), "retry", "max_stalls")
-	}
-	return issues
 }
 
 // Policy returns the retry policy for messages of a queue that h runs: the handler's, else the queue's, else

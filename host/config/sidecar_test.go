@@ -91,30 +91,40 @@ func TestSidecarTrusted(t *testing.T) {
 	}
 }
 
-// A sidecar must not exceed the maximums in [limits]. config.toml may.
+// A sidecar gets at most the maximums in [limits], with a warning. config.toml may exceed them.
 func TestSidecarCeilings(t *testing.T) {
-	for _, tt := range []struct{ text, higher, own, want string }{
-		{`memory = "1GiB"`, `max_memory = "1GiB"`, `memory = "2GiB"`,
-			"memory: 1GiB is over this host's maximum of 256MiB (limits.max_memory)"},
-		{`timeout = "100d"`, `max_timeout = "100d"`, `timeout = "200d"`,
-			"timeout: 100d is over this host's maximum of 10m (limits.max_timeout)"},
-		{`retry = { max_attempts = 1000 }`, `max_attempts = 1000`, `retry = { max_attempts = 0 }`,
-			"retry.max_attempts: 1000 is over this host's maximum of 100 (limits.max_attempts)"},
-		{`retry = { max_attempts = 0 }`, ``, `retry = {}`,
-			"retry.max_attempts: 0 (no limit) is over this host's maximum of 100 (limits.max_attempts)"},
-		{`retry = { max_stalls = 6 }`, `max_stalls = 6`, `retry = { max_stalls = 7 }`,
-			"retry.max_stalls: 6 is over this host's maximum of 5 (limits.max_stalls)"},
+	for _, tt := range []struct{ text, same, higher, own, want string }{
+		{`memory = "1GiB"`, `memory = "256MiB"`, `max_memory = "1GiB"`, `memory = "2GiB"`,
+			"memory: 1GiB is over this host's maximum, so 256MiB is used; raise limits.max_memory"},
+		{`timeout = "15m"`, `timeout = "10m"`, `max_timeout = "15m"`, `timeout = "200d"`,
+			"timeout: 15m is over this host's maximum, so 10m is used; raise limits.max_timeout"},
+		{`retry = { max_attempts = 1000 }`, `retry = { max_attempts = 100 }`, `max_attempts = 1000`, `retry = { max_attempts = 0 }`,
+			"retry.max_attempts: 1000 is over this host's maximum, so 100 is used; raise limits.max_attempts"},
+		{`retry = { max_attempts = 0 }`, `retry = { max_attempts = 100 }`, ``, `retry = {}`,
+			"retry.max_attempts: 0 (no limit) is over this host's maximum, so 100 is used; raise limits.max_attempts"},
+		{`retry = { max_stalls = 10 }`, `retry = { max_stalls = 5 }`, `max_stalls = 10`, `retry = { max_stalls = 7 }`,
+			"retry.max_stalls: 10 is over this host's maximum, so 5 is used; raise limits.max_stalls"},
 	} {
-		s := sidecar(t, "\n"+tt.text+"\n", false)
-		_, err := parse(t, minimal).Handler("resize", s)
-		want := "plugins/resize.toml:2: " + tt.want + "; lower it, or set it in config.toml under [handlers.resize]"
-		if err == nil || err.Error() != want {
-			t.Errorf("%s: got %v, want %s", tt.text, err, want)
+		s, c := sidecar(t, "\n"+tt.text+"\n", false), parse(t, minimal)
+		key, _, _ := strings.Cut(tt.text, " ")
+		want := "plugins/resize.toml:2: " + tt.want + " in config.toml, or set " + key + " there under [handlers.resize]"
+		r := resolve(t, c, s)
+		if len(r.Warnings) != 1 || r.Warnings[0].String() != want {
+			t.Errorf("%s: got %v, want %s", tt.text, r.Warnings, want)
+		}
+		if most := resolve(t, c, sidecar(t, tt.same, false)); len(most.Warnings) > 0 || !reflect.DeepEqual(r.Handler, most.Handler) {
+			t.Errorf("%s: got %+v, want %+v without a warning", tt.text, r.Handler, most)
 		}
 		if tt.higher != "" {
-			handler(t, parse(t, minimal+"[limits]\n"+tt.higher+"\n"), "resize", s)
+			raised := resolve(t, parse(t, minimal+"[limits]\n"+tt.higher+"\n"), s)
+			asked := handler(t, parse(t, minimal+"[handlers.resize]\n"+tt.text+"\n"), "resize", nil)
+			if len(raised.Warnings) > 0 || !reflect.DeepEqual(raised.Handler, asked) {
+				t.Errorf("%s with %s: got %+v, want %+v", tt.text, tt.higher, raised, asked)
+			}
 		}
-		handler(t, parse(t, minimal+"[handlers.resize]\n"+tt.own+"\n"), "resize", s)
+		if r := resolve(t, parse(t, minimal+"[handlers.resize]\n"+tt.own+"\n"), s); len(r.Warnings) > 0 {
+			t.Errorf("%s: a warning although config.toml sets the key: %v", tt.text, r.Warnings)
+		}
 	}
 }
 
@@ -126,8 +136,8 @@ func TestConcurrencyCeiling(t *testing.T) {
 			t.Errorf("%q: %d, want %d", text, h.Concurrency, want)
 		}
 	}
-	if _, err := c.Handler("resize", sidecar(t, "concurrency = 5", false)); err == nil {
-		t.Error("a sidecar got more than the ceiling")
+	if r := resolve(t, c, sidecar(t, "concurrency = 5", false)); r.Handler.Concurrency != 4 || len(r.Warnings) != 1 {
+		t.Errorf("over the ceiling: %d with %v, want 4 and a warning", r.Handler.Concurrency, r.Warnings)
 	}
 	if h := handler(t, c, "other", nil); h.Concurrency != 0 {
 		t.Errorf("config.toml gives %d, want 0", h.Concurrency)

@@ -2,8 +2,7 @@ package config
 
 import (
 	"net/url"
-
-	"github.com/guesthand/guesthand/host/egress"
+	"regexp"
 )
 
 // Trace is [trace]: where spans are sent.
@@ -13,6 +12,10 @@ type Trace struct {
 	Headers  Secrets // sent with each request to the collector
 }
 
+// headerName matches every name that HTTP allows. The operator may set headers that handlers may not, such as
+// Proxy-Authorization.
+var headerName = regexp.MustCompile("^[!#$%&'*+.^_`|~0-9A-Za-z-]+$")
+
 func readTrace(n node, t *Trace) {
 	given := n.table(fields{
 		"endpoint": endpoint(&t.Endpoint),
@@ -20,7 +23,7 @@ func readTrace(n node, t *Trace) {
 		"headers":  texts((*map[string]string)(&t.Headers), secret),
 	})
 	for name := range t.Headers {
-		if !egress.ValidHeaderName(name) {
+		if !headerName.MatchString(name) {
 			n.key("headers").fail("%q is not a header name", name)
 		}
 	}

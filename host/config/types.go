@@ -75,7 +75,7 @@ type Handler struct {
 	Concurrency int           // 0: only the queue's limit
 	Rate        Rate          // zero: no limit
 	Limits      []limit.Limit // over all hosts
-	Instances   string        // "fresh" or "reuse"
+	Instances   string        // "fresh" or "reuse"; "" for "auto", but never from Config.Handler
 	Recycle     int
 	Payload     int
 	Result      int

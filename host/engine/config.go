@@ -15,7 +15,7 @@ type Config struct {
 	ErrorText int               // bytes, 16 KiB; longer text is cut
 	Log       int               // bytes of log text per run, 256 KiB; the rest is dropped
 	CallDepth int               // nested guest calls, 10000
-	Instances Instances         // Fresh
+	Instances Instances         // Fresh, but see oldscript.go
 	Recycle   int               // runs of one reused instance, 10000
 	Values    map[string]string // config.NAME
 	Secrets   map[string]string // secret.NAME; never logged
@@ -37,14 +37,13 @@ type Config struct {
 	CompileTime   time.Duration
 }
 
-// withDefaults sets the defaults that Config documents.
+// withDefaults sets the defaults that Config documents, except for Instances, which depends on the module.
 func (c Config) withDefaults() Config {
 	if c.Memory == 0 {
 		c.Memory = 64 << 20
 	}
 	c.Memory = min(c.Memory, 1<<32) / pageSize * pageSize
 	c.CompileMemory = max(cmp.Or(c.CompileMemory, 512<<20), minCompileMemory)
-	c.Instances = cmp.Or(c.Instances, Fresh)
 	setDefault(&c.Timeout, 30*time.Second)
 	setDefault(&c.StartTimeout, 10*time.Second)
 	setDefault(&c.CompileTime, 30*time.Second)

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -401,6 +402,7 @@ func (e *Engine) Load(ctx context.Context, wasm []byte, cfg Config) (*Module, er
 	if l.info.Warning != "" {
 		e.logger.Warn("plugin may not do what its author intends", logkey.Job, cfg.Job, "warning", l.info.Warning)
 	}
+	cfg.Instances = cmp.Or(cfg.Instances, l.info.Instances)
 	m := newModule(e, cfg, l, c)
 	e.mu.Lock()
 	closed := e.closed
@@ -449,6 +451,9 @@ func (e *Engine) examine(wasm []byte, cfg Config) (loadable, error) {
 	}
 	err = e.check(&l, cfg)
 	l.info.Instances, l.info.InstancesWhy = expectedInstances(&l.info, cfg)
+	if l.isOldScript() {
+		l.treatAsOldScript(cfg)
+	}
 	return l, err
 }
 

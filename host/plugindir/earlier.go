@@ -47,7 +47,7 @@ func (d *Directory) Earlier(ctx context.Context, p *Plugin, digest string) (*Plu
 		if err != nil {
 			return nil, err
 		}
-		if old, err = d.start(ctx, module, digest, p.handler); err != nil {
+		if old, err = d.start(ctx, module, digest, p.handler, EngineConfig(p.handler)); err != nil {
 			return nil, err
 		}
 	}

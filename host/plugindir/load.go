@@ -17,6 +17,7 @@ import (
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/egress"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/logkey"
 )
 
 // EngineConfig returns the part of a handler's settings that the engine needs, except for HTTP.
@@ -207,8 +208,14 @@ func (d *Directory) load(ctx context.Context, j *job, s stamp, epoch int, servin
 	if drop != nil {
 		drop.Release()
 	}
-	if change != nil {
-		d.tell(*change)
+	if change == nil {
+		return
+	}
+	d.tell(*change)
+	if change.Kind == Loaded {
+		for _, w := range p.warnings {
+			d.o.Logger.Warn(w.String(), logkey.Job, j.name)
+		}
 	}
 }
 
@@ -241,7 +248,8 @@ func (d *Directory) prepare(ctx context.Context, name string, s stamp, serving *
 		return nil, "", err
 	}
 	digest := digestOf(src.module)
-	h, err := d.settings(name, src.sidecar)
+	r, err := d.settings(name, src.sidecar)
+	h := r.Handler
 	if err != nil && src.foreign {
 		err = fmt.Errorf("%s is a link out of the plug-in directory, and its target has errors; "+
 			"they are not shown, since the file may be secret", name+sidecarExt)
@@ -256,24 +264,27 @@ func (d *Directory) prepare(ctx context.Context, name string, s stamp, serving *
 		return nil, digest, fmt.Errorf("the file's sha256 is %s, but the configuration requires %s", digest, strings.ToLower(h.SHA256))
 	}
 	ec := EngineConfig(h)
+	if r.AutoInstances {
+		ec.Instances = "" // the engine knows the module's default
+	}
 	if serving != nil && serving.Digest() == digest && reflect.DeepEqual(serving.version.config, ec) &&
 		(serving.handler.Record != nil) == (h.Record != nil) && (serving.handler.Durable != nil) == (h.Durable != nil) &&
 		reflect.DeepEqual(serving.handler.HTTP, h.HTTP) {
-		if reflect.DeepEqual(serving.handler, h) {
+		if reflect.DeepEqual(serving.handler, h) && slices.Equal(serving.warnings, r.Warnings) {
 			return serving, digest, nil
 		}
-		return &Plugin{version: serving.version, handler: h}, digest, nil
+		return &Plugin{version: serving.version, handler: h, warnings: r.Warnings}, digest, nil
 	}
-	p, err := d.start(ctx, src.module, digest, h)
+	p, err := d.start(ctx, src.module, digest, h, ec)
 	if err == nil {
+		p.warnings = r.Warnings
 		d.keep(h, digest, src.module)
 	}
 	return p, digest, err
 }
 
 // start compiles and starts a module with the given settings.
-func (d *Directory) start(ctx context.Context, module []byte, digest string, h config.Handler) (*Plugin, error) {
-	ec := EngineConfig(h)
+func (d *Directory) start(ctx context.Context, module []byte, digest string, h config.Handler, ec engine.Config) (*Plugin, error) {
 	origin, err := d.origin(h, digest)
 	if err != nil {
 		return nil, err
@@ -333,16 +344,16 @@ func digestOf(module []byte) string {
 }
 
 // settings returns the job's effective settings under the current configuration.
-func (d *Directory) settings(name string, sidecar []byte) (config.Handler, error) {
+func (d *Directory) settings(name string, sidecar []byte) (config.Resolved, error) {
 	c := d.o.Config()
 	var s *config.Sidecar
 	if sidecar != nil {
 		var err error
 		if s, err = config.ParseSidecar(filepath.Join(d.o.Dir, name+sidecarExt), sidecar, c.TrustSidecars); err != nil {
-			return config.Handler{}, err
+			return config.Resolved{}, err
 		}
 	}
-	return c.Handler(name, s)
+	return c.Resolve(name, s)
 }
 
 // finish records the result of a load and lets a new version take over. It returns the change to

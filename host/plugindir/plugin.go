@@ -2,6 +2,7 @@ package plugindir
 
 import (
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -55,8 +56,21 @@ func (s *State) UnmarshalText(text []byte) error {
 
 // Plugin is one version of a handler with the settings it was loaded under.
 type Plugin struct {
-	version *version
-	handler config.Handler
+	version  *version
+	handler  config.Handler
+	warnings []config.Issue // about its sidecar
+}
+
+// warning returns all warnings about the module and its sidecar, or "".
+func (p *Plugin) warning() string {
+	var all []string
+	if w := p.version.info.Warning; w != "" {
+		all = append(all, w)
+	}
+	for _, w := range p.warnings {
+		all = append(all, w.String())
+	}
+	return strings.Join(all, ". ")
 }
 
 // Module returns the started module. Do not use it after Release, and do not close it.

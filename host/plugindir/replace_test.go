@@ -229,7 +229,7 @@ func TestRefused(t *testing.T) {
 			}
 			f.symlink(secret, "job.toml")
 		}, "job.toml is a link out of the plug-in directory"},
-		{"a sidecar over the ceiling", func(f *fixture) { f.write("job.toml", []byte("memory = \"3GiB\"\n")) }, "memory"},
+		{"a sidecar with too much memory for any module", func(f *fixture) { f.write("job.toml", []byte("memory = \"5GiB\"\n")) }, "memory"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

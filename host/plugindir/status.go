@@ -30,7 +30,7 @@ type Status struct {
 	Dialect      engine.Dialect   `json:"dialect"`
 	Instances    engine.Instances `json:"instances"`
 	InstancesWhy string           `json:"instances_why"`
-	Warning      string           `json:"warning"` // engine.ModuleInfo.Warning
+	Warning      string           `json:"warning"` // about the module and its sidecar
 
 	err error
 }
@@ -77,7 +77,7 @@ func (d *Directory) statusLocked(j *job) Status {
 		s.State = Ready
 		s.Digest, s.Size, s.Loaded = v.info.Digest, v.info.Size, v.loaded
 		s.Dialect, s.Instances, s.InstancesWhy = v.info.Dialect, v.info.Instances, v.info.InstancesWhy
-		s.Warning = v.info.Warning
+		s.Warning = j.serving.warning()
 	case s.Pending:
 		s.State = Loading
 	}
