@@ -63,17 +63,28 @@ func (m Message) Outgoing(newID string) (Message, error) {
 	return m, h.Validate()
 }
 
-// producers are the Guesthand- headers that a producer may set. Only the host sets the others.
+// producers are the headers by which a producer steers its message.
 var producers = []string{abi.HeaderJob, abi.HeaderID, abi.HeaderKey, abi.HeaderNotBefore, abi.HeaderMaxAttempts,
 	abi.HeaderMaxDelays, abi.HeaderReplyTo}
 
-// CheckProducer refuses Guesthand- headers that a producer may not set, and misspelt ones. It is
-// for messages from outside, since the host itself sends such headers. The error wraps
-// ErrInvalid.
+// hostsOwn are the headers that only the host and its drivers set, besides those that begin with deathPrefix. A
+// name that is added here breaks the producers that use it.
+var hostsOwn = []string{abi.HeaderOutcome, abi.HeaderParent, abi.HeaderFollowUps, abi.HeaderReplays, abi.HeaderPrior,
+	abi.HeaderEnqueued,
+	"Guesthand-Carried",                                              // NATS
+	"Guesthand-Tally",                                                // RabbitMQ
+	"Guesthand-Packed", "Guesthand-Encoding", "Guesthand-Unreadable", // SQS
+}
+
+const deathPrefix = abi.HeaderPrefix + "Death-"
+
+// CheckProducer refuses the headers that only the host may set. It is for messages from outside,
+// since the host itself sends such headers. Other names that begin with Guesthand- are the
+// producer's own. The error wraps ErrInvalid.
 func (h Header) CheckProducer() error {
 	for _, name := range h.Names() {
-		prefix := len(name) >= len(abi.HeaderPrefix) && strings.EqualFold(name[:len(abi.HeaderPrefix)], abi.HeaderPrefix)
-		if prefix && !slices.ContainsFunc(producers, func(known string) bool { return is(name, known) }) {
+		death := len(name) >= len(deathPrefix) && strings.EqualFold(name[:len(deathPrefix)], deathPrefix)
+		if death || slices.ContainsFunc(hostsOwn, func(known string) bool { return is(name, known) }) {
 			return fmt.Errorf("header %s is not one that a producer can set; there are %s: %w",
 				quoted(name), strings.Join(producers, ", "), ErrInvalid)
 		}
