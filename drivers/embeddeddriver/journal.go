@@ -2,9 +2,12 @@ package embeddeddriver
 
 import (
 	"crypto/sha256"
+	"encoding/binary"
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"io"
+	"io/fs"
 	"log/slog"
 	"os"
 	"regexp"
@@ -72,6 +75,9 @@ func journalName(stream, consumer string) string {
 
 // openJournal maps the file into memory, creates it if necessary, and starts a new epoch.
 func openJournal(path string, log *slog.Logger) (*journal, error) {
+	if err := checkMagic(path); err != nil {
+		return nil, err
+	}
 	if err := allocate(path, journalWords*8); err != nil {
 		return nil, err
 	}
@@ -80,19 +86,33 @@ func openJournal(path string, log *slog.Logger) (*journal, error) {
 		return nil, err
 	}
 	j := &journal{words: m.words, file: m, log: log, open: true}
-	switch magic := j.load(wordMagic); magic {
-	case 0:
-		j.store(wordMagic, journalMagic)
-	case journalMagic:
-	default:
-		return nil, errors.Join(fmt.Errorf("%s is not a journal of this version (%x): move the file away",
-			path, magic), m.close())
-	}
+	j.store(wordMagic, journalMagic)
 	j.unclean = j.load(wordDirty) != 0
 	j.epoch = j.load(wordEpoch) + 1
 	j.store(wordEpoch, j.epoch)
 	j.store(wordDirty, 1)
 	return j, nil
+}
+
+// checkMagic refuses the file of another version. That may have another size, so that allocate would replace it.
+func checkMagic(path string) error {
+	f, err := os.Open(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	var magic uint64
+	err = binary.Read(f, binary.NativeEndian, &magic)
+	switch {
+	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF): // a crash has cut it
+		err = nil
+	case err == nil && magic != 0 && magic != journalMagic:
+		err = fmt.Errorf("%s is not a journal of this version (%x): use the guesthand that wrote it, or move the file away",
+			path, magic)
+	}
+	return errors.Join(err, f.Close())
 }
 
 // allocate writes the file at its full size. In a file with holes, a write to memory would kill the process if the

@@ -137,7 +137,7 @@ func (q *queue) ListDead(ctx context.Context, after string, limit int) ([]driver
 	err := q.withDead(ctx, func(l *deadList, _ time.Time) error {
 		from := 0
 		if after != "" {
-			i, ok, err := l.find(after)
+			i, ok, err := l.find(records.LongEntry(after))
 			if err != nil {
 				return err
 			}
@@ -179,6 +179,10 @@ func (q *queue) GetDead(ctx context.Context, entryOrID string) ([]drivers.DeadLe
 
 // ReplayDead implements drivers.DeadLetters.
 func (q *queue) ReplayDead(ctx context.Context, entry string) error {
+	entry, err := records.EntryToRemove(ctx, q, entry)
+	if err != nil {
+		return err
+	}
 	return q.withDead(ctx, func(l *deadList, now time.Time) error {
 		i, err := l.at(entry)
 		if err != nil {
@@ -207,6 +211,10 @@ func replayed(d drivers.DeadLetter, now time.Time) *message {
 
 // DropDead implements drivers.DeadLetters.
 func (q *queue) DropDead(ctx context.Context, entry string) error {
+	entry, err := records.EntryToRemove(ctx, q, entry)
+	if err != nil {
+		return err
+	}
 	return q.withDead(ctx, func(l *deadList, _ time.Time) error {
 		i, err := l.at(entry)
 		if err == nil {

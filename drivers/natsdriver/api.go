@@ -91,9 +91,13 @@ func failingOver(err error) bool {
 		errors.Is(err, errAway) || errors.Is(err, errSevered)
 }
 
-// stream asks for a stream and its state.
+// stream asks for a stream and its state. It is an error if the stream has a newer format.
 func (d *Driver) stream(ctx context.Context, name string) (jetstream.Stream, error) {
-	return ask(ctx, func(ctx context.Context) (jetstream.Stream, error) { return d.js.Stream(ctx, name) })
+	s, err := ask(ctx, func(ctx context.Context) (jetstream.Stream, error) { return d.js.Stream(ctx, name) })
+	if err != nil {
+		return nil, err
+	}
+	return s, checkFormat(s.CachedInfo().Config)
 }
 
 // consumer asks for a consumer and its state.

@@ -63,7 +63,13 @@ func (d *Driver) Move(ctx context.Context, to *Driver, progress func(Moved)) err
 	if err := lister.Err(); err != nil {
 		return fmt.Errorf("list the streams: %w", err)
 	}
-	for _, s := range append(buckets, others...) { // a message may run at once, and must find its values and its journal
+	streams := append(buckets, others...) // a message may run at once, and must find its values and its journal
+	for _, s := range streams {
+		if err := checkFormat(s.Config); err != nil {
+			return fmt.Errorf("stream %s: %w", s.Config.Name, err)
+		}
+	}
+	for _, s := range streams {
 		m := mover{from: d, to: to, stream: s.Config.Name, filter: ">", moved: Moved{Stream: s.Config.Name}}
 		if bucket := strings.TrimPrefix(m.stream, "KV_"); strings.HasPrefix(bucket, tallyPrefix) {
 			m.filter = tailPrefix(bucket) + ">" // the counts go with their messages

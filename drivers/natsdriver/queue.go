@@ -39,6 +39,7 @@ type queue struct {
 	pullMax atomic.Int64 // most messages in one pull request
 	acked   *ackedSet
 	bounds  deadBounds
+	former  formerKeys
 	wasFair atomic.Bool // a host has opened the queue with subqueues; written by setupDead
 
 	pump     pump
@@ -79,6 +80,7 @@ func (d *Driver) newQueue(ctx context.Context, o drivers.QueueOptions) (*queue, 
 	q.info = drivers.Info{Caps: Caps(), Lease: o.Lease, MaxPayload: max(1, int(d.nc.MaxPayload())-headerRoom)}
 	q.info.Caps.MaxDelay = d.o.MaxDelay
 	q.ackWait.Store(int64(o.Lease))
+	q.former.note()
 	if !o.SendOnly {
 		q.tally = newTally(d, n, q.log)
 		q.acked = &ackedSet{}

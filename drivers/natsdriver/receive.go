@@ -503,6 +503,7 @@ func (q *queue) fill(it *item, a *arrival) error {
 	if due := d.Steer(); !due.IsZero() {
 		it.notBefore = due.UnixNano()
 	}
+	q.former.watch(d)
 	if d.Headers[abi.HeaderPrior] != nil { // only hosts set it, so it has this spelling
 		t.prior = d.Headers.Count(abi.HeaderPrior)
 	}

@@ -56,12 +56,13 @@ func (q *queue) sendSome(ctx context.Context, ms []drivers.Message, sent []drive
 	out := make([]*outgoing, len(ms))
 	for i, m := range ms {
 		m, err := m.Outgoing(records.NewID())
-		out[i] = &outgoing{err: err}
+		out[i] = &outgoing{key: m.Key, err: err}
 		sent[i].ID = m.ID
 		if err == nil {
 			out[i].msg, out[i].err = q.message(m)
 		}
 	}
+	q.dropFormer(ctx, out)
 	q.publishAll(ctx, out)
 	inParallel(len(out), func(i int) error {
 		s, o := &sent[i], out[i]
@@ -85,6 +86,7 @@ func (q *queue) sendSome(ctx context.Context, ms []drivers.Message, sent []drive
 // outgoing is a message on its way, and how that ended.
 type outgoing struct {
 	msg   *nats.Msg
+	key   string // the producer's
 	tries int
 	ack   *jetstream.PubAck
 	err   error
@@ -93,7 +95,7 @@ type outgoing struct {
 // publishAll sends messages and waits for the answers. On a cluster it sends those without an answer again, because
 // the leader may have died. The server recognizes them by their ids, so it stores none twice.
 func (q *queue) publishAll(ctx context.Context, ms []*outgoing) {
-	ms = slices.DeleteFunc(slices.Clone(ms), func(m *outgoing) bool { return m.err != nil })
+	ms = slices.DeleteFunc(slices.Clone(ms), func(m *outgoing) bool { return m.err != nil || m.ack != nil })
 	for len(ms) > 0 {
 		q.d.awaitConnection(ctx, requestTimeout)
 		futures := make([]jetstream.PubAckFuture, len(ms))

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strconv"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
@@ -13,15 +14,26 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 )
 
-// Metadata of streams and consumers that guesthand made. Only those are changed when the configuration changes.
+// Metadata of streams and consumers that guesthand made. Only those are changed when the configuration changes. The
+// value is the version of what a stream holds: messages, dead letters, values or birth marks.
 const (
-	metaOwner = "guesthand"
-	metaOurs  = "1"
+	metaOwner    = "guesthand"
+	metaOurs     = "1"
+	streamFormat = 1 // metaOurs as a number
 )
 
 func ours(metadata map[string]string) bool { return metadata[metaOwner] == metaOurs }
 
 func ourMetadata() map[string]string { return map[string]string{metaOwner: metaOurs} }
+
+// checkFormat refuses a stream that a newer guesthand has made or changed.
+func checkFormat(c jetstream.StreamConfig) error {
+	if n, err := strconv.Atoi(c.Metadata[metaOwner]); err == nil && n > streamFormat {
+		return fmt.Errorf("it has format %d, made by a newer guesthand; this one reads up to %d: use a newer guesthand",
+			n, streamFormat)
+	}
+	return nil
+}
 
 // setup finds or creates everything a queue needs.
 func (q *queue) setup(ctx context.Context) error {

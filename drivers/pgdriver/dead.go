@@ -99,7 +99,7 @@ func (q *queue) scanDead(rows pgx.Rows) (drivers.DeadLetter, error) {
 func (q *queue) ListDead(ctx context.Context, after string, limit int) ([]drivers.DeadLetter, error) {
 	from := int64(-1)
 	if after != "" {
-		n, err := records.EntryNumber(after)
+		n, err := records.EntryNumber(records.LongEntry(after))
 		if err != nil {
 			return nil, err
 		}
@@ -143,6 +143,10 @@ func (q *queue) GetDead(ctx context.Context, entryOrID string) ([]drivers.DeadLe
 
 // ReplayDead implements drivers.DeadLetters.
 func (q *queue) ReplayDead(ctx context.Context, entry string) error {
+	entry, err := records.EntryToRemove(ctx, q, entry)
+	if err != nil {
+		return err
+	}
 	n, err := records.EntryNumber(entry)
 	if err != nil {
 		return err
@@ -174,6 +178,10 @@ func (q *queue) ReplayDead(ctx context.Context, entry string) error {
 
 // DropDead implements drivers.DeadLetters.
 func (q *queue) DropDead(ctx context.Context, entry string) error {
+	entry, err := records.EntryToRemove(ctx, q, entry)
+	if err != nil {
+		return err
+	}
 	n, err := records.EntryNumber(entry)
 	if err != nil {
 		return err

@@ -35,6 +35,16 @@ func (d *Driver) OpenBucket(ctx context.Context, o drivers.BucketOptions) (drive
 		return nil, drivers.ErrClosed
 	}
 	p := bucketPrefix + "{" + o.Name + "}"
+	// A bucket without this key has format 1.
+	get := redis.NewStringCmd(ctx, "hget", p+":meta", "format")
+	d.do(ctx, get)
+	found, err := get.Result()
+	if err == nil {
+		err = checkFormat(p, found)
+	}
+	if err != nil && !errors.Is(err, redis.Nil) {
+		return nil, d.wrap("bucket "+o.Name, err)
+	}
 	return &bucket{d: d, o: o, keys: []string{p + ":values", p + ":ends", p + ":bytes"}}, nil
 }
 

@@ -30,7 +30,7 @@ func (q *queue) reportDropped(c *call) {
 func (q *queue) ListDead(ctx context.Context, after string, limit int) ([]drivers.DeadLetter, error) {
 	from := "-inf"
 	if after != "" {
-		n, err := records.EntryNumber(after)
+		n, err := records.EntryNumber(records.LongEntry(after))
 		if err != nil {
 			return nil, err
 		}
@@ -192,6 +192,10 @@ func (q *queue) deadWithID(ctx context.Context, id string) ([]string, error) {
 
 // ReplayDead implements drivers.DeadLetters.
 func (q *queue) ReplayDead(ctx context.Context, entry string) error {
+	entry, err := records.EntryToRemove(ctx, q, entry)
+	if err != nil {
+		return err
+	}
 	if q.isDone() {
 		return drivers.ErrClosed
 	}
@@ -217,6 +221,10 @@ func (q *queue) ReplayDead(ctx context.Context, entry string) error {
 
 // DropDead implements drivers.DeadLetters.
 func (q *queue) DropDead(ctx context.Context, entry string) error {
+	entry, err := records.EntryToRemove(ctx, q, entry)
+	if err != nil {
+		return err
+	}
 	if q.isDone() {
 		return drivers.ErrClosed
 	}

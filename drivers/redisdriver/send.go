@@ -95,7 +95,7 @@ func (q *queue) message(m drivers.Message) ([]any, error) {
 	if payload == nil {
 		payload = []byte{}
 	}
-	return []any{m.ID, m.Job, headers, payload, due, key, m.Subqueue}, nil
+	return []any{m.ID, m.Job, headers, payload, due, key, m.Subqueue, records.FormerKey(m.Key)}, nil
 }
 
 // Counts implements drivers.Queue. Oldest is unknown, since no key has the messages by age.

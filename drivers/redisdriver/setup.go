@@ -127,7 +127,7 @@ func (s server) findings(copies int) []drivers.Finding {
 	return out
 }
 
-// format is the version of the layout of a queue's keys.
+// format is the version of the layout of a queue's or a bucket's keys.
 const format = 1
 
 // setup creates the queue's key :meta, or checks that it exists.
@@ -145,10 +145,14 @@ func (q *queue) setup(ctx context.Context) error {
 	case err != nil:
 		return err
 	default:
-		if n, err := strconv.Atoi(found); err != nil || n > format {
-			return fmt.Errorf("%s was created by a newer guesthand (format %s, this one reads up to %d)",
-				q.prefix, found, format)
-		}
-		return nil
+		return checkFormat(q.prefix, found)
 	}
+}
+
+// checkFormat refuses keys in a layout that this version does not know.
+func checkFormat(prefix, found string) error {
+	if n, err := strconv.Atoi(found); err != nil || n > format {
+		return fmt.Errorf("%s was created by a newer guesthand (format %s, this one reads up to %d)", prefix, found, format)
+	}
+	return nil
 }

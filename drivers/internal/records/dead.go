@@ -2,7 +2,9 @@ package records
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -105,4 +107,33 @@ func EntryNumber(entry string) (int64, error) {
 		return 0, fmt.Errorf("dead letter %q: %w", entry, drivers.ErrNotFound)
 	}
 	return int64(n), nil
+}
+
+// LongEntry returns an entry with its prefix. The first version of guesthand showed entries as bare numbers. Use it
+// only where the text cannot be a message's id.
+func LongEntry(entry string) string {
+	if _, err := EntryNumber(entryPrefix + entry); err == nil {
+		return entryPrefix + entry
+	}
+	return entry
+}
+
+// EntryToRemove is LongEntry for a replay or a drop. It refuses a bare number that is the message id of another dead
+// letter, because the caller may mean that one. The error is then drivers.ErrNotFound.
+func EntryToRemove(ctx context.Context, letters drivers.DeadLetters, entry string) (string, error) {
+	long := LongEntry(entry)
+	if long == entry {
+		return entry, nil
+	}
+	named, err := letters.GetDead(ctx, entry)
+	if err != nil && !errors.Is(err, drivers.ErrNotFound) {
+		return "", err
+	}
+	for _, l := range named {
+		if l.Entry != long {
+			return "", fmt.Errorf("%q is the message id of the dead letter %s; name an entry, such as %s or %s: %w",
+				entry, l.Entry, l.Entry, long, drivers.ErrNotFound)
+		}
+	}
+	return long, nil
 }

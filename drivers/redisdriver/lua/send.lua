@@ -1,12 +1,13 @@
 -- Stores messages. ARGV: 2 how long to remember keys, ms, then for each message: id, job, headers,
--- payload, not-before in Unix ms or 0, key or '', subqueue or ''.
+-- payload, not-before in Unix ms or 0, key or '', subqueue or '', the key as older hosts store it or ''.
 -- Returns the duplicates: for each its index, from 0, and the id of the first message with the key.
 local window, known, woken = tonumber(ARGV[2]), {}, false
-for i = 3, #ARGV, 7 do
+for i = 3, #ARGV, 8 do
   local due, dedupe = tonumber(ARGV[i + 4]), ARGV[i + 5]
   local first = dedupe ~= '' and redis.call('GET', prefix .. ':k:' .. dedupe)
+    or ARGV[i + 7] ~= '' and redis.call('GET', prefix .. ':k:' .. ARGV[i + 7])
   if first then
-    known[#known + 1] = (i - 3) / 7
+    known[#known + 1] = (i - 3) / 8
     known[#known + 1] = first
   else
     local id = redis.call('INCR', prefix .. ':seq')
