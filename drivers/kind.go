@@ -82,7 +82,7 @@ type OpenOptions struct {
 	// LockWait is how long to wait for files that another process has locked.
 	LockWait time.Duration
 	// Visit is set by commands that end soon. A broker that several hosts form together is then only used, and does
-	// not gain or lose a member.
+	// not gain or lose a member. What an older version has stored is not migrated, so that older hosts can still start.
 	Visit bool
 	// Store is the key-value store of [store], or nil. A driver uses it if its broker cannot keep a
 	// message's carry.

@@ -34,7 +34,7 @@ func newCheck(g *globals) *cobra.Command {
 		Use: "check", Short: "Check the configuration, the plug-ins and the brokers", Args: cobra.NoArgs,
 		Long: "Load the configuration and all plug-ins, connect to the brokers, and compare the brokers' limits with\n" +
 			"the retry policies. The exit status is 1 if there are errors, and 0 if there are only warnings.\n" +
-			"Like run, this creates missing queues on the brokers.",
+			"Like run, this creates missing queues on the brokers. It does not update the tables of PostgreSQL.",
 		RunE: func(c *cobra.Command, _ []string) error { return g.check(c.Context(), c.OutOrStdout()) },
 	}
 }

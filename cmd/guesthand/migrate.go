@@ -35,7 +35,7 @@ type replicated struct {
 }
 
 func newMigrate(g *globals) *cobra.Command {
-	show := false
+	show, all := false, false
 	c := &cobra.Command{
 		Use: "migrate [BROKER]", Short: "Update the tables of PostgreSQL and the replicas of NATS",
 		Args: cobra.MaximumNArgs(1),
@@ -46,6 +46,9 @@ func newMigrate(g *globals) *cobra.Command {
 		Example: `  guesthand migrate
   guesthand migrate db --print | psql app`,
 		RunE: func(c *cobra.Command, args []string) error {
+			if all && !show {
+				return fail(exitUsage, "", errors.New("--all needs --print"))
+			}
 			conf, err := g.load()
 			if err != nil {
 				return err
@@ -55,18 +58,23 @@ func newMigrate(g *globals) *cobra.Command {
 				return err
 			}
 			for _, b := range brokers {
-				migrate := g.migrate
-				if b.Driver == "nats" {
-					migrate = g.replicate
+				switch {
+				case show:
+					err = printMigration(c.Context(), c.OutOrStdout(), c.ErrOrStderr(), b, all)
+				case b.Driver == "nats":
+					err = g.replicate(c.Context(), c.OutOrStdout(), conf, b)
+				default:
+					err = g.migrate(c.Context(), c.OutOrStdout(), b)
 				}
-				if err := migrate(c.Context(), c.OutOrStdout(), conf, b, show); err != nil {
+				if err != nil {
 					return err
 				}
 			}
 			return nil
 		},
 	}
-	c.Flags().BoolVar(&show, "print", false, "print the SQL for a new database, without connecting")
+	c.Flags().BoolVar(&show, "print", false, "print the SQL of the steps that the database lacks, and change nothing")
+	c.Flags().BoolVar(&all, "all", false, "with --print: print the SQL for a new database, without connecting")
 	return c
 }
 
@@ -108,7 +116,7 @@ func migratable(c *config.Config, args []string, sql bool) ([]config.Broker, err
 }
 
 // replicate adds replicas to the streams of a NATS broker.
-func (g *globals) replicate(ctx context.Context, out io.Writer, c *config.Config, b config.Broker, _ bool) error {
+func (g *globals) replicate(ctx context.Context, out io.Writer, c *config.Config, b config.Broker) error {
 	brokers := host.NewBrokers(c, drivers.OpenOptions{Worker: host.WorkerName(), Logger: slog.New(slog.DiscardHandler)},
 		drivers.QueueOptions{})
 	few, err := brokers.Replicate(ctx, b.Name, false)
@@ -127,17 +135,35 @@ func (g *globals) replicate(ctx context.Context, out io.Writer, c *config.Config
 	return err
 }
 
-// migrate updates the tables of a PostgreSQL broker.
-func (g *globals) migrate(ctx context.Context, out io.Writer, _ *config.Config, b config.Broker, show bool) error {
+// printMigration prints the steps that a PostgreSQL broker lacks. It prints all steps if it cannot ask the database,
+// because people use it where they may not connect.
+func printMigration(ctx context.Context, out, notes io.Writer, b config.Broker, all bool) error {
 	o := pgdriver.OptionsOf(b.Settings, b.Name)
-	if show {
-		sql, err := pgdriver.MigrationSQL(o.Schema)
-		if err != nil {
-			return fail(exitUsage, "", err)
-		}
-		_, err = io.WriteString(out, sql)
-		return err
+	sql, err := pgdriver.MigrationSQL(o.Schema)
+	if err != nil {
+		return fail(exitUsage, "", err)
 	}
+	if !all {
+		switch missing, err := pgdriver.MissingSQL(ctx, o); {
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case err != nil:
+			fmt.Fprintf(notes, "note: broker %s: these are all steps, for a new database, because the schema's version "+
+				"is unknown: %v\n", b.Name, err)
+		case missing == "":
+			fmt.Fprintf(notes, "%s: schema %s lacks no step, so there is nothing to do\n", b.Name, o.Schema)
+			return nil
+		default:
+			sql = missing
+		}
+	}
+	_, err = io.WriteString(out, sql)
+	return err
+}
+
+// migrate updates the tables of a PostgreSQL broker.
+func (g *globals) migrate(ctx context.Context, out io.Writer, b config.Broker) error {
+	o := pgdriver.OptionsOf(b.Settings, b.Name)
 	done, err := pgdriver.Migrate(ctx, o)
 	if errors.Is(err, pgdriver.ErrUnreachable) {
 		return &host.UnreachableError{Broker: b.Name, Err: err}

@@ -23,7 +23,7 @@ func TestMigrate(t *testing.T) {
 	if err := json.Unmarshal([]byte(out), &line); err != nil || status != 0 || line.Applied || line.Version < 1 || line.Schema != "work" || line.Broker != "db" {
 		t.Errorf("again: %d, %q, %v", status, out, err)
 	}
-	out, _, status = s.do("migrate", "--print")
+	out, _, status = s.do("migrate", "--print", "--all")
 	if status != 0 || !strings.Contains(out, `CREATE TABLE "work".messages`) || !strings.HasSuffix(out, "COMMIT;\n") {
 		t.Errorf("print: %d, %d bytes", status, len(out))
 	}

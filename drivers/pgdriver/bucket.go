@@ -32,10 +32,11 @@ func (d *Driver) OpenBucket(ctx context.Context, o drivers.BucketOptions) (drive
 	case d.queues.Closed():
 		return nil, drivers.ErrClosed
 	}
-	if err := d.ready(ctx, true); err != nil {
+	version, err := d.ready(ctx, true)
+	if err != nil {
 		return nil, fmt.Errorf("bucket %s: %w", o.Name, err)
 	}
-	if !d.queues.Do(d.keep) {
+	if version >= d.latest && !d.queues.Do(d.keep) {
 		return nil, drivers.ErrClosed
 	}
 	return &bucket{d: d, o: o}, nil

@@ -3,6 +3,7 @@ package pgdriver
 import (
 	"context"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -54,6 +55,9 @@ type Options struct {
 	LongTransaction time.Duration
 	// NoListen: do not listen for notifications, only poll.
 	NoListen bool
+
+	visit bool  // a command opens the driver, not a host
+	files fs.FS // has the folder migrations
 }
 
 func (o Options) withDefaults() Options {
@@ -68,6 +72,9 @@ func (o Options) withDefaults() Options {
 	orDefault(&o.LongTransaction, 5*time.Minute)
 	if o.Schema == "" {
 		o.Schema = defaultSchema
+	}
+	if o.files == nil {
+		o.files = migrationFiles
 	}
 	if o.Name == "" {
 		o.Name = "guesthand"
@@ -106,6 +113,8 @@ type Driver struct {
 	sql      statements
 	conns    connect.Conns
 	server   server
+	latest   int       // the last step of the schema that the driver knows
+	warning  sync.Once // of an older schema
 	hints    *hints
 	away     atomic.Bool // the connection is lost, and the log says so
 
@@ -125,10 +134,11 @@ var (
 // 13. Later, lost connections are replaced automatically. The schema does not have to exist yet.
 func Open(ctx context.Context, o Options) (*Driver, error) {
 	o = o.withDefaults()
-	if err := checkSchema(o.Schema); err != nil {
-		return nil, fmt.Errorf("postgres: %q %w", o.Schema, err)
+	all, err := o.steps()
+	if err != nil {
+		return nil, fmt.Errorf("postgres: %w", err)
 	}
-	d := &Driver{o: o, log: o.Logger, sql: newStatements(o.Schema),
+	d := &Driver{o: o, log: o.Logger, sql: newStatements(o.Schema), latest: all.latest(),
 		done: make(chan struct{}), maintain: make(chan struct{}, 1)}
 	if err := d.connect(ctx); err != nil {
 		return nil, fmt.Errorf("postgres at %s: %w", o.where(), err)
@@ -143,7 +153,7 @@ func (d *Driver) OpenQueue(ctx context.Context, o drivers.QueueOptions) (drivers
 	if err != nil {
 		return nil, err
 	}
-	if !o.SendOnly {
+	if !o.SendOnly && !q.outdated() {
 		d.queues.Do(func() {
 			d.keep()
 			d.hints.listen()

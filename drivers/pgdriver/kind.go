@@ -23,7 +23,7 @@ var Kind = drivers.Kind{
 	Check: settings.Login,
 	Open: func(ctx context.Context, s drivers.Settings, o drivers.OpenOptions) (drivers.Driver, error) {
 		own := OptionsOf(s, o.Broker)
-		own.Worker, own.Logger = o.Worker, o.Logger
+		own.Worker, own.Logger, own.visit = o.Worker, o.Logger, o.Visit
 		return Open(ctx, own)
 	},
 }

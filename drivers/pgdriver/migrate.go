@@ -23,10 +23,23 @@ const defaultSchema = "guesthand"
 var migrationFiles embed.FS
 
 // Migration is one step that changes the schema. No step can be undone.
+//
+// The file N_NAME.sql is a step that older hosts cannot work with. N_NAME.adds.sql only adds something that they can
+// ignore. The table migrations has a row for each step, with the version N or -N. A host refuses a schema whose
+// highest number it does not know, so only steps of the first kind lock it out.
 type Migration struct {
 	Version int // the schema's version afterwards; the first is 1
 	Name    string
 	sql     string
+	adds    bool
+}
+
+// row returns the step's number in the table migrations.
+func (m Migration) row() int {
+	if m.adds {
+		return -m.Version
+	}
+	return m.Version
 }
 
 // String returns version and name.
@@ -37,27 +50,39 @@ func inSchema(sql, schema string) string {
 	return strings.ReplaceAll(sql, defaultSchema+".", `"`+schema+`".`)
 }
 
-// migrations returns all steps for a schema, in order.
-func migrations(schema string) ([]Migration, error) {
+// steps are all migrations that a driver knows, in order.
+type steps []Migration
+
+func (s steps) latest() int { return s[len(s)-1].Version }
+
+// after returns the steps that a schema with this version lacks.
+func (s steps) after(version int) steps {
+	return slices.DeleteFunc(slices.Clone(s), func(m Migration) bool { return m.Version <= version })
+}
+
+// steps returns all steps for the schema. The options have their defaults.
+func (o Options) steps() (steps, error) {
+	schema := o.Schema
 	if err := checkSchema(schema); err != nil {
 		return nil, fmt.Errorf("%q %w", schema, err)
 	}
-	files, err := fs.ReadDir(migrationFiles, "migrations")
+	files, err := fs.ReadDir(o.files, "migrations")
 	if err != nil {
 		return nil, err
 	}
-	ms := make([]Migration, len(files))
+	ms := make(steps, len(files))
 	for i, f := range files {
-		sql, err := fs.ReadFile(migrationFiles, "migrations/"+f.Name())
+		sql, err := fs.ReadFile(o.files, "migrations/"+f.Name())
 		if err != nil {
 			return nil, err
 		}
 		number, name, _ := strings.Cut(strings.TrimSuffix(f.Name(), ".sql"), "_")
+		name, adds := strings.CutSuffix(name, ".adds")
 		version, err := strconv.Atoi(number)
 		if err != nil {
 			return nil, fmt.Errorf("migration %s: %w", f.Name(), err)
 		}
-		ms[i] = Migration{Version: version, Name: name, sql: inSchema(string(sql), schema)}
+		ms[i] = Migration{Version: version, Name: name, sql: inSchema(string(sql), schema), adds: adds}
 	}
 	slices.SortFunc(ms, func(a, b Migration) int { return a.Version - b.Version })
 	return ms, nil
@@ -65,11 +90,11 @@ func migrations(schema string) ([]Migration, error) {
 
 // SchemaVersion returns the version of the schema that this driver needs.
 func SchemaVersion() int {
-	ms, err := migrations(defaultSchema)
+	ms, err := Options{}.withDefaults().steps()
 	if err != nil || len(ms) == 0 {
 		panic(fmt.Sprintf("the embedded migrations: %v", err)) // the program was built wrongly
 	}
-	return ms[len(ms)-1].Version
+	return ms.latest()
 }
 
 // The statements that keep track of the schema's version.
@@ -77,54 +102,97 @@ const (
 	sqlVersions = "CREATE TABLE IF NOT EXISTS guesthand.migrations " +
 		"(version integer PRIMARY KEY, name text NOT NULL, applied_at timestamptz NOT NULL DEFAULT now())"
 	sqlApplied   = "INSERT INTO guesthand.migrations (version, name) VALUES ($1, $2)"
-	sqlVersion   = "SELECT coalesce(max(version), 0) FROM guesthand.migrations"
+	sqlVersion   = "SELECT coalesce(max(abs(version)), 0), coalesce(max(version), 0) FROM guesthand.migrations"
 	sqlHasTable  = "SELECT to_regclass($1) IS NOT NULL"
 	sqlHasSchema = "SELECT to_regnamespace($1) IS NOT NULL"
 )
 
 // MigrationSQL returns a script for psql that does what Migrate does on an empty database.
 func MigrationSQL(schema string) (string, error) {
-	ms, err := migrations(schema)
+	all, err := Options{Schema: schema, files: migrationFiles}.steps()
 	if err != nil {
 		return "", err
 	}
+	return all.script(schema, 0), nil
+}
+
+// MissingSQL returns a script for psql that does what Migrate would do now. It is empty if the schema lacks no step.
+// MissingSQL changes nothing, and waits for the server at most for Options.AnswerTimeout.
+func MissingSQL(ctx context.Context, o Options) (script string, err error) {
+	o = o.withDefaults()
+	all, err := o.steps()
+	if err != nil {
+		return "", err
+	}
+	ctx, cancel := context.WithTimeout(ctx, o.AnswerTimeout)
+	defer cancel()
+	conn, err := o.dial(ctx)
+	if err != nil {
+		return "", err
+	}
+	defer func() { err = errors.Join(err, conn.Close(context.WithoutCancel(ctx))) }()
+	found, err := readVersions(ctx, conn, o.Schema)
+	if err != nil {
+		return "", fmt.Errorf("postgres at %s: version of schema %s: %w", o.where(), o.Schema, err)
+	}
+	return all.script(o.Schema, found.latest), nil
+}
+
+// script returns the steps after a version as one transaction, or "" if there are none.
+func (s steps) script(schema string, version int) string {
+	missing := s.after(version)
+	if len(missing) == 0 {
+		return ""
+	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "BEGIN;\n\nCREATE SCHEMA IF NOT EXISTS %q;\n%s;\n", schema, inSchema(sqlVersions, schema))
-	for _, m := range ms {
+	b.WriteString("BEGIN;\n")
+	if version == 0 { // IF NOT EXISTS needs the right to create, which an update does not
+		fmt.Fprintf(&b, "\nCREATE SCHEMA IF NOT EXISTS %q;\n%s;\n", schema, inSchema(sqlVersions, schema))
+	}
+	for _, m := range missing {
 		fmt.Fprintf(&b, "\n-- %s\n\n%s\n", m, m.sql)
-		applied := strings.NewReplacer("$1", strconv.Itoa(m.Version), "$2", "'"+m.Name+"'").Replace(sqlApplied)
+		applied := strings.NewReplacer("$1", strconv.Itoa(m.row()), "$2", "'"+m.Name+"'").Replace(sqlApplied)
 		fmt.Fprintf(&b, "%s;\n", inSchema(applied, schema))
 	}
 	b.WriteString("\nCOMMIT;\n")
-	return b.String(), nil
+	return b.String()
 }
 
 // Migrate creates the schema or updates it to the version that this driver needs, in one transaction. It returns
 // the steps that it took; there are none if the schema was up to date. Several processes may call it at the same
-// time. It is an error if the schema is newer than this driver.
+// time. It is an error if the schema has a later step that this driver cannot work with.
 func Migrate(ctx context.Context, o Options) (done []Migration, err error) {
 	o = o.withDefaults()
-	config, err := o.poolConfig()
+	conn, err := o.dial(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("postgres: %w", err)
-	}
-	// Without prepared statements this also works through a pooler.
-	conn, err := pgx.ConnectConfig(ctx, withMode(config.ConnConfig, pgx.QueryExecModeSimpleProtocol))
-	if err != nil {
-		return nil, fmt.Errorf("postgres at %s: %w: %w", o.where(), ErrUnreachable, err)
+		return nil, err
 	}
 	defer func() { err = errors.Join(err, conn.Close(context.WithoutCancel(ctx))) }()
-	if done, err = migrate(ctx, conn, o.Schema); err != nil {
+	if done, err = migrate(ctx, conn, o); err != nil {
 		return nil, fmt.Errorf("postgres at %s: migrate schema %s: %w", o.where(), o.Schema, err)
 	}
 	return done, nil
 }
 
+// dial opens a connection outside the pool. Without prepared statements it also works through a pooler.
+func (o Options) dial(ctx context.Context) (*pgx.Conn, error) {
+	config, err := o.poolConfig()
+	if err != nil {
+		return nil, fmt.Errorf("postgres: %w", err)
+	}
+	conn, err := pgx.ConnectConfig(ctx, withMode(config.ConnConfig, pgx.QueryExecModeSimpleProtocol))
+	if err != nil {
+		return nil, fmt.Errorf("postgres at %s: %w: %w", o.where(), ErrUnreachable, err)
+	}
+	return conn, nil
+}
+
 // migrationLock is the first half of the advisory lock that a migration holds. The second half is the schema.
 const migrationLock = int32(0x67756573)
 
-func migrate(ctx context.Context, conn *pgx.Conn, schema string) ([]Migration, error) {
-	all, err := migrations(schema)
+func migrate(ctx context.Context, conn *pgx.Conn, o Options) ([]Migration, error) {
+	schema := o.Schema
+	all, err := o.steps()
 	if err != nil {
 		return nil, err
 	}
@@ -133,21 +201,24 @@ func migrate(ctx context.Context, conn *pgx.Conn, schema string) ([]Migration, e
 		if _, err := tx.Exec(ctx, "SELECT pg_advisory_xact_lock($1, hashtext($2))", migrationLock, schema); err != nil {
 			return err
 		}
-		version, err := prepareSchema(ctx, tx, schema)
+		if err := prepareSchema(ctx, tx, schema); err != nil {
+			return err
+		}
+		found, err := readVersions(ctx, tx, schema)
 		if err != nil {
 			return err
 		}
-		if version > SchemaVersion() {
-			return tooNew(schema, version)
+		if err := found.allow(schema, all.latest()); err != nil {
+			return err
 		}
-		for _, m := range all {
-			if m.Version <= version {
-				continue
-			}
+		if o.visit && found.latest > 0 { // a host has created it since the command looked
+			return nil
+		}
+		for _, m := range all.after(found.latest) {
 			if _, err := tx.Exec(ctx, m.sql); err != nil {
 				return fmt.Errorf("step %s: %w", m, err)
 			}
-			if _, err := tx.Exec(ctx, inSchema(sqlApplied, schema), m.Version, m.Name); err != nil {
+			if _, err := tx.Exec(ctx, inSchema(sqlApplied, schema), m.row(), m.Name); err != nil {
 				return err
 			}
 			done = append(done, m)
@@ -157,9 +228,9 @@ func migrate(ctx context.Context, conn *pgx.Conn, schema string) ([]Migration, e
 	return done, err
 }
 
-// prepareSchema returns the schema's version, and creates the schema and the table migrations if they are missing.
+// prepareSchema creates the schema and the table migrations if they are missing.
 // It looks first, because CREATE ... IF NOT EXISTS needs the right to create even if there is nothing to do.
-func prepareSchema(ctx context.Context, tx pgx.Tx, schema string) (version int, err error) {
+func prepareSchema(ctx context.Context, tx pgx.Tx, schema string) error {
 	quoted := `"` + schema + `"`
 	for _, part := range []struct{ has, name, make string }{
 		{sqlHasSchema, quoted, "CREATE SCHEMA " + quoted},
@@ -167,22 +238,16 @@ func prepareSchema(ctx context.Context, tx pgx.Tx, schema string) (version int, 
 	} {
 		var there bool
 		if err := tx.QueryRow(ctx, part.has, part.name).Scan(&there); err != nil {
-			return 0, err
+			return err
 		}
 		if there {
 			continue
 		}
 		if _, err := tx.Exec(ctx, part.make); err != nil {
-			return 0, err
+			return err
 		}
 	}
-	err = tx.QueryRow(ctx, inSchema(sqlVersion, schema)).Scan(&version)
-	return version, err
-}
-
-func tooNew(schema string, version int) error {
-	return fmt.Errorf("schema %s has version %d, made by a newer guesthand; this one knows versions up to %d: "+
-		"use a newer guesthand, or another schema", schema, version, SchemaVersion())
+	return nil
 }
 
 // sqlstate returns the server's code for an error, or "" if the error is not from the server.

@@ -28,6 +28,7 @@ type queue struct {
 	o       drivers.QueueOptions
 	name    string // in the tables
 	worker  int64  // our number in the tables, drawn at random
+	version int    // of the schema, when the queue was opened
 	log     *slog.Logger
 	info    drivers.Info
 	wake    chan struct{} // wakes a waiting Receive
@@ -86,6 +87,9 @@ func (d *Driver) newQueue(ctx context.Context, o drivers.QueueOptions) (*queue, 
 	if !o.SendOnly {
 		q.info.Findings = d.findings(ctx)
 		q.buried.Store(true)
+	}
+	if q.outdated() {
+		q.info.Findings = append(q.info.Findings, drivers.Finding{Warning: true, Text: d.outdated(q.version)})
 	}
 	return q, nil
 }

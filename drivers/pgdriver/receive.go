@@ -49,6 +49,8 @@ func (q *queue) Receive(ctx context.Context, max int) ([]*drivers.Delivery, erro
 		return nil, fmt.Errorf("receive %s: asked for %d messages", q.o.Name, max)
 	case q.o.SendOnly:
 		return nil, fmt.Errorf("receive %s: the queue was opened for sending only", q.o.Name)
+	case q.outdated():
+		return nil, fmt.Errorf("receive %s: %w", q.o.Name, q.d.notUpdated(q.version))
 	}
 	q.receiving.Lock()
 	defer q.receiving.Unlock()

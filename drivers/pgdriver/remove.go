@@ -10,8 +10,8 @@ var _ drivers.Remover = (*Driver)(nil)
 
 // RemoveQueue implements drivers.Remover. The schema stays, because other queues use it.
 func (d *Driver) RemoveQueue(ctx context.Context, name string) error {
-	version, err := d.schemaVersion(ctx)
-	if err != nil || version == 0 {
+	found, err := d.versions(ctx)
+	if err != nil || found.latest == 0 {
 		return d.wrap("remove queue "+name, err)
 	}
 	for _, table := range []string{"messages", "dead_letters", "keys", "workers", "queues"} {

@@ -126,11 +126,11 @@ func (q *queue) flush(ctx context.Context, out *outgoing, sent []drivers.Sent) {
 func (q *queue) insert(ctx context.Context, out *outgoing, sent []drivers.Sent) error {
 	args := []any{q.name, out.jobs, out.payloads, out.headers, out.ids, out.keys, out.due, out.aside}
 	if !out.keyed {
-		_, err := q.d.exec(ctx, q.d.sql.send, args...)
+		_, err := q.d.exec(ctx, q.d.sql.at(q.version).send, args...)
 		return err
 	}
 	stored := map[jobKey]bool{}
-	err := q.d.each(ctx, q.d.sql.sendKeyed, args, func(rows pgx.Rows) error {
+	err := q.d.each(ctx, q.d.sql.at(q.version).sendKeyed, args, func(rows pgx.Rows) error {
 		var job string
 		var key *string
 		err := rows.Scan(&job, &key)
@@ -172,6 +172,9 @@ func (q *queue) nameDuplicates(ctx context.Context, known map[jobKey][]int, sent
 			sent[i].ID, sent[i].Duplicate = "", true
 		}
 	}
+	if q.version < keyIDsSince {
+		return
+	}
 	err := q.d.each(ctx, q.d.sql.firstOfKey, []any{q.name, jobs, keys}, func(rows pgx.Rows) error {
 		var k jobKey
 		var id string
@@ -199,7 +202,8 @@ func (q *queue) Counts(ctx context.Context) (drivers.Counts, error) {
 	}
 	var waiting, held, delayed, dead int
 	var oldest moment
-	if err := q.d.row(ctx, q.d.sql.counts, []any{q.name}, &waiting, &held, &delayed, &dead, &oldest); err != nil {
+	err := q.d.row(ctx, q.d.sql.at(q.version).counts, []any{q.name}, &waiting, &held, &delayed, &dead, &oldest)
+	if err != nil {
 		return drivers.Counts{}, q.d.wrap("counts of "+q.o.Name, err)
 	}
 	return drivers.Counts{

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -147,49 +146,19 @@ func (d *Driver) findings(ctx context.Context) []drivers.Finding {
 	return out
 }
 
-// ready checks the schema's version. If create is set it creates or updates the schema where necessary.
-func (d *Driver) ready(ctx context.Context, create bool) error {
-	version, err := d.schemaVersion(ctx)
-	switch want := SchemaVersion(); {
-	case err != nil:
-		return err
-	case version > want:
-		return tooNew(d.o.Schema, version)
-	case version == want:
-		return nil
-	case !create && version == 0:
-		return fmt.Errorf("schema %s with guesthand's tables does not exist: run guesthand migrate", d.o.Schema)
-	case !create:
-		return fmt.Errorf("schema %s has version %d, this guesthand needs %d: run guesthand migrate", d.o.Schema, version, want)
-	}
-	done, err := Migrate(ctx, d.o)
-	if err != nil {
-		return fmt.Errorf("schema %s has version %d and needs %d, but this user could not update it: "+
-			"run guesthand migrate as a user with the right to (%w)", d.o.Schema, version, SchemaVersion(), err)
-	}
-	for _, m := range done {
-		d.log.Info("schema updated", slog.String("schema", d.o.Schema), slog.String("step", m.String()))
-	}
-	return nil
-}
-
-// schemaVersion returns the schema's version, or 0 if the schema does not exist.
-func (d *Driver) schemaVersion(ctx context.Context) (version int, err error) {
-	var there bool
-	if err := d.row(ctx, sqlHasTable, []any{`"` + d.o.Schema + `".migrations`}, &there); err != nil || !there {
-		return 0, err
-	}
-	err = d.row(ctx, inSchema(sqlVersion, d.o.Schema), nil, &version)
-	return version, err
-}
-
 // setup makes sure that the schema and the queue's row exist.
 func (q *queue) setup(ctx context.Context) error {
-	if err := q.d.ready(ctx, q.o.Create); err != nil {
+	var err error
+	if q.version, err = q.d.ready(ctx, q.o.Create); err != nil {
 		return err
 	}
+	if q.outdated() && !q.o.SendOnly {
+		if err := q.d.hostCanUpdate(ctx, q.version, q.o.Create); err != nil {
+			return err
+		}
+	}
 	var there bool
-	err := q.d.row(ctx, q.d.sql.hasQueue, []any{q.name}, &there)
+	err = q.d.row(ctx, q.d.sql.hasQueue, []any{q.name}, &there)
 	switch {
 	case err != nil || there:
 		return err

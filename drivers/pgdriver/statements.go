@@ -12,8 +12,7 @@ type statements struct {
 	subqueues, claimFrom                      string
 	ack, requeue, bury, fate                  string
 	release, leave, reclaim, sweep            string
-	send, sendKeyed, firstOfKey               string
-	counts, notify                            string
+	firstOfKey, notify                        string
 	listDead, getDead, getDeadID, replay      string
 	drop, boundMax, boundKeep                 string
 	reply, trimReplies                        string
@@ -22,6 +21,19 @@ type statements struct {
 	expireKeys, expireReplies, expiredBuckets string
 	kvGet, kvPut, kvReplace                   string
 	kvDelete, kvPurge                         string
+
+	current, beforeSubqueues versioned
+}
+
+// versioned has the statements that commands need, and that differ between versions of the schema.
+type versioned struct{ send, sendKeyed, counts string }
+
+// at returns the statements for a version of the schema.
+func (s *statements) at(version int) *versioned {
+	if version < subqueuesSince {
+		return &s.beforeSubqueues
+	}
+	return &s.current
 }
 
 // returned is the columns of a delivery, in the order in which queue.delivery reads them. Producers can insert larger
@@ -41,8 +53,38 @@ const letter = `d.entry, d.id, d.job, CASE WHEN octet_length(d.payload) > {max} 
 const send = `INSERT INTO guesthand.messages (queue, job, payload, headers, id, key, run_at, subqueue)
 SELECT $1, s.job, s.payload, s.headers::jsonb, s.id, s.key, coalesce(s.run_at, now()), nullif(s.subqueue, '')
 FROM unnest($2::text[], $3::bytea[], $4::text[], $5::text[], $6::text[], $7::timestamptz[], $8::text[])
-	WITH ORDINALITY AS s(job, payload, headers, id, key, run_at, subqueue, place)
-ORDER BY s.place`
+	WITH ORDINALITY AS s(job, payload, headers, id, key, run_at, subqueue, place)`
+
+const (
+	sendOrder  = ` ORDER BY s.place`
+	sendStored = ` RETURNING job, key`
+)
+
+// notFormerKey leaves out messages whose key was stored under version 1 of the schema, which knew neither job nor id.
+// The trigger does the same, but not in a schema that an earlier guesthand has updated.
+const notFormerKey = ` WHERE NOT EXISTS (SELECT FROM guesthand.keys k
+	WHERE k.queue = $1 AND k.job = '' AND k.key = s.key AND k.id = '' AND k.expires_at >= now())`
+
+const counts = `SELECT (SELECT count(*) FROM guesthand.messages WHERE queue = $1 AND worker IS NULL AND subqueue IS NULL)
+		+ aside.messages,
+	(SELECT count(*) FROM guesthand.messages m JOIN guesthand.workers w ON w.worker = m.worker WHERE w.queue = $1),
+	(SELECT count(*) FROM guesthand.messages WHERE queue = $1 AND worker IS NULL AND subqueue IS NULL AND run_at > now()),
+	(SELECT count(*) FROM guesthand.dead_letters WHERE queue = $1 AND state = 'dead'),
+	least(aside.oldest, (
+		SELECT min(enqueued_at) FROM (
+			SELECT enqueued_at FROM guesthand.messages WHERE queue = $1 AND worker IS NULL AND subqueue IS NULL
+			ORDER BY run_at, entry LIMIT 100
+		) AS waiting
+	), (
+		SELECT min(m.enqueued_at) FROM guesthand.messages m JOIN guesthand.workers w ON w.worker = m.worker WHERE w.queue = $1
+	))
+FROM (
+	SELECT count(*) AS messages, min(enqueued_at) AS oldest FROM guesthand.messages WHERE queue = $1 AND subqueue IS NOT NULL
+) AS aside`
+
+// noSubqueues rewrites send and counts for a schema without the column subqueue.
+var noSubqueues = strings.NewReplacer("subqueue IS NULL", "true", "subqueue IS NOT NULL", "false",
+	"run_at, subqueue)", "run_at)", ", nullif(s.subqueue, '')", "")
 
 func newStatements(schema string) statements {
 	s := func(sql string) string {
@@ -164,26 +206,18 @@ SELECT queue, count(*) FROM back GROUP BY queue`),
 )
 SELECT queue, count(*) FROM back GROUP BY queue`),
 
-		send:      s(send),
-		sendKeyed: s(send + ` RETURNING job, key`),
+		current: versioned{
+			send:      s(send + sendOrder),
+			sendKeyed: s(send + notFormerKey + sendOrder + sendStored),
+			counts:    s(counts),
+		},
+		beforeSubqueues: versioned{
+			send:      s(noSubqueues.Replace(send) + sendOrder),
+			sendKeyed: s(noSubqueues.Replace(send) + sendOrder + sendStored),
+			counts:    s(noSubqueues.Replace(counts)),
+		},
 		firstOfKey: s(`SELECT k.job, k.key, k.id
 FROM guesthand.keys k JOIN unnest($2::text[], $3::text[]) AS s(job, key) USING (job, key) WHERE k.queue = $1`),
-		counts: s(`SELECT (SELECT count(*) FROM guesthand.messages WHERE queue = $1 AND worker IS NULL AND subqueue IS NULL)
-		+ aside.messages,
-	(SELECT count(*) FROM guesthand.messages m JOIN guesthand.workers w ON w.worker = m.worker WHERE w.queue = $1),
-	(SELECT count(*) FROM guesthand.messages WHERE queue = $1 AND worker IS NULL AND subqueue IS NULL AND run_at > now()),
-	(SELECT count(*) FROM guesthand.dead_letters WHERE queue = $1 AND state = 'dead'),
-	least(aside.oldest, (
-		SELECT min(enqueued_at) FROM (
-			SELECT enqueued_at FROM guesthand.messages WHERE queue = $1 AND worker IS NULL AND subqueue IS NULL
-			ORDER BY run_at, entry LIMIT 100
-		) AS waiting
-	), (
-		SELECT min(m.enqueued_at) FROM guesthand.messages m JOIN guesthand.workers w ON w.worker = m.worker WHERE w.queue = $1
-	))
-FROM (
-	SELECT count(*) AS messages, min(enqueued_at) AS oldest FROM guesthand.messages WHERE queue = $1 AND subqueue IS NOT NULL
-) AS aside`),
 		notify: `SELECT pg_notify($1, q) FROM unnest($2::text[]) AS q`,
 
 		listDead: s(`SELECT {letter} FROM guesthand.dead_letters d

@@ -15,6 +15,9 @@ var _ drivers.Subqueues = (*queue)(nil)
 
 // ListSubqueues implements drivers.Subqueues.
 func (q *queue) ListSubqueues(ctx context.Context) (names []string, err error) {
+	if q.version < subqueuesSince {
+		return nil, nil
+	}
 	err = q.d.each(ctx, q.d.sql.subqueues, []any{q.name}, func(rows pgx.Rows) error {
 		var name string
 		err := rows.Scan(&name)

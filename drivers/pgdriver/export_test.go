@@ -1,0 +1,44 @@
+package pgdriver
+
+import (
+	"io/fs"
+	"testing"
+	"testing/fstest"
+)
+
+// WithSteps returns the options of another version of guesthand. It knows the steps up to last, and the further
+// ones, which are SQL texts by file name.
+func WithSteps(t testing.TB, o Options, last int, further map[string]string) Options {
+	t.Helper()
+	files := fstest.MapFS{}
+	names, err := fs.Glob(migrationFiles, "migrations/*")
+	if err != nil {
+		t.Fatal(err)
+	}
+	all, err := Options{}.withDefaults().steps()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range names {
+		sql, err := fs.ReadFile(migrationFiles, name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, m := range all[:last] {
+			if m.sql == inSchema(string(sql), defaultSchema) {
+				files[name] = &fstest.MapFile{Data: sql}
+			}
+		}
+	}
+	for name, sql := range further {
+		files["migrations/"+name] = &fstest.MapFile{Data: []byte(sql)}
+	}
+	o.files = files
+	return o
+}
+
+// AsCommand returns the options with which a command opens the driver.
+func AsCommand(o Options) Options {
+	o.visit = true
+	return o
+}

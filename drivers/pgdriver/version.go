@@ -1,0 +1,113 @@
+package pgdriver
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+
+	"github.com/jackc/pgx/v5"
+)
+
+// The first versions of the schema with these parts. Commands work without them, because they never update a schema.
+const (
+	keyIDsSince    = 2
+	subqueuesSince = 3
+)
+
+// versions is what the table migrations says. Both are 0 if the schema does not exist.
+type versions struct {
+	latest int // the last step
+	needed int // the last step that every host must know; later ones only add
+}
+
+// rowReader is a pool, a connection or a transaction.
+type rowReader interface {
+	QueryRow(ctx context.Context, sql string, args ...any) pgx.Row
+}
+
+func readVersions(ctx context.Context, db rowReader, schema string) (v versions, err error) {
+	var there bool
+	if err := db.QueryRow(ctx, sqlHasTable, `"`+schema+`".migrations`).Scan(&there); err != nil || !there {
+		return v, err
+	}
+	err = db.QueryRow(ctx, inSchema(sqlVersion, schema)).Scan(&v.latest, &v.needed)
+	return v, err
+}
+
+func (d *Driver) versions(ctx context.Context) (v versions, err error) {
+	err = d.do(ctx, func(ctx context.Context) (err error) {
+		v, err = readVersions(ctx, d.pool, d.o.Schema)
+		return err
+	})
+	return v, err
+}
+
+// allow returns an error if a driver that knows the steps up to known cannot work with the schema.
+func (v versions) allow(schema string, known int) error {
+	if v.needed <= known {
+		return nil
+	}
+	return fmt.Errorf("schema %s has version %d, made by a newer guesthand; this one knows versions up to %d: "+
+		"use a newer guesthand, or another schema", schema, v.latest, known)
+}
+
+// ready checks the schema and returns its version. If create is set, it creates a missing schema, and a host updates an
+// older one. A command leaves an older one as it is, because an update could lock out the hosts that use it.
+func (d *Driver) ready(ctx context.Context, create bool) (version int, err error) {
+	found, err := d.versions(ctx)
+	if err == nil {
+		err = found.allow(d.o.Schema, d.latest)
+	}
+	switch version = found.latest; {
+	case err != nil || version >= d.latest:
+		return version, err
+	case d.o.visit && version > 0:
+		d.warning.Do(func() { d.log.Warn(d.outdated(version)) })
+		return version, nil
+	case !create:
+		return version, d.notUpdated(version)
+	}
+	done, err := Migrate(ctx, d.o)
+	if err != nil {
+		return version, fmt.Errorf("%s (%w)", d.noRight(version), err)
+	}
+	for _, m := range done {
+		d.log.Info("schema updated", slog.String("schema", d.o.Schema), slog.String("step", m.String()))
+	}
+	return d.ready(ctx, false)
+}
+
+// Only the owner of a table can alter it.
+const sqlOwns = "SELECT pg_has_role(relowner, 'USAGE') FROM pg_class WHERE oid = to_regclass($1)"
+
+// hostCanUpdate returns the error that a host with these settings would get for an older schema. It changes nothing.
+func (d *Driver) hostCanUpdate(ctx context.Context, version int, create bool) error {
+	if !create {
+		return d.notUpdated(version)
+	}
+	var owns bool
+	if err := d.row(ctx, sqlOwns, []any{`"` + d.o.Schema + `".messages`}, &owns); err != nil || owns {
+		return err
+	}
+	return fmt.Errorf("%s (it does not own the tables)", d.noRight(version))
+}
+
+func (d *Driver) outdated(version int) string {
+	return fmt.Sprintf("schema %s has version %d, this guesthand needs %d to run messages: "+
+		"run guesthand migrate, or start a host", d.o.Schema, version, d.latest)
+}
+
+func (d *Driver) notUpdated(version int) error {
+	if version == 0 {
+		return fmt.Errorf("schema %s with guesthand's tables does not exist: run guesthand migrate", d.o.Schema)
+	}
+	return fmt.Errorf("schema %s has version %d, this guesthand needs %d: run guesthand migrate", d.o.Schema, version, d.latest)
+}
+
+func (d *Driver) noRight(version int) string {
+	return fmt.Sprintf("schema %s has version %d and needs %d, but this user could not update it: "+
+		"run guesthand migrate as a user with the right to", d.o.Schema, version, d.latest)
+}
+
+// outdated reports whether a command has opened the queue on an older schema. Such a queue cannot receive.
+func (q *queue) outdated() bool { return q.version < q.d.latest }
