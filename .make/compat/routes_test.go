@@ -1,0 +1,136 @@
+package compat_test
+
+import (
+	"cmp"
+	"net/http"
+	"net/http/httptest"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// routeCase is a request, and the status that the release gives it. ENTRY stands for the entry of the oldest dead
+// letter, and BATCH for the id of the newest batch.
+type routeCase struct {
+	line, body string
+	status     int
+}
+
+// routeCases run in this order. All GET requests are free of effects.
+var routeCases = []routeCase{
+	{"GET /", "", 200}, {"GET /healthz", "", 200}, {"GET /readyz", "", 200},
+	{"GET /v1/hosts", "", 200}, {"GET /v1/queues", "", 200}, {"GET /v1/handlers", "", 200}, {"GET /v1/setup", "", 200},
+	{"GET /v1/runs", "", 200}, {"GET /v1/runs?id=dead-0", "", 200}, {"GET /v1/runs?limit=none", "", 400},
+	{"GET /v1/runs?queue=work&job=probe&outcome=permanent&end=dead&text=asked&since=2020-01-01T00:00:00Z", "", 200},
+	{"GET /v1/history", "", 200}, {"GET /v1/history?step=hour&by=queue,job", "", 200},
+	{"GET /v1/waiting", "", 200}, {"GET /v1/problems", "", 200}, {"GET /v1/causes?queue=work", "", 200},
+	{"GET /v1/overview", "", 200}, {"GET /v1/live", "", 200},
+	{"GET /v1/messages/put?wait=1s", "", 200}, {"GET /v1/messages/dead-0?queue=work", "", 200},
+	{"GET /v1/messages/hang", "", 200}, {"GET /v1/messages/fail", "", 200}, {"GET /v1/messages/none", "", 200},
+	{"GET /v1/messages/call/calls?queue=work&job=probe", "", 200},
+	{"GET /v1/messages/await/calls?queue=work&job=steps", "", 200},
+	{"GET /v1/queues/work/dead?limit=2", "", 200}, {"GET /v1/queues/work/dead?customer=acme", "", 200},
+	{"GET /v1/queues/work/dead/dead-0", "", 200}, {"GET /v1/queues/work/dead/none", "", 404},
+
+	{"POST /v1/batches", `{"verb":"replay","queue":"work","limit":1,"from_start":true,"wait":"1m"}`, 200},
+	{"GET /v1/batches", "", 200}, {"GET /v1/batches/BATCH/letters", "", 200}, {"DELETE /v1/batches/BATCH", "", 200},
+	{"POST /v1/batches", `{"verb":"none"}`, 400}, {"DELETE /v1/batches/none", "", 404},
+	{"POST /v1/queues/work/dead/ENTRY/replay", "", 200}, {"DELETE /v1/queues/work/dead/ENTRY", "", 200},
+
+	{"POST /v1/queues/work/jobs/probe?delay=1h", "x", 202}, {"POST /v1/queues/work/jobs/probe", "the same key", 202},
+	{"POST /v1/queues/none/jobs/probe", "", 404},
+	{"POST /v1/queues/work/messages", `{"messages":[{"id":"7","job":"probe","key":"7","payload_base64":"MA==",` +
+		`"headers":{"x-shop":["tea"]},"not_before":"2020-01-01T00:00:00Z"},{"job":"probe","key":"put"}]}`, 200},
+	{"POST /v1/queues/work/messages", "{", 400},
+	{"POST /v1/queues/work/messages/postponed/promote", "", 200}, {"POST /v1/queues/work/messages/none/promote", "", 404},
+	{"POST /v1/queues/work/messages/unwanted/cancel", "", 200}, {"POST /v1/queues/work/messages/put/cancel", "", 409},
+	{"POST /v1/queues/work/signals/go-await", "yes", 200}, {"POST /v1/queues/work/signals/with/slash", "", 200},
+	{"POST /v1/schedules/yearly/run", "", 200}, {"POST /v1/schedules/none/run", "", 404}, {"GET /v1/schedules", "", 200},
+	{"POST /v1/queues/work/pause?job=probe&for=10m", "", 200}, {"POST /v1/queues/work/resume", "", 200},
+	{"PUT /v1/handlers/ping", "", 403},
+}
+
+// The routes of the release answer with the same statuses and fields in the tree, and its metrics are all there.
+func TestRoutes(t *testing.T) {
+	t.Parallel()
+	p := startPair(t)
+	for _, c := range routeCases {
+		method, path, _ := strings.Cut(c.line, " ")
+		p.compare(t, question{name: c.line, status: c.status, repeat: method == "GET", facts: shapeOf,
+			ask: func(h *host) output { return p.ask(t, h, method, fillIn(t, h, path), c.body, secret) }})
+	}
+	p.compare(t, question{name: "a wrong token", status: 401, facts: shapeOf,
+		ask: func(h *host) output { return p.ask(t, h, "GET", "/v1/queues", "", "wrong") }})
+	p.compare(t, question{name: "GET /metrics", status: 200, repeat: true, facts: metricsOf,
+		ask: func(h *host) output { return p.ask(t, h, "GET", "/metrics", "", secret) }})
+}
+
+// ask sends a request to a host's address.
+func (p *pair) ask(t *testing.T, h *host, method, path, body, token string) output {
+	out, err := h.try(request{method: method, path: path, body: body, address: p.addresses[h],
+		header: map[string]string{"Authorization": "Bearer " + token, "Idempotency-Key": "route"}})
+	check(t, err)
+	return out
+}
+
+// fillIn replaces ENTRY or BATCH in a path.
+func fillIn(t *testing.T, h *host, path string) string {
+	for word, list := range map[string]string{"ENTRY": "/v1/queues/work/dead", "BATCH": "/v1/batches"} {
+		if !strings.Contains(path, word) {
+			continue
+		}
+		found := items[struct{ ID, Entry string }](t, h, list)
+		if len(found) == 0 {
+			t.Fatalf("%s: %s is empty", h.name, list)
+		}
+		return strings.Replace(path, word, cmp.Or(found[0].Entry, found[0].ID), 1)
+	}
+	return path
+}
+
+var (
+	metricType   = regexp.MustCompile(`(?m)^# TYPE (guesthand_\w+) (\w+)$`)
+	metricSample = regexp.MustCompile(`(?m)^(guesthand_\w+)(?:\{(.*)\})? `)
+	metricLabel  = regexp.MustCompile(`(\w+)="((?:[^"\\]|\\.)*)"`)
+)
+
+// metricsOf returns the names, types and labels of guesthand's metrics. Alerts also depend on the values of some labels.
+func metricsOf(out output) facts {
+	f := facts{}
+	for _, m := range metricType.FindAllStringSubmatch(out.stdout, -1) {
+		f[m[1]+" is a "+m[2]] = true
+	}
+	for _, m := range metricSample.FindAllStringSubmatch(out.stdout, -1) {
+		for _, label := range metricLabel.FindAllStringSubmatch(m[2], -1) {
+			f[m[1]+" has the label "+label[1]] = true
+			if slices.Contains([]string{"kind", "le", "outcome", "reason", "result"}, label[1]) {
+				f[m[1]+" has "+label[0]] = true
+			}
+		}
+	}
+	return f
+}
+
+// A new route of a release needs a case in this file. The release's own tests see to it that its docs list all routes.
+func TestEveryRouteIsCalled(t *testing.T) {
+	routes := http.NewServeMux()
+	missing := map[string]bool{}
+	heading := regexp.MustCompile("(?m)^### `([A-Z]+ /.*)`$")
+	for _, m := range heading.FindAllStringSubmatch(string(readFile(t, released.tree, "docs", "api.md")), -1) {
+		routes.Handle(m[1], http.NotFoundHandler())
+		missing[m[1]] = true
+	}
+	if !missing["GET /metrics"] {
+		t.Fatalf("the release's docs/api.md has no heading for GET /metrics, only %v", missing)
+	}
+	delete(missing, "GET /metrics") // has no case, because it is not JSON
+	for _, c := range routeCases {
+		method, path, _ := strings.Cut(c.line, " ")
+		_, pattern := routes.Handler(httptest.NewRequest(method, path, nil))
+		delete(missing, pattern)
+	}
+	for pattern := range missing {
+		t.Errorf("no case calls %s", pattern)
+	}
+}
