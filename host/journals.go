@@ -15,6 +15,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/stored"
 	"github.com/guesthand/guesthand/host/journal"
 	"github.com/guesthand/guesthand/host/logkey"
 )
@@ -34,6 +35,9 @@ func newJournals(b *Brokers, c *config.Config, log *slog.Logger) *journals {
 		secret: sync.OnceValues(func() ([]byte, error) { return journalSecret(c) })}
 }
 
+// keyFormat is the format of journal.key. In format 1, all bytes of the file are the secret.
+const keyFormat = 1
+
 // journalSecret returns store.key. Without it, only this host has the journals, and makes a secret of its own.
 func journalSecret(c *config.Config) ([]byte, error) {
 	if c.Store.Key != "" {
@@ -46,6 +50,9 @@ func journalSecret(c *config.Config) ([]byte, error) {
 		if err = os.WriteFile(file+".new", secret, 0o600); err == nil {
 			err = os.Rename(file+".new", file)
 		}
+	}
+	if err == nil {
+		err = stored.Check(file, secret, keyFormat)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("key of the journals: %w", err)

@@ -146,6 +146,11 @@ func (f *Fleet) await(ctx context.Context, question string, m member) Answer {
 		return a
 	}
 	entry, err := f.o.Bucket.Get(ctx, entryKey(m.ID))
+	if err == nil {
+		if err = checkFormat(entryKey(m.ID), entry); err != nil {
+			f.o.Logger.Warn("could not read what another host says about itself", logkey.Error, err)
+		}
+	}
 	switch {
 	case err == nil:
 		a.Entry = entry
@@ -169,6 +174,10 @@ func (f *Fleet) fetch(ctx context.Context, question, host string) (json.RawMessa
 		if sleep(ctx, wait); ctx.Err() != nil {
 			return nil, err
 		}
+	}
+	if err := checkFormat(answerKey(question, host, 0), head); err != nil {
+		f.o.Logger.Warn("could not read the answer of another host", logkey.Error, err)
+		return nil, err
 	}
 	count, packed, _ := bytes.Cut(head, []byte("\n"))
 	parts, err := strconv.Atoi(string(count))
@@ -209,6 +218,9 @@ func (f *Fleet) answer(q question) {
 	text, err := f.o.Bucket.Get(ctx, questionKey(q.ID))
 	if errors.Is(err, drivers.ErrNotFound) { // no one waits for the answer
 		return
+	}
+	if err == nil {
+		err = checkFormat(questionKey(q.ID), text)
 	}
 	var packed []byte
 	if err == nil {

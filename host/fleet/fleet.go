@@ -20,11 +20,21 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/stored"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
 // Bucket is the name of the bucket.
 const Bucket = "guesthand.hosts"
+
+// format is the format of all values in the bucket. It also covers what callers put into them: the shared state, entries,
+// questions and answers.
+const format = 1
+
+// checkFormat returns an error if only a newer host can read the value of a key.
+func checkFormat(key, value []byte) error {
+	return stored.Check("key "+string(key)+" of bucket "+Bucket, value, format)
+}
 
 const (
 	boardKey = "board"
@@ -278,6 +288,9 @@ func (f *Fleet) take(text []byte) error {
 func decode(text []byte) (b board, err error) {
 	if len(text) == 0 {
 		return b, nil
+	}
+	if err := checkFormat([]byte(boardKey), text); err != nil {
+		return b, err
 	}
 	if err := json.Unmarshal(text, &b); err != nil {
 		return b, fmt.Errorf("key %s of bucket %s: %w", boardKey, Bucket, err)

@@ -30,6 +30,8 @@ type Journal struct {
 	own   int       // answers that this run got from outside
 	used  bool      // there may be stored parts
 
+	outdated *engine.RunStart // see from1
+
 	naming sync.Once
 	named  row // see row
 

@@ -244,7 +244,7 @@ func TestBadJournal(t *testing.T) {
 		{"another key", "other", 4 << 20, same, "it was encrypted with another key (store.key)"},
 		{"damaged", "secret", 4 << 20, func(b []byte) []byte { b[20] ^= 1; return b }, "part 0 cannot be decrypted"},
 		{"cut off", "secret", 4 << 20, func(b []byte) []byte { return b[:3] }, "a part is cut off"},
-		{"another format", "secret", 4 << 20, func(b []byte) []byte { b[0] = 9; return b }, "it has format 9, and this host reads format 2"},
+		{"no format", "secret", 4 << 20, func(b []byte) []byte { b[0] = 0; return b }, "a part has no format"},
 		{"too large", "secret", 100, same, "it is over 100 bytes (durable.max)"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

@@ -10,9 +10,12 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+
+	"github.com/guesthand/guesthand/host/internal/stored"
 )
 
-// A part begins with the format, its flags, and a hash of the key that it is encrypted with.
+// A part begins with the format, its flags, and a hash of the key that it is encrypted with. The parts of one journal
+// may have different formats.
 const (
 	format     = 2
 	headSize   = 2 + 4
@@ -21,6 +24,16 @@ const (
 	// maxPart is the largest part before encryption, in bytes. Every broker takes values of this size.
 	maxPart = 512 << 10
 )
+
+// plainFormat is the format of the values that are not encrypted: names of dead letters' journals, notes, and lists of
+// waiters.
+const plainFormat = 1
+
+// isNewer reports whether an error is about a format that only a newer host can read.
+func isNewer(err error) bool {
+	var newer *stored.NewerError
+	return errors.As(err, &newer)
+}
 
 // row names and encrypts the parts of one journal.
 type row struct {
@@ -68,8 +81,10 @@ func (r row) open(n int, part []byte) (text []byte, first, last bool, err error)
 	switch {
 	case len(part) == 0:
 		return nil, false, false, errors.New("a part is empty")
-	case part[0] != format:
-		return nil, false, false, fmt.Errorf("it has format %d, and this host reads format %d", part[0], format)
+	case part[0] > format:
+		return nil, false, false, &stored.NewerError{What: "key " + string(r.key(n)), Format: int(part[0]), Known: format}
+	case part[0] == 0:
+		return nil, false, false, errors.New("a part has no format")
 	case len(part) < headSize:
 		return nil, false, false, errors.New("a part is cut off")
 	case [4]byte(part[2:]) != r.key4:

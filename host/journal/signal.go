@@ -13,6 +13,8 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/stored"
+	"github.com/guesthand/guesthand/host/logkey"
 )
 
 // A signal is a row with two parts: its payload, and the list of the messages that wait for it. A waiting message is
@@ -67,6 +69,10 @@ func (s *Store) Signal(ctx context.Context, queue, name string, payload []byte) 
 	if _, err = s.readHint(ctx, r.key(waitersPart), &w); err == nil {
 		err = s.bucket.Delete(ctx, r.key(waitersPart))
 	}
+	if isNewer(err) { // the signal is stored, and the messages find it when they come back
+		s.log.Warn("could not wake the messages that wait for a signal", logkey.Error, err)
+		return nil, nil
+	}
 	if errors.Is(err, drivers.ErrNotFound) {
 		return nil, nil
 	}
@@ -76,6 +82,9 @@ func (s *Store) Signal(ctx context.Context, queue, name string, payload []byte) 
 // readHint decodes a list of waiters or a note. Both only save time, so a damaged one counts as empty.
 func (s *Store) readHint(ctx context.Context, key []byte, v any) (text []byte, err error) {
 	text, err = s.bucket.Get(ctx, key)
+	if err == nil {
+		err = stored.Check("key "+string(key), text, plainFormat)
+	}
 	if err == nil && json.Unmarshal(text, v) != nil {
 		s.log.Warn("ignoring a damaged value in the bucket of the journals", "key", string(key))
 	}
@@ -90,6 +99,9 @@ func (j *Journal) Signal(ctx context.Context, name string) ([]byte, error) {
 		return nil, err
 	}
 	payload, _, _, err := r.open(payloadPart, part)
+	if isNewer(err) { // another host may be able to read it
+		return nil, fmt.Errorf("signal %q: %w", name, err)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("%w: %q: %w", engine.ErrBadSignal, name, err)
 	}
@@ -124,6 +136,10 @@ func (j *Journal) Await(ctx context.Context, name string, timeout time.Duration)
 func (s *Store) addWaiter(ctx context.Context, key []byte, id string, until time.Time) error {
 	var w waiters
 	old, err := s.readHint(ctx, key, &w)
+	if isNewer(err) { // the message finds the signal when it comes back
+		s.log.Warn("could not note that a message waits for a signal", logkey.ID, id, logkey.Error, err)
+		return nil
+	}
 	first := errors.Is(err, drivers.ErrNotFound)
 	if err != nil && !first {
 		return err

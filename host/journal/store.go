@@ -2,6 +2,7 @@ package journal
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/stored"
 )
 
 // Store has the journals at one broker. Its methods may be called concurrently.
@@ -62,7 +64,8 @@ type BadError struct{ Reason string }
 
 func (e *BadError) Error() string { return "its journal cannot be used: " + e.Reason }
 
-// Open returns the journal for the next run of a message. The error is a *BadError or temporary.
+// Open returns the journal for the next run of a message. The error is a *BadError or temporary. A journal of a newer
+// format counts as temporary, because another host may be able to read it.
 func (s *Store) Open(ctx context.Context, m *Message) (*Journal, error) {
 	now := time.Now()
 	run := &engine.RunStart{Digest: m.Digest, At: now.UnixNano(), Deadline: now.Add(m.Timeout).UnixNano(), Tally: m.Carry.Tally,
@@ -85,7 +88,7 @@ func (s *Store) Open(ctx context.Context, m *Message) (*Journal, error) {
 	if j.past, err = pastOf(append(steps, engine.Step{Run: run})); err != nil {
 		return nil, err
 	}
-	if hasNewState(m, j.past[0].Run) {
+	if first := j.past[0].Run; first == j.outdated || hasNewState(m, first) {
 		j.begin(run)
 	}
 	j.used, j.began = true, time.Unix(0, steps[0].Run.At)
@@ -127,6 +130,9 @@ func (j *Journal) find(ctx context.Context) ([]engine.Step, error) {
 		return nil, nil
 	}
 	if err != nil {
+		return nil, err
+	}
+	if err := stored.Check("key "+string(graveOf(j.m)), name, plainFormat); err != nil {
 		return nil, err
 	}
 	*j.row() = newRow(j.store.secret, string(name))
@@ -209,6 +215,9 @@ func (j *Journal) load(ctx context.Context) (steps []engine.Step, err error) {
 			return nil, j.tooLarge()
 		}
 		piece, first, last, err := j.row().open(j.stored, part)
+		if isNewer(err) {
+			return nil, err
+		}
 		if err != nil {
 			return nil, &BadError{err.Error()}
 		}
@@ -219,6 +228,9 @@ func (j *Journal) load(ctx context.Context) (steps []engine.Step, err error) {
 			var more []engine.Step
 			if err := json.Unmarshal(text, &more); err != nil {
 				return nil, &BadError{fmt.Sprintf("part %d: %v", j.stored, err)}
+			}
+			if part[0] == 1 {
+				j.outdated = cmp.Or(from1(more, j.m), j.outdated)
 			}
 			steps = append(steps, more...)
 		}

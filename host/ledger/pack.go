@@ -3,8 +3,10 @@ package ledger
 import (
 	"encoding/binary"
 	"errors"
-	"fmt"
+	"math"
 	"time"
+
+	"github.com/guesthand/guesthand/host/internal/stored"
 )
 
 // A block holds rows that were written together. Texts that repeat from row to row are stored
@@ -122,8 +124,11 @@ func appendStarted(b []byte, started time.Time, finished int64) []byte {
 func unpack(data []byte) ([]Row, error) {
 	d := decoder{b: data}
 	version := d.uvarint()
-	if d.err == nil && (version < 1 || version > packVersion) {
-		return nil, fmt.Errorf("block of version %d", version)
+	if version > packVersion {
+		return nil, &stored.NewerError{What: "the block", Format: int(min(version, math.MaxInt32)), Known: packVersion}
+	}
+	if version == 0 {
+		return nil, errBlock
 	}
 	texts := make([]string, d.count())
 	for i := range texts {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/stored"
 )
 
 const (
@@ -31,6 +32,9 @@ const (
 	// maxTries is how often a change of an entry is repeated if other hosts change it too.
 	maxTries = 50
 )
+
+// format is the format of the entries of groups: slots, or the time of a rate.
+const format = 1
 
 var errBusy = errors.New("other hosts change the entry all the time")
 
@@ -252,6 +256,9 @@ func (l *Limiter) get(ctx context.Context, name string) ([]byte, error) {
 	text, err := l.o.Bucket.Get(ctx, []byte(name))
 	if errors.Is(err, drivers.ErrNotFound) {
 		return nil, nil
+	}
+	if err == nil {
+		err = stored.Check("entry "+name, text, format)
 	}
 	return text, err
 }

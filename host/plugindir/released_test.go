@@ -2,7 +2,12 @@ package plugindir_test
 
 import (
 	"bytes"
+	"crypto/sha256"
+	"errors"
+	"fmt"
 	"log/slog"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -90,5 +95,29 @@ func TestSidecarOverACeiling(t *testing.T) {
 	f.stop()
 	if strings.Count(log.String(), warning) != 1 {
 		t.Errorf("the log should have the warning once:\n%s", &log)
+	}
+}
+
+// A kept version is the module's own bytes in JOB/DIGEST.wasm. Another place needs a new format (docs/compatibility.md).
+func TestStoredEarlierVersion(t *testing.T) {
+	f := setUp(t)
+	f.configure("[handlers.job]\ndurable = true\n")
+	f.old("job.wasm", version(t, 'B'))
+	o, earlier := f.options(), version(t, 'A')
+	o.Kept = t.TempDir()
+	digest := fmt.Sprintf("%x", sha256.Sum256(earlier))
+	if err := errors.Join(os.Mkdir(filepath.Join(o.Kept, "job"), 0o700),
+		os.WriteFile(filepath.Join(o.Kept, "job", digest+".wasm"), earlier, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	p, _ := f.open(o).Acquire("job")
+	defer p.Release()
+	old, err := f.Earlier(t.Context(), p, digest)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer old.Release()
+	if r := old.Module().Run(&engine.Call{}); string(r.Output) != "version A" {
+		t.Errorf("the kept version gives %q", r.Output)
 	}
 }

@@ -11,6 +11,8 @@ import (
 	"iter"
 	"os"
 	"path/filepath"
+
+	"github.com/guesthand/guesthand/host/internal/stored"
 )
 
 // Read returns the stored runs of a job, oldest first. A host may write at the same time. An error ends the sequence.
@@ -55,16 +57,13 @@ func readFile(name string, part []byte, yield func(*Run, error) bool) (more bool
 		if err == nil && !bytes.Contains(line, part) {
 			continue
 		}
-		run := &Run{}
+		var run *Run
 		if err == nil {
-			err = json.Unmarshal(line, run)
+			run, err = decode(line)
 		}
 		var torn *json.SyntaxError
 		if errors.As(err, &torn) { // the disk was full
 			continue
-		}
-		if err == nil && run.Version != version {
-			err = fmt.Errorf("written by another version of guesthand")
 		}
 		if err != nil {
 			yield(nil, fmt.Errorf("%s:%d: %w", name, n, err))
@@ -74,6 +73,22 @@ func readFile(name string, part []byte, yield func(*Run, error) bool) (more bool
 			return false
 		}
 	}
+}
+
+// decode reads a line of any format up to version. A line without a number has format 1.
+func decode(line []byte) (*Run, error) {
+	run := &Run{Version: 1}
+	err := json.Unmarshal(line, run)
+	if err != nil { // a newer format may have other types, at which Unmarshal can stop before the number
+		var head struct{ Version int }
+		if json.Unmarshal(line, &head) == nil {
+			run.Version = head.Version
+		}
+	}
+	if run.Version > version {
+		return nil, &stored.NewerError{What: "the record", Format: run.Version, Known: version}
+	}
+	return run, err
 }
 
 // Find returns the run with the given id, or else the newest run of the message with that id. It returns nil if there

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/stored"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -72,6 +73,9 @@ func (s *Schedule) digest() string {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q", s.Times, s.Queue, s.Job, s.Payload))
 	return hex.EncodeToString(sum[:8])
 }
+
+// format is the format of a stored State.
+const format = 1
 
 // State is what the hosts know about a schedule. A host changes it only if no other one has done so since it was read.
 type State struct {
@@ -289,6 +293,9 @@ func (s *Scheduler) giveUp(ctx context.Context, c *Schedule, state *State) error
 func Read(ctx context.Context, b drivers.Bucket, name string) (s State, err error) {
 	text, err := b.Get(ctx, []byte(name))
 	if err != nil {
+		return s, err
+	}
+	if err := stored.Check("key "+name+" of bucket "+Bucket, text, format); err != nil {
 		return s, err
 	}
 	if err := json.Unmarshal(text, &s); err != nil {

@@ -9,6 +9,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/stored"
 	"github.com/guesthand/guesthand/host/journal"
 	"github.com/guesthand/guesthand/host/logkey"
 	"github.com/guesthand/guesthand/host/plugindir"
@@ -33,11 +34,14 @@ func (a *attempt) openJournal(ctx context.Context) bool {
 		a.journal, err = store.Open(ctx, a.journaled())
 	}
 	var bad *journal.BadError
+	var newer *stored.NewerError
 	switch {
 	case err == nil:
 		return true
 	case errors.As(err, &bad):
 		a.deadLetter(bad.Error() + "; to run it from the beginning, replay it with --from-start")
+	case errors.As(err, &newer):
+		a.leaveToNewerHost(newer)
 	default:
 		if ctx.Err() == nil || !errors.Is(err, context.Canceled) {
 			a.q.worker.once.warn(a.q.log, "journal "+a.job, "could not open the journal of a message; it is put back",
@@ -46,6 +50,25 @@ func (a *attempt) openJournal(ctx context.Context) bool {
 		a.q.putBack(a.d, spread(0))
 	}
 	return false
+}
+
+// newerTries is how often a message waits for a host that can read its journal. That takes about half an hour. It must not
+// wait until the journal has expired, because it would then start from the beginning.
+const newerTries = 100
+
+// leaveToNewerHost returns a message whose journal this host cannot read to the broker. That costs it no attempt.
+func (a *attempt) leaveToNewerHost(err *stored.NewerError) {
+	text := "a newer host wrote the message's journal: " + err.Error()
+	if a.message.Tally.Interruptions >= newerTries {
+		a.deadLetter(text + ", and replay the message there")
+		return
+	}
+	a.q.worker.once.warn(a.q.log, "newer journal "+a.job, "could not read the journal of a message; it waits for a newer host",
+		logkey.Job, a.job, logkey.ID, a.d.ID, logkey.Error, err)
+	end := abi.End{Cause: abi.Interrupted, Text: text}
+	decision := policy.Decide(end, a.message, a.policy, time.Now(), nil)
+	decision.Delay = spread(time.Duration(min(decision.Tally.Interruptions, 60)) * time.Second)
+	a.settle(end, decision)
 }
 
 // A message that waits for a signal comes back from time to time, in case that the signal could not wake it. The times

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/stored"
 )
 
 // Pause is a queue, or one job of it, from which hosts take no messages.
@@ -42,6 +43,9 @@ type Pauses struct {
 	shared   atomic.Pointer[[]Pause]
 }
 
+// pausesFormat is the format of the file. Format 1 is a JSON array of Pause.
+const pausesFormat = 1
+
 // OpenPauses reads the file, which may be missing.
 func OpenPauses(file string) (*Pauses, error) {
 	p := &Pauses{file: file, byBroker: map[string][]Pause{}}
@@ -53,6 +57,9 @@ func OpenPauses(file string) (*Pauses, error) {
 		return p, nil
 	case err != nil:
 		return nil, fmt.Errorf("read pauses: %w", err)
+	}
+	if err := stored.Check(file, b, pausesFormat); err != nil {
+		return nil, err
 	}
 	if err := json.Unmarshal(b, p.all.Load()); err != nil {
 		return nil, fmt.Errorf("%s does not say which queues are paused: %w; fix it, or remove it to resume all", file, err)

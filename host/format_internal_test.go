@@ -1,0 +1,60 @@
+package host
+
+import (
+	"encoding/json"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/fleet"
+	"github.com/guesthand/guesthand/host/internal/stored"
+	"github.com/guesthand/guesthand/host/journal"
+	"github.com/guesthand/guesthand/host/schedule"
+)
+
+// The names and values in these tests are stored. A change that makes them fail needs a new format (docs/compatibility.md).
+
+func TestBucketNamesStay(t *testing.T) {
+	got := strings.Join([]string{fleet.Bucket, journal.BucketName, limitsBucket, schedule.Bucket}, " ")
+	if want := "guesthand.hosts guesthand.journals guesthand.limits guesthand.schedules"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func TestStoredSharedValues(t *testing.T) {
+	const at = `"2026-01-01T00:00:00Z"`
+	for text, value := range map[string]any{
+		`{"pauses":[{"queue":"q","job":"job","since":` + at + `,"until":` + at + `}],` +
+			`"resumed":[{"id":"1","queue":"q","job":"job","at":` + at + `}],` +
+			`"cancelled":[{"queue":"q","id":"m","until":` + at + `}]}`: &shared{},
+		`{"worker":"w","version":"v","address":"127.0.0.1:7070","started":` + at + `,"running":1,"unready":["why"],` +
+			`"queues":[{"queue":"q","running":1,"jobs":[]}],"handlers":{"job":"ab12"},"silent":false,"differs":[]}`: &HostStatus{},
+	} {
+		err := json.Unmarshal([]byte(text), value)
+		written, writeErr := json.Marshal(value)
+		if err = errors.Join(err, writeErr); err != nil || string(written) != text {
+			t.Errorf("%v:\n got %s\nwant %s", err, written, text)
+		}
+	}
+}
+
+func TestStoredJournalKey(t *testing.T) {
+	c := &config.Config{Data: t.TempDir()}
+	read := func(text string) ([]byte, error) {
+		if err := os.WriteFile(filepath.Join(c.Data, "journal.key"), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return journalSecret(c)
+	}
+	const key = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567ABCDEFGHIJKLMNOPQRST"
+	if secret, err := read(key); err != nil || string(secret) != key {
+		t.Errorf("secret %q, %v", secret, err)
+	}
+	var newer *stored.NewerError
+	if _, err := read(`{"format":2}`); !errors.As(err, &newer) {
+		t.Errorf("a newer file: %v", err)
+	}
+}
