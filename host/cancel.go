@@ -59,11 +59,11 @@ func (o *Operations) cancelAtBroker(ctx context.Context, queue, id string) (Canc
 	if err != nil {
 		return "", err
 	}
-	f, ok := q.(drivers.Finder)
+	c, ok := q.(drivers.Canceller)
 	if !ok {
 		return o.cancelLater(ctx, q, queue, id, drivers.ErrUnsupported)
 	}
-	removed, err := f.DropWaiting(ctx, id)
+	removed, err := c.DropWaiting(ctx, id)
 	if err != nil {
 		return o.cancelLater(ctx, q, queue, id, err)
 	}

@@ -22,6 +22,7 @@
 package memdriver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -51,6 +52,8 @@ type Options struct {
 	MaxBytes int
 	// DeadMax is how many dead letters a queue keeps, even if QueueOptions.DeadMax is higher; default 100,000.
 	DeadMax int
+	// Lease is for queues that are opened without one; default 30 s.
+	Lease time.Duration
 	// Logger gets warnings about lost messages and dead letters; default slog.Default().
 	Logger *slog.Logger
 }
@@ -132,6 +135,7 @@ func (d *Driver) OpenQueue(ctx context.Context, o drivers.QueueOptions) (drivers
 	if o.Name == "" {
 		return nil, errors.New("memory driver: queue without a name")
 	}
+	o.Lease = cmp.Or(o.Lease, d.b.o.Lease)
 	q, err := d.queues.Open(ctx, o, d.worker, d.newQueue)
 	if err != nil {
 		return nil, err

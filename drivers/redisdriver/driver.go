@@ -32,7 +32,7 @@ const (
 
 // Options configures the connection to the server.
 type Options struct {
-	// URL is redis://host:port/database, or rediss:// for TLS.
+	// URL is redis://host:port/database, or rediss:// for TLS. Default: the server on this machine.
 	URL string
 	// User and Password override those in the URL. A password without a user is the server's own.
 	User, Password string
@@ -60,6 +60,9 @@ type Options struct {
 }
 
 func (o Options) withDefaults() Options {
+	if o.URL == "" {
+		o.URL = DefaultURL
+	}
 	if o.Name == "" {
 		o.Name = "guesthand"
 	}
