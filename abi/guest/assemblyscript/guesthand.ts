@@ -419,6 +419,43 @@ export class Fetch {
   wait(): Response { return new Response(this.what, this.id < 0 ? this.id : host.http_wait(this.id)); }
 }
 
+/**
+ * Converts a Retry-After value to ms, at most a year. The value is seconds, or a date, which counts from `date`.
+ * Returns 0 for other text. Response.check does not need it: the host converts that header.
+ */
+export function parseRetryAfter(value: string, date: string): i64 {
+  const year: i64 = 365 * 24 * 3600;
+  let seconds: i64 = value.length ? 0 : -1;
+  for (let i = 0; i < value.length && seconds >= 0; i++) {
+    const digit = value.charCodeAt(i) - 48;
+    seconds = digit < 0 || digit > 9 ? -1 : min(year, seconds * 10 + digit);
+  }
+  if (seconds < 0) {
+    const until = httpDate(value), now = httpDate(date);
+    seconds = until < 0 || now < 0 ? 0 : max(0, until - now);
+  }
+  return min(year, seconds) * 1000;
+}
+
+/** Converts a date like "Sun, 06 Nov 1994 08:49:37 GMT" to Unix seconds. Returns -1 for other text. */
+function httpDate(s: string): i64 {
+  if (s.length != 29 || s.charAt(16) != " " || s.charAt(19) != ":" || s.charAt(22) != ":") return -1;
+  const at = "JanFebMarAprMayJunJulAugSepOctNovDec".indexOf(s.substr(8, 3));
+  const day = digits(s, 5), century = digits(s, 12), rest = digits(s, 14);
+  const hour = digits(s, 17), minute = digits(s, 20), second = digits(s, 23);
+  if (at < 0 || at % 3 || (day | century | rest | hour | minute | second) < 0) return -1;
+  // Count the days since 1970. Years begin in March here, so that a leap day is the last day.
+  const month = at / 3;
+  const year: i64 = century * 100 + rest - (month < 2 ? 1 : 0);
+  const days: i64 = 365 * year + year / 4 - year / 100 + year / 400 + (153 * ((month + 10) % 12) + 2) / 5 + day - 719469;
+  return ((days * 24 + hour) * 60 + minute) * 60 + second;
+}
+
+function digits(s: string, i: i32): i64 {
+  const a = s.charCodeAt(i) - 48, b = s.charCodeAt(i + 1) - 48;
+  return a < 0 || a > 9 || b < 0 || b > 9 ? -1 : a * 10 + b;
+}
+
 /** The result of kvGet. */
 export class Value {
   /** The answer is OK. If it is negative, there are no bytes. */

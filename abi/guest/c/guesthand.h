@@ -369,6 +369,43 @@ static inline int32_t gh_response_header(const char *name, char *dst, size_t siz
 	return gh_end(gh_http_header_read(name, gh_len(name), dst, size ? size - 1 : 0), dst, size);
 }
 
+static inline int gh_two_digits(const char *s) {
+	if (s[0] < '0' || s[0] > '9' || s[1] < '0' || s[1] > '9') return -1;
+	return (s[0] - '0') * 10 + (s[1] - '0');
+}
+
+/* Converts a date like "Sun, 06 Nov 1994 08:49:37 GMT" to Unix seconds. Returns -1 for other text. */
+static inline int64_t gh_http_date(const char *s) {
+	const char *months = "JanFebMarAprMayJunJulAugSepOctNovDec";
+	if (gh_len(s) != 29 || s[16] != ' ' || s[19] != ':' || s[22] != ':') return -1;
+	int month = 0;
+	while (month < 12 && !(s[8] == months[3 * month] && s[9] == months[3 * month + 1] && s[10] == months[3 * month + 2]))
+		month++;
+	int day = gh_two_digits(s + 5), century = gh_two_digits(s + 12), rest = gh_two_digits(s + 14);
+	int hour = gh_two_digits(s + 17), minute = gh_two_digits(s + 20), second = gh_two_digits(s + 23);
+	if (month == 12 || (day | century | rest | hour | minute | second) < 0) return -1;
+	/* Count the days since 1970. Years begin in March here, so that a leap day is the last day. */
+	int64_t year = century * 100 + rest - (month < 2);
+	int64_t from_march = (month + 10) % 12;
+	int64_t days = 365 * year + year / 4 - year / 100 + year / 400 + (153 * from_march + 2) / 5 + day - 1 - 719468;
+	return ((days * 24 + hour) * 60 + minute) * 60 + second;
+}
+
+/* Converts a Retry-After value to ms, at most a year. The value is seconds, or a date, which counts from the date in
+ * the second argument. Returns 0 for other text. gh_response does not need it: the host converts that header. */
+static inline int64_t gh_parse_retry_after(const char *value, const char *date) {
+	const int64_t year = 365LL * 24 * 3600;
+	int64_t seconds = 0;
+	size_t i = 0;
+	for (; value[i] >= '0' && value[i] <= '9'; i++)
+		if (seconds <= year) seconds = seconds * 10 + (value[i] - '0');
+	if (i == 0 || value[i]) {
+		int64_t until = gh_http_date(value), now = gh_http_date(date);
+		seconds = until < 0 || now < 0 || until < now ? 0 : until - now;
+	}
+	return (seconds < year ? seconds : year) * 1000;
+}
+
 /* Converts the result of gh_fetch to an outcome: success below 400, retry-after for 429 and 503 with a Retry-After
  * header, and an unmarked failure for everything else:
  *

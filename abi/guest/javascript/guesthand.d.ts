@@ -111,6 +111,19 @@ declare const guesthand: {
   /** The time until the run's deadline. If the host is stopping, it is the time until the end of its drain. */
   remaining(): number;
 
+  /**
+   * Makes an HTTP request and waits for the response. The whole script stands still meanwhile. It throws a HostError if
+   * there is no response. A body that is neither text nor bytes becomes JSON.
+   * @deprecated Use the global fetch, which can make several requests at the same time.
+   */
+  fetch(url: string, options?: { method?: string; headers?: Record<string, string>; body?: unknown }): GuesthandResponse;
+  /**
+   * Converts a Retry-After value to ms, at most a year. The value is seconds, or a date, which counts from `date`.
+   * Returns 0 for other text.
+   * @deprecated The host converts the header of a response to seconds, and check() uses it.
+   */
+  parseRetryAfter(value: string, date?: string): number;
+
   /** Passes a message to the host, which sends it if this run succeeds. If the run fails, the message is dropped. */
   send(message: {
     queue: string;
@@ -148,6 +161,31 @@ declare const guesthand: {
     error(...values: unknown[]): void;
   };
 };
+
+/** @deprecated The result of guesthand.fetch. The global fetch has Response. */
+interface GuesthandResponse {
+  readonly status: number;
+  /** True if the status is below 400. */
+  readonly ok: boolean;
+  readonly bytes: Uint8Array;
+  readonly text: string;
+  json(): any;
+  /** The value of a header. Only the latest response of guesthand.fetch has headers. */
+  header(name: string): string | undefined;
+  /** Like check of Response. */
+  check(): this;
+}
+
+/** @deprecated Use guesthand.Data. */
+type Data = guesthand.Data;
+/** @deprecated Use guesthand.Handler. */
+type Handler = guesthand.Handler;
+/** @deprecated Use guesthand.Message. */
+interface Message extends guesthand.Message {}
+/** @deprecated Use guesthand.Reason. */
+type Reason = guesthand.Reason;
+/** @deprecated Use guesthand.Outcome. */
+interface GuesthandOutcome extends guesthand.Outcome {}
 
 // ---- The web's API. `guesthand build` adds URL, Blob and other larger parts only to scripts that use them.
 

@@ -156,7 +156,7 @@
       permanent: (reason, options) => new Outcome(12, reason, 0, options),
       reject: (reason, options) => new Outcome(13, reason, 0, options),
       pause: (reason, ms, options) => new Outcome(14, reason, ms, options),
-      Outcome, HostError, ResponseError, attribute, send, awaitSignal,
+      Outcome, HostError, ResponseError, attribute, send, awaitSignal, ...shared.deprecated,
       config: (name) => attribute(`config.${name}`),
       secret: (name) => attribute(`secret.${name}`),
       section(name) {

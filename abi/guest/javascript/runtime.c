@@ -104,6 +104,9 @@ static const char crypto_js[] = {
 static const char fetch_js[] = {
 #embed "fetch.js"
 	, 0};
+static const char deprecated_js[] = {
+#embed "deprecated.js"
+	, 0};
 static const char guesthand_js[] = {
 #embed "guesthand.js"
 	, 0};
@@ -113,7 +116,8 @@ static const struct {
 } sdk[] = {
 #define SDK_FILE(name, text) {name, text, sizeof text - 1}
 	SDK_FILE("guesthand:errors.js", errors_js), SDK_FILE("guesthand:web.js", web_js), SDK_FILE("guesthand:crypto.js", crypto_js),
-	SDK_FILE("guesthand:fetch.js", fetch_js), SDK_FILE("guesthand:guesthand.js", guesthand_js),
+	SDK_FILE("guesthand:fetch.js", fetch_js), SDK_FILE("guesthand:deprecated.js", deprecated_js),
+	SDK_FILE("guesthand:guesthand.js", guesthand_js),
 };
 
 static JSRuntime *rt;

@@ -900,6 +900,45 @@ mod content {
     }
 }
 
+/// Converts a Retry-After value to a duration, at most a year. The value is seconds, or a date, which
+/// counts from `date`. Returns zero for other text. [`Response::check`] does not need it: the host
+/// converts that header.
+pub fn parse_retry_after(value: &[u8], date: &[u8]) -> Duration {
+    const YEAR: u64 = 365 * 24 * 3600;
+    let seconds = if !value.is_empty() && value.iter().all(u8::is_ascii_digit) {
+        value.iter().fold(0, |n: u64, d| {
+            n.saturating_mul(10).saturating_add(u64::from(d - b'0'))
+        })
+    } else {
+        match (http_date(value), http_date(date)) {
+            (Some(until), Some(now)) => until.saturating_sub(now),
+            _ => 0,
+        }
+    };
+    Duration::from_secs(seconds.min(YEAR))
+}
+
+/// Converts a date like `Sun, 06 Nov 1994 08:49:37 GMT` to Unix seconds.
+fn http_date(s: &[u8]) -> Option<u64> {
+    if s.len() != 29 || s[16] != b' ' || s[19] != b':' || s[22] != b':' {
+        return None;
+    }
+    let two = |i: usize| -> Option<u64> {
+        let (a, b) = (s[i], s[i + 1]);
+        (a.is_ascii_digit() && b.is_ascii_digit())
+            .then(|| u64::from(a - b'0') * 10 + u64::from(b - b'0'))
+    };
+    let month = b"JanFebMarAprMayJunJulAugSepOctNovDec"
+        .chunks(3)
+        .position(|m| *m == s[8..11])? as u64;
+    let (day, year) = (two(5)?, two(12)? * 100 + two(14)?);
+    // Count the days since 1970. Years begin in March here, so that a leap day is the last day.
+    let y = year.checked_sub((month < 2) as u64)?;
+    let days = (365 * y + y / 4 - y / 100 + y / 400 + (153 * ((month + 10) % 12) + 2) / 5 + day)
+        .checked_sub(719469)?;
+    Some(((days * 24 + two(17)?) * 60 + two(20)?) * 60 + two(23)?)
+}
+
 // ---- Keys and values. A key has up to 256 bytes. Each handler has its own keys, which all hosts share.
 
 /// The value of a key.

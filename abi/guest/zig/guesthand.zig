@@ -476,7 +476,7 @@ var latest_response: u32 = 0;
 /// fetch or wait. Reading it later panics.
 pub const Response = struct {
     status: u16,
-    number: u32,
+    number: u32 = 0,
 
     fn assertLatest(r: Response) void {
         if (r.number != latest_response) @panic("read a response before the next fetch or wait");
@@ -517,6 +517,41 @@ pub const Response = struct {
         return error.Status;
     }
 };
+
+/// Converts a Retry-After value to ms, at most a year. The value is seconds, or a date, which counts from `date`.
+/// Returns 0 for other text. Response.check does not need it: the host converts that header.
+pub fn parseRetryAfter(value: []const u8, date: []const u8) u64 {
+    const year = 365 * 24 * 3600;
+    const seconds = parseSeconds(value) orelse
+        (httpDate(value) orelse return 0) -| (httpDate(date) orelse return 0);
+    return 1000 * @as(u64, @min(year, seconds));
+}
+
+fn parseSeconds(value: []const u8) ?u64 {
+    if (value.len == 0) return null;
+    var n: u64 = 0;
+    for (value) |c| {
+        if (!std.ascii.isDigit(c)) return null;
+        n = @as(u64, @min(n, 1 << 40)) * 10 + (c - '0');
+    }
+    return n;
+}
+
+/// Converts a date like "Sun, 06 Nov 1994 08:49:37 GMT" to Unix seconds.
+fn httpDate(s: []const u8) ?u64 {
+    if (s.len != 29 or s[16] != ' ' or s[19] != ':' or s[22] != ':') return null;
+    const at = std.mem.indexOf(u8, "JanFebMarAprMayJunJulAugSepOctNovDec", s[8..11]) orelse return null;
+    if (at % 3 != 0) return null;
+    const month: u64 = at / 3;
+    const day = parseSeconds(s[5..7]) orelse return null;
+    const hour = parseSeconds(s[17..19]) orelse return null;
+    const minute = parseSeconds(s[20..22]) orelse return null;
+    const second = parseSeconds(s[23..25]) orelse return null;
+    // Count the days since 1970. Years begin in March here, so that a leap day is the last day.
+    const year = (parseSeconds(s[12..16]) orelse return null) -| @intFromBool(month < 2);
+    const days = (365 * year + year / 4 - year / 100 + year / 400 + (153 * ((month + 10) % 12) + 2) / 5 + day) -| 719469;
+    return ((days * 24 + hour) * 60 + minute) * 60 + second;
+}
 
 /// Reads the value of a key into buf. The error is error.Absent if the key does not exist, and
 /// error.TooLarge if the value does not fit. A key has up to 256 bytes. Each handler has its own keys,

@@ -1,7 +1,7 @@
 /** The conformance handler in AssemblyScript. See README.md in the parent folder. */
 import {
   Level, Message, Outcome, Outgoing, answerName, attribute, config, fetch, kvCreate, kvDelete, kvGet, kvPut, log,
-  awaitSignal, remaining, secret, section, send, startFetch,
+  awaitSignal, parseRetryAfter, remaining, secret, section, send, startFetch,
 } from "../../assemblyscript/guesthand";
 
 let remembered = "";
@@ -57,6 +57,7 @@ function operate(m: Message, op: string, arg: string[]): Outcome | null {
     return failed ? failed : Outcome.delay("", 1000);
   }
   if (op == "state-big") return m.setState(new Uint8Array(4097));
+  if (op == "retry-after") return m.write(parseRetryAfter(arg[0], arg[1]).toString());
   if (op == "http") {
     const response = fetch(arg[0]);
     const failed = response.check();

@@ -244,6 +244,7 @@ static gh_outcome operate(const char *op, char *rest) {
 	if (is(op, "remaining")) return result_number(gh_remaining());
 	if (is(op, "state")) return state();
 	if (is(op, "state-big")) return gh_set_state(payload, 4097);
+	if (is(op, "retry-after")) return result_number(gh_parse_retry_after(first, second));
 	if (is(op, "http")) return fetch(first);
 	if (is(op, "together")) return together(first, second);
 	if (is(op, "kv")) return kv();

@@ -49,6 +49,7 @@ const operations = {
     return guesthand.delay(null, 1000);
   },
   "state-big"(message) { message.state = new Uint8Array(4097); },
+  "retry-after": (message, value, date) => String(guesthand.parseRetryAfter(value, date)),
   async http(message, url) {
     const r = (await fetch(url)).check();
     return `${r.status} ${r.headers.get("X-Test")} ${await r.text()}`;

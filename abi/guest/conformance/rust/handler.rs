@@ -63,6 +63,10 @@ fn operate(m: &Message, op: &str, rest: &str) -> guesthand::Result {
             Err(delay("", Duration::from_secs(1)))?
         }
         "state-big" => Ok(m.set_state(&[0; 4097])?),
+        "retry-after" => {
+            let wait = parse_retry_after(first.as_bytes(), second.as_bytes());
+            write(m, &wait.as_millis().to_string())
+        }
         "http" => {
             let response = fetch(&Request {
                 url: first,

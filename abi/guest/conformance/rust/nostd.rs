@@ -83,6 +83,10 @@ fn operate(m: &Message, op: &str, rest: &str) -> guesthand::Result {
             Err(delay("", Duration::from_secs(1)))
         }
         "state-big" => m.set_state(&[0; 4097]),
+        "retry-after" => number(
+            m,
+            parse_retry_after(first.as_bytes(), second.as_bytes()).as_millis(),
+        ),
         "http" => {
             let response = fetch(&Request {
                 url: first,

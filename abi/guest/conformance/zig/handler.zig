@@ -57,6 +57,7 @@ fn operate(m: *Message, op: []const u8, arg: [3][]const u8) !void {
         return m.delay("", 1000);
     }
     if (is(op, "state-big")) return m.setState(payload[0..4097]);
+    if (is(op, "retry-after")) return print(m, "{d}", .{guesthand.parseRetryAfter(arg[0], arg[1])});
     if (is(op, "http")) return fetch(m, arg[0]);
     if (is(op, "together")) {
         const requests = [_]guesthand.Fetch{
