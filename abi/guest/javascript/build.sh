@@ -53,3 +53,6 @@ link=(-mexec-model=reactor -Wl,--wrap=__wasi_clock_time_get -Wl,--strip-all -Wl,
 	"$LIBMD"/src/{md5,sha1,sha2}.c
 chmod 644 runtime.wasm
 ls -l runtime.wasm
+
+# TestBuiltFromSources in docs/ compares the tree with these sums.
+printf '%s\n' build.sh *.[ch] *.js *.patch runtime.wasm | LC_ALL=C sort | xargs sha256sum >SHA256SUMS

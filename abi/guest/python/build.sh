@@ -61,3 +61,7 @@ cat core.wasm sections | gzip -9n >"$here/runtime.wasm.gz"
 	cat "$work/root/usr/share/doc/wasi-libc/copyright"
 } >"$here/LICENSES"
 ls -l core.wasm sections "$here/runtime.wasm.gz"
+
+# TestBuiltFromSources in docs/ compares the tree with these sums.
+cd "$here"
+printf '%s\n' build.sh *.[ch] *.py runtime.wasm.gz | grep -vx compile.py | LC_ALL=C sort | xargs sha256sum >SHA256SUMS
