@@ -35,7 +35,8 @@ const conformance = "abi/guest/conformance"
 // builders build the conformance handler as module.wasm in a folder. The keys are the folders of the languages.
 var builders = map[string]func(t *testing.T, w workshop, dir string){
 	"go": func(t *testing.T, _ workshop, dir string) {
-		compile(t, dir, "go", "build", "-trimpath", "-buildvcs=false", "-buildmode=c-shared", "-ldflags=-s -w", "-o", "module.wasm", "./native")
+		compile(t, dir, "go", "build", "-trimpath", "-buildvcs=false", "-buildmode=c-shared", "-ldflags=-s -w",
+			"-o", "module.wasm", "./native")
 	},
 	"javascript": func(t *testing.T, w workshop, dir string) {
 		w.probe(t)
@@ -44,12 +45,14 @@ var builders = map[string]func(t *testing.T, w workshop, dir string){
 	"python": func(t *testing.T, w workshop, dir string) { w.buildScript(t, dir, "members.py") },
 	"c": func(t *testing.T, _ workshop, dir string) {
 		flags := []string{"--target=wasm32-unknown-unknown", "-mbulk-memory", "-nostdlib", "-Wl,--no-entry", "-Wl,--stack-first"}
-		clang := firstThatWorks(t, "clang with wasm-ld", []string{"clang-19", "clang"}, append(flags, "-x", "c", os.DevNull, "-o", "empty.wasm"))
+		clang := firstThatWorks(t, "clang with wasm-ld", []string{"clang-19", "clang"},
+			append(flags, "-x", "c", os.DevNull, "-o", "empty.wasm"))
 		compile(t, dir, clang, append(flags, "-O1", "handler.c", "-o", "module.wasm")...)
 	},
 	"rust": func(t *testing.T, _ workshop, dir string) {
 		flags := []string{"--edition", "2021", "--crate-type", "cdylib", "--target", "wasm32-unknown-unknown", "-C", "strip=symbols"}
-		rustc := firstThatWorks(t, "rustc for wasm32-unknown-unknown", []string{"rustc", "/usr/bin/rustc"}, append(flags, "-", "-o", "empty.wasm"))
+		rustc := firstThatWorks(t, "rustc for wasm32-unknown-unknown", []string{"rustc", "/usr/bin/rustc"},
+			append(flags, "-", "-o", "empty.wasm"))
 		compile(t, dir, rustc, append(flags, "native.rs", "-o", "module.wasm")...)
 	},
 }

@@ -67,6 +67,8 @@ func startPair(t *testing.T) *pair {
 			return equal("records of a message", len(items[any](t, h, "/v1/messages/call/calls?queue=work&job=probe")), 1)
 		})
 		w.awaitHang(t, h)
+		// The broker finds a delayed message by its id only after the host has given it back.
+		h.eventually(t, func() error { return equal("five messages are delayed", h.queue(t, "work").Delayed >= 5, true) })
 	}
 	return p
 }

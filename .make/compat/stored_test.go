@@ -12,7 +12,8 @@ import (
 )
 
 // The queue "work" has a long lease, so that its counts are exact on a busy machine too. The host is killed while it
-// may hold messages of the other queues. They have short leases, because the test waits for their end.
+// may hold messages of the other queues. They have short leases, because the test waits for their end. A message that
+// waits for a signal needs such a queue too, since a host takes it from time to time to look for the signal.
 const storedConfig = slowMachine + `
 [admin]
 listen = "none"
@@ -24,6 +25,10 @@ retry = { max_attempts = 5 }
 broker = "main"
 lease = "5s"
 retry = { max_stalls = 100 }
+[queues.approvals]
+broker = "main"
+lease = "20s"
+retry = {}
 [queues.held]
 broker = "main"
 lease = "5s"
@@ -90,13 +95,12 @@ func (u *upgrade) fill(t *testing.T, h *host) {
 	h.post(t, "/v1/queues/held/pause", "")
 	h.post(t, "/v1/queues/work/pause?job=tick&for=1h", "")
 	h.post(t, "/v1/queues/busy/pause?job=tick&here=true", "")
-	h.post(t, "/v1/queues/work/signals/go-early", "stored")
+	h.post(t, "/v1/queues/approvals/signals/go-early", "stored")
 	for _, do := range []string{"put", "call", "die", "fail", "delay"} {
 		h.send(t, message{id: do, do: do})
 	}
-	for _, do := range []string{"sleep", "await"} {
-		h.send(t, message{job: "steps", id: do, do: do})
-	}
+	h.send(t, message{job: "steps", id: "sleep", do: "sleep"})
+	h.send(t, message{queue: "approvals", job: "steps", id: "await", do: "await"})
 	h.send(t, message{queue: "busy", job: "rare", id: "rare-1", customer: "a"})
 	for id, n := range map[string]int{"put": 1, "call": 1, "die": 1, "fail": 2, "delay": 1, "sleep": 1, "await": 1, "rare-1": 1} {
 		h.ran(t, id, n)
@@ -124,7 +128,7 @@ func (u *upgrade) fill(t *testing.T, h *host) {
 	// On NATS a host receives a delayed message and gives it back. The kill must not leave it under the long lease.
 	h.eventually(t, func() error {
 		q := h.queue(t, "work")
-		return equal("held and delayed messages", [2]int{q.InFlight, q.Delayed}, [2]int{0, 5})
+		return equal("held and delayed messages", [2]int{q.InFlight, q.Delayed}, [2]int{0, 4})
 	})
 	h.send(t, message{queue: "busy", id: "soon", delay: "2s"})
 }
@@ -176,11 +180,11 @@ func (u *upgrade) values(t *testing.T, h *host) {
 
 func (u *upgrade) durable(t *testing.T, h *host) {
 	h.promote(t, "sleep")
-	waited := decode[struct{ Waited []string }](t, h.post(t, "/v1/queues/work/signals/go-await", "yes")).Waited
+	waited := decode[struct{ Waited []string }](t, h.post(t, "/v1/queues/approvals/signals/go-await", "yes")).Waited
 	if err := equal("messages that wait for the signal", strings.Join(waited, " "), "await"); err != nil {
 		t.Fatal(err)
 	}
-	h.send(t, message{job: "steps", id: "early", do: "await"})
+	h.send(t, message{queue: "approvals", job: "steps", id: "early", do: "await"})
 	for id, woken := range map[string]string{"sleep": "slept", "await": "yes", "early": "stored"} {
 		expect(t, "message "+id, h.result(t, id), resumed(woken))
 		expect(t, "requests of message "+id, u.witness.requests(id), 2)

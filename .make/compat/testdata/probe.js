@@ -36,7 +36,9 @@ const actions = {
   },
   get: () => [guesthand.kv.getText("order/7 é"), guesthand.kv.getText("expiring"), guesthand.kv.create("once", "again")].join(),
   call: (m) => tell(`/${m.id}`, `${Math.random()} ${Date.now()}`),
-  forward: () => guesthand.send({ queue: "held", job: "probe", payload: "x", key: "k", delay: 1000, headers: { "X-Do": "report" } }),
+  forward() {
+    guesthand.send({ queue: "held", job: "probe", payload: "x", key: "k", delay: 1000, headers: { "X-Do": "report" } });
+  },
   sleep: (m) => durable(m, () => new Promise((done) => setTimeout(() => done("slept"), hour))),
   await: (m) => durable(m, () => guesthand.awaitSignal(`go-${m.id}`, hour)),
 };
