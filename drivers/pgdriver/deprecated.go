@@ -14,3 +14,10 @@ const DefaultSchema = defaultSchema
 //
 // Deprecated: Kind.Names lists the keys.
 const NameQueue = nameQueue
+
+// Migrations returns all steps for a schema, in order. "" stands for the default schema.
+//
+// Deprecated: Use Migrate or MigrationSQL, which also record the steps in the table migrations.
+func Migrations(schema string) ([]Migration, error) {
+	return Options{Schema: schema}.withDefaults().steps()
+}

@@ -25,7 +25,7 @@ func WithSteps(t testing.TB, o Options, last int, further map[string]string) Opt
 			t.Fatal(err)
 		}
 		for _, m := range all[:last] {
-			if m.sql == inSchema(string(sql), defaultSchema) {
+			if m.SQL == inSchema(string(sql), defaultSchema) {
 				files[name] = &fstest.MapFile{Data: sql}
 			}
 		}

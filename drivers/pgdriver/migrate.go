@@ -30,7 +30,7 @@ var migrationFiles embed.FS
 type Migration struct {
 	Version int // the schema's version afterwards; the first is 1
 	Name    string
-	sql     string
+	SQL     string // the statements, for the schema that was asked for
 	adds    bool
 }
 
@@ -82,7 +82,7 @@ func (o Options) steps() (steps, error) {
 		if err != nil {
 			return nil, fmt.Errorf("migration %s: %w", f.Name(), err)
 		}
-		ms[i] = Migration{Version: version, Name: name, sql: inSchema(string(sql), schema), adds: adds}
+		ms[i] = Migration{Version: version, Name: name, SQL: inSchema(string(sql), schema), adds: adds}
 	}
 	slices.SortFunc(ms, func(a, b Migration) int { return a.Version - b.Version })
 	return ms, nil
@@ -150,7 +150,7 @@ func (s steps) script(schema string, version int) string {
 		fmt.Fprintf(&b, "\nCREATE SCHEMA IF NOT EXISTS %q;\n%s;\n", schema, inSchema(sqlVersions, schema))
 	}
 	for _, m := range missing {
-		fmt.Fprintf(&b, "\n-- %s\n\n%s\n", m, m.sql)
+		fmt.Fprintf(&b, "\n-- %s\n\n%s\n", m, m.SQL)
 		applied := strings.NewReplacer("$1", strconv.Itoa(m.row()), "$2", "'"+m.Name+"'").Replace(sqlApplied)
 		fmt.Fprintf(&b, "%s;\n", inSchema(applied, schema))
 	}
@@ -215,7 +215,7 @@ func migrate(ctx context.Context, conn *pgx.Conn, o Options) ([]Migration, error
 			return nil
 		}
 		for _, m := range all.after(found.latest) {
-			if _, err := tx.Exec(ctx, m.sql); err != nil {
+			if _, err := tx.Exec(ctx, m.SQL); err != nil {
 				return fmt.Errorf("step %s: %w", m, err)
 			}
 			if _, err := tx.Exec(ctx, inSchema(sqlApplied, schema), m.row(), m.Name); err != nil {
