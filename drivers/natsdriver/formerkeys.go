@@ -15,11 +15,13 @@ import (
 )
 
 // The first version of guesthand sent a key without its job. NATS has no request that looks up a message id, so the
-// driver publishes a probe: an empty message with the former id and an invalid rollup. The server looks for duplicates
-// first. So it either reports one or refuses the probe, and it never stores it.
+// driver publishes a probe: an empty message with the former id and a condition that cannot hold. The server looks for
+// duplicates first. So it either reports one or refuses the probe, and it never stores it.
 
 const (
-	probeRollup = "probe"
+	// A probe has two such conditions: the id of the stream's last message, and a rollup. Newer clusters check only
+	// the rollup before they replicate a message, and nats-server 2.10 does not answer an invalid rollup.
+	impossible = "probe"
 	// defaultWindow is the server's default for a stream's duplicate window.
 	defaultWindow = 2 * time.Minute
 )
@@ -65,7 +67,8 @@ func (q *queue) dropFormer(ctx context.Context, ms []*outgoing) {
 		}
 		q.d.awaitConnection(ctx, requestTimeout)
 		probe, err := q.publish(ctx, &nats.Msg{Subject: m.msg.Subject,
-			Header: nats.Header{headerMsgID: {keyNamespace + key}, headerRollup: {probeRollup}}})
+			Header: nats.Header{headerMsgID: {keyNamespace + key}, headerRollup: {impossible},
+				jetstream.ExpectedLastMsgIDHeader: {impossible}}})
 		if err != nil {
 			q.logUnprobed(err)
 			break
