@@ -217,6 +217,7 @@ func (g *globals) benchConfig(f benchFlags, b *benchPlan) (*config.Config, error
 	}
 	if f.instances != "" {
 		c.Limits.Default.Instances = f.instances
+		c.Limits.AutoInstances = false
 		if h, ok := c.Handlers[b.job]; ok {
 			h.Instances = f.instances
 			c.Handlers[b.job] = h

@@ -108,6 +108,7 @@ func (c *Config) settings() map[string]setting {
 			live(c.Limits.Default.field(key).Interface(), "limits", key)
 		}
 	}
+	live(c.Limits.instances(), "limits", "instances") // "auto" differs from "fresh"
 	for job, h := range c.Handlers {
 		for key := range h.given {
 			live(h.field(key).Interface(), "handlers", job, key)

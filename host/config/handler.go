@@ -28,7 +28,7 @@ const maxConcurrency = 10000
 const maxSendTotal = 1_000_000
 
 func defaultHandler() Handler {
-	return Handler{Timeout: 30 * time.Second, Memory: 64 << 20, Recycle: 10000,
+	return Handler{Timeout: 30 * time.Second, Memory: 64 << 20, Instances: "fresh", Recycle: 10000,
 		Payload: 8 << 20, Result: 1 << 20, Error: 16 << 10, Log: 256 << 10, CallDepth: 10000,
 		SendMax: 100, SendTotal: maxSendTotal, SendBytes: 8 << 20,
 		StartTimeout: 10 * time.Second, CompileMemory: 512 << 20, CompileTime: 30 * time.Second}
@@ -75,6 +75,23 @@ func instances(p *string) setter {
 			*p = ""
 		}
 	}
+}
+
+// defaultInstances reads the key in [limits], where Default.Instances always names a mode.
+func defaultInstances(l *Limits) setter {
+	return func(n node) {
+		instances(&l.Default.Instances)(n)
+		l.AutoInstances = l.Default.Instances == ""
+		l.Default.Instances = cmp.Or(l.Default.Instances, "fresh")
+	}
+}
+
+// instances returns the default mode as a handler's table would have it: "" for "auto".
+func (l *Limits) instances() string {
+	if l.AutoInstances && l.Default.Instances == "fresh" {
+		return ""
+	}
+	return l.Default.Instances
 }
 
 var (
@@ -166,9 +183,9 @@ func parseSidecar(file string, data []byte, trusted bool, getenv func(string) (s
 }
 
 // Handler returns the settings of a job. Each key comes from the first of these that has it: [handlers.JOB],
-// the sidecar, [limits], the defaults. s may be nil. Its values are lowered to the maximums in [limits]. The error is an
-// *Error if the sidecar exceeds its rights. Callers must not change maps, slices and pointers of the result: they are
-// shared.
+// the sidecar, [limits], the defaults. s may be nil. The sidecar's values are lowered to the maximums in [limits].
+// The error is an *Error if the sidecar exceeds its rights. Callers must not change maps, slices and pointers of the
+// result: they are shared.
 func (c *Config) Handler(job string, s *Sidecar) (Handler, error) {
 	r, err := c.Resolve(job, s)
 	return r.Handler, err
@@ -188,6 +205,7 @@ type Resolved struct {
 func (c *Config) Resolve(job string, s *Sidecar) (r Resolved, err error) {
 	h := c.Limits.Default
 	h.Job, h.given = job, nil
+	h.Instances = c.Limits.instances()
 	own := c.Handlers[job]
 	if s != nil {
 		if issues := c.overreach(s, own.given); len(issues) > 0 {

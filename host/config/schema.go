@@ -35,7 +35,7 @@ func defaults(file string) *Config {
 		File: file, Dir: dir, Plugins: within(dir, "plugins"), Data: within(dir, "data"), Drain: 25 * time.Second,
 		Brokers: map[string]Broker{}, Queues: map[string]Queue{}, Handlers: map[string]Handler{},
 		Schedules: map[string]schedule.Schedule{},
-		Limits:    Limits{Default: defaultHandler(), Attempts: 100, Stalls: policy.Default().MaxStalls},
+		Limits:    Limits{Default: defaultHandler(), AutoInstances: true, Attempts: 100, Stalls: policy.Default().MaxStalls},
 		Admin:     Admin{Listen: "127.0.0.1:7070"},
 		Ledger:    Ledger{Driver: "sqlite", Keep: 7 * day, Max: 1 << 30},
 		Log:       Log{Level: "info"},
@@ -178,6 +178,7 @@ func limitFields(l *Limits) fields {
 			known[key] = set
 		}
 	}
+	known["instances"] = defaultInstances(l)
 	return known
 }
 

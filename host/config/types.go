@@ -75,7 +75,7 @@ type Handler struct {
 	Concurrency int           // 0: only the queue's limit
 	Rate        Rate          // zero: no limit
 	Limits      []limit.Limit // over all hosts
-	Instances   string        // "fresh" or "reuse"; "" for "auto", but never from Config.Handler
+	Instances   string        // "fresh" or "reuse"; in Config.Handlers, "" if it is "auto" or not written
 	Recycle     int
 	Payload     int
 	Result      int
@@ -117,6 +117,10 @@ type Limits struct {
 	Attempts    int           // max_attempts in a retry policy
 	Stalls      int           // max_stalls in a retry policy
 	Default     Handler       // for keys that neither [handlers.JOB] nor a sidecar has
+
+	// AutoInstances is true if instances is "auto" or not written. Default.Instances is "fresh" then, but a module may
+	// have another default.
+	AutoInstances bool
 }
 
 // Store is [store]: where the values of all handlers are.
