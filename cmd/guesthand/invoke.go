@@ -133,6 +133,9 @@ func invokedHandler(c *config.Config, f invokeFlags, file string) (h config.Hand
 		slog.New(plainLog{w: os.Stderr, level: slog.LevelWarn}).Warn(w.String())
 	}
 	h = r.Handler
+	if r.AutoInstances && h.Record == nil { // a host runs a recorded handler in fresh instances
+		h.Instances = "" // the engine knows the module's default
+	}
 	if f.timeout != "" {
 		if h.Timeout, err = positive("timeout", f.timeout); err != nil {
 			return h, err
