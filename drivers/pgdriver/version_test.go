@@ -1,6 +1,7 @@
 package pgdriver_test
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"strings"
@@ -57,9 +58,11 @@ func TestCommandsDoNotMigrate(t *testing.T) {
 		checked := openQueue(t, d, drivers.QueueOptions{Name: "checked", KeepSettings: true})
 		want := fmt.Sprintf("has version %d, this guesthand needs %d", version, pgdriver.SchemaVersion())
 		if found := fmt.Sprint(checked.Info().Findings); !strings.Contains(found, want) {
-			t.Errorf("version %d: findings %s", version, found)
+			t.Fatalf("version %d: findings %s", version, found)
 		}
-		if _, err := checked.Receive(t.Context(), 1); err == nil || !strings.Contains(err.Error(), want) {
+		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		t.Cleanup(cancel)
+		if _, err := checked.Receive(ctx, 1); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("version %d: receive: %v", version, err)
 		}
 		if got := releasedVersion(t, c, o.Schema); got != version {
