@@ -164,7 +164,7 @@ func (q *queue) shrink(m *nats.Msg) (*nats.Msg, error) {
 			return m, nil
 		}
 		// Without the conditions in Nats- headers, a repeated settlement would store a second dead letter.
-		if !hasFoldedPrefix(name, abi.HeaderPrefix) && !hasFoldedPrefix(name, "Nats-") {
+		if !records.HasMeaning(name) && !hasFoldedPrefix(name, "Nats-") {
 			q.log.Warn("a dead letter has too many headers, leaving one out",
 				slog.String("id", m.Header.Get(records.HeaderDeathID)), slog.String("header", name))
 			m.Header.Del(name)

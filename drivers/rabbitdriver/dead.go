@@ -65,7 +65,7 @@ func (q *queue) shrink(h amqp.Table, id string) {
 	for sizeOf(h) > headerRoom {
 		largest := ""
 		for name, v := range h {
-			if !hasFoldedPrefix(name, abi.HeaderPrefix) && (largest == "" || sizeOf(v) > sizeOf(h[largest])) {
+			if !records.HasMeaning(name) && (largest == "" || sizeOf(v) > sizeOf(h[largest])) {
 				largest = name
 			}
 		}
@@ -78,10 +78,6 @@ func (q *queue) shrink(h amqp.Table, id string) {
 			said = true
 		}
 	}
-}
-
-func hasFoldedPrefix(s, prefix string) bool {
-	return len(s) >= len(prefix) && strings.EqualFold(s[:len(prefix)], prefix)
 }
 
 // letter decodes a dead letter. One that others stored has only the fields that its headers fill.

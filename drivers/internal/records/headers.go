@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
@@ -21,6 +22,15 @@ func JobOf(h drivers.Header) string { return first(h, abi.HeaderJob, abi.HeaderC
 func IsDeathHeader(name string) bool {
 	const prefix = "Guesthand-Death-"
 	return len(name) >= len(prefix) && strings.EqualFold(name[:len(prefix)], prefix)
+}
+
+// HasMeaning reports whether the host or a driver reads a Guesthand- header of this name. Other names with that prefix
+// are the producer's own.
+func HasMeaning(name string) bool {
+	steering := []string{abi.HeaderJob, abi.HeaderID, abi.HeaderKey, abi.HeaderNotBefore, abi.HeaderMaxAttempts,
+		abi.HeaderMaxDelays, abi.HeaderReplyTo}
+	reserved := drivers.Header{name: nil}.CheckProducer() != nil
+	return reserved || slices.ContainsFunc(steering, func(known string) bool { return strings.EqualFold(name, known) })
 }
 
 func first(h drivers.Header, names ...string) string {
