@@ -20,6 +20,44 @@ func formerMessage(key string) *nats.Msg {
 		"Guesthand-Id": {"first"}, "Guesthand-Key": {key}, "Nats-Msg-Id": {"key:" + key}}}
 }
 
+// unmark makes the queue's stream look as if an older host had created it.
+func unmark(t *testing.T, js jetstream.JetStream) {
+	t.Helper()
+	stream, err := js.Stream(t.Context(), "guesthand_q")
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := stream.CachedInfo().Config
+	delete(c.Metadata, "guesthand-keys")
+	if _, err := js.UpdateStream(t.Context(), c); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// A subscriber sees no probes on a stream that this version has created, unless an older host uses it too.
+func TestNoProbesOnNewStreams(t *testing.T) {
+	t.Parallel()
+	s := natstest.Start(t)
+	nc, _ := client(t, s)
+	seen, err := nc.SubscribeSync("guesthand.q.watched")
+	if err != nil || nc.Flush() != nil {
+		t.Fatalf("subscribe: %v", err)
+	}
+	var q drivers.Queue
+	for _, key := range []string{"creator", "later"} {
+		q = opened(t, s, natsdriver.Options{}, drivers.QueueOptions{SendOnly: key == "creator"})
+		send(t, q, drivers.Message{Job: "watched", Key: key})
+		if m, err := seen.NextMsg(queuetest.Patience); err != nil || m.Header.Get("Guesthand-Key") != key {
+			t.Fatalf("%s: the subscriber saw %+v, %v", key, m, err)
+		}
+	}
+	publish(t, s, formerMessage("old"))
+	receive(t, q, 3)
+	if sent := q.Send(t.Context(), []drivers.Message{{Job: "a", Key: "old"}})[0]; sent.Err != nil || !sent.Duplicate {
+		t.Errorf("the key of an older host: %+v", sent)
+	}
+}
+
 func TestFormerKeys(t *testing.T) {
 	t.Parallel()
 	for name, url := range map[string]func(t *testing.T) string{
@@ -29,11 +67,13 @@ func TestFormerKeys(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := &natstest.Server{URL: url(t)}
+			_, js := client(t, s)
+			opened(t, s, natsdriver.Options{}, drivers.QueueOptions{SendOnly: true})
+			unmark(t, js)
 			q := opened(t, s, natsdriver.Options{}, drivers.QueueOptions{SendOnly: true})
 			publish(t, s, formerMessage("old"))
 			queuetest.FormerKeys(t, q)
 			// The probes have left neither a message nor an id.
-			_, js := client(t, s)
 			if ack, err := js.PublishMsg(t.Context(), formerMessage("new")); err != nil || ack.Duplicate || ack.Sequence != 6 {
 				t.Errorf("the sixth message: %+v, %v", ack, err)
 			}

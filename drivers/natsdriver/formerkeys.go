@@ -24,12 +24,14 @@ const (
 	impossible = "probe"
 	// defaultWindow is the server's default for a stream's duplicate window.
 	defaultWindow = 2 * time.Minute
+	// metaKeys marks a stream whose creator sends keys with their jobs. The first version cannot have made it.
+	metaKeys = "guesthand-keys"
 )
 
 // formerKeys knows how long the stream may still have keys in the former form: for one duplicate window after the
-// queue was opened, and after each later sign of an older host.
+// queue was opened, unless the stream has the mark metaKeys, and after each later sign of an older host.
 type formerKeys struct {
-	seen atomic.Pointer[time.Time] // written by newQueue, Receive and Send
+	seen atomic.Pointer[time.Time] // nil if there was no sign; written by newQueue, Receive and Send
 }
 
 func (f *formerKeys) note() {
@@ -37,11 +39,14 @@ func (f *formerKeys) note() {
 	f.seen.Store(&now)
 }
 
+func (f *formerKeys) forget() { f.seen.Store(nil) }
+
 func (f *formerKeys) possible(window time.Duration) bool {
 	if window <= 0 {
 		window = defaultWindow
 	}
-	return time.Since(*f.seen.Load()) < window
+	seen := f.seen.Load()
+	return seen != nil && time.Since(*seen) < window
 }
 
 // watch notes a delivery that an older host has sent with a key.

@@ -45,6 +45,9 @@ func (q *queue) setup(ctx context.Context) error {
 		return err
 	}
 	q.streamLimits(stream)
+	if stream.Config.Metadata[metaKeys] != "" || q.n.subqueues() { // the first version had no subqueues
+		q.former.forget()
+	}
 	q.checkAnchor(ctx, stream)
 	if q.o.SendOnly {
 		q.inc.Store(&incarnation{stream: stream.Created.UnixNano()})
@@ -102,6 +105,8 @@ func (q *queue) createStream(ctx context.Context) (*jetstream.StreamInfo, error)
 	}
 	if q.n.subqueues() {
 		want.Retention = jetstream.LimitsPolicy
+	} else {
+		want.Metadata[metaKeys] = "job"
 	}
 	s, err := q.d.createStream(ctx, want)
 	if err != nil {
