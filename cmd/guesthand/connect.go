@@ -23,6 +23,9 @@ func socketPath(data string) string { return filepath.Join(data, "guesthand.sock
 // configured data directory. If none runs there, the command opens the brokers itself, which needs the
 // whole configuration. The caller must call done.
 func (g *globals) connect(ctx context.Context) (s host.Service, done func(), err error) {
+	if g.service != nil {
+		return g.service, func() {}, nil
+	}
 	if g.host != "" {
 		token, err := config.Getenv("GUESTHAND_TOKEN", g.tokenDirs...)
 		if err != nil {

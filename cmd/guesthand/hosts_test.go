@@ -38,7 +38,7 @@ func threeSites(t *testing.T, driver string) []*site {
 
 func (s *site) hosts() []host.HostStatus {
 	s.t.Helper()
-	return lines[host.HostStatus](s.t, s.must("hosts", "--json"))
+	return lines[host.HostStatus](s.t, s.ask(newHosts))
 }
 
 // awaitHosts waits until a host knows n hosts, all of which answer.

@@ -121,6 +121,8 @@ type globals struct {
 	host   string
 	// tokenDirs are the directories whose .env may have the token for host. Only dev sets them.
 	tokenDirs []string
+	// service, if set, carries out the commands. Tests set it, so that a wait does not start a process for each look.
+	service host.Service
 }
 
 func newRoot() *cobra.Command {

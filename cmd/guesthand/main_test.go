@@ -22,12 +22,9 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/cfdriver/cftest"
-	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/admin"
 	"github.com/guesthand/guesthand/host/hosttest"
-	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/loopbacktest"
 )
 
@@ -133,27 +130,6 @@ func lines[T any](t testing.TB, text string) []T {
 		}
 		all = append(all, v)
 	}
-}
-
-func (s *site) runs(args ...string) []ledger.Row {
-	s.t.Helper()
-	return lines[ledger.Row](s.t, s.must(append([]string{"runs", "--json"}, args...)...))
-}
-
-func (s *site) dead(queue string) []drivers.DeadLetter {
-	s.t.Helper()
-	return lines[drivers.DeadLetter](s.t, s.must("dead", "list", queue, "--json"))
-}
-
-func (s *site) queue(name string) host.QueueStatus {
-	s.t.Helper()
-	for _, q := range lines[host.QueueStatus](s.t, s.must("queues", "--json")) {
-		if q.Queue == name {
-			return q
-		}
-	}
-	s.t.Fatalf("no queue %s", name)
-	return host.QueueStatus{}
 }
 
 // process is a host in its own process.

@@ -27,7 +27,7 @@ listen = "none"
 
 func (s *site) waiting(args ...string) []worker.Waiting {
 	s.t.Helper()
-	return lines[worker.Waiting](s.t, s.must(append([]string{"runs", "--waiting", "--json"}, args...)...))
+	return lines[worker.Waiting](s.t, s.ask(newRuns, append([]string{"--waiting"}, args...)...))
 }
 
 // Waiting messages are listed with the reason and the time. Running messages and messages that have ended are

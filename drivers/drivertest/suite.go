@@ -79,17 +79,12 @@ func (s *suite) ack(q drivers.Queue, ds ...*drivers.Delivery) {
 // eventually polls until ok returns true, because a broker's own figures may lag behind.
 func (s *suite) eventually(ok func() (bool, string)) {
 	s.Helper()
-	end := time.Now().Add(patience)
-	for {
-		done, state := ok()
-		if done {
-			return
+	queuetest.Until(s, func() error {
+		if done, state := ok(); !done {
+			return errors.New("still " + state)
 		}
-		if time.Now().After(end) {
-			s.Fatalf("after %s still %s", patience, state)
-		}
-		time.Sleep(20 * time.Millisecond)
-	}
+		return nil
+	})
 }
 
 // hasCounts waits until the queue reports these counts.

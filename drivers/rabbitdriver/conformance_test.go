@@ -48,7 +48,7 @@ func (d *typed) OpenQueue(ctx context.Context, o drivers.QueueOptions) (drivers.
 func (d *typed) settled(t *testing.T) {
 	t.Helper()
 	last, since := -1, time.Now()
-	eventually(t, func() error {
+	until(t, func() error {
 		c, err := d.queue.Counts(t.Context())
 		if errors.Is(err, drivers.ErrClosed) {
 			return nil
@@ -93,7 +93,7 @@ func harness(kind string, caps drivers.Caps) drivertest.Opener {
 				mu.Unlock()
 				d.(*typed).settled(t)
 				p.Cut()
-				eventually(t, func() error { return d.Ping(t.Context()) })
+				until(t, func() error { return d.Ping(t.Context()) })
 			}
 		}
 		h.Open = func(t *testing.T, worker string, o drivertest.Tuning) drivers.Driver {

@@ -208,7 +208,7 @@ func TestConsumerTimeout(t *testing.T) {
 	q := openQueue(t, opened(t, n.URL, rabbitdriver.Options{}), drivers.QueueOptions{Names: map[string]string{"type": "classic"}})
 	send(t, q, drivers.Message{ID: "m", Job: "job"})
 	d := take(t, q, 1)
-	eventually(t, func() error {
+	until(t, func() error {
 		err := q.Renew(t.Context(), d)[0]
 		if errors.Is(err, drivers.ErrLeaseLost) {
 			return nil
@@ -242,7 +242,7 @@ func TestQueueDeleted(t *testing.T) {
 		got <- ds
 	}()
 	ch := channel(t, n.URL)
-	eventually(t, func() error {
+	until(t, func() error {
 		state, err := ch.QueueDeclarePassive("guesthand."+queueName(t), true, false, false, false, nil)
 		if err == nil && state.Consumers == 0 {
 			err = errors.New("no consumer yet")
@@ -252,7 +252,7 @@ func TestQueueDeleted(t *testing.T) {
 	if _, err := ch.QueueDelete("guesthand."+queueName(t), false, false, false); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, func() error { return q.Send(t.Context(), []drivers.Message{{ID: "m", Job: "job"}})[0].Err })
+	until(t, func() error { return q.Send(t.Context(), []drivers.Message{{ID: "m", Job: "job"}})[0].Err })
 	ds := <-got
 	if len(ds) != 1 || ds[0].ID != "m" {
 		t.Fatalf("received %v", ds)
@@ -350,7 +350,7 @@ func TestHalfOpen(t *testing.T) {
 	if _, err := q.Counts(ctx); err == nil {
 		t.Error("counted without an answer")
 	}
-	eventually(t, func() error { return q.Send(t.Context(), []drivers.Message{{ID: "after", Job: "job"}})[0].Err })
+	until(t, func() error { return q.Send(t.Context(), []drivers.Message{{ID: "after", Job: "job"}})[0].Err })
 	seen := map[string]bool{}
 	for !seen["after"] || !seen["m"] { // the acknowledgement never reached the broker
 		for _, d := range take(t, q, 1) {
@@ -369,7 +369,7 @@ func TestReconnectsWithCredentials(t *testing.T) {
 	q := openQueue(t, opened(t, url, rabbitdriver.Options{User: "guest", Password: "guest"}), drivers.QueueOptions{})
 	for range 3 {
 		p.Cut()
-		eventually(t, func() error { return q.Send(t.Context(), []drivers.Message{{Job: "job"}})[0].Err })
+		until(t, func() error { return q.Send(t.Context(), []drivers.Message{{Job: "job"}})[0].Err })
 		ack(t, q, take(t, q, 1)...)
 	}
 }
@@ -419,7 +419,7 @@ func TestBlocked(t *testing.T) {
 	if err := n.Ctl(t.Context(), "set_vm_memory_high_watermark", "0.0001"); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, func() error {
+	until(t, func() error {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if err := q.Send(ctx, []drivers.Message{{Job: "job", ID: "3"}})[0].Err; err == nil ||
@@ -441,7 +441,7 @@ func TestBlocked(t *testing.T) {
 		t.Fatal(err)
 	}
 	ack(t, q, take(t, q, 1)...)
-	eventually(t, func() error { return q.Send(t.Context(), []drivers.Message{{Job: "job"}})[0].Err })
+	until(t, func() error { return q.Send(t.Context(), []drivers.Message{{Job: "job"}})[0].Err })
 	again := take(t, short, 1)[0]
 	if again.ID != "given up" || again.Carry.Tally != (drivers.Tally{Stalls: 1}) {
 		t.Errorf("%s came with %+v", again.ID, again.Carry.Tally)

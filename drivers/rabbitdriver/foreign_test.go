@@ -63,7 +63,7 @@ func TestSingleActiveConsumer(t *testing.T) {
 		if got.d.ID != "m" || got.d.Carry.Stalls < stalls {
 			t.Fatalf("%s, stalls %d, want at least %d", got.d.ID, got.d.Carry.Stalls, stalls)
 		}
-		eventually(t, func() error { // until the broker has taken the message back
+		until(t, func() error { // until the broker has taken the message back
 			if err := got.q.Renew(t.Context(), []*drivers.Delivery{got.d})[0]; !errors.Is(err, drivers.ErrLeaseLost) {
 				return fmt.Errorf("renewed: %v", err)
 			}
@@ -111,7 +111,7 @@ func TestRejectGoesToDeadLetterExchange(t *testing.T) {
 		send(t, q, drivers.Message{ID: o.Name, Job: "job",
 			Payload: []byte("body"), Headers: drivers.Header{"X-Mine": {"1"}}})
 		settle(t, q, drivers.Settlement{Delivery: take(t, q, 1)[0], Verdict: drivers.Reject, Reason: "not mine"})
-		eventually(t, func() error {
+		until(t, func() error {
 			m, ok, err := ch.Get("rejected", true)
 			if err != nil {
 				t.Fatal(err)
@@ -243,7 +243,7 @@ func TestFailedReplaysKeepLetter(t *testing.T) {
 		t.Fatal(err)
 	}
 	for range 5 {
-		eventually(t, func() error { // the letter may still be on its way back
+		until(t, func() error { // the letter may still be on its way back
 			if err := q.(drivers.DeadLetters).ReplayDead(t.Context(), "e"); !strings.Contains(fmt.Sprint(err), "no such queue") {
 				return fmt.Errorf("replay: %v", err)
 			}

@@ -58,7 +58,7 @@ func TestClassicKilled(t *testing.T) {
 	settle(t, q, drivers.Settlement{Delivery: ds[7], Verdict: drivers.Dead, Death: &drivers.Death{Reason: "r"}})
 	turns.wait(t, func() error { return killUp(n) })
 	takeAll(t, q, left)
-	eventually(t, func() error {
+	until(t, func() error {
 		_, err := q.(drivers.DeadLetters).GetDead(t.Context(), ds[7].ID)
 		return err
 	})

@@ -37,6 +37,7 @@ var (
 	send     = queuetest.Send
 	take     = queuetest.Take
 	settle   = queuetest.Settle
+	until    = queuetest.Until
 )
 
 // The nodes that tests share: one that always runs, one that is restarted, and one with small limits.
@@ -131,18 +132,4 @@ func channel(t testing.TB, url string) *amqp.Channel {
 		t.Fatal(err)
 	}
 	return ch
-}
-
-// eventually calls ok until it returns nil, and fails the test with its last error.
-func eventually(t testing.TB, ok func() error) {
-	t.Helper()
-	for end := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
-		err := ok()
-		if err == nil {
-			return
-		}
-		if time.Now().After(end) {
-			t.Fatal(err)
-		}
-	}
 }

@@ -53,7 +53,7 @@ func TestNeglectedComesBack(t *testing.T) {
 				case <-time.After(lease / 4):
 				}
 			}
-			eventually(t, func() error { // the copy comes a moment before the original is acknowledged
+			until(t, func() error { // the copy comes a moment before the original is acknowledged
 				renewed := q.Renew(t.Context(), []*drivers.Delivery{neglected})[0]
 				settled := q.Settle(t.Context(), []drivers.Settlement{retry(neglected, 0)})[0]
 				if !errors.Is(renewed, drivers.ErrLeaseLost) || !errors.Is(settled, drivers.ErrLeaseLost) {

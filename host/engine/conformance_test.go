@@ -310,7 +310,7 @@ func checkSend(t *testing.T, r conformedRun) {
 // TestConformance runs one table with the handler in every language and dialect, on fresh and on reused
 // instances.
 func TestConformance(t *testing.T) {
-	e := newEngine(t, engine.Options{CacheDir: t.TempDir()})
+	e := cachingEngine(t, engine.Options{})
 	for _, g := range guests {
 		modes := []engine.Instances{engine.Fresh, engine.Reuse}
 		if g.dialect == engine.Command {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/hosttest"
 	"github.com/guesthand/guesthand/host/loopbacktest"
 )
 
@@ -69,6 +70,15 @@ func newEngine(t testing.TB, o engine.Options) *engine.Engine {
 		}
 	})
 	return e
+}
+
+// cachingEngine is newEngine for guests that take seconds to compile. All tests share their compiled code.
+func cachingEngine(t testing.TB, o engine.Options) *engine.Engine {
+	t.Helper()
+	data := t.TempDir()
+	hosttest.ShareCache(t, data)
+	o.CacheDir = filepath.Join(data, "cache")
+	return newEngine(t, o)
 }
 
 func load(t testing.TB, e *engine.Engine, wasm []byte, cfg engine.Config) *engine.Module {

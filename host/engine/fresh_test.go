@@ -64,7 +64,7 @@ func TestNothingIsLeft(t *testing.T) {
 // The payload of a message is nowhere in the memory that the next one finds, in any language, however the run
 // ended.
 func TestSecretsAreGone(t *testing.T) {
-	e := newEngine(t, engine.Options{CacheDir: t.TempDir()})
+	e := cachingEngine(t, engine.Options{})
 	for _, g := range guests {
 		if plain && (g.golang || g.build != nil) {
 			continue // slow to compile, and the other languages show the same
@@ -344,7 +344,7 @@ func tail(b []byte, n int) []byte { return b[max(0, len(b)-n):] }
 
 // In every language, a message finds another message's variables only if instances are reused.
 func TestNothingIsRemembered(t *testing.T) {
-	e := newEngine(t, engine.Options{CacheDir: t.TempDir()})
+	e := cachingEngine(t, engine.Options{})
 	for _, g := range guests {
 		t.Run(g.name, func(t *testing.T) {
 			wasm := g.module(t)
@@ -368,7 +368,7 @@ func TestNothingIsRemembered(t *testing.T) {
 
 // The table of a Go module has thousands of entries. A new instance must not pay for each.
 func TestGoInstanceAllocatesLittle(t *testing.T) {
-	e := newEngine(t, engine.Options{})
+	e := cachingEngine(t, engine.Options{})
 	m := load(t, e, goGuest(t, "native"), engine.Config{})
 	if err := m.Start(t.Context()); err != nil {
 		t.Fatal(err)

@@ -53,7 +53,7 @@ func buildGuest(name string, flags ...string) ([]byte, error) {
 }
 
 func TestGoNative(t *testing.T) {
-	e := newEngine(t, engine.Options{})
+	e := cachingEngine(t, engine.Options{})
 	cfg := engine.Config{Job: "go", Timeout: time.Minute}
 	m := load(t, e, goGuest(t, "native"), cfg)
 	if err := m.Start(t.Context()); err != nil {
@@ -108,7 +108,7 @@ func TestGoNative(t *testing.T) {
 
 // Messages that begin with the same memory image get different random numbers from Go.
 func TestGoRandomDiffers(t *testing.T) {
-	m := started(t, newEngine(t, engine.Options{}), goGuest(t, "native"), engine.Config{Timeout: time.Minute})
+	m := started(t, cachingEngine(t, engine.Options{}), goGuest(t, "native"), engine.Config{Timeout: time.Minute})
 	messages := 1000
 	if !images() {
 		messages = 20 // each of them starts an instance
@@ -134,7 +134,7 @@ func TestGoRandomDiffers(t *testing.T) {
 
 // A crash of a Go program is kept with its stack. The host's log has the stack at debug level only.
 func TestGoCrashIsKept(t *testing.T) {
-	m := started(t, newEngine(t, engine.Options{}), goGuest(t, "native"), engine.Config{Timeout: time.Minute})
+	m := started(t, cachingEngine(t, engine.Options{}), goGuest(t, "native"), engine.Config{Timeout: time.Minute})
 	var log records
 	r := m.Run(&engine.Call{Input: engine.Input{Payload: []byte("nil"), Logger: slog.New(&log)}})
 	const panicked = "INFO panic: runtime error: invalid memory address or nil pointer dereference\n"
@@ -158,7 +158,7 @@ func TestGoCrashIsKept(t *testing.T) {
 }
 
 func TestGoCommand(t *testing.T) {
-	e := newEngine(t, engine.Options{})
+	e := cachingEngine(t, engine.Options{})
 	m := load(t, e, goGuest(t, "command"), engine.Config{Job: "go", Timeout: time.Minute})
 	tests := []struct {
 		payload string
@@ -194,7 +194,7 @@ func TestGoCommand(t *testing.T) {
 // Compiled guest code cannot be preempted, so without yields the first garbage collection would stop
 // everything.
 func TestLiveness(t *testing.T) {
-	e := newEngine(t, engine.Options{})
+	e := cachingEngine(t, engine.Options{})
 	const timeout = 500 * time.Millisecond
 	hazard := load(t, e, wat(t, "hazard"), engine.Config{Timeout: timeout})
 	gone := load(t, e, goGuest(t, "native"), engine.Config{Timeout: timeout})

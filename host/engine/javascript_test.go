@@ -15,7 +15,7 @@ import (
 // A promise that is not settled at the end of its run does not continue during another message, even if
 // instances are reused. And a message object from an earlier run cannot be used.
 func TestScriptLeavesNothingBehind(t *testing.T) {
-	e := newEngine(t, engine.Options{})
+	e := cachingEngine(t, engine.Options{})
 	script := `let wake;
 export default async function (message) {
   if (message.text === "first") {
@@ -76,7 +76,7 @@ export default function () {
   kept.list.push(kept.n198.i + weak.get(kept).i);
   return kept.list;
 }`
-	e := newEngine(t, engine.Options{})
+	e := cachingEngine(t, engine.Options{})
 	for mode, want := range map[engine.Instances]string{engine.Fresh: "[397]", engine.Reuse: "[397,397]"} {
 		m := started(t, e, sdk.JavaScript("h.js", []byte(script)), engine.Config{Instances: mode})
 		run(m, "")
@@ -91,7 +91,7 @@ func TestScriptFetch(t *testing.T) {
 	w := &web{response: &egress.Response{Status: 200, Header: header, Body: []byte("\ufeff[1]")}}
 	script := `const u = "https://a.example/";
 export default (message) => eval(message.text).catch((e) => e.name);`
-	m := started(t, newEngine(t, engine.Options{}), sdk.JavaScript("h.js", []byte(script)), engine.Config{HTTP: w})
+	m := started(t, cachingEngine(t, engine.Options{}), sdk.JavaScript("h.js", []byte(script)), engine.Config{HTTP: w})
 	for _, tt := range []struct{ code, sent, result string }{
 		{`fetch(u, null).then((r) => r.json())`, "GET map[] ", "[1]"},
 		{`fetch(new Request(u)).then((r) => [...r.clone().headers].join(" "))`,

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"log/slog"
-	"os"
 	"slices"
 	"testing"
 	"time"
@@ -62,14 +61,10 @@ func (j *memoryJournal) next(t *testing.T, syncs int) *memoryJournal {
 // TestResume cuts off durable runs before each call that changes something. The next run must go on there and end like
 // a run that was not cut off.
 func TestResume(t *testing.T) {
-	cache := t.TempDir()
 	for _, g := range guests {
-		if g.name == "python" && os.Getenv("GUESTHAND_REPLAYS") == "" { // takes long to compile
-			continue
-		}
 		t.Run(g.name, func(t *testing.T) {
 			t.Parallel()
-			m := replayModules(t, cache, g, engine.NewOrigin())[true]
+			m := replayModules(t, g, engine.NewOrigin())[true]
 			if g.dialect != engine.Extism && !slices.Contains([]string{"wat", "rust-nostd", "python"}, g.name) {
 				t.Run("await", func(t *testing.T) { testAwait(t, m) })
 			}
@@ -180,7 +175,7 @@ func TestResumeWithFewerWaits(t *testing.T) {
 // The waits that a new version leaves out must not make it skip a sleep that is still to come.
 func TestSleepAfterFewerWaits(t *testing.T) {
 	s := newMeeting(t, 1)
-	m := started(t, newEngine(t, engine.Options{}), goGuest(t, "fetches"),
+	m := started(t, cachingEngine(t, engine.Options{}), goGuest(t, "fetches"),
 		engine.Config{Timeout: time.Minute, HTTP: s.client, Origin: engine.NewOrigin()})
 	j := new(memoryJournal).next(t, 10)
 	in := engine.Input{Payload: []byte("sleep " + s.URL), Journal: j}

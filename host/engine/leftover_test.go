@@ -20,7 +20,7 @@ func logged(m *engine.Module, payload string) (engine.Result, string) {
 // A goroutine that is still running when the handler returns ends with its message. It does not log or fail
 // during another message, whether instances are reused or not.
 func TestForgottenGoroutines(t *testing.T) {
-	e := newEngine(t, engine.Options{})
+	e := cachingEngine(t, engine.Options{})
 	for _, mode := range []engine.Instances{"", engine.Reuse} {
 		m := started(t, e, goGuest(t, "leftover"), engine.Config{Timeout: time.Minute, Instances: mode})
 		for range 3 {
@@ -40,7 +40,7 @@ func TestForgottenGoroutines(t *testing.T) {
 
 // A message object that a handler kept does not return data of a later message.
 func TestKeptMessage(t *testing.T) {
-	e := newEngine(t, engine.Options{})
+	e := cachingEngine(t, engine.Options{})
 	const text = "panic: guesthand: message used after its handler returned"
 	m := started(t, e, goGuest(t, "leftover"), engine.Config{Timeout: time.Minute, Instances: engine.Reuse})
 	run(m, "keep")

@@ -72,7 +72,7 @@ func TestPythonScript(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	e := newEngine(t, engine.Options{})
+	e := cachingEngine(t, engine.Options{})
 	m := started(t, e, wasm, engine.Config{HTTP: servers{}})
 	if info := m.Info(); info.Image == nil {
 		t.Errorf("each message starts an interpreter: %s", info.InstancesWhy)

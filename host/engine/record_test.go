@@ -21,16 +21,12 @@ func TestReplay(t *testing.T) {
 	if err != nil {
 		times = 100
 	}
-	cache := t.TempDir()
 	for _, g := range guests {
-		if g.name == "python" && times < 1000 { // takes long to compile
-			continue
-		}
 		t.Run(g.name, func(t *testing.T) {
 			t.Parallel()
 			origin := engine.NewOrigin()
-			first := replayModules(t, cache, g, origin)
-			second := replayModules(t, cache, g, origin)
+			first := replayModules(t, g, origin)
+			second := replayModules(t, g, origin)
 			rows := slices.DeleteFunc(slices.Clone(conformance), func(row conformanceRow) bool {
 				return g.cannot[row.name] != "" || row.name == "loop" || row.name == "grow"
 			})
@@ -67,8 +63,8 @@ func TestReplayOfBinaryKeys(t *testing.T) {
 	equalRuns(t, recorded, &again)
 }
 
-func replayModules(t *testing.T, cache string, g guest, origin *engine.Origin) map[bool]*engine.Module {
-	e := newEngine(t, engine.Options{CacheDir: cache})
+func replayModules(t *testing.T, g guest, origin *engine.Origin) map[bool]*engine.Module {
+	e := cachingEngine(t, engine.Options{})
 	wasm := withSection(g.module(t), "conformance", "hello")
 	cfg := engine.Config{Job: "conform", Timeout: time.Minute, Origin: origin,
 		Values: map[string]string{"color": longValue}, Secrets: map[string]string{"key": "s3cret"}}

@@ -78,7 +78,7 @@ func (s *meeting) asking(how string, requests int) (payload, answer string) {
 // Requests that a Go handler makes in goroutines are in flight at the same time, and each gets its own
 // response. If one of them waited for another, the server would answer none.
 func TestGoFetchesTogether(t *testing.T) {
-	e := newEngine(t, engine.Options{})
+	e := cachingEngine(t, engine.Options{})
 	s := newMeeting(t, 4)
 	for _, mode := range []engine.Instances{engine.Fresh, engine.Reuse} {
 		m := started(t, e, goGuest(t, "fetches"), engine.Config{Timeout: time.Minute, HTTP: s.client, Instances: mode})
@@ -94,7 +94,7 @@ func TestGoFetchesTogether(t *testing.T) {
 // While a goroutine waits for a response, timers fire and other goroutines run.
 func TestGoFetchStopsNoTimer(t *testing.T) {
 	s := newMeeting(t, 2)
-	m := started(t, newEngine(t, engine.Options{}), goGuest(t, "fetches"), engine.Config{Timeout: time.Minute, HTTP: s.client})
+	m := started(t, cachingEngine(t, engine.Options{}), goGuest(t, "fetches"), engine.Config{Timeout: time.Minute, HTTP: s.client})
 	for _, how := range []string{"tick", "timer", "reset"} {
 		payload, want := s.asking(how, 2)
 		if r := run(m, payload); r.End.Word() != "success" || string(r.Output) != want {
@@ -110,7 +110,7 @@ func TestGoFetchStopsNoTimer(t *testing.T) {
 // scheduler would poll twice. If this fails with a new version of Go, check findTimers in the SDK.
 func TestGoFetchesAlone(t *testing.T) {
 	s := newMeeting(t, 1)
-	m := started(t, newEngine(t, engine.Options{}), goGuest(t, "fetches"),
+	m := started(t, cachingEngine(t, engine.Options{}), goGuest(t, "fetches"),
 		engine.Config{Timeout: time.Minute, HTTP: s.client, Origin: engine.NewOrigin()})
 	for how, polls := range map[string]int{"alone": 0, "patient": 2} {
 		payload, want := s.asking(how, 2)
@@ -126,7 +126,7 @@ func TestGoFetchesAlone(t *testing.T) {
 // A journal names requests by their ids. They must not depend on whether earlier requests used http_send or http_start.
 func TestRequestIDsAfterUpgrade(t *testing.T) {
 	s := newMeeting(t, 1)
-	m := started(t, newEngine(t, engine.Options{}), goGuest(t, "fetches"),
+	m := started(t, cachingEngine(t, engine.Options{}), goGuest(t, "fetches"),
 		engine.Config{Timeout: time.Minute, HTTP: s.client, Origin: engine.NewOrigin()})
 	for _, how := range []string{"second", "second+timer"} {
 		payload, want := s.asking(how, 2)
@@ -145,7 +145,7 @@ func TestRequestIDsAfterUpgrade(t *testing.T) {
 // A request that timed out in an earlier run times out again, also if the handler now polls more often or less often.
 func TestTimeoutAfterUpgrade(t *testing.T) {
 	s := newMeeting(t, 1)
-	e := newEngine(t, engine.Options{Logger: slog.New(slog.DiscardHandler)})
+	e := cachingEngine(t, engine.Options{Logger: slog.New(slog.DiscardHandler)})
 	m := started(t, e, goGuest(t, "fetches"), engine.Config{Timeout: time.Minute, HTTP: s.client, Origin: engine.NewOrigin()})
 	upgrade := func(later int, versions ...string) {
 		j := new(memoryJournal)
@@ -170,7 +170,7 @@ func TestTimeoutAfterUpgrade(t *testing.T) {
 // net/http's client sends its requests through the host, also at the same time. Its errors say what the host said.
 func TestGoClient(t *testing.T) {
 	s := newMeeting(t, 4)
-	e := newEngine(t, engine.Options{Logger: slog.New(slog.DiscardHandler)})
+	e := cachingEngine(t, engine.Options{Logger: slog.New(slog.DiscardHandler)})
 	m := started(t, e, goGuest(t, "client"), engine.Config{Timeout: time.Minute, HTTP: s.client})
 	if info := m.Info(); (info.Image != nil) != images() {
 		t.Errorf("the requests during the start prevent an image: %s", info.Note)
@@ -196,7 +196,7 @@ func TestGoClient(t *testing.T) {
 func TestRequestsEnd(t *testing.T) {
 	s := newMeeting(t, 2)
 	var log bytes.Buffer
-	e := newEngine(t, engine.Options{Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	e := cachingEngine(t, engine.Options{Logger: slog.New(slog.NewTextHandler(&log, nil))})
 	m := started(t, e, goGuest(t, "fetches"), engine.Config{Timeout: time.Minute, HTTP: s.client})
 	for how, want := range map[string]string{"cancel": "context canceled", "forget": ""} {
 		r := run(m, how+" "+s.URL+"/never "+s.URL+"/1")
@@ -274,7 +274,7 @@ func TestJavaScriptFetchesTogether(t *testing.T) {
 			if (how === "race") return Promise.race([fetch(urls[0]), sleep(20).then(() => "late")]);
 			return (await Promise.all(urls.map(async (url) => show((await fetch(url)).check())))).join("\n");
 		}`
-	e := newEngine(t, engine.Options{Logger: slog.New(slog.DiscardHandler)})
+	e := cachingEngine(t, engine.Options{Logger: slog.New(slog.DiscardHandler)})
 	for _, mode := range []engine.Instances{engine.Fresh, engine.Reuse} {
 		for _, tt := range []struct {
 			how            string

@@ -107,7 +107,7 @@ func TestScriptSignalFreesResponses(t *testing.T) {
   for (let i = 0; i < 80; i++) await fetch("https://a.example/", { signal: eval(message.text) });
 }`
 	cfg := engine.Config{HTTP: w, HTTPCalls: 80, Timeout: time.Minute}
-	m := started(t, newEngine(t, engine.Options{}), sdk.JavaScript("h.js", []byte(script)), cfg)
+	m := started(t, cachingEngine(t, engine.Options{}), sdk.JavaScript("h.js", []byte(script)), cfg)
 	for _, signal := range []string{"null", "signal", "AbortSignal.timeout(60000)"} {
 		if r := run(m, signal); r.End.Word() != "success" {
 			t.Errorf("%s: %s", signal, r.End.Text)

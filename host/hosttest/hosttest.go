@@ -91,14 +91,19 @@ func Root() string {
 
 // Eventually waits until ok returns true. After the time within the test fails, so that it never
 // hangs. Choose a long time: no test may depend on the machine's speed.
+//
+// The longer it has waited, and the longer ok takes, the less often it asks. So it leaves the processors to what it
+// waits for. It may miss a state that passes by itself.
 func Eventually(t testing.TB, within time.Duration, what string, ok func() bool) {
 	t.Helper()
-	deadline := time.Now().Add(within)
-	for !ok() {
-		if time.Now().After(deadline) {
+	began := time.Now()
+	for asked := began; !ok(); asked = time.Now() {
+		if asked.Sub(began) > within {
 			t.Fatalf("not within %s: %s", within, what)
 		}
-		time.Sleep(5 * time.Millisecond)
+		forWaiting := min(time.Since(began)/20, 100*time.Millisecond)
+		forAsking := min(3*time.Since(asked), 500*time.Millisecond)
+		time.Sleep(max(5*time.Millisecond, forWaiting, forAsking))
 	}
 }
 

@@ -21,6 +21,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/guesthand/guesthand/host/hosttest"
 	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/loopbacktest"
 )
@@ -90,15 +91,7 @@ func runs(tb testing.TB, l *ledger.Ledger, f ledger.Filter) []ledger.Row {
 // await polls until a condition holds.
 func await(tb testing.TB, what string, ok func() bool) {
 	tb.Helper()
-	ctx, cancel := context.WithTimeout(tb.Context(), 30*time.Second)
-	defer cancel()
-	for !ok() {
-		select {
-		case <-ctx.Done():
-			tb.Fatalf("still not: %s", what)
-		case <-time.After(10 * time.Millisecond):
-		}
-	}
+	hosttest.Eventually(tb, time.Minute, what, ok)
 }
 
 // A search finds the same rows whether they were written one by one as plain rows, all at once in

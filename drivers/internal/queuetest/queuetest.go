@@ -187,9 +187,25 @@ func HasDepth(t testing.TB, q drivers.Queue, n int) {
 // Eventually waits until a condition is true.
 func Eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
-	for end := time.Now().Add(Patience); !ok(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("not within %s: %s", Patience, what)
+	Until(t, func() error {
+		if !ok() {
+			return errors.New(what)
+		}
+		return nil
+	})
+}
+
+// Until calls try until it returns nil. After Patience it fails the test with the last error. The longer it has
+// waited, the less often it tries, which leaves the processors to the broker.
+func Until(t testing.TB, try func() error) {
+	t.Helper()
+	for began := time.Now(); ; time.Sleep(max(10*time.Millisecond, min(time.Since(began)/20, 100*time.Millisecond))) {
+		err := try()
+		if err == nil {
+			return
+		}
+		if time.Since(began) > Patience {
+			t.Fatalf("not within %s: %v", Patience, err)
 		}
 	}
 }
