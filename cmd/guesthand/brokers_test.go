@@ -11,7 +11,6 @@ import (
 	"github.com/guesthand/guesthand/drivers/cfdriver/cftest"
 	"github.com/guesthand/guesthand/drivers/natsdriver/natstest"
 	"github.com/guesthand/guesthand/drivers/pgdriver/pgtest"
-	"github.com/guesthand/guesthand/drivers/rabbitdriver/rabbittest"
 	"github.com/guesthand/guesthand/drivers/redisdriver/redistest"
 	"github.com/guesthand/guesthand/drivers/sqsdriver/sqstest"
 	"github.com/guesthand/guesthand/host/hosttest"
@@ -38,7 +37,7 @@ var everyBroker = map[string]struct {
 		return fmt.Sprintf("[brokers.b]\ndriver = \"postgres\"\nurl = %q\n", pgtest.Start(t).URL)
 	}},
 	"rabbitmq": {start: func(t *testing.T) string {
-		return fmt.Sprintf("[brokers.b]\ndriver = \"rabbitmq\"\nurl = %q\n", rabbittest.Start(t, rabbittest.Options{}).URL)
+		return fmt.Sprintf("[brokers.b]\ndriver = \"rabbitmq\"\nurl = %q\n", rabbitURL(t))
 	}},
 	"sqs": {returns: true, start: func(t *testing.T) string {
 		sqstest.Credentials()

@@ -18,7 +18,6 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/guesthand/guesthand/drivers/rabbitdriver/rabbittest"
 	"github.com/guesthand/guesthand/host/hosttest"
 )
 
@@ -413,7 +412,7 @@ func TestSignalThatComesLate(t *testing.T) {
 // its signal, although this broker cannot wake a message.
 func TestDurableOnRabbitMQ(t *testing.T) {
 	t.Parallel()
-	url := rabbittest.Start(t, rabbittest.Options{}).URL
+	url := rabbitURL(t)
 	killed := make(chan struct{})
 	shop := newShop(t, "charge label await=1h", func(_ http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/label" {

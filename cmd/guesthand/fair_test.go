@@ -76,7 +76,8 @@ func (c *tenants) trickle(t *testing.T, s *site, seconds int, when string) time.
 }
 
 // TestFairFleet: three hosts serve one customer with a backlog and fifty without. Then they are killed again and again.
-// No customer ever has more runs than its limit, and no message is lost. At full size, it also compares the waits.
+// No customer ever has more runs than its limit, and no message is lost. At full size, the fifty must not wait for the
+// backlog, and the log compares their waits.
 func TestFairFleet(t *testing.T) {
 	t.Parallel()
 	backlog, kills, seconds, lease := 1000, 1, 1, "10s"
@@ -108,8 +109,10 @@ http = { allow = [%q], allow_private = ["127.0.0.1"] }
 			})
 			c.trickle(t, sites[0], max(1, seconds/6), "while the backlog is sent")
 			sending.Wait()
-			if beside := c.trickle(t, sites[0], seconds, "beside the backlog"); fleetSoak && beside > 2*alone {
-				t.Error("their p99 has more than doubled; is the machine idle?")
+			beside := c.trickle(t, sites[0], seconds, "beside the backlog")
+			t.Logf("their p99 is %.1f times that without the backlog", float64(beside)/float64(alone))
+			if left := sites[0].depth("q"); fleetSoak && left < backlog/10 {
+				t.Errorf("the small customers were served only when %d messages of the backlog were left", left)
 			}
 			for i := range kills {
 				before := c.done()

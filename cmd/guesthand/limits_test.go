@@ -7,7 +7,6 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/guesthand/guesthand/drivers/rabbitdriver/rabbittest"
 	"github.com/guesthand/guesthand/drivers/redisdriver/redistest"
 	"github.com/guesthand/guesthand/drivers/sqsdriver/sqstest"
 )
@@ -37,8 +36,8 @@ func TestCheckNamesLimitsOfBrokers(t *testing.T) {
 	}
 	t.Run("rabbitmq", func(t *testing.T) {
 		t.Parallel()
-		node := rabbittest.Start(t, rabbittest.Options{})
-		c, err := amqp.Dial(node.URL)
+		url := rabbitURL(t)
+		c, err := amqp.Dial(url)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -50,7 +49,7 @@ func TestCheckNamesLimitsOfBrokers(t *testing.T) {
 		if _, err := ch.QueueDeclare("theirs", true, false, false, false, amqp.Table{"x-queue-type": "quorum", "x-delivery-limit": 3}); err != nil {
 			t.Fatal(err)
 		}
-		check(t, fmt.Sprintf("[brokers.b]\ndriver = \"rabbitmq\"\nurl = %q\n", node.URL), "[queues.q.rabbitmq]\nqueue = \"theirs\"\n",
+		check(t, fmt.Sprintf("[brokers.b]\ndriver = \"rabbitmq\"\nurl = %q\n", url), "[queues.q.rabbitmq]\nqueue = \"theirs\"\n",
 			"delivery-limit", "is 3", "10 attempts and 5 stalls", "raise the limit to at least 6")
 	})
 	t.Run("redis", func(t *testing.T) {

@@ -45,10 +45,10 @@ func TestMain(m *testing.M) {
 	}
 	// Most tests wait for leases and brokers, so run more of them in parallel than there are processors, unless
 	// the command line sets -parallel.
-	if err := flag.Set("test.parallel", strconv.Itoa(2*runtime.GOMAXPROCS(0))); err != nil {
+	if err := flag.Set("test.parallel", strconv.Itoa(4*runtime.GOMAXPROCS(0))); err != nil {
 		panic(err)
 	}
-	testscript.Main(tests, map[string]func(){"guesthand": main})
+	testscript.Main(endingRabbit{tests}, map[string]func(){"guesthand": main})
 }
 
 // patience is the longest time that a test waits for something.

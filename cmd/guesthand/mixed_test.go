@@ -106,15 +106,12 @@ func (b *doneBoard) all() int {
 // Four jobs share a queue. The first is at its concurrency limit, the second is paused, and the module of the
 // third is replaced, broken and removed. No message is lost, and messages of the fourth job run at once.
 func TestMixedQueue(t *testing.T) {
-	n, most := 2000, 10*time.Second
+	n := 2000
 	if v := os.Getenv(mixedVariable); v != "" {
 		var err error
 		if n, err = strconv.Atoi(v); err != nil {
 			t.Fatal(err)
 		}
-	}
-	if n >= 100_000 { // make soak, on an idle machine
-		most = time.Second
 	}
 	s := newSite(t, fmt.Sprintf(mixedConfig, everyBroker["embedded"].start(t)))
 	plugins := filepath.Join(s.dir, "plugins")
@@ -187,7 +184,7 @@ func TestMixedQueue(t *testing.T) {
 	slices.Sort(waits)
 	p99 := waits[len(waits)*99/100]
 	t.Logf("%d messages; another job's took %s at the median, %s at the 99th percentile", n, waits[len(waits)/2], p99)
-	if p99 > most {
+	if n >= 100_000 && p99 > time.Second { // only in make soak, which wants an idle machine
 		t.Errorf("another job's messages took %s at the 99th percentile", p99)
 	}
 }

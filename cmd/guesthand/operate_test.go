@@ -114,6 +114,7 @@ func (s *site) certify(serial int64) {
 
 // The API works over TLS and refuses plain HTTP. A renewed certificate is used without a restart.
 func TestAdminTLS(t *testing.T) {
+	t.Parallel()
 	address := drivertest.FreeAddress(t)
 	s := newSite(t, fmt.Sprintf("[brokers.b]\ndriver = \"embedded\"\n[queues.q]\nbroker = \"b\"\nretry = {}\n"+
 		"[admin]\nlisten = %q\ncert = \"cert.pem\"\nkey = \"key.pem\"\n", address))
@@ -122,9 +123,10 @@ func TestAdminTLS(t *testing.T) {
 	}
 	s.certify(1)
 	p := s.start()
-	t.Setenv("SSL_CERT_FILE", filepath.Join(s.dir, "cert.pem"))
-	if out := s.must("--host", "https://"+address, "queues"); !strings.Contains(out, "embedded") {
-		t.Error(out)
+	trusting := s.command("--host", "https://"+address, "queues")
+	trusting.Env = append(trusting.Env, "SSL_CERT_FILE="+filepath.Join(s.dir, "cert.pem"))
+	if out, err := trusting.CombinedOutput(); err != nil || !strings.Contains(string(out), "embedded") {
+		t.Errorf("%v: %s", err, out)
 	}
 	if _, _, status := s.do("--host", "http://"+address, "queues"); status == 0 {
 		t.Error("plain HTTP is answered")

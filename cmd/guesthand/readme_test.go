@@ -111,7 +111,7 @@ func TestReadmeSession(t *testing.T) {
 		typed = append(typed, strings.Split("\n"+block[1], "\n$ ")[1:]...)
 	}
 	last := ""
-	for _, one := range typed[1:] { // the first command, make run, is not tested here
+	for _, one := range typed {
 		command, want, _ := strings.Cut(strings.ReplaceAll(one, "\\\n", ""), "\n")
 		c := exec.Command("sh", "-c", sessionID.ReplaceAllString(command, last))
 		c.Dir = s.dir
@@ -127,7 +127,7 @@ func TestReadmeSession(t *testing.T) {
 			last = string(id)
 		}
 	}
-	if len(typed) < 10 {
+	if len(typed) < 9 {
 		t.Errorf("%d commands found", len(typed))
 	}
 }

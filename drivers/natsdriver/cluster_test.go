@@ -189,10 +189,11 @@ func TestTalliesAreAway(t *testing.T) {
 	}
 	c.Nodes[1].Kill()
 	nothing(t, q, 4*lease)
+	back := time.Now()
 	c.Nodes[1].Restart()
 	for _, d := range receive(t, q, 5) {
-		if want := (drivers.Tally{Failures: 1}); d.Carry.Tally != want || time.Since(d.Received) > lease/2 {
-			t.Errorf("%s: %+v, received %s ago", d.ID, d.Carry.Tally, time.Since(d.Received))
+		if want := (drivers.Tally{Failures: 1}); d.Carry.Tally != want || back.Sub(d.Received) > lease {
+			t.Errorf("%s: %+v, with a lease from %s before the node came back", d.ID, d.Carry.Tally, back.Sub(d.Received))
 		}
 		settle(t, q, ack(d))
 	}

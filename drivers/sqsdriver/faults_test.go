@@ -101,19 +101,21 @@ func TestRenewalEndsAtTotalVisibility(t *testing.T) {
 	other := benchOn(t, b.s, setting{lease: 2 * time.Second, Options: sqsdriver.Options{MaxVisibility: 7 * time.Second}})
 	b.sendIDs("m")
 	d := b.take(1)[0]
-	renewed, start := 0, time.Now()
-	for ; ; renewed++ {
+	var last time.Time // when the last renewal that worked was asked for
+	for start := time.Now(); ; {
+		asked := time.Now()
 		err := b.q.Renew(t.Context(), []*drivers.Delivery{d})[0]
 		if errors.Is(err, drivers.ErrLeaseLost) {
 			break
 		}
 		if err != nil || time.Since(start) > patience {
-			t.Fatalf("renewal %d: %v", renewed, err)
+			t.Fatalf("renew: %v", err)
 		}
+		last = asked
 		other.nothing(250 * time.Millisecond)
 	}
-	if renewed < 1 || time.Since(d.Received) > 7*time.Second {
-		t.Errorf("renewed %d times, lost after %s", renewed, time.Since(d.Received))
+	if end := last.Add(2 * time.Second); last.IsZero() || end.Sub(d.Received) > 7*time.Second {
+		t.Errorf("received at %s, and renewed until %s", d.Received, end)
 	}
 	again := other.take(1)[0]
 	failed := drivers.Carry{Tally: drivers.Tally{Failures: 1}}

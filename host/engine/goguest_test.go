@@ -15,6 +15,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/hosttest"
 )
 
 // goGuest builds a guest in testdata/goguest with the Go version that runs the tests.
@@ -227,7 +228,7 @@ func TestLiveness(t *testing.T) {
 }
 
 // A hostile module can fill its memory with data that looks like a generator. Searching that takes about as
-// long as searching other memory.
+// much processor time as searching other memory.
 func TestSearchForGeneratorsIsBounded(t *testing.T) {
 	search := func(words ...uint32) time.Duration {
 		memory := make([]byte, 0, 16<<20)
@@ -238,11 +239,11 @@ func TestSearchForGeneratorsIsBounded(t *testing.T) {
 		}
 		best := time.Hour
 		for range 3 {
-			start := time.Now()
+			start := hosttest.CPUTime()
 			if engine.FindGoRandom(memory, [32]byte{1}) == nil {
 				t.Fatal("found generators")
 			}
-			best = min(best, time.Since(start))
+			best = min(best, hosttest.CPUTime()-start)
 		}
 		return best
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/guesthand/guesthand/abi/guest/go/guesthttp"
 	"github.com/guesthand/guesthand/host/egress"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/hosttest"
 )
 
 // The host formats all headers even if the guest asks only for their size.
@@ -25,9 +26,10 @@ func TestHeaderLoopTimesOut(t *testing.T) {
 	}
 	w := &web{response: &egress.Response{Status: 200, Header: header}}
 	m := started(t, newEngine(t, engine.Options{}), wat(t, "headerloop"), engine.Config{HTTP: w, Timeout: 100 * time.Millisecond})
-	start := time.Now()
-	if r := run(m, ""); r.End.Cause != abi.Timeout || time.Since(start) > 2*time.Second {
-		t.Errorf("%+v after %s", r.End, time.Since(start))
+	start := hosttest.CPUTime()
+	r := run(m, "")
+	if used := hosttest.CPUTime() - start; r.End.Cause != abi.Timeout || used > 2*time.Second {
+		t.Errorf("%+v after %s of processor time", r.End, used)
 	}
 }
 

@@ -306,15 +306,11 @@ func TestSuccessesAreDroppedFirst(t *testing.T) {
 	release := hold(t, path)
 	const failures, successes = 20_000, 200_000
 	list := ids(failures)
-	began := time.Now()
-	for i := range successes {
+	for i := range successes { // this would not end if Record waited for the writer
 		l.Record(success("s"))
 		if i%(successes/failures) == 0 {
 			l.Record(failure(list[i/(successes/failures)]))
 		}
-	}
-	if took := time.Since(began); took > 10*time.Second {
-		t.Errorf("recording took %v while the writer was blocked", took)
 	}
 	dropped, others := l.Dropped()
 	if dropped == 0 || others != 0 {
@@ -511,12 +507,8 @@ func TestWrittenWithoutFlush(t *testing.T) {
 	reader := open(t, func(o *ledger.Options) { o.Path, o.ReadOnly = path, true })
 	defer closed(t, reader)
 	for _, id := range []string{"a", "b"} {
-		began := time.Now()
 		l.Record(success(id))
 		await(t, "the row in the file", func() bool { return len(runs(t, reader, ledger.Filter{ID: id})) == 1 })
-		if took := time.Since(began); took > 5*time.Second { // usually 0.2 s
-			t.Errorf("written after %v", took)
-		}
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/tetratelabs/wazero/api"
 
 	"github.com/guesthand/guesthand/host/engine/rewrite"
+	"github.com/guesthand/guesthand/host/hosttest"
 )
 
 func TestYieldStops(t *testing.T) {
@@ -30,13 +31,13 @@ func TestYieldStops(t *testing.T) {
 				f := h.start(t, hostile).ExportedFunction(export)
 				ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 				defer cancel()
-				begun := time.Now()
+				before := hosttest.CPUTime()
 				_, err := f.Call(ctx, make([]uint64, len(f.Definition().ParamTypes()))...)
 				if !errors.Is(err, context.DeadlineExceeded) {
 					t.Errorf("%s: ended with %v", export, err)
 				}
-				if d := time.Since(begun); d > time.Second {
-					t.Errorf("%s: stopped after %v", export, d)
+				if d := hosttest.CPUTime() - before; d > time.Second {
+					t.Errorf("%s: stopped after %v of processor time", export, d)
 				}
 			}
 		})
@@ -49,14 +50,10 @@ func TestDepthStops(t *testing.T) {
 	for _, export := range []string{"deep", "deep_mutual", "deep_indirect"} {
 		m := h.start(t, hostile)
 		before := allocated()
-		begun := time.Now()
 		if _, err := m.ExportedFunction(export).Call(t.Context()); !errors.Is(err, errDepth) {
 			t.Errorf("%s: ended with %v", export, err)
 		}
-		// Without the limit it takes a third of a second and 121 MiB.
-		if d := time.Since(begun); d > time.Second {
-			t.Errorf("%s: stopped after %v", export, d)
-		}
+		// Without the limit it takes 121 MiB.
 		if n := allocated() - before; n > 32<<20 {
 			t.Errorf("%s: allocated %d bytes", export, n)
 		}

@@ -1,0 +1,53 @@
+package main
+
+import (
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/rogpeppe/go-internal/testscript"
+
+	"github.com/guesthand/guesthand/drivers/rabbitdriver/rabbittest"
+)
+
+// rabbit is the RabbitMQ node that all tests share, because a start takes several seconds of processor time.
+var rabbit struct {
+	once   sync.Once
+	node   *rabbittest.Node
+	err    error
+	vhosts atomic.Int32
+}
+
+// rabbitURL returns the URL of a new virtual host. It skips the test if RabbitMQ is not installed.
+func rabbitURL(t *testing.T) string {
+	t.Helper()
+	if _, err := rabbittest.Find(); err != nil {
+		t.Skip(err)
+	}
+	rabbit.once.Do(func() { rabbit.node, rabbit.err = rabbittest.New(rabbittest.Options{}) })
+	if rabbit.err != nil {
+		t.Fatal(rabbit.err)
+	}
+	vhost := fmt.Sprint("test", rabbit.vhosts.Add(1))
+	for _, args := range [][]string{{"add_vhost", vhost}, {"set_permissions", "-p", vhost, "guest", ".*", ".*", ".*"}} {
+		if err := rabbit.node.Ctl(t.Context(), args...); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return rabbit.node.URL + vhost
+}
+
+// endingRabbit removes the node after the tests.
+type endingRabbit struct{ testscript.TestingM }
+
+func (m endingRabbit) Run() int {
+	status := m.TestingM.Run()
+	if rabbit.node != nil {
+		if err := rabbit.node.Remove(); err != nil {
+			fmt.Println("FAIL: remove the RabbitMQ node:", err)
+			return 1
+		}
+	}
+	return status
+}
