@@ -4,21 +4,22 @@ SHELL       := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
 
-# One build for every machine: no C compiler, no C library. Only `race` needs both.
+# One build for every machine: no C compiler, no C library. Only the race detector needs both.
 export CGO_ENABLED = 0
 
 VERSION     := $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
+PACKAGES    := ./... ./.make/summary ./.make/compat
 WASI        := GOOS=wasip1 GOARCH=wasm
 
 # The folders with sources for WASI, testdata included, which ./... leaves out.
 WASI_DIRS = $(shell git ls-files -co --exclude-standard '*.go' | xargs grep -l '^//go:build wasip1' | xargs -r -n1 dirname | sort -u | sed 's,^,./,')
 
-.PHONY: help run build plugins guests test test-long test-page test-npm race check cover bench soak soak-fleet soak-cluster soak-failover soak-durable release clean
-.PHONY: check-format check-vet check-wasi check-static check-tidy check-build check-guests check-tree
+.PHONY: help run build plugins guests test test-compat test-race test-long test-page test-npm race check cover bench soak soak-fleet soak-cluster soak-failover soak-durable release clean need-cc
+.PHONY: check-format check-vet check-wasi check-static check-tidy check-build check-guests check-tree check-api check-scripts
 
 help: ## list the targets
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-13s %s\n", $$1, $$2 }' Makefile
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' Makefile
 
 run: plugins ## build, start the host on its embedded broker with ./config.toml, send sample work
 	@.make/run
@@ -35,6 +36,12 @@ guests: ## rebuild the committed .wasm files whose toolchain is here
 test: ## run all tests, real brokers included; the last lines say what was skipped and why
 	@.make/test
 
+test-compat: ## build the last release, and try its configuration, handlers and data on this tree
+	@.make/test-compat
+
+test-race: ## run the packages with concurrency under the race detector (needs a C compiler)
+	@.make/test-race
+
 test-long: ## run short soaks: handlers and brokers with kills, a NATS cluster with faults, then 20,000 messages of mixed jobs
 	@.make/soak 2m 0 20000
 	@$(MAKE) --no-print-directory soak-cluster T=2m
@@ -50,23 +57,27 @@ test-npm: ## install popular packages from npm, and compare their results in a h
 	GUESTHAND_NPM=$$dir go test -count=1 -timeout 0 -run '^TestPopularPackages$$' -v ./cmd/guesthand
 
 race: ## run all tests under the race detector (needs a C compiler)
-	@command -v "$$(go env CC)" >/dev/null || { echo "make race: the race detector needs cgo, and there is no C compiler ($$(go env CC)) here" >&2; exit 1; }
 	@CGO_ENABLED=1 .make/test -race
 
-check: check-format check-vet check-wasi check-static check-tidy check-build check-guests check-tree ## formatting, vet, staticcheck, go.mod, cross builds, rules of the tree
+test-race race: need-cc
+
+need-cc:
+	@command -v "$$(go env CC)" >/dev/null || { echo "make: the race detector needs cgo, and there is no C compiler ($$(go env CC)) here" >&2; exit 1; }
+
+check: check-format check-vet check-wasi check-static check-tidy check-build check-guests check-tree check-api check-scripts ## formatting, linters, go.mod, cross builds, rules of the tree, the exported Go names
 
 check-format:
 	@out=$$(gofmt -l .); [ -z "$$out" ] || { echo "not formatted by gofmt:"; echo "$$out"; exit 1; } >&2
 
 check-vet:
-	go vet ./... ./.make/summary
+	go vet $(PACKAGES)
 	go vet -C .make/peers ./...
 
 check-wasi:
 	@for dir in $(WASI_DIRS); do echo "$(WASI) go vet $$dir"; $(WASI) go vet "$$dir"; done
 
 check-static:
-	go run $(STATICCHECK) ./...
+	go run $(STATICCHECK) $(PACKAGES)
 
 check-tidy:
 	go mod tidy -diff
@@ -79,6 +90,12 @@ check-guests:
 
 check-tree:
 	go test -count=1 ./docs ./.make/summary
+
+check-api:
+	@.make/apidiff
+
+check-scripts:
+	@.make/lint
 
 cover: ## run all tests and show what they cover; details in coverage.html
 	@.make/test -coverprofile=coverage.out -coverpkg=./...
