@@ -47,7 +47,7 @@ func build(pkg string, flags ...string) ([]byte, error) {
 	}
 	defer os.RemoveAll(dir)
 	out := filepath.Join(dir, "guest.wasm")
-	c := exec.Command("go", append(append([]string{"build", "-buildmode=c-shared", "-o", out}, flags...), pkg)...)
+	c := exec.Command("go", append(append([]string{"build", "-buildvcs=false", "-buildmode=c-shared", "-o", out}, flags...), pkg)...)
 	c.Dir = Root()
 	c.Env = append(os.Environ(), "GOOS=wasip1", "GOARCH=wasm")
 	if text, err := c.CombinedOutput(); err != nil {
