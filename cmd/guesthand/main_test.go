@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"flag"
+	"fmt"
 	"io"
 	"os"
 	"os/exec"
@@ -48,7 +49,30 @@ func TestMain(m *testing.M) {
 	if err := flag.Set("test.parallel", strconv.Itoa(4*runtime.GOMAXPROCS(0))); err != nil {
 		panic(err)
 	}
-	testscript.Main(endingRabbit{tests}, map[string]func(){"guesthand": main})
+	testscript.Main(suite{tests}, map[string]func(){"guesthand": main})
+}
+
+// shortTests are the tests that -short runs: whole hosts with as many parts at work as possible, and the commands that
+// start goroutines. All tests would take too long under the race detector.
+const shortTests = "^Test(SameTableOnEveryBroker|TwoStepStop|Bench|DevDeploys|(Control|View|Status)OfAllHosts|SharedLimits|" +
+	"DurableSleep|Signal|Events|OnDead|Schedules|Trace|MessageFromSendingToItsEnd|SendWaitsForAnotherHost)$"
+
+// suite runs the tests, and ends what they share.
+type suite struct{ tests testscript.TestingM }
+
+func (s suite) Run() int {
+	flag.Parse()
+	if testing.Short() && flag.Lookup("test.run").Value.String() == "" {
+		if err := flag.Set("test.run", shortTests); err != nil {
+			panic(err)
+		}
+	}
+	status := s.tests.Run()
+	if err := removeRabbit(); err != nil {
+		fmt.Println("FAIL: remove the RabbitMQ node:", err)
+		return 1
+	}
+	return status
 }
 
 // patience is the longest time that a test waits for something.

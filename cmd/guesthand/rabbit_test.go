@@ -6,8 +6,6 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/rogpeppe/go-internal/testscript"
-
 	"github.com/guesthand/guesthand/drivers/rabbitdriver/rabbittest"
 )
 
@@ -38,16 +36,10 @@ func rabbitURL(t *testing.T) string {
 	return rabbit.node.URL + vhost
 }
 
-// endingRabbit removes the node after the tests.
-type endingRabbit struct{ testscript.TestingM }
-
-func (m endingRabbit) Run() int {
-	status := m.TestingM.Run()
-	if rabbit.node != nil {
-		if err := rabbit.node.Remove(); err != nil {
-			fmt.Println("FAIL: remove the RabbitMQ node:", err)
-			return 1
-		}
+// removeRabbit ends the node, if a test has started it.
+func removeRabbit() error {
+	if rabbit.node == nil {
+		return nil
 	}
-	return status
+	return rabbit.node.Remove()
 }

@@ -109,7 +109,10 @@ func together(t testing.TB, all ...embeddeddriver.Options) []*embeddeddriver.Dri
 // cluster works: messages with their counts, delays, dead letters and values.
 func TestImport(t *testing.T) {
 	t.Parallel()
-	const n = 10_000
+	n := 10_000
+	if testing.Short() {
+		n = 500
+	}
 	all := trio(t)
 	single := filepath.Join(t.TempDir(), "single")
 	fillSingle(t, single, n)

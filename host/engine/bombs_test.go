@@ -30,6 +30,9 @@ func bomb(typ []byte, typed []byte, void ...[]byte) []byte {
 // Small files that would keep the compiler busy for hours, or use all of the host's memory, are refused. The
 // test runs in its own process, to measure the memory.
 func TestBombs(t *testing.T) {
+	if testing.Short() {
+		t.Skip("-short: it only computes")
+	}
 	const n = 60_000
 	i32s := many(1000, typeI32)
 	get := func(i int) []byte { return append([]byte{opLocalGet}, leb(i)...) }

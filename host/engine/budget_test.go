@@ -24,6 +24,9 @@ import (
 // If many messages need much memory, only a few run at a time. A message for which there was not enough is
 // interrupted, which does not count as a failure.
 func TestMemoryOfTheHost(t *testing.T) {
+	if testing.Short() {
+		t.Skip("-short: the race detector takes memory of its own")
+	}
 	if runtime.GOOS != "linux" {
 		t.Skip("only Linux shows how much memory a process uses")
 	}

@@ -431,6 +431,9 @@ const conformanceDir = "../../abi/guest/conformance"
 
 func (g guest) module(t testing.TB) []byte {
 	t.Helper()
+	if testing.Short() && (g.name == "python" || g.name == "go/command") {
+		t.Skip("-short: a large guest")
+	}
 	if g.golang {
 		wasm, err := goConformance[g.dialect]()
 		if err != nil {

@@ -190,6 +190,9 @@ func held(t *testing.T) (maps, fds, rss int) {
 // instances, new instances from the image, and runs that fail. The last is shorter, because failing takes
 // longer. The environment variable GUESTHAND_SOAK sets the number of messages.
 func TestSoak(t *testing.T) {
+	if testing.Short() {
+		t.Skip("-short: the race detector takes memory of its own")
+	}
 	if !images() {
 		t.Skip("no memory images here")
 	}
@@ -317,6 +320,9 @@ func TestImageGoesLast(t *testing.T) {
 
 // TestPlain runs the tests of this package again with plainEnv.
 func TestPlain(t *testing.T) {
+	if testing.Short() {
+		t.Skip("-short: it repeats the other tests")
+	}
 	if plain {
 		t.Skip("runs within itself")
 	}

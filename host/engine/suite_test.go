@@ -284,6 +284,9 @@ func state(mod api.Module, globals int) string {
 
 // TestSuite runs the core WebAssembly tests.
 func TestSuite(t *testing.T) {
+	if testing.Short() {
+		t.Skip("-short: it only computes")
+	}
 	dir, files, spectest := suiteFiles(t)
 	for _, path := range files {
 		t.Run(strings.TrimSuffix(filepath.Base(path), ".json"), func(t *testing.T) {
@@ -353,6 +356,9 @@ func registeredAs(commands []suiteCommand) string {
 // TestSuiteRestored runs calls of the suite as messages that share an instance. Each call must have the same
 // result as on a new instance of plain wazero.
 func TestSuiteRestored(t *testing.T) {
+	if testing.Short() {
+		t.Skip("-short: it only computes")
+	}
 	dir, files, spectest := suiteFiles(t)
 	for _, path := range files {
 		t.Run(strings.TrimSuffix(filepath.Base(path), ".json"), func(t *testing.T) {
