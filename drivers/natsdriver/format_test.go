@@ -58,6 +58,25 @@ func TestNoProbesOnNewStreams(t *testing.T) {
 	}
 }
 
+// Other programs may subscribe to the subjects of a user's own stream. They get nothing but the messages.
+func TestNoProbesOnOwnSubjects(t *testing.T) {
+	t.Parallel()
+	s := natstest.Start(t)
+	nc, js := client(t, s)
+	if _, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.>"}}); err != nil {
+		t.Fatal(err)
+	}
+	seen, err := nc.SubscribeSync("orders.>")
+	if err != nil || nc.Flush() != nil {
+		t.Fatalf("subscribe: %v", err)
+	}
+	q := opened(t, s, natsdriver.Options{}, drivers.QueueOptions{Names: map[string]string{"stream": "ORDERS"}})
+	send(t, q, drivers.Message{Job: "ship", Key: "7", Payload: []byte("tea")})
+	if m, err := seen.NextMsg(queuetest.Patience); err != nil || string(m.Data) != "tea" {
+		t.Errorf("the subscriber saw %+v, %v", m, err)
+	}
+}
+
 func TestFormerKeys(t *testing.T) {
 	t.Parallel()
 	for name, url := range map[string]func(t *testing.T) string{

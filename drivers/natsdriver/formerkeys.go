@@ -29,7 +29,7 @@ const (
 )
 
 // formerKeys knows how long the stream may still have keys in the former form: for one duplicate window after the
-// queue was opened, unless the stream has the mark metaKeys, and after each later sign of an older host.
+// queue was opened, unless the stream cannot have them or is not ours, and after each later sign of an older host.
 type formerKeys struct {
 	seen atomic.Pointer[time.Time] // nil if there was no sign; written by newQueue, Receive and Send
 }

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
@@ -45,7 +46,8 @@ func (q *queue) setup(ctx context.Context) error {
 		return err
 	}
 	q.streamLimits(stream)
-	if stream.Config.Metadata[metaKeys] != "" || q.n.subqueues() { // the first version had no subqueues
+	// The first version had no subqueues. On the user's own subjects, other programs would get the probes.
+	if stream.Config.Metadata[metaKeys] != "" || q.n.subqueues() || !strings.HasPrefix(q.n.subject, subjectRoot) {
 		q.former.forget()
 	}
 	q.checkAnchor(ctx, stream)
