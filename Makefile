@@ -9,7 +9,7 @@ export CGO_ENABLED = 0
 
 VERSION     := $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
-PACKAGES    := ./... ./.make/summary ./.make/compat
+PACKAGES    := ./... ./.make/summary ./.make/compat ./.make/portable
 WASI        := GOOS=wasip1 GOARCH=wasm
 
 # The folders with sources for WASI, testdata included, which ./... leaves out.
@@ -64,7 +64,7 @@ test-race race: need-cc
 need-cc:
 	@command -v "$$(go env CC)" >/dev/null || { echo "make: the race detector needs cgo, and there is no C compiler ($$(go env CC)) here" >&2; exit 1; }
 
-check: check-format check-vet check-wasi check-static check-tidy check-build check-guests check-tree check-api check-scripts ## formatting, linters, go.mod, cross builds, rules of the tree, the exported Go names
+check: check-format check-vet check-wasi check-static check-tidy check-build check-guests check-tree check-api check-scripts ## formatting, linters, go.mod, other systems, rules of the tree, the exported Go names
 
 check-format:
 	@out=$$(gofmt -l .); [ -z "$$out" ] || { echo "not formatted by gofmt:"; echo "$$out"; exit 1; } >&2
@@ -83,13 +83,13 @@ check-tidy:
 	go mod tidy -diff
 
 check-build:
-	@for os in linux darwin windows; do echo "GOOS=$$os go build ./..."; GOOS=$$os go build ./...; done
+	@go run ./.make/portable linux darwin windows
 
 check-guests:
 	@.make/guests --check
 
 check-tree:
-	go test -count=1 ./docs ./.make/summary
+	go test -count=1 -vet=off ./docs
 
 check-api:
 	@.make/apidiff
