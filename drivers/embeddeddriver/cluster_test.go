@@ -9,6 +9,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -109,10 +110,7 @@ func together(t testing.TB, all ...embeddeddriver.Options) []*embeddeddriver.Dri
 // cluster works: messages with their counts, delays, dead letters and values.
 func TestImport(t *testing.T) {
 	t.Parallel()
-	n := 10_000
-	if testing.Short() {
-		n = 500
-	}
+	const n = 10_000
 	all := trio(t)
 	single := filepath.Join(t.TempDir(), "single")
 	fillSingle(t, single, n)
@@ -309,7 +307,9 @@ func fillSingle(t *testing.T, dir string, n int) {
 		}
 		ss = append(ss, s)
 	}
-	queuetest.Settle(t, q, ss...)
+	for some := range slices.Chunk(ss, 100) { // all at once could keep the server from answering in time
+		queuetest.Settle(t, q, some...)
+	}
 	b, err := d.OpenBucket(t.Context(), drivers.BucketOptions{Name: "values"})
 	if err != nil {
 		t.Fatal(err)

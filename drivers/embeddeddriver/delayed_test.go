@@ -33,9 +33,6 @@ func delay(tb testing.TB, q drivers.Queue, n int, least, spread time.Duration) {
 
 // TestManyDelayed: the counts of many delayed messages are exact, and follow what happens to one more.
 func TestManyDelayed(t *testing.T) {
-	if testing.Short() {
-		t.Skip("-short: too much data for a broker in this process")
-	}
 	const many = 10_500
 	q := queuetest.Open(t, openBroker(t, t.TempDir()), drivers.QueueOptions{})
 	delay(t, q, many, time.Hour, 2*time.Minute)

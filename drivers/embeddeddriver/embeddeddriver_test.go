@@ -218,9 +218,6 @@ func mischief(t *testing.T, nc *nats.Conn, q drivers.Queue) {
 
 // TestLargest: the largest message that the host accepts can be stored, and so can its dead letter.
 func TestLargest(t *testing.T) {
-	if testing.Short() {
-		t.Skip("-short: too much data for a broker in this process")
-	}
 	_, q := openStore(t, t.TempDir())
 	if got := q.Info().MaxPayload; got < 8<<20 {
 		t.Fatalf("MaxPayload %d", got)
@@ -244,9 +241,6 @@ func TestLargest(t *testing.T) {
 
 // TestLargeBacklogs: the server does not close the host's own connection when many queues ask for large messages.
 func TestLargeBacklogs(t *testing.T) {
-	if testing.Short() {
-		t.Skip("-short: too much data for a broker in this process")
-	}
 	d, _ := openStore(t, t.TempDir())
 	payload := make([]byte, 8<<20)
 	var qs []drivers.Queue

@@ -254,7 +254,8 @@ func TestKillInFlight(t *testing.T) {
 
 	_, q = openStore(t, dir)
 	seen := map[string]bool{}
-	for _, m := range receive(t, q, inFlight) {
+	for range inFlight {
+		m := receive(t, q, 1)[0] // one at a time, so that no lease ends while its message waits here
 		i, err := strconv.Atoi(m.ID)
 		if err != nil || seen[m.ID] {
 			t.Fatalf("message %q, %v", m.ID, err)
