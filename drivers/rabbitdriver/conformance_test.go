@@ -21,8 +21,10 @@ import (
 // classic queues. Both share the restarts of their node.
 func TestConformance(t *testing.T) {
 	var starting sync.WaitGroup // start before the first case, which would take their goroutines for a leak
-	for _, n := range []*sharedNode{&plain, &restartable, &tuned} {
-		starting.Go(n.start)
+	starting.Go(plain.start)
+	if !testing.Short() {
+		starting.Go(restartable.start)
+		starting.Go(tuned.start)
 	}
 	starting.Wait()
 	drivertest.Run(t, harness("quorum", rabbitdriver.Caps()))
@@ -73,8 +75,8 @@ func harness(kind string, caps drivers.Caps) drivertest.Opener {
 	return func(t *testing.T, exclusive bool) *drivertest.Harness {
 		n := plain.get(t)
 		h := &drivertest.Harness{Caps: caps, OwnInFlight: true, StallsOfHeld: true, Hammer: 600}
-		var last *typed // the last driver of this case
-		if exclusive {
+		var last *typed                    // the last driver of this case
+		if exclusive && !testing.Short() { // each restart of a node takes ten seconds
 			n = restartable.get(t)
 			turns.join(t)
 			h.Restart = func(t *testing.T) {
@@ -87,6 +89,8 @@ func harness(kind string, caps drivers.Caps) drivertest.Opener {
 					turns.wait(t, func() error { return killUp(n) })
 				}
 			}
+		}
+		if exclusive {
 			h.Disconnect = func(t *testing.T, d drivers.Driver) {
 				mu.Lock()
 				p := proxies[d]

@@ -52,6 +52,9 @@ func (b *broker) harness(isFIFO bool) *drivertest.Harness {
 }
 
 func TestConformanceEmulator(t *testing.T) {
+	if testing.Short() {
+		t.Skip("-short: TestConformanceServer runs the same cases")
+	}
 	e := sqstest.StartEmulator(t)
 	run := func(isFIFO bool) func(t *testing.T) {
 		return func(t *testing.T) {
