@@ -75,8 +75,9 @@ func harness(kind string, caps drivers.Caps) drivertest.Opener {
 	return func(t *testing.T, exclusive bool) *drivertest.Harness {
 		n := plain.get(t)
 		h := &drivertest.Harness{Caps: caps, OwnInFlight: true, StallsOfHeld: true, Hammer: 600}
-		var last *typed                    // the last driver of this case
-		if exclusive && !testing.Short() { // each restart of a node takes ten seconds
+		var last *typed // the last driver of this case
+		// Each restart of a node takes ten seconds.
+		if exclusive && !testing.Short() {
 			n = restartable.get(t)
 			turns.join(t)
 			h.Restart = func(t *testing.T) {

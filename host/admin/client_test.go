@@ -93,6 +93,9 @@ func TestClientThatNeverMetAHostDoesNotWait(t *testing.T) {
 }
 
 func TestSendInSeveralRequests(t *testing.T) {
+	if testing.Short() {
+		t.Skip("-short: many megabytes of JSON")
+	}
 	f := &fake{}
 	_, socket, _ := serve(t, f, "")
 	c, _ := admin.DialSocket(t.Context(), socket)

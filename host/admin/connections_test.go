@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/url"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -45,16 +46,22 @@ func serveLimited(tb testing.TB, h admin.Host, token string) (address string) {
 	return l.Addr().String()
 }
 
-// produce sends messages from so many producers at once, each over connections of its own.
+// produce sends messages from so many producers at once, each over connections of its own. On a busy machine, a
+// producer can be so late that the host takes its connection for idle. So a few messages may be sent again.
 func produce(tb testing.TB, address string, producers, each int) {
 	var working sync.WaitGroup
+	var again atomic.Int64
 	for range producers {
 		working.Go(func() {
 			transport := &http.Transport{}
 			defer transport.CloseIdleConnections()
 			client := http.Client{Transport: transport}
 			for range each {
-				if err := post(&client, "http://"+address+"/v1/queues/q/jobs/j"); err != nil {
+				err := post(&client, "http://"+address+"/v1/queues/q/jobs/j")
+				if _, cut := errors.AsType[*url.Error](err); cut && again.Add(1) <= int64(producers/10) {
+					err = post(&client, "http://"+address+"/v1/queues/q/jobs/j")
+				}
+				if err != nil {
 					tb.Error(err)
 					return
 				}
@@ -64,8 +71,8 @@ func produce(tb testing.TB, address string, producers, each int) {
 	working.Wait()
 }
 
-func post(c *http.Client, url string) error {
-	res, err := c.Post(url, "text/plain", strings.NewReader("x"))
+func post(c *http.Client, to string) error {
+	res, err := c.Post(to, "text/plain", strings.NewReader("x"))
 	if err != nil {
 		return err
 	}

@@ -76,10 +76,14 @@ func (f *fake) Queues(context.Context) ([]host.QueueStatus, error) {
 }
 func (f *fake) Handlers(context.Context) ([]plugindir.Status, error) { return nil, nil }
 func (f *fake) Runs(_ context.Context, filter ledger.Filter) ([]ledger.Row, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	f.filter = filter
 	return f.rows, f.runsErr
 }
 func (f *fake) Waiting(_ context.Context, filter ledger.Filter) ([]worker.Waiting, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	f.filter = filter
 	return f.waits, f.runsErr
 }
@@ -411,6 +415,9 @@ func TestDelayAsInTheConfiguration(t *testing.T) {
 }
 
 func TestSendRefuses(t *testing.T) {
+	if testing.Short() {
+		t.Skip("-short: many megabytes of JSON")
+	}
 	f := &fake{}
 	address, _, _ := serve(t, f, "")
 	for _, tt := range []struct {
@@ -477,6 +484,9 @@ func TestAnswerThatIsNoJSON(t *testing.T) {
 
 // Dead letters can be as large as messages, but a page of them must fit into memory.
 func TestLargeDeadLetters(t *testing.T) {
+	if testing.Short() {
+		t.Skip("-short: many megabytes of JSON")
+	}
 	f := &fake{}
 	for i := range 24 {
 		f.letters = append(f.letters, drivers.DeadLetter{ID: strconv.Itoa(i), Entry: "e" + strconv.Itoa(i), Payload: bytes.Repeat([]byte{0xff}, 4<<20)})
@@ -584,6 +594,9 @@ func TestListenSocket(t *testing.T) {
 
 // A request with millions of messages is refused before they fill the memory.
 func TestCountlessMessages(t *testing.T) {
+	if testing.Short() {
+		t.Skip("-short: many megabytes of JSON")
+	}
 	address, _, _ := serve(t, &fake{}, "")
 	body := `{"messages":[{}` + strings.Repeat(",{}", 2<<20) + `]}`
 	var before, after runtime.MemStats
