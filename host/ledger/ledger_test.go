@@ -338,7 +338,7 @@ func TestOthersAreBoundedToo(t *testing.T) {
 	release := hold(t, path)
 	row := failure("f")
 	row.Result = make([]byte, 1<<20)
-	const n = 100
+	const n = 200 // more than the buffer and the batch that the blocked writer has taken
 	for range n {
 		l.Record(row)
 	}
