@@ -80,30 +80,18 @@ func (d *Driver) connect(ctx context.Context) error {
 		return err
 	}
 	c.ConnConfig.DialFunc = d.conns.Watch(c.ConnConfig.DialFunc)
-	if d.server, err = inspect(ctx, c.ConnConfig); err != nil {
+	if d.server, err = inspect(ctx, c.ConnConfig, d.o.AnswerTimeout); err != nil {
 		return err
 	}
-	if d.server.shared {
-		// Each transaction may get another server connection, which does not know our prepared statements.
-		c.ConnConfig.DefaultQueryExecMode = pgx.QueryExecModeCacheDescribe
-	} else {
-		c.AfterConnect = d.session
+	if d.server.pooling == fullSessionPool {
+		c.MaxConns, c.MinConns, c.MinIdleConns = 1, 0, 0
 	}
+	// This mode prepares no statement under a name. Only direct connections use the mode of the URL.
+	d.directMode, c.ConnConfig.DefaultQueryExecMode = c.ConnConfig.DefaultQueryExecMode, pgx.QueryExecModeCacheDescribe
+	d.localSettings = d.o.settingsSQL(true)
+	c.AfterConnect = d.session
 	d.handlers = connect.NewShare(max(1, int(c.MaxConns)-1), d.o.AnswerTimeout)
 	d.pool, err = pgxpool.NewWithConfig(ctx, c)
-	return err
-}
-
-// session sets up a new connection of the pool.
-//
-// The server gives up a statement a little before we do, so that we usually get its error instead of silence. The
-// planner must use the indexes: a queue's table changes so fast that its statistics are always out of date.
-func (d *Driver) session(ctx context.Context, conn *pgx.Conn) error {
-	limit := max(1, (d.o.AnswerTimeout * 9 / 10).Milliseconds())
-	_, err := conn.Exec(ctx, fmt.Sprintf(`SET statement_timeout = %d; SET idle_in_transaction_session_timeout = %d;
-SET jit = off; SET enable_seqscan = off; SET enable_bitmapscan = off;
-SET enable_hashjoin = off; SET enable_sort = off; SET enable_mergejoin = off`, limit, limit),
-		pgx.QueryExecModeSimpleProtocol)
 	return err
 }
 
@@ -122,25 +110,18 @@ func (d *Driver) do(ctx context.Context, f func(ctx context.Context) error) erro
 // each runs a statement and calls f for every row.
 func (d *Driver) each(ctx context.Context, sql string, args []any, f func(rows pgx.Rows) error) error {
 	return d.do(ctx, func(ctx context.Context) error {
-		rows, err := d.pool.Query(ctx, sql, args...)
-		if err != nil {
-			return err
-		}
-		defer rows.Close()
-		for rows.Next() {
-			if err := f(rows); err != nil {
-				return err
-			}
-		}
-		return rows.Err()
+		_, err := d.query(ctx, sql, args, f)
+		return err
 	})
 }
 
 // exec runs a statement and returns the number of rows that it changed.
 func (d *Driver) exec(ctx context.Context, sql string, args ...any) (n int64, err error) {
 	err = d.do(ctx, func(ctx context.Context) error {
-		tag, err := d.pool.Exec(ctx, sql, args...)
-		n = tag.RowsAffected()
+		tag, err := d.query(ctx, sql, args, nil)
+		if err == nil {
+			n = tag.RowsAffected()
+		}
 		return err
 	})
 	return n, err
@@ -148,7 +129,15 @@ func (d *Driver) exec(ctx context.Context, sql string, args ...any) (n int64, er
 
 // row runs a statement that returns one row. The error is pgx.ErrNoRows if it returns none.
 func (d *Driver) row(ctx context.Context, sql string, args []any, into ...any) error {
-	return d.do(ctx, func(ctx context.Context) error { return d.pool.QueryRow(ctx, sql, args...).Scan(into...) })
+	found := false
+	err := d.each(ctx, sql, args, func(rows pgx.Rows) error {
+		found = true
+		return rows.Scan(into...)
+	})
+	if err == nil && !found {
+		return pgx.ErrNoRows
+	}
+	return err
 }
 
 // note logs when the connection is lost and when it works again. ctx was that of the call.
@@ -205,7 +194,7 @@ func temporary(err error) bool {
 			return true
 		}
 	}
-	// Unknown or duplicate prepared statement: there is a pooler in transaction mode that inspect did not detect.
+	// Unknown or duplicate prepared statement: a pooler in transaction mode passes for the server itself.
 	return code == "26000" || code == "42P05"
 }
 

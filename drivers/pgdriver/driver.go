@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/guesthand/guesthand/drivers"
@@ -117,6 +118,9 @@ type Driver struct {
 	warning  sync.Once // of an older schema
 	hints    *hints
 	away     atomic.Bool // the connection is lost, and the log says so
+
+	directMode    pgx.QueryExecMode // for connections without a pooler
+	localSettings string            // the statement that comes first in each transaction behind a pooler
 
 	queues   queues.Set[*queue]
 	keeping  sync.Once // starts the maintenance

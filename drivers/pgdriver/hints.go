@@ -2,6 +2,7 @@ package pgdriver
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -42,7 +43,9 @@ func newHints(d *Driver) *hints {
 }
 
 // notified reports whether this driver uses notifications.
-func (d *Driver) notified() bool { return !d.server.shared && !d.o.NoListen }
+func (d *Driver) notified() bool {
+	return (d.server.pooling == noPooler || d.server.pooling == sessionPool) && !d.o.NoListen
+}
 
 // announce notifies all workers of a queue, within notifyEvery, that it has messages.
 func (d *Driver) announce(name string) {
@@ -185,6 +188,13 @@ func (h *hints) connection() (worked bool, err error) {
 		defer cancel()
 		_ = conn.Close(ctx) // it is no longer needed
 	}()
+	pooled, err := behindPooler(h.done, conn, h.d.o.AnswerTimeout)
+	if err != nil {
+		return false, err
+	}
+	if pooled && h.d.server.pooling == noPooler {
+		return false, errors.New("the address leads to a pooler that was not there at the start, and its mode is unknown")
+	}
 	if _, err := conn.Exec(h.done, fmt.Sprintf(`LISTEN %q; LISTEN %q`, h.d.o.Schema, h.d.replyChannel())); err != nil {
 		return false, err
 	}

@@ -184,6 +184,11 @@ func (o Options) dial(ctx context.Context) (*pgx.Conn, error) {
 	if err != nil {
 		return nil, fmt.Errorf("postgres at %s: %w: %w", o.where(), ErrUnreachable, err)
 	}
+	// A migration has no time limit, but the wait for a pooler's server connection must have one.
+	if _, err := backend(ctx, conn, o.AnswerTimeout); err != nil {
+		err = errors.Join(unanswered(ctx, o.AnswerTimeout, err), conn.Close(context.WithoutCancel(ctx)))
+		return nil, fmt.Errorf("postgres at %s: %w: %w", o.where(), ErrUnreachable, err)
+	}
 	return conn, nil
 }
 

@@ -13,7 +13,7 @@ import (
 
 // server describes the server as it was when the driver was opened.
 type server struct {
-	shared  bool // there is a pooler in transaction mode: each transaction may get another server connection
+	pooling pooling
 	several bool // the URL names several servers
 
 	// Settings, as the server writes them.
@@ -21,8 +21,8 @@ type server struct {
 }
 
 // inspect reads the server's properties over a separate connection. A server that is too old or a standby is an
-// error.
-func inspect(ctx context.Context, c *pgx.ConnConfig) (s server, err error) {
+// error. wait is the longest time for one answer.
+func inspect(ctx context.Context, c *pgx.ConnConfig, wait time.Duration) (s server, err error) {
 	conn, err := pgx.ConnectConfig(ctx, withMode(c, pgx.QueryExecModeSimpleProtocol))
 	if err != nil {
 		return s, err
@@ -31,14 +31,16 @@ func inspect(ctx context.Context, c *pgx.ConnConfig) (s server, err error) {
 	var version int
 	var standby bool
 	var pid uint32
-	err = conn.QueryRow(ctx, `SELECT current_setting('server_version_num')::int / 10000, pg_is_in_recovery(), pg_backend_pid(),
+	asking, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	err = conn.QueryRow(asking, `SELECT current_setting('server_version_num')::int / 10000, pg_is_in_recovery(), pg_backend_pid(),
 current_setting('server_encoding'), current_setting('fsync'), current_setting('synchronous_commit'), current_setting('autovacuum'),
 current_setting('synchronous_standby_names')`).
 		Scan(&version, &standby, &pid, &s.encoding, &s.fsync, &s.synchronousCommit, &s.autovacuum, &s.standbyNames)
 	s.several = len(servers(&c.Config)) > 1
 	switch {
 	case err != nil:
-		return s, err
+		return s, unanswered(ctx, wait, err)
 	case version < minimumServer:
 		return s, fmt.Errorf("the server is version %d; guesthand needs %d or newer", version, minimumServer)
 	case standby:
@@ -46,7 +48,7 @@ current_setting('synchronous_standby_names')`).
 			"name the primary, or all servers, separated by commas")
 	}
 	if pid != conn.PgConn().PID() { // there is a pooler
-		if s.shared, err = sharesConnections(ctx, conn, c); err != nil {
+		if s.pooling, err = poolerMode(ctx, conn, pid, wait); err != nil {
 			return s, fmt.Errorf("find out the pooler's mode: %w", err)
 		}
 	}
@@ -57,24 +59,6 @@ func withMode(c *pgx.ConnConfig, mode pgx.QueryExecMode) *pgx.ConnConfig {
 	c = c.Copy()
 	c.DefaultQueryExecMode = mode
 	return c
-}
-
-// sharesConnections reports whether a pooler is in transaction mode. b asks for its server connection twice. In
-// between, a starts a transaction. In transaction mode a then gets the connection that b had, and b gets another.
-func sharesConnections(ctx context.Context, a *pgx.Conn, c *pgx.ConnConfig) (shared bool, err error) {
-	b, err := pgx.ConnectConfig(ctx, withMode(c, pgx.QueryExecModeSimpleProtocol))
-	if err != nil {
-		return false, err
-	}
-	defer func() { err = errors.Join(err, b.Close(context.WithoutCancel(ctx))) }()
-	var pids [2]int
-	if err := b.QueryRow(ctx, "SELECT pg_backend_pid()").Scan(&pids[0]); err != nil {
-		return false, err
-	}
-	err = pgx.BeginFunc(ctx, a, func(pgx.Tx) error {
-		return b.QueryRow(ctx, "SELECT pg_backend_pid()").Scan(&pids[1])
-	})
-	return pids[0] != pids[1], err
 }
 
 // The statements look for transactions older than $1 microseconds.
@@ -98,10 +82,13 @@ func (d *Driver) findings(ctx context.Context) []drivers.Finding {
 		out = append(out, drivers.Finding{Warning: true, Text: fmt.Sprintf(format, args...)})
 	}
 	s := d.server
-	if s.shared {
-		warn("the connection goes through a pooler in transaction mode, which supports neither NOTIFY nor " +
-			"statement_timeout: waiting workers look only once a second; connect to the server itself, " +
-			"or to a pool in session mode")
+	switch s.pooling {
+	case transactionPool:
+		warn("the connection goes through a pooler in transaction mode, which does not support NOTIFY: " +
+			"waiting workers look only once a second; connect to the server itself, or to a pool in session mode")
+	case fullSessionPool:
+		warn("the pooler is in session mode and had no second server connection free: this host uses only one, " +
+			"and waiting workers look only once a second; raise the pooler's pool_size, and restart the host")
 	}
 	if s.fsync == "off" {
 		warn("fsync is off: a crash of the machine can destroy the database; set fsync = on")

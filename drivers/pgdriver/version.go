@@ -67,7 +67,7 @@ func (d *Driver) ready(ctx context.Context, create bool) (version int, err error
 	case !create:
 		return version, d.notUpdated(version)
 	}
-	done, err := Migrate(ctx, d.o)
+	done, err := d.migrate(ctx)
 	if err != nil {
 		return version, fmt.Errorf("%s (%w)", d.noRight(version), err)
 	}
@@ -75,6 +75,14 @@ func (d *Driver) ready(ctx context.Context, create bool) (version int, err error
 		d.log.Info("schema updated", slog.String("schema", d.o.Schema), slog.String("step", m.String()))
 	}
 	return d.ready(ctx, false)
+}
+
+// migrate is Migrate for an open driver.
+func (d *Driver) migrate(ctx context.Context) ([]Migration, error) {
+	if d.server.pooling == fullSessionPool {
+		d.pool.Reset() // Migrate opens its own connection, which would wait for ours
+	}
+	return Migrate(ctx, d.o)
 }
 
 // Only the owner of a table can alter it.

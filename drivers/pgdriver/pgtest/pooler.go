@@ -23,6 +23,12 @@ const Pooler = "GUESTHAND_TEST_PGBOUNCER"
 // "transaction". The test is skipped if pgbouncer is not installed.
 func Pooled(t testing.TB, s *Server, mode string) string {
 	t.Helper()
+	return PooledWith(t, s, "pool_mode = "+mode, "default_pool_size = 20")
+}
+
+// PooledWith is Pooled with lines for the section [pgbouncer], such as "pool_mode = session".
+func PooledWith(t testing.TB, s *Server, settings ...string) string {
+	t.Helper()
 	binary := os.Getenv(Pooler)
 	if binary == "" {
 		var err error
@@ -42,7 +48,7 @@ func Pooled(t testing.TB, s *Server, mode string) string {
 	port := servertest.FreePort(t)
 	// With auth_type any, every client connects to the server as the user named here.
 	text := fmt.Sprintf("[databases]\n%s = user=postgres host=127.0.0.1 port=%s\n[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = %d\nunix_socket_dir =\nauth_type = any\n"+
-		"pool_mode = %s\ndefault_pool_size = 20\n", s.database, serverPort, port, mode)
+		"%s\n", s.database, serverPort, port, strings.Join(settings, "\n"))
 	file := filepath.Join(dir, "pgbouncer.ini")
 	if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
 		t.Fatal(err)

@@ -1,0 +1,82 @@
+package pgdriver
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+)
+
+// pooling says what stands between the driver and the server. It decides only whether the driver listens for
+// notifications, and how many connections it opens. No mode allows session state behind a pooler; see session.go.
+type pooling int
+
+const (
+	noPooler        pooling = iota
+	sessionPool             // each of our connections keeps its server connection
+	fullSessionPool         // the same, but the pooler had no second server connection for us
+	transactionPool         // each transaction may get another server connection
+)
+
+// probeRounds is how often the driver looks for a sign of transaction mode. Other clients can hide the signs in one
+// round, but hardly in all.
+const probeRounds = 10
+
+// backend returns the server process that answers on a connection.
+func backend(ctx context.Context, conn *pgx.Conn, wait time.Duration) (pid uint32, err error) {
+	ctx, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	err = conn.QueryRow(ctx, "SELECT pg_backend_pid()", pgx.QueryExecModeSimpleProtocol).Scan(&pid)
+	return pid, err
+}
+
+// behindPooler reports whether a connection leads to a pooler. A pooler makes up the process id that it announces.
+func behindPooler(ctx context.Context, conn *pgx.Conn, wait time.Duration) (bool, error) {
+	pid, err := backend(ctx, conn, wait)
+	return pid != conn.PgConn().PID(), err
+}
+
+// poolerMode finds out the mode of the pooler that conn leads to. The process own has answered on conn before.
+//
+// In session mode, two connections have two processes and keep them. Anything else is transaction mode. The probe
+// holds no transaction open, because a pool may have only one server connection.
+func poolerMode(ctx context.Context, conn *pgx.Conn, own uint32, wait time.Duration) (mode pooling, err error) {
+	second, err := pgx.ConnectConfig(ctx, conn.Config())
+	if err != nil {
+		return 0, err
+	}
+	defer func() { err = errors.Join(err, second.Close(context.WithoutCancel(ctx))) }()
+	mode = sessionPool
+	var other uint32
+	for round := range probeRounds {
+		if mode == sessionPool {
+			pid, err := backend(ctx, second, wait/2)
+			switch {
+			case errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil:
+				mode = fullSessionPool
+			case err != nil:
+				return 0, err
+			case pid == own || round > 0 && pid != other:
+				return transactionPool, nil
+			}
+			other = pid
+		}
+		for range 2 { // a pooler that takes two server connections in turn would pass with one question
+			if pid, err := backend(ctx, conn, wait); err != nil || pid != own {
+				return transactionPool, unanswered(ctx, wait, err)
+			}
+		}
+	}
+	return mode, nil
+}
+
+// unanswered explains a timeout on a connection that has logged in.
+func unanswered(ctx context.Context, wait time.Duration, err error) error {
+	if !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
+		return err
+	}
+	return fmt.Errorf("connected, but got no answer within %s; if there is a pooler, all its server connections "+
+		"may be in use: raise its pool_size: %w", wait, err)
+}
