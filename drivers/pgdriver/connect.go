@@ -44,6 +44,9 @@ func (o Options) adjust(c *pgx.ConnConfig) {
 	if c.RuntimeParams["application_name"] == "" {
 		c.RuntimeParams["application_name"] = o.Name
 	}
+	// The client needs both, whatever the database's defaults are. A pooler keeps them apart for each of its clients.
+	c.RuntimeParams["client_encoding"] = "UTF8"
+	c.RuntimeParams["standard_conforming_strings"] = "on"
 	if c.ValidateConnect == nil && len(servers(&c.Config)) > 1 { // the URL has no target_session_attrs
 		c.ValidateConnect = pgconn.ValidateConnectTargetSessionAttrsReadWrite
 	}

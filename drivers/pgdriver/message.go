@@ -3,8 +3,10 @@ package pgdriver
 import (
 	"cmp"
 	"encoding/json"
+	"fmt"
 	"strings"
 	"time"
+	"unicode/utf16"
 	"unicode/utf8"
 
 	"github.com/jackc/pgx/v5/pgtype"
@@ -65,6 +67,24 @@ func clean(s string) string {
 		return s
 	}
 	return strings.ReplaceAll(strings.ToValidUTF8(s, "\ufffd"), "\x00", "\ufffd")
+}
+
+// storable returns a text that the database's encoding can store, so that no error text makes a settlement fail. Unless
+// that takes any UTF-8, it writes characters outside of ASCII as JSON's escapes. So JSON keeps its meaning.
+func (s server) storable(text string) string {
+	text = clean(text)
+	if s.encoding == "UTF8" || s.encoding == "SQL_ASCII" {
+		return text
+	}
+	var b []byte
+	for _, unit := range utf16.Encode([]rune(text)) {
+		if unit < utf8.RuneSelf {
+			b = append(b, byte(unit))
+		} else {
+			b = fmt.Appendf(b, `\u%04x`, unit)
+		}
+	}
+	return string(b)
 }
 
 // moment is a timestamp in a table. Producers may write infinity and -infinity, which time.Time cannot hold: they are

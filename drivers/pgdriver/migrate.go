@@ -195,6 +195,11 @@ func (o Options) dial(ctx context.Context) (*pgx.Conn, error) {
 // migrationLock is the first half of the advisory lock that a migration holds. The second half is the schema.
 const migrationLock = int32(0x67756573)
 
+// sqlLockMigration waits for other migrations. A step may take longer than the database allows ordinary statements.
+// Its lock_timeout still holds for the tables, because a step that waits for one blocks everybody behind it.
+const sqlLockMigration = `SET LOCAL statement_timeout = 0; SET LOCAL lock_timeout = 0;
+SELECT pg_advisory_xact_lock($1, hashtext($2)); SET LOCAL lock_timeout TO DEFAULT`
+
 func migrate(ctx context.Context, conn *pgx.Conn, o Options) ([]Migration, error) {
 	schema := o.Schema
 	all, err := o.steps()
@@ -202,8 +207,9 @@ func migrate(ctx context.Context, conn *pgx.Conn, o Options) ([]Migration, error
 		return nil, err
 	}
 	var done []Migration
-	err = pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
-		if _, err := tx.Exec(ctx, "SELECT pg_advisory_xact_lock($1, hashtext($2))", migrationLock, schema); err != nil {
+	// At a higher level, a migration that waited for the lock would not see what the one before it has done.
+	err = pgx.BeginTxFunc(ctx, conn, pgx.TxOptions{IsoLevel: pgx.ReadCommitted}, func(tx pgx.Tx) error {
+		if _, err := tx.Exec(ctx, sqlLockMigration, migrationLock, schema); err != nil {
 			return err
 		}
 		if err := prepareSchema(ctx, tx, schema); err != nil {

@@ -18,12 +18,15 @@ const directKey = "direct"
 // settingsSQL returns the statement that applies the driver's settings, to one transaction or to the session.
 //
 // The server gives up a statement a little before we do, so that we usually get its error instead of silence. The
-// planner must use the indexes: a queue's table changes so fast that its statistics are always out of date.
+// planner must use the indexes: a queue's table changes so fast that its statistics are always out of date. Writers
+// wait for each other's locks and must then see each other's rows, whatever the database's defaults are.
 func (o Options) settingsSQL(local bool) string {
 	limit := strconv.FormatInt(max(1, (o.AnswerTimeout*9/10).Milliseconds()), 10)
 	var calls []string
 	for _, s := range [][2]string{
 		{"statement_timeout", limit}, {"idle_in_transaction_session_timeout", limit},
+		{"lock_timeout", "0"}, {"default_transaction_isolation", "read committed"},
+		{"enable_indexscan", "on"}, {"enable_nestloop", "on"},
 		{"jit", "off"}, {"enable_seqscan", "off"}, {"enable_bitmapscan", "off"},
 		{"enable_hashjoin", "off"}, {"enable_sort", "off"}, {"enable_mergejoin", "off"},
 	} {
@@ -66,7 +69,7 @@ func (d *Driver) query(ctx context.Context, sql string, args []any, f func(pgx.R
 func (d *Driver) queryPooled(ctx context.Context, conn *pgx.Conn, sql string, args []any,
 	f func(pgx.Rows) error) (tag pgconn.CommandTag, err error) {
 	var b pgx.Batch
-	b.Queue("BEGIN")
+	b.Queue("BEGIN ISOLATION LEVEL READ COMMITTED")
 	b.Queue(d.localSettings)
 	b.Queue(sql, args...).Query(func(rows pgx.Rows) (err error) {
 		tag, err = readRows(rows, f)

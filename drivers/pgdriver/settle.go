@@ -172,6 +172,9 @@ func (q *queue) add(g *group, s drivers.Settlement) error {
 		if err != nil {
 			return fmt.Errorf("settle %s: %w", t.id, err)
 		}
+		if last != nil {
+			*last = q.d.server.storable(*last)
+		}
 		g.errors = append(g.errors, last)
 		g.tallies.add(s.Carry.Tally)
 	}
@@ -195,10 +198,11 @@ func (q *queue) addDeath(g *group, t *token, fate string, d drivers.Death) {
 	if d.Worker == "" {
 		d.Worker = q.o.Worker
 	}
+	text := q.d.server.storable
 	g.fates, g.died = append(g.fates, fate), append(g.died, d.Time)
-	g.reasons = append(g.reasons, clean(d.Reason))
-	g.outcome, g.causes = append(g.outcome, clean(d.Outcome)), append(g.causes, clean(d.Cause))
-	g.digests, g.workers = append(g.digests, clean(d.Digest)), append(g.workers, clean(d.Worker))
+	g.reasons = append(g.reasons, text(d.Reason))
+	g.outcome, g.causes = append(g.outcome, text(d.Outcome)), append(g.causes, text(d.Cause))
+	g.digests, g.workers = append(g.digests, text(d.Digest)), append(g.workers, text(d.Worker))
 	g.ids, g.jobs = append(g.ids, t.id), append(g.jobs, t.job)
 }
 

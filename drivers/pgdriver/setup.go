@@ -17,7 +17,7 @@ type server struct {
 	several bool // the URL names several servers
 
 	// Settings, as the server writes them.
-	encoding, fsync, synchronousCommit, autovacuum, standbyNames string
+	encoding, fsync, synchronousCommit, autovacuum, standbyNames, readOnly, replicationRole string
 }
 
 // inspect reads the server's properties over a separate connection. A server that is too old or a standby is an
@@ -35,8 +35,10 @@ func inspect(ctx context.Context, c *pgx.ConnConfig, wait time.Duration) (s serv
 	defer cancel()
 	err = conn.QueryRow(asking, `SELECT current_setting('server_version_num')::int / 10000, pg_is_in_recovery(), pg_backend_pid(),
 current_setting('server_encoding'), current_setting('fsync'), current_setting('synchronous_commit'), current_setting('autovacuum'),
-current_setting('synchronous_standby_names')`).
-		Scan(&version, &standby, &pid, &s.encoding, &s.fsync, &s.synchronousCommit, &s.autovacuum, &s.standbyNames)
+current_setting('synchronous_standby_names'), current_setting('default_transaction_read_only'),
+current_setting('session_replication_role')`).
+		Scan(&version, &standby, &pid, &s.encoding, &s.fsync, &s.synchronousCommit, &s.autovacuum, &s.standbyNames,
+			&s.readOnly, &s.replicationRole)
 	s.several = len(servers(&c.Config)) > 1
 	switch {
 	case err != nil:
@@ -103,6 +105,13 @@ func (d *Driver) findings(ctx context.Context) []drivers.Finding {
 	}
 	if s.encoding != "UTF8" {
 		warn("the database's encoding is %s: it refuses messages with other characters; use a database in UTF8", s.encoding)
+	}
+	if s.readOnly == "on" {
+		warn("default_transaction_read_only is on: the host can neither send nor receive; turn it off for this user")
+	}
+	if s.replicationRole == "replica" {
+		warn("session_replication_role is replica: triggers do not run, so messages with a known key are not dropped; " +
+			"set it to origin for this user")
 	}
 	var off bool
 	if s.autovacuum == "off" {
