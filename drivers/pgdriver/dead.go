@@ -21,26 +21,31 @@ const (
 	deadPage = 64
 )
 
-// boundDead deletes dead letters beyond DeadMax and DeadKeep. Rejected messages have the same limits.
+// boundDead deletes one step of dead letters beyond DeadMax and DeadKeep, and asks for another round if there may be
+// more. Rejected messages have the same limits.
 func (q *queue) boundDead(ctx context.Context) error {
 	var dropped, expired int64
 	// Close logs what was not logged yet. Anything dropped after that must be logged at once.
 	defer func() { q.deadLog.Report(q.log, q.o.DeadMax, dropped, expired, q.closing.Load()) }()
 	for _, state := range []string{"dead", "rejected"} {
 		if q.o.DeadMax > 0 {
-			n, err := q.d.exec(ctx, q.d.sql.boundMax, q.name, state, q.o.DeadMax)
+			n, err := q.d.exec(ctx, q.d.sql.boundMax, q.name, state, q.o.DeadMax, cleanStep)
 			if err != nil {
 				return err
 			}
 			dropped += n
 		}
 		if q.o.DeadKeep > 0 {
-			n, err := q.d.exec(ctx, q.d.sql.boundKeep, q.name, state, q.o.DeadKeep.Microseconds(), 10*batch)
+			n, err := q.d.exec(ctx, q.d.sql.boundKeep, q.name, state, q.o.DeadKeep.Microseconds(), cleanStep)
 			if err != nil {
 				return err
 			}
 			expired += n
 		}
+	}
+	if dropped+expired >= cleanStep {
+		q.buried.Store(true)
+		q.d.maintainNow()
 	}
 	return nil
 }

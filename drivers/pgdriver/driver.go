@@ -127,6 +127,7 @@ type Driver struct {
 	done     chan struct{}
 	working  sync.WaitGroup
 	maintain chan struct{} // wakes the maintenance
+	expired  bool          // there may be expired rows; only the maintenance uses it
 }
 
 var (

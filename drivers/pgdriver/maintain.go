@@ -8,8 +8,13 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// sweepEvery is how often the maintenance does its full round.
-const sweepEvery = 30 * time.Second
+const (
+	// sweepEvery is how often the maintenance does its full round.
+	sweepEvery = 30 * time.Second
+	// cleanStep is the most rows that one statement of the maintenance deletes. After a full step the next round starts
+	// at once. So the maintenance keeps up with any rate, and still looks for dead workers between two steps.
+	cleanStep = 10 * batch
+)
 
 // maintenance puts back the messages of dead workers and deletes surplus dead letters, until the driver is closed.
 func (d *Driver) maintenance() {
@@ -64,13 +69,26 @@ func (d *Driver) maintainOnce(ctx context.Context, full bool) error {
 			}
 		}
 	}
-	if err := d.putBack(ctx, d.sql.reclaim); err != nil || !full {
+	if err := d.putBack(ctx, d.sql.reclaim); err != nil {
 		return err
 	}
-	if err := d.putBack(ctx, d.sql.sweep); err != nil {
+	if full {
+		if err := d.putBack(ctx, d.sql.sweep); err != nil {
+			return err
+		}
+		d.expired = true
+	}
+	if !d.expired {
+		return nil
+	}
+	more, err := d.expire(ctx)
+	if err != nil {
 		return err
 	}
-	return d.expire(ctx)
+	if d.expired = more; more {
+		d.maintainNow()
+	}
+	return nil
 }
 
 // putBack runs a statement that puts back the messages of dead workers.
@@ -107,6 +125,9 @@ func (q *queue) releaseNeglected(ctx context.Context) error {
 		return err
 	}
 	q.forget(ts...)
+	if len(ts) == batch {
+		q.d.maintainNow()
+	}
 	if n > 0 {
 		q.d.wakeLocal(q.name)
 		q.d.announce(q.name)
@@ -114,25 +135,29 @@ func (q *queue) releaseNeglected(ctx context.Context) error {
 	return nil
 }
 
-// expire deletes expired keys, answers and bucket values, a limited number of each.
-func (d *Driver) expire(ctx context.Context) error {
-	const most = 20 * batch
+// expire deletes one step of expired keys, answers and bucket values. It reports whether there may be more.
+func (d *Driver) expire(ctx context.Context) (more bool, err error) {
 	for _, sql := range []string{d.sql.expireKeys, d.sql.expireReplies} {
-		if _, err := d.exec(ctx, sql, most); err != nil {
-			return err
+		n, err := d.exec(ctx, sql, cleanStep)
+		if err != nil {
+			return false, err
 		}
+		more = more || n == cleanStep
 	}
 	var buckets []string
-	err := d.each(ctx, d.sql.expiredBuckets, []any{most}, func(rows pgx.Rows) error {
+	values := 0
+	err = d.each(ctx, d.sql.expiredBuckets, []any{cleanStep}, func(rows pgx.Rows) error {
 		var b string
-		err := rows.Scan(&b)
+		var n int
+		err := rows.Scan(&b, &n)
 		buckets = append(buckets, b)
+		values += n
 		return err
 	})
 	for _, b := range buckets {
 		if err == nil {
-			_, err = d.exec(ctx, d.sql.kvPurge, b)
+			_, err = d.exec(ctx, d.sql.kvPurge, b, cleanStep)
 		}
 	}
-	return err
+	return more || values == cleanStep, err
 }

@@ -26,7 +26,7 @@ func (o Options) settingsSQL(local bool) string {
 	for _, s := range [][2]string{
 		{"statement_timeout", limit}, {"idle_in_transaction_session_timeout", limit},
 		{"lock_timeout", "0"}, {"default_transaction_isolation", "read committed"},
-		{"enable_indexscan", "on"}, {"enable_nestloop", "on"},
+		{"enable_indexscan", "on"}, {"enable_tidscan", "on"}, {"enable_nestloop", "on"},
 		{"jit", "off"}, {"enable_seqscan", "off"}, {"enable_bitmapscan", "off"},
 		{"enable_hashjoin", "off"}, {"enable_sort", "off"}, {"enable_mergejoin", "off"},
 	} {

@@ -232,11 +232,13 @@ WHERE d.queue = $1 AND d.state = 'dead' AND d.id = $2 ORDER BY d.entry LIMIT $3`
 INSERT INTO guesthand.messages (queue, job, payload, headers, id, claims, settled, prior)
 SELECT g.queue, g.job, g.payload, $3::jsonb, g.id, 1, 1, $4 FROM gone g`),
 		drop: s(`DELETE FROM guesthand.dead_letters WHERE queue = $1 AND entry = $2 AND state = 'dead'`),
-		boundMax: s(`DELETE FROM guesthand.dead_letters WHERE queue = $1 AND state = $2 AND entry <= (
-	SELECT entry FROM guesthand.dead_letters WHERE queue = $1 AND state = $2 ORDER BY entry DESC OFFSET $3 LIMIT 1)`),
-		boundKeep: s(`DELETE FROM guesthand.dead_letters WHERE entry IN (
+		boundMax: s(`DELETE FROM guesthand.dead_letters WHERE entry = ANY (ARRAY(
+	SELECT entry FROM guesthand.dead_letters WHERE queue = $1 AND state = $2 AND entry <= (
+		SELECT entry FROM guesthand.dead_letters WHERE queue = $1 AND state = $2 ORDER BY entry DESC OFFSET $3 LIMIT 1
+	) ORDER BY entry LIMIT $4))`),
+		boundKeep: s(`DELETE FROM guesthand.dead_letters WHERE entry = ANY (ARRAY(
 	SELECT entry FROM guesthand.dead_letters
-	WHERE queue = $1 AND state = $2 AND buried_at < now() - $3::bigint * interval '1 microsecond' ORDER BY entry LIMIT $4)`),
+	WHERE queue = $1 AND state = $2 AND buried_at < now() - $3::bigint * interval '1 microsecond' ORDER BY entry LIMIT $4))`),
 
 		reply: s(`WITH kept AS (
 	INSERT INTO guesthand.replies (address, id, outcome, payload, expires_at)
@@ -269,12 +271,14 @@ WHERE m.entry = ANY ($1::bigint[]) AND m.worker IS NULL RETURNING {returned}`),
 		cancel: s(`DELETE FROM guesthand.messages m
 WHERE m.entry = ANY ($1::bigint[]) AND m.worker IS NULL RETURNING {returned}`),
 
-		expireKeys: s(`DELETE FROM guesthand.keys WHERE (queue, job, key) IN (
-	SELECT queue, job, key FROM guesthand.keys WHERE expires_at < now() ORDER BY expires_at LIMIT $1 FOR UPDATE SKIP LOCKED)`),
-		expireReplies: s(`DELETE FROM guesthand.replies WHERE entry IN (
-	SELECT entry FROM guesthand.replies WHERE expires_at < now() ORDER BY expires_at LIMIT $1)`),
-		expiredBuckets: s(`SELECT DISTINCT bucket FROM (
-	SELECT bucket FROM guesthand.bucket_values WHERE expires_at < now() ORDER BY expires_at LIMIT $1) AS expired`),
+		// These name rows by their place, so that no plan reads more than one step, however wrong the statistics are.
+		expireKeys: s(`DELETE FROM guesthand.keys WHERE ctid = ANY (ARRAY(
+	SELECT ctid FROM guesthand.keys WHERE expires_at < now() ORDER BY expires_at LIMIT $1 FOR UPDATE SKIP LOCKED))`),
+		expireReplies: s(`DELETE FROM guesthand.replies WHERE ctid = ANY (ARRAY(
+	SELECT ctid FROM guesthand.replies WHERE expires_at < now() ORDER BY expires_at LIMIT $1 FOR UPDATE SKIP LOCKED))`),
+		expiredBuckets: s(`SELECT bucket, count(*) FROM (
+	SELECT bucket FROM guesthand.bucket_values WHERE expires_at < now() ORDER BY expires_at LIMIT $1
+) AS expired GROUP BY bucket`),
 
 		kvGet: s(`SELECT value FROM guesthand.bucket_values
 WHERE bucket = $1 AND key = $2 AND (expires_at IS NULL OR expires_at > now())`),
@@ -291,6 +295,19 @@ WHERE bucket = $1 AND key = $2 AND (expires_at IS NULL OR expires_at > now())`),
 )
 SELECT count(*) FROM replaced`),
 		kvDelete: s(`SELECT guesthand.bucket_delete($1, $2)`),
-		kvPurge:  s(`SELECT guesthand.bucket_purge($1)`),
+		// Deletes the bucket's values among the $2 that expired first. It locks the bucket's row first, as every write
+		// does, and then checks each value again. coalesce keeps the planner from using the index for that check.
+		kvPurge: s(`WITH gone AS (
+	DELETE FROM guesthand.bucket_values v WHERE (SELECT true FROM guesthand.bucket_lock($1)) AND v.ctid = ANY (ARRAY(
+		SELECT place FROM (
+			SELECT ctid AS place, bucket FROM guesthand.bucket_values WHERE expires_at < now() ORDER BY expires_at LIMIT $2
+		) AS expired WHERE bucket = $1
+	)) AND coalesce(v.expires_at < now(), false)
+	RETURNING octet_length(v.key) + octet_length(v.value) AS size
+), total AS (
+	SELECT count(*) AS keys, sum(size) AS bytes FROM gone
+)
+UPDATE guesthand.buckets b SET keys = b.keys - t.keys, bytes = b.bytes - t.bytes
+FROM total t WHERE b.bucket = $1 AND t.keys > 0`),
 	}
 }
