@@ -16,12 +16,16 @@ const bucketPrefix = "guesthand-kv:"
 // maxTTL is the longest ttl that is passed to the server. Longer ones are shortened to it.
 const maxTTL = 100 * 365 * 24 * time.Hour
 
+// overReserve is the answer of kv_put.lua if the server is full and the bucket's reserve is used up.
+const overReserve = -2
+
 // bucket implements drivers.Bucket with a hash of values, a sorted set of when they expire, and a
 // counter of their bytes. Scripts check the quota, so it is exact even if several hosts write.
 type bucket struct {
-	d    *Driver
-	o    drivers.BucketOptions
-	keys []string
+	d     *Driver
+	o     drivers.BucketOptions
+	keys  []string
+	hosts bool // it has the hosts' own state, and a reserve on a full server
 }
 
 // OpenBucket implements drivers.KeyValue. It stores nothing.
@@ -45,7 +49,11 @@ func (d *Driver) OpenBucket(ctx context.Context, o drivers.BucketOptions) (drive
 	if err != nil && !errors.Is(err, redis.Nil) {
 		return nil, d.wrap("bucket "+o.Name, err)
 	}
-	return &bucket{d: d, o: o, keys: []string{p + ":values", p + ":ends", p + ":bytes"}}, nil
+	b := &bucket{d: d, o: o, keys: []string{p + ":values", p + ":ends", p + ":bytes"}, hosts: hostBucket.MatchString(o.Name)}
+	if b.hosts {
+		b.keys = append(b.keys, p+":full")
+	}
+	return b, nil
 }
 
 // run runs a script for a key.
@@ -107,12 +115,20 @@ func (b *bucket) write(ctx context.Context, key, value []byte, ttl time.Duration
 	if value == nil {
 		value = []byte{}
 	}
-	args := append([]any{value, ceilMilli(min(ttl, maxTTL)), b.o.MaxKeys, b.o.MaxBytes}, condition...)
-	c, err := b.run(ctx, kvPutScript, key, args...)
-	if err != nil {
-		return err
+	put := func(s *script, reserve int64) (int64, error) {
+		args := append([]any{value, ceilMilli(min(ttl, maxTTL)), b.o.MaxKeys, b.o.MaxBytes, reserve}, condition...)
+		c, err := b.run(ctx, s, key, args...)
+		if err != nil {
+			return 0, err
+		}
+		return c.Int64()
 	}
-	n, err := c.Int64()
+	n, err := put(kvPutScript, 0)
+	if full := err; b.hosts && isFull(full) {
+		if n, err = put(kvSpareScript, b.d.server.reserve()); n == overReserve {
+			err = b.d.server.reserveUsedUp(full)
+		}
+	}
 	switch {
 	case err != nil:
 		return b.d.wrap("put into bucket "+b.o.Name, err)

@@ -119,22 +119,22 @@ func (q *queue) orphans(ctx context.Context, how string, ids []string) ([]string
 // lets one of them continue where the last one stopped.
 func (q *queue) scan(ctx context.Context) (ids []string, next uint64, err error) {
 	pause := max(1, q.d.o.ReapEvery.Milliseconds()*9/10)
-	lock := redis.NewStatusCmd(ctx, "set", q.prefix+":scan", q.owner, "nx", "px", pause)
-	at := redis.NewStringCmd(ctx, "get", q.prefix+":scanned")
-	q.d.do(ctx, lock, at)
-	if errors.Is(lock.Err(), redis.Nil) {
+	err = q.d.mark(ctx, "set", q.prefix+":scan", q.owner, "nx", "px", pause)
+	if errors.Is(err, redis.Nil) {
 		return nil, 0, nil
 	}
-	if lock.Err() != nil {
-		return nil, 0, lock.Err()
+	if err != nil {
+		return nil, 0, err
 	}
+	at := redis.NewStringCmd(ctx, "get", q.prefix+":scanned")
+	q.d.do(ctx, at)
 	cursor, err := strconv.ParseUint(at.Val(), 10, 64)
 	if err != nil {
 		cursor = 0
 	}
 	ids, next, err = q.step(ctx, cursor)
 	if err == nil {
-		q.d.do(ctx, redis.NewStatusCmd(ctx, "set", q.prefix+":scanned", next))
+		err = q.d.mark(ctx, "set", q.prefix+":scanned", next)
 	}
 	return ids, next, err
 }

@@ -38,12 +38,14 @@ var (
 	sendScript     = load("#!lua\n", "common", "subqueues", "send")
 	kvGetScript    = load(drains, "kv_common", "kv_get")
 	kvPutScript    = load("#!lua\n", "kv_common", "kv_put")
+	kvSpareScript  = load(drains, "kv_common", "kv_put")
 	kvDeleteScript = load(drains, "kv_common", "kv_delete")
+	markScript     = load(drains, "mark")
 )
 
 var scripts = []*script{reserveScript, renewScript, finishScript, requeueScript, giveBackScript, buryScript,
 	boundScript, reapScript, replayScript, dropScript, countsScript, findScript, foundScript, sendScript,
-	kvGetScript, kvPutScript, kvDeleteScript}
+	kvGetScript, kvPutScript, kvSpareScript, kvDeleteScript, markScript}
 
 // loadScripts sends all scripts to the server. If the server does not allow that, each script is
 // sent in full when it is first used.

@@ -19,14 +19,15 @@ const defaultBulk = 512 << 20
 
 // server is what the server reports about itself when the driver opens.
 type server struct {
-	version  string
-	policy   string // maxmemory-policy
-	memory   string // maxmemory in readable form; "0B" means no limit
-	aof      bool
-	snapshot bool   // there are save points, or they cannot be read
-	fsync    string // appendfsync; "" if unknown
-	bulk     int    // proto-max-bulk-len
-	replicas int    // that are connected
+	version   string
+	policy    string // maxmemory-policy
+	memory    string // maxmemory in readable form; "0B" means no limit
+	maxMemory int64  // the same in bytes
+	aof       bool
+	snapshot  bool   // there are save points, or they cannot be read
+	fsync     string // appendfsync; "" if unknown
+	bulk      int    // proto-max-bulk-len
+	replicas  int    // that are connected
 }
 
 // inspect reads the server's settings. It returns an error if the driver cannot use the server.
@@ -39,7 +40,8 @@ func (d *Driver) inspect(ctx context.Context) (server, error) {
 	said := fields(info.Val())
 	s := server{version: said["redis_version"], policy: said["maxmemory_policy"], memory: said["maxmemory_human"],
 		aof: said["aof_enabled"] == "1", snapshot: true, bulk: defaultBulk}
-	s.replicas, _ = strconv.Atoi(said["connected_slaves"]) // 0 if a hosted server does not tell
+	s.replicas, _ = strconv.Atoi(said["connected_slaves"])       // 0 if a hosted server does not tell
+	s.maxMemory, _ = strconv.ParseInt(said["maxmemory"], 10, 64) // the same
 	switch {
 	case cmp.Or(said["redis_mode"], said["server_mode"]) == "sentinel":
 		return s, errors.New("the server is a Sentinel: list it in sentinels, and write the name of its primary " +
@@ -139,9 +141,7 @@ func (q *queue) setup(ctx context.Context) error {
 	case errors.Is(err, redis.Nil) && !q.o.Create:
 		return fmt.Errorf("queue %s does not exist on the server: set create = true, or correct the name", q.prefix)
 	case errors.Is(err, redis.Nil):
-		set := redis.NewIntCmd(ctx, "hsetnx", mark, "format", format)
-		q.d.do(ctx, set)
-		return set.Err()
+		return q.d.mark(ctx, "hsetnx", mark, "format", format)
 	case err != nil:
 		return err
 	default:

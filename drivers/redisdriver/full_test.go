@@ -1,0 +1,101 @@
+package redisdriver_test
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/redisdriver"
+	"github.com/guesthand/guesthand/drivers/redisdriver/redistest"
+)
+
+// fill lowers the server's limit below what an empty server needs.
+func fill(t *testing.T, s *redistest.Server) {
+	t.Helper()
+	raw(t, client(t, s), "config", "set", "maxmemory", "1")
+}
+
+func openBucket(t *testing.T, d *redisdriver.Driver, name string) drivers.Bucket {
+	t.Helper()
+	b, err := d.OpenBucket(t.Context(), drivers.BucketOptions{Name: name})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return b
+}
+
+func isOOM(err error) bool { return strings.Contains(fmt.Sprint(err), "OOM") }
+
+// A host can start on a full server and keep its own state there. Handlers and producers cannot write.
+func TestFullServerServesHosts(t *testing.T) {
+	t.Parallel()
+	s := redistest.Start(t)
+	raw(t, client(t, s), "hset", "guesthand:{q}:m:orphan", "job", "job", "payload", "") // its RPUSH was refused
+	fill(t, s)
+	d := open(t, s, quickReap)
+	defer closeAll(t, d)
+	ctx, key := t.Context(), []byte("key")
+	for _, name := range []string{"guesthand.hosts", "guesthand.limits", "guesthand.journals", "guesthand.schedules",
+		"sqs-tally.0a1b", "cf-tally.0a1b"} {
+		b := openBucket(t, d, name)
+		err := errors.Join(b.Create(ctx, key, []byte("1"), time.Hour), b.Put(ctx, key, []byte("2"), 0),
+			b.(drivers.Replacer).Replace(ctx, key, []byte("2"), []byte("three"), 0))
+		if got, _ := b.Get(ctx, key); err != nil || string(got) != "three" {
+			t.Errorf("%s has %q: %v", name, got, err)
+		}
+		if err := b.Create(ctx, key, nil, 0); !errors.Is(err, drivers.ErrExists) {
+			t.Errorf("%s: a second create: %v", name, err)
+		}
+	}
+	for _, name := range []string{"resize", "guesthand.resize"} {
+		if err := openBucket(t, d, name).Put(ctx, key, nil, 0); !isOOM(err) {
+			t.Errorf("a value of the handler %s: %v", name, err)
+		}
+	}
+	q := openQueue(t, d, drivers.QueueOptions{Lease: 100 * time.Millisecond})
+	if err := q.Send(ctx, []drivers.Message{{Job: "job"}})[0].Err; !isOOM(err) {
+		t.Errorf("a new message: %v", err)
+	}
+	if m := receive(t, q, 1)[0]; m.ID != "orphan" {
+		t.Errorf("received %s", m.ID)
+	}
+}
+
+// On a full server each of the hosts' buckets grows by at most 16 MiB, however large it was before.
+func TestReserveIsBounded(t *testing.T) {
+	t.Parallel()
+	s := redistest.Start(t, "appendonly no")
+	d := open(t, s, redisdriver.Options{AnswerTimeout: patience})
+	defer closeAll(t, d)
+	ctx, b, value := t.Context(), openBucket(t, d, "guesthand.journals"), make([]byte, 5<<20)
+	put := func(keys ...string) (err error) {
+		for _, key := range keys {
+			err = errors.Join(err, b.Put(ctx, []byte(key), value, 0))
+		}
+		return err
+	}
+	must := func(what string, err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatalf("%s: %v", what, err)
+		}
+	}
+	must("with room", put("before"))
+	fill(t, s)
+	must("within the reserve", put("1", "2", "3"))
+	err := put("4")
+	if !strings.Contains(fmt.Sprint(err), "reserve of 16 MiB") || drivers.Refused(err) || errors.Is(err, drivers.ErrQuota) {
+		t.Fatalf("beyond the reserve: %v, want an error that passes", err)
+	}
+	must("a value of the same size", put("3"))
+	must("another bucket", openBucket(t, d, "guesthand.hosts").Put(ctx, []byte("key"), value, 0))
+	must("after a delete", errors.Join(b.Delete(ctx, []byte("1")), put("4")))
+
+	raw(t, client(t, s), "config", "set", "maxmemory", "0")
+	must("with room again", b.Put(ctx, []byte("small"), nil, 0))
+	fill(t, s)
+	must("with a new reserve", put("5"))
+}
