@@ -53,6 +53,9 @@ func (d *Driver) OpenBucket(ctx context.Context, o drivers.BucketOptions) (drive
 	if b.hosts {
 		b.keys = append(b.keys, p+":full")
 	}
+	if !d.purgeLater(b) {
+		return nil, drivers.ErrClosed
+	}
 	return b, nil
 }
 

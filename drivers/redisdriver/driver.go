@@ -53,7 +53,8 @@ type Options struct {
 	// AnswerTimeout is how long to wait for an answer before closing the connection. Default: 5 s.
 	AnswerTimeout time.Duration
 	// ReapEvery is the time between two steps of the search for orphaned messages, and between two
-	// checks of the limits on dead letters. It is ten times as long after both are done. Default: 1 s.
+	// checks of the limits on dead letters. It is ten times as long after both are done, and
+	// between two searches for expired values. Default: 1 s.
 	ReapEvery time.Duration
 	// NoWake: workers poll instead of subscribing to be woken.
 	NoWake bool
@@ -108,12 +109,13 @@ type Driver struct {
 	conns     connect.Conns
 	server    server
 	waker     *waker
+	purger    purger
 	sentinels *sentinels  // nil without Sentinels
 	away      atomic.Bool // the connection is lost, and that was logged
 
 	queues   queues.Set[*queue]
 	done     chan struct{}  // closed with the driver
-	watching sync.WaitGroup // the goroutines for inboxes and Sentinels
+	watching sync.WaitGroup // the goroutines for inboxes, Sentinels and the purger
 }
 
 var (

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -19,6 +18,8 @@ const (
 	maxSuspects = 10_000
 	// restSteps is the rest between two searches, in steps.
 	restSteps = 10
+	// boundStep is the most dead letters that common.lua drops at once for each limit.
+	boundStep = 1000
 )
 
 // maintain applies the limits on dead letters and searches for orphans: messages that are in no
@@ -41,7 +42,9 @@ func (q *queue) maintain() {
 		wait = q.d.o.ReapEvery
 		if err != nil {
 			q.log.Debug("could not clean up the queue, trying again", slog.Any("error", err))
-		} else if !dropped && s.cursor == 0 && len(s.suspects) == 0 {
+		} else if dropped >= boundStep {
+			wait = 0
+		} else if dropped == 0 && s.cursor == 0 && len(s.suspects) == 0 {
 			wait *= restSteps
 		}
 	}
@@ -53,19 +56,19 @@ type search struct {
 	suspects map[string]time.Time // since when each is an orphan
 }
 
-// boundDead drops some of the dead letters that are over the limits, and reports whether there were any.
-func (q *queue) boundDead(ctx context.Context) (dropped bool, err error) {
+// boundDead drops some of the dead letters that are over the limits, and returns how many.
+func (q *queue) boundDead(ctx context.Context) (dropped int64, err error) {
 	if q.o.DeadMax <= 0 && q.o.DeadKeep <= 0 {
-		return false, nil
+		return 0, nil
 	}
 	c := q.call(boundScript, q.o.DeadMax, q.o.DeadKeep.Milliseconds())
 	q.d.run(ctx, c)
-	counts, err := c.cmd.Int64Slice()
+	counts, err := c.answers(2, 0)
 	if err != nil {
-		return false, err
+		return 0, err
 	}
 	q.reportDropped(c)
-	return slices.ContainsFunc(counts, func(n int64) bool { return n > 0 }), nil
+	return counts[0] + counts[1], nil
 }
 
 // reap takes one step of the search. It puts an orphan back only if it is still one after a whole

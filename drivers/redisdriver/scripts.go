@@ -40,12 +40,13 @@ var (
 	kvPutScript    = load("#!lua\n", "kv_common", "kv_put")
 	kvSpareScript  = load(drains, "kv_common", "kv_put")
 	kvDeleteScript = load(drains, "kv_common", "kv_delete")
+	kvPurgeScript  = load(drains, "kv_common", "kv_purge")
 	markScript     = load(drains, "mark")
 )
 
 var scripts = []*script{reserveScript, renewScript, finishScript, requeueScript, giveBackScript, buryScript,
 	boundScript, reapScript, replayScript, dropScript, countsScript, findScript, foundScript, sendScript,
-	kvGetScript, kvPutScript, kvSpareScript, kvDeleteScript, markScript}
+	kvGetScript, kvPutScript, kvSpareScript, kvDeleteScript, kvPurgeScript, markScript}
 
 // loadScripts sends all scripts to the server. If the server does not allow that, each script is
 // sent in full when it is first used.
