@@ -42,7 +42,7 @@ func (d *Driver) clientOptions() (*redis.Options, error) {
 	if d.o.Password != "" {
 		o.Password = d.o.Password
 	}
-	o.ClientName = d.o.Name
+	o.ClientName, o.OnConnect = "", d.name
 	o.Protocol = 2
 	o.DisableIdentity = true
 	o.MaintNotificationsConfig = &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}
@@ -55,6 +55,17 @@ func (d *Driver) clientOptions() (*redis.Options, error) {
 	o.ReadBufferSize, o.WriteBufferSize = 64<<10, 64<<10
 	o.Dialer = d.conns.Watch(dialer(o.TLSConfig))
 	return o, nil
+}
+
+// name names a new connection for CLIENT LIST. Some servers and proxies refuse CLIENT, and the name only helps people.
+func (d *Driver) name(ctx context.Context, c *redis.Conn) error {
+	err := c.ClientSetName(ctx, d.o.Name).Err()
+	var refusal redis.Error
+	if errors.As(err, &refusal) {
+		d.log.Debug("could not name the connection", slog.Any("error", err))
+		return nil
+	}
+	return err
 }
 
 // do sends commands in one round trip. Each command has its own answer or error.
