@@ -1,6 +1,7 @@
 package redisdriver
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -23,6 +24,9 @@ const (
 	// answerTimeout is the default for Options.AnswerTimeout.
 	answerTimeout = 5 * time.Second
 	poolSize      = 32
+	// idleTime is how long an unused connection is trusted. A proxy may forget it without a word, and the driver must
+	// not repeat a command that got no answer. Polling keeps the connections of a waiting worker in use.
+	idleTime = 3 * pollEvery
 )
 
 // clientOptions reads the URL. It overrides options in the query that would break the contract: if
@@ -51,6 +55,7 @@ func (d *Driver) clientOptions() (*redis.Options, error) {
 	o.ContextTimeoutEnabled = true
 	o.DialTimeout, o.ReadTimeout, o.WriteTimeout = dialTimeout, d.o.AnswerTimeout, d.o.AnswerTimeout
 	o.PoolSize, o.PipelinePoolSize = poolSize, -1
+	o.ConnMaxIdleTime = cmp.Or(o.ConnMaxIdleTime, idleTime)
 	o.PoolTimeout = d.o.AnswerTimeout
 	o.ReadBufferSize, o.WriteBufferSize = 64<<10, 64<<10
 	o.Dialer = d.conns.Watch(dialer(o.TLSConfig))

@@ -18,6 +18,9 @@ import (
 	"github.com/guesthand/guesthand/drivers/redisdriver/redistest"
 )
 
+// keepIdle ends a URL for a proxy that loses answers. A new connection could not even log in through it.
+const keepIdle = "?conn_max_idle_time=1h"
+
 // quickReap finds orphans quickly.
 var quickReap = redisdriver.Options{ReapEvery: 50 * time.Millisecond}
 
@@ -305,7 +308,7 @@ func TestLostAnswerOfReceive(t *testing.T) {
 	t.Parallel()
 	s := redistest.Start(t)
 	p := servertest.Through(t, s.URL)
-	q := worker(t, s, redisdriver.Options{URL: p.URL, NoWake: true}, drivers.QueueOptions{Lease: time.Hour})
+	q := worker(t, s, redisdriver.Options{URL: p.URL + keepIdle, NoWake: true}, drivers.QueueOptions{Lease: time.Hour})
 	watch := worker(t, s, redisdriver.Options{}, drivers.QueueOptions{SendOnly: true})
 	send(t, watch, drivers.Message{ID: "1"}, drivers.Message{ID: "2"}, drivers.Message{ID: "3"})
 	p.LoseAnswers()
@@ -334,7 +337,7 @@ func TestLostAnswerThenRefusal(t *testing.T) {
 	s := redistest.Start(t)
 	c := client(t, s)
 	p := servertest.Through(t, s.URL)
-	q := worker(t, s, redisdriver.Options{URL: p.URL, NoWake: true, AnswerTimeout: 500 * time.Millisecond}, drivers.QueueOptions{Lease: time.Hour})
+	q := worker(t, s, redisdriver.Options{URL: p.URL + keepIdle, NoWake: true, AnswerTimeout: 500 * time.Millisecond}, drivers.QueueOptions{Lease: time.Hour})
 	send(t, worker(t, s, redisdriver.Options{}, drivers.QueueOptions{SendOnly: true}), drivers.Message{ID: "m"})
 	p.LoseAnswers()
 	empty(t, q, time.Second)
@@ -357,7 +360,7 @@ func TestLostAnswerOfReceiveThenClose(t *testing.T) {
 	t.Parallel()
 	s := redistest.Start(t)
 	p := servertest.Through(t, s.URL)
-	d := open(t, s, redisdriver.Options{URL: p.URL, NoWake: true, AnswerTimeout: 500 * time.Millisecond})
+	d := open(t, s, redisdriver.Options{URL: p.URL + keepIdle, NoWake: true, AnswerTimeout: 500 * time.Millisecond})
 	q := openQueue(t, d, drivers.QueueOptions{Lease: time.Hour})
 	other := worker(t, s, redisdriver.Options{}, drivers.QueueOptions{})
 	send(t, other, drivers.Message{ID: "1"}, drivers.Message{ID: "2"})
@@ -378,7 +381,7 @@ func TestLostAnswerOfSettle(t *testing.T) {
 	t.Parallel()
 	s := redistest.Start(t)
 	p := servertest.Through(t, s.URL)
-	q := worker(t, s, redisdriver.Options{URL: p.URL, NoWake: true, AnswerTimeout: 500 * time.Millisecond}, drivers.QueueOptions{Lease: time.Hour})
+	q := worker(t, s, redisdriver.Options{URL: p.URL + keepIdle, NoWake: true, AnswerTimeout: 500 * time.Millisecond}, drivers.QueueOptions{Lease: time.Hour})
 	watch := worker(t, s, redisdriver.Options{}, drivers.QueueOptions{})
 	send(t, q, drivers.Message{ID: "ack"}, drivers.Message{ID: "reject"}, drivers.Message{ID: "dead"}, drivers.Message{ID: "requeue"}, drivers.Message{ID: "delay"})
 	ds := receive(t, q, 5)
