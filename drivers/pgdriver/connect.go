@@ -23,7 +23,7 @@ const dialTimeout = 5 * time.Second
 // readOnly is the error code of a standby for a write.
 const readOnly = "25006"
 
-// poolConfig returns the URL's settings with the other options applied.
+// poolConfig returns the URL's settings with the other options applied. It reads the files of certificates.
 func (o Options) poolConfig() (*pgxpool.Config, error) {
 	c, err := pgxpool.ParseConfig(o.URL)
 	if err != nil {
@@ -31,7 +31,7 @@ func (o Options) poolConfig() (*pgxpool.Config, error) {
 	}
 	o.adjust(c.ConnConfig)
 	c.PingTimeout = o.AnswerTimeout / 2
-	return c, nil
+	return c, refreshRoots(&c.ConnConfig.Config)
 }
 
 func (o Options) adjust(c *pgx.ConnConfig) {
@@ -92,7 +92,7 @@ func (d *Driver) connect(ctx context.Context) error {
 	// This mode prepares no statement under a name. Only direct connections use the mode of the URL.
 	d.directMode, c.ConnConfig.DefaultQueryExecMode = c.ConnConfig.DefaultQueryExecMode, pgx.QueryExecModeCacheDescribe
 	d.localSettings = d.o.settingsSQL(true)
-	c.AfterConnect = d.session
+	c.BeforeConnect, c.AfterConnect = d.reread, d.session
 	d.handlers = connect.NewShare(max(1, int(c.MaxConns)-1), d.o.AnswerTimeout)
 	d.pool, err = pgxpool.NewWithConfig(ctx, c)
 	return err

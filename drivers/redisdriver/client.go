@@ -155,5 +155,11 @@ func dialer(config *tls.Config) connect.Dial {
 	if config == nil {
 		return plain.DialContext
 	}
-	return (&tls.Dialer{NetDialer: plain, Config: config}).DialContext
+	return func(ctx context.Context, network, addr string) (_ net.Conn, err error) {
+		fresh := config.Clone()
+		if fresh.RootCAs, err = connect.SystemRoots(); err != nil {
+			return nil, err
+		}
+		return (&tls.Dialer{NetDialer: plain, Config: fresh}).DialContext(ctx, network, addr)
+	}
 }

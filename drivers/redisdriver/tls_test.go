@@ -1,20 +1,11 @@
 package redisdriver_test
 
 import (
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
-	"crypto/x509"
-	"encoding/pem"
 	"fmt"
-	"math/big"
-	"net"
-	"os"
 	"path/filepath"
 	"runtime"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/internal/servertest"
@@ -27,7 +18,7 @@ func TestTLS(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("only there a variable adds to the certificates that are trusted")
 	}
-	cert, key := certificate(t)
+	cert, key := servertest.Certificate(t)
 	t.Setenv("SSL_CERT_FILE", cert)
 	port := servertest.FreePort(t)
 	s := redistest.Start(t, fmt.Sprintf("tls-port %d", port), "tls-cert-file "+cert, "tls-key-file "+key, "tls-auth-clients no")
@@ -40,31 +31,26 @@ func TestTLS(t *testing.T) {
 	}
 }
 
-// certificate writes a self-signed certificate for 127.0.0.1.
-func certificate(t *testing.T) (cert, key string) {
-	t.Helper()
-	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
+// A running driver trusts an authority as soon as it is in the trusted file or folder, and not before.
+func TestNewAuthority(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("only there a variable adds to the certificates that are trusted")
 	}
-	template := &x509.Certificate{
-		SerialNumber: big.NewInt(1), NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
-		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, IsCA: true, BasicConstraintsValid: true,
+	file, dir := filepath.Join(t.TempDir(), "trusted.pem"), t.TempDir()
+	t.Setenv("SSL_CERT_FILE", file)
+	t.Setenv("SSL_CERT_DIR", dir)
+	cert, key := servertest.Certificate(t)
+	servertest.Trust(t, file, cert)
+	port := servertest.FreePort(t)
+	s := redistest.Start(t, fmt.Sprintf("tls-port %d", port), "tls-cert-file "+cert, "tls-key-file "+key, "tls-auth-clients no")
+	c, d := client(t, s), open(t, s, redisdriver.Options{URL: fmt.Sprintf("rediss://127.0.0.1:%d", port), NoWake: true})
+	defer closeAll(t, d)
+	for _, trusted := range []string{file, filepath.Join(dir, "new.pem")} {
+		cert, key = servertest.Certificate(t)
+		raw(t, c, "config", "set", "tls-cert-file", cert, "tls-key-file", key)
+		raw(t, c, "client", "kill", "type", "normal")
+		eventually(t, "a refusal", func() bool { return strings.Contains(fmt.Sprint(d.Ping(t.Context())), "unknown authority") })
+		servertest.Trust(t, trusted, cert)
+		eventually(t, "a new connection", func() bool { return d.Ping(t.Context()) == nil })
 	}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, private.Public(), private)
-	if err != nil {
-		t.Fatal(err)
-	}
-	secret, err := x509.MarshalPKCS8PrivateKey(private)
-	if err != nil {
-		t.Fatal(err)
-	}
-	write := func(name, kind string, b []byte) string {
-		path := filepath.Join(t.TempDir(), name)
-		if err := os.WriteFile(path, pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: b}), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		return path
-	}
-	return write("cert.pem", "CERTIFICATE", der), write("key.pem", "PRIVATE KEY", secret)
 }
