@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/hint"
 	"github.com/guesthand/guesthand/host/perms"
 )
 
@@ -23,7 +24,7 @@ func Exposed(c *config.Config) (warnings []string) {
 	for _, dir := range dirs {
 		above, who := perms.Replaceable(dir)
 		text := fmt.Sprintf("%s can write to %s and so replace what the host keeps below it; "+
-			"give the host a directory of its own, or: chmod go-w %q", who, above, above)
+			"give the host a directory of its own, or: %s", who, above, hint.Command("chmod go-w", above))
 		if who != "" && !slices.Contains(warnings, text) {
 			warnings = append(warnings, text)
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/fleet"
+	"github.com/guesthand/guesthand/host/hint"
 	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/plugindir"
 	"github.com/guesthand/guesthand/host/worker"
@@ -284,7 +285,8 @@ func (o *Operations) hasEnded(ctx context.Context, queue, id string) error {
 			return nil //nolint:nilerr // the broker cannot tell
 		}
 		if found, err := letters.GetDead(ctx, id); err == nil && len(found) > 0 {
-			return fmt.Errorf("%w: message %s is a dead letter; to remove it: guesthand dead drop %s %s", ErrNotCancelled, id, queue, id)
+			return fmt.Errorf("%w: message %s is a dead letter; to remove it: %s", ErrNotCancelled, id,
+				hint.Command("guesthand dead drop", queue, id))
 		}
 	}
 	return nil

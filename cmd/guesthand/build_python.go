@@ -17,6 +17,7 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/abi/guest"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/hint"
 )
 
 // pythonBuild collects and compiles the modules of a Python handler.
@@ -62,7 +63,7 @@ func missingPackage(err error) string {
 		return ""
 	}
 	name, _, _ = strings.Cut(name, "'")
-	return "install the package beside the script, for example with pip install --target packages " + name
+	return "install the package beside the script, for example with " + hint.Command("pip install --target packages", name).String()
 }
 
 // pythonPackages returns the folders with installed packages: PYTHONPATH, the folder packages beside the script, and

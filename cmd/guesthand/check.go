@@ -17,6 +17,7 @@ import (
 	"github.com/guesthand/guesthand/host/admin"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/hint"
 	"github.com/guesthand/guesthand/host/perms"
 	"github.com/guesthand/guesthand/host/plugindir"
 )
@@ -224,7 +225,7 @@ func checkReplicas(ctx context.Context, c *config.Config, brokers *host.Brokers)
 		}
 		for _, r := range few {
 			fs = append(fs, finding{"broker", name, "warning", fmt.Sprintf("stream %s has %d of %d replicas, so it stops when "+
-				"one node does; guesthand migrate %s adds replicas", r.Name, r.Has, r.Wanted, name)})
+				"one node does; %s adds replicas", r.Name, r.Has, r.Wanted, hint.Command("guesthand migrate", name))})
 		}
 	}
 	return fs

@@ -15,6 +15,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/causes"
+	"github.com/guesthand/guesthand/host/hint"
 )
 
 // deadPage is the number of dead letters in one answer. They may be large.
@@ -153,7 +154,7 @@ func newDeadShow(g *globals) *cobra.Command {
 func getDead(ctx context.Context, d drivers.DeadLetters, queue, id string) ([]drivers.DeadLetter, error) {
 	letters, err := d.GetDead(ctx, id)
 	if errors.Is(err, drivers.ErrNotFound) {
-		return nil, fail(exitNotFine, "see: guesthand dead list "+queue,
+		return nil, fail(exitNotFine, "see: "+hint.Command("guesthand dead list", queue).String(),
 			fmt.Errorf("queue %s has no dead letter %s", queue, id))
 	}
 	return letters, err

@@ -21,6 +21,7 @@ import (
 	"github.com/guesthand/guesthand/abi/guest"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/hint"
 )
 
 //go:embed templates
@@ -185,15 +186,15 @@ func (p *project) make() error {
 func (p *project) list() []string { return slices.Sorted(maps.Keys(p.files)) }
 
 func (p *project) next() []string {
-	command, build := commandFrom(p.name), "./build.sh"
+	command, build := hint.Quote(commandFrom(p.name)), "./build.sh"
 	if slices.Contains([]string{"javascript", "typescript", "python"}, p.lang.name) && command != "guesthand" {
 		build = "GUESTHAND=" + command + " " + build // build.sh needs it as the compiler
 	}
 	return []string{
-		"cd " + p.name,
+		hint.Command("cd", p.name).String(),
 		build,
-		command + " test " + p.module(),
-		command + " deploy " + p.module(),
+		hint.Command(command+" test", p.module()).String(),
+		hint.Command(command+" deploy", p.module()).String(),
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/hint"
 	"github.com/guesthand/guesthand/host/worker"
 )
 
@@ -50,7 +51,7 @@ func newPause(g *globals) *cobra.Command {
 			} else if err != nil {
 				return err
 			}
-			fmt.Fprintf(os.Stderr, "paused %s; to resume: guesthand resume %s\n", args[0]+where(here), args[0])
+			fmt.Fprintf(os.Stderr, "paused %s; to resume: %s\n", args[0]+where(here), hint.Command("guesthand resume", args[0]))
 			if p.Job != "" {
 				g.noteHandler(c.Context(), s, p.Queue, p.Job, "the pause also holds for a handler that you add later")
 			}
@@ -102,7 +103,7 @@ func newResume(g *globals) *cobra.Command {
 func noteStillPaused(ctx context.Context, s host.Service, queue string) {
 	all, _ := s.Queues(ctx) // the resume has worked, so an error only costs the note
 	if slices.ContainsFunc(all, func(q host.QueueStatus) bool { return q.Queue == queue && q.Paused }) {
-		fmt.Fprintf(os.Stderr, "note: the whole queue is still paused; to resume: guesthand resume %s\n", queue)
+		fmt.Fprintf(os.Stderr, "note: the whole queue is still paused; to resume: %s\n", hint.Command("guesthand resume", queue))
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/admin"
 	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/hint"
 )
 
 // sendBatch is the number of messages in one call.
@@ -136,7 +137,7 @@ func (g *globals) send(ctx context.Context, out io.Writer, f sendFlags, queue, j
 		return nil
 	}
 	if _, hostless := s.(*host.Operations); last.Duplicate && (last.ID == "" || hostless) {
-		return fail(exitNotFine, "guesthand runs --job "+job+" shows how messages ended",
+		return fail(exitNotFine, hint.Command("guesthand runs").With("--job", job).String()+" shows how messages ended",
 			errors.New("cannot wait for the first message with this key"))
 	}
 	return g.printFate(ctx, out, w, last.ID, timeout)
@@ -157,7 +158,7 @@ func seenBefore(m drivers.Message, s drivers.Sent) string {
 
 // noteHandler prints a note if the running host has no handler for a job, since the name may be misspelt.
 // This is not an error: another host may have the handler, or this host may get it soon.
-func (g *globals) noteHandler(ctx context.Context, s host.Service, queue, job, hint string) {
+func (g *globals) noteHandler(ctx context.Context, s host.Service, queue, job, note string) {
 	if _, hostless := s.(*host.Operations); hostless || g.host != "" {
 		return
 	}
@@ -180,7 +181,7 @@ func (g *globals) noteHandler(ctx context.Context, s host.Service, queue, job, h
 	if near != "" {
 		near = "; did you mean " + near + "?"
 	}
-	fmt.Fprintf(os.Stderr, "note: the running host has no handler %q%s\nhint: %s\n", job, near, hint)
+	fmt.Fprintf(os.Stderr, "note: the running host has no handler %q%s\nhint: %s\n", job, near, note)
 }
 
 // sendSome sends n copies of a message and returns the results of the confirmed ones. If not all were

@@ -10,6 +10,8 @@ import (
 
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/causes"
+	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/hint"
 )
 
 func newStatus(g *globals) *cobra.Command {
@@ -129,17 +131,20 @@ func advice(p host.Problem) string {
 		return "to start it: guesthand run"
 	case host.DeadLetter:
 		if p.Example == "" {
-			return "to list them: guesthand dead list " + p.Queue
+			return "to list them: " + hint.Command("guesthand dead list", p.Queue).String()
 		}
-		return fmt.Sprintf("to try one: guesthand dead replay %s --cause %s --limit 1", p.Queue, p.ID)
+		return "to try one: " + hint.Command("guesthand dead replay", p.Queue).With("--cause", p.ID).With("--limit", "1").String()
 	case host.HostAway:
 		return "to list the hosts: guesthand hosts"
 	case host.Failing:
-		return "to read the errors: guesthand runs --job " + p.Job
+		return "to read the errors: " + hint.Command("guesthand runs").With("--job", p.Job).String()
 	case host.NoHandler:
-		return "to add one: guesthand deploy " + p.Job + ".wasm"
+		if !config.ValidJob(p.Job) {
+			return "no module can have this name: correct the producer, or route the name in the queue's jobs"
+		}
+		return "to add one: " + hint.Command("guesthand deploy", p.Job+".wasm").String()
 	case host.Paused:
-		return "to resume it: guesthand resume " + strings.TrimSuffix(p.Queue+"/"+p.Job, "/")
+		return "to resume it: " + hint.Command("guesthand resume", strings.TrimSuffix(p.Queue+"/"+p.Job, "/")).String()
 	}
 	return ""
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host"
+	"github.com/guesthand/guesthand/host/hint"
 	"github.com/guesthand/guesthand/host/ledger"
 )
 
@@ -214,7 +215,8 @@ func (g *globals) printFate(ctx context.Context, out io.Writer, w *waiter, id st
 		if ctx.Err() != nil {
 			err = fmt.Errorf("stopped waiting for message %s", id)
 		}
-		return fail(exitUnreachable, "it may still end; see: guesthand runs --id "+id, errors.Join(err, w.lastError(ctx, id)))
+		return fail(exitUnreachable, "it may still end; see: "+hint.Command("guesthand runs").With("--id", id).String(),
+			errors.Join(err, w.lastError(ctx, id)))
 	}
 	if err != nil {
 		return err

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/guesthand/guesthand/host/hint"
 	"github.com/guesthand/guesthand/host/perms"
 )
 
@@ -170,7 +171,7 @@ func keepPrivate(n node) {
 	}
 	file := within(n.dir, name)
 	if perms.OthersRead(file) {
-		n.fail("can be read by other users of this machine; run: chmod 600 %s", file)
+		n.fail("can be read by other users of this machine; run: %s", hint.Command("chmod 600", file))
 	}
 }
 

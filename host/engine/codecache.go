@@ -19,6 +19,7 @@ import (
 
 	"github.com/tetratelabs/wazero"
 
+	"github.com/guesthand/guesthand/host/hint"
 	"github.com/guesthand/guesthand/host/logkey"
 	"github.com/guesthand/guesthand/host/perms"
 )
@@ -66,7 +67,7 @@ func (c *codeCache) own() error {
 	wasWritable, err := perms.PrivateDir(c.dir)
 	var foreign *perms.ForeignError
 	if errors.As(err, &foreign) {
-		foreign.Fix = fmt.Sprintf("rm -r %q (it is made again)", foreign.Dir)
+		foreign.Fix = fmt.Sprintf("%s (it is made again)", hint.Command("rm -r", foreign.Dir))
 		return foreign
 	}
 	if err != nil {

@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strconv"
 	"syscall"
+
+	"github.com/guesthand/guesthand/host/hint"
 )
 
 // root can write to every file anyway, so files of root are safe.
@@ -40,10 +42,10 @@ func PrivateDir(dir string) (wasWritable bool, err error) {
 	case uid == me:
 		return mode&0o022 != 0, os.Chmod(dir, 0o700)
 	case uid == root:
-		return false, &ForeignError{dir, "can be written to by " + strangers, fmt.Sprintf("chmod go-w %q", dir)}
+		return false, &ForeignError{dir, "can be written to by " + strangers, hint.Command("chmod go-w", dir).String()}
 	}
 	return false, &ForeignError{dir, fmt.Sprintf("belongs to %s, not to %s", userName(uid), userName(me)),
-		fmt.Sprintf("chown -R %d %q, if you trust what is in it", me, dir)}
+		fmt.Sprintf("%s, if you trust what is in it", hint.Command("chown -R", strconv.Itoa(me), dir))}
 }
 
 // OthersRead reports whether users other than a file's owner and group can read it.

@@ -11,7 +11,7 @@ function callItem(c) {
 }
 
 const callList = (t) => el('div', {class: 'calls'}, t.calls.map(callItem), t.more > 0 && small(`and ${count(t.more)} more`),
-  small(t.run ? ['Recorded on ', t.worker, '. To repeat it there: ', el('code', {}, 'guesthand replay ' + t.run)] : 'From the message’s journal.'));
+  small(t.run ? ['Recorded on ', t.worker, '. To repeat it there: ', el('code', {}, command('guesthand replay', t.run))] : 'From the message’s journal.'));
 
 // step shows a run, with its transcript if there is one.
 function step(r, transcript) {

@@ -21,7 +21,7 @@ function resume(queue, job) {
 // resumeEverywhere is the only way to end a pause of another host from here. It ends other pauses too, so it asks first.
 async function resumeEverywhere(queue, job) {
   const name = job ? `${queue}/${job}` : queue;
-  const text = `This ends all its pauses${job ? '' : ', and those of its jobs'}. To resume only one host, run this there: guesthand resume ${name} --here`;
+  const text = `This ends all its pauses${job ? '' : ', and those of its jobs'}. To resume only one host, run this there: ${command('guesthand resume --here', name)}`;
   if (await sure(`Resume ${name} on all hosts?`, text, 'Resume all')) await api(address(`/v1/queues/${q(queue)}/resume`, {job}), 'POST');
 }
 

@@ -1,0 +1,22 @@
+package host_test
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/guesthand/guesthand/host/hosttest"
+)
+
+func TestHintNamesOneDeadLetter(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, quick+"[handlers.small]\npayload = \"1KiB\"\n")
+	hosttest.Install(t, filepath.Join(r.dir, "plugins"), "small", hosttest.Noop(t))
+	h := r.start()
+	for id, want := range map[string]string{"--all": "guesthand dead drop -- q --all", "order 7": "guesthand dead drop q 'order 7'"} {
+		h.end(h.send("small", strings.Repeat("x", 2000), "Guesthand-Id", id))
+		if _, err := h.Cancel(t.Context(), "q", id); err == nil || !strings.HasSuffix(err.Error(), want) {
+			t.Errorf("%v, want %s", err, want)
+		}
+	}
+}
