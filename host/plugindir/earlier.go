@@ -1,6 +1,7 @@
 package plugindir
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/synced"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -40,10 +42,7 @@ func (d *Directory) Earlier(ctx context.Context, p *Plugin, digest string) (*Plu
 		old = nil
 	}
 	if old == nil {
-		module, err := os.ReadFile(d.keptFile(job, digest))
-		if errors.Is(err, fs.ErrNotExist) {
-			return nil, ErrNoVersion
-		}
+		module, err := d.readKept(job, digest)
 		if err != nil {
 			return nil, err
 		}
@@ -96,22 +95,38 @@ func (d *Directory) keptFile(job, digest string) string {
 	return filepath.Join(d.o.Kept, job, digest+moduleExt)
 }
 
-// keep stores the module of a durable handler. The time of its file is when it was last loaded.
-func (d *Directory) keep(h config.Handler, digest string, module []byte) {
+// readKept returns a kept module, if it still has its digest.
+func (d *Directory) readKept(job, digest string) ([]byte, error) {
+	file := d.keptFile(job, digest)
+	module, err := os.ReadFile(file)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil, ErrNoVersion
+	case err == nil && digestOf(module) != digest:
+		return nil, fmt.Errorf("%s is damaged; copy that version of the module there, from a backup or from its build", file)
+	}
+	return module, err
+}
+
+// keep stores the module of a durable handler, or repairs its file. The time of the file is when it was last loaded.
+func (d *Directory) keep(v *version, h config.Handler, digest string, module []byte) {
 	if h.Durable == nil || d.o.Kept == "" {
 		return
 	}
 	file, now := d.keptFile(h.Job, digest), time.Now()
-	err := os.Chtimes(file, now, now)
-	if err != nil { // it is not there yet
-		err = writeFile(file, module)
+	there, err := os.ReadFile(file)
+	if err == nil && bytes.Equal(there, module) {
+		err = os.Chtimes(file, now, now)
+	} else if err = synced.MkdirAll(filepath.Dir(file)); err == nil {
+		err = synced.WriteFile(file, module, 0o600)
 	}
 	if err == nil {
 		err = removeReplaced(filepath.Dir(file), now.Add(-h.Durable.Keep))
 	}
+	v.unkept.Store(err != nil)
 	if err != nil {
-		d.o.Logger.Warn("could not keep the module of a durable handler; messages in progress may not survive its replacement",
-			logkey.Job, h.Job, logkey.Error, err)
+		d.o.Logger.Warn("could not keep the module of a durable handler, retrying every minute; "+
+			"until then, messages in progress may not survive its replacement", logkey.Job, h.Job, logkey.Error, err)
 	}
 }
 
@@ -123,8 +138,12 @@ func removeReplaced(dir string, before time.Time) error {
 	}
 	var old []fs.FileInfo
 	for _, e := range entries {
-		if info, err := e.Info(); err == nil && info.ModTime().Before(before) {
+		switch info, infoErr := e.Info(); {
+		case infoErr != nil || !info.ModTime().Before(before):
+		case filepath.Ext(e.Name()) == moduleExt:
 			old = append(old, info)
+		default: // a crash left it half written, so it must not count as the last version
+			err = errors.Join(err, os.Remove(filepath.Join(dir, e.Name())))
 		}
 	}
 	slices.SortFunc(old, func(a, b fs.FileInfo) int { return a.ModTime().Compare(b.ModTime()) })
@@ -132,18 +151,4 @@ func removeReplaced(dir string, before time.Time) error {
 		err = errors.Join(err, os.Remove(filepath.Join(dir, info.Name())))
 	}
 	return err
-}
-
-func writeFile(name string, data []byte) error {
-	err := os.MkdirAll(filepath.Dir(name), 0o700)
-	if err == nil {
-		err = os.WriteFile(name+".new", data, 0o600)
-	}
-	if err == nil {
-		err = os.Rename(name+".new", name)
-	}
-	if err != nil {
-		return fmt.Errorf("write a module: %w", err)
-	}
-	return nil
 }

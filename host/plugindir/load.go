@@ -162,7 +162,7 @@ func pause(poll, took time.Duration) time.Duration {
 }
 
 // refusedPause is the time until a module is tried again that could not be compiled because this
-// machine was short of memory or time.
+// machine was short of memory or time, or that could not be kept.
 const refusedPause = time.Minute
 
 // dueLocked reports whether the job's files have a version to load: a new one, or one to retry.
@@ -270,6 +270,7 @@ func (d *Directory) prepare(ctx context.Context, name string, s stamp, serving *
 	if serving != nil && serving.Digest() == digest && reflect.DeepEqual(serving.version.config, ec) &&
 		(serving.handler.Record != nil) == (h.Record != nil) && (serving.handler.Durable != nil) == (h.Durable != nil) &&
 		reflect.DeepEqual(serving.handler.HTTP, h.HTTP) {
+		d.keep(serving.version, h, digest, src.module)
 		if reflect.DeepEqual(serving.handler, h) && slices.Equal(serving.warnings, r.Warnings) {
 			return serving, digest, nil
 		}
@@ -278,7 +279,7 @@ func (d *Directory) prepare(ctx context.Context, name string, s stamp, serving *
 	p, err := d.start(ctx, src.module, digest, h, ec)
 	if err == nil {
 		p.warnings = r.Warnings
-		d.keep(h, digest, src.module)
+		d.keep(p.version, h, digest, src.module)
 	}
 	return p, digest, err
 }
@@ -386,7 +387,7 @@ func (d *Directory) finish(ctx context.Context, j *job, s stamp, epoch int, p *P
 		j.tried, j.triedEpoch = stamp{}, epoch
 	default:
 		j.tried, j.triedEpoch, j.turns, j.retryAt = s, epoch, 0, time.Time{}
-		if errors.As(err, &refused) && refused.Temporary {
+		if errors.As(err, &refused) && refused.Temporary || err == nil && p.version.unkept.Load() {
 			j.retryAt = time.Now().Add(refusedPause)
 		}
 	}

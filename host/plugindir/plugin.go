@@ -96,6 +96,7 @@ type version struct {
 	loaded time.Time
 	close  func()       // closes the HTTP client
 	refs   atomic.Int64 // 1 for the directory, and 1 for each run
+	unkept atomic.Bool  // keep has failed; the job's load writes and reads it
 }
 
 func newVersion(m *engine.Module, c engine.Config, close func()) *version {

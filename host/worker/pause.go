@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"maps"
 	"os"
-	"path/filepath"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/stored"
+	"github.com/guesthand/guesthand/host/internal/synced"
 )
 
 // Pause is a queue, or one job of it, from which hosts take no messages.
@@ -130,31 +130,14 @@ func (p *Pauses) change(f func([]Pause) ([]Pause, error)) error {
 	if err != nil {
 		return err
 	}
-	if err := writeFile(p.file, all); err != nil {
+	text, err := json.MarshalIndent(all, "", "  ")
+	if err == nil {
+		err = synced.WriteFile(p.file, append(text, '\n'), 0o600)
+	}
+	if err != nil {
 		return fmt.Errorf("keep pauses: %w", err)
 	}
 	p.all.Store(&all)
-	return nil
-}
-
-// writeFile replaces a file as a whole and syncs it, so that a crash leaves the old or the new one.
-func writeFile(file string, v any) error {
-	b, err := json.MarshalIndent(v, "", "  ")
-	if err != nil {
-		return err
-	}
-	f, err := os.CreateTemp(filepath.Dir(file), "."+filepath.Base(file)+".*")
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(append(b, '\n'))
-	err = errors.Join(err, f.Sync(), f.Close())
-	if err == nil {
-		err = os.Rename(f.Name(), file)
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(f.Name()))
-	}
 	return nil
 }
 
