@@ -47,7 +47,8 @@ func TestStoredJournalKey(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(c.Data, "journal.key"), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		return journalSecret(c)
+		secret, _, err := journalSecret(c)
+		return secret, err
 	}
 	const key = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567ABCDEFGHIJKLMNOPQRST"
 	if secret, err := read(key); err != nil || string(secret) != key {

@@ -2,20 +2,14 @@ package host
 
 import (
 	"context"
-	"crypto/rand"
-	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
-	"os"
-	"path/filepath"
 	"sync"
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/engine"
-	"github.com/guesthand/guesthand/host/internal/stored"
 	"github.com/guesthand/guesthand/host/journal"
 	"github.com/guesthand/guesthand/host/logkey"
 )
@@ -31,31 +25,27 @@ type journals struct {
 }
 
 func newJournals(b *Brokers, c *config.Config, log *slog.Logger) *journals {
-	return &journals{brokers: b, log: log, m: map[string]*journal.Store{},
-		secret: sync.OnceValues(func() ([]byte, error) { return journalSecret(c) })}
+	j := &journals{brokers: b, log: log, m: map[string]*journal.Store{}}
+	j.secret = untilSuccess(func() ([]byte, error) { return j.openKey(c) })
+	return j
 }
 
-// keyFormat is the format of journal.key. In format 1, all bytes of the file are the secret.
-const keyFormat = 1
+// keyBudget is how long brokers may take to say whether they have journals.
+const keyBudget = 10 * time.Second
 
-// journalSecret returns store.key. Without it, only this host has the journals, and makes a secret of its own.
-func journalSecret(c *config.Config) ([]byte, error) {
-	if c.Store.Key != "" {
-		return []byte(c.Store.Key), nil
-	}
-	file := filepath.Join(c.Data, "journal.key")
-	secret, err := os.ReadFile(file)
-	if errors.Is(err, fs.ErrNotExist) {
-		secret = []byte(rand.Text() + rand.Text())
-		if err = os.WriteFile(file+".new", secret, 0o600); err == nil {
-			err = os.Rename(file+".new", file)
-		}
-	}
-	if err == nil {
-		err = stored.Check(file, secret, keyFormat)
+// openKey returns the secret of the journals, and makes one if there never was any.
+func (j *journals) openKey(c *config.Config) ([]byte, error) {
+	secret, warning, err := journalSecret(c)
+	if err == nil && secret == nil {
+		ctx, cancel := context.WithTimeout(context.Background(), keyBudget)
+		defer cancel()
+		secret, err = makeKey(ctx, c, j.brokers)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("key of the journals: %w", err)
+	}
+	if warning != "" {
+		j.log.Warn(warning)
 	}
 	return secret, nil
 }
@@ -63,8 +53,8 @@ func journalSecret(c *config.Config) ([]byte, error) {
 // origin returns what a durable handler's module finds while it starts, the same on all hosts.
 func (j *journals) origin(digest string) (*engine.Origin, error) {
 	secret, err := j.secret()
-	if err != nil {
-		return nil, err
+	if err != nil { // the module is not at fault, so it is loaded again later
+		return nil, &engine.RefusedError{Reason: err.Error(), Temporary: true}
 	}
 	return journal.Origin(secret, digest), nil
 }

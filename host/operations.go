@@ -36,7 +36,7 @@ var _ Service = (*Operations)(nil)
 // NewOperations returns the operations for commands while no host runs.
 func NewOperations(c *config.Config, b *Brokers, l *ledger.Ledger) *Operations {
 	o := &Operations{config: func() *config.Config { return c }, brokers: b, ledger: l, journals: newJournals(b, c, b.options.Logger),
-		pauses: sync.OnceValues(func() (*worker.Pauses, error) { return worker.OpenPauses(pausesFile(c)) })}
+		pauses: untilSuccess(func() (*worker.Pauses, error) { return worker.OpenPauses(pausesFile(c)) })}
 	o.fleets = newFleets(c, b, fleet.Options{ID: rand.Text(), Name: b.options.Worker, Logger: b.options.Logger},
 		func(broker string, s shared) error { return o.sharePauses(broker, s.Pauses) })
 	return o

@@ -241,7 +241,7 @@ func TestBadJournal(t *testing.T) {
 		change       func([]byte) []byte
 		want         string
 	}{
-		{"another key", "other", 4 << 20, same, "it was encrypted with another key (store.key)"},
+		{"another key", "other", 4 << 20, same, "it was encrypted with another key (store.key, or journal.key in the data directory)"},
 		{"damaged", "secret", 4 << 20, func(b []byte) []byte { b[20] ^= 1; return b }, "part 0 cannot be decrypted"},
 		{"cut off", "secret", 4 << 20, func(b []byte) []byte { return b[:3] }, "a part is cut off"},
 		{"no format", "secret", 4 << 20, func(b []byte) []byte { b[0] = 0; return b }, "a part has no format"},

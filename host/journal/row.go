@@ -35,6 +35,8 @@ func isNewer(err error) bool {
 	return errors.As(err, &newer)
 }
 
+var errOtherKey = errors.New("it was encrypted with another key (store.key, or journal.key in the data directory)")
+
 // row names and encrypts the parts of one journal.
 type row struct {
 	name string
@@ -88,7 +90,7 @@ func (r row) open(n int, part []byte) (text []byte, first, last bool, err error)
 	case len(part) < headSize:
 		return nil, false, false, errors.New("a part is cut off")
 	case [4]byte(part[2:]) != r.key4:
-		return nil, false, false, errors.New("it was encrypted with another key (store.key)")
+		return nil, false, false, errOtherKey
 	}
 	head := part[:headSize:headSize]
 	text, err = r.aead.Open(nil, nil, part[headSize:], append(r.key(n), head...))

@@ -64,6 +64,23 @@ type BadError struct{ Reason string }
 
 func (e *BadError) Error() string { return "its journal cannot be used: " + e.Reason }
 
+// remedied is a BadError whose journal is whole. A replay can go on with it, once an operator has removed the cause.
+type remedied struct {
+	*BadError
+	remedy string
+}
+
+func (r remedied) Unwrap() error { return r.BadError }
+
+// Remedy says what an operator can do for a message that died of a *BadError.
+func Remedy(err error) string {
+	var r remedied
+	if errors.As(err, &r) {
+		return r.remedy + ", then replay the message: it goes on where it was"
+	}
+	return "only a replay with --from-start can run it, and that repeats every request that it has made"
+}
+
 // Open returns the journal for the next run of a message. The error is a *BadError or temporary. A journal of a newer
 // format counts as temporary, because another host may be able to read it.
 func (s *Store) Open(ctx context.Context, m *Message) (*Journal, error) {
@@ -116,7 +133,7 @@ func hasNewState(m *Message, first *engine.RunStart) bool {
 }
 
 func (j *Journal) tooLarge() error {
-	return &BadError{fmt.Sprintf("it is over %d bytes (durable.max)", j.m.Max)}
+	return remedied{&BadError{fmt.Sprintf("it is over %d bytes (durable.max)", j.m.Max)}, "raise that limit"}
 }
 
 // find reads the journal. The journal of a replayed dead letter still has its old name.
@@ -217,6 +234,9 @@ func (j *Journal) load(ctx context.Context) (steps []engine.Step, err error) {
 		piece, first, last, err := j.row().open(j.stored, part)
 		if isNewer(err) {
 			return nil, err
+		}
+		if errors.Is(err, errOtherKey) {
+			return nil, remedied{&BadError{err.Error()}, "put the earlier key back and restart the host"}
 		}
 		if err != nil {
 			return nil, &BadError{err.Error()}

@@ -39,7 +39,7 @@ func (a *attempt) openJournal(ctx context.Context) bool {
 	case err == nil:
 		return true
 	case errors.As(err, &bad):
-		a.deadLetter(bad.Error() + "; to run it from the beginning, replay it with --from-start")
+		a.deadLetter(bad.Error() + "; " + journal.Remedy(err))
 	case errors.As(err, &newer):
 		a.leaveToNewerHost(newer)
 	default:
