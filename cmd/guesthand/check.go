@@ -24,7 +24,7 @@ import (
 
 // finding is one line of output.
 type finding struct {
-	Kind  string `json:"kind"` // config, plugin, broker, queue
+	Kind  string `json:"kind"` // config, plugin, broker, queue, data
 	Name  string `json:"name"`
 	Level string `json:"level"` // ok, warning, error
 	Text  string `json:"text"`
@@ -209,7 +209,23 @@ func checkQueues(ctx context.Context, c *config.Config, jobs map[string]config.H
 			}
 		}
 	}
-	return append(fs, checkReplicas(ctx, c, brokers)...)
+	fs = append(fs, checkReplicas(ctx, c, brokers)...)
+	if running { // it has the embedded broker
+		return append(fs, checkData(ctx, c, nil, jobs)...)
+	}
+	return append(fs, checkData(ctx, c, brokers, jobs)...)
+}
+
+// checkData names the files of the data directory that would stop a host or its durable handlers.
+func checkData(ctx context.Context, c *config.Config, brokers *host.Brokers, jobs map[string]config.Handler) (fs []finding) {
+	warnings, errs := host.CheckData(ctx, c, brokers, jobs)
+	for _, text := range warnings {
+		fs = append(fs, finding{"data", c.Data, "warning", text})
+	}
+	for _, err := range errs {
+		fs = append(fs, finding{"data", c.Data, "error", err.Error()})
+	}
+	return fs
 }
 
 // checkReplicas names what stops when one node of a cluster does.
