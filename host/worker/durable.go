@@ -31,7 +31,7 @@ func (a *attempt) openJournal(ctx context.Context) bool {
 	}
 	store, err := a.q.worker.Journals(a.q.name)
 	if err == nil {
-		a.journal, err = store.Open(ctx, a.journaled())
+		a.journal, err = store.Open(ctx, a.journaled(a.plugin.Handler()))
 	}
 	var bad *journal.BadError
 	var newer *stored.NewerError
@@ -91,7 +91,7 @@ func (a *attempt) awaitsSignal(ctx context.Context) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, journalTime)
 	defer cancel()
-	waited, left, err := store.Waits(ctx, a.journaled())
+	waited, left, err := store.Waits(ctx, a.journaled(a.plugin.Handler()))
 	if err != nil || left == 0 || a.d.cancel.Load() != nil { // after an error, the run looks for the signal itself
 		return false
 	}
@@ -106,16 +106,18 @@ func (a *attempt) awaitsSignal(ctx context.Context) bool {
 	return true
 }
 
-// handler returns the settings of the message's handler, even if its module is missing.
-func (a *attempt) handler() config.Handler {
-	if a.plugin == nil {
-		return a.q.worker.Config().Handlers[a.job]
+// handler returns the settings of the message's handler, even if its module is missing. A reload may then change them
+// between two calls, so a caller reads them once.
+func (a *attempt) handler() *config.Handler {
+	if a.plugin != nil {
+		return a.plugin.Handler()
 	}
-	return *a.plugin.Handler()
+	h := a.q.worker.Config().Handlers[a.job]
+	return &h
 }
 
-func (a *attempt) journaled() *journal.Message {
-	h := a.handler()
+// journaled describes the message to the journals. h must be durable.
+func (a *attempt) journaled(h *config.Handler) *journal.Message {
 	budget, _ := a.policy.Budget(a.message)
 	d := a.d
 	return &journal.Message{Queue: a.q.name, Delivery: d.Delivery, Digest: a.digest, Timeout: h.Timeout, MaxAttempts: budget,
@@ -177,7 +179,11 @@ func (a *attempt) closeJournal(end abi.End) {
 // keepJournal makes sure that the next run finds the journal, after a delay or the replay of a dead letter.
 func (a *attempt) keepJournal(d policy.Decision) error {
 	again := d.Verdict == drivers.Requeue && a.journal != nil
-	if !again && (d.Verdict != drivers.Dead || a.handler().Durable == nil) {
+	if !again && d.Verdict != drivers.Dead {
+		return nil
+	}
+	h := a.handler()
+	if h.Durable == nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), journalTime)
@@ -197,7 +203,7 @@ func (a *attempt) keepJournal(d policy.Decision) error {
 	if err != nil {
 		return err
 	}
-	return store.Bury(ctx, a.journaled(), a.journal)
+	return store.Bury(ctx, a.journaled(h), a.journal)
 }
 
 // dropJournal deletes the journal of a message that has ended. A dead letter keeps it.
