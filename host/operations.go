@@ -269,11 +269,11 @@ func (o *Operations) Promote(ctx context.Context, queue, id string) error {
 
 // hasEnded returns an error if the message is known to be finished.
 func (o *Operations) hasEnded(ctx context.Context, queue, id string) error {
-	rows, err := o.lastRuns(ctx, []string{id})
+	rows, err := o.lastRuns(ctx, queue, id)
 	if err != nil {
 		return err
 	}
-	if len(rows) == 0 || rows[0].Queue != queue {
+	if len(rows) == 0 {
 		return nil
 	}
 	switch last := rows[0]; last.Settlement {

@@ -106,8 +106,8 @@ func (o *Operations) Schedules(ctx context.Context) ([]ScheduleStatus, error) {
 	if len(ids) == 0 {
 		return all, nil
 	}
-	last, err := o.lastRuns(ctx, ids)
-	for _, r := range last {
+	last, err := o.lastRuns(ctx, "", ids...)
+	for _, r := range slices.Backward(last) {
 		for i := range all {
 			if all[i].Message == r.ID {
 				all[i].Outcome = r.Outcome

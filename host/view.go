@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -50,14 +49,18 @@ func (o *Operations) AllRuns(ctx context.Context, f ledger.Filter) (Gathered[led
 	}
 	all.Items = append(all.Items, own...)
 	slices.SortStableFunc(all.Items, func(a, b ledger.Row) int {
-		latest := b.Finished.Compare(a.Finished)
 		if f.ID == "" || a.ID != b.ID {
-			return latest
+			return b.Finished.Compare(a.Finished)
 		}
-		return cmp.Or(cmp.Compare(b.Attempt, a.Attempt), latest) // the clocks of hosts may disagree
+		return lastAttemptFirst(a, b)
 	})
 	all.Items = all.Items[:min(len(all.Items), cmp.Or(max(f.Limit, 0), ledger.DefaultLimit))]
 	return all, nil
+}
+
+// lastAttemptFirst orders the runs of a message. Attempts count before times, because the clocks of hosts may disagree.
+func lastAttemptFirst(a, b ledger.Row) int {
+	return cmp.Or(cmp.Compare(b.Attempt, a.Attempt), b.Finished.Compare(a.Finished))
 }
 
 // AllWaiting implements Service.
@@ -77,7 +80,7 @@ func (o *Operations) AllWaiting(ctx context.Context, f ledger.Filter) (Gathered[
 		return all, err
 	}
 	if f.ID != "" && len(all.Items) == 0 {
-		last, err := o.lastRuns(ctx, []string{f.ID})
+		last, err := o.lastRuns(ctx, f.Queue, f.ID)
 		if err != nil {
 			return all, err
 		}
@@ -94,61 +97,6 @@ func sortWaiting(all []worker.Waiting) {
 	slices.SortStableFunc(all, func(a, b worker.Waiting) int {
 		return cmp.Or(worker.RunningFirst(a, b), a.Until.Compare(b.Until))
 	})
-}
-
-// latest removes outdated entries. A host lists each message that is to run again after a run on that host. Meanwhile,
-// another host may have run it.
-func (o *Operations) latest(ctx context.Context, all []worker.Waiting) ([]worker.Waiting, error) {
-	newest := map[string]worker.Waiting{}
-	var ids []string
-	for _, w := range all {
-		old, twice := newest[w.ID]
-		if !twice || old.Worker == "" && (w.Worker != "" || w.Attempt > old.Attempt) {
-			newest[w.ID] = w
-		}
-		if w.Worker == "" && !twice {
-			ids = append(ids, w.ID)
-		}
-	}
-	if len(ids) == 0 {
-		return all, nil
-	}
-	last, err := o.lastRuns(ctx, ids)
-	if err != nil {
-		return nil, err
-	}
-	for _, l := range last {
-		if w := newest[l.ID]; w.Worker == "" && l.Attempt > w.Attempt {
-			delete(newest, l.ID)
-		}
-	}
-	return slices.DeleteFunc(all, func(w worker.Waiting) bool {
-		kept, ok := newest[w.ID]
-		if ok && kept == w {
-			delete(newest, w.ID) // each message once
-			return false
-		}
-		return true
-	}), nil
-}
-
-// lastRuns returns the last run of each of these messages on any host, without its result.
-func (o *Operations) lastRuns(ctx context.Context, ids []string) ([]ledger.Row, error) {
-	all, err := gather[ledger.Row](ctx, o, question{Last: ids, MaxResult: 1})
-	if err != nil {
-		return nil, err
-	}
-	own, err := o.last(ctx, "", ids, 1)
-	if err != nil && !errors.Is(err, ErrNoLedger) {
-		return nil, err
-	}
-	newest := map[string]ledger.Row{}
-	for _, r := range append(all.Items, own...) {
-		if old, twice := newest[r.ID]; !twice || r.Attempt > old.Attempt {
-			newest[r.ID] = r
-		}
-	}
-	return slices.Collect(maps.Values(newest)), nil
 }
 
 // last returns the last run on this host of each of these messages. It leaves out larger results.

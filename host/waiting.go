@@ -24,7 +24,7 @@ func (o *Operations) Waiting(ctx context.Context, f ledger.Filter) ([]worker.Wai
 	if err != nil || f.ID == "" || len(all) > 0 {
 		return all, err
 	}
-	last, err := o.last(ctx, "", []string{f.ID}, 1)
+	last, err := o.last(ctx, f.Queue, []string{f.ID}, 1)
 	if err != nil && !errors.Is(err, ErrNoLedger) {
 		return nil, err
 	}
@@ -37,10 +37,10 @@ func (o *Operations) known(ctx context.Context, f ledger.Filter) ([]worker.Waiti
 		f.Limit = defaultWaiting
 	}
 	f.Limit = min(f.Limit, worker.MaxWaiting)
-	var held map[string]bool
+	var held map[string]map[string]bool
 	var all []worker.Waiting
 	if o.worker != nil {
-		held, all = o.worker.Held(f)
+		held, all = o.worker.HeldByQueue(f)
 		all = all[:min(len(all), f.Limit)]
 	}
 	rows, err := o.unfinished(ctx, f)
@@ -51,7 +51,7 @@ func (o *Operations) known(ctx context.Context, f ledger.Filter) ([]worker.Waiti
 		if len(all) == f.Limit {
 			break
 		}
-		if !held[r.ID] {
+		if !held[r.Queue][r.ID] {
 			all = append(all, o.waitingRow(r))
 		}
 	}

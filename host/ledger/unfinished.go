@@ -24,6 +24,11 @@ func (r *Row) runsAgain() bool {
 	return false
 }
 
+// inQueue names a message. Two queues may have the same id.
+type inQueue struct{ queue, id string }
+
+func (r *Row) message() inQueue { return inQueue{r.Queue, r.ID} }
+
 // Unfinished returns the last row of each message that was to run again and, according to the
 // ledger, has not done so yet. It only considers as many of the latest rows as the filter's limit.
 // The latest finished rows come first.
@@ -59,10 +64,10 @@ func (l *Ledger) unfinished(ctx context.Context, s *store, f Filter) ([]Row, err
 		return nil, err
 	}
 	rows = latest(rows, f.limit())
-	ends := map[string]time.Time{} // finishing time of each message's latest row
+	ends := map[inQueue]time.Time{} // finishing time of each message's latest row
 	for _, row := range rows {
-		if row.runsAgain() && row.Finished.After(ends[row.ID]) {
-			ends[row.ID] = row.Finished
+		if row.runsAgain() && row.Finished.After(ends[row.message()]) {
+			ends[row.message()] = row.Finished
 		}
 	}
 	if err := r.later(ctx, ends); err != nil {
@@ -70,41 +75,41 @@ func (l *Ledger) unfinished(ctx context.Context, s *store, f Filter) ([]Row, err
 	}
 	var last []Row
 	for _, row := range rows {
-		if end, ok := ends[row.ID]; ok && end.Equal(row.Finished) && row.runsAgain() {
+		if end, ok := ends[row.message()]; ok && end.Equal(row.Finished) && row.runsAgain() {
 			last = append(last, row)
-			delete(ends, row.ID) // each message once
+			delete(ends, row.message()) // each message once
 		}
 	}
 	return last, nil
 }
 
 // later looks for later rows of the same messages and updates their finishing times in ends.
-func (r *reader) later(ctx context.Context, ends map[string]time.Time) error {
+func (r *reader) later(ctx context.Context, ends map[inQueue]time.Time) error {
 	if len(ends) == 0 {
 		return nil
 	}
 	args := make([]any, 0, len(ends))
 	first := time.Time{}
-	for id, t := range ends {
-		args = append(args, id)
+	for m, t := range ends {
+		args = append(args, m.id)
 		if first.IsZero() || t.Before(first) {
 			first = t
 		}
 	}
-	query := "SELECT id, max(finished) FROM runs WHERE id IN (?" + strings.Repeat(", ?", len(args)-1) + ") GROUP BY id"
+	query := "SELECT id, queue, max(finished) FROM runs WHERE id IN (?" + strings.Repeat(", ?", len(args)-1) + ") GROUP BY id, queue"
 	rows, err := r.tx.QueryContext(ctx, query, args...)
 	if err != nil {
 		return err
 	}
 	defer rows.Close()
 	for rows.Next() {
-		var id string
+		var m inQueue
 		var finished int64
-		if err := rows.Scan(&id, &finished); err != nil {
+		if err := rows.Scan(&m.id, &m.queue, &finished); err != nil {
 			return err
 		}
-		if t := fromUnixNano(finished); t.After(ends[id]) {
-			ends[id] = t
+		if end, ok := ends[m]; ok && fromUnixNano(finished).After(end) {
+			ends[m] = fromUnixNano(finished)
 		}
 	}
 	if err := rows.Err(); err != nil {
@@ -115,7 +120,7 @@ func (r *reader) later(ctx context.Context, ends map[string]time.Time) error {
 
 // laterPacked does the same for packed rows. It skips blocks of plain successes, because those have
 // only first attempts.
-func (r *reader) laterPacked(ctx context.Context, ends map[string]time.Time, first time.Time) error {
+func (r *reader) laterPacked(ctx context.Context, ends map[inQueue]time.Time, first time.Time) error {
 	blocks, err := r.tx.QueryContext(ctx,
 		"SELECT n, last, ids FROM blocks JOIN block_rows USING (n) WHERE successes = 0 AND last >= ?", first.UnixNano())
 	if err != nil {
@@ -127,8 +132,8 @@ func (r *reader) laterPacked(ctx context.Context, ends map[string]time.Time, fir
 		end  int64
 	}
 	messages := make([]message, 0, len(ends))
-	for id, t := range ends {
-		messages = append(messages, message{hashID(id), t.UnixNano()})
+	for m, t := range ends {
+		messages = append(messages, message{hashID(m.id), t.UnixNano()})
 	}
 	for blocks.Next() {
 		var n, last int64
@@ -144,8 +149,8 @@ func (r *reader) laterPacked(ctx context.Context, ends map[string]time.Time, fir
 			return err
 		}
 		for _, row := range rows {
-			if t, ok := ends[row.ID]; ok && row.Finished.After(t) {
-				ends[row.ID] = row.Finished
+			if t, ok := ends[row.message()]; ok && row.Finished.After(t) {
+				ends[row.message()] = row.Finished
 			}
 		}
 	}

@@ -83,10 +83,21 @@ const MaxWaiting = 1000
 // Held lists the messages of a filter that this host holds, the running ones first, and then the messages that it put back. ids
 // has every message that it holds, also while it is being settled.
 func (w *Worker) Held(f ledger.Filter) (ids map[string]bool, all []Waiting) {
+	byQueue, all := w.HeldByQueue(f)
 	ids = map[string]bool{}
+	for _, some := range byQueue {
+		maps.Copy(ids, some)
+	}
+	return ids, all
+}
+
+// HeldByQueue is like Held, but has the ids of each queue apart, because two queues may have the same id.
+func (w *Worker) HeldByQueue(f ledger.Filter) (ids map[string]map[string]bool, all []Waiting) {
+	ids = map[string]map[string]bool{}
 	var away []Waiting
 	for _, name := range slices.Sorted(maps.Keys(w.queues)) {
-		here, back := w.queues[name].held(f, ids)
+		ids[name] = map[string]bool{}
+		here, back := w.queues[name].held(f, ids[name])
 		all = append(all, here...)
 		away = append(away, back...)
 	}

@@ -1,0 +1,95 @@
+package host_test
+
+import (
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/worker"
+)
+
+// Payloads for the module effects.
+var (
+	sleepsAnHour = hosttest.Op('r', "", 11|3_600_000<<8, "")
+	succeeds     = hosttest.Op('r', "", 0, "")
+)
+
+func newTwoQueues(t *testing.T) *rig {
+	r := newRig(t, quick+"[queues.other]\nbroker = \"b\"\n")
+	hosttest.Install(t, filepath.Join(r.dir, "plugins"), "effects", hosttest.Effects(t))
+	return r
+}
+
+// runIn sends a message with an id, and waits until its queue has one more run of that id on this host.
+func (h *running) runIn(queue, id, payload string) {
+	h.t.Helper()
+	count := func() int {
+		rows, err := h.Runs(h.t.Context(), ledger.Filter{Queue: queue, ID: id})
+		if err != nil {
+			h.t.Fatal(err)
+		}
+		return len(rows)
+	}
+	before := count()
+	sent, err := h.Send(h.t.Context(), queue, []drivers.Message{{ID: id, Job: "effects", Payload: []byte(payload)}})
+	if err != nil || sent[0].Err != nil {
+		h.t.Fatal(err, sent)
+	}
+	hosttest.Eventually(h.t, patience, "a run", func() bool { return count() > before })
+}
+
+// lists waits until the list of all hosts has these messages, as QUEUE/ID.
+func (h *running) lists(f ledger.Filter, want string) {
+	h.t.Helper()
+	hosttest.Eventually(h.t, patience, "the waiting messages to be ["+want+"]", func() bool {
+		all, err := h.AllWaiting(h.t.Context(), f)
+		var got []string
+		for _, w := range all.Items {
+			got = append(got, w.Queue+"/"+w.ID)
+		}
+		slices.Sort(got)
+		return err == nil && len(all.Silent) == 0 && strings.Join(got, " ") == want
+	})
+}
+
+func TestOneIDInTwoQueues(t *testing.T) {
+	t.Parallel()
+	h := newTwoQueues(t).start()
+	h.runIn("q", "7", sleepsAnHour)
+	h.runIn("other", "7", sleepsAnHour)
+	h.runIn("q", "8", sleepsAnHour)
+	h.runIn("other", "8", succeeds)
+	h.lists(ledger.Filter{}, "other/7 q/7 q/8")
+	h.lists(ledger.Filter{Queue: "q"}, "q/7 q/8")
+	h.lists(ledger.Filter{ID: "7"}, "other/7 q/7")
+}
+
+func TestCancelThroughAnotherHost(t *testing.T) {
+	t.Parallel()
+	r := newTwoQueues(t)
+	a := r.start()
+	a.runIn("q", "7", sleepsAnHour)
+	a.runIn("other", "7", sleepsAnHour)
+	r.config = strings.Replace(r.config, `data    = "data"`, `data = "second"`, 1)
+	b := r.start()
+	if err := b.Pause(t.Context(), worker.Pause{Queue: "q", Here: true}); err != nil {
+		t.Fatal(err)
+	}
+	b.lists(ledger.Filter{}, "other/7 q/7")
+	if _, err := b.Cancel(t.Context(), "q", "7"); err != nil {
+		t.Fatal(err)
+	}
+	b.lists(ledger.Filter{}, "other/7")
+	if _, err := b.Cancel(t.Context(), "other", "7"); err != nil {
+		t.Fatal(err)
+	}
+	a.lists(ledger.Filter{}, "")
+
+	// The id is sent again. The cancellation does not belong to that message.
+	a.runIn("q", "7", sleepsAnHour)
+	b.lists(ledger.Filter{}, "q/7")
+}
