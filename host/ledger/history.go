@@ -13,7 +13,7 @@ import (
 )
 
 // The history counts what ended in each minute of the last day and in each hour of the last month. It stays when the
-// rows of the runs are deleted. The writer collects the counts in memory and adds them to the file every few seconds.
+// rows of the runs are deleted. The writer stores the counts of each batch with it, and sums them up every few seconds.
 
 // historyTables are created in every file that a host opens. Versions of guesthand that do not know them ignore them.
 // Times are Unix seconds. A row without queue and job has the sum of all.
@@ -27,6 +27,7 @@ CREATE TABLE IF NOT EXISTS history (
 	PRIMARY KEY (step, queue, job, time)
 ) STRICT, WITHOUT ROWID;
 CREATE INDEX IF NOT EXISTS history_time ON history (step, time);
+CREATE TABLE IF NOT EXISTS unsummed (periods TEXT NOT NULL) STRICT;
 CREATE TABLE IF NOT EXISTS versions (
 	job    TEXT NOT NULL,
 	loaded INTEGER NOT NULL,
@@ -51,7 +52,7 @@ const (
 )
 
 const (
-	// historyEvery is how often the counts are written, unless History asks for them.
+	// historyEvery is how often the counts are summed up, unless History asks for them.
 	historyEvery = 10 * time.Second
 	pruneEvery   = 10 * time.Minute
 	// maxPeriods is the most periods that are collected between two writes, since producers can make up any number of
@@ -130,19 +131,21 @@ type periodKey struct {
 
 // recent is what the file does not have yet. Only the writer uses it.
 type recent struct {
-	periods  map[periodKey]*counts
 	versions []Version
 	origins  []Origin
 }
 
-func (r *recent) add(b batch) {
+// minutes are counts on their way to the table history.
+type minutes struct{ periods map[periodKey]*counts }
+
+func (m *minutes) add(b batch) {
 	var last periodKey
 	var c *counts // of last, since many rows in a row are from one job
 	for _, rows := range [][]Row{b.successes, b.others} {
 		for i := range rows {
 			row := &rows[i]
 			if key := (periodKey{row.Finished.Unix() / 60 * 60, row.Queue, row.Job}); c == nil || key != last {
-				last, c = key, r.counts(key)
+				last, c = key, m.counts(key)
 			}
 			c.Outcomes[row.Outcome]++
 			if row.Settlement == DeadLettered {
@@ -155,23 +158,23 @@ func (r *recent) add(b batch) {
 	}
 }
 
-func (r *recent) counts(key periodKey) *counts {
-	if len(r.periods) >= maxPeriods && r.periods[key] == nil {
+func (m *minutes) counts(key periodKey) *counts {
+	if len(m.periods) >= maxPeriods && m.periods[key] == nil {
 		key.queue, key.job = "", ""
 	}
-	if r.periods == nil {
-		r.periods = map[periodKey]*counts{}
+	if m.periods == nil {
+		m.periods = map[periodKey]*counts{}
 	}
-	if r.periods[key] == nil {
-		r.periods[key] = &counts{Outcomes: map[string]int{}, Took: map[int]int{}}
+	if m.periods[key] == nil {
+		m.periods[key] = &counts{Outcomes: map[string]int{}, Took: map[int]int{}}
 	}
-	return r.periods[key]
+	return m.periods[key]
 }
 
 // sums returns the counts of all jobs together, by minute.
-func (r *recent) sums() map[periodKey]*counts {
+func (m *minutes) sums() map[periodKey]*counts {
 	sums := map[periodKey]*counts{}
-	for key, c := range r.periods {
+	for key, c := range m.periods {
 		all := periodKey{minute: key.minute}
 		if sums[all] == nil {
 			sums[all] = &counts{}
@@ -237,8 +240,12 @@ func (s *store) addHistory(ctx context.Context, r recent) error {
 		return err
 	}
 	defer tx.Rollback() //nolint:errcheck // does nothing after Commit
-	all := r.sums()
-	for key, c := range r.periods {
+	m, err := takeUnsummed(ctx, tx)
+	if err != nil {
+		return err
+	}
+	all := m.sums()
+	for key, c := range m.periods {
 		if key.queue != "" || key.job != "" {
 			all[key] = c
 		}

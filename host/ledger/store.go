@@ -317,6 +317,9 @@ func (s *store) add(ctx context.Context, b batch) error {
 			return err
 		}
 	}
+	if err := addUnsummed(ctx, tx, b); err != nil {
+		return err
+	}
 	return tx.Commit()
 }
 

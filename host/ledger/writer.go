@@ -105,7 +105,6 @@ func (w *writing) writePending(ctx context.Context) error {
 		return err
 	}
 	w.recovered()
-	w.recent.add(w.pending)
 	w.spare, w.pending = w.pending.emptied(), batch{}
 	return nil
 }
