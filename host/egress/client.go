@@ -40,6 +40,7 @@ type Client struct {
 	o         Options
 	transport *http.Transport
 	scrub     *strings.Replacer // removes injected values from errors
+	stale     staleness
 }
 
 // New returns a client. Close it to release its connections.

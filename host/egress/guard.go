@@ -49,13 +49,13 @@ func (g guard) RoundTrip(req *http.Request) (*http.Response, error) {
 		}
 		return nil, err
 	}
-	out = countTries(out)
+	out, tries := countTries(out)
 	if out.URL.Scheme == "https" {
 		var wait connWait
 		defer wait.end()
 		out = out.WithContext(wait.watch(out.Context()))
 	}
-	res, err := g.c.transport.RoundTrip(out)
+	res, err := g.c.roundTrip(out, tries)
 	if err != nil {
 		return nil, err
 	}

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
+	"sync/atomic"
 )
 
 // If a connection that was used before breaks without an answer, net/http sends an idempotent request again, on one
@@ -22,19 +23,23 @@ var errTries = errors.New("the server closed one connection after another withou
 
 type triesKey struct{}
 
-// countTries adds a counter to a request that net/http may send again (see http.Transport).
-func countTries(req *http.Request) *http.Request {
-	if req.Method == http.MethodPost && req.Header["Idempotency-Key"] == nil && req.Header["X-Idempotency-Key"] == nil {
-		return req
+// tries is what is known of the connections that a request got.
+type tries struct {
+	n      int         // net/http may send a request again (see http.Transport)
+	reused atomic.Bool // the last connection had served before
+	trace  httptrace.ClientTrace
+}
+
+// countTries returns a request that notes its connections.
+func countTries(req *http.Request) (*http.Request, *tries) {
+	t := new(tries)
+	t.trace.GotConn = func(got httptrace.GotConnInfo) {
+		t.reused.Store(got.Reused)
+		if !isHTTP2(got.Conn) { // HTTP/2 only repeats a request that the server has not taken
+			t.n++
+		}
 	}
-	tries := new(int)
-	return req.WithContext(httptrace.WithClientTrace(context.WithValue(req.Context(), triesKey{}, tries), &httptrace.ClientTrace{
-		GotConn: func(got httptrace.GotConnInfo) {
-			if !isHTTP2(got.Conn) { // HTTP/2 only repeats a request that the server has not taken
-				*tries++
-			}
-		},
-	}))
+	return req.WithContext(httptrace.WithClientTrace(context.WithValue(req.Context(), triesKey{}, t), &t.trace)), t
 }
 
 func isHTTP2(conn net.Conn) bool {
@@ -44,11 +49,11 @@ func isHTTP2(conn net.Conn) bool {
 
 // beforeTry is the transport's Proxy function, the only one that is called before each try and can end a request.
 func (c *Client) beforeTry(req *http.Request) (*url.URL, error) {
-	tries, ok := req.Context().Value(triesKey{}).(*int)
+	t, ok := req.Context().Value(triesKey{}).(*tries)
 	if !ok {
 		return nil, nil
 	}
-	switch *tries {
+	switch t.n {
 	case idleTries:
 		c.transport.CloseIdleConnections()
 	case maxTries:
