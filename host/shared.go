@@ -1,6 +1,8 @@
 package host
 
 import (
+	"net/url"
+	"path/filepath"
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
@@ -21,13 +23,15 @@ func (h *Host) openLimits(c *config.Config) {
 		leases[broker] = max(leases[broker], q.Lease)
 	}
 	for broker, lease := range leases {
-		shared := limit.Alone()
-		if b := c.Brokers[broker]; b.Kind.Values && !b.Alone() {
+		shared, log := limit.Alone(), h.log.With(logkey.Broker, broker)
+		switch b := c.Brokers[broker]; {
+		case b.Alone() && b.Dir() != "": // a bucket would cost each start a write, and stop the queue when the broker is full
+			shared = limit.AloneWithFile(filepath.Join(c.Data, "rates-"+url.PathEscape(broker)+".json"), log)
+		case b.Kind.Values && !b.Alone():
 			key := bucketKey{broker, drivers.BucketOptions{Name: limitsBucket, MaxKeys: 2_000_000, MaxBytes: 512 << 20}}
 			shared = &bucket{brokers: h.brokers, key: key, opening: make(chan struct{}, 1)}
 		}
-		h.limits[broker] = limit.New(limit.Options{Bucket: shared, Host: h.name, Lease: lease,
-			Logger: h.log.With(logkey.Broker, broker)})
+		h.limits[broker] = limit.New(limit.Options{Bucket: shared, Host: h.name, Lease: lease, Logger: log})
 	}
 }
 

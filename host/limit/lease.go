@@ -122,6 +122,11 @@ func (l *Limiter) isAlive(ctx context.Context, id string) bool {
 // Run renews the lease while the host has slots, and returns slots that it does not use, until ctx ends. No claim may be
 // used afterwards.
 func (l *Limiter) Run(ctx context.Context) {
+	if k, ok := l.o.Bucket.(*kept); ok {
+		var saving sync.WaitGroup
+		defer saving.Wait()
+		saving.Go(func() { k.run(ctx) })
+	}
 	for {
 		select {
 		case <-l.active:
