@@ -27,6 +27,7 @@ func (q *queue) Counts(ctx context.Context) (c drivers.Counts, err error) {
 	if c.Dead, err = q.inspect(ctx, s, q.n.dead); err != nil {
 		return c, err
 	}
+	c.Dead += int(q.lettersOut.Load())
 	if c.Delayed, err = q.delayed(ctx, s); err != nil {
 		return c, err
 	}

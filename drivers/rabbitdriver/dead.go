@@ -111,8 +111,8 @@ func (q *queue) letter(m *amqp.Delivery) drivers.DeadLetter {
 type deadBounds struct {
 	max  int           // 0: none
 	keep time.Duration // 0: none
-	// maxReads is how often a letter may have been put back before a copy replaces it.
-	maxReads int
+	// counted: it is a quorum queue, which counts deliveries and may have a limit for them.
+	counted bool
 
 	mu      sync.Mutex
 	checked time.Time
@@ -155,7 +155,7 @@ func (q *queue) checkBounds(ctx context.Context) {
 		q.log.Warn("the dead letters have reached their limit, the oldest are dropped: replay or drop some, "+
 			"or raise dead.max",
 			slog.String("deadqueue", q.n.dead), slog.Int("count", n), slog.Int("max", b.max))
-	case b.keep > 0 && n > 0 && q.oldestAge(ctx, s, n) > b.keep*9/10:
+	case b.keep > 0 && n > 0 && q.oldestAge(ctx) > b.keep*9/10:
 		q.log.Warn("the oldest dead letters will soon be dropped for their age: replay them, or raise dead.keep",
 			slog.String("deadqueue", q.n.dead), slog.Duration("keep", b.keep))
 	default:
@@ -166,9 +166,9 @@ func (q *queue) checkBounds(ctx context.Context) {
 	b.mu.Unlock()
 }
 
-// oldestAge returns how long ago the oldest of n letters died. It returns 0 if that is unknown or was checked
+// oldestAge returns how long ago the first letter in the queue died. It returns 0 if that is unknown or was checked
 // lately.
-func (q *queue) oldestAge(ctx context.Context, s *session, n int) (age time.Duration) {
+func (q *queue) oldestAge(ctx context.Context) (age time.Duration) {
 	b := &q.bounds
 	b.mu.Lock()
 	due := time.Since(b.aged) >= ageEvery
@@ -176,21 +176,22 @@ func (q *queue) oldestAge(ctx context.Context, s *session, n int) (age time.Dura
 		b.aged = time.Now()
 	}
 	b.mu.Unlock()
-	if !due || !q.reading.TryLock() { // do not wait for the lock, since a settlement waits for this check
+	if !due {
 		return 0
 	}
-	defer q.reading.Unlock()
-	_, err := q.sampleSome(ctx, s, 1, func(all []letter) *letter {
-		if len(all) > 0 && !all[0].d.Died.IsZero() {
-			age = time.Since(all[0].d.Died)
+	q.dead.IfIdle(func() { // do not wait, since a settlement waits for this check
+		r, err := q.newReading(ctx, 1)
+		var ls []*letter
+		if err == nil {
+			ls, err = r.Next(ctx)
+			r.PutBack(context.WithoutCancel(ctx), ls)
 		}
-		return nil
-	}, nil)
-	if err != nil {
-		q.log.Debug("could not check the age of the dead letters", slog.Any("error", err))
-		return 0
-	}
-	q.awaitBack(ctx, s, n) // otherwise a list made now would not have the letter
+		if err != nil {
+			q.log.Debug("could not check the age of the dead letters", slog.Any("error", err))
+		} else if len(ls) > 0 && !ls[0].d.Died.IsZero() {
+			age = time.Since(ls[0].d.Died)
+		}
+	})
 	return age
 }
 

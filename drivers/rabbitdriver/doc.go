@@ -58,6 +58,6 @@
 //   - If a delivery limit is below the policy's number of stalls, the broker takes messages away first.
 //   - AMQP shows only waiting messages, so Counts.InFlight and Depth do not include messages of other hosts.
 //   - Listing dead letters takes them out of the queue and puts them back: a sample of at most 10,000, which other
-//     readers do not see meanwhile.
+//     readers do not see meanwhile. On a quorum queue copies replace them, so that no delivery limit is used up.
 //   - All headers together must fit into one frame of 128 KiB.
 package rabbitdriver

@@ -2,6 +2,7 @@ package rabbitdriver
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"math"
@@ -12,6 +13,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/internal/connect"
 	"github.com/guesthand/guesthand/drivers/internal/queues"
+	"github.com/guesthand/guesthand/drivers/internal/sampling"
 )
 
 // grace is how long messages wait for a Receive before they are given back. A busy host calls Receive again much
@@ -35,7 +37,10 @@ type queue struct {
 	maxStep int
 	holds   holds
 	bounds  deadBounds
-	reading sync.Mutex // locked while dead letters are out of their queue
+
+	dead       *sampling.Letters[*letter]
+	lettersOut atomic.Int64 // how many dead letters a reading has, which the broker does not count
+	readings   atomic.Int64 // how many readings like the last one it takes to see all dead letters
 
 	// receiving is locked during Receive.
 	receiving  sync.Mutex
@@ -72,6 +77,7 @@ func (d *Driver) newQueue(ctx context.Context, o drivers.QueueOptions) (*queue, 
 		d: d, o: o, n: n, log: d.log.With(slog.String("queue", o.Name)),
 		arrived: make(chan struct{}, 1), kick: make(chan struct{}, 1), done: make(chan struct{}),
 	}
+	q.dead = sampling.New(q.readDead, (*letter).contents)
 	limit := d.o.MaxDelay
 	if limit <= 0 {
 		limit = holdTime(maxStep)
@@ -288,7 +294,7 @@ func (q *queue) reopen(failures *int) time.Duration {
 
 // Close implements drivers.Queue.
 func (q *queue) Close(ctx context.Context) error {
-	q.closeOnce.Do(func() { q.closeErr = q.close(ctx) })
+	q.closeOnce.Do(func() { q.closeErr = errors.Join(q.close(ctx), q.dead.Close(ctx)) })
 	return q.closeErr
 }
 
@@ -333,6 +339,7 @@ func (q *queue) abandon() {
 		q.d.queues.Remove(q)
 		q.closing.Store(true)
 		close(q.done)
+		q.dead.Abandon()
 		q.working.Wait()
 		if in := q.intake(); in != nil {
 			in.ending.Wait()

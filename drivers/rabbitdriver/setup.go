@@ -37,9 +37,6 @@ const (
 	// that limit.
 	limitSince   = "4.0"
 	defaultLimit = 20
-	// unknownMaxReads is how often a dead letter is put back before a copy replaces it, if the queue has no
-	// delivery limit among its arguments. A policy may set one.
-	unknownMaxReads = 4
 	// The largest bodies by default, before 4.0 and since.
 	maxBody3 = 128 << 20
 	maxBody4 = 16 << 20
@@ -447,10 +444,7 @@ func (q *queue) checkDead(args amqp.Table) {
 	}
 	q.bounds.max = number(args[argMaxLength])
 	q.bounds.keep = time.Duration(number(args[argTTL])) * time.Millisecond
-	q.bounds.maxReads = unknownMaxReads
-	if limit, has := args[argDeliveryLimit]; has && number(limit) >= 0 {
-		q.bounds.maxReads = min(unknownMaxReads, number(limit)/2)
-	}
+	q.bounds.counted = args[argType] == typeQuorum
 }
 
 // checkHolds reports missing hold queues if the driver must not make them. A wrong one is an error.

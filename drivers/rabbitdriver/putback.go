@@ -1,0 +1,160 @@
+package rabbitdriver
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"slices"
+	"strconv"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/guesthand/guesthand/abi"
+)
+
+const (
+	// commandsMax is how many commands a quorum queue gets before the reading waits for it. With 32 pending ones the
+	// broker's channel holds further ones back, and loses them when it closes (rabbit_fifo_client.erl, "slow"). The
+	// channel may learn a little late that a group is done, so two groups must stay below that.
+	commandsMax = 12
+	// settledWait is the longest wait until the broker has put back the letters.
+	settledWait = 2 * time.Second
+)
+
+// PutBack implements sampling.Reading. A quorum queue counts each letter that returns, and drops it at a delivery
+// limit, which a policy can set unseen. So there the letters do not return: copies replace them.
+func (r *reading) PutBack(ctx context.Context, ls []*letter) {
+	if r.ch == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*sendWait)
+	defer cancel()
+	var err error
+	if r.q.bounds.counted {
+		err = r.replace(ctx, ls)
+	} else if len(ls) > 0 {
+		err = r.s.call(ctx, func() error { return r.ch.Nack(0, true, true) })
+	}
+	if err != nil {
+		r.q.log.Warn("could not put dead letters back, the broker returns them and counts a delivery",
+			slog.Any("error", err))
+	}
+	r.s.closeChannel(r.ch) // returns all letters without an answer
+	r.count(-r.counts)
+	r.q.awaitBack(ctx, r.s, len(ls)+max(0, r.ready-len(r.consumers)))
+}
+
+// replace publishes a copy of each letter, then acknowledges the originals. A letter whose copy failed returns.
+func (r *reading) replace(ctx context.Context, ls []*letter) error {
+	if r.ch.IsClosed() {
+		return amqp.ErrClosed // the letters are back, so copies would double them
+	}
+	ps := make([]*publication, len(ls))
+	for i, l := range ls {
+		ps[i] = &publication{queue: r.q.n.dead, msg: l.again(r.q.bounds.keep)}
+	}
+	copying, cancel := context.WithTimeout(ctx, sendWait) // leaves time for the acknowledgements
+	defer cancel()
+	r.q.publish(copying, ps)
+	r.count(-r.counts)
+	copied := map[uint64]bool{}
+	var failed error
+	for i, l := range ls {
+		for _, tag := range l.tags() {
+			copied[tag] = ps[i].err == nil
+		}
+		if ps[i].err != nil {
+			failed = ps[i].err
+		}
+	}
+	if err := r.answerAll(ctx, copied); err != nil {
+		return err
+	}
+	return failed
+}
+
+// answerAll acknowledges or returns each message. Neighbours with the same answer and consumer share one command.
+func (r *reading) answerAll(ctx context.Context, ack map[uint64]bool) error {
+	tags := slices.Sorted(maps.Keys(ack))
+	// A shared command covers all lower tags. It must not cover a message that we have never seen.
+	shared := true
+	for tag := range r.consumers {
+		shared = shared && tag <= uint64(len(r.consumers))
+	}
+	for i, tag := range tags {
+		if shared && i+1 < len(tags) && ack[tags[i+1]] == ack[tag] && r.consumers[tags[i+1]] == r.consumers[tag] {
+			continue
+		}
+		if err := r.answer(ctx, tag, shared, ack[tag]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// answer acknowledges a message or returns it. With multiple, that includes all open messages before it.
+func (r *reading) answer(ctx context.Context, tag uint64, multiple, ack bool) error {
+	if r.unproven >= commandsMax && r.q.bounds.counted {
+		if err := r.catchUp(ctx); err != nil {
+			return err
+		}
+	}
+	r.unproven++
+	return r.s.call(ctx, func() error {
+		if ack {
+			return r.ch.Ack(tag, multiple)
+		}
+		return r.ch.Nack(tag, multiple, true)
+	})
+}
+
+// catchUp waits until a quorum queue has carried out the channel's commands. The channel answers most requests
+// itself, but basic.get goes through the queue's log. If it brings a letter, a copy replaces that.
+func (r *reading) catchUp(ctx context.Context) error {
+	var m amqp.Delivery
+	var got bool
+	err := r.s.call(ctx, func() (err error) {
+		m, got, err = r.ch.Get(r.q.n.dead, false)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	r.unproven = 0
+	if !got {
+		return nil
+	}
+	l := letter{d: r.q.letter(&m), m: m}
+	p := &publication{queue: r.q.n.dead, msg: l.again(r.q.bounds.keep)}
+	r.q.publish(ctx, []*publication{p})
+	return r.answer(ctx, m.DeliveryTag, false, p.err == nil)
+}
+
+// again returns the letter as a new message, without the broker's count, and with the rest of its time to live.
+func (l *letter) again(keep time.Duration) amqp.Publishing {
+	m := (&token{props: l.m}).copyOf()
+	for name, v := range l.m.Headers {
+		if name != headerDeliveries && name != headerAcquired && name != "CC" && name != "BCC" {
+			m.Headers[name] = v
+		}
+	}
+	m.Expiration = l.m.Expiration
+	// Without this header Died is only the producer's timestamp, which may be much older than the letter.
+	if _, dated := l.m.Headers[abi.HeaderDeathTime]; dated && keep > 0 && !l.d.Died.IsZero() {
+		m.Expiration = strconv.FormatInt(ttl(keep-time.Since(l.d.Died)), 10)
+	}
+	return m
+}
+
+// awaitBack waits until the broker shows the letters that were put back, so that the next reading finds them.
+func (q *queue) awaitBack(ctx context.Context, s *session, n int) {
+	end := time.Now().Add(settledWait)
+	for time.Now().Before(end) && ctx.Err() == nil {
+		if have, err := q.inspect(ctx, s, q.n.dead); err != nil || have >= min(n, max(1, q.bounds.max)) && n > 0 ||
+			n == 0 {
+			return
+		}
+		pause(ctx, 10*time.Millisecond)
+	}
+}

@@ -1,0 +1,183 @@
+package rabbitdriver
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/internal/records"
+	"github.com/guesthand/guesthand/drivers/internal/sampling"
+)
+
+const (
+	// sampleMax and sampleBytes limit how many dead letters are out of their queue at the same time.
+	sampleMax   = 10_000
+	sampleBytes = 64 << 20
+	// sampleFirst is how many letters are read first, to learn their size.
+	sampleFirst = 8
+	// sampleQuiet is how long to wait for the next letter. Another reader may have it.
+	sampleQuiet = 2 * time.Second
+	// readingAge is how long a series of removals keeps the other letters out of their queue.
+	readingAge = time.Minute
+)
+
+// letter is a dead letter with the message that it was read from.
+type letter struct {
+	d drivers.DeadLetter
+	m amqp.Delivery
+	// twins are the tags of further messages with the same entry. A crash while letters are put back leaves them.
+	twins []uint64
+}
+
+func (l *letter) contents() drivers.DeadLetter { return l.d }
+
+func (l *letter) tags() []uint64 { return append([]uint64{l.m.DeliveryTag}, l.twins...) }
+
+// reading has dead letters out of their queue, on a channel of its own. It implements sampling.Reading.
+type reading struct {
+	q      *queue
+	s      *session
+	ch     *amqp.Channel // nil if the queue was empty
+	began  time.Time
+	ready  int // how many messages waited in the queue
+	most   int // how many of them Next takes; 0 after it has
+	counts int // the part of q.lettersOut that is this reading's
+
+	consumers map[uint64]string // by delivery tag, of all messages that the consumers got
+	unproven  int               // commands for the queue since the last catchUp
+}
+
+// readDead begins a reading of as many letters as the bounds allow.
+func (q *queue) readDead(ctx context.Context) (sampling.Reading[*letter], error) {
+	q.readings.Store(1)
+	return q.newReading(ctx, sampleMax)
+}
+
+func (q *queue) newReading(ctx context.Context, most int) (*reading, error) {
+	ctx, cancel := context.WithTimeout(ctx, sendWait)
+	defer cancel()
+	s, err := q.d.consuming.get(ctx)
+	if err != nil {
+		return nil, err
+	}
+	n, err := q.inspect(ctx, s, q.n.dead)
+	if err != nil {
+		return nil, err
+	}
+	r := &reading{q: q, s: s, began: time.Now(), ready: n, most: min(n, most), consumers: map[uint64]string{}}
+	if n > 0 {
+		r.ch, err = s.channel(ctx)
+	}
+	return r, err
+}
+
+// Next takes all letters at once. The caller cannot interrupt that: letters on their way would return as delivered.
+func (r *reading) Next(ctx context.Context) ([]*letter, error) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), sendWait)
+	defer cancel()
+	ms, err := r.take(ctx, r.most)
+	r.most = 0
+	var ls []*letter
+	ours := map[string]*letter{}
+	for i := range ms {
+		m := &ms[i]
+		r.consumers[m.DeliveryTag] = m.ConsumerTag
+		entry, _ := m.Headers[headerDeathEntry].(string)
+		if first := ours[entry]; first != nil && entry != "" {
+			first.twins = append(first.twins, m.DeliveryTag)
+			continue
+		}
+		ours[entry] = &letter{d: r.q.letter(m), m: *m}
+		ls = append(ls, ours[entry])
+	}
+	r.count(len(ls))
+	if len(ms) > 0 && r.q.bounds.counted {
+		r.q.readings.Store(int64((r.ready + len(ms) - 1) / len(ms)))
+	}
+	return ls, err
+}
+
+// count adds to the number of letters that are out.
+func (r *reading) count(n int) {
+	r.counts += n
+	r.q.lettersOut.Add(int64(n))
+}
+
+// take takes about n messages. It starts with a few, because the broker sends everything that it is asked for,
+// however large.
+func (r *reading) take(ctx context.Context, n int) (all []amqp.Delivery, err error) {
+	size, ask := 0, sampleFirst
+	for len(all) < n && size < sampleBytes {
+		ask = min(ask, n-len(all))
+		some, err := r.consume(ctx, ask)
+		all = append(all, some...)
+		if err != nil || len(some) < ask {
+			return all, err
+		}
+		for i := range some {
+			size += len(some[i].Body)
+		}
+		ask = min(4*ask, max(1, (sampleBytes-size)/max(1, size/len(all))))
+	}
+	return all, nil
+}
+
+// consume takes up to n messages with a new consumer.
+func (r *reading) consume(ctx context.Context, n int) (some []amqp.Delivery, err error) {
+	tag := "guesthand-dead-" + records.NewID()
+	var messages <-chan amqp.Delivery
+	err = r.s.call(ctx, func() (err error) {
+		if err = r.ch.Qos(n, 0, false); err == nil {
+			messages, err = r.ch.Consume(r.q.n.dead, tag, false, false, false, false, nil)
+		}
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	quiet := time.NewTimer(sampleQuiet)
+	defer quiet.Stop()
+	for open := true; open && len(some) < n; {
+		var m amqp.Delivery
+		select {
+		case m, open = <-messages:
+			if open {
+				some = append(some, m)
+				quiet.Reset(sampleQuiet)
+			}
+		case <-quiet.C:
+			open = false
+		case <-ctx.Done():
+			open = false
+		}
+	}
+	if err = r.s.call(context.WithoutCancel(ctx), func() error { return r.ch.Cancel(tag, false) }); err != nil {
+		return some, err
+	}
+	for m := range messages { // those that came meanwhile
+		some = append(some, m)
+	}
+	return some, ctx.Err()
+}
+
+// Valid implements sampling.Reading.
+func (r *reading) Valid() bool {
+	return r.ch != nil && !r.ch.IsClosed() && time.Since(r.began) < readingAge
+}
+
+// Delete implements sampling.Reading. The caller cannot interrupt it, because its replay may be sent already.
+func (r *reading) Delete(ctx context.Context, l *letter) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), sendWait)
+	defer cancel()
+	var err error
+	for _, tag := range l.tags() {
+		err = errors.Join(err, r.answer(ctx, tag, false, true))
+	}
+	if err == nil {
+		r.count(-1)
+	}
+	return err
+}
