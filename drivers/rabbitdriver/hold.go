@@ -8,7 +8,7 @@ import (
 // Hold queues keep messages for 1 s, 2 s, 4 s and so on. All messages in one queue wait for the same time, so none
 // is stuck behind one with a longer delay.
 const (
-	// maxStep is the longest hold, 2^22 s. RabbitMQ's times are milliseconds in 32 bits.
+	// maxStep is the longest hold, 2^22 s. Longer delays take several holds.
 	maxStep = 22
 	// overshoot allows a delay to be late by a twentieth of itself, which saves hops.
 	overshoot = 20

@@ -77,8 +77,11 @@ func (q *queue) deadArgs() amqp.Table {
 	return a
 }
 
+// maxTTL is the longest time to live that RabbitMQ accepts: ten years.
+const maxTTL = 3650 * 24 * time.Hour
+
 // ttl returns a time in ms, within RabbitMQ's limits.
-func ttl(d time.Duration) int64 { return min(max(1, d.Milliseconds()), 1<<32-1) }
+func ttl(d time.Duration) int64 { return max(1, min(d, maxTTL).Milliseconds()) }
 
 // holdArgs returns the arguments for a hold queue. Its messages go to the work queue when their time is over. The
 // queue must not expire, because its messages would be lost. It is a quorum queue even if the work queue is a
@@ -432,6 +435,10 @@ func (q *queue) checkWork(args amqp.Table) {
 // checkDead compares the limits of the dead letters with the configuration. A queue keeps the limits that it was
 // made with.
 func (q *queue) checkDead(args amqp.Table) {
+	if q.o.DeadKeep > maxTTL {
+		q.addFinding(true, "dead.keep is %s, but RabbitMQ keeps dead letters for %s (ten years) at most",
+			q.o.DeadKeep, maxTTL)
+	}
 	want := q.deadArgs()
 	for _, bound := range []struct{ arg, key, unit string }{{argTTL, "dead.keep", " ms"},
 		{argMaxLength, "dead.max", ""}} {
