@@ -32,7 +32,7 @@ func TestLeaseBeginsAtDelivery(t *testing.T) {
 
 // Shovels copy the headers in which quorum queues count deliveries. The counts of another queue are no stalls in ours.
 func TestDeliveriesElsewhereAreNoStalls(t *testing.T) {
-	h := amqp.Table{headerDeliveries: int64(7), headerAcquired: int64(8)}
+	h := amqp.Table{headerDeliveries: int64(7), headerAcquired: int64(7)}
 	if d := arrived(t, amqp.Delivery{Headers: h}, time.Now()); d.Carry.Stalls != 0 || d.Stalled != 0 || d.Held {
 		t.Errorf("first delivery: %+v, stalled %d, held %t", d.Carry.Tally, d.Stalled, d.Held)
 	}

@@ -27,7 +27,7 @@ const headerRoom = 131072 - 8 - 14 - 9*(maxShort+1) - 16
 
 const (
 	headerDeliveries = "x-delivery-count" // of a quorum queue: earlier deliveries whose worker died
-	headerAcquired   = "x-acquired-count" // the same from 4.3 on, but including this delivery
+	headerAcquired   = "x-acquired-count" // from 4.3 on: all earlier deliveries, however they ended
 )
 
 // brokerHeaders are headers that the broker acts on or writes: it routes by CC and BCC, and reads x-death to find
@@ -256,11 +256,7 @@ func deliveries(m *amqp.Delivery) int {
 	if !m.Redelivered {
 		return 0
 	}
-	n := number(m.Headers[headerDeliveries])
-	if a := number(m.Headers[headerAcquired]); a > 0 {
-		n = max(n, a-1)
-	}
-	return n
+	return max(number(m.Headers[headerDeliveries]), number(m.Headers[headerAcquired]))
 }
 
 func number(v any) int {
