@@ -25,7 +25,7 @@ const (
 	reserve = 16_000
 )
 
-// Cloudflare's content types. A pull returns json and bytes in base64.
+// Cloudflare's content types. A pull returns bytes in base64, and json in base64 or as it is.
 const (
 	contentText  = "text"
 	contentJSON  = "json"
@@ -98,6 +98,11 @@ func (c *content) open(body string) error {
 	case contentText, "":
 	case contentJSON, contentBytes:
 		b, err := base64.StdEncoding.DecodeString(body)
+		// The documentation says base64, but the service also returns plain JSON. Some JSON, such as true or 1234,
+		// is valid base64 as well, but does not decode to JSON.
+		if c.kind == contentJSON && (err != nil || !json.Valid(b)) && json.Valid(c.raw) {
+			break
+		}
 		if err != nil {
 			return fmt.Errorf("body of content type %s: %w", c.kind, err)
 		}

@@ -250,6 +250,14 @@ func (s *Server) Restrict(longestDelay time.Duration) {
 	s.state.maxDelay = longestDelay
 }
 
+// EncodeJSON makes pulls return bodies of type json in base64, as the documentation's text says. By default they
+// are plain, as in its sample answer and in reports of users.
+func (s *Server) EncodeJSON() {
+	s.state.mu.Lock()
+	defer s.state.mu.Unlock()
+	s.state.encodeJSON = true
+}
+
 // RetryDelay sets the consumer's retry_delay, for retries that name no delay.
 func (s *Server) RetryDelay(queue string, d time.Duration) {
 	s.state.mu.Lock()

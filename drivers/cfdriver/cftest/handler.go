@@ -189,7 +189,7 @@ func (s *Server) pull(q *queue, body []byte) (any, *refusal) {
 	list := []any{}
 	for i, m := range ms {
 		text := string(m.body)
-		if m.kind != "text" {
+		if m.kind != "text" && (m.kind != "json" || s.state.encodeJSON) {
 			text = base64.StdEncoding.EncodeToString(m.body)
 		}
 		list = append(list, map[string]any{

@@ -26,6 +26,8 @@ type state struct {
 	mu       sync.Mutex
 	queues   []*queue
 	maxDelay time.Duration
+
+	encodeJSON bool // pulls return json in base64
 }
 
 func newState() *state { return &state{maxDelay: maxDelay} }
