@@ -123,7 +123,7 @@ func (d *Driver) Ping(ctx context.Context) error {
 		_, err := d.c.metrics(ctx, q.n.id)
 		return copying.Wrap(err, "cloudflare")
 	}
-	_, err := d.c.list(ctx)
+	_, _, err := d.c.list(ctx, "", 1)
 	return copying.Wrap(err, "cloudflare: list the account's queues")
 }
 

@@ -2,10 +2,12 @@ package cfdriver
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
 	"regexp"
+	"strconv"
 	"strings"
 	"time"
 
@@ -107,21 +109,36 @@ func (d *description) pull() (c *consumer, worker bool) {
 	return c, worker
 }
 
-// list returns the ids and names of the account's queues.
-func (c *client) list(ctx context.Context) ([]description, error) {
+// pagesMax is how many pages of queues are read at most: 10,000 queues, an account's limit, in pages of 20.
+const pagesMax = 500
+
+// list returns one page of the account's queues, from 1, and the number of pages; 0 if Cloudflare does not say it.
+// With a name, Cloudflare may leave out other queues. The SDK knows neither parameter; wrangler sends both.
+func (c *client) list(ctx context.Context, name string, page int) (ds []description, pages int, err error) {
 	var p queues.QueueListParams
 	p.AccountID.Value = c.account
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
-	page, err := c.service.List(ctx, p)
+	opts := []option.RequestOption{option.WithQuery("page", strconv.Itoa(page))}
+	if name != "" {
+		opts = append(opts, option.WithQuery("name", name))
+	}
+	res, err := c.service.List(ctx, p, opts...)
 	if err != nil {
-		return nil, apiError(err)
+		return nil, 0, apiError(err)
 	}
-	ds := make([]description, len(page.Result))
-	for i := range page.Result {
-		ds[i].ID, ds[i].Name = page.Result[i].QueueID, page.Result[i].QueueName
+	var frame struct {
+		Info struct {
+			Pages float64 `json:"total_pages"`
+		} `json:"result_info"`
 	}
-	return ds, nil
+	if err := json.Unmarshal([]byte(res.JSON.RawJSON()), &frame); err != nil {
+		return nil, 0, fmt.Errorf("page %d: %w", page, err)
+	}
+	for i := range res.Result {
+		ds = append(ds, description{ID: res.Result[i].QueueID, Name: res.Result[i].QueueName})
+	}
+	return ds, int(frame.Info.Pages), nil
 }
 
 func (c *client) get(ctx context.Context, id string) (description, error) {
@@ -235,7 +252,7 @@ func (q *queue) ensure(ctx context.Context, nameOrID string, keep time.Duration)
 		}
 		return d, err
 	}
-	id, err := q.find(ctx, nameOrID)
+	id, err := q.d.c.find(ctx, nameOrID)
 	if err != nil {
 		return description{}, err
 	}
@@ -246,7 +263,7 @@ func (q *queue) ensure(ctx context.Context, nameOrID string, keep time.Duration)
 		made, err := q.d.c.create(ctx, nameOrID, keep, q.log)
 		if isRefused(err) { // another host may have just created it
 			var ferr error
-			if made, ferr = q.find(ctx, nameOrID); ferr != nil || made == "" {
+			if made, ferr = q.d.c.find(ctx, nameOrID); ferr != nil || made == "" {
 				return description{}, errors.Join(err, ferr)
 			}
 			err = nil
@@ -259,17 +276,26 @@ func (q *queue) ensure(ctx context.Context, nameOrID string, keep time.Duration)
 	return q.d.c.get(ctx, id)
 }
 
-func (q *queue) find(ctx context.Context, name string) (string, error) {
-	ds, err := q.d.c.list(ctx)
-	if err != nil {
-		return "", copying.Wrap(err, "list the account's queues")
-	}
-	for _, d := range ds {
-		if d.Name == name {
-			return d.ID, nil
+// find returns the id of a queue, or "" if there is none with this name.
+func (c *client) find(ctx context.Context, name string) (string, error) {
+	seen := map[string]bool{}
+	for page := 1; page <= pagesMax; page++ {
+		ds, pages, err := c.list(ctx, name, page)
+		if err != nil {
+			return "", copying.Wrap(err, "list the account's queues")
+		}
+		before := len(seen)
+		for _, d := range ds {
+			if d.Name == name {
+				return d.ID, nil
+			}
+			seen[d.ID] = true
+		}
+		if len(seen) == before || page == pages {
+			return "", nil
 		}
 	}
-	return "", nil
+	return "", fmt.Errorf("it is not on the first %d pages of the account's queues; name it by its id", pagesMax)
 }
 
 // ensurePull makes sure that the queue has an HTTP pull consumer. With optional it accepts a queue that has none and

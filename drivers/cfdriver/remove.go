@@ -19,16 +19,16 @@ func (d *Driver) RemoveQueue(ctx context.Context, name string) error {
 	if err != nil {
 		return fmt.Errorf("queue %s: %w", name, err)
 	}
-	there, err := d.c.list(ctx)
-	if err != nil {
-		return copying.Wrap(err, "list the account's queues")
-	}
-	for _, q := range there {
-		if q.Name != n.queue && q.Name != n.dead {
+	for _, one := range []string{n.queue, n.dead} {
+		id, err := d.c.find(ctx, one)
+		if err != nil {
+			return err
+		}
+		if id == "" {
 			continue
 		}
-		if err := d.c.remove(ctx, q.ID); err != nil && !isMissing(err) {
-			return copying.Wrap(err, "delete queue "+q.Name)
+		if err := d.c.remove(ctx, id); err != nil && !isMissing(err) {
+			return copying.Wrap(err, "delete queue "+one)
 		}
 	}
 	return nil

@@ -2,12 +2,14 @@ package cftest
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -56,7 +58,34 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if f.Lose {
 		panic(http.ErrAbortHandler) // breaks the connection
 	}
+	if all, ok := result.([]any); ok && action == ActionList {
+		writePage(w, r, all)
+		return
+	}
 	write(w, result, no)
+}
+
+// perPage is the number of queues on a page of their list. The documentation does not give it.
+const perPage = 20
+
+// writePage sends the page of queues that the request asks for. The filter by name is not documented, so it lets
+// similar names pass.
+func writePage(w http.ResponseWriter, r *http.Request, all []any) {
+	page, err := strconv.Atoi(cmp.Or(r.URL.Query().Get("page"), "1"))
+	if err != nil || page < 1 {
+		write(w, nil, refuse(http.StatusBadRequest, 10026, "page %q", r.URL.Query().Get("page")))
+		return
+	}
+	all = slices.DeleteFunc(all, func(q any) bool {
+		return !strings.Contains(q.(map[string]any)["queue_name"].(string), r.URL.Query().Get("name"))
+	})
+	rest := all[min(len(all), min(page-1, len(all))*perPage):]
+	part := rest[:min(len(rest), perPage)]
+	send(w, http.StatusOK, map[string]any{
+		"success": true, "errors": []any{}, "messages": []any{}, "result": part,
+		"result_info": map[string]int{"page": page, "per_page": perPage, "count": len(part), "total_count": len(all),
+			"total_pages": (len(all) + perPage - 1) / perPage},
+	})
 }
 
 func authorize(r *http.Request) *refusal {
