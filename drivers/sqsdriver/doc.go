@@ -32,6 +32,8 @@
 // On a standard queue a message is retried, delayed or given back by copying it; see the package copying. SQS counts
 // the receives of each copy from the start, so ApproximateReceiveCount - 1 is the number of stalls.
 //
+// On a FIFO queue each poll asks for one message, so that SQS itself holds back the rest of its group.
+//
 // On a FIFO queue a copy would lose its place. So the message stays, its visibility timeout changes, and the [store]
 // keeps its counts. Without a store this process keeps the counts, deliveries to other processes count as stalls, and
 // a handler's delay or pause is refused with ErrUnsupported.

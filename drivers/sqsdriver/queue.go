@@ -67,10 +67,20 @@ func (d *Driver) newQueue(ctx context.Context, o drivers.QueueOptions) (*queue, 
 		CallTimeout: d.o.CallTimeout, OnClose: func() { d.queues.Remove(q) },
 		Place: copying.NewPlace(d.o.Store, bucketOf(work.arn, q.n.url), q.log),
 		Polling: polling.Options[*copying.Message]{
-			Broker: "SQS", Log: q.log, Batch: batchMax, Parallel: parallel, Fresh: q.lease / 2,
+			Broker: "SQS", Log: q.log, Batch: q.receiveMax(), Parallel: parallel, Fresh: q.lease / 2,
 		},
 	}, q)
 	return q, nil
+}
+
+// receiveMax returns how many messages one receive may ask for. A FIFO queue fills an answer with messages of one
+// group, and only blocks the group for later receives. If the others waited here for the first, SQS would count them
+// as received: for its redrive policy whenever the first is retried, and as stalls if this host dies.
+func (q *queue) receiveMax() int {
+	if q.n.fifo {
+		return 1
+	}
+	return batchMax
 }
 
 // describe sets the queue's limits and its Info.
