@@ -138,9 +138,7 @@ func newClient(cfg aws.Config, o Options) *sqs.Client {
 		if o.Endpoint != "" {
 			c.BaseEndpoint = aws.String(o.Endpoint)
 		}
-		// The SDK must not repeat requests. A second receive would lease another batch while the first stays
-		// invisible, and a second send would make another message.
-		c.Retryer = aws.NopRetryer{}
+		c.Retryer, c.RetryMaxAttempts = retryer(throttled), 0 // AWS_MAX_ATTEMPTS would replace our bound
 		if b, ok := cfg.HTTPClient.(*awshttp.BuildableClient); ok {
 			c.HTTPClient = pooled(b)
 		} else if cfg.HTTPClient == nil {
@@ -170,7 +168,7 @@ func (d *Driver) Ping(ctx context.Context) error {
 		_, err := q.attributes(ctx, q.n.url)
 		return copying.Wrap(err, "SQS")
 	}
-	_, err := d.c.GetQueueUrl(ctx, &sqs.GetQueueUrlInput{QueueName: aws.String("guesthand-ping")})
+	_, err := d.c.GetQueueUrl(ctx, &sqs.GetQueueUrlInput{QueueName: aws.String("guesthand-ping")}, harmless)
 	if isMissing(err) || isDenied(err) {
 		return nil
 	}

@@ -115,7 +115,7 @@ func (q *queue) ensure(ctx context.Context, url *string, name string,
 func (q *queue) find(ctx context.Context, name string) (string, error) {
 	ctx, cancel := q.call(ctx)
 	defer cancel()
-	out, err := q.d.c.GetQueueUrl(ctx, &sqs.GetQueueUrlInput{QueueName: aws.String(name)})
+	out, err := q.d.c.GetQueueUrl(ctx, &sqs.GetQueueUrlInput{QueueName: aws.String(name)}, harmless)
 	if err != nil {
 		return "", err
 	}
@@ -165,7 +165,7 @@ func (q *queue) attributes(ctx context.Context, url string) (map[string]string, 
 	defer cancel()
 	out, err := q.d.c.GetQueueAttributes(ctx, &sqs.GetQueueAttributesInput{
 		QueueUrl: aws.String(url), AttributeNames: []types.QueueAttributeName{types.QueueAttributeNameAll},
-	})
+	}, harmless)
 	if err != nil {
 		return nil, err
 	}

@@ -55,7 +55,7 @@ func (q *queue) receive(ctx context.Context, n int) (_ []types.Message, at time.
 	if q.n.fifo {
 		in.ReceiveRequestAttemptId = aws.String(q.attempts.next())
 	}
-	out, err := q.d.c.ReceiveMessage(ctx, in)
+	out, err := q.d.c.ReceiveMessage(ctx, in, q.repeatedAbove(q.n.url))
 	if err != nil {
 		q.attempts.lost(aws.ToString(in.ReceiveRequestAttemptId))
 		return nil, time.Time{}, err

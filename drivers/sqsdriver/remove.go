@@ -26,7 +26,7 @@ func (d *Driver) RemoveQueue(ctx context.Context, name string) error {
 func (d *Driver) deleteQueue(ctx context.Context, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, d.o.CallTimeout)
 	defer cancel()
-	found, err := d.c.GetQueueUrl(ctx, &sqs.GetQueueUrlInput{QueueName: aws.String(name)})
+	found, err := d.c.GetQueueUrl(ctx, &sqs.GetQueueUrlInput{QueueName: aws.String(name)}, harmless)
 	if err == nil {
 		_, err = d.c.DeleteQueue(ctx, &sqs.DeleteQueueInput{QueueUrl: found.QueueUrl})
 	}

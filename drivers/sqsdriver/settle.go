@@ -60,7 +60,7 @@ func (q *queue) changeVisibility(ctx context.Context, url string, vs []visibilit
 		}
 		call, cancel := q.call(ctx)
 		defer cancel()
-		out, err := q.d.c.ChangeMessageVisibilityBatch(call, in)
+		out, err := q.d.c.ChangeMessageVisibilityBatch(call, in, q.repeatedAbove(url))
 		var ok []string
 		var failed []types.BatchResultErrorEntry
 		if err == nil {
@@ -87,7 +87,7 @@ func (q *queue) delete(ctx context.Context, url string, receipts []string) []err
 		}
 		call, cancel := q.call(ctx)
 		defer cancel()
-		out, err := q.d.c.DeleteMessageBatch(call, in)
+		out, err := q.d.c.DeleteMessageBatch(call, in, q.repeatedAbove(url))
 		var ok []string
 		var failed []types.BatchResultErrorEntry
 		if err == nil {
