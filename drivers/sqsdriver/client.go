@@ -70,16 +70,17 @@ func isDenied(err error) bool {
 	return hasCode(err, "AccessDenied", "AccessDeniedException", "AccessDenied.Exception")
 }
 
-// isLost reports whether SQS refused a receipt handle because its lease is over. For an expired handle of a FIFO queue,
-// SQS answers a delete with "invalid value"; the handle is the only value in that request.
-func isLost(err error, deleting bool) bool {
-	return hasCode(err, "ReceiptHandleIsInvalid", "MessageNotInflight", "AWS.SimpleQueueService.MessageNotInflight") ||
-		deleting && hasCode(err, "InvalidParameterValue")
+// isLost reports whether SQS refused a receipt handle because its lease is over. SQS often says that as "invalid
+// value". The only other value in these requests is a visibility timeout, which is invalid if it goes beyond the 12
+// hours after which SQS ends the lease anyway.
+func isLost(err error) bool {
+	return hasCode(err, "ReceiptHandleIsInvalid", "MessageNotInflight", "AWS.SimpleQueueService.MessageNotInflight",
+		"InvalidParameterValue")
 }
 
 // leaseLost adds drivers.ErrLeaseLost to an error that means it.
-func leaseLost(err error, deleting bool) error {
-	if isLost(err, deleting) {
+func leaseLost(err error) error {
+	if isLost(err) {
 		return fmt.Errorf("%w: %w", drivers.ErrLeaseLost, err)
 	}
 	return err

@@ -70,7 +70,7 @@ func (q *queue) changeVisibility(ctx context.Context, url string, vs []visibilit
 			failed = out.Failed
 		}
 		for i, err := range results(to-from, ok, failed, err) {
-			errs[from+i] = leaseLost(err, false)
+			errs[from+i] = leaseLost(err)
 		}
 	})
 	return errs
@@ -97,7 +97,7 @@ func (q *queue) delete(ctx context.Context, url string, receipts []string) []err
 			failed = out.Failed
 		}
 		for i, err := range results(to-from, ok, failed, err) {
-			errs[from+i] = leaseLost(err, true)
+			errs[from+i] = leaseLost(err)
 		}
 	})
 	return errs

@@ -268,8 +268,11 @@ func (q *queue) changeVisibility(handle string, seconds *int, now time.Time) *Er
 		return invalid("Value for parameter VisibilityTimeout is invalid. Reason: Must be between 0 and 43200.")
 	case m == nil:
 		return &Error{"ReceiptHandleIsInvalid", "The input receipt handle is invalid.", 400}
-	case m.deleted || m.receipt != handle || !now.Before(m.visible):
-		return &Error{"MessageNotInflight", "Message does not exist or is not available for visibility timeout change.", 400}
+	case m.deleted || m.receipt != handle:
+		return invalid("Value " + handle + " for parameter ReceiptHandle is invalid. " +
+			"Reason: Message does not exist or is not available for visibility timeout change.")
+	case !now.Before(m.visible):
+		return &Error{"MessageNotInflight", "The specified message isn't in flight.", 400}
 	}
 	visible := now.Add(time.Duration(*seconds) * time.Second)
 	if most := q.s.maxVisibility(); visible.Sub(m.since) > most {
