@@ -8,8 +8,10 @@ import (
 	"math"
 	"net"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/cloudflare/cloudflare-go/v6/option"
@@ -34,6 +36,8 @@ type client struct {
 	timeout time.Duration
 	service *queues.QueueService
 	http    *http.Client
+
+	fromZero atomic.Bool // a pull has shown that attempts leaves out the current delivery
 }
 
 func newClient(o Options) *client {
@@ -185,7 +189,21 @@ func (c *client) pull(ctx context.Context, queue string, n int, lease time.Durat
 		_, err := c.service.Messages.Pull(ctx, queue, p, o)
 		return err
 	})
+	c.countFromOne(r.Messages)
 	return r.Messages, err
+}
+
+// countFromOne makes attempts include the current delivery. It does in Cloudflare's documentation, but the service
+// has been seen to start at 0.
+func (c *client) countFromOne(ms []message) {
+	if slices.ContainsFunc(ms, func(m message) bool { return m.Attempts == 0 }) {
+		c.fromZero.Store(true)
+	}
+	if c.fromZero.Load() {
+		for i := range ms {
+			ms[i].Attempts++
+		}
+	}
 }
 
 // release ends one lease: by a retry after delay, or by an acknowledgement.

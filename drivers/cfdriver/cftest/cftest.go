@@ -258,6 +258,13 @@ func (s *Server) EncodeJSON() {
 	s.state.encodeJSON = true
 }
 
+// CountFromZero makes a message's first pull show 0 attempts instead of 1.
+func (s *Server) CountFromZero() {
+	s.state.mu.Lock()
+	defer s.state.mu.Unlock()
+	s.state.uncounted = 1
+}
+
 // RetryDelay sets the consumer's retry_delay, for retries that name no delay.
 func (s *Server) RetryDelay(queue string, d time.Duration) {
 	s.state.mu.Lock()

@@ -222,7 +222,7 @@ func (s *Server) pull(q *queue, body []byte) (any, *refusal) {
 			text = base64.StdEncoding.EncodeToString(m.body)
 		}
 		list = append(list, map[string]any{
-			"id": m.id, "body": text, "attempts": m.attempts, "lease_id": leases[i], "timestamp_ms": m.sent.UnixMilli(),
+			"id": m.id, "body": text, "attempts": m.attempts - s.state.uncounted, "lease_id": leases[i], "timestamp_ms": m.sent.UnixMilli(),
 			"metadata": map[string]any{"CF-Content-Type": m.kind, "CF-sourceMessageSource": "http"},
 		})
 	}

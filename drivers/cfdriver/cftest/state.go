@@ -28,6 +28,7 @@ type state struct {
 	maxDelay time.Duration
 
 	encodeJSON bool // pulls return json in base64
+	uncounted  int  // how many deliveries a pull leaves out of attempts
 }
 
 func newState() *state { return &state{maxDelay: maxDelay} }
