@@ -20,15 +20,6 @@ import (
 	"github.com/guesthand/guesthand/drivers/internal/polling"
 )
 
-const (
-	// scanMax is how many dead letters one scan pulls at most, and scanLease for how long other workers do not see
-	// them if the scan is cut short.
-	scanMax   = 1000
-	scanLease = 30 * time.Second
-	// scanEmpty is how many pulls in a row may find nothing although there should be dead letters.
-	scanEmpty = 3
-)
-
 // death is the part of a dead letter's envelope that is about the death.
 type death struct {
 	// Entry names the letter. Cloudflare's id is another one for each copy.
@@ -128,67 +119,10 @@ func (q *queue) Replay(l *copying.Letter) (*copying.Outgoing, error) {
 	return outgoing(c.original()), nil
 }
 
-// DeleteDead implements copying.Broker.
-func (q *queue) DeleteDead(ctx context.Context, l *copying.Letter) error {
-	return q.d.c.settle(ctx, q.n.deadID, []release{{lease: l.Lease}})[0]
-}
-
-// ScanDead implements copying.Broker.
-func (q *queue) ScanDead(ctx context.Context, see func(*copying.Letter) (keep, more bool)) error {
-	about, err := q.d.c.metrics(ctx, q.n.deadID)
-	if err != nil {
-		return err
-	}
-	var kept []*copying.Letter
-	defer func() { q.putBackDead(ctx, kept) }()
-	known := map[string]bool{}
-	for empty := 0; len(known) < scanMax; {
-		ms, err := q.d.c.pull(ctx, q.n.deadID, batchMax, scanLease)
-		if err != nil {
-			return err
-		}
-		wanted := true
-		for i := range ms {
-			l := q.letter(&ms[i])
-			keep, more := true, true
-			if wanted && !known[l.ID] {
-				keep, more = see(l)
-			}
-			known[l.ID], wanted = true, wanted && more
-			if keep {
-				kept = append(kept, l)
-			}
-		}
-		if empty++; len(ms) > 0 {
-			empty = 0
-		}
-		if !wanted || empty > 0 && (len(known) >= int(about.Count) || empty >= scanEmpty) {
-			return nil
-		}
-		if empty > 0 && !pause(ctx, q.d.o.FirstPoll) {
-			return ctx.Err()
-		}
-	}
-	q.log.Warn("read only a part of the dead letters", slog.Int("count", scanMax), slog.Int("about", int(about.Count)))
-	return nil
-}
-
-// pause waits for d. It returns false if ctx ended first.
-func pause(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
-
 // putBackDead makes dead letters visible again, also after a scan that failed. Each scan spends one of the dead queue's
 // max_retries, after which Cloudflare deletes the letter. So a letter that was pulled often is replaced by a copy.
 func (q *queue) putBackDead(ctx context.Context, kept []*copying.Letter) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*q.d.o.CallTimeout)
+	ctx, cancel := context.WithTimeout(ctx, 2*q.d.o.CallTimeout)
 	defer cancel()
 	rs := make([]release, len(kept))
 	var outs []*copying.Outgoing

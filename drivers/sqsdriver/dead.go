@@ -1,7 +1,6 @@
 package sqsdriver
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -18,17 +17,6 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/internal/copying"
 	"github.com/guesthand/guesthand/drivers/internal/records"
-)
-
-const (
-	// scanMax is how many dead letters one scan receives at most, and scanLease for how long other workers do not see
-	// them if the scan is cut short.
-	scanMax   = 1000
-	scanLease = 30 * time.Second
-	// scanWait is how long a poll of a scan waits. A long poll asks all of SQS's servers, a short one only some.
-	scanWait = time.Second
-	// scanEmpty is how many polls in a row may find nothing while another worker has dead letters in flight.
-	scanEmpty = 3
 )
 
 // death is the part of a dead letter's packed attribute that is about the death.
@@ -186,72 +174,4 @@ func (q *queue) Replay(l *copying.Letter) (*copying.Outgoing, error) {
 		suppressRepeats(out, "replay:"+l.ID) // in case of a crash before the dead letter is deleted
 	}
 	return out, err
-}
-
-// DeleteDead implements copying.Broker.
-func (q *queue) DeleteDead(ctx context.Context, l *copying.Letter) error {
-	return q.delete(ctx, q.n.deadURL, []string{l.Lease})[0]
-}
-
-// ScanDead implements copying.Broker.
-func (q *queue) ScanDead(ctx context.Context, see func(*copying.Letter) (keep, more bool)) error {
-	a, err := q.attributes(ctx, q.n.deadURL)
-	if err != nil {
-		return err
-	}
-	ready, flight, delayed := figures(a)
-	var kept []visibility
-	defer func() { q.putBackDead(ctx, kept) }()
-	for seen, empty := 0, 0; seen < scanMax; {
-		if err := ctx.Err(); err != nil {
-			return err
-		}
-		ms, err := q.receiveDead(ctx)
-		if err != nil {
-			return err
-		}
-		seen += len(ms)
-		wanted := true
-		for i := range ms {
-			keep, more := true, false
-			if wanted {
-				keep, more = see(q.letter(&ms[i]))
-			}
-			wanted = wanted && more
-			if keep {
-				kept = append(kept, visibility{receipt: aws.ToString(ms[i].ReceiptHandle)})
-			}
-		}
-		if empty++; len(ms) > 0 {
-			empty = 0
-		}
-		all := ready > 0 && flight+delayed == 0 && seen >= ready
-		if !wanted || all || empty > 0 && (flight == 0 || empty >= scanEmpty) {
-			return nil
-		}
-	}
-	q.log.Warn("read only a part of the dead letters", slog.Int("count", scanMax), slog.Int("about", ready))
-	return nil
-}
-
-func (q *queue) receiveDead(ctx context.Context) ([]types.Message, error) {
-	ctx, cancel := context.WithTimeout(ctx, scanWait+q.d.o.CallTimeout)
-	defer cancel()
-	out, err := q.d.c.ReceiveMessage(ctx, receiveInput(q.n.deadURL, batchMax, scanWait, scanLease))
-	if err != nil {
-		return nil, err
-	}
-	return out.Messages, nil
-}
-
-// putBackDead makes dead letters visible again, also after a scan that failed.
-func (q *queue) putBackDead(ctx context.Context, vs []visibility) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*q.d.o.CallTimeout)
-	defer cancel()
-	for _, err := range q.changeVisibility(ctx, q.n.deadURL, vs) {
-		if err != nil {
-			q.log.Debug("could not put a dead letter back, it stays invisible for a while",
-				slog.Duration("for", scanLease), slog.Any("error", err))
-		}
-	}
 }

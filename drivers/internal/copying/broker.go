@@ -6,6 +6,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/internal/polling"
+	"github.com/guesthand/guesthand/drivers/internal/sampling"
 )
 
 // Broker is what a driver implements for one queue and its dead letters. Its methods may be called concurrently.
@@ -27,11 +28,8 @@ type Broker interface {
 	// End ends leases, in batches, and returns an error for each: ErrLeaseLost if the broker says so.
 	End(ctx context.Context, ends []End) []error
 
-	// ScanDead receives dead letters, each once, until see wants no more or there are no more. It puts back those
-	// that see wants to keep.
-	ScanDead(ctx context.Context, see func(*Letter) (keep, more bool)) error
-	// DeleteDead deletes a dead letter that ScanDead has received.
-	DeleteDead(ctx context.Context, l *Letter) error
+	// ReadDead begins to receive dead letters.
+	ReadDead(ctx context.Context) (sampling.Reading[*Letter], error)
 }
 
 // Extender is implemented by a Broker whose leases can be extended.

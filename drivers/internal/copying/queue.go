@@ -12,6 +12,7 @@ import (
 	"github.com/guesthand/guesthand/drivers/internal/polling"
 	"github.com/guesthand/guesthand/drivers/internal/queues"
 	"github.com/guesthand/guesthand/drivers/internal/records"
+	"github.com/guesthand/guesthand/drivers/internal/sampling"
 )
 
 const (
@@ -52,13 +53,13 @@ type Queue struct {
 	b        Broker
 	extender Extender // nil: leases cannot be extended
 	pump     *polling.Pump[*Message]
+	dead     *sampling.Letters[*Letter]
 
 	life context.Context // ends when no request of the queue may go on
 	end  context.CancelFunc
 	done chan struct{} // closed when Close is over
 
 	settling sync.RWMutex // Close locks it for writing, so that it waits for settlements
-	scanning sync.Mutex   // one ScanDead at a time
 
 	recent  *Recent[drivers.Verdict] // how messages were finished here, by the broker's id
 	refused *Recent[int]             // the number of a message's latest delivery that was rejected here, likewise
@@ -77,6 +78,8 @@ func New(o Options, b Broker) *Queue {
 		o: o, b: b, done: make(chan struct{}), held: map[string]*Message{},
 		recent: NewRecent[drivers.Verdict](recentKeep), refused: NewRecent[int](countsKeep),
 	}
+	q.dead = sampling.New(func(ctx context.Context) (sampling.Reading[*Letter], error) { return b.ReadDead(ctx) },
+		(*Letter).contents)
 	q.extender, _ = b.(Extender)
 	q.life, q.end = context.WithCancel(context.Background())
 	p := o.Polling
@@ -239,6 +242,7 @@ func (q *Queue) Close(ctx context.Context) error {
 	q.settling.Lock()
 	err := q.giveBackHeld(ctx)
 	q.settling.Unlock()
+	err = errors.Join(err, q.dead.Close(ctx))
 	left, perr := q.pump.Drain(ctx, q.end)
 	if perr != nil {
 		err = errors.Join(err, fmt.Errorf("close %s: an open poll: %w", q.o.Name, perr))
@@ -262,6 +266,7 @@ func (q *Queue) startClosing() bool {
 // Abandon ends all requests and gives nothing back, like the death of the process.
 func (q *Queue) Abandon() {
 	first := q.startClosing()
+	q.dead.Abandon()
 	q.pump.Close()
 	q.end()
 	_, _ = q.pump.Drain(context.Background(), q.end) // the messages that are left stay with the broker

@@ -1,0 +1,28 @@
+package cfdriver_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/guesthand/guesthand/drivers/cfdriver/cftest"
+	"github.com/guesthand/guesthand/drivers/internal/queuetest"
+)
+
+// Listing and replaying need a fixed number of readings, and one counted call for each letter.
+func TestDeadCommandsTakeFewRequests(t *testing.T) {
+	t.Parallel()
+	const letters = 200
+	b := newBench(t, setting{lease: time.Hour})
+	queuetest.Bury(t, b.q, letters)
+	b.s.Fault(nil)
+	entries := queuetest.Entries(t, b.q)
+	queuetest.Replay(t, b.q, entries)
+	// About ten pulls are needed. A busy machine adds a reading whenever it stalls for a second.
+	pulls, metrics := b.s.Calls(cftest.ActionPull), b.s.Calls(cftest.ActionMetrics)
+	if len(entries) != letters || pulls > letters/2 || metrics > letters/4 {
+		t.Errorf("%d pulls and %d calls for metrics, for %d letters", pulls, metrics, len(entries))
+	}
+	if left, sent := len(b.s.Messages(deadName)), len(b.s.Messages(b.name)); left != 0 || sent != letters {
+		t.Errorf("%d letters are left, %d messages were sent", left, sent)
+	}
+}
