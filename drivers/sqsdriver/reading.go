@@ -55,6 +55,10 @@ func (r *reading) Next(ctx context.Context) ([]*copying.Letter, error) {
 			return ls, err
 		}
 		r.ended = r.flight == 0 || empty >= scanEmpty
+		if r.ended && r.q.n.deadFIFO && len(r.seen) > 0 && len(r.seen) < r.ready {
+			r.q.log.Warn("read only a part of the dead letters, because SQS shows ten of each message group: "+
+				"replay or drop these to reach the others", slog.Int("count", len(r.seen)), slog.Int("about", r.ready))
+		}
 	}
 	return nil, nil
 }
