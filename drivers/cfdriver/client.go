@@ -9,7 +9,6 @@ import (
 	"net"
 	"net/http"
 	"slices"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -32,10 +31,11 @@ const (
 
 // client sends requests for one account.
 type client struct {
-	account string
-	timeout time.Duration
-	service *queues.QueueService
-	http    *http.Client
+	account   string
+	timeout   time.Duration
+	service   *queues.QueueService
+	transport *http.Transport
+	budget    *budget
 
 	fromZero atomic.Bool // a pull has shown that attempts leaves out the current delivery
 }
@@ -46,9 +46,10 @@ func newClient(o Options) *client {
 	t.MaxIdleConnsPerHost = 4 * parallel
 	// On HTTP/2 a request's timeout does not close a connection that has gone silent, so pings must find it.
 	t.HTTP2 = &http.HTTP2Config{SendPingTimeout: 15 * time.Second, PingTimeout: 10 * time.Second}
-	h := &http.Client{Transport: bounded{t}, CheckRedirect: noRedirect}
+	b := newBudget(bounded{t})
+	h := &http.Client{Transport: b, CheckRedirect: noRedirect}
 	return &client{
-		account: o.Account, timeout: o.CallTimeout, http: h,
+		account: o.Account, timeout: o.CallTimeout, transport: t, budget: b,
 		service: queues.NewQueueService(
 			option.WithBaseURL(o.URL), option.WithAPIToken(o.Token), option.WithHTTPClient(h),
 			// The SDK must not repeat requests. A second pull would lease another batch while the first stays
@@ -128,6 +129,10 @@ func (r *refusal) Error() string { return r.text }
 
 // apiError replaces the SDK's error text, which contains the URL and with it the account.
 func apiError(err error) error {
+	var own *refusal
+	if errors.As(err, &own) {
+		return own
+	}
 	var e *queues.Error
 	if !errors.As(err, &e) {
 		return err
@@ -139,9 +144,7 @@ func apiError(err error) error {
 	}
 	r.text = strings.Join(texts, ": ")
 	if e.Response != nil {
-		if s, bad := strconv.Atoi(e.Response.Header.Get("Retry-After")); bad == nil && s > 0 {
-			r.after = min(time.Duration(min(s, 3600))*time.Second, time.Hour)
-		}
+		r.after = retryAfter(e.Response)
 	}
 	return r
 }

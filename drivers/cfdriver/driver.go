@@ -1,8 +1,10 @@
 package cfdriver
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
@@ -36,7 +38,7 @@ type Options struct {
 	Logger *slog.Logger
 
 	// FirstPoll and LastPoll are the shortest and the longest time between two polls of an empty queue; default 250 ms
-	// and 10 s.
+	// and 10 s. Figures that are asked for often may be as old as LastPoll, or older with more than two queues.
 	FirstPoll, LastPoll time.Duration
 	// MaxDelay, if not 0, is the longest delay that Cloudflare is asked for at once, at least a second. Longer delays
 	// take several hops.
@@ -84,9 +86,10 @@ func ForeignCaps(store bool) drivers.Caps {
 
 // Driver is a client of one account.
 type Driver struct {
-	o   Options
-	log *slog.Logger
-	c   *client
+	o       Options
+	log     *slog.Logger
+	c       *client
+	figures figures
 
 	queues queues.Set[*queue]
 }
@@ -97,8 +100,9 @@ var _ drivers.Driver = (*Driver)(nil)
 func Open(ctx context.Context, o Options) (*Driver, error) {
 	o = o.withDefaults()
 	d := &Driver{o: o, log: o.Logger, c: newClient(o)}
+	d.figures = figures{read: d.c.metrics, fresh: allowance{burst: figuresBurst, every: o.LastPoll}, last: map[string]figure{}}
 	if err := d.Ping(ctx); err != nil {
-		d.c.http.CloseIdleConnections()
+		d.c.transport.CloseIdleConnections()
 		return nil, err
 	}
 	return d, nil
@@ -119,8 +123,9 @@ func (d *Driver) Ping(ctx context.Context) error {
 	if d.queues.Closed() {
 		return drivers.ErrClosed
 	}
-	for _, q := range d.queues.All() {
-		_, err := d.c.metrics(ctx, q.n.id)
+	if all := d.queues.All(); len(all) > 0 {
+		q := slices.MinFunc(all, func(a, b *queue) int { return cmp.Compare(a.n.id, b.n.id) }) // always the same
+		_, err := d.figures.get(ctx, q.n.id, d.o.LastPoll)
 		return copying.Wrap(err, "cloudflare")
 	}
 	_, _, err := d.c.list(ctx, "", 1)
@@ -131,7 +136,7 @@ func (d *Driver) Ping(ctx context.Context) error {
 func (d *Driver) Close(ctx context.Context) error {
 	d.queues.Shut()
 	err := d.queues.Close(ctx)
-	d.c.http.CloseIdleConnections()
+	d.c.transport.CloseIdleConnections()
 	return err
 }
 
@@ -141,5 +146,5 @@ func (d *Driver) Abandon() {
 	for _, q := range d.queues.All() {
 		q.Abandon()
 	}
-	d.c.http.CloseIdleConnections()
+	d.c.transport.CloseIdleConnections()
 }

@@ -50,7 +50,7 @@ func (d *Driver) newQueue(ctx context.Context, o drivers.QueueOptions) (*queue, 
 		QueueOptions: o, Log: q.log, Lease: q.lease, MaxDelay: q.maxDelay, MaxSize: maxMessage,
 		CallTimeout: d.o.CallTimeout, OnClose: func() { d.queues.Remove(q) },
 		Place:   copying.NewPlace(d.o.Store, "cf-tally."+q.n.id, q.log),
-		Polling: q.polls(),
+		Polling: q.polls(), BeforeReplay: d.c.budget.awaitReplay,
 	}, q)
 	return q, nil
 }
@@ -148,11 +148,13 @@ func (q *queue) Counts(ctx context.Context) (drivers.Counts, error) {
 	if err := q.ClosedError(); err != nil {
 		return drivers.Counts{}, err
 	}
-	work, err := q.d.c.metrics(ctx, q.n.id)
+	// With more queues the figures get older, so that all together need the same number of calls.
+	age := q.d.o.LastPoll * time.Duration(max(2, len(q.d.queues.All()))) / 2
+	work, err := q.d.figures.get(ctx, q.n.id, age)
 	if err != nil {
 		return drivers.Counts{}, fmt.Errorf("counts of %s: %w", q.o.Name, err)
 	}
-	dead, err := q.d.c.metrics(ctx, q.n.deadID)
+	dead, err := q.d.figures.get(ctx, q.n.deadID, age)
 	if err != nil {
 		return drivers.Counts{}, fmt.Errorf("counts of %s: dead letters: %w", q.o.Name, err)
 	}

@@ -62,6 +62,9 @@ func (q *Queue) GetDead(ctx context.Context, entryOrID string) ([]drivers.DeadLe
 func (q *Queue) ReplayDead(ctx context.Context, entry string) error {
 	return Wrap(q.dead.Remove(ctx, entry, func(l *Letter) error {
 		out, err := q.b.Replay(l)
+		if err == nil && q.o.BeforeReplay != nil {
+			err = q.o.BeforeReplay(ctx)
+		}
 		if err != nil {
 			return err
 		}

@@ -25,7 +25,7 @@ const (
 	stallKeep = 5 * time.Minute
 )
 
-// Options describe a queue. All but Longest are required.
+// Options describe a queue. All but Longest and BeforeReplay are required.
 type Options struct {
 	drivers.QueueOptions
 	Log *slog.Logger
@@ -43,6 +43,8 @@ type Options struct {
 	Place Place
 	// Polling says how to poll. New sets its functions Ask, Deliver and GiveBack.
 	Polling polling.Options[*Message]
+	// BeforeReplay waits until the broker can take a replay, for about a second at most.
+	BeforeReplay func(context.Context) error
 	// OnClose is called when the queue is closed.
 	OnClose func()
 }
