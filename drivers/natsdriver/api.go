@@ -11,6 +11,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 	"golang.org/x/sync/errgroup"
+
+	"github.com/guesthand/guesthand/drivers/internal/connect"
 )
 
 // Error codes of the JetStream API, from the server's errors.json.
@@ -42,10 +44,8 @@ func isAPIError(err error, code int) bool {
 	return errors.As(err, &e) && e.ErrCode == code
 }
 
-// isConflict reports whether a write was refused because the subject has a newer message, or is about to get one.
-func isConflict(err error) bool {
-	return isAPIError(err, codeWrongLastSequence) || isAPIError(err, codeWriteInProgress)
-}
+// isConflict reports whether a write was refused because the subject has another last message than expected.
+func isConflict(err error) bool { return isAPIError(err, codeWrongLastSequence) }
 
 const (
 	// askWait is how long a question waits for a stream or consumer without a leader. A cluster elects one within 4
@@ -260,7 +260,27 @@ const (
 var rollupSubject = []string{"sub"}
 
 // publish stores one message. It returns the sequence after the server's confirmation.
+//
+// A cluster refuses a conditional write while another write to its subject is on the way to the replicas. That says
+// nothing about the condition, and no read shows the other write yet. So publish waits until the server can decide.
 func (d *Driver) publish(ctx context.Context, m *nats.Msg) (uint64, error) {
+	for try, began := 0, time.Now(); ; try++ {
+		seq, err := d.publishOnce(ctx, m)
+		if !isAPIError(err, codeWriteInProgress) || time.Since(began) > requestTimeout {
+			return seq, err
+		}
+		if err := giveWay(ctx, try); err != nil {
+			return 0, err
+		}
+	}
+}
+
+// giveWay waits before the next try of a write that met another one.
+func giveWay(ctx context.Context, try int) error {
+	return pause(ctx, connect.Between(time.Millisecond, 50*time.Millisecond, try))
+}
+
+func (d *Driver) publishOnce(ctx context.Context, m *nats.Msg) (uint64, error) {
 	ctx, done := d.asking(ctx)
 	answer, err := d.nc.RequestMsgWithContext(ctx, m)
 	if err = done(err); err != nil {

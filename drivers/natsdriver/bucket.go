@@ -1,7 +1,6 @@
 package natsdriver
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -24,6 +23,8 @@ const (
 	// ttlServer is the first version that removes single messages after a time to live.
 	ttlServer = "2.11.0"
 	headerTTL = "Nats-TTL"
+	// headerOperation is on the marks of deletions.
+	headerOperation = "KV-Operation"
 	// headerExpires is when a value expires, Unix ms. The server's own time to live is in whole seconds, and older
 	// servers have none.
 	headerExpires = "Guesthand-Expires"
@@ -68,6 +69,8 @@ type bucket struct {
 	// direct: the stream answers reads itself, without the API. On a cluster its followers would answer, too, even if
 	// they do not have the latest value yet.
 	direct atomic.Bool
+	// replicated: writes take effect some time after the leader has checked them.
+	replicated atomic.Bool
 	// ttl: the server removes expired values.
 	ttl atomic.Bool
 	// swept is when sweep last ran, Unix ns.
@@ -120,6 +123,7 @@ func (b *bucket) setup(ctx context.Context) error {
 	b.own.Store(ours(have.Metadata))
 	b.rollup.Store(have.AllowRollup)
 	b.direct.Store(have.AllowDirect && !clustered(s.CachedInfo()))
+	b.replicated.Store(clustered(s.CachedInfo()))
 	b.ttl.Store(have.AllowMsgTTL)
 	return nil
 }
@@ -159,14 +163,27 @@ type stored struct {
 	value   []byte
 	seq     uint64
 	expires int64 // Unix ms; 0: never
+	deleted bool  // it is only the mark of a deletion
 }
 
 func (s *stored) expired() bool { return s.expires != 0 && time.Now().UnixMilli() >= s.expires }
 
+// live reports whether there is a value that readers see. s may be nil.
+func (s *stored) live() bool { return s != nil && !s.deleted && !s.expired() }
+
 // find returns the value of a subject, even an expired one, or nil.
 func (b *bucket) find(ctx context.Context, subject string) (*stored, error) {
+	s, err := b.last(ctx, subject)
+	if s == nil || s.deleted {
+		return nil, err
+	}
+	return s, nil
+}
+
+// last returns the last message of a subject, or nil.
+func (b *bucket) last(ctx context.Context, subject string) (*stored, error) {
 	if b.direct.Load() {
-		return b.findDirect(ctx, subject)
+		return b.lastDirect(ctx, subject)
 	}
 	m, err := b.d.rawMessage(ctx, b.stream, lastOf(subject))
 	if isAPIError(err, codeNoMessage) {
@@ -175,14 +192,11 @@ func (b *bucket) find(ctx context.Context, subject string) (*stored, error) {
 	if err != nil {
 		return nil, err
 	}
-	if isDeletion(m.Header) {
-		return nil, nil
-	}
-	return &stored{value: m.Data, seq: m.Seq, expires: expiry(m.Header)}, nil
+	return &stored{value: m.Data, seq: m.Seq, expires: expiry(m.Header), deleted: isDeletion(m.Header)}, nil
 }
 
-// findDirect is find without the API.
-func (b *bucket) findDirect(ctx context.Context, subject string) (*stored, error) {
+// lastDirect is last without the API.
+func (b *bucket) lastDirect(ctx context.Context, subject string) (*stored, error) {
 	m, err := b.d.request(ctx, "$JS.API.DIRECT.GET."+b.stream+"."+subject, nil)
 	if err != nil {
 		return nil, err
@@ -198,14 +212,11 @@ func (b *bucket) findDirect(ctx context.Context, subject string) (*stored, error
 	if err != nil {
 		return nil, fmt.Errorf("the server's answer cannot be read: %w", err)
 	}
-	if isDeletion(m.Header) {
-		return nil, nil
-	}
-	return &stored{value: m.Data, seq: seq, expires: expiry(m.Header)}, nil
+	return &stored{value: m.Data, seq: seq, expires: expiry(m.Header), deleted: isDeletion(m.Header)}, nil
 }
 
 // isDeletion reports whether the message only marks a deletion, as NATS' own tools leave it.
-func isDeletion(h nats.Header) bool { return h.Get("KV-Operation") != "" }
+func isDeletion(h nats.Header) bool { return h.Get(headerOperation) != "" }
 
 func expiry(h nats.Header) int64 {
 	ms, err := strconv.ParseInt(h.Get(headerExpires), 10, 64)
@@ -236,64 +247,6 @@ func (b *bucket) Put(ctx context.Context, key, value []byte, ttl time.Duration) 
 	return b.do(ctx, "put into", key, func(subject string) error {
 		return b.write(ctx, subject, value, ttl, "")
 	})
-}
-
-// Create implements drivers.Bucket.
-func (b *bucket) Create(ctx context.Context, key, value []byte, ttl time.Duration) error {
-	return b.do(ctx, "create in", key, func(subject string) error {
-		// The server decides whether there is a value. find only shows whether it has expired.
-		revision := uint64(0)
-		for range casTries {
-			err := b.write(ctx, subject, value, ttl, number(revision))
-			if !isConflict(err) {
-				return err
-			}
-			s, err := b.find(ctx, subject)
-			switch {
-			case err != nil:
-				return err
-			case s == nil:
-				revision, err = b.deletionMark(ctx, subject)
-				if err != nil {
-					return err
-				}
-			case !s.expired():
-				return drivers.ErrExists
-			default:
-				revision = s.seq
-			}
-		}
-		return errors.New("other writers change the key all the time")
-	})
-}
-
-// Replace implements drivers.Replacer. The server checks that the value is still the one that was read.
-func (b *bucket) Replace(ctx context.Context, key, old, value []byte, ttl time.Duration) error {
-	return b.do(ctx, "replace in", key, func(subject string) error {
-		s, err := b.find(ctx, subject)
-		if err != nil {
-			return err
-		}
-		if s == nil || s.expired() || !bytes.Equal(s.value, old) {
-			return drivers.ErrNotFound
-		}
-		if err := b.write(ctx, subject, value, ttl, number(s.seq)); !isConflict(err) {
-			return err
-		}
-		return drivers.ErrNotFound
-	})
-}
-
-// deletionMark returns the revision of the mark that a tool left when it deleted the key, 0 for none.
-func (b *bucket) deletionMark(ctx context.Context, subject string) (uint64, error) {
-	m, err := b.d.rawMessage(ctx, b.stream, lastOf(subject))
-	if isAPIError(err, codeNoMessage) {
-		return 0, nil
-	}
-	if err != nil {
-		return 0, err
-	}
-	return m.Seq, nil
 }
 
 // write stores a value, in place of the given revision if there is one.
@@ -348,26 +301,6 @@ func quotaError(err error) error {
 		return fmt.Errorf("%w: %s", drivers.ErrTooLarge, e.Description)
 	}
 	return err
-}
-
-// Delete implements drivers.Bucket. It removes the message and leaves no mark.
-func (b *bucket) Delete(ctx context.Context, key []byte) error {
-	return b.do(ctx, "delete from", key, func(subject string) error {
-		for range casTries {
-			s, err := b.find(ctx, subject)
-			if err != nil {
-				return err
-			}
-			if s == nil || s.expired() {
-				return drivers.ErrNotFound
-			}
-			removed, err := b.d.purge(ctx, b.stream, subject, s.seq)
-			if removed || err != nil {
-				return err
-			}
-		}
-		return errors.New("other writers change the key all the time")
-	})
 }
 
 // sweepEvery is the least time between two sweeps of a full bucket.

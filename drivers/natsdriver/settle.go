@@ -331,7 +331,7 @@ func (q *queue) write(ctx context.Context, t *token, rec *record) (uint64, error
 		} else if t.rev > 0 && rev == 0 {
 			return 0, drivers.ErrLeaseLost // another worker finished the message
 		}
-		// Without a newer record, the leader of a cluster is still storing an earlier write, and refuses others meanwhile.
+		// Without a newer record, a cluster of an older version is still storing an earlier write.
 		if rev == t.rev && pause(ctx, connect.Between(10*time.Millisecond, 500*time.Millisecond, try)) != nil {
 			break
 		}

@@ -190,8 +190,8 @@ func (t *tally) readBirth(ctx context.Context) (*birth, uint64, error) {
 
 // updateBirth lets change modify the mark, and stores the result if change returns true.
 func (t *tally) updateBirth(ctx context.Context, change func(b *birth) bool) (birth, error) {
+	began := time.Now()
 	for try := range 8 * casTries {
-		// The leader of a cluster that has just started refuses writes as conflicts until others have its last ones.
 		if try > casTries {
 			if err := pause(ctx, connect.Between(10*time.Millisecond, 500*time.Millisecond, try-casTries)); err != nil {
 				return birth{}, err
@@ -218,7 +218,9 @@ func (t *tally) updateBirth(ctx context.Context, change func(b *birth) bool) (bi
 		if _, err = t.d.publish(ctx, m); err == nil {
 			return *b, nil
 		}
-		if !isConflict(err) {
+		// The leader of a cluster that has just started refuses writes until others have its last ones.
+		starting := isAPIError(err, codeWriteInProgress) && time.Since(began) < askWait
+		if !isConflict(err) && !starting {
 			return birth{}, fmt.Errorf("birth mark: %w", err)
 		}
 	}

@@ -1,0 +1,122 @@
+package natsdriver
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/guesthand/guesthand/drivers"
+)
+
+// Create, Replace and Delete depend on what a key has. Each judges one read, and writes on the condition that the key
+// still has the revision of that very read.
+
+// errOvertaken: another writer changed the key between the read and the write.
+var errOvertaken = errors.New("other writers change the key all the time")
+
+// contend repeats a read and its write for as long as other writers come in between, at most for askWait.
+func contend(ctx context.Context, try func() error) error {
+	for n, began := 0, time.Now(); ; n++ {
+		err := try()
+		if !isConflict(err) && !errors.Is(err, errOvertaken) {
+			return err
+		}
+		if time.Since(began) > askWait {
+			return fmt.Errorf("%w, for %s", errOvertaken, askWait)
+		}
+		if n == 0 {
+			continue
+		}
+		if err := giveWay(ctx, n-1); err != nil {
+			return err
+		}
+	}
+}
+
+// Create implements drivers.Bucket.
+func (b *bucket) Create(ctx context.Context, key, value []byte, ttl time.Duration) error {
+	return b.do(ctx, "create in", key, func(subject string) error {
+		// Most keys are new, and need no read.
+		if err := b.write(ctx, subject, value, ttl, "0"); !isConflict(err) {
+			return err
+		}
+		return contend(ctx, func() error {
+			s, err := b.last(ctx, subject)
+			switch {
+			case err != nil:
+				return err
+			case s.live():
+				return drivers.ErrExists
+			case s == nil:
+				return b.write(ctx, subject, value, ttl, "0")
+			}
+			return b.write(ctx, subject, value, ttl, number(s.seq))
+		})
+	})
+}
+
+// Replace implements drivers.Replacer.
+func (b *bucket) Replace(ctx context.Context, key, old, value []byte, ttl time.Duration) error {
+	return b.do(ctx, "replace in", key, func(subject string) error {
+		return contend(ctx, func() error {
+			s, err := b.last(ctx, subject)
+			if err != nil {
+				return err
+			}
+			if !s.live() || !bytes.Equal(s.value, old) {
+				return drivers.ErrNotFound
+			}
+			return b.write(ctx, subject, value, ttl, number(s.seq))
+		})
+	})
+}
+
+// Delete implements drivers.Bucket. It removes the message and leaves no mark.
+func (b *bucket) Delete(ctx context.Context, key []byte) error {
+	return b.do(ctx, "delete from", key, func(subject string) error {
+		return contend(ctx, func() error {
+			s, err := b.last(ctx, subject)
+			if err != nil {
+				return err
+			}
+			if !s.live() {
+				return drivers.ErrNotFound
+			}
+			if b.replicated.Load() && b.rollup.Load() {
+				// If the server has no room for the mark, the purge must still make some.
+				var refused *apiError
+				if err := b.deleteByMark(ctx, subject, s.seq); isConflict(err) || !errors.As(err, &refused) {
+					return err
+				}
+			}
+			removed, err := b.d.purge(ctx, b.stream, subject, s.seq)
+			if removed || err != nil {
+				return err
+			}
+			return errOvertaken
+		})
+	})
+}
+
+// deleteByMark replaces a value by the mark of a deletion, and then removes the mark. A cluster checks the conditions
+// of writes without regard to purges that are on their way. So with a purge alone, a Replace could succeed as well.
+func (b *bucket) deleteByMark(ctx context.Context, subject string, revision uint64) error {
+	h := nats.Header{headerExpectStream: {b.stream}, headerExpectSubjectSeq: {number(revision)},
+		headerRollup: rollupSubject, headerOperation: {"PURGE"}}
+	if b.ttl.Load() {
+		h[headerTTL] = []string{"60s"} // in case this host dies before the purge
+	}
+	mark, err := b.d.publish(ctx, &nats.Msg{Subject: subject, Header: h})
+	if err != nil {
+		return err
+	}
+	if _, err := b.d.purge(ctx, b.stream, subject, mark); err != nil {
+		b.log.Debug("the mark of a deleted key stays", slog.Any("error", err))
+	}
+	return nil
+}
