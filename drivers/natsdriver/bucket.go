@@ -112,6 +112,9 @@ func (b *bucket) setup(ctx context.Context) error {
 		return fmt.Errorf("stream %s does not take the subjects %s> of a key-value bucket: remove or rename it",
 			b.stream, b.prefix)
 	}
+	if err := checkStore(have); err != nil {
+		return err
+	}
 	if ours(have.Metadata) && (have.MaxMsgsPerSubject != keyHistory || want.AllowMsgTTL && !have.AllowMsgTTL) {
 		have.MaxMsgsPerSubject, have.MaxMsgs, have.MaxBytes = keyHistory, -1, -1
 		have.AllowMsgTTL = have.AllowMsgTTL || want.AllowMsgTTL

@@ -58,7 +58,9 @@ func TestOneWinnerOnCluster(t *testing.T) {
 		}
 		create := func(i int, b replacingBucket) error { return b.Create(ctx, key, fmt.Append(nil, "create", i), 0) }
 		old := won("create", race(t, bs, drivers.ErrExists, create))
-		replace := func(i int, b replacingBucket) error { return b.Replace(ctx, key, old, fmt.Append(nil, "replace", i), 0) }
+		replace := func(i int, b replacingBucket) error {
+			return b.Replace(ctx, key, old, fmt.Append(nil, "replace", i), 0)
+		}
 		old = won("replace", race(t, bs, drivers.ErrNotFound, replace))
 
 		// Whichever comes first, the key is gone afterwards, and one call has deleted it.

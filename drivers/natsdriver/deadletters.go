@@ -149,6 +149,9 @@ func (q *queue) ReplayDead(ctx context.Context, entry string) error {
 			return fmt.Errorf("replay %s: %w", entry, err)
 		}
 	}
+	if err := q.checkIntake(ctx)(subject); err != nil {
+		return fmt.Errorf("replay %s: %w", entry, err)
+	}
 	h := d.Headers.Clone()
 	h.Del(abi.HeaderNotBefore)
 	h.Set(abi.HeaderReplays, fmt.Sprint(d.Replays+1))

@@ -308,27 +308,6 @@ func TestForeignConsumerFindings(t *testing.T) {
 	}
 }
 
-// TestForeignConsumerRefuses: a consumer that allows less than the driver asks for hands out nothing, and the log
-// says so.
-func TestForeignConsumerRefuses(t *testing.T) {
-	t.Parallel()
-	s := natstest.Start(t)
-	js := foreign(t, s, jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.>"}})
-	if _, err := js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{
-		Durable: "theirs", AckPolicy: jetstream.AckExplicitPolicy, MaxRequestMaxBytes: 1000,
-	}); err != nil {
-		t.Fatal(err)
-	}
-	log := &queuetest.Log{}
-	q := opened(t, s, natsdriver.Options{Logger: log.Logger()},
-		drivers.QueueOptions{Names: map[string]string{"stream": "ORDERS", "consumer": "theirs"}})
-	nothing(t, q, 500*time.Millisecond)
-	if n := strings.Count(log.String(), "level=WARN"); n != 1 ||
-		!strings.Contains(log.String(), "MaxRequestMaxBytes of 1000") {
-		t.Errorf("%d warnings:\n%s", n, log.String())
-	}
-}
-
 // TestLostLeasesAreForgotten: lost deliveries that the caller never settles do not stay in memory.
 func TestLostLeasesAreForgotten(t *testing.T) {
 	s := natstest.Start(t)

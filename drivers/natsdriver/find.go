@@ -38,7 +38,7 @@ type found struct {
 	rec *record // its tally, nil for none
 	rev uint64
 	due time.Time // zero: it is ready
-	// shared: other consumers may read the stream, since it is not a work queue.
+	// shared: the message must not be deleted. Other consumers may read the stream, or it forbids deletions.
 	shared bool
 }
 
@@ -163,7 +163,8 @@ func (q *queue) search(ctx context.Context, id string) ([]*found, error) {
 	if err != nil {
 		return nil, err
 	}
-	at.shared = stream.CachedInfo().Config.Retention != jetstream.WorkQueuePolicy && !q.n.subqueues()
+	c := stream.CachedInfo().Config
+	at.shared = (c.Retention != jetstream.WorkQueuePolicy || c.DenyDelete) && !q.n.subqueues()
 	state := stream.CachedInfo().State
 	if number, ok := strings.CutPrefix(id, q.n.stream+":"); ok {
 		if seq, err := parseNumber(number); err == nil {

@@ -137,6 +137,20 @@ func covers(pattern, filter string) bool {
 	return len(p) == len(f)
 }
 
+// overlap reports whether some subject matches both patterns.
+func overlap(a, b string) bool {
+	p, q := strings.Split(a, "."), strings.Split(b, ".")
+	for i := range min(len(p), len(q)) {
+		switch {
+		case p[i] == ">" || q[i] == ">":
+			return true
+		case p[i] != q[i] && p[i] != "*" && q[i] != "*":
+			return false
+		}
+	}
+	return len(p) == len(q)
+}
+
 func coveredBy(patterns []string, filter string) bool {
 	return slices.ContainsFunc(patterns, func(p string) bool { return covers(p, filter) })
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/guesthand/guesthand/drivers/internal/connect"
 )
@@ -54,6 +55,9 @@ type pump struct {
 	outstanding int       // messages that open requests may still bring
 	deadline    time.Time // when the last request must have ended
 	rtt         time.Duration
+	most        request   // what the consumer allows
+	askedBytes  int64     // of the last request
+	oversize    bool      // the next message alone has more bytes than a request may ask for
 	verify      bool      // the consumer must be checked before the next request
 	retryAt     time.Time // no request before this time
 	failures    int       // in a row
@@ -61,6 +65,27 @@ type pump struct {
 	receiving   bool
 	left        time.Time // when Receive last returned
 	drained     chan struct{}
+}
+
+// request is the size of a request for messages. In a limit, 0 means none.
+type request struct {
+	batch   int
+	bytes   int64
+	expires time.Duration
+}
+
+// limitTo keeps later requests within the limits of a consumer. The server refuses others.
+func (p *pump) limitTo(c jetstream.ConsumerConfig) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.most = request{c.MaxRequestBatch, int64(c.MaxRequestMaxBytes), c.MaxRequestExpires}
+}
+
+func within[T int | int64 | time.Duration](n, limit T) T {
+	if limit > 0 {
+		return min(n, limit)
+	}
+	return n
 }
 
 func (q *queue) startPump() error {
@@ -143,6 +168,9 @@ func (p *pump) status(m *nats.Msg) {
 	p.mu.Lock()
 	if known {
 		p.ended(left)
+	}
+	if strings.HasPrefix(text, "Message Size Exceeds") {
+		p.oversize = m.Header.Get("Nats-Pending-Bytes") == strconv.FormatInt(p.askedBytes, 10)
 	}
 	switch {
 	case status == "100": // a heartbeat
@@ -280,6 +308,7 @@ func (p *pump) putBack(some []arrival) {
 func (q *queue) pull(n int) {
 	p := &q.pump
 	now := time.Now()
+	bytes := max(pullBytes/int64(max(1, q.d.queues.Len())), q.d.nc.MaxPayload()+pullRoom)
 	p.mu.Lock()
 	if p.outstanding > 0 && now.After(p.deadline) {
 		// The notice of the end was lost or is late, and messages may be late, too. Answers to the requests of
@@ -289,19 +318,24 @@ func (q *queue) pull(n int) {
 		p.disturbed = now
 	}
 	have := p.outstanding + len(p.buf)
-	want := min(n, int(q.pullMax.Load())) - have
+	want := within(min(n, maxPull), p.most.batch) - have
 	stuck := len(p.buf) > 0 && p.buf[0].seen // on a tally that cannot be read
 	if want <= 0 || have > n/2 || stuck || p.verify || now.Before(p.retryAt) || q.closing.Load() {
 		p.mu.Unlock()
 		return
 	}
+	bytes = within(bytes, p.most.bytes)
+	p.askedBytes = bytes
+	if p.oversize { // it would block the queue; one message needs no limit of bytes
+		p.oversize, want, bytes = false, 1, 0
+	}
+	expires := within(pullExpiry, p.most.expires)
 	p.outstanding += want
 	p.deadline = now.Add(pullExpiry + pullGrace)
 	p.mu.Unlock()
 
-	bytes := max(pullBytes/int64(max(1, q.d.queues.Len())), q.d.nc.MaxPayload()+pullRoom)
 	body := append(make([]byte, 0, 80), `{"expires":`...)
-	body = strconv.AppendInt(body, int64(pullExpiry), 10)
+	body = strconv.AppendInt(body, int64(expires), 10)
 	body = append(body, `,"batch":`...)
 	body = strconv.AppendInt(body, int64(want), 10)
 	body = append(body, `,"max_bytes":`...)

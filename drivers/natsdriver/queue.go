@@ -28,6 +28,7 @@ type queue struct {
 	limits  bool          // the stream keeps finished messages
 	window  time.Duration // how long the stream recognizes repeated messages, 0 if unknown
 	writer  string
+	intake  intake
 	tally   *tally   // nil if the queue only sends
 	session *session // nil without a journal
 
@@ -36,7 +37,6 @@ type queue struct {
 	// The lease: written by setup and the maintenance, read by all.
 	ackWait atomic.Int64 // as the server has it, ns
 	lease   atomic.Int64 // by which to renew, ns: ackWait, or a shorter one that was announced
-	pullMax atomic.Int64 // most messages in one pull request
 	acked   *ackedSet
 	bounds  deadBounds
 	former  formerKeys

@@ -135,6 +135,9 @@ type item struct {
 // before, and those up to the birth mark, which an earlier consumer may have delivered.
 func (q *queue) deliver(ctx context.Context, batch []arrival) []*drivers.Delivery {
 	batch = q.keepAnchor(ctx, q.dropExpired(batch))
+	if q.lostPayloads(ctx, batch) {
+		return nil
+	}
 	items := make([]item, len(batch))
 	for i := range batch {
 		it := &items[i]
@@ -190,6 +193,23 @@ func (q *queue) deliver(ctx context.Context, batch []arrival) []*drivers.Deliver
 func (q *queue) dropExpired(batch []arrival) []arrival {
 	began := time.Now().Add(-time.Duration(q.ackWait.Load()))
 	return slices.DeleteFunc(batch, func(a arrival) bool { return (a.late || a.seen) && a.at.Before(began) })
+}
+
+// lostPayloads reports whether the consumer may have been changed to headers_only since it was checked. The messages
+// then come again after their leases.
+func (q *queue) lostPayloads(ctx context.Context, batch []arrival) bool {
+	bare := func(a arrival) bool { return len(a.msg.Data) == 0 && a.msg.Header.Get(nats.MsgSize) != "" }
+	if !slices.ContainsFunc(batch, bare) {
+		return false
+	}
+	err := q.setupAgain(ctx)
+	if err == nil { // the stream has them in this form
+		return false
+	}
+	q.log.Warn("messages came without their payloads, leaving them in the queue", slog.Any("error", err))
+	q.pump.postpone()
+	q.pump.verifyLater()
+	return true
 }
 
 // wentBack reports whether the consumer's own numbers did not increase: the consumer was replaced, or its server

@@ -54,12 +54,13 @@ func (q *queue) sendSome(ctx context.Context, ms []drivers.Message, sent []drive
 	ctx, cancel := context.WithTimeout(ctx, sendWait)
 	defer cancel()
 	out := make([]*outgoing, len(ms))
+	keeps := q.checkIntake(ctx)
 	for i, m := range ms {
 		m, err := m.Outgoing(records.NewID())
 		out[i] = &outgoing{key: m.Key, err: err}
 		sent[i].ID = m.ID
 		if err == nil {
-			out[i].msg, out[i].err = q.message(m)
+			out[i].msg, out[i].err = q.message(m, keeps)
 		}
 	}
 	q.dropFormer(ctx, out)
@@ -210,13 +211,16 @@ func (q *queue) publish(ctx context.Context, m *nats.Msg) (jetstream.PubAckFutur
 		jetstream.WithStallWait(max(time.Until(deadline), time.Millisecond)))
 }
 
-// message returns an outgoing message in NATS' form.
-func (q *queue) message(m drivers.Message) (*nats.Msg, error) {
+// message returns an outgoing message in NATS' form. keeps is the result of checkIntake.
+func (q *queue) message(m drivers.Message, keeps func(subject string) error) (*nats.Msg, error) {
 	if len(m.Payload) > q.info.MaxPayload {
 		return nil, fmt.Errorf("payload of %d bytes, the server takes %d: %w",
 			len(m.Payload), q.info.MaxPayload, drivers.ErrTooLarge)
 	}
 	subject, err := q.n.subjectOf(m)
+	if err == nil {
+		err = keeps(subject)
+	}
 	if err != nil {
 		return nil, err
 	}

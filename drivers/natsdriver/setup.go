@@ -72,20 +72,7 @@ func (q *queue) setupStream(ctx context.Context) (*jetstream.StreamInfo, error) 
 	case err != nil:
 		return nil, fmt.Errorf("stream %s: %w", q.n.stream, err)
 	}
-	info := s.CachedInfo()
-	if q.n.subject == "" {
-		if len(info.Config.Subjects) != 1 {
-			return nil, fmt.Errorf("stream %s has the subjects %q: set subject to the one that this queue reads",
-				q.n.stream, info.Config.Subjects)
-		}
-		q.n.subject = info.Config.Subjects[0]
-	}
-	if !coveredBy(info.Config.Subjects, q.n.subject) {
-		return nil, fmt.Errorf("stream %s has the subjects %q, and none of them covers %s: "+
-			"set subject to one of the stream's own",
-			q.n.stream, info.Config.Subjects, q.n.subject)
-	}
-	return info, nil
+	return s.CachedInfo(), q.findSubject(s.CachedInfo().Config)
 }
 
 func (q *queue) wanted() string {
@@ -130,34 +117,6 @@ func (q *queue) logRecreated(stream string) {
 	}
 }
 
-func (q *queue) streamLimits(info *jetstream.StreamInfo) {
-	c := info.Config
-	q.limits = c.Retention == jetstream.LimitsPolicy
-	q.window = c.Duplicates
-	q.info.Retention = c.MaxAge
-	if c.MaxMsgSize > 0 {
-		q.info.MaxPayload = min(q.info.MaxPayload, max(1, int(c.MaxMsgSize)-headerRoom))
-	}
-	if c.MaxAge > 0 {
-		q.addFinding(true, "stream %s drops messages older than %s, finished or not", q.n.stream, c.MaxAge)
-	}
-	if c.Discard == jetstream.DiscardOld && (c.MaxMsgs > 0 || c.MaxBytes > 0 || c.MaxMsgsPerSubject > 0) {
-		q.addFinding(true, "stream %s drops its oldest messages, finished or not, when it reaches its limits: "+
-			"set its discard policy to new", q.n.stream)
-	}
-	if q.limits {
-		q.addFinding(false, "stream %s keeps finished messages until its limits are reached (retention limits)",
-			q.n.stream)
-	}
-	if c.Replicas <= 1 && clustered(info) && !ours(c.Metadata) {
-		q.addFinding(true, "stream %s has one replica, so it stops when its node does: set num_replicas to %d",
-			q.n.stream, usualReplicas)
-	}
-	if c.Storage == jetstream.MemoryStorage {
-		q.addFinding(true, "stream %s is kept in memory: its messages are lost when the server stops", q.n.stream)
-	}
-}
-
 func (q *queue) addFinding(warning bool, format string, args ...any) {
 	q.info.Findings = append(q.info.Findings, drivers.Finding{Warning: warning, Text: fmt.Sprintf(format, args...)})
 }
@@ -192,6 +151,10 @@ func (q *queue) setupTally(ctx context.Context) error {
 
 // adjustTally checks the stream of tallies, and updates one that an older version of guesthand made.
 func (q *queue) adjustTally(ctx context.Context, c jetstream.StreamConfig) error {
+	if err := checkStore(c); err != nil {
+		return err
+	}
+	q.storeFindings(c, "counts")
 	if !c.AllowRollup {
 		return fmt.Errorf("stream %s does not allow rollups, which replace old tallies: "+
 			"set allow_rollup_hdrs", c.Name)
@@ -234,6 +197,10 @@ func (q *queue) setupDead(ctx context.Context) error {
 		return fmt.Errorf("stream %s has the subjects %q and does not take %s: add that subject",
 			q.n.deadStream, have.Subjects, q.n.deadPrefix+">")
 	}
+	if err := checkStore(have); err != nil {
+		return err
+	}
+	q.storeFindings(have, "dead letters")
 	if !ours(have.Metadata) || !q.mayConfigure() || have.MaxAge == want.MaxAge && have.MaxMsgs == want.MaxMsgs {
 		return nil
 	}
@@ -294,6 +261,7 @@ func (q *queue) setupConsumer(ctx context.Context, opening bool) error {
 		if err := q.adjustFilter(ctx, info.Config, stream.CachedInfo().Config); err != nil {
 			return err
 		}
+		q.filterFindings(info.Config, stream.CachedInfo().Config)
 	}
 	// Read the stream after the consumer: messages stored later can only have been handed out by this consumer.
 	sinfo, err := stream.Info(ctx)
@@ -327,8 +295,17 @@ func (q *queue) createConsumer(ctx context.Context, stream jetstream.Stream, ope
 	if again {
 		q.log.Warn("the consumer was deleted, creating it again", slog.String("consumer", q.n.consumer))
 	}
+	return q.newConsumer(ctx, stream)
+}
+
+func (q *queue) newConsumer(ctx context.Context, stream jetstream.Stream) (jetstream.Consumer, error) {
+	c := stream.CachedInfo().Config
+	if stored := storedAs(c, q.n.subject); len(c.Sources) == 0 && !overlap(stored, q.n.subject) {
+		return nil, fmt.Errorf("it would get nothing, because the stream's subject transform turns %s into %s: "+
+			"create it yourself with the filter %[2]s", q.n.subject, stored)
+	}
 	return stream.CreateConsumer(ctx, jetstream.ConsumerConfig{
-		Durable: q.n.consumer, FilterSubject: q.filter(stream.CachedInfo().Config),
+		Durable: q.n.consumer, FilterSubject: q.filter(c),
 		Description: "workers of the guesthand queue " + q.n.queue,
 		AckPolicy:   jetstream.AckExplicitPolicy, AckWait: q.o.Lease,
 		DeliverPolicy: jetstream.DeliverAllPolicy,
@@ -377,12 +354,8 @@ var errGone = errors.New("it does not exist")
 func (q *queue) adjustConsumer(ctx context.Context, info *jetstream.ConsumerInfo,
 	opening bool) (*jetstream.ConsumerInfo, error) {
 	c := info.Config
-	switch {
-	case c.AckPolicy != jetstream.AckExplicitPolicy:
-		return nil, fmt.Errorf("consumer %s acknowledges %s: explicit acknowledgement is needed",
-			q.n.consumer, c.AckPolicy)
-	case c.DeliverSubject != "":
-		return nil, fmt.Errorf("consumer %s is a push consumer: a pull consumer is needed", q.n.consumer)
+	if err := checkConsumer(c); err != nil {
+		return nil, fmt.Errorf("consumer %s %w", q.n.consumer, err)
 	}
 	if !opening {
 		return info, nil
@@ -392,38 +365,9 @@ func (q *queue) adjustConsumer(ctx context.Context, info *jetstream.ConsumerInfo
 		if info, err = q.setLease(ctx, c, !q.onlyReader()); err != nil {
 			return nil, err
 		}
-		c = info.Config
 	}
-	q.consumerFindings(c)
+	q.consumerFindings(info)
 	return info, nil
-}
-
-// consumerFindings reports consumer settings that interfere with policies.
-func (q *queue) consumerFindings(c jetstream.ConsumerConfig) {
-	if len(c.BackOff) > 0 {
-		q.addFinding(true, "consumer %s has a backoff of %v, which is its lease and prolongs every delay",
-			q.n.consumer, c.BackOff)
-	}
-	if c.MaxDeliver > 0 {
-		q.info.DeliveryLimit = drivers.DeliveryLimit{Deliveries: c.MaxDeliver,
-			Setting: "max_deliver of consumer " + q.n.consumer}
-	}
-	if c.MaxAckPending > 0 && c.MaxAckPending < 10_000 {
-		q.addFinding(true, "consumer %s stops with %d messages delayed or in flight: "+
-			"set max_ack_pending to %d", q.n.consumer, c.MaxAckPending, maxAckPending)
-	}
-	switch {
-	case c.AckWait == q.o.Lease:
-	case announced(c) == q.o.Lease:
-		q.addFinding(false, "consumer %s has a lease (ack_wait) of %s until all hosts renew by the %s configured",
-			q.n.consumer, c.AckWait, q.o.Lease)
-	case ours(c.Metadata) && q.o.Create && len(c.BackOff) == 0:
-		q.addFinding(false, "consumer %s has a lease (ack_wait) of %s; "+
-			"the next host that starts sets the %s configured", q.n.consumer, c.AckWait, q.o.Lease)
-	default:
-		q.addFinding(true, "consumer %s has a lease (ack_wait) of %s, not the %s configured", q.n.consumer, c.AckWait,
-			q.o.Lease)
-	}
 }
 
 // ahead reports whether the consumer's position is beyond the end of its stream. A power cut can leave it so. The
@@ -484,13 +428,6 @@ func (q *queue) markBirth(ctx context.Context, c *jetstream.ConsumerInfo, s *jet
 	}
 	q.inc.Store(&incarnation{stream: b.Stream, consumer: b.Consumer, birth: b.Seq})
 	q.takeLease(c.Config)
-	q.pullMax.Store(int64(requestLimit(c.Config)))
+	q.pump.limitTo(c.Config)
 	return nil
-}
-
-func requestLimit(c jetstream.ConsumerConfig) int {
-	if c.MaxRequestBatch > 0 {
-		return min(c.MaxRequestBatch, maxPull)
-	}
-	return maxPull
 }
