@@ -263,9 +263,13 @@ var rollupSubject = []string{"sub"}
 //
 // A cluster refuses a conditional write while another write to its subject is on the way to the replicas. That says
 // nothing about the condition, and no read shows the other write yet. So publish waits until the server can decide.
-func (d *Driver) publish(ctx context.Context, m *nats.Msg) (uint64, error) {
+func (d *Driver) publish(ctx context.Context, m *nats.Msg) (seq uint64, err error) {
+	write := func() (err error) {
+		seq, err = d.publishOnce(ctx, m)
+		return err
+	}
 	for try, began := 0, time.Now(); ; try++ {
-		seq, err := d.publishOnce(ctx, m)
+		err = d.useReserve(ctx, write(), write)
 		if !isAPIError(err, codeWriteInProgress) || time.Since(began) > requestTimeout {
 			return seq, err
 		}

@@ -122,7 +122,8 @@ type Driver struct {
 	// ended is closed when the client has closed the connection permanently.
 	ended chan struct{}
 
-	queues queues.Set[*queue]
+	queues  queues.Set[*queue]
+	reserve reserve
 
 	mu       sync.Mutex
 	sessions map[string]*session
@@ -225,7 +226,8 @@ func (d *Driver) check(ctx context.Context) error {
 	if !d.nc.HeadersSupported() {
 		return fmt.Errorf("the NATS server at %s does not support headers", d.where())
 	}
-	if _, err := ask(ctx, d.js.AccountInfo); err != nil {
+	account, err := ask(ctx, d.js.AccountInfo)
+	if err != nil {
 		if errors.Is(err, jetstream.ErrJetStreamNotEnabled) ||
 			errors.Is(err, jetstream.ErrJetStreamNotEnabledForAccount) {
 			return fmt.Errorf("the NATS server at %s has no JetStream for this account: start it with -js, "+
@@ -233,6 +235,7 @@ func (d *Driver) check(ctx context.Context) error {
 		}
 		return fmt.Errorf("JetStream at %s: %w", d.where(), err)
 	}
+	d.reserve.needed = account.Limits.MaxStore > 0 || len(account.Tiers) > 0
 	return nil
 }
 

@@ -106,6 +106,9 @@ func (q *queue) startPump() error {
 	}
 	p.sub = sub
 	q.working.Go(p.maintain)
+	if q.d.reserve.needed {
+		q.working.Go(q.keepReserve)
+	}
 	return nil
 }
 

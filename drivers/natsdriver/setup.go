@@ -58,7 +58,11 @@ func (q *queue) setup(ctx context.Context) error {
 	if err := q.setupTally(ctx); err != nil {
 		return err
 	}
-	return q.setupConsumer(ctx, true)
+	if err := q.setupConsumer(ctx, true); err != nil {
+		return err
+	}
+	q.fillReserve(ctx)
+	return nil
 }
 
 func (q *queue) setupStream(ctx context.Context) (*jetstream.StreamInfo, error) {
@@ -394,11 +398,13 @@ func (q *queue) replaceStuckConsumer(ctx context.Context, stream jetstream.Strea
 // new, or the server process is one that was not seen before. On a cluster, the counts are at another server than the
 // connection, so the mark is always raised.
 func (q *queue) markBirth(ctx context.Context, c *jetstream.ConsumerInfo, s *jetstream.StreamInfo) error {
-	raise := uint64(0)
+	raise, counted := uint64(0), true
 	if q.session != nil {
-		if err := q.recover(ctx, s.State.LastSeq); err != nil {
+		err := q.recover(ctx, s.State.LastSeq)
+		if err != nil && !noRoom(err) {
 			return fmt.Errorf("count stalls of the last process: %w", err)
 		}
+		counted = err == nil
 		raise = q.session.raise
 	}
 	server := q.d.nc.ConnectedServerId()
@@ -415,10 +421,16 @@ func (q *queue) markBirth(ctx context.Context, c *jetstream.ConsumerInfo, s *jet
 		b.Server = server
 		return *b != old
 	})
-	if err != nil {
+	if err != nil && !noRoom(err) {
 		return err
 	}
-	if raise > 0 {
+	// Only a host can empty a full server, so the queue goes on with the mark in memory. The next host finds the same
+	// reason to raise it.
+	if err != nil && q.inc.Load() == nil {
+		q.addFinding(true, "the server has no room left (%v): messages that succeed make room; "+
+			"until then nothing can be sent, retried or stored", err)
+	}
+	if raise > 0 && counted && err == nil {
 		if err := q.session.journal.Recovered(); err != nil {
 			return fmt.Errorf("journal of started messages: %w", err)
 		}

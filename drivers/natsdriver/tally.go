@@ -188,7 +188,8 @@ func (t *tally) readBirth(ctx context.Context) (*birth, uint64, error) {
 	return b, m.Seq, nil
 }
 
-// updateBirth lets change modify the mark, and stores the result if change returns true.
+// updateBirth lets change modify the mark, and stores the result if change returns true. If the server refuses the
+// result, it is returned with the error.
 func (t *tally) updateBirth(ctx context.Context, change func(b *birth) bool) (birth, error) {
 	began := time.Now()
 	for try := range 8 * casTries {
@@ -221,7 +222,7 @@ func (t *tally) updateBirth(ctx context.Context, change func(b *birth) bool) (bi
 		// The leader of a cluster that has just started refuses writes until others have its last ones.
 		starting := isAPIError(err, codeWriteInProgress) && time.Since(began) < askWait
 		if !isConflict(err) && !starting {
-			return birth{}, fmt.Errorf("birth mark: %w", err)
+			return *b, fmt.Errorf("birth mark: %w", err)
 		}
 	}
 	return birth{}, errors.New("birth mark: other writers change it all the time")

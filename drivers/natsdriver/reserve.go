@@ -1,0 +1,206 @@
+package natsdriver
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+// A backlog can fill an account to its limit. To work it off, hosts must write counts, dead letters and values. So they
+// hold some room back: filler messages in one stream of tallies, which they remove when the server refuses a write.
+//
+// A max_bytes for each queue would need no filler. But nothing tells how to divide the account between queues and
+// other programs, and a server deletes messages if the limit is lowered later.
+
+const (
+	// The reserve is one reserveShare of the account, at most reserveMost bytes, in reserveParts messages.
+	reserveShare = 16
+	reserveMost  = 8 << 20
+	reserveParts = 16
+	// reserveEvery is the time between two attempts to fill the reserve.
+	reserveEvery = 15 * time.Second
+)
+
+// Error codes for an account and for a server at its storage limit.
+const (
+	codeAccountFull = 10002
+	codeServerFull  = 10023
+)
+
+// refusedWith reports whether the server answered with one of the codes, to the driver or to the client library.
+func refusedWith(err error, codes ...int) bool {
+	var own *apiError
+	var theirs *jetstream.APIError
+	return errors.As(err, &own) && slices.Contains(codes, own.ErrCode) ||
+		errors.As(err, &theirs) && slices.Contains(codes, int(theirs.ErrorCode))
+}
+
+// noRoom reports whether a write was refused because the account, the server or the stream is full.
+func noRoom(err error) bool {
+	return refusedWith(err, codeAccountFull, codeServerFull, codeStoreFailed)
+}
+
+// reserve is a driver's part in keeping the reserve of its account.
+type reserve struct {
+	needed bool // the account has a storage limit; written by Open
+
+	mu      sync.Mutex // locked while the reserve is filled or used
+	filled  time.Time  // the last attempt
+	missing time.Time  // when the reserve was last found empty
+}
+
+// reservePrefix begins the subjects of the reserve in a stream of tallies. No consumer has this token.
+func reservePrefix(stream string) string {
+	return "$KV." + strings.TrimPrefix(stream, "KV_") + ".=reserve."
+}
+
+// findReserve returns the stream with the reserve, and the subjects of its parts. There may be none.
+func (d *Driver) findReserve(ctx context.Context) (stream string, parts []string, err error) {
+	var streams []string
+	lister := d.js.StreamNames(ctx)
+	for name := range lister.Name() {
+		if strings.HasPrefix(name, "KV_"+tallyPrefix) {
+			streams = append(streams, name)
+		}
+	}
+	if err := lister.Err(); err != nil {
+		return "", nil, err
+	}
+	for _, name := range streams {
+		var info jetstream.StreamInfo
+		err := d.api(ctx, "STREAM.INFO."+name, map[string]string{"subjects_filter": reservePrefix(name) + "*"}, &info)
+		if err != nil && !streamGone(err) {
+			return "", nil, err
+		}
+		if len(info.State.Subjects) > 0 {
+			return name, slices.Sorted(maps.Keys(info.State.Subjects)), nil
+		}
+	}
+	return "", nil, nil
+}
+
+// useReserve takes the error of a write. If the account is full, it repeats the write, and gives up as much of the
+// reserve as that needs.
+func (d *Driver) useReserve(ctx context.Context, err error, write func() error) error {
+	r := &d.reserve
+	if !r.needed || !refusedWith(err, codeAccountFull) {
+		return err
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	// Another write may have made room meanwhile.
+	if err = write(); !refusedWith(err, codeAccountFull) || time.Since(r.missing) < firstAsk {
+		return err
+	}
+	stream, parts, findErr := d.findReserve(ctx)
+	if findErr != nil {
+		return errors.Join(err, wrap(findErr, "find the reserve"))
+	}
+	if len(parts) == reserveParts {
+		d.log.Warn("the NATS account is at its storage limit, using the room that was held back")
+	}
+	for _, part := range parts {
+		if purgeErr := d.api(ctx, "STREAM.PURGE."+stream, map[string]string{"filter": part}, nil); purgeErr != nil {
+			return errors.Join(err, wrap(purgeErr, "use the reserve"))
+		}
+		if err = write(); !refusedWith(err, codeAccountFull) {
+			return err
+		}
+	}
+	r.missing = time.Now()
+	return err
+}
+
+// keepReserve fills the reserve again and again until the queue is closed.
+func (q *queue) keepReserve() {
+	tick := time.NewTicker(reserveEvery / 3)
+	defer tick.Stop()
+	for {
+		select {
+		case <-q.done:
+			return
+		case <-tick.C:
+			q.fillReserve(context.Background())
+		}
+	}
+}
+
+// fillReserve adds the missing parts of the reserve, unless a queue of this driver has tried that lately.
+func (q *queue) fillReserve(ctx context.Context) {
+	r := &q.d.reserve
+	if !r.needed || !q.o.Create || !r.mu.TryLock() {
+		return
+	}
+	defer r.mu.Unlock()
+	if time.Since(r.filled) < reserveEvery {
+		return
+	}
+	r.filled = time.Now()
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	if err := q.addParts(ctx); err != nil {
+		q.log.Debug("could not hold room back for a full account, trying again later", slog.Any("error", err))
+	}
+}
+
+func (q *queue) addParts(ctx context.Context) error {
+	stream, parts, err := q.d.findReserve(ctx)
+	if err != nil || len(parts) == reserveParts {
+		return err
+	}
+	if stream == "" {
+		stream = q.tally.stream
+	}
+	s, err := q.d.stream(ctx, stream)
+	if err != nil {
+		return err
+	}
+	c := s.CachedInfo().Config
+	if !ours(c.Metadata) || c.MaxBytes > 0 { // the filler would take the room of tallies
+		return nil
+	}
+	account, err := q.d.js.AccountInfo(ctx)
+	if err != nil {
+		return err
+	}
+	used, limit := storageOf(account, max(1, c.Replicas))
+	if limit <= 0 || used > limit/4*3 {
+		return nil
+	}
+	size := min(limit/reserveShare, reserveMost) / reserveParts
+	filler := make([]byte, min(size, q.d.nc.MaxPayload()/2))
+	for i := range reserveParts {
+		subject := reservePrefix(stream) + strconv.Itoa(i)
+		if slices.Contains(parts, subject) {
+			continue
+		}
+		m := &nats.Msg{Subject: subject, Header: nats.Header{headerExpectSubjectSeq: {"0"}}, Data: filler}
+		if _, err := q.d.publishOnce(ctx, m); err != nil && !isConflict(err) {
+			return err
+		}
+	}
+	return nil
+}
+
+// storageOf returns how much an account has stored and may store, counted for one of that many replicas. Without a
+// limit, limit is 0 or less.
+func storageOf(a *jetstream.AccountInfo, replicas int) (used, limit int64) {
+	tier, tiered := a.Tiers["R"+strconv.Itoa(replicas)]
+	if !tiered {
+		tier = a.Tier
+	}
+	used, limit = int64(tier.Store)/int64(replicas), tier.Limits.MaxStore
+	if tiered { // the limit of a tier is for each replica
+		return used, limit
+	}
+	return used, limit / int64(replicas)
+}

@@ -1,0 +1,83 @@
+package natsdriver_test
+
+import (
+	"testing"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/internal/queuetest"
+	"github.com/guesthand/guesthand/drivers/natsdriver"
+	"github.com/guesthand/guesthand/drivers/natsdriver/natstest"
+)
+
+// limitedAccount starts a server whose clients have an account with these limits for JetStream.
+func limitedAccount(t *testing.T, limits string) *natstest.Server {
+	t.Helper()
+	return natstest.StartWith(t, natstest.Options{
+		Config: "accounts { A { jetstream { " + limits + " }, users: [{user: u, password: p}] } }\nno_auth_user: u"})
+}
+
+// fillAccount publishes to the queue q until not even an empty message fits, and returns how many did.
+func fillAccount(t *testing.T, s *natstest.Server) (n int) {
+	t.Helper()
+	nc, js := client(t, s)
+	defer nc.Close()
+	for _, size := range []int{20_000, 1000, 0} {
+		for ; ; n++ {
+			if _, err := js.Publish(t.Context(), "guesthand.q.job", make([]byte, size)); err != nil {
+				break
+			}
+		}
+	}
+	return n
+}
+
+// With a full account, a host starts and does all that it needs to work the backlog off.
+func TestFullAccount(t *testing.T) {
+	t.Parallel()
+	s := limitedAccount(t, "max_file: 1M")
+	first := open(t, s, natsdriver.Options{})
+	openQueue(t, first, drivers.QueueOptions{})
+	closeAll(t, first)
+	fillAccount(t, s)
+	s.Stop()
+	s.Restart()
+
+	d := openURL(t, natsdriver.Options{URL: s.URL})
+	q := openQueue(t, d, drivers.QueueOptions{})
+	fillAccount(t, s)
+	b, err := d.OpenBucket(t.Context(), drivers.BucketOptions{Name: "b"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := b.Put(t.Context(), []byte("k"), []byte("v"), 0); err != nil {
+		t.Error(err)
+	}
+	fillAccount(t, s)
+	if err := queuetest.SendResults(t, q, drivers.Message{Job: "job"})[0]; err == nil {
+		t.Error("a new message took the reserve")
+	}
+	send(t, q, drivers.Message{Headers: drivers.Header{abi.HeaderParent: {"1"}}})
+	ds := receive(t, q, 2)
+	fillAccount(t, s)
+	settle(t, q, requeue(ds[0], drivers.Tally{Failures: 1}))
+	fillAccount(t, s)
+	settle(t, q, bury(ds[1]))
+}
+
+// An older host has left no reserve. Then successes make room.
+func TestFullAccountWithoutReserve(t *testing.T) {
+	t.Parallel()
+	s := limitedAccount(t, "max_file: 256K")
+	_, js := client(t, s)
+	if _, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "guesthand_q",
+		Subjects: []string{"guesthand.q.>"}, Retention: jetstream.WorkQueuePolicy}); err != nil {
+		t.Fatal(err)
+	}
+	n := fillAccount(t, s)
+	q := opened(t, s, natsdriver.Options{}, drivers.QueueOptions{})
+	queuetest.SettleAll(t, q, drivers.Ack, receive(t, q, n)...)
+	queuetest.HasDepth(t, q, 0)
+}
