@@ -130,7 +130,7 @@ func (d *Driver) asking(ctx context.Context) (bounded context.Context, done func
 		switch {
 		// nats.go's error for a connection that is down, since nothing is buffered
 		case errors.Is(err, nats.ErrReconnectBufExceeded):
-			return errAway
+			return d.explain(errAway)
 		case err != nil && severed:
 			return errSevered
 		}

@@ -119,6 +119,8 @@ type Driver struct {
 	cluster bool
 	// link is replaced when the connection breaks; see [link].
 	link atomic.Pointer[link]
+	// outage is nil while the connection works. The client's callbacks write it.
+	outage atomic.Pointer[outage]
 	// ended is closed when the client has closed the connection permanently.
 	ended chan struct{}
 
@@ -163,7 +165,8 @@ func (d *Driver) connect(ctx context.Context) error {
 	}
 	opts := []nats.Option{
 		nats.Name(d.o.Name), nats.Timeout(max(wait, time.Millisecond)),
-		nats.MaxReconnects(-1), nats.CustomReconnectDelay(connect.Backoff), nats.IgnoreAuthErrorAbort(),
+		nats.MaxReconnects(-1), nats.CustomReconnectDelay(d.beforeReconnect), nats.IgnoreAuthErrorAbort(),
+		nats.ReconnectErrHandler(func(_ *nats.Conn, err error) { d.reconnectFailed(err) }),
 		// Never buffer while the connection is down: a put-back sent after the lease has ended would take the
 		// message away from its next worker.
 		nats.ReconnectBufSize(-1),
@@ -239,7 +242,8 @@ func (d *Driver) check(ctx context.Context) error {
 	return nil
 }
 
-func (d *Driver) disconnected(_ *nats.Conn, err error) {
+func (d *Driver) disconnected(nc *nats.Conn, err error) {
+	d.outage.Store(&outage{nc: nc})
 	d.link.Swap(newLink()).sever()
 	if d.queues.Closed() {
 		return
@@ -248,6 +252,7 @@ func (d *Driver) disconnected(_ *nats.Conn, err error) {
 }
 
 func (d *Driver) reconnected(nc *nats.Conn) {
+	d.outage.Store(nil)
 	d.log.Info("connection to NATS is back", slog.String("server", nc.ConnectedUrlRedacted()))
 	for _, q := range d.queues.All() {
 		q.reconnected()
@@ -283,7 +288,7 @@ func (d *Driver) Ping(ctx context.Context) error {
 		return drivers.ErrClosed
 	}
 	if !d.nc.IsConnected() {
-		return fmt.Errorf("NATS at %s: %w", d.where(), nats.ErrDisconnected)
+		return fmt.Errorf("NATS at %s: %w", d.where(), d.explain(nats.ErrDisconnected))
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()

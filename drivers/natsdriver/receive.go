@@ -81,7 +81,7 @@ func (q *queue) setupAgain(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, askWait)
 	defer cancel()
 	if !q.d.nc.IsConnected() {
-		return nats.ErrDisconnected
+		return q.d.explain(nats.ErrDisconnected)
 	}
 	err := q.setupConsumer(ctx, false)
 	if !streamGone(err) || !q.o.Create {

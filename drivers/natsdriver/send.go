@@ -218,7 +218,7 @@ func (q *queue) publish(ctx context.Context, m *nats.Msg) (jetstream.PubAckFutur
 	case q.isDone():
 		return nil, drivers.ErrClosed
 	case !q.d.nc.IsConnected():
-		return nil, nats.ErrDisconnected
+		return nil, q.d.explain(nats.ErrDisconnected)
 	}
 	deadline, _ := ctx.Deadline() // sendSome has set one
 	return q.d.js.PublishMsgAsync(m, jetstream.WithExpectStream(q.n.stream), jetstream.WithRetryAttempts(0),
