@@ -105,7 +105,7 @@ func (d *Driver) replicate(ctx context.Context, name string, dry bool) (none dri
 		return none, err
 	}
 	want, info := cmp.Or(d.o.Replicas, usualReplicas), s.CachedInfo()
-	if !ours(info.Config.Metadata) || !clustered(info) || info.Config.Replicas >= want {
+	if !ours(info.Config.Metadata) || !replicable(info) || info.Config.Replicas >= want {
 		return none, nil
 	}
 	found := drivers.Replicas{Name: name, Has: info.Config.Replicas, Wanted: want}
@@ -121,4 +121,10 @@ func (d *Driver) replicate(ctx context.Context, name string, dry bool) (none dri
 		return none, err
 	}
 	return found, nil
+}
+
+// replicable reports whether a stream is on a cluster that can have other nodes. A single leaf node reports a cluster
+// too, which is named after itself.
+func replicable(info *jetstream.StreamInfo) bool {
+	return clustered(info) && (info.Cluster.Name != info.Cluster.Leader || info.Config.Replicas > 1)
 }

@@ -95,7 +95,7 @@ func (q *queue) streamFindings(info *jetstream.StreamInfo) {
 	if c.Duplicates > 0 && c.Duplicates < defaultWindow {
 		q.addFinding(false, "stream %s remembers keys for only %s (duplicate_window)", c.Name, c.Duplicates)
 	}
-	if c.Replicas <= 1 && clustered(info) && !ours(c.Metadata) {
+	if c.Replicas <= 1 && replicable(info) && !ours(c.Metadata) {
 		q.addFinding(true, "stream %s has one replica, so it stops when its node does: set num_replicas to %d",
 			c.Name, usualReplicas)
 	}
@@ -220,7 +220,7 @@ func (q *queue) consumerFindings(info *jetstream.ConsumerInfo) {
 		"takes only %d open requests, and each host needs a few: raise max_waiting", c.MaxWaiting)
 	warn(c.InactiveThreshold > 0, "is deleted if no host reads it for %s (inactive_threshold)", c.InactiveThreshold)
 	warn(c.MemoryStorage, "is kept in memory, so the server forgets it when it stops (mem_storage)")
-	warn(c.Replicas == 1 && clustered(&jetstream.StreamInfo{Cluster: info.Cluster}),
+	warn(c.Replicas == 1 && replicable(&jetstream.StreamInfo{Cluster: info.Cluster}),
 		"has one replica, so it stops when its node does: set its num_replicas to 0")
 	warn(c.ReplayPolicy == jetstream.ReplayOriginalPolicy,
 		"hands out a backlog only as fast as it was sent: create it with replay_policy instant")

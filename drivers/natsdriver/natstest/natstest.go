@@ -40,6 +40,8 @@ type Options struct {
 	Binary string
 	// Config is added to the configuration file.
 	Config string
+	// Domain is the server's JetStream domain; empty for none.
+	Domain string
 }
 
 // Start runs the nats-server of the version in go.mod until the test ends.
@@ -53,7 +55,8 @@ func StartWith(t testing.TB, o Options) *Server {
 	}
 	addr, dir := servertest.FreeAddress(t), t.TempDir()
 	config := filepath.Join(dir, "nats.conf")
-	text := fmt.Sprintf("listen: %q\njetstream { store_dir: %q }\n%s\n", addr, filepath.Join(dir, "store"), o.Config)
+	text := fmt.Sprintf("listen: %q\njetstream { store_dir: %q, domain: %q }\n%s\n", addr, filepath.Join(dir, "store"),
+		o.Domain, o.Config)
 	if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
