@@ -18,7 +18,8 @@
 //
 // # Limits
 //
-// As in package natsdriver; payloads up to 9 MiB less the headers.
+// As in package natsdriver; payloads up to 9 MiB less the headers. The store may grow until its disk is nearly full:
+// see disk.go.
 package embeddeddriver
 
 import (
@@ -31,8 +32,6 @@ import (
 	"path/filepath"
 	"sync"
 	"time"
-
-	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/natsdriver"
@@ -91,9 +90,10 @@ func Caps() drivers.Caps { return natsdriver.Caps() }
 type Driver struct {
 	*natsdriver.Driver
 	o      Options
-	server *server.Server // nil in a host that only uses a cluster
-	relay  *relay         // nil if producers cannot connect
-	secret string         // the host's own password for the server
+	server *running // nil in a host that only uses a cluster
+	disk   *disk    // the same
+	relay  *relay   // nil if producers cannot connect
+	secret string   // the host's own password for the server
 	lock   *lock
 
 	mu       sync.Mutex
@@ -154,16 +154,18 @@ func open(ctx context.Context, o Options) (_ *Driver, err error) {
 		}
 		d.secret = n.trust.password
 	}
-	if d.server, err = startServer(ctx, o, d.secret, n); err != nil {
+	d.disk = &disk{dir: dir, space: diskSpace}
+	if d.server, err = run(ctx, o, d.secret, n, d.disk); err != nil {
 		return nil, err
 	}
 	if o.Listen != "" {
-		if d.relay, err = listenFor(d.server, o.Listen, o.Logger); err != nil {
+		if d.relay, err = listenFor(d.server, d.admit, o.Listen, o.Logger); err != nil {
 			return nil, err
 		}
 	}
 	client := o.client(d.secret)
 	client.URL, client.InProcess, client.Readers = "nats://embedded", d.server, d.readers
+	client.Admit = d.admit
 	if !o.clustered() { // the other hosts of a cluster know which messages were delivered
 		client.Journal = d.journal
 	}
@@ -183,9 +185,12 @@ func (o Options) client(password string) natsdriver.Options {
 	}
 }
 
+// admit refuses a message that the store cannot take.
+func (d *Driver) admit(bytes int, continues bool) error { return d.disk.admit(bytes, continues) }
+
 // readers returns how many clients get a copy of what is sent to a subject.
 func (d *Driver) readers(subject string) int {
-	account, err := d.server.LookupAccount(hostAccount)
+	account, err := d.server.Load().LookupAccount(hostAccount)
 	if err != nil {
 		return 0
 	}
@@ -213,8 +218,7 @@ func (d *Driver) Close(ctx context.Context) error {
 func (d *Driver) shutdown() error {
 	errs := []error{d.relay.close()}
 	if d.server != nil {
-		d.server.Shutdown()
-		d.server.WaitForShutdown()
+		d.server.stop()
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()

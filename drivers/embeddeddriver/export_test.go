@@ -2,6 +2,7 @@ package embeddeddriver
 
 import (
 	"net"
+	"time"
 
 	"github.com/nats-io/nats.go"
 )
@@ -25,3 +26,14 @@ func Lost(size int, ms []Member, old, new string) (string, error) {
 
 // FindSelf is findSelf for tests.
 var FindSelf = findSelf
+
+// PretendFree makes the driver take its disk for one of 1 GiB, of which that many bytes are free.
+func (d *Driver) PretendFree(bytes int64) {
+	d.disk.mu.Lock()
+	defer d.disk.mu.Unlock()
+	d.disk.space = func(string) (int64, int64, error) { return bytes, 1 << 30, nil }
+	d.disk.measured = time.Time{}
+}
+
+// ServerLimit returns the server's own limit for the store.
+func (d *Driver) ServerLimit() int64 { return d.server.Load().JetStreamConfig().MaxStore }

@@ -114,16 +114,21 @@ func reached(s *server.Server) []string {
 	return peers
 }
 
-// Ping implements drivers.Driver. In a cluster it also fails while this host and those it reaches are not enough to
-// store anything.
+// Ping implements drivers.Driver. It also fails while the store takes no messages, and in a cluster while this host and
+// those it reaches are not enough to store anything.
 func (d *Driver) Ping(ctx context.Context) error {
+	if d.server != nil {
+		if err := d.admit(0, false); err != nil {
+			return err
+		}
+	}
 	if d.server != nil && d.o.clustered() {
-		others := reached(d.server)
+		others := reached(d.server.Load())
 		if there := 1 + len(others); 2*there <= len(d.o.Peers) {
 			return fmt.Errorf("the cluster cannot work: more than half of its %d hosts must be there, and this one reaches %s",
 				len(d.o.Peers), orNone(others))
 		}
-		if why := metaError(d.server); why != "" {
+		if why := metaError(d.server.Load()); why != "" {
 			return fmt.Errorf("the hosts of the cluster have not agreed on a leader yet, or this one is not up to date: %s", why)
 		}
 	}

@@ -13,8 +13,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/nats-io/nats-server/v2/server"
-
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/natsdriver"
 )
@@ -39,7 +37,8 @@ const (
 // own connection needs generous ones. The relay has tighter limits: it disconnects a producer that reads too slowly
 // before that costs the host time or much memory.
 type relay struct {
-	server   *server.Server
+	server   *running
+	admit    func(bytes int, continues bool) error
 	listener net.Listener
 	log      *lineLimit
 	closed   chan struct{}
@@ -60,13 +59,13 @@ type producer struct {
 	size    int // bytes in pending, and those being written
 }
 
-func listenFor(s *server.Server, addr string, log *slog.Logger) (*relay, error) {
+func listenFor(s *running, admit func(int, bool) error, addr string, log *slog.Logger) (*relay, error) {
 	l, err := net.Listen("tcp", addr)
 	if err != nil {
 		return nil, fmt.Errorf("listen for producers: %w", err)
 	}
 	r := &relay{
-		server: s, listener: l, log: newLineLimit(log),
+		server: s, admit: admit, listener: l, log: newLineLimit(log),
 		closed: make(chan struct{}), producers: map[*producer]struct{}{},
 	}
 	r.working.Go(r.accept)
@@ -128,7 +127,7 @@ func (r *relay) receive(p *producer) {
 	for {
 		line, err := from.ReadSlice('\n')
 		if err == nil {
-			err = passOn(to, line, from, group)
+			err = r.passOn(to, line, from, group)
 		}
 		if err == nil && from.Buffered() == 0 {
 			err = to.Flush()
@@ -145,7 +144,7 @@ var errProtocol = errors.New("not the NATS protocol")
 // all inboxes at once, so the relay only lets subscriptions pass that name an inbox. It writes a command with a
 // subject again from its words, so that the server cannot read it differently. All subscriptions of a client become
 // one queue group. Otherwise the server would copy an answer for each of thousands that match it.
-func passOn(to *bufio.Writer, line []byte, payload io.Reader, group string) error {
+func (r *relay) passOn(to *bufio.Writer, line []byte, payload io.Reader, group string) error {
 	words := strings.Fields(string(line))
 	if len(words) == 0 {
 		return errProtocol
@@ -173,6 +172,10 @@ func passOn(to *bufio.Writer, line []byte, payload io.Reader, group string) erro
 			if payload, err = checkHeaders(words, payload); err != nil {
 				return err
 			}
+		}
+		if err := r.admit(int(n), false); err != nil && len(words) > 2 {
+			r.log.write(slog.LevelWarn, "refused a producer's message", slog.Any("error", err))
+			words[1] = "Disk-full." + words[1] // the server refuses this subject and tells the client
 		}
 	default:
 		return errProtocol

@@ -112,11 +112,38 @@ func loopback(host string) bool {
 	return host == "localhost" || ip != nil && ip.IsLoopback()
 }
 
-// startServer returns when the store can be used. n is nil for a single host.
-func startServer(ctx context.Context, o Options, secret string, n *node) (*server.Server, error) {
+// running is the server of a store.
+type running struct {
+	atomic.Pointer[server.Server]
+}
+
+// run starts the server of a store. n is nil for a single host.
+func run(ctx context.Context, o Options, secret string, n *node, store *disk) (*running, error) {
+	s, err := startServer(ctx, o, secret, n, store)
+	if err != nil {
+		return nil, err
+	}
+	r := &running{}
+	r.Store(s)
+	return r, nil
+}
+
+// InProcessConn implements nats.InProcessConnProvider.
+func (r *running) InProcessConn() (net.Conn, error) { return r.Load().InProcessConn() }
+
+func (r *running) stop() {
+	r.Load().Shutdown()
+	r.Load().WaitForShutdown()
+}
+
+// startServer returns when the store can be used.
+func startServer(ctx context.Context, o Options, secret string, n *node, store *disk) (*server.Server, error) {
 	opts, err := serverOptions(o, secret)
 	if err != nil {
 		return nil, err
+	}
+	if opts.JetStreamMaxStore, err = store.serverLimit(n != nil); err != nil {
+		o.Logger.Warn("the free space of the disk is unknown, so the broker's size is fixed", slog.Any("error", err))
 	}
 	if n != nil {
 		n.join(opts)

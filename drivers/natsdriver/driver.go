@@ -69,6 +69,9 @@ type Options struct {
 	Replicas int
 	// Moved accepts messages with counts that Move has sent. Producers must not be able to send such messages.
 	Moved bool
+	// Admit, if set, can refuse a message of that size before it is sent. continues is true if a message that is
+	// already in a queue cannot end without it.
+	Admit func(bytes int, continues bool) error
 	// Journal, if set, opens the journal of a consumer's started messages: for a server
 	// that dies together with the worker.
 	Journal func(stream, consumer string) (Journal, error)

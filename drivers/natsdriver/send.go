@@ -63,6 +63,9 @@ func (q *queue) sendSome(ctx context.Context, ms []drivers.Message, sent []drive
 		if err == nil {
 			out[i].msg, out[i].err = q.message(m, keeps)
 		}
+		if admit := q.d.o.Admit; admit != nil && out[i].err == nil {
+			out[i].err = admit(msgSize(out[i].msg), continuesWork(m))
+		}
 	}
 	q.dropFormer(ctx, out)
 	q.publishAll(ctx, out)
