@@ -100,3 +100,11 @@ func (k *disk) serverLimit(clustered bool) (int64, error) {
 	}
 	return limit, nil
 }
+
+// writable reports whether the disk has enough room to start a server on it.
+func (k *disk) writable() bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.measure()
+	return k.free >= kept(k.total)/4
+}

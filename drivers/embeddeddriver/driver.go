@@ -186,7 +186,12 @@ func (o Options) client(password string) natsdriver.Options {
 }
 
 // admit refuses a message that the store cannot take.
-func (d *Driver) admit(bytes int, continues bool) error { return d.disk.admit(bytes, continues) }
+func (d *Driver) admit(bytes int, continues bool) error {
+	if err := d.server.failure(); err != nil {
+		return err
+	}
+	return d.disk.admit(bytes, continues)
+}
 
 // readers returns how many clients get a copy of what is sent to a subject.
 func (d *Driver) readers(subject string) int {

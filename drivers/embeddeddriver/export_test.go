@@ -37,3 +37,15 @@ func (d *Driver) PretendFree(bytes int64) {
 
 // ServerLimit returns the server's own limit for the store.
 func (d *Driver) ServerLimit() int64 { return d.server.Load().JetStreamConfig().MaxStore }
+
+// HoldRestarts makes the disk look full from the server's first failure to write on, until PretendFree.
+func (d *Driver) HoldRestarts() {
+	d.disk.mu.Lock()
+	defer d.disk.mu.Unlock()
+	d.disk.space = func(dir string) (int64, int64, error) {
+		if d.server.failure() != nil {
+			return 0, 1 << 30, nil
+		}
+		return diskSpace(dir)
+	}
+}

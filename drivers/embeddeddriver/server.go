@@ -112,32 +112,10 @@ func loopback(host string) bool {
 	return host == "localhost" || ip != nil && ip.IsLoopback()
 }
 
-// running is the server of a store.
-type running struct {
-	atomic.Pointer[server.Server]
-}
-
-// run starts the server of a store. n is nil for a single host.
-func run(ctx context.Context, o Options, secret string, n *node, store *disk) (*running, error) {
-	s, err := startServer(ctx, o, secret, n, store)
-	if err != nil {
-		return nil, err
-	}
-	r := &running{}
-	r.Store(s)
-	return r, nil
-}
-
-// InProcessConn implements nats.InProcessConnProvider.
-func (r *running) InProcessConn() (net.Conn, error) { return r.Load().InProcessConn() }
-
-func (r *running) stop() {
-	r.Load().Shutdown()
-	r.Load().WaitForShutdown()
-}
-
-// startServer returns when the store can be used.
-func startServer(ctx context.Context, o Options, secret string, n *node, store *disk) (*server.Server, error) {
+// startServer returns when the store can be used. n is nil for a single host. Later, failed gets the server's first
+// failure to write.
+func startServer(ctx context.Context, o Options, secret string, n *node, store *disk,
+	failed chan<- string) (*server.Server, error) {
 	opts, err := serverOptions(o, secret)
 	if err != nil {
 		return nil, err
@@ -153,7 +131,8 @@ func startServer(ctx context.Context, o Options, secret string, n *node, store *
 		return nil, err
 	}
 	own := o.Logger.With(slog.String("component", "nats-server"))
-	log := &serverLog{log: own, producers: newLineLimit(own), routes: rate.Sometimes{Interval: time.Minute}}
+	log := &serverLog{log: own, producers: newLineLimit(own), routes: rate.Sometimes{Interval: time.Minute},
+		writeFailed: failed}
 	s.SetLoggerV2(log, false, false, false)
 	started := make(chan struct{})
 	go func() {
@@ -181,6 +160,8 @@ type serverLog struct {
 	log       *slog.Logger
 	producers *lineLimit
 	fatal     atomic.Bool
+	// writeFailed has room for one line that says that the server has stopped writing.
+	writeFailed chan<- string
 	// routes limits the lines about other hosts of a cluster. The server tries them every second.
 	routes rate.Sometimes
 
@@ -234,11 +215,21 @@ func (l *serverLog) Warnf(format string, v ...any) {
 	l.log.Warn(text)
 }
 
+// stoppedWriting are parts of the errors after which a stream, or the whole store, takes no more writes. The log is the
+// only place where the server reports them all.
+var stoppedWriting = []string{"Critical write error", "critical write error", "will be DISABLED"}
+
 // Errorf implements server.Logger.
 func (l *serverLog) Errorf(format string, v ...any) {
 	text := fmt.Sprintf(format, v...)
 	switch {
 	case l.ofProducer(text):
+	case slices.ContainsFunc(stoppedWriting, func(p string) bool { return strings.Contains(text, p) }):
+		l.log.Error(l.keep(format, v))
+		select {
+		case l.writeFailed <- text:
+		default:
+		}
 	case strings.Contains(text, "route") || strings.Contains(text, " - rid:"):
 		l.routes.Do(func() {
 			l.log.Warn("the connection to another host of the cluster failed, trying again", slog.String("error", text))

@@ -235,7 +235,8 @@ func wrap(err error, what string) error {
 type incarnation struct {
 	stream, consumer int64 // when they were created, Unix ns
 	// birth is the birth mark: first deliveries up to this sequence may have a tally.
-	birth uint64
+	birth  uint64
+	server string // the id of the server process
 }
 
 // setupConsumer finds or creates the consumer and sets the birth mark. opening is false when an open queue has to
@@ -408,13 +409,16 @@ func (q *queue) markBirth(ctx context.Context, c *jetstream.ConsumerInfo, s *jet
 		raise = q.session.raise
 	}
 	server := q.d.nc.ConnectedServerId()
+	// A journal tells about the servers of earlier processes, but not about one that was restarted in this one.
+	last := q.inc.Load()
+	restarted := last != nil && last.server != server
 	b, err := q.tally.updateBirth(ctx, func(b *birth) bool {
 		old := *b
 		if b.Consumer != c.Created.UnixNano() || b.Stream != s.Created.UnixNano() {
 			*b = birth{Seq: s.State.LastSeq, Consumer: c.Created.UnixNano(), Stream: s.Created.UnixNano(),
 				Server: server}
 		}
-		if (b.Server != server || clustered(s)) && q.session == nil {
+		if (b.Server != server || clustered(s)) && q.session == nil || restarted {
 			b.Seq = max(b.Seq, s.State.LastSeq)
 		}
 		b.Seq = max(b.Seq, raise)
@@ -438,7 +442,7 @@ func (q *queue) markBirth(ctx context.Context, c *jetstream.ConsumerInfo, s *jet
 	if old := q.inc.Load(); old == nil || old.stream != b.Stream {
 		q.acked.reset(b.Stream)
 	}
-	q.inc.Store(&incarnation{stream: b.Stream, consumer: b.Consumer, birth: b.Seq})
+	q.inc.Store(&incarnation{stream: b.Stream, consumer: b.Consumer, birth: b.Seq, server: server})
 	q.takeLease(c.Config)
 	q.pump.limitTo(c.Config)
 	return nil
