@@ -95,6 +95,7 @@ type Driver struct {
 	relay  *relay   // nil if producers cannot connect
 	secret string   // the host's own password for the server
 	lock   *lock
+	keys   *keyLog // nil in a cluster
 
 	mu       sync.Mutex
 	journals map[string]*journal // by file name; used by every queue that opens or closes
@@ -155,7 +156,10 @@ func open(ctx context.Context, o Options) (_ *Driver, err error) {
 		d.secret = n.trust.password
 	}
 	d.disk = &disk{dir: dir, space: diskSpace}
-	if d.server, err = run(ctx, o, d.secret, n, d.disk); err != nil {
+	if !o.clustered() { // the other hosts of a cluster remember the keys
+		d.keys = &keyLog{path: filepath.Join(dir, keysFile), log: o.Logger}
+	}
+	if d.server, err = run(ctx, o, d.secret, n, d.disk, d.keys.load); err != nil {
 		return nil, err
 	}
 	if o.Listen != "" {
@@ -167,7 +171,7 @@ func open(ctx context.Context, o Options) (_ *Driver, err error) {
 	client.URL, client.InProcess, client.Readers = "nats://embedded", d.server, d.readers
 	client.Admit = d.admit
 	if !o.clustered() { // the other hosts of a cluster know which messages were delivered
-		client.Journal = d.journal
+		client.Journal, client.Keys = d.journal, d.keys
 	}
 	if err = d.connect(ctx, client); err != nil {
 		return nil, err
@@ -231,7 +235,7 @@ func (d *Driver) shutdown() error {
 		errs = append(errs, j.end())
 	}
 	d.journals = nil
-	return errors.Join(append(errs, d.lock.release())...)
+	return errors.Join(append(errs, d.keys.close(), d.lock.release())...)
 }
 
 // journal opens the journal of a consumer, or returns it if it is open.

@@ -32,10 +32,12 @@ type running struct {
 	watching sync.WaitGroup
 }
 
-// run starts the server of a store. n is nil for a single host. ctx bounds only the first start.
-func run(ctx context.Context, o Options, secret string, n *node, store *disk) (*running, error) {
+// run starts the server of a store. n is nil for a single host. ctx bounds only the first start. prepare is
+// called before each start.
+func run(ctx context.Context, o Options, secret string, n *node, store *disk, prepare func()) (*running, error) {
 	r := &running{store: store, log: o.Logger}
 	r.start = func(ctx context.Context) (<-chan string, error) {
+		prepare()
 		failed := make(chan string, 1)
 		s, err := startServer(ctx, o, secret, n, store, failed)
 		if err == nil {

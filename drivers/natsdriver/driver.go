@@ -72,6 +72,8 @@ type Options struct {
 	// Admit, if set, can refuse a message of that size before it is sent. continues is true if a message that is
 	// already in a queue cannot end without it.
 	Admit func(bytes int, continues bool) error
+	// Keys, if set, remembers the keys of sent messages over a restart of the server.
+	Keys Keys
 	// Journal, if set, opens the journal of a consumer's started messages: for a server
 	// that dies together with the worker.
 	Journal func(stream, consumer string) (Journal, error)

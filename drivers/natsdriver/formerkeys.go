@@ -67,7 +67,7 @@ func (q *queue) dropFormer(ctx context.Context, ms []*outgoing) {
 	probes := map[*outgoing]jetstream.PubAckFuture{}
 	for _, m := range ms {
 		key := records.FormerKey(m.key)
-		if m.err != nil || key == "" {
+		if m.err != nil || m.ack != nil || key == "" {
 			continue
 		}
 		q.d.awaitConnection(ctx, requestTimeout)

@@ -67,6 +67,7 @@ func (q *queue) sendSome(ctx context.Context, ms []drivers.Message, sent []drive
 			out[i].err = admit(msgSize(out[i].msg), continuesWork(m))
 		}
 	}
+	q.dropRemembered(out)
 	q.dropFormer(ctx, out)
 	q.publishAll(ctx, out)
 	inParallel(len(out), func(i int) error {
@@ -88,6 +89,7 @@ func (q *queue) sendSome(ctx context.Context, ms []drivers.Message, sent []drive
 		}
 		return nil
 	})
+	q.remember(out)
 	gone := func(s drivers.Sent) bool { return streamGone(s.Err) }
 	// the caller may try again, and perhaps no host is there that would create the stream
 	if i := slices.IndexFunc(sent, gone); i >= 0 && q.o.Create {
