@@ -15,6 +15,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers/embeddeddriver"
 	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/schedule"
 )
 
 func newCluster(g *globals) *cobra.Command {
@@ -171,6 +172,7 @@ func newClusterImport(g *globals, broker *string) *cobra.Command {
 				return err
 			}
 			o.Logger = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
+			o.Merge = map[string]func(moved, present []byte) ([]byte, error){schedule.Bucket: schedule.Merge}
 			moved, err := embeddeddriver.Import(c.Context(), o, args[0])
 			if err != nil {
 				err = fail(exitNotFine, "what has arrived stays; run the command again for the rest", err)

@@ -71,6 +71,9 @@ type Options struct {
 	Self, Secret string
 	// Visit joins a cluster as a client, whatever Self says: for a command that does not keep running.
 	Visit bool
+	// Merge has, by the name of a bucket, what Import does with a key that the cluster has already. The function returns
+	// the new value. In other buckets the cluster's value stays.
+	Merge map[string]func(moved, present []byte) ([]byte, error)
 }
 
 func (o Options) withDefaults() Options {
@@ -186,6 +189,7 @@ func (o Options) client(password string) natsdriver.Options {
 		// Producers may read below _INBOX, so the host's own answers must come elsewhere.
 		InboxPrefix: "_HOST." + rand.Text(),
 		Worker:      o.Worker, Logger: o.Logger, MaxDelay: o.MaxDelay, Replicas: o.replicas(), Moved: o.clustered(),
+		Merge: o.Merge,
 	}
 }
 

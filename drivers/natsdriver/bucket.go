@@ -44,13 +44,17 @@ func (d *Driver) OpenBucket(ctx context.Context, o drivers.BucketOptions) (drive
 	if err := drivers.CheckBucketName(o.Name); err != nil {
 		return nil, err
 	}
-	name := bucketPrefix + strings.ReplaceAll(o.Name, ".", "DOT")
-	b := &bucket{d: d, o: o, stream: "KV_" + name, prefix: "$KV." + name + ".",
-		quota: newQuota(o), log: d.log.With(slog.String("bucket", name))}
+	b := d.newBucket(o)
 	if err := b.setup(ctx); err != nil {
 		return nil, fmt.Errorf("bucket %s: %w", o.Name, b.contractError(err))
 	}
 	return b, nil
+}
+
+func (d *Driver) newBucket(o drivers.BucketOptions) *bucket {
+	name := bucketPrefix + strings.ReplaceAll(o.Name, ".", "DOT")
+	return &bucket{d: d, o: o, stream: "KV_" + name, prefix: "$KV." + name + ".",
+		quota: newQuota(o), log: d.log.With(slog.String("bucket", name))}
 }
 
 // bucket implements drivers.Bucket on a stream with one message for each key. setup writes the atomic fields; all

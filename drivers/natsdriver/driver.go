@@ -69,6 +69,9 @@ type Options struct {
 	Replicas int
 	// Moved accepts messages with counts that Move has sent. Producers must not be able to send such messages.
 	Moved bool
+	// Merge has, by the name of a bucket, what Move does with a key that this server has already. The function returns
+	// the new value. In other buckets the present value stays.
+	Merge map[string]func(moved, present []byte) ([]byte, error)
 	// Admit, if set, can refuse a message of that size before it is sent. continues is true if a message that is
 	// already in a queue cannot end without it.
 	Admit func(bytes int, continues bool) error

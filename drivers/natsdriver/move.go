@@ -1,6 +1,8 @@
 package natsdriver
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -306,15 +308,40 @@ func (m *mover) sendOnce(ctx context.Context, batch []*nats.Msg) (left []*nats.M
 		case errs[i] == nil:
 			m.moved.Messages++
 		case errors.As(errs[i], &refused) && refused.ErrorCode == codeWrongLastSequence:
-			m.moved.Known++
-		default:
-			left = append(left, batch[i])
-			if first == nil {
-				first = errs[i]
+			if errs[i] = m.merge(ctx, batch[i]); errs[i] == nil {
+				m.moved.Known++
 			}
+		}
+		if errs[i] != nil {
+			left, first = append(left, batch[i]), cmp.Or(first, errs[i])
 		}
 	}
 	return left, first
+}
+
+// merge combines a value with the one that the other server has, if Options.Merge says how.
+func (m *mover) merge(ctx context.Context, moved *nats.Msg) error {
+	for name, merge := range m.to.o.Merge {
+		b := m.to.newBucket(drivers.BucketOptions{Name: name})
+		if b.stream != m.stream {
+			continue
+		}
+		if err := b.setup(ctx); err != nil {
+			return err
+		}
+		return contend(ctx, func() error {
+			present, err := b.last(ctx, moved.Subject)
+			if err != nil || !present.live() {
+				return err
+			}
+			value, err := merge(moved.Data, present.value)
+			if err != nil || bytes.Equal(value, present.value) {
+				return err
+			}
+			return b.write(ctx, moved.Subject, value, 0, number(present.seq))
+		})
+	}
+	return nil
 }
 
 // arrivedWith returns the record with which a message came from another server or into a subqueue, or nil. It gives

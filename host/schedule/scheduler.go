@@ -85,6 +85,11 @@ type State struct {
 	Times   string    `json:"times"`             // of the host that wrote this
 	Digest  string    `json:"digest"`            // of that host's definition
 	Claim   *Claim    `json:"claim,omitempty"`   // nil unless a host is sending a message
+	// Began is when the hosts of this broker began the schedule. It is zero if that is unknown.
+	Began time.Time `json:"began,omitzero"`
+	// Imported is the last time that is done of those before Began. It is zero unless the schedule has run on another
+	// broker before: see Merge.
+	Imported time.Time `json:"imported,omitzero"`
 
 	text []byte // as it was read; nil if there was none
 }
@@ -123,6 +128,7 @@ type known struct {
 	last   time.Time
 	again  time.Time // the next try, after a failure or while another host is sending
 	ill    bool      // a failure was logged, and no success since
+	look   time.Time // when to read the state although no time has come; zero for never
 }
 
 // New returns a scheduler.
@@ -152,7 +158,7 @@ func (s *Scheduler) step(ctx context.Context, now time.Time, c *Schedule) (next 
 	if now.Before(k.again) {
 		return k.again
 	}
-	if !k.last.IsZero() && k.again.IsZero() {
+	if !k.last.IsZero() && k.again.IsZero() && (k.look.IsZero() || now.Before(k.look)) {
 		if next := c.Times.Next(k.last); next.IsZero() || next.After(now) {
 			return later(next, now)
 		}
@@ -201,7 +207,8 @@ func (s *Scheduler) catchUp(ctx context.Context, now time.Time, c *Schedule, k *
 			}
 		}
 	}
-	for _, due := range c.due(state.Last, now) {
+	k.look = c.nextLook(state, now)
+	for _, due := range append(c.dueBefore(state), c.due(state.Last, now)...) {
 		if err := s.send(ctx, now, c, &state, due); err != nil {
 			return err
 		}
@@ -221,6 +228,12 @@ func (s *Scheduler) adopt(ctx context.Context, now time.Time, c *Schedule, k *kn
 	case k.last.IsZero() || state.text == nil:
 		if state.Times != c.Times.String() && state.Last.Before(now) {
 			state.Last = cmp.Or(k.last, now) // this host knows better if the broker has lost the state
+		}
+		switch {
+		case state.text == nil && k.last.IsZero():
+			state.Began = now
+		case state.Times != c.Times.String():
+			state.Began, state.Imported = time.Time{}, time.Time{}
 		}
 		return s.write(ctx, c, state)
 	case !k.warned:
@@ -274,7 +287,13 @@ func (s *Scheduler) send(ctx context.Context, now time.Time, c *Schedule, state 
 		return errors.Join(err, s.giveUp(ctx, c, state))
 	}
 	s.o.Logger.Debug("sent a scheduled message", "schedule", c.Name, logkey.Queue, c.Queue, logkey.Job, c.Job, logkey.ID, id)
-	state.Claim, state.Sent, state.Message = nil, due, id
+	state.Claim = nil
+	if !state.Imported.IsZero() && !due.After(state.Began) {
+		state.Imported = due
+	}
+	if !state.Sent.After(due) {
+		state.Sent, state.Message = due, id
+	}
 	if state.Last.Before(due) {
 		state.Last = due
 	}

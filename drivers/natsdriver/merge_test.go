@@ -1,0 +1,43 @@
+package natsdriver_test
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/natsdriver"
+	"github.com/guesthand/guesthand/drivers/natsdriver/natstest"
+)
+
+// If both servers have a key, Move keeps the present value, unless the bucket has a way to merge the two.
+func TestMoveMerges(t *testing.T) {
+	t.Parallel()
+	ctx, key := t.Context(), []byte("k")
+	from := openURL(t, natsdriver.Options{URL: natstest.Start(t).URL})
+	to := openURL(t, natsdriver.Options{URL: natstest.Start(t).URL,
+		Merge: map[string]func(moved, present []byte) ([]byte, error){
+			"merged.values": func(moved, present []byte) ([]byte, error) { return slices.Concat(moved, present), nil }}})
+	put := func(d *natsdriver.Driver, name, value string) drivers.Bucket {
+		b, err := d.OpenBucket(ctx, drivers.BucketOptions{Name: name})
+		if err == nil {
+			err = b.Put(ctx, key, []byte(value), 0)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		return b
+	}
+	wanted := map[drivers.Bucket]string{}
+	for name, want := range map[string]string{"merged.values": "oldnew", "other": "new"} {
+		put(from, name, "old")
+		wanted[put(to, name, "new")] = want
+	}
+	if err := from.Move(ctx, to, func(natsdriver.Moved) {}); err != nil {
+		t.Fatal(err)
+	}
+	for b, want := range wanted {
+		if got, err := b.Get(ctx, key); err != nil || string(got) != want {
+			t.Errorf("the value is %q, %v; want %q", got, err, want)
+		}
+	}
+}
