@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -145,13 +146,21 @@ func (d *Driver) request(ctx context.Context, subject string, body []byte) (*nat
 	return m, done(err)
 }
 
+// apiSubject returns the subject of a call of the JetStream API.
+func (d *Driver) apiSubject(call string) string {
+	if d.o.Domain == "" {
+		return "$JS.API." + call
+	}
+	return "$JS." + d.o.Domain + ".API." + call
+}
+
 // api calls the JetStream API and decodes the answer.
 func (d *Driver) api(ctx context.Context, subject string, in, out any) error {
 	body, err := json.Marshal(in)
 	if err != nil {
 		return err
 	}
-	m, err := d.request(ctx, "$JS.API."+subject, body)
+	m, err := d.request(ctx, d.apiSubject(subject), body)
 	if err != nil {
 		return err
 	}
@@ -285,6 +294,9 @@ func giveWay(ctx context.Context, try int) error {
 }
 
 func (d *Driver) publishOnce(ctx context.Context, m *nats.Msg) (uint64, error) {
+	if d.o.Domain != "" && strings.HasPrefix(m.Subject, "$KV.") { // these subjects do not leave their domain
+		m = &nats.Msg{Subject: d.apiSubject(m.Subject), Header: m.Header, Data: m.Data}
+	}
 	ctx, done := d.asking(ctx)
 	answer, err := d.nc.RequestMsgWithContext(ctx, m)
 	if err = done(err); err != nil {

@@ -204,7 +204,7 @@ func (b *bucket) last(ctx context.Context, subject string) (*stored, error) {
 
 // lastDirect is last without the API.
 func (b *bucket) lastDirect(ctx context.Context, subject string) (*stored, error) {
-	m, err := b.d.request(ctx, "$JS.API.DIRECT.GET."+b.stream+"."+subject, nil)
+	m, err := b.d.request(ctx, b.d.apiSubject("DIRECT.GET."+b.stream+"."+subject), nil)
 	if err != nil {
 		return nil, err
 	}

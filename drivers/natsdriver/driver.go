@@ -43,6 +43,8 @@ type Options struct {
 	User, Password string
 	// TLS, if set, is used for every connection in place of the system's certificates.
 	TLS *tls.Config
+	// Domain is the JetStream domain to use, as through a leaf node; empty for that of the server at URL.
+	Domain string
 	// Name is the connection's name in the server's monitoring; default guesthand.
 	Name string
 	// Worker names this host in dead letters and logs.
@@ -123,7 +125,7 @@ type Driver struct {
 	nc  *nats.Conn
 	js  jetstream.JetStream
 	log *slog.Logger
-	// cluster is true if the server is a node of a cluster.
+	// cluster is true if the server is a node of a cluster. The servers of another domain may be, too.
 	cluster bool
 	// link is replaced when the connection breaks; see [link].
 	link atomic.Pointer[link]
@@ -201,13 +203,17 @@ func (d *Driver) connect(ctx context.Context) error {
 	}
 	d.nc = nc
 	answerWait := confirmWait
-	d.cluster = nc.ConnectedClusterName() != ""
+	d.cluster = nc.ConnectedClusterName() != "" || d.o.Domain != ""
 	if d.cluster {
 		answerWait = repeatWait
 	}
-	d.js, err = jetstream.New(nc, jetstream.WithPublishAsyncMaxPending(sendWindow),
-		jetstream.WithPublishAsyncTimeout(answerWait),
-		jetstream.WithDefaultTimeout(requestTimeout))
+	jsOpts := []jetstream.JetStreamOpt{jetstream.WithPublishAsyncMaxPending(sendWindow),
+		jetstream.WithPublishAsyncTimeout(answerWait), jetstream.WithDefaultTimeout(requestTimeout)}
+	if d.o.Domain == "" {
+		d.js, err = jetstream.New(nc, jsOpts...)
+	} else {
+		d.js, err = jetstream.NewWithDomain(nc, d.o.Domain, jsOpts...)
+	}
 	if err != nil {
 		nc.Close()
 		return fmt.Errorf("JetStream: %w", err)
@@ -239,10 +245,15 @@ func (d *Driver) check(ctx context.Context) error {
 	}
 	account, err := ask(ctx, d.js.AccountInfo)
 	if err != nil {
-		if errors.Is(err, jetstream.ErrJetStreamNotEnabled) ||
-			errors.Is(err, jetstream.ErrJetStreamNotEnabledForAccount) {
+		missing := errors.Is(err, jetstream.ErrJetStreamNotEnabled) ||
+			errors.Is(err, jetstream.ErrJetStreamNotEnabledForAccount)
+		switch {
+		case missing && d.o.Domain != "":
+			return fmt.Errorf("the NATS server at %s does not reach the JetStream domain %s for this account: "+
+				"check the name, and that the leaf node is connected: %w", d.where(), d.o.Domain, err)
+		case missing:
 			return fmt.Errorf("the NATS server at %s has no JetStream for this account: start it with -js, "+
-				"or enable it for the account: %w", d.where(), err)
+				"enable it for the account, or set domain if the server is a leaf node: %w", d.where(), err)
 		}
 		return fmt.Errorf("JetStream at %s: %w", d.where(), err)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"regexp"
+	"strings"
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/internal/settings"
@@ -19,6 +20,7 @@ var Kind = drivers.Kind{
 		{Name: "user", Example: "guesthand"},
 		{Name: "password", Form: drivers.Secret},
 		{Name: "inbox", Example: "_INBOX_guesthand", Check: checkInbox},
+		{Name: "domain", Example: "hub", Check: checkDomain},
 		{Name: "replicas", Form: drivers.Integer, Most: 5},
 		settings.Replies(),
 	},
@@ -32,7 +34,8 @@ var Kind = drivers.Kind{
 	Open: func(ctx context.Context, s drivers.Settings, o drivers.OpenOptions) (drivers.Driver, error) {
 		return Open(ctx, Options{URL: s.Text("url"), Credentials: s.Text("credentials"),
 			User: s.Text("user"), Password: s.Text("password"), InboxPrefix: s.Text("inbox"), Replies: s.List("replies"), Replicas: s.Integer("replicas"),
-			Name: "guesthand " + o.Broker, Worker: o.Worker, Logger: o.Logger})
+			Domain: s.Text("domain"),
+			Name:   "guesthand " + o.Broker, Worker: o.Worker, Logger: o.Logger})
 	},
 }
 
@@ -42,6 +45,13 @@ func checkInbox(s string) error {
 	if !inboxPrefix.MatchString(s) {
 		return errors.New("is not a prefix for inboxes; " +
 			"write a subject such as _INBOX_guesthand, without wildcards or a dot at the end")
+	}
+	return nil
+}
+
+func checkDomain(s string) error {
+	if strings.ContainsAny(s, " \t\r\n.*>") {
+		return errors.New("is not a JetStream domain; write a name such as hub, without dots, spaces or wildcards")
 	}
 	return nil
 }

@@ -92,7 +92,7 @@ func (q *queue) startPump() error {
 	p := &q.pump
 	p.q, p.wake = q, make(chan struct{}, 1)
 	p.inbox = q.d.nc.NewInbox()
-	p.next = "$JS.API.CONSUMER.MSG.NEXT." + q.n.stream + "." + q.n.consumer
+	p.next = q.d.apiSubject("CONSUMER.MSG.NEXT." + q.n.stream + "." + q.n.consumer)
 	p.left = time.Now()
 	p.measure()
 	sub, err := q.d.nc.Subscribe(p.inbox, p.arrived)

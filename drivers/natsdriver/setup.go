@@ -396,8 +396,8 @@ func (q *queue) replaceStuckConsumer(ctx context.Context, stream jetstream.Strea
 }
 
 // markBirth reads the birth mark, and raises it if the server's delivery counts may have gone back: the consumer is
-// new, or the server process is one that was not seen before. On a cluster, the counts are at another server than the
-// connection, so the mark is always raised.
+// new, or the server process is one that was not seen before. On a cluster or in another domain, the counts are at
+// another server than the connection, so the mark is always raised.
 func (q *queue) markBirth(ctx context.Context, c *jetstream.ConsumerInfo, s *jetstream.StreamInfo) error {
 	raise, counted := uint64(0), true
 	if q.session != nil {
@@ -418,7 +418,7 @@ func (q *queue) markBirth(ctx context.Context, c *jetstream.ConsumerInfo, s *jet
 			*b = birth{Seq: s.State.LastSeq, Consumer: c.Created.UnixNano(), Stream: s.Created.UnixNano(),
 				Server: server}
 		}
-		if (b.Server != server || clustered(s)) && q.session == nil || restarted {
+		if (b.Server != server || clustered(s) || q.d.o.Domain != "") && q.session == nil || restarted {
 			b.Seq = max(b.Seq, s.State.LastSeq)
 		}
 		b.Seq = max(b.Seq, raise)

@@ -135,7 +135,7 @@ func (s *subqueues) pullOnce(ctx context.Context, name string, n int, bytes int6
 	ctx, done := q.d.asking(ctx)
 	defer func() { err = errors.Join(done(err), inbox.Unsubscribe()) }()
 	asked := time.Now()
-	err = q.d.nc.PublishRequest("$JS.API.CONSUMER.MSG.NEXT."+q.n.stream+"."+subqueueConsumer(name), inbox.Subject,
+	err = q.d.nc.PublishRequest(q.d.apiSubject("CONSUMER.MSG.NEXT."+q.n.stream+"."+subqueueConsumer(name)), inbox.Subject,
 		fmt.Appendf(nil, `{"no_wait":true,"batch":%d,"max_bytes":%d}`, n, bytes))
 	if err != nil {
 		return nil, err
