@@ -1,6 +1,7 @@
 package natsdriver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -86,7 +87,8 @@ func (b *bucket) wanted() jetstream.StreamConfig {
 		Name: b.stream, Subjects: []string{b.prefix + ">"},
 		Description: "values that the guesthand handler " + b.o.Name + " keeps",
 		Storage:     jetstream.FileStorage, Discard: jetstream.DiscardNew,
-		MaxMsgsPerSubject: keyHistory, MaxMsgs: -1, MaxBytes: -1, AllowRollup: true, AllowDirect: true,
+		MaxMsgsPerSubject: keyHistory, MaxMsgs: -1, MaxBytes: cmp.Or(b.d.o.StoreSize, -1),
+		AllowRollup: true, AllowDirect: true,
 		AllowMsgTTL: connect.AtLeast(b.d.nc.ConnectedServerVersion(), ttlServer),
 		Metadata:    ourMetadata(),
 	}
@@ -120,7 +122,9 @@ func (b *bucket) setup(ctx context.Context) error {
 		return err
 	}
 	if ours(have.Metadata) && (have.MaxMsgsPerSubject != keyHistory || want.AllowMsgTTL && !have.AllowMsgTTL) {
-		have.MaxMsgsPerSubject, have.MaxMsgs, have.MaxBytes = keyHistory, -1, -1
+		if have.MaxMsgsPerSubject != keyHistory { // its limits are the quota of an older version
+			have.MaxMsgsPerSubject, have.MaxMsgs, have.MaxBytes = keyHistory, -1, -1
+		}
 		have.AllowMsgTTL = have.AllowMsgTTL || want.AllowMsgTTL
 		if s, err = b.d.js.UpdateStream(ctx, have); err != nil {
 			return fmt.Errorf("update stream %s: %w", b.stream, err)
@@ -282,7 +286,7 @@ func (b *bucket) writeOnce(ctx context.Context, subject string, value []byte, tt
 	}
 	if size := msgSize(m); size > int(b.d.nc.MaxPayload()) {
 		return fmt.Errorf("value of %d bytes, the server takes %d: %w",
-			len(value), b.d.nc.MaxPayload()-headerRoom, drivers.ErrTooLarge)
+			len(value), payloadRoom(int(b.d.nc.MaxPayload())), drivers.ErrTooLarge)
 	}
 	return b.publish(ctx, m)
 }

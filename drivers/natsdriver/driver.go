@@ -69,6 +69,8 @@ type Options struct {
 	Readers func(subject string) int
 	// Replicas is how many nodes of a cluster keep each stream; default 3 if there are as many nodes, else 1.
 	Replicas int
+	// QueueSize is the most bytes of each new stream of messages, and StoreSize of each other one; 0 for no limit.
+	QueueSize, StoreSize int64
 	// Moved accepts messages with counts that Move has sent. Producers must not be able to send such messages.
 	Moved bool
 	// Merge has, by the name of a bucket, what Move does with a key that this server has already. The function returns
@@ -136,6 +138,7 @@ type Driver struct {
 
 	queues  queues.Set[*queue]
 	reserve reserve
+	account jetstream.AccountLimits // as they were when the driver was opened
 
 	mu       sync.Mutex
 	sessions map[string]*session
@@ -257,6 +260,7 @@ func (d *Driver) check(ctx context.Context) error {
 		}
 		return fmt.Errorf("JetStream at %s: %w", d.where(), err)
 	}
+	d.account = account.Limits
 	d.reserve.needed = account.Limits.MaxStore > 0 || len(account.Tiers) > 0
 	return nil
 }

@@ -21,6 +21,8 @@ var Kind = drivers.Kind{
 		{Name: "password", Form: drivers.Secret},
 		{Name: "inbox", Example: "_INBOX_guesthand", Check: checkInbox},
 		{Name: "domain", Example: "hub", Check: checkDomain},
+		{Name: "queue_size", Example: "1GiB", Check: checkSize},
+		{Name: "store_size", Example: "64MiB", Check: checkSize},
 		{Name: "replicas", Form: drivers.Integer, Most: 5},
 		settings.Replies(),
 	},
@@ -34,8 +36,8 @@ var Kind = drivers.Kind{
 	Open: func(ctx context.Context, s drivers.Settings, o drivers.OpenOptions) (drivers.Driver, error) {
 		return Open(ctx, Options{URL: s.Text("url"), Credentials: s.Text("credentials"),
 			User: s.Text("user"), Password: s.Text("password"), InboxPrefix: s.Text("inbox"), Replies: s.List("replies"), Replicas: s.Integer("replicas"),
-			Domain: s.Text("domain"),
-			Name:   "guesthand " + o.Broker, Worker: o.Worker, Logger: o.Logger})
+			Domain: s.Text("domain"), QueueSize: sizeOf(s.Text("queue_size")), StoreSize: sizeOf(s.Text("store_size")),
+			Name: "guesthand " + o.Broker, Worker: o.Worker, Logger: o.Logger})
 	},
 }
 
@@ -52,6 +54,25 @@ func checkInbox(s string) error {
 func checkDomain(s string) error {
 	if strings.ContainsAny(s, " \t\r\n.*>") {
 		return errors.New("is not a JetStream domain; write a name such as hub, without dots, spaces or wildcards")
+	}
+	return nil
+}
+
+var sizeForm = regexp.MustCompile(`^([0-9]{1,6}) ?([KMGT])iB$`)
+
+// sizeOf returns the bytes of a size such as 64MiB, or 0 if the text is not one.
+func sizeOf(s string) int64 {
+	parts := sizeForm.FindStringSubmatch(s)
+	if parts == nil {
+		return 0
+	}
+	n, _ := digits(parts[1]) // the pattern allows nothing else
+	return int64(n) << (10 * (1 + strings.Index("KMGT", parts[2])))
+}
+
+func checkSize(s string) error {
+	if sizeOf(s) == 0 {
+		return errors.New("is not a size; write a whole number above 0 with KiB, MiB, GiB or TiB, such as 64MiB")
 	}
 	return nil
 }

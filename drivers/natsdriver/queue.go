@@ -17,6 +17,9 @@ import (
 // headerRoom is the part of the server's max_payload that is reserved for headers.
 const headerRoom = 16 << 10
 
+// payloadRoom returns the largest payload within a limit for payload and headers. They share a small limit evenly.
+func payloadRoom(limit int) int { return max(1, limit-min(headerRoom, limit/2)) }
+
 // queue implements drivers.Queue and drivers.DeadLetters. Fields without a note do not change after setup.
 type queue struct {
 	d       *Driver
@@ -77,7 +80,7 @@ func (d *Driver) newQueue(ctx context.Context, o drivers.QueueOptions) (*queue, 
 		d: d, o: o, n: n, writer: newWriter(), done: make(chan struct{}),
 		log: d.log.With(slog.String("queue", o.Name)),
 	}
-	q.info = drivers.Info{Caps: Caps(), Lease: o.Lease, MaxPayload: max(1, int(d.nc.MaxPayload())-headerRoom)}
+	q.info = drivers.Info{Caps: Caps(), Lease: o.Lease, MaxPayload: payloadRoom(int(d.nc.MaxPayload()))}
 	q.info.Caps.MaxDelay = d.o.MaxDelay
 	q.ackWait.Store(int64(o.Lease))
 	q.former.note()

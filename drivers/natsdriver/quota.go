@@ -76,7 +76,7 @@ func (b *bucket) publish(ctx context.Context, m *nats.Msg) error {
 	if q.take(size) {
 		defer q.mu.RUnlock()
 		_, err := b.d.publish(ctx, m)
-		return err
+		return quotaError(err)
 	}
 	q.mu.RUnlock()
 	q.mu.Lock()
@@ -93,7 +93,7 @@ func (b *bucket) publish(ctx context.Context, m *nats.Msg) error {
 		q.give(r, size)
 	}
 	_, err = b.d.publish(ctx, m)
-	return err
+	return quotaError(err)
 }
 
 // room asks the server for the free space.

@@ -52,6 +52,8 @@ func (d *Driver) createStream(ctx context.Context, c jetstream.StreamConfig) (je
 			c.Replicas = 1
 		case tooFewNodes(err):
 			return nil, fmt.Errorf("%w: replicas is %d, and the cluster has fewer nodes", err, c.Replicas)
+		case refusedWith(err, codeSizeRequired):
+			return nil, fmt.Errorf("%w: set queue_size and store_size for the broker", err)
 		case awaitsNodes(err) && time.Since(began) < peerWait:
 			if err := pause(ctx, 250*time.Millisecond); err != nil {
 				return nil, err

@@ -44,7 +44,7 @@ func (q *queue) streamLimits(info *jetstream.StreamInfo) {
 	q.window = c.Duplicates
 	q.info.Retention = c.MaxAge
 	if c.MaxMsgSize > 0 {
-		q.info.MaxPayload = min(q.info.MaxPayload, max(1, int(c.MaxMsgSize)-headerRoom))
+		q.info.MaxPayload = min(q.info.MaxPayload, payloadRoom(int(c.MaxMsgSize)))
 	}
 	q.intake.interest = c.Retention == jetstream.InterestPolicy
 	q.intake.never = nil

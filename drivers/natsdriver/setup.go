@@ -61,6 +61,7 @@ func (q *queue) setup(ctx context.Context) error {
 	if err := q.setupConsumer(ctx, true); err != nil {
 		return err
 	}
+	q.accountFindings(ctx)
 	q.fillReserve(ctx)
 	return nil
 }
@@ -95,6 +96,9 @@ func (q *queue) createStream(ctx context.Context) (*jetstream.StreamInfo, error)
 		Description: "work of the guesthand queue " + q.n.queue,
 		Retention:   jetstream.WorkQueuePolicy, Storage: jetstream.FileStorage,
 		Metadata: ourMetadata(),
+	}
+	if q.d.o.QueueSize > 0 {
+		want.MaxBytes, want.Discard = q.d.o.QueueSize, jetstream.DiscardNew
 	}
 	if q.n.subqueues() {
 		want.Retention = jetstream.LimitsPolicy
@@ -144,7 +148,7 @@ func (q *queue) setupTally(ctx context.Context) error {
 		Name: name, Subjects: []string{"$KV." + q.n.bucket + ".>"},
 		Description: "tallies of the guesthand queue " + q.n.queue,
 		Storage:     jetstream.FileStorage, Discard: jetstream.DiscardNew,
-		MaxMsgsPerSubject: keyHistory, MaxAge: tallyKeep, AllowRollup: true,
+		MaxBytes: q.d.o.StoreSize, MaxMsgsPerSubject: keyHistory, MaxAge: tallyKeep, AllowRollup: true,
 		Metadata: ourMetadata(),
 	})
 	if err == nil {
@@ -176,7 +180,7 @@ func (q *queue) setupDead(ctx context.Context) error {
 		Name: q.n.deadStream, Subjects: []string{q.n.deadPrefix + ">"},
 		Description: "dead letters of the guesthand queue " + q.n.queue,
 		Storage:     jetstream.FileStorage, Retention: jetstream.LimitsPolicy, Discard: jetstream.DiscardOld,
-		MaxAge: q.o.DeadKeep, MaxMsgs: -1, Metadata: ourMetadata(),
+		MaxAge: q.o.DeadKeep, MaxMsgs: -1, MaxBytes: q.d.o.StoreSize, Metadata: ourMetadata(),
 	}
 	if q.o.DeadMax > 0 {
 		want.MaxMsgs = int64(q.o.DeadMax)
