@@ -43,6 +43,9 @@ type Options struct {
 	User, Password string
 	// TLS, if set, is used for every connection in place of the system's certificates.
 	TLS *tls.Config
+	// CA is the path of the authorities to trust in place of the system's. Cert and Key are the paths of a client
+	// certificate and its key. All are PEM files, and are read again for each connection.
+	CA, Cert, Key string
 	// Domain is the JetStream domain to use, as through a leaf node; empty for that of the server at URL.
 	Domain string
 	// Name is the connection's name in the server's monitoring; default guesthand.
@@ -193,6 +196,12 @@ func (d *Driver) connect(ctx context.Context) error {
 	}
 	if d.o.TLS != nil {
 		opts = append(opts, nats.Secure(d.o.TLS))
+	}
+	if d.o.CA != "" {
+		opts = append(opts, nats.RootCAs(d.o.CA))
+	}
+	if d.o.Cert != "" {
+		opts = append(opts, nats.ClientCert(d.o.Cert, d.o.Key))
 	}
 	if d.o.Credentials != "" {
 		opts = append(opts, nats.UserCredentials(d.o.Credentials))

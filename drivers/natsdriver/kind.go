@@ -19,6 +19,9 @@ var Kind = drivers.Kind{
 		{Name: "credentials", Form: drivers.Path, Example: "nats.creds"},
 		{Name: "user", Example: "guesthand"},
 		{Name: "password", Form: drivers.Secret},
+		{Name: "ca", Form: drivers.Path, Example: "ca.pem"},
+		{Name: "cert", Form: drivers.Path, Example: "client.pem"},
+		{Name: "key", Form: drivers.Path, Example: "client.key"},
 		{Name: "inbox", Example: "_INBOX_guesthand", Check: checkInbox},
 		{Name: "domain", Example: "hub", Check: checkDomain},
 		{Name: "queue_size", Example: "1GiB", Check: checkSize},
@@ -31,11 +34,19 @@ var Kind = drivers.Kind{
 		if s.Text("credentials") != "" && s.Text("user") != "" {
 			return "credentials", errors.New("cannot be used together with user and password; remove one of them")
 		}
+		switch cert, key := s.Text("cert"), s.Text("key"); {
+		case cert != "" && key == "":
+			return "cert", errors.New("needs the file with its private key; add key")
+		case cert == "" && key != "":
+			return "key", errors.New("needs the file with its certificate; add cert")
+		}
 		return settings.Login(s)
 	},
 	Open: func(ctx context.Context, s drivers.Settings, o drivers.OpenOptions) (drivers.Driver, error) {
 		return Open(ctx, Options{URL: s.Text("url"), Credentials: s.Text("credentials"),
-			User: s.Text("user"), Password: s.Text("password"), InboxPrefix: s.Text("inbox"), Replies: s.List("replies"), Replicas: s.Integer("replicas"),
+			User: s.Text("user"), Password: s.Text("password"), InboxPrefix: s.Text("inbox"),
+			Replies: s.List("replies"), Replicas: s.Integer("replicas"),
+			CA: s.Text("ca"), Cert: s.Text("cert"), Key: s.Text("key"),
 			Domain: s.Text("domain"), QueueSize: sizeOf(s.Text("queue_size")), StoreSize: sizeOf(s.Text("store_size")),
 			Name: "guesthand " + o.Broker, Worker: o.Worker, Logger: o.Logger})
 	},
