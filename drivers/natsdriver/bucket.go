@@ -144,7 +144,7 @@ func (b *bucket) contractError(err error) error {
 	if err != nil && b.d.queues.Closed() {
 		return drivers.ErrClosed
 	}
-	return err
+	return b.d.withDenial(err)
 }
 
 // do runs one operation on a key. If the stream was deleted, do creates it again and repeats the operation once.

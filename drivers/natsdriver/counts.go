@@ -20,7 +20,7 @@ const maxCounted = 1000
 func (q *queue) Counts(ctx context.Context) (drivers.Counts, error) {
 	c, err := q.counts(ctx)
 	if err != nil {
-		return drivers.Counts{}, wrap(err, "counts of "+q.n.queue)
+		return drivers.Counts{}, wrap(q.d.withDenial(err), "counts of "+q.n.queue)
 	}
 	return c, nil
 }

@@ -136,6 +136,8 @@ type Driver struct {
 	link atomic.Pointer[link]
 	// outage is nil while the connection works. The client's callbacks write it.
 	outage atomic.Pointer[outage]
+	// denied is the server's last refusal for lack of a permission, or nil. The client's callback writes it.
+	denied atomic.Pointer[denial]
 	// ended is closed when the client has closed the connection permanently.
 	ended chan struct{}
 
@@ -163,7 +165,7 @@ func Open(ctx context.Context, o Options) (*Driver, error) {
 	}
 	if err := d.check(ctx); err != nil {
 		d.nc.Close()
-		return nil, err
+		return nil, d.withDenial(err)
 	}
 	return d, nil
 }
@@ -295,6 +297,9 @@ func (d *Driver) asyncError(_ *nats.Conn, _ *nats.Subscription, err error) {
 	if errors.Is(err, nats.ErrBadHeaderMsg) {
 		return // Receive hands such a message out as Broken
 	}
+	if errors.Is(err, nats.ErrPermissionViolation) {
+		d.denied.Store(&denial{err.Error(), time.Now()})
+	}
 	d.log.Warn("the NATS client reports an error", slog.Any("error", err))
 }
 
@@ -302,7 +307,7 @@ func (d *Driver) asyncError(_ *nats.Conn, _ *nats.Subscription, err error) {
 func (d *Driver) OpenQueue(ctx context.Context, o drivers.QueueOptions) (drivers.Queue, error) {
 	q, err := d.queues.Open(ctx, o, d.o.Worker, d.newQueue)
 	if err != nil {
-		return nil, err
+		return nil, d.withDenial(err)
 	}
 	if o.Fair || q.wasFair.Load() {
 		return q.withSubqueues(ctx)

@@ -79,7 +79,7 @@ func (q *queue) sendSome(ctx context.Context, ms []drivers.Message, sent []drive
 				return o.err
 			})
 		}
-		s.Err = wrap(o.err, "send to "+q.n.queue)
+		s.Err = wrap(q.d.withDenial(o.err), "send to "+q.n.queue)
 		if o.ack == nil || !o.ack.Duplicate {
 			return nil
 		}

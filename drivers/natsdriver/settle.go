@@ -101,6 +101,9 @@ func (q *queue) Settle(ctx context.Context, ss []drivers.Settlement) []error {
 		}
 	}
 	wg.Wait()
+	for i := range errs {
+		errs[i] = q.d.withDenial(errs[i])
+	}
 	return errs
 }
 
