@@ -10,6 +10,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/health"
 	"github.com/guesthand/guesthand/host/logkey"
 	"github.com/guesthand/guesthand/host/perms"
 )
@@ -39,6 +40,10 @@ type connection struct {
 	mu     sync.Mutex
 	driver drivers.Driver
 	queues map[string]drivers.Queue
+
+	// These need no lock.
+	complaints                  health.Complaints // in the driver's log
+	journalReads, journalWrites health.Meter
 }
 
 // NewBrokers does no I/O yet. q applies to all queues: set SendOnly to send, count and read dead letters, and
@@ -103,7 +108,7 @@ func (b *Brokers) broker(ctx context.Context, name string) (d drivers.Driver, er
 		return nil, &UnreachableError{Broker: name, Err: errVolatile}
 	}
 	o := b.options
-	o.Broker, o.Logger = name, o.Logger.With(logkey.Broker, name, logkey.Driver, c.Driver)
+	o.Broker, o.Logger = name, at.complaints.Logger(o.Logger).With(logkey.Broker, name, logkey.Driver, c.Driver)
 	if s := b.config.Store.Broker; s != "" && c.NeedsStore() {
 		// The store's own broker needs no store, so this does not recurse for ever.
 		if o.Store, err = b.keyValue(ctx, s); err != nil {

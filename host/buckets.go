@@ -90,7 +90,8 @@ func (k *bucket) get(ctx context.Context) (drivers.Bucket, error) {
 }
 
 // Get implements drivers.Bucket.
-func (k *bucket) Get(ctx context.Context, key []byte) ([]byte, error) {
+func (k *bucket) Get(ctx context.Context, key []byte) (_ []byte, err error) {
+	defer k.watch(false).done(&err)
 	b, err := k.get(ctx)
 	if err != nil {
 		return nil, err
@@ -99,7 +100,8 @@ func (k *bucket) Get(ctx context.Context, key []byte) ([]byte, error) {
 }
 
 // Put implements drivers.Bucket.
-func (k *bucket) Put(ctx context.Context, key, value []byte, ttl time.Duration) error {
+func (k *bucket) Put(ctx context.Context, key, value []byte, ttl time.Duration) (err error) {
+	defer k.watch(true).done(&err)
 	b, err := k.get(ctx)
 	if err != nil {
 		return err
@@ -108,7 +110,8 @@ func (k *bucket) Put(ctx context.Context, key, value []byte, ttl time.Duration) 
 }
 
 // Create implements drivers.Bucket.
-func (k *bucket) Create(ctx context.Context, key, value []byte, ttl time.Duration) error {
+func (k *bucket) Create(ctx context.Context, key, value []byte, ttl time.Duration) (err error) {
+	defer k.watch(true).done(&err)
 	b, err := k.get(ctx)
 	if err != nil {
 		return err

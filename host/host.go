@@ -20,6 +20,7 @@ import (
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/events"
 	"github.com/guesthand/guesthand/host/fleet"
+	"github.com/guesthand/guesthand/host/internal/health"
 	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/limit"
 	"github.com/guesthand/guesthand/host/logkey"
@@ -68,6 +69,7 @@ type Host struct {
 	surveys   *refresher // updates surveyed
 	refused   sync.Map   // by job, the time.Time at which its newest module was refused
 	replayed  replayLog
+	intakes   map[string]*health.Intake // by queue
 	// stopping is true once Run drains.
 	stopping atomic.Bool
 }
@@ -92,7 +94,8 @@ func New(ctx context.Context, o Options) (*Host, error) {
 	}
 	h := &Host{log: o.Logger, name: WorkerName(), version: o.Version, started: time.Now(), followers: map[string]*follower{},
 		limits: map[string]*limit.Limiter{}, metrics: metrics.New(o.Version), dead: map[string]*deadIndex{},
-		indexing: newRefresher(), surveys: newRefresher(), replayed: replayLog{id: rand.Text()}}
+		indexing: newRefresher(), surveys: newRefresher(), replayed: replayLog{id: rand.Text()},
+		intakes: map[string]*health.Intake{}}
 	h.surveyed.Store(&survey{})
 	h.current.Store(o.Config)
 	brokers := NewBrokers(o.Config, drivers.OpenOptions{Worker: h.name, Logger: o.Logger, LockWait: o.LockWait}, drivers.QueueOptions{})
@@ -108,7 +111,7 @@ func New(ctx context.Context, o Options) (*Host, error) {
 	h.buckets.brokers = brokers
 	h.journals = newJournals(brokers, o.Config, o.Logger)
 	h.metrics.Watch(scraped{h})
-	h.events = events.New(events.Options{Worker: h.name, Config: h.Config, Queue: brokers.Queue, Count: h.metrics.Event, Logger: h.log})
+	h.events = events.New(events.Options{Worker: h.name, Config: h.Config, Queue: h.metered, Count: h.metrics.Event, Logger: h.log})
 	if err := h.open(ctx, o); err != nil {
 		return nil, errors.Join(err, h.Close(context.WithoutCancel(ctx)))
 	}
@@ -175,6 +178,7 @@ func (h *Host) openQueues(ctx context.Context, c *config.Config) (err error) {
 			return err
 		}
 		info := q.Info()
+		h.intakes[name] = health.NewIntake(name, info.Caps, &h.brokers.brokers[qc.Broker].complaints)
 		warnings, err := CheckQueue(c, name, info, handlers)
 		if err != nil {
 			return err
@@ -264,6 +268,7 @@ func (h *Host) Run(ctx context.Context) error {
 	h.awaitHandlers(ctx)
 	h.log.Info("ready", logkey.Worker, h.name, "queues", len(h.Config().Queues), "handlers", len(h.plugins.Handlers()))
 	watching.Go(func() { h.runSchedules(ctx) })
+	watching.Go(func() { h.watchProgress(ctx) })
 	h.worker.Run(ctx)
 	endWatch()
 	watching.Wait()

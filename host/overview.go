@@ -154,6 +154,7 @@ func (h *Host) brokerStates(ctx context.Context) (queues []QueueStatus, away map
 			}
 		}
 		s.asked = time.Now()
+		h.counted(s.queues)
 	}
 	queues = slices.Clone(s.queues)
 	if err := h.addPauses(queues); err != nil {

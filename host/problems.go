@@ -22,6 +22,7 @@ const (
 	NoHost     ProblemKind = "no-host"    // no host runs on the data directory
 	HostAway   ProblemKind = "host"       // another host does not answer
 	BrokerAway ProblemKind = "broker"     // a broker does not answer
+	Stuck      ProblemKind = "stuck"      // a broker answers, but messages do not get on
 	Broken     ProblemKind = "handler"    // the newest module of a job cannot be used
 	NoHandler  ProblemKind = "no-handler" // messages wait for a job that has no handler
 	Failing    ProblemKind = "failing"    // all recent runs of a job failed, and their messages wait for a retry
@@ -100,13 +101,17 @@ func byUrgency(all []Problem) []Problem {
 		}
 		same := &list[i]
 		same.Workers = slices.Sorted(slices.Values(slices.Concat(same.Workers, p.Workers)))
-		same.Count += p.Count
+		if p.Kind == Stuck { // all hosts count the same messages
+			same.Count = max(same.Count, p.Count)
+		} else {
+			same.Count += p.Count
+		}
 		if same.First.IsZero() || !p.First.IsZero() && p.First.Before(same.First) {
 			same.First = p.First
 		}
 	}
 	// What stops messages now comes before dead letters, which may have a thousand causes.
-	order := []ProblemKind{NoHost, BrokerAway, HostAway, Broken, Failing, NoHandler, DeadLetter, Paused}
+	order := []ProblemKind{NoHost, BrokerAway, HostAway, Stuck, Broken, Failing, NoHandler, DeadLetter, Paused}
 	slices.SortFunc(list, func(a, b Problem) int {
 		return cmp.Or(slices.Index(order, a.Kind)-slices.Index(order, b.Kind), b.Count-a.Count, strings.Compare(a.ID, b.ID))
 	})
@@ -210,7 +215,7 @@ func (h *Host) addBeginnings(ctx context.Context, problems []Problem) error {
 
 // ownProblems lists what only this host can know. away has the errors of the brokers that did not answer.
 func (h *Host) ownProblems(away map[string]error) []Problem {
-	all := h.handlerProblems()
+	all := slices.Concat(h.handlerProblems(), h.stuckProblems(away))
 	for broker, err := range away {
 		all = append(all, problem(BrokerAway, "", "", fmt.Sprintf("broker %s: %v", broker, err), time.Time{}))
 	}

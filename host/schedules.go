@@ -70,7 +70,7 @@ func (o *Operations) sendScheduled(ctx context.Context, queue string, m drivers.
 	if q.Info().Caps.Keys {
 		m.Key = key
 	}
-	sent, err := o.Send(ctx, queue, []drivers.Message{m})
+	sent, err := o.sendMetered(ctx, queue, []drivers.Message{m})
 	if err == nil {
 		err = drivers.FirstError(sent)
 	}

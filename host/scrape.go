@@ -23,11 +23,11 @@ type scraped struct{ *Host }
 
 // QueueStates implements metrics.Source.
 func (s scraped) QueueStates(ctx context.Context) []metrics.QueueState {
-	all, _ := s.brokerStates(ctx)
+	all, away := s.brokerStates(ctx)
 	states := make([]metrics.QueueState, len(all))
 	for i, q := range all {
 		states[i] = metrics.QueueState{Queue: q.Queue, Depth: q.Depth, InFlight: q.InFlight, Delayed: q.Delayed,
-			Dead: q.Dead, Oldest: q.Oldest}
+			Dead: q.Dead, Oldest: q.Oldest, Stuck: s.isStuck(q.Queue, away)}
 		if q.Error != "" {
 			states[i] = metrics.QueueState{Queue: q.Queue, Err: errors.New(q.Error)}
 		}

@@ -14,6 +14,12 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "the broker of queue {{ $labels.queue }} does not answer {{ $labels.instance }}"
+      - alert: GuesthandQueueStuck
+        expr: guesthand_queue_stuck == 1
+        for: 2m
+        labels: { severity: page }
+        annotations:
+          summary: "messages of queue {{ $labels.queue }} do not get on at {{ $labels.instance }}; guesthand status names the cause"
       - alert: GuesthandQueueOld
         expr: max by (queue) (guesthand_queue_oldest_seconds) > 900
         for: 10m

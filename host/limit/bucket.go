@@ -112,7 +112,9 @@ func (l *Limiter) unlocked(ctx context.Context, g *group, question func(context.
 	g.asking = done
 	l.mu.Unlock()
 	asking, cancel := context.WithTimeout(ctx, askTime)
+	began := l.questions.Begin()
 	err := question(asking)
+	l.questions.Done(began, err)
 	cancel()
 	l.mu.Lock()
 	g.asking = nil

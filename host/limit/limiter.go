@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/health"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -25,6 +26,8 @@ type Options struct {
 // may be called concurrently. Run must run meanwhile.
 type Limiter struct {
 	o Options
+
+	questions health.Meter // about groups
 
 	active  chan struct{} // has an entry while there may be something for Run to do
 	leasing chan struct{} // has an entry while the host begins its lease
@@ -42,6 +45,9 @@ func New(o Options) *Limiter {
 	return &Limiter{o: o, active: make(chan struct{}, 1), leasing: make(chan struct{}, 1),
 		groups: map[string]*group{}, alive: map[string]time.Time{}}
 }
+
+// Questions returns the meter of this host's questions to the bucket.
+func (l *Limiter) Questions() *health.Meter { return &l.questions }
 
 // Claim is what a message needs to run: a slot or a start in each of its groups.
 type Claim struct {

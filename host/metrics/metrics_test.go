@@ -25,7 +25,7 @@ func (source) QueueStates(context.Context) []metrics.QueueState {
 	return []metrics.QueueState{
 		{Queue: "away", Err: errors.New("connection refused")},
 		{Queue: "empty"},
-		{Queue: "orders", Depth: 7, InFlight: 2, Delayed: 3, Dead: 1, Oldest: time.Now().Add(-time.Hour)},
+		{Queue: "orders", Stuck: true, Depth: 7, InFlight: 2, Delayed: 3, Dead: 1, Oldest: time.Now().Add(-time.Hour)},
 	}
 }
 

@@ -14,6 +14,8 @@ type QueueState struct {
 	// Oldest is when the oldest unfinished message was enqueued; zero if there is none or it is
 	// unknown.
 	Oldest time.Time
+	// Stuck is true if the broker answers, but messages of the queue do not get on.
+	Stuck bool
 	// Err is the broker's error. If it is set, only Queue is valid.
 	Err error
 }
@@ -45,6 +47,7 @@ func (m *Metrics) Watch(s Source) {
 		dead:    d("queue_dead_letters", "Dead letters kept.", labels...),
 		oldest:  d("queue_oldest_seconds", "Age of the oldest unfinished message; absent if the broker does not report it.", labels...),
 		up:      d("queue_up", "1 if the broker answered for the queue, else 0.", labels...),
+		stuck:   d("queue_stuck", "1 if the broker answers, but this host cannot get messages of the queue on, else 0.", labels...),
 		info:    d("handler_info", "A handler in the plug-in directory; always 1.", "job", "state", "dialect", "instances", "digest"),
 		dropped: d("ledger_dropped_total", "Runs missing from the ledger because it could not keep up."),
 	})
@@ -54,11 +57,11 @@ func (m *Metrics) Watch(s Source) {
 type state struct {
 	source                                         Source
 	depth, leased, delayed, dead, oldest, up, info *prometheus.Desc
-	dropped                                        *prometheus.Desc
+	stuck, dropped                                 *prometheus.Desc
 }
 
 func (s *state) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{s.depth, s.leased, s.delayed, s.dead, s.oldest, s.up, s.info, s.dropped} {
+	for _, d := range []*prometheus.Desc{s.depth, s.leased, s.delayed, s.dead, s.oldest, s.up, s.stuck, s.info, s.dropped} {
 		ch <- d
 	}
 }
@@ -75,6 +78,11 @@ func (s *state) Collect(ch chan<- prometheus.Metric) {
 			continue
 		}
 		gauge(s.up, 1, q.Queue)
+		stuck := 0.0
+		if q.Stuck {
+			stuck = 1
+		}
+		gauge(s.stuck, stuck, q.Queue)
 		gauge(s.depth, float64(q.Depth), q.Queue)
 		gauge(s.leased, float64(q.InFlight), q.Queue)
 		gauge(s.delayed, float64(q.Delayed), q.Queue)

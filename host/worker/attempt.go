@@ -157,6 +157,7 @@ func (a *attempt) refused(now time.Time) bool {
 		q.worker.once.warn(q.log, "lease "+a.job,
 			"the handler may run for longer than a lease that cannot be extended; its messages are put back",
 			logkey.Job, a.job, logkey.Timeout, h.Timeout, logkey.Lease, q.leases.lease())
+		a.blocked("the handler's timeout is too long for a lease that cannot be extended")
 		q.putBack(a.d, q.config().UnknownJob.Wait)
 		return true
 	}
@@ -322,6 +323,7 @@ func (a *attempt) settle(end abi.End, decision policy.Decision) {
 		decision = policy.Decide(end, a.message, a.policy, time.Now(), nil)
 	}
 	a.end, a.decision = end, decision
+	a.noteProgress()
 	if a.outcome == "" {
 		a.outcome = end.Word()
 	}

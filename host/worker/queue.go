@@ -47,6 +47,7 @@ type queue struct {
 	// replyFailed is when a reply could last not be sent, in ticks.
 	replyFailed atomic.Int64
 	log         *slog.Logger
+	meters      meters
 
 	mu       sync.Mutex  // guards what follows
 	waiting  sync.Cond   // the backlog has a delivery, or the queue stops
@@ -69,6 +70,7 @@ func newQueue(w *Worker, c config.Queue, dq drivers.Queue, marks Marks) *queue {
 	q.leases = newLeases(dq, q.leaseLost, q.renewed)
 	q.settle = newSettler(dq, q.leases, q.settled)
 	q.settle.replace = q.replace
+	q.openMeters(info.Lease)
 	if c.Handler == "" && c.Concurrency > 1 {
 		q.shared = make(chan struct{}, c.Concurrency-1)
 		q.unshare = func() { <-q.shared }
@@ -163,6 +165,7 @@ func (q *queue) receive(ctx context.Context) {
 	wait := time.Second
 	for ctx.Err() == nil {
 		if !q.mayReceive(ctx) {
+			q.meters.asks.Store(false)
 			continue
 		}
 		want := q.room()
@@ -172,8 +175,11 @@ func (q *queue) receive(ctx context.Context) {
 		if q.worker.suspects.pauseQueues() { // a suspect came while this queue waited for a slot
 			continue
 		}
+		q.meters.asks.Store(true)
 		ds, err := q.driver.Receive(ctx, want)
 		if len(ds) > 0 {
+			q.meters.asks.Store(false)
+			q.meters.receive.Succeeded()
 			q.accept(ds)
 		}
 		switch {
@@ -182,6 +188,7 @@ func (q *queue) receive(ctx context.Context) {
 		case ctx.Err() != nil:
 			return
 		default:
+			q.meters.receive.Failed(time.Now(), err.Error())
 			q.log.Error("receive failed, trying again", logkey.Error, err)
 			sleep(ctx, wait+rand.N(wait/2))
 			wait = min(2*wait, 30*time.Second)
@@ -375,6 +382,11 @@ func (q *queue) leaseLost(d *drivers.Delivery) {
 // renewed is called after each batch of renewals.
 func (q *queue) renewed(n, failed int, err error) {
 	q.metrics.Renewed.Add(float64(n))
+	if n > 0 {
+		q.meters.renew.Succeeded()
+	} else if failed > 0 {
+		q.meters.renew.Note(time.Now(), err)
+	}
 	if failed > 0 {
 		q.metrics.NotRenewed.Add(float64(failed))
 		q.log.Warn("could not renew leases", logkey.Count, failed, logkey.Error, err)

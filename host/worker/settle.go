@@ -51,7 +51,8 @@ type settler struct {
 	inOrder              lane // with one call at a time
 	lanes, retrying      sync.WaitGroup
 	// end is when everything must be done, in ticks; 0 until the queue stops.
-	end atomic.Int64
+	end    atomic.Int64
+	meters settleMeters
 }
 
 func newSettler(q drivers.Queue, l *leases, done func(settlement, error)) *settler {
@@ -212,13 +213,16 @@ func (s *settler) try(c *call, batch []settlement, until time.Time) []settlement
 		return nil
 	}
 	ctx, cancel := context.WithDeadline(context.Background(), until)
+	began := s.meters.calls.Begin()
 	errs := s.queue.Settle(ctx, c.ss)
+	s.meters.calls.End()
 	cancel()
 	now = time.Now()
 	for i, one := range c.asked {
 		if one.until.IsZero() {
 			one.until = until
 		}
+		s.meters.note(one.Verdict, began, errs[i])
 		s.answer(c, one, errs[i], now)
 	}
 	s.leases.remove(c.settled...)

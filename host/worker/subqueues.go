@@ -71,7 +71,9 @@ func (f *fair) run(ctx context.Context) {
 func (f *fair) list(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, fetchBudget)
 	defer cancel()
+	began := f.q.meters.list.Begin()
 	names, err := f.broker.ListSubqueues(ctx)
+	f.q.meters.list.Done(began, err)
 	if err == nil {
 		f.listed(names)
 	}
@@ -97,7 +99,9 @@ func (f *fair) fetch(ctx context.Context) error {
 	// The messages of an interrupted request would count as stalled.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), fetchBudget)
 	defer cancel()
+	began := q.meters.fetch.Begin()
 	got, err := f.broker.ReceiveFrom(ctx, want)
+	q.meters.fetch.Done(began, err)
 	leased := map[string][]delivery{}
 	for name, received := range got {
 		leased[name] = q.lease(received)

@@ -1,0 +1,203 @@
+package host
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/health"
+	"github.com/guesthand/guesthand/host/journal"
+	"github.com/guesthand/guesthand/host/logkey"
+)
+
+// A broker may answer while nothing gets done. This file collects what package health says about that. It does not
+// change Alive or Unready: a restart does not mend a broker, and a host without traffic could not even be asked.
+
+// lookEvery is how often the host looks whether its queues get on.
+const lookEvery = 5 * time.Second
+
+// watchProgress looks at the queues until ctx ends, and logs when a stop begins and when it is over.
+func (h *Host) watchProgress(ctx context.Context) {
+	var counting sync.WaitGroup
+	defer counting.Wait()
+	tick := time.NewTicker(lookEvery)
+	defer tick.Stop()
+	var logged map[string]Problem
+	for {
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return
+		}
+		for queue := range h.intakes {
+			if h.intake(queue).WantsCounts() {
+				counting.Go(func() { h.countIdle(ctx, queue) })
+			}
+		}
+		logged = h.logStuck(logged)
+	}
+}
+
+// countIdle counts the messages of a queue that receives none.
+func (h *Host) countIdle(ctx context.Context, queue string) {
+	ctx, cancel := context.WithTimeout(ctx, countBudget)
+	defer cancel()
+	n, err := h.count(ctx, queue)
+	if err != nil { // Problems asks the broker itself, and reports that
+		h.log.Debug("could not count the messages of an idle queue", logkey.Queue, queue, logkey.Error, err)
+		return
+	}
+	h.intake(queue).Counted(n)
+}
+
+// counted passes on counts that were read for another purpose.
+func (h *Host) counted(queues []QueueStatus) {
+	for _, q := range queues {
+		if q.Error == "" {
+			h.intake(q.Queue).Counted(drivers.Counts{Depth: q.Depth, InFlight: q.InFlight, Delayed: q.Delayed})
+		}
+	}
+}
+
+// logStuck logs how the problems differ from the ones before, and returns them by id.
+func (h *Host) logStuck(before map[string]Problem) map[string]Problem {
+	now := map[string]Problem{}
+	for _, p := range h.stuckProblems(nil) {
+		now[p.ID] = p
+		if _, old := before[p.ID]; !old {
+			h.log.Warn("stuck", logkey.Queue, p.Queue, logkey.Job, p.Job, logkey.Reason, p.Text)
+		}
+	}
+	maps.DeleteFunc(before, func(id string, _ Problem) bool { return now[id].ID != "" })
+	for _, p := range before {
+		h.log.Info("not stuck any more", logkey.Queue, p.Queue, logkey.Job, p.Job, logkey.Reason, p.Text)
+	}
+	return now
+}
+
+// intake returns the intake of a queue, after a look at the queue.
+func (h *Host) intake(queue string) *health.Intake {
+	d := h.worker.Demand(queue)
+	d.Held = d.Held || h.fleets[h.Config().BucketBroker(queue)].Size() > 1
+	in := h.intakes[queue]
+	in.Look(d)
+	return in
+}
+
+// stuckProblems lists what does not get on at this host. It leaves out brokers that are away, which are a problem already.
+func (h *Host) stuckProblems(away map[string]error) (all []Problem) {
+	add := func(queue, prefix string, stops []health.Stop) {
+		for _, s := range stops {
+			p := problem(Stuck, queue, s.Job, prefix+s.What, s.Since.UTC()) // the same problem, whatever the latest cause is
+			p.Text += ": " + s.Cause
+			p.Count = s.Waiting
+			all = append(all, p)
+		}
+	}
+	for queue := range h.intakes {
+		add(queue, "", h.queueStops(queue, away))
+	}
+	for broker := range h.brokers.brokers {
+		add("", "broker "+broker+": ", h.brokerStops(broker, away))
+	}
+	return all
+}
+
+func (h *Host) queueStops(queue string, away map[string]error) []health.Stop {
+	broker := h.Config().Queues[queue].Broker
+	if away[broker] != nil {
+		return nil
+	}
+	all := h.intake(queue).AppendStop(h.worker.Stops(queue))
+	if len(all) > 0 { // the driver's log would only say the same
+		return all
+	}
+	return h.brokers.brokers[broker].complaints.AppendStop(nil, queue)
+}
+
+func (h *Host) brokerStops(broker string, away map[string]error) []health.Stop {
+	if away[broker] != nil {
+		return nil
+	}
+	at := h.brokers.brokers[broker]
+	all := at.complaints.AppendStop(nil, "")
+	all = at.journalReads.AppendStop(all, "cannot read journals, so durable runs wait")
+	all = at.journalWrites.AppendStop(all, "cannot write journals, so durable runs wait")
+	if l := h.limits[broker]; l != nil {
+		all = l.Questions().AppendStop(all, "cannot keep limits, so messages with limits wait")
+	}
+	return all
+}
+
+// isStuck reports whether there is a problem of the kind Stuck with a queue, or with a broker that it needs.
+func (h *Host) isStuck(queue string, away map[string]error) bool {
+	c := h.Config()
+	return len(h.queueStops(queue, away))+len(h.brokerStops(c.Queues[queue].Broker, away))+
+		len(h.brokerStops(c.BucketBroker(queue), away)) > 0
+}
+
+// Send implements Service.
+func (h *Host) Send(ctx context.Context, queue string, ms []drivers.Message) ([]drivers.Sent, error) {
+	return h.sendMetered(ctx, queue, ms)
+}
+
+// sendMetered is Send. In a running host, the result counts for the queue's progress.
+func (o *Operations) sendMetered(ctx context.Context, queue string, ms []drivers.Message) ([]drivers.Sent, error) {
+	if o.worker == nil || o.worker.Sends(queue) == nil {
+		return o.Send(ctx, queue, ms)
+	}
+	m := o.worker.Sends(queue)
+	began := m.Begin()
+	sent, err := o.Send(ctx, queue, ms)
+	if err != nil {
+		m.Done(began, err)
+		return nil, err
+	}
+	m.Sent(began, sent)
+	return sent, nil
+}
+
+// metered returns a queue for sending events.
+func (h *Host) metered(ctx context.Context, queue string) (drivers.Queue, error) {
+	q, err := h.brokers.Queue(ctx, queue)
+	if err != nil || h.worker.Sends(queue) == nil {
+		return q, err
+	}
+	return h.worker.Metered(queue), nil
+}
+
+// bucketCall is a call to a bucket. Its meter is nil unless the bucket has the journals: a handler gets the errors of its own
+// bucket, and decides what they mean.
+type bucketCall struct {
+	meter  *health.Meter
+	writes bool
+	began  time.Time
+}
+
+// watch begins a call. Reads have a meter of their own, because they go on working in a full broker.
+func (k *bucket) watch(writes bool) bucketCall {
+	at := k.brokers.brokers[k.key.broker]
+	if at == nil || k.key.options.Name != journal.BucketName {
+		return bucketCall{}
+	}
+	m := &at.journalReads
+	if writes {
+		m = &at.journalWrites
+	}
+	return bucketCall{m, writes, m.Begin()}
+}
+
+func (c bucketCall) done(err *error) {
+	switch {
+	case c.meter == nil:
+	case errors.Is(*err, drivers.ErrNotFound) && !c.writes:
+		c.meter.Done(c.began, nil)
+	case errors.Is(*err, drivers.ErrExists), drivers.Refused(*err):
+		c.meter.End()
+	default:
+		c.meter.Done(c.began, *err)
+	}
+}
