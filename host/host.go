@@ -110,7 +110,7 @@ func New(ctx context.Context, o Options) (*Host, error) {
 	}
 	h.buckets.brokers = brokers
 	h.journals = newJournals(brokers, o.Config, o.Logger)
-	h.metrics.Watch(scraped{h})
+	h.openMetrics()
 	h.events = events.New(events.Options{Worker: h.name, Config: h.Config, Queue: h.metered, Count: h.metrics.Event, Logger: h.log})
 	if err := h.open(ctx, o); err != nil {
 		return nil, errors.Join(err, h.Close(context.WithoutCancel(ctx)))
@@ -334,6 +334,7 @@ func (h *Host) pluginChanged(c plugindir.Change) {
 	ev := events.Event{Kind: events.Reloaded, Job: c.Job, Digest: c.Digest}
 	switch c.Kind {
 	case plugindir.Loaded:
+		h.expectRuns(c.Job)
 		h.metrics.Reloaded(c.Job, true)
 		h.ledger.Loaded(ledger.Version{Job: c.Job, Digest: c.Digest, Loaded: time.Now()})
 	case plugindir.Refused:

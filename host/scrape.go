@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/guesthand/guesthand/host/events"
 	"github.com/guesthand/guesthand/host/metrics"
 )
 
@@ -17,6 +18,24 @@ func (h *Host) Refused(reason string) { h.metrics.Refused(reason) }
 
 // Settled returns how many runs have ended and been settled, or given up, since the start.
 func (h *Host) Settled() int64 { return h.worker.Settled() }
+
+// openMetrics connects the metrics to the host, and creates the counters that need no module.
+func (h *Host) openMetrics() {
+	h.metrics.Watch(scraped{h})
+	h.metrics.ExpectEvents(events.Dead, events.Rejected, events.Stalled, events.Reloaded, events.LeaseLost, events.Cancelled)
+	h.expectRuns(metrics.Unknown)
+}
+
+// expectRuns creates the counters of a job on all queues that can have it.
+func (h *Host) expectRuns(job string) {
+	var queues []string
+	for name, q := range h.Config().Queues {
+		if q.Handler == "" || q.Handler == job {
+			queues = append(queues, name)
+		}
+	}
+	h.metrics.Expect(job, queues)
+}
 
 // scraped implements metrics.Source.
 type scraped struct{ *Host }

@@ -164,9 +164,9 @@ func TestHTTP(t *testing.T) {
 	}
 	hosttest.Eventually(t, patience, "the calls to be counted", func() bool {
 		text, err := s.get("/metrics")
-		return err == nil && strings.Contains(text, `guesthand_http_calls_total{job="ask",result="2xx"} 3`) &&
-			strings.Contains(text, `guesthand_http_calls_total{job="ask",result="refused"} 1`) &&
-			strings.Contains(text, `guesthand_http_calls_total{job="busy",result="4xx"} 1`)
+		return err == nil && strings.Contains(text, `guesthand_http_calls_total{handler="ask",job="ask",result="2xx"} 3`) &&
+			strings.Contains(text, `guesthand_http_calls_total{handler="ask",job="ask",result="refused"} 1`) &&
+			strings.Contains(text, `guesthand_http_calls_total{handler="busy",job="busy",result="4xx"} 1`)
 	})
 
 	everywhere := p.all() + s.shown(wrong, trap)

@@ -1,4 +1,7 @@
 # Prometheus rules for guesthand. docs/operations.md says what to do about each.
+#
+# The rules use the label handler, because job is Prometheus' own. increase() misses what happened before the first
+# scrape of a series, such as stalls right after a start. So a young series counts with its whole value.
 groups:
   - name: guesthand
     rules:
@@ -33,23 +36,31 @@ groups:
         annotations:
           summary: "queue {{ $labels.queue }} has grown for half an hour: {{ $value }} messages"
       - alert: GuesthandDeadLetters
-        expr: sum by (queue, job) (increase(guesthand_dead_letters_total[15m])) > 0
+        expr: |
+          sum by (queue, handler) (
+            guesthand_dead_letters_total > 0 unless last_over_time(guesthand_dead_letters_total[1h] offset 15m)
+              or increase(guesthand_dead_letters_total[15m])
+          ) > 0
         labels: { severity: ticket }
         annotations:
-          summary: "{{ $value | humanize }} messages of {{ $labels.job }} on queue {{ $labels.queue }} became dead letters"
+          summary: "{{ $value | humanize }} messages of {{ $labels.handler }} on queue {{ $labels.queue }} became dead letters"
       - alert: GuesthandFailing
         expr: |
-          sum by (queue, job) (rate(guesthand_runs_total{outcome=~"retry|retry-after|permanent"}[10m]))
-            / sum by (queue, job) (rate(guesthand_runs_total[10m])) > 0.2
+          sum by (queue, handler) (rate(guesthand_runs_total{outcome=~"retry|retry-after|permanent"}[10m]))
+            / sum by (queue, handler) (rate(guesthand_runs_total[10m])) > 0.2
         for: 15m
         labels: { severity: ticket }
         annotations:
-          summary: "{{ $value | humanizePercentage }} of the runs of {{ $labels.job }} on queue {{ $labels.queue }} fail"
+          summary: "{{ $value | humanizePercentage }} of the runs of {{ $labels.handler }} on queue {{ $labels.queue }} fail"
       - alert: GuesthandStalls
-        expr: sum by (queue, job) (increase(guesthand_runs_total{outcome="stalled"}[30m])) > 3
+        expr: |
+          sum by (queue, handler) (
+            guesthand_runs_total{outcome="stalled"} > 0 unless last_over_time(guesthand_runs_total{outcome="stalled"}[1h] offset 30m)
+              or increase(guesthand_runs_total{outcome="stalled"}[30m])
+          ) > 3
         labels: { severity: page }
         annotations:
-          summary: "workers die, or lose their leases, on {{ $labels.job }} of queue {{ $labels.queue }}"
+          summary: "workers die, or lose their leases, on {{ $labels.handler }} of queue {{ $labels.queue }}"
       - alert: GuesthandLeasesLost
         expr: sum by (queue, instance) (increase(guesthand_lease_lost_total[15m])) > 0
         labels: { severity: ticket }
@@ -61,16 +72,18 @@ groups:
         annotations:
           summary: "the broker refused settlements of queue {{ $labels.queue }}; those messages run again"
       - alert: GuesthandReloadRefused
-        expr: increase(guesthand_reloads_total{result="error"}[15m]) > 0
+        expr: |
+          guesthand_reloads_total{result="error"} > 0 unless last_over_time(guesthand_reloads_total{result="error"}[1h] offset 15m)
+            or increase(guesthand_reloads_total{result="error"}[15m]) > 0
         labels: { severity: ticket }
         annotations:
-          summary: "a new version of {{ $labels.job }} was refused on {{ $labels.instance }}; the old one keeps serving"
+          summary: "a new version of {{ $labels.handler }} was refused on {{ $labels.instance }}; an older one keeps serving, if there is one"
       - alert: GuesthandHandlerBroken
         expr: guesthand_handler_info{state="broken"} == 1
         for: 5m
         labels: { severity: page }
         annotations:
-          summary: "{{ $labels.job }} cannot be loaded on {{ $labels.instance }}; its messages wait"
+          summary: "{{ $labels.handler }} cannot be loaded on {{ $labels.instance }}; its messages wait"
       - alert: GuesthandLedgerDrops
         expr: increase(guesthand_ledger_dropped_total[15m]) > 0
         labels: { severity: ticket }

@@ -3,6 +3,8 @@
 // and handlers that exist, known outcomes, and "unknown" for every job without a handler, since
 // producers can send any job.
 //
+// The labels job and handler have the same value. Prometheus has its own label job, and renames ours to exported_job.
+//
 // Counting costs the hot path a few atomic additions, because the series of a queue and job are
 // looked up once and kept.
 package metrics
@@ -18,6 +20,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"github.com/guesthand/guesthand/abi"
 )
 
 // Unknown is the job label of messages without a handler.
@@ -45,20 +49,24 @@ type Metrics struct {
 // New returns a host's metrics. version is shown in guesthand_build_info.
 func New(version string) *Metrics {
 	m := &Metrics{registry: prometheus.NewRegistry()}
-	m.runs = m.counter("runs_total", "Runs that ended, by outcome.", "queue", "job", "outcome")
+	m.runs = m.counter("runs_total", "Runs that ended, by outcome.", "queue", "job", "handler", "outcome")
 	m.leaseLost = m.counter("lease_lost_total", "Leases that were lost before the message was settled.", "queue")
 	m.renewals = m.counter("renewals_total", "Leases that were renewed.", "queue")
 	m.renewalErrors = m.counter("renewal_errors_total", "Renewals the broker did not confirm.", "queue")
 	m.settleErrors = m.counter("settle_errors_total", "Settlements that failed; the message will be delivered again.", "queue")
-	m.deadLetters = m.counter("dead_letters_total", "Messages that became dead letters here.", "queue", "job")
-	m.reloads = m.counter("reloads_total", "Plug-in versions that were loaded, by result: ok or error.", "job", "result")
-	m.httpCalls = m.counter("http_calls_total", "HTTP requests of handlers, by result: the class of the status (2xx to 5xx), refused or failed.", "job", "result")
+	m.deadLetters = m.counter("dead_letters_total", "Messages that became dead letters here.", "queue", "job", "handler")
+	m.reloads = m.counter("reloads_total", "Plug-in versions that were loaded, by result: ok or error.", "job", "handler", "result")
+	m.httpCalls = m.counter("http_calls_total", "HTTP requests of handlers, by result: the class of the status (2xx to 5xx), refused or failed.",
+		"job", "handler", "result")
 	m.events = m.counter("events_total", "Events, by kind.", "kind")
 	m.refused = m.counter("admin_refused_total", "Requests refused on [admin] listen: a wrong host, origin, site or token.", "reason")
 	m.runSeconds = m.histogram("run_seconds", "How long runs took.", runBuckets)
 	m.waitSeconds = m.histogram("wait_seconds", "Time from enqueueing a message to the start of its first run.", waitBuckets)
 	m.inFlight = m.gauge("in_flight", "Runs in progress.", "queue")
-	m.memory = m.gauge("memory_bytes", "Linear memory of the handler's instance after its last run.", "job")
+	m.memory = m.gauge("memory_bytes", "Linear memory of the handler's instance after its last run.", "job", "handler")
+	for _, reason := range []string{"host", "origin", "site", "token"} {
+		m.refused.WithLabelValues(reason)
+	}
 	m.gauge("build_info", "The version of this host; always 1.", "version").WithLabelValues(version).Set(1)
 	m.registry.MustRegister(collectors.NewGoCollector())
 	m.registry.MustRegister(collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
@@ -79,7 +87,7 @@ func (m *Metrics) gauge(name, help string, labels ...string) *prometheus.GaugeVe
 
 func (m *Metrics) histogram(name, help string, buckets []float64) *prometheus.HistogramVec {
 	o := prometheus.HistogramOpts{Namespace: namespace, Name: name, Help: help, Buckets: buckets}
-	v := prometheus.NewHistogramVec(o, []string{"queue", "job"})
+	v := prometheus.NewHistogramVec(o, []string{"queue", "job", "handler"})
 	m.registry.MustRegister(v)
 	return v
 }
@@ -95,11 +103,37 @@ func (m *Metrics) Reloaded(job string, ok bool) {
 	if !ok {
 		result = "error"
 	}
-	m.reloads.WithLabelValues(job, result).Inc()
+	m.reloads.WithLabelValues(job, job, "ok")
+	m.reloads.WithLabelValues(job, job, "error")
+	m.reloads.WithLabelValues(job, job, result).Inc()
+}
+
+// Expect creates the counters of a job that may run on these queues, at 0. Prometheus does not see the increase with which a
+// series begins. Histograms have many series and no alert needs their first event, so they begin with it.
+func (m *Metrics) Expect(job string, queues []string) {
+	for _, queue := range queues {
+		m.deadLetters.WithLabelValues(queue, job, job)
+		for _, word := range abi.Words() {
+			m.runs.WithLabelValues(queue, job, job, word)
+		}
+	}
+	if job == Unknown {
+		return
+	}
+	for _, result := range []string{"2xx", "3xx", "4xx", "5xx", "refused", "failed"} {
+		m.httpCalls.WithLabelValues(job, job, result)
+	}
+}
+
+// ExpectEvents creates the counters of these kinds of events, at 0.
+func (m *Metrics) ExpectEvents(kinds ...string) {
+	for _, kind := range kinds {
+		m.events.WithLabelValues(kind)
+	}
 }
 
 // HTTPCall counts a handler's HTTP call.
-func (m *Metrics) HTTPCall(job, result string) { m.httpCalls.WithLabelValues(job, result).Inc() }
+func (m *Metrics) HTTPCall(job, result string) { m.httpCalls.WithLabelValues(job, job, result).Inc() }
 
 // Refused counts a request that the API refused.
 func (m *Metrics) Refused(reason string) { m.refused.WithLabelValues(reason).Inc() }
@@ -171,8 +205,8 @@ func (q *Queue) Job(name string) *Job {
 		return j.(*Job)
 	}
 	j, _ := q.jobs.LoadOrStore(name, &Job{q: q, name: name,
-		run: q.m.runSeconds.WithLabelValues(q.name, name), wait: q.m.waitSeconds.WithLabelValues(q.name, name),
-		dead: q.m.deadLetters.WithLabelValues(q.name, name), memory: q.m.memory.WithLabelValues(name)})
+		run: q.m.runSeconds.WithLabelValues(q.name, name, name), wait: q.m.waitSeconds.WithLabelValues(q.name, name, name),
+		dead: q.m.deadLetters.WithLabelValues(q.name, name, name), memory: q.m.memory.WithLabelValues(name, name)})
 	return j.(*Job)
 }
 
@@ -180,7 +214,7 @@ func (q *Queue) Job(name string) *Job {
 func (j *Job) Ended(word string) {
 	c, ok := j.outcomes.Load(word)
 	if !ok {
-		c, _ = j.outcomes.LoadOrStore(word, &outcome{counter: j.q.m.runs.WithLabelValues(j.q.name, j.name, word)})
+		c, _ = j.outcomes.LoadOrStore(word, &outcome{counter: j.q.m.runs.WithLabelValues(j.q.name, j.name, j.name, word)})
 	}
 	o := c.(*outcome)
 	o.counter.Inc()

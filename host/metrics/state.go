@@ -48,7 +48,7 @@ func (m *Metrics) Watch(s Source) {
 		oldest:  d("queue_oldest_seconds", "Age of the oldest unfinished message; absent if the broker does not report it.", labels...),
 		up:      d("queue_up", "1 if the broker answered for the queue, else 0.", labels...),
 		stuck:   d("queue_stuck", "1 if the broker answers, but this host cannot get messages of the queue on, else 0.", labels...),
-		info:    d("handler_info", "A handler in the plug-in directory; always 1.", "job", "state", "dialect", "instances", "digest"),
+		info:    d("handler_info", "A handler in the plug-in directory; always 1.", "job", "handler", "state", "dialect", "instances", "digest"),
 		dropped: d("ledger_dropped_total", "Runs missing from the ledger because it could not keep up."),
 	})
 }
@@ -95,7 +95,7 @@ func (s *state) Collect(ch chan<- prometheus.Metric) {
 		}
 	}
 	for _, h := range s.source.HandlerStates() {
-		gauge(s.info, 1, h.Job, h.State, h.Dialect, h.Instances, h.Digest)
+		gauge(s.info, 1, h.Job, h.Job, h.State, h.Dialect, h.Instances, h.Digest)
 	}
 	ch <- prometheus.MustNewConstMetric(s.dropped, prometheus.CounterValue, float64(s.source.LedgerDropped()))
 }
