@@ -41,6 +41,8 @@ type Options struct {
 	Version string
 	// Compiler is as in engine.Options. If it is nil, modules are compiled in this process, without limits.
 	Compiler func() *exec.Cmd
+	// Untraced switches tracing off, whatever the configuration and the environment say.
+	Untraced bool
 }
 
 // Host is a running worker process. Its methods may be called concurrently.
@@ -128,8 +130,10 @@ func (h *Host) open(ctx context.Context, o Options) (err error) {
 		return err
 	}
 	h.pauses = func() (*worker.Pauses, error) { return pauses, nil }
-	if h.tracer, err = openTracer(ctx, c, h.version, h.name, h.log); err != nil {
-		return err
+	if !o.Untraced {
+		if h.tracer, err = openTracer(ctx, c, h.version, h.name, h.log); err != nil {
+			return err
+		}
 	}
 	if h.ledger, err = openLedger(ctx, c, h.log); err != nil {
 		return err
@@ -220,11 +224,8 @@ func openLedger(ctx context.Context, c *config.Config, log *slog.Logger) (*ledge
 	return l, nil
 }
 
-// openTracer returns nil if the configuration names no endpoint.
+// openTracer returns nil if neither the configuration nor the environment names an endpoint.
 func openTracer(ctx context.Context, c *config.Config, version, worker string, log *slog.Logger) (*tracing.Tracer, error) {
-	if c.Trace.Endpoint == "" {
-		return nil, nil
-	}
 	t, err := tracing.Open(ctx, tracing.Options{Endpoint: c.Trace.Endpoint, Sample: c.Trace.Sample, Headers: c.Trace.Headers,
 		Version: version, Worker: worker, Logger: log})
 	if err != nil {

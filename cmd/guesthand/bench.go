@@ -320,7 +320,8 @@ func (b *benchPlan) open(ctx context.Context, m *benchMeter) (*host.Host, benchM
 	broker.Kind = m.wrap(*broker.Kind)
 	b.config.Brokers[broker.Name] = broker
 	log := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn, ReplaceAttr: readable}))
-	h, err := host.New(ctx, host.Options{Config: b.config, Logger: log, Version: buildVersion(), Compiler: compilerProcess})
+	h, err := host.New(ctx, host.Options{Config: b.config, Logger: log, Version: buildVersion(), Compiler: compilerProcess,
+		Untraced: true})
 	if err != nil {
 		return nil, benchModule{}, err
 	}

@@ -7,11 +7,13 @@
 package tracing
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net/url"
+	"strconv"
 	"strings"
 	"time"
 
@@ -20,7 +22,6 @@ import (
 	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracehttp"
 	"go.opentelemetry.io/otel/propagation"
-	"go.opentelemetry.io/otel/sdk/resource"
 	"go.opentelemetry.io/otel/sdk/trace"
 	api "go.opentelemetry.io/otel/trace"
 
@@ -53,29 +54,40 @@ func text(s string) string {
 	return strings.ToValidUTF8(s[:min(len(s), maxText)], "\ufffd")
 }
 
-// fail marks a span as failed.
-func fail(s api.Span, why string) { s.SetStatus(codes.Error, text(why)) }
+// fail marks a span as failed. kind is its error.type, of which there must be only a few.
+func fail(s api.Span, kind, why string) {
+	s.SetAttributes(attribute.String("error.type", kind))
+	s.SetStatus(codes.Error, text(why))
+}
 
-// Open makes a Tracer. It does not connect to the collector yet. Later errors are logged.
+// failWith marks a span as failed with an error.
+func failWith(s api.Span, err error) {
+	kind := "_OTHER"
+	var slow interface{ Timeout() bool }
+	switch {
+	case errors.Is(err, context.DeadlineExceeded), errors.As(err, &slow) && slow.Timeout():
+		kind = "timeout"
+	case errors.Is(err, drivers.ErrLeaseLost):
+		kind = "lease-lost"
+	case drivers.Refused(err), errors.Is(err, drivers.ErrQuota):
+		kind = "refused"
+	}
+	fail(s, kind, err.Error())
+}
+
+// Open makes a Tracer. It does not connect to the collector yet. Later errors are logged. OpenTelemetry's environment
+// variables fill in what o leaves open. If they switch tracing off, or nothing names a collector, the Tracer is nil.
 func Open(ctx context.Context, o Options) (*Tracer, error) {
-	u, err := url.Parse(o.Endpoint)
-	if err != nil {
-		return nil, fmt.Errorf("endpoint: %w", err)
+	to, err := exporterOptions(o)
+	if err != nil || to == nil {
+		return nil, err
 	}
-	if u.Path == "" || u.Path == "/" {
-		u.Path = "/v1/traces"
-	}
-	exporter, err := otlptracehttp.New(ctx, otlptracehttp.WithEndpointURL(u.String()), otlptracehttp.WithHeaders(o.Headers))
+	exporter, err := otlptracehttp.New(ctx, to...)
 	if err != nil {
 		return nil, fmt.Errorf("exporter: %w", err)
 	}
 	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) { o.Logger.Warn("could not send traces, dropping them", "error", err) }))
-	limits := trace.NewSpanLimits()
-	limits.AttributeValueLengthLimit = maxText
-	p := trace.NewTracerProvider(trace.WithBatcher(exporter), trace.WithRawSpanLimits(limits),
-		trace.WithSampler(trace.ParentBased(trace.TraceIDRatioBased(o.Sample))),
-		trace.WithResource(resource.NewSchemaless(attribute.String("service.name", "guesthand"),
-			attribute.String("service.version", o.Version), attribute.String("service.instance.id", o.Worker))))
+	p := trace.NewTracerProvider(append(providerOptions(o), trace.WithBatcher(exporter))...)
 	return &Tracer{p, p.Tracer("github.com/guesthand/guesthand", api.WithInstrumentationVersion(o.Version))}, nil
 }
 
@@ -111,16 +123,17 @@ func (t *Tracer) Message(i Info) *Message {
 	ctx := w3c.Extract(context.Background(), propagation.MapCarrier{"traceparent": i.Traceparent, "tracestate": i.Tracestate})
 	m := &Message{t: t, info: i}
 	_, m.process = t.tracer.Start(ctx, "process "+i.Queue, api.WithTimestamp(i.Received), api.WithSpanKind(api.SpanKindConsumer),
-		api.WithAttributes(m.attributes("process", attribute.String("guesthand.job", i.Job), attribute.Int("guesthand.attempt", i.Attempt),
+		api.WithAttributes(m.attributes("process", "process",
+			attribute.String("guesthand.job", i.Job), attribute.Int("guesthand.attempt", i.Attempt),
 			attribute.Int("messaging.message.body.size", i.Size))...))
 	return m
 }
 
 // attributes returns the attributes that every span about a message must have, and more.
-func (m *Message) attributes(operation string, more ...attribute.KeyValue) []attribute.KeyValue {
+func (m *Message) attributes(operation, name string, more ...attribute.KeyValue) []attribute.KeyValue {
 	return append([]attribute.KeyValue{
 		attribute.String("messaging.system", m.info.System), attribute.String("messaging.destination.name", m.info.Queue),
-		attribute.String("messaging.message.id", m.info.ID), attribute.String("messaging.operation.name", operation),
+		attribute.String("messaging.message.id", m.info.ID), attribute.String("messaging.operation.name", name),
 		attribute.String("messaging.operation.type", operation)}, more...)
 }
 
@@ -135,7 +148,7 @@ func (m *Message) child(parent api.Span, name string, o ...api.SpanStartOption) 
 func (m *Message) Run() (traceparent, tracestate string) {
 	now := time.Now()
 	m.child(m.process, "receive "+m.info.Queue, api.WithTimestamp(m.info.Received), api.WithSpanKind(api.SpanKindClient),
-		api.WithAttributes(m.attributes("receive")...)).End(api.WithTimestamp(now))
+		api.WithAttributes(m.attributes("receive", "receive")...)).End(api.WithTimestamp(now))
 	m.run = m.child(m.process, "run "+m.info.Job, api.WithTimestamp(now))
 	carrier := propagation.MapCarrier{}
 	w3c.Inject(api.ContextWithSpan(context.Background(), m.run), carrier)
@@ -144,23 +157,36 @@ func (m *Message) Run() (traceparent, tracestate string) {
 
 // HTTP adds a span for an HTTP request of the handler. It may be called concurrently.
 func (m *Message) HTTP(method, address string, status int, began time.Time, err error) {
-	host := ""
-	if u, bad := url.Parse(address); bad == nil { // path and query may hold secrets
-		host = text(u.Host)
-	}
 	method = text(method)
 	s := m.child(m.run, method, api.WithTimestamp(began), api.WithSpanKind(api.SpanKindClient),
-		api.WithAttributes(attribute.String("http.request.method", method), attribute.String("server.address", host)))
+		api.WithAttributes(append(server(address), attribute.String("http.request.method", method))...))
 	if status != 0 {
 		s.SetAttributes(attribute.Int("http.response.status_code", status))
 	}
 	switch {
 	case err != nil:
-		fail(s, err.Error())
+		failWith(s, err)
 	case status >= 400:
-		fail(s, "")
+		fail(s, strconv.Itoa(status), "")
 	}
 	s.End()
+}
+
+// server returns the attributes of a URL's server. Its path and query may hold secrets.
+func server(address string) []attribute.KeyValue {
+	u, err := url.Parse(address)
+	if err != nil {
+		return []attribute.KeyValue{attribute.String("server.address", "")}
+	}
+	all := []attribute.KeyValue{attribute.String("server.address", text(u.Hostname()))}
+	usual := "80"
+	if u.Scheme == "https" {
+		usual = "443"
+	}
+	if port, err := strconv.Atoi(cmp.Or(u.Port(), usual)); err == nil {
+		all = append(all, attribute.Int("server.port", port))
+	}
+	return all
 }
 
 // KV begins the span of a kv call. Call end when the call returns. ErrNotFound and ErrExists do not count as
@@ -169,20 +195,27 @@ func (m *Message) KV(call string) (end func(error)) {
 	s := m.child(m.run, "kv_"+call, api.WithSpanKind(api.SpanKindClient), api.WithAttributes(attribute.String("db.operation.name", call)))
 	return func(err error) {
 		if err != nil && !errors.Is(err, drivers.ErrNotFound) && !errors.Is(err, drivers.ErrExists) {
-			fail(s, err.Error())
+			failWith(s, err)
 		}
 		s.End()
 	}
 }
 
-// Send begins the span for sending n follow-up messages to a queue. Call end when they are sent.
+// Send is SendTo for a queue on the same kind of broker as the message.
 func (m *Message) Send(queue string, n int) (end func(error)) {
+	return m.SendTo(m.info.System, queue, n)
+}
+
+// SendTo begins the span for sending n follow-up messages to a queue. system is its kind of broker. Call end when they are
+// sent.
+func (m *Message) SendTo(system, queue string, n int) (end func(error)) {
 	s := m.child(m.run, "send "+queue, api.WithSpanKind(api.SpanKindProducer), api.WithAttributes(
+		attribute.String("messaging.system", system),
 		attribute.String("messaging.destination.name", queue), attribute.String("messaging.operation.name", "send"),
 		attribute.String("messaging.operation.type", "send"), attribute.Int("messaging.batch.message_count", n)))
 	return func(err error) {
 		if err != nil {
-			fail(s, err.Error())
+			failWith(s, err)
 		}
 		s.End()
 	}
@@ -195,7 +228,7 @@ func (m *Message) Ran(outcome, failure string) {
 	}
 	m.run.SetAttributes(attribute.String("guesthand.outcome", outcome))
 	if failure != "" {
-		fail(m.run, failure)
+		fail(m.run, outcome, failure)
 	}
 	m.run.End()
 }
@@ -203,7 +236,7 @@ func (m *Message) Ran(outcome, failure string) {
 // Settling begins the span of the settlement.
 func (m *Message) Settling(verdict string) {
 	m.settle = m.child(m.process, verdict+" "+m.info.Queue, api.WithSpanKind(api.SpanKindClient), api.WithAttributes(
-		append(m.attributes("settle"), attribute.String("guesthand.verdict", verdict))...))
+		m.attributes("settle", verdict, attribute.String("guesthand.verdict", verdict))...))
 }
 
 // Settled ends the trace. failure is "" if the run did not fail. err is the broker's error if the settlement
@@ -211,16 +244,16 @@ func (m *Message) Settling(verdict string) {
 func (m *Message) Settled(outcome, failure string, err error) {
 	if m.settle != nil {
 		if err != nil {
-			fail(m.settle, err.Error())
+			failWith(m.settle, err)
 		}
 		m.settle.End()
 	}
 	m.process.SetAttributes(attribute.String("guesthand.outcome", outcome))
 	switch {
 	case err != nil:
-		fail(m.process, err.Error())
+		failWith(m.process, err)
 	case failure != "":
-		fail(m.process, failure)
+		fail(m.process, outcome, failure)
 	}
 	m.process.End()
 }

@@ -22,13 +22,14 @@ type target struct {
 	queue      drivers.Queue
 	keys       bool
 	maxPayload int
+	system     string
 }
 
 var _ engine.Outbox = outbox(nil)
 
-func (o outbox) add(name string, q drivers.Queue) {
+func (o outbox) add(name, system string, q drivers.Queue) {
 	info := q.Info()
-	o[name] = target{q, info.Caps.Keys, info.MaxPayload}
+	o[name] = target{q, info.Caps.Keys, info.MaxPayload, system}
 }
 
 // Check implements engine.Outbox.
@@ -95,9 +96,10 @@ func (a *attempt) publishAll(parcels []parcel) *abi.End {
 
 // parcel is the messages for one queue.
 type parcel struct {
-	to string
-	q  drivers.Queue
-	ms []drivers.Message
+	to     string
+	system string // the kind of its broker, for traces
+	q      drivers.Queue
+	ms     []drivers.Message
 }
 
 // pack sorts the messages by queue, and gives them their ids, their parent and its trace. Delays count from now. share
@@ -126,7 +128,8 @@ func (a *attempt) pack(now time.Time, seen drivers.Header, share func(*engine.Se
 		if !known {
 			k = len(parcels)
 			at[s.Queue] = k
-			parcels = append(parcels, parcel{to: s.Queue, q: a.q.worker.outbox[s.Queue].queue})
+			t := a.q.worker.outbox[s.Queue]
+			parcels = append(parcels, parcel{to: s.Queue, system: t.system, q: t.queue})
 		}
 		parcels[k].ms = append(parcels[k].ms, m)
 	}
@@ -154,7 +157,7 @@ func publish(ctx context.Context, parcels []parcel, trace *tracing.Message) (fir
 		}
 		end := func(error) {}
 		if trace != nil {
-			end = trace.Send(p.to, len(p.ms))
+			end = trace.SendTo(p.system, p.to, len(p.ms))
 		}
 		left := p.ms[:0:0]
 		var refused error

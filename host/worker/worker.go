@@ -85,7 +85,7 @@ func New(o Options) *Worker {
 // Add gives the worker an open queue.
 func (w *Worker) Add(ctx context.Context, c config.Queue, dq drivers.Queue, marks Marks) error {
 	w.queues[c.Name] = newQueue(w, c, dq, marks)
-	w.outbox.add(c.Name, w.Metered(c.Name))
+	w.outbox.add(c.Name, w.Config().Brokers[c.Broker].Kind.System, w.Metered(c.Name))
 	return w.queues[c.Name].openFair(ctx, c)
 }
 
