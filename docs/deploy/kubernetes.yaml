@@ -6,6 +6,9 @@
 # /plugins/): replace registry.example.com/guesthand-plugins. A new tag is a rolling update. An
 # image as a volume needs Kubernetes 1.35 or newer, or its ImageVolume feature; elsewhere put the
 # plug-ins into the host's own image, or on a volume.
+#
+# A StatefulSet does not replace a pod that has never become ready. So after you have corrected a bad
+# tag, also run: kubectl delete pod guesthand-0
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -41,6 +44,9 @@ metadata:
   labels: { app.kubernetes.io/name: guesthand }
 spec:
   selector: { app.kubernetes.io/name: guesthand }
+  # A host that is not ready because no module loads still accepts messages, and its dashboard names the
+  # cause. With several replicas, remove this line if producers should reach only hosts that are ready.
+  publishNotReadyAddresses: true
   ports:
     - name: admin
       port: 7070

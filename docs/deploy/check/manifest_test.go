@@ -76,6 +76,9 @@ func TestPod(t *testing.T) {
 			t.Errorf("no probe uses %s", name)
 		}
 	}
+	if !m.service.Spec.PublishNotReadyAddresses {
+		t.Error("while no module loads, producers and the dashboard cannot reach the host")
+	}
 	if c.StartupProbe == nil {
 		t.Error("there is no startup probe, so a slow start would look like a dead host")
 	}
