@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/host/logkey"
 )
 
 const (
@@ -40,6 +41,7 @@ type budget struct {
 
 	mu        sync.Mutex
 	instances uint64    // reserved for instances
+	images    uint64    // the memory images of all modules, which the system does not count as the process's own
 	rest      uint64    // used but not reserved at the last measurement
 	resident  uint64    // really used at that time; 0 if the system does not say
 	measured  time.Time // the zero time: never
@@ -76,10 +78,33 @@ func (b *budget) take(size, holds uint64) bool {
 func (b *budget) measure(now time.Time) {
 	if now.Sub(b.measured) > measureEvery {
 		b.measured = now
-		b.resident = residentMemory()
-		b.rest = max(runtimeMemory(), b.resident-min(b.resident, b.instances))
+		own := residentMemory()
+		b.resident = own + b.images
+		b.rest = max(runtimeMemory(), own-min(own, b.instances)) + b.images
 	}
 }
+
+// addImage counts an image, once for all instances that share it. It warns if the images leave no room for runs.
+func (b *budget) addImage(i *image, job string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.images += i.cost()
+	b.measured = time.Time{}
+	if b.images+runtimeMemory() > b.limit {
+		b.logger.Warn("the host and the memory images of its modules need more than its memory limit, so only one message runs "+
+			"at a time; raise memory", logkey.Job, job, "images", sizeText(b.images), "limit", sizeText(b.limit))
+	}
+}
+
+func (b *budget) removeImage(i *image) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.images -= i.cost()
+	b.measured = time.Time{}
+}
+
+// cost returns the memory that an image takes, in bytes. Its blank pages take none.
+func (i *image) cost() uint64 { return uint64(i.kept) * uint64(osPage) }
 
 // exceeded reports whether the process really uses more than the limit.
 func (b *budget) exceeded(now time.Time) bool {

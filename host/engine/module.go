@@ -113,6 +113,7 @@ func (m *Module) Close() {
 // release frees the image and gives up the code. No run may be left.
 func (m *Module) release() {
 	if m.snap != nil {
+		m.engine.budget.removeImage(m.snap.image)
 		m.snap.image.free()
 	}
 	m.engine.release(m.code)
@@ -184,7 +185,8 @@ func (m *Module) recordStart(inst *instance, c *Call) {
 			inst.startTook.Round(10*time.Microsecond), m.info.NoImage)
 	default:
 		m.snap = snap
-		m.info.Image = &ImageInfo{Size: snap.image.size, Kept: uint64(snap.image.kept) * uint64(osPage)}
+		m.engine.budget.addImage(snap.image, m.cfg.Job)
+		m.info.Image = &ImageInfo{Size: snap.image.size, Kept: snap.image.cost()}
 		m.info.InstancesWhy = "the memory is restored after each message"
 	}
 }
