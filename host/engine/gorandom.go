@@ -18,7 +18,8 @@ import (
 // those bytes and accepts nothing else. So it cannot mistake another memory layout for this one.
 type goRandom struct {
 	chacha uint32 // address of the thread's chacha8rand.State
-	cheap  uint32 // address of the thread's xorshift generator; 0 if it was not found and stays as it is
+	// cheap has the addresses of the thread's cheap generators, which decide select. It is empty if they were not found.
+	cheap []uint32
 }
 
 // goSeed is a seed of the runtime's ChaCha8 generators.
@@ -26,6 +27,7 @@ type goSeed [32]byte
 
 // Offsets in chacha8rand.State, the same since Go 1.22: 32 numbers, the seed, how many numbers were used, how
 // many there are, and the block counter. In the runtime's struct m, the next field is cheaprand.
+// Up to Go 1.26 it has 64 bits. Since 1.27 it has 32 and padding, and cheaprand64 follows.
 const (
 	chachaSeed    = 32 * 8
 	chachaUsed    = chachaSeed + 32
@@ -64,11 +66,20 @@ func findGoRandom(memory []byte, seed goSeed) (*goRandom, error) {
 	if holdsMathRand(memory) {
 		return nil, errOwnGenerator
 	}
-	cheap := int(g.chacha) + cheapRand
-	if cheap+8 <= len(memory) && followsXorshift(first, binary.LittleEndian.Uint64(memory[cheap:])) {
-		g.cheap = uint32(cheap)
-	}
+	g.cheap = findCheap(memory, g.chacha+cheapRand, first)
 	return g, nil
+}
+
+// findCheap returns the addresses of the cheap generators that begin at an address. The runtime has seeded them with the
+// first numbers that its thread drew.
+func findCheap(memory []byte, at uint32, first [2]uint64) []uint32 {
+	switch m := memory[min(int(at), len(memory)):]; {
+	case len(m) >= 16 && binary.LittleEndian.Uint64(m[8:]) == first[1]: // WebAssembly never advances cheaprand64
+		return []uint32{at, at + 8}
+	case len(m) >= 8 && followsXorshift(first[0], binary.LittleEndian.Uint64(m)):
+		return []uint32{at}
+	}
+	return nil
 }
 
 // seed writes new seeds from source into an instance's generators.
@@ -81,8 +92,8 @@ func (g *goRandom) seed(memory api.Memory, source io.Reader) {
 	binary.LittleEndian.PutUint32(state[chachaCount-chachaSeed:], 32)
 	binary.LittleEndian.PutUint32(state[chachaCounter-chachaSeed:], 0)
 	memory.Write(g.chacha+chachaSeed, state)
-	if g.cheap != 0 {
-		memory.Write(g.cheap, cheap)
+	for _, at := range g.cheap { // more bytes from source would change the numbers that stored runs have drawn
+		memory.Write(at, cheap)
 	}
 }
 
@@ -141,10 +152,10 @@ const (
 )
 
 // threadSeed returns the current seed of the runtime's thread, the seed of its global generator, and the first
-// number that the thread drew. All three follow from the seed that the host gave.
-func threadSeed(states []chachaState, seed goSeed) (thread, global goSeed, first uint64, found bool) {
+// numbers that the thread drew. All three follow from the seed that the host gave.
+func threadSeed(states []chachaState, seed goSeed) (thread, global goSeed, first [2]uint64, found bool) {
 	if len(states) == 0 {
-		return thread, global, 0, false
+		return thread, global, first, false
 	}
 	early := make([]byte, 0, 8*(maxEarlyDraws+8))
 	boot := rand.NewChaCha8(seed)
@@ -157,7 +168,9 @@ func threadSeed(states []chachaState, seed goSeed) (thread, global goSeed, first
 			continue
 		}
 		made := rand.NewChaCha8(thread)
-		first = made.Uint64()
+		ahead := rand.NewChaCha8(thread)
+		first = [2]uint64{ahead.Uint64(), ahead.Uint64()}
+		made.Uint64()
 		for range maxReseeds {
 			if slices.ContainsFunc(states, func(s chachaState) bool { return s.seed == thread }) {
 				return thread, global, first, true
@@ -167,12 +180,12 @@ func threadSeed(states []chachaState, seed goSeed) (thread, global goSeed, first
 			}
 			b, err := made.MarshalBinary() // "chacha8:", the position, the seed
 			if err != nil {
-				return thread, global, 0, false
+				return thread, global, first, false
 			}
 			thread = goSeed(b[16:])
 		}
 	}
-	return thread, global, 0, false
+	return thread, global, first, false
 }
 
 // followsXorshift reports whether the runtime's cheaprand reaches state some steps after first.

@@ -185,6 +185,10 @@ func (m *Module) recordStart(inst *instance, c *Call) {
 			inst.startTook.Round(10*time.Microsecond), m.info.NoImage)
 	default:
 		m.snap = snap
+		if snap.random != nil && len(snap.random.cheap) == 0 {
+			m.engine.logger.Warn("this version of Go is unknown to the host, so select makes the same choices in every message; "+
+				"upgrade guesthand, or build the module with an older Go", logkey.Job, m.cfg.Job)
+		}
 		m.engine.budget.addImage(snap.image, m.cfg.Job)
 		m.info.Image = &ImageInfo{Size: snap.image.size, Kept: snap.image.cost()}
 		m.info.InstancesWhy = "the memory is restored after each message"

@@ -1,0 +1,29 @@
+package engine
+
+import (
+	"encoding/binary"
+	"slices"
+	"testing"
+)
+
+// The cheap generators are found in the layout of each version of Go, and in no other.
+func TestFindCheap(t *testing.T) {
+	first := [2]uint64{0x0123456789abcdef, 0xfedcba9876543210}
+	for name, c := range map[string]struct {
+		words []uint64
+		want  []uint32
+	}{
+		"Go 1.26": {[]uint64{0, first[0], 0}, []uint32{8}},
+		"Go 1.27": {[]uint64{0, uint64(uint32(first[0]) + 0x53c5ca59), first[1]}, []uint32{8, 16}},
+		"unknown": {[]uint64{0, 1, 2}, nil},
+		"cut off": {nil, nil},
+	} {
+		var memory []byte
+		for _, w := range c.words {
+			memory = binary.LittleEndian.AppendUint64(memory, w)
+		}
+		if got := findCheap(memory, 8, first); !slices.Equal(got, c.want) {
+			t.Errorf("%s: %v, want %v", name, got, c.want)
+		}
+	}
+}
