@@ -17,7 +17,7 @@ import (
 // patience bounds every wait. It is long because only a failing test uses it up.
 const patience = 2 * time.Minute
 
-// slowMachine is the part of a configuration that keeps a busy machine from failing a handler.
+// slowMachine is the part of a configuration that gives handlers enough time on a busy machine.
 const slowMachine = `
 [limits]
 timeout = "9m"

@@ -46,7 +46,7 @@ func check(dir, system string) error {
 		return fmt.Errorf("go list: %w", err)
 	}
 	files, checked := token.NewFileSet(), map[string]*types.Package{}
-	for packages := json.NewDecoder(bytes.NewReader(out)); packages.More(); { // each comes after those that it imports
+	for packages := json.NewDecoder(bytes.NewReader(out)); packages.More(); { // each comes after its imports
 		var p listed
 		if err := packages.Decode(&p); err != nil {
 			return fmt.Errorf("go list: %w", err)

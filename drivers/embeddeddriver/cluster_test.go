@@ -307,7 +307,7 @@ func fillSingle(t *testing.T, dir string, n int) {
 		}
 		ss = append(ss, s)
 	}
-	for some := range slices.Chunk(ss, 100) { // all at once could keep the server from answering in time
+	for some := range slices.Chunk(ss, 100) { // with all at once, the server may answer too late
 		queuetest.Settle(t, q, some...)
 	}
 	b, err := d.OpenBucket(t.Context(), drivers.BucketOptions{Name: "values"})

@@ -9,7 +9,7 @@ import (
 	"github.com/guesthand/guesthand/drivers/natsdriver/natstest"
 )
 
-// A producer's header must not keep a message from dying, even if its name begins like the host's.
+// A producer's header must not block a message's dead letter, even if its name begins like the host's.
 func TestDeadLetterLosesProducersPrefixedHeader(t *testing.T) {
 	t.Parallel()
 	q := opened(t, natstest.Start(t), natsdriver.Options{}, drivers.QueueOptions{})

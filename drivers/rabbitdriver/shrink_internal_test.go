@@ -9,7 +9,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// A producer's header must not keep a message from dying, even if its name begins like the host's.
+// A producer's header must not block a message's dead letter, even if its name begins like the host's.
 func TestShrinkRemovesProducersPrefixedHeader(t *testing.T) {
 	want := amqp.Table{"guesthand-job": "job", "Guesthand-Death-Reason": "test", "small": "1"}
 	h := maps.Clone(want)

@@ -62,7 +62,7 @@ func (a *attempt) noteProgress() {
 	}
 }
 
-// blocked notes that the host keeps a message from getting on.
+// blocked notes that the host blocks a message.
 func (a *attempt) blocked(why string) {
 	if a.plugin == nil || a.q.drainEnd.Load() != nil {
 		return

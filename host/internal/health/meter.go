@@ -1,4 +1,4 @@
-// Package health tells whether a queue gets on. It knows no causes and no drivers: it looks at what was tried and what
+// Package health tells whether a queue makes progress. It knows no causes and no drivers: it looks at what was tried and what
 // came of it. A Meter watches one kind of call, Complaints reads a driver's log, and an Intake compares what a queue
 // receives with what its broker counts.
 package health
@@ -27,7 +27,7 @@ const (
 	maxCause = 512
 )
 
-// Stop is something that keeps messages from getting on.
+// Stop is something that blocks messages.
 type Stop struct {
 	What    string // such as "cannot send messages"; it stays the same while the cause changes
 	Cause   string
