@@ -20,38 +20,36 @@ const (
 
 // reading pulls dead letters. It implements sampling.Reading.
 type reading struct {
-	q       *queue
-	began   time.Time
-	seen    map[string]*copying.Letter
-	deleted int
-	ended   bool
+	q     *queue
+	began time.Time
+	about int // how many letters there were, by Cloudflare's figures
+	seen  map[string]*copying.Letter
+	ended bool
 }
 
-// ReadDead implements copying.Broker.
-func (q *queue) ReadDead(context.Context) (sampling.Reading[*copying.Letter], error) {
-	return &reading{q: q, began: time.Now(), seen: map[string]*copying.Letter{}}, nil
+// ReadDead implements copying.Broker. It begins with a counted call. While Cloudflare refuses those, pulls would still
+// use up the letters' max_retries, and no copies could replace them.
+func (q *queue) ReadDead(ctx context.Context) (sampling.Reading[*copying.Letter], error) {
+	m, err := q.d.c.metrics(ctx, q.n.deadID)
+	if err != nil {
+		return nil, err
+	}
+	return &reading{q: q, began: time.Now(), about: int(m.Count), seen: map[string]*copying.Letter{}}, nil
 }
 
-// Next implements sampling.Reading. A pull may be empty although letters are left. Only then does it ask for their
-// number, because that call counts against Cloudflare's limit.
+// Next implements sampling.Reading. A pull may be empty although letters are left.
 func (r *reading) Next(ctx context.Context) ([]*copying.Letter, error) {
-	var about metrics
 	for empty := 1; !r.ended; empty++ {
 		if len(r.seen) >= scanMax {
 			r.ended = true
-			r.q.log.Warn("read only a part of the dead letters", slog.Int("count", len(r.seen)))
+			r.q.log.Warn("read only a part of the dead letters", slog.Int("count", len(r.seen)), slog.Int("about", r.about))
 			break
 		}
 		ls, err := r.pull(ctx)
 		if err != nil || len(ls) > 0 {
 			return ls, err
 		}
-		if empty == 1 {
-			if about, err = r.q.d.c.metrics(ctx, r.q.n.deadID); err != nil {
-				return nil, err
-			}
-		}
-		r.ended = len(r.seen)-r.deleted >= int(about.Count) || empty >= scanEmpty
+		r.ended = len(r.seen) >= r.about || empty >= scanEmpty
 		if !r.ended && !pause(ctx, r.q.d.o.FirstPoll) {
 			return nil, ctx.Err()
 		}
@@ -78,11 +76,7 @@ func (r *reading) Valid() bool { return time.Since(r.began) < scanLease/2 }
 
 // Delete implements sampling.Reading.
 func (r *reading) Delete(ctx context.Context, l *copying.Letter) error {
-	err := r.q.d.c.settle(ctx, r.q.n.deadID, []release{{lease: l.Lease}})[0]
-	if err == nil {
-		r.deleted++
-	}
-	return err
+	return r.q.d.c.settle(ctx, r.q.n.deadID, []release{{lease: l.Lease}})[0]
 }
 
 // PutBack implements sampling.Reading.

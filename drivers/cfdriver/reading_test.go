@@ -1,9 +1,11 @@
 package cfdriver_test
 
 import (
+	"net/http"
 	"testing"
 	"time"
 
+	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/cfdriver/cftest"
 	"github.com/guesthand/guesthand/drivers/internal/queuetest"
 )
@@ -24,5 +26,24 @@ func TestDeadCommandsTakeFewRequests(t *testing.T) {
 	}
 	if left, sent := len(b.s.Messages(deadName)), len(b.s.Messages(b.name)); left != 0 || sent != letters {
 		t.Errorf("%d letters are left, %d messages were sent", left, sent)
+	}
+}
+
+// Each pull uses up one of a letter's max_retries. So none is pulled while Cloudflare would refuse its copy.
+func TestNoDeadLetterIsPulledWhileCallsAreRefused(t *testing.T) {
+	t.Parallel()
+	b := newBench(t, setting{lease: time.Hour})
+	queuetest.Bury(t, b.q, 1)
+	b.s.Fault(func(action string, _ int) *cftest.Fault {
+		if action == cftest.ActionMetrics || action == cftest.ActionBatch {
+			return &cftest.Fault{Status: http.StatusTooManyRequests, RetryAfter: "300"}
+		}
+		return nil
+	})
+	if _, err := b.q.(drivers.DeadLetters).ListDead(t.Context(), "", 1); err == nil {
+		t.Error("the list did not report the refusal")
+	}
+	if n := b.s.Calls(cftest.ActionAck); n != 0 {
+		t.Errorf("%d requests put letters back", n)
 	}
 }
