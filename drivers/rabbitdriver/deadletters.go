@@ -70,7 +70,8 @@ func (q *queue) ReplayDead(ctx context.Context, entry string) error {
 // each reading of a long queue gets the letters after those of the last one.
 func (q *queue) search(look func() error) error {
 	err := look()
-	for left := q.readings.Load() - 1; left > 0 && errors.Is(err, drivers.ErrNotFound); left-- {
+	// Each reading corrects the number: one that got few letters because of another reader makes it far too high.
+	for done := int64(1); done < q.readings.Load() && errors.Is(err, drivers.ErrNotFound); done++ {
 		err = look()
 	}
 	return q.deadError(err)
