@@ -38,8 +38,10 @@ func (q *queue) accountFindings(ctx context.Context) {
 		return
 	}
 	if left := limits.MaxStreams - account.Streams; left < hostStreams {
-		_, err := q.d.js.StreamNameBySubject(ctx, "$KV."+bucketPrefix+"guesthandDOThosts.>")
-		q.addFinding(left <= 0 && errors.Is(err, jetstream.ErrStreamNotFound), "the account has %d of its %d streams; "+
+		if left <= 0 {
+			_, err = q.d.stream(ctx, "KV_"+bucketPrefix+"guesthandDOThosts")
+		}
+		q.addFinding(errors.Is(err, jetstream.ErrStreamNotFound), "the account has %d of its %d streams; "+
 			"pauses, limits, schedules, durable runs and the values of each handler need one each: raise max_streams "+
 			"if you use more of them", account.Streams, limits.MaxStreams)
 	}

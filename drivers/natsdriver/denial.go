@@ -17,15 +17,23 @@ type denial struct {
 	at   time.Time
 }
 
-// withDenial adds to a timeout a denial that came while the request may have been waiting. nil stays nil.
-func (d *Driver) withDenial(err error) error {
+// denialOf returns, for a timeout, a denial that came while the request may have been waiting. Otherwise it returns nil.
+func (d *Driver) denialOf(err error) *denial {
 	last := d.denied.Load()
 	if last == nil || time.Since(last.at) > sendWait {
-		return err
+		return nil
 	}
 	if !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, nats.ErrTimeout) &&
 		!errors.Is(err, jetstream.ErrAsyncPublishTimeout) {
-		return err
+		return nil
 	}
-	return fmt.Errorf("%w; the user lacks a permission, see docs/drivers/nats.md: %s", err, last.text)
+	return last
+}
+
+// withDenial adds to an error the denial that may have caused it. nil stays nil.
+func (d *Driver) withDenial(err error) error {
+	if last := d.denialOf(err); last != nil {
+		return fmt.Errorf("%w; the user lacks a permission, see docs/drivers/nats.md: %s", err, last.text)
+	}
+	return err
 }

@@ -66,3 +66,16 @@ func TestDocumentedPermissions(t *testing.T) {
 	_, err = d.Replicate(ctx, true)
 	must(err)
 }
+
+// Only the reserve needs the list of streams, so a queue works without that permission.
+func TestReserveIsForbidden(t *testing.T) {
+	t.Parallel()
+	log := &queuetest.Log{}
+	q := opened(t, permitting(t, `publish: { deny: ["$JS.API.STREAM.NAMES"] }`), natsdriver.Options{Logger: log.Logger()},
+		drivers.QueueOptions{})
+	if !strings.Contains(log.String(), "holds no room back") {
+		t.Errorf("the driver has not given up the reserve:\n%s", log)
+	}
+	queuetest.SendIDs(t, q, "1")
+	settle(t, q, bury(receive(t, q, 1)[0]))
+}

@@ -123,7 +123,8 @@ func (q *queue) setupPatiently(ctx context.Context) error {
 // and no journal.
 func (q *queue) mayWait(ctx context.Context, err error) bool {
 	away := errors.Is(err, context.DeadlineExceeded) || failingOver(err)
-	return away && q.d.denied.Load() == nil && ctx.Err() == nil && q.mayConfigure() && q.n.subject != "" && q.session == nil && q.d.cluster
+	return away && q.d.denialOf(err) == nil && ctx.Err() == nil && q.mayConfigure() && q.n.subject != "" &&
+		q.session == nil && q.d.cluster
 }
 
 // Info implements drivers.Queue.

@@ -56,6 +56,17 @@ type reserve struct {
 	mu      sync.Mutex // locked while the reserve is filled or used
 	filled  time.Time  // the last attempt
 	missing time.Time  // when the reserve was last found empty
+	denied  bool       // the user lacks a permission for it
+}
+
+// noteDenial makes the driver do without the reserve if err comes from a missing permission. Each further request would
+// wait for its timeout. d.reserve.mu is locked.
+func (d *Driver) noteDenial(err error) {
+	if d.denialOf(err) != nil {
+		d.reserve.denied = true
+		d.log.Warn("this host holds no room back for a full account until it is restarted",
+			slog.Any("error", d.withDenial(err)))
+	}
 }
 
 // reservePrefix begins the subjects of the reserve in a stream of tallies. No consumer has this token.
@@ -98,11 +109,12 @@ func (d *Driver) useReserve(ctx context.Context, err error, write func() error) 
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	// Another write may have made room meanwhile.
-	if err = write(); !refusedWith(err, codeAccountFull) || time.Since(r.missing) < firstAsk {
+	if err = write(); !refusedWith(err, codeAccountFull) || r.denied || time.Since(r.missing) < firstAsk {
 		return err
 	}
 	stream, parts, findErr := d.findReserve(ctx)
 	if findErr != nil {
+		d.noteDenial(findErr)
 		return errors.Join(err, wrap(findErr, "find the reserve"))
 	}
 	if len(parts) == reserveParts {
@@ -137,18 +149,19 @@ func (q *queue) keepReserve() {
 // fillReserve adds the missing parts of the reserve, unless a queue of this driver has tried that lately.
 func (q *queue) fillReserve(ctx context.Context) {
 	r := &q.d.reserve
-	if !r.needed || !q.o.Create || !r.mu.TryLock() {
+	if !r.needed || !q.mayConfigure() || !r.mu.TryLock() {
 		return
 	}
 	defer r.mu.Unlock()
-	if time.Since(r.filled) < reserveEvery {
+	if r.denied || time.Since(r.filled) < reserveEvery {
 		return
 	}
 	r.filled = time.Now()
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	if err := q.addParts(ctx); err != nil {
-		q.log.Debug("could not hold room back for a full account, trying again later", slog.Any("error", err))
+		q.d.noteDenial(err)
+		q.log.Debug("could not hold room back for a full account", slog.Any("error", err))
 	}
 }
 
