@@ -130,6 +130,19 @@ func checkStore(c jetstream.StreamConfig) error {
 	return fmt.Errorf("stream %s %s, so guesthand cannot keep anything there: create it without that setting", c.Name, why)
 }
 
+// checkDeadStore is checkStore for dead letters. Retention interest is enough if another program reads them.
+func (q *queue) checkDeadStore(info *jetstream.StreamInfo) error {
+	c := info.Config
+	if c.Retention == jetstream.InterestPolicy && info.State.Consumers > 0 {
+		c.Retention = jetstream.LimitsPolicy
+		if q.inc.Load() == nil {
+			q.addFinding(true, "stream %s keeps a dead letter only while a consumer waits for it (retention interest)", c.Name)
+		}
+	}
+	q.storeFindings(c, "dead letters")
+	return checkStore(c)
+}
+
 // storedAs returns a pattern for the subjects under which a stream stores what is sent to a subject. If a transform
 // changes only some of them, it returns the subject.
 func storedAs(c jetstream.StreamConfig, subject string) string {

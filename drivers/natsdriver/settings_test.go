@@ -100,6 +100,13 @@ func TestSettingsOfOthers(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "retention interest") {
 		t.Errorf("a stream that drops dead letters: %v", err)
 	}
+	if _, err = js.CreateConsumer(t.Context(), "GRAVE", consumerConfig{Durable: "theirs"}); err != nil {
+		t.Fatal(err)
+	}
+	q := openQueue(t, d, drivers.QueueOptions{Names: map[string]string{"dead_stream": "GRAVE"}})
+	if f := q.Info().Findings; len(f) != 1 || !strings.Contains(f[0].Text, "retention interest") {
+		t.Errorf("a stream that keeps dead letters for another program: the findings are %v", f)
+	}
 }
 
 // A stream with interest retention confirms and drops a message while there is no consumer.

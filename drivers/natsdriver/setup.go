@@ -205,10 +205,9 @@ func (q *queue) setupDead(ctx context.Context) error {
 		return fmt.Errorf("stream %s has the subjects %q and does not take %s: add that subject",
 			q.n.deadStream, have.Subjects, q.n.deadPrefix+">")
 	}
-	if err := checkStore(have); err != nil {
+	if err := q.checkDeadStore(s.CachedInfo()); err != nil {
 		return err
 	}
-	q.storeFindings(have, "dead letters")
 	if !ours(have.Metadata) || !q.mayConfigure() || have.MaxAge == want.MaxAge && have.MaxMsgs == want.MaxMsgs {
 		return nil
 	}
