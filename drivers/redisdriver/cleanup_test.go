@@ -29,6 +29,17 @@ end`, 3, "guesthand-kv:{b}:values", "guesthand-kv:{b}:ends", "guesthand-kv:{b}:b
 	}
 }
 
+// The server has evicted the values, but not their times. The clean-up still comes to an end.
+func TestTimesWithoutValuesAreDeleted(t *testing.T) {
+	t.Parallel()
+	s := redistest.Start(t)
+	c, d := client(t, s), open(t, s, quickReap)
+	defer closeAll(t, d)
+	openBucket(t, d, "b")
+	raw(t, c, "eval", "for n = 1, 1500 do redis.call('ZADD', KEYS[1], 1, n) end", 1, "guesthand-kv:{b}:ends")
+	eventually(t, "no time is left", func() bool { return raw(t, c, "zcard", "guesthand-kv:{b}:ends") == int64(0) })
+}
+
 // After a full step, the next follows without a pause. With the pauses, these 40 steps would outlast the test's patience.
 func TestDeadLettersAreDroppedWithoutPause(t *testing.T) {
 	t.Parallel()

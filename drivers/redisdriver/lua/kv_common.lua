@@ -15,7 +15,10 @@ end
 -- purge deletes up to most expired values, oldest first.
 local function purge(most)
   local over = redis.call('ZRANGEBYSCORE', ends, '-inf', now, 'LIMIT', 0, most)
-  for _, key in ipairs(over) do remove(key) end
+  for _, key in ipairs(over) do
+    -- The server may have evicted the values. Their times must go too, or every call would find them again.
+    if remove(key) == 0 then redis.call('ZREM', ends, key) end
+  end
   return #over
 end
 
