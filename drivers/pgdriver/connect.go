@@ -20,6 +20,9 @@ import (
 
 const dialTimeout = 5 * time.Second
 
+// leastDescriptions is how many descriptions of statements a connection can keep, even if the URL asks for none.
+const leastDescriptions = 64
+
 // readOnly is the error code of a standby for a write.
 const readOnly = "25006"
 
@@ -91,6 +94,7 @@ func (d *Driver) connect(ctx context.Context) error {
 	}
 	// This mode prepares no statement under a name. Only direct connections use the mode of the URL.
 	d.directMode, c.ConnConfig.DefaultQueryExecMode = c.ConnConfig.DefaultQueryExecMode, pgx.QueryExecModeCacheDescribe
+	c.ConnConfig.DescriptionCacheCapacity = max(c.ConnConfig.DescriptionCacheCapacity, leastDescriptions)
 	d.localSettings = d.o.settingsSQL(true)
 	c.BeforeConnect, c.AfterConnect = d.reread, d.session
 	d.handlers = connect.NewShare(max(1, int(c.MaxConns)-1), d.o.AnswerTimeout)

@@ -129,3 +129,12 @@ func TestOtherEncodings(t *testing.T) {
 		})
 	}
 }
+
+// A URL may switch off the client's cache of descriptions, although the driver uses it for some statements.
+func TestURLWithoutDescriptionCache(t *testing.T) {
+	t.Parallel()
+	s := pgtest.Shared(t)
+	q := worker(t, s, pgdriver.Options{URL: s.URL + "&description_cache_capacity=0"}, drivers.QueueOptions{})
+	send(t, q, drivers.Message{ID: "m"})
+	settle(t, q, drivers.Ack, receive(t, q, 1)...)
+}
