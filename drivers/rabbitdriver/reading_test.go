@@ -17,7 +17,7 @@ import (
 func waiting(t *testing.T, url, name string, n int) {
 	t.Helper()
 	ch := channel(t, url)
-	eventually(t, func() error {
+	until(t, func() error {
 		state, err := ch.QueueDeclarePassive(name, true, false, false, false, nil)
 		if err == nil && state.Messages != n {
 			err = fmt.Errorf("queue %s has %d messages, want %d", name, state.Messages, n)
