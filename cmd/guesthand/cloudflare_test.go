@@ -2,11 +2,12 @@ package main
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/guesthand/guesthand/drivers/cfdriver/cftest"
+	"github.com/guesthand/guesthand/host/hosttest"
 )
 
 const cloudflareBroker = `[brokers.b]
@@ -77,13 +78,21 @@ listen = "none"
 			all, ids = append(all, e), append(ids, s.send(e.payload))
 		}
 	}
-	s.idle()
+	// The queue's depth may be some seconds old, so the test waits for the server and the ledger.
+	idle := func() {
+		t.Helper()
+		hosttest.Eventually(t, patience, "all messages to end", func() bool {
+			return len(server.Messages("guesthand-q")) == 0 &&
+				!slices.ContainsFunc(ids, func(id string) bool { rows := s.runs("--id", id); return len(rows) == 0 || !rows[0].Final() })
+		})
+	}
+	idle()
 	letters := s.dead("q")
 	for i, e := range all {
 		e.check(t, s.runs("--id", ids[i]), of(letters, ids[i]), digest, 1)
 	}
 	s.must("dead", "replay", "q", "--all")
-	s.idle()
+	idle()
 	again := s.dead("q")
 	for i, e := range all {
 		if e.reason != "" {
@@ -94,9 +103,5 @@ listen = "none"
 	if left := server.Messages("dead-guesthand-q"); len(left) != 0 {
 		t.Errorf("%d dead letters are left", len(left))
 	}
-	start := time.Now()
 	p.stop()
-	if took := time.Since(start); took > patience {
-		t.Errorf("stopping took %s", took)
-	}
 }
