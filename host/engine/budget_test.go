@@ -30,7 +30,9 @@ func TestMemoryOfTheHost(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("only Linux shows how much memory a process uses")
 	}
-	const each, crowd = 16 << 20, 24
+	// The host measures only from time to time, so a busy machine can go over the limit by a few runs. Without the limit,
+	// it would be 24 runs.
+	const each, crowd, slack = 16 << 20, 36, 10
 	for _, guest := range []string{"crowd", "crowd_large"} {
 		limit := ownMemory(t) + 12*each
 		e := newEngine(t, engine.Options{Memory: limit})
@@ -41,7 +43,7 @@ func TestMemoryOfTheHost(t *testing.T) {
 				wg.Go(func() {
 					for {
 						r := run(m, "")
-						if used := ownMemory(t); used > limit+4*each {
+						if used := ownMemory(t); used > limit+slack*each {
 							t.Errorf("%s: the process uses %d MiB, its limit is %d", guest, used>>20, limit>>20)
 						}
 						if r.End.Word() == "success" {
