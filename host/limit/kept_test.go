@@ -35,9 +35,11 @@ func TestRatesOutliveTheHost(t *testing.T) {
 		enters, stop := alone(t, file, hourly)
 		first := enters("a")
 		synctest.Wait()
-		if afterCrash, _ := alone(t, file, hourly); !first || afterCrash("a") {
+		afterCrash, stopSecond := alone(t, file, hourly)
+		if !first || afterCrash("a") {
 			t.Error("a crash forgets the rate")
 		}
+		stopSecond() // only one host may write the file
 		second := enters("b\xff") // during the pause after a write
 		stop()
 		enters, _ = alone(t, file, hourly)
