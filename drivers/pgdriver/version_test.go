@@ -113,7 +113,7 @@ func TestCheckKnowsWhetherAHostCanMigrate(t *testing.T) {
 	t.Parallel()
 	s := pgtest.Shared(t)
 	o := pgdriver.AsCommand(schemaAt(t, s, 1))
-	s.Exec(`CREATE ROLE no_owner LOGIN; GRANT USAGE ON SCHEMA v1 TO no_owner; GRANT ALL ON ALL TABLES IN SCHEMA v1 TO no_owner`)
+	s.Exec(`DO $$ BEGIN CREATE ROLE no_owner LOGIN; EXCEPTION WHEN duplicate_object THEN NULL; END $$; GRANT USAGE ON SCHEMA v1 TO no_owner; GRANT ALL ON ALL TABLES IN SCHEMA v1 TO no_owner`)
 	for url, create := range map[string]bool{s.URL: false, s.As("no_owner", ""): true} {
 		o.URL = url
 		d := open(t, s, o)

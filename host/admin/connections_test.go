@@ -47,8 +47,9 @@ func serveLimited(tb testing.TB, h admin.Host, token string) (address string) {
 }
 
 // produce sends messages from so many producers at once, each over connections of its own. On a busy machine, a
-// producer can be so late that the host takes its connection for idle. So a few messages may be sent again.
-func produce(tb testing.TB, address string, producers, each int) {
+// producer can be so late that the host takes its connection for idle. So a few messages may be sent again;
+// produce returns how many.
+func produce(tb testing.TB, address string, producers, each int) (repeated int) {
 	var working sync.WaitGroup
 	var again atomic.Int64
 	for range producers {
@@ -58,7 +59,7 @@ func produce(tb testing.TB, address string, producers, each int) {
 			client := http.Client{Transport: transport}
 			for range each {
 				err := post(&client, "http://"+address+"/v1/queues/q/jobs/j")
-				if _, cut := errors.AsType[*url.Error](err); cut && again.Add(1) <= int64(producers/10) {
+				if _, cut := errors.AsType[*url.Error](err); cut && again.Add(1) <= int64(producers/4) {
 					err = post(&client, "http://"+address+"/v1/queues/q/jobs/j")
 				}
 				if err != nil {
@@ -69,6 +70,7 @@ func produce(tb testing.TB, address string, producers, each int) {
 		})
 	}
 	working.Wait()
+	return int(again.Load())
 }
 
 func post(c *http.Client, to string) error {
@@ -101,7 +103,8 @@ func TestProducersWaitForTheirTurn(t *testing.T) {
 	h := &slowBroker{fake: &fake{}, confirm: make(chan struct{})}
 	address := serveLimited(t, h, "")
 	var producing sync.WaitGroup
-	producing.Go(func() { produce(t, address, most+100, 3) })
+	repeated := 0
+	producing.Go(func() { repeated = produce(t, address, most+100, 3) })
 	hosttest.Eventually(t, time.Minute, "all connections to be in use", func() bool { return h.sending.Load() == most })
 	time.Sleep(1500 * time.Millisecond) // longer than an idle connection is kept
 	if n := h.sending.Load(); n != most {
@@ -109,8 +112,10 @@ func TestProducersWaitForTheirTurn(t *testing.T) {
 	}
 	close(h.confirm)
 	producing.Wait()
-	if n := len(h.sent); n != 3*(most+100) {
-		t.Errorf("%d messages", n)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if extra := len(h.sent) - 3*(most+100); extra < 0 || extra > repeated {
+		t.Errorf("%d messages, of which %d were sent again", len(h.sent), repeated)
 	}
 }
 
