@@ -39,7 +39,7 @@ func TestRatesOutliveTheHost(t *testing.T) {
 		if !first || afterCrash("a") {
 			t.Error("a crash forgets the rate")
 		}
-		stopSecond() // only one host may write the file
+		stopSecond()              // only one host may write the file
 		second := enters("b\xff") // during the pause after a write
 		stop()
 		enters, _ = alone(t, file, hourly)
