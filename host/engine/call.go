@@ -14,6 +14,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/egress"
+	"github.com/guesthand/guesthand/host/engine/internal/gorandom"
 )
 
 // Call is the run of one message: its input, the way to stop it, and the state that host functions work on.
@@ -57,7 +58,7 @@ type run struct {
 	// What the guest asked for while it started. All instances made from that start share the answers.
 	readClock, readEnvironment bool
 	randomDraws                int
-	goSeed                     goSeed // the first draw, if it was as large as a goSeed
+	goSeed                     gorandom.Seed // the first draw, if it was as large as a seed
 	// clockBehind is how far the guest's monotonic clock is behind the host's, in ns.
 	clockBehind int64
 

@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/guesthand/guesthand/host/engine/internal/sysmem"
 	"github.com/guesthand/guesthand/host/engine/rewrite"
 	"github.com/guesthand/guesthand/host/logkey"
 )
@@ -40,6 +41,10 @@ const compilerIdle = 5 * time.Second
 
 // minCompileMemory is the memory that a compiler process needs even for small modules.
 const minCompileMemory = 64 << 20
+
+// freeShare: one compilation may use a third of the free memory. At most two run at a time, and the host's own
+// runs need the rest.
+const freeShare = 3
 
 // exhausted are the errors of a system that has no room for another process at the moment.
 var exhausted = []error{syscall.EAGAIN, syscall.ENOMEM, syscall.EMFILE, syscall.ENFILE}
@@ -75,7 +80,7 @@ func (c *compilers) try(ctx context.Context, wasm []byte, cfg Config) error {
 		return nil // Load reports it
 	}
 	key := trialKey(core, cfg)
-	memory := max(minCompileMemory, min(cfg.CompileMemory, freeMemory()/freeShare))
+	memory := max(minCompileMemory, min(cfg.CompileMemory, sysmem.Free()/freeShare))
 	if t, ok := c.cache.trial(key); ok {
 		if err := t.refusal(memory, cfg); err != nil || t.Entry != "" {
 			return err

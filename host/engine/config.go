@@ -3,6 +3,8 @@ package engine
 import (
 	"cmp"
 	"time"
+
+	"github.com/guesthand/guesthand/host/internal/bytesize"
 )
 
 // Config holds one handler's settings for the engine. A zero value means the default, which the comment of each
@@ -63,3 +65,6 @@ func setDefault[T int | time.Duration](v *T, d T) {
 		*v = d
 	}
 }
+
+// sizeText writes a size as the configuration does.
+func sizeText(n uint64) string { return bytesize.Text(n) }

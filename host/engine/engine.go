@@ -16,6 +16,8 @@ import (
 	"github.com/tetratelabs/wazero"
 	"github.com/tetratelabs/wazero/api"
 
+	"github.com/guesthand/guesthand/host/engine/internal/budget"
+	"github.com/guesthand/guesthand/host/engine/internal/peek"
 	"github.com/guesthand/guesthand/host/engine/rewrite"
 	"github.com/guesthand/guesthand/host/logkey"
 )
@@ -28,7 +30,7 @@ type Engine struct {
 	logger    *slog.Logger
 	cache     *codeCache
 	compilers *compilers
-	budget    *budget
+	budget    *budget.Budget
 	waiting   atomic.Int64  // runs that wait for memory
 	freed     chan struct{} // wakes one of them
 	overdue   atomic.Int64  // runs that were first in line for overdueAfter; all others give way to them
@@ -70,7 +72,7 @@ func New(o Options) (*Engine, error) {
 		modules: map[*Module]struct{}{},
 
 		compilers: &compilers{start: o.Compiler, cache: cache, logger: logger},
-		budget:    newBudget(o.Memory, logger),
+		budget:    budget.New(o.Memory, logger),
 		freed:     make(chan struct{}),
 	}
 	if e.metered, err = newMachine(cache.wazero, false); err != nil {
@@ -381,8 +383,8 @@ func (e *Engine) Inspect(wasm []byte) (ModuleInfo, error) {
 // or the engine. The caller must close the Module.
 func (e *Engine) Load(ctx context.Context, wasm []byte, cfg Config) (*Module, error) {
 	cfg = cfg.withDefaults()
-	if cfg.Memory > e.budget.most { // a single run could get the process killed
-		cfg.Memory = e.budget.most &^ (1<<20 - 1)
+	if cfg.Memory > e.budget.Most { // a single run could get the process killed
+		cfg.Memory = e.budget.Most &^ (1<<20 - 1)
 		e.logger.Warn("the machine has less free memory than the handler may use, lowering the handler's limit",
 			logkey.Job, cfg.Job, "limit", sizeText(cfg.Memory))
 	}
@@ -471,3 +473,13 @@ func (l *loadable) describe() {
 		l.info.MaxMemory = mem.Max
 	}
 }
+
+// Slow says why handlers run about 20 times slower on this system, or returns "" if they do not. If wazero
+// cannot produce machine code, it interprets modules without saying so.
+var Slow = sync.OnceValue(func() string {
+	if !peek.Interprets(wazero.NewRuntimeConfig()) {
+		return ""
+	}
+	return "handlers are interpreted, about 20 times slower than machine code: this system forbids executable memory " +
+		"(MemoryDenyWriteExecute in a systemd unit does), or the processor has no SSE4.1"
+})

@@ -7,6 +7,8 @@ import (
 
 	"github.com/tetratelabs/wazero/api"
 
+	"github.com/guesthand/guesthand/host/engine/internal/gorandom"
+	"github.com/guesthand/guesthand/host/engine/internal/sysmem"
 	"github.com/guesthand/guesthand/host/engine/rewrite"
 )
 
@@ -32,9 +34,7 @@ func WithoutCode(e *Engine, m *Module, run func()) (reserved uint64) {
 	m.code = nil
 	run()
 	m.code = code
-	e.budget.mu.Lock()
-	defer e.budget.mu.Unlock()
-	return e.budget.instances
+	return e.budget.Reserved()
 }
 
 // MemoryAfter runs a message, and returns a checksum of the guest's memory at the end.
@@ -65,10 +65,10 @@ func Kept(m *Module) [][]byte {
 	var kept [][]byte
 	for _, inst := range m.idle {
 		if inst.over != nil {
-			kept = append(kept, inst.over.touched())
+			kept = append(kept, inst.over.Bytes())
 		}
 		if inst.kernel != nil {
-			kept = append(kept, inst.kernel.bytes)
+			kept = append(kept, inst.kernel.Bytes())
 		}
 	}
 	return kept
@@ -82,7 +82,7 @@ func Imports(e *Engine) map[string]map[string]api.FunctionDefinition { return e.
 
 // FindGoRandom searches a memory for the Go runtime's random generators.
 func FindGoRandom(memory []byte, seed [32]byte) error {
-	_, err := findGoRandom(memory, seed)
+	_, err := gorandom.Find(memory, seed)
 	return err
 }
 
@@ -102,7 +102,7 @@ func Written(m *Module) uint64 {
 	if len(m.idle) == 0 || m.idle[0].over == nil {
 		return 0
 	}
-	return m.idle[0].over.written()
+	return m.idle[0].over.Written()
 }
 
 // Need returns how many bytes the next run of m reserves.
@@ -112,19 +112,15 @@ func Need(m *Module) uint64 { return m.need.Load() }
 func Waiting(e *Engine) int { return int(e.waiting.Load()) }
 
 // SetFree makes e believe that the machine has only so many bytes for it.
-func SetFree(e *Engine, size uint64) { e.budget.most = size }
+func SetFree(e *Engine, size uint64) { e.budget.Most = size }
 
 // Occupy reserves memory as another run would.
-func Occupy(e *Engine, size uint64) {
-	e.budget.mu.Lock()
-	defer e.budget.mu.Unlock()
-	e.budget.instances += size
-}
+func Occupy(e *Engine, size uint64) { e.budget.Change(0, size) }
 
 // Used returns how much memory a budget counts for this process, without its garbage.
 func Used() uint64 {
 	debug.FreeOSMemory()
-	return max(runtimeMemory(), residentMemory())
+	return max(sysmem.Runtime(), sysmem.Resident())
 }
 
 // Learn makes m believe that a run needed so many bytes.

@@ -14,10 +14,11 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/egress"
+	"github.com/guesthand/guesthand/host/engine/internal/extismmem"
 )
 
 // extismModule is the module that plug-ins built for Extism import. Its functions behave like those of
-// extism/go-sdk 1.7. That SDK runs a second Wasm module as its kernel; here extismMemory and the functions
+// extism/go-sdk 1.7. That SDK runs a second Wasm module as its kernel; here package extismmem and the functions
 // below do its work.
 const extismModule = "extism:host/env"
 
@@ -26,7 +27,7 @@ const extismUserModule = "extism:host/user"
 
 // kernel is the Extism state of one instance.
 type kernel struct {
-	extismMemory
+	extismmem.Memory
 	// input is the block that holds the payload. It is made when the guest asks for the input's offset. Before
 	// that, reads go directly to the payload.
 	input, inputLength uint64
@@ -50,7 +51,7 @@ const (
 // message.
 func (k *kernel) begin(first bool, payload int) {
 	if !first {
-		k.reset()
+		k.Reset()
 	}
 	k.input, k.inputLength = 0, uint64(payload)
 	k.inputMade = false
@@ -61,13 +62,13 @@ func (k *kernel) begin(first bool, payload int) {
 
 // blank reports whether the kernel keeps nothing.
 func (k *kernel) blank() bool {
-	return len(k.blocks) == 0 && len(k.vars) == 0 && k.failure == 0
+	return k.Blank() && len(k.vars) == 0 && k.failure == 0
 }
 
 // restart makes the kernel blank.
 func (k *kernel) restart() {
 	clear(k.vars)
-	k.reserved = 0
+	k.Reserved = 0
 	k.begin(false, 0)
 }
 
@@ -109,7 +110,7 @@ var extismFuncs = []hostFunc{
 }
 
 func extismAlloc(c *Call, _ api.Module, stack []uint64) {
-	stack[0] = c.run.kernel.alloc(stack[0])
+	stack[0] = c.run.kernel.Alloc(stack[0])
 }
 
 func extismFree(c *Call, _ api.Module, stack []uint64) {
@@ -117,17 +118,17 @@ func extismFree(c *Call, _ api.Module, stack []uint64) {
 	if stack[0] != 0 && stack[0] == k.input {
 		k.inputLength = 0
 	}
-	k.release(stack[0])
+	k.Release(stack[0])
 }
 
 func extismLength(c *Call, _ api.Module, stack []uint64) {
-	stack[0] = c.run.kernel.length(stack[0])
+	stack[0] = c.run.kernel.Length(stack[0])
 }
 
 // extismLoad8 returns 0 outside the memory, as Extism does. Loading eight bytes outside is a trap, also as in
 // Extism.
 func extismLoad8(c *Call, _ api.Module, stack []uint64) {
-	b, ok := c.run.kernel.slice(stack[0], 1)
+	b, ok := c.run.kernel.Slice(stack[0], 1)
 	stack[0] = 0
 	if ok {
 		stack[0] = uint64(b[0])
@@ -135,13 +136,13 @@ func extismLoad8(c *Call, _ api.Module, stack []uint64) {
 }
 
 func extismStore8(c *Call, _ api.Module, stack []uint64) {
-	if b, ok := c.run.kernel.slice(stack[0], 1); ok {
+	if b, ok := c.run.kernel.Slice(stack[0], 1); ok {
 		b[0] = byte(stack[1])
 	}
 }
 
 func extismLoad64(c *Call, _ api.Module, stack []uint64) {
-	v, ok := c.run.kernel.load64(stack[0])
+	v, ok := c.run.kernel.Load64(stack[0])
 	if !ok {
 		c.outside("load_u64")
 	}
@@ -149,7 +150,7 @@ func extismLoad64(c *Call, _ api.Module, stack []uint64) {
 }
 
 func extismStore64(c *Call, _ api.Module, stack []uint64) {
-	if !c.run.kernel.store64(stack[0], stack[1]) {
+	if !c.run.kernel.Store64(stack[0], stack[1]) {
 		c.outside("store_u64")
 	}
 }
@@ -159,12 +160,12 @@ func (c *Call) outside(what string) {
 }
 
 func extismMemoryBytes(c *Call, _ api.Module, stack []uint64) {
-	stack[0] = c.run.kernel.size()
+	stack[0] = c.run.kernel.Size()
 }
 
 func extismReset(c *Call, _ api.Module, _ []uint64) {
 	k := c.run.kernel
-	c.charge(len(k.bytes))
+	c.charge(len(k.Bytes()))
 	k.begin(false, 0)
 }
 
@@ -178,7 +179,7 @@ func (c *Call) inputOf() []byte {
 	case !k.inputMade:
 		return c.Payload[:min(uint64(len(c.Payload)), k.inputLength)]
 	}
-	b, _ := k.slice(k.input, k.inputLength)
+	b, _ := k.Slice(k.input, k.inputLength)
 	return b
 }
 
@@ -222,7 +223,7 @@ func extismInputLoad64(c *Call, _ api.Module, stack []uint64) {
 
 func extismInputSet(c *Call, _ api.Module, stack []uint64) {
 	k := c.run.kernel
-	if _, ok := k.slice(stack[0], stack[1]); ok && !c.run.starting {
+	if _, ok := k.Slice(stack[0], stack[1]); ok && !c.run.starting {
 		k.input, k.inputLength = stack[0], stack[1]
 		k.inputMade = true
 	}
@@ -232,7 +233,7 @@ func extismInputSet(c *Call, _ api.Module, stack []uint64) {
 // that is not entirely inside the memory is ignored.
 func extismOutputSet(c *Call, _ api.Module, stack []uint64) {
 	k := c.run.kernel
-	if _, ok := k.slice(stack[0], stack[1]); !ok || c.run.starting {
+	if _, ok := k.Slice(stack[0], stack[1]); !ok || c.run.starting {
 		return
 	}
 	if limit := c.run.m.cfg.Result; stack[1] > uint64(limit) {
@@ -247,7 +248,7 @@ func extismOutputLength(c *Call, _ api.Module, stack []uint64) { stack[0] = c.ru
 // extismErrorSet sets the block that holds the error text; 0 removes it.
 func extismErrorSet(c *Call, _ api.Module, stack []uint64) {
 	k := c.run.kernel
-	if _, ok := k.slice(stack[0], 1); ok || stack[0] == 0 {
+	if _, ok := k.Slice(stack[0], 1); ok || stack[0] == 0 {
 		k.failure = stack[0]
 	}
 }
@@ -260,10 +261,10 @@ func (c *Call) collect() {
 	if k == nil {
 		return
 	}
-	if b, ok := k.slice(k.output, k.outputSize); ok && len(b) > 0 {
+	if b, ok := k.Slice(k.output, k.outputSize); ok && len(b) > 0 {
 		c.run.output = bytes.Clone(b)
 	}
-	if b := k.block(k.failure); len(b) > 0 {
+	if b := k.Block(k.failure); len(b) > 0 {
 		c.run.errorText = cutText(b, c.run.m.cfg.ErrorText)
 	}
 }
@@ -272,7 +273,7 @@ func (c *Call) collect() {
 // guest could not distinguish a missing block from a missing value.
 func (c *Call) give(b []byte) uint64 {
 	c.charge(len(b))
-	at, ok := c.run.kernel.put(b)
+	at, ok := c.run.kernel.Put(b)
 	if !ok {
 		c.abort(abi.Memory, c.run.m.memoryText())
 	}
@@ -283,10 +284,10 @@ func (c *Call) give(b []byte) uint64 {
 // memory is a trap.
 func (c *Call) text(what string, at uint64) []byte {
 	k := c.run.kernel
-	if at > max(k.size(), pageSize) {
+	if at > max(k.Size(), pageSize) {
 		c.outside(what)
 	}
-	return k.block(at)
+	return k.Block(at)
 }
 
 func extismConfigGet(c *Call, _ api.Module, stack []uint64) {
@@ -317,7 +318,7 @@ func extismVarGet(c *Call, _ api.Module, stack []uint64) {
 	name := c.text("var_get", stack[0])
 	c.charge(len(name))
 	value, ok := k.vars[string(name)]
-	k.release(stack[0])
+	k.Release(stack[0])
 	stack[0] = 0
 	if ok {
 		stack[0] = c.give(value)
@@ -333,28 +334,28 @@ func extismVarSet(c *Call, _ api.Module, stack []uint64) {
 		c.abort(abi.Limit, varsText)
 	}
 	name := string(block)
-	k.release(stack[0])
+	k.Release(stack[0])
 	size := 0
 	if old, ok := k.vars[name]; ok {
 		size = -(varCost + len(name) + len(old))
 	}
 	if stack[1] == 0 {
-		k.reserve(size)
+		k.Reserve(size)
 		delete(k.vars, name)
 		return
 	}
 	size += varCost + len(name) + len(value)
-	if int(k.reserved)+size > maxVars {
+	if int(k.Reserved)+size > maxVars {
 		c.abort(abi.Limit, varsText)
 	}
-	if !k.reserve(size) {
+	if !k.Reserve(size) {
 		c.abort(abi.Memory, c.run.m.memoryText())
 	}
 	if k.vars == nil {
 		k.vars = map[string][]byte{}
 	}
 	k.vars[name] = bytes.Clone(value)
-	k.release(stack[1])
+	k.Release(stack[1])
 }
 
 var varsText = "limit of " + sizeText(maxVars) + " for variables exceeded"
@@ -373,7 +374,7 @@ func extismHTTPRequest(c *Call, _ api.Module, stack []uint64) {
 	k.status = 0
 	c.dropResponse()
 	r, err := parseExtismRequest(c.text("http_request", stack[0]))
-	k.release(stack[0])
+	k.Release(stack[0])
 	switch {
 	case c.run.starting:
 		c.abort(abi.Trap, "http_request: not granted while an instance starts")
@@ -388,7 +389,7 @@ func extismHTTPRequest(c *Call, _ api.Module, stack []uint64) {
 		c.abort(abi.Trap, "http_request: "+err.Error())
 	}
 	if stack[1] != 0 {
-		k.release(stack[1])
+		k.Release(stack[1])
 	}
 	k.status = int32(response.Status)
 	c.run.response = response
@@ -438,7 +439,7 @@ func extismLog(level slog.Level) func(*Call, api.Module, []uint64) {
 		text := c.text("log", stack[0])
 		c.charge(min(len(text), c.run.logLeft))
 		c.log(level, text)
-		c.run.kernel.release(stack[0])
+		c.run.kernel.Release(stack[0])
 	}
 }
 

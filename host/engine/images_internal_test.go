@@ -23,7 +23,7 @@ const tableModule = "\x00asm\x01\x00\x00\x00" +
 func TestImagesCount(t *testing.T) {
 	const table = 16 << 20
 	var log bytes.Buffer
-	e, err := New(Options{Memory: 2 * table, Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	e, err := New(Options{Memory: table, Logger: slog.New(slog.NewTextHandler(&log, nil))})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -32,8 +32,7 @@ func TestImagesCount(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	var modules []*Module
-	for range 3 {
+	start := func() *Module {
 		m, err := e.Load(t.Context(), []byte(tableModule), Config{Job: "table", StartTimeout: time.Minute})
 		if err == nil {
 			err = m.Start(t.Context())
@@ -44,16 +43,11 @@ func TestImagesCount(t *testing.T) {
 		if info := m.Info(); info.Image == nil {
 			t.Fatalf("no image: %s", info.NoImage)
 		}
-		modules = append(modules, m)
+		return m
 	}
-	b := e.budget
-	b.mu.Lock()
-	b.measured = time.Time{}
-	b.measure(time.Now())
-	counted := min(b.rest, b.resident)
-	b.mu.Unlock()
-	if counted < 3*table || !strings.Contains(log.String(), `images="48 MiB"`) {
-		t.Errorf("%d MiB are counted with three images of 16; the log: %s", counted>>20, &log)
+	modules := []*Module{start(), start(), start()}
+	if !strings.Contains(log.String(), `images="48 MiB"`) {
+		t.Errorf("the log, with three images of 16 MiB: %s", &log)
 	}
 	if r := modules[0].Run(&Call{}); r.End.Word() != "success" {
 		t.Errorf("a single run must be possible: %+v", r.End)
@@ -62,7 +56,9 @@ func TestImagesCount(t *testing.T) {
 		m.Close()
 		<-m.gone
 	}
-	if b.images != 0 {
-		t.Errorf("%d bytes of images are left", b.images)
+	log.Reset()
+	start()
+	if !strings.Contains(log.String(), `images="16 MiB"`) {
+		t.Errorf("the log, with only one image left: %s", &log)
 	}
 }

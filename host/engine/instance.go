@@ -11,6 +11,8 @@ import (
 	"github.com/tetratelabs/wazero/api"
 
 	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/host/engine/internal/extismmem"
+	"github.com/guesthand/guesthand/host/engine/internal/image"
 	"github.com/guesthand/guesthand/host/engine/rewrite"
 	"github.com/guesthand/guesthand/host/logkey"
 )
@@ -46,13 +48,13 @@ type instance struct {
 	// snapshot is the state that the instance was made from, or nil if it was started. over is the memory that
 	// is mapped over the snapshot's image.
 	snapshot *snapshot
-	over     *imageSpace
+	over     *image.Space
 }
 
 func (m *Module) newInstance() *instance {
 	inst := &instance{m: m, memory: &linearMemory{limit: m.cfg.Memory, onHeap: m.code.machine.closesOnDone}}
 	if m.dialect == Extism {
-		inst.kernel = &kernel{extismMemory: extismMemory{guest: inst.memory}}
+		inst.kernel = &kernel{Memory: extismmem.New(inst.memory, m.cfg.Memory)}
 	}
 	return inst
 }
@@ -170,9 +172,9 @@ func (i *instance) close() {
 		i.globals, i.alteredGlobal = nil, nil
 	}
 	if i.kernel != nil {
-		i.kernel.drop()
+		i.kernel.Drop()
 	}
 	i.memory.Free()
-	i.m.engine.budget.giveBack(i.memory.reserved)
+	i.m.engine.budget.GiveBack(i.memory.reserved)
 	i.memory.reserved = 0
 }

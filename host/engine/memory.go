@@ -1,10 +1,14 @@
 package engine
 
 import (
+	"fmt"
 	"sync"
 
 	"github.com/tetratelabs/wazero/experimental"
 
+	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/host/engine/internal/peek"
+	"github.com/guesthand/guesthand/host/engine/internal/space"
 	"github.com/guesthand/guesthand/host/engine/rewrite"
 )
 
@@ -35,21 +39,13 @@ type linearMemory struct {
 	copied   uint64 // how much of that the last run changed, in steps of copiedStep, plus the mirror
 	// fixed, if not 0, is the size that the next Reallocate returns, whatever it is asked for.
 	fixed uint64
-	space space // made by Allocate, unless it is already set
-}
-
-// space holds the bytes of a memory.
-type space interface {
-	// resize returns the memory with the given size, which is at most the space's maximum. It returns nil if
-	// the system has no more memory. Bytes beyond the previous size are zero.
-	resize(size uint64) []byte
-	free()
+	space space.Space // made by Allocate, unless it is already set
 }
 
 // Allocate implements experimental.MemoryAllocator.
 func (l *linearMemory) Allocate(_, most uint64) experimental.LinearMemory {
 	if l.space == nil {
-		l.space = newSpace(min(most, l.limit), l.onHeap)
+		l.space = space.New(min(most, l.limit), l.onHeap)
 	}
 	return l
 }
@@ -60,14 +56,14 @@ func (l *linearMemory) Reallocate(size uint64) []byte {
 	defer l.mu.Unlock()
 	if l.fixed != 0 {
 		l.size = l.fixed
-		return l.space.resize(l.fixed)
+		return l.space.Resize(l.fixed)
 	}
 	if size <= l.limit && l.beside <= l.limit-size {
 		if !l.reserve(l.cost(size)) {
 			l.starved = true
 			return nil
 		}
-		if b := l.space.resize(size); b != nil {
+		if b := l.space.Resize(size); b != nil {
 			l.size = size
 			return b
 		}
@@ -123,9 +119,9 @@ func (l *linearMemory) dropBody(size uint64) {
 	l.bodies -= size
 }
 
-// claim sets how much the host holds for the guest outside its memory. That counts against the same limit. If
-// the limit would be exceeded, the previous claim stands and claim returns false.
-func (l *linearMemory) claim(total uint64) bool {
+// Claim sets how much the host holds for the guest outside its memory. That counts against the same limit. If
+// the limit would be exceeded, the previous claim stands and Claim returns false.
+func (l *linearMemory) Claim(total uint64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if total > l.beside && (total > l.limit || total > l.limit-min(l.size, l.limit)) {
@@ -140,30 +136,31 @@ func (l *linearMemory) claim(total uint64) bool {
 	return true
 }
 
+// Refuse implements extismmem.Guest.
+func (l *linearMemory) Refuse() { l.refused = true }
+
 // Free implements experimental.LinearMemory. It may be called twice, because wazero does not free the memory of
 // an instance whose start section failed. The owner of the instance then does.
 func (l *linearMemory) Free() {
 	if l.space != nil {
-		l.space.free()
+		l.space.Free()
 		l.space = nil
 	}
 }
 
-// heapSpace is memory on the Go heap. It at least doubles when it grows, so that a guest that grows page by
-// page does not copy its memory each time.
-type heapSpace struct {
-	most uint64
-	b    []byte
-}
+const (
+	// stackPerCall is how much stack each call of Config.CallDepth may use on average, in bytes. wazero keeps
+	// the stack on the Go heap, outside the handler's memory, and itself stops only at 100 MB.
+	stackPerCall = 2 << 10
+	// keptStack is the size up to which a stack is always allowed, and may stay with an idle instance.
+	keptStack = 1 << 20
+)
 
-func (h *heapSpace) resize(size uint64) []byte {
-	if size > uint64(cap(h.b)) {
-		b := make([]byte, size, min(h.most, max(size, 2*uint64(cap(h.b)))))
-		copy(b, h.b)
-		h.b = b
+// checkStack ends a run whose calls use too much stack. It cannot check a start section: wazero calls that
+// itself, with a function that is not known here.
+func (c *Call) checkStack() {
+	depth := c.run.m.cfg.CallDepth
+	if c.run.function != nil && peek.StackSize(c.run.function) > max(keptStack, depth*stackPerCall) {
+		c.abort(abi.Limit, fmt.Sprintf("call depth of %d exceeded, at %s a call", depth, sizeText(stackPerCall)))
 	}
-	h.b = h.b[:size]
-	return h.b
 }
-
-func (h *heapSpace) free() { h.b = nil }

@@ -113,8 +113,8 @@ func (m *Module) Close() {
 // release frees the image and gives up the code. No run may be left.
 func (m *Module) release() {
 	if m.snap != nil {
-		m.engine.budget.removeImage(m.snap.image)
-		m.snap.image.free()
+		m.engine.budget.RemoveImage(m.snap.image.Cost())
+		m.snap.image.Free()
 	}
 	m.engine.release(m.code)
 	m.engine.mu.Lock()
@@ -185,12 +185,12 @@ func (m *Module) recordStart(inst *instance, c *Call) {
 			inst.startTook.Round(10*time.Microsecond), m.info.NoImage)
 	default:
 		m.snap = snap
-		if snap.random != nil && len(snap.random.cheap) == 0 {
+		if snap.random != nil && !snap.random.SeedsSelect() {
 			m.engine.logger.Warn("this version of Go is unknown to the host, so select makes the same choices in every message; "+
 				"upgrade guesthand, or build the module with an older Go", logkey.Job, m.cfg.Job)
 		}
-		m.engine.budget.addImage(snap.image, m.cfg.Job)
-		m.info.Image = &ImageInfo{Size: snap.image.size, Kept: snap.image.cost()}
+		m.engine.budget.AddImage(snap.image.Cost(), m.cfg.Job)
+		m.info.Image = &ImageInfo{Size: snap.image.Size(), Kept: snap.image.Cost()}
 		m.info.InstancesWhy = "the memory is restored after each message"
 	}
 }
@@ -199,7 +199,7 @@ func (m *Module) recordStart(inst *instance, c *Call) {
 func (m *Module) tryOut(c *Call, started *instance, s *snapshot) error {
 	inst, err := m.fromSnapshot(c, s)
 	if err == nil {
-		same := s.image.same(inst.memory.space.resize(s.image.size))
+		same := s.image.Same(inst.over.Bytes())
 		for i, g := range inst.globals {
 			same = same && g.Get() == started.globals[i].Get()
 		}
@@ -209,7 +209,7 @@ func (m *Module) tryOut(c *Call, started *instance, s *snapshot) error {
 		}
 	}
 	if err != nil {
-		s.image.free()
+		s.image.Free()
 		return fmt.Errorf("try the memory image: %w", err)
 	}
 	return nil

@@ -4,6 +4,8 @@ import (
 	"runtime"
 	"slices"
 	"time"
+
+	"github.com/guesthand/guesthand/host/engine/internal/peek"
 )
 
 // idleTime is how long an instance is kept although no message needs it. So a module keeps about as many
@@ -76,7 +78,7 @@ func (m *Module) renew(inst *instance, keep bool) bool {
 	if !keep && inst.entry != nil { // otherwise restore finds out how much of the image was changed
 		inst.memory.copied = inst.unasked()
 	}
-	if keep && stackSize(inst.entry) > keptStack {
+	if keep && peek.StackSize(inst.entry) > keptStack {
 		keep = inst.findEntry() == nil // looking the export up again makes a new, small stack
 	}
 	size := inst.memory.size
@@ -89,7 +91,7 @@ func (m *Module) renew(inst *instance, keep bool) bool {
 
 // keepIdle keeps an instance for the next message. The caller holds mu.
 func (m *Module) keepIdle(inst *instance) {
-	m.engine.budget.correct(inst)
+	m.engine.correct(inst)
 	inst.idleSince = nanotime()
 	m.idle = append(m.idle, inst)
 	if m.trimmer == nil {

@@ -283,19 +283,3 @@ func unknownFunction[T any](im rewrite.Import, names map[string]T) error {
 	return refuse("the import %s.%s is unknown: the functions of %s are %s", im.Module, im.Name, im.Module,
 		strings.Join(slices.Sorted(maps.Keys(names)), ", "))
 }
-
-// sizeText writes a size as the configuration does.
-func sizeText(n uint64) string {
-	for _, u := range []struct {
-		size uint64
-		name string
-	}{{1 << 30, "GiB"}, {1 << 20, "MiB"}, {1 << 10, "KiB"}} {
-		if n >= u.size && n%u.size == 0 {
-			return fmt.Sprintf("%d %s", n/u.size, u.name)
-		}
-	}
-	if n >= 1<<20 {
-		return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20))
-	}
-	return fmt.Sprintf("%d bytes", n)
-}

@@ -83,7 +83,7 @@ func (m *Module) ready(c *Call, s *snapshot) (inst *instance, end abi.End) {
 	}
 	defer func() {
 		if inst == nil { // also after a panic
-			m.engine.budget.giveBack(reserved)
+			m.engine.budget.GiveBack(reserved)
 		} else {
 			inst.memory.reserved += reserved
 		}
@@ -159,7 +159,7 @@ func (m *Module) call(c *Call, inst *instance, end *abi.End) {
 	}
 	if inst.memory.starved && end.Outcome.Kind != abi.Success &&
 		end.Cause != abi.LeaseLost && end.Cause != abi.Cancelled {
-		*end = abi.End{Cause: abi.Interrupted, Text: m.engine.budget.text()}
+		*end = abi.End{Cause: abi.Interrupted, Text: m.engine.budget.Text()}
 	}
 }
 

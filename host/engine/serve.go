@@ -12,6 +12,8 @@ import (
 	"runtime/debug"
 	"sync"
 	"time"
+
+	"github.com/guesthand/guesthand/host/engine/internal/sysmem"
 )
 
 // order asks a compiler process to load a module. The module's bytes follow it.
@@ -113,7 +115,7 @@ func (o order) watch(done <-chan struct{}) reply {
 	defer tick.Stop()
 	for {
 		switch {
-		case runtimeMemory() > o.CompileMemory:
+		case sysmem.Runtime() > o.CompileMemory:
 			return overMemory
 		case processorTime()-began > o.CompileTime:
 			return overTime

@@ -9,6 +9,8 @@ import (
 	"github.com/tetratelabs/wazero/api"
 	"github.com/tetratelabs/wazero/experimental"
 
+	"github.com/guesthand/guesthand/host/engine/internal/gorandom"
+	"github.com/guesthand/guesthand/host/engine/internal/image"
 	"github.com/guesthand/guesthand/host/engine/rewrite"
 )
 
@@ -18,10 +20,10 @@ import (
 // Instances made from a snapshot start without running any of the guest's code. Between messages they are
 // restored to it, which takes a few microseconds.
 type snapshot struct {
-	image   *image
-	globals []uint64  // in the order of code.globals
-	taken   int64     // time on the host's monotonic clock, ns
-	random  *goRandom // nil if the start drew no random numbers
+	image   *image.Image
+	globals []uint64             // in the order of code.globals
+	taken   int64                // time on the host's monotonic clock, ns
+	random  *gorandom.Generators // nil if the start drew no random numbers
 }
 
 // snapshot takes the state of an instance that has just started. The error says why that is not possible.
@@ -53,18 +55,18 @@ func (m *Module) snapshot(inst *instance, run *run) (*snapshot, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.image, err = newImage(memory, m.mostMemory())
+	s.image, err = image.New(memory, m.mostMemory())
 	return s, err
 }
 
 // random finds the random generators in the memory after a start, because they must differ between messages.
 // The error names something that cannot be found and would be the same in every message.
-func (r *run) random(memory []byte) (*goRandom, error) {
+func (r *run) random(memory []byte) (*gorandom.Generators, error) {
 	switch {
-	case r.randomDraws == 1 && r.goSeed != goSeed{}:
-		return findGoRandom(memory, r.goSeed)
+	case r.randomDraws == 1 && r.goSeed != gorandom.Seed{}:
+		return gorandom.Find(memory, r.goSeed)
 	case r.randomDraws > 0:
-		return nil, errNotGo
+		return nil, gorandom.ErrNotGo
 	case r.readClock: // guests may also make random numbers from the time
 		return nil, errors.New("it reads the clock while starting, and messages would share what it made of that")
 	}
@@ -75,7 +77,7 @@ func (r *run) random(memory []byte) (*goRandom, error) {
 // monotonic clock is behind the host's, in ns.
 func (s *snapshot) begin(memory api.Memory, t *tape) (clockBehind int64) {
 	if s.random != nil {
-		s.random.seed(memory, t.source())
+		s.random.Reseed(memory, t.source())
 	}
 	return nanotime() - s.taken
 }
@@ -98,16 +100,16 @@ func (m *Module) mostMemory() uint64 {
 
 // fromSnapshot makes an instance in the state of the snapshot.
 func (m *Module) fromSnapshot(c *Call, s *snapshot) (inst *instance, err error) {
-	space, err := s.image.newSpace()
+	over, err := s.image.NewSpace()
 	if err != nil {
 		return nil, err
 	}
 	began := time.Now()
 	inst = m.newInstance()
 	inst.snapshot = s
-	inst.over = space
-	inst.memory.space = space
-	inst.memory.shared = s.image.size
+	inst.over = over
+	inst.memory.space = over
+	inst.memory.shared = s.image.Size()
 	defer func() {
 		// wazero panics if it gets no memory for the module's minimum size.
 		if p := recover(); p != nil {
@@ -121,7 +123,7 @@ func (m *Module) fromSnapshot(c *Call, s *snapshot) (inst *instance, err error) 
 	if err := m.instantiate(c, inst); err != nil {
 		return inst, err
 	}
-	if !inst.resizeTo(s.image.size) {
+	if !inst.resizeTo(s.image.Size()) {
 		return inst, errors.New("its memory cannot be made as large as it was")
 	}
 	inst.setGlobals()
@@ -156,10 +158,10 @@ func (i *instance) altered() bool {
 // restore returns the instance to the state of its snapshot, after a run that returned. If restore fails, the
 // instance must not serve another message.
 func (i *instance) restore() bool {
-	if i.altered() || !i.resizeTo(i.snapshot.image.size) || i.over.restore() != nil {
+	if i.altered() || !i.resizeTo(i.snapshot.image.Size()) || i.over.Restore() != nil {
 		return false
 	}
-	i.memory.copied = i.over.written()/copiedStep*copiedStep + i.over.mirrored()
+	i.memory.copied = i.over.Written()/copiedStep*copiedStep + i.over.Mirrored()
 	i.setGlobals()
 	i.lastRequest = 0
 	if i.kernel != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/tetratelabs/wazero/api"
 
 	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/host/engine/internal/gorandom"
 )
 
 // wasiFuncs replace functions of wazero that would sleep past the deadline, discard what a guest writes, close
@@ -113,7 +114,7 @@ func randomGet(c *Call, mod api.Module, stack []uint64) {
 	if c.run.starting {
 		c.run.randomDraws++
 		if c.run.randomDraws == 1 && len(drawn) == len(c.run.goSeed) {
-			c.run.goSeed = goSeed(drawn)
+			c.run.goSeed = gorandom.Seed(drawn)
 		}
 	}
 	fail(stack, errnoSuccess)

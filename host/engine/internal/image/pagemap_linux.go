@@ -1,4 +1,4 @@
-package engine
+package image
 
 import (
 	"bytes"
@@ -151,13 +151,13 @@ func (p *pagemapFile) try() error {
 	if err != nil {
 		return err
 	}
-	defer i.free()
-	s, err := i.newSpace()
+	defer i.Free()
+	s, err := i.NewSpace()
 	if err != nil {
 		return err
 	}
-	defer s.free()
-	b := s.resize(uint64(len(memory) + 2*osPage))
+	defer s.Free()
+	b := s.Resize(uint64(len(memory) + 2*osPage))
 	if b == nil {
 		return errors.New("memory behind the image cannot be used")
 	}

@@ -1,4 +1,5 @@
-package engine
+// Package sysmem measures how much memory this process uses, and how much more it can get.
+package sysmem
 
 import (
 	"bufio"
@@ -7,17 +8,14 @@ import (
 	"math"
 	"os"
 	"path"
+	"runtime/metrics"
 	"strconv"
 	"strings"
 )
 
-// freeShare: one compilation may use a third of the free memory. At most two run at a time, and the host's own
-// runs need the rest.
-const freeShare = 3
-
-// freeMemory is how much memory this process can still get, according to the machine and to each of its control
+// Free is how much memory this process can still get, according to the machine and to each of its control
 // groups. It is math.MaxUint64 if the system does not say.
-func freeMemory() uint64 {
+func Free() uint64 {
 	free := uint64(math.MaxUint64)
 	if kib, ok := field("/proc/meminfo", "MemAvailable:"); ok {
 		free = kib << 10
@@ -60,8 +58,8 @@ func groupFree(dir, limit, usage, cached string) uint64 {
 	return most - min(used, most)
 }
 
-// residentMemory is the memory that this process uses, without mapped files. It is 0 if the system does not say.
-func residentMemory() uint64 {
+// Resident is the memory that this process uses, without mapped files. It is 0 if the system does not say.
+func Resident() uint64 {
 	b, err := os.ReadFile("/proc/self/statm")
 	if err != nil {
 		return 0
@@ -71,6 +69,13 @@ func residentMemory() uint64 {
 		return 0
 	}
 	return (resident - min(shared, resident)) * uint64(os.Getpagesize())
+}
+
+// Runtime returns the memory that the Go runtime has from the system, without what it has given back.
+func Runtime() uint64 {
+	samples := []metrics.Sample{{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
+	metrics.Read(samples)
+	return samples[0].Value.Uint64() - samples[1].Value.Uint64()
 }
 
 func number(file string) (uint64, bool) {

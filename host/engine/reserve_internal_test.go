@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/host/engine/internal/budget"
 )
 
 // share is a hundredth of the memory in these tests. It is so large that the process's own memory does not matter.
@@ -16,7 +17,7 @@ const share = 1 << 40
 
 // needing returns modules without code whose runs need so many shares each. They have one engine.
 func needing(shares ...uint64) (all []*Module) {
-	e := &Engine{budget: newBudget(100*share+share/2, slog.New(slog.DiscardHandler)), freed: make(chan struct{})}
+	e := &Engine{budget: budget.New(100*share+share/2, slog.New(slog.DiscardHandler)), freed: make(chan struct{})}
 	for _, n := range shares {
 		m := &Module{engine: e, firstInLine: make(chan struct{}, 1)}
 		m.learn(n * share)
@@ -30,7 +31,7 @@ func holdRoom(m *Module, c *Call, d time.Duration) uint64 {
 	reserved, _ := m.room(c)
 	if reserved > 0 {
 		time.Sleep(d)
-		m.engine.budget.giveBack(reserved)
+		m.engine.budget.GiveBack(reserved)
 		m.engine.passOn()
 	}
 	return reserved

@@ -1,4 +1,4 @@
-package engine
+package gorandom
 
 import (
 	"encoding/binary"

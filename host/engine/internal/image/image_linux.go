@@ -1,22 +1,19 @@
-package engine
+package image
 
 import (
 	"bytes"
 	"errors"
 	"fmt"
-	"os"
+	"time"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
 
-// osPage is the size of the system's memory pages in bytes. It divides pageSize.
-var osPage = os.Getpagesize()
-
-// image is the memory of a newly started instance, in a memfd. The instances made from it map it copy-on-write.
+// Image is the memory of a newly started instance, in a memfd. The instances made from it map it copy-on-write.
 // So they share every page that none of them has written, and a written page is restored by copying it from the
 // image.
-type image struct {
+type Image struct {
 	fd   int
 	size uint64 // whole WebAssembly pages
 	view []byte // all of it, read-only
@@ -27,9 +24,9 @@ type image struct {
 	most uint64 // the size to which an instance's memory may grow
 }
 
-// newImage copies memory, whose size is whole pages. Instances made from it may grow to most bytes. An error
+// New copies memory, whose size is whole pages. Instances made from it may grow to most bytes. An error
 // means that the system has no memfd, or no memory for one.
-func newImage(memory []byte, most uint64) (*image, error) {
+func New(memory []byte, most uint64) (*Image, error) {
 	return makeImage(memory, most, writtenPages(memory))
 }
 
@@ -49,19 +46,19 @@ func writtenPages(memory []byte) []span {
 }
 
 // makeImage copies the written parts of memory.
-func makeImage(memory []byte, most uint64, written []span) (*image, error) {
+func makeImage(memory []byte, most uint64, written []span) (*Image, error) {
 	fd, err := unix.MemfdCreate("guesthand", unix.MFD_CLOEXEC)
 	if err != nil {
 		return nil, fmt.Errorf("memfd_create: %w", err)
 	}
-	i := &image{fd: fd, size: uint64(len(memory)), most: max(most, uint64(len(memory)))}
+	i := &Image{fd: fd, size: uint64(len(memory)), most: max(most, uint64(len(memory)))}
 	if err := i.fill(memory, written); err != nil {
 		return nil, errors.Join(err, unix.Close(fd))
 	}
 	return i, nil
 }
 
-func (i *image) fill(memory []byte, written []span) error {
+func (i *Image) fill(memory []byte, written []span) error {
 	if err := unix.Ftruncate(i.fd, int64(len(memory))); err != nil {
 		return fmt.Errorf("size the image: %w", err)
 	}
@@ -91,13 +88,13 @@ func (i *image) fill(memory []byte, written []span) error {
 	return nil
 }
 
-// newSpace returns a space that holds the image, for one instance.
-func (i *image) newSpace() (*imageSpace, error) {
+// NewSpace returns a space that holds the image, for one instance.
+func (i *Image) NewSpace() (*Space, error) {
 	b, err := unix.Mmap(-1, 0, int(i.most), unix.PROT_NONE, unix.MAP_PRIVATE|unix.MAP_ANON|unix.MAP_NORESERVE)
 	if err != nil {
 		return nil, fmt.Errorf("reserve memory: %w", err)
 	}
-	s := &imageSpace{image: i, b: b, usable: i.size, high: i.size}
+	s := &Space{image: i, b: b, usable: i.size, high: i.size}
 	// With huge pages, one written byte would mean restoring a whole huge page. Kernels without them return
 	// EINVAL.
 	_ = unix.Madvise(b, unix.MADV_NOHUGEPAGE)
@@ -107,8 +104,8 @@ func (i *image) newSpace() (*imageSpace, error) {
 	return s, nil
 }
 
-// same reports whether memory equals the image. It skips blank pages, because reading them would allocate them.
-func (i *image) same(memory []byte) bool {
+// Same reports whether memory equals the image. It skips blank pages, because reading them would allocate them.
+func (i *Image) Same(memory []byte) bool {
 	for p, blank := range i.blank {
 		if !blank && !bytes.Equal(memory[p*osPage:][:osPage], i.view[p*osPage:][:osPage]) {
 			return false
@@ -117,16 +114,16 @@ func (i *image) same(memory []byte) bool {
 	return len(memory) == len(i.view)
 }
 
-// free releases the image. No instance made from it may be left.
-func (i *image) free() {
+// Free releases the image. No instance made from it may be left.
+func (i *Image) Free() {
 	// Both fail only for an address or a descriptor that is not valid.
 	_ = unix.Munmap(i.view)
 	_ = unix.Close(i.fd)
 }
 
-// imageSpace is the memory of one instance: the image, followed by room to grow.
-type imageSpace struct {
-	image  *image
+// Space is the memory of one instance: the image, followed by room to grow.
+type Space struct {
+	image  *Image
 	b      []byte
 	usable uint64 // the number of bytes that may be accessed
 	high   uint64 // the largest size handed out since the last restore
@@ -137,17 +134,21 @@ type imageSpace struct {
 
 	mirror  []byte // nil until the instance is busy; see mirror_linux.go
 	runs    int    // since counted
-	counted int64  // as nanotime returns it
+	counted time.Time
 }
 
 // mapFile maps a file that holds the image over the beginning of the space, copy-on-write.
-func (s *imageSpace) mapFile(fd int) error {
+func (s *Space) mapFile(fd int) error {
 	_, err := unix.MmapPtr(fd, 0, unsafe.Pointer(unsafe.SliceData(s.b)), uintptr(s.image.size),
 		unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_FIXED)
 	return err
 }
 
-func (s *imageSpace) resize(size uint64) []byte {
+// Bytes returns all of the space that may be accessed.
+func (s *Space) Bytes() []byte { return s.b[:s.usable] }
+
+// Resize implements space.Space.
+func (s *Space) Resize(size uint64) []byte {
 	if size > s.usable {
 		if err := unix.Mprotect(s.b[s.usable:size], unix.PROT_READ|unix.PROT_WRITE); err != nil {
 			return nil
@@ -158,7 +159,8 @@ func (s *imageSpace) resize(size uint64) []byte {
 	return s.b[:size:size]
 }
 
-func (s *imageSpace) free() {
+// Free implements space.Space.
+func (s *Space) Free() {
 	// Munmap fails only for an address that is not mapped.
 	_ = unix.Munmap(s.b)
 	if s.mirror != nil {
@@ -174,19 +176,19 @@ const (
 	longTail = 1 << 20
 )
 
-// restore returns the space to its first state: the image, followed by zeros. After an error its state is
+// Restore returns the space to its first state: the image, followed by zeros. After an error its state is
 // unknown.
-func (s *imageSpace) restore() error {
+func (s *Space) Restore() error {
 	high := s.high
 	if !pagemap.works() {
-		s.measure()
+		s.Measure()
 		return s.drop()
 	}
 	if s.needsMirror() {
 		return s.addMirror()
 	}
 	if high-s.image.size > longTail {
-		s.measure() // the budget needs to know how much of the image a run changes
+		s.Measure() // the budget needs to know how much of the image a run changes
 		return s.drop()
 	}
 	n, err := s.putBack(high)
@@ -202,20 +204,20 @@ func (s *imageSpace) restore() error {
 	return nil
 }
 
-// measure finds out how many bytes of the image are changed now. Without the pagemap, it must assume all of them.
-func (s *imageSpace) measure() uint64 {
+// Measure finds out how many bytes of the image are changed now. Without the pagemap, it must assume all of them.
+func (s *Space) Measure() uint64 {
 	s.held = 0
 	if !pagemap.works() || s.find(s.image.size, func(_, size int) { s.held += size / osPage }) != nil {
 		s.held = len(s.image.blank)
 	}
-	return s.written()
+	return s.Written()
 }
 
-// written returns how many bytes the last run changed.
-func (s *imageSpace) written() uint64 { return uint64(s.held * osPage) }
+// Written returns how many bytes the last run changed.
+func (s *Space) Written() uint64 { return uint64(s.held * osPage) }
 
 // drop makes the system forget every page that was written.
-func (s *imageSpace) drop() error {
+func (s *Space) drop() error {
 	if err := unix.Madvise(s.b[:s.usable], unix.MADV_DONTNEED); err != nil {
 		return fmt.Errorf("give memory back: %w", err)
 	}
@@ -226,7 +228,7 @@ func (s *imageSpace) drop() error {
 
 // putBack restores every page that was written since it was mapped, among the first high bytes. Pages of the
 // image are copied, and pages after it are cleared. It returns the number of pages.
-func (s *imageSpace) putBack(high uint64) (written int, err error) {
+func (s *Space) putBack(high uint64) (written int, err error) {
 	if s.mirror != nil && high == s.image.size {
 		return s.putBackByMirror(), nil
 	}
@@ -239,7 +241,7 @@ func (s *imageSpace) putBack(high uint64) (written int, err error) {
 	return written, err
 }
 
-func (s *imageSpace) putPageBack(p int) {
+func (s *Space) putPageBack(p int) {
 	page := s.b[p*osPage:][:osPage]
 	if p >= len(s.image.blank) || s.image.blank[p] {
 		clear(page)
@@ -249,6 +251,6 @@ func (s *imageSpace) putPageBack(p int) {
 }
 
 // find calls found for the ranges of pages that were written since they were mapped, among the first high bytes.
-func (s *imageSpace) find(high uint64, found func(at, size int)) error {
+func (s *Space) find(high uint64, found func(at, size int)) error {
 	return pagemap.written(&s.search, uintptr(unsafe.Pointer(unsafe.SliceData(s.b))), int(high), found)
 }

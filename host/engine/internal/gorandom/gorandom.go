@@ -1,4 +1,5 @@
-package engine
+// Package gorandom finds the random generators of Go's runtime in a guest's memory, and seeds them again.
+package gorandom
 
 import (
 	"encoding/binary"
@@ -10,20 +11,20 @@ import (
 	"github.com/tetratelabs/wazero/api"
 )
 
-// goRandom says where the Go runtime keeps its random generators in a memory image. Each message gets new seeds
+// Generators says where the Go runtime keeps its random generators in a memory image. Each message gets new seeds
 // there. Otherwise all messages would draw the same numbers from math/rand, and iterate over their maps in the
 // same order.
 //
-// The runtime seeds itself with 32 bytes that it asks the host for. findGoRandom computes what must follow from
+// The runtime seeds itself with 32 bytes that it asks the host for. Find computes what must follow from
 // those bytes and accepts nothing else. So it cannot mistake another memory layout for this one.
-type goRandom struct {
+type Generators struct {
 	chacha uint32 // address of the thread's chacha8rand.State
 	// cheap has the addresses of the thread's cheap generators, which decide select. It is empty if they were not found.
 	cheap []uint32
 }
 
-// goSeed is a seed of the runtime's ChaCha8 generators.
-type goSeed [32]byte
+// Seed is a seed of the runtime's ChaCha8 generators.
+type Seed [32]byte
 
 // Offsets in chacha8rand.State, the same since Go 1.22: 32 numbers, the seed, how many numbers were used, how
 // many there are, and the block counter. In the runtime's struct m, the next field is cheaprand.
@@ -38,22 +39,23 @@ const (
 )
 
 var (
-	errNotGo = errors.New("it draws random numbers while starting, which messages would share")
+	// ErrNotGo is about a guest whose generators cannot be found.
+	ErrNotGo = errors.New("it draws random numbers while starting, which messages would share")
 	// errOwnGenerator is about generators that were seeded before the image was taken.
 	errOwnGenerator = errors.New("a package variable holds a random generator, whose numbers messages would share")
 )
 
-// findGoRandom finds the generators in the memory of an instance that has just started with the given seed.
-func findGoRandom(memory []byte, seed goSeed) (*goRandom, error) {
+// Find finds the generators in the memory of an instance that has just started with the given seed.
+func Find(memory []byte, seed Seed) (*Generators, error) {
 	states, err := chachaStates(memory)
 	if err != nil {
 		return nil, err
 	}
 	thread, global, first, found := threadSeed(states, seed)
 	if !found {
-		return nil, errNotGo
+		return nil, ErrNotGo
 	}
-	g := &goRandom{}
+	g := &Generators{}
 	for _, s := range states {
 		switch s.seed {
 		case thread:
@@ -82,8 +84,11 @@ func findCheap(memory []byte, at uint32, first [2]uint64) []uint32 {
 	return nil
 }
 
-// seed writes new seeds from source into an instance's generators.
-func (g *goRandom) seed(memory api.Memory, source io.Reader) {
+// SeedsSelect reports whether Reseed also changes the choices of select.
+func (g *Generators) SeedsSelect() bool { return len(g.cheap) > 0 }
+
+// Reseed writes new seeds from source into an instance's generators.
+func (g *Generators) Reseed(memory api.Memory, source io.Reader) {
 	var b [chachaSize - chachaSeed + 8]byte
 	io.ReadFull(source, b[:]) //nolint:errcheck // neither source fails
 	state, cheap := b[:chachaSize-chachaSeed], b[chachaSize-chachaSeed:]
@@ -99,7 +104,7 @@ func (g *goRandom) seed(memory api.Memory, source io.Reader) {
 
 type chachaState struct {
 	at   uint32
-	seed goSeed
+	seed Seed
 }
 
 // Limits of the search, so that a hostile guest cannot keep the host busy: places that look like a state, and
@@ -121,9 +126,9 @@ func chachaStates(memory []byte) (found []chachaState, err error) {
 		}
 		lookalikes++
 		if lookalikes > maxLookalikes {
-			return nil, errNotGo
+			return nil, ErrNotGo
 		}
-		s := chachaState{uint32(at), goSeed(memory[at+chachaSeed:])}
+		s := chachaState{uint32(at), Seed(memory[at+chachaSeed:])}
 		made := rand.NewChaCha8(s.seed)
 		for range counter / 4 * 32 {
 			made.Uint64()
@@ -153,7 +158,7 @@ const (
 
 // threadSeed returns the current seed of the runtime's thread, the seed of its global generator, and the first
 // numbers that the thread drew. All three follow from the seed that the host gave.
-func threadSeed(states []chachaState, seed goSeed) (thread, global goSeed, first [2]uint64, found bool) {
+func threadSeed(states []chachaState, seed Seed) (thread, global Seed, first [2]uint64, found bool) {
 	if len(states) == 0 {
 		return thread, global, first, false
 	}
@@ -163,7 +168,7 @@ func threadSeed(states []chachaState, seed goSeed) (thread, global goSeed, first
 		early = binary.LittleEndian.AppendUint64(early, boot.Uint64())
 	}
 	for n := range maxEarlyDraws {
-		thread, global = goSeed(early[8*n:]), goSeed(early[8*n+32:])
+		thread, global = Seed(early[8*n:]), Seed(early[8*n+32:])
 		if !slices.ContainsFunc(states, func(s chachaState) bool { return s.seed == global }) {
 			continue
 		}
@@ -182,7 +187,7 @@ func threadSeed(states []chachaState, seed goSeed) (thread, global goSeed, first
 			if err != nil {
 				return thread, global, first, false
 			}
-			thread = goSeed(b[16:])
+			thread = Seed(b[16:])
 		}
 	}
 	return thread, global, first, false

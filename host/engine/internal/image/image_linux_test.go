@@ -1,11 +1,16 @@
-package engine
+package image
 
 import (
 	"bytes"
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"github.com/guesthand/guesthand/host/engine/internal/space"
+	"github.com/guesthand/guesthand/host/engine/rewrite"
 )
+
+const pageSize = rewrite.PageSize
 
 // After restoring, a space equals the image, whatever was written to it and however much it grew. The test uses
 // all ways of restoring: with the pagemap, with a mirror, and by dropping all pages.
@@ -22,18 +27,18 @@ func TestRestoreIsExact(t *testing.T) {
 }
 
 // spaceOf returns a space with an image of memory, which may grow to most bytes.
-func spaceOf(t *testing.T, memory []byte, most uint64) *imageSpace {
+func spaceOf(t *testing.T, memory []byte, most uint64) *Space {
 	t.Helper()
-	i, err := newImage(memory, most)
+	i, err := New(memory, most)
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(i.free)
-	s, err := i.newSpace()
+	t.Cleanup(i.Free)
+	s, err := i.NewSpace()
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(s.free)
+	t.Cleanup(s.Free)
 	return s
 }
 
@@ -52,7 +57,7 @@ func restoreIsExact(t *testing.T, mirror bool) {
 		if round%50 == 0 {
 			size = 60 * pageSize // so large that it is not searched
 		}
-		b := s.resize(size)
+		b := s.Resize(size)
 		for range r.IntN(8) {
 			b[r.IntN(len(b))] = byte(r.Uint32())
 		}
@@ -71,7 +76,7 @@ func restoreIsExact(t *testing.T, mirror bool) {
 		case round%3 == 0:
 			err = s.drop()
 		default:
-			err = s.restore()
+			err = s.Restore()
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -88,7 +93,7 @@ func TestBusySpaceGetsMirror(t *testing.T) {
 	s := spaceOf(t, make([]byte, 2*pageSize), 2*pageSize)
 	for runs := 0; s.mirror == nil; runs++ {
 		s.b[1] = 1
-		if err := s.restore(); err != nil || s.b[1] != 0 || runs > 1000*busyRuns {
+		if err := s.Restore(); err != nil || s.b[1] != 0 || runs > 1000*busyRuns {
 			t.Fatalf("after %d runs without a mirror: byte %d, %v", runs, s.b[1], err)
 		}
 	}
@@ -102,12 +107,12 @@ func TestBusySpaceGetsMirror(t *testing.T) {
 func TestRestoreForgets(t *testing.T) {
 	memory := make([]byte, 64*pageSize)
 	s := spaceOf(t, memory, uint64(len(memory)))
-	b := s.resize(uint64(len(memory)))
+	b := s.Resize(uint64(len(memory)))
 	for p := 0; p < len(b); p += osPage {
 		b[p] = 1
 	}
 	for range manyPages/1024 + 1 {
-		if err := s.restore(); err != nil {
+		if err := s.Restore(); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -122,15 +127,15 @@ func TestImageOfWrittenPages(t *testing.T) {
 	if err := pagemap.check(); err != nil {
 		t.Fatalf("no pagemap: %v", err)
 	}
-	space := newSpace(100*pageSize, false)
-	defer space.free()
-	memory := space.resize(64 * pageSize)
+	mapped := space.New(100*pageSize, false)
+	defer mapped.Free()
+	memory := mapped.Resize(64 * pageSize)
 	memory[3*osPage], memory[4*osPage], memory[len(memory)-1] = 1, 2, 3
-	i, err := newImage(memory, uint64(len(memory)))
+	i, err := New(memory, uint64(len(memory)))
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer i.free()
+	defer i.Free()
 	want := []span{{3 * osPage, 2 * osPage}, {len(memory) - osPage, osPage}}
 	if got := writtenPages(memory); !slices.Equal(got, want) {
 		t.Errorf("written: %v, want %v", got, want)

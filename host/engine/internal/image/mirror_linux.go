@@ -1,4 +1,4 @@
-package engine
+package image
 
 import (
 	"errors"
@@ -21,19 +21,19 @@ const (
 )
 
 // needsMirror counts a run, and reports whether it is time for addMirror.
-func (s *imageSpace) needsMirror() bool {
+func (s *Space) needsMirror() bool {
 	s.runs++
 	if s.mirror != nil || s.high > s.image.size || s.image.size > maxMirror || s.runs < busyRuns {
 		return false
 	}
 	before := s.counted
 	s.runs = 0
-	s.counted = nanotime()
-	return time.Duration(s.counted-before) < busyTime
+	s.counted = time.Now()
+	return s.counted.Sub(before) < busyTime
 }
 
 // addMirror maps the image again, from a new mirror. After an error the space's state is unknown.
-func (s *imageSpace) addMirror() (err error) {
+func (s *Space) addMirror() (err error) {
 	fd, err := unix.MemfdCreate("guesthand", unix.MFD_CLOEXEC)
 	if err != nil {
 		return err
@@ -54,11 +54,11 @@ func (s *imageSpace) addMirror() (err error) {
 	return s.mapFile(fd)
 }
 
-// mirrored returns the size of the mirror in bytes, or 0.
-func (s *imageSpace) mirrored() uint64 { return uint64(len(s.mirror)) }
+// Mirrored returns the size of the mirror in bytes, or 0.
+func (s *Space) Mirrored() uint64 { return uint64(len(s.mirror)) }
 
 // putBackByMirror restores every page of the image that was written since it was mapped, and returns their number.
-func (s *imageSpace) putBackByMirror() (written int) {
+func (s *Space) putBackByMirror() (written int) {
 	const cacheLine = 64
 	var first [maxMirror / 4096]byte
 	pages := len(s.image.blank)

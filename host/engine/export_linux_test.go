@@ -1,3 +1,0 @@
-package engine
-
-func (s *imageSpace) touched() []byte { return s.b[:s.usable] }

@@ -1,0 +1,155 @@
+// Package budget counts the memory that is reserved for instances, against the limit of the whole process.
+package budget
+
+import (
+	"cmp"
+	"log/slog"
+	"math"
+	"runtime/debug"
+	"sync"
+	"time"
+
+	"github.com/guesthand/guesthand/host/engine/internal/sysmem"
+	"github.com/guesthand/guesthand/host/internal/bytesize"
+	"github.com/guesthand/guesthand/host/logkey"
+)
+
+const (
+	// MeasureEvery is how long a measurement of the process's memory is valid.
+	MeasureEvery = 20 * time.Millisecond
+	// collectEvery is how often a shortage may force a garbage collection.
+	collectEvery = time.Second
+)
+
+// Budget keeps the process below its memory limit. It adds up the memory that is reserved for instances and the
+// rest of the process. Measuring alone would notice a shortage too late, because a guest uses its memory
+// only when it writes to it.
+type Budget struct {
+	// Most is the memory for one run, which may exceed the limit if it is the only one.
+	Most uint64
+
+	limit  uint64
+	logger *slog.Logger
+
+	mu        sync.Mutex
+	instances uint64    // reserved for instances
+	images    uint64    // the memory images of all modules, which the system does not count as the process's own
+	rest      uint64    // used but not reserved at the last measurement
+	resident  uint64    // really used at that time; 0 if the system does not say
+	measured  time.Time // the zero time: never
+	warned    time.Time
+
+	collecting sync.Mutex // guards collected
+	collected  time.Time
+}
+
+// New makes a budget with the given limit. If that is 0, the limit is the memory that the process has
+// now, plus three quarters of the free memory.
+func New(limit uint64, logger *slog.Logger) *Budget {
+	safe := uint64(math.MaxUint64)
+	if free := sysmem.Free(); free < math.MaxUint64 {
+		safe = sysmem.Runtime() + free/4*3
+	}
+	return &Budget{limit: cmp.Or(limit, safe), Most: max(limit, safe), logger: logger}
+}
+
+// Take reserves size bytes for an instance that already holds some. It reports whether they fit below the limit. If no
+// other instance holds memory, Take always succeeds, because waiting would free none.
+func (b *Budget) Take(size, holds uint64) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.measure(time.Now())
+	if b.instances > holds && b.rest+b.instances+size > b.limit {
+		return false
+	}
+	b.instances += size
+	return true
+}
+
+// GiveBack ends a reservation.
+func (b *Budget) GiveBack(size uint64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.instances -= size
+}
+
+// Change replaces a reservation by one of another size, even if that exceeds the limit.
+func (b *Budget) Change(from, to uint64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.instances += to - from
+}
+
+// Reserved returns the memory that is reserved for instances.
+func (b *Budget) Reserved() uint64 {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.instances
+}
+
+// measure repeats a measurement that is no longer valid. The caller holds mu.
+func (b *Budget) measure(now time.Time) {
+	if now.Sub(b.measured) > MeasureEvery {
+		b.measured = now
+		own := sysmem.Resident()
+		b.resident = own + b.images
+		b.rest = max(sysmem.Runtime(), own-min(own, b.instances)) + b.images
+	}
+}
+
+// AddImage counts an image, once for all instances that share it. It warns if the images leave no room for runs.
+func (b *Budget) AddImage(size uint64, job string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.images += size
+	b.measured = time.Time{}
+	if b.images+sysmem.Runtime() > b.limit {
+		b.logger.Warn("the host and the memory images of its modules need more than its memory limit, so only one message runs "+
+			"at a time; raise memory", logkey.Job, job, "images", bytesize.Text(b.images), "limit", bytesize.Text(b.limit))
+	}
+}
+
+// RemoveImage undoes AddImage.
+func (b *Budget) RemoveImage(size uint64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.images -= size
+	b.measured = time.Time{}
+}
+
+// Exceeded reports whether the process really uses more than the limit.
+func (b *Budget) Exceeded(now time.Time) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.measure(now)
+	return b.resident > b.limit
+}
+
+// Collect gives garbage back to the system, unless it did so a moment ago.
+func (b *Budget) Collect() {
+	b.collecting.Lock()
+	defer b.collecting.Unlock()
+	if time.Since(b.collected) < collectEvery {
+		return
+	}
+	debug.FreeOSMemory()
+	b.collected = time.Now()
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.measured = time.Time{}
+}
+
+// Warn logs that messages wait, at most once a minute.
+func (b *Budget) Warn() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if now := time.Now(); now.Sub(b.warned) > time.Minute {
+		b.warned = now
+		b.logger.Warn("the host is near its memory limit, messages wait until others have ended", "limit", bytesize.Text(b.limit))
+	}
+}
+
+// Text is the error text of a run for which there was no more memory.
+func (b *Budget) Text() string {
+	return "the host has reached its memory limit of " + bytesize.Text(b.limit)
+}

@@ -1,0 +1,19 @@
+package peek
+
+import (
+	"testing"
+
+	"github.com/tetratelabs/wazero"
+)
+
+func TestInterprets(t *testing.T) {
+	if !Interprets(wazero.NewRuntimeConfigInterpreter()) {
+		t.Error("the interpreter is not recognised")
+	}
+	if Interprets(wazero.NewRuntimeConfig()) {
+		t.Skip("wazero cannot produce machine code on this system")
+	}
+	if Interprets(wazero.NewRuntimeConfigCompiler()) {
+		t.Error("the compiler is taken for the interpreter")
+	}
+}
