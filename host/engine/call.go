@@ -15,6 +15,7 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/egress"
 	"github.com/guesthand/guesthand/host/engine/internal/gorandom"
+	"github.com/guesthand/guesthand/host/engine/internal/guestlog"
 )
 
 // Call is the run of one message: its input, the way to stop it, and the state that host functions work on.
@@ -76,10 +77,7 @@ type run struct {
 	state      []byte
 	stateSet   bool
 	errorText  string
-	stdout     lineWriter
-	stderr     lineWriter
-	logLeft    int
-	recent     recentLines
+	log        guestlog.Log
 	trapStack  string // the calls in which the guest trapped, if the module has names
 	refusal    refusal
 	sends      []Send
@@ -102,16 +100,11 @@ type run struct {
 	noJournal   bool   // the store of the journal has failed
 }
 
-// reset keeps the line buffers, which are never handed out. They are not empty only if the run wrote to a
-// stream.
+// reset keeps the buffers of the log.
 func (r *run) reset() {
-	stdout, stderr, recent := r.stdout, r.stderr, r.recent
+	log := r.log
 	*r = run{}
-	r.recent.text = recent.text[:0]
-	if stdout.line != nil || stderr.tail != nil {
-		r.stdout.line, r.stdout.tail = stdout.line[:0], stdout.tail[:0]
-		r.stderr.line, r.stderr.tail = stderr.line[:0], stderr.tail[:0]
-	}
+	r.log.Reuse(&log)
 }
 
 // over is the value of Call.stopped after the run has ended.
@@ -171,7 +164,7 @@ func (c *Call) SetDrainEnd(t time.Time) {
 // prepare makes c a run of m. The run has no deadline until begin.
 func (c *Call) prepare(m *Module) {
 	c.run.m = m
-	c.run.logLeft = m.cfg.Log
+	c.run.log.Begin((*logSource)(c), m.logs, m.cfg.Log)
 }
 
 // begin sets the deadline to d from now. Contexts and channels of an earlier deadline end, so nothing may still wait

@@ -437,7 +437,7 @@ func extismHTTPHeaders(c *Call, _ api.Module, stack []uint64) {
 func extismLog(level slog.Level) func(*Call, api.Module, []uint64) {
 	return func(c *Call, _ api.Module, stack []uint64) {
 		text := c.text("log", stack[0])
-		c.charge(min(len(text), c.run.logLeft))
+		c.charge(min(len(text), c.run.log.Left()))
 		c.log(level, text)
 		c.run.kernel.Release(stack[0])
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/tetratelabs/wazero/imports/wasi_snapshot_preview1"
 
 	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/host/engine/internal/crash"
 	"github.com/guesthand/guesthand/host/engine/rewrite"
 )
 
@@ -117,3 +118,18 @@ func (c *Call) charge(bytes int) {
 
 // result writes an i32 result to the stack.
 func result(stack []uint64, v int32) { stack[0] = uint64(uint32(v)) }
+
+// refusal is an error that the host returned to the guest. The guest gets only a number, and its SDK makes the text
+// answer of it. why is the reason, with the key that changes it.
+type refusal struct{ answer, why string }
+
+// The answers that several host functions give.
+const (
+	notGranted = "not granted"
+	tooLarge   = "too large"
+)
+
+// explained adds the reason to the error text of a run that failed because of a refusal.
+func (c *Call) explained(text string) string {
+	return crash.Explain(text, c.run.refusal.answer, c.run.refusal.why)
+}

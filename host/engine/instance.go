@@ -72,7 +72,7 @@ func (m *Module) start(c *Call) (*instance, abi.End) {
 	}
 	if err := m.initialize(c, inst); err != nil {
 		stopped := c.finish()
-		c.flushLines()
+		c.run.log.Flush()
 		c.collect()
 		end := c.failed(inst, err, stopped)
 		if end.Cause == abi.Trap || end.Cause == abi.Load {

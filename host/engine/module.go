@@ -12,6 +12,8 @@ import (
 	"github.com/tetratelabs/wazero"
 
 	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/host/engine/internal/crash"
+	"github.com/guesthand/guesthand/host/engine/internal/guestlog"
 	"github.com/guesthand/guesthand/host/engine/rewrite"
 	"github.com/guesthand/guesthand/host/logkey"
 )
@@ -43,7 +45,7 @@ type Module struct {
 	snap *snapshot
 
 	need         atomic.Uint64 // what an instance cost lately, in bytes
-	logs         *logMeter
+	logs         *guestlog.Meter
 	starting     sync.Mutex    // held by Start
 	starts       chan struct{} // holds a value for each run that starts an instance
 	firstInLine  chan struct{} // holds a value while a run waits for memory; the others wait for that run
@@ -70,7 +72,7 @@ func newModule(e *Engine, cfg Config, l loadable, c *code) *Module {
 		guest:    guestConfig(),
 		reuse:    l.info.Instances == Reuse,
 		gone:     make(chan struct{}),
-		logs:     newLogMeter(cfg.Log),
+		logs:     guestlog.NewMeter(cfg.Log),
 		starts:   make(chan struct{}, maxStarts()),
 
 		firstInLine:       make(chan struct{}, 1),
@@ -231,3 +233,8 @@ func expectedInstances(info *ModuleInfo, cfg Config) (Instances, string) {
 func (m *Module) runsOnce() bool { return m.entry == startExport }
 
 var errGone = errors.New("the handler was unloaded")
+
+// trapText describes a trap in the module's code.
+func (m *Module) trapText(err error) (text, stack string) {
+	return crash.Functions{Outline: &m.outline, Names: m.sections["name"], Shift: m.code.shift}.Trap(err)
+}

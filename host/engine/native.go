@@ -274,7 +274,7 @@ func cutText(b []byte, limit int) string {
 
 func logWrite(c *Call, mod api.Module, stack []uint64) {
 	text := c.slice(mod, "log_write", stack[1], stack[2])
-	c.charge(min(len(text), c.run.logLeft))
+	c.charge(min(len(text), c.run.log.Left()))
 	c.log(slogLevel(int32(stack[0])), text)
 }
 

@@ -59,7 +59,7 @@ func (m *Module) Run(c *Call) (r Result) {
 	r.Difference, r.Asleep = c.run.difference, c.run.asleep
 	r.Awaits = c.run.awaits
 	if r.End.Cause != abi.Returned || r.End.Outcome.Kind != abi.Success {
-		r.Log = c.story()
+		r.Log = c.run.log.Story(c.run.trapStack)
 	}
 	c.run.response, c.run.kernel, c.run.function = nil, nil, nil // may be large, and the Call is used again
 	r.Started = now
@@ -144,7 +144,7 @@ func (m *Module) call(c *Call, inst *instance, end *abi.End) {
 	}
 	stopped := c.finish()
 	c.run.instance = nil
-	c.flushLines()
+	c.run.log.Flush()
 	c.collect()
 	switch {
 	case err != nil || c.run.ended:
@@ -261,13 +261,7 @@ func (c *Call) guestText() (text string, crashed bool) {
 	if c.run.errorText != "" {
 		return c.run.errorText, false
 	}
-	text = c.run.stderr.summary()
-	place := ""
-	if crashed = namesCrash(text); crashed {
-		if f, ok := ownFrame(goFrames(c.run.stderr.crash())); ok {
-			place = " at " + f.String()
-		}
-	}
+	text, place, crashed := c.run.log.Summary()
 	return cutText([]byte(text), max(0, c.run.m.cfg.ErrorText-len(place))) + place, crashed
 }
 

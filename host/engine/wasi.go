@@ -178,7 +178,7 @@ func fdWrite(c *Call, mod api.Module, stack []uint64) {
 	case fd == fdStdout:
 		write = c.writeStdout
 	default:
-		write = func(b []byte) (int, bool) { c.run.stderr.write(c, "stderr", b); return len(b), true }
+		write = func(b []byte) (int, bool) { c.run.log.Stderr(b); return len(b), true }
 	}
 	n, e := vectors(mod, stack[1], stack[2], write)
 	finishVectors(mod, stack, n, e)
@@ -186,7 +186,7 @@ func fdWrite(c *Call, mod api.Module, stack []uint64) {
 
 func (c *Call) writeStdout(b []byte) (int, bool) {
 	if c.run.starting || c.run.m.dialect != Command {
-		c.run.stdout.write(c, "stdout", b)
+		c.run.log.Stdout(b)
 		return len(b), true
 	}
 	if limit := c.run.m.cfg.Result; len(b) > limit-len(c.run.output) {

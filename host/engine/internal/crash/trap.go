@@ -1,4 +1,4 @@
-package engine
+package crash
 
 import (
 	"strconv"
@@ -7,22 +7,30 @@ import (
 	"github.com/guesthand/guesthand/host/engine/rewrite"
 )
 
-// trapText describes a trap in one line: its kind, and the guest's function in which it happened. If the module has
+// Functions has what is needed to name the functions of a module.
+type Functions struct {
+	Outline *rewrite.Outline
+	Names   []byte // the custom section "name"
+	Shift   int    // the number of imports added before the module's own functions
+}
+
+// Trap describes a trap in one line: its kind, and the guest's function in which it happened. If the module has
 // names, the line also names the caller, because the function is often one of the language's library, and stack has
 // the calls, innermost first. wazero's error also contains two stack traces, which do not belong in an error text.
-func (m *Module) trapText(err error) (text, stack string) {
+func (f Functions) Trap(err error) (text, stack string) {
 	if err == nil {
 		return "trap", ""
 	}
 	what, frames, _ := strings.Cut(err.Error(), "\nwasm stack trace:\n")
-	what = strings.TrimSuffix(firstLine(what), " (recovered by wazero)")
+	what, _, _ = strings.Cut(what, "\n")
+	what = strings.TrimSuffix(what, " (recovered by wazero)")
 	if i := strings.Index(what, "wasm error: "); i >= 0 {
 		what = what[i+len("wasm error: "):]
 	}
 	text = "trap: " + what
 	var calls []string
 	for frame := range strings.Lines(frames) {
-		name, added := m.frameName(frame)
+		name, added := f.frameName(frame)
 		if !added && name != "" && len(calls) < maxFrames {
 			calls = append(calls, name)
 		}
@@ -44,7 +52,7 @@ func isNumber(name string) bool { return strings.HasPrefix(name, numbered) }
 
 // frameName returns the function of a stack frame such as ".$12(i32)" or ".name()". The module was compiled
 // without names, and the injected imports shifted the numbers. Functions that the rewriter added have no name.
-func (m *Module) frameName(frame string) (name string, added bool) {
+func (f Functions) frameName(frame string) (name string, added bool) {
 	frame = strings.TrimPrefix(strings.TrimSpace(frame), ".")
 	if i := strings.IndexByte(frame, '('); i >= 0 {
 		frame = frame[:i]
@@ -58,18 +66,18 @@ func (m *Module) frameName(frame string) (name string, added bool) {
 		return "", false
 	}
 	// Imports that were added come after the module's own.
-	imported := m.outline.ImportedFunctions
-	if index < uint64(imported+m.code.shift) {
+	imported := f.Outline.ImportedFunctions
+	if index < uint64(imported+f.Shift) {
 		return "", false
 	}
-	original := uint32(index) - uint32(m.code.shift)
-	if int(original) >= imported+m.outline.Functions {
+	original := uint32(index) - uint32(f.Shift)
+	if int(original) >= imported+f.Outline.Functions {
 		return "", true
 	}
-	if name := rewrite.FunctionName(m.sections["name"], original); name != "" {
+	if name := rewrite.FunctionName(f.Names, original); name != "" {
 		return name, false
 	}
-	for _, ex := range m.outline.Exports {
+	for _, ex := range f.Outline.Exports {
 		if ex.Kind == rewrite.KindFunction && ex.Index == original {
 			return ex.Name, false
 		}

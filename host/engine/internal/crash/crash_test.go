@@ -1,4 +1,4 @@
-package engine
+package crash
 
 import (
 	"strings"
@@ -13,7 +13,7 @@ func TestGoErrorsAreExplained(t *testing.T) {
 		"dial tcp 127.0.0.1:80: connect: connection refused": "refused", // from a server
 		"unknown time zone Europe/Berlin":                    `"time/tzdata" for time zones)`,
 	} {
-		if got := new(Call).explained(text); !strings.HasSuffix(got, want) {
+		if got := Explain(text, "", ""); !strings.HasSuffix(got, want) {
 			t.Error(got)
 		}
 	}

@@ -1,0 +1,46 @@
+// Package crash turns what a failed guest leaves behind into words for its author: the messages and stack traces of
+// language runtimes, and wazero's traps.
+package crash
+
+import "strings"
+
+// maxFrames is how many calls of a stack are kept with a failed run.
+const maxFrames = 12
+
+// cause is why a guest got an error with the text answer.
+type cause struct{ answer, why string }
+
+// goLacks are errors of Go's library that read like a broken network or a wrong name, but mean that a handler has no
+// sockets and no files. Only Go for WASI writes "Connection" with a capital.
+var goLacks = []cause{
+	{":53: write: Connection reset by peer", noSockets},
+	{": connect: Connection refused", noSockets},
+	{"unknown time zone ", `Go needs import _ "time/tzdata" for time zones`},
+}
+
+const noSockets = "a handler has no sockets; for net/http, set http.DefaultTransport = guesthttp.Transport{}"
+
+// Explain adds the reason to a guest's error text, if the text has the answer that the host gave for that reason, or
+// an error that misleads. why may be "".
+func Explain(text, answer, why string) string {
+	for _, c := range append([]cause{{answer, why}}, goLacks...) {
+		if c.why != "" && strings.Contains(text, c.answer) {
+			return text + " (" + c.why + ")"
+		}
+	}
+	return text
+}
+
+// Begins reports whether a language runtime starts its crash message with this line.
+func Begins(line string) bool {
+	return strings.HasPrefix(line, "panic:") || strings.HasPrefix(line, "fatal error:") ||
+		strings.Contains(line, "panicked at")
+}
+
+// IsFrame reports whether a line belongs to a stack trace of JavaScript, Java, .NET or Ruby. Such lines follow
+// the message and are indented.
+func IsFrame(line string) bool {
+	text := strings.TrimLeft(line, " \t")
+	return text != line &&
+		(strings.HasPrefix(text, "at ") || strings.HasPrefix(text, "from ") || strings.HasPrefix(text, "... "))
+}

@@ -1,0 +1,146 @@
+// Package guestlog writes what a guest logs and prints to the host's log, within a budget. It keeps the last lines
+// for the case that the run fails.
+package guestlog
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"github.com/guesthand/guesthand/host/engine/internal/crash"
+	"github.com/guesthand/guesthand/host/logkey"
+)
+
+const (
+	// recordCost is the size of a log record without its text and attributes: time, level and names.
+	recordCost = 96
+	// logRuns sets the log budget of a handler: all its runs together may log this many times the budget of one
+	// run per minute.
+	logRuns = 16
+)
+
+// Meter limits what all runs of a handler log together. A message that is retried at once, again and again,
+// gets a new budget for each run.
+type Meter struct {
+	bytes  *rate.Limiter
+	hidden atomic.Int64 // lines dropped since the last written one
+}
+
+// NewMeter returns the meter of a handler whose runs may each log so many bytes.
+func NewMeter(run int) *Meter {
+	return &Meter{bytes: rate.NewLimiter(rate.Limit(float64(logRuns*run)/60), logRuns*run)}
+}
+
+// Source is the run that a log belongs to. It is asked only when there is a line, so other runs pay nothing.
+type Source interface{ Describe() Run }
+
+// Run says where the lines of a run go, and what each says about the run.
+type Run struct {
+	Logger  *slog.Logger
+	Job, ID string
+	Attempt int
+	Silent  bool // lines are kept, but not written
+}
+
+// Log is the log of one run. Only the goroutine of that run uses it.
+type Log struct {
+	source Source
+	meter  *Meter
+	left   int // of the run's budget, bytes
+
+	stdout, stderr lineWriter
+	recent         recentLines
+}
+
+// Begin gives the log to a run, which may log so many bytes.
+func (l *Log) Begin(source Source, meter *Meter, budget int) {
+	l.source, l.meter, l.left = source, meter, budget
+}
+
+// Reuse gives an empty log the buffers of one that has ended. They are never handed out.
+func (l *Log) Reuse(old *Log) {
+	l.recent.text = old.recent.text[:0]
+	if old.stdout.line != nil || old.stderr.tail != nil {
+		l.stdout.line, l.stdout.tail = old.stdout.line[:0], old.stdout.tail[:0]
+		l.stderr.line, l.stderr.tail = old.stderr.line[:0], old.stderr.tail[:0]
+	}
+}
+
+// Left returns how many more bytes the run may log.
+func (l *Log) Left() int { return l.left }
+
+// Write writes a line, and keeps it for the case that the run fails.
+func (l *Log) Write(level slog.Level, text []byte, attrs ...slog.Attr) {
+	l.recent.add(level, text, attrs)
+	l.write(level, text, attrs...)
+}
+
+// Stdout logs the lines that the guest wrote to its standard output.
+func (l *Log) Stdout(p []byte) { l.stdout.write(l, "stdout", p) }
+
+// Stderr logs the lines that the guest wrote to its standard error.
+func (l *Log) Stderr(p []byte) { l.stderr.write(l, "stderr", p) }
+
+// Flush logs the last lines of the guest's streams, if they lack a line end.
+func (l *Log) Flush() {
+	if len(l.stderr.line) > 0 {
+		l.stderr.flush(l, "stderr")
+	}
+	if len(l.stdout.line) > 0 {
+		l.stdout.flush(l, "stdout")
+	}
+}
+
+// write writes a line of a run, within the budgets of the run and of the handler.
+func (l *Log) write(level slog.Level, text []byte, attrs ...slog.Attr) {
+	run := l.source.Describe()
+	if run.Silent {
+		return
+	}
+	cost := recordCost + len(run.Job) + len(run.ID)
+	for _, a := range attrs {
+		cost += len(a.Value.String())
+	}
+	l.left = max(0, l.left-cost)
+	if l.left == 0 {
+		return
+	}
+	text = text[:min(len(text), l.left)]
+	l.left -= len(text)
+	if !run.Logger.Enabled(context.Background(), level) {
+		return
+	}
+	attrs = append([]slog.Attr{
+		slog.String(logkey.Job, run.Job), slog.String(logkey.ID, run.ID), slog.Int(logkey.Attempt, run.Attempt),
+	}, attrs...)
+	if !l.meter.bytes.AllowN(time.Now(), cost+len(text)) {
+		l.meter.hidden.Add(1)
+		return
+	}
+	if hidden := l.meter.hidden.Swap(0); hidden > 0 {
+		attrs = append(attrs, slog.Int64(logkey.Hidden, hidden))
+	}
+	run.Logger.LogAttrs(context.Background(), level, strings.ToValidUTF8(string(text), "\ufffd"), attrs...)
+}
+
+// Summary returns the line of stderr that says what went wrong. crashed reports that it is a language's crash message.
+// For a Go program, place then says where in the author's code it crashed.
+func (l *Log) Summary() (text, place string, crashed bool) {
+	text = l.stderr.summary()
+	if !crash.Begins(text) {
+		return text, "", false
+	}
+	return text, crash.GoPlace(l.stderr.crash()), true
+}
+
+// Story is what is kept with a failed run: the end of its log, and the stack of a Go program's crash, or else of the
+// trap.
+func (l *Log) Story(trapStack string) string {
+	stack := cmp.Or(crash.GoStack(l.stderr.crash()), trapStack)
+	return strings.TrimSuffix(l.recent.last()+stack, "\n")
+}
