@@ -77,21 +77,13 @@ func (g *globals) run(early context.Context) error {
 	}
 	n := openNotifier(log)
 	defer n.close()
+	r := &reloader{load: g.load, host: h, notifier: n, log: log, level: level, asked: make(chan chan reloadOutcome),
+		stopped: ctx.Done()}
 	var reloading sync.WaitGroup
-	reloading.Go(func() {
-		for ctx.Err() == nil {
-			select {
-			case <-ctx.Done():
-			case <-reload:
-				n.reloading()
-				g.reload(ctx, h, log, level)
-				if ctx.Err() == nil {
-					n.ready()
-				}
-			}
-		}
-	})
-	err = serve(ctx, stop, c, h, n, log)
+	reloading.Go(func() { r.run(ctx, reload) })
+	api := admin.NewServer(h, c.Admin, log)
+	api.OnReload(r.ask)
+	err = serve(ctx, stop, c, h, api, n, log)
 	stop()
 	reloading.Wait()
 	if err = errors.Join(err, h.Close(context.WithoutCancel(ctx))); err == nil {
@@ -102,7 +94,8 @@ func (g *globals) run(early context.Context) error {
 
 // serve runs the host and its API until ctx ends and the host has drained. The API keeps answering
 // during the drain.
-func serve(ctx context.Context, stop context.CancelFunc, c *config.Config, h *host.Host, n *notifier, log *slog.Logger) error {
+func serve(ctx context.Context, stop context.CancelFunc, c *config.Config, h *host.Host, api *admin.Server, n *notifier,
+	log *slog.Logger) error {
 	listeners, err := listen(ctx, c, log)
 	if err != nil {
 		return err
@@ -111,7 +104,7 @@ func serve(ctx context.Context, stop context.CancelFunc, c *config.Config, h *ho
 	var serving sync.WaitGroup
 	var apiErr error
 	serving.Go(func() {
-		apiErr = admin.NewServer(h, c.Admin, log).Serve(apiCtx, listeners...)
+		apiErr = api.Serve(apiCtx, listeners...)
 		if apiErr != nil {
 			stop()
 		}
@@ -185,21 +178,6 @@ func onSignals(ctx context.Context, stop context.CancelFunc, signals <-chan os.S
 			os.Exit(128 + int(s.(syscall.Signal)))
 		}
 	}
-}
-
-func (g *globals) reload(ctx context.Context, h *host.Host, log *slog.Logger, level *slog.LevelVar) {
-	log.Info("reloading")
-	c, err := g.load()
-	if err != nil {
-		log.Error("could not reload, keeping the old configuration", "error", err)
-		return
-	}
-	applied, restart, errs := h.Reload(ctx, c)
-	setLevel(level, c.Log.Level)
-	for _, err := range errs {
-		log.Error("reload: could not apply a change", "error", err)
-	}
-	log.Info("reloaded", "applied", applied, "needs_restart", restart)
 }
 
 func newLogger(l config.Log, level *slog.LevelVar) *slog.Logger {

@@ -57,6 +57,8 @@ type Server struct {
 	config config.Admin
 	mux    *http.ServeMux
 
+	reloader func(context.Context) (Reloaded, error) // nil if the program cannot reload
+
 	bodies   bodies          // the request bodies from the network
 	refusals *rate.Sometimes // limits the log lines about refused requests
 
@@ -81,6 +83,7 @@ func NewServer(h Host, c config.Admin, log *slog.Logger) *Server {
 	s.mux.HandleFunc("GET /v1/overview", s.overview)
 	s.mux.HandleFunc("GET /v1/live", s.live)
 	s.mux.HandleFunc("GET /v1/setup", s.setup)
+	s.mux.HandleFunc("POST /v1/reload", s.reload)
 	s.mux.HandleFunc("GET /v1/messages/{id}", s.message)
 	s.mux.HandleFunc("GET /v1/messages/{id}/calls", s.calls)
 	s.mux.HandleFunc("GET /v1/hosts", s.hosts)
