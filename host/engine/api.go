@@ -13,6 +13,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/engine/internal/check"
 )
 
 // Options configures an Engine. The zero value is usable.
@@ -35,9 +36,9 @@ type Dialect string
 
 // The dialects. A module's imports and exports decide which one it speaks.
 const (
-	Native  Dialect = "native"
-	Command Dialect = "command"
-	Extism  Dialect = "extism"
+	Native  Dialect = check.Native
+	Command Dialect = check.Command
+	Extism  Dialect = check.Extism
 )
 
 // Instances says whether messages share the memory of an instance.

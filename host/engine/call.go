@@ -317,7 +317,7 @@ func callOf(ctx context.Context) *Call {
 // runtime watches the context, it needs one of its own: wazero may start the watching goroutine after the run
 // ended, when the Call already belongs to another message.
 func (c *Call) guestContext() context.Context {
-	if c.run.m.code.machine.closesOnDone {
+	if c.run.m.code.Machine.ClosesOnDone {
 		return context.WithValue(c.context(), callKey{}, c)
 	}
 	return c

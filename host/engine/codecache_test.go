@@ -10,7 +10,6 @@ import (
 	"runtime"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/guesthand/guesthand/host/engine"
 )
@@ -118,33 +117,6 @@ func TestCodeCacheUnusable(t *testing.T) {
 	healthy(t, e)
 	if list := log.take(); len(list) != 1 || !strings.HasPrefix(list[0].Message, "could not open the code cache") {
 		t.Errorf("log: %v", list)
-	}
-}
-
-// Code of old versions does not fill the disk of a host that runs for a long time.
-func TestCodeCacheIsBounded(t *testing.T) {
-	dir := t.TempDir()
-	entry := cached(t, dir)
-	e := newEngine(t, engine.Options{CacheDir: dir})
-	old := filepath.Join(filepath.Dir(entry), "old")
-	if err := os.WriteFile(old, nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	// A sparse file takes no space on the disk.
-	if err := errors.Join(os.Truncate(old, 3<<30), os.Chtimes(old, time.Time{}, time.Unix(1, 0))); err != nil {
-		t.Fatal(err)
-	}
-	load(t, e, wat(t, "noop"), engine.Config{})
-	if _, err := os.Stat(old); err != nil {
-		t.Errorf("the cache was pruned too early: %v", err)
-	}
-	engine.ExpireCache(e)
-	load(t, e, wat(t, "counter"), engine.Config{})
-	if _, err := os.Stat(old); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("the cache is over its limit, but still has the oldest code: %v", err)
-	}
-	if n := len(engine.CacheEntries(e)); n != 3 {
-		t.Errorf("%d entries, want 3, one for each module", n)
 	}
 }
 

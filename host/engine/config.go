@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/guesthand/guesthand/host/engine/internal/compile"
 	"github.com/guesthand/guesthand/host/internal/bytesize"
 )
 
@@ -17,7 +18,7 @@ type Config struct {
 	ErrorText int               // bytes, 16 KiB; longer text is cut
 	Log       int               // bytes of log text per run, 256 KiB; the rest is dropped
 	CallDepth int               // nested guest calls, 10000
-	Instances Instances         // Fresh, but see oldscript.go
+	Instances Instances         // Fresh; Reuse for JavaScript that the first release built
 	Recycle   int               // runs of one reused instance, 10000
 	Values    map[string]string // config.NAME
 	Secrets   map[string]string // secret.NAME; never logged
@@ -45,7 +46,7 @@ func (c Config) withDefaults() Config {
 		c.Memory = 64 << 20
 	}
 	c.Memory = min(c.Memory, 1<<32) / pageSize * pageSize
-	c.CompileMemory = max(cmp.Or(c.CompileMemory, 512<<20), minCompileMemory)
+	c.CompileMemory = max(cmp.Or(c.CompileMemory, 512<<20), compile.MinMemory)
 	setDefault(&c.Timeout, 30*time.Second)
 	setDefault(&c.StartTimeout, 10*time.Second)
 	setDefault(&c.CompileTime, 30*time.Second)

@@ -1,23 +1,26 @@
 package engine
 
 import (
+	"context"
+	"errors"
 	"hash/crc32"
 	"runtime/debug"
+	"sync"
 	"time"
 
 	"github.com/tetratelabs/wazero/api"
 
-	"github.com/guesthand/guesthand/host/engine/internal/gorandom"
+	"github.com/guesthand/guesthand/host/engine/internal/compile"
 	"github.com/guesthand/guesthand/host/engine/internal/sysmem"
 	"github.com/guesthand/guesthand/host/engine/rewrite"
 )
 
 // ErrClosed is the error of Load after Close.
-var ErrClosed = errClosed
+var ErrClosed = compile.ErrClosed
 
 // NotUnderstood makes e treat every module as one that the rewriter does not understand.
 func NotUnderstood(e *Engine) {
-	e.read = func([]byte) (*rewrite.Module, error) { return nil, rewrite.ErrUnknown }
+	e.codes.Read = func([]byte) (*rewrite.Module, error) { return nil, rewrite.ErrUnknown }
 }
 
 // Running returns the number of m's runs in flight.
@@ -46,14 +49,11 @@ func MemoryAfter(m *Module, in Input) (sum uint32) {
 	return sum
 }
 
-// ExpireCache makes the next compilation check the size of the code cache.
-func ExpireCache(e *Engine) { e.cache.pruned = time.Time{} }
-
 // CacheEntries returns the files of the engine's code cache.
 func CacheEntries(e *Engine) []string {
 	var paths []string
-	for _, entry := range e.cache.entries() {
-		paths = append(paths, entry.path)
+	for _, entry := range e.codes.Cache.Entries() {
+		paths = append(paths, entry.Path)
 	}
 	return paths
 }
@@ -78,21 +78,26 @@ func Kept(m *Module) [][]byte {
 func CloseIdle(e *Engine) { e.closeIdle() }
 
 // Imports returns the functions that a guest may import, by module and name.
-func Imports(e *Engine) map[string]map[string]api.FunctionDefinition { return e.metered.imports }
-
-// FindGoRandom searches a memory for the Go runtime's random generators.
-func FindGoRandom(memory []byte, seed [32]byte) error {
-	_, err := gorandom.Find(memory, seed)
-	return err
-}
+func Imports(e *Engine) map[string]map[string]api.FunctionDefinition { return e.codes.Metered.Imports }
 
 // Timeout returns the timeout of m's runs.
 func Timeout(m *Module) time.Duration { return m.cfg.Timeout }
 
 // Compiling makes e wait as if it compiled a module, until done is called.
 func Compiling(e *Engine) (done func()) {
-	e.compiling.Lock()
-	return e.compiling.Unlock
+	began, goOn := make(chan struct{}), make(chan struct{})
+	e.codes.Read = func([]byte) (*rewrite.Module, error) {
+		close(began)
+		<-goOn
+		return nil, errors.New("not a module")
+	}
+	var compiling sync.WaitGroup
+	compiling.Go(func() { _, _ = e.codes.Acquire(context.Background(), nil, 0, 0) }) // returns that error
+	<-began
+	return func() {
+		close(goOn)
+		compiling.Wait()
+	}
 }
 
 // Written returns how many bytes of memory the last run of an idle instance changed, or 0 if that is unknown.

@@ -14,16 +14,14 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/egress"
+	"github.com/guesthand/guesthand/host/engine/internal/check"
 	"github.com/guesthand/guesthand/host/engine/internal/extismmem"
 )
 
 // extismModule is the module that plug-ins built for Extism import. Its functions behave like those of
 // extism/go-sdk 1.7. That SDK runs a second Wasm module as its kernel; here package extismmem and the functions
 // below do its work.
-const extismModule = "extism:host/env"
-
-// extismUserModule holds functions that an application may offer to its own Extism plug-ins.
-const extismUserModule = "extism:host/user"
+const extismModule = check.ExtismModule
 
 // kernel is the Extism state of one instance.
 type kernel struct {

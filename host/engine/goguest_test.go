@@ -1,7 +1,6 @@
 package engine_test
 
 import (
-	"encoding/binary"
 	"log/slog"
 	"os"
 	"os/exec"
@@ -15,7 +14,6 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/engine"
-	"github.com/guesthand/guesthand/host/hosttest"
 )
 
 // goGuest builds a guest in testdata/goguest with the Go version that runs the tests.
@@ -224,31 +222,5 @@ func TestLiveness(t *testing.T) {
 		if worst > 5*time.Second {
 			t.Errorf("%s: the process was blocked for %s", tt.payload, worst)
 		}
-	}
-}
-
-// A hostile module can fill its memory with data that looks like a generator. Searching that takes about as
-// much processor time as searching other memory.
-func TestSearchForGeneratorsIsBounded(t *testing.T) {
-	search := func(words ...uint32) time.Duration {
-		memory := make([]byte, 0, 16<<20)
-		for len(memory) < cap(memory) {
-			for _, word := range words {
-				memory = binary.LittleEndian.AppendUint32(memory, word)
-			}
-		}
-		best := time.Hour
-		for range 3 {
-			start := hosttest.CPUTime()
-			if engine.FindGoRandom(memory, [32]byte{1}) == nil {
-				t.Fatal("found generators")
-			}
-			best = min(best, hosttest.CPUTime()-start)
-		}
-		return best
-	}
-	ordinary, hostile := search(1, 1), search(4, 32)
-	if hostile > 50*ordinary {
-		t.Errorf("searching took %s, and %s in other memory", hostile, ordinary)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/tetratelabs/wazero/imports/wasi_snapshot_preview1"
 
 	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/host/engine/internal/check"
 	"github.com/guesthand/guesthand/host/engine/internal/crash"
 	"github.com/guesthand/guesthand/host/engine/rewrite"
 )
@@ -17,7 +18,7 @@ const (
 	// controlModule holds the functions that metered code calls. The rewriter refuses guests that import it
 	// themselves.
 	controlModule = rewrite.YieldModule
-	envModule     = "env"
+	envModule     = check.EnvModule
 )
 
 // hostModules are the modules that guests can import.

@@ -11,6 +11,7 @@ import (
 	"github.com/tetratelabs/wazero/api"
 
 	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/host/engine/internal/check"
 	"github.com/guesthand/guesthand/host/engine/internal/extismmem"
 	"github.com/guesthand/guesthand/host/engine/internal/image"
 	"github.com/guesthand/guesthand/host/engine/rewrite"
@@ -41,7 +42,7 @@ type instance struct {
 	startSize uint64
 	startTook time.Duration
 
-	// globals are the exports that code.globals names. alteredGlobal is not nil if the module can also change
+	// globals are the exports that code.Globals names. alteredGlobal is not nil if the module can also change
 	// tables or drop segments.
 	globals       []api.MutableGlobal
 	alteredGlobal api.Global
@@ -52,7 +53,7 @@ type instance struct {
 }
 
 func (m *Module) newInstance() *instance {
-	inst := &instance{m: m, memory: &linearMemory{limit: m.cfg.Memory, onHeap: m.code.machine.closesOnDone}}
+	inst := &instance{m: m, memory: &linearMemory{limit: m.cfg.Memory, onHeap: m.code.Machine.ClosesOnDone}}
 	if m.dialect == Extism {
 		inst.kernel = &kernel{Memory: extismmem.New(inst.memory, m.cfg.Memory)}
 	}
@@ -97,13 +98,13 @@ func (m *Module) initialize(c *Call, inst *instance) (err error) {
 	if err := m.instantiate(c, inst); err != nil {
 		return err
 	}
-	for _, s := range m.code.data {
+	for _, s := range m.code.Data {
 		if !inst.guest.Write(s.Offset, s.Init) {
 			return errors.New("a data segment is outside the memory")
 		}
 	}
 	starters := m.starters
-	if m.code.start {
+	if m.code.Start {
 		starters = append([]string{rewrite.StartName}, starters...)
 	}
 	for _, name := range starters {
@@ -122,7 +123,7 @@ func (i *instance) findEntry() error {
 		return errors.New("the export " + i.m.entry + " is missing")
 	}
 	if i.m.reuse && i.m.reportsUnfinished {
-		i.unfinished = i.mod.ExportedFunction(unfinishedExport)
+		i.unfinished = i.mod.ExportedFunction(check.UnfinishedExport)
 	}
 	return nil
 }

@@ -12,6 +12,8 @@ import (
 	"github.com/tetratelabs/wazero"
 
 	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/host/engine/internal/check"
+	"github.com/guesthand/guesthand/host/engine/internal/compile"
 	"github.com/guesthand/guesthand/host/engine/internal/crash"
 	"github.com/guesthand/guesthand/host/engine/internal/guestlog"
 	"github.com/guesthand/guesthand/host/engine/rewrite"
@@ -24,7 +26,7 @@ type Module struct {
 	engine   *Engine
 	cfg      Config
 	sections map[string][]byte
-	code     *code
+	code     *compile.Code
 	outline  rewrite.Outline
 	dialect  Dialect
 	entry    string   // the export that takes the messages
@@ -53,10 +55,10 @@ type Module struct {
 	imageWarning sync.Once
 }
 
-func newModule(e *Engine, cfg Config, l loadable, c *code) *Module {
+func newModule(e *Engine, cfg Config, l *check.Module, info ModuleInfo, c *compile.Code) *Module {
 	// The sections share memory with the module's bytes, which are not kept.
-	sections := make(map[string][]byte, len(l.sections))
-	for name, data := range l.sections {
+	sections := make(map[string][]byte, len(l.Sections))
+	for name, data := range l.Sections {
 		sections[name] = bytes.Clone(data)
 	}
 	return &Module{
@@ -64,19 +66,19 @@ func newModule(e *Engine, cfg Config, l loadable, c *code) *Module {
 		cfg:      cfg,
 		sections: sections,
 		code:     c,
-		outline:  l.outline,
-		info:     l.info,
-		dialect:  l.info.Dialect,
-		entry:    l.info.Entry,
-		starters: initializers(&l.outline, l.info.Dialect, l.info.Entry),
+		outline:  l.Outline,
+		info:     info,
+		dialect:  info.Dialect,
+		entry:    info.Entry,
+		starters: l.Initializers(),
 		guest:    guestConfig(),
-		reuse:    l.info.Instances == Reuse,
+		reuse:    info.Instances == Reuse,
 		gone:     make(chan struct{}),
 		logs:     guestlog.NewMeter(cfg.Log),
 		starts:   make(chan struct{}, maxStarts()),
 
 		firstInLine:       make(chan struct{}, 1),
-		reportsUnfinished: exportsFunction(&l.outline, unfinishedExport, returnsI32),
+		reportsUnfinished: l.ReportsUnfinished(),
 	}
 }
 
@@ -118,7 +120,7 @@ func (m *Module) release() {
 		m.engine.budget.RemoveImage(m.snap.image.Cost())
 		m.snap.image.Free()
 	}
-	m.engine.release(m.code)
+	m.engine.codes.Release(m.code)
 	m.engine.mu.Lock()
 	delete(m.engine.modules, m)
 	m.engine.mu.Unlock()
@@ -218,9 +220,11 @@ func (m *Module) tryOut(c *Call, started *instance, s *snapshot) error {
 }
 
 // expectedInstances returns the mode, and its reason, before an instance was started.
-func expectedInstances(info *ModuleInfo, cfg Config) (Instances, string) {
+func expectedInstances(l *check.Module, cfg Config) (Instances, string) {
 	switch {
-	case info.Dialect == Command || info.Entry == startExport:
+	case l.OldScript && cfg.Instances == "" && cfg.Origin == nil: // a run with an origin must not depend on earlier ones
+		return Reuse, "the default for JavaScript that an earlier guesthand built: messages share the memory"
+	case l.Dialect == check.Command || l.Entry == check.StartExport:
 		return Fresh, "a command always gets a new memory"
 	case cfg.Instances == Reuse:
 		return Reuse, "configured: messages share the memory"
@@ -230,11 +234,11 @@ func expectedInstances(info *ModuleInfo, cfg Config) (Instances, string) {
 
 // runsOnce reports whether the entry is _start. The exit code is then the outcome, and the memory cannot serve
 // a second message.
-func (m *Module) runsOnce() bool { return m.entry == startExport }
+func (m *Module) runsOnce() bool { return m.entry == check.StartExport }
 
 var errGone = errors.New("the handler was unloaded")
 
 // trapText describes a trap in the module's code.
 func (m *Module) trapText(err error) (text, stack string) {
-	return crash.Functions{Outline: &m.outline, Names: m.sections["name"], Shift: m.code.shift}.Trap(err)
+	return crash.Functions{Outline: &m.outline, Names: m.sections["name"], Shift: m.code.Shift}.Trap(err)
 }

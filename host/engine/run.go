@@ -10,6 +10,7 @@ import (
 	"github.com/tetratelabs/wazero/sys"
 
 	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/host/engine/internal/check"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -203,7 +204,7 @@ func (c *Call) failed(inst *instance, err error, stopped abi.Cause) abi.End {
 			}
 			return withText(end, c.explained(text)+" ("+end.Text+")")
 		}
-		if m := c.run.m; end.Cause == abi.Trap && m.dialect == Extism && m.entry != startExport && isProgram(&m.outline) {
+		if m := c.run.m; end.Cause == abi.Trap && m.dialect == Extism && m.entry != check.StartExport && check.IsProgram(&m.outline) {
 			end.Text += "; the plug-in is built as a program, and its main function did not run: " +
 				"if it must run first, build a library (-buildmode=c-shared)"
 		}
@@ -244,7 +245,7 @@ func (c *Call) ending(inst *instance, err error, stopped abi.Cause) abi.End {
 	}
 	var exit *sys.ExitError
 	// Only the runtime returns this error, because the host replaces proc_exit.
-	if c.run.m.code.machine.closesOnDone && errors.As(err, &exit) {
+	if c.run.m.code.Machine.ClosesOnDone && errors.As(err, &exit) {
 		if stopped != "" {
 			return abi.End{Cause: stopped, Text: stopText(stopped)}
 		}
@@ -274,9 +275,4 @@ func joinText(a, b, between string) string {
 		return a + b
 	}
 	return a + between + b
-}
-
-func firstLine(s string) string {
-	line, _, _ := strings.Cut(s, "\n")
-	return line
 }

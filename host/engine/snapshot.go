@@ -21,7 +21,7 @@ import (
 // restored to it, which takes a few microseconds.
 type snapshot struct {
 	image   *image.Image
-	globals []uint64             // in the order of code.globals
+	globals []uint64             // in the order of code.Globals
 	taken   int64                // time on the host's monotonic clock, ns
 	random  *gorandom.Generators // nil if the start drew no random numbers
 }
@@ -29,8 +29,8 @@ type snapshot struct {
 // snapshot takes the state of an instance that has just started. The error says why that is not possible.
 func (m *Module) snapshot(inst *instance, run *run) (*snapshot, error) {
 	switch {
-	case m.code.noImage != "":
-		return nil, errors.New(m.code.noImage)
+	case m.code.NoImage != "":
+		return nil, errors.New(m.code.NoImage)
 	case inst.memory.size == 0:
 		return nil, errors.New("the module has no memory of its own")
 	case inst.memory.size > math.MaxUint32: // wazero cannot report such a size
@@ -172,14 +172,14 @@ func (i *instance) restore() bool {
 
 // findGlobals looks up the globals that a snapshot holds, and the one that shows other changes.
 func (i *instance) findGlobals() error {
-	for _, name := range i.m.code.globals {
+	for _, name := range i.m.code.Globals {
 		g, ok := i.mod.ExportedGlobal(name).(api.MutableGlobal)
 		if !ok {
 			return fmt.Errorf("the global %s is missing", name)
 		}
 		i.globals = append(i.globals, g)
 	}
-	if i.m.code.alters {
+	if i.m.code.Alters {
 		i.alteredGlobal = i.mod.ExportedGlobal(rewrite.AlteredName)
 		if i.alteredGlobal == nil {
 			return fmt.Errorf("the global %s is missing", rewrite.AlteredName)
@@ -191,7 +191,7 @@ func (i *instance) findGlobals() error {
 // instantiate makes the instance's module without running any of its code.
 func (m *Module) instantiate(c *Call, inst *instance) error {
 	ctx := experimental.WithMemoryAllocator(c.guestContext(), inst.memory)
-	mod, err := m.code.machine.runtime.InstantiateModule(ctx, m.code.compiled, m.guest)
+	mod, err := m.code.Machine.Runtime.InstantiateModule(ctx, m.code.Compiled, m.guest)
 	if err != nil {
 		return err
 	}

@@ -25,6 +25,7 @@ import (
 	"github.com/tetratelabs/wazero/experimental"
 
 	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/host/engine/internal/check"
 	"github.com/guesthand/guesthand/host/engine/rewrite"
 )
 
@@ -140,8 +141,8 @@ func newSuiteWorld(t *testing.T, spectest []byte, throughEngine bool) *suiteWorl
 		if err != nil {
 			t.Fatal(err)
 		}
-		e.every = 3 // nearly every function yields
-		w.engine, w.runtime = e, e.metered.runtime
+		e.codes.Every = 3 // nearly every function yields
+		w.engine, w.runtime = e, e.codes.Metered.Runtime
 		t.Cleanup(func() {
 			for _, inst := range w.instances {
 				inst.close()
@@ -166,28 +167,28 @@ func (w *suiteWorld) prepare(wasm []byte) (*Module, error) {
 	if err != nil {
 		return nil, err
 	}
-	l := loadable{core: core, info: ModuleInfo{Dialect: Extism}} // this dialect needs no memory
-	if l.outline, err = rewrite.ReadOutline(core); err != nil {
+	l := &check.Module{Core: core}
+	if l.Outline, err = rewrite.ReadOutline(core); err != nil {
 		return nil, err
 	}
 	cfg := Config{Memory: suitePages * pageSize}.withDefaults()
-	if err := checkMemory(&l, cfg); err != nil {
-		return nil, err
+	if mem := l.Outline.Memory; mem != nil && mem.Min > cfg.Memory {
+		return nil, fmt.Errorf("the module needs %s of memory to start", sizeText(mem.Min))
 	}
-	c, err := w.engine.acquire(context.Background(), core, l.outline.ImportedFunctions, cfg.CallDepth)
+	c, err := w.engine.codes.Acquire(context.Background(), core, l.Outline.ImportedFunctions, cfg.CallDepth)
 	if err != nil {
 		return nil, err
 	}
-	if c.machine.closesOnDone {
-		return nil, fmt.Errorf("not metered: %s", c.note)
+	if c.Machine.ClosesOnDone {
+		return nil, fmt.Errorf("not metered: %s", c.Note)
 	}
-	l.info.Dialect = Native
-	for _, ex := range l.outline.Exports {
+	info := ModuleInfo{Dialect: Native}
+	for _, ex := range l.Outline.Exports {
 		if ex.Kind == rewrite.KindFunction {
-			l.info.Entry = ex.Name // any function, because an instance must have an entry
+			info.Entry = ex.Name // any function, because an instance must have an entry
 		}
 	}
-	m := newModule(w.engine, cfg, l, c)
+	m := newModule(w.engine, cfg, l, info, c)
 	m.starters = nil
 	return m, nil
 }
@@ -407,7 +408,7 @@ func compareRestored(t *testing.T, path string, calls []suiteAction, plain, ours
 		return
 	}
 	hasMemory := m.outline.Memory != nil && m.outline.Memory.Min > 0
-	if m.code.noImage == "" && hasMemory && runtime.GOOS == "linux" && m.snap == nil {
+	if m.code.NoImage == "" && hasMemory && runtime.GOOS == "linux" && m.snap == nil {
 		t.Errorf("%s: no memory image: %s", filepath.Base(path), m.info.NoImage)
 	}
 	compiled, err := plain.runtime.CompileModule(t.Context(), wasm)

@@ -1,4 +1,4 @@
-package engine
+package codecache
 
 import (
 	"crypto/sha256"
@@ -16,9 +16,9 @@ import (
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
-// trial records the result of loading a module in another process: where its compiled code is, or which limit
+// Trial records the result of loading a module in another process: where its compiled code is, or which limit
 // it exceeded. It is a small file in the code cache.
-type trial struct {
+type Trial struct {
 	Entry  string        `json:"entry,omitempty"` // path below the cache directory
 	Memory uint64        `json:"memory,omitempty"`
 	Time   time.Duration `json:"time,omitempty"`
@@ -34,11 +34,11 @@ const (
 // maxTrials limits the number of trials. The oldest are deleted first.
 const maxTrials = 10_000
 
-// trialKey names a trial after everything that its result depends on. The data segments are not part of that: they
+// TrialKey names a trial after everything that its result depends on. The data segments are not part of that: they
 // are usually not compiled, and otherwise take no effort.
-func trialKey(core []byte, cfg Config) string {
+func TrialKey(core []byte, callDepth int) string {
 	h := sha256.New()
-	h.Write(binary.AppendVarint([]byte(buildVersion()), int64(cfg.CallDepth)))
+	h.Write(binary.AppendVarint([]byte(buildVersion()), int64(callDepth)))
 	for _, part := range rewrite.Code(core) {
 		h.Write(part)
 	}
@@ -60,15 +60,15 @@ func buildVersion() string {
 	return version
 }
 
-// trial returns the recorded trial of a module. It returns false if there is none, or if the compiled code has
+// Trial returns the recorded trial of a module. It returns false if there is none, or if the compiled code has
 // been deleted from the cache since.
-func (c *codeCache) trial(key string) (t trial, ok bool) {
+func (c *Cache) Trial(key string) (t Trial, ok bool) {
 	if c.dir == "" {
 		return t, false
 	}
 	b, err := os.ReadFile(filepath.Join(c.dir, trialDir, key))
 	if err != nil || json.Unmarshal(b, &t) != nil {
-		return trial{}, false // the trial is repeated
+		return Trial{}, false // the trial is repeated
 	}
 	if t.Entry == "" {
 		return t, t.Memory > 0 || t.Time > 0
@@ -77,7 +77,8 @@ func (c *codeCache) trial(key string) (t trial, ok bool) {
 	return t, err == nil
 }
 
-func (c *codeCache) setTrial(key string, t trial) {
+// SetTrial records a trial.
+func (c *Cache) SetTrial(key string, t Trial) {
 	if c.dir == "" {
 		return
 	}
@@ -93,9 +94,9 @@ func (c *codeCache) setTrial(key string, t trial) {
 	}
 }
 
-// tempDir makes an empty directory for another process's compiled code. It returns "" if that fails; this
+// TempDir makes an empty directory for another process's compiled code. It returns "" if that fails; this
 // process then compiles the module a second time.
-func (c *codeCache) tempDir() string {
+func (c *Cache) TempDir() string {
 	if c.dir == "" {
 		return ""
 	}
@@ -107,7 +108,8 @@ func (c *codeCache) tempDir() string {
 	return dir
 }
 
-func (c *codeCache) removeAll(dir string) {
+// RemoveAll deletes a directory that TempDir made.
+func (c *Cache) RemoveAll(dir string) {
 	if dir == "" {
 		return
 	}
@@ -116,9 +118,9 @@ func (c *codeCache) removeAll(dir string) {
 	}
 }
 
-// adopt moves the code that a compiler process left in its own directory to where wazero finds it. It returns
+// Adopt moves the code that a compiler process left in its own directory to where wazero finds it. It returns
 // the new path below the cache directory, or "" if dir has no code.
-func (c *codeCache) adopt(dir string) (entry string, err error) {
+func (c *Cache) Adopt(dir string) (entry string, err error) {
 	if dir == "" {
 		return "", nil
 	}
@@ -137,14 +139,14 @@ func (c *codeCache) adopt(dir string) (entry string, err error) {
 
 // pruneTrials deletes the oldest trials beyond maxTrials, and directories that compiler processes left behind
 // in a crash.
-func (c *codeCache) pruneTrials() {
+func (c *Cache) pruneTrials() {
 	files := c.files(filepath.Join(trialDir, "*"))
 	for _, f := range files[:max(0, len(files)-maxTrials)] {
-		c.remove(f.path)
+		c.remove(f.Path)
 	}
 	for _, f := range c.files(tempPrefix + "*") {
 		if time.Since(f.time) > staleTemp {
-			c.removeAll(f.path)
+			c.RemoveAll(f.Path)
 		}
 	}
 }

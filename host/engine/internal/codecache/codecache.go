@@ -1,14 +1,11 @@
-package engine
+// Package codecache keeps compiled code on disk between starts, and the results of trying to compile modules.
+package codecache
 
 import (
-	"bufio"
 	"cmp"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
-	"io"
 	"io/fs"
 	"log/slog"
 	"os"
@@ -33,18 +30,29 @@ const (
 	staleTemp = time.Hour
 )
 
-// codeCache keeps compiled code on disk between starts. wazero fails permanently on a damaged entry, and trusts
+// Cache keeps compiled code on disk between starts. wazero fails permanently on a damaged entry, and trusts
 // the lengths that it reads there. So each entry is checked before wazero reads it, and deleted if it is
 // damaged.
-type codeCache struct {
+type Cache struct {
 	dir    string // "" if nothing is kept on disk
 	logger *slog.Logger
 	wazero wazero.CompilationCache
 	pruned time.Time
 }
 
-func openCodeCache(dir string, logger *slog.Logger) (*codeCache, error) {
-	c := &codeCache{dir: dir, logger: logger}
+// Open opens the cache in a directory. If dir is "", or cannot be used, the cache keeps nothing on disk.
+func Open(dir string, logger *slog.Logger) *Cache {
+	c, err := open(dir, logger)
+	if err != nil {
+		logger.Warn("could not open the code cache, modules are compiled again after each start",
+			"dir", dir, logkey.Error, err)
+		return &Cache{logger: logger, wazero: wazero.NewCompilationCache()}
+	}
+	return c
+}
+
+func open(dir string, logger *slog.Logger) (*Cache, error) {
+	c := &Cache{dir: dir, logger: logger}
 	if dir == "" {
 		c.wazero = wazero.NewCompilationCache()
 		return c, nil
@@ -63,7 +71,7 @@ func openCodeCache(dir string, logger *slog.Logger) (*codeCache, error) {
 
 // own makes sure that only this user can write to the cache. The host runs the machine code in it, and anyone
 // can compute the checksums. Entries that other users could write to until now are deleted.
-func (c *codeCache) own() error {
+func (c *Cache) own() error {
 	wasWritable, err := perms.PrivateDir(c.dir)
 	var foreign *perms.ForeignError
 	if errors.As(err, &foreign) {
@@ -78,8 +86,8 @@ func (c *codeCache) own() error {
 		kept = append(kept, filepath.Join(c.dir, trialDir))
 	}
 	for _, dir := range kept {
-		open, ownErr := perms.PrivateDir(dir)
-		if !wasWritable && !open && ownErr == nil {
+		writable, ownErr := perms.PrivateDir(dir)
+		if !wasWritable && !writable && ownErr == nil {
 			continue
 		}
 		c.logger.Warn("other users could write to compiled code, deleting it and compiling again", "dir", dir)
@@ -88,13 +96,42 @@ func (c *codeCache) own() error {
 	return err
 }
 
-func (c *codeCache) close() error {
+// Wazero returns the cache for the configuration of a runtime.
+func (c *Cache) Wazero() wazero.CompilationCache { return c.wazero }
+
+// Close releases the compiled code in memory.
+func (c *Cache) Close() error {
 	return c.wazero.Close(context.Background())
+}
+
+// Compile compiles one module in a runtime that uses the cache. If that fails because the cache is damaged, it repairs
+// the cache and compiles again. Only one call may run at a time.
+func (c *Cache) Compile(r wazero.Runtime, wasm []byte) (wazero.CompiledModule, error) {
+	compiled, err := compileOnce(r, wasm)
+	if err != nil && c.repair(wasm, err) {
+		compiled, err = compileOnce(r, wasm)
+	}
+	if err != nil {
+		return nil, err
+	}
+	c.grown()
+	return compiled, nil
+}
+
+// compileOnce turns a panic of the compiler into an error, because the module may be hostile. The compiler uses
+// one goroutine only: a panic in another one could not be recovered here.
+func compileOnce(r wazero.Runtime, wasm []byte) (compiled wazero.CompiledModule, err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			compiled, err = nil, fmt.Errorf("the compiler crashed: %v", p)
+		}
+	}()
+	return r.CompileModule(context.Background(), wasm)
 }
 
 // repair looks for the cause of a failed compilation in the cache. It reports whether compiling again may
 // succeed.
-func (c *codeCache) repair(wasm []byte, cause error) bool {
+func (c *Cache) repair(wasm []byte, cause error) bool {
 	if c.dir == "" {
 		return false
 	}
@@ -112,8 +149,8 @@ func (c *codeCache) repair(wasm []byte, cause error) bool {
 	}
 	// The module compiles without the cache, so the cache is damaged in a way that sweep does not find.
 	c.logger.Warn("the code cache is damaged, deleting its contents", "dir", c.dir, logkey.Error, cause)
-	for _, e := range c.entries() {
-		c.remove(e.path)
+	for _, e := range c.Entries() {
+		c.remove(e.Path)
 	}
 	return true
 }
@@ -126,38 +163,39 @@ func compilesUncached(wasm []byte) bool {
 	return errors.Join(err, r.Close(ctx)) == nil
 }
 
-type cacheEntry struct {
-	path string
+// Entry is a file of the cache.
+type Entry struct {
+	Path string
 	size int64
 	time time.Time
 }
 
-// entries lists the finished entries of every version of wazero, oldest first. It deletes unfinished entries
+// Entries lists the finished entries of every version of wazero, oldest first. It deletes unfinished entries
 // that a crash left behind.
-func (c *codeCache) entries() []cacheEntry {
-	return slices.DeleteFunc(c.files("wazero-*/*"), func(e cacheEntry) bool {
-		unfinished := strings.HasSuffix(e.path, ".tmp")
+func (c *Cache) Entries() []Entry {
+	return slices.DeleteFunc(c.files("wazero-*/*"), func(e Entry) bool {
+		unfinished := strings.HasSuffix(e.Path, ".tmp")
 		if unfinished && time.Since(e.time) > staleTemp {
-			c.remove(e.path)
+			c.remove(e.Path)
 		}
 		return unfinished
 	})
 }
 
 // files lists the files and directories that match a pattern below the cache directory, oldest first.
-func (c *codeCache) files(pattern string) []cacheEntry {
+func (c *Cache) files(pattern string) []Entry {
 	paths, err := filepath.Glob(filepath.Join(escapeGlob(c.dir), filepath.FromSlash(pattern)))
 	if err != nil {
 		c.logger.Warn("could not list the code cache", "dir", c.dir, logkey.Error, err)
 	}
-	var list []cacheEntry
+	var list []Entry
 	for _, path := range paths {
 		if info, err := os.Stat(path); err == nil && (info.Mode().IsRegular() || info.IsDir()) {
-			list = append(list, cacheEntry{path: path, size: info.Size(), time: info.ModTime()})
+			list = append(list, Entry{Path: path, size: info.Size(), time: info.ModTime()})
 		}
 	}
-	slices.SortFunc(list, func(a, b cacheEntry) int {
-		return cmp.Or(a.time.Compare(b.time), strings.Compare(a.path, b.path))
+	slices.SortFunc(list, func(a, b Entry) int {
+		return cmp.Or(a.time.Compare(b.time), strings.Compare(a.Path, b.Path))
 	})
 	return list
 }
@@ -171,11 +209,11 @@ func escapeGlob(dir string) string {
 
 // sweep deletes damaged entries and returns their number. If whole is true, it also compares the code with its
 // checksum.
-func (c *codeCache) sweep(whole bool) (deleted int) {
-	for _, e := range c.entries() {
-		if err := checkCacheEntry(e, whole); err != nil {
-			c.logger.Warn("compiled code is damaged, deleting it and compiling again", "file", e.path, logkey.Error, err)
-			c.remove(e.path)
+func (c *Cache) sweep(whole bool) (deleted int) {
+	for _, e := range c.Entries() {
+		if err := checkEntry(e, whole); err != nil {
+			c.logger.Warn("compiled code is damaged, deleting it and compiling again", "file", e.Path, logkey.Error, err)
+			c.remove(e.Path)
 			deleted++
 		}
 	}
@@ -183,16 +221,16 @@ func (c *codeCache) sweep(whole bool) (deleted int) {
 }
 
 // grown is called after each compilation.
-func (c *codeCache) grown() {
+func (c *Cache) grown() {
 	if c.dir != "" && time.Since(c.pruned) >= pruneEvery {
 		c.prune()
 	}
 }
 
-func (c *codeCache) prune() {
+func (c *Cache) prune() {
 	c.pruned = time.Now()
 	c.pruneTrials()
-	list := c.entries()
+	list := c.Entries()
 	total := int64(0)
 	for _, e := range list {
 		total += e.size
@@ -202,67 +240,12 @@ func (c *codeCache) prune() {
 			return
 		}
 		total -= e.size
-		c.remove(e.path)
+		c.remove(e.Path)
 	}
 }
 
-func (c *codeCache) remove(path string) {
+func (c *Cache) remove(path string) {
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		c.logger.Warn("could not delete compiled code", "file", path, logkey.Error, err)
 	}
 }
-
-// checkCacheEntry reads an entry in the format of wazero 1.12: "WAZEVO", the version with its length, the
-// number of functions, an offset for each, the code with its length, and a CRC-32C. The rest of the entry
-// (source positions, catch clauses) is short, and wazero checks it itself.
-func checkCacheEntry(e cacheEntry, whole bool) error {
-	f, err := os.Open(e.path)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	r := bufio.NewReader(f)
-	head := make([]byte, len(cacheMagic)+1)
-	if _, err := io.ReadFull(r, head); err != nil {
-		return fmt.Errorf("header: %w", err)
-	}
-	if string(head[:len(cacheMagic)]) != cacheMagic {
-		return errors.New("header: not wazero's")
-	}
-	// wazero itself discards entries of another version.
-	if _, err := r.Discard(int(head[len(cacheMagic)])); err != nil {
-		return fmt.Errorf("version: %w", err)
-	}
-	var count uint32
-	if err := binary.Read(r, binary.LittleEndian, &count); err != nil {
-		return fmt.Errorf("functions: %w", err)
-	}
-	if int64(count)*8 > e.size {
-		return fmt.Errorf("%d functions in %d bytes", count, e.size)
-	}
-	offsets := make([]uint64, count+1) // the last offset is the length of the code
-	if err := binary.Read(r, binary.LittleEndian, offsets); err != nil {
-		return fmt.Errorf("offsets: %w", err)
-	}
-	size := offsets[count]
-	if !slices.IsSorted(offsets) || size > uint64(e.size) {
-		return errors.New("offsets out of order")
-	}
-	if !whole {
-		return nil
-	}
-	sum := crc32.New(crc32.MakeTable(crc32.Castagnoli))
-	if _, err := io.CopyN(sum, r, int64(size)); err != nil {
-		return fmt.Errorf("code: %w", err)
-	}
-	var want uint32
-	if err := binary.Read(r, binary.LittleEndian, &want); err != nil {
-		return fmt.Errorf("checksum: %w", err)
-	}
-	if sum.Sum32() != want {
-		return errors.New("checksum mismatch")
-	}
-	return nil
-}
-
-const cacheMagic = "WAZEVO"

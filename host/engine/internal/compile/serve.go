@@ -1,13 +1,11 @@
-package engine
+package compile
 
 import (
 	"bufio"
-	"context"
 	"encoding/gob"
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"os"
 	"runtime/debug"
 	"sync"
@@ -40,9 +38,11 @@ const (
 // allocate some ten megabytes more.
 const watchEvery = 5 * time.Millisecond
 
-// ServeCompiler runs in a process that Options.Compiler started. It reads modules from in and loads them, one
-// after another, until in ends. The process should then exit, even if a module is still being compiled.
-func ServeCompiler(in io.Reader, out io.Writer) error {
+// Loader loads a module as the host will, with dir as its code cache.
+type Loader func(core []byte, dir string, s Settings)
+
+// Serve runs in one of the Processes. It reads modules from in and loads them, one after another, until in ends.
+func Serve(in io.Reader, out io.Writer, load Loader) error {
 	lowerPriority()
 	debug.SetGCPercent(400) // if memory is short, the limit in serve makes the collector run sooner
 	r := bufio.NewReader(in)
@@ -59,12 +59,12 @@ func ServeCompiler(in io.Reader, out io.Writer) error {
 			return fmt.Errorf("read what to compile: %w", err)
 		}
 		// In another goroutine, because this one must notice the end of in.
-		go o.serve(core, out)
+		go o.serve(core, out, load)
 	}
 }
 
 // serve loads a module and answers. If the module goes over a limit, serve ends the process.
-func (o order) serve(core []byte, out io.Writer) {
+func (o order) serve(core []byte, out io.Writer, load Loader) {
 	answer := func(r reply) {
 		if _, err := out.Write([]byte{byte(r)}); err != nil || r != loaded {
 			os.Exit(1)
@@ -79,12 +79,12 @@ func (o order) serve(core []byte, out io.Writer) {
 			answer(r)
 		}
 	})
-	took := o.load(core)
+	took := o.time(load, core)
 	// After this trial the host itself reads and checks the module, and nothing can stop it there. For most
 	// modules that takes little time. If it may take long, load the module again, now with its code in the
 	// cache, and measure.
 	short := o.CompileTime / 5
-	if o.Dir != "" && took > short && o.load(core) > short {
+	if o.Dir != "" && took > short && o.time(load, core) > short {
 		answer(overTime)
 	}
 	close(done)
@@ -92,19 +92,10 @@ func (o order) serve(core []byte, out io.Writer) {
 	answer(loaded)
 }
 
-// load loads the module as the host will, and returns the processor time used. It ignores errors: the host will
-// find and log them.
-func (o order) load(core []byte) time.Duration {
+// time loads the module, and returns the processor time used.
+func (o order) time(load Loader, core []byte) time.Duration {
 	began := processorTime()
-	e, err := New(Options{CacheDir: o.Dir, Logger: slog.New(slog.DiscardHandler)})
-	if err == nil {
-		ctx := context.Background()
-		m, err := e.Load(ctx, core, Config{Function: o.Function, CallDepth: o.CallDepth, Memory: o.Memory})
-		if err == nil {
-			m.Close()
-		}
-		_ = e.Close(ctx) // an error here could only mean unreleased memory
-	}
+	load(core, o.Dir, Settings{Function: o.Function, CallDepth: o.CallDepth, Memory: o.Memory})
 	return processorTime() - began
 }
 

@@ -1,0 +1,57 @@
+package codecache
+
+import (
+	"errors"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/tetratelabs/wazero"
+
+	"github.com/guesthand/guesthand/host/engine/rewrite"
+)
+
+// Code of old versions does not fill the disk of a host that runs for a long time.
+func TestCodeCacheIsBounded(t *testing.T) {
+	c := Open(t.TempDir(), slog.New(slog.DiscardHandler))
+	r := wazero.NewRuntimeWithConfig(t.Context(), wazero.NewRuntimeConfig().WithCompilationCache(c.Wazero()))
+	defer func() {
+		if err := errors.Join(r.Close(t.Context()), c.Close()); err != nil {
+			t.Error(err)
+		}
+	}()
+	compile := func(n byte) { // a module with one function, which returns n
+		const head = rewrite.Header + "\x01\x05\x01\x60\x00\x01\x7f" + "\x03\x02\x01\x00" + "\x0a\x06\x01\x04\x00\x41"
+		if _, err := c.Compile(r, append([]byte(head), n, 0x0b)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	compile(1)
+	entries := c.Entries()
+	if len(entries) == 0 {
+		t.Skip("no compiler on this platform")
+	}
+	old := filepath.Join(filepath.Dir(entries[0].Path), "old")
+	if err := os.WriteFile(old, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	// A sparse file takes no space on the disk.
+	if err := errors.Join(os.Truncate(old, 3<<30), os.Chtimes(old, time.Time{}, time.Unix(1, 0))); err != nil {
+		t.Fatal(err)
+	}
+	compile(2)
+	if _, err := os.Stat(old); err != nil {
+		t.Errorf("the cache was pruned too early: %v", err)
+	}
+	c.pruned = time.Time{}
+	compile(3)
+	if _, err := os.Stat(old); !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("the cache is over its limit, but still has the oldest code: %v", err)
+	}
+	if n := len(c.Entries()); n != 3 {
+		t.Errorf("%d entries, want 3, one for each module", n)
+	}
+}

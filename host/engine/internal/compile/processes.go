@@ -1,0 +1,205 @@
+package compile
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"os/exec"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/guesthand/guesthand/host/engine/internal/check"
+	"github.com/guesthand/guesthand/host/engine/internal/codecache"
+	"github.com/guesthand/guesthand/host/engine/internal/sysmem"
+	"github.com/guesthand/guesthand/host/engine/rewrite"
+	"github.com/guesthand/guesthand/host/internal/bytesize"
+	"github.com/guesthand/guesthand/host/logkey"
+)
+
+// A module of a few kilobytes can keep the compiler busy for hours, or make it use more memory than the machine
+// has. So another process loads a new module first, under limits, and leaves the compiled code in the cache. This
+// process then loads the module too: that is known to be harmless, and the code comes from the cache.
+
+// Processes starts and keeps compiler processes. An idle process is kept for a while, because starting one
+// takes longer than compiling a small module.
+type Processes struct {
+	start  func() *exec.Cmd // nil: modules are compiled in this process only
+	cache  *codecache.Cache
+	logger *slog.Logger
+
+	mu     sync.Mutex
+	idle   []*compiler
+	closed bool
+}
+
+// NewProcesses returns processes that start makes. Each must call Serve. If start is nil, there are none.
+func NewProcesses(start func() *exec.Cmd, cache *codecache.Cache, logger *slog.Logger) *Processes {
+	return &Processes{start: start, cache: cache, logger: logger}
+}
+
+// Settings are the handler's settings that loading a module depends on.
+type Settings struct {
+	Function      string
+	CallDepth     int
+	Memory        uint64        // of an instance
+	CompileMemory uint64        // of the process
+	CompileTime   time.Duration // its processor time
+}
+
+// compilerIdle is how long a compiler process waits for another module before it is ended.
+const compilerIdle = 5 * time.Second
+
+// MinMemory is the memory that a compiler process needs even for small modules.
+const MinMemory = 64 << 20
+
+// freeShare: one compilation may use a third of the free memory. At most two run at a time, and the host's own
+// runs need the rest.
+const freeShare = 3
+
+// exhausted are the errors of a system that has no room for another process at the moment.
+var exhausted = []error{syscall.EAGAIN, syscall.ENOMEM, syscall.EMFILE, syscall.ENFILE}
+
+// patience is how long a compilation may take on a busy machine, given the limit on its processor time.
+func patience(limit time.Duration) time.Duration { return time.Minute + 10*limit }
+
+// refusal explains why a module that went over a limit is not tried again. It is nil if the limits were raised.
+func refusal(t codecache.Trial, memory uint64, cfg Settings) error {
+	switch {
+	case t.Memory > 0 && t.Memory+t.Memory/2 >= memory && memory < cfg.CompileMemory: // free memory varies
+		return check.RefuseForNow("compiling it takes more than %s of memory, which is all that this machine can spare now "+
+			"(compile_memory allows %s); give the machine or container more memory",
+			bytesize.Text(t.Memory), bytesize.Text(cfg.CompileMemory))
+	case t.Memory > 0 && t.Memory >= memory:
+		return check.Refuse("compiling it takes more than %s of memory; if you trust the module, raise compile_memory "+
+			"under [limits] or its [handlers.JOB]", bytesize.Text(memory))
+	case t.Time > 0 && t.Time >= cfg.CompileTime:
+		return check.Refuse("compiling it takes more than %s of processor time; if you trust the module, raise compile_time "+
+			"under [limits] or its [handlers.JOB]", cfg.CompileTime)
+	}
+	return nil
+}
+
+// Try loads a new module in another process, unless it has been tried before. It returns a *check.Refusal if the
+// module exceeds a limit, or ctx's error. It leaves all other faults of the module for this process to find.
+func (c *Processes) Try(ctx context.Context, wasm []byte, cfg Settings) error {
+	if c.start == nil || check.Header(wasm) != nil {
+		return nil
+	}
+	core, _, err := rewrite.Strip(wasm)
+	if err != nil {
+		return nil // package check reports it
+	}
+	key := codecache.TrialKey(core, cfg.CallDepth)
+	memory := max(MinMemory, min(cfg.CompileMemory, sysmem.Free()/freeShare))
+	if t, ok := c.cache.Trial(key); ok {
+		if err := refusal(t, memory, cfg); err != nil || t.Entry != "" {
+			return err
+		}
+	}
+	t, err := c.load(ctx, core, cfg, memory)
+	if err != nil {
+		return err
+	}
+	if t != (codecache.Trial{}) {
+		c.cache.SetTrial(key, t)
+	}
+	return refusal(t, memory, cfg)
+}
+
+// load loads a module in a compiler process that may use the given memory. The trial is empty if there is nothing to
+// record: no process can be started, or the compiled code is not in the cache.
+func (c *Processes) load(ctx context.Context, core []byte, cfg Settings, memory uint64) (codecache.Trial, error) {
+	p, err := c.take()
+	switch {
+	case err == nil:
+	case errors.Is(err, ErrClosed):
+		return codecache.Trial{}, err
+	case slices.ContainsFunc(exhausted, func(cause error) bool { return errors.Is(err, cause) }):
+		return codecache.Trial{}, check.RefuseForNow("could not start a process for compiling it: %v", err)
+	default: // this system allows no processes
+		c.logger.Warn("could not start a process for compiling, compiling in this one without limits", logkey.Error, err)
+		return codecache.Trial{}, nil
+	}
+	limited, cancel := context.WithTimeout(ctx, patience(cfg.CompileTime))
+	defer cancel()
+	got, err := p.load(limited, order{
+		Size: len(core), Function: cfg.Function, CallDepth: cfg.CallDepth,
+		Memory: cfg.Memory, CompileMemory: memory, CompileTime: cfg.CompileTime,
+	}, core)
+	switch {
+	case err == nil && got == loaded:
+		entry, err := c.cache.Adopt(p.dir)
+		if err != nil {
+			c.logger.Warn("could not move compiled code to the cache, compiling again", logkey.Error, err)
+		}
+		c.put(p)
+		return codecache.Trial{Entry: entry}, nil
+	case err == nil && got == overMemory:
+		return codecache.Trial{Memory: memory}, nil
+	case err == nil:
+		return codecache.Trial{Time: cfg.CompileTime}, nil
+	case ctx.Err() != nil:
+		return codecache.Trial{}, ctx.Err()
+	case limited.Err() != nil:
+		return codecache.Trial{}, check.RefuseForNow("compiling it did not end within %s; this machine may be too busy",
+			patience(cfg.CompileTime))
+	case p.idle != nil: // the process ended while it was idle
+		return c.load(ctx, core, cfg, memory)
+	case p.killed():
+		return codecache.Trial{}, check.RefuseForNow(
+			"the process that compiled it was killed; the machine may be out of memory: %v", err)
+	}
+	return codecache.Trial{}, check.Refuse("the compiler fails on it: %v", err)
+}
+
+// take returns an idle compiler, or starts one.
+func (c *Processes) take() (*compiler, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.closed {
+		return nil, ErrClosed
+	}
+	if n := len(c.idle); n > 0 {
+		p := c.idle[n-1]
+		c.idle = c.idle[:n-1]
+		p.idle.Stop()
+		return p, nil
+	}
+	return startCompiler(c.start(), c.cache)
+}
+
+// put keeps a compiler for the next module, and ends it after compilerIdle.
+func (c *Processes) put(p *compiler) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.closed {
+		p.end()
+		return
+	}
+	c.idle = append(c.idle, p)
+	p.idle = time.AfterFunc(compilerIdle, func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		for i, other := range c.idle {
+			if other == p {
+				c.idle = append(c.idle[:i:i], c.idle[i+1:]...)
+				p.end()
+				return
+			}
+		}
+	})
+}
+
+// Close ends the idle processes. The others end after their module. Close may be called twice.
+func (c *Processes) Close() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.closed = true
+	for _, p := range c.idle {
+		p.idle.Stop()
+		p.end()
+	}
+	c.idle = nil
+}
