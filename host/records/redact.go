@@ -2,14 +2,13 @@ package records
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
 	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/secrets"
 )
 
 // redacted takes the place of a value.
@@ -18,84 +17,27 @@ const redacted = "redacted"
 // alwaysRedacted are headers that hold passwords.
 var alwaysRedacted = []string{"Authorization", "Proxy-Authorization", "Cookie", "Set-Cookie"}
 
-// minSecret is the length from which a secret of the handler is replaced wherever it stands. Shorter ones would also
-// hit other text.
-const minSecret = 6
-
 // redactor replaces values in a record. The same values are replaced in a run that is compared with it, so that both
 // sides stay equal.
 type redactor struct {
 	names   []string // of headers and JSON fields
-	secrets []secretText
+	secrets secrets.Set
 }
 
-// secretText is a form in which a secret of the handler can appear, and what takes its place.
-type secretText struct{ text, mark string }
-
-func newRedactor(names []string, secrets map[string]string) redactor {
-	d := redactor{names: names}
-	for name, value := range secrets {
-		if len(value) < minSecret {
-			continue
-		}
-		for _, form := range secretForms {
-			text := form.encode(value)
-			if !slices.ContainsFunc(d.secrets, func(s secretText) bool { return s.text == text }) {
-				d.secrets = append(d.secrets, secretText{text, "[secret." + name + form.place + "]"})
-			}
-		}
-	}
-	// A secret can be a part of another one.
-	slices.SortFunc(d.secrets, func(a, b secretText) int {
-		return cmp.Or(len(b.text)-len(a.text), strings.Compare(a.text, b.text))
-	})
-	return d
+func newRedactor(names []string, values map[string]string) redactor {
+	return redactor{names, secrets.Of(values)}
 }
-
-// secretForms are the ways in which programs write a text into a body or a URL.
-var secretForms = []struct {
-	place  string
-	encode func(string) string
-}{
-	{"", func(s string) string { return s }},
-	{" in JSON", func(s string) string { return inJSON(s, false) }},
-	{" in Go's JSON", func(s string) string { return inJSON(s, true) }},
-	{" in a form", url.QueryEscape},
-	{" in a URL", inURL},
-	{" in JavaScript's URL", func(s string) string { return unescaped.Replace(inURL(s)) }},
-	{" in JavaScript's form", func(s string) string { return urlSearchParams.Replace(url.QueryEscape(s)) }},
-	{" in Python's path", func(s string) string { return strings.ReplaceAll(inURL(s), "%2F", "/") }},
-	{" in Go's path", url.PathEscape},
-}
-
-func inJSON(s string, escapeHTML bool) string {
-	var b strings.Builder
-	e := json.NewEncoder(&b)
-	e.SetEscapeHTML(escapeHTML)
-	if e.Encode(s) != nil { // not possible for a text
-		return s
-	}
-	return strings.Trim(b.String(), "\n")[1 : b.Len()-2]
-}
-
-func inURL(s string) string { return strings.ReplaceAll(url.QueryEscape(s), "+", "%20") }
-
-// unescaped is what encodeURIComponent leaves as it is, other than Go and Python.
-var unescaped = strings.NewReplacer("%21", "!", "%27", "'", "%28", "(", "%29", ")", "%2A", "*")
-
-// urlSearchParams is how URLSearchParams differs from Go and Python.
-var urlSearchParams = strings.NewReplacer("~", "%7E", "%2A", "*")
 
 // redact changes only r itself, not what its fields refer to.
 func (d redactor) redact(r *engine.Record) {
 	r.Headers = d.header(r.Headers)
 	r.Payload, r.State = d.body(r.Payload), d.body(r.State)
 	r.Output, r.NewState = d.body(r.Output), d.body(r.NewState)
-	r.End.Text = string(d.withoutSecrets([]byte(r.End.Text)))
+	r.End.Text = string(d.secrets.Hide([]byte(r.End.Text)))
 	r.Calls = slices.Clone(r.Calls)
 	for i := range r.Calls {
 		c := &r.Calls[i]
-		c.Target = string(d.withoutSecrets([]byte(c.Target)))
+		c.Target = string(d.secrets.Hide([]byte(c.Target)))
 		c.Header, c.Body = http.Header(d.header(c.Header)), d.body(c.Body)
 		if c.Answer != nil {
 			a := *c.Answer
@@ -126,7 +68,7 @@ func (d redactor) header(h map[string][]string) map[string][]string {
 			if hide {
 				values[i] = redacted
 			} else {
-				values[i] = string(d.withoutSecrets([]byte(values[i])))
+				values[i] = string(d.secrets.Hide([]byte(values[i])))
 			}
 		}
 		out[name] = values
@@ -134,27 +76,18 @@ func (d redactor) header(h map[string][]string) map[string][]string {
 	return out
 }
 
-func (d redactor) withoutSecrets(b []byte) []byte {
-	for _, s := range d.secrets {
-		if bytes.Contains(b, []byte(s.text)) {
-			b = bytes.ReplaceAll(b, []byte(s.text), []byte(s.mark))
-		}
-	}
-	return b
-}
-
 // reveal puts the handler's secrets back, so that a replay finds and asks for the same as the recorded run. Like
 // redact, it changes only r itself.
 func (d redactor) reveal(r *engine.Record) {
-	r.Headers, r.Payload, r.State = d.headerWithSecrets(r.Headers), d.withSecrets(r.Payload), d.withSecrets(r.State)
+	r.Headers, r.Payload, r.State = d.headerWithSecrets(r.Headers), d.secrets.Reveal(r.Payload), d.secrets.Reveal(r.State)
 	r.Calls = slices.Clone(r.Calls)
 	for i := range r.Calls {
 		c := &r.Calls[i]
-		c.Target = string(d.withSecrets([]byte(c.Target)))
-		c.Header, c.Body = d.headerWithSecrets(c.Header), d.withSecrets(c.Body)
+		c.Target = string(d.secrets.Reveal([]byte(c.Target)))
+		c.Header, c.Body = d.headerWithSecrets(c.Header), d.secrets.Reveal(c.Body)
 		if c.Answer != nil {
 			a := *c.Answer
-			a.Header, a.Body = d.headerWithSecrets(a.Header), d.withSecrets(a.Body)
+			a.Header, a.Body = d.headerWithSecrets(a.Header), d.secrets.Reveal(a.Body)
 			c.Answer = &a
 		}
 	}
@@ -164,21 +97,14 @@ func (d redactor) headerWithSecrets(h map[string][]string) map[string][]string {
 	out := http.Header(h).Clone()
 	for _, values := range out {
 		for i := range values {
-			values[i] = string(d.withSecrets([]byte(values[i])))
+			values[i] = string(d.secrets.Reveal([]byte(values[i])))
 		}
 	}
 	return out
 }
 
-func (d redactor) withSecrets(b []byte) []byte {
-	for _, s := range d.secrets {
-		b = bytes.ReplaceAll(b, []byte(s.mark), []byte(s.text))
-	}
-	return b
-}
-
 // body replaces the secrets last, because a mark in the place of a number is not valid JSON.
-func (d redactor) body(b []byte) []byte { return d.withoutSecrets(d.withoutFields(b)) }
+func (d redactor) body(b []byte) []byte { return d.secrets.Hide(d.withoutFields(b)) }
 
 // withoutFields replaces the values of the named fields, at any depth, if b is JSON. All other bytes stay as they are.
 func (d redactor) withoutFields(b []byte) []byte {
@@ -188,7 +114,7 @@ func (d redactor) withoutFields(b []byte) []byte {
 	var out []byte
 	kept := 0 // what of b is in out
 	for _, v := range d.values(b) {
-		if d.inSecret(b, v) { // withoutSecrets would no longer find the rest of it
+		if d.inSecret(b, v) { // Hide would no longer find the rest of it
 			continue
 		}
 		out = append(append(out, b[kept:v.from]...), standIn(b[v.from])...)
@@ -199,9 +125,9 @@ func (d redactor) withoutFields(b []byte) []byte {
 
 // inSecret reports whether a value is a part of a secret that is itself JSON.
 func (d redactor) inSecret(b []byte, v span) bool {
-	return slices.ContainsFunc(d.secrets, func(s secretText) bool {
-		n := len(s.text)
-		return n > v.to-v.from && bytes.Contains(b[max(0, v.to-n):min(len(b), v.from+n)], []byte(s.text))
+	return slices.ContainsFunc(d.secrets, func(s secrets.Form) bool {
+		n := len(s.Text)
+		return n > v.to-v.from && bytes.Contains(b[max(0, v.to-n):min(len(b), v.from+n)], []byte(s.Text))
 	})
 }
 

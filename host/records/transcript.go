@@ -8,6 +8,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/secrets"
 )
 
 // Transcript is what one run asked and was answered, for people to read.
@@ -67,7 +68,7 @@ func Transcribe(r engine.Record, h config.Handler) Transcript {
 
 // Transcripts returns the latest recorded runs of a message, oldest first.
 func Transcripts(dir, id string, h config.Handler) (all []Transcript, err error) {
-	for run, err := range readWith(dir, h.Job, []byte(`"ID":"`+inJSON(id, true)+`"`)) {
+	for run, err := range readWith(dir, h.Job, []byte(`"ID":"`+secrets.InJSON(id, true)+`"`)) {
 		if err != nil {
 			return nil, err
 		}
