@@ -12,7 +12,10 @@ import (
 	"github.com/tetratelabs/wazero"
 
 	"github.com/guesthand/guesthand/host/engine/rewrite"
+	"github.com/guesthand/guesthand/host/loopbacktest"
 )
+
+func TestMain(m *testing.M) { os.Exit(loopbacktest.Confine(m).Run()) }
 
 // Code of old versions does not fill the disk of a host that runs for a long time.
 func TestCodeCacheIsBounded(t *testing.T) {

@@ -1,10 +1,15 @@
 package peek
 
 import (
+	"os"
 	"testing"
 
 	"github.com/tetratelabs/wazero"
+
+	"github.com/guesthand/guesthand/host/loopbacktest"
 )
+
+func TestMain(m *testing.M) { os.Exit(loopbacktest.Confine(m).Run()) }
 
 func TestInterprets(t *testing.T) {
 	if !Interprets(wazero.NewRuntimeConfigInterpreter()) {
