@@ -8,6 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/cli"
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/operate"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/ledger"
@@ -16,13 +18,13 @@ import (
 // ask runs a command that only reads, and returns its JSON. Tests ask again and again while they wait, and a process
 // for each question would starve the host that they wait for. So the command runs in this process if the site's host
 // answers. Otherwise it gets a process, which opens the brokers itself or says what is wrong.
-func (s *site) ask(command func(*globals) *cobra.Command, args ...string) string {
+func (s *site) ask(command func(*cli.Globals) *cobra.Command, args ...string) string {
 	s.t.Helper()
-	g := &globals{json: true}
+	g := &cli.Globals{JSON: true}
 	c := command(g)
-	if conn, err := net.Dial("unix", socketPath(filepath.Join(s.dir, "data"))); err == nil {
+	if conn, err := net.Dial("unix", cli.SocketPath(filepath.Join(s.dir, "data"))); err == nil {
 		conn.Close()
-		g.service = s.client()
+		g.Service = s.client()
 		var out strings.Builder
 		c.SetArgs(append([]string{}, args...)) // nil would mean the arguments of the test binary
 		c.SetOut(&out)
@@ -36,17 +38,17 @@ func (s *site) ask(command func(*globals) *cobra.Command, args ...string) string
 
 func (s *site) runs(args ...string) []ledger.Row {
 	s.t.Helper()
-	return lines[ledger.Row](s.t, s.ask(newRuns, args...))
+	return lines[ledger.Row](s.t, s.ask(operate.NewRuns, args...))
 }
 
 func (s *site) dead(queue string) []drivers.DeadLetter {
 	s.t.Helper()
-	return lines[drivers.DeadLetter](s.t, s.ask(newDead, "list", queue))
+	return lines[drivers.DeadLetter](s.t, s.ask(operate.NewDead, "list", queue))
 }
 
 func (s *site) queue(name string) host.QueueStatus {
 	s.t.Helper()
-	for _, q := range lines[host.QueueStatus](s.t, s.ask(newQueues)) {
+	for _, q := range lines[host.QueueStatus](s.t, s.ask(operate.NewQueues)) {
 		if q.Queue == name {
 			return q
 		}

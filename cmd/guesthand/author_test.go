@@ -12,20 +12,21 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/scaffold"
 	"github.com/guesthand/guesthand/host/engine"
 )
 
 // sampleSource returns the handler of a new project.
-func sampleSource(t testing.TB, l language) string {
-	p, err := newProject("hello", l.name, string(engine.Native))
+func sampleSource(t testing.TB, l scaffold.Language) string {
+	p, err := scaffold.NewProject("hello", l.Name, string(engine.Native))
 	if err != nil {
 		t.Fatal(err)
 	}
-	return string(p.files[l.source])
+	return string(p.Files[l.Source])
 }
 
 // tryCrash makes the project's handler crash on an empty name. The list of dead letters must show file and line.
-func (s *site) tryCrash(l language, env []string) {
+func (s *site) tryCrash(l scaffold.Language, env []string) {
 	crash, ok := map[string]string{
 		"go":             `m.Payload()[0] = 1`,
 		"rust":           `m.payload()[0] = 1;`,
@@ -34,18 +35,18 @@ func (s *site) tryCrash(l language, env []string) {
 		"javascript":     `name[0].trim();`,
 		"typescript":     `name[0].trim();`,
 		"python":         `        name[0]`,
-	}[l.name]
+	}[l.Name]
 	if !ok {
 		return // the module has no lines
 	}
 	source := sampleSource(s.t, l)
-	if l.name == "c" {
+	if l.Name == "c" {
 		source = "#include <assert.h>\n" + source
 	}
 	at := regexp.MustCompile(`.*"no name".*`).FindStringIndex(source)
-	s.write("hello/"+l.source, source[:at[0]]+crash+source[at[1]:])
+	s.write("hello/"+l.Source, source[:at[0]]+crash+source[at[1]:])
 	out := s.shell(`cd hello; ./build.sh >&2; guesthand deploy hello.wasm; ! guesthand send once hello --wait`, env...)
-	place := fmt.Sprintf(`%s(:|: handle: )%d\b.*; max attempts`, l.source, 1+strings.Count(source[:at[0]], "\n"))
+	place := fmt.Sprintf(`%s(:|: handle: )%d\b.*; max attempts`, l.Source, 1+strings.Count(source[:at[0]], "\n"))
 	list := s.must("dead", "list", "once")
 	s.t.Log(list)
 	if !regexp.MustCompile(place).MatchString(list) {
@@ -54,13 +55,13 @@ func (s *site) tryCrash(l language, env []string) {
 }
 
 // tryAPI follows the section "Call an API" of docs/handlers.md, if it shows the language. The host is already running.
-func (s *site) tryAPI(l language, env []string, host *process) {
+func (s *site) tryAPI(l scaffold.Language, env []string, host *process) {
 	block := func(kind string) string {
 		_, text, _ := strings.Cut(handlersSection(s.t.(*testing.T), "Call an API"), "```"+kind+"\n")
 		text, _, _ = strings.Cut(text, "```")
 		return text
 	}
-	if block(l.name) == "" {
+	if block(l.Name) == "" {
 		return
 	}
 	api := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -82,7 +83,7 @@ func (s *site) tryAPI(l language, env []string, host *process) {
 	host.waitFor(`"msg":"reloaded"`)
 
 	handler := regexp.MustCompile(`(?s)\n(def handle|export default|func handle|fn on_message).*?\n\n`)
-	s.write("hello/"+l.source, handler.ReplaceAllLiteralString(sampleSource(s.t, l), "\n"+block(l.name)+"\n"))
+	s.write("hello/"+l.Source, handler.ReplaceAllLiteralString(sampleSource(s.t, l), "\n"+block(l.Name)+"\n"))
 	s.write("hello/payloads/expected.json", block("json"))
 	out := s.shell(`cd hello; rm payloads/*.txt; echo '{"sku": "tea"}' | tee payloads/tea.json >payloads/busy.json
 		guesthand dev --once --deploy
@@ -100,18 +101,18 @@ func (s *site) tryAPI(l language, env []string, host *process) {
 
 // BenchmarkEditToServed changes a text in the handler of a new project, builds it, and waits until a host serves it.
 func BenchmarkEditToServed(b *testing.B) {
-	for _, l := range languages {
-		if l.name != "typescript" && l.name != "python" && l.name != "go" {
+	for _, l := range scaffold.Languages {
+		if l.Name != "typescript" && l.Name != "python" && l.Name != "go" {
 			continue
 		}
-		b.Run(l.name, func(b *testing.B) {
+		b.Run(l.Name, func(b *testing.B) {
 			s := newSite(b, quiet+"[admin]\nlisten = \"none\"\n")
 			s.start()
-			s.must("new", "hello", "--lang", l.name)
+			s.must("new", "hello", "--lang", l.Name)
 			greeting := s.dir // no cache has seen it
 			edit := func() {
 				greeting += "!"
-				s.write("hello/"+l.source, strings.Replace(sampleSource(b, l), "Hello", greeting, 1))
+				s.write("hello/"+l.Source, strings.Replace(sampleSource(b, l), "Hello", greeting, 1))
 				s.shell("hello/build.sh; guesthand deploy hello/hello.wasm")
 			}
 			edit()

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/cli"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/admin"
 	"github.com/guesthand/guesthand/host/hosttest"
@@ -97,7 +98,7 @@ func TestWaitInOneQueue(t *testing.T) {
 	busy.puppet("slow")
 	p := busy.start()
 	p.waitFor("plugin loaded")
-	c, err := admin.DialSocket(t.Context(), socketPath(filepath.Join(busy.dir, "data")))
+	c, err := admin.DialSocket(t.Context(), cli.SocketPath(filepath.Join(busy.dir, "data")))
 	if err != nil {
 		t.Fatal(err)
 	}

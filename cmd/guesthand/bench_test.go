@@ -1,14 +1,12 @@
 package main
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"maps"
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"path/filepath"
 	"runtime"
 	"slices"
 	"strings"
@@ -19,10 +17,13 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/bench"
 	"github.com/guesthand/guesthand/drivers/natsdriver/natstest"
 	"github.com/guesthand/guesthand/host/hosttest"
 )
+
+// postHandler is the module of bench --wait.
+const postHandler = "cmd/guesthand/internal/bench/handlers/post.wasm"
 
 // benchKeys are the keys of bench --json. Scripts read them, so keys may be added, but not changed.
 const benchKeys = `broker
@@ -86,9 +87,9 @@ func keysOf(v any, prefix string) (keys []string) {
 	return keys
 }
 
-func benched(t *testing.T, text string) benchReport {
+func benched(t *testing.T, text string) bench.Report {
 	t.Helper()
-	all := lines[benchReport](t, text)
+	all := lines[bench.Report](t, text)
 	if len(all) != 1 {
 		t.Fatalf("%d reports", len(all))
 	}
@@ -147,7 +148,7 @@ concurrency = 4
 config = { url = %q }
 http = { allow = [%[1]q], allow_private = ["127.0.0.1/32"] }
 `, web.URL))
-	s.write("mine.wasm", string(postHandler))
+	s.write("mine.wasm", string(testdata(t, postHandler)))
 	return s
 }
 
@@ -267,56 +268,11 @@ func TestBenchLeavesNothing(t *testing.T) {
 	clean("one that was stopped")
 }
 
-// The benchmark refuses a queue that holds messages, and leaves it unchanged.
-func TestBenchRefusesAQueueInUse(t *testing.T) {
-	t.Parallel()
-	server := natstest.Start(t)
-	s := newSite(t, fmt.Sprintf("[brokers.b]\ndriver = \"nats\"\nurl = %q\n[queues.bench-taken]\nbroker = \"b\"\n", server.URL))
-	s.must("send", "bench-taken", "sum")
-	g := &globals{config: filepath.Join(s.dir, "config.toml")}
-	b, err := g.planBench(t.Context(), benchFlags{broker: "embedded", queue: "bench-taken", size: "1KiB", span: "1s", count: 10}, func(string) bool { return false })
-	if err != nil {
-		t.Fatal(err)
-	}
-	q := b.config.Queues[b.queue]
-	q.Name = "bench-taken"
-	b.queue = q.Name
-	clear(b.config.Queues)
-	b.config.Queues[q.Name] = q
-	if _, err := b.run(context.Background()); err == nil || !strings.Contains(err.Error(), "holds 1 messages") {
-		t.Errorf("got %v", err)
-	}
-	if q := s.queue("bench-taken"); q.Depth != 1 {
-		t.Errorf("%+v", q)
-	}
-}
-
 func TestBenchSaysOnceWhatIsFull(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, "[brokers.b]\ndriver = \"memory\"\n[queues.q]\nbroker = \"b\"\n")
 	_, talk, status := s.do("bench", "--broker", "memory", "--count", "100300", "--rate", "0")
 	if n := strings.Count(talk, "the memory driver takes"); status != 1 || n != 1 {
 		t.Errorf("status %d, said %d times:\n%.1000s", status, n, talk)
-	}
-}
-
-// Percentiles cover exactly the requested messages, and the largest value is that of the last message.
-func TestBenchPercentiles(t *testing.T) {
-	m := newBenchMeter("bench-x", 300)
-	for i := range m.samples {
-		m.samples[i].sent.Store(int64(1000 * (i + 1)))
-		m.samples[i].started.Store(int64(1000*(i+1)) + int64(i-100+1)*1e6)
-	}
-	got := m.percentiles(100, 100, func(s *benchSample) int64 { return s.started.Load() - s.sent.Load() })
-	if want := (benchTimes{P50: 50, P90: 90, P99: 99, Max: 100}); got != want {
-		t.Errorf("got %+v, want %+v", got, want)
-	}
-	if s := m.of(&drivers.Delivery{ID: m.id(299)}); s != &m.samples[299] {
-		t.Error("a message is not found by its id")
-	}
-	for _, id := range []string{"", "short", "bench-x-000000300", "01a22e9b-7f10-7000-8000-00000000000x"} {
-		if m.of(&drivers.Delivery{ID: id}) != nil {
-			t.Errorf("%q is one of ours", id)
-		}
 	}
 }

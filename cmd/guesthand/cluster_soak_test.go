@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/cli"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/natsdriver/natstest"
 	"github.com/guesthand/guesthand/host"
@@ -172,7 +173,7 @@ func (s *clusterSoak) startHosts(broker string) {
 
 // openQueue opens the hosts' queue for the test itself.
 func (s *clusterSoak) openQueue() {
-	c, err := config.Load(filepath.Join(s.hosts[0].dir, "config.toml"), kinds)
+	c, err := config.Load(filepath.Join(s.hosts[0].dir, "config.toml"), cli.Kinds)
 	if err != nil {
 		s.t.Fatal(err)
 	}

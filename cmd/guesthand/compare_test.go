@@ -12,6 +12,8 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/author"
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/cli"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/hosttest"
 	"github.com/guesthand/guesthand/host/records"
@@ -63,7 +65,7 @@ func TestCompare(t *testing.T) {
 		messages[total] = drivers.Message{ID: strconv.Itoa(total), Job: "shop",
 			Payload: fmt.Appendf(nil, `{"total":%d,"card":"4111-%d"}`, total, total)}
 	}
-	service, done, err := (&globals{config: filepath.Join(s.dir, "config.toml")}).connect(t.Context())
+	service, done, err := (&cli.Globals{Config: filepath.Join(s.dir, "config.toml")}).Connect(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -81,7 +83,7 @@ func TestCompare(t *testing.T) {
 		t.Errorf("the same module: status %d\n%.3000s%s", status, out, talk)
 	}
 	out, talk, status = s.do("compare", "discount.wasm", "--job", "shop", "--json")
-	found := lines[comparison](t, out)
+	found := lines[author.Comparison](t, out)
 	if status != exitNotFine || len(found) != orders-over { // orders-over-1 messages, and the sum
 		t.Errorf("another version: status %d, %d lines\n%.3000s%s", status, len(found), out, talk)
 	}
@@ -97,7 +99,7 @@ func TestCompare(t *testing.T) {
 	if status != 0 || !strings.Contains(out, `/charge {"total":7,"card":"redacted",`) || !strings.Contains(out, "outcome   success") {
 		t.Errorf("replay: status %d\n%s%s", status, out, talk)
 	}
-	listed := lines[recordedRun](t, s.must("record", "shop", "--json"))
+	listed := lines[author.RecordedRun](t, s.must("record", "shop", "--json"))
 	if len(listed) != 20 || listed[0].Calls != 4 {
 		t.Fatalf("record: %+v", listed)
 	}

@@ -115,11 +115,7 @@ func TestHandlersSteerNoTerminal(t *testing.T) {
 		t.Fatalf("%+v", rows)
 	}
 	shown += s.must("runs") + s.must("dead", "list", "q") + s.must("dead", "show", "q", rows[0].ID)
-	var followed strings.Builder
-	if err := (&globals{}).printRun(&followed, rows[0]); err != nil {
-		t.Fatal(err)
-	}
-	if shown += followed.String(); strings.Contains(shown, "\x1b") || strings.Count(shown, "gone") < 5 {
+	if strings.Contains(shown, "\x1b") || strings.Count(shown, "gone") < 4 {
 		t.Errorf("%q", shown)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/cli"
 	"github.com/guesthand/guesthand/drivers/drivertest"
 	"github.com/guesthand/guesthand/host/hosttest"
 )
@@ -23,7 +24,7 @@ func TestDeploy(t *testing.T) {
 	}
 	s.start()
 	for range 2 { // the second time, nothing changes
-		if out := s.must("deploy", "hello.wasm"); !strings.HasPrefix(out, "hello serves "+short(s.digest("hello"))) {
+		if out := s.must("deploy", "hello.wasm"); !strings.HasPrefix(out, "hello serves "+cli.Short(s.digest("hello"))) {
 			t.Errorf("said %q", out)
 		}
 	}

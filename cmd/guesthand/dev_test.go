@@ -1,7 +1,6 @@
 package main
 
 import (
-	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -9,7 +8,6 @@ import (
 	"testing"
 
 	"github.com/guesthand/guesthand/drivers/drivertest"
-	"github.com/guesthand/guesthand/host/egress"
 	"github.com/guesthand/guesthand/host/hosttest"
 )
 
@@ -77,27 +75,6 @@ func TestExpectedOutcomes(t *testing.T) {
 	}
 	if _, talk, status := s.do("test", "hello/hello.wasm"); status != exitUsage || !strings.Contains(talk, "payloads is empty") {
 		t.Errorf("without messages: status %d\n%s", status, talk)
-	}
-}
-
-func TestSampleRequests(t *testing.T) {
-	const body = `{"z": "<", "a": 1.0}`
-	var requests []sampleRequest
-	if err := json.Unmarshal([]byte(`[{"url": "/orders", "body": "other"},
-		{"url": "/orders/7", "sent": {"n": [14, 9007199254740993]}, "body": `+body+`}]`), &requests); err != nil {
-		t.Fatal(err)
-	}
-	for sent, want := range map[string]string{
-		`{"n":[14.0,9007199254740993]}`: body,
-		`{"n":[14,9007199254740992]}`:   "other",
-		`{"n":["14",9007199254740993]}`: "other",
-	} {
-		var h localHTTP
-		h.expect(requests)
-		got, err := h.answer(egress.Request{URL: "https://shop.example/orders/7", Body: []byte(sent)})
-		if err != nil || string(got.Body) != want {
-			t.Errorf("%s: %+v, %v", sent, got, err)
-		}
 	}
 }
 

@@ -18,6 +18,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/cli"
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/operate"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/embeddeddriver"
 	"github.com/guesthand/guesthand/drivers/natsdriver/natstest"
@@ -62,7 +64,7 @@ func drainHost(b *testing.B, payload []byte, broker string) {
 	}
 	hosttest.Install(b, filepath.Join(dir, "plugins"), "noop", hosttest.Noop(b))
 	text := "[brokers.b]\n" + broker + "[queues.q]\nbroker = \"b\"\n[handlers.noop]\ninstances = \"reuse\"\n" + os.Getenv("GUESTHAND_BENCH_CONFIG")
-	c, err := config.Parse(filepath.Join(dir, "config.toml"), []byte(text), os.LookupEnv, kinds)
+	c, err := config.Parse(filepath.Join(dir, "config.toml"), []byte(text), os.LookupEnv, cli.Kinds)
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -71,8 +73,8 @@ func drainHost(b *testing.B, payload []byte, broker string) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	for left := b.N; left > 0; left -= sendBatch {
-		ms := make([]drivers.Message, min(left, sendBatch))
+	for left := b.N; left > 0; left -= operate.SendBatch {
+		ms := make([]drivers.Message, min(left, operate.SendBatch))
 		for i := range ms {
 			ms[i] = drivers.Message{Job: "noop", Payload: payload}
 		}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/cli"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/config"
@@ -42,7 +43,7 @@ handler = "nobody"
 [handlers.a]
 kv = {}
 send = ["out"]
-`), os.LookupEnv, kinds)
+`), os.LookupEnv, cli.Kinds)
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/setup"
 	"github.com/guesthand/guesthand/host/engine/extismtest"
 	"github.com/guesthand/guesthand/host/hosttest"
 	"github.com/guesthand/guesthand/host/ledger"
@@ -97,7 +98,7 @@ func TestEntryIsExplained(t *testing.T) {
 	}
 	out, _, status := s.do("check", "--json")
 	levels := map[string]string{}
-	for _, f := range lines[finding](t, out) {
+	for _, f := range lines[setup.Finding](t, out) {
 		if f.Kind == "plugin" {
 			levels[filepath.Base(f.Name)] += f.Level + " "
 		}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/serve"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/natsdriver/natstest"
 	"github.com/guesthand/guesthand/host/hosttest"
@@ -388,7 +389,7 @@ func TestTwoHosts(t *testing.T) {
 		if status != exitUnreachable || !strings.Contains(talk, want) {
 			t.Errorf("status %d, want %q: %s", status, want, talk)
 		}
-		if waited := time.Since(begun); waited < lockWait {
+		if waited := time.Since(begun); waited < serve.LockWait {
 			t.Errorf("it waited %s", waited)
 		}
 		if q := s.queue("q"); q.Error != "" {

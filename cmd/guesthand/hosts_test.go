@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/operate"
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/hosttest"
 )
@@ -38,7 +39,7 @@ func threeSites(t *testing.T, driver string) []*site {
 
 func (s *site) hosts() []host.HostStatus {
 	s.t.Helper()
-	return lines[host.HostStatus](s.t, s.ask(newHosts))
+	return lines[host.HostStatus](s.t, s.ask(operate.NewHosts))
 }
 
 // awaitHosts waits until a host knows n hosts, all of which answer.

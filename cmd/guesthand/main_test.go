@@ -23,6 +23,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/author"
 	"github.com/guesthand/guesthand/drivers/cfdriver/cftest"
 	"github.com/guesthand/guesthand/host/admin"
 	"github.com/guesthand/guesthand/host/hosttest"
@@ -74,6 +75,20 @@ func (s suite) Run() int {
 	}
 	return status
 }
+
+// The exit statuses that users rely on.
+const (
+	exitNotFine     = 1
+	exitUsage       = 2
+	exitUnreachable = 3
+	exitConfig      = 78
+)
+
+// What invoke and inspect print with --json.
+type (
+	invocation author.Invocation
+	inspection author.Inspection
+)
 
 // patience is the longest time that a test waits for something.
 const patience = 60 * time.Second

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/setup"
 	"github.com/guesthand/guesthand/drivers/natsdriver/natstest"
 	"github.com/guesthand/guesthand/drivers/pgdriver/pgtest"
 )
@@ -19,7 +20,7 @@ func TestMigrate(t *testing.T) {
 		t.Errorf("first: %d, %q", status, out)
 	}
 	out, _, status = s.do("migrate", "db", "--json")
-	var line migrated
+	var line setup.Migrated
 	if err := json.Unmarshal([]byte(out), &line); err != nil || status != 0 || line.Applied || line.Version < 1 || line.Schema != "work" || line.Broker != "db" {
 		t.Errorf("again: %d, %q, %v", status, out, err)
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/scaffold"
 	"github.com/guesthand/guesthand/host/engine"
 )
 
@@ -90,13 +91,13 @@ func toolchain(t *testing.T, lang string) (env []string) {
 
 // tutorial returns the commands in docs/handlers.md that create a project and deploy its module, changed to another
 // language and dialect.
-func tutorial(t *testing.T, l language, dialect engine.Dialect) string {
+func tutorial(t *testing.T, l scaffold.Language, dialect engine.Dialect) string {
 	t.Helper()
 	command, ok := strings.CutSuffix(indented(handlersPage(t))[0], " --lang go\n")
 	if !ok {
 		t.Fatal("docs/handlers.md has no commands to make a project")
 	}
-	command += " --lang " + l.name
+	command += " --lang " + l.Name
 	if dialect != engine.Native {
 		command += " --dialect " + string(dialect)
 	}
@@ -158,10 +159,10 @@ func (s *site) shell(commands string, env ...string) string {
 // The commands of the tutorial work in every language: they create a project, build it, test it, and give the module to
 // a running host, which uses it.
 func TestHandlersTutorials(t *testing.T) {
-	for _, l := range languages {
-		for _, dialect := range l.dialects() {
-			t.Run(l.name+"/"+string(dialect), func(t *testing.T) {
-				env := toolchain(t, l.name)
+	for _, l := range scaffold.Languages {
+		for _, dialect := range l.Dialects() {
+			t.Run(l.Name+"/"+string(dialect), func(t *testing.T) {
+				env := toolchain(t, l.Name)
 				s := newSite(t, tutorialConfig(t))
 				host := s.start()
 				out := s.shell(tutorial(t, l, dialect), env...)
@@ -220,12 +221,12 @@ func (s *site) tryProject(dialect engine.Dialect) {
 // The list of files that new prints is complete.
 func TestNewProjects(t *testing.T) {
 	s := newSite(t, quiet)
-	for _, l := range languages {
-		for _, dialect := range l.dialects() {
-			name := l.name + "-" + string(dialect)
-			made := lines[madeProject](t, s.must("new", name, "--lang", l.name, "--dialect", string(dialect), "--json"))[0]
-			if made.Name != name || made.Lang != l.name || made.Dialect != string(dialect) || made.Module != name+".wasm" ||
-				made.Next[0] != "cd "+name || made.Needs != l.needs {
+	for _, l := range scaffold.Languages {
+		for _, dialect := range l.Dialects() {
+			name := l.Name + "-" + string(dialect)
+			made := lines[scaffold.MadeProject](t, s.must("new", name, "--lang", l.Name, "--dialect", string(dialect), "--json"))[0]
+			if made.Name != name || made.Lang != l.Name || made.Dialect != string(dialect) || made.Module != name+".wasm" ||
+				made.Next[0] != "cd "+name || made.Needs != l.Needs {
 				t.Errorf("%+v", made)
 			}
 			if command, _, _ := strings.Cut(made.Next[2], " "); command != "guesthand" {
@@ -270,7 +271,7 @@ func TestNewSaysWhatToType(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, tutorialConfig(t))
 	s.start()
-	made := lines[madeProject](t, s.must("new", "hello", "--lang", "javascript", "--json"))[0]
+	made := lines[scaffold.MadeProject](t, s.must("new", "hello", "--lang", "javascript", "--json"))[0]
 	c := exec.CommandContext(t.Context(), "sh", "-eu", "-c", strings.Join(made.Next, "\n"))
 	c.Dir = s.dir
 	c.Env = append(os.Environ(), beMain+"=1", "GUESTHAND_CONFIG=")
@@ -311,29 +312,29 @@ func TestNewRefuses(t *testing.T) {
 
 // docs/handlers.md lists the same tools as new.
 func TestHandlersNeeds(t *testing.T) {
-	for _, l := range languages {
-		section := handlersSection(t, l.title)
-		if !strings.Contains(section, l.needs) {
-			t.Errorf("docs/handlers.md, %s, lacks: %s", l.title, l.needs)
+	for _, l := range scaffold.Languages {
+		section := handlersSection(t, l.Title)
+		if !strings.Contains(section, l.Needs) {
+			t.Errorf("docs/handlers.md, %s, lacks: %s", l.Title, l.Needs)
 		}
 	}
 }
 
 // docs/handlers.md shows the same handlers as new creates.
 func TestHandlersShown(t *testing.T) {
-	for _, l := range languages {
-		if l.name == "javascript" || l.name == "wat" {
+	for _, l := range scaffold.Languages {
+		if l.Name == "javascript" || l.Name == "wat" {
 			continue // docs/handlers.md does not show this language
 		}
-		p, err := newProject("hello", l.name, string(engine.Native))
+		p, err := scaffold.NewProject("hello", l.Name, string(engine.Native))
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, shown, _ := strings.Cut(handlersSection(t, l.title), "\n```")
+		_, shown, _ := strings.Cut(handlersSection(t, l.Title), "\n```")
 		_, shown, _ = strings.Cut(shown, "\n")
 		shown, _, _ = strings.Cut(shown, "```")
-		if source := string(p.files[l.source]); shown == "" || !strings.HasSuffix(source, shown) {
-			t.Errorf("docs/handlers.md, %s, shows\n%s\nand %s is\n%s", l.title, shown, l.source, source)
+		if source := string(p.Files[l.Source]); shown == "" || !strings.HasSuffix(source, shown) {
+			t.Errorf("docs/handlers.md, %s, shows\n%s\nand %s is\n%s", l.Title, shown, l.Source, source)
 		}
 	}
 }

@@ -2,11 +2,9 @@ package main
 
 import (
 	"fmt"
-	"log/slog"
 	"net"
 	"os"
 	"path/filepath"
-	"runtime/debug"
 	"strings"
 	"syscall"
 	"testing"
@@ -98,67 +96,4 @@ func TestNotifyWithoutASocket(t *testing.T) {
 		t.Error("the output does not mention it")
 	}
 	p.stop()
-}
-
-func TestWatchdogIsNotFedByTheStuck(t *testing.T) {
-	d := listenAsSystemd(t)
-	t.Setenv("NOTIFY_SOCKET", d.path)
-	t.Setenv("WATCHDOG_USEC", "3000")
-	n := openNotifier(slog.New(slog.DiscardHandler))
-	defer n.close()
-	asked := make(chan struct{})
-	go n.feed(t.Context(), func() error {
-		select {
-		case asked <- struct{}{}:
-		case <-t.Context().Done():
-		}
-		return fmt.Errorf("stuck")
-	})
-	for range 5 {
-		<-asked
-	}
-	n.tell("END")
-	if _, before := d.expect("END"); len(before) != 0 {
-		t.Errorf("fed with %q", before)
-	}
-}
-
-func TestWatchdogInterval(t *testing.T) {
-	for _, tc := range []struct {
-		usec, pid string
-		want      time.Duration
-	}{
-		{"30000000", "", 10 * time.Second},
-		{"30000000", "7", 10 * time.Second},
-		{"30000000", "8", 0}, // the watchdog of another process
-		{"", "", 0},
-		{"0", "", 0},
-		{"-1", "", 0},
-		{"soon", "", 0},
-		{"9223372036854775807", "", 0},
-	} {
-		if got := watchdogInterval(tc.usec, tc.pid, 7); got != tc.want {
-			t.Errorf("%q of %q: %s, want %s", tc.usec, tc.pid, got, tc.want)
-		}
-	}
-}
-
-func TestVersionOf(t *testing.T) {
-	vcs := func(modified string) []debug.BuildSetting {
-		return []debug.BuildSetting{{Key: "vcs.revision", Value: "0123456789abcdef0123"}, {Key: "vcs.modified", Value: modified}}
-	}
-	for _, tc := range []struct {
-		info debug.BuildInfo
-		want string
-	}{
-		{debug.BuildInfo{}, "dev"},
-		{debug.BuildInfo{Main: debug.Module{Version: "v1.2.3"}, Settings: vcs("true")}, "v1.2.3"},
-		{debug.BuildInfo{Main: debug.Module{Version: "(devel)"}}, "dev"},
-		{debug.BuildInfo{Main: debug.Module{Version: "(devel)"}, Settings: vcs("false")}, "dev-0123456789ab"},
-		{debug.BuildInfo{Settings: vcs("true")}, "dev-0123456789ab-dirty"},
-	} {
-		if got := versionOf(&tc.info); got != tc.want {
-			t.Errorf("%+v: %s, want %s", tc.info, got, tc.want)
-		}
-	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/cli"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/drivertest"
 	"github.com/guesthand/guesthand/host/hosttest"
@@ -396,7 +397,7 @@ func TestPageOfAnIncident(t *testing.T) {
 			s.write("orders.wasm", string(wasm))
 			s.must("deploy", "orders.wasm")
 		}
-		return short(sites[0].digest("orders"))
+		return cli.Short(sites[0].digest("orders"))
 	}
 	s, bad := sites[0], deploy(hosttest.Puppet(t))
 	n, all := 50, "50"

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/cli"
 	"github.com/guesthand/guesthand/drivers/embeddeddriver"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/policy"
@@ -27,7 +28,7 @@ func reference(t *testing.T, change func(string) string) *config.Config {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c, err := config.Parse(file, []byte(change(string(data))), func(string) (string, bool) { return strings.Repeat("secret", 6), true }, kinds)
+	c, err := config.Parse(file, []byte(change(string(data))), func(string) (string, bool) { return strings.Repeat("secret", 6), true }, cli.Kinds)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -135,20 +136,20 @@ func TestReferenceComplete(t *testing.T) {
 			places["[queues.q."+parts[2]+"]"] = name
 		}
 	}
-	for _, k := range kinds {
+	for _, k := range cli.Kinds {
 		places["[brokers.b]\ndriver = \""+k.Name+"\""] = "brokers."
 		if _, own := places["[queues.q."+k.Name+"]"]; !own && len(k.Names) > 0 && k != &embeddeddriver.Kind { // the same names as for nats
 			t.Errorf("no [queues.NAME.%s] is in the reference", k.Name)
 		}
 	}
 	for unknown, prefix := range places {
-		_, err := config.Parse("", []byte(unknown+"\nzzzzzzzzzzzzzzzz = 1\n"), os.LookupEnv, kinds)
+		_, err := config.Parse("", []byte(unknown+"\nzzzzzzzzzzzzzzzz = 1\n"), os.LookupEnv, cli.Kinds)
 		m := knownKeys.FindStringSubmatch(err.Error())
 		if m == nil {
 			t.Fatalf("%s: no list of keys in %v", unknown, err)
 		}
 		for _, key := range strings.Split(m[1], ", ") {
-			if kindOf(key) == nil && !inAny(prefix, key) {
+			if cli.KindOf(key) == nil && !inAny(prefix, key) {
 				t.Errorf("%s: %s is not in the reference", unknown, key)
 			}
 		}

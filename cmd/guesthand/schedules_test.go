@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/cli"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/natsdriver/natstest"
 	"github.com/guesthand/guesthand/host"
@@ -175,7 +176,7 @@ func schedulerAhead(t *testing.T, s *site, ahead time.Duration) (step func() tim
 
 // openQueue opens queue q on broker b without a host.
 func openQueue(t *testing.T, s *site, o drivers.QueueOptions) (*config.Config, drivers.Driver, drivers.Queue) {
-	c, err := config.Load(filepath.Join(s.dir, "config.toml"), kinds)
+	c, err := config.Load(filepath.Join(s.dir, "config.toml"), cli.Kinds)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -20,6 +20,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/abi/guest"
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/cli"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/config"
@@ -209,7 +210,11 @@ func (s *soakSite) look() (depth int) {
 
 // soakResident returns the resident memory of a process in KiB, or 0 if the system does not report it.
 func soakResident(pid int) (kib int) {
-	for line := range strings.Lines(readText(fmt.Sprintf("/proc/%d/status", pid))) {
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	if err != nil {
+		return 0
+	}
+	for line := range strings.Lines(string(status)) {
 		if n, err := fmt.Sscanf(line, "VmRSS: %d kB", &kib); n == 1 && err == nil {
 			return kib
 		}
@@ -350,7 +355,7 @@ func (s *soakSite) growth() (early, late int) {
 // proven empties the queue done and counts its messages by payload. No host may be running.
 func (s *soakSite) proven() map[string]int {
 	s.t.Helper()
-	c, err := config.Load(filepath.Join(s.dir, "config.toml"), kinds)
+	c, err := config.Load(filepath.Join(s.dir, "config.toml"), cli.Kinds)
 	if err != nil {
 		s.t.Fatal(err)
 	}

@@ -71,7 +71,7 @@ func TestSoakWaiting(t *testing.T) {
 			defer server.Close()
 			s := &soakSite{name: broker + ", waiting", site: newSite(t, fmt.Sprintf(soakWaitingConfig,
 				everyBroker[broker].start(t), server.URL))}
-			hosttest.Install(t, filepath.Join(s.dir, "plugins"), "post", postHandler)
+			hosttest.Install(t, filepath.Join(s.dir, "plugins"), "post", testdata(t, postHandler))
 			s.p = s.start()
 			want := map[string]int{}
 			for end := time.Now().Add(span); time.Now().Before(end); time.Sleep(300 * time.Millisecond) {

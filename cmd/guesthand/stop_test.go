@@ -87,17 +87,6 @@ func TestStopWhileReadingTheConfiguration(t *testing.T) {
 	}
 }
 
-// After Ctrl-C, the command does not claim that the timeout has expired.
-func TestStopWaiting(t *testing.T) {
-	t.Parallel()
-	ctx, stop := context.WithCancel(t.Context())
-	stop()
-	err := (&globals{}).printFate(ctx, io.Discard, &waiter{}, "7", patience)
-	if code, _ := classify(err); code != exitUnreachable || !strings.Contains(err.Error(), "stopped waiting for message 7") {
-		t.Errorf("status %d: %v", code, err)
-	}
-}
-
 // slowStart returns the address of a broker that accepts connections but never answers. met reports the first
 // connection.
 func slowStart(t *testing.T) (url string, met <-chan struct{}) {

@@ -6,6 +6,8 @@ import (
 	"runtime/debug"
 
 	"github.com/spf13/cobra"
+
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/cli"
 )
 
 // version is the tag of this build, which `make build` sets.
@@ -42,13 +44,13 @@ func versionOf(info *debug.BuildInfo) string {
 	return "dev-" + commit[:min(12, len(commit))]
 }
 
-func newVersion(g *globals) *cobra.Command {
+func newVersion(g *cli.Globals) *cobra.Command {
 	return &cobra.Command{
 		Use: "version", Short: "Print the version", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			engine := dependency("github.com/tetratelabs/wazero")
-			if g.json {
-				return jsonLine(c.OutOrStdout(), map[string]string{"version": buildVersion(), "go": runtime.Version(),
+			if g.JSON {
+				return cli.JSONLine(c.OutOrStdout(), map[string]string{"version": buildVersion(), "go": runtime.Version(),
 					"wazero": engine, "os": runtime.GOOS, "arch": runtime.GOARCH})
 			}
 			_, err := fmt.Fprintf(c.OutOrStdout(), "guesthand %s (%s, wazero %s, %s/%s)\n", buildVersion(), runtime.Version(), engine, runtime.GOOS, runtime.GOARCH)

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/operate"
 	"github.com/guesthand/guesthand/host/hosttest"
 	"github.com/guesthand/guesthand/host/worker"
 )
@@ -27,7 +28,7 @@ listen = "none"
 
 func (s *site) waiting(args ...string) []worker.Waiting {
 	s.t.Helper()
-	return lines[worker.Waiting](s.t, s.ask(newRuns, append([]string{"--waiting"}, args...)...))
+	return lines[worker.Waiting](s.t, s.ask(operate.NewRuns, append([]string{"--waiting"}, args...)...))
 }
 
 // Waiting messages are listed with the reason and the time. Running messages and messages that have ended are

@@ -1,0 +1,150 @@
+package author
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/guesthand/guesthand/cmd/guesthand/bundle"
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/cli"
+	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/plugindir"
+)
+
+// NewBuild returns the command `build`.
+func NewBuild(g *cli.Globals) *cobra.Command {
+	var out string
+	var noStart, node bool
+	c := &cobra.Command{
+		Use: "build handler.py -o handler.wasm", Short: "Build a module from a Python, JavaScript or TypeScript handler",
+		Args: cobra.ExactArgs(1),
+		Long: "Build a module from a script: in JavaScript or TypeScript with a default function, or in Python with a\n" +
+			"function handle. The module contains the script, the files and packages that it imports, and the runtime\n" +
+			"of its language. It is started once, so that errors in the script show up now.",
+		Example: "  guesthand build resize.ts -o plugins/resize.wasm",
+		RunE: func(c *cobra.Command, args []string) error {
+			if out == "" {
+				out = strings.TrimSuffix(args[0], filepath.Ext(args[0])) + ".wasm"
+			}
+			return build(g, c, args[0], out, !noStart, node)
+		},
+	}
+	c.Flags().StringVarP(&out, "output", "o", "", "the `FILE` to write (default the script's name with .wasm)")
+	c.Flags().BoolVar(&noStart, "no-start", false, "do not start the module, for scripts whose top level needs "+
+		"a configuration that is not here")
+	c.Flags().BoolVar(&node, "node", false, "use the version for Node of npm packages that also have one for browsers")
+	return c
+}
+
+// built is what build --json prints.
+type built struct {
+	Module string `json:"module"`
+	Size   int    `json:"size"`
+	Digest string `json:"digest"`
+}
+
+func build(g *cli.Globals, c *cobra.Command, file, out string, start, node bool) error {
+	if filepath.Ext(file) != ".py" && !slices.Contains(bundle.Extensions, filepath.Ext(file)) {
+		return cli.Fail(cli.ExitUsage, "for other languages, use their compilers; see docs/handlers.md",
+			fmt.Errorf("%s is not a .js, .ts or .py file", file))
+	}
+	if _, err := os.Stat(file); err != nil {
+		return cli.Fail(cli.ExitUsage, "", err)
+	}
+	log := slog.New(plainLog{w: os.Stderr, level: slog.LevelWarn})
+	e, err := engine.New(engine.Options{CacheDir: cacheDir(nil), Logger: log, Compiler: cli.CompilerProcess})
+	if err != nil {
+		return err
+	}
+	defer e.Close(c.Context())
+	wasm, err := scriptModule(c.Context(), e, file, node)
+	if err != nil {
+		return cli.Fail(cli.ExitNotFine, "", err)
+	}
+	if start {
+		cfg, hint := startConfig(g, out)
+		if err := startOnce(c.Context(), e, wasm, cfg); err != nil {
+			return cli.Fail(cli.ExitNotFine, cmp.Or(missingPackage(err), hint), fmt.Errorf("%s: %w", file, err))
+		}
+	}
+	if err := replaceFile(out, wasm); err != nil {
+		return err
+	}
+	digest := sha256.Sum256(wasm)
+	return printBuilt(g, c.OutOrStdout(), built{out, len(wasm), hex.EncodeToString(digest[:])})
+}
+
+// scriptModule returns a module with a script, what it imports, and the runtime of its language.
+func scriptModule(ctx context.Context, e *engine.Engine, file string, node bool) ([]byte, error) {
+	if filepath.Ext(file) == ".py" {
+		return buildPython(ctx, e, file)
+	}
+	script, err := bundle.Script(file, node)
+	return script.Module(), err
+}
+
+// startConfig returns the settings that a host would start the module with. Most scripts need none, and a build
+// machine often lacks the host's secrets. So if the configuration cannot be read, only the hint says so.
+func startConfig(g *cli.Globals, module string) (cfg engine.Config, hint string) {
+	job := strings.TrimSuffix(filepath.Base(module), ".wasm")
+	c, err := g.LoadIfThere()
+	if err == nil && c == nil {
+		err = config.ErrNoFile
+	}
+	if err != nil {
+		hint = "if the script needs its configuration to start, use --no-start (" + cli.FirstLine(err.Error()) + ")"
+	}
+	h, err := invokedHandler(c, invokeFlags{job: job}, module)
+	if err != nil {
+		return engine.Config{Job: job}, "the script started without its settings: " + cli.FirstLine(err.Error())
+	}
+	return plugindir.EngineConfig(h), hint
+}
+
+// startOnce runs the top level of the script.
+func startOnce(ctx context.Context, e *engine.Engine, wasm []byte, cfg engine.Config) error {
+	m, err := e.Load(ctx, wasm, cfg)
+	if err != nil {
+		return err
+	}
+	defer m.Close()
+	return m.Start(ctx)
+}
+
+// replaceFile writes to a temporary file and renames it, so that a host never reads a half-written module.
+func replaceFile(name string, b []byte) (err error) {
+	f, err := os.CreateTemp(filepath.Dir(name), ".guesthand-*")
+	if err != nil {
+		return err
+	}
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, os.Remove(f.Name()))
+		}
+	}()
+	_, err = f.Write(b)
+	if err = errors.Join(err, f.Chmod(0o644), f.Close()); err != nil {
+		return err
+	}
+	return os.Rename(f.Name(), name)
+}
+
+func printBuilt(g *cli.Globals, w io.Writer, b built) error {
+	if g.JSON {
+		return cli.JSONLine(w, b)
+	}
+	_, err := fmt.Fprintf(w, "%s: %d KiB, %s\n", b.Module, b.Size>>10, cli.Short(b.Digest))
+	return err
+}

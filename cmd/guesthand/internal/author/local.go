@@ -1,0 +1,94 @@
+// Package author has the commands that build a handler and try it without a broker.
+package author
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/cli"
+	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/logkey"
+	"github.com/guesthand/guesthand/host/plugindir"
+)
+
+// localModule is a module that a command runs itself, with the settings that a host would give it.
+type localModule struct {
+	*engine.Module
+	handler config.Handler
+	http    *localHTTP
+	close   func()
+}
+
+// openModule loads a module. The caller must call close.
+func openModule(ctx context.Context, file string, c *config.Config, handler config.Handler,
+	log *slog.Logger) (*localModule, error) {
+	wasm, err := os.ReadFile(file)
+	if err != nil {
+		return nil, cli.Fail(cli.ExitUsage, "", err)
+	}
+	e, err := engine.New(engine.Options{CacheDir: cacheDir(c), Logger: log, Compiler: cli.CompilerProcess})
+	if err != nil {
+		return nil, err
+	}
+	granted, closeHTTP := plugindir.WithHTTP(plugindir.EngineConfig(handler), handler, nil)
+	web := &localHTTP{client: granted.HTTP, log: log}
+	granted.HTTP = web
+	closeAll := func() {
+		closeHTTP()
+		if err := e.Close(context.WithoutCancel(ctx)); err != nil {
+			log.Warn("could not close the engine", logkey.Error, err)
+		}
+	}
+	m, err := e.Load(ctx, wasm, granted)
+	if err != nil {
+		closeAll()
+		var refused *engine.RefusedError
+		if errors.As(err, &refused) {
+			return nil, cli.Fail(cli.ExitUsage, "guesthand inspect explains a module", fmt.Errorf("%s: %w", file, err))
+		}
+		return nil, err
+	}
+	return &localModule{m, handler, web, func() { m.Close(); closeAll() }}, nil
+}
+
+// run runs one message. Its stored values begin empty.
+func (m *localModule) run(ctx context.Context, in engine.Input) (r engine.Result, err error) {
+	if in.Bucket, err = memoryBucket(ctx, m.handler); err != nil {
+		return r, err
+	}
+	call := engine.Call{Input: in}
+	defer context.AfterFunc(ctx, func() { call.Stop(abi.Cancelled) })()
+	return m.Run(&call), nil
+}
+
+// plainLog writes log lines for a person who tests a module: the level, the text and what else is said, but not what
+// is the same in all lines.
+type plainLog struct {
+	w      io.Writer
+	level  slog.Level
+	prefix string
+}
+
+func (l plainLog) Enabled(_ context.Context, level slog.Level) bool { return level >= l.level }
+func (l plainLog) WithAttrs([]slog.Attr) slog.Handler               { return l }
+func (l plainLog) WithGroup(string) slog.Handler                    { return l }
+
+func (l plainLog) Handle(_ context.Context, r slog.Record) error {
+	line := l.prefix + r.Level.String() + " " + r.Message
+	r.Attrs(func(a slog.Attr) bool {
+		if !slices.Contains([]string{logkey.Job, logkey.ID, logkey.Attempt, "stream"}, a.Key) {
+			line += " " + a.String()
+		}
+		return true
+	})
+	_, err := fmt.Fprintln(l.w, strings.ReplaceAll(cli.PrintableLines(line), "\n", "\n  "+l.prefix))
+	return err
+}

@@ -1,0 +1,75 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/config"
+)
+
+// ReadPayload returns the payload for --payload, which is a text, @FILE, or @- for standard input.
+func ReadPayload(ctx context.Context, arg string) ([]byte, error) {
+	file, isFile := strings.CutPrefix(arg, "@")
+	switch {
+	case !isFile:
+		return []byte(arg), nil
+	case file == "-":
+		return readInput(ctx)
+	}
+	b, err := os.ReadFile(file)
+	if err != nil {
+		return nil, Fail(ExitUsage, "a payload that begins with @ is the name of a file; @- is standard input", fmt.Errorf("payload: %w", err))
+	}
+	return b, nil
+}
+
+// readInput reads standard input to its end. It returns early if ctx ends, so that Ctrl-C works.
+func readInput(ctx context.Context) ([]byte, error) {
+	var b []byte
+	var err error
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		b, err = io.ReadAll(os.Stdin)
+	}()
+	select {
+	case <-done:
+		return b, err
+	case <-ctx.Done():
+		return nil, Fail(ExitNotFine, "", errors.New("stopped while reading the payload"))
+	}
+}
+
+// Positive parses the duration in a flag. It must be more than 0.
+func Positive(flag, value string) (time.Duration, error) {
+	d, err := config.ParseDuration(value)
+	if err == nil && d <= 0 {
+		err = fmt.Errorf("%q must be more than 0; write 500ms, 10s, 5m, 2h or 1d", value)
+	}
+	if err != nil {
+		return 0, Fail(ExitUsage, "", fmt.Errorf("%s: %w", flag, err))
+	}
+	return d, nil
+}
+
+// ReadHeaders parses the values of --header, which look like NAME=VALUE.
+func ReadHeaders(args []string) (drivers.Header, error) {
+	h := drivers.Header{}
+	for _, a := range args {
+		name, value, ok := strings.Cut(a, "=")
+		if !ok || name == "" {
+			return nil, Fail(ExitUsage, "", fmt.Errorf("header %q: write it as NAME=VALUE", a))
+		}
+		h[name] = append(h[name], value)
+	}
+	if err := h.Validate(); err != nil {
+		return nil, Fail(ExitUsage, "", err)
+	}
+	return h, nil
+}

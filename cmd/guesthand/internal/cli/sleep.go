@@ -1,0 +1,18 @@
+package cli
+
+import (
+	"context"
+	"time"
+)
+
+// SleepFor waits for d. It returns false if ctx ends first.
+func SleepFor(ctx context.Context, d time.Duration) bool {
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-ctx.Done():
+		return false
+	case <-t.C:
+		return true
+	}
+}

@@ -1,0 +1,52 @@
+package operate
+
+import (
+	"errors"
+	"fmt"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/cli"
+	"github.com/guesthand/guesthand/host"
+)
+
+// NewCancel returns the command `cancel`.
+func NewCancel(g *cli.Globals) *cobra.Command {
+	return &cobra.Command{
+		Use: "cancel QUEUE ID...", Short: "Cancel messages that are running, waiting or delayed", Args: cobra.MinimumNArgs(2),
+		Long: "Cancel messages. A running message is stopped, a waiting one is dropped. It is recorded with the\n" +
+			"outcome cancelled. It is not retried and does not become a dead letter.\n\n" +
+			"If the broker cannot find a message by its id, the command leaves a mark for all hosts. A host that\n" +
+			"is running the message then stops it within a second or two. Otherwise the message ends without a\n" +
+			"run at its next delivery. The mark expires after 30 days.",
+		RunE: func(c *cobra.Command, args []string) error {
+			s, done, err := g.Connect(c.Context())
+			if err != nil {
+				return err
+			}
+			defer done()
+			var errs []error
+			n, later := 0, 0
+			for _, id := range args[1:] {
+				state, err := s.Cancel(c.Context(), args[0], id)
+				if err != nil {
+					errs = append(errs, err)
+					continue
+				}
+				if n++; state == host.CancelledLater {
+					later++
+				}
+				if g.JSON {
+					errs = append(errs, cli.JSONLine(c.OutOrStdout(), map[string]string{"id": id, "state": string(state)}))
+				}
+			}
+			fmt.Fprintf(os.Stderr, "cancelled %d of %d\n", n, len(args)-1)
+			if later > 0 {
+				fmt.Fprintf(os.Stderr, "note: %d of them may not have ended yet; "+
+					"they end within seconds if they are running, or at their next delivery\n", later)
+			}
+			return errors.Join(errs...)
+		},
+	}
+}

@@ -1,0 +1,22 @@
+package scaffold
+
+import (
+	"bytes"
+	"io/fs"
+	"strings"
+
+	"github.com/guesthand/guesthand/abi/guest"
+)
+
+// addGoSDK copies the packages of the Go SDK into the project. They import the project's copy of each other.
+func (p *Project) addGoSDK() error {
+	return fs.WalkDir(guest.Files, "go", func(file string, d fs.DirEntry, err error) error {
+		if err != nil || d.IsDir() {
+			return err
+		}
+		source, err := guest.Files.ReadFile(file)
+		p.Files["guesthand"+strings.TrimPrefix(file, "go")] = bytes.Replace(source,
+			[]byte(`guesthand "github.com/guesthand/guesthand/abi/guest/go"`), []byte(`"handler/guesthand"`), 1)
+		return err
+	})
+}

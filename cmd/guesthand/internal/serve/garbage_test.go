@@ -1,0 +1,77 @@
+package serve
+
+import (
+	"runtime"
+	"runtime/debug"
+	"testing"
+	"time"
+
+	"github.com/guesthand/guesthand/host/hosttest"
+)
+
+var garbage []byte
+
+func TestSmallHeapIsCollectedSeldom(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(77))
+	percent := func() int {
+		p := debug.SetGCPercent(100)
+		debug.SetGCPercent(p)
+		return p
+	}
+	t.Setenv("GOGC", "77")
+	defer SpareCollector()()
+	runtime.GC()
+	runtime.GC()
+	if p := percent(); p != 77 {
+		t.Errorf("the operator's GOGC=77 became %d", p)
+	}
+	t.Setenv("GOGC", "")
+	t.Setenv("GOMEMLIMIT", "")
+	defer SpareCollector()()
+	runtime.GC()
+	hosttest.Eventually(t, time.Minute, "another goal for the heap", func() bool { return percent() > 150 })
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	const allocate = 1 << 30
+	for range allocate / 4096 {
+		garbage = make([]byte, 4096)
+	}
+	runtime.ReadMemStats(&after)
+	// With a heap of 64 MiB, allocating 1 GiB takes about 20 collections. With a heap that starts at 4 MiB, it
+	// takes about 250.
+	if n := after.NumGC - before.NumGC; n > 60 {
+		t.Errorf("%d collections while 1 GiB was allocated", n)
+	}
+}
+
+// The percentage of a small heap must not apply to a heap that has grown before the pacer noticed it.
+func TestSuddenGrowthOfTheHeap(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(100))
+	runtime.GC()
+	p := &pacer{percent: 100}
+	defer p.stop()
+	p.adjust()
+	p.mu.Lock() // the next adjust is late
+	defer p.mu.Unlock()
+	held := make([]byte, 2*heapGrowth)
+	runtime.GC()
+	var m runtime.MemStats
+	runtime.ReadMemStats(&m)
+	if m.NextGC > m.HeapAlloc*9/4 {
+		t.Errorf("a heap of %d MiB may grow to %d MiB", m.HeapAlloc>>20, m.NextGC>>20)
+	}
+	runtime.KeepAlive(held)
+}
+
+func TestCollectAt(t *testing.T) {
+	for _, tt := range []struct {
+		live uint64
+		want int
+	}{
+		{0, 6400}, {1 << 20, 6400}, {4 << 20, 1600}, {16 << 20, 400}, {64 << 20, 100}, {1 << 30, 50},
+	} {
+		if got := collectAt(tt.live); got != tt.want {
+			t.Errorf("collectAt(%d MiB) = %d, want %d", tt.live>>20, got, tt.want)
+		}
+	}
+}
