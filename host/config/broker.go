@@ -115,8 +115,10 @@ func (b Broker) setting(s drivers.Setting) setter {
 		case drivers.URL:
 			brokerURL(&v, b.Driver, s)(n)
 		case drivers.Secret:
-			if secret(&v)(n); s.Private && v != "" {
-				keepPrivate(n)
+			if s.Private {
+				keyOfHosts(&v)(n)
+			} else {
+				secret(&v)(n)
 			}
 		case drivers.Path, drivers.Directory:
 			path(&v, s.Example)(n)

@@ -1,19 +1,23 @@
 package config
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
 	"strings"
+	"unicode"
+
+	"github.com/guesthand/guesthand/host/saved"
 )
 
 // maxSecretFile is the largest size of a secret's file, in bytes. Any key or certificate fits.
 const maxSecretFile = 64 << 10
 
 // expandEnv replaces ${NAME} with the environment variable and $$ with a dollar sign.
-func expandEnv(s string, getenv func(string) (string, bool)) (string, error) {
+func expandEnv(s string, lookup func(string) (variable, bool)) (string, error) {
 	var b strings.Builder
 	for {
 		head, tail, found := strings.Cut(s, "$")
@@ -30,11 +34,11 @@ func expandEnv(s string, getenv func(string) (string, bool)) (string, error) {
 		if !strings.HasPrefix(tail, "{") || !closed || !isEnvName(name) {
 			return "", errors.New("unexpected $; write ${NAME} for an environment variable, $$ for a dollar sign")
 		}
-		value, ok := getenv(name)
+		v, ok := lookup(name)
 		if !ok {
 			return "", fmt.Errorf("the environment variable %s is not set; set it, or write $${%[1]s} for the text itself", name)
 		}
-		b.WriteString(value)
+		b.WriteString(v.value)
 		s = rest
 	}
 }
@@ -50,31 +54,77 @@ func isEnvName(s string) bool {
 	return s != ""
 }
 
-// resolveSecret returns the value behind env:NAME or file:PATH. Paths are relative to dir. Errors do not show
-// the value. Nor do they show ref if it is malformed, because it may be the secret itself.
-func resolveSecret(ref, dir string, getenv func(string) (string, bool)) (string, error) {
+// variable returns a variable of the environment, and warns if its value is in doubt.
+func (n node) variable(name string) (variable, bool) {
+	v, ok := n.env.lookup(name)
+	if v.doubt != "" {
+		n.warn("%s", v.doubt)
+	}
+	return v, ok
+}
+
+// resolveSecret returns the value behind env:NAME or file:PATH. Errors and warnings do not show the value. Nor do they
+// show ref if it is malformed, because it may be the secret itself.
+func (n node) resolveSecret(ref string) (v variable, err error) {
 	kind, name, _ := strings.Cut(ref, ":")
-	var value string
 	switch {
 	case kind == "env" && isEnvName(name):
-		v, ok := getenv(name)
-		if !ok {
-			return "", fmt.Errorf("the environment variable %s is not set", name)
+		var ok bool
+		if v, ok = n.env.lookup(name); !ok {
+			return v, fmt.Errorf("the environment variable %s is not set", name)
 		}
-		value = v
+		if strings.TrimFunc(v.value, invisible) != v.value && strings.Count(v.value, "\n") < 2 { // a PEM key ends with a break
+			v.doubt = name + " begins or ends with a space, a line break or an invisible character, which is part of the secret"
+		}
 	case kind == "file" && name != "":
-		v, err := readSmall(within(dir, name), maxSecretFile)
+		data, err := readSmall(within(n.dir, name), maxSecretFile)
 		if err != nil {
-			return "", err
+			return v, err
 		}
-		value = strings.TrimSuffix(strings.TrimSuffix(string(v), "\n"), "\r")
+		if v = secretOf(data); v.doubt != "" {
+			v.doubt = name + " " + v.doubt
+		}
 	default:
-		return "", errors.New("a secret must not be in this file; write env:NAME or file:PATH")
+		return v, errors.New("a secret must not be in this file; write env:NAME or file:PATH")
 	}
-	if value == "" {
-		return "", fmt.Errorf("%s:%s is empty", kind, name)
+	if v.value == "" {
+		return v, fmt.Errorf("%s is empty", ref)
 	}
-	return value, nil
+	return v, nil
+}
+
+// secretOf returns the secret in a file. A text gives the same one however it was saved. Other bytes, such as a random
+// key, count as they are, except for one line end.
+func secretOf(data []byte) variable {
+	literal := strings.TrimSuffix(strings.TrimSuffix(string(data), "\n"), "\r")
+	v := variable{value: literal, literal: literal}
+	text, err := saved.Lines(data)
+	if err == nil && bytes.ContainsFunc(text, func(r rune) bool { return !unicode.IsGraphic(r) && !invisible(r) }) {
+		err = errors.New("has control characters; write it again")
+	}
+	if err != nil {
+		if saved.Form(data) != "" || mostlyASCII(data) {
+			v.doubt = fmt.Sprintf("%v. Until then, its bytes are the secret as they are", err)
+		}
+		return v
+	}
+	v.value = strings.TrimFunc(string(text), invisible)
+	if v.value != strings.Trim(string(text), "\n") {
+		v.doubt = "has spaces or invisible characters around the secret, which are left out; remove them, " +
+			"or use env:NAME if they belong to it"
+	}
+	return v
+}
+
+// mostlyASCII tells a damaged text from random bytes, of which 3 in 8 are printable ASCII.
+func mostlyASCII(data []byte) bool {
+	ascii := 0
+	for _, b := range data {
+		if b >= ' ' && b <= '~' || b == '\r' || b == '\n' || b == 0 {
+			ascii++
+		}
+	}
+	return 5*ascii >= 3*len(data)
 }
 
 // readSmall reads a regular file of at most this many bytes.

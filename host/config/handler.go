@@ -3,6 +3,7 @@ package config
 import (
 	"cmp"
 	"math"
+	"os"
 	"path/filepath"
 	"reflect"
 	"slices"
@@ -134,25 +135,26 @@ func (h *Handler) overlay(from *Handler) {
 
 // Sidecar is plugins/JOB.toml: the settings that a module's author ships with the module.
 type Sidecar struct {
-	File    string
-	Job     string
-	handler Handler
-	at      func(key ...string) Issue // returns an issue without a text for a key
-	grants  []Issue                   // one for each key that is only allowed in a trusted sidecar
+	File     string
+	Job      string
+	handler  Handler
+	at       func(key ...string) Issue // returns an issue without a text for a key
+	grants   []Issue                   // one for each key that is only allowed in a trusted sidecar
+	warnings []Issue
 }
 
 // ParseSidecar reads a sidecar. The file's name is the job's. Keys that only config.toml may set are issues.
 // If the sidecar is not trusted, so are keys that grant access, and it cannot use environment variables.
 func ParseSidecar(file string, data []byte, trusted bool) (*Sidecar, error) {
-	env := environment{dirs: []string{filepath.Dir(file)}}
-	s, err := parseSidecar(file, data, trusted, env.lookup)
+	env := environment{getenv: os.LookupEnv, dirs: []string{filepath.Dir(file)}}
+	s, err := parseSidecar(file, data, trusted, &env)
 	return s, cmp.Or(env.err, err)
 }
 
-func parseSidecar(file string, data []byte, trusted bool, getenv func(string) (string, bool)) (*Sidecar, error) {
+func parseSidecar(file string, data []byte, trusted bool, env *environment) (*Sidecar, error) {
 	s := &Sidecar{File: file, Job: strings.TrimSuffix(filepath.Base(file), ".toml")}
 	s.handler.Job = s.Job
-	r := &reader{file: file, dir: filepath.Dir(file), getenv: getenv, noEnv: !trusted}
+	r := &reader{file: file, dir: filepath.Dir(file), env: env, noEnv: !trusted}
 	root, ok := r.decode(data)
 	if !ok {
 		return nil, r.result()
@@ -179,6 +181,7 @@ func parseSidecar(file string, data []byte, trusted bool, getenv func(string) (s
 	if err := r.result(); err != nil {
 		return nil, err
 	}
+	s.warnings = r.warnings
 	return s, nil
 }
 
@@ -197,7 +200,7 @@ type Resolved struct {
 	// AutoInstances is true if instances is "auto" or not written. Handler.Instances is "fresh" then, but a module may
 	// have another default.
 	AutoInstances bool
-	// Warnings name the values of the sidecar that were lowered.
+	// Warnings name the values of the sidecar that were lowered, or that are in doubt.
 	Warnings []Issue
 }
 
@@ -213,6 +216,7 @@ func (c *Config) Resolve(job string, s *Sidecar) (r Resolved, err error) {
 		}
 		var allowed Handler
 		allowed, r.Warnings = c.capped(s, own.given)
+		r.Warnings = append(r.Warnings, s.warnings...)
 		h.overlay(&allowed)
 	}
 	h.overlay(&own)

@@ -1,7 +1,9 @@
 package config
 
 import (
+	"bytes"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"maps"
 	"net/http"
@@ -11,6 +13,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/egress"
+	"github.com/guesthand/guesthand/host/saved"
 )
 
 // HTTP is a handler's http table: the servers that it may send requests to.
@@ -162,9 +165,15 @@ func (h *HTTP) roots(n node) {
 		return
 	}
 	data, err := readSmall(h.Roots, maxRoots)
-	switch {
-	case err != nil:
+	if err != nil {
 		n.fail("%v", err)
+		return
+	}
+	data, err = saved.Lines(data)
+	data = bytes.ReplaceAll(data, []byte("\ufeff"), nil) // in files that were joined, a mark would hide the next certificate
+	switch {
+	case err != nil && !errors.Is(err, saved.ErrNotUTF8): // the text between certificates may be anything
+		n.fail("%s %v", h.Roots, err)
 	case !x509.NewCertPool().AppendCertsFromPEM(data):
 		n.fail("%s has no certificates; it must be a PEM file", h.Roots)
 	default:

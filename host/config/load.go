@@ -1,7 +1,6 @@
 package config
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -14,13 +13,11 @@ import (
 	"strings"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/saved"
 )
 
 // EnvFile is the environment variable that names the configuration file if no flag does.
 const EnvFile = "GUESTHAND_CONFIG"
-
-// byteOrderMark is written by some editors before the first line.
-const byteOrderMark = "\xef\xbb\xbf"
 
 // defaultFile is the configuration file if neither a flag nor EnvFile names one.
 const defaultFile = "config.toml"
@@ -57,8 +54,8 @@ func Load(file string, kinds []*drivers.Kind, envDirs ...string) (*Config, error
 	if err != nil {
 		return nil, err
 	}
-	env := environment{dirs: append(slices.Clip(envDirs), filepath.Dir(file))}
-	c, err := Parse(file, data, env.lookup, kinds)
+	env := environment{getenv: os.LookupEnv, dirs: append(slices.Clip(envDirs), filepath.Dir(file))}
+	c, err := parse(file, data, &env, kinds)
 	return c, cmp.Or(env.err, err)
 }
 
@@ -82,18 +79,22 @@ func DataDir(file string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	env := environment{dirs: []string{filepath.Dir(file)}}
-	dir, err := dataDir(file, text, env.lookup)
+	env := environment{getenv: os.LookupEnv, dirs: []string{filepath.Dir(file)}}
+	dir, err := dataDir(file, text, &env)
 	if err != nil {
 		return "", cmp.Or(env.err, err)
 	}
 	return dir, nil
 }
 
-func dataDir(file string, text []byte, getenv func(string) (string, bool)) (string, error) {
+func dataDir(file string, text []byte, env *environment) (string, error) {
 	c := defaults(file)
-	r := &reader{file: file, dir: c.Dir, getenv: getenv}
-	value, written, err := topLevel(bytes.TrimPrefix(text, []byte(byteOrderMark)), "data")
+	r := &reader{file: file, dir: c.Dir, env: env}
+	text, err := saved.Lines(text)
+	if err != nil && !errors.Is(err, saved.ErrNotUTF8) { // that may be further down
+		return "", fmt.Errorf("%s %w", file, err)
+	}
+	value, written, err := topLevel(text, "data")
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", file, err)
 	}
@@ -107,9 +108,13 @@ func dataDir(file string, text []byte, getenv func(string) (string, bool)) (stri
 // directory. kinds are the known drivers; error texts suggest the first one. The error is an *Error with all
 // mistakes.
 func Parse(file string, data []byte, getenv func(string) (string, bool), kinds []*drivers.Kind) (*Config, error) {
+	return parse(file, data, &environment{getenv: getenv}, kinds)
+}
+
+func parse(file string, data []byte, env *environment, kinds []*drivers.Kind) (*Config, error) {
 	c := defaults(file)
-	r := &reader{file: file, dir: c.Dir, getenv: getenv, kinds: kinds}
-	if root, ok := r.decode(bytes.TrimPrefix(data, []byte(byteOrderMark))); ok {
+	r := &reader{file: file, dir: c.Dir, env: env, kinds: kinds}
+	if root, ok := r.decode(data); ok {
 		c.read(root)
 	}
 	if err := r.result(); err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/BurntSushi/toml"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/saved"
 )
 
 // maxFile is the largest size of a configuration file, in bytes.
@@ -25,7 +26,7 @@ const maxQuoted = 60
 type reader struct {
 	file     string
 	dir      string // relative paths start here
-	getenv   func(string) (string, bool)
+	env      *environment
 	noEnv    bool // refuse ${NAME}, because the file's author must not see the environment
 	kinds    []*drivers.Kind
 	lines    lines
@@ -54,6 +55,11 @@ func (r *reader) decode(data []byte) (node, bool) {
 	root := node{reader: r}
 	if len(data) > maxFile {
 		root.fail("the file is over %s", FormatSize(maxFile))
+		return root, false
+	}
+	data, err := saved.Lines(data)
+	if err != nil {
+		root.fail("the file %v", err)
 		return root, false
 	}
 	// locate goes first, because it refuses deep nesting, for which the decoder would take very long.
@@ -91,6 +97,7 @@ func syntaxLine(err error, found lines) int {
 func (r *reader) result() error {
 	sortIssues(r.issues)
 	sortIssues(r.warnings)
+	r.warnings = slices.Compact(r.warnings) // a value may be read twice
 	if len(r.issues) == 0 {
 		return nil
 	}
@@ -179,7 +186,7 @@ func (n node) text(example string) (string, bool) {
 		}
 		return s, true
 	}
-	s, err := expandEnv(s, n.getenv)
+	s, err := expandEnv(s, n.variable)
 	if err != nil {
 		n.fail("%v", err)
 		return "", false

@@ -101,10 +101,9 @@ func readStore(n node, s *Store) {
 	given := n.table(fields{
 		"broker": text(&s.Broker, "local"),
 		"key": func(n node) {
-			if secret((*string)(&s.Key))(n); s.Key != "" && len(s.Key) < minStoreKey {
+			if keyOfHosts((*string)(&s.Key))(n); s.Key != "" && len(s.Key) < minStoreKey {
 				n.fail("is too short to be safe; use at least %d random characters", minStoreKey)
 			}
-			keepPrivate(n)
 		},
 	})
 	if !given["broker"] && !given["key"] {

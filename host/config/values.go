@@ -145,21 +145,46 @@ func path(p *string, example string) setter {
 
 func secret(p *string) setter {
 	return func(n node) {
-		if _, ok := n.v.(string); !ok {
-			n.fail("is %s; write env:NAME or file:PATH", typeOf(n.v)) // the value is not shown
-			return
-		}
-		ref, ok := n.text("")
+		v, ok := n.secret()
 		if !ok {
 			return
 		}
-		s, err := resolveSecret(ref, n.dir, n.getenv)
-		if err != nil {
-			n.fail("%v", err)
+		if *p = v.value; v.doubt != "" {
+			n.warn("%s", v.doubt)
+		}
+	}
+}
+
+// keyOfHosts reads a secret that only hosts know. Any bytes will do for it, but they must never change: they have
+// encrypted what is stored, and other hosts use them. So it is taken literally, with whatever an editor has added.
+func keyOfHosts(p *string) setter {
+	return func(n node) {
+		v, ok := n.secret()
+		if !ok {
 			return
 		}
-		*p = s
+		if *p = v.literal; v.literal != v.value {
+			n.warn("is saved with a byte order mark, as UTF-16, or with extra spaces, lines or a comment, and these are part " +
+				"of the key; give all hosts exactly the same bytes, and do not tidy them while the key is in use")
+		}
+		keepPrivate(n)
 	}
+}
+
+func (n node) secret() (v variable, ok bool) {
+	if _, ok := n.v.(string); !ok {
+		n.fail("is %s; write env:NAME or file:PATH", typeOf(n.v)) // the value is not shown
+		return v, false
+	}
+	ref, ok := n.text("")
+	if !ok {
+		return v, false
+	}
+	v, err := n.resolveSecret(ref)
+	if err != nil {
+		n.fail("%v", err)
+	}
+	return v, err == nil
 }
 
 // keepPrivate refuses a secret whose file other users of the machine can read. Its group may read it.
@@ -280,7 +305,11 @@ func (n node) duration() (time.Duration, bool) {
 			n.fail("%d %v", i, errLongDuration)
 			return 0, false
 		}
-		return time.Duration(i) * time.Second, true
+		d := time.Duration(i) * time.Second
+		if i >= 1000 && i%500 == 0 && d%day != 0 { // round in milliseconds, but not in days
+			n.warn("%d means seconds, which is %s; write that, or \"%dms\" for milliseconds", i, d, i)
+		}
+		return d, true
 	}
 	if _, ok := n.v.(string); !ok {
 		n.fail("%s is %s; write a duration such as \"10s\", or an integer of seconds", n.quote(), typeOf(n.v))
