@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/guesthand/guesthand/host/limit"
 )
@@ -32,6 +33,19 @@ func sharedLimits(p *[]limit.Limit) setter {
 			all = append(all, l)
 		}
 		*p = all
+		warnOfIdleRates(n, all)
+	}
+}
+
+// warnOfIdleRates names a rate that is never reached. Its author expects the slower one to allow bursts.
+func warnOfIdleRates(n node, all []limit.Limit) {
+	for _, fast := range all {
+		for _, slow := range all {
+			if fast.Starts > 0 && slow.Starts > 0 && fast.Key == slow.Key && fast.Every() < slow.Every() {
+				n.warn("%s has no effect, because %s spreads its starts evenly, one every %s", Rate{fast.Starts, fast.Per},
+					Rate{slow.Starts, slow.Per}, slow.Every().Round(time.Millisecond))
+			}
+		}
 	}
 }
 

@@ -1,9 +1,12 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
-	"math"
+	"math/big"
+	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -16,17 +19,51 @@ type unit[N int64 | uint64] struct {
 	size N
 }
 
-// The units, largest first.
+// The units that are printed, largest first.
 var (
 	durationUnits = []unit[int64]{
 		{"d", int64(day)}, {"h", int64(time.Hour)}, {"m", int64(time.Minute)},
 		{"s", int64(time.Second)}, {"ms", int64(time.Millisecond)},
 	}
 	sizeUnits = []unit[uint64]{{"GiB", 1 << 30}, {"MiB", 1 << 20}, {"KiB", 1 << 10}}
-	rateUnits = []unit[int64]{
-		{"s", int64(time.Second)}, {"m", int64(time.Minute)}, {"h", int64(time.Hour)},
+)
+
+// The units that are read, each with all its names in lower case.
+var (
+	durationNames = []unit[int64]{
+		{"ns", 1}, {"us µs μs", int64(time.Microsecond)},
+		{"ms msec msecs millis millisecond milliseconds", int64(time.Millisecond)},
+		{"s sec secs second seconds", int64(time.Second)}, {"m min mins minute minutes", int64(time.Minute)},
+		{"h hr hrs hour hours", int64(time.Hour)}, {"d day days", int64(day)}, {"w wk wks week weeks", int64(7 * day)},
+	}
+	sizeNames = []unit[int64]{
+		{"b byte bytes", 1}, {"kb", 1e3}, {"mb", 1e6}, {"gb", 1e9}, {"tb", 1e12},
+		{"kib ki", 1 << 10}, {"mib mi", 1 << 20}, {"gib gi", 1 << 30}, {"tib ti", 1 << 40},
 	}
 )
+
+// unitSize returns the size of the unit with this name, or 0.
+func unitSize(units []unit[int64], name string) int64 {
+	for _, u := range units {
+		if slices.Contains(strings.Fields(u.name), strings.ToLower(name)) {
+			return u.size
+		}
+	}
+	return 0
+}
+
+// amount matches a number and its unit at the start of a text.
+var amount = regexp.MustCompile(`^(\d{1,64}(?:\.\d{1,64})?|\.\d{1,64})[\s\p{Z}]*(\pL*)[\s\p{Z}]*`)
+
+// times returns a decimal number times a unit, rounded down.
+func times(number string, size int64) *big.Int {
+	r, _ := new(big.Rat).SetString(number) // amount has checked it
+	r.Mul(r, big.NewRat(size, 1))
+	return new(big.Int).Quo(r.Num(), r.Denom())
+}
+
+// maxPer is the longest period of a rate.
+const maxPer = 31 * day
 
 // maxRate is the largest N of a rate.
 const maxRate = 1_000_000
@@ -37,8 +74,11 @@ var (
 	errLongDuration = errors.New("is over the longest duration, 292 years")
 	errSize         = errors.New("is not a size; write a number of bytes, 64KiB, 64MiB or 1GiB")
 	errLargeSize    = errors.New("is over the largest size, 16 EiB")
-	errRate         = errors.New("is not a rate; write 10/s, 100/m or 1000/h")
-	errLargeRate    = errors.New("is out of range; a rate is from 1/h to 1000000/s")
+	errRate         = errors.New("is not a rate; write 10/s, 100/m, 2000/d or 5/10s")
+	errLargeRate    = errors.New("is out of range; a rate is from 1/31d to 1000000/s, and its number is at most 1000000")
+	errMonths       = errors.New("may mean months or years, whose lengths vary; write days such as 30d, or minutes such as 5m")
+	errComma        = errors.New("has a comma; write 1.5 for one and a half, and 1500 without a separator")
+	errLetter       = errors.New("may mean powers of 1000 or of 1024; write a unit such as MB for the first, or MiB for the second")
 )
 
 // quoted adds the parsed text to the error of parse.
@@ -50,39 +90,48 @@ func quoted[T any](s string, parse parser[T]) (T, error) {
 	return v, nil
 }
 
-// ParseDuration reads an integer with the unit ms, s, m, h or d, such as "5m" or "5 m"; an integer alone,
-// which means seconds; or a Go duration. The result may be zero or negative.
+// ParseDuration reads numbers with units from ns to w, such as "5m", "5 min", "1.5h" or "1d12h", or an integer alone,
+// which means seconds. The result may be zero or negative.
 func ParseDuration(s string) (time.Duration, error) { return quoted(s, parseDuration) }
 
 func parseDuration(s string) (time.Duration, error) {
-	digits, name := splitUnit(s)
-	if name == "" {
-		name = "s"
+	s = strings.TrimSpace(s)
+	if d, err := time.ParseDuration(s); err == nil {
+		return d, nil
 	}
-	for _, u := range durationUnits {
-		if u.name != name {
-			continue
-		}
-		n, err := strconv.ParseInt(digits, 10, 64)
-		if errors.Is(err, strconv.ErrSyntax) {
-			break // a Go duration, such as 1h30m
-		}
-		if err != nil || n > math.MaxInt64/u.size || n < -math.MaxInt64/u.size {
-			return 0, errLongDuration
-		}
-		return time.Duration(n * u.size), nil
+	if strings.Contains(s, ",") {
+		return 0, errComma
 	}
-	d, err := time.ParseDuration(s)
-	if err != nil {
-		return 0, errDuration
+	rest, negative := strings.CutPrefix(s, "-")
+	if !negative {
+		rest = strings.TrimPrefix(rest, "+")
 	}
-	return d, nil
-}
-
-// splitUnit cuts "5 m" into "5" and "m".
-func splitUnit(s string) (number, name string) {
-	i := strings.LastIndexAny(s, "0123456789") + 1
-	return s[:i], strings.TrimLeft(s[i:], " ")
+	if strings.Trim(rest, "0123456789") == "" {
+		rest += "s"
+	}
+	sum := new(big.Int)
+	for rest != "" {
+		m := amount.FindStringSubmatch(rest)
+		if m == nil {
+			return 0, errDuration
+		}
+		size := unitSize(durationNames, m[2])
+		switch {
+		case m[2] == "M" || slices.Contains(strings.Fields("mo month months y yr year years"), strings.ToLower(m[2])):
+			return 0, errMonths
+		case size == 0:
+			return 0, errDuration
+		}
+		sum.Add(sum, times(m[1], size))
+		rest = rest[len(m[0]):]
+	}
+	if !sum.IsInt64() {
+		return 0, errLongDuration
+	}
+	if negative {
+		sum.Neg(sum)
+	}
+	return time.Duration(sum.Int64()), nil
 }
 
 // FormatDuration prints a duration in the largest unit that fits exactly, such as 1d, 90s or 1500ms.
@@ -96,25 +145,31 @@ func FormatDuration(d time.Duration) string {
 	return d.String()
 }
 
-// ParseSize reads a number of bytes, alone or with the unit KiB, MiB or GiB.
+// ParseSize reads an integer of bytes, or a number with a unit, such as "10MB" or "1.5GiB". kB, MB, GB and TB are powers
+// of 1000. KiB, MiB, GiB and TiB are powers of 1024.
 func ParseSize(s string) (uint64, error) { return quoted(s, parseSize) }
 
 func parseSize(s string) (uint64, error) {
-	digits, name := splitUnit(s)
-	size := uint64(1)
-	for _, u := range sizeUnits {
-		if u.name == name {
-			size = u.size
-		}
-	}
-	n, err := strconv.ParseUint(digits, 10, 64)
+	s = strings.TrimSpace(s)
+	m := amount.FindStringSubmatch(s)
 	switch {
-	case errors.Is(err, strconv.ErrRange) || err == nil && n > math.MaxUint64/size:
-		return 0, errLargeSize
-	case err != nil || size == 1 && name != "":
+	case strings.Contains(s, ","):
+		return 0, errComma
+	case m == nil || m[0] != s:
 		return 0, errSize
 	}
-	return n * size, nil
+	size := unitSize(sizeNames, cmp.Or(m[2], "b"))
+	switch {
+	case size == 0 && unitSize(sizeNames, m[2]+"ib") > 0: // 64M is one to Kubernetes, and the other to Docker
+		return 0, errLetter
+	case size == 0 || size == 1 && strings.Contains(m[1], "."):
+		return 0, errSize
+	}
+	n := times(m[1], size)
+	if !n.IsUint64() {
+		return 0, errLargeSize
+	}
+	return n.Uint64(), nil
 }
 
 // FormatSize prints a size in the largest unit that fits exactly. ParseSize reads the result.
@@ -127,20 +182,27 @@ func FormatSize(n uint64) string {
 	return strconv.FormatUint(n, 10)
 }
 
-// parseRate reads N/s, N/m or N/h.
+// parseRate reads N/PERIOD or N per PERIOD. The period is a unit or a duration: 100/min, 5/10s.
 func parseRate(s string) (Rate, error) {
-	digits, name, _ := strings.Cut(s, "/")
+	digits, period, _ := strings.Cut(strings.Replace(s, " per ", "/", 1), "/")
 	n, err := strconv.Atoi(strings.TrimSpace(digits))
-	for _, u := range rateUnits {
-		if err != nil || u.name != strings.TrimSpace(name) {
-			continue
-		}
-		if n < 1 || n > maxRate {
-			return Rate{}, errLargeRate
-		}
-		return Rate{N: n, Per: time.Duration(u.size)}, nil
+	period = strings.TrimSpace(period)
+	if err != nil || strings.Trim(period, "0123456789") == "" {
+		return Rate{}, errRate
 	}
-	return Rate{}, errRate
+	if !amount.MatchString(period) {
+		period = "1" + period
+	}
+	per, err := parseDuration(period)
+	switch {
+	case errors.Is(err, errMonths):
+		return Rate{}, err
+	case err != nil:
+		return Rate{}, errRate
+	case n < 1 || n > maxRate || per > maxPer || per/time.Duration(n) < time.Second/maxRate:
+		return Rate{}, errLargeRate
+	}
+	return Rate{N: n, Per: per}, nil
 }
 
 // String returns the rate as in the configuration, such as 10/s. No limit is "none".
@@ -148,5 +210,9 @@ func (r Rate) String() string {
 	if r.N == 0 {
 		return "none"
 	}
-	return strconv.Itoa(r.N) + "/" + strings.TrimPrefix(FormatDuration(r.Per), "1")
+	per := FormatDuration(r.Per)
+	if name := strings.TrimPrefix(per, "1"); unitSize(durationNames, name) > 0 {
+		per = name
+	}
+	return strconv.Itoa(r.N) + "/" + per
 }

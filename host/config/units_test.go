@@ -13,12 +13,14 @@ func TestParseDuration(t *testing.T) {
 		"500ms": 500 * time.Millisecond, "10s": 10 * time.Second, "5 m": 5 * time.Minute, "2h": 2 * time.Hour,
 		"1d": 24 * time.Hour, "0": 0, "0s": 0, "-5s": -5 * time.Second, "1h30m": 90 * time.Minute, "1.5s": 1500 * time.Millisecond,
 		"10us": 10 * time.Microsecond, "106751d": 106751 * 24 * time.Hour, "30": 30 * time.Second, "-1": -time.Second,
+		"5 min": 5 * time.Minute, "1d12h": 36 * time.Hour, "1w": 168 * time.Hour, "1.5d": 36 * time.Hour, " 5m ": 5 * time.Minute,
+		"1 Hour 30 minutes": 90 * time.Minute, "-1d 1s": -86401 * time.Second, "30\u00a0sec": 30 * time.Second,
 	} {
 		if got, err := config.ParseDuration(text); got != want || err != nil {
 			t.Errorf("%q: got %v, %v, want %v", text, got, err, want)
 		}
 	}
-	for _, text := range []string{"", "soon", "s", "1.5", "1w", "1d12h", "5  minutes", " 5m", "5m ", "106752d", "9223372036854775808ms", "none", "∞s"} {
+	for _, text := range []string{"", "soon", "s", "1.5", "1d12", "1 month", "5M", "1,5h", "-", "1d-1h", "15000w 2000d", "106752d", "9223372036854775808ms", "none", "∞s"} {
 		if got, err := config.ParseDuration(text); err == nil {
 			t.Errorf("%q: got %v, want an error", text, got)
 		}
@@ -28,12 +30,13 @@ func TestParseDuration(t *testing.T) {
 func TestParseSize(t *testing.T) {
 	for text, want := range map[string]uint64{
 		"0": 0, "1024": 1024, "16KiB": 16 << 10, "64 MiB": 64 << 20, "1GiB": 1 << 30, "18446744073709551615": math.MaxUint64,
+		"10MB": 10_000_000, "1.5GiB": 3 << 29, "128Mi": 128 << 20, "64 mib": 64 << 20, "0.1KiB": 102, "512 B": 512, "2kB": 2000,
 	} {
 		if got, err := config.ParseSize(text); got != want || err != nil {
 			t.Errorf("%q: got %d, %v, want %d", text, got, err, want)
 		}
 	}
-	for _, text := range []string{"", "MiB", "64MB", "64M", "64mib", "-1", "1.5GiB", "18446744073709551616", "17179869184GiB"} {
+	for _, text := range []string{"", "MiB", "64M", "-1", "1.5", "1,5GiB", "1MiB 1KiB", "18446744073709551616", "17179869184GiB"} {
 		if got, err := config.ParseSize(text); err == nil {
 			t.Errorf("%q: got %d, want an error", text, got)
 		}
@@ -43,6 +46,8 @@ func TestParseSize(t *testing.T) {
 func TestRate(t *testing.T) {
 	for text, want := range map[string]config.Rate{
 		"10/s": {N: 10, Per: time.Second}, "100/m": {N: 100, Per: time.Minute}, "1 / h": {N: 1, Per: time.Hour},
+		"100/min": {N: 100, Per: time.Minute}, "2000/d": {N: 2000, Per: 24 * time.Hour}, "100/10s": {N: 100, Per: 10 * time.Second},
+		"5 per 15 minutes": {N: 5, Per: 15 * time.Minute}, "7/week": {N: 7, Per: 168 * time.Hour},
 	} {
 		got := handler(t, parse(t, minimal+"[handlers.a]\nrate = \""+text+"\"\n"), "a", nil).Rate
 		again := handler(t, parse(t, minimal+"[handlers.a]\nrate = \""+got.String()+"\"\n"), "a", nil).Rate
@@ -50,7 +55,7 @@ func TestRate(t *testing.T) {
 			t.Errorf("%q: got %v, read again %v, want %v", text, got, again, want)
 		}
 	}
-	for _, text := range []string{"", "10", "/s", "10/", "0/s", "-1/s", "1.5/s", "10/d", "5/2s", "1000001/s", "1/s/s"} {
+	for _, text := range []string{"", "10", "/s", "10/", "0/s", "-1/s", "1.5/s", "10/5", "10/0s", "10/-1s", "1/month", "1/32d", "2000/ms", "1000001/s", "1/s/s"} {
 		if _, err := config.ParseSidecar("a.toml", []byte("rate = \""+text+"\""), false); err == nil {
 			t.Errorf("%q: no error", text)
 		}
