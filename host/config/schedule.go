@@ -1,9 +1,11 @@
 package config
 
 import (
-	"fmt"
+	"errors"
 	"maps"
+	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/guesthand/guesthand/host/schedule"
@@ -16,7 +18,8 @@ func readSchedule(n node) schedule.Schedule {
 		n.fail("is not a schedule name; %s", queueNameRule)
 	}
 	var every time.Duration
-	var spec, payload string
+	var spec, payload, overlap string
+	skipFor := day
 	zone := time.UTC
 	given := n.table(fields{
 		"cron":     text(&spec, "0 6 * * 1-5"),
@@ -25,10 +28,20 @@ func readSchedule(n node) schedule.Schedule {
 		"queue":    text(&s.Queue, "default"),
 		"job":      jobText(&s.Job),
 		"payload":  anyText(&payload),
+		"overlap":  oneOf(&overlap, "allow", "skip"),
+		"skip_for": optional(&skipFor, duration(&skipFor)),
 		"missed": oneOf((*string)(&s.Missed), string(schedule.MissedLast), string(schedule.MissedNone),
 			string(schedule.MissedAll)),
 	})
 	s.Payload = []byte(payload)
+	switch s.Skip = overlap == "skip"; {
+	case s.Skip && s.Missed == schedule.MissedAll:
+		n.key("overlap").fail(`"skip" contradicts missed = "all", which sends several messages at once; write missed = "last"`)
+	case s.Skip:
+		s.SkipFor = skipFor
+	case given["skip_for"]:
+		n.key("skip_for").warn(`has no effect without overlap = "skip"`)
+	}
 	for _, key := range []string{"queue", "job"} {
 		if !given[key] {
 			n.fail("has no %s; add %s = \"NAME\"", key, key)
@@ -47,16 +60,40 @@ func readSchedule(n node) schedule.Schedule {
 		if s.Times, err = schedule.Cron(spec, zone); err != nil {
 			n.key("cron").fail("%q %v", spec, err)
 		}
+		for _, doubt := range s.Times.Doubts() {
+			n.key("cron").warn("%q %s", spec, doubt)
+		}
 	}
 	return s
 }
 
+// loadZone accepts upper and lower case. Package time does not, and it has no list of zones.
 func loadZone(name string) (*time.Location, error) {
-	zone, err := time.LoadLocation(name)
-	if err != nil || name == "Local" {
-		return nil, fmt.Errorf(`is not a time zone; write a name such as "Europe/Paris" or "UTC"`)
+	name = strings.TrimSpace(name)
+	area, place, _ := strings.Cut(name, "/")
+	for _, spelling := range []string{name, capitalized(name), strings.ToUpper(name),
+		strings.ToUpper(area) + "/" + capitalized(place), capitalized(area) + "/" + strings.ToUpper(place)} {
+		if zone, err := time.LoadLocation(spelling); err == nil && spelling != "Local" {
+			return zone, nil
+		}
 	}
-	return zone, nil
+	return nil, errors.New(`is not a time zone; write a name such as "Europe/Paris" or "UTC"`)
+}
+
+var (
+	word = regexp.MustCompile(`[a-z]+`)
+	// oddWords are the words in the names of zones that do not have just one capital at their start.
+	oddWords = []string{"of", "es", "au", "McMurdo", "DumontDUrville"}
+)
+
+// capitalized spells a zone as most are spelled: America/Port_of_Spain.
+func capitalized(name string) string {
+	return word.ReplaceAllStringFunc(strings.ToLower(strings.ReplaceAll(name, " ", "_")), func(w string) string {
+		if i := slices.IndexFunc(oddWords, func(odd string) bool { return strings.EqualFold(odd, w) }); i >= 0 {
+			return oddWords[i]
+		}
+		return strings.ToUpper(w[:1]) + w[1:]
+	})
 }
 
 // checkSchedules reports schedules whose queue does not exist, or whose hosts cannot agree.

@@ -60,6 +60,9 @@ type Schedule struct {
 	Job     string
 	Payload []byte
 	Missed  Missed
+	// Skip leaves out a time if the last message has not ended. SkipFor is for how long it does so in a row; 0 means no limit.
+	Skip    bool
+	SkipFor time.Duration
 }
 
 // Message returns the message for one of the schedule's times.
@@ -90,6 +93,11 @@ type State struct {
 	// Imported is the last time that is done of those before Began. It is zero unless the schedule has run on another
 	// broker before: see Merge.
 	Imported time.Time `json:"imported,omitzero"`
+	// Awaited is true if the end of the last message will be noted: see NoteEnd.
+	Awaited bool `json:"awaited,omitempty"`
+	// Skipped is how many times were left out since the last message, and SkippedSince the first of them.
+	Skipped      int       `json:"skipped,omitempty"`
+	SkippedSince time.Time `json:"skipped_since,omitzero"`
 
 	text []byte // as it was read; nil if there was none
 }
@@ -109,7 +117,10 @@ type Options struct {
 		drivers.Replacer
 	}
 	// Send sends one message. With a key, a broker that supports keys drops a second one.
-	Send   func(ctx context.Context, queue string, m drivers.Message, key string) (id string, err error)
+	Send func(ctx context.Context, queue string, m drivers.Message, key string) (id string, err error)
+	// Gone reports whether a message is known to have ended, although no host has noted that. It may be nil. The id is ""
+	// if the broker has not told it.
+	Gone   func(ctx context.Context, queue, id string) bool
 	Logger *slog.Logger
 }
 
@@ -209,7 +220,7 @@ func (s *Scheduler) catchUp(ctx context.Context, now time.Time, c *Schedule, k *
 	}
 	k.look = c.nextLook(state, now)
 	for _, due := range append(c.dueBefore(state), c.due(state.Last, now)...) {
-		if err := s.send(ctx, now, c, &state, due); err != nil {
+		if err := s.sendOrSkip(ctx, now, c, &state, due); err != nil {
 			return err
 		}
 	}
@@ -282,7 +293,11 @@ func (s *Scheduler) send(ctx context.Context, now time.Time, c *Schedule, state 
 	if err := s.write(ctx, c, state); err != nil {
 		return err
 	}
-	id, err := s.o.Send(ctx, c.Queue, c.Message(due), "schedule/"+c.Name+"@"+strconv.FormatInt(due.Unix(), 10))
+	m := c.Message(due)
+	if c.Skip {
+		m.Headers[headerOverlap] = []string{"skip"}
+	}
+	id, err := s.o.Send(ctx, c.Queue, m, "schedule/"+c.Name+"@"+strconv.FormatInt(due.Unix(), 10))
 	if err != nil {
 		return errors.Join(err, s.giveUp(ctx, c, state))
 	}
@@ -292,7 +307,8 @@ func (s *Scheduler) send(ctx context.Context, now time.Time, c *Schedule, state 
 		state.Imported = due
 	}
 	if !state.Sent.After(due) {
-		state.Sent, state.Message = due, id
+		state.Sent, state.Message, state.Awaited = due, id, c.Skip
+		state.Skipped, state.SkippedSince = 0, time.Time{}
 	}
 	if state.Last.Before(due) {
 		state.Last = due

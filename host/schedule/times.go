@@ -8,61 +8,36 @@ import (
 	"strings"
 	"time"
 	_ "time/tzdata" // for machines without a database of time zones
-
-	"github.com/robfig/cron/v3"
 )
 
 // Times are the times of a schedule. The zero value has none.
 type Times struct {
 	text  string
 	every time.Duration
-	cron  *cron.SpecSchedule
+	cron  *expression
 	zone  *time.Location
 }
 
 // Every returns the multiples of d since midnight UTC on a Monday long ago. So all hosts have the same times.
 func Every(d time.Duration) Times { return Times{text: "every " + d.String(), every: d} }
 
-// wildcard is set in a field of a SpecSchedule that allows every value, as in "*".
-const wildcard = 1 << 63
-
 // Cron parses the five fields minute, hour, day of month, month and day of week, or a name such as "@daily".
 func Cron(spec string, zone *time.Location) (Times, error) {
-	if strings.Contains(spec, "TZ=") {
+	switch {
+	case strings.Contains(spec, "TZ="):
 		return Times{}, errors.New("contains a time zone; write it in the key timezone")
+	case strings.HasPrefix(spec, "@every"):
+		return Times{}, errors.New(`is an interval; write it as every = "10m"`)
 	}
-	parsed, err := cron.ParseStandard(sundayAsZero(spec))
+	parsed, err := parseExpression(spec)
 	if err != nil {
 		return Times{}, fmt.Errorf(`is not a cron expression: %w; write five fields such as "0 6 * * 1-5"`, err)
 	}
-	fields, ok := parsed.(*cron.SpecSchedule)
-	if !ok {
-		return Times{}, errors.New(`is an interval; write it as every = "10m"`)
-	}
-	fields.Location = time.UTC
-	t := Times{text: spec + " " + zone.String(), cron: fields, zone: zone}
+	t := Times{text: spec + " " + zone.String(), cron: parsed, zone: zone}
 	if t.Next(time.Now()).IsZero() {
 		return Times{}, errors.New("never comes within five years; correct its day or month")
 	}
 	return t, nil
-}
-
-// sundayAsZero rewrites the day 7, which crontab(5) allows and the library does not.
-func sundayAsZero(spec string) string {
-	fields := strings.Fields(spec)
-	if len(fields) != 5 {
-		return spec
-	}
-	days := strings.Split(fields[4], ",")
-	for i, day := range days {
-		if day == "7" {
-			days[i] = "0"
-		} else if from, ok := strings.CutSuffix(day, "-7"); ok {
-			days[i] = from + "-6,0"
-		}
-	}
-	fields[4] = strings.Join(days, ",")
-	return strings.Join(fields, " ")
 }
 
 // String returns the expression or the interval, and the time zone.
@@ -78,21 +53,40 @@ func (t Times) Next(after time.Time) time.Time {
 		return after.Truncate(t.every).Add(t.every)
 	case t.cron == nil:
 		return time.Time{}
-	case t.cron.Hour&wildcard != 0:
-		hourly := *t.cron
-		hourly.Location = t.zone
-		return hourly.Next(after.In(t.zone))
+	case t.cron.hours.any:
+		return t.nextShown(after)
 	}
 	// Just after the clocks were put forward, the times of the skipped hour are still to come.
 	wall := after.UTC().Add(min(offset(after.In(t.zone)), offset(after.Add(-longestSkip).In(t.zone))))
 	for {
-		wall = t.cron.Next(wall)
+		wall = t.cron.next(wall)
 		if wall.IsZero() {
 			return wall
 		}
 		if next := showing(wall, t.zone); next.After(after) {
 			return next
 		}
+	}
+}
+
+// nextShown returns the first moment after another at which the zone's clocks show a matching time. It searches one
+// stretch without a change of the clocks after the other.
+func (t Times) nextShown(after time.Time) time.Time {
+	for {
+		from := after.Add(time.Nanosecond).In(t.zone)
+		wall := t.cron.next(after.UTC().Add(offset(from)))
+		if wall.IsZero() {
+			return wall
+		}
+		next := wall.Add(-offset(from)).In(t.zone)
+		_, end := from.ZoneBounds()
+		if !end.IsZero() && !end.After(from) { // on the last day of a leap year, package time may end the year a day early
+			end = from.Add(time.Hour)
+		}
+		if end.IsZero() || next.Before(end) {
+			return next
+		}
+		after = end.Add(-time.Nanosecond)
 	}
 }
 

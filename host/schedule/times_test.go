@@ -32,6 +32,7 @@ func TestNext(t *testing.T) {
 		{"every half hour in the repeated hour", "*/30 * * * *", "Europe/Paris", "2026-10-25T00:30:00Z", "2026-10-25T01:00:00Z"},
 		{"skipped midnight", "0 0 * * *", "America/Sao_Paulo", "2018-11-03T12:00:00Z", "2018-11-04T03:00:00Z"},
 		{"skipped hour in the west", "30 2 * * *", "America/New_York", "2026-03-08T06:00:00Z", "2026-03-08T07:30:00Z"},
+		{"a day without midnight", "0 * 30 4 *", "Africa/Cairo", "2026-12-01T00:00:00Z", "2027-04-29T22:00:00Z"},
 		{"leap day", "0 0 29 2 *", "UTC", "2026-01-01T00:00:00Z", "2028-02-29T00:00:00Z"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -57,6 +58,14 @@ func TestBadCron(t *testing.T) {
 	for spec, want := range map[string]string{
 		"0 6 * *":                      "write five fields",
 		"61 * * * *":                   "is not a cron expression",
+		"0 0 6 * * *":                  "none for seconds",
+		"0 24 * * *":                   `hour: "24" is not a number from 0 to 23`,
+		"0 0 * * Mo":                   "or a name such as MON",
+		"*/0 * * * *":                  "the step",
+		"0 0 * * L":                    "FRIL",
+		"0 0 * * 1#6":                  "from 1 to 5",
+		"0 0 15W * *":                  "nearest workday",
+		"@reboot":                      "@hourly",
 		"0 0 30 2 *":                   "never comes",
 		"@every 10m":                   `every = "10m"`,
 		"CRON_TZ=Asia/Tokyo 0 6 * * *": "key timezone",

@@ -1,0 +1,111 @@
+package schedule
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/stored"
+	"github.com/guesthand/guesthand/host/logkey"
+)
+
+// A schedule with Skip sends no message while its last one is unfinished. That message has headerOverlap, so the host
+// on which it ends notes the end in the bucket, even if it does not have the schedule. The note has a key of its own,
+// because the message may end before its sender has written the state.
+const headerOverlap = "Schedule-Overlap"
+
+// end is the note about the last message of a schedule that has ended.
+type end struct {
+	Due time.Time `json:"due"`
+}
+
+func endKey(name string) []byte { return []byte(name + "/end") }
+
+// Awaited reports whether a schedule waits for the end of the message with these headers.
+func Awaited(h drivers.Header) bool {
+	_, ok := h.Get(headerOverlap)
+	return ok
+}
+
+// NoteEnd tells all hosts that an Awaited message has ended, in whatever way.
+func NoteEnd(ctx context.Context, b drivers.Bucket, h drivers.Header) error {
+	name, _ := h.Get(HeaderName)
+	text, _ := h.Get(HeaderTime)
+	due, err := time.Parse(time.RFC3339, text)
+	if err != nil || name == "" {
+		return fmt.Errorf("the message lacks a valid %s or %s", HeaderName, HeaderTime)
+	}
+	state, err := Read(ctx, b, name)
+	if err != nil {
+		return err
+	}
+	if !sameSecond(state.Sent, due) && (state.Claim == nil || !sameSecond(state.Claim.Due, due)) {
+		return nil // an earlier message, such as a replayed dead letter
+	}
+	note, err := json.Marshal(end{due})
+	if err != nil {
+		return err
+	}
+	return b.Put(ctx, endKey(name), note, 0)
+}
+
+// sameSecond compares times as exactly as HeaderTime has them.
+func sameSecond(a, b time.Time) bool { return a.Unix() == b.Unix() }
+
+// sendOrSkip sends the message for a time, unless the last one is in the way.
+func (s *Scheduler) sendOrSkip(ctx context.Context, now time.Time, c *Schedule, state *State, due time.Time) error {
+	if !c.Skip || !state.Awaited || !due.After(state.Sent) {
+		return s.send(ctx, now, c, state, due)
+	}
+	asking, cancel := context.WithTimeout(ctx, sendBudget)
+	defer cancel()
+	ended, err := s.lastEnded(asking, c, state)
+	if err != nil {
+		return err
+	}
+	if ended {
+		return s.send(ctx, now, c, state, due)
+	}
+	log := s.o.Logger.With("schedule", c.Name, logkey.Queue, c.Queue, logkey.ID, state.Message)
+	if state.Skipped > 0 && c.SkipFor > 0 && due.Sub(state.SkippedSince) >= c.SkipFor {
+		if err := s.send(ctx, now, c, state, due); err != nil {
+			return err
+		}
+		log.Warn("sent a scheduled message although the last one has not ended, because skip_for is over")
+		return nil
+	}
+	level := slog.LevelDebug
+	if state.Skipped == 0 {
+		level, state.SkippedSince = slog.LevelInfo, due
+	}
+	state.Skipped++
+	state.Last, state.Claim = due, nil
+	if err := s.write(asking, c, state); err != nil {
+		return err
+	}
+	log.Log(ctx, level, "skipping scheduled times until the last message has ended", "time", due)
+	return nil
+}
+
+// lastEnded reports whether the schedule's last message has ended.
+func (s *Scheduler) lastEnded(ctx context.Context, c *Schedule, state *State) (bool, error) {
+	text, err := s.o.Bucket.Get(ctx, endKey(c.Name))
+	var note end
+	if err == nil {
+		err = stored.Check(fmt.Sprintf("key %s of bucket %s", endKey(c.Name), Bucket), text, format)
+	}
+	if err == nil {
+		err = json.Unmarshal(text, &note)
+	}
+	switch {
+	case err != nil && !errors.Is(err, drivers.ErrNotFound):
+		return false, fmt.Errorf("read the end of its last message: %w", err)
+	case note.Due.Unix() >= state.Sent.Unix(): // later, if a host died before it could write that it had sent one
+		return true, nil
+	}
+	return s.o.Gone != nil && s.o.Gone(ctx, c.Queue, state.Message), nil
+}
