@@ -10,14 +10,7 @@ import (
 
 // Each test in the table of faults exists, as a function or as a case of the conformance suite.
 func TestFaultsAreTested(t *testing.T) {
-	page, err := os.ReadFile("brokers.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, faults, ok := strings.Cut(string(page), "## Faults under test\n")
-	if !ok {
-		t.Fatal("brokers.md has no section \"Faults under test\"")
-	}
+	faults := read(t, "drivers/FAULTS.md")
 	var code strings.Builder
 	for _, pattern := range []string{"../drivers/*/*.go", "../cmd/guesthand/*_test.go"} {
 		files, err := filepath.Glob(pattern)
@@ -38,7 +31,7 @@ func TestFaultsAreTested(t *testing.T) {
 	}
 	for _, m := range names {
 		if name := m[1]; !strings.Contains(code.String(), "func "+name+"(t *testing.T)") && !strings.Contains(code.String(), `{name: "`+name+`", `) {
-			t.Errorf("brokers.md names the test %s, which does not exist", name)
+			t.Errorf("drivers/FAULTS.md names the test %s, which does not exist", name)
 		}
 	}
 }

@@ -127,6 +127,32 @@ func TestLinks(t *testing.T) {
 	}
 }
 
+// The README's table of pages leads to every page of the manual.
+func TestReadmeListsEveryPage(t *testing.T) {
+	_, table, _ := strings.Cut(read(t, "README.md"), "\n## The manual\n")
+	for _, doc := range markdown(t) {
+		if path.Dir(doc) == "docs" && !strings.Contains(table, "]("+doc+")") {
+			t.Errorf("the table of pages in README.md lacks %s", doc)
+		}
+	}
+}
+
+var namedPage = regexp.MustCompile(`(?:^|[\s("])(docs/[a-z/]+\.md)`)
+
+// Every page that an error text, a comment or a sample file names exists.
+func TestNamedPages(t *testing.T) {
+	for _, file := range treeFiles(t) {
+		if !slices.Contains([]string{".go", ".toml", ".yaml", ".tmpl"}, path.Ext(file)) {
+			continue
+		}
+		for _, m := range namedPage.FindAllStringSubmatch(read(t, file), -1) {
+			if !exists(m[1]) {
+				t.Errorf("%s names %s, which does not exist", file, m[1])
+			}
+		}
+	}
+}
+
 // anchors returns the anchors of a document's headings.
 func anchors(text string) []string {
 	var names []string

@@ -54,7 +54,7 @@ func (s *site) tryCrash(l scaffold.Language, env []string) {
 	}
 }
 
-// tryAPI follows the section "Call an API" of docs/handlers.md, if it shows the language. The host is already running.
+// tryAPI follows the section "Call an API" of docs/requests.md, if it shows the language. The host is already running.
 func (s *site) tryAPI(l scaffold.Language, env []string, host *process) {
 	block := func(kind string) string {
 		_, text, _ := strings.Cut(handlersSection(s.t.(*testing.T), "Call an API"), "```"+kind+"\n")

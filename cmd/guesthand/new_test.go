@@ -93,7 +93,7 @@ func toolchain(t *testing.T, lang string) (env []string) {
 // language and dialect.
 func tutorial(t *testing.T, l scaffold.Language, dialect engine.Dialect) string {
 	t.Helper()
-	command, ok := strings.CutSuffix(indented(handlersPage(t))[0], " --lang go\n")
+	command, ok := strings.CutSuffix(indented(manualPage(t, "handlers"))[0], " --lang go\n")
 	if !ok {
 		t.Fatal("docs/handlers.md has no commands to make a project")
 	}
@@ -102,7 +102,7 @@ func tutorial(t *testing.T, l scaffold.Language, dialect engine.Dialect) string 
 		command += " --dialect " + string(dialect)
 	}
 	host := indented(handlersSection(t, "A host to try them on"))
-	return strings.Join(slices.Concat([]string{command + "\n"}, indented(handlersPage(t))[1:4], host[2:]), "")
+	return strings.Join(slices.Concat([]string{command + "\n"}, indented(manualPage(t, "handlers"))[1:4], host[2:]), "")
 }
 
 // indented returns the lines of a page that show what to type.
@@ -115,23 +115,26 @@ func indented(page string) (typed []string) {
 	return typed
 }
 
-func handlersPage(t *testing.T) string {
+func manualPage(t *testing.T, name string) string {
 	t.Helper()
-	doc, err := os.ReadFile("../../docs/handlers.md")
+	doc, err := os.ReadFile("../../docs/" + name + ".md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	return string(doc)
 }
 
+// handlersSection returns the text below a heading of the pages for authors, up to the next section.
 func handlersSection(t *testing.T, title string) string {
 	t.Helper()
-	_, section, ok := strings.Cut(handlersPage(t), "\n## "+title+"\n")
-	if !ok {
-		t.Fatalf("docs/handlers.md has no section %s", title)
+	for _, name := range []string{"handlers", "requests", "go", "javascript", "python", "languages"} {
+		if _, section, ok := strings.Cut(manualPage(t, name), "# "+title+"\n"); ok {
+			section, _, _ = strings.Cut(section, "\n## ")
+			return section
+		}
 	}
-	section, _, _ = strings.Cut(section, "\n## ")
-	return section
+	t.Fatalf("the manual has no section %s", title)
+	return ""
 }
 
 // shell runs commands in the site's directory.
@@ -310,21 +313,21 @@ func TestNewRefuses(t *testing.T) {
 	}
 }
 
-// docs/handlers.md lists the same tools as new.
+// The manual lists the same tools as new.
 func TestHandlersNeeds(t *testing.T) {
 	for _, l := range scaffold.Languages {
 		section := handlersSection(t, l.Title)
 		if !strings.Contains(section, l.Needs) {
-			t.Errorf("docs/handlers.md, %s, lacks: %s", l.Title, l.Needs)
+			t.Errorf("the manual, %s, lacks: %s", l.Title, l.Needs)
 		}
 	}
 }
 
-// docs/handlers.md shows the same handlers as new creates.
+// The manual shows the same handlers as new creates.
 func TestHandlersShown(t *testing.T) {
 	for _, l := range scaffold.Languages {
 		if l.Name == "javascript" || l.Name == "wat" {
-			continue // docs/handlers.md does not show this language
+			continue // the manual does not show this language
 		}
 		p, err := scaffold.NewProject("hello", l.Name, string(engine.Native))
 		if err != nil {
@@ -334,12 +337,12 @@ func TestHandlersShown(t *testing.T) {
 		_, shown, _ = strings.Cut(shown, "\n")
 		shown, _, _ = strings.Cut(shown, "```")
 		if source := string(p.Files[l.Source]); shown == "" || !strings.HasSuffix(source, shown) {
-			t.Errorf("docs/handlers.md, %s, shows\n%s\nand %s is\n%s", l.Title, shown, l.Source, source)
+			t.Errorf("the manual, %s, shows\n%s\nand %s is\n%s", l.Title, shown, l.Source, source)
 		}
 	}
 }
 
-// TestHandlersWithoutSDK compiles the program in the last section of docs/handlers.md.
+// TestHandlersWithoutSDK compiles the program in the last section of docs/languages.md.
 func TestHandlersWithoutSDK(t *testing.T) {
 	_, source, _ := strings.Cut(handlersSection(t, "Any other language"), "```c\n")
 	source, _, _ = strings.Cut(source, "```")

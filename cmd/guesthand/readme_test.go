@@ -23,9 +23,9 @@ import (
 	"github.com/guesthand/guesthand/plugins/examples/examplestest"
 )
 
-// The README's table of brokers agrees with the capabilities that the drivers state.
-func TestReadmeShowsCaps(t *testing.T) {
-	readme, err := os.ReadFile("../../README.md")
+// The table in docs/brokers.md agrees with the capabilities that the drivers state.
+func TestManualShowsCaps(t *testing.T) {
+	page, err := os.ReadFile("../../docs/brokers.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -36,8 +36,8 @@ func TestReadmeShowsCaps(t *testing.T) {
 		for _, c := range caps {
 			line += " " + cell(c) + " |"
 		}
-		if !strings.Contains(string(readme), line+"\n") {
-			t.Errorf("README.md lacks the row\n%s", line)
+		if !strings.Contains(string(page), line+"\n") {
+			t.Errorf("docs/brokers.md lacks the row\n%s", line)
 		}
 	}
 	flag := func(f func(drivers.Caps) bool) func(drivers.Caps) string {

@@ -1,13 +1,14 @@
 package engine_test
 
 import (
+	"cmp"
 	"os"
 	"slices"
 	"strings"
 	"testing"
 )
 
-// capabilities are the columns of the table in docs/handlers.md. Each has the row of the conformance table that
+// capabilities are what the table in docs/languages.md compares. Each has the row of the conformance table that
 // demonstrates it.
 var capabilities = []struct{ name, row string }{
 	{"outcomes", "retry-after"},
@@ -37,32 +38,39 @@ func (g guest) title() string {
 	return titles[name]
 }
 
-// TestHandlersMatrix compares the table in docs/handlers.md with the conformance table.
+// TestHandlersMatrix compares the table in docs/languages.md with the conformance table.
 func TestHandlersMatrix(t *testing.T) {
 	rows := map[string]bool{}
 	for _, row := range conformance {
 		rows[row.name] = true
 	}
-	heading := "| language | dialect |"
 	for _, c := range capabilities {
-		heading += " " + c.name + " |"
 		if !rows[c.row] {
 			t.Errorf("%s: the conformance table has no row %q", c.name, c.row)
 		}
 	}
-	want := []string{heading}
+	// Dialects of one language share a line if they lack the same.
+	type line struct{ language, lacks string }
+	var lines []line
+	dialects := map[line][]string{}
 	for _, g := range guests {
-		line := "| " + g.title() + " | " + string(g.dialect) + " |"
+		var lacks []string
 		for _, c := range capabilities {
-			if g.cannot[c.row] == "" {
-				line += " yes |"
-			} else {
-				line += " no |"
+			if g.cannot[c.row] != "" {
+				lacks = append(lacks, c.name)
 			}
 		}
-		want = append(want, line)
+		l := line{g.title(), cmp.Or(strings.Join(lacks, ", "), "nothing")}
+		if dialects[l] == nil {
+			lines = append(lines, l)
+		}
+		dialects[l] = append(dialects[l], string(g.dialect))
 	}
-	compareTable(t, "../../docs/handlers.md", "What works where", want)
+	want := []string{"| language | dialects | lacks |"}
+	for _, l := range lines {
+		want = append(want, "| "+l.language+" | "+strings.Join(dialects[l], ", ")+" | "+l.lacks+" |")
+	}
+	compareTable(t, "../../docs/languages.md", "What works where", want)
 }
 
 // TestConformanceExceptions checks that the README of the conformance handler lists all rows that a language

@@ -182,7 +182,7 @@ func (m *Module) recordStart(inst *instance, c *Call) {
 	case err != nil:
 		m.info.NoImage = err.Error()
 		if inst.startTook >= slowStart {
-			m.engine.logger.Warn("every message must start an instance, see Fresh instances in docs/handlers.md",
+			m.engine.logger.Warn("every message must start an instance, see docs/instances.md",
 				logkey.Job, m.cfg.Job, logkey.Duration, inst.startTook, logkey.Reason, m.info.NoImage)
 		}
 		m.info.InstancesWhy = fmt.Sprintf("every message starts an instance, which takes %s: %s",

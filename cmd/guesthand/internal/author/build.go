@@ -57,7 +57,7 @@ type built struct {
 
 func build(g *cli.Globals, c *cobra.Command, file, out string, start, node bool) error {
 	if filepath.Ext(file) != ".py" && !slices.Contains(bundle.Extensions, filepath.Ext(file)) {
-		return cli.Fail(cli.ExitUsage, "for other languages, use their compilers; see docs/handlers.md",
+		return cli.Fail(cli.ExitUsage, "for other languages, use their compilers; see docs/languages.md",
 			fmt.Errorf("%s is not a .js, .ts or .py file", file))
 	}
 	if _, err := os.Stat(file); err != nil {

@@ -14,7 +14,7 @@ import (
 	"github.com/guesthand/guesthand/host"
 )
 
-// Report is what bench --json prints. docs/operations.md explains the keys.
+// Report is what bench --json prints. docs/measuring.md explains the keys.
 type Report struct {
 	Version     string      `json:"version"`
 	Broker      string      `json:"broker"`

@@ -90,7 +90,7 @@ func NewProject(name, lang, dialect string) (*Project, error) {
 
 func unknownLanguage(lang string) error {
 	known := "one of " + strings.Join(languageNames(), ", ") +
-		"; for other languages with a WASI compiler, see docs/handlers.md"
+		"; for other languages with a WASI compiler, see docs/languages.md"
 	switch near := config.Nearest(lang, languageNames()); {
 	case lang == "":
 		return cli.Fail(cli.ExitUsage, known, errors.New("--lang is missing"))
