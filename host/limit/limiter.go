@@ -141,9 +141,7 @@ func (c *Claim) AwaitRoom(ctx context.Context) {
 	for {
 		full, ok := other.Enter(ctx)
 		if ok {
-			l.mu.Lock()
-			defer l.mu.Unlock()
-			other.giveBack(len(other.places), false)
+			other.Undo()
 			return
 		}
 		if !other.Wait(ctx, full) {
@@ -197,6 +195,13 @@ func (c *Claim) Leave() {
 	c.l.mu.Lock()
 	defer c.l.mu.Unlock()
 	c.giveBack(len(c.places), true)
+}
+
+// Undo is Leave for a run that did not take place, so rates do not count it.
+func (c *Claim) Undo() {
+	c.l.mu.Lock()
+	defer c.l.mu.Unlock()
+	c.giveBack(len(c.places), false)
 }
 
 // Quit gives the claim up, and with it the place among the messages that wait.

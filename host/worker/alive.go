@@ -3,6 +3,8 @@ package worker
 import (
 	"fmt"
 	"time"
+
+	"github.com/guesthand/guesthand/host/internal/clock"
 )
 
 // Alive returns an error if the renewal of a queue's leases has stopped. It does not ask brokers and does not look at
@@ -10,16 +12,14 @@ import (
 // Alive does not return.
 func (w *Worker) Alive() error {
 	for _, q := range w.queues {
-		q.mu.Lock()
-		waiting := len(q.backlog)
-		q.mu.Unlock()
+		waiting := q.room.Backlog()
 		held := q.leases.count()
 		beat := q.leases.beat.Load()
 		if beat == 0 { // the queue does not run
 			continue
 		}
 		// A beat is due each third of a lease, and a batch of renewals takes at most as long again.
-		if silent := time.Duration(ticks(time.Now()) - beat); silent/2 > q.leases.lease() {
+		if silent := time.Duration(clock.Ticks(time.Now()) - beat); silent/2 > q.leases.lease() {
 			return fmt.Errorf("queue %s: its %d leases were last renewed %s ago, %d messages wait",
 				q.name, held, silent.Round(time.Second), waiting)
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/admit"
 )
 
 // hung is a queue whose renewals do not come back, whatever their context says.
@@ -27,7 +28,7 @@ func (h hung) Renew(_ context.Context, ds []*drivers.Delivery) []error {
 func TestAlive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := hung{until: make(chan struct{})}
-		q := &queue{name: "q", leases: newLeases(d, func(*drivers.Delivery) {}, func(int, int, error) {})}
+		q := &queue{name: "q", room: new(admit.Room), leases: newLeases(d, func(*drivers.Delivery) {}, func(int, int, error) {})}
 		w := &Worker{queues: map[string]*queue{"q": q}}
 		check := func(when string, want bool) {
 			t.Helper()

@@ -11,6 +11,8 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/admit"
+	"github.com/guesthand/guesthand/host/internal/clock"
 	"github.com/guesthand/guesthand/host/journal"
 	"github.com/guesthand/guesthand/host/logkey"
 	"github.com/guesthand/guesthand/host/plugindir"
@@ -23,8 +25,7 @@ import (
 //	queue.receive   asks the broker, leases.add starts to renew            queue.go, lease.go
 //	queue.work      a free slot takes the next delivery                    queue.go
 //	attempt.process finds the handler, refuses what cannot run
-//	attempt.admit   waits for the handler's own limits                     standby.go, gate.go, suspects.go
-//	    enterLimits waits for the limits that all hosts keep together      limits.go, ../limit
+//	Slot.Admit      asks the rules of the waiting room whether it may run  ../internal/admit
 //	attempt.run     runs the handler, policy.Decide says what follows
 //	attempt.settle  hands the verdict to the settler                       settle.go, lane.go
 //	queue.settled   the broker has confirmed: reply, ledger, metrics, log  reply.go, report.go
@@ -38,7 +39,6 @@ type attempt struct {
 	d       *delivery
 	job     string
 	plugin  *plugindir.Plugin // nil if there is no handler
-	gate    *gate             // the job's, set by admit
 	digest  string            // of the module
 	message policy.Message
 	policy  policy.Policy
@@ -56,15 +56,6 @@ type attempt struct {
 
 var attempts = sync.Pool{New: func() any { return new(attempt) }}
 
-// progress says how far a worker got with a delivery.
-type progress int
-
-const (
-	admitted progress = iota + 1 // it may run now
-	released                     // it was settled, put back, or waits elsewhere: the worker is done with it
-	retry                        // it still waits for its handler, which may have been replaced: start over
-)
-
 // newAttempt begins an attempt at a delivery.
 func (q *queue) newAttempt(d *delivery) *attempt {
 	a := d.attempt
@@ -78,68 +69,57 @@ func (q *queue) newAttempt(d *delivery) *attempt {
 	return a
 }
 
-// process takes one delivery to its settlement.
-func (q *queue) process(ctx context.Context, d *delivery, call *engine.Call) {
+// process takes one delivery to its settlement, or leaves it to the waiting room.
+func (q *queue) process(ctx context.Context, slot *admit.Slot, d *delivery, call *engine.Call) {
 	taken := time.Now()
-	for now := taken; q.newAttempt(d).process(ctx, call, taken, now) == retry; {
+	for now := taken; q.newAttempt(d).process(ctx, slot, call, taken, now); {
 		now = time.Now()
 	}
 }
 
-// process makes one try, which begins now. taken is when the slot took the delivery.
-func (a *attempt) process(ctx context.Context, call *engine.Call, taken, now time.Time) progress {
+// process makes one try, which begins now, and reports whether another must follow. taken is when the slot took the delivery.
+func (a *attempt) process(ctx context.Context, slot *admit.Slot, call *engine.Call, taken, now time.Time) (again bool) {
 	q, d := a.q, a.d
-	var leaveTurn func()
-	if d.turn != nil {
-		leaveTurn, d.turn = sync.OnceFunc(d.turn.leave), nil // a message over a limit leaves before it waits
-		defer leaveTurn()
-	}
-	if a.dropLost() { // the lease ended while it waited
-		return released
+	if q.dropLost(d) { // the lease ended while it waited
+		return false
 	}
 	a.message = policy.Message{Tally: d.Carry.Tally, EnqueuedAt: d.EnqueuedAt, Retention: q.retention,
 		MaxAttempts: d.MaxAttempts, MaxDelays: d.MaxDelays}
-	if d.cancel.Load() != nil {
+	if d.Cancelled() {
 		q.endCancelled(d)
-		return released
+		return false
 	}
 	if d.Broken != "" {
 		a.deadLetter("undecodable message: " + d.Broken)
-		return released
+		return false
 	}
 	var state plugindir.State
 	if a.plugin, state = q.worker.Plugins.Acquire(a.job); a.plugin == nil {
 		a.unhandled(ctx, state)
-		return released
+		return false
 	}
 	defer a.plugin.Release()
 	a.digest = a.plugin.Digest()
 	a.policy = q.config().Policy(a.plugin.Handler())
 	if a.refused(now) || a.awaitsSignal(ctx) {
-		return released
+		return false
 	}
-	leave, progress := a.admit(ctx, now, leaveTurn)
-	if progress == admitted && len(a.plugin.Handler().Limits) > 0 {
-		leave, progress = a.enterLimits(ctx, leave)
+	switch slot.Admit(ctx, &d.Message, a.plugin.Handler(), now) {
+	case admit.Again:
+		return true
+	case admit.Needless:
+		a.outcome = string(d.Status().Why)
+		a.settle(abi.End{}, policy.Decision{Verdict: drivers.Ack, Tally: a.message.Tally, Reason: a.outcome})
+	case admit.Admitted:
+		if a.openJournal(ctx) {
+			began := clock.Advance(now)
+			a.began = began
+			slot.Begin(began)
+			a.run(call)
+			slot.End(taken, began)
+		}
 	}
-	if progress != admitted {
-		return progress
-	}
-	if leave != nil {
-		defer leave()
-	}
-	defer q.fair.end(q.fair.begin(d))
-	if !a.openJournal(ctx) {
-		return released
-	}
-	a.began = advance(now)
-	gate, began := a.gate, a.began // run gives the attempt away
-	gate.begin(began)
-	a.run(call)
-	ended := advance(began)
-	gate.end(began, ended)
-	q.ahead.average.add(ended.Sub(taken))
-	return released
+	return false
 }
 
 // refused settles a delivery that must not run: it stalled too often, is too large, or its lease is too short.
@@ -162,21 +142,10 @@ func (a *attempt) refused(now time.Time) bool {
 		return true
 	}
 	if q.leases.spent(a.d, h.Timeout, now) { // a lease that ended during the run would count as a stall
-		q.putBack(a.d, spread(0))
+		q.putBack(a.d, admit.Spread(0))
 		return true
 	}
 	return false
-}
-
-// dropLost lets go of a delivery whose lease was lost, and reports whether it was.
-func (a *attempt) dropLost() bool {
-	if !a.d.lost.Load() {
-		return false
-	}
-	a.q.fair.pass(a.d)
-	a.q.worker.suspects.remove(a.d)
-	a.q.leases.remove(a.d)
-	return true
 }
 
 // run runs the handler and settles the message. The caller must not use the attempt afterwards.
@@ -197,14 +166,14 @@ func (a *attempt) run(call *engine.Call) {
 	a.message.Tally.Unrouted = 0 // a handler was found
 	decision := policy.Decide(end, a.message, a.policy, time.Now(), rand.Float64)
 	if a.result.Starved { // an immediate retry would end the same way, and only repeat its requests
-		decision.Delay = spread(time.Duration(min(decision.Tally.Interruptions, 60)) * time.Second)
+		decision.Delay = admit.Spread(time.Duration(min(decision.Tally.Interruptions, 60)) * time.Second)
 	}
 	if decision.Shortened {
 		q.worker.once.warn(q.log, "max_wait "+a.job, "max_wait shortened what the handler asked for",
 			logkey.Job, a.job, logkey.Delay, end.Outcome.Delay)
 	}
 	if decision.Pause > 0 {
-		a.gate.pause(time.Now().Add(decision.Pause))
+		d.PauseJob(time.Now().Add(decision.Pause))
 	}
 	a.settle(end, decision)
 }
@@ -276,15 +245,11 @@ func (a *attempt) unhandled(ctx context.Context, state plugindir.State) {
 	}
 	switch state {
 	case plugindir.Loading:
-		if !a.q.fair.restFor(ctx, a.d, slotWait) {
-			a.q.putBack(a.d, a.q.loading.next(time.Now(), slotWait, longestRest, passing/4))
-		}
+		a.q.room.Loading(ctx, &a.d.Message)
 		return
 	case plugindir.Broken:
 		w.once.warn(a.q.log, "broken "+a.job, "handler cannot be loaded; its messages are put back", logkey.Job, a.job)
-		if !a.q.fair.restFor(ctx, a.d, standbyWait) {
-			a.q.putBack(a.d, a.q.unserved.next(time.Now(), c.UnknownJob.Wait, longestRest, passing/4))
-		}
+		a.q.room.Broken(ctx, &a.d.Message, c.UnknownJob.Wait)
 		return
 	}
 	decision := policy.Unrouted(a.message, c.UnknownJob.Wait, c.UnknownJob.Tries, a.job, time.Now())
@@ -295,7 +260,7 @@ func (a *attempt) unhandled(ctx context.Context, state plugindir.State) {
 		}
 		carry := a.d.Carry
 		carry.Tally = decision.Tally
-		a.q.putBackWith(a.d, carry, a.q.unserved.next(time.Now(), decision.Delay, longestRest, passing/4))
+		a.q.room.Absent(&a.d.Message, carry, decision.Delay)
 		return
 	}
 	a.outcome = abi.Permanent.String()
@@ -311,14 +276,14 @@ func (a *attempt) deadLetter(reason string) {
 
 // settle hands the decision to the settler, which calls queue.settled once the broker has answered.
 func (a *attempt) settle(end abi.End, decision policy.Decision) {
-	a.q.fair.pass(a.d)
+	a.q.room.Pass(&a.d.Message)
 	if err := a.keepJournal(decision); err != nil { // without its journal, the message would start from the beginning
 		end = abi.End{Cause: abi.Interrupted, Text: "the message's journal could not be kept: " + err.Error()}
 		decision = policy.Decide(end, a.message, a.policy, time.Now(), nil)
-		decision.Delay = spread(0)
+		decision.Delay = admit.Spread(0)
 		a.outcome, a.keepState = "", false
 	}
-	if decision.Verdict == drivers.Requeue && a.d.cancel.Load() != nil { // cancelled too late to stop this run
+	if decision.Verdict == drivers.Requeue && a.d.Cancelled() { // cancelled too late to stop this run
 		end = abi.End{Cause: abi.Cancelled, Text: end.Text}
 		decision = policy.Decide(end, a.message, a.policy, time.Now(), nil)
 	}
@@ -333,6 +298,7 @@ func (a *attempt) settle(end abi.End, decision policy.Decision) {
 	}
 	if decision.Verdict == 0 { // the lease is lost, and the message another worker's
 		a.report(nil)
+		a.q.room.Left(&a.d.Message)
 		a.q.leases.remove(a.d)
 		return
 	}
@@ -359,9 +325,8 @@ func (a *attempt) settle(end abi.End, decision policy.Decision) {
 
 // settled is called by the settler once for each settlement, with the broker's answer.
 func (q *queue) settled(s settlement, err error) {
-	q.worker.suspects.remove(s.d)
+	q.room.Left(&s.d.Message)
 	if !s.reported {
-		q.fair.givenBack(s.d)
 		if err != nil {
 			q.metrics.SettleErrors.Inc()
 			q.log.Warn("could not put a message back, it will come again", logkey.ID, s.d.ID, logkey.Error, err)
@@ -424,30 +389,4 @@ func (a *attempt) carry() drivers.Carry {
 	return c
 }
 
-// putBack returns a delivery to the broker. Nothing of it ran, so nothing is counted.
-func (q *queue) putBack(d *delivery, delay time.Duration) { q.putBackWith(d, d.Carry, delay) }
-
-func (q *queue) putBackWith(d *delivery, c drivers.Carry, delay time.Duration) {
-	if d.cancel.Load() != nil {
-		q.endCancelled(d)
-		return
-	}
-	if delay == 0 && q.fair.rest(d, func() {}) { // the queue stops
-		return
-	}
-	q.fair.pass(d)
-	if delay >= time.Second {
-		w := AtBroker(*q.config(), d.Delivery)
-		w.Why, w.Until = d.why(), time.Now().Add(delay).UTC()
-		q.away.add(w)
-	}
-	s := drivers.Settlement{Delivery: d.Delivery, Verdict: drivers.Requeue, Delay: delay, Carry: c}
-	q.settle.add(settlement{d: d, Settlement: s})
-}
-
 func (q *queue) route(job string) string { return q.config().Route(job) }
-
-// spread returns a random delay of at least a second, so that what is put back together does not return together.
-func spread(window time.Duration) time.Duration {
-	return time.Second + rand.N(max(window, time.Second))
-}

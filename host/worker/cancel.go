@@ -5,6 +5,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/admit"
 	"github.com/guesthand/guesthand/host/policy"
 )
 
@@ -66,9 +67,10 @@ func (w *Worker) Cancelled(queue string, removed []*drivers.Delivery) {
 	q := w.queues[queue]
 	outcome := string(abi.Cancelled)
 	for _, d := range removed {
-		q.away.remove(d.ID)
-		a := &attempt{q: q, d: &delivery{Delivery: d}, job: q.route(d.Job), outcome: outcome, end: abi.End{Cause: abi.Cancelled},
-			message: policy.Message{Tally: d.Carry.Tally}, decision: policy.Decision{Verdict: drivers.Ack, Tally: d.Carry.Tally, Reason: outcome}}
+		q.room.Forget(d.ID)
+		a := &attempt{q: q, d: &delivery{Message: admit.Message{Delivery: d}}, job: q.route(d.Job), outcome: outcome,
+			end: abi.End{Cause: abi.Cancelled}, message: policy.Message{Tally: d.Carry.Tally},
+			decision: policy.Decision{Verdict: drivers.Ack, Tally: d.Carry.Tally, Reason: outcome}}
 		a.reply()
 		a.announce(drivers.Settlement{Verdict: drivers.Ack})
 		a.report(nil)

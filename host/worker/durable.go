@@ -9,6 +9,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/admit"
 	"github.com/guesthand/guesthand/host/internal/stored"
 	"github.com/guesthand/guesthand/host/journal"
 	"github.com/guesthand/guesthand/host/logkey"
@@ -47,7 +48,7 @@ func (a *attempt) openJournal(ctx context.Context) bool {
 			a.q.worker.once.warn(a.q.log, "journal "+a.job, "could not open the journal of a message; it is put back",
 				logkey.Job, a.job, logkey.ID, a.d.ID, logkey.Error, err)
 		}
-		a.q.putBack(a.d, spread(0))
+		a.q.putBack(a.d, admit.Spread(0))
 	}
 	return false
 }
@@ -67,7 +68,7 @@ func (a *attempt) leaveToNewerHost(err *stored.NewerError) {
 		logkey.Job, a.job, logkey.ID, a.d.ID, logkey.Error, err)
 	end := abi.End{Cause: abi.Interrupted, Text: text}
 	decision := policy.Decide(end, a.message, a.policy, time.Now(), nil)
-	decision.Delay = spread(time.Duration(min(decision.Tally.Interruptions, 60)) * time.Second)
+	decision.Delay = admit.Spread(time.Duration(min(decision.Tally.Interruptions, 60)) * time.Second)
 	a.settle(end, decision)
 }
 
@@ -99,7 +100,7 @@ func (a *attempt) awaitsSignal(ctx context.Context) bool {
 	if a.q.driver.Info().Caps.FindDelayed {
 		slowest = rareCheck
 	}
-	a.q.fair.pass(a.d)
+	a.q.room.Pass(&a.d.Message)
 	// putBack would list the message as waiting for its turn. Its last run says what it really waits for.
 	a.q.settle.add(settlement{d: a.d, Settlement: drivers.Settlement{Delivery: a.d.Delivery, Verdict: drivers.Requeue,
 		Delay: min(max(waited, firstCheck), slowest, left), Carry: a.d.Carry}})

@@ -8,6 +8,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/admit"
 	"github.com/guesthand/guesthand/host/journal"
 	"github.com/guesthand/guesthand/host/policy"
 )
@@ -28,7 +29,7 @@ func TestReloadWhileAMessageDies(t *testing.T) {
 			return journal.New(noJournals{}, []byte("secret"), slog.New(slog.DiscardHandler)), nil
 		},
 	})
-	a := &attempt{q: &queue{worker: w, name: "q"}, d: &delivery{Delivery: &drivers.Delivery{ID: "m"}}, job: "gone"}
+	a := &attempt{q: &queue{worker: w, name: "q"}, d: &delivery{Message: admit.Message{Delivery: &drivers.Delivery{ID: "m"}}}, job: "gone"}
 	if err := a.keepJournal(policy.Decision{Verdict: drivers.Dead}); err != nil || !opened {
 		t.Errorf("%v; looked for the journal: %t", err, opened)
 	}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/admit"
 )
 
 // A chain whose every run sends the next page and some work for another job goes on for thousands of pages, and the
@@ -25,7 +26,7 @@ func TestShares(t *testing.T) {
 		{sends("page", "page"), 10},
 		{sends("items", "items"), 10},
 	} {
-		a := &attempt{job: "page", d: &delivery{Delivery: &drivers.Delivery{}}}
+		a := &attempt{job: "page", d: &delivery{Message: admit.Message{Delivery: &drivers.Delivery{}}}}
 		a.result.Sends = tt.sends
 		left, generations := 1_000_000, 0
 		for ; left >= len(tt.sends); generations++ {

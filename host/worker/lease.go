@@ -10,15 +10,16 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/engine"
-	"github.com/guesthand/guesthand/host/limit"
+	"github.com/guesthand/guesthand/host/internal/admit"
+	"github.com/guesthand/guesthand/host/internal/clock"
 )
 
 // delivery is a message in flight, from its receipt to its confirmed settlement. leases.add makes it, and
 // leases.remove ends it. Deliveries are not reused, so a stale pointer does no harm; its attempt is reused.
 type delivery struct {
-	*drivers.Delivery          // nil once it was removed
-	number            uint64   // counts the queue's deliveries from 1
-	attempt           *attempt // nil before the first look at the message
+	admit.Message          // its Delivery is nil once it was removed
+	number        uint64   // counts the queue's deliveries from 1
+	attempt       *attempt // nil before the first look at the message
 	// leaseEnd is when the lease ends by the local clock. After that only a success may still be settled, since
 	// the broker may have given the message to another worker.
 	leaseEnd leaseEnd
@@ -26,23 +27,11 @@ type delivery struct {
 	// settling is true while a settlement is at the broker. A renewal may then be refused without a lost lease.
 	settling atomic.Bool
 	cancel   atomic.Pointer[Cancellation] // nil unless the message was cancelled
-	// alone: a suspected poison message. It must run with no other suspect held, or the broker would blame
-	// the others for a crash.
-	alone bool
-	// counted is true while suspects counts this delivery as waiting.
-	counted bool
-	// claim is the message's claim to run under the limits of all hosts; nil if its handler has none.
-	claim *limit.Claim
-	// seat is its place in a fair queue until it runs; nil in other queues.
-	seat atomic.Pointer[seat]
-	// limited is true while the message waits because of such a limit.
-	limited atomic.Bool
-	turn    *turn // what it got while it waited on standby; guarded by the queue's lock until it leaves the backlog
 
 	mu      sync.Mutex   // guards what follows
 	running *engine.Call // nil unless the handler runs
 	since   time.Time    // when the run began
-	onStop  func()       // ends a wait on standby
+	onStop  func()       // ends its wait in the room
 	stopped abi.Cause    // why the run must stop, or must not start
 
 	prev, next *delivery // in the list of leases
@@ -93,8 +82,14 @@ func (d *delivery) stop(cause abi.Cause) {
 	}
 }
 
-// callOnStop makes stop call f; at once if stop was called before.
-func (d *delivery) callOnStop(f func()) {
+// Cancelled implements admit.Owner.
+func (d *delivery) Cancelled() bool { return d.cancel.Load() != nil }
+
+// Interrupt implements admit.Owner.
+func (d *delivery) Interrupt() { d.stop(abi.Interrupted) }
+
+// OnStop implements admit.Owner.
+func (d *delivery) OnStop(f func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.onStop = f
@@ -102,6 +97,22 @@ func (d *delivery) callOnStop(f func()) {
 		f()
 	}
 }
+
+// leaseEnd is when a lease ends, by two clocks, of which the first one to pass counts. The wall clock may be set back,
+// and the monotonic clock stands still while the machine sleeps. The broker's clock does neither.
+type leaseEnd struct{ wall, monotonic atomic.Int64 }
+
+func (e *leaseEnd) set(t time.Time) {
+	e.wall.Store(t.UnixNano())
+	e.monotonic.Store(clock.Ticks(t))
+}
+
+// left returns how much longer the lease lasts.
+func (e *leaseEnd) left(now time.Time) time.Duration {
+	return time.Duration(min(e.wall.Load()-now.UnixNano(), e.monotonic.Load()-clock.Ticks(now)))
+}
+
+func (e *leaseEnd) passed(now time.Time) bool { return e.left(now) <= 0 }
 
 // leases renews the leases of everything that was received and not yet settled.
 type leases struct {
@@ -159,7 +170,7 @@ func (l *leases) add(received []*drivers.Delivery) []delivery {
 	for i, r := range received {
 		d := &ds[i]
 		l.head.number++
-		d.Delivery, d.number = r, l.head.number
+		d.Delivery, d.Owner, d.number = r, d, l.head.number
 		d.leaseEnd.set(r.Received.Add(l.lease() - l.margin()))
 		d.prev, d.next = l.head.prev, &l.head
 		d.prev.next, d.next.prev = d, d
@@ -186,9 +197,6 @@ func (l *leases) remove(ds ...*delivery) {
 	l.n -= len(ds)
 	l.mu.Unlock()
 	for _, d := range ds {
-		if d.claim != nil {
-			d.claim.Quit()
-		}
 		d.answerCancel()
 		if a := d.attempt; a != nil {
 			d.attempt = nil
@@ -226,7 +234,7 @@ func (l *leases) keep(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
-		l.beat.Store(ticks(time.Now()))
+		l.beat.Store(clock.Ticks(time.Now()))
 		timer.Reset(min(time.Until(renewed.Add(l.renewEvery())), lengthCheck))
 		select {
 		case <-ctx.Done():
@@ -255,7 +263,7 @@ func (l *leases) renewAll(ctx context.Context) {
 	for len(ds) > 0 {
 		n := min(len(ds), renewBatch)
 		answered := l.renew(ctx, ds[:n], received[:n])
-		l.beat.Store(ticks(time.Now()))
+		l.beat.Store(clock.Ticks(time.Now()))
 		ds, received = ds[n:], received[n:]
 		if !answered { // each batch may take a third of a lease, so the others cannot wait for their turn
 			l.expire(time.Now())

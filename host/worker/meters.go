@@ -21,10 +21,10 @@ const (
 // meters watch each step that a message of a queue needs from the host or its broker.
 type meters struct {
 	// asks is true from a call of Receive until it brings messages or the queue may not receive.
-	asks                              atomic.Bool
-	receive, list, fetch, renew, send health.Meter
-	jobs                              sync.Map // of *health.Meter, for jobs that were blocked once
-	opened                            time.Time
+	asks                 atomic.Bool
+	receive, renew, send health.Meter
+	jobs                 sync.Map // of *health.Meter, for jobs that were blocked once
+	opened               time.Time
 }
 
 // settleMeters has a meter for each verdict, because a broker may take acknowledgements and refuse dead letters.
@@ -81,8 +81,8 @@ func (w *Worker) Stops(queue string) (all []health.Stop) {
 	if m.asks.Load() {
 		all = m.receive.AppendStop(all, "cannot receive messages")
 	}
-	all = m.list.AppendStop(all, "cannot list the messages that were set aside")
-	all = m.fetch.AppendStop(all, "cannot receive the messages that were set aside")
+	all = q.room.Lists.AppendStop(all, "cannot list the messages that were set aside")
+	all = q.room.Fetches.AppendStop(all, "cannot receive the messages that were set aside")
 	all = m.renew.AppendStop(all, "cannot renew leases")
 	all = m.send.AppendStop(all, "cannot send messages")
 	all = q.settle.meters.calls.AppendStop(all, "cannot settle messages")
@@ -107,23 +107,8 @@ func (w *Worker) Demand(queue string) health.Demand {
 	// A Receive that began before a pause stays open.
 	d.Asks = q.meters.asks.Load() && w.Pauses.left(queue, q.config().Handler, now) <= 0
 	// A broker inside the host counts what the last process held as ready, until those leases have ended.
-	d.Miscounted = q.starts != nil && now.Sub(q.meters.opened) < q.leases.lease()-leaseOverlap || q.fair.keepsBack()
+	d.Miscounted = q.starts != nil && now.Sub(q.meters.opened) < q.leases.lease()-leaseOverlap || q.room.KeepsBack()
 	return d
-}
-
-// keepsBack reports whether the queue leaves messages in subqueues on purpose. f may be nil.
-func (f *fair) keepsBack() bool {
-	if f == nil {
-		return false
-	}
-	f.q.mu.Lock()
-	defer f.q.mu.Unlock()
-	for _, c := range f.customers {
-		if c.resting || c.next != nil || len(c.held) > 0 {
-			return true
-		}
-	}
-	return len(f.filled) > 0 && !f.hungry()
 }
 
 // Sends returns the meter of what this host sends to a queue, or nil if there is no such queue.

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/admit"
 	"github.com/guesthand/guesthand/host/internal/stored"
 	"github.com/guesthand/guesthand/host/internal/synced"
 )
@@ -141,10 +142,6 @@ func (p *Pauses) change(f func([]Pause) ([]Pause, error)) error {
 	return nil
 }
 
-// pauseCheck is how long a paused message stays away before it is looked at again, if there is no backlog. The job may
-// have been resumed by then, or another host may be free for it.
-const pauseCheck = 10 * time.Second
-
 // left returns how long messages of this job on this queue must wait; "" asks for the whole queue.
 func (p *Pauses) left(queue, job string, now time.Time) (d time.Duration) {
 	for _, all := range [...]*[]Pause{p.all.Load(), p.shared.Load()} {
@@ -153,17 +150,25 @@ func (p *Pauses) left(queue, job string, now time.Time) (d time.Duration) {
 				continue
 			}
 			if o.Until.IsZero() {
-				return pauseCheck
+				return admit.PauseCheck
 			}
 			d = max(d, o.Until.Sub(now))
 		}
 	}
-	return min(d, pauseCheck)
+	return min(d, admit.PauseCheck)
 }
 
 // HandlerPauses lists the pauses that handlers asked for, of one job, or of all jobs for "". They are given as pauses
 // of this queue.
-func (w *Worker) HandlerPauses(queue, job string) []Pause { return w.gates.pauses(queue, job) }
+func (w *Worker) HandlerPauses(queue, job string) (some []Pause) {
+	all := w.rooms.Pauses()
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		if job == "" || job == name {
+			some = append(some, Pause{Queue: queue, Job: name, Until: all[name], ByHandler: true})
+		}
+	}
+	return some
+}
 
 // ResumeHandler ends the pause that a handler asked for, or that of all handlers for "".
-func (w *Worker) ResumeHandler(job string) { w.gates.resume(job) }
+func (w *Worker) ResumeHandler(job string) { w.rooms.Resume(job) }

@@ -65,20 +65,3 @@ func TestPausesAreReadWhileTheFileIsWritten(t *testing.T) {
 		t.Error(err)
 	}
 }
-
-// The longest pause that a handler asked for holds until an operator resumes the job.
-func TestLongestPauseWins(t *testing.T) {
-	g := gates{m: map[string]*gate{"a": {}, "b": {}}}
-	now := time.Now()
-	for _, d := range []time.Duration{time.Minute, time.Hour, time.Second} {
-		g.m["a"].pause(now.Add(d))
-		g.m["b"].pause(now.Add(d))
-	}
-	if d := g.m["a"].paused(now); d != time.Hour {
-		t.Errorf("paused for %s, want an hour", d)
-	}
-	g.resume("a")
-	if a, b := g.m["a"].paused(now), g.m["b"].paused(now); a != 0 || b != time.Hour {
-		t.Errorf("after a resume of a: a for %s, b for %s", a, b)
-	}
-}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/clock"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -42,12 +43,12 @@ func (a *attempt) reply() {
 	if a.decision.Verdict != drivers.Ack {
 		budget = settledReplyBudget
 	}
-	if time.Duration(ticks(time.Now())-q.replyFailed.Load()) < failedReplyTime {
+	if time.Duration(clock.Ticks(time.Now())-q.replyFailed.Load()) < failedReplyTime {
 		budget = failedReplyBudget
 	}
 	if err := sendReply(r, d.Delivery, answer, budget); err != nil {
 		if !drivers.Refused(err) {
-			q.replyFailed.Store(ticks(time.Now()))
+			q.replyFailed.Store(clock.Ticks(time.Now()))
 		}
 		q.worker.once.warn(q.log, "reply "+q.name, "a reply was not sent", logkey.ID, d.ID, logkey.Job, a.job, logkey.Error, err)
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/clock"
 )
 
 const (
@@ -90,7 +91,7 @@ func (s *settler) addInOrder(one settlement) {
 func (s *settler) finishBy(t time.Time) {
 	for {
 		old := s.end.Load()
-		if old != 0 && old <= ticks(t) || s.end.CompareAndSwap(old, ticks(t)) {
+		if old != 0 && old <= clock.Ticks(t) || s.end.CompareAndSwap(old, clock.Ticks(t)) {
 			return
 		}
 	}
@@ -100,7 +101,7 @@ func (s *settler) finishBy(t time.Time) {
 func (s *settler) deadline() time.Time {
 	now, budget := time.Now(), settleBudget
 	if end := s.end.Load(); end != 0 {
-		budget = min(budget, time.Duration(end-ticks(now)))
+		budget = min(budget, time.Duration(end-clock.Ticks(now)))
 	}
 	return now.Add(budget)
 }

@@ -1,14 +1,14 @@
 package worker
 
 import (
+	"cmp"
 	"maps"
 	"slices"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/admit"
 	"github.com/guesthand/guesthand/host/ledger"
 )
 
@@ -34,6 +34,11 @@ type Waiting struct {
 	// time is not known, or if the message only waits for its turn.
 	Until time.Time `json:"until,omitzero"`
 	Error string    `json:"error"` // of its last run
+	// WhySince is since when the host that holds the message, or put it back unrun, has made it wait for this reason.
+	WhySince time.Time `json:"why_since,omitzero"`
+	// Customer is the message's value at the configuration's key customer, or else at its queue's key fair, or else at the
+	// first key of its handler's limits. Only a host that holds the message, or put it back unrun, knows it.
+	Customer string `json:"customer,omitempty"`
 }
 
 // Why is the reason why a message waits. A reason that would still hold when the message's time has come goes first: a
@@ -52,13 +57,23 @@ const (
 	WhyTurn      Why = "turn"       // it waits for a slot, or for its handler's own concurrency or rate
 )
 
-// why returns the reason why a message waits that does not run.
-func (d *delivery) why() Why {
-	s := d.seat.Load()
-	if d.limited.Load() || s != nil && s.c.limited.Load() {
-		return WhyLimit
+// waits notes what the room knows about a message. Pauses and handlers come and go while a message waits, so the host asks
+// for them when it lists the message.
+func (w *Waiting) waits(s admit.Status) {
+	w.Why, w.WhySince = Why(s.Why), s.Since.UTC()
+	if s.Why == admit.Paused || s.Why == admit.NoHandler {
+		w.Why = WhyTurn
 	}
-	return WhyTurn
+}
+
+// customer returns whom a message is for, or "". The limits of a sidecar do not count: they could name a header with a secret.
+func (q *queue) customer(d *drivers.Delivery) string {
+	c := q.worker.Config()
+	key := cmp.Or(c.Customer, q.config().Fair)
+	for _, l := range c.Handlers[q.route(d.Job)].Limits {
+		key = cmp.Or(key, l.Key)
+	}
+	return drivers.Shorten(key.Of(d.Headers, d.Payload))
 }
 
 // Matches reports whether a filter's queue, job and id select the message.
@@ -78,7 +93,7 @@ func RunningFirst(a, b Waiting) int {
 }
 
 // MaxWaiting is the most messages of one answer.
-const MaxWaiting = 1000
+const MaxWaiting = admit.MaxAway
 
 // Held lists the messages of a filter that this host holds, the running ones first, and then the messages that it put back. ids
 // has every message that it holds, also while it is being settled.
@@ -106,25 +121,44 @@ func (w *Worker) HeldByQueue(f ledger.Filter) (ids map[string]map[string]bool, a
 }
 
 func (q *queue) held(f ledger.Filter, ids map[string]bool) (here, back []Waiting) {
+	var received []*drivers.Delivery
 	q.leases.mu.Lock() // for both lists: a message moves from one to the other
-	defer q.leases.mu.Unlock()
 	for d := q.leases.head.next; d != &q.leases.head; d = d.next {
 		ids[d.ID] = true
-		if d.settling.Load() {
-			continue
-		}
-		w := Waiting{ID: d.ID, Queue: q.name, Job: q.route(d.Job), Attempt: d.Carry.Attempt() - 1, Failures: d.Carry.Failures,
-			Delays: d.Carry.Delays, Why: d.why(), Here: true, Worker: q.worker.Name, Since: d.Received.UTC()}
-		d.mu.Lock()
-		if d.running != nil {
-			w.Why, w.Attempt, w.Since = WhyRunning, w.Attempt+1, d.since.UTC()
-		}
-		d.mu.Unlock()
-		if w.Matches(f) {
+		if w := q.describe(d); !d.settling.Load() && w.Matches(f) {
 			here = append(here, w)
+			received = append(received, d.Delivery)
 		}
 	}
-	return here, q.away.list(f, ids)
+	away := q.room.Away()
+	q.leases.mu.Unlock()
+	for i, d := range received { // outside the lock: it may read JSON
+		here[i].Customer = q.customer(d)
+	}
+	for _, a := range away {
+		w := AtBroker(*q.config(), a.Delivery)
+		w.waits(a.Status)
+		w.Until, w.Customer = a.Until.UTC(), a.Customer
+		if !ids[w.ID] && w.Matches(f) {
+			ids[w.ID] = true
+			back = append(back, w)
+		}
+	}
+	return here, back
+}
+
+// describe describes a message that this host holds.
+func (q *queue) describe(d *delivery) Waiting {
+	w := Waiting{ID: d.ID, Queue: q.name, Job: q.route(d.Job), Attempt: d.Carry.Attempt() - 1, Failures: d.Carry.Failures,
+		Delays: d.Carry.Delays, Here: true, Worker: q.worker.Name, Since: d.Received.UTC()}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.running != nil {
+		w.Why, w.Attempt, w.Since = WhyRunning, w.Attempt+1, d.since.UTC()
+	} else {
+		w.waits(d.Status())
+	}
+	return w
 }
 
 // Holds returns the message with this id as it was sent, if this host holds it. Otherwise it returns nil.
@@ -173,66 +207,4 @@ func (w *Worker) HasHandler(job string) bool {
 }
 
 // Promoted forgets that a message was put back for a time, because that time was ended early.
-func (w *Worker) Promoted(queue, id string) { w.queues[queue].away.remove(id) }
-
-// away remembers messages that this host put back unrun, because no ledger has them and brokers do not list theirs.
-type away struct {
-	any atomic.Bool // spares the hot path the lock while there are none
-	mu  sync.Mutex
-	all map[string]Waiting
-	// pruned is when add last looked for messages to forget. With a long backlog it finds none, so it looks rarely.
-	pruned time.Time
-}
-
-// awayGrace is how long after its time a message may still return here. After that another host has it.
-const awayGrace = 10 * time.Second
-
-// add remembers one more message, up to as many as one answer lists.
-func (r *away) add(w Waiting) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if len(r.all) >= MaxWaiting && time.Since(r.pruned) > time.Second {
-		r.prune()
-		r.pruned = time.Now()
-	}
-	if len(r.all) >= MaxWaiting {
-		return
-	}
-	if r.all == nil {
-		r.all = map[string]Waiting{}
-	}
-	r.all[w.ID] = w
-	r.any.Store(true)
-}
-
-// remove forgets a message that has returned or is gone.
-func (r *away) remove(id string) {
-	if !r.any.Load() {
-		return
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	delete(r.all, id)
-	r.any.Store(len(r.all) > 0)
-}
-
-// prune forgets messages that did not return in time. The caller holds the lock.
-func (r *away) prune() {
-	old := time.Now().Add(-awayGrace)
-	maps.DeleteFunc(r.all, func(_ string, w Waiting) bool { return w.Until.Before(old) })
-	r.any.Store(len(r.all) > 0)
-}
-
-// list returns the messages of a filter whose ids are not in ids yet, and adds them there.
-func (r *away) list(f ledger.Filter, ids map[string]bool) (some []Waiting) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.prune()
-	for id, w := range r.all {
-		if !ids[id] && w.Matches(f) {
-			ids[id] = true
-			some = append(some, w)
-		}
-	}
-	return some
-}
+func (w *Worker) Promoted(queue, id string) { w.queues[queue].room.Forget(id) }

@@ -2,8 +2,8 @@
 // lease, runs their handlers, decides what becomes of each, and settles it with the broker.
 //
 // attempt.go follows one message from top to bottom. The other files hold what it calls on the way:
-// queue.go receives, lease.go renews, gate.go and standby.go hold back what may not run yet,
-// fair.go serves customers in turn, settle.go talks to the broker, report.go records what happened.
+// queue.go receives, lease.go renews, the waiting room (host/internal/admit) holds back what may not run yet,
+// settle.go talks to the broker, report.go records what happened.
 package worker
 
 import (
@@ -16,6 +16,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/events"
+	"github.com/guesthand/guesthand/host/internal/admit"
 	"github.com/guesthand/guesthand/host/journal"
 	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/limit"
@@ -52,8 +53,7 @@ type Worker struct {
 	Options
 	queues   map[string]*queue
 	outbox   outbox
-	gates    gates
-	suspects suspects
+	rooms    *admit.Host
 	once     onceLog
 	lines    lineLog
 	settled  atomic.Int64
@@ -79,14 +79,14 @@ type Marks interface {
 
 // New returns a worker without queues. Add gives it some, before Run.
 func New(o Options) *Worker {
-	return &Worker{Options: o, queues: map[string]*queue{}, outbox: outbox{}, suspects: newSuspects()}
+	return &Worker{Options: o, queues: map[string]*queue{}, outbox: outbox{}, rooms: admit.NewHost()}
 }
 
 // Add gives the worker an open queue.
 func (w *Worker) Add(ctx context.Context, c config.Queue, dq drivers.Queue, marks Marks) error {
 	w.queues[c.Name] = newQueue(w, c, dq, marks)
 	w.outbox.add(c.Name, w.Config().Brokers[c.Broker].Kind.System, w.Metered(c.Name))
-	return w.queues[c.Name].openFair(ctx, c)
+	return w.queues[c.Name].room.OpenFair(ctx, c, dq)
 }
 
 // Run works until ctx ends. Then it stops receiving, gives back what has not started, lets runs finish for the

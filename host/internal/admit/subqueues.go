@@ -1,4 +1,4 @@
-package worker
+package admit
 
 import (
 	"context"
@@ -8,6 +8,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/clock"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -22,9 +23,9 @@ const (
 	bulk = 100
 )
 
-// openFair makes the queue fair if it is configured so, or if it once was and still has messages in subqueues.
-func (q *queue) openFair(ctx context.Context, c config.Queue) error {
-	broker, ok := q.driver.(drivers.Subqueues)
+// OpenFair makes the queue fair if it is configured so, or if it once was and still has messages in subqueues.
+func (r *Room) OpenFair(ctx context.Context, c config.Queue, q drivers.Queue) error {
+	broker, ok := q.(drivers.Subqueues)
 	if !ok {
 		return nil
 	}
@@ -32,13 +33,17 @@ func (q *queue) openFair(ctx context.Context, c config.Queue) error {
 	if c.Fair == "" && len(names) == 0 {
 		return err
 	}
-	q.fair = newFair(q, c.Fair, broker) // after an error, run asks again and logs it
-	q.fair.listed(names)
+	r.fair = newFair(r, c.Fair, broker) // after an error, Fetch asks again and logs it
+	r.fair.listed(names)
 	return nil
 }
 
-// run fetches messages from subqueues until ctx ends.
-func (f *fair) run(ctx context.Context) {
+// Fetch gets the messages of a fair queue from its subqueues until ctx ends. For other queues it returns at once.
+func (r *Room) Fetch(ctx context.Context) {
+	f := r.fair
+	if f == nil {
+		return
+	}
 	tick := time.NewTicker(fairTick)
 	defer tick.Stop()
 	listed, failed := time.Now(), false
@@ -50,7 +55,7 @@ func (f *fair) run(ctx context.Context) {
 			f.tick()
 		case <-f.wake:
 		}
-		if !f.q.mayReceive(ctx) {
+		if !r.o.MayReceive(ctx) {
 			continue
 		}
 		err := f.fetch(ctx)
@@ -59,11 +64,11 @@ func (f *fair) run(ctx context.Context) {
 			err = errors.Join(err, f.list(ctx))
 		}
 		if err != nil && !failed && ctx.Err() == nil {
-			f.q.log.Warn("could not read the messages that were set aside, trying again", logkey.Error, err)
+			r.o.Log.Warn("could not read the messages that were set aside, trying again", logkey.Error, err)
 		}
 		failed = err != nil
 		if failed {
-			sleep(ctx, listEvery)
+			clock.Sleep(ctx, listEvery)
 		}
 	}
 }
@@ -71,9 +76,9 @@ func (f *fair) run(ctx context.Context) {
 func (f *fair) list(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, fetchBudget)
 	defer cancel()
-	began := f.q.meters.list.Begin()
+	began := f.r.Lists.Begin()
 	names, err := f.broker.ListSubqueues(ctx)
-	f.q.meters.list.Done(began, err)
+	f.r.Lists.Done(began, err)
 	if err == nil {
 		f.listed(names)
 	}
@@ -81,8 +86,8 @@ func (f *fair) list(ctx context.Context) error {
 }
 
 func (f *fair) listed(names []string) {
-	f.q.mu.Lock()
-	defer f.q.mu.Unlock()
+	f.r.mu.Lock()
+	defer f.r.mu.Unlock()
 	f.subqueues = len(names)
 	for _, name := range names {
 		f.fill(f.customer(name))
@@ -91,7 +96,7 @@ func (f *fair) listed(names []string) {
 
 // fetch gets messages for the customers that are about to run out of them.
 func (f *fair) fetch(ctx context.Context) error {
-	q := f.q
+	r := f.r
 	want := f.plan()
 	if len(want) == 0 {
 		return nil
@@ -99,20 +104,20 @@ func (f *fair) fetch(ctx context.Context) error {
 	// The messages of an interrupted request would count as stalled.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), fetchBudget)
 	defer cancel()
-	began := q.meters.fetch.Begin()
+	began := r.Fetches.Begin()
 	got, err := f.broker.ReceiveFrom(ctx, want)
-	q.meters.fetch.Done(began, err)
-	leased := map[string][]delivery{}
+	r.Fetches.Done(began, err)
+	leased := map[string][]*Message{}
 	for name, received := range got {
-		leased[name] = q.lease(received)
+		leased[name] = r.arrive(nil, received)
 	}
-	q.mu.Lock()
-	defer q.mu.Unlock()
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	for name := range want {
-		c, ds := f.customers[name], leased[name]
-		f.setFilled(c, c.filled || len(ds) > 0 || err != nil)
-		for i := range ds {
-			f.add(&ds[i], c, true)
+		c, ms := f.customers[name], leased[name]
+		f.setFilled(c, c.filled || len(ms) > 0 || err != nil)
+		for _, m := range ms {
+			f.add(m, c, true)
 		}
 		c.fetching = false
 		f.update(c)
@@ -123,8 +128,8 @@ func (f *fair) fetch(ctx context.Context) error {
 
 // plan returns how many messages to fetch from which subqueue. A customer gets what it runs in a fraction of a tick.
 func (f *fair) plan() map[string]int {
-	f.q.mu.Lock()
-	defer f.q.mu.Unlock()
+	f.r.mu.Lock()
+	defer f.r.mu.Unlock()
 	if !f.hungry() {
 		return nil
 	}
@@ -157,21 +162,21 @@ func (f *fair) plan() map[string]int {
 
 // tick lets go of the messages that should not stay in this host.
 func (f *fair) tick() {
-	q := f.q
-	q.mu.Lock()
-	var out []*delivery
-	q.backlog = slices.DeleteFunc(q.backlog, func(d *delivery) bool {
-		if d.alone { // all queues wait while a suspect does
-			out = append(out, d)
+	r := f.r
+	r.mu.Lock()
+	var out []*Message
+	r.backlog = slices.DeleteFunc(r.backlog, func(m *Message) bool {
+		if m.alone { // all queues wait while a suspect does
+			out = append(out, m)
 		}
-		return d.alone
+		return m.alone
 	})
 	for _, c := range f.customers {
 		c.starts = [2]int{0, c.starts[0]}
 		out = append(out, f.takeCancelled(c)...)
 		// Another host may have a free slot. What waits for a limit stays, or it would only come again.
 		stale := len(c.held) > 0 && time.Since(c.held[0].Received) > standbyWait
-		if stale && (!c.blocked || isDirect(c.held[0]) || f.bytes >= maxStandbyBytes) && f.getSubqueue(c) {
+		if stale && (!c.blocked || isDirect(c.held[0]) || f.bytes >= maxHeldBytes) && f.getSubqueue(c) {
 			f.giveBackHeld(c, c.name)
 		}
 		f.update(c)
@@ -181,24 +186,40 @@ func (f *fair) tick() {
 	}
 	f.thinOut()
 	f.feed()
-	q.mu.Unlock()
-	for _, d := range out {
-		q.putBack(d, fairTick) // it ends a cancelled message
+	r.mu.Unlock()
+	for _, m := range out {
+		r.PutBack(m, fairTick) // it ends a cancelled message
 	}
 }
 
 // takeCancelled removes the cancelled messages of a customer, and returns them.
-func (f *fair) takeCancelled(c *customer) (out []*delivery) {
-	c.held = slices.DeleteFunc(c.held, func(d *delivery) bool {
-		if d.cancel.Load() == nil {
+func (f *fair) takeCancelled(c *customer) (out []*Message) {
+	c.held = slices.DeleteFunc(c.held, func(m *Message) bool {
+		if !m.Owner.Cancelled() {
 			return false
 		}
-		f.countHeld(d, -1)
-		d.seat.Store(nil)
-		out = append(out, d)
+		f.countHeld(m, -1)
+		m.seat.Store(nil)
+		out = append(out, m)
 		return true
 	})
 	return out
+}
+
+// KeepsBack reports whether the queue leaves messages in subqueues on purpose.
+func (r *Room) KeepsBack() bool {
+	f := r.fair
+	if f == nil {
+		return false
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, c := range f.customers {
+		if c.resting || c.next != nil || len(c.held) > 0 {
+			return true
+		}
+	}
+	return len(f.filled) > 0 && !f.hungry()
 }
 
 // SetAside addresses the messages of customers with very many of them in ms to their subqueues, so that they never stand in
@@ -230,12 +251,11 @@ func SetAside(ctx context.Context, c config.Queue, q drivers.Queue, ms []drivers
 	return used, nil
 }
 
-// Filled tells the worker that messages were sent to these subqueues of a fair queue.
-func (w *Worker) Filled(queue string, subqueues []string) {
+// Filled notes that messages were sent to these subqueues of a fair queue.
+func (r *Room) Filled(subqueues []string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	for _, name := range subqueues {
-		q := w.queues[queue]
-		q.mu.Lock()
-		q.fair.fill(q.fair.customer(name))
-		q.mu.Unlock()
+		r.fair.fill(r.fair.customer(name))
 	}
 }

@@ -1,7 +1,6 @@
-package worker
+package admit
 
 import (
-	"context"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -9,7 +8,6 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/limit"
-	"github.com/guesthand/guesthand/host/plugindir"
 )
 
 func TestScheduleSpreadsReturns(t *testing.T) {
@@ -35,35 +33,42 @@ func TestScheduleSpreadsReturns(t *testing.T) {
 
 // Large messages of many full handlers do not fill the memory while they wait beside the slots.
 func TestBytesBesideTheSlotsAreBoundedForAllJobs(t *testing.T) {
-	var all gates
-	one, other := all.of(&config.Handler{Job: "one", Concurrency: 8}), all.of(&config.Handler{Job: "other", Concurrency: 8})
-	one.standby.Add(1)
-	one.standbyBytes.Add(maxStandbyBytes)
-	if now := time.Now(); !one.standbyFull(1, now) || other.standbyFull(1, now) {
+	q := newQueue(NewHost(), config.Queue{})
+	held := func(job string, others int64) bool {
+		m := &Message{Delivery: &drivers.Delivery{Payload: []byte{0}}, gate: q.host.gates.of(&config.Handler{Job: job, Concurrency: 8})}
+		m.gate.pause(time.Now().Add(time.Hour))
+		m.gate.standby.Store(others)
+		_, w := q.turn(t.Context(), m, time.Now())
+		return w.Hold != nil && !w.inSlot
+	}
+	if !held("one", 1) {
+		t.Error("a second message is not held while there is room")
+	}
+	q.host.bytes.Add(maxHeldBytes)
+	if held("one", 1) || !held("other", 0) {
 		t.Error("a job has more than one message beside the slots, or none")
 	}
-	other.standby.Add(1)
-	if !other.standbyFull(1, time.Now()) {
+	if held("other", 1) {
 		t.Error("another job has as much again")
 	}
 }
 
 // If all slots are busy when the turn of a message comes, its handler's rate does not count that.
 func TestUnusedTurnDoesNotCountAgainstTheRate(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		d := newDesk(func(context.Context, drivers.Settlement) error { return nil })
-		w := New(Options{Config: func() *config.Config { return &config.Config{} }})
-		q := &queue{worker: w, leases: d.l, settle: d.settler}
-		g := w.gates.of(&config.Handler{Job: "job", Rate: config.Rate{N: 1, Per: time.Hour}})
-		message := &d.l.add([]*drivers.Delivery{{ID: "message", Received: time.Now()}})[0]
-		a := &attempt{q: q, d: message, job: "job", gate: g}
-		if !a.waitOnStandby(t.Context(), false) {
+	inBubble(t, func(t *testing.T) {
+		q := newQueue(NewHost(), config.Queue{})
+		q.handler.Rate = config.Rate{N: 1, Per: time.Hour}
+		g := q.host.gates.of(&q.handler)
+		g.pause(time.Now().Add(slotWait / 2))
+		q.receive(nil, "message")
+		s := q.NewSlot()
+		q.process(t.Context(), s, s.Next())
+		if g.standby.Load() != 1 {
 			t.Fatal("the message does not wait on standby")
 		}
-		q.standby.Wait()
-		d.close()
-		if err, ended := d.ended["message"]; err != nil || !ended {
-			t.Errorf("the message was not put back: %v", err)
+		q.Close()
+		if _, back := q.back["message"]; !back {
+			t.Error("the message was not put back")
 		}
 		if _, ok := g.tryEnter(time.Now()); !ok {
 			t.Error("the handler must wait an hour for its next run")
@@ -73,9 +78,9 @@ func TestUnusedTurnDoesNotCountAgainstTheRate(t *testing.T) {
 
 // A run that pauses its handler leaves the rate to the runs after the pause.
 func TestPauseDoesNotCountAgainstTheRate(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var all gates
-		g := all.of(&config.Handler{Job: "job", Concurrency: 1, Rate: config.Rate{N: 2, Per: time.Second}})
+	inBubble(t, func(t *testing.T) {
+		h := NewHost()
+		g := h.gates.of(&config.Handler{Job: "job", Concurrency: 1, Rate: config.Rate{N: 2, Per: time.Second}})
 		first, _ := g.tryEnter(time.Now())
 		go func() {
 			if _, ok := g.enter(t.Context()); ok {
@@ -83,10 +88,10 @@ func TestPauseDoesNotCountAgainstTheRate(t *testing.T) {
 			}
 		}()
 		synctest.Wait()
-		g.pause(epoch.Add(time.Hour)) // the bubble's clock is far behind
-		first.leave()
+		g.pause(time.Now().Add(time.Hour))
+		first.leave(true)
 		synctest.Wait()
-		all.resume("job")
+		h.Resume("job")
 		if _, ok := g.tryEnter(time.Now()); !ok {
 			t.Error("no run can start after the pause")
 		}
@@ -95,7 +100,7 @@ func TestPauseDoesNotCountAgainstTheRate(t *testing.T) {
 
 // Messages that wait to be put back do not hold up the line of their group. If they wait for long, no more join them.
 func TestWaitingToBePutBack(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		g := new(gates).of(&config.Handler{Job: "job"})
 		limiter := limit.New(limit.Options{})
 		claim := func() *limit.Claim {
@@ -103,9 +108,9 @@ func TestWaitingToBePutBack(t *testing.T) {
 		}
 		putBack := func(n int) {
 			for range n {
-				a := &attempt{gate: g, d: &delivery{claim: claim()}}
-				a.d.claim.Wait(t.Context(), 0)
-				go a.awaitPutBack(t.Context(), passing)
+				m := &Message{gate: g, claim: claim()}
+				m.claim.Wait(t.Context(), 0)
+				go m.awaitPutBack(t.Context(), passing)
 				synctest.Wait()
 				if n := claim().Group(0).Waiting; n > 0 {
 					t.Fatalf("%d messages keep their place in the line", n)
@@ -125,25 +130,39 @@ func TestWaitingToBePutBack(t *testing.T) {
 
 // While put-backs lag, a message waits for its handler instead of joining them.
 func TestRunInsteadOfLatePutBack(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := &config.Config{Queues: map[string]config.Queue{"q": {Concurrency: 1000}}}
-		pauses, err := OpenPauses(t.TempDir() + "/pauses.json")
-		if err != nil {
-			t.Fatal(err)
-		}
-		q := &queue{worker: New(Options{Pauses: pauses, Config: func() *config.Config { return c }}), name: "q"}
-		p := new(plugindir.Plugin)
-		*p.Handler() = config.Handler{Job: "job", Concurrency: 1}
-		g := q.worker.gates.of(p.Handler())
+	inBubble(t, func(t *testing.T) {
+		q := newQueue(NewHost(), config.Queue{Concurrency: 1000})
+		q.handler.Concurrency = 1
+		g := q.host.gates.of(&q.handler)
 		running, _ := g.tryEnter(time.Now())
-		g.standby.Store(maxStandby)
+		g.standby.Store(maxHeld)
 		for range 2 * passing {
 			g.putBackRate.Reserve()
 		}
-		time.AfterFunc(slotWait/2, running.leave)
-		a := &attempt{q: q, job: "job", plugin: p, d: &delivery{Delivery: &drivers.Delivery{}}}
-		if _, got := a.admit(t.Context(), time.Now(), nil); got != admitted {
-			t.Errorf("progress %d, want admitted", got)
+		time.AfterFunc(slotWait/2, func() { running.leave(true) })
+		q.receive(nil, "message")
+		s := q.NewSlot()
+		q.process(t.Context(), s, s.Next())
+		if len(q.ran) != 1 {
+			t.Errorf("the message did not run; put back: %v", q.back)
 		}
 	})
+}
+
+// The longest pause that a handler asked for holds until an operator resumes the job.
+func TestLongestPauseWins(t *testing.T) {
+	h := &Host{gates: gates{m: map[string]*gate{"a": {}, "b": {}}}}
+	g := &h.gates
+	now := time.Now()
+	for _, d := range []time.Duration{time.Minute, time.Hour, time.Second} {
+		g.m["a"].pause(now.Add(d))
+		g.m["b"].pause(now.Add(d))
+	}
+	if d := g.m["a"].paused(now); d != time.Hour {
+		t.Errorf("paused for %s, want an hour", d)
+	}
+	h.Resume("a")
+	if a, b := g.m["a"].paused(now), g.m["b"].paused(now); a != 0 || b != time.Hour {
+		t.Errorf("after a resume of a: a for %s, b for %s", a, b)
+	}
 }

@@ -1,10 +1,9 @@
-package worker
+package admit
 
 import (
 	"cmp"
 	"context"
 	"math"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -12,13 +11,13 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/clock"
 )
 
 // gates holds one gate for each job that ran on this host, over all queues.
 type gates struct {
-	mu           sync.Mutex
-	m            map[string]*gate
-	standbyBytes atomic.Int64 // payloads on standby, of all jobs
+	mu sync.Mutex
+	m  map[string]*gate
 }
 
 // gate limits how many runs of one job start: its own concurrency, rate and pause. Its times are in ticks.
@@ -32,12 +31,11 @@ type gate struct {
 	lastLong   atomic.Int64 // when a run ended last that took longer than slotWait
 	progressed atomic.Int64 // when a run ended last, or the first of those in progress began
 
-	standby      atomic.Int64  // messages that wait without a slot
-	standbyBytes *atomic.Int64 // that of gates
-	putBackRate  *rate.Limiter
-	returns      schedule // of messages that were put back
+	standby     atomic.Int64 // messages that wait without a slot
+	putBackRate *rate.Limiter
+	returns     schedule // of messages that were put back
 
-	firstQueue atomic.Pointer[queue]
+	firstQueue atomic.Pointer[Room]
 	manyQueues atomic.Bool // messages of the job came to more queues than the first
 }
 
@@ -58,7 +56,7 @@ func (g *gates) of(h *config.Handler) *gate {
 		if g.m == nil {
 			g.m = map[string]*gate{}
 		}
-		gt = &gate{putBackRate: rate.NewLimiter(passing, passing/4), standbyBytes: &g.standbyBytes}
+		gt = &gate{putBackRate: rate.NewLimiter(passing, passing/4)}
 		g.m[h.Job] = gt
 	}
 	if l := gt.limits.Load(); l == nil || l.concurrency != h.Concurrency || l.rate != h.Rate {
@@ -84,39 +82,39 @@ func newGateLimits(h *config.Handler) *gateLimits {
 func (g *gate) pause(t time.Time) {
 	for {
 		old := g.pausedUntil.Load()
-		if ticks(t) <= old || g.pausedUntil.CompareAndSwap(old, ticks(t)) {
+		if clock.Ticks(t) <= old || g.pausedUntil.CompareAndSwap(old, clock.Ticks(t)) {
 			return
 		}
 	}
 }
 
-// resume ends the pause of a job, or of all jobs for "".
-func (g *gates) resume(job string) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for name, gt := range g.m {
+// Resume ends the pause that a job's handler asked for, or that of all handlers for "".
+func (h *Host) Resume(job string) {
+	h.gates.mu.Lock()
+	defer h.gates.mu.Unlock()
+	for name, g := range h.gates.m {
 		if job == "" || job == name {
-			gt.pausedUntil.Store(0)
+			g.pausedUntil.Store(0)
 		}
 	}
 }
 
-// pauses lists the pauses that handlers asked for, of one job, or of all jobs for "". They are given as pauses of
-// this queue.
-func (g *gates) pauses(queue, job string) (some []Pause) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	now := time.Now()
-	for name, gt := range g.m {
-		if job != "" && job != name {
-			continue
-		}
-		if d := gt.paused(now); d > 0 {
-			some = append(some, Pause{Queue: queue, Job: name, Until: now.Add(d), ByHandler: true})
+// Pauses returns when the pauses end that handlers asked for, by job.
+func (h *Host) Pauses() map[string]time.Time {
+	h.gates.mu.Lock()
+	defer h.gates.mu.Unlock()
+	all, now := map[string]time.Time{}, time.Now()
+	for name, g := range h.gates.m {
+		if d := g.paused(now); d > 0 {
+			all[name] = now.Add(d)
 		}
 	}
-	slices.SortFunc(some, func(a, b Pause) int { return cmp.Compare(a.Job, b.Job) })
-	return some
+	return all
+}
+
+// Paused returns what is left of the pause that a handler asked for.
+func (h *Host) Paused(handler *config.Handler, now time.Time) time.Duration {
+	return h.gates.of(handler).paused(now)
 }
 
 // paused returns how long the gate stays closed; 0 if it is open.
@@ -125,7 +123,7 @@ func (g *gate) paused(now time.Time) time.Duration {
 	if until == 0 {
 		return 0
 	}
-	if left := time.Duration(until - ticks(now)); left > 0 {
+	if left := time.Duration(until - clock.Ticks(now)); left > 0 {
 		return left
 	}
 	g.pausedUntil.CompareAndSwap(until, 0)
@@ -139,9 +137,9 @@ func (g *gate) open() bool {
 }
 
 // enter waits until a run may start. It gives up when ctx ends, or earlier if the rate allows no run before that. If
-// ok is true, the caller must call entered.leave after the run, or entered.undo if there is none.
+// ok is true, the caller must call entered.leave.
 func (g *gate) enter(ctx context.Context) (entered *gateLimits, ok bool) {
-	if d := g.paused(time.Now()); d > 0 && !sleep(ctx, d) {
+	if d := g.paused(time.Now()); d > 0 && !clock.Sleep(ctx, d) {
 		return nil, false
 	}
 	l := g.limits.Load()
@@ -153,11 +151,11 @@ func (g *gate) enter(ctx context.Context) (entered *gateLimits, ok bool) {
 		}
 	}
 	if l.tokens != nil && l.tokens.Wait(ctx) != nil {
-		l.leave()
+		l.freeSlot()
 		return nil, false
 	}
 	if g.paused(time.Now()) > 0 { // by the run that had the slot before
-		l.undo()
+		l.leave(false)
 		return nil, false
 	}
 	return l, true
@@ -177,45 +175,40 @@ func (g *gate) tryEnter(now time.Time) (entered *gateLimits, ok bool) {
 		}
 	}
 	if l.tokens != nil && !l.tokens.Allow() {
-		l.leave()
+		l.freeSlot()
 		return nil, false
 	}
 	return l, true
 }
 
-func (l *gateLimits) leave() {
+// leave is the Place of a run. The rate does not count a run that does not take place.
+func (l *gateLimits) leave(ran bool) {
+	if !ran && l.tokens != nil {
+		l.tokens.ReserveN(time.Now(), -1)
+	}
+	l.freeSlot()
+}
+
+func (l *gateLimits) freeSlot() {
 	if l.slots != nil {
 		<-l.slots
-	}
-}
-
-// undo is leave for a run that does not take place: the rate does not count it.
-func (l *gateLimits) undo() {
-	l.refund()
-	l.leave()
-}
-
-// refund gives back what the rate counted for a run that does not take place.
-func (l *gateLimits) refund() {
-	if l.tokens != nil {
-		l.tokens.ReserveN(time.Now(), -1)
 	}
 }
 
 // begin notes the start of a run. end must follow.
 func (g *gate) begin(now time.Time) {
 	if g.running.Add(1) == 1 {
-		g.progressed.Store(ticks(now))
+		g.progressed.Store(clock.Ticks(now))
 	}
 }
 
 func (g *gate) end(began, now time.Time) {
 	g.running.Add(-1)
 	g.ended.Add(1)
-	g.progressed.Store(ticks(now))
+	g.progressed.Store(clock.Ticks(now))
 	took, length := int64(now.Sub(began)), g.length.Load()
 	if took > int64(slotWait) {
-		g.lastLong.Store(ticks(now))
+		g.lastLong.Store(clock.Ticks(now))
 	}
 	switch {
 	case length == 0:
@@ -230,7 +223,7 @@ func (g *gate) end(began, now time.Time) {
 
 // stuck returns how long no run has ended, if that is longer than slotWait; else 0.
 func (g *gate) stuck(now time.Time) time.Duration {
-	if d := time.Duration(ticks(now) - g.progressed.Load()); g.running.Load() > 0 && d > slotWait {
+	if d := time.Duration(clock.Ticks(now) - g.progressed.Load()); g.running.Load() > 0 && d > slotWait {
 		return d
 	}
 	return 0
@@ -241,7 +234,7 @@ const longMemory = 10 * time.Minute
 
 // long reports whether the next run may take long: one does now, one did recently, or none has ended yet.
 func (g *gate) long(now time.Time) bool {
-	if at := g.lastLong.Load(); at > 0 && ticks(now)-at < int64(longMemory) {
+	if at := g.lastLong.Load(); at > 0 && clock.Ticks(now)-at < int64(longMemory) {
 		return true
 	}
 	return g.stuck(now) > 0 || g.ended.Load() == 0 && g.running.Load() > 0
@@ -276,17 +269,16 @@ func (g *gate) perSecond(now time.Time) float64 {
 	return min(most, float64(cmp.Or(int64(l.concurrency), g.running.Load()))/length.Seconds())
 }
 
-// standbyFull reports whether enough messages of the job are on standby: as many as the handler takes until others
-// return from the broker. Each job may have one, whatever its size.
-func (g *gate) standbyFull(payload int, now time.Time) bool {
+// hasEnough reports whether enough messages of the job are on standby: as many as the handler takes until others
+// return from the broker.
+func (g *gate) hasEnough(now time.Time) bool {
 	enough := max(g.limits.Load().concurrency, int(1.5*g.perSecond(now)), 1)
-	n := g.standby.Load()
-	return n >= int64(min(enough, maxStandby)) || n > 0 && g.standbyBytes.Load()+int64(payload) > maxStandbyBytes
+	return g.standby.Load() >= int64(enough)
 }
 
-// seenOn notes that a message of the job came to a queue.
-func (g *gate) seenOn(q *queue) {
-	if first := g.firstQueue.Load(); first == q || first == nil && g.firstQueue.CompareAndSwap(nil, q) {
+// seenIn notes that a message of the job came to a queue.
+func (g *gate) seenIn(r *Room) {
+	if first := g.firstQueue.Load(); first == r || first == nil && g.firstQueue.CompareAndSwap(nil, r) {
 		return
 	}
 	if !g.manyQueues.Load() {
@@ -295,7 +287,7 @@ func (g *gate) seenOn(q *queue) {
 }
 
 // mayComeTo reports whether messages of a job came to this queue before, or to no queue yet.
-func (g *gates) mayComeTo(q *queue, job string) bool {
+func (g *gates) mayComeTo(r *Room, job string) bool {
 	g.mu.Lock()
 	gt := g.m[job]
 	g.mu.Unlock()
@@ -303,5 +295,5 @@ func (g *gates) mayComeTo(q *queue, job string) bool {
 		return true
 	}
 	first := gt.firstQueue.Load()
-	return first == nil || first == q || gt.manyQueues.Load()
+	return first == nil || first == r || gt.manyQueues.Load()
 }

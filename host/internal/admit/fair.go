@@ -1,8 +1,7 @@
-package worker
+package admit
 
 import (
 	"cmp"
-	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"slices"
@@ -34,9 +33,9 @@ const (
 	leastWindow = 16
 )
 
-// fair is the state of a fair queue. The queue's lock guards it, and also its customers.
+// fair is the state of a fair queue. The room's lock guards it, and also its customers.
 type fair struct {
-	q      *queue
+	r      *Room
 	key    limit.Key // "": the queue is not fair any more, and only empties its subqueues
 	broker drivers.Subqueues
 	making *rate.Limiter // of new subqueues
@@ -58,11 +57,11 @@ type fair struct {
 // customer is the messages of one job that have the same value at the queue's key.
 type customer struct {
 	name    string
-	held    []*delivery // in order
-	next    *delivery   // it was given to a slot, but has not started
-	blocked bool        // next waits without a slot
-	limited atomic.Bool // it does so because of a limit; read without the lock
-	ready   bool        // it is in fair.ready
+	held    []*Message             // in order
+	next    *Message               // it was given to a slot, but has not started
+	blocked bool                   // next waits without a slot
+	status  atomic.Pointer[Status] // why it does so; read without the lock
+	ready   bool                   // it is in fair.ready
 	running int
 	turn    uint64    // its last one
 	served  time.Time // when its last run began, or else when it appeared
@@ -78,14 +77,14 @@ type customer struct {
 // aside reports whether the customer has messages in its subqueue. New ones must not overtake them.
 func (c *customer) aside() bool { return c.filled || c.fetching || c.leaving > 0 }
 
-// seat is a delivery's place in a fair queue.
+// seat is a message's place in a fair queue.
 type seat struct {
 	c       *customer
 	fetched bool // it came from the subqueue
 }
 
-func newFair(q *queue, key limit.Key, broker drivers.Subqueues) *fair {
-	return &fair{q: q, key: key, broker: broker, making: rate.NewLimiter(subqueueRate, subqueueBurst),
+func newFair(r *Room, key limit.Key, broker drivers.Subqueues) *fair {
+	return &fair{r: r, key: key, broker: broker, making: rate.NewLimiter(subqueueRate, subqueueBurst),
 		wake: make(chan struct{}, 1), customers: map[string]*customer{}, filled: map[*customer]bool{}, seen: map[string]int{}}
 }
 
@@ -107,26 +106,26 @@ func (f *fair) customer(name string) *customer {
 
 // window returns how many messages the slots can start soon.
 func (f *fair) window() int {
-	q := f.q
-	n := q.idle
-	if average := q.ahead.average.get(); average > 0 {
-		n += int(min(aheadWindow/average, maxStandby)) * q.config().Concurrency
+	r := f.r
+	n := r.idle
+	if average := r.ahead.average.get(); average > 0 {
+		n += int(min(aheadWindow/average, maxHeld)) * r.o.Config().Concurrency
 	}
-	return min(max(n, leastWindow), maxStandby)
+	return min(max(n, leastWindow), maxHeld)
 }
 
 // hungry reports whether this host should take more messages. If long runs have all its slots, it leaves them to others.
 func (f *fair) hungry() bool {
-	return f.bytes < maxStandbyBytes && (f.q.idle > 0 || time.Since(f.started) < slotWait)
+	return f.bytes < maxHeldBytes && (f.r.idle > 0 || time.Since(f.started) < slotWait)
 }
 
-// room returns how many messages the queue may receive now.
-func (f *fair) room() int {
+// want returns how many messages the queue may receive now.
+func (f *fair) want() int {
 	switch window := f.window(); {
-	case f.direct > window, len(f.q.backlog) > f.q.idle+window, f.leaving > maxStandby, f.bytes >= maxStandbyBytes:
+	case f.direct > window, len(f.r.backlog) > f.r.idle+window, f.leaving > maxHeld, f.bytes >= maxHeldBytes:
 		return 0
 	case f.sweeping:
-		return maxStandby
+		return maxHeld
 	case f.hungry():
 		return window
 	}
@@ -134,21 +133,21 @@ func (f *fair) room() int {
 }
 
 // sort gives received messages to their customers.
-func (f *fair) sort(ds []delivery) {
-	q := f.q
-	names := make([]string, len(ds))
-	for i := range ds {
-		names[i] = subqueueFor(f.key, q.route(ds[i].Job), ds[i].Headers, ds[i].Payload)
+func (f *fair) sort(ms []*Message) {
+	r := f.r
+	names := make([]string, len(ms))
+	for i, m := range ms {
+		names[i] = subqueueFor(f.key, r.o.Config().Route(m.Job), m.Headers, m.Payload)
 	}
-	q.mu.Lock()
-	defer q.mu.Unlock()
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	if len(f.seen) > 2*maxSubqueues {
 		clear(f.seen)
 	}
 	before := f.leaving
 	for i, name := range names {
 		f.seen[name]++
-		f.add(&ds[i], f.customer(name), false)
+		f.add(ms[i], f.customer(name), false)
 	}
 	f.feed()
 	f.thinOut()
@@ -156,25 +155,25 @@ func (f *fair) sort(ds []delivery) {
 }
 
 // add puts a message behind the others of its customer.
-func (f *fair) add(d *delivery, c *customer, fetched bool) {
-	if q := f.q; !q.stopped && (d.alone || d.Broken != "" || d.cancel.Load() != nil) { // it must not wait
-		q.backlog = append(q.backlog, d)
+func (f *fair) add(m *Message, c *customer, fetched bool) {
+	if r := f.r; !r.stopped && (m.alone || m.Broken != "" || m.Owner.Cancelled()) { // it must not wait
+		r.backlog = append(r.backlog, m)
 		return
 	}
-	d.seat.Store(&seat{c: c, fetched: fetched})
+	m.seat.Store(&seat{c: c, fetched: fetched})
 	if c.resting || !fetched && c.aside() {
-		f.giveBack(d, c.name)
+		f.giveBack(m, c.name)
 		return
 	}
-	c.held = append(c.held, d)
-	f.countHeld(d, 1)
+	c.held = append(c.held, m)
+	f.countHeld(m, 1)
 	f.update(c)
 }
 
 // countHeld counts a message that joins (1) or leaves (-1) the held ones.
-func (f *fair) countHeld(d *delivery, n int) {
-	f.bytes += n * len(d.Payload)
-	if !d.seat.Load().fetched {
+func (f *fair) countHeld(m *Message, n int) {
+	f.bytes += n * len(m.Payload)
+	if !m.seat.Load().fetched {
 		f.direct += n
 	}
 }
@@ -198,8 +197,8 @@ func byTurn(a, b *customer) int {
 
 // feed gives a message to each free slot, and asks for more. Once the queue has stopped, it gives all of them back.
 func (f *fair) feed() {
-	q := f.q
-	for len(f.ready) > 0 && (q.stopped || len(q.backlog) < q.idle) {
+	r := f.r
+	for len(f.ready) > 0 && (r.stopped || len(r.backlog) < r.idle) {
 		c := slices.MinFunc(f.ready, byTurn)
 		at := slices.Index(f.ready, c)
 		f.ready = slices.Delete(f.ready, at, at+1)
@@ -207,9 +206,9 @@ func (f *fair) feed() {
 		switch {
 		case len(c.held) == 0:
 			f.update(c)
-		case q.stopped && !f.hasSubqueue(c):
+		case r.stopped && !f.hasSubqueue(c):
 			f.giveBackHeld(c, "")
-		case q.stopped:
+		case r.stopped:
 			f.giveBackHeld(c, c.name)
 		default:
 			f.turns++
@@ -217,15 +216,15 @@ func (f *fair) feed() {
 			c.next = c.held[0]
 			c.held = c.held[1:]
 			f.countHeld(c.next, -1)
-			q.backlog = append(q.backlog, c.next)
+			r.backlog = append(r.backlog, c.next)
 			if f.key == "" && isDirect(c.next) { // it cannot get a subqueue, so it waits as in any other queue
 				f.started = time.Now()
 				f.unseat(c.next, c)
 			}
 		}
 	}
-	q.wakeOne()
-	q.slotFree.Signal()
+	r.wakeOne()
+	r.slotFree.Signal()
 	if f.subqueues > 0 {
 		select {
 		case f.wake <- struct{}{}:
@@ -240,7 +239,7 @@ func (f *fair) thinOut() {
 	if f.direct <= window {
 		return
 	}
-	lacksSlots := f.direct > f.q.idle-len(f.q.backlog)
+	lacksSlots := f.direct > f.r.idle-len(f.r.backlog)
 	var large []*customer
 	for _, c := range f.customers { // most of them may only have runs
 		if !slices.ContainsFunc(c.held, isDirect) {
@@ -260,7 +259,7 @@ func (f *fair) thinOut() {
 	}
 }
 
-func isDirect(d *delivery) bool { return !d.seat.Load().fetched }
+func isDirect(m *Message) bool { return !m.seat.Load().fetched }
 
 // hasSubqueue reports whether the customer has messages in a subqueue, or from it.
 func (f *fair) hasSubqueue(c *customer) bool {
@@ -276,7 +275,7 @@ func (f *fair) getSubqueue(c *customer) bool {
 	if f.seen[c.name] < manyMessages {
 		most /= 2
 	}
-	if f.key == "" || f.q.stopped || f.subqueues >= most || !f.making.Allow() {
+	if f.key == "" || f.r.stopped || f.subqueues >= most || !f.making.Allow() {
 		return false
 	}
 	f.subqueues++
@@ -284,23 +283,22 @@ func (f *fair) getSubqueue(c *customer) bool {
 }
 
 func (f *fair) giveBackHeld(c *customer, subqueue string) {
-	for _, d := range c.held {
-		f.countHeld(d, -1)
-		f.giveBack(d, subqueue)
+	for _, m := range c.held {
+		f.countHeld(m, -1)
+		f.giveBack(m, subqueue)
 	}
 	c.held = nil
 }
 
-// giveBack returns a message to the broker, uncounted. It does not wait; room bounds how many are on their way.
-func (f *fair) giveBack(d *delivery, subqueue string) {
-	f.countLeaving(d, 1)
-	f.q.settle.addInOrder(settlement{d: d, Settlement: drivers.Settlement{Delivery: d.Delivery, Verdict: drivers.Requeue,
-		Carry: d.Carry, Subqueue: subqueue}})
+// giveBack returns a message to the broker, uncounted. It does not wait; want bounds how many are on their way.
+func (f *fair) giveBack(m *Message, subqueue string) {
+	f.countLeaving(m, 1)
+	f.r.o.Requeue(m, drivers.Settlement{Delivery: m.Delivery, Verdict: drivers.Requeue, Carry: m.Carry, Subqueue: subqueue}, true)
 }
 
-func (f *fair) countLeaving(d *delivery, n int) {
-	s := d.seat.Load()
-	f.bytes += n * len(d.Payload)
+func (f *fair) countLeaving(m *Message, n int) {
+	s := m.seat.Load()
+	f.bytes += n * len(m.Payload)
 	f.leaving += n
 	s.c.leaving += n
 	if s.fetched {
@@ -312,14 +310,14 @@ func (f *fair) countLeaving(d *delivery, n int) {
 // may be nil.
 
 // givenBack is called when the broker has answered giveBack.
-func (f *fair) givenBack(d *delivery) {
-	s := d.seat.Load()
+func (f *fair) givenBack(m *Message) {
+	s := m.seat.Load()
 	if s == nil {
 		return
 	}
-	f.q.mu.Lock()
-	defer f.q.mu.Unlock()
-	f.countLeaving(d, -1)
+	f.r.mu.Lock()
+	defer f.r.mu.Unlock()
+	f.countLeaving(m, -1)
 	f.fill(s.c)
 }
 
@@ -339,44 +337,44 @@ func (f *fair) setFilled(c *customer, filled bool) {
 	}
 }
 
-// pass lets the customer's next message follow d, which does not run now.
-func (f *fair) pass(d *delivery) {
-	if s := d.seat.Load(); s != nil {
-		f.q.mu.Lock()
-		defer f.q.mu.Unlock()
-		f.unseat(d, s.c)
+// pass lets the customer's next message follow m, which does not run now.
+func (f *fair) pass(m *Message) {
+	if s := m.seat.Load(); s != nil {
+		f.r.mu.Lock()
+		defer f.r.mu.Unlock()
+		f.unseat(m, s.c)
 		f.feed()
 	}
 }
 
-// begin lets the customer's next message follow d, which runs now. end must get the result.
-func (f *fair) begin(d *delivery) *customer {
-	s := d.seat.Load()
+// begin lets the customer's next message follow m, which runs now. end must get the result.
+func (f *fair) begin(m *Message) *customer {
+	s := m.seat.Load()
 	if s == nil {
 		return nil
 	}
-	f.q.mu.Lock()
-	defer f.q.mu.Unlock()
+	f.r.mu.Lock()
+	defer f.r.mu.Unlock()
 	f.started = time.Now()
 	s.c.served = f.started
 	s.c.running++
 	s.c.starts[0]++
-	f.unseat(d, s.c)
+	f.unseat(m, s.c)
 	f.feed()
 	return s.c
 }
 
 func (f *fair) end(c *customer) {
 	if c != nil {
-		f.q.mu.Lock()
-		defer f.q.mu.Unlock()
+		f.r.mu.Lock()
+		defer f.r.mu.Unlock()
 		c.running--
 		f.update(c)
 	}
 }
 
-func (f *fair) unseat(d *delivery, c *customer) {
-	d.seat.Store(nil)
+func (f *fair) unseat(m *Message, c *customer) {
+	m.seat.Store(nil)
 	c.clearNext()
 	f.update(c)
 }
@@ -384,65 +382,60 @@ func (f *fair) unseat(d *delivery, c *customer) {
 func (c *customer) clearNext() {
 	c.next = nil
 	c.blocked = false
-	c.limited.Store(false)
+	c.status.Store(nil)
 }
 
-// block notes that d waits without a slot, and with it all messages of its customer.
-func (f *fair) block(d *delivery) {
-	if s := d.seat.Load(); s != nil {
-		f.q.mu.Lock()
-		defer f.q.mu.Unlock()
+// block notes that m waits without a slot, and with it all messages of its customer.
+func (f *fair) block(m *Message) {
+	if s := m.seat.Load(); s != nil {
+		f.r.mu.Lock()
+		defer f.r.mu.Unlock()
 		s.c.blocked = true
-		s.c.limited.Store(d.limited.Load())
+		s.c.status.Store(m.status.Load())
 		f.thinOut()
 	}
 }
 
-// lastServed returns since when the customer of d has waited for a run. So it keeps its place under a limit while its
+// lastServed returns since when the customer of m has waited for a run. So it keeps its place under a limit while its
 // messages are set aside.
-func (f *fair) lastServed(d *delivery) time.Time {
-	s := d.seat.Load()
+func (f *fair) lastServed(m *Message) time.Time {
+	s := m.seat.Load()
 	if s == nil {
 		return time.Now()
 	}
-	f.q.mu.Lock()
-	defer f.q.mu.Unlock()
+	f.r.mu.Lock()
+	defer f.r.mu.Unlock()
 	return s.c.served
 }
 
-// holdsUp reports whether a limit without room for d has none for the other messages of its customer either.
-func (f *fair) holdsUp(d *delivery, l limit.Limit) bool {
-	return d.seat.Load() != nil && (l.Key == "" || l.Key == f.key)
+// holdsUp reports whether a limit without room for m has none for the other messages of its customer either.
+func (f *fair) holdsUp(m *Message, l limit.Limit) bool {
+	return m.seat.Load() != nil && (l.Key == "" || l.Key == f.key)
 }
 
-// rest sets d and all other messages of its customer aside, and fetches none of them until wait returns. If it returns
+// rest sets m and all other messages of its customer aside, and fetches none of them until wait returns. If it returns
 // false, the caller still has the message.
-func (f *fair) rest(d *delivery, wait func()) bool {
-	s := d.seat.Load()
-	if s == nil || d.cancel.Load() != nil {
+func (f *fair) rest(m *Message, wait func()) bool {
+	s := m.seat.Load()
+	if s == nil || m.Owner.Cancelled() {
 		return false
 	}
-	q, c := f.q, s.c
-	q.mu.Lock()
-	defer q.mu.Unlock()
+	r, c := f.r, s.c
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	if !f.getSubqueue(c) {
 		return false
 	}
 	c.clearNext()
 	c.resting = true
-	f.giveBack(d, c.name)
+	f.giveBack(m, c.name)
 	f.giveBackHeld(c, c.name)
-	q.standby.Go(func() {
+	r.holds.Go(func() {
 		wait()
-		q.mu.Lock()
-		defer q.mu.Unlock()
+		r.mu.Lock()
+		defer r.mu.Unlock()
 		c.resting = false
 		f.fill(c)
 	})
 	return true
-}
-
-// restFor is rest for a time.
-func (f *fair) restFor(ctx context.Context, d *delivery, length time.Duration) bool {
-	return f != nil && f.rest(d, func() { sleep(ctx, length) })
 }

@@ -1,9 +1,11 @@
-package worker
+package admit
 
 import (
 	"context"
 	"sync/atomic"
 	"time"
+
+	"github.com/guesthand/guesthand/host/internal/clock"
 )
 
 // suspects runs messages that have stalled twice or more one at a time, beside healthy ones. If one of them kills the
@@ -31,7 +33,7 @@ func newSuspects() suspects {
 }
 
 // enter waits for the turn of a suspect that may be held meanwhile.
-func (s *suspects) enter(ctx context.Context) (leave func(), ok bool) {
+func (s *suspects) enter(ctx context.Context) (leave Place, ok bool) {
 	select {
 	case s.turn <- struct{}{}:
 		return s.leave, true
@@ -41,38 +43,39 @@ func (s *suspects) enter(ctx context.Context) (leave func(), ok bool) {
 }
 
 // enterAlone takes the turn if it is free, and waits until no other suspect is held. If the turn is taken it does not
-// wait, because the broker would blame d for a crash, too.
-func (s *suspects) enterAlone(ctx context.Context, d *delivery) (leave func(), ok bool) {
+// wait, because the broker would blame m for a crash, too.
+func (s *suspects) enterAlone(ctx context.Context, m *Message) (leave Place, ok bool) {
 	select {
 	case s.turn <- struct{}{}:
 	default:
 		return nil, false
 	}
 	s.pause(time.Minute) // longer than this can take; leave ends it
-	s.remove(d)
-	if !sleep(ctx, arrivalTime) || !s.waitAlone(ctx) {
-		s.add(d)
-		s.leave()
+	s.remove(m)
+	if !clock.Sleep(ctx, arrivalTime) || !s.waitAlone(ctx) {
+		s.add(m)
+		s.leave(false)
 		return nil, false
 	}
 	s.pause(firstMoments)
 	return s.leave, true
 }
 
-func (s *suspects) leave() {
+func (s *suspects) leave(bool) {
 	s.resume.Store(0)
 	<-s.turn
 }
 
-func (s *suspects) pause(d time.Duration) { s.resume.Store(ticks(time.Now().Add(d))) }
+func (s *suspects) pause(d time.Duration) { s.resume.Store(clock.Ticks(time.Now().Add(d))) }
 
-// pauseQueues reports whether queues must not receive now.
-func (s *suspects) pauseQueues() bool {
+// AwaitsSuspect reports whether queues must not receive now, because a suspect must be alone.
+func (h *Host) AwaitsSuspect() bool {
+	s := &h.suspects
 	if s.waiting.Load() > 0 {
 		return true
 	}
 	t := s.resume.Load()
-	return t != 0 && ticks(time.Now()) < t
+	return t != 0 && clock.Ticks(time.Now()) < t
 }
 
 // waitAlone waits until no suspect waits.
@@ -88,17 +91,17 @@ func (s *suspects) waitAlone(ctx context.Context) bool {
 }
 
 // add counts a suspect that is held.
-func (s *suspects) add(d *delivery) {
-	d.counted = true
+func (s *suspects) add(m *Message) {
+	m.counted = true
 	s.waiting.Add(1)
 }
 
-// remove stops counting a delivery that is about to run or no longer held. It does nothing if d is not counted.
-func (s *suspects) remove(d *delivery) {
-	if !d.counted {
+// remove stops counting a message that is about to run or no longer held. It does nothing if m is not counted.
+func (s *suspects) remove(m *Message) {
+	if !m.counted {
 		return
 	}
-	d.counted = false
+	m.counted = false
 	s.waiting.Add(-1)
 	select {
 	case s.fewer <- struct{}{}:

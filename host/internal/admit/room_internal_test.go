@@ -1,4 +1,4 @@
-package worker
+package admit
 
 import (
 	"testing"
@@ -11,17 +11,15 @@ import (
 // again, and must tell the receiver: the others may run for a long time.
 func TestReceiverHearsOfAWorkerWokenForNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := &config.Config{Queues: map[string]config.Queue{"q": {Concurrency: 2}}}
-		q := &queue{worker: New(Options{Config: func() *config.Config { return c }}), name: "q"}
-		q.waiting.L, q.slotFree.L = &q.mu, &q.mu
-		ended := make(chan *delivery)
+		q := newQueue(NewHost(), config.Queue{Concurrency: 2})
+		ended := make(chan *Message)
 		go func() { ended <- q.next() }()
 		synctest.Wait()
-		q.mu.Lock()
-		q.backlog = append(q.backlog, &delivery{}) // the first worker is woken, and does not run yet
-		q.mu.Unlock()
+		q.Room.mu.Lock()
+		q.backlog = append(q.backlog, &Message{}) // the first worker is woken, and does not run yet
+		q.Room.mu.Unlock()
 		asked := make(chan int, 1)
-		go func() { asked <- q.room() }()
+		go func() { asked <- q.Want() }()
 		synctest.Wait()
 		if q.next() == nil { // the second comes from its run
 			t.Fatal("there was a message")
@@ -35,11 +33,7 @@ func TestReceiverHearsOfAWorkerWokenForNothing(t *testing.T) {
 		default:
 			t.Error("a worker is free, and the queue asks for nothing")
 		}
-		q.mu.Lock()
-		q.stopped = true
-		q.mu.Unlock()
-		q.waiting.Broadcast()
-		q.slotFree.Broadcast()
+		q.Stop()
 		<-ended
 	})
 }

@@ -1,4 +1,4 @@
-package worker
+package admit
 
 import (
 	"sync/atomic"
@@ -10,7 +10,7 @@ import (
 // that wait here.
 type readAhead struct {
 	lease    time.Duration
-	now      int     // messages; guarded by the queue's lock, like disabled
+	now      int     // messages; guarded by the room's lock, like disabled
 	disabled int     // for so many batches, because messages are being redelivered
 	average  average // length of runs
 }

@@ -1,0 +1,29 @@
+// Package clock has the cheap readings of time and the wait that the path of a message uses.
+package clock
+
+import (
+	"context"
+	"time"
+)
+
+// epoch is an hour before the start of this process, so that 0 ticks are long ago.
+var epoch = time.Now().Add(-time.Hour)
+
+// Ticks returns a time as nanoseconds since epoch, by the monotonic clock: a step of the machine's clock does not
+// move it.
+func Ticks(t time.Time) int64 { return int64(t.Sub(epoch)) }
+
+// Advance returns the present from an earlier time. It reads one clock, where time.Now reads two.
+func Advance(t time.Time) time.Time { return t.Add(time.Since(t)) }
+
+// Sleep waits for d and reports whether ctx is still open.
+func Sleep(ctx context.Context, d time.Duration) bool {
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-t.C:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
