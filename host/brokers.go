@@ -144,6 +144,11 @@ func (b *Brokers) keyValue(ctx context.Context, name string) (drivers.KeyValue, 
 	return kv, nil
 }
 
+// bucket returns a bucket at a broker, which is opened when it is first used.
+func (b *Brokers) bucket(broker string, o drivers.BucketOptions) *bucket {
+	return &bucket{brokers: b, key: bucketKey{broker, o}, opening: make(chan struct{}, 1)}
+}
+
 // OpenInbox makes an address for replies at the broker of a queue. It returns ErrUnsupported if the broker cannot
 // carry replies.
 func (b *Brokers) OpenInbox(ctx context.Context, queue string) (drivers.Inbox, error) {

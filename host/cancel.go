@@ -4,9 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/hint"
+	"github.com/guesthand/guesthand/host/internal/shared"
+	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/worker"
 )
 
@@ -97,7 +101,7 @@ func (o *Operations) cancelLater(ctx context.Context, q drivers.Queue, queue, id
 			return "", fmt.Errorf("message %s of queue %s: %w", id, queue, notFound)
 		}
 	}
-	err := share(ctx, o.fleets[o.config().BucketBroker(queue)], func(s *shared) error { return s.addMark(queue, id) })
+	err := shared.Change(ctx, o.peers.Of(queue), func(s *shared.State) error { return s.Cancel(queue, id) })
 	if errors.Is(err, drivers.ErrUnsupported) {
 		return "", fmt.Errorf("message %s is not in this host's hands, and the broker of queue %s cannot find it: "+
 			"name a broker in [store], so that it can be cancelled at its next delivery: %w", id, queue, drivers.ErrUnsupported)
@@ -106,4 +110,29 @@ func (o *Operations) cancelLater(ctx context.Context, q drivers.Queue, queue, id
 		return "", fmt.Errorf("message %s of queue %s could not be marked as cancelled: %w", id, queue, err)
 	}
 	return CancelledLater, nil
+}
+
+// hasEnded returns an error if the message is known to be finished.
+func (o *Operations) hasEnded(ctx context.Context, queue, id string) error {
+	rows, err := o.lookup().LastRuns(ctx, queue, id)
+	if err != nil {
+		return err
+	}
+	if len(rows) == 0 {
+		return nil
+	}
+	switch last := rows[0]; last.Settlement {
+	case ledger.Acked, ledger.Rejected:
+		return fmt.Errorf("%w: message %s ended in %s at %s", ErrNotCancelled, id, last.Outcome, last.Finished.Format(time.RFC3339))
+	case ledger.DeadLettered: // unless it was replayed since
+		letters, err := o.Dead(ctx, queue)
+		if err != nil {
+			return nil //nolint:nilerr // the broker cannot tell
+		}
+		if found, err := letters.GetDead(ctx, id); err == nil && len(found) > 0 {
+			return fmt.Errorf("%w: message %s is a dead letter; to remove it: %s", ErrNotCancelled, id,
+				hint.Command("guesthand dead drop", queue, id))
+		}
+	}
+	return nil
 }

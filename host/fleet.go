@@ -3,6 +3,7 @@ package host
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -12,28 +13,37 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/fleet"
-	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/internal/dead"
+	"github.com/guesthand/guesthand/host/internal/peers"
+	"github.com/guesthand/guesthand/host/internal/shared"
+	"github.com/guesthand/guesthand/host/internal/survey"
+	"github.com/guesthand/guesthand/host/logkey"
+	"github.com/guesthand/guesthand/host/plugindir"
+	"github.com/guesthand/guesthand/host/worker"
+)
+
+type (
+	// HostStatus is one line of `guesthand hosts`. Its fields are those of /v1/hosts in docs/api.md.
+	HostStatus = survey.HostStatus
+	// HostQueue is what a host has run of a Queue since its start: the runs that are Running, and the totals of its Jobs.
+	HostQueue = survey.HostQueue
 )
 
 // newFleets returns the fleet of each broker at which queues keep values. o is the same for all, without buckets.
 // changed gets the shared state of each.
-func newFleets(c *config.Config, b *Brokers, o fleet.Options, changed func(broker string, s shared) error) map[string]*fleet.Fleet {
+func newFleets(c *config.Config, b *Brokers, o fleet.Options, changed func(broker string, s shared.State) error) map[string]*fleet.Fleet {
 	all := map[string]*fleet.Fleet{}
 	for name := range c.Queues {
 		broker := c.BucketBroker(name)
 		if all[broker] != nil {
 			continue
 		}
-		open := func(existing bool) *bucket {
-			key := bucketKey{broker, drivers.BucketOptions{Name: fleet.Bucket, Existing: existing}}
-			return &bucket{brokers: b, key: key, opening: make(chan struct{}, 1)}
-		}
-		o.Bucket, o.Existing = open(false), nil
+		o.Bucket, o.Existing = b.bucket(broker, drivers.BucketOptions{Name: fleet.Bucket}), nil
 		if c.Brokers[broker].Alone() {
-			o.Existing = open(true)
+			o.Existing = b.bucket(broker, drivers.BucketOptions{Name: fleet.Bucket, Existing: true})
 		}
 		o.Changed = func(state json.RawMessage) error {
-			s, err := decodeShared(state)
+			s, err := shared.Decode(state)
 			if err != nil {
 				return fmt.Errorf("broker %s: %w", broker, err)
 			}
@@ -44,33 +54,28 @@ func newFleets(c *config.Config, b *Brokers, o fleet.Options, changed func(broke
 	return all
 }
 
-// question is what hosts ask each other. One of the first fields is set.
-type question struct {
-	Report  bool           `json:"report,omitempty"`
-	Runs    *ledger.Filter `json:"runs,omitempty"`
-	Waiting *ledger.Filter `json:"waiting,omitempty"`
-	// Last asks for the last run of each message with these ids, without results that are larger than MaxResult.
-	// If Queue is set, only runs in that queue count.
-	Last      []string `json:"last,omitempty"`
-	Queue     string   `json:"queue,omitempty"`
-	MaxResult int      `json:"max_result,omitempty"`
-	// Problems asks for a report that also has the host's problems and batches.
-	Problems  bool                  `json:"problems,omitempty"`
-	History   *ledger.HistoryFilter `json:"history,omitempty"`
-	Calls     *ledger.Filter        `json:"calls,omitempty"`
-	Batches   bool                  `json:"batches,omitempty"`
-	StopBatch string                `json:"stop_batch,omitempty"`
-	// Replayed asks how replayed messages ended. It says how many ends of each replayLog the asking host has read.
-	Replayed map[string]int `json:"replayed,omitzero"`
-	// Origins are for the ledgers of the other hosts.
-	Origins []ledger.Origin `json:"origins,omitempty"`
-	// Now is the time of the asking host.
-	Now time.Time `json:"now"`
+// sharedChanged is called for each new state.
+func (h *Host) sharedChanged(broker string, s shared.State) error {
+	h.followers[broker].Changed(s)
+	return h.sharePauses(broker, s.Pauses)
+}
+
+// readShared reads what holds for all hosts, before the first message arrives.
+func (h *Host) readShared(ctx context.Context) {
+	var reading sync.WaitGroup
+	for broker, f := range h.peers.Fleets {
+		reading.Go(func() {
+			if err := f.Sync(ctx); err != nil && ctx.Err() == nil && !errors.Is(err, drivers.ErrUnsupported) {
+				h.log.Warn("cannot read yet which queues are paused and which messages were cancelled", logkey.Broker, broker, logkey.Error, err)
+			}
+		})
+	}
+	reading.Wait()
 }
 
 // answer answers another host.
 func (h *Host) answer(ctx context.Context, text json.RawMessage) (any, error) {
-	var q question
+	var q peers.Question
 	if err := json.Unmarshal(text, &q); err != nil {
 		return nil, err
 	}
@@ -78,53 +83,73 @@ func (h *Host) answer(ctx context.Context, text json.RawMessage) (any, error) {
 	case q.Problems:
 		return h.fullReport(ctx), nil
 	case q.History != nil:
-		own, err := h.history(ctx, *q.History)
+		own, err := h.lookup().OwnHistory(ctx, *q.History)
 		return []History{own}, err
 	case q.Calls != nil:
 		return h.calls(ctx, *q.Calls, h.worker.Holds(q.Calls.Queue, q.Calls.ID))
 	case q.Batches:
-		return h.batches.list(), nil
+		return h.batches.List(), nil
 	case q.StopBatch != "":
-		return []bool{h.batches.stop(q.StopBatch)}, nil
+		return []bool{h.batches.Stop(q.StopBatch)}, nil
 	case q.Replayed != nil:
-		return []replayNews{h.replayed.after(q.Replayed)}, nil
+		return []dead.ReplayNews{h.replayed.After(q.Replayed)}, nil
 	case q.Origins != nil:
-		h.keepOrigins(q.Origins)
+		h.site().KeepOrigins(q.Origins)
 		return []any{}, nil
 	case q.Report:
 		return h.report(), nil
 	case q.Runs != nil, q.Waiting != nil, q.Last != nil:
-		return h.answerView(ctx, q)
+		return h.lookup().Answer(ctx, q)
 	}
 	return nil, fmt.Errorf("this version does not know the question %s", text)
 }
 
-// ask asks all other hosts. An error is a broker whose hosts could not be asked.
-func (o *Operations) ask(ctx context.Context, q question) (answers []fleet.Answer, errs []error) {
-	var asking sync.WaitGroup
-	var mu sync.Mutex
-	q.Now = time.Now()
-	for broker, f := range o.fleets {
-		if b := o.config().Brokers[broker]; b.Alone() || b.NeedsStore() {
-			continue
-		}
-		asking.Go(func() {
-			some, err := f.Ask(ctx, q)
-			mu.Lock()
-			defer mu.Unlock()
-			if err != nil {
-				errs = append(errs, fmt.Errorf("the hosts at broker %s: %w", broker, err))
-			}
-			answers = append(answers, some...)
-		})
-	}
-	asking.Wait()
-	// With several brokers, a host may have answered at each of them.
-	byID := map[string]fleet.Answer{}
-	for _, a := range answers {
-		if old, twice := byID[a.ID]; !twice || old.Value == nil {
-			byID[a.ID] = a
+// report is what this host tells others about itself.
+func (h *Host) report() survey.Report {
+	return survey.Report{HostStatus: h.status(), Now: time.Now(), Sections: h.Config().Sections(h.plugins.Handlers())}
+}
+
+// pingBudget is how long brokers may take to answer while another host waits for a report.
+const pingBudget = 2 * time.Second
+
+// fullReport is a report with what the overviews of other hosts need.
+func (h *Host) fullReport(ctx context.Context) survey.Report {
+	ctx, cancel := context.WithTimeout(ctx, pingBudget)
+	defer cancel()
+	own := h.ownProblems(h.brokers.Ping(ctx))
+	r := h.report()
+	r.Problems, r.Batches, r.Failures = own, h.batches.List(), map[string]worker.Failure{}
+	for job := range r.Handlers {
+		if f, ok := h.worker.LastFailure(job); ok {
+			r.Failures[job] = f
 		}
 	}
-	return slices.Collect(maps.Values(byID)), errs
+	return r
+}
+
+func (h *Host) status() HostStatus {
+	c := h.Config()
+	r := HostStatus{Worker: h.name, Version: h.version, Address: c.Admin.Listen, Started: h.started.UTC(),
+		Unready: append([]string{}, h.unready(nil)...), Handlers: map[string]string{}, Queues: []HostQueue{}}
+	for _, name := range slices.Sorted(maps.Keys(c.Queues)) {
+		m := h.worker.QueueMetrics(name)
+		r.Queues = append(r.Queues, HostQueue{Queue: name, Running: m.Running(), Jobs: m.Totals()})
+		r.Running += m.Running()
+	}
+	for _, s := range h.plugins.Status() {
+		if s.State == plugindir.Ready {
+			r.Handlers[s.Job] = s.Digest
+		}
+	}
+	return r
+}
+
+// Hosts implements Service.
+func (h *Host) Hosts(ctx context.Context) (Gathered[HostStatus], error) {
+	return survey.Hosts(ctx, h.peers, h.report())
+}
+
+// Hosts implements Service.
+func (o *Operations) Hosts(ctx context.Context) (Gathered[HostStatus], error) {
+	return survey.Hosts(ctx, o.peers)
 }

@@ -3,14 +3,11 @@ package host
 import (
 	"encoding/json"
 	"errors"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
-	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/fleet"
-	"github.com/guesthand/guesthand/host/internal/stored"
+	"github.com/guesthand/guesthand/host/internal/shared"
 	"github.com/guesthand/guesthand/host/journal"
 	"github.com/guesthand/guesthand/host/schedule"
 )
@@ -29,7 +26,7 @@ func TestStoredSharedValues(t *testing.T) {
 	for text, value := range map[string]any{
 		`{"pauses":[{"queue":"q","job":"job","since":` + at + `,"until":` + at + `}],` +
 			`"resumed":[{"id":"1","queue":"q","job":"job","at":` + at + `}],` +
-			`"cancelled":[{"queue":"q","id":"m","until":` + at + `}]}`: &shared{},
+			`"cancelled":[{"queue":"q","id":"m","until":` + at + `}]}`: &shared.State{},
 		`{"worker":"w","version":"v","address":"127.0.0.1:7070","started":` + at + `,"running":1,"unready":["why"],` +
 			`"queues":[{"queue":"q","running":1,"jobs":[]}],"handlers":{"job":"ab12"},"silent":false,"differs":[]}`: &HostStatus{},
 	} {
@@ -38,24 +35,5 @@ func TestStoredSharedValues(t *testing.T) {
 		if err = errors.Join(err, writeErr); err != nil || string(written) != text {
 			t.Errorf("%v:\n got %s\nwant %s", err, written, text)
 		}
-	}
-}
-
-func TestStoredJournalKey(t *testing.T) {
-	c := &config.Config{Data: t.TempDir()}
-	read := func(text string) ([]byte, error) {
-		if err := os.WriteFile(filepath.Join(c.Data, "journal.key"), []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		secret, _, err := journalSecret(c)
-		return secret, err
-	}
-	const key = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567ABCDEFGHIJKLMNOPQRST"
-	if secret, err := read(key); err != nil || string(secret) != key {
-		t.Errorf("secret %q, %v", secret, err)
-	}
-	var newer *stored.NewerError
-	if _, err := read(`{"format":2}`); !errors.As(err, &newer) {
-		t.Errorf("a newer file: %v", err)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -20,7 +21,13 @@ import (
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/events"
 	"github.com/guesthand/guesthand/host/fleet"
+	"github.com/guesthand/guesthand/host/internal/dead"
 	"github.com/guesthand/guesthand/host/internal/health"
+	"github.com/guesthand/guesthand/host/internal/lazy"
+	"github.com/guesthand/guesthand/host/internal/lookup"
+	"github.com/guesthand/guesthand/host/internal/peers"
+	"github.com/guesthand/guesthand/host/internal/shared"
+	"github.com/guesthand/guesthand/host/internal/survey"
 	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/limit"
 	"github.com/guesthand/guesthand/host/logkey"
@@ -58,19 +65,19 @@ type Host struct {
 	plugins   *plugindir.Directory
 	records   *records.Store
 	buckets   buckets
-	followers map[string]*follower      // by broker
-	limits    map[string]*limit.Limiter // by broker
-	ends      ends
+	followers map[string]*shared.Follower // by broker
+	limits    map[string]*limit.Limiter   // by broker
+	ends      lookup.Ends
 	events    *events.Events
 	metrics   *metrics.Metrics
 	tracer    *tracing.Tracer // nil if nothing is traced
 	states    stateCache
-	dead      map[string]*deadIndex // by queue
-	indexing  *refresher            // updates dead
-	surveyed  atomic.Pointer[survey]
-	surveys   *refresher // updates surveyed
-	refused   sync.Map   // by job, the time.Time at which its newest module was refused
-	replayed  replayLog
+	dead      map[string]*dead.Index // by queue
+	indexing  *lazy.Refresher        // updates dead
+	surveyed  atomic.Pointer[survey.Survey]
+	surveys   *lazy.Refresher // updates surveyed
+	refused   sync.Map        // by job, the time.Time at which its newest module was refused
+	replayed  *dead.ReplayLog
 	intakes   map[string]*health.Intake // by queue
 	// stopping is true once Run drains.
 	stopping atomic.Bool
@@ -94,21 +101,18 @@ func New(ctx context.Context, o Options) (*Host, error) {
 	if o.Logger == nil {
 		o.Logger = slog.Default()
 	}
-	h := &Host{log: o.Logger, name: WorkerName(), version: o.Version, started: time.Now(), followers: map[string]*follower{},
-		limits: map[string]*limit.Limiter{}, metrics: metrics.New(o.Version), dead: map[string]*deadIndex{},
-		indexing: newRefresher(), surveys: newRefresher(), replayed: replayLog{id: rand.Text()},
+	h := &Host{log: o.Logger, name: WorkerName(), version: o.Version, started: time.Now(), followers: map[string]*shared.Follower{},
+		limits: map[string]*limit.Limiter{}, metrics: metrics.New(o.Version), dead: map[string]*dead.Index{},
+		indexing: lazy.NewRefresher(), surveys: lazy.NewRefresher(), replayed: dead.NewReplayLog(),
 		intakes: map[string]*health.Intake{}}
-	h.surveyed.Store(&survey{})
+	h.surveyed.Store(&survey.Survey{})
 	h.current.Store(o.Config)
 	brokers := NewBrokers(o.Config, drivers.OpenOptions{Worker: h.name, Logger: o.Logger, LockWait: o.LockWait}, drivers.QueueOptions{})
-	h.Operations = &Operations{config: h.Config, brokers: brokers}
-	for name := range o.Config.Queues {
-		h.dead[name] = newDeadIndex(h.Operations, name)
-	}
-	h.fleets = newFleets(o.Config, brokers, fleet.Options{ID: rand.Text(), Name: h.name, Logger: h.log,
+	h.Operations = &Operations{config: h.Config, brokers: brokers, peers: peers.Peers{Config: h.Config}}
+	h.peers.Fleets = newFleets(o.Config, brokers, fleet.Options{ID: rand.Text(), Name: h.name, Logger: h.log,
 		Entry: func() any { return h.status() }, Answer: h.answer}, h.sharedChanged)
-	for broker, f := range h.fleets {
-		h.followers[broker] = newFollower(broker, f)
+	for broker, f := range h.peers.Fleets {
+		h.followers[broker] = shared.NewFollower(broker, f)
 	}
 	h.buckets.brokers = brokers
 	h.journals = newJournals(brokers, o.Config, o.Logger)
@@ -182,6 +186,7 @@ func (h *Host) openQueues(ctx context.Context, c *config.Config) (err error) {
 			return err
 		}
 		info := q.Info()
+		h.dead[name] = dead.NewIndex(h.site(), name)
 		h.intakes[name] = health.NewIntake(name, info.Caps, &h.brokers.brokers[qc.Broker].complaints)
 		warnings, err := CheckQueue(c, name, info, handlers)
 		if err != nil {
@@ -195,7 +200,7 @@ func (h *Host) openQueues(ctx context.Context, c *config.Config) (err error) {
 		for _, text := range warnings {
 			h.log.Warn(text, logkey.Queue, name)
 		}
-		if err := h.worker.Add(ctx, qc, q, &h.followers[c.BucketBroker(name)].marks); err != nil {
+		if err := h.worker.Add(ctx, qc, q, h.followers[c.BucketBroker(name)].Marks()); err != nil {
 			return err
 		}
 	}
@@ -203,14 +208,37 @@ func (h *Host) openQueues(ctx context.Context, c *config.Config) (err error) {
 	return nil
 }
 
+// limitsBucket is the name of the bucket in which hosts keep limits together.
+const limitsBucket = "guesthand.limits"
+
+// openLimits makes this host's part in the limits that hosts keep together through each broker. They do not use the broker
+// before a message has such a limit.
+func (h *Host) openLimits(c *config.Config) {
+	leases := map[string]time.Duration{}
+	for name, q := range c.Queues {
+		broker := c.BucketBroker(name)
+		leases[broker] = max(leases[broker], q.Lease)
+	}
+	for broker, lease := range leases {
+		store, log := limit.Alone(), h.log.With(logkey.Broker, broker)
+		switch b := c.Brokers[broker]; {
+		case b.Alone() && b.Dir() != "": // a bucket would cost each start a write, and stop the queue when the broker is full
+			store = limit.AloneWithFile(filepath.Join(c.Data, "rates-"+url.PathEscape(broker)+".json"), log)
+		case b.Kind.Values && !b.Alone():
+			store = h.brokers.bucket(broker, drivers.BucketOptions{Name: limitsBucket, MaxKeys: 2_000_000, MaxBytes: 512 << 20})
+		}
+		h.limits[broker] = limit.New(limit.Options{Bucket: store, Host: h.name, Lease: lease, Logger: log})
+	}
+}
+
+// limitsOf returns this host's part in the limits of a queue's messages.
+func (h *Host) limitsOf(queue string) *limit.Limiter { return h.limits[h.Config().BucketBroker(queue)] }
+
 // recording returns a job's settings, of which the records need only what config.toml says.
 func (h *Host) recording(job string) config.Handler { return h.Config().Handlers[job] }
 
 // CacheDir returns where compiled modules are kept.
 func CacheDir(c *config.Config) string { return filepath.Join(c.Data, "cache") }
-
-// pausesFile returns where the pauses are kept that operators asked for.
-func pausesFile(c *config.Config) string { return filepath.Join(c.Data, "pauses.json") }
 
 // openLedger opens the configured ledger. For "none" it returns nil, which records nothing.
 func openLedger(ctx context.Context, c *config.Config, log *slog.Logger) (*ledger.Ledger, error) {
@@ -255,17 +283,18 @@ func (h *Host) Run(ctx context.Context) error {
 	var watchErr error
 	watching.Go(func() { watchErr = h.plugins.Run(watchCtx) })
 	h.readShared(ctx)
-	for _, f := range h.followers {
-		watching.Go(func() { f.fleet.Run(watchCtx) })
-		watching.Go(func() { h.followShared(watchCtx, f) })
+	follows := shared.Host{Worker: h.worker, Peers: h.peers, Runs: h.Runs, Resume: h.resumeHere}
+	for broker, f := range h.peers.Fleets {
+		watching.Go(func() { f.Run(watchCtx) })
+		watching.Go(func() { h.followers[broker].Run(watchCtx, follows) })
 	}
 	for _, l := range h.limits {
 		watching.Go(func() { l.Run(watchCtx) })
 	}
-	watching.Go(func() { h.watchEnds(watchCtx) })
-	watching.Go(func() { h.watchReplays(watchCtx) })
-	watching.Go(func() { h.surveys.run(watchCtx, surveyEvery, h.refreshSurvey) })
-	watching.Go(func() { h.indexing.run(watchCtx, time.Second, h.refreshDead) })
+	watching.Go(func() { h.ends.Watch(watchCtx, h.lookup()) })
+	watching.Go(func() { h.batches.WatchReplays(watchCtx, h.site()) })
+	watching.Go(func() { h.surveys.Run(watchCtx, surveyEvery, h.refreshSurvey) })
+	watching.Go(func() { h.indexing.Run(watchCtx, time.Second, h.refreshDead) })
 	h.awaitHandlers(ctx)
 	h.log.Info("ready", logkey.Worker, h.name, "queues", len(h.Config().Queues), "handlers", len(h.plugins.Handlers()))
 	watching.Go(func() { h.runSchedules(ctx) })
@@ -323,11 +352,8 @@ func (h *Host) Close(ctx context.Context) error {
 
 // messageEnded is called for each message that has ended here.
 func (h *Host) messageEnded(queue string, d *drivers.Delivery, outcome, settlement string) {
-	if end, ok := replayEndOf(queue, d, outcome, settlement); ok {
-		h.batches.ended(end)
-		h.replayed.add(end)
-	}
-	h.ends.tell(queue, d.ID)
+	h.batches.Ended(h.replayed, queue, d, outcome, settlement)
+	h.ends.Tell(queue, d.ID)
 }
 
 // pluginChanged is called for each version of a plug-in that took over, was refused or was removed.

@@ -10,6 +10,8 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/journalkey"
+	"github.com/guesthand/guesthand/host/internal/lazy"
 	"github.com/guesthand/guesthand/host/journal"
 	"github.com/guesthand/guesthand/host/logkey"
 )
@@ -26,21 +28,13 @@ type journals struct {
 
 func newJournals(b *Brokers, c *config.Config, log *slog.Logger) *journals {
 	j := &journals{brokers: b, log: log, m: map[string]*journal.Store{}}
-	j.secret = untilSuccess(func() ([]byte, error) { return j.openKey(c) })
+	j.secret = lazy.UntilSuccess(func() ([]byte, error) { return j.openKey(c) })
 	return j
 }
 
-// keyBudget is how long brokers may take to say whether they have journals.
-const keyBudget = 10 * time.Second
-
 // openKey returns the secret of the journals, and makes one if there never was any.
 func (j *journals) openKey(c *config.Config) ([]byte, error) {
-	secret, warning, err := journalSecret(c)
-	if err == nil && secret == nil {
-		ctx, cancel := context.WithTimeout(context.Background(), keyBudget)
-		defer cancel()
-		secret, err = makeKey(ctx, c, j.brokers)
-	}
+	secret, warning, err := journalkey.Open(context.Background(), c, j.brokers.existingJournals)
 	if err != nil {
 		return nil, fmt.Errorf("key of the journals: %w", err)
 	}
@@ -48,6 +42,11 @@ func (j *journals) openKey(c *config.Config) ([]byte, error) {
 		j.log.Warn(warning)
 	}
 	return secret, nil
+}
+
+// existingJournals implements journalkey.Journals.
+func (b *Brokers) existingJournals(broker string) drivers.Bucket {
+	return b.bucket(broker, drivers.BucketOptions{Name: journal.BucketName, Existing: true})
 }
 
 // origin returns what a durable handler's module finds while it starts, the same on all hosts.
@@ -68,8 +67,7 @@ func (j *journals) at(broker string) (*journal.Store, error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if j.m[broker] == nil {
-		key := bucketKey{broker, drivers.BucketOptions{Name: journal.BucketName}}
-		b := &bucket{brokers: j.brokers, key: key, opening: make(chan struct{}, 1)}
+		b := j.brokers.bucket(broker, drivers.BucketOptions{Name: journal.BucketName})
 		j.m[broker] = journal.New(b, secret, j.log.With(logkey.Broker, broker))
 	}
 	return j.m[broker], nil
@@ -118,25 +116,4 @@ func (o *Operations) Signal(ctx context.Context, queue, name string, payload []b
 		}
 	}
 	return ids, nil
-}
-
-// fromStart replays dead letters without their journals.
-type fromStart struct {
-	drivers.DeadLetters
-	queue string
-	store *journal.Store
-}
-
-// ReplayDead implements drivers.DeadLetters.
-func (f fromStart) ReplayDead(ctx context.Context, entry string) error {
-	letters, err := f.GetDead(ctx, entry)
-	if err != nil {
-		return err
-	}
-	for _, l := range letters {
-		if err := f.store.Abandon(ctx, f.queue, l); err != nil {
-			return fmt.Errorf("forget the journal of %s: %w", l.ID, err)
-		}
-	}
-	return f.DeadLetters.ReplayDead(ctx, entry)
 }

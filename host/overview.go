@@ -3,16 +3,13 @@ package host
 import (
 	"cmp"
 	"context"
-	"fmt"
-	"maps"
 	"slices"
 	"sync"
 	"time"
 
-	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/config"
-	"github.com/guesthand/guesthand/host/engine"
-	"github.com/guesthand/guesthand/host/limit"
+	"github.com/guesthand/guesthand/host/internal/dead"
+	"github.com/guesthand/guesthand/host/internal/problems"
+	"github.com/guesthand/guesthand/host/internal/survey"
 	"github.com/guesthand/guesthand/host/logkey"
 	"github.com/guesthand/guesthand/host/metrics"
 	"github.com/guesthand/guesthand/host/plugindir"
@@ -34,21 +31,6 @@ type Overview struct {
 	Batches      []Batch   `json:"batches"` // newest first
 	// LedgerDropped is how many runs the ledger could not keep.
 	LedgerDropped int64 `json:"ledger_dropped"`
-}
-
-// An overview has at most overviewCauses causes of dead letters, and overviewOthers problems of each other kind, because
-// pages get one each second.
-const (
-	overviewCauses = 50
-	overviewOthers = 10
-)
-
-func mostUrgent(all []Problem) []Problem {
-	seen := map[ProblemKind]int{}
-	return slices.DeleteFunc(all, func(p Problem) bool {
-		seen[p.Kind]++
-		return seen[p.Kind] > overviewCauses || p.Kind != DeadLetter && seen[p.Kind] > overviewOthers
-	})
 }
 
 // QueueOverview is a queue with what the hosts run of it.
@@ -78,41 +60,6 @@ type HandlerOverview struct {
 	plugindir.Status
 	LastError   string    `json:"last_error"`
 	LastErrorAt time.Time `json:"last_error_at,omitzero"`
-}
-
-// Setup has the settings in force of queues and handlers.
-type Setup struct {
-	File     string         `json:"file"`
-	Customer limit.Key      `json:"customer"` // where messages name their customer; "" if they do not
-	Queues   []QueueSetup   `json:"queues"`
-	Handlers []HandlerSetup `json:"handlers"`
-}
-
-// QueueSetup is a queue's settings, with what its broker can do.
-type QueueSetup struct {
-	Queue       string       `json:"queue"`
-	Broker      string       `json:"broker"`
-	Driver      string       `json:"driver"`
-	Concurrency int          `json:"concurrency"`
-	LeaseMS     int64        `json:"lease_ms"`
-	RetentionMS int64        `json:"retention_ms"` // 0: for ever
-	Handler     string       `json:"handler"`      // "" for the message's job
-	Retry       string       `json:"retry"`
-	Caps        drivers.Caps `json:"caps"`
-	Findings    []string     `json:"findings"` // warnings about the broker's own settings
-}
-
-// HandlerSetup is a handler's settings in force.
-type HandlerSetup struct {
-	Job         string   `json:"job"`
-	TimeoutMS   int64    `json:"timeout_ms"`
-	Memory      uint64   `json:"memory_bytes"`
-	Concurrency int      `json:"concurrency"` // 0: as many as the queue has
-	Rate        string   `json:"rate"`
-	Limits      []string `json:"limits,omitempty"` // that all hosts keep together, as in the configuration
-	Instances   string   `json:"instances"`
-	Retry       string   `json:"retry"`  // "" for the queue's
-	Grants      []string `json:"grants"` // what the configuration allows it
 }
 
 // stateCache keeps the brokers' answers for a moment, so that many open pages and scrapers cost brokers no more
@@ -163,28 +110,39 @@ func (h *Host) brokerStates(ctx context.Context) (queues []QueueStatus, away map
 	return queues, s.away
 }
 
+// An overview must not wait for a silent host or for 100,000 dead letters. So the host reads these in the background,
+// and only while someone asks for overviews. surveyEvery is the time between two surveys.
+const surveyEvery = 3 * time.Second
+
+// refreshSurvey replaces the survey that overviews use.
+func (h *Host) refreshSurvey(ctx context.Context) {
+	s := survey.Take(ctx, h.peers, h.report())
+	s.Follow(h.surveyed.Load())
+	h.surveyed.Store(s)
+}
+
 // Overview returns how everything stands now. Brokers are asked at most every two seconds, however many callers
 // there are.
 func (h *Host) Overview(ctx context.Context) Overview {
 	var reading sync.WaitGroup
-	reading.Go(h.surveys.want)
-	reading.Go(h.indexing.want)
+	reading.Go(h.surveys.Want)
+	reading.Go(h.indexing.Want)
 	queues, away := h.brokerStates(ctx)
 	reading.Wait()
 	all := h.surveyed.Load()
 	o := Overview{Version: h.version, Worker: h.name, Started: h.started.UTC(), Now: time.Now().UTC(),
 		Unready: append([]string{}, h.unready(away)...), Queues: []QueueOverview{}, Handlers: []HandlerOverview{},
-		Hosts: []HostOverview{}, Batches: h.batches.list(), LedgerDropped: scraped{h}.LedgerDropped()}
-	problems := h.problems(queues, away, all)
-	o.Problems, o.ProblemCount = mostUrgent(problems), len(problems)
-	if err := h.addBeginnings(ctx, o.Problems); err != nil {
+		Hosts: []HostOverview{}, Batches: h.batches.List(), LedgerDropped: scraped{h}.LedgerDropped()}
+	list := h.problems(queues, away, all)
+	o.Problems, o.ProblemCount = problems.MostUrgent(list), len(list)
+	if err := problems.AddBeginnings(ctx, h.ledger, o.Problems); err != nil {
 		h.log.Debug("could not read when problems began", logkey.Error, err)
 	}
 	for _, s := range queues {
 		m := h.worker.QueueMetrics(s.Queue)
 		own := HostQueue{Jobs: m.Totals()}
-		o.Queues = append(o.Queues, QueueOverview{QueueStatus: s, Running: m.Running(), Ended: own.ended(),
-			Rate: all.rates[s.Queue], Jobs: own.Jobs})
+		o.Queues = append(o.Queues, QueueOverview{QueueStatus: s, Running: m.Running(), Ended: survey.Ended(own),
+			Rate: all.Rates[s.Queue], Jobs: own.Jobs})
 	}
 	for _, s := range h.plugins.Status() {
 		f, _ := h.worker.LastFailure(s.Job)
@@ -192,22 +150,22 @@ func (h *Host) Overview(ctx context.Context) Overview {
 	}
 	for _, r := range all.Items {
 		o.Hosts = append(o.Hosts, HostOverview{Worker: r.Worker, Version: r.Version, Address: r.Address,
-			Started: r.here(r.Started), Running: r.Running, Unready: append([]string{}, r.Unready...), Silent: r.Silent,
+			Started: r.Here(r.Started), Running: r.Running, Unready: append([]string{}, r.Unready...), Silent: r.Silent,
 			Differs: r.Differs})
-		if !r.is(h.name, h.started) {
+		if !r.Is(h.name, h.started) {
 			o.add(&r)
 		}
 	}
-	o.Batches = newestFirst(o.Batches)[:min(len(o.Batches), maxBatches)]
+	o.Batches = dead.NewestFirst(o.Batches)[:min(len(o.Batches), dead.MaxBatches)]
 	return o
 }
 
 // add adds what another host reported.
-func (o *Overview) add(r *hostReport) {
+func (o *Overview) add(r *survey.Report) {
 	for i := range o.Queues {
-		q := r.queue(o.Queues[i].Queue)
+		q := r.Queue(o.Queues[i].Queue)
 		o.Queues[i].Running += q.Running
-		o.Queues[i].Ended += q.ended()
+		o.Queues[i].Ended += survey.Ended(q)
 	}
 	for job, digest := range r.Handlers {
 		i, found := slices.BinarySearchFunc(o.Handlers, job, func(h HandlerOverview, job string) int { return cmp.Compare(h.Job, job) })
@@ -216,95 +174,12 @@ func (o *Overview) add(r *hostReport) {
 			o.Handlers = slices.Insert(o.Handlers, i, HandlerOverview{Status: s})
 		}
 		f := r.Failures[job]
-		if r.here(f.At).After(o.Handlers[i].LastErrorAt) {
-			o.Handlers[i].LastError, o.Handlers[i].LastErrorAt = f.Text, r.here(f.At)
+		if r.Here(f.At).After(o.Handlers[i].LastErrorAt) {
+			o.Handlers[i].LastError, o.Handlers[i].LastErrorAt = f.Text, r.Here(f.At)
 		}
 	}
 	for _, b := range r.Batches {
-		b.Begins = r.here(b.Begins)
+		b.Begins = r.Here(b.Begins)
 		o.Batches = append(o.Batches, b)
 	}
-}
-
-// Setup returns the settings in force of queues and handlers.
-func (h *Host) Setup() Setup {
-	c := h.Config()
-	s := Setup{File: c.File, Customer: c.Customer, Queues: []QueueSetup{}, Handlers: []HandlerSetup{}}
-	handlers := h.plugins.Handlers()
-	for _, name := range slices.Sorted(maps.Keys(c.Queues)) {
-		q, info := c.Queues[name], h.worker.QueueInfo(name)
-		v := QueueSetup{Queue: name, Broker: q.Broker, Driver: c.Brokers[q.Broker].Driver, Concurrency: q.Concurrency,
-			LeaseMS: info.Lease.Milliseconds(), RetentionMS: info.Retention.Milliseconds(), Handler: q.Handler,
-			Retry: c.Policy(name, handlers[q.Handler]).String(), Caps: info.Caps, Findings: []string{}}
-		if warnings, err := CheckQueue(c, name, info, handlers); err == nil {
-			v.Findings = append(v.Findings, warnings...)
-		}
-		for _, f := range info.Findings {
-			if f.Warning {
-				v.Findings = append(v.Findings, f.Text)
-			}
-		}
-		s.Queues = append(s.Queues, v)
-	}
-	for _, p := range h.plugins.Status() {
-		if settings, ok := handlers[p.Job]; ok && p.Instances == engine.Reuse { // it may be the module's own default
-			settings.Instances = string(p.Instances)
-			handlers[p.Job] = settings
-		}
-	}
-	for _, job := range slices.Sorted(maps.Keys(handlers)) {
-		s.Handlers = append(s.Handlers, handlerSetup(handlers[job]))
-	}
-	return s
-}
-
-func handlerSetup(c config.Handler) HandlerSetup {
-	v := HandlerSetup{Job: c.Job, TimeoutMS: c.Timeout.Milliseconds(), Memory: c.Memory, Concurrency: c.Concurrency,
-		Instances: c.Instances, Grants: grants(c)}
-	if c.Rate.N > 0 {
-		v.Rate = fmt.Sprintf("%d per %s", c.Rate.N, config.FormatDuration(c.Rate.Per))
-	}
-	for _, l := range c.Limits {
-		text := fmt.Sprintf("running = %d", l.Running)
-		if l.Running == 0 {
-			text = fmt.Sprintf("rate = %q", config.Rate{N: l.Starts, Per: l.Per})
-		}
-		if l.Key != "" {
-			text += fmt.Sprintf(", key = %q", l.Key)
-		}
-		v.Limits = append(v.Limits, text)
-	}
-	if c.Retry != nil {
-		v.Retry = c.Retry.String()
-	}
-	return v
-}
-
-// grants names what the configuration allows a handler, without the values of secrets.
-func grants(c config.Handler) []string {
-	g := []string{}
-	if c.HTTP != nil {
-		for _, t := range c.HTTP.Allow {
-			g = append(g, "http "+t.String())
-		}
-	}
-	if c.KV != nil {
-		g = append(g, "kv")
-	}
-	for _, queue := range c.Send {
-		g = append(g, "send "+queue)
-	}
-	for _, name := range slices.Sorted(maps.Keys(c.Secrets)) {
-		g = append(g, "secret "+name)
-	}
-	return g
-}
-
-// GroupsBy reports whether the configuration tells the customers of a job apart by this header.
-func (h *Host) GroupsBy(queue, job, header string) bool {
-	c := h.Config()
-	q := c.Queues[queue]
-	limits := c.Handlers[q.Route(job)].Limits // not a sidecar's: it could name a header with a proxy's secret
-	return c.Customer.IsHeader(header) || q.Fair.IsHeader(header) ||
-		slices.ContainsFunc(limits, func(l limit.Limit) bool { return l.Key.IsHeader(header) })
 }

@@ -29,8 +29,7 @@ type ScheduleStatus struct {
 
 // scheduleBucket returns the bucket in which the hosts of a queue agree who sends a message.
 func scheduleBucket(b *Brokers, broker string) *bucket {
-	key := bucketKey{broker, drivers.BucketOptions{Name: schedule.Bucket}}
-	return &bucket{brokers: b, key: key, opening: make(chan struct{}, 1)}
+	return b.bucket(broker, drivers.BucketOptions{Name: schedule.Bucket})
 }
 
 // runSchedules sends the messages of all schedules when they are due, until ctx ends. Each broker has a goroutine of its
@@ -106,7 +105,7 @@ func (o *Operations) Schedules(ctx context.Context) ([]ScheduleStatus, error) {
 	if len(ids) == 0 {
 		return all, nil
 	}
-	last, err := o.lastRuns(ctx, "", ids...)
+	last, err := o.lookup().LastRuns(ctx, "", ids...)
 	for _, r := range slices.Backward(last) {
 		for i := range all {
 			if all[i].Message == r.ID {

@@ -7,6 +7,8 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/causes"
+	"github.com/guesthand/guesthand/host/internal/lookup"
+	"github.com/guesthand/guesthand/host/internal/peers"
 	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/plugindir"
 	"github.com/guesthand/guesthand/host/worker"
@@ -71,16 +73,12 @@ type Service interface {
 	Dead(ctx context.Context, queue string) (drivers.DeadLetters, error)
 }
 
-// Gathered is what all hosts together answered.
-type Gathered[T any] struct {
-	Items []T `json:"items"`
-	// Silent names the hosts that did not answer, and brokers whose hosts could not be asked. Their part of the answer is missing.
-	Silent []string `json:"silent,omitempty"`
-}
+// Gathered is what all hosts together answered: the Items, and the hosts that were Silent, whose part is missing.
+type Gathered[T any] = peers.Gathered[T]
 
 var (
 	// ErrNoLedger is the answer to questions about runs if none are recorded.
-	ErrNoLedger = errors.New(`no runs are recorded, because [ledger] driver is "none"`)
+	ErrNoLedger = lookup.ErrNoLedger
 	// ErrNotCancelled is the answer if a message was found and had ended in another way.
 	ErrNotCancelled = errors.New("not cancelled")
 )

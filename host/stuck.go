@@ -9,6 +9,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/health"
+	"github.com/guesthand/guesthand/host/internal/problems"
 	"github.com/guesthand/guesthand/host/journal"
 	"github.com/guesthand/guesthand/host/logkey"
 )
@@ -81,7 +82,7 @@ func (h *Host) logStuck(before map[string]Problem) map[string]Problem {
 // intake returns the intake of a queue, after a look at the queue.
 func (h *Host) intake(queue string) *health.Intake {
 	d := h.worker.Demand(queue)
-	d.Held = d.Held || h.fleets[h.Config().BucketBroker(queue)].Size() > 1
+	d.Held = d.Held || h.peers.Of(queue).Size() > 1
 	in := h.intakes[queue]
 	in.Look(d)
 	return in
@@ -91,7 +92,7 @@ func (h *Host) intake(queue string) *health.Intake {
 func (h *Host) stuckProblems(away map[string]error) (all []Problem) {
 	add := func(queue, prefix string, stops []health.Stop) {
 		for _, s := range stops {
-			p := problem(Stuck, queue, s.Job, prefix+s.What, s.Since.UTC()) // the same problem, whatever the latest cause is
+			p := problems.New(Stuck, queue, s.Job, prefix+s.What, s.Since.UTC()) // the same problem, whatever the latest cause is
 			p.Text += ": " + s.Cause
 			p.Count = s.Waiting
 			all = append(all, p)

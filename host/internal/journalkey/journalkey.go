@@ -1,4 +1,6 @@
-package host
+// Package journalkey provides the secret of the journals. It is store.key, if the configuration has that. Otherwise
+// only this host has the journals, and it keeps a secret of its own in journal.key.
+package journalkey
 
 import (
 	"bytes"
@@ -18,10 +20,7 @@ import (
 	"github.com/guesthand/guesthand/host/hint"
 	"github.com/guesthand/guesthand/host/internal/stored"
 	"github.com/guesthand/guesthand/host/internal/synced"
-	"github.com/guesthand/guesthand/host/journal"
 )
-
-// Without store.key, only this host has the journals, and it keeps a secret of its own in journal.key.
 
 const (
 	// keyFormat is the format of journal.key. In format 1, all bytes of the file are the secret.
@@ -35,7 +34,30 @@ const (
 	acceptExt = ".accept"
 	// probeLife is how long the value stays with which a host looks for the bucket of the journals.
 	probeLife = time.Second
+	// probeBudget is how long brokers may take to say whether they have journals.
+	probeBudget = 10 * time.Second
 )
+
+// Journals returns the bucket of the journals at a broker. A write to it must not create it.
+type Journals func(broker string) drivers.Bucket
+
+// Open returns the secret, and makes one if there never was any.
+func Open(ctx context.Context, c *config.Config, at Journals) (secret []byte, warning string, err error) {
+	secret, warning, err = journalSecret(c)
+	if err == nil && secret == nil {
+		secret, err = makeKey(ctx, c, at)
+	}
+	return secret, warning, err
+}
+
+// Check returns what Open would complain about, and makes no key. If at is nil, it asks no broker.
+func Check(ctx context.Context, c *config.Config, at Journals) (warning string, err error) {
+	secret, warning, err := journalSecret(c)
+	if err == nil && secret == nil && at != nil {
+		err = checkNoJournals(ctx, c, at)
+	}
+	return warning, err
+}
 
 func keyFile(c *config.Config) string { return filepath.Join(c.Data, "journal.key") }
 
@@ -75,8 +97,8 @@ func newKeyHint(file string) string {
 }
 
 // makeKey writes the first key.
-func makeKey(ctx context.Context, c *config.Config, b *Brokers) ([]byte, error) {
-	if err := checkNoJournals(ctx, c, b); err != nil {
+func makeKey(ctx context.Context, c *config.Config, at Journals) ([]byte, error) {
+	if err := checkNoJournals(ctx, c, at); err != nil {
 		return nil, err
 	}
 	if err := synced.MkdirAll(c.Data); err != nil {
@@ -87,7 +109,9 @@ func makeKey(ctx context.Context, c *config.Config, b *Brokers) ([]byte, error) 
 }
 
 // checkNoJournals returns an error if a broker on this host's disk has stored journals. A new key could not read them.
-func checkNoJournals(ctx context.Context, c *config.Config, b *Brokers) error {
+func checkNoJournals(ctx context.Context, c *config.Config, at Journals) error {
+	ctx, cancel := context.WithTimeout(ctx, probeBudget)
+	defer cancel()
 	brokers := map[string]bool{}
 	for queue := range c.Queues {
 		if name := c.BucketBroker(queue); c.Brokers[name].Alone() && c.Brokers[name].Dir() != "" {
@@ -95,10 +119,8 @@ func checkNoJournals(ctx context.Context, c *config.Config, b *Brokers) error {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(brokers)) {
-		key := bucketKey{name, drivers.BucketOptions{Name: journal.BucketName, Existing: true}}
-		journals := &bucket{brokers: b, key: key, opening: make(chan struct{}, 1)}
 		// Only a write tells a missing bucket from a missing value.
-		switch err := journals.Put(ctx, []byte("probe"), []byte("1"), probeLife); {
+		switch err := at(name).Put(ctx, []byte("probe"), []byte("1"), probeLife); {
 		case errors.Is(err, drivers.ErrNotFound):
 		case err != nil:
 			return fmt.Errorf("%s is missing, and broker %s does not say whether it has journals: %w", keyFile(c), name, err)

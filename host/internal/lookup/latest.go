@@ -1,4 +1,4 @@
-package host
+package lookup
 
 import (
 	"context"
@@ -18,7 +18,7 @@ type inQueue struct{ queue, id string }
 
 // latest removes outdated entries. A host lists each message that is to run again after a run on that host. Meanwhile,
 // another host may have run or cancelled it.
-func (o *Operations) latest(ctx context.Context, all []worker.Waiting) ([]worker.Waiting, error) {
+func (l Lookup) latest(ctx context.Context, all []worker.Waiting) ([]worker.Waiting, error) {
 	newest := map[inQueue]worker.Waiting{}
 	var atBroker []worker.Waiting
 	for _, w := range all {
@@ -29,7 +29,7 @@ func (o *Operations) latest(ctx context.Context, all []worker.Waiting) ([]worker
 	if len(atBroker) == 0 {
 		return all, nil
 	}
-	last, err := o.lastRunsOf(ctx, atBroker)
+	last, err := l.lastRunsOf(ctx, atBroker)
 	if err != nil {
 		return nil, err
 	}
@@ -66,7 +66,7 @@ func outdates(r ledger.Row, w worker.Waiting) bool {
 }
 
 // lastRunsOf returns the last run of these messages on each host.
-func (o *Operations) lastRunsOf(ctx context.Context, messages []worker.Waiting) (map[inQueue][]ledger.Row, error) {
+func (l Lookup) lastRunsOf(ctx context.Context, messages []worker.Waiting) (map[inQueue][]ledger.Row, error) {
 	queues := map[string][]string{} // by id
 	var ids []string
 	for _, w := range messages {
@@ -77,7 +77,7 @@ func (o *Operations) lastRunsOf(ctx context.Context, messages []worker.Waiting) 
 			queues[w.ID] = append(queues[w.ID], w.Queue)
 		}
 	}
-	rows, err := o.lastOfEachHost(ctx, "", ids)
+	rows, err := l.lastOfEachHost(ctx, "", ids)
 	if err != nil {
 		return nil, err
 	}
@@ -95,7 +95,7 @@ func (o *Operations) lastRunsOf(ctx context.Context, messages []worker.Waiting) 
 	for queue, ids := range hidden {
 		asking.Go(func() {
 			slices.Sort(ids)
-			more, moreErr := o.lastOfEachHost(ctx, queue, slices.Compact(ids))
+			more, moreErr := l.lastOfEachHost(ctx, queue, slices.Compact(ids))
 			mu.Lock()
 			defer mu.Unlock()
 			rows, err = append(rows, more...), errors.Join(err, moreErr)
@@ -107,25 +107,4 @@ func (o *Operations) lastRunsOf(ctx context.Context, messages []worker.Waiting) 
 		last[inQueue{r.Queue, r.ID}] = append(last[inQueue{r.Queue, r.ID}], r)
 	}
 	return last, err
-}
-
-// lastOfEachHost returns the last run of these ids on each host, without its result. If queue is not "", it looks only there.
-func (o *Operations) lastOfEachHost(ctx context.Context, queue string, ids []string) ([]ledger.Row, error) {
-	all, err := gather[ledger.Row](ctx, o, question{Last: ids, Queue: queue, MaxResult: 1})
-	if err != nil {
-		return nil, err
-	}
-	own, err := o.last(ctx, queue, ids, 1)
-	if err != nil && !errors.Is(err, ErrNoLedger) {
-		return nil, err
-	}
-	// A host of an older version ignores the queue.
-	return slices.DeleteFunc(append(all.Items, own...), func(r ledger.Row) bool { return queue != "" && r.Queue != queue }), nil
-}
-
-// lastRuns returns the same, the last run of all first.
-func (o *Operations) lastRuns(ctx context.Context, queue string, ids ...string) ([]ledger.Row, error) {
-	rows, err := o.lastOfEachHost(ctx, queue, ids)
-	slices.SortStableFunc(rows, lastAttemptFirst)
-	return rows, err
 }

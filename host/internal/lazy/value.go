@@ -1,12 +1,13 @@
-package host
+// Package lazy does slow work only when somebody wants its result.
+package lazy
 
 import (
 	"sync"
 	"sync/atomic"
 )
 
-// untilSuccess is like sync.OnceValues, but calls f again after an error. A full disk or a damaged file may pass.
-func untilSuccess[T any](f func() (T, error)) func() (T, error) {
+// UntilSuccess is like sync.OnceValues, but calls f again after an error. A full disk or a damaged file may pass.
+func UntilSuccess[T any](f func() (T, error)) func() (T, error) {
 	var mu sync.Mutex
 	var known atomic.Pointer[T]
 	first := func() (T, error) {

@@ -1,4 +1,4 @@
-package host
+package lookup
 
 import (
 	"cmp"
@@ -11,6 +11,7 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/peers"
 	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/worker"
 )
@@ -18,33 +19,69 @@ import (
 // defaultWaiting is the most messages of an answer if the caller gives no limit.
 const defaultWaiting = 100
 
-// Waiting implements Service. If the filter names a message that this host does not know, it asks the brokers.
-func (o *Operations) Waiting(ctx context.Context, f ledger.Filter) ([]worker.Waiting, error) {
-	all, err := o.known(ctx, f)
+// Waiting lists the unfinished messages that this host knows. If the filter names another one, it asks the brokers.
+func (l Lookup) Waiting(ctx context.Context, f ledger.Filter) ([]worker.Waiting, error) {
+	all, err := l.known(ctx, f)
 	if err != nil || f.ID == "" || len(all) > 0 {
 		return all, err
 	}
-	last, err := o.last(ctx, f.Queue, []string{f.ID}, 1)
+	last, err := l.last(ctx, f.Queue, []string{f.ID}, 1)
 	if err != nil && !errors.Is(err, ErrNoLedger) {
 		return nil, err
 	}
-	return o.find(ctx, f, last)
+	return l.find(ctx, f, last)
+}
+
+// AllWaiting is Waiting for all hosts.
+func (l Lookup) AllWaiting(ctx context.Context, f ledger.Filter) (peers.Gathered[worker.Waiting], error) {
+	all, err := peers.Gather[worker.Waiting](ctx, l.Peers, peers.Question{Waiting: &f})
+	if err != nil {
+		return all, err
+	}
+	for i := range all.Items {
+		all.Items[i].Here = false
+	}
+	own, err := l.known(ctx, f)
+	if err != nil && !(errors.Is(err, ErrNoLedger) && len(all.Items) > 0) {
+		return all, err
+	}
+	if all.Items, err = l.latest(ctx, append(all.Items, own...)); err != nil {
+		return all, err
+	}
+	if f.ID != "" && len(all.Items) == 0 {
+		last, err := l.LastRuns(ctx, f.Queue, f.ID)
+		if err != nil {
+			return all, err
+		}
+		all.Items, err = l.find(ctx, f, last)
+		return all, err
+	}
+	sortWaiting(all.Items)
+	all.Items = all.Items[:min(len(all.Items), cmp.Or(max(f.Limit, 0), defaultWaiting))]
+	return all, nil
+}
+
+// sortWaiting puts the running messages first, then the others by the time of their next run.
+func sortWaiting(all []worker.Waiting) {
+	slices.SortStableFunc(all, func(a, b worker.Waiting) int {
+		return cmp.Or(worker.RunningFirst(a, b), a.Until.Compare(b.Until))
+	})
 }
 
 // known lists the messages that this host holds or put back, then the messages that last ran here and will run again.
-func (o *Operations) known(ctx context.Context, f ledger.Filter) ([]worker.Waiting, error) {
+func (l Lookup) known(ctx context.Context, f ledger.Filter) ([]worker.Waiting, error) {
 	if f.Limit <= 0 {
 		f.Limit = defaultWaiting
 	}
 	f.Limit = min(f.Limit, worker.MaxWaiting)
 	var held map[string]map[string]bool
 	var all []worker.Waiting
-	if o.worker != nil {
-		held, all = o.worker.HeldByQueue(f)
+	if l.Worker != nil {
+		held, all = l.Worker.HeldByQueue(f)
 		all = all[:min(len(all), f.Limit)]
 	}
-	rows, err := o.unfinished(ctx, f)
-	if err != nil && !(errors.Is(err, ErrNoLedger) && o.worker != nil) {
+	rows, err := l.unfinished(ctx, f)
+	if err != nil && !(errors.Is(err, ErrNoLedger) && l.Worker != nil) {
 		return nil, err
 	}
 	for _, r := range rows {
@@ -52,29 +89,29 @@ func (o *Operations) known(ctx context.Context, f ledger.Filter) ([]worker.Waiti
 			break
 		}
 		if !held[r.Queue][r.ID] {
-			all = append(all, o.waitingRow(r))
+			all = append(all, l.waitingRow(r))
 		}
 	}
-	return all, o.block(all)
+	return all, l.block(all)
 }
 
 // unfinished returns the ledger's rows of messages that are to run again.
-func (o *Operations) unfinished(ctx context.Context, f ledger.Filter) ([]ledger.Row, error) {
-	if o.config().Ledger.Driver == "none" {
+func (l Lookup) unfinished(ctx context.Context, f ledger.Filter) ([]ledger.Row, error) {
+	if l.Config().Ledger.Driver == "none" {
 		return nil, ErrNoLedger
 	}
-	return o.ledger.Unfinished(ctx, ledger.Filter{Queue: f.Queue, Job: f.Job, ID: f.ID, Limit: worker.MaxWaiting})
+	return l.Ledger.Unfinished(ctx, ledger.Filter{Queue: f.Queue, Job: f.Job, ID: f.ID, Limit: worker.MaxWaiting})
 }
 
 // waitingRow describes a message that waits at the broker after this run.
-func (o *Operations) waitingRow(r ledger.Row) worker.Waiting {
+func (l Lookup) waitingRow(r ledger.Row) worker.Waiting {
 	w := worker.Waiting{ID: r.ID, Queue: r.Queue, Job: r.Job, Attempt: r.Attempt, Failures: r.Failures, Delays: r.Delays,
 		Why: worker.WhyRetry, Since: r.Finished, Error: r.Error}
 	switch r.Outcome {
 	case abi.Delay.String(), abi.Pause.String():
 		w.Why, w.Until = worker.WhyDelayed, r.Finished.Add(max(r.Delay, time.Second))
 	case abi.Retry.String(), abi.RetryAfter.String():
-		c := o.config()
+		c := l.Config()
 		// Rows of an earlier version have no failures. There the attempts are an upper bound.
 		wait := c.Policy(r.Queue, c.Handlers[r.Job]).Wait(cmp.Or(r.Failures, r.Attempt), func() float64 { return 1 })
 		w.Until = r.Finished.Add(cmp.Or(r.Delay, wait))
@@ -86,7 +123,7 @@ func (o *Operations) waitingRow(r ledger.Row) worker.Waiting {
 const findBudget = 3 * time.Second
 
 // find asks the brokers for a message that no host holds. last has its last run, if there is one.
-func (o *Operations) find(ctx context.Context, f ledger.Filter, last []ledger.Row) ([]worker.Waiting, error) {
+func (l Lookup) find(ctx context.Context, f ledger.Filter, last []ledger.Row) ([]worker.Waiting, error) {
 	if len(last) > 0 && last[0].Final() && (f.Queue == "" || f.Queue == last[0].Queue) {
 		if last[0].Settlement != ledger.DeadLettered {
 			return nil, nil
@@ -99,12 +136,12 @@ func (o *Operations) find(ctx context.Context, f ledger.Filter, last []ledger.Ro
 	var mu sync.Mutex
 	var all []worker.Waiting
 	var errs []error
-	for name, c := range o.config().Queues {
+	for name, c := range l.Config().Queues {
 		if f.Queue != "" && f.Queue != name {
 			continue
 		}
 		asking.Go(func() {
-			found, err := o.findIn(ctx, c, f.ID)
+			found, err := l.findIn(ctx, c, f.ID)
 			mu.Lock()
 			defer mu.Unlock()
 			all = append(all, found...)
@@ -115,13 +152,13 @@ func (o *Operations) find(ctx context.Context, f ledger.Filter, last []ledger.Ro
 	all = slices.DeleteFunc(all, func(w worker.Waiting) bool { return f.Job != "" && f.Job != w.Job })
 	if len(all) > 0 || slices.Contains(errs, nil) { // one broker that answered is enough
 		all = all[:min(len(all), cmp.Or(f.Limit, defaultWaiting))]
-		return all, o.block(all)
+		return all, l.block(all)
 	}
 	return nil, errors.Join(errs...)
 }
 
-func (o *Operations) findIn(ctx context.Context, c config.Queue, id string) (all []worker.Waiting, err error) {
-	q, err := o.brokers.Queue(ctx, c.Name)
+func (l Lookup) findIn(ctx context.Context, c config.Queue, id string) (all []worker.Waiting, err error) {
+	q, err := l.Queue(ctx, c.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -141,35 +178,44 @@ func (o *Operations) findIn(ctx context.Context, c config.Queue, id string) (all
 }
 
 // block changes why messages wait if they could not run even now, and sorts them.
-func (o *Operations) block(all []worker.Waiting) error {
-	pauses, err := o.pauses()
+func (l Lookup) block(all []worker.Waiting) error {
+	pauses, err := l.Pauses()
 	if err != nil {
 		return err
 	}
 	for i := range all {
-		o.blockOne(pauses, &all[i])
+		l.blockOne(pauses, &all[i])
 	}
 	sortWaiting(all)
 	return nil
 }
 
-func (o *Operations) blockOne(pauses *worker.Pauses, w *worker.Waiting) {
-	q, ok := o.config().Queues[w.Queue]
+func (l Lookup) blockOne(pauses *worker.Pauses, w *worker.Waiting) {
+	q, ok := l.Config().Queues[w.Queue]
 	if !ok || w.Why == worker.WhyRunning { // the queue may be one of an earlier configuration
 		return
 	}
-	if o.worker != nil && o.worker.WasCancelled(w.Queue, w.ID) {
+	if l.Worker != nil && l.Worker.WasCancelled(w.Queue, w.ID) {
 		w.Why = worker.WhyCancelled
 		return
 	}
-	some, _ := o.pausesOf(pauses, q)
+	some, _ := l.PausesOf(pauses, q)
 	for _, p := range some {
 		if p.Job == "" || p.Job == w.Job {
 			w.Why, w.Until = worker.WhyPaused, p.Until
 			return
 		}
 	}
-	if o.worker != nil && !o.worker.HasHandler(w.Job) {
+	if l.Worker != nil && !l.Worker.HasHandler(w.Job) {
 		w.Why, w.Until = worker.WhyNoHandler, time.Time{}
 	}
+}
+
+// PausesOf lists the pauses of a queue, and reports whether together they pause all of it.
+func (l Lookup) PausesOf(p *worker.Pauses, q config.Queue) (some []worker.Pause, all bool) {
+	some = p.Of(q.Name)
+	if l.Worker != nil {
+		some = append(some, l.Worker.HandlerPauses(q.Name, q.Handler)...)
+	}
+	return some, slices.ContainsFunc(some, func(p worker.Pause) bool { return p.Job == "" || p.Job == q.Handler })
 }

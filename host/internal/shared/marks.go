@@ -1,4 +1,4 @@
-package host
+package shared
 
 import (
 	"context"
@@ -30,8 +30,8 @@ type mark struct {
 	Until time.Time `json:"until"`
 }
 
-// addMark cancels a message at its next delivery.
-func (s *shared) addMark(queue, id string) error {
+// Cancel cancels a message at its next delivery.
+func (s *State) Cancel(queue, id string) error {
 	now := time.Now()
 	s.Cancelled = slices.DeleteFunc(s.Cancelled, func(m mark) bool {
 		return m.Queue == queue && m.ID == id || now.After(m.Until)
@@ -46,8 +46,8 @@ func (s *shared) addMark(queue, id string) error {
 // markedMessage is a mark without its time.
 type markedMessage struct{ queue, id string }
 
-// markList is a host's copy of the marks at one broker. It implements worker.Marks.
-type markList struct {
+// Marks is a host's copy of the marks at one broker. It implements worker.Marks.
+type Marks struct {
 	// all has the marks as they were last read. It is nil while there are none, so that a delivery costs one atomic load.
 	all atomic.Pointer[map[markedMessage]bool]
 
@@ -57,13 +57,13 @@ type markList struct {
 }
 
 // Has implements worker.Marks.
-func (l *markList) Has(queue, id string) bool {
+func (l *Marks) Has(queue, id string) bool {
 	all := l.all.Load()
 	return all != nil && (*all)[markedMessage{queue, id}]
 }
 
 // Done implements worker.Marks.
-func (l *markList) Done(queue, id string) {
+func (l *Marks) Done(queue, id string) {
 	if l.Has(queue, id) {
 		l.mu.Lock()
 		l.done[markedMessage{queue, id}] = true
@@ -72,7 +72,7 @@ func (l *markList) Done(queue, id string) {
 }
 
 // set replaces the marks.
-func (l *markList) set(list []mark) {
+func (l *Marks) set(list []mark) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := time.Now()
@@ -94,7 +94,7 @@ func (l *markList) set(list []mark) {
 }
 
 // removeDone removes the marks of messages that ended here.
-func (f *follower) removeDone(ctx context.Context) error {
+func (f *Follower) removeDone(ctx context.Context) error {
 	l := &f.marks
 	l.mu.Lock()
 	gone := maps.Clone(l.done)
@@ -102,7 +102,7 @@ func (f *follower) removeDone(ctx context.Context) error {
 	if len(gone) == 0 {
 		return nil
 	}
-	err := share(ctx, f.fleet, func(s *shared) error {
+	err := Change(ctx, f.fleet, func(s *State) error {
 		s.Cancelled = slices.DeleteFunc(s.Cancelled, func(m mark) bool { return gone[markedMessage{m.Queue, m.ID}] })
 		return nil
 	})
@@ -116,13 +116,13 @@ func (f *follower) removeDone(ctx context.Context) error {
 }
 
 // cancelMarked cancels the newly marked messages that this host holds.
-func (h *Host) cancelMarked(ctx context.Context, f *follower) {
+func (f *Follower) cancelMarked(ctx context.Context, h Host) {
 	f.marks.mu.Lock()
 	fresh := f.marks.fresh
 	f.marks.fresh = nil
 	f.marks.mu.Unlock()
 	for _, m := range fresh {
-		if h.applies(f.broker, m.Queue) && len(h.worker.Cancel(m.Queue, m.ID)) == 0 && h.endedSince(ctx, m) {
+		if h.Peers.Applies(f.broker, m.Queue) && len(h.Worker.Cancel(m.Queue, m.ID)) == 0 && h.endedSince(ctx, m) {
 			f.marks.Done(m.Queue, m.ID)
 		}
 	}
@@ -130,7 +130,7 @@ func (h *Host) cancelMarked(ctx context.Context, f *follower) {
 
 // endedSince reports whether a message ended here after it was marked, but before this host had read the mark.
 // Such a mark must go: a replay of the message's dead letter has the same id and would be cancelled.
-func (h *Host) endedSince(ctx context.Context, m mark) bool {
+func (h Host) endedSince(ctx context.Context, m mark) bool {
 	marked := m.Until.Add(-markLife)
 	if time.Since(marked) > time.Minute { // a starting host reads all marks, and asking the ledger for each is slow
 		return false

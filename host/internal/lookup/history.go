@@ -1,28 +1,29 @@
-package host
+package lookup
 
 import (
 	"context"
 	"slices"
 
+	"github.com/guesthand/guesthand/host/internal/peers"
 	"github.com/guesthand/guesthand/host/ledger"
 )
 
 // History is how runs ended over time, oldest first. Periods without runs are left out.
 type History struct {
-	Gathered[ledger.Period]
+	peers.Gathered[ledger.Period]
 	Versions []ledger.Version `json:"versions"` // modules that began to serve in this time
 }
 
 // History adds up the histories of all hosts.
-func (h *Host) History(ctx context.Context, f ledger.HistoryFilter) (History, error) {
-	others, err := gather[History](ctx, h.Operations, question{History: &f})
+func (l Lookup) History(ctx context.Context, f ledger.HistoryFilter) (History, error) {
+	others, err := peers.Gather[History](ctx, l.Peers, peers.Question{History: &f})
 	if err != nil {
 		return History{}, err
 	}
-	if h.ledger == nil && len(others.Items) == 0 {
+	if l.Ledger == nil && len(others.Items) == 0 {
 		return History{}, ErrNoLedger
 	}
-	own, err := h.history(ctx, f)
+	own, err := l.OwnHistory(ctx, f)
 	if err != nil {
 		return History{}, err
 	}
@@ -45,14 +46,14 @@ func (h *Host) History(ctx context.Context, f ledger.HistoryFilter) (History, er
 		serving[v.Job] = v.Digest
 		return known || v.Loaded.Before(f.Since)
 	})
-	return History{Gathered[ledger.Period]{periods, others.Silent}, versions}, nil
+	return History{peers.Gathered[ledger.Period]{Items: periods, Silent: others.Silent}, versions}, nil
 }
 
-// history returns the history of this host, with the versions of all times.
-func (h *Host) history(ctx context.Context, f ledger.HistoryFilter) (own History, err error) {
-	if own.Items, err = h.ledger.History(ctx, f); err != nil {
+// OwnHistory returns the history of this host, with the versions of all times.
+func (l Lookup) OwnHistory(ctx context.Context, f ledger.HistoryFilter) (own History, err error) {
+	if own.Items, err = l.Ledger.History(ctx, f); err != nil {
 		return own, err
 	}
-	own.Versions, err = h.ledger.Versions(ctx, f.Job)
+	own.Versions, err = l.Ledger.Versions(ctx, f.Job)
 	return own, err
 }

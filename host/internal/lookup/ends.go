@@ -1,4 +1,4 @@
-package host
+package lookup
 
 import (
 	"context"
@@ -7,13 +7,14 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/peers"
 	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
-// ends wakes the requests that wait for the end of a message.
-type ends struct {
-	any atomic.Int32 // how many requests wait; while it is 0, tell needs no lock
+// Ends wakes the requests that wait for the end of a message. The zero value is ready to use.
+type Ends struct {
+	any atomic.Int32 // how many requests wait; while it is 0, Tell needs no lock
 
 	mu      sync.Mutex
 	waiting map[awaited][]chan *ledger.Row
@@ -23,7 +24,7 @@ type ends struct {
 type awaited struct{ queue, id string }
 
 // wait returns a channel that gets the message's last run if it ends on another host, and nil if it ends on this one.
-func (e *ends) wait(m awaited) (told chan *ledger.Row, leave func()) {
+func (e *Ends) wait(m awaited) (told chan *ledger.Row, leave func()) {
 	told = make(chan *ledger.Row, 1)
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -43,13 +44,13 @@ func (e *ends) wait(m awaited) (told chan *ledger.Row, leave func()) {
 	}
 }
 
-// tell says that a message has ended on this host.
-func (e *ends) tell(queue, id string) {
+// Tell says that a message has ended on this host.
+func (e *Ends) Tell(queue, id string) {
 	e.tellRow(awaited{queue, id}, nil)
 	e.tellRow(awaited{"", id}, nil)
 }
 
-func (e *ends) tellRow(m awaited, last *ledger.Row) {
+func (e *Ends) tellRow(m awaited, last *ledger.Row) {
 	if e.any.Load() == 0 {
 		return
 	}
@@ -64,7 +65,7 @@ func (e *ends) tellRow(m awaited, last *ledger.Row) {
 }
 
 // ids returns the messages that requests wait for, by queue.
-func (e *ends) ids() map[string][]string {
+func (e *Ends) ids() map[string][]string {
 	if e.any.Load() == 0 {
 		return nil
 	}
@@ -77,8 +78,8 @@ func (e *ends) ids() map[string][]string {
 	return ids
 }
 
-// watchEnds looks for the ends of these messages on the other hosts, until ctx ends.
-func (h *Host) watchEnds(ctx context.Context) {
+// Watch looks for the ends of these messages on the other hosts, until ctx ends.
+func (e *Ends) Watch(ctx context.Context, l Lookup) {
 	tick := time.NewTicker(2 * endTick)
 	defer tick.Stop()
 	for {
@@ -88,31 +89,31 @@ func (h *Host) watchEnds(ctx context.Context) {
 			return
 		}
 		var asking sync.WaitGroup // together, so that a silent host delays them only once
-		for queue, ids := range h.ends.ids() {
-			asking.Go(func() { h.askForEnds(ctx, queue, ids) })
+		for queue, ids := range e.ids() {
+			asking.Go(func() { e.ask(ctx, l, queue, ids) })
 		}
 		asking.Wait()
 	}
 }
 
-func (h *Host) askForEnds(ctx context.Context, queue string, ids []string) {
-	all, err := gather[ledger.Row](ctx, h.Operations, question{Last: ids, Queue: queue})
+func (e *Ends) ask(ctx context.Context, l Lookup, queue string, ids []string) {
+	all, err := peers.Gather[ledger.Row](ctx, l.Peers, peers.Question{Last: ids, Queue: queue})
 	if err != nil {
-		h.log.Debug("could not ask other hosts for the ends of messages", logkey.Error, err)
+		l.Worker.Logger.Debug("could not ask other hosts for the ends of messages", logkey.Error, err)
 	}
 	for _, r := range all.Items {
 		if r.Final() && (queue == "" || r.Queue == queue) { // a host of an older version ignores the queue
-			h.ends.tellRow(awaited{queue, r.ID}, &r)
+			e.tellRow(awaited{queue, r.ID}, &r)
 		}
 	}
 }
 
-// End implements Service.
-func (h *Host) End(ctx context.Context, queue, id string) (*ledger.Row, error) {
-	told, leave := h.ends.wait(awaited{queue, id})
+// Await waits until a message has ended on any host, and returns its last run.
+func (e *Ends) Await(ctx context.Context, l Lookup, queue, id string) (*ledger.Row, error) {
+	told, leave := e.wait(awaited{queue, id})
 	defer leave()
 	for {
-		last, err := ended(ctx, h.Operations, queue, id)
+		last, err := l.ended(ctx, queue, id)
 		if last != nil || err != nil {
 			return last, err
 		}
@@ -130,12 +131,12 @@ func (h *Host) End(ctx context.Context, queue, id string) (*ledger.Row, error) {
 // endTick is how often the ledger is read while no host runs: one may start meanwhile.
 const endTick = 500 * time.Millisecond
 
-// End implements Service.
-func (o *Operations) End(ctx context.Context, queue, id string) (*ledger.Row, error) {
+// End is Await while no host runs.
+func (l Lookup) End(ctx context.Context, queue, id string) (*ledger.Row, error) {
 	tick := time.NewTicker(endTick)
 	defer tick.Stop()
 	for {
-		last, err := ended(ctx, o, queue, id)
+		last, err := l.ended(ctx, queue, id)
 		if last != nil || err != nil {
 			return last, err
 		}
@@ -148,8 +149,8 @@ func (o *Operations) End(ctx context.Context, queue, id string) (*ledger.Row, er
 }
 
 // ended returns the run that ended a message on this host, or nil.
-func ended(ctx context.Context, o *Operations, queue, id string) (*ledger.Row, error) {
-	rows, err := o.Runs(ctx, ledger.Filter{ID: id, Queue: queue, Limit: 1})
+func (l Lookup) ended(ctx context.Context, queue, id string) (*ledger.Row, error) {
+	rows, err := l.Runs(ctx, ledger.Filter{ID: id, Queue: queue, Limit: 1})
 	if err != nil || len(rows) == 0 || !rows[0].Final() {
 		return nil, err
 	}

@@ -1,4 +1,5 @@
-package host
+// Package vet finds settings that are valid, but cannot work with a broker or are unsafe on this machine.
+package vet
 
 import (
 	"fmt"
@@ -10,10 +11,8 @@ import (
 	"github.com/guesthand/guesthand/host/worker"
 )
 
-// CheckQueue compares the broker's own limits for a queue with the policies and timeouts of its handlers, which
-// are listed by job. It returns an error if the configuration cannot work. Warnings name the limit, the policy and
-// what to change.
-func CheckQueue(c *config.Config, queue string, info drivers.Info, handlers map[string]config.Handler) (warnings []string, err error) {
+// Queue compares the broker's own limits for a queue with the policies and timeouts of its handlers, by job.
+func Queue(c *config.Config, queue string, info drivers.Info, handlers map[string]config.Handler) (warnings []string, err error) {
 	if only := c.Queues[queue].Handler; only != "" {
 		handlers = map[string]config.Handler{only: handlers[only]}
 	}

@@ -1,4 +1,4 @@
-package host
+package vet
 
 import (
 	"fmt"
@@ -12,9 +12,8 @@ import (
 	"github.com/guesthand/guesthand/host/perms"
 )
 
-// Exposed returns warnings about files that other users of this machine could replace: directories that the host
-// trusts, and modules to which the configuration grants something.
-func Exposed(c *config.Config) (warnings []string) {
+// Exposed returns warnings about files that other users could replace. grants names what a handler is allowed.
+func Exposed(c *config.Config, grants func(config.Handler) []string) (warnings []string) {
 	dirs := []string{filepath.Join(c.Data, "cache")}
 	for _, name := range slices.Sorted(maps.Keys(c.Brokers)) {
 		if dir := c.Brokers[name].Dir(); dir != "" {
@@ -30,7 +29,7 @@ func Exposed(c *config.Config) (warnings []string) {
 		}
 	}
 	for _, job := range slices.Sorted(maps.Keys(c.Handlers)) {
-		if text := exposedGrants(c, c.Handlers[job]); text != "" {
+		if text := exposedGrants(c, c.Handlers[job], grants(c.Handlers[job])); text != "" {
 			warnings = append(warnings, text)
 		}
 	}
@@ -39,8 +38,7 @@ func Exposed(c *config.Config) (warnings []string) {
 
 // exposedGrants warns of a handler whose module can be replaced by a user who cannot edit the
 // configuration: the new module gets what the old one was granted.
-func exposedGrants(c *config.Config, h config.Handler) string {
-	granted := grants(h)
+func exposedGrants(c *config.Config, h config.Handler, granted []string) string {
 	if len(granted) == 0 || h.SHA256 != "" || c.File == "" {
 		return ""
 	}

@@ -1,0 +1,106 @@
+// Package dead handles many dead letters at once. It keeps an index of their causes, replays or drops them in batches,
+// and follows what becomes of the replayed messages.
+package dead
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/causes"
+	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/peers"
+	"github.com/guesthand/guesthand/host/journal"
+	"github.com/guesthand/guesthand/host/ledger"
+)
+
+// Site is the place where dead letters are handled: a running host, or a command while none runs.
+type Site struct {
+	Name    string // of the host
+	Running bool   // a host runs, so it learns how replayed messages end
+	Config  func() *config.Config
+	Logger  *slog.Logger
+	Ledger  *ledger.Ledger
+	Peers   peers.Peers
+	// These reach a queue's dead letters, its counts, and the journals of its messages.
+	Open     func(ctx context.Context, queue string) (drivers.DeadLetters, error)
+	Count    func(ctx context.Context, queue string) (drivers.Counts, error)
+	Journals func(queue string) (*journal.Store, error)
+}
+
+// Dead letters are read in groups of deadChunk, or of up to mostDead while a group has less than smallDead bytes.
+const (
+	deadChunk = 8
+	mostDead  = 256
+	smallDead = 64 << 10
+)
+
+// wholeSample asks for all dead letters at once. Without Caps.BrowseDead, a driver receives all of them in each call anyway.
+const wholeSample = math.MaxInt
+
+// Read calls f for each dead letter after an entry, oldest first, as long as f returns true.
+func Read(ctx context.Context, d drivers.DeadLetters, after string, f func(drivers.DeadLetter) bool) error {
+	n := deadChunk
+	if q, ok := d.(drivers.Queue); ok && !q.Info().Caps.BrowseDead {
+		n = wholeSample
+	}
+	for {
+		letters, err := d.ListDead(ctx, after, n)
+		if err != nil || len(letters) == 0 {
+			return err
+		}
+		size := 0
+		for _, l := range letters {
+			if !f(l) {
+				return nil
+			}
+			size += len(l.Payload)
+		}
+		if n == wholeSample {
+			return nil
+		}
+		after = letters[len(letters)-1].Entry
+		n = deadChunk
+		if size < smallDead {
+			n = min(2*len(letters), mostDead)
+		}
+	}
+}
+
+// getEntry returns the dead letter with this entry, or none. Unlike GetDead, it does not take the entry for an id.
+func getEntry(ctx context.Context, d drivers.DeadLetters, entry string) ([]drivers.DeadLetter, error) {
+	letters, err := d.GetDead(ctx, entry)
+	if err != nil && !errors.Is(err, drivers.ErrNotFound) {
+		return nil, err
+	}
+	return slices.DeleteFunc(letters, func(l drivers.DeadLetter) bool { return l.Entry != entry }), nil
+}
+
+// Causes groups the dead letters of a queue by their cause, or those of all queues for "".
+func (at Site) Causes(ctx context.Context, queue string) ([]causes.Cause, error) {
+	queues := []string{queue}
+	if queue == "" {
+		queues = slices.Sorted(maps.Keys(at.Config().Queues))
+	}
+	var all []causes.Cause
+	for _, name := range queues {
+		d, err := at.Open(ctx, name)
+		if err != nil {
+			return nil, err
+		}
+		g := at.newGroups()
+		if err := Read(ctx, d, "", func(l drivers.DeadLetter) bool { g.Add(l); return true }); err != nil {
+			return nil, err
+		}
+		all = append(all, g.List()...)
+	}
+	return all, at.addOrigins(ctx, all)
+}
+
+func (at Site) newGroups() *causes.Groups {
+	return &causes.Groups{Customer: causes.CustomerAt(at.Config().Customer)}
+}

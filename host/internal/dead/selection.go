@@ -1,0 +1,113 @@
+package dead
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/causes"
+	"github.com/guesthand/guesthand/host/journal"
+	"github.com/guesthand/guesthand/host/ledger"
+)
+
+// Selection names dead letters of a queue. It has either Entries or any of the filters. With neither, it selects all.
+type Selection struct {
+	Queue   string   `json:"queue"`
+	Entries []string `json:"entries,omitempty"`
+	Cause   string   `json:"cause,omitempty"` // the id of their cause
+	// Customer selects only the letters of one customer. It needs the configuration's key customer.
+	Customer string `json:"customer,omitempty"`
+	After    string `json:"after,omitempty"` // only letters after this entry
+	Limit    int    `json:"limit,omitempty"` // at most this many, the oldest first; 0: all
+	// Before selects only letters that died before this time.
+	Before time.Time `json:"before,omitzero"`
+	// FromStart makes a replay forget the journals of durable handlers, so that they repeat all their calls.
+	FromStart bool `json:"from_start,omitempty"`
+}
+
+func (s Selection) validate() error {
+	if s.Limit < 0 || s.Entries != nil && len(s.Entries) == 0 {
+		return fmt.Errorf("%w: limit is negative or entries is empty; leave them out to select all", drivers.ErrInvalid)
+	}
+	if s.Entries != nil && (s.Cause != "" || s.Customer != "" || s.After != "" || s.Limit != 0 || !s.Before.IsZero()) {
+		return fmt.Errorf("%w: entries cannot be combined with cause, customer, after, before or limit", drivers.ErrInvalid)
+	}
+	return nil
+}
+
+// chosenLetter is a dead letter without its content.
+type chosenLetter struct {
+	entry  string
+	replay replayKey // of its next replay
+}
+
+// choose adds the selected dead letters to a batch, without their content.
+func (at Site) choose(ctx context.Context, d drivers.DeadLetters, b *batch, s Selection) error {
+	add := func(l drivers.DeadLetter) {
+		b.First = cmp.Or(b.First, l.ID)
+		b.letters = append(b.letters, chosenLetter{l.Entry, keyOfReplay(s.Queue, l.ID, l.Replays+1)})
+	}
+	for _, entry := range s.Entries {
+		letters, err := getEntry(ctx, d, entry)
+		if err != nil {
+			return err
+		}
+		for _, l := range letters {
+			add(l)
+		}
+	}
+	if len(s.Entries) > 0 {
+		return nil
+	}
+	groups := at.newGroups()
+	err := Read(ctx, d, s.After, func(l drivers.DeadLetter) bool {
+		if s.Cause != "" && causes.Of(l) != s.Cause || !s.Before.IsZero() && !l.Died.Before(s.Before) {
+			return true
+		}
+		groups.Add(l)
+		if s.Customer == "" || groups.Customer != nil && groups.Customer(l) == s.Customer {
+			add(l)
+		}
+		return s.Limit == 0 || len(b.letters) < s.Limit
+	})
+	if err != nil {
+		return err
+	}
+	list := groups.List()
+	if s.Cause != "" && len(list) > 0 {
+		b.Job, b.Text = list[0].Job, list[0].Text
+	}
+	if b.Verb != Replay {
+		return nil
+	}
+	err = at.addOrigins(ctx, list)
+	for _, c := range list[:min(len(list), ShownCauses)] {
+		if c.ID != "" {
+			b.origins = append(b.origins, ledger.Origin{Cause: c.ID, Began: c.First, Digest: c.Digest, Replayed: time.Now()})
+		}
+	}
+	return err
+}
+
+// fromStart replays dead letters without their journals.
+type fromStart struct {
+	drivers.DeadLetters
+	queue string
+	store *journal.Store
+}
+
+// ReplayDead implements drivers.DeadLetters.
+func (f fromStart) ReplayDead(ctx context.Context, entry string) error {
+	letters, err := f.GetDead(ctx, entry)
+	if err != nil {
+		return err
+	}
+	for _, l := range letters {
+		if err := f.store.Abandon(ctx, f.queue, l); err != nil {
+			return fmt.Errorf("forget the journal of %s: %w", l.ID, err)
+		}
+	}
+	return f.DeadLetters.ReplayDead(ctx, entry)
+}

@@ -1,0 +1,82 @@
+package problems
+
+import (
+	"cmp"
+	"strings"
+	"time"
+
+	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/plugindir"
+	"github.com/guesthand/guesthand/host/worker"
+)
+
+// A job is failing if its last failingRuns runs failed, the last of them less than failingFor ago.
+const (
+	failingRuns = 10
+	failingFor  = 15 * time.Minute
+)
+
+// OfHandlers lists jobs that are failing, modules that cannot be used, and jobs whose messages wait for a module.
+// refused returns when the newest module of a job was refused.
+func OfHandlers(wk *worker.Worker, refused func(job string) time.Time) (all []Problem) {
+	waiting := unhandled(wk)
+	for _, s := range wk.Plugins.Status() {
+		f, _ := wk.LastFailure(s.Job)
+		if f.Retried >= failingRuns && time.Since(f.At) < failingFor {
+			p := New(Failing, "", s.Job, "", f.Since.UTC()) // the same problem, whatever the latest error is
+			p.Text, _, _ = strings.Cut(cmp.Or(f.Text, "its runs fail"), "\n")
+			p.Count = f.Retried
+			all = append(all, p)
+		}
+		w := waiting[s.Job]
+		delete(waiting, s.Job) // it has a module, which may still be loading
+		if s.Error == "" {
+			continue
+		}
+		text := "its module cannot be used: " + s.Error
+		if s.State == plugindir.Ready {
+			text = "its new version cannot be used, so the old one stays: " + s.Error
+		}
+		p := New(Broken, "", s.Job, text, refused(s.Job))
+		if w != nil {
+			p.Count = w.Count
+		}
+		all = append(all, p)
+	}
+	for _, p := range waiting {
+		all = append(all, *p)
+	}
+	return all
+}
+
+// unhandled returns a problem for each job that has no handler here, although a queue or a message needs it.
+func unhandled(wk *worker.Worker) map[string]*Problem {
+	missing := map[string]*Problem{}
+	served := map[string]bool{}
+	add := func(queue, job string) *Problem {
+		if _, asked := served[job]; !asked {
+			if served[job] = wk.HasHandler(job); !served[job] {
+				missing[job] = new(New(NoHandler, queue, job, "there is no module for it in the plug-in directory", time.Time{}))
+			}
+		}
+		return missing[job]
+	}
+	for name, q := range wk.Config().Queues {
+		if q.Handler != "" {
+			add(name, q.Handler)
+		}
+	}
+	_, held := wk.Held(ledger.Filter{})
+	for _, w := range held {
+		if w.Why == worker.WhyRunning {
+			continue
+		}
+		if p := add(w.Queue, w.Job); p != nil {
+			p.Count++
+			if p.First.IsZero() || w.Since.Before(p.First) {
+				p.First = w.Since
+			}
+		}
+	}
+	return missing
+}

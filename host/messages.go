@@ -1,0 +1,51 @@
+package host
+
+import (
+	"context"
+
+	"github.com/guesthand/guesthand/host/internal/lookup"
+	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/worker"
+)
+
+// History is how runs ended over time: its Items, oldest first, and the Versions of modules that began to serve.
+type History = lookup.History
+
+func (o *Operations) lookup() lookup.Lookup {
+	return lookup.Lookup{Config: o.config, Ledger: o.ledger, Worker: o.worker, Peers: o.peers, Queue: o.brokers.Queue, Pauses: o.pauses}
+}
+
+// Runs implements Service.
+func (o *Operations) Runs(ctx context.Context, f ledger.Filter) ([]ledger.Row, error) {
+	return o.lookup().Runs(ctx, f)
+}
+
+// AllRuns implements Service.
+func (o *Operations) AllRuns(ctx context.Context, f ledger.Filter) (Gathered[ledger.Row], error) {
+	return o.lookup().AllRuns(ctx, f)
+}
+
+// Waiting implements Service.
+func (o *Operations) Waiting(ctx context.Context, f ledger.Filter) ([]worker.Waiting, error) {
+	return o.lookup().Waiting(ctx, f)
+}
+
+// AllWaiting implements Service.
+func (o *Operations) AllWaiting(ctx context.Context, f ledger.Filter) (Gathered[worker.Waiting], error) {
+	return o.lookup().AllWaiting(ctx, f)
+}
+
+// End implements Service.
+func (o *Operations) End(ctx context.Context, queue, id string) (*ledger.Row, error) {
+	return o.lookup().End(ctx, queue, id)
+}
+
+// End implements Service.
+func (h *Host) End(ctx context.Context, queue, id string) (*ledger.Row, error) {
+	return h.ends.Await(ctx, h.lookup(), queue, id)
+}
+
+// History adds up the histories of all hosts.
+func (h *Host) History(ctx context.Context, f ledger.HistoryFilter) (History, error) {
+	return h.lookup().History(ctx, f)
+}

@@ -1,0 +1,122 @@
+package host
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/shared"
+	"github.com/guesthand/guesthand/host/worker"
+)
+
+// Pause implements Service.
+func (o *Operations) Pause(ctx context.Context, p worker.Pause) error {
+	if err := o.brokers.known(p.Queue); err != nil {
+		return err
+	}
+	if p.Job != "" && !config.ValidJob(p.Job) {
+		return fmt.Errorf("%w: %q is not a job name", drivers.ErrInvalid, p.Job)
+	}
+	p.Since, p.ByHandler = time.Now().UTC(), false
+	if !p.Here && !o.peers.Alone(p.Queue) {
+		return o.shareFor(ctx, p.Queue, func(s *shared.State) (err error) {
+			s.Pauses, err = worker.WithPause(s.Pauses, p)
+			return err
+		})
+	}
+	pauses, err := o.pauses()
+	if err != nil {
+		return err
+	}
+	p.Here = !o.peers.Alone(p.Queue)
+	return pauses.Set(p)
+}
+
+// Resume implements Service.
+func (o *Operations) Resume(ctx context.Context, p worker.Pause) error {
+	if err := o.brokers.known(p.Queue); err != nil {
+		return err
+	}
+	if !p.Here && !o.peers.Alone(p.Queue) {
+		err := o.shareFor(ctx, p.Queue, func(s *shared.State) error { s.Resume(p.Queue, p.Job); return nil })
+		if err != nil && !errors.Is(err, drivers.ErrUnsupported) { // without a way to tell other hosts, only this one was paused
+			return err
+		}
+	}
+	if err := o.resumeHere(p.Queue, p.Job, time.Now()); err != nil || !p.Here {
+		return err
+	}
+	pauses, err := o.pauses()
+	if err == nil && len(worker.WithoutPauses(pauses.Of(p.Queue), p.Queue, p.Job)) < len(pauses.Of(p.Queue)) {
+		err = fmt.Errorf("%w: queue %s is paused on all hosts, so resume it on all hosts", drivers.ErrInvalid, p.Queue)
+	}
+	return err
+}
+
+// resumeHere ends the pauses that only this host knows, if they began before a time.
+func (o *Operations) resumeHere(queue, job string, before time.Time) error {
+	pauses, err := o.pauses()
+	if err != nil {
+		return err
+	}
+	if err := pauses.Resume(queue, job, before); err != nil {
+		return err
+	}
+	if o.worker != nil {
+		if job == "" {
+			job = o.config().Queues[queue].Handler
+		}
+		o.worker.ResumeHandler(job)
+	}
+	return nil
+}
+
+// shareFor changes what holds for all hosts of a queue.
+func (o *Operations) shareFor(ctx context.Context, queue string, edit func(*shared.State) error) error {
+	err := shared.Change(ctx, o.peers.Of(queue), edit)
+	if errors.Is(err, drivers.ErrUnsupported) {
+		return fmt.Errorf("the broker of queue %s cannot tell other hosts: name a broker in [store]: %w", queue, err)
+	}
+	return err
+}
+
+// sharePauses applies the pauses that hold for all hosts at a broker.
+func (o *Operations) sharePauses(broker string, all []worker.Pause) error {
+	pauses, err := o.pauses()
+	if err != nil {
+		return err
+	}
+	pauses.Share(broker, slices.DeleteFunc(all, func(p worker.Pause) bool { return !o.peers.Applies(broker, p.Queue) }))
+	return nil
+}
+
+// readPauses reads whether a queue is paused on all hosts. A running host always knows that.
+func (o *Operations) readPauses(ctx context.Context, queue string) error {
+	if o.worker != nil || o.peers.Alone(queue) {
+		return nil
+	}
+	err := o.peers.Of(queue).Sync(ctx)
+	if err != nil && !errors.Is(err, drivers.ErrUnsupported) {
+		return fmt.Errorf("its pauses: %w", err)
+	}
+	return nil
+}
+
+func (o *Operations) addPauses(queues []QueueStatus) error {
+	pauses, err := o.pauses()
+	if err != nil {
+		return err
+	}
+	for i, q := range queues {
+		queues[i].Pauses, queues[i].Paused = o.lookup().PausesOf(pauses, o.config().Queues[q.Queue])
+	}
+	return nil
+}
+
+// pausesFile returns where the pauses are kept that operators asked for.
+func pausesFile(c *config.Config) string { return filepath.Join(c.Data, "pauses.json") }

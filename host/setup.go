@@ -1,0 +1,130 @@
+package host
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/limit"
+)
+
+// Setup has the settings in force of queues and handlers.
+type Setup struct {
+	File     string         `json:"file"`
+	Customer limit.Key      `json:"customer"` // where messages name their customer; "" if they do not
+	Queues   []QueueSetup   `json:"queues"`
+	Handlers []HandlerSetup `json:"handlers"`
+}
+
+// QueueSetup is a queue's settings, with what its broker can do.
+type QueueSetup struct {
+	Queue       string       `json:"queue"`
+	Broker      string       `json:"broker"`
+	Driver      string       `json:"driver"`
+	Concurrency int          `json:"concurrency"`
+	LeaseMS     int64        `json:"lease_ms"`
+	RetentionMS int64        `json:"retention_ms"` // 0: for ever
+	Handler     string       `json:"handler"`      // "" for the message's job
+	Retry       string       `json:"retry"`
+	Caps        drivers.Caps `json:"caps"`
+	Findings    []string     `json:"findings"` // warnings about the broker's own settings
+}
+
+// HandlerSetup is a handler's settings in force.
+type HandlerSetup struct {
+	Job         string   `json:"job"`
+	TimeoutMS   int64    `json:"timeout_ms"`
+	Memory      uint64   `json:"memory_bytes"`
+	Concurrency int      `json:"concurrency"` // 0: as many as the queue has
+	Rate        string   `json:"rate"`
+	Limits      []string `json:"limits,omitempty"` // that all hosts keep together, as in the configuration
+	Instances   string   `json:"instances"`
+	Retry       string   `json:"retry"`  // "" for the queue's
+	Grants      []string `json:"grants"` // what the configuration allows it
+}
+
+// Setup returns the settings in force of queues and handlers.
+func (h *Host) Setup() Setup {
+	c := h.Config()
+	s := Setup{File: c.File, Customer: c.Customer, Queues: []QueueSetup{}, Handlers: []HandlerSetup{}}
+	handlers := h.plugins.Handlers()
+	for _, name := range slices.Sorted(maps.Keys(c.Queues)) {
+		q, info := c.Queues[name], h.worker.QueueInfo(name)
+		v := QueueSetup{Queue: name, Broker: q.Broker, Driver: c.Brokers[q.Broker].Driver, Concurrency: q.Concurrency,
+			LeaseMS: info.Lease.Milliseconds(), RetentionMS: info.Retention.Milliseconds(), Handler: q.Handler,
+			Retry: c.Policy(name, handlers[q.Handler]).String(), Caps: info.Caps, Findings: []string{}}
+		if warnings, err := CheckQueue(c, name, info, handlers); err == nil {
+			v.Findings = append(v.Findings, warnings...)
+		}
+		for _, f := range info.Findings {
+			if f.Warning {
+				v.Findings = append(v.Findings, f.Text)
+			}
+		}
+		s.Queues = append(s.Queues, v)
+	}
+	for _, p := range h.plugins.Status() {
+		if settings, ok := handlers[p.Job]; ok && p.Instances == engine.Reuse { // it may be the module's own default
+			settings.Instances = string(p.Instances)
+			handlers[p.Job] = settings
+		}
+	}
+	for _, job := range slices.Sorted(maps.Keys(handlers)) {
+		s.Handlers = append(s.Handlers, handlerSetup(handlers[job]))
+	}
+	return s
+}
+
+func handlerSetup(c config.Handler) HandlerSetup {
+	v := HandlerSetup{Job: c.Job, TimeoutMS: c.Timeout.Milliseconds(), Memory: c.Memory, Concurrency: c.Concurrency,
+		Instances: c.Instances, Grants: grants(c)}
+	if c.Rate.N > 0 {
+		v.Rate = fmt.Sprintf("%d per %s", c.Rate.N, config.FormatDuration(c.Rate.Per))
+	}
+	for _, l := range c.Limits {
+		text := fmt.Sprintf("running = %d", l.Running)
+		if l.Running == 0 {
+			text = fmt.Sprintf("rate = %q", config.Rate{N: l.Starts, Per: l.Per})
+		}
+		if l.Key != "" {
+			text += fmt.Sprintf(", key = %q", l.Key)
+		}
+		v.Limits = append(v.Limits, text)
+	}
+	if c.Retry != nil {
+		v.Retry = c.Retry.String()
+	}
+	return v
+}
+
+// grants names what the configuration allows a handler, without the values of secrets.
+func grants(c config.Handler) []string {
+	g := []string{}
+	if c.HTTP != nil {
+		for _, t := range c.HTTP.Allow {
+			g = append(g, "http "+t.String())
+		}
+	}
+	if c.KV != nil {
+		g = append(g, "kv")
+	}
+	for _, queue := range c.Send {
+		g = append(g, "send "+queue)
+	}
+	for _, name := range slices.Sorted(maps.Keys(c.Secrets)) {
+		g = append(g, "secret "+name)
+	}
+	return g
+}
+
+// GroupsBy reports whether the configuration tells the customers of a job apart by this header.
+func (h *Host) GroupsBy(queue, job, header string) bool {
+	c := h.Config()
+	q := c.Queues[queue]
+	limits := c.Handlers[q.Route(job)].Limits // not a sidecar's: it could name a header with a proxy's secret
+	return c.Customer.IsHeader(header) || q.Fair.IsHeader(header) ||
+		slices.ContainsFunc(limits, func(l limit.Limit) bool { return l.Key.IsHeader(header) })
+}
