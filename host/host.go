@@ -48,8 +48,6 @@ type Options struct {
 	Version string
 	// Compiler is as in engine.Options. If it is nil, modules are compiled in this process, without limits.
 	Compiler func() *exec.Cmd
-	// Untraced switches tracing off, whatever the configuration and the environment say.
-	Untraced bool
 }
 
 // Host is a running worker process. Its methods may be called concurrently.
@@ -134,10 +132,8 @@ func (h *Host) open(ctx context.Context, o Options) (err error) {
 		return err
 	}
 	h.pauses = func() (*worker.Pauses, error) { return pauses, nil }
-	if !o.Untraced {
-		if h.tracer, err = openTracer(ctx, c, h.version, h.name, h.log); err != nil {
-			return err
-		}
+	if h.tracer, err = openTracer(ctx, c, h.version, h.name, h.log); err != nil {
+		return err
 	}
 	if h.ledger, err = openLedger(ctx, c, h.log); err != nil {
 		return err

@@ -326,8 +326,11 @@ func (b *plan) open(ctx context.Context, m *meter) (*host.Host, benchModule, err
 	broker.Kind = m.wrap(*broker.Kind)
 	b.config.Brokers[broker.Name] = broker
 	log := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn, ReplaceAttr: serve.Readable}))
-	h, err := host.New(ctx, host.Options{Config: b.config, Logger: log, Version: b.release, Compiler: cli.CompilerProcess,
-		Untraced: true})
+	// An endpoint in the environment would cost time, and get a span for each run of the benchmark.
+	if err := os.Setenv("OTEL_SDK_DISABLED", "true"); err != nil {
+		return nil, benchModule{}, err
+	}
+	h, err := host.New(ctx, host.Options{Config: b.config, Logger: log, Version: b.release, Compiler: cli.CompilerProcess})
 	if err != nil {
 		return nil, benchModule{}, err
 	}
