@@ -332,7 +332,8 @@ func (q *queue) giveBack(ctx context.Context, t *token, unseen bool) error {
 	if !t.state.CompareAndSwap(tokenOpen, tokenBusy) {
 		return nil
 	}
-	if t.lost.Load() || t.expired(time.Now(), time.Duration(q.ackWait.Load())) {
+	// The lease began at the server, some time before the message arrived here. So its last quarter counts as over.
+	if t.lost.Load() || t.expired(time.Now(), time.Duration(q.ackWait.Load())/4*3) {
 		return nil // another worker may have the message, and a NAK would take it away
 	}
 	if unseen && (t.deliveries > 1 || t.seq <= q.inc.Load().birth) {
