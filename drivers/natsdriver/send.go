@@ -12,7 +12,6 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/internal/records"
 )
@@ -64,7 +63,7 @@ func (q *queue) sendSome(ctx context.Context, ms []drivers.Message, sent []drive
 			out[i].msg, out[i].err = q.message(m, keeps)
 		}
 		if admit := q.d.o.Admit; admit != nil && out[i].err == nil {
-			out[i].err = admit(msgSize(out[i].msg), continuesWork(m))
+			out[i].err = admit(msgSize(out[i].msg), records.ContinuesWork(m))
 		}
 	}
 	q.dropRemembered(out)
@@ -72,7 +71,7 @@ func (q *queue) sendSome(ctx context.Context, ms []drivers.Message, sent []drive
 	q.publishAll(ctx, out)
 	inParallel(len(out), func(i int) error {
 		s, o := &sent[i], out[i]
-		if continuesWork(ms[i]) {
+		if records.ContinuesWork(ms[i]) {
 			o.err = q.d.useReserve(ctx, o.err, func() error {
 				o.err, o.tries = nil, o.tries-1 // the refused try stored nothing
 				q.publishAll(ctx, out[i:i+1])
@@ -95,12 +94,6 @@ func (q *queue) sendSome(ctx context.Context, ms []drivers.Message, sent []drive
 	if i := slices.IndexFunc(sent, gone); i >= 0 && q.o.Create {
 		sent[i].Err = errors.Join(sent[i].Err, q.restore(ctx))
 	}
-}
-
-// continuesWork reports whether a message that is already in a queue cannot end until m is stored.
-func continuesWork(m drivers.Message) bool {
-	_, followUp := m.Headers.Get(abi.HeaderParent)
-	return followUp || m.Subqueue != ""
 }
 
 // outgoing is a message on its way, and how that ended.

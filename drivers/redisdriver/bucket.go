@@ -22,10 +22,9 @@ const overReserve = -2
 // bucket implements drivers.Bucket with a hash of values, a sorted set of when they expire, and a
 // counter of their bytes. Scripts check the quota, so it is exact even if several hosts write.
 type bucket struct {
-	d     *Driver
-	o     drivers.BucketOptions
-	keys  []string
-	hosts bool // it has the hosts' own state, and a reserve on a full server
+	d    *Driver
+	o    drivers.BucketOptions
+	keys []string
 }
 
 // OpenBucket implements drivers.KeyValue. It stores nothing.
@@ -49,10 +48,7 @@ func (d *Driver) OpenBucket(ctx context.Context, o drivers.BucketOptions) (drive
 	if err != nil && !errors.Is(err, redis.Nil) {
 		return nil, d.wrap("bucket "+o.Name, err)
 	}
-	b := &bucket{d: d, o: o, keys: []string{p + ":values", p + ":ends", p + ":bytes"}, hosts: hostBucket.MatchString(o.Name)}
-	if b.hosts {
-		b.keys = append(b.keys, p+":full")
-	}
+	b := &bucket{d: d, o: o, keys: []string{p + ":values", p + ":ends", p + ":bytes", p + ":full"}}
 	if !d.purgeLater(b) {
 		return nil, drivers.ErrClosed
 	}
@@ -127,7 +123,7 @@ func (b *bucket) write(ctx context.Context, key, value []byte, ttl time.Duration
 		return c.Int64()
 	}
 	n, err := put(kvPutScript, 0)
-	if full := err; b.hosts && isFull(full) {
+	if full := err; isFull(full) {
 		if n, err = put(kvSpareScript, b.d.server.reserve()); n == overReserve {
 			err = b.d.server.reserveUsedUp(full)
 		}

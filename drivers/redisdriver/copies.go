@@ -14,7 +14,7 @@ var touchScript = load(drains, "touch")
 // one of the other calls, such as a delivery or an acknowledgement, a message only runs again.
 func (c *call) needsCopies() bool {
 	switch c.script {
-	case sendScript, requeueScript, buryScript, replayScript, dropScript, foundScript,
+	case sendScript, sendSpareScript, requeueScript, buryScript, replayScript, dropScript, foundScript,
 		kvPutScript, kvSpareScript, kvDeleteScript:
 		return true
 	}

@@ -1,30 +1,52 @@
 package redisdriver
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"regexp"
+	"strconv"
 
 	"github.com/redis/go-redis/v9"
 )
 
-// hostBucket matches the buckets in which hosts keep their own state; see docs/compatibility.md. Hosts cannot finish
-// messages without writing to them, so on a full server these buckets get a reserve.
-var hostBucket = regexp.MustCompile(`^(guesthand\.(hosts|journals|limits|schedules)|(sqs|cf)-tally\..+)$`)
+// To finish the messages of a full server, hosts and handlers must write values and follow-up messages. These writes
+// may go beyond maxmemory, by a reserve.
 
 // leastReserve has room for four journals of the largest default size.
 const leastReserve = 16 << 20
 
-// reserve returns by how many bytes each of the hosts' buckets may grow while the server is full.
+// reserve returns by how many bytes each bucket may grow while the server is full, and how far follow-up messages may
+// exceed its limit.
 func (s server) reserve() int64 { return max(leastReserve, s.maxMemory/10) }
 
 // isFull reports whether the server refused a command because its memory is full. The command has changed nothing.
 func isFull(err error) bool { return err != nil && redis.HasErrorPrefix(err, "OOM") }
 
-// reserveUsedUp explains why one of the hosts' buckets refuses a value. Unlike a quota, this passes when there is room.
+// reserveUsedUp explains why a bucket refuses a value. Unlike a quota, this passes when there is room.
 func (s server) reserveUsedUp(full error) error {
 	return fmt.Errorf("the server is full, and this bucket has used up its reserve of %d MiB; raise maxmemory: %w",
 		s.reserve()>>20, full)
+}
+
+// sendSpare repeats a call of sendScript that the full server has refused, if its bytes fit into the reserve.
+func (d *Driver) sendSpare(ctx context.Context, c *call, bytes int) {
+	full := c.cmd.Err()
+	info := redis.NewStringCmd(ctx, "info", "memory")
+	d.do(ctx, info)
+	said := fields(info.Val())
+	used, usedErr := strconv.ParseInt(said["used_memory"], 10, 64)
+	limit, limitErr := strconv.ParseInt(said["maxmemory"], 10, 64)
+	buffers, _ := strconv.ParseInt(said["mem_not_counted_for_evict"], 10, 64) // 0 if a hosted server does not tell
+	switch err := cmp.Or(info.Err(), usedErr, limitErr); {
+	case err != nil:
+		c.cmd.SetErr(fmt.Errorf("%w; measure the reserve: %w", full, err))
+	case used-buffers+int64(bytes) > limit+d.server.reserve():
+		c.cmd.SetErr(fmt.Errorf("the server is full, and its reserve of %d MiB is used up; raise maxmemory: %w",
+			d.server.reserve()>>20, full))
+	default:
+		c.script = sendSpareScript
+		d.run(ctx, c)
+	}
 }
 
 // mark runs a command that writes a small key, even if the server is full.

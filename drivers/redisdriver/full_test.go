@@ -7,7 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/internal/queuetest"
 	"github.com/guesthand/guesthand/drivers/redisdriver"
 	"github.com/guesthand/guesthand/drivers/redisdriver/redistest"
 )
@@ -29,7 +31,7 @@ func openBucket(t *testing.T, d *redisdriver.Driver, name string) drivers.Bucket
 
 func isOOM(err error) bool { return strings.Contains(fmt.Sprint(err), "OOM") }
 
-// A host can start on a full server and keep its own state there. Handlers and producers cannot write.
+// A host can start on a full server, and it and its handlers can store values. Producers cannot write.
 func TestFullServerServesHosts(t *testing.T) {
 	t.Parallel()
 	s := redistest.Start(t)
@@ -38,8 +40,7 @@ func TestFullServerServesHosts(t *testing.T) {
 	d := open(t, s, quickReap)
 	defer closeAll(t, d)
 	ctx, key := t.Context(), []byte("key")
-	for _, name := range []string{"guesthand.hosts", "guesthand.limits", "guesthand.journals", "guesthand.schedules",
-		"sqs-tally.0a1b", "cf-tally.0a1b"} {
+	for _, name := range []string{"guesthand.journals", "resize"} {
 		b := openBucket(t, d, name)
 		err := errors.Join(b.Create(ctx, key, []byte("1"), time.Hour), b.Put(ctx, key, []byte("2"), 0),
 			b.(drivers.Replacer).Replace(ctx, key, []byte("2"), []byte("three"), 0))
@@ -48,11 +49,6 @@ func TestFullServerServesHosts(t *testing.T) {
 		}
 		if err := b.Create(ctx, key, nil, 0); !errors.Is(err, drivers.ErrExists) {
 			t.Errorf("%s: a second create: %v", name, err)
-		}
-	}
-	for _, name := range []string{"resize", "guesthand.resize"} {
-		if err := openBucket(t, d, name).Put(ctx, key, nil, 0); !isOOM(err) {
-			t.Errorf("a value of the handler %s: %v", name, err)
 		}
 	}
 	q := openQueue(t, d, drivers.QueueOptions{Lease: 100 * time.Millisecond})
@@ -64,7 +60,26 @@ func TestFullServerServesHosts(t *testing.T) {
 	}
 }
 
-// On a full server each of the hosts' buckets grows by at most 16 MiB, however large it was before.
+// Follow-up messages may exceed the limit of a full server by 16 MiB. Other messages in their batch may not.
+func TestFollowUpsOnFullServer(t *testing.T) {
+	t.Parallel()
+	s := redistest.Start(t, "appendonly no")
+	q := worker(t, s, redisdriver.Options{AnswerTimeout: patience}, drivers.QueueOptions{})
+	fill(t, s)
+	followUp := func(size int) drivers.Message {
+		return drivers.Message{Job: "job", Headers: drivers.Header{abi.HeaderParent: {"1"}}, Payload: make([]byte, size)}
+	}
+	errs := queuetest.SendResults(t, q, followUp(1), drivers.Message{Job: "job"}, followUp(1<<20), followUp(15<<20))
+	if errs[0] != nil || !isOOM(errs[1]) || errs[2] != nil {
+		t.Errorf("a new message between two follow-up messages: %v", errs[:3])
+	}
+	if !strings.Contains(fmt.Sprint(errs[3]), "reserve of 16 MiB") || drivers.Refused(errs[3]) {
+		t.Errorf("beyond the reserve: %v, want an error that passes", errs[3])
+	}
+	queuetest.HasCounts(t, q, drivers.Counts{Depth: 2})
+}
+
+// On a full server each bucket grows by at most 16 MiB, however large it was before.
 func TestReserveIsBounded(t *testing.T) {
 	t.Parallel()
 	s := redistest.Start(t, "appendonly no")
@@ -98,4 +113,22 @@ func TestReserveIsBounded(t *testing.T) {
 	must("with room again", b.Put(ctx, []byte("small"), nil, 0))
 	fill(t, s)
 	must("with a new reserve", put("5"))
+}
+
+// If the server refuses all writes for a while, the log says why nothing is received.
+func TestRefusedReceiveIsLogged(t *testing.T) {
+	t.Parallel()
+	s := redistest.Start(t)
+	var log queuetest.Log
+	q := worker(t, s, redisdriver.Options{Logger: log.Logger()}, drivers.QueueOptions{})
+	queuetest.SendIDs(t, q, "m")
+	raw(t, client(t, s), "config", "set", "min-replicas-to-write", "1")
+	eventually(t, "a warning", func() bool {
+		queuetest.Nothing(t, q, 100*time.Millisecond)
+		return strings.Contains(log.String(), "NOREPLICAS")
+	})
+	raw(t, client(t, s), "config", "set", "min-replicas-to-write", "0")
+	if receive(t, q, 1); !strings.Contains(log.String(), "works again") {
+		t.Errorf("logged %s", log.String())
+	}
 }

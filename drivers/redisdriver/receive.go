@@ -49,7 +49,8 @@ type requests struct {
 	open       *request // the current request
 	number     int64
 	unanswered *request
-	troubles   int // failures in a row
+	troubles   int              // failures in a row
+	refusals   connect.Refusals // only Receive uses it
 }
 
 // Receive implements drivers.Queue.
@@ -170,6 +171,7 @@ func (q *queue) await(ctx context.Context, r *request) bool {
 
 // answered returns the messages of a request, at most max.
 func (q *queue) answered(ctx context.Context, r *request, max int) ([]*drivers.Delivery, error) {
+	q.requests.refusals.Note(q.log, "Redis", r.err, temporary(r.err))
 	if r.err != nil {
 		if hopeless(r.err) {
 			return nil, q.d.wrap("receive "+q.o.Name, r.err)

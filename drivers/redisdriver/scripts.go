@@ -22,31 +22,32 @@ type script struct{ text, hash string }
 const drains = "#!lua flags=allow-oom\n"
 
 var (
-	reserveScript  = load(drains, "common", "subqueues", "reserve")
-	renewScript    = load(drains, "common", "renew")
-	finishScript   = load(drains, "common", "finish")
-	requeueScript  = load(drains, "common", "subqueues", "requeue")
-	giveBackScript = load(drains, "common", "giveback")
-	buryScript     = load(drains, "common", "bury")
-	boundScript    = load(drains, "common", "bound")
-	reapScript     = load(drains, "common", "subqueues", "reap")
-	replayScript   = load(drains, "common", "replay")
-	dropScript     = load(drains, "common", "drop")
-	countsScript   = load(drains, "common", "subqueues", "counts")
-	findScript     = load(drains, "common", "find")
-	foundScript    = load(drains, "common", "subqueues", "found")
-	sendScript     = load("#!lua\n", "common", "subqueues", "send")
-	kvGetScript    = load(drains, "kv_common", "kv_get")
-	kvPutScript    = load("#!lua\n", "kv_common", "kv_put")
-	kvSpareScript  = load(drains, "kv_common", "kv_put")
-	kvDeleteScript = load(drains, "kv_common", "kv_delete")
-	kvPurgeScript  = load(drains, "kv_common", "kv_purge")
-	markScript     = load(drains, "mark")
+	reserveScript   = load(drains, "common", "subqueues", "reserve")
+	renewScript     = load(drains, "common", "renew")
+	finishScript    = load(drains, "common", "finish")
+	requeueScript   = load(drains, "common", "subqueues", "requeue")
+	giveBackScript  = load(drains, "common", "giveback")
+	buryScript      = load(drains, "common", "bury")
+	boundScript     = load(drains, "common", "bound")
+	reapScript      = load(drains, "common", "subqueues", "reap")
+	replayScript    = load(drains, "common", "replay")
+	dropScript      = load(drains, "common", "drop")
+	countsScript    = load(drains, "common", "subqueues", "counts")
+	findScript      = load(drains, "common", "find")
+	foundScript     = load(drains, "common", "subqueues", "found")
+	sendScript      = load("#!lua\n", "common", "subqueues", "send")
+	sendSpareScript = load(drains, "common", "subqueues", "send")
+	kvGetScript     = load(drains, "kv_common", "kv_get")
+	kvPutScript     = load("#!lua\n", "kv_common", "kv_put")
+	kvSpareScript   = load(drains, "kv_common", "kv_put")
+	kvDeleteScript  = load(drains, "kv_common", "kv_delete")
+	kvPurgeScript   = load(drains, "kv_common", "kv_purge")
+	markScript      = load(drains, "mark")
 )
 
 var scripts = []*script{reserveScript, renewScript, finishScript, requeueScript, giveBackScript, buryScript,
 	boundScript, reapScript, replayScript, dropScript, countsScript, findScript, foundScript, sendScript,
-	kvGetScript, kvPutScript, kvSpareScript, kvDeleteScript, kvPurgeScript, markScript}
+	sendSpareScript, kvGetScript, kvPutScript, kvSpareScript, kvDeleteScript, kvPurgeScript, markScript}
 
 // loadScripts sends all scripts to the server. If the server does not allow that, each script is
 // sent in full when it is first used.

@@ -17,10 +17,10 @@ func (q *queue) Send(ctx context.Context, ms []drivers.Message) []drivers.Sent {
 	sent := make([]drivers.Sent, len(ms))
 	var c *call
 	var places []int
-	bytes := 0
+	bytes, continuing := 0, false
 	flush := func() {
 		if len(places) > 0 {
-			q.sendSome(ctx, c, sent, places)
+			q.sendSome(ctx, c, sent, places, bytes, continuing)
 		}
 		places, bytes = nil, 0
 	}
@@ -35,9 +35,11 @@ func (q *queue) Send(ctx context.Context, ms []drivers.Message) []drivers.Sent {
 			sent[i].Err = fmt.Errorf("send to %s: %w", q.o.Name, err)
 			continue
 		}
-		if len(places) == batch || bytes > 0 && bytes+len(m.Payload) > sendBytes {
+		continues := records.ContinuesWork(m)
+		if len(places) == batch || bytes > 0 && bytes+len(m.Payload) > sendBytes || continues != continuing {
 			flush()
 		}
+		continuing = continues
 		if len(places) == 0 {
 			c = q.call(sendScript, keyWindow.Milliseconds())
 		}
@@ -49,12 +51,16 @@ func (q *queue) Send(ctx context.Context, ms []drivers.Message) []drivers.Sent {
 	return sent
 }
 
-// sendSome calls the script that sends the messages with these indexes.
-func (q *queue) sendSome(ctx context.Context, c *call, sent []drivers.Sent, places []int) {
+// sendSome calls the script that sends the messages with these indexes. If they continue the work of other
+// messages, they may use the reserve of a full server.
+func (q *queue) sendSome(ctx context.Context, c *call, sent []drivers.Sent, places []int, bytes int, continuing bool) {
 	err := ctx.Err()
 	var known []any
 	if err == nil {
 		q.d.run(ctx, c)
+		if continuing && isFull(c.cmd.Err()) {
+			q.d.sendSpare(ctx, c, bytes)
+		}
 		known, err = c.cmd.Slice()
 	}
 	for _, i := range places {

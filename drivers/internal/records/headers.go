@@ -113,3 +113,10 @@ func EncodeHeaders(h drivers.Header) (string, error) {
 	b, err := json.Marshal(own)
 	return string(b), err
 }
+
+// ContinuesWork reports whether a message that is already in a queue cannot end until m is stored. A full broker
+// should still take m.
+func ContinuesWork(m drivers.Message) bool {
+	_, followUp := m.Headers.Get(abi.HeaderParent)
+	return followUp || m.Subqueue != ""
+}

@@ -1,7 +1,7 @@
 -- Stores a value. ARGV: 1 key, 2 value, 3 ttl in ms or 0, 4 largest number of keys or 0, 5 largest
 -- number of bytes or 0, 6 the reserve in bytes if the server is full, else 0, 7 'create' to store only if
 -- the key has no value, or 'replace' to store only if it has the value 8.
--- KEYS: 4, only for a bucket with a reserve: its least size since the server became full.
+-- KEYS: 4 the bucket's least size since the server became full.
 -- Returns 1 stored, 0 the condition does not hold, -1 over the quota, -2 over the reserve. Expired values
 -- do not count.
 local key, value, ttl = ARGV[1], ARGV[2], tonumber(ARGV[3])
@@ -30,7 +30,7 @@ if reserve > 0 then
   local more = grown + (there and 0 or perkey)
   if more > 0 and used + more > least + reserve then return -2 end
   redis.call('SET', KEYS[4], least)
-elseif KEYS[4] then
+else
   redis.call('DEL', KEYS[4])
 end
 redis.call('HSET', values, key, value)
