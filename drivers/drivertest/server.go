@@ -1,6 +1,7 @@
 package drivertest
 
 import (
+	"os/exec"
 	"testing"
 
 	"github.com/guesthand/guesthand/drivers"
@@ -42,4 +43,10 @@ func ServerHarness(s Server, url string, exclusive bool,
 func FreeAddress(t testing.TB) string {
 	t.Helper()
 	return servertest.FreeAddress(t)
+}
+
+// SmallDisk returns a directory on a file system of that size, or skips the test if the system cannot make one.
+func SmallDisk(t testing.TB, bytes int) string {
+	t.Helper()
+	return servertest.SmallDisk(t, bytes, func(*exec.Cmd) {})
 }

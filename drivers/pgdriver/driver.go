@@ -117,6 +117,7 @@ type Driver struct {
 	latest   int       // the last step of the schema that the driver knows
 	warning  sync.Once // of an older schema
 	hints    *hints
+	reserve  reserve
 	away     atomic.Bool // the connection is lost, and the log says so
 
 	directMode    pgx.QueryExecMode // for connections without a pooler
@@ -159,6 +160,9 @@ func (d *Driver) OpenQueue(ctx context.Context, o drivers.QueueOptions) (drivers
 		return nil, err
 	}
 	if !o.SendOnly && !q.outdated() {
+		if o.Create && !o.KeepSettings && !d.reserve.keeps.Swap(true) {
+			d.fillReserve(ctx)
+		}
 		d.queues.Do(func() {
 			d.keep()
 			d.hints.listen()

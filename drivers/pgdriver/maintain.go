@@ -76,6 +76,7 @@ func (d *Driver) maintainOnce(ctx context.Context, full bool) error {
 		if err := d.putBack(ctx, d.sql.sweep); err != nil {
 			return err
 		}
+		d.fillReserve(ctx)
 		d.expired = true
 	}
 	if !d.expired {

@@ -40,6 +40,7 @@ type intake struct {
 	// started at the front.
 	from, front time.Time
 	failures    int // in a row
+	refusals    connect.Refusals
 }
 
 // Receive implements drivers.Queue.
@@ -62,6 +63,7 @@ func (q *queue) Receive(ctx context.Context, max int) ([]*drivers.Delivery, erro
 			return nil, err
 		}
 		ds, err := q.take(ctx, min(max, batch))
+		q.intake.refusals.Note(q.log, "PostgreSQL", err, temporary(err) && !broken(err))
 		ds = q.ripe(ctx, ds)
 		if q.closing.Load() {
 			continue // Close puts them back

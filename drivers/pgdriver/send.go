@@ -27,6 +27,7 @@ type outgoing struct {
 	due      []*time.Time
 	aside    []string // subqueues
 	keyed    bool     // some have a key
+	fresh    bool     // some do not continue the work of another message
 	bytes    int
 }
 
@@ -89,6 +90,7 @@ func (q *queue) prepare(out *outgoing, place int, m drivers.Message) error {
 	out.keys = append(out.keys, key)
 	out.due = append(out.due, due)
 	out.aside = append(out.aside, m.Subqueue)
+	out.fresh = out.fresh || !records.ContinuesWork(m)
 	out.bytes += len(payload) + len(headers)
 	return nil
 }
@@ -98,6 +100,9 @@ func (q *queue) prepare(out *outgoing, place int, m drivers.Message) error {
 func (q *queue) flush(ctx context.Context, out *outgoing, sent []drivers.Sent) {
 	if len(out.places) == 0 {
 		return
+	}
+	if out.fresh {
+		ctx = context.WithValue(ctx, newWork{}, true)
 	}
 	err := ctx.Err()
 	if err == nil {

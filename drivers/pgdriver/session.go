@@ -48,8 +48,9 @@ func (d *Driver) session(ctx context.Context, conn *pgx.Conn) error {
 	return err
 }
 
-// query runs a statement with the driver's settings, in its own transaction. It calls f, if any, for every row.
-func (d *Driver) query(ctx context.Context, sql string, args []any, f func(pgx.Rows) error) (pgconn.CommandTag, error) {
+// queryOnce runs a statement with the driver's settings, in its own transaction. It calls f, if any, for every row.
+func (d *Driver) queryOnce(ctx context.Context, sql string, args []any,
+	f func(pgx.Rows) error) (pgconn.CommandTag, error) {
 	conn, err := d.pool.Acquire(ctx)
 	if err != nil {
 		return pgconn.CommandTag{}, err

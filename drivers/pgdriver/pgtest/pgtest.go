@@ -247,6 +247,15 @@ func (s *Server) Exec(sql string, database ...string) {
 	}
 }
 
+// UseSmallDisk puts the new tables of the test's database on a file system of that size. The write-ahead log stays
+// where it is.
+func (s *Server) UseSmallDisk(bytes int) {
+	s.t.Helper()
+	dir := servertest.SmallDisk(s.t, bytes, asOther)
+	s.Exec("CREATE TABLESPACE small LOCATION '" + dir + "'")
+	s.Exec("ALTER DATABASE " + s.database + " SET default_tablespace = small")
+}
+
 // Kill kills the server's processes.
 func (s *Server) Kill() {
 	s.owned()
