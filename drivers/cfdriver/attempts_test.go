@@ -5,12 +5,15 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/cfdriver"
+	"github.com/guesthand/guesthand/drivers/internal/queuetest"
 )
 
-// A message that stays in its queue keeps its counts, also if Cloudflare's attempts start at 0.
+// A message that stays in its queue keeps its counts, also if Cloudflare's attempts start at 0. Each delivery goes to
+// a new host, which has never seen a 0.
 func TestAttemptsFromZero(t *testing.T) {
 	t.Parallel()
-	b := newBench(t, setting{foreign: true, Options: cfdriver.Options{Store: store(t)}})
+	o := setting{foreign: true, Options: cfdriver.Options{Store: store(t)}}
+	b := newBench(t, o)
 	b.s.CountFromZero()
 	b.sendIDs("m")
 	for failures := range 3 {
@@ -19,5 +22,7 @@ func TestAttemptsFromZero(t *testing.T) {
 			t.Fatalf("tally %+v after %d failures", d.Carry.Tally, failures)
 		}
 		b.mustSettle(requeue(d, drivers.Carry{Tally: drivers.Tally{Failures: failures + 1}}, 0))
+		queuetest.Close(t, b.d)
+		b = benchOn(t, b.s, o)
 	}
 }

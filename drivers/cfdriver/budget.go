@@ -144,3 +144,15 @@ func retryAfter(res *http.Response) time.Duration {
 	}
 	return time.Duration(max(0, min(s, 3600))) * time.Second
 }
+
+// pause waits for d. It returns false if ctx ended first.
+func pause(ctx context.Context, d time.Duration) bool {
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-t.C:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}

@@ -8,9 +8,7 @@ import (
 	"math"
 	"net"
 	"net/http"
-	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/cloudflare/cloudflare-go/v6/option"
@@ -36,8 +34,6 @@ type client struct {
 	service   *queues.QueueService
 	transport *http.Transport
 	budget    *budget
-
-	fromZero atomic.Bool // a pull has shown that attempts leaves out the current delivery
 }
 
 func newClient(o Options) *client {
@@ -192,21 +188,7 @@ func (c *client) pull(ctx context.Context, queue string, n int, lease time.Durat
 		_, err := c.service.Messages.Pull(ctx, queue, p, o)
 		return err
 	})
-	c.countFromOne(r.Messages)
 	return r.Messages, err
-}
-
-// countFromOne makes attempts include the current delivery. It does in Cloudflare's documentation, but the service
-// has been seen to start at 0.
-func (c *client) countFromOne(ms []message) {
-	if slices.ContainsFunc(ms, func(m message) bool { return m.Attempts == 0 }) {
-		c.fromZero.Store(true)
-	}
-	if c.fromZero.Load() {
-		for i := range ms {
-			ms[i].Attempts++
-		}
-	}
 }
 
 // release ends one lease: by a retry after delay, or by an acknowledgement.

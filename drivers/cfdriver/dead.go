@@ -1,6 +1,7 @@
 package cfdriver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -119,11 +120,31 @@ func (q *queue) Replay(l *copying.Letter) (*copying.Outgoing, error) {
 	return outgoing(c.original()), nil
 }
 
-// putBackDead makes dead letters visible again, also after a scan that failed. Each scan spends one of the dead queue's
-// max_retries, after which Cloudflare deletes the letter. So a letter that was pulled often is replaced by a copy.
-func (q *queue) putBackDead(ctx context.Context, kept []*copying.Letter) {
-	ctx, cancel := context.WithTimeout(ctx, 2*q.d.o.CallTimeout)
-	defer cancel()
+// CountDead implements copying.Broker. It is a counted call. While Cloudflare refuses those, pulls would still use up
+// the letters' max_retries, and no copies could replace them.
+func (q *queue) CountDead(ctx context.Context) (copying.DeadCount, error) {
+	m, err := q.d.c.metrics(ctx, q.n.deadID)
+	return copying.DeadCount{About: int(m.Count), Rest: q.d.o.FirstPoll}, err
+}
+
+// TakeDead implements copying.Broker. A pull may be empty although letters are left.
+func (q *queue) TakeDead(ctx context.Context, _ int, lease time.Duration) ([]*copying.Letter, error) {
+	ms, err := q.pull(ctx, q.n.deadID, batchMax, lease)
+	ls := make([]*copying.Letter, len(ms))
+	for i := range ms {
+		ls[i] = q.letter(&ms[i])
+	}
+	return ls, err
+}
+
+// DeleteDead implements copying.Broker.
+func (q *queue) DeleteDead(ctx context.Context, l *copying.Letter) error {
+	return q.d.c.settle(ctx, q.n.deadID, []release{{lease: l.Lease}})[0]
+}
+
+// PutBackDead implements copying.Broker. Each reading spends one of the dead queue's max_retries, after which Cloudflare
+// deletes the letter. So a letter that was pulled often is replaced by a copy.
+func (q *queue) PutBackDead(ctx context.Context, kept []*copying.Letter) error {
 	rs := make([]release, len(kept))
 	var outs []*copying.Outgoing
 	var at []int
@@ -143,14 +164,11 @@ func (q *queue) putBackDead(ctx context.Context, kept []*copying.Letter) {
 	for k, out := range outs {
 		rs[at[k]].retry = out.Err != nil
 	}
+	errs := make([]error, len(rs))
 	polling.Batches(len(rs), batchMax, parallel, func(from, to int) {
-		for _, err := range q.d.c.settle(ctx, q.n.deadID, rs[from:to]) {
-			if err != nil {
-				q.log.Debug("could not put a dead letter back, it stays invisible for a while",
-					slog.Duration("for", scanLease), slog.Any("error", err))
-			}
-		}
+		copy(errs[from:to], q.d.c.settle(ctx, q.n.deadID, rs[from:to]))
 	})
+	return cmp.Or(errs...)
 }
 
 // renewed is a copy of a dead letter under the same entry. A letter that cannot be read is copied as it is.

@@ -90,6 +90,7 @@ type Driver struct {
 	log     *slog.Logger
 	c       *client
 	figures figures
+	start   start
 
 	queues queues.Set[*queue]
 }

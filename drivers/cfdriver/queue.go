@@ -14,11 +14,12 @@ import (
 // queue is a Cloudflare queue and its dead letters. The embedded queue settles messages, by copying them.
 type queue struct {
 	*copying.Queue
-	d    *Driver
-	o    drivers.QueueOptions
-	n    names
-	log  *slog.Logger
-	info drivers.Info
+	d     *Driver
+	o     drivers.QueueOptions
+	n     names
+	log   *slog.Logger
+	info  drivers.Info
+	place copying.Place
 
 	lease    time.Duration // whole milliseconds
 	maxDelay time.Duration // whole seconds
@@ -46,11 +47,11 @@ func (d *Driver) newQueue(ctx context.Context, o drivers.QueueOptions) (*queue, 
 	if err := q.setup(ctx); err != nil {
 		return nil, err
 	}
+	q.place = copying.NewPlace(d.o.Store, "cf-tally."+q.n.id, q.log)
 	q.Queue = copying.New(copying.Options{
 		QueueOptions: o, Log: q.log, Lease: q.lease, MaxDelay: q.maxDelay, MaxSize: maxMessage,
 		CallTimeout: d.o.CallTimeout, OnClose: func() { d.queues.Remove(q) },
-		Place:   copying.NewPlace(d.o.Store, "cf-tally."+q.n.id, q.log),
-		Polling: q.polls(), BeforeReplay: d.c.budget.awaitReplay,
+		Place: q.place, Polling: q.polls(), BeforeReplay: d.c.budget.awaitReplay,
 	}, q)
 	return q, nil
 }

@@ -30,7 +30,7 @@ func (q *queue) polls() polling.Options[*copying.Message] {
 // Ask implements copying.Broker. The leases begin no earlier than the request.
 func (q *queue) Ask(ctx context.Context, n int) ([]copying.Arrival, error) {
 	at := time.Now()
-	ms, err := q.d.c.pull(ctx, q.n.id, n, q.lease)
+	ms, err := q.pull(ctx, q.n.id, n, q.lease)
 	got := make([]copying.Arrival, len(ms))
 	for i := range ms {
 		got[i] = copying.Arrival{Message: opened(&ms[i]), At: at}

@@ -1,6 +1,7 @@
 package sqsdriver
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -25,6 +26,7 @@ type death struct {
 	ID    string `json:"id"`
 	Job   string `json:"job,omitempty"`
 	Group string `json:"group,omitempty"` // the message's own
+	Entry string `json:"entry,omitempty"` // that of the letter which this one replaces
 }
 
 // DeadLetter implements copying.Broker. The letter has the original body and attributes, and all about the death in
@@ -123,7 +125,7 @@ func (q *queue) letter(m *types.Message) *copying.Letter {
 		}
 		return l
 	}
-	l := copying.NewLetter(received, entryOf(m), q.o.Name, &d.Death)
+	l := copying.NewLetter(received, cmp.Or(d.Entry, entryOf(m)), q.o.Name, &d.Death)
 	l.Dead.ID, l.Dead.Job = d.ID, d.Job
 	delete(l.Dead.Headers, HeaderGroup) // the dead queue's own
 	if d.Group != "" {
@@ -151,8 +153,7 @@ func (q *queue) Replay(l *copying.Letter) (*copying.Outgoing, error) {
 		}
 	}
 	e.attrs[abi.HeaderReplays] = textAttribute(strconv.Itoa(l.Dead.Replays + 1))
-	e.group = ""
-	if d := e.p.Death; d != nil {
+	if d := e.p.Death; d != nil { // a letter that a redrive policy has moved still has its group
 		e.group = d.Group
 	}
 	e.p = packed{ID: l.Dead.ID, Headers: e.p.Headers}

@@ -1,109 +1,119 @@
 package sqsdriver
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/guesthand/guesthand/drivers/internal/copying"
-	"github.com/guesthand/guesthand/drivers/internal/sampling"
+	"github.com/guesthand/guesthand/drivers/internal/polling"
 )
 
-const (
-	// scanMax is how many dead letters one scan receives at most, and scanLease for how long other workers do not see
-	// them if the scan is cut short.
-	scanMax   = 1000
-	scanLease = 30 * time.Second
-	// scanWait is how long a poll of a scan waits. A long poll asks all of SQS's servers, a short one only some.
-	scanWait = time.Second
-	// scanEmpty is how many polls in a row may find nothing while another worker has dead letters in flight.
-	scanEmpty = 3
-)
+// scanWait is how long a poll for dead letters waits. A long poll asks all of SQS's servers, a short one only some.
+const scanWait = time.Second
 
-// reading receives dead letters. It implements sampling.Reading.
-type reading struct {
-	q     *queue
-	began time.Time
-
-	ready, flight, delayed int // SQS's figures when the reading began
-	seen                   map[string]*copying.Letter
-	ended                  bool
-}
-
-// ReadDead implements copying.Broker.
-func (q *queue) ReadDead(ctx context.Context) (sampling.Reading[*copying.Letter], error) {
+// CountDead implements copying.Broker.
+func (q *queue) CountDead(ctx context.Context) (copying.DeadCount, error) {
 	a, err := q.attributes(ctx, q.n.deadURL)
-	if err != nil {
-		return nil, err
-	}
-	r := &reading{q: q, began: time.Now(), seen: map[string]*copying.Letter{}}
-	r.ready, r.flight, r.delayed = figures(a)
-	return r, nil
+	ready, flight, delayed := figures(a)
+	return copying.DeadCount{About: ready + flight, Calm: flight+delayed == 0, Hides: q.n.deadFIFO}, err
 }
 
-// Next implements sampling.Reading.
-func (r *reading) Next(ctx context.Context) ([]*copying.Letter, error) {
-	for empty := 1; !r.ended; empty++ {
-		if len(r.seen) >= scanMax {
-			r.ended = true
-			r.q.log.Warn("read only a part of the dead letters", slog.Int("count", len(r.seen)), slog.Int("about", r.ready))
-			break
+// TakeDead implements copying.Broker with several polls at a time.
+func (q *queue) TakeDead(ctx context.Context, n int, lease time.Duration) ([]*copying.Letter, error) {
+	polls := min(parallel, (n+batchMax-1)/batchMax)
+	got, errs := make([][]*copying.Letter, polls), make([]error, polls)
+	polling.Batches(polls, 1, polls, func(i, _ int) {
+		for again := true; again; {
+			got[i], errs[i] = q.pollDead(ctx, lease)
+			polled := len(got[i])
+			got[i] = q.regroup(ctx, got[i])
+			again = polled > 0 && len(got[i]) == 0
 		}
-		ls, err := r.receive(ctx)
-		if err != nil || len(ls) > 0 {
-			r.ended = r.ready > 0 && r.flight+r.delayed == 0 && len(r.seen) >= r.ready
-			return ls, err
-		}
-		r.ended = r.flight == 0 || empty >= scanEmpty
-		if r.ended && r.q.n.deadFIFO && len(r.seen) > 0 && len(r.seen) < r.ready {
-			r.q.log.Warn("read only a part of the dead letters, because SQS shows ten of each message group: "+
-				"replay or drop these to reach the others", slog.Int("count", len(r.seen)), slog.Int("about", r.ready))
-		}
-	}
-	return nil, nil
+	})
+	return slices.Concat(got...), cmp.Or(errs...)
 }
 
-// receive polls once, and returns the letters that are new. Of the others it notes the new receipt handle.
-func (r *reading) receive(ctx context.Context) (ls []*copying.Letter, err error) {
-	q := r.q
+func (q *queue) pollDead(ctx context.Context, lease time.Duration) ([]*copying.Letter, error) {
 	ctx, cancel := context.WithTimeout(ctx, scanWait+q.d.o.CallTimeout)
 	defer cancel()
-	out, err := q.d.c.ReceiveMessage(ctx, receiveInput(q.n.deadURL, batchMax, scanWait, scanLease))
+	out, err := q.d.c.ReceiveMessage(ctx, receiveInput(q.n.deadURL, batchMax, scanWait, lease))
 	if err != nil {
 		return nil, err
 	}
-	for i := range out.Messages {
-		l := q.letter(&out.Messages[i])
-		if known := r.seen[l.ID]; known != nil {
-			known.Lease = l.Lease
-			continue
-		}
-		r.seen[l.ID], ls = l, append(ls, l)
+	ls := make([]*copying.Letter, len(out.Messages))
+	for i := range ls {
+		ls[i] = q.letter(&out.Messages[i])
 	}
 	return ls, nil
 }
 
-// Valid implements sampling.Reading.
-func (r *reading) Valid() bool { return time.Since(r.began) < scanLease/2 }
-
-// Delete implements sampling.Reading.
-func (r *reading) Delete(ctx context.Context, l *copying.Letter) error {
-	return r.q.delete(ctx, r.q.n.deadURL, []string{l.Lease})[0]
+// regroup replaces letters that a redrive policy has left in their message group, and returns the others. While one
+// letter of a group is out, a FIFO queue hides the rest. The copies have a group each, and a later poll gets them.
+//
+// Other programs may rely on the groups of a dead queue that does not have our name, so such a queue stays as it is.
+func (q *queue) regroup(ctx context.Context, ls []*copying.Letter) (left []*copying.Letter) {
+	if !q.n.deadFIFO || !strings.HasPrefix(q.n.dead, deadPrefix) {
+		return ls
+	}
+	var replaced []*copying.Letter
+	var outs []*copying.Outgoing
+	for _, l := range ls {
+		if out := q.alone(l); out != nil {
+			replaced, outs = append(replaced, l), append(outs, out)
+		} else {
+			left = append(left, l)
+		}
+	}
+	ctx = context.WithoutCancel(ctx) // a stop between the two steps would double the letters
+	q.Publish(ctx, true, outs)
+	var receipts []string
+	for i, l := range replaced {
+		if outs[i].Err == nil {
+			receipts = append(receipts, l.Lease)
+			continue
+		}
+		q.log.Debug("could not give a dead letter a message group of its own", slog.Any("error", outs[i].Err))
+		left = append(left, l)
+	}
+	if err := cmp.Or(q.delete(ctx, q.n.deadURL, receipts)...); err != nil {
+		q.log.Warn("could not delete dead letters that have a copy, they will be there twice", slog.Any("error", err))
+	}
+	return left
 }
 
-// PutBack implements sampling.Reading.
-func (r *reading) PutBack(ctx context.Context, ls []*copying.Letter) {
-	q := r.q
-	ctx, cancel := context.WithTimeout(ctx, 2*q.d.o.CallTimeout)
-	defer cancel()
+// alone lays out a copy of a letter in a group of its own. It returns nil if the letter is one of ours, or if the copy
+// would lose something.
+func (q *queue) alone(l *copying.Letter) *copying.Outgoing {
+	e := l.Content.(*envelope).clone()
+	if e.p.Death != nil || l.Broken != nil {
+		return nil
+	}
+	e.p.Enqueued = l.Dead.Enqueued.UnixMilli()
+	e.p.Death = &death{Death: copying.Death{Reason: l.Dead.Reason, Queue: l.Dead.Queue},
+		ID: l.Dead.ID, Job: l.Dead.Job, Group: e.group, Entry: l.Dead.Entry}
+	e.group = ""
+	out, err := outgoing(e, l.ID)
+	if err != nil || out.Size > q.deadSize {
+		return nil
+	}
+	suppressRepeats(out, "alone:"+l.ID)
+	return out
+}
+
+// DeleteDead implements copying.Broker.
+func (q *queue) DeleteDead(ctx context.Context, l *copying.Letter) error {
+	return q.delete(ctx, q.n.deadURL, []string{l.Lease})[0]
+}
+
+// PutBackDead implements copying.Broker.
+func (q *queue) PutBackDead(ctx context.Context, ls []*copying.Letter) error {
 	vs := make([]visibility, len(ls))
 	for i, l := range ls {
 		vs[i].receipt = l.Lease
 	}
-	for _, err := range q.changeVisibility(ctx, q.n.deadURL, vs) {
-		if err != nil {
-			q.log.Debug("could not put a dead letter back, it stays invisible for a while",
-				slog.Duration("for", scanLease), slog.Any("error", err))
-		}
-	}
+	return cmp.Or(q.changeVisibility(ctx, q.n.deadURL, vs)...)
 }

@@ -2,6 +2,7 @@ package sqsdriver_test
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -28,22 +29,57 @@ func TestDeadCommandsTakeFewRequests(t *testing.T) {
 	queuetest.HasCounts(t, b.q, drivers.Counts{Depth: letters})
 }
 
-// A redrive policy leaves many letters in one group of a FIFO queue, and SQS shows only the first ten.
+// longGroup puts 25 letters of one message group into a FIFO dead queue, as a redrive policy does.
+func longGroup(t *testing.T, deadQueue string, log *queuetest.Log) (q drivers.Queue, ids []string) {
+	b := newBench(t, setting{Options: sqsdriver.Options{Logger: log.Logger()}})
+	q = queuetest.Open(t, b.d, drivers.QueueOptions{Name: "f", Lease: time.Hour,
+		Names: map[string]string{"queue": "f.fifo", "dead_queue": deadQueue}})
+	producer := queuetest.Open(t, b.d, drivers.QueueOptions{Name: "producer", SendOnly: true,
+		Names: map[string]string{"queue": deadQueue}})
+	for i := range 25 {
+		ids = append(ids, strconv.Itoa(i))
+		queuetest.Send(t, producer, drivers.Message{ID: ids[i], Payload: []byte(ids[i]),
+			Headers: drivers.Header{sqsdriver.HeaderGroup: {"g"}}})
+	}
+	return q, ids
+}
+
+// replayedInOrder checks that the letters of longGroup are in their queue, in their group and order.
+func replayedInOrder(t *testing.T, q drivers.Queue, ids []string) {
+	t.Helper()
+	queuetest.HasCounts(t, q, drivers.Counts{Depth: len(ids)})
+	for _, id := range ids {
+		d := queuetest.Take(t, q, 1)[0]
+		if group, _ := d.Headers.Get(sqsdriver.HeaderGroup); d.ID != id || string(d.Payload) != id || group != "g" {
+			t.Fatalf("received %s with the payload %q in group %q, want %s", d.ID, d.Payload, group, id)
+		}
+		queuetest.Settle(t, q, ack(d))
+	}
+}
+
+// SQS shows only ten letters of a group at a time. A list has them all, and their entries do not change.
 func TestLongGroupOfDeadLetters(t *testing.T) {
 	t.Parallel()
-	var log queuetest.Log
-	b := newBench(t, setting{fifo: true, Options: sqsdriver.Options{Logger: log.Logger()}})
-	producer := queuetest.Open(t, b.d, drivers.QueueOptions{Name: "producer", SendOnly: true,
-		Names: map[string]string{"queue": "guesthand-dead_q.fifo"}})
-	for range 15 {
-		queuetest.Send(t, producer, drivers.Message{Job: "job", Headers: drivers.Header{sqsdriver.HeaderGroup: {"g"}}})
+	q, ids := longGroup(t, "guesthand-dead_f.fifo", &queuetest.Log{})
+	entries := queuetest.Entries(t, q)
+	if again := queuetest.Entries(t, q); len(entries) != len(ids) || !slices.Equal(entries, again) {
+		t.Fatalf("listed %q, then %q", entries, again)
 	}
-	for _, want := range []int{10, 5} {
-		entries := queuetest.Entries(t, b.q)
-		if len(entries) != want || !strings.Contains(log.String(), "ten of each message group") {
+	queuetest.Replay(t, q, entries)
+	replayedInOrder(t, q, ids)
+}
+
+// A dead queue of the user's own is not changed by a list. The log says that there are more letters.
+func TestLongGroupInForeignDeadQueue(t *testing.T) {
+	t.Parallel()
+	var log queuetest.Log
+	q, ids := longGroup(t, "theirs.fifo", &log)
+	for _, want := range []int{10, 10, 5} {
+		entries := queuetest.Entries(t, q)
+		if len(entries) != want || !strings.Contains(log.String(), "only a part") {
 			t.Fatalf("%d letters, want %d; logged %s", len(entries), want, log.String())
 		}
-		queuetest.Replay(t, b.q, entries)
+		queuetest.Replay(t, q, entries)
 	}
-	queuetest.HasCounts(t, b.q, drivers.Counts{Depth: 15})
+	replayedInOrder(t, q, ids)
 }

@@ -6,7 +6,6 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/internal/polling"
-	"github.com/guesthand/guesthand/drivers/internal/sampling"
 )
 
 // Broker is what a driver implements for one queue and its dead letters. Its methods may be called concurrently.
@@ -28,8 +27,15 @@ type Broker interface {
 	// End ends leases, in batches, and returns an error for each: ErrLeaseLost if the broker says so.
 	End(ctx context.Context, ends []End) []error
 
-	// ReadDead begins to receive dead letters.
-	ReadDead(ctx context.Context) (sampling.Reading[*Letter], error)
+	// CountDead is called before each reading of the dead letters.
+	CountDead(ctx context.Context) (DeadCount, error)
+	// TakeDead receives some dead letters, possibly together with an error. About n are left; it may take up to a batch
+	// more.
+	TakeDead(ctx context.Context, n int, lease time.Duration) ([]*Letter, error)
+	// DeleteDead deletes a letter that was taken.
+	DeleteDead(ctx context.Context, l *Letter) error
+	// PutBackDead makes letters visible again, as many as it can.
+	PutBackDead(ctx context.Context, ls []*Letter) error
 }
 
 // Extender is implemented by a Broker whose leases can be extended.

@@ -6,6 +6,7 @@ package sampling
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync/atomic"
@@ -27,6 +28,12 @@ type Reading[L any] interface {
 	Delete(ctx context.Context, l L) error
 	// PutBack ends the reading. It gets the letters that were not deleted, oldest first, and sets its own deadline.
 	PutBack(ctx context.Context, ls []L)
+}
+
+// Bounded is implemented by a Reading that hands out its letters in no fixed order.
+type Bounded interface {
+	// Partial reports whether Next has stopped although the queue has more letters.
+	Partial() bool
 }
 
 // Letters is the dead letters of one queue. Its methods may be called concurrently, and run one at a time. Callers
@@ -104,10 +111,12 @@ func (s *Letters[L]) Remove(ctx context.Context, entry string, first func(L) err
 	}
 	defer s.leave()
 	err := s.remove(ctx, entry, first)
-	if err != nil || !s.removed {
+	// Of a queue that is too long, each reading has other letters. A command would read it again for each that it misses.
+	missed := errors.Is(err, drivers.ErrNotFound) && s.partial()
+	if !missed && (err != nil || !s.removed) {
 		s.putBack(ctx)
 	}
-	s.entry, s.removed = entry, err == nil
+	s.entry, s.removed = entry, err == nil || missed
 	return err
 }
 
@@ -117,7 +126,7 @@ func (s *Letters[L]) remove(ctx context.Context, entry string, first func(L) err
 	}
 	earlier := s.reading != nil
 	err := s.readUntil(ctx, entry)
-	if err == nil && earlier && len(s.out[entry]) == 0 { // the letter may be newer than the reading
+	if err == nil && earlier && len(s.out[entry]) == 0 && !s.partial() { // the letter may be newer than the reading
 		s.putBack(ctx)
 		err = s.readUntil(ctx, entry)
 	}
@@ -137,6 +146,11 @@ func (s *Letters[L]) remove(ctx context.Context, entry string, first func(L) err
 	s.out[entry] = ls[1:]
 	s.listing.drop(entry)
 	return nil
+}
+
+func (s *Letters[L]) partial() bool {
+	b, ok := s.reading.(Bounded)
+	return ok && b.Partial()
 }
 
 func notFound(name string) error { return fmt.Errorf("%q: %w", name, drivers.ErrNotFound) }

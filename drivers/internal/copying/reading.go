@@ -1,0 +1,133 @@
+package copying
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/guesthand/guesthand/drivers/internal/sampling"
+)
+
+const (
+	// A reading holds at most readingMax letters. From readingFew on, their payloads may have at most readingBytes.
+	readingMax   = 10_000
+	readingFew   = 1000
+	readingBytes = 64 << 20
+	// If a reading is cut short, its letters stay invisible for readingLease, and leasePerLetter for each of them. With
+	// a fixed lease, a long command would have to read a long queue again and again.
+	readingLease   = 30 * time.Second
+	leasePerLetter = 60 * time.Millisecond
+	// readingEmpty is how many answers in a row may be empty although there should be more letters.
+	readingEmpty = 3
+)
+
+// DeadCount is what a broker reports about its dead letters before a reading.
+type DeadCount struct {
+	About int // including those that another reader has
+	// Calm: no other reader has letters, and the broker's first empty answer means that there are no more.
+	Calm bool
+	// Rest is the pause after an empty answer if the broker is not calm.
+	Rest time.Duration
+	// Hides: letters that are out may keep the broker from handing out others.
+	Hides bool
+}
+
+// reading receives dead letters. It implements sampling.Reading.
+type reading struct {
+	q     *Queue
+	count DeadCount
+	began time.Time
+	lease time.Duration
+
+	seen        map[string]*Letter // by the broker's id
+	held, bytes int                // the letters that were not deleted, and their payloads
+	ended       bool
+	warned      bool
+}
+
+func (q *Queue) readDead(ctx context.Context) (sampling.Reading[*Letter], error) {
+	count, err := q.b.CountDead(ctx)
+	if err != nil {
+		return nil, err
+	}
+	lease := WholeSeconds(readingLease + leasePerLetter*time.Duration(min(count.About, readingMax)))
+	return &reading{q: q, count: count, began: time.Now(), lease: lease, seen: map[string]*Letter{}}, nil
+}
+
+// Next implements sampling.Reading.
+func (r *reading) Next(ctx context.Context) ([]*Letter, error) {
+	for empty := 1; !r.ended && !r.full(); empty++ {
+		ls, err := r.take(ctx)
+		all := len(r.seen) >= r.count.About
+		if err != nil || len(ls) > 0 {
+			r.ended = r.count.Calm && r.count.About > 0 && all
+			return ls, err
+		}
+		r.ended = r.count.Calm || all || empty >= readingEmpty
+		if !r.ended {
+			select {
+			case <-time.After(r.count.Rest):
+			case <-ctx.Done():
+				return nil, ctx.Err()
+			}
+		}
+	}
+	if r.Partial() && !r.warned {
+		r.warned = true
+		r.q.o.Log.Warn("read only a part of the dead letters: replay or drop these to reach the others",
+			slog.Int("count", len(r.seen)), slog.Int("about", r.count.About))
+	}
+	return nil, nil
+}
+
+// take asks the broker once, and returns the letters that are new. Of the others it notes the new lease.
+func (r *reading) take(ctx context.Context) (fresh []*Letter, err error) {
+	most := readingMax - r.held
+	if missing := r.count.About - len(r.seen); missing < most {
+		most = max(1, missing)
+	}
+	ls, err := r.q.b.TakeDead(ctx, most, r.lease)
+	for _, l := range ls {
+		if known := r.seen[l.ID]; known != nil {
+			known.Lease, known.Count = l.Lease, l.Count
+			continue
+		}
+		r.seen[l.ID], fresh = l, append(fresh, l)
+		r.held++
+		r.bytes += len(l.Dead.Payload)
+	}
+	return fresh, err
+}
+
+func (r *reading) full() bool {
+	return r.held >= readingMax || r.held >= readingFew && r.bytes >= readingBytes
+}
+
+// Partial implements sampling.Bounded.
+func (r *reading) Partial() bool {
+	return len(r.seen) < r.count.About && (r.full() || r.ended && r.count.Calm && r.count.Hides && r.held > 0)
+}
+
+// Valid implements sampling.Reading.
+func (r *reading) Valid() bool { return time.Since(r.began) < r.lease/2 }
+
+// Delete implements sampling.Reading.
+func (r *reading) Delete(ctx context.Context, l *Letter) error {
+	if err := r.q.b.DeleteDead(ctx, l); err != nil {
+		return err
+	}
+	r.held--
+	r.bytes -= len(l.Dead.Payload)
+	r.seen[l.ID] = &Letter{Message: &Message{}} // frees the payload
+	return nil
+}
+
+// PutBack implements sampling.Reading.
+func (r *reading) PutBack(ctx context.Context, ls []*Letter) {
+	ctx, cancel := context.WithTimeout(ctx, 2*r.q.o.CallTimeout+leasePerLetter*time.Duration(len(ls)))
+	defer cancel()
+	if err := r.q.b.PutBackDead(ctx, ls); err != nil {
+		r.q.o.Log.Debug("could not put dead letters back, they stay invisible for a while",
+			slog.Duration("for", r.lease), slog.Any("error", err))
+	}
+}
