@@ -5,14 +5,18 @@ import (
 	"crypto/rand"
 	"crypto/x509"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"math/big"
 	"os"
 	"path/filepath"
+	"runtime"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/internal/servertest"
 	"github.com/guesthand/guesthand/drivers/natsdriver"
 	"github.com/guesthand/guesthand/drivers/natsdriver/natstest"
 )
@@ -64,4 +68,27 @@ func TestCertificates(t *testing.T) {
 			t.Errorf("only %s: %s %v", alone, key, err)
 		}
 	}
+}
+
+// A running driver trusts an authority as soon as it is in the system's file, and not before.
+func TestNewAuthority(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("only there a variable adds to the certificates that are trusted")
+	}
+	trusted := filepath.Join(t.TempDir(), "trusted.pem")
+	t.Setenv("SSL_CERT_FILE", trusted)
+	cert, key := servertest.Certificate(t)
+	servertest.Trust(t, trusted, cert)
+	s := natstest.StartWith(t, natstest.Options{
+		Config: fmt.Sprintf("tls { cert_file: %q, key_file: %q, timeout: 30 }", cert, key)})
+	d := openURL(t, natsdriver.Options{URL: s.URL})
+
+	newCert, newKey := servertest.Certificate(t)
+	if err := errors.Join(os.Rename(newCert, cert), os.Rename(newKey, key)); err != nil {
+		t.Fatal(err)
+	}
+	s.Restart()
+	eventually(t, "a refusal", func() bool { return strings.Contains(fmt.Sprint(d.Ping(t.Context())), "unknown authority") })
+	servertest.Trust(t, trusted, cert)
+	eventually(t, "a new connection", func() bool { return d.Ping(t.Context()) == nil })
 }

@@ -202,6 +202,13 @@ func (d *Driver) connect(ctx context.Context) error {
 	if d.o.CA != "" {
 		opts = append(opts, nats.RootCAs(d.o.CA))
 	}
+	// With a source of authorities, the client would use TLS for plain WebSockets too.
+	if d.o.TLS == nil && d.o.CA == "" && !strings.Contains(d.o.URL, "ws://") {
+		opts = append(opts, func(o *nats.Options) error {
+			o.RootCAsCB = connect.SystemRoots
+			return nil
+		})
+	}
 	if d.o.Cert != "" {
 		opts = append(opts, nats.ClientCert(d.o.Cert, d.o.Key))
 	}

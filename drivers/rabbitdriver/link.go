@@ -228,6 +228,10 @@ func (d *Driver) dialOne(ctx context.Context, url, role string) (*session, error
 	if d.o.User != "" {
 		c.SASL = []amqp.Authentication{&amqp.PlainAuth{Username: d.o.User, Password: d.o.Password}}
 	}
+	var err error
+	if c.TLSClientConfig, err = systemTLS(url); err != nil {
+		return nil, fmt.Errorf("connect to RabbitMQ at %s: %w", connect.WithoutSecrets(url), err)
+	}
 	conn, err := amqp.DialConfig(url, c)
 	if err != nil {
 		if s.raw != nil {
