@@ -13,6 +13,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/guesthand/guesthand/drivers"
 )
 
 // minPeers is the least number of hosts in a cluster, and the number of copies of each message.
@@ -169,7 +171,8 @@ func checkStore(dir string, clustered bool) error {
 		return nil
 	}
 	return errors.Join(err, fmt.Errorf("the store %[1]s has the messages of a single host, which a cluster would delete: "+
-		"rename it (mv %[1]s %[1]s-single), start the hosts, then run: guesthand cluster import %[1]s-single", dir))
+		"rename it (mv %[2]s %[3]s), start the hosts, then run: guesthand cluster import %[3]s",
+		dir, drivers.ShellWord(dir), drivers.ShellWord(dir+"-single")))
 }
 
 // nodeFile has the name of this store in the cluster.
@@ -191,7 +194,8 @@ func nodeName(dir, self string) (string, error) {
 	name := strings.TrimSpace(string(b))
 	if was := peerOf(name); was != self {
 		return "", fmt.Errorf("the store %s belongs to the peer %s, not to %s: set self and peers back, "+
-			"or start with an empty dir and run: guesthand cluster replace %[2]s %[3]s", dir, was, self)
+			"or start with an empty dir and run: guesthand cluster replace %s %s",
+			dir, was, self, drivers.ShellWord(was), drivers.ShellWord(self))
 	}
 	return name, nil
 }

@@ -112,14 +112,14 @@ func TestImport(t *testing.T) {
 	t.Parallel()
 	const n = 10_000
 	all := trio(t)
-	single := filepath.Join(t.TempDir(), "single")
+	single := filepath.Join(t.TempDir(), "one host")
 	fillSingle(t, single, n)
 	filled := time.Now()
 
 	joining := all[0]
 	joining.Dir = single
 	_, err := embeddeddriver.Open(t.Context(), joining)
-	if err == nil || !strings.Contains(err.Error(), "guesthand cluster import "+single+"-single") {
+	if err == nil || !strings.Contains(err.Error(), "guesthand cluster import '"+single+"-single'") {
 		t.Fatalf("a cluster opened the store of a single host: %v", err)
 	}
 

@@ -9,6 +9,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/guesthand/guesthand/drivers"
+
 	"github.com/guesthand/guesthand/abi"
 )
 
@@ -80,8 +82,8 @@ func (q *queue) checkAnchor(ctx context.Context, s *jetstream.StreamInfo) {
 		if found, err := q.findAnchor(ctx, s); err != nil {
 			q.addFinding(false, "stream %s: %v", q.n.stream, err)
 		} else if found == nil {
-			q.addFinding(true, "stream %s has no anchor, so %s: add one with: nats pub '%s' anchor",
-				q.n.stream, risk, q.n.anchor())
+			q.addFinding(true, "stream %s has no anchor, so %s: add one with: nats pub %s anchor",
+				q.n.stream, risk, drivers.ShellWord(q.n.anchor()))
 		}
 	}
 }

@@ -5,11 +5,10 @@
 package hint
 
 import (
-	"fmt"
 	"slices"
 	"strings"
-	"unicode"
-	"unicode/utf8"
+
+	"github.com/guesthand/guesthand/drivers"
 )
 
 // Line is a command line.
@@ -45,26 +44,5 @@ func (l Line) String() string {
 
 func looksLikeFlag(s string) bool { return strings.HasPrefix(s, "-") }
 
-const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-+.,:/@"
-
-// Quote returns text as one word of a shell. The word has only visible characters, so it survives a terminal.
-func Quote(text string) string {
-	switch {
-	case text != "" && strings.Trim(text, plain) == "":
-		return text
-	case utf8.ValidString(text) && !strings.ContainsFunc(text, invisible):
-		return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
-	}
-	// The word has no quote inside. So an old shell that lacks $'...' gets a wrong text, but runs nothing of it.
-	var b strings.Builder
-	for _, c := range []byte(text) {
-		if strings.IndexByte(plain, c) >= 0 {
-			b.WriteByte(c)
-		} else {
-			fmt.Fprintf(&b, `\%03o`, c)
-		}
-	}
-	return "$'" + b.String() + "'"
-}
-
-func invisible(r rune) bool { return !unicode.IsPrint(r) }
+// Quote returns text as one word of a shell.
+func Quote(text string) string { return drivers.ShellWord(text) }
