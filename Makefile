@@ -15,7 +15,7 @@ WASI        := GOOS=wasip1 GOARCH=wasm
 # The folders with sources for WASI, testdata included, which ./... leaves out.
 WASI_DIRS = $(shell git ls-files -co --exclude-standard '*.go' | xargs grep -l '^//go:build wasip1' | xargs -r -n1 dirname | sort -u | sed 's,^,./,')
 
-.PHONY: help run build plugins guests test test-compat test-race test-long test-page test-npm race check cover bench soak soak-fleet soak-cluster soak-failover soak-durable release clean need-cc
+.PHONY: help run build plugins guests test test-compat test-race test-long test-large test-moto test-page test-npm race check cover bench soak soak-fleet soak-cluster soak-failover soak-durable release clean need-cc
 .PHONY: check-format check-vet check-wasi check-static check-tidy check-build check-guests check-tree check-api check-scripts
 
 help: ## list the targets
@@ -45,6 +45,15 @@ test-race: ## run the packages with concurrency under the race detector (needs a
 test-long: ## run short soaks: handlers and brokers with kills, a NATS cluster with faults, then 20,000 messages of mixed jobs
 	@.make/soak 2m 0 20000
 	@$(MAKE) --no-print-directory soak-cluster T=2m
+
+test-large: ## run the drivers' suites with 2,000 dead letters and races for 1,000 keys, then time the dead letter commands
+	@found=$$(.make/brokers); eval "$$found"; export GUESTHAND_TEST_LARGE=1; \
+		go test -count=1 -timeout 0 -p 1 -run '^TestConformance/DeadMany|^TestConformance//DeadMany|^TestBuckets$$/Once|OnCluster$$|^TestRunsRaceForKeys$$' \
+			./drivers/*driver ./cmd/guesthand; \
+		go test -timeout 0 -run '^$$' -bench '^BenchmarkDeadCommands$$' -benchtime 1x ./cmd/guesthand
+
+test-moto: ## run the tests that use an SQS emulator on moto (needs moto_server or micromamba)
+	@.make/test-moto
 
 test-page: ## check the dashboard with axe-core from npm: in three widths, light and dark
 	@dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; eval "$$(.make/brokers)"; \

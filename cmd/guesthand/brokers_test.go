@@ -20,30 +20,30 @@ import (
 // everyBroker has a configuration of the broker b for each driver. The other fields are differences in the
 // outcomes, which the driver's Caps also state.
 var everyBroker = map[string]struct {
-	start func(t *testing.T) string
+	start func(t testing.TB) string
 	// returns: the broker's own policy handles a rejected message, so it is delivered again until that policy
 	// removes it.
 	returns bool
 }{
-	"memory":   {start: func(*testing.T) string { return "[brokers.b]\ndriver = \"memory\"\n" }},
-	"embedded": {start: func(*testing.T) string { return embedded }},
-	"nats": {start: func(t *testing.T) string {
+	"memory":   {start: func(testing.TB) string { return "[brokers.b]\ndriver = \"memory\"\n" }},
+	"embedded": {start: func(testing.TB) string { return embedded }},
+	"nats": {start: func(t testing.TB) string {
 		return fmt.Sprintf("[brokers.b]\ndriver = \"nats\"\nurl = %q\n", natstest.Start(t).URL)
 	}},
-	"redis": {start: func(t *testing.T) string {
+	"redis": {start: func(t testing.TB) string {
 		return fmt.Sprintf("[brokers.b]\ndriver = \"redis\"\nurl = %q\n", redistest.Start(t).URL)
 	}},
-	"postgres": {start: func(t *testing.T) string {
+	"postgres": {start: func(t testing.TB) string {
 		return fmt.Sprintf("[brokers.b]\ndriver = \"postgres\"\nurl = %q\n", pgtest.Start(t).URL)
 	}},
-	"rabbitmq": {start: func(t *testing.T) string {
+	"rabbitmq": {start: func(t testing.TB) string {
 		return fmt.Sprintf("[brokers.b]\ndriver = \"rabbitmq\"\nurl = %q\n", rabbitURL(t))
 	}},
-	"sqs": {returns: true, start: func(t *testing.T) string {
+	"sqs": {returns: true, start: func(t testing.TB) string {
 		sqstest.Credentials()
 		return fmt.Sprintf("[brokers.b]\ndriver = \"sqs\"\nregion = \"eu-central-1\"\nurl = %q\n", sqstest.StartEmulator(t).URL)
 	}},
-	"cloudflare": {returns: true, start: func(t *testing.T) string {
+	"cloudflare": {returns: true, start: func(t testing.TB) string {
 		return fmt.Sprintf("[brokers.b]\ndriver = \"cloudflare\"\nurl = %q\naccount = %q\ntoken = \"env:CLOUDFLARE_TOKEN\"\n",
 			cftest.Start(t).URL, cftest.Account)
 	}},

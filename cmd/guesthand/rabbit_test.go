@@ -18,7 +18,7 @@ var rabbit struct {
 }
 
 // rabbitURL returns the URL of a new virtual host. It skips the test if RabbitMQ is not installed.
-func rabbitURL(t *testing.T) string {
+func rabbitURL(t testing.TB) string {
 	t.Helper()
 	if _, err := rabbittest.Find(); err != nil {
 		t.Skip(err)

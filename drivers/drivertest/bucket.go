@@ -33,6 +33,16 @@ func RunBuckets(t *testing.T, open func(t *testing.T) drivers.KeyValue) {
 	}
 }
 
+// RunBucketRaces runs the cases of RunBuckets in which connections race for a key, one after another. It is for
+// clusters, where a write takes time. Two calls of open in a row should lead to different nodes.
+func RunBucketRaces(t *testing.T, open func(t *testing.T) drivers.KeyValue) {
+	for _, c := range bucketCases {
+		if strings.HasPrefix(c.name, "CreateOnce") || c.name == "ReplaceOnce" {
+			t.Run(c.name, func(t *testing.T) { c.run(newBucketSuite(t, open)) })
+		}
+	}
+}
+
 // RunBucketsSynctest is RunBuckets in bubbles of package synctest, for drivers without a broker
 // outside the process.
 func RunBucketsSynctest(t *testing.T, open func(t *testing.T) drivers.KeyValue) {
@@ -284,7 +294,7 @@ func (s *bucketSuite) race(a, b drivers.Bucket, key string) {
 
 func bucketCreateOnce(s *bucketSuite) {
 	a, b := s.both(drivers.BucketOptions{})
-	for i := range 20 {
+	for i := range queuetest.Size(20, 1000) {
 		s.race(a, b, fmt.Sprintf("key %d", i))
 	}
 }
@@ -331,7 +341,8 @@ func bucketReplace(s *bucketSuite) {
 
 // bucketReplaceOnce counts on both connections at once. No step may get lost.
 func bucketReplaceOnce(s *bucketSuite) {
-	const each, steps = 4, 10
+	const each = 4
+	steps := queuetest.Size(10, 100)
 	a, b := s.both(drivers.BucketOptions{})
 	s.create(a, "n", "0", 0)
 	var wg sync.WaitGroup

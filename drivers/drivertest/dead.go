@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/internal/queuetest"
 )
 
 // listDead returns all dead letters, read in pages.
@@ -361,4 +363,63 @@ func deadTwice(s *suite) {
 		again[0].Replays != 1 || again[0].Tally != carry.Tally || again[0].Entry == ls[0].Entry {
 		s.Errorf("died again as %+v, %v", again, err)
 	}
+}
+
+// deadMany: with more letters than fit into a page, a batch or a window of flow control, no command adds or loses one.
+func deadMany(s *suite) {
+	const kept = 10
+	n := queuetest.Size(120, 2000)
+	q := s.worker("a")
+	dl := s.deadLetters(q)
+	want := numbered("m", n)
+	for some := range slices.Chunk(want, 200) {
+		s.send(q, some...)
+		queuetest.SettleAll(s, q, drivers.Dead, s.take(q, len(some))...)
+	}
+	s.hasCounts(q, drivers.Counts{Dead: n})
+	entries := s.allEntries(dl, want)
+	if !maps.Equal(entries, s.allEntries(dl, want)) {
+		s.Fatal("a second list has other entries")
+	}
+	replayed, dropped, left := want[:n/4], want[n/4:n-kept], want[n-kept:]
+	for _, id := range replayed {
+		if err := dl.ReplayDead(s.Context(), entries[id]); err != nil {
+			s.Fatalf("replay %s: %v", id, err)
+		}
+	}
+	for _, id := range dropped {
+		if err := dl.DropDead(s.Context(), entries[id]); err != nil {
+			s.Fatalf("drop %s: %v", id, err)
+		}
+	}
+	s.close(q) // at once, like a command that ends
+	q = s.worker("b")
+	s.hasCounts(q, drivers.Counts{Depth: len(replayed), Dead: kept})
+	s.allEntries(s.deadLetters(q), left)
+	s.takeByID(q, replayed...)
+}
+
+// allEntries lists the dead letters in pages, as the commands do. There must be one for each id, in any order.
+func (s *suite) allEntries(dl drivers.DeadLetters, ids []string) map[string]string {
+	s.Helper()
+	entries := map[string]string{}
+	for after := ""; ; {
+		page, err := dl.ListDead(s.Context(), after, 25)
+		if err != nil {
+			s.Fatalf("list dead letters after %q: %v", after, err)
+		}
+		if len(page) == 0 {
+			break
+		}
+		for _, l := range page {
+			if entries[l.ID] != "" || !slices.Contains(ids, l.ID) {
+				s.Fatalf("the list has a dead letter of %s too many", l.ID)
+			}
+			entries[l.ID], after = l.Entry, l.Entry
+		}
+	}
+	if len(entries) != len(ids) {
+		s.Fatalf("listed %d dead letters, want %d", len(entries), len(ids))
+	}
+	return entries
 }

@@ -198,6 +198,7 @@ var cases = []testCase{
 	{name: "DeadMax", run: deadMax},
 	{name: "DeadKeep", run: deadKeep},
 	{name: "DeadTwice", run: deadTwice},
+	{name: "DeadMany", run: deadMany},
 	// find.go
 	{name: "DropWaiting", run: dropWaiting},
 	{name: "PromoteWaiting", run: promoteWaiting},

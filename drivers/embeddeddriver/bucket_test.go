@@ -11,6 +11,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/drivertest"
 	"github.com/guesthand/guesthand/drivers/embeddeddriver"
+	"github.com/guesthand/guesthand/drivers/internal/queuetest"
 )
 
 func openBroker(t testing.TB, dir string) *embeddeddriver.Driver {
@@ -26,6 +27,18 @@ func openBroker(t testing.TB, dir string) *embeddeddriver.Driver {
 func TestBuckets(t *testing.T) {
 	d := openBroker(t, t.TempDir())
 	drivertest.RunBuckets(t, func(*testing.T) drivers.KeyValue { return d })
+}
+
+func TestBucketRacesOnCluster(t *testing.T) {
+	if !queuetest.Large() {
+		t.Skip("make test-large runs it; the same code races on a cluster in the tests of the NATS driver")
+	}
+	t.Parallel()
+	ds, opened := together(t, trio(t)...), 0
+	drivertest.RunBucketRaces(t, func(*testing.T) drivers.KeyValue {
+		opened++
+		return ds[opened%len(ds)]
+	})
 }
 
 func TestReplies(t *testing.T) {

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/drivertest"
+	"github.com/guesthand/guesthand/drivers/internal/queuetest"
 	"github.com/guesthand/guesthand/drivers/natsdriver"
 	"github.com/guesthand/guesthand/drivers/natsdriver/natstest"
 )
@@ -39,6 +41,11 @@ func race(t *testing.T, bs []replacingBucket, lost error, f func(i int, b replac
 func TestOneWinnerOnCluster(t *testing.T) {
 	t.Parallel()
 	c, ctx := natstest.StartCluster(t, 3), t.Context()
+	opened := 0
+	drivertest.RunBucketRaces(t, func(t *testing.T) drivers.KeyValue {
+		opened++
+		return openURL(t, natsdriver.Options{URL: c.Nodes[opened%len(c.Nodes)].URL})
+	})
 	var bs []replacingBucket // two over each node
 	for _, n := range c.Nodes {
 		b, err := openURL(t, natsdriver.Options{URL: n.URL}).OpenBucket(ctx, drivers.BucketOptions{Name: "b"})
@@ -47,7 +54,7 @@ func TestOneWinnerOnCluster(t *testing.T) {
 		}
 		bs = append(bs, b.(replacingBucket), b.(replacingBucket))
 	}
-	for n := range 40 {
+	for n := range queuetest.Size(40, 1000) {
 		key := fmt.Append(nil, "key", n)
 		won := func(what string, winners []int) []byte {
 			got, err := bs[0].Get(ctx, key)

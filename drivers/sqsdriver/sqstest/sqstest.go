@@ -20,6 +20,9 @@ import (
 // emulatorVariable is the variable with the path of the emulator's cli.js; see .make/brokers.d/fauxqs.
 const emulatorVariable = "GUESTHAND_TEST_FAUXQS"
 
+// motoVariable is the variable with the path of moto_server, which then replaces fauxqs; see .make/test-moto.
+const motoVariable = "GUESTHAND_TEST_MOTO"
+
 // startWait is how long the emulator may take to start on a busy machine.
 const startWait = time.Minute
 
@@ -33,14 +36,17 @@ func Credentials() {
 	}
 }
 
-// Emulator is a fauxqs process.
+// Emulator is a process of fauxqs or moto.
 type Emulator struct {
 	URL string
 }
 
-// StartEmulator runs an emulator until the test ends. It skips the test if no emulator is installed.
-func StartEmulator(t testing.TB) *Emulator {
+// emulator returns the command for an emulator on a port. It skips the test if none is installed.
+func emulator(t testing.TB, port string) *exec.Cmd {
 	t.Helper()
+	if moto := os.Getenv(motoVariable); moto != "" {
+		return exec.Command(moto, "--host", "127.0.0.1", "--port", port)
+	}
 	cli := os.Getenv(emulatorVariable)
 	if cli == "" {
 		t.Skipf("%s is not set: no SQS emulator (eval \"$(.make/brokers)\" finds or installs it)", emulatorVariable)
@@ -49,9 +55,16 @@ func StartEmulator(t testing.TB) *Emulator {
 	if err != nil {
 		t.Skipf("no node to run the SQS emulator with: %v", err)
 	}
-	port := servertest.FreePort(t)
 	c := exec.Command(node, cli)
-	c.Env = append(os.Environ(), "FAUXQS_PORT="+strconv.Itoa(port), "FAUXQS_HOST=127.0.0.1", "FAUXQS_LOGGER=false")
+	c.Env = append(os.Environ(), "FAUXQS_PORT="+port, "FAUXQS_HOST=127.0.0.1", "FAUXQS_LOGGER=false")
+	return c
+}
+
+// StartEmulator runs an emulator until the test ends. It skips the test if no emulator is installed.
+func StartEmulator(t testing.TB) *Emulator {
+	t.Helper()
+	port := servertest.FreePort(t)
+	c := emulator(t, strconv.Itoa(port))
 	c.Dir = t.TempDir()
 	out := &tail{}
 	c.Stdout, c.Stderr = out, out
