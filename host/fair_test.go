@@ -130,9 +130,11 @@ func TestFairQueueLeavesNothingBehind(t *testing.T) {
 	r.install("puppet")
 	h := r.start()
 	q := r.produce(300, 1, "puppet", "0")
-	hosttest.Eventually(t, patience, "a message that waits for the limit", func() bool {
+	hosttest.Eventually(t, patience, "a message that waits for the limit, with its customer", func() bool {
 		all, err := h.Waiting(t.Context(), ledger.Filter{})
-		return err == nil && slices.ContainsFunc(all, func(w worker.Waiting) bool { return w.Why == worker.WhyLimit })
+		return err == nil && slices.ContainsFunc(all, func(w worker.Waiting) bool {
+			return w.Why == worker.WhyLimit && w.Customer != "" && !w.WhySince.IsZero()
+		})
 	})
 	h.end(h.send("puppet", "0", "Tenant", "small"))
 	h.stop()

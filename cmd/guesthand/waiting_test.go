@@ -65,7 +65,8 @@ func TestWaiting(t *testing.T) {
 			}
 			hosttest.Eventually(t, patience, "all four to wait", func() bool {
 				all = s.waiting()
-				return len(all) == 4 && why(turn).Here
+				// A message that came before its handler was loaded is listed before its run, too.
+				return len(all) == 4 && why(turn).Here && why(retried).Attempt+why(later).Attempt+why(delayed).Attempt == 3
 			})
 			for id, want := range map[string]struct {
 				why   worker.Why
@@ -91,6 +92,9 @@ func TestWaiting(t *testing.T) {
 				all = s.waiting()
 				return why(retried).Why == worker.WhyPaused && time.Until(why(retried).Until) > 2*time.Hour && why(delayed).Why == worker.WhyNoHandler
 			})
+			if w := why(retried); w.WhySince.Before(w.Since) {
+				t.Errorf("it was paused after its run: %+v", w)
+			}
 			if some := s.waiting("--job", "other"); len(some) != 1 || some[0].ID != delayed {
 				t.Errorf("of one job: %+v", some)
 			}

@@ -121,18 +121,13 @@ func TestOneMoreRule(t *testing.T) {
 
 func TestCustomer(t *testing.T) {
 	d := &drivers.Delivery{Job: "job", Payload: []byte(`{"customer":"a","fair":"b","limit":"c"}`)}
-	limits := []limit.Limit{{Running: 9}, {Running: 1, Key: "json:/limit"}}
-	for want, tt := range map[string]struct {
-		customer, fair limit.Key
-		limits         []limit.Limit
-	}{
-		"a": {"json:/customer", "json:/fair", limits},
-		"b": {"", "json:/fair", limits},
-		"c": {"", "", limits},
-		"":  {"", "", limits[:1]},
+	handlers := map[string]config.Handler{"job": {Limits: []limit.Limit{{Running: 1, Key: "json:/limit"}}}}
+	for want, tt := range map[string]struct{ customer, fair limit.Key }{
+		"a": {"json:/customer", "json:/fair"},
+		"b": {"", "json:/fair"},
+		"":  {},
 	} {
-		c := &config.Config{Customer: tt.customer, Queues: map[string]config.Queue{"q": {Fair: tt.fair}},
-			Handlers: map[string]config.Handler{"job": {Limits: tt.limits}}}
+		c := &config.Config{Customer: tt.customer, Queues: map[string]config.Queue{"q": {Fair: tt.fair}}, Handlers: handlers}
 		q := &queue{name: "q", worker: New(Options{Config: func() *config.Config { return c }})}
 		if got := q.customer(d); got != want {
 			t.Errorf("got %q, want %q", got, want)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/causes"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/internal/admit"
 	"github.com/guesthand/guesthand/host/ledger"
@@ -34,10 +35,10 @@ type Waiting struct {
 	// time is not known, or if the message only waits for its turn.
 	Until time.Time `json:"until,omitzero"`
 	Error string    `json:"error"` // of its last run
-	// WhySince is since when the host that holds the message, or put it back unrun, has made it wait for this reason.
+	// WhySince is since when it has waited for this reason. It is zero if that is not known.
 	WhySince time.Time `json:"why_since,omitzero"`
-	// Customer is the message's value at the configuration's key customer, or else at its queue's key fair, or else at the
-	// first key of its handler's limits. Only a host that holds the message, or put it back unrun, knows it.
+	// Customer is the message's value at the configuration's key customer, or else at its queue's key fair. Only a host that
+	// holds the message, or put it back unrun, knows it.
 	Customer string `json:"customer,omitempty"`
 }
 
@@ -60,20 +61,19 @@ const (
 // waits notes what the room knows about a message. Pauses and handlers come and go while a message waits, so the host asks
 // for them when it lists the message.
 func (w *Waiting) waits(s admit.Status) {
-	w.Why, w.WhySince = Why(s.Why), s.Since.UTC()
-	if s.Why == admit.Paused || s.Why == admit.NoHandler {
-		w.Why = WhyTurn
+	w.Why = WhyTurn
+	if s.Why != admit.Paused && s.Why != admit.NoHandler {
+		w.Why, w.WhySince = Why(s.Why), s.Since.UTC()
 	}
 }
 
-// customer returns whom a message is for, or "". The limits of a sidecar do not count: they could name a header with a secret.
+// customer returns whom a message is for, or "". The key of a limit does not count: its value may be a secret.
 func (q *queue) customer(d *drivers.Delivery) string {
-	c := q.worker.Config()
-	key := cmp.Or(c.Customer, q.config().Fair)
-	for _, l := range c.Handlers[q.route(d.Job)].Limits {
-		key = cmp.Or(key, l.Key)
+	of := causes.CustomerAt(cmp.Or(q.worker.Config().Customer, q.config().Fair))
+	if of == nil {
+		return ""
 	}
-	return drivers.Shorten(key.Of(d.Headers, d.Payload))
+	return of(drivers.DeadLetter{Headers: d.Headers, Payload: d.Payload})
 }
 
 // Matches reports whether a filter's queue, job and id select the message.

@@ -196,18 +196,18 @@ func (l Lookup) blockOne(pauses *worker.Pauses, w *worker.Waiting) {
 		return
 	}
 	if l.Worker != nil && l.Worker.WasCancelled(w.Queue, w.ID) {
-		w.Why = worker.WhyCancelled
+		w.Why, w.WhySince = worker.WhyCancelled, time.Time{}
 		return
 	}
 	some, _ := l.PausesOf(pauses, q)
 	for _, p := range some {
 		if p.Job == "" || p.Job == w.Job {
-			w.Why, w.Until = worker.WhyPaused, p.Until
+			w.Why, w.WhySince, w.Until = worker.WhyPaused, p.Since, p.Until
 			return
 		}
 	}
 	if l.Worker != nil && !l.Worker.HasHandler(w.Job) {
-		w.Why, w.Until = worker.WhyNoHandler, time.Time{}
+		w.Why, w.WhySince, w.Until = worker.WhyNoHandler, time.Time{}, time.Time{}
 	}
 }
 
