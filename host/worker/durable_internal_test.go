@@ -29,7 +29,8 @@ func TestReloadWhileAMessageDies(t *testing.T) {
 			return journal.New(noJournals{}, []byte("secret"), slog.New(slog.DiscardHandler)), nil
 		},
 	})
-	a := &attempt{q: &queue{worker: w, name: "q"}, d: &delivery{Message: admit.Message{Delivery: &drivers.Delivery{ID: "m"}}}, job: "gone"}
+	a := &attempt{q: &queue{worker: w, name: "q"},
+		d: &delivery{Message: admit.Message{Delivery: &drivers.Delivery{ID: "m"}}}, job: "gone"}
 	if err := a.keepJournal(policy.Decision{Verdict: drivers.Dead}); err != nil || !opened {
 		t.Errorf("%v; looked for the journal: %t", err, opened)
 	}

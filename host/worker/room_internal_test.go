@@ -100,7 +100,8 @@ func TestOneMoreRule(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if got := slices.Sorted(slices.Values([]string{<-ended, <-ended})); !slices.Equal(got, []string{"merged merged", "plain success"}) {
+	got := slices.Sorted(slices.Values([]string{<-ended, <-ended}))
+	if !slices.Equal(got, []string{"merged merged", "plain success"}) {
 		t.Errorf("ended: %q", got)
 	}
 	var all []Waiting

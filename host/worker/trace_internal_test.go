@@ -10,7 +10,8 @@ import (
 
 // What is not traced costs no allocation.
 func TestUntracedCostsNothing(t *testing.T) {
-	a := &attempt{q: &queue{worker: &Worker{}, name: "q"}, d: &delivery{Message: admit.Message{Delivery: &drivers.Delivery{ID: "1"}}}, job: "j"}
+	a := &attempt{q: &queue{worker: &Worker{}, name: "q"},
+		d: &delivery{Message: admit.Message{Delivery: &drivers.Delivery{ID: "1"}}}, job: "j"}
 	in := engine.Input{Headers: drivers.Header{"traceparent": {"00-1-2-01"}}, Bucket: noValues{}}
 	if n := testing.AllocsPerRun(100, func() { a.startTrace(); a.traceRun(&in) }); n != 0 {
 		t.Errorf("%v allocations", n)

@@ -15,7 +15,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/clock"
 )
 
-// queue is a room and the least that a worker does around it. It must be used inside a synctest bubble.
+// queue is a room and the least that a worker does around it. Its work and receive need a synctest bubble.
 type queue struct {
 	*Room
 	handler config.Handler

@@ -162,6 +162,26 @@ func TestUnusedPlaceGoesBack(t *testing.T) {
 	}
 }
 
+// The worker may still give up a message that was admitted, for example because it has no journal.
+func TestPlaceKnowsWhetherTheRunBegan(t *testing.T) {
+	var got []bool
+	rule := func(context.Context, *Message, time.Time) (Place, *Wait) {
+		return func(ran bool) { got = append(got, ran) }, nil
+	}
+	q, want := newQueue(hostWith(rule), config.Queue{}), []bool{true, false}
+	s := q.NewSlot()
+	for _, runs := range want {
+		s.Admit(t.Context(), &Message{Delivery: &drivers.Delivery{}}, &q.handler, time.Now())
+		if runs {
+			s.Begin(time.Now())
+		}
+		s.release()
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
 // The crash of another suspect would count against one that is held.
 func TestNoRuleHoldsASuspect(t *testing.T) {
 	inBubble(t, func(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 type Slot struct {
 	r        *Room
 	places   []Place // that its message has, by rule
-	admitted bool
+	ran      bool    // its run has begun
 	gate     *gate
 	customer *customer // nil unless the queue is fair
 }
@@ -64,12 +64,15 @@ func (s *Slot) Admit(ctx context.Context, m *Message, h *config.Handler, now tim
 		}
 	}
 	m.status.Store(nil)
-	s.admitted, s.gate, s.customer = true, m.gate, r.fair.begin(m)
+	s.gate, s.customer = m.gate, r.fair.begin(m)
 	return Admitted
 }
 
 // Begin notes the start of a run. End must follow.
-func (s *Slot) Begin(now time.Time) { s.gate.begin(now) }
+func (s *Slot) Begin(now time.Time) {
+	s.ran = true
+	s.gate.begin(now)
+}
 
 // End notes the end of a run. taken is when Next returned its message.
 func (s *Slot) End(taken, began time.Time) {
@@ -83,9 +86,9 @@ func (s *Slot) release() {
 	s.r.fair.end(s.customer)
 	for i, place := range slices.Backward(s.places) {
 		if place != nil {
-			place(s.admitted)
+			place(s.ran)
 			s.places[i] = nil
 		}
 	}
-	s.admitted, s.customer = false, nil
+	s.ran, s.customer = false, nil
 }
