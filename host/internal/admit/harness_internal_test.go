@@ -50,6 +50,13 @@ func (q *queue) note(f func()) {
 	f()
 }
 
+// look is for reading while a run sleeps: the race detector does not know that its timer waits for the test.
+func (q *queue) look(f func()) {
+	q.Room.mu.Lock()
+	defer q.Room.mu.Unlock()
+	q.note(f)
+}
+
 func (q *queue) keep(ms []*Message, received []*drivers.Delivery) []*Message {
 	for _, d := range received {
 		o := &owner{Message: Message{Delivery: d}}

@@ -66,15 +66,17 @@ func TestRuleWithPlaces(t *testing.T) {
 		}
 		began := time.Now()
 		for n := 1; n <= 4; n++ {
-			if !slices.Equal(q.ran, numbered(n)) || len(p) != 1 {
-				t.Fatalf("after %s, %q have run and %d places are taken", time.Since(began), q.ran, len(p))
-			}
-			if got := q.owners["3"].Status(); n < 4 && got != (Status{"pool", began}) {
-				t.Errorf("after %s, the last message waits for %+v", time.Since(began), got)
-			}
-			if q.idle != 1 {
-				t.Errorf("%d slots are idle beside one run", q.idle)
-			}
+			q.look(func() {
+				if !slices.Equal(q.ran, numbered(n)) || len(p) != 1 {
+					t.Errorf("after %s, %q have run and %d places are taken", time.Since(began), q.ran, len(p))
+				}
+				if got := q.owners["3"].Status(); n < 4 && got != (Status{"pool", began}) {
+					t.Errorf("after %s, the last message waits for %+v", time.Since(began), got)
+				}
+				if q.idle != 1 {
+					t.Errorf("%d slots are idle beside one run", q.idle)
+				}
+			})
 			pass(q.length)
 		}
 		if len(p) != 0 || len(q.back) != 0 {
