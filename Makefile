@@ -81,6 +81,7 @@ check-format:
 check-vet:
 	go vet $(PACKAGES)
 	go vet -C .make/peers ./...
+	go vet -C .make/apidiff.d .
 
 check-wasi:
 	@for dir in $(WASI_DIRS); do echo "$(WASI) go vet $$dir"; $(WASI) go vet "$$dir"; done
