@@ -154,6 +154,20 @@ func (h *HTTP) checkInjections(n node) {
 	}
 }
 
+// Injected returns the values of all headers that the host adds, each under a name of its own. h may be nil.
+func (h *HTTP) Injected() Secrets {
+	all := Secrets{}
+	if h == nil {
+		return all
+	}
+	for target, headers := range h.Inject {
+		for name, value := range headers {
+			all[name+" for "+target.String()] = value
+		}
+	}
+	return all
+}
+
 func compareTargets(a, b egress.Target) int { return strings.Compare(a.String(), b.String()) }
 
 // maxRoots is the largest size of Roots, in bytes. All certificates of a system fit.

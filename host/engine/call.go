@@ -164,7 +164,7 @@ func (c *Call) SetDrainEnd(t time.Time) {
 // prepare makes c a run of m. The run has no deadline until begin.
 func (c *Call) prepare(m *Module) {
 	c.run.m = m
-	c.run.log.Begin((*logSource)(c), m.logs, m.cfg.Log)
+	c.run.log.Begin((*logSource)(c), m.logs, m.scrub, m.cfg.Log)
 }
 
 // begin sets the deadline to d from now. Contexts and channels of an earlier deadline end, so nothing may still wait

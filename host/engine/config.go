@@ -22,6 +22,7 @@ type Config struct {
 	Recycle   int               // runs of one reused instance, 10000
 	Values    map[string]string // config.NAME
 	Secrets   map[string]string // secret.NAME; never logged
+	Hidden    map[string]string // further secrets, which the guest is not given but may meet in an answer
 	Function  string            // the entry function of an Extism plug-in; "": the only one it exports
 	Send      []string          // queues that message_send may name
 	Sends     int               // messages per run, 100

@@ -263,7 +263,7 @@ func (c *Call) collect() {
 		c.run.output = bytes.Clone(b)
 	}
 	if b := k.Block(k.failure); len(b) > 0 {
-		c.run.errorText = cutText(b, c.run.m.cfg.ErrorText)
+		c.run.errorText = c.shown(b, c.run.m.cfg.ErrorText)
 	}
 }
 

@@ -11,6 +11,19 @@ func (c *Call) log(level slog.Level, text []byte, attrs ...slog.Attr) {
 	c.run.log.Write(level, text, attrs...)
 }
 
+// shown returns a text of the guest as it may leave the run: without secrets, and of at most limit bytes.
+func (c *Call) shown(text []byte, limit int) string {
+	return cutText(c.run.m.scrub.Head(text, limit), limit)
+}
+
+// scrubTexts takes the secrets out of a failed run's texts. The host wrote parts of them, and may have quoted the guest.
+// Logs, dead letters, the ledger, traces, events and replies all get their texts from here.
+func (m *Module) scrubTexts(r *Result) {
+	for _, text := range []*string{&r.End.Text, &r.End.Outcome.Text, &r.Log} {
+		*text = m.scrub.String(*text)
+	}
+}
+
 // logSource is a Call as its log sees it. It is another type so that Call gets no exported method.
 type logSource Call
 

@@ -17,6 +17,7 @@ import (
 	"github.com/guesthand/guesthand/host/engine/internal/crash"
 	"github.com/guesthand/guesthand/host/engine/internal/guestlog"
 	"github.com/guesthand/guesthand/host/engine/rewrite"
+	"github.com/guesthand/guesthand/host/internal/secrets"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -48,9 +49,10 @@ type Module struct {
 
 	need         atomic.Uint64 // what an instance cost lately, in bytes
 	logs         *guestlog.Meter
-	starting     sync.Mutex    // held by Start
-	starts       chan struct{} // holds a value for each run that starts an instance
-	firstInLine  chan struct{} // holds a value while a run waits for memory; the others wait for that run
+	scrub        *secrets.Scrubber // every text that leaves a run passes it
+	starting     sync.Mutex        // held by Start
+	starts       chan struct{}     // holds a value for each run that starts an instance
+	firstInLine  chan struct{}     // holds a value while a run waits for memory; the others wait for that run
 	envWarning   sync.Once
 	imageWarning sync.Once
 }
@@ -75,6 +77,7 @@ func newModule(e *Engine, cfg Config, l *check.Module, info ModuleInfo, c *compi
 		reuse:    info.Instances == Reuse,
 		gone:     make(chan struct{}),
 		logs:     guestlog.NewMeter(cfg.Log),
+		scrub:    secrets.NewScrubber(cfg.Secrets, cfg.Hidden),
 		starts:   make(chan struct{}, maxStarts()),
 
 		firstInLine:       make(chan struct{}, 1),

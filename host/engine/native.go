@@ -254,7 +254,7 @@ func errorWrite(c *Call, mod api.Module, stack []uint64) {
 		return
 	}
 	c.charge(c.run.m.cfg.ErrorText)
-	c.run.errorText = cutText(c.slice(mod, "error_write", stack[0], stack[1]), c.run.m.cfg.ErrorText)
+	c.run.errorText = c.shown(c.slice(mod, "error_write", stack[0], stack[1]), c.run.m.cfg.ErrorText)
 	result(stack, 0)
 }
 

@@ -61,6 +61,7 @@ func (m *Module) Run(c *Call) (r Result) {
 	r.Awaits = c.run.awaits
 	if r.End.Cause != abi.Returned || r.End.Outcome.Kind != abi.Success {
 		r.Log = c.run.log.Story(c.run.trapStack)
+		m.scrubTexts(&r)
 	}
 	c.run.response, c.run.kernel, c.run.function = nil, nil, nil // may be large, and the Call is used again
 	r.Started = now
@@ -263,7 +264,7 @@ func (c *Call) guestText() (text string, crashed bool) {
 		return c.run.errorText, false
 	}
 	text, place, crashed := c.run.log.Summary()
-	return cutText([]byte(text), max(0, c.run.m.cfg.ErrorText-len(place))) + place, crashed
+	return c.shown([]byte(text), max(0, c.run.m.cfg.ErrorText-len(place))) + place, crashed
 }
 
 func (m *Module) memoryText() string {

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/guesthand/guesthand/host/engine/internal/crash"
+	"github.com/guesthand/guesthand/host/internal/secrets"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -51,6 +53,7 @@ type Run struct {
 type Log struct {
 	source Source
 	meter  *Meter
+	scrub  *secrets.Scrubber
 	left   int // of the run's budget, bytes
 
 	stdout, stderr lineWriter
@@ -58,8 +61,8 @@ type Log struct {
 }
 
 // Begin gives the log to a run, which may log so many bytes.
-func (l *Log) Begin(source Source, meter *Meter, budget int) {
-	l.source, l.meter, l.left = source, meter, budget
+func (l *Log) Begin(source Source, meter *Meter, scrub *secrets.Scrubber, budget int) {
+	l.source, l.meter, l.scrub, l.left = source, meter, scrub, budget
 }
 
 // Reuse gives an empty log the buffers of one that has ended. They are never handed out.
@@ -76,8 +79,19 @@ func (l *Log) Left() int { return l.left }
 
 // Write writes a line, and keeps it for the case that the run fails.
 func (l *Log) Write(level slog.Level, text []byte, attrs ...slog.Attr) {
+	text = l.scrubbed(text)
 	l.recent.add(level, text, attrs)
 	l.write(level, text, attrs...)
+}
+
+// scrubbed returns a record without secrets. Of a long one it reads only what can be shown: its start and its end.
+func (l *Log) scrubbed(text []byte) []byte {
+	head := max(l.left, recentStack)
+	if l.scrub == nil || len(text) <= head+2*recentStack {
+		return l.scrub.Bytes(text)
+	}
+	tail := l.scrub.Bytes(text[len(text)-2*recentStack:])
+	return slices.Concat(l.scrub.Head(text, head), []byte(" ... "), tail[len(tail)/2:])
 }
 
 // Stdout logs the lines that the guest wrote to its standard output.

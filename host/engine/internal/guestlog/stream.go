@@ -52,15 +52,25 @@ func (w *lineWriter) write(l *Log, stream string, p []byte) {
 			p = p[1:]
 			w.flush(l, stream)
 		case len(w.line) == maxLine:
-			w.flush(l, stream)
+			w.split(l, stream)
 		}
 	}
+}
+
+// split logs a line that is too long. If there are secrets, it cuts before the last word, which may be the start of one.
+func (w *lineWriter) split(l *Log, stream string) {
+	var word []byte
+	if i := bytes.LastIndexAny(w.line, ` "`); l.scrub != nil && i >= maxLine/2 {
+		w.line, word = w.line[:i+1], w.line[i+1:]
+	}
+	w.flush(l, stream)
+	w.line = append(w.line, word...)
 }
 
 // flush logs the current line, at debug level if it belongs to a stack trace. Empty lines are not logged, but count as
 // one byte, because a guest's memory has room for billions of them.
 func (w *lineWriter) flush(l *Log, stream string) {
-	line := bytes.TrimRight(w.line, "\r")
+	line := l.scrub.Bytes(bytes.TrimRight(w.line, "\r"))
 	source := slog.String("stream", stream)
 	switch traced := w.traces(line); {
 	case len(line) == 0:
