@@ -8,7 +8,7 @@ type Record struct {
 	Failures bool          // keep every run that fails
 	Keep     time.Duration // how long to keep runs
 	Max      int64         // bytes of files for this handler
-	Redact   []string      // headers and JSON fields whose values are not stored
+	Redact   []string      // headers and fields whose values are not stored
 }
 
 // DefaultRecord returns the defaults of a record table. They record nothing.

@@ -34,15 +34,18 @@ func (offline) Do(context.Context, egress.Request) (*egress.Response, error) {
 }
 
 // Replay runs a recorded message again and returns what the run did. Runs of one host process follow each other
-// fastest, because they begin with the same memory.
+// fastest, because they begin with the same memory. Afterwards, run is redacted in the same way as the result.
 func (p *Replayer) Replay(ctx context.Context, run *Run, log *slog.Logger) (*engine.Record, engine.Result, error) {
 	if p.module == nil || !reflect.DeepEqual(*p.Config.Origin, run.Start) {
 		if err := p.start(ctx, run.Start); err != nil {
 			return nil, engine.Result{}, err
 		}
 	}
-	did, hidden, from := new(engine.Record), newRedactor(run.Redacted, p.Config.Secrets), run.Record
+	did, hidden, from := new(engine.Record), newRedactor(run.Redacted, p.Config.Secrets, p.Config.Hidden), run.Record
 	hidden.reveal(&from)
+	run.Record = from
+	hidden.redact(&run.Record) // an earlier release has redacted less than this one will in the replay
+	p.learnTargets(ctx, &from, run.Calls, hidden)
 	in := from.Input()
 	in.Record, in.Logger = did, log
 	call := engine.Call{Input: in}

@@ -23,7 +23,7 @@ func TestRedactedBody(t *testing.T) {
 		`{ "a": [{"CARD" : 4111}], "card":true }`: `{ "a": [{"CARD" : 0}], "card":false }`,
 		`{"tags":["x",{"card":1}],"x":"card"}`:    `{"tags":[],"x":"card"}`,
 		`["card","tags",{"card":{"n":1}}]`:        `["card","tags",{"card":{}}]`,
-		`card=4111 s3cret-key ab`:                 `card=4111 [secret.key] ab`,
+		`key=s3cret-key ab`:                       `key=[secret.key] ab`,
 		`s3cret-key-2`:                            `[secret.longer]`,
 		`password=a%26b+%22c%22%21`:               `password=[secret.odd in a form]`,
 		`password=a%26b%20%22c%22!`:               `password=[secret.odd in JavaScript's URL]`,
@@ -40,7 +40,7 @@ func TestRedactedBody(t *testing.T) {
 		if string(got) != want {
 			t.Errorf("%s\n got  %s\n want %s", body, got, want)
 		}
-		if again := string(d.withSecrets(got)); strings.Contains(want, "[secret.") && !strings.Contains(want, "card\":") && again != body {
+		if again := string(d.secrets.Reveal(got)); strings.Contains(want, "[secret.") && !strings.Contains(want, "card\":") && again != body {
 			t.Errorf("a replay finds %s instead of %s", again, body)
 		}
 	}

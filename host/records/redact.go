@@ -17,63 +17,103 @@ const redacted = "redacted"
 // alwaysRedacted are headers that hold passwords.
 var alwaysRedacted = []string{"Authorization", "Proxy-Authorization", "Cookie", "Set-Cookie"}
 
+const (
+	// shortestPassed is the length from which the value of a field is also replaced where it has no name.
+	shortestPassed = 6
+	// maxPassed is for how many values of a run that is done.
+	maxPassed = 200
+)
+
 // redactor replaces values in a record. The same values are replaced in a run that is compared with it, so that both
 // sides stay equal.
 type redactor struct {
-	names   []string // of headers and JSON fields
+	names   fieldNames // also of headers
 	secrets secrets.Set
+	scrub   *secrets.Scrubber
+	// passed are the values of the fields in one record. A handler may pass them on under another name, or in a path.
+	passed []edit
 }
 
-func newRedactor(names []string, values map[string]string) redactor {
-	return redactor{names, secrets.Of(values)}
+// newRedactor returns a redactor for a handler's own secrets, and for those that the host adds to its requests.
+func newRedactor(names []string, own map[string]string, added ...map[string]string) redactor {
+	return redactor{names: names, secrets: secrets.Of(own), scrub: secrets.NewScrubber(append(added, own)...)}
 }
 
 // redact changes only r itself, not what its fields refer to.
 func (d redactor) redact(r *engine.Record) {
-	r.Headers = d.header(r.Headers)
-	r.Payload, r.State = d.body(r.Payload), d.body(r.State)
-	r.Output, r.NewState = d.body(r.Output), d.body(r.NewState)
-	r.End.Text = string(d.secrets.Hide([]byte(r.End.Text)))
+	d = d.knowing(*r)
+	rewrite(r, d.header, d.incoming, d.outgoing)
+}
+
+// rewrite replaces each text of a record: with in if a replay reads it, else with out.
+func rewrite(r *engine.Record, header func(name string, value []byte, text change) []byte, in, out change) {
+	headers := func(h map[string][]string, text change) map[string][]string {
+		h = http.Header(h).Clone()
+		for name, values := range h {
+			for i := range values {
+				values[i] = string(header(name, []byte(values[i]), text))
+			}
+		}
+		return h
+	}
+	r.Headers, r.Payload, r.State = headers(r.Headers, in), in(r.Payload), in(r.State)
+	r.Output, r.NewState = out(r.Output), out(r.NewState)
+	r.End.Text, r.End.Outcome.Text = out.of(r.End.Text), out.of(r.End.Outcome.Text)
 	r.Calls = slices.Clone(r.Calls)
 	for i := range r.Calls {
 		c := &r.Calls[i]
-		c.Target = string(d.secrets.Hide([]byte(c.Target)))
-		c.Header, c.Body = http.Header(d.header(c.Header)), d.body(c.Body)
+		c.Target, c.Header, c.Body = out.of(c.Target), headers(c.Header, out), out(c.Body)
 		if c.Answer != nil {
 			a := *c.Answer
-			a.Header, a.Body = http.Header(d.header(a.Header)), d.body(a.Body)
+			a.Header, a.Body, a.Error = headers(a.Header, in), in(a.Body), out.of(a.Error)
 			c.Answer = &a
 		}
 	}
 	r.Sends = slices.Clone(r.Sends)
 	for i := range r.Sends {
 		m := &r.Sends[i].Message
-		m.Headers, m.Payload = d.header(m.Headers), d.body(m.Payload)
+		m.Key, m.Headers, m.Payload = out.of(m.Key), headers(m.Headers, out), out(m.Payload)
 	}
 }
 
-func (d redactor) named(name string) bool {
-	return slices.ContainsFunc(d.names, func(n string) bool { return strings.EqualFold(n, name) })
-}
+// change returns another text, and leaves its argument as it is.
+type change func([]byte) []byte
 
-func (d redactor) header(h map[string][]string) map[string][]string {
-	if h == nil {
-		return nil
+func (c change) of(text string) string { return string(c([]byte(text))) }
+
+// knowing returns a redactor that knows the values of the fields in a record.
+func (d redactor) knowing(r engine.Record) redactor {
+	if d.passed = nil; len(d.names) == 0 {
+		return d
 	}
-	out := make(map[string][]string, len(h))
-	for name, values := range h {
-		values = slices.Clone(values)
-		hide := d.named(name) || slices.ContainsFunc(alwaysRedacted, func(n string) bool { return strings.EqualFold(n, name) })
-		for i := range values {
-			if hide {
-				values[i] = redacted
-			} else {
-				values[i] = string(d.secrets.Hide([]byte(values[i])))
-			}
+	note := func(e edit) {
+		known := slices.ContainsFunc(d.passed, func(p edit) bool { return p.value == e.value })
+		// A secret gets its mark, so that a replay finds it again.
+		if !known && len(e.value) >= shortestPassed && len(d.passed) < maxPassed && e.value != redacted &&
+			change(d.secrets.Hide).of(e.value) == e.value {
+			d.passed = append(d.passed, e)
 		}
-		out[name] = values
 	}
-	return out
+	look := func(text []byte) []byte {
+		for _, e := range d.names.edits(text, 0) {
+			note(e)
+		}
+		return text
+	}
+	rewrite(&r, func(name string, value []byte, _ change) []byte {
+		if d.names.has(name) {
+			note(edit{value: string(value)})
+		}
+		return look(value)
+	}, look, look)
+	return d
+}
+
+func (d redactor) header(name string, value []byte, text change) []byte {
+	if d.names.has(name) || fieldNames(alwaysRedacted).has(name) {
+		return []byte(redacted)
+	}
+	return text(value)
 }
 
 // reveal puts the handler's secrets back, so that a replay finds and asks for the same as the recorded run. Like
@@ -104,83 +144,61 @@ func (d redactor) headerWithSecrets(h map[string][]string) map[string][]string {
 }
 
 // body replaces the secrets last, because a mark in the place of a number is not valid JSON.
-func (d redactor) body(b []byte) []byte { return d.secrets.Hide(d.withoutFields(b)) }
+func (d redactor) body(b []byte) []byte { return d.secrets.Hide(d.withoutPassed(d.withoutFields(b))) }
 
-// withoutFields replaces the values of the named fields, at any depth, if b is JSON. All other bytes stay as they are.
+// incoming is body for a text that a replay reads. If a server has echoed a secret in a form that cannot be put back, the
+// replay finds a mark in its place. Fragments stay: they may be harmless, and the handler may need them.
+func (d redactor) incoming(b []byte) []byte { return d.scrub.Whole(d.body(b)) }
+
+// outgoing is body for a text that a replay does not read.
+func (d redactor) outgoing(b []byte) []byte { return d.scrub.Bytes(d.body(b)) }
+
+// withoutFields replaces the values of the named fields. All other bytes stay as they are.
 func (d redactor) withoutFields(b []byte) []byte {
-	if len(d.names) == 0 || !json.Valid(b) {
-		return b
-	}
-	var out []byte
-	kept := 0 // what of b is in out
-	for _, v := range d.values(b) {
-		if d.inSecret(b, v) { // Hide would no longer find the rest of it
-			continue
-		}
-		out = append(append(out, b[kept:v.from]...), standIn(b[v.from])...)
-		kept = v.to
-	}
-	return append(out, b[kept:]...)
+	return apply(b, slices.DeleteFunc(d.names.edits(b, 0), func(e edit) bool { return d.inSecret(b, e) }))
 }
 
-// inSecret reports whether a value is a part of a secret that is itself JSON.
-func (d redactor) inSecret(b []byte, v span) bool {
+// inSecret reports whether a value is a part of a secret that has fields itself. Hide would not find the rest of it.
+func (d redactor) inSecret(b []byte, v edit) bool {
 	return slices.ContainsFunc(d.secrets, func(s secrets.Form) bool {
 		n := len(s.Text)
 		return n > v.to-v.from && bytes.Contains(b[max(0, v.to-n):min(len(b), v.from+n)], []byte(s.Text))
 	})
 }
 
-// standIn returns a value of the same type as the one that begins with c, so that the handler can still read it.
-func standIn(c byte) string {
-	switch c {
-	case '"':
-		return `"` + redacted + `"`
-	case '{':
-		return "{}"
-	case '[':
-		return "[]"
-	case 't', 'f':
-		return "false"
-	case 'n':
-		return "null"
+// withoutPassed replaces the values in passed wherever they stand as whole words, also with escapes.
+func (d redactor) withoutPassed(b []byte) []byte {
+	if len(d.passed) == 0 {
+		return b
 	}
-	return "0"
+	all := d.passedIn(b)
+	for _, v := range secrets.Views(b) {
+		all = append(all, original(v, d.passedIn(v.Text))...)
+	}
+	all = slices.DeleteFunc(merged(all), func(e edit) bool { return d.inSecret(b, e) })
+	out := apply(b, all)
+	if len(all) > 0 && json.Valid(b) && !json.Valid(out) { // one was a number, and the handler must still read the rest
+		for i := range all {
+			all[i].standIn = "0"
+		}
+		return apply(b, all)
+	}
+	return out
 }
 
-type span struct{ from, to int }
-
-// values returns where the values of the named fields are. b is valid JSON.
-func (d redactor) values(b []byte) (found []span) {
-	t := json.NewDecoder(bytes.NewReader(b))
-	t.UseNumber()
-	type level struct{ object, value bool } // value: a field's value comes next
-	var stack []level
-	for {
-		token, err := t.Token()
-		if err != nil { // the end
-			return found
+func (d redactor) passedIn(b []byte) (all []edit) {
+	for _, p := range d.passed {
+		standIn := redacted
+		if p.standIn == "0" {
+			standIn = p.standIn
 		}
-		if delim, ok := token.(json.Delim); ok && (delim == '}' || delim == ']') {
-			stack = stack[:len(stack)-1]
-			continue
-		}
-		if n := len(stack); n > 0 && stack[n-1].object {
-			top := &stack[n-1]
-			top.value = !top.value
-			if name, ok := token.(string); ok && top.value && d.named(name) {
-				var v json.RawMessage
-				if t.Decode(&v) != nil {
-					return found
+		for _, value := range slices.Compact([]string{p.value, strings.ReplaceAll(p.value, " ", "+")}) {
+			for from, to := range words(b, value) {
+				if to == len(b) || !inWord(b[to]) {
+					all = append(all, edit{from: from, to: to, standIn: standIn})
 				}
-				to := int(t.InputOffset())
-				found = append(found, span{to - len(v), to})
-				top.value = false
-				continue
 			}
 		}
-		if delim, ok := token.(json.Delim); ok {
-			stack = append(stack, level{object: delim == '{'})
-		}
 	}
+	return all
 }

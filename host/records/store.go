@@ -27,7 +27,7 @@ import (
 type Run struct {
 	Version  int
 	RunID    string
-	Redacted []string // names of headers and JSON fields whose values were replaced
+	Redacted []string // names of headers and fields whose values were replaced
 	engine.Record
 }
 
@@ -130,7 +130,7 @@ func (s *Store) write() {
 func (s *Store) add(i item) {
 	defer s.waiting.Add(-int64(i.record.Size()))
 	run := &Run{Version: version, RunID: runID(i.record), Redacted: i.handler.Record.Redact, Record: *i.record}
-	newRedactor(run.Redacted, i.handler.Secrets).redact(&run.Record)
+	newRedactor(run.Redacted, i.handler.Secrets, i.handler.HTTP.Injected()).redact(&run.Record)
 	line, err := json.Marshal(run)
 	if err == nil {
 		err = s.append(run.Job, append(line, '\n'), i.handler.Record)

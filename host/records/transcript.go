@@ -1,9 +1,7 @@
 package records
 
 import (
-	"regexp"
 	"slices"
-	"strings"
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
@@ -42,9 +40,6 @@ const (
 // tokenFields are the fields in which OAuth servers return passwords.
 var tokenFields = []string{"access_token", "refresh_token", "id_token"}
 
-// formTokens matches these fields in forms and in the queries of URLs.
-var formTokens = regexp.MustCompile(`\b(` + strings.Join(tokenFields, "|") + `)=[^&\s"]+`)
-
 // Transcribe returns the transcript of a run, without the handler's secrets and what its records leave out.
 func Transcribe(r engine.Record, h config.Handler) Transcript {
 	t := Transcript{Attempt: r.Tally.Attempt(), Calls: []Exchange{}, More: max(0, len(r.Calls)-maxExchanges)}
@@ -52,10 +47,8 @@ func Transcribe(r engine.Record, h config.Handler) Transcript {
 	if h.Record != nil {
 		names = slices.Concat(names, h.Record.Redact)
 	}
-	hidden := newRedactor(names, h.Secrets)
-	shown := func(b []byte) string {
-		return drivers.Abridge(formTokens.ReplaceAllString(text(hidden.body(b)), "$1="+redacted), maxExchangeText)
-	}
+	hidden := newRedactor(names, h.Secrets, h.HTTP.Injected()).knowing(r)
+	shown := func(b []byte) string { return drivers.Abridge(text(hidden.outgoing(b)), maxExchangeText) }
 	for _, c := range r.Calls[:len(r.Calls)-t.More] {
 		e := Exchange{Name: c.Name, Target: shown([]byte(c.Target)), Request: shown(c.Body)}
 		if a := c.Answer; a != nil {

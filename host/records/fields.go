@@ -1,0 +1,336 @@
+package records
+
+import (
+	"bytes"
+	"compress/gzip"
+	"encoding/base64"
+	"encoding/json"
+	"io"
+	"iter"
+	"net/http"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/guesthand/guesthand/host/internal/secrets"
+)
+
+// fieldNames are the names of the fields whose values a record must not have. This file finds these values in a text.
+type fieldNames []string
+
+// edit replaces the value of a field. No stand-in needs an escape, so it fits at any depth of nested text.
+type edit struct {
+	from, to int
+	standIn  string
+	value    string // without escapes, if it is a string or a number
+}
+
+const (
+	// maxNesting is how deep texts in texts are searched, such as JSON in a form in JSON.
+	maxNesting = 4
+	// maxUnpacked is how much of a compressed body is searched, in bytes. A longer one is left out.
+	maxUnpacked = 8 << 20
+)
+
+func (f fieldNames) has(name string) bool {
+	return slices.ContainsFunc(f, func(n string) bool { return strings.EqualFold(n, name) })
+}
+
+// edits returns the edits for a text, in order and without overlaps. If the text names a field, but has a format in which
+// its value cannot be found, the one edit replaces all of it.
+func (f fieldNames) edits(text []byte, depth int) []edit {
+	if len(f) == 0 || len(text) == 0 {
+		return nil
+	}
+	if depth > maxNesting {
+		return wholly(text, f.occurIn(text))
+	}
+	if bytes.IndexByte(text, '"') >= 0 && json.Valid(text) {
+		return f.inJSON(text, depth)
+	}
+	all := f.inText(text)
+	for _, v := range secrets.Views(text) {
+		all = append(all, original(v, f.edits(v.Text, depth+1))...)
+	}
+	if len(all) > 0 {
+		return merged(all)
+	}
+	if all = f.inBase64(text, depth); len(all) > 0 {
+		return all
+	}
+	return wholly(text, f.inTable(text) || f.inBinary(text))
+}
+
+func wholly(text []byte, replace bool) []edit {
+	if !replace {
+		return nil
+	}
+	return []edit{{to: len(text), standIn: redacted}}
+}
+
+func original(v secrets.View, all []edit) []edit {
+	for i, e := range all {
+		all[i].from, all[i].to = v.Original(e.from, e.to)
+	}
+	return all
+}
+
+// merged sorts edits, and joins those that overlap.
+func merged(all []edit) (out []edit) {
+	slices.SortStableFunc(all, func(a, b edit) int { return a.from - b.from })
+	for _, e := range all {
+		if n := len(out) - 1; n >= 0 && e.from <= out[n].to {
+			out[n].to = max(out[n].to, e.to)
+		} else {
+			out = append(out, e)
+		}
+	}
+	return out
+}
+
+func apply(text []byte, all []edit) []byte {
+	if len(all) == 0 {
+		return text
+	}
+	var out []byte
+	done := 0
+	for _, e := range all {
+		out, done = append(append(out, text[done:e.from]...), e.standIn...), e.to
+	}
+	return append(out, text[done:]...)
+}
+
+// inJSON visits each string of valid JSON. It is the name of a field, or a text of its own.
+func (f fieldNames) inJSON(text []byte, depth int) (all []edit) {
+	const space = " \t\r\n"
+	for i := 0; i < len(text); i++ {
+		if text[i] != '"' {
+			continue
+		}
+		from, to := i+1, closing(text, i)
+		content := text[from:to]
+		view, escaped := secrets.Unescaped(content)
+		if i = to; escaped {
+			content = view.Text
+		}
+		if rest, isName := bytes.CutPrefix(bytes.TrimLeft(text[to+1:], space), []byte(":")); isName {
+			if f.has(string(content)) {
+				e := valueAt(text, len(text)-len(bytes.TrimLeft(rest, space)))
+				all, i = append(all, e), e.to // a quote, a bracket, a comma or a space
+			}
+			continue
+		}
+		inner := f.edits(content, depth+1)
+		if escaped {
+			inner = original(view, inner)
+		}
+		for _, e := range inner {
+			e.from, e.to = from+e.from, from+e.to
+			all = append(all, e)
+		}
+	}
+	return all
+}
+
+// closing returns where the quote or bracket is that closes the one at i, or the end of a text that is cut off.
+func closing(text []byte, i int) int {
+	var quote byte
+	for open := 0; i < len(text); i++ {
+		switch c := text[i]; {
+		case quote != 0 && c == '\\':
+			i++
+		case quote != 0 && c == quote:
+			quote = 0
+		case quote != 0:
+		case c == '"' || c == '\'':
+			quote = c
+		case c == '{' || c == '[':
+			open++
+		case c == '}' || c == ']':
+			open--
+		}
+		if quote == 0 && open == 0 {
+			return i
+		}
+	}
+	return len(text)
+}
+
+var (
+	word   = regexp.MustCompile(`^[^,}\]\r\n]*`)
+	number = regexp.MustCompile(`^-?\d[\d.eE+-]*$`)
+)
+
+// valueAt returns the edit for the value that begins at i. Its stand-in has the same type, so that the handler can still
+// read it.
+func valueAt(text []byte, i int) edit {
+	if i < len(text) && strings.IndexByte(`"'{[`, text[i]) >= 0 {
+		e := edit{from: i + 1, to: closing(text, i)}
+		if text[i] == '"' || text[i] == '\'' {
+			e.standIn, e.value = redacted, string(text[e.from:e.to])
+			if v, ok := secrets.Unescaped(text[e.from:e.to]); ok {
+				e.value = string(v.Text)
+			}
+		}
+		return e
+	}
+	value := string(bytes.TrimRight(word.Find(text[i:]), " \t"))
+	e := edit{i, i + len(value), redacted, value}
+	switch {
+	case value == "true" || value == "false":
+		e.standIn = "false"
+	case value == "null":
+		e.standIn = value
+	case number.MatchString(value):
+		e.standIn = "0"
+	}
+	return e
+}
+
+// These match what follows the name of a field, up to its value. A name may be a part of a longer one: order[card][number].
+const restOfName = `^(?:(?:[\[\].]|%5[bd])[\w\[\].%]{0,200})?`
+
+var (
+	inPart    = regexp.MustCompile(restOfName + `"(?:;[^\r\n]{0,999})?\r?\n(?:[^\r\n]+\r?\n){0,8}\r?\n`)
+	inTag     = regexp.MustCompile(`^(?:\s[^<>]{0,999}[^/<>])?>`)
+	inForm    = regexp.MustCompile(restOfName + `=`)
+	inObject  = regexp.MustCompile(`^(?:["'][\s+]*:[\s+]*|:[ \t]+)`)
+	inBlock   = regexp.MustCompile(`^:[ \t]*\r?\n[ \t]+((?:[^\n]*\n[ \t]+)*[^\r\n]*)`)
+	tagStart  = regexp.MustCompile(`<((?:[\w.-]+:)?)$`)
+	formValue = regexp.MustCompile(`[&\r\n]|;?\s+[\w-]+=|$`) // its end
+)
+
+// inText finds fields in forms, queries, XML, YAML, and what only resembles JSON: several values, a cut one, or a log line.
+func (f fieldNames) inText(text []byte) (all []edit) {
+	lower := lowered(text)
+	for _, name := range f {
+		done := 0
+		for from, to := range words(lower, string(lowered([]byte(name)))) {
+			if from < done {
+				continue
+			}
+			if e, ok := afterName(text, lower, from, to); ok {
+				all, done = append(all, e), e.to
+			}
+		}
+	}
+	return all
+}
+
+// words returns the places at which a word of a text begins with prefix.
+func words(text []byte, prefix string) iter.Seq2[int, int] {
+	return func(yield func(from, to int) bool) {
+		for to := 0; ; {
+			n := bytes.Index(text[to:], []byte(prefix))
+			if n < 0 {
+				return
+			}
+			from := to + n
+			to = from + len(prefix)
+			begins := from == 0 || !inWord(text[from-1]) || bytes.HasSuffix(text[:from], []byte("%5b"))
+			if begins && !yield(from, to) {
+				return
+			}
+		}
+	}
+}
+
+// afterName returns the edit for the value that follows the name from..to, if there is one.
+func afterName(text, lower []byte, from, to int) (e edit, ok bool) {
+	before, rest := lower[max(0, from-100):from], lower[to:]
+	until := func(start int, end string) edit {
+		value, _, _ := bytes.Cut(lower[start:], []byte(end))
+		return edit{start, start + len(value), redacted, string(text[start:][:len(value)])}
+	}
+	if m := inPart.Find(rest); m != nil && bytes.Contains(before, []byte("form-data")) {
+		return until(to+len(m), "\r\n--"), true
+	}
+	if m, tag := inTag.Find(rest), tagStart.FindSubmatch(before); m != nil && tag != nil {
+		return until(to+len(m), "</"+string(tag[1])+string(lower[from:to])+">"), true
+	}
+	if m := inForm.Find(rest); m != nil {
+		start := to + len(m)
+		if bytes.HasPrefix(text[start:], []byte(`"`)) {
+			return valueAt(text, start), true
+		}
+		value := text[start:][:formValue.FindIndex(text[start:])[0]]
+		return edit{start, start + len(value), redacted, formDecoded(value)}, true
+	}
+	if m := inBlock.FindSubmatchIndex(rest); m != nil {
+		return edit{from: to + m[2], to: to + m[3], standIn: redacted}, true
+	}
+	if m := inObject.Find(rest); m != nil {
+		return valueAt(text, to+len(m)), true
+	}
+	return e, false
+}
+
+func formDecoded(value []byte) string {
+	if text, err := url.QueryUnescape(string(value)); err == nil {
+		return text
+	}
+	return string(value)
+}
+
+// lowered changes only ASCII, so that each byte keeps its place.
+func lowered(text []byte) []byte {
+	lower := bytes.Clone(text)
+	for i, c := range lower {
+		if c >= 'A' && c <= 'Z' {
+			lower[i] = c + 'a' - 'A'
+		}
+	}
+	return lower
+}
+
+func inWord(c byte) bool { return c == '_' || c >= '0' && c <= '9' || c|0x20 >= 'a' && c|0x20 <= 'z' }
+
+// inBase64 redacts a text that is all Base64, and encodes it again.
+func (f fieldNames) inBase64(text []byte, depth int) []edit {
+	if bytes.ContainsAny(text[:min(len(text), 16)], " .:,{") { // most texts, so do not copy them
+		return nil
+	}
+	for _, alphabet := range []*base64.Encoding{base64.StdEncoding, base64.URLEncoding, base64.RawURLEncoding} {
+		if plain, err := alphabet.AppendDecode(nil, text); err == nil {
+			all := f.edits(plain, depth+1)
+			if len(all) == 0 {
+				return nil
+			}
+			return []edit{{to: len(text), standIn: alphabet.EncodeToString(apply(plain, all)), value: all[0].value}}
+		}
+	}
+	return nil
+}
+
+// inTable reports whether a field is a column of CSV.
+func (f fieldNames) inTable(text []byte) bool {
+	head, rows, _ := bytes.Cut(text, []byte("\n"))
+	if len(bytes.TrimSpace(rows)) == 0 {
+		return false
+	}
+	columns := strings.FieldsFunc(string(head), func(r rune) bool { return strings.ContainsRune(",;|\t", r) })
+	return slices.ContainsFunc(columns, func(c string) bool { return f.has(strings.Trim(c, "\ufeff\"' \r")) })
+}
+
+// inBinary reports whether a field may be in bytes that are not UTF-8 text, such as MessagePack, UTF-16 or gzip.
+func (f fieldNames) inBinary(data []byte) bool {
+	if utf8.Valid(data) && bytes.IndexByte(data, 0) < 0 {
+		return false
+	}
+	if kind, _, _ := strings.Cut(http.DetectContentType(data), "/"); kind == "image" || kind == "audio" || kind == "video" {
+		return false // any large file has a short name by chance
+	}
+	if z, err := gzip.NewReader(bytes.NewReader(data)); err == nil {
+		if data, err = io.ReadAll(io.LimitReader(z, maxUnpacked)); err != nil || len(data) == maxUnpacked {
+			return true
+		}
+	}
+	return f.occurIn(bytes.ReplaceAll(data, []byte{0}, nil))
+}
+
+func (f fieldNames) occurIn(data []byte) bool {
+	lower := lowered(data)
+	return slices.ContainsFunc(f, func(name string) bool { return bytes.Contains(lower, lowered([]byte(name))) })
+}
