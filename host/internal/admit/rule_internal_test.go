@@ -275,3 +275,20 @@ func TestMessageThatRunsAtOnceAllocatesNothing(t *testing.T) {
 		t.Errorf("%v allocations", n)
 	}
 }
+
+// A message that is woken for nothing has waited since the first time, until its reason changes.
+func TestSinceWhenAMessageWaits(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		m := &Message{Delivery: &drivers.Delivery{Received: time.Now()}}
+		for _, step := range []struct {
+			why    Reason
+			waited time.Duration
+		}{{Turn, time.Second}, {Limit, 0}, {Limit, time.Second}, {Turn, 0}} {
+			time.Sleep(time.Second)
+			m.waits(step.why)
+			if got := m.Status(); got.Why != step.why || time.Since(got.Since) != step.waited {
+				t.Errorf("%s for %s, want %+v", got.Why, time.Since(got.Since), step)
+			}
+		}
+	})
+}
