@@ -57,18 +57,7 @@ func readBroker(n node) Broker {
 	}
 	b.Kind = n.kinds[i]
 	before := len(n.issues)
-	for _, s := range b.Kind.Settings {
-		known[s.Name] = b.setting(s)
-		if s.Default != nil {
-			b.Settings[s.Name] = s.Default
-		}
-	}
-	given := n.table(known)
-	for _, s := range b.Kind.Settings {
-		if s.Required && !given[s.Name] {
-			n.fail("has no %s; add one such as %s = %q", s.Name, s.Name, s.Example)
-		}
-	}
+	readSettings(n, known, b.Driver, b.Kind.Settings, b.Settings)
 	if b.Kind.Check != nil && len(n.issues) == before {
 		if key, err := b.Kind.Check(b.Settings); err != nil {
 			n.key(key).fail("%v", err)
@@ -87,8 +76,23 @@ func kindNames(kinds []*drivers.Kind) []string {
 	return names
 }
 
-// setting reads one of the driver's settings into b.Settings.
-func (b Broker) setting(s drivers.Setting) setter {
+// readSettings reads a table with the known keys, and those that a driver or a capability describes.
+func readSettings(n node, known fields, owner string, described []drivers.Setting, into drivers.Settings) {
+	for _, s := range described {
+		known[s.Name] = readSetting(owner, s, into)
+		if s.Default != nil {
+			into[s.Name] = s.Default
+		}
+	}
+	given := n.table(known)
+	for _, s := range described {
+		if s.Required && !given[s.Name] {
+			n.fail("has no %s; add one such as %s = %q", s.Name, s.Name, s.Example)
+		}
+	}
+}
+
+func readSetting(owner string, s drivers.Setting, into drivers.Settings) setter {
 	check := func(v string) (string, error) { return v, s.Check(v) }
 	return func(n node) {
 		var v string
@@ -96,24 +100,24 @@ func (b Broker) setting(s drivers.Setting) setter {
 		case drivers.Duration:
 			var d time.Duration
 			if n.v == s.Word {
-				b.Settings[s.Name] = s.Word
+				into[s.Name] = s.Word
 			} else if duration(&d)(n); d > 0 {
-				b.Settings[s.Name] = d
+				into[s.Name] = d
 			}
 			return
 		case drivers.Integer:
 			var i int
 			if integer(&i, 1, s.Most)(n); i > 0 {
-				b.Settings[s.Name] = i
+				into[s.Name] = i
 			}
 			return
 		case drivers.List:
 			var entries []string
 			list(&entries, s.Example, check)(n)
-			b.Settings[s.Name] = entries
+			into[s.Name] = entries
 			return
 		case drivers.URL:
-			brokerURL(&v, b.Driver, s)(n)
+			brokerURL(&v, owner, s)(n)
 		case drivers.Secret:
 			if s.Private {
 				keyOfHosts(&v)(n)
@@ -132,7 +136,7 @@ func (b Broker) setting(s drivers.Setting) setter {
 			}
 		}
 		if v != "" {
-			b.Settings[s.Name] = v
+			into[s.Name] = v
 		}
 	}
 }

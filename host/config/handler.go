@@ -10,6 +10,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/capability"
+	"github.com/guesthand/guesthand/host/internal/capability/builtin"
 	"github.com/guesthand/guesthand/host/policy"
 )
 
@@ -36,8 +39,9 @@ func defaultHandler() Handler {
 }
 
 // handlerFields returns the keys of [handlers.JOB]. Each has the name of its field: send_max is SendMax.
+// A capability without a field describes its key itself.
 func handlerFields(h *Handler) fields {
-	return fields{
+	known := fields{
 		"timeout":        duration(&h.Timeout),
 		"memory":         size(&h.Memory, page, maxMemory),
 		"concurrency":    integer(&h.Concurrency, 0, maxConcurrency),
@@ -66,6 +70,31 @@ func handlerFields(h *Handler) fields {
 		"send_max":       integer(&h.SendMax, 1, 10000),
 		"send_total":     integer(&h.SendTotal, 0, maxSendTotal),
 		"send_bytes":     size(&h.SendBytes, 1, maxBytes),
+	}
+	for _, k := range builtin.All {
+		if known[k.Key] == nil {
+			known[k.Key] = h.grant(k)
+		}
+	}
+	return known
+}
+
+// grant reads KEY = true or KEY = { ... } of a capability.
+func (h *Handler) grant(k *capability.Kind) setter {
+	return func(n node) {
+		settings := drivers.Settings{}
+		if on, short := n.v.(bool); short && !on {
+			settings = nil
+		} else {
+			if short {
+				n.v = map[string]any{}
+			}
+			readSettings(n, fields{}, k.Name, k.Settings, settings)
+		}
+		if h.Grants == nil {
+			h.Grants = map[string]drivers.Settings{}
+		}
+		h.Grants[k.Key] = settings
 	}
 }
 
@@ -96,23 +125,35 @@ func (l *Limits) instances() string {
 }
 
 var (
-	// grants are the keys that give a handler access to something. A sidecar may have them if it is trusted.
-	grants = []string{"config", "secrets", "http", "kv", "send"}
 	// harmless are the keys that every sidecar may have.
 	harmless = []string{"timeout", "memory", "concurrency", "rate", "limits", "instances", "retry"}
 	// individual are the keys, beside grants, that have no default in [limits].
 	individual = []string{"concurrency", "rate", "limits", "retry", "sha256", "function", "record", "durable"}
 )
 
+// grants returns the keys that give a handler access to something. A sidecar may have them if it is trusted.
+func grants() []string {
+	keys := []string{"config", "secrets"}
+	for _, k := range builtin.All {
+		if !slices.Contains(individual, k.Key) {
+			keys = append(keys, k.Key)
+		}
+	}
+	return keys
+}
+
 // hasDefault reports whether [limits] has a default for a key of handlers.
 func hasDefault(key string) bool {
-	return !slices.Contains(grants, key) && !slices.Contains(individual, key)
+	return !slices.Contains(grants(), key) && !slices.Contains(individual, key)
 }
 
 // field returns the field of a key.
 func (h *Handler) field(key string) reflect.Value {
 	key = strings.ReplaceAll(key, "_", "")
-	return reflect.ValueOf(h).Elem().FieldByNameFunc(func(name string) bool { return strings.EqualFold(name, key) })
+	if f := reflect.ValueOf(h).Elem().FieldByNameFunc(func(name string) bool { return strings.EqualFold(name, key) }); f.IsValid() {
+		return f
+	}
+	return reflect.ValueOf(&h.Grants).Elem()
 }
 
 // overlay replaces values of h with the written values of from. It merges config and secrets name
@@ -161,7 +202,7 @@ func parseSidecar(file string, data []byte, trusted bool, env *environment) (*Si
 	}
 	known := handlerFields(&s.handler)
 	for key := range known {
-		switch granted := slices.Contains(grants, key); {
+		switch granted := slices.Contains(grants(), key); {
 		case granted && !trusted:
 			known[key] = func(n node) {
 				n.fail("grants access, so it can only be set in config.toml, under [handlers.%s]; "+
@@ -173,7 +214,7 @@ func parseSidecar(file string, data []byte, trusted bool, env *environment) (*Si
 	}
 	s.handler.given = root.table(known)
 	s.at = func(key ...string) Issue { return root.key(key...).issue("") }
-	for _, key := range grants {
+	for _, key := range grants() {
 		if s.handler.given[key] {
 			s.grants = append(s.grants, root.key(key).issue("grants access, but sidecars are not trusted any more"))
 		}

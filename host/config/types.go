@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/limit"
 	"github.com/guesthand/guesthand/host/policy"
 	"github.com/guesthand/guesthand/host/schedule"
@@ -95,6 +96,9 @@ type Handler struct {
 	SHA256      string         // lower case hex; "" for any module
 	Function    string         // the function to call in an Extism plug-in; "": its only one
 	Retry       *policy.Policy // nil: the queue's
+
+	// Grants has the settings of the capabilities that have no field above, by their keys. nil: not granted.
+	Grants map[string]drivers.Settings
 
 	StartTimeout  time.Duration // for the start of an instance
 	CompileMemory uint64

@@ -9,26 +9,27 @@ package egress
 
 import (
 	"crypto/x509"
-	"errors"
 	"net"
 	"net/http"
 	"net/netip"
 	"time"
+
+	"github.com/guesthand/guesthand/host/internal/capability"
 )
 
 // The ways in which a request can fail. Errors of Do wrap one of them. Their texts contain neither
 // query strings nor injected values.
 var (
 	// ErrNotGranted: the configuration does not allow the target or its IP address.
-	ErrNotGranted = errors.New("not granted")
+	ErrNotGranted = capability.ErrNotGranted
 	// ErrTooLarge: the request or the response is over a limit.
-	ErrTooLarge = errors.New("too large")
+	ErrTooLarge = capability.ErrTooLarge
 	// ErrUnavailable: the connection or TLS failed, or the response broke off.
-	ErrUnavailable = errors.New("not available")
+	ErrUnavailable = capability.ErrUnavailable
 	// ErrMalformed: the request is invalid.
-	ErrMalformed = errors.New("malformed")
+	ErrMalformed = capability.ErrMalformed
 	// ErrTimedOut: ctx's deadline, Options.Timeout, or the time to connect ran out.
-	ErrTimedOut = errors.New("timed out")
+	ErrTimedOut = capability.ErrTimedOut
 )
 
 // Request is a request as a guest asks for it.

@@ -64,7 +64,9 @@ type Input struct {
 	Bucket drivers.Bucket
 	// OnHTTP, if set, is called after each request, with the status of the answer or the error. Several
 	// goroutines may call it at once, but none after Run has returned.
-	OnHTTP func(method, url string, status int, began time.Time, err error)
+	OnHTTP   func(method, url string, status int, began time.Time, err error)
+	Observer Observer // may be nil
+	StandIn  StandIn  // may be nil
 	// Outbox, if set, must accept a message before the run may add it to Result.Sends.
 	Outbox Outbox
 	// Record, if set, is filled with all that is needed to repeat the run. It is complete when Run has returned.

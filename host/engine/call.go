@@ -13,9 +13,9 @@ import (
 	"github.com/tetratelabs/wazero/sys"
 
 	"github.com/guesthand/guesthand/abi"
-	"github.com/guesthand/guesthand/host/egress"
 	"github.com/guesthand/guesthand/host/engine/internal/gorandom"
 	"github.com/guesthand/guesthand/host/engine/internal/guestlog"
+	"github.com/guesthand/guesthand/host/internal/tape"
 )
 
 // Call is the run of one message: its input, the way to stop it, and the state that host functions work on.
@@ -70,34 +70,25 @@ type run struct {
 	ended bool // the host decided how the run ends; end says how
 	end   abi.End
 
-	stdin      int      // how much of the payload the guest read from stdin
-	environ    []string // of a command, made when it asks
-	closedFds  uint8    // the streams that the guest closed, one bit each
-	output     []byte
-	state      []byte
-	stateSet   bool
-	errorText  string
-	log        guestlog.Log
-	trapStack  string // the calls in which the guest trapped, if the module has names
-	refusal    refusal
-	sends      []Send
-	sendBytes  int
-	kvWarned   bool
-	httpCalls  int
-	httpWarned bool
-	response   *egress.Response // the latest one
-	held       uint64           // reserved for the bodies of the latest exchange
-	// open are the requests that http_start began. Each is sent to answered when it is over.
-	open        []*openRequest
-	answered    chan *openRequest
-	lastRequest uint32       // the latest id that the instance got, or 0
-	kernel      *kernel      // the instance's, if it is an Extism plug-in
-	function    api.Function // the guest's function that the host called
-	tape        *tape        // nil if the run is neither recorded, replayed nor durable
-	difference  *Difference
-	asleep      bool   // the run ended for a long sleep, or to wait for a signal
-	awaits      string // the name of that signal
-	noJournal   bool   // the store of the journal has failed
+	stdin     int      // how much of the payload the guest read from stdin
+	environ   []string // of a command, made when it asks
+	closedFds uint8    // the streams that the guest closed, one bit each
+	output    []byte
+	state     []byte
+	stateSet  bool
+	errorText string
+	log       guestlog.Log
+	trapStack string // the calls in which the guest trapped, if the module has names
+	refusal   refusal
+	sends     []Send
+	kernel    *kernel      // the instance's, if it is an Extism plug-in
+	function  api.Function // the guest's function that the host called
+	tape      *tape.Tape   // nil if the run is neither recorded, replayed nor durable
+
+	calls
+	// caller has called a capability's import, whose name is called.
+	caller api.Module
+	called string
 }
 
 // reset keeps the buffers of the log.
@@ -200,7 +191,7 @@ func (c *Call) finish() abi.Cause {
 		c.stopWaiting()
 		c.waiting.Unlock()
 	}
-	c.endRequests()
+	c.endCalls()
 	if index < uint32(len(stopCauses)) {
 		return stopCauses[index]
 	}
@@ -212,10 +203,11 @@ func (c *Call) finish() abi.Cause {
 var errEnded = sys.NewExitError(sys.ExitCodeContextCanceled)
 
 // abort ends the run from within a host function. If it is called again, the first cause stands.
-func (c *Call) abort(cause abi.Cause, text string) {
+func (c *Call) abort(cause abi.Cause, text string) { c.end(abi.End{Cause: cause, Text: text}) }
+
+func (c *Call) end(end abi.End) {
 	if !c.run.ended {
-		c.run.ended = true
-		c.run.end = abi.End{Cause: cause, Text: text}
+		c.run.ended, c.run.end = true, end
 	}
 	panic(errEnded)
 }
@@ -282,7 +274,7 @@ func (c *Call) timeoutText() string {
 func (c *Call) remaining() time.Duration {
 	left := time.Until(c.run.deadline)
 	if t := c.run.tape; t != nil {
-		left = time.Duration(t.record.Deadline - t.read())
+		left = time.Duration(t.Deadline() - t.Now())
 	}
 	// A durable run that is cut off goes on elsewhere. Whether its host was stopping must not change what it does.
 	if drain := c.drainEnd.Load(); drain != nil && c.Journal == nil {

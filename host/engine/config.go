@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/engine/internal/compile"
 	"github.com/guesthand/guesthand/host/internal/bytesize"
 )
@@ -32,6 +33,9 @@ type Config struct {
 	HTTPCalls int               // requests per run, 100
 	Origin    *Origin           // needed for runs with a tape; nil: the real time and new random numbers
 	Reads     []string          // URLs whose requests change nothing, whatever their method; for durable runs
+	Durable   bool              // the handler is; only a replay needs to be told
+	// Grants has the settings of the capabilities that have no field above, by their keys.
+	Grants map[string]drivers.Settings
 
 	// StartTimeout limits the start of an instance; 10 s.
 	StartTimeout time.Duration

@@ -170,7 +170,7 @@ func TestRefused(t *testing.T) {
 		{"initialize_param", nil, "the exported function _initialize has the type (i32) -> (): it must be () -> ()"},
 		{"start_param", nil, "the exported function _start has the type (i32) -> (): it must be () -> ()"},
 		{"unknown_module", nil, "the import spin.go is unknown: import only from guesthand_v1, extism:host/env and wasi_snapshot_preview1, or env.abort"},
-		{"unknown_name", nil, "the import guesthand_v1.payload_len is unknown: the functions of guesthand_v1 are attribute_read, error_write, http_body_read, " +
+		{"unknown_name", nil, "the import guesthand_v1.payload_len is unknown: the functions of guesthand_v1 are attribute_read, call_start, call_wait, error_write, http_body_read, " +
 			"http_body_size, http_header_read, http_send, http_start, http_wait, kv_create, kv_delete, kv_get, kv_put, log_write, " +
 			"message_send, payload_read, payload_size, remaining, result_write, signal_await, state_read, state_write"},
 		{"wrong_import", nil, "the import guesthand_v1.payload_size is declared as () -> i64: its type is () -> i32"},

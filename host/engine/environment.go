@@ -48,7 +48,9 @@ func (m *Module) environment(c *Call) []envVar {
 		e.add("header_"+name, value)
 	}
 	for _, name := range slices.Sorted(maps.Keys(m.cfg.Values)) {
-		e.add("config_"+name, m.cfg.Values[name])
+		if value, ok := c.config([]byte(name)); ok {
+			e.add("config_"+name, value)
+		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(m.cfg.Secrets)) {
 		e.add("secret_"+name, m.cfg.Secrets[name])

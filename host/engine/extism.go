@@ -3,17 +3,13 @@ package engine
 import (
 	"bytes"
 	"encoding/binary"
-	"encoding/json"
 	"fmt"
 	"log/slog"
 	"math"
-	"net/http"
-	"strings"
 
 	"github.com/tetratelabs/wazero/api"
 
 	"github.com/guesthand/guesthand/abi"
-	"github.com/guesthand/guesthand/host/egress"
 	"github.com/guesthand/guesthand/host/engine/internal/check"
 	"github.com/guesthand/guesthand/host/engine/internal/extismmem"
 )
@@ -32,7 +28,7 @@ type kernel struct {
 	inputMade          bool
 	output, outputSize uint64
 	failure            uint64 // the block with the error text
-	status             int32  // of the last HTTP response
+	status             int32  // of the last response
 
 	// vars live as long as the instance.
 	vars map[string][]byte
@@ -96,9 +92,6 @@ var extismFuncs = []hostFunc{
 	{"config_get", []api.ValueType{i64}, []api.ValueType{i64}, extismConfigGet},
 	{"var_get", []api.ValueType{i64}, []api.ValueType{i64}, extismVarGet},
 	{"var_set", []api.ValueType{i64, i64}, nil, extismVarSet},
-	{"http_request", []api.ValueType{i64, i64}, []api.ValueType{i64}, extismHTTPRequest},
-	{"http_status_code", nil, []api.ValueType{i32}, extismHTTPStatus},
-	{"http_headers", nil, []api.ValueType{i64}, extismHTTPHeaders},
 	{"log_trace", []api.ValueType{i64}, nil, extismLog(slog.LevelDebug)},
 	{"log_debug", []api.ValueType{i64}, nil, extismLog(slog.LevelDebug)},
 	{"log_info", []api.ValueType{i64}, nil, extismLog(slog.LevelInfo)},
@@ -301,7 +294,7 @@ func extismConfigGet(c *Call, _ api.Module, stack []uint64) {
 // setting returns a value of a plug-in's configuration: the handler's own settings under their bare names, and
 // every attribute. The handler's settings win.
 func (c *Call) setting(name []byte) (string, bool) {
-	if value, ok := c.run.m.cfg.Values[string(name)]; ok {
+	if value, ok := c.config(name); ok {
 		return value, true
 	}
 	value, ok, known := c.handlerAttribute(name)
@@ -357,80 +350,6 @@ func extismVarSet(c *Call, _ api.Module, stack []uint64) {
 }
 
 var varsText = "limit of " + sizeText(maxVars) + " for variables exceeded"
-
-// extismRequest is the JSON that a plug-in passes to http_request.
-type extismRequest struct {
-	URL     string            `json:"url"`
-	Method  string            `json:"method"`
-	Headers map[string]string `json:"headers"`
-}
-
-// extismHTTPRequest returns the block with the response's body, or 0 if the body is empty. An error ends the
-// run, as in Extism, because SDKs have no other way to report it.
-func extismHTTPRequest(c *Call, _ api.Module, stack []uint64) {
-	k := c.run.kernel
-	k.status = 0
-	c.dropResponse()
-	r, err := parseExtismRequest(c.text("http_request", stack[0]))
-	k.Release(stack[0])
-	switch {
-	case c.run.starting:
-		c.abort(abi.Trap, "http_request: not granted while an instance starts")
-	case err != nil:
-		c.abort(abi.Trap, "http_request: "+err.Error())
-	}
-	if stack[1] != 0 {
-		r.Body = c.text("http_request", stack[1])
-	}
-	response, err := c.doHTTP(r)
-	if err != nil {
-		c.abort(abi.Trap, "http_request: "+err.Error())
-	}
-	if stack[1] != 0 {
-		k.Release(stack[1])
-	}
-	k.status = int32(response.Status)
-	c.run.response = response
-	stack[0] = c.give(response.Body)
-}
-
-func parseExtismRequest(b []byte) (egress.Request, error) {
-	if len(b) > maxHead {
-		return egress.Request{}, fmt.Errorf("%w: the request takes over %s", egress.ErrTooLarge, sizeText(maxHead))
-	}
-	var in extismRequest
-	if err := json.Unmarshal(b, &in); err != nil {
-		return egress.Request{}, fmt.Errorf("%w: %w", egress.ErrMalformed, err)
-	}
-	r := egress.Request{Method: strings.ToUpper(in.Method), URL: in.URL, Header: http.Header{}}
-	if r.Method == "" {
-		r.Method = http.MethodGet
-	}
-	for name, value := range in.Headers {
-		r.Header.Set(name, value)
-	}
-	return r, nil
-}
-
-func extismHTTPStatus(c *Call, _ api.Module, stack []uint64) { result(stack, c.run.kernel.status) }
-
-// extismHTTPHeaders returns the headers of the last response as a JSON object. Names are in lower case; several
-// values are joined by commas.
-func extismHTTPHeaders(c *Call, _ api.Module, stack []uint64) {
-	stack[0] = 0
-	if c.run.response == nil {
-		return
-	}
-	headers := map[string]string{}
-	for name, values := range c.run.response.Header {
-		headers[strings.ToLower(name)] = strings.Join(values, ",")
-	}
-	b, err := json.Marshal(headers)
-	if err != nil { // cannot happen with strings
-		c.abort(abi.Trap, "http_headers: "+err.Error())
-	}
-	stack[0] = c.give(b)
-}
 
 func extismLog(level slog.Level) func(*Call, api.Module, []uint64) {
 	return func(c *Call, _ api.Module, stack []uint64) {

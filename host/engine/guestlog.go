@@ -27,11 +27,11 @@ func (m *Module) scrubTexts(r *Result) {
 // logSource is a Call as its log sees it. It is another type so that Call gets no exported method.
 type logSource Call
 
-// Describe implements guestlog.Source. What a durable run repeats has been logged before.
+// Describe implements guestlog.Source.
 func (s *logSource) Describe() guestlog.Run {
 	c := (*Call)(s)
 	return guestlog.Run{
-		Logger: c.logger(), Job: c.job(), ID: c.ID, Attempt: c.Tally.Attempt(), Silent: c.run.tape.repeating(),
+		Logger: c.logger(), Job: c.job(), ID: c.ID, Attempt: c.Tally.Attempt(), Silent: c.run.tape.Silent(),
 	}
 }
 

@@ -46,8 +46,10 @@ func hostModule(r wazero.Runtime, name string) wazero.HostModuleBuilder {
 		export(b, envFuncs)
 	case abi.Module:
 		export(b, nativeFuncs)
+		export(b, capabilityFuncs())
 	case extismModule:
 		export(b, extismFuncs)
+		export(b, extismRequestFuncs)
 	case wasi_snapshot_preview1.ModuleName:
 		wasi_snapshot_preview1.NewFunctionExporter().ExportFunctions(b)
 		export(b, wasiFuncs)

@@ -35,9 +35,9 @@ type instance struct {
 	runs       int
 	spent      bool  // a message left something running
 	idleSince  int64 // as nanotime returns it
-	// lastRequest is the latest id that http_start returned. The next message gets others, because the guest may
+	// lastID is the latest id of a call. The next message gets others, because the guest may
 	// have kept it.
-	lastRequest uint32
+	lastID uint32
 	// startSize is the size of the memory after the start, in bytes.
 	startSize uint64
 	startTook time.Duration

@@ -65,7 +65,7 @@ func TestResume(t *testing.T) {
 		t.Run(g.name, func(t *testing.T) {
 			t.Parallel()
 			m := replayModules(t, g, engine.NewOrigin())[true]
-			if g.dialect != engine.Extism && !slices.Contains([]string{"wat", "rust-nostd", "python"}, g.name) {
+			if g.dialect != engine.Extism && !slices.Contains([]string{"wat", "rust-nostd"}, g.name) {
 				t.Run("await", func(t *testing.T) { testAwait(t, m) })
 			}
 			for _, row := range conformance {

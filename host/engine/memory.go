@@ -34,7 +34,7 @@ type linearMemory struct {
 	reserved uint64
 	starved  bool
 	wanted   uint64 // the highest cost that the run asked for, granted or not
-	bodies   uint64 // of the run's HTTP requests and responses
+	bodies   uint64 // of the run's calls and their answers
 	shared   uint64 // the size of the image that the memory is mapped from
 	copied   uint64 // how much of that the last run changed, in steps of copiedStep, plus the mirror
 	// fixed, if not 0, is the size that the next Reallocate returns, whatever it is asked for.
@@ -101,7 +101,7 @@ func (l *linearMemory) found(unasked uint64) bool {
 	return l.reserve(l.cost(l.size))
 }
 
-// holdBody reserves memory for an HTTP body. It reports whether there was enough.
+// holdBody reserves memory for the body of a call or an answer. It reports whether there was enough.
 func (l *linearMemory) holdBody(size uint64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -18,6 +18,7 @@ import (
 	"github.com/guesthand/guesthand/host/engine/internal/guestlog"
 	"github.com/guesthand/guesthand/host/engine/rewrite"
 	"github.com/guesthand/guesthand/host/internal/secrets"
+	"github.com/guesthand/guesthand/host/internal/tape"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -26,6 +27,8 @@ import (
 type Module struct {
 	engine   *Engine
 	cfg      Config
+	grants   map[string]any // by key
+	secrets  secrets.Set
 	sections map[string][]byte
 	code     *compile.Code
 	outline  rewrite.Outline
@@ -66,6 +69,8 @@ func newModule(e *Engine, cfg Config, l *check.Module, info ModuleInfo, c *compi
 	return &Module{
 		engine:   e,
 		cfg:      cfg,
+		grants:   grantsOf(&cfg),
+		secrets:  secrets.Of(cfg.Secrets),
 		sections: sections,
 		code:     c,
 		outline:  l.Outline,
@@ -148,7 +153,7 @@ func (m *Module) Start(ctx context.Context) error {
 	stop := context.AfterFunc(ctx, func() { c.Stop(abi.Cancelled) })
 	defer stop()
 	c.prepare(m)
-	c.run.tape = startTape(m.cfg.Origin)
+	c.run.tape = tape.Starting((*runner)(&c), m.cfg.Origin)
 	inst, end := m.start(&c)
 	c.finish()
 	if inst == nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/tetratelabs/wazero/api"
 
 	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/host/internal/capability"
 )
 
 // nativeFuncs are the functions of the import module guesthand_v1. Functions may be added. A change to an
@@ -27,19 +28,6 @@ var nativeFuncs = []hostFunc{
 	{"remaining", nil, []api.ValueType{i64}, remaining},
 	{"state_read", []api.ValueType{i32, i32}, []api.ValueType{i32}, stateRead},
 	{"state_write", []api.ValueType{i32, i32}, []api.ValueType{i32}, stateWrite},
-
-	{"http_send", []api.ValueType{i32, i32, i32, i32}, []api.ValueType{i32}, httpSend},
-	{"http_start", []api.ValueType{i32, i32, i32, i32}, []api.ValueType{i32}, httpStart},
-	{"http_wait", []api.ValueType{i32}, []api.ValueType{i32}, httpWait},
-	{"http_header_read", []api.ValueType{i32, i32, i32, i32}, []api.ValueType{i32}, httpHeaderRead},
-	{"http_body_size", nil, []api.ValueType{i32}, httpBodySize},
-	{"http_body_read", []api.ValueType{i32, i32, i32}, []api.ValueType{i32}, httpBodyRead},
-	{"kv_get", []api.ValueType{i32, i32, i32, i32}, []api.ValueType{i32}, kvGet},
-	{"kv_put", []api.ValueType{i32, i32, i32, i32, i64}, []api.ValueType{i32}, kvPut},
-	{"kv_create", []api.ValueType{i32, i32, i32, i32, i64}, []api.ValueType{i32}, kvCreate},
-	{"kv_delete", []api.ValueType{i32, i32}, []api.ValueType{i32}, kvDelete},
-	{"message_send", []api.ValueType{i32, i32, i32, i32}, []api.ValueType{i32}, messageSend},
-	{"signal_await", []api.ValueType{i32, i32, i32, i32, i64}, []api.ValueType{i32}, signalAwait},
 }
 
 // refusedWhileStarting reports whether the instance is still starting, and then refuses the call. Functions that
@@ -111,7 +99,7 @@ func (c *Call) messageAttribute(name []byte) (string, bool) {
 // header returns the first value of a header of the message. A guest may pass all of its memory as the name, so
 // long names are not looked up.
 func (c *Call) header(name []byte) (string, bool) {
-	if len(name) > maxHead {
+	if len(name) > capability.MaxHead {
 		return "", false
 	}
 	return c.Headers.Get(string(name))
@@ -139,7 +127,7 @@ func cutPrefix(b []byte, prefix string) ([]byte, bool) {
 func (c *Call) handlerAttribute(name []byte) (value string, ok, known bool) {
 	m := c.run.m
 	if rest, is := cutPrefix(name, "config."); is {
-		value, ok = m.cfg.Values[string(rest)]
+		value, ok = c.config(rest)
 		return value, ok, true
 	}
 	if rest, is := cutPrefix(name, "section."); is {
@@ -163,6 +151,15 @@ func (c *Call) handlerAttribute(name []byte) (value string, ok, known bool) {
 	return value, ok, ok
 }
 
+// config returns one of the handler's values.
+func (c *Call) config(name []byte) (string, bool) {
+	if c.run.tape == nil || len(name) > capability.MaxHead { // without a copy of the name
+		value, ok := c.run.m.cfg.Values[string(name)]
+		return value, ok
+	}
+	return c.run.tape.Setting(c.run.m.cfg.Values, string(name))
+}
+
 // startAttribute returns what all instances made from a start may share. Reading the clock or random numbers while
 // starting could mean that each message needs its own.
 func (c *Call) startAttribute(name string) (value string, ok bool) {
@@ -171,7 +168,7 @@ func (c *Call) startAttribute(name string) (value string, ok bool) {
 		return strconv.FormatInt(c.walltime()/int64(time.Millisecond), 10), true
 	case "start.seed":
 		var b [16]byte
-		io.ReadFull(c.run.tape.source(), b[:]) //nolint:errcheck // neither source fails
+		io.ReadFull(c.run.tape.Random(), b[:]) //nolint:errcheck // neither source fails
 		return hex.EncodeToString(b[:]), true
 	}
 	return "", false
@@ -219,7 +216,7 @@ func (c *Call) numberAttribute(name []byte) (int64, bool) {
 		return unixMilli(c.EnqueuedAt), true
 	case "deadline":
 		if t := c.run.tape; t != nil {
-			return t.record.Deadline / int64(time.Millisecond), true
+			return t.Deadline() / int64(time.Millisecond), true
 		}
 		return unixMilli(c.run.deadline), true
 	}

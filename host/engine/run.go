@@ -11,6 +11,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/engine/internal/check"
+	"github.com/guesthand/guesthand/host/internal/tape"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -50,25 +51,26 @@ func (m *Module) Run(c *Call) (r Result) {
 			c.seeMemory(inst.guest)
 		}
 		r.Memory = inst.size()
-		r.Starved = (inst.memory.starved || c.run.noJournal) && r.End.Cause == abi.Interrupted
+		r.Starved = inst.memory.starved && r.End.Cause == abi.Interrupted
 		keep = r.End.Cause == abi.Returned && inst.reusable(r.Memory)
 	}
 	r.Output = c.run.output
 	r.State, r.StateWritten = c.run.state, c.run.stateSet
 	r.Sends = c.run.sends
 	r.ToldToStop = c.run.toldToStop
-	r.Difference, r.Asleep = c.run.difference, c.run.asleep
-	r.Awaits = c.run.awaits
+	if t := c.run.tape; t != nil {
+		r.End = t.Finish(tape.Ending{End: r.End, Output: r.Output, State: r.State, StateWritten: r.StateWritten, Sends: r.Sends,
+			ToldToStop: r.ToldToStop})
+		r.Difference, r.Asleep, r.Awaits = t.Difference, t.Asleep, t.Awaits
+		r.Starved = r.Starved || t.NoJournal && r.End.Cause == abi.Interrupted
+	}
 	if r.End.Cause != abi.Returned || r.End.Outcome.Kind != abi.Success {
 		r.Log = c.run.log.Story(c.run.trapStack)
 		m.scrubTexts(&r)
 	}
-	c.run.response, c.run.kernel, c.run.function = nil, nil, nil // may be large, and the Call is used again
+	c.run.calls, c.run.kernel, c.run.function, c.run.caller = calls{}, nil, nil, nil // may be large, and the Call is used again
 	r.Started = now
 	r.Duration = time.Since(now)
-	if c.run.tape != nil {
-		c.run.tape.finish(&r)
-	}
 	return r
 }
 
@@ -126,11 +128,13 @@ func (m *Module) call(c *Call, inst *instance, end *abi.End) {
 	if inst.kernel != nil {
 		inst.kernel.begin(inst.runs == 0, len(c.Payload))
 	}
+	var from *tape.Image
 	if inst.snapshot != nil {
-		c.run.clockBehind = inst.snapshot.begin(inst.guest, c.run.tape)
+		c.run.clockBehind, from = inst.snapshot.begin(inst.guest, c.run.tape), &inst.snapshot.taken
 	}
-	if c.run.tape != nil {
-		c.run.tape.begin(c, inst)
+	t := c.run.tape
+	if t != nil {
+		outsideGuest(func() { t.Enter(c.run.deadline, from) })
 	}
 	inst.stack[0] = 0
 	inst.runs++
@@ -138,11 +142,14 @@ func (m *Module) call(c *Call, inst *instance, end *abi.End) {
 	if cause := c.stopCause(); cause != "" {
 		c.run.ended = true
 		c.run.end = abi.End{Cause: cause, Text: stopText(cause)}
-	} else {
-		c.run.function, c.run.lastRequest = inst.entry, inst.lastRequest
+	} else if !c.run.ended {
+		c.run.function, c.run.lastID = inst.entry, inst.lastID
 		err = inst.entry.CallWithStack(c.guestContext(), inst.stack[:])
-		inst.lastRequest = c.run.lastRequest
+		inst.lastID = c.run.lastID
 		inst.spent = err == nil && inst.leftBehind(c)
+		if t != nil && err == nil {
+			outsideGuest(t.CatchUp)
+		}
 	}
 	stopped := c.finish()
 	c.run.instance = nil

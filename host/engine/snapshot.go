@@ -12,6 +12,7 @@ import (
 	"github.com/guesthand/guesthand/host/engine/internal/gorandom"
 	"github.com/guesthand/guesthand/host/engine/internal/image"
 	"github.com/guesthand/guesthand/host/engine/rewrite"
+	"github.com/guesthand/guesthand/host/internal/tape"
 )
 
 // snapshot is the state of a newly started instance: its memory and its globals. A snapshot is only taken if
@@ -22,7 +23,7 @@ import (
 type snapshot struct {
 	image   *image.Image
 	globals []uint64             // in the order of code.Globals
-	taken   int64                // time on the host's monotonic clock, ns
+	taken   tape.Image           // Clock is the host's, unless the module has an origin
 	random  *gorandom.Generators // nil if the start drew no random numbers
 }
 
@@ -75,19 +76,19 @@ func (r *run) random(memory []byte) (*gorandom.Generators, error) {
 
 // begin prepares an instance for a message, with new random numbers. It returns how far the instance's
 // monotonic clock is behind the host's, in ns.
-func (s *snapshot) begin(memory api.Memory, t *tape) (clockBehind int64) {
+func (s *snapshot) begin(memory api.Memory, t *tape.Tape) (clockBehind int64) {
 	if s.random != nil {
-		s.random.Reseed(memory, t.source())
+		s.random.Reseed(memory, t.Random())
 	}
-	return nanotime() - s.taken
+	return nanotime() - s.taken.Clock
 }
 
-// taken is the guest's monotonic clock when the image is taken.
-func (r *run) taken() int64 {
+// taken is what the guest knows when the image is taken.
+func (r *run) taken() tape.Image {
 	if r.tape != nil {
-		return r.tape.now - r.tape.zero + 1
+		return r.tape.Image()
 	}
-	return nanotime()
+	return tape.Image{Clock: nanotime()}
 }
 
 // mostMemory is the size to which an instance's memory may grow, in bytes.
@@ -163,7 +164,7 @@ func (i *instance) restore() bool {
 	}
 	i.memory.copied = i.over.Written()/copiedStep*copiedStep + i.over.Mirrored()
 	i.setGlobals()
-	i.lastRequest = 0
+	i.lastID = 0
 	if i.kernel != nil {
 		i.kernel.restart()
 	}

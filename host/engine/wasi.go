@@ -11,6 +11,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/engine/internal/gorandom"
+	"github.com/guesthand/guesthand/host/internal/tape"
 )
 
 // wasiFuncs replace functions of wazero that would sleep past the deadline, discard what a guest writes, close
@@ -66,11 +67,10 @@ func procExit(c *Call, _ api.Module, stack []uint64) {
 	case c.run.starting:
 		c.abort(abi.Load, fmt.Sprintf("proc_exit(%d) while starting", code))
 	case c.run.m.runsOnce():
-		if !c.run.ended {
-			c.run.ended = true
-			c.run.end = abi.End{Cause: abi.Returned, Outcome: abi.DecodeExit(code)}
+		if t := c.run.tape; t != nil {
+			t.CatchUp()
 		}
-		panic(errEnded)
+		c.end(abi.End{Cause: abi.Returned, Outcome: abi.DecodeExit(code)})
 	}
 	what := "a native module"
 	if c.run.m.dialect == Extism {
@@ -102,7 +102,7 @@ func randomGet(c *Call, mod api.Module, stack []uint64) {
 	drawn := b
 	for len(b) > 0 {
 		n := min(len(b), randomStep)
-		if _, err := io.ReadFull(c.run.tape.source(), b[:n]); err != nil {
+		if _, err := io.ReadFull(c.run.tape.Random(), b[:n]); err != nil {
 			fail(stack, errnoIO)
 			return
 		}
@@ -272,18 +272,27 @@ func pollOneoff(c *Call, mod api.Module, stack []uint64) {
 		return
 	}
 	subs := make([]subscription, count)
-	wait := time.Duration(-1)
+	p := &tape.Poll{After: -1}
 	for i := range subs {
 		s := &subs[i]
-		s.read(c, in[i*subscriptionSize:])
-		if s.isClock() && (wait < 0 || s.wait < wait) {
-			wait = s.wait
+		switch s.read(c, in[i*subscriptionSize:]); {
+		case s.request != nil:
+			p.Calls = append(p.Calls, &s.request.Exchange)
+		case !s.isClock():
+			p.Stream = true
+		case p.After < 0 || s.wait < p.After:
+			p.After = s.wait
 		}
 	}
-	due := c.waitForAny(subs, wait)
+	var due bool
+	if t := c.run.tape; t != nil {
+		due = t.Poll(p)
+	} else {
+		due = c.poll(p)
+	}
 	n := uint32(0)
 	for _, s := range subs {
-		if s.isClock() && due && s.wait <= wait || s.ready() {
+		if s.isClock() && due && s.wait <= p.After || s.ready() {
 			s.write(out[n*eventSize:])
 			n++
 		}
@@ -302,13 +311,13 @@ type subscription struct {
 	tag      byte
 	errno    errno
 	wait     time.Duration // of a clock
-	request  *openRequest  // nil for a stream
+	request  *exchange     // nil for a stream
 }
 
 func (s subscription) isClock() bool { return s.tag == eventClock && s.errno == errnoSuccess }
 
 // ready reports whether there is an event other than a clock's.
-func (s subscription) ready() bool { return !s.isClock() && (s.request == nil || s.request.done) }
+func (s subscription) ready() bool { return !s.isClock() && (s.request == nil || s.request.Done) }
 
 func (s *subscription) read(c *Call, b []byte) {
 	s.userdata = binary.LittleEndian.Uint64(b)
@@ -320,7 +329,7 @@ func (s *subscription) read(c *Call, b []byte) {
 		s.wait, s.errno = c.clockWait(clock, timeout, binary.LittleEndian.Uint16(b[40:])&flagAbsolute != 0)
 	case eventFdRead, eventFdWrite:
 		fd := binary.LittleEndian.Uint32(b[16:])
-		if s.request = c.openRequest(fd); s.request == nil && fd > fdStderr {
+		if s.request = c.openCall(fd); s.request == nil && fd > fdStderr {
 			s.errno = errnoBadf
 		}
 	default:
@@ -363,7 +372,7 @@ func nanotime() int64 { return int64(time.Since(clockStart)) + 1 }
 // instance.
 func (c *Call) nanotime() int64 {
 	if t := c.run.tape; t != nil {
-		return t.read() - t.zero + 1
+		return t.Monotonic()
 	}
 	return nanotime() - c.run.clockBehind
 }
@@ -371,7 +380,7 @@ func (c *Call) nanotime() int64 {
 // walltime is the guest's clock, in Unix nanoseconds.
 func (c *Call) walltime() int64 {
 	if t := c.run.tape; t != nil {
-		return t.read()
+		return t.Now()
 	}
 	return time.Now().UnixNano()
 }

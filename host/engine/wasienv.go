@@ -95,12 +95,12 @@ func clockTimeGet(c *Call, mod api.Module, stack []uint64) {
 // taken has no effect.
 func fdClose(c *Call, _ api.Module, stack []uint64) {
 	fd := uint32(stack[0])
-	switch x := c.openRequest(fd); {
+	switch x := c.openCall(fd); {
 	case x != nil:
 		c.leave(x)
 	case c.hasOpen(fd):
 		c.run.closedFds |= 1 << fd
-	case fd <= fdStderr || fd > c.run.lastRequest:
+	case fd <= fdStderr || fd > c.run.lastID:
 		fail(stack, errnoBadf)
 		return
 	}
@@ -120,7 +120,7 @@ const (
 // poll_oneoff and lets other goroutines run. A guest that is starting may already ask about its first request.
 func fdStat(c *Call, mod api.Module, stack []uint64) {
 	fd, kind, flags := uint32(stack[0]), byte(typeBlockDevice), byte(0)
-	if c.openRequest(fd) != nil || c.run.starting && fd == fdStderr+1 {
+	if c.openCall(fd) != nil || c.run.starting && fd == fdStderr+1 {
 		kind, flags = typeSocket, flagNonblock
 	} else if !c.hasOpen(fd) {
 		fail(stack, errnoBadf)

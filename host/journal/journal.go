@@ -63,7 +63,7 @@ func (j *Journal) OnlyRepeated() bool { return len(j.past) > 1 && j.own == 0 }
 // Use notes that an earlier version of the module runs the message, because the current one does not fit.
 func (j *Journal) Use(digest string) {
 	run := *lastRun(j.past)
-	run.Digest, run.Seed, run.State = digest, nil, nil
+	run.Digest, run.Seed, run.State, run.Strict = digest, nil, nil, true
 	j.past = append(j.past, engine.Step{Run: &run})
 	j.Add(engine.Step{Run: &run}, false)
 }
@@ -97,6 +97,13 @@ func leastSize(s engine.Step) int64 {
 	}
 	if s.Answer != nil {
 		n += len(s.Answer.Header) + len(s.Answer.Body)
+	}
+	if s.Read != nil {
+		for name, value := range *s.Read {
+			if n += len(name); value != nil {
+				n += len(*value)
+			}
+		}
 	}
 	return int64(n)
 }

@@ -54,9 +54,10 @@ type Message struct {
 	Digest      string        // of the module
 	Timeout     time.Duration // of the run
 	MaxAttempts int
-	Held        func() bool   // reports whether this host still has the message
-	Keep        time.Duration // how long to keep the journal
-	Max         int64         // its largest size, bytes
+	Secrets     map[string]string // of the handler; a journal keeps only whether they have changed
+	Held        func() bool       // reports whether this host still has the message
+	Keep        time.Duration     // how long to keep the journal
+	Max         int64             // its largest size, bytes
 }
 
 // BadError is a journal that cannot be used. The message must not run, because it would start from the beginning.
@@ -86,7 +87,7 @@ func Remedy(err error) string {
 func (s *Store) Open(ctx context.Context, m *Message) (*Journal, error) {
 	now := time.Now()
 	run := &engine.RunStart{Digest: m.Digest, At: now.UnixNano(), Deadline: now.Add(m.Timeout).UnixNano(), Tally: m.Carry.Tally,
-		MaxAttempts: m.MaxAttempts}
+		MaxAttempts: m.MaxAttempts, Secrets: s.fingerprint(m.Secrets)}
 	j := &Journal{store: s, m: m, began: now, busy: make(chan struct{}, 1), steps: []engine.Step{{Run: run}}}
 	if !m.Redelivered && m.Carry.Attempt() == 1 {
 		j.begin(run)
@@ -111,6 +112,9 @@ func (s *Store) Open(ctx context.Context, m *Message) (*Journal, error) {
 	j.used, j.began = true, time.Unix(0, steps[0].Run.At)
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
+	if err := j.goOn(ctx, steps, run); err != nil {
+		return nil, err
+	}
 	err = j.Sync(ctx) // from now on, an earlier run that is still at work cannot go on
 	if errors.Is(err, engine.ErrJournalFull) {
 		return nil, j.tooLarge()

@@ -40,7 +40,7 @@ type Metrics struct {
 	registry *prometheus.Registry
 
 	runs, leaseLost, renewals, renewalErrors, settleErrors *prometheus.CounterVec
-	deadLetters, reloads, httpCalls                        *prometheus.CounterVec
+	deadLetters, reloads, calls, httpCalls                 *prometheus.CounterVec
 	events, refused                                        *prometheus.CounterVec
 	runSeconds, waitSeconds                                *prometheus.HistogramVec
 	inFlight, memory                                       *prometheus.GaugeVec
@@ -56,6 +56,8 @@ func New(version string) *Metrics {
 	m.settleErrors = m.counter("settle_errors_total", "Settlements that failed; the message will be delivered again.", "queue")
 	m.deadLetters = m.counter("dead_letters_total", "Messages that became dead letters here.", "queue", "job", "handler")
 	m.reloads = m.counter("reloads_total", "Plug-in versions that were loaded, by result: ok or error.", "job", "handler", "result")
+	m.calls = m.counter("calls_total", "Calls that handlers have made to the outside, by capability and result: ok or failed.",
+		"job", "handler", "capability", "result")
 	m.httpCalls = m.counter("http_calls_total", "HTTP requests of handlers, by result: the class of the status (2xx to 5xx), refused or failed.",
 		"job", "handler", "result")
 	m.events = m.counter("events_total", "Events, by kind.", "kind")
@@ -130,6 +132,15 @@ func (m *Metrics) ExpectEvents(kinds ...string) {
 	for _, kind := range kinds {
 		m.events.WithLabelValues(kind)
 	}
+}
+
+// Call counts a handler's call of a capability.
+func (m *Metrics) Call(job, capability string, ok bool) {
+	result := "ok"
+	if !ok {
+		result = "failed"
+	}
+	m.calls.WithLabelValues(job, job, capability, result).Inc()
 }
 
 // HTTPCall counts a handler's HTTP call.

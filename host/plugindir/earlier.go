@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -33,11 +34,17 @@ var ErrNoVersion = errors.New("this host does not have that version")
 
 // Earlier returns the version of p's job that has the digest, with the settings of p. It stays usable until its Release.
 func (d *Directory) Earlier(ctx context.Context, p *Plugin, digest string) (*Plugin, error) {
-	e, job := &d.earlier, p.handler.Job
+	return d.EarlierWith(ctx, p, digest, p.handler.Config)
+}
+
+// EarlierWith is Earlier with other values in the handler's config.
+func (d *Directory) EarlierWith(ctx context.Context, p *Plugin, digest string, values map[string]string) (*Plugin, error) {
+	e, job, h := &d.earlier, p.handler.Job, p.handler
+	h.Config = values
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	old := e.take(job, digest)
-	if old != nil && !reflect.DeepEqual(old.handler, p.handler) {
+	old := e.take(job, digest, values)
+	if old != nil && !reflect.DeepEqual(old.handler, h) {
 		old.Release()
 		old = nil
 	}
@@ -46,7 +53,7 @@ func (d *Directory) Earlier(ctx context.Context, p *Plugin, digest string) (*Plu
 		if err != nil {
 			return nil, err
 		}
-		if old, err = d.start(ctx, module, digest, p.handler, EngineConfig(p.handler)); err != nil {
+		if old, err = d.start(ctx, module, digest, h, EngineConfig(h)); err != nil {
 			return nil, err
 		}
 	}
@@ -56,9 +63,9 @@ func (d *Directory) Earlier(ctx context.Context, p *Plugin, digest string) (*Plu
 }
 
 // take removes a loaded version from the list and returns it, or nil. The caller holds mu.
-func (e *earlier) take(job, digest string) *Plugin {
+func (e *earlier) take(job, digest string, values map[string]string) *Plugin {
 	for i, p := range e.loaded[job] {
-		if p.Digest() == digest {
+		if p.Digest() == digest && maps.Equal(p.handler.Config, values) {
 			e.loaded[job] = slices.Delete(e.loaded[job], i, i+1)
 			return p
 		}

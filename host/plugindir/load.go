@@ -44,6 +44,8 @@ func EngineConfig(h config.Handler) engine.Config {
 		Send:      h.Send,
 		Sends:     h.SendMax,
 		SendBytes: h.SendBytes,
+		Grants:    h.Grants,
+		Durable:   h.Durable != nil,
 	}
 	if h.KV != nil {
 		c.KVBytes = h.KV.MaxBytes

@@ -10,27 +10,21 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"github.com/guesthand/guesthand/abi"
-	"github.com/guesthand/guesthand/host/egress"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/capability/builtin"
 )
 
 // Replayer repeats recorded runs with one module. Nothing goes out: the record answers every request.
 type Replayer struct {
 	Engine *engine.Engine
 	Wasm   []byte
-	Config engine.Config // HTTP is replaced; nil still means that the handler may make no requests
+	Config engine.Config // only says what is granted
 
 	module *engine.Module // started as Config.Origin says
-}
-
-// offline stands for an HTTP client. A replayed run never calls it.
-type offline struct{}
-
-func (offline) Do(context.Context, egress.Request) (*egress.Response, error) {
-	return nil, fmt.Errorf("%w: this run is a replay", egress.ErrUnavailable)
 }
 
 // Replay runs a recorded message again and returns what the run did. Runs of one host process follow each other
@@ -64,9 +58,6 @@ func (p *Replayer) Replay(ctx context.Context, run *Run, log *slog.Logger) (*eng
 func (p *Replayer) start(ctx context.Context, origin engine.Origin) error {
 	p.Close()
 	p.Config.Origin = &origin
-	if p.Config.HTTP != nil {
-		p.Config.HTTP = offline{}
-	}
 	m, err := p.Engine.Load(ctx, p.Wasm, p.Config)
 	if err != nil {
 		return err
@@ -89,13 +80,13 @@ func (p *Replayer) Close() {
 
 // Change is something that a run does differently now. Recorded or Now is "" if that side does not have it.
 type Change struct {
-	What     string `json:"what"` // outcome, result, state, send, call or order
+	What     string `json:"what"` // outcome, result, state, send, sleep, call or order
 	Recorded string `json:"recorded"`
 	Now      string `json:"now"`
 }
 
-// Compare returns how two runs of a message differ: in outcome, result, state, messages sent, and calls to the
-// outside. The texts of errors are not compared, because they may name lines of the source.
+// Compare returns how two runs of a message differ: in outcome, result, state, messages sent, long sleeps, and calls
+// to the outside. The texts of errors are not compared, because they may name lines of the source.
 func Compare(recorded, now *engine.Record) (changes []Change) {
 	add := func(what, a, b string) {
 		if a != b {
@@ -105,19 +96,43 @@ func Compare(recorded, now *engine.Record) (changes []Change) {
 	if outcomeText(recorded, false) != outcomeText(now, false) {
 		add("outcome", outcomeText(recorded, true), outcomeText(now, true))
 	}
-	add("result", text(recorded.Output), text(now.Output))
+	if !sameJSON(recorded.Output, now.Output) {
+		add("result", text(recorded.Output), text(now.Output))
+	}
 	add("state", text(recorded.NewState), text(now.NewState))
 	for i := range max(len(recorded.Sends), len(now.Sends)) {
 		add("send", sendText(recorded.Sends, i), sendText(now.Sends, i))
 	}
+	add("sleep", sleepText(recorded.Sleeps), sleepText(now.Sleeps))
 	before, after := unmatched(recorded.Calls, now.Calls), unmatched(now.Calls, recorded.Calls)
 	for i := range max(len(before), len(after)) {
 		changes = append(changes, Change{"call", callText(before, i), callText(after, i)})
 	}
 	if len(before)+len(after) == 0 {
-		add("order", writes(recorded.Calls), writes(now.Calls))
+		add("order", writes(recorded.Calls, now.Reads), writes(now.Calls, now.Reads))
 	}
 	return changes
+}
+
+// sameJSON reports whether both are JSON, and differ at most in white space and in the order of keys.
+func sameJSON(a, b []byte) bool {
+	var values [2]any
+	for i, text := range [][]byte{a, b} {
+		d := json.NewDecoder(bytes.NewReader(text))
+		d.UseNumber()
+		if !json.Valid(text) || !utf8.Valid(text) || d.Decode(&values[i]) != nil {
+			return false
+		}
+	}
+	return reflect.DeepEqual(values[0], values[1])
+}
+
+func sleepText(sleeps []time.Duration) string {
+	texts := make([]string, len(sleeps))
+	for i, d := range sleeps {
+		texts[i] = d.String()
+	}
+	return strings.Join(texts, ", ")
 }
 
 func outcomeText(r *engine.Record, explained bool) string {
@@ -205,11 +220,10 @@ func CallText(c *engine.OutsideCall) string {
 }
 
 // writes returns the calls that may change something, in their order. The order of others does not matter.
-func writes(calls []engine.OutsideCall) string {
+func writes(calls []engine.OutsideCall, reads []string) string {
 	var b bytes.Buffer
 	for i := range calls {
-		switch calls[i].Name {
-		case "GET", "HEAD", "OPTIONS", "kv_get":
+		if _, op := builtin.Of(calls[i].Name); !op.Changes(&calls[i], reads) {
 			continue
 		}
 		if b.Len() > 0 {

@@ -113,7 +113,7 @@ func Find(dir, job, id string) (*Run, error) {
 				return nil, err
 			case run.RunID == id:
 				return run, nil
-			case run.ID == id && (found == nil || run.Began > found.Began):
+			case run.ID == id && (found == nil || run.Began >= found.Began):
 				found = run
 			}
 		}

@@ -6,6 +6,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/capability/builtin"
 	"github.com/guesthand/guesthand/host/internal/secrets"
 )
 
@@ -37,8 +38,13 @@ const (
 	maxExchangeText = 2 << 10
 )
 
-// tokenFields are the fields in which OAuth servers return passwords.
-var tokenFields = []string{"access_token", "refresh_token", "id_token"}
+// tokenFields are the fields in which the other sides of capabilities return passwords.
+var tokenFields = func() (all []string) {
+	for _, k := range builtin.All {
+		all = append(all, k.Passwords...)
+	}
+	return all
+}()
 
 // Transcribe returns the transcript of a run, without the handler's secrets and what its records leave out.
 func Transcribe(r engine.Record, h config.Handler) Transcript {

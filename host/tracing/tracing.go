@@ -1,19 +1,16 @@
 // Package tracing sends a trace of each message to an OpenTelemetry collector. It follows the semantic
 // conventions for messaging. The span "process" lasts from receipt to settlement. Below it are "receive", "run"
-// and "settle", and below "run" the handler's HTTP requests, kv calls and sent messages.
+// and "settle", and below "run" the handler's calls and sent messages.
 //
 // If a message has a traceparent, its spans belong to the producer's trace. Otherwise Options.Sample says what
 // share of the messages is traced.
 package tracing
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
-	"net/url"
-	"strconv"
 	"strings"
 	"time"
 
@@ -26,6 +23,8 @@ import (
 	api "go.opentelemetry.io/otel/trace"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/capability"
+	"github.com/guesthand/guesthand/host/internal/capability/builtin"
 )
 
 // Options configures a Tracer.
@@ -155,49 +154,43 @@ func (m *Message) Run() (traceparent, tracestate string) {
 	return carrier["traceparent"], carrier["tracestate"]
 }
 
-// HTTP adds a span for an HTTP request of the handler. It may be called concurrently.
-func (m *Message) HTTP(method, address string, status int, began time.Time, err error) {
-	method = text(method)
-	s := m.child(m.run, method, api.WithTimestamp(began), api.WithSpanKind(api.SpanKindClient),
-		api.WithAttributes(append(server(address), attribute.String("http.request.method", method))...))
-	if status != 0 {
-		s.SetAttributes(attribute.Int("http.response.status_code", status))
+// Call adds a span for a call of the handler, as its capability describes it. It may be called concurrently.
+func (m *Message) Call(c *capability.Call, began time.Time, err error) {
+	kind, op := builtin.Of(c.Name)
+	s := m.child(m.run, text(c.Name), api.WithTimestamp(began), api.WithSpanKind(api.SpanKindClient))
+	defer s.End()
+	if op.Span != nil {
+		for _, a := range op.Span(c) {
+			if a.Value.Kind() == slog.KindInt64 {
+				s.SetAttributes(attribute.Int64(a.Key, a.Value.Int64()))
+			} else {
+				s.SetAttributes(attribute.String(a.Key, text(a.Value.String())))
+			}
+		}
 	}
-	switch {
+	switch failure := kind.Failure(c, err); {
+	case failure == "":
 	case err != nil:
 		failWith(s, err)
-	case status >= 400:
-		fail(s, strconv.Itoa(status), "")
+	default:
+		fail(s, failure, "")
 	}
-	s.End()
 }
 
-// server returns the attributes of a URL's server. Its path and query may hold secrets.
-func server(address string) []attribute.KeyValue {
-	u, err := url.Parse(address)
-	if err != nil {
-		return []attribute.KeyValue{attribute.String("server.address", "")}
+// HTTP is Call for an HTTP request.
+func (m *Message) HTTP(method, address string, status int, began time.Time, err error) {
+	c := &capability.Call{Name: method, Target: address}
+	if status != 0 || err == nil {
+		c.Answer = &capability.Answer{Status: status}
 	}
-	all := []attribute.KeyValue{attribute.String("server.address", text(u.Hostname()))}
-	usual := "80"
-	if u.Scheme == "https" {
-		usual = "443"
-	}
-	if port, err := strconv.Atoi(cmp.Or(u.Port(), usual)); err == nil {
-		all = append(all, attribute.Int("server.port", port))
-	}
-	return all
+	m.Call(c, began, err)
 }
 
-// KV begins the span of a kv call. Call end when the call returns. ErrNotFound and ErrExists do not count as
-// failures. The span does not contain the key.
+// KV is Call for an operation on a bucket, such as "get". Call end when it has returned.
 func (m *Message) KV(call string) (end func(error)) {
-	s := m.child(m.run, "kv_"+call, api.WithSpanKind(api.SpanKindClient), api.WithAttributes(attribute.String("db.operation.name", call)))
+	began := time.Now()
 	return func(err error) {
-		if err != nil && !errors.Is(err, drivers.ErrNotFound) && !errors.Is(err, drivers.ErrExists) {
-			failWith(s, err)
-		}
-		s.End()
+		m.Call(&capability.Call{Name: "kv_" + call, Answer: &capability.Answer{}}, began, err)
 	}
 }
 

@@ -101,7 +101,7 @@ func (a *attempt) process(ctx context.Context, slot *admit.Slot, call *engine.Ca
 	defer a.plugin.Release()
 	a.digest = a.plugin.Digest()
 	a.policy = q.config().Policy(a.plugin.Handler())
-	if a.refused(now) || a.awaitsSignal(ctx) {
+	if a.refused(now) || a.stillAwaits(ctx) {
 		return false
 	}
 	switch slot.Admit(ctx, &d.Message, a.plugin.Handler(), now) {
@@ -205,7 +205,7 @@ func (a *attempt) input() engine.Input {
 	return engine.Input{
 		ID: d.ID, Job: a.job, Queue: a.q.name, Tally: d.Carry.Tally, MaxAttempts: budget, EnqueuedAt: d.EnqueuedAt,
 		Headers: d.Headers, Payload: d.Payload, State: d.Carry.State, Logger: w.Logger,
-		Bucket: w.Bucket(a.q.name, a.plugin.Handler()), Outbox: w.outbox,
+		Bucket: w.Bucket(a.q.name, a.plugin.Handler()), Outbox: w.outbox, Observer: a,
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/admit"
 	"github.com/guesthand/guesthand/host/internal/stored"
+	"github.com/guesthand/guesthand/host/internal/tape"
 	"github.com/guesthand/guesthand/host/journal"
 	"github.com/guesthand/guesthand/host/logkey"
 	"github.com/guesthand/guesthand/host/plugindir"
@@ -72,8 +73,8 @@ func (a *attempt) leaveToNewerHost(err *stored.NewerError) {
 	a.settle(end, decision)
 }
 
-// A message that waits for a signal comes back from time to time, in case that the signal could not wake it. The times
-// between these checks double.
+// A message whose run waits for an answer comes back from time to time, in case that the answer could not wake it. The
+// times between these checks double.
 const (
 	firstCheck = 2 * time.Second
 	// slowestCheck is for brokers that cannot start a delayed message early. The others need only a rareCheck.
@@ -81,8 +82,8 @@ const (
 	rareCheck    = 15 * time.Minute
 )
 
-// awaitsSignal puts a message back if it still waits for a signal, and reports whether it did.
-func (a *attempt) awaitsSignal(ctx context.Context) bool {
+// stillAwaits puts a message back if it still waits for an answer, and reports whether it did.
+func (a *attempt) stillAwaits(ctx context.Context) bool {
 	if a.d.Carry.Delays == 0 || a.plugin.Handler().Durable == nil {
 		return false
 	}
@@ -93,7 +94,7 @@ func (a *attempt) awaitsSignal(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, journalTime)
 	defer cancel()
 	waited, left, err := store.Waits(ctx, a.journaled(a.plugin.Handler()))
-	if err != nil || left == 0 || a.d.cancel.Load() != nil { // after an error, the run looks for the signal itself
+	if err != nil || left == 0 || a.d.cancel.Load() != nil { // after an error, the run looks for the answer itself
 		return false
 	}
 	slowest := slowestCheck
@@ -122,7 +123,7 @@ func (a *attempt) journaled(h *config.Handler) *journal.Message {
 	budget, _ := a.policy.Budget(a.message)
 	d := a.d
 	return &journal.Message{Queue: a.q.name, Delivery: d.Delivery, Digest: a.digest, Timeout: h.Timeout, MaxAttempts: budget,
-		Keep: h.Durable.Keep, Max: h.Durable.Max, Held: func() bool { return d.settleable(time.Now()) }}
+		Secrets: h.Secrets, Keep: h.Durable.Keep, Max: h.Durable.Max, Held: func() bool { return d.settleable(time.Now()) }}
 }
 
 const (
@@ -133,14 +134,17 @@ const (
 	earlierTries = 100
 )
 
-// runEarlier runs the message on the version that made the earlier calls, because the current one asks for something else.
-// If this host does not have it, the message dies. If it cannot load it, the message waits for a while.
+// runEarlier runs the message on the version that made the earlier calls, and with their settings, because this
+// run has left their path. If this host cannot load that version, or another host may have it, the message waits for a
+// while.
 func (a *attempt) runEarlier(call *engine.Call, headers drivers.Header) drivers.Header {
 	ctx, cancel := context.WithTimeout(context.Background(), earlierTime)
 	defer cancel()
 	digest := a.result.Difference.Digest
-	p, err := a.q.worker.Plugins.Earlier(ctx, a.plugin, digest)
-	if errors.Is(err, plugindir.ErrNoVersion) || err != nil && a.message.Tally.Interruptions >= earlierTries {
+	values := tape.SettingsOf(a.journal.Past()).Over(a.plugin.Handler().Config)
+	p, err := a.q.worker.Plugins.EarlierWith(ctx, a.plugin, digest, values)
+	alone := a.q.worker.Config().Brokers[a.q.config().Broker].Alone()
+	if errors.Is(err, plugindir.ErrNoVersion) && alone || err != nil && a.message.Tally.Interruptions >= earlierTries {
 		a.result.End.Text += "; " + err.Error()
 		return headers
 	}

@@ -69,6 +69,9 @@ func (a *attempt) sendFollowUps(end abi.End, seen drivers.Header) abi.End {
 	return end
 }
 
+// sendFailed begins the error text of a run whose follow-up messages were not sent.
+const sendFailed = "message_send: "
+
 // publishAll tries until every message is confirmed, or returns how the run ended instead. If the broker refuses a
 // message for ever, that is the handler's failure. If the broker is away for longer than a settlement may take, the
 // message runs again without a spent attempt. That repeats some follow-up messages, with the same ids.
@@ -81,7 +84,7 @@ func (a *attempt) publishAll(parcels []parcel) *abi.End {
 		if err == nil {
 			return nil
 		}
-		text := "message_send: " + err.Error()
+		text := sendFailed + err.Error()
 		switch {
 		case drivers.Refused(err):
 			return &abi.End{Cause: abi.Limit, Text: text}
@@ -193,7 +196,7 @@ func (a *attempt) mayFollow() (left int, bounded bool) {
 
 // tooMany is the error of a run that sends more than may follow from its message.
 func (a *attempt) tooMany(left int) string {
-	return fmt.Sprintf("message_send: %d messages, but only %d more may follow from this one; send_total = 0 in [handlers.%s] lifts the bound",
+	return sendFailed + fmt.Sprintf("%d messages, but only %d more may follow from this one; send_total = 0 in [handlers.%s] lifts the bound",
 		len(a.result.Sends), left, a.job)
 }
 

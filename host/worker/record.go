@@ -23,7 +23,7 @@ func (a *attempt) keepRecord(r *engine.Record) {
 	if r == nil {
 		return
 	}
-	if a.result.ToldToStop || a.result.Asleep { // a replay would not end there
+	if a.result.ToldToStop || a.result.Asleep || a.result.Difference != nil { // a later run has it all
 		return
 	}
 	switch a.result.End.Cause {

@@ -1,12 +1,12 @@
 package worker
 
 import (
-	"context"
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/capability/builtin"
 	"github.com/guesthand/guesthand/host/tracing"
 )
 
@@ -26,7 +26,7 @@ func (a *attempt) startTrace() {
 	a.trace = w.Tracer.Message(i)
 }
 
-// traceRun lets the run continue the trace: the guest, its HTTP requests and its follow-up messages get the run's
+// traceRun lets the run continue the trace: the guest, its calls and its follow-up messages get the run's
 // traceparent instead of the producer's.
 func (a *attempt) traceRun(in *engine.Input) {
 	if a.trace == nil {
@@ -41,46 +41,14 @@ func (a *attempt) traceRun(in *engine.Input) {
 	if state != "" {
 		headers.Set(headerTracestate, state)
 	}
-	in.Headers, in.OnHTTP = headers, a.trace.HTTP
-	if in.Bucket != nil {
-		in.Bucket = tracedBucket{in.Bucket, a.trace}
+	in.Headers = headers
+}
+
+// Called implements engine.Observer.
+func (a *attempt) Called(name string, call *engine.OutsideCall, began time.Time, err error) {
+	kind, _ := builtin.Of(call.Name)
+	a.q.worker.Metrics.Call(a.job, name, kind.Failure(call, err) == "")
+	if a.trace != nil {
+		a.trace.Call(call, began, err)
 	}
-}
-
-// tracedBucket records a span for each call to a handler's bucket.
-type tracedBucket struct {
-	b drivers.Bucket
-	t *tracing.Message
-}
-
-// Get implements drivers.Bucket.
-func (b tracedBucket) Get(ctx context.Context, key []byte) ([]byte, error) {
-	end := b.t.KV("get")
-	value, err := b.b.Get(ctx, key)
-	end(err)
-	return value, err
-}
-
-// Put implements drivers.Bucket.
-func (b tracedBucket) Put(ctx context.Context, key, value []byte, ttl time.Duration) error {
-	end := b.t.KV("put")
-	err := b.b.Put(ctx, key, value, ttl)
-	end(err)
-	return err
-}
-
-// Create implements drivers.Bucket.
-func (b tracedBucket) Create(ctx context.Context, key, value []byte, ttl time.Duration) error {
-	end := b.t.KV("create")
-	err := b.b.Create(ctx, key, value, ttl)
-	end(err)
-	return err
-}
-
-// Delete implements drivers.Bucket.
-func (b tracedBucket) Delete(ctx context.Context, key []byte) error {
-	end := b.t.KV("delete")
-	err := b.b.Delete(ctx, key)
-	end(err)
-	return err
 }

@@ -12,17 +12,11 @@ import (
 func TestUntracedCostsNothing(t *testing.T) {
 	a := &attempt{q: &queue{worker: &Worker{}, name: "q"},
 		d: &delivery{Message: admit.Message{Delivery: &drivers.Delivery{ID: "1"}}}, job: "j"}
-	in := engine.Input{Headers: drivers.Header{"traceparent": {"00-1-2-01"}}, Bucket: noValues{}}
+	in := engine.Input{Headers: drivers.Header{"traceparent": {"00-1-2-01"}}}
 	if n := testing.AllocsPerRun(100, func() { a.startTrace(); a.traceRun(&in) }); n != 0 {
 		t.Errorf("%v allocations", n)
-	}
-	if _, same := in.Bucket.(noValues); !same {
-		t.Errorf("the bucket became a %T", in.Bucket)
 	}
 	if v, _ := in.Headers.Get("traceparent"); v != "00-1-2-01" {
 		t.Errorf("the producer's traceparent became %q", v)
 	}
 }
-
-// noValues stands for a handler's bucket.
-type noValues struct{ drivers.Bucket }

@@ -498,6 +498,17 @@ func Await(name string, timeout time.Duration) ([]byte, error) {
 	return b, resultError("await "+name, n)
 }
 
+// Call makes a call of any capability that the host has, and returns its answer. abi/ABI.md lists the names, and says what
+// target, body and d mean for each. All goroutines stand still meanwhile.
+func Call(name, target string, body []byte, d time.Duration) ([]byte, error) {
+	id := callStart(name, target, addr(body), uint32(len(body)), lifetime(d))
+	if id < 0 {
+		return nil, resultError(name, id)
+	}
+	b, n := sized(func(dst unsafe.Pointer, size uint32) int32 { return callWait(id, dst, size) })
+	return b, resultError(name, n)
+}
+
 // Outgoing is a message that the host sends if the run succeeds.
 type Outgoing struct {
 	Queue, Job string

@@ -131,3 +131,22 @@ func signalAwait(name string, dst unsafe.Pointer, size uint32, _ int64) int32 {
 func messageSend(head string, body unsafe.Pointer, size uint32) int32 {
 	return here().Send(head, bytesAt(body, size))
 }
+
+// Caller is a Host that also answers [Call]. n is 0 or an error.
+type Caller interface {
+	Call(name, target string, body []byte, d time.Duration) (answer []byte, n int32)
+}
+
+// answered is the answer to the latest call.
+var answered []byte
+
+func callStart(name, target string, body unsafe.Pointer, size uint32, ms int64) (n int32) {
+	c, ok := here().(Caller)
+	if !ok {
+		return int32(ErrNotGranted)
+	}
+	answered, n = c.Call(name, target, bytesAt(body, size), time.Duration(ms)*time.Millisecond)
+	return n
+}
+
+func callWait(_ int32, dst unsafe.Pointer, size uint32) int32 { return fill(dst, size, answered) }

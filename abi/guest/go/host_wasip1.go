@@ -240,6 +240,12 @@ func signalAwait(name string, dst unsafe.Pointer, size uint32, timeout int64) in
 //go:wasmimport guesthand_v1 message_send
 func messageSend(head string, body unsafe.Pointer, size uint32) int32
 
+//go:wasmimport guesthand_v1 call_start
+func callStart(name, target string, body unsafe.Pointer, size uint32, ms int64) int32
+
+//go:wasmimport guesthand_v1 call_wait
+func callWait(id int32, dst unsafe.Pointer, size uint32) int32
+
 // headers reads `Name: value` lines, which are ordered by name.
 func headers(lines string) map[string][]string {
 	h := firstHeaders

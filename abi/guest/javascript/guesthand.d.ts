@@ -140,6 +140,12 @@ declare const guesthand: {
    */
   awaitSignal(name: string, ms: number): string | undefined;
 
+  /**
+   * Makes a call of any capability that the host has, and returns its answer. abi/ABI.md lists the names, and says what
+   * the options mean for each. The whole script stands still meanwhile.
+   */
+  call(name: string, options?: { target?: string | Uint8Array; body?: unknown; ms?: number }): Uint8Array;
+
   /** Values by key. A key has up to 256 bytes. Each handler has its own keys, which all hosts share. */
   readonly kv: {
     get(key: guesthand.Data): Uint8Array | undefined;

@@ -121,6 +121,12 @@
     return typeof payload === "number" ? check(`await ${name}`, payload) : text(payload);
   }
 
+  function call(name, options) {
+    const id = check(name, host.callStart(String(name), options?.target ?? "", data(options?.body ?? ""), Math.ceil(options?.ms ?? 0)));
+    const answer = host.callWait(id);
+    return typeof answer === "number" ? check(name, answer) : new Uint8Array(answer);
+  }
+
   function shown(value) {
     if (typeof value === "string") return value;
     if (value instanceof Error) return `${said(value)}\n${ownFrames(value.stack)}`.trimEnd();
@@ -156,7 +162,7 @@
       permanent: (reason, options) => new Outcome(12, reason, 0, options),
       reject: (reason, options) => new Outcome(13, reason, 0, options),
       pause: (reason, ms, options) => new Outcome(14, reason, ms, options),
-      Outcome, HostError, ResponseError, attribute, send, awaitSignal, ...shared.deprecated,
+      Outcome, HostError, ResponseError, attribute, send, awaitSignal, call, ...shared.deprecated,
       config: (name) => attribute(`config.${name}`),
       secret: (name) => attribute(`secret.${name}`),
       section(name) {

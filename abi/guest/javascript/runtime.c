@@ -10,6 +10,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
+#include <time.h>
 #include <unistd.h>
 #include <wasi/api.h>
 
@@ -90,6 +91,8 @@ IMPORT(kv_create) int32_t gh_kv_create(const void *, size_t, const void *, size_
 IMPORT(kv_delete) int32_t gh_kv_delete(const void *, size_t);
 IMPORT(signal_await) int32_t gh_signal_await(const void *, size_t, void *, size_t, int64_t);
 IMPORT(message_send) int32_t gh_message_send(const void *, size_t, const void *, size_t);
+IMPORT(call_start) int32_t gh_call_start(const void *, size_t, const void *, size_t, const void *, size_t, int64_t);
+IMPORT(call_wait) int32_t gh_call_wait(int32_t, void *, size_t);
 
 /* The files of the SDK, in the order in which they are evaluated. */
 static const char errors_js[] = {
@@ -254,6 +257,10 @@ static JSValue call_plain(int which, int64_t n) {
 static JSValue wait_for(int64_t ms, const bytes *ids) {
 	struct pollfd requests[64];
 	nfds_t n = 0;
+	if (ms > INT32_MAX && !ids->len) { /* poll cannot wait for 25 days, and a durable handler may sleep for longer */
+		nanosleep(&(struct timespec){ms / 1000, ms % 1000 * 1000000}, NULL);
+		return JS_NewInt32(ctx, 0);
+	}
 	for (; n < countof(requests) && n < ids->len / sizeof(int32_t); n++)
 		requests[n] = (struct pollfd){.fd = ((const int32_t *)ids->at)[n], .events = POLLRDNORM};
 	if (poll(requests, n, ms > INT32_MAX ? INT32_MAX : (int)ms) > 0)
@@ -300,6 +307,29 @@ static JSValue js_signal_await(JSContext *c, JSValueConst self, int argc, JSValu
 	return v;
 }
 
+/* callStart(name, target, body, ms) and callWait(id) reach every capability of the host. */
+static JSValue js_call_start(JSContext *c, JSValueConst self, int argc, JSValueConst *argv) {
+	bytes name = {0}, target = {0}, body = {0};
+	int64_t ms;
+	JSValue v = JS_EXCEPTION;
+	if (!JS_ToInt64(ctx, &ms, argv[3]) && take(&name, argv[0]) && take(&target, argv[1]) && take(&body, argv[2]))
+		v = JS_NewInt32(ctx, gh_call_start(name.at, name.len, target.at, target.len, body.at, body.len, ms));
+	drop(&name);
+	drop(&target);
+	drop(&body);
+	return v;
+}
+
+static int32_t read_answer(const void *id, size_t len, void *dst, size_t size) {
+	return gh_call_wait(*(const int32_t *)id, dst, size);
+}
+
+static JSValue js_call_wait(JSContext *c, JSValueConst self, int argc, JSValueConst *argv) {
+	int32_t id;
+	if (JS_ToInt32(ctx, &id, argv[0])) return JS_EXCEPTION;
+	return read_sized(&(bytes){(const uint8_t *)&id, sizeof id}, read_answer);
+}
+
 #include "codec.c"
 #include "promise.c"
 
@@ -312,6 +342,7 @@ static const JSCFunctionListEntry host_functions[] = {
 	HOST("httpStart", 2, HTTP_START), HOST("httpWait", 1, HTTP_WAIT), HOST("httpHeader", 1, HTTP_HEADER), HOST("httpBody", 0, HTTP_BODY),
 	HOST("kvGet", 1, KV_GET), HOST("kvPut", 3, KV_PUT), HOST("kvCreate", 3, KV_CREATE), HOST("kvDelete", 1, KV_DELETE),
 	HOST("messageSend", 2, MESSAGE_SEND), HOST("wait", 2, WAIT), JS_CFUNC_DEF("signalAwait", 2, js_signal_await),
+	JS_CFUNC_DEF("callStart", 4, js_call_start), JS_CFUNC_DEF("callWait", 1, js_call_wait),
 	JS_CFUNC_DEF("digest", 3, js_digest), JS_CFUNC_DEF("random", 1, js_random), JS_CFUNC_DEF("now", 0, js_now),
 	JS_CFUNC_DEF("toBase64", 1, js_to_base64), JS_CFUNC_DEF("fromBase64", 1, js_from_base64),
 	JS_CFUNC_DEF("httpCancel", 1, js_http_cancel), JS_CFUNC_DEF("pending", 0, js_pending), JS_CFUNC_DEF("when", 3, js_when),

@@ -33,6 +33,8 @@ IMPORT(kv_put) int32_t gh_kv_put(const void *, size_t, const void *, size_t, int
 IMPORT(kv_create) int32_t gh_kv_create(const void *, size_t, const void *, size_t, int64_t);
 IMPORT(kv_delete) int32_t gh_kv_delete(const void *, size_t);
 IMPORT(message_send) int32_t gh_message_send(const void *, size_t, const void *, size_t);
+IMPORT(call_start) int32_t gh_call_start(const void *, size_t, const void *, size_t, const void *, size_t, int64_t);
+IMPORT(call_wait) int32_t gh_call_wait(int32_t, void *, size_t);
 
 /* ---- Clock and random numbers, linked with --wrap */
 
@@ -157,6 +159,27 @@ static PyObject *http_wait(PyObject *self, PyObject *arg) {
 	return id == -1 && PyErr_Occurred() ? NULL : PyLong_FromLong(gh_http_wait((int32_t)id));
 }
 
+/* call_start(name, target, body, ms) and call_wait(id) reach every capability of the host. */
+static PyObject *call_start(PyObject *self, PyObject *args) {
+	Py_buffer name, target, body;
+	long long ms;
+	if (!PyArg_ParseTuple(args, "s*s*s*L", &name, &target, &body, &ms)) return NULL;
+	int32_t id = gh_call_start(name.buf, (size_t)name.len, target.buf, (size_t)target.len, body.buf, (size_t)body.len, ms);
+	PyBuffer_Release(&name);
+	PyBuffer_Release(&target);
+	PyBuffer_Release(&body);
+	return PyLong_FromLong(id);
+}
+
+static int32_t read_answer(const void *id, size_t len, void *dst, size_t size) {
+	return gh_call_wait(*(const int32_t *)id, dst, size);
+}
+
+static PyObject *call_wait(PyObject *self, PyObject *arg) {
+	int32_t id = PyLong_AsInt(arg);
+	return id == -1 && PyErr_Occurred() ? NULL : read_sized(&id, sizeof id, read_answer);
+}
+
 static PyObject *log_write(PyObject *self, PyObject *args) {
 	Py_buffer text;
 	int level;
@@ -198,7 +221,7 @@ static PyMethodDef functions[] = {
 	{"http_wait", http_wait, METH_O}, {"http_header", http_header, METH_O}, {"http_body", http_body, METH_NOARGS},
 	{"kv_get", kv_get, METH_O}, {"kv_put", kv_put, METH_VARARGS}, {"kv_create", kv_create, METH_VARARGS},
 	{"kv_delete", kv_delete, METH_O}, {"message_send", message_send, METH_VARARGS}, {"wait", wait_for, METH_VARARGS},
-	{"share", share, METH_O}, {NULL}};
+	{"call_start", call_start, METH_VARARGS}, {"call_wait", call_wait, METH_O}, {"share", share, METH_O}, {NULL}};
 static struct PyModuleDef module = {PyModuleDef_HEAD_INIT, "_guesthand", NULL, -1, functions};
 static PyObject *init_module(void) { return PyModule_Create(&module); }
 

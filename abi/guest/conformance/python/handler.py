@@ -138,6 +138,11 @@ def send_broken(*_):
     return send(value="yes\nno") + "," + send(name="X:Test")
 
 
+def await_signal(*_):
+    payload = answer(guesthand.await_signal, "approval", 3600)
+    return "timed out" if payload is None else payload
+
+
 def panic(*_):
     raise Exception("boom")
 
@@ -157,5 +162,5 @@ operations = {
     "fail": fail, "wrap": wrap, "remark": remark, "unmark": unmark, "attributes": attributes, "result": result, "big": big,
     "log": log, "remaining": lambda *_: str(int(guesthand.remaining() * 1000)), "state": state, "state-big": state_big,
     "http": http, "together": together, "kv": kv, "send": send, "send-broken": send_broken, "panic": panic,
-    "bounds": lambda *_: [0][6], "loop": loop, "grow": grow,
+    "bounds": lambda *_: [0][6], "loop": loop, "grow": grow, "await": await_signal,
 }

@@ -18,6 +18,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"math"
@@ -58,6 +59,8 @@ type Message struct {
 	Send []string
 	// Signals has the payloads of signals by name. A wait for any other signal times out at once.
 	Signals map[string]string
+	// Call answers guesthand.Call. Its error may wrap a guesthand.HostError. If it is nil, calls are not granted.
+	Call func(name, target string, body []byte) ([]byte, error)
 }
 
 // Result is how a run ended.
@@ -343,6 +346,19 @@ func (h *host) KVDelete(key string) int32 {
 func (h *host) Signal(name string) (payload string, ok bool) {
 	payload, ok = h.m.Signals[name]
 	return payload, ok
+}
+
+func (h *host) Call(name, target string, body []byte, _ time.Duration) ([]byte, int32) {
+	if h.m.Call == nil {
+		return nil, int32(guesthand.ErrNotGranted)
+	}
+	answer, err := h.m.Call(name, target, bytes.Clone(body))
+	if err == nil {
+		return answer, 0
+	}
+	code := guesthand.ErrUnavailable
+	errors.As(err, &code)
+	return nil, int32(code)
 }
 
 func (h *host) Send(head string, body []byte) int32 {

@@ -7,14 +7,12 @@ import (
 	"io"
 	"maps"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/abi/guest"
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/cli"
 	"github.com/guesthand/guesthand/host/engine"
@@ -194,38 +192,10 @@ func (v Inspection) start() string {
 	return text
 }
 
-// granting maps imports to the keys of [handlers.JOB] that allow them. Compilers drop functions that are never
-// called, so an import means that the module needs the key. The runtimes of scripts import everything, so for
-// scripts a word in the source decides.
-var granting = []struct {
-	imports, key string
-	script       *regexp.Regexp
-}{
-	{abi.Module + ".http_", "http", regexp.MustCompile(`\bfetch(_async)?\b|(?m)^\s*(import|from) +(urllib\.request|http\.client|requests|httpx)\b`)},
-	{"extism:host/env.http_request", "http", nil},
-	{abi.Module + ".kv_", "kv", ofSDK("kv")},
-	{abi.Module + ".message_send", "send", ofSDK("send")},
-}
-
-// ofSDK finds guesthand.NAME and { NAME } = guesthand. Packages have functions of the same names.
-func ofSDK(name string) *regexp.Regexp {
-	return regexp.MustCompile(`\bguesthand\s*\??\.\s*` + name + `\b|\{[^{}]*\b` + name + `\b[^{}]*\}\s*=\s*guesthand\b`)
-}
-
 // needs returns the keys of [handlers.JOB] that a module needs.
 func needs(imports []string, wasm []byte) []string {
-	keys := []string{}
-	script, isScript := guest.ScriptOf(wasm)
-	for _, g := range granting {
-		uses := slices.ContainsFunc(imports, func(name string) bool { return strings.HasPrefix(name, g.imports) })
-		if isScript {
-			uses = g.script != nil && g.script.Match(script)
-		}
-		if uses && !slices.Contains(keys, g.key) {
-			keys = append(keys, g.key)
-		}
-	}
-	return keys
+	script, _ := guest.ScriptOf(wasm)
+	return engine.Needs(imports, wasm, script)
 }
 
 func orNone(s []string) []string {

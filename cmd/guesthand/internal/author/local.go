@@ -23,7 +23,6 @@ import (
 type localModule struct {
 	*engine.Module
 	handler config.Handler
-	http    *localHTTP
 	close   func()
 }
 
@@ -39,8 +38,6 @@ func openModule(ctx context.Context, file string, c *config.Config, handler conf
 		return nil, err
 	}
 	granted, closeHTTP := plugindir.WithHTTP(plugindir.EngineConfig(handler), handler, nil)
-	web := &localHTTP{client: granted.HTTP, log: log}
-	granted.HTTP = web
 	closeAll := func() {
 		closeHTTP()
 		if err := e.Close(context.WithoutCancel(ctx)); err != nil {
@@ -56,7 +53,7 @@ func openModule(ctx context.Context, file string, c *config.Config, handler conf
 		}
 		return nil, err
 	}
-	return &localModule{m, handler, web, func() { m.Close(); closeAll() }}, nil
+	return &localModule{m, handler, func() { m.Close(); closeAll() }}, nil
 }
 
 // run runs one message. Its stored values begin empty.
@@ -64,6 +61,7 @@ func (m *localModule) run(ctx context.Context, in engine.Input) (r engine.Result
 	if in.Bucket, err = memoryBucket(ctx, m.handler); err != nil {
 		return r, err
 	}
+	in.Observer = refusals{in.Logger, in.StandIn}
 	call := engine.Call{Input: in}
 	defer context.AfterFunc(ctx, func() { call.Stop(abi.Cancelled) })()
 	return m.Run(&call), nil

@@ -42,7 +42,8 @@ func NewTest(g *cli.Globals) *cobra.Command {
 			"`result` is the whole result, as text or JSON, and `error` a part of the error text. Without `outcome` and\n" +
 			"`error`, the message must succeed. The exit status is 1 if a message ends differently.\n\n" +
 			"With `http`, no server is called, and the message must make exactly the listed requests. `method`, `url` (a\n" +
-			"part of it) and `sent` (the body) describe a request; `status`, `headers` and `body` are its response.\n\n" +
+			"part of it) and `sent` (the body) describe a request; `status`, `headers` and `body` are its response.\n" +
+			"The keys " + strings.Join(engine.Capabilities(), ", ") + " all work like that, with `name` and `target` for `method` and `url`.\n\n" +
 			"As with invoke, the section [handlers.JOB] of the configuration applies.",
 		RunE: func(c *cobra.Command, args []string) error {
 			passed, err := test(c.Context(), g, c.OutOrStdout(), args[0], job)
@@ -58,11 +59,11 @@ func NewTest(g *cli.Globals) *cobra.Command {
 
 // expectation is how a message must end. Without an outcome and an error, it must succeed.
 type expectation struct {
-	Outcome string            `json:"outcome"`
-	Result  content           `json:"result"`
-	Error   string            `json:"error"` // a part of the text
-	Headers map[string]string `json:"headers"`
-	HTTP    []sampleRequest   `json:"http"`
+	Outcome string
+	Result  content
+	Error   string // a part of the text
+	Headers map[string]string
+	calls   map[string][]sampleCall // by capability
 }
 
 // content is a result or a body in ExpectedFile. A string stands for its text, and any other value for JSON.
@@ -190,7 +191,6 @@ func readExpected(file string) (want map[string]expectation, err error) {
 		return nil, err
 	}
 	d := json.NewDecoder(bytes.NewReader(b))
-	d.DisallowUnknownFields() // otherwise a misspelt key would expect nothing
 	if err := d.Decode(&want); err != nil {
 		if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
 			file += fmt.Sprint(":", 1+bytes.Count(b[:syntax.Offset], []byte("\n")))
@@ -205,7 +205,7 @@ func readExpected(file string) (want map[string]expectation, err error) {
 		if words := abi.Words(); e.Outcome != "" && !slices.Contains(words, e.Outcome) {
 			return nil, fmt.Errorf("%s: %s: the outcome %q is not one of %s", file, name, e.Outcome, strings.Join(words, ", "))
 		}
-		for _, x := range e.HTTP {
+		for _, x := range slices.Concat(slices.Collect(maps.Values(e.calls))...) {
 			if x.Status != 0 && (x.Status < 200 || x.Status > 599) {
 				return nil, fmt.Errorf("%s: %s: the status %d is not between 200 and 599", file, name, x.Status)
 			}
@@ -260,13 +260,14 @@ func test(ctx context.Context, g *cli.Globals, out io.Writer, file, job string) 
 			return false, err
 		}
 		in.Payload, in.Logger = s.payload, log
-		m.http.expect(s.want.HTTP)
+		outside := newStandIn(s.want.calls)
+		in.StandIn = outside
 		r, err := m.run(ctx, in)
 		if err != nil {
 			return false, err
 		}
 		t := tested{Payload: s.name, Invocation: newInvocation(m.Info(), r)}
-		t.Want = cmp.Or(m.http.unlike(), s.want.unlike(t.Invocation, r.Output))
+		t.Want = cmp.Or(outside.unlike(), s.want.unlike(t.Invocation, r.Output))
 		t.Passed = t.Want == ""
 		passed = passed && t.Passed
 		if err := printTested(g, out, t, r); err != nil {

@@ -368,6 +368,26 @@ def send(queue: str, job: str, payload: Any = b"", *, key: str | None = None, de
     _check(doing, _host.message_send(_head(doing, f"{queue} {job}", lines), _data(payload)))
 
 
+def call(name: str, *, target: Data = "", body: Any = b"", time: Seconds = 0) -> bytes:
+    """Makes a call of any capability that the host has, and returns its answer. abi/ABI.md lists the names, and says
+    what the arguments mean for each. All tasks stand still meanwhile."""
+    answer = _host.call_wait(_check(name, _host.call_start(name, target, _data(body), _ms(time))))
+    if not isinstance(answer, bytes):
+        raise HostError(name, answer)
+    return answer
+
+
+def await_signal(name: str, timeout: Seconds) -> str | None:
+    """Waits until `guesthand signal` or the API sends the signal with this name, and returns its payload, or None after
+    the timeout. The handler must be durable. The whole script stands still meanwhile, and needs no worker."""
+    try:
+        return call("signal_await", target=name, time=timeout).decode("utf-8", "replace")
+    except HostError as e:
+        if e.code == -6:
+            return None
+        raise HostError(f"await {name}", e.code) from None
+
+
 class _KV:
     """Values by key. A key has up to 256 bytes. Each handler has its own keys, which all hosts share."""
 

@@ -22,7 +22,7 @@ from typing import Any
 Server = Callable[[str, str, dict[str, str], bytes], tuple[int, Mapping[str, str], bytes]]
 
 outcomes = {0: "success", 1: "retry", 10: "retry-after", 11: "delay", 12: "permanent", 13: "reject", 14: "pause"}
-absent, not_granted, too_large, malformed = -1, -2, -3, -5
+absent, not_granted, too_large, malformed, timed_out = -1, -2, -3, -5, -6
 
 
 @dataclass
@@ -55,10 +55,12 @@ class Run:
 def run(handle: Callable[..., Any], payload: Any = b"", *, headers: Mapping[str, str] | None = None,
         config: Mapping[str, str] | None = None, secrets: Mapping[str, str] | None = None, state: bytes = b"",
         values: dict[bytes, bytes] | None = None, server: Server | None = None, timeout: float = 30,
+        signals: Mapping[str, str] | None = None, calls: Callable[[str, Any, bytes], bytes] | None = None,
         **attributes: Any) -> Run:
     """Runs a handler for one message, as the host does. A payload that is neither text nor bytes becomes JSON.
-    `values` are what guesthand.kv reads and writes. Without a server, requests are not granted. Other arguments are
-    attributes of the message, such as attempt=3."""
+    `values` are what guesthand.kv reads and writes. Without a server, requests are not granted. `signals` has payloads
+    by name; a wait for any other signal times out at once. `calls` gets the name, target and body of guesthand.call.
+    Other arguments are attributes of the message, such as attempt=3."""
     from ._run import run as run_handler
     host.payload_bytes = _bytes(payload if isinstance(payload, (str, bytes)) else json.dumps(payload))
     host.attributes = {"id": "test", "job": "test", "queue": "test", "attempt": 1}
@@ -67,6 +69,7 @@ def run(handle: Callable[..., Any], payload: Any = b"", *, headers: Mapping[str,
         host.attributes |= {prefix + name: value for name, value in (items or {}).items()}
     host.values = {} if values is None else values
     host.server, host.ends = server, time.monotonic() + timeout
+    host.signals, host.calls = signals or {}, calls
     host.run = Run(state=state)
     number = run_handler(handle)
     host.run.outcome, host.run.delay = outcomes[number & 255], (number >> 8) / 1000
@@ -80,6 +83,9 @@ class _Host:
     attributes: dict[str, Any] = {}
     values: dict[bytes, bytes] = {}
     server: Server | None = None
+    signals: Mapping[str, str] = {}
+    calls: Callable[[str, Any, bytes], bytes] | None = None
+    answer: bytes | int = b""
     ends: float = 0
     run = Run()
 
@@ -168,6 +174,16 @@ class _Host:
         if not _is_key(key):
             return malformed
         return absent if self.values.pop(_bytes(key), None) is None else 0
+
+    def call_start(self, name: str, target: Any, body: Any, ms: int) -> int:
+        if name == "signal_await":
+            self.answer = _bytes(self.signals[target]) if target in self.signals else timed_out
+        else:
+            self.answer = self.calls(name, target, _bytes(body)) if self.calls else not_granted
+        return 1
+
+    def call_wait(self, call: int) -> bytes | int:
+        return self.answer
 
     def message_send(self, head: str, payload: Any) -> int:
         first, *lines = head.split("\n")

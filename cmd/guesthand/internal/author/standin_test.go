@@ -4,12 +4,12 @@ import (
 	"encoding/json"
 	"testing"
 
-	"github.com/guesthand/guesthand/host/egress"
+	"github.com/guesthand/guesthand/host/engine"
 )
 
 func TestSampleRequests(t *testing.T) {
 	const body = `{"z": "<", "a": 1.0}`
-	var requests []sampleRequest
+	var requests []sampleCall
 	if err := json.Unmarshal([]byte(`[{"url": "/orders", "body": "other"},
 		{"url": "/orders/7", "sent": {"n": [14, 9007199254740993]}, "body": `+body+`}]`), &requests); err != nil {
 		t.Fatal(err)
@@ -19,9 +19,8 @@ func TestSampleRequests(t *testing.T) {
 		`{"n":[14,9007199254740992]}`:   "other",
 		`{"n":["14",9007199254740993]}`: "other",
 	} {
-		var h localHTTP
-		h.expect(requests)
-		got, err := h.answer(egress.Request{URL: "https://shop.example/orders/7", Body: []byte(sent)})
+		s := newStandIn(map[string][]sampleCall{"http": requests})
+		got, err := s.Answer("http", &engine.OutsideCall{Target: "https://shop.example/orders/7", Body: []byte(sent)})
 		if err != nil || string(got.Body) != want {
 			t.Errorf("%s: %+v, %v", sent, got, err)
 		}

@@ -1,22 +1,25 @@
-package engine
+package tape
 
 import (
 	"encoding/hex"
-	"slices"
+	"errors"
 	"testing"
 	"time"
+
+	"github.com/guesthand/guesthand/host/internal/capability"
+	"github.com/guesthand/guesthand/host/internal/capability/builtin"
 )
 
 // Journals and records have these values in them. A change needs a new format of both (docs/compatibility.md).
 func TestStoredValuesStay(t *testing.T) {
-	sum := (&OutsideCall{Name: "kv_put", Target: "key", Body: []byte("value"), TTL: time.Nanosecond}).sum()
+	sum := sumOf(&capability.Call{Name: "kv_put", Target: "key", Body: []byte("value"), TTL: time.Nanosecond})
 	if got := hex.EncodeToString(sum[:]); got != "fd4d1c569369240aede37cb3d68ef89a" {
 		t.Errorf("the sum of a call is %s", got)
 	}
-	texts := []string{errLeft.Error()}
-	for _, err := range outsideErrors {
-		texts = append(texts, err.Error())
+	if text := "cancelled: the run ended before the response arrived"; capability.ErrLeft.Error() != text {
+		t.Errorf("a stored error %q is not recognised", text)
 	}
+	store, _ := builtin.Of("kv_get")
 	for _, kind := range []string{
 		"not granted",
 		"too large",
@@ -31,9 +34,8 @@ func TestStoredValuesStay(t *testing.T) {
 		"not supported by this broker",
 		"context deadline exceeded",
 		"the signal did not come in time",
-		"cancelled: the run ended before the response arrived",
 	} {
-		if !slices.Contains(texts, kind) {
+		if errors.Unwrap(store.Restore("text", kind)) == nil {
 			t.Errorf("a stored error of the kind %q is not recognised", kind)
 		}
 	}

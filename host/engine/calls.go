@@ -1,0 +1,292 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime/debug"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/host/internal/capability"
+	"github.com/guesthand/guesthand/host/internal/tape"
+	"github.com/guesthand/guesthand/host/logkey"
+)
+
+// A call's way is the same for every capability: its session admits it, the tape notes it or knows the answer, the session
+// makes it, and the guest accepts the answer.
+
+// exchange is a call of a run. If the guest has only begun it, its id is a descriptor for WASI: poll_oneoff reports it as
+// readable when the answer is there, and fd_close cancels it.
+type exchange struct {
+	tape.Exchange
+	session  capability.Session
+	cancel   context.CancelFunc // nil unless it has a goroutine
+	starved  bool               // the host had no memory for one of its bodies
+	accepted bool
+}
+
+// calls is the part of a run that belongs to its calls.
+type calls struct {
+	sessions []session
+	open     []*exchange
+	answered chan *exchange // gets those that had a goroutine
+	lastID   uint32         // the latest that the instance got, or 0
+	waited   *exchange      // by the latest call_wait
+}
+
+type session struct {
+	kind *capability.Kind
+	capability.Session
+}
+
+// session returns a capability's part in the run.
+func (c *Call) session(k *capability.Kind) capability.Session {
+	for _, s := range c.run.sessions {
+		if s.kind == k {
+			return s.Session
+		}
+	}
+	s := k.Begin(k, (*runner)(c), c.run.m.grants[k.Key])
+	c.run.sessions = append(c.run.sessions, session{k, s})
+	return s
+}
+
+// admit returns the exchange for a call. If the call is refused, it has its Err.
+func (c *Call) admit(k *capability.Kind, op *capability.Op, call capability.Call, open bool) *exchange {
+	x := &exchange{session: c.session(k)}
+	x.Call, x.Kind, x.Op = call, k, op
+	if c.run.starting {
+		x.Err = fmt.Errorf("%w while an instance starts", capability.ErrNotGranted)
+		return x
+	}
+	c.check()
+	if op.Concurrent || op.Effect == capability.Deferred { // with a quick call, the guest may save its state and give way
+		c.run.toldToStop = false
+	}
+	if open && len(c.run.open) >= abi.MaxOpenRequests {
+		x.Err = fmt.Errorf("%w: a run can have %d requests at once; wait for one first", capability.ErrTooLarge, abi.MaxOpenRequests)
+	} else if x.Err = x.session.Admit(&x.Exchange.Exchange); errors.Is(x.Err, capability.ErrNotGranted) && c.standsIn(k) {
+		x.Err = nil
+	}
+	if x.Err != nil {
+		c.tell(x)
+		return x
+	}
+	if open || op.Concurrent { // journals contain ids, and another version of the guest may only begin this call
+		c.run.lastID = max(c.run.lastID, fdStderr) + 1
+		x.ID = c.run.lastID
+	}
+	return x
+}
+
+func (c *Call) standsIn(k *capability.Kind) bool { return c.StandIn != nil && c.StandIn.Has(k.Name) }
+
+// tapeOf returns the tape that notes a call, or nil.
+func (c *Call) tapeOf(x *exchange) *tape.Tape {
+	if x.Op.Effect == capability.Deferred {
+		return nil
+	}
+	return c.run.tape
+}
+
+// ask notes an admitted call, and reports whether it has to be made.
+func (c *Call) ask(x *exchange) bool {
+	if t := c.tapeOf(x); t != nil {
+		t.Ask(&x.Exchange)
+	}
+	return !x.Replayed
+}
+
+// do makes an admitted call and waits for its answer. If the run ends meanwhile, do does not return.
+func (c *Call) do(x *exchange) {
+	if c.ask(x) {
+		ctx := context.Background()
+		if x.Op.Effect != capability.Deferred { // a context is too expensive for a call that never waits
+			ctx = c.context()
+		}
+		c.make(ctx, x)
+		if x.Err != nil { // if the end of the run is the cause, that is not the call's answer
+			c.resume()
+		}
+	}
+	c.accept(x)
+	c.resume()
+}
+
+// make makes a call. It may run in its own goroutine.
+func (c *Call) make(ctx context.Context, x *exchange) {
+	x.Reserve = func(size int) bool {
+		if x.starved = !c.run.instance.memory.holdBody(uint64(size)); !x.starved {
+			x.Held += uint64(size)
+		}
+		return !x.starved
+	}
+	began := time.Now()
+	var a Answer
+	if x.Op.Effect != capability.Deferred && c.standsIn(x.Kind) {
+		a, x.Err = c.StandIn.Answer(x.Kind.Name, &x.Call)
+	} else {
+		a, x.Err = x.session.Do(ctx, &x.Exchange.Exchange)
+	}
+	if x.Took = time.Since(began); x.Err == nil {
+		x.Answer = &a
+	}
+	c.observe(x, began)
+}
+
+// start begins an admitted call. It returns when the call no longer needs the guest's memory.
+func (c *Call) start(x *exchange) {
+	switch {
+	case !x.Op.Concurrent:
+		c.do(x)
+		x.Done = true
+	case c.ask(x):
+		c.makeAside(x)
+	}
+	c.run.open = append(c.run.open, x)
+}
+
+// makeAside makes a call in a goroutine, for which finishCall waits.
+func (c *Call) makeAside(x *exchange) {
+	if c.run.answered == nil {
+		c.run.answered = make(chan *exchange, abi.MaxOpenRequests)
+	}
+	answered, copied := c.run.answered, make(chan struct{})
+	x.Copied = sync.OnceFunc(func() { close(copied) })
+	ctx, cancel := context.WithCancel(c.context())
+	x.cancel = cancel
+	go func() {
+		defer func() {
+			if p := recover(); p != nil { // a bug in the host, which Run would catch in the run's goroutine
+				c.run.m.engine.logger.Error("request panicked",
+					logkey.Job, c.run.m.cfg.Job, "panic", p, "stack", string(debug.Stack()))
+				x.Answer, x.Err = nil, fmt.Errorf("%w: host error", capability.ErrUnavailable)
+			}
+			cancel()
+			x.Copied() // a call that is refused has not done it
+			answered <- x
+		}()
+		c.make(ctx, x)
+	}()
+	<-copied
+}
+
+// accept gives the guest the answer to a call.
+func (c *Call) accept(x *exchange) {
+	if x.accepted {
+		return
+	}
+	x.accepted = true
+	if x.starved { // the guest would blame the other side, and a journal would repeat that
+		c.starve()
+	}
+	if t := c.tapeOf(x); t != nil {
+		t.Answered(&x.Exchange)
+	}
+	c.tell(x)
+}
+
+// tell lets the session know what the guest gets. The guest gets only the code of an error, so the run keeps the cause.
+func (c *Call) tell(x *exchange) {
+	if x.Err != nil {
+		if answer, why := x.Kind.Explain(x.Err); why != "" {
+			c.run.refusal = refusal{answer, why}
+		}
+	}
+	x.session.Answered(&x.Exchange.Exchange)
+}
+
+// openCall returns the open call with the given id, or nil.
+func (c *Call) openCall(id uint32) *exchange {
+	for _, x := range c.run.open {
+		if x.ID == id {
+			return x
+		}
+	}
+	return nil
+}
+
+// wait waits for the answer to an open call.
+func (c *Call) wait(x *exchange) {
+	c.closeCall(x)
+	c.resume()
+	c.accept(x)
+}
+
+// finishCall waits until an open call is over.
+func (c *Call) finishCall(x *tape.Exchange) {
+	for !x.Done && !x.Replayed {
+		(<-c.run.answered).Done = true
+	}
+	x.Done = true
+}
+
+// closeCall waits until a call is over, and removes it from the open ones.
+func (c *Call) closeCall(x *exchange) {
+	c.finishCall(&x.Exchange)
+	c.run.open = slices.DeleteFunc(c.run.open, func(o *exchange) bool { return o == x })
+}
+
+// leave cancels a call whose answer the guest does not want.
+func (c *Call) leave(x *exchange) {
+	if x.cancel != nil {
+		x.cancel()
+	}
+	c.closeCall(x)
+	c.release(&x.Exchange.Exchange)
+	if t := c.tapeOf(x); t != nil && !x.accepted {
+		t.Left(&x.Exchange)
+	}
+}
+
+// release lets the run use the memory of an exchange for something else.
+func (c *Call) release(x *capability.Exchange) {
+	if x != nil && x.Held > 0 {
+		c.run.instance.memory.dropBody(x.Held)
+		x.Held = 0
+	}
+}
+
+// endCalls waits for the open calls at the end of a run, which has cancelled them.
+func (c *Call) endCalls() {
+	for len(c.run.open) > 0 {
+		x := c.run.open[0]
+		if c.closeCall(x); x.Err != nil && !x.accepted {
+			x.Err = capability.ErrLeft
+			c.tell(x)
+		}
+	}
+}
+
+// poll waits until poll_oneoff has an event to report. It returns true if that is the earliest clock's.
+func (c *Call) poll(p *tape.Poll) (due bool) {
+	for len(c.run.answered) > 0 {
+		(<-c.run.answered).Done = true
+	}
+	if p.Ready() {
+		return false
+	}
+	if p.After == 0 {
+		return true
+	}
+	var clock <-chan time.Time
+	if p.After > 0 {
+		timer := time.NewTimer(p.After)
+		defer timer.Stop()
+		clock = timer.C
+	}
+	for !due && !p.Ready() {
+		select {
+		case x := <-c.run.answered:
+			x.Done = true
+		case <-clock:
+			due = true
+		case <-c.context().Done(): // calls have made it already; c.Done would start another timer
+		}
+		c.resume()
+	}
+	return due
+}

@@ -1,0 +1,146 @@
+package engine
+
+import (
+	"bytes"
+	"fmt"
+	"regexp"
+	"slices"
+	"time"
+
+	"github.com/tetratelabs/wazero/api"
+
+	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/host/internal/capability"
+	"github.com/guesthand/guesthand/host/internal/capability/builtin"
+)
+
+// Observer is told of each call that a run really makes.
+type Observer interface {
+	// Called may be called by several goroutines at once, but by none after Run has returned. It must not keep call, or read
+	// its Header and Body. call has an Answer unless there is an error.
+	Called(capability string, call *OutsideCall, began time.Time, err error)
+}
+
+// StandIn answers calls in place of the outside, also if the handler lacks the grant.
+type StandIn interface {
+	// Has reports whether the stand-in takes the calls of a capability.
+	Has(capability string) bool
+	// Answer may be called concurrently.
+	Answer(capability string, call *OutsideCall) (Answer, error)
+}
+
+// Capabilities returns the names of the capabilities whose calls have answers.
+func Capabilities() (names []string) {
+	for _, k := range builtin.All {
+		if slices.ContainsFunc(k.Ops, func(op *capability.Op) bool { return op.Effect != capability.Deferred }) {
+			names = append(names, k.Name)
+		}
+	}
+	return names
+}
+
+// Needs returns the keys of [handlers.JOB] that a module needs. imports are its ModuleInfo.Imports. script is its source,
+// or nil. Compilers drop functions that are never called, so an import shows a need. The runtimes of scripts import
+// everything, so for scripts a word in the source decides.
+func Needs(imports []string, wasm, script []byte) []string {
+	keys := []string{}
+	for _, k := range builtin.All {
+		named := func(text []byte) bool {
+			return slices.ContainsFunc(k.Ops, func(op *capability.Op) bool { return op.Name != "" && bytes.Contains(text, []byte(op.Name)) })
+		}
+		var uses bool
+		switch {
+		case script != nil:
+			uses = named(script) || k.Words != "" && regexp.MustCompile(k.Words).Match(script)
+		case len(k.Imports) > 0:
+			uses = slices.ContainsFunc(imports, func(name string) bool { return ownerOf(name) == k })
+		default:
+			uses = slices.Contains(imports, abi.Module+".call_start") && named(wasm)
+		}
+		if uses {
+			keys = append(keys, k.Key)
+		}
+	}
+	return keys
+}
+
+// ownerOf returns the capability that an import belongs to, or nil.
+func ownerOf(name string) *capability.Kind {
+	for _, k := range builtin.All {
+		if slices.ContainsFunc(k.Imports, func(im capability.Import) bool { return name == abi.Module+"."+im.Name }) {
+			return k
+		}
+	}
+	return ownerInExtism[name]
+}
+
+// observe reports a call that was made.
+func (c *Call) observe(x *exchange, began time.Time) {
+	if c.Observer != nil && x.Op.Effect != capability.Deferred {
+		c.Observer.Called(x.Kind.Name, &x.Call, began, x.Err)
+	}
+	c.observeReleased(x, began)
+}
+
+// capabilityFuncs returns the functions of guesthand_v1 through which guests reach capabilities.
+func capabilityFuncs() []hostFunc {
+	funcs := []hostFunc{
+		{"call_start", []api.ValueType{i32, i32, i32, i32, i32, i32, i64}, []api.ValueType{i32}, callStart},
+		{"call_wait", []api.ValueType{i32, i32, i32}, []api.ValueType{i32}, callWait},
+	}
+	for _, k := range builtin.All {
+		for _, im := range k.Imports {
+			params := slices.Repeat([]api.ValueType{i32}, im.Params)
+			if im.Time {
+				params = append(params, i64)
+			}
+			funcs = append(funcs, hostFunc{im.Name, params, []api.ValueType{i32}, func(c *Call, mod api.Module, stack []uint64) {
+				c.run.caller, c.run.called = mod, im.Name
+				result(stack, im.Func(c.session(k), stack))
+			}})
+		}
+	}
+	return funcs
+}
+
+// callStart begins a call of any capability, and returns its id.
+func callStart(c *Call, mod api.Module, stack []uint64) {
+	name := c.slice(mod, "call_start", stack[0], stack[1])
+	target := c.slice(mod, "call_start", stack[2], stack[3])
+	body := c.slice(mod, "call_start", stack[4], stack[5])
+	if len(name) == 0 || len(name)+len(target) > capability.MaxHead {
+		c.run.refusal = refusal{"malformed", "a call needs a name, which has at most " + sizeText(capability.MaxHead) + " with its target"}
+		result(stack, abi.ErrMalformed)
+		return
+	}
+	k, op := builtin.Named(string(name))
+	if op == nil {
+		c.run.refusal = refusal{"malformed", fmt.Sprintf("this host has no call %.100q; a newer one may", name)}
+		result(stack, abi.ErrMalformed)
+		return
+	}
+	call := capability.Call{Name: op.Name, Target: string(target), Body: body, TTL: capability.Milliseconds(int64(stack[6]))}
+	id, err := (*runner)(c).Start(k, op, call)
+	if result(stack, int32(id)); err != nil {
+		result(stack, k.Known(err).Code)
+	}
+}
+
+// callWait waits for the answer to a call, copies as much as fits, and returns its full size. The guest can ask again until
+// it waits for another call.
+func callWait(c *Call, mod api.Module, stack []uint64) {
+	id, dst := uint32(stack[0]), c.slice(mod, "call_wait", stack[1], stack[2])
+	if x := c.openCall(id); x != nil {
+		if c.run.waited != nil {
+			c.release(&c.run.waited.Exchange.Exchange)
+		}
+		c.run.waited = x
+		c.wait(x)
+	}
+	if c.run.waited == nil || c.run.waited.ID != id {
+		result(stack, abi.ErrAbsent)
+		return
+	}
+	c.charge(len(dst))
+	result(stack, c.run.waited.Fill(dst))
+}

@@ -1,0 +1,157 @@
+package engine
+
+import (
+	"time"
+
+	"github.com/tetratelabs/wazero/api"
+
+	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/capability"
+	"github.com/guesthand/guesthand/host/internal/capability/kv"
+	"github.com/guesthand/guesthand/host/internal/capability/send"
+	"github.com/guesthand/guesthand/host/internal/capability/web"
+	"github.com/guesthand/guesthand/host/internal/tape"
+)
+
+// Released names for what lives in other packages, and the released ways to grant and to watch a capability. This is the one
+// file of the engine that knows capabilities by name. A new one needs nothing here.
+
+// What a run was asked and answered. See packages capability and tape.
+type (
+	// HTTP makes one handler's requests.
+	HTTP = web.Client
+	// Send is a message that is sent if the run that asked for it succeeds.
+	Send = capability.Send
+	// OutsideCall is a call of a capability.
+	OutsideCall = capability.Call
+	// Answer is what an OutsideCall returned.
+	Answer = capability.Answer
+
+	// Origin is what an instance finds while it starts.
+	Origin = tape.Origin
+	// Wait is what the guest learned when it asked which of its calls have an answer.
+	Wait = tape.Wait
+	// Tick says that the guest's clock moved.
+	Tick = tape.Tick
+	// RefusedSend is a message that its queue would not accept.
+	RefusedSend = tape.RefusedSend
+
+	// Journal keeps what the runs of one message did.
+	Journal = tape.Journal
+	// Step is something that a durable run did or learned.
+	Step = tape.Step
+	// RunStart says that a run took over.
+	RunStart = tape.RunStart
+	// Sleep is a sleep for which the run ended.
+	Sleep = tape.Sleep
+	// StepCall is an OutsideCall without its body.
+	StepCall = tape.StepCall
+	// StepAnswer is what a call returned.
+	StepAnswer = tape.StepAnswer
+	// Difference says how a run left the path of the runs before it.
+	Difference = tape.Difference
+)
+
+// Errors of a Journal.
+var (
+	ErrTaken       = tape.ErrTaken
+	ErrJournalFull = tape.ErrJournalFull
+	ErrBadSignal   = tape.ErrBadSignal
+)
+
+// Record is what one run was given, what the outside answered, and how the run ended. A run that is replayed from it
+// finds the same time, random numbers and answers, and calls nothing outside.
+type Record tape.Record
+
+// MaxRecord is the size of the largest record, in bytes of payload, calls and results. A larger one is incomplete.
+const MaxRecord = tape.MaxRecord
+
+// Size returns about how many bytes the record takes.
+func (r *Record) Size() int { return (*tape.Record)(r).Size() }
+
+// Input returns the message of the record, to be replayed.
+func (r *Record) Input() Input {
+	return Input{ID: r.ID, Job: r.Job, Queue: r.Queue, Tally: r.Tally, MaxAttempts: r.MaxAttempts, EnqueuedAt: r.EnqueuedAt,
+		Headers: r.Headers, Payload: r.Payload, State: r.State, Replay: r}
+}
+
+// NewOrigin returns an Origin with new random numbers and the current time.
+func NewOrigin() *Origin { return tape.NewOrigin() }
+
+// Outbox knows the queues that messages can be sent to.
+type Outbox interface {
+	// Check returns an error if the queue would not accept the message: ErrTooLarge, ErrInvalid or
+	// ErrUnsupported of package drivers, or another error if there is no such queue.
+	Check(queue string, m *drivers.Message) error
+}
+
+// grantsOf returns what a handler was granted, by key.
+func grantsOf(cfg *Config) map[string]any {
+	grants := map[string]any{kv.Kind.Key: kv.Grant{MaxBytes: cfg.KVBytes}}
+	if cfg.HTTP != nil {
+		grants[web.Kind.Key] = &web.Grant{Client: cfg.HTTP, Calls: cfg.HTTPCalls}
+	}
+	if len(cfg.Send) > 0 {
+		grants[send.Kind.Key] = &send.Grant{Queues: cfg.Send, Messages: cfg.Sends, Bytes: cfg.SendBytes}
+	}
+	for key, settings := range cfg.Grants {
+		if settings != nil {
+			grants[key] = settings
+		}
+	}
+	return grants
+}
+
+// noteBucket tells a record whether the run has a bucket. A replay has one if the recorded run had, and never calls it.
+func (c *Call) noteBucket(r *tape.Record) {
+	if c.Replay != nil && c.Journal == nil {
+		if c.Bucket = nil; c.Replay.KV {
+			c.Bucket = struct{ drivers.Bucket }{}
+		}
+	}
+	r.KV = c.Bucket != nil
+}
+
+func (c *Call) observeReleased(x *exchange, began time.Time) {
+	if c.OnHTTP == nil || x.Kind != web.Kind {
+		return
+	}
+	status := 0
+	if x.Answer != nil {
+		status = x.Answer.Status
+	}
+	c.OnHTTP(x.Name, x.Target, status, began, x.Err)
+}
+
+// extismRequestFuncs are Extism's way to a capability.
+var extismRequestFuncs = []hostFunc{
+	{"http_request", []api.ValueType{i64, i64}, []api.ValueType{i64}, extismRequest},
+	{"http_status_code", nil, []api.ValueType{i32}, func(c *Call, _ api.Module, stack []uint64) { result(stack, c.run.kernel.status) }},
+	{"http_headers", nil, []api.ValueType{i64}, extismHeaders},
+}
+
+var ownerInExtism = map[string]*capability.Kind{extismModule + ".http_request": web.Kind}
+
+// extismRequest returns the block with the response's body, or 0 if the body is empty. An error ends the run, as in Extism,
+// because SDKs have no other way to report it.
+func extismRequest(c *Call, _ api.Module, stack []uint64) {
+	k := c.run.kernel
+	k.status = 0
+	a, err := web.ExtismRequest((*runner)(c), c.text("http_request", stack[0]), c.text("http_request", stack[1]))
+	if err != nil {
+		c.abort(abi.Trap, "http_request: "+err.Error())
+	}
+	k.Release(stack[0])
+	k.Release(stack[1])
+	k.status = int32(a.Status)
+	stack[0] = c.give(a.Body)
+}
+
+func extismHeaders(c *Call, _ api.Module, stack []uint64) {
+	b, err := web.ExtismHeaders((*runner)(c))
+	if err != nil { // cannot happen with strings
+		c.abort(abi.Trap, "http_headers: "+err.Error())
+	}
+	stack[0] = c.give(b)
+}

@@ -1,0 +1,14 @@
+package builtin_test
+
+import (
+	"os"
+	"testing"
+
+	"github.com/guesthand/guesthand/host/internal/capability/builtin"
+	"github.com/guesthand/guesthand/host/loopbacktest"
+)
+
+func TestMain(m *testing.M) {
+	builtin.All = append(builtin.All, reverse)
+	os.Exit(loopbacktest.Confine(m).Run())
+}

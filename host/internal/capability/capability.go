@@ -1,0 +1,119 @@
+// Package capability is the contract between the engine and what handlers can do outside their memory. Each capability is
+// a package below this one that describes itself in a Kind. Records, durable runs, compare, test, metrics, spans, inspect
+// and the page work on that description.
+package capability
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/guesthand/guesthand/drivers"
+)
+
+// Kind describes a capability.
+type Kind struct {
+	Name string // in metrics, and in the samples of `guesthand test`
+	// Key grants the capability in [handlers.JOB]. Its value is true, or a table of the Settings. If package config has a
+	// field of its own for the key, Settings is not used.
+	Key      string
+	Settings []drivers.Setting
+
+	Ops    []*Op
+	Errors []Error // what guests can tell apart, beside the errors of this package
+	// Passwords are the fields of its bodies that the page never shows.
+	Passwords []string
+
+	// Imports are functions of the ABI that belong to this capability alone. A new one needs none, because call_start
+	// reaches every Op.
+	Imports []Import
+	// Words is a regular expression that finds a use of the capability in the source of a script. If it is "", the names of
+	// the Ops do.
+	Words string
+
+	// Begin returns the capability's part in a run, when the run first needs it. grant is nil if the handler does not have
+	// the Key. Otherwise it is the drivers.Settings, or what the engine makes of a released field.
+	Begin func(k *Kind, r Run, grant any) Session
+}
+
+// Op describes one kind of call.
+type Op struct {
+	// Name is the Call.Name. Records and journals store it, so it never changes. The one Op without a name has the calls
+	// that no other has; call_start does not reach it.
+	Name   string
+	Effect Effect
+	// OnlyReads may be nil. It picks the calls of an Op that Writes which change nothing.
+	OnlyReads func(*Call) bool
+	// Concurrent is true if the call may take long. call_start then makes it in a goroutine, and the guest goes on.
+	Concurrent bool
+
+	// Unrecorded may be nil. It answers a call that a replay does not find in its record, in place of ErrUnavailable.
+	Unrecorded func() error
+	// Noted may be nil. It returns a call as records, journals and the page have it: the target as text, and without what
+	// must not be stored. It must not change the call's header or body in place.
+	Noted func(Call) Call
+	// Span may be nil. It returns the attributes of the call's span, which must not be confidential.
+	Span func(*Call) []slog.Attr
+}
+
+// Effect says what a call does outside. A durable run repeats no call that may have changed something.
+type Effect int
+
+// The effects.
+const (
+	Reads Effect = iota + 1
+	Writes
+	// Waits is for calls that end the run until their answer is there. See Run.Await.
+	Waits
+	// Deferred calls add to the run's result, and the host carries them out after a success. Nothing notes them one by one.
+	Deferred
+)
+
+// Import is a function of guesthand_v1 that returns an i32.
+type Import struct {
+	Name   string
+	Params int  // the number of its i32 parameters
+	Time   bool // an i64 follows them
+	Func   func(s Session, params []uint64) int32
+}
+
+// Method returns a method of a capability's session as an Import.Func.
+func Method[S Session](f func(S, []uint64) int32) func(Session, []uint64) int32 {
+	return func(s Session, params []uint64) int32 { return f(s.(S), params) }
+}
+
+// Session is a capability's part in one run.
+type Session interface {
+	// Admit checks a call before anything notes it, also in a replay. It may add headers. Its error must follow from the
+	// call and the grant alone.
+	Admit(x *Exchange) error
+	// Do makes a call. It returns when ctx ends. For a Concurrent Op it must not use the Run, because other calls go on.
+	Do(ctx context.Context, x *Exchange) (Answer, error)
+	// Answered is told what the guest gets, whether that comes from Admit, Do or an earlier run.
+	Answered(x *Exchange)
+}
+
+// Changes reports whether a call may change something outside. reads are the beginnings of targets for which the
+// operator knows better.
+func (o *Op) Changes(c *Call, reads []string) bool {
+	if o.Effect == Reads || o.OnlyReads != nil && o.OnlyReads(c) {
+		return false
+	}
+	return !slices.ContainsFunc(reads, func(start string) bool { return strings.HasPrefix(c.Target, start) })
+}
+
+// TargetAsText is an Op.Noted for targets of any bytes. JSON can only hold text.
+func TargetAsText(c Call) Call {
+	if !utf8.ValidString(c.Target) {
+		c.Target = strconv.QuoteToASCII(c.Target)
+	}
+	return c
+}
+
+// OfSDK is a Kind.Words that finds guesthand.NAME and { NAME } = guesthand. Packages have functions of the same names.
+func OfSDK(name string) string {
+	return `\bguesthand\s*\??\.\s*(` + name + `)\b|\{[^{}]*\b(` + name + `)\b[^{}]*\}\s*=\s*guesthand\b`
+}

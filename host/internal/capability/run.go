@@ -1,0 +1,53 @@
+package capability
+
+import (
+	"log/slog"
+
+	"github.com/guesthand/guesthand/drivers"
+)
+
+// Run is what a capability can ask of the run that it serves. Only the run's goroutine may call it. A method that ends the
+// run does not return.
+type Run interface {
+	// Header returns a header of the message.
+	Header(name string) (value string, ok bool)
+	// Durable reports whether the run has a journal, or repeats one that had.
+	Durable() bool
+	// Log adds a line to the run's log. Debugs reports whether anybody sees a debug line of a run that succeeds.
+	Log(level slog.Level, text string, attrs ...slog.Attr)
+	Debugs() bool
+
+	// Bucket returns the handler's place in the host's store, or nil.
+	Bucket() drivers.Bucket
+	// Defer adds a message to the run's result, if its queue would accept it.
+	Defer(x *Exchange, s Send) error
+	// Await returns what was posted for the message's queue under the call's Target. If nothing is there yet, it ends the run
+	// with the given text, and a later run makes the call again. After the call's TTL the error is ErrNotInTime. The run must
+	// have a journal.
+	Await(x *Exchange, text string) ([]byte, error)
+
+	Guest
+}
+
+// Guest is the part of a Run that only an Import needs.
+type Guest interface {
+	// Memory returns a range of the guest's memory. If the range is not inside, it ends the run.
+	Memory(ptr, n uint64) []byte
+	// Charge looks at the deadline if that many bytes take long to touch.
+	Charge(bytes int)
+	// Starting reports whether the instance starts, and has no message yet. Every call is refused then.
+	Starting() bool
+	Session(k *Kind) Session
+
+	// Do makes a call and waits for its answer.
+	Do(k *Kind, op *Op, c Call) *Exchange
+	// Start begins a call, unless it is refused.
+	Start(k *Kind, op *Op, c Call) (id uint32, err error)
+	// Wait waits for a call that Start has begun. It returns nil if the capability has no such call.
+	Wait(k *Kind, id uint32) *Exchange
+	// Release lets the run use the memory of an exchange for something else. x may be nil.
+	Release(x *Exchange)
+}
+
+// MaxHead limits the names, targets and headers that a guest passes, in bytes.
+const MaxHead = 64 << 10

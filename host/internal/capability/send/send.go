@@ -1,0 +1,161 @@
+// Package send is the capability to send follow-up messages. They are a part of the run's result: the worker sends them
+// after a success.
+package send
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/capability"
+)
+
+// Kind describes the capability.
+var Kind = &capability.Kind{
+	Name: "send", Key: "send", Ops: []*capability.Op{op}, Begin: begin, Words: capability.OfSDK("send"),
+	Errors: []capability.Error{
+		{Err: drivers.ErrTooLarge, Code: abi.ErrTooLarge},
+		{Err: drivers.ErrInvalid, Code: abi.ErrMalformed},
+		{Err: drivers.ErrUnsupported, Code: abi.ErrMalformed},
+	},
+	Imports: []capability.Import{{Name: op.Name, Params: 4, Func: capability.Method((*session).send)}},
+}
+
+// op has the message's head as its target.
+var op = &capability.Op{Name: "message_send", Effect: capability.Deferred}
+
+// Grant is what a handler with the key send has.
+type Grant struct {
+	Queues   []string
+	Messages int // in one run
+	Bytes    int // of their heads and bodies
+}
+
+type session struct {
+	kind            *capability.Kind
+	run             capability.Run
+	grant           *Grant // nil: not granted
+	messages, bytes int
+}
+
+func begin(k *capability.Kind, r capability.Run, grant any) capability.Session {
+	g, _ := grant.(*Grant)
+	return &session{kind: k, run: r, grant: g}
+}
+
+// Admit implements capability.Session.
+func (s *session) Admit(*capability.Exchange) error {
+	if s.grant == nil {
+		return fmt.Errorf("%w: the handler has no send", capability.ErrNotGranted)
+	}
+	return nil
+}
+
+// Do implements capability.Session.
+func (s *session) Do(_ context.Context, x *capability.Exchange) (none capability.Answer, err error) {
+	m, ok := parseHead(x.Target)
+	size, g := len(x.Target)+len(x.Body), s.grant
+	switch {
+	case !ok || len(x.Target) > capability.MaxHead:
+		return none, capability.ErrMalformed
+	case !slices.Contains(g.Queues, m.Queue):
+		return none, fmt.Errorf("%w: send does not list %.100q", capability.ErrNotGranted, m.Queue)
+	case s.messages >= g.Messages || size > g.Bytes-s.bytes:
+		return none, fmt.Errorf("%w: over send_max = %d or send_bytes = %d", capability.ErrTooLarge, g.Messages, g.Bytes)
+	}
+	m.Message.Payload = bytes.Clone(x.Body)
+	switch err = s.run.Defer(x, m); {
+	case err == nil:
+		s.messages++
+		s.bytes += size
+	case s.kind.Known(err).Err == nil: // there is no such queue
+		err = fmt.Errorf("%w: %w", capability.ErrNotGranted, err)
+	}
+	return none, err
+}
+
+// Answered implements capability.Session.
+func (*session) Answered(*capability.Exchange) {}
+
+func (s *session) send(params []uint64) int32 {
+	head, body := s.run.Memory(params[0], params[1]), s.run.Memory(params[2], params[3])
+	target := string(head[:min(len(head), capability.MaxHead+1)])
+	return s.run.Do(s.kind, op, capability.Call{Name: op.Name, Target: target, Body: body}).Fill(nil)
+}
+
+// parseHead reads `QUEUE JOB` and the `Name: value` lines after it. Delay and Key are not headers of the
+// message: they say how to send it.
+func parseHead(head string) (s capability.Send, ok bool) {
+	if !utf8.ValidString(head) {
+		return s, false
+	}
+	first, rest, _ := strings.Cut(head, "\n")
+	queue, job, _ := strings.Cut(strings.TrimSuffix(first, "\r"), " ")
+	s.Queue, s.Message.Job = queue, job
+	if queue == "" || strings.ContainsFunc(job, unicode.IsControl) {
+		return s, false
+	}
+	for line := range strings.Lines(rest) {
+		line = strings.TrimSuffix(strings.TrimSuffix(line, "\n"), "\r")
+		if line == "" {
+			continue
+		}
+		name, value, found := strings.Cut(line, ":")
+		if !found || !set(&s, name, strings.Trim(value, " \t")) {
+			return s, false
+		}
+	}
+	_, err := s.Message.Outgoing("") // checks the message; the host gives it an id later
+	return s, err == nil
+}
+
+// set applies one line of the head. It returns false if the line is not allowed.
+func set(s *capability.Send, name, value string) bool {
+	switch {
+	case strings.EqualFold(name, "Delay"):
+		d, ok := parseDelay(value)
+		s.Delay = d
+		return ok
+	case strings.EqualFold(name, "Key"):
+		s.Message.Key = value
+		return value != ""
+	case ours(name) && !strings.EqualFold(name, abi.HeaderMaxAttempts) && !strings.EqualFold(name, abi.HeaderMaxDelays):
+		return false // only the host may set these headers
+	}
+	if s.Message.Headers == nil {
+		s.Message.Headers = drivers.Header{}
+	}
+	s.Message.Headers[name] = append(s.Message.Headers[name], value)
+	return true
+}
+
+func ours(name string) bool {
+	n := len(abi.HeaderPrefix)
+	return len(name) >= n && strings.EqualFold(name[:n], abi.HeaderPrefix)
+}
+
+// parseDelay reads delays such as 30s, 1h30m or 2d.
+func parseDelay(s string) (time.Duration, bool) {
+	var d time.Duration
+	if days, ok := strings.CutSuffix(s, "d"); ok {
+		n, err := strconv.Atoi(days)
+		if err != nil || n > int(abi.MaxDelay/(24*time.Hour)) {
+			return 0, false
+		}
+		d = time.Duration(n) * 24 * time.Hour
+	} else {
+		var err error
+		if d, err = time.ParseDuration(s); err != nil {
+			return 0, false
+		}
+	}
+	return d, d >= 0 && d <= abi.MaxDelay
+}

@@ -1,0 +1,196 @@
+// Package web is the capability to make HTTP requests. Package egress guards and sends them.
+package web
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/host/egress"
+	"github.com/guesthand/guesthand/host/internal/capability"
+	"github.com/guesthand/guesthand/host/logkey"
+)
+
+// Kind describes the capability.
+var Kind = &capability.Kind{
+	Name: "http", Key: "http", Ops: []*capability.Op{request}, Imports: imports, Begin: begin,
+	Passwords: []string{"access_token", "refresh_token", "id_token"}, // as OAuth servers return them
+	Words:     `\bfetch(_async)?\b|(?m)^\s*(import|from) +(urllib\.request|http\.client|requests|httpx)\b`,
+}
+
+// request is the only Op. The name of a call is its method.
+var request = &capability.Op{Effect: capability.Writes, OnlyReads: onlyReads, Concurrent: true, Span: span}
+
+// Client makes one handler's requests. Do may be called concurrently.
+type Client interface {
+	// Do returns the whole response, whatever its status. Errors wrap those of package egress. Do returns when
+	// ctx ends. The request's body is guest memory, which the next message will use, so it must not be read
+	// after Do returns.
+	Do(ctx context.Context, r egress.Request) (*egress.Response, error)
+}
+
+// Grant is what a handler with the key http has.
+type Grant struct {
+	Client Client
+	Calls  int // in one run
+}
+
+type session struct {
+	kind    *capability.Kind
+	run     capability.Run
+	grant   *Grant // nil: not granted
+	durable bool
+	calls   atomic.Int64
+	warned  bool
+	// answered is true once the guest has had a response.
+	answered bool
+	latest   *capability.Exchange // the one whose response the guest can read, or nil
+}
+
+func begin(k *capability.Kind, r capability.Run, grant any) capability.Session {
+	g, _ := grant.(*Grant)
+	return &session{kind: k, run: r, grant: g, durable: r.Durable()}
+}
+
+func onlyReads(c *capability.Call) bool {
+	return c.Name == http.MethodGet || c.Name == http.MethodHead || c.Name == http.MethodOptions
+}
+
+// Admit implements capability.Session.
+func (s *session) Admit(x *capability.Exchange) error {
+	s.passTrace(x.Header)
+	switch {
+	case s.grant == nil:
+		return fmt.Errorf("%w: the handler has no http.allow", capability.ErrNotGranted)
+	case s.durable: // answers from the journal do not count, so Do does it
+		return nil
+	}
+	return s.count()
+}
+
+func (s *session) count() error {
+	if s.calls.Add(1) > int64(s.grant.Calls) {
+		return fmt.Errorf("%w: a run may make only %d requests (http.calls)", capability.ErrTooLarge, s.grant.Calls)
+	}
+	return nil
+}
+
+// keyHeader tells a server that requests are the same. See draft-ietf-httpapi-idempotency-key-header.
+const keyHeader = "Idempotency-Key"
+
+// Do implements capability.Session.
+func (s *session) Do(ctx context.Context, x *capability.Exchange) (capability.Answer, error) {
+	var credentials []string
+	if s.durable {
+		if err := s.count(); err != nil {
+			return capability.Answer{}, err
+		}
+		credentials = credentialsOf(&x.Call) // the client will own the header
+	}
+	if x.Key != "" && x.Header.Get(keyHeader) == "" {
+		x.Header.Set(keyHeader, x.Key)
+	}
+	r, err := s.grant.Client.Do(ctx,
+		egress.Request{Method: x.Name, URL: x.Target, Header: x.Header, Body: x.Body, Copied: x.Copied, Reserve: x.Reserve})
+	if err != nil {
+		return capability.Answer{}, err
+	}
+	if r.Status == http.StatusUnauthorized || r.Status == http.StatusForbidden {
+		x.Expired = credentials
+	}
+	retryAfterInSeconds(r.Header, time.Now())
+	return capability.Answer{Status: r.Status, Header: r.Header, Body: r.Body}, nil
+}
+
+// credentialsOf returns the values in a request's headers and query whose names say that they are tokens.
+func credentialsOf(c *capability.Call) (found []string) {
+	_, query, _ := strings.Cut(c.Target, "?")
+	values, _ := url.ParseQuery(query) // the pairs that can be read are enough
+	for _, all := range []map[string][]string{c.Header, values} {
+		for name, list := range all {
+			name = strings.ToLower(name)
+			if !strings.Contains(name, "auth") && !strings.Contains(name, "token") && !strings.Contains(name, "session") {
+				continue
+			}
+			for _, value := range list {
+				if token := value[strings.LastIndexByte(value, ' ')+1:]; token != "" { // after "Bearer"
+					found = append(found, token)
+				}
+			}
+		}
+	}
+	return found
+}
+
+// Answered implements capability.Session. Only a run's first failure is a warning, because a guest may try again many
+// times. Of the URL, a log line contains only the host.
+func (s *session) Answered(x *capability.Exchange) {
+	switch {
+	case x.Err != nil:
+		level := slog.LevelDebug
+		if !s.warned {
+			s.warned = true
+			level = slog.LevelWarn
+		}
+		s.run.Log(level, "HTTP request failed",
+			slog.String("method", x.Name), slog.String("host", hostOf(x.Target)), slog.Any(logkey.Error, x.Err))
+	case x.Answer.Status >= http.StatusBadRequest || s.run.Debugs(): // if the run fails, its log shows which server refused
+		s.run.Log(slog.LevelDebug, "HTTP response", slog.String("method", x.Name), slog.String("host", hostOf(x.Target)),
+			slog.Int("status", x.Answer.Status), slog.Duration(logkey.Duration, x.Took))
+	}
+}
+
+// passTrace adds the message's trace to the request, unless the guest has set one.
+func (s *session) passTrace(h http.Header) {
+	trace, ok := s.run.Header(abi.HeaderTraceparent)
+	if !ok || h.Get(abi.HeaderTraceparent) != "" {
+		return
+	}
+	h.Set(abi.HeaderTraceparent, trace)
+	if state, ok := s.run.Header(traceState); ok && h.Get(traceState) == "" {
+		h.Set(traceState, state)
+	}
+}
+
+// traceState is the header that accompanies traceparent.
+const traceState = "tracestate"
+
+const maxLogHost = 260 // a name of at most 253 letters, and a port
+
+// hostOf returns the host of a URL, for the log. The path and the query may be confidential.
+func hostOf(raw string) string {
+	u, err := url.Parse(raw)
+	if err != nil {
+		return ""
+	}
+	return strings.ToValidUTF8(u.Host[:min(len(u.Host), maxLogHost)], "")
+}
+
+// span leaves out the path and the query, which may hold secrets.
+func span(c *capability.Call) []slog.Attr {
+	attrs := []slog.Attr{slog.String("http.request.method", c.Name)}
+	if c.Answer != nil {
+		attrs = append(attrs, slog.Int("http.response.status_code", c.Answer.Status))
+	}
+	u, err := url.Parse(c.Target)
+	if err != nil {
+		return append(attrs, slog.String("server.address", ""))
+	}
+	attrs = append(attrs, slog.String("server.address", u.Hostname()))
+	port, err := strconv.Atoi(u.Port())
+	switch {
+	case err == nil:
+	case u.Scheme == "https":
+		port = 443
+	default:
+		port = 80
+	}
+	return append(attrs, slog.Int("server.port", port))
+}

@@ -1,0 +1,147 @@
+package tape
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/guesthand/guesthand/host/internal/capability"
+)
+
+// Ask notes a call before it is made. If an earlier run has the answer, it sets that, and x.Replayed.
+func (t *Tape) Ask(x *Exchange) {
+	t.CatchUp()
+	c := x.Call
+	if x.Op.Noted != nil {
+		c = x.Op.Noted(c)
+	}
+	if t.grow(entrySize + len(c.Target) + len(c.Body) + headerSize(c.Header)) {
+		kept := c
+		kept.Header, kept.Body = c.Header.Clone(), bytes.Clone(c.Body)
+		t.record.Calls = append(t.record.Calls, kept)
+	}
+	x.index, t.asked = t.calls, t.now
+	t.calls++
+	switch {
+	case t.durable != nil:
+		t.meet(x, &c)
+	case t.replay != nil:
+		t.followResumes()
+		x.replay(t.find(&c))
+	}
+}
+
+func headerSize(h map[string][]string) (n int) {
+	for name, values := range h {
+		for _, v := range values {
+			n += len(name) + len(v)
+		}
+	}
+	return n
+}
+
+// find returns the recorded call that a call repeats: the same one, or else the next one with the same name and
+// target. It returns nil if there is none.
+func (t *Tape) find(o *capability.Call) *capability.Call {
+	same := func(r *capability.Call) bool { return r.Name == o.Name && r.Target == o.Target }
+	i := slices.IndexFunc(t.left, func(r *capability.Call) bool { return same(r) && r.Same(o) })
+	if i < 0 {
+		i = slices.IndexFunc(t.left, same)
+	}
+	if i < 0 {
+		return nil
+	}
+	r := t.left[i]
+	t.left = slices.Delete(t.left, i, i+1)
+	return r
+}
+
+// replay answers a call as the recorded one was answered. That may be nil.
+func (x *Exchange) replay(recorded *capability.Call) {
+	x.Replayed = true
+	switch {
+	case recorded == nil && x.Op.Unrecorded == nil:
+		x.Err = fmt.Errorf("%w: the recorded run did not ask for this", capability.ErrUnavailable)
+	case recorded == nil:
+		if x.Err = x.Op.Unrecorded(); x.Err == nil {
+			x.Answer = &capability.Answer{}
+		}
+	case recorded.Answer == nil:
+		x.unanswered, x.Err = true, capability.ErrLeft
+	default:
+		x.recall(recorded.Answer)
+	}
+}
+
+// recall sets the answer that an earlier run got.
+func (x *Exchange) recall(a *capability.Answer) {
+	x.Replayed, x.at, x.Answer = true, a.At, nil
+	if x.Err = x.Kind.Restore(a.Error, a.Kind); x.Err == nil {
+		x.Answer = &capability.Answer{Status: a.Status, Header: a.Header.Clone(), Body: a.Body}
+	}
+}
+
+// Answered notes the answer that the guest gets now.
+func (t *Tape) Answered(x *Exchange) {
+	if x.unanswered {
+		t.run.TimeOut()
+	}
+	if x.expired != nil {
+		t.renewed(x)
+	}
+	if t.repeating() && !t.run.Busy() { // the guest has nothing to wait for before its next call
+		t.skipWaits(t.calls)
+	}
+	a := new(capability.Answer)
+	if a.Error, a.Kind = x.Kind.Describe(x.Err); x.Err == nil {
+		*a = *x.Answer
+	}
+	if a.At = x.at; !x.Replayed {
+		a.At = time.Now().UnixNano()
+	}
+	a.At = t.passed(a.At)
+	if t.grow(len(a.Body)+headerSize(a.Header)) && x.index < len(t.record.Calls) {
+		t.record.Calls[x.index].Answer = a
+	}
+	switch {
+	case t.durable == nil:
+	case x.Replayed:
+		t.step()
+	default:
+		s := stepAnswer(x.index, a)
+		s.Expired = t.sourcesOf(x.Expired)
+		t.journal.Add(Step{Answer: s}, x.write)
+	}
+}
+
+// Left notes that the guest has cancelled a call. Otherwise the next durable run would make it again.
+func (t *Tape) Left(x *Exchange) {
+	if t.durable != nil {
+		x.Answer, x.Err = nil, capability.ErrLeft
+		t.Answered(x)
+	}
+}
+
+// Check notes or replays whether a queue would accept a message. t may be nil.
+func (t *Tape) Check(k *capability.Kind, check func() error) (err error) {
+	if t == nil {
+		return check()
+	}
+	r := RefusedSend{Send: t.checks}
+	t.checks++
+	if t.replay == nil {
+		err = check()
+	} else if i := slices.IndexFunc(t.replay.Refused, func(old RefusedSend) bool { return old.Send == r.Send }); i >= 0 {
+		err = k.Restore(t.replay.Refused[i].Error, t.replay.Refused[i].Kind)
+	}
+	if err == nil {
+		return nil
+	}
+	r.Error, r.Kind = k.Describe(err)
+	t.note(Step{Refused: &r})
+	if t.grow(entrySize) {
+		t.record.Refused = append(t.record.Refused, r)
+	}
+	return err
+}

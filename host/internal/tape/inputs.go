@@ -1,0 +1,189 @@
+package tape
+
+import (
+	"bytes"
+	"fmt"
+	"maps"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/guesthand/guesthand/host/internal/capability"
+)
+
+// Between two runs of a message, an operator may change the handler's settings and secrets, and credentials may expire.
+// Settings stay as they were. Secrets and credentials are new, because the old ones no longer work, so they must not make
+// a call another one.
+
+// Settings are values of the handler's config by name. nil stands for one that is not set.
+type Settings map[string]*string
+
+// SettingsOf returns the settings that the runs of a journal have read.
+func SettingsOf(past []Step) Settings {
+	all := Settings{}
+	for _, s := range past {
+		if s.Read != nil {
+			maps.Copy(all, *s.Read)
+		}
+	}
+	return all
+}
+
+// Over returns a handler's config with these settings in place of its own.
+func (s Settings) Over(values map[string]string) map[string]string {
+	values = maps.Clone(values)
+	for name, v := range s {
+		switch {
+		case v == nil:
+			delete(values, name)
+		case values == nil:
+			values = map[string]string{name: *v}
+		default:
+			values[name] = *v
+		}
+	}
+	return values
+}
+
+// inputs is what a durable run knows about the inputs of the earlier ones.
+type inputs struct {
+	kept Settings // they stay as they are
+	// replayed were read before an operator replayed the message, perhaps after correcting one. They only count in a strict
+	// run.
+	replayed Settings
+
+	answers []pastAnswer // that this run has repeated
+	renewal bool         // it has got new credentials
+	hint    string       // for the error text, if the run fails
+}
+
+type pastAnswer struct {
+	index int
+	call  *StepCall
+	body  []byte
+}
+
+func inputsOf(past []Step, current *RunStart) (in inputs) {
+	if len(past) == 1 {
+		return in
+	}
+	since := slices.IndexFunc(past, func(s Step) bool { return s.Run != nil && s.Run.Tally.Prior == current.Tally.Prior })
+	in.kept = SettingsOf(past[since:])
+	if current.Strict {
+		in.replayed = SettingsOf(past[:since])
+	}
+	return in
+}
+
+// maxUnset is how many names a run may ask for in vain, and maxName how long they may be. Further ones are not kept.
+const maxUnset, maxName = 1000, 256
+
+// Setting returns one of the handler's values as the message knows it. t may be nil.
+func (t *Tape) Setting(values map[string]string, name string) (string, bool) {
+	value, ok := values[name]
+	if t == nil || !t.still && t.durable == nil || !ok && (len(name) > maxName || len(t.read) >= maxUnset) {
+		return value, ok
+	}
+	var current *string
+	if ok {
+		current = &value
+	}
+	if v := t.setting(name, current); v != nil {
+		return *v, true
+	}
+	return "", false
+}
+
+// setting returns the value that the message has for a name. It notes one that the journal does not have yet.
+func (t *Tape) setting(name string, v *string) *string {
+	if t.durable != nil {
+		if kept, ok := t.kept[name]; ok {
+			return kept
+		}
+		if old, ok := t.replayed[name]; ok {
+			v = old
+		}
+		if t.kept == nil {
+			t.kept = Settings{}
+		}
+		t.kept[name] = v
+	}
+	if t.read == nil {
+		t.read = Settings{}
+	}
+	t.read[name] = v
+	return v
+}
+
+// adopt counts what an image's instance has read as read by this run. If the message knows other values, it needs an
+// instance that has started with those.
+func (t *Tape) adopt(read Settings) {
+	if t.durable == nil {
+		return
+	}
+	for name, has := range read {
+		if want := t.setting(name, has); (want == nil) != (has == nil) || want != nil && *want != *has {
+			t.run.End(t.diverge("config."+name, "one value", "another"))
+		}
+	}
+}
+
+// marks finds what secrets.Set.Hide has put into a target.
+var marks = regexp.MustCompile(`\[secret\.[^\]]*\]`)
+
+// sameButForSecrets reports whether a call repeats an earlier one although their sums differ. A sum cannot tell, because a
+// secret may stand anywhere, also in a signature. But the module that has made the earlier calls makes the same ones again
+// if only a secret is new. Released hosts noted neither secrets nor settings, so their calls get the benefit of the doubt.
+func (t *Tape) sameButForSecrets(was pastCall, is *StepCall) bool {
+	changed := was.by.Secrets != t.current.Secrets || t.renewal
+	if !changed || t.digest != t.current.Digest || was.Name != is.Name {
+		return false
+	}
+	parts := marks.Split(withoutQuery(is.Target), -1)
+	for i := range parts {
+		parts[i] = regexp.QuoteMeta(parts[i])
+	}
+	same, err := regexp.MatchString("^"+strings.Join(parts, ".*")+"$", withoutQuery(was.Target))
+	return err == nil && same // an error means that the target is too long to be a pattern
+}
+
+// renews reports whether a call is made again, because the credentials in its answer have expired.
+func (t *Tape) renews(x *Exchange, call *StepCall, a *capability.Answer) bool {
+	t.answers = append(t.answers, pastAnswer{x.index, call, a.Body})
+	if x.write || t.current.Strict || !slices.Contains(t.current.Expired, x.index) {
+		return false
+	}
+	x.expired = a
+	return true
+}
+
+// renewed lets the new answer to such a call take the place of the old one, unless the call has failed.
+func (t *Tape) renewed(x *Exchange) {
+	fresh := x.Answer
+	x.recall(x.expired)
+	if fresh != nil && fresh.Status < http.StatusBadRequest {
+		x.Answer, x.Err, t.renewal = fresh, nil, true
+	}
+}
+
+// minCredential keeps a word like "no" from being found in every answer.
+const minCredential = 4
+
+// sourcesOf returns the calls of earlier runs whose answers have one of the credentials.
+func (t *Tape) sourcesOf(credentials []string) (calls []int) {
+	for _, c := range credentials {
+		plain, escaped := []byte(c), []byte(strings.ReplaceAll(c, "/", `\/`)) // as PHP writes JSON
+		for _, a := range t.answers {
+			if len(c) < minCredential || !bytes.Contains(a.body, plain) && !bytes.Contains(a.body, escaped) {
+				continue
+			}
+			calls = append(calls, a.index)
+			if a.call.Write {
+				t.hint = fmt.Sprintf("an earlier run got the refused token from %s; if that call changes nothing, list it in "+
+					"durable.reads, and the next run asks for a new token", withoutQuery(a.call.Target))
+			}
+		}
+	}
+	return calls
+}
