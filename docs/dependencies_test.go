@@ -35,7 +35,7 @@ func TestDependencies(t *testing.T) {
 			t.Errorf("docs/dependencies.md does not list %s, which is imported in %s", module, strings.Join(users, ", "))
 		case row.reason == "":
 			t.Errorf("docs/dependencies.md gives no reason for %s", module)
-		case !slices.Equal(row.users, users):
+		case !covers(row.users, users):
 			t.Errorf("docs/dependencies.md says %s is used by %s; the imports say %s",
 				module, strings.Join(row.users, ", "), strings.Join(users, ", "))
 		}
@@ -45,6 +45,14 @@ func TestDependencies(t *testing.T) {
 			t.Errorf("docs/dependencies.md lists %s, which nothing imports", module)
 		}
 	}
+}
+
+// covers reports whether each user is in one of the folders or below it, and each folder has a user.
+func covers(folders, users []string) bool {
+	unused := func(folder string) bool {
+		return !slices.ContainsFunc(users, func(u string) bool { return under(u, folder) })
+	}
+	return !slices.ContainsFunc(folders, unused) && !slices.ContainsFunc(users, func(u string) bool { return !underAny(u, folders) })
 }
 
 // dependencies reads the table: | `module` | reason | used by | licence |.

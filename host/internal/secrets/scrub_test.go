@@ -38,13 +38,13 @@ func TestScrubberFindsEverySpelling(t *testing.T) {
 
 func TestScrubberFindsParts(t *testing.T) {
 	const line = "MIIEvQIBADANBgkqhkiG9w0BAQEFAASCBKcwggSjAgEAAoIBAQC7"
-	s := secrets.NewScrubber(map[string]string{"PEM": "-----BEGIN\n" + line + "\n-----END", "DB": "postgres://u:hunter22@h/d"},
+	s := secrets.NewScrubber(map[string]string{"PEM": "-----BEGIN\n" + line + "\n-----END", "DB": "mysql://u:hunter22@h/d"},
 		map[string]string{"Authorization": "Bearer t0ken-1"})
 	for text, want := range map[string]string{
 		"line 2: " + line:            "line 2: [secret.PEM]",
 		line[7:23] + "...":           "[secret.PEM]...",
 		"hunter22 or t0ken-1t0ken-1": "[secret.DB] or [secret.Authorization][secret.Authorization]",
-		"Bearer of postgres://":      "Bearer of postgres://",
+		"Bearer of mysql://":      "Bearer of mysql://",
 	} {
 		if got := s.String(text); got != want {
 			t.Errorf("%s: got %s, want %s", text, got, want)

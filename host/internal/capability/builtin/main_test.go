@@ -9,6 +9,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	confined := loopbacktest.Confine(m)
 	builtin.All = append(builtin.All, reverse)
-	os.Exit(loopbacktest.Confine(m).Run())
+	os.Exit(confined.Run())
 }
