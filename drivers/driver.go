@@ -220,7 +220,8 @@ type Remover interface {
 // Replicator is implemented by drivers whose broker is a cluster that can keep several replicas of its data.
 type Replicator interface {
 	// Replicate adds replicas to everything that guesthand has created on the broker, up to the configured number.
-	// It returns what had fewer. With dry it changes nothing. Hosts may be running meanwhile.
+	// It waits until the new replicas are complete, and returns what had fewer. With dry it changes nothing and does not
+	// wait. Hosts may be running meanwhile.
 	Replicate(ctx context.Context, dry bool) ([]Replicas, error)
 }
 

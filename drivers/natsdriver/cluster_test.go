@@ -74,8 +74,16 @@ func TestReplicas(t *testing.T) {
 	if err != nil || len(few) != len(everything) || few[0].Has != 1 || few[0].Wanted != 3 {
 		t.Errorf("with fewer than three: %v, %v", few, err)
 	}
+	const messages = 200
+	queuetest.Send(t, openQueue(t, single, drivers.QueueOptions{SendOnly: true}),
+		slices.Repeat([]drivers.Message{{Job: "j", Payload: make([]byte, 32<<10)}}, messages)...)
 	if changed, err := d.Replicate(t.Context(), false); err != nil || len(changed) != len(few) {
 		t.Errorf("scaled: %v, %v", changed, err)
+	}
+	for _, n := range c.Nodes {
+		if stored, consumers := n.Stored(t, "guesthand_q"); stored < messages || consumers == 0 {
+			t.Errorf("after scaling: node %s has %d of %d messages and %d consumers", n.Name, stored, messages, consumers)
+		}
 	}
 	for name, n := range replicas(t, c.URL()) {
 		if n != 3 {
@@ -109,12 +117,6 @@ func TestScaledBucketIsUpToDate(t *testing.T) {
 	if few, err := d.Replicate(t.Context(), false); err != nil || len(few) != 1 {
 		t.Fatal(few, err)
 	}
-	_, js := client(t, c.Nodes[0].Server)
-	eventually(t, "two followers", func() bool {
-		s, err := js.Stream(t.Context(), "KV_guesthand-kv_b")
-		return err == nil && len(s.CachedInfo().Cluster.Replicas) == 2 &&
-			!slices.ContainsFunc(s.CachedInfo().Cluster.Replicas, func(p *jetstream.PeerInfo) bool { return !p.Current })
-	})
 	stale := 0
 	for i, end := 0, time.Now().Add(4*time.Second); time.Now().Before(end); i++ { // followers answer after a second
 		b, want := buckets[i%3], fmt.Append(nil, i)

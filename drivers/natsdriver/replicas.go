@@ -18,6 +18,9 @@ const (
 	usualReplicas = 3
 	// peerWait is how long the creation of a stream waits for the nodes of a cluster that has just started.
 	peerWait = 10 * time.Second
+	// copyWait is how long Replicate waits for the new replicas of a stream, and copyTick how often it asks.
+	copyWait = 30 * time.Minute
+	copyTick = 200 * time.Millisecond
 )
 
 // Error codes for streams that the server cannot place.
@@ -100,29 +103,102 @@ func (d *Driver) Replicate(ctx context.Context, dry bool) ([]drivers.Replicas, e
 	return slices.DeleteFunc(found, func(r drivers.Replicas) bool { return r.Name == "" }), err
 }
 
-// replicate adds replicas to a stream. The result is empty if the stream has enough, or if others made it.
+// replicate adds replicas to a stream, and waits until they have its contents. The result is empty if the stream has
+// enough, or if others made it.
 func (d *Driver) replicate(ctx context.Context, name string, dry bool) (none drivers.Replicas, err error) {
 	s, err := d.stream(ctx, name)
 	if err != nil {
 		return none, err
 	}
 	want, info := cmp.Or(d.o.Replicas, usualReplicas), s.CachedInfo()
-	if !ours(info.Config.Metadata) || !replicable(info) || info.Config.Replicas >= want {
+	if !ours(info.Config.Metadata) || !replicable(info) || filled(info) >= want {
 		return none, nil
 	}
-	found := drivers.Replicas{Name: name, Has: info.Config.Replicas, Wanted: want}
+	found := drivers.Replicas{Name: name, Has: filled(info), Wanted: want}
 	if dry {
 		return found, nil
 	}
-	info.Config.Replicas = want
-	_, err = d.js.UpdateStream(ctx, info.Config)
+	if info.Config.Replicas < want {
+		info.Config.Replicas = want
+		_, err = d.js.UpdateStream(ctx, info.Config)
+	}
 	if tooFewNodes(err) {
 		return none, fmt.Errorf("the cluster has fewer than %d nodes: %w", want, err)
+	}
+	if err == nil {
+		err = d.awaitCopies(ctx, s, want)
 	}
 	if err != nil {
 		return none, err
 	}
 	return found, nil
+}
+
+// filled returns how many replicas a stream had before a change that the server is still carrying out, or else how
+// many it has.
+func filled(info *jetstream.StreamInfo) int {
+	if change := info.Cluster.Desired; change != nil && change.Origin != nil && change.Origin.Replicas > 0 {
+		return min(change.Origin.Replicas, info.Config.Replicas)
+	}
+	return info.Config.Replicas
+}
+
+// awaitCopies waits until n nodes have a stream and its consumers.
+func (d *Driver) awaitCopies(ctx context.Context, s jetstream.Stream, n int) error {
+	ctx, cancel := context.WithTimeout(ctx, copyWait)
+	defer cancel()
+	for {
+		missing := missingCopy(ctx, s, n) // also if the cluster does not answer, since it elects leaders meanwhile
+		if missing == nil || errors.Is(missing, jetstream.ErrStreamNotFound) {
+			return missing
+		}
+		if err := pause(ctx, copyTick); err != nil {
+			return fmt.Errorf("stopped waiting for its replicas, which the cluster goes on filling: %w", missing)
+		}
+	}
+}
+
+// missingCopy returns nil if n nodes have a stream and its consumers, and otherwise what is missing.
+func missingCopy(ctx context.Context, s jetstream.Stream, n int) error {
+	info, err := ask(ctx, func(ctx context.Context) (*jetstream.StreamInfo, error) { return s.Info(ctx) })
+	if err != nil {
+		return err
+	}
+	if err := behind(info.Cluster, n); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	consumers := s.ListConsumers(ctx)
+	for c := range consumers.Info() {
+		if c.Config.Replicas == 0 { // it has as many as its stream
+			err = cmp.Or(err, wrap(behind(c.Cluster, n), "consumer "+c.Name))
+		}
+	}
+	return cmp.Or(consumers.Err(), err)
+}
+
+// followerLag is how many writes a replica may lack while it keeps up. The leader confirms a write when most nodes have
+// it, so under load the others are almost never current.
+const followerLag = 32
+
+// behind returns why a stream or a consumer does not have n whole replicas yet, or nil.
+func behind(c *jetstream.ClusterInfo, n int) error {
+	switch {
+	case c == nil || c.Leader == "":
+		return errors.New("it has no leader")
+	case c.Desired != nil:
+		// The server calls a new replica current as soon as it has the leader's log, even while it has no message.
+		return errors.New("the cluster is still adding replicas")
+	case len(c.Replicas)+1 < n:
+		return fmt.Errorf("it has %d of %d replicas", len(c.Replicas)+1, n)
+	}
+	for _, r := range c.Replicas {
+		if r.Offline || r.Pending || r.Active == 0 || !r.Current && (r.Lag == 0 || r.Lag > followerLag) {
+			return fmt.Errorf("node %s has not caught up", r.Name)
+		}
+	}
+	return nil
 }
 
 // replicable reports whether a stream is on a cluster that can have other nodes. A single leaf node reports a cluster

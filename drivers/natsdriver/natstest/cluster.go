@@ -232,6 +232,35 @@ func (n *Node) leader(stream, consumer string) string {
 	return ""
 }
 
+// Stored returns how many messages of a stream this node has, and how many of its consumers.
+func (n *Node) Stored(t testing.TB, stream string) (messages, consumers int) {
+	t.Helper()
+	var all struct {
+		Accounts []struct {
+			Streams []struct {
+				Name  string
+				State struct {
+					Messages  int
+					Consumers int `json:"consumer_count"`
+				}
+			} `json:"stream_detail"`
+		} `json:"account_details"`
+	}
+	for end := time.Now().Add(upWait); !n.get("/jsz?streams=true", &all); time.Sleep(20 * time.Millisecond) {
+		if time.Now().After(end) {
+			t.Fatalf("node %s: no monitoring after %s", n.Name, upWait)
+		}
+	}
+	for _, a := range all.Accounts {
+		for _, s := range a.Streams {
+			if s.Name == stream {
+				return s.State.Messages, s.State.Consumers
+			}
+		}
+	}
+	return 0, 0
+}
+
 // get reads a page of the server's monitoring. It reports whether the server is well and the page could be read.
 func (n *Node) get(page string, into any) bool {
 	client := http.Client{Timeout: time.Second}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"os"
 	"slices"
 	"strings"
 
@@ -42,9 +43,9 @@ func NewMigrate(g *cli.Globals) *cobra.Command {
 		Use: "migrate [BROKER]", Short: "Update the tables of PostgreSQL and the replicas of NATS",
 		Args: cobra.MaximumNArgs(1),
 		Long: "Create the tables of a PostgreSQL broker, or update them to this version. On a NATS cluster, add replicas to\n" +
-			"the streams of guesthand that have fewer than configured. Without BROKER, do this for all brokers of both\n" +
-			"kinds. Messages are kept, hosts can keep running, and it is safe to run this command several times, even at\n" +
-			"the same time.",
+			"the streams of guesthand that have fewer than configured, and wait until they have all messages. Without\n" +
+			"BROKER, do this for all brokers of both kinds. Messages are kept, hosts can keep running, and it is safe to run\n" +
+			"this command several times, even at the same time.",
 		Example: `  guesthand migrate
   guesthand migrate db --print | psql app`,
 		RunE: func(c *cobra.Command, args []string) error {
@@ -121,6 +122,10 @@ func migratable(c *config.Config, args []string, sql bool) ([]config.Broker, err
 func replicate(ctx context.Context, g *cli.Globals, out io.Writer, c *config.Config, b config.Broker) error {
 	brokers := host.NewBrokers(c, drivers.OpenOptions{Worker: host.WorkerName(), Logger: slog.New(slog.DiscardHandler)},
 		drivers.QueueOptions{})
+	// The second call reports any error of the first.
+	if few, err := brokers.Replicate(ctx, b.Name, true); err == nil && len(few) > 0 {
+		fmt.Fprintf(os.Stderr, "%s: adding replicas, and waiting until they have all messages\n", b.Name)
+	}
 	few, err := brokers.Replicate(ctx, b.Name, false)
 	err = errors.Join(err, brokers.Close(context.WithoutCancel(ctx)))
 	for _, r := range few {
