@@ -15,6 +15,7 @@ type Kind struct {
 	Names    []string  // the keys of [queues.*.NAME]: a queue's names on the broker, in place of the default ones
 	Values   bool      // the driver implements KeyValue
 	Fair     bool      // its queues can have Subqueues
+	Keys     bool      // all its queues have Caps.Keys
 	Volatile bool      // messages and values are lost when the host process ends
 
 	// Alone may be nil. It reports whether no other host can use a broker with these settings.

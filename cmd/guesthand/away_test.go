@@ -144,7 +144,7 @@ func TestBrokerGoesAwayWhileReceiving(t *testing.T) {
 	p.waitFor("connection to NATS lost")
 	out, talk, status := s.do("send", "q", "puppet", "--payload", "0")
 	if status != exitUnreachable || out != "" || !strings.Contains(talk, "guesthand: send to q: ") ||
-		!strings.Contains(talk, "may or may not have the last message") {
+		!strings.Contains(talk, "may or may not have the last message; if you use --key") {
 		t.Errorf("send while the broker is away: status %d, %q, %s", status, out, talk)
 	}
 	if out, talk, status := s.do("queues"); status != exitUnreachable || len(strings.Fields(out)) != 16 || strings.Count(out, " - ") != 4 {

@@ -129,7 +129,7 @@ func send(ctx context.Context, g *cli.Globals, out io.Writer, f sendFlags, queue
 		if f.count > 1 {
 			fmt.Fprintf(os.Stderr, "guesthand: the broker accepted %d of %d messages\n", accepted, f.count)
 		}
-		return sendError(err)
+		return sendError(err, sendAgain(g, queue, m))
 	}
 	if last.Duplicate {
 		fmt.Fprintf(os.Stderr, "dropped: %s\n", seenBefore(m, last))
@@ -199,7 +199,7 @@ func sendSome(ctx context.Context, s host.Service, queue string, m drivers.Messa
 
 // sendError adds the exit status to an error of sending. Either the user must change the message, or the broker
 // may or may not have received it.
-func sendError(err error) error {
+func sendError(err error, again string) error {
 	var remote *admin.RemoteError
 	switch {
 	case errors.Is(err, drivers.ErrInvalid), errors.Is(err, drivers.ErrTooLarge), errors.Is(err, drivers.ErrUnsupported),
@@ -210,8 +210,20 @@ func sendError(err error) error {
 	if code, _ := cli.Classify(err); code != cli.ExitNotFine && (remote == nil || code != cli.ExitUnreachable) {
 		return err
 	}
-	return cli.Fail(cli.ExitUnreachable, "the broker may or may not have the last message; "+
-		"if you use --key, you can safely send it again", err)
+	return cli.Fail(cli.ExitUnreachable, "the broker may or may not have the last message; "+again, err)
+}
+
+// sendAgain says whether it is safe to send a message again. It recommends a key only if the queue is known to take one.
+func sendAgain(g *cli.Globals, queue string, m drivers.Message) string {
+	if m.Key != "" {
+		return "you can safely send it again with the same --key"
+	}
+	if c, err := g.InProject().Load(); err == nil && g.Host == "" {
+		if kind := c.Brokers[c.Queues[queue].Broker].Kind; kind != nil && kind.Keys {
+			return "if you use --key, you can safely send it again"
+		}
+	}
+	return "if you send it again, it may run twice"
 }
 
 // printSent prints the id of a message. For a duplicate this is the id of the first message, if the broker
