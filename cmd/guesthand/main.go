@@ -50,14 +50,21 @@ func command() int {
 
 func newRoot() *cobra.Command {
 	g := &cli.Globals{Version: buildVersion()}
+	wantsVersion := false
 	root := &cobra.Command{
 		Use: "guesthand", Short: "Run queue handlers as WebAssembly plug-ins",
 		Long: "guesthand runs queue handlers as WebAssembly plug-ins: drop a .wasm file into a directory, name a\n" +
 			"message broker in a TOML file, and your handler gets messages, with retries, delays and dead letters.",
 		SilenceErrors: true, SilenceUsage: true,
 		Args: cobra.NoArgs,
-		RunE: func(c *cobra.Command, _ []string) error { return c.Help() },
+		RunE: func(c *cobra.Command, _ []string) error {
+			if wantsVersion {
+				return printVersion(c.OutOrStdout(), g)
+			}
+			return c.Help()
+		},
 	}
+	root.Flags().BoolVar(&wantsVersion, "version", false, "print the version")
 	root.SetOut(os.Stdout)
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		return cli.Fail(cli.ExitUsage, "see: "+c.CommandPath()+" --help", err)
@@ -82,8 +89,8 @@ func addCommands(root *cobra.Command, g *cli.Globals) {
 		}
 		root.AddCommand(commands...)
 	}
-	group("Run a host", serve.NewRun(g), operate.NewDeploy(g), setup.NewCheck(g), setup.NewMigrate(g),
-		setup.NewCluster(g), bench.NewCommand(g))
+	group("Run a host", serve.NewRun(g), operate.NewReload(g), operate.NewDeploy(g), setup.NewCheck(g),
+		setup.NewMigrate(g), setup.NewCluster(g), bench.NewCommand(g))
 	group("Write a handler", scaffold.NewCommand(g), author.NewBuild(g), author.NewInvoke(g), author.NewTest(g),
 		author.NewDev(g), author.NewInspect(g), author.NewRecord(g), author.NewReplay(g), author.NewCompare(g))
 	group("See what happens", operate.NewStatus(g), operate.NewQueues(g), operate.NewRuns(g), operate.NewHosts(g),

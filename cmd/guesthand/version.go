@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"io"
 	"runtime"
 	"runtime/debug"
 
@@ -47,16 +48,19 @@ func versionOf(info *debug.BuildInfo) string {
 func newVersion(g *cli.Globals) *cobra.Command {
 	return &cobra.Command{
 		Use: "version", Short: "Print the version", Args: cobra.NoArgs,
-		RunE: func(c *cobra.Command, _ []string) error {
-			engine := dependency("github.com/tetratelabs/wazero")
-			if g.JSON {
-				return cli.JSONLine(c.OutOrStdout(), map[string]string{"version": buildVersion(), "go": runtime.Version(),
-					"wazero": engine, "os": runtime.GOOS, "arch": runtime.GOARCH})
-			}
-			_, err := fmt.Fprintf(c.OutOrStdout(), "guesthand %s (%s, wazero %s, %s/%s)\n", buildVersion(), runtime.Version(), engine, runtime.GOOS, runtime.GOARCH)
-			return err
-		},
+		RunE: func(c *cobra.Command, _ []string) error { return printVersion(c.OutOrStdout(), g) },
 	}
+}
+
+func printVersion(w io.Writer, g *cli.Globals) error {
+	engine := dependency("github.com/tetratelabs/wazero")
+	if g.JSON {
+		return cli.JSONLine(w, map[string]string{"version": g.Version, "go": runtime.Version(),
+			"wazero": engine, "os": runtime.GOOS, "arch": runtime.GOARCH})
+	}
+	_, err := fmt.Fprintf(w, "guesthand %s (%s, wazero %s, %s/%s)\n", g.Version, runtime.Version(), engine,
+		runtime.GOOS, runtime.GOARCH)
+	return err
 }
 
 // dependency returns the version of a module in this build.

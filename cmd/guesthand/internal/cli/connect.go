@@ -61,6 +61,20 @@ func (g *Globals) Connect(ctx context.Context) (s host.Service, done func(), err
 	return local(ctx, c)
 }
 
+// RunningHost is Connect for a command that needs a running host.
+func (g *Globals) RunningHost(ctx context.Context) (*admin.Client, error) {
+	s, done, err := g.Connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if client, running := s.(*admin.Client); running { // a client has nothing to close
+		return client, nil
+	}
+	done()
+	return nil, Fail(ExitUnreachable, "start one with guesthand run, or name it with "+HostExample,
+		errors.New("no host is running here"))
+}
+
 // HostExample is an example of --host, for hints.
 const HostExample = "--host http://127.0.0.1:7070"
 

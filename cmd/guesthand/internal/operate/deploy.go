@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -63,15 +62,9 @@ func NewDeploy(g *cli.Globals) *cobra.Command {
 // Deploy returns the state of the job once the module serves it.
 func Deploy(ctx context.Context, g *cli.Globals, job string, module []byte, longest time.Duration) (
 	s plugindir.Status, err error) {
-	service, done, err := g.Connect(ctx)
+	client, err := g.RunningHost(ctx)
 	if err != nil {
 		return s, err
-	}
-	defer done()
-	client, running := service.(*admin.Client)
-	if !running {
-		return s, cli.Fail(cli.ExitUnreachable, "start one with guesthand run, or name it with "+cli.HostExample,
-			errors.New("no host is running here"))
 	}
 	if err := client.Deploy(ctx, job, module); err != nil {
 		return s, err

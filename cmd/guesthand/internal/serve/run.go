@@ -33,8 +33,8 @@ func NewRun(g *cli.Globals) *cobra.Command {
 	return &cobra.Command{
 		Use: "run", Short: "Run the host", Args: cobra.NoArgs,
 		Long: "Run the host. On the first SIGINT or SIGTERM, it stops receiving messages and waits for running\n" +
-			"handlers, at most for the time `drain`. The second signal ends it at once. SIGHUP reads the\n" +
-			"configuration again.\n\n" +
+			"handlers, at most for the time `drain`. The second signal ends it at once. `guesthand reload` or\n" +
+			"SIGHUP makes it read the configuration again.\n\n" +
 			"The exit status is 78 if the configuration is wrong, and 3 if a broker cannot be reached.",
 		RunE: func(c *cobra.Command, _ []string) error {
 			err := run(c.Context(), g)
