@@ -29,7 +29,8 @@ type Service interface {
 	// AllRuns is Runs for the ledgers of all hosts.
 	AllRuns(ctx context.Context, f ledger.Filter) (Gathered[ledger.Row], error)
 	// End waits until a message has ended and returns its last run, on whatever host. If ctx ends first, it returns ctx's
-	// error. If queue is not "", End looks only there.
+	// error. If queue is not "", End looks only there. A message whose dead letter was replayed has not ended, as far as
+	// the broker can tell (Caps.BrowseDead).
 	End(ctx context.Context, queue, id string) (*ledger.Row, error)
 	// Waiting lists the messages that this host knows and that have not finished, and why each one waits. It uses the
 	// filter's Queue, Job, ID and Limit. Running messages come first, then the others by the time of their next run.

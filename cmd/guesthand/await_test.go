@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/cli"
@@ -129,4 +130,36 @@ func TestWaitInOneQueue(t *testing.T) {
 	ask("another host", idle)
 	p.stop()
 	ask("no host", busy)
+}
+
+// After a replay, --wait waits for the new outcome. A death stands while its letter is there, and after it was dropped.
+func TestWaitAfterReplay(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "[brokers.b]\ndriver = \"embedded\"\n[queues.q]\nbroker = \"b\"\nretry = {}\n[admin]\nlisten = \"none\"\n")
+	s.puppet("puppet")
+	p := s.start()
+	kept, dropped, replayed := s.send("12;broken"), s.send("12;broken"), s.send("12;broken")
+	hosttest.Eventually(t, patience, "three deaths", func() bool { return len(s.runs()) == 3 })
+	s.must("pause", "q")
+	s.must("dead", "drop", "q", dropped)
+	s.must("dead", "replay", "q", replayed)
+	expect := func(id, timeout string, want int, text string) {
+		t.Helper()
+		if _, talk, status := s.do("runs", "--id", id, "--wait", "--timeout", timeout); status != want || !strings.Contains(talk, text) {
+			t.Errorf("status %d, want %d and %q: %s", status, want, text, talk)
+		}
+	}
+	expect(kept, "1m", exitNotFine, "became a dead letter")
+	expect(dropped, "1m", exitNotFine, "became a dead letter")
+	expect(replayed, "1s", exitUnreachable, "has not ended within")
+	p.stop()
+	expect(dropped, "1m", exitNotFine, "became a dead letter")
+	expect(replayed, "1m", exitUnreachable, "no host is running here")
+
+	hosttest.Install(t, filepath.Join(s.dir, "plugins"), "puppet", hosttest.Noop(t))
+	s.start()
+	var waiting sync.WaitGroup
+	defer waiting.Wait()
+	waiting.Go(func() { expect(replayed, "1m", 0, "") })
+	s.must("resume", "q")
 }

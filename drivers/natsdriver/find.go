@@ -42,6 +42,11 @@ type found struct {
 	shared bool
 }
 
+// replayed reports whether the message is the replay of a dead letter, and has not ended again. A search returns it even
+// if a worker may have it, since the server does not tell that from a message that was put back. If it were not found,
+// its death would count as its end.
+func (f *found) replayed() bool { return f.t.prior > 0 && !f.shared }
+
 // position is how far the consumer has read its stream.
 type position struct {
 	jetstream.SequenceInfo
@@ -136,7 +141,7 @@ func (q *queue) eachDelayed(ctx context.Context, what, id string,
 			if err := then(f); err != nil {
 				return ds, fmt.Errorf("%s %s: %w", what, id, err)
 			}
-		} else if f.due.IsZero() && f.t.deliveries > 0 {
+		} else if f.due.IsZero() && f.t.deliveries > 0 && !f.replayed() {
 			continue // most likely a worker has the message
 		}
 		f.d.NotBefore, f.d.Token = f.due, nil

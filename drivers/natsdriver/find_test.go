@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/internal/queuetest"
 	"github.com/guesthand/guesthand/drivers/natsdriver"
 	"github.com/guesthand/guesthand/drivers/natsdriver/natstest"
 )
@@ -85,4 +86,30 @@ func TestPromoteBeforeTheFirstHost(t *testing.T) {
 	if d := receive(t, host, 1)[0]; d.ID != "a" {
 		t.Errorf("received %s", d.ID)
 	}
+}
+
+// A replayed message is found until it ends, also after a host has put it back.
+func TestFindAReplayThatWasPutBack(t *testing.T) {
+	q := opened(t, natstest.Start(t), natsdriver.Options{}, drivers.QueueOptions{Create: true})
+	queuetest.SendIDs(t, q, "m")
+	settle(t, q, drivers.Settlement{Delivery: receive(t, q, 1)[0], Verdict: drivers.Dead,
+		Carry: drivers.Carry{Tally: drivers.Tally{Failures: 1}}, Death: &drivers.Death{Reason: "test"}})
+	letters, err := q.(drivers.DeadLetters).GetDead(t.Context(), "m")
+	if err == nil {
+		err = q.(drivers.DeadLetters).ReplayDead(t.Context(), letters[0].Entry)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	d := receive(t, q, 1)[0]
+	settle(t, q, requeue(d, d.Carry.Tally))
+	queuetest.Eventually(t, "it is found as ready", func() bool {
+		ds, err := q.(drivers.Finder).FindWaiting(t.Context(), "m")
+		return err == nil && ds[0].NotBefore.IsZero()
+	})
+	queuetest.SettleAll(t, q, drivers.Ack, receive(t, q, 1)...)
+	queuetest.Eventually(t, "it is gone", func() bool {
+		_, err := q.(drivers.Finder).FindWaiting(t.Context(), "m")
+		return errors.Is(err, drivers.ErrNotFound)
+	})
 }

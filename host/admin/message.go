@@ -38,24 +38,29 @@ type Fate struct {
 	Dead []drivers.DeadLetter `json:"dead"` // the current dead letters; empty if the broker cannot list them without consuming them
 	// Silent names the hosts that did not answer.
 	Silent []string `json:"silent,omitempty"`
+	// TimedOut: the request waited for the end of the message, and its time was over first.
+	TimedOut bool `json:"timed_out,omitempty"`
 }
 
 // message handles GET /v1/messages/ID. With ?wait=30s, it waits for the end of the message first.
 func (s *Server) message(w http.ResponseWriter, r *http.Request) {
 	id := r.PathValue("id")
 	queue := r.URL.Query().Get("queue")
+	timedOut := false
 	if v := r.URL.Query().Get("wait"); v != "" {
 		wait, err := config.ParseDuration(v)
 		if err != nil || wait < 0 {
 			s.fail(w, http.StatusBadRequest, fmt.Errorf("wait: %q is not a duration; write 30s, at most %s", v, maxWait))
 			return
 		}
-		if status, err := s.awaitEnd(r.Context(), queue, id, min(wait, maxWait)); err != nil {
+		status, err := s.awaitEnd(r.Context(), queue, id, min(wait, maxWait))
+		if timedOut = errors.Is(err, errNotEnded); err != nil && !timedOut {
 			s.fail(w, status, err)
 			return
 		}
 	}
 	f, err := s.fate(r.Context(), id, queue)
+	f.TimedOut = timedOut
 	respond(s, w, f, err)
 }
 
@@ -70,7 +75,9 @@ func (s *Server) calls(w http.ResponseWriter, r *http.Request) {
 	respond(s, w, whole(all), err)
 }
 
-// awaitEnd returns when the message has ended, the time is over, or the server stops.
+var errNotEnded = errors.New("the message has not ended")
+
+// awaitEnd returns when the message has ended. If the time is over or the server stops first, it returns errNotEnded.
 func (s *Server) awaitEnd(ctx context.Context, queue, id string, wait time.Duration) (status int, err error) {
 	select {
 	case s.waiters <- struct{}{}:
@@ -87,10 +94,14 @@ func (s *Server) awaitEnd(ctx context.Context, queue, id string, wait time.Durat
 		case <-waiting.Done():
 		}
 	}()
-	if _, err := s.host.End(waiting, queue, id); err != nil && waiting.Err() == nil {
+	switch _, err := s.host.End(waiting, queue, id); {
+	case err == nil:
+		return 0, nil
+	case waiting.Err() != nil:
+		return 0, errNotEnded
+	default:
 		return statusOf(err), err
 	}
-	return 0, nil
 }
 
 // End implements Service.
@@ -115,7 +126,7 @@ func (c *Client) End(ctx context.Context, queue, id string) (*ledger.Row, error)
 			continue
 		case err != nil:
 			return nil, err
-		case len(f.Runs) > 0 && f.Runs[0].Final():
+		case len(f.Runs) > 0 && f.Runs[0].Final() && !f.replayed(wait):
 			return &f.Runs[0], nil
 		}
 		if !wait {
@@ -126,6 +137,11 @@ func (c *Client) End(ctx context.Context, queue, id string) (*ledger.Row, error)
 			wait = true
 		}
 	}
+}
+
+// replayed reports whether the last run is a death that may have been undone. If the host has waited, it has decided that.
+func (f Fate) replayed(waited bool) bool {
+	return f.Runs[0].Settlement == ledger.DeadLettered && len(f.Dead) == 0 && (f.TimedOut || !waited && f.Now != nil)
 }
 
 // fate looks only in queue, if it is not "". There it also finds dead letters that no ledger knows any more.

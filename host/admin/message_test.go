@@ -1,7 +1,10 @@
 package admin_test
 
 import (
+	"encoding/json"
 	"net/http"
+	"net/http/httptest"
+	"strings"
 	"testing"
 	"time"
 
@@ -49,5 +52,32 @@ func TestWaitersAreBounded(t *testing.T) {
 		if status := <-statuses; status != 200 {
 			t.Errorf("the waiting request got status %d", status)
 		}
+	}
+}
+
+// A host waits for at most a minute. If the message's last run is then still the death before its replay, the client
+// asks again.
+func TestClientPassesOverAReplayedDeath(t *testing.T) {
+	death := ledger.Row{ID: "m", Queue: "q", Attempt: 1, Settlement: ledger.DeadLettered, Finished: time.Now()}
+	address, _, _ := serve(t, &fake{rows: []ledger.Row{death}}, "")
+	if _, answer := request(t, "GET", "http://"+address+"/v1/messages/m?wait=1ms", "", nil); !strings.Contains(answer, `"timed_out":true`) {
+		t.Errorf("the host answers %s", answer)
+	}
+	answers := make(chan admin.Fate, 2)
+	answers <- admin.Fate{Runs: []ledger.Row{death}, TimedOut: true}
+	answers <- admin.Fate{Runs: []ledger.Row{{ID: "m", Attempt: 2, Settlement: ledger.Acked}, death}}
+	close(answers)
+	host := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		if err := json.NewEncoder(w).Encode(<-answers); err != nil {
+			t.Error(err)
+		}
+	}))
+	defer host.Close()
+	c, err := admin.NewClient(host.URL, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if row, err := c.End(t.Context(), "", "m"); err != nil || row.Attempt != 2 {
+		t.Errorf("%+v, %v", row, err)
 	}
 }

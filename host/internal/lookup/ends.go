@@ -112,15 +112,16 @@ func (e *Ends) ask(ctx context.Context, l Lookup, queue string, ids []string) {
 func (e *Ends) Await(ctx context.Context, l Lookup, queue, id string) (*ledger.Row, error) {
 	told, leave := e.wait(awaited{queue, id})
 	defer leave()
+	passed := undone{}
 	for {
-		last, err := l.ended(ctx, queue, id)
+		last, err := l.ended(ctx, queue, id, passed)
 		if last != nil || err != nil {
 			return last, err
 		}
 		select {
 		case last := <-told:
-			if last != nil {
-				return last, nil
+			if last, err := passed.end(ctx, l, last); last != nil || err != nil {
+				return last, err
 			}
 		case <-ctx.Done():
 			return nil, ctx.Err()
@@ -135,8 +136,9 @@ const endTick = 500 * time.Millisecond
 func (l Lookup) End(ctx context.Context, queue, id string) (*ledger.Row, error) {
 	tick := time.NewTicker(endTick)
 	defer tick.Stop()
+	passed := undone{}
 	for {
-		last, err := l.ended(ctx, queue, id)
+		last, err := l.ended(ctx, queue, id, passed)
 		if last != nil || err != nil {
 			return last, err
 		}
@@ -148,11 +150,11 @@ func (l Lookup) End(ctx context.Context, queue, id string) (*ledger.Row, error) 
 	}
 }
 
-// ended returns the run that ended a message on this host, or nil.
-func (l Lookup) ended(ctx context.Context, queue, id string) (*ledger.Row, error) {
+// ended returns the run that ended a message, or nil if this host's ledger has no such run.
+func (l Lookup) ended(ctx context.Context, queue, id string, passed undone) (*ledger.Row, error) {
 	rows, err := l.Runs(ctx, ledger.Filter{ID: id, Queue: queue, Limit: 1})
-	if err != nil || len(rows) == 0 || !rows[0].Final() {
+	if err != nil || len(rows) == 0 {
 		return nil, err
 	}
-	return &rows[0], nil
+	return passed.end(ctx, l, &rows[0])
 }

@@ -32,8 +32,8 @@ func (l Lookup) Waiting(ctx context.Context, f ledger.Filter) ([]worker.Waiting,
 	return l.find(ctx, f, last)
 }
 
-// AllWaiting is Waiting for all hosts.
-func (l Lookup) AllWaiting(ctx context.Context, f ledger.Filter) (peers.Gathered[worker.Waiting], error) {
+// allKnown is known for all hosts.
+func (l Lookup) allKnown(ctx context.Context, f ledger.Filter) (peers.Gathered[worker.Waiting], error) {
 	all, err := peers.Gather[worker.Waiting](ctx, l.Peers, peers.Question{Waiting: &f})
 	if err != nil {
 		return all, err
@@ -45,7 +45,14 @@ func (l Lookup) AllWaiting(ctx context.Context, f ledger.Filter) (peers.Gathered
 	if err != nil && !(errors.Is(err, ErrNoLedger) && len(all.Items) > 0) {
 		return all, err
 	}
-	if all.Items, err = l.latest(ctx, append(all.Items, own...)); err != nil {
+	all.Items, err = l.latest(ctx, append(all.Items, own...))
+	return all, err
+}
+
+// AllWaiting is Waiting for all hosts.
+func (l Lookup) AllWaiting(ctx context.Context, f ledger.Filter) (peers.Gathered[worker.Waiting], error) {
+	all, err := l.allKnown(ctx, f)
+	if err != nil {
 		return all, err
 	}
 	if f.ID != "" && len(all.Items) == 0 {

@@ -259,16 +259,29 @@ func (s onlyHere) AllWaiting(ctx context.Context, f ledger.Filter) (all host.Gat
 // await waits for a message that was sent earlier and prints its end, like send --wait.
 func await(ctx context.Context, g *cli.Globals, out io.Writer, s host.Service, queue, id string, timeout time.Duration) error {
 	if _, hostless := s.(*host.Operations); hostless {
-		rows, err := s.Runs(ctx, ledger.Filter{ID: id, Queue: queue, Limit: 1})
+		ended, err := hasEnded(ctx, s, ledger.Filter{ID: id, Queue: queue, Limit: 1})
 		if err != nil {
 			return err
 		}
-		if len(rows) == 0 || !rows[0].Final() {
+		if !ended {
 			return cli.Fail(cli.ExitUnreachable, "start a host with guesthand run, or name the host that runs the message with --host URL",
 				fmt.Errorf("message %s has not ended, and no host is running here", id))
 		}
 	}
 	return printFate(ctx, g, out, &waiter{s: s, queue: queue, ledger: true}, id, timeout)
+}
+
+// hasEnded reports whether the last run of a message ended it, and no replay has brought it back.
+func hasEnded(ctx context.Context, s host.Service, f ledger.Filter) (bool, error) {
+	rows, err := s.Runs(ctx, f)
+	if err != nil || len(rows) == 0 {
+		return false, err
+	}
+	if rows[0].Settlement != ledger.DeadLettered {
+		return rows[0].Final(), nil
+	}
+	again, err := s.Waiting(ctx, f)
+	return len(again) == 0, err
 }
 
 // waiting prints messages that have not finished.
