@@ -37,10 +37,10 @@ func NoteEnd(ctx context.Context, b drivers.Bucket, h drivers.Header) error {
 	text, _ := h.Get(HeaderTime)
 	due, err := time.Parse(time.RFC3339, text)
 	if err != nil || name == "" {
-		return fmt.Errorf("the message lacks a valid %s or %s", HeaderName, HeaderTime)
+		return fmt.Errorf("%w: it lacks a valid %s or %s", drivers.ErrInvalid, HeaderName, HeaderTime)
 	}
 	state, err := Read(ctx, b, name)
-	if err != nil {
+	if err != nil && !errors.Is(err, drivers.ErrNotFound) {
 		return err
 	}
 	if !sameSecond(state.Sent, due) && (state.Claim == nil || !sameSecond(state.Claim.Due, due)) {
