@@ -8,6 +8,8 @@ import (
 	"os"
 	"sync"
 	"time"
+
+	"github.com/guesthand/guesthand/host/saved"
 )
 
 // KeyPair is a certificate and its key in PEM files. It reads the files again when they change, so that a
@@ -74,10 +76,30 @@ func (p *KeyPair) readLocked() error {
 	if err != nil {
 		return err
 	}
-	pair, err := tls.LoadX509KeyPair(p.cert, p.key)
+	pair, err := loadPair(p.cert, p.key)
 	if err != nil {
 		return fmt.Errorf("certificate %s with key %s: %w", p.cert, p.key, err)
 	}
 	p.pair, p.stamp = &pair, stamp
 	return nil
+}
+
+func loadPair(certFile, keyFile string) (tls.Certificate, error) {
+	cert, certErr := readPEM(certFile)
+	key, keyErr := readPEM(keyFile)
+	if err := errors.Join(certErr, keyErr); err != nil {
+		return tls.Certificate{}, err
+	}
+	return tls.X509KeyPair(cert, key)
+}
+
+func readPEM(file string) ([]byte, error) {
+	data, err := os.ReadFile(file)
+	if err != nil {
+		return nil, err
+	}
+	if data, err = saved.PEM(data); err != nil {
+		return nil, fmt.Errorf("%s %w", file, err)
+	}
+	return data, nil
 }

@@ -1,9 +1,7 @@
 package config
 
 import (
-	"bytes"
 	"crypto/x509"
-	"errors"
 	"fmt"
 	"maps"
 	"net/http"
@@ -183,10 +181,8 @@ func (h *HTTP) roots(n node) {
 		n.fail("%v", err)
 		return
 	}
-	data, err = saved.Lines(data)
-	data = bytes.ReplaceAll(data, []byte("\ufeff"), nil) // in files that were joined, a mark would hide the next certificate
-	switch {
-	case err != nil && !errors.Is(err, saved.ErrNotUTF8): // the text between certificates may be anything
+	switch data, err := saved.PEM(data); {
+	case err != nil:
 		n.fail("%s %v", h.Roots, err)
 	case !x509.NewCertPool().AppendCertsFromPEM(data):
 		n.fail("%s has no certificates; it must be a PEM file", h.Roots)

@@ -68,6 +68,16 @@ func Lines(data []byte) ([]byte, error) {
 	return bytes.ReplaceAll(text, []byte("\r"), []byte("\n")), err
 }
 
+// PEM is Lines for certificates and keys. The text between them may have any encoding. In files that were joined, a byte
+// order mark would hide the next one.
+func PEM(data []byte) ([]byte, error) {
+	text, err := Lines(data)
+	if err != nil && !errors.Is(err, ErrNotUTF8) {
+		return nil, err
+	}
+	return bytes.ReplaceAll(text, []byte(byteOrderMark), nil), nil
+}
+
 // ReadFile returns the Lines of a file. Its errors name the file.
 func ReadFile(name string) ([]byte, error) {
 	data, err := os.ReadFile(name)

@@ -66,6 +66,13 @@ func TestTextKeepsLineEndsAndUnknownBytes(t *testing.T) {
 	}
 }
 
+func TestJoinedPEM(t *testing.T) {
+	got, err := saved.PEM([]byte("\ufeffone\r\n\xfc\n\ufefftwo\r\n"))
+	if string(got) != "one\n\xfc\ntwo\n" || err != nil {
+		t.Errorf("got %q, %v", got, err)
+	}
+}
+
 func FuzzLines(f *testing.F) {
 	for _, seed := range []string{"a\r\n", "\xff\xfea\x00", "\x00\x00\xfe\xff\x00\x00\x00a", "a\x00b\x00", "\xfe\xff\xd8\x3d"} {
 		f.Add([]byte(seed))
