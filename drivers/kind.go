@@ -58,6 +58,7 @@ const (
 	Duration       // a time.Duration, or Setting.Word
 	List           // a []string
 	Integer        // an int from 1 to Setting.Most
+	Size           // written in any unit; the value is an integer of bytes, or one with KiB, MiB or GiB
 )
 
 // Settings are the values of one [brokers.*] table by key. A key without a value is missing.

@@ -20,7 +20,7 @@ func TestAccountNeedsSizes(t *testing.T) {
 		t.Errorf("without sizes: %v", err)
 	}
 	d, err := natsdriver.Kind.Open(t.Context(),
-		drivers.Settings{"url": s.URL, "queue_size": "256KiB", "store_size": "1MiB"}, drivers.OpenOptions{})
+		drivers.Settings{"url": s.URL, "queue_size": "256KiB", "store_size": "1048576"}, drivers.OpenOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}

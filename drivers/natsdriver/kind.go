@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/guesthand/guesthand/drivers"
@@ -24,8 +25,8 @@ var Kind = drivers.Kind{
 		{Name: "key", Form: drivers.Path, Example: "client.key"},
 		{Name: "inbox", Example: "_INBOX_guesthand", Check: checkInbox},
 		{Name: "domain", Example: "hub", Check: checkDomain},
-		{Name: "queue_size", Example: "1GiB", Check: checkSize},
-		{Name: "store_size", Example: "64MiB", Check: checkSize},
+		{Name: "queue_size", Form: drivers.Size, Example: "1GiB"},
+		{Name: "store_size", Form: drivers.Size, Example: "64MiB"},
 		{Name: "replicas", Form: drivers.Integer, Most: 5},
 		settings.Replies(),
 	},
@@ -69,21 +70,14 @@ func checkDomain(s string) error {
 	return nil
 }
 
-var sizeForm = regexp.MustCompile(`^([0-9]{1,6}) ?([KMGT])iB$`)
+var sizeForm = regexp.MustCompile(`^([0-9]{1,19}) ?(|[KMGT]iB)$`)
 
-// sizeOf returns the bytes of a size such as 64MiB, or 0 if the text is not one.
+// sizeOf returns the bytes of a drivers.Size, or 0 if the text is not one.
 func sizeOf(s string) int64 {
 	parts := sizeForm.FindStringSubmatch(s)
 	if parts == nil {
 		return 0
 	}
 	n, _ := digits(parts[1]) // the pattern allows nothing else
-	return int64(n) << (10 * (1 + strings.Index("KMGT", parts[2])))
-}
-
-func checkSize(s string) error {
-	if sizeOf(s) == 0 {
-		return errors.New("is not a size; write a whole number above 0 with KiB, MiB, GiB or TiB, such as 64MiB")
-	}
-	return nil
+	return int64(n) << (10 * slices.Index([]string{"", "KiB", "MiB", "GiB", "TiB"}, parts[2]))
 }

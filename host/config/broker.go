@@ -126,6 +126,11 @@ func readSetting(owner string, s drivers.Setting, into drivers.Settings) setter 
 			}
 		case drivers.Path, drivers.Directory:
 			path(&v, s.Example)(n)
+		case drivers.Size:
+			var bytes uint64
+			if size(&bytes, 1<<10, 1<<60)(n); bytes > 0 {
+				v = FormatSize(bytes)
+			}
 		case drivers.Address:
 			address(&v)(n)
 		case drivers.Text:

@@ -34,6 +34,7 @@ var pigeon = drivers.Kind{
 		{Name: "food", Form: drivers.List, Example: "corn", Check: eatable},
 		{Name: "treat", Example: "corn", Check: eatable},
 		{Name: "flock", Form: drivers.Integer, Most: 9},
+		{Name: "bag", Form: drivers.Size},
 	},
 	Names: []string{"ring"},
 	Check: func(s drivers.Settings) (string, error) {

@@ -97,3 +97,12 @@ func FuzzUnits(f *testing.F) {
 		}
 	})
 }
+
+func TestSizeOfABroker(t *testing.T) {
+	for written, want := range map[string]string{`"10MB"`: "10000000", `"1.5 GiB"`: "1536MiB", "2048": "2KiB"} {
+		c := parse(t, minimal+"[brokers.p]\ndriver = 'pigeon'\nurl = 'pigeon://loft'\nbag = "+written)
+		if got := c.Brokers["p"].Settings.Text("bag"); got != want {
+			t.Errorf("%s: the driver gets %q, want %q", written, got, want)
+		}
+	}
+}
