@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode"
 
 	"github.com/BurntSushi/toml"
 
@@ -70,11 +71,29 @@ func (r *reader) decode(data []byte) (node, bool) {
 		_, err = toml.Decode(string(data), &doc)
 	}
 	if err != nil {
-		r.issues = append(r.issues, Issue{File: r.file, Line: syntaxLine(err, found), Text: "syntax: " + syntaxText(err)})
+		line := syntaxLine(err, found)
+		r.issues = append(r.issues, Issue{File: r.file, Line: line, Text: "syntax: " + syntaxText(err) + lookalike(data, line)})
 		return root, false
 	}
 	root.v = doc
 	return root, true
+}
+
+// lookalike names a character in a line that only looks like one of TOML's, as after a copy from a web page.
+func lookalike(data []byte, line int) string {
+	lines := strings.Split(string(data), "\n")
+	if line < 1 || line > len(lines) {
+		return ""
+	}
+	for _, r := range lines[line-1] {
+		switch {
+		case r > unicode.MaxASCII && invisible(r):
+			return fmt.Sprintf("; the line has the invisible character %U, so write a plain space in its place", r)
+		case strings.ContainsRune("“”„‘’", r):
+			return fmt.Sprintf(`; the line has the quote %c, so write a plain " in its place`, r)
+		}
+	}
+	return ""
 }
 
 func syntaxText(err error) string {

@@ -135,7 +135,11 @@ func TestSavedConfiguration(t *testing.T) {
 			t.Errorf("%q as a sidecar: %v", save(section), err)
 		}
 	}
-	if _, said := loadFiles(t, "config.toml", quiet+"# Gr\xfc\xdfe\n"); !strings.Contains(said, "line 6 that is not UTF-8") {
-		t.Errorf("Windows-1252: %s", said)
+	for line, want := range map[string]string{
+		"# Gr\xfc\xdfe": "line 6 that is not UTF-8", "lease =\u00a030": "invisible character U+00A0", "lease = “1m”": "the quote “",
+	} {
+		if _, said := loadFiles(t, "config.toml", quiet+line); !strings.Contains(said, want) {
+			t.Errorf("%q: %s", line, said)
+		}
 	}
 }
