@@ -59,7 +59,7 @@ func options(dir string, builtin *library) api.BuildOptions {
 			"process.env.NODE_ENV": `"production"`, "global": "globalThis", "import.meta.url": `"file:///handler.js"`,
 		},
 		MinifySyntax: true, // drops code for development
-		Plugins:      []api.Plugin{{Name: "guesthand", Setup: builtin.setup}},
+		Plugins:      []api.Plugin{{Name: "guesthand", Setup: builtin.setup}, decoder(loaders)},
 	}
 }
 

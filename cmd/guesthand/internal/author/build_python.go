@@ -18,6 +18,7 @@ import (
 	"github.com/guesthand/guesthand/abi/guest"
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/hint"
+	"github.com/guesthand/guesthand/host/saved"
 )
 
 // pythonBuild collects and compiles the modules of a Python handler.
@@ -185,11 +186,21 @@ func (b *pythonBuild) compile(m *guest.PythonModule) error {
 	if m.Binary || m.Name == "" {
 		return nil
 	}
+	source, encodingErr := saved.Text(m.Source)
+	switch {
+	case encodingErr == nil:
+		m.Source = source
+	case !errors.Is(encodingErr, saved.ErrNotUTF8): // else its first lines may name its encoding to Python
+		return fmt.Errorf("%s %w", m.File, encodingErr)
+	}
 	file := append([]byte(m.File+"\n"), m.Source...)
 	kept := filepath.Join(b.cache, fmt.Sprintf("%x", sha256.Sum256(file)))
 	output, err := os.ReadFile(kept)
 	if err != nil {
 		if output, err = b.runCompiler(m.File, file); err != nil {
+			if encodingErr != nil {
+				return fmt.Errorf("%w; %s %w", err, m.File, encodingErr)
+			}
 			return err
 		}
 		if b.cache != "" && replaceFile(kept, output) != nil {

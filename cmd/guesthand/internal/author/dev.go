@@ -21,6 +21,7 @@ import (
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/operate"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/saved"
 )
 
 // devTick is the interval at which dev looks for changed files.
@@ -196,7 +197,7 @@ func (d *devLoop) sources() (list []string, err error) {
 		add(filepath.Join(filepath.Dir(file), config.DotEnv))
 	}
 	ignored := []string{".?*", "*.wasm"}
-	if b, err := os.ReadFile(".gitignore"); err == nil {
+	if b, err := saved.ReadFile(".gitignore"); err == nil || errors.Is(err, saved.ErrNotUTF8) {
 		for line := range strings.Lines(string(b)) {
 			ignored = append(ignored, strings.Trim(line, "/\r\n "))
 		}

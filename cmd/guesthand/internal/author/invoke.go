@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -22,6 +23,7 @@ import (
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/saved"
 )
 
 type invokeFlags struct {
@@ -134,7 +136,10 @@ func invokedHandler(c *config.Config, f invokeFlags, file string) (h config.Hand
 	if err != nil {
 		return h, err
 	}
-	for _, w := range r.Warnings {
+	others := func(w config.Issue) bool {
+		return !strings.HasPrefix(strings.ReplaceAll(w.Key, `"`, ""), "handlers."+f.job+".")
+	}
+	for _, w := range append(slices.DeleteFunc(slices.Clone(c.Warnings), others), r.Warnings...) {
 		slog.New(plainLog{w: os.Stderr, level: slog.LevelWarn}).Warn(w.String())
 	}
 	h = r.Handler
@@ -231,7 +236,7 @@ func printInvocationText(w io.Writer, v Invocation) error {
 
 // readLetter reads a file with the output of `dead show --json`.
 func readLetter(file string) (l drivers.DeadLetter, err error) {
-	b, err := os.ReadFile(file)
+	b, err := saved.ReadFile(file)
 	if err != nil {
 		return l, err
 	}

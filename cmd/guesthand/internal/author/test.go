@@ -17,6 +17,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
@@ -24,6 +25,7 @@ import (
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/cli"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/saved"
 )
 
 // ExpectedFile says how the messages in its folder must end.
@@ -149,6 +151,15 @@ type sample struct {
 	want    expectation
 }
 
+// doubt says how an editor, or git on Windows, may have changed the sample.
+func (s sample) doubt() string {
+	doubt := cli.PayloadDoubt(s.name, s.payload)
+	if doubt == "" && utf8.Valid(s.payload) && bytes.Contains(s.payload, []byte("\r")) {
+		return s.name + " ends its lines with CRLF or CR, and the handler gets its bytes as they are"
+	}
+	return doubt
+}
+
 // readSamples reads the folder payloads in dir.
 func readSamples(dir string) ([]sample, error) {
 	dir = filepath.Join(dir, "payloads")
@@ -183,7 +194,7 @@ func readSamples(dir string) ([]sample, error) {
 
 // readExpected returns the expectations by the name of their sample. The file does not have to exist.
 func readExpected(file string) (want map[string]expectation, err error) {
-	b, err := os.ReadFile(file)
+	b, err := saved.ReadFile(file)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -192,6 +203,9 @@ func readExpected(file string) (want map[string]expectation, err error) {
 	}
 	d := json.NewDecoder(bytes.NewReader(b))
 	if err := d.Decode(&want); err != nil {
+		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+			return nil, fmt.Errorf("%s is empty, or lacks a closing brace", file)
+		}
 		if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
 			file += fmt.Sprint(":", 1+bytes.Count(b[:syntax.Offset], []byte("\n")))
 		}
@@ -219,6 +233,7 @@ type tested struct {
 	Payload string `json:"payload"` // the file
 	Passed  bool   `json:"passed"`
 	Want    string `json:"want,omitempty"` // what was expected instead
+	Note    string `json:"note,omitempty"` // how the file is saved, if that may be why it failed
 	Invocation
 }
 
@@ -268,7 +283,9 @@ func test(ctx context.Context, g *cli.Globals, out io.Writer, file, job string) 
 		}
 		t := tested{Payload: s.name, Invocation: newInvocation(m.Info(), r)}
 		t.Want = cmp.Or(outside.unlike(), s.want.unlike(t.Invocation, r.Output))
-		t.Passed = t.Want == ""
+		if t.Passed = t.Want == ""; !t.Passed {
+			t.Note = s.doubt()
+		}
 		passed = passed && t.Passed
 		if err := printTested(g, out, t, r); err != nil {
 			return false, err
@@ -297,6 +314,9 @@ func printTested(g *cli.Globals, out io.Writer, t tested, r engine.Result) error
 	}
 	if !t.Passed {
 		line += "\n      want " + cli.Printable(t.Want)
+	}
+	if t.Note != "" {
+		line += "\n      note " + cli.Printable(t.Note)
 	}
 	fmt.Fprintln(out, line)
 	for call := range strings.Lines(r.Log) { // the stack of a crash

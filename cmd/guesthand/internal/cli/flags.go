@@ -6,28 +6,68 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/saved"
 )
 
 // ReadPayload returns the payload for --payload, which is a text, @FILE, or @- for standard input.
-func ReadPayload(ctx context.Context, arg string) ([]byte, error) {
+func ReadPayload(ctx context.Context, arg string) (b []byte, err error) {
 	file, isFile := strings.CutPrefix(arg, "@")
 	switch {
 	case !isFile:
 		return []byte(arg), nil
 	case file == "-":
-		return readInput(ctx)
+		file = "standard input"
+		if b, err = readInput(ctx); err != nil {
+			return nil, err
+		}
+	default:
+		if b, err = os.ReadFile(file); err != nil {
+			return nil, Fail(ExitUsage, "a payload that begins with @ is the name of a file; @- is standard input",
+				fmt.Errorf("payload: %w", err))
+		}
 	}
-	b, err := os.ReadFile(file)
-	if err != nil {
-		return nil, Fail(ExitUsage, "a payload that begins with @ is the name of a file; @- is standard input", fmt.Errorf("payload: %w", err))
+	if doubt := PayloadDoubt(file, b); doubt != "" {
+		fmt.Fprintln(os.Stderr, "guesthand: warning:", doubt)
 	}
 	return b, nil
 }
+
+// PayloadDoubt says why a handler may not read a file as its author sees it, or "". Payloads are never converted: they
+// may be binary, or signed.
+func PayloadDoubt(file string, payload []byte) string {
+	form := saved.Form(payload)
+	isText := slices.Contains([]string{".json", ".jsonl", ".txt", ".csv"}, strings.ToLower(filepath.Ext(file)))
+	if form == "" && isText && !utf8.Valid(payload) {
+		form = "is not UTF-8, but perhaps Windows-1252"
+	}
+	if form == "" {
+		return ""
+	}
+	return file + " " + form + ", and the handler gets its bytes as they are; most handlers expect plain UTF-8"
+}
+
+// Duration is a flag that takes the durations of the configuration.
+type Duration time.Duration
+
+// Set implements pflag.Value.
+func (d *Duration) Set(text string) error {
+	v, err := config.ParseDuration(text)
+	*d = Duration(v)
+	return err
+}
+
+func (d *Duration) String() string { return time.Duration(*d).String() }
+
+// Type implements pflag.Value.
+func (*Duration) Type() string { return "duration" }
 
 // readInput reads standard input to its end. It returns early if ctx ends, so that Ctrl-C works.
 func readInput(ctx context.Context) ([]byte, error) {

@@ -67,6 +67,7 @@ func (r *reloader) reload(ctx context.Context) reloadOutcome {
 		r.log.Error("could not reload, keeping the old configuration", "error", err)
 		return reloadOutcome{err: err}
 	}
+	logWarnings(r.log, c)
 	applied, restart, errs := r.host.Reload(ctx, c)
 	setLevel(r.level, c.Log.Level)
 	done := admin.Reloaded{Applied: applied, NeedsRestart: restart}

@@ -60,9 +60,7 @@ func run(early context.Context, g *cli.Globals) error {
 	defer SpareCollector()()
 	level := new(slog.LevelVar)
 	log := newLogger(c.Log, level)
-	for _, w := range c.Warnings {
-		log.Warn(w.Text, "key", w.Key)
-	}
+	logWarnings(log, c)
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
 	reload := make(chan struct{}, 1)
@@ -179,5 +177,12 @@ func onSignals(ctx context.Context, stop context.CancelFunc, signals <-chan os.S
 			log.Warn("second signal, ending the process now", "signal", s.String())
 			os.Exit(128 + int(s.(syscall.Signal)))
 		}
+	}
+}
+
+// logWarnings logs what `check` would warn of in a configuration.
+func logWarnings(log *slog.Logger, c *config.Config) {
+	for _, w := range c.Warnings {
+		log.Warn(w.Text, "key", w.Key)
 	}
 }

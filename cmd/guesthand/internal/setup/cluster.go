@@ -99,7 +99,7 @@ func newClusterStatus(g *cli.Globals, broker *string) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().DurationVar(&wait, "wait", 0, "wait at most this long until every host has a copy of everything")
+	c.Flags().Var((*cli.Duration)(&wait), "wait", "wait at most this long until every host has a copy of everything")
 	return c
 }
 
@@ -156,7 +156,7 @@ func newClusterReplace(g *cli.Globals, broker *string) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().DurationVar(&wait, "wait", wait, "wait at most this long until the new host has a copy of everything")
+	c.Flags().Var((*cli.Duration)(&wait), "wait", "wait at most this long until the new host has a copy of everything")
 	return c
 }
 
