@@ -152,13 +152,13 @@ func (h *HTTP) checkInjections(n node) {
 	}
 }
 
-// Injected returns the values of all headers that the host adds, each under a name of its own. h may be nil.
-func (h *HTTP) Injected() Secrets {
+// Injected returns the values of all headers that the host adds to the handler's calls, each under a name of its own.
+func (h *Handler) Injected() Secrets {
 	all := Secrets{}
-	if h == nil {
+	if h.HTTP == nil {
 		return all
 	}
-	for target, headers := range h.Inject {
+	for target, headers := range h.HTTP.Inject {
 		for name, value := range headers {
 			all[name+" for "+target.String()] = value
 		}

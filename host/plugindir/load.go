@@ -39,7 +39,7 @@ func EngineConfig(h config.Handler) engine.Config {
 		Recycle:   h.Recycle,
 		Values:    h.Config,
 		Secrets:   h.Secrets,
-		Hidden:    h.HTTP.Injected(),
+		Hidden:    h.Injected(),
 		Function:  h.Function,
 		Send:      h.Send,
 		Sends:     h.SendMax,

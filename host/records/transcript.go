@@ -53,7 +53,7 @@ func Transcribe(r engine.Record, h config.Handler) Transcript {
 	if h.Record != nil {
 		names = slices.Concat(names, h.Record.Redact)
 	}
-	hidden := newRedactor(names, h.Secrets, h.HTTP.Injected()).knowing(r)
+	hidden := newRedactor(names, h.Secrets, h.Injected()).knowing(r)
 	shown := func(b []byte) string { return drivers.Abridge(text(hidden.outgoing(b)), maxExchangeText) }
 	for _, c := range r.Calls[:len(r.Calls)-t.More] {
 		e := Exchange{Name: c.Name, Target: shown([]byte(c.Target)), Request: shown(c.Body)}
