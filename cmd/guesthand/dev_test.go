@@ -138,3 +138,41 @@ func (s *site) minimal() string {
 	s.write("minimal.toml", quiet)
 	return "minimal.toml"
 }
+
+// Samples answer the calls of kv and the waits for signals, without any grant.
+func TestSamplesOfCalls(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, quiet)
+	module := s.script(t, `export default () => {
+		const seen = guesthand.kv.getText("seen") ?? "new";
+		guesthand.kv.put("seen", "now");
+		return seen.length + " " + (guesthand.awaitSignal("approval/7", 1000)?.length ?? "late");
+	}`)
+	if err := os.Mkdir(filepath.Join(s.dir, "payloads"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	s.write("payloads/a.txt", "")
+	long := strings.Repeat("x", 100_000) // the SDK asks twice for it
+	put := `{"name": "kv_put", "sent": "now"}`
+	for _, tt := range []struct {
+		expected string
+		status   int
+		want     string
+	}{
+		{`"result": "100000 100000", "kv": [{"name": "kv_get", "target": "seen", "body": "` + long + `"}, ` + put + `],
+			"signal": [{"target": "approval", "body": "` + long + `"}]`, 0, ""},
+		{`"result": "3 late", "kv": [{"name": "kv_get", "error": "not found"}, ` + put + `], "signal": [{"error": "timed out"}]`, 0, ""},
+		{`"kv": [{"name": "kv_get"}]`, exitNotFine, "want no request kv_put seen now"},
+		{`"kv": [{}, {}, {"name": "kv_delete"}], "signal": [{}]`, exitNotFine, "want a request kv_delete"},
+		{`"kv": [{}, {}]`, exitNotFine, "only a handler with durable = true"},
+		{`"signal": [{"error": "not found"}]`, exitUsage, `signal: the error "not found" is not one of ["not granted" `},
+		{`"kv": [{"key": "seen"}]`, exitUsage, `unknown field "key"`},
+		{`"signals": []`, exitUsage, "a sample has outcome, result, error, headers, http, kv, signal"},
+	} {
+		s.write("payloads/expected.json", `{"a.txt": {`+tt.expected+`}}`)
+		out, talk, status := s.do("test", module)
+		if status != tt.status || !strings.Contains(out+talk, tt.want) {
+			t.Errorf("%.100s: status %d\n%s%s", tt.expected, status, out, talk)
+		}
+	}
+}

@@ -166,6 +166,8 @@ func TestHTTP(t *testing.T) {
 		text, err := s.get("/metrics")
 		return err == nil && strings.Contains(text, `guesthand_http_calls_total{handler="ask",job="ask",result="2xx"} 3`) &&
 			strings.Contains(text, `guesthand_http_calls_total{handler="ask",job="ask",result="refused"} 1`) &&
+			strings.Contains(text, `guesthand_calls_total{capability="http",handler="ask",job="ask",result="ok"} 3`) &&
+			strings.Contains(text, `guesthand_calls_total{capability="http",handler="busy",job="busy",result="failed"} 1`) &&
 			strings.Contains(text, `guesthand_http_calls_total{handler="busy",job="busy",result="4xx"} 1`)
 	})
 

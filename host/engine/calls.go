@@ -23,6 +23,7 @@ import (
 type exchange struct {
 	tape.Exchange
 	session  capability.Session
+	answer   Answer             // where its Answer points after a live call
 	cancel   context.CancelFunc // nil unless it has a goroutine
 	starved  bool               // the host had no memory for one of its bodies
 	accepted bool
@@ -32,9 +33,10 @@ type exchange struct {
 type calls struct {
 	sessions []session
 	open     []*exchange
-	answered chan *exchange // gets those that had a goroutine
-	lastID   uint32         // the latest that the instance got, or 0
-	waited   *exchange      // by the latest call_wait
+	answered chan *exchange       // gets those that had a goroutine
+	lastID   uint32               // the latest that the instance got, or 0
+	waited   *capability.Exchange // by the latest call_wait
+	stoodIn  *exchange            // the latest one that the StandIn has answered in the run's goroutine
 }
 
 type session struct {
@@ -49,7 +51,7 @@ func (c *Call) session(k *capability.Kind) capability.Session {
 			return s.Session
 		}
 	}
-	s := k.Begin(k, (*runner)(c), c.run.m.grants[k.Key])
+	s := k.Begin(k, (*runner)(c), c.grant(k))
 	c.run.sessions = append(c.run.sessions, session{k, s})
 	return s
 }
@@ -58,17 +60,17 @@ func (c *Call) session(k *capability.Kind) capability.Session {
 func (c *Call) admit(k *capability.Kind, op *capability.Op, call capability.Call, open bool) *exchange {
 	x := &exchange{session: c.session(k)}
 	x.Call, x.Kind, x.Op = call, k, op
+	c.check()
 	if c.run.starting {
 		x.Err = fmt.Errorf("%w while an instance starts", capability.ErrNotGranted)
 		return x
 	}
-	c.check()
 	if op.Concurrent || op.Effect == capability.Deferred { // with a quick call, the guest may save its state and give way
 		c.run.toldToStop = false
 	}
 	if open && len(c.run.open) >= abi.MaxOpenRequests {
 		x.Err = fmt.Errorf("%w: a run can have %d requests at once; wait for one first", capability.ErrTooLarge, abi.MaxOpenRequests)
-	} else if x.Err = x.session.Admit(&x.Exchange.Exchange); errors.Is(x.Err, capability.ErrNotGranted) && c.standsIn(k) {
+	} else if x.Err = x.session.Admit(&x.Exchange.Exchange); errors.Is(x.Err, capability.ErrNotGranted) && c.standsIn(k, op) {
 		x.Err = nil
 	}
 	if x.Err != nil {
@@ -82,19 +84,25 @@ func (c *Call) admit(k *capability.Kind, op *capability.Op, call capability.Call
 	return x
 }
 
-func (c *Call) standsIn(k *capability.Kind) bool { return c.StandIn != nil && c.StandIn.Has(k.Name) }
+// standsIn reports whether the StandIn answers the calls of an Op.
+func (c *Call) standsIn(k *capability.Kind, op *capability.Op) bool {
+	return c.StandIn != nil && op.Effect != capability.Deferred && c.StandIn.Has(k.Name)
+}
 
-// tapeOf returns the tape that notes a call, or nil.
-func (c *Call) tapeOf(x *exchange) *tape.Tape {
-	if x.Op.Effect == capability.Deferred {
-		return nil
+// askStandIn returns the StandIn's answer. A guest that only asks again with a larger buffer does not use up another one.
+func (c *Call) askStandIn(x *exchange) (Answer, error) {
+	if !x.Op.Concurrent {
+		last := c.run.stoodIn
+		if c.run.stoodIn = x; last != nil && last.Cut && x.Op.Effect != capability.Writes && last.Same(&x.Call) {
+			return last.answer, nil
+		}
 	}
-	return c.run.tape
+	return c.StandIn.Answer(x.Kind.Name, &x.Call)
 }
 
 // ask notes an admitted call, and reports whether it has to be made.
 func (c *Call) ask(x *exchange) bool {
-	if t := c.tapeOf(x); t != nil {
+	if t := c.run.tape; t != nil {
 		t.Ask(&x.Exchange)
 	}
 	return !x.Replayed
@@ -102,13 +110,13 @@ func (c *Call) ask(x *exchange) bool {
 
 // do makes an admitted call and waits for its answer. If the run ends meanwhile, do does not return.
 func (c *Call) do(x *exchange) {
+	if x.Op.Effect == capability.Deferred { // it never waits, so it needs no context, and the guest's turn goes on
+		c.make(context.Background(), x)
+		c.accept(x)
+		return
+	}
 	if c.ask(x) {
-		ctx := context.Background()
-		if x.Op.Effect != capability.Deferred { // a context is too expensive for a call that never waits
-			ctx = c.context()
-		}
-		c.make(ctx, x)
-		if x.Err != nil { // if the end of the run is the cause, that is not the call's answer
+		if c.make(c.context(), x); x.Err != nil { // if the end of the run is the cause, that is not the call's answer
 			c.resume()
 		}
 	}
@@ -125,14 +133,15 @@ func (c *Call) make(ctx context.Context, x *exchange) {
 		return !x.starved
 	}
 	began := time.Now()
-	var a Answer
-	if x.Op.Effect != capability.Deferred && c.standsIn(x.Kind) {
-		a, x.Err = c.StandIn.Answer(x.Kind.Name, &x.Call)
+	if c.standsIn(x.Kind, x.Op) {
+		x.answer, x.Err = c.askStandIn(x)
 	} else {
-		a, x.Err = x.session.Do(ctx, &x.Exchange.Exchange)
+		x.answer, x.Err = x.session.Do(ctx, &x.Exchange.Exchange)
 	}
 	if x.Took = time.Since(began); x.Err == nil {
-		x.Answer = &a
+		if x.Answer = &x.answer; x.Op.Received != nil {
+			x.Op.Received(x.Answer)
+		}
 	}
 	c.observe(x, began)
 }
@@ -183,7 +192,7 @@ func (c *Call) accept(x *exchange) {
 	if x.starved { // the guest would blame the other side, and a journal would repeat that
 		c.starve()
 	}
-	if t := c.tapeOf(x); t != nil {
+	if t := c.run.tape; t != nil && x.Op.Effect != capability.Deferred {
 		t.Answered(&x.Exchange)
 	}
 	c.tell(x)
@@ -209,13 +218,6 @@ func (c *Call) openCall(id uint32) *exchange {
 	return nil
 }
 
-// wait waits for the answer to an open call.
-func (c *Call) wait(x *exchange) {
-	c.closeCall(x)
-	c.resume()
-	c.accept(x)
-}
-
 // finishCall waits until an open call is over.
 func (c *Call) finishCall(x *tape.Exchange) {
 	for !x.Done && !x.Replayed {
@@ -237,7 +239,7 @@ func (c *Call) leave(x *exchange) {
 	}
 	c.closeCall(x)
 	c.release(&x.Exchange.Exchange)
-	if t := c.tapeOf(x); t != nil && !x.accepted {
+	if t := c.run.tape; t != nil && !x.accepted {
 		t.Left(&x.Exchange)
 	}
 }

@@ -29,14 +29,16 @@ type StandIn interface {
 	Answer(capability string, call *OutsideCall) (Answer, error)
 }
 
-// Capabilities returns the names of the capabilities whose calls have answers.
-func Capabilities() (names []string) {
+// Capabilities returns the names of the capabilities whose calls have answers, and for each the errors that a StandIn can
+// return.
+func Capabilities() map[string][]error {
+	all := map[string][]error{}
 	for _, k := range builtin.All {
 		if slices.ContainsFunc(k.Ops, func(op *capability.Op) bool { return op.Effect != capability.Deferred }) {
-			names = append(names, k.Name)
+			all[k.Name] = k.Samples()
 		}
 	}
-	return names
+	return all
 }
 
 // Needs returns the keys of [handlers.JOB] that a module needs. imports are its ModuleInfo.Imports. script is its source,
@@ -45,17 +47,18 @@ func Capabilities() (names []string) {
 func Needs(imports []string, wasm, script []byte) []string {
 	keys := []string{}
 	for _, k := range builtin.All {
-		named := func(text []byte) bool {
-			return slices.ContainsFunc(k.Ops, func(op *capability.Op) bool { return op.Name != "" && bytes.Contains(text, []byte(op.Name)) })
+		named := func(text []byte, quote string) bool {
+			return slices.ContainsFunc(k.Ops, func(op *capability.Op) bool {
+				return op.Name != "" && bytes.Contains(text, []byte(quote+op.Name+quote))
+			})
 		}
 		var uses bool
-		switch {
-		case script != nil:
-			uses = named(script) || k.Words != "" && regexp.MustCompile(k.Words).Match(script)
-		case len(k.Imports) > 0:
-			uses = slices.ContainsFunc(imports, func(name string) bool { return ownerOf(name) == k })
-		default:
-			uses = slices.Contains(imports, abi.Module+".call_start") && named(wasm)
+		if script != nil {
+			uses = named(script, `"`) || named(script, "'") || named(script, "`") ||
+				k.Words != "" && regexp.MustCompile(k.Words).Match(script)
+		} else {
+			uses = slices.ContainsFunc(imports, func(name string) bool { return ownerOf(name) == k }) ||
+				slices.Contains(imports, abi.Module+".call_start") && named(wasm, "")
 		}
 		if uses {
 			keys = append(keys, k.Key)
@@ -113,6 +116,7 @@ func callStart(c *Call, mod api.Module, stack []uint64) {
 		result(stack, abi.ErrMalformed)
 		return
 	}
+	c.charge(len(name))
 	k, op := builtin.Named(string(name))
 	if op == nil {
 		c.run.refusal = refusal{"malformed", fmt.Sprintf("this host has no call %.100q; a newer one may", name)}
@@ -130,12 +134,8 @@ func callStart(c *Call, mod api.Module, stack []uint64) {
 // it waits for another call.
 func callWait(c *Call, mod api.Module, stack []uint64) {
 	id, dst := uint32(stack[0]), c.slice(mod, "call_wait", stack[1], stack[2])
-	if x := c.openCall(id); x != nil {
-		if c.run.waited != nil {
-			c.release(&c.run.waited.Exchange.Exchange)
-		}
-		c.run.waited = x
-		c.wait(x)
+	if x := c.openCall(id); x != nil && x.Op.Name != "" { // others have answers of their own form
+		c.run.waited = (*runner)(c).Wait(x.Kind, id, c.run.waited)
 	}
 	if c.run.waited == nil || c.run.waited.ID != id {
 		result(stack, abi.ErrAbsent)

@@ -55,6 +55,7 @@ func TestHostCallsEndInTime(t *testing.T) {
 		{"a large section", slices.Concat(insistent(abi.Module, "attribute_read", nil, []int32{0, 9, 0, 0}, []byte("section.x")),
 			[]byte{0}, counted([]byte("\x01x"), many(32<<20, 'x')))},
 		{"a request of thousands of headers", insistent(abi.Module, "http_send", nil, []int32{0, int32(len(head)), 0, 0}, head)},
+		{"a call with a long name", insistent(abi.Module, "call_start", []int{6}, []int32{0, 64 << 10, 0, 0, 0, 0, 0}, nil)},
 		{"a message of thousands of headers", insistent(abi.Module, "message_send", nil, []int32{0, int32(len(head)), 0, 0}, head)},
 	} {
 		t.Run(tt.what, func(t *testing.T) {

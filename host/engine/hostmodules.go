@@ -126,11 +126,8 @@ func result(stack []uint64, v int32) { stack[0] = uint64(uint32(v)) }
 // answer of it. why is the reason, with the key that changes it.
 type refusal struct{ answer, why string }
 
-// The answers that several host functions give.
-const (
-	notGranted = "not granted"
-	tooLarge   = "too large"
-)
+// tooLarge is an answer that several host functions give.
+const tooLarge = "too large"
 
 // explained adds the reason to the error text of a run that failed because of a refusal.
 func (c *Call) explained(text string) string {

@@ -103,6 +103,15 @@ func grantsOf(cfg *Config) map[string]any {
 	return grants
 }
 
+// grant returns what the handler has of a capability. A stand-in takes the place of servers, but the limits of requests stay.
+func (c *Call) grant(k *capability.Kind) any {
+	m := c.run.m
+	if k == web.Kind && m.cfg.HTTP == nil && c.standsIn(k, k.Ops[0]) {
+		return &web.Grant{Calls: m.cfg.HTTPCalls}
+	}
+	return m.grants[k.Key]
+}
+
 // noteBucket tells a record whether the run has a bucket. A replay has one if the recorded run had, and never calls it.
 func (c *Call) noteBucket(r *tape.Record) {
 	if c.Replay != nil && c.Journal == nil {

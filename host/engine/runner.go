@@ -77,12 +77,15 @@ func (r *runner) Start(k *capability.Kind, op *capability.Op, call capability.Ca
 	return x.ID, nil
 }
 
-func (r *runner) Wait(k *capability.Kind, id uint32) *capability.Exchange {
+func (r *runner) Wait(k *capability.Kind, id uint32, former *capability.Exchange) *capability.Exchange {
 	x := r.call().openCall(id)
 	if x == nil || x.Kind != k {
 		return nil
 	}
-	r.call().wait(x)
+	r.Release(former)
+	r.call().closeCall(x)
+	r.Resume()
+	r.call().accept(x)
 	return &x.Exchange.Exchange
 }
 

@@ -57,6 +57,8 @@ func scrape(t *testing.T) string {
 	m.Reloaded("resize", true)
 	m.Reloaded("resize", false)
 	m.HTTPCall("resize", "2xx")
+	m.Call("resize", "kv", true)
+	m.Call("resize", "http", false)
 	m.Event("dead-lettered")
 	m.Refused("host")
 	w := httptest.NewRecorder()

@@ -60,6 +60,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 	"unsafe"
 )
@@ -501,6 +502,8 @@ func Await(name string, timeout time.Duration) ([]byte, error) {
 // Call makes a call of any capability that the host has, and returns its answer. abi/ABI.md lists the names, and says what
 // target, body and d mean for each. All goroutines stand still meanwhile.
 func Call(name, target string, body []byte, d time.Duration) ([]byte, error) {
+	calling.Lock()
+	defer calling.Unlock()
 	id := callStart(name, target, addr(body), uint32(len(body)), lifetime(d))
 	if id < 0 {
 		return nil, resultError(name, id)
@@ -508,6 +511,10 @@ func Call(name, target string, body []byte, d time.Duration) ([]byte, error) {
 	b, n := sized(func(dst unsafe.Pointer, size uint32) int32 { return callWait(id, dst, size) })
 	return b, resultError(name, n)
 }
+
+// calling is held during a Call. The host keeps only the latest answer, and a garbage collection may let another goroutine
+// run before all of it is read.
+var calling sync.Mutex
 
 // Outgoing is a message that the host sends if the run succeeds.
 type Outgoing struct {

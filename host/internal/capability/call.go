@@ -57,6 +57,8 @@ type Exchange struct {
 	// Expired is set by Do if the other side refused credentials. It has their values, so that a durable run can find the
 	// earlier answer that they came from.
 	Expired []string
+	// Cut is set by Fill if the answer did not fit. The guest then asks again.
+	Cut bool
 }
 
 // Send is a message that is sent if the run that asked for it succeeds.
@@ -96,6 +98,6 @@ func (x *Exchange) Fill(dst []byte) int32 {
 	if x.Err != nil {
 		return x.Kind.Known(x.Err).Code
 	}
-	copy(dst, x.Answer.Body)
+	x.Cut = copy(dst, x.Answer.Body) < len(x.Answer.Body)
 	return int32(min(len(x.Answer.Body), math.MaxInt32))
 }

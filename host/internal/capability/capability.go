@@ -30,8 +30,8 @@ type Kind struct {
 	// Imports are functions of the ABI that belong to this capability alone. A new one needs none, because call_start
 	// reaches every Op.
 	Imports []Import
-	// Words is a regular expression that finds a use of the capability in the source of a script. If it is "", the names of
-	// the Ops do.
+	// Words is a regular expression that finds a use of the capability in the source of a script. The name of an Op in
+	// quotes always does.
 	Words string
 
 	// Begin returns the capability's part in a run, when the run first needs it. grant is nil if the handler does not have
@@ -48,10 +48,13 @@ type Op struct {
 	// OnlyReads may be nil. It picks the calls of an Op that Writes which change nothing.
 	OnlyReads func(*Call) bool
 	// Concurrent is true if the call may take long. call_start then makes it in a goroutine, and the guest goes on.
+	// A Deferred Op is never Concurrent.
 	Concurrent bool
 
 	// Unrecorded may be nil. It answers a call that a replay does not find in its record, in place of ErrUnavailable.
 	Unrecorded func() error
+	// Received may be nil. It prepares an answer for the guest, whether that comes from Do or from a test's stand-in.
+	Received func(*Answer)
 	// Noted may be nil. It returns a call as records, journals and the page have it: the target as text, and without what
 	// must not be stored. It must not change the call's header or body in place.
 	Noted func(Call) Call

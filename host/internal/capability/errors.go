@@ -36,23 +36,37 @@ type Error struct {
 	Expected bool
 }
 
-var common = []Error{
+// plain are the errors that have the same text in the SDKs.
+var plain = []Error{
 	{Err: ErrNotGranted, Code: abi.ErrNotGranted},
 	{Err: ErrTooLarge, Code: abi.ErrTooLarge},
 	{Err: ErrUnavailable, Code: abi.ErrUnavailable},
 	{Err: ErrMalformed, Code: abi.ErrMalformed},
 	{Err: ErrTimedOut, Code: abi.ErrTimedOut},
+}
+
+var timeouts = []Error{
 	{Err: ErrNotInTime, Code: abi.ErrTimedOut, Expected: true},
 	{Err: context.DeadlineExceeded, Code: abi.ErrTimedOut},
 }
 
 func (k *Kind) find(is func(Error) bool) Error {
-	for _, list := range [][]Error{k.Errors, common} {
+	for _, list := range [][]Error{k.Errors, plain, timeouts} {
 		if i := slices.IndexFunc(list, is); i >= 0 {
 			return list[i]
 		}
 	}
 	return Error{Code: abi.ErrUnavailable}
+}
+
+// Samples returns the errors that a test may give in place of an answer.
+func (k *Kind) Samples() (all []error) {
+	for _, e := range slices.Concat(k.Errors, plain) {
+		if e.Why != e.Err.Error() { // a whole sentence is only a cause of one of the others
+			all = append(all, e.Err)
+		}
+	}
+	return all
 }
 
 // Known returns the description of an error that is not nil. For an unknown one, Err is nil.
@@ -74,12 +88,15 @@ func (k *Kind) Failure(c *Call, err error) string {
 // Explain returns what an SDK makes of an error's code, and the cause. why is "" if there is nothing to add.
 func (k *Kind) Explain(err error) (answer, why string) {
 	known := k.Known(err)
-	if known.Why == "" {
-		answer, why, _ = strings.Cut(err.Error(), ": ")
+	i := slices.IndexFunc(plain, func(e Error) bool { return e.Code == known.Code })
+	if i < 0 {
+		return "", ""
+	}
+	answer = plain[i].Err.Error()
+	if why, ok := strings.CutPrefix(err.Error(), answer+": "); ok { // other texts are a broker's, which only the log shows
 		return answer, why
 	}
-	i := slices.IndexFunc(common, func(e Error) bool { return e.Code == known.Code })
-	return common[i].Err.Error(), known.Why
+	return answer, known.Why
 }
 
 // Describe returns an error as an Answer has it. err may be nil.
@@ -93,12 +110,12 @@ func (k *Kind) Describe(err error) (text, kind string) {
 	return err.Error(), kind
 }
 
-// Restore is the opposite of Describe.
+// Restore is the opposite of Describe. Earlier releases stored an error that is its own Why without a kind.
 func (k *Kind) Restore(text, kind string) error {
 	if text == "" {
 		return nil
 	}
-	return restored{text, k.find(func(e Error) bool { return e.Err.Error() == kind }).Err}
+	return restored{text, k.find(func(e Error) bool { return e.Err.Error() == kind || kind == "" && e.Why == text }).Err}
 }
 
 // restored is an error from a record or a journal.

@@ -43,8 +43,9 @@ type Guest interface {
 	Do(k *Kind, op *Op, c Call) *Exchange
 	// Start begins a call, unless it is refused.
 	Start(k *Kind, op *Op, c Call) (id uint32, err error)
-	// Wait waits for a call that Start has begun. It returns nil if the capability has no such call.
-	Wait(k *Kind, id uint32) *Exchange
+	// Wait waits for a call that Start has begun. It returns nil if the capability has no such call. Otherwise it first
+	// releases former, whose memory the answer may need.
+	Wait(k *Kind, id uint32, former *Exchange) *Exchange
 	// Release lets the run use the memory of an exchange for something else. x may be nil.
 	Release(x *Exchange)
 }

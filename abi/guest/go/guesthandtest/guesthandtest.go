@@ -59,7 +59,8 @@ type Message struct {
 	Send []string
 	// Signals has the payloads of signals by name. A wait for any other signal times out at once.
 	Signals map[string]string
-	// Call answers guesthand.Call. Its error may wrap a guesthand.HostError. If it is nil, calls are not granted.
+	// Call answers guesthand.Call, except for the names that KV, Send and Signals stand for. Its error may wrap a
+	// guesthand.HostError. If it is nil, those other calls are not granted.
 	Call func(name, target string, body []byte) ([]byte, error)
 }
 
@@ -348,7 +349,25 @@ func (h *host) Signal(name string) (payload string, ok bool) {
 	return payload, ok
 }
 
-func (h *host) Call(name, target string, body []byte, _ time.Duration) ([]byte, int32) {
+func (h *host) Call(name, target string, body []byte, d time.Duration) ([]byte, int32) {
+	switch name {
+	case "":
+		return nil, int32(guesthand.ErrMalformed)
+	case "kv_get":
+		return h.KVGet(target)
+	case "kv_put", "kv_create":
+		n := h.KVPut(target, body, d, name == "kv_create")
+		return nil, min(n, -n) // 1, for a key that has a value, becomes ErrAbsent
+	case "kv_delete":
+		return nil, h.KVDelete(target)
+	case "message_send":
+		return nil, h.Send(target, body)
+	case "signal_await":
+		if payload, ok := h.Signal(target); ok {
+			return []byte(payload), 0
+		}
+		return nil, int32(guesthand.ErrTimedOut)
+	}
 	if h.m.Call == nil {
 		return nil, int32(guesthand.ErrNotGranted)
 	}

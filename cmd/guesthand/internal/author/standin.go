@@ -30,6 +30,8 @@ type sampleCall struct {
 	Status  int               `json:"status"`
 	Headers map[string]string `json:"headers"`
 	Body    content           `json:"body"`
+	Error   string            `json:"error"` // in place of an answer
+	err     error
 }
 
 func (x sampleCall) name() string   { return cmp.Or(x.Name, x.Method) }
@@ -50,6 +52,22 @@ func (x sampleCall) answer() engine.Answer {
 	return engine.Answer{Status: cmp.Or(x.Status, http.StatusOK), Header: header, Body: []byte(x.Body.text)}
 }
 
+// findError sets err to the one of the known errors that the sample names.
+func (x *sampleCall) findError(known []error) error {
+	i := slices.IndexFunc(known, func(err error) bool { return err.Error() == x.Error })
+	switch {
+	case i >= 0:
+		x.err = known[i]
+	case x.Error != "":
+		return fmt.Errorf("the error %q is not one of %q", x.Error, known)
+	}
+	return nil
+}
+
+func capabilityKeys() string {
+	return strings.Join(slices.Sorted(maps.Keys(engine.Capabilities())), ", ")
+}
+
 // UnmarshalJSON reads an expectation. The name of each capability is a key for its calls.
 func (e *expectation) UnmarshalJSON(b []byte) error {
 	var keys map[string]json.RawMessage
@@ -58,21 +76,27 @@ func (e *expectation) UnmarshalJSON(b []byte) error {
 	}
 	e.calls = map[string][]sampleCall{}
 	fields := map[string]any{"outcome": &e.Outcome, "result": &e.Result, "error": &e.Error, "headers": &e.Headers}
-	for key, value := range keys {
+	for _, key := range slices.Sorted(maps.Keys(keys)) {
 		var calls []sampleCall
 		name := strings.ToLower(key)
 		into, plain := fields[name]
+		known, isCapability := engine.Capabilities()[name]
 		switch {
 		case plain:
-		case slices.Contains(engine.Capabilities(), name):
+		case isCapability:
 			into = &calls
 		default: // otherwise a misspelt key would expect nothing
-			return fmt.Errorf("unknown field %q", key)
+			return fmt.Errorf("unknown field %q; a sample has outcome, result, error, headers, %s", key, capabilityKeys())
 		}
-		d := json.NewDecoder(bytes.NewReader(value))
+		d := json.NewDecoder(bytes.NewReader(keys[key]))
 		d.DisallowUnknownFields()
 		if err := d.Decode(into); err != nil {
 			return fmt.Errorf("%s: %w", key, err)
+		}
+		for i := range calls {
+			if err := calls[i].findError(known); err != nil {
+				return fmt.Errorf("%s: %w", key, err)
+			}
 		}
 		if calls != nil {
 			e.calls[name] = calls
@@ -113,7 +137,7 @@ func (s *standIn) Answer(capability string, c *engine.OutsideCall) (engine.Answe
 		return engine.Answer{}, fmt.Errorf("%w: %s has no response for this request", egress.ErrUnavailable, ExpectedFile)
 	}
 	s.left[capability] = slices.Concat(left[:best], left[best+1:])
-	return left[best].answer(), nil
+	return left[best].answer(), left[best].err
 }
 
 // unlike returns what was expected instead of the calls of the run, or "".

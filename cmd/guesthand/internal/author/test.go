@@ -45,7 +45,8 @@ func NewTest(g *cli.Globals) *cobra.Command {
 			"`error`, the message must succeed. The exit status is 1 if a message ends differently.\n\n" +
 			"With `http`, no server is called, and the message must make exactly the listed requests. `method`, `url` (a\n" +
 			"part of it) and `sent` (the body) describe a request; `status`, `headers` and `body` are its response.\n" +
-			"The keys " + strings.Join(engine.Capabilities(), ", ") + " all work like that, with `name` and `target` for `method` and `url`.\n\n" +
+			"The keys " + capabilityKeys() + " all work like that, with `name` and `target` for `method` and `url`.\n" +
+			"A call with an `error`, such as \"timed out\" or, for kv, \"not found\", gets that in place of an answer.\n\n" +
 			"As with invoke, the section [handlers.JOB] of the configuration applies.",
 		RunE: func(c *cobra.Command, args []string) error {
 			passed, err := test(c.Context(), g, c.OutOrStdout(), args[0], job)

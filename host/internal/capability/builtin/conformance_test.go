@@ -57,7 +57,9 @@ func exampleOf(k *capability.Kind) example {
 var reverse = &capability.Kind{
 	Name: "reverse", Key: "reverse", Ops: []*capability.Op{{Name: "reverse", Effect: capability.Writes, Concurrent: true}},
 	Settings: []drivers.Setting{{Name: "most", Form: drivers.Integer, Most: 100, Default: 10}},
-	Begin:    func(_ *capability.Kind, _ capability.Run, grant any) capability.Session { return reverser{grant != nil} },
+	Begin: func(_ *capability.Kind, _ capability.Run, grant any) capability.Session {
+		return reverser{grant != nil}
+	},
 }
 
 type reverser struct{ granted bool }
@@ -112,6 +114,18 @@ func (o *outside) Signal(context.Context, string) ([]byte, error) {
 	return fmt.Append(nil, time.Now().UnixNano()), nil
 }
 
+func newBucket(t *testing.T) drivers.Bucket {
+	d, err := memdriver.Open(t.Context(), memdriver.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	b, err := d.OpenBucket(t.Context(), drivers.BucketOptions{Name: "b"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return b
+}
+
 // subject is a started script that uses one capability.
 type subject struct {
 	*outside
@@ -121,24 +135,19 @@ type subject struct {
 
 // start starts a script. Its payload says whether it uses the capability "once", "always", or once before a "sleep".
 func start(t *testing.T, e *engine.Engine, x example, granted bool, timeout time.Duration) subject {
-	s := subject{outside: &outside{}, t: t}
+	s := subject{outside: &outside{Bucket: newBucket(t)}, t: t}
 	cfg := engine.Config{Job: "j", Timeout: timeout, Origin: engine.NewOrigin(), Secrets: map[string]string{"S": secret}}
 	if granted {
 		x.grant(&cfg, s.outside)
 	}
-	d, err := memdriver.Open(t.Context(), memdriver.Options{})
-	if err == nil {
-		s.Bucket, err = d.OpenBucket(t.Context(), drivers.BucketOptions{Name: "b"})
-	}
-	if err == nil {
-		s.m, err = e.Load(t.Context(), guest.JavaScript("handler.js", []byte(`export default async function (m) {
-			const s = guesthand.secret("S");
-			let got;
-			do got = `+x.use+`; while (m.text === "always");
-			if (m.text === "sleep") await new Promise((wake) => setTimeout(wake, 3600e3));
-			return String(got);
-		}`)), cfg)
-	}
+	var err error
+	s.m, err = e.Load(t.Context(), guest.JavaScript("handler.js", []byte(`export default async function (m) {
+		const s = guesthand.secret("S");
+		let got;
+		do got = `+x.use+`; while (m.text === "always");
+		if (m.text === "sleep") await new Promise((wake) => setTimeout(wake, 3600e3));
+		return String(got);
+	}`)), cfg)
 	if err == nil {
 		err = s.m.Start(t.Context())
 	}

@@ -3,6 +3,7 @@ package signal
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/guesthand/guesthand/abi"
@@ -12,10 +13,13 @@ import (
 // Kind describes the capability. Every durable handler has it.
 var Kind = &capability.Kind{
 	Name: "signal", Key: "durable", Ops: []*capability.Op{op}, Begin: begin, Words: capability.OfSDK("awaitSignal|await_signal"),
+	Errors:  []capability.Error{{Err: errNotDurable, Code: abi.ErrNotGranted, Why: errNotDurable.Error()}},
 	Imports: []capability.Import{{Name: op.Name, Params: 4, Time: true, Func: capability.Method((*session).await)}},
 }
 
 var op = &capability.Op{Name: "signal_await", Effect: capability.Waits, Noted: capability.TargetAsText}
+
+var errNotDurable = errors.New("only a handler with durable = true can wait for signals")
 
 type session struct {
 	kind *capability.Kind
@@ -37,7 +41,7 @@ func (*session) Admit(x *capability.Exchange) error {
 // Do implements capability.Session.
 func (s *session) Do(_ context.Context, x *capability.Exchange) (a capability.Answer, err error) {
 	if !s.run.Durable() {
-		return a, fmt.Errorf("%w: only a handler with durable = true can wait for signals", capability.ErrNotGranted)
+		return a, errNotDurable
 	}
 	a.Body, err = s.run.Await(x, fmt.Sprintf("the handler waits for the signal %q", x.Target))
 	return a, err
@@ -50,9 +54,5 @@ func (s *session) await(params []uint64) int32 {
 	name, dst := s.run.Memory(params[0], params[1]), s.run.Memory(params[2], params[3])
 	c := capability.Call{Name: op.Name, Target: string(name[:min(len(name), abi.MaxSignalName+1)]),
 		TTL: capability.Milliseconds(int64(params[4]))}
-	x := s.run.Do(s.kind, op, c)
-	if x.Err != nil && s.kind.Known(x.Err).Err == nil { // a record has the refusal without its kind
-		return abi.ErrNotGranted
-	}
-	return x.Fill(dst)
+	return s.run.Do(s.kind, op, c).Fill(dst)
 }

@@ -20,9 +20,8 @@ var imports = []capability.Import{
 	{Name: "http_body_read", Params: 3, Func: capability.Method((*session).httpBodyRead)},
 }
 
-// refused reports whether the guest may not read responses. One that has had a response may, because a test can stand in
-// for the servers of a handler without a grant.
-func (s *session) refused() bool { return s.run.Starting() || s.grant == nil && !s.answered }
+// refused reports whether the guest may not read responses.
+func (s *session) refused() bool { return s.run.Starting() || s.grant == nil }
 
 // response returns the latest response, or nil.
 func (s *session) response() *capability.Answer {
@@ -44,7 +43,6 @@ func (s *session) keep(x *capability.Exchange) int32 {
 	if x.Err != nil {
 		return s.kind.Known(x.Err).Code
 	}
-	s.answered = true
 	return int32(x.Answer.Status)
 }
 
@@ -73,10 +71,9 @@ func (s *session) httpStart(params []uint64) int32 {
 
 // httpWait waits for the response to a request, and keeps it as http_send does.
 func (s *session) httpWait(params []uint64) int32 {
-	x := s.run.Wait(s.kind, uint32(params[0]))
+	x := s.run.Wait(s.kind, uint32(params[0]), s.latest)
 	switch {
 	case x != nil:
-		s.drop()
 		return s.keep(x)
 	case s.refused():
 		return abi.ErrNotGranted

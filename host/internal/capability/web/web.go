@@ -26,7 +26,8 @@ var Kind = &capability.Kind{
 }
 
 // request is the only Op. The name of a call is its method.
-var request = &capability.Op{Effect: capability.Writes, OnlyReads: onlyReads, Concurrent: true, Span: span}
+var request = &capability.Op{Effect: capability.Writes, OnlyReads: onlyReads, Concurrent: true, Span: span,
+	Received: func(a *capability.Answer) { retryAfterInSeconds(a.Header, time.Now()) }}
 
 // Client makes one handler's requests. Do may be called concurrently.
 type Client interface {
@@ -49,9 +50,7 @@ type session struct {
 	durable bool
 	calls   atomic.Int64
 	warned  bool
-	// answered is true once the guest has had a response.
-	answered bool
-	latest   *capability.Exchange // the one whose response the guest can read, or nil
+	latest  *capability.Exchange // the one whose response the guest can read, or nil
 }
 
 func begin(k *capability.Kind, r capability.Run, grant any) capability.Session {
@@ -105,7 +104,6 @@ func (s *session) Do(ctx context.Context, x *capability.Exchange) (capability.An
 	if r.Status == http.StatusUnauthorized || r.Status == http.StatusForbidden {
 		x.Expired = credentials
 	}
-	retryAfterInSeconds(r.Header, time.Now())
 	return capability.Answer{Status: r.Status, Header: r.Header, Body: r.Body}, nil
 }
 

@@ -59,8 +59,9 @@ def run(handle: Callable[..., Any], payload: Any = b"", *, headers: Mapping[str,
         **attributes: Any) -> Run:
     """Runs a handler for one message, as the host does. A payload that is neither text nor bytes becomes JSON.
     `values` are what guesthand.kv reads and writes. Without a server, requests are not granted. `signals` has payloads
-    by name; a wait for any other signal times out at once. `calls` gets the name, target and body of guesthand.call.
-    Other arguments are attributes of the message, such as attempt=3."""
+    by name; a wait for any other signal times out at once. `calls` gets the name, target and body of guesthand.call,
+    except for the calls of kv, send and signals. Other arguments are attributes of the message, such as
+    attempt=3."""
     from ._run import run as run_handler
     host.payload_bytes = _bytes(payload if isinstance(payload, (str, bytes)) else json.dumps(payload))
     host.attributes = {"id": "test", "job": "test", "queue": "test", "attempt": 1}
@@ -176,10 +177,21 @@ class _Host:
         return absent if self.values.pop(_bytes(key), None) is None else 0
 
     def call_start(self, name: str, target: Any, body: Any, ms: int) -> int:
+        answer: bytes | int
         if name == "signal_await":
-            self.answer = _bytes(self.signals[target]) if target in self.signals else timed_out
+            signal = _bytes(target).decode("utf-8", "replace")
+            answer = _bytes(self.signals[signal]) if signal in self.signals else timed_out
+        elif name in ("kv_get", "kv_delete"):
+            answer = getattr(self, name)(target)
+        elif name in ("kv_put", "kv_create"):
+            answer = -abs(getattr(self, name)(target, body, ms))  # 1, for a key that has a value, becomes absent
+        elif name == "message_send":
+            answer = self.message_send(_bytes(target).decode(), body)
+        elif not name:
+            answer = malformed
         else:
-            self.answer = self.calls(name, target, _bytes(body)) if self.calls else not_granted
+            answer = _bytes(self.calls(name, target, _bytes(body))) if self.calls else not_granted
+        self.answer = answer or b""
         return 1
 
     def call_wait(self, call: int) -> bytes | int:
