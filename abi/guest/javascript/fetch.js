@@ -349,6 +349,9 @@
       open.delete(id);
       return;
     }
+    // The clock goes back when a durable handler's sleep is ended early. Timers for the same moment stay due.
+    const { at } = next;
+    for (const other of timers) if (other !== next && other.at === at) other.at = Math.min(at, Date.now());
     if (next.repeats) next.refresh();
     else clear(next.id);
     try {
