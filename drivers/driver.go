@@ -143,6 +143,12 @@ type Finder interface {
 	PromoteWaiting(ctx context.Context, id string) ([]*Delivery, error)
 }
 
+// TimedFinder is implemented by a Finder that reads through its queue to find an id, and so may give up in a long one.
+type TimedFinder interface {
+	// PromoteEnqueued is PromoteWaiting, but looks first at the messages from that Delivery.EnqueuedAt on.
+	PromoteEnqueued(ctx context.Context, id string, at time.Time) ([]*Delivery, error)
+}
+
 // Subqueues is implemented by the queues of a Kind with Fair, at least once a host has opened them
 // with QueueOptions.Fair. A subqueue holds ready messages out of the way of the others: Receive does
 // not return them. Message.Subqueue and Settlement.Subqueue put them there. They still belong to the

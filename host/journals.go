@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
-	"time"
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
@@ -89,31 +88,4 @@ func (o *Operations) journal(queue string) (*journal.Store, error) {
 		return nil, fmt.Errorf("%w: a durable handler %s", drivers.ErrUnsupported, why)
 	}
 	return o.journals.at(c.BucketBroker(queue))
-}
-
-// wakeBudget is how long a signal may take to wake the messages that wait for it.
-const wakeBudget = 5 * time.Second
-
-// Signal implements Service.
-func (o *Operations) Signal(ctx context.Context, queue, name string, payload []byte) ([]string, error) {
-	if _, err := o.brokers.Queue(ctx, queue); err != nil {
-		return nil, err
-	}
-	store, err := o.journal(queue)
-	if err != nil {
-		return nil, err
-	}
-	ids, err := store.Signal(ctx, queue, name, payload)
-	if err != nil {
-		return nil, err
-	}
-	ctx, cancel := context.WithTimeout(ctx, wakeBudget)
-	defer cancel()
-	for _, id := range ids {
-		if err := o.Promote(ctx, queue, id); err != nil {
-			o.journals.log.Debug("could not wake a message, it will find the signal at its next delivery",
-				logkey.Queue, queue, logkey.ID, id, logkey.Error, err)
-		}
-	}
-	return ids, nil
 }

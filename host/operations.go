@@ -127,6 +127,11 @@ func (o *Operations) Handlers(context.Context) ([]plugindir.Status, error) { ret
 
 // Promote implements Service.
 func (o *Operations) Promote(ctx context.Context, queue, id string) error {
+	return o.promote(ctx, queue, id, time.Time{})
+}
+
+// promote starts a delayed message now. enqueued may be zero.
+func (o *Operations) promote(ctx context.Context, queue, id string, enqueued time.Time) error {
 	q, err := o.brokers.Queue(ctx, queue)
 	if err != nil {
 		return err
@@ -136,7 +141,12 @@ func (o *Operations) Promote(ctx context.Context, queue, id string) error {
 		return fmt.Errorf("the broker of queue %s cannot find a waiting message by its id, so it runs at its own time: %w",
 			queue, drivers.ErrUnsupported)
 	}
-	if _, err := f.PromoteWaiting(ctx, id); err != nil {
+	if timed, ok := q.(drivers.TimedFinder); ok && !enqueued.IsZero() {
+		_, err = timed.PromoteEnqueued(ctx, id, enqueued)
+	} else {
+		_, err = f.PromoteWaiting(ctx, id)
+	}
+	if err != nil {
 		return fmt.Errorf("message %s does not wait in queue %s: %w", id, queue, err)
 	}
 	if o.worker != nil {

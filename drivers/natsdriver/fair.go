@@ -258,6 +258,13 @@ func (f fairQueue) PromoteWaiting(ctx context.Context, id string) ([]*drivers.De
 	return f.inEither(ctx, id, (*queue).PromoteWaiting)
 }
 
+// PromoteEnqueued implements drivers.TimedFinder.
+func (f fairQueue) PromoteEnqueued(ctx context.Context, id string, at time.Time) ([]*drivers.Delivery, error) {
+	return f.inEither(ctx, id, func(q *queue, ctx context.Context, id string) ([]*drivers.Delivery, error) {
+		return q.PromoteEnqueued(ctx, id, at)
+	})
+}
+
 // inEither searches the second stream if the first does not have the message.
 func (f fairQueue) inEither(ctx context.Context, id string,
 	find func(*queue, context.Context, string) ([]*drivers.Delivery, error)) ([]*drivers.Delivery, error) {

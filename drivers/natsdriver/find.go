@@ -56,13 +56,13 @@ type position struct {
 
 // FindWaiting implements drivers.Finder.
 func (q *queue) FindWaiting(ctx context.Context, id string) ([]*drivers.Delivery, error) {
-	return q.eachDelayed(ctx, "find", id, nil)
+	return q.eachDelayed(ctx, "find", id, time.Time{}, nil)
 }
 
 // DropWaiting implements drivers.Finder. If others may read the stream, too, the message is acknowledged instead of
 // deleted.
 func (q *queue) DropWaiting(ctx context.Context, id string) ([]*drivers.Delivery, error) {
-	return q.eachDelayed(ctx, "drop", id, func(f *found) error {
+	return q.eachDelayed(ctx, "drop", id, time.Time{}, func(f *found) error {
 		var err error
 		switch {
 		case !f.shared:
@@ -85,7 +85,12 @@ func (q *queue) DropWaiting(ctx context.Context, id string) ([]*drivers.Delivery
 // PromoteWaiting implements drivers.Finder. It first writes to the tally that earlier not-before times are void.
 // Then it replaces the delay at the server by a short one, as the message's last worker could do.
 func (q *queue) PromoteWaiting(ctx context.Context, id string) ([]*drivers.Delivery, error) {
-	ds, err := q.eachDelayed(ctx, "promote", id, func(f *found) error {
+	return q.PromoteEnqueued(ctx, id, time.Time{})
+}
+
+// PromoteEnqueued implements drivers.TimedFinder.
+func (q *queue) PromoteEnqueued(ctx context.Context, id string, at time.Time) ([]*drivers.Delivery, error) {
+	ds, err := q.eachDelayed(ctx, "promote", id, at, func(f *found) error {
 		rec := f.t.begin()
 		if f.rec != nil {
 			rec = f.rec
@@ -122,12 +127,12 @@ func (q *queue) tallies() *tally {
 
 // eachDelayed calls then for each message with this id whose delay is not over. A worker may have the others: they
 // are ErrUnsupported, except for FindWaiting.
-func (q *queue) eachDelayed(ctx context.Context, what, id string,
+func (q *queue) eachDelayed(ctx context.Context, what, id string, sent time.Time,
 	then func(*found) error) (ds []*drivers.Delivery, err error) {
 	if q.closing.Load() {
 		return nil, drivers.ErrClosed
 	}
-	fs, err := q.search(ctx, id)
+	fs, err := q.search(ctx, id, sent)
 	if err != nil {
 		return nil, fmt.Errorf("%s %s: %w", what, id, err)
 	}
@@ -157,9 +162,9 @@ func (q *queue) eachDelayed(ctx context.Context, what, id string,
 }
 
 // search looks for messages with an id in the stream. The stream has no index of ids, but a UUIDv7 tells when its
-// message was sent, and stream:sequence where it is. For other ids, and if that finds nothing, the search starts with
-// the oldest message.
-func (q *queue) search(ctx context.Context, id string) ([]*found, error) {
+// message was sent, and stream:sequence where it is. For other ids the caller may know the time. If not, and if that finds
+// nothing, the search starts with the oldest message.
+func (q *queue) search(ctx context.Context, id string, sent time.Time) ([]*found, error) {
 	stream, err := q.d.stream(ctx, q.n.stream)
 	if err != nil {
 		return nil, err
@@ -177,11 +182,13 @@ func (q *queue) search(ctx context.Context, id string) ([]*found, error) {
 			return fs, err
 		}
 	}
-	if u, err := uuid.Parse(id); err == nil && u.Version() == 7 {
-		sec, nsec := u.Time().UnixTime()
+	if u, err := uuid.Parse(id); err == nil && u.Version() == 7 && sent.IsZero() {
+		sent = time.Unix(u.Time().UnixTime())
+	}
+	if !sent.IsZero() {
 		// Most clocks agree. A second of a busy queue can have more messages than a search reads.
 		for _, skew := range []time.Duration{time.Millisecond, findSkew} {
-			from, err := q.firstSince(ctx, time.Unix(sec, nsec).Add(-skew), state)
+			from, err := q.firstSince(ctx, sent.Add(-skew), state)
 			if err != nil {
 				return nil, err
 			}

@@ -72,6 +72,9 @@ func TestFindBehindABacklog(t *testing.T) {
 	if ds, err := f.FindWaiting(t.Context(), "other"); !errors.Is(err, drivers.ErrUnsupported) {
 		t.Errorf("one that tells no time: %+v, %v", ds, err)
 	}
+	if ds, err := q.(drivers.TimedFinder).PromoteEnqueued(t.Context(), "other", later.Add(-time.Hour)); err != nil || len(ds) != 1 {
+		t.Errorf("one whose time the caller knows: %+v, %v", ds, err)
+	}
 }
 
 // A delayed message can be promoted before any host has read its queue.

@@ -6,12 +6,8 @@ import (
 	"net/http"
 
 	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/host"
 )
-
-// signalled is the answer to a signal.
-type signalled struct {
-	Waited []string `json:"waited"` // ids of messages
-}
 
 // signal handles POST /v1/queues/Q/signals/NAME. The body is the payload.
 func (s *Server) signal(w http.ResponseWriter, r *http.Request) {
@@ -20,13 +16,19 @@ func (s *Server) signal(w http.ResponseWriter, r *http.Request) {
 		s.badBody(w, err)
 		return
 	}
-	ids, err := s.host.Signal(r.Context(), r.PathValue("queue"), r.PathValue("name"), payload)
-	respond(s, w, signalled{orEmpty(ids).Items}, err)
+	answer, err := host.Wake(r.Context(), s.host, r.PathValue("queue"), r.PathValue("name"), payload)
+	respond(s, w, answer, err)
 }
 
 // Signal implements Service.
 func (c *Client) Signal(ctx context.Context, queue, name string, payload []byte) ([]string, error) {
-	var answer signalled
-	err := c.once(ctx, http.MethodPost, "/v1/queues/"+segment(queue)+"/signals/"+segment(name), payload, &answer)
+	answer, err := c.Wake(ctx, queue, name, payload)
 	return answer.Waited, err
+}
+
+// Wake implements host.Waker.
+func (c *Client) Wake(ctx context.Context, queue, name string, payload []byte) (host.Signalled, error) {
+	var answer host.Signalled
+	err := c.once(ctx, http.MethodPost, "/v1/queues/"+segment(queue)+"/signals/"+segment(name), payload, &answer)
+	return answer, err
 }

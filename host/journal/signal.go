@@ -39,8 +39,10 @@ func (s *Store) signalRow(queue, name string) row {
 
 // waiters is the list of the messages that wait for a signal.
 type waiters struct {
-	IDs   []string
-	Until time.Time // when the last wait ends
+	IDs []string
+	// Enqueued helps a broker to find a message by its id. Released hosts leave it out.
+	Enqueued map[string]time.Time `json:",omitempty"`
+	Until    time.Time            // when the last wait ends
 }
 
 // note says what a message waits for.
@@ -55,15 +57,22 @@ func noteKey(m *Message) []byte { return []byte(nameOf("waits", m, m.EnqueuedAt.
 // Signal stores a signal for the messages of a queue. It returns the ids of those that have waited for it since it was
 // last sent.
 func (s *Store) Signal(ctx context.Context, queue, name string, payload []byte) (ids []string, err error) {
+	ids, _, err = s.SignalWithTimes(ctx, queue, name, payload)
+	return ids, err
+}
+
+// SignalWithTimes is Signal, and also returns when the messages were enqueued, as far as that is known.
+func (s *Store) SignalWithTimes(ctx context.Context, queue, name string, payload []byte) (
+	ids []string, enqueued map[string]time.Time, err error) {
 	if name == "" || len(name) > abi.MaxSignalName {
-		return nil, fmt.Errorf("%w: the name of a signal has 1 to %d bytes, not %d", drivers.ErrInvalid, abi.MaxSignalName, len(name))
+		return nil, nil, fmt.Errorf("%w: the name of a signal has 1 to %d bytes, not %d", drivers.ErrInvalid, abi.MaxSignalName, len(name))
 	}
 	if len(payload) > abi.MaxSignal {
-		return nil, fmt.Errorf("%w: the payload of a signal has at most %d bytes, not %d", drivers.ErrInvalid, abi.MaxSignal, len(payload))
+		return nil, nil, fmt.Errorf("%w: the payload of a signal has at most %d bytes, not %d", drivers.ErrInvalid, abi.MaxSignal, len(payload))
 	}
 	r := s.signalRow(queue, name)
 	if err := s.bucket.Put(ctx, r.key(payloadPart), r.seal(payloadPart, payload, true, true), signalTime); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	var w waiters
 	if _, err = s.readHint(ctx, r.key(waitersPart), &w); err == nil {
@@ -71,12 +80,12 @@ func (s *Store) Signal(ctx context.Context, queue, name string, payload []byte) 
 	}
 	if isNewer(err) { // the signal is stored, and the messages find it when they come back
 		s.log.Warn("could not wake the messages that wait for a signal", logkey.Error, err)
-		return nil, nil
+		return nil, nil, nil
 	}
 	if errors.Is(err, drivers.ErrNotFound) {
-		return nil, nil
+		return nil, nil, nil
 	}
-	return w.IDs, err
+	return w.IDs, w.Enqueued, err
 }
 
 // readHint decodes a list of waiters or a note. Both only save time, so a damaged one counts as empty.
@@ -120,7 +129,7 @@ func (j *Journal) Await(ctx context.Context, name string, timeout time.Duration)
 		return err
 	}
 	for window := 10 * time.Millisecond; ; window = min(2*window, time.Second) {
-		err := j.store.addWaiter(ctx, r.key(waitersPart), j.m.ID, n.Until)
+		err := j.store.addWaiter(ctx, r.key(waitersPart), j.m, n.Until)
 		if !errors.Is(err, drivers.ErrExists) && !errors.Is(err, drivers.ErrNotFound) {
 			return err
 		}
@@ -133,21 +142,22 @@ func (j *Journal) Await(ctx context.Context, name string, timeout time.Duration)
 }
 
 // addWaiter adds a message to a list. The error is drivers.ErrExists or ErrNotFound if another run changed the list first.
-func (s *Store) addWaiter(ctx context.Context, key []byte, id string, until time.Time) error {
-	var w waiters
+func (s *Store) addWaiter(ctx context.Context, key []byte, m *Message, until time.Time) error {
+	w := waiters{Enqueued: map[string]time.Time{}}
 	old, err := s.readHint(ctx, key, &w)
 	if isNewer(err) { // the message finds the signal when it comes back
-		s.log.Warn("could not note that a message waits for a signal", logkey.ID, id, logkey.Error, err)
+		s.log.Warn("could not note that a message waits for a signal", logkey.ID, m.ID, logkey.Error, err)
 		return nil
 	}
 	first := errors.Is(err, drivers.ErrNotFound)
 	if err != nil && !first {
 		return err
 	}
-	w.IDs = append(slices.DeleteFunc(w.IDs, func(other string) bool { return other == id }), id)
+	w.IDs = append(slices.DeleteFunc(w.IDs, func(other string) bool { return other == m.ID }), m.ID)
 	if len(w.IDs) > maxWaiters {
 		return nil
 	}
+	w.Enqueued[m.ID] = m.EnqueuedAt
 	if until.After(w.Until) {
 		w.Until = until
 	}

@@ -3,11 +3,13 @@ package operate
 import (
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/cli"
+	"github.com/guesthand/guesthand/host"
 )
 
 // NewSignal returns the command `signal`.
@@ -23,25 +25,37 @@ func NewSignal(g *cli.Globals) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			s, done, err := g.Connect(c.Context())
+			s, disconnect, err := g.Connect(c.Context())
 			if err != nil {
 				return err
 			}
-			defer done()
-			ids, err := s.Signal(c.Context(), args[0], args[1], payload)
+			defer disconnect()
+			done, err := host.Wake(c.Context(), s, args[0], args[1], payload)
 			switch {
 			case err != nil:
 				return err
 			case g.JSON:
-				return cli.JSONLine(c.OutOrStdout(), map[string][]string{"waited": append([]string{}, ids...)})
-			case len(ids) == 0:
-				fmt.Fprintln(os.Stderr, "stored; no message waits for this signal now")
-			default:
-				fmt.Fprintln(os.Stderr, "sent to", cli.Printable(strings.Join(ids, ", ")))
+				return cli.JSONLine(c.OutOrStdout(), done)
 			}
+			fmt.Fprint(os.Stderr, signalText(done))
 			return nil
 		},
 	}
 	c.Flags().StringVar(&text, "payload", "", "what the handler gets: `TEXT`, @FILE or @- for standard input")
 	return c
+}
+
+func signalText(s host.Signalled) (text string) {
+	if len(s.Waited) == 0 {
+		return "stored; no message waits for this signal now\n"
+	}
+	woken := slices.DeleteFunc(slices.Clone(s.Waited), func(id string) bool { return slices.Contains(s.NotWoken, id) })
+	if len(woken) > 0 {
+		text = "sent to " + cli.Printable(strings.Join(woken, ", ")) + "\n"
+	}
+	if len(s.NotWoken) > 0 {
+		text += fmt.Sprintf("stored, but could not wake %s: %s\na message that is not woken finds the signal within 15 minutes\n",
+			cli.Printable(strings.Join(s.NotWoken, ", ")), cli.Printable(s.Why))
+	}
+	return text
 }

@@ -1,0 +1,83 @@
+package host
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/guesthand/guesthand/drivers"
+)
+
+const (
+	// wakeBudget is how long a signal may take to wake the messages that wait for it.
+	wakeBudget = 5 * time.Second
+	wakeAtOnce = 16
+)
+
+// Signalled says what a signal has done. It is stored in any case.
+type Signalled struct {
+	Waited []string `json:"waited"` // ids of messages
+	// NotWoken are those of them that go on only when they look for the signal by themselves.
+	NotWoken []string `json:"not_woken,omitempty"`
+	Why      string   `json:"why,omitempty"` // for the first of them
+}
+
+// Waker is a Service that can tell which messages a signal has not woken.
+type Waker interface {
+	// Wake is Service.Signal with a longer answer.
+	Wake(ctx context.Context, queue, name string, payload []byte) (Signalled, error)
+}
+
+// Wake sends a signal through a service, which need not be a Waker.
+func Wake(ctx context.Context, s Service, queue, name string, payload []byte) (Signalled, error) {
+	if w, ok := s.(Waker); ok {
+		return w.Wake(ctx, queue, name, payload)
+	}
+	ids, err := s.Signal(ctx, queue, name, payload)
+	return Signalled{Waited: append([]string{}, ids...)}, err
+}
+
+// Signal implements Service.
+func (o *Operations) Signal(ctx context.Context, queue, name string, payload []byte) ([]string, error) {
+	s, err := o.Wake(ctx, queue, name, payload)
+	return s.Waited, err
+}
+
+// Wake implements Waker.
+func (o *Operations) Wake(ctx context.Context, queue, name string, payload []byte) (Signalled, error) {
+	if _, err := o.brokers.Queue(ctx, queue); err != nil {
+		return Signalled{}, err
+	}
+	store, err := o.journal(queue)
+	if err != nil {
+		return Signalled{}, err
+	}
+	ids, enqueued, err := store.SignalWithTimes(ctx, queue, name, payload)
+	if err != nil {
+		return Signalled{}, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, wakeBudget)
+	defer cancel()
+	errs := make([]error, len(ids))
+	var all errgroup.Group
+	all.SetLimit(wakeAtOnce)
+	for i, id := range ids {
+		all.Go(func() error {
+			errs[i] = o.promote(ctx, queue, id, enqueued[id])
+			return nil
+		})
+	}
+	err = all.Wait()
+	s := Signalled{Waited: append([]string{}, ids...)}
+	for i, err := range errs {
+		if err == nil || errors.Is(err, drivers.ErrNotFound) { // one that is not delayed finds the signal at once
+			continue
+		}
+		if s.NotWoken = append(s.NotWoken, ids[i]); s.Why == "" {
+			s.Why = err.Error()
+		}
+	}
+	return s, err
+}
