@@ -131,7 +131,7 @@ soak-failover: ## kill the leaders of PostgreSQL, Redis, RabbitMQ and NATS under
 
 soak-durable: ## kill hosts and brokers 1,000 times under durable handlers, replay and compare thousands of runs (15 minutes)
 	@GUESTHAND_REPLAYS=1000 go test -count=1 -timeout 0 -run '^Test(Replay|Resume)$$' ./host/engine
-	@found=$$(.make/brokers); eval "$$found"; GUESTHAND_SOAK=1 go test -count=1 -timeout 0 -run '^Test(DurableUnderKill|DurableSleepOfAMinute|Compare)$$' -v ./cmd/guesthand
+	@found=$$(.make/brokers); eval "$$found"; GUESTHAND_SOAK=1 go test -count=1 -timeout 0 -run '^Test(DurableUnderKill|DurableSleepOfAMinute|DurableRollingDeploy|Compare)$$' -v ./cmd/guesthand
 
 release: ## build archives for all systems and Debian packages into dist/, with checksums
 	@.make/release

@@ -36,6 +36,7 @@ func TestSideBySide(t *testing.T) {
 			t.Run("each message once", func(t *testing.T) { shareMessages(t, w, old, young) })
 			t.Run("from the release to the tree", func(t *testing.T) { handOver(t, w, old, young) })
 			t.Run("from the tree to the release", func(t *testing.T) { handOver(t, w, young, old) })
+			t.Run("short sleeps, from the tree to the release", func(t *testing.T) { handOverNaps(t, w, young, old) })
 
 			young.stop(t)
 			old.stop(t)
@@ -121,6 +122,18 @@ func handOver(t *testing.T, w *witness, from, to *host) {
 	to.eventually(t, func() error { return equal("the other host's pause holds", to.queue(t, "held").Paused, true) })
 	to.post(t, "/v1/queues/held/resume", "")
 	from.eventually(t, func() error { return equal("the pause holds after a resume", from.queue(t, "held").Paused, false) })
+}
+
+// handOverNaps lets the release continue a message that waits at the broker for many short sleeps at once. The release
+// itself would have stayed in memory for each of them.
+func handOverNaps(t *testing.T, w *witness, young, old *host) {
+	giveWork(t, young, old)
+	young.send(t, message{job: "steps", id: "naps", do: "naps"})
+	young.ran(t, "naps", 1)
+	giveWork(t, old, young)
+	old.promote(t, "naps")
+	expect(t, "the message", old.result(t, "naps"), resumed("napped"))
+	expect(t, "its requests", w.requests("naps"), 2)
 }
 
 // giveWork lets only one of two hosts run the messages of the queue "work".

@@ -28,7 +28,6 @@ type Module struct {
 	engine   *Engine
 	cfg      Config
 	grants   map[string]any // by key
-	secrets  secrets.Set
 	sections map[string][]byte
 	code     *compile.Code
 	outline  rewrite.Outline
@@ -70,7 +69,6 @@ func newModule(e *Engine, cfg Config, l *check.Module, info ModuleInfo, c *compi
 		engine:   e,
 		cfg:      cfg,
 		grants:   grantsOf(&cfg),
-		secrets:  secrets.Of(cfg.Secrets),
 		sections: sections,
 		code:     c,
 		outline:  l.Outline,

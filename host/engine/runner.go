@@ -119,7 +119,7 @@ func (m *Module) newTape(c *Call) *tape.Tape {
 	c.noteBucket(&given)
 	t := tape.New((*runner)(c), &given, tape.Options{
 		Record: (*tape.Record)(c.Record), Replay: (*tape.Record)(c.Replay), Journal: c.Journal,
-		Durable: m.cfg.Durable, Timeout: m.cfg.Timeout, Reads: m.cfg.Reads, Secrets: m.secrets,
+		Durable: m.cfg.Durable, Timeout: m.cfg.Timeout, Reads: m.cfg.Reads, Secrets: m.scrub,
 	})
 	c.State, c.EnqueuedAt = given.State, given.EnqueuedAt
 	return t

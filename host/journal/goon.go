@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/guesthand/guesthand/drivers"
@@ -17,12 +18,13 @@ import (
 // What a run needs to know beyond the steps that it repeats. Released hosts read the same journals, so all of it is said in
 // a way that they follow or can ignore.
 
-// fingerprint returns engine.RunStart.Secrets. Nobody can try passwords on it without the store's key.
-func (s *Store) fingerprint(secrets map[string]string) string {
+// fingerprints returns engine.RunStart.Secrets and SecretNames. Nobody can try passwords on them without the store's key.
+func (s *Store) fingerprints(secrets map[string]string) (values, names string) {
 	if len(secrets) == 0 {
-		return "none"
+		return "none", ""
 	}
-	return hex.EncodeToString(derive(s.secret, fmt.Sprintf("secrets %q", secrets))[:8])
+	of := func(v any) string { return hex.EncodeToString(derive(s.secret, fmt.Sprintf("secrets %q", v))[:8]) }
+	return of(secrets), of(slices.Sorted(maps.Keys(secrets)))
 }
 
 // goOn completes the start of a run that has a past. steps are all that are stored.

@@ -61,9 +61,14 @@ func (j *Journal) Past() []engine.Step { return j.past }
 func (j *Journal) OnlyRepeated() bool { return len(j.past) > 1 && j.own == 0 }
 
 // Use notes that an earlier version of the module runs the message, because the current one does not fit.
-func (j *Journal) Use(digest string) {
+func (j *Journal) Use(digest string) { j.use(digest, false) }
+
+// UseStrictly is Use for a run that finds no corrected setting and no renewed token, because they do not fit either.
+func (j *Journal) UseStrictly(digest string) { j.use(digest, true) }
+
+func (j *Journal) use(digest string, strict bool) {
 	run := *lastRun(j.past)
-	run.Digest, run.Seed, run.State, run.Strict = digest, nil, nil, true
+	run.Digest, run.Seed, run.State, run.Strict = digest, nil, nil, strict
 	j.past = append(j.past, engine.Step{Run: &run})
 	j.Add(engine.Step{Run: &run}, false)
 }

@@ -87,7 +87,8 @@ func Remedy(err error) string {
 func (s *Store) Open(ctx context.Context, m *Message) (*Journal, error) {
 	now := time.Now()
 	run := &engine.RunStart{Digest: m.Digest, At: now.UnixNano(), Deadline: now.Add(m.Timeout).UnixNano(), Tally: m.Carry.Tally,
-		MaxAttempts: m.MaxAttempts, Secrets: s.fingerprint(m.Secrets)}
+		MaxAttempts: m.MaxAttempts}
+	run.Secrets, run.SecretNames = s.fingerprints(m.Secrets)
 	j := &Journal{store: s, m: m, began: now, busy: make(chan struct{}, 1), steps: []engine.Step{{Run: run}}}
 	if !m.Redelivered && m.Carry.Attempt() == 1 {
 		j.begin(run)

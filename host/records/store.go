@@ -6,6 +6,7 @@
 package records
 
 import (
+	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
@@ -35,7 +36,14 @@ type Run struct {
 const version = 1
 
 // runID names a run. It follows from its random seed, so it is unique.
-func runID(r *engine.Record) string { return hex.EncodeToString(r.Seed[:min(6, len(r.Seed))]) }
+func runID(r *engine.Record) string {
+	id := r.Seed
+	if n := len(r.Resumes); n > 1 { // all runs of a durable message have the same seed
+		sum := sha256.Sum256(fmt.Append(nil, id, r.Resumes[n-1].Deadline))
+		id = sum[:]
+	}
+	return hex.EncodeToString(id[:min(6, len(id))])
+}
 
 // Bounds of what waits for the writer. Runs over them are not kept.
 const (

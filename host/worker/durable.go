@@ -3,6 +3,7 @@ package worker
 import (
 	"context"
 	"errors"
+	"maps"
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
@@ -134,31 +135,44 @@ const (
 	earlierTries = 100
 )
 
-// runEarlier runs the message on the version that made the earlier calls, and with their settings, because this
-// run has left their path. If this host cannot load that version, or another host may have it, the message waits for a
-// while.
+// runEarlier follows a run that has left the path of the earlier ones. It runs the message with their version and their
+// settings. If that does not fit either, it also does without what an operator has corrected and without new tokens.
 func (a *attempt) runEarlier(call *engine.Call, headers drivers.Header) drivers.Header {
+	current := a.plugin.Handler().Config
+	values := tape.SettingsOf(a.journal.Past(), false).Over(current)
+	if a.result.Difference.Digest != a.digest || !maps.Equal(values, current) {
+		if !a.runWith(call, values, a.journal.Use, &headers) || a.result.Difference == nil {
+			return headers
+		}
+	}
+	a.runWith(call, tape.SettingsOf(a.journal.Past(), true).Over(current), a.journal.UseStrictly, &headers)
+	return headers
+}
+
+// runWith runs the message on the version of its earlier runs, and reports whether it could. If this host cannot load that
+// version, or another host may have it, the message waits for a while.
+func (a *attempt) runWith(call *engine.Call, values map[string]string, use func(digest string), headers *drivers.Header) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), earlierTime)
 	defer cancel()
 	digest := a.result.Difference.Digest
-	values := tape.SettingsOf(a.journal.Past()).Over(a.plugin.Handler().Config)
 	p, err := a.q.worker.Plugins.EarlierWith(ctx, a.plugin, digest, values)
 	alone := a.q.worker.Config().Brokers[a.q.config().Broker].Alone()
 	if errors.Is(err, plugindir.ErrNoVersion) && alone || err != nil && a.message.Tally.Interruptions >= earlierTries {
 		a.result.End.Text += "; " + err.Error()
-		return headers
+		return false
 	}
 	if err != nil {
 		const what = "could not load the version of the message's earlier runs"
 		a.q.worker.once.warn(a.q.log, "earlier "+a.job, what+"; it waits", logkey.Job, a.job, logkey.Digest, digest, logkey.Error, err)
 		a.result.End, a.result.Starved = abi.End{Cause: abi.Interrupted, Text: what + ": " + err.Error()}, true
-		return headers
+		return false
 	}
 	defer p.Release()
 	a.q.log.Info("a message goes on with the version of its earlier runs", logkey.Job, a.job, logkey.ID, a.d.ID, logkey.Digest, digest)
 	a.digest = digest
-	a.journal.Use(digest)
-	return a.runOn(call, p)
+	use(digest)
+	*headers = a.runOn(call, p)
+	return true
 }
 
 // closeJournal stores what the next run will need, if there is one.

@@ -40,6 +40,11 @@ const actions = {
     guesthand.send({ queue: "held", job: "probe", payload: "x", key: "k", delay: 1000, headers: { "X-Do": "report" } });
   },
   sleep: (m) => durable(m, () => new Promise((done) => setTimeout(() => done("slept"), hour))),
+  naps: (m) =>
+    durable(m, async () => {
+      for (let i = 0; i < 360; i++) await new Promise((done) => setTimeout(done, hour / 360));
+      return "napped";
+    }),
   await: (m) => durable(m, () => guesthand.awaitSignal(`go-${m.id}`, hour)),
 };
 

@@ -138,7 +138,7 @@ func (t *Tape) add(s Step) {
 // everything before it is stored.
 func (t *Tape) meet(x *Exchange, c *capability.Call) {
 	x.write = x.Op.Changes(c, t.o.Reads)
-	target := strings.ToValidUTF8(string(t.o.Secrets.Hide([]byte(c.Target))), "\ufffd")
+	target := strings.ToValidUTF8(string(t.o.Secrets.Whole([]byte(c.Target))), "\ufffd")
 	call := &StepCall{Name: c.Name, Target: target, Sum: sumOf(c), Write: x.write}
 	if x.Op.Effect == capability.Waits {
 		call.At = t.asked

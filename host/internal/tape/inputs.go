@@ -19,8 +19,17 @@ import (
 // Settings are values of the handler's config by name. nil stands for one that is not set.
 type Settings map[string]*string
 
-// SettingsOf returns the settings that the runs of a journal have read.
-func SettingsOf(past []Step) Settings {
+// SettingsOf returns the settings that the last run of a journal must find. Unless it is strict, it leaves out those from
+// before the replay of a dead letter, because the operator may have corrected one.
+func SettingsOf(past []Step, strict bool) Settings {
+	if strict {
+		return readIn(past)
+	}
+	prior := past[len(past)-1].Run.Tally.Prior
+	return readIn(past[slices.IndexFunc(past, func(s Step) bool { return s.Run != nil && s.Run.Tally.Prior == prior }):])
+}
+
+func readIn(past []Step) Settings {
 	all := Settings{}
 	for _, s := range past {
 		if s.Read != nil {
@@ -48,30 +57,25 @@ func (s Settings) Over(values map[string]string) map[string]string {
 
 // inputs is what a durable run knows about the inputs of the earlier ones.
 type inputs struct {
-	kept Settings // they stay as they are
-	// replayed were read before an operator replayed the message, perhaps after correcting one. They only count in a strict
-	// run.
-	replayed Settings
-
+	kept    Settings     // they stay as they are
+	all     Settings     // for a strict run: also those from before the replay of a dead letter
 	answers []pastAnswer // that this run has repeated
-	renewal bool         // it has got new credentials
 	hint    string       // for the error text, if the run fails
 }
 
 type pastAnswer struct {
 	index int
 	call  *StepCall
-	body  []byte
+	*capability.Answer
 }
 
-func inputsOf(past []Step, current *RunStart) (in inputs) {
+func inputsOf(past []Step, current *RunStart) inputs {
 	if len(past) == 1 {
-		return in
+		return inputs{}
 	}
-	since := slices.IndexFunc(past, func(s Step) bool { return s.Run != nil && s.Run.Tally.Prior == current.Tally.Prior })
-	in.kept = SettingsOf(past[since:])
+	in := inputs{kept: SettingsOf(past, false)}
 	if current.Strict {
-		in.replayed = SettingsOf(past[:since])
+		in.all = SettingsOf(past, true)
 	}
 	return in
 }
@@ -101,7 +105,7 @@ func (t *Tape) setting(name string, v *string) *string {
 		if kept, ok := t.kept[name]; ok {
 			return kept
 		}
-		if old, ok := t.replayed[name]; ok {
+		if old, ok := t.all[name]; ok {
 			v = old
 		}
 		if t.kept == nil {
@@ -129,28 +133,41 @@ func (t *Tape) adopt(read Settings) {
 	}
 }
 
-// marks finds what secrets.Set.Hide has put into a target.
+// marks finds what a secrets.Scrubber has put into a target.
 var marks = regexp.MustCompile(`\[secret\.[^\]]*\]`)
 
 // sameButForSecrets reports whether a call repeats an earlier one although their sums differ. A sum cannot tell, because a
 // secret may stand anywhere, also in a signature. But the module that has made the earlier calls makes the same ones again
-// if only a secret is new. Released hosts noted neither secrets nor settings, so their calls get the benefit of the doubt.
+// if only a secret has a new value.
 func (t *Tape) sameButForSecrets(was pastCall, is *StepCall) bool {
-	changed := was.by.Secrets != t.current.Secrets || t.renewal
-	if !changed || t.digest != t.current.Digest || was.Name != is.Name {
+	then, now := was.by, t.current
+	switch {
+	case t.digest != now.Digest || was.Name != is.Name:
 		return false
+	case then.Secrets == "": // released hosts noted neither secrets nor settings
+		return fits(was.Target, is.Target)
+	case then.Secrets != now.Secrets && then.SecretNames == now.SecretNames && (now.Strict || then.Tally.Prior == now.Tally.Prior):
+		return true
+	case then.Secrets != now.Secrets || len(now.Expired) > 0:
+		// A further secret, a corrected setting or a renewed answer can also send the handler another way.
+		return withoutQuery(was.Target) == withoutQuery(is.Target)
 	}
-	parts := marks.Split(withoutQuery(is.Target), -1)
+	return false
+}
+
+// fits reports whether a target with its secrets can be the one without them. The queries do not count.
+func fits(plain, hidden string) bool {
+	parts := marks.Split(withoutQuery(hidden), -1)
 	for i := range parts {
 		parts[i] = regexp.QuoteMeta(parts[i])
 	}
-	same, err := regexp.MatchString("^"+strings.Join(parts, ".*")+"$", withoutQuery(was.Target))
+	same, err := regexp.MatchString("^"+strings.Join(parts, ".*")+"$", withoutQuery(plain))
 	return err == nil && same // an error means that the target is too long to be a pattern
 }
 
 // renews reports whether a call is made again, because the credentials in its answer have expired.
 func (t *Tape) renews(x *Exchange, call *StepCall, a *capability.Answer) bool {
-	t.answers = append(t.answers, pastAnswer{x.index, call, a.Body})
+	t.answers = append(t.answers, pastAnswer{x.index, call, a})
 	if x.write || t.current.Strict || !slices.Contains(t.current.Expired, x.index) {
 		return false
 	}
@@ -163,19 +180,24 @@ func (t *Tape) renewed(x *Exchange) {
 	fresh := x.Answer
 	x.recall(x.expired)
 	if fresh != nil && fresh.Status < http.StatusBadRequest {
-		x.Answer, x.Err, t.renewal = fresh, nil, true
+		x.Answer, x.Err = fresh, nil
 	}
 }
 
 // minCredential keeps a word like "no" from being found in every answer.
 const minCredential = 4
 
+func (a pastAnswer) has(credential string) bool {
+	escaped := strings.ReplaceAll(credential, "/", `\/`) // as PHP writes JSON
+	return bytes.Contains(a.Body, []byte(credential)) || bytes.Contains(a.Body, []byte(escaped)) ||
+		strings.Contains(capability.HeaderLines(a.Header), credential)
+}
+
 // sourcesOf returns the calls of earlier runs whose answers have one of the credentials.
 func (t *Tape) sourcesOf(credentials []string) (calls []int) {
 	for _, c := range credentials {
-		plain, escaped := []byte(c), []byte(strings.ReplaceAll(c, "/", `\/`)) // as PHP writes JSON
 		for _, a := range t.answers {
-			if len(c) < minCredential || !bytes.Contains(a.body, plain) && !bytes.Contains(a.body, escaped) {
+			if len(c) < minCredential || !a.has(c) {
 				continue
 			}
 			calls = append(calls, a.index)

@@ -59,9 +59,11 @@ type RunStart struct {
 	MaxAttempts  int
 	// Secrets differs between two runs if a secret of the handler does. It is "" if that is not known.
 	Secrets string `json:",omitempty"`
+	// SecretNames differs only if a secret was added or removed.
+	SecretNames string `json:",omitempty"`
 	// Expired are the calls whose answers had credentials that were refused later.
 	Expired []int `json:",omitempty"`
-	// Strict is true for the second try of a run that has left the path. It finds every input as it was.
+	// Strict is true for the last try of a run that has left the path. It finds every input as it was.
 	Strict bool `json:",omitempty"`
 
 	// Only a run that starts from the beginning has these. Later runs find the same.

@@ -52,7 +52,7 @@ type Options struct {
 	Durable bool // the handler is, also if this run is a replay
 	Timeout time.Duration
 	Reads   []string // see capability.Op.Changes
-	Secrets secrets.Set
+	Secrets *secrets.Scrubber
 }
 
 // Tape belongs to one run. Runs that are neither recorded, replayed nor durable have none.

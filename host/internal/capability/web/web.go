@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/url"
+	"regexp"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -107,14 +108,15 @@ func (s *session) Do(ctx context.Context, x *capability.Exchange) (capability.An
 	return capability.Answer{Status: r.Status, Header: r.Header, Body: r.Body}, nil
 }
 
+var credentialName = regexp.MustCompile(`(?i)auth|token|session|cookie|api.?key`)
+
 // credentialsOf returns the values in a request's headers and query whose names say that they are tokens.
 func credentialsOf(c *capability.Call) (found []string) {
 	_, query, _ := strings.Cut(c.Target, "?")
 	values, _ := url.ParseQuery(query) // the pairs that can be read are enough
 	for _, all := range []map[string][]string{c.Header, values} {
 		for name, list := range all {
-			name = strings.ToLower(name)
-			if !strings.Contains(name, "auth") && !strings.Contains(name, "token") && !strings.Contains(name, "session") {
+			if !credentialName.MatchString(name) {
 				continue
 			}
 			for _, value := range list {
