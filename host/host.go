@@ -34,6 +34,7 @@ import (
 	"github.com/guesthand/guesthand/host/metrics"
 	"github.com/guesthand/guesthand/host/plugindir"
 	"github.com/guesthand/guesthand/host/records"
+	"github.com/guesthand/guesthand/host/schedule"
 	"github.com/guesthand/guesthand/host/tracing"
 	"github.com/guesthand/guesthand/host/worker"
 )
@@ -77,6 +78,8 @@ type Host struct {
 	refused   sync.Map        // by job, the time.Time at which its newest module was refused
 	replayed  *dead.ReplayLog
 	intakes   map[string]*health.Intake // by queue
+	// scheduledEnds has the ends of messages that schedules wait for.
+	scheduledEnds chan scheduledEnd
 	// stopping is true once Run drains.
 	stopping atomic.Bool
 }
@@ -105,6 +108,7 @@ func New(ctx context.Context, o Options) (*Host, error) {
 		intakes: map[string]*health.Intake{}}
 	h.surveyed.Store(&survey.Survey{})
 	h.current.Store(o.Config)
+	h.scheduledEnds = make(chan scheduledEnd, maxScheduledEnds)
 	brokers := NewBrokers(o.Config, drivers.OpenOptions{Worker: h.name, Logger: o.Logger, LockWait: o.LockWait}, drivers.QueueOptions{})
 	h.Operations = &Operations{config: h.Config, brokers: brokers, peers: peers.Peers{Config: h.Config}}
 	h.peers.Fleets = newFleets(o.Config, brokers, fleet.Options{ID: rand.Text(), Name: h.name, Logger: h.log,
@@ -294,6 +298,7 @@ func (h *Host) Run(ctx context.Context) error {
 	h.awaitHandlers(ctx)
 	h.log.Info("ready", logkey.Worker, h.name, "queues", len(h.Config().Queues), "handlers", len(h.plugins.Handlers()))
 	watching.Go(func() { h.runSchedules(ctx) })
+	watching.Go(func() { h.noteScheduledEnds(watchCtx) })
 	watching.Go(func() { h.watchProgress(ctx) })
 	h.worker.Run(ctx)
 	endWatch()
@@ -350,6 +355,9 @@ func (h *Host) Close(ctx context.Context) error {
 func (h *Host) messageEnded(queue string, d *drivers.Delivery, outcome, settlement string) {
 	h.batches.Ended(h.replayed, queue, d, outcome, settlement)
 	h.ends.Tell(queue, d.ID)
+	if schedule.Awaited(d.Headers) {
+		h.scheduledEnded(scheduledEnd{queue: queue, id: d.ID, headers: d.Headers})
+	}
 }
 
 // pluginChanged is called for each version of a plug-in that took over, was refused or was removed.

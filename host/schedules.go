@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/logkey"
 	"github.com/guesthand/guesthand/host/schedule"
 )
 
@@ -24,6 +26,7 @@ type ScheduleStatus struct {
 	Last     time.Time `json:"last,omitzero"`     // zero: it has not sent a message yet
 	Message  string    `json:"message,omitempty"` // the id of the last message
 	Outcome  string    `json:"outcome,omitempty"` // of that message's last run
+	Skipped  int       `json:"skipped,omitempty"` // times that were left out since, because that message had not ended
 	Error    string    `json:"error,omitempty"`   // why the last time could not be read
 }
 
@@ -43,7 +46,7 @@ func (h *Host) runSchedules(ctx context.Context) {
 }
 
 func (h *Host) runSchedulesOf(ctx context.Context, broker string) {
-	s := schedule.New(schedule.Options{Logger: h.log, Send: h.sendScheduled,
+	s := schedule.New(schedule.Options{Logger: h.log, Send: h.sendScheduled, Gone: h.scheduledIsGone,
 		Bucket: scheduleBucket(h.brokers, cmp.Or(h.Config().Store.Broker, broker))})
 	for ctx.Err() == nil {
 		c := h.Config()
@@ -79,6 +82,95 @@ func (o *Operations) sendScheduled(ctx context.Context, queue string, m drivers.
 	return sent[0].ID, nil
 }
 
+// goneBudget is how long a host looks for an end that nobody has noted. Other schedules wait meanwhile.
+const goneBudget = 2 * time.Second
+
+// scheduledIsGone finds the end of a message whose host was killed at that moment, or is of an earlier release, or that
+// was cancelled while no host ran.
+func (h *Host) scheduledIsGone(ctx context.Context, queue, id string) bool {
+	ctx, cancel := context.WithTimeout(ctx, goneBudget)
+	defer cancel()
+	var counts drivers.Counts
+	q, err := h.brokers.Queue(ctx, queue)
+	// The counts of other brokers are estimates, or lack what other hosts hold.
+	if err == nil && q.Info().Caps.FindDelayed {
+		if counts, err = q.Counts(ctx); err == nil && counts.Depth == 0 {
+			return true
+		}
+	}
+	var last []ledger.Row
+	if err == nil && id != "" {
+		last, err = h.lookup().LastRuns(ctx, queue, id)
+	}
+	if err != nil {
+		h.log.Debug("could not look for the end of a scheduled message", logkey.Queue, queue, logkey.ID, id, logkey.Error, err)
+	}
+	return len(last) > 0 && last[0].Final()
+}
+
+// scheduledEnd is a message that has ended here, and that a schedule waits for.
+type scheduledEnd struct {
+	queue, id string
+	headers   drivers.Header
+	tries     int
+}
+
+const (
+	// maxScheduledEnds is how many ends may wait for the broker. A schedule has only one message at a time.
+	maxScheduledEnds = 1024
+	// endTries is how often a host tries to note an end, a scheduleTick apart.
+	endTries = 60
+)
+
+// scheduledEnded passes an end on to noteScheduledEnds. It does not block, because other settlements wait behind it.
+func (h *Host) scheduledEnded(end scheduledEnd) {
+	select {
+	case h.scheduledEnds <- end:
+	default:
+		h.log.Warn("could not note the end of a scheduled message, because too many wait", logkey.Queue, end.queue, logkey.ID, end.id)
+	}
+}
+
+// noteScheduledEnds tells all hosts of these ends until ctx ends. Then it has one more try for those that are left.
+func (h *Host) noteScheduledEnds(ctx context.Context) {
+	writing, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	for ctx.Err() == nil {
+		select {
+		case end := <-h.scheduledEnds:
+			if !h.noteScheduledEnd(writing, end) {
+				select {
+				case <-time.After(scheduleTick):
+				case <-ctx.Done():
+				}
+			}
+		case <-ctx.Done():
+		}
+	}
+	defer time.AfterFunc(goneBudget, cancel).Stop()
+	for range len(h.scheduledEnds) {
+		end := <-h.scheduledEnds
+		end.tries = endTries
+		h.noteScheduledEnd(writing, end)
+	}
+}
+
+// noteScheduledEnd makes one try. It returns false if there will be another one.
+func (h *Host) noteScheduledEnd(ctx context.Context, end scheduledEnd) (done bool) {
+	ctx, cancel := context.WithTimeout(ctx, goneBudget)
+	defer cancel()
+	err := schedule.NoteEnd(ctx, scheduleBucket(h.brokers, h.Config().BucketBroker(end.queue)), end.headers)
+	if end.tries++; err != nil && end.tries < endTries && !drivers.Refused(err) {
+		h.scheduledEnded(end)
+		return false
+	}
+	if err != nil {
+		h.log.Warn("could not note the end of a scheduled message, so its schedule may skip times",
+			logkey.Queue, end.queue, logkey.ID, end.id, logkey.Error, err)
+	}
+	return true
+}
+
 // Schedules implements Service.
 func (o *Operations) Schedules(ctx context.Context) ([]ScheduleStatus, error) {
 	c := o.config()
@@ -88,9 +180,9 @@ func (o *Operations) Schedules(ctx context.Context) ([]ScheduleStatus, error) {
 	defer cancel()
 	for _, name := range slices.Sorted(maps.Keys(c.Schedules)) {
 		s := c.Schedules[name]
-		status := ScheduleStatus{Schedule: name, Times: s.Times.String(), Queue: s.Queue, Job: s.Job, Next: s.Times.Next(time.Now())}
+		status := ScheduleStatus{Schedule: name, Times: s.Times.String(), Queue: s.Queue, Job: s.Job, Next: s.Times.Next(time.Now()).UTC()}
 		state, err := schedule.Read(ctx, scheduleBucket(o.brokers, c.BucketBroker(s.Queue)), name)
-		status.Last, status.Message = state.Sent, state.Message
+		status.Last, status.Message, status.Skipped = state.Sent.UTC(), state.Message, state.Skipped
 		switch {
 		case err == nil && state.Message != "":
 			ids = append(ids, state.Message)

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -84,7 +85,7 @@ listen = "none"
 			report = s
 		}
 	}
-	if report.Times != "0 6 * * 1-5 Europe/Paris" || report.Next.IsZero() || !report.Last.IsZero() {
+	if report.Times != "0 6 * * 1-5 Europe/Paris" || report.Next.IsZero() || report.Next.Location() != time.UTC || !report.Last.IsZero() {
 		t.Errorf("%+v", report)
 	}
 	b.ran(strings.TrimSpace(b.must("schedules", "run", "report")))
@@ -209,4 +210,44 @@ func scheduledMessages(t *testing.T, s *site) map[string]int {
 		left -= len(ds)
 	}
 	return got
+}
+
+// One host has the schedule, and another one runs its messages. Neither a ledger nor an empty queue tells of their ends.
+func TestScheduleSkipsWhileItsMessageGoesOn(t *testing.T) {
+	t.Parallel()
+	config := everyBroker["nats"].start(t) + "[queues.q]\nbroker = 'b'\nretry = {}\n[ledger]\ndriver = 'none'\n[admin]\nlisten = 'none'\n"
+	const tick = "[schedules.tick]\nevery = '1s'\nqueue = 'q'\njob = 'puppet'\npayload = '%s'\noverlap = 'skip'\n"
+	sender, runner := newSite(t, config+fmt.Sprintf(tick, "11 3600000")), newSite(t, config) // it asks for a delay of an hour
+	runner.puppet("puppet")
+	sender.puppet("puppet")
+	sender.must("pause", "q", "--here")
+	sender.must("send", "q", "puppet", "--delay", "1 hour")
+	runner.start()
+	p := sender.start()
+	var last host.ScheduleStatus
+	await := func(what string, ok func(host.ScheduleStatus) bool) {
+		hosttest.Eventually(t, patience, what, func() bool {
+			all, err := sender.client().Schedules(t.Context())
+			if err != nil || !ok(all[len(all)-1]) {
+				return false
+			}
+			last = all[len(all)-1]
+			return true
+		})
+	}
+	await("two skipped times", func(s host.ScheduleStatus) bool { return s.Skipped >= 2 })
+	if n := sender.queue("q").Depth; n != 2 {
+		t.Errorf("%d messages, want one of the schedule and the delayed one", n)
+	}
+	sender.says("schedules", 0, "skipped since)")
+
+	sender.write("config.toml", config+fmt.Sprintf(tick, "0")+"[schedules.odd]\ncron = '*/90 0 1 1 *'\nqueue = 'q'\njob = 'puppet'\n")
+	p.signal(syscall.SIGHUP)
+	p.waitFor("does not come every 90 minutes")
+	sender.says("check", 0, "does not come every 90 minutes")
+	runner.must("cancel", "q", last.Message)
+	for range 2 { // after the cancelled message, and after one that succeeded
+		before := last.Last
+		await("the next message", func(s host.ScheduleStatus) bool { return s.Last.After(before) })
+	}
 }

@@ -73,6 +73,9 @@ func printSchedules(w io.Writer, asJSON bool, all []host.ScheduleStatus) error {
 			if !s.Next.IsZero() {
 				next = cli.Clock(s.Next)
 			}
+			if s.Skipped > 0 {
+				last += fmt.Sprintf(" (%d skipped since)", s.Skipped)
+			}
 			add(s.Schedule, s.Times, s.Queue, s.Job, next, last, cli.OrDash(s.Outcome))
 		}
 	})
