@@ -171,8 +171,10 @@ func (size reserving) Do(ctx context.Context, r egress.Request) (*egress.Respons
 // While a guest waits for a response, the previous one needs no memory.
 func TestWaitReleasesTheLatestResponse(t *testing.T) {
 	calls := []hostCall{{"http_send", []int32{7, 22, 0, 0}, http.StatusOK}, startHTTP(4), {"http_wait", []int32{4}, http.StatusOK}}
-	m := load(t, newEngine(t, engine.Options{Memory: 100 << 20}), calling("handle", callData, calls),
-		engine.Config{HTTP: reserving(60 << 20), Memory: 1 << 20})
+	const size = 1 << 30
+	e := newEngine(t, engine.Options{Memory: engine.Used() + size*3/2})
+	m := started(t, e, calling("handle", callData, calls), engine.Config{HTTP: reserving(size)})
+	engine.Occupy(e, 1) // a run that is alone gets all that it asks for
 	checkHostCalls(t, run(m, ""), calls)
 }
 

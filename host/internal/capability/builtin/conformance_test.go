@@ -207,7 +207,8 @@ func TestConformance(t *testing.T) {
 		answers := k.Ops[0].Effect != capability.Deferred
 		t.Run(k.Name+"/refusal", func(t *testing.T) {
 			r := start(t, e, x, false, time.Minute).run(once)
-			if text := r.End.Text; !strings.Contains(text, "not granted") || !strings.Contains(text[strings.LastIndex(text, "(")+1:], k.Key) {
+			text := r.End.Text
+			if _, why, _ := strings.Cut(text, "not granted"); !strings.Contains(why, " (") || !strings.Contains(why, k.Key) {
 				t.Errorf("the error %q does not say that the key %s is missing", text, k.Key)
 			}
 		})
