@@ -131,7 +131,8 @@ func nextVariable(text string) (name string, v variable, rest string, err error)
 			return name, inQuotes(m[1], text[0]), text[len(m[0]):], nil
 		}
 	}
-	return "", v, "", errors.New("write NAME=VALUE or NAME='VALUE'; the closing quote is missing, or more than a comment follows it")
+	return "", v, "", errors.New("write NAME=VALUE or NAME='VALUE'; " +
+		"the closing quote is missing, or more than a comment follows it")
 }
 
 // invisible is true for spaces, and for the byte order mark of a file that was appended to another one.

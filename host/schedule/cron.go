@@ -154,7 +154,7 @@ func (f *field) counted(item string) (bit int, ok bool, err error) {
 	day, nth, numbered := strings.Cut(item, "#")
 	switch {
 	case f == &dayField && strings.HasSuffix(item, "w"):
-		return 0, true, errors.New("W, the nearest workday, is not supported")
+		return 0, true, errors.New("the nearest workday, W, is not supported")
 	case f == &dayField && item == "l":
 		return 0, true, nil
 	case f == &dayField && strings.HasPrefix(item, "l-"):
@@ -162,7 +162,7 @@ func (f *field) counted(item string) (bit int, ok bool, err error) {
 		return bit, true, err
 	case f != &weekdayField:
 	case item == "l":
-		return 0, true, errors.New("L needs a day, such as FRIL for the last Friday of the month")
+		return 0, true, errors.New("write a day before L, such as FRIL for the last Friday of the month")
 	case strings.HasSuffix(item, "l"):
 		bit, err = f.value(item[:len(item)-1])
 		return bit % 7, true, err
