@@ -44,6 +44,8 @@ type Row struct {
 	Settlement string // one of the constants below
 	Digest     string
 	Worker     string
+	Customer   string // whom the message is for, if the configuration says where messages name that
+	Awaits     string // the name of the signal for which the message waits after this run
 }
 
 // The settlements: the verdict that the host sent to the broker, or why there is none.
@@ -76,7 +78,8 @@ type Filter struct {
 	Before                  time.Time // finished before this time
 	Failed                  bool      // only failures
 	Dead                    bool      // only runs after which the message became a dead letter
-	Text                    string    // only rows with this text in their id, key or error, in upper or lower case
+	Text                    string    // only rows with this text in their id, key, customer, signal or error, in any case
+	Customer                string    // only rows of this customer
 	Limit                   int       // of the newest rows; 0: DefaultLimit
 	MaxResult               int       // larger results are left out of their rows, in bytes; 0: no limit
 
@@ -115,13 +118,15 @@ func (f Filter) matches(r *Row) bool {
 		(f.Outcome == "" || f.Outcome == r.Outcome) && (f.ID == "" || f.ID == r.ID) &&
 		(!f.again || r.runsAgain()) && (!f.Failed || slices.Contains(failures, r.Outcome)) &&
 		(!f.Dead || r.Settlement == DeadLettered) &&
-		(f.Text == "" || contains(r.ID, f.Text) || contains(r.Key, f.Text) || contains(r.Error, f.Text)) &&
+		(f.Customer == "" || f.Customer == r.Customer) &&
+		(f.Text == "" || contains(f.Text, r.ID, r.Key, r.Error, r.Customer, r.Awaits)) &&
 		!r.Finished.Before(f.Since) && (f.Before.IsZero() || r.Finished.Before(f.Before))
 }
 
 // failures are the outcomes of runs that failed.
 var failures = []string{abi.Retry.String(), abi.RetryAfter.String(), abi.Permanent.String(), abi.Reject.String(), string(abi.Stalled)}
 
-func contains(s, text string) bool {
-	return strings.Contains(strings.ToLower(s), strings.ToLower(text))
+func contains(text string, in ...string) bool {
+	text = strings.ToLower(text)
+	return slices.ContainsFunc(in, func(s string) bool { return strings.Contains(strings.ToLower(s), text) })
 }

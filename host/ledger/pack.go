@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/stored"
@@ -20,6 +21,8 @@ import (
 //	  and the indexes of queue, job, outcome, cause, error, settlement, digest, worker,
 //	  log (since version 3),
 //	  key (length, bytes; since version 4)
+//	only if a row has one of them: for each row the indexes of customer and signal.
+//	  Readers that do not know this part stop before it, so it needs no new version.
 
 const packVersion = 4
 
@@ -94,6 +97,12 @@ func pack(rows []Row) packed {
 		}
 		body = appendText(body, r.Key)
 	}
+	if slices.ContainsFunc(rows, func(r Row) bool { return r.Customer != "" || r.Awaits != "" }) {
+		for i := range rows {
+			body = binary.AppendUvarint(body, ref(rows[i].Customer))
+			body = binary.AppendUvarint(body, ref(rows[i].Awaits))
+		}
+	}
 	p.data = binary.AppendUvarint(nil, packVersion)
 	p.data = binary.AppendUvarint(p.data, uint64(len(texts)))
 	for _, s := range texts {
@@ -164,6 +173,12 @@ func unpack(data []byte) ([]Row, error) {
 		}
 		if d.err != nil {
 			break
+		}
+	}
+	if len(d.b) > 0 {
+		for i := range rows {
+			rows[i].Customer = d.ref(texts)
+			rows[i].Awaits = d.ref(texts)
 		}
 	}
 	if d.err != nil {

@@ -20,7 +20,7 @@ func (r *Row) plainSuccess() bool {
 // size returns roughly how many bytes of memory a buffered row takes.
 func (r *Row) size() int {
 	const fixed = 256
-	return fixed + len(r.ID) + len(r.Key) + len(r.Error) + len(r.Log) + len(r.Result)
+	return fixed + len(r.ID) + len(r.Key) + len(r.Error) + len(r.Log) + len(r.Result) + len(r.Customer) + len(r.Awaits)
 }
 
 // timeFormat is RFC 3339, always with nine digits of nanoseconds.
@@ -45,12 +45,14 @@ type rowJSON struct {
 	Settlement   string  `json:"settlement"`
 	Digest       string  `json:"digest"`
 	Worker       string  `json:"worker"`
+	Customer     string  `json:"customer,omitempty"`
+	Awaits       string  `json:"awaits,omitempty"`
 	Result       string  `json:"result"`
 	ResultBase64 *string `json:"result_base64,omitempty"`
 }
 
-// MarshalJSON writes every field, except for an empty key or log. Times are in UTC, or null if unknown, and the delay
-// is in milliseconds. If the result is not UTF-8, it goes into result_base64 and result is empty.
+// MarshalJSON writes every field, except for an empty key, log, customer or signal. Times are in UTC, or null if unknown,
+// and the delay is in milliseconds. If the result is not UTF-8, it goes into result_base64 and result is empty.
 func (r Row) MarshalJSON() ([]byte, error) {
 	j := rowJSON{
 		ID: r.ID, Key: r.Key, Queue: r.Queue, Job: r.Job,
@@ -58,7 +60,7 @@ func (r Row) MarshalJSON() ([]byte, error) {
 		Outcome: r.Outcome, Cause: r.Cause, Code: r.Code, DelayMS: r.Delay.Milliseconds(), Error: r.Error,
 		Log:     r.Log,
 		Started: timeText(r.Started), Finished: timeText(r.Finished),
-		Settlement: r.Settlement, Digest: r.Digest, Worker: r.Worker,
+		Settlement: r.Settlement, Digest: r.Digest, Worker: r.Worker, Customer: r.Customer, Awaits: r.Awaits,
 	}
 	if utf8.Valid(r.Result) {
 		j.Result = string(r.Result)
@@ -80,7 +82,7 @@ func (r *Row) UnmarshalJSON(b []byte) error {
 		Attempt: j.Attempt, Failures: j.Failures, Delays: j.Delays,
 		Outcome: j.Outcome, Cause: j.Cause, Code: j.Code, Delay: time.Duration(j.DelayMS) * time.Millisecond, Error: j.Error,
 		Log:        j.Log,
-		Settlement: j.Settlement, Digest: j.Digest, Worker: j.Worker,
+		Settlement: j.Settlement, Digest: j.Digest, Worker: j.Worker, Customer: j.Customer, Awaits: j.Awaits,
 	}
 	var err error
 	if row.Started, err = parseTime(j.Started); err != nil {

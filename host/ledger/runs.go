@@ -98,7 +98,7 @@ func (r *reader) plain(ctx context.Context) ([]Row, error) {
 		var finished int64
 		err := rows.Scan(&row.ID, &row.Queue, &row.Job, &row.Attempt, &row.Outcome, &row.Cause, &row.Code, &row.Delay,
 			&row.Error, &row.Result, &started, &finished, &row.Settlement, &row.Digest, &row.Worker,
-			&row.Failures, &row.Delays, &row.Log, &row.Key)
+			&row.Failures, &row.Delays, &row.Log, &row.Key, &row.Customer, &row.Awaits)
 		if err != nil {
 			return nil, err
 		}
@@ -129,7 +129,7 @@ func conditions(f Filter) (where string, args []any) {
 	}
 	var parts []string
 	for _, c := range []struct{ column, value string }{
-		{"queue", f.Queue}, {"job", f.Job}, {"outcome", f.Outcome}, {"id", f.ID},
+		{"queue", f.Queue}, {"job", f.Job}, {"outcome", f.Outcome}, {"id", f.ID}, {"customer", f.Customer},
 	} {
 		if c.value != "" {
 			if c.column != index {
@@ -157,8 +157,12 @@ func conditions(f Filter) (where string, args []any) {
 		parts = append(parts, "settlement = '"+DeadLettered+"'")
 	}
 	if f.Text != "" {
-		parts = append(parts, "(instr(lower(id), lower(?)) OR instr(lower(key), lower(?)) OR instr(lower(error), lower(?)))")
-		args = append(args, f.Text, f.Text, f.Text)
+		var searches []string
+		for _, column := range []string{"id", "key", "error", "customer", "awaits"} {
+			searches = append(searches, "instr(lower("+column+"), lower(?))")
+			args = append(args, f.Text)
+		}
+		parts = append(parts, "("+strings.Join(searches, " OR ")+")")
 	}
 	if len(parts) == 0 {
 		return "", nil

@@ -87,6 +87,13 @@ const from4 = `
 ALTER TABLE runs ADD COLUMN key TEXT NOT NULL DEFAULT '';
 `
 
+// addCustomer adds columns without a new version. Older hosts name the columns that they read and write, so they can
+// start again on such a file.
+const addCustomer = `
+ALTER TABLE runs ADD COLUMN customer TEXT NOT NULL DEFAULT '';
+ALTER TABLE runs ADD COLUMN awaits TEXT NOT NULL DEFAULT '';
+`
+
 // indexes are the indexes of the table runs. Opening a file creates missing ones. Each serves one
 // column of a filter, newest rows first; see conditions. runs_again covers only the few rows after
 // which a message was to run again.
@@ -103,7 +110,7 @@ CREATE INDEX IF NOT EXISTS runs_again ON runs (finished) WHERE ` + again + `;
 const again = "settlement IN ('" + Retried + "', '" + Delayed + "', '" + None + "', '" + Failed + "')"
 
 const columns = `id, queue, job, attempt, outcome, cause, code, delay, error, result, started, finished, settlement,
-	digest, worker, failures, delays, log, key`
+	digest, worker, failures, delays, log, key, customer, awaits`
 
 // These are the columns to read, with results up to a given size. A command may read a file of
 // an earlier version before the first new host has upgraded it.
@@ -186,7 +193,13 @@ func (s *store) openReader(ctx context.Context) (err error) {
 	default:
 		return versionError(s.path, s.version)
 	}
-	return nil
+	has, err := hasCustomer(ctx, s.read)
+	if has {
+		s.selected += ", customer, awaits"
+	} else {
+		s.selected += ", '' AS customer, '' AS awaits"
+	}
+	return err
 }
 
 func (s *store) close() error {
@@ -255,12 +268,27 @@ func (s *store) migrate(ctx context.Context) error {
 	if _, err := tx.ExecContext(ctx, upgrade+fmt.Sprintf("PRAGMA user_version = %d;", schemaVersion)+indexes+historyTables); err != nil {
 		return err
 	}
+	has, err := hasCustomer(ctx, tx)
+	if err == nil && !has {
+		_, err = tx.ExecContext(ctx, addCustomer)
+	}
+	if err != nil {
+		return err
+	}
 	return tx.Commit()
 }
 
-func version(ctx context.Context, q interface {
+// querier is a database or a transaction.
+type querier interface {
 	QueryRowContext(context.Context, string, ...any) *sql.Row
-}) (v int, err error) {
+}
+
+func hasCustomer(ctx context.Context, q querier) (has bool, err error) {
+	err = q.QueryRowContext(ctx, "SELECT count(*) FROM pragma_table_info('runs') WHERE name = 'customer'").Scan(&has)
+	return has, err
+}
+
+func version(ctx context.Context, q querier) (v int, err error) {
 	err = q.QueryRowContext(ctx, "PRAGMA user_version").Scan(&v)
 	return v, err
 }
@@ -278,7 +306,7 @@ func (s *store) prepare(ctx context.Context) (err error) {
 		to  **sql.Stmt
 		sql string
 	}{
-		{&s.insert, "INSERT INTO runs (" + columns + ") VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)"},
+		{&s.insert, "INSERT INTO runs (" + columns + ") VALUES (?" + strings.Repeat(", ?", strings.Count(columns, ",")) + ")"},
 		{&s.block, "INSERT INTO blocks (first, last, rows, successes, names, low_id, high_id) VALUES (?, ?, ?, ?, ?, ?, ?)"},
 		{&s.rows, "INSERT INTO block_rows (n, ids, rows) VALUES (?, ?, ?)"},
 	} {
@@ -340,7 +368,7 @@ func values(r *Row) []any {
 	}
 	return []any{r.ID, r.Queue, r.Job, r.Attempt, r.Outcome, r.Cause, r.Code, int64(r.Delay), r.Error,
 		r.Result, started, unixNano(r.Finished), r.Settlement, r.Digest, r.Worker, r.Failures, r.Delays,
-		r.Log, r.Key}
+		r.Log, r.Key, r.Customer, r.Awaits}
 }
 
 func (s *store) addBlocks(ctx context.Context, tx *sql.Tx, rows []Row, successes bool) error {
