@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
@@ -33,7 +35,7 @@ func (a *attempt) report(err error) {
 		Failures: a.decision.Tally.Failures, Delays: a.decision.Tally.Delays, Outcome: a.outcome,
 		Cause: a.end.CauseWord(), Code: a.end.CodeOrNone(), Delay: a.end.Outcome.Delay, Error: a.errorText(),
 		Log: a.result.Log, Result: a.result.Output, Started: a.result.Started, Finished: a.finished(), Settlement: confirmed,
-		Digest: a.digest, Worker: q.worker.Name,
+		Digest: a.digest, Worker: q.worker.Name, Customer: q.customer(d.Delivery), Awaits: a.awaited(),
 	})
 	if err != nil {
 		return
@@ -45,6 +47,15 @@ func (a *attempt) report(err error) {
 		q.worker.OnEnd(q.name, d.Delivery, a.outcome, confirmed)
 	}
 	a.log()
+}
+
+// awaited returns the name of what the message waits for after this run, or "". The run's text quotes that name, unless
+// the name has a secret in it. Then it must not reach the ledger.
+func (a *attempt) awaited() string {
+	if a.settlementWord() != ledger.Delayed || !strings.Contains(a.end.Text, strconv.Quote(a.result.Awaits)) {
+		return ""
+	}
+	return a.result.Awaits
 }
 
 // finished returns the time of the ledger's row: now, but no later than the next run could begin. That run may end
@@ -240,6 +251,7 @@ func (q *queue) recordStalls(d *delivery) {
 		q.worker.Ledger.Record(ledger.Row{
 			ID: d.ID, Queue: q.name, Job: job, Attempt: last - i, Failures: d.Carry.Failures, Delays: d.Carry.Delays,
 			Outcome: string(abi.Stalled), Code: -1, Finished: time.Now(), Settlement: ledger.None, Worker: q.worker.Name,
+			Customer: q.customer(d.Delivery),
 		})
 	}
 }

@@ -28,8 +28,7 @@ type Waiting struct {
 	Here bool `json:"here"`
 	// Worker is the host that holds it; "" if it waits at the broker.
 	Worker string `json:"worker,omitempty"`
-	// Since is when the current run began, the last one ended, or the message was received. For a message that was
-	// put back unrun it is when the message was enqueued.
+	// Since is when the current run began, or else when the last one ended, or else when the message was enqueued.
 	Since time.Time `json:"since"`
 	// Until is when it can run at the latest, or at the earliest if its handler asked for a time. It is zero if the
 	// time is not known, or if the message only waits for its turn.
@@ -37,9 +36,10 @@ type Waiting struct {
 	Error string    `json:"error"` // of its last run
 	// WhySince is since when it has waited for this reason. It is zero if that is not known.
 	WhySince time.Time `json:"why_since,omitzero"`
-	// Customer is the message's value at the configuration's key customer, or else at its queue's key fair. Only a host that
-	// holds the message, or put it back unrun, knows it.
+	// Customer is the message's value at the configuration's key customer, or else at its queue's key fair.
 	Customer string `json:"customer,omitempty"`
+	// Awaits is the name of the signal that ends the wait before Until.
+	Awaits string `json:"awaits,omitempty"`
 }
 
 // Why is the reason why a message waits. A reason that would still hold when the message's time has come goes first: a
@@ -98,21 +98,12 @@ const MaxWaiting = admit.MaxAway
 // Held lists the messages of a filter that this host holds, the running ones first, and then the messages that it put back. ids
 // has every message that it holds, also while it is being settled.
 func (w *Worker) Held(f ledger.Filter) (ids map[string]bool, all []Waiting) {
-	byQueue, all := w.HeldByQueue(f)
 	ids = map[string]bool{}
-	for _, some := range byQueue {
-		maps.Copy(ids, some)
-	}
-	return ids, all
-}
-
-// HeldByQueue is like Held, but has the ids of each queue apart, because two queues may have the same id.
-func (w *Worker) HeldByQueue(f ledger.Filter) (ids map[string]map[string]bool, all []Waiting) {
-	ids = map[string]map[string]bool{}
 	var away []Waiting
 	for _, name := range slices.Sorted(maps.Keys(w.queues)) {
-		ids[name] = map[string]bool{}
-		here, back := w.queues[name].held(f, ids[name])
+		some := map[string]bool{} // two queues may have the same id
+		here, back := w.queues[name].held(f, some)
+		maps.Copy(ids, some)
 		all = append(all, here...)
 		away = append(away, back...)
 	}
@@ -150,7 +141,7 @@ func (q *queue) held(f ledger.Filter, ids map[string]bool) (here, back []Waiting
 // describe describes a message that this host holds.
 func (q *queue) describe(d *delivery) Waiting {
 	w := Waiting{ID: d.ID, Queue: q.name, Job: q.route(d.Job), Attempt: d.Carry.Attempt() - 1, Failures: d.Carry.Failures,
-		Delays: d.Carry.Delays, Here: true, Worker: q.worker.Name, Since: d.Received.UTC()}
+		Delays: d.Carry.Delays, Here: true, Worker: q.worker.Name, Since: waitsSince(d.Delivery)}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.running != nil {
@@ -159,6 +150,16 @@ func (q *queue) describe(d *delivery) Waiting {
 		w.waits(d.Status())
 	}
 	return w
+}
+
+// waitsSince returns when a message last failed, or else when it was sent. When a host received it says nothing, because a
+// message that must wait goes back and forth between the broker and the hosts.
+func waitsSince(d *drivers.Delivery) time.Time {
+	since := cmp.Or(d.EnqueuedAt, d.Received)
+	if n := len(d.Carry.Errors); n > 0 && d.Carry.Errors[n-1].At.After(since) {
+		since = d.Carry.Errors[n-1].At
+	}
+	return since.UTC()
 }
 
 // Holds returns the message with this id as it was sent, if this host holds it. Otherwise it returns nil.
@@ -180,7 +181,7 @@ func (w *Worker) Holds(queue, id string) *drivers.Delivery {
 // AtBroker describes a message that waits at the broker of a queue.
 func AtBroker(c config.Queue, d *drivers.Delivery) Waiting {
 	w := Waiting{ID: d.ID, Queue: c.Name, Job: c.Route(d.Job), Attempt: d.Carry.Attempt() - 1,
-		Failures: d.Carry.Failures, Delays: d.Carry.Delays, Why: WhyTurn, Until: d.NotBefore.UTC(), Since: d.EnqueuedAt.UTC()}
+		Failures: d.Carry.Failures, Delays: d.Carry.Delays, Why: WhyTurn, Until: d.NotBefore.UTC(), Since: waitsSince(d)}
 	if n := len(d.Carry.Errors); n > 0 {
 		w.Error = d.Carry.Errors[n-1].Text
 	}

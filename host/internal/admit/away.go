@@ -42,7 +42,7 @@ func (r *Room) remember(m *Message, until time.Time) {
 	one := Away{Status: m.Status(), Until: until, Customer: r.o.Customer(m.Delivery), // outside the lock: it may read JSON
 		Delivery: &drivers.Delivery{ID: m.ID, Job: m.Job, EnqueuedAt: m.EnqueuedAt, Carry: drivers.Carry{Tally: m.Carry.Tally}}}
 	if n := len(m.Carry.Errors); n > 0 {
-		one.Carry.Errors = []drivers.RunError{{Text: m.Carry.Errors[n-1].Text}}
+		one.Carry.Errors = []drivers.RunError{{At: m.Carry.Errors[n-1].At, Text: m.Carry.Errors[n-1].Text}}
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()

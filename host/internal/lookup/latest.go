@@ -29,6 +29,7 @@ func (l Lookup) latest(ctx context.Context, all []worker.Waiting) ([]worker.Wait
 	if len(atBroker) == 0 {
 		return all, nil
 	}
+	sinceLastRun(all, atBroker)
 	last, err := l.lastRunsOf(ctx, atBroker)
 	if err != nil {
 		return nil, err
@@ -51,6 +52,26 @@ func (l Lookup) latest(ctx context.Context, all []worker.Waiting) ([]worker.Wait
 		}
 		return true
 	}), nil
+}
+
+// sinceLastRun lets the waits of messages begin at the end of their last run, if ran has that. A message itself carries
+// only the times of its failures.
+func sinceLastRun(all, ran []worker.Waiting) {
+	type run struct {
+		inQueue
+		attempt int
+	}
+	ended := map[run]time.Time{}
+	for _, w := range ran {
+		if r := (run{inQueue{w.Queue, w.ID}, w.Attempt}); w.Since.After(ended[r]) {
+			ended[r] = w.Since
+		}
+	}
+	for i, w := range all {
+		if at := ended[run{inQueue{w.Queue, w.ID}, w.Attempt}]; w.Why != worker.WhyRunning && at.After(w.Since) {
+			all[i].Since = at
+		}
+	}
 }
 
 // clockSlack is how much the clocks of two hosts may differ before their times count for more than their attempts.

@@ -38,6 +38,8 @@ func (l Lookup) AllRuns(ctx context.Context, f ledger.Filter) (peers.Gathered[le
 	if err != nil && !(errors.Is(err, ErrNoLedger) && len(all.Items) > 0) {
 		return all, err
 	}
+	// A host of an older version ignores the customer.
+	all.Items = slices.DeleteFunc(all.Items, func(r ledger.Row) bool { return f.Customer != "" && f.Customer != r.Customer })
 	all.Items = append(all.Items, own...)
 	slices.SortStableFunc(all.Items, func(a, b ledger.Row) int {
 		if f.ID == "" || a.ID != b.ID {

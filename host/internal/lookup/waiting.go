@@ -5,11 +5,14 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strconv"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/causes"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/internal/peers"
 	"github.com/guesthand/guesthand/host/ledger"
@@ -38,8 +41,10 @@ func (l Lookup) allKnown(ctx context.Context, f ledger.Filter) (peers.Gathered[w
 	if err != nil {
 		return all, err
 	}
+	all.Items = selected(all.Items, f) // a host of an older version ignores the customer and the text
 	for i := range all.Items {
 		all.Items[i].Here = false
+		addSignal(&all.Items[i])
 	}
 	own, err := l.known(ctx, f)
 	if err != nil && !(errors.Is(err, ErrNoLedger) && len(all.Items) > 0) {
@@ -81,25 +86,39 @@ func (l Lookup) known(ctx context.Context, f ledger.Filter) ([]worker.Waiting, e
 		f.Limit = defaultWaiting
 	}
 	f.Limit = min(f.Limit, worker.MaxWaiting)
-	var held map[string]map[string]bool
+	var held map[string]bool // ids, in whatever queue
 	var all []worker.Waiting
 	if l.Worker != nil {
-		held, all = l.Worker.HeldByQueue(f)
-		all = all[:min(len(all), f.Limit)]
+		held, all = l.Worker.Held(f)
+	}
+	listed := map[inQueue]bool{}
+	for _, w := range all {
+		listed[inQueue{w.Queue, w.ID}] = true
 	}
 	rows, err := l.unfinished(ctx, f)
 	if err != nil && !(errors.Is(err, ErrNoLedger) && l.Worker != nil) {
 		return nil, err
 	}
-	for _, r := range rows {
-		if len(all) == f.Limit {
-			break
-		}
-		if !held[r.Queue][r.ID] {
-			all = append(all, l.waitingRow(r))
-		}
+	ran := make([]worker.Waiting, len(rows))
+	for i, r := range rows {
+		ran[i] = l.waitingRow(r)
 	}
+	sinceLastRun(all, ran)
+	ran = slices.DeleteFunc(ran, func(w worker.Waiting) bool {
+		return listed[inQueue{w.Queue, w.ID}] || held[w.ID] && l.Worker.Holds(w.Queue, w.ID) != nil // being settled
+	})
+	all = selected(append(all, ran...), f)
+	all = all[:min(len(all), f.Limit)]
 	return all, l.block(all)
+}
+
+// selected keeps the messages with a filter's customer and text.
+func selected(all []worker.Waiting, f ledger.Filter) []worker.Waiting {
+	has := func(s string) bool { return strings.Contains(strings.ToLower(s), strings.ToLower(f.Text)) }
+	return slices.DeleteFunc(all, func(w worker.Waiting) bool {
+		return f.Customer != "" && f.Customer != w.Customer ||
+			f.Text != "" && !slices.ContainsFunc([]string{w.ID, w.Customer, w.Awaits, w.Error}, has)
+	})
 }
 
 // unfinished returns the ledger's rows of messages that are to run again.
@@ -107,13 +126,14 @@ func (l Lookup) unfinished(ctx context.Context, f ledger.Filter) ([]ledger.Row, 
 	if l.Config().Ledger.Driver == "none" {
 		return nil, ErrNoLedger
 	}
-	return l.Ledger.Unfinished(ctx, ledger.Filter{Queue: f.Queue, Job: f.Job, ID: f.ID, Limit: worker.MaxWaiting})
+	return l.Ledger.Unfinished(ctx, ledger.Filter{Queue: f.Queue, Job: f.Job, ID: f.ID, Customer: f.Customer, Text: f.Text,
+		Limit: worker.MaxWaiting})
 }
 
 // waitingRow describes a message that waits at the broker after this run.
 func (l Lookup) waitingRow(r ledger.Row) worker.Waiting {
 	w := worker.Waiting{ID: r.ID, Queue: r.Queue, Job: r.Job, Attempt: r.Attempt, Failures: r.Failures, Delays: r.Delays,
-		Why: worker.WhyRetry, Since: r.Finished, Error: r.Error}
+		Why: worker.WhyRetry, Since: r.Finished, Error: r.Error, Customer: r.Customer, Awaits: r.Awaits}
 	switch r.Outcome {
 	case abi.Delay.String(), abi.Pause.String():
 		w.Why, w.Until = worker.WhyDelayed, r.Finished.Add(max(r.Delay, time.Second))
@@ -123,7 +143,17 @@ func (l Lookup) waitingRow(r ledger.Row) worker.Waiting {
 		wait := c.Policy(r.Queue, c.Handlers[r.Job]).Wait(cmp.Or(r.Failures, r.Attempt), func() float64 { return 1 })
 		w.Until = r.Finished.Add(cmp.Or(r.Delay, wait))
 	}
+	addSignal(&w)
 	return w
+}
+
+// addSignal finds the signal of a message if only the text of its run names it: an older host ran it, or a secret was
+// taken out of the name.
+func addSignal(w *worker.Waiting) {
+	quoted, waits := strings.CutPrefix(w.Error, "the handler waits for the signal ")
+	if name, err := strconv.Unquote(quoted); waits && err == nil && w.Awaits == "" && w.Why == worker.WhyDelayed {
+		w.Awaits = name
+	}
 }
 
 // findBudget is how long brokers may search for one message.
@@ -156,7 +186,7 @@ func (l Lookup) find(ctx context.Context, f ledger.Filter, last []ledger.Row) ([
 		})
 	}
 	asking.Wait()
-	all = slices.DeleteFunc(all, func(w worker.Waiting) bool { return f.Job != "" && f.Job != w.Job })
+	all = slices.DeleteFunc(selected(all, f), func(w worker.Waiting) bool { return f.Job != "" && f.Job != w.Job })
 	if len(all) > 0 || slices.Contains(errs, nil) { // one broker that answered is enough
 		all = all[:min(len(all), cmp.Or(f.Limit, defaultWaiting))]
 		return all, l.block(all)
@@ -178,8 +208,13 @@ func (l Lookup) findIn(ctx context.Context, c config.Queue, id string) (all []wo
 	case errors.Is(err, drivers.ErrNotFound), errors.Is(err, drivers.ErrUnsupported), errors.Is(err, context.DeadlineExceeded):
 		return nil, nil // it is not there, or there are too many messages to search
 	}
+	customerOf := causes.CustomerAt(cmp.Or(l.Config().Customer, c.Fair))
 	for _, d := range ds {
-		all = append(all, worker.AtBroker(c, d))
+		w := worker.AtBroker(c, d)
+		if customerOf != nil {
+			w.Customer = customerOf(drivers.DeadLetter{Headers: d.Headers, Payload: d.Payload})
+		}
+		all = append(all, w)
 	}
 	return all, err
 }
