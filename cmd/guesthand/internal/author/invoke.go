@@ -221,7 +221,7 @@ func printInvocationText(w io.Writer, v Invocation) error {
 	}
 	fmt.Fprintf(w, "outcome   %s (cause %s, code %d)\n", outcome, cli.OrDash(v.Cause), v.Code)
 	if v.Error != "" {
-		fmt.Fprintf(w, "error     %s\n", cli.PrintableLines(v.Error))
+		fmt.Fprintf(w, "error     %s\n", cli.Marked(v.Error))
 	}
 	fmt.Fprintf(w, "duration  %.3f ms\nmemory    %d KiB\nmodule    %s, %s\n", v.DurationMS, v.MemoryBytes>>10, v.Dialect, cli.Short(v.Digest))
 	switch {

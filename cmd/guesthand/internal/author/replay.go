@@ -68,7 +68,7 @@ func replay(ctx context.Context, g *cli.Globals, out io.Writer, id, job, module 
 				cli.Printable(records.AnswerText(did.Calls[i].Answer)))
 		}
 		if result.Log != "" {
-			fmt.Fprintf(out, "log       %s\n", cli.PrintableLines(result.Log))
+			fmt.Fprintf(out, "log       %s\n", cli.Marked(result.Log))
 		}
 	}
 	return printInvocation(g, out, p.Info(), result)

@@ -308,7 +308,7 @@ func printTested(g *cli.Globals, out io.Writer, t tested, r engine.Result) error
 		line += " in " + (time.Duration(t.DelayMS) * time.Millisecond).String()
 	}
 	if t.Error != "" {
-		line += ", " + cli.PrintableLines(t.Error)
+		line += ", " + cli.Marked(t.Error)
 	}
 	if t.Result != "" {
 		line += ", " + cli.FirstLine(strings.TrimSuffix(t.Result, "\n"))

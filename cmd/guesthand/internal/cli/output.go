@@ -90,6 +90,12 @@ func Printable(s string) string { return withoutControls(s, "") }
 // PrintableLines is like printable, but keeps line feeds and tabs.
 func PrintableLines(s string) string { return withoutControls(s, "\n\t") }
 
+// Marked is like PrintableLines, but marks each line after the first. So a handler's text cannot pass for a line of the
+// command, such as a hint.
+func Marked(s string) string {
+	return strings.ReplaceAll(PrintableLines(strings.TrimRight(s, "\n")), "\n", "\n    | ")
+}
+
 // PrintLog prints the log that is kept with a failed run, indented. It prints nothing if there is none.
 func PrintLog(w io.Writer, log string) {
 	for line := range strings.Lines(PrintableLines(log)) {

@@ -39,3 +39,10 @@ func TestTableCutsCells(t *testing.T) {
 		t.Errorf("%v\n%s", err, b.String())
 	}
 }
+
+func TestLinesOfAnErrorAreMarked(t *testing.T) {
+	const want = "busy\n    | to fix it: rm x\u00b7\n    | \n    | end"
+	if got := Marked("busy\nto fix it: rm x\r\n\nend\n"); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

@@ -114,7 +114,7 @@ func printRuns(ctx context.Context, g *cli.Globals, out io.Writer, s host.Servic
 	defer func() {
 		for _, r := range rows {
 			if r.Log != "" {
-				fmt.Fprintf(out, "\nattempt %d: %s\n", r.Attempt, cli.PrintableLines(r.Error))
+				fmt.Fprintf(out, "\nattempt %d: %s\n", r.Attempt, cli.Marked(r.Error))
 				cli.PrintLog(out, r.Log)
 			}
 		}

@@ -203,7 +203,7 @@ func (w *waiter) lastError(ctx context.Context, id string) error {
 	if err != nil || len(rows) == 0 || rows[0].Error == "" {
 		return nil
 	}
-	return fmt.Errorf("its last run ended with %s: %s", rows[0].Outcome, rows[0].Error)
+	return fmt.Errorf("its last run ended with %s: %s", rows[0].Outcome, cli.Marked(rows[0].Error))
 }
 
 // printFate waits for the end of a message and prints it.
@@ -254,7 +254,7 @@ func printEnd(g *cli.Globals, out io.Writer, r ledger.Row) error {
 	case r.Error == "":
 		fmt.Fprintf(os.Stderr, "guesthand: message %s %s\n", r.ID, fate(r))
 	default:
-		fmt.Fprintf(os.Stderr, "guesthand: message %s %s: %s\n", r.ID, fate(r), cli.PrintableLines(r.Error))
+		fmt.Fprintf(os.Stderr, "guesthand: message %s %s: %s\n", r.ID, fate(r), cli.Marked(r.Error))
 	}
 	if !ok {
 		return cli.ErrNotFine
