@@ -25,6 +25,7 @@ type Overview struct {
 	Queues   []QueueOverview   `json:"queues"`
 	Handlers []HandlerOverview `json:"handlers"`
 	Hosts    []HostOverview    `json:"hosts"`
+	Serving  []ModuleOverview  `json:"serving"`
 	// Problems are the most urgent ones, of ProblemCount in all.
 	Problems     []Problem `json:"problems"`
 	ProblemCount int       `json:"problem_count"`
@@ -52,6 +53,13 @@ type HostOverview struct {
 	Unready []string  `json:"unready"`
 	Silent  bool      `json:"silent"`
 	Differs []string  `json:"differs"`
+}
+
+// ModuleOverview says on how many hosts a version of a job serves.
+type ModuleOverview struct {
+	Job    string `json:"job"`
+	Digest string `json:"digest"`
+	Hosts  int    `json:"hosts"`
 }
 
 // HandlerOverview is a handler with its most recent failed run on any host. If only other hosts have the handler,
@@ -132,7 +140,8 @@ func (h *Host) Overview(ctx context.Context) Overview {
 	all := h.surveyed.Load()
 	o := Overview{Version: h.version, Worker: h.name, Started: h.started.UTC(), Now: time.Now().UTC(),
 		Unready: append([]string{}, h.unready(away)...), Queues: []QueueOverview{}, Handlers: []HandlerOverview{},
-		Hosts: []HostOverview{}, Batches: h.batches.List(), LedgerDropped: scraped{h}.LedgerDropped()}
+		Hosts: []HostOverview{}, Batches: h.batches.List(),
+		Serving: []ModuleOverview{}, LedgerDropped: scraped{h}.LedgerDropped()}
 	list := h.problems(queues, away, all)
 	o.Problems, o.ProblemCount = problems.MostUrgent(list), len(list)
 	if err := problems.AddBeginnings(ctx, h.ledger, o.Problems); err != nil {
@@ -147,6 +156,9 @@ func (h *Host) Overview(ctx context.Context) Overview {
 	for _, s := range h.plugins.Status() {
 		f, _ := h.worker.LastFailure(s.Job)
 		o.Handlers = append(o.Handlers, HandlerOverview{Status: s, LastError: f.Text, LastErrorAt: f.At.UTC()})
+		if s.State == plugindir.Ready {
+			o.serves(s.Job, s.Digest)
+		}
 	}
 	for _, r := range all.Items {
 		o.Hosts = append(o.Hosts, HostOverview{Worker: r.Worker, Version: r.Version, Address: r.Address,
@@ -160,6 +172,18 @@ func (h *Host) Overview(ctx context.Context) Overview {
 	return o
 }
 
+// serves counts one more host that has a module.
+func (o *Overview) serves(job, digest string) {
+	one := ModuleOverview{Job: job, Digest: digest}
+	i, found := slices.BinarySearchFunc(o.Serving, one, func(a, b ModuleOverview) int {
+		return cmp.Or(cmp.Compare(a.Job, b.Job), cmp.Compare(a.Digest, b.Digest))
+	})
+	if !found {
+		o.Serving = slices.Insert(o.Serving, i, one)
+	}
+	o.Serving[i].Hosts++
+}
+
 // add adds what another host reported.
 func (o *Overview) add(r *survey.Report) {
 	for i := range o.Queues {
@@ -168,6 +192,7 @@ func (o *Overview) add(r *survey.Report) {
 		o.Queues[i].Ended += survey.Ended(q)
 	}
 	for job, digest := range r.Handlers {
+		o.serves(job, digest)
 		i, found := slices.BinarySearchFunc(o.Handlers, job, func(h HandlerOverview, job string) int { return cmp.Compare(h.Job, job) })
 		if !found {
 			s := plugindir.Status{Job: job, State: plugindir.Absent, Digest: digest}

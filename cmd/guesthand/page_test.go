@@ -210,7 +210,6 @@ func TestPage(t *testing.T) {
 	b.sees("The hosts know no unfinished messages.")
 	waits := s.sendTo("default", "orders", "11 3600000")
 	b.sees(tail(waits), "delayed")
-	b.shot("waiting")
 
 	// A waiting message is promoted, waits again, and is cancelled.
 	b.open("#/runs/" + waits)
@@ -392,14 +391,14 @@ func TestPageOfAnIncident(t *testing.T) {
 		s.start()
 		sites = append(sites, s)
 	}
-	deploy := func(wasm []byte) (digest string) {
+	deploy := func(wasm []byte, sites ...*site) (digest string) {
 		for _, s := range sites {
 			s.write("orders.wasm", string(wasm))
 			s.must("deploy", "orders.wasm")
 		}
 		return cli.Short(sites[0].digest("orders"))
 	}
-	s, bad := sites[0], deploy(hosttest.Puppet(t))
+	s, bad := sites[0], deploy(hosttest.Puppet(t), sites...)
 	n, all := 50, "50"
 	if soak() || *screenshots {
 		n, all = 1000, "1,000"
@@ -425,7 +424,17 @@ func TestPageOfAnIncident(t *testing.T) {
 	do(b, chromedp.KeyEvent(kb.Enter))
 	b.sees("Drop of " + all + " dead letters undone")
 
-	b.sees("replaced by " + deploy(hosttest.Noop(t)))
+	// The fix reaches one host after the other.
+	fix := deploy(hosttest.Noop(t), sites[0])
+	b.sees("replaced on 1 of 2 hosts")
+	b.until("document.querySelector('.problems .good') === null")
+	b.click("Try one")
+	b.sees("Only 1 of 2 hosts has a new version")
+	b.follow("Handlers")
+	b.sees(fix+" on 1 host", bad+" on 1 host", "estimated to within 40 %")
+	b.follow("Overview")
+	deploy(hosttest.Noop(t), sites[1])
+	b.sees("replaced by " + fix + " on all 2 hosts")
 	b.click("Try one")
 	b.sees("Replayed 1 of 1: 1 succeeded")
 	b.click(fmt.Sprint("Replay ", n-1))

@@ -209,7 +209,8 @@ func (c *Client) AllRuns(ctx context.Context, f ledger.Filter) (all host.Gathere
 
 func filterQuery(f ledger.Filter) string {
 	q := url.Values{}
-	for name, v := range map[string]string{"queue": f.Queue, "job": f.Job, "outcome": f.Outcome, "id": f.ID} {
+	for name, v := range map[string]string{"queue": f.Queue, "job": f.Job, "outcome": f.Outcome, "id": f.ID,
+		"customer": f.Customer, "text": f.Text} {
 		if v != "" {
 			q.Set(name, v)
 		}

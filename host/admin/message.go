@@ -44,7 +44,7 @@ type Fate struct {
 
 // message handles GET /v1/messages/ID. With ?wait=30s, it waits for the end of the message first.
 func (s *Server) message(w http.ResponseWriter, r *http.Request) {
-	id := r.PathValue("id")
+	id := pathName(r, "id")
 	queue := r.URL.Query().Get("queue")
 	timedOut := false
 	if v := r.URL.Query().Get("wait"); v != "" {
@@ -66,7 +66,7 @@ func (s *Server) message(w http.ResponseWriter, r *http.Request) {
 
 // calls handles GET /v1/messages/ID/calls?queue=Q&job=J.
 func (s *Server) calls(w http.ResponseWriter, r *http.Request) {
-	f := ledger.Filter{ID: r.PathValue("id"), Queue: r.URL.Query().Get("queue"), Job: r.URL.Query().Get("job")}
+	f := ledger.Filter{ID: pathName(r, "id"), Queue: r.URL.Query().Get("queue"), Job: r.URL.Query().Get("job")}
 	if f.Queue == "" || f.Job == "" {
 		s.fail(w, http.StatusBadRequest, errors.New("name the message's queue and job: ?queue=default&job=orders"))
 		return

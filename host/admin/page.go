@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"html/template"
 	"net/http"
+	"regexp"
 )
 
 //go:embed page
@@ -15,7 +16,11 @@ var pageFiles embed.FS
 
 // pageScripts are the parts of the dashboard's script, in their order.
 var pageScripts = []string{"base.js", "chart.js", "problems.js", "overview.js", "setup.js", "runs.js",
-	"message.js", "dead.js", "send.js", "start.js"}
+	"unfinished.js", "schedules.js", "message.js", "dead.js", "send.js", "start.js"}
+
+// commentLines are the comments that have their lines to themselves. Browsers do not need them. No string of the scripts
+// spans lines, so none can match.
+var commentLines = regexp.MustCompile(`(?m)^ *(//.*|/\*\*.*\*/|/\*\*(\n \* .*)*\n \*/)\n`)
 
 // page is the dashboard. pagePolicy lets the browser run only its script, so that text from handlers and
 // producers stays text.
@@ -25,7 +30,7 @@ func buildPage() (document []byte, policy string) {
 	var b bytes.Buffer
 	script, style := "", pageFile("style.css")
 	for _, name := range pageScripts {
-		script += pageFile(name)
+		script += commentLines.ReplaceAllString(pageFile(name), "")
 	}
 	// These files are part of the program, so they need no escaping.
 	err := template.Must(template.New("page").Parse(pageFile("index.html"))).Execute(&b, map[string]any{

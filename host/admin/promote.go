@@ -7,7 +7,7 @@ import (
 
 // promote handles POST /v1/queues/Q/messages/ID/promote.
 func (s *Server) promote(w http.ResponseWriter, r *http.Request) {
-	id := r.PathValue("id")
+	id := pathName(r, "id")
 	respond(s, w, map[string]string{"id": id}, s.host.Promote(r.Context(), r.PathValue("queue"), id))
 }
 

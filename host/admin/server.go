@@ -162,6 +162,15 @@ func (s *Server) route(w http.ResponseWriter, r *http.Request) {
 	s.fail(w, refused.status, fmt.Errorf("the API has no %s %s; see docs/api.md", r.Method, r.URL.Path))
 }
 
+// pathName returns a name in the path. A browser cannot send "." or ".." there, not even escaped. So it sends "-", and
+// the name in the query.
+func pathName(r *http.Request, key string) string {
+	if name := r.URL.Query().Get(key); name != "" && r.PathValue(key) == "-" {
+		return name
+	}
+	return r.PathValue(key)
+}
+
 // statusOnly records the status of an answer, and discards the body.
 type statusOnly struct {
 	http.ResponseWriter
@@ -260,7 +269,8 @@ func (s *Server) handlers(w http.ResponseWriter, r *http.Request) {
 
 func (s *Server) runs(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
-	f := ledger.Filter{Queue: q.Get("queue"), Job: q.Get("job"), Outcome: q.Get("outcome"), ID: q.Get("id"), Text: q.Get("text")}
+	f := ledger.Filter{Queue: q.Get("queue"), Job: q.Get("job"), Outcome: q.Get("outcome"), ID: q.Get("id"), Text: q.Get("text"),
+		Customer: q.Get("customer")}
 	switch q.Get("end") {
 	case "failed":
 		f.Failed = true
@@ -447,20 +457,20 @@ func deadPage(ctx context.Context, d drivers.DeadLetters, after string, limit in
 
 func (s *Server) deadGet(w http.ResponseWriter, r *http.Request) {
 	s.withDead(w, r, func(d drivers.DeadLetters) (any, error) {
-		ls, err := d.GetDead(r.Context(), r.PathValue("id"))
+		ls, err := d.GetDead(r.Context(), pathName(r, "id"))
 		return orEmpty(ls), err
 	})
 }
 
 func (s *Server) deadReplay(w http.ResponseWriter, r *http.Request) {
 	s.withDead(w, r, func(d drivers.DeadLetters) (any, error) {
-		return map[string]string{"entry": r.PathValue("id")}, d.ReplayDead(r.Context(), r.PathValue("id"))
+		return map[string]string{"entry": pathName(r, "id")}, d.ReplayDead(r.Context(), pathName(r, "id"))
 	})
 }
 
 func (s *Server) deadDrop(w http.ResponseWriter, r *http.Request) {
 	s.withDead(w, r, func(d drivers.DeadLetters) (any, error) {
-		return map[string]string{"entry": r.PathValue("id")}, d.DropDead(r.Context(), r.PathValue("id"))
+		return map[string]string{"entry": pathName(r, "id")}, d.DropDead(r.Context(), pathName(r, "id"))
 	})
 }
 

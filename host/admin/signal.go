@@ -16,7 +16,7 @@ func (s *Server) signal(w http.ResponseWriter, r *http.Request) {
 		s.badBody(w, err)
 		return
 	}
-	answer, err := host.Wake(r.Context(), s.host, r.PathValue("queue"), r.PathValue("name"), payload)
+	answer, err := host.Wake(r.Context(), s.host, r.PathValue("queue"), pathName(r, "name"), payload)
 	respond(s, w, answer, err)
 }
 

@@ -17,7 +17,8 @@ func (s *Server) waiting(w http.ResponseWriter, r *http.Request) {
 		s.fail(w, http.StatusBadRequest, err)
 		return
 	}
-	f := ledger.Filter{Queue: q.Get("queue"), Job: q.Get("job"), ID: q.Get("id"), Limit: limit}
+	f := ledger.Filter{Queue: q.Get("queue"), Job: q.Get("job"), ID: q.Get("id"), Customer: q.Get("customer"), Text: q.Get("text"),
+		Limit: limit}
 	answerAll(s, w, r, f, s.host.Waiting, s.host.AllWaiting)
 }
 

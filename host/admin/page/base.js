@@ -168,6 +168,7 @@ function length(ms) {
   return Math.round(ms / 86400000) + ' days';
 }
 
+const roughly = (ms) => (ms < 1 ? '' : '\u2248 ') + length(ms); // the history keeps run times only to within 40 %
 const age = (t) => (known(t) ? length(Math.max(1000, now() - new Date(t))) : '');
 const took = (r) => (r.started ? length(new Date(r.finished) - new Date(r.started)) : '');
 const bytes = (n) => (n < 1 << 20 ? Math.ceil(n / 1024) + ' KiB' : +(n / (1 << 20)).toFixed(1) + ' MiB');
@@ -181,9 +182,15 @@ function ask(path, options) {
   return fetch(path, {cache: 'no-store', ...options, headers: token ? {Authorization: 'Bearer ' + token} : {}});
 }
 
+// named returns a path in which name takes the place of {key}. Browsers remove . and .. from a path, so these go into the query.
+function named(path, key, name, params = {}) {
+  const dots = name === '.' || name === '..';
+  return address(path.replace(`{${key}}`, () => (dots ? '-' : q(name))), {...params, [key]: dots && name});
+}
+
 async function api(path, method = 'GET', body) {
   const sent = token;
-  const res = await ask(path, {method, body: body && JSON.stringify(body)});
+  const res = await ask(path, {method, body: typeof body === 'object' ? JSON.stringify(body) : body});
   if (res.status === 401) {
     await askToken(sent);
     return api(path, method, body);
@@ -323,7 +330,7 @@ function note(text, kind) {
 function act(label, action, kind) {
   return el('button', {key: label.replace(/ [\d,]+/, ''), type: 'button', class: kind, onclick: async (e) => {
     const b = e.currentTarget;
-    if ('busy' in b.dataset) return;
+    if ('busy' in b.dataset || b.closest('[data-outdated]')) return;
     b.dataset.busy = '';
     try { await action(); } catch (err) { note(`${label}: ${err.message}`, 'bad'); } finally { delete b.dataset.busy; }
   }}, label);
@@ -343,16 +350,20 @@ const copy = (label, text) => act(label, async () => {
   note('Copied.');
 });
 
-// sure asks for a confirmation, and returns null if the answer is no. Each choice is [value, text].
-function sure(title, what, yes, kind = 'strong', choices = []) {
+// sure asks for a confirmation, and returns null if the answer is no. Each choice is [value, text]. With a label,
+// it also asks for a text.
+function sure(title, what, yes, kind = 'strong', choices = [], label = '') {
   const d = $('confirm');
   $('confirm-title').textContent = plain(title);
-  $('confirm-text').textContent = what;
+  $('confirm-text').textContent = plain(what);
   $('confirm-yes').textContent = yes;
   $('confirm-yes').className = kind;
   $('confirm-choice').hidden = !choices.length;
   $('confirm-value').replaceChildren(...choices.map(([value, text]) => el('option', {value}, text)));
+  $('confirm-input').hidden = !label;
+  $('confirm-label').textContent = label;
+  $('confirm-typed').value = '';
   d.returnValue = 'no';
   d.showModal();
-  return new Promise((done) => d.addEventListener('close', () => done(d.returnValue === 'yes' ? {value: $('confirm-value').value} : null), {once: true}));
+  return new Promise((done) => d.addEventListener('close', () => done(d.returnValue === 'yes' ? {value: $('confirm-value').value, typed: $('confirm-typed').value} : null), {once: true}));
 }

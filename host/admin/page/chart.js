@@ -106,13 +106,13 @@ function historyPart(params, changed) {
   const reading = (h, periods) => {
     const [since, before] = [at, at + 1].map((slot) => new Date(h.from + slot * span.step).toISOString());
     const ends = Object.entries(tally(periods)).filter(([, n]) => n).reverse().map(([kind, n]) => `${count(n)} ${results[kind]}`), [p] = periods;
-    return [el('strong', {}, when(since)), ' ', !p ? 'No runs.' : [ends.join(', '), p.p95_ms > 0 && `. Median ${length(p.median_ms)}, p95 ${length(p.p95_ms)}`, '. ',
+    return [el('strong', {}, when(since)), ' ', !p ? 'No runs.' : [ends.join(', '), p.p95_ms > 0 && `. Median ${roughly(p.median_ms)}, p95 ${roughly(p.p95_ms)} (estimated to within 40 %)`, '. ',
       el('a', {href: address('#/runs', {job, since, before})}, 'Show runs')]];
   };
   const pictures = (h) => {
     const slots = inSlots(h.items, h.from, span), here = h.versions.filter((v) => slotOf(v.loaded, h.from, span) === at), versions = here.length ? here : h.versions;
     return [el('div', {class: 'figures'}, figure(h, `Runs per ${unit}`, slots.map(tally), count, results),
-      figure(h, 'Run time', slots.map(([p]) => ({median: p?.median_ms || 0, p95: p ? p.p95_ms - p.median_ms : 0})), length, {median: 'median', p95: 'p95'})),
+      figure(h, 'Run time, estimated', slots.map(([p]) => ({median: p?.median_ms || 0, p95: p ? p.p95_ms - p.median_ms : 0})), length, {median: 'median', p95: 'p95'})),
     el('p', {'aria-live': 'polite'}, at < 0 ? muted(`Point at a picture, or use the arrow keys there, to read one ${unit}.`) : reading(h, slots[at])),
     versions.length > 0 && el('p', {class: 'versions muted'}, el('span', {}, 'New versions'), versions.slice(-3).reverse().map((v) => el('span', {}, when(v.loaded), ` ${v.job} `, version(v.digest))),
       versions.length > 3 && `and ${count(versions.length - 3)} more`), unanswered(h.silent)];

@@ -13,7 +13,7 @@ function payloadText(d) {
 
 // letter shows a dead letter with its buttons. They call done after the action.
 function letter(d, done) {
-  const path = `/v1/queues/${q(d.queue)}/dead/${q(d.entry)}`;
+  const path = (rest) => named(`/v1/queues/${q(d.queue)}/dead/{id}${rest}`, 'id', d.entry);
   return [
     el('dl', {}, fact('Reason', d.reason), fact('Job', d.job || muted('none')), fact('Died', when(d.died), known(d.enqueued) && muted(`, enqueued ${age(d.enqueued)} ago`)),
       fact('Attempts', count(d.attempt), muted([['failure', d.failures], ['delay', d.delays], ['stall', d.stalls], ['interruption', d.interruptions], ['replay', d.replays]]
@@ -24,11 +24,11 @@ function letter(d, done) {
     d.errors.at(-1)?.log && fold('Log of the last attempt', pre(d.errors.at(-1).log)),
     d.errors.length > 1 && fold(`All ${d.errors.length} errors`, d.errors.map((e) => pre(`attempt ${e.attempt}: ${e.text}`))),
     el('p', {class: 'actions'},
-      act('Replay', async () => { await api(path + '/replay', 'POST'); note('Replayed. It will run again, with all its attempts.'); await done(); }, 'strong'),
+      act('Replay', async () => { await api(path('/replay'), 'POST'); note('Replayed. It will run again, with all its attempts.'); await done(); }, 'strong'),
       link('Send a copy', `#/send/${q(d.queue)}/${q(d.entry)}`), d.payload && copy('Copy payload', d.payload),
       act('Drop', async () => {
-        if (!await sure('Drop this dead letter?', 'Its message is deleted permanently.', 'Drop', 'danger')) return;
-        await api(path, 'DELETE');
+        if (!await sure(`Drop the dead letter of ${d.id}?`, 'Its message is deleted permanently.', 'Drop', 'danger')) return;
+        await api(path(''), 'DELETE');
         note('Dropped.');
         await done();
       }, 'danger'))];

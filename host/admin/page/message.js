@@ -18,9 +18,9 @@ function step(r, transcript) {
   return el('li', {key: r.attempt + r.finished, class: verdict(r)[1]},
     el('div', {}, el('strong', {}, `Attempt ${r.attempt}: ${verdict(r)[0]}`), r.cause && r.cause !== 'returned' && ` (${r.cause})`,
       r.settlement === 'failed' && el('span', {class: 'bad'}, ', and the broker did not confirm the settlement'),
-      r.delay_ms > 0 && `, asked to wait ${length(r.delay_ms)}`),
+      r.awaits ? [', asked for the signal ', el('code', {}, r.awaits), ` within ${length(r.delay_ms)}`] : r.delay_ms > 0 && `, asked to wait ${length(r.delay_ms)}`),
     el('div', {class: 'muted'}, when(r.finished), r.started && ', took ' + took(r), ', on ', r.worker, r.digest && [', version ', version(r.digest)]),
-    transcript && callList(transcript), r.error && pre(r.error), r.log && fold('Log', pre(r.log)),
+    transcript && callList(transcript), r.error && !r.awaits && pre(r.error), r.log && fold('Log', pre(r.log)),
     (r.result || r.result_base64) && fold('Result', pre(r.result || 'base64 ' + r.result_base64)));
 }
 
@@ -47,19 +47,21 @@ function life(id, runs, transcripts) {
 async function messageView(show, id, params) {
   let f, at, calls = {items: []};
   const trace = () => f.now || f.runs[0] || f.dead[0];
+  const customer = () => f.now?.customer || f.runs.find((r) => r.customer)?.customer;
   const draw = () => show(heading(['Message ', el('span', {class: 'mono'}, clip(id))], copy('Copy id', id), copy('Copy link', location.href), f.now && steer(f.now, refresh)),
     el('p', {}, badge(f.state, kinds[f.state]), ' ', trace() && el('strong', {}, where(trace()), '. '), f.now ? waitText(f.now) : stories[f.state === 'dead' && !f.dead.length ? 'gone' : f.state],
-      f.runs[0]?.key && muted(' Key: ', f.runs[0].key)),
+      f.runs[0]?.key && muted(' Key: ', f.runs[0].key),
+      customer() && [' Customer: ', customerLink(customer(), '#/runs')]),
     unanswered(f.silent || calls.silent), calls.failed && el('p', {class: 'warn'}, 'Cannot show its requests: ', calls.failed),
     el('div', {key: 'parts', class: 'figures'}, life(id, f.runs.toReversed(), calls.items),
       f.dead.map((d) => el('section', {key: d.entry, class: 'panel'}, el('h2', {}, 'Dead letter'), letter(d, refresh)))));
   const refresh = async () => {
     const runs = f?.runs.length;
     at = ended();
-    f = await api(address('/v1/messages/' + q(id), {queue: params.get('queue')}));
+    f = await api(named('/v1/messages/{id}', 'id', id, {queue: params.get('queue')}));
     draw();
     if (!trace()?.job || runs === f.runs.length && f.state !== 'running') return;
-    calls = await api(address(`/v1/messages/${q(id)}/calls`, {queue: trace().queue, job: trace().job})).catch((err) => ({items: [], failed: err.message}));
+    calls = await api(named('/v1/messages/{id}/calls', 'id', id, {queue: trace().queue, job: trace().job})).catch((err) => ({items: [], failed: err.message}));
     draw();
   };
   await refresh();

@@ -66,11 +66,37 @@ const where = (x) => [clip(x.job), x.queue].filter(Boolean).join(' on ');
 const lettersOf = (p, customer) => address('#/dead/' + q(p.queue), {cause: p.example && p.id, customer});
 const small = (...c) => el('div', {class: 'muted'}, c);
 
+// servingOf returns the versions of a job, each as [digest, number of hosts].
+const servingOf = (job) => overview.serving.filter((m) => m.job === job).map((m) => [m.digest, m.hosts]);
+const spread = (job) => servingOf(job).map(([digest, n]) => el('div', {class: 'warn'}, version(digest), ` on ${many(n, 'host')}`));
+
+// fixOf counts the hosts that have the job of a cause, and those where its first version was replaced.
+function fixOf(p) {
+  const serving = servingOf(p.job), others = serving.filter(([digest]) => digest !== p.digest);
+  return {hosts: sum(serving.map(([, n]) => n)), replaced: sum(others.map(([, n]) => n)), digests: others.map(([digest]) => digest)};
+}
+
+// fixText says whether the version of a cause still serves. It is green only if all hosts are known to have the same new one.
+function fixText(p) {
+  const {hosts, replaced, digests} = fixOf(p), unsure = !overview.hosts.length || overview.problems.some((x) => x.kind === 'host');
+  if (!replaced) return hosts > 0 && small('still in use');
+  if (replaced < hosts) return el('div', {class: 'warn'}, `replaced on ${count(replaced)} of ${count(hosts)} hosts`);
+  if (unsure) return el('div', {class: 'warn'}, 'replaced, but not all hosts have answered');
+  if (digests.length > 1) return [el('div', {class: 'warn'}, 'replaced, but the hosts differ:'), spread(p.job)];
+  return el('div', {class: 'good'}, 'replaced by ', version(digests[0]), hosts > 1 && ` on all ${count(hosts)} hosts`);
+}
+
+// replayCause replays dead letters of a cause. It asks first if only some hosts have a new version.
+async function replayCause(p, selection) {
+  const {hosts, replaced} = fixOf(p);
+  if (p.digest && replaced > 0 && replaced < hosts && !await sure(`Only ${count(replaced)} of ${count(hosts)} hosts ${replaced === 1 ? 'has' : 'have'} a new version`,
+    'Any host may get a replayed message. Where the old version still serves, it will probably die again.', 'Replay anyway')) return;
+  await replayAll(selection);
+}
+
 // versionFact says which version ran when a cause began, and whether it still serves.
 function versionFact(p) {
-  const serving = overview.handlers.find((h) => h.job === p.job)?.digest;
-  return fact('Began with version', version(p.digest), known(p.loaded) && small(`${length(Math.max(1000, new Date(p.first) - new Date(p.loaded)))} after it was deployed`),
-    serving && (serving === p.digest ? small('still in use') : el('div', {class: 'good'}, 'replaced by ', version(serving))));
+  return fact('Began with version', version(p.digest), known(p.loaded) && small(`${length(Math.max(1000, new Date(p.first) - new Date(p.loaded)))} after it was deployed`), fixText(p));
 }
 
 function problemFacts(p) {
@@ -89,8 +115,8 @@ function problemActions(p) {
   if (p.kind !== 'dead') return p.count > 0 && link('List', address('#/waiting', {job: p.job}));
   const these = {queue: p.queue, cause: p.id, after: p.after};
   return [link('See one', address('#/runs/' + q(p.example), {queue: p.queue})), link('List', lettersOf(p)),
-    p.count > 1 && act('Try one', () => replayAll({...these, limit: 1}), 'strong'),
-    act(`Replay ${count(p.count)}`, () => replayAll(these)),
+    p.count > 1 && act('Try one', () => replayCause(p, {...these, limit: 1}), 'strong'),
+    act(`Replay ${count(p.count)}`, () => replayCause(p, these)),
     p.job && !pausesOf(p.queue).some((x) => x.job === p.job) && act(`Pause ${clip(p.job)}`, () => pause([p.queue], p.job)),
     act(`Drop ${count(p.count)}`, () => dropAll(these, p.count, p.last), 'danger')];
 }

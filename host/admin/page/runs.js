@@ -5,7 +5,7 @@ const page = 100;
 // Ids begin with the time, so those of one list differ at the end.
 const messageLink = (id, queue) => el('a', {class: 'mono', href: address('#/runs/' + q(id), {queue}), title: id}, id.length > 12 ? '\u2026' + id.slice(-8) : id);
 
-const runHeads = [['Finished'], ['Result'], ['Job'], ['Queue', 'minor'], ['Attempt', 'number minor'],
+const runHeads = [['Finished'], ['Result'], ['Job'], ['Customer'], ['Queue', 'minor'], ['Attempt', 'number minor'],
   ['Took', 'number minor', 'From the start of the run until the broker confirmed the settlement'], ['Message'], ['Error']];
 
 // reasonOf leaves out what the host puts before the error of a last attempt, so that a short line shows the error.
@@ -19,10 +19,10 @@ function verdict(r) {
   return [{success: 'succeeded', retry: 'failed, retried', 'retry-after': 'failed, retried', reject: 'rejected', delay: 'delayed', pause: 'paused its job'}[r.outcome] || r.outcome, kinds[r.outcome]];
 }
 
-function runRow(r) {
+function runRow(r, customers, filter) {
   const [word, kind] = verdict(r);
   return el('tr', {key: [r.id, r.attempt, r.finished].join()}, cell(when(r.finished)), el('td', {title: 'outcome: ' + r.outcome}, badge(word, kind)),
-    cell(clip(r.job)), cell(r.queue), num(r.attempt), num(took(r)), cell(messageLink(r.id, r.queue)), prose(reasonOf(r.error)));
+    cell(clip(r.job)), customers && cell(customerLink(r.customer, '#/runs', filter)), cell(r.queue), num(r.attempt), num(took(r)), cell(messageLink(r.id, r.queue)), prose(reasonOf(r.error)));
 }
 
 let pointed = 0; // when the pointer last moved
@@ -34,7 +34,7 @@ const mayMove = (list) => !(list.matches(':hover') && Date.now() - pointed < 100
 
 async function runsView(show, params) {
   const filter = {};
-  for (const name of ['queue', 'job', 'outcome', 'end', 'text', 'since', 'before']) if (params.get(name)) filter[name] = params.get(name);
+  for (const name of ['queue', 'job', 'outcome', 'end', 'text', 'customer', 'since', 'before']) if (params.get(name)) filter[name] = params.get(name);
   const go = (changes) => { location.hash = address('#/runs', {...filter, ...changes}); };
   const options = (name, values) => [...new Set(values.concat(filter[name] || []))].map((o) => el('option', {value: o, selected: o === filter[name]}, o));
   const pick = (name, label, names) => el('label', {}, label, el('select', {onchange: (e) => go({[name]: e.target.value})}, el('option', {value: ''}, 'all'), options(name, names)));
@@ -44,17 +44,17 @@ async function runsView(show, params) {
   const find = async (e) => {
     e.preventDefault();
     const text = e.target.elements.text.value.trim();
-    const found = /^\S+$/.test(text) && await api('/v1/messages/' + q(text)).then((f) => f.state !== 'unknown', () => false);
+    const found = /^\S+$/.test(text) && await api(named('/v1/messages/{id}', 'id', text)).then((f) => f.state !== 'unknown', () => false);
     if (found) location.hash = '#/runs/' + q(text);
     else go({text});
   };
   const time = (name, label) => el('label', {}, label, el('input', {type: 'datetime-local', step: 1, value: filter[name] && toField(filter[name]),
     onchange: (e) => { if (!e.target.value.startsWith('0')) go({[name]: fromField(e.target.value)}); }})); // not while the year is being typed
   const bar = () => [heading('Runs'), el('div', {class: 'filters'},
-    el('form', {onsubmit: find}, el('label', {}, 'Search', el('input', {name: 'text', type: 'search', placeholder: 'id, key or error, then Enter', value: filter.text, autocomplete: 'off'}))),
+    el('form', {onsubmit: find}, el('label', {}, 'Search', el('input', {name: 'text', type: 'search', placeholder: 'id, key, customer or error, then Enter', value: filter.text, autocomplete: 'off'}))),
     pick('queue', 'Queue', overview.queues.map((x) => x.queue)), pick('job', 'Job', overview.handlers.map((h) => h.job)), result(), time('since', 'Finished since'), time('before', 'Finished before'))];
 
-  const still = filter.text || filter.end; // such a search may read whole ledgers, so it is not repeated by itself
+  const still = filter.text || filter.end || filter.customer; // such a search may read whole ledgers, so it is not repeated by itself
   let rows = [], silent, more = false, older = false, at = 0;
   const load = async (before) => {
     const answer = await api(address('/v1/runs', {...filter, limit: page, ...(before && {before})}));
@@ -62,12 +62,12 @@ async function runsView(show, params) {
     return answer.items;
   };
   const draw = () => {
-    const newer = !filter.before && ended() !== at;
-    show(bar(), unanswered(silent),
+    const newer = !filter.before && ended() !== at, customers = rows.some((r) => r.customer);
+    show(bar(), unanswered(silent), filter.customer ? only(`of ${filter.customer}`, address('#/runs', {...filter, customer: ''})) : customers && runsByCustomer(rows, filter),
       el('p', {class: 'slot muted'}, newer
         ? act('Show newer runs', async () => { scrollTo(0, 0); await refresh(); })
         : filter.before || still ? 'Newest first.' : 'Newest first, live.'),
-      rows.length ? table('Runs', runHeads, rows.map(runRow), 'list') : empty(Object.keys(filter).length ? 'No runs match.' : 'There are no runs yet.'),
+      rows.length ? table('Runs', runHeads.filter(([text]) => customers || text !== 'Customer'), rows.map((r) => runRow(r, customers, filter)), 'list') : empty(Object.keys(filter).length ? 'No runs match.' : 'There are no runs yet.'),
       more ? el('p', {}, act('Older runs', async () => {
         const next = await load(rows[rows.length - 1].finished);
         older = true;
@@ -94,45 +94,70 @@ async function runsView(show, params) {
 
 // steer returns the buttons for a running or waiting message. They call done after the action.
 function steer(w, done) {
-  const ask = (what) => api(`/v1/queues/${q(w.queue)}/messages/${q(w.id)}/${what}`, 'POST');
+  const ask = (what) => api(named(`/v1/queues/${q(w.queue)}/messages/{id}/${what}`, 'id', w.id), 'POST');
   return [
-    known(w.until) && (w.why === 'delayed' || w.why === 'retry') && act('Run now', async () => {
+    w.awaits && w.why !== 'cancelled' && signalButton(w, done),
+    !w.awaits && known(w.until) && (w.why === 'delayed' || w.why === 'retry') && act('Run now', async () => {
       await ask('promote');
       note('It will run as soon as a host has a free slot.');
       await done();
     }),
     w.why !== 'cancelled' && act('Cancel', async () => {
-      if (!await sure('Cancel this message?', 'If it is running, it is stopped. It does not run again and does not become a dead letter.', 'Cancel the message', 'danger')) return;
+      if (!await sure('Cancel this message?', `It is ${w.id}, of ${whose(w)}. If it is running, it is stopped. It does not run again and does not become a dead letter.`, 'Cancel the message', 'danger')) return;
       const {state} = await ask('cancel');
       note(state === 'cancelled' ? 'Cancelled.' : 'Cancelled. It will end at its next delivery, without a run.');
       await done();
     }, 'danger')];
 }
 
-const whys = {running: ['running', 'good', 'A host runs it now'], cancelled: ['cancelled', '', 'It was cancelled, and ends at its next delivery'],
+const whys = {signal: ['signal', 'warn', 'Its handler waits for a signal'], running: ['running', 'good', 'A host runs it now'], cancelled: ['cancelled', '', 'It was cancelled, and ends at its next delivery'],
   paused: ['paused', 'bad', 'Its queue or job is paused'], 'no-handler': ['no handler', 'bad', 'Its job has no working handler'],
   delayed: ['delayed', 'warn', 'Its sender or handler asked for a later time'], retry: ['retry', 'warn', 'Its last run failed or was interrupted'], limit: ['limit', '', 'Others of its group run, and a limit over all hosts allows no more'], turn: ['its turn', '', 'There is no free slot, or its handler has reached its concurrency or rate limit']};
 
+// A message that waits for room is only looked at again at its time.
+const hasTime = (w) => known(w.until) && w.why !== 'limit' && w.why !== 'turn';
 const inTime = (t) => (new Date(t) > now() ? `in ${length(new Date(t) - now())}` : 'any moment');
-const waitText = (w) => w.why === 'running' ? `It has been running on ${w.worker} for ${age(w.since)}, in attempt ${w.attempt}.` : [`It is waiting. ${whys[w.why][2]}.`, known(w.until) && [' It will run at ', when(w.until), ' or soon after.']];
+const waitText = (w) => w.why === 'running' ? `It has been running on ${w.worker} for ${age(w.since)}, in attempt ${w.attempt}.`
+  : reason(w) === 'signal' ? ['It waits for the signal ', el('code', {}, w.awaits), ' until ', when(w.until), '.'] : [`It is waiting. ${whys[w.why][2]}.`, hasTime(w) ? [' It will run at ', when(w.until), ' or soon after.'] : known(w.since) && [' It has waited since ', when(w.since), '.']];
 
 async function waitingView(show, _, params) {
-  let items = [], silent, asked = 0;
-  const job = params.get('job'), timeouts = new Map((await api('/v1/setup')).handlers.map((h) => [h.job, h.timeout_ms]));
+  const most = 1000, shown = 200, chosen = new Set(), keyOf = (w) => w.queue + ' ' + w.id;
+  const filter = Object.fromEntries(['queue', 'job', 'customer', 'text', 'why', 'nobody'].map((name) => [name, params.get(name)]));
+  let items = [], silent, full = false, asked = 0;
+  const timeouts = new Map((await api('/v1/setup')).handlers.map((h) => [h.job, h.timeout_ms]));
   const time = (w) => (w.why === 'running' ? [`for ${age(w.since)}`, timeouts.has(w.job) && muted(`, timeout ${length(timeouts.get(w.job))}`)]
-    : known(w.until) ? el('span', {title: w.until}, 'runs ' + inTime(w.until)) : ['since ', when(w.since)]);
-  const row = (w) => {
-    const [word, kind, why] = whys[w.why];
-    return el('tr', {key: w.queue + ' ' + w.id}, el('td', {title: why}, badge(word, kind), ' ', time(w)), cell(clip(w.job)), cell(w.queue), cell(w.worker),
-      num(w.attempt), cell(messageLink(w.id, w.queue)), prose(firstLine(w.error)), el('td', {class: 'actions'}, steer(w, refresh)));
+    : reason(w) === 'signal' ? [el('code', {title: w.awaits}, clip(w.awaits)), ' until ', when(w.until)]
+      : hasTime(w) ? el('span', {title: w.until}, 'runs ' + inTime(w.until)) : ['since ', when(w.since)]);
+  const box = (label, some) => el('input', {type: 'checkbox', 'aria-label': label, checked: some.every((w) => chosen.has(keyOf(w))),
+    onchange: (e) => { for (const w of some) if (e.target.checked) chosen.add(keyOf(w)); else chosen.delete(keyOf(w)); draw(); }});
+  const row = (w, customers) => {
+    const [word, kind, why] = whys[reason(w)];
+    return el('tr', {key: keyOf(w)}, cell(box('choose ' + w.id, [w])), el('td', {title: why}, badge(word, kind), ' ', time(w)), cell(clip(w.job)),
+      customers && cell(customerLink(w.customer, '#/waiting', filter)), cell(w.queue), cell(w.worker),
+      num(w.attempt), cell(messageLink(w.id, w.queue)), prose(!w.awaits && firstLine(w.error)), el('td', {class: 'actions'}, steer(w, refresh)));
   };
-  const draw = () => show(heading(job ? `Unfinished: ${clip(job)}` : 'Unfinished'), unanswered(silent),
-    items.length ? table('Unfinished', [['State'], ['Job'], ['Queue', 'minor'], ['Host', 'minor'], ['Attempts', 'number minor', 'Runs that have begun'], ['Message'], ['Last error'], ['']], items.map(row))
-      : empty('The hosts know no unfinished messages.'),
-    el('p', {class: 'muted'}, `The queues have ${many(sum(overview.queues.map((s) => s.depth)), 'unfinished message')}. This list has ${items.length === 200 ? 'the first 200' : 'those'} that a host has received. Brokers cannot list the others.`));
+  const search = (e) => { e.preventDefault(); location.hash = address('#/waiting', {...filter, text: e.target.elements.text.value.trim()}); };
+  const list = () => {
+    const rows = items.slice(0, shown), picked = items.filter((w) => chosen.has(keyOf(w))), customers = items.some((w) => w.customer);
+    const heads = [[box('choose all shown messages', rows)], ['State'], ['Job'], customers && ['Customer'], ['Queue', 'minor'], ['Host', 'minor'],
+      ['Attempts', 'number minor', 'Runs that have begun'], ['Message'], ['Last error'], ['']].filter(Boolean);
+    return [waitingGroups(items, filter, refresh),
+      el('div', {key: 'bar', class: 'slot'}, picked.length ? cancelButton(picked, (n) => `Cancel ${n} chosen`, refresh) : cancelButton(items, (n) => `Cancel these ${n}`, refresh),
+        items.length > shown && muted(`Showing ${count(shown)} of ${count(items.length)}.`)),
+      table('Unfinished', heads, rows.map((w) => row(w, customers)))];
+  };
+  const limits = [filter.customer && `of ${filter.customer}`, filter.nobody && 'without a known customer', filter.queue && `in ${filter.queue}`, filter.why && `in the state \u201c${whys[filter.why]?.[0] || filter.why}\u201d`].filter(Boolean);
+  const draw = () => show(heading(filter.job ? `Unfinished: ${clip(filter.job)}` : 'Unfinished'),
+    el('div', {key: 'filters', class: 'filters'}, el('form', {onsubmit: search},
+      el('label', {}, 'Search', el('input', {name: 'text', type: 'search', placeholder: 'id, customer, signal or error, then Enter', value: filter.text, autocomplete: 'off'})))),
+    (limits.length > 0 || filter.job) && only(limits.join(', ') || 'of this job', '#/waiting'), unanswered(silent),
+    items.length ? list() : empty(Object.values(filter).some(Boolean) ? 'No unfinished messages match.' : 'The hosts know no unfinished messages.'),
+    el('p', {class: 'muted'}, `The queues have ${many(sum(overview.queues.map((s) => s.depth)), 'unfinished message')}. This list has ${full ? `at most the first ${count(most)}` : 'those'} that a host has received. Brokers cannot list the others.`));
   const refresh = async () => {
     asked = Date.now();
-    ({items, silent} = await api(address('/v1/waiting', {limit: 200, job})));
+    ({items, silent} = await api(address('/v1/waiting', {...filter, why: '', nobody: '', limit: most})));
+    full = items.length === most;
+    items = items.filter((w) => (!filter.why || reason(w) === filter.why) && !(filter.nobody && w.customer));
     draw();
   };
   await refresh();

@@ -6,8 +6,8 @@ function handlerRow(h, day) {
   const t = tally(day ? [day] : []);
   return el('tr', {key: h.job, class: kind === 'bad' ? 'bad' : h.error ? 'warn' : null},
     cell(el('strong', {}, h.job), ' ', badge(word, kind), h.pending && h.state === 'ready' && small('a new version is loading')),
-    el('td', {title: h.dialect && `${h.dialect}; ${h.instances_why}`}, version(h.digest)),
-    num(sum(t)), num(failedLink(t, {job: h.job}) || 0), num(day?.p95_ms ? length(day.median_ms) : ''), num(day?.p95_ms ? length(day.p95_ms) : ''),
+    el('td', {title: h.dialect && `${h.dialect}; ${h.instances_why}`}, servingOf(h.job).length > 1 ? spread(h.job) : version(h.digest)),
+    num(sum(t)), num(failedLink(t, {job: h.job}) || 0), num(day?.p95_ms ? roughly(day.median_ms) : ''), num(day?.p95_ms ? roughly(day.p95_ms) : ''),
     prose(h.error && el('div', {class: 'bad'}, h.state === 'ready' ? 'The new file was refused, and the old version is still in use: ' : '', h.error),
       !h.error && overview.problems.filter((p) => p.kind === 'handler' && p.job === h.job).map((p) => el('div', {class: 'bad'}, hostsOf(p), ': ', p.text)),
       h.last_error && el('div', {}, el('a', {href: '#/runs?end=failed&job=' + q(h.job)}, reasonOf(h.last_error)), ' ', muted(age(h.last_error_at), ' ago'))),
@@ -29,8 +29,8 @@ function handlersView(show) {
     }
     const trouble = (h) => (h.state !== 'ready' ? 0 : h.error ? 1 : 2);
     const history = byJob(), days = new Map(history.items.map((p) => [p.job, p]));
-    show(heading('Handlers', muted(history.failed || 'Runs on all hosts in the last 24 hours')), unanswered(history.silent),
-      table('Handlers', [['Handler'], ['Version', 'minor'], ['Runs', 'number'], ['Failed', 'number'], ['Median', 'number', 'Half of the runs took no longer'], ['p95', 'number', '95 % of the runs took no longer'], ['Latest failure'], ['']],
+    show(heading('Handlers', muted(history.failed || 'Runs on all hosts in the last 24 hours. Times are estimated to within 40 %.')), unanswered(history.silent),
+      table('Handlers', [['Handler'], ['Version', 'minor'], ['Runs', 'number'], ['Failed', 'number'], ['Median', 'number', 'Half of the runs took no longer. Estimated to within 40 %'], ['p95', 'number', '95 % of the runs took no longer. Estimated to within 40 %'], ['Latest failure'], ['']],
         overview.handlers.toSorted((a, b) => trouble(a) - trouble(b)).map((h) => handlerRow(h, days.get(h.job)))));
   };
   draw();

@@ -3,7 +3,7 @@
 
 const view = $('main');
 
-const views = {overview: overviewView, handlers: handlersView, runs: (show, arg, params) => (arg ? messageView(show, arg, params) : runsView(show, params)), waiting: waitingView, dead: deadView, send: sendView, setup: setupView};
+const views = {overview: overviewView, handlers: handlersView, runs: (show, arg, params) => (arg ? messageView(show, arg, params) : runsView(show, params)), waiting: waitingView, dead: deadView, schedules: schedulesView, send: sendView, setup: setupView};
 
 let opened = 0; // the number of views opened so far
 let drawn = ''; // the path of the view that is shown. If only its parameters change, it keeps focus and place.
@@ -16,10 +16,12 @@ async function route() {
     if (mine !== opened) return;
     if (drawn !== path) view.replaceChildren(); // remove the previous view
     drawn = path;
+    delete view.dataset.outdated;
     fill(view, nodes.flat(Infinity).filter(Boolean));
     document.title = (view.querySelector('h2') || {textContent: '...'}).textContent + ' · guesthand';
   };
   tick = null;
+  view.dataset.outdated = ''; // its buttons belong to the previous address
   if ($('confirm').open) $('confirm').close('no');
   const [, word, rest] = path.match(/^\/([^/]*)\/?(.*)$/) || [];
   const name = Object.hasOwn(views, word) ? word : 'overview';
