@@ -294,6 +294,14 @@ func TestDurableSettings(t *testing.T) {
 			o.wake(ledger.Acked)
 			o.called("charge old", "ship old", "mail unset")
 		})
+		t.Run("stay although no call had them, "+name, func(t *testing.T) {
+			t.Parallel()
+			o := newOrder(t, plan+";"+charge+nap+use("ship"))
+			o.next(ledger.Delayed)
+			o.reload(`plan = "old"`, `plan = "new"`)
+			o.wake(ledger.Acked)
+			o.called("charge", "ship old")
+		})
 		t.Run("are corrected for a replay by the old version, "+name, func(t *testing.T) {
 			t.Parallel()
 			o := newOrder(t, plan+";"+charge+use("ship"), `plan = "old"`, `plan = "wrong"`, "max_attempts = 3", "max_attempts = 1",
@@ -338,6 +346,18 @@ func TestDurableTokenExpires(t *testing.T) {
 			o.called("invoice old", "remind old", "close old")
 		})
 	}
+}
+
+// If a renewed answer sends the handler another way, the message goes on with the old one.
+func TestDurableTokenThatChangesThePath(t *testing.T) {
+	t.Parallel()
+	o := newOrder(t, `const token = await post("token"); await post("invoice/" + token);`+nap+
+		`await post("remind", "", { Authorization: token }).catch(() => {});`+nap+ship)
+	o.next(ledger.Delayed)
+	o.serve(1, "")
+	o.wake(ledger.Delayed)
+	o.wake(ledger.Acked)
+	o.called("invoice/token-0", "ship one")
 }
 
 func TestDurableTokenFromAWrite(t *testing.T) {

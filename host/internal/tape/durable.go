@@ -80,7 +80,9 @@ func (t *Tape) resume(j Journal) *RunStart {
 		steps, ticks, refused = steps+1, len(past.Ticks), len(past.Refused)
 		d.digest = d.current.Digest
 	}
-	d.inputs = inputsOf(j.Past(), d.current)
+	if len(d.runs) > 1 {
+		d.kept = SettingsOf(j.Past(), false)
+	}
 	first := d.runs[0].run
 	d.runs = d.runs[1:]
 	t.durable = d

@@ -58,7 +58,6 @@ func (s Settings) Over(values map[string]string) map[string]string {
 // inputs is what a durable run knows about the inputs of the earlier ones.
 type inputs struct {
 	kept    Settings     // they stay as they are
-	all     Settings     // for a strict run: also those from before the replay of a dead letter
 	answers []pastAnswer // that this run has repeated
 	hint    string       // for the error text, if the run fails
 }
@@ -67,17 +66,6 @@ type pastAnswer struct {
 	index int
 	call  *StepCall
 	*capability.Answer
-}
-
-func inputsOf(past []Step, current *RunStart) inputs {
-	if len(past) == 1 {
-		return inputs{}
-	}
-	in := inputs{kept: SettingsOf(past, false)}
-	if current.Strict {
-		in.all = SettingsOf(past, true)
-	}
-	return in
 }
 
 // maxUnset is how many names a run may ask for in vain, and maxName how long they may be. Further ones are not kept.
@@ -104,9 +92,6 @@ func (t *Tape) setting(name string, v *string) *string {
 	if t.durable != nil {
 		if kept, ok := t.kept[name]; ok {
 			return kept
-		}
-		if old, ok := t.all[name]; ok {
-			v = old
 		}
 		if t.kept == nil {
 			t.kept = Settings{}

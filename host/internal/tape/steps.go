@@ -63,7 +63,7 @@ type RunStart struct {
 	SecretNames string `json:",omitempty"`
 	// Expired are the calls whose answers had credentials that were refused later.
 	Expired []int `json:",omitempty"`
-	// Strict is true for the last try of a run that has left the path. It finds every input as it was.
+	// Strict is true for the last try of a run that has left the path. It gets no new credentials.
 	Strict bool `json:",omitempty"`
 
 	// Only a run that starts from the beginning has these. Later runs find the same.
