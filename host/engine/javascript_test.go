@@ -139,3 +139,18 @@ export default (message) => eval(message.text);`)
 		}
 	}
 }
+
+const unusable = "the handler has done its work, but its result cannot be used"
+
+// A retry would repeat the handler's requests, and end in the same way.
+func TestScriptWithAResultThatCannotBeWritten(t *testing.T) {
+	m := startedScript(t, "h.js", `export default (message) => eval(message.text);`)
+	for code, cause := range map[string]string{
+		`({ total: 1n })`: "BigInt",
+		`Promise.resolve("x".repeat(1 + (1 << 20)))`: "the limit of result is 1 MiB",
+	} {
+		if r := run(m, code); r.End.Word() != "permanent" || !strings.HasPrefix(r.End.Text, unusable) || !strings.Contains(r.End.Text, cause) {
+			t.Errorf("%s: %+v", code, r.End)
+		}
+	}
+}

@@ -64,6 +64,8 @@ def ping(m, n=40): pong(m, n - 1) if n else 1 / 0
 def pong(m, n): ping(m, n)
 async def group(m):
     async with asyncio.TaskGroup() as tasks: tasks.create_task(pause())
+def unwritable(_): return {1}
+def huge(_): return "x" * (1 + (1 << 20))
 async def pause(): raise guesthand.Pause("closed", 60)
 `
 
@@ -94,6 +96,8 @@ func TestPythonScript(t *testing.T) {
 		{"slower", "retry", "GET https://example.com/first: timed out", ""},
 		{"patient", "success", "", "body"},
 		{"never", "retry", "RuntimeError: the handler waits for something that never happens", ""},
+		{"unwritable", "permanent", unusable + ": TypeError: Object of type set is not JSON serializable", ""},
+		{"huge", "permanent", unusable + ": write the result: too large", ""},
 		{"group", "pause", "closed", ""},
 		{"nested", "retry", "AttributeError: 'Message' object has no attribute 'nothing' at nested (h.py:", ""},
 		{"leave", "retry", "SystemExit: 3 at leave (h.py:", ""},

@@ -122,6 +122,7 @@
   }
 
   function call(name, options) {
+    if (!Number.isFinite(options?.ms ?? 0)) throw new TypeError("ms must be a number of milliseconds");
     const id = check(name, host.callStart(String(name), options?.target ?? "", data(options?.body ?? ""), Math.ceil(options?.ms ?? 0)));
     const answer = host.callWait(id);
     return typeof answer === "number" ? check(name, answer) : new Uint8Array(answer);
@@ -205,7 +206,11 @@
 
   function succeeded(value) {
     if (value instanceof Outcome) return failed(value);
-    if (value != null) check("write the result", host.resultWrite(data(value)));
+    try {
+      if (value != null) check("write the result", host.resultWrite(data(value)));
+    } catch (e) { // the work is done, and a retry would only do it again
+      return failed(new Outcome(12, "the handler has done its work, but its result cannot be used", 0, { cause: e }));
+    }
     outcome = 0;
   }
 

@@ -2,7 +2,7 @@
 
 import sys
 
-from . import HostError, Message, Outcome, ResponseError, _check, _data, _host
+from . import HostError, Message, Outcome, Permanent, ResponseError, _check, _data, _host
 
 words = {1: "retry", 10: "retry-after", 11: "delay", 12: "permanent", 13: "reject", 14: "pause"}
 plain = Outcome, HostError, ResponseError  # errors that do not need their name or place
@@ -16,7 +16,10 @@ def run(handle):
             from ._loop import wait
             value = wait(value)
         if value is not None:
-            _check("write the result", _host.result_write(_data(value)))
+            try:
+                _check("write the result", _host.result_write(_data(value)))
+            except (HostError, TypeError, ValueError, RecursionError) as e:  # a retry would only do the work again
+                raise Permanent("the handler has done its work, but its result cannot be used") from e
         return 0
     except BaseException as e:
         return failed(e)
