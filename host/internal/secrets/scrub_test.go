@@ -44,7 +44,7 @@ func TestScrubberFindsParts(t *testing.T) {
 		"line 2: " + line:            "line 2: [secret.PEM]",
 		line[7:23] + "...":           "[secret.PEM]...",
 		"hunter22 or t0ken-1t0ken-1": "[secret.DB] or [secret.Authorization][secret.Authorization]",
-		"Bearer of mysql://":      "Bearer of mysql://",
+		"Bearer of mysql://":         "Bearer of mysql://",
 	} {
 		if got := s.String(text); got != want {
 			t.Errorf("%s: got %s, want %s", text, got, want)
