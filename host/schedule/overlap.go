@@ -83,7 +83,7 @@ func (s *Scheduler) sendOrSkip(ctx context.Context, now time.Time, c *Schedule, 
 		level, state.SkippedSince = slog.LevelInfo, due
 	}
 	state.Skipped++
-	state.Last, state.Claim = due, nil
+	state.done(due)
 	if err := s.write(asking, c, state); err != nil {
 		return err
 	}

@@ -123,3 +123,19 @@ func TestStoredSkips(t *testing.T) {
 	s.step(4)
 	s.want(0, 4)
 }
+
+// Times from an earlier broker are skipped for good too, or they would later take the place of new ones.
+func TestSkipsImportedTimes(t *testing.T) {
+	s := newSkipping(t)
+	s.all[0].Missed = schedule.MissedAll
+	const state = `{"last":"2026-01-01T12:03:00Z","began":"2026-01-01T12:03:00Z","imported":"2026-01-01T12:00:00Z",` +
+		`"times":"every 1m0s"}`
+	if err := s.b.bucket.Put(t.Context(), []byte("s"), []byte(state), 0); err != nil {
+		t.Fatal(err)
+	}
+	s.step(4)
+	s.want(3, 1)
+	s.end(0)
+	s.step(5)
+	s.want(0, 1, 5)
+}

@@ -302,18 +302,23 @@ func (s *Scheduler) send(ctx context.Context, now time.Time, c *Schedule, state 
 		return errors.Join(err, s.giveUp(ctx, c, state))
 	}
 	s.o.Logger.Debug("sent a scheduled message", "schedule", c.Name, logkey.Queue, c.Queue, logkey.Job, c.Job, logkey.ID, id)
-	state.Claim = nil
-	if !state.Imported.IsZero() && !due.After(state.Began) {
-		state.Imported = due
-	}
+	state.done(due)
 	if !state.Sent.After(due) {
 		state.Sent, state.Message, state.Awaited = due, id, c.Skip
 		state.Skipped, state.SkippedSince = 0, time.Time{}
 	}
-	if state.Last.Before(due) {
-		state.Last = due
-	}
 	return s.write(ctx, c, state)
+}
+
+// done notes that a time has had its message, or was left out.
+func (s *State) done(due time.Time) {
+	s.Claim = nil
+	if !s.Imported.IsZero() && !due.After(s.Began) {
+		s.Imported = due
+	}
+	if s.Last.Before(due) {
+		s.Last = due
+	}
 }
 
 // giveUp ends this host's claim after a failed send, because another host may be able to reach the queue.
