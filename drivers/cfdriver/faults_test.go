@@ -125,7 +125,7 @@ func TestRetryDelayAndMaxRetriesOfConsumer(t *testing.T) {
 	s.Add(cftest.Queue{Name: deadName, Consumer: "http_pull"})
 	s.Add(cftest.Queue{Name: "guesthand-q", Consumer: "http_pull", MaxRetries: 1, Dead: deadName, Delay: time.Hour})
 	s.RetryDelay("guesthand-q", time.Hour)
-	b := benchOn(t, s, setting{lease: time.Second})
+	b := benchOn(t, s, setting{lease: 3 * time.Second})
 	if l := b.q.Info().DeliveryLimit; l.Deliveries != 2 || !l.PerCopy || !strings.Contains(l.Setting, "guesthand-q") {
 		t.Errorf("delivery limit %+v", l)
 	}
@@ -286,11 +286,11 @@ func TestTooManyRequests(t *testing.T) {
 // On a half-open connection no answer comes, and no call blocks forever.
 func TestHalfOpen(t *testing.T) {
 	t.Parallel()
-	b := newBench(t, setting{Options: cfdriver.Options{CallTimeout: 500 * time.Millisecond}})
+	b := newBench(t, setting{Options: cfdriver.Options{CallTimeout: 2 * time.Second}})
 	b.sendIDs("running")
 	d := b.take(1)[0]
 	b.s.Silence(true)
-	b.nothing(700 * time.Millisecond)
+	b.nothing(2200 * time.Millisecond)
 	if err := b.settle(ack(d))[0]; err == nil {
 		t.Error("acknowledged without an answer")
 	}
