@@ -79,10 +79,11 @@ func ownerOf(name string) *capability.Kind {
 
 // observe reports a call that was made.
 func (c *Call) observe(x *exchange, began time.Time) {
+	err := c.run.m.scrub.Err(x.Err) // it may quote the other side, and spans show it
 	if c.Observer != nil && x.Op.Effect != capability.Deferred {
-		c.Observer.Called(x.Kind.Name, &x.Call, began, x.Err)
+		c.Observer.Called(x.Kind.Name, &x.Call, began, err)
 	}
-	c.observeReleased(x, began)
+	c.observeReleased(x, began, err)
 }
 
 // capabilityFuncs returns the functions of guesthand_v1 through which guests reach capabilities.

@@ -122,7 +122,7 @@ func (c *Call) noteBucket(r *tape.Record) {
 	r.KV = c.Bucket != nil
 }
 
-func (c *Call) observeReleased(x *exchange, began time.Time) {
+func (c *Call) observeReleased(x *exchange, began time.Time, err error) {
 	if c.OnHTTP == nil || x.Kind != web.Kind {
 		return
 	}
@@ -130,7 +130,7 @@ func (c *Call) observeReleased(x *exchange, began time.Time) {
 	if x.Answer != nil {
 		status = x.Answer.Status
 	}
-	c.OnHTTP(x.Name, x.Target, status, began, x.Err)
+	c.OnHTTP(x.Name, x.Target, status, began, err)
 }
 
 // extismRequestFuncs are Extism's way to a capability.

@@ -105,7 +105,7 @@ func (s *Scrubber) replace(text []byte, onlyWhole bool) []byte {
 	if s == nil {
 		return text
 	}
-	all := slices.DeleteFunc(s.find(text, layers), func(f found) bool { return onlyWhole && !f.whole })
+	all := s.find(text, onlyWhole, layers)
 	if len(all) == 0 {
 		return text
 	}
@@ -129,6 +129,26 @@ func (s *Scrubber) String(text string) string {
 	return string(s.Bytes([]byte(text)))
 }
 
+// Err returns an error whose text has no secrets. errors.Is and errors.As still find what err wraps.
+func (s *Scrubber) Err(err error) error {
+	if s == nil || err == nil {
+		return err
+	}
+	text := err.Error()
+	if clean := s.String(text); clean != text {
+		return &scrubbedError{clean, err}
+	}
+	return err
+}
+
+type scrubbedError struct {
+	text  string
+	cause error
+}
+
+func (e *scrubbedError) Error() string { return e.text }
+func (e *scrubbedError) Unwrap() error { return e.cause }
+
 // Head returns the scrubbed start of a text that the caller will cut to limit bytes. It reads a little further, so that
 // the cut cannot leave a part of a secret that is too short to be found.
 func (s *Scrubber) Head(text []byte, limit int) []byte {
@@ -140,14 +160,17 @@ func (s *Scrubber) Head(text []byte, limit int) []byte {
 	return head[:max(0, len(head)-fragment)]
 }
 
-func (s *Scrubber) find(text []byte, layers int) (all []found) {
+func (s *Scrubber) find(text []byte, onlyWhole bool, layers int) (all []found) {
 	for i := 0; i+shortest <= len(text); i++ {
 		if s.begins[int(text[i])<<2|int(text[i+1])>>6]&(1<<(text[i+1]&63)) == 0 {
 			continue
 		}
 		end := 0
 		for _, p := range s.places[[shortest]byte(text[i:])] {
-			if f := p.around(text, i); f.whole || f.to-f.from >= fragment {
+			if onlyWhole && p.at > 0 { // a whole secret is found by its first piece
+				continue
+			}
+			if f := p.around(text, i); f.whole || !onlyWhole && f.to-f.from >= fragment {
 				all, end = append(all, f), max(end, f.to)
 			}
 		}
@@ -157,7 +180,7 @@ func (s *Scrubber) find(text []byte, layers int) (all []found) {
 		return all
 	}
 	for _, v := range Views(text) {
-		for _, f := range s.find(v.Text, layers-1) {
+		for _, f := range s.find(v.Text, onlyWhole, layers-1) {
 			f.from, f.to = v.Original(f.from, f.to)
 			all = append(all, f)
 		}

@@ -74,3 +74,11 @@ func FuzzScrubber(f *testing.F) {
 		}
 	})
 }
+
+func TestWholeFindsASecretWithinAFragment(t *testing.T) {
+	s := secrets.NewScrubber(map[string]string{"DB": "mysql://u:hunter22@db.example.com:3306/shop"})
+	const want = "mysql://u:[secret.DB]@db.example.com:3306/test"
+	if got := s.Whole([]byte("mysql://u:hunter22@db.example.com:3306/test")); string(got) != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}

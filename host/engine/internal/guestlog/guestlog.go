@@ -79,7 +79,7 @@ func (l *Log) Left() int { return l.left }
 
 // Write writes a line, and keeps it for the case that the run fails.
 func (l *Log) Write(level slog.Level, text []byte, attrs ...slog.Attr) {
-	text = l.scrubbed(text)
+	text, attrs = l.scrubbed(text), l.scrubbedAttrs(attrs)
 	l.recent.add(level, text, attrs)
 	l.write(level, text, attrs...)
 }
@@ -92,6 +92,21 @@ func (l *Log) scrubbed(text []byte) []byte {
 	}
 	tail := l.scrub.Bytes(text[len(text)-2*recentStack:])
 	return slices.Concat(l.scrub.Head(text, head), []byte(" ... "), tail[len(tail)/2:])
+}
+
+// scrubbedAttrs returns attributes without secrets. The host's own lines quote the guest and the servers that it calls.
+func (l *Log) scrubbedAttrs(attrs []slog.Attr) []slog.Attr {
+	if l.scrub == nil {
+		return attrs
+	}
+	attrs = slices.Clone(attrs)
+	for i, a := range attrs {
+		text := a.Value.String()
+		if clean := l.scrub.String(text); clean != text {
+			attrs[i].Value = slog.StringValue(clean)
+		}
+	}
+	return attrs
 }
 
 // Stdout logs the lines that the guest wrote to its standard output.
