@@ -194,9 +194,9 @@ const restOfName = `^(?:(?:[\[\].]|%5[bd])[\w\[\].%]{0,200})?`
 
 var (
 	inPart    = regexp.MustCompile(restOfName + `"(?:;[^\r\n]{0,999})?\r?\n(?:[^\r\n]+\r?\n){0,8}\r?\n`)
-	inTag     = regexp.MustCompile(`^(?:\s[^<>]{0,999}[^/<>])?>`)
+	inTag     = regexp.MustCompile(`^(?:\s(?:[^<>]{0,999}[^/<>])?)?>`)
 	inForm    = regexp.MustCompile(restOfName + `=`)
-	inObject  = regexp.MustCompile(`^(?:["'][\s+]*:[\s+]*|:[ \t]+)`)
+	inObject  = regexp.MustCompile(`^(?:["'][\s+]*(?::|=>)[\s+]*|:[ \t]+|[ \t]+=[ \t]*|:(["'{\[]))`)
 	inBlock   = regexp.MustCompile(`^:[ \t]*\r?\n[ \t]+((?:[^\n]*\n[ \t]+)*[^\r\n]*)`)
 	tagStart  = regexp.MustCompile(`<((?:[\w.-]+:)?)$`)
 	formValue = regexp.MustCompile(`[&\r\n]|;?\s+[\w-]+=|$`) // its end
@@ -261,8 +261,8 @@ func afterName(text, lower []byte, from, to int) (e edit, ok bool) {
 	if m := inBlock.FindSubmatchIndex(rest); m != nil {
 		return edit{from: to + m[2], to: to + m[3], standIn: redacted}, true
 	}
-	if m := inObject.Find(rest); m != nil {
-		return valueAt(text, to+len(m)), true
+	if m := inObject.FindSubmatch(rest); m != nil { // its group belongs to the value
+		return valueAt(text, to+len(m[0])-len(m[1])), true
 	}
 	return e, false
 }

@@ -147,7 +147,8 @@ func (d redactor) headerWithSecrets(h map[string][]string) map[string][]string {
 func (d redactor) body(b []byte) []byte { return d.secrets.Hide(d.withoutPassed(d.withoutFields(b))) }
 
 // incoming is body for a text that a replay reads. If a server has echoed a secret in a form that cannot be put back, the
-// replay finds a mark in its place. Fragments stay: they may be harmless, and the handler may need them.
+// replay finds the plain secret, or the mark of an injected one. Fragments stay: they may be harmless, and the handler
+// may need them.
 func (d redactor) incoming(b []byte) []byte { return d.scrub.Whole(d.body(b)) }
 
 // outgoing is body for a text that a replay does not read.
