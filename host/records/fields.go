@@ -34,8 +34,12 @@ const (
 	maxUnpacked = 8 << 20
 )
 
+// has also looks at the parts of a name like order[card], which a form keeps when it is turned into JSON.
 func (f fieldNames) has(name string) bool {
-	return slices.ContainsFunc(f, func(n string) bool { return strings.EqualFold(n, name) })
+	is := func(name string) bool {
+		return slices.ContainsFunc(f, func(n string) bool { return strings.EqualFold(n, name) })
+	}
+	return is(name) || strings.Contains(name, "[") && slices.ContainsFunc(strings.Split(strings.ReplaceAll(name, "]", ""), "["), is)
 }
 
 // edits returns the edits for a text, in order and without overlaps. If the text names a field, but has a format in which

@@ -37,6 +37,7 @@ func TestFieldsInEveryFormat(t *testing.T) {
 		`<p:card t="1">4111</p:card><card/><n>`:    `<p:card t="1">redacted</p:card><card/><n>`,
 		"card:\n  number: 4111\n  cvc: 1\nn: 1\n":  "card:\n  redacted\nn: 1\n",
 		`{card:"4111",n:1}`:                        `{card:"redacted",n:1}`,
+		`{"order[card]":"4111"}`:                   `{"order[card]":"redacted"}`,
 		`{"card" => "4111"}`:                       `{"card" => "redacted"}`,
 		"card = 4111\nn = 1":                       "card = 0\nn = 1",
 		`<card >4111</card>`:                       `<card >redacted</card>`,
