@@ -38,7 +38,7 @@
 // answer to a pull is lost, its messages stay invisible for a lease and count as stalled, although no worker had
 // them.
 //
-// Dead letters can only be read by pulling them. So a list has at most a thousand, and other workers do not see them
+// Dead letters can only be read by pulling them. So a list has at most 10,000, and other workers do not see them
 // for a moment. A message has at most 128 KB, a delay and a lease at most 12 h, and Cloudflare keeps messages for 14
 // days at most. It reports how many messages are not acknowledged, but not how many of them are delayed or in flight.
 package cfdriver

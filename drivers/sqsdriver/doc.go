@@ -47,7 +47,7 @@
 // rejected message stays until its visibility timeout ends, and the queue's redrive policy decides what becomes of
 // it.
 //
-// Dead letters can only be read by receiving them. So a list has at most a thousand, and other workers do not see
+// Dead letters can only be read by receiving them. So a list has at most 10,000, and other workers do not see
 // them for a moment. SQS drops dead letters after 14 days at most, and cannot limit their number. Delays are rounded
 // up to whole seconds.
 package sqsdriver
