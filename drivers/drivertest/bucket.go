@@ -2,6 +2,7 @@ package drivertest
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -64,6 +65,7 @@ var bucketCases = []struct {
 	{"BadKeys", bucketBadKeys},
 	{"Create", bucketCreate},
 	{"CreateOnce", bucketCreateOnce},
+	{"CreateOnceInNew", bucketCreateOnceInNew},
 	{"CreateOnceExpired", bucketCreateOnceExpired},
 	{"Replace", bucketReplace},
 	{"ReplaceOnce", bucketReplaceOnce},
@@ -299,7 +301,28 @@ func bucketCreateOnce(s *bucketSuite) {
 	}
 }
 
-// bucketCreateOnceExpired does the same with keys whose value has just expired.
+// bucketCreateOnceInNew races in buckets that both connections open at that moment, as hosts do with their first messages.
+func bucketCreateOnceInNew(s *bucketSuite) {
+	for i := range queuetest.Size(3, 20) {
+		o := drivers.BucketOptions{Name: fmt.Sprint(s.name, "-", i)}
+		var errs [2]error
+		var wg sync.WaitGroup
+		for k, kv := range []drivers.KeyValue{s.kv, s.other} {
+			wg.Go(func() {
+				var b drivers.Bucket
+				if b, errs[k] = kv.OpenBucket(s.ctx, o); errs[k] == nil {
+					errs[k] = b.Create(s.ctx, []byte("key"), nil, 0)
+				}
+			})
+		}
+		wg.Wait()
+		if !errors.Is(cmp.Or(errs[:]...), drivers.ErrExists) || errs[0] != nil && errs[1] != nil {
+			s.Fatalf("bucket %d: the results are %v, want one winner", i, errs)
+		}
+	}
+}
+
+// bucketCreateOnceExpired is bucketCreateOnce with keys whose value has just expired.
 func bucketCreateOnceExpired(s *bucketSuite) {
 	a, b := s.both(drivers.BucketOptions{})
 	for i := range 3 {

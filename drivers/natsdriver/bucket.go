@@ -147,7 +147,8 @@ func (b *bucket) contractError(err error) error {
 	return b.d.withDenial(err)
 }
 
-// do runs one operation on a key. If the stream was deleted, do creates it again and repeats the operation once.
+// do runs one operation on a key. If the stream was deleted, do creates it again and repeats the operation. On a cluster
+// it goes on trying for a while: a stream that is new, or has just lost its leader, does not listen on every node yet.
 func (b *bucket) do(ctx context.Context, what string, key []byte, op func(subject string) error) error {
 	if err := drivers.CheckKey(key); err != nil {
 		return err
@@ -158,7 +159,10 @@ func (b *bucket) do(ctx context.Context, what string, key []byte, op func(subjec
 	b.d.awaitConnection(ctx, requestTimeout)
 	subject := b.prefix + escapeKey(key)
 	err := op(subject)
-	if streamGone(err) {
+	for try, began := 0, time.Now(); streamGone(err); try++ {
+		if try > 0 && (!b.d.cluster || time.Since(began) > requestTimeout || giveWay(ctx, try) != nil) {
+			break
+		}
 		if err = b.setup(ctx); err == nil {
 			err = op(subject)
 		}
