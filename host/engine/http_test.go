@@ -108,6 +108,8 @@ func TestHTTPRetryAfter(t *testing.T) {
 		{"9999999999", "", 86400, 86400},
 		{"99999999999999999999999999999999", "", 86400, 86400},
 		{strconv.FormatInt(time.Now().Add(time.Hour).Unix(), 10), "", 3000, 3600},
+		{strconv.FormatInt(time.Now().Add(time.Hour).UnixMilli(), 10), "", 3000, 3601},
+		{strconv.FormatInt(time.Now().Add(time.Hour).UnixNano(), 10), "", 3000, 3601},
 		{"Thu, 29 Feb 2024 00:00:30 GMT", served, 90, 90},
 		{"Thu, 29 Feb 2024 00:00:30 +0000", served, 90, 90},
 		{"29 Feb 2024 01:00:30 +0100", served, 90, 90},

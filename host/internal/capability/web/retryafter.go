@@ -41,6 +41,11 @@ func retryAfter(value string, now time.Time) (seconds float64, ok bool) {
 	if strings.Trim(value, "0123456789.") == "" {
 		seconds, err := strconv.ParseFloat(value, 64)
 		if seconds >= firstUnixTime {
+			for range 3 { // it may be in milliseconds, microseconds or nanoseconds
+				if seconds >= 1000*firstUnixTime {
+					seconds /= 1000
+				}
+			}
 			seconds -= float64(now.Unix())
 		}
 		return seconds, err == nil || math.IsInf(seconds, 1)
