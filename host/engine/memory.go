@@ -67,6 +67,10 @@ func (l *linearMemory) Reallocate(size uint64) []byte {
 			l.size = size
 			return b
 		}
+		if l.engine != nil { // the system has refused, which is not the handler's fault
+			l.starved = true
+			return nil
+		}
 	}
 	l.refused = true
 	return nil

@@ -86,11 +86,11 @@ func (m *Module) ready(c *Call, s *snapshot) (inst *instance, end abi.End) {
 		return nil, abi.End{Cause: cause, Text: stopText(cause)}
 	}
 	defer func() {
-		if inst == nil { // also after a panic
-			m.engine.budget.GiveBack(reserved)
-		} else {
+		if inst != nil { // it takes the reservation over; an idle one has its own already
+			m.engine.budget.Change(inst.memory.reserved, inst.memory.reserved+reserved)
 			inst.memory.reserved += reserved
 		}
+		m.engine.budget.GiveBack(reserved) // also after a panic
 	}()
 	return m.create(c, s)
 }

@@ -19,6 +19,9 @@ const (
 	MeasureEvery = 20 * time.Millisecond
 	// collectEvery is how often a shortage may force a garbage collection.
 	collectEvery = time.Second
+	// mappingsEach is how many of the process's mappings are counted for an instance. It takes up to four. If they were
+	// all used up, the Go runtime would crash.
+	mappingsEach = 6
 )
 
 // Budget keeps the process below its memory limit. It adds up the memory that is reserved for instances and the
@@ -29,10 +32,12 @@ type Budget struct {
 	Most uint64
 
 	limit  uint64
+	crowd  uint64 // the most reservations at a time
 	logger *slog.Logger
 
 	mu        sync.Mutex
 	instances uint64    // reserved for instances
+	holders   uint64    // how many have a reservation
 	images    uint64    // the memory images of all modules, which the system does not count as the process's own
 	rest      uint64    // used but not reserved at the last measurement
 	resident  uint64    // really used at that time; 0 if the system does not say
@@ -50,7 +55,8 @@ func New(limit uint64, logger *slog.Logger) *Budget {
 	if free := sysmem.Free(); free < math.MaxUint64 {
 		safe = sysmem.Runtime() + free/4*3
 	}
-	return &Budget{limit: cmp.Or(limit, safe), Most: max(limit, safe), logger: logger}
+	return &Budget{limit: cmp.Or(limit, safe), Most: max(limit, safe), crowd: max(1, sysmem.Mappings()/mappingsEach),
+		logger: logger}
 }
 
 // Take reserves size bytes for an instance that already holds some. It reports whether they fit below the limit. If no
@@ -59,25 +65,31 @@ func (b *Budget) Take(size, holds uint64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.measure(time.Now())
-	if b.instances > holds && b.rest+b.instances+size > b.limit {
+	if b.instances > holds && b.rest+b.instances+size > b.limit || holds == 0 && b.holders >= b.crowd {
 		return false
 	}
-	b.instances += size
+	b.change(holds, holds+size)
 	return true
+}
+
+// change replaces a reservation; 0 is none. The caller holds mu.
+func (b *Budget) change(from, to uint64) {
+	b.instances += to - from
+	b.holders += min(1, to) - min(1, from)
 }
 
 // GiveBack ends a reservation.
 func (b *Budget) GiveBack(size uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.instances -= size
+	b.change(size, 0)
 }
 
 // Change replaces a reservation by one of another size, even if that exceeds the limit.
 func (b *Budget) Change(from, to uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.instances += to - from
+	b.change(from, to)
 }
 
 // Reserved returns the memory that is reserved for instances.
@@ -145,6 +157,11 @@ func (b *Budget) Warn() {
 	defer b.mu.Unlock()
 	if now := time.Now(); now.Sub(b.warned) > time.Minute {
 		b.warned = now
+		if b.holders >= b.crowd {
+			b.logger.Warn("the system allows no more instances, messages wait until others have ended; raise vm.max_map_count",
+				"instances", b.holders)
+			return
+		}
 		b.logger.Warn("the host is near its memory limit, messages wait until others have ended", "limit", bytesize.Text(b.limit))
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/engine/internal/budget"
+	"github.com/guesthand/guesthand/host/engine/internal/sysmem"
 )
 
 // share is so large that the process's own memory does not matter.
@@ -24,5 +25,23 @@ func TestImageCounts(t *testing.T) {
 	b.RemoveImage(4 * share)
 	if took, exceeded := b.Take(share, 0), b.Exceeded(time.Now()); !took || exceeded {
 		t.Errorf("without the image: room for a second run %t, limit exceeded %t", took, exceeded)
+	}
+}
+
+// However small instances are, they leave mappings for the rest of the process. Those that exist may still grow.
+func TestMappingsAreLeft(t *testing.T) {
+	most := sysmem.Mappings()
+	if most > 1<<24 {
+		t.Skip("the system has no low limit on mappings")
+	}
+	b, n := budget.New(share, slog.New(slog.DiscardHandler)), uint64(0)
+	for n < most && b.Take(1, 0) {
+		n++
+	}
+	if n < most/8 || n > most/5 || !b.Take(1, 1) {
+		t.Fatalf("room for %d instances in %d mappings, or none to grow", n, most)
+	}
+	if b.GiveBack(2); !b.Take(1, 0) || b.Take(1, 0) {
+		t.Error("the end of an instance did not make room for exactly one")
 	}
 }

@@ -32,7 +32,7 @@ func Free() uint64 {
 		for dir := path.Clean("/" + parts[2]); ; dir = path.Dir(dir) {
 			switch {
 			case parts[1] == "": // version 2
-				free = min(free, groupFree("/sys/fs/cgroup"+dir, "memory.max", "memory.current", "inactive_file"))
+				free = min(free, unifiedFree("/sys/fs/cgroup"+dir))
 			case parts[1] == "memory": // version 1
 				free = min(free, groupFree("/sys/fs/cgroup/memory"+dir,
 					"memory.limit_in_bytes", "memory.usage_in_bytes", "total_inactive_file"))
@@ -43,6 +43,20 @@ func Free() uint64 {
 		}
 	}
 	return free
+}
+
+// unifiedFree is groupFree for version 2. Above memory.high, the system slows a process down until it hardly moves.
+func unifiedFree(dir string) uint64 {
+	return min(groupFree(dir, "memory.max", "memory.current", "inactive_file"),
+		groupFree(dir, "memory.high", "memory.current", "inactive_file"))
+}
+
+// Mappings is how many ranges of memory this process may map. It is math.MaxUint64 if the system does not say.
+func Mappings() uint64 {
+	if n, ok := number("/proc/sys/vm/max_map_count"); ok {
+		return n
+	}
+	return math.MaxUint64
 }
 
 // groupFree is the memory that a control group has left. The group counts cached files as used, but the system
