@@ -291,6 +291,11 @@ func (q *queue) steer(t *token, m *amqp.Delivery) {
 		} else if m.Exchange != "" {
 			t.job = m.RoutingKey
 		}
+		// CloudEvents' binding for AMQP has two spellings. They come last, so that they take no message from its handler.
+		for _, name := range []string{"cloudEvents_type", "cloudEvents:type"} {
+			event, _ := t.d.Headers.Get(name)
+			t.job = cmp.Or(t.job, drivers.Shorten(event))
+		}
 	}
 	if t.id == "" {
 		t.ownID = true

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/guesthand/guesthand/drivers"
 )
 
 // Producers set header values of every type that AMQP has; a handler reads them all as text.
@@ -24,6 +26,18 @@ func TestTextOf(t *testing.T) {
 	} {
 		if got := textOf(v); got != want {
 			t.Errorf("%#v: got %q, want %q", v, got, want)
+		}
+	}
+}
+
+// The type of a CloudEvent names the job of a message that has no other.
+func TestJobOfCloudEvent(t *testing.T) {
+	for _, name := range []string{"cloudEvents_type", "cloudEvents:type"} {
+		for want, m := range map[string]amqp.Delivery{"event": {}, "own": {Type: "own"}, "key": {Exchange: "x", RoutingKey: "key"}} {
+			got := &token{d: &drivers.Delivery{Headers: drivers.Header{name: {"event"}}}}
+			if (&queue{}).steer(got, &m); got.d.Job != want {
+				t.Errorf("with %s the job is %q, want %q", name, got.d.Job, want)
+			}
 		}
 	}
 }
