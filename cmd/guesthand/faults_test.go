@@ -132,12 +132,10 @@ func TestPayloads(t *testing.T) {
 // lastOf waits until the queue is empty and returns the last run of a message.
 func (s *site) lastOf(id string) ledger.Row {
 	s.t.Helper()
+	// NATS counts a message a moment after it has confirmed it, so the queue can look empty before the first run.
+	hosttest.Eventually(s.t, patience, "a run of message "+id, func() bool { return len(s.runs("--id", id)) > 0 })
 	s.idle()
-	rows := s.runs("--id", id)
-	if len(rows) == 0 {
-		s.t.Fatalf("message %s has no run", id)
-	}
-	return rows[0]
+	return s.runs("--id", id)[0]
 }
 
 // The host refuses headers that are not UTF-8, and names them. Messages that another program sent with such
