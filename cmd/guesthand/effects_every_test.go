@@ -50,7 +50,7 @@ func stateCounts(t *testing.T, name, broker string) {
 		var rows []ledger.Row
 		hosttest.Eventually(t, 3*patience, "the end of "+id, func() bool {
 			rows = s.runs("--id", id)
-			return len(rows) > 0 && rows[0].Final()
+			return len(rows) > delays && rows[0].Final() // a row waits for the broker, so the next one may come first
 		})
 		ended, delayed := rows[0], 0
 		for _, r := range rows {
