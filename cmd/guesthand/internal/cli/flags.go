@@ -64,7 +64,12 @@ func (d *Duration) Set(text string) error {
 	return err
 }
 
-func (d *Duration) String() string { return time.Duration(*d).String() }
+func (d *Duration) String() string {
+	if *d == 0 {
+		return "0" // which the help does not show as a default
+	}
+	return time.Duration(*d).String()
+}
 
 // Type implements pflag.Value.
 func (*Duration) Type() string { return "duration" }
