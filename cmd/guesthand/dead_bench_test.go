@@ -13,7 +13,7 @@ import (
 )
 
 // BenchmarkDeadCommands runs each command on 1,000 and on 10,000 dead letters, and reports how many times as long the
-// second takes. It fails above 12.
+// second takes. It fails above 12, so it needs an idle machine.
 func BenchmarkDeadCommands(b *testing.B) {
 	for _, name := range slices.Sorted(maps.Keys(everyBroker)) {
 		b.Run(name, func(b *testing.B) {
@@ -67,9 +67,9 @@ func timeDeadCommands(b *testing.B, broker string, letters int, replays bool) ma
 	run("causes", fmt.Sprintf(`"count":%d`, letters), 1, "list", "q", "--by-cause", "--json")
 	run("show", `"entry"`, 1, "show", "q", s.runs("-n", "1")[0].ID, "--json")
 	if replays {
-		s.must("pause", "q") // the runs are not part of the command
+		s.must("pause", "q", "--here") // the runs are not part of the command
 		run("replay", "replayed"+all, 1, "replay", "q", "--all")
-		s.must("resume", "q")
+		s.must("resume", "q", "--here")
 		awaitDead()
 	}
 	run("drop", "dropped"+all, 1, "drop", "q", "--all")
