@@ -99,7 +99,7 @@ func newBucketSuite(t *testing.T, open func(t *testing.T) drivers.KeyValue) *buc
 	s := &bucketSuite{T: t, kv: open(t), other: open(t)}
 	s.name = fmt.Sprintf("b%d-%x", serial.Add(1), time.Now().UnixNano()&0xffffff)
 	var cancel context.CancelFunc
-	s.ctx, cancel = context.WithTimeout(t.Context(), 3*patience)
+	s.ctx, cancel = context.WithTimeout(t.Context(), time.Duration(queuetest.Size(3, 30))*patience)
 	t.Cleanup(cancel)
 	return s
 }
