@@ -48,7 +48,7 @@ test-long: ## run short soaks: handlers and brokers with kills, a NATS cluster w
 
 test-large: ## run the drivers' suites with 2,000 dead letters and races for 1,000 keys, then time the dead letter commands
 	@found=$$(.make/brokers); eval "$$found"; export GUESTHAND_TEST_LARGE=1; \
-		go test -count=1 -timeout 0 -p 1 -run '^TestConformance/DeadMany|^TestConformance//DeadMany|^TestBuckets$$/Once|OnCluster$$|^TestRunsRaceForKeys$$' \
+		go test -count=1 -timeout 0 -p 1 -run '^TestConformance/DeadMany|^TestConformance//DeadMany|^TestBuckets$$/Once|^Test(OneWinner|BucketRaces)OnCluster$$|^TestRunsRaceForKeys$$' \
 			./drivers/*driver ./cmd/guesthand; \
 		go test -timeout 0 -run '^$$' -bench '^BenchmarkDeadCommands$$' -benchtime 1x ./cmd/guesthand
 
