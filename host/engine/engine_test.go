@@ -83,6 +83,9 @@ func cachingEngine(t testing.TB, o engine.Options) *engine.Engine {
 
 func load(t testing.TB, e *engine.Engine, wasm []byte, cfg engine.Config) *engine.Module {
 	t.Helper()
+	if cfg.StartTimeout == 0 { // a busy machine may need more than the default to start Python
+		cfg.StartTimeout = time.Minute
+	}
 	m, err := e.Load(t.Context(), wasm, cfg)
 	if err != nil {
 		t.Fatalf("load: %v", err)

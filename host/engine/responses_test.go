@@ -59,7 +59,7 @@ func TestEarlierResponse(t *testing.T) {
 // In AssemblyScript, a request that was never sent has a response too.
 func TestRefusedRequestHasNoBody(t *testing.T) {
 	wasm := guest{name: "assemblyscript"}.module(t)
-	m := started(t, newEngine(t, engine.Options{}), wasm, engine.Config{HTTP: urlEcho{}, HTTPCalls: 1})
+	m := started(t, cachingEngine(t, engine.Options{}), wasm, engine.Config{HTTP: urlEcho{}, HTTPCalls: 1})
 	if r := run(m, "earlier\na\nb"); r.End.Word() != "success" || len(r.Output) > 0 {
 		t.Errorf("result %q, error %q", r.Output, r.End.Text)
 	}

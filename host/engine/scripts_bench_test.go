@@ -80,7 +80,7 @@ func startedScript(tb testing.TB, file, script string) *engine.Module {
 		}
 	}
 	cfg := engine.Config{HTTP: orderServer{}, Values: map[string]string{"url": "https://example.com/orders"}}
-	return started(tb, newEngine(tb, engine.Options{}), wasm, cfg)
+	return started(tb, cachingEngine(tb, engine.Options{}), wasm, cfg)
 }
 
 // orderServer answers each request with an order.

@@ -12,6 +12,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"unicode/utf8"
 
 	"github.com/guesthand/guesthand/host/internal/secrets"
@@ -197,14 +198,19 @@ func valueAt(text []byte, i int) edit {
 const restOfName = `^(?:(?:[\[\].]|%5[bd])[\w\[\].%]{0,200})?`
 
 var (
-	inPart    = regexp.MustCompile(restOfName + `"(?:;[^\r\n]{0,999})?\r?\n(?:[^\r\n]+\r?\n){0,8}\r?\n`)
-	inTag     = regexp.MustCompile(`^(?:\s(?:[^<>]{0,999}[^/<>])?)?>`)
-	inForm    = regexp.MustCompile(restOfName + `=`)
+	inPart    = whenNeeded(restOfName + `"(?:;[^\r\n]{0,999})?\r?\n(?:[^\r\n]+\r?\n){0,8}\r?\n`)
+	inTag     = whenNeeded(`^(?:\s(?:[^<>]{0,999}[^/<>])?)?>`)
+	inForm    = whenNeeded(restOfName + `=`)
 	inObject  = regexp.MustCompile(`^(?:["'][\s+]*(?::|=>)[\s+]*|:[ \t]+|[ \t]+=[ \t]*|:(["'{\[]))`)
 	inBlock   = regexp.MustCompile(`^:[ \t]*\r?\n[ \t]+((?:[^\n]*\n[ \t]+)*[^\r\n]*)`)
 	tagStart  = regexp.MustCompile(`<((?:[\w.-]+:)?)$`)
 	formValue = regexp.MustCompile(`[&\r\n]|;?\s+[\w-]+=|$`) // its end
 )
+
+// whenNeeded is for expressions with long repetitions, which would add milliseconds to the start of every command.
+func whenNeeded(expr string) func() *regexp.Regexp {
+	return sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(expr) })
+}
 
 // inText finds fields in forms, queries, XML, YAML, and what only resembles JSON: several values, a cut one, or a log line.
 func (f fieldNames) inText(text []byte) (all []edit) {
@@ -248,13 +254,13 @@ func afterName(text, lower []byte, from, to int) (e edit, ok bool) {
 		value, _, _ := bytes.Cut(lower[start:], []byte(end))
 		return edit{start, start + len(value), redacted, string(text[start:][:len(value)])}
 	}
-	if m := inPart.Find(rest); m != nil && bytes.Contains(before, []byte("form-data")) {
+	if m := inPart().Find(rest); m != nil && bytes.Contains(before, []byte("form-data")) {
 		return until(to+len(m), "\r\n--"), true
 	}
-	if m, tag := inTag.Find(rest), tagStart.FindSubmatch(before); m != nil && tag != nil {
+	if m, tag := inTag().Find(rest), tagStart.FindSubmatch(before); m != nil && tag != nil {
 		return until(to+len(m), "</"+string(tag[1])+string(lower[from:to])+">"), true
 	}
-	if m := inForm.Find(rest); m != nil {
+	if m := inForm().Find(rest); m != nil {
 		start := to + len(m)
 		if bytes.HasPrefix(text[start:], []byte(`"`)) {
 			return valueAt(text, start), true
