@@ -82,7 +82,7 @@ func (o *Operations) sendScheduled(ctx context.Context, queue string, m drivers.
 	return sent[0].ID, nil
 }
 
-// goneBudget is how long a host looks for an end that nobody has noted. Other schedules wait meanwhile.
+// goneBudget is how long a host looks for an end that no host has noted. Other schedules wait meanwhile.
 const goneBudget = 2 * time.Second
 
 // scheduledIsGone finds the end of a message whose host was killed at that moment, or is of an earlier release, or that

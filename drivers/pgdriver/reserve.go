@@ -16,7 +16,7 @@ import (
 // On a full disk the server cannot even mark a message as claimed, so a backlog could never be worked off. Hosts hold
 // some room back in tables of filler, and drop one whenever the server has no room for their writes.
 //
-// The tables are no step of the schema: older hosts ignore them, and a host without the rights does without.
+// The tables are not a step of the schema: older hosts ignore them, and a host without the rights does without.
 
 const (
 	reserveParts = 4

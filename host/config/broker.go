@@ -76,7 +76,7 @@ func kindNames(kinds []*drivers.Kind) []string {
 	return names
 }
 
-// readSettings reads a table with the known keys, and those that a driver or a capability describes.
+// readSettings reads a table with the known keys, and the keys that a driver or a capability describes.
 func readSettings(n node, known fields, owner string, described []drivers.Setting, into drivers.Settings) {
 	for _, s := range described {
 		known[s.Name] = readSetting(owner, s, into)

@@ -33,7 +33,7 @@ type exchange struct {
 type calls struct {
 	sessions []session
 	open     []*exchange
-	answered chan *exchange       // gets those that had a goroutine
+	answered chan *exchange       // gets each call that had a goroutine
 	lastID   uint32               // the latest that the instance got, or 0
 	waited   *capability.Exchange // by the latest call_wait
 	stoodIn  *exchange            // the latest one that the StandIn has answered in the run's goroutine

@@ -18,7 +18,7 @@ import (
 // What a run needs to know beyond the steps that it repeats. Released hosts read the same journals, so all of it is said in
 // a way that they follow or can ignore.
 
-// fingerprints returns engine.RunStart.Secrets and SecretNames. Nobody can try passwords on them without the store's key.
+// fingerprints returns engine.RunStart.Secrets and SecretNames. Trying passwords on them needs the store's key.
 func (s *Store) fingerprints(secrets map[string]string) (values, names string) {
 	if len(secrets) == 0 {
 		return "none", ""

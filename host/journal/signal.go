@@ -61,7 +61,7 @@ func (s *Store) Signal(ctx context.Context, queue, name string, payload []byte) 
 	return ids, err
 }
 
-// SignalWithTimes is Signal, and also returns when the messages were enqueued, as far as that is known.
+// SignalWithTimes is Signal, and also returns when the messages were enqueued, if that is known.
 func (s *Store) SignalWithTimes(ctx context.Context, queue, name string, payload []byte) (
 	ids []string, enqueued map[string]time.Time, err error) {
 	if name == "" || len(name) > abi.MaxSignalName {

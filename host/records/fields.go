@@ -82,7 +82,7 @@ func original(v secrets.View, all []edit) []edit {
 	return all
 }
 
-// merged sorts edits, and joins those that overlap.
+// merged sorts edits, and joins overlapping ones.
 func merged(all []edit) (out []edit) {
 	slices.SortStableFunc(all, func(a, b edit) int { return a.from - b.from })
 	for _, e := range all {

@@ -34,7 +34,7 @@ type redactor struct {
 	passed []edit
 }
 
-// newRedactor returns a redactor for a handler's own secrets, and for those that the host adds to its requests.
+// newRedactor returns a redactor for a handler's own secrets, and for the ones that the host adds to its requests.
 func newRedactor(names []string, own map[string]string, added ...map[string]string) redactor {
 	return redactor{names: names, secrets: secrets.Of(own), scrub: secrets.NewScrubber(append(added, own)...)}
 }

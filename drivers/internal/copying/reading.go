@@ -23,7 +23,7 @@ const (
 
 // DeadCount is what a broker reports about its dead letters before a reading.
 type DeadCount struct {
-	About int // including those that another reader has
+	About int // including the letters that another reader has
 	// Calm: no other reader has letters, and the broker's first empty answer means that there are no more.
 	Calm bool
 	// Rest is the pause after an empty answer if the broker is not calm.

@@ -31,7 +31,7 @@ type Message struct {
 
 // Owner is the worker's side of a message.
 type Owner interface {
-	// Cancelled reports whether somebody cancelled the message.
+	// Cancelled reports whether an operator cancelled the message.
 	Cancelled() bool
 	// Interrupt stops its run.
 	Interrupt()

@@ -1,4 +1,4 @@
-// Package lazy does slow work only when somebody wants its result.
+// Package lazy does slow work only when a caller wants its result.
 package lazy
 
 import (

@@ -17,7 +17,7 @@ type View struct {
 // Original returns where a part of the view is in the original text.
 func (v View) Original(from, to int) (int, int) { return int(v.at[from]), int(v.at[to]) }
 
-// Views returns the text without its backslash escapes, and without its percent escapes, as far as it has them.
+// Views returns the text without its backslash escapes, and without its percent escapes, if it has any.
 func Views(text []byte) (views []View) {
 	if v, ok := Unescaped(text); ok {
 		views = append(views, v)
@@ -31,7 +31,7 @@ func Views(text []byte) (views []View) {
 // Unescaped undoes the backslash escapes of JSON, Go, JavaScript and Python. ok is false if the text has none.
 func Unescaped(text []byte) (v View, ok bool) { return decode(text, '\\', backslash) }
 
-// decode calls escape at each sign. That appends what the escape means to out, and returns its length, or 0 if it is none.
+// decode calls escape at each sign. That appends what the escape means to out, and returns its length, or 0 without an escape.
 func decode(text []byte, sign byte, escape func(out, text []byte) ([]byte, int)) (v View, ok bool) {
 	if bytes.IndexByte(text, sign) < 0 {
 		return v, false

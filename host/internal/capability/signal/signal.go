@@ -1,4 +1,4 @@
-// Package signal is the capability to wait for a signal. Package journal stores signals, and wakes those who wait.
+// Package signal is the capability to wait for a signal. Package journal stores signals, and wakes their messages.
 package signal
 
 import (
