@@ -3,6 +3,7 @@ package natsdriver
 import (
 	"context"
 	"errors"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -66,6 +67,9 @@ func (q *queue) counts(ctx context.Context) (c drivers.Counts, err error) {
 	default:
 		waiting = max(0, waiting-1)
 	}
+	if anchor == nil && q.strands(s, info.Config) {
+		waiting = max(waiting, int(s.State.Msgs)-c.InFlight)
+	}
 	c.Depth = waiting + c.InFlight
 	if c.Depth > 0 && s.Config.Retention == jetstream.WorkQueuePolicy {
 		if c.Oldest, err = q.oldest(ctx, s, anchor); err != nil {
@@ -85,6 +89,13 @@ func (q *queue) counts(ctx context.Context) (c drivers.Counts, err error) {
 		c.InFlight = min(c.InFlight, here)
 	}
 	return c, nil
+}
+
+// strands reports whether the stream may keep messages of the queue that no consumer reads. They count as waiting, so that
+// the host notices that they do not run.
+func (q *queue) strands(s *jetstream.StreamInfo, c jetstream.ConsumerConfig) bool {
+	return s.Config.Retention == jetstream.WorkQueuePolicy && s.State.Consumers == 1 && s.Config.SubjectTransform == nil &&
+		slices.Equal(s.Config.Subjects, []string{q.n.subject}) && !coveredBy(filtersOf(c), q.n.subject)
 }
 
 // oldest returns when the oldest message was stored, or the zero time if there is none.

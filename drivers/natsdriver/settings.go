@@ -209,7 +209,7 @@ func (q *queue) filterFindings(c jetstream.ConsumerConfig, s jetstream.StreamCon
 		}
 	}
 	if !coveredBy(filters, q.n.subject) {
-		q.addFinding(true, "consumer %s reads only %q, so other messages to %s never run and are not counted: "+
+		q.addFinding(true, "consumer %s reads only %q, so other messages to %s never run: "+
 			"set its filter to %[3]s, or set subject to its filter", q.n.consumer, filters, q.n.subject)
 	}
 }

@@ -109,6 +109,17 @@ func TestSettingsOfOthers(t *testing.T) {
 	}
 }
 
+// Messages that the only consumer's filter leaves out are work that does not get done.
+func TestMessagesThatNoConsumerReads(t *testing.T) {
+	t.Parallel()
+	s := natstest.Start(t)
+	_, js := client(t, s)
+	o := theirs(t, js, "orders", streamConfig{Retention: jetstream.WorkQueuePolicy}, &consumerConfig{FilterSubject: "orders.other"})
+	q := openQueue(t, openURL(t, natsdriver.Options{URL: s.URL}), o)
+	queuetest.SendIDs(t, q, "1")
+	queuetest.HasDepth(t, q, 1)
+}
+
 // A stream with interest retention confirms and drops a message while there is no consumer.
 func TestSendToInterestStream(t *testing.T) {
 	t.Parallel()
