@@ -1,6 +1,6 @@
 //! post.wat in Rust: it posts its payload to the URL in its configuration. `make bench` builds it.
 
-#[path = "../../../abi/guest/rust/guesthand.rs"]
+#[path = "../../../../../abi/guest/rust/guesthand.rs"]
 mod guesthand;
 
 #[no_mangle]
