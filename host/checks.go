@@ -21,8 +21,8 @@ func CheckQueue(c *config.Config, queue string, info drivers.Info, handlers map[
 // trusts, and modules to which the configuration grants something.
 func Exposed(c *config.Config) (warnings []string) { return vet.Exposed(c, grants) }
 
-// CheckData reads the files of the data directory that a host cannot do without. It creates none of them. The errors are
-// those that a start would meet, with these handlers. If b is nil, no broker is asked whether it needs a missing key.
+// CheckData reads the files of the data directory that a host cannot do without. It creates none of them. It returns the
+// errors that a start would meet with these handlers. If b is nil, no broker is asked whether it needs a missing key.
 func CheckData(ctx context.Context, c *config.Config, b *Brokers, handlers map[string]config.Handler) (warnings []string, errs []error) {
 	if _, err := worker.OpenPauses(pausesFile(c)); err != nil {
 		errs = append(errs, err)

@@ -150,7 +150,7 @@ func TestPageOfCustomers(t *testing.T) {
 	b.lists("Unfinished", 2)
 	b.inspect("#/runs", "#/waiting", "#/waiting?text=globex")
 
-	// A message that has ended meanwhile is counted, and does not keep the others from being cancelled.
+	// A message that has ended meanwhile is counted, and the others are still cancelled.
 	b.click("Cancel these 2")
 	b.sees("Cancel 2 messages?")
 	for _, w := range s.waiting() {

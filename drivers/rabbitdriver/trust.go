@@ -9,7 +9,7 @@ import (
 	"github.com/guesthand/guesthand/drivers/internal/connect"
 )
 
-// systemTLS returns the configuration for a URL that relies on the system's authorities, with those that it trusts
+// systemTLS returns the configuration for a URL that relies on the system's authorities, with the authorities it trusts
 // now. The library would use the ones from the start of the process. For other URLs the result is nil.
 func systemTLS(url string) (*tls.Config, error) {
 	u, err := amqp.ParseURI(url)

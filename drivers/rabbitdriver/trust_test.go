@@ -15,7 +15,7 @@ import (
 )
 
 // A process trusts an authority as soon as it is in the system's file, and not before. Only the handshake matters, so
-// the server is no broker.
+// the server is not a broker.
 func TestNewAuthority(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("only there a variable adds to the certificates that are trusted")

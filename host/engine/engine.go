@@ -162,7 +162,7 @@ func (e *Engine) examine(wasm []byte, cfg Config) (*check.Module, ModuleInfo, er
 	return l, info, refused(err)
 }
 
-// describe tells what is known about a module before it is compiled.
+// describe lists the facts about a module that need no compilation.
 func describe(wasm []byte, l *check.Module) ModuleInfo {
 	digest := sha256.Sum256(wasm)
 	info := ModuleInfo{

@@ -85,7 +85,7 @@ func TestMessageEndsBeforeItsSenderGoesOn(t *testing.T) {
 	s.want(0, 1, 2, 3)
 }
 
-// An end that no host noted does not stop the schedule for good.
+// An end that no host noted does not stop the schedule permanently.
 func TestEndThatNobodyNoted(t *testing.T) {
 	s := newSkipping(t)
 	s.all[0].SkipFor = 2 * time.Minute
@@ -124,7 +124,7 @@ func TestStoredSkips(t *testing.T) {
 	s.want(0, 4)
 }
 
-// Times from an earlier broker are skipped for good too, or they would later take the place of new ones.
+// Times from an earlier broker are skipped permanently too, or they would later take the place of new ones.
 func TestSkipsImportedTimes(t *testing.T) {
 	s := newSkipping(t)
 	s.all[0].Missed = schedule.MissedAll

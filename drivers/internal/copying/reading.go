@@ -28,7 +28,7 @@ type DeadCount struct {
 	Calm bool
 	// Rest is the pause after an empty answer if the broker is not calm.
 	Rest time.Duration
-	// Hides: letters that are out may keep the broker from handing out others.
+	// Hides: while letters are out, the broker may hold back others.
 	Hides bool
 }
 

@@ -123,7 +123,7 @@ func pass(d time.Duration) {
 	synctest.Wait()
 }
 
-// owner is the owner of a message that nobody stops.
+// owner is the owner of a message that is never stopped.
 type owner struct{ Message }
 
 func (*owner) Cancelled() bool { return false }

@@ -234,7 +234,7 @@ func (r *Room) Left(m *Message) {
 	}
 }
 
-// Stop gives no more messages to slots. It returns those that waited for one: the caller puts them back. The others go back
+// Stop gives no more messages to slots. It returns the messages that waited for one: the caller puts them back. The others go back
 // by themselves once the context of Admit has ended.
 func (r *Room) Stop() (unstarted []*Message) {
 	r.mu.Lock()

@@ -67,7 +67,7 @@ func FuzzScrubber(f *testing.F) {
 	f.Add("üüüü\\", `\ud83d`, `\u00fc`)
 	f.Fuzz(func(t *testing.T, secret, before, after string) {
 		if len(secret) < 6 || strings.ContainsAny(secret, "[]") || strings.Contains("secret.K", secret) {
-			t.Skip()
+			t.Skip("the secret is too short to be hidden, or looks like its own mark")
 		}
 		if got := secrets.NewScrubber(map[string]string{"K": secret}).String(before + secret + after); strings.Contains(got, secret) {
 			t.Errorf("%s stays in %s", strconv.Quote(secret), strconv.Quote(got))

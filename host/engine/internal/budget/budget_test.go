@@ -28,7 +28,7 @@ func TestImageCounts(t *testing.T) {
 	}
 }
 
-// However small instances are, they leave mappings for the rest of the process. Those that exist may still grow.
+// However small instances are, they leave mappings for the rest of the process. Existing instances may still grow.
 func TestMappingsAreLeft(t *testing.T) {
 	most := sysmem.Mappings()
 	if most > 1<<24 {

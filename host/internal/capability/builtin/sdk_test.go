@@ -50,7 +50,7 @@ def handle(m):
 // long fits no SDK's first buffer.
 var long = strings.Repeat("aba", 10_000)
 
-// calls are made one after the other by each SDK. Those that only a host can judge come last.
+// calls are made one after the other by each SDK. The calls that only a host can judge come last.
 var calls = []struct {
 	call, want string
 	onlyHost   bool
