@@ -647,7 +647,7 @@ func TestManyMessages(t *testing.T) {
 	}
 	hosttest.Eventually(t, 4*patience, "the queue to be empty", func() bool {
 		qs, err := h.Queues(t.Context())
-		return err == nil && qs[0].Depth == 0
+		return err == nil && qs[0].Depth+qs[0].Here == 0
 	})
 	qs, err := h.Queues(t.Context())
 	if err != nil || qs[0].Dead != n/50 {

@@ -107,6 +107,9 @@ func (o *Operations) countAll(ctx context.Context) []QueueStatus {
 				s.Error = err.Error()
 			}
 			s.Depth, s.InFlight, s.Delayed, s.Dead, s.Oldest = n.Depth, n.InFlight, n.Delayed, n.Dead, n.Oldest
+			if o.worker != nil { // after the counts: a message that the broker no longer counts is here or in the ledger
+				s.Here = o.worker.InFlight(name)
+			}
 			out[i] = s
 		})
 	}

@@ -93,6 +93,8 @@ type QueueStatus struct {
 	InFlight int    `json:"in_flight"`
 	Delayed  int    `json:"delayed"`
 	Dead     int    `json:"dead"`
+	// Here is how many messages the answering host has received and not yet entered in its ledger.
+	Here int `json:"here,omitempty"`
 	// Paused is true if this host takes nothing from the queue. Pauses lists what is paused of it, and until when.
 	Paused bool           `json:"paused"`
 	Pauses []worker.Pause `json:"pauses,omitempty"`

@@ -56,3 +56,11 @@ func (s *site) queue(name string) host.QueueStatus {
 	s.t.Fatalf("no queue %s", name)
 	return host.QueueStatus{}
 }
+
+// drained reports whether a queue is empty and the site's host has recorded all its runs. The broker forgets a message before the
+// host records its end.
+func (s *site) drained(name string) bool {
+	s.t.Helper()
+	q := s.queue(name)
+	return q.Error == "" && q.Depth == 0 && q.Here == 0
+}

@@ -78,8 +78,6 @@ func (s *site) bounce(server *natstest.Server, p *process) {
 func (s *site) allSucceeded(p *process, ids map[string]bool) {
 	s.t.Helper()
 	s.idle()
-	// An empty queue is not enough: the broker has an acknowledgement before the host records the run. If the
-	// connection broke in between, the host records it only after a timeout.
 	hosttest.Eventually(s.t, patience, fmt.Sprintf("a success of each of %d messages", len(ids)), func() bool {
 		for _, r := range s.runs("--outcome", "success", "-n", "1000") {
 			delete(ids, r.ID)

@@ -134,7 +134,7 @@ replayed: 6 retry/retried, 7 retry/retried, 8 retry/retried, 9 retry/dead; 4 fai
 			if broker.returns {
 				return // the rejected message is still in the queue
 			}
-			hosttest.Eventually(t, time.Minute, "an empty queue", func() bool { return s.queue("q").Depth == 0 })
+			hosttest.Eventually(t, time.Minute, "an empty queue", func() bool { return s.drained("q") })
 		})
 	}
 }

@@ -104,7 +104,7 @@ func TestChainUnderKill(t *testing.T) {
 		p.kill()
 		p = s.start()
 	}
-	hosttest.Eventually(t, 5*patience, "the queue to be empty", func() bool { return s.queue("q").Depth == 0 })
+	hosttest.Eventually(t, 5*patience, "the queue to be empty", func() bool { return s.drained("q") })
 	p.stop()
 
 	ends := s.received("done")

@@ -74,7 +74,7 @@ func TestCompare(t *testing.T) {
 		t.Fatal(err)
 	}
 	done()
-	hosttest.Eventually(t, 10*patience, "every order ends", func() bool { return s.queue("q").Depth == 0 })
+	hosttest.Eventually(t, 10*patience, "every order ends", func() bool { return s.drained("q") })
 	host.stop()
 	asked := requests.Load()
 

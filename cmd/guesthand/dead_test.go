@@ -100,7 +100,7 @@ func of(letters []drivers.DeadLetter, id string) (mine []drivers.DeadLetter) {
 // idle waits until the queue is empty.
 func (s *site) idle() {
 	s.t.Helper()
-	hosttest.Eventually(s.t, patience, "the queue to be empty", func() bool { return s.queue("q").Depth == 0 })
+	hosttest.Eventually(s.t, patience, "the queue to be empty", func() bool { return s.drained("q") })
 }
 
 // An error text of a handler cannot send control characters to the terminal.

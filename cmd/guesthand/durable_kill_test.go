@@ -74,7 +74,7 @@ func TestDurableUnderKill(t *testing.T) {
 			client := s.client()
 			hosttest.Eventually(t, 10*patience, "the queue to be empty", func() bool {
 				qs, err := client.Queues(t.Context())
-				return err == nil && qs[0].Error == "" && qs[0].Depth == 0
+				return err == nil && qs[0].Error == "" && qs[0].Depth+qs[0].Here == 0
 			})
 			p.stop()
 			if d := s.dead("q"); len(d) != 0 {
@@ -97,7 +97,7 @@ func crashingBroker(t *testing.T, driver string) (config string, crash func()) {
 		s := natstest.Start(t)
 		url, server = s.URL, s
 	case "redis":
-		s := redistest.Start(t, "appendfsync no") // with everysec, a busy disk delays the writes to its log
+		s := redistest.Start(t, redistest.Killable)
 		url, server = s.URL, s
 	case "postgres":
 		s := pgtest.Start(t)

@@ -119,7 +119,7 @@ func TestDurableRollingDeploy(t *testing.T) {
 			first.ask(operate.NewPromote, "q", id)
 		}
 	}
-	hosttest.Eventually(t, 5*patience, "the queue to be empty", func() bool { return first.queue("q").Depth == 0 })
+	hosttest.Eventually(t, 5*patience, "the queue to be empty", func() bool { return first.drained("q") })
 
 	if letters := first.dead("q"); len(letters) > 0 {
 		t.Errorf("%d dead letters, the first: %s", len(letters), letters[0].Reason)

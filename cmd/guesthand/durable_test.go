@@ -145,7 +145,7 @@ func TestDurableRunGoesOn(t *testing.T) {
 		p.kill()
 		close(killed)
 		p = s.start()
-		hosttest.Eventually(t, 5*patience, "the queue to be empty", func() bool { return s.queue("q").Depth == 0 })
+		hosttest.Eventually(t, 5*patience, "the queue to be empty", func() bool { return s.drained("q") })
 		if got := shop.called("7"); got != "charge label label" {
 			t.Errorf("calls: %s", got)
 		}
@@ -175,7 +175,7 @@ func TestDurableDeadLetterGoesOn(t *testing.T) {
 		hosttest.Eventually(t, 5*patience, "the dead letter", func() bool { return len(s.dead("q")) == 1 })
 		open.Store(true)
 		s.must("dead", "replay", "q", id)
-		hosttest.Eventually(t, patience, "the queue to be empty", func() bool { return s.queue("q").Depth == 0 })
+		hosttest.Eventually(t, patience, "the queue to be empty", func() bool { return s.drained("q") })
 		if got := shop.called("7"); got != "charge label label label label" {
 			t.Errorf("calls: %s", got)
 		}
@@ -208,7 +208,7 @@ func TestDurableHostThatWasSuspended(t *testing.T) {
 			hosttest.Eventually(t, patience, "the host to stand still", p.suspended)
 			close(suspended)
 			other.start()
-			hosttest.Eventually(t, 5*patience, "the other host to finish", func() bool { return other.queue("q").Depth == 0 })
+			hosttest.Eventually(t, 5*patience, "the other host to finish", func() bool { return other.drained("q") })
 			p.signal(syscall.SIGCONT)
 			hosttest.Eventually(t, patience, "the first host to notice", func() bool { return len(one.runs("--here")) == 1 })
 			if got := shop.called("7"); got != "charge charge label mail" {
@@ -271,7 +271,7 @@ func TestDurableRunAndNewVersion(t *testing.T) {
 			} else {
 				s.start()
 			}
-			hosttest.Eventually(t, 5*patience, "the queue to be empty", func() bool { return s.queue("q").Depth == 0 })
+			hosttest.Eventually(t, 5*patience, "the queue to be empty", func() bool { return s.drained("q") })
 			shop.check(t)
 			calls, letters := shop.called("7"), s.dead("q")
 			if kept && (calls != "charge label label" || len(letters) != 0) {
@@ -297,7 +297,7 @@ func TestDurableSleep(t *testing.T) {
 		p.kill()
 		s.start()
 		s.must("promote", "q", id)
-		hosttest.Eventually(t, 5*patience, "the queue to be empty", func() bool { return s.queue("q").Depth == 0 })
+		hosttest.Eventually(t, 5*patience, "the queue to be empty", func() bool { return s.drained("q") })
 		if got := shop.called("7"); got != "charge mail" {
 			t.Errorf("calls: %s", got)
 		}

@@ -47,7 +47,7 @@ func TestGitHubWebhooks(t *testing.T) {
 	if err = errors.Join(err, drivers.FirstError(sent)); err != nil || len(sent) != len(ms) {
 		t.Fatalf("%d of %d sent: %v", len(sent), len(ms), err)
 	}
-	hosttest.Eventually(t, patience, "all to be handled", func() bool { return s.queue("github").Depth == 0 })
+	hosttest.Eventually(t, patience, "all to be handled", func() bool { return s.drained("github") })
 	if dead := s.dead("github"); len(dead) > 0 {
 		t.Errorf("%d of %d died, the first %s: %s", len(dead), len(ms), dead[0].ID, dead[0].Reason)
 	}

@@ -63,7 +63,7 @@ func TestKilledHostLosesNothing(t *testing.T) {
 		hosttest.Eventually(t, patience, "200 runs", func() bool { return len(s.runs("--outcome", "success", "-n", "1000")) > 200 })
 		p.kill()
 		s.start()
-		hosttest.Eventually(t, 2*patience, "the queue to be empty", func() bool { return s.queue("q").Depth == 0 })
+		hosttest.Eventually(t, 2*patience, "the queue to be empty", func() bool { return s.drained("q") })
 		if d := s.dead("q"); len(d) != 0 {
 			t.Errorf("%d dead letters, the first: %+v", len(d), d[0])
 		}
@@ -123,7 +123,7 @@ func TestMessageThatKillsItsWorker(t *testing.T) {
 		if l.ID != poison || l.Tally.Stalls != 6 || l.Tally.Failures != 0 || !strings.Contains(l.Reason, "max stalls (5) exhausted after stall 6") {
 			t.Errorf("%s, tally %+v", l.Reason, l.Tally)
 		}
-		hosttest.Eventually(t, 2*patience, "its neighbours to succeed", func() bool { return s.queue("q").Depth == 0 })
+		hosttest.Eventually(t, 2*patience, "its neighbours to succeed", func() bool { return s.drained("q") })
 		ended := map[string]bool{}
 		for _, r := range s.runs("--outcome", "success", "-n", "1000") {
 			ended[r.ID] = true
@@ -150,7 +150,7 @@ func TestTwoStepStop(t *testing.T) {
 	p.waitFor("puppet hangs")
 	p.stop()
 	s.start()
-	hosttest.Eventually(t, patience, "both to end", func() bool { return s.queue("q").Depth == 0 })
+	hosttest.Eventually(t, patience, "both to end", func() bool { return s.drained("q") })
 	if rows := s.runs("--id", short); len(rows) != 1 || rows[0].Outcome != "success" {
 		t.Errorf("%+v", rows)
 	}
@@ -191,7 +191,7 @@ func TestKilledAgainAndAgain(t *testing.T) {
 		p.kill()
 		p = s.start()
 	}
-	hosttest.Eventually(t, 2*patience, "the queue to be empty", func() bool { return s.queue("q").Depth == 0 })
+	hosttest.Eventually(t, 2*patience, "the queue to be empty", func() bool { return s.drained("q") })
 	dead := s.dead("q")
 	if len(dead) != 20 {
 		t.Errorf("%d dead letters, want 20", len(dead))
@@ -232,7 +232,7 @@ func TestKilledHostHandsOver(t *testing.T) {
 		if r := other.runs("--here", "--id", hang)[0]; r.Attempt != 2 && !(r.Attempt == 3 && strings.Contains(broker, `"sqs"`)) {
 			t.Errorf("%+v", r)
 		}
-		hosttest.Eventually(t, 2*patience, "the queue to be empty", func() bool { return other.queue("q").Depth == 0 })
+		hosttest.Eventually(t, 2*patience, "the queue to be empty", func() bool { return other.drained("q") })
 		done := map[string]bool{}
 		for _, r := range append(one.runs("--here", "--outcome", "success", "-n", "1000"), other.runs("--here", "--outcome", "success", "-n", "1000")...) {
 			done[r.ID] = true
@@ -270,7 +270,7 @@ func TestStoppedHostLetsGo(t *testing.T) {
 			defer p.signal(syscall.SIGCONT)
 			other.start().waitFor("stalled")
 			p.signal(syscall.SIGCONT)
-			hosttest.Eventually(t, patience, "the end", func() bool { return other.queue("q").Depth == 0 })
+			hosttest.Eventually(t, patience, "the end", func() bool { return other.drained("q") })
 			if got := history(other.runs("--here", "--id", id), 0); got != "1 stalled/none, 2 success/acked" {
 				t.Errorf("the host that took over: %s", got)
 			}

@@ -546,7 +546,7 @@ func TestPageOfManyRuns(t *testing.T) {
 		n = "100000"
 	}
 	s.must("send", "default", "noop", "--count", n)
-	hosttest.Eventually(t, patience, "the runs", func() bool { return s.queue("default").Depth == 0 })
+	hosttest.Eventually(t, patience, "the runs", func() bool { return s.drained("default") })
 	b := browse(t, "http://"+address+"/#/runs")
 	b.sees("success", "Older runs")
 	b.click("Older runs")

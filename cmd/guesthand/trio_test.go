@@ -238,7 +238,7 @@ func TestTrio(t *testing.T) {
 	if ms := lines[embeddeddriver.Member](t, c.any().must("cluster", "status", "--json", "--wait", "1m")); len(ms) != 3 {
 		t.Errorf("members after the replacement: %+v", ms)
 	}
-	hosttest.Eventually(t, 2*patience, "the queue to be empty", func() bool { return c.any().queue("q").Depth == 0 })
+	hosttest.Eventually(t, 2*patience, "the queue to be empty", func() bool { return c.any().drained("q") })
 	if dead := c.any().dead("q"); len(dead) != 0 {
 		t.Errorf("%d dead letters, the first: %+v", len(dead), dead[0])
 	}

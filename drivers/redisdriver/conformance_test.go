@@ -18,7 +18,7 @@ func TestConformance(t *testing.T) {
 	drivertest.Run(t, func(t *testing.T, exclusive bool) *drivertest.Harness {
 		s := shared
 		if exclusive {
-			s = redistest.Start(t)
+			s = redistest.Start(t, redistest.Killable)
 		}
 		h := drivertest.ServerHarness(s, s.URL, exclusive, func(t *testing.T, url, worker string, o drivertest.Tuning) drivers.Driver {
 			return open(t, s, redisdriver.Options{URL: url, Worker: worker, ReapEvery: 200 * time.Millisecond})

@@ -18,6 +18,10 @@ import (
 // binaryVariable is the variable with the path of a redis-server 7.0 or newer. `make test` sets it.
 const binaryVariable = "GUESTHAND_TEST_REDIS"
 
+// Killable makes a server log each write before it answers, so that killing it loses nothing. With everysec, Redis puts off
+// writing its log for up to two seconds while the disk is busy.
+const Killable = "appendfsync no"
+
 const upWait = 20 * time.Second
 
 // Server is a redis-server on a loopback port with its own data.
@@ -29,8 +33,7 @@ type Server struct {
 }
 
 // Start runs a server until the test ends. config is lines for its configuration, such as
-// "maxmemory 10mb". The server logs every write before it answers, so killing it loses nothing.
-// Without a redis-server the test is skipped.
+// "maxmemory 10mb". A test that kills the server passes Killable. Without a redis-server the test is skipped.
 func Start(t testing.TB, config ...string) *Server {
 	t.Helper()
 	return start(t, "save \"\"\nappendonly yes\nappendfsync everysec\nrepl-diskless-sync-delay 0\n"+strings.Join(config, "\n"))
