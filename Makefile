@@ -15,7 +15,7 @@ WASI        := GOOS=wasip1 GOARCH=wasm
 # The folders with sources for WASI, testdata included, which ./... leaves out.
 WASI_DIRS = $(shell git ls-files -co --exclude-standard '*.go' | xargs grep -l '^//go:build wasip1' | xargs -r -n1 dirname | sort -u | sed 's,^,./,')
 
-.PHONY: help run build plugins guests test test-compat test-race test-long test-large test-moto test-page test-npm race check cover bench soak soak-fleet soak-cluster soak-failover soak-durable release clean need-cc
+.PHONY: help run build plugins guests test test-compat test-race test-long test-large test-moto test-page test-npm test-sql race check cover bench soak soak-fleet soak-cluster soak-failover soak-durable release clean need-cc
 .PHONY: check-format check-vet check-wasi check-static check-tidy check-build check-guests check-tree check-api check-scripts
 
 help: ## list the targets
@@ -64,6 +64,9 @@ test-npm: ## install popular packages from npm, and compare their results in a h
 	@dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; cp cmd/guesthand/testdata/javascript/npm/package.json "$$dir"; \
 	npm install --prefix "$$dir" --ignore-scripts --no-audit --no-fund --loglevel=error; \
 	GUESTHAND_NPM=$$dir go test -count=1 -timeout 0 -run '^TestPopularPackages$$' -v ./cmd/guesthand
+
+test-sql: ## install database libraries from npm and PyPI, and run each of them in handlers on PostgreSQL
+	@.make/test-sql
 
 race: ## run all tests under the race detector (needs a C compiler)
 	@CGO_ENABLED=1 .make/test -race

@@ -25,6 +25,7 @@ import (
 
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/author"
 	"github.com/guesthand/guesthand/drivers/cfdriver/cftest"
+	"github.com/guesthand/guesthand/drivers/pgdriver/pgtest"
 	"github.com/guesthand/guesthand/host/admin"
 	"github.com/guesthand/guesthand/host/hosttest"
 	"github.com/guesthand/guesthand/host/loopbacktest"
@@ -68,7 +69,7 @@ func (s suite) Run() int {
 			panic(err)
 		}
 	}
-	status := s.tests.Run()
+	status := pgtest.Run(s.tests)
 	if err := removeRabbit(); err != nil {
 		fmt.Println("FAIL: remove the RabbitMQ node:", err)
 		return 1

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/guesthand/guesthand/drivers/internal/servertest"
 )
@@ -173,10 +174,11 @@ var template struct {
 // at a time than there are processors, because they mostly wait.
 func Main(m *testing.M) {
 	servertest.Parallel(6)
-	os.Exit(withTemplate(m))
+	os.Exit(Run(m))
 }
 
-func withTemplate(m *testing.M) int {
+// Run is Main for a TestMain that has more to do: it runs the tests and returns their status.
+func Run(m interface{ Run() int }) int {
 	dir, err := os.MkdirTemp("", "pgtest-template-")
 	if err == nil && own(dir) == nil {
 		template.dir = dir
@@ -245,6 +247,28 @@ func (s *Server) Exec(sql string, database ...string) {
 	if _, err := conn.Exec(ctx, sql, pgx.QueryExecModeSimpleProtocol); err != nil {
 		s.t.Fatalf("%s: %v", sql, err)
 	}
+}
+
+// Query runs a statement as the superuser in the test's database, and returns its rows as psql -At prints them: one on
+// each line, the columns as text with | between them, and NULL as nothing.
+func (s *Server) Query(sql string) string {
+	s.t.Helper()
+	ctx, cancel := context.WithTimeout(context.Background(), upWait)
+	defer cancel()
+	conn, err := pgconn.Connect(ctx, s.URL)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	defer func() { _ = conn.Close(ctx) }()
+	result := conn.ExecParams(ctx, sql, nil, nil, nil, nil).Read()
+	if result.Err != nil {
+		s.t.Fatalf("%s: %v", sql, result.Err)
+	}
+	var rows [][]byte
+	for _, row := range result.Rows {
+		rows = append(rows, bytes.Join(row, []byte("|")))
+	}
+	return string(bytes.Join(rows, []byte("\n")))
 }
 
 // UseSmallDisk puts the new tables of the test's database on a file system of that size. The write-ahead log stays
