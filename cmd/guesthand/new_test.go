@@ -302,6 +302,9 @@ func TestNewRefuses(t *testing.T) {
 		{[]string{"a", "--lang", "wat", "--dialect", "command"}, "WebAssembly text has no command form"},
 		{[]string{"a", "--lang", "go", "--dialect", "extism"}, "see docs/extism.md"},
 		{[]string{"a", "--lang", "go", "--dialect", "wasi"}, `unknown dialect "wasi"`},
+		{[]string{"a", "--lang", "go", "--example", "db"}, `unknown example "db"` + "\nhint: one of database"},
+		{[]string{"a", "--lang", "wat", "--example", "database"}, "no example database in WebAssembly text\nhint: use --lang with one of go"},
+		{[]string{"a", "--lang", "go", "--example", "database", "--dialect", "command"}, "the example database has no command form"},
 	} {
 		out, talk, status := s.do(append([]string{"new"}, tc.args...)...)
 		if status != exitUsage || out != "" || !strings.Contains(talk, tc.want) {

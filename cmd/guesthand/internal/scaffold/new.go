@@ -27,20 +27,24 @@ import (
 	"github.com/guesthand/guesthand/host/hint"
 )
 
-//go:embed templates
+//go:embed all:templates
 var templates embed.FS
 
 // NewCommand returns the command `new`.
 func NewCommand(g *cli.Globals) *cobra.Command {
-	var lang, dialect string
+	var lang, dialect, example string
 	c := &cobra.Command{
 		Use: "new NAME --lang LANGUAGE", Short: "Create a project for a new handler", Args: cobra.ExactArgs(1),
 		Long: "Create the directory NAME with a small handler, its SDK, a build script and sample messages. NAME is\n" +
 			"also the name of the module and of its job.",
 		Example: `  guesthand new resize --lang go
-  guesthand new resize --lang rust --dialect command`,
+  guesthand new resize --lang rust --dialect command
+  guesthand new order --lang go --example database`,
 		RunE: func(c *cobra.Command, args []string) error {
 			p, err := NewProject(args[0], lang, dialect)
+			if err == nil && example != "" {
+				err = p.useExample(example)
+			}
 			if err != nil {
 				return err
 			}
@@ -53,6 +57,7 @@ func NewCommand(g *cli.Globals) *cobra.Command {
 	c.Flags().StringVar(&lang, "lang", "", "the `language`: "+strings.Join(languageNames(), ", "))
 	c.Flags().StringVar(&dialect, "dialect", string(engine.Native), "the `form` of the module: native, "+
 		"or command for an ordinary program")
+	c.Flags().StringVar(&example, "example", "", "start from the example with this `name`: "+exampleNames())
 	return c
 }
 
@@ -61,6 +66,8 @@ type Project struct {
 	name    string
 	lang    Language
 	dialect engine.Dialect
+	example example           // the zero value for the greeter
+	library string            // the one that the example shows
 	Files   map[string][]byte // by path, with slashes
 }
 
@@ -131,22 +138,15 @@ func (p *Project) fill() error {
 			return err
 		}
 	}
-	if err := p.render("templates/README.md.tmpl"); err != nil {
+	if err := p.render("templates", "README.md.tmpl"); err != nil {
 		return err
 	}
-	sources, err := fs.Glob(templates, path.Join("templates", p.lang.Name, "*.tmpl"))
-	if err != nil {
-		return err
-	}
-	for _, source := range sources {
-		if err := p.render(source); err != nil {
-			return err
-		}
-	}
-	return nil
+	return p.renderAll(path.Join("templates", p.lang.Name))
 }
 
-func (p *Project) render(source string) error {
+// render makes a file of the project from the template with the same path below a folder.
+func (p *Project) render(folder, file string) error {
+	source := path.Join(folder, file)
 	text, err := templates.ReadFile(source)
 	if err != nil {
 		return err
@@ -157,8 +157,8 @@ func (p *Project) render(source string) error {
 	}
 	var b bytes.Buffer
 	err = t.Execute(&b, map[string]any{"Name": p.name, "Command": p.dialect == engine.Command, "Title": p.lang.Title, "Needs": p.lang.Needs,
-		"Source": p.lang.Source, "SDK": p.lang.sdk, "SDKIs": p.lang.sdkIs})
-	p.Files[strings.TrimSuffix(path.Base(source), ".tmpl")] = b.Bytes()
+		"Source": p.lang.Source, "SDK": p.lang.sdk, "SDKIs": p.lang.sdkIs, "Library": p.library})
+	p.Files[strings.TrimSuffix(file, ".tmpl")] = b.Bytes()
 	return err
 }
 
@@ -195,12 +195,15 @@ func (p *Project) next() []string {
 	if slices.Contains([]string{"javascript", "typescript", "python"}, p.lang.Name) && command != "guesthand" {
 		build = "GUESTHAND=" + command + " " + build // build.sh needs it as the compiler
 	}
-	return []string{
-		hint.Command("cd", p.name).String(),
+	steps := []string{hint.Command("cd", p.name).String()}
+	for _, arguments := range p.example.prepare {
+		steps = append(steps, command+" "+arguments)
+	}
+	return append(steps,
 		build,
 		hint.Command(command+" test", p.module()).String(),
 		hint.Command(command+" deploy", p.module()).String(),
-	}
+	)
 }
 
 // commandFrom returns what to type in dir to run this program: its name if it is in the PATH, otherwise its
@@ -238,7 +241,11 @@ func printProject(g *cli.Globals, w io.Writer, p *Project) error {
 	if g.JSON {
 		return cli.JSONLine(w, MadeProject{p.name, p.lang.Name, string(p.dialect), p.module(), p.list(), p.lang.Needs, p.next()})
 	}
-	fmt.Fprintf(w, "created %s: %s\n\nYou need %s. Next, run:\n", p.name, strings.Join(p.list(), ", "), p.lang.Needs)
+	fmt.Fprintf(w, "created %s: %s\n\n", p.name, strings.Join(p.list(), ", "))
+	if p.example.before != "" {
+		fmt.Fprintln(w, p.example.before)
+	}
+	fmt.Fprintf(w, "You need %s. Next, run:\n", p.lang.Needs)
 	for _, line := range p.next() {
 		fmt.Fprintf(w, "  %s\n", line)
 	}
