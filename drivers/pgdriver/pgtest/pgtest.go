@@ -48,7 +48,23 @@ type Server struct {
 // loses nothing, but a crash of the machine would. The test is skipped if PostgreSQL is not installed.
 func Start(t testing.TB, settings ...string) *Server {
 	t.Helper()
-	bin := find(t)
+	return startOwn(t, find(t), settings)
+}
+
+// StartVersion is Start for a major version. The test is skipped unless the variable Binaries, with _VERSION at its end,
+// names the directory of that version.
+func StartVersion(t testing.TB, version int, settings ...string) *Server {
+	t.Helper()
+	variable := fmt.Sprintf("%s_%d", Binaries, version)
+	bin := os.Getenv(variable)
+	if bin == "" {
+		t.Skipf("no PostgreSQL %d in $%s; `make test` takes it from Debian, or from conda-forge with micromamba", version, variable)
+	}
+	return startOwn(t, bin, settings)
+}
+
+func startOwn(t testing.TB, bin string, settings []string) *Server {
+	t.Helper()
 	dir, err := os.MkdirTemp("", "pgtest-")
 	if err != nil {
 		t.Fatal(err)
@@ -128,15 +144,21 @@ func (s *Server) As(user, password string) string {
 // find returns the directory of initdb and postgres, or skips the test.
 func find(t testing.TB) string {
 	t.Helper()
+	bin := installed()
+	if bin == "" {
+		t.Skipf("no initdb and postgres in $%s, PATH or /usr/lib/postgresql; `make test` unpacks Debian's", Binaries)
+	}
+	return bin
+}
+
+// installed returns the directory of initdb and postgres, or "".
+func installed() string {
 	if dir := os.Getenv(Binaries); dir != "" {
 		return dir
 	}
 	dirs := filepath.SplitList(os.Getenv("PATH"))
 	for _, pattern := range []string{"/usr/lib/postgresql/*/bin", "/opt/homebrew/opt/postgresql*/bin"} {
-		found, err := filepath.Glob(pattern)
-		if err != nil {
-			t.Fatal(err)
-		}
+		found, _ := filepath.Glob(pattern) // only a malformed pattern is an error
 		dirs = append(dirs, found...)
 	}
 	for _, dir := range dirs {
@@ -144,7 +166,6 @@ func find(t testing.TB) string {
 			return dir
 		}
 	}
-	t.Skipf("no initdb and postgres in $%s, PATH or /usr/lib/postgresql; `make test` unpacks Debian's", Binaries)
 	return ""
 }
 
@@ -198,7 +219,7 @@ func Run(m interface{ Run() int }) int {
 // initdb creates the data directory, if possible as a copy of template.
 func (s *Server) initdb() {
 	s.t.Helper()
-	if template.dir != "" {
+	if template.dir != "" && s.bin == installed() { // another version cannot use it
 		from := filepath.Join(template.dir, "data")
 		template.once.Do(func() {
 			s.makeData(from)
