@@ -8,6 +8,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -171,5 +173,28 @@ func refusedForNow(t *testing.T, e *engine.Engine) {
 	var refused *engine.RefusedError
 	if !errors.As(err, &refused) || !refused.Temporary {
 		t.Errorf("got %v, want a temporary refusal", err)
+	}
+}
+
+// Handlers with the same module are loaded at the same time. Only one process compiles it.
+func TestSameModuleIsTriedOnce(t *testing.T) {
+	var started atomic.Int64
+	e := newEngine(t, engine.Options{CacheDir: t.TempDir(), Compiler: func() *exec.Cmd {
+		started.Add(1)
+		return compiler()
+	}})
+	wasm := bomb(nil, nil, function([][]byte{locals(1, typeI32)}, many(120_000, opLocalGet, 0, opBrIf, 0)))
+	var loads sync.WaitGroup
+	for range 4 {
+		loads.Go(func() {
+			_, err := e.Load(t.Context(), wasm, engine.Config{CompileTime: 100 * time.Millisecond})
+			if err == nil || !strings.Contains(err.Error(), "more than 100ms of processor time") {
+				t.Errorf("got %v", err)
+			}
+		})
+	}
+	loads.Wait()
+	if n := started.Load(); n != 1 {
+		t.Errorf("%d processes, want 1", n)
 	}
 }

@@ -129,26 +129,26 @@ func (d *Directory) launch(ctx context.Context) (next time.Duration, ended <-cha
 	return next, d.changed
 }
 
-// makeWay cancels a slow load so that waiting can start. It picks the load that made way most
-// often, after its turn is over. It returns how long until then.
+// makeWay cancels the newest load after its turn is over, so that waiting can start. It returns how long until then.
+// The oldest load is left to its limits. Otherwise several large modules would keep throwing away each other's work.
 func (d *Directory) makeWay(waiting *job, now time.Time) time.Duration {
-	var slowest *job
+	var newest *job
 	for _, j := range d.jobs {
 		switch {
 		case !j.loading:
 		case j.makingWay:
 			return time.Hour // Run is woken when that load ends
-		case slowest == nil || j.turns > slowest.turns || j.turns == slowest.turns && j.began.Before(slowest.began):
-			slowest = j
+		case newest == nil || cmp.Or(j.began.Compare(newest.began), strings.Compare(j.name, newest.name)) > 0:
+			newest = j
 		}
 	}
-	if slowest == nil {
+	if newest == nil {
 		return time.Hour
 	}
-	left := firstTurn<<(2*min(waiting.turns, slowest.turns, 10)) - now.Sub(slowest.began)
+	left := firstTurn<<(2*min(waiting.turns, newest.turns, 10)) - now.Sub(newest.began)
 	if left <= 0 {
-		slowest.makingWay = true
-		slowest.interrupt()
+		newest.makingWay = true
+		newest.interrupt()
 		return time.Hour
 	}
 	return left

@@ -458,24 +458,37 @@ func BenchmarkAcquire(b *testing.B) {
 	})
 }
 
-// More modules hang while loading than may load at once. A good module is still loaded.
+// More modules hang while loading than may load at once. A good module is still loaded, and the first of the slow ones
+// does not lose its work.
 func TestSlowLoadsGiveWay(t *testing.T) {
 	f := setUp(t)
 	o := f.options()
 	load := o.Load
+	var first, firstCancelled atomic.Bool
 	o.Load = func(ctx context.Context, wasm []byte, c engine.Config) (*engine.Module, error) {
 		if strings.HasPrefix(c.Job, "slow") {
+			first.Store(true)
 			<-ctx.Done()
+			firstCancelled.CompareAndSwap(false, c.Job == "slow1")
 			return nil, ctx.Err()
 		}
 		return load(ctx, wasm, c)
 	}
 	f.open(o)
-	for _, job := range []string{"slow1", "slow2", "slow3", "then"} {
+	f.write("slow1.wasm", version(t, 'A'))
+	for deadline := time.Now().Add(patience); !first.Load(); time.Sleep(time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatal("nothing is loaded")
+		}
+	}
+	for _, job := range []string{"slow2", "slow3", "then"} {
 		f.write(job+".wasm", version(t, 'A'))
 	}
 	f.await("then", plugindir.Loaded)
 	if s := f.status("slow1"); s.State != plugindir.Loading || s.Error != "" {
 		t.Errorf("one that is still tried: %+v", s)
+	}
+	if firstCancelled.Load() {
+		t.Error("the oldest load was cancelled")
 	}
 }

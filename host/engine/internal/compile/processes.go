@@ -31,12 +31,13 @@ type Processes struct {
 
 	mu     sync.Mutex
 	idle   []*compiler
+	trying map[string]chan struct{} // by the key of a trial; closed when it ends
 	closed bool
 }
 
 // NewProcesses returns processes that start makes. Each must call Serve. If start is nil, there are none.
 func NewProcesses(start func() *exec.Cmd, cache *codecache.Cache, logger *slog.Logger) *Processes {
-	return &Processes{start: start, cache: cache, logger: logger}
+	return &Processes{start: start, cache: cache, logger: logger, trying: map[string]chan struct{}{}}
 }
 
 // Settings are the handler's settings that loading a module depends on.
@@ -92,6 +93,11 @@ func (c *Processes) Try(ctx context.Context, wasm []byte, cfg Settings) error {
 		return nil // package check reports it
 	}
 	key := codecache.TrialKey(core, cfg.CallDepth)
+	done, err := c.claim(ctx, key)
+	if err != nil {
+		return err
+	}
+	defer done()
 	memory := max(MinMemory, min(cfg.CompileMemory, sysmem.Free()/freeShare))
 	if t, ok := c.cache.Trial(key); ok {
 		if err := refusal(t, memory, cfg); err != nil || t.Entry != "" {
@@ -106,6 +112,33 @@ func (c *Processes) Try(ctx context.Context, wasm []byte, cfg Settings) error {
 		c.cache.SetTrial(key, t)
 	}
 	return refusal(t, memory, cfg)
+}
+
+// claim waits until no other handler's trial of the same module is running, because the result will serve this one too.
+func (c *Processes) claim(ctx context.Context, key string) (done func(), err error) {
+	own := make(chan struct{})
+	for {
+		c.mu.Lock()
+		other := c.trying[key]
+		if other == nil {
+			c.trying[key] = own
+		}
+		c.mu.Unlock()
+		if other == nil {
+			break
+		}
+		select {
+		case <-other:
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+	return func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		delete(c.trying, key)
+		close(own)
+	}, nil
 }
 
 // load loads a module in a compiler process that may use the given memory. The trial is empty if there is nothing to
