@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/binary"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -73,5 +74,18 @@ func TestDeployElsewhere(t *testing.T) {
 				t.Errorf("status %d: %s", c.ProcessState.ExitCode(), out)
 			}
 		})
+	}
+}
+
+// A module may be larger than the body of other requests.
+func TestDeployLargeModule(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, embedded+"[queues.q]\nbroker = \"b\"\n[admin]\nlisten = \"none\"\n")
+	const size = 33 << 20
+	section := append(binary.AppendUvarint([]byte{0}, size), make([]byte, size)...) // a custom one without a name
+	s.write("large.wasm", string(append(hosttest.Noop(t), section...)))
+	s.start()
+	if out := s.must("deploy", "large.wasm"); !strings.HasPrefix(out, "large serves ") {
+		t.Errorf("said %q", out)
 	}
 }

@@ -18,7 +18,7 @@ func (s *Server) deploy(w http.ResponseWriter, r *http.Request) {
 		s.fail(w, http.StatusForbidden, errNoDeploy)
 		return
 	}
-	module, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxBody))
+	module, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxModule))
 	if err != nil {
 		s.badBody(w, err)
 		return

@@ -29,6 +29,7 @@ import (
 
 const (
 	maxBody     = 32 << 20 // in one request, in bytes
+	maxModule   = 96 << 20 // in a deploy. Go modules with the AWS SDK have over 40 MiB.
 	maxMessages = 1000     // in one request
 	maxPage     = 1000     // dead letters or runs in one answer
 	pingBudget  = 2 * time.Second

@@ -39,7 +39,7 @@ type Config struct {
 
 	// StartTimeout limits the start of an instance; 10 s.
 	StartTimeout time.Duration
-	// CompileMemory (bytes, 512 MiB) and CompileTime (processor time, 30 s) limit the process of
+	// CompileMemory (bytes, 2 GiB) and CompileTime (processor time, 2 min) limit the process of
 	// Options.Compiler that compiles this module.
 	CompileMemory uint64
 	CompileTime   time.Duration
@@ -51,10 +51,10 @@ func (c Config) withDefaults() Config {
 		c.Memory = 64 << 20
 	}
 	c.Memory = min(c.Memory, 1<<32) / pageSize * pageSize
-	c.CompileMemory = max(cmp.Or(c.CompileMemory, 512<<20), compile.MinMemory)
+	c.CompileMemory = max(cmp.Or(c.CompileMemory, 2<<30), compile.MinMemory)
 	setDefault(&c.Timeout, 30*time.Second)
 	setDefault(&c.StartTimeout, 10*time.Second)
-	setDefault(&c.CompileTime, 30*time.Second)
+	setDefault(&c.CompileTime, 2*time.Minute)
 	setDefault(&c.Result, 1<<20)
 	setDefault(&c.ErrorText, 16<<10)
 	setDefault(&c.Log, 256<<10)

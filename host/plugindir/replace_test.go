@@ -192,10 +192,10 @@ func TestRefused(t *testing.T) {
 		}, "incomplete or damaged"},
 		{"traps at its start", func(f *fixture) { f.write("job.wasm", guest(f.t, "start_trap")) }, "start: "},
 		{"too large", func(f *fixture) {
-			if err := os.Truncate(f.path("job.wasm"), 64<<20+1); err != nil {
+			if err := os.Truncate(f.path("job.wasm"), 256<<20+1); err != nil {
 				f.t.Fatal(err)
 			}
-		}, "and may be 64MiB, an eighth of compile_memory"},
+		}, "and may be 256MiB, an eighth of compile_memory"},
 		{"a link to nothing", func(f *fixture) {
 			f.remove("job.wasm")
 			f.symlink("nothing", "job.wasm")
