@@ -12,6 +12,9 @@
 //
 // The outcomes are those of a real host. What a module cannot do is not tested: the handler runs with the memory,
 // files and network of your machine, and its deadline does not stop it.
+//
+// There is no database. The functions of guestsql return an error that says so, and a driver connects to the server that
+// its URL names. `guesthand test` runs the module on the real database, and rolls back.
 package guesthandtest
 
 import (

@@ -18,7 +18,8 @@ var goLacks = []cause{
 	{"unknown time zone ", `Go needs import _ "time/tzdata" for time zones`},
 }
 
-const noSockets = "a handler has no sockets; for net/http, set http.DefaultTransport = guesthttp.Transport{}"
+const noSockets = "a handler has no sockets; for PostgreSQL, import guestdb and use the database's name with port 5432; " +
+	"for net/http, set http.DefaultTransport = guesthttp.Transport{}"
 
 // Explain adds the reason to a guest's error text, if the text has the answer that the host gave for that reason, or
 // an error that misleads. why may be "".

@@ -1,0 +1,13 @@
+// Package guestdb lets PostgreSQL's drivers reach the handler's database. Import it, and connect as usual:
+//
+//	import _ "handler/guesthand/guestdb"
+//
+//	db, err := sql.Open("pgx", "postgres://main?sslmode=disable")
+//
+// main is the database's name in the host's configuration. The port must be 5432. The host has the real address, the
+// user and the password. Connect while the module starts, so that no message pays for it.
+//
+// A module has no network, but Go gives it one in its own memory. This package listens there, passes the bytes to the
+// host, and replaces the Dial function of net.DefaultResolver. Outside of a module, as in `go test`, it does nothing, so
+// the driver connects to the URL's own server.
+package guestdb

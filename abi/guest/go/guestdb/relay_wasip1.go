@@ -1,0 +1,101 @@
+//go:build wasip1
+
+package guestdb
+
+import (
+	"encoding/binary"
+	"net"
+	"runtime"
+	"strconv"
+	"sync/atomic"
+
+	guesthand "github.com/guesthand/guesthand/abi/guest/go"
+)
+
+// address is where the database listens, in the module's own memory.
+var address = net.TCPAddr{IP: net.IP{127, 0, 54, 32}, Port: 5432}
+
+// spareRelays is how many goroutines wait for a connection. A goroutine that began during a message would count as one
+// that the handler has left running, for as long as a pool keeps its connection.
+const spareRelays = 16
+
+func init() {
+	listener, err := net.ListenTCP("tcp4", &address)
+	if err != nil {
+		panic("guestdb: " + err.Error())
+	}
+	net.DefaultResolver.Dial = dialNameServer
+	spare := make(chan net.Conn)
+	for range spareRelays {
+		go func() {
+			for driver := range spare {
+				relay(driver)
+			}
+		}()
+	}
+	go accept(listener, spare)
+	runtime.Gosched() // lets the goroutines run until they wait
+}
+
+func accept(listener net.Listener, spare chan<- net.Conn) {
+	for {
+		driver, err := listener.Accept()
+		if err != nil {
+			panic("guestdb: " + err.Error()) // nobody closes the listener
+		}
+		select {
+		case spare <- driver:
+		default:
+			go relay(driver)
+		}
+	}
+}
+
+// connections counts the connections of this instance. Package guestsql has the number 0.
+var connections atomic.Int64
+
+// newTarget returns the host's name for a new connection.
+func newTarget(database string) string {
+	return database + "/" + strconv.FormatInt(connections.Add(1), 10)
+}
+
+func send(target string, b []byte) (answer []byte, err error) {
+	return guesthand.Call("sql_send", target, b, 0)
+}
+
+// terminate is the message that ends a connection, and rolls back its transaction.
+const terminate = "X\x00\x00\x00\x04"
+
+// relay passes a driver's bytes to the host, and the answers back, until one side ends the connection.
+func relay(driver net.Conn) {
+	defer driver.Close()
+	target := newTarget("") // only the name of the handler's database has this address
+	buffer := make([]byte, 32<<10)
+	for {
+		n, err := driver.Read(buffer)
+		if err != nil {
+			break
+		}
+		answer, err := send(target, buffer[:n])
+		if err != nil {
+			answer = fatal(err)
+		}
+		if len(answer) > 0 {
+			if _, gone := driver.Write(answer); gone != nil {
+				break
+			}
+		}
+		if err != nil || string(buffer[:n]) == terminate {
+			return
+		}
+	}
+	if _, err := send(target, []byte(terminate)); err != nil {
+		guesthand.Logf(guesthand.LevelWarn, "close a connection to the database: %v", err)
+	}
+}
+
+// fatal returns the message with which a server reports an error and ends the connection.
+func fatal(err error) []byte {
+	fields := "SFATAL\x00VFATAL\x00C08006\x00M" + err.Error() + "\x00\x00"
+	return append(binary.BigEndian.AppendUint32([]byte{'E'}, uint32(4+len(fields))), fields...)
+}
