@@ -127,12 +127,15 @@ func TestHostNamesNoDriver(t *testing.T) {
 	named := regexp.MustCompile(`\b(` + strings.Join(names, "|") + `)\b`)
 	for _, s := range sources(t) {
 		for _, text := range s.strings {
-			if under(s.file, "host") && named.MatchString(text) {
+			if under(s.file, "host") && !under(s.file, sqlCapability) && named.MatchString(text) {
 				t.Errorf("%s names a driver: %s", s.file, text)
 			}
 		}
 	}
 }
+
+// sqlCapability lets handlers use PostgreSQL, whatever their broker is.
+const sqlCapability = "host/internal/capability/sql"
 
 // brokerClients are the clients of the brokers, and the packages that may import them. Add a line for a
 // new driver.
@@ -140,7 +143,7 @@ var brokerClients = map[string][]string{
 	"github.com/nats-io/":                 {"drivers/natsdriver", "drivers/embeddeddriver"},
 	"github.com/rabbitmq/":                {"drivers/rabbitdriver"},
 	"github.com/redis/":                   {"drivers/redisdriver"},
-	"github.com/jackc/":                   {"drivers/pgdriver"},
+	"github.com/jackc/":                   {"drivers/pgdriver", sqlCapability},
 	"github.com/aws/":                     {"drivers/sqsdriver"},
 	"github.com/cloudflare/cloudflare-go": {"drivers/cfdriver"},
 }
@@ -182,7 +185,7 @@ func ownBreaks(dir, own string, test bool) string {
 		return "only tests may import packages whose name ends in test"
 	}
 	switch {
-	case own == barrier && test:
+	case own == barrier && test, own == "drivers/pgdriver/pgtest" && under(dir, sqlCapability):
 		return ""
 	case under(dir, "abi") && !under(own, "abi"):
 		return "abi imports the standard library only"

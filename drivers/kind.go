@@ -59,6 +59,7 @@ const (
 	List           // a []string
 	Integer        // an int from 1 to Setting.Most
 	Size           // written in any unit; the value is an integer of bytes, or one with KiB, MiB or GiB
+	Boolean        // a bool
 )
 
 // Settings are the values of one [brokers.*] table by key. A key without a value is missing.

@@ -26,6 +26,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/lazy"
 	"github.com/guesthand/guesthand/host/internal/lookup"
 	"github.com/guesthand/guesthand/host/internal/peers"
+	"github.com/guesthand/guesthand/host/internal/resources"
 	"github.com/guesthand/guesthand/host/internal/shared"
 	"github.com/guesthand/guesthand/host/internal/survey"
 	"github.com/guesthand/guesthand/host/ledger"
@@ -49,6 +50,8 @@ type Options struct {
 	Version string
 	// Compiler is as in engine.Options. If it is nil, modules are compiled in this process, without limits.
 	Compiler func() *exec.Cmd
+	// RollBack is for development: nothing that handlers write to a database stays.
+	RollBack bool
 }
 
 // Host is a running worker process. Its methods may be called concurrently.
@@ -64,6 +67,7 @@ type Host struct {
 	plugins   *plugindir.Directory
 	records   *records.Store
 	buckets   buckets
+	resources resources.Set
 	followers map[string]*shared.Follower // by broker
 	limits    map[string]*limit.Limiter   // by broker
 	ends      lookup.Ends
@@ -154,10 +158,13 @@ func (h *Host) open(ctx context.Context, o Options) (err error) {
 	if err != nil {
 		return err
 	}
+	if h.resources, err = resources.OpenAll(c, h.log); err != nil {
+		return err
+	}
 	h.records = records.Open(records.Dir(c), h.recording, h.log)
 	h.worker = worker.New(worker.Options{Name: h.name, Config: h.Config, Plugins: h.plugins, Pauses: pauses, Events: h.events,
 		Metrics: h.metrics, Ledger: h.ledger, Records: h.records, Tracer: h.tracer, Logger: h.log, Bucket: h.bucket, OnEnd: h.messageEnded,
-		Journals: h.journal, Limits: h.limitsOf})
+		Journals: h.journal, Limits: h.limitsOf, Resources: h.resources, RollBack: o.RollBack})
 	if c.Store.Broker != "" {
 		if _, err := h.brokers.keyValue(ctx, c.Store.Broker); err != nil {
 			return fmt.Errorf("[store]: %w", err)
@@ -295,6 +302,7 @@ func (h *Host) Run(ctx context.Context) error {
 	watching.Go(func() { h.batches.WatchReplays(watchCtx, h.site()) })
 	watching.Go(func() { h.surveys.Run(watchCtx, surveyEvery, h.refreshSurvey) })
 	watching.Go(func() { h.indexing.Run(watchCtx, time.Second, h.refreshDead) })
+	watching.Go(func() { h.resources.Run(watchCtx) })
 	h.awaitHandlers(ctx)
 	h.log.Info("ready", logkey.Worker, h.name, "queues", len(h.Config().Queues), "handlers", len(h.plugins.Handlers()))
 	watching.Go(func() { h.runSchedules(ctx) })
@@ -338,6 +346,7 @@ func (h *Host) Close(ctx context.Context) error {
 		h.worker.Close()
 		h.records.Close()
 	}
+	h.resources.Close()
 	if h.plugins != nil {
 		h.plugins.Close()
 	}

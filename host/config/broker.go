@@ -57,7 +57,7 @@ func readBroker(n node) Broker {
 	}
 	b.Kind = n.kinds[i]
 	before := len(n.issues)
-	readSettings(n, known, b.Driver, b.Kind.Settings, b.Settings)
+	readSettings(n, known, b.Driver+" broker", b.Kind.Settings, b.Settings)
 	if b.Kind.Check != nil && len(n.issues) == before {
 		if key, err := b.Kind.Check(b.Settings); err != nil {
 			n.key(key).fail("%v", err)
@@ -111,6 +111,11 @@ func readSetting(owner string, s drivers.Setting, into drivers.Settings) setter 
 				into[s.Name] = i
 			}
 			return
+		case drivers.Boolean:
+			var b bool
+			boolean(&b)(n)
+			into[s.Name] = b
+			return
 		case drivers.List:
 			var entries []string
 			list(&entries, s.Example, check)(n)
@@ -146,8 +151,8 @@ func readSetting(owner string, s drivers.Setting, into drivers.Settings) setter 
 	}
 }
 
-// brokerURL reads a broker's URL. No issue shows it, because it may hold a password.
-func brokerURL(p *string, driver string, s drivers.Setting) setter {
+// brokerURL reads the URL of a broker or a resource. No issue shows it, because it may hold a password.
+func brokerURL(p *string, owner string, s drivers.Setting) setter {
 	return func(n node) {
 		text(p, s.Example)(n)
 		servers := []string{*p}
@@ -166,7 +171,7 @@ func brokerURL(p *string, driver string, s drivers.Setting) setter {
 			if s.Several {
 				remedy += "; separate several with commas"
 			}
-			n.fail("is not a URL of a %s broker; write one such as %s", driver, remedy)
+			n.fail("is not a URL of a %s; write one such as %s", owner, remedy)
 			return
 		}
 	}

@@ -84,6 +84,9 @@ func (c *Config) settings() map[string]setting {
 			fixed(value, "brokers", name, key)
 		}
 	}
+	for _, r := range c.Resources {
+		fixed(r.Settings, r.Table, r.Name)
+	}
 	for name, q := range c.Queues {
 		fixed(true, "queues", name)
 		fixed(q.Broker, "queues", name, "broker")

@@ -79,14 +79,16 @@ func handlerFields(h *Handler) fields {
 	return known
 }
 
-// grant reads KEY = true or KEY = { ... } of a capability.
+// grant reads KEY = true or KEY = { ... } of a capability, or KEY = "NAME" of its resource.
 func (h *Handler) grant(k *capability.Kind) setter {
 	return func(n node) {
 		settings := drivers.Settings{}
 		if on, short := n.v.(bool); short && !on {
 			settings = nil
 		} else {
-			if short {
+			if _, named := n.v.(string); named && k.Resources != nil {
+				n.v = map[string]any{k.Resources.Key: n.v}
+			} else if short {
 				n.v = map[string]any{}
 			}
 			readSettings(n, fields{}, k.Name, k.Settings, settings)
@@ -283,6 +285,11 @@ func (c *Config) overreach(s *Sidecar, own keys) []Issue {
 		if _, ok := c.Queues[name]; !ok && !own["send"] {
 			text := "there is no [queues." + name + "] in the configuration"
 			issues = append(issues, Issue{File: s.File, Key: "send", Text: text})
+		}
+	}
+	for key, text := range c.missingResources(&s.handler) {
+		if !own[key] {
+			issues = append(issues, Issue{File: s.File, Key: key, Text: text})
 		}
 	}
 	sortIssues(issues)

@@ -137,6 +137,7 @@ func (c *Config) check(root node) {
 		}
 	}
 	c.checkBuckets(root)
+	c.checkResources(root)
 	c.checkLimits(root)
 	c.checkFair(root)
 	c.checkEvents(root)

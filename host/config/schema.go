@@ -64,7 +64,7 @@ func (c *Config) complete(ledger, limits keys) {
 // read copies the document into c and checks it.
 func (c *Config) read(root node) {
 	var ledger, limits keys
-	root.table(fields{
+	root.table(c.withResources(fields{
 		"plugins":        path(&c.Plugins, "plugins"),
 		"data":           path(&c.Data, "data"),
 		"drain":          duration(&c.Drain),
@@ -83,7 +83,7 @@ func (c *Config) read(root node) {
 		"customer":       parsed(&c.Customer, "header:Tenant", parseCustomer),
 		"store":          func(n node) { readStore(n, &c.Store) },
 		"trace":          func(n node) { readTrace(n, &c.Trace) },
-	})
+	}))
 	c.complete(ledger, limits)
 	c.check(root)
 }

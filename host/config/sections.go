@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/policy"
 )
 
@@ -27,7 +28,11 @@ func (c *Config) Sections(handlers map[string]Handler) map[string]string {
 	for job, h := range handlers {
 		name := "handlers." + job
 		for _, key := range slices.Sorted(maps.Keys(handlerFields(&h))) {
-			texts[name] = append(texts[name], key, settingText(h.field(key).Interface()))
+			value := h.field(key).Interface()
+			// Hosts that do not know a capability have the same hash for a handler without it.
+			if grants, described := value.(map[string]drivers.Settings); !described || grants[key] != nil {
+				texts[name] = append(texts[name], key, settingText(value))
+			}
 		}
 	}
 	for name, text := range texts {

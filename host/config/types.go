@@ -34,6 +34,7 @@ type Config struct {
 	Queues    map[string]Queue
 	Handlers  map[string]Handler // only what [handlers.JOB] says; the method Handler adds sidecar and defaults
 	Schedules map[string]schedule.Schedule
+	Resources []Resource // by name
 	Limits    Limits
 	Admin     Admin
 	Ledger    Ledger

@@ -67,6 +67,7 @@ type Input struct {
 	OnHTTP   func(method, url string, status int, began time.Time, err error)
 	Observer Observer // may be nil
 	StandIn  StandIn  // may be nil
+	Seat     Seat     // nil unless the handler has a resource
 	// Outbox, if set, must accept a message before the run may add it to Result.Sends.
 	Outbox Outbox
 	// Record, if set, is filled with all that is needed to repeat the run. It is complete when Run has returned.
@@ -93,7 +94,8 @@ type Result struct {
 	// ToldToStop reports that the guest asked for its remaining time, learned that the host is stopping, and
 	// made no request and sent no message after that.
 	ToldToStop bool
-	// Starved reports that the run was interrupted because the host had no more memory, or could not use the journal.
+	// Starved reports that the run was interrupted because the host had no more memory, or could not use the journal or
+	// the handler's resource.
 	Starved bool
 	// Memory is the size of the instance's linear memory after the run, bytes.
 	Memory   uint64

@@ -36,6 +36,7 @@ type calls struct {
 	answered chan *exchange       // gets each call that had a goroutine
 	lastID   uint32               // the latest that the instance got, or 0
 	waited   *capability.Exchange // by the latest call_wait
+	stepper  capability.Stepper   // has made the latest Tentative call
 	stoodIn  *exchange            // the latest one that the StandIn has answered in the run's goroutine
 }
 
@@ -61,7 +62,7 @@ func (c *Call) admit(k *capability.Kind, op *capability.Op, call capability.Call
 	x := &exchange{session: c.session(k)}
 	x.Call, x.Kind, x.Op = call, k, op
 	c.check()
-	if c.run.starting {
+	if c.run.starting && op.Effect != capability.Relays {
 		x.Err = fmt.Errorf("%w while an instance starts", capability.ErrNotGranted)
 		return x
 	}
@@ -86,7 +87,7 @@ func (c *Call) admit(k *capability.Kind, op *capability.Op, call capability.Call
 
 // standsIn reports whether the StandIn answers the calls of an Op.
 func (c *Call) standsIn(k *capability.Kind, op *capability.Op) bool {
-	return c.StandIn != nil && op.Effect != capability.Deferred && c.StandIn.Has(k.Name)
+	return c.StandIn != nil && op.Taped() && c.StandIn.Has(k.Name)
 }
 
 // askStandIn returns the StandIn's answer. A guest that only asks again with a larger buffer does not use up another one.
@@ -102,7 +103,10 @@ func (c *Call) askStandIn(x *exchange) (Answer, error) {
 
 // ask notes an admitted call, and reports whether it has to be made.
 func (c *Call) ask(x *exchange) bool {
-	if t := c.run.tape; t != nil {
+	if t := c.run.tape; t != nil && x.Op.Taped() {
+		if x.Op.Tentative {
+			c.run.stepper = x.session.(capability.Stepper)
+		}
 		t.Ask(&x.Exchange)
 	}
 	return !x.Replayed
@@ -116,6 +120,9 @@ func (c *Call) do(x *exchange) {
 		return
 	}
 	if c.ask(x) {
+		if x.Op.Concurrent {
+			c.waits()
+		}
 		if c.make(c.context(), x); x.Err != nil { // if the end of the run is the cause, that is not the call's answer
 			c.resume()
 		}
@@ -192,7 +199,7 @@ func (c *Call) accept(x *exchange) {
 	if x.starved { // the guest would blame the other side, and a journal would repeat that
 		c.starve()
 	}
-	if t := c.run.tape; t != nil && x.Op.Effect != capability.Deferred {
+	if t := c.run.tape; t != nil && x.Op.Taped() {
 		t.Answered(&x.Exchange)
 	}
 	c.tell(x)
@@ -221,6 +228,7 @@ func (c *Call) openCall(id uint32) *exchange {
 // finishCall waits until an open call is over.
 func (c *Call) finishCall(x *tape.Exchange) {
 	for !x.Done && !x.Replayed {
+		c.waits()
 		(<-c.run.answered).Done = true
 	}
 	x.Done = true
@@ -263,6 +271,27 @@ func (c *Call) endCalls() {
 	}
 }
 
+// shortWait is how long a guest may sleep and still keep what others wait for.
+const shortWait = 10 * time.Millisecond
+
+// waits tells the sessions that the run is about to wait.
+func (c *Call) waits() {
+	for _, s := range c.run.sessions {
+		if h, ok := s.Session.(capability.Holder); ok {
+			h.Waits()
+		}
+	}
+}
+
+// endSessions tells the sessions how the guest has ended.
+func (c *Call) endSessions(inst *instance, end *abi.End) {
+	for _, s := range c.run.sessions {
+		if h, ok := s.Session.(capability.Holder); ok && !h.Ends(end) && c.run.m.reuse {
+			inst.spent = true
+		}
+	}
+}
+
 // poll waits until poll_oneoff has an event to report. It returns true if that is the earliest clock's.
 func (c *Call) poll(p *tape.Poll) (due bool) {
 	for len(c.run.answered) > 0 {
@@ -273,6 +302,9 @@ func (c *Call) poll(p *tape.Poll) (due bool) {
 	}
 	if p.After == 0 {
 		return true
+	}
+	if p.After < 0 || p.After >= shortWait {
+		c.waits()
 	}
 	var clock <-chan time.Time
 	if p.After > 0 {

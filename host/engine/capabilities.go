@@ -21,6 +21,9 @@ type Observer interface {
 	Called(capability string, call *OutsideCall, began time.Time, err error)
 }
 
+// Seat is a message's share of what its handler uses together with others, such as a database.
+type Seat = capability.Seat
+
 // StandIn answers calls in place of the outside, also if the handler lacks the grant.
 type StandIn interface {
 	// Has reports whether the stand-in takes the calls of a capability.
@@ -34,7 +37,7 @@ type StandIn interface {
 func Capabilities() map[string][]error {
 	all := map[string][]error{}
 	for _, k := range builtin.All {
-		if slices.ContainsFunc(k.Ops, func(op *capability.Op) bool { return op.Effect != capability.Deferred }) {
+		if slices.ContainsFunc(k.Ops, func(op *capability.Op) bool { return op.Taped() }) {
 			all[k.Name] = k.Samples()
 		}
 	}
@@ -80,7 +83,7 @@ func ownerOf(name string) *capability.Kind {
 // observe reports a call that was made.
 func (c *Call) observe(x *exchange, began time.Time) {
 	err := c.run.m.scrub.Err(x.Err) // it may quote the other side, and spans show it
-	if c.Observer != nil && x.Op.Effect != capability.Deferred {
+	if c.Observer != nil && x.Op.Taped() {
 		c.Observer.Called(x.Kind.Name, &x.Call, began, err)
 	}
 	c.observeReleased(x, began, err)

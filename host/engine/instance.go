@@ -15,6 +15,7 @@ import (
 	"github.com/guesthand/guesthand/host/engine/internal/extismmem"
 	"github.com/guesthand/guesthand/host/engine/internal/image"
 	"github.com/guesthand/guesthand/host/engine/rewrite"
+	"github.com/guesthand/guesthand/host/internal/capability"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -35,6 +36,8 @@ type instance struct {
 	runs       int
 	spent      bool  // a message left something running
 	idleSince  int64 // as nanotime returns it
+	// kept has what capabilities know about this memory, if it serves several messages.
+	kept map[*capability.Kind]*any
 	// lastID is the latest id of a call. The next message gets others, because the guest may
 	// have kept it.
 	lastID uint32

@@ -36,6 +36,24 @@ func (r *runner) Log(level slog.Level, text string, attrs ...slog.Attr) {
 }
 
 func (r *runner) Bucket() drivers.Bucket { return r.Input.Bucket }
+func (r *runner) Seat() Seat             { return r.Input.Seat }
+func (r *runner) Taped() bool            { return r.run.tape != nil }
+
+func (r *runner) Kept(k *capability.Kind) *any {
+	inst := r.run.instance
+	if !r.run.m.reuse || inst == nil {
+		return nil
+	}
+	if inst.kept == nil {
+		inst.kept = map[*capability.Kind]*any{}
+	}
+	if inst.kept[k] == nil {
+		inst.kept[k] = new(any)
+	}
+	return inst.kept[k]
+}
+
+func (r *runner) CommitStep(name string) { r.run.stepper.CommitStep(r.Context(), name) }
 
 func (r *runner) Defer(x *capability.Exchange, s Send) error {
 	err := r.run.tape.Check(x.Kind, func() error {

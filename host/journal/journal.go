@@ -18,6 +18,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/tape"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -29,6 +30,8 @@ type Journal struct {
 	began time.Time // when the oldest part was stored, or earlier
 	own   int       // answers that this run got from outside
 	used  bool      // there may be stored parts
+
+	unsure string // the commit that has no verdict yet; see Settle
 
 	outdated *engine.RunStart // see from1
 
@@ -73,12 +76,23 @@ func (j *Journal) use(digest string, strict bool) {
 	j.Add(engine.Step{Run: &run}, false)
 }
 
+// Settle precedes the run. An earlier one may have been cut off between storing some steps and their commit. committed is the name
+// of the last commit that has really happened.
+func (j *Journal) Settle(committed string) {
+	if j.unsure == "" {
+		return
+	}
+	verdict := &tape.Verdict{Commit: j.unsure, Stands: j.unsure == committed}
+	j.past, j.unsure = judged(j.past, verdict), ""
+	j.Add(engine.Step{Verdict: verdict}, false)
+}
+
 // Add implements engine.Journal.
 func (j *Journal) Add(s engine.Step, soon bool) {
 	if s.Answer != nil {
 		j.own++
 	}
-	j.used = j.used || s.Call != nil && s.Call.Write || s.Sleep != nil
+	j.used = j.used || s.Call != nil && s.Call.Write || s.Sleep != nil || s.Commit != ""
 	j.mu.Lock()
 	j.added += leastSize(s)
 	if j.added <= j.m.Max { // otherwise Sync fails, but a run that only reads can finish

@@ -5,6 +5,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/tape"
 )
 
 func lastRun(steps []engine.Step) *engine.RunStart {
@@ -27,6 +28,10 @@ func pastOf(steps []engine.Step) ([]engine.Step, error) {
 			past, last, calls = nil, s.Run, 0
 		case s == engine.Step{}, last == nil:
 			return nil, &BadError{"a step is missing"}
+		case s.Verdict != nil:
+			past = judged(past, s.Verdict)
+			calls = countCalls(past)
+			continue
 		case s.Run != nil:
 			past = past[:kept(past, last.Tally, s.Run)]
 			last, calls = s.Run, countCalls(past)
@@ -38,6 +43,24 @@ func pastOf(steps []engine.Step) ([]engine.Step, error) {
 		past = append(past, s)
 	}
 	return past, nil
+}
+
+// judged removes the steps of a commit that has not happened.
+func judged(steps []engine.Step, v *tape.Verdict) []engine.Step {
+	if v.Stands || v.Commit == "" {
+		return steps
+	}
+	return slices.DeleteFunc(steps, func(s engine.Step) bool { return s.Commit == v.Commit })
+}
+
+// unsure returns the name of a commit without a verdict, or "". Only the last can be one.
+func unsure(steps []engine.Step) string {
+	for _, s := range slices.Backward(steps) {
+		if s.Verdict != nil || s.Commit != "" {
+			return s.Commit
+		}
+	}
+	return ""
 }
 
 func countCalls(steps []engine.Step) (n int) {
@@ -75,10 +98,14 @@ func keptAfterEnd(steps []engine.Step, replayed bool) int {
 	open := map[int]bool{} // calls that may change something and have no answer
 	failed := false        // one of those calls has failed since step n
 	before := 0            // how many calls were made before that failure
+	written := ""          // the latest commit that has changed something; all its steps stand or none does
 	for i, s := range steps {
+		if s.Commit != "" && (s.Commit == written || s.Call != nil && s.Call.Write) {
+			written, n, failed = s.Commit, i+1, false
+		}
 		switch {
 		case s.Call != nil:
-			if s.Call.Write {
+			if s.Call.Write && s.Commit == "" {
 				open[len(ends)] = true
 			}
 			ends = append(ends, i+1)

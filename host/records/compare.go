@@ -193,6 +193,9 @@ func headerText(h map[string][]string) string {
 func unmatched(calls, others []engine.OutsideCall) (left []engine.OutsideCall) {
 	others = slices.Clone(others)
 	for _, c := range calls {
+		if _, op := builtin.Of(c.Name); op.Incidental {
+			continue
+		}
 		i := slices.IndexFunc(others, func(o engine.OutsideCall) bool { return o.Same(&c) })
 		if i < 0 {
 			left = append(left, c)

@@ -26,6 +26,7 @@ import (
 //	queue.work      a free slot takes the next delivery                    queue.go
 //	attempt.process finds the handler, refuses what cannot run
 //	Slot.Admit      asks the rules of the waiting room whether it may run  ../internal/admit
+//	attempt.enter   asks the handler's resource what was committed before  seat.go
 //	attempt.run     runs the handler, policy.Decide says what follows
 //	attempt.settle  hands the verdict to the settler                       settle.go, lane.go
 //	queue.settled   the broker has confirmed: reply, ledger, metrics, log  reply.go, report.go
@@ -45,6 +46,8 @@ type attempt struct {
 	began   time.Time // the run
 	result  engine.Result
 	journal *journal.Journal // nil unless the handler is durable
+	seat    engine.Seat      // nil unless the handler has a resource
+	step    string           // the last one that the resource has committed for a durable run
 	// keepState is true if the module itself asked for another run: the next one gets the state that this one wrote.
 	keepState bool
 	end       abi.End
@@ -101,7 +104,7 @@ func (a *attempt) process(ctx context.Context, slot *admit.Slot, call *engine.Ca
 	defer a.plugin.Release()
 	a.digest = a.plugin.Digest()
 	a.policy = q.config().Policy(a.plugin.Handler())
-	if a.refused(now) || a.stillAwaits(ctx) {
+	if a.refused(ctx, now) || a.stillAwaits(ctx) {
 		return false
 	}
 	switch slot.Admit(ctx, &d.Message, a.plugin.Handler(), now) {
@@ -111,7 +114,7 @@ func (a *attempt) process(ctx context.Context, slot *admit.Slot, call *engine.Ca
 		a.outcome = string(d.Status().Why)
 		a.settle(abi.End{}, policy.Decision{Verdict: drivers.Ack, Tally: a.message.Tally, Reason: a.outcome})
 	case admit.Admitted:
-		if a.openJournal(ctx) {
+		if a.enter(ctx) && a.openJournal(ctx) {
 			began := clock.Advance(now)
 			a.began = began
 			slot.Begin(began)
@@ -123,10 +126,12 @@ func (a *attempt) process(ctx context.Context, slot *admit.Slot, call *engine.Ca
 }
 
 // refused settles a delivery that must not run: it stalled too often, is too large, or its lease is too short.
-func (a *attempt) refused(now time.Time) bool {
+func (a *attempt) refused(ctx context.Context, now time.Time) bool {
 	q, h := a.q, a.plugin.Handler()
 	if d, dead := policy.Arrival(a.message, a.policy, now); dead {
-		a.settle(abi.End{Cause: abi.Stalled, Text: d.Reason}, d)
+		if !a.committedBefore(ctx) {
+			a.settle(abi.End{Cause: abi.Stalled, Text: d.Reason}, d)
+		}
 		return true
 	}
 	if n := len(a.d.Payload); n > h.Payload {
@@ -161,8 +166,17 @@ func (a *attempt) run(call *engine.Call) {
 		headers = a.runEarlier(call, headers)
 	}
 	q.metrics.End()
-	end := a.sendFollowUps(a.ownEnd(), headers)
+	end := a.complete(a.ownEnd(), headers)
+	if a.seat != nil {
+		a.seat.Leave() // its locks go at once
+	}
 	a.closeJournal(end)
+	a.settle(end, a.decide(end))
+}
+
+// decide says what follows from the end of a run.
+func (a *attempt) decide(end abi.End) policy.Decision {
+	q, d := a.q, a.d
 	a.message.Tally.Unrouted = 0 // a handler was found
 	decision := policy.Decide(end, a.message, a.policy, time.Now(), rand.Float64)
 	if a.result.Starved { // an immediate retry would end the same way, and only repeat its requests
@@ -175,7 +189,7 @@ func (a *attempt) run(call *engine.Call) {
 	if decision.Pause > 0 {
 		d.PauseJob(time.Now().Add(decision.Pause))
 	}
-	a.settle(end, decision)
+	return decision
 }
 
 // runOn runs the message on one version of its handler. It returns the headers as the run saw them.
@@ -205,7 +219,7 @@ func (a *attempt) input() engine.Input {
 	return engine.Input{
 		ID: d.ID, Job: a.job, Queue: a.q.name, Tally: d.Carry.Tally, MaxAttempts: budget, EnqueuedAt: d.EnqueuedAt,
 		Headers: d.Headers, Payload: d.Payload, State: d.Carry.State, Logger: w.Logger,
-		Bucket: w.Bucket(a.q.name, a.plugin.Handler()), Outbox: w.outbox, Observer: a,
+		Bucket: w.Bucket(a.q.name, a.plugin.Handler()), Outbox: w.outbox, Observer: a, Seat: a.seat,
 	}
 }
 

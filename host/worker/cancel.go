@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"context"
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
@@ -58,6 +59,9 @@ func (d *delivery) answerCancel() {
 func (q *queue) endCancelled(d *delivery) {
 	a := q.newAttempt(d)
 	a.message = policy.Message{Tally: d.Carry.Tally}
+	if a.committedBefore(context.Background()) {
+		return
+	}
 	end := abi.End{Cause: abi.Cancelled}
 	a.settle(end, policy.Decide(end, a.message, a.policy, time.Now(), nil))
 }

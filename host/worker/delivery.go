@@ -16,6 +16,7 @@ type delivery struct {
 	admit.Message          // its Delivery is nil once it was removed
 	number        uint64   // counts the queue's deliveries from 1
 	attempt       *attempt // nil before the first look at the message
+	seat          seat     // set by the waiting room if its handler has a resource
 	// leaseEnd is when the lease ends by the local clock. After that only a success may still be settled, since
 	// the broker may have given the message to another worker.
 	leaseEnd leaseEnd

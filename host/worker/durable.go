@@ -40,6 +40,7 @@ func (a *attempt) openJournal(ctx context.Context) bool {
 	var newer *stored.NewerError
 	switch {
 	case err == nil:
+		a.journal.Settle(a.step)
 		return true
 	case errors.As(err, &bad):
 		a.deadLetter(bad.Error() + "; " + journal.Remedy(err))

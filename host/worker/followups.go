@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -46,24 +47,29 @@ func (o outbox) Check(queue string, m *drivers.Message) error {
 	return nil
 }
 
-// sendFollowUps sends what a successful run asked to send, and returns what the run came to: a success counts only if
-// every follow-up message was confirmed. seen has the headers as the run saw them.
-func (a *attempt) sendFollowUps(end abi.End, seen drivers.Header) abi.End {
+// complete commits a successful run and sends what it asked to send. It returns what the run came to: a success counts only
+// if every follow-up message was confirmed. seen has the headers as the run saw them.
+func (a *attempt) complete(end abi.End, seen drivers.Header) abi.End {
 	sends := len(a.result.Sends) > 0 && succeeded(end)
-	if a.d.lost.Load() && (sends || !succeeded(end)) {
+	if a.d.lost.Load() && (sends || !succeeded(end) || a.seat != nil && a.journal != nil) {
 		return abi.End{Cause: abi.LeaseLost, Text: end.Text}
 	}
-	if !sends {
+	if !sends && (a.seat == nil || !succeeded(end)) {
 		return end
 	}
 	var share func(*engine.Send) int
-	if left, bounded := a.mayFollow(); bounded {
+	if left, bounded := a.mayFollow(); bounded && sends {
 		if len(a.result.Sends) > left {
 			return abi.End{Cause: abi.Limit, Text: a.tooMany(left)}
 		}
 		share = a.shares(left)
 	}
-	if failed := a.publishAll(a.pack(time.Now(), seen, share)); failed != nil {
+	parcels := a.pack(time.Now(), seen, share)
+	failed := a.commit(parcels)
+	if failed == nil && sends {
+		failed = a.publishAll(parcels)
+	}
+	if failed != nil {
 		return *failed
 	}
 	return end
@@ -109,7 +115,6 @@ type parcel struct {
 // returns how many messages may follow from each; it is nil without a bound.
 func (a *attempt) pack(now time.Time, seen drivers.Header, share func(*engine.Send) int) []parcel {
 	var parcels []parcel
-	at := map[string]int{}
 	parent := printable(a.d.ID)
 	for i, s := range a.result.Sends {
 		m := s.Message
@@ -127,15 +132,19 @@ func (a *attempt) pack(now time.Time, seen drivers.Header, share func(*engine.Se
 		if s.Delay > 0 {
 			m.NotBefore = now.Add(s.Delay)
 		}
-		k, known := at[s.Queue]
-		if !known {
-			k = len(parcels)
-			at[s.Queue] = k
-			t := a.q.worker.outbox[s.Queue]
-			parcels = append(parcels, parcel{to: s.Queue, system: t.system, q: t.queue})
-		}
-		parcels[k].ms = append(parcels[k].ms, m)
+		parcels = a.addTo(parcels, s.Queue, m)
 	}
+	return parcels
+}
+
+// addTo adds a message to the parcel for its queue.
+func (a *attempt) addTo(parcels []parcel, queue string, m drivers.Message) []parcel {
+	k := slices.IndexFunc(parcels, func(p parcel) bool { return p.to == queue })
+	if k < 0 {
+		t := a.q.worker.outbox[queue]
+		k, parcels = len(parcels), append(parcels, parcel{to: queue, system: t.system, q: t.queue})
+	}
+	parcels[k].ms = append(parcels[k].ms, m)
 	return parcels
 }
 

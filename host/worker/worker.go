@@ -17,6 +17,7 @@ import (
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/events"
 	"github.com/guesthand/guesthand/host/internal/admit"
+	"github.com/guesthand/guesthand/host/internal/resources"
 	"github.com/guesthand/guesthand/host/journal"
 	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/limit"
@@ -38,6 +39,9 @@ type Options struct {
 	Tracer  *tracing.Tracer // nil traces nothing
 	Records *records.Store  // of handlers with a record key
 	Logger  *slog.Logger
+	// Resources has what handlers share, such as databases. If RollBack is true, nothing that they write there stays.
+	Resources resources.Set
+	RollBack  bool
 	// Bucket returns the values of a handler that runs for this queue, nil if it was granted none.
 	Bucket func(queue string, h *config.Handler) drivers.Bucket
 	// Journals returns where the journals of durable handlers are, for messages of this queue.
@@ -79,7 +83,11 @@ type Marks interface {
 
 // New returns a worker without queues. Add gives it some, before Run.
 func New(o Options) *Worker {
-	return &Worker{Options: o, queues: map[string]*queue{}, outbox: outbox{}, rooms: admit.NewHost()}
+	w := &Worker{Options: o, queues: map[string]*queue{}, outbox: outbox{}, rooms: admit.NewHost()}
+	if len(o.Resources) > 0 {
+		w.rooms.Rules = []admit.Rule{w.seatRule}
+	}
+	return w
 }
 
 // Add gives the worker an open queue.

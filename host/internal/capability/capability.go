@@ -22,6 +22,9 @@ type Kind struct {
 	Key      string
 	Settings []drivers.Setting
 
+	// Resources is nil unless handlers share something through the capability.
+	Resources *Resources
+
 	Ops    []*Op
 	Errors []Error // what guests can tell apart, beside the errors of this package
 	// Passwords are the fields of its bodies that the page never shows.
@@ -50,6 +53,10 @@ type Op struct {
 	// Concurrent is true if the call may take long. call_start then makes it in a goroutine, and the guest goes on.
 	// A Deferred Op is never Concurrent.
 	Concurrent bool
+	// Tentative is true if what the call does stands only after a commit. The capability's Session is then a Stepper.
+	Tentative bool
+	// Incidental is true if libraries make the call for their own sake. compare does not count it.
+	Incidental bool
 
 	// Unrecorded may be nil. It answers a call that a replay does not find in its record, in place of ErrUnavailable.
 	Unrecorded func() error
@@ -73,6 +80,9 @@ const (
 	Waits
 	// Deferred calls add to the run's result, and the host carries them out after a success. Nothing notes them one by one.
 	Deferred
+	// Relays is for a call that only carries others: its Do makes them through the Run, and those are noted. It also works
+	// while an instance starts.
+	Relays
 )
 
 // Import is a function of guesthand_v1 that returns an i32.
@@ -107,6 +117,9 @@ func (o *Op) Changes(c *Call, reads []string) bool {
 	}
 	return !slices.ContainsFunc(reads, func(start string) bool { return strings.HasPrefix(c.Target, start) })
 }
+
+// Taped reports whether the calls of an Op are noted, replayed and reported one by one.
+func (o *Op) Taped() bool { return o.Effect != Deferred && o.Effect != Relays }
 
 // TargetAsText is an Op.Noted for targets of any bytes. JSON can only hold text.
 func TargetAsText(c Call) Call {

@@ -3,6 +3,7 @@ package capability
 import (
 	"log/slog"
 
+	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 )
 
@@ -17,6 +18,17 @@ type Run interface {
 	Log(level slog.Level, text string, attrs ...slog.Attr)
 	Debugs() bool
 
+	// Taped reports whether the run is recorded, replayed or durable. Otherwise nobody reads the bodies of its calls.
+	Taped() bool
+	// Resume follows a wait. It ends the run if that was stopped or its deadline has passed.
+	Resume()
+	// End ends the run. After an interruption the message waits a while before its next one.
+	End(abi.End)
+	// Kept returns a place that lasts as long as the guest's memory, or nil if that serves only this message.
+	Kept(k *Kind) *any
+
+	// Seat returns the message's seat at its handler's resource, or nil.
+	Seat() Seat
 	// Bucket returns the handler's place in the host's store, or nil.
 	Bucket() drivers.Bucket
 	// Defer adds a message to the run's result, if its queue would accept it.
@@ -35,7 +47,7 @@ type Guest interface {
 	Memory(ptr, n uint64) []byte
 	// Charge looks at the deadline if that many bytes take long to touch.
 	Charge(bytes int)
-	// Starting reports whether the instance starts, and has no message yet. Every call is refused then.
+	// Starting reports whether the instance starts, and has no message yet. Only a call that Relays works then.
 	Starting() bool
 	Session(k *Kind) Session
 

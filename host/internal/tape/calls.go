@@ -11,7 +11,9 @@ import (
 
 // Ask notes a call before it is made. If an earlier run has the answer, it sets that, and x.Replayed.
 func (t *Tape) Ask(x *Exchange) {
-	t.CatchUp()
+	if t.CatchUp(); !x.Op.Tentative {
+		t.commit()
+	}
 	c := x.Call
 	if x.Op.Noted != nil {
 		c = x.Op.Noted(c)
@@ -111,7 +113,7 @@ func (t *Tape) Answered(x *Exchange) {
 	default:
 		s := stepAnswer(x.index, a)
 		s.Expired = t.sourcesOf(x.Expired)
-		t.journal.Add(Step{Answer: s}, x.write)
+		t.store(Step{Answer: s}, x.write)
 	}
 }
 

@@ -35,6 +35,7 @@ type durable struct {
 	dozed    bool // the guest has slept a part of sleeps[0]
 
 	inputs
+	tentative
 }
 
 // pastCall is a call of an earlier run.
@@ -124,7 +125,7 @@ func (t *Tape) step() {
 // note adds a step to the journal, if there is one and the step is new.
 func (t *Tape) note(s Step) {
 	if t.durable != nil && t.replay == nil {
-		t.journal.Add(s, false)
+		t.store(s, false)
 	}
 }
 
@@ -133,7 +134,7 @@ func (t *Tape) add(s Step) {
 	if read := t.read; len(read) > 0 {
 		s.Read, t.read = &read, nil
 	}
-	t.journal.Add(s, false)
+	t.store(s, false)
 }
 
 // meet prepares a call of a durable run. c is the call as it is noted. A call that may change something is made only when
@@ -149,10 +150,18 @@ func (t *Tape) meet(x *Exchange, c *capability.Call) {
 		t.skipWaits(x.index)
 		t.skipSleeps(x.index)
 	}
-	if t.replay != nil {
+	switch {
+	case t.replay != nil:
 		call = t.repeatCall(x, call)
-	} else if t.add(Step{Call: call}); x.write {
-		t.sync()
+	case x.Op.Tentative:
+		if t.held == nil {
+			t.held = []Step{}
+		}
+		t.add(Step{Call: call})
+	default:
+		if t.add(Step{Call: call}); x.write {
+			t.sync()
+		}
 	}
 	if x.write {
 		x.Key = t.key(call.Sum)

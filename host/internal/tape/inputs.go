@@ -153,7 +153,7 @@ func fits(plain, hidden string) bool {
 // renews reports whether a call is made again, because the credentials in its answer have expired.
 func (t *Tape) renews(x *Exchange, call *StepCall, a *capability.Answer) bool {
 	t.answers = append(t.answers, pastAnswer{x.index, call, a})
-	if x.write || t.current.Strict || !slices.Contains(t.current.Expired, x.index) {
+	if x.write || x.Op.Tentative || t.current.Strict || !slices.Contains(t.current.Expired, x.index) {
 		return false
 	}
 	x.expired = a

@@ -80,6 +80,7 @@ func (t *Tape) Silent() bool {
 
 // sleepAtBroker ends the run. In the next one the sleep is over.
 func (t *Tape) sleepAtBroker(until int64) {
+	t.commit()
 	t.add(Step{Sleep: &Sleep{until}})
 	t.sync()
 	t.suspend(time.Unix(0, until), "the handler sleeps")

@@ -36,7 +36,7 @@ var (
 	ErrBadSignal   = errors.New("a signal cannot be read")
 )
 
-// Step is something that a durable run did or learned. One of the fields is set, beside Read. Released hosts refuse other
+// Step is something that a durable run did or learned. One of the fields is set, beside Read and Commit. Released hosts refuse other
 // kinds of steps, and ignore other fields of these.
 type Step struct {
 	Run     *RunStart    `json:"run,omitempty"`
@@ -46,9 +46,12 @@ type Step struct {
 	Sleep   *Sleep       `json:"sleep,omitempty"`
 	Tick    *Tick        `json:"tick,omitempty"`
 	Refused *RefusedSend `json:"refused,omitempty"`
+	Verdict *Verdict     `json:"verdict,omitempty"` // only for handlers that released hosts cannot run
 
 	// Read has the settings that the run has read since its last call or sleep.
 	Read *Settings `json:"read,omitempty"`
+	// Commit is set if the step stands only with the commit of this name.
+	Commit string `json:"commit,omitempty"`
 }
 
 // RunStart says that a run took over. Times are Unix nanoseconds.

@@ -35,6 +35,9 @@ type Run interface {
 	// Become gives the guest the counts of an earlier run.
 	Become(t drivers.Tally, maxAttempts int)
 
+	// CommitStep commits the effects of the Tentative calls so far under a name, or ends the run.
+	CommitStep(name string)
+
 	// Busy reports whether the guest has open calls.
 	Busy() bool
 	// Poll really waits. It returns true if the time ended the wait.

@@ -56,6 +56,11 @@ func NewMigrate(g *cli.Globals) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if len(conf.Resources) > 0 && len(args) == 0 && !show {
+				if err := migrateResources(c.Context(), c.OutOrStdout(), conf); err != nil {
+					return err
+				}
+			}
 			brokers, err := migratable(conf, args, show)
 			if err != nil {
 				return err
@@ -107,7 +112,7 @@ func migratable(c *config.Config, args []string, sql bool) ([]config.Broker, err
 		}
 		names = args
 	}
-	if len(names) == 0 {
+	if len(names) == 0 && len(c.Resources) == 0 {
 		return nil, cli.Fail(cli.ExitUsage, "add one with driver = \"postgres\" or \"nats\"",
 			errors.New("the configuration has no broker that can be migrated"))
 	}
@@ -116,6 +121,24 @@ func migratable(c *config.Config, args []string, sql bool) ([]config.Broker, err
 		brokers[i] = c.Brokers[name]
 	}
 	return brokers, nil
+}
+
+// migrateResources makes the inboxes of the databases.
+func migrateResources(ctx context.Context, out io.Writer, c *config.Config) error {
+	r, err := host.OpenResources(c, slog.New(slog.DiscardHandler))
+	if err != nil {
+		return err
+	}
+	defer r.Close()
+	for _, one := range r.All {
+		if _, err := one.Migrate(ctx); err != nil {
+			return cli.Fail(cli.ExitNotFine, "", fmt.Errorf("%s: %w", one, err))
+		}
+		if _, err := fmt.Fprintf(out, "%s: has its inbox\n", one); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // replicate adds replicas to the streams of a NATS broker.

@@ -6,6 +6,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/capability/kv"
 	"github.com/guesthand/guesthand/host/internal/capability/send"
 	"github.com/guesthand/guesthand/host/internal/capability/signal"
+	"github.com/guesthand/guesthand/host/internal/capability/sql"
 	"github.com/guesthand/guesthand/host/internal/capability/web"
 )
 
@@ -15,6 +16,7 @@ var All = []*capability.Kind{
 	kv.Kind,
 	send.Kind,
 	signal.Kind,
+	sql.Kind,
 }
 
 // Named returns the Op with this name and its capability, or nil twice.

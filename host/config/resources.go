@@ -1,0 +1,82 @@
+package config
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/capability"
+	"github.com/guesthand/guesthand/host/internal/capability/builtin"
+)
+
+// Resource is something that handlers share through a capability, such as [databases.NAME].
+type Resource struct {
+	Table, Name string
+	Settings    drivers.Settings
+}
+
+// Format leaves out the settings, because they have passwords.
+func (r Resource) Format(f fmt.State, _ rune) { fmt.Fprintf(f, "[%s.%s]", r.Table, r.Name) }
+
+// MarshalJSON does the same.
+func (r Resource) MarshalJSON() ([]byte, error) { return json.Marshal(fmt.Sprint(r)) }
+
+// withResources adds the tables that capabilities describe to the keys of the file.
+func (c *Config) withResources(known fields) fields {
+	for _, k := range builtin.All {
+		if d := k.Resources; d != nil {
+			known[d.Table] = func(n node) {
+				for _, child := range n.children() {
+					c.Resources = append(c.Resources, readResource(child, d))
+				}
+			}
+		}
+	}
+	return known
+}
+
+func readResource(n node, d *capability.Resources) Resource {
+	r, before := Resource{Table: d.Table, Name: n.name(), Settings: drivers.Settings{}}, len(n.issues)
+	if !queueName.MatchString(r.Name) {
+		n.fail("is not a %s name; %s", d.Key, queueNameRule)
+	}
+	if readSettings(n, fields{}, d.Key, d.Settings, r.Settings); len(n.issues) == before {
+		if key, err := d.Check(r.Settings); err != nil {
+			n.key(key).fail("%v", err)
+		}
+	}
+	return r
+}
+
+// missingResources returns a text for each key of a handler that names a resource which is not there.
+func (c *Config) missingResources(h *Handler) map[string]string {
+	missing := map[string]string{}
+	for _, k := range builtin.All {
+		if k.Resources == nil {
+			continue
+		}
+		names := map[string]bool{}
+		for _, r := range c.Resources {
+			names[r.Name] = r.Table == k.Resources.Table
+		}
+		switch name := h.Grants[k.Key].Text(k.Resources.Key); {
+		case name == "" || names[name]:
+		case len(names) == 0:
+			missing[k.Key] = fmt.Sprintf("there is no [%s.%s]; add it, with its url", k.Resources.Table, name)
+		default:
+			missing[k.Key] = fmt.Sprintf("there is no [%s.%s]; %s", k.Resources.Table, name, didYouMean(name, names))
+		}
+	}
+	return missing
+}
+
+func (c *Config) checkResources(root node) {
+	for _, job := range slices.Sorted(maps.Keys(c.Handlers)) {
+		h := c.Handlers[job]
+		for key, text := range c.missingResources(&h) {
+			root.key("handlers", job, key).fail("%s", text)
+		}
+	}
+}

@@ -1,0 +1,174 @@
+package sql
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/capability"
+	"github.com/guesthand/guesthand/host/internal/capability/sql/pool"
+	"github.com/guesthand/guesthand/host/logkey"
+)
+
+// database implements capability.Resource.
+type database struct {
+	name, url string
+	log       *slog.Logger
+	pool      *pool.Pool
+	inbox     inbox
+
+	claims         atomic.Bool // a run has used the inbox
+	entry, cleaned trouble
+	slow           slowness
+	warned         sync.Map // jobs
+}
+
+func openDatabase(name string, s drivers.Settings, log *slog.Logger) (capability.Resource, error) {
+	return &database{name: name, url: s.Text("url"), log: log.With("database", name),
+		pool:  pool.New(s.Text("url"), s.Text("password"), s.Integer("pool")),
+		inbox: inbox{s.Text("inbox"), s.Duration("keep")}}, nil
+}
+
+// TrySeat implements capability.Resource.
+func (d *database) TrySeat() capability.Seat {
+	if !d.pool.TryAdmit() {
+		return nil
+	}
+	return &seat{db: d, places: 1}
+}
+
+// AwaitSeat implements capability.Resource.
+func (d *database) AwaitSeat(ctx context.Context) capability.Seat {
+	if d.pool.Admit(ctx) != nil {
+		return nil
+	}
+	return &seat{db: d, places: 1}
+}
+
+// Commits implements capability.Resource. Without a transaction, a crash would leave writes that the journal does not know.
+func (*database) Commits(grant drivers.Settings, durable bool) bool {
+	return durable || grant["transaction"] == true
+}
+
+// Outcome implements capability.Resource.
+func (d *database) Outcome(ctx context.Context, key []byte) (outcome []byte, err error) {
+	err = d.pool.Use(ctx, func(c *pool.Conn) (err error) {
+		outcome, err = d.inbox.outcome(ctx, c, key)
+		return err
+	})
+	return outcome, d.advised(err)
+}
+
+// noteEntry notes whether a run could claim its message.
+func (d *database) noteEntry(err error) error {
+	d.claims.Store(true)
+	if refused := (*pgconn.PgError)(nil); err == nil || errors.As(err, &refused) && !errors.Is(err, pool.ErrLost) {
+		d.entry.note(d.advised(err))
+	}
+	return d.advised(err)
+}
+
+// advised adds what to do about an error of the inbox.
+func (d *database) advised(err error) error {
+	var refused *pgconn.PgError
+	if !errors.As(err, &refused) {
+		return err
+	}
+	switch refused.Code {
+	case "42P01", "3F000":
+		return fmt.Errorf("it has no table %s.inbox; run guesthand migrate", d.inbox.schema)
+	case "42501":
+		return fmt.Errorf("%[1]s; let the table's owner run: GRANT USAGE ON SCHEMA %[2]s TO ROLE; GRANT SELECT, INSERT, UPDATE, DELETE ON %[2]s.inbox TO ROLE",
+			refused.Message, d.inbox.schema)
+	case "25006":
+		return fmt.Errorf("%s; the url must lead to the primary, and the role must be able to write", refused.Message)
+	}
+	return err
+}
+
+func (d *database) warnOfWait(job string) {
+	if _, told := d.warned.LoadOrStore(job, true); !told {
+		d.log.Warn("a transaction stays open while its handler waits for a request or sleeps; it holds a connection and its locks meanwhile",
+			logkey.Job, job)
+	}
+}
+
+// Check implements capability.Resource.
+func (d *database) Check(ctx context.Context, commits bool) (found []drivers.Finding, err error) {
+	err = d.pool.Use(ctx, func(c *pool.Conn) (err error) {
+		if found, err = d.describe(ctx, c); err != nil || !commits {
+			return err
+		}
+		if _, _, err := d.inbox.look(ctx, c); err != nil {
+			return err
+		}
+		defer c.Reset(ctx)
+		trial := capability.Visit{Key: []byte("check")}
+		if _, err = d.inbox.claim(ctx, c, []string{"BEGIN"}, &trial); err == nil {
+			_, err = c.Query(ctx, "DELETE FROM "+d.inbox.table()+" WHERE key = "+literal(trial.Key))
+		}
+		return err
+	})
+	return found, d.advised(err)
+}
+
+// describe says what handlers find at the server.
+func (d *database) describe(ctx context.Context, c *pool.Conn) ([]drivers.Finding, error) {
+	answers, err := c.Query(ctx, `SELECT current_setting('server_version'), current_user, rolsuper, current_setting('log_timezone'),
+		current_setting('server_version_num')::int < 150000, current_setting('synchronous_commit') = 'off' FROM pg_catalog.pg_roles WHERE rolname = current_user`)
+	if err != nil {
+		return nil, err
+	}
+	row := answers[0].Rows[0]
+	found := []drivers.Finding{{Text: fmt.Sprintf("PostgreSQL %s, role %s, time zone %s", row[0], row[1], c.Setting("TimeZone"))}}
+	warn := func(when bool, format string, args ...any) {
+		if when {
+			found = append(found, drivers.Finding{Warning: true, Text: fmt.Sprintf(format, args...)})
+		}
+	}
+	warn(string(row[2]) == "t", "role %s is a superuser, so handlers can read files and run programs on the server; use a role with only the rights that they need", row[1])
+	warn(string(row[4]) == "t", "drivers are told that this is PostgreSQL 15, and may send what it does not know; upgrade it")
+	warn(string(row[5]) == "t", "synchronous_commit is off, so a crash of the server loses writes whose messages are done")
+	// The session cannot see the server's own TimeZone, but initdb gives the log the same.
+	warn(!slices.Contains([]string{"UTC", "Etc/UTC", "GMT"}, string(row[3])) && !strings.Contains(strings.ToLower(d.url), "timezone"),
+		"the server's time zone seems to be %[1]s, but handlers get UTC; add timezone=%[1]s or timezone=UTC to the url", row[3])
+	return found, nil
+}
+
+// Migrate implements capability.Resource.
+func (d *database) Migrate(ctx context.Context) (applied bool, err error) {
+	err = d.pool.Use(ctx, func(c *pool.Conn) error {
+		defer c.Reset(ctx)
+		// IF NOT EXISTS fails if two do it at once.
+		_, err := c.Query(ctx, "BEGIN ISOLATION LEVEL READ COMMITTED", "SELECT pg_catalog.pg_advisory_xact_lock(pg_catalog.hashtext('guesthand inbox'))")
+		if err != nil {
+			return err
+		}
+		schema, table, err := d.inbox.look(ctx, c)
+		if err != nil || table {
+			return err
+		}
+		steps := d.inbox.migration()
+		if schema { // IF NOT EXISTS still needs the right to make one
+			steps = steps[1:]
+		}
+		_, err = c.Query(ctx, append(steps, "COMMIT")...)
+		applied = err == nil
+		return err
+	})
+	return applied, err
+}
+
+// Migration implements capability.Resource.
+func (d *database) Migration() string { return strings.Join(d.inbox.migration(), ";\n") + ";\n" }
+
+// Close implements capability.Resource.
+func (d *database) Close() { d.pool.Close() }

@@ -1,0 +1,329 @@
+package sql
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"github.com/jackc/pgx/v5/pgproto3"
+	"github.com/jackc/pgx/v5/pgtype"
+
+	"github.com/guesthand/guesthand/host/internal/capability"
+	"github.com/guesthand/guesthand/host/internal/capability/sql/statement"
+)
+
+// Records and journals have statements and results as JSON. Values stand under the names of their columns, so that `redact`
+// finds them. A name may occur twice. The host's own names begin with $, so that `redact` does not find those. A value
+// without a text is {"$hex": its bytes}.
+
+// notedResult is a result in a tape.
+type notedResult struct {
+	Tag  string            `json:"$tag,omitempty"`
+	Rows []json.RawMessage `json:"$rows,omitempty"`
+	// Columns has TYPE,SIZE,MODIFIER,TABLE,NUMBER,NAME for each.
+	Columns *[]string `json:"$columns,omitempty"`
+	Params  []uint32  `json:"$parameters,omitempty"`
+	// Copy has the data of a COPY TO under the key of copyKey. Begins is its CopyOutResponse.
+	Copy   map[string][]json.RawMessage `json:"$copy,omitempty"`
+	Begins []byte                       `json:"$begins,omitempty"`
+	// Error and each of Aside are a message's kind, and then the texts of its body.
+	Error []string   `json:"$error,omitempty"`
+	Aside [][]string `json:"$aside,omitempty"`
+}
+
+// note returns the shape of a statement, and its values.
+func (w *work) note() (shape string, values []byte) {
+	b, n := []byte{'{'}, 0
+	shape = w.Shape(func(v statement.Value) {
+		n++
+		b = appendKey(b, cmp.Or(v.Column, "$"+strconv.Itoa(n)))
+		switch i := v.Param - 1; {
+		case i < 0:
+			b = appendValue(b, 0, asText, []byte(v.Constant))
+		case i >= len(w.bind.Parameters) || len(b) > maxNotedValues:
+			b = append(b, "null"...)
+		default:
+			b = appendValue(b, w.typeOf(i), formatOf(w.bind.ParameterFormatCodes, i), w.bind.Parameters[i])
+		}
+	})
+	if w.Kind == statement.CopyIn {
+		b = appendValue(appendKey(b, copyKey(w)), 0, asText, append([]byte{}, w.copied...))
+	}
+	if len(b) == 1 {
+		return shape, nil
+	}
+	return shape, append(b, '}')
+}
+
+// maxNotedValues bounds a statement that has one large parameter many times. No tape keeps that much.
+const maxNotedValues = 64 << 20
+
+// copyKey is a name that `redact` takes for each of the columns that a COPY lists.
+func copyKey(w *work) string { return "[" + strings.Join(w.Names(), "][") + "]" }
+
+func appendKey(b []byte, name string) []byte {
+	if b[len(b)-1] != '{' {
+		b = append(b, ',')
+	}
+	return append(appendText(b, name), ':')
+}
+
+func appendText(b []byte, text string) []byte {
+	buffer := bytes.NewBuffer(b)
+	e := json.NewEncoder(buffer)
+	e.SetEscapeHTML(false)
+	_ = e.Encode(text) // a string always fits, and a buffer never fails
+	return buffer.Bytes()[:buffer.Len()-1]
+}
+
+func appendValue(b []byte, oid uint32, format int16, value []byte) []byte {
+	if value == nil {
+		return append(b, "null"...)
+	}
+	if text, ok := textOf(oid, format, value); ok {
+		return appendText(b, text)
+	}
+	return append(hex.AppendEncode(append(b, `{"$hex":"`...), value), `"}`...)
+}
+
+var jsonNumber = regexp.MustCompile(`^"-?(0|[1-9]\d*)(\.\d+)?"$`)
+
+// appendColumn is appendValue for a row, where numbers and truth values keep their type when they are redacted.
+func appendColumn(b []byte, f pgproto3.FieldDescription, value []byte) []byte {
+	from := len(b)
+	b = appendValue(b, f.DataTypeOID, f.Format, value)
+	switch text := b[from:]; f.DataTypeOID {
+	case pgtype.Int2OID, pgtype.Int4OID, pgtype.Int8OID, pgtype.Float4OID, pgtype.Float8OID, pgtype.NumericOID:
+		if jsonNumber.Match(text) {
+			return append(b[:from], text[1:len(text)-1]...)
+		}
+	case pgtype.BoolOID:
+		if value != nil && text[0] == '"' {
+			return strconv.AppendBool(b[:from], text[1] == 't')
+		}
+	}
+	return b
+}
+
+func textsOf(kind byte, body []byte) []string {
+	return append([]string{string(kind)}, strings.Split(strings.TrimSuffix(string(body), "\x00"), "\x00")...)
+}
+
+func messageOf(texts []string) ([]byte, error) {
+	if len(texts) == 0 || len(texts[0]) != 1 {
+		return nil, errors.New("a message has no kind")
+	}
+	return frame(nil, texts[0][0], []byte(strings.Join(texts[1:], "\x00")+"\x00")), nil
+}
+
+// note returns a result as JSON.
+func (r *result) note(w *work) []byte {
+	n := notedResult{Tag: r.tag, Params: r.params}
+	if r.table {
+		n.Columns = &[]string{}
+	}
+	for _, f := range r.fields {
+		*n.Columns = append(*n.Columns, fmt.Sprintf("%d,%d,%d,%d,%d,%s", f.DataTypeOID, f.DataTypeSize, f.TypeModifier, f.TableOID,
+			f.TableAttributeNumber, f.Name))
+	}
+	var copied []json.RawMessage
+	for rest := r.rows; len(rest) > 0; {
+		var kind byte
+		var body []byte
+		switch kind, body, rest = split(rest); kind {
+		case 'D':
+			n.Rows = append(n.Rows, r.noteRow(body))
+		case 'H':
+			n.Begins = body
+		case 'd':
+			copied = append(copied, appendValue(nil, 0, asText, body))
+		}
+	}
+	if n.Begins != nil {
+		n.Copy = map[string][]json.RawMessage{copyKey(w): copied}
+	}
+	for rest := r.aside; len(rest) > 0; {
+		kind, body, after := split(rest)
+		n.Aside, rest = append(n.Aside, textsOf(kind, body)), after
+	}
+	if r.err != nil {
+		kind, body, _ := split(put(nil, r.err))
+		n.Error = textsOf(kind, body)
+	}
+	var b bytes.Buffer
+	e := json.NewEncoder(&b)
+	if e.SetEscapeHTML(false); e.Encode(n) != nil {
+		panic("a result is not JSON")
+	}
+	return bytes.TrimSpace(b.Bytes())
+}
+
+func (r *result) noteRow(body []byte) []byte {
+	var row pgproto3.DataRow
+	if err := row.Decode(body); err != nil || len(row.Values) != len(r.fields) {
+		panic("the server's row does not fit its columns")
+	}
+	b := []byte{'{'}
+	for i, f := range r.fields {
+		b = appendColumn(appendKey(b, string(f.Name)), f, row.Values[i])
+	}
+	return append(b, '}')
+}
+
+// noted returns the result that an exchange has as JSON, in the formats that the work asks for.
+func noted(w *work, x *capability.Exchange) *result {
+	switch {
+	case x.Err != nil:
+		return &result{err: failure(codeNoConnection, "%v", x.Err)}
+	case len(x.Answer.Body) == 0:
+		return invented(w)
+	}
+	r, err := resultOf(w, x.Answer.Body)
+	if err != nil {
+		return &result{err: failure(codeNoData, "the noted answer cannot be read: %v", err)}
+	}
+	return r
+}
+
+// invented answers a statement that the recorded run did not have. A write goes through, so that `compare` sees what follows.
+func invented(w *work) *result {
+	rows := w.Returns || w.Reads || w.Verb == "SELECT" || w.Verb == "WITH"
+	switch {
+	case w.describe:
+		return &result{params: append(w.types[:len(w.types):len(w.types)], make([]uint32, max(0, w.Params-len(w.types)))...)}
+	case rows:
+		return &result{err: failure(codeNoData, "the recorded run did not ask for this")}
+	case w.Verb == "INSERT":
+		return &result{tag: "INSERT 0 1"}
+	case w.Verb == "UPDATE", w.Verb == "DELETE", w.Verb == "MERGE", w.Verb == "COPY":
+		return &result{tag: w.Verb + " 1"}
+	}
+	return &result{tag: w.Verb}
+}
+
+func resultOf(w *work, text []byte) (*result, error) {
+	var n notedResult
+	if err := json.Unmarshal(text, &n); err != nil {
+		return nil, err
+	}
+	r := &result{tag: n.Tag, params: n.Params, table: n.Columns != nil}
+	if r.table {
+		for i, column := range *n.Columns {
+			f := pgproto3.FieldDescription{Format: formatOf(w.bind.ResultFormatCodes, i)}
+			_, err := fmt.Sscanf(column, "%d,%d,%d,%d,%d,", &f.DataTypeOID, &f.DataTypeSize, &f.TypeModifier, &f.TableOID, &f.TableAttributeNumber)
+			if err != nil {
+				return nil, fmt.Errorf("column %q: %w", column, err)
+			}
+			f.Name = []byte(strings.SplitN(column, ",", 6)[5])
+			r.fields = append(r.fields, f)
+		}
+	}
+	for _, row := range n.Rows {
+		if err := r.addRow(row); err != nil {
+			return nil, err
+		}
+	}
+	if err := r.addCopy(&n); err != nil {
+		return nil, err
+	}
+	for _, texts := range n.Aside {
+		m, err := messageOf(texts)
+		if err != nil {
+			return nil, err
+		}
+		r.aside = append(r.aside, m...)
+	}
+	if n.Error == nil {
+		return r, nil
+	}
+	m, err := messageOf(n.Error)
+	if r.err = new(pgproto3.ErrorResponse); err == nil {
+		err = r.err.Decode(m[5:])
+	}
+	return r, err
+}
+
+func (r *result) addRow(object []byte) error {
+	d := json.NewDecoder(bytes.NewReader(object))
+	if _, err := d.Token(); err != nil {
+		return err
+	}
+	row := pgproto3.DataRow{Values: make([][]byte, len(r.fields))}
+	for i, f := range r.fields {
+		var value json.RawMessage
+		_, err := d.Token()
+		if err == nil {
+			err = d.Decode(&value)
+		}
+		if err == nil {
+			row.Values[i], err = bytesIn(value, f.DataTypeOID, f.Format)
+		}
+		if err != nil {
+			return fmt.Errorf("column %s: %w", f.Name, err)
+		}
+	}
+	r.rows = put(r.rows, &row)
+	return nil
+}
+
+func (r *result) addCopy(n *notedResult) error {
+	if n.Begins == nil {
+		return nil
+	}
+	r.rows = frame(r.rows, 'H', n.Begins)
+	for _, rows := range n.Copy {
+		for _, row := range rows {
+			data, err := bytesIn(row, 0, asText)
+			if err != nil {
+				return err
+			}
+			r.rows = frame(r.rows, 'd', data)
+		}
+	}
+	if n.Error == nil {
+		r.rows = frame(r.rows, 'c', nil)
+	}
+	return nil
+}
+
+// redacted is what package records puts in place of a text.
+const redacted = "redacted"
+
+// bytesIn is the opposite of appendColumn.
+func bytesIn(value json.RawMessage, oid uint32, format int16) ([]byte, error) {
+	text := string(value)
+	switch value[0] {
+	case 'n':
+		return nil, nil
+	case 't', 'f':
+		text = text[:1]
+	case '"':
+		if err := json.Unmarshal(value, &text); err != nil {
+			return nil, err
+		}
+	case '{':
+		var raw struct {
+			Hex *string `json:"$hex"`
+		}
+		if err := json.Unmarshal(value, &raw); err != nil {
+			return nil, err
+		}
+		if text = redacted; raw.Hex != nil {
+			return hex.AppendDecode([]byte{}, []byte(*raw.Hex))
+		}
+	}
+	if text == redacted {
+		text = standIn(oid, text)
+	}
+	b, ok := valueOf(oid, format, text)
+	if !ok {
+		return nil, fmt.Errorf("a value of type %d has no binary form", oid)
+	}
+	return b, nil
+}

@@ -1,0 +1,264 @@
+// Package pool keeps the connections to one PostgreSQL database, and decides who gets the next one.
+package pool
+
+import (
+	"container/list"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/guesthand/guesthand/host/internal/capability"
+	"github.com/guesthand/guesthand/host/internal/dialer"
+)
+
+const (
+	connectTime = 10 * time.Second
+	// fresh is how long after its last use a connection is trusted without a ping.
+	fresh    = time.Second
+	pingTime = 5 * time.Second
+	// maxIdle and maxAge let the server's processes end now and then, and the host follow a name that has another address.
+	maxIdle = 5 * time.Minute
+	maxAge  = time.Hour
+)
+
+// Pool has at most as many connections as places. Its methods may be called concurrently.
+type Pool struct {
+	url, password string
+	size          int
+	// unchecked is true if the server, or a proxy before it, has refused checkInterval.
+	unchecked atomic.Bool
+
+	mu             sync.Mutex // guards what follows
+	free           int        // places
+	runs, messages list.List  // of *waiter
+	stuck          int        // places of those who wait for another one
+	idle           []*Conn    // the latest last
+	inUse          int
+	unreachable    error
+	since          time.Time // when it became unreachable
+}
+
+// New returns a pool without connections. password may be "".
+func New(url, password string, size int) *Pool {
+	return &Pool{url: url, password: password, size: size, free: size}
+}
+
+// checkInterval makes the server end a statement whose host was killed.
+const checkInterval = "client_connection_check_interval"
+
+// Config returns how a URL is connected to. It reads the files of certificates. Its error does not show the URL.
+func Config(url, password string) (*pgconn.Config, error) {
+	c, err := pgconn.ParseConfig(url)
+	if bad := (*pgconn.ParseConfigError)(nil); errors.As(err, &bad) {
+		bad.ConnString = ""
+		return nil, errors.New(strings.TrimPrefix(bad.Error(), "cannot parse ``: "))
+	} else if err != nil {
+		return nil, err
+	}
+	if password != "" {
+		c.Password = password
+	}
+	for name, value := range map[string]string{"application_name": "guesthand", "TimeZone": "UTC", "DateStyle": "ISO"} {
+		if !Sets(c, name) {
+			c.RuntimeParams[name] = value
+		}
+	}
+	c.RuntimeParams["client_encoding"], c.RuntimeParams["standard_conforming_strings"] = "UTF8", "on"
+	another := func(f *pgconn.FallbackConfig) bool { return f.Host != c.Host || f.Port != c.Port }
+	if c.ValidateConnect == nil && slices.ContainsFunc(c.Fallbacks, another) {
+		c.ValidateConnect = pgconn.ValidateConnectTargetSessionAttrsReadWrite
+	}
+	if c.ConnectTimeout <= 0 {
+		c.ConnectTimeout = connectTime
+	}
+	alive := net.KeepAliveConfig{Enable: true, Idle: 15 * time.Second, Interval: 5 * time.Second, Count: 3}
+	c.DialFunc = dialer.Confined(&net.Dialer{KeepAliveConfig: alive}).DialContext
+	return c, nil
+}
+
+// Sets reports whether a configuration has a value for a setting of the server.
+func Sets(c *pgconn.Config, setting string) bool {
+	setting = strings.ToLower(setting)
+	for name, value := range c.RuntimeParams {
+		if strings.ToLower(name) == setting || name == "options" && strings.Contains(strings.ToLower(value), setting+"=") {
+			return true
+		}
+	}
+	return false
+}
+
+func (p *Pool) connect(ctx context.Context) (*Conn, error) {
+	c, err := Config(p.url, p.password)
+	if err != nil {
+		return nil, err
+	}
+	checked := !p.unchecked.Load() && !Sets(c, checkInterval)
+	if checked {
+		c.RuntimeParams[checkInterval] = "1s"
+	}
+	pg, err := pgconn.ConnectConfig(ctx, c)
+	if err != nil && checked && strings.Contains(err.Error(), checkInterval) {
+		p.unchecked.Store(true)
+		return p.connect(ctx)
+	}
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.ConnectTimeout)
+	defer cancel()
+	return newConn(ctx, p, pg)
+}
+
+// Get returns a connection for a place. Put must follow. If the server cannot be reached, the error wraps
+// capability.ErrUnreachable.
+func (p *Pool) Get(ctx context.Context) (*Conn, error) {
+	for c := p.takeIdle(); c != nil; c = p.takeIdle() {
+		if time.Since(c.used) < fresh || c.ping(ctx) == nil {
+			return c, nil
+		}
+		if p.Put(c); ctx.Err() != nil {
+			return nil, ctx.Err()
+		}
+		p.closeIdle(0)
+	}
+	c, err := p.connect(ctx)
+	if err != nil && ctx.Err() != nil {
+		return nil, ctx.Err()
+	}
+	if p.noteReach(err); err != nil {
+		return nil, fmt.Errorf("%w: %s", capability.ErrUnreachable, oneLine(err))
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.inUse++
+	return c, nil
+}
+
+// oneLine is for the errors of pgconn, which have a line for each address that was tried.
+func oneLine(err error) string { return strings.Join(strings.Fields(err.Error()), " ") }
+
+func (c *Conn) ping(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, pingTime)
+	defer cancel()
+	_, err := c.Query(ctx, "SELECT")
+	if err != nil {
+		c.close()
+	}
+	return err
+}
+
+func (p *Pool) takeIdle() *Conn {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	n := len(p.idle)
+	if n == 0 {
+		return nil
+	}
+	c := p.idle[n-1]
+	p.idle = slices.Delete(p.idle, n-1, n)
+	p.inUse++
+	return c
+}
+
+// Put takes a connection back. It must be as Get returned it, or Broken.
+func (p *Pool) Put(c *Conn) {
+	if c.used = time.Now(); !c.broken && (c.Status != 'I' || c.Unsynced || c.used.Sub(c.opened) > maxAge) {
+		c.quit()
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.inUse--; !c.broken {
+		p.idle = append(p.idle, c)
+	}
+}
+
+// quit closes a connection so that the server does not log it.
+func (c *Conn) quit() {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	c.broken = true
+	_ = c.pg.Close(ctx) // the socket is closed in any case
+}
+
+// closeIdle closes the connections that have been idle for that long.
+func (p *Pool) closeIdle(d time.Duration) {
+	p.mu.Lock()
+	n := 0
+	for n < len(p.idle) && time.Since(p.idle[n].used) >= d {
+		n++
+	}
+	old := slices.Clone(p.idle[:n])
+	p.idle = slices.Delete(p.idle, 0, n)
+	p.mu.Unlock()
+	for _, c := range old {
+		c.quit()
+	}
+}
+
+// Close closes the idle connections. All places must have been given back.
+func (p *Pool) Close() { p.closeIdle(0) }
+
+// noteReach notes whether the server has answered.
+func (p *Pool) noteReach(err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.unreachable == nil {
+		p.since = time.Now()
+	}
+	p.unreachable = err
+	p.handOut()
+}
+
+// Use gives f a connection for statements of the host, which must leave nothing on it.
+func (p *Pool) Use(ctx context.Context, f func(*Conn) error) error {
+	if err := p.Take(ctx, 0); err != nil {
+		return err
+	}
+	defer p.Release()
+	c, err := p.Get(ctx)
+	if err != nil {
+		return err
+	}
+	defer p.Put(c)
+	return f(c)
+}
+
+// Probe finds out whether the server answers, and how long that takes. It also closes connections that nobody needs.
+func (p *Pool) Probe(ctx context.Context) (took time.Duration, err error) {
+	p.closeIdle(maxIdle)
+	err = p.Use(ctx, func(c *Conn) error {
+		began := time.Now()
+		err := c.ping(ctx)
+		if took = time.Since(began); ctx.Err() == nil {
+			p.noteReach(err)
+		}
+		return err
+	})
+	return took, err
+}
+
+// State returns the pool's numbers, and a problem if the server cannot be reached.
+func (p *Pool) State() capability.State {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	s := capability.State{Size: p.size, InUse: p.inUse, Idle: len(p.idle), Waiting: p.runs.Len() + p.messages.Len()}
+	if p.unreachable != nil {
+		s.Problems = []capability.Problem{{What: capability.ErrUnreachable.Error(), Cause: oneLine(p.unreachable), Since: p.since}}
+	}
+	return s
+}
+
+// Reachable reports whether the server has answered the last try.
+func (p *Pool) Reachable() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.unreachable == nil
+}

@@ -1,0 +1,286 @@
+package sql
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"strconv"
+	"strings"
+
+	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/bytesize"
+	"github.com/guesthand/guesthand/host/internal/capability"
+	"github.com/guesthand/guesthand/host/internal/capability/sql/pool"
+	"github.com/guesthand/guesthand/host/internal/capability/sql/statement"
+)
+
+const (
+	// maxClients is how many connections a guest may have at once.
+	maxClients = 100
+	// keptAnswers times the key answer is what the host keeps for the connections of a guest: prepared statements, the data of a
+	// COPY, rows that wait in portals.
+	keptAnswers = 4
+)
+
+var errStarting = failure(codeNoConnection, "a module may connect while it starts, but statements need a message; move this one into the handler")
+
+// session is the capability's part in a run.
+type session struct {
+	kind    *capability.Kind
+	run     capability.Run
+	granted bool
+	grant   grant
+	clients map[uint64]*client
+
+	// These are about the current call of sendOp.
+	send           *capability.Exchange
+	others         int // bytes that the other clients keep
+	read, reserved int // bytes of results
+	client         *client
+	work           *work // that the tape is asked about
+
+	fault     error  // ends the run
+	faultedAt string // the shape of the statement
+}
+
+var (
+	_ capability.Holder  = (*session)(nil)
+	_ capability.Stepper = (*session)(nil)
+)
+
+func begin(k *capability.Kind, r capability.Run, g any) capability.Session {
+	settings, granted := g.(drivers.Settings)
+	return &session{kind: k, run: r, granted: granted, grant: grantOf(settings)}
+}
+
+// seat returns nil in a run that has none: a replay.
+func (s *session) seat() *seat {
+	own, _ := s.run.Seat().(*seat)
+	return own
+}
+
+// Admit implements capability.Session.
+func (s *session) Admit(x *capability.Exchange) error {
+	switch host, _, _ := strings.Cut(x.Target, "/"); {
+	case !s.granted:
+		return fmt.Errorf(`%w: the handler has no database; add sql = "NAME" of a [databases.NAME] to its table`, capability.ErrNotGranted)
+	case x.Op != sendOp && s.work == nil:
+		return fmt.Errorf("%w: a guest sends its statements with %s", capability.ErrMalformed, sendOp.Name)
+	case x.Op == sendOp && host != "" && !strings.EqualFold(host, s.grant.database):
+		return fmt.Errorf("%w: the handler may only connect to its database, postgres://%s, and not to %.100q (sql)",
+			capability.ErrNotGranted, s.grant.database, host)
+	}
+	return nil
+}
+
+// Answered implements capability.Session.
+func (*session) Answered(*capability.Exchange) {}
+
+// Do implements capability.Session.
+func (s *session) Do(ctx context.Context, x *capability.Exchange) (capability.Answer, error) {
+	if x.Op == sendOp {
+		return s.relay(x)
+	}
+	w := s.work
+	if w.result == nil {
+		seat := s.seat()
+		if seat == nil {
+			s.run.End(abi.End{Cause: abi.Load, Text: "sql: this run has no connection to database " + s.grant.database})
+		}
+		if err := seat.mode.execute(ctx, s.client, s.client.ahead(w), s.room); err != nil {
+			s.fault, s.faultedAt = err, x.Target
+			return capability.Answer{}, fmt.Errorf("%w: %w", capability.ErrUnavailable, err)
+		}
+	}
+	var a capability.Answer
+	if w.result.err != nil {
+		a.Status = http.StatusBadRequest
+	}
+	if s.run.Taped() {
+		a.Body = w.result.note(w)
+	}
+	return a, nil
+}
+
+// relay gives bytes of the guest to their client.
+func (s *session) relay(x *capability.Exchange) (a capability.Answer, err error) {
+	_, digits, _ := strings.Cut(x.Target, "/")
+	n, err := strconv.ParseUint(digits, 10, 64)
+	if err != nil {
+		return a, fmt.Errorf("%w: the target of %s is HOST/NUMBER", capability.ErrMalformed, sendOp.Name)
+	}
+	s.run.Charge(len(x.Body))
+	c := s.clientOf(n)
+	s.send, s.others, s.read, s.reserved = x, -c.size(), 0, 0
+	for _, other := range s.clients {
+		s.others += other.size()
+	}
+	a.Body, err = c.write(nil, x.Body, s)
+	if err == nil && s.run.Starting() && (len(c.in) > 0 || len(c.plan) > 0) {
+		err = errors.New("while the module starts, each call must end where the driver waits for an answer")
+	}
+	switch {
+	case errors.Is(err, errTooLarge):
+		s.run.End(abi.End{Cause: abi.Limit, Text: fmt.Sprintf("sql: %v; the limit is %s (sql.answer)", err, bytesize.Text(uint64(s.grant.answer)))})
+	case err != nil:
+		s.run.End(abi.End{Cause: abi.Trap, Text: "sql: the handler does not follow PostgreSQL's protocol: " + err.Error()})
+	case c.closed, s.run.Starting():
+		s.drop(c)
+		delete(s.clients, n)
+	}
+	return a, nil
+}
+
+// clientOf returns a guest's connection. One that the host does not know has only had its handshake.
+func (s *session) clientOf(n uint64) *client {
+	if kept := s.run.Kept(s.kind); kept != nil {
+		if *kept == nil {
+			*kept = map[uint64]*client{}
+		}
+		s.clients = (*kept).(map[uint64]*client)
+	} else if s.clients == nil {
+		s.clients = map[uint64]*client{}
+	}
+	if s.clients[n] == nil {
+		if len(s.clients) >= maxClients {
+			s.run.End(abi.End{Cause: abi.Limit, Text: fmt.Sprintf("sql: the handler has %d connections; close some, or use a pool", maxClients)})
+		}
+		s.clients[n] = newClient()
+	}
+	return s.clients[n]
+}
+
+// drop ends the session of a connection.
+func (s *session) drop(c *client) {
+	if c.open() && c.wrote && c.status != failed {
+		s.run.Log(slog.LevelWarn, "sql: a transaction has written, but was not committed; it is rolled back")
+	}
+	if seat := s.seat(); seat != nil {
+		seat.mode.drop(c)
+	}
+}
+
+// fits checks what the host keeps for a client, and the size of its answer so far.
+func (s *session) fits(c *client, answer int) error {
+	switch {
+	case answer > 2*s.grant.answer: // room has seen what the server sent, but a tape or a portal gives more
+		return fmt.Errorf("%w: an answer of over %d bytes", errTooLarge, answer)
+	case s.others+c.size() > keptAnswers*s.grant.answer:
+		return fmt.Errorf("%w: the host would have to keep over %d times the limit for prepared statements, a batch, the data of a COPY or unread rows",
+			errTooLarge, keptAnswers)
+	}
+	return nil
+}
+
+// errNoMemory means that the host has none for an answer.
+var errNoMemory = errors.New("the host has no memory for the answer")
+
+// reserveStep is in which parts an answer counts against the host's memory. The first is free.
+const reserveStep = 256 << 10
+
+// room counts a message of the server.
+func (s *session) room(size int) error {
+	if s.read += size; s.read > s.grant.answer {
+		return pool.ErrTooLarge
+	}
+	if more := (s.read - s.reserved) / reserveStep * reserveStep; more > 0 {
+		if !s.send.Reserve(2 * more) { // in the result, and in the guest's answer
+			return errNoMemory
+		}
+		s.reserved += more
+	}
+	return nil
+}
+
+// ask returns the result of a work, from the server or from a tape. If there is none, it ends the run: a guest that got an error
+// could catch it, and succeed without its writes.
+func (s *session) ask(c *client, w *work) *result {
+	if s.run.Starting() {
+		return &result{err: errStarting}
+	}
+	op, call := executeOp, capability.Call{}
+	if w.describe {
+		op = describeOp
+	}
+	if call.Name = op.Name; s.run.Taped() && !w.describe {
+		call.Target, call.Body = w.note()
+	} else {
+		call.Target = w.Shape(nil)
+	}
+	if w.Kind == statement.Empty {
+		call.Target = "COMMIT" // see client.sync
+	}
+	s.client, s.work = c, w
+	x := s.run.Do(s.kind, op, call)
+	s.work = nil
+	if s.fault != nil {
+		s.fail()
+	}
+	if w.result == nil || s.run.Taped() { // a taped run gets the very bytes that its replay will
+		w.result = noted(w, x)
+	}
+	w.asked, w.copied = true, nil
+	c.note(w)
+	return w.result
+}
+
+// fail ends the run for its fault.
+func (s *session) fail() {
+	text := "sql: " + s.fault.Error()
+	if s.faultedAt != "" {
+		text += ", at: " + drivers.Abridge(s.faultedAt, maxShown)
+	}
+	if errors.Is(s.fault, pool.ErrTooLarge) {
+		s.run.End(abi.End{Cause: abi.Limit, Text: fmt.Sprintf("%s; the limit is %s (sql.answer): read fewer rows at a time, or raise it",
+			text, bytesize.Text(uint64(s.grant.answer)))})
+	}
+	s.run.End(s.seat().endFor(s.fault, text))
+}
+
+// Waits implements capability.Holder.
+func (s *session) Waits() {
+	if seat := s.seat(); seat != nil {
+		seat.mode.waits()
+	}
+}
+
+// CommitStep implements capability.Stepper.
+func (s *session) CommitStep(ctx context.Context, name string) {
+	for _, c := range s.clients {
+		if c.open() && (c.acted || c.isolation > statement.ReadCommitted) {
+			s.run.End(abi.End{Cause: abi.Returned, Outcome: abi.Outcome{Kind: abi.Permanent, Code: abi.CodePermanent},
+				Text: "sql: a durable handler must commit or roll back its transaction before it makes another call or sleeps"})
+		}
+	}
+	if seat := s.seat(); seat != nil {
+		if s.fault, s.faultedAt = seat.transaction.commitStep(ctx, name), "COMMIT"; s.fault != nil {
+			s.run.Resume()
+			s.fail()
+		}
+	}
+}
+
+// Ends implements capability.Holder.
+func (s *session) Ends(end *abi.End) (reusable bool) {
+	reusable = true
+	for _, c := range s.clients {
+		if end.Cause == abi.Returned && end.Outcome.Kind == abi.Success {
+			s.drop(c)
+		}
+		reusable = reusable && !c.open() && !c.stays && !c.skipping && len(c.in)+len(c.plan) == 0
+	}
+	seat := s.seat()
+	if end.Cause != abi.Timeout || seat == nil {
+		return reusable
+	}
+	if s.fault != nil {
+		end.Text += " while the database worked on: " + drivers.Abridge(s.faultedAt, maxShown)
+	}
+	if cause := seat.excuse(); cause != nil {
+		*end = seat.endFor(cause, end.Text+"; "+cause.Error())
+	}
+	return reusable
+}

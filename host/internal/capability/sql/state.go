@@ -1,0 +1,168 @@
+package sql
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/guesthand/guesthand/host/internal/capability/sql/pool"
+	"github.com/guesthand/guesthand/host/internal/capability/sql/statement"
+)
+
+// The states of a transaction, as ReadyForQuery has them.
+const (
+	idle   = 'I'
+	active = 'T'
+	failed = 'E'
+)
+
+// state is the session that a guest believes its connection to have. A unit is one of its transactions: from BEGIN to its
+// end, or else the statements up to a Sync.
+type state struct {
+	status   byte
+	unsynced bool // statements have run, and no Sync has followed
+	stays    bool // a statement may have left something on the server's connection
+
+	// These are about the current unit.
+	isolation  statement.Level
+	readOnly   bool
+	acted      bool // it has done more than to read
+	wrote      bool // rows
+	savepoints []mark
+	before     int // the number of settings when it began
+
+	settings  []setting // for the session, in the order in which they were made
+	kept      int       // bytes of these and the savepoints
+	suspended int       // bytes of the rows of portals that the guest has not read to their end
+}
+
+// setting is a statement that repeats a change of a setting.
+type setting struct{ name, text string }
+
+// mark is a savepoint, and the number of settings before it.
+type mark struct {
+	name     string
+	settings int
+}
+
+// open reports whether a unit has begun.
+func (s *state) open() bool { return s.status != idle || s.unsynced }
+
+// note follows a result.
+func (s *state) note(w *work) {
+	r := w.result
+	switch {
+	case r.err != nil && (s.status == idle || w.Kind == statement.Commit && !w.describe):
+		s.endUnit(false)
+		return
+	case r.err != nil:
+		s.status, s.acted = failed, true
+		return
+	case w.describe:
+		w.known = r.params
+	case w.Kind == statement.Commit, w.Kind == statement.Rollback:
+		isolation, readOnly, chain := s.isolation, s.readOnly, w.Chain && s.status != idle
+		if s.endUnit(w.Kind == statement.Commit && s.status != failed); chain {
+			s.status, s.isolation, s.readOnly = active, isolation, readOnly
+		}
+		return
+	default:
+		s.noteStatement(w)
+		s.unsynced = true
+	}
+	if w.last && s.status == idle {
+		s.endUnit(true)
+	}
+}
+
+func (s *state) noteStatement(w *work) {
+	switch w.Kind {
+	case statement.Empty:
+		return
+	case statement.Begin, statement.SetTransaction:
+		if w.Kind == statement.Begin {
+			s.status = active
+		}
+		s.isolation, s.readOnly = max(s.isolation, w.Isolation), s.readOnly || w.ReadOnly
+		return
+	case statement.Savepoint:
+		s.savepoints, s.kept = append(s.savepoints, mark{w.Name, len(s.settings)}), s.kept+entrySize+len(w.Name)
+	case statement.Release, statement.RollbackTo:
+		s.leaveSavepoint(w)
+	case statement.Set:
+		s.set(w.Name, w.Text)
+	}
+	for _, c := range w.Configs {
+		if name, value, local, known := w.config(c); known && !local {
+			s.set(strings.ToLower(name), "SELECT pg_catalog.set_config("+pool.Quote(name)+", "+value+", false)")
+		}
+	}
+	verb, _, _ := strings.Cut(w.result.tag, " ")
+	s.wrote = s.wrote || slices.Contains([]string{"INSERT", "UPDATE", "DELETE", "MERGE", "TRUNCATE"}, verb) || w.Kind == statement.CopyIn
+	s.acted, s.stays = s.acted || !w.Reads, s.stays || w.Stays
+}
+
+func (s *state) set(name, text string) {
+	s.settings, s.kept = append(s.settings, setting{name, text}), s.kept+entrySize+len(text)
+}
+
+func (s *state) leaveSavepoint(w *work) {
+	for i, m := range slices.Backward(s.savepoints) {
+		if m.name != w.Name {
+			continue
+		}
+		if w.Kind == statement.Release {
+			s.savepoints, s.kept = s.savepoints[:i], s.kept-entrySize-len(m.name)
+		} else {
+			s.savepoints, s.settings, s.status = s.savepoints[:i+1], s.settings[:m.settings], active
+		}
+		return
+	}
+}
+
+func (s *state) endUnit(committed bool) {
+	all := s.settings
+	if !committed {
+		all = all[:s.before]
+	}
+	*s = state{status: idle, stays: s.stays, suspended: s.suspended}
+	seen := map[string]bool{}
+	for _, one := range slices.Backward(all) { // the latest for each name counts
+		if !seen[one.name] {
+			seen[one.name] = true
+			s.set(one.name, one.text)
+		}
+	}
+	slices.Reverse(s.settings)
+	s.before = len(s.settings)
+}
+
+// config returns the arguments of a call of set_config, with the value as SQL. known is false if the host cannot tell whether the
+// call outlasts its transaction, or what it then sets.
+func (w *work) config(c statement.Config) (name, value string, local, known bool) {
+	scope, known := w.argument(c.Local)
+	if known && scope != nil && slices.Contains([]string{"t", "true", "y", "yes", "on", "1"}, strings.ToLower(*scope)) {
+		return "", "", true, true
+	}
+	n, nameKnown := w.argument(c.Name)
+	v, valueKnown := w.argument(c.Value)
+	switch {
+	case !known || !nameKnown || !valueKnown || n == nil:
+		return "", "", false, false
+	case v == nil:
+		return *n, "NULL", false, true
+	}
+	return *n, pool.Quote(*v), false, true
+}
+
+// argument returns a constant or a parameter as text; nil is NULL.
+func (w *work) argument(a statement.Argument) (value *string, known bool) {
+	if a.Param == 0 || a.Param > len(w.bind.Parameters) {
+		return a.Constant, a.Constant != nil
+	}
+	raw := w.bind.Parameters[a.Param-1]
+	if raw == nil {
+		return nil, true
+	}
+	text, ok := textOf(w.typeOf(a.Param-1), formatOf(w.bind.ParameterFormatCodes, a.Param-1), raw)
+	return &text, ok
+}

@@ -1,0 +1,305 @@
+// Package statement reads as much of PostgreSQL's SQL as a pooler must know: where a statement ends, whether it begins or ends
+// a transaction, and what it leaves on its connection.
+//
+// The host sends each statement in a Parse message of its own, and the server refuses one that has two. So what a statement
+// does to a transaction follows from its first words alone, even if Split is wrong.
+package statement
+
+import (
+	"strconv"
+	"strings"
+)
+
+// Kind is what a statement means to a pooler.
+type Kind int
+
+// The kinds.
+const (
+	Plain Kind = iota
+	Empty
+	Begin
+	Commit
+	Rollback
+	SetTransaction
+	SetCharacteristics // of all later transactions
+	Savepoint
+	Release
+	RollbackTo
+	Set // or RESET, for the session
+	SetLocal
+	CopyIn // from the client
+	Deallocate
+	Listen
+	TwoPhase
+	Garbled // begins like a statement that begins or ends a transaction
+)
+
+// Level is an isolation level.
+type Level int
+
+// The levels, weakest first.
+const (
+	Unnamed Level = iota
+	ReadCommitted
+	RepeatableRead
+	Serializable
+)
+
+// Levels has the name of each Level.
+var Levels = [...]string{"", "read committed", "repeatable read", "serializable"}
+
+// Statement is what is known of one statement.
+type Statement struct {
+	Text string
+	Kind Kind
+	Verb string // its first word, in upper case
+	Name string // of a savepoint, a setting or a prepared statement; "" for ALL
+
+	Isolation Level
+	ReadOnly  bool
+	Chain     bool // AND CHAIN
+
+	Params  int  // the highest number of a parameter
+	Reads   bool // it surely changes and locks nothing
+	Returns bool // it has RETURNING
+	Binary  bool // a COPY has this format
+
+	// Stays is true if it may leave something on its connection. Locks is true if that is an advisory lock.
+	Stays, Locks bool
+	// Empties is true if it makes a table that each commit empties.
+	Empties bool
+	Configs []Config
+}
+
+// Config is a call of set_config.
+type Config struct{ Name, Value, Local Argument }
+
+// Argument is a constant or a parameter, or neither if it is computed.
+type Argument struct {
+	Constant *string
+	Param    int
+}
+
+// maxParams is the most that the protocol can carry.
+const maxParams = 1<<16 - 1
+
+// Parse looks at one statement.
+func Parse(s string) *Statement {
+	st, l := &Statement{Text: s}, lexer{s}
+	if l.atEnd() {
+		st.Kind = Empty
+		return st
+	}
+	all := l
+	for l.take("(") {
+	}
+	if t := l.next(); t.kind == word && len(t.text) <= maxOperator {
+		st.Verb = strings.ToUpper(t.text)
+	}
+	st.classify(l)
+	st.search(all)
+	return st
+}
+
+// classify reads the words after the verb.
+func (st *Statement) classify(l lexer) {
+	switch st.Verb {
+	case "SELECT", "WITH", "VALUES", "TABLE", "SHOW":
+		st.Reads = true
+	case "BEGIN", "START":
+		_ = l.take("WORK") || l.take("TRANSACTION")
+		st.Kind = st.modes(l, Begin, Garbled)
+	case "COMMIT", "END":
+		st.Kind = st.ending(l, Commit)
+	case "ROLLBACK", "ABORT":
+		st.Kind = st.ending(l, Rollback)
+	case "SAVEPOINT":
+		st.Kind, st.Name = Savepoint, l.next().name()
+	case "RELEASE":
+		st.Kind, st.Name = Release, savepoint(l)
+	case "SET", "RESET":
+		st.setting(l)
+	case "DEALLOCATE":
+		if l.take("PREPARE"); !l.take("ALL") {
+			st.Name = l.next().name()
+		}
+		st.Kind = Deallocate
+	case "PREPARE":
+		if st.Stays = true; l.take("TRANSACTION") && !l.take("AS") && !l.take("(") {
+			st.Kind = TwoPhase
+		}
+	case "LISTEN":
+		st.Kind = Listen
+	case "DECLARE", "DO", "CALL", "LOAD":
+		st.Stays = true
+	}
+}
+
+// modes reads the modes of a transaction. It returns other if anything else follows.
+func (st *Statement) modes(l lexer, kind, other Kind) Kind {
+	for !l.atEnd() {
+		switch {
+		case l.take("ISOLATION", "LEVEL", "SERIALIZABLE"):
+			st.Isolation = Serializable
+		case l.take("ISOLATION", "LEVEL", "REPEATABLE", "READ"):
+			st.Isolation = RepeatableRead
+		case l.take("ISOLATION", "LEVEL", "READ", "COMMITTED"), l.take("ISOLATION", "LEVEL", "READ", "UNCOMMITTED"):
+			st.Isolation = ReadCommitted
+		case l.take("READ", "ONLY"):
+			st.ReadOnly = true
+		case l.take("READ", "WRITE"):
+			st.ReadOnly = false
+		case l.take("DEFERRABLE"), l.take("NOT", "DEFERRABLE"), l.take(","):
+		default:
+			return other
+		}
+	}
+	return kind
+}
+
+func (st *Statement) ending(l lexer, kind Kind) Kind {
+	if l.take("PREPARED") {
+		return TwoPhase
+	}
+	_ = l.take("WORK") || l.take("TRANSACTION")
+	if st.Verb == "ROLLBACK" && l.take("TO") {
+		st.Name = savepoint(l)
+		return RollbackTo
+	}
+	if st.Chain = l.take("AND", "CHAIN"); !st.Chain {
+		l.take("AND", "NO", "CHAIN")
+	}
+	if !l.atEnd() {
+		return Garbled
+	}
+	return kind
+}
+
+func savepoint(l lexer) string {
+	t := l.next()
+	if t.is("SAVEPOINT") && l.peek().isName() {
+		t = l.next()
+	}
+	return t.name()
+}
+
+func (st *Statement) setting(l lexer) {
+	if l.take("SESSION", "CHARACTERISTICS", "AS", "TRANSACTION") {
+		st.Kind, st.Stays = st.modes(l, SetCharacteristics, Plain), true
+		return
+	}
+	st.Kind = Set
+	if scope := l; !scope.take("SESSION", "AUTHORIZATION") && !l.take("SESSION") && l.take("LOCAL") {
+		st.Kind = SetLocal
+	}
+	switch {
+	case st.Verb == "SET" && l.take("TRANSACTION"):
+		st.Kind = st.modes(l, SetTransaction, Plain)
+	case l.take("CONSTRAINTS"):
+		st.Kind = Plain
+	case l.take("ALL"):
+	default:
+		name := []string{l.next().name()}
+		for l.take(".") {
+			name = append(name, l.next().name())
+		}
+		st.Name = strings.ToLower(strings.Join(name, "."))
+	}
+	st.Stays = st.Kind == Set
+}
+
+// search looks at all tokens.
+func (st *Statement) search(l lexer) {
+	var last token
+	for t := l.next(); t.kind != end; last, t = t, l.next() {
+		switch {
+		case t.kind == parameter:
+			st.Params = max(st.Params, t.param())
+		case t.is("(") && last.isName():
+			st.call(last.name(), l)
+		case t.kind != word:
+		case t.is("INSERT"), t.is("UPDATE"), t.is("DELETE"), t.is("MERGE"), t.is("INTO"), t.is("SHARE"):
+			st.Reads = false
+			st.Empties = st.Empties || t.is("DELETE") && last.is("COMMIT") && st.Verb == "CREATE"
+		case t.is("RETURNING"):
+			st.Returns = true
+		case t.is("TEMP"), t.is("TEMPORARY"), t.is("PG_TEMP"):
+			st.Stays = true
+		case st.Verb == "COPY" && last.is("FROM") && (t.is("STDIN") || t.is("STDOUT")):
+			st.Kind = CopyIn
+		}
+		if st.Verb == "COPY" && (t.is("BINARY") || last.is("FORMAT") && strings.EqualFold(t.text, "'binary'")) {
+			st.Binary = true
+		}
+	}
+}
+
+// param returns the number of a parameter, or 0 if there can be no such parameter.
+func (t token) param() int {
+	if n, err := strconv.Atoi(t.text[1:]); err == nil && n <= maxParams {
+		return n
+	}
+	return 0
+}
+
+// call notes a name before a bracket. l is behind the bracket.
+func (st *Statement) call(name string, l lexer) {
+	if !keywords[name] && !harmless[name] {
+		st.Reads = false
+	}
+	switch name {
+	case "pg_advisory_lock", "pg_advisory_lock_shared", "pg_try_advisory_lock", "pg_try_advisory_lock_shared":
+		st.Stays, st.Locks = true, true
+	case "set_config":
+		if st.Stays = true; st.Verb != "CREATE" && len(st.Configs) < maxConfigs {
+			st.Configs = append(st.Configs, Config{argument(&l), argument(&l), argument(&l)})
+		}
+	}
+}
+
+// maxConfigs is how many calls of set_config are looked at. Each may contain all the others.
+const maxConfigs = 100
+
+// argument reads an argument of a function, and the comma or bracket behind it.
+func argument(l *lexer) (a Argument) {
+	first := l.next()
+	switch {
+	case first.kind == parameter:
+		a.Param = first.param()
+	case first.isValue(), first.is("TRUE"), first.is("FALSE"):
+		if value, exact := first.constant(); exact {
+			a.Constant = &value
+		}
+	}
+	for l.take("::", "TEXT") || l.take("::", "VARCHAR") || l.take("::", "BOOL") || l.take("::", "BOOLEAN") {
+	}
+	if l.take(",") || l.take(")") {
+		return a
+	}
+	for t, depth := first, 0; t.kind != end && (depth > 0 || !t.is(",") && !t.is(")")); t = l.next() {
+		if t.is("(") {
+			depth++
+		} else if t.is(")") {
+			depth--
+		}
+	}
+	return Argument{}
+}
+
+// keywords may stand before a bracket without being a function.
+var keywords = set(`all and any array as between by case conflict distinct else except exists filter from group having in intersect
+	join key lateral like limit materialized not offset on or over references returning select set some then union using values when where with`)
+
+// harmless are common functions and types that change nothing.
+var harmless = set(`abs array_agg array_length avg bool_and bool_or cast ceil char coalesce concat count current_schema current_setting
+	date_part date_trunc decimal extract floor generate_series greatest json_agg json_build_array json_build_object jsonb_agg
+	jsonb_build_object least length lower max min now nullif numeric rank round row row_number row_to_json string_agg substring
+	sum timestamp to_char to_json to_jsonb trim unnest upper varchar version`)
+
+func set(words string) map[string]bool {
+	all := map[string]bool{}
+	for w := range strings.FieldsSeq(words) {
+		all[w] = true
+	}
+	return all
+}

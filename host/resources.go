@@ -1,0 +1,72 @@
+package host
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+
+	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/capability"
+	"github.com/guesthand/guesthand/host/internal/resources"
+)
+
+// Resources are what the handlers of a configuration share through their capabilities: its databases. Commands use them
+// without a Host. Each can Check and Migrate itself.
+type Resources struct{ All resources.Set }
+
+// ErrResourceUnreachable is wrapped by the errors of a resource that cannot be reached.
+var ErrResourceUnreachable = capability.ErrUnreachable
+
+// OpenResources does not connect yet. Close must follow.
+func OpenResources(c *config.Config, log *slog.Logger) (Resources, error) {
+	all, err := resources.OpenAll(c, log)
+	return Resources{all}, err
+}
+
+// Close follows when all trials have ended.
+func (r Resources) Close() { r.All.Close() }
+
+// Trial is the use of a resource by a run that has no queue. Nothing remembers its message.
+type Trial struct {
+	Seat engine.Seat // for the run's Input; nil if the handler has no resource
+	Name string      // such as "database main"
+}
+
+// Try prepares a run of a handler. What it writes is rolled back unless commit is true. End must follow the run.
+func (r Resources) Try(ctx context.Context, h config.Handler, commit bool) (Trial, error) {
+	o, grant, err := r.All.Of(&h)
+	if o == nil {
+		return Trial{}, err
+	}
+	if _, err := o.Check(ctx, false); err != nil {
+		return Trial{}, fmt.Errorf("%s: %w", o, err)
+	}
+	seat := o.AwaitSeat(ctx)
+	if seat == nil {
+		return Trial{}, ctx.Err()
+	}
+	_, err = seat.Enter(ctx, capability.Visit{Job: h.Job, Grant: grant, Timeout: h.Timeout, Durable: h.Durable != nil, RollBack: !commit})
+	if err != nil {
+		seat.Leave()
+		return Trial{}, fmt.Errorf("%s: %w", o, err)
+	}
+	return Trial{seat, o.String()}, nil
+}
+
+// End takes the end of the run, and returns the error of its commit.
+func (t Trial) End(end abi.End) error {
+	if t.Seat == nil {
+		return nil
+	}
+	defer t.Seat.Leave()
+	if end.Cause != abi.Returned || end.Outcome.Kind != abi.Success {
+		return nil
+	}
+	if failed := t.Seat.Commit(nil); failed != nil {
+		return errors.New(failed.Text)
+	}
+	return nil
+}
