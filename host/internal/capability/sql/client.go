@@ -1,9 +1,11 @@
 package sql
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
@@ -204,15 +206,6 @@ func (c *client) find(name string) *prepared {
 	return p
 }
 
-// portal is find for a portal.
-func (c *client) portal(name string) *work {
-	w := c.portals[name]
-	if w == nil {
-		c.refuse(codeNoPortal, "portal %.63q does not exist", name)
-	}
-	return w
-}
-
 func (c *client) bind(m *pgproto3.Bind) error {
 	p := c.find(m.PreparedStatement)
 	if p == nil {
@@ -252,10 +245,12 @@ func (c *client) describe(m *pgproto3.Describe) error {
 			c.add(item{work: description(p), describe: true})
 		}
 	case 'P':
-		if w := c.portal(m.Name); w != nil {
-			c.planned += w.prepared.size()
-			c.add(item{work: w, describe: true})
+		w := c.portals[m.Name]
+		if w == nil { // it may come from DECLARE
+			w = workOf(`FETCH "` + strings.ReplaceAll(cmp.Or(m.Name, "?"), `"`, `""`) + `"`)
 		}
+		c.planned += w.prepared.size()
+		c.add(item{work: w, describe: true})
 	default:
 		return fmt.Errorf("a Describe message is about S or P, not %q", m.ObjectType)
 	}
@@ -272,8 +267,9 @@ func description(p *prepared) *work {
 }
 
 func (c *client) execute(m *pgproto3.Execute) error {
-	w := c.portal(m.Portal)
+	w := c.portals[m.Portal]
 	if w == nil {
+		c.refuse(codeNoPortal, "portal %.63q does not exist", m.Portal)
 		return nil
 	}
 	it := item{work: w, most: int(int32(m.MaxRows))}

@@ -196,7 +196,9 @@ func TestMessagesAsWithTheServer(t *testing.T) {
 		{4, []pgproto3.FrontendMessage{insert("4"), &execute{}, &bind{PreparedStatement: "missing"}, &execute{}, sync}},
 		{3, []pgproto3.FrontendMessage{&parse{Query: "COPY t FROM STDIN"}, &bind{}, &execute{}, sync}},
 		{2, []pgproto3.FrontendMessage{&pgproto3.CopyData{Data: []byte("5\n")}, &pgproto3.CopyDone{}, sync}},
-		{2, []pgproto3.FrontendMessage{&pgproto3.Query{String: "DEALLOCATE i"}}},
+		{3, []pgproto3.FrontendMessage{&pgproto3.Query{String: "BEGIN; DECLARE c CURSOR FOR SELECT 1 AS one"}}},
+		{2, []pgproto3.FrontendMessage{&describe{ObjectType: 'P', Name: "c"}, sync}},
+		{3, []pgproto3.FrontendMessage{&pgproto3.Query{String: "COMMIT; DEALLOCATE i"}}},
 		{2, []pgproto3.FrontendMessage{insert("6"), &execute{}, sync}},
 	}
 	inBothModes(t, 1, func(b *bench, transaction bool) {
