@@ -185,7 +185,7 @@ func ownBreaks(dir, own string, test bool) string {
 		return "only tests may import packages whose name ends in test"
 	}
 	switch {
-	case own == barrier && test, own == "drivers/pgdriver/pgtest" && under(dir, sqlCapability):
+	case own == barrier && test, own == "drivers/pgdriver/pgtest" && under(dir, path.Dir(sqlCapability)):
 		return ""
 	case under(dir, "abi") && !under(own, "abi"):
 		return "abi imports the standard library only"

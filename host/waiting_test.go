@@ -29,6 +29,10 @@ func TestWaitBeginsWithTheMessage(t *testing.T) {
 
 	// This one has run, so its wait begins with the end of that run, also while the host holds it.
 	again := h.send("slow", "11 3600000")
+	hosttest.Eventually(t, patience, "the run in the ledger", func() bool { // the broker knows the delay earlier
+		rows, err := h.Runs(t.Context(), ledger.Filter{ID: again})
+		return err == nil && len(rows) > 0
+	})
 	ran := waits(again, worker.WhyDelayed)
 	busy := h.send("slow", "sleep 600000")
 	waits(busy, worker.WhyRunning)

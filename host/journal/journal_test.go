@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -17,6 +18,7 @@ import (
 	"github.com/guesthand/guesthand/drivers/memdriver"
 	"github.com/guesthand/guesthand/host/egress"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/tape"
 	"github.com/guesthand/guesthand/host/journal"
 )
 
@@ -89,6 +91,49 @@ func shown(steps []engine.Step) string {
 		}
 	}
 	return strings.Join(text, " ")
+}
+
+// The steps of a commit stand or fall together. If a run was cut off before its verdict, the next one gives it.
+func TestCommits(t *testing.T) {
+	of := func(commit string, steps ...engine.Step) []engine.Step {
+		for i := range steps {
+			steps[i].Commit = commit
+		}
+		return steps
+	}
+	wrote := of("a", call("INSERT", true), answer(0, 0), call("UPDATE", true), answer(1, 400), call("SELECT", false), answer(2, 0))
+	read := of("a", call("SELECT", false), answer(0, 0))
+	stands := engine.Step{Verdict: &tape.Verdict{Commit: "a", Stands: true}}
+	const all = "run INSERT 0:0 UPDATE 1:400 SELECT 2:0 run"
+	cut, failed := drivers.Tally{Stalls: 1}, drivers.Tally{Failures: 1}
+	for _, tt := range []struct {
+		name      string
+		steps     []engine.Step
+		next      drivers.Tally
+		committed string
+		want      string
+	}{
+		{"cut off after the commit", wrote, cut, "a", all},
+		{"cut off before it", wrote, cut, "", "run run"},
+		{"the commit has failed", wrote, failed, "", "run run"},
+		{"the inbox has forgotten it", append(wrote, stands), cut, "", all},
+		{"a request has failed after it", append(wrote, stands, call("POST", true), answer(3, 500)), failed, "a", all},
+		{"it has only read", append(read, stands, call("POST", true), answer(1, 500)), failed, "a", "run run"},
+		{"cut off before the second", slices.Concat(wrote, []engine.Step{stands}, of("b", call("DELETE", true), answer(3, 0))), cut, "a", all},
+	} {
+		s := newStore(t, newBucket(t), "secret")
+		add(t, open(t, s, message(drivers.Tally{})), tt.steps...)
+		j := open(t, s, message(tt.next))
+		if j.Settle(tt.committed); shown(j.Past()) != tt.want {
+			t.Errorf("%s: %s, want %s", tt.name, shown(j.Past()), tt.want)
+		}
+		add(t, j)
+		tt.next.Stalls++
+		j = open(t, s, message(tt.next))
+		if j.Settle("whatever"); shown(j.Past()) != tt.want+" run" {
+			t.Errorf("%s, in the third run: %s", tt.name, shown(j.Past()))
+		}
+	}
 }
 
 // What the next run repeats depends on how the last one ended.

@@ -16,11 +16,13 @@ import (
 	"github.com/guesthand/guesthand/abi/guest"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/memdriver"
+	"github.com/guesthand/guesthand/drivers/pgdriver/pgtest"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/egress"
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/capability"
 	"github.com/guesthand/guesthand/host/internal/capability/builtin"
+	"github.com/guesthand/guesthand/host/internal/capability/sql"
 	"github.com/guesthand/guesthand/host/records"
 )
 
@@ -40,6 +42,12 @@ var examples = map[string]example{
 	"kv": {hangs: true, use: `guesthand.kv.put(s, s)`, grant: func(_ *engine.Config, o *outside) { o.bucket = true }},
 	"send": {use: `guesthand.send({ queue: "q", job: "j", payload: s })`,
 		grant: func(c *engine.Config, _ *outside) { c.Send, c.Sends, c.SendBytes = []string{"q"}, 1<<30, 1<<30 }},
+	"sql": {use: `/=\d+=/.exec(new TextDecoder().decode(guesthand.call("sql_send", { target: "/1",
+			body: "Q\0\0\0\x69" + ("SELECT concat('=', (random() * 1e9)::int, '='), '" + s + "'").padEnd(100) + "\0" })))[0]`,
+		grant: func(c *engine.Config, o *outside) {
+			o.database = drivers.Settings{"database": "main", "answer": "1MiB"}
+			c.Grants = map[string]drivers.Settings{"sql": o.database}
+		}},
 	"signal": {use: `guesthand.awaitSignal(s, 1000)`, grant: func(_ *engine.Config, o *outside) { o.durable = true }},
 }
 
@@ -83,6 +91,7 @@ func (reverser) Answered(*capability.Exchange) {}
 type outside struct {
 	drivers.Bucket
 	bucket, durable, hang bool
+	database              drivers.Settings // the grant
 	made                  atomic.Int64
 	past, steps           []engine.Step
 }
@@ -126,11 +135,24 @@ func newBucket(t *testing.T) drivers.Bucket {
 	return b
 }
 
+func newDatabase(t *testing.T) capability.Resource {
+	r, err := sql.Kind.Resources.Open("main", drivers.Settings{"url": pgtest.Shared(t).URL, "pool": 1, "inbox": "guesthand"}, slog.New(slog.DiscardHandler))
+	if err == nil {
+		t.Cleanup(r.Close)
+		_, err = r.Migrate(t.Context())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return r
+}
+
 // subject is a started script that uses one capability.
 type subject struct {
 	*outside
-	t *testing.T
-	m *engine.Module
+	t        *testing.T
+	m        *engine.Module
+	resource capability.Resource // may be nil
 }
 
 // start starts a script. Its payload says whether it uses the capability "once", "always", or once before a "sleep".
@@ -139,6 +161,9 @@ func start(t *testing.T, e *engine.Engine, x example, granted bool, timeout time
 	cfg := engine.Config{Job: "j", Timeout: timeout, Origin: engine.NewOrigin(), Secrets: map[string]string{"S": secret}}
 	if granted {
 		x.grant(&cfg, s.outside)
+	}
+	if s.database != nil {
+		s.resource = newDatabase(t)
 	}
 	var err error
 	s.m, err = e.Load(t.Context(), guest.JavaScript("handler.js", []byte(`export default async function (m) {
@@ -170,6 +195,13 @@ func (s subject) run(in engine.Input) engine.Result {
 		}
 		steps := append(slices.Concat(s.past, s.steps), engine.Step{Run: run})
 		s.past, s.steps, in.Journal = stored(s.t, steps), nil, s.outside
+	}
+	if s.resource != nil && in.Replay == nil {
+		in.Seat = s.resource.AwaitSeat(s.t.Context())
+		defer in.Seat.Leave()
+		if _, err := in.Seat.Enter(s.t.Context(), capability.Visit{Grant: s.database, Timeout: time.Minute, Durable: s.durable, Key: []byte("m")}); err != nil {
+			s.t.Fatal(err)
+		}
 	}
 	return s.m.Run(&engine.Call{Input: in})
 }
@@ -246,7 +278,7 @@ func TestConformance(t *testing.T) {
 				t.Errorf("the next run made %d calls, and sends %v", s.made.Load()-made, r.Sends)
 			}
 			if i := slices.IndexFunc(steps, func(s engine.Step) bool { return s.Answer != nil }); answers &&
-				(i < 0 || len(steps[i].Answer.Body) > 0 && !bytes.Equal(steps[i].Answer.Body, r.Output)) {
+				(i < 0 || len(steps[i].Answer.Body) > 0 && !bytes.Contains(steps[i].Answer.Body, r.Output)) {
 				t.Errorf("the result %q is not the answer in the journal", r.Output)
 			}
 		})

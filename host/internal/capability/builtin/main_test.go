@@ -4,6 +4,7 @@ import (
 	"os"
 	"testing"
 
+	"github.com/guesthand/guesthand/drivers/pgdriver/pgtest"
 	"github.com/guesthand/guesthand/host/internal/capability/builtin"
 	"github.com/guesthand/guesthand/host/loopbacktest"
 )
@@ -11,5 +12,5 @@ import (
 func TestMain(m *testing.M) {
 	confined := loopbacktest.Confine(m)
 	builtin.All = append(builtin.All, reverse)
-	os.Exit(confined.Run())
+	os.Exit(pgtest.Run(confined))
 }

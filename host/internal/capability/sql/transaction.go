@@ -91,6 +91,11 @@ func (t *transaction) execute(ctx context.Context, c *client, works []*work, roo
 	if first.alone() && first.Kind != statement.RollbackTo && first.refusal == nil {
 		return t.setModes(ctx, c, first)
 	}
+	if t.owner != nil && t.owner != c && t.owner.acted {
+		first.result = &result{err: failure(codeActive, "another connection of this run has an open transaction, and with "+
+			"transaction = true all share one; use that connection, or wait until it has committed")}
+		return nil
+	}
 	if err := t.ensure(ctx, c.isolation); err != nil {
 		return err
 	}
@@ -137,9 +142,6 @@ func (t *transaction) answer(c *client, w *work) *result {
 	case c.status == failed && (w.Kind != statement.RollbackTo || t.owner != c):
 		return &result{err: &pgproto3.ErrorResponse{Severity: "ERROR", SeverityUnlocalized: "ERROR", Code: codeFailed,
 			Message: "current transaction is aborted, commands ignored until end of transaction block"}}
-	case t.owner != nil && t.owner != c && t.owner.acted:
-		return &result{err: failure(codeActive, "another connection of this run has an open transaction, and with transaction = true "+
-			"all share one; use that connection, or wait until it has committed")}
 	}
 	return nil
 }

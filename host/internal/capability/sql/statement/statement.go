@@ -211,6 +211,8 @@ func (st *Statement) setting(l lexer) {
 // search looks at all tokens.
 func (st *Statement) search(l lexer) {
 	var last token
+	query := l
+	copies := st.Verb == "COPY" && !query.take("COPY", "(") // a table, and not the rows of a query
 	for t := l.next(); t.kind != end; last, t = t, l.next() {
 		switch {
 		case t.kind == parameter:
@@ -225,7 +227,7 @@ func (st *Statement) search(l lexer) {
 			st.Returns = true
 		case t.is("TEMP"), t.is("TEMPORARY"), t.is("PG_TEMP"):
 			st.Stays = true
-		case st.Verb == "COPY" && last.is("FROM") && (t.is("STDIN") || t.is("STDOUT")):
+		case copies && last.is("FROM") && (t.is("STDIN") || t.is("STDOUT")):
 			st.Kind = CopyIn
 		}
 		if st.Verb == "COPY" && (t.is("BINARY") || last.is("FORMAT") && strings.EqualFold(t.text, "'binary'")) {

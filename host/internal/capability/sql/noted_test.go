@@ -1,0 +1,61 @@
+package sql
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/guesthand/guesthand/host/internal/capability"
+)
+
+// Drivers differ in spaces, in formats, and in whether values stand in the text. Their calls are the same.
+func TestCallsOfDrivers(t *testing.T) {
+	t.Parallel()
+	b := newBench(t, 1)
+	b.server.Exec("CREATE TABLE orders (name text, total int)")
+	r := b.start(true)
+	r.taped = true
+	g := r.connect()
+	g.value("INSERT INTO orders (name, total) VALUES ($1, $2) RETURNING total", "it's", 70)
+	g.value("INSERT INTO orders(name,total)\n VALUES($2,$1) RETURNING total; -- swapped", 70, "it's")
+	g.value("INSERT INTO orders (name, total) VALUES ($1, $2) RETURNING total", pgx.QueryExecModeSimpleProtocol, "it's", 70)
+	n := 0
+	for _, c := range r.calls {
+		if c.Name != executeOp.Name {
+			continue
+		}
+		n++
+		const want = `INSERT INTO orders(name, total) VALUES ($1, $2) RETURNING total {"name":"it's","total":"70"}`
+		if got := fmt.Sprintf("%s %s", c.Target, c.Body); got != want || !strings.Contains(string(c.Answer.Body), `"$rows":[{"total":70}]`) {
+			t.Errorf("%s: %s", got, c.Answer.Body)
+		}
+	}
+	if n != 3 {
+		t.Errorf("%d calls", n)
+	}
+}
+
+// A replay's driver can read what `redact` has left of a value, and a new write goes through.
+func TestReplayOfWhatIsNotThere(t *testing.T) {
+	const columns = `"$columns":["1184,8,-1,0,0,a","2950,16,-1,0,0,b","1007,-1,-1,0,0,c","3802,-1,-1,0,0,d","25,-1,-1,0,0,e,f","1700,-1,-1,0,0,g"]`
+	r := newRun(t, grantFor(true))
+	r.taped, r.replay = true, []capability.Call{
+		{Name: describeOp.Name, Target: "TABLE x", Answer: &capability.Answer{Body: []byte("{" + columns + "}")}},
+		{Name: executeOp.Name, Target: "TABLE x", Answer: &capability.Answer{Body: []byte(`{"$tag":"SELECT 1",` + columns +
+			`,"$rows":[{"a":"redacted","b":"redacted","c":{},"d":"redacted","e,f":"redacted","g":0}]}`)}},
+	}
+	g := r.connect()
+	rows, _ := g.Query(background, "TABLE x")
+	got, err := pgx.CollectOneRow(rows, pgx.RowToMap)
+	if err != nil || got["e,f"] != "redacted" || len(got) != 6 {
+		t.Errorf("%v, %v", got, err)
+	}
+	if tag, err := g.Exec(background, "UPDATE x SET a = $1", 1); err != nil || tag.RowsAffected() != 1 {
+		t.Errorf("a new write: %v, %v", tag, err)
+	}
+	if code := g.try("SELECT a FROM x"); code != codeNoData {
+		t.Errorf("a new query: %q", code)
+	}
+}

@@ -1,0 +1,200 @@
+package sql
+
+import (
+	"errors"
+	"log/slog"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/capability"
+)
+
+// reopened opens the database once more, with more in its URL.
+func reopened(b *bench, more string) *database {
+	r, err := openDatabase("main", drivers.Settings{"url": b.server.URL + more, "pool": b.db.State().Size, "inbox": "guesthand", "keep": time.Hour},
+		slog.New(slog.DiscardHandler))
+	if err != nil {
+		b.Fatal(err)
+	}
+	b.Cleanup(r.Close)
+	return r.(*database)
+}
+
+func (b *bench) finds(v capability.Visit, want capability.Found) *run {
+	b.Helper()
+	r := b.enter(v)
+	if r.entry.Found != want {
+		b.Fatalf("found %+v, want %v", r.entry, want)
+	}
+	if want != capability.Open {
+		r.seat.Leave()
+	}
+	return r
+}
+
+func TestMessageCommitsOnce(t *testing.T) {
+	t.Parallel()
+	b := newBench(t, 2)
+	v := capability.Visit{Grant: grantFor(true), Key: []byte("m")}
+	failing := b.finds(v, capability.Open)
+	failing.connect().do("BEGIN", "INSERT INTO t VALUES (1)", "COMMIT")
+	b.finds(v, capability.Busy)
+	failing.seat.Leave()
+	if _, err := b.db.Outcome(t.Context(), v.Key); !errors.Is(err, drivers.ErrNotFound) {
+		t.Errorf("after a failure: %v", err)
+	}
+
+	r := b.finds(v, capability.Open)
+	r.connect().do("INSERT INTO t VALUES (2)", "SET ROLE pg_monitor", "BEGIN READ ONLY", "SELECT 1", "COMMIT")
+	if end := r.seat.Commit([]byte("\x00'outcome")); end != nil {
+		t.Fatalf("%+v", end)
+	}
+	r.seat.Leave()
+	b.hasRows("2")
+	kept, err := b.db.Outcome(t.Context(), v.Key)
+	if again := b.finds(v, capability.Done); string(again.entry.Outcome) != "\x00'outcome" || string(kept) != "\x00'outcome" {
+		t.Errorf("the outcome is %q and %q, %v", again.entry.Outcome, kept, err)
+	}
+
+	v.Key = []byte("no statements")
+	b.finds(v, capability.Open).succeed()
+	b.finds(v, capability.Done)
+}
+
+func TestDeferredConstraintFailsTheRun(t *testing.T) {
+	t.Parallel()
+	b := newBench(t, 1)
+	b.server.Exec("CREATE TABLE d (n int UNIQUE DEFERRABLE INITIALLY DEFERRED)")
+	v := capability.Visit{Grant: grantFor(true), Key: []byte("m")}
+	r := b.finds(v, capability.Open)
+	r.connect().do("INSERT INTO t VALUES (1)", "INSERT INTO d VALUES (1), (1)")
+	if end := r.seat.Commit(nil); end == nil || end.Outcome.Kind != abi.Retry || !strings.Contains(end.Text, "COMMIT: ERROR: duplicate key") {
+		t.Errorf("%+v", end)
+	}
+	r.seat.Leave()
+	b.finds(v, capability.Open)
+	b.hasRows("")
+}
+
+func TestSerializationFailureInterrupts(t *testing.T) {
+	t.Parallel()
+	b := newBench(t, 1)
+	b.server.Exec("INSERT INTO t VALUES (1)")
+	grant := grantFor(true)
+	grant["isolation"] = "repeatable read"
+	r := b.enter(capability.Visit{Grant: grant, Key: []byte("m")})
+	b.server.Exec("UPDATE t SET n = 2")
+	r.connect().try("UPDATE t SET n = 3")
+	r.hasEnded(abi.Interrupted, codeSerialization)
+}
+
+func TestConnectionsShareTheTransaction(t *testing.T) {
+	t.Parallel()
+	b := newBench(t, 1)
+	r := b.start(true)
+	one, two := r.connect(), r.connect()
+	one.do("SET app.who = 'one'", "BEGIN", "SELECT count(*) FROM t")
+	two.do("INSERT INTO t VALUES (1)") // the other has only read
+	if who := two.value("SELECT current_setting('app.who')") + "," + one.value("SELECT current_setting('app.who')"); who != ",one" {
+		t.Errorf("the settings are %q", who)
+	}
+	one.do("INSERT INTO t VALUES (2)")
+	two.do("BEGIN")
+	if code := two.try("INSERT INTO t VALUES (3)"); code != codeActive {
+		t.Errorf("beside a transaction that has written: %q", code)
+	}
+	two.do("ROLLBACK")
+	one.do("ROLLBACK", "BEGIN", "INSERT INTO t VALUES (4)")
+	one.Close(background)
+	two.do("INSERT INTO t VALUES (5)")
+	r.succeed()
+	if b.hasRows("1 5"); len(r.logged) != 1 {
+		t.Errorf("the log has %q", r.logged)
+	}
+}
+
+func TestTrialRollsBack(t *testing.T) {
+	inBothModes(t, 1, func(b *bench, transaction bool) {
+		b.server.Exec("DROP SCHEMA guesthand CASCADE")
+		for rollBack, n := range map[bool]string{true: "1", false: "2"} {
+			r := b.enter(capability.Visit{Grant: grantFor(transaction), RollBack: rollBack})
+			r.connect().do("BEGIN", "INSERT INTO t VALUES ("+n+")", "COMMIT")
+			r.succeed()
+		}
+		b.hasRows("2")
+	})
+}
+
+func TestStepsOfADurableRun(t *testing.T) {
+	t.Parallel()
+	b := newBench(t, 2)
+	v := capability.Visit{Grant: grantFor(false), Key: []byte("m"), Durable: true, Copy: 1}
+	step := func(r *run, name string) { _ = r.guarded(func() { r.session.CommitStep(t.Context(), name) }) } // r.end has the error
+	r := b.finds(v, capability.Open)
+	g := r.connect()
+	g.do("SET app.n = 2", "INSERT INTO t VALUES (1)", "BEGIN", "SELECT 1")
+	step(r, "first")
+	if b.hasRows("1"); b.db.State().InUse != 0 {
+		t.Error("the run has a connection between two steps")
+	}
+	g.do("INSERT INTO t VALUES (current_setting('app.n')::int)", "COMMIT")
+	step(r, "second")
+	if code := g.try("SELECT pg_advisory_lock(1)"); code != codeUnsupported {
+		t.Errorf("a lock that would end with the step: %q", code)
+	}
+	g.do("BEGIN", "INSERT INTO t VALUES (3)")
+	step(r, "third")
+	r.hasEnded(abi.Returned, "must commit or roll back")
+	b.hasRows("1 2")
+
+	other := v
+	other.Copy = 2
+	b.finds(other, capability.OtherCopy)
+	other.Tally.Prior = 1
+	for _, v := range []capability.Visit{v, other} {
+		if r = b.finds(v, capability.Open); r.entry.Step != "second" {
+			t.Errorf("the last step is %q", r.entry.Step)
+		}
+	}
+	r.succeed()
+	b.finds(v, capability.Done)
+}
+
+func TestInboxIsCleaned(t *testing.T) {
+	t.Parallel()
+	b := newBench(t, 1)
+	b.server.Exec("INSERT INTO guesthand.inbox SELECT int8send(n), now() - interval '61 minutes' FROM generate_series(1, 12000) n")
+	b.start(true).succeed()
+	b.db.watch(t.Context())
+	if n := b.outside("SELECT count(*) FROM guesthand.inbox"); n != "1" {
+		t.Errorf("%s rows are left", n)
+	}
+}
+
+func TestInboxMustBeThereAndOurs(t *testing.T) {
+	t.Parallel()
+	b := newBench(t, 1)
+	if applied, err := b.db.Migrate(t.Context()); applied || err != nil {
+		t.Errorf("the second migration: %v, %v", applied, err)
+	}
+	for _, tt := range [][2]string{
+		{"SELECT", ""},
+		{"COMMENT ON TABLE guesthand.inbox IS 'guesthand inbox, format 2'", "use a newer guesthand"},
+		{"COMMENT ON TABLE guesthand.inbox IS NULL", "is not guesthand's"},
+		{"DROP TABLE guesthand.inbox", "run guesthand migrate"},
+	} {
+		b.server.Exec(tt[0])
+		if _, err := b.db.Check(t.Context(), true); (err == nil) != (tt[1] == "") || err != nil && !strings.Contains(err.Error(), tt[1]) {
+			t.Errorf("after %s: %v", tt[0], err)
+		}
+	}
+	seat := b.db.TrySeat()
+	defer seat.Leave()
+	_, err := seat.Enter(t.Context(), capability.Visit{Grant: grantFor(true), Key: []byte("m")})
+	if problems := b.db.State().Problems; err == nil || len(problems) != 1 || !strings.Contains(problems[0].Cause, "run guesthand migrate") {
+		t.Errorf("%v, %+v", err, problems)
+	}
+}
