@@ -18,11 +18,14 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/guesthand/guesthand/drivers/pgdriver/pgtest"
 )
 
 var (
 	recipeFile    = regexp.MustCompile("(?s)`(\\w+)/([\\w.]+)`:\n\n```\\w+\n(.*?)```\n")
 	recipeConfig  = regexp.MustCompile("(?s)```toml\n(.*?)```\n")
+	recipeTables  = regexp.MustCompile("(?s)```sql\n(.*?)```\n")
 	recipeServer  = regexp.MustCompile(`https://[a-z]+\.(example|openai)\.com`)
 	recipeProject = map[string]string{"handler.py": "python", "handler.ts": "typescript", "main.go": "go"}
 )
@@ -39,6 +42,9 @@ func TestRecipes(t *testing.T) {
 	web := httptest.NewServer(remote)
 	t.Cleanup(web.Close)
 	intro, text, _ := strings.Cut(recipeServer.ReplaceAllString(string(page), web.URL), "\n## ")
+	database := pgtest.Shared(t)
+	database.Exec(recipeTables.FindStringSubmatch(text)[1])
+	text = strings.Replace(text, "postgres://app@db.example/app", database.URL, 1)
 	config := tutorialConfig(t)
 	for _, section := range recipeConfig.FindAllStringSubmatch(text, -1) {
 		config += strings.Replace(section[1], "{ allow =", `{ allow_private = ["127.0.0.1"], allow =`, 1)
@@ -60,6 +66,9 @@ func TestRecipes(t *testing.T) {
 	}
 	if all, err := filepath.Glob("testdata/recipes/*/*"); err != nil || len(all) != shown {
 		t.Errorf("the page shows %d files of %q", shown, all)
+	}
+	if cents := database.Query("SELECT cents FROM accounts WHERE name = 'shop'"); cents != "700" {
+		t.Errorf("the shop has %s cents", cents)
 	}
 	if want := map[string]int{"/v1/chat/completions": 2, "/exports/7": 2, "/hooks": 1, "/cat.png": 1, "/small/cat.jpg": 1}; !maps.Equal(remote.asked, want) {
 		t.Errorf("the server was asked for %v", remote.asked)

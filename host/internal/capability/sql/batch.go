@@ -61,7 +61,8 @@ func (c *client) sync(out []byte, s *session) []byte {
 	if c.unsynced && c.status == idle {
 		w := workOf("")
 		w.last = true
-		out = c.conclude(out, s.ask(c, w))
+		r := s.ask(c, w)
+		out = c.conclude(append(out, r.aside...), r)
 	}
 	if c.skipping, c.unsynced = false, false; c.status == idle {
 		clear(c.portals)
@@ -119,7 +120,7 @@ func (c *client) appendRows(out []byte, it item, r *result) []byte {
 		rows, n = firstRows(rows, it.most)
 	}
 	out = append(out, rows...)
-	if it.most > 0 && n == it.most {
+	if it.most > 0 && n == it.most && r.err == nil { // the driver may never ask for the rest, but must learn of an error
 		if w.sent == 0 {
 			c.suspended += len(r.rows)
 		}
@@ -127,16 +128,23 @@ func (c *client) appendRows(out []byte, it item, r *result) []byte {
 		return put(out, &pgproto3.PortalSuspended{})
 	}
 	tag := r.tag
-	if w.sent > 0 {
-		c.suspended = max(0, c.suspended-len(r.rows))
-		if strings.HasPrefix(tag, "SELECT ") { // it counts the last part
-			tag = "SELECT " + strconv.Itoa(n)
-		}
+	if w.sent > 0 && strings.HasPrefix(tag, "SELECT ") { // it counts the last part
+		tag = "SELECT " + strconv.Itoa(n)
 	}
-	if r.rows, w.sent = nil, 0; tag != "" {
+	if c.dropRows(w); tag != "" {
 		out = frame(out, 'C', append([]byte(tag), 0))
 	}
 	return c.conclude(out, r)
+}
+
+// dropRows lets go of what a portal has left of its result.
+func (c *client) dropRows(w *work) {
+	if w.sent > 0 {
+		c.suspended = max(0, c.suspended-len(w.result.rows))
+	}
+	if w.sent = 0; w.result != nil {
+		w.result.rows = nil
+	}
 }
 
 // conclude appends a result's error, if it has one.

@@ -57,7 +57,7 @@ func (c *client) size() int {
 
 // write takes bytes of the guest, and appends what a server would answer.
 func (c *client) write(out, data []byte, s *session) ([]byte, error) {
-	c.in = append(c.in, data...) // a copy, because works point into it
+	c.in = append(c.in, data...)
 	for !c.closed {
 		kind, body, rest, err := cut(c.in, s.grant.answer)
 		if errors.Is(err, errIncomplete) {
@@ -73,8 +73,8 @@ func (c *client) write(out, data []byte, s *session) ([]byte, error) {
 			return nil, err
 		}
 	}
-	if len(c.in) == 0 {
-		c.in = nil
+	if len(c.in) < len(data) { // the rest of the array is not counted
+		c.in = append([]byte(nil), c.in...)
 	}
 	return out, nil
 }
@@ -106,7 +106,7 @@ func (c *client) take(out []byte, kind byte, body []byte, s *session) (_ []byte,
 	case 'P':
 		err = decoded(body, func(m *pgproto3.Parse) error { return c.parse(m, s.run.Starting()) })
 	case 'B':
-		err = decoded(body, c.bind)
+		err = decoded(slices.Clone(body), c.bind) // the parameters point into it
 	case 'D':
 		err = decoded(body, c.describe)
 	case 'E':
@@ -221,9 +221,12 @@ func (c *client) bind(m *pgproto3.Bind) error {
 	return nil
 }
 
-// size counts a portal without its result.
+// portalSize leaves room for the columns of a result, so that a guest can have some thousand portals.
+const portalSize = 4 << 10
+
+// size counts a portal without its rows.
 func (w *work) size() int {
-	n := entrySize + w.prepared.size()
+	n := portalSize + w.prepared.size() + 2*(len(w.bind.ParameterFormatCodes)+len(w.bind.ResultFormatCodes))
 	for _, p := range w.bind.Parameters {
 		n += 24 + len(p)
 	}
@@ -232,7 +235,9 @@ func (w *work) size() int {
 
 func (c *client) dropPortal(name string) {
 	if w := c.portals[name]; w != nil {
-		c.bound -= w.size() + len(name)
+		if c.bound -= w.size() + len(name); w.sent > 0 && !slices.ContainsFunc(c.plan, func(it item) bool { return it.work == w }) {
+			c.dropRows(w)
+		}
 		delete(c.portals, name)
 	}
 }

@@ -110,6 +110,14 @@ func (d *database) Check(ctx context.Context, commits bool) (found []drivers.Fin
 		if _, _, err := d.inbox.look(ctx, c); err != nil {
 			return err
 		}
+		answers, err := c.Query(ctx, setters)
+		if err != nil {
+			return err
+		}
+		if names := answers[0].Rows[0][0]; names != nil {
+			found = append(found, drivers.Finding{Warning: true, Text: "with transaction = true, a setting that a function makes for the session " +
+				"ends with the handler's next transaction; these seem to make one: " + string(names)})
+		}
 		defer c.Reset(ctx)
 		trial := capability.Visit{Key: []byte("check")}
 		if _, err = d.inbox.claim(ctx, c, []string{"BEGIN"}, &trial); err == nil {
@@ -119,6 +127,10 @@ func (d *database) Check(ctx context.Context, commits bool) (found []drivers.Fin
 	})
 	return found, d.advised(err)
 }
+
+// setters finds some functions that call set_config for the session.
+const setters = `SELECT string_agg(proname, ', ') FROM (SELECT proname FROM pg_catalog.pg_proc WHERE oid >= 16384
+	AND concat(prosrc, pg_catalog.pg_get_function_sqlbody(oid)) ~* 'set_config\s*\([^;]*,\s*false\s*\)' ORDER BY 1 LIMIT 10) p`
 
 // describe says what handlers find at the server.
 func (d *database) describe(ctx context.Context, c *pool.Conn) ([]drivers.Finding, error) {

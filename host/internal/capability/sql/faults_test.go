@@ -146,7 +146,9 @@ func TestRefusals(t *testing.T) {
 				"SELECT set_config('app.a', now()::text, false)":                            codeUnsupported,
 				"SELECT set_config('app.a', now()::text, true)":                             "",
 				"BEGIN; RELEASE " + unit:                                                    codeUnsupported,
-				"VACUUM":                                                                    codeActive,
+				"CREATE TEMP TABLE IF NOT EXISTS x () ON COMMIT DROP":                       codeUnsupported,
+				"SELECT set_config('app.a', 'b', false) WHERE false":                        codeUnsupported,
+				"VACUUM": codeActive,
 			} {
 				refused[text] = code
 			}
@@ -162,6 +164,20 @@ func TestRefusals(t *testing.T) {
 		}
 		r.succeed()
 		b.hasRows("1")
+	})
+}
+
+// The host reads a portal to its end. So the guest must learn of an error in rows that it never asks for.
+func TestErrorInAPortal(t *testing.T) {
+	inBothModes(t, 1, func(b *bench, transaction bool) {
+		var data []byte
+		for _, m := range []pgproto3.FrontendMessage{&pgproto3.Parse{Query: "SELECT 1 / (3 - n) FROM generate_series(1, 5) n"}, &pgproto3.Bind{},
+			&pgproto3.Execute{MaxRows: 1}, &pgproto3.Sync{}} {
+			data, _ = m.Encode(data)
+		}
+		if answer, err := b.start(transaction).send(1, data); !strings.Contains(string(answer), "division by zero") {
+			b.Errorf("%q, %v", answer, err)
+		}
 	})
 }
 
@@ -257,7 +273,8 @@ func TestPoolerSharesConnections(t *testing.T) {
 		return s != nil
 	}
 	for text, want := range map[string]bool{"SELECT 1": true, "BEGIN; SELECT 1; COMMIT": true, "BEGIN": false, "SET app.a = 1": false,
-		"SELECT pg_advisory_lock(1)": false, "CREATE TEMP TABLE x ()": false} {
+		"SELECT pg_advisory_lock(1)": false, "CREATE TEMP TABLE x ()": false, "SELECT pg_backend_pid()": false,
+		"BEGIN; SELECT set_config('app.a', 'b', true); COMMIT": true} {
 		r := b.start(false)
 		g := r.connect()
 		g.do(text)

@@ -2,7 +2,6 @@ package sql
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
@@ -29,31 +28,42 @@ type notedResult struct {
 	// Columns has TYPE,SIZE,MODIFIER,TABLE,NUMBER,NAME for each.
 	Columns *[]string `json:"$columns,omitempty"`
 	Params  []uint32  `json:"$parameters,omitempty"`
-	// Copy has the data of a COPY TO under the key of copyKey. Begins is its CopyOutResponse.
+	// Copy has the data of a COPY TO under a key of anyOf. Begins is its CopyOutResponse.
 	Copy   map[string][]json.RawMessage `json:"$copy,omitempty"`
 	Begins []byte                       `json:"$begins,omitempty"`
 	// Error and each of Aside are a message's kind, and then the texts of its body.
 	Error []string   `json:"$error,omitempty"`
 	Aside [][]string `json:"$aside,omitempty"`
+	// Detail has that of the error, under a key of anyOf.
+	Detail map[string]string `json:"$detail,omitempty"`
 }
 
 // note returns the shape of a statement, and its values.
 func (w *work) note() (shape string, values []byte) {
-	b, n := []byte{'{'}, 0
-	shape = w.Shape(func(v statement.Value) {
-		n++
-		b = appendKey(b, cmp.Or(v.Column, "$"+strconv.Itoa(n)))
+	b, others := []byte{'{'}, []byte{'['}
+	add := func(to []byte, v statement.Value) []byte {
 		switch i := v.Param - 1; {
 		case i < 0:
-			b = appendValue(b, 0, asText, []byte(v.Constant))
-		case i >= len(w.bind.Parameters) || len(b) > maxNotedValues:
-			b = append(b, "null"...)
+			return appendValue(to, 0, asText, []byte(v.Constant))
+		case i < len(w.bind.Parameters):
+			return appendValue(to, w.typeOf(i), formatOf(w.bind.ParameterFormatCodes, i), w.bind.Parameters[i])
+		}
+		return append(to, "null"...)
+	}
+	shape = w.Shape(func(v statement.Value) {
+		switch {
+		case len(b)+len(others) > maxNotedValues:
+		case v.Column != "":
+			b = add(appendKey(b, v.Column), v)
 		default:
-			b = appendValue(b, w.typeOf(i), formatOf(w.bind.ParameterFormatCodes, i), w.bind.Parameters[i])
+			others = append(add(others, v), ',')
 		}
 	})
 	if w.Kind == statement.CopyIn {
-		b = appendValue(appendKey(b, copyKey(w)), 0, asText, append([]byte{}, w.copied...))
+		others = append(appendValue(others, 0, asText, append([]byte{}, w.copied...)), ',')
+	}
+	if n := len(others) - 1; n > 0 {
+		b = append(append(appendKey(b, anyOf(w.Names())), others[:n]...), ']')
 	}
 	if len(b) == 1 {
 		return shape, nil
@@ -64,8 +74,8 @@ func (w *work) note() (shape string, values []byte) {
 // maxNotedValues bounds a statement that has one large parameter many times. No tape keeps that much.
 const maxNotedValues = 64 << 20
 
-// copyKey is a name that `redact` takes for each of the columns that a COPY lists.
-func copyKey(w *work) string { return "[" + strings.Join(w.Names(), "][") + "]" }
+// anyOf is the key for values that may belong to any of these columns. `redact` finds each name in it.
+func anyOf(names []string) string { return "[" + strings.Join(names, "][") + "]" }
 
 func appendKey(b []byte, name string) []byte {
 	if b[len(b)-1] != '{' {
@@ -146,14 +156,16 @@ func (r *result) note(w *work) []byte {
 		}
 	}
 	if n.Begins != nil {
-		n.Copy = map[string][]json.RawMessage{copyKey(w): copied}
+		n.Copy = map[string][]json.RawMessage{anyOf(w.Names()): copied}
 	}
 	for rest := r.aside; len(rest) > 0; {
 		kind, body, after := split(rest)
 		n.Aside, rest = append(n.Aside, textsOf(kind, body)), after
 	}
 	if r.err != nil {
-		kind, body, _ := split(put(nil, r.err))
+		e := *r.err
+		n.Detail, e.Detail = notedDetail(e.Detail), ""
+		kind, body, _ := split(put(nil, &e))
 		n.Error = textsOf(kind, body)
 	}
 	var b bytes.Buffer
@@ -162,6 +174,22 @@ func (r *result) note(w *work) []byte {
 		panic("a result is not JSON")
 	}
 	return bytes.TrimSpace(b.Bytes())
+}
+
+var keyColumns = regexp.MustCompile(`^Key \((.*?)\)=`)
+
+// notedDetail returns the detail of an error so that `redact` finds the columns whose values it has. Of a whole row nothing is
+// noted, because the server does not name its columns.
+func notedDetail(detail string) map[string]string {
+	switch key := keyColumns.FindStringSubmatch(detail); {
+	case detail == "":
+		return nil
+	case key != nil:
+		return map[string]string{anyOf(statement.Parse("key " + key[1]).Names()): detail}
+	case strings.HasPrefix(detail, "Failing row contains "):
+		detail = "Failing row contains (…)."
+	}
+	return map[string]string{"$": detail}
 }
 
 func (r *result) noteRow(body []byte) []byte {
@@ -245,6 +273,9 @@ func resultOf(w *work, text []byte) (*result, error) {
 	m, err := messageOf(n.Error)
 	if r.err = new(pgproto3.ErrorResponse); err == nil {
 		err = r.err.Decode(m[5:])
+	}
+	for _, detail := range n.Detail {
+		r.err.Detail = detail
 	}
 	return r, err
 }

@@ -2,6 +2,7 @@ package sql
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -34,6 +35,28 @@ func TestCallsOfDrivers(t *testing.T) {
 	}
 	if n != 3 {
 		t.Errorf("%d calls", n)
+	}
+}
+
+// Each value of a column stands under a key that has the column's name.
+func TestValuesCanBeRedacted(t *testing.T) {
+	t.Parallel()
+	b := newBench(t, 1)
+	b.server.Exec("CREATE TABLE u (id int CHECK (id > 0), card text UNIQUE)")
+	r := b.start(true)
+	r.taped = true
+	g := r.connect()
+	for _, text := range []string{"INSERT INTO u (id, card) SELECT * FROM unnest('{1}'::int[], '{41}'::text[])", "TABLE u",
+		"INSERT INTO u (id, card) VALUES (2, '41')", "UPDATE u SET card = CASE WHEN id = 1 THEN '41' END", "UPDATE u SET (id, card) = (1, '41')",
+		"SELECT FROM u WHERE card::text LIKE '41' AND upper(card) = upper('41') AND card NOT IN ('41', '41') AND card = coalesce('41', card)",
+		"UPDATE u SET id = 0", "COPY (SELECT card FROM u) TO STDOUT"} {
+		g.try(text)
+	}
+	named := regexp.MustCompile(`"(card|[^"]*\[card\][^"]*)":("[^"]*"|\[[^\]]*\])|"\$columns":\[.*?\]|"\$error":\[.*?\]`)
+	for _, c := range r.calls {
+		if rest := named.ReplaceAllString(fmt.Sprintf("%s %s %s", c.Target, c.Body, c.Answer.Body), ""); strings.Contains(rest, "41") {
+			t.Errorf("%s", rest)
+		}
 	}
 }
 

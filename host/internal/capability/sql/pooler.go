@@ -31,8 +31,9 @@ func (p *pooler) execute(ctx context.Context, c *client, works []*work, room fun
 	}
 	first, last := works[0], works[len(works)-1]
 	runs := l.Unsynced || slices.ContainsFunc(works, func(w *work) bool { return !w.describe })
-	line := pipeline{works: works, sync: last.last || first.alone() || c.status != idle || !runs}
-	if first.alone() && (first.Kind == statement.Begin || first.Chain) {
+	turns := first.alone() && first.Kind != statement.SetTransaction && first.Kind != statement.SetCharacteristics
+	line := pipeline{works: works, sync: last.last || turns || c.status != idle || !runs}
+	if turns && (first.Kind == statement.Begin || first.Chain) {
 		line.after = []string{p.idleLimit()}
 	}
 	if err := line.run(ctx, l.Conn, room); err != nil {

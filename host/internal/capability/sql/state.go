@@ -85,14 +85,17 @@ func (s *state) noteStatement(w *work) {
 		s.isolation, s.readOnly = max(s.isolation, w.Isolation), s.readOnly || w.ReadOnly
 		return
 	case statement.Savepoint:
-		s.savepoints, s.kept = append(s.savepoints, mark{w.Name, len(s.settings)}), s.kept+entrySize+len(w.Name)
+		s.savepoints, s.kept = append(s.savepoints, mark{strings.Clone(w.Name), len(s.settings)}), s.kept+entrySize+len(w.Name)
 	case statement.Release, statement.RollbackTo:
 		s.leaveSavepoint(w)
 	case statement.Set:
-		s.set(w.Name, w.Text)
+		if !strings.HasPrefix(w.Name, "transaction_") { // these end with the unit
+			s.set(w.Name, w.Text)
+		}
 	}
 	for _, c := range w.Configs {
-		if name, value, local, known := w.config(c); known && !local {
+		name, value, local, known := w.config(c)
+		if s.stays = s.stays || !local; known && !local {
 			s.set(strings.ToLower(name), "SELECT pg_catalog.set_config("+pool.Quote(name)+", "+value+", false)")
 		}
 	}
@@ -102,7 +105,7 @@ func (s *state) noteStatement(w *work) {
 }
 
 func (s *state) set(name, text string) {
-	s.settings, s.kept = append(s.settings, setting{name, text}), s.kept+entrySize+len(text)
+	s.settings, s.kept = append(s.settings, setting{strings.Clone(name), strings.Clone(text)}), s.kept+entrySize+len(text)
 }
 
 func (s *state) leaveSavepoint(w *work) {
@@ -137,7 +140,7 @@ func (s *state) endUnit(committed bool) {
 }
 
 // config returns the arguments of a call of set_config, with the value as SQL. known is false if the host cannot tell whether the
-// call outlasts its transaction, or what it then sets.
+// call outlasts its transaction, or whether and what it then sets.
 func (w *work) config(c statement.Config) (name, value string, local, known bool) {
 	scope, known := w.argument(c.Local)
 	if known && scope != nil && slices.Contains([]string{"t", "true", "y", "yes", "on", "1"}, strings.ToLower(*scope)) {
@@ -146,7 +149,7 @@ func (w *work) config(c statement.Config) (name, value string, local, known bool
 	n, nameKnown := w.argument(c.Name)
 	v, valueKnown := w.argument(c.Value)
 	switch {
-	case !known || !nameKnown || !valueKnown || n == nil:
+	case !known || !nameKnown || !valueKnown || n == nil || w.Conditional:
 		return "", "", false, false
 	case v == nil:
 		return *n, "NULL", false, true

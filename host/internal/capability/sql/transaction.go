@@ -96,6 +96,13 @@ func (t *transaction) execute(ctx context.Context, c *client, works []*work, roo
 			"transaction = true all share one; use that connection, or wait until it has committed")}
 		return nil
 	}
+	if t.conn != nil && c.isolation > t.level { // another connection has begun since this one's BEGIN
+		if t.used {
+			first.result = &result{err: t.lateIsolation(c.isolation)}
+			return nil
+		}
+		t.leave()
+	}
 	if err := t.ensure(ctx, c.isolation); err != nil {
 		return err
 	}
@@ -107,15 +114,19 @@ func (t *transaction) execute(ctx context.Context, c *client, works []*work, roo
 	if t.conn.Status == idle { // no statement is known that does this
 		return errors.New("the handler has ended the host's transaction")
 	}
+	ran := c.unsynced
 	for _, w := range works {
-		t.used = t.used || !w.describe && w.refusal == nil
-		t.stale = t.stale || w.Kind == statement.SetLocal || len(w.Configs) > 0 || c.status != idle
+		if !w.describe {
+			// A setting for the unit alone is of use only if a statement follows.
+			t.stale = t.stale || ran || c.status != idle || w.Kind == statement.SetLocal || len(w.Configs) > 0 || w.Verb == "DO"
+			t.used, ran = t.used || w.refusal == nil, true
+		}
 	}
 	last := line.latest
 	if e := last.result.err; e != nil && e.Code == codeSerialization { // the guest would try again with the same snapshot
 		return pgconn.ErrorResponseToPgError(e)
 	}
-	if described := last.describe && !c.unsynced && first.describe; c.status == idle && (line.failed || last.last || described) {
+	if c.status == idle && (line.failed || last.last || !ran) {
 		t.endUnit(line.failed)
 	}
 	return nil
@@ -159,20 +170,24 @@ func (t *transaction) refusal(c *client, w *work) *pgproto3.ErrorResponse {
 		return failure(codeActive, "the defaults for transactions cannot change, because the run has only one; "+
 			"set sql.isolation in config.toml, or name the modes in BEGIN")
 	case k != statement.SetCharacteristics && w.Isolation > max(level, t.level) && t.used:
-		return failure(codeActive, "the run's transaction has begun as %s; add isolation = %q to the handler's sql in config.toml",
-			statement.Levels[t.level], statement.Levels[w.Isolation])
+		return t.lateIsolation(w.Isolation)
 	case w.Empties:
-		return failure(codeUnsupported, "ON COMMIT DELETE ROWS would have no effect, because only the host commits; use TRUNCATE")
+		return failure(codeUnsupported, "the table would keep its rows, because only the host commits; use TRUNCATE or DROP TABLE")
 	case w.Locks && t.visit.Durable:
 		return failure(codeUnsupported, "a session's advisory lock would end with the step of a durable run; use pg_advisory_xact_lock")
 	}
 	for _, config := range w.Configs {
 		if _, _, _, known := w.config(config); !known {
-			return failure(codeUnsupported, "the host must repeat a set_config that outlasts its transaction, so the arguments "+
-				"must be constants or parameters; pass true as the third one, or use SET")
+			return failure(codeUnsupported, "the host must repeat a set_config that outlasts its transaction, so it needs "+
+				"constants or parameters, and no FROM, WHERE or CASE; pass true as the third one, or use SET")
 		}
 	}
 	return nil
+}
+
+func (t *transaction) lateIsolation(wanted statement.Level) *pgproto3.ErrorResponse {
+	return failure(codeActive, "the run's transaction has begun as %s; add isolation = %q to the handler's sql in config.toml",
+		statement.Levels[t.level], statement.Levels[wanted])
 }
 
 // setModes stands in for BEGIN and SET TRANSACTION. The client remembers the modes for the unit's first statement.
@@ -183,11 +198,11 @@ func (t *transaction) setModes(ctx context.Context, c *client, w *work) error {
 		w.result.tag = "START TRANSACTION"
 	case w.Kind == statement.Begin:
 		w.result.tag = "BEGIN"
-	case w.Kind == statement.SetCharacteristics, c.status == idle && w.last:
+	case c.status == idle && w.last:
+		if t.owner == c {
+			t.endUnit(false)
+		}
 		return nil
-	}
-	if t.conn != nil && w.Isolation > t.level { // nothing has run, so the next statement begins again
-		t.leave()
 	}
 	if t.owner != c || !w.ReadOnly {
 		return nil

@@ -116,6 +116,17 @@ func TestConnectionsShareTheTransaction(t *testing.T) {
 	}
 }
 
+func TestIsolationIsNeverLowered(t *testing.T) {
+	t.Parallel()
+	r := newBench(t, 1).start(true)
+	one, two := r.connect(), r.connect()
+	one.do("BEGIN ISOLATION LEVEL SERIALIZABLE")
+	two.do("SELECT 1")
+	if code := one.try("SELECT 1"); code != codeActive {
+		t.Errorf("%q", code)
+	}
+}
+
 func TestTrialRollsBack(t *testing.T) {
 	inBothModes(t, 1, func(b *bench, transaction bool) {
 		b.server.Exec("DROP SCHEMA guesthand CASCADE")

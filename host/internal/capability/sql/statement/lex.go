@@ -80,6 +80,12 @@ func (l *lexer) take(words ...string) bool {
 	return true
 }
 
+// takeAlone is take for a word that is not the first part of a longer name.
+func (l *lexer) takeAlone(word string) bool {
+	ahead := *l
+	return !ahead.take(word, ".") && l.take(word)
+}
+
 // atEnd reports whether only semicolons are left, and passes over those.
 func (l *lexer) atEnd() bool {
 	for l.take(";") {
@@ -194,13 +200,13 @@ func dollarTag(s string) string {
 	return s[:n+1]
 }
 
-// maxOperator is the length of the longest name in PostgreSQL.
-const maxOperator = 63
+// maxName is the length of the longest name in PostgreSQL.
+const maxName = 63
 
 // scanOperator leaves out a sign at the end, so that a=-1 has the tokens of a = -1.
 func scanOperator(s string) int {
 	n := 1
-	for n < min(len(s), maxOperator) && isOperator(s[n]) && !strings.HasPrefix(s[n:], "--") && !strings.HasPrefix(s[n:], "/*") {
+	for n < min(len(s), maxName) && isOperator(s[n]) && !strings.HasPrefix(s[n:], "--") && !strings.HasPrefix(s[n:], "/*") {
 		n++
 	}
 	if strings.ContainsAny(s[:n], "~!@#%^&|`?") {

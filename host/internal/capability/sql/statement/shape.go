@@ -1,6 +1,7 @@
 package statement
 
 import (
+	"cmp"
 	"strconv"
 	"strings"
 )
@@ -79,10 +80,12 @@ type columns struct {
 	inserted []string // the list before VALUES, while its rows last
 	level    int      // the depth of VALUES
 	nth      int      // value of the row
-	compared string   // the name before the latest operator
+	named    string   // the latest name, if no more than a cast or NOT has followed
+	compared string   // that before the latest operator
 }
 
 func (c *columns) see(t token) {
+	name := ""
 	switch {
 	case t.is("VALUES") && c.last.is(")"):
 		c.inserted, c.level = c.list, c.depth
@@ -98,18 +101,26 @@ func (c *columns) see(t token) {
 			c.nth++
 		}
 	case t.kind == symbol && isOperator(t.text[0]), t.is("IN"), t.is("LIKE"), t.is("ILIKE"):
-		if c.last.isName() {
-			c.compared = c.last.name()
-		}
-	case t.isName() && !c.last.is("::") && !t.is("ANY") && !t.is("ARRAY"):
+		c.compared = cmp.Or(c.named, c.compared)
+	case t.is("::"), t.is("NOT"), t.isName() && c.last.is("::"):
+		c.last = t
+		return
+	case t.isName() && !t.is("ANY") && !t.is("ARRAY"):
+		name = t.shortName()
 		if c.compared = ""; c.depth <= c.level {
 			c.inserted = nil
 		}
 		if len(c.list) < maxColumns {
-			c.list = append(c.list, t.name())
+			c.list = append(c.list, name)
 		}
 	}
-	c.last = t
+	c.last, c.named = t, name
+}
+
+// shortName is name, cut as the server cuts it.
+func (t token) shortName() string {
+	name := t.name()
+	return strings.ToValidUTF8(name[:min(len(name), maxName)], "")
 }
 
 // maxColumns is the most that a table can have.
@@ -122,12 +133,17 @@ func (c *columns) current() string {
 	return c.compared
 }
 
-// Names returns the first words and names of a statement.
+// Names returns the names in a statement, and its rarer words, each once.
 func (st *Statement) Names() (all []string) {
+	seen := map[string]bool{}
 	l := lexer{st.Text}
+	l.next()
 	for t := l.next(); t.kind != end && len(all) < maxColumns; t = l.next() {
-		if t.isName() {
-			all = append(all, t.name())
+		if !t.isName() {
+			continue
+		}
+		if name := t.shortName(); !seen[name] && (t.kind == quoted || !keywords[name] || name == "key") {
+			all, seen[name] = append(all, name), true
 		}
 	}
 	return all

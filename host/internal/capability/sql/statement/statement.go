@@ -66,9 +66,11 @@ type Statement struct {
 
 	// Stays is true if it may leave something on its connection. Locks is true if that is an advisory lock.
 	Stays, Locks bool
-	// Empties is true if it makes a table that each commit empties.
+	// Empties is true if it makes a table that each commit empties, or drops so that it is made again without an error.
 	Empties bool
 	Configs []Config
+	// Conditional is true if its functions may be called any number of times.
+	Conditional bool
 }
 
 // Config is a call of set_config.
@@ -93,7 +95,7 @@ func Parse(s string) *Statement {
 	all := l
 	for l.take("(") {
 	}
-	if t := l.next(); t.kind == word && len(t.text) <= maxOperator {
+	if t := l.next(); t.kind == word && len(t.text) <= maxName {
 		st.Verb = strings.ToUpper(t.text)
 	}
 	st.classify(l)
@@ -189,13 +191,13 @@ func (st *Statement) setting(l lexer) {
 		return
 	}
 	st.Kind = Set
-	if scope := l; !scope.take("SESSION", "AUTHORIZATION") && !l.take("SESSION") && l.take("LOCAL") {
+	if scope := l; !scope.take("SESSION", "AUTHORIZATION") && !l.takeAlone("SESSION") && l.takeAlone("LOCAL") {
 		st.Kind = SetLocal
 	}
 	switch {
-	case st.Verb == "SET" && l.take("TRANSACTION"):
+	case st.Verb == "SET" && l.takeAlone("TRANSACTION"):
 		st.Kind = st.modes(l, SetTransaction, Plain)
-	case l.take("CONSTRAINTS"):
+	case l.takeAlone("CONSTRAINTS"):
 		st.Kind = Plain
 	case l.take("ALL"):
 	default:
@@ -210,30 +212,45 @@ func (st *Statement) setting(l lexer) {
 
 // search looks at all tokens.
 func (st *Statement) search(l lexer) {
-	var last token
-	query := l
+	var last, schema token // schema stands before the latest dot
+	query, calls, ifMissing := l, false, false
 	copies := st.Verb == "COPY" && !query.take("COPY", "(") // a table, and not the rows of a query
 	for t := l.next(); t.kind != end; last, t = t, l.next() {
 		switch {
 		case t.kind == parameter:
 			st.Params = max(st.Params, t.param())
+		case t.is("."):
+			schema = last
 		case t.is("(") && last.isName():
-			st.call(last.name(), l)
+			name := last.name()
+			if st.call(name, l); !keywords[name] && !harmless[name] || schema.isName() && schema.name() != "pg_catalog" {
+				st.Reads, calls = false, calls || name != "set_config"
+			}
 		case t.kind != word:
 		case t.is("INSERT"), t.is("UPDATE"), t.is("DELETE"), t.is("MERGE"), t.is("INTO"), t.is("SHARE"):
 			st.Reads = false
-			st.Empties = st.Empties || t.is("DELETE") && last.is("COMMIT") && st.Verb == "CREATE"
 		case t.is("RETURNING"):
 			st.Returns = true
+		case t.is("FROM"), t.is("WHERE"), t.is("CASE"):
+			st.Conditional = true
 		case t.is("TEMP"), t.is("TEMPORARY"), t.is("PG_TEMP"):
 			st.Stays = true
 		case copies && last.is("FROM") && (t.is("STDIN") || t.is("STDOUT")):
 			st.Kind = CopyIn
 		}
-		if st.Verb == "COPY" && (t.is("BINARY") || last.is("FORMAT") && strings.EqualFold(t.text, "'binary'")) {
-			st.Binary = true
+		if !t.is(".") && !last.is(".") {
+			schema = token{}
+		}
+		switch st.Verb {
+		case "COPY":
+			st.Binary = st.Binary || t.is("BINARY") || last.is("FORMAT") && strings.EqualFold(t.text, "'binary'")
+		case "CREATE":
+			ifMissing = ifMissing || last.is("NOT") && t.is("EXISTS")
+			st.Empties = st.Empties || last.is("COMMIT") && (t.is("DELETE") || t.is("DROP") && ifMissing)
 		}
 	}
+	// A function that is called for its own sake may well set something.
+	st.Stays = st.Stays || calls && st.Verb == "SELECT" && !st.Conditional
 }
 
 // param returns the number of a parameter, or 0 if there can be no such parameter.
@@ -246,21 +263,20 @@ func (t token) param() int {
 
 // call notes a name before a bracket. l is behind the bracket.
 func (st *Statement) call(name string, l lexer) {
-	if !keywords[name] && !harmless[name] {
-		st.Reads = false
-	}
 	switch name {
 	case "pg_advisory_lock", "pg_advisory_lock_shared", "pg_try_advisory_lock", "pg_try_advisory_lock_shared":
 		st.Stays, st.Locks = true, true
 	case "set_config":
-		if st.Stays = true; st.Verb != "CREATE" && len(st.Configs) < maxConfigs {
+		if st.Verb != "CREATE" && len(st.Configs) < maxConfigs {
+			l.rest = l.rest[:min(len(l.rest), maxArguments)]
 			st.Configs = append(st.Configs, Config{argument(&l), argument(&l), argument(&l)})
 		}
 	}
 }
 
-// maxConfigs is how many calls of set_config are looked at. Each may contain all the others.
-const maxConfigs = 100
+// Each call of set_config may contain all the others. So only that many are looked at, and no more than that many bytes of
+// their arguments.
+const maxConfigs, maxArguments = 100, 16 << 10
 
 // argument reads an argument of a function, and the comma or bracket behind it.
 func argument(l *lexer) (a Argument) {

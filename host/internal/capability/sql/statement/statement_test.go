@@ -47,7 +47,7 @@ func TestReads(t *testing.T) {
 	for text, want := range map[string]bool{
 		"(SELECT count(*) FROM t WHERE a IN (1))": true, "WITH a AS (SELECT 'update') TABLE a": true, "SHOW a": true,
 		"SELECT * FROM t FOR UPDATE": false, "SELECT * FROM t FOR KEY SHARE": false, "WITH a AS (DELETE FROM t) SELECT": false,
-		"SELECT a INTO b FROM t": false, "SELECT charge(1)": false, "SELECT nextval('s')": false, "EXPLAIN ANALYZE SELECT": false,
+		"SELECT a INTO b FROM t": false, "SELECT charge(1)": false, "SELECT cache.set(1)": false, "SELECT pg_catalog.count(t.a), max(b)": true, "SELECT nextval('s')": false, "EXPLAIN ANALYZE SELECT": false,
 	} {
 		if got := Parse(text).Reads; got != want {
 			t.Errorf("%s: %v", text, got)
