@@ -53,6 +53,7 @@ func (r Resources) Try(ctx context.Context, h config.Handler, commit bool) (Tria
 		seat.Leave()
 		return Trial{}, fmt.Errorf("%s: %w", o, err)
 	}
+	seat.Begin()
 	return Trial{seat, o.String()}, nil
 }
 

@@ -26,7 +26,6 @@ func (m *Module) Run(c *Call) (r Result) {
 		c.finish()
 		return Result{End: abi.End{Cause: abi.Load, Text: errGone.Error()}, Started: now}
 	}
-	c.run.tape = m.newTape(c)
 	keep := false
 	defer func() {
 		if p := recover(); p != nil { // a bug in this package or in wazero
@@ -37,6 +36,7 @@ func (m *Module) Run(c *Call) (r Result) {
 		}
 		m.leave(inst, keep)
 	}()
+	c.run.tape = m.newTape(c)
 	inst = m.topUp(inst)
 	if inst == nil {
 		inst, r.End = m.ready(c, snap)

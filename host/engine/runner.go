@@ -53,6 +53,7 @@ func (r *runner) Kept(k *capability.Kind) *any {
 	return inst.kept[k]
 }
 
+func (r *runner) MidStep() bool          { return r.run.stepper.MidStep() }
 func (r *runner) CommitStep(name string) { r.run.stepper.CommitStep(r.Context(), name) }
 
 func (r *runner) Defer(x *capability.Exchange, s Send) error {

@@ -31,7 +31,7 @@ type Journal struct {
 	own   int       // answers that this run got from outside
 	used  bool      // there may be stored parts
 
-	unsure string // the commit that has no verdict yet; see Settle
+	stood, unsure string // the last commit that stands, and the one that has no verdict yet; see Settle
 
 	outdated *engine.RunStart // see from1
 
@@ -77,14 +77,17 @@ func (j *Journal) use(digest string, strict bool) {
 }
 
 // Settle precedes the run. An earlier one may have been cut off between storing some steps and their commit. committed is the name
-// of the last commit that has really happened.
-func (j *Journal) Settle(committed string) {
-	if j.unsure == "" {
-		return
+// of the last commit that has really happened. The error is a *BadError.
+func (j *Journal) Settle(committed string) error {
+	if committed != "" && committed != j.unsure && committed != j.stood && j.m.Carry.Prior == 0 {
+		return &BadError{"it has lost steps that are committed"}
 	}
-	verdict := &tape.Verdict{Commit: j.unsure, Stands: j.unsure == committed}
-	j.past, j.unsure = judged(j.past, verdict), ""
-	j.Add(engine.Step{Verdict: verdict}, false)
+	if j.unsure != "" {
+		verdict := &tape.Verdict{Commit: j.unsure, Stands: j.unsure == committed}
+		j.past, j.unsure = judged(j.past, verdict), ""
+		j.Add(engine.Step{Verdict: verdict}, false)
+	}
+	return nil
 }
 
 // Add implements engine.Journal.

@@ -124,14 +124,18 @@ func TestCommits(t *testing.T) {
 		s := newStore(t, newBucket(t), "secret")
 		add(t, open(t, s, message(drivers.Tally{})), tt.steps...)
 		j := open(t, s, message(tt.next))
-		if j.Settle(tt.committed); shown(j.Past()) != tt.want {
+		if err := j.Settle(tt.committed); err != nil || shown(j.Past()) != tt.want {
 			t.Errorf("%s: %s, want %s", tt.name, shown(j.Past()), tt.want)
 		}
 		add(t, j)
 		tt.next.Stalls++
 		j = open(t, s, message(tt.next))
-		if j.Settle("whatever"); shown(j.Past()) != tt.want+" run" {
+		if err := j.Settle(""); err != nil || shown(j.Past()) != tt.want+" run" {
 			t.Errorf("%s, in the third run: %s", tt.name, shown(j.Past()))
+		}
+		var bad *journal.BadError
+		if err := open(t, s, message(tt.next)).Settle("unknown"); !errors.As(err, &bad) {
+			t.Errorf("%s, with a commit that the journal lacks: %v", tt.name, err)
 		}
 	}
 }

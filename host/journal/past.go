@@ -53,14 +53,20 @@ func judged(steps []engine.Step, v *tape.Verdict) []engine.Step {
 	return slices.DeleteFunc(steps, func(s engine.Step) bool { return s.Commit == v.Commit })
 }
 
-// unsure returns the name of a commit without a verdict, or "". Only the last can be one.
-func unsure(steps []engine.Step) string {
-	for _, s := range slices.Backward(steps) {
-		if s.Verdict != nil || s.Commit != "" {
-			return s.Commit
+// commits returns the names of the last commit that stands, and of one without a verdict; "" for none. The steps of a commit may
+// come twice, because hearCorrection copies them.
+func commits(steps []engine.Step) (stood, unsure string) {
+	decided := map[string]bool{"": true}
+	for _, s := range steps {
+		if v := s.Verdict; v != nil {
+			if decided[v.Commit], unsure = true, ""; v.Stands {
+				stood = v.Commit
+			}
+		} else if !decided[s.Commit] {
+			unsure = s.Commit
 		}
 	}
-	return ""
+	return stood, unsure
 }
 
 func countCalls(steps []engine.Step) (n int) {

@@ -110,7 +110,8 @@ func (s *Store) Open(ctx context.Context, m *Message) (*Journal, error) {
 	if first := j.past[0].Run; first == j.outdated || hasNewState(m, first) {
 		j.begin(run)
 	}
-	j.used, j.began, j.unsure = true, time.Unix(0, steps[0].Run.At), unsure(steps)
+	j.used, j.began = true, time.Unix(0, steps[0].Run.At)
+	j.stood, j.unsure = commits(steps)
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	if err := j.goOn(ctx, steps, run); err != nil {

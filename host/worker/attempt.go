@@ -48,6 +48,8 @@ type attempt struct {
 	journal *journal.Journal // nil unless the handler is durable
 	seat    engine.Seat      // nil unless the handler has a resource
 	step    string           // the last one that the resource has committed for a durable run
+	// committed is true if the resource may have an outcome. Its follow-up messages must then be sent, even after a cancellation.
+	committed bool
 	// keepState is true if the module itself asked for another run: the next one gets the state that this one wrote.
 	keepState bool
 	end       abi.End
@@ -159,6 +161,9 @@ func (a *attempt) run(call *engine.Call) {
 	if q.starts != nil {
 		q.starts.RecordStart(d.Delivery)
 	}
+	if a.seat != nil {
+		a.seat.Begin()
+	}
 	a.startTrace()
 	q.metrics.Start()
 	headers := a.runOn(call, a.plugin)
@@ -168,7 +173,7 @@ func (a *attempt) run(call *engine.Call) {
 	q.metrics.End()
 	end := a.complete(a.ownEnd(), headers)
 	if a.seat != nil {
-		a.seat.Leave() // its locks go at once
+		a.leave()
 	}
 	a.closeJournal(end)
 	a.settle(end, a.decide(end))
@@ -297,7 +302,7 @@ func (a *attempt) settle(end abi.End, decision policy.Decision) {
 		decision.Delay = admit.Spread(0)
 		a.outcome, a.keepState = "", false
 	}
-	if decision.Verdict == drivers.Requeue && a.d.Cancelled() { // cancelled too late to stop this run
+	if decision.Verdict == drivers.Requeue && a.d.Cancelled() && !a.committed { // cancelled too late to stop this run
 		end = abi.End{Cause: abi.Cancelled, Text: end.Text}
 		decision = policy.Decide(end, a.message, a.policy, time.Now(), nil)
 	}

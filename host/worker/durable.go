@@ -36,11 +36,13 @@ func (a *attempt) openJournal(ctx context.Context) bool {
 	if err == nil {
 		a.journal, err = store.Open(ctx, a.journaled(a.plugin.Handler()))
 	}
+	if err == nil {
+		err = a.journal.Settle(a.step)
+	}
 	var bad *journal.BadError
 	var newer *stored.NewerError
 	switch {
 	case err == nil:
-		a.journal.Settle(a.step)
 		return true
 	case errors.As(err, &bad):
 		a.deadLetter(bad.Error() + "; " + journal.Remedy(err))

@@ -16,7 +16,6 @@ import (
 	"github.com/guesthand/guesthand/host/internal/resources"
 	"github.com/guesthand/guesthand/host/internal/stored"
 	"github.com/guesthand/guesthand/host/logkey"
-	"github.com/guesthand/guesthand/host/policy"
 )
 
 // A handler may have a resource, such as a database. Its message then gets a seat there in the waiting room. If the resource
@@ -56,11 +55,10 @@ const (
 	// seatRetry is when a message comes back whose resource has failed.
 	seatRetry = 3 * time.Second
 	// outcomeTime is how long asking for an outcome may take.
-	outcomeTime = 10 * time.Second
+	outcomeTime = 2 * time.Second
+	// copyWait is how long a message waits for another copy of itself to end.
+	copyWait = time.Hour
 )
-
-// duplicate is the outcome of a message whose other copy is at work.
-const duplicate = "duplicate"
 
 // enter precedes the run of a handler with a resource. If the message must not run, enter settles it and returns false.
 func (a *attempt) enter(ctx context.Context) bool {
@@ -90,9 +88,11 @@ func (a *attempt) enter(ctx context.Context) bool {
 		a.awaitResource(ctx, err)
 	case found.Found == capability.Busy:
 		a.q.putBack(d, admit.Spread(time.Second))
+	case found.Found == capability.OtherCopy && time.Since(d.EnqueuedAt) < copyWait:
+		a.q.putBack(d, admit.Spread(time.Second+time.Since(d.EnqueuedAt)/4))
 	case found.Found == capability.OtherCopy:
-		a.outcome = duplicate
-		a.settle(abi.End{}, policy.Decision{Verdict: drivers.Ack, Tally: a.message.Tally, Reason: duplicate})
+		a.deadLetter("another message with this id and payload has committed a part of its writes, and is not done; " +
+			"delete this one if that will go on, or replay this one to make all writes again")
 	case found.Found == capability.Done:
 		d.seat.Leave()
 		a.conclude(ctx, found.Outcome)
@@ -101,6 +101,16 @@ func (a *attempt) enter(ctx context.Context) bool {
 		return true
 	}
 	return false
+}
+
+// leave follows a run. A state says how far the handler has come, which is not true if its writes are rolled back.
+func (a *attempt) leave() {
+	if a.keepState && a.result.StateWritten && a.seat.Pending() {
+		a.keepState = false
+		a.q.worker.once.warn(a.q.log, "state "+a.job, "a run has written a state, but its writes are rolled back, so the state is "+
+			"dropped too; to go on later, succeed and send a follow-up message", logkey.Job, a.job, logkey.ID, a.d.ID)
+	}
+	a.seat.Leave()
 }
 
 // awaitResource puts a message back because its resource has failed. That costs it no attempt.
@@ -120,7 +130,7 @@ func (a *attempt) awaitResource(ctx context.Context, err error) {
 // key names the message to a resource. It has the payload, because producers may use an id twice.
 func (a *attempt) key() []byte {
 	h := sha256.New()
-	for _, part := range [][]byte{[]byte(a.q.name), []byte(a.job), []byte(a.d.ID), a.d.Payload} {
+	for _, part := range [][]byte{[]byte(a.q.name), []byte(a.d.Job), []byte(a.d.ID), a.d.Payload} {
 		h.Write(binary.BigEndian.AppendUint64(nil, uint64(len(part))))
 		h.Write(part)
 	}
@@ -179,7 +189,7 @@ func (a *attempt) commit(parcels []parcel) *abi.End {
 	if a.seat == nil {
 		return nil
 	}
-	defer a.seat.Leave()
+	defer a.seat.Leave() // the follow-up messages may take long
 	o := outcome{Format: outcomeFormat, Output: a.result.Output}
 	for _, p := range parcels {
 		for _, m := range p.ms {
@@ -194,12 +204,14 @@ func (a *attempt) commit(parcels []parcel) *abi.End {
 		}
 	}
 	failed := a.seat.Commit(text)
+	a.committed = true
 	a.result.Starved = failed != nil && failed.Cause == abi.Interrupted
 	return failed
 }
 
 // conclude ends a message whose run was committed before: it sends the follow-up messages again, with the same ids.
 func (a *attempt) conclude(ctx context.Context, text []byte) {
+	a.committed = true
 	var o outcome
 	if err := stored.Check("the committed outcome", text, outcomeFormat); err != nil {
 		a.awaitResource(ctx, err)

@@ -67,8 +67,12 @@ type Problem struct {
 // Seat is one message's share of a resource. The waiting room takes it before the run, so that a burst waits there and not in
 // runs whose time goes by. One goroutine uses it at a time.
 type Seat interface {
-	// Enter precedes the run.
+	// Enter asks what earlier runs have left. If the message may run, no other run can commit for it until Begin.
 	Enter(ctx context.Context, v Visit) (Entry, error)
+	// Begin precedes the run. Its journal is open by then.
+	Begin()
+	// Pending reports whether the run may have written something that is not committed.
+	Pending() bool
 	// Commit follows a run that has succeeded. outcome is what Entry will have if the message comes again; it may be nil. If
 	// Commit fails, it returns how the run ends instead.
 	Commit(outcome []byte) *abi.End
@@ -106,7 +110,7 @@ const (
 	Open      Found = iota // it may
 	Done                   // a run has been committed
 	Busy                   // another run is at work
-	OtherCopy              // a durable run of another copy has committed a step, and that copy will go on
+	OtherCopy              // a durable run of another copy has committed a step, and is not done
 )
 
 // Holder is a Session that holds something from one call to the next.
@@ -122,5 +126,7 @@ type Holder interface {
 // sleeps are a step. The journal stores the step, and then CommitStep commits it under a name, or ends the run. If a crash
 // comes between, Entry.Step tells the next run whether the step stands.
 type Stepper interface {
+	// MidStep reports whether the guest is in the middle of something, so that CommitStep would end the run.
+	MidStep() bool
 	CommitStep(ctx context.Context, name string)
 }

@@ -92,6 +92,9 @@ func (t *Tape) Answered(x *Exchange) {
 	if x.expired != nil {
 		t.renewed(x)
 	}
+	if t.durable != nil && t.held != nil && x.write && !x.Op.Tentative && !t.run.MidStep() { // or a failure would lose this answer
+		t.commit()
+	}
 	if t.repeating() && !t.run.Busy() { // the guest has nothing to wait for before its next call
 		t.skipWaits(t.calls)
 	}

@@ -62,7 +62,7 @@ func (t *Tape) lead() time.Duration {
 func (t *Tape) CatchUp() {
 	switch lead := t.lead(); {
 	case lead <= 0:
-	case lead >= t.long() || t.run.Left()-lead < t.o.Timeout/4:
+	case lead >= t.long() || t.run.Left()-lead < t.o.Timeout/4 && (t.held == nil || !t.run.MidStep()):
 		t.sleepAtBroker(t.now)
 	default:
 		t.run.Poll(&Poll{After: lead})

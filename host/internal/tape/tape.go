@@ -35,7 +35,8 @@ type Run interface {
 	// Become gives the guest the counts of an earlier run.
 	Become(t drivers.Tally, maxAttempts int)
 
-	// CommitStep commits the effects of the Tentative calls so far under a name, or ends the run.
+	// MidStep and CommitStep are those of the capability.Stepper that has made the latest Tentative call.
+	MidStep() bool
 	CommitStep(name string)
 
 	// Busy reports whether the guest has open calls.

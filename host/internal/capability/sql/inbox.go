@@ -39,7 +39,7 @@ func (b inbox) migration() []string {
 		`CREATE SCHEMA IF NOT EXISTS "` + b.schema + `"`,
 		"CREATE TABLE IF NOT EXISTS " + b.table() + ` (
   key     bytea PRIMARY KEY,    -- a hash of the message's queue, job, id and payload
-  at      timestamptz NOT NULL, -- of the last commit
+  at      timestamptz NOT NULL, -- when the time to keep the row begins
   outcome bytea,                -- its result and follow-up messages
   copy    bigint,               -- which copy of a durable message is at work; NULL when it is done
   step    text                  -- the last one that the copy has committed
@@ -117,13 +117,19 @@ func (b inbox) outcome(ctx context.Context, c *pool.Conn, key []byte) ([]byte, e
 	return hex.AppendDecode(nil, answers[0].Rows[0][0])
 }
 
-// step and done return the statements that change a row before its commit.
+// step and done return the statements that change a row before its commit. A durable message may sleep for a year, so its
+// row is not cleaned before that.
 func (b inbox) step(key []byte, name string) string {
-	return "UPDATE " + b.table() + " SET step = " + pool.Quote(name) + " WHERE key = " + literal(key)
+	return b.change(key, "at = pg_catalog.now() + interval '400 days', step = "+pool.Quote(name))
 }
 
 func (b inbox) done(key, outcome []byte) string {
-	return "UPDATE " + b.table() + " SET copy = NULL, step = NULL, outcome = " + literal(outcome) + " WHERE key = " + literal(key)
+	return b.change(key, "at = pg_catalog.now(), copy = NULL, step = NULL, outcome = "+literal(outcome))
+}
+
+// change does not use UPDATE. That may scan a small table, and then all serializable runs conflict with each other.
+func (b inbox) change(key []byte, set string) string {
+	return "INSERT INTO " + b.table() + " (key, at) VALUES (" + literal(key) + ", pg_catalog.now()) ON CONFLICT (key) DO UPDATE SET " + set
 }
 
 // cleanBatch is how many rows one statement deletes.

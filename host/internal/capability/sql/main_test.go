@@ -126,6 +126,7 @@ func (b *bench) enter(v capability.Visit) *run {
 	if r.entry, err = r.seat.Enter(b.Context(), v); err != nil {
 		b.Fatal(err)
 	}
+	r.seat.Begin()
 	return r
 }
 

@@ -64,11 +64,19 @@ func (s *seat) Enter(ctx context.Context, v capability.Visit) (capability.Entry,
 	if errors.Is(err, pool.ErrLost) { // an idle connection may have been lost long ago
 		e, err = t.begin(ctx, statement.Unnamed)
 	}
-	if v.Durable { // the run may make requests for long before its first statement
-		t.leave()
-	}
+	t.step = e.Step
 	return e, s.db.noteEntry(err)
 }
+
+// Begin implements capability.Seat. A durable run may make requests for long before its first statement.
+func (s *seat) Begin() {
+	if s.visit.Durable {
+		s.mode.leave()
+	}
+}
+
+// Pending implements capability.Seat.
+func (s *seat) Pending() bool { return s.transaction != nil && s.transaction.acted }
 
 // Commit implements capability.Seat.
 func (s *seat) Commit(outcome []byte) *abi.End {
@@ -151,7 +159,7 @@ const maxExcused = 20
 func (s *seat) endFor(err error, text string) abi.End {
 	var refused *pgconn.PgError
 	passing := !errors.As(err, &refused) || refused.Code == codeSerialization || errors.Is(err, pool.ErrLost)
-	if passing && s.visit.Tally.Interruptions < maxExcused {
+	if passing && s.visit.Tally.Interruptions < maxExcused || errors.Is(err, errTaken) {
 		return abi.End{Cause: abi.Interrupted, Text: text}
 	}
 	return abi.End{Cause: abi.Returned, Outcome: abi.Outcome{Kind: abi.Retry, Code: abi.CodeRetry}, Text: text}

@@ -21,6 +21,7 @@ import (
 type transaction struct {
 	*seat
 	conn *pool.Conn // nil between two steps
+	step string     // the last one that the inbox has, as far as this run knows
 	begun
 }
 
@@ -28,6 +29,7 @@ type transaction struct {
 type begun struct {
 	level statement.Level // never Unnamed once it has begun
 	used  bool            // a statement of the guest has run
+	acted bool            // and not only read
 
 	owner  *client // whose unit the savepoint is for; nil if that has ended
 	marked bool    // the savepoint exists
@@ -40,7 +42,7 @@ type begun struct {
 // unit is the name of the savepoint.
 const unit = "guesthand_unit"
 
-// errTaken means that the message's row in the inbox was free when the run began, and is not now.
+// errTaken means that the message's row in the inbox has changed since the run began.
 var errTaken = errors.New("another run has the message")
 
 // begin opens the server's transaction, and claims the message. If another run has it, there is no transaction afterwards.
@@ -72,7 +74,8 @@ func (t *transaction) ensure(ctx context.Context, level statement.Level) error {
 		return nil
 	}
 	e, err := t.begin(ctx, level)
-	if err == nil && e.Found != capability.Open {
+	if err == nil && (e.Found != capability.Open || e.Step != t.step) {
+		t.leave()
 		return errTaken
 	}
 	return err
@@ -118,8 +121,8 @@ func (t *transaction) execute(ctx context.Context, c *client, works []*work, roo
 	for _, w := range works {
 		if !w.describe {
 			// A setting for the unit alone is of use only if a statement follows.
-			t.stale = t.stale || ran || c.status != idle || w.Kind == statement.SetLocal || len(w.Configs) > 0 || w.Verb == "DO"
-			t.used, ran = t.used || w.refusal == nil, true
+			t.stale = t.stale || ran || c.status != idle || w.Verb == "SET" || w.Verb == "RESET" || len(w.Configs) > 0 || w.Verb == "DO"
+			t.used, t.acted, ran = t.used || w.refusal == nil, t.acted || !w.Reads && w.Kind == statement.Plain || w.Kind == statement.CopyIn, true
 		}
 	}
 	last := line.latest
@@ -266,6 +269,7 @@ func (t *transaction) commitStep(ctx context.Context, name string) error {
 	if err := t.ensure(ctx, statement.Unnamed); err != nil {
 		return err
 	}
+	t.step = name
 	return t.commit(ctx, t.db.inbox.step(t.visit.Key, name))
 }
 

@@ -174,6 +174,38 @@ func TestStepsOfADurableRun(t *testing.T) {
 	b.finds(v, capability.Done)
 }
 
+// A run whose message another one has taken over must not mark it as done.
+func TestOvertakenRunCannotCommit(t *testing.T) {
+	t.Parallel()
+	b := newBench(t, 2)
+	v := capability.Visit{Grant: grantFor(true), Key: []byte("m"), Durable: true, Copy: 1}
+	old, next := b.finds(v, capability.Open), b.finds(v, capability.Open)
+	next.connect().do("INSERT INTO t VALUES (1)")
+	next.session.CommitStep(t.Context(), "first")
+	if end := old.seat.Commit(nil); end == nil || end.Cause != abi.Interrupted {
+		t.Errorf("%+v", end)
+	}
+	next.succeed()
+}
+
+func TestSerializableRunsDoNotMeetInTheInbox(t *testing.T) {
+	t.Parallel()
+	b := newBench(t, 4)
+	b.start(true).succeed()
+	b.server.Exec("VACUUM ANALYZE guesthand.inbox")
+	grant := grantFor(true)
+	grant["isolation"] = "serializable"
+	var runs []*run
+	for key := range byte(4) {
+		runs = append(runs, b.enter(capability.Visit{Grant: grant, Key: []byte{key}}))
+	}
+	for _, r := range runs {
+		if end := r.seat.Commit([]byte("outcome")); end != nil {
+			t.Errorf("%+v", end)
+		}
+	}
+}
+
 func TestInboxIsCleaned(t *testing.T) {
 	t.Parallel()
 	b := newBench(t, 1)
