@@ -61,31 +61,32 @@ func readQuestion(query []byte) (name string, question []byte, ok bool) {
 		labels = append(labels, string(query[at+1:min(at+1+int(query[at]), len(query))]))
 	}
 	end := at + 1 + len(typeA)
-	if end > len(query) {
+	if end > len(query) || len(labels) == 0 {
 		return "", nil, false
 	}
 	return strings.Join(labels, "."), query[questionAt:end], true
 }
 
-// checked is the latest name that the host was asked about, because the resolver sends several queries for one name.
-var checked struct {
+// granted is the name that the host has accepted, or "".
+var granted struct {
 	sync.Mutex
 	name string
-	err  error
 }
 
 // sslRequest is the shortest thing that a client can begin with. The host answers it without the database.
 const sslRequest = "\x00\x00\x00\x08\x04\xd2\x16\x2f"
 
-// checkName returns nil if the handler's database has this name.
+// checkName returns nil if the handler's database has this name. A wrong name is asked about each time, so that the host
+// can add the cause to that run's error.
 func checkName(name string) error {
-	checked.Lock()
-	defer checked.Unlock()
-	if name != checked.name {
-		checked.name, checked.err = name, nil
-		if _, err := send(newTarget(name), []byte(sslRequest)); err != nil {
-			checked.err = fmt.Errorf("a handler can connect only to its database: %w", err)
-		}
+	granted.Lock()
+	defer granted.Unlock()
+	if name == granted.name {
+		return nil
 	}
-	return checked.err
+	if _, err := send(newTarget(name), []byte(sslRequest)); err != nil {
+		return fmt.Errorf("a handler can connect only to its database: %w", err)
+	}
+	granted.name = name
+	return nil
 }

@@ -3,8 +3,11 @@
 package guestdb
 
 import (
+	"cmp"
 	"encoding/binary"
+	"errors"
 	"net"
+	"os"
 	"runtime"
 	"strconv"
 	"sync/atomic"
@@ -21,7 +24,8 @@ const spareRelays = 16
 
 func init() {
 	listener, err := net.ListenTCP("tcp4", &address)
-	if err != nil {
+	// Without these, lib/pq looks for the system's user and insists on TLS. The host ignores the user.
+	if err = errors.Join(err, setDefault("PGUSER", "handler"), setDefault("PGSSLMODE", "disable")); err != nil {
 		panic("guestdb: " + err.Error())
 	}
 	net.DefaultResolver.Dial = dialNameServer
@@ -35,6 +39,10 @@ func init() {
 	}
 	go accept(listener, spare)
 	runtime.Gosched() // lets the goroutines run until they wait
+}
+
+func setDefault(variable, value string) error {
+	return os.Setenv(variable, cmp.Or(os.Getenv(variable), value))
 }
 
 func accept(listener net.Listener, spare chan<- net.Conn) {
