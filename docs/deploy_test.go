@@ -62,7 +62,7 @@ var (
 // alert.
 func TestAlertsAreExplained(t *testing.T) {
 	rules := read(t, deploy+"alerts.yaml")
-	code := read(t, "host/metrics/metrics.go") + read(t, "host/metrics/state.go")
+	code := read(t, "host/metrics/metrics.go") + read(t, "host/metrics/state.go") + read(t, "host/metrics/databases.go")
 	for _, m := range metricUsed.FindAllStringSubmatch(rules, -1) {
 		if !strings.Contains(code, `"`+m[1]+`"`) {
 			t.Errorf("alerts.yaml uses %s, which the host does not have", m[0])

@@ -19,7 +19,7 @@ func CheckQueue(c *config.Config, queue string, info drivers.Info, handlers map[
 
 // Exposed returns warnings about files that other users of this machine could replace: directories that the host
 // trusts, and modules to which the configuration grants something.
-func Exposed(c *config.Config) (warnings []string) { return vet.Exposed(c, grants) }
+func Exposed(c *config.Config) (warnings []string) { return vet.Exposed(c, Grants) }
 
 // CheckData reads the files of the data directory that a host cannot do without. It creates none of them. It returns the
 // errors that a start would meet with these handlers. If b is nil, no broker is asked whether it needs a missing key.

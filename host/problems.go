@@ -22,6 +22,7 @@ const (
 	NoHost     = problems.NoHost     // no host runs on the data directory
 	HostAway   = problems.HostAway   // another host does not answer
 	BrokerAway = problems.BrokerAway // a broker does not answer
+	Database   = problems.Database   // a database of handlers does not answer, is slow, or lacks what they need
 	Stuck      = problems.Stuck      // a broker answers, but messages do not get on
 	Broken     = problems.Broken     // the newest module of a job cannot be used
 	NoHandler  = problems.NoHandler  // messages wait for a job that has no handler
@@ -99,7 +100,7 @@ func queueProblems(queues []QueueStatus, away map[string]error) (all []Problem) 
 
 // ownProblems lists what only this host can know. away has the errors of the brokers that did not answer.
 func (h *Host) ownProblems(away map[string]error) []Problem {
-	all := slices.Concat(problems.OfHandlers(h.worker, h.refusedAt), h.stuckProblems(away))
+	all := slices.Concat(problems.OfHandlers(h.worker, h.refusedAt), h.stuckProblems(away), problems.OfDatabases(h.resources))
 	for broker, err := range away {
 		all = append(all, problems.New(BrokerAway, "", "", fmt.Sprintf("broker %s: %v", broker, err), time.Time{}))
 	}

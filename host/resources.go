@@ -2,7 +2,6 @@ package host
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 
@@ -29,10 +28,14 @@ func OpenResources(c *config.Config, log *slog.Logger) (Resources, error) {
 // Close follows when all trials have ended.
 func (r Resources) Close() { r.All.Close() }
 
-// Trial is the use of a resource by a run that has no queue. Nothing remembers its message.
+// Trial is the use of a resource by a run that has no queue. Nothing remembers its message. The run's Observer may read the
+// bodies of the calls that go to the resource.
 type Trial struct {
 	Seat engine.Seat // for the run's Input; nil if the handler has no resource
-	Name string      // such as "database main"
+	Name string      // of the resource
+
+	commit bool
+	whole  bool // the run's writes stay only if it succeeds
 }
 
 // Try prepares a run of a handler. What it writes is rolled back unless commit is true. End must follow the run.
@@ -48,26 +51,26 @@ func (r Resources) Try(ctx context.Context, h config.Handler, commit bool) (Tria
 	if seat == nil {
 		return Trial{}, ctx.Err()
 	}
-	_, err = seat.Enter(ctx, capability.Visit{Job: h.Job, Grant: grant, Timeout: h.Timeout, Durable: h.Durable != nil, RollBack: !commit})
-	if err != nil {
+	v := capability.Visit{Job: h.Job, Grant: grant, Timeout: h.Timeout, Durable: h.Durable != nil, RollBack: !commit, Watched: true}
+	if _, err = seat.Enter(ctx, v); err != nil {
 		seat.Leave()
 		return Trial{}, fmt.Errorf("%s: %w", o, err)
 	}
 	seat.Begin()
-	return Trial{seat, o.String()}, nil
+	return Trial{seat, o.Name, commit, o.Commits(grant, v.Durable)}, nil
 }
 
-// End takes the end of the run, and returns the error of its commit.
-func (t Trial) End(end abi.End) error {
+// End follows the run, and changes its end if the commit fails. It reports whether none of the run's writes stay.
+func (t Trial) End(end *abi.End) (rolledBack bool) {
 	if t.Seat == nil {
-		return nil
+		return false
 	}
 	defer t.Seat.Leave()
-	if end.Cause != abi.Returned || end.Outcome.Kind != abi.Success {
-		return nil
+	succeeded := end.Cause == abi.Returned && end.Outcome.Kind == abi.Success
+	if succeeded {
+		if failed := t.Seat.Commit(nil); failed != nil {
+			*end, succeeded = *failed, false
+		}
 	}
-	if failed := t.Seat.Commit(nil); failed != nil {
-		return errors.New(failed.Text)
-	}
-	return nil
+	return !t.commit || t.whole && !succeeded
 }

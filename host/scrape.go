@@ -22,6 +22,7 @@ func (h *Host) Settled() int64 { return h.worker.Settled() }
 // openMetrics connects the metrics to the host, and creates the counters that need no module.
 func (h *Host) openMetrics() {
 	h.metrics.Watch(scraped{h})
+	h.metrics.WatchDatabases(h.databaseStates)
 	h.metrics.ExpectEvents(events.Dead, events.Rejected, events.Stalled, events.Reloaded, events.LeaseLost, events.Cancelled)
 	h.expectRuns(metrics.Unknown)
 }
@@ -35,6 +36,16 @@ func (h *Host) expectRuns(job string) {
 		}
 	}
 	h.metrics.Expect(job, queues)
+}
+
+func (h *Host) databaseStates() []metrics.DatabaseState {
+	states := make([]metrics.DatabaseState, len(h.resources))
+	for i, db := range h.resources {
+		s := db.State()
+		states[i] = metrics.DatabaseState{Database: db.Name, Size: s.Size, InUse: s.InUse, Idle: s.Idle, Waiting: s.Waiting,
+			Healthy: len(s.Problems) == 0}
+	}
+	return states
 }
 
 // scraped implements metrics.Source.

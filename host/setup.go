@@ -8,6 +8,8 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/capability"
+	"github.com/guesthand/guesthand/host/internal/capability/builtin"
 	"github.com/guesthand/guesthand/host/limit"
 )
 
@@ -80,7 +82,7 @@ func (h *Host) Setup() Setup {
 
 func handlerSetup(c config.Handler) HandlerSetup {
 	v := HandlerSetup{Job: c.Job, TimeoutMS: c.Timeout.Milliseconds(), Memory: c.Memory, Concurrency: c.Concurrency,
-		Instances: c.Instances, Grants: grants(c)}
+		Instances: c.Instances, Grants: Grants(c)}
 	if c.Rate.N > 0 {
 		v.Rate = fmt.Sprintf("%d per %s", c.Rate.N, config.FormatDuration(c.Rate.Per))
 	}
@@ -100,8 +102,8 @@ func handlerSetup(c config.Handler) HandlerSetup {
 	return v
 }
 
-// grants names what the configuration allows a handler, without the values of secrets.
-func grants(c config.Handler) []string {
+// Grants names what the configuration allows a handler, without the values of secrets.
+func Grants(c config.Handler) []string {
 	g := []string{}
 	if c.HTTP != nil {
 		for _, t := range c.HTTP.Allow {
@@ -111,6 +113,11 @@ func grants(c config.Handler) []string {
 	if c.KV != nil {
 		g = append(g, "kv")
 	}
+	for _, k := range builtin.All {
+		if grant := c.Grants[k.Key]; grant != nil {
+			g = append(g, grantText(k, grant, c.Durable != nil))
+		}
+	}
 	for _, queue := range c.Send {
 		g = append(g, "send "+queue)
 	}
@@ -118,6 +125,18 @@ func grants(c config.Handler) []string {
 		g = append(g, "secret "+name)
 	}
 	return g
+}
+
+// grantText returns a text such as "sql main (transaction)".
+func grantText(k *capability.Kind, grant drivers.Settings, durable bool) string {
+	if k.Resources == nil {
+		return k.Key
+	}
+	text := k.Key + " " + grant.Text(k.Resources.Key)
+	if durable || grant["transaction"] == true {
+		text += " (transaction)"
+	}
+	return text
 }
 
 // GroupsBy reports whether the configuration tells the customers of a job apart by this header.

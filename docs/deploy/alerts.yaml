@@ -17,6 +17,12 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "the broker of queue {{ $labels.queue }} does not answer {{ $labels.instance }}"
+      - alert: GuesthandDatabase
+        expr: guesthand_database_healthy == 0
+        for: 2m
+        labels: { severity: page }
+        annotations:
+          summary: "database {{ $labels.database }} is lost or slow for {{ $labels.instance }}; guesthand status names the cause"
       - alert: GuesthandQueueStuck
         expr: guesthand_queue_stuck == 1
         for: 2m

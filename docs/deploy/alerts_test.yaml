@@ -42,7 +42,17 @@ tests:
         values: "3x40"
       - series: 'guesthand_queue_stuck{queue="q", job="guesthand", instance="a"}'
         values: "1x40"
+      - series: 'guesthand_database_healthy{database="main", instance="a"}'
+        values: "1x10 0x30"
     alert_rule_test:
+      - eval_time: 12m
+        alertname: GuesthandDatabase
+        exp_alerts: []
+      - eval_time: 14m
+        alertname: GuesthandDatabase
+        exp_alerts:
+          - exp_labels: { severity: page, database: main, instance: a }
+            exp_annotations: { summary: "database main is lost or slow for a; guesthand status names the cause" }
       - eval_time: 1m
         alertname: GuesthandDeadLetters
         exp_alerts:

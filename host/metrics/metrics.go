@@ -42,7 +42,7 @@ type Metrics struct {
 	runs, leaseLost, renewals, renewalErrors, settleErrors *prometheus.CounterVec
 	deadLetters, reloads, calls, httpCalls                 *prometheus.CounterVec
 	events, refused                                        *prometheus.CounterVec
-	runSeconds, waitSeconds                                *prometheus.HistogramVec
+	runSeconds, waitSeconds, callSeconds                   *prometheus.HistogramVec
 	inFlight, memory                                       *prometheus.GaugeVec
 }
 
@@ -62,8 +62,11 @@ func New(version string) *Metrics {
 		"job", "handler", "result")
 	m.events = m.counter("events_total", "Events, by kind.", "kind")
 	m.refused = m.counter("admin_refused_total", "Requests refused on [admin] listen: a wrong host, origin, site or token.", "reason")
-	m.runSeconds = m.histogram("run_seconds", "How long runs took.", runBuckets)
-	m.waitSeconds = m.histogram("wait_seconds", "Time from enqueueing a message to the start of its first run.", waitBuckets)
+	m.runSeconds = m.histogram("run_seconds", "How long runs took.", runBuckets, "queue", "job", "handler")
+	m.waitSeconds = m.histogram("wait_seconds", "Time from enqueueing a message to the start of its first run.", waitBuckets,
+		"queue", "job", "handler")
+	m.callSeconds = m.histogram("call_seconds", "How long the calls of handlers took, by capability.", runBuckets,
+		"job", "handler", "capability")
 	m.inFlight = m.gauge("in_flight", "Runs in progress.", "queue")
 	m.memory = m.gauge("memory_bytes", "Linear memory of the handler's instance after its last run.", "job", "handler")
 	for _, reason := range []string{"host", "origin", "site", "token"} {
@@ -87,9 +90,9 @@ func (m *Metrics) gauge(name, help string, labels ...string) *prometheus.GaugeVe
 	return v
 }
 
-func (m *Metrics) histogram(name, help string, buckets []float64) *prometheus.HistogramVec {
+func (m *Metrics) histogram(name, help string, buckets []float64, labels ...string) *prometheus.HistogramVec {
 	o := prometheus.HistogramOpts{Namespace: namespace, Name: name, Help: help, Buckets: buckets}
-	v := prometheus.NewHistogramVec(o, []string{"queue", "job", "handler"})
+	v := prometheus.NewHistogramVec(o, labels)
 	m.registry.MustRegister(v)
 	return v
 }
@@ -141,6 +144,11 @@ func (m *Metrics) Call(job, capability string, ok bool) {
 		result = "failed"
 	}
 	m.calls.WithLabelValues(job, job, capability, result).Inc()
+}
+
+// CallTook records the duration of such a call.
+func (m *Metrics) CallTook(job, capability string, d time.Duration) {
+	m.callSeconds.WithLabelValues(job, job, capability).Observe(d.Seconds())
 }
 
 // HTTPCall counts a handler's HTTP call.

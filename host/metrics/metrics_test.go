@@ -59,6 +59,10 @@ func scrape(t *testing.T) string {
 	m.HTTPCall("resize", "2xx")
 	m.Call("resize", "kv", true)
 	m.Call("resize", "http", false)
+	m.CallTook("resize", "sql", 3*time.Millisecond)
+	m.WatchDatabases(func() []metrics.DatabaseState {
+		return []metrics.DatabaseState{{Database: "away", Size: 2, Waiting: 5}, {Database: "main", Size: 10, InUse: 3, Idle: 4, Healthy: true}}
+	})
 	m.Event("dead-lettered")
 	m.Refused("host")
 	w := httptest.NewRecorder()

@@ -2,6 +2,7 @@ package records
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
@@ -27,6 +28,7 @@ type Exchange struct {
 	Request  string `json:"request"`
 	Answered bool   `json:"answered"`
 	Status   int    `json:"status"`
+	Code     string `json:"code,omitempty"` // such as a SQLSTATE
 	Answer   string `json:"answer"`
 	Error    string `json:"error"`
 }
@@ -48,21 +50,45 @@ var tokenFields = func() (all []string) {
 
 // Transcribe returns the transcript of a run, without the handler's secrets and what its records leave out.
 func Transcribe(r engine.Record, h config.Handler) Transcript {
-	t := Transcript{Attempt: r.Tally.Attempt(), Calls: []Exchange{}, More: max(0, len(r.Calls)-maxExchanges)}
+	calls := slices.DeleteFunc(slices.Clone(r.Calls), func(c engine.OutsideCall) bool { return Incidental(&c) })
+	t := Transcript{Attempt: r.Tally.Attempt(), Calls: []Exchange{}, More: max(0, len(calls)-maxExchanges)}
 	names := tokenFields
 	if h.Record != nil {
 		names = slices.Concat(names, h.Record.Redact)
 	}
 	hidden := newRedactor(names, h.Secrets, h.Injected()).knowing(r)
 	shown := func(b []byte) string { return drivers.Abridge(text(hidden.outgoing(b)), maxExchangeText) }
-	for _, c := range r.Calls[:len(r.Calls)-t.More] {
+	for _, c := range calls[:len(calls)-t.More] {
 		e := Exchange{Name: c.Name, Target: shown([]byte(c.Target)), Request: shown(c.Body)}
 		if a := c.Answer; a != nil {
-			e.Answered, e.Status, e.Answer, e.Error = true, a.Status, shown(a.Body), shown([]byte(a.Error))
+			e.Answered, e.Status, e.Code, e.Error = true, a.Status, a.Code, shown([]byte(a.Error))
+			e.Answer = drivers.Abridge(text(readable(&c, hidden.outgoing(a.Body))), maxExchangeText)
 		}
 		t.Calls = append(t.Calls, e)
 	}
 	return t
+}
+
+// Incidental reports whether a library has made a call for its own sake, and the call has worked. People need not see it.
+func Incidental(c *engine.OutsideCall) bool {
+	kind, op := builtin.Of(c.Name)
+	return op.Incidental && c.Answer != nil && c.Answer.Error == "" && kind.Failure(c, nil) == ""
+}
+
+// readable returns the body of a call's answer as its capability shows it to people.
+func readable(c *engine.OutsideCall, body []byte) []byte {
+	if _, op := builtin.Of(c.Name); op.Shown != nil {
+		return op.Shown(body)
+	}
+	return body
+}
+
+// ReadableAnswer is AnswerText for the answer of a call, as its capability shows it to people.
+func ReadableAnswer(c *engine.OutsideCall) string {
+	if _, op := builtin.Of(c.Name); op.Shown == nil || c.Answer == nil || len(c.Answer.Body) == 0 {
+		return AnswerText(c.Answer)
+	}
+	return strings.ReplaceAll(text(readable(c, c.Answer.Body)), "\n", " ")
 }
 
 // Transcripts returns the latest recorded runs of a message, oldest first.

@@ -48,6 +48,7 @@ func (a *attempt) traceRun(in *engine.Input) {
 func (a *attempt) Called(name string, call *engine.OutsideCall, began time.Time, err error) {
 	kind, _ := builtin.Of(call.Name)
 	a.q.worker.Metrics.Call(a.job, name, kind.Failure(call, err) == "")
+	a.q.worker.Metrics.CallTook(a.job, name, time.Since(began))
 	if a.trace != nil {
 		a.trace.Call(call, began, err)
 	}

@@ -6,7 +6,7 @@ const stories = {succeeded: '', cancelled: 'An operator cancelled it.', dead: 'I
 // callItem shows what a run asked, and what it was answered.
 function callItem(c) {
   const kind = c.error || c.status >= 400 ? 'bad' : c.answered ? 'good' : 'warn';
-  return fold([badge(c.error ? 'error' : String(c.status || (c.answered ? 'ok' : 'no answer')), kind), ' ', el('span', {class: 'mono'}, `${c.name} ${firstLine(c.target)}`)],
+  return fold([badge(c.error ? 'error' : String(c.code || c.status || (c.answered ? 'ok' : 'no answer')), kind), ' ', el('span', {class: 'mono'}, `${c.name} ${firstLine(c.target)}`)],
     c.request && [el('h3', {}, 'Asked'), pre(c.request)], el('h3', {}, 'Answered'), pre(c.error || c.answer || '(nothing)'));
 }
 

@@ -61,7 +61,7 @@ const batchList = (batches) => batches.length > 0 && [heading('Replays and drops
 
 // --- Problems -----------------------------------------------------------------------------
 
-const problemNames = {host: 'Host away', broker: 'Broker away', stuck: 'Stuck', handler: 'Broken module', failing: 'Failing', 'no-handler': 'No handler', dead: 'Dead letters', paused: 'Paused'};
+const problemNames = {host: 'Host away', broker: 'Broker away', database: 'Database', stuck: 'Stuck', handler: 'Broken module', failing: 'Failing', 'no-handler': 'No handler', dead: 'Dead letters', paused: 'Paused'};
 const where = (x) => [clip(x.job), x.queue].filter(Boolean).join(' on ');
 const lettersOf = (p, customer) => address('#/dead/' + q(p.queue), {cause: p.example && p.id, customer});
 const small = (...c) => el('div', {class: 'muted'}, c);
@@ -112,6 +112,7 @@ function problemActions(p) {
   if (p.kind === 'paused') return act('Resume', () => (p.workers?.some((w) => w !== overview.worker) ? resumeEverywhere : resume)(p.queue, p.job));
   if (p.kind === 'failing') return [link('See the failures', address('#/runs', {job: p.job, end: 'failed'})), steerJob(p.job)];
   if (p.kind === 'stuck') return false; // the messages are at the broker, where no list has them
+  if (p.kind === 'database') return p.count > 0 && link('List', address('#/waiting', {why: 'database'}));
   if (p.kind !== 'dead') return p.count > 0 && link('List', address('#/waiting', {job: p.job}));
   const these = {queue: p.queue, cause: p.id, after: p.after};
   return [link('See one', address('#/runs/' + q(p.example), {queue: p.queue})), link('List', lettersOf(p)),

@@ -31,6 +31,8 @@ func (c *Call) Same(other *Call) bool {
 type Answer struct {
 	At     int64 // when the guest got it, Unix nanoseconds
 	Status int   // 400 or more: the other side did not do what it was asked for
+	// Code is the other side's own name for such a failure, such as a SQLSTATE; it may be "".
+	Code   string `json:",omitempty"`
 	Header http.Header
 	Body   []byte
 	Error  string // "" if the call worked

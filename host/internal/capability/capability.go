@@ -65,6 +65,8 @@ type Op struct {
 	// Noted may be nil. It returns a call as records, journals and the page have it: the target as text, and without what
 	// must not be stored. It must not change the call's header or body in place.
 	Noted func(Call) Call
+	// Shown may be nil. It returns the body of a noted answer for people, with the most important line first.
+	Shown func(body []byte) []byte
 	// Span may be nil. It returns the attributes of the call's span, which must not be confidential.
 	Span func(*Call) []slog.Attr
 }

@@ -1,6 +1,7 @@
 package capability
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -80,7 +81,7 @@ func (k *Kind) Failure(c *Call, err error) string {
 	case err != nil && !k.Known(err).Expected:
 		return err.Error()
 	case err == nil && c.Answer.Status >= http.StatusBadRequest:
-		return strconv.Itoa(c.Answer.Status)
+		return cmp.Or(c.Answer.Code, strconv.Itoa(c.Answer.Status))
 	}
 	return ""
 }

@@ -93,6 +93,8 @@ type Visit struct {
 	Copy int64
 	// RollBack is for a trial: nothing that the run writes stays.
 	RollBack bool
+	// Watched is true if a person reads the bodies of the run's calls, although no tape has them.
+	Watched bool
 }
 
 // Entry is what earlier runs of the message have left.

@@ -19,6 +19,7 @@ const (
 	NoHost     ProblemKind = "no-host"    // no host runs on the data directory
 	HostAway   ProblemKind = "host"       // another host does not answer
 	BrokerAway ProblemKind = "broker"     // a broker does not answer
+	Database   ProblemKind = "database"   // a database of handlers does not answer, is slow, or lacks what they need
 	Stuck      ProblemKind = "stuck"      // a broker answers, but messages do not get on
 	Broken     ProblemKind = "handler"    // the newest module of a job cannot be used
 	NoHandler  ProblemKind = "no-handler" // messages wait for a job that has no handler
@@ -66,7 +67,7 @@ func ByUrgency(all []Problem) []Problem {
 		}
 	}
 	// What stops messages now comes before dead letters, which may have a thousand causes.
-	order := []ProblemKind{NoHost, BrokerAway, HostAway, Stuck, Broken, Failing, NoHandler, DeadLetter, Paused}
+	order := []ProblemKind{NoHost, BrokerAway, HostAway, Database, Stuck, Broken, Failing, NoHandler, DeadLetter, Paused}
 	slices.SortFunc(list, func(a, b Problem) int {
 		return cmp.Or(slices.Index(order, a.Kind)-slices.Index(order, b.Kind), b.Count-a.Count, strings.Compare(a.ID, b.ID))
 	})

@@ -63,7 +63,7 @@ func NewRuns(g *cli.Globals) *cobra.Command {
 	fl.StringVar(&f.filter.ID, "id", "", "only the message with this `id`")
 	fl.StringVar(&f.since, "since", "", "only runs that ended within this `duration`, for example 10m")
 	fl.BoolVar(&f.unfinished, "unfinished", false, "messages that are running or waiting, with the reason "+
-		"(running, cancelled, paused, no-handler, delayed, retry, limit, turn)")
+		"(running, cancelled, paused, no-handler, delayed, retry, limit, database, turn)")
 	fl.BoolVar(&f.waiting, "waiting", false, "like --unfinished, without running messages")
 	fl.BoolVar(&f.wait, "wait", false, "wait until the message with this --id has ended, and print its result; "+
 		"the exit status is 1 unless it succeeded")

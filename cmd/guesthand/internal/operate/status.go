@@ -19,9 +19,9 @@ import (
 func NewStatus(g *cli.Globals) *cobra.Command {
 	return &cobra.Command{
 		Use: "status", Short: "List what is broken, since when, and what to do about it", Args: cobra.NoArgs,
-		Long: "List the problems of all hosts and of the queues: brokers and hosts that do not answer, modules that cannot be\n" +
-			"used, jobs that keep failing or have no handler, dead letters by their cause, and pauses without an end. The\n" +
-			"exit status is 0 if there are none, and otherwise 1.",
+		Long: "List the problems of all hosts and of the queues: brokers and hosts that do not answer, databases that are\n" +
+			"lost or slow, modules that cannot be used, jobs that keep failing or have no handler, dead letters by their\n" +
+			"cause, and pauses without an end. The exit status is 0 if there are none, and otherwise 1.",
 		RunE: func(c *cobra.Command, _ []string) error {
 			s, done, err := g.Connect(c.Context())
 			if err != nil {
@@ -138,6 +138,8 @@ func advice(p host.Problem) string {
 		return "to try one: " + hint.Command("guesthand dead replay", p.Queue).With("--cause", p.ID).With("--limit", "1").String()
 	case host.HostAway:
 		return "to list the hosts: guesthand hosts"
+	case host.Database:
+		return "to try the connection, the rights and the inbox: guesthand check"
 	case host.Failing:
 		return "to read the errors: " + hint.Command("guesthand runs").With("--job", p.Job).String()
 	case host.NoHandler:

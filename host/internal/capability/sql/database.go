@@ -86,12 +86,21 @@ func (d *database) advised(err error) error {
 	case "42P01", "3F000":
 		return fmt.Errorf("it has no table %s.inbox; run guesthand migrate", d.inbox.schema)
 	case "42501":
-		return fmt.Errorf("%[1]s; let the table's owner run: GRANT USAGE ON SCHEMA %[2]s TO ROLE; GRANT SELECT, INSERT, UPDATE, DELETE ON %[2]s.inbox TO ROLE",
-			refused.Message, d.inbox.schema)
+		return fmt.Errorf("%[1]s; let the table's owner run: GRANT USAGE ON SCHEMA %[2]s TO %[3]s; GRANT SELECT, INSERT, UPDATE, DELETE ON %[2]s.inbox TO %[3]s",
+			refused.Message, d.inbox.schema, d.role())
 	case "25006":
 		return fmt.Errorf("%s; the url must lead to the primary, and the role must be able to write", refused.Message)
 	}
 	return err
+}
+
+// role returns the name under which the host connects, as SQL.
+func (d *database) role() string {
+	c, err := pool.Config(d.url, "")
+	if err != nil { // the file of a certificate has gone
+		return "ROLE"
+	}
+	return `"` + strings.ReplaceAll(c.User, `"`, `""`) + `"`
 }
 
 func (d *database) warnOfWait(job string) {

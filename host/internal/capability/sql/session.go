@@ -62,6 +62,9 @@ func (s *session) seat() *seat {
 	return own
 }
 
+// notes reports whether somebody reads the values and results of the run's statements.
+func (s *session) notes() bool { return s.run.Taped() || s.seat() != nil && s.seat().visit.Watched }
+
 // Admit implements capability.Session.
 func (s *session) Admit(x *capability.Exchange) error {
 	switch host, _, _ := strings.Cut(x.Target, "/"); {
@@ -97,9 +100,9 @@ func (s *session) Do(ctx context.Context, x *capability.Exchange) (capability.An
 	}
 	var a capability.Answer
 	if w.result.err != nil {
-		a.Status = http.StatusBadRequest
+		a.Status, a.Code = http.StatusBadRequest, w.result.err.Code
 	}
-	if s.run.Taped() {
+	if s.notes() {
 		a.Body = w.result.note(w)
 	}
 	return a, nil
@@ -205,7 +208,7 @@ func (s *session) ask(c *client, w *work) *result {
 	if w.describe {
 		op = describeOp
 	}
-	if call.Name = op.Name; s.run.Taped() && !w.describe {
+	if call.Name = op.Name; s.notes() && !w.describe {
 		call.Target, call.Body = w.note()
 	} else {
 		call.Target = w.Shape(nil)

@@ -52,9 +52,9 @@ var (
 	sendOp = &capability.Op{Name: "sql_send", Effect: capability.Relays}
 
 	executeOp = &capability.Op{Name: "sql", Effect: capability.Writes, OnlyReads: onlyReads, Tentative: true,
-		Unrecorded: unrecorded, Noted: capability.TargetAsText, Span: span}
+		Unrecorded: unrecorded, Noted: capability.TargetAsText, Shown: shown, Span: span}
 	describeOp = &capability.Op{Name: "sql_describe", Effect: capability.Reads, Tentative: true, Incidental: true,
-		Unrecorded: unrecorded, Noted: capability.TargetAsText, Span: span}
+		Unrecorded: unrecorded, Noted: capability.TargetAsText, Shown: shown, Span: span}
 )
 
 func onlyReads(c *capability.Call) bool {

@@ -275,8 +275,12 @@ func (t *transaction) commitStep(ctx context.Context, name string) error {
 
 // commitRun commits the end of a run, and marks the message as done.
 func (t *transaction) commitRun(ctx context.Context, outcome []byte) error {
-	if t.visit.RollBack || t.visit.Key == nil && t.conn == nil {
+	if t.visit.Key == nil && t.conn == nil {
 		return nil
+	}
+	if t.visit.RollBack { // a trial fails where a commit would
+		_, err := t.conn.Query(ctx, append(t.closeUnit(), "SET CONSTRAINTS ALL IMMEDIATE")...)
+		return err
 	}
 	if err := t.ensure(ctx, statement.Unnamed); err != nil {
 		return err

@@ -16,6 +16,7 @@ var ErrDeadlock = errors.New("each connection belongs to a run that waits for an
 type waiter struct {
 	got  chan struct{}
 	held int
+	host bool // it is neither a message nor a run
 }
 
 // TryAdmit takes a place for a message, if there is one.
@@ -30,19 +31,21 @@ func (p *Pool) TryAdmit() bool {
 }
 
 // Admit waits for a place for a message.
-func (p *Pool) Admit(ctx context.Context) error { return p.wait(ctx, &p.messages, 0) }
+func (p *Pool) Admit(ctx context.Context) error { return p.wait(ctx, &p.messages, &waiter{}) }
 
-// Take waits for a place for a run that has begun, or for the host. held is how many the caller has already.
-func (p *Pool) Take(ctx context.Context, held int) error { return p.wait(ctx, &p.runs, held) }
+// Take waits for a place for a run that has begun. held is how many the caller has already.
+func (p *Pool) Take(ctx context.Context, held int) error {
+	return p.wait(ctx, &p.runs, &waiter{held: held})
+}
 
-func (p *Pool) wait(ctx context.Context, line *list.List, held int) error {
-	w := &waiter{make(chan struct{}), held}
+func (p *Pool) wait(ctx context.Context, line *list.List, w *waiter) error {
+	w.got = make(chan struct{})
 	p.mu.Lock()
-	if p.stuck+held >= p.size {
+	if p.stuck+w.held >= p.size {
 		p.mu.Unlock()
 		return ErrDeadlock
 	}
-	p.stuck += held
+	p.stuck += w.held
 	at := line.PushBack(w)
 	p.handOut()
 	p.mu.Unlock()
@@ -58,7 +61,7 @@ func (p *Pool) wait(ctx context.Context, line *list.List, held int) error {
 		return nil
 	default:
 		line.Remove(at)
-		p.stuck -= held
+		p.stuck -= w.held
 		return ctx.Err()
 	}
 }
@@ -69,6 +72,17 @@ func (p *Pool) Release() {
 	defer p.mu.Unlock()
 	p.free++
 	p.handOut()
+}
+
+// waiting counts the messages and runs without a place. It needs the lock.
+func (p *Pool) waiting() int {
+	n := p.messages.Len()
+	for at := p.runs.Front(); at != nil; at = at.Next() {
+		if !at.Value.(*waiter).host {
+			n++
+		}
+	}
+	return n
 }
 
 // handOut needs the lock.

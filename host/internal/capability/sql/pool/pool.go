@@ -219,7 +219,7 @@ func (p *Pool) noteReach(err error) {
 
 // Use gives f a connection for statements of the host, which must leave nothing on it.
 func (p *Pool) Use(ctx context.Context, f func(*Conn) error) error {
-	if err := p.Take(ctx, 0); err != nil {
+	if err := p.wait(ctx, &p.runs, &waiter{host: true}); err != nil {
 		return err
 	}
 	defer p.Release()
@@ -249,7 +249,7 @@ func (p *Pool) Probe(ctx context.Context) (took time.Duration, err error) {
 func (p *Pool) State() capability.State {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	s := capability.State{Size: p.size, InUse: p.inUse, Idle: len(p.idle), Waiting: p.runs.Len() + p.messages.Len()}
+	s := capability.State{Size: p.size, InUse: p.inUse, Idle: len(p.idle), Waiting: p.waiting()}
 	if p.unreachable != nil {
 		s.Problems = []capability.Problem{{What: capability.ErrUnreachable.Error(), Cause: oneLine(p.unreachable), Since: p.since}}
 	}
