@@ -29,12 +29,13 @@ const devTick = 200 * time.Millisecond
 
 // NewDev returns the command `dev`.
 func NewDev(g *cli.Globals) *cobra.Command {
-	var once, deploy bool
+	var once, deploy, commit bool
 	c := &cobra.Command{
 		Use: "dev [DIR]", Short: "Build and test a handler whenever its files change", Args: cobra.MaximumNArgs(1),
 		Long: "Run build.sh of a project, then its sample messages like `guesthand test`, and again whenever a file\n" +
 			"changes. With --deploy, each version that passes goes to the running host, and the command also prints the\n" +
-			"job's runs there, with the logs of failed runs. Secrets can be in .env, as NAME=VALUE lines.",
+			"job's runs there, with the logs of failed runs. Secrets can be in .env, as NAME=VALUE lines." +
+			rollBackHelp + " The host that gets a version with --deploy always commits.",
 		Example: "  guesthand dev hello\n  guesthand dev hello --deploy",
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := enter(g, append(args, ".")[0]); err != nil {
@@ -43,11 +44,12 @@ func NewDev(g *cli.Globals) *cobra.Command {
 			if _, err := os.Stat("build.sh"); err != nil {
 				return cli.Fail(cli.ExitUsage, "name the folder of a project; guesthand new creates one", err)
 			}
-			return (&devLoop{g: g, out: c.OutOrStdout(), deploy: deploy}).run(c.Context(), once)
+			return (&devLoop{g: g, out: c.OutOrStdout(), deploy: deploy, commit: commit}).run(c.Context(), once)
 		},
 	}
 	c.Flags().BoolVar(&deploy, "deploy", false, "give each version that passes to the running host")
 	c.Flags().BoolVar(&once, "once", false, "end after the first round; the exit status is 1 if it failed")
+	commitFlag(c, &commit)
 	return c
 }
 
@@ -71,6 +73,7 @@ type devLoop struct {
 	g       *cli.Globals
 	out     io.Writer
 	deploy  bool
+	commit  bool
 	follows atomic.Bool // the job's runs are being printed
 }
 
@@ -120,7 +123,7 @@ func (d *devLoop) round(ctx context.Context) error {
 		return err
 	}
 	fmt.Fprintf(os.Stderr, "built %s in %s\n", module, time.Since(began).Round(10*time.Millisecond))
-	passed, err := test(ctx, d.g, d.out, module, "")
+	passed, err := test(ctx, d.g, d.out, module, "", d.commit)
 	if err != nil {
 		return err
 	}

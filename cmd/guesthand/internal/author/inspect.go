@@ -7,6 +7,7 @@ import (
 	"io"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -15,6 +16,8 @@ import (
 
 	"github.com/guesthand/guesthand/abi/guest"
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/cli"
+	"github.com/guesthand/guesthand/host"
+	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/engine"
 )
 
@@ -44,7 +47,7 @@ func NewInspect(g *cli.Globals) *cobra.Command {
 				}
 				errors.As(startErr, &refused) // some faults show up only when the module is compiled
 			}
-			if err := printInfo(g, c.OutOrStdout(), info, needs(info.Imports, wasm), refused, startErr); err != nil {
+			if err := printInfo(g, c.OutOrStdout(), info, needs(info.Imports, wasm), granted(g, args[0]), refused, startErr); err != nil {
 				return err
 			}
 			if refused != nil {
@@ -76,6 +79,7 @@ type Inspection struct {
 	Entry        string         `json:"entry"`
 	Imports      []string       `json:"imports"`
 	Needs        []string       `json:"needs"`
+	Granted      []string       `json:"granted,omitempty"` // by the configuration, to the job that has the file's name
 	Exports      []string       `json:"exports"`
 	MinMemory    uint64         `json:"min_memory"`
 	MaxMemory    uint64         `json:"max_memory"`
@@ -95,10 +99,11 @@ type Inspection struct {
 	Refused      string         `json:"refused"`
 }
 
-func printInfo(g *cli.Globals, w io.Writer, m engine.ModuleInfo, needs []string, refused *engine.RefusedError, startErr error) error {
+func printInfo(g *cli.Globals, w io.Writer, m engine.ModuleInfo, needs, granted []string, refused *engine.RefusedError,
+	startErr error) error {
 	v := Inspection{Digest: m.Digest, Size: m.Size, Dialect: string(m.Dialect), Entry: m.Entry, Imports: orNone(m.Imports), Needs: needs, Exports: orNone(m.Exports),
 		MinMemory: m.MinMemory, MaxMemory: m.MaxMemory, Sections: m.Sections, Metered: m.Metered, Note: m.Note, Warning: m.Warning,
-		Instances: string(m.Instances), InstancesWhy: m.InstancesWhy, NoImage: m.NoImage}
+		Instances: string(m.Instances), InstancesWhy: m.InstancesWhy, NoImage: m.NoImage, Granted: granted}
 	if m.Start != nil {
 		v.StartMS = float64(m.Start.Took.Microseconds()) / 1000
 		v.StartRandom, v.StartClock = m.Start.DrewRandom, m.Start.ReadClock
@@ -123,6 +128,9 @@ func printInfo(g *cli.Globals, w io.Writer, m engine.ModuleInfo, needs []string,
 	fmt.Fprintf(w, "imports    %s\nexports    %s\n", cli.Printable(cli.OrDash(strings.Join(v.Imports, ", "))), cli.Printable(cli.OrDash(strings.Join(v.Exports, ", "))))
 	if len(v.Needs) > 0 {
 		fmt.Fprintf(w, "needs      %s, to be allowed under [handlers.JOB]\n", strings.Join(v.Needs, ", "))
+	}
+	if len(v.Granted) > 0 {
+		fmt.Fprintf(w, "granted    %s\n", cli.Printable(strings.Join(v.Granted, ", ")))
 	}
 	fmt.Fprintf(w, "memory     %d KiB at the start", v.MinMemory>>10)
 	if v.MaxMemory > 0 {
@@ -196,6 +204,26 @@ func (v Inspection) start() string {
 func needs(imports []string, wasm []byte) []string {
 	script, _ := guest.ScriptOf(wasm)
 	return engine.Needs(imports, wasm, script)
+}
+
+// granted returns what the configuration allows the job that has the module's name. inspect is about the module, so it goes
+// on if the configuration is wrong.
+func granted(g *cli.Globals, module string) []string {
+	c, err := g.LoadIfThere()
+	if c == nil && err == nil {
+		return nil
+	}
+	var sidecar *config.Sidecar
+	if err == nil {
+		sidecar, err = sidecarOf(c, module)
+	}
+	if err == nil {
+		if r, err := c.Resolve(strings.TrimSuffix(filepath.Base(module), ".wasm"), sidecar); err == nil {
+			return host.Grants(r.Handler)
+		}
+	}
+	fmt.Fprintln(os.Stderr, "note: the grants are not shown, because the configuration has an error; guesthand check names it")
+	return nil
 }
 
 func orNone(s []string) []string {

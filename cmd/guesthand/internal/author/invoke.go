@@ -30,6 +30,7 @@ type invokeFlags struct {
 	job, payload, timeout, deadLetter string
 	headers                           []string
 	attempt                           int
+	commit                            bool
 }
 
 // NewInvoke returns the command `invoke`.
@@ -39,7 +40,7 @@ func NewInvoke(g *cli.Globals) *cobra.Command {
 		Use: "invoke m.wasm", Short: "Run one message through a module, without a broker", Args: cobra.ExactArgs(1),
 		Long: "Run one message through a module as the host would, and print the outcome. If there is a configuration,\n" +
 			"its section [handlers.JOB] applies. The exit status is 0 for success, 1 for any other outcome, and 2 if\n" +
-			"the module cannot be loaded.",
+			"the module cannot be loaded." + rollBackHelp,
 		Example: `  guesthand invoke plugins/orders.wasm --payload '{"id": 1}'
   guesthand invoke plugins/orders.wasm --dead-letter dead.json`,
 		RunE: func(c *cobra.Command, args []string) error {
@@ -53,6 +54,7 @@ func NewInvoke(g *cli.Globals) *cobra.Command {
 	fl.IntVar(&f.attempt, "attempt", 1, "the `number` of the attempt; earlier attempts count as failures")
 	fl.StringVar(&f.timeout, "timeout", "", "end the run after this `duration`, instead of the handler's timeout")
 	fl.StringVar(&f.deadLetter, "dead-letter", "", "run the dead letter in this `FILE`, the output of dead show --json")
+	commitFlag(c, &f.commit)
 	return c
 }
 
@@ -71,6 +73,8 @@ type Invocation struct {
 	Digest       string  `json:"digest"`
 	// Sends are the messages that the handler sent. A host sends them only after a success.
 	Sends []invokedSend `json:"sends"`
+	// Database is nil unless the handler has one.
+	Database *databaseUse `json:"database,omitempty"`
 }
 
 func invoke(ctx context.Context, g *cli.Globals, out io.Writer, file string, f invokeFlags) error {
@@ -100,11 +104,11 @@ func invoke(ctx context.Context, g *cli.Globals, out io.Writer, file string, f i
 		return err
 	}
 	defer m.close()
-	r, err := m.run(ctx, in)
+	r, used, err := m.run(ctx, in, f.commit)
 	if err != nil {
 		return err
 	}
-	return printInvocation(g, out, m.Info(), r)
+	return printInvocation(g, out, m.Info(), r, used)
 }
 
 // cacheDir returns the directory for compiled modules, so that the next command starts faster.
@@ -121,16 +125,22 @@ func cacheDir(c *config.Config) string {
 	return filepath.Join(dir, "guesthand", "compiled")
 }
 
+// sidecarOf returns the settings beside a module, or nil.
+func sidecarOf(c *config.Config, module string) (*config.Sidecar, error) {
+	name := strings.TrimSuffix(module, ".wasm") + ".toml"
+	if b, err := os.ReadFile(name); err == nil {
+		return config.ParseSidecar(name, b, c.TrustSidecars)
+	}
+	return nil, nil
+}
+
 func invokedHandler(c *config.Config, f invokeFlags, file string) (h config.Handler, err error) {
-	var sidecar *config.Sidecar
 	if c == nil {
 		c = config.Defaults()
 	}
-	name := strings.TrimSuffix(file, ".wasm") + ".toml"
-	if b, err := os.ReadFile(name); err == nil {
-		if sidecar, err = config.ParseSidecar(name, b, c.TrustSidecars); err != nil {
-			return h, err
-		}
+	sidecar, err := sidecarOf(c, file)
+	if err != nil {
+		return h, err
 	}
 	r, err := c.Resolve(f.job, sidecar)
 	if err != nil {
@@ -181,10 +191,10 @@ func (f invokeFlags) input(ctx context.Context, c *config.Config, h config.Handl
 	return in, err
 }
 
-func newInvocation(info engine.ModuleInfo, r engine.Result) Invocation {
+func newInvocation(info engine.ModuleInfo, r engine.Result, used *databaseUse) Invocation {
 	v := Invocation{Outcome: r.End.Word(), Cause: r.End.CauseWord(), Code: r.End.CodeOrNone(),
 		DelayMS: r.End.Outcome.Delay.Milliseconds(), Error: runError(r.End), DurationMS: cli.Millis(r.Duration),
-		MemoryBytes: r.Memory, Dialect: string(info.Dialect), Digest: info.Digest, Sends: invokedSends(r.Sends)}
+		MemoryBytes: r.Memory, Dialect: string(info.Dialect), Digest: info.Digest, Sends: invokedSends(r.Sends), Database: used}
 	if utf8.Valid(r.Output) {
 		v.Result = string(r.Output)
 	} else {
@@ -193,8 +203,8 @@ func newInvocation(info engine.ModuleInfo, r engine.Result) Invocation {
 	return v
 }
 
-func printInvocation(g *cli.Globals, out io.Writer, info engine.ModuleInfo, r engine.Result) error {
-	v := newInvocation(info, r)
+func printInvocation(g *cli.Globals, out io.Writer, info engine.ModuleInfo, r engine.Result, used *databaseUse) error {
+	v := newInvocation(info, r, used)
 	var err error
 	if g.JSON {
 		err = cli.JSONLine(out, v)
@@ -231,6 +241,9 @@ func printInvocationText(w io.Writer, v Invocation) error {
 		fmt.Fprintf(w, "result    %s\n", cli.PrintableLines(v.Result))
 	}
 	printSends(w, v)
+	if v.Database != nil {
+		v.Database.print(w)
+	}
 	return nil
 }
 

@@ -2,6 +2,7 @@
 package author
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/cli"
+	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/logkey"
@@ -22,8 +24,9 @@ import (
 // localModule is a module that a command runs itself, with the settings that a host would give it.
 type localModule struct {
 	*engine.Module
-	handler config.Handler
-	close   func()
+	handler   config.Handler
+	resources host.Resources
+	close     func()
 }
 
 // openModule loads a module. The caller must call close.
@@ -33,13 +36,19 @@ func openModule(ctx context.Context, file string, c *config.Config, handler conf
 	if err != nil {
 		return nil, cli.Fail(cli.ExitUsage, "", err)
 	}
+	resources, err := host.OpenResources(cmp.Or(c, config.Defaults()), log)
+	if err != nil {
+		return nil, err
+	}
 	e, err := engine.New(engine.Options{CacheDir: cacheDir(c), Logger: log, Compiler: cli.CompilerProcess})
 	if err != nil {
+		resources.Close()
 		return nil, err
 	}
 	granted, closeHTTP := plugindir.WithHTTP(plugindir.EngineConfig(handler), handler, nil)
 	closeAll := func() {
 		closeHTTP()
+		resources.Close()
 		if err := e.Close(context.WithoutCancel(ctx)); err != nil {
 			log.Warn("could not close the engine", logkey.Error, err)
 		}
@@ -53,18 +62,28 @@ func openModule(ctx context.Context, file string, c *config.Config, handler conf
 		}
 		return nil, err
 	}
-	return &localModule{m, handler, func() { m.Close(); closeAll() }}, nil
+	return &localModule{m, handler, resources, func() { m.Close(); closeAll() }}, nil
 }
 
-// run runs one message. Its stored values begin empty.
-func (m *localModule) run(ctx context.Context, in engine.Input) (r engine.Result, err error) {
+// run runs one message. Its stored values begin empty. What it writes to a database stays only if commit is true. used is nil
+// unless the handler has one.
+func (m *localModule) run(ctx context.Context, in engine.Input, commit bool) (r engine.Result, used *databaseUse, err error) {
 	if in.Bucket, err = memoryBucket(ctx, m.handler); err != nil {
-		return r, err
+		return r, nil, err
 	}
-	in.Observer = refusals{in.Logger, in.StandIn}
+	trial, err := m.resources.Try(ctx, m.handler, commit)
+	if err != nil {
+		return r, nil, err
+	}
+	seen := &statements{Observer: refusals{in.Logger, in.StandIn}}
+	in.Observer, in.Seat = seen, trial.Seat
 	call := engine.Call{Input: in}
 	defer context.AfterFunc(ctx, func() { call.Stop(abi.Cancelled) })()
-	return m.Run(&call), nil
+	if r = m.Run(&call); trial.Seat == nil {
+		return r, nil, nil
+	}
+	used = &databaseUse{Name: trial.Name, RolledBack: trial.End(&r.End), Statements: seen.shown(m.handler), More: seen.more, asked: commit}
+	return r, used, nil
 }
 
 // plainLog writes log lines for a person who tests a module: the level, the text and what else is said, but not what

@@ -64,12 +64,15 @@ func replay(ctx context.Context, g *cli.Globals, out io.Writer, id, job, module 
 	}
 	if !g.JSON {
 		for i := range did.Calls {
+			if records.Incidental(&did.Calls[i]) {
+				continue
+			}
 			fmt.Fprintf(out, "asked     %s\nanswer    %s\n", cli.Printable(records.CallText(&did.Calls[i])),
-				cli.Printable(records.AnswerText(did.Calls[i].Answer)))
+				cli.Printable(records.ReadableAnswer(&did.Calls[i])))
 		}
 		if result.Log != "" {
 			fmt.Fprintf(out, "log       %s\n", cli.Marked(result.Log))
 		}
 	}
-	return printInvocation(g, out, p.Info(), result)
+	return printInvocation(g, out, p.Info(), result, nil)
 }

@@ -64,9 +64,14 @@ func (x *sampleCall) findError(known []error) error {
 	return nil
 }
 
-func capabilityKeys() string {
-	return strings.Join(slices.Sorted(maps.Keys(engine.Capabilities())), ", ")
+// sampled returns the capabilities whose calls a sample can list, with their errors. Statements go to the real database.
+func sampled() map[string][]error {
+	all := engine.Capabilities()
+	delete(all, sqlCapability)
+	return all
 }
+
+func capabilityKeys() string { return strings.Join(slices.Sorted(maps.Keys(sampled())), ", ") }
 
 // UnmarshalJSON reads an expectation. The name of each capability is a key for its calls.
 func (e *expectation) UnmarshalJSON(b []byte) error {
@@ -80,7 +85,7 @@ func (e *expectation) UnmarshalJSON(b []byte) error {
 		var calls []sampleCall
 		name := strings.ToLower(key)
 		into, plain := fields[name]
-		known, isCapability := engine.Capabilities()[name]
+		known, isCapability := sampled()[name]
 		switch {
 		case plain:
 		case isCapability:
@@ -164,6 +169,9 @@ type refusals struct {
 
 // Called implements engine.Observer.
 func (r refusals) Called(capability string, c *engine.OutsideCall, _ time.Time, err error) {
+	if capability == sqlCapability { // handlers catch these, and invoke shows them
+		return
+	}
 	if err == nil && c.Answer.Status >= http.StatusBadRequest && (r.standIn == nil || !r.standIn.Has(capability)) {
 		r.log.Info("the server refused a request", "status", c.Answer.Status, "body", drivers.Abridge(string(c.Answer.Body), shownBody))
 	}

@@ -34,6 +34,7 @@ const ExpectedFile = "expected.json"
 // NewTest returns the command `test`.
 func NewTest(g *cli.Globals) *cobra.Command {
 	var job string
+	var commit bool
 	c := &cobra.Command{
 		Use: "test m.wasm", Short: "Run sample messages through a module and check the outcomes", Args: cobra.ExactArgs(1),
 		Long: "Run each file of the folder payloads, beside the module, as a message, and compare the outcome with\n" +
@@ -47,9 +48,9 @@ func NewTest(g *cli.Globals) *cobra.Command {
 			"part of it) and `sent` (the body) describe a request; `status`, `headers` and `body` are its response.\n" +
 			"The keys " + capabilityKeys() + " all work like that, with `name` and `target` for `method` and `url`.\n" +
 			"A call with an `error`, such as \"timed out\" or, for kv, \"not found\", gets that in place of an answer.\n\n" +
-			"As with invoke, the section [handlers.JOB] of the configuration applies.",
+			"As with invoke, the section [handlers.JOB] of the configuration applies." + rollBackHelp,
 		RunE: func(c *cobra.Command, args []string) error {
-			passed, err := test(c.Context(), g, c.OutOrStdout(), args[0], job)
+			passed, err := test(c.Context(), g, c.OutOrStdout(), args[0], job, commit)
 			if err == nil && !passed {
 				return cli.ErrNotFine
 			}
@@ -57,6 +58,7 @@ func NewTest(g *cli.Globals) *cobra.Command {
 		},
 	}
 	c.Flags().StringVar(&job, "job", "", "the `job`'s name (default the file's, without .wasm)")
+	commitFlag(c, &commit)
 	return c
 }
 
@@ -239,7 +241,7 @@ type tested struct {
 }
 
 // test runs all samples and reports whether they ended as expected.
-func test(ctx context.Context, g *cli.Globals, out io.Writer, file, job string) (passed bool, err error) {
+func test(ctx context.Context, g *cli.Globals, out io.Writer, file, job string, commit bool) (passed bool, err error) {
 	samples, err := readSamples(filepath.Dir(file))
 	if err != nil {
 		return false, err
@@ -266,6 +268,7 @@ func test(ctx context.Context, g *cli.Globals, out io.Writer, file, job string) 
 		return false, cli.Fail(cli.ExitNotFine, "", fmt.Errorf("%s: %w", file, err))
 	}
 	passed = true
+	var database string
 	for _, s := range samples {
 		f.headers = nil
 		for name, value := range s.want.Headers {
@@ -278,19 +281,24 @@ func test(ctx context.Context, g *cli.Globals, out io.Writer, file, job string) 
 		in.Payload, in.Logger = s.payload, log
 		outside := newStandIn(s.want.calls)
 		in.StandIn = outside
-		r, err := m.run(ctx, in)
+		r, used, err := m.run(ctx, in, commit)
 		if err != nil {
 			return false, err
 		}
-		t := tested{Payload: s.name, Invocation: newInvocation(m.Info(), r)}
+		t := tested{Payload: s.name, Invocation: newInvocation(m.Info(), r, used)}
 		t.Want = cmp.Or(outside.unlike(), s.want.unlike(t.Invocation, r.Output))
 		if t.Passed = t.Want == ""; !t.Passed {
 			t.Note = s.doubt()
 		}
-		passed = passed && t.Passed
+		if passed = passed && t.Passed; used != nil {
+			database = used.Name
+		}
 		if err := printTested(g, out, t, r); err != nil {
 			return false, err
 		}
+	}
+	if database != "" && !g.JSON {
+		fmt.Fprintf(out, "database %s: %s\n", database, (&databaseUse{asked: commit}).fate())
 	}
 	return passed, ctx.Err()
 }

@@ -46,6 +46,9 @@ func Fail(code int, hint string, err error) error { return &exitError{code, err,
 // ErrNotFine exits with status 1 and prints nothing, because the command has already printed the problem.
 var ErrNotFine = &exitError{code: ExitNotFine}
 
+// DatabaseHint says what to do about a database that cannot be reached.
+const DatabaseHint = "check that the database is running, and that its url and password under [databases] are right"
+
 // Classify returns the exit status and the hint for an error.
 func Classify(err error) (code int, hint string) {
 	var exit *exitError
@@ -68,6 +71,8 @@ func Classify(err error) (code int, hint string) {
 			`to start a second one, give it another data directory: data = "..."`
 	case errors.As(err, &broker):
 		return ExitUnreachable, "check that the broker is running, and that its address in the configuration is right"
+	case errors.Is(err, host.ErrResourceUnreachable):
+		return ExitUnreachable, DatabaseHint
 	case errors.As(err, &away):
 		return ExitUnreachable, "if the host is not running, start it with: guesthand run"
 	case errors.As(err, &remote) && remote.Status >= 500:

@@ -27,7 +27,7 @@ import (
 
 // Finding is one line of output.
 type Finding struct {
-	Kind  string `json:"kind"` // config, plugin, broker, queue, data
+	Kind  string `json:"kind"` // config, plugin, broker, queue, data, database
 	Name  string `json:"name"`
 	Level string `json:"level"` // ok, warning, error
 	Text  string `json:"text"`
@@ -36,9 +36,10 @@ type Finding struct {
 // NewCheck returns the command `check`.
 func NewCheck(g *cli.Globals) *cobra.Command {
 	return &cobra.Command{
-		Use: "check", Short: "Check the configuration, the plug-ins and the brokers", Args: cobra.NoArgs,
+		Use: "check", Short: "Check the configuration, the plug-ins, the brokers and the databases", Args: cobra.NoArgs,
 		Long: "Load the configuration and all plug-ins, connect to the brokers, and compare the brokers' limits with\n" +
-			"the retry policies. The exit status is 1 if there are errors, and 0 if there are only warnings.\n" +
+			"the retry policies. Connect to the databases, and try the inbox where a handler needs it.\n" +
+			"The exit status is 1 if there are errors, and 0 if there are only warnings.\n" +
 			"Like run, this creates missing queues on the brokers. It does not update the tables of PostgreSQL.",
 		RunE: func(c *cobra.Command, _ []string) error { return check(c.Context(), g, c.OutOrStdout()) },
 	}
@@ -100,6 +101,8 @@ func findings(ctx context.Context, g *cli.Globals) ([]Finding, error) {
 	}
 	fs = append(fs, found...)
 	fs = append(fs, checkQueues(ctx, c, jobs, quiet)...)
+	handlers := slices.AppendSeq(slices.Collect(maps.Values(jobs)), maps.Values(c.Handlers)) // also those without a module yet
+	fs = append(fs, checkDatabases(ctx, c, handlers, quiet)...)
 	for _, text := range host.Exposed(c) {
 		fs = append(fs, Finding{"config", c.File, "warning", text})
 	}
@@ -200,11 +203,7 @@ func checkQueues(ctx context.Context, c *config.Config, jobs map[string]config.H
 			fs = append(fs, Finding{"queue", name, "error", err.Error()})
 		}
 		for _, f := range info.Findings {
-			level := "ok"
-			if f.Warning {
-				level = "warning"
-			}
-			fs = append(fs, Finding{"queue", name, level, f.Text})
+			fs = append(fs, Finding{"queue", name, levelOf(f), f.Text})
 		}
 		if q.Handler != "" {
 			if _, ok := jobs[q.Handler]; !ok {
@@ -218,6 +217,13 @@ func checkQueues(ctx context.Context, c *config.Config, jobs map[string]config.H
 		return append(fs, checkData(ctx, c, nil, jobs)...)
 	}
 	return append(fs, checkData(ctx, c, brokers, jobs)...)
+}
+
+func levelOf(f drivers.Finding) string {
+	if f.Warning {
+		return "warning"
+	}
+	return "ok"
 }
 
 // checkData names the files of the data directory that would stop a host or its durable handlers.

@@ -40,12 +40,13 @@ type replicated struct {
 func NewMigrate(g *cli.Globals) *cobra.Command {
 	show, all := false, false
 	c := &cobra.Command{
-		Use: "migrate [BROKER]", Short: "Update the tables of PostgreSQL and the replicas of NATS",
+		Use: "migrate [NAME]", Short: "Update the tables of PostgreSQL and the replicas of NATS",
 		Args: cobra.MaximumNArgs(1),
 		Long: "Create the tables of a PostgreSQL broker, or update them to this version. On a NATS cluster, add replicas to\n" +
-			"the streams of guesthand that have fewer than configured, and wait until they have all messages. Without\n" +
-			"BROKER, do this for all brokers of both kinds. Messages are kept, hosts can keep running, and it is safe to run\n" +
-			"this command several times, even at the same time.",
+			"the streams of guesthand that have fewer than configured, and wait until they have all messages. In a\n" +
+			"database of handlers, create the inbox. NAME is a broker or a database; without it, do this for all of them.\n" +
+			"Messages are kept, hosts can keep running, and it is safe to run this command several times, even at the\n" +
+			"same time.",
 		Example: `  guesthand migrate
   guesthand migrate db --print | psql app`,
 		RunE: func(c *cobra.Command, args []string) error {
@@ -56,14 +57,12 @@ func NewMigrate(g *cli.Globals) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if len(conf.Resources) > 0 && len(args) == 0 && !show {
-				if err := migrateResources(c.Context(), c.OutOrStdout(), conf); err != nil {
-					return err
-				}
-			}
 			brokers, err := migratable(conf, args, show)
 			if err != nil {
 				return err
+			}
+			if len(args) > 0 {
+				conf.Resources = slices.DeleteFunc(conf.Resources, func(r config.Resource) bool { return r.Name != args[0] })
 			}
 			for _, b := range brokers {
 				switch {
@@ -78,7 +77,10 @@ func NewMigrate(g *cli.Globals) *cobra.Command {
 					return err
 				}
 			}
-			return nil
+			if show {
+				return printInboxes(c.Context(), c.OutOrStdout(), c.ErrOrStderr(), conf, all)
+			}
+			return migrateDatabases(c.Context(), g, c.OutOrStdout(), conf)
 		},
 	}
 	c.Flags().BoolVar(&show, "print", false, "print the SQL of the steps that the database lacks, and change nothing")
@@ -103,7 +105,16 @@ func migratable(c *config.Config, args []string, sql bool) ([]config.Broker, err
 	slices.Sort(names)
 	if len(args) > 0 {
 		b, known := c.Brokers[args[0]]
+		var databases []string
+		for _, r := range c.Resources {
+			databases = append(databases, r.Name)
+		}
 		switch {
+		case !can(b) && slices.Contains(databases, args[0]):
+			return nil, nil
+		case !known && len(databases) > 0:
+			return nil, cli.Fail(cli.ExitUsage, "what can be migrated: "+strings.Join(append(names, databases...), ", "),
+				fmt.Errorf("the configuration has no broker or database %q", args[0]))
 		case !known:
 			return nil, cli.Fail(cli.ExitUsage, "brokers that can be migrated: "+cli.OrDash(strings.Join(names, ", ")),
 				fmt.Errorf("the configuration has no broker %q", args[0]))
@@ -121,24 +132,6 @@ func migratable(c *config.Config, args []string, sql bool) ([]config.Broker, err
 		brokers[i] = c.Brokers[name]
 	}
 	return brokers, nil
-}
-
-// migrateResources makes the inboxes of the databases.
-func migrateResources(ctx context.Context, out io.Writer, c *config.Config) error {
-	r, err := host.OpenResources(c, slog.New(slog.DiscardHandler))
-	if err != nil {
-		return err
-	}
-	defer r.Close()
-	for _, one := range r.All {
-		if _, err := one.Migrate(ctx); err != nil {
-			return cli.Fail(cli.ExitNotFine, "", fmt.Errorf("%s: %w", one, err))
-		}
-		if _, err := fmt.Fprintf(out, "%s: has its inbox\n", one); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // replicate adds replicas to the streams of a NATS broker.
