@@ -50,8 +50,6 @@ type Options struct {
 	Version string
 	// Compiler is as in engine.Options. If it is nil, modules are compiled in this process, without limits.
 	Compiler func() *exec.Cmd
-	// RollBack is for development: nothing that handlers write to a database stays.
-	RollBack bool
 }
 
 // Host is a running worker process. Its methods may be called concurrently.
@@ -164,7 +162,7 @@ func (h *Host) open(ctx context.Context, o Options) (err error) {
 	h.records = records.Open(records.Dir(c), h.recording, h.log)
 	h.worker = worker.New(worker.Options{Name: h.name, Config: h.Config, Plugins: h.plugins, Pauses: pauses, Events: h.events,
 		Metrics: h.metrics, Ledger: h.ledger, Records: h.records, Tracer: h.tracer, Logger: h.log, Bucket: h.bucket, OnEnd: h.messageEnded,
-		Journals: h.journal, Limits: h.limitsOf, Resources: h.resources, RollBack: o.RollBack})
+		Journals: h.journal, Limits: h.limitsOf, Resources: h.resources})
 	if c.Store.Broker != "" {
 		if _, err := h.brokers.keyValue(ctx, c.Store.Broker); err != nil {
 			return fmt.Errorf("[store]: %w", err)

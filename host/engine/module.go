@@ -55,6 +55,7 @@ type Module struct {
 	starting     sync.Mutex        // held by Start
 	starts       chan struct{}     // holds a value for each run that starts an instance
 	firstInLine  chan struct{}     // holds a value while a run waits for memory; the others wait for that run
+	started      sync.Map          // see capability.Run.Started
 	envWarning   sync.Once
 	imageWarning sync.Once
 }

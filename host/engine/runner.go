@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"log/slog"
+	"sync"
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
@@ -51,6 +52,14 @@ func (r *runner) Kept(k *capability.Kind) *any {
 		inst.kept[k] = new(any)
 	}
 	return inst.kept[k]
+}
+
+func (r *runner) Started(k *capability.Kind) *sync.Map {
+	own, ok := r.run.m.started.Load(k)
+	if !ok {
+		own, _ = r.run.m.started.LoadOrStore(k, new(sync.Map))
+	}
+	return own.(*sync.Map)
 }
 
 func (r *runner) MidStep() bool          { return r.run.stepper.MidStep() }

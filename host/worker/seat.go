@@ -68,7 +68,7 @@ func (a *attempt) enter(ctx context.Context) bool {
 		return true
 	}
 	v := capability.Visit{Job: a.job, Grant: grant, Timeout: h.Timeout, Tally: d.Carry.Tally, Durable: h.Durable != nil,
-		Copy: d.EnqueuedAt.UnixMilli(), RollBack: a.q.worker.RollBack}
+		Copy: d.EnqueuedAt.UnixMilli()}
 	var found capability.Entry
 	if err == nil {
 		if at.Commits(grant, v.Durable) {

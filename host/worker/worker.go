@@ -39,9 +39,8 @@ type Options struct {
 	Tracer  *tracing.Tracer // nil traces nothing
 	Records *records.Store  // of handlers with a record key
 	Logger  *slog.Logger
-	// Resources has what handlers share, such as databases. If RollBack is true, nothing that they write there stays.
+	// Resources has what handlers share, such as databases.
 	Resources resources.Set
-	RollBack  bool
 	// Bucket returns the values of a handler that runs for this queue, nil if it was granted none.
 	Bucket func(queue string, h *config.Handler) drivers.Bucket
 	// Journals returns where the journals of durable handlers are, for messages of this queue.

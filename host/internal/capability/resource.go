@@ -91,7 +91,7 @@ type Visit struct {
 	Key []byte
 	// Copy tells the copies of a message apart, which a sender makes when it tries again.
 	Copy int64
-	// RollBack is for a trial: nothing that the run writes stays.
+	// RollBack is for a trial, which has no Key: nothing that the run writes stays.
 	RollBack bool
 	// Watched is true if a person reads the bodies of the run's calls, although no tape has them.
 	Watched bool

@@ -2,6 +2,7 @@ package capability
 
 import (
 	"log/slog"
+	"sync"
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
@@ -26,6 +27,8 @@ type Run interface {
 	End(abi.End)
 	// Kept returns a place that lasts as long as the guest's memory, or nil if that serves only this message.
 	Kept(k *Kind) *any
+	// Started returns a place for what the module has done while it started. All its instances share that.
+	Started(k *Kind) *sync.Map
 
 	// Seat returns the message's seat at its handler's resource, or nil.
 	Seat() Seat

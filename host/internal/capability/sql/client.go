@@ -21,8 +21,9 @@ type client struct {
 	statements map[string]*prepared
 	portals    map[string]*work
 	plan       []item
-	skipping   bool  // after an error, until Sync
-	copying    *work // waits for its data
+	skipping   bool      // after an error, until Sync
+	copying    *work     // waits for its data
+	initial    []setting // of the handshake
 	introduced bool
 	closed     bool
 
@@ -88,7 +89,7 @@ func (c *client) take(out []byte, kind byte, body []byte, s *session) (_ []byte,
 	case c.copying != nil:
 		return c.takeCopy(out, kind, body, s)
 	case kind == opening:
-		return greet(out, body)
+		return c.greet(out, body)
 	case kind == 'S':
 		c.addSync()
 		return c.run(out, s)

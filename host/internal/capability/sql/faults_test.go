@@ -206,8 +206,8 @@ func TestNoCommitAroundTheHost(t *testing.T) {
 func TestHandshake(t *testing.T) {
 	r := newRun(t, grantFor(false))
 	r.starting = true
-	for query, want := range map[string]string{"": "", "TimeZone=UTC&application_name=x": "", "search_path=x": codeUnsupported,
-		"options=-c%20x%3Dy": codeUnsupported, "max_protocol_version=3.2": ""} {
+	for query, want := range map[string]string{"": "", "TimeZone=UTC&application_name=x": "", "client_encoding=latin1": codeUnsupported,
+		"options=-e": codeUnsupported, "max_protocol_version=3.2": ""} {
 		if _, err := r.dial("postgres://main?" + query); codeOf(err) != want {
 			t.Errorf("%s: %v", query, err)
 		}
@@ -223,6 +223,27 @@ func TestHandshake(t *testing.T) {
 	if x := r.Do(Kind, executeOp, capability.Call{Target: "COMMIT"}); x.Err == nil {
 		t.Error("a guest has made the inner call")
 	}
+}
+
+func TestSettingsOfTheHandshake(t *testing.T) {
+	const look = "SELECT concat_ws(' ', current_setting('search_path'), current_setting('statement_timeout'), current_setting('TimeZone'))"
+	inBothModes(t, 1, func(b *bench, transaction bool) {
+		r := b.start(transaction)
+		r.starting = true
+		c, err := r.dial(`postgres://main?statement_timeout=60000&options=-c%20search_path%3Da,%5C%20b%20--timezone%3DAsia/Tokyo`)
+		if err != nil {
+			b.Fatal(err)
+		}
+		r.starting = false
+		own, plain := guest{c, b.T}, r.connect()
+		for range 2 {
+			if got := own.value(look) + "; " + plain.value(look); got != `a, b 1min Asia/Tokyo; "$user", public 0 UTC` {
+				b.Error(got)
+			}
+			own.do("BEGIN", "SELECT 1", "ROLLBACK")
+			r.session.Waits()
+		}
+	})
 }
 
 func TestLostDatabase(t *testing.T) {

@@ -92,6 +92,7 @@ type run struct {
 	calls    []capability.Call
 	replay   []capability.Call
 	logged   []string
+	started  sync.Map
 
 	mu    sync.Mutex // pgx writes in several goroutines
 	end   *abi.End
@@ -147,6 +148,7 @@ func (r *run) Starting() bool                                { return r.starting
 func (r *run) Taped() bool                                   { return r.taped }
 func (r *run) Seat() capability.Seat                         { return r.seat }
 func (r *run) Kept(*capability.Kind) *any                    { return nil }
+func (r *run) Started(*capability.Kind) *sync.Map            { return &r.started }
 func (r *run) Charge(int)                                    {}
 func (r *run) Log(_ slog.Level, text string, _ ...slog.Attr) { r.logged = append(r.logged, text) }
 func (r *run) End(end abi.End)                               { panic(end) }

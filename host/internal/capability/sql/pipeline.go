@@ -166,20 +166,3 @@ func (p *pipeline) fail(w *work, body []byte) error {
 	}
 	return nil
 }
-
-// introduce tells a guest with its first result in which of the server's settings the handshake was wrong.
-func (c *client) introduce(conn *pool.Conn, r *result) {
-	if c.introduced {
-		return
-	}
-	c.introduced = true
-	var first []byte
-	for _, told := range greeting {
-		if is := conn.Setting(told.Name); is != "" && is != told.Value {
-			first = put(first, &pgproto3.ParameterStatus{Name: told.Name, Value: is})
-		}
-	}
-	if first != nil {
-		r.aside = append(first, r.aside...)
-	}
-}

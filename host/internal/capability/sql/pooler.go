@@ -47,17 +47,22 @@ func (p *pooler) execute(ctx context.Context, c *client, works []*work, room fun
 func (p *pooler) lineOf(ctx context.Context, c *client) (*line, error) {
 	i := slices.IndexFunc(p.lines, func(l *line) bool { return l.client == c })
 	if i < 0 {
-		i = slices.IndexFunc(p.lines, func(l *line) bool { return !l.taken() })
+		i = slices.IndexFunc(p.lines, func(l *line) bool { return !l.taken() && slices.Equal(l.client.initial, c.initial) })
 	}
-	if i < 0 {
-		conn, err := p.borrow(ctx, len(p.lines))
-		if err != nil {
-			return nil, err
-		}
-		i, p.lines = len(p.lines), append(p.lines, &line{Conn: conn})
+	if i >= 0 {
+		p.lines[i].client = c
+		return p.lines[i], nil
 	}
-	p.lines[i].client = c
-	return p.lines[i], nil
+	p.giveBack(func(l *line) bool { return !l.taken() })
+	conn, err := p.borrow(ctx, len(p.lines))
+	if err != nil {
+		return nil, err
+	}
+	l := &line{conn, c}
+	if p.lines = append(p.lines, l); len(c.initial) > 0 {
+		_, err = conn.Query(ctx, repeating(c.initial)...)
+	}
+	return l, err
 }
 
 func (p *pooler) drop(c *client) {

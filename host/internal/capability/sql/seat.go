@@ -51,9 +51,6 @@ func (s *seat) Enter(ctx context.Context, v capability.Visit) (capability.Entry,
 		s.mode = &pooler{seat: s}
 		return capability.Entry{}, nil
 	}
-	if v.RollBack {
-		s.visit.Key = nil
-	}
 	t := &transaction{seat: s}
 	if s.mode, s.transaction = t, t; s.visit.Key == nil {
 		return capability.Entry{}, nil

@@ -20,6 +20,8 @@ import (
 const (
 	// maxClients is how many connections a guest may have at once.
 	maxClients = 100
+	// maxStarted is the highest number of a connection that is made, with settings, while the module starts.
+	maxStarted = 1000
 	// keptAnswers times the key answer is what the host keeps for the connections of a guest: prepared statements, the data of a
 	// COPY, rows that wait in portals.
 	keptAnswers = 4
@@ -130,7 +132,13 @@ func (s *session) relay(x *capability.Exchange) (a capability.Answer, err error)
 		s.run.End(abi.End{Cause: abi.Limit, Text: fmt.Sprintf("sql: %v; the limit is %s (sql.answer)", err, bytesize.Text(uint64(s.grant.answer)))})
 	case err != nil:
 		s.run.End(abi.End{Cause: abi.Trap, Text: "sql: the handler does not follow PostgreSQL's protocol: " + err.Error()})
-	case c.closed, s.run.Starting():
+	case s.run.Starting():
+		if delete(s.clients, n); len(c.initial) > 0 && n <= maxStarted {
+			s.run.Started(s.kind).Store(n, c.initial)
+		} else if len(c.initial) > 0 {
+			s.run.End(abi.End{Cause: abi.Limit, Text: fmt.Sprintf("sql: the module makes over %d connections while it starts", maxStarted)})
+		}
+	case c.closed:
 		s.drop(c)
 		delete(s.clients, n)
 	}
@@ -152,6 +160,9 @@ func (s *session) clientOf(n uint64) *client {
 			s.run.End(abi.End{Cause: abi.Limit, Text: fmt.Sprintf("sql: the handler has %d connections; close some, or use a pool", maxClients)})
 		}
 		s.clients[n] = newClient()
+		if initial, ok := s.run.Started(s.kind).Load(n); ok {
+			s.clients[n].begin(initial.([]setting))
+		}
 	}
 	return s.clients[n]
 }

@@ -38,6 +38,14 @@ type state struct {
 // setting is a statement that repeats a change of a setting.
 type setting struct{ name, text string }
 
+// repeating returns the statements that make settings again.
+func repeating(settings []setting) (texts []string) {
+	for _, s := range settings {
+		texts = append(texts, s.text)
+	}
+	return texts
+}
+
 // mark is a savepoint, and the number of settings before it.
 type mark struct {
 	name     string

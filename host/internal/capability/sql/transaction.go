@@ -222,11 +222,8 @@ func (t *transaction) openUnit(c *client) []string {
 	all := t.closeUnit()
 	// The end of a savepoint does not end SET LOCAL, and functions can set what the host does not see. So all is reset.
 	if other := t.settingsOf; t.stale || other != c && (len(c.settings) > 0 || other != nil && len(other.settings) > 0) {
-		all = slices.Concat(all, []string{"SET SESSION AUTHORIZATION DEFAULT", "RESET ALL"}, t.conn.Restore)
-		for _, s := range c.settings {
-			all = append(all, s.text)
-		}
-		all = append(all, t.idleLimit())
+		all = slices.Concat(all, []string{"SET SESSION AUTHORIZATION DEFAULT", "RESET ALL"}, t.conn.Restore, repeating(c.settings),
+			[]string{t.idleLimit()})
 	}
 	if all = append(all, "SAVEPOINT "+unit); c.readOnly {
 		all = append(all, "SET TRANSACTION READ ONLY") // ends with the savepoint
@@ -263,7 +260,7 @@ func (t *transaction) waits() {
 
 // commitStep commits a step of a durable run, and notes its name in the inbox.
 func (t *transaction) commitStep(ctx context.Context, name string) error {
-	if t.visit.RollBack || t.visit.Key == nil {
+	if t.visit.Key == nil {
 		return nil
 	}
 	if err := t.ensure(ctx, statement.Unnamed); err != nil {

@@ -309,10 +309,11 @@ var keywords = set(`all and any array as between by case conflict distinct else 
 	join key lateral like limit materialized not offset on or over references returning select set some then union using values when where with`)
 
 // harmless are common functions and types that change nothing.
-var harmless = set(`abs array_agg array_length avg bool_and bool_or cast ceil char coalesce concat count current_schema current_setting
-	date_part date_trunc decimal extract floor generate_series greatest json_agg json_build_array json_build_object jsonb_agg
-	jsonb_build_object least length lower max min now nullif numeric rank round row row_number row_to_json string_agg substring
-	sum timestamp to_char to_json to_jsonb trim unnest upper varchar version`)
+var harmless = set(`abs age array_agg array_length avg bool_and bool_or cast ceil char clock_timestamp coalesce concat concat_ws count
+	current_database current_schema current_setting date_part date_trunc decimal extract floor format gen_random_uuid
+	generate_series greatest json_agg json_build_array json_build_object jsonb_agg jsonb_build_object least left length
+	lower max md5 min now nullif numeric random rank replace right round row row_number row_to_json split_part string_agg
+	substring sum timestamp to_char to_json to_jsonb to_timestamp trim unnest upper varchar version`)
 
 func set(words string) map[string]bool {
 	all := map[string]bool{}
