@@ -123,7 +123,7 @@ func TestAPIExamples(t *testing.T) {
 				ids[pageEntry] = s.dead("default")[0].Entry
 			}
 			// Messages of earlier examples must have ended, or the answer would show the age of the oldest one.
-			hosttest.Eventually(t, patience, "an empty queue", func() bool { return s.depth("default") == 0 })
+			hosttest.Eventually(t, patience, "an empty queue", func() bool { return s.drained("default") })
 			answer := s.example(address, e, ids)
 			if d.route == "POST /v1/queues/{queue}/jobs/{job}" && !strings.Contains(answer, "duplicate") {
 				ids[idOf(t, e.answer)] = idOf(t, answer)

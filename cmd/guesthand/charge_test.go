@@ -143,7 +143,7 @@ func TestChargeOnceUnderKill(t *testing.T) {
 			p.kill()
 			p = s.start()
 		}
-		hosttest.Eventually(t, 5*patience, "the queue to be empty", func() bool { return s.depth("q") == 0 })
+		hosttest.Eventually(t, 5*patience, "the queue to be empty", func() bool { return s.drained("q") })
 		p.stop()
 		charges := service.charges()
 		if len(charges) != kills*perKill {

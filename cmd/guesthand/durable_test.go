@@ -310,7 +310,7 @@ func TestDurableSleep(t *testing.T) {
 // awaitCalls waits until the queue is empty, and checks the requests for an order.
 func (s *shop) awaitCalls(t *testing.T, host *site, order, want string) {
 	t.Helper()
-	hosttest.Eventually(t, 5*patience, "the queue to be empty", func() bool { return host.depth("q") == 0 })
+	hosttest.Eventually(t, 5*patience, "the queue to be empty", func() bool { return host.drained("q") })
 	if got := s.called(order); got != want {
 		t.Errorf("calls for %s: %s, want %s", order, got, want)
 	}

@@ -129,7 +129,7 @@ http = { allow = [%q], allow_private = ["127.0.0.1"] }
 				defer c.mu.Unlock()
 				return len(c.waits) == len(c.sent)
 			})
-			hosttest.Eventually(t, 3*patience, "an empty queue", func() bool { return sites[0].depth("q") == 0 })
+			hosttest.Eventually(t, 3*patience, "an empty queue", func() bool { return sites[0].drained("q") })
 			c.checkLimit(t, "at the end")
 		})
 	}

@@ -93,7 +93,7 @@ func TestKilledLedger(t *testing.T) {
 		}
 		left = s.depth("q")
 	}
-	hosttest.Eventually(t, 2*patience, "the queue to be empty", func() bool { return s.depth("q") == 0 })
+	hosttest.Eventually(t, 2*patience, "the queue to be empty", func() bool { return s.drained("q") })
 	p.stop()
 	lacking := messages - len(s.succeeded())
 	if lacking > kills*unwritten {

@@ -332,7 +332,7 @@ func TestPageDoesWhatItShows(t *testing.T) {
 	awaitDead := func(n int) {
 		t.Helper()
 		hosttest.Eventually(t, patience, fmt.Sprint(n, " dead letters"), func() bool {
-			return s.depth("default") == 0 && len(s.dead("default")) == n
+			return s.drained("default") && len(s.dead("default")) == n
 		})
 	}
 	s.sendAll("default", []drivers.Message{{ID: "same", Job: "orders", Payload: []byte("12;no stock|\xff")}})
@@ -410,7 +410,7 @@ func TestPageOfAnIncident(t *testing.T) {
 			Headers: drivers.Header{"X-Customer": {[]string{"contoso", "acme"}[i%5/3]}}})
 	}
 	s.sendAll("default", ms)
-	hosttest.Eventually(t, patience, "the runs", func() bool { return s.depth("default") == 0 })
+	hosttest.Eventually(t, patience, "the runs", func() bool { return s.drained("default") })
 	b := browse(t, "http://"+address+"/")
 	b.sees("orders on default", "no exchange rate for order …", all+" dead letters", "Since", bad,
 		"after it was deployed", "still in use", fmt.Sprint("contoso ", n*3/5), fmt.Sprint("acme ", n*2/5), "Hosts")

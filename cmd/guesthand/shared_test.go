@@ -91,7 +91,7 @@ http = { allow = [%q], allow_private = ["127.0.0.1"] }
 				hosts[i].kill()
 				hosts[i] = sites[i].start()
 			}
-			hosttest.Eventually(t, 3*patience, "all messages to end", func() bool { return sites[2].depth("q") == 0 })
+			hosttest.Eventually(t, 3*patience, "all messages to end", func() bool { return sites[2].drained("q") })
 			server.mu.Lock()
 			defer server.mu.Unlock()
 			if server.answered < n {

@@ -87,7 +87,7 @@ func BenchmarkOpenPage(b *testing.B) {
 	fillLedger(b, filepath.Join(s.dir, "data", "ledger.db"))
 	s.start()
 	s.sendAll("q", ms)
-	hosttest.Eventually(b, patience, "the runs", func() bool { return s.depth("q") == 0 })
+	hosttest.Eventually(b, patience, "the runs", func() bool { return s.drained("q") })
 	used := func() (seconds float64) {
 		text, err := s.get("/metrics")
 		if err == nil {
