@@ -10,11 +10,11 @@ from pathlib import Path
 without = {
     "__hello__", "__phello__", "_aix_support", "_android_support", "_apple_support", "_ios_support", "_osx_support",
     "_pydecimal", "_pyrepl", "antigravity", "bdb", "bz2", "cProfile", "cmd", "code", "codeop", "compileall", "ctypes",
-    "curses", "dbm", "doctest", "ensurepip", "ftplib", "getpass", "idlelib", "imaplib", "lzma", "mailbox", "modulefinder",
+    "curses", "dbm", "doctest", "ensurepip", "ftplib", "idlelib", "imaplib", "lzma", "mailbox", "modulefinder",
     "multiprocessing", "nturl2path", "pdb", "pickletools", "poplib", "profile", "pstats", "pty", "py_compile", "pyclbr",
-    "pydoc", "pydoc_data", "rlcompleter", "site", "smtplib", "socketserver", "sqlite3", "ssl", "symtable",
+    "pydoc", "pydoc_data", "rlcompleter", "site", "smtplib", "sqlite3", "ssl", "symtable",
     "sysconfig", "tabnanny", "test", "this", "timeit", "tkinter", "trace", "tracemalloc", "tty", "turtle", "turtledemo",
-    "unittest", "venv", "webbrowser", "wsgiref", "xmlrpc", "zipapp",
+    "unittest", "venv", "webbrowser", "xmlrpc", "zipapp",
 }
 frozen = {  # in the interpreter already
     "_collections_abc", "_sitebuiltins", "abc", "codecs", "genericpath", "importlib._bootstrap",
