@@ -47,7 +47,7 @@ func PythonModules(folder fs.FS, name string) (modules []PythonModule, err error
 			}
 			return err
 		})
-		return modules, err
+		return withoutTwins(modules), err
 	}
 	files, err := fs.Glob(folder, name+".*")
 	for _, file := range files {
@@ -59,7 +59,26 @@ func PythonModules(folder fs.FS, name string) (modules []PythonModule, err error
 			modules = append(modules, m)
 		}
 	}
-	return modules, err
+	return withoutTwins(modules), err
+}
+
+// withoutTwins keeps the module that can run if several have one name. Cython and mypyc leave machine code beside its
+// source, and a folder of data can have the name of a module.
+func withoutTwins(modules []PythonModule) []PythonModule {
+	rank := func(m PythonModule) int {
+		switch {
+		case m.Source != nil:
+			return 2
+		case m.Binary:
+			return 1
+		}
+		return 0
+	}
+	best := map[string]int{}
+	for _, m := range modules {
+		best[m.Name] = max(best[m.Name], rank(m))
+	}
+	return slices.DeleteFunc(modules, func(m PythonModule) bool { return m.Name != "" && rank(m) < best[m.Name] })
 }
 
 // pythonModule reads a file or the folder of a package. ok is false for files of other kinds.

@@ -30,6 +30,8 @@ type pythonBuild struct {
 	packages []string        // folders where packages are installed
 	known    map[string]bool // modules that Python itself has, and names that were looked up
 	imported []string        // the names still to look up
+	own      [][]byte        // the author's source files that namedForDjango has not read yet
+	django   bool            // it is among the modules
 	modules  []guest.PythonModule
 }
 
@@ -64,6 +66,11 @@ func missingPackage(err error) string {
 		return ""
 	}
 	name, _, _ = strings.Cut(name, "'")
+	if name == "psycopg2" || name == "asyncpg" {
+		return name + " is written in C and cannot run; use psycopg 3: " +
+			hint.Command("pip install --target packages", "psycopg").String() +
+			" (for SQLAlchemy, begin the URL with postgresql+psycopg://)"
+	}
 	return "install the package beside the script, for example with " + hint.Command("pip install --target packages", name).String()
 }
 
@@ -117,6 +124,7 @@ func (b *pythonBuild) addScript(file string) error {
 		if err := b.find(name); err != nil {
 			return err
 		}
+		b.imported = append(b.imported, b.namedForDjango()...)
 	}
 	return b.add("", sdk...)
 }
@@ -135,6 +143,8 @@ func (b *pythonBuild) find(name string) error {
 			return err
 		}
 		if slices.ContainsFunc(modules, func(m guest.PythonModule) bool { return m.Binary || m.Name != "" && m.Source != nil }) {
+			b.django = b.django || name == "django"
+			modules = slices.DeleteFunc(modules, unreadByDjango)
 			return errors.Join(b.add(folder, modules...), b.addVersion(folder, name))
 		}
 		if folder == b.dir {
@@ -176,6 +186,9 @@ func (b *pythonBuild) add(folder string, modules ...guest.PythonModule) error {
 		if err := b.compile(&m); err != nil && (folder == b.dir || b.ctx.Err() != nil) {
 			return err
 		}
+		if folder == b.dir && m.Name != "" {
+			b.own = append(b.own, m.Source)
+		}
 		b.modules = append(b.modules, m)
 	}
 	return nil
@@ -210,6 +223,7 @@ func (b *pythonBuild) compile(m *guest.PythonModule) error {
 	imports, code, _ := bytes.Cut(output, []byte("\n"))
 	m.Code = code
 	b.imported = append(b.imported, strings.Fields(string(imports))...)
+	b.imported = append(b.imported, b.calledImports(m.Source)...)
 	return nil
 }
 
