@@ -33,8 +33,9 @@ import prices, shop, texts
 def handle(m):
     if m.text: __import__("shop.core")
     version = importlib.metadata.version("my-shop")
-    return [prices.gross(100), shop.fast, shop.tax.rates, version, open("texts/hello.txt").read(), os.listdir("texts")]`, map[string]string{
+    return [prices.gross(__import__("lazy").net), shop.fast, shop.tax.rates, version, open("texts/hello.txt").read(), os.listdir("texts")]`, map[string]string{
 		"prices.py":                               "def gross(net): return net + 19",
+		"packages/lazy.py":                        "net = 100",
 		"texts/hello.txt":                         "Hello",
 		"packages/shop/__init__.py":               "from . import tax\ntry: from ._speedups import fast\nexcept ImportError: fast = False",
 		"packages/shop/tax.py":                    "import importlib.resources, json\nrates = json.loads(importlib.resources.read_text('shop', 'rates.json'))",
@@ -42,6 +43,8 @@ def handle(m):
 		"packages/shop/python2.py":                "print 'hello'",
 		"packages/shop/_speedups.so":              "",
 		"packages/shop/core.abi3.so":              "",
+		"packages/shop/core/core.pxd":             "",
+		"packages/shop/tax.abi3.so":               "",
 		"packages/shop/tests/all.py":              "import nothing",
 		"packages/my_shop-1.2.dist-info/METADATA": "Metadata-Version: 2.1\nName: my-shop\nVersion: 1.2\n\nA long text",
 		"packages/my_shop-1.2.dist-info/RECORD":   "my_shop-1.2.dist-info/METADATA,,\nshop/__init__.py,,\n",
@@ -77,14 +80,41 @@ func TestPythonFolders(t *testing.T) {
 	}
 }
 
+// With Django, a string in the author's files can name a module. What only translators and browsers read is left out.
+func TestPythonModulesThatDjangoNames(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, quiet)
+	module := s.python(t, `import importlib.util, logging.config, os, django
+apps = __import__("project.settings").settings.apps
+def handle(m):
+    return [[name for name in apps if importlib.util.find_spec(name)], os.listdir("/django")]`, map[string]string{
+		"project/__init__.py":            "",
+		"project/settings.py":            "apps = ['shop', 'plugin', 'exports']",
+		"shop/__init__.py":               "",
+		"exports/old.py":                 "",
+		"packages/plugin.py":             "",
+		"packages/django/__init__.py":    "",
+		"packages/django/de.mo":          "",
+		"packages/django/de.po":          "",
+		"packages/django/static/app.css": "",
+	})
+	out, talk, _ := s.do("invoke", module, "--json")
+	if got := lines[invocation](t, out); len(got) != 1 || got[0].Result != `[["shop","plugin"],["de.mo"]]` {
+		t.Errorf("%s%s", out, talk)
+	}
+}
+
 func TestBuildRefusesPython(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, quiet)
 	s.write("broken.py", "\n)")
+	s.write("asyncpg.py", "")
 	for _, tc := range []struct{ script, want string }{
 		{"import broken\ndef handle(m): pass", "SyntaxError: unmatched ')' at broken.py:2"},
 		{"import nothing", "ModuleNotFoundError: No module named 'nothing' at <module> (h.py:1)"},
 		{"import nothing.at_all", "hint: install the package beside the script, for example with pip install --target packages nothing"},
+		{"import psycopg2", "hint: psycopg2 is written in C and cannot run; use psycopg 3: pip install --target packages psycopg"},
+		{"import asyncpg", "ImportError: asyncpg is written in C, so it cannot run in a handler. Use psycopg 3"},
 		{"a = 1", "the script has no function handle"},
 	} {
 		s.write("h.py", tc.script)

@@ -6,6 +6,7 @@ import sys
 
 import _files  # replaces open, before the script uses it
 import _guesthand as host
+import _packages
 from _importer import adapt
 from guesthand import _run
 
@@ -33,6 +34,7 @@ def adapt_asyncio(asyncio):
 def adapt_sockets(socket):
     import _sockets
     socket.socket, socket.getaddrinfo = _sockets.Socket, _sockets.getaddrinfo
+    vars(socket).setdefault("SO_KEEPALIVE", 9)  # drivers set it without asking whether it exists
 
 
 def report(kind, e, trace):
@@ -66,6 +68,7 @@ sys.excepthook = report
 sys.stdout.reconfigure(line_buffering=True)
 adapt.update({"asyncio": adapt_asyncio, "logging": adapt_logging, "socket": adapt_sockets})
 handle = load()
+_packages.preload()
 if getattr(getattr(handle, "__code__", None), "co_flags", 0) & 128:  # it is async, and each message needs the loop
     import guesthand._loop
 gc.collect()

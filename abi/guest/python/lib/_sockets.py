@@ -1,10 +1,13 @@
 """Lets http.client, and so urllib.request and requests, send their requests through the host: a socket collects a
-request, and its answer is the host's response. The host checks permissions, does TLS and follows redirects."""
+request, and its answer is the host's response. The host checks permissions, does TLS and follows redirects.
+
+A socket that begins with the bytes of another protocol becomes a stream instead; see _streams.py."""
 
 import sys
 from io import BytesIO
 
 import _guesthand as host
+import _streams
 from guesthand import HostError, fetch
 
 # Headers that the host sets itself, or that describe the connection.
@@ -16,6 +19,7 @@ errors = {-4: ConnectionError, -6: TimeoutError}
 class Socket:
     scheme = "http"
     timeout = None
+    stream = None
 
     def __init__(self, family=-1, type=-1, proto=-1, fileno=None):
         self.sent = bytearray()
@@ -31,16 +35,31 @@ class Socket:
         self.address = address
 
     def sendall(self, data):
-        self.sent += data
+        if self.stream:
+            self.stream.send(data)
+        else:
+            self.sent += data
 
     def send(self, data):
-        self.sent += data
+        self.sendall(data)
         return len(data)
 
+    def streams(self):
+        """Reports whether the socket is a stream. What it has sent when it first reads decides that."""
+        if not self.stream and (stream := _streams.connect(self.address, self.sent)):
+            self.stream = stream
+            stream.send(self.sent)
+            self.sent.clear()
+        return bool(self.stream)
+
     def makefile(self, mode="r", buffering=None, **text):
+        if not self.sent or self.streams():
+            return _streams.makefile(self, mode, buffering, **text)
         return BytesIO(self.exchange())
 
     def recv(self, size, flags=0):
+        if self.streams():
+            return self.stream.read(size, self.timeout)
         self.answer = self.answer or BytesIO(self.exchange())
         return self.answer.read(size)
 
@@ -54,6 +73,8 @@ class Socket:
         head, _, body = bytes(self.sent).partition(b"\r\n\r\n")
         self.sent.clear()
         first, *lines = head.decode("latin-1").split("\r\n")
+        if first.count(" ") < 2:
+            raise OSError(f"connect to {self.address[0]}: a handler's sockets carry only HTTP and PostgreSQL's protocol")
         method, path, _ = first.split(" ", 2)
         headers = dict(line.split(": ", 1) for line in lines)
         if any(name.lower() == "transfer-encoding" for name in headers):
@@ -85,7 +106,16 @@ class Socket:
     def nothing(self, *args):
         pass
 
-    close = shutdown = setsockopt = setblocking = nothing
+    shutdown = setsockopt = setblocking = nothing
+
+    def close(self):
+        if self.stream:
+            self.stream.close()
+
+    def listen(self, *args):
+        raise OSError("a handler cannot accept connections")
+
+    accept = listen
 
     def fileno(self):
         return -1

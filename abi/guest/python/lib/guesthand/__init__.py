@@ -20,8 +20,8 @@ several along the causes, the outermost one counts.
 `handle` can also be `async`. Then fetch_async makes several requests at the same time. The modules logging,
 urllib.request and http.client work as usual, and so does print.
 
-fetch, send and kv raise a HostError "not granted" unless the host's configuration allows them for this handler. Times
-are in seconds, or a timedelta."""
+fetch, send, kv and sql raise a HostError "not granted" unless the host's configuration allows them for this handler.
+Times are in seconds, or a timedelta."""
 
 from __future__ import annotations
 
@@ -386,6 +386,35 @@ def await_signal(name: str, timeout: Seconds) -> str | None:
         if e.code == -6:
             return None
         raise HostError(f"await {name}", e.code) from None
+
+
+class SQLError(Exception):
+    """An error that PostgreSQL reports. `sqlstate` is its code, such as "23505" for a unique violation. `detail` and
+    `constraint` can be empty."""
+
+    def __init__(self, message: str, sqlstate: str = "", detail: str = "", constraint: str = "") -> None:
+        self.message, self.sqlstate, self.detail, self.constraint = message, sqlstate, detail, constraint
+        super().__init__(f"{message} (SQLSTATE {sqlstate})")
+
+
+class Rows(list[dict[str, Any]]):
+    """The rows of a result, each by the names of its columns."""
+
+    columns: tuple[str, ...] = ()
+    affected = 0  # how many rows the statement has inserted, changed, deleted or selected
+
+
+def sql(text: str, /, *arguments: Any) -> Rows:
+    """Runs one statement in the handler's database. $1, $2 and so on in the text stand for the arguments:
+
+        for row in guesthand.sql("SELECT name FROM products WHERE price < $1", 10):
+            print(row["name"])
+
+    Arguments and results are None, bool, int, float, Decimal, str, bytes, UUID, date, datetime, dict (JSON) and list
+    (an array or JSON). Other types of PostgreSQL are text. All calls use one connection, so a transaction is
+    sql("BEGIN"), its statements, and sql("COMMIT"). An error of the statement is a SQLError."""
+    from ._sql import run
+    return run(text, arguments)
 
 
 class _KV:

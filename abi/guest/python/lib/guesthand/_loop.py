@@ -1,6 +1,6 @@
 """Runs `async def handle`: an event loop that waits for the host's responses instead of sockets."""
 
-from asyncio import Semaphore, all_tasks, base_events, gather
+from asyncio import Semaphore, all_tasks, base_events, events, gather
 
 from . import _host
 
@@ -45,10 +45,14 @@ class Loop(base_events.BaseEventLoop):
     def run_in_executor(self, executor, func, *args):
         """Runs the function at once, because there are no threads."""
         future = self.create_future()
+        running = events._get_running_loop()
+        events._set_running_loop(None)  # as in another thread; Django's ORM checks that
         try:
             future.set_result(func(*args))
         except Exception as e:
             future.set_exception(e)
+        finally:
+            events._set_running_loop(running)
         return future
 
 

@@ -14,12 +14,14 @@ from __future__ import annotations
 
 import json
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
 # Gets the method, URL, headers and body of a request. Returns the status, headers and body of the response.
 Server = Callable[[str, str, dict[str, str], bytes], tuple[int, Mapping[str, str], bytes]]
+# Gets the text and the arguments of a statement. Returns its rows or the number of affected rows, or raises a SQLError.
+Database = Callable[[str, Sequence[Any]], "Iterable[Mapping[str, Any]] | int | None"]
 
 outcomes = {0: "success", 1: "retry", 10: "retry-after", 11: "delay", 12: "permanent", 13: "reject", 14: "pause"}
 absent, not_granted, too_large, malformed, timed_out = -1, -2, -3, -5, -6
@@ -56,12 +58,13 @@ def run(handle: Callable[..., Any], payload: Any = b"", *, headers: Mapping[str,
         config: Mapping[str, str] | None = None, secrets: Mapping[str, str] | None = None, state: bytes = b"",
         values: dict[bytes, bytes] | None = None, server: Server | None = None, timeout: float = 30,
         signals: Mapping[str, str] | None = None, calls: Callable[[str, Any, bytes], bytes] | None = None,
-        **attributes: Any) -> Run:
+        database: Database | None = None, **attributes: Any) -> Run:
     """Runs a handler for one message, as the host does. A payload that is neither text nor bytes becomes JSON.
     `values` are what guesthand.kv reads and writes. Without a server, requests are not granted. `signals` has payloads
     by name; a wait for any other signal times out at once. `calls` gets the name, target and body of guesthand.call,
-    except for the calls of kv, send and signals. Other arguments are attributes of the message, such as
-    attempt=3."""
+    except for the calls of kv, send and signals. `database` answers guesthand.sql, which is not granted without it;
+    no SQL is run, and drivers like psycopg use their own connections. Other arguments are attributes of the message,
+    such as attempt=3."""
     from ._run import run as run_handler
     host.payload_bytes = _bytes(payload if isinstance(payload, (str, bytes)) else json.dumps(payload))
     host.attributes = {"id": "test", "job": "test", "queue": "test", "attempt": 1}
@@ -71,6 +74,7 @@ def run(handle: Callable[..., Any], payload: Any = b"", *, headers: Mapping[str,
     host.values = {} if values is None else values
     host.server, host.ends = server, time.monotonic() + timeout
     host.signals, host.calls = signals or {}, calls
+    host.database = database
     host.run = Run(state=state)
     number = run_handler(handle)
     host.run.outcome, host.run.delay = outcomes[number & 255], (number >> 8) / 1000
@@ -86,6 +90,7 @@ class _Host:
     server: Server | None = None
     signals: Mapping[str, str] = {}
     calls: Callable[[str, Any, bytes], bytes] | None = None
+    database: Database | None = None
     answer: bytes | int = b""
     ends: float = 0
     run = Run()
@@ -196,6 +201,16 @@ class _Host:
 
     def call_wait(self, call: int) -> bytes | int:
         return self.answer
+
+    def sql(self, text: str, arguments: Sequence[Any]) -> Any:
+        from . import HostError, Rows
+        if not self.database:
+            raise HostError("sql without the argument database of testing.run", not_granted)
+        answer = self.database(text, arguments) or 0
+        rows = Rows() if isinstance(answer, int) else Rows(map(dict, answer))
+        rows.columns = tuple(rows[0]) if rows else ()
+        rows.affected = answer if isinstance(answer, int) else len(rows)
+        return rows
 
     def message_send(self, head: str, payload: Any) -> int:
         first, *lines = head.split("\n")

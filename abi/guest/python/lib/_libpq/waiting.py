@@ -1,0 +1,23 @@
+"""Takes the place of the functions in psycopg.waiting, which wait for a socket. A connection here can always be
+written to, and an answer is there as soon as its command is flushed."""
+
+from collections.abc import Generator
+from typing import Any
+
+from psycopg.errors import NotSupportedError
+
+_READ = 1  # psycopg's Wait.R; Wait and Ready have the same numbers
+
+
+def wait(gen: Generator[int, int, Any], fileno: int = -1, interval: float | None = None) -> Any:
+    try:
+        wanted = next(gen)
+        while wanted != _READ:
+            wanted = gen.send(int(wanted))
+    except StopIteration as end:
+        return end.value
+    raise NotSupportedError("a handler cannot wait for notifications: its database sends nothing unasked")
+
+
+async def wait_async(gen: Generator[int, int, Any], fileno: int = -1, interval: float | None = None) -> Any:
+    return wait(gen)
