@@ -252,6 +252,7 @@
   const open = new Map(); // exchanges by the host's id
   let timers = [];
   let timerId = 0;
+  const turns = new Map(); // functions of sockets that have bytes to send, with the time since when
   let used = false; // the lists above may not be empty
 
   // Most calls need neither a Request nor Headers. Making them would take longer than all the rest.
@@ -340,15 +341,40 @@
     return true;
   }
 
+  const nextTimer = () => timers.reduce((a, b) => (a && a.at <= b.at ? a : b), undefined);
+
+  // Waits up to ms for a response, and passes it on. Returns false if there is none.
+  function respond(ms) {
+    const id = host.wait(ms, Int32Array.from(open.keys()));
+    if (!id) return false;
+    settle(open.get(id), host.httpWait(id));
+    open.delete(id);
+    return true;
+  }
+
+  // Calls the first function in turns.
+  function takeTurn() {
+    const call = turns.keys().next().value;
+    turns.delete(call);
+    call();
+  }
+
+  // Lets a socket send, unless a response or a timer came first. A timer that became due while another socket blocked the
+  // script does not come first: it would be a time-out for something that was never tried.
+  function send() {
+    if (open.size && respond(0)) return;
+    if (timers.length && nextTimer().at < Math.min(turns.values().next().value, Date.now())) return wait();
+    try {
+      takeTurn();
+    } catch (e) {
+      shared.failed(e);
+    }
+  }
+
   // Waits for the next response or timer, and passes it on.
   function wait() {
-    const next = timers.reduce((a, b) => (a && a.at <= b.at ? a : b), undefined);
-    const id = host.wait(next ? Math.max(0, next.at - Date.now()) : -1, Int32Array.from(open.keys()));
-    if (id) {
-      settle(open.get(id), host.httpWait(id));
-      open.delete(id);
-      return;
-    }
+    const next = nextTimer();
+    if (respond(next ? Math.max(0, next.at - Date.now()) : -1)) return;
     // The clock goes back when a durable handler's sleep is ended early. Timers for the same moment stay due.
     const { at } = next;
     for (const other of timers) if (other !== next && other.at === at) other.at = Math.min(at, Date.now());
@@ -405,9 +431,33 @@
       timers = [];
       queued.length = 0;
       open.clear();
+      turns.clear();
+    },
+    // Calls a function when the script next waits, so that a socket sends all writes until then together.
+    askTurn(call) {
+      used = true;
+      if (!turns.has(call)) turns.set(call, timers.length ? Date.now() : -Infinity);
+    },
+    dropTurn: (call) => turns.delete(call),
+    sending: () => turns.size > 0,
+    // Like tick, for the top level of the script. A driver connects there with sockets and with timers that do not wait.
+    tickAtStart(waits) {
+      if (turns.size) {
+        takeTurn();
+        return true;
+      }
+      const timer = waits && timers.find((t) => t.after <= 1 && !t.repeats);
+      if (!timer) return false;
+      clear(timer.id);
+      timer.call();
+      return true;
     },
     // Lets the script continue with a timer or response. Returns false if there is none to wait for.
     tick() {
+      if (turns.size) {
+        if (startQueued()) send();
+        return true;
+      }
       if (timers.length || open.size || queued.length > 1) {
         if (startQueued()) wait();
         return true;
@@ -419,6 +469,7 @@
     // Reports what the handler has not waited for. The host does that for open requests.
     end() {
       if (queued.length) host.log(4, `requests that were not sent, because nothing awaited them: ${queued.length}`);
+      if (turns.size) host.log(4, `connections whose last statements were not sent, because nothing awaited them: ${turns.size}`);
       const left = timers.length && timers.filter((t) => t.awaited).length;
       if (left) host.log(-4, `timers that ended with the message, because nothing awaited them: ${left}`);
     },

@@ -63,6 +63,27 @@ declare namespace guesthand {
     readonly code: number;
     readonly delay: number;
   }
+
+  /** The result of guesthand.sql. */
+  interface SQLResult<Row = Record<string, any>> {
+    /** If two columns have the same name, a row has the later one. */
+    rows: Row[];
+    /** The names of the columns, in their order. */
+    columns: string[];
+    /** How many rows the statement has returned or changed. */
+    count: number;
+  }
+
+  /** An error that PostgreSQL has reported. */
+  interface SQLError extends Error {
+    /** The SQLSTATE, such as "23505" for a unique violation. */
+    readonly code: string;
+    readonly detail: string | undefined;
+    readonly hint: string | undefined;
+    readonly table: string | undefined;
+    readonly column: string | undefined;
+    readonly constraint: string | undefined;
+  }
 }
 
 declare const guesthand: {
@@ -145,6 +166,18 @@ declare const guesthand: {
    * the options mean for each. The whole script stands still meanwhile.
    */
   call(name: string, options?: { target?: string | Uint8Array; body?: unknown; ms?: number }): Uint8Array;
+
+  /**
+   * Runs one statement in the handler's database, with values for $1, $2 and so on. The whole script stands still
+   * meanwhile. For a transaction, run BEGIN and COMMIT.
+   *
+   * Values go in and come out as null, boolean, number, string, Date, Uint8Array, array, and parsed JSON. An integer
+   * that a number cannot hold comes as a bigint. numeric and all other types come as strings.
+   */
+  sql<Row = Record<string, any>>(text: string, values?: readonly unknown[]): guesthand.SQLResult<Row>;
+  /** The same as a tag: guesthand.sql`SELECT name FROM products WHERE id = ${id}`. */
+  sql<Row = Record<string, any>>(text: TemplateStringsArray, ...values: unknown[]): guesthand.SQLResult<Row>;
+  readonly SQLError: abstract new (...args: never) => guesthand.SQLError;
 
   /** Values by key. A key has up to 256 bytes. Each handler has its own keys, which all hosts share. */
   readonly kv: {

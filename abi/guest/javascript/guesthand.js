@@ -22,7 +22,7 @@
 // fetch works as in browsers, and its responses have one more method, check(). The host sends up to 16
 // requests at the same time.
 //
-// fetch, send and kv throw a HostError "not granted" unless the host's configuration allows them for this
+// fetch, send, kv and sql throw a HostError "not granted" unless the host's configuration allows them for this
 // handler. Times are in milliseconds.
 //
 // Like the other files of the runtime, this one is evaluated to a function. It gets the runtime's host calls, and an
@@ -164,6 +164,12 @@
       reject: (reason, options) => new Outcome(13, reason, 0, options),
       pause: (reason, ms, options) => new Outcome(14, reason, ms, options),
       Outcome, HostError, ResponseError, attribute, send, awaitSignal, call, ...shared.deprecated,
+      sql: shared.sql, SQLError: shared.SQLError,
+      // For Node's modules that `guesthand build` adds to a script. It is not for handlers.
+      [Symbol.for("guesthand.runtime")]: {
+        connectDatabase: shared.connectDatabase, askTurn: loop.askTurn, dropTurn: loop.dropTurn,
+        readText: host.readText, writeText: host.writeText, textSize: host.textSize, toHex: host.toHex, fromHex: host.fromHex,
+      },
       config: (name) => attribute(`config.${name}`),
       secret: (name) => attribute(`secret.${name}`),
       section(name) {
@@ -257,7 +263,8 @@
       if (handled) uncaught.delete(promise);
       else if (uncaught.size < 100) uncaught.set(promise, e);
     },
-    unfinished: () => pending,
+    unfinished: () => pending || loop.sending(),
+    tickAtStart: loop.tickAtStart,
     tick() {
       if (!loop.tick()) failed(new Error("the handler's promise is never settled"));
     },

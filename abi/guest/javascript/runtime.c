@@ -110,6 +110,12 @@ static const char fetch_js[] = {
 static const char deprecated_js[] = {
 #embed "deprecated.js"
 	, 0};
+static const char sqlvalues_js[] = {
+#embed "sqlvalues.js"
+	, 0};
+static const char sql_js[] = {
+#embed "sql.js"
+	, 0};
 static const char guesthand_js[] = {
 #embed "guesthand.js"
 	, 0};
@@ -120,6 +126,7 @@ static const struct {
 #define SDK_FILE(name, text) {name, text, sizeof text - 1}
 	SDK_FILE("guesthand:errors.js", errors_js), SDK_FILE("guesthand:web.js", web_js), SDK_FILE("guesthand:crypto.js", crypto_js),
 	SDK_FILE("guesthand:fetch.js", fetch_js), SDK_FILE("guesthand:deprecated.js", deprecated_js),
+	SDK_FILE("guesthand:sqlvalues.js", sqlvalues_js), SDK_FILE("guesthand:sql.js", sql_js),
 	SDK_FILE("guesthand:guesthand.js", guesthand_js),
 };
 
@@ -127,7 +134,7 @@ static JSRuntime *rt;
 static JSContext *ctx;
 /* The functions that guesthand.js returns. */
 static struct {
-	JSValue describe, begin, outcome, track, unfinished, tick;
+	JSValue describe, begin, outcome, track, unfinished, tick, tick_at_start;
 } entry;
 static JSValue handler; /* the script's default export */
 static bool started;    /* the top level of the script has run */
@@ -332,6 +339,7 @@ static JSValue js_call_wait(JSContext *c, JSValueConst self, int argc, JSValueCo
 
 #include "codec.c"
 #include "promise.c"
+#include "text.c"
 
 #define HOST(name, length, which) JS_CFUNC_MAGIC_DEF(name, length, call_host, which)
 static const JSCFunctionListEntry host_functions[] = {
@@ -345,6 +353,8 @@ static const JSCFunctionListEntry host_functions[] = {
 	JS_CFUNC_DEF("callStart", 4, js_call_start), JS_CFUNC_DEF("callWait", 1, js_call_wait),
 	JS_CFUNC_DEF("digest", 3, js_digest), JS_CFUNC_DEF("random", 1, js_random), JS_CFUNC_DEF("now", 0, js_now),
 	JS_CFUNC_DEF("toBase64", 1, js_to_base64), JS_CFUNC_DEF("fromBase64", 1, js_from_base64),
+	JS_CFUNC_DEF("readText", 3, js_read_text), JS_CFUNC_DEF("writeText", 4, js_write_text), JS_CFUNC_DEF("textSize", 1, js_text_size),
+	JS_CFUNC_DEF("toHex", 3, js_to_hex), JS_CFUNC_DEF("fromHex", 1, js_from_hex),
 	JS_CFUNC_DEF("httpCancel", 1, js_http_cancel), JS_CFUNC_DEF("pending", 0, js_pending), JS_CFUNC_DEF("when", 3, js_when),
 	JS_CFUNC_MAGIC_DEF("fulfill", 2, js_settle, false), JS_CFUNC_MAGIC_DEF("reject", 2, js_settle, true),
 };
@@ -450,6 +460,7 @@ static void load_sdk(void) {
 	entry.track = JS_GetPropertyStr(ctx, made, "track");
 	entry.unfinished = JS_GetPropertyStr(ctx, made, "unfinished");
 	entry.tick = JS_GetPropertyStr(ctx, made, "tick");
+	entry.tick_at_start = JS_GetPropertyStr(ctx, made, "tickAtStart");
 	JS_FreeValue(ctx, made);
 	JS_FreeValue(ctx, host);
 	JS_FreeValue(ctx, shared);
@@ -470,6 +481,14 @@ static char *load_places(void) {
 	return lines;
 }
 
+/* Lets the top level of the script continue. Returns false if nothing can happen before there is a message. */
+static bool tick_at_start(JSValueConst top_level) {
+	JSValue waits = JS_NewBool(ctx, JS_PromiseState(ctx, top_level) == JS_PROMISE_PENDING);
+	JSValue v = call_entry(entry.tick_at_start, 1, &waits);
+	if (JS_IsException(v)) die_of_exception();
+	return JS_ToBool(ctx, v);
+}
+
 /* Evaluates the script. Its top level may use await, but not for something that needs a message. */
 static JSModuleDef *evaluate(const char *script, size_t len) {
 	char *lines = load_places();
@@ -480,7 +499,8 @@ static JSModuleDef *evaluate(const char *script, size_t len) {
 	JSModuleDef *module = JS_VALUE_GET_PTR(compiled);
 	JSValue v = JS_EvalFunction(ctx, compiled);
 	if (JS_IsException(v)) die_of_exception();
-	run_jobs();
+	do run_jobs();
+	while (JS_PromiseState(ctx, v) != JS_PROMISE_REJECTED && tick_at_start(v));
 	if (JS_PromiseState(ctx, v) == JS_PROMISE_REJECTED) {
 		JS_Throw(ctx, JS_PromiseResult(ctx, v));
 		die_of_exception();
