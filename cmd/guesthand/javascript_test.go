@@ -27,7 +27,7 @@ func (s *site) result(t *testing.T, name, script string, flags ...string) string
 func TestWebAPI(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, quiet+"[handlers.script]\nconfig = { color = \"red\" }\n")
-	for file, checks := range map[string]string{"web.js": "45 checks", "intl.js": "40 checks"} {
+	for file, checks := range map[string]string{"web.js": "45 checks", "intl.js": "40 checks", "buffer.js": "20 checks"} {
 		if got := s.result(t, file, string(testdata(t, "cmd/guesthand/testdata/javascript/"+file))); got != checks {
 			t.Errorf("%s: %s", file, got)
 		}

@@ -24,8 +24,14 @@ func Script(file string, node bool) (guest.Script, error) {
 	if err != nil {
 		return guest.Script{}, err
 	}
+	dir := filepath.Dir(path)
+	npm, free, err := newPackages(dir)
+	if err != nil {
+		return guest.Script{}, err
+	}
+	defer free()
 	builtin := &library{handler: path}
-	o := options(filepath.Dir(path), builtin)
+	o := options(dir, builtin, npm)
 	if node {
 		o.Platform = api.PlatformNode
 	}
@@ -34,7 +40,14 @@ func Script(file string, node bool) (guest.Script, error) {
 		return guest.Script{}, mistakes(failed.Errors)
 	}
 	defer build.Dispose()
-	code, sourceMap, err := outputs(build.Rebuild())
+	result := build.Rebuild()
+	for npm.avoidCloudflare() {
+		result = build.Rebuild()
+	}
+	code, sourceMap, err := outputs(result)
+	if err == nil && builtin.useRequire(code, npm.computedRequire()) { // it brings code that may use more globals
+		code, sourceMap, err = outputs(build.Rebuild())
+	}
 	if err == nil && builtin.use(code) {
 		code, sourceMap, err = outputs(build.Rebuild())
 	}
@@ -44,7 +57,7 @@ func Script(file string, node bool) (guest.Script, error) {
 	return script(code, sourceMap)
 }
 
-func options(dir string, builtin *library) api.BuildOptions {
+func options(dir string, builtin *library, npm *packages) api.BuildOptions {
 	loaders := map[string]api.Loader{}
 	for _, ext := range []string{".html", ".md", ".csv", ".svg", ".pem", ".sql"} {
 		loaders[ext] = api.LoaderText
@@ -59,7 +72,7 @@ func options(dir string, builtin *library) api.BuildOptions {
 			"process.env.NODE_ENV": `"production"`, "global": "globalThis", "import.meta.url": `"file:///handler.js"`,
 		},
 		MinifySyntax: true, // drops code for development
-		Plugins:      []api.Plugin{{Name: "guesthand", Setup: builtin.setup}, decoder(loaders)},
+		Plugins:      []api.Plugin{{Name: "guesthand", Setup: builtin.setup}, {Name: "npm", Setup: npm.setup}, decoder(loaders)},
 	}
 }
 
@@ -77,7 +90,7 @@ func outputs(r api.BuildResult) (code string, sourceMap []byte, err error) {
 	return code, sourceMap, nil
 }
 
-var missingPackage = regexp.MustCompile(`^Could not resolve "([^./"][^"]*)"$`)
+var missingPackage = regexp.MustCompile(`^Could not resolve "([^./":][^":]*)"$`)
 
 func mistakes(messages []api.Message) error {
 	var errs []error

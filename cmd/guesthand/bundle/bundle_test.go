@@ -103,3 +103,56 @@ func TestVersionOfPackage(t *testing.T) {
 		}
 	}
 }
+
+// Packages that reach a database get their version for Node, and the others keep theirs.
+func TestPackagesWithSockets(t *testing.T) {
+	t.Parallel()
+	const orm = `{ "peerDependenciesMeta": { "pg": { "optional": true } }, "browser": { "./n.js": "./b.js", "pg": false }, "main": "n.js" }`
+	const both = `{ "exports": { "workerd": "./w.js", "default": "./n.js" } }`
+	files := map[string]string{
+		"h.js":                                `import a from "@a/socket"; import b from "web"; import c from "orm"; export default () => [a, b, c];`,
+		"node_modules/@a/socket/package.json": both,
+		"node_modules/@a/socket/w.js":         `export default async () => { try { await import("cloudflare:sockets") } catch {} };`,
+		"node_modules/@a/socket/n.js":         `export default "socket for Node";`,
+		"node_modules/web/package.json":       both,
+		"node_modules/web/w.js":               `export default "web for workers";`,
+		"node_modules/web/n.js":               `export default "web for Node";`,
+		"node_modules/orm/package.json":       orm,
+		"node_modules/orm/b.js":               `module.exports = "orm for browsers";`,
+		"node_modules/orm/n.js":               `module.exports = ["orm for Node", require("pg"), () => require("mysql")];`,
+	}
+	check := func(want ...string) {
+		t.Helper()
+		s, err := bundle.Script(filepath.Join(write(t, files), "h.js"), false)
+		for _, text := range want {
+			if err != nil || !strings.Contains(string(s.Code), text) {
+				t.Errorf("no %q: %v\n%s", text, err, s.Code)
+			}
+		}
+	}
+	check("socket for Node", "web for workers", "orm for browsers")
+	files["node_modules/pg/index.js"] = `module.exports = "the driver";`
+	check("socket for Node", "web for workers", "orm for Node", "the driver")
+}
+
+// Only a package that npm would not have installed may be missing, and only if it is imported on demand.
+func TestMissingPackages(t *testing.T) {
+	t.Parallel()
+	const install = `the package "gone" is not installed: run npm install`
+	for _, tc := range []struct{ handler, manifest, code, want string }{
+		{`import "p"`, `{}`, `exports.f = () => [require("gone"), import("gone")]`, ""},
+		{`import "p"`, `{}`, `import "gone"`, install},
+		{`import "p"`, `{ "dependencies": { "gone": "1" } }`, `require("gone")`, install},
+		{`import "p"`, `{ "peerDependencies": { "gone": "1" } }`, `require("gone")`, install},
+		{`require("gone")`, `{}`, ``, install},
+		{`import "p"`, `{}`, `import "cloudflare:sockets"`, `Could not resolve "cloudflare:sockets"`},
+		{`import "@prisma/adapter-pg"`, `{}`, ``, "its query compiler is WebAssembly"},
+	} {
+		dir := write(t, map[string]string{"h.js": tc.handler + "; export default () => {}",
+			"node_modules/p/package.json": tc.manifest, "node_modules/p/index.js": tc.code})
+		_, err := bundle.Script(filepath.Join(dir, "h.js"), false)
+		if (err == nil) != (tc.want == "") || err != nil && !strings.Contains(err.Error(), tc.want) {
+			t.Errorf("%+v: %v", tc, err)
+		}
+	}
+}

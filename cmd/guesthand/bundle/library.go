@@ -19,10 +19,14 @@ var built embed.FS
 // entry is the module that imports everything else: the globals that the script uses, then the handler.
 const entry = "guesthand:entry"
 
+// computedRequire is the module that defines a global require.
+const computedRequire = "guesthand:require"
+
 // library is a plug-in for esbuild. It provides the modules in built.
 type library struct {
 	handler string   // the script's path
 	globals []string // names of built/globals
+	require string   // the source of the module computedRequire, if the script needs it
 }
 
 // globals are words in a script that need a file of built/globals. All others of the web's API are part of the
@@ -44,6 +48,17 @@ var globals = []struct {
 
 // licences is where esbuild begins to list the licences of packages.
 const licences = "/*! Bundled license information:"
+
+// unresolved is how esbuild writes a require that it has not bundled.
+const unresolved = "__require("
+
+// useRequire adds the module computedRequire with the given source if the script needs one, and reports whether it did.
+func (l *library) useRequire(code, source string) bool {
+	if strings.Contains(code, unresolved) {
+		l.require = source
+	}
+	return l.require != ""
+}
 
 // use adds the globals that a script uses. It reports whether there are any.
 func (l *library) use(code string) bool {
@@ -78,8 +93,13 @@ func (l *library) resolveNode(a api.OnResolveArgs) (api.OnResolveResult, error) 
 }
 
 func (l *library) load(a api.OnLoadArgs) (api.OnLoadResult, error) {
-	source := l.entry()
-	if "guesthand:"+a.Path != entry {
+	var source string
+	switch "guesthand:" + a.Path {
+	case entry:
+		source = l.entry()
+	case computedRequire:
+		source = l.require
+	default:
 		b, err := built.ReadFile(path.Join("lib", a.Path+".js"))
 		if err != nil {
 			return api.OnLoadResult{}, err
@@ -93,6 +113,9 @@ func (l *library) entry() string {
 	var b strings.Builder
 	for _, name := range l.globals {
 		fmt.Fprintf(&b, "import %q;\n", "guesthand:globals/"+name)
+	}
+	if l.require != "" {
+		fmt.Fprintf(&b, "import %q;\n", computedRequire)
 	}
 	fmt.Fprintf(&b, "import * as handler from %q;\nexport default handler.default;\n", l.handler)
 	return b.String()

@@ -8,7 +8,7 @@ import moment from "moment-timezone";
 const lib = "../lib";
 const sources = (dir) =>
   readdirSync(`src/${dir}`, { recursive: true })
-    .filter((file) => file.endsWith(".js"))
+    .filter((file) => /\.c?js$/.test(file))
     .map((file) => `src/${dir}/${file}`);
 
 // A bare name such as "events" is one of Node's modules, also in packages. "events/" is the npm package.
@@ -18,6 +18,8 @@ const node = {
     build.onResolve({ filter: /^[a-z_]+(\/[a-z]+)?$/ }, ({ path }) =>
       builtinModules.includes(path) ? { path: `node:${path}`, external: true } : undefined,
     );
+    // Streams would get a nextTick that uses timers. It is slow, and does not run at the top level of a script.
+    build.onResolve({ filter: /\/shims\/process$/ }, () => ({ path: "node:process", external: true }));
   },
 };
 
@@ -81,9 +83,7 @@ const absent = [
   "http2",
   "inspector",
   "module",
-  "net",
   "readline",
-  "tls",
   "v8",
   "vm",
   "worker_threads",

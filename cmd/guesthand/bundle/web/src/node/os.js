@@ -6,6 +6,7 @@ module.exports = {
   release: () => "",
   hostname: () => "guesthand",
   homedir: () => "/",
+  userInfo: () => ({ username: "guesthand", uid: -1, gid: -1, homedir: "/", shell: null }),
   tmpdir: () => "/tmp",
   endianness: () => "LE",
   cpus: () => [],

@@ -1,0 +1,123 @@
+// The transport of a Socket that is connected to the host's database. The host answers each call at once and sends
+// nothing unasked, so there is nothing to poll.
+const { Buffer } = require("node:buffer");
+const { withoutTLS } = require("./tls.cjs");
+
+/**
+ * @typedef {object} Runtime
+ * @property {(database: string, doing: string) => (bytes: Uint8Array) => ArrayBuffer} connectDatabase
+ * @property {(call: () => void) => void} askTurn
+ * @property {(call: () => void) => void} dropTurn
+ */
+/** @type {Runtime} */
+const { connectDatabase, askTurn, dropTurn } = Reflect.get(globalThis, "guesthand")[Symbol.for("guesthand.runtime")];
+
+const terminate = Uint8Array.of(0x58, 0, 0, 0, 4);
+const cancelRequest = 80877102;
+const sslRequest = 80877103;
+const usualSize = 1024; // of the bytes that wait for a turn
+const mostWaiting = 64 << 10; // from here on, a writer has to wait
+
+/** @implements {Transport} @typedef {import("./socket.cjs").Transport} Transport */
+class DatabaseTransport {
+  #send;
+  #peer;
+  /** @type {"connecting" | "connected" | "session" | "closed"} A session begins with the startup packet. */
+  #state = "connecting";
+  #waiting = Buffer.allocUnsafe(usualSize);
+  #size = 0;
+  /** @type {(() => void) | undefined} */
+  #blocked;
+
+  /** @param {string} host @param {number} port @param {import("./socket.cjs").Peer} peer */
+  constructor(host, port, peer) {
+    this.#send = connectDatabase(host, `connect to ${host}:${port}`);
+    this.#peer = peer;
+    askTurn(this.#turn);
+  }
+
+  /** @param {Uint8Array} bytes @param {() => void} done @returns {void} */
+  write(bytes, done) {
+    if (this.#state === "closed") {
+      this.#peer.failed(Object.assign(new Error("write after the database closed the connection"), { code: "EPIPE" }));
+      return done();
+    }
+    const size = this.#size + bytes.length;
+    if (size > this.#waiting.length) {
+      this.#waiting = Buffer.concat([this.#waiting], Math.max(size, 2 * this.#waiting.length));
+    }
+    this.#waiting.set(bytes, this.#size);
+    this.#size = size;
+    askTurn(this.#turn);
+    if (size < mostWaiting) done();
+    else this.#blocked = done;
+  }
+
+  /** @returns {void} */
+  end() {
+    const answer = this.close();
+    if (answer?.length) this.#peer.received(answer);
+    this.#peer.ended();
+  }
+
+  /** Sends what was written. Terminate makes the host roll back an open transaction. @returns {Buffer | undefined} */
+  close() {
+    dropTurn(this.#turn);
+    try {
+      const answer = this.#size > 0 && this.#state !== "closed" ? this.#exchange() : undefined;
+      if (this.#state === "session") this.#send(terminate);
+      return answer;
+    } finally {
+      this.#state = "closed";
+      this.#unblock();
+    }
+  }
+
+  /** @returns {void} */
+  #unblock() {
+    const blocked = this.#blocked;
+    this.#blocked = undefined;
+    blocked?.();
+  }
+
+  #turn = () => {
+    const connecting = this.#state === "connecting";
+    /** @type {Buffer | undefined} */
+    let answer;
+    try {
+      answer = connecting ? this.#connect() : this.#exchange();
+    } catch (e) {
+      this.#state = "closed";
+      return this.#peer.failed(/** @type {Error} */ (e));
+    }
+    const ended = this.#state === "closed";
+    this.#unblock();
+    if (connecting) this.#peer.connected();
+    if (answer?.length) this.#peer.received(answer);
+    if (ended) this.#peer.ended();
+  };
+
+  /** Asks the host whether it has this database. A client of another protocol may never write. @returns {undefined} */
+  #connect() {
+    this.#send(new Uint8Array(0));
+    this.#state = "connected";
+  }
+
+  /** Sends the waiting bytes, and returns the answer. @returns {Buffer} */
+  #exchange() {
+    const waiting = this.#waiting;
+    const size = this.#size;
+    this.#size = 0;
+    if (waiting.length > 2 * mostWaiting) this.#waiting = Buffer.allocUnsafe(usualSize);
+    const request = this.#state !== "session" && size >= 8 ? waiting.readInt32BE(4) : 0;
+    // The host would answer "no TLS here", and the driver would blame the server.
+    if (request === sslRequest) throw withoutTLS("TLS");
+    const answer = this.#send(new Uint8Array(waiting.buffer, 0, size));
+    const last = size - terminate.length;
+    const terminated = last >= 0 && waiting[last] === terminate[0] && waiting.readInt32BE(last + 1) === 4;
+    this.#state = terminated || request === cancelRequest ? "closed" : "session";
+    return Buffer.from(answer);
+  }
+}
+
+module.exports = { DatabaseTransport };

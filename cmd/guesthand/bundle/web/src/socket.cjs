@@ -1,0 +1,251 @@
+// Node's net.Socket. It knows nothing of how its bytes travel: that is the job of a transport.
+const { Duplex } = require("node:stream");
+const { nextTick } = require("node:process");
+const { DatabaseTransport } = require("./database.cjs");
+
+/**
+ * @typedef {object} Transport It begins to connect when it is made. end and close may throw.
+ * @property {(bytes: Uint8Array, done: () => void) => void} write Calls done when it wants more, and has copied the bytes.
+ * @property {() => void} end Nothing more will be written.
+ * @property {() => unknown} close Nothing more will be written or read.
+ *
+ * @typedef {object} Peer What a transport tells its socket.
+ * @property {() => void} connected
+ * @property {(bytes: Buffer) => void} received
+ * @property {() => void} ended
+ * @property {(error: Error) => void} failed
+ *
+ * @typedef {{buffer: Uint8Array | (() => Uint8Array), callback(size: number, buffer: Uint8Array): unknown}} OnRead
+ * @typedef {{host?: string, port?: number | string, path?: string, timeout?: number, onread?: OnRead}} Options
+ * @typedef {(error?: Error | null) => void} Done
+ */
+
+/** @param {string} code @param {string} text @returns {Error} */
+const coded = (code, text) => Object.assign(new Error(text), { code });
+
+/** Returns the options for all forms of connect's arguments. @param {unknown[]} args @returns {Options} */
+function optionsOf([first, second]) {
+  if (typeof first === "object" && first !== null) return first;
+  if (typeof first === "string" && Number.isNaN(Number(first))) return { path: first };
+  return { port: Number(first), host: typeof second === "string" ? second : undefined };
+}
+
+class Socket extends Duplex {
+  connecting = false;
+  bytesRead = 0;
+  bytesWritten = 0;
+  /** @type {Transport | undefined} */
+  #transport;
+  /** @type {(() => void) | undefined} A write or the end, which waits for the connection. */
+  #early;
+  /** @type {NodeJS.Timeout | undefined} */
+  #idle;
+  /** @type {OnRead | undefined} It gets the bytes instead of the listeners of "data". */
+  #onread;
+  /** @type {(Buffer | null)[]} What onread has not got yet. null is the end. */
+  #unread = [];
+  #paused = false;
+
+  /** @param {Options & {allowHalfOpen?: boolean, signal?: AbortSignal}} [options] */
+  constructor(options) {
+    super({ allowHalfOpen: options?.allowHalfOpen ?? false, signal: options?.signal, emitClose: false });
+    this.#onread = options?.onread;
+  }
+
+  /** @param {unknown[]} args @returns {this} */
+  connect(...args) {
+    const { host, port, path } = optionsOf(args);
+    const listener = args[args.length - 1];
+    if (!path && !(Number(port) >= 0 && Number(port) < 65536)) {
+      throw coded("ERR_SOCKET_BAD_PORT", `the port must be 0 to 65535, and is ${port}`);
+    }
+    if (this.destroyed) this.#revive();
+    if (this.#transport) throw coded("EISCONN", "the socket is already connected");
+    if (typeof listener === "function") this.once("connect", /** @type {() => void} */ (listener));
+    this.connecting = true;
+    if (path) {
+      const text = `connect to ${path}: a handler has no Unix sockets; use the database's name as the host`;
+      nextTick(() => this.destroy(coded("ENOENT", text)));
+      return this;
+    }
+    this.remoteAddress = host || "localhost";
+    this.remotePort = Number(port);
+    this.#transport = new DatabaseTransport(this.remoteAddress, this.remotePort, {
+      connected: () => this.#connected(),
+      received: (bytes) => this.#received(bytes),
+      ended: () => this.#received(null),
+      failed: (error) => this.destroy(error),
+    });
+    return this;
+  }
+
+  /** Node lets a closed socket connect again. @returns {void} */
+  #revive() {
+    Reflect.get(Duplex.prototype, "_undestroy").call(this);
+    this.#unread = [];
+  }
+
+  /** @returns {void} */
+  #connected() {
+    const early = this.#early;
+    this.#early = undefined;
+    this.connecting = false;
+    this.#idle?.refresh();
+    early?.();
+    this.emit("connect");
+    this.emit("ready");
+  }
+
+  /** @param {Buffer | null} bytes @returns {void} */
+  #received(bytes) {
+    if (this.destroyed) return;
+    this.bytesRead += bytes?.length ?? 0;
+    this.#idle?.refresh();
+    if (!this.#onread) return this.#push(bytes);
+    this.#unread.push(bytes);
+    this.#offer();
+  }
+
+  /** @param {Buffer | null} bytes @returns {void} */
+  #push(bytes) {
+    this.push(bytes);
+    if (bytes === null) this.read(0); // the socket ends even if nothing reads from it
+  }
+
+  /** Passes bytes to onread until it pauses. @returns {void} */
+  #offer() {
+    while (this.#onread && this.#unread.length > 0 && !this.#paused && !this.destroyed) {
+      const bytes = this.#unread.shift();
+      if (!bytes) return this.#push(null);
+      const buffer = typeof this.#onread.buffer === "function" ? this.#onread.buffer() : this.#onread.buffer;
+      const size = Math.min(bytes.length, buffer.length);
+      if (size < bytes.length) this.#unread.unshift(bytes.subarray(size));
+      buffer.set(size < bytes.length ? bytes.subarray(0, size) : bytes);
+      if (this.#onread.callback.call(this, size, buffer) === false) this.#paused = true;
+    }
+  }
+
+  /** @returns {this} */
+  pause() {
+    this.#paused = true;
+    return super.pause();
+  }
+
+  /** @returns {this} */
+  resume() {
+    this.#paused = false;
+    if (this.#unread.length > 0) nextTick(() => this.#offer());
+    return super.resume();
+  }
+
+  /** The transport delivers without being asked. @returns {void} */
+  _read() {}
+
+  /** @param {Buffer} bytes @param {string} encoding @param {Done} done @returns {void} */
+  _write(bytes, encoding, done) {
+    if (this.connecting) {
+      this.#early = this._write.bind(this, bytes, encoding, done);
+    } else if (this.#transport) {
+      this.bytesWritten += bytes.length;
+      this.#idle?.refresh();
+      this.#transport.write(bytes, done);
+    } else {
+      done(coded("ERR_SOCKET_CLOSED", "Socket is closed"));
+    }
+  }
+
+  /** @param {Done} done @returns {void} */
+  _final(done) {
+    if (this.connecting) {
+      this.#early = this._final.bind(this, done);
+      return;
+    }
+    try {
+      this.#transport?.end();
+    } catch (e) {
+      return done(/** @type {Error} */ (e));
+    }
+    done();
+  }
+
+  /** @param {Error | null} error @param {Done} done @returns {void} */
+  _destroy(error, done) {
+    const transport = this.#transport;
+    const early = this.#early;
+    this.#transport = this.#early = undefined;
+    this.connecting = false;
+    this.setTimeout(0);
+    try {
+      transport?.close();
+    } catch (e) {
+      error ??= /** @type {Error} */ (e);
+    }
+    early?.();
+    done(error);
+    nextTick(() => this.emit("close", Boolean(error)));
+  }
+
+  /** @returns {void} */
+  destroySoon() {
+    if (this.writableFinished) this.destroy();
+    else this.end().once("finish", () => this.destroy());
+  }
+
+  /** @returns {this} */
+  resetAndDestroy() {
+    return this.destroy();
+  }
+
+  /** @param {number} ms @param {() => void} [listener] @returns {this} */
+  setTimeout(ms, listener) {
+    if (this.#idle) clearTimeout(this.#idle);
+    this.timeout = ms;
+    this.#idle = ms > 0 && !this.destroyed ? setTimeout(() => this.emit("timeout"), ms).unref() : undefined;
+    if (listener) this[ms > 0 ? "once" : "off"]("timeout", listener);
+    return this;
+  }
+
+  /** @returns {boolean} */
+  get pending() {
+    return !this.#transport || this.connecting;
+  }
+
+  /** @returns {string} */
+  get readyState() {
+    if (this.connecting) return "opening";
+    if (this.readable) return this.writable ? "open" : "readOnly";
+    return this.writable ? "writeOnly" : "closed";
+  }
+
+  /** As in Node for a socket that is not bound to an address. @returns {object} */
+  address() {
+    return {};
+  }
+
+  // There are no packets to tune, and no socket keeps a run from ending. So these have nothing to change.
+
+  /** @returns {this} */
+  setNoDelay() {
+    return this;
+  }
+  /** @returns {this} */
+  setKeepAlive() {
+    return this;
+  }
+  /** @returns {this} */
+  ref() {
+    return this;
+  }
+  /** @returns {this} */
+  unref() {
+    return this;
+  }
+}
+
+/** @param {unknown[]} args @returns {Socket} */
+function connect(...args) {
+  const options = optionsOf(args);
+  return new Socket(options).setTimeout(options.timeout ?? 0).connect(...args);
+}
+
+module.exports = { Socket, connect };
