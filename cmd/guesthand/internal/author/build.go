@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -18,6 +19,7 @@ import (
 
 	"github.com/guesthand/guesthand/cmd/guesthand/bundle"
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/cli"
+	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/plugindir"
@@ -115,6 +117,13 @@ func startConfig(g *cli.Globals, module string) (cfg engine.Config, hint string)
 
 // startOnce runs the top level of the script.
 func startOnce(ctx context.Context, e *engine.Engine, wasm []byte, cfg engine.Config) error {
+	// The top level may connect to a database that only the host's configuration names. No server is asked for that.
+	if cfg.Grants["sql"] == nil {
+		grants := map[string]drivers.Settings{}
+		maps.Copy(grants, cfg.Grants)
+		grants["sql"] = drivers.Settings{"answer": "1MiB"}
+		cfg.Grants = grants
+	}
 	m, err := e.Load(ctx, wasm, cfg)
 	if err != nil {
 		return err

@@ -74,7 +74,7 @@ func (s *session) Admit(x *capability.Exchange) error {
 		return fmt.Errorf(`%w: the handler has no database; add sql = "NAME" of a [databases.NAME] to its table`, capability.ErrNotGranted)
 	case x.Op != sendOp && s.work == nil:
 		return fmt.Errorf("%w: a guest sends its statements with %s", capability.ErrMalformed, sendOp.Name)
-	case x.Op == sendOp && host != "" && !strings.EqualFold(host, s.grant.database):
+	case x.Op == sendOp && host != "" && s.grant.database != "" && !strings.EqualFold(host, s.grant.database):
 		return fmt.Errorf("%w: the handler may only connect to its database, postgres://%s, and not to %.100q (sql)",
 			capability.ErrNotGranted, s.grant.database, host)
 	}

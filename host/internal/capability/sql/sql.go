@@ -76,7 +76,7 @@ func span(c *capability.Call) []slog.Attr {
 
 // grant is what a handler's key says.
 type grant struct {
-	database    string
+	database    string // "": any, for a module that is only started
 	transaction bool
 	isolation   statement.Level
 	answer      int // bytes
