@@ -32,8 +32,9 @@ var examples = map[string]example{
 		before:  "Put your database's URL into config.toml, and make the tables of schema.sql there.",
 		prepare: []string{"migrate"},
 		languages: map[string]variant{
-			"go":     {library: "pgx", needs: "Go 1.25 or later"},
-			"python": {library: "Django's ORM", needs: "guesthand and pip"},
+			"go":         {library: "pgx", needs: "Go 1.25 or later"},
+			"python":     {library: "Django's ORM", needs: "guesthand and pip"},
+			"typescript": {library: "drizzle", needs: "npm"},
 		},
 	},
 }
