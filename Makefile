@@ -15,7 +15,7 @@ WASI        := GOOS=wasip1 GOARCH=wasm
 # The folders with sources for WASI, testdata included, which ./... leaves out.
 WASI_DIRS = $(shell git ls-files -co --exclude-standard '*.go' | xargs grep -l '^//go:build wasip1' | xargs -r -n1 dirname | sort -u | sed 's,^,./,')
 
-.PHONY: help run build plugins guests test test-compat test-race test-long test-large test-moto test-page test-npm test-sql race check cover bench soak soak-fleet soak-cluster soak-failover soak-durable release clean need-cc
+.PHONY: help run build plugins guests test test-compat test-race test-long test-large test-moto test-page test-npm test-sql race check cover bench soak soak-fleet soak-cluster soak-failover soak-durable soak-sql release clean need-cc
 .PHONY: check-format check-vet check-wasi check-static check-tidy check-build check-guests check-tree check-api check-scripts
 
 help: ## list the targets
@@ -135,6 +135,11 @@ soak-failover: ## kill the leaders of PostgreSQL, Redis, RabbitMQ and NATS under
 soak-durable: ## kill hosts and brokers 1,000 times under durable handlers, replay and compare thousands of runs (15 minutes)
 	@GUESTHAND_REPLAYS=1000 go test -count=1 -timeout 0 -run '^Test(Replay|Resume)$$' ./host/engine
 	@found=$$(.make/brokers); eval "$$found"; GUESTHAND_SOAK=1 go test -count=1 -timeout 0 -run '^Test(DurableUnderKill|DurableSleepOfAMinute|DurableRollingDeploy|Compare)$$' -v ./cmd/guesthand
+
+soak-sql: ## kill hosts and the database under handlers that write rows, on five brokers; then a burst on a small pool (15 minutes)
+	@found=$$(.make/brokers); eval "$$found"; export GUESTHAND_SOAK=1; \
+		go test -count=1 -timeout 0 -parallel 1 -run '^TestDatabaseUnderKill$$' -v ./cmd/guesthand; \
+		go test -count=1 -timeout 0 -run '^TestDatabase(Burst|Compare)$$' -v ./cmd/guesthand
 
 release: ## build archives for all systems and Debian packages into dist/, with checksums
 	@.make/release

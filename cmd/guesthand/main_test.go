@@ -41,7 +41,8 @@ func TestMain(m *testing.M) {
 		os.Exit(command())
 	}
 	// The tests' configurations refer to these variables. Parallel tests cannot set their own.
-	for name, value := range map[string]string{"CLOUDFLARE_TOKEN": cftest.Token, "MISTAKES_TOKEN": "sesame"} {
+	for name, value := range map[string]string{"CLOUDFLARE_TOKEN": cftest.Token, "MISTAKES_TOKEN": "sesame",
+		databasePasswordVariable: databasePassword} {
 		if err := os.Setenv(name, value); err != nil {
 			panic(err)
 		}
