@@ -68,9 +68,12 @@ func TestDatabaseGoSDK(t *testing.T) {
 sql = "main"
 [handlers.once]
 sql = { database = "main", transaction = true }
+[handlers.dial]
+sql = "main"
+config = { dial = "yes" }
 `)
 	wasm := buildGoHandler(t, "gosdk")
-	for _, job := range []string{"pooler", "once", "without"} {
+	for _, job := range []string{"pooler", "once", "dial", "without"} {
 		s.put(job+".wasm", wasm)
 	}
 	host := s.start()
@@ -82,18 +85,22 @@ sql = { database = "main", transaction = true }
 		{"once", "start e", ""},
 		{"pooler", "drop main", ""},
 		{"once", "drop main", ""},
+		{"once", "idle", "true"},
+		{"dial", "start f", ""},
+		{"dial", "drop main", ""},
+		{"dial", "idle", "true"},
 	} {
 		s.awaitLoaded(tc.job)
 		if got := s.sendAndWait(tc.job, tc.payload); got != tc.want {
 			t.Errorf("%s, %s: got %q, want %q", tc.job, tc.payload, got, tc.want)
 		}
 	}
-	const want = "a,after once,after pooler,b,c,d,e"
+	const want = "a,after dial,after once,after pooler,b,c,d,e,f"
 	if got := server.Query(`SELECT string_agg(name, ',' ORDER BY name COLLATE "C") FROM notes`); got != want {
 		t.Errorf("the rows are %s, want %s", got, want)
 	}
 	s.awaitLoaded("without")
-	for job, payload := range map[string]string{"once": "drop other", "without": "drop main"} {
+	for job, payload := range map[string]string{"once": "drop other", "dial": "drop other", "without": "drop main"} {
 		if got := s.sendAndWait(job, payload); !strings.Contains(got, "only to its database: sql_send: not granted (") {
 			t.Errorf("%s, %s: %s", job, payload, got)
 		}
@@ -138,7 +145,7 @@ func TestDatabaseGoLibraries(t *testing.T) {
 	}))
 	defer web.Close()
 	wasm := buildGoHandler(t, "go/libraries")
-	for _, library := range []string{"pgx", "pgxpool", "stdlib", "pq", "sqlx", "gorm", "bun"} {
+	for _, library := range []string{"pgx", "dial", "pgxpool", "stdlib", "pq", "sqlx", "gorm", "bun"} {
 		t.Run(library, func(t *testing.T) { tryGoLibrary(t, wasm, library, web.URL) })
 	}
 }

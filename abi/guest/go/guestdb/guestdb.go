@@ -11,3 +11,17 @@
 // host, and replaces the Dial function of net.DefaultResolver. It also sets PGUSER and PGSSLMODE if they are empty.
 // Outside of a module, as in `go test`, it does nothing, so the driver connects to the URL's own server.
 package guestdb
+
+import (
+	"context"
+	"net"
+)
+
+// Dial connects to the handler's database without Go's in-memory network, which saves CPU time. It is optional:
+//
+//	config.DialFunc = guestdb.Dial // of pgx
+//
+// Outside of a module it is an ordinary dialer.
+func Dial(ctx context.Context, network, address string) (net.Conn, error) {
+	return dial(ctx, network, address)
+}

@@ -71,9 +71,6 @@ func send(target string, b []byte) (answer []byte, err error) {
 	return guesthand.Call("sql_send", target, b, 0)
 }
 
-// terminate is the message that ends a connection, and rolls back its transaction.
-const terminate = "X\x00\x00\x00\x04"
-
 // relay passes a driver's bytes to the host, and the answers back, until one side ends the connection.
 func relay(driver net.Conn) {
 	defer driver.Close()

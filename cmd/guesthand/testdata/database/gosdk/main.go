@@ -4,15 +4,18 @@
 package main
 
 import (
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"strings"
+	"time"
 
 	guesthand "github.com/guesthand/guesthand/abi/guest/go"
-	_ "github.com/guesthand/guesthand/abi/guest/go/guestdb"
+	"github.com/guesthand/guesthand/abi/guest/go/guestdb"
 	"github.com/guesthand/guesthand/abi/guest/go/guestsql"
 )
 
@@ -33,6 +36,13 @@ func handle(m *guesthand.Message) error {
 			return guesthand.Permanent(startErr)
 		}
 		return query(atStart, "INSERT INTO notes VALUES ('"+argument+"')")
+	case "idle": // drivers check a connection by a read that must time out
+		if err := atStart.SetDeadline(time.Now().Add(time.Millisecond)); err != nil {
+			return err
+		}
+		_, err := atStart.Read(make([]byte, 1))
+		fmt.Fprint(m, errors.Is(err, os.ErrDeadlineExceeded))
+		return nil
 	case "drop": // closes a connection in a transaction, and opens one that stays
 		first, err := connect(argument)
 		if err != nil {
@@ -79,7 +89,11 @@ func statements(m *guesthand.Message, name string) error {
 
 // connect does what a driver does first.
 func connect(host string) (net.Conn, error) {
-	c, err := net.Dial("tcp", host+":5432")
+	dial := new(net.Dialer).DialContext
+	if guesthand.Config("dial") != "" {
+		dial = guestdb.Dial
+	}
+	c, err := dial(context.Background(), "tcp", host+":5432")
 	if err != nil {
 		return nil, err
 	}

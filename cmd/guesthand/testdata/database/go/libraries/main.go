@@ -34,8 +34,8 @@ type library interface {
 type opener func(ctx context.Context) (l library, close func() error, err error)
 
 var openers = map[string]opener{
-	"pgx": openConn, "pgxpool": openPool, "stdlib": openSQL("pgx"), "pq": openSQL("postgres"), "sqlx": openSqlx,
-	"gorm": openGORM, "bun": openBun,
+	"pgx": openConn, "dial": openWithDial, "pgxpool": openPool, "stdlib": openSQL("pgx"), "pq": openSQL("postgres"),
+	"sqlx": openSqlx, "gorm": openGORM, "bun": openBun,
 }
 
 var atStart library

@@ -6,6 +6,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/guesthand/guesthand/abi/guest/go/guestdb"
 )
 
 // DBTX has the methods that code from sqlc calls, and Begin.
@@ -22,6 +24,16 @@ type withPgx struct{ db DBTX }
 
 func openConn(ctx context.Context) (library, func() error, error) {
 	conn, err := pgx.Connect(ctx, url+"?sslmode=prefer") // it asks for TLS first
+	return withPgx{conn}, func() error { return conn.Close(ctx) }, err
+}
+
+func openWithDial(ctx context.Context) (library, func() error, error) {
+	config, err := pgx.ParseConfig(url)
+	if err != nil {
+		return nil, nil, err
+	}
+	config.DialFunc = guestdb.Dial
+	conn, err := pgx.ConnectConfig(ctx, config)
 	return withPgx{conn}, func() error { return conn.Close(ctx) }, err
 }
 
