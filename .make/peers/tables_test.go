@@ -73,6 +73,7 @@ leases for each message. For SQS the server is an emulator, for Cloudflare a par
 	part("sqs", func(t *testing.T) { sqsTable(t, host, &p) })
 	part("cloudflare", func(t *testing.T) { cloudflareTable(t, host, &p) })
 	part("durable", func(t *testing.T) { durableTable(t, &p) })
+	part("database", func(t *testing.T) { databaseTable(t, host, &p) })
 	part("handlers", func(t *testing.T) { handlersTable(t, host, &p) })
 	if len(skipped) > 0 {
 		p.line("\nNot measured, because a program was not found: %s.", strings.Join(skipped, ", "))
@@ -85,6 +86,16 @@ leases for each message. For SQS the server is an emulator, for Cloudflare a par
 	if err := replaceBetween(file, p.String()); err != nil {
 		t.Fatal(err)
 	}
+	fmt.Print(p.String())
+}
+
+// TestDatabaseTable prints only the table of handlers with a database. `.make/bench database` runs it.
+func TestDatabaseTable(t *testing.T) {
+	if os.Getenv(outputVariable) == "" {
+		t.Skip(outputVariable + " is not set: .make/bench runs this")
+	}
+	var p page
+	databaseTable(t, newHost(t), &p)
 	fmt.Print(p.String())
 }
 
