@@ -287,22 +287,30 @@ func (c *client) execute(m *pgproto3.Execute) error {
 }
 
 func (c *client) addExecute(it item) {
-	w := it.work
-	switch w.refusal = unsupported(w.Statement); {
-	case w.Kind == statement.Empty:
-		w.result, w.asked = &result{}, true
-	case w.Kind != statement.Deallocate, w.asked:
-	case w.Name != "" && c.statements[w.Name] != nil:
-		c.forget(w.Name)
-		w.result, w.asked = &result{tag: "DEALLOCATE"}, true
-	case w.Name == "":
-		clear(c.statements)
-		if c.named = 0; !c.stays { // else the server may have some, from PREPARE
-			w.result, w.asked = &result{tag: "DEALLOCATE ALL"}, true
-		}
+	if w := it.work; !w.asked {
+		w.refusal = unsupported(w.Statement)
+		w.result = c.ownResult(w)
+		w.asked = w.result != nil
 	}
 	it.execute = true
 	c.add(it)
+}
+
+// ownResult carries out a statement that is only about what the client keeps. For others it returns nil.
+func (c *client) ownResult(w *work) *result {
+	switch {
+	case w.Kind == statement.Empty:
+		return &result{}
+	case w.Kind == statement.Deallocate && w.Name != "" && c.statements[w.Name] != nil:
+		c.forget(w.Name)
+		return &result{tag: "DEALLOCATE"}
+	case w.Kind == statement.Deallocate && w.Name == "", w.Kind == statement.DiscardAll && !c.open():
+		clear(c.statements)
+		if c.named = 0; !c.stays && !slices.ContainsFunc(c.plan, func(it item) bool { return it.execute }) { // else the server may have more
+			return &result{tag: w.Verb + " ALL"}
+		}
+	}
+	return nil
 }
 
 func (c *client) close(m *pgproto3.Close) error {

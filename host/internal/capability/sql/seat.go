@@ -159,5 +159,5 @@ func (s *seat) endFor(err error, text string) abi.End {
 	if passing && s.visit.Tally.Interruptions < maxExcused || errors.Is(err, errTaken) {
 		return abi.End{Cause: abi.Interrupted, Text: text}
 	}
-	return abi.End{Cause: abi.Returned, Outcome: abi.Outcome{Kind: abi.Retry, Code: abi.CodeRetry}, Text: text}
+	return abi.End{Cause: abi.Returned, Outcome: abi.Outcome{Kind: abi.Retry, Code: abi.CodeRetry, Text: text}, Text: text}
 }

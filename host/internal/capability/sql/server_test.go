@@ -56,6 +56,7 @@ var scripts = map[string][]string{
 		"SELECT tenant('a'); SHOW app.tenant", "SHOW app.tenant", "DO 'BEGIN SET LOCAL ROLE pg_monitor; END'", "SELECT current_user"},
 	"names like keywords": {"SET session.a = 1", "SET session.b = 2", "SET local.c = 3", "BEGIN; SELECT 1; COMMIT",
 		"SELECT current_setting('session.a'), current_setting('session.b'), current_setting('local.c')"},
+	"DISCARD ALL":             {"INSERT INTO t VALUES (1)", "DISCARD ALL", "BEGIN", "DISCARD ALL", "ROLLBACK"},
 	"an error after rows":     {"SELECT 1 / (2 - n) FROM generate_series(1, 3) n", "SELECT 1"},
 	"an open one at the end":  {"INSERT INTO t VALUES (1)", "BEGIN", "INSERT INTO t VALUES (2)"},
 	"a failed one at the end": {"INSERT INTO t VALUES (1)", "BEGIN", "SELECT 1/0"},

@@ -274,8 +274,8 @@ func (s *session) MidStep() bool {
 // CommitStep implements capability.Stepper.
 func (s *session) CommitStep(ctx context.Context, name string) {
 	if s.MidStep() {
-		s.run.End(abi.End{Cause: abi.Returned, Outcome: abi.Outcome{Kind: abi.Permanent, Code: abi.CodePermanent},
-			Text: "sql: a durable handler must commit or roll back its transaction before it makes another call or sleeps"})
+		s.run.End(abi.End{Cause: abi.Returned, Outcome: abi.Outcome{Kind: abi.Permanent, Code: abi.CodePermanent,
+			Text: "sql: a durable handler must commit or roll back its transaction before it makes another call or sleeps"}})
 	}
 	if seat := s.seat(); seat != nil {
 		if s.fault, s.faultedAt = seat.transaction.commitStep(ctx, name), "COMMIT"; s.fault != nil {

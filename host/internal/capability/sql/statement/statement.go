@@ -29,6 +29,7 @@ const (
 	SetLocal
 	CopyIn // from the client
 	Deallocate
+	DiscardAll
 	Listen
 	TwoPhase
 	Garbled // begins like a statement that begins or ends a transaction
@@ -126,6 +127,10 @@ func (st *Statement) classify(l lexer) {
 			st.Name = l.next().name()
 		}
 		st.Kind = Deallocate
+	case "DISCARD":
+		if l.take("ALL") {
+			st.Kind = DiscardAll
+		}
 	case "PREPARE":
 		if st.Stays = true; l.take("TRANSACTION") && !l.take("AS") && !l.take("(") {
 			st.Kind = TwoPhase
