@@ -52,6 +52,11 @@ func TestRecipes(t *testing.T) {
 	s := newSite(t, config)
 	host := s.command("run")
 	host.Env = append(host.Env, "OPENAI_API_KEY=sesame", "SIGNING_KEY="+base64.StdEncoding.EncodeToString([]byte("sesame")))
+	migrate := s.command("migrate")
+	migrate.Env = host.Env
+	if out, err := migrate.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
 	s.startWith(host)
 
 	shown := 0
