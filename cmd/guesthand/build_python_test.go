@@ -84,19 +84,20 @@ func TestPythonFolders(t *testing.T) {
 func TestPythonModulesThatDjangoNames(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, quiet)
-	module := s.python(t, `import importlib.util, logging.config, os, django
+	module := s.python(t, `import importlib.util, logging.config, os, django.utils.crypto
 apps = __import__("project.settings").settings.apps
 def handle(m):
     return [[name for name in apps if importlib.util.find_spec(name)], os.listdir("/django")]`, map[string]string{
-		"project/__init__.py":            "",
-		"project/settings.py":            "apps = ['shop', 'plugin', 'exports']",
-		"shop/__init__.py":               "",
-		"exports/old.py":                 "",
-		"packages/plugin.py":             "",
-		"packages/django/__init__.py":    "",
-		"packages/django/de.mo":          "",
-		"packages/django/de.po":          "",
-		"packages/django/static/app.css": "",
+		"project/__init__.py":             "",
+		"project/settings.py":             "apps = ['shop', 'plugin', 'exports']",
+		"shop/__init__.py":                "",
+		"exports/old.py":                  "",
+		"packages/plugin.py":              "",
+		"packages/django/__init__.py":     "",
+		"packages/django/utils/crypto.py": "import hashlib, inspect\ninspect.signature(hashlib.md5)",
+		"packages/django/de.mo":           "",
+		"packages/django/de.po":           "",
+		"packages/django/static/app.css":  "",
 	})
 	out, talk, _ := s.do("invoke", module, "--json")
 	if got := lines[invocation](t, out); len(got) != 1 || got[0].Result != `[["shop","plugin"],["de.mo"]]` {

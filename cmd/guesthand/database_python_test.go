@@ -165,7 +165,7 @@ func tryPythonLibrary(t *testing.T, name, script, packages string, values *strin
 			}
 		}
 	}
-	if warned := host.find(3, "must start an instance"); len(warned) > 0 {
+	if warned := host.find(3, "must start an instance", "could not prepare"); len(warned) > 0 {
 		t.Errorf("the host warns: %q", warned)
 	}
 	host.stop()
@@ -188,9 +188,12 @@ func TestDatabasePythonPsycopg(t *testing.T) {
 	packages := pythonLibraries(t)
 	s, _ := newDatabaseSite(t, "SELECT", pythonBothModes)
 	s.pythonHandlers("psycopg_features.py", packages, "pooler", "once")
-	s.start()
+	host := s.start()
 	for _, job := range []string{"pooler", "once"} {
 		s.wantOK(job, "strings", "escaping", "prepared", "results", "many", "copy", "cursors", "pipeline", "asynchronous", "pool")
+	}
+	if warned := host.find(1, "could not prepare"); len(warned) > 0 {
+		t.Errorf("the host warns: %q", warned)
 	}
 }
 

@@ -43,6 +43,21 @@ def pool(module: ModuleType, execute: Execute) -> None:
     adapt(module)
 
 
+def md5_with_signature(module: ModuleType, execute: Execute) -> None:
+    """Django 4 asks for the signature of md5. Functions in C have none here, as it is part of their documentation."""
+    import hashlib
+    real = hashlib.md5
+
+    def md5(data: bytes = b"", *, usedforsecurity: bool = True) -> Any:
+        return real(data, usedforsecurity=usedforsecurity)
+
+    vars(hashlib)["md5"] = md5
+    try:
+        execute(module)
+    finally:
+        vars(hashlib)["md5"] = real
+
+
 def driver_in_c(module: ModuleType, execute: Execute) -> None:
     raise ImportError(f"{module.__name__} is written in C, so it cannot run in a handler. Use psycopg 3 instead: "
                       "pip install psycopg. For SQLAlchemy, begin the URL with postgresql+psycopg://",
@@ -55,6 +70,7 @@ adapters = {
     "psycopg.pq.pq_ctypes": libpq,
     "psycopg.waiting": waiting,
     "psycopg_pool.pool": pool,
+    "django.utils.crypto": md5_with_signature,
     "psycopg2": driver_in_c,
     "asyncpg": driver_in_c,
 }

@@ -84,7 +84,8 @@ class PGconn(Answers):
         self._due = False  # _out ends with a message that the server answers
         self._pieces: Iterator[int] | None = None  # of the COPY that is being read
         self._copied = b""
-        self._link = self.link_type((self.host or self.hostaddr).decode())
+        host = (self.host or self.hostaddr).decode()
+        self._link = self.link_type("" if host.startswith("/") else host)  # a socket's folder names no database
         try:
             self._commands.append(QUERY)
             self._receive(self._link.exchange(self._startup()))
@@ -94,7 +95,7 @@ class PGconn(Answers):
         self.status = _BAD if self._error else _OK
 
     def _startup(self) -> bytes:
-        """Returns the first packet. The host refuses what it cannot honour, such as options."""
+        """Returns the first packet. The host refuses what it cannot honour, such as another encoding."""
         get = self._options.get
         if get(b"service"):
             raise NotSupportedError("a handler has no service file; set host to the name of its database")

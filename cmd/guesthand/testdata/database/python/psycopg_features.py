@@ -40,10 +40,15 @@ def strings(db):
         with raises(psycopg.ProgrammingError, error):
             conninfo_to_dict(text)
     same((db.info.host, db.info.port, "host=main" in db.info.dsn, db.info.encoding), ("main", 5432, True, "utf-8"))
+    for local in "", "host=/run/postgresql":
+        with psycopg.connect(local, autocommit=True) as other:
+            same(one(other, "SELECT 1"), 1)
     with raises(psycopg.OperationalError, "not granted"):
         psycopg.connect("host=other")
-    with raises(psycopg.OperationalError, "cannot set options"):
-        psycopg.connect(url, options="-c search_path=a")
+    with psycopg.connect(url, options="-c search_path=a", autocommit=True) as other:
+        same(one(other, "SHOW search_path"), "a")
+    with raises(psycopg.OperationalError, "cannot connect with client_encoding"):
+        psycopg.connect(url, client_encoding="latin1")
     same(importlib.util.find_spec("ctypes"), None)
 
 
