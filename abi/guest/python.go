@@ -38,7 +38,8 @@ func PythonModules(folder fs.FS, name string) (modules []PythonModule, err error
 			if err != nil {
 				return err
 			}
-			if d.IsDir() && slices.Contains([]string{"__pycache__", "tests", "test"}, d.Name()) {
+			// django.test holds no tests, and many apps import its signals.
+			if d.IsDir() && slices.Contains([]string{"__pycache__", "tests", "test"}, d.Name()) && file != "django/test" {
 				return fs.SkipDir
 			}
 			m, ok, err := pythonModule(folder, file, d.IsDir())

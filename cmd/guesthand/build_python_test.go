@@ -84,7 +84,7 @@ func TestPythonFolders(t *testing.T) {
 func TestPythonModulesThatDjangoNames(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, quiet)
-	module := s.python(t, `import importlib.util, logging.config, os, django.utils.crypto
+	module := s.python(t, `import importlib.util, logging.config, os, django.test.signals, django.utils.crypto
 apps = __import__("project.settings").settings.apps
 def handle(m):
     return [[name for name in apps if importlib.util.find_spec(name)], os.listdir("/django")]`, map[string]string{
@@ -95,6 +95,7 @@ def handle(m):
 		"packages/plugin.py":              "",
 		"packages/django/__init__.py":     "",
 		"packages/django/utils/crypto.py": "import hashlib, inspect\ninspect.signature(hashlib.md5)",
+		"packages/django/test/signals.py": "import unittest.mock, wsgiref.simple_server",
 		"packages/django/de.mo":           "",
 		"packages/django/de.po":           "",
 		"packages/django/static/app.css":  "",

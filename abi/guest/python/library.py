@@ -14,7 +14,7 @@ without = {
     "multiprocessing", "nturl2path", "pdb", "pickletools", "poplib", "profile", "pstats", "pty", "py_compile", "pyclbr",
     "pydoc", "pydoc_data", "rlcompleter", "site", "smtplib", "sqlite3", "ssl", "symtable",
     "sysconfig", "tabnanny", "test", "this", "timeit", "tkinter", "trace", "tracemalloc", "tty", "turtle", "turtledemo",
-    "unittest", "venv", "webbrowser", "xmlrpc", "zipapp",
+    "venv", "webbrowser", "xmlrpc", "zipapp",
 }
 frozen = {  # in the interpreter already
     "_collections_abc", "_sitebuiltins", "abc", "codecs", "genericpath", "importlib._bootstrap",

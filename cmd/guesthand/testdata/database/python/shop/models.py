@@ -1,5 +1,6 @@
 from django.contrib.postgres.fields import ArrayField, DateRangeField
 from django.db import models
+from django.test.signals import setting_changed  # noqa: F401 (as many apps do)
 
 
 class Item(models.Model):
