@@ -43,19 +43,13 @@ func handle(m *guesthand.Message) error {
 		_, err := atStart.Read(make([]byte, 1))
 		fmt.Fprint(m, errors.Is(err, os.ErrDeadlineExceeded))
 		return nil
-	case "drop": // closes a connection in a transaction, and opens one that stays
-		first, err := connect(argument)
+	case "drop": // closes a connection in a transaction, and writes the same row on another one
+		c, err := connect(argument)
 		if err != nil {
 			return guesthand.Permanent(err)
 		}
-		if err := errors.Join(query(first, "BEGIN; INSERT INTO notes VALUES ('dropped')"), first.Close()); err != nil {
-			return err
-		}
-		second, err := connect(argument)
-		if err != nil {
-			return err
-		}
-		return query(second, "INSERT INTO notes VALUES ('after "+m.Job()+"')")
+		insert := "INSERT INTO notes VALUES ('after " + m.Job() + "')"
+		return errors.Join(query(c, "BEGIN; "+insert), c.Close(), query(atStart, insert))
 	}
 	return guesthand.Permanent(fmt.Errorf("unknown word %q", word))
 }
