@@ -71,7 +71,7 @@ func (n node) resolveSecret(ref string) (v variable, err error) {
 	case kind == "env" && isEnvName(name):
 		var ok bool
 		if v, ok = n.env.lookup(name); !ok {
-			return v, fmt.Errorf("the environment variable %s is not set", name)
+			return v, fmt.Errorf("the environment variable %s is not set; export it, or put it into .env beside the configuration", name)
 		}
 		if strings.TrimFunc(v.value, invisible) != v.value && strings.Count(v.value, "\n") < 2 { // a PEM key ends with a break
 			v.doubt = name + " begins or ends with a space, a line break or an invisible character, which is part of the secret"

@@ -216,7 +216,8 @@ func printFate(ctx context.Context, g *cli.Globals, out io.Writer, w *waiter, id
 		if ctx.Err() != nil {
 			err = fmt.Errorf("stopped waiting for message %s", id)
 		}
-		return cli.Fail(cli.ExitUnreachable, "it may still end; see: "+hint.Command("guesthand runs").With("--id", id).String(),
+		return cli.Fail(cli.ExitUnreachable, "it may still end; see: "+hint.Command("guesthand runs").With("--id", id).String()+
+			"; guesthand status says what stops messages",
 			errors.Join(err, w.lastError(ctx, id)))
 	}
 	if err != nil {

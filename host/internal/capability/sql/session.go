@@ -71,11 +71,11 @@ func (s *session) notes() bool { return s.run.Taped() || s.seat() != nil && s.se
 func (s *session) Admit(x *capability.Exchange) error {
 	switch host, _, _ := strings.Cut(x.Target, "/"); {
 	case !s.granted:
-		return fmt.Errorf(`%w: the handler has no database; add sql = "NAME" of a [databases.NAME] to its table`, capability.ErrNotGranted)
+		return fmt.Errorf(`%w: the handler has no database; in config.toml, add sql = "NAME" to its [handlers.JOB]`, capability.ErrNotGranted)
 	case x.Op != sendOp && s.work == nil:
 		return fmt.Errorf("%w: a guest sends its statements with %s", capability.ErrMalformed, sendOp.Name)
 	case x.Op == sendOp && host != "" && s.grant.database != "" && !strings.EqualFold(host, s.grant.database):
-		return fmt.Errorf("%w: the handler may only connect to its database, postgres://%s, and not to %.100q (sql)",
+		return fmt.Errorf("%[1]w: the handler may only connect to its database, and not to %.100[3]q; use the host %[2]s, as in postgres://%[2]s",
 			capability.ErrNotGranted, s.grant.database, host)
 	}
 	return nil

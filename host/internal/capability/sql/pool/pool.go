@@ -142,8 +142,14 @@ func (p *Pool) Get(ctx context.Context) (*Conn, error) {
 	return c, nil
 }
 
-// oneLine is for the errors of pgconn, which have a line for each address that was tried.
-func oneLine(err error) string { return strings.Join(strings.Fields(err.Error()), " ") }
+// oneLine is for the errors of pgconn, which have a line for each address that was tried. If a server has answered, its reason
+// is the one that counts.
+func oneLine(err error) string {
+	if refused := (*pgconn.PgError)(nil); errors.As(err, &refused) {
+		return "the server says: " + refused.Message
+	}
+	return strings.Join(strings.Fields(err.Error()), " ")
+}
 
 func (c *Conn) ping(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, pingTime)
