@@ -17,6 +17,28 @@ const cancelRequest = 80877102;
 const sslRequest = 80877103;
 const usualSize = 1024; // of the bytes that wait for a turn
 const mostWaiting = 64 << 10; // from here on, a writer has to wait
+const absurdLength = 1 << 29; // text of another protocol reads as this, or more
+
+/**
+ * Returns where the complete messages in bytes end, and whether one of them ends the connection.
+ * @param {Buffer} bytes @param {number} size @returns {{end: number, last: boolean}}
+ */
+function completeMessages(bytes, size) {
+  let end = 0;
+  while (end + terminate.length <= size) {
+    const type = bytes[end]; // 0 for a packet before the session, which begins with its length
+    const start = type ? end + 1 : end;
+    const length = bytes.readInt32BE(start);
+    if (length < (type ? 4 : 8) || length >= absurdLength) return { end: size, last: false }; // the host names the cause
+    if (start + length > size) break;
+    const request = type ? 0 : bytes.readInt32BE(start + 4);
+    // The host would answer "no TLS here", and the driver would blame the server.
+    if (request === sslRequest) throw withoutTLS("TLS");
+    end = start + length;
+    if (type === terminate[0] || request === cancelRequest) return { end, last: true };
+  }
+  return { end, last: false };
+}
 
 /** @implements {Transport} @typedef {import("./socket.cjs").Transport} Transport */
 class DatabaseTransport {
@@ -90,11 +112,11 @@ class DatabaseTransport {
       this.#state = "closed";
       return this.#peer.failed(/** @type {Error} */ (e));
     }
+    if (connecting) return this.#peer.connected();
     const ended = this.#state === "closed";
-    this.#unblock();
-    if (connecting) this.#peer.connected();
     if (answer?.length) this.#peer.received(answer);
     if (ended) this.#peer.ended();
+    this.#unblock(); // last, because the writer may go on to end the connection
   };
 
   /** Asks the host whether it has this database. A client of another protocol may never write. @returns {undefined} */
@@ -103,19 +125,19 @@ class DatabaseTransport {
     this.#state = "connected";
   }
 
-  /** Sends the waiting bytes, and returns the answer. @returns {Buffer} */
+  /**
+   * Sends the complete messages, and returns the answer. The rest waits, so that Terminate can follow at any time.
+   * @returns {Buffer | undefined}
+   */
   #exchange() {
     const waiting = this.#waiting;
-    const size = this.#size;
-    this.#size = 0;
-    if (waiting.length > 2 * mostWaiting) this.#waiting = Buffer.allocUnsafe(usualSize);
-    const request = this.#state !== "session" && size >= 8 ? waiting.readInt32BE(4) : 0;
-    // The host would answer "no TLS here", and the driver would blame the server.
-    if (request === sslRequest) throw withoutTLS("TLS");
-    const answer = this.#send(new Uint8Array(waiting.buffer, 0, size));
-    const last = size - terminate.length;
-    const terminated = last >= 0 && waiting[last] === terminate[0] && waiting.readInt32BE(last + 1) === 4;
-    this.#state = terminated || request === cancelRequest ? "closed" : "session";
+    const { end, last } = completeMessages(waiting, this.#size);
+    if (end === 0) return undefined;
+    const answer = this.#send(new Uint8Array(waiting.buffer, 0, end));
+    this.#state = last ? "closed" : "session";
+    this.#size -= end;
+    if (waiting.length > 2 * mostWaiting) this.#waiting = Buffer.allocUnsafe(Math.max(usualSize, this.#size));
+    if (this.#size > 0) this.#waiting.set(waiting.subarray(end, end + this.#size));
     return Buffer.from(answer);
   }
 }

@@ -19,6 +19,12 @@ async function ask(socket, bytes) {
   return String(await once(socket, "data"));
 }
 
+async function rest(socket) {
+  let text = "";
+  await once(socket.on("data", (bytes) => (text += bytes)), "close");
+  return text;
+}
+
 // The drivers' pools also wait for such timers when they connect.
 await new Promise(setImmediate);
 await new Promise((resolve) => setTimeout(resolve, 0));
@@ -37,7 +43,8 @@ function events(socket) {
 }
 
 async function checkEnds() {
-  for (const end of [(s) => s.end(), (s) => s.destroy(), (s) => s.write("X\0\0\0\x04")]) {
+  const inMessage = (s) => s.end(query("SELECT 'never complete'").subarray(0, 10));
+  for (const end of [(s) => s.end(), (s) => s.destroy(), (s) => s.write("X\0\0\0\x04"), inMessage]) {
     const socket = net.connect(5432, "main");
     const closed = events(socket);
     await ask(socket, startup);
@@ -80,6 +87,20 @@ async function checkFlow() {
   assert.strictEqual(early.write(query(`SELECT '${text}'`)), false);
   const [, answer] = await Promise.all([once(early, "drain"), once(early, "data")]);
   assert.ok(String(answer).includes(text));
+
+  // The answer to a write that had to wait comes before the end.
+  const ending = net.connect(5432, "main");
+  await ask(ending, startup);
+  assert.ok((await rest(ending.end(query(`SELECT '${text}'`)))).includes(text));
+
+  // Messages may come in pieces, and data may look like Terminate.
+  const slow = net.connect(5432, "main");
+  await once(slow, "connect");
+  for (const byte of Buffer.concat([startup, hex("64 00000009 5800000004"), query("SELECT 'whole'")])) {
+    slow.write(Buffer.of(byte));
+    await ask(early, query("")); // slow has its turn first
+  }
+  assert.match(await rest(slow.end()), /server_version.*whole/s);
 
   // onread gets pieces that fit its buffer, and none while it has paused.
   const pieces = [];
