@@ -183,9 +183,16 @@
     }
   }
 
+  /** @param {string} what @param {unknown} e @returns {TypeError} */
+  const unsent = (what, e) => new TypeError(`sql cannot send ${what}: ${e instanceof Error ? e.message : e}`);
+
   /** @param {string} text @param {unknown[]} values @returns {guesthand.SQLResult} */
   function run(text, values) {
-    if (text.includes("\0")) throw new TypeError("sql: a statement cannot hold the character U+0000");
+    try {
+      sqlText(text, undefined);
+    } catch (e) {
+      throw unsent("the statement", e);
+    }
     if (values.length > mostValues) throw new RangeError(`sql: a statement can have ${mostValues} values at most`);
     // An array is written in one way for JSON, and in another for an array of SQL. Only the server knows which it is.
     const types = values.some(Array.isArray) ? new Answer(send(request(text, undefined, describeStatement))).types : [];
@@ -194,7 +201,7 @@
       try {
         texts.push(sqlText(values[i], types[i]));
       } catch (e) {
-        throw new TypeError(`sql cannot send $${i + 1}: ${e instanceof Error ? e.message : e}`);
+        throw unsent(`$${i + 1}`, e);
       }
     }
     const { rows, columns, count } = new Answer(send(request(text, texts, describeAndExecute)));
@@ -203,7 +210,11 @@
 
   /** @param {unknown} text @param {unknown[]} rest @returns {guesthand.SQLResult} */
   function sql(text, ...rest) {
-    if (Array.isArray(text) && "raw" in text) return run(text.reduce((all, part, i) => `${all}$${i}${part}`), rest);
+    if (Array.isArray(text) && "raw" in text) {
+      // A tag gets undefined for a part with an escape that JavaScript cannot read, such as \1.
+      if (text.includes(undefined)) throw new SyntaxError("sql: the template has an invalid escape; write \\\\ for a backslash");
+      return run(text.reduce((all, part, i) => `${all}$${i}${part}`), rest);
+    }
     const values = rest[0] ?? [];
     if (typeof text === "string" && rest.length <= 1 && Array.isArray(values)) return run(text, values);
     throw new TypeError('sql needs a text and an array of values, as in sql("SELECT $1, $2", [1, "a"])');

@@ -78,6 +78,8 @@ function checkErrors() {
   }
   assert.throws(() => sql("SELECT $1", 1), /an array of values/);
   assert.throws(() => sql("SELECT 1\0"), /U\+0000/);
+  assert.throws(() => sql("SELECT '\ud800'"), /cannot send the statement: .*surrogate/);
+  assert.throws(() => sql`SELECT regexp_replace(${"a"}, '(a)', '\1')`, /invalid escape/);
   assert.throws(() => sql("COPY products FROM STDIN"), /cannot COPY/);
   assert.throws(() => sql("COPY products TO STDOUT"), /cannot COPY/);
 }
