@@ -147,6 +147,7 @@ func TestMissingPackages(t *testing.T) {
 		{`require("gone")`, `{}`, ``, install},
 		{`import "p"`, `{}`, `import "cloudflare:sockets"`, `Could not resolve "cloudflare:sockets"`},
 		{`import "@prisma/adapter-pg"`, `{}`, ``, "its query compiler is WebAssembly"},
+		{`import "p"`, `{}`, `try { require("@prisma/adapter-pg") } catch {}`, ""},
 	} {
 		dir := write(t, map[string]string{"h.js": tc.handler + "; export default () => {}",
 			"node_modules/p/package.json": tc.manifest, "node_modules/p/index.js": tc.code})

@@ -45,8 +45,11 @@ func newPackages(dir string) (*packages, func(), error) {
 type again struct{}
 
 func (p *packages) setup(build api.PluginBuild) {
-	// Prisma itself would fail later, with an error that does not name the cause.
-	build.OnResolve(api.OnResolveOptions{Filter: "^@prisma/adapter-"}, func(api.OnResolveArgs) (api.OnResolveResult, error) {
+	// Prisma itself would fail later, with an error that does not name the cause. A package may only offer to use it.
+	build.OnResolve(api.OnResolveOptions{Filter: "^@prisma/adapter-"}, func(a api.OnResolveArgs) (api.OnResolveResult, error) {
+		if packageOf(a.Importer) != "" {
+			return api.OnResolveResult{}, nil
+		}
 		return api.OnResolveResult{}, errors.New("handlers cannot use Prisma, because its query compiler is WebAssembly, " +
 			"which a script cannot load: use drizzle or kysely (docs/database-javascript.md)")
 	})
