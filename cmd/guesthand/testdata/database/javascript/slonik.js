@@ -3,12 +3,7 @@ import { handler } from "./scenario.js";
 
 export default await handler({
   asksAtConnect: true,
-  connect: () =>
-    createPool("postgres://main", {
-      statementTimeout: "DISABLE_TIMEOUT",
-      idleInTransactionSessionTimeout: "DISABLE_TIMEOUT",
-      resetConnection: async () => {},
-    }),
+  connect: () => createPool("postgres://main"),
   product: (db, id) => db.oneFirst(sql.unsafe`SELECT name FROM products WHERE id = ${id}`),
   insert: (db, o) =>
     db.query(sql.unsafe`INSERT INTO orders VALUES (${o.ref}, ${sql.jsonb(o.doc)}, ${sql.array(o.tags, "text")},
