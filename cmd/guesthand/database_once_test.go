@@ -64,11 +64,14 @@ retry = { max_attempts = 2, base = "1ms", max_stalls = 0 }
 		}
 	}
 
-	s.sendTo("q", "once", "fails")
+	fails := s.sendTo("q", "once", "fails")
 	s.sendTo("q", "once", "sends too many")
 	saves := s.sendTo("q", "once", "saves a state")
 	hasWritten("saves a state")
 	hasResult(saves, "state: ")
+	if reason := s.letterOf(fails).Reason; !strings.Contains(reason, "Failed query: as asked\nparams: 1") { // as drizzle wraps errors
+		t.Errorf("the cause is not in the first line of %q", reason)
+	}
 
 	again := strings.TrimSpace(s.must("send", "q", "once", "--payload", "comes again", "--delay", "1h"))
 	commitByHand(db, again, "comes again")

@@ -63,7 +63,14 @@
     });
     const last = all[all.length - 1];
     if (last instanceof Outcome && !last.message) texts[texts.length - 1] = words[last.code];
-    return texts.filter((t) => t !== "").join(": ") || "Error";
+    const told = texts.filter((t) => t !== "");
+    const details = []; // lists show only the first line, so that gets to the cause
+    for (let i = 0; i < told.length - 1; i++) {
+      const [first, ...rest] = told[i].split("\n");
+      told[i] = first;
+      details.push(...rest);
+    }
+    return [told.join(": "), ...details].join("\n") || "Error";
   }
 
   // Returns the place where an error was created, like "fail (handler.js:12)", or "". If that is in a package, it is

@@ -8,7 +8,7 @@ export default async function (message) {
   switch (message.text) {
     case "fails":
       guesthand.sql("COMMIT");
-      throw new Error("as asked");
+      throw new Error("Failed query\nparams: 1", { cause: new Error("as asked") });
     case "sends too many":
       for (let n = 0; n < 3; n++) guesthand.send({ queue: "q", job: "once", payload: "never" });
       break;
