@@ -136,7 +136,7 @@ soak-durable: ## kill hosts and brokers 1,000 times under durable handlers, repl
 	@GUESTHAND_REPLAYS=1000 go test -count=1 -timeout 0 -run '^Test(Replay|Resume)$$' ./host/engine
 	@found=$$(.make/brokers); eval "$$found"; GUESTHAND_SOAK=1 go test -count=1 -timeout 0 -run '^Test(DurableUnderKill|DurableSleepOfAMinute|DurableRollingDeploy|Compare)$$' -v ./cmd/guesthand
 
-soak-sql: ## kill hosts and the database under handlers that write rows, on five brokers; then a burst on a small pool (15 minutes)
+soak-sql: ## kill hosts and the database under handlers that write rows, on five brokers; then a burst on a small pool (about 20 minutes of CPU time)
 	@found=$$(.make/brokers); eval "$$found"; export GUESTHAND_SOAK=1; \
 		go test -count=1 -timeout 0 -parallel 1 -run '^TestDatabaseUnderKill$$' -v ./cmd/guesthand; \
 		go test -count=1 -timeout 0 -run '^TestDatabase(Burst|Compare)$$' -v ./cmd/guesthand
