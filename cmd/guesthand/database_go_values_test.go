@@ -81,6 +81,8 @@ func TestDatabaseGoValues(t *testing.T) {
 		{"float8", math.Inf(-1), math.Inf(-1)},
 		{"bytea", []byte{0, '\\', 255}, []byte{0, '\\', 255}},
 		{"bytea", []byte{}, []byte{}},
+		{"bytea", "hi", []byte("hi")},
+		{"int4", []byte("1234"), int64(1234)},
 		{"bytea", []byte(nil), nil},
 		{"json", json.RawMessage(`[1, 9007199254740993]`), json.RawMessage(`[1, 9007199254740993]`)},
 		{"jsonb", size{3}, json.RawMessage(`{"Width": 3}`)},
@@ -133,6 +135,10 @@ func TestDatabaseGoResults(t *testing.T) {
 		var n, seconds int
 		if err := r.Rows[1].Scan(&n, &seconds); err != nil || n != 2 || seconds != 60 {
 			t.Errorf("the second row is %d, %d, %v", n, seconds, err)
+		}
+		tags := map[string]int{"old": 1}
+		if err := guestsql.QueryRow(`SELECT '{"new": 2}'::jsonb`).Scan(&tags); err != nil || len(tags) != 1 {
+			t.Errorf("a map that had a key before: %v, %v", tags, err)
 		}
 		_, err = guestsql.Exec("INSERT INTO t VALUES (1)")
 		want := guestsql.Error{Code: "23505", Message: `duplicate key value violates unique constraint "one"`,

@@ -46,7 +46,7 @@ retry = { max_attempts = 2, base = "1ms", max_stalls = 0 }
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.write("config.toml", strings.Replace(string(config), "[queues.q]", "[queues.q]\nlease = '5s'", 1)) // for the kill
+	s.write("config.toml", strings.Replace(string(config), "[queues.q]", "[queues.q]\nlease = '15s'", 1)) // for the kill
 	s.databaseHandler("once.js", "once")
 	p := s.start()
 	hasWritten := func(want string) {

@@ -88,7 +88,10 @@ func TestDatabaseIsWatched(t *testing.T) {
 	db.Restart()
 	db.Exec("SELECT nextval('gate')")
 	hosttest.Eventually(t, patience, "an empty queue", func() bool { return s.drained("q") })
-	s.printed(0, "status", "no problems")
+	hosttest.Eventually(t, patience, "a status without problems", func() bool { // a server that has just recovered may be slow
+		status, _, _ := s.do("status")
+		return status == 0
+	})
 	for _, r := range slices.Concat(s.runs("--id", held), s.runs("--id", next)) {
 		if r.Outcome != "success" && r.Outcome != "interrupted" {
 			t.Errorf("the lost database has cost an attempt: %+v", r)

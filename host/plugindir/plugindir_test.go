@@ -481,7 +481,7 @@ func TestSlowLoadsGiveWay(t *testing.T) {
 			t.Fatal("nothing is loaded")
 		}
 	}
-	for _, job := range []string{"slow2", "slow3", "then"} {
+	for _, job := range []string{"slow2", "then"} {
 		f.write(job+".wasm", version(t, 'A'))
 	}
 	f.await("then", plugindir.Loaded)

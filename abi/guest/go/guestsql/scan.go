@@ -114,7 +114,12 @@ func scan(oid uint32, field []byte, target any) error {
 		v.Set(reflect.New(v.Type().Elem()))
 		return scan(oid, field, v.Interface())
 	case (oid == oidJSON || oid == oidJSONB) && kind != reflect.String && !isBytes(v):
+		v.SetZero() // Unmarshal would keep parts of the last row
 		return json.Unmarshal(field, target)
+	case oid == oidBytea && kind == reflect.String:
+		b, err := fieldBytes(oid, field)
+		v.SetString(string(b))
+		return err
 	}
 	switch own := target.(type) {
 	case *time.Time:

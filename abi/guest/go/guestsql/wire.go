@@ -8,6 +8,7 @@ import (
 	"math"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 )
 
 // This file speaks version 3.0 of PostgreSQL's wire protocol.
@@ -47,7 +48,8 @@ func encodeRequest(statement string, args []any) ([]byte, error) {
 		if v.null {
 			size = math.MaxUint32
 		}
-		if v.binary {
+		// Other bytes mean the same to bytea as a text, and the type may be another one, whose binary format they are not.
+		if v.binary && (!utf8.ValidString(v.text) || strings.ContainsAny(v.text, "\\\x00")) {
 			b[formats+2*i+1] = 1
 		}
 		b = append(binary.BigEndian.AppendUint32(b, size), v.text...)

@@ -29,7 +29,7 @@ type variant struct {
 // examples are the values of --example.
 var examples = map[string]example{
 	"database": {
-		before:  "Put your database's URL into config.toml, and make the tables of schema.sql there.\n" +
+		before: "Put your database's URL into config.toml, and make the tables of schema.sql there.\n" +
 			"For deploy, start a host with `guesthand run` in another terminal.",
 		prepare: []string{"migrate"},
 		languages: map[string]variant{

@@ -57,14 +57,16 @@ func migrateDatabases(ctx context.Context, g *cli.Globals, out io.Writer, c *con
 		return err
 	}
 	defer r.Close()
+	var refused []error // a role that only reads must not stop the other databases
 	for i, db := range r.All {
 		line := migratedInbox{Database: db.Name, Schema: c.Resources[i].Settings.Text("inbox")}
 		switch line.Applied, err = db.Migrate(ctx); {
 		case errors.Is(err, host.ErrResourceUnreachable):
 			return fmt.Errorf("%s: %w", db, err)
 		case err != nil:
-			return cli.Fail(cli.ExitNotFine, "if the role may not make tables, give the database's owner the output of: "+
-				hint.Command("guesthand migrate --print", db.Name).String(), fmt.Errorf("%s: %w", db, err))
+			refused = append(refused, cli.Fail(cli.ExitNotFine, "only transaction = true needs an inbox; if the role may not make tables, "+
+				"give the database's owner the output of: "+hint.Command("guesthand migrate --print", db.Name).String(), fmt.Errorf("%s: %w", db, err)))
+			continue
 		case g.JSON:
 			err = cli.JSONLine(out, line)
 		case line.Applied:
@@ -76,7 +78,7 @@ func migrateDatabases(ctx context.Context, g *cli.Globals, out io.Writer, c *con
 			return err
 		}
 	}
-	return nil
+	return errors.Join(refused...)
 }
 
 // printInboxes prints the SQL for each database whose inbox does not work. With all, it does not connect.

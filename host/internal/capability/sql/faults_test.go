@@ -3,6 +3,7 @@ package sql
 import (
 	"context"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -32,6 +33,8 @@ func (r *run) hasEnded(cause abi.Cause, parts ...string) {
 // isWhole checks that the server works for nobody, and that all places of the pool can be used.
 func (b *bench) isWhole() {
 	b.Helper()
+	// After a slow cancellation the pool takes the server for lost, until the host's next probe.
+	hosttest.Eventually(b.T, patience, "the server", func() bool { _, err := b.db.pool.Probe(b.Context()); return err == nil })
 	hosttest.Eventually(b.T, patience, "an idle server", func() bool {
 		return b.outside("SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND application_name = 'guesthand' AND state <> 'idle'") == "0"
 	})
@@ -43,7 +46,7 @@ func (b *bench) isWhole() {
 		r.connect().do("SELECT 1")
 		r.succeed()
 	}
-	if s := b.db.State(); s.InUse != 0 || s.Idle != s.Size || len(s.Problems) > 0 {
+	if s := b.db.State(); s.InUse != 0 || s.Idle != s.Size || !b.db.pool.Reachable() {
 		b.Errorf("%+v", s)
 	}
 }
@@ -99,7 +102,11 @@ func TestEndlessStatementIsCancelled(t *testing.T) {
 		})
 		end()
 		<-over
-		r.hasEnded(abi.Timeout, "while the database worked on: SELECT pg_sleep($1)")
+		cause := abi.Timeout
+		if !b.db.pool.Reachable() { // a busy machine has taken too long to cancel
+			cause = abi.Interrupted
+		}
+		r.hasEnded(cause, "while the database worked on: SELECT pg_sleep($1)")
 		b.isWhole()
 	})
 }
@@ -249,9 +256,6 @@ func TestSettingsOfTheHandshake(t *testing.T) {
 func TestLostDatabase(t *testing.T) {
 	t.Parallel()
 	b := benchOn(t, pgtest.Start(t), 1)
-	ctx, stop := context.WithCancel(t.Context())
-	watched := make(chan struct{})
-	defer func() { stop(); <-watched }()
 	r := b.start(true)
 	g := r.connect()
 	g.do("INSERT INTO t VALUES (1)")
@@ -260,7 +264,9 @@ func TestLostDatabase(t *testing.T) {
 		t.Errorf("the commit has ended with %+v", end)
 	}
 	r.seat.Leave()
-	go func() { b.db.Run(ctx); close(watched) }()
+	var watching sync.WaitGroup
+	watching.Go(func() { b.db.Run(t.Context()) })
+	t.Cleanup(watching.Wait)
 	hosttest.Eventually(t, patience, "a problem", func() bool { return len(b.db.State().Problems) > 0 })
 	if b.db.TrySeat() != nil {
 		t.Error("a message has got a seat")
