@@ -51,7 +51,8 @@ func (c *client) greet(b, body []byte) ([]byte, error) {
 	for _, p := range parameters(body[4:]) {
 		switch name, value := strings.ToLower(p.Name), strings.ToLower(strings.Trim(p.Value, "'")); {
 		case holds(name, value):
-		case name == "client_encoding", name == "replication", name == "options", strings.HasPrefix(name, "default_transaction_"):
+		case name == "client_encoding", name == "standard_conforming_strings", // drivers quote values as the greeting says
+			name == "replication", name == "options", strings.HasPrefix(name, "default_transaction_"):
 			e := failure(codeUnsupported, "a handler cannot connect with %.63s = %.100q; leave that out", p.Name, p.Value)
 			e.Severity, e.SeverityUnlocalized = "FATAL", "FATAL"
 			return put(b, e), nil
@@ -108,6 +109,8 @@ func holds(name, value string) bool {
 		return true
 	case "client_encoding":
 		return value == "utf8" || value == "utf-8" || value == "unicode"
+	case "standard_conforming_strings":
+		return value == "on" || value == "true"
 	case "datestyle":
 		return value == "iso" || value == "iso, mdy"
 	}
