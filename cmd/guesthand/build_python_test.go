@@ -29,12 +29,13 @@ func TestPythonPackages(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, quiet)
 	module := s.python(t, `import importlib.metadata, json, os
-import prices, shop, texts
+import prices, psycopg2, shop, texts
 def handle(m):
     if m.text: __import__("shop.core")
     version = importlib.metadata.version("my-shop")
     return [prices.gross(__import__("lazy").net), shop.fast, shop.tax.rates, version, open("texts/hello.txt").read(), os.listdir("texts")]`, map[string]string{
 		"prices.py":                               "def gross(net): return net + 19",
+		"psycopg2.py":                             "", // a stub for a package that imports it
 		"packages/lazy.py":                        "net = 100",
 		"texts/hello.txt":                         "Hello",
 		"packages/shop/__init__.py":               "from . import tax\ntry: from ._speedups import fast\nexcept ImportError: fast = False",
@@ -110,7 +111,7 @@ func TestBuildRefusesPython(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, quiet)
 	s.write("broken.py", "\n)")
-	s.write("asyncpg.py", "")
+	s.write("asyncpg.py", "import its_part_in_c")
 	for _, tc := range []struct{ script, want string }{
 		{"import broken\ndef handle(m): pass", "SyntaxError: unmatched ')' at broken.py:2"},
 		{"import nothing", "ModuleNotFoundError: No module named 'nothing' at <module> (h.py:1)"},

@@ -55,7 +55,8 @@ func (s *site) wantOK(job string, payloads ...string) {
 // sql() and sockets work in both modes, without a library.
 func TestDatabasePythonSDK(t *testing.T) {
 	t.Parallel()
-	s, server := newDatabaseSite(t, "CREATE TABLE notes (name text PRIMARY KEY)", `
+	s, server := newDatabaseSite(t, `CREATE TABLE notes (name text PRIMARY KEY);
+		CREATE DOMAIN doc AS jsonb; CREATE DOMAIN document AS doc; CREATE DOMAIN numbers AS int[]`, `
 [handlers.pooler]
 sql = "main"
 config = { connect = "start" }
@@ -190,7 +191,7 @@ func TestDatabasePythonPsycopg(t *testing.T) {
 	s.pythonHandlers("psycopg_features.py", packages, "pooler", "once")
 	host := s.start()
 	for _, job := range []string{"pooler", "once"} {
-		s.wantOK(job, "strings", "escaping", "prepared", "results", "many", "copy", "cursors", "pipeline", "asynchronous", "pool")
+		s.wantOK(job, "strings", "escaping", "settings", "prepared", "results", "many", "copy", "cursors", "pipeline", "asynchronous", "pool")
 	}
 	if warned := host.find(1, "could not prepare"); len(warned) > 0 {
 		t.Errorf("the host warns: %q", warned)

@@ -52,6 +52,8 @@ def defaults() -> dict[bytes, bytes]:
 
 def read(conninfo: bytes) -> dict[bytes, bytes]:
     """Returns the values that a connection string sets."""
+    if 0 in conninfo:  # in the first packet, what follows it would be a setting
+        raise OperationalError("a connection string cannot contain the character NUL")
     url = _url.fullmatch(conninfo)
     values = _read_url(*url.groups(b"")) if url else _read_pairs(conninfo.lstrip())
     for key in values:

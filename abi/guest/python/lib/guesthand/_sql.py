@@ -9,6 +9,7 @@ from . import Rows, SQLError, _host, _values, _wire
 
 _connection = _wire.Connection("")
 _ROW, _COLUMNS, _COMPLETE, _ERROR, _PARAMETERS, _COPY_IN, _COPY_OUT = b"DTCEtGH"
+_FIRST_OWN_TYPE = 16384  # PostgreSQL's types have lower numbers
 _NO_COPY = "sql() cannot copy from STDIN or to STDOUT; use psycopg or pg8000"
 
 
@@ -26,8 +27,20 @@ def run(text: str, arguments: Sequence[Any]) -> Rows:
     for argument in arguments:
         if isinstance(argument, (list, tuple)):  # an array or JSON: only the server knows
             types = _exchange(prepare + _wire.message(b"D", b"S\0"))[1]
+            types = [_base(oid) if isinstance(value, (list, tuple)) else oid
+                     for oid, value in zip(types, arguments, strict=False)]  # the server reports a wrong number
             break
     return _exchange(prepare + _wire.execute(b"", _write(arguments, types)))[0]
+
+
+def _base(oid: int) -> int:
+    """Returns the type below a domain. A domain over JSON would take an empty array, {}, for an object."""
+    while oid >= _FIRST_OWN_TYPE:
+        rows = run("SELECT typbasetype FROM pg_catalog.pg_type WHERE oid = $1 AND typtype = 'd'", [oid])
+        if not rows:
+            break
+        oid = rows[0]["typbasetype"]
+    return oid
 
 
 def _write(arguments: Sequence[Any], types: Sequence[int]) -> list[bytes | None]:

@@ -47,6 +47,8 @@ def strings(db):
         psycopg.connect("host=other")
     with psycopg.connect(url, options="-c search_path=a", autocommit=True) as other:
         same(one(other, "SHOW search_path"), "a")
+    with raises(psycopg.ProgrammingError, "NUL"):
+        psycopg.connect(url, application_name="a\0search_path\0b")
     with raises(psycopg.OperationalError, "cannot connect with client_encoding"):
         psycopg.connect(url, client_encoding="latin1")
     same(importlib.util.find_spec("ctypes"), None)
@@ -61,6 +63,17 @@ def escaping(db):
     same(db.execute(sql.SQL("SELECT 1 AS {}").format(sql.Identifier('a"b'))).description[0].name, 'a"b')
     with raises(psycopg.OperationalError, "NUL"):
         db.execute("DELETE FROM t\0 WHERE n = 1")
+
+
+def settings(db):
+    """Settings that change how the server reads a constant must not let a value end it."""
+    with raises(psycopg.OperationalError, "cannot connect with standard_conforming_strings"):
+        psycopg.connect(url, options="-c standard_conforming_strings=off")
+    psycopg.connect(url, options="-c standard_conforming_strings=on").close()
+    db.execute("SET standard_conforming_strings = off")
+    for value in "\\'; --", "世\\'; --", b"\0'\\\xff":
+        same(one(psycopg.ClientCursor(db), "SELECT %s", [value]), value)
+    db.rollback()
 
 
 def prepared(db):

@@ -33,6 +33,7 @@ def values(_):
         ("timestamptz", datetime(2026, 1, 2, 3, tzinfo=timezone(timedelta(hours=2)))), ("point", "(1,2)"),
         ("text[]", texts), ("int[]", []), ("int[]", [[1, None], [3, 4]]), ("bytea[]", [b"\0", b'"']),
         ("jsonb[]", [{"a": 1}, [2]]), ("timestamptz[]", [datetime(2026, 1, 2, tzinfo=UTC)]), ("bool[]", [True, False]),
+        ("document", []), ("document", [1, "a"]), ("numbers", [1]),
     ]:
         same(echo(kind, value), value)
     same(echo("int[]", "[0:1]={1,2}"), [1, 2])
