@@ -89,7 +89,7 @@ func TestDatabaseIsWatched(t *testing.T) {
 	db.Exec("SELECT nextval('gate')")
 	hosttest.Eventually(t, patience, "an empty queue", func() bool { return s.drained("q") })
 	hosttest.Eventually(t, patience, "a status without problems", func() bool { // a server that has just recovered may be slow
-		status, _, _ := s.do("status")
+		_, _, status := s.do("status")
 		return status == 0
 	})
 	for _, r := range slices.Concat(s.runs("--id", held), s.runs("--id", next)) {
