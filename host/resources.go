@@ -38,7 +38,7 @@ type Trial struct {
 	whole  bool // the run's writes stay only if it succeeds
 }
 
-// Try prepares a run of a handler. What it writes is rolled back unless commit is true. End must follow the run.
+// Try prepares a run of a handler. Its writes stay only if commit is true. End must follow the run.
 func (r Resources) Try(ctx context.Context, h config.Handler, commit bool) (Trial, error) {
 	o, grant, err := r.All.Of(&h)
 	if o == nil {

@@ -22,7 +22,7 @@ import (
 	"github.com/guesthand/guesthand/host/hosttest"
 )
 
-// No table has a unique key, so only the host can keep a row from being written twice.
+// No table has a unique key, so only the host can stop a second write of a row.
 const familySchema = `
 CREATE TABLE family (job text, n int, attempt int);
 CREATE TABLE steps (id bigserial, n int, step int, token text, at timestamptz DEFAULT clock_timestamp())`

@@ -19,7 +19,7 @@ type Run interface {
 	Log(level slog.Level, text string, attrs ...slog.Attr)
 	Debugs() bool
 
-	// Taped reports whether the run is recorded, replayed or durable. Otherwise nobody reads the bodies of its calls.
+	// Taped reports whether the run is recorded, replayed or durable. Otherwise its calls need no bodies.
 	Taped() bool
 	// Resume follows a wait. It ends the run if that was stopped or its deadline has passed.
 	Resume()

@@ -49,7 +49,7 @@ func accept(listener net.Listener, spare chan<- net.Conn) {
 	for {
 		driver, err := listener.Accept()
 		if err != nil {
-			panic("guestdb: " + err.Error()) // nobody closes the listener
+			panic("guestdb: " + err.Error()) // the listener is never closed
 		}
 		select {
 		case spare <- driver:

@@ -263,7 +263,7 @@ func (c *client) describe(m *pgproto3.Describe) error {
 	return nil
 }
 
-// description returns the work that describes a statement. The server is only asked about those that can have values.
+// description returns the work that describes a statement. The server is only asked about statements that can have values.
 func description(p *prepared) *work {
 	w := &work{prepared: p, describe: true}
 	if p.Kind != statement.Plain {

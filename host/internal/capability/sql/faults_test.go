@@ -30,7 +30,7 @@ func (r *run) hasEnded(cause abi.Cause, parts ...string) {
 	}
 }
 
-// isWhole checks that the server works for nobody, and that all places of the pool can be used.
+// isWhole checks that no statement runs at the server, and that all places of the pool can be used.
 func (b *bench) isWhole() {
 	b.Helper()
 	// After a slow cancellation the pool takes the server for lost, until the host's next probe.

@@ -58,8 +58,8 @@ func (c *client) greet(b, body []byte) ([]byte, error) {
 			return put(b, e), nil
 		default:
 			initial = append(initial, setting{name, "SELECT pg_catalog.set_config(" + pool.Quote(name) + ", " + pool.Quote(p.Value) + ", false)"})
-			if name == "timezone" {
-				told[len(told)-1].Value = p.Value
+			if i := slices.IndexFunc(told, func(s pgproto3.ParameterStatus) bool { return strings.EqualFold(s.Name, name) }); i >= 0 {
+				told[i].Value = p.Value
 			}
 		}
 	}
@@ -80,7 +80,7 @@ func (c *client) begin(initial []setting) {
 	c.before = len(c.settings)
 }
 
-// parameters returns those of a startup message. It takes options apart as far as they are settings.
+// parameters returns those of a startup message. Each setting in options becomes a parameter.
 func parameters(body []byte) (all []pgproto3.ParameterStatus) {
 	for len(body) > 1 {
 		var name, value []byte

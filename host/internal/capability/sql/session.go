@@ -64,7 +64,7 @@ func (s *session) seat() *seat {
 	return own
 }
 
-// notes reports whether somebody reads the values and results of the run's statements.
+// notes reports whether the values and results of the run's statements are needed.
 func (s *session) notes() bool { return s.run.Taped() || s.seat() != nil && s.seat().visit.Watched }
 
 // Admit implements capability.Session.

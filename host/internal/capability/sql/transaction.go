@@ -21,7 +21,7 @@ import (
 type transaction struct {
 	*seat
 	conn *pool.Conn // nil between two steps
-	step string     // the last one that the inbox has, as far as this run knows
+	step string     // the last one that the inbox has for this run
 	begun
 }
 

@@ -13,7 +13,7 @@ import (
 // prepared is a statement as a Parse message gives it.
 type prepared struct {
 	*statement.Statement
-	types []uint32 // of its parameters, as far as the guest has named them
+	types []uint32 // of its parameters, if the guest has named them
 	known []uint32 // as the server has described them; nil before that
 }
 

@@ -38,7 +38,7 @@ type Conn struct {
 	out      []byte
 	err      error             // of encoding
 	settings map[string]string // that the server reports, as they were at first
-	changed  map[string]bool   // those that differ now
+	changed  map[string]bool   // the settings that differ now
 	broken   bool
 	opened   time.Time
 	used     time.Time
@@ -81,7 +81,7 @@ func (c *Conn) Setting(name string) string { return c.settings[name] }
 // Broken reports whether the connection is closed.
 func (c *Conn) Broken() bool { return c.broken }
 
-// Queue adds messages to those that the next Exchange sends.
+// Queue adds messages for the next Exchange.
 func (c *Conn) Queue(ms ...pgproto3.FrontendMessage) {
 	for _, m := range ms {
 		if c.err == nil {
@@ -229,7 +229,7 @@ type Answer struct {
 // maxOwnAnswer bounds the answers to statements of the host. The largest is a message's outcome in hexadecimal digits.
 const maxOwnAnswer = 1 << 30
 
-// Query runs statements of the host in one round trip, and returns the answers of those that worked. If the server refuses
+// Query runs statements of the host in one round trip, and returns the answer of each one that worked. If the server refuses
 // one, the error is a *pgconn.PgError, and the connection is not Broken.
 func (c *Conn) Query(ctx context.Context, statements ...string) (answers []Answer, err error) {
 	c.Queue(&pgproto3.Query{String: strings.Join(statements, "; ")})
@@ -265,7 +265,7 @@ var discard = []string{"CLOSE ALL", "SET SESSION AUTHORIZATION DEFAULT", "RESET 
 	"SELECT pg_catalog.pg_advisory_unlock_all()", "DISCARD TEMP", "DISCARD SEQUENCES"}
 
 // End runs statements that end a transaction, and then removes what the session has left. All go in one query, because a
-// proxy may give the server's connection to somebody else after it. The error is about the given statements alone.
+// proxy may give the server's connection to another client after it. The error is about the given statements alone.
 func (c *Conn) End(ctx context.Context, statements ...string) ([]Answer, error) {
 	answers, err := c.Query(ctx, slices.Concat(statements, discard, c.Restore)...)
 	if len(answers) >= len(statements) {

@@ -23,7 +23,7 @@ type waiter struct {
 func (p *Pool) TryAdmit() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	ok := p.free > 0 && p.unreachable == nil // nobody waits then
+	ok := p.free > 0 && p.unreachable == nil // both lines are empty then
 	if ok {
 		p.free--
 	}

@@ -39,7 +39,7 @@ type Pool struct {
 	mu             sync.Mutex // guards what follows
 	free           int        // places
 	runs, messages list.List  // of *waiter
-	stuck          int        // places of those who wait for another one
+	stuck          int        // places of runs that wait for another one
 	idle           []*Conn    // the latest last
 	inUse          int
 	unreachable    error
@@ -237,7 +237,7 @@ func (p *Pool) Use(ctx context.Context, f func(*Conn) error) error {
 	return f(c)
 }
 
-// Probe finds out whether the server answers, and how long that takes. It also closes connections that nobody needs.
+// Probe finds out whether the server answers, and how long that takes. It also closes connections that are idle for long.
 func (p *Pool) Probe(ctx context.Context) (took time.Duration, err error) {
 	p.closeIdle(maxIdle)
 	err = p.Use(ctx, func(c *Conn) error {
