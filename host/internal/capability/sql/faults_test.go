@@ -1,6 +1,7 @@
 package sql
 
 import (
+	"cmp"
 	"context"
 	"strings"
 	"sync"
@@ -21,8 +22,8 @@ func (r *run) hasEnded(cause abi.Cause, parts ...string) {
 		r.t.Fatalf("the run has ended with %+v, want %s", r.end, cause)
 	}
 	for _, part := range parts {
-		if !strings.Contains(r.end.Text, part) {
-			r.t.Errorf("%q lacks %q", r.end.Text, part)
+		if text := cmp.Or(r.end.Outcome.Text, r.end.Text); !strings.Contains(text, part) {
+			r.t.Errorf("%q lacks %q", text, part)
 		}
 	}
 	if r.seat != nil {
