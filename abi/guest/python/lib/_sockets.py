@@ -3,17 +3,10 @@ request, and its answer is the host's response. The host checks permissions, doe
 
 A socket that begins with the bytes of another protocol becomes a stream instead; see _streams.py."""
 
-import sys
 from io import BytesIO
 
-import _guesthand as host
+import _http
 import _streams
-from guesthand import HostError, fetch
-
-# Headers that the host sets itself, or that describe the connection.
-left_out = {"accept-encoding", "connection", "content-length", "host", "keep-alive", "transfer-encoding"}
-
-errors = {-4: ConnectionError, -6: TimeoutError}
 
 
 class Socket:
@@ -69,33 +62,10 @@ class Socket:
         return len(data)
 
     def exchange(self):
-        """Makes the request that was sent, and returns the response as it would come from the network."""
-        head, _, body = bytes(self.sent).partition(b"\r\n\r\n")
+        connection = _http.Connection(self.scheme, *self.address[:2])
+        connection.send(self.sent)
         self.sent.clear()
-        first, *lines = head.decode("latin-1").split("\r\n")
-        if first.count(" ") < 2:
-            raise OSError(f"connect to {self.address[0]}: a handler's sockets carry only HTTP and PostgreSQL's protocol")
-        method, path, _ = first.split(" ", 2)
-        headers = dict(line.split(": ", 1) for line in lines)
-        if any(name.lower() == "transfer-encoding" for name in headers):
-            body = joined(body)
-        name, port = self.address[:2]
-        name = f"[{name}]" if ":" in name else name
-        port = "" if port == {"http": 80, "https": 443}[self.scheme] else f":{port}"
-        headers = {name: value for name, value in headers.items() if name.lower() not in left_out}
-        try:
-            response = fetch(f"{self.scheme}://{name}{port}{path}", method=method, headers=headers, body=body,
-                             timeout=self.timeout or None)
-        except HostError as e:
-            if e.code in errors:  # packages expect these, and often try again
-                raise errors[e.code](str(e)) from None
-            raise
-        lines = [line for line in host.http_header("").split(b"\n") if line.split(b":")[0].decode().lower() not in left_out]
-        phrases = getattr(sys.modules.get("http.client"), "responses", {})
-        first = f"HTTP/1.1 {response.status} {phrases.get(response.status, '')}".encode()
-        lines = [first, *filter(None, lines), b"Connection: close",
-                 b"Content-Length: %d" % len(response.body)]
-        return b"\r\n".join([*lines, b"", response.body])
+        return b"".join(iter(lambda: connection.receive(self.timeout), b""))
 
     def settimeout(self, timeout):
         self.timeout = timeout
@@ -119,16 +89,6 @@ class Socket:
 
     def fileno(self):
         return -1
-
-
-def joined(chunks):
-    """Returns a body that was sent in chunks."""
-    body = b""
-    while chunks:
-        size, _, chunks = chunks.partition(b"\r\n")
-        size = int(size, 16)
-        body, chunks = body + chunks[:size], chunks[size + 2:]
-    return body
 
 
 def getaddrinfo(host, port, family=0, type=0, proto=0, flags=0):
