@@ -1,10 +1,15 @@
 package egress
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"slices"
+	"syscall"
+
+	"github.com/guesthand/guesthand/host/internal/dialer"
 )
 
 // reach says whether an address may be reached.
@@ -161,23 +166,49 @@ func CheckPrivate(network netip.Prefix) error {
 	return nil
 }
 
+// Networks are the addresses that a handler may connect to: all public ones, and the private ones that are listed.
+type Networks struct {
+	Private []netip.Prefix // CheckPrivate must accept them
+	Key     string         // where the configuration lists them, for errors
+}
+
 // Refuses returns why a server at the address must not be reached, or "" if it may be.
-func (o *Options) Refuses(addr netip.Addr) string {
+func (n Networks) Refuses(addr netip.Addr) string {
 	addr = addr.Unmap()
 	r, what := reachOf(addr)
-	contains := func(n netip.Prefix) bool { return n.Contains(addr) }
+	contains := func(network netip.Prefix) bool { return network.Contains(addr) }
 	switch {
-	case r == public, r == private && slices.ContainsFunc(o.Private, contains):
+	case r == public, r == private && slices.ContainsFunc(n.Private, contains):
 		return ""
 	case r == private:
-		return fmt.Sprintf("the address %s is %s and not in http.allow_private", addr, what)
+		return fmt.Sprintf("the address %s is %s and not in %s", addr, what, n.Key)
 	}
 	return fmt.Sprintf("the address %s is %s, which is never allowed", addr, what)
 }
 
-func (o *Options) check(addr netip.Addr) error {
-	if reason := o.Refuses(addr); reason != "" {
+func (n Networks) check(addr netip.Addr) error {
+	if reason := n.Refuses(addr); reason != "" {
 		return fmt.Errorf("%w: %s", ErrNotGranted, reason)
 	}
 	return nil
 }
+
+// Dialer returns a dialer that refuses other addresses with ErrNotGranted. It checks each just before it connects.
+// Names are resolved by then, so the checked address is the one that is used. A nil resolver is the system's.
+func (n Networks) Dialer(resolver *net.Resolver) *net.Dialer {
+	control := func(_ context.Context, _, address string, _ syscall.RawConn) error {
+		to, err := netip.ParseAddrPort(address)
+		if err != nil {
+			return fmt.Errorf("%w: no address: %w", ErrNotGranted, err)
+		}
+		return n.check(to.Addr())
+	}
+	return dialer.Confined(&net.Dialer{Timeout: connectTimeout, Resolver: resolver, ControlContext: control})
+}
+
+func (o *Options) networks() Networks { return Networks{Private: o.Private, Key: "http.allow_private"} }
+
+// Refuses returns why a server at the address must not be reached, or "" if it may be.
+func (o *Options) Refuses(addr netip.Addr) string { return o.networks().Refuses(addr) }
+
+func (o *Options) check(addr netip.Addr) error { return o.networks().check(addr) }

@@ -46,7 +46,7 @@ func ParseTarget(s string) (Target, error) {
 		return Target{}, err
 	}
 	t.port = port
-	if t.host, t.addr, err = canonicalHost(host); err != nil {
+	if t.host, t.addr, err = CanonicalHost(host); err != nil {
 		return Target{}, err
 	}
 	if _, literal := t.Addr(); literal && t.below {
@@ -104,11 +104,11 @@ func portOf(scheme string) uint16 {
 // maxName is the longest name that DNS allows.
 const maxName = 253
 
-// canonicalHost returns the only accepted spelling of a host. It is in lower case and has no dot at
+// CanonicalHost returns the only accepted spelling of a host. It is in lower case and has no dot at
 // the end. An address is in its usual form, and never IPv4 within IPv6. Two kinds of names are
 // refused: those that a resolver might read as an address, and those with letters beyond ASCII,
 // since several spellings can mean the same name.
-func canonicalHost(host string) (string, netip.Addr, error) {
+func CanonicalHost(host string) (string, netip.Addr, error) {
 	var none netip.Addr
 	if strings.Contains(host, ":") {
 		addr, err := netip.ParseAddr(host)
@@ -240,7 +240,7 @@ func canonical(u *url.URL) (Target, error) {
 	host, port, err := splitPort(u.Host, t.scheme)
 	if err == nil {
 		t.port = port
-		t.host, t.addr, err = canonicalHost(host)
+		t.host, t.addr, err = CanonicalHost(host)
 	}
 	if err != nil {
 		return t, fmt.Errorf("%w: the URL's host %.80q %w", ErrMalformed, u.Host, err)
