@@ -2,12 +2,18 @@
 # Builds runtime.wasm from QuickJS 2025-04-26 and the hashes of libmd 1.1.0. The sources come from Debian 13
 # (trixie); to use other ones, set QUICKJS and LIBMD to their folders. Needs apt-get, dpkg-dev, patch, clang 19 or later (for #embed) with lld, and wasi-libc
 # (Debian: clang-19 lld-19 libclang-rt-19-dev-wasm32 wasi-libc). Takes half a minute; the result is committed.
+# Set WORK to a folder to keep the sources and the compiled C there. Then a change of a .js file takes a second.
 set -euo pipefail
 cd "$(dirname "$0")"
 CC=${CC:-clang-19}
 
-work=$(mktemp -d)
-trap 'rm -rf "$work"' EXIT
+# The files of the SDK, in the order in which the runtime evaluates them.
+sdk=(errors web crypto loop fetch deprecated sqlvalues sql guesthand)
+
+scratch=$(mktemp -d)
+trap 'rm -rf "$scratch"' EXIT
+work=${WORK:-$scratch}
+mkdir -p "$work"
 
 # debian_source NAME=VERSION unpacks a source package of Debian 13 in $work, on any version of Debian.
 debian_source() {
@@ -23,14 +29,14 @@ debian_source() {
 	(cd "$work" && "${apt[@]}" source --tar-only "$1" && tar xf "${1%=*}"_*.orig.tar.*)
 }
 if [ -z "${QUICKJS-}" ]; then
-	debian_source quickjs=2025.04.26-1
 	QUICKJS=$work/quickjs-2025.04.26
+	[ -d "$QUICKJS" ] || debian_source quickjs=2025.04.26-1
 fi
 if [ -z "${LIBMD-}" ]; then
-	debian_source libmd=1.1.0-2
 	LIBMD=$work/libmd-1.1.0
+	[ -d "$LIBMD" ] || debian_source libmd=1.1.0-2
 fi
-quickjs=$work/q
+quickjs=$scratch/q
 cp -r "$QUICKJS" "$quickjs"
 patch -s -p1 -d "$quickjs" <quickjs.patch
 # References are counted with the macros of runtime.c.
@@ -44,13 +50,27 @@ sed -i 's/rt->mf.js_malloc(/block_new(/; s/rt->mf.js_free(/block_free(/; s/rt->m
 # EMSCRIPTEN leaves out threads and what the C library lacks; the stack check comes back. dtoa.c includes setjmp.h
 # without using it, and wasi-libc does not have it.
 # The same goes for two headers of libmd.
-mkdir "$work/include"
-touch "$work/include/"{setjmp,config,local-link}.h
+mkdir "$scratch/include"
+touch "$scratch/include/"{setjmp,config,local-link}.h
 flags=(--target=wasm32-wasi -O2 -w -D_GNU_SOURCE -DCONFIG_VERSION='"2025-04-26"' -DEMSCRIPTEN
-	-DCONFIG_STACK_CHECK -DFE_DOWNWARD=0 -DFE_UPWARD=0 "-ffile-prefix-map=$work=." -I"$work/include" -I"$quickjs" -I"$LIBMD/include")
+	-DCONFIG_STACK_CHECK -DFE_DOWNWARD=0 -DFE_UPWARD=0 "-ffile-prefix-map=$work=." "-ffile-prefix-map=$scratch=."
+	-I"$scratch/include" -I"$quickjs" -I"$LIBMD/include")
 link=(-mexec-model=reactor -Wl,--wrap=__wasi_clock_time_get -Wl,--strip-all -Wl,-z,stack-size=1048576 -Wl,--stack-first)
-"$CC" "${flags[@]}" "${link[@]}" -o runtime.wasm runtime.c "$quickjs"/{libregexp,libunicode,cutils,dtoa}.c \
-	"$LIBMD"/src/{md5,sha1,sha2}.c
+
+# An object's name is a hash of everything that it is made from.
+objects=()
+for source in runtime.c "$quickjs"/{libregexp,libunicode,cutils,dtoa}.c "$LIBMD"/src/{md5,sha1,sha2}.c; do
+	sum=$({ echo "$CC ${flags[*]//$scratch/}" && "$CC" "${flags[@]}" -E -P "$source"; } | sha256sum)
+	object=$work/${sum%% *}.o
+	[ -f "$object" ] || "$CC" "${flags[@]}" -c -o "$object" "$source"
+	objects+=("$object")
+done
+
+for name in "${sdk[@]}"; do
+	printf 'guesthand:%s.js\0%s\0' "$name" "$(<"$name.js")"
+done >"$scratch/sdk"
+printf 'const char sdk[] = {\n#embed "sdk"\n, 0};\n' >"$scratch/sdk.c"
+"$CC" "${flags[@]}" "${link[@]}" -o runtime.wasm "${objects[@]}" "$scratch/sdk.c"
 chmod 644 runtime.wasm
 ls -l runtime.wasm
 

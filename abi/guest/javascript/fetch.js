@@ -1,8 +1,8 @@
-// HTTP for handlers: fetch with its classes, and the loop that waits for responses and timers.
+// HTTP for handlers: fetch with its classes.
 (function (host, shared) {
   "use strict";
 
-  const { view, join, install, check, data, withoutMark } = shared;
+  const { view, join, install, check, data, withoutMark, loop } = shared;
 
   const wrong = (name, value) => {
     throw new TypeError(`${JSON.stringify(value)} is not a valid header ${name}`);
@@ -245,15 +245,11 @@
     return response;
   }
 
-  // ---- The loop
+  // ---- Exchanges
 
   const mostRequests = 16; // that a run can have at the same time
   const queued = []; // exchanges that start when the script next waits, as in Node
   const open = new Map(); // exchanges by the host's id
-  let timers = [];
-  let timerId = 0;
-  const turns = new Map(); // functions of sockets that have bytes to send, with the time since when
-  let used = false; // the lists above may not be empty
 
   // Most calls need neither a Request nor Headers. Making them would take longer than all the rest.
   function fetch(input, init) {
@@ -269,7 +265,6 @@
       const { 0: body, 1: type } = request ? [contentOf(request), ""] : convert(init?.body);
       const exchange = { url, doing, head: doing + headerLines(options?.headers, type), body, promise };
       if (signal) listen(exchange, signal);
-      used = true;
       if (body instanceof Promise) queueWhenRead(exchange, signal);
       else queued.push(exchange);
     } catch (e) {
@@ -313,7 +308,10 @@
   function cancel(exchange, reason) {
     exchange.unlisten?.();
     if (queued.includes(exchange)) queued.splice(queued.indexOf(exchange), 1);
-    if (open.delete(exchange.id)) host.httpCancel(exchange.id);
+    if (open.delete(exchange.id)) {
+      loop.unwatch(exchange.id);
+      host.httpCancel(exchange.id);
+    }
     host.reject(exchange.promise, reason);
   }
 
@@ -337,154 +335,30 @@
         return false;
       }
       open.set(exchange.id, exchange);
+      loop.watch(exchange.id, respond);
     }
     return true;
   }
 
-  const nextTimer = () => timers.reduce((a, b) => (a && a.at <= b.at ? a : b), undefined);
-
-  // Waits up to ms for a response, and passes it on. Returns false if there is none.
-  function respond(ms) {
-    const id = host.wait(ms, Int32Array.from(open.keys()));
-    if (!id) return false;
-    settle(open.get(id), host.httpWait(id));
+  function respond(id) {
+    const exchange = open.get(id);
     open.delete(id);
-    return true;
+    settle(exchange, host.httpWait(id));
   }
 
-  // Calls the first function in turns.
-  function takeTurn() {
-    const call = turns.keys().next().value;
-    turns.delete(call);
-    call();
-  }
-
-  // Lets a socket send, unless a response or a timer came first. A timer that became due while another socket blocked the
-  // script does not come first: it would be a time-out for something that was never tried.
-  function send() {
-    if (open.size && respond(0)) return;
-    if (timers.length && nextTimer().at < Math.min(turns.values().next().value, Date.now())) return wait();
-    try {
-      takeTurn();
-    } catch (e) {
-      shared.failed(e);
-    }
-  }
-
-  // Waits for the next response or timer, and passes it on.
-  function wait() {
-    const next = nextTimer();
-    if (respond(next ? Math.max(0, next.at - Date.now()) : -1)) return;
-    // The clock goes back when a durable handler's sleep is ended early. Timers for the same moment stay due.
-    const { at } = next;
-    for (const other of timers) if (other !== next && other.at === at) other.at = Math.min(at, Date.now());
-    if (next.repeats) next.refresh();
-    else clear(next.id);
-    try {
-      next.call();
-    } catch (e) {
-      shared.failed(e);
-    }
-  }
-
-  // A timer has Node's methods, and can be used as a number like those of browsers.
-  class Timer {
-    id = ++timerId;
-    awaited = true; // if it is left at the end, that is probably a mistake
-    constructor(repeats, call, ms, args) {
-      this.repeats = repeats;
-      this.call = () => call(...args);
-      this.after = Math.max(repeats ? 1 : 0, Number(ms) || 0);
-      this.refresh();
-    }
-    refresh() {
-      if (this.at === undefined || !timers.includes(this)) timers.push(this);
-      this.at = Date.now() + this.after;
-      used = true;
-      return this;
-    }
-    ref() {
-      this.awaited = true;
-      return this;
-    }
-    unref() {
-      this.awaited = false;
-      return this;
-    }
-    hasRef() {
-      return this.awaited;
-    }
-    [Symbol.toPrimitive]() {
-      return this.id;
-    }
-  }
-
-  const clear = (timer) => {
-    const id = Number(timer);
-    timers = timers.filter((t) => t.id !== id);
-  };
-
-  shared.loop = {
+  loop.serve({
+    queued,
+    startQueued,
+    // The host needs less for a request that it can wait for at once.
+    sendOnly() {
+      const only = queued.pop();
+      settle(only, host.httpSend(only.head, only.body ?? ""));
+    },
     reset() {
-      if (!used) return;
-      used = false;
-      timers = [];
       queued.length = 0;
       open.clear();
-      turns.clear();
     },
-    // Calls a function when the script next waits, so that a socket sends all writes until then together.
-    askTurn(call) {
-      used = true;
-      if (!turns.has(call)) turns.set(call, timers.length ? Date.now() : -Infinity);
-    },
-    dropTurn: (call) => turns.delete(call),
-    sending: () => turns.size > 0,
-    // Like tick, for the top level of the script. A driver connects there with sockets and with timers that do not wait.
-    tickAtStart(waits) {
-      if (turns.size) {
-        takeTurn();
-        return true;
-      }
-      const timer = waits && timers.find((t) => t.after <= 1 && !t.repeats);
-      if (!timer) return false;
-      clear(timer.id);
-      timer.call();
-      return true;
-    },
-    // Lets the script continue with a timer or response. Returns false if there is none to wait for.
-    tick() {
-      if (turns.size) {
-        if (startQueued()) send();
-        return true;
-      }
-      if (timers.length || open.size || queued.length > 1) {
-        if (startQueued()) wait();
-        return true;
-      }
-      const only = queued.pop(); // the host needs less for a request that it can wait for at once
-      if (only) settle(only, host.httpSend(only.head, only.body ?? ""));
-      return only !== undefined;
-    },
-    // Reports what the handler has not waited for. The host does that for open requests.
-    end() {
-      if (queued.length) host.log(4, `requests that were not sent, because nothing awaited them: ${queued.length}`);
-      if (turns.size) host.log(4, `connections whose last statements were not sent, because nothing awaited them: ${turns.size}`);
-      const left = timers.length && timers.filter((t) => t.awaited).length;
-      if (left) host.log(-4, `timers that ended with the message, because nothing awaited them: ${left}`);
-    },
-  };
-
-  install({
-    fetch,
-    Headers,
-    Request,
-    Response,
-    setTimeout: (call, ms, ...args) => new Timer(false, call, ms, args),
-    setInterval: (call, ms, ...args) => new Timer(true, call, ms, args),
-    setImmediate: (call, ...args) => new Timer(false, call, 0, args),
-    clearTimeout: clear,
-    clearInterval: clear,
-    clearImmediate: clear,
   });
+
+  install({ fetch, Headers, Request, Response });
 });

@@ -168,6 +168,7 @@
       // For Node's modules that `guesthand build` adds to a script. It is not for handlers.
       [Symbol.for("guesthand.runtime")]: {
         connectDatabase: shared.connectDatabase, askTurn: loop.askTurn, dropTurn: loop.dropTurn,
+        host, shared,
         readText: host.readText, writeText: host.writeText, textSize: host.textSize, toHex: host.toHex, fromHex: host.fromHex,
       },
       config: (name) => attribute(`config.${name}`),

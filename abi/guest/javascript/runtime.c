@@ -94,41 +94,8 @@ IMPORT(message_send) int32_t gh_message_send(const void *, size_t, const void *,
 IMPORT(call_start) int32_t gh_call_start(const void *, size_t, const void *, size_t, const void *, size_t, int64_t);
 IMPORT(call_wait) int32_t gh_call_wait(int32_t, void *, size_t);
 
-/* The files of the SDK, in the order in which they are evaluated. */
-static const char errors_js[] = {
-#embed "errors.js"
-	, 0};
-static const char web_js[] = {
-#embed "web.js"
-	, 0};
-static const char crypto_js[] = {
-#embed "crypto.js"
-	, 0};
-static const char fetch_js[] = {
-#embed "fetch.js"
-	, 0};
-static const char deprecated_js[] = {
-#embed "deprecated.js"
-	, 0};
-static const char sqlvalues_js[] = {
-#embed "sqlvalues.js"
-	, 0};
-static const char sql_js[] = {
-#embed "sql.js"
-	, 0};
-static const char guesthand_js[] = {
-#embed "guesthand.js"
-	, 0};
-static const struct {
-	const char *name, *text;
-	size_t len;
-} sdk[] = {
-#define SDK_FILE(name, text) {name, text, sizeof text - 1}
-	SDK_FILE("guesthand:errors.js", errors_js), SDK_FILE("guesthand:web.js", web_js), SDK_FILE("guesthand:crypto.js", crypto_js),
-	SDK_FILE("guesthand:fetch.js", fetch_js), SDK_FILE("guesthand:deprecated.js", deprecated_js),
-	SDK_FILE("guesthand:sqlvalues.js", sqlvalues_js), SDK_FILE("guesthand:sql.js", sql_js),
-	SDK_FILE("guesthand:guesthand.js", guesthand_js),
-};
+/* From build.sh: the name and the text of each file of the SDK, each with a zero byte at the end. Then an empty name. */
+extern const char sdk[];
 
 static JSRuntime *rt;
 static JSContext *ctx;
@@ -262,7 +229,7 @@ static JSValue call_plain(int which, int64_t n) {
 /* Waits until one of the requests has a response, and returns its id, or 0 after ms. If ms is negative, there
  * is no limit. */
 static JSValue wait_for(int64_t ms, const bytes *ids) {
-	struct pollfd requests[64];
+	struct pollfd requests[256];
 	nfds_t n = 0;
 	if (ms > INT32_MAX && !ids->len) { /* poll cannot wait for 25 days, and a durable handler may sleep for longer */
 		nanosleep(&(struct timespec){ms / 1000, ms % 1000 * 1000000}, NULL);
@@ -446,9 +413,10 @@ static void load_sdk(void) {
 	entry.describe = JS_UNDEFINED;
 	JSValue host = JS_NewObject(ctx), shared = JS_NewObject(ctx), made = JS_UNDEFINED;
 	JS_SetPropertyFunctionList(ctx, host, host_functions, countof(host_functions));
-	for (size_t i = 0; i < countof(sdk); i++) {
+	for (const char *name = sdk, *text; *name; name = text + strlen(text) + 1) {
+		text = name + strlen(name) + 1;
 		JS_FreeValue(ctx, made);
-		JSValue make = JS_Eval(ctx, sdk[i].text, sdk[i].len, sdk[i].name, JS_EVAL_TYPE_GLOBAL);
+		JSValue make = JS_Eval(ctx, text, strlen(text), name, JS_EVAL_TYPE_GLOBAL);
 		if (JS_IsException(make)) die_of_exception();
 		made = JS_Call(ctx, make, JS_UNDEFINED, 2, (JSValueConst[]){host, shared});
 		if (JS_IsException(made)) die_of_exception();
