@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
@@ -108,6 +109,9 @@ func Grants(c config.Handler) []string {
 	if c.HTTP != nil {
 		for _, t := range c.HTTP.Allow {
 			g = append(g, "http "+t.String())
+		}
+		if aws := c.HTTP.AWS; aws != nil {
+			g = append(g, "aws "+strings.Join(aws.Services, " and ")+" in "+strings.Join(aws.Regions, " and "))
 		}
 	}
 	if c.KV != nil {

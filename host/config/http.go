@@ -1,8 +1,12 @@
 package config
 
 import (
+	"cmp"
+	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
+	"iter"
 	"maps"
 	"net/http"
 	"net/netip"
@@ -10,7 +14,10 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/net/publicsuffix"
+
 	"github.com/guesthand/guesthand/host/egress"
+	"github.com/guesthand/guesthand/host/internal/awssign"
 	"github.com/guesthand/guesthand/host/saved"
 )
 
@@ -28,7 +35,33 @@ type HTTP struct {
 	Timeout     time.Duration
 	// PEM is the content of Roots. It is here so that Diff sees a change of the file.
 	PEM string
+
+	PerServer    int // requests in flight to one server; 0: the default of package egress
+	Certificates map[egress.Target]Certificate
+	Proxy        *Proxy         // nil: none
+	AWS          *awssign.Grant // nil: the host signs nothing
 }
+
+// Certificate is a client certificate with its private key. fmt, JSON and slog do not print the key.
+type Certificate struct{ pair tls.Certificate }
+
+// TLS returns the certificate and its key.
+func (c Certificate) TLS() tls.Certificate { return c.pair }
+
+// Format implements fmt.Formatter.
+func (Certificate) Format(f fmt.State, _ rune) { fmt.Fprint(f, redacted) }
+
+// Proxy is the table http.proxy. See egress.Proxy.
+type Proxy struct {
+	Server   egress.Target // url
+	User     string
+	Password Secret
+	Except   []egress.Target
+	Resolves bool
+}
+
+// Format prints only the server. For verbs such as %s, fmt would show the password behind a pointer.
+func (p Proxy) Format(f fmt.State, _ rune) { fmt.Fprint(f, p.Server) }
 
 // Pool returns the trusted certificates: the system's and those of Roots. nil means the system's only.
 func (h HTTP) Pool() *x509.CertPool {
@@ -56,18 +89,27 @@ func httpGrants(p **HTTP) setter {
 			"allow":         list(&h.Allow, "api.example.com", egress.ParseTarget),
 			"allow_private": list(&h.Private, "10.0.0.0/8", privateNetwork),
 			"inject":        h.injections,
-			"roots":         h.roots,
+			"certificates":  h.certificates,
+			"proxy":         h.proxy,
+			"aws":           h.aws,
+			"per_server":    integer(&h.PerServer, 1, maxConcurrency),
+			"roots":         certificateFile(&h.Roots, &h.PEM, "ca.pem"),
 			"request":       size(&h.Request, 1, maxBytes),
 			"response":      size(&h.Response, 1, maxBytes),
 			"calls":         integer(&h.Calls, 1, 10000),
 			"connections":   integer(&h.Connections, 1, maxConcurrency),
 			"timeout":       optional(&h.Timeout, duration(&h.Timeout)),
 		})
-		if _, table := n.v.(map[string]any); table && !given["allow"] {
+		if _, table := n.v.(map[string]any); table && !given["allow"] && !given["aws"] {
 			n.fail(`has no allow, so it allows nothing; write allow = ["api.example.com"], or remove it`)
 		}
-		h.checkLiterals(n)
-		h.checkInjections(n)
+		h.checkLiterals(n.key("allow"), h.Allow...)
+		if h.AWS != nil && h.AWS.Endpoint != nil {
+			h.checkLiterals(n.key("aws", "endpoint"), *h.AWS.Endpoint)
+		}
+		h.checkWildcards(n)
+		h.checkNamed(n.key("inject"), maps.Keys(h.Inject))
+		h.checkNamed(n.key("certificates"), maps.Keys(h.Certificates))
 		*p = &h
 	}
 }
@@ -85,23 +127,49 @@ func privateNetwork(s string) (netip.Prefix, error) {
 	return network, egress.CheckPrivate(network)
 }
 
-// checkLiterals refuses IP addresses in allow that every request to them would be refused for.
-func (h *HTTP) checkLiterals(n node) {
+// checkLiterals refuses IP addresses that every request to them would be refused for.
+func (h *HTTP) checkLiterals(n node, targets ...egress.Target) {
 	o := egress.Options{Private: h.Private}
-	for _, t := range h.Allow {
+	for _, t := range targets {
 		addr, literal := t.Addr()
 		if !literal {
 			continue
 		}
 		if reason := o.Refuses(addr); reason != "" {
-			n.key("allow").fail("%q cannot be reached: %s", t, reason)
+			n.fail("%q cannot be reached: %s", t, reason)
 		}
+	}
+}
+
+// checkWildcards warns of wildcards that allow more or less than they seem to.
+func (h *HTTP) checkWildcards(n node) {
+	named := h.AWS != nil
+	for _, t := range h.Allow {
+		domain, wild := t.Wildcard()
+		named = named || !wild || domain != ""
+		if suffix, icann := publicsuffix.PublicSuffix(domain); icann && suffix == domain {
+			n.key("allow").warn(`%q allows servers of anybody who registers a name there; `+
+				`name a domain as in *.example.%s, or write "*" for every public server`, t, domain)
+		}
+	}
+	if len(h.Allow) > 0 && len(h.Private) > 0 && !named {
+		n.key("allow_private").warn(`has no effect, because "*" reaches only public addresses; name private servers in allow`)
 	}
 }
 
 // injections reads inject = { "api.example.com" = { Authorization = "env:NAME" } }.
 func (h *HTTP) injections(n node) {
-	h.Inject = map[egress.Target]Secrets{}
+	h.Inject = byServer(n, injectedHeaders, "write all its headers in one table")
+}
+
+// certificates reads certificates = { "api.example.com" = { cert = "client.pem", key = "file:client.key" } }.
+func (h *HTTP) certificates(n node) {
+	h.Certificates = byServer(n, clientCertificate, "a server gets one certificate")
+}
+
+// byServer reads a table that has secrets for single https servers.
+func byServer[T any](n node, read func(node) T, ifTwice string) map[egress.Target]T {
+	all := map[egress.Target]T{}
 	for _, child := range n.children() {
 		t, err := egress.ParseTarget(child.name())
 		if err == nil {
@@ -111,11 +179,108 @@ func (h *HTTP) injections(n node) {
 			child.fail("%q %v", child.name(), err)
 			continue
 		}
-		if _, twice := h.Inject[t]; twice {
-			child.fail("is %s again; write all its headers in one table", t)
+		if _, twice := all[t]; twice {
+			child.fail("is %s again; %s", t, ifTwice)
 			continue
 		}
-		h.Inject[t] = injectedHeaders(child)
+		all[t] = read(child)
+	}
+	return all
+}
+
+func clientCertificate(n node) Certificate {
+	var file, chain, key string
+	before := len(n.issues)
+	n.table(fields{"cert": certificateFile(&file, &chain, "client.pem"), "key": secret(&key)})
+	pair, err := tls.X509KeyPair([]byte(chain), []byte(key))
+	switch {
+	case len(n.issues) > before:
+	case chain == "" || key == "":
+		n.fail(`needs cert and key; write { cert = "client.pem", key = "file:client.key" }`)
+	case err != nil && strings.Contains(key, "ENCRYPTED"):
+		n.key("key").fail("has a passphrase; remove it with openssl pkey")
+	case err != nil:
+		n.key("key").fail("must be the key of the first certificate in %s, as PEM: %v", file, err)
+	case pair.Leaf != nil && time.Now().After(pair.Leaf.NotAfter):
+		n.key("cert").warn("expired on %s; renew it, and reload", pair.Leaf.NotAfter.Format(time.DateOnly))
+	}
+	return Certificate{pair}
+}
+
+// proxy reads proxy = "URL" or proxy = { url = "URL", ... }.
+func (h *HTTP) proxy(n node) {
+	p := new(Proxy)
+	h.Proxy = p
+	server := func(n node) {
+		if s, _ := n.v.(string); strings.Contains(s, "@") { // parsed would print the password
+			n.fail("%v", errProxyUser)
+			return
+		}
+		parsed(&p.Server, "http://proxy.internal:3128", parseProxy)(n)
+	}
+	if _, table := n.v.(map[string]any); !table {
+		server(n)
+		return
+	}
+	given := n.table(fields{
+		"url":      server,
+		"user":     text(&p.User, "guesthand"),
+		"password": secret((*string)(&p.Password)),
+		"except":   list(&p.Except, "*.internal", egress.ParseTarget),
+		"resolves": boolean(&p.Resolves),
+	})
+	if !given["url"] {
+		n.fail(`has no url; write url = "http://proxy.internal:3128"`)
+	}
+	if given["password"] && !given["user"] {
+		n.fail("has a password, but no user; write both")
+	}
+}
+
+var errProxyUser = errors.New(`has a user in its URL; write proxy = { url = "...", user = "NAME", password = "env:NAME" }`)
+
+func parseProxy(s string) (egress.Target, error) {
+	if strings.Contains(s, "@") {
+		return egress.Target{}, errProxyUser
+	}
+	t, err := parseServer(s)
+	if err != nil {
+		return t, err
+	}
+	return t, t.CheckProxy()
+}
+
+// parseServer parses the URL of a single server.
+func parseServer(s string) (egress.Target, error) {
+	t, err := egress.ParseTarget(strings.TrimSuffix(s, "/"))
+	if _, wild := t.Wildcard(); wild {
+		return t, errors.New("is a wildcard; name one server")
+	}
+	return t, err
+}
+
+// aws reads aws = { services = ["s3"], regions = ["eu-central-1"] }.
+func (h *HTTP) aws(n node) {
+	g := new(awssign.Grant)
+	h.AWS = g
+	before := len(n.issues)
+	var endpoint egress.Target
+	given := n.table(fields{
+		"services": list(&g.Services, "s3", awssign.ParseService),
+		"regions":  list(&g.Regions, "eu-central-1", awssign.ParseRegion),
+		"profile":  text(&g.Profile, "default"),
+		"role":     parsed(&g.Role, "arn:aws:iam::123456789012:role/reports", awssign.ParseRole),
+		"endpoint": parsed(&endpoint, "https://storage.example.com", parseServer),
+		"servers": list(&g.Servers, "search.example.com", func(s string) (egress.Target, error) {
+			t, err := parseServer(s)
+			return t, cmp.Or(err, t.CheckInject())
+		}),
+	})
+	if given["endpoint"] {
+		g.Endpoint = &endpoint
+	}
+	if len(n.issues) == before && (len(g.Services) == 0 || len(g.Regions) == 0) {
+		n.fail(`needs services and regions; write { services = ["s3"], regions = ["eu-central-1"] }`)
 	}
 }
 
@@ -140,14 +305,18 @@ func injectedHeaders(n node) Secrets {
 	return headers
 }
 
-// checkInjections refuses secrets for hosts that are not in allow.
-func (h *HTTP) checkInjections(n node) {
-	if len(h.Allow) == 0 {
+// checkNamed refuses secrets for servers that allow does not name.
+func (h *HTTP) checkNamed(n node, servers iter.Seq[egress.Target]) {
+	if len(h.Allow) == 0 && h.AWS == nil {
 		return // already reported
 	}
-	for _, t := range slices.SortedFunc(maps.Keys(h.Inject), compareTargets) {
-		if !slices.ContainsFunc(h.Allow, func(a egress.Target) bool { return a.Allows(t) }) {
-			n.key("inject").fail("%s is not in allow, so handlers cannot reach it; add it there", t)
+	for _, t := range slices.SortedFunc(servers, compareTargets) {
+		switch {
+		case t.NamedIn(h.Allow):
+		case slices.ContainsFunc(h.Allow, func(a egress.Target) bool { return a.Allows(t) }):
+			n.fail(`only "*" allows %s, and such servers get no secrets; add it to allow`, t)
+		default:
+			n.fail("%s is not in allow, so handlers cannot reach it; add it there", t)
 		}
 	}
 }
@@ -171,22 +340,24 @@ func compareTargets(a, b egress.Target) int { return strings.Compare(a.String(),
 // maxRoots is the largest size of Roots, in bytes. All certificates of a system fit.
 const maxRoots = 4 << 20
 
-func (h *HTTP) roots(n node) {
-	path(&h.Roots, "ca.pem")(n)
-	if h.Roots == "" {
-		return
-	}
-	data, err := readSmall(h.Roots, maxRoots)
-	if err != nil {
-		n.fail("%v", err)
-		return
-	}
-	switch data, err := saved.PEM(data); {
-	case err != nil:
-		n.fail("%s %v", h.Roots, err)
-	case !x509.NewCertPool().AppendCertsFromPEM(data):
-		n.fail("%s has no certificates; it must be a PEM file", h.Roots)
-	default:
-		h.PEM = string(data)
+// certificateFile reads the name of a PEM file with certificates, and the file.
+func certificateFile(name, content *string, example string) setter {
+	return func(n node) {
+		if path(name, example)(n); *name == "" {
+			return
+		}
+		data, err := readSmall(*name, maxRoots)
+		if err != nil {
+			n.fail("%v", err)
+			return
+		}
+		switch data, err := saved.PEM(data); {
+		case err != nil:
+			n.fail("%s %v", *name, err)
+		case !x509.NewCertPool().AppendCertsFromPEM(data):
+			n.fail("%s has no certificates; it must be a PEM file", *name)
+		default:
+			*content = string(data)
+		}
 	}
 }

@@ -211,4 +211,10 @@ func (o *Options) networks() Networks { return Networks{Private: o.Private, Key:
 // Refuses returns why a server at the address must not be reached, or "" if it may be.
 func (o *Options) Refuses(addr netip.Addr) string { return o.networks().Refuses(addr) }
 
-func (o *Options) check(addr netip.Addr) error { return o.networks().check(addr) }
+// networksOf keeps the private networks for the servers that Allow names. Anybody may choose one that "*" allows.
+func (o *Options) networksOf(r route) Networks {
+	if r.stranger {
+		return Networks{Key: `the public networks that "*" in http.allow stands for`}
+	}
+	return o.networks()
+}

@@ -8,6 +8,7 @@
 package egress
 
 import (
+	"crypto/tls"
 	"crypto/x509"
 	"net"
 	"net/http"
@@ -73,6 +74,21 @@ type Options struct {
 	// OnCall is called after each request. result is the class of the status ("2xx" to "5xx"),
 	// "refused" if the request was not granted or malformed, or "failed". May be nil.
 	OnCall func(result string)
+	// PerServer limits the requests in flight to one server. 0: 100 if only "*" allows the server, else no limit.
+	PerServer int
+	// Certificates are the client's own, for certain targets. Target.CheckInject must accept the targets.
+	Certificates map[Target]tls.Certificate
+	Proxy        *Proxy // nil: none
+	Signer       Signer // nil: none
+}
+
+// Signer signs some requests with credentials that the guest must not see. Its methods are called concurrently.
+type Signer interface {
+	// Signs reports whether a request asks for a signature and may have it. Its server then need not be in
+	// Options.Allow. An error refuses the request.
+	Signs(req *http.Request, server Target) (bool, error)
+	// Sign changes such a request. hide takes the credentials out of its response, and closes the body if it fails.
+	Sign(req *http.Request) (hide func(*http.Response) error, err error)
 }
 
 func (o Options) withDefaults() Options {

@@ -3,21 +3,16 @@ package egress
 import (
 	"bytes"
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
-	"net/netip"
 	"net/url"
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
-
-	"github.com/guesthand/guesthand/host/internal/dialer"
 )
 
 // Fixed limits.
@@ -37,45 +32,20 @@ var userAgent = []string{"guesthand"}
 
 // Client makes the requests of one handler. Its methods may be called concurrently.
 type Client struct {
-	o         Options
-	transport *http.Transport
-	scrub     *strings.Replacer // removes injected values from errors
-	stale     staleness
+	o     Options
+	pools pools
+	scrub *strings.Replacer // removes injected values from errors
 }
 
 // New returns a client. Close it to release its connections.
 func New(o Options) *Client {
 	c := &Client{o: o.withDefaults(), scrub: scrubber(o.Inject)}
-	plain := dialer.Confined(&net.Dialer{Timeout: connectTimeout, Resolver: o.Resolver, ControlContext: c.dialling})
-	encryption := &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: o.Roots} // the transport adds its protocols
-	c.transport = &http.Transport{
-		Proxy:                  c.beforeTry, // it returns no proxy, whatever the environment says
-		DialContext:            plain.DialContext,
-		DialTLSContext:         newTLSDialer(plain, encryption).dial,
-		TLSClientConfig:        encryption,
-		ForceAttemptHTTP2:      true,
-		HTTP2:                  &http.HTTP2Config{SendPingTimeout: pingAfter, PingTimeout: connectTimeout},
-		MaxIdleConns:           c.o.MaxConnections,
-		MaxIdleConnsPerHost:    c.o.MaxConnections,
-		MaxConnsPerHost:        c.o.MaxConnections,
-		IdleConnTimeout:        idleTimeout,
-		MaxResponseHeaderBytes: maxResponseHeader,
-	}
+	c.pools = pools{o: &c.o, byRoute: map[route]*pool{}}
 	return c
 }
 
 // Close closes idle connections. A connection in use is closed when its request is over.
-func (c *Client) Close() { c.transport.CloseIdleConnections() }
-
-// dialling checks each IP address just before the connection is made. Names are already resolved
-// then, so the checked address is the one that is used.
-func (c *Client) dialling(_ context.Context, _, address string, _ syscall.RawConn) error {
-	to, err := netip.ParseAddrPort(address)
-	if err != nil {
-		return fmt.Errorf("%w: no address: %w", ErrNotGranted, err)
-	}
-	return c.o.check(to.Addr())
-}
+func (c *Client) Close() { c.pools.closeIdle() }
 
 // Do makes a request and follows redirects. It returns at the latest when ctx ends. Any status is a
 // success.

@@ -3,12 +3,45 @@ package egress
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
+	"fmt"
 	"net"
 	"net/http/httptrace"
 	"sync"
 	"time"
 )
+
+type dialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
+
+// encrypted adds the TLS handshake to a dial.
+func encrypted(dial dialFunc, config *tls.Config) dialFunc {
+	return func(ctx context.Context, network, address string) (net.Conn, error) {
+		ctx, cancel := context.WithTimeout(ctx, connectTimeout)
+		defer cancel()
+		conn, err := dial(ctx, network, address)
+		if err != nil {
+			return nil, err
+		}
+		secure := tls.Client(conn, config)
+		if err := secure.HandshakeContext(ctx); err != nil {
+			_ = conn.Close() // it is closed already if the time ran out
+			return nil, fmt.Errorf("TLS handshake with %s: %w", address, err)
+		}
+		return secure, nil
+	}
+}
+
+// explainTLS adds the key that may help to an error of TLS.
+func explainTLS(err error) error {
+	if _, unknown := errors.AsType[x509.UnknownAuthorityError](err); unknown {
+		return fmt.Errorf("%w; to trust its issuer, set http.roots", err)
+	}
+	if alert, ok := errors.AsType[*net.OpError](err); ok && alert.Op == "remote error" {
+		return fmt.Errorf("%w; if the server wants a client certificate, check http.certificates", err)
+	}
+	return err
+}
 
 // maxDials is the number of concurrent TLS dials to a server that may support HTTP/2.
 const maxDials = 8
@@ -21,7 +54,7 @@ var dialPatience = time.Second
 // connection serves about a hundred. A burst would pay for a thousand handshakes, and close most of the connections at
 // once. So tlsDialer makes a few at a time, and skips the dials that are no longer needed.
 type tlsDialer struct {
-	dialer tls.Dialer
+	open dialFunc // returns a *tls.Conn
 
 	mu    sync.Mutex
 	lines map[string]*dialLine // by host and port, while there are dials
@@ -35,8 +68,8 @@ type dialLine struct {
 	lift      func()        // closes unlimited
 }
 
-func newTLSDialer(dialer *net.Dialer, config *tls.Config) *tlsDialer {
-	return &tlsDialer{dialer: tls.Dialer{NetDialer: dialer, Config: config}, lines: map[string]*dialLine{}}
+func newTLSDialer(open dialFunc) *tlsDialer {
+	return &tlsDialer{open: open, lines: map[string]*dialLine{}}
 }
 
 // errNotNeeded reaches no request: net/http drops it.
@@ -58,7 +91,7 @@ func (d *tlsDialer) dial(ctx context.Context, network, address string) (net.Conn
 	if over.Err() != nil {
 		return nil, errNotNeeded
 	}
-	conn, err := d.dialer.DialContext(ctx, network, address)
+	conn, err := d.open(ctx, network, address)
 	if err != nil || conn.(*tls.Conn).ConnectionState().NegotiatedProtocol != "h2" {
 		line.lift()
 	}

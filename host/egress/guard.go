@@ -42,65 +42,101 @@ func (a *answered) RoundTrip(req *http.Request) (*http.Response, error) {
 
 // RoundTrip implements http.RoundTripper.
 func (g guard) RoundTrip(req *http.Request) (*http.Response, error) {
-	out, err := g.c.guarded(req)
-	if err != nil {
-		if req.Body != nil {
-			err = errors.Join(err, req.Body.Close())
-		}
-		return nil, err
-	}
-	out, tries := countTries(out)
-	if out.URL.Scheme == "https" {
-		var wait connWait
-		defer wait.end()
-		out = out.WithContext(wait.watch(out.Context()))
-	}
-	res, err := g.c.roundTrip(out, tries)
+	res, err := g.c.sendGuarded(req)
 	if err != nil {
 		return nil, err
 	}
 	// Check Location here: the client's own error for a bad one would repeat it.
 	if location := res.Header.Get("Location"); location != "" && res.StatusCode/100 == 3 {
 		if _, err := url.Parse(location); err != nil {
-			return nil, errors.Join(fmt.Errorf("%w: %s redirects to an invalid URL", ErrUnavailable, out.URL.Host), res.Body.Close())
+			return nil, errors.Join(fmt.Errorf("%w: %s redirects to an invalid URL", ErrUnavailable, req.URL.Host), res.Body.Close())
 		}
 	}
 	return res, nil
 }
 
-// guarded returns the request as it must be sent, or an error if it is not allowed.
-func (c *Client) guarded(req *http.Request) (*http.Request, error) {
+// sendGuarded sends a request if it is allowed, with the secrets that the host has for its server.
+func (c *Client) sendGuarded(req *http.Request) (*http.Response, error) {
 	u := *req.URL
 	server, err := canonical(&u)
 	if err != nil {
-		return nil, err
+		return nil, unsent(req, err)
 	}
-	if !c.allowed(server) {
-		return nil, fmt.Errorf("%w: %s is not in http.allow", ErrNotGranted, server)
-	}
-	// Names are checked when they are dialled. An address must be checked here too, since a
-	// connection to it may be open already.
-	if addr, literal := server.Addr(); literal {
-		if err := c.o.check(addr); err != nil {
-			return nil, err
-		}
+	r, signed, err := c.routeOf(req, server)
+	if err != nil {
+		return nil, unsent(req, err)
 	}
 	injected := c.o.Inject[server]
-	if len(injected) == 0 && u == *req.URL && u.Host == req.Host {
-		return req, nil // nothing to change
+	if r.stranger {
+		injected = nil
 	}
-	out := req.WithContext(req.Context()) // a copy, since the client keeps using req
-	out.URL, out.Host = &u, u.Host
-	if len(injected) > 0 {
-		out.Header = req.Header.Clone()
-		for name, value := range injected {
-			maps.DeleteFunc(out.Header, func(guest string, _ []string) bool { return sameToServers(guest, name) })
-			if req.Response == nil { // not after a redirect
-				out.Header.Set(name, value)
-			}
+	if len(injected) > 0 || signed || u != *req.URL || u.Host != req.Host {
+		req = req.Clone(req.Context()) // the caller keeps using its own
+		req.URL, req.Host = &u, u.Host
+	}
+	for name, value := range injected {
+		maps.DeleteFunc(req.Header, func(guest string, _ []string) bool { return sameToServers(guest, name) })
+		if req.Response == nil { // not after a redirect
+			req.Header.Set(name, value)
 		}
 	}
-	return out, nil
+	if signed {
+		return c.sendSigned(req, r)
+	}
+	return c.pools.roundTrip(req, r)
+}
+
+func (c *Client) sendSigned(req *http.Request, r route) (*http.Response, error) {
+	hide, err := c.o.Signer.Sign(req)
+	if err != nil {
+		return nil, unsent(req, err)
+	}
+	res, err := c.pools.roundTrip(req, r)
+	if err != nil {
+		return nil, err
+	}
+	if err := hide(res); err != nil {
+		return nil, err
+	}
+	return res, nil
+}
+
+// unsent closes the body of a request that err keeps from being sent, as a RoundTripper must.
+func unsent(req *http.Request, err error) error {
+	if req.Body == nil {
+		return err
+	}
+	return errors.Join(err, req.Body.Close())
+}
+
+// routeOf returns how a request reaches its server, or an error if it must not.
+func (c *Client) routeOf(req *http.Request, server Target) (r route, signed bool, err error) {
+	if c.o.Signer != nil {
+		if signed, err = c.o.Signer.Signs(req, server); err != nil {
+			return r, false, err
+		}
+	}
+	r = route{server: server, stranger: !signed && !server.NamedIn(c.o.Allow)}
+	if r.stranger && !c.allowed(server) {
+		return r, false, fmt.Errorf("%w: %s is not in http.allow", ErrNotGranted, server)
+	}
+	_, certified := c.o.Certificates[server]
+	r.identified = certified && !r.stranger && !redirectedByOther(req, server)
+	// Names are checked when they are dialled. An address is checked here, since a proxy gets it as it is.
+	if addr, literal := server.Addr(); literal {
+		err = c.o.networksOf(r).check(addr)
+	}
+	return r, signed, err
+}
+
+// redirectedByOther reports whether another server had a say in the request's URL.
+func redirectedByOther(req *http.Request, server Target) bool {
+	for res := req.Response; res != nil; res = res.Request.Response {
+		if res.Request.URL.Scheme != server.scheme || res.Request.URL.Host != server.hostPort() {
+			return true
+		}
+	}
+	return false
 }
 
 // sameToServers reports whether a server may treat two header names as the same one. Many turn

@@ -10,7 +10,7 @@ import (
 )
 
 // A proxy or firewall may forget idle connections without closing them. Each would cost a request its whole timeout. So
-// once a reused connection gives no answer, the client closes its idle ones. net/http can do that only for all servers.
+// once a reused connection gives no answer, the client closes its idle ones to that server.
 //
 // That happens before the next request, because an HTTP/2 connection becomes idle only after its request has returned.
 type staleness struct {
@@ -24,17 +24,17 @@ type staleness struct {
 const leastSilence = time.Second
 
 // roundTrip sends a request, and watches for connections that have gone stale.
-func (c *Client) roundTrip(req *http.Request, t *tries) (*http.Response, error) {
-	s := &c.stale
+func (p *pool) roundTrip(req *http.Request, t *tries) (*http.Response, error) {
+	s := &p.stale
 	if s.suspected.Load() {
-		s.closeIdle(c.transport)
+		s.closeIdle(p.transport)
 	}
 	round, began := s.round.Load(), time.Now()
-	res, err := c.transport.RoundTrip(req)
+	res, err := p.transport.RoundTrip(req)
 	if err == nil || !t.reused.Load() || errors.Is(err, context.Canceled) && time.Since(began) < leastSilence {
 		return res, err
 	}
-	// The requests of one round count once. Otherwise a server that hangs would keep all pools empty.
+	// The requests of one round count once. Otherwise a server that hangs would keep its pool empty.
 	if s.round.Load() == round {
 		s.suspected.Store(true)
 	}

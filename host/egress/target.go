@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -14,17 +15,17 @@ import (
 type Target struct {
 	scheme string // "http" or "https"
 	host   string // in canonical form; an IPv6 address has no brackets
-	below  bool   // matches all names below host, but not host itself
+	below  bool   // matches all names below host, but not host itself; every server if host is ""
 	port   uint16
 	addr   netip.Addr // the host's address if it is not a name
 }
 
 // ParseTarget reads an entry of http.allow. Examples are api.example.com (https on port 443),
-// *.example.com, and http://10.1.2.3:8080. The error says what would be right.
+// *.example.com, * (every public server), and http://10.1.2.3:8080. The error says what would be right.
 func ParseTarget(s string) (Target, error) {
 	t := Target{scheme: "https"}
-	if strings.Trim(s, "*.") == "" && s != "" {
-		return t, errors.New("would allow every host; name hosts such as api.example.com, or all below a domain as in *.example.com")
+	if strings.Trim(s, "*.") == "" && s != "" && s != "*" {
+		return t, errors.New(`is not a wildcard; write "*" for every public server, or *.example.com for those of a domain`)
 	}
 	rest := s
 	if scheme, after, found := strings.Cut(s, "://"); found {
@@ -46,6 +47,10 @@ func ParseTarget(s string) (Target, error) {
 		return Target{}, err
 	}
 	t.port = port
+	if host == "*" && !t.below {
+		t.below = true
+		return t, nil
+	}
 	if t.host, t.addr, err = CanonicalHost(host); err != nil {
 		return Target{}, err
 	}
@@ -171,7 +176,9 @@ func numeric(label string) bool {
 // String returns the target as in the configuration, without the scheme's default port.
 func (t Target) String() string {
 	s := t.hostPort()
-	if t.below {
+	if t.everyServer() {
+		s = "*" + s
+	} else if t.below {
 		s = "*." + s
 	}
 	if t.scheme == "https" && t.port == 443 {
@@ -207,8 +214,26 @@ func (t Target) Allows(server Target) bool {
 		return t.host == server.host
 	}
 	_, literal := server.Addr()
-	return !literal && strings.HasSuffix(server.host, "."+t.host)
+	return t.everyServer() || !literal && strings.HasSuffix(server.host, "."+t.host)
 }
+
+func (t Target) everyServer() bool { return t.below && t.host == "" }
+
+// NamedIn reports whether an entry other than "*" covers the server t.
+func (t Target) NamedIn(allow []Target) bool {
+	return slices.ContainsFunc(allow, func(a Target) bool { return !a.everyServer() && a.Allows(t) })
+}
+
+// Wildcard returns the domain of a wildcard, which is "" for "*".
+func (t Target) Wildcard() (domain string, ok bool) {
+	if !t.below {
+		return "", false
+	}
+	return t.host, true
+}
+
+// URL returns the scheme, host and port of a single server.
+func (t Target) URL() *url.URL { return &url.URL{Scheme: t.scheme, Host: t.hostPort()} }
 
 // CheckInject returns an error if headers cannot be injected for a target. It must be a single
 // host, and the connection must be encrypted.

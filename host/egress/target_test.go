@@ -12,6 +12,8 @@ func TestParseTarget(t *testing.T) {
 	for in, want := range map[string]string{
 		"api.example.com":               "api.example.com",
 		"API.Example.COM.":              "api.example.com",
+		"https://*:443":                 "*",
+		"http://*:8080":                 "http://*:8080",
 		"*.cdn.example":                 "*.cdn.example",
 		"https://api.example.com":       "api.example.com",
 		"https://api.example.com:443":   "api.example.com",
@@ -42,7 +44,7 @@ func TestParseTarget(t *testing.T) {
 			t.Errorf("%s: JSON %s, %v", in, text, err)
 		}
 	}
-	for _, in := range []string{"", ".", "*", "*.", "**.a.example", "a.*.example", "*a.example", "a..example", ".a.example",
+	for _, in := range []string{"", ".", "*.*", "*:443", "*.", "**.a.example", "a.*.example", "*a.example", "a..example", ".a.example",
 		"a.example:443", "[::1]:443", "::1", "ftp://a.example", "://a.example", "https://", "https:///", "a.example/",
 		"https://a.example/path", "https://u@a.example", "a.example?x", "a.example#x", "a.example\\", "a b", "a\tb", "a%2eb",
 		"bücher.example", "127.1", "0x7f.1", "2130706433", "0177.0.0.1", "1.2.3.4.5", "300.1.1.1", "*.1.2.3.4", "*.[::1]",

@@ -25,15 +25,17 @@ type triesKey struct{}
 
 // tries is what is known of the connections that a request got.
 type tries struct {
-	n      int         // net/http may send a request again (see http.Transport)
-	reused atomic.Bool // the last connection had served before
-	trace  httptrace.ClientTrace
+	n         int         // net/http may send a request again (see http.Transport)
+	reused    atomic.Bool // the last connection had served before
+	connected atomic.Bool
+	trace     httptrace.ClientTrace
 }
 
 // countTries returns a request that notes its connections.
 func countTries(req *http.Request) (*http.Request, *tries) {
 	t := new(tries)
 	t.trace.GotConn = func(got httptrace.GotConnInfo) {
+		t.connected.Store(true)
 		t.reused.Store(got.Reused)
 		if !isHTTP2(got.Conn) { // HTTP/2 only repeats a request that the server has not taken
 			t.n++
@@ -48,14 +50,14 @@ func isHTTP2(conn net.Conn) bool {
 }
 
 // beforeTry is the transport's Proxy function, the only one that is called before each try and can end a request.
-func (c *Client) beforeTry(req *http.Request) (*url.URL, error) {
+func (p *pool) beforeTry(req *http.Request) (*url.URL, error) {
 	t, ok := req.Context().Value(triesKey{}).(*tries)
 	if !ok {
 		return nil, nil
 	}
 	switch t.n {
 	case idleTries:
-		c.transport.CloseIdleConnections()
+		p.transport.CloseIdleConnections()
 	case maxTries:
 		return nil, errTries
 	}

@@ -5,9 +5,11 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
+	"crypto/tls"
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"maps"
 	"path/filepath"
 	"reflect"
 	"slices"
@@ -17,6 +19,7 @@ import (
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/egress"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/awssign"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -37,7 +40,7 @@ func EngineConfig(h config.Handler) engine.Config {
 		CallDepth: h.CallDepth,
 		Instances: engine.Instances(h.Instances),
 		Recycle:   h.Recycle,
-		Values:    h.Config,
+		Values:    values(h),
 		Secrets:   h.Secrets,
 		Hidden:    h.Injected(),
 		Function:  h.Function,
@@ -54,6 +57,19 @@ func EngineConfig(h config.Handler) engine.Config {
 		c.Instances, c.Reads = engine.Fresh, h.Durable.Reads
 	}
 	return c
+}
+
+// values returns a handler's config, and the variables for http.aws that the handler does not set itself.
+func values(h config.Handler) map[string]string {
+	if h.HTTP == nil || h.HTTP.AWS == nil {
+		return h.Config
+	}
+	all := h.HTTP.AWS.Environment()
+	for name := range h.Secrets {
+		delete(all, name)
+	}
+	maps.Copy(all, h.Config)
+	return all
 }
 
 // WithHTTP returns c with a client for the HTTP requests that the handler may make. If it may make
@@ -73,9 +89,22 @@ func WithHTTP(c engine.Config, h config.Handler, onCall func(job, result string)
 		MaxResponse:    h.HTTP.Response,
 		Timeout:        h.HTTP.Timeout,
 		MaxConnections: h.HTTP.Connections,
+		PerServer:      h.HTTP.PerServer,
+		Certificates:   map[egress.Target]tls.Certificate{},
 	}
 	for target, headers := range h.HTTP.Inject {
 		o.Inject[target] = headers
+	}
+	for target, certificate := range h.HTTP.Certificates {
+		o.Certificates[target] = certificate.TLS()
+	}
+	if p := h.HTTP.Proxy; p != nil {
+		o.Proxy = &egress.Proxy{
+			Server: p.Server, User: p.User, Password: string(p.Password), Except: p.Except, Resolves: p.Resolves,
+		}
+	}
+	if h.HTTP.AWS != nil {
+		o.Signer = awssign.New(h.HTTP.AWS, h.HTTP.Request)
 	}
 	if onCall != nil {
 		o.OnCall = func(result string) { onCall(h.Job, result) }
