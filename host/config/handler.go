@@ -31,6 +31,8 @@ const maxConcurrency = 10000
 // maxSendTotal is the largest count that a message's header can hold.
 const maxSendTotal = 1_000_000
 
+const secretsAtStart = "secrets_at_start"
+
 func defaultHandler() Handler {
 	return Handler{Timeout: 30 * time.Second, Memory: 64 << 20, Instances: "fresh", Recycle: 10000,
 		Payload: 8 << 20, Result: 1 << 20, Error: 16 << 10, Log: 256 << 10, CallDepth: 10000,
@@ -71,6 +73,7 @@ func handlerFields(h *Handler) fields {
 		"send_total":     integer(&h.SendTotal, 0, maxSendTotal),
 		"send_bytes":     size(&h.SendBytes, 1, maxBytes),
 	}
+	known[secretsAtStart] = boolean(&h.SecretsAtStart)
 	for _, k := range builtin.All {
 		if known[k.Key] == nil {
 			known[k.Key] = h.grant(k)
@@ -135,7 +138,7 @@ var (
 
 // grants returns the keys that give a handler access to something. A sidecar may have them if it is trusted.
 func grants() []string {
-	keys := []string{"config", "secrets"}
+	keys := []string{"config", "secrets", secretsAtStart}
 	for _, k := range builtin.All {
 		if !slices.Contains(individual, k.Key) {
 			keys = append(keys, k.Key)

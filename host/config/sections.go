@@ -28,6 +28,9 @@ func (c *Config) Sections(handlers map[string]Handler) map[string]string {
 	for job, h := range handlers {
 		name := "handlers." + job
 		for _, key := range slices.Sorted(maps.Keys(handlerFields(&h))) {
+			if key == secretsAtStart && !h.SecretsAtStart { // released hosts do not know the key
+				continue
+			}
 			value := h.field(key).Interface()
 			// Hosts that do not know a capability have the same hash for a handler without it.
 			if grants, described := value.(map[string]drivers.Settings); !described || grants[key] != nil {

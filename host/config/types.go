@@ -101,6 +101,8 @@ type Handler struct {
 	// Grants has the settings of the capabilities that have no field above, by their keys. nil: not granted.
 	Grants map[string]drivers.Settings
 
+	SecretsAtStart bool // the top level may read Secrets
+
 	StartTimeout  time.Duration // for the start of an instance
 	CompileMemory uint64
 	CompileTime   time.Duration // CPU time

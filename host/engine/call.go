@@ -71,7 +71,8 @@ type run struct {
 	end   abi.End
 
 	stdin     int      // how much of the payload the guest read from stdin
-	environ   []string // of a command, made when it asks
+	environ   []string // made when the guest asks
+	unset     []string // the last variables that the guest looked for and did not find
 	closedFds uint8    // the streams that the guest closed, one bit each
 	output    []byte
 	state     []byte

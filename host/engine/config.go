@@ -37,6 +37,8 @@ type Config struct {
 	// Grants has the settings of the capabilities that have no field above, by their keys.
 	Grants map[string]drivers.Settings
 
+	// SecretsAtStart lets an instance read Secrets while it starts, so they may become part of its image.
+	SecretsAtStart bool
 	// StartTimeout limits the start of an instance; 10 s.
 	StartTimeout time.Duration
 	// CompileMemory (bytes, 2 GiB) and CompileTime (processor time, 2 min) limit the process of

@@ -1,14 +1,112 @@
 package engine
 
 import (
+	"log/slog"
 	"maps"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/host/engine/internal/crash"
+	"github.com/guesthand/guesthand/host/internal/tape"
 	"github.com/guesthand/guesthand/host/logkey"
 )
+
+// environ returns the guest's environment as NAME=VALUE. It is made when the guest first asks for it.
+func (c *Call) environ() []string {
+	m := c.run.m
+	if c.run.environ != nil || m.dialect == Extism {
+		return c.run.environ
+	}
+	all := []string{}
+	if m.dialect == Command {
+		c.run.readEnvironment = c.run.readEnvironment || c.run.starting
+		for _, v := range m.environment(c) {
+			all = append(all, v.name+"="+v.value)
+		}
+	}
+	all = append(all, c.run.tape.Environment(m.cfg.Values)...)
+	if m.dialect == Command || !c.withholds() {
+		for _, name := range m.secretVariables() {
+			all = append(all, name+"="+m.cfg.Secrets[name])
+		}
+	}
+	c.run.environ = all
+	return all
+}
+
+// withholds reports whether the guest must do without secrets at this time.
+func (c *Call) withholds() bool { return c.run.starting && !c.run.m.cfg.SecretsAtStart }
+
+// secretVariables returns the names of the secrets that belong to the environment. A setting of the same name wins.
+func (m *Module) secretVariables() []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(m.cfg.Secrets)), func(name string) bool {
+		_, taken := m.cfg.Values[name]
+		return taken || !tape.IsVariable(name, m.cfg.Secrets[name])
+	})
+}
+
+// variableNames returns the attribute env.
+func (c *Call) variableNames() string {
+	var names []string
+	for _, v := range c.environ() {
+		name, _, _ := strings.Cut(v, "=")
+		if _, secret := c.run.m.cfg.Secrets[name]; secret || !c.run.tape.Lacks(name) {
+			names = append(names, name)
+		}
+	}
+	return nameList(names)
+}
+
+// nameList puts a NUL after each name.
+func nameList(names []string) string { return strings.Join(append(names, ""), "\x00") }
+
+// A run remembers the last maxUnset variables that it lacked, if their names are at most maxUnsetName bytes long.
+const maxUnset, maxUnsetName = 64, 256
+
+// variable returns the attribute env.NAME.
+func (c *Call) variable(name []byte) (value string, ok bool) {
+	if value, ok = c.config(name); !ok {
+		value, ok = c.secret(name)
+	}
+	if _, secret := c.run.m.cfg.Secrets[string(name)]; !ok && !secret && len(name) <= maxUnsetName {
+		c.run.unset = append(c.run.unset[max(0, len(c.run.unset)+1-maxUnset):], string(name))
+	}
+	return value, ok
+}
+
+func (c *Call) secret(name []byte) (string, bool) {
+	value, ok := c.run.m.cfg.Secrets[string(name)]
+	if ok && c.withholds() { // to the guest, the secret only seems to be missing
+		const text = "a module gets no secrets while it starts; set secrets_at_start = true, or read this one in the handler"
+		c.log(slog.LevelWarn, []byte(text), slog.String("name", string(name)))
+		return "", false
+	}
+	return value, ok
+}
+
+// environmentHint returns an addition to the error text of a guest that may have lacked a variable, or "".
+func (c *Call) environmentHint(text string) string {
+	if name := crash.Named(text, c.run.unset); name != "" {
+		return " (" + name + " is in neither config nor secrets of this handler)"
+	}
+	if c.withholds() && len(c.run.m.cfg.Secrets) > 0 {
+		return " (if it needs its secrets to start, set secrets_at_start = true)"
+	}
+	return ""
+}
+
+// StartError says why an instance cannot start.
+type StartError struct {
+	Text string
+	// Unset has the last environment variables that a script looked for and the handler does not have.
+	Unset []string
+	// Blamed is the one of them that Text names, or "".
+	Blamed string
+}
+
+func (e *StartError) Error() string { return e.Text }
 
 // Limits for a message's headers in a command's environment.
 const (
@@ -48,7 +146,7 @@ func (m *Module) environment(c *Call) []envVar {
 		e.add("header_"+name, value)
 	}
 	for _, name := range slices.Sorted(maps.Keys(m.cfg.Values)) {
-		if value, ok := c.config([]byte(name)); ok {
+		if value, ok := c.config([]byte(name)); ok && name != tape.EnvironmentName {
 			e.add("config_"+name, value)
 		}
 	}

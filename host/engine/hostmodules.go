@@ -131,5 +131,5 @@ const tooLarge = "too large"
 
 // explained adds the reason to the error text of a run that failed because of a refusal.
 func (c *Call) explained(text string) string {
-	return crash.Explain(text, c.run.refusal.answer, c.run.refusal.why)
+	return crash.Explain(text, c.run.refusal.answer, c.run.refusal.why) + c.environmentHint(text)
 }

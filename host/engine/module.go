@@ -160,7 +160,7 @@ func (m *Module) Start(ctx context.Context) error {
 		if end.Cause == abi.Cancelled {
 			return ctx.Err()
 		}
-		return errors.New(end.Text)
+		return &StartError{Text: end.Text, Unset: c.run.unset, Blamed: crash.Named(end.Text, c.run.unset)}
 	}
 	m.recordStart(inst, &c)
 	m.leave(inst, true)

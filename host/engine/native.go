@@ -3,7 +3,6 @@ package engine
 import (
 	"encoding/hex"
 	"io"
-	"log/slog"
 	"strconv"
 	"strings"
 	"time"
@@ -123,7 +122,7 @@ func cutPrefix(b []byte, prefix string) ([]byte, bool) {
 }
 
 // handlerAttribute returns an attribute of the handler, as opposed to the message. These attributes are
-// available while the instance starts, except for secrets.
+// available while the instance starts, secrets only with Config.SecretsAtStart.
 func (c *Call) handlerAttribute(name []byte) (value string, ok, known bool) {
 	m := c.run.m
 	if rest, is := cutPrefix(name, "config."); is {
@@ -135,15 +134,15 @@ func (c *Call) handlerAttribute(name []byte) (value string, ok, known bool) {
 		return string(section), ok, true
 	}
 	if rest, is := cutPrefix(name, "secret."); is {
-		value, ok = m.cfg.Secrets[string(rest)]
-		if !c.run.starting {
-			return value, ok, true
-		}
-		if ok { // to the guest, the secret only seems to be missing
-			c.log(slog.LevelWarn, []byte("a module cannot read secrets while it starts; read this one in the handler"),
-				slog.String("name", string(rest)))
-		}
-		return "", false, false
+		value, ok = c.secret(rest)
+		return value, ok, !c.withholds()
+	}
+	if rest, is := cutPrefix(name, "env."); is {
+		value, ok = c.variable(rest)
+		return value, ok, true
+	}
+	if string(name) == "env" {
+		return c.variableNames(), true, true
 	}
 	if c.run.starting {
 		value, ok = c.startAttribute(string(name))
@@ -166,6 +165,11 @@ func (c *Call) startAttribute(name string) (value string, ok bool) {
 	switch name {
 	case "start.time":
 		return strconv.FormatInt(c.walltime()/int64(time.Millisecond), 10), true
+	case "start.withheld":
+		if c.withholds() {
+			value = nameList(c.run.m.secretVariables())
+		}
+		return value, true
 	case "start.seed":
 		var b [16]byte
 		io.ReadFull(c.run.tape.Random(), b[:]) //nolint:errcheck // neither source fails

@@ -126,6 +126,7 @@ func (m *Module) create(c *Call, s *snapshot) (*instance, abi.End) {
 // call runs the message on a started instance and sets how it ended.
 func (m *Module) call(c *Call, inst *instance, end *abi.End) {
 	c.run.starting = false
+	c.run.environ = nil // that of the start may lack the secrets
 	inst.memory.refused, inst.memory.starved, inst.memory.engine = false, false, m.engine
 	c.run.instance = inst
 	c.run.kernel = inst.kernel

@@ -21,20 +21,6 @@ var wasiEnvFuncs = []hostFunc{
 
 func (c *Call) args() []string { return []string{argument(c.job())} }
 
-// environ returns a command's environment, which is made when the command first asks for it. Other modules have
-// none.
-func (c *Call) environ() []string {
-	if c.run.environ == nil && c.run.m.dialect == Command {
-		c.run.readEnvironment = c.run.readEnvironment || c.run.starting
-		vars := c.run.m.environment(c)
-		c.run.environ = make([]string, len(vars))
-		for i, v := range vars {
-			c.run.environ[i] = v.name + "=" + v.value
-		}
-	}
-	return c.run.environ
-}
-
 func argsSizesGet(c *Call, mod api.Module, stack []uint64)    { stringSizes(mod, stack, c.args()) }
 func argsGet(c *Call, mod api.Module, stack []uint64)         { stringsGet(c, mod, stack, c.args()) }
 func environSizesGet(c *Call, mod api.Module, stack []uint64) { stringSizes(mod, stack, c.environ()) }

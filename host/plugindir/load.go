@@ -30,9 +30,10 @@ func EngineConfig(h config.Handler) engine.Config {
 		Memory:  h.Memory,
 		Timeout: h.Timeout,
 
-		StartTimeout:  h.StartTimeout,
-		CompileMemory: h.CompileMemory,
-		CompileTime:   h.CompileTime,
+		SecretsAtStart: h.SecretsAtStart,
+		StartTimeout:   h.StartTimeout,
+		CompileMemory:  h.CompileMemory,
+		CompileTime:    h.CompileTime,
 
 		Result:    h.Result,
 		ErrorText: h.Error,

@@ -25,6 +25,9 @@ func askUnfinished() int32 { return int32(unfinished) }
 
 // call runs the handler and reports goroutines that are still running.
 func call(handle func(*Message) error) error {
+	if err := completeEnvironment(); err != nil {
+		return err
+	}
 	before := runtime.NumGoroutine()
 	m := &Message{}
 	err := handle(m)

@@ -23,7 +23,11 @@ type Settings map[string]*string
 // before the replay of a dead letter, because the operator may have corrected one.
 func SettingsOf(past []Step, strict bool) Settings {
 	if strict {
-		return readIn(past)
+		all := readIn(past)
+		if all[EnvironmentName] == nil && past[0].Run.Secrets == "" { // a released host gave no environment
+			all[EnvironmentName] = new(string)
+		}
+		return all
 	}
 	prior := past[len(past)-1].Run.Tally.Prior
 	return readIn(past[slices.IndexFunc(past, func(s Step) bool { return s.Run != nil && s.Run.Tally.Prior == prior }):])
@@ -87,6 +91,15 @@ func (t *Tape) Setting(values map[string]string, name string) (string, bool) {
 	return "", false
 }
 
+// Lacks reports whether the message has found a setting absent, so that it stays absent. t may be nil.
+func (t *Tape) Lacks(name string) bool {
+	if t == nil || t.durable == nil {
+		return false
+	}
+	value, read := t.kept[name]
+	return read && value == nil
+}
+
 // setting returns the value that the message has for a name. It notes one that the journal does not have yet.
 func (t *Tape) setting(name string, v *string) *string {
 	if t.durable != nil {
@@ -112,7 +125,9 @@ func (t *Tape) adopt(read Settings) {
 		return
 	}
 	for name, has := range read {
-		if want := t.setting(name, has); (want == nil) != (has == nil) || want != nil && *want != *has {
+		if name == EnvironmentName {
+			t.noteEnvironment(has)
+		} else if want := t.setting(name, has); (want == nil) != (has == nil) || want != nil && *want != *has {
 			t.run.End(t.diverge("config."+name, "one value", "another"))
 		}
 	}

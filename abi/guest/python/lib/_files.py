@@ -6,6 +6,7 @@ import io
 import os
 import sys
 
+import _environ
 import _guesthand as host
 from _importer import Importer
 
@@ -75,6 +76,7 @@ class Resources:
         return Path("/", *self.package.split("."))
 
 
+_environ.install()
 real_open, real_stat, real_listdir = open, os.stat, os.listdir
 builtins.open = io.open = open_file
 os.stat = os.lstat = stat

@@ -2,7 +2,11 @@
 // language runtimes, and wazero's traps.
 package crash
 
-import "strings"
+import (
+	"slices"
+	"strings"
+	"unicode"
+)
 
 // maxFrames is how many calls of a stack are kept with a failed run.
 const maxFrames = 12
@@ -44,4 +48,19 @@ func IsFrame(line string) bool {
 	text := strings.TrimLeft(line, " \t")
 	return text != line &&
 		(strings.HasPrefix(text, "at ") || strings.HasPrefix(text, "from ") || strings.HasPrefix(text, "... "))
+}
+
+// Named returns the last of the environment variables that an error text names, or "". A name in lower case could be
+// any word, so it counts only in quotes.
+func Named(text string, variables []string) string {
+	if len(variables) == 0 {
+		return ""
+	}
+	words := strings.FieldsFunc(text, func(r rune) bool { return r != '_' && !unicode.IsLetter(r) && !unicode.IsDigit(r) })
+	for _, name := range slices.Backward(variables) {
+		if strings.Contains(text, "'"+name+"'") || name == strings.ToUpper(name) && slices.Contains(words, name) {
+			return name
+		}
+	}
+	return ""
 }

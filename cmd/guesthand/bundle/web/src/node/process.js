@@ -1,16 +1,6 @@
 // Node's global object process, as far as a handler can have it.
 
-// Configuration and secrets take the place of environment variables.
-const env = new Proxy(
-  {},
-  {
-    get: (target, name) => {
-      if (typeof name !== "string" || name in target) return target[name];
-      return guesthand.config(name) ?? guesthand.secret(name);
-    },
-    has: (target, name) => name in target || (typeof name === "string" && guesthand.config(name) !== undefined),
-  },
-);
+const env = require("../environment.cjs");
 
 const hrtime = (earlier) => {
   const ns = hrtime.bigint() - (earlier ? BigInt(earlier[0]) * 1_000_000_000n + BigInt(earlier[1]) : 0n);
