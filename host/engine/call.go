@@ -49,6 +49,7 @@ type Call struct {
 type run struct {
 	m             *Module
 	instance      *instance // nil until it has started
+	files         *files    // the instance's, also while it starts
 	deadline      time.Time
 	memoryChecked time.Time
 	// slice is when the guest last let other goroutines use its processor.

@@ -52,9 +52,7 @@ func hostModule(r wazero.Runtime, name string) wazero.HostModuleBuilder {
 		export(b, extismRequestFuncs)
 	case wasi_snapshot_preview1.ModuleName:
 		wasi_snapshot_preview1.NewFunctionExporter().ExportFunctions(b)
-		export(b, wasiFuncs)
-		export(b, wasiPathFuncs)
-		export(b, wasiEnvFuncs)
+		export(b, wasiWithFiles())
 	}
 	return b
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/guesthand/guesthand/host/engine/internal/check"
 	"github.com/guesthand/guesthand/host/engine/internal/extismmem"
 	"github.com/guesthand/guesthand/host/engine/internal/image"
+	"github.com/guesthand/guesthand/host/engine/internal/tmpfs"
 	"github.com/guesthand/guesthand/host/engine/rewrite"
 	"github.com/guesthand/guesthand/host/internal/capability"
 	"github.com/guesthand/guesthand/host/logkey"
@@ -25,6 +26,7 @@ type instance struct {
 	mod    api.Module
 	guest  api.Memory // the memory of mod
 	memory *linearMemory
+	files  files
 	kernel *kernel // of an Extism plug-in
 	// entry is handle, _start or a plug-in's function. It is kept because each lookup of an export allocates a
 	// new call stack of 12 KiB.
@@ -57,6 +59,7 @@ type instance struct {
 
 func (m *Module) newInstance() *instance {
 	inst := &instance{m: m, memory: &linearMemory{limit: m.cfg.Memory, onHeap: m.code.Machine.ClosesOnDone}}
+	inst.files.memory = inst.memory
 	if m.dialect == Extism {
 		inst.kernel = &kernel{Memory: extismmem.New(inst.memory, m.cfg.Memory)}
 	}
@@ -70,6 +73,7 @@ func (m *Module) start(c *Call) (*instance, abi.End) {
 	c.run.starting = true
 	inst := m.newInstance()
 	c.run.kernel = inst.kernel
+	c.run.files = &inst.files
 	if cause := c.stopCause(); cause != "" {
 		c.finish()
 		return nil, abi.End{Cause: cause, Text: stopText(cause)}
@@ -85,6 +89,8 @@ func (m *Module) start(c *Call) (*instance, abi.End) {
 		inst.close()
 		return nil, end
 	}
+	inst.files.started = inst.files.current
+	inst.files.end()
 	inst.startSize = inst.size()
 	inst.startTook = time.Since(began)
 	return inst, abi.End{}
@@ -154,7 +160,7 @@ func (i *instance) leftBehind(c *Call) bool {
 // after Config.Recycle messages. Without a snapshot, it also may not after its memory grew to over four times
 // its size after the start and over half of the limit.
 func (i *instance) reusable(size uint64) bool {
-	if i.spent {
+	if i.spent || i.lastID > tmpfs.FirstFD/2 {
 		return false
 	}
 	if i.snapshot != nil {
@@ -178,6 +184,7 @@ func (i *instance) close() {
 	if i.kernel != nil {
 		i.kernel.Drop()
 	}
+	i.files = files{} // a Call may still point here
 	i.memory.Free()
 	i.m.engine.budget.GiveBack(i.memory.reserved)
 	i.memory.reserved = 0

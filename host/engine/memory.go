@@ -26,6 +26,7 @@ type linearMemory struct {
 	limit   uint64 // bytes
 	size    uint64
 	beside  uint64 // what the host holds for the guest outside this memory; it counts against limit
+	files   uint64 // the part of beside that is in /tmp
 	onHeap  bool
 	refused bool
 	// reserved is this instance's part of the engine's budget. It grows when a message needs more. If the budget has
@@ -128,6 +129,21 @@ func (l *linearMemory) dropBody(size uint64) {
 func (l *linearMemory) Claim(total uint64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	return l.claim(total + l.files)
+}
+
+// holdFiles is Claim for the size of /tmp.
+func (l *linearMemory) holdFiles(size uint64) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !l.claim(l.beside - l.files + size) {
+		return false
+	}
+	l.files = size
+	return true
+}
+
+func (l *linearMemory) claim(total uint64) bool {
 	if total > l.beside && (total > l.limit || total > l.limit-min(l.size, l.limit)) {
 		l.refused = true
 		return false

@@ -82,7 +82,7 @@ func (m *Module) renew(inst *instance, keep bool) bool {
 		keep = inst.findEntry() == nil // looking the export up again makes a new, small stack
 	}
 	size := inst.memory.size
-	keep = keep && (m.reuse || inst.snapshot != nil && inst.restore())
+	keep = keep && (m.reuse || inst.snapshot != nil && inst.restore()) && inst.files.end()
 	inst.memory.bodies = 0
 	m.learn(max(inst.memory.wanted, inst.memory.cost(size)))
 	inst.memory.wanted = 0

@@ -130,6 +130,7 @@ func (m *Module) call(c *Call, inst *instance, end *abi.End) {
 	inst.memory.refused, inst.memory.starved, inst.memory.engine = false, false, m.engine
 	c.run.instance = inst
 	c.run.kernel = inst.kernel
+	c.run.files = &inst.files
 	if inst.kernel != nil {
 		inst.kernel.begin(inst.runs == 0, len(c.Payload))
 	}

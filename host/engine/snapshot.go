@@ -11,6 +11,7 @@ import (
 
 	"github.com/guesthand/guesthand/host/engine/internal/gorandom"
 	"github.com/guesthand/guesthand/host/engine/internal/image"
+	"github.com/guesthand/guesthand/host/engine/internal/tmpfs"
 	"github.com/guesthand/guesthand/host/engine/rewrite"
 	"github.com/guesthand/guesthand/host/internal/tape"
 )
@@ -23,6 +24,7 @@ import (
 type snapshot struct {
 	image   *image.Image
 	globals []uint64             // in the order of code.Globals
+	files   *tmpfs.FS            // nil if the start did not use /tmp
 	taken   tape.Image           // Clock is the host's, unless the module has an origin
 	random  *gorandom.Generators // nil if the start drew no random numbers
 }
@@ -47,7 +49,7 @@ func (m *Module) snapshot(inst *instance, run *run) (*snapshot, error) {
 	if !ok {
 		return nil, errors.New("its memory cannot be read")
 	}
-	s := &snapshot{globals: make([]uint64, len(inst.globals)), taken: run.taken()}
+	s := &snapshot{globals: make([]uint64, len(inst.globals)), files: inst.files.started, taken: run.taken()}
 	for i, g := range inst.globals {
 		s.globals[i] = g.Get()
 	}
@@ -128,6 +130,8 @@ func (m *Module) fromSnapshot(c *Call, s *snapshot) (inst *instance, err error) 
 		return inst, errors.New("its memory cannot be made as large as it was")
 	}
 	inst.setGlobals()
+	inst.files.started = s.files
+	inst.memory.holdFiles(s.files.Size()) // they have fitted during the start
 	inst.startSize = inst.size()
 	inst.startTook = time.Since(began)
 	return inst, inst.findEntry()

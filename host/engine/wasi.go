@@ -11,6 +11,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/engine/internal/gorandom"
+	"github.com/guesthand/guesthand/host/engine/internal/tmpfs"
 	"github.com/guesthand/guesthand/host/internal/tape"
 )
 
@@ -21,27 +22,28 @@ var wasiFuncs = []hostFunc{
 	{"poll_oneoff", []api.ValueType{i32, i32, i32, i32}, []api.ValueType{i32}, pollOneoff},
 	{"sched_yield", nil, []api.ValueType{i32}, schedYield},
 	{"random_get", []api.ValueType{i32, i32}, []api.ValueType{i32}, randomGet},
-	{"fd_read", []api.ValueType{i32, i32, i32, i32}, []api.ValueType{i32}, fdRead},
-	{"fd_write", []api.ValueType{i32, i32, i32, i32}, []api.ValueType{i32}, fdWrite},
-	{"fd_pread", []api.ValueType{i32, i32, i32, i64, i32}, []api.ValueType{i32}, fdNoSeek},
-	{"fd_pwrite", []api.ValueType{i32, i32, i32, i64, i32}, []api.ValueType{i32}, fdNoSeek},
 	{"fd_renumber", []api.ValueType{i32, i32}, []api.ValueType{i32}, fdRenumber},
-	{"fd_filestat_set_times", []api.ValueType{i32, i64, i64, i32}, []api.ValueType{i32}, fdSetTimes},
 }
 
-// wasiPathFuncs always fail, because guests have no files. wazero's own functions would first copy and clean the
-// path, which may be as long as the guest's memory.
-var wasiPathFuncs = []hostFunc{
-	{"path_create_directory", []api.ValueType{i32, i32, i32}, []api.ValueType{i32}, noPath(0)},
-	{"path_filestat_get", []api.ValueType{i32, i32, i32, i32, i32}, []api.ValueType{i32}, noPath(0)},
-	{"path_filestat_set_times", []api.ValueType{i32, i32, i32, i32, i64, i64, i32}, []api.ValueType{i32}, noPath(0)},
-	{"path_link", []api.ValueType{i32, i32, i32, i32, i32, i32, i32}, []api.ValueType{i32}, noPath(0)},
-	{"path_open", []api.ValueType{i32, i32, i32, i32, i32, i64, i64, i32, i32}, []api.ValueType{i32}, noPath(0)},
-	{"path_readlink", []api.ValueType{i32, i32, i32, i32, i32, i32}, []api.ValueType{i32}, noPath(0)},
-	{"path_remove_directory", []api.ValueType{i32, i32, i32}, []api.ValueType{i32}, noPath(0)},
-	{"path_rename", []api.ValueType{i32, i32, i32, i32, i32, i32}, []api.ValueType{i32}, noPath(0)},
-	{"path_symlink", []api.ValueType{i32, i32, i32, i32, i32}, []api.ValueType{i32}, noPath(2)},
-	{"path_unlink_file", []api.ValueType{i32, i32, i32}, []api.ValueType{i32}, noPath(0)},
+// streamFuncs answer in place of tmpfs.FileFuncs for a descriptor that is not a file's.
+var streamFuncs = map[string]func(*Call, api.Module, []uint64){
+	"fd_read":               fdRead,
+	"fd_write":              fdWrite,
+	"fd_close":              fdClose,
+	"fd_fdstat_get":         fdStat,
+	"fd_fdstat_set_flags":   fdSetFlags,
+	"fd_filestat_get":       fdFileStat,
+	"fd_pread":              forStreams(errnoSpipe),
+	"fd_pwrite":             forStreams(errnoSpipe),
+	"fd_seek":               forStreams(errnoNosys),
+	"fd_tell":               forStreams(errnoNosys),
+	"fd_allocate":           forStreams(errnoNosys),
+	"fd_filestat_set_size":  forStreams(errnoNosys),
+	"fd_filestat_set_times": forStreams(errnoNotsup),
+	"fd_readdir":            forStreams(errnoBadf),
+	"fd_advise":             forStreams(errnoSuccess),
+	"fd_sync":               forStreams(errnoSuccess),
+	"fd_datasync":           forStreams(errnoSuccess),
 }
 
 // errno is an error number of WASI preview 1.
@@ -53,7 +55,7 @@ const (
 	errnoFault   errno = 21
 	errnoInval   errno = 28
 	errnoIO      errno = 29
-	errnoNotdir  errno = 54
+	errnoNosys   errno = 52
 	errnoNotsup  errno = 58
 	errnoSpipe   errno = 70
 )
@@ -203,44 +205,24 @@ func finishVectors(mod api.Module, stack []uint64, n uint32, e errno) {
 	fail(stack, e)
 }
 
-func fdNoSeek(_ *Call, _ api.Module, stack []uint64) {
-	if uint32(stack[0]) > fdStderr {
-		fail(stack, errnoBadf)
-		return
-	}
-	fail(stack, errnoSpipe)
-}
-
-// fdRenumber does nothing, because guests have no files. wazero's own function would make a table as long as the
-// given number.
-func fdRenumber(_ *Call, _ api.Module, stack []uint64) {
-	if uint32(stack[0]) > fdStderr || uint32(stack[1]) > fdStderr {
-		fail(stack, errnoBadf)
-		return
-	}
-	fail(stack, errnoNotsup)
-}
-
-// fdSetTimes does nothing, because guests have no files. wazero's own function looks for a file system and
-// panics.
-func fdSetTimes(_ *Call, _ api.Module, stack []uint64) {
-	if uint32(stack[0]) > fdStderr {
-		fail(stack, errnoBadf)
-		return
-	}
-	fail(stack, errnoNotsup)
-}
-
-// noPath answers for a function that looks up a path below a descriptor, which is the parameter with the given
-// number. Streams are not directories.
-func noPath(parameter int) func(*Call, api.Module, []uint64) {
-	return func(c *Call, _ api.Module, stack []uint64) {
-		if c.hasOpen(uint32(stack[parameter])) {
-			fail(stack, errnoNotdir)
+// forStreams returns a function that has one answer for the three streams.
+func forStreams(e errno) func(*Call, api.Module, []uint64) {
+	return func(_ *Call, _ api.Module, stack []uint64) {
+		if uint32(stack[0]) > fdStderr {
+			fail(stack, errnoBadf)
 			return
 		}
-		fail(stack, errnoBadf)
+		fail(stack, e)
 	}
+}
+
+// fdRenumber does nothing. wazero's own function would make a table as long as the given number.
+func fdRenumber(_ *Call, _ api.Module, stack []uint64) {
+	if !tmpfs.IsFile(uint32(stack[0])) && max(uint32(stack[0]), uint32(stack[1])) > fdStderr {
+		fail(stack, errnoBadf)
+		return
+	}
+	fail(stack, errnoNotsup)
 }
 
 // Sizes and tags of poll_oneoff's records.
@@ -329,7 +311,7 @@ func (s *subscription) read(c *Call, b []byte) {
 		s.wait, s.errno = c.clockWait(clock, timeout, binary.LittleEndian.Uint16(b[40:])&flagAbsolute != 0)
 	case eventFdRead, eventFdWrite:
 		fd := binary.LittleEndian.Uint32(b[16:])
-		if s.request = c.openCall(fd); s.request == nil && fd > fdStderr {
+		if s.request = c.openCall(fd); s.request == nil && fd > fdStderr && !tmpfs.IsFile(fd) {
 			s.errno = errnoBadf
 		}
 	default:

@@ -4,9 +4,11 @@ import (
 	"encoding/binary"
 
 	"github.com/tetratelabs/wazero/api"
+
+	"github.com/guesthand/guesthand/host/engine/internal/tmpfs"
 )
 
-// wasiEnvFuncs replace functions of wazero that keep arguments, environment and descriptors with the instance.
+// wasiEnvFuncs replace functions of wazero that keep arguments and environment with the instance.
 // Here they belong to the message, because an instance may serve many. clock_time_get is replaced to notice
 // guests that read the clock while they start.
 var wasiEnvFuncs = []hostFunc{
@@ -15,8 +17,6 @@ var wasiEnvFuncs = []hostFunc{
 	{"environ_sizes_get", []api.ValueType{i32, i32}, []api.ValueType{i32}, environSizesGet},
 	{"environ_get", []api.ValueType{i32, i32}, []api.ValueType{i32}, environGet},
 	{"clock_time_get", []api.ValueType{i32, i64, i32}, []api.ValueType{i32}, clockTimeGet},
-	{"fd_close", []api.ValueType{i32}, []api.ValueType{i32}, fdClose},
-	{"fd_fdstat_get", []api.ValueType{i32, i32}, []api.ValueType{i32}, fdStat},
 }
 
 func (c *Call) args() []string { return []string{argument(c.job())} }
@@ -97,6 +97,7 @@ func fdClose(c *Call, _ api.Module, stack []uint64) {
 const (
 	fdStatSize       = 24
 	typeBlockDevice  = 1 // not a terminal
+	typeDirectory    = 3
 	typeSocket       = 6
 	flagNonblock     = 4
 	rightsToAnything = 1<<30 - 1
@@ -108,6 +109,8 @@ func fdStat(c *Call, mod api.Module, stack []uint64) {
 	fd, kind, flags := uint32(stack[0]), byte(typeBlockDevice), byte(0)
 	if c.openCall(fd) != nil || c.run.starting && fd == fdStderr+1 {
 		kind, flags = typeSocket, flagNonblock
+	} else if fd == tmpfs.Preopened {
+		kind = typeDirectory
 	} else if !c.hasOpen(fd) {
 		fail(stack, errnoBadf)
 		return
@@ -120,7 +123,29 @@ func fdStat(c *Call, mod api.Module, stack []uint64) {
 	clear(b)
 	b[0], b[2] = kind, flags
 	binary.LittleEndian.PutUint64(b[8:], rightsToAnything)
+	binary.LittleEndian.PutUint64(b[16:], rightsToAnything) // C libraries open files with what tmpfs.Preopened passes on
 	fail(stack, errnoSuccess)
+}
+
+// fdSetFlags keeps streams blocking.
+func fdSetFlags(c *Call, mod api.Module, stack []uint64) {
+	e := errnoSuccess
+	if stack[1]&flagNonblock != 0 {
+		e = errnoNosys
+	}
+	forStreams(e)(c, mod, stack)
+}
+
+func fdFileStat(_ *Call, mod api.Module, stack []uint64) {
+	const size, kind, links = 64, 16, 24
+	switch {
+	case uint32(stack[0]) > fdStderr:
+		fail(stack, errnoBadf)
+	case !mod.Memory().Write(uint32(stack[1]), []byte{kind: typeBlockDevice, links: 1, size - 1: 0}):
+		fail(stack, errnoFault)
+	default:
+		fail(stack, errnoSuccess)
+	}
 }
 
 // hasOpen reports whether a descriptor is one of the three streams and was not closed.

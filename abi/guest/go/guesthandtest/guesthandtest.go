@@ -27,6 +27,7 @@ import (
 	"math"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"runtime"
 	"slices"
 	"strconv"
@@ -78,6 +79,29 @@ type Result struct {
 	Log     []string             // lines such as "INFO greeting Ada"
 }
 
+// export puts values into the environment, except those that it cannot hold, as in a host.
+func export(values map[string]string) (undo func()) {
+	before := map[string]*string{}
+	for name, value := range values {
+		before[name] = nil
+		if old, ok := os.LookupEnv(name); ok {
+			before[name] = &old
+		}
+		if os.Setenv(name, value) != nil {
+			delete(before, name)
+		}
+	}
+	return func() {
+		for name, old := range before { // neither can fail for a name that was set
+			if old == nil {
+				os.Unsetenv(name)
+			} else {
+				os.Setenv(name, *old)
+			}
+		}
+	}
+}
+
 // running is held during a run, because the SDK knows only one host.
 var running sync.Mutex
 
@@ -86,6 +110,8 @@ var running sync.Mutex
 func Run(handle func(*guesthand.Message) error, m Message) (r Result) {
 	running.Lock()
 	defer running.Unlock()
+	defer export(m.Secrets)()
+	defer export(m.Config)()
 	h := &host{m: m, deadline: time.Now().Add(cmp.Or(m.Timeout, 30*time.Second)), state: m.State}
 	defer func() {
 		h.mu.Lock()

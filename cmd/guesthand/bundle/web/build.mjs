@@ -78,8 +78,6 @@ const absent = [
   "dgram",
   "dns",
   "dns/promises",
-  "fs",
-  "fs/promises",
   "http2",
   "inspector",
   "module",

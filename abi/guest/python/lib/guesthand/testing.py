@@ -13,6 +13,7 @@
 from __future__ import annotations
 
 import json
+import os
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -76,7 +77,15 @@ def run(handle: Callable[..., Any], payload: Any = b"", *, headers: Mapping[str,
     host.signals, host.calls = signals or {}, calls
     host.database = database
     host.run = Run(state=state)
-    number = run_handler(handle)
+    before = dict(os.environ)
+    try:
+        for name, value in {**(secrets or {}), **(config or {})}.items():
+            if name and "=" not in name and "\0" not in f"{name}{value}":
+                os.environ[name] = str(value)
+        number = run_handler(handle)
+    finally:
+        os.environ.clear()
+        os.environ.update(before)
     host.run.outcome, host.run.delay = outcomes[number & 255], (number >> 8) / 1000
     return host.run
 

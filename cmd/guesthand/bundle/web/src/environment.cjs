@@ -1,18 +1,21 @@
 // process.env. It asks the host for each variable. So secrets appear when a message begins, and the host knows which
 // settings a durable run depends on.
 
+/** @type {{attribute(name: string): string | undefined}} */
+const sdk = Reflect.get(globalThis, "guesthand");
+
 /** @type {Map<string | symbol, string | undefined>} What the script has set or deleted. */
 const changed = new Map();
 /** @type {Map<string | symbol, string | undefined>} What the top level has set in the absence of a secret. */
 const defaults = new Map();
 
 /** @param {string} attribute @returns {string[]} */
-const names = (attribute) => (guesthand.attribute(attribute) ?? "").split("\0").slice(0, -1);
+const names = (attribute) => (sdk.attribute(attribute) ?? "").split("\0").slice(0, -1);
 
 /** @param {string | symbol} name @returns {string | undefined} */
 function read(name) {
   if (typeof name !== "string" || changed.has(name)) return changed.get(name);
-  return guesthand.attribute(`env.${name}`) ?? defaults.get(name);
+  return sdk.attribute(`env.${name}`) ?? defaults.get(name);
 }
 
 /** @param {string | symbol} name @param {string | undefined} value @returns {boolean} */

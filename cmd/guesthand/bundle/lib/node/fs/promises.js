@@ -1,1 +1,1 @@
-module.exports = require("guesthand:absent")("fs/promises", ["access","copyFile","cp","open","opendir","rename","truncate","rm","rmdir","mkdir","readdir","readlink","symlink","lstat","stat","statfs","link","unlink","chmod","lchmod","lchown","chown","utimes","lutimes","realpath","mkdtemp","writeFile","appendFile","readFile","watch"]);
+module.exports=require("node:fs").promises;

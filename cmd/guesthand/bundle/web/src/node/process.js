@@ -37,6 +37,10 @@ const process = {
   stderr: stream(console.error),
   nextTick: (call, ...args) => queueMicrotask(() => call(...args)),
   cwd: () => "/",
+  chdir: () => {
+    throw new Error("process.chdir is not available: use absolute paths, such as /tmp/NAME");
+  },
+  umask: () => 0o22,
   uptime: () => performance.now() / 1000,
   emitWarning: (warning) => console.warn(warning),
   exit: (code) => {

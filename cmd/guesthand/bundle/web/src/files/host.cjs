@@ -1,0 +1,126 @@
+// The host's /tmp, with Node's errors. files.c in the runtime makes the calls.
+const { Buffer } = require("node:buffer");
+
+/** @typedef {string | Uint8Array | URL} Path */
+/** @type {{file(op: number, path: string, bytes: string | ArrayBufferView, ...numbers: number[]): number}} */
+const host = Reflect.get(globalThis, "guesthand")[Symbol.for("guesthand.runtime")].host;
+
+/** In the order of files.c, by the names that Node's errors have. */
+const calls = "open close read write stat fstat ftruncate mkdir rmdir unlink rename scandir futime".split(" ");
+
+/** @type {Record<string, [number, number, string]>} The numbers of WASI and Linux, and the text. */
+const errors = {
+  EACCES: [2, 13, "permission denied"],
+  EBADF: [8, 9, "bad file descriptor"],
+  EEXIST: [20, 17, "file already exists"],
+  EFBIG: [22, 27, "file too large"],
+  EINVAL: [28, 22, "invalid argument"],
+  EIO: [29, 5, "i/o error"],
+  EISDIR: [31, 21, "illegal operation on a directory"],
+  EMFILE: [33, 24, "too many open files"],
+  ENAMETOOLONG: [37, 36, "name too long"],
+  ENOENT: [44, 2, "no such file or directory"],
+  ENOSPC: [51, 28, "no space left on device"],
+  ENOTDIR: [54, 20, "not a directory"],
+  ENOTEMPTY: [55, 39, "directory not empty"],
+  ENOTSUP: [58, 95, "operation not supported"],
+  EROFS: [69, 30, "read-only file system"],
+};
+
+/** @param {string} code @param {string} syscall @param {string} [path] @returns {NodeJS.ErrnoException} */
+function failure(code, syscall, path) {
+  const [, errno, text] = errors[code];
+  const outside = code === "ENOENT" && path && !path.startsWith("/tmp/") ? " (a handler has files only in /tmp)" : "";
+  const error = new Error(`${code}: ${text}, ${syscall}${path ? ` '${path}'` : ""}${outside}`);
+  return Object.assign(error, { errno: -errno, code, syscall }, path ? { path } : {});
+}
+
+/** @param {string} text @param {string} code @returns {Error} */
+const invalid = (text, code = "ERR_INVALID_ARG_TYPE") => Object.assign(new TypeError(text), { code });
+
+/** @param {Path} path @returns {string} */
+function nameOf(path) {
+  if (path instanceof Uint8Array) path = Buffer.from(path).toString();
+  if (typeof path === "object" && path?.protocol === "file:") path = decodeURIComponent(path.pathname);
+  if (typeof path !== "string") throw invalid("a path must be a string, a Buffer or a file: URL");
+  if (path.includes("\0")) throw invalid("a path must not have null bytes", "ERR_INVALID_ARG_VALUE");
+  return path;
+}
+
+/**
+ * @param {string} name @param {Path} path @param {string | ArrayBufferView} bytes @param {number[]} numbers
+ * @returns {number}
+ */
+function call(name, path, bytes = "", ...numbers) {
+  if (!numbers.every(Number.isInteger)) throw invalid(`fs.${name}: a descriptor, position or size must be an integer`);
+  const n = host.file(calls.indexOf(name), nameOf(path), bytes, ...numbers);
+  if (n < 0) throw failure(Object.keys(errors).find((code) => errors[code][0] === -n) ?? "EIO", name, nameOf(path));
+  return n;
+}
+
+const directory = 3;
+const regular = 4;
+
+class Kind {
+  #type;
+  /** @param {number} type WASI's */
+  constructor(type) { this.#type = type; }
+  isFile() { return this.#type === regular; }
+  isDirectory() { return this.#type === directory; }
+  isCharacterDevice() { return !this.isFile() && !this.isDirectory(); }
+  isBlockDevice() { return false; }
+  isSymbolicLink() { return false; }
+  isFIFO() { return false; }
+  isSocket() { return false; }
+}
+
+class Dirent extends Kind {
+  /** @param {string} name @param {number} type @param {string} folder */
+  constructor(name, type, folder) {
+    super(type);
+    this.name = name;
+    this.parentPath = folder;
+    this.path = folder;
+  }
+}
+
+class Stats extends Kind {
+  ino = 0;
+  size = 0;
+  atimeMs = 0;
+  mtimeMs = 0;
+
+  /** @param {BigInt64Array} record WASI's filestat @param {boolean} [bigint] */
+  constructor([dev, ino, type, nlink, size, atime, mtime, ctime], bigint) {
+    super(Number(type));
+    const mode = this.isDirectory() ? 0o40755 : 0o100644;
+    const blocks = ((size + 4095n) / 4096n) * 8n;
+    const numbers = { dev, ino, mode, nlink, uid: 0, gid: 0, rdev: 0, size, blksize: 4096, blocks };
+    for (const [name, n] of Object.entries(numbers)) Reflect.set(this, name, bigint ? BigInt(n) : Number(n));
+    for (const [name, ns] of Object.entries({ atime, mtime, ctime, birthtime: ctime })) {
+      const ms = Number(ns / 1000n) / 1000;
+      Object.assign(this, { [name]: new Date(ms), [`${name}Ms`]: bigint ? ns / 1000000n : ms });
+      if (bigint) Reflect.set(this, `${name}Ns`, ns);
+    }
+  }
+}
+
+/** Returns what is in an open folder. @param {number} fd @param {string} folder @returns {Dirent[]} */
+function entriesOf(fd, folder) {
+  const head = 24;
+  const b = Buffer.alloc(8192);
+  const entries = [];
+  for (let cookie = 0, used = b.length; used === b.length; ) {
+    used = call("scandir", folder, b, fd, cookie);
+    for (let at = 0; at + head <= used; ) {
+      const end = at + head + b.readUInt32LE(at + 16);
+      if (end > used) break;
+      entries.push(new Dirent(b.toString("utf8", at + head, end), b[at + 20], folder));
+      cookie = b.readUIntLE(at, 6);
+      at = end;
+    }
+  }
+  return entries.sort((x, y) => (x.name < y.name ? -1 : 1));
+}
+
+module.exports = { call, failure, invalid, nameOf, entriesOf, Dirent, Stats };
