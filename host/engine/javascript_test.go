@@ -127,9 +127,13 @@ export default (message) => eval(message.text);`)
 		{`own()`, "a at own (h.js:2)", ""},
 		{`deep(1800)`, "", ""},
 		{`deep(-1)`, "InternalError: stack overflow at deep (h.js:2)", ""},
-		{`void Promise.reject("lost")`, "", "nothing awaited has failed: lost"},
+		{`void Promise.reject("lost")`, "a promise that nothing awaited has failed: lost", ""},
+		{`Promise.reject("lost"); throw "own"`, "own", "nothing awaited has failed: lost"},
+		{`throw { code: 404, message: "no such user" }`, "no such user", ""},
+		{`throw { code: 404 }`, `{"code":404}`, ""},
+		{`try { Math.nope(1) } catch (e) { throw e.stack.split("\n")[0] }`, "TypeError: nope is not a function", ""},
 		{`Promise.reject("caught").catch(() => void AbortSignal.timeout(1000))`, "", ""},
-		{`void fetch("https://a.example/")`, "", "not sent, because nothing awaited them: 1"},
+		{`fetch("https://a.example/"); throw "own"`, "own", "not sent, because nothing awaited them: 1"},
 		{`console.log(new Map([[1, new Set([2])]]))`, "", "[[1,[2]]]"},
 	} {
 		r, log := logged(m, tt.code)
@@ -137,6 +141,37 @@ export default (message) => eval(message.text);`)
 		if r.End.Text != tt.text || !strings.Contains(log, tt.log) || silent && log != "" || strings.Contains(log, "guesthand:") {
 			t.Errorf("%s: %+v, log %.500s", tt.code, r.End, log)
 		}
+	}
+}
+
+func TestScriptSucceedsOnlyWithItsWork(t *testing.T) {
+	e := cachingEngine(t, engine.Options{})
+	w := &web{response: &egress.Response{Status: 500}}
+	script := `const u = "https://a.example/"; export default (message) => eval(message.text);`
+	m := started(t, e, sdk.JavaScript("h.js", []byte(script)), engine.Config{HTTP: w})
+	for _, tt := range []struct {
+		code, outcome, text string
+		requests            int
+	}{
+		{`new Error("returned")`, "retry", "returned", 0},
+		{`Promise.resolve(new Error("a", { cause: guesthand.permanent("b") }))`, "permanent", "a: b", 0},
+		{`(async function* () {})()`, "permanent", "a generator", 0},
+		{`() => {}`, "permanent", "a function", 0},
+		{`fetch(u)`, "retry", "the server answered 500", 1},
+		{`queueMicrotask(() => { throw "early" }); (async () => { for (const n of "12345") await n })()`, "retry", "early", 0},
+		{`[1].forEach(async () => { await fetch(u); await fetch(u) }); void setInterval(() => {}, 1e6)`, "success", "", 2},
+		{`[1].forEach(async () => (await fetch(u)).check())`, "retry", "nothing awaited has failed", 1},
+		{`new Worker("a.js")`, "retry", "'Worker' is not defined, because handlers do not have it", 0},
+	} {
+		w.asked = nil
+		r := run(m, tt.code)
+		if r.End.Word() != tt.outcome || !strings.Contains(r.End.Text, tt.text) || len(w.asked) != tt.requests {
+			t.Errorf("%s: %+v after %d requests", tt.code, r.End, len(w.asked))
+		}
+	}
+	m = load(t, e, sdk.JavaScript("h.js", []byte(`export default async function* () {}`)), engine.Config{})
+	if err := m.Start(t.Context()); err == nil || !strings.Contains(err.Error(), "is a generator") {
+		t.Errorf("the start of a generator: %v", err)
 	}
 }
 

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Builds runtime.wasm from QuickJS 2025-04-26 and the hashes of libmd 1.1.0. The sources come from Debian 13
-# (trixie); to use other ones, set QUICKJS and LIBMD to their folders. Needs apt-get, dpkg-dev, patch, clang 19 or later (for #embed) with lld, and wasi-libc
+# Builds runtime.wasm from QuickJS 2025-04-26, the hashes of libmd 1.1.0, and inflate of zlib 1.3.1. The sources come
+# from Debian 13 (trixie); to use other ones, set QUICKJS, LIBMD and ZLIB to their folders. Needs apt-get, dpkg-dev,
+# patch, clang 19 or later (for #embed) with lld, and wasi-libc
 # (Debian: clang-19 lld-19 libclang-rt-19-dev-wasm32 wasi-libc). Takes half a minute; the result is committed.
 # Set WORK to a folder to keep the sources and the compiled C there. Then a change of a .js file takes a second.
 set -euo pipefail
@@ -8,7 +9,7 @@ cd "$(dirname "$0")"
 CC=${CC:-clang-19}
 
 # The files of the SDK, in the order in which the runtime evaluates them.
-sdk=(errors web crypto loop fetch deprecated sqlvalues sql guesthand)
+sdk=(errors library web crypto loop fetch deprecated sqlvalues sql guesthand)
 
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
@@ -36,6 +37,10 @@ if [ -z "${LIBMD-}" ]; then
 	LIBMD=$work/libmd-1.1.0
 	[ -d "$LIBMD" ] || debian_source libmd=1.1.0-2
 fi
+if [ -z "${ZLIB-}" ]; then
+	ZLIB=$work/zlib-1.3.1
+	[ -d "$ZLIB" ] || debian_source zlib=1:1.3.dfsg+really1.3.1-1
+fi
 quickjs=$scratch/q
 cp -r "$QUICKJS" "$quickjs"
 patch -s -p1 -d "$quickjs" <quickjs.patch
@@ -54,12 +59,14 @@ mkdir "$scratch/include"
 touch "$scratch/include/"{setjmp,config,local-link}.h
 flags=(--target=wasm32-wasi -O2 -w -D_GNU_SOURCE -DCONFIG_VERSION='"2025-04-26"' -DEMSCRIPTEN
 	-DCONFIG_STACK_CHECK -DFE_DOWNWARD=0 -DFE_UPWARD=0 "-ffile-prefix-map=$work=." "-ffile-prefix-map=$scratch=."
-	-I"$scratch/include" -I"$quickjs" -I"$LIBMD/include")
-link=(-mexec-model=reactor -Wl,--wrap=__wasi_clock_time_get -Wl,--strip-all -Wl,-z,stack-size=1048576 -Wl,--stack-first)
+	-I"$scratch/include" -I"$quickjs" -I"$LIBMD/include" -I"$ZLIB" -DZ_SOLO)
+link=(-mexec-model=reactor -Wl,--wrap=__wasi_clock_time_get -Wl,--strip-all -Wl,--compress-relocations
+	-Wl,-z,stack-size=1048576 -Wl,--stack-first)
 
 # An object's name is a hash of everything that it is made from.
 objects=()
-for source in runtime.c "$quickjs"/{libregexp,libunicode,cutils,dtoa}.c "$LIBMD"/src/{md5,sha1,sha2}.c; do
+for source in runtime.c "$quickjs"/{libregexp,libunicode,cutils,dtoa}.c "$LIBMD"/src/{md5,sha1,sha2}.c \
+	"$ZLIB"/{infback,inffast,inftrees,zutil}.c; do
 	sum=$({ echo "$CC ${flags[*]//$scratch/}" && "$CC" "${flags[@]}" -E -P "$source"; } | sha256sum)
 	object=$work/${sum%% *}.o
 	[ -f "$object" ] || "$CC" "${flags[@]}" -c -o "$object" "$source"
@@ -68,8 +75,8 @@ done
 
 for name in "${sdk[@]}"; do
 	printf 'guesthand:%s.js\0%s\0' "$name" "$(<"$name.js")"
-done >"$scratch/sdk"
-printf 'const char sdk[] = {\n#embed "sdk"\n, 0};\n' >"$scratch/sdk.c"
+done | gzip -9n | tail -c +11 >"$scratch/sdk" # without gzip's header
+printf 'const unsigned char sdk[] = {\n#embed "sdk"\n};\nconst unsigned sdk_size = sizeof sdk;\n' >"$scratch/sdk.c"
 "$CC" "${flags[@]}" "${link[@]}" -o runtime.wasm "${objects[@]}" "$scratch/sdk.c"
 chmod 644 runtime.wasm
 ls -l runtime.wasm

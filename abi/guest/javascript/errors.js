@@ -53,11 +53,28 @@
 
   const plain = [Outcome, HostError, ResponseError]; // errors that do not need their name or place
 
+  const lacking = /^'(WebAssembly|Worker|WebSocket|XMLHttpRequest|DOMParser|document|window)' is not defined$/;
+
+  // Returns the text of a thrown value that is not an Error, such as { code: 404, message: "no such user" }.
+  function thrown(value) {
+    const hasText = typeof value.toString === "function" && value.toString !== Object.prototype.toString;
+    if (hasText && !Array.isArray(value)) return String(value);
+    if (typeof value.message === "string" && value.message) return value.message;
+    try {
+      return JSON.stringify(value);
+    } catch (e) { // it contains itself
+      return `an object with ${Object.keys(value).join(", ")}`;
+    }
+  }
+
   // Returns the error text: the messages of the error and its causes.
   function said(e) {
     const all = chain(e);
     const texts = all.map((e) => {
-      if (!(e instanceof Error)) return String(e);
+      if (!(e instanceof Error)) return thrown(e);
+      if (e instanceof ReferenceError && lacking.test(e.message)) {
+        return `${e.name}: ${e.message}, because handlers do not have it (see docs/packages.md)`;
+      }
       if (plain.some((c) => e instanceof c) || e.name === "Error") return e.message;
       return e.message ? `${e.name}: ${e.message}` : e.name;
     });

@@ -105,13 +105,14 @@
     },
   };
 
-  const ownFrames = (stack) => String(stack).split("\n").filter((line) => !line.includes("(guesthand:")).join("\n");
+  const ownFrames = (stack) => String(stack).split("\n")
+    .filter((line) => line.startsWith("    at ") && !line.includes("(guesthand:")).join("\n");
 
   // Replaces values that JSON would show as {}, or refuse.
   function loggable(key, value) {
     if (value instanceof Map || value instanceof Set || value instanceof Headers) return [...value];
     if (value instanceof Error) return said(value);
-    return typeof value === "bigint" ? String(value) : value;
+    return typeof value === "bigint" || value instanceof RegExp ? String(value) : value;
   }
 
   function awaitSignal(name, ms) {
@@ -147,6 +148,8 @@
       if (place === "%%") return "%";
       if (!rest.length) return place;
       const value = rest.shift();
+      if (place === "%i") return String(parseInt(value));
+      if (place === "%j") return JSON.stringify(value, loggable);
       return place === "%c" ? "" : shown(value);
     });
     return [first, ...rest.map(shown)].join(" ");
@@ -154,6 +157,10 @@
   const logger = (level) => (...values) => host.log(level, line(values));
   const log = { debug: logger(-4), info: logger(0), warn: logger(4), error: logger(8) };
   const stopwatches = new Map(); // the times of console.time, by label
+  const counts = new Map(); // of console.count
+  function timeLog(label = "default", ...values) {
+    if (stopwatches.has(label)) log.info(`${label}: ${(host.now() - stopwatches.get(label)).toFixed(3)}ms`, ...values);
+  }
 
   shared.install({
     guesthand: Object.freeze({
@@ -168,7 +175,8 @@
       // For Node's modules that `guesthand build` adds to a script. It is not for handlers.
       [Symbol.for("guesthand.runtime")]: {
         connectDatabase: shared.connectDatabase, askTurn: loop.askTurn, dropTurn: loop.dropTurn,
-        host, shared,
+        host, shared, Message, file: host.file,
+        whenIdle(call) { idle = call; },
         readText: host.readText, writeText: host.writeText, textSize: host.textSize, toHex: host.toHex, fromHex: host.fromHex,
       },
       config: (name) => attribute(`config.${name}`),
@@ -191,8 +199,11 @@
       assert(condition, ...values) { if (!condition) log.error("Assertion failed:", ...values); },
       group: log.info, groupCollapsed: log.info, groupEnd() {}, table: log.info,
       time(label = "default") { stopwatches.set(label, host.now()); },
+      count(label = "default") { log.info(`${label}: ${counts.set(label, (counts.get(label) ?? 0) + 1).get(label)}`); },
+      countReset(label = "default") { counts.delete(label); },
+      timeLog,
       timeEnd(label = "default") {
-        if (stopwatches.has(label)) log.info(`${label}: ${(host.now() - stopwatches.get(label)).toFixed(3)}ms`);
+        timeLog(label);
         stopwatches.delete(label);
       },
     },
@@ -201,6 +212,7 @@
   let outcome; // of the run, undefined while it is running
   let message; // of the run
   let pending = false; // true until the handler's promise is settled
+  let idle; // what to call when there is nothing left to wait for
   let uncaught; // the errors of rejected promises that nothing waits for, by promise
 
   function failed(e) {
@@ -212,7 +224,17 @@
   shared.failed = failed;
 
   function succeeded(value) {
-    if (value instanceof Outcome) return failed(value);
+    if (outcome) return; // a callback has thrown an error already
+    if (typeof value === "object" && value !== null) {
+      if (value instanceof Error) throw value;
+      if (value instanceof Response) value.check();
+      const kind = value[Symbol.toStringTag];
+      if (kind === "Generator" || kind === "AsyncGenerator") {
+        throw new Outcome(12, "the handler has returned a generator, whose code has not run");
+      }
+    } else if (typeof value === "function") {
+      throw new Outcome(12, "the handler has returned a function, whose code has not run");
+    }
     try {
       if (value != null) check("write the result", host.resultWrite(data(value)));
     } catch (e) { // the work is done, and a retry would only do it again
@@ -235,15 +257,25 @@
     failed(e);
   }
 
+  // As in Node, a promise that has failed unnoticed is a failure, unless the script listens for unhandledRejection.
+  function failUncaught() {
+    for (const [promise, e] of uncaught) {
+      uncaught.delete(promise);
+      if (shared.emit?.("unhandledRejection", e, promise)) continue;
+      return failed(new Error("a promise that nothing awaited has failed", { cause: e }));
+    }
+  }
+
   return {
     describe,
     begin(handler) {
       outcome = undefined;
-      loop.reset();
+      if (idle) idle = undefined;
       if (message) Object.setPrototypeOf(message, spent);
       message = new Message();
       payload = undefined;
       try {
+        loop.reset();
         const value = handler(message);
         pending = typeof value?.then === "function";
         if (pending) host.when(value, fulfilled, rejected);
@@ -253,7 +285,11 @@
       }
     },
     outcome() {
-      if (outcome === undefined) return undefined;
+      if (outcome === undefined || (outcome === 0 && loop.owes())) return undefined;
+      if (outcome === 0 && uncaught?.size) {
+        failUncaught();
+        if (outcome === 0) return void loop.nextTick(() => {}); // a listener may have begun more work
+      }
       loop.end();
       uncaught?.forEach((e) => log.warn("a promise that nothing awaited has failed:", e));
       uncaught?.clear();
@@ -267,7 +303,12 @@
     unfinished: () => pending || loop.sending(),
     tickAtStart: loop.tickAtStart,
     tick() {
-      if (!loop.tick()) failed(new Error("the handler's promise is never settled"));
+      if (loop.tick()) return;
+      const call = idle;
+      const errors = [...(uncaught?.values() ?? [])];
+      idle = undefined;
+      if (call) call(errors);
+      else failed(new Error("the handler's promise is never settled", { cause: errors[0] }));
     },
   };
 })

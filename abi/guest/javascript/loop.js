@@ -1,27 +1,72 @@
 // The event loop: timers, and waiting for the host.
-(function (host, shared) {
+
+/**
+ * @typedef {object} Host The runtime's host calls that this file uses.
+ * @property {(ms: number, ids: Int32Array) => number} wait
+ * @property {(level: number, text: string) => void} log
+ * @property {() => unknown} context
+ * @property {(context: unknown) => void} setContext
+ *
+ * @typedef {{loop: unknown, failed(e: unknown): void, install(values: object): void}} Shared
+ *
+ * @typedef {object} Requests What fetch.js provides.
+ * @property {unknown[]} queued The requests that start when the script next waits.
+ * @property {() => boolean} startQueued Returns false if it has settled a promise.
+ * @property {() => void} sendOnly Sends the only request, and waits for its response.
+ * @property {() => void} reset Forgets all requests.
+ */
+(function (/** @type {Host} */ host, /** @type {Shared} */ shared) {
   "use strict";
+
+  /** @typedef {{timer: Timer, at: number, order: number, index: number}} Alarm */
 
   const watched = new Map(); // what to call when the host has an answer, by the host's id
   const turns = new Map(); // functions of sockets that have bytes to send, with the time since when
-  const timers = []; // a binary heap of alarms, the earliest first
+  /** @type {Alarm[]} */
+  const timers = []; // a binary heap, the earliest first
   const alarms = new Map(); // the same alarms, by the id of their timer
+  /** @type {Function[]} */
+  const ticks = []; // of process.nextTick
+  /** @type {Function[]} */
+  const first = []; // what the top level has left for the first message
+  /** @type {Set<number> | undefined} */
+  let late; // the ids of requests that were sent after the handler had returned
   let timerId = 0;
   let alarmCount = 0;
   let used = false; // the lists above may not be empty
-  let requests; // from fetch.js: see serve
+  /** @type {Requests} */
+  let requests;
+
+  // Returns a function that makes a call later, with the stores of AsyncLocalStorage as they are now.
+  function bound(/** @type {Function} */ call, /** @type {unknown} */ self, /** @type {unknown[]} */ args) {
+    if (typeof call !== "function") throw new TypeError(`the callback must be a function, not ${typeof call}`);
+    const context = host.context();
+    return () => {
+      const outer = host.context();
+      host.setContext(context);
+      try {
+        call.apply(self, args);
+      } finally {
+        host.setContext(outer);
+      }
+    };
+  }
+
+  function runTicks() {
+    while (ticks.length) for (const call of ticks.splice(0)) call();
+  }
 
   // ---- Timers
 
-  const compare = (a, b) => a.at - b.at || a.order - b.order;
+  const compare = (/** @type {Alarm} */ a, /** @type {Alarm} */ b) => a.at - b.at || a.order - b.order;
 
-  function put(alarm, index) {
+  function put(/** @type {Alarm} */ alarm, /** @type {number} */ index) {
     timers[index] = alarm;
     alarm.index = index;
   }
 
   // Moves an alarm from index to its place in the heap.
-  function sift(alarm, index) {
+  function sift(/** @type {Alarm} */ alarm, /** @type {number} */ index) {
     for (let up; index > 0 && compare(alarm, timers[(up = (index - 1) >> 1)]) < 0; index = up) put(timers[up], index);
     for (let down; (down = 2 * index + 1) < timers.length; index = down) {
       if (down + 1 < timers.length && compare(timers[down + 1], timers[down]) < 0) down++;
@@ -31,7 +76,7 @@
     put(alarm, index);
   }
 
-  function clear(timer) {
+  function clear(/** @type {unknown} */ timer) {
     const id = Number(timer);
     const alarm = alarms.get(id);
     if (!alarm) return;
@@ -44,10 +89,10 @@
   class Timer {
     id = ++timerId;
     awaited = true; // if it is left at the end, that is probably a mistake
+    /** @param {boolean} repeats @param {Function} call @param {unknown} ms @param {unknown[]} args */
     constructor(repeats, call, ms, args) {
-      if (typeof call !== "function") throw new TypeError(`a timer needs a function, not ${typeof call}`);
       this.repeats = repeats;
-      this.call = () => call.apply(this, args);
+      this.call = bound(call, this, args);
       this.after = Math.max(repeats ? 1 : 0, Number(ms) || 0);
       this.refresh();
     }
@@ -80,7 +125,7 @@
   }
 
   // The clock goes back when a durable handler's sleep is ended early. Timers for the same moment stay due.
-  function keepDue(at) {
+  function keepDue(/** @type {number} */ at) {
     if (timers[1]?.at !== at && timers[2]?.at !== at) return;
     const now = Date.now();
     if (now < at) for (const alarm of timers) if (alarm.at === at) alarm.at = now;
@@ -89,12 +134,13 @@
   // ---- Waiting
 
   // Waits up to ms for an answer of the host, and passes it on. Returns false if there is none.
-  function respond(ms) {
+  function respond(/** @type {number} */ ms) {
     const id = host.wait(ms, watched.size ? Int32Array.from(watched.keys()) : nothing);
     if (!id) return false;
     const call = watched.get(id);
     watched.delete(id);
-    call(id);
+    late?.delete(id);
+    call();
     return true;
   }
   const nothing = new Int32Array(0);
@@ -125,38 +171,58 @@
     else takeTurn();
   }
 
+  function startQueued() {
+    if (!late) return requests.startQueued();
+    const before = new Set(watched.keys());
+    const all = requests.startQueued();
+    for (const id of watched.keys()) if (!before.has(id)) late.add(id);
+    return all;
+  }
+
   shared.loop = {
-    // Connects fetch.js. Its list `queued` has the requests that start when the script next waits. startQueued()
-    // returns false if it has settled a promise. sendOnly() sends the only request and waits. reset() forgets them all.
-    serve(given) {
+    serve(/** @type {Requests} */ given) {
       requests = given;
     },
     // Calls a function once, when the host has the answer for an id.
-    watch(id, call) {
+    watch(/** @type {number} */ id, /** @type {Function} */ call) {
       used = true;
-      watched.set(id, call);
+      watched.set(id, bound(call, undefined, [id]));
     },
-    unwatch: (id) => watched.delete(id),
+    unwatch(/** @type {number} */ id) {
+      late?.delete(id);
+      return watched.delete(id);
+    },
+    // As in Node, the call comes after the reactions to promises that are under way, or right after a timer's function.
+    nextTick(/** @type {Function} */ call, /** @type {unknown[]} */ ...args) {
+      used = true;
+      ticks.push(bound(call, undefined, args));
+    },
+    // Calls a function when the first message begins, or sooner if the top level has nothing else to wait for.
+    atFirstMessage: (/** @type {Function} */ call) => first.push(call),
     // Calls a function when the script next waits, so that a socket sends all writes until then together.
-    askTurn(call) {
+    askTurn(/** @type {Function} */ call) {
       used = true;
       if (!turns.has(call)) turns.set(call, timers.length ? Date.now() : -Infinity);
     },
-    dropTurn: (call) => turns.delete(call),
+    dropTurn: (/** @type {Function} */ call) => turns.delete(call),
     sending: () => turns.size > 0,
+    // Forgets what the last message has left.
     reset() {
-      if (!used && !requests.queued.length) return;
-      used = false;
-      timers.length = 0;
-      alarms.clear();
-      watched.clear();
-      turns.clear();
-      requests.reset();
+      if (used || requests.queued.length) {
+        used = false;
+        late = undefined;
+        timers.length = ticks.length = 0;
+        alarms.clear();
+        watched.clear();
+        turns.clear();
+        requests.reset();
+      }
+      while (first.length) first.shift()?.();
     },
     // Like tick, for the top level of the script. A driver connects there with sockets and timers that do not wait.
-    tickAtStart(waits) {
-      if (turns.size) {
-        takeTurn();
+    tickAtStart(/** @type {boolean} */ waits) {
+      if (ticks.length || turns.size) {
+        (ticks.length ? runTicks : takeTurn)();
         return true;
       }
       if (!waits) return false;
@@ -165,18 +231,29 @@
         timer.close().call();
         return true;
       }
-      return false;
+      const call = first.shift();
+      call?.();
+      return call !== undefined;
     },
     // Lets the script continue with a timer or an answer. Returns false if there is none to wait for.
     tick() {
       try {
-        if (turns.size || timers.length || watched.size || requests.queued.length > 1) {
-          if (requests.startQueued()) (turns.size ? send : wait)();
+        if (ticks.length) runTicks();
+        else if (turns.size || timers.length || watched.size || requests.queued.length > 1) {
+          if (startQueued()) (turns.size ? send : wait)();
+          runTicks();
         } else if (requests.queued.length) requests.sendOnly();
         else return false;
       } catch (e) {
         shared.failed(e);
       }
+      return true;
+    },
+    // Reports whether a handler that has returned has left requests that Node would send, as forEach(async ...) does.
+    owes() {
+      if (!requests.queued.length && !(used && (ticks.length || late?.size))) return false;
+      used = true;
+      late ??= new Set();
       return true;
     },
     // Reports what the handler has not waited for. The host does that for open requests.
@@ -188,11 +265,15 @@
     },
   };
 
+  /** @type {(level: number, what: string, count: number) => void} */
   const unawaited = (level, what, count) => host.log(level, `${what}, because nothing awaited them: ${count}`);
 
   shared.install({
+    /** @type {(call: Function, ms: unknown, ...args: unknown[]) => Timer} */
     setTimeout: (call, ms, ...args) => new Timer(false, call, ms, args),
+    /** @type {(call: Function, ms: unknown, ...args: unknown[]) => Timer} */
     setInterval: (call, ms, ...args) => new Timer(true, call, ms, args),
+    /** @type {(call: Function, ...args: unknown[]) => Timer} */
     setImmediate: (call, ...args) => new Timer(false, call, 0, args),
     clearTimeout: clear,
     clearInterval: clear,

@@ -94,8 +94,9 @@ IMPORT(message_send) int32_t gh_message_send(const void *, size_t, const void *,
 IMPORT(call_start) int32_t gh_call_start(const void *, size_t, const void *, size_t, const void *, size_t, int64_t);
 IMPORT(call_wait) int32_t gh_call_wait(int32_t, void *, size_t);
 
-/* From build.sh: the name and the text of each file of the SDK, each with a zero byte at the end. Then an empty name. */
-extern const char sdk[];
+/* From build.sh, compressed: the name and the text of each file of the SDK, each with a zero byte at the end. */
+extern const uint8_t sdk[];
+extern const unsigned sdk_size;
 
 static JSRuntime *rt;
 static JSContext *ctx;
@@ -305,6 +306,9 @@ static JSValue js_call_wait(JSContext *c, JSValueConst self, int argc, JSValueCo
 }
 
 #include "codec.c"
+#include "files.c"
+#include "language.c"
+#include "library.c"
 #include "promise.c"
 #include "text.c"
 
@@ -324,6 +328,8 @@ static const JSCFunctionListEntry host_functions[] = {
 	JS_CFUNC_DEF("toHex", 3, js_to_hex), JS_CFUNC_DEF("fromHex", 1, js_from_hex),
 	JS_CFUNC_DEF("httpCancel", 1, js_http_cancel), JS_CFUNC_DEF("pending", 0, js_pending), JS_CFUNC_DEF("when", 3, js_when),
 	JS_CFUNC_MAGIC_DEF("fulfill", 2, js_settle, false), JS_CFUNC_MAGIC_DEF("reject", 2, js_settle, true),
+	JS_CFUNC_DEF("context", 0, js_context), JS_CFUNC_DEF("setContext", 1, js_set_context), JS_CFUNC_DEF("memory", 1, js_memory),
+	JS_CFUNC_DEF("setZone", 1, js_set_zone), JS_CFUNC_DEF("unpack", 2, js_unpack), JS_CFUNC_DEF("file", 6, js_file),
 };
 
 /* ---- Start */
@@ -386,7 +392,7 @@ static _Noreturn void die_of_exception(void) {
 static void track_rejection(JSContext *c, JSValueConst promise, JSValueConst reason, BOOL handled, void *opaque) {
 	if (!started) return;
 	JSValue v = call_entry(entry.track, 3, (JSValueConst[]){promise, reason, JS_NewBool(ctx, handled)});
-	if (JS_IsException(v)) JS_FreeValue(ctx, JS_GetException(ctx)); /* out of stack or memory: only a warning is lost */
+	if (JS_IsException(v)) JS_FreeValue(ctx, JS_GetException(ctx)); /* out of stack or memory */
 }
 
 static void run_jobs(void) {
@@ -413,7 +419,10 @@ static void load_sdk(void) {
 	entry.describe = JS_UNDEFINED;
 	JSValue host = JS_NewObject(ctx), shared = JS_NewObject(ctx), made = JS_UNDEFINED;
 	JS_SetPropertyFunctionList(ctx, host, host_functions, countof(host_functions));
-	for (const char *name = sdk, *text; *name; name = text + strlen(text) + 1) {
+	DynBuf files;
+	dbuf_init(&files);
+	if (!inflate_text(&files, &(bytes){sdk, sdk_size})) die("out of memory", 13);
+	for (const char *name = (char *)files.buf, *text; *name; name = text + strlen(text) + 1) {
 		text = name + strlen(name) + 1;
 		JS_FreeValue(ctx, made);
 		JSValue make = JS_Eval(ctx, text, strlen(text), name, JS_EVAL_TYPE_GLOBAL);
@@ -422,6 +431,7 @@ static void load_sdk(void) {
 		if (JS_IsException(made)) die_of_exception();
 		JS_FreeValue(ctx, make);
 	}
+	dbuf_free(&files);
 	entry.describe = JS_GetPropertyStr(ctx, made, "describe");
 	entry.begin = JS_GetPropertyStr(ctx, made, "begin");
 	entry.outcome = JS_GetPropertyStr(ctx, made, "outcome");
@@ -481,19 +491,21 @@ static JSModuleDef *evaluate(const char *script, size_t len) {
 
 static void load_script(void) {
 	const char none[] = "this is the JavaScript runtime without a script: guesthand build attaches one";
-	size_t len;
-	char *script = section("section.guesthand.script", &len);
-	if (!script) die(none, sizeof none - 1);
-	JSModuleDef *module = evaluate(script, len);
-	js_free(ctx, script);
+	script_text = section("section.guesthand.script", &script_size);
+	if (!script_text) die(none, sizeof none - 1);
+	JSModuleDef *module = evaluate(script_text, script_size);
 	JSValue names = JS_GetModuleNamespace(ctx, module);
 	handler = JS_GetPropertyStr(ctx, names, "default");
 	JS_FreeValue(ctx, names);
 	const char no_function[] = "the script exports no default function: export default function (message) {...}";
 	if (!JS_IsFunction(ctx, handler)) die(no_function, sizeof no_function - 1);
+	const char generator[] = "the default export is a generator, so a call would not run its code: remove the *";
+	JSFunctionBytecode *code = JS_GetFunctionBytecode(handler);
+	if (code && code->func_kind & JS_FUNC_GENERATOR) die(generator, sizeof generator - 1);
 }
 
 static int waiting_at_start;
+static JSValue context_at_start;
 
 /* Returns the number of async functions that are waiting. Generators have the same type, but they only continue
  * when they are called. */
@@ -527,11 +539,14 @@ __attribute__((constructor)) static void start(void) {
 	JS_AddIntrinsicTypedArrays(ctx);
 	JS_AddIntrinsicPromise(ctx);
 	JS_AddIntrinsicWeakRef(ctx);
+	JS_SetPropertyFunctionList(ctx, ctx->regexp_ctor, match_properties, countof(match_properties));
 	load_sdk();
 	JS_SetHostPromiseRejectionTracker(rt, track_rejection, NULL);
 	load_script();
 	if (!settle_memory()) die_of_exception();
 	waiting_at_start = waiting();
+	context_at_start = JS_DupValue(ctx, rt->async_context);
+	set_value(ctx, &rt->matched, JS_UNDEFINED); /* or each message would write to its page */
 	started = true;
 }
 
@@ -540,6 +555,7 @@ __attribute__((constructor)) static void start(void) {
 __attribute__((export_name("handle"))) int64_t handle(void) {
 	ctx->random_state = 0; /* each message needs its own random numbers */
 	starved = false;
+	set_value(ctx, &rt->async_context, JS_DupValue(ctx, context_at_start));
 	JS_UpdateStackTop(rt);
 	JSValue v = call_entry(entry.begin, 1, &handler);
 	for (;;) {

@@ -1,5 +1,5 @@
-// The web's API for handlers, without HTTP, which is in fetch.js. Larger and rarely used parts, such as URL, are added
-// by `guesthand build` to the scripts that use them.
+// The web's API for handlers, without HTTP, which is in fetch.js. Larger and rarely used parts, such as URL, come
+// from library.js.
 //
 // Like the other files of the runtime, this one is evaluated to a function. It gets the runtime's host calls, and an
 // object in which the files share functions.
@@ -14,20 +14,26 @@
   };
 
   class DOMException extends Error {
-    constructor(message = "", name = "Error") {
-      super(message);
+    constructor(message = "", options = "Error") {
+      super(message, options);
+      const name = typeof options === "object" ? (options?.name ?? "Error") : options;
       Object.defineProperty(this, "name", { value: name, configurable: true, writable: true });
     }
     get code() {
-      return { DataCloneError: 25, AbortError: 20, TimeoutError: 23, QuotaExceededError: 22 }[this.name] || 0;
+      return (
+        "IndexSize - HierarchyRequest WrongDocument InvalidCharacter - NoModificationAllowed NotFound NotSupported " +
+        "InUseAttribute InvalidState Syntax InvalidModification Namespace InvalidAccess - TypeMismatch Security " +
+        "Network Abort URLMismatch QuotaExceeded Timeout InvalidNodeType DataClone"
+      ).split(" ").findIndex((name) => `${name}Error` === this.name) + 1;
     }
   }
 
   class Event {
-    constructor(type, { cancelable = false } = {}) {
+    constructor(type, { cancelable = false, bubbles = false } = {}) {
       Object.assign(this, {
         type: String(type),
         cancelable,
+        bubbles,
         defaultPrevented: false,
         target: null,
         currentTarget: null,
@@ -53,20 +59,22 @@
   class EventTarget {
     #listeners = []; // {type, call, once}
     addEventListener(type, call, options) {
-      if (!call || this.#listeners.some((l) => l.type === type && l.call === call)) return;
+      if (!call || options?.signal?.aborted || this.#listeners.some((l) => l.type === type && l.call === call)) return;
       this.#listeners.push({ type, call, once: options?.once });
       options?.signal?.addEventListener("abort", () => this.removeEventListener(type, call));
     }
     removeEventListener(type, call) {
-      this.#listeners = this.#listeners.filter((l) => l.type !== type || l.call !== call);
+      const at = this.#listeners.findIndex((l) => l.type === type && l.call === call);
+      if (at >= 0) this.#listeners.splice(at, 1)[0].removed = true;
     }
     dispatchEvent(event) {
       event.target = event.currentTarget = this;
       const { type } = event;
       const calls = this.#listeners.filter((l) => l.type === type);
       if (typeof this[`on${type}`] === "function") calls.push({ call: this[`on${type}`] });
-      for (const { call, once } of calls) {
+      for (const { call, once, removed } of calls) {
         if (event.stopped) break;
+        if (removed) continue;
         if (once) this.removeEventListener(type, call);
         if (typeof call === "function") call.call(this, event);
         else call.handleEvent(event);
@@ -87,6 +95,9 @@
     }
     aborted = false;
     reason = undefined;
+    get [Symbol.toStringTag]() {
+      return "AbortSignal";
+    }
     throwIfAborted() {
       if (this.aborted) throw this.reason;
     }
@@ -163,8 +174,28 @@
     return 0;
   }
 
+  // Decodes invalid UTF-8. As the Encoding standard says, each broken beginning of a character becomes one U+FFFD.
+  function repaired(bytes) {
+    const valid = [];
+    let from = 0;
+    for (let i = 0; i < bytes.length; ) {
+      const start = i;
+      const lead = bytes[i++];
+      if (lead < 0x80) continue;
+      const end = start + (lead > 0xf4 || lead < 0xc2 ? 0 : lead >= 0xf0 ? 4 : lead >= 0xe0 ? 3 : 2);
+      const low = lead === 0xe0 ? 0xa0 : lead === 0xf0 ? 0x90 : 0x80;
+      const high = lead === 0xed ? 0x9f : lead === 0xf4 ? 0x8f : 0xbf;
+      if (bytes[i] >= low && bytes[i] <= high) while (i < end && bytes[i] >> 6 === 2) i++;
+      if (i === end) continue;
+      valid.push(host.readText(bytes, from, start));
+      from = i;
+    }
+    return [...valid, host.readText(bytes, from, bytes.length)].join("\ufffd");
+  }
+
   class TextDecoder {
     #rest = new Uint8Array(0);
+    #begun = false; // a byte order mark counts only at the beginning of a stream
     constructor(label = "utf-8", { fatal = false, ignoreBOM = false } = {}) {
       const encoding = encodings[String(label).trim().toLowerCase()];
       if (!encoding) throw new RangeError(`The encoding ${label} is not available`);
@@ -178,20 +209,19 @@
         : this.encoding === "utf-8"
           ? incomplete(bytes)
           : this.encoding === "utf-16le"
-            ? bytes.length % 2
+            ? (bytes.length % 2) + (bytes[(bytes.length & ~1) - 1] >> 2 === 0x36 ? 2 : 0) // half a surrogate pair
             : 0;
       this.#rest = bytes.slice(bytes.length - keep);
       const text = this.#text(bytes.subarray(0, bytes.length - keep));
-      return !this.ignoreBOM && text.charCodeAt(0) === 0xfeff ? text.slice(1) : text;
+      const marked = !this.#begun && !this.ignoreBOM && text.charCodeAt(0) === 0xfeff;
+      this.#begun = stream && (this.#begun || text !== "");
+      return marked ? text.slice(1) : text;
+    }
+    #invalid() {
+      if (this.fatal) throw new TypeError(`The encoded data was not valid for encoding ${this.encoding}`);
     }
     #text(bytes) {
-      if (this.encoding === "utf-8") {
-        const text = host.text(bytes);
-        if (this.fatal && text.includes("\ufffd") && host.bytes(text).byteLength !== bytes.length) {
-          throw new TypeError("The encoded data was not valid for encoding utf-8");
-        }
-        return text;
-      }
+      if (this.encoding === "utf-8") return host.readText(bytes, 0, bytes.length) ?? this.#invalid() ?? repaired(bytes);
       const units =
         this.encoding === "utf-16le"
           ? Array.from({ length: bytes.length >> 1 }, (_, i) =>
@@ -200,7 +230,8 @@
           : Array.from(bytes, (byte) =>
               byte >= 0x80 && byte < 0xa0 ? upper[byte - 0x80] : String.fromCharCode(byte),
             );
-      return units.join("");
+      const text = units.join("") + (this.encoding === "utf-16le" && bytes.length % 2 ? "\ud800" : "");
+      return text.isWellFormed() ? text : (this.#invalid() ?? text.toWellFormed());
     }
   }
 
@@ -229,6 +260,7 @@
       copies.set(value, copy);
       return copy;
     };
+    if (["Blob", "File", "CryptoKey"].includes(value[Symbol.toStringTag])) return value; // they never change
     if (value instanceof Date) return keep(new Date(value));
     if (value instanceof RegExp) return keep(new RegExp(value.source, value.flags));
     if (primitives.some((type) => value instanceof type)) return keep(Object(value.valueOf()));
@@ -273,7 +305,10 @@
       throw new DOMException(`${Object.prototype.toString.call(value)} could not be cloned.`, "DataCloneError");
     }
     const copy = keep(Array.isArray(value) ? new Array(value.length) : {});
-    for (const key of Object.keys(value)) copy[key] = clone(value[key], copies);
+    for (const key of Object.keys(value)) {
+      if (key === "__proto__") Object.defineProperty(copy, key, { configurable: true, enumerable: true, writable: true });
+      copy[key] = clone(value[key], copies);
+    }
     return copy;
   }
 
@@ -308,10 +343,22 @@
 
   const now = () => host.now();
 
-  Error.captureStackTrace ??= (target) => {
-    const lines = new Error().stack.split("\n").slice(1);
-    Object.defineProperty(target, "stack", { value: lines.join("\n"), configurable: true, writable: true });
+  Error.captureStackTrace ??= (target, above) => {
+    const all = new Error().stack.trimEnd().split("\n").slice(2);
+    const lines = all.slice(all.findIndex((line) => line.startsWith(`    at ${above?.name} (`)) + 1);
+    const value = Error.prepareStackTrace
+      ? Error.prepareStackTrace(target, shared.require("globals/rare").callSites(lines))
+      : [heading(target), ...lines].join("\n");
+    Object.defineProperty(target, "stack", { value, configurable: true, writable: true });
   };
+  function heading(error) {
+    try {
+      return Error.prototype.toString.call(error);
+    } catch (e) { // a getter needs a field that the constructor has not set yet
+      return "Error";
+    }
+  }
+  for (const name of ["dispose", "asyncDispose"]) Symbol[name] ??= Symbol.for(`Symbol.${name}`);
   Error.stackTraceLimit ??= 10;
 
   shared.install({
@@ -337,9 +384,7 @@
       get timeOrigin() {
         return Date.now() - now();
       },
-      mark: () => {},
-      measure: () => {},
-      toJSON: () => ({}),
+      toJSON: () => ({ timeOrigin: performance.timeOrigin }),
     },
   });
 });
