@@ -33,6 +33,8 @@ type HTTP struct {
 	Calls       int    // requests in one run
 	Connections int    // to one server
 	Timeout     time.Duration
+	// Upload and Download are the largest bodies that stream, in bytes.
+	Upload, Download int64
 	// PEM is the content of Roots. It is here so that Diff sees a change of the file.
 	PEM string
 
@@ -78,7 +80,8 @@ func (h HTTP) Pool() *x509.CertPool {
 
 // DefaultHTTP returns the defaults of an http table. They allow no server.
 func DefaultHTTP() HTTP {
-	return HTTP{Request: 8 << 20, Response: 8 << 20, Calls: 100, Connections: maxConcurrency}
+	return HTTP{Request: 8 << 20, Response: 8 << 20, Calls: 100, Connections: maxConcurrency,
+		Upload: 16 << 30, Download: 16 << 30}
 }
 
 // httpGrants reads http = { ... }.
@@ -96,6 +99,7 @@ func httpGrants(p **HTTP) setter {
 			"roots":         certificateFile(&h.Roots, &h.PEM, "ca.pem"),
 			"request":       size(&h.Request, 1, maxBytes),
 			"response":      size(&h.Response, 1, maxBytes),
+			"stream":        size(&h.Download, 1, 1<<40),
 			"calls":         integer(&h.Calls, 1, 10000),
 			"connections":   integer(&h.Connections, 1, maxConcurrency),
 			"timeout":       optional(&h.Timeout, duration(&h.Timeout)),
@@ -103,6 +107,7 @@ func httpGrants(p **HTTP) setter {
 		if _, table := n.v.(map[string]any); table && !given["allow"] && !given["aws"] {
 			n.fail(`has no allow, so it allows nothing; write allow = ["api.example.com"], or remove it`)
 		}
+		h.limitStreams(given)
 		h.checkLiterals(n.key("allow"), h.Allow...)
 		if h.AWS != nil && h.AWS.Endpoint != nil {
 			h.checkLiterals(n.key("aws", "endpoint"), *h.AWS.Endpoint)
@@ -111,6 +116,20 @@ func httpGrants(p **HTTP) setter {
 		h.checkNamed(n.key("inject"), maps.Keys(h.Inject))
 		h.checkNamed(n.key("certificates"), maps.Keys(h.Certificates))
 		*p = &h
+	}
+}
+
+// limitStreams keeps the limits that an operator has set for all bodies, unless streams have their own.
+func (h *HTTP) limitStreams(given map[string]bool) {
+	if given["stream"] {
+		h.Upload = h.Download
+		return
+	}
+	if given["request"] {
+		h.Upload = int64(h.Request)
+	}
+	if given["response"] {
+		h.Download = int64(h.Response)
 	}
 }
 

@@ -8,8 +8,10 @@
 package egress
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
+	"io"
 	"net"
 	"net/http"
 	"net/netip"
@@ -46,14 +48,28 @@ type Request struct {
 	// Reserve is asked before Do takes that many more bytes for a large body. If it returns false, the request fails
 	// with ErrUnavailable. It may be nil.
 	Reserve func(size int) bool
+
+	Style       Style
+	NoRedirects bool // a redirect is returned like any other response
+	// Upload takes the place of Body if it is not nil. Length is its size, or -1. The end of ctx and
+	// Close must interrupt its Read.
+	Upload io.ReadCloser
+	Length int64
+	// Stream allows a Response with a Rest. A body of up to Ahead bytes is still read whole.
+	Stream bool
+	Ahead  int
 }
 
-// Response is a server's complete response.
+// Response is a server's response.
 type Response struct {
 	Status int // at least 200
 	// Header has canonical names.
 	Header http.Header
 	Body   []byte
+	// Rest is nil unless the body goes on. Close it. It ends with the ctx of Do, and has the same errors.
+	Rest     io.ReadCloser
+	Location string // the URL that redirects have led to, or ""
+	Reason   string // the text after the status, unless it is the usual one
 }
 
 // Options configures a Client. The zero value allows no request.
@@ -68,9 +84,11 @@ type Options struct {
 	// MaxRequest and MaxResponse limit the size of bodies, in bytes. The response's size counts
 	// after decompression. Default: 8 MiB.
 	MaxRequest, MaxResponse int
-	Timeout                 time.Duration // of one request with its redirects; 0: only ctx's deadline
-	MaxConnections          int           // to one server, and idle ones in all; default: 10000
-	Resolver                *net.Resolver // nil: the system's
+	// MaxUpload and MaxDownload do the same for bodies that stream. Default: MaxRequest and MaxResponse.
+	MaxUpload, MaxDownload int64
+	Timeout                time.Duration // of one request with its redirects; 0: only ctx's deadline
+	MaxConnections         int           // to one server, and idle ones in all; default: 10000
+	Resolver               *net.Resolver // nil: the system's
 	// OnCall is called after each request. result is the class of the status ("2xx" to "5xx"),
 	// "refused" if the request was not granted or malformed, or "failed". May be nil.
 	OnCall func(result string)
@@ -99,6 +117,8 @@ func (o Options) withDefaults() Options {
 	}
 	def(&o.MaxRequest, 8<<20)
 	def(&o.MaxResponse, 8<<20)
+	o.MaxUpload = cmp.Or(o.MaxUpload, int64(o.MaxRequest))
+	o.MaxDownload = cmp.Or(o.MaxDownload, int64(o.MaxResponse))
 	def(&o.MaxConnections, 10000)
 	if o.OnCall == nil {
 		o.OnCall = func(string) {}

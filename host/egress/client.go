@@ -1,11 +1,9 @@
 package egress
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"net/http"
 	"net/url"
@@ -17,7 +15,6 @@ import (
 
 // Fixed limits.
 const (
-	maxRedirects      = 10
 	maxHeaders        = 100       // lines of a request
 	maxHeaderBytes    = 64 << 10  // in bytes, of a request
 	maxResponseHeader = 128 << 10 // in bytes, of each response, including redirects and 1xx
@@ -70,63 +67,53 @@ func (c *Client) do(ctx context.Context, r Request) (*Response, error) {
 	if r.Copied != nil {
 		r.Copied()
 	}
+	cancel := context.CancelFunc(func() {})
 	if c.o.Timeout > 0 {
-		ctx, cancel := context.WithTimeout(ctx, c.o.Timeout)
-		defer cancel()
+		ctx, cancel = context.WithTimeout(ctx, c.o.Timeout)
 		req = req.WithContext(ctx)
+		if r.Upload != nil { // net/http does not return while it waits for the body
+			context.AfterFunc(ctx, func() { r.Upload.Close() })
+		}
 	}
-	res, err := c.send(req)
+	response, err := c.exchange(req, &r)
+	if err == nil && response.Rest != nil {
+		response.Rest = &restOfBody{c, response.Rest, cancel}
+		return response, nil
+	}
+	defer cancel()
+	if err != nil && r.Upload != nil && ctx.Err() != nil {
+		err = ctx.Err() // and not the error of the closed body
+	}
 	if err != nil {
 		return nil, c.failure(err)
 	}
-	defer res.Body.Close()
+	return response, nil
+}
+
+// exchange sends a request, and reads the response as far as r asks for it.
+func (c *Client) exchange(req *http.Request, r *Request) (*Response, error) {
+	decodes := r.Style.negotiate(req.Header)
+	res, location, err := c.send(req, r)
+	if err != nil {
+		return nil, err
+	}
+	response := &Response{Status: res.StatusCode, Header: res.Header, Location: location}
+	_, reason, _ := strings.Cut(res.Status, " ")
+	if reason != http.StatusText(res.StatusCode) && ValidHeaderValue(reason) {
+		response.Reason = reason
+	}
 	if res.StatusCode < http.StatusOK { // a protocol switch, or nonsense below 100
-		return nil, fmt.Errorf("%w: %s answered with status %d", ErrUnavailable, res.Request.URL.Host, res.StatusCode)
+		err = fmt.Errorf("%w: %s answered with status %d", ErrUnavailable, res.Request.URL.Host, res.StatusCode)
+	} else if decodes {
+		err = decode(res)
 	}
-	body, err := c.read(res, r)
-	if err != nil {
-		return nil, c.failure(err)
+	if err == nil {
+		response.Body, response.Rest, err = c.responseBody(res, r)
 	}
-	return &Response{Status: res.StatusCode, Header: res.Header, Body: body}, nil
-}
-
-// read reads the body. A compressed body can be larger than its stated length.
-func (c *Client) read(res *http.Response, r Request) ([]byte, error) {
-	if res.ContentLength > int64(c.o.MaxResponse) && res.Request.Method != http.MethodHead {
-		return nil, c.tooLarge(res)
+	if response.Rest == nil {
+		res.Body.Close()
 	}
-	if res.Body == http.NoBody {
-		return []byte{}, nil
-	}
-	body := make([]byte, 0, min(max(res.ContentLength, 0), smallBody)+bytes.MinRead)
-	for {
-		n, err := res.Body.Read(body[len(body):cap(body)])
-		body = body[:len(body)+n]
-		switch {
-		case len(body) > c.o.MaxResponse:
-			return nil, c.tooLarge(res)
-		case err == io.EOF: //nolint:errorlint // a reader does not wrap its end
-			return body, nil
-		case err != nil:
-			return nil, err
-		case len(body) < cap(body):
-			continue
-		}
-		size := min(max(2*len(body), int(res.ContentLength)), c.o.MaxResponse) + 1 // one more, to find the end
-		// The old buffer stays reserved too: it takes memory until the next garbage collection.
-		if size > smallBody && !r.reserve(size) {
-			return nil, errNoMemory
-		}
-		body = append(make([]byte, 0, size), body...)
-	}
-}
-
-var errNoMemory = fmt.Errorf("%w: the host has no memory for the body", ErrUnavailable)
-
-func (r *Request) reserve(size int) bool { return r.Reserve == nil || r.Reserve(size) }
-
-func (c *Client) tooLarge(res *http.Response) error {
-	return fmt.Errorf("%w: the response of %s is over %d bytes (http.response)", ErrTooLarge, res.Request.URL.Host, c.o.MaxResponse)
+	return response, err
 }
 
 // request turns the guest's request into one of net/http. The guard then decides whether to send
@@ -146,19 +133,12 @@ func (c *Client) request(ctx context.Context, r Request) (*http.Request, error) 
 	if err != nil {
 		return nil, err
 	}
-	if len(r.Body) > smallBody && !r.reserve(len(r.Body)) {
-		return nil, errNoMemory
-	}
-	var body io.Reader
-	if len(r.Body) > 0 { // the transport may still read the body after the request was given up
-		body = bytes.NewReader(bytes.Clone(r.Body))
-	}
-	req, err := http.NewRequestWithContext(ctx, r.Method, r.URL, body)
+	u, err := r.Style.parse(r.URL, nil)
 	if err != nil {
-		return nil, fmt.Errorf("%w: invalid URL", ErrMalformed) // err contains the URL
+		return nil, err
 	}
-	req.Header = header
-	return req, nil
+	req := (&http.Request{Method: r.Method, URL: u, Host: u.Host, Header: header}).WithContext(ctx)
+	return req, c.requestBody(req, &r)
 }
 
 // noMethods are not allowed: their response repeats the request with injected headers, or they open

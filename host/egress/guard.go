@@ -5,55 +5,8 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
-	"net/url"
 	"strings"
 )
-
-// guard is a transport that checks every request before it is sent, including those that follow a
-// redirect.
-type guard struct{ c *Client }
-
-// send sends a request. Only if the response is a redirect does net/http's client take over. It
-// would copy every request, and most need no redirect.
-func (c *Client) send(req *http.Request) (*http.Response, error) {
-	res, err := guard{c}.RoundTrip(req)
-	if err != nil || res.StatusCode/100 != 3 {
-		return res, err
-	}
-	follow := http.Client{Transport: &answered{guard{c}, res}, CheckRedirect: checkRedirect}
-	return follow.Do(req)
-}
-
-// answered is a guard that already has the response to the first request.
-type answered struct { // nil after it was returned
-	guard
-	first *http.Response // nil once it was given
-}
-
-// RoundTrip implements http.RoundTripper. It is not called concurrently.
-func (a *answered) RoundTrip(req *http.Request) (*http.Response, error) {
-	if a.first == nil {
-		return a.guard.RoundTrip(req)
-	}
-	first := a.first
-	a.first = nil
-	return first, nil
-}
-
-// RoundTrip implements http.RoundTripper.
-func (g guard) RoundTrip(req *http.Request) (*http.Response, error) {
-	res, err := g.c.sendGuarded(req)
-	if err != nil {
-		return nil, err
-	}
-	// Check Location here: the client's own error for a bad one would repeat it.
-	if location := res.Header.Get("Location"); location != "" && res.StatusCode/100 == 3 {
-		if _, err := url.Parse(location); err != nil {
-			return nil, errors.Join(fmt.Errorf("%w: %s redirects to an invalid URL", ErrUnavailable, req.URL.Host), res.Body.Close())
-		}
-	}
-	return res, nil
-}
 
 // sendGuarded sends a request if it is allowed, with the secrets that the host has for its server.
 func (c *Client) sendGuarded(req *http.Request) (*http.Response, error) {
@@ -166,27 +119,4 @@ func (c *Client) allowed(server Target) bool {
 		}
 	}
 	return false
-}
-
-// credentials are headers of the guest that must not be sent to another server after a redirect.
-var credentials = []string{"Authorization", "Cookie", "Cookie2", "Www-Authenticate"}
-
-// checkRedirect decides whether to follow a redirect. The guard checks its target afterwards.
-func checkRedirect(req *http.Request, via []*http.Request) error {
-	last := via[len(via)-1]
-	switch {
-	case len(via) > maxRedirects:
-		return fmt.Errorf("%w: more than %d redirects", ErrUnavailable, maxRedirects)
-	case last.URL.Scheme == "https" && req.URL.Scheme != "https":
-		return fmt.Errorf("%w: a redirect from https to %.10q", ErrNotGranted, req.URL.Scheme)
-	}
-	req.Header.Del("Referer") // the previous URL may contain secrets
-	for _, before := range via {
-		if before.URL.Scheme != req.URL.Scheme || before.URL.Host != req.URL.Host {
-			for _, name := range credentials {
-				req.Header.Del(name)
-			}
-		}
-	}
-	return nil
 }

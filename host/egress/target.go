@@ -257,7 +257,7 @@ func canonical(u *url.URL) (Target, error) {
 	switch {
 	case t.scheme != "http" && t.scheme != "https":
 		return t, fmt.Errorf("%w: the scheme %.20q is neither http nor https", ErrNotGranted, u.Scheme)
-	case u.Opaque != "" || u.Host == "":
+	case u.Host == "":
 		return t, fmt.Errorf("%w: the URL has no host", ErrMalformed)
 	case u.User != nil:
 		return t, fmt.Errorf("%w: the URL has a user in it; send an Authorization header", ErrMalformed)
@@ -275,6 +275,5 @@ func canonical(u *url.URL) (Target, error) {
 		u.Host = t.hostPort()
 	}
 	u.Fragment, u.RawFragment = "", ""
-	u.RawQuery = strings.ReplaceAll(u.RawQuery, " ", "%20") // net/http sends a space unchanged, and it would end the URL
 	return t, nil
 }

@@ -247,7 +247,7 @@ func (c *Call) leave(x *exchange) {
 	}
 	c.closeCall(x)
 	c.release(&x.Exchange.Exchange)
-	if t := c.run.tape; t != nil && !x.accepted {
+	if t := c.run.tape; t != nil && !x.accepted && x.Op.Taped() {
 		t.Left(&x.Exchange)
 	}
 }

@@ -123,7 +123,7 @@ func (c *Call) noteBucket(r *tape.Record) {
 }
 
 func (c *Call) observeReleased(x *exchange, began time.Time, err error) {
-	if c.OnHTTP == nil || x.Kind != web.Kind {
+	if c.OnHTTP == nil || x.Kind != web.Kind || !x.Op.Taped() {
 		return
 	}
 	status := 0

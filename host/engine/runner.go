@@ -40,6 +40,14 @@ func (r *runner) Bucket() drivers.Bucket { return r.Input.Bucket }
 func (r *runner) Seat() Seat             { return r.Input.Seat }
 func (r *runner) Taped() bool            { return r.run.tape != nil }
 
+func (r *runner) MayStream(k *capability.Kind) bool {
+	return r.Journal == nil && r.Replay == nil && !r.run.m.cfg.Durable && (r.StandIn == nil || !r.StandIn.Has(k.Name))
+}
+
+func (r *runner) GiveUpRecord(why string) { r.run.tape.GiveUp(why) }
+func (r *runner) Hold(size int) bool      { return r.run.instance.memory.holdBody(uint64(size)) }
+func (r *runner) Drop(size int)           { r.run.instance.memory.dropBody(uint64(size)) }
+
 func (r *runner) Kept(k *capability.Kind) *any {
 	inst := r.run.instance
 	if !r.run.m.reuse || inst == nil {

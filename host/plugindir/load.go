@@ -88,6 +88,8 @@ func WithHTTP(c engine.Config, h config.Handler, onCall func(job, result string)
 		Roots:          h.HTTP.Pool(),
 		MaxRequest:     h.HTTP.Request,
 		MaxResponse:    h.HTTP.Response,
+		MaxUpload:      h.HTTP.Upload,
+		MaxDownload:    h.HTTP.Download,
 		Timeout:        h.HTTP.Timeout,
 		MaxConnections: h.HTTP.Connections,
 		PerServer:      h.HTTP.PerServer,

@@ -59,6 +59,8 @@ type Exchange struct {
 	// Expired is set by Do if the other side refused credentials. It has their values, so that a durable run can find the
 	// earlier answer that they came from.
 	Expired []string
+	// Own is what Admit leaves for Do. No tape has it.
+	Own any
 	// Cut is set by Fill if the answer did not fit. The guest then asks again.
 	Cut bool
 }

@@ -82,8 +82,8 @@ const (
 	Waits
 	// Deferred calls add to the run's result, and the host carries them out after a success. Nothing notes them one by one.
 	Deferred
-	// Relays is for a call that only carries others: its Do makes them through the Run, and those are noted. It also works
-	// while an instance starts.
+	// Relays is for a call that only carries others, or a part of one. Those others are noted. It also works while an
+	// instance starts.
 	Relays
 )
 

@@ -1,6 +1,7 @@
 package capability
 
 import (
+	"context"
 	"log/slog"
 	"sync"
 
@@ -42,6 +43,19 @@ type Run interface {
 	Await(x *Exchange, text string) ([]byte, error)
 
 	Guest
+	Streams
+}
+
+// Streams is the part of a Run for transfers that go on between calls. Their Session must be a Holder, and end them.
+type Streams interface {
+	// MayStream reports whether the run may do what no tape can repeat. It must call GiveUpRecord when it does.
+	MayStream(k *Kind) bool
+	GiveUpRecord(why string)
+	// Context ends with the run.
+	Context() context.Context
+	// Hold reports whether the host has that many more bytes for the run, until Drop. Any goroutine may call these two.
+	Hold(size int) bool
+	Drop(size int)
 }
 
 // Guest is the part of a Run that only an Import needs.

@@ -249,6 +249,13 @@ func (t *Tape) giveUp(why string) {
 	}
 }
 
+// GiveUp is giveUp for a run that does something which no tape can repeat. t may be nil.
+func (t *Tape) GiveUp(why string) {
+	if t != nil {
+		t.giveUp(why)
+	}
+}
+
 // grow counts n more bytes and reports whether the record has room for them.
 func (t *Tape) grow(n int) bool {
 	t.size += n

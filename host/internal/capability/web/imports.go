@@ -106,6 +106,10 @@ func parseRequest(head string) (r capability.Call, ok bool) {
 		if line == "" {
 			continue
 		}
+		if words, ok := strings.CutPrefix(line, optionsName+":"); ok {
+			r.Header[optionsName] = append(r.Header[optionsName], words)
+			continue
+		}
 		name, value, found := strings.Cut(line, ":")
 		if !found {
 			return r, false
@@ -122,9 +126,11 @@ func (s *session) httpHeaderRead(params []uint64) int32 {
 	}
 	value, ok := "", false
 	switch a := s.response(); {
+	case string(name) == errorName && s.latest != nil && s.latest.Err != nil:
+		value, ok = systemCode(s.latest.Err)
 	case a == nil || len(name) > capability.MaxHead:
 	case len(name) == 0:
-		value, ok = capability.HeaderLines(a.Header), true
+		value, ok = headerLines(s.latest), true
 	default:
 		value, ok = headerValue(a.Header, string(name))
 	}
@@ -191,6 +197,9 @@ func ExtismRequest(r capability.Run, head, body []byte) (*capability.Answer, err
 	for name, value := range in.Headers {
 		c.Header.Set(name, value)
 	}
+	if c.Header[optionsName] != nil {
+		return nil, fmt.Errorf("%w: %q is not a header name", capability.ErrMalformed, optionsName)
+	}
 	x := r.Do(s.kind, request, c)
 	s.keep(x)
 	return x.Answer, x.Err
@@ -204,7 +213,7 @@ func ExtismHeaders(r capability.Run) ([]byte, error) {
 		return nil, nil
 	}
 	headers := map[string]string{}
-	for name, values := range a.Header {
+	for name, values := range ofServer(a.Header) {
 		headers[strings.ToLower(name)] = strings.Join(values, ",")
 	}
 	return json.Marshal(headers)

@@ -3,6 +3,7 @@ package web
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -16,17 +17,19 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/egress"
 	"github.com/guesthand/guesthand/host/internal/capability"
+	"github.com/guesthand/guesthand/host/internal/tape"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
 // Kind describes the capability.
 var Kind = &capability.Kind{
-	Name: "http", Key: "http", Ops: []*capability.Op{request}, Imports: imports, Begin: begin,
+	Name: "http", Key: "http", Imports: imports, Begin: begin,
+	Ops:       []*capability.Op{request, readPiece, readRest, beginUpload, writePiece, closeBody},
 	Passwords: []string{"access_token", "refresh_token", "id_token"}, // as OAuth servers return them
 	Words:     `\bfetch(_async)?\b|(?m)^\s*(import|from) +(urllib\.request|http\.client|requests|httpx)\b`,
 }
 
-// request is the only Op. The name of a call is its method.
+// request is the Op that tapes have. The name of a call is its method.
 var request = &capability.Op{Effect: capability.Writes, OnlyReads: onlyReads, Concurrent: true, Span: span,
 	Received: func(a *capability.Answer) { retryAfterInSeconds(a.Header, time.Now()) }}
 
@@ -49,6 +52,8 @@ type session struct {
 	run     capability.Run
 	grant   *Grant // nil: not granted
 	durable bool
+	taped   bool
+	bodies  bodies
 	calls   atomic.Int64
 	warned  bool
 	latest  *capability.Exchange // the one whose response the guest can read, or nil
@@ -56,7 +61,7 @@ type session struct {
 
 func begin(k *capability.Kind, r capability.Run, grant any) capability.Session {
 	g, _ := grant.(*Grant)
-	return &session{kind: k, run: r, grant: g, durable: r.Durable()}
+	return &session{kind: k, run: r, grant: g, durable: r.Durable(), taped: r.Taped()}
 }
 
 func onlyReads(c *capability.Call) bool {
@@ -65,11 +70,28 @@ func onlyReads(c *capability.Call) bool {
 
 // Admit implements capability.Session.
 func (s *session) Admit(x *capability.Exchange) error {
-	s.passTrace(x.Header)
 	switch {
+	case s.run.Starting():
+		return fmt.Errorf("%w while an instance starts", capability.ErrNotGranted)
 	case s.grant == nil:
 		return fmt.Errorf("%w: the handler has no http.allow", capability.ErrNotGranted)
-	case s.durable: // answers from the journal do not count, so Do does it
+	case x.Op != request:
+		return s.admitPiece(x)
+	}
+	s.passTrace(x.Header)
+	if x.Header[optionsName] != nil {
+		o, err := s.takeOptions(x.Header)
+		if err != nil {
+			return err
+		}
+		x.Own = o
+		if o.upload != nil {
+			if err := o.upload.end(x); err != nil || o.upload.stream != nil { // which was counted when it began
+				return err
+			}
+		}
+	}
+	if s.durable { // answers from the journal do not count, so Do does it
 		return nil
 	}
 	return s.count()
@@ -77,9 +99,13 @@ func (s *session) Admit(x *capability.Exchange) error {
 
 func (s *session) count() error {
 	if s.calls.Add(1) > int64(s.grant.Calls) {
-		return fmt.Errorf("%w: a run may make only %d requests (http.calls)", capability.ErrTooLarge, s.grant.Calls)
+		return s.tooMany()
 	}
 	return nil
+}
+
+func (s *session) tooMany() error {
+	return fmt.Errorf("%w: a run may make only %d requests (http.calls)", capability.ErrTooLarge, s.grant.Calls)
 }
 
 // keyHeader tells a server that requests are the same. See draft-ietf-httpapi-idempotency-key-header.
@@ -87,6 +113,10 @@ const keyHeader = "Idempotency-Key"
 
 // Do implements capability.Session.
 func (s *session) Do(ctx context.Context, x *capability.Exchange) (capability.Answer, error) {
+	if x.Op != request {
+		piece, err := s.doPiece(ctx, x)
+		return capability.Answer{Body: piece}, err
+	}
 	var credentials []string
 	if s.durable {
 		if err := s.count(); err != nil {
@@ -97,15 +127,62 @@ func (s *session) Do(ctx context.Context, x *capability.Exchange) (capability.An
 	if x.Key != "" && x.Header.Get(keyHeader) == "" {
 		x.Header.Set(keyHeader, x.Key)
 	}
-	r, err := s.grant.Client.Do(ctx,
-		egress.Request{Method: x.Name, URL: x.Target, Header: x.Header, Body: x.Body, Copied: x.Copied, Reserve: x.Reserve})
+	r, cancel, err := s.send(ctx, x)
 	if err != nil {
+		cancel()
 		return capability.Answer{}, err
 	}
 	if r.Status == http.StatusUnauthorized || r.Status == http.StatusForbidden {
 		x.Expired = credentials
 	}
-	return capability.Answer{Status: r.Status, Header: r.Header, Body: r.Body}, nil
+	a := answerOf(r)
+	if r.Rest == nil {
+		cancel()
+	} else {
+		s.receive(&a, x.ID, r.Rest, cancel)
+	}
+	return a, nil
+}
+
+// send makes a request. The rest of its response goes on after ctx has ended, until cancel or the end of the run.
+func (s *session) send(ctx context.Context, x *capability.Exchange) (*egress.Response, context.CancelFunc, error) {
+	o, ok := x.Own.(*options)
+	if !ok {
+		o = new(options)
+	}
+	if o.upload != nil && o.upload.stream != nil {
+		if x.Copied != nil {
+			x.Copied()
+		}
+		return o.upload.finish(ctx)
+	}
+	r := o.request(&x.Call)
+	r.Copied, r.Reserve = x.Copied, x.Reserve
+	if !o.stream || o.run == nil {
+		response, err := s.grant.Client.Do(ctx, r)
+		if o.stream && errors.Is(err, capability.ErrTooLarge) {
+			err = s.whyWhole(err)
+		}
+		return response, func() {}, err
+	}
+	r.Stream = true
+	if s.taped {
+		r.Ahead = tape.MaxRecord
+	}
+	lasting, cancel := context.WithCancel(o.run)
+	if ctx != o.run {
+		defer context.AfterFunc(ctx, cancel)()
+	}
+	response, err := s.grant.Client.Do(lasting, r)
+	return response, cancel, err
+}
+
+// whyWhole explains the error for a body that would have streamed in another run.
+func (s *session) whyWhole(err error) error {
+	if s.durable {
+		return fmt.Errorf("%w; a durable handler does not stream, so leave large files to another job", err)
+	}
+	return err
 }
 
 var credentialName = regexp.MustCompile(`(?i)auth|token|session|cookie|api.?key`)
@@ -132,19 +209,29 @@ func credentialsOf(c *capability.Call) (found []string) {
 // Answered implements capability.Session. Only a run's first failure is a warning, because a guest may try again many
 // times. Of the URL, a log line contains only the host.
 func (s *session) Answered(x *capability.Exchange) {
+	if s.taped && x.Answer != nil && x.Answer.Header[bodyName] != nil {
+		s.run.GiveUpRecord(notRecorded)
+	}
 	switch {
-	case x.Err != nil:
-		level := slog.LevelDebug
-		if !s.warned {
-			s.warned = true
-			level = slog.LevelWarn
+	case x.Op != request:
+		if x.Err != nil && !errors.Is(x.Err, capability.ErrLeft) {
+			s.run.Log(s.failureLevel(), "transfer of an HTTP body failed", slog.Any(logkey.Error, x.Err))
 		}
-		s.run.Log(level, "HTTP request failed",
+	case x.Err != nil:
+		s.run.Log(s.failureLevel(), "HTTP request failed",
 			slog.String("method", x.Name), slog.String("host", hostOf(x.Target)), slog.Any(logkey.Error, x.Err))
 	case x.Answer.Status >= http.StatusBadRequest || s.run.Debugs(): // if the run fails, its log shows which server refused
 		s.run.Log(slog.LevelDebug, "HTTP response", slog.String("method", x.Name), slog.String("host", hostOf(x.Target)),
 			slog.Int("status", x.Answer.Status), slog.Duration(logkey.Duration, x.Took))
 	}
+}
+
+func (s *session) failureLevel() slog.Level {
+	if s.warned {
+		return slog.LevelDebug
+	}
+	s.warned = true
+	return slog.LevelWarn
 }
 
 // passTrace adds the message's trace to the request, unless the guest has set one.
@@ -166,11 +253,18 @@ const maxLogHost = 260 // a name of at most 253 letters, and a port
 
 // hostOf returns the host of a URL, for the log. The path and the query may be confidential.
 func hostOf(raw string) string {
-	u, err := url.Parse(raw)
+	u, err := serverOf(raw)
 	if err != nil {
 		return ""
 	}
 	return strings.ToValidUTF8(u.Host[:min(len(u.Host), maxLogHost)], "")
+}
+
+// serverOf parses a URL without its path, which net/url may refuse although it can be sent.
+func serverOf(raw string) (*url.URL, error) {
+	scheme, rest, _ := strings.Cut(raw, "://")
+	server, _, _ := strings.Cut(rest, "/")
+	return url.Parse(scheme + "://" + server)
 }
 
 // span leaves out the path and the query, which may hold secrets.
@@ -179,7 +273,7 @@ func span(c *capability.Call) []slog.Attr {
 	if c.Answer != nil {
 		attrs = append(attrs, slog.Int("http.response.status_code", c.Answer.Status))
 	}
-	u, err := url.Parse(c.Target)
+	u, err := serverOf(c.Target)
 	if err != nil {
 		return append(attrs, slog.String("server.address", ""))
 	}

@@ -1,0 +1,87 @@
+package egress
+
+import (
+	"bufio"
+	"compress/flate"
+	"compress/gzip"
+	"compress/zlib"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+)
+
+// negotiate sets a request's Accept-Encoding. It reports whether the response is for decode.
+func (s Style) negotiate(h http.Header) (decodes bool) {
+	const name = "Accept-Encoding"
+	asked := h.Get(name)
+	switch {
+	case s == Raw && asked == "": // otherwise net/http asks for gzip
+		h.Set(name, "identity")
+	case s == Web && !strings.EqualFold(asked, "identity"):
+		if strings.Contains(asked, "br") || strings.Contains(asked, "zstd") || strings.Contains(asked, "*") {
+			h.Set(name, "gzip, deflate")
+		}
+		return true
+	}
+	return false
+}
+
+// maxCodings bounds the memory of a response's decoders.
+const maxCodings = 5
+
+// decode lets a response's body be read without its Content-Encoding. An unknown one stays, as in browsers.
+func decode(res *http.Response) error {
+	stated := strings.ToLower(strings.Join(res.Header["Content-Encoding"], ","))
+	if stated == "" || bodiless(res) || res.StatusCode == http.StatusPartialContent {
+		return nil
+	}
+	codings := strings.Split(strings.ReplaceAll(stated, " ", ""), ",")
+	if len(codings) > maxCodings || slices.Contains(codings, "br") || slices.Contains(codings, "zstd") {
+		return fmt.Errorf("%w: the host cannot decode the Content-Encoding of %s, only gzip and deflate; "+
+			"send Accept-Encoding: identity to get the bytes as they are", ErrUnavailable, res.Request.URL.Host)
+	}
+	body := res.Body
+	for _, coding := range slices.Backward(codings) {
+		if coding != "gzip" && coding != "x-gzip" && coding != "deflate" {
+			return nil
+		}
+		body = &decoder{ReadCloser: body, coding: coding}
+	}
+	res.Body, res.ContentLength = body, -1
+	without(res.Header, []string{"Content-Encoding", "Content-Length"})
+	return nil
+}
+
+// decoder begins at its first Read, because a stream's first bytes may come long after its headers.
+type decoder struct {
+	io.ReadCloser
+	coding string
+	plain  io.Reader
+}
+
+func (d *decoder) Read(p []byte) (int, error) {
+	if d.plain == nil {
+		plain, err := d.open()
+		if err != nil {
+			return 0, err
+		}
+		d.plain = plain
+	}
+	return d.plain.Read(p)
+}
+
+func (d *decoder) open() (io.Reader, error) {
+	packed := bufio.NewReader(d.ReadCloser)
+	first, err := packed.Peek(1)
+	switch {
+	case err != nil:
+		return nil, err
+	case d.coding != "deflate":
+		return gzip.NewReader(packed)
+	case first[0]&0x0f == 8: // zlib's header, which some servers leave out
+		return zlib.NewReader(packed)
+	}
+	return flate.NewReader(packed), nil
+}

@@ -1,0 +1,164 @@
+package web
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/guesthand/guesthand/host/internal/capability"
+)
+
+// A download's buffer grows while the server is faster than the guest. Sizes are in bytes.
+const (
+	firstBuffer = 2 << 10
+	freeBuffer  = 32 << 10 // a larger one counts against the host's memory
+	lastBuffer  = 512 << 10
+)
+
+// shortBody is how long a response waits for its end. Most bodies of unknown length come with their headers, and then
+// need no further call.
+const shortBody = 2 * time.Millisecond
+
+// download reads a response's body ahead of the guest. So a small body frees its connection even if nobody reads it.
+type download struct {
+	run    capability.Streams
+	cancel context.CancelFunc // ends the request
+	ended  chan struct{}      // closed when pump has returned
+
+	mu      sync.Mutex
+	changed sync.Cond
+	buffer  []byte // pump appends to it
+	taken   int    // how much of it the guest has got
+	spare   []byte // the buffer before; the guest may read it until it takes from this one
+	total   int64  // what the guest has got in all
+	held    int    // of the host's memory
+	err     error  // io.EOF after the last byte
+}
+
+// receive adds the beginning of a body to an answer, and the number under which the guest finds the rest.
+func (s *session) receive(a *capability.Answer, id uint32, rest io.ReadCloser, cancel context.CancelFunc) {
+	d := &download{run: s.run, cancel: cancel, ended: make(chan struct{}), total: int64(len(a.Body))}
+	d.changed.L = &d.mu
+	d.buffer = make([]byte, 0, firstBuffer)
+	s.bodies.moving.Go(func() { d.pump(rest) })
+	if len(a.Body) == 0 && a.Header["Content-Length"] == nil {
+		select {
+		case <-d.ended:
+			_, most := s.limits()
+			if d.err == io.EOF && d.held == 0 && len(d.buffer) <= most { //nolint:errorlint // it is never wrapped
+				a.Body = d.buffer
+				return
+			}
+		case <-time.After(shortBody):
+		}
+	}
+	a.Header[bodyName] = []string{s.bodies.add(id, d)}
+}
+
+func (d *download) pump(from io.ReadCloser) {
+	defer close(d.ended)
+	defer d.cancel()
+	defer from.Close()
+	for room := d.room(); room != nil; room = d.room() {
+		n, err := from.Read(room)
+		d.mu.Lock()
+		if d.err == nil {
+			d.buffer, d.err = d.buffer[:len(d.buffer)+n], err
+		}
+		d.mu.Unlock()
+		d.changed.Broadcast()
+	}
+}
+
+// room waits until the buffer has room, and returns it. It returns nil if the download is over.
+func (d *download) room() []byte {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for d.err == nil {
+		size := cap(d.buffer)
+		switch {
+		case len(d.buffer) < size:
+			return d.buffer[len(d.buffer):size]
+		case size < lastBuffer && d.hold(4*size):
+			d.buffer = append(make([]byte, 0, 4*size), d.buffer[d.taken:]...)
+			d.taken, d.spare = 0, nil
+		case d.taken == size:
+			if d.spare == nil {
+				d.spare = make([]byte, 0, size)
+			}
+			d.buffer, d.spare, d.taken = d.spare[:0], d.buffer, 0
+		default:
+			d.changed.Wait()
+		}
+	}
+	return nil
+}
+
+// hold reports whether the host has memory for two buffers of a size. If not, the download goes on with smaller ones.
+func (d *download) hold(size int) bool {
+	if size <= freeBuffer {
+		return true
+	}
+	ok := d.run.Hold(2*size - d.held)
+	if ok {
+		d.held = 2 * size
+	}
+	return ok
+}
+
+// next waits for bytes, and returns all that have come, or none at the end. They are valid until the next call.
+func (d *download) next(ctx context.Context) ([]byte, error) {
+	defer context.AfterFunc(ctx, d.close)()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for d.taken == len(d.buffer) && d.err == nil {
+		d.changed.Wait()
+	}
+	piece := d.buffer[d.taken:]
+	d.taken = len(d.buffer)
+	d.total += int64(len(piece))
+	d.changed.Broadcast()
+	if len(piece) > 0 || d.err == io.EOF { //nolint:errorlint // it is never wrapped
+		return piece, nil
+	}
+	return nil, d.err
+}
+
+// rest returns all that is left of a body of at most that many bytes.
+func (d *download) rest(ctx context.Context, most int, reserve func(int) bool) (all []byte, err error) {
+	d.mu.Lock()
+	left := int64(most) - d.total
+	d.mu.Unlock()
+	for {
+		piece, err := d.next(ctx)
+		size := len(all) + len(piece)
+		switch {
+		case int64(size) > left:
+			return nil, fmt.Errorf("%w: the response is over %d bytes (http.response); read a larger one as a stream",
+				capability.ErrTooLarge, most)
+		case len(piece) == 0:
+			return all, err
+		case size > cap(all):
+			size = min(max(size, 2*len(all)), most)
+			if size > freeBuffer && !reserve(size) { // the old buffer stays until the next garbage collection
+				return nil, errNoMemory
+			}
+			all = slices.Grow(all, size-len(all))
+		}
+		all = append(all, piece...)
+	}
+}
+
+func (d *download) close() {
+	d.cancel()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.held > 0 {
+		d.run.Drop(d.held)
+	}
+	d.buffer, d.spare, d.taken, d.held, d.err = nil, nil, 0, 0, capability.ErrLeft
+	d.changed.Broadcast()
+}
