@@ -395,6 +395,8 @@ type Request struct {
 	URL    string
 	Header map[string]string
 	Body   []byte
+	// NoRedirects lets a redirect be the response. Otherwise the host follows it.
+	NoRedirects bool
 }
 
 // Response is an HTTP response.
@@ -402,6 +404,7 @@ type Response struct {
 	Status  int
 	Headers map[string][]string // by canonical name, as in net/http
 	Body    []byte
+	URL     string // after redirects
 }
 
 // Fetch sends an HTTP request and returns the response, whatever its status is. It returns an error only if
@@ -419,9 +422,15 @@ func FetchContext(ctx context.Context, r Request) (*Response, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", what, err)
 	}
+	if r.NoRedirects {
+		head += manually
+	}
 	response, err := exchange(ctx, what, head, r.Body)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", what, err)
+	}
+	if response.URL == "" {
+		response.URL = r.URL
 	}
 	return response, nil
 }

@@ -98,11 +98,16 @@ func exchange(ctx context.Context, what, head string, body []byte) (*Response, e
 		return nil, err
 	}
 	defer func() { <-open }()
-	id := httpStart(head, addr(body), uint32(len(body)))
+	return whenAnswered(ctx, what, httpStart(head, addr(body), uint32(len(body))), take)
+}
+
+// whenAnswered waits for a call that has begun, and takes its answer. A negative id is the host's error.
+func whenAnswered[T any](ctx context.Context, what string, id int32, take func(int32) (T, error)) (none T, _ error) {
 	if id < 0 {
-		return nil, HostError(id)
+		return none, HostError(id)
 	}
-	if alone() && beforeTimers(id) { // the way through Go's scheduler costs more than the rest of a small handler
+	// The way through Go's scheduler costs more than the rest of a small handler.
+	if alone() && (timers.pending() == 0 || beforeTimers(id)) {
 		return take(id)
 	}
 	w := firstWaiter
@@ -120,7 +125,7 @@ func exchange(ctx context.Context, what, head string, body []byte) (*Response, e
 		err = ctx.Err()
 	}
 	if err != nil {
-		return nil, err
+		return none, err
 	}
 	return take(id)
 }
@@ -175,7 +180,12 @@ func response(status int32) (*Response, error) {
 		return nil, HostError(status)
 	}
 	lines, _ := sized(func(dst unsafe.Pointer, size uint32) int32 { return httpHeaderRead("", dst, size) })
-	return &Response{Status: int(status), Headers: headers(asString(lines)), Body: readAll(httpBodySize(), httpBodyRead)}, nil
+	r := &Response{Status: int(status), Headers: headers(asString(lines)), Body: readAll(httpBodySize(), httpBodyRead)}
+	if httpHeaderRead(":location", nil, 0) > 0 {
+		url, _ := sized(func(dst unsafe.Pointer, size uint32) int32 { return httpHeaderRead(":location", dst, size) })
+		r.URL = asString(url)
+	}
+	return r, nil
 }
 
 // The functions of the host. A string is passed as its address and length.
@@ -260,6 +270,9 @@ func headers(lines string) map[string][]string {
 	last, from := "", 0
 	for line := range strings.Lines(lines) {
 		name, value, _ := strings.Cut(strings.TrimSuffix(line, "\n"), ": ")
+		if name == ":location" || name == ":reason" {
+			continue
+		}
 		if name != last {
 			last, from = name, len(values)
 		}

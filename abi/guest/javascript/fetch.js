@@ -2,7 +2,7 @@
 (function (host, shared) {
   "use strict";
 
-  const { view, join, install, check, data, withoutMark, loop } = shared;
+  const { install, data, withoutMark, exchanges, Chunks } = shared;
 
   const wrong = (name, value) => {
     throw new TypeError(`${JSON.stringify(value)} is not a valid header ${name}`);
@@ -72,26 +72,27 @@
     }
   }
 
-  const is = (value, type) => globalThis[type] !== undefined && value instanceof globalThis[type];
-
-  // Returns a body as text or as a copy of its bytes, and its type. A promise means that the body has to be read first.
+  // Returns a body as text, as a copy of its bytes or as Chunks, and its type. A promise has to be awaited first.
   function convert(body) {
     if (body === undefined || body === null) return [null, ""];
     if (typeof body === "string") return [body, "text/plain;charset=UTF-8"];
     if (ArrayBuffer.isView(body) || body instanceof ArrayBuffer) return [host.bytes(body), ""];
-    if (is(body, "URLSearchParams")) return [String(body), "application/x-www-form-urlencoded;charset=UTF-8"];
-    if (is(body, "FormData")) return convert(body.encoded());
-    if (is(body, "Blob")) return [body.arrayBuffer(), body.type];
-    if (is(body, "ReadableStream") || body[Symbol.asyncIterator]) return [collect(body), ""];
-    return [data(body), "application/json"];
+    const kind = body[Symbol.toStringTag]; // instanceof would load each of these classes
+    if (kind === "URLSearchParams") return [String(body), "application/x-www-form-urlencoded;charset=UTF-8"];
+    if (kind === "FormData") return convert(encodeForm(body));
+    if (kind === "Blob" || kind === "File") return [body.arrayBuffer(), body.type];
+    if (!body[Symbol.asyncIterator]) return [data(body), "application/json"];
+    if (body.locked || body._disturbed || body.readableEnded) throw unusable(); // it would look like an empty one
+    return [new Chunks(body), ""];
   }
 
-  async function collect(stream) {
-    const chunks = [];
-    for await (const chunk of stream)
-      chunks.push(typeof chunk === "string" ? new TextEncoder().encode(chunk) : view(chunk));
-    return join(chunks);
+  // Packages have classes of the same name.
+  function encodeForm(form) {
+    if (form.encoded) return form.encoded();
+    throw new TypeError("fetch needs the global FormData, not that of a package");
   }
+
+  const unusable = () => new TypeError("Body is unusable: Body has already been read");
 
   // Returns the headers of a response, from the host's `Name: value` lines.
   function parseHeaders(lines) {
@@ -108,19 +109,27 @@
   const asBytes = (content) => new Uint8Array(host.bytes(content));
   const asJSON = (content) => JSON.parse(asText(content));
 
-  let contentOf; // returns the content of a Body, without marking it as used
+  let contentOf; // returns the content of a Body for a request. Only a stream is used up by that.
+  let copyOf; // returns it for a clone
   let fill; // sets the content of a Body, and optionally its headers
 
   // What a request and a response have in common. Headers and the stream are made when a script asks for them.
   class Body {
     static {
-      contentOf = (body) => body.#content;
+      contentOf = (body) => (body.#content instanceof Chunks ? body.#use() : body.#content);
+      copyOf = (body) => {
+        if (!(body.#content instanceof Chunks)) return body.#content;
+        if (body.bodyUsed) throw unusable();
+        const [own, copy] = body.#content.tee();
+        body.#content = own;
+        return copy;
+      };
       fill = (body, content, headers) => {
         body.#content = content;
         if (headers) body.#headers = headers;
       };
     }
-    #content = null; // text, bytes that nobody changes, or a promise for them
+    #content = null; // text, bytes that nobody changes, a promise for them, or Chunks
     #headers; // Headers, or the host's lines
     #stream;
     bodyUsed = false;
@@ -136,18 +145,25 @@
       return this.#headers;
     }
     get body() {
-      if (this.#content === null || !globalThis.ReadableStream) return null;
+      if (this.#content === null) return null;
+      let chunks;
+      const source = () => (chunks ??= Chunks.of(this.#use()));
       const pull = async (controller) => {
-        const bytes = await this.bytes();
-        if (bytes.length) controller.enqueue(bytes);
-        controller.close();
+        const bytes = await source().read();
+        if (bytes) controller.enqueue(bytes);
+        else controller.close();
       };
-      return (this.#stream ??= new ReadableStream({ pull }, { highWaterMark: 0 }));
+      const cancel = () => (chunks || !this.bodyUsed ? source().close() : undefined);
+      return (this.#stream ??= new ReadableStream({ pull, cancel }, { highWaterMark: 0 }));
+    }
+    #use() {
+      if (this.bodyUsed) throw unusable();
+      this.bodyUsed = this.#content !== null;
+      return this.#content ?? "";
     }
     async #read(as) {
-      if (this.bodyUsed) throw new TypeError("Body is unusable: Body has already been read");
-      const content = this.#content ?? "";
-      this.bodyUsed = this.#content !== null;
+      const content = this.#use();
+      if (content instanceof Chunks) return as(await content.all());
       return as(content instanceof Promise ? await content : content);
     }
     text() {
@@ -174,15 +190,23 @@
     constructor(input, init) {
       const from = input instanceof Request ? input : undefined;
       super(init?.body, init?.headers ?? from?.headers);
-      if (from && contentOf(this) === null) fill(this, contentOf(from));
+      if (from && init?.body == null) fill(this, contentOf(from));
       this.url = from ? from.url : String(input);
       this.method = normal(init?.method ?? from?.method);
       this.signal = init?.signal ?? from?.signal ?? new AbortController().signal;
-      this.redirect = "follow";
+      this.redirect = redirectMode(init?.redirect ?? from?.redirect);
     }
     clone() {
-      return new Request(this);
+      const { method, headers, signal, redirect } = this;
+      const copy = new Request(this.url, { method, headers, signal, redirect });
+      fill(copy, copyOf(this));
+      return copy;
     }
+  }
+
+  function redirectMode(mode) {
+    if (mode == null || mode === "follow" || mode === "manual" || mode === "error") return mode ?? "follow";
+    throw new TypeError(`redirect must be "follow", "manual" or "error", not ${JSON.stringify(mode)}`);
   }
 
   const methods = ["GET", "POST", "PUT", "DELETE", "HEAD", "OPTIONS"];
@@ -193,12 +217,34 @@
     return methods.includes(name.toUpperCase()) ? name.toUpperCase() : name;
   }
 
+  let describe; // gives a Response the host's lines
+
   class Response extends Body {
+    static {
+      describe = (response, lines) => (response.#lines = lines);
+    }
+    #lines = "";
+    #statusText;
+    #url;
     constructor(body, init) {
       super(body, init?.headers);
       this.status = init?.status ?? 200;
-      this.statusText = init?.statusText ?? "";
-      this.url = "";
+      this.#statusText = init?.statusText;
+    }
+    #line(name) {
+      return `\n${host.text(this.#lines)}`.split(`\n${name}: `)[1]?.split("\n", 1)[0];
+    }
+    get statusText() {
+      return (this.#statusText ??= this.#line(":reason") ?? "");
+    }
+    set statusText(text) {
+      this.#statusText = text;
+    }
+    get url() {
+      return (this.#url ??= this.#line(":location") ?? this.#line(":url") ?? "");
+    }
+    set url(url) {
+      this.#url = url;
     }
     get ok() {
       return this.status >= 200 && this.status < 300;
@@ -207,11 +253,12 @@
       return this.status ? "default" : "error";
     }
     get redirected() {
-      return false; // the host does not tell
+      return this.#line(":location") !== undefined;
     }
     clone() {
       const copy = new Response(undefined, this);
-      fill(copy, contentOf(this));
+      fill(copy, copyOf(this));
+      copy.#lines = this.#lines;
       copy.url = this.url;
       return copy;
     }
@@ -237,19 +284,21 @@
   }
 
   // Reads the latest response. The host keeps only that one.
-  function readResponse(status, url) {
+  function readResponse(status, exchange) {
+    const lines = host.httpHeader("");
+    let content = exchanges.body(exchange);
+    if (exchange.redirect === "error" && [301, 302, 303, 307, 308].includes(status)) {
+      if (content instanceof Chunks) content.close();
+      throw new TypeError(`${exchange.doing}: the server redirects, and the option redirect is "error"`);
+    }
+    if (content.byteLength === 0 && (bodiless.includes(status) || exchange.doing.startsWith("HEAD "))) content = null;
     const response = new Response();
-    fill(response, host.httpBody(), host.httpHeader(""));
+    fill(response, content, lines);
+    describe(response, lines);
     response.status = status;
-    response.url = url;
     return response;
   }
-
-  // ---- Exchanges
-
-  const mostRequests = 16; // that a run can have at the same time
-  const queued = []; // exchanges that start when the script next waits, as in Node
-  const open = new Map(); // exchanges by the host's id
+  const bodiless = [204, 205, 304];
 
   // Most calls need neither a Request nor Headers. Making them would take longer than all the rest.
   function fetch(input, init) {
@@ -259,37 +308,19 @@
       const options = request ?? init;
       const signal = options?.signal;
       if (signal?.aborted) throw signal.reason;
-      const url = request ? request.url : `${input}`;
+      let url = request ? request.url : `${input}`;
+      if (!host.isLine(url)) url = url.replace(/[\r\n]/g, ""); // as the URL standard does
       const doing = normal(options?.method) + " " + url;
-      if (!host.isLine(doing)) throw new shared.HostError(doing, -5);
+      if (init?.integrity) throw new TypeError("fetch does not check integrity; use crypto.subtle.digest");
+      const redirect = redirectMode(options?.redirect);
       const { 0: body, 1: type } = request ? [contentOf(request), ""] : convert(init?.body);
-      const exchange = { url, doing, head: doing + headerLines(options?.headers, type), body, promise };
-      if (signal) listen(exchange, signal);
-      if (body instanceof Promise) queueWhenRead(exchange, signal);
-      else queued.push(exchange);
+      const how = redirect === "follow" ? "\n:options: web stream" : "\n:options: web stream manual";
+      const head = doing + headerLines(options?.headers, type) + how;
+      exchanges.send({ doing, head, body, signal, promise, redirect, read: readResponse });
     } catch (e) {
       host.reject(promise, e);
     }
     return promise;
-  }
-
-  // The listener holds the request and its response in memory, so it is removed when the exchange ends.
-  function listen(exchange, signal) {
-    const abort = () => cancel(exchange, signal.reason);
-    signal.addEventListener("abort", abort);
-    exchange.unlisten = () => {
-      signal.removeEventListener("abort", abort);
-      exchange.unlisten = undefined; // a cycle would have to wait for the garbage collector
-    };
-  }
-
-  async function queueWhenRead(exchange, signal) {
-    try {
-      exchange.body = await exchange.body;
-      if (!signal?.aborted) queued.push(exchange);
-    } catch (e) {
-      cancel(exchange, e);
-    }
   }
 
   // Returns headers as the host reads them. type is the default for Content-Type.
@@ -304,61 +335,6 @@
     }
     return type ? lines + "\ncontent-type: " + headerValue(type) : lines;
   }
-
-  function cancel(exchange, reason) {
-    exchange.unlisten?.();
-    if (queued.includes(exchange)) queued.splice(queued.indexOf(exchange), 1);
-    if (open.delete(exchange.id)) {
-      loop.unwatch(exchange.id);
-      host.httpCancel(exchange.id);
-    }
-    host.reject(exchange.promise, reason);
-  }
-
-  // Passes on the host's answer to a request: a status, or an error.
-  function settle(exchange, answer) {
-    exchange.unlisten?.();
-    try {
-      host.fulfill(exchange.promise, readResponse(check(exchange.doing, answer), exchange.url));
-    } catch (e) {
-      host.reject(exchange.promise, e);
-    }
-  }
-
-  // Starts as many requests as possible. Returns false if the host has refused one.
-  function startQueued() {
-    while (queued.length && open.size < mostRequests) {
-      const exchange = queued.shift();
-      exchange.id = host.httpStart(exchange.head, exchange.body ?? "");
-      if (exchange.id < 0) {
-        settle(exchange, exchange.id);
-        return false;
-      }
-      open.set(exchange.id, exchange);
-      loop.watch(exchange.id, respond);
-    }
-    return true;
-  }
-
-  function respond(id) {
-    const exchange = open.get(id);
-    open.delete(id);
-    settle(exchange, host.httpWait(id));
-  }
-
-  loop.serve({
-    queued,
-    startQueued,
-    // The host needs less for a request that it can wait for at once.
-    sendOnly() {
-      const only = queued.pop();
-      settle(only, host.httpSend(only.head, only.body ?? ""));
-    },
-    reset() {
-      queued.length = 0;
-      open.clear();
-    },
-  });
 
   install({ fetch, Headers, Request, Response });
 });

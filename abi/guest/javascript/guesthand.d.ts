@@ -233,6 +233,8 @@ type BodyInit = string | ArrayBuffer | ArrayBufferView | URLSearchParams | FormD
 type HeadersInit = Headers | Record<string, string> | Iterable<readonly [string, string]>;
 
 interface RequestInit {
+  redirect?: "follow" | "manual" | "error";
+  duplex?: "half";
   method?: string;
   headers?: HeadersInit;
   body?: BodyInit | null;
@@ -286,6 +288,7 @@ declare class Request {
   readonly method: string;
   readonly url: string;
   readonly signal: AbortSignal;
+  readonly redirect: "follow" | "manual" | "error";
   clone(): Request;
 }
 
@@ -296,7 +299,9 @@ declare class Response {
   readonly statusText: string;
   /** True if the status is 200 to 299. */
   readonly ok: boolean;
+  /** The URL after redirects. */
   readonly url: string;
+  readonly redirected: boolean;
   clone(): Response;
   /**
    * Returns the response if the status is below 400. For 429 and 503 with a Retry-After header, it throws a

@@ -1,16 +1,16 @@
-// Package guesthttp lets net/http, and client libraries that are built on it, send requests through
-// the host:
+// Package guesthttp lets net/http, and client libraries that are built on it, send requests through the host:
 //
-//	http.DefaultTransport = guesthttp.Transport{}
+//	import _ "handler/guesthand/guesthttp"
 //
-// After that, http.DefaultTransport.(*http.Transport) panics. If a library does this, or has its own transport,
-// pass it &http.Client{Transport: guesthttp.Transport{}}.
+// In a module, every [http.Transport] then uses the host, also one that a library makes for itself. The host makes the
+// connections, so a transport's dialer and its trusted certificates have no effect.
+//
+// Outside of a module the import does nothing. For guesthandtest, set http.DefaultTransport = guesthttp.Transport{}.
 //
 // It is a package of its own because net/http makes a module some megabytes larger.
 package guesthttp
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -22,28 +22,45 @@ import (
 	guesthand "github.com/guesthand/guesthand/abi/guest/go"
 )
 
-// Transport is an [http.RoundTripper]. The host follows redirects, so clients only see the last response.
+// Transport is an [http.RoundTripper] that sends requests through the host. Bodies stream.
 type Transport struct{}
 
-// RoundTrip implements [http.RoundTripper]. Its errors are a [guesthand.HostError] or the context's.
+// RoundTrip implements [http.RoundTripper]. Its errors are a [guesthand.HostError], the context's or the body's.
 func (Transport) RoundTrip(r *http.Request) (*http.Response, error) {
-	return fetcher(guesthand.FetchContext).RoundTrip(r)
-}
-
-// fetcher is a transport that gets its responses from a function.
-type fetcher func(context.Context, guesthand.Request) (*guesthand.Response, error)
-
-func (fetch fetcher) RoundTrip(r *http.Request) (*http.Response, error) {
-	url := *r.URL
-	url.User = nil // the client has put it into the Authorization header
-	out := guesthand.Request{Method: r.Method, URL: url.String(), Header: map[string]string{}}
 	if r.Body != nil {
 		defer r.Body.Close()
-		var err error
-		if out.Body, err = io.ReadAll(r.Body); err != nil {
-			return nil, fmt.Errorf("read the request's body: %w", err)
-		}
 	}
+	out, upload, err := request(r)
+	if err != nil {
+		return nil, err
+	}
+	in, body, err := fetch(r.Context(), out, upload)
+	if err != nil {
+		return nil, errors.Unwrap(err) // the client adds method and URL itself
+	}
+	return &http.Response{
+		Status: strconv.Itoa(in.Status) + " " + http.StatusText(in.Status), StatusCode: in.Status,
+		Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1,
+		Header: in.Headers, Body: body, ContentLength: length(r, in, body), Request: r,
+	}, nil
+}
+
+type fetcher func(context.Context, guesthand.Request, io.Reader) (*guesthand.Response, io.ReadCloser, error)
+
+// fetch is another function only while the module starts.
+var fetch fetcher = guesthand.FetchStream
+
+// smallBody is the size up to which a body goes with its request.
+const smallBody = 512 << 10
+
+// request returns a request for the host, and its body unless that is small.
+func request(r *http.Request) (out guesthand.Request, upload io.Reader, err error) {
+	url := *r.URL
+	url.User = nil // the client has put it into the Authorization header
+	if strings.HasPrefix(url.Opaque, "/") && !strings.HasPrefix(url.Opaque, "//") {
+		url.Opaque = "//" + url.Host + url.Opaque
+	}
+	out = guesthand.Request{Method: r.Method, URL: url.String(), Header: map[string]string{}, NoRedirects: true}
 	for name, values := range r.Header {
 		between := ", "
 		if strings.EqualFold(name, "Cookie") {
@@ -51,21 +68,52 @@ func (fetch fetcher) RoundTrip(r *http.Request) (*http.Response, error) {
 		}
 		out.Header[name] = strings.Join(values, between)
 	}
-	in, err := fetch(r.Context(), out)
-	if err != nil {
-		return nil, errors.Unwrap(err) // the client adds method and URL itself
+	switch {
+	case r.Body == nil || r.Body == http.NoBody:
+	case r.ContentLength <= 0:
+		upload = r.Body
+	case r.ContentLength > smallBody:
+		out.Header["Content-Length"] = strconv.FormatInt(r.ContentLength, 10)
+		upload = &exactly{r.Body, r.ContentLength}
+	default:
+		out.Body, err = (&exactly{r.Body, r.ContentLength}).all()
 	}
-	return &http.Response{
-		Status: strconv.Itoa(in.Status) + " " + http.StatusText(in.Status), StatusCode: in.Status,
-		Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1,
-		Header: in.Headers, Body: io.NopCloser(bytes.NewReader(in.Body)), ContentLength: length(r, in), Request: r,
-	}, nil
+	return out, upload, err
 }
 
-// length returns the size of the body. For HEAD it is the size that the server states, or -1.
-func length(r *http.Request, in *guesthand.Response) int64 {
-	if r.Method != http.MethodHead {
-		return int64(len(in.Body))
+// exactly fails if a body does not have its stated length.
+type exactly struct {
+	body io.Reader
+	left int64
+}
+
+func (e *exactly) Read(p []byte) (int, error) {
+	n, err := e.body.Read(p)
+	e.left -= int64(n)
+	if e.left < 0 || e.left > 0 && err == io.EOF {
+		return 0, errors.New("its size is not the request's ContentLength")
+	}
+	return n, err
+}
+
+func (e *exactly) all() ([]byte, error) {
+	b := make([]byte, 0, e.left+1) // one more, to find the end
+	for {
+		n, err := e.Read(b[len(b):cap(b)])
+		b = b[:len(b)+n]
+		if err == io.EOF {
+			return b, nil
+		}
+		if err != nil {
+			return nil, fmt.Errorf("read the request's body: %w", err)
+		}
+	}
+}
+
+// length returns the size of a whole body. For HEAD and for streams it is the size that the server states, or -1.
+func length(r *http.Request, in *guesthand.Response, body io.Reader) int64 {
+	if whole, ok := body.(interface{ Size() int64 }); ok && r.Method != http.MethodHead {
+		return whole.Size()
 	}
 	n, err := strconv.ParseUint(http.Header(in.Headers).Get("Content-Length"), 10, 63)
 	if err != nil {

@@ -17,13 +17,20 @@ import (
 // net/http sets up many things for its first request. Each message begins with the memory as it was after the start, so
 // each message would set them up again. A few requests during the start save that. They never reach the host.
 func init() {
+	divert()
 	if guesthand.HostError(payloadSize()) != guesthand.ErrNotGranted {
 		return // a command, which starts for each message
 	}
-	answer := func(context.Context, guesthand.Request) (*guesthand.Response, error) {
-		return &guesthand.Response{Status: http.StatusOK, Body: []byte("{}")}, nil
+	defer func(usual fetcher) { fetch = usual }(fetch)
+	fetch = func(context.Context, guesthand.Request, io.Reader) (*guesthand.Response, io.ReadCloser, error) {
+		return &guesthand.Response{Status: http.StatusOK}, http.NoBody, nil
 	}
-	client := http.Client{Transport: fetcher(answer), Timeout: time.Hour}
+	for _, transport := range []http.RoundTripper{Transport{}, &http.Transport{Proxy: http.ProxyFromEnvironment}} {
+		rehearse(&http.Client{Transport: transport, Timeout: time.Hour})
+	}
+}
+
+func rehearse(client *http.Client) {
 	for _, body := range []io.Reader{bytes.NewReader([]byte("{}")), bytes.NewBufferString("{}"), strings.NewReader("{}")} {
 		if r, err := client.Post("https://example.com/a?b=c", "application/json", body); err == nil {
 			r.Body.Close()

@@ -1,66 +1,115 @@
-"""The other end of a socket that speaks HTTP. It reads the request, lets the host make it, and answers as a server."""
+"""The other end of a socket that speaks HTTP. It reads a request, lets the host make it, and answers as a server."""
 
-import sys
+from collections.abc import Coroutine
+from typing import Any
 
-import _guesthand as host
-from guesthand import HostError, fetch
+from _exchange import TIMED_OUT, UNAVAILABLE, Exchange, T, now
+from guesthand import HostError
 
-# Headers that the host sets itself, or that describe the connection.
-left_out = {"accept-encoding", "connection", "content-length", "host", "keep-alive", "transfer-encoding"}
-
-errors = {-4: ConnectionError, -6: TimeoutError}
+MAX_LINE = 64 << 10
 
 
 class Connection:
     """A transport, as _streams.py describes it, for one request."""
 
+    exchange: Exchange
+    begun = False  # the head is complete, and there is an exchange
+    complete = False  # so is the body
+    answered = False
+    expects = False  # the client waits for 100 Continue
+    chunked = False  # the request is; once it is answered, the response
+    left = 0  # bytes of the request's body, or of its chunk
+
     def __init__(self, scheme: str, name: str, port: int) -> None:
         name = f"[{name}]" if ":" in name else name
         self.origin = f"{scheme}://{name}" + ("" if port == {"http": 80, "https": 443}[scheme] else f":{port}")
-        self.sent = bytearray()
+        self.line = b""  # the beginning of the head, or of a line between chunks
+        self.unread: list[bytes] = []
 
-    def send(self, data: bytes | bytearray, timeout: float | None = None) -> None:
-        self.sent += data
+    def run(self, step: Coroutine[Any, Any, T]) -> T:
+        """Raises the errors that packages expect of a socket, after which they often try again."""
+        try:
+            return now(step)
+        except HostError as e:
+            if e.code == TIMED_OUT:
+                raise TimeoutError(str(e)) from None
+            if e.code == UNAVAILABLE:
+                refused = self.exchange.unreached == b"ECONNREFUSED"
+                raise (ConnectionRefusedError if refused else ConnectionError)(str(e)) from None
+            raise
+
+    def send(self, data: bytes | bytearray | memoryview, timeout: float | None = None) -> None:
+        rest = memoryview(data).cast("B")
+        while rest:
+            if self.complete:
+                if self.answered or not self.chunked or bytes(rest).strip():
+                    raise BrokenPipeError("a handler's socket carries one HTTP request, without trailers")
+                return
+            if self.left:
+                piece, rest = rest[:self.left], rest[self.left:]
+                self.left -= len(piece)
+                self.complete = not self.left and not self.chunked
+                self.run(self.exchange.write(piece, timeout))
+            else:
+                rest = self.read_line(rest)
+
+    def read_line(self, data: memoryview) -> memoryview:
+        """Reads the head or the size of a chunk, as far as it has come. Returns what follows."""
+        seen = data[:1024]
+        line, end, after = (self.line + seen).partition(b"\r\n" if self.begun else b"\r\n\r\n")
+        if len(line) > MAX_LINE:
+            raise OSError(f"the head of a request to {self.origin} is over {MAX_LINE} bytes")
+        self.line = b"" if end else line
+        if end and not self.begun:
+            self.begin(line)
+        elif end and line:
+            self.left = int(line.partition(b";")[0], 16)
+            self.complete = not self.left
+        return data[len(seen) - len(after):]
+
+    def begin(self, head: bytes) -> None:
+        first, *lines = head.replace(b"\r\n\t", b" ").replace(b"\r\n ", b" ").split(b"\r\n")
+        method, _, path = first.decode().rpartition(" ")[0].partition(" ")
+        if not path.startswith("/"):
+            raise OSError(f"{self.origin} cannot be a proxy, because the host makes the connections: set http.proxy")
+        headers = [(name, value.strip()) for name, _, value in (line.partition(b":") for line in lines)]
+        names = {name.lower() for name, _ in headers}
+        self.exchange, self.begun = Exchange(method, self.origin + path, headers), True
+        self.chunked, self.expects = b"transfer-encoding" in names, b"expect" in names
+        self.left = 0 if self.chunked else int(self.exchange.length or 0)
+        self.complete = not self.left and not self.chunked
 
     def readable(self) -> bool:
         """Reports whether select should call the socket readable."""
-        return bool(self.sent)
+        return self.complete or self.expects
 
     def receive(self, timeout: float | None) -> bytes:
-        if not self.sent:
-            return b""
-        head, _, body = bytes(self.sent).partition(b"\r\n\r\n")
-        self.sent.clear()
-        first, *lines = head.decode("latin-1").split("\r\n")
-        if first.count(" ") < 2:
-            raise OSError(f"connect to {self.origin}: a handler's sockets carry only HTTP and PostgreSQL's protocol")
-        method, path, _ = first.split(" ", 2)
-        headers = dict(line.split(": ", 1) for line in lines)
-        if any(name.lower() == "transfer-encoding" for name in headers):
-            body = joined(body)
-        headers = {name: value for name, value in headers.items() if name.lower() not in left_out}
-        try:
-            response = fetch(self.origin + path, method=method, headers=headers, body=body, timeout=timeout or None)
-        except HostError as e:
-            if e.code in errors:  # packages expect these, and often try again
-                raise errors[e.code](str(e)) from None
-            raise
-        kept = [line for line in host.http_header("").split(b"\n")
-                if line and line.split(b":")[0].decode().lower() not in left_out]
-        phrases = getattr(sys.modules.get("http.client"), "responses", {})
-        status = f"HTTP/1.1 {response.status} {phrases.get(response.status, '')}".encode()
-        length = b"Content-Length: %d" % len(response.body)
-        return b"\r\n".join([status, *kept, b"Connection: close", length, b"", response.body])
+        if not self.complete:
+            if not self.expects:
+                raise OSError(f"the HTTP request to {self.origin} is not complete, so there is no response")
+            self.expects = False
+            return b"HTTP/1.1 100 Continue\r\n\r\n"
+        if self.unread:
+            return self.unread.pop()
+        if not self.answered:
+            self.answered, self.chunked = True, False  # also if it fails, or the next receive would repeat the request
+            return self.respond(timeout)
+        piece = self.run(self.exchange.read(timeout))
+        if not self.chunked:
+            return piece
+        self.chunked = bool(piece)
+        self.unread = [b"\r\n", piece] if piece else [b"\r\n"]
+        return b"%x\r\n" % len(piece)
+
+    def respond(self, timeout: float | None) -> bytes:
+        status, reason, headers = self.run(self.exchange.respond(timeout))
+        # Libraries pass on each chunk at once. Without chunks they wait until their buffer is full.
+        self.chunked = bool(self.exchange.number) and b"Content-Length" not in dict(headers)
+        if self.chunked:
+            headers.append((b"Transfer-Encoding", b"chunked"))
+        lines = [b"HTTP/1.1 %d %b" % (status, reason), *map(b": ".join, headers), b"Connection: close", b"", b""]
+        return b"\r\n".join(lines)
 
     def close(self) -> None:
-        self.sent.clear()
-
-
-def joined(chunks: bytes) -> bytes:
-    """Returns a body that was sent in chunks."""
-    body = b""
-    while chunks:
-        line, _, chunks = chunks.partition(b"\r\n")
-        size = int(line, 16)
-        body, chunks = body + chunks[:size], chunks[size + 2:]
-    return body
+        if self.begun:
+            self.exchange.close()

@@ -68,6 +68,12 @@ def driver_in_c(module: ModuleType, execute: Execute) -> None:
                           name=module.__name__) from None
 
 
+def httpx_transports(module: ModuleType, execute: Execute) -> None:
+    from _httpx import adapt
+    execute(module)
+    adapt(module)
+
+
 # Each function takes the place of running its module.
 adapters = {
     "psycopg.pq.misc": without_ctypes,
@@ -75,6 +81,7 @@ adapters = {
     "psycopg.waiting": waiting,
     "psycopg_pool.pool": pool,
     "django.utils.crypto": md5_with_signature,
+    "httpx._transports.default": httpx_transports,
     "psycopg2": driver_in_c,
     "asyncpg": driver_in_c,
 }

@@ -288,9 +288,11 @@ class Message:
 class Response:
     """The response to a request."""
 
-    def __init__(self, status: int) -> None:
+    def __init__(self, status: int, url: str = "") -> None:
         self.status = status
-        lines = _host.http_header("").decode("latin-1").split("\n")
+        location = _host.http_header(":location")
+        self.url = location.decode() if isinstance(location, bytes) else url  # after redirects
+        lines = [line for line in _host.http_header("").decode("latin-1").split("\n") if line[:1] != ":"]
         self.headers = Headers((name, value) for name, colon, value in (line.partition(": ") for line in lines) if colon)
         self.body: bytes = _host.http_body()
 
@@ -301,10 +303,20 @@ class Response:
 
     @property
     def text(self) -> str:
-        return self.body.decode("utf-8", "replace")
+        """The body in the charset that its Content-Type names, or else in UTF-8."""
+        charset = self.headers.get("Content-Type", "").lower().partition("charset=")[2]
+        try:
+            return self.body.decode(charset.replace(",", ";").partition(";")[0].strip("\"' ") or "utf-8", "replace")
+        except LookupError:  # servers also write names like "binary"
+            return self.body.decode("utf-8", "replace")
 
     def json(self) -> Any:
-        return _json.loads(self.body)
+        try:
+            return _json.loads(self.body)
+        except UnicodeDecodeError:
+            if "\ufffd" in self.text:  # the stated charset does not fit either
+                raise
+            return _json.loads(self.text)
 
     def check(self) -> Response:
         """Returns the response if the status is below 400. For 429 and 503 with a Retry-After header, it raises a
@@ -317,7 +329,7 @@ class Response:
         raise ResponseError(self.status)
 
 
-def _request(url: str, method: str, headers: Mapping[str, str] | None, body: Data, json: Any) -> int:
+def _request(url: str, method: str, headers: Mapping[str, str] | None, body: Data, json: Any, follow: bool) -> int:
     """Starts a request and returns its id."""
     lines = dict(headers or {})
     if json is not None:
@@ -325,22 +337,23 @@ def _request(url: str, method: str, headers: Mapping[str, str] | None, body: Dat
         if not any(name.lower() == "content-type" for name in lines):
             lines["Content-Type"] = "application/json"
     doing = f"{method} {url}"
-    return _check(doing, _host.http_start(_head(doing, doing, lines), body))
+    head = _head(doing, doing, lines) + ("" if follow else "\n:options: manual")
+    return _check(doing, _host.http_start(head, body))
 
 
 def fetch(url: str, *, method: str = "GET", headers: Mapping[str, str] | None = None, body: Data = b"",
-          json: Any = None, timeout: Seconds | None = None) -> Response:
+          json: Any = None, timeout: Seconds | None = None, follow_redirects: bool = True) -> Response:
     """Makes an HTTP request and waits for the response. `json` is a value to send as JSON instead of a body. After
     `timeout`, it raises a HostError "timed out"."""
-    request = _request(url, method, headers, body, json)
+    request = _request(url, method, headers, body, json, follow_redirects)
     if timeout is not None and not _host.wait(min(2**31 - 1, _ms(timeout)), [request]):
         _host.cancel(request)
         raise HostError(f"{method} {url}", -6)
-    return Response(_check(f"{method} {url}", _host.http_wait(request)))
+    return Response(_check(f"{method} {url}", _host.http_wait(request)), url)
 
 
 async def fetch_async(url: str, *, method: str = "GET", headers: Mapping[str, str] | None = None, body: Data = b"",
-                      json: Any = None, timeout: Seconds | None = None) -> Response:
+                      json: Any = None, timeout: Seconds | None = None, follow_redirects: bool = True) -> Response:
     """Like fetch, but other tasks continue while it waits. The host sends up to 16 requests at the same time:
 
         pages = await asyncio.gather(*map(guesthand.fetch_async, urls))
@@ -348,12 +361,12 @@ async def fetch_async(url: str, *, method: str = "GET", headers: Mapping[str, st
     from asyncio import TimeoutError, get_running_loop, wait_for
     loop: Any = get_running_loop()
     async with loop.requests:
-        request = _request(url, method, headers, body, json)
+        request = _request(url, method, headers, body, json, follow_redirects)
         try:
             await wait_for(loop.response(request), None if timeout is None else max(1, _ms(timeout)) / 1000)
         except TimeoutError:
             raise HostError(f"{method} {url}", -6) from None
-        return Response(_check(f"{method} {url}", _host.http_wait(request)))
+        return Response(_check(f"{method} {url}", _host.http_wait(request)), url)
 
 
 def send(queue: str, job: str, payload: Any = b"", *, key: str | None = None, delay: Seconds = 0,

@@ -153,7 +153,7 @@ class _Host:
 
     def http_wait(self, request: int) -> int:
         head, body = self.requests.pop(request)
-        first, *lines = head.split("\n")
+        first, *lines = head.partition("\n:options:")[0].split("\n")
         method, url = first.split(" ", 1)
         assert self.server
         self.response = self.server(method, url, dict(line.split(": ", 1) for line in lines), body)
@@ -167,7 +167,9 @@ class _Host:
     def cancel(self, request: int) -> None:
         del self.requests[request]
 
-    def http_header(self, name: str) -> bytes:
+    def http_header(self, name: str) -> bytes | int:
+        if name:
+            return absent
         return "\n".join(f"{name}: {value}" for name, value in self.response[1].items()).encode("latin-1")
 
     def http_body(self) -> bytes:
