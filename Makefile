@@ -68,6 +68,10 @@ test-npm: ## install popular packages from npm, and compare their results in a h
 test-sql: ## install database libraries from npm and PyPI, and run each of them in handlers on PostgreSQL
 	@.make/test-sql
 
+.PHONY: test-moving
+test-moving: ## install Celery, Django and Powertools, and run jobs that were written for them
+	@.make/test-moving
+
 race: ## run all tests under the race detector (needs a C compiler)
 	@CGO_ENABLED=1 .make/test -race
 

@@ -297,6 +297,7 @@ type QueueOptions struct {
 	Create   bool          // create what is missing on the broker
 	SendOnly bool          // the caller never receives: it only sends, counts or reads dead letters
 	Fair     bool          // the caller uses Subqueues
+	Format   string        // one of Kind.Formats, in which other programs write the messages; "": our own
 	DeadKeep time.Duration // how long to keep dead letters; 0: for ever
 	DeadMax  int           // how many dead letters to keep; 0: no limit
 	// Names overrides names on the broker. Its keys are those of [queues.NAME.<driver>].

@@ -13,6 +13,7 @@ type Kind struct {
 	System   string    // messaging.system in traces, as OpenTelemetry names it
 	Settings []Setting // the keys of [brokers.*] beside driver
 	Names    []string  // the keys of [queues.*.NAME]: a queue's names on the broker, in place of the default ones
+	Formats  []string  // the values of QueueOptions.Format that it knows
 	Values   bool      // the driver implements KeyValue
 	Fair     bool      // its queues can have Subqueues
 	Keys     bool      // all its queues have Caps.Keys

@@ -75,6 +75,7 @@ func (b *Brokers) Queue(ctx context.Context, name string) (drivers.Queue, error)
 	o := b.queues
 	o.Name, o.Lease, o.Create, o.Names = name, c.Lease, c.Create, c.Names
 	o.DeadKeep, o.DeadMax, o.Worker = c.DeadKeep, c.DeadMax, b.options.Worker
+	o.Format = c.Format
 	o.Fair = c.Fair != ""
 	q, err := d.OpenQueue(ctx, o)
 	if err != nil {

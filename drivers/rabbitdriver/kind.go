@@ -17,8 +17,9 @@ var Kind = drivers.Kind{
 		{Name: "password", Form: drivers.Secret},
 		settings.Replies(),
 	},
-	Names: []string{"queue", "type", "dead_queue", "hold_prefix"},
-	Check: settings.Login,
+	Names:   []string{"queue", "type", "dead_queue", "hold_prefix"},
+	Formats: []string{formatCelery},
+	Check:   settings.Login,
 	Open: func(ctx context.Context, s drivers.Settings, o drivers.OpenOptions) (drivers.Driver, error) {
 		return Open(ctx, Options{URL: s.Text("url"), User: s.Text("user"), Password: s.Text("password"),
 			Replies: s.List("replies"), Name: "guesthand " + o.Broker, Worker: o.Worker, Logger: o.Logger})

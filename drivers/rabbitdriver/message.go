@@ -225,7 +225,9 @@ func (q *queue) newItem(in *intake, m *amqp.Delivery, at time.Time) (*item, erro
 	d.Token, d.Received = t, at
 	d.Payload = append([]byte(nil), m.Body...)
 	d.Headers = headerOf(m.Headers)
-	d.ReplyTo = m.ReplyTo
+	if q.o.Format != formatCelery { // Celery sets reply_to even if nobody listens
+		d.ReplyTo = m.ReplyTo
+	}
 	d.Redelivered = m.Redelivered
 	t.enqueued = at
 	// Some producers write milliseconds instead of seconds, which gives a time in the far future.
@@ -283,6 +285,9 @@ func number(v any) int {
 // properties.
 func (q *queue) steer(t *token, m *amqp.Delivery) {
 	t.notBefore = t.d.Steer()
+	if q.o.Format == formatCelery {
+		t.readCelery()
+	}
 	t.id, t.job = cmp.Or(t.d.ID, m.MessageId), cmp.Or(t.d.Job, m.Type)
 	if t.job == "" {
 		t.ownJob = true

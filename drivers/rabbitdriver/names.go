@@ -40,6 +40,10 @@ func namesOf(o drivers.QueueOptions) (names, error) {
 		queue: o.Name, work: ourPrefix + o.Name, kind: typeQuorum,
 		dead: ourPrefix + "dead." + o.Name, holdPrefix: ourPrefix + "hold." + o.Name + ".",
 	}
+	if o.Format == formatCelery { // its producers declare the queue, and fail if it has another type
+		n.work = o.Name
+		n.kind = typeClassic
+	}
 	fields := map[string]*string{nameQueue: &n.work, nameType: &n.kind, nameDeadQueue: &n.dead,
 		nameHoldPrefix: &n.holdPrefix}
 	for key, value := range o.Names {

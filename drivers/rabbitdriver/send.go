@@ -69,7 +69,9 @@ func (q *queue) publicationOf(ctx context.Context, m drivers.Message) (*publicat
 	if v, ok := m.Headers.Get("Content-Type"); ok {
 		p.msg.ContentType = short(v)
 	}
-	if wait := m.NotBefore.Sub(now); !m.NotBefore.IsZero() && wait > 0 {
+	if q.o.Format == formatCelery {
+		writeCelery(&p.msg, m)
+	} else if wait := m.NotBefore.Sub(now); !m.NotBefore.IsZero() && wait > 0 {
 		r := record{Enqueued: now.UnixMilli()}
 		r.delay(wait)
 		text, err := r.text()

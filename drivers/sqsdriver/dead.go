@@ -127,6 +127,7 @@ func (q *queue) letter(m *types.Message) *copying.Letter {
 	}
 	l := copying.NewLetter(received, cmp.Or(d.Entry, entryOf(m)), q.o.Name, &d.Death)
 	l.Dead.ID, l.Dead.Job = d.ID, d.Job
+	delete(l.Dead.Headers, headerDetails)
 	delete(l.Dead.Headers, HeaderGroup) // the dead queue's own
 	if d.Group != "" {
 		l.Dead.Headers[HeaderGroup] = []string{d.Group}

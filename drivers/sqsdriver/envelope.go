@@ -100,6 +100,8 @@ type envelope struct {
 	p     packed
 	group string // MessageGroupId
 	trace string // AWSTraceHeader
+	// system has SQS's own attributes of a received message.
+	system map[string]string
 	// broken: the packed attribute could not be read.
 	broken bool
 }
@@ -171,7 +173,7 @@ func packingOrder(a attributes) []string {
 // be decoded.
 func open(m *types.Message) (*envelope, error) {
 	e := &envelope{
-		body: aws.ToString(m.Body), attrs: attributes{},
+		body: aws.ToString(m.Body), attrs: attributes{}, system: m.Attributes,
 		group: m.Attributes[string(types.MessageSystemAttributeNameMessageGroupId)],
 		trace: m.Attributes[string(types.MessageSystemAttributeNameAWSTraceHeader)],
 	}
@@ -221,6 +223,9 @@ func (e *envelope) Headers() drivers.Header {
 	}
 	if e.group != "" {
 		h[HeaderGroup] = []string{e.group}
+	}
+	if text := e.details(); text != "" {
+		h[headerDetails] = []string{text}
 	}
 	return h
 }

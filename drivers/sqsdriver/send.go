@@ -69,6 +69,7 @@ func (q *queue) NewMessage(m drivers.Message) (*copying.Outgoing, error) {
 	}
 	h := m.Headers
 	e := &envelope{attrs: attributes{}}
+	h.Del(headerDetails) // a handler may pass on all headers of its message
 	if group, ok := h.Get(HeaderGroup); ok {
 		if !legalGroup.MatchString(group) {
 			return nil, fmt.Errorf("header %q: a message group has up to 128 letters, digits and punctuation marks, not %q: %w",

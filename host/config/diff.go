@@ -99,6 +99,9 @@ func (c *Config) settings() map[string]setting {
 		live(q.Retry, "queues", name, "retry")
 		fixed([]any{q.DeadKeep, q.DeadMax}, "queues", name, "dead")
 		fixed(q.Create, "queues", name, "create")
+		if q.Format != "" { // hosts that do not know the key have the same hash for a queue without it
+			fixed(q.Format, "queues", name, "format")
+		}
 		if len(q.Names) > 0 {
 			fixed(q.Names, "queues", name, c.Brokers[q.Broker].Driver)
 		}

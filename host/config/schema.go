@@ -127,6 +127,7 @@ func readQueue(n node) Queue {
 		"handler":     jobText(&q.Handler),
 		"jobs":        texts(&q.Jobs, jobText),
 		"fair":        parsed(&q.Fair, "header:Tenant", limit.ParseKey),
+		"format":      text(&q.Format, "celery"),
 		"unknown_job": func(n node) {
 			n.table(fields{"wait": duration(&q.UnknownJob.Wait), "tries": integer(&q.UnknownJob.Tries, 0, maxCount)})
 		},
@@ -145,6 +146,9 @@ func readQueue(n node) Queue {
 	}
 	if given["handler"] && given["jobs"] {
 		n.key("jobs").warn("has no effect, because handler takes every message")
+	}
+	if q.Format != "" && q.Retry == nil {
+		q.Retry = formatRetry()
 	}
 	return q
 }

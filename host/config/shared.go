@@ -1,12 +1,14 @@
 package config
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/guesthand/guesthand/host/limit"
+	"github.com/guesthand/guesthand/host/policy"
 )
 
 // maxLimits is the most limits of a handler. Each can cost a request to the broker for a message.
@@ -143,4 +145,35 @@ func parseCustomer(text string) (limit.Key, error) {
 		text = "json:/" + strings.NewReplacer("~", "~0", "/", "~1", ".", "/").Replace(path)
 	}
 	return limit.ParseKey(text)
+}
+
+// formatRetry returns the policy of a queue that has a format and no retry. Its tasks bring their own limits, which the
+// usual single attempt would overrule.
+func formatRetry() *policy.Policy {
+	p := policy.Default()
+	p.MaxAttempts = 25
+	return &p
+}
+
+// checkFormats refuses a format that the queue's driver cannot read.
+func (c *Config) checkFormats(root node) {
+	var known []string
+	for _, kind := range root.kinds {
+		for _, format := range kind.Formats {
+			known = append(known, fmt.Sprintf("%q on %s", format, kind.Name))
+		}
+	}
+	slices.Sort(known)
+	for name, q := range c.Queues {
+		b := c.Brokers[q.Broker]
+		if q.Format == "" || b.Kind == nil {
+			continue
+		}
+		n := root.key("queues", name, "format")
+		if !slices.Contains(b.Kind.Formats, q.Format) {
+			n.fail("broker %s (%s) cannot read %q; there is %s", b.Name, b.Driver, q.Format, strings.Join(known, ", "))
+		} else if q.Handler == "" && len(q.Jobs) == 0 {
+			n.warn(`each task needs a module with its own name; add handler = "JOB" if one module has all tasks`)
+		}
+	}
 }

@@ -55,6 +55,7 @@ type Queue struct {
 	Handler     string            // runs every message; "": the message names its job
 	Jobs        map[string]string // from names in messages to jobs
 	Fair        limit.Key         // where messages name the customers that are served in turn; "": first come, first served
+	Format      string            // in which other programs write the messages; "": guesthand's own
 	UnknownJob  UnknownJob
 	Retry       *policy.Policy // may be nil
 	DeadKeep    time.Duration  // 0: for ever

@@ -19,7 +19,10 @@ var Extensions = []string{".js", ".mjs", ".ts", ".mts"}
 
 // Script returns the script of a handler. It removes types without checking them. An error has a line for each
 // mistake, with its place. If a package has a version for browsers and one for Node, node selects the latter.
-func Script(file string, node bool) (guest.Script, error) {
+func Script(file string, node bool) (guest.Script, error) { return LambdaScript(file, "", node) }
+
+// LambdaScript is Script for a handler that was written for AWS Lambda and has this name among the exports.
+func LambdaScript(file, export string, node bool) (guest.Script, error) {
 	path, err := filepath.Abs(file)
 	if err != nil {
 		return guest.Script{}, err
@@ -30,7 +33,7 @@ func Script(file string, node bool) (guest.Script, error) {
 		return guest.Script{}, err
 	}
 	defer free()
-	builtin := &library{handler: path}
+	builtin := &library{handler: path, adapters: newAdapters(path, export)}
 	o := options(dir, builtin, npm)
 	if node {
 		o.Platform = api.PlatformNode
@@ -45,6 +48,9 @@ func Script(file string, node bool) (guest.Script, error) {
 		result = build.Rebuild()
 	}
 	code, sourceMap, err := outputs(result)
+	if err == nil && builtin.adapters.use(code) {
+		code, sourceMap, err = outputs(build.Rebuild())
+	}
 	if err == nil && builtin.useRequire(code, npm.computedRequire()) { // it brings code that may use more globals
 		code, sourceMap, err = outputs(build.Rebuild())
 	}

@@ -24,6 +24,8 @@ const computedRequire = "guesthand:require"
 
 // library is a plug-in for esbuild. It provides the modules in built.
 type library struct {
+	adapters *adapters
+
 	handler string   // the script's path
 	globals []string // names of built/globals
 	require string   // the source of the module computedRequire, if the script needs it
@@ -72,6 +74,7 @@ func (l *library) use(code string) bool {
 }
 
 func (l *library) setup(build api.PluginBuild) {
+	l.adapters.setup(build)
 	build.OnResolve(api.OnResolveOptions{Filter: `^guesthand:`}, func(a api.OnResolveArgs) (api.OnResolveResult, error) {
 		return api.OnResolveResult{Namespace: "guesthand", Path: strings.TrimPrefix(a.Path, "guesthand:")}, nil
 	})
@@ -117,6 +120,5 @@ func (l *library) entry() string {
 	if l.require != "" {
 		fmt.Fprintf(&b, "import %q;\n", computedRequire)
 	}
-	fmt.Fprintf(&b, "import * as handler from %q;\nexport default handler.default;\n", l.handler)
-	return b.String()
+	return b.String() + l.adapters.entry()
 }

@@ -4,6 +4,7 @@ import gc
 import os
 import sys
 
+import _adapters
 import _files  # replaces open, before the script uses it
 import _guesthand as host
 import _packages
@@ -49,9 +50,10 @@ def load():
     script = host.attribute("section.guesthand.script.name")
     if not isinstance(script, bytes):
         raise Exception("this is the Python runtime without a script: guesthand build attaches one")
-    function = getattr(__import__(script.decode()), "handle", None)
+    function = _adapters.find(__import__(script.decode()))
     if not callable(function):
-        raise Exception("the script has no function handle: def handle(message): ...")
+        raise Exception("the script has no function handle: def handle(message): ...; "
+                        "build --handler names a function for AWS Lambda")
     return function
 
 

@@ -28,26 +28,37 @@ import (
 // NewBuild returns the command `build`.
 func NewBuild(g *cli.Globals) *cobra.Command {
 	var out string
-	var noStart, node bool
+	var noStart bool
+	var how buildFlags
 	c := &cobra.Command{
 		Use: "build handler.py -o handler.wasm", Short: "Build a module from a Python, JavaScript or TypeScript handler",
 		Args: cobra.ExactArgs(1),
 		Long: "Build a module from a script: in JavaScript or TypeScript with a default function, or in Python with a\n" +
 			"function handle. The module contains the script, the files and packages that it imports, and the runtime\n" +
-			"of its language. It is started once, so that errors in the script show up now.",
+			"of its language. It is started once, so that errors in the script show up now.\n\n" +
+			"It also takes a job as it was written for AWS Lambda and SQS (in Go too), for Cloudflare Queues, for Celery\n" +
+			"or for BullMQ: see docs/moving.md.",
 		Example: "  guesthand build resize.ts -o plugins/resize.wasm",
 		RunE: func(c *cobra.Command, args []string) error {
 			if out == "" {
 				out = strings.TrimSuffix(args[0], filepath.Ext(args[0])) + ".wasm"
 			}
-			return build(g, c, args[0], out, !noStart, node)
+			return build(g, c, args[0], out, !noStart, how)
 		},
 	}
 	c.Flags().StringVarP(&out, "output", "o", "", "the `FILE` to write (default the script's name with .wasm)")
 	c.Flags().BoolVar(&noStart, "no-start", false, "do not start the module, for scripts whose top level needs "+
 		"a configuration that is not here")
-	c.Flags().BoolVar(&node, "node", false, "use the version for Node of npm packages that also have one for browsers")
+	c.Flags().BoolVar(&how.node, "node", false, "use the version for Node of npm packages that also have one for browsers")
+	c.Flags().StringVar(&how.handler, "handler", "", "the `FUNCTION` that AWS Lambda calls, if it has another name than "+
+		"handler or lambda_handler")
 	return c
+}
+
+// buildFlags say how to read a script.
+type buildFlags struct {
+	node    bool
+	handler string
 }
 
 // built is what build --json prints.
@@ -57,8 +68,8 @@ type built struct {
 	Digest string `json:"digest"`
 }
 
-func build(g *cli.Globals, c *cobra.Command, file, out string, start, node bool) error {
-	if filepath.Ext(file) != ".py" && !slices.Contains(bundle.Extensions, filepath.Ext(file)) {
+func build(g *cli.Globals, c *cobra.Command, file, out string, start bool, how buildFlags) error {
+	if !slices.Contains(append([]string{".py", ".go"}, bundle.Extensions...), filepath.Ext(file)) {
 		return cli.Fail(cli.ExitUsage, "for other languages, use their compilers; see docs/languages.md",
 			fmt.Errorf("%s is not a .js, .ts or .py file", file))
 	}
@@ -71,7 +82,7 @@ func build(g *cli.Globals, c *cobra.Command, file, out string, start, node bool)
 		return err
 	}
 	defer e.Close(c.Context())
-	wasm, err := scriptModule(c.Context(), e, file, node)
+	wasm, err := scriptModule(c.Context(), e, file, how)
 	if err != nil {
 		return cli.Fail(cli.ExitNotFine, "", err)
 	}
@@ -89,11 +100,15 @@ func build(g *cli.Globals, c *cobra.Command, file, out string, start, node bool)
 }
 
 // scriptModule returns a module with a script, what it imports, and the runtime of its language.
-func scriptModule(ctx context.Context, e *engine.Engine, file string, node bool) ([]byte, error) {
-	if filepath.Ext(file) == ".py" {
-		return buildPython(ctx, e, file)
+func scriptModule(ctx context.Context, e *engine.Engine, file string, how buildFlags) ([]byte, error) {
+	function := how.handler[strings.LastIndexByte(how.handler, '.')+1:] // Lambda's setting is FILE.FUNCTION
+	switch filepath.Ext(file) {
+	case ".go":
+		return buildGo(ctx, file)
+	case ".py":
+		return buildPython(ctx, e, file, function)
 	}
-	script, err := bundle.Script(file, node)
+	script, err := bundle.LambdaScript(file, function, how.node)
 	return script.Module(), err
 }
 

@@ -36,7 +36,7 @@ type pythonBuild struct {
 }
 
 // buildPython returns a module that runs a script, with the modules and packages that it imports.
-func buildPython(ctx context.Context, e *engine.Engine, file string) ([]byte, error) {
+func buildPython(ctx context.Context, e *engine.Engine, file, function string) ([]byte, error) {
 	wasm, err := guest.PythonCompiler()
 	if err != nil {
 		return nil, err
@@ -51,9 +51,12 @@ func buildPython(ctx context.Context, e *engine.Engine, file string) ([]byte, er
 	if err != nil {
 		return nil, err
 	}
-	dir := filepath.Dir(file)
+	dir, script, err := pythonPlace(file)
+	if err != nil {
+		return nil, err
+	}
 	b := pythonBuild{ctx: ctx, compiler: compiler, cache: pythonCache(wasm), dir: dir, packages: pythonPackages(dir), known: library}
-	if err := b.addScript(filepath.Base(file)); err != nil {
+	if err := b.addScript(script, function); err != nil {
 		return nil, err
 	}
 	return guest.Python(b.modules)
@@ -98,7 +101,7 @@ func within(folder, pattern string) []string {
 }
 
 // addScript adds the script, what it imports, and the SDK.
-func (b *pythonBuild) addScript(file string) error {
+func (b *pythonBuild) addScript(file, function string) error {
 	source, err := os.ReadFile(filepath.Join(b.dir, file))
 	if err != nil {
 		return err
@@ -115,7 +118,7 @@ func (b *pythonBuild) addScript(file string) error {
 	for _, m := range sdk {
 		b.known[m.Name] = true
 	}
-	if err := b.add(b.dir, guest.PythonModule{Name: name, File: file, Source: source}); err != nil {
+	if err := b.addMain(guest.PythonModule{Name: name, File: file, Source: source}, function); err != nil {
 		return err
 	}
 	for len(b.imported) > 0 {
@@ -188,6 +191,7 @@ func (b *pythonBuild) add(folder string, modules ...guest.PythonModule) error {
 		}
 		if folder == b.dir && m.Name != "" {
 			b.own = append(b.own, m.Source)
+			b.django = b.django || bytes.Contains(m.Source, []byte("Celery(")) // it also imports by names in strings
 		}
 		b.modules = append(b.modules, m)
 	}

@@ -37,7 +37,7 @@ func platformModule(t *testing.T, e *engine.Engine, file string) []byte {
 			wasm, err = os.ReadFile(out)
 		}
 	} else {
-		wasm, err = scriptModule(t.Context(), e, file, false)
+		wasm, err = scriptModule(t.Context(), e, file, buildFlags{})
 	}
 	if err != nil {
 		t.Fatal(err)

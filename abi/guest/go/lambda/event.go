@@ -1,0 +1,156 @@
+package lambda
+
+import (
+	"cmp"
+	"crypto/md5"
+	"encoding/base64"
+	"encoding/binary"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	guesthand "github.com/guesthand/guesthand/abi/guest/go"
+)
+
+// These types have the fields of SQSEvent, SQSMessage and SQSMessageAttribute in AWS's package events.
+type (
+	sqsEvent struct {
+		Records []sqsMessage `json:"Records"`
+	}
+	sqsMessage struct {
+		ID            string                  `json:"messageId"`
+		Receipt       string                  `json:"receiptHandle"`
+		Body          string                  `json:"body"`
+		BodySum       string                  `json:"md5OfBody"`
+		AttributesSum string                  `json:"md5OfMessageAttributes"`
+		System        map[string]string       `json:"attributes"`
+		Attributes    map[string]sqsAttribute `json:"messageAttributes"`
+		SourceARN     string                  `json:"eventSourceARN"`
+		Source        string                  `json:"eventSource"`
+		Region        string                  `json:"awsRegion"`
+	}
+	sqsAttribute struct {
+		Text     *string  `json:"stringValue,omitempty"`
+		Bytes    []byte   `json:"binaryValue,omitempty"`
+		Texts    []string `json:"stringListValues"`
+		Binaries [][]byte `json:"binaryListValues"`
+		Type     string   `json:"dataType"`
+	}
+)
+
+// event is an SQS event with one record.
+type event struct {
+	value  reflect.Value
+	record *sqsMessage
+}
+
+// newEvent returns an event without a message. If the handler's type is laid out as ours, the value has that type. That
+// saves the way through JSON, which costs many times as much as an empty run.
+func newEvent(wanted reflect.Type) *event {
+	e := &sqsEvent{[]sqsMessage{{
+		Source: "aws:sqs", Region: region(),
+		System: map[string]string{"SenderId": account}, Attributes: map[string]sqsAttribute{},
+	}}}
+	pointer := reflect.ValueOf(e)
+	if wanted != nil && alike(wanted, pointer.Type().Elem()) {
+		pointer = reflect.NewAt(wanted, pointer.UnsafePointer())
+	}
+	return &event{pointer.Elem(), &e.Records[0]}
+}
+
+// alike reports whether two types are the same in memory and in JSON.
+func alike(a, b reflect.Type) bool {
+	if a.Kind() != b.Kind() || reflect.PointerTo(a).NumMethod() > 0 {
+		return false
+	}
+	switch a.Kind() {
+	case reflect.Struct:
+		same := a.NumField() == b.NumField()
+		for i := 0; same && i < a.NumField(); i++ {
+			same = a.Field(i).Tag == b.Field(i).Tag && alike(a.Field(i).Type, b.Field(i).Type)
+		}
+		return same
+	case reflect.Map:
+		return a.Key() == b.Key() && alike(a.Elem(), b.Elem())
+	case reflect.Slice:
+		return alike(a.Elem(), b.Elem())
+	}
+	return a == b
+}
+
+func (e *event) fill(m *guesthand.Message) error {
+	r := e.record
+	if !utf8.Valid(m.Payload()) {
+		return errors.New("the payload is not UTF-8, as the body of an SQS message must be")
+	}
+	r.ID = m.ID()
+	r.Receipt = r.ID
+	r.Body = string(m.Payload())
+	r.BodySum = sum(m.Payload())
+	r.SourceARN = "arn:aws:sqs:" + r.Region + ":" + account + ":" + m.Queue()
+	sent, _ := guesthand.Attribute("enqueued_at")
+	r.System["ApproximateReceiveCount"], _ = guesthand.Attribute("attempt")
+	r.System["SentTimestamp"] = sent
+	r.System["ApproximateFirstReceiveTimestamp"] = sent
+	if names := slices.DeleteFunc(m.Headers(), hostsOwn); len(names) > 0 {
+		return r.addHeaders(m, names)
+	}
+	return nil
+}
+
+func hostsOwn(header string) bool {
+	const prefix = "Guesthand-"
+	return len(header) >= len(prefix) && strings.EqualFold(header[:len(prefix)], prefix)
+}
+
+// addHeaders makes attributes of headers. The names are sorted, as SQS's checksum needs them.
+func (r *sqsMessage) addHeaders(m *guesthand.Message, names []string) error {
+	const group, more = "Sqs-Message-Group-Id", "Sqs-Details"
+	details := struct{ Types, Arrays, System map[string]string }{System: r.System}
+	if slices.Contains(names, more) {
+		if err := json.Unmarshal([]byte(m.Header(more)), &details); err != nil {
+			return fmt.Errorf("header %s: %w", more, err)
+		}
+	}
+	var summed []byte
+	for _, name := range names {
+		text := cmp.Or(details.Arrays[name], m.Header(name))
+		if name == group {
+			r.System["MessageGroupId"] = text
+		}
+		if name == group || name == more {
+			continue
+		}
+		a := sqsAttribute{Type: cmp.Or(details.Types[name], "String"), Texts: []string{}, Binaries: [][]byte{}}
+		summed = sized(sized(summed, name), a.Type)
+		if strings.HasPrefix(a.Type, "Binary") {
+			var err error
+			if a.Bytes, err = base64.StdEncoding.DecodeString(text); err != nil {
+				return fmt.Errorf("header %s: %w", name, err)
+			}
+			summed = sized(append(summed, 2), string(a.Bytes))
+		} else {
+			a.Text = &text
+			summed = sized(append(summed, 1), text)
+		}
+		r.Attributes[name] = a
+	}
+	if summed != nil {
+		r.AttributesSum = sum(summed)
+	}
+	return nil
+}
+
+func sized(b []byte, s string) []byte {
+	return append(binary.BigEndian.AppendUint32(b, uint32(len(s))), s...)
+}
+
+func sum(b []byte) string {
+	s := md5.Sum(b)
+	return hex.EncodeToString(s[:])
+}

@@ -1,0 +1,131 @@
+package lambda
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"reflect"
+
+	guesthand "github.com/guesthand/guesthand/abi/guest/go"
+)
+
+// function is the author's handler.
+type function struct {
+	value        reflect.Value
+	takesContext bool
+	event        reflect.Type // nil if it takes none
+	base         context.Context
+	identify     Identify
+	spare        *event // made at the start, so that a fresh instance finds it in its image
+}
+
+func newFunction(handler any) (*function, error) {
+	if h, ok := handler.(Handler); ok {
+		handler = func(ctx context.Context, event json.RawMessage) (any, error) {
+			response, err := h.Invoke(ctx, event)
+			if len(response) == 0 {
+				return nil, err
+			}
+			return json.RawMessage(response), err
+		}
+	}
+	f := &function{value: reflect.ValueOf(handler), base: context.Background()}
+	if f.value.Kind() != reflect.Func {
+		return nil, fmt.Errorf("the handler is a %T, not a function", handler)
+	}
+	t := f.value.Type()
+	in, out := t.NumIn(), t.NumOut()
+	f.takesContext = in > 0 && t.In(0) == reflect.TypeFor[context.Context]()
+	if in > 2 || in == 2 && !f.takesContext || out > 2 || out > 0 && !t.Out(out-1).Implements(reflect.TypeFor[error]()) {
+		return nil, fmt.Errorf("the handler is a %s; write func(context.Context, Event) (Response, error)", t)
+	}
+	if in == 2 || in == 1 && !f.takesContext {
+		f.event = t.In(in - 1)
+	}
+	return f, nil
+}
+
+func (f *function) handle(m *guesthand.Message) error {
+	event, err := f.eventOf(m)
+	if err != nil {
+		return guesthand.Permanent(err)
+	}
+	ctx := &invocation{f: f}
+	defer ctx.end()
+	response, err := f.call(ctx, event)
+	if err != nil || response == nil || reflect.ValueOf(response).IsZero() {
+		return err
+	}
+	return respond(m, response)
+}
+
+// eventOf returns a message as the handler's argument.
+func (f *function) eventOf(m *guesthand.Message) (reflect.Value, error) {
+	if f.event == nil {
+		return reflect.Value{}, nil
+	}
+	e := f.spare
+	f.spare = nil
+	if e == nil {
+		e = newEvent(f.event)
+	}
+	if err := e.fill(m); err != nil || e.value.Type() == f.event {
+		return e.value, err
+	}
+	text, err := json.Marshal(e.value.Interface())
+	if err != nil {
+		return reflect.Value{}, err
+	}
+	own, err := f.decode(text)
+	if err == nil && own.Type().Size() > 0 && reflect.Indirect(own).IsZero() {
+		err = fmt.Errorf("the handler's %s has no field for the Records of an SQS event", f.event)
+	}
+	return own, err
+}
+
+func (f *function) decode(text []byte) (reflect.Value, error) {
+	if f.event == nil {
+		return reflect.Value{}, nil
+	}
+	v := reflect.New(f.event)
+	if err := json.Unmarshal(text, v.Interface()); err != nil {
+		return reflect.Value{}, fmt.Errorf("decode the SQS event: %w", err)
+	}
+	return v.Elem(), nil
+}
+
+func (f *function) call(ctx context.Context, event reflect.Value) (response any, err error) {
+	in := make([]reflect.Value, 0, 2)
+	if f.takesContext {
+		in = append(in, reflect.ValueOf(&ctx).Elem()) // with the exact type, Call compares no methods
+	}
+	if f.event != nil {
+		in = append(in, event)
+	}
+	out := f.value.Call(in)
+	if len(out) == 2 {
+		response = out[0].Interface()
+	}
+	if len(out) > 0 {
+		err, _ = out[len(out)-1].Interface().(error)
+	}
+	return response, err
+}
+
+// respond makes the response the result, unless it reports a failure. Any entry is one: Lambda retries the whole batch if
+// an entry names none of its messages.
+func respond(m *guesthand.Message, response any) error {
+	text, err := json.Marshal(response)
+	if err != nil {
+		return fmt.Errorf("encode the response: %w", err)
+	}
+	var report struct{ BatchItemFailures []json.RawMessage }
+	if text[0] == '{' && (json.Unmarshal(text, &report) != nil || len(report.BatchItemFailures) > 0) {
+		return errors.New("the handler reports the message in batchItemFailures")
+	}
+	if _, err := m.Write(text); err != nil {
+		return guesthand.Permanent(fmt.Errorf("the handler has done its work, but its result cannot be used: %w", err))
+	}
+	return nil
+}

@@ -1,0 +1,10 @@
+"""Takes the place of Celery in a handler: what tasks use of it, on the host's retries and follow-up messages."""
+
+from . import exceptions, signals, states
+from ._app import Celery, current_app, shared_task
+from ._task import Task, current_task
+from .canvas import Signature, chain, chord, group, signature, subtask
+from .utils import uuid
+
+__all__ = ["Celery", "Signature", "Task", "chain", "chord", "current_app", "current_task", "exceptions", "group",
+           "shared_task", "signals", "signature", "states", "subtask", "uuid"]

@@ -1,0 +1,95 @@
+"""The body of a task's message, in the JSON that Celery's producers write."""
+
+import json
+from binascii import a2b_base64, b2a_base64
+from collections.abc import Callable
+from datetime import UTC, date, datetime, time, timedelta
+from decimal import Decimal
+from typing import Any
+from uuid import UUID
+
+from guesthand import Message, Permanent, attribute
+
+from .canvas import INSTEAD
+from .exceptions import NotSupported
+
+READERS: dict[str, Callable[[Any], Any]] = {
+    "datetime": datetime.fromisoformat,
+    "date": lambda text: date.fromisoformat(text[:10]),
+    "time": time.fromisoformat,
+    "decimal": Decimal,
+    "uuid": lambda fields: UUID(fields["hex"]),
+    "bytes": str.encode,
+    "base64": a2b_base64,
+}
+
+
+def tagged(value: Any) -> Any:
+    """Returns a value that JSON lacks, with the name of its type."""
+    def tag(kind: str, plain: Any) -> dict[str, Any]:
+        return {"__type__": kind, "__value__": plain}
+
+    if hasattr(value, "__json__"):
+        return value.__json__()
+    for kind in datetime, date, time:
+        if isinstance(value, kind):
+            return tag(kind.__name__, value.isoformat())
+    if isinstance(value, Decimal):
+        return tag("decimal", str(value))
+    if isinstance(value, UUID):
+        return tag("uuid", {"hex": value.hex})
+    if isinstance(value, bytes):
+        return tag("base64", b2a_base64(value, newline=False).decode())
+    if type(value).__name__ == "__proxy__":  # a lazy text of Django
+        return str(value)
+    raise TypeError(f"Object of type {type(value).__name__} is not JSON serializable")
+
+
+def untagged(value: dict[str, Any]) -> Any:
+    if len(value) != 2 or "__type__" not in value or "__value__" not in value:
+        return value
+    if value["__type__"] not in READERS:
+        raise NotSupported(f"an argument of the type {value['__type__']}", "send plain JSON")
+    return READERS[value["__type__"]](value["__value__"])
+
+
+encode = json.JSONEncoder(separators=(",", ":"), default=tagged).encode
+
+
+def decode(payload: bytes) -> Any:
+    try:
+        return json.loads(payload, object_hook=untagged)
+    except (ValueError, TypeError, KeyError, ArithmeticError) as e:
+        raise Permanent(f"decode the task's arguments: {e}") from None
+
+
+def arguments(message: Message) -> tuple[list[Any], dict[str, Any]]:
+    """For `guesthand send` and schedules, the payload may also be empty, or an object of keyword arguments."""
+    payload = message.payload
+    if not payload:
+        return [], {}
+    if payload[0] == 0x80:
+        raise NotSupported("pickle", 'set task_serializer = "json" in the producer')
+    body = decode(payload) if b'"__type__"' in payload else message.json()
+    if type(body) is dict:
+        return [], body
+    if type(body) is not list or len(body) not in (2, 3) or type(body[0]) is not list or type(body[1]) is not dict:
+        raise Permanent("the payload is not a task's [args, kwargs, embed], nor an object of keyword arguments")
+    if len(body) == 3 and type(body[2]) is dict and any(body[2].values()):
+        for key, what in ("chain", "a chain"), ("chord", "a chord"), ("callbacks", "link"), ("errbacks", "link_error"):
+            if body[2].get(key):
+                raise NotSupported(what, INSTEAD)
+    return body[0], body[1]
+
+
+def header(name: str) -> str | None:
+    return attribute("header." + name) or None
+
+
+def seconds_until(when: Any) -> float:
+    """`when` is seconds, a timedelta, a datetime or its text. A time without a zone is UTC."""
+    if isinstance(when, str):
+        when = datetime.fromisoformat(when)
+    if isinstance(when, datetime):
+        when = when.replace(tzinfo=when.tzinfo or UTC) - datetime.now(UTC)
+    return when.total_seconds() if isinstance(when, timedelta) else float(when)

@@ -1,0 +1,47 @@
+"""The signals of a worker's start and of a task's run."""
+
+import logging
+from collections.abc import Callable
+from typing import Any
+
+Receiver = Callable[..., Any]
+
+
+class Signal:
+    used = False  # any signal has a receiver
+
+    def __init__(self, name: str, sent: bool = True) -> None:
+        self.name, self.sent = name, sent
+        self.receivers: list[tuple[Receiver, Any]] = []
+
+    def connect(self, receiver: Receiver | None = None, sender: Any = None, **options: Any) -> Receiver:
+        if receiver is None:
+            return lambda function: self.connect(function, sender)
+        if not self.sent:
+            logging.warning("Celery's signal %s is never sent in a handler", self.name)
+        Signal.used = True
+        self.receivers.append((receiver, sender))
+        return receiver
+
+    def send(self, sender: Any, **named: Any) -> None:
+        for receiver, wanted in self.receivers:
+            try:
+                if wanted is None or wanted is sender:
+                    receiver(signal=self, sender=sender, **named)
+            except Exception:  # as in Celery, a receiver cannot fail the task
+                logging.exception("a receiver of %s has failed", self.name)
+
+
+worker_init = Signal("worker_init")
+worker_process_init = Signal("worker_process_init")
+task_prerun = Signal("task_prerun")
+task_success = Signal("task_success")
+task_retry = Signal("task_retry")
+task_failure = Signal("task_failure")
+task_postrun = Signal("task_postrun")
+
+
+def __getattr__(name: str) -> Signal:
+    if name.startswith("_"):
+        raise AttributeError(name)
+    return Signal(name, sent=False)

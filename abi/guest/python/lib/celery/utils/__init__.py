@@ -1,0 +1,7 @@
+"""Celery's helpers that tasks import."""
+
+from uuid import uuid4
+
+
+def uuid() -> str:
+    return str(uuid4())

@@ -1,0 +1,19 @@
+// Takes the place of the package bullmq in a processor.
+import { runtime, unsupported } from "./runtime.js";
+
+const Outcome = /** @type {new (code: number, reason: string) => Error} */ (guesthand.Outcome);
+const permanent = 12;
+
+export class UnrecoverableError extends Outcome {
+  name = "UnrecoverableError";
+
+  constructor(message = "unrecoverable") {
+    super(permanent, message);
+  }
+}
+
+export const Job = runtime.Message;
+export const Queue = unsupported("BullMQ's Queue", "use guesthand.send");
+export const Worker = unsupported("BullMQ's Worker", "make its processor the default export");
+export const FlowProducer = unsupported("BullMQ's FlowProducer", "there are no flows");
+export const DelayedError = unsupported("BullMQ's DelayedError", "throw guesthand.delay(reason, ms)");

@@ -1,0 +1,153 @@
+// Runs a handler that was written for AWS Lambda and SQS. Its event has one record.
+import { hex, lazy, prepared, runtime, textOf } from "./runtime.js";
+
+/** @typedef {(error?: unknown, response?: unknown) => void} Callback */
+/** @typedef {{ dataType: string, stringValue?: string, binaryValue?: string }} Attribute */
+
+const account = "000000000000";
+const region = () => guesthand.config("AWS_REGION") ?? "us-east-1";
+
+/** @param {guesthand.Data} value */
+const md5 = (value) => hex(guesthand.digest("md5", value));
+
+/**
+ * @param {guesthand.Message} message
+ * @returns {Partial<Record<"types" | "arrays" | "system", Record<string, string>>>}
+ */
+const details = (message) => JSON.parse(message.header("Sqs-Details") ?? "{}");
+
+/** @param {guesthand.Message} message */
+function body(message) {
+  const text = textOf(message);
+  if (text === undefined) throw guesthand.permanent("the payload is not UTF-8, as the body of an SQS message must be");
+  return text;
+}
+
+/** @param {guesthand.Message} message */
+function systemAttributes(message) {
+  const sent = guesthand.attribute("enqueued_at");
+  const group = message.header("Sqs-Message-Group-Id");
+  return {
+    ApproximateReceiveCount: String(message.attempt),
+    SentTimestamp: sent,
+    SenderId: account,
+    ApproximateFirstReceiveTimestamp: sent,
+    ...(group && { MessageGroupId: group }),
+    ...details(message).system,
+  };
+}
+
+/**
+ * @param {guesthand.Message} message
+ * @returns {[string, Attribute][]} sorted by name
+ */
+function attributes(message) {
+  const { types, arrays } = details(message);
+  return message.headers.filter((name) => !/^guesthand-|^sqs-(details|message-group-id)$/i.test(name)).map((name) => {
+    const typed = types !== undefined && Object.hasOwn(types, name);
+    const dataType = typed ? types[name] : "String";
+    const field = dataType.startsWith("Binary") ? "binaryValue" : "stringValue";
+    const value = (typed && arrays?.[name]) || message.header(name);
+    return [name, { [field]: value, stringListValues: [], binaryListValues: [], dataType }];
+  });
+}
+
+/**
+ * Returns SQS's checksum of the attributes.
+ * @param {guesthand.Message} message
+ */
+function attributesSum(message) {
+  /** @param {Uint8Array} b */
+  const sized = (b) => [b.length >> 24, b.length >> 16, b.length >> 8, b.length, ...b];
+  /** @param {string} [s] */
+  const text = (s) => sized(new TextEncoder().encode(s));
+  const all = attributes(message).flatMap(([name, a]) => [
+    ...text(name),
+    ...text(a.dataType),
+    ...(a.binaryValue === undefined
+      ? [1, ...text(a.stringValue)]
+      : [2, ...sized(Uint8Array.from(atob(a.binaryValue), (c) => c.charCodeAt(0)))]),
+  ]);
+  return all.length ? md5(new Uint8Array(all)) : null;
+}
+
+/**
+ * Any entry is a failure: Lambda retries the whole batch if an entry names none of its messages.
+ * @param {any} response
+ */
+function checked(response) {
+  const failures = response?.batchItemFailures;
+  if ((failures != null && failures.length !== 0) || (typeof response === "string" && response.includes('"itemIdentifier"'))) {
+    throw guesthand.retry("the handler reports the message in batchItemFailures");
+  }
+  return response;
+}
+
+/**
+ * Returns the handler for one message.
+ * @param {(event: object, context: object, callback: Callback) => any} handler
+ * @returns {guesthand.Handler}
+ */
+function invocation(handler) {
+  /** @type {guesthand.Message} */
+  let message;
+  /** @type {{ error?: unknown, response?: unknown, now?: boolean } | undefined} */
+  let answer; // the first one that the handler gave without a promise
+  /** @type {((value?: unknown) => void) | undefined} */
+  let wake;
+
+  /** @type {(error: unknown, response: unknown, now: boolean) => void} */
+  const answered = (error, response, now) => {
+    answer ??= { error, response, now };
+    if (now) wake?.();
+  };
+  /** @type {Callback} */
+  const callback = (error, response) => answered(error, response, error != null || !context.callbackWaitsForEmptyEventLoop);
+  /** @type {Callback} */
+  const done = (error, response) => answered(error, response, true);
+  /** @param {unknown} returned */
+  const finish = (returned) => {
+    if (answer?.error != null) throw answer.error;
+    return checked(answer?.response ?? returned);
+  };
+
+  const record = lazy({ eventSource: "aws:sqs" }, {
+    messageId: () => message.id,
+    receiptHandle: () => message.id,
+    body: () => body(message),
+    attributes: () => systemAttributes(message),
+    messageAttributes: () => Object.fromEntries(attributes(message)),
+    md5OfBody: () => md5(message.bytes),
+    md5OfMessageAttributes: () => attributesSum(message),
+    eventSourceARN: () => `arn:aws:sqs:${region()}:${account}:${message.queue}`,
+    awsRegion: region,
+  });
+  const event = { Records: [record] };
+  const context = lazy({
+    callbackWaitsForEmptyEventLoop: true,
+    functionVersion: "$LATEST",
+    getRemainingTimeInMillis: guesthand.remaining,
+    done,
+    succeed: (/** @type {unknown} */ response) => done(null, response),
+    fail: (/** @type {unknown} */ error) => done(error ?? "the handler called context.fail"),
+  }, {
+    awsRequestId: () => md5(`${message.id}/${message.attempt}`).replace(/(.{8})(.{4}).(.{3}).(.{3})/, "$1-$2-4$3-8$4-"),
+    functionName: () => message.job,
+    invokedFunctionArn: () => `arn:aws:lambda:${region()}:${account}:function:${message.job}`,
+    memoryLimitInMB: () => guesthand.config("AWS_LAMBDA_FUNCTION_MEMORY_SIZE") ?? "128",
+    logGroupName: () => `/aws/lambda/${message.job}`,
+    logStreamName: () => message.queue,
+  });
+
+  return (m) => {
+    message = m;
+    const returned = handler(event, context, callback);
+    if (typeof returned?.then === "function") return returned.then(finish);
+    if (answer?.now) return finish(returned);
+    // A handler without a promise is done when its requests and timers are.
+    return new Promise((resolve) => runtime.whenIdle((wake = resolve))).then(() => finish(returned));
+  };
+}
+
+/** @param {any} handler */
+export default (handler) => (typeof handler === "function" ? prepared(() => invocation(handler)) : undefined);

@@ -1,0 +1,86 @@
+// Runs a queue consumer that was written for Cloudflare Workers. Its batch has one message.
+import { env, explained } from "./bindings.js";
+import { lazy, prepared, textOf } from "./runtime.js";
+
+/** @type {unknown[]} what the run still waits for */
+const waits = [];
+
+/** @param {unknown} promise */
+export function waitUntil(promise) {
+  waits.push(promise);
+}
+
+const ctx = { waitUntil, passThroughOnException() {}, props: {} };
+
+/**
+ * A payload without a type is JSON if it can be, else text, else bytes.
+ * @param {guesthand.Message} message
+ */
+function body(message) {
+  const type = message.header("Content-Type");
+  const text = type === "application/octet-stream" ? undefined : textOf(message);
+  if (text === undefined) return message.bytes.buffer;
+  if (type?.startsWith("text/plain")) return text;
+  try {
+    return message.json();
+  } catch (e) {
+    if (type?.startsWith("application/json")) throw e;
+    return text;
+  }
+}
+
+/**
+ * Returns the handler for one message.
+ * @param {(batch: object) => any} consume
+ * @returns {guesthand.Handler}
+ */
+function invocation(consume) {
+  /** @type {guesthand.Message} */
+  let message;
+  /** @type {"ack" | guesthand.Outcome | undefined} */
+  let verdict; // the first one counts
+
+  const ack = () => { verdict ??= "ack"; };
+  /** @param {{ delaySeconds?: number }} [options] */
+  const retry = (options) => {
+    const ms = options?.delaySeconds == null ? 0 : Math.max(1, 1000 * options.delaySeconds); // 0 is the backoff
+    verdict ??= guesthand.retryAfter("the consumer called retry", ms);
+  };
+  const messages = [lazy({ ack, retry, get attempts() { return message.attempt; } }, {
+    id: () => message.id,
+    timestamp: () => message.enqueuedAt ?? new Date(),
+    body: () => body(message),
+  })];
+  const batch = lazy({ messages, ackAll: ack, retryAll: retry }, { queue: () => message.queue });
+
+  const outcome = () => (verdict === "ack" ? undefined : verdict);
+  /** @param {unknown[]} errors */
+  async function drain(...errors) {
+    while (waits.length) {
+      for (const end of await Promise.allSettled(waits.splice(0))) if (end.status === "rejected") errors.push(end.reason);
+    }
+    errors = errors.map(explained);
+    // A missing permission or binding overrules an ack, because at Cloudflare the work would have been done.
+    const refused = errors.find((e) => e instanceof guesthand.HostError || e instanceof guesthand.Outcome);
+    if (refused || (errors.length && !verdict)) throw refused ?? errors[0];
+    for (const e of errors) console.error("the consumer has failed after ack or retry:", e);
+    return outcome();
+  }
+  const finish = () => (waits.length ? drain() : outcome());
+
+  return (m) => {
+    message = m;
+    try {
+      const returned = consume(batch);
+      return typeof returned?.then === "function" ? returned.then(finish, drain) : finish();
+    } catch (e) {
+      return drain(e);
+    }
+  };
+}
+
+/** @param {any} worker an object with a method queue, or a class with one */
+export default function (worker) {
+  if (typeof worker === "function") return prepared(() => invocation((batch) => new worker(ctx, env).queue(batch)));
+  return prepared(() => invocation((batch) => worker.queue(batch, env, ctx)));
+}

@@ -1,0 +1,58 @@
+package author
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+
+	"github.com/guesthand/guesthand/abi/guest"
+)
+
+var (
+	ownHandler = regexp.MustCompile(`(?m)^(async )?def handle\(|^handle\b|import .*\bhandle\b`)
+	// foreignHandler matches a script for Celery or Lambda that must be imported by its full name.
+	foreignHandler = regexp.MustCompile(`(?m)^from \.|^(from|import) .*\bcelery|^@\w+\.task\b`)
+)
+
+// pythonPlace returns the folder from which a script imports, and the script's path below it. That is its own folder,
+// except in a package such as a Django app: tasks have its name in theirs, and import relatively.
+func pythonPlace(file string) (dir, script string, err error) {
+	source, err := os.ReadFile(file)
+	dir, script = filepath.Dir(file), filepath.Base(file)
+	if err != nil || ownHandler.Match(source) || !foreignHandler.Match(source) {
+		return dir, script, err
+	}
+	if dir, err = filepath.Abs(dir); err != nil {
+		return "", "", err
+	}
+	for len(within(dir, "__init__.py")) > 0 && dir != filepath.Dir(dir) {
+		dir, script = filepath.Dir(dir), filepath.Base(dir)+"/"+script
+	}
+	return dir, script, nil
+}
+
+// pythonEntry returns a script that imports the author's module. function is the Lambda handler's name, or "".
+func pythonEntry(module, function string) guest.PythonModule {
+	find := "find(script)"
+	if function != "" {
+		find = fmt.Sprintf("for_lambda(script, %q)", function)
+	}
+	return guest.PythonModule{Name: "_entry", File: "/_entry.py", Source: fmt.Appendf(nil,
+		"import _adapters, importlib\nscript = importlib.import_module(%q)\nhandle = _adapters.%s\n", module, find)}
+}
+
+// addMain adds the module that the runtime starts: the script itself, or an entry that imports it.
+func (b *pythonBuild) addMain(script guest.PythonModule, function string) error {
+	if strings.Contains(script.File, "/") { // the entry's import brings its whole package
+		module := strings.TrimSuffix(strings.TrimSuffix(script.File, ".py"), "/__init__")
+		return b.add("", pythonEntry(strings.ReplaceAll(module, "/", "."), function))
+	}
+	if function != "" {
+		if err := b.add("", pythonEntry(script.Name, function)); err != nil {
+			return err
+		}
+	}
+	return b.add(b.dir, script)
+}
