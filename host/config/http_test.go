@@ -1,6 +1,7 @@
 package config_test
 
 import (
+	"crypto/x509"
 	"encoding/json"
 	"encoding/pem"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -116,5 +118,50 @@ func TestHTTPChanges(t *testing.T) {
 	}
 	if applies, restart := config.Diff(first, second); len(restart) > 0 || len(applies) != 1 || applies[0] != "handlers.a.http" {
 		t.Errorf("changed %v, %v", applies, restart)
+	}
+}
+
+func TestWideWildcards(t *testing.T) {
+	for table, want := range map[string]string{
+		`{ allow = ["*.com"] }`:                                                            "anybody who registers",
+		`{ allow = ["http://*.co.uk:8080"] }`:                                              "*.example.co.uk",
+		`{ allow = ["*"], allow_private = ["10.0.0.0/8"] }`:                                "has no effect",
+		`{ allow = ["*", "*.example.com", "*.internal"], allow_private = ["10.0.0.0/8"] }`: "",
+	} {
+		got := slices.DeleteFunc(parseHTTP(t, table).Warnings, func(w config.Issue) bool { return !strings.Contains(w.Key, "http") })
+		if (len(got) == 0) != (want == "") || !strings.Contains(fmt.Sprint(got), want) {
+			t.Errorf("%s: %v", table, got)
+		}
+	}
+}
+
+// Neither the key of a certificate nor the proxy's password is printed, and reading them again is no change.
+func TestCertificateAndProxy(t *testing.T) {
+	server := httptest.NewTLSServer(nil)
+	defer server.Close()
+	der, err := x509.MarshalPKCS8PrivateKey(server.TLS.Certificates[0].PrivateKey)
+	if err != nil {
+		t.Fatal(err)
+	}
+	key := filepath.Join(t.TempDir(), "client.key")
+	text := string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}))
+	if err := os.WriteFile(key, []byte("\ufeff"+strings.ReplaceAll(text, "\n", "\r\n")), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	table := fmt.Sprintf(`{ allow = ["a.example"], certificates = { "a.example" = { cert = %q, key = %q } },
+		proxy = { url = "http://proxy.example:3128/", user = "me", password = "env:TOKEN" } }`, certificate(t), "file:"+key)
+	c := parseHTTP(t, table)
+	h := handler(t, c, "a", nil)
+	asJSON, err := json.Marshal(h)
+	all := fmt.Sprintf("%s %v %+[2]v %#[2]v %[2]s", asJSON, any(h))
+	if err != nil || strings.Contains(all, "hunter2") || strings.Contains(all, "PrivateKey") {
+		t.Errorf("%s, %v", all, err)
+	}
+	if applies, _ := config.Diff(c, parseHTTP(t, table)); len(applies) > 0 {
+		t.Errorf("changed: %v", applies)
+	}
+	wrong := fmt.Appendf(nil, withHTTP, strings.Replace(table, strconv.Quote("file:"+key), `"env:TOKEN"`, 1))
+	if _, err := config.Parse("config.toml", wrong, env("TOKEN", "x"), kinds); !strings.Contains(fmt.Sprint(err), "must be the key of") {
+		t.Errorf("a wrong key: %v", err)
 	}
 }
