@@ -5,12 +5,12 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -65,7 +65,7 @@ func waitingTable(t *testing.T, host *measuredHost, p *page) {
 	s := natstest.Start(t)
 	config := host.configure("waiting", fmt.Sprintf("[brokers.b]\ndriver = \"nats\"\nurl = %q\n", s.URL))
 	handlers := waitingHandlers(t, host)
-	url := slowServer(t, host)
+	url := slowServers(t, host, 1)[0]
 	plain := newNATSPeer(t, dialNATS(t, s.URL))
 	const peer = "a Go program with nats.go"
 	n := scaled(20_000)
@@ -117,9 +117,9 @@ Fetch, as most client libraries do.`,
 		number(most), number(r.Drain.PerSecond), number(r.Drain.Memory/(1<<20)))
 }
 
-// slowServer starts the server that guesthand bench --wait uses, and returns its URL.
-func slowServer(t *testing.T, host *measuredHost) string {
-	c := exec.Command(host.binary, "answer", waits.String())
+// slowServers starts n of the servers that guesthand bench --wait uses, and returns their URLs.
+func slowServers(t *testing.T, host *measuredHost, n int) (urls []string) {
+	c := exec.Command(host.binary, "answer", waits.String(), "--servers", strconv.Itoa(n))
 	c.Stderr = os.Stderr
 	in, err := c.StdinPipe()
 	if err != nil {
@@ -140,16 +140,18 @@ func slowServer(t *testing.T, host *measuredHost) string {
 			t.Error(err)
 		}
 	})
-	line, err := bufio.NewReader(out).ReadString('\n')
-	if err != nil {
-		t.Fatal(err)
+	for lines := bufio.NewScanner(out); len(urls) < n; {
+		if !lines.Scan() {
+			t.Fatalf("only %d servers have started (%v)", len(urls), lines.Err())
+		}
+		urls = append(urls, "http://"+lines.Text())
 	}
-	return "http://" + strings.TrimSpace(line)
+	return urls
 }
 
-// post fills the stream and posts each message to url, waitingRuns at the same time. It returns messages a second,
-// and the CPU time of this process for each message, in microseconds.
-func (p *natsPeer) post(count int, url string) (perSecond, micros float64) {
+// post fills the stream and posts each message to one of urls, waitingRuns at the same time. It returns messages a
+// second, and the CPU time of this process for each message, in microseconds.
+func (p *natsPeer) post(count int, urls ...string) (perSecond, micros float64) {
 	transport := http.DefaultTransport.(*http.Transport).Clone()
 	transport.MaxIdleConns, transport.MaxIdleConnsPerHost = 0, waitingRuns
 	client := http.Client{Transport: transport}
@@ -163,7 +165,7 @@ func (p *natsPeer) post(count int, url string) (perSecond, micros float64) {
 		var running sync.WaitGroup
 		one := func(m jetstream.Msg) {
 			defer func() { <-slots }()
-			r, err := client.Post(url, "", bytes.NewReader(m.Data()))
+			r, err := client.Post(urls[rand.IntN(len(urls))], "", bytes.NewReader(m.Data()))
 			if err == nil {
 				_, err = io.Copy(io.Discard, r.Body)
 				r.Body.Close()

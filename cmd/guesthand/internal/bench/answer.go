@@ -30,39 +30,46 @@ var postHandler []byte
 // NewAnswer returns a hidden command: a slow server for a benchmark. It is another process, so that its CPU time does
 // not count as the host's.
 func NewAnswer() *cobra.Command {
-	return &cobra.Command{
+	var servers int
+	c := &cobra.Command{
 		Use: "answer DURATION", Short: "Answer the requests of a benchmark after a while", Hidden: true, Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			wait, err := time.ParseDuration(args[0])
 			if err != nil {
 				return err
 			}
-			return answer(c.OutOrStdout(), c.InOrStdin(), wait)
+			return answer(c.OutOrStdout(), c.InOrStdin(), wait, servers)
 		},
 	}
+	c.Flags().IntVar(&servers, "servers", 1, "listen on this many ports")
+	return c
 }
 
-// answer prints the address of its server, and serves until in ends.
-func answer(out io.Writer, in io.Reader, wait time.Duration) error {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return err
-	}
+// answer prints the addresses of its servers, and serves until in ends.
+func answer(out io.Writer, in io.Reader, wait time.Duration, servers int) (err error) {
 	server := http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body) // it fails only if the client is gone
 		time.Sleep(wait)
 		w.WriteHeader(http.StatusNoContent)
 	})}
-	served := make(chan error, 1)
-	go func() { served <- server.Serve(l) }()
-	_, err = fmt.Fprintln(out, l.Addr())
-	if err == nil {
-		_, err = io.Copy(io.Discard, in)
+	served := make(chan error)
+	for range servers {
+		l, failed := net.Listen("tcp", "127.0.0.1:0")
+		if failed != nil {
+			return failed
+		}
+		go func() { served <- server.Serve(l) }()
+		defer func() {
+			err = errors.Join(err, server.Close())
+			if ended := <-served; !errors.Is(ended, http.ErrServerClosed) {
+				err = errors.Join(err, ended)
+			}
+		}()
+		if _, err := fmt.Fprintln(out, l.Addr()); err != nil {
+			return err
+		}
 	}
-	err = errors.Join(err, server.Close())
-	if ended := <-served; !errors.Is(ended, http.ErrServerClosed) {
-		err = errors.Join(err, ended)
-	}
+	_, err = io.Copy(io.Discard, in)
 	return err
 }
 

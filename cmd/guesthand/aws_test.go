@@ -1,0 +1,166 @@
+package main
+
+import (
+	"encoding/pem"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/guesthand/guesthand/drivers/sqsdriver/sqstest"
+)
+
+// awsConfig has the same module three times: recorded, durable, and with a key whose secret is wrong.
+const awsConfig = `
+[brokers.b]
+driver = "embedded"
+[queues.q]
+broker = "b"
+retry = { max_attempts = 1 }
+[admin]
+listen = "none"
+[limits]
+compile_time = "30m"
+start_timeout = "2m"
+[handlers.recorded]
+record = { share = 1 }
+http = { %[1]s } }
+[handlers.durable]
+durable = true
+http = { %[1]s, role = "arn:aws:iam::123456789012:role/r" } }
+[handlers.wrong]
+http = { %[1]s, profile = "wrong" } }
+`
+
+// AWS's clients work without a key or a setting of their own, on an emulator that checks signatures.
+func TestAWS(t *testing.T) {
+	if os.Getenv("GUESTHAND_TEST_AWS_NPM") == "" {
+		t.Skip("GUESTHAND_TEST_AWS_NPM is not set: make test-aws runs this")
+	}
+	moto := sqstest.StartEmulator(t).URL
+	id, secret := motoUser(t, moto)
+	// Only over TLS do the clients send bodies as aws-chunked.
+	front := httptest.NewTLSServer(httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: moto[len("http://"):]}))
+	defer front.Close()
+	for _, language := range []string{"go", "javascript", "python"} {
+		t.Run(language, func(t *testing.T) {
+			s := newSite(t, fmt.Sprintf(awsConfig, fmt.Sprintf(`allow_private = ["127.0.0.1"], roots = "ca.pem", `+
+				`aws = { services = ["s3"], regions = ["us-east-1"], endpoint = %q`, front.URL)))
+			s.write("ca.pem", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: front.Certificate().Raw})))
+			s.write("profiles", "[wrong]\naws_access_key_id = "+id+"\naws_secret_access_key = wrong\n")
+			wasm := s.objectsHandler(language)
+			host := s.command("run")
+			host.Env = append(host.Env, "AWS_ACCESS_KEY_ID="+id, "AWS_SECRET_ACCESS_KEY="+secret, "AWS_SESSION_TOKEN=", "AWS_PROFILE=",
+				"AWS_ENDPOINT_URL="+moto, "AWS_SHARED_CREDENTIALS_FILE=profiles", "AWS_CONFIG_FILE="+os.DevNull)
+			p := s.startWith(host)
+			try := func(job, payload, want string) {
+				if got := s.sendAndWait(job, language+"-"+payload); !strings.Contains(got, want) {
+					t.Errorf("%s: %s\nwant %s", job, got, want)
+				}
+			}
+			for _, job := range []string{"recorded", "durable", "wrong"} {
+				s.put(job+".wasm", wasm)
+				s.awaitLoaded(job)
+			}
+			const done = "hello 5 copy,in/a b NoSuchKey"
+			try("recorded", "recorded", done)
+			try("durable", "durable", done)
+			try("wrong", "wrong", "SignatureDoesNotMatch")
+			if language == "go" { // the last word shows that the search finds what is there
+				try("recorded", "memory "+backwards("PLACEHOLDER-CANNOT "+id+" "+secret), "word 3 is in memory")
+			}
+			p.stop()
+			s.must("compare", s.plugin("recorded.wasm"), "--job", "recorded")
+			seen := s.must("replay", s.runs("--job", "recorded")[0].ID)
+			if !strings.Contains(seen, front.URL) {
+				t.Errorf("the record has no request: %s", seen)
+			}
+			if seen += s.stored() + p.tail(); strings.Contains(seen, id) || strings.Contains(seen, secret) {
+				t.Error("the host's key is in a record, a journal or the log")
+			}
+		})
+	}
+}
+
+func backwards(text string) string {
+	b := []byte(text)
+	slices.Reverse(b)
+	return string(b)
+}
+
+// objectsHandler builds the handler that uses S3.
+func (s *site) objectsHandler(language string) []byte {
+	if err := os.CopyFS(s.dir, os.DirFS("testdata/aws")); err != nil {
+		s.t.Fatal(err)
+	}
+	out := filepath.Join(s.dir, "objects.wasm")
+	var c *exec.Cmd
+	switch language {
+	case "go":
+		c = exec.Command("go", "build", "-C", "testdata/database/go", "-buildvcs=false", "-buildmode=c-shared", "-o", out, "./objects")
+		c.Env = append(os.Environ(), "GOOS=wasip1", "GOARCH=wasm")
+	case "python":
+		c = s.command("build", "objects.py", "-o", out)
+		c.Env = append(c.Env, "PYTHONPATH="+os.Getenv("GUESTHAND_TEST_AWS_PIP"))
+	default:
+		c = s.command("build", "objects.mjs", "-o", out)
+		if err := os.Symlink(os.Getenv("GUESTHAND_TEST_AWS_NPM")+"/node_modules", s.dir+"/node_modules"); err != nil {
+			s.t.Fatal(err)
+		}
+	}
+	if text, err := c.CombinedOutput(); err != nil {
+		s.t.Fatalf("build: %v\n%s", err, text)
+	}
+	wasm, err := os.ReadFile(out)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	return wasm
+}
+
+// motoUser creates a user and the role r, which may do everything, and then makes moto check signatures.
+func motoUser(t *testing.T, moto string) (id, secret string) {
+	post := func(path, kind, body string) string {
+		req, _ := http.NewRequest("POST", moto+path, strings.NewReader(body))
+		req.Header.Set("Content-Type", kind)
+		req.Header.Set("Authorization", "AWS4-HMAC-SHA256 Credential=x/20260101/us-east-1/iam/aws4_request, Signature=0")
+		res, err := http.DefaultClient.Do(req)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer res.Body.Close()
+		text, err := io.ReadAll(res.Body)
+		if err != nil || res.StatusCode != http.StatusOK {
+			t.Fatalf("%s: %s (%v)", body, text, err)
+		}
+		return string(text)
+	}
+	iam := func(action string) string {
+		return post("/", "application/x-www-form-urlencoded", "Version=2010-05-08&Action="+action)
+	}
+	allow := func(what string) string {
+		return url.QueryEscape(`{"Version":"2012-10-17","Statement":[{"Effect":"Allow",` + what + `}]}`)
+	}
+	all := "&PolicyName=all&PolicyDocument=" + allow(`"Action":"*","Resource":"*"`)
+	iam("CreateUser&UserName=u")
+	iam("PutUserPolicy&UserName=u" + all)
+	iam("CreateRole&RoleName=r&AssumeRolePolicyDocument=" +
+		allow(`"Action":"sts:AssumeRole","Principal":{"AWS":"arn:aws:iam::123456789012:user/u"}`))
+	iam("PutRolePolicy&RoleName=r" + all)
+	key := iam("CreateAccessKey&UserName=u")
+	post("/moto-api/reset-auth", "text/plain", "0")
+	element := func(name string) string {
+		_, rest, _ := strings.Cut(key, "<"+name+">")
+		value, _, _ := strings.Cut(rest, "<")
+		return value
+	}
+	return element("AccessKeyId"), element("SecretAccessKey")
+}
