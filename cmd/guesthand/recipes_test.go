@@ -45,6 +45,7 @@ func TestRecipes(t *testing.T) {
 	database := pgtest.Shared(t)
 	database.Exec(recipeTables.FindStringSubmatch(text)[1])
 	text = strings.Replace(text, "postgres://app@db.example/app", database.URL, 1)
+	text = strings.Replace(text, `["*"]`, `["*", "`+web.URL+`"]`, 1) // "*" does not reach loopback
 	config := tutorialConfig(t)
 	for _, section := range recipeConfig.FindAllStringSubmatch(text, -1) {
 		config += strings.Replace(section[1], "{ allow =", `{ allow_private = ["127.0.0.1"], allow =`, 1)
@@ -75,7 +76,7 @@ func TestRecipes(t *testing.T) {
 	if cents := database.Query("SELECT cents FROM accounts WHERE name = 'shop'"); cents != "700" {
 		t.Errorf("the shop has %s cents", cents)
 	}
-	if want := map[string]int{"/v1/chat/completions": 2, "/exports/7": 2, "/hooks": 1, "/cat.png": 1, "/small/cat.jpg": 1}; !maps.Equal(remote.asked, want) {
+	if want := map[string]int{"/v1/chat/completions": 2, "/exports/7": 2, "/hooks": 2, "/cat.png": 1, "/small/cat.jpg": 1}; !maps.Equal(remote.asked, want) {
 		t.Errorf("the server was asked for %v", remote.asked)
 	}
 }
@@ -137,7 +138,12 @@ func (s *recipesServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 		fmt.Fprintf(w, `{"state": "done", "file": "http://%s/files/7.csv"}`, r.Host)
 	case "POST /hooks":
-		sum := hmac.New(sha256.New, []byte("sesame"))
+		if first {
+			http.Redirect(w, r, "/elsewhere", http.StatusTemporaryRedirect)
+		}
+		key := hmac.New(sha256.New, []byte("sesame"))
+		fmt.Fprint(key, "shop")
+		sum := hmac.New(sha256.New, key.Sum(nil))
 		fmt.Fprintf(sum, "%s.%s.%s", r.Header.Get("webhook-id"), r.Header.Get("webhook-timestamp"), body)
 		want := "v1," + base64.StdEncoding.EncodeToString(sum.Sum(nil))
 		if got := r.Header.Get("webhook-signature"); got != want || string(body) != `{"order":17,"state":"paid"}` {
