@@ -56,8 +56,8 @@ var dialPatience = time.Second
 type tlsDialer struct {
 	open dialFunc // returns a *tls.Conn
 
-	mu    sync.Mutex
-	lines map[string]*dialLine // by host and port, while there are dials
+	mu   sync.Mutex
+	line *dialLine // nil while there are no dials
 }
 
 // dialLine limits the dials to one server.
@@ -68,17 +68,13 @@ type dialLine struct {
 	lift      func()        // closes unlimited
 }
 
-func newTLSDialer(open dialFunc) *tlsDialer {
-	return &tlsDialer{open: open, lines: map[string]*dialLine{}}
-}
-
 // errNotNeeded reaches no request: net/http drops it.
 var errNotNeeded = errors.New("the request no longer needs a connection")
 
 // dial is the transport's DialTLSContext. The request's context must come from connWait.watch.
 func (d *tlsDialer) dial(ctx context.Context, network, address string) (net.Conn, error) {
-	line := d.join(address)
-	defer d.leave(address, line)
+	line := d.join()
+	defer d.leave()
 	wait := ctx.Value(connWaitKey{}).(*connWait)
 	over := wait.current()
 	select {
@@ -98,25 +94,24 @@ func (d *tlsDialer) dial(ctx context.Context, network, address string) (net.Conn
 	return conn, err
 }
 
-func (d *tlsDialer) join(address string) *dialLine {
+func (d *tlsDialer) join() *dialLine {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	line := d.lines[address]
-	if line == nil {
-		line = &dialLine{active: make(chan struct{}, maxDials), unlimited: make(chan struct{})}
+	if d.line == nil {
+		line := &dialLine{active: make(chan struct{}, maxDials), unlimited: make(chan struct{})}
 		line.lift = sync.OnceFunc(func() { close(line.unlimited) })
-		d.lines[address] = line
+		d.line = line
 	}
-	line.dials++
-	return line
+	d.line.dials++
+	return d.line
 }
 
-func (d *tlsDialer) leave(address string, line *dialLine) {
+func (d *tlsDialer) leave() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	line.dials--
-	if line.dials == 0 {
-		delete(d.lines, address)
+	d.line.dials--
+	if d.line.dials == 0 {
+		d.line = nil
 	}
 }
 

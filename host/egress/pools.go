@@ -178,10 +178,11 @@ func (ps *pools) newPool(r route) *pool {
 		}
 	}
 	plain := ps.counted(ps.o.dialer(r))
+	secure := &tlsDialer{open: encrypted(plain, encryption)}
 	p.transport = &http.Transport{
 		Proxy:                  p.beforeTry, // it returns no proxy, whatever the environment says
 		DialContext:            plain,
-		DialTLSContext:         newTLSDialer(encrypted(plain, encryption)).dial,
+		DialTLSContext:         secure.dial,
 		TLSClientConfig:        encryption,
 		ForceAttemptHTTP2:      true,
 		HTTP2:                  &http.HTTP2Config{SendPingTimeout: pingAfter, PingTimeout: connectTimeout},

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"strings"
 	"unsafe"
 
@@ -16,7 +15,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	guesthand "github.com/guesthand/guesthand/abi/guest/go"
-	"github.com/guesthand/guesthand/abi/guest/go/guesthttp"
+	_ "github.com/guesthand/guesthand/abi/guest/go/guesthttp"
 )
 
 func main() {}
@@ -34,8 +33,7 @@ func must[T any](v T, err error) T {
 func handle(m *guesthand.Message) error {
 	ctx, words := context.Background(), strings.Fields(string(m.Payload()))
 	bucket := &words[0]
-	client := config.WithHTTPClient(&http.Client{Transport: guesthttp.Transport{}})
-	c := s3.NewFromConfig(must(config.LoadDefaultConfig(ctx, client)))
+	c := s3.NewFromConfig(must(config.LoadDefaultConfig(ctx)))
 	must(c.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: bucket}))
 	must(c.PutObject(ctx, &s3.PutObjectInput{Bucket: bucket, Key: new("in/a b"), Body: strings.NewReader("hello")}))
 	must(c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: bucket, Key: new("copy"), CopySource: new(*bucket + "/in/a%20b")}))
