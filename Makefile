@@ -15,7 +15,7 @@ WASI        := GOOS=wasip1 GOARCH=wasm
 # The folders with sources for WASI, testdata included, which ./... leaves out.
 WASI_DIRS = $(shell git ls-files -co --exclude-standard '*.go' | xargs grep -l '^//go:build wasip1' | xargs -r -n1 dirname | sort -u | sed 's,^,./,')
 
-.PHONY: help run build plugins guests test test-compat test-race test-long test-large test-moto test-page test-npm test-sql race check cover bench soak soak-fleet soak-cluster soak-failover soak-durable soak-sql release clean need-cc
+.PHONY: help run build plugins guests test test-compat test-race test-long test-large test-moto test-aws test-page test-npm test-sql race check cover bench soak soak-fleet soak-cluster soak-failover soak-durable soak-sql release clean need-cc
 .PHONY: check-format check-vet check-wasi check-static check-tidy check-build check-guests check-tree check-api check-scripts
 
 help: ## list the targets
@@ -54,6 +54,9 @@ test-large: ## run the drivers' suites with 2,000 dead letters and races for 1,0
 
 test-moto: ## run the tests that use an SQS emulator on moto (needs moto_server or micromamba)
 	@.make/test-moto
+
+test-aws: ## run AWS's clients in handlers without keys, on moto (needs npm, and moto_server or micromamba)
+	@.make/test-aws
 
 test-page: ## check the dashboard with axe-core from npm: in three widths, light and dark
 	@dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; eval "$$(.make/brokers)"; \

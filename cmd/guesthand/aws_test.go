@@ -79,7 +79,8 @@ func TestAWS(t *testing.T) {
 			}
 			p.stop()
 			s.must("compare", s.plugin("recorded.wasm"), "--job", "recorded")
-			seen := s.must("replay", s.runs("--job", "recorded")[0].ID)
+			runs := s.runs("--job", "recorded")
+			seen := s.must("replay", runs[len(runs)-1].ID)
 			if !strings.Contains(seen, front.URL) {
 				t.Errorf("the record has no request: %s", seen)
 			}

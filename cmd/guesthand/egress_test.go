@@ -137,7 +137,7 @@ proxy = { url = %q, user = "me", password = "file:password", resolves = true }
 `, tunnelTo(t, bad)))
 	s.write("password", "sesame")
 	s.put("ask.wasm", hosttest.HTTP(t))
-	s.start()
+	p := s.start()
 	sent := 0
 	batch := func() {
 		ms := make([]drivers.Message, 200)
@@ -150,6 +150,7 @@ proxy = { url = %q, user = "me", password = "file:password", resolves = true }
 		s.idle()
 	}
 	batch() // the host creates its instances
+	p.waitFor("http.timeout is 1s")
 	slack := map[string]float64{"process_open_fds": 20, "go_goroutines": 40, "process_resident_memory_bytes": 128 << 20}
 	before := map[string]float64{}
 	for name := range slack {
@@ -162,7 +163,7 @@ proxy = { url = %q, user = "me", password = "file:password", resolves = true }
 		hosttest.Eventually(t, patience, name+" to return", func() bool { return s.metric(name) <= before[name]+more })
 		t.Logf("%s: %.0f, then %.0f", name, before[name], s.metric(name))
 	}
-	if failed := s.metric(`guesthand_http_calls_total{job="ask",result="failed"}`); int(failed) != sent || reached.Load() == 0 {
+	if failed := s.metric(`guesthand_http_calls_total{handler="ask",job="ask",result="failed"}`); int(failed) != sent || reached.Load() == 0 {
 		t.Errorf("of %d requests, %d arrived and %.0f failed", sent, reached.Load(), failed)
 	}
 	if text, err := s.get("/metrics"); err != nil || strings.Contains(text, "customers.test") {

@@ -249,6 +249,9 @@ func (c *Client) failure(err error) error {
 			return err
 		}
 	}
+	if err == context.DeadlineExceeded && c.o.Timeout > 0 { //nolint:errorlint // a wrapped one names its cause
+		return fmt.Errorf("%w: the server's answer was not complete in time (http.timeout is %s)", ErrTimedOut, c.o.Timeout)
+	}
 	kind := ErrUnavailable
 	var timeout net.Error
 	if errors.As(err, &timeout) && timeout.Timeout() || errors.Is(err, context.DeadlineExceeded) {
