@@ -15,7 +15,7 @@ WASI        := GOOS=wasip1 GOARCH=wasm
 # The folders with sources for WASI, testdata included, which ./... leaves out.
 WASI_DIRS = $(shell git ls-files -co --exclude-standard '*.go' | xargs grep -l '^//go:build wasip1' | xargs -r -n1 dirname | sort -u | sed 's,^,./,')
 
-.PHONY: help run build plugins guests test test-compat test-race test-long test-large test-moto test-aws test-page test-npm test-sql race check cover bench soak soak-fleet soak-cluster soak-failover soak-durable soak-sql release clean need-cc
+.PHONY: help run build plugins guests test test-compat test-race test-long test-large test-moto test-aws test-page test-npm test-sql test-tcp race check cover bench soak soak-fleet soak-cluster soak-failover soak-durable soak-sql release clean need-cc
 .PHONY: check-format check-vet check-wasi check-static check-tidy check-build check-guests check-tree check-api check-scripts
 
 help: ## list the targets
@@ -74,6 +74,9 @@ test-sql: ## install database libraries from npm and PyPI, and run each of them 
 .PHONY: test-moving
 test-moving: ## install Celery, Django and Powertools, and run jobs that were written for them
 	@.make/test-moving
+
+test-tcp: ## run clients of Redis, mail and MySQL in handlers against real servers, and 10,000 hostile peers
+	@.make/test-tcp
 
 race: ## run all tests under the race detector (needs a C compiler)
 	@CGO_ENABLED=1 .make/test -race

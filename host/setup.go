@@ -134,7 +134,7 @@ func Grants(c config.Handler) []string {
 // grantText returns a text such as "sql main (transaction)".
 func grantText(k *capability.Kind, grant drivers.Settings, durable bool) string {
 	if k.Resources == nil {
-		return k.Key
+		return strings.TrimSpace(k.Key + " " + strings.Join(grant.List("allow"), " "))
 	}
 	text := k.Key + " " + grant.Text(k.Resources.Key)
 	if durable || grant["transaction"] == true {

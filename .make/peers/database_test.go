@@ -53,13 +53,15 @@ var databaseHandlers = []databaseHandler{
 	{"Python, SQLAlchemy", "sqlalchemy", "with_sqlalchemy.py", 50, "", ""},
 }
 
-// These variables name the folders that .make/libraries has filled.
-const npmVariable, pipVariable = "GUESTHAND_TEST_SQL_NPM", "GUESTHAND_TEST_SQL_PIP"
+// sources is a folder of testdata with handlers. The variables name the folders that .make/libraries has filled for them.
+type sources struct{ folder, npmVariable, pipVariable string }
 
-// installedHandlers returns the handlers whose libraries are installed, and the names of the others.
-func installedHandlers() (handlers []databaseHandler, missing []string) {
-	for _, h := range databaseHandlers {
-		variable := map[string]string{".ts": npmVariable, ".py": pipVariable}[filepath.Ext(h.source)]
+var databaseSources = sources{"database", "GUESTHAND_TEST_SQL_NPM", "GUESTHAND_TEST_SQL_PIP"}
+
+// installed returns the handlers whose libraries are installed, and the names of the others.
+func (s sources) installed(all []databaseHandler) (handlers []databaseHandler, missing []string) {
+	for _, h := range all {
+		variable := map[string]string{".ts": s.npmVariable, ".py": s.pipVariable}[filepath.Ext(h.source)]
 		if variable != "" && os.Getenv(variable) == "" {
 			missing = append(missing, h.name)
 		} else {
@@ -74,7 +76,7 @@ func databaseTable(t *testing.T, host *measuredHost, p *page) {
 	if runtime.GOOS != "linux" {
 		t.Skip("it reads /proc")
 	}
-	handlers, missing := installedHandlers()
+	handlers, missing := databaseSources.installed(databaseHandlers)
 	db, broker := pgtest.Start(t), natstest.Start(t)
 	db.Exec(databaseSchema)
 	plain := newNATSPeer(t, dialNATS(t, broker.URL))
@@ -111,6 +113,10 @@ connect at the top level. The Go program does the same in a transaction, with a 
 	for _, h := range handlers {
 		p.row(g, h.name, peer, "us", false, h.target)
 	}
+	p.notMeasured(missing)
+}
+
+func (p *page) notMeasured(missing []string) {
 	if len(missing) > 0 {
 		p.line("\nNot measured, because the library could not be installed: %s.", strings.Join(missing, "; "))
 	}
@@ -209,9 +215,15 @@ pool = %[2]d
 	if err := os.WriteFile(filepath.Join(dir, "config.toml"), []byte(config), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	buildDatabaseHandlers(t, host, handlers, dir)
+	databaseSources.build(t, host, handlers, dir)
 	succeed(t, host.command(dir, "migrate"))
+	h := runHost(t, host, dir, len(handlers))
+	h.sender, h.stream = sender, stream
+	return h
+}
 
+// runHost starts the host in dir, and waits until it has loaded that many handlers.
+func runHost(t *testing.T, host *measuredHost, dir string, handlers int) *databaseHost {
 	log, err := os.Create(filepath.Join(dir, "log"))
 	if err != nil {
 		t.Fatal(err)
@@ -230,29 +242,29 @@ pool = %[2]d
 			t.Error(err)
 		}
 	})
-	h := &databaseHost{t: t, pid: c.Process.Pid, log: log.Name(), sender: sender, stream: stream}
-	h.await("all handlers are loaded", func() bool { return strings.Count(h.talk(), `"plugin loaded"`) == len(handlers) })
+	h := &databaseHost{t: t, pid: c.Process.Pid, log: log.Name()}
+	h.await("all handlers are loaded", func() bool { return strings.Count(h.talk(), `"plugin loaded"`) == handlers })
 	return h
 }
 
-// buildDatabaseHandlers puts the modules into the plug-in directory of the host in dir.
-func buildDatabaseHandlers(t *testing.T, host *measuredHost, handlers []databaseHandler, dir string) {
-	if err := os.CopyFS(dir, os.DirFS("testdata/database")); err != nil {
+// build puts the modules into the plug-in directory of the host in dir.
+func (s sources) build(t *testing.T, host *measuredHost, handlers []databaseHandler, dir string) {
+	if err := os.CopyFS(dir, os.DirFS("testdata/"+s.folder)); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.Mkdir(filepath.Join(dir, "plugins"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	packages := filepath.Join(os.Getenv(npmVariable), "node_modules")
+	packages := filepath.Join(os.Getenv(s.npmVariable), "node_modules")
 	if err := os.Symlink(packages, filepath.Join(dir, "node_modules")); err != nil {
 		t.Fatal(err)
 	}
 	for _, h := range handlers {
 		out := filepath.Join(dir, "plugins", h.job+".wasm")
 		c := host.command(dir, "build", h.source, "-o", out)
-		c.Env = append(c.Env, "PYTHONPATH="+os.Getenv(pipVariable))
+		c.Env = append(c.Env, "PYTHONPATH="+os.Getenv(s.pipVariable))
 		if filepath.Ext(h.source) == "" {
-			c = exec.Command("go", "build", "-buildvcs=false", "-buildmode=c-shared", "-o", out, "./testdata/database/"+h.source)
+			c = exec.Command("go", "build", "-buildvcs=false", "-buildmode=c-shared", "-o", out, "./testdata/"+s.folder+"/"+h.source)
 			c.Env = append(os.Environ(), "GOOS=wasip1", "GOARCH=wasm")
 		}
 		succeed(t, c)

@@ -264,7 +264,7 @@ func TestNewGoProjectHasTransport(t *testing.T) {
 	s.must("new", "hello", "--lang", "go")
 	s.shell("cd hello && go vet ./... && go test ./...")
 	used := s.shell("cd hello && GOOS=wasip1 GOARCH=wasm go list -deps ./... | grep guesthand")
-	if used != "handler/guesthand\nhandler/guesthand/guestdb\nhandler/guesthand/guesthttp\nhandler/guesthand/guestsql\n" {
+	if strings.Count(used, "handler/guesthand") != strings.Count(used, "\n") || !strings.Contains(used, "/guesthttp\n") {
 		t.Errorf("the project uses\n%s", used)
 	}
 }

@@ -5,6 +5,9 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/capability/builtin"
 )
 
 // Durable is a handler's durable key: its runs go on where the last one was cut off.
@@ -45,6 +48,9 @@ func (c *Config) checkDurable(root node) {
 		if c.Handlers[job].Durable == nil {
 			continue
 		}
+		for key, text := range notDurable(c.Handlers[job].Grants) {
+			root.key("handlers", job, key).fail("%s", text)
+		}
 		for _, name := range slices.Sorted(maps.Keys(c.Queues)) {
 			if q := c.Queues[name]; q.Handler != "" && q.Handler != job {
 				continue
@@ -56,6 +62,17 @@ func (c *Config) checkDurable(root node) {
 			}
 		}
 	}
+}
+
+// notDurable returns a text for each of the keys that a durable handler cannot have.
+func notDurable(grants map[string]drivers.Settings) map[string]string {
+	texts := map[string]string{}
+	for _, k := range builtin.All {
+		if k.NotDurable != "" && grants[k.Key] != nil {
+			texts[k.Key] = "does not work with durable, because " + k.NotDurable
+		}
+	}
+	return texts
 }
 
 // LacksJournals says why the messages of a queue cannot have journals, or returns "".

@@ -94,7 +94,13 @@ func (h *Handler) grant(k *capability.Kind) setter {
 			} else if short {
 				n.v = map[string]any{}
 			}
+			before := len(n.issues)
 			readSettings(n, fields{}, k.Name, k.Settings, settings)
+			if k.Prepare != nil && len(n.issues) == before {
+				if key, err := k.Prepare(settings); err != nil {
+					n.key(key).fail("%v", err)
+				}
+			}
 		}
 		if h.Grants == nil {
 			h.Grants = map[string]drivers.Settings{}
@@ -292,6 +298,11 @@ func (c *Config) overreach(s *Sidecar, own keys) []Issue {
 	}
 	for key, text := range c.missingResources(&s.handler) {
 		if !own[key] {
+			issues = append(issues, Issue{File: s.File, Key: key, Text: text})
+		}
+	}
+	for key, text := range notDurable(s.handler.Grants) {
+		if c.Handlers[s.Job].Durable != nil && !own[key] {
 			issues = append(issues, Issue{File: s.File, Key: key, Text: text})
 		}
 	}

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -69,8 +70,8 @@ func (c *Call) admit(k *capability.Kind, op *capability.Op, call capability.Call
 	if op.Concurrent || op.Effect == capability.Deferred { // with a quick call, the guest may save its state and give way
 		c.run.toldToStop = false
 	}
-	if open && len(c.run.open) >= abi.MaxOpenRequests {
-		x.Err = fmt.Errorf("%w: a run can have %d requests at once; wait for one first", capability.ErrTooLarge, abi.MaxOpenRequests)
+	if most := cmp.Or(k.MaxOpen, abi.MaxOpenRequests); open && c.openLike(k) >= most {
+		x.Err = fmt.Errorf("%w: a run can have %d requests at once; wait for one first", capability.ErrTooLarge, most)
 	} else if x.Err = x.session.Admit(&x.Exchange.Exchange); errors.Is(x.Err, capability.ErrNotGranted) && c.standsIn(k, op) {
 		x.Err = nil
 	}
@@ -83,6 +84,16 @@ func (c *Call) admit(k *capability.Kind, op *capability.Op, call capability.Call
 		x.ID = c.run.lastID
 	}
 	return x
+}
+
+// openLike returns how many open calls count against the same limit as those of a capability.
+func (c *Call) openLike(k *capability.Kind) (n int) {
+	for _, x := range c.run.open {
+		if x.Kind == k || x.Kind.MaxOpen == 0 && k.MaxOpen == 0 {
+			n++
+		}
+	}
+	return n
 }
 
 // standsIn reports whether the StandIn answers the calls of an Op.

@@ -31,6 +31,9 @@ func call(handle func(*Message) error) error {
 	before := runtime.NumGoroutine()
 	m := &Message{}
 	err := handle(m)
+	for _, f := range onReturn {
+		f()
+	}
 	// Give goroutines that are about to return the time for it.
 	for turns := 0; runtime.NumGoroutine() > before && turns < 10; turns++ {
 		runtime.Gosched()

@@ -21,6 +21,12 @@ type Kind struct {
 	// field of its own for the key, Settings is not used.
 	Key      string
 	Settings []drivers.Setting
+	// Prepare may be nil. It refuses Settings that cannot work; key is the one to report. It may add the content of files.
+	Prepare func(drivers.Settings) (key string, err error)
+	// NotDurable says why a durable handler cannot have the capability, and what to do instead. It is "" if one can.
+	NotDurable string
+	// MaxOpen is how many of its calls a run can have open. If it is 0, they count among abi.MaxOpenRequests.
+	MaxOpen int
 
 	// Resources is nil unless handlers share something through the capability.
 	Resources *Resources

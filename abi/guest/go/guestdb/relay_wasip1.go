@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 
 	guesthand "github.com/guesthand/guesthand/abi/guest/go"
+	"github.com/guesthand/guesthand/abi/guest/go/internal/names"
 )
 
 // address is where the database listens, in the module's own memory.
@@ -28,7 +29,7 @@ func init() {
 	if err = errors.Join(err, setDefault("PGUSER", "handler"), setDefault("PGSSLMODE", "disable")); err != nil {
 		panic("guestdb: " + err.Error())
 	}
-	net.DefaultResolver.Dial = dialNameServer
+	names.Add(lookUp)
 	spare := make(chan net.Conn)
 	for range spareRelays {
 		go func() {

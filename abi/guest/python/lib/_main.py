@@ -34,8 +34,7 @@ def adapt_asyncio(asyncio):
 
 def adapt_sockets(socket):
     import _sockets
-    socket.socket, socket.getaddrinfo = _sockets.Socket, _sockets.getaddrinfo
-    vars(socket).setdefault("SO_KEEPALIVE", 9)  # drivers set it without asking whether it exists
+    _sockets.adapt(socket)
 
 
 def report(kind, e, trace):

@@ -1,22 +1,31 @@
-"""Lets http.client, and so urllib.request and requests, send their requests through the host: a socket collects a
-request, and its answer is the host's response. The host checks permissions, does TLS and follows redirects.
+"""Python's sockets. One that connects to a server in tcp.allow is a real connection of the host. For all others, the
+first bytes say whether they carry a request of HTTP, or go to the handler's database; see _streams.py."""
 
-A socket that begins with the bytes of another protocol becomes a stream instead; see _streams.py."""
+import errno
 
-from io import BytesIO
-
-import _http
+import _select
+import _socket
 import _streams
+import _tcp
 
 
 class Socket:
     scheme = "http"
     timeout = None
     stream = None
+    address = None
+    connection = None  # the stream's transport, if that is TCP
+    server_hostname = None
+    number = None
+    files = 0  # from makefile; they keep the stream open
+    closed = False
 
     def __init__(self, family=-1, type=-1, proto=-1, fileno=None):
+        self.family = _socket.AF_INET if family == -1 else family
+        self.type = _socket.SOCK_STREAM if type == -1 else type
+        self.proto = max(proto, 0)
+        self.timeout = _socket.getdefaulttimeout()
         self.sent = bytearray()
-        self.answer = None
 
     def __enter__(self):
         return self
@@ -26,46 +35,83 @@ class Socket:
 
     def connect(self, address):
         self.address = address
+        if isinstance(address, tuple) and _tcp.is_listed(*address[:2]):
+            self.open()
 
-    def sendall(self, data):
+    def connect_ex(self, address):
+        try:
+            self.address = address
+            self.open()
+        except OSError as e:
+            return e.errno or errno.EAGAIN
+        return 0
+
+    def open(self):
+        """Returns the stream. If there is none yet, it connects to the server, or raises why it may not."""
         if self.stream:
-            self.stream.send(data)
-        else:
-            self.sent += data
+            return self.stream
+        if self.type == _socket.SOCK_DGRAM or not isinstance(self.getpeername(), tuple):
+            self.sendto()
+        connection = _tcp.Connection(*self.address[:2])
+        try:
+            connection.call("tcp_connect", self.timeout or None)
+            if self.scheme == "https":
+                connection.start_tls(self.server_hostname or "", self.timeout or None)
+        except BaseException:
+            connection.close()
+            raise
+        self.connection = connection
+        return self.begin(_streams.Stream(connection))
 
-    def send(self, data):
+    def begin(self, stream):
+        self.stream = stream
+        sent, self.sent = self.sent, bytearray()
+        stream.send(sent, self.timeout)
+        return stream
+
+    def start_tls(self, server_hostname):
+        self.scheme = "https"
+        self.server_hostname = server_hostname
+        if self.connection:
+            self.stream.received.read()  # it must not count as encrypted
+            self.connection.start_tls(server_hostname or "", self.timeout or None)
+
+    def sendall(self, data, flags=0):
+        if self.stream:
+            self.stream.send(data, self.timeout)
+            return
+        self.sent += data
+        if stream := _streams.connect(self.scheme, self.getpeername(), self.sent):
+            self.begin(stream)
+        elif not _streams.undecided(self.sent):
+            self.open()
+
+    def send(self, data, flags=0):
         self.sendall(data)
         return len(data)
 
-    def streams(self):
-        """Reports whether the socket is a stream. What it has sent when it first reads decides that."""
-        if not self.stream and (stream := _streams.connect(self.address, self.sent)):
-            self.stream = stream
-            stream.send(self.sent)
-            self.sent.clear()
-        return bool(self.stream)
+    def sendto(self, *args):
+        raise OSError(errno.EPROTONOSUPPORT, "a handler has only TCP, and neither UDP nor Unix sockets")
 
     def makefile(self, mode="r", buffering=None, **text):
-        if not self.sent or self.streams():
-            return _streams.makefile(self, mode, buffering, **text)
-        return BytesIO(self.exchange())
+        return _streams.makefile(self, mode, buffering, **text)
 
     def recv(self, size, flags=0):
-        if self.streams():
-            return self.stream.read(size, self.timeout)
-        self.answer = self.answer or BytesIO(self.exchange())
-        return self.answer.read(size)
+        data = self.open().read(size, 0 if flags & constants["MSG_DONTWAIT"] else self.timeout)
+        if flags & constants["MSG_PEEK"]:
+            self.stream.received.seek(-len(data), 1)
+        elif flags & constants["MSG_WAITALL"]:
+            while more := self.stream.read(size - len(data), self.timeout):
+                data += more
+        return data
 
     def recv_into(self, buffer, size=0, flags=0):
-        data = self.recv(size or len(buffer))
+        data = self.recv(size or len(buffer), flags)
         buffer[:len(data)] = data
         return len(data)
 
-    def exchange(self):
-        connection = _http.Connection(self.scheme, *self.address[:2])
-        connection.send(self.sent)
-        self.sent.clear()
-        return b"".join(iter(lambda: connection.receive(self.timeout), b""))
+    def readable(self):
+        return bool(self.stream) and self.stream.readable()
 
     def settimeout(self, timeout):
         self.timeout = timeout
@@ -73,24 +119,84 @@ class Socket:
     def gettimeout(self):
         return self.timeout
 
+    def setblocking(self, blocking):
+        self.timeout = None if blocking else 0.0
+
+    def getblocking(self):
+        return self.timeout != 0
+
+    def getpeername(self):
+        if self.address is None:
+            raise OSError(errno.ENOTCONN, "the socket is not connected")
+        return self.address
+
+    def getsockname(self):
+        return "0.0.0.0", 0
+
+    def getsockopt(self, *args):
+        return 0
+
     def nothing(self, *args):
         pass
 
-    shutdown = setsockopt = setblocking = nothing
+    setsockopt = do_handshake = nothing
+
+    def shutdown(self, how):
+        if self.connection and how == constants["SHUT_WR"]:  # close follows the others
+            self.connection.shutdown(self.timeout or None)
 
     def close(self):
-        if self.stream:
+        self.closed = True
+        if self.stream and not self.files:
             self.stream.close()
 
     def listen(self, *args):
         raise OSError("a handler cannot accept connections")
 
-    accept = listen
+    accept = bind = listen
 
     def fileno(self):
-        return -1
+        if self.closed and not self.files:
+            return -1
+        self.number = self.number or _select.register(self)
+        return self.number
 
 
 def getaddrinfo(host, port, family=0, type=0, proto=0, flags=0):
     """The host finds the address, so the name takes its place."""
-    return [(2, 1, 6, "", (host, int(port or 0)))]
+    host = host.decode() if isinstance(host, bytes) else host or "localhost"
+    return [(_socket.AF_INET, type or _socket.SOCK_STREAM, 6, "", (host, int(port or 0)))]
+
+
+def gethostname():
+    """It is the same on every host, so that a run can be replayed."""
+    return "guesthand"
+
+
+def gethostbyname(name):
+    return "127.0.0.1" if name == gethostname() else name
+
+
+def gethostbyname_ex(name):
+    return name, [], [gethostbyname(name)]
+
+
+def getnameinfo(address, flags):
+    return address[0], str(address[1])
+
+
+# Libraries use these without asking whether they exist. The values are those of Linux, unless WASI has its own.
+constants = {name: getattr(_socket, name, value) for name, value in {
+    "SO_REUSEADDR": 2, "SO_ERROR": 4, "SO_SNDBUF": 7, "SO_RCVBUF": 8, "SO_KEEPALIVE": 9, "SO_LINGER": 13,
+    "SO_RCVTIMEO": 20, "SO_SNDTIMEO": 21, "SOL_TCP": 6, "TCP_NODELAY": 1, "TCP_KEEPIDLE": 4, "TCP_KEEPINTVL": 5,
+    "TCP_KEEPCNT": 6, "MSG_PEEK": 2, "MSG_DONTWAIT": 64, "MSG_WAITALL": 256, "SHUT_WR": 1, "AI_PASSIVE": 1,
+    "AI_CANONNAME": 2, "AI_NUMERICHOST": 4, "AI_ADDRCONFIG": 32, "AI_NUMERICSERV": 1024, "NI_NUMERICHOST": 1,
+    "NI_NUMERICSERV": 2, "EAI_NONAME": -2, "EAI_AGAIN": -3,
+}.items()}
+
+
+def adapt(socket):
+    vars(socket).update(constants, socket=Socket, getaddrinfo=getaddrinfo, getnameinfo=getnameinfo,
+                        gethostname=gethostname, gethostbyname=gethostbyname, gethostbyname_ex=gethostbyname_ex,
+                        gethostbyaddr=gethostbyname_ex)
+    _select.adapt()

@@ -32,8 +32,8 @@ class SSLContext:
     def __init__(self, *args, **named):
         pass
 
-    def wrap_socket(self, sock, *args, **named):
-        sock.scheme = "https"
+    def wrap_socket(self, sock, *args, server_hostname=None, **named):
+        sock.start_tls(server_hostname)
         return sock
 
     def __getattr__(self, name):

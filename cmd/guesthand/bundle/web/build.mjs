@@ -76,8 +76,6 @@ const absent = [
   "child_process",
   "cluster",
   "dgram",
-  "dns",
-  "dns/promises",
   "http2",
   "inspector",
   "module",

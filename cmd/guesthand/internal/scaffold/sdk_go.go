@@ -15,6 +15,8 @@ func (p *Project) addGoSDK() error {
 			return err
 		}
 		source, err := guest.Files.ReadFile(file)
+		source = bytes.ReplaceAll(source,
+			[]byte(`"github.com/guesthand/guesthand/abi/guest/go/`), []byte(`"handler/guesthand/`))
 		p.Files["guesthand"+strings.TrimPrefix(file, "go")] = bytes.Replace(source,
 			[]byte(`guesthand "github.com/guesthand/guesthand/abi/guest/go"`), []byte(`"handler/guesthand"`), 1)
 		return err

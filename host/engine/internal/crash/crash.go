@@ -19,10 +19,13 @@ type cause struct{ answer, why string }
 var goLacks = []cause{
 	{":53: write: Connection reset by peer", noSockets},
 	{": connect: Connection refused", noSockets},
+	{"tls: failed to verify certificate: x509: certificate signed by unknown authority",
+		"the host checks certificates; leave RootCAs nil, and name the file in tcp.roots"},
 	{"unknown time zone ", `Go needs import _ "time/tzdata" for time zones`},
 }
 
 const noSockets = "a handler has no sockets; for PostgreSQL, import guestdb and use the database's name with port 5432; " +
+	"for other servers, import guestnet and list them in tcp.allow; " +
 	"for net/http, set http.DefaultTransport = guesthttp.Transport{}"
 
 // Explain adds the reason to a guest's error text, if the text has the answer that the host gave for that reason, or

@@ -7,6 +7,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/capability/send"
 	"github.com/guesthand/guesthand/host/internal/capability/signal"
 	"github.com/guesthand/guesthand/host/internal/capability/sql"
+	"github.com/guesthand/guesthand/host/internal/capability/tcp"
 	"github.com/guesthand/guesthand/host/internal/capability/web"
 )
 
@@ -17,6 +18,7 @@ var All = []*capability.Kind{
 	send.Kind,
 	signal.Kind,
 	sql.Kind,
+	tcp.Kind,
 }
 
 // Named returns the Op with this name and its capability, or nil twice.

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"log/slog"
+	"net"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -34,6 +35,7 @@ type example struct {
 	use   string
 	grant func(*engine.Config, *outside)
 	hangs bool // its outside can
+	more  int  // calls after the first
 }
 
 var examples = map[string]example{
@@ -47,6 +49,13 @@ var examples = map[string]example{
 		grant: func(c *engine.Config, o *outside) {
 			o.database = drivers.Settings{"database": "main", "answer": "1MiB"}
 			c.Grants = map[string]drivers.Settings{"sql": o.database}
+		}},
+	"tcp": {more: 1, use: `guesthand.call("tcp_connect", { target: guesthand.config("SERVER") + "/1" }),
+			guesthand.call(m.text === "always" ? "tcp_read" : "tcp_write",
+				{ target: guesthand.config("SERVER") + "/1", body: s + " " + s })`,
+		grant: func(c *engine.Config, _ *outside) {
+			c.Grants = map[string]drivers.Settings{
+				"tcp": {"allow": []string{c.Values["SERVER"]}, "allow_private": []string{"127.0.0.1"}}}
 		}},
 	"signal": {use: `guesthand.awaitSignal(s, 1000)`, grant: func(_ *engine.Config, o *outside) { o.durable = true }},
 }
@@ -159,13 +168,18 @@ type subject struct {
 func start(t *testing.T, e *engine.Engine, x example, granted bool, timeout time.Duration) subject {
 	s := subject{outside: &outside{Bucket: newBucket(t)}, t: t}
 	cfg := engine.Config{Job: "j", Timeout: timeout, Origin: engine.NewOrigin(), Secrets: map[string]string{"S": secret}}
+	silent, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { silent.Close() })
+	cfg.Values = map[string]string{"SERVER": silent.Addr().String()}
 	if granted {
 		x.grant(&cfg, s.outside)
 	}
 	if s.database != nil {
 		s.resource = newDatabase(t)
 	}
-	var err error
 	s.m, err = e.Load(t.Context(), guest.JavaScript("handler.js", []byte(`export default async function (m) {
 		const s = guesthand.secret("S");
 		let got;
@@ -262,13 +276,19 @@ func TestConformance(t *testing.T) {
 			if changes := records.Compare(record, again); len(changes) > 0 || s.made.Load() != made {
 				t.Errorf("the replay made %d calls, and differs in %v", s.made.Load()-made, changes)
 			}
-			if answers != (made == 1) || len(record.Calls)+len(record.Sends) != 1 {
+			if answers != (int(made) == 1+x.more) || len(record.Calls)+len(record.Sends) != 1+x.more {
 				t.Errorf("%d calls were made, and the record has %v and %v", made, record.Calls, record.Sends)
 			}
 		})
 		t.Run(k.Name+"/resume", func(t *testing.T) {
 			s, in := start(t, e, x, true, time.Minute), sleep
 			s.durable = true
+			if k.NotDurable != "" {
+				if r := s.run(in); !strings.Contains(r.End.Text, k.NotDurable) || s.made.Load() > 0 {
+					t.Errorf("the run made %d calls, and ended with %+v", s.made.Load(), r.End)
+				}
+				return
+			}
 			if r := s.run(in); !r.Asleep {
 				t.Fatalf("the run ended with %+v", r.End)
 			}
@@ -284,7 +304,7 @@ func TestConformance(t *testing.T) {
 		})
 		t.Run(k.Name+"/redaction", func(t *testing.T) {
 			s, in := start(t, e, x, true, time.Minute), once
-			s.durable, in.Record = true, new(engine.Record)
+			s.durable, in.Record = k.NotDurable == "", new(engine.Record)
 			s.succeed(in)
 			shown := records.Transcribe(*in.Record, config.Handler{Secrets: config.Secrets{"S": secret}})
 			texts := fmt.Sprint(shown)

@@ -15,11 +15,11 @@ import (
 	"log/slog"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/bytesize"
 	"github.com/guesthand/guesthand/host/internal/capability"
 	"github.com/guesthand/guesthand/host/internal/capability/sql/pool"
 	"github.com/guesthand/guesthand/host/internal/capability/sql/statement"
@@ -86,22 +86,10 @@ type grant struct {
 const maxAnswer = 1 << 30
 
 func grantOf(s drivers.Settings) grant {
-	g := grant{database: s.Text("database"), answer: int(min(bytesOf(s.Text("answer")), maxAnswer))}
+	g := grant{database: s.Text("database"), answer: int(min(bytesize.OfSetting(s.Text("answer")), maxAnswer))}
 	g.transaction, _ = s["transaction"].(bool)
 	g.isolation = statement.Level(slices.Index(statement.Levels[:], s.Text("isolation")))
 	return g
-}
-
-// bytesOf reads a drivers.Size.
-func bytesOf(size string) uint64 {
-	digits, shift := size, 0
-	for i, unit := range []string{"KiB", "MiB", "GiB"} {
-		if before, ok := strings.CutSuffix(size, unit); ok {
-			digits, shift = before, 10*(i+1)
-		}
-	}
-	n, _ := strconv.ParseUint(digits, 10, 64) // package config has written it
-	return n << shift
 }
 
 func checkLevel(level string) error {

@@ -28,6 +28,12 @@ class Loop(base_events.BaseEventLoop):
         finally:
             del self.waiting[request]
 
+    def create_connection(self, *args, **named):
+        return __import__("_transports").create_connection(self, *args, **named)
+
+    def start_tls(self, *args, **named):
+        return __import__("_transports").start_tls(*args, **named)
+
     def select(self, timeout):
         if timeout is None and not self.waiting:
             raise RuntimeError("the handler waits for something that never happens")

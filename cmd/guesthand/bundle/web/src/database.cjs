@@ -142,4 +142,14 @@ class DatabaseTransport {
   }
 }
 
-module.exports = { DatabaseTransport };
+/** @param {string} name @returns {boolean} */
+function isDatabase(name) {
+  try {
+    connectDatabase(name, "connect")(terminate);
+    return true;
+  } catch {
+    return false; // the host refuses every other name
+  }
+}
+
+module.exports = { DatabaseTransport, isDatabase };

@@ -1,17 +1,21 @@
 // Node's net.Socket. It knows nothing of how its bytes travel: that is the job of a transport.
 const { Duplex } = require("node:stream");
 const { nextTick } = require("node:process");
-const { DatabaseTransport } = require("./database.cjs");
+const { Buffer } = require("node:buffer");
+const { route } = require("./route.cjs");
+const { withoutTLS } = require("./tls.cjs");
 
 /**
  * @typedef {object} Transport It begins to connect when it is made. end and close may throw.
  * @property {(bytes: Uint8Array, done: () => void) => void} write Calls done when it wants more, and has copied the bytes.
  * @property {() => void} end Nothing more will be written.
- * @property {() => unknown} close Nothing more will be written or read.
+ * @property {(error?: Error | null) => unknown} close Nothing more will be written or read.
+ * @property {() => void} [resume] The socket wants bytes again. Without it, the transport delivers unasked.
+ * @property {(serverName: string, peer: Peer) => void} [startTLS] It goes on with another peer, which gets connected.
  *
  * @typedef {object} Peer What a transport tells its socket.
  * @property {() => void} connected
- * @property {(bytes: Buffer) => void} received
+ * @property {(bytes: Buffer) => boolean} received Returns whether the socket wants more.
  * @property {() => void} ended
  * @property {(error: Error) => void} failed
  *
@@ -45,6 +49,34 @@ class Socket extends Duplex {
   /** @type {(Buffer | null)[]} What onread has not got yet. null is the end. */
   #unread = [];
   #paused = false;
+  /** @type {string | undefined} Only a socket with TLS has one. "" means its host. */
+  #serverName;
+
+  static optionsOf = optionsOf;
+
+  /**
+   * Gives a new socket TLS, for node:tls. If there is a plain socket, the new one takes over its connection.
+   * @param {Socket} socket @param {string} serverName @param {unknown} plain @returns {void}
+   */
+  static secure(socket, serverName, plain) {
+    socket.#serverName = serverName;
+    if (!plain) return;
+    if (!(plain instanceof Socket)) throw new TypeError("the host does the TLS, so it needs a socket of node:net");
+    Object.assign(socket, { connecting: true, remoteAddress: plain.remoteAddress, remotePort: plain.remotePort });
+    socket.once("close", () => plain.destroy());
+    plain.on("error", (error) => socket.destroy(error)).once("close", () => socket.destroy());
+    // TLS begins after all that was written.
+    plain.write(Buffer.alloc(0), (error) => {
+      const transport = plain.#transport;
+      if (error || socket.destroyed || !transport?.startTLS) {
+        return void socket.destroy(plain.errored ?? error ?? withoutTLS("TLS"));
+      }
+      plain.#transport = undefined;
+      plain.setTimeout(0);
+      socket.#use(transport);
+      transport.startTLS(serverName, socket.#peer());
+    });
+  }
 
   /** @param {Options & {allowHalfOpen?: boolean, signal?: AbortSignal}} [options] */
   constructor(options) {
@@ -64,19 +96,36 @@ class Socket extends Duplex {
     if (typeof listener === "function") this.once("connect", /** @type {() => void} */ (listener));
     this.connecting = true;
     if (path) {
-      const text = `connect to ${path}: a handler has no Unix sockets; use the database's name as the host`;
+      const text = `connect to ${path}: a handler has no Unix sockets; use a host and a port`;
       nextTick(() => this.destroy(coded("ENOENT", text)));
       return this;
     }
     this.remoteAddress = host || "localhost";
     this.remotePort = Number(port);
-    this.#transport = new DatabaseTransport(this.remoteAddress, this.remotePort, {
+    const { remoteAddress, remotePort } = this;
+    route(remoteAddress, remotePort, this.#serverName !== undefined, (Transport) => {
+      if (!this.connecting || this.#transport) return; // it was closed before the first message
+      this.#use(new Transport(remoteAddress, remotePort, this.#peer(), this.#serverName));
+    });
+    return this;
+  }
+
+  /** @param {Transport} transport @returns {void} */
+  #use(transport) {
+    this.#transport = transport;
+    if (!transport.resume) return; // the database's transport joins writes itself
+    this._writev = (/** @type {{chunk: Buffer}[]} */ writes, /** @type {Done} */ done) =>
+      this._write(Buffer.concat(writes.map(({ chunk }) => chunk)), "buffer", done);
+  }
+
+  /** @returns {Peer} */
+  #peer() {
+    return {
       connected: () => this.#connected(),
       received: (bytes) => this.#received(bytes),
       ended: () => this.#received(null),
       failed: (error) => this.destroy(error),
-    });
-    return this;
+    };
   }
 
   /** Node lets a closed socket connect again. @returns {void} */
@@ -96,27 +145,29 @@ class Socket extends Duplex {
     this.emit("ready");
   }
 
-  /** @param {Buffer | null} bytes @returns {void} */
+  /** @param {Buffer | null} bytes @returns {boolean} */
   #received(bytes) {
-    if (this.destroyed) return;
+    if (this.destroyed) return false;
     this.bytesRead += bytes?.length ?? 0;
     this.#idle?.refresh();
     if (!this.#onread) return this.#push(bytes);
     this.#unread.push(bytes);
     this.#offer();
+    return !this.#paused;
   }
 
-  /** @param {Buffer | null} bytes @returns {void} */
+  /** @param {Buffer | null} bytes @returns {boolean} */
   #push(bytes) {
-    this.push(bytes);
+    const more = this.push(bytes);
     if (bytes === null) this.read(0); // the socket ends even if nothing reads from it
+    return more;
   }
 
   /** Passes bytes to onread until it pauses. @returns {void} */
   #offer() {
     while (this.#onread && this.#unread.length > 0 && !this.#paused && !this.destroyed) {
       const bytes = this.#unread.shift();
-      if (!bytes) return this.#push(null);
+      if (!bytes) return void this.#push(null);
       const buffer = typeof this.#onread.buffer === "function" ? this.#onread.buffer() : this.#onread.buffer;
       const size = Math.min(bytes.length, buffer.length);
       if (size < bytes.length) this.#unread.unshift(bytes.subarray(size));
@@ -135,11 +186,14 @@ class Socket extends Duplex {
   resume() {
     this.#paused = false;
     if (this.#unread.length > 0) nextTick(() => this.#offer());
+    if (this.#onread) this._read();
     return super.resume();
   }
 
-  /** The transport delivers without being asked. @returns {void} */
-  _read() {}
+  /** @returns {void} */
+  _read() {
+    this.#transport?.resume?.();
+  }
 
   /** @param {Buffer} bytes @param {string} encoding @param {Done} done @returns {void} */
   _write(bytes, encoding, done) {
@@ -176,7 +230,7 @@ class Socket extends Duplex {
     this.connecting = false;
     this.setTimeout(0);
     try {
-      transport?.close();
+      transport?.close(error);
     } catch (e) {
       error ??= /** @type {Error} */ (e);
     }

@@ -71,14 +71,14 @@ async function checkEnds() {
 }
 
 async function checkRefusals() {
-  assert.strictEqual(await events(net.connect(25, "other")), "connect to other:25: not granted; true");
+  assert.strictEqual(await events(net.connect(25, "other")), "other:25 is not in tcp.allow; true");
   const unwritten = await new Promise((resolve) => net.connect(25, "other").on("error", () => {}).write("a", resolve));
   assert.strictEqual(unwritten.code, "ERR_SOCKET_CLOSED");
   assert.match(await events(net.connect("/run/postgresql")), /no Unix sockets/);
   const secure = net.connect(5432, "main");
   secure.write(hex("00000008 04d2162f"));
   assert.match(await events(secure), /leave TLS to the host/);
-  assert.throws(() => tls.connect({}), /tls.connect is not available.*leave TLS to the host/);
+  assert.match(await events(tls.connect({ socket: net.connect(5432, "main") })), /leave TLS to the host/);
   assert.throws(() => net.createServer(), /net.createServer is not available/);
 }
 

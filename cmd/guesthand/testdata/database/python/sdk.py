@@ -105,7 +105,7 @@ def sockets(name):
     query(dropped, f"BEGIN; INSERT INTO notes VALUES ('{name} dropped')")
     del dropped  # ends its transaction, or the next statement would wait or fail
     same(query(early, f"INSERT INTO notes VALUES ('{name} dropped'); DELETE FROM notes WHERE name ~ 'dropped'"), b"CCZ")
-    with raises(OSError, "only HTTP and PostgreSQL"), socket.create_connection(("main", 5432)) as other:
+    with raises(OSError, "not in tcp.allow"), socket.create_connection(("main", 5432)) as other:
         other.sendall(b"PING\r\n")
         other.recv(1)
 

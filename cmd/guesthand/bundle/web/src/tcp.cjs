@@ -1,0 +1,139 @@
+// The transport of a Socket that is connected to a server in tcp.allow. The host has the real socket, and does the TLS.
+const { Buffer } = require("node:buffer");
+const { nextTick } = require("node:process");
+
+const { host, shared } = Reflect.get(globalThis, "guesthand")[Symbol.for("guesthand.runtime")];
+
+const maxPiece = 64 << 10; // of one write
+let connections = 0;
+
+/**
+ * Begins a call. Its name is not written out, or `guesthand inspect` would say that each script with a socket needs tcp.
+ * @param {string} verb @param {string} target @param {Uint8Array | string} body @returns {number}
+ */
+const begin = (verb, target, body) => host.callStart(`tcp_${verb}`, target, body, 0);
+
+/** Makes a call that never waits. @param {string} verb @param {string} target @returns {string} "" if it is refused */
+function ask(verb, target) {
+  const id = begin(verb, target, "");
+  const answer = id < 0 ? id : host.callWait(id);
+  return typeof answer === "number" ? "" : host.text(answer);
+}
+
+/** @param {string} name @param {number} port @returns {boolean} */
+const isListed = (name, port) => ask("allowed", name).includes(`:${port}\n`);
+
+/** @implements {Transport} @typedef {import("./socket.cjs").Transport} Transport */
+class TCPTransport {
+  #name;
+  #port;
+  #target;
+  #peer;
+  /** @type {Map<string, number>} The ids of the calls that are on their way, by their verbs. */
+  #calls = new Map();
+  #readable = false; // it is connected, has no handshake under way, and has not ended
+  #closed = false;
+  /** @type {((error?: Error) => void) | undefined} */
+  #written;
+
+  /**
+   * @param {string} name @param {number} port @param {import("./socket.cjs").Peer} peer
+   * @param {string} [serverName] If there is one, the connection begins with TLS. "" means name.
+   */
+  constructor(name, port, peer, serverName) {
+    this.#name = name;
+    this.#port = port;
+    this.#target = `${name.includes(":") ? `[${name}]` : name}:${port}/${++connections}`;
+    this.#peer = peer;
+    this.#call("connect", "", () => (serverName === undefined ? this.#ready() : this.startTLS(serverName, peer)));
+  }
+
+  /** @param {string} verb @param {Uint8Array | string} body @param {(answer: ArrayBuffer) => void} then @returns {void} */
+  #call(verb, body, then) {
+    const id = begin(verb, this.#target, body);
+    if (id < 0) return this.#fail(verb);
+    this.#calls.set(verb, id);
+    shared.loop.watch(id, () => {
+      this.#calls.delete(verb);
+      const answer = host.callWait(id);
+      if (typeof answer === "number") this.#fail(verb);
+      else then(answer);
+    });
+  }
+
+  /** @param {string} verb @returns {void} */
+  #cancel(verb) {
+    const id = this.#calls.get(verb);
+    if (!this.#calls.delete(verb)) return;
+    shared.loop.unwatch(id);
+    host.httpCancel(id);
+  }
+
+  /** @param {string} syscall @returns {void} */
+  #fail(syscall) {
+    const [code, ...words] = (ask("error", this.#target) || "ENOSYS this host has no tcp; a newer one may").split(" ");
+    const error = Object.assign(new Error(words.join(" ")), { code, syscall, address: this.#name, port: this.#port });
+    this.#readable = false;
+    const report = () => this.#closed || this.#peer.failed(error);
+    // Libraries add their listeners some promises after connect has returned.
+    if (syscall === "connect") shared.loop.askTurn(report);
+    else nextTick(report);
+  }
+
+  /** @returns {void} */
+  #ready() {
+    this.#readable = true;
+    this.#peer.connected();
+    this.resume();
+  }
+
+  /** @param {string} serverName @param {import("./socket.cjs").Peer} peer @returns {void} */
+  startTLS(serverName, peer) {
+    this.#peer = peer;
+    this.#readable = false;
+    this.#cancel("read");
+    this.#call("tls", serverName, () => this.#ready());
+  }
+
+  /** @returns {void} */
+  resume() {
+    if (this.#readable && !this.#calls.has("read")) this.#call("read", "", this.#received);
+  }
+
+  #received = (/** @type {ArrayBuffer} */ bytes) => {
+    if (bytes.byteLength === 0) {
+      this.#readable = false;
+      this.#peer.ended();
+    } else if (this.#peer.received(Buffer.from(bytes))) {
+      this.resume();
+    }
+  };
+
+  /** @param {Uint8Array} bytes @param {(error?: Error) => void} done @returns {void} */
+  write(bytes, done) {
+    if (bytes.length === 0) return done();
+    const more = bytes.length > maxPiece;
+    this.#written = done;
+    this.#call("write", more ? bytes.subarray(0, maxPiece) : bytes, () => {
+      this.#written = undefined;
+      if (more) this.write(bytes.subarray(maxPiece), done);
+      else done();
+    });
+  }
+
+  /** @returns {void} */
+  end() {
+    this.#call("shutdown", "", () => {});
+  }
+
+  /** @param {Error | null} [error] @returns {void} */
+  close(error) {
+    this.#readable = false;
+    this.#closed = true;
+    for (const verb of this.#calls.keys()) this.#cancel(verb);
+    ask("close", this.#target);
+    this.#written?.(error ?? Object.assign(new Error("the socket was closed during a write"), { code: "ECANCELED" }));
+  }
+}
+
+module.exports = { TCPTransport, isListed };

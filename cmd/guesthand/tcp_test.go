@@ -1,0 +1,242 @@
+package main
+
+import (
+	"bufio"
+	"crypto/tls"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/hosttest"
+)
+
+const tcpQueue = embedded + `
+[admin]
+listen = "none"
+[limits]
+compile_time = "20m"
+start_timeout = "2m"
+[queues.q]
+broker = "b"
+concurrency = 32
+retry = { max_attempts = 1 }
+`
+
+// tcpPeer is a server that does what the first line of a connection says.
+type tcpPeer struct {
+	port        int
+	notes, open atomic.Int64
+	tls         tls.Config
+}
+
+// newTCPPeer starts one. Its certificate is cert.pem, and has only the address 127.0.0.1.
+func newTCPPeer(s *site) *tcpPeer {
+	s.certify(1)
+	pair, err := tls.LoadX509KeyPair(filepath.Join(s.dir, "cert.pem"), filepath.Join(s.dir, "key.pem"))
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	listener, port := listenOnLoopback(s.t)
+	p := &tcpPeer{port: port, tls: tls.Config{Certificates: []tls.Certificate{pair}}}
+	var serving sync.WaitGroup
+	serving.Go(func() {
+		for c, err := listener.Accept(); err == nil; c, err = listener.Accept() {
+			serving.Go(func() { p.serve(c) })
+		}
+	})
+	s.t.Cleanup(func() {
+		listener.Close()
+		serving.Wait()
+	})
+	return p
+}
+
+func listenOnLoopback(t testing.TB) (net.Listener, int) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return listener, listener.Addr().(*net.TCPAddr).Port
+}
+
+// serve ignores errors, which the handler reports.
+func (p *tcpPeer) serve(c net.Conn) {
+	p.open.Add(1)
+	defer p.open.Add(-1)
+	defer c.Close()
+	r := bufio.NewReader(c)
+	line, _ := r.ReadString('\n')
+	switch line {
+	case "starttls\n":
+		io.WriteString(c, "+")
+		c = tls.Server(c, &p.tls)
+		r.Reset(c)
+		fallthrough
+	case "echo\n":
+		all, _ := io.ReadAll(r)
+		c.Write(all)
+	case "reset\n":
+		c.(*net.TCPConn).SetLinger(0)
+	case "flood\n":
+		var err error
+		for junk := make([]byte, 16<<10); err == nil; {
+			_, err = c.Write(junk)
+		}
+	case "note\n":
+		p.notes.Add(1)
+		fallthrough
+	default:
+		io.Copy(io.Discard, r)
+	}
+}
+
+// tcpHandlers builds a source of testdata/tcp for these jobs. packages is the folder with its libraries, or "".
+func (s *site) tcpHandlers(t *testing.T, source, packages string, jobs ...string) {
+	t.Helper()
+	switch filepath.Ext(source) {
+	case ".py":
+		s.pythonHandlers(filepath.Join("..", "..", "tcp", "python", source), packages, jobs...)
+	case ".js":
+		script, err := os.ReadFile(filepath.Join("testdata", "tcp", "javascript", source))
+		if err == nil && packages != "" {
+			err = os.Symlink(filepath.Join(packages, "node_modules"), filepath.Join(s.dir, "node_modules"))
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		s.write(source, string(script))
+		s.buildFor(source, jobs...)
+	default:
+		wasm := buildGoHandler(t, filepath.Join("..", "tcp", source))
+		for _, job := range jobs {
+			s.put(job+".wasm", wasm)
+		}
+	}
+}
+
+// replaysAlike checks that a job's module repeats its recorded runs.
+func (s *site) replaysAlike(job string, runs int) {
+	s.t.Helper()
+	out, talk, _ := s.do("compare", s.plugin(job+".wasm"), "--job", job)
+	if out != fmt.Sprintf("0 of %d messages differ\n", runs) {
+		s.t.Errorf("compare %s, %d runs: %.2000s%.2000s", job, runs, out, talk)
+	}
+}
+
+// The sockets of each language work, name the cause of each failure, and can be replayed.
+func TestTCPSockets(t *testing.T) {
+	t.Parallel()
+	sources := map[string][]string{"gosdk": {"import", "dial"}, "sockets.js": {"net"}, "sockets.py": {"socket", "asyncio"}}
+	for source, jobs := range sources {
+		t.Run(source, func(t *testing.T) {
+			s := newSite(t, "")
+			peer, config := newTCPPeer(s), tcpQueue
+			for _, job := range jobs {
+				config += fmt.Sprintf(`[handlers.%s]
+record = { share = 1 }
+tcp.allow = ["127.0.0.1:%d", "localhost:%[2]d", "*.example:%[2]d"]
+tcp.allow_private = ["127.0.0.1"]
+tcp.roots = "cert.pem"
+tcp.bytes = "512KiB"
+tcp.connections = 20
+`, job, peer.port)
+			}
+			s.write("config.toml", config)
+			s.tcpHandlers(t, source, "", jobs...)
+			host := s.start()
+			cases := [][2]string{
+				{"echo 127.0.0.1", "echoed"},
+				{"echo localhost", "echoed"},
+				{"starttls 127.0.0.1", "echoed"},
+				{"starttls localhost", "localhost (tcp.roots"},
+				{"echo other.test", "is not in tcp.allow"},
+				{"echo absent.example", "no such host"},
+				{"reset 127.0.0.1", "connection reset by peer"},
+				{"flood 127.0.0.1", "only 512 KiB (tcp.bytes)"},
+				{"note localhost", ""},
+			}
+			if source == "sockets.js" {
+				cases = append(cases, [2]string{"crowd 127.0.0.1", "only 20 connections at once (tcp.connections)"})
+			}
+			for _, job := range jobs {
+				s.awaitLoaded(job)
+				for _, tc := range cases {
+					got := s.sendAndWait(job, fmt.Sprint(tc[0], " ", peer.port))
+					if t.Logf("%s, %s: %s", job, tc[0], got); strings.Count(got, tc[1]) != 1 {
+						t.Errorf("%s, %s: want %q", job, tc[0], tc[1])
+					}
+				}
+			}
+			hosttest.Eventually(t, patience, "the last bytes arrive, and all connections end", func() bool {
+				return int(peer.notes.Load()) == len(jobs) && peer.open.Load() == 0
+			})
+			if warned := host.find(3, "still running", "must start an instance"); len(warned) > 0 {
+				t.Errorf("the host warns: %q", warned)
+			}
+			host.stop()
+			s.replaysAlike(jobs[0], len(cases))
+			if n := int(peer.notes.Load()); n != len(jobs) {
+				t.Errorf("the peer has %d notes after the replay", n)
+			}
+		})
+	}
+}
+
+// Peers that hang, reset or flood leave nothing behind in the host. `make test-tcp` sends 10,000 messages.
+func TestTCPHostilePeers(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("it counts descriptors")
+	}
+	t.Parallel()
+	messages := 100
+	if os.Getenv("GUESTHAND_TEST_TCP") != "" {
+		messages = 10_000
+	}
+	s := newSite(t, "")
+	peer := newTCPPeer(s)
+	grant := fmt.Sprintf(`tcp = { allow = ["127.0.0.1:%d"], allow_private = ["127.0.0.1"], bytes = "64KiB"`, peer.port)
+	s.write("config.toml", tcpQueue+"[handlers.patient]\n"+grant+"}\n[handlers.brief]\n"+grant+", timeout = '50ms' }\n"+
+		"[handlers.cut]\ntimeout = '100ms'\n"+grant+"}\n")
+	s.tcpHandlers(t, "sockets.js", "", "patient", "brief", "cut")
+	s.start()
+	kinds := [][2]string{{"patient", "reset"}, {"patient", "flood"}, {"brief", "hang"}, {"cut", "hang"}}
+	var batch []drivers.Message
+	for _, kind := range kinds {
+		s.awaitLoaded(kind[0])
+		for range 25 {
+			batch = append(batch, drivers.Message{Job: kind[0], Payload: fmt.Append(nil, kind[1], " 127.0.0.1 ", peer.port)})
+		}
+	}
+	sent := 0
+	run := func(count int) {
+		for end := sent + count; sent < end; sent += len(batch) {
+			for i := range batch {
+				batch[i].ID = fmt.Sprint(sent + i)
+			}
+			s.sendAll("q", batch)
+		}
+		hosttest.Eventually(t, 20*patience, "all messages fail, and their connections end", func() bool {
+			return s.drained("q") && peer.open.Load() == 0 && int(s.metric(`guesthand_queue_dead_letters{queue="q"}`)) == sent
+		})
+	}
+	run(messages / 10)
+	// The heap's goal follows what was alive at the last collection. The broker in the host keeps the dead letters.
+	slack := map[string]float64{"process_open_fds": 10, "go_goroutines": 20, "go_memstats_next_gc_bytes": 64 << 20}
+	before := map[string]float64{}
+	for name := range slack {
+		before[name] = s.metric(name)
+	}
+	run(messages)
+	for name, more := range slack {
+		hosttest.Eventually(t, 3*patience, name+" returns", func() bool { return s.metric(name) <= before[name]+more })
+		t.Logf("%s: %.0f before, %.0f after", name, before[name], s.metric(name))
+	}
+}

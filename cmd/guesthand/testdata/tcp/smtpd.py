@@ -1,0 +1,24 @@
+"""Runs aiosmtpd with STARTTLS and a password: smtpd.py PORT PASSWORD. It keeps each mail in the folder mail/new."""
+
+import asyncio
+import ssl
+import sys
+
+from aiosmtpd.handlers import Mailbox
+from aiosmtpd.smtp import SMTP
+
+context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+context.load_cert_chain("cert.pem", "key.pem")
+
+
+def session():
+    return SMTP(Mailbox("mail"), hostname="localhost", tls_context=context, require_starttls=True, auth_required=True,
+                auth_callback=lambda mechanism, user, password: password.decode() == sys.argv[2])
+
+
+async def main():
+    server = await asyncio.get_running_loop().create_server(session, "127.0.0.1", int(sys.argv[1]))
+    await server.serve_forever()
+
+
+asyncio.run(main())

@@ -1,0 +1,263 @@
+package tcp
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/bytesize"
+	"github.com/guesthand/guesthand/host/internal/capability"
+	"github.com/guesthand/guesthand/host/logkey"
+)
+
+// maxConnects is how often a run may connect. Each closed connection blocks a local port for a minute.
+const maxConnects = 1000
+
+// session is the capability's part in a run.
+type session struct {
+	kind  *capability.Kind
+	run   capability.Run
+	grant *grant // nil: not granted
+
+	// Only the run's goroutine uses these. They follow from calls and answers, so a replay has the same.
+	connects int
+	logins   map[string]login // by target, from its connect to its close
+	failures map[string]error // by target, for errorOp
+	failure  error            // the latest
+	awaited  string           // the target of the latest call that has no answer yet
+
+	moved atomic.Uint64 // bytes
+
+	mu   sync.Mutex
+	open map[string]*connection // by target
+}
+
+var _ capability.Holder = (*session)(nil)
+
+func begin(k *capability.Kind, r capability.Run, g any) capability.Session {
+	s := &session{kind: k, run: r,
+		logins: map[string]login{}, failures: map[string]error{}, open: map[string]*connection{}}
+	if settings, granted := g.(drivers.Settings); granted {
+		shared, ok := r.Started(k).Load(k.Key)
+		if !ok {
+			shared, _ = r.Started(k).LoadOrStore(k.Key, grantOf(settings))
+		}
+		s.grant = shared.(*grant)
+	}
+	return s
+}
+
+// Admit implements capability.Session.
+func (s *session) Admit(x *capability.Exchange) error {
+	switch {
+	case x.Op == allowedOp && s.grant == nil:
+		return capability.ErrNotGranted // without a cause, because every socket asks
+	case !x.Op.Taped():
+		return nil
+	case len(x.Body) > maxPiece:
+		return fmt.Errorf("%w: one call can carry %s", capability.ErrTooLarge, bytesize.Text(maxPiece))
+	}
+	state, known := s.logins[x.Target]
+	if !known || x.Op == connectOp {
+		if err := s.admitServer(x); err != nil {
+			return err
+		}
+	}
+	switch {
+	case x.Op == connectOp:
+		s.logins[x.Target] = state
+	case x.Op == closeOp:
+		delete(s.logins, x.Target)
+	case x.Op == writeOp && known && s.run.Taped():
+		s.logins[x.Target] = state.follow(&x.Call)
+	}
+	s.awaited = x.Target
+	return nil
+}
+
+func (s *session) admitServer(x *capability.Exchange) error {
+	to, err := parseTarget(x.Target)
+	switch {
+	case err != nil:
+		return err
+	case s.run.Durable():
+		return fmt.Errorf("%w: a durable handler cannot use tcp, because %s", capability.ErrNotGranted, s.kind.NotDurable)
+	case s.grant == nil || !to.in(s.grant.allow):
+		return fmt.Errorf("%w: %s is not in tcp.allow", capability.ErrNotGranted, to)
+	case x.Op != connectOp:
+		return nil
+	case s.connects == maxConnects:
+		return fmt.Errorf("%w: a run may connect %d times; keep a connection open", capability.ErrTooLarge, maxConnects)
+	}
+	s.connects++
+	return nil
+}
+
+// Do implements capability.Session.
+func (s *session) Do(ctx context.Context, x *capability.Exchange) (a capability.Answer, err error) {
+	switch x.Op {
+	case allowedOp:
+		a.Body = s.grant.allowed(x.Target)
+	case errorOp:
+		a.Body = []byte(s.explain(x.Target))
+	case closeOp:
+		if c := s.find(x.Target); c != nil {
+			s.remove(x.Target, c)
+		}
+	case connectOp:
+		err = s.connect(ctx, x)
+	default:
+		a.Body, err = s.transfer(ctx, x)
+	}
+	if err != nil && ctx.Err() != nil {
+		err = capability.ErrLeft
+	}
+	return a, err
+}
+
+func (s *session) connect(ctx context.Context, x *capability.Exchange) error {
+	c, err := s.add(x.Target)
+	if err != nil {
+		return err
+	}
+	x.Copied()
+	if err = c.connect(ctx); err != nil {
+		s.remove(x.Target, c)
+	}
+	return err
+}
+
+// transfer makes a call on an open connection.
+func (s *session) transfer(ctx context.Context, x *capability.Exchange) ([]byte, error) {
+	c, body := s.find(x.Target), bytes.Clone(x.Body)
+	if c == nil {
+		return nil, fmt.Errorf("%w: the connection %s is not open", capability.ErrUnavailable, x.Target)
+	}
+	if x.Op == writeOp {
+		if err := s.count(c, body); err != nil {
+			return nil, err
+		}
+		return nil, c.write(ctx, body, x.Copied)
+	}
+	x.Copied()
+	switch x.Op {
+	case tlsOp:
+		return nil, c.startTLS(ctx, cmp.Or(string(body), c.to.host))
+	case shutdownOp:
+		return nil, c.shutdown(ctx)
+	}
+	piece, err := c.read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return piece, s.count(c, piece)
+}
+
+func (s *session) count(c *connection, piece []byte) error {
+	if s.moved.Add(uint64(len(piece))) <= s.grant.bytes {
+		return nil
+	}
+	err := fmt.Errorf("%w: connection to %s: a run may read and write only %s (tcp.bytes)",
+		capability.ErrTooLarge, c.to, bytesize.Text(s.grant.bytes))
+	c.breakWith(err)
+	return err
+}
+
+func (s *session) add(target string) (*connection, error) {
+	to, err := parseTarget(target)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case err != nil:
+		return nil, err
+	case s.open[target] != nil:
+		return nil, fmt.Errorf("%w: the connection %s is open already", capability.ErrMalformed, target)
+	case len(s.open) >= s.grant.connections:
+		return nil, fmt.Errorf("%w: connect to %s: a run may have only %d connections at once (tcp.connections)",
+			capability.ErrTooLarge, to, s.grant.connections)
+	}
+	s.open[target] = &connection{to: to, grant: s.grant}
+	return s.open[target], nil
+}
+
+func (s *session) find(target string) *connection {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.open[target]
+}
+
+func (s *session) remove(target string, c *connection) {
+	c.close(time.Now().Add(grace))
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.open[target] == c { // the guest may have used the number again
+		delete(s.open, target)
+	}
+}
+
+// Answered implements capability.Session. Only a run's first failure is a warning, because libraries try again.
+func (s *session) Answered(x *capability.Exchange) {
+	if !x.Op.Taped() || errors.Is(x.Err, capability.ErrLeft) {
+		return
+	}
+	if x.Target == s.awaited && (x.Op != writeOp || x.Err != nil) { // after a write, a read may still wait
+		s.awaited = ""
+	}
+	if x.Err == nil || x.Op == closeOp {
+		return
+	}
+	level := slog.LevelDebug
+	if s.failure == nil {
+		level = slog.LevelWarn
+	}
+	s.run.Log(level, "TCP connection failed", slog.Any(logkey.Error, x.Err))
+	if len(s.failures) >= maxConnections { // guests ask at once, so the old ones are not needed
+		clear(s.failures)
+	}
+	s.failure = x.Err
+	s.failures[x.Target] = x.Err
+}
+
+// explain answers errorOp.
+func (s *session) explain(target string) string {
+	if s.run.Starting() {
+		return "EACCES connections end with each message, so a module cannot connect while it starts; " +
+			"connect in the handler"
+	}
+	err := s.failures[target]
+	if err == nil {
+		return "ECONNRESET the connection has ended with an earlier message"
+	}
+	return cmp.Or(names[s.kind.Known(err).Err], "ECONNRESET") + " " + causeOf(s.kind, err)
+}
+
+// Waits implements capability.Holder.
+func (*session) Waits() {}
+
+// Ends implements capability.Holder. All calls are over by then. An instance with open or failed connections is not used
+// again, because its libraries would wait for sockets and timers that are gone.
+func (s *session) Ends(end *abi.End) (reusable bool) {
+	latest := time.Now().Add(grace)
+	for _, c := range s.open {
+		c.close(latest)
+	}
+	failed := end.Cause == abi.Timeout || end.Cause == abi.Returned && end.Outcome.Kind != abi.Success
+	if failed && s.failure != nil { // many libraries report only that they have given up
+		if cause := causeOf(s.kind, s.failure); !strings.Contains(end.Text, cause) {
+			end.Text = strings.TrimSpace(end.Text + " (a connection had failed: " + cause + ")")
+		}
+	} else if end.Cause == abi.Timeout && s.awaited != "" {
+		address, _, _ := strings.Cut(s.awaited, "/")
+		end.Text += "; nothing more came from " + address + " (tcp.timeout ends such a wait earlier)"
+	}
+	return len(s.open) == 0 && s.failure == nil && s.awaited == ""
+}
