@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -17,7 +18,10 @@ import (
 //go:embed python/runtime.wasm.gz
 var pythonPacked []byte
 
-//go:embed python/compile.py all:python/lib
+//go:embed python/compile.py
+var pythonCompiler string
+
+//go:embed all:python/lib
 var pythonFiles embed.FS
 
 // PythonModule is a module of Python for the runtime's importer, or a data file of a package.
@@ -39,7 +43,8 @@ func PythonModules(folder fs.FS, name string) (modules []PythonModule, err error
 				return err
 			}
 			// django.test holds no tests, and many apps import its signals.
-			if d.IsDir() && slices.Contains([]string{"__pycache__", "tests", "test"}, d.Name()) && file != "django/test" {
+			skipped := slices.Contains([]string{"__pycache__", "tests", "test"}, d.Name())
+			if d.IsDir() && skipped && file != "django/test" && (file != name || name == "__pycache__") {
 				return fs.SkipDir
 			}
 			m, ok, err := pythonModule(folder, file, d.IsDir())
@@ -139,20 +144,43 @@ func Python(modules []PythonModule) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	var files []byte
 	for _, m := range modules {
 		if m.Name != "" {
 			wasm = appendSection(wasm, "py."+m.Name, m.section())
-			continue
+		} else {
+			wasm = appendSection(wasm, "file."+path.Join("/", m.File), m.Source)
 		}
-		file := path.Join("/", m.File)
-		wasm = appendSection(wasm, "file."+file, m.Source)
-		files = fmt.Appendf(files, "%d %s\n", len(m.Source), file)
 	}
-	wasm = appendSection(wasm, "files", files)
+	wasm = appendFolders(wasm, modules)
 	script := modules[0]
 	wasm = appendSection(wasm, scriptSection, script.Source)
 	return appendSection(wasm, scriptSection+".name", []byte(script.Name)), nil
+}
+
+// appendFolders appends a section for each folder, with its entries in the form that lib/_files.py reads.
+func appendFolders(wasm []byte, modules []PythonModule) []byte {
+	folders := map[string]map[string]string{} // the size of each file; "" for a folder
+	for _, m := range modules {
+		if m.Package && m.Source == nil { // it has no __init__.py
+			continue
+		}
+		size := fmt.Sprint(len(m.Source))
+		for file := path.Join("/", m.File); file != "/"; file = path.Dir(file) {
+			if folders[path.Dir(file)] == nil {
+				folders[path.Dir(file)] = map[string]string{}
+			}
+			folders[path.Dir(file)][path.Base(file)] = size
+			size = ""
+		}
+	}
+	for _, folder := range slices.Sorted(maps.Keys(folders)) {
+		var listing []byte
+		for _, name := range slices.Sorted(maps.Keys(folders[folder])) {
+			listing = fmt.Appendf(listing, "\x00%s/%s", name, folders[folder][name])
+		}
+		wasm = appendSection(wasm, "folder."+folder, listing)
+	}
+	return wasm
 }
 
 // section returns the content of a section for the importer: a byte of flags, and the code or its source.
@@ -201,6 +229,9 @@ func PythonCompiler() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	source, err := pythonFiles.ReadFile("python/compile.py")
-	return appendSection(wasm, "py._main", PythonModule{Source: source}.section()), err
+	return appendSection(wasm, "py._main", PythonModule{Source: []byte(pythonCompiler)}.section()), nil
 }
+
+// PythonCompilerScript returns the compiler as a script for CPython 3.13. It reads the messages from standard input and
+// writes the results, each after its size as four bytes, big-endian. After an error, the result is empty.
+func PythonCompilerScript() string { return pythonCompiler }

@@ -85,10 +85,10 @@ func TestPythonFolders(t *testing.T) {
 func TestPythonModulesThatDjangoNames(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, quiet)
-	module := s.python(t, `import importlib.util, logging.config, os, django.test.signals, django.utils.crypto
+	module := s.python(t, `import glob, importlib.util, logging.config, django.test.signals, django.utils.crypto
 apps = __import__("project.settings").settings.apps
 def handle(m):
-    return [[name for name in apps if importlib.util.find_spec(name)], os.listdir("/django")]`, map[string]string{
+    return [[name for name in apps if importlib.util.find_spec(name)], glob.glob("/django/**/*.*[os]", recursive=True)]`, map[string]string{
 		"project/__init__.py":             "",
 		"project/settings.py":             "apps = ['shop', 'plugin', 'exports']",
 		"shop/__init__.py":                "",
@@ -102,7 +102,34 @@ def handle(m):
 		"packages/django/static/app.css":  "",
 	})
 	out, talk, _ := s.do("invoke", module, "--json")
-	if got := lines[invocation](t, out); len(got) != 1 || got[0].Result != `[["shop","plugin"],["de.mo"]]` {
+	if got := lines[invocation](t, out); len(got) != 1 || got[0].Result != `[["shop","plugin"],["/django/de.mo"]]` {
+		t.Errorf("%s%s", out, talk)
+	}
+}
+
+// Plug-ins are found by entry points and by listing a package. botocore's data loses its documentation.
+func TestPythonPluginsAndData(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, quiet)
+	module := s.python(t, `import botocore, gzip, importlib.metadata, os, pkgutil
+def handle(m):
+    found = [e.load() for e in importlib.metadata.entry_points(group="taxes")]
+    names = [m.name for m in pkgutil.iter_modules(botocore.__path__)]
+    data = [gzip.open(e.path, "rt").read() for e in os.scandir("/botocore/data")]
+    return f"{found} {names} {data} {os.path.exists('/unused.py')}"`, map[string]string{
+		"packages/vat.py":                           "rate = 19",
+		"packages/unused.py":                        "",
+		"packages/vat-1.dist-info/METADATA":         "Name: vat\r\nVersion: 1\r\n",
+		"packages/vat-1.dist-info/RECORD":           "vat.py,,\r\n",
+		"packages/vat-1.dist-info/entry_points.txt": "[taxes]\r\nvat = vat:rate\r\n[other]\r\na = unused\r\n",
+		"packages/botocore/__init__.py":             "",
+		"packages/botocore/loaders.py":              "'.json.gz'",
+		"packages/botocore/data/examples-1.json":    "{}",
+		"packages/botocore/data/service-2.json":     `{"z": "a b", "documentation": "\" \\", "a": {"documentation": {}}}`,
+	})
+	out, talk, _ := s.do("invoke", module, "--json")
+	const want = `[19] ['loaders'] ['{"z":"a b","documentation":"","a":{"documentation":{}}}'] False`
+	if got := lines[invocation](t, out); len(got) != 1 || got[0].Result != want {
 		t.Errorf("%s%s", out, talk)
 	}
 }
@@ -118,6 +145,9 @@ func TestBuildRefusesPython(t *testing.T) {
 		{"import nothing.at_all", "hint: install the package beside the script, for example with pip install --target packages nothing"},
 		{"import psycopg2", "hint: psycopg2 is written in C and cannot run; use psycopg 3: pip install --target packages psycopg"},
 		{"import asyncpg", "ImportError: asyncpg is written in C, so it cannot run in a handler. Use psycopg 3"},
+		{"import yaml", "pip install --target packages PyYAML"},
+		{"import winreg", "winreg is not available: this part of Python's library is for other systems"},
+		{"def handle(m): yield", "the handler is a generator"},
 		{"a = 1", "the script has no function handle"},
 	} {
 		s.write("h.py", tc.script)

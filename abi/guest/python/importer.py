@@ -4,11 +4,12 @@ and its packages."""
 import marshal
 import sys
 from _frozen_importlib import ModuleSpec
+from zlib import decompress as inflate
 
 import _guesthand as host
 
 # Bits of the first byte of a section. Marshalled code follows, or a line with the file's name and the source.
-PACKAGE, SOURCE, LIBRARY, COMPILED = 1, 2, 4, 8
+PACKAGE, SOURCE, LIBRARY, COMPILED, DEFLATED = 1, 2, 4, 8, 16
 
 # After the import of a module of the standard library, its function here adapts it to the host.
 adapt = {}
@@ -28,6 +29,8 @@ class Importer:
         origin = "/" + name.replace(".", "/") + ("/__init__.py" if package else ".py")
         spec = ModuleSpec(name, self, origin=origin, loader_state=section, is_package=package)
         spec.has_location = True  # sets __file__
+        if package:
+            spec.submodule_search_locations.append(origin.rpartition("/")[0])
         return spec
 
     def create_module(self, spec):
@@ -35,7 +38,7 @@ class Importer:
 
     def exec_module(self, module):
         spec = module.__spec__
-        section, spec.loader_state = spec.loader_state, None
+        section, spec.loader_state = spec.loader_state or host.attribute("section.py." + spec.name), None
         library = bool(section[0] & LIBRARY)
         before = host.share(library)
         try:
@@ -62,7 +65,9 @@ def code(section):
     if section[0] & SOURCE:
         file, _, source = section[1:].partition(b"\n")
         return compile(source, file.decode(), "exec", dont_inherit=True)
-    return marshal.loads(memoryview(section)[1:])
+    data = memoryview(section)[1:]
+    return marshal.loads(inflate(data) if section[0] & DEFLATED else data)
 
 
-sys.meta_path.append(Importer())
+del sys.modules["zlib"]  # so that lib/ can adapt it when a script imports it
+sys.meta_path.insert(-1, Importer())  # before the search for files

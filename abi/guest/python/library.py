@@ -4,22 +4,18 @@ depends on it."""
 
 import marshal
 import sys
+import zlib
 from pathlib import Path
 
-# A handler has no files to install, no terminal, processes, threads or sockets. Some modules are in lib/ instead.
+# These need a screen, an installation or a part in C that the interpreter lacks. ssl is in lib/ instead.
 without = {
-    "__hello__", "__phello__", "_aix_support", "_android_support", "_apple_support", "_ios_support", "_osx_support",
-    "_pydecimal", "_pyrepl", "antigravity", "bdb", "bz2", "cProfile", "cmd", "code", "codeop", "compileall", "ctypes",
-    "curses", "dbm", "doctest", "ensurepip", "ftplib", "idlelib", "imaplib", "lzma", "mailbox", "modulefinder",
-    "multiprocessing", "nturl2path", "pdb", "pickletools", "poplib", "profile", "pstats", "pty", "py_compile", "pyclbr",
-    "pydoc", "pydoc_data", "rlcompleter", "site", "smtplib", "sqlite3", "ssl", "symtable",
-    "sysconfig", "tabnanny", "test", "this", "timeit", "tkinter", "trace", "tracemalloc", "tty", "turtle", "turtledemo",
-    "venv", "webbrowser", "xmlrpc", "zipapp",
+    "__hello__", "__phello__", "antigravity", "ctypes", "curses", "ensurepip", "idlelib", "ssl", "test", "tkinter",
+    "turtle", "turtledemo",
 }
 frozen = {  # in the interpreter already
     "_collections_abc", "_sitebuiltins", "abc", "codecs", "genericpath", "importlib._bootstrap",
     "importlib._bootstrap_external", "importlib.machinery", "importlib.util", "io", "ntpath", "os", "posixpath", "runpy",
-    "stat", "zipimport",
+    "site", "stat", "zipimport",
 }
 first = "encodings", "encodings.aliases", "encodings.utf_8"  # needed before the importer
 
@@ -33,12 +29,28 @@ def main(lib, zones, out):
             if name in first:
                 Path("frozen", name).write_bytes(compiled(path, "/" + file))
             elif name not in frozen:
-                package, library = path.name == "__init__.py", 4  # the flags of importer.py
-                sections.write(section("py." + name, bytes([package | library]) + compiled(path, "/" + file)))
-        for path in sorted(Path(zones).rglob("*")):
-            name = path.relative_to(zones).as_posix()
-            if path.is_file() and path.read_bytes()[:4] == b"TZif" and not name.startswith(("posix", "right/", "localtime")):
-                sections.write(section("tz." + name, path.read_bytes()))
+                sections.write(module_section(name, path, file))
+        sections.writelines(zone_sections(Path(zones), "/usr/share/zoneinfo"))
+
+
+def module_section(name, path, file):
+    package, library, deflated = path.name == "__init__.py", 4, 16  # the flags of importer.py
+    return section("py." + name, bytes([package | library | deflated]) + zlib.compress(compiled(path, "/" + file), 9))
+
+
+def zone_sections(folder, name):
+    """Yields a folder with its files, in the form that lib/_files.py reads."""
+    listing = ""
+    for path in sorted(folder.iterdir()):
+        if path.name in ("posix", "posixrules", "right", "localtime"):
+            continue
+        if path.is_dir():
+            listing += f"\0{path.name}/"
+            yield from zone_sections(path, f"{name}/{path.name}")
+        elif (data := path.read_bytes()).startswith(b"TZif"):
+            listing += f"\0{path.name}/{len(data)}"
+            yield section(f"file.{name}/{path.name}", data)
+    yield section("folder." + name, listing.encode())
 
 
 def modules(lib):
@@ -47,13 +59,11 @@ def modules(lib):
         parts = parts[:-1] if parts[-1] == "__init__" else parts
         if parts[0] in without or "test" in parts or "tests" in parts or not all(map(str.isidentifier, parts)):
             continue
-        if parts[0] == "encodings" and (b"_multibytecodec" in path.read_bytes() or parts[-1] in ("mbcs", "oem")):
-            continue  # Asian codecs are large, and the others are Windows's
         yield ".".join(parts), path
 
 
 def compiled(path, name):
-    return marshal.dumps(compile(path.read_bytes(), name, "exec", dont_inherit=True, optimize=2))
+    return marshal.dumps(compile(path.read_bytes(), name, "exec", dont_inherit=True))
 
 
 def section(name, data):
@@ -66,4 +76,5 @@ def leb128(n):
     return bytes([low | 128]) + leb128(rest) if rest else bytes([low])
 
 
-main(*sys.argv[1:])
+if __name__ == "__main__":
+    main(*sys.argv[1:])

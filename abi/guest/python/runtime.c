@@ -1,10 +1,10 @@
-/* The Python runtime for handlers: CPython as a native module. It has no files. The standard library, the SDK, the
+/* The Python runtime for handlers: CPython as a native module. The standard library, the SDK, the
  * script and its packages are custom sections of the module, and importer.py imports them.
  *
  * A fresh instance is a copy of one that has started. So what the interpreter reads of the clock and of random
  * numbers while it starts comes from attributes that are made to be shared. What the script draws is real. */
 #define PY_SSIZE_T_CLEAN
-#include <Python.h>
+#include "runtime.h"
 
 #include <poll.h>
 #include <stdbool.h>
@@ -195,7 +195,7 @@ static PyObject *wait_for(PyObject *self, PyObject *args) {
 	int ms;
 	PyObject *ids;
 	if (!PyArg_ParseTuple(args, "iO!", &ms, &PyList_Type, &ids)) return NULL;
-	struct pollfd requests[64];
+	struct pollfd requests[256];
 	nfds_t n = 0;
 	for (; n < Py_ARRAY_LENGTH(requests) && n < (nfds_t)PyList_GET_SIZE(ids); n++)
 		requests[n] = (struct pollfd){.fd = (int)PyLong_AsLong(PyList_GET_ITEM(ids, n)), .events = POLLRDNORM};
@@ -221,7 +221,9 @@ static PyMethodDef functions[] = {
 	{"http_wait", http_wait, METH_O}, {"http_header", http_header, METH_O}, {"http_body", http_body, METH_NOARGS},
 	{"kv_get", kv_get, METH_O}, {"kv_put", kv_put, METH_VARARGS}, {"kv_create", kv_create, METH_VARARGS},
 	{"kv_delete", kv_delete, METH_O}, {"message_send", message_send, METH_VARARGS}, {"wait", wait_for, METH_VARARGS},
-	{"call_start", call_start, METH_VARARGS}, {"call_wait", call_wait, METH_O}, {"share", share, METH_O}, {NULL}};
+	{"call_start", call_start, METH_VARARGS}, {"call_wait", call_wait, METH_O}, {"share", share, METH_O},
+	{"run_thread", run_thread, METH_VARARGS}, {"leave_thread", leave_thread, METH_NOARGS},
+	{"reenter_thread", reenter_thread, METH_NOARGS}, {"set_zone", set_zone, METH_O}, {NULL}};
 static struct PyModuleDef module = {PyModuleDef_HEAD_INIT, "_guesthand", NULL, -1, functions};
 static PyObject *init_module(void) { return PyModule_Create(&module); }
 
@@ -263,9 +265,12 @@ static void check(PyStatus s) {
 	if (PyStatus_Exception(s)) die(s.err_msg ? s.err_msg : "the interpreter cannot start");
 }
 
+extern struct _inittab linked_modules[]; /* written by build.sh */
+
 static void start_interpreter(void) {
 	PyImport_FrozenModules = frozen;
 	PyImport_AppendInittab("_guesthand", init_module);
+	PyImport_ExtendInittab(linked_modules);
 	PyPreConfig pre;
 	PyPreConfig_InitIsolatedConfig(&pre);
 	pre.utf8_mode = 1;

@@ -10,23 +10,27 @@ import _environ
 import _guesthand as host
 from _importer import Importer, adapt
 
-zones = "/usr/share/zoneinfo/"
+
+def listing(path):
+    """Returns the entries of a folder, or None. Each is a zero, the name, a slash and, for a file, the size."""
+    found = path and host.attribute(os.fsencode("section.folder." + path))
+    return os.fsdecode(found) if isinstance(found, bytes) else None
 
 
-def index():
-    """Returns the size of each file, and the names in each folder."""
-    sizes, folders = {}, {"/": set()}
-    lines = host.attribute("section.files")
-    for line in lines.decode().splitlines() if isinstance(lines, bytes) else ():
-        size, path = line.split(" ", 1)
-        sizes[path] = int(size)
-        while path != "/":
-            path, name = os.path.split(path)
-            folders.setdefault(path, set()).add(name)
-    return sizes, folders
-
-
-sizes, folders = index()
+def packed_stat(path):
+    """Returns the status of a file or folder of the module, or None."""
+    if not path:
+        return None
+    if listing(path) is not None:
+        mode, size = 0o40555, 0
+    else:
+        folder, _, name = path.rpartition("/")
+        _, found, rest = (listing(folder or "/") or "").partition(f"\0{name}/")
+        if not found:
+            return None
+        mode, size = 0o100444, int(rest.partition("\0")[0])
+    time = 315619200  # zipfile refuses times before 1980
+    return os.stat_result((mode, hash(path) & 0xFFFFFFFF, 0, 1, 0, 0, size, *[time] * 6, *[time * 10**9] * 3))
 
 
 def find(path, dir_fd=None):
@@ -35,9 +39,11 @@ def find(path, dir_fd=None):
 
 
 def read(path):
-    name = "tz." + path.removeprefix(zones) if path.startswith(zones) else "file." + path
-    data = host.attribute("section." + name)
-    return data if isinstance(data, bytes) else None
+    data = host.attribute(os.fsencode("section.file." + path))
+    if isinstance(data, bytes):
+        return data
+    if path.endswith(".py") and packed_stat(path):
+        raise OSError(f"cannot read {path}: a handler has only the compiled form of Python's files")
 
 
 def open_file(file, mode="r", buffering=-1, encoding=None, errors=None, newline=None, closefd=True, opener=None):
@@ -58,18 +64,60 @@ def open_file(file, mode="r", buffering=-1, encoding=None, errors=None, newline=
 
 
 def stat(path, **named):
-    name = find(path, named.get("dir_fd"))
-    if name in folders:
-        return os.stat_result((0o40555, 0, 0, 1, 0, 0, 0, 0, 0, 0))
-    size = sizes.get(name)
-    if name and name.startswith(zones):
-        size = len(read(name) or "") or None
-    return real_stat(path, **named) if size is None else os.stat_result((0o100444, 0, 0, 1, 0, 0, size, 0, 0, 0))
+    return packed_stat(find(path, named.get("dir_fd"))) or real_stat(path, **named)
 
 
-def listdir(path="."):
-    names = folders.get(find(path))
-    return real_listdir(path) if names is None else sorted(names)
+def access(path, mode, **named):
+    return not mode & os.W_OK if packed_stat(find(path)) else real_access(path, mode, **named)
+
+
+def listdir(path=None):
+    entries = listing(find("." if path is None else path))
+    if entries is None:
+        return real_listdir(path)
+    names = [entry.partition("/")[0] for entry in entries.split("\0")[1:]]
+    return list(map(os.fsencode, names)) if isinstance(path, bytes) else names
+
+
+def scandir(path=None):
+    path = "." if path is None else path
+    if listing(find(path)) is None:
+        return real_scandir(path)
+    return Entries(lambda name: Entry(path, name), listdir(path))
+
+
+class Entries(map):
+    def __enter__(self):
+        return self
+
+    def close(self, *error):
+        pass
+
+    __exit__ = close
+
+
+class Entry:
+    """Like os.DirEntry."""
+
+    def __init__(self, folder, name):
+        self.name, self.path = name, os.path.join(folder, name)
+
+    def __fspath__(self):
+        return self.path
+
+    def stat(self, follow_symlinks=True):
+        return stat(self.path)
+
+    def is_dir(self, follow_symlinks=True):
+        return listing(find(self.path)) is not None
+
+    def is_file(self, follow_symlinks=True):
+        return not self.is_dir()
+
+    def is_symlink(self):
+        return False
+
+    is_junction = is_symlink
 
 
 def adapt_tempfile(tempfile):
@@ -90,14 +138,15 @@ class Resources:
 
     def files(self):
         from pathlib import Path
-        return Path("/", *self.package.split("."))
+        return Path(Importer().find_spec(self.package).origin).parent
 
 
 _environ.install()
 real_open, real_stat, real_listdir = open, os.stat, os.listdir
+real_access, real_scandir = os.access, os.scandir
 builtins.open = io.open = open_file
 os.stat = os.lstat = stat
-os.listdir = listdir
+os.access, os.listdir, os.scandir = access, listdir, scandir
 adapt["tempfile"] = adapt_tempfile
 Importer.get_data = lambda self, path: open_file(path, "rb").read()
 Importer.get_resource_reader = lambda self, package: Resources(package)

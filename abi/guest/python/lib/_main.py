@@ -7,7 +7,9 @@ import sys
 import _adapters
 import _files  # replaces open, before the script uses it
 import _guesthand as host
+import _library
 import _packages
+import _threads
 from _importer import adapt
 from guesthand import _run
 
@@ -21,6 +23,8 @@ def adapt_logging(logging):
 
     logging.root.addHandler(Handler())
     logging.root.setLevel(logging.DEBUG)
+    for name in "boto3", "botocore", "s3transfer", "httpcore", "openai", "anthropic", "fontTools", "markdown_it":
+        logging.getLogger(name).setLevel(logging.INFO)  # their debug lines cost more than their work, and hold bodies
 
 
 def adapt_asyncio(asyncio):
@@ -39,6 +43,8 @@ def adapt_sockets(socket):
 
 def report(kind, e, trace):
     """Replaces the interpreter's report of an error that ends the instance."""
+    if _run.Message._current:  # another hook passes on an error that the run reports itself
+        return
     text = _run.describe(_run.chain(e))
     if host.error_write(text) < 0:  # no message has started
         sys.stderr.write(text + "\n")
@@ -53,13 +59,30 @@ def load():
     if not callable(function):
         raise Exception("the script has no function handle: def handle(message): ...; "
                         "build --handler names a function for AWS Lambda")
+    if getattr(getattr(function, "__code__", None), "co_flags", 0) & (32 | 512):
+        raise Exception(_run.generator)
     return function
+
+
+def finish(error):
+    """Ends a message like a program: a hook, such as Sentry's, sees the uncaught error, and threads do their work."""
+    if error is None:
+        if _threads.waiting or _threads.failures:
+            _threads.finish()
+        return
+    try:
+        if sys.excepthook is not report and not _run.mark(error):
+            sys.excepthook(type(error), error, error.__traceback__)
+        _threads.run_ready()
+    except Exception as e:  # the handler's own error decides the outcome
+        host.log(4, f"sys.excepthook failed: {e!r}")
+    _threads.failures.clear()
 
 
 def run():
     if "random" in sys.modules:
         sys.modules["random"].seed()  # else all messages would get the same numbers
-    outcome = _run.run(handle)
+    outcome = _run.run(handle, finish)
     sys.stdout.flush()
     return outcome
 
@@ -68,8 +91,14 @@ host.cancel = os.close  # the id of a request is also a file descriptor
 sys.excepthook = report
 sys.stdout.reconfigure(line_buffering=True)
 adapt.update({"asyncio": adapt_asyncio, "logging": adapt_logging, "socket": adapt_sockets})
+_library.install()
+thresholds = gc.get_threshold()
+gc.set_threshold(50_000)  # imports make many objects and little garbage
 handle = load()
 _packages.preload()
+_threads.run_ready()
+if gc.get_threshold()[0] == 50_000:
+    gc.set_threshold(*thresholds)
 if getattr(getattr(handle, "__code__", None), "co_flags", 0) & 128:  # it is async, and each message needs the loop
     import guesthand._loop
 gc.collect()

@@ -43,19 +43,9 @@ def pool(module: ModuleType, execute: Execute) -> None:
     adapt(module)
 
 
-def md5_with_signature(module: ModuleType, execute: Execute) -> None:
-    """Django 4 asks for the signature of md5. Functions in C have none here, as it is part of their documentation."""
-    import hashlib
-    real = hashlib.md5
-
-    def md5(data: bytes = b"", *, usedforsecurity: bool = True) -> Any:
-        return real(data, usedforsecurity=usedforsecurity)
-
-    vars(hashlib)["md5"] = md5
-    try:
-        execute(module)
-    finally:
-        vars(hashlib)["md5"] = real
+def jiter(module: ModuleType, execute: Execute) -> None:
+    from _jiter import from_json
+    vars(module)["from_json"] = from_json
 
 
 def driver_in_c(module: ModuleType, execute: Execute) -> None:
@@ -80,8 +70,8 @@ adapters = {
     "psycopg.pq.pq_ctypes": libpq,
     "psycopg.waiting": waiting,
     "psycopg_pool.pool": pool,
-    "django.utils.crypto": md5_with_signature,
     "httpx._transports.default": httpx_transports,
+    "jiter": jiter,
     "psycopg2": driver_in_c,
     "asyncpg": driver_in_c,
 }

@@ -2,19 +2,20 @@ package author
 
 import (
 	"bytes"
+	"cmp"
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
-	"time"
 
-	"github.com/guesthand/guesthand/abi"
+	"golang.org/x/sync/errgroup"
+
 	"github.com/guesthand/guesthand/abi/guest"
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/hint"
@@ -24,8 +25,7 @@ import (
 // pythonBuild collects and compiles the modules of a Python handler.
 type pythonBuild struct {
 	ctx      context.Context
-	compiler *engine.Module
-	cache    string          // a folder with compiled files, because a large package takes seconds; "": none
+	compiler *pythonCompiler
 	dir      string          // the script's folder
 	packages []string        // folders where packages are installed
 	known    map[string]bool // modules that Python itself has, and names that were looked up
@@ -33,20 +33,18 @@ type pythonBuild struct {
 	own      [][]byte        // the author's source files that namedForDjango has not read yet
 	django   bool            // it is among the modules
 	modules  []guest.PythonModule
+
+	installed      []*distribution
+	botocoreUnzips bool // the package that is being added is a botocore that reads .json.gz
 }
 
 // buildPython returns a module that runs a script, with the modules and packages that it imports.
 func buildPython(ctx context.Context, e *engine.Engine, file, function string) ([]byte, error) {
-	wasm, err := guest.PythonCompiler()
+	compiler, stop, err := newPythonCompiler(ctx, e)
 	if err != nil {
 		return nil, err
 	}
-	// A file can need more memory and time than a message usually does.
-	compiler, err := e.Load(ctx, wasm, engine.Config{Job: "build", Memory: 512 << 20, Result: 64 << 20, Timeout: time.Minute})
-	if err != nil {
-		return nil, err
-	}
-	defer compiler.Close()
+	defer stop()
 	library, err := guest.PythonLibrary()
 	if err != nil {
 		return nil, err
@@ -55,11 +53,21 @@ func buildPython(ctx context.Context, e *engine.Engine, file, function string) (
 	if err != nil {
 		return nil, err
 	}
-	b := pythonBuild{ctx: ctx, compiler: compiler, cache: pythonCache(wasm), dir: dir, packages: pythonPackages(dir), known: library}
+	b := pythonBuild{ctx: ctx, compiler: compiler, dir: dir, packages: pythonPackages(dir), known: library}
+	if b.installed, err = distributions(append([]string{dir}, b.packages...)); err != nil {
+		return nil, err
+	}
 	if err := b.addScript(script, function); err != nil {
 		return nil, err
 	}
 	return guest.Python(b.modules)
+}
+
+// distributionNames has popular modules that pip knows by another name. The module's name may belong to a stranger.
+var distributionNames = map[string]string{
+	"attr": "attrs", "bs4": "beautifulsoup4", "dateutil": "python-dateutil", "docx": "python-docx",
+	"dotenv": "python-dotenv", "fpdf": "fpdf2", "jose": "python-jose", "jwt": "PyJWT", "PIL": "pillow",
+	"pptx": "python-pptx", "slugify": "python-slugify", "yaml": "PyYAML",
 }
 
 // missingPackage returns a hint if a script cannot start because a package is not installed, or "".
@@ -74,6 +82,10 @@ func missingPackage(err error) string {
 			hint.Command("pip install --target packages", "psycopg").String() +
 			" (for SQLAlchemy, begin the URL with postgresql+psycopg://)"
 	}
+	if strings.Contains(name, ".") { // its package is there
+		return "the installed version of the package has no module " + name
+	}
+	name = cmp.Or(distributionNames[name], name)
 	return "install the package beside the script, for example with " + hint.Command("pip install --target packages", name).String()
 }
 
@@ -128,6 +140,9 @@ func (b *pythonBuild) addScript(file, function string) error {
 			return err
 		}
 		b.imported = append(b.imported, b.namedForDjango()...)
+		if len(b.imported) == 0 {
+			b.imported = b.plugins()
+		}
 	}
 	return b.add("", sdk...)
 }
@@ -147,8 +162,11 @@ func (b *pythonBuild) find(name string) error {
 		}
 		if slices.ContainsFunc(modules, func(m guest.PythonModule) bool { return m.Binary || m.Name != "" && m.Source != nil }) {
 			b.django = b.django || name == "django"
-			modules = slices.DeleteFunc(modules, unreadByDjango)
-			return errors.Join(b.add(folder, modules...), b.addVersion(folder, name))
+			b.botocoreUnzips = slices.ContainsFunc(modules, func(m guest.PythonModule) bool {
+				return m.Name == "botocore.loaders" && bytes.Contains(m.Source, []byte(".json.gz"))
+			})
+			b.describe(folder, name)
+			return b.add(folder, slices.DeleteFunc(modules, unread)...)
 		}
 		if folder == b.dir {
 			data = modules
@@ -157,103 +175,62 @@ func (b *pythonBuild) find(name string) error {
 	return b.add(b.dir, data...)
 }
 
-// addVersion adds the description of the distribution that installed a package, for importlib.metadata.
-func (b *pythonBuild) addVersion(folder, name string) error {
-	for _, list := range within(folder, "*.dist-info/RECORD") {
-		files, err := os.ReadFile(list)
-		if err != nil {
-			return err
-		}
-		files = append([]byte("\n"), files...)
-		if !bytes.Contains(files, []byte("\n"+name+"/")) && !bytes.Contains(files, []byte("\n"+name+".py,")) {
-			continue
-		}
-		info := filepath.Dir(list)
-		metadata, err := os.ReadFile(filepath.Join(info, "METADATA"))
-		if err != nil {
-			return err
-		}
-		head, _, _ := bytes.Cut(metadata, []byte("\n\n")) // a long text follows
-		b.modules = append(b.modules, guest.PythonModule{File: path.Join(filepath.Base(info), "METADATA"), Source: append(head, '\n')})
-	}
-	return nil
-}
-
 // add compiles modules from a folder. An error in the author's own files ends the build. A package can have files for
 // other versions of Python, so there it is an error only if something imports the file.
 func (b *pythonBuild) add(folder string, modules ...guest.PythonModule) error {
-	for _, m := range modules {
+	imports := make([][]string, len(modules))
+	errs := make([]error, len(modules))
+	var group errgroup.Group
+	group.SetLimit(min(runtime.GOMAXPROCS(0), 8))
+	for i := range modules {
+		m := &modules[i]
 		if folder != b.dir && !path.IsAbs(m.File) {
 			m.File = "/" + m.File // so that the SDK does not name it as the place of an error
 		}
-		if err := b.compile(&m); err != nil && (folder == b.dir || b.ctx.Err() != nil) {
-			return err
+		group.Go(func() error {
+			switch {
+			case b.ctx.Err() != nil || m.Binary:
+			case m.Name == "":
+				return b.shrink(m)
+			default:
+				imports[i], errs[i] = b.compile(m, folder != b.dir && folder != "")
+			}
+			return b.ctx.Err()
+		})
+	}
+	if err := group.Wait(); err != nil {
+		return err
+	}
+	for i, m := range modules {
+		if folder == b.dir && errs[i] != nil {
+			return errs[i]
 		}
 		if folder == b.dir && m.Name != "" {
 			b.own = append(b.own, m.Source)
 			b.django = b.django || bytes.Contains(m.Source, []byte("Celery(")) // it also imports by names in strings
 		}
-		b.modules = append(b.modules, m)
+		b.imported = append(b.imported, imports[i]...)
 	}
+	b.modules = append(b.modules, modules...)
 	return nil
 }
 
-// compile sets the module's code, and remembers what it imports.
-func (b *pythonBuild) compile(m *guest.PythonModule) error {
-	if m.Binary || m.Name == "" {
-		return nil
-	}
+// compile sets the module's code, and returns what it imports.
+func (b *pythonBuild) compile(m *guest.PythonModule, installed bool) ([]string, error) {
 	source, encodingErr := saved.Text(m.Source)
 	switch {
 	case encodingErr == nil:
 		m.Source = source
 	case !errors.Is(encodingErr, saved.ErrNotUTF8): // else its first lines may name its encoding to Python
-		return fmt.Errorf("%s %w", m.File, encodingErr)
+		return nil, fmt.Errorf("%s %w", m.File, encodingErr)
 	}
-	file := append([]byte(m.File+"\n"), m.Source...)
-	kept := filepath.Join(b.cache, fmt.Sprintf("%x", sha256.Sum256(file)))
-	output, err := os.ReadFile(kept)
-	if err != nil {
-		if output, err = b.runCompiler(m.File, file); err != nil {
-			if encodingErr != nil {
-				return fmt.Errorf("%w; %s %w", err, m.File, encodingErr)
-			}
-			return err
-		}
-		if b.cache != "" && replaceFile(kept, output) != nil {
-			b.cache = "" // the next build takes longer
-		}
+	output, err := b.compiler.compile(b.ctx, m.File, m.Source, installed)
+	if err != nil && encodingErr != nil {
+		return nil, fmt.Errorf("%w; %s %w", err, m.File, encodingErr)
+	} else if err != nil {
+		return nil, err
 	}
 	imports, code, _ := bytes.Cut(output, []byte("\n"))
 	m.Code = code
-	b.imported = append(b.imported, strings.Fields(string(imports))...)
-	b.imported = append(b.imported, b.calledImports(m.Source)...)
-	return nil
-}
-
-func (b *pythonBuild) runCompiler(name string, file []byte) ([]byte, error) {
-	if err := b.compiler.Start(b.ctx); err != nil { // only the first call starts an interpreter
-		return nil, err
-	}
-	r := b.compiler.Run(&engine.Call{Input: engine.Input{Payload: file}})
-	switch {
-	case r.End.Cause != abi.Returned:
-		return nil, fmt.Errorf("compile %s: %s", name, r.End.Text)
-	case r.End.Word() != "success":
-		return nil, errors.New(r.End.Text)
-	}
-	return r.Output, nil
-}
-
-// pythonCache returns a folder for what this compiler has compiled, or "".
-func pythonCache(compiler []byte) string {
-	dir, err := os.UserCacheDir()
-	if err != nil {
-		return ""
-	}
-	dir = filepath.Join(dir, "guesthand", fmt.Sprintf("python-%.8x", sha256.Sum256(compiler)))
-	if os.MkdirAll(dir, 0o700) != nil {
-		return ""
-	}
-	return dir
+	return append(strings.Fields(string(imports)), b.calledImports(m.Source)...), nil
 }

@@ -4,11 +4,7 @@ import (
 	"bytes"
 	"io/fs"
 	"os"
-	"path"
 	"regexp"
-	"strings"
-
-	"github.com/guesthand/guesthand/abi/guest"
 )
 
 // moduleName matches a string that could name a module, and captures its first part.
@@ -57,11 +53,4 @@ func (b *pythonBuild) hasModule(name string) bool {
 		}
 	}
 	return false
-}
-
-// unreadByDjango reports whether a file is a part of Django that only translators or browsers read. With these files,
-// a module would be too large for `deploy`.
-func unreadByDjango(m guest.PythonModule) bool {
-	return m.Name == "" && strings.HasPrefix(m.File, "django/") &&
-		(path.Ext(m.File) == ".po" || strings.Contains(m.File, "/static/"))
 }

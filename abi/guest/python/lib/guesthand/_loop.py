@@ -1,5 +1,6 @@
 """Runs `async def handle`: an event loop that waits for the host's responses instead of sockets."""
 
+import sys
 from asyncio import Semaphore, all_tasks, base_events, events, gather
 
 from . import _host
@@ -35,6 +36,9 @@ class Loop(base_events.BaseEventLoop):
         return __import__("_transports").start_tls(*args, **named)
 
     def select(self, timeout):
+        threads = sys.modules.get("_threads")  # tests of a handler have none
+        if threads and (threads.waiting or len(threads.stack) > 1):
+            timeout = threads.before_select(self, timeout)
         if timeout is None and not self.waiting:
             raise RuntimeError("the handler waits for something that never happens")
         ms = -1 if timeout is None else min(2**31 - 1, int(timeout * 1000 + 0.999))
@@ -46,10 +50,12 @@ class Loop(base_events.BaseEventLoop):
                 self.waiting[request].set_result(None)
 
     def _write_to_self(self):
-        pass  # wakes up the loop from other threads, and there are none
+        pass  # other threads only run inside select, which sees their calls
 
     def run_in_executor(self, executor, func, *args):
-        """Runs the function at once, because there are no threads."""
+        """Runs the function at once, because a thread would gain nothing."""
+        if executor is not None:  # its threads may have a state of their own
+            return super().run_in_executor(executor, func, *args)
         future = self.create_future()
         running = events._get_running_loop()
         events._set_running_loop(None)  # as in another thread; Django's ORM checks that

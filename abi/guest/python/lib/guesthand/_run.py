@@ -1,28 +1,44 @@
 """Runs a handler for one message, and makes the outcome's number and the error text."""
 
 import sys
+from json import JSONEncoder
+from types import AsyncGeneratorType, GeneratorType
 
-from . import HostError, Message, Outcome, Permanent, ResponseError, _check, _data, _host
+from . import HostError, Message, Outcome, Permanent, ResponseError, _check, _host
 
 words = {1: "retry", 10: "retry-after", 11: "delay", 12: "permanent", 13: "reject", 14: "pause"}
 plain = Outcome, HostError, ResponseError  # errors that do not need their name or place
+generator = "the handler is a generator, so its code does not run: use return instead of yield"
+encode = JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode
+raw = str, bytes, bytearray, memoryview
+no_results = BaseException, GeneratorType, AsyncGeneratorType
 
 
-def run(handle):
-    """Returns the number that the host expects."""
+def run(handle, finish=lambda error: None):
+    """Returns the number that the host expects. It calls finish after the handler, with its error or None."""
     try:
-        value = handle(Message())
-        if hasattr(value, "__await__"):
-            from ._loop import wait
-            value = wait(value)
+        try:
+            value = handle(Message())
+            if hasattr(value, "__await__"):
+                from ._loop import wait
+                value = wait(value)
+        except SystemExit as e:
+            if e.code not in (0, None):
+                raise
+            value = None
+        if isinstance(value, no_results):
+            raise value if isinstance(value, BaseException) else Permanent(generator)
+        finish(None)
         if value is not None:
             try:
-                _check("write the result", _host.result_write(_data(value)))
+                _check("write the result", _host.result_write(value if isinstance(value, raw) else encode(value)))
             except (HostError, TypeError, ValueError, RecursionError) as e:  # a retry would only do the work again
                 raise Permanent("the handler has done its work, but its result cannot be used") from e
         return 0
     except BaseException as e:
-        return failed(e)
+        outcome = failed(e)
+        finish(e)
+        return outcome
     finally:
         Message._current = None
 

@@ -1,0 +1,7 @@
+/* The parts of the module _guesthand that are not in runtime.c. */
+#include <Python.h>
+
+PyObject *run_thread(PyObject *self, PyObject *args);
+PyObject *leave_thread(PyObject *self, PyObject *unused);
+PyObject *reenter_thread(PyObject *self, PyObject *unused);
+PyObject *set_zone(PyObject *self, PyObject *function);

@@ -1,0 +1,121 @@
+package main
+
+import (
+	"bytes"
+	"compress/gzip"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/rogpeppe/go-internal/txtar"
+
+	"github.com/guesthand/guesthand/drivers/sqsdriver/sqstest"
+)
+
+// Each script in uses.txtar gives the same result in a handler as in CPython. Only the limits of time are raised.
+func TestPopularPythonPackages(t *testing.T) {
+	installed := os.Getenv("GUESTHAND_TEST_PIP")
+	if installed == "" {
+		t.Skip("needs many packages: make test-pip")
+	}
+	files := txtar.Parse(testdata(t, "cmd/guesthand/testdata/python/uses.txtar")).Files
+	services := &mockServices{answers: files}
+	server := httptest.NewServer(services)
+	defer server.Close()
+	for _, script := range files {
+		name, isScript := strings.CutSuffix(script.Name, ".py")
+		if !isScript {
+			continue
+		}
+		t.Run(name, func(t *testing.T) {
+			url := server.URL
+			if name == "boto3" {
+				url = sqstest.StartEmulator(t).URL
+			}
+			services.events.Store(0)
+			compareWithCPython(t, installed, string(script.Data), url)
+			if n := services.events.Load(); name == "sentry" && n != 4 {
+				t.Errorf("%d events arrived, want two from each run", n)
+			}
+		})
+	}
+}
+
+func compareWithCPython(t *testing.T, installed, script, url string) {
+	env := []string{"URL=" + url, "OPENAI_BASE_URL=" + url, "ANTHROPIC_BASE_URL=" + url, "AWS_ENDPOINT_URL=" + url,
+		"AWS_DEFAULT_REGION=us-east-1", "AWS_ACCESS_KEY_ID=test", "AWS_SECRET_ACCESS_KEY=test",
+		"AWS_EC2_METADATA_DISABLED=true", "SENTRY_DSN=" + strings.Replace(url, "//", "//key@", 1) + "/1"}
+	config := fmt.Sprintf(`[handlers.use]
+start_timeout = "10m"
+timeout = "10m"
+http = { allow = [%q], allow_private = ["127.0.0.1"] }
+[handlers.use.config]
+`, url)
+	for _, variable := range env {
+		config += strings.Replace(variable, "=", ` = "`, 1) + "\"\n"
+	}
+	s := newSite(t, quiet+config)
+	if err := os.Symlink(installed, filepath.Join(s.dir, "packages")); err != nil {
+		t.Fatal(err)
+	}
+	s.write("use.py", script+`
+def error(function, *args, **named):
+    try: function(*args, **named)
+    except Exception as e: return type(e).__name__, str(e)
+    raise AssertionError("no error")
+
+def handle(message): return ascii(use())
+`)
+	python := exec.Command("python3.13", "-S", "-B", "-c", "import use; print(use.handle(None), end='')")
+	python.Dir = s.dir
+	python.Env = append(env, "PYTHONPATH=packages", "TZ=UTC", "HOME="+s.dir, "PATH="+os.Getenv("PATH"))
+	python.Stderr = t.Output()
+	want, err := python.Output()
+	if err != nil {
+		t.Fatalf("in CPython: %v", err)
+	}
+	built := s.must("build", "use.py", "--no-start")
+	invoke := s.command("invoke", "use.wasm", "--json")
+	invoke.Stderr = t.Output()
+	out, err := invoke.Output()
+	if got := lines[invocation](t, string(out)); len(got) != 1 || got[0].Result != string(want) {
+		t.Fatalf("%s (%v)\nin CPython: %s", out, err, want)
+	}
+	t.Logf("%s; %v of processor time to load, start and run", strings.TrimSpace(built), invoke.ProcessState.UserTime())
+}
+
+// mockServices answers with the file that has the request's path as its name, and counts Sentry's events.
+type mockServices struct {
+	answers []txtar.File // a line with the content type, then the body
+	events  atomic.Int32
+}
+
+func (m *mockServices) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	var err error
+	var body []byte
+	if r.Header.Get("Content-Encoding") == "gzip" {
+		r.Body, err = gzip.NewReader(r.Body)
+	}
+	if err == nil {
+		body, err = io.ReadAll(r.Body)
+	}
+	i := slices.IndexFunc(m.answers, func(f txtar.File) bool { return f.Name == r.URL.Path })
+	if err != nil || i < 0 {
+		http.Error(w, `{"error": {"type": "invalid_request_error", "message": "no such thing"}}`, http.StatusNotFound)
+		return
+	}
+	if bytes.Contains(body, []byte(`{"type":"event"`)) {
+		m.events.Add(1)
+	}
+	kind, answer, _ := bytes.Cut(m.answers[i].Data, []byte("\n"))
+	w.Header().Set("Content-Type", string(kind))
+	w.Write(answer)
+}
