@@ -172,7 +172,7 @@ func (h *HTTP) checkWildcards(n node) {
 		}
 	}
 	if len(h.Allow) > 0 && len(h.Private) > 0 && !named {
-		n.key("allow_private").warn(`has no effect, because "*" reaches only public addresses; name private servers in allow`)
+		n.key("allow_private").warn(`has no effect: "*" reaches only public addresses; name private servers in allow`)
 	}
 }
 

@@ -57,7 +57,7 @@ type tlsDialer struct {
 	open dialFunc // returns a *tls.Conn
 
 	mu   sync.Mutex
-	line *dialLine // nil while there are no dials
+	line *dialLine // nil between bursts
 }
 
 // dialLine limits the dials to one server.

@@ -77,7 +77,7 @@ func (o *Options) hostsForProxy(ctx context.Context, r route) (hosts []string, e
 	if err != nil && !r.stranger {
 		return nil, fmt.Errorf("%w; if only the proxy can look up names, set http.proxy.resolves", err)
 	}
-	// IPv4 comes first, since nothing tells whether the proxy has IPv6.
+	// IPv4 comes first, since the proxy may lack IPv6.
 	slices.SortStableFunc(addrs, func(a, b netip.Addr) int { return a.Unmap().BitLen() - b.Unmap().BitLen() })
 	for _, addr := range addrs {
 		if err = o.networksOf(r).check(addr); err == nil {

@@ -59,7 +59,7 @@ func (p *proxy) options(t *testing.T, resolves bool) *egress.Proxy {
 	return &egress.Proxy{Server: targets(t, p.URL)[0], User: "me", Password: "sesame", Resolves: resolves}
 }
 
-// unassigned counts as public, but is nobody's address. Only the tests' proxy is asked for it.
+// unassigned counts as public, but no network has it. Only the tests' proxy is asked for it.
 const unassigned = "3000::1"
 
 func TestProxy(t *testing.T) {

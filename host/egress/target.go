@@ -25,7 +25,7 @@ type Target struct {
 func ParseTarget(s string) (Target, error) {
 	t := Target{scheme: "https"}
 	if strings.Trim(s, "*.") == "" && s != "" && s != "*" {
-		return t, errors.New(`is not a wildcard; write "*" for every public server, or *.example.com for those of a domain`)
+		return t, errors.New(`is not a wildcard; write "*" for every public server, or one such as *.example.com`)
 	}
 	rest := s
 	if scheme, after, found := strings.Cut(s, "://"); found {

@@ -47,7 +47,8 @@ var (
 
 // issuers are services whose purpose includes handing out AWS credentials.
 var issuers = []string{
-	"sts", "iam", "sso", "sso-oauth", "awsssoportal", "signin", "cognito-identity", "rolesanywhere", "eks-auth", "s3express",
+	"sts", "iam", "sso", "sso-oauth", "awsssoportal", "signin", "cognito-identity", "rolesanywhere",
+	"eks-auth", "s3express",
 }
 
 // signedAs has the names in signatures of some clients that are called otherwise.
