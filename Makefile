@@ -15,7 +15,7 @@ WASI        := GOOS=wasip1 GOARCH=wasm
 # The folders with sources for WASI, testdata included, which ./... leaves out.
 WASI_DIRS = $(shell git ls-files -co --exclude-standard '*.go' | xargs grep -l '^//go:build wasip1' | xargs -r -n1 dirname | sort -u | sed 's,^,./,')
 
-.PHONY: help run build plugins guests test test-compat test-race test-long test-large test-moto test-aws test-page test-npm test-sql test-tcp race check cover bench soak soak-fleet soak-cluster soak-failover soak-durable soak-sql release clean need-cc
+.PHONY: help run build plugins guests test test-compat test-race test-long test-large test-moto test-aws test-page test-npm test-sql test-tcp race check cover bench soak soak-fleet soak-cluster soak-failover soak-durable soak-sql soak-merge release clean need-cc
 .PHONY: check-format check-vet check-wasi check-static check-tidy check-build check-guests check-tree check-api check-scripts
 
 help: ## list the targets
@@ -150,6 +150,10 @@ soak-sql: ## kill hosts and the database under handlers that write rows, on five
 	@found=$$(.make/brokers); eval "$$found"; export GUESTHAND_SOAK=1; \
 		go test -count=1 -timeout 0 -parallel 1 -run '^TestDatabaseUnderKill$$' -v ./cmd/guesthand; \
 		go test -count=1 -timeout 0 -run '^TestDatabase(Burst|Compare)$$' -v ./cmd/guesthand
+
+soak-merge: ## unique messages on every broker, debounced ones while hosts are killed, and the cost of 100,000 keys
+	@found=$$(.make/brokers); eval "$$found"; GUESTHAND_SOAK=1 go test -count=1 -timeout 0 \
+		-run '^Test(UniqueOnEveryBroker|DebounceUnderKill)$$' -bench '^BenchmarkDebounceKeys$$' -benchtime 1x -v ./cmd/guesthand
 
 release: ## build archives for all systems and Debian packages into dist/, with checksums
 	@.make/release

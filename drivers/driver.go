@@ -428,6 +428,8 @@ type Delivery struct {
 	Payload []byte // the producer's bytes; nil or empty if there are none
 	// EnqueuedAt is when the broker accepted the message, or when it was last replayed.
 	EnqueuedAt time.Time
+	// Order says which of two messages was sent later, if EnqueuedAt is too coarse for that. A Requeue keeps it.
+	Order Order
 	// Provisional is true if the message has no id or no time, so that the driver made one up. After a crash it would
 	// get another one. A Requeue stores both with the message.
 	Provisional bool
@@ -458,6 +460,13 @@ type Delivery struct {
 	Broken string
 	// Token belongs to the driver.
 	Token any
+}
+
+// Order is a message's place among the others of its queue. Within a Series, later messages have higher numbers, from 1
+// on. Nothing is known about two messages of different series. In the series "", EnqueuedAt is the order.
+type Order struct {
+	Series string
+	Number uint64
 }
 
 // Carry is what travels with a message from one delivery to the next. The driver keeps it

@@ -9,6 +9,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/merge"
 )
 
 // buckets has the key-value buckets of handlers. A handler has one bucket on the broker of [store], or if there is
@@ -55,6 +56,17 @@ func (b *buckets) of(c *config.Config, queue string, h *config.Handler) drivers.
 	}
 	return k
 }
+
+// newMerges returns the keys of unique and debounced messages at each broker.
+func newMerges(c *config.Config, brokers *Brokers) map[string]*merge.Store {
+	stores := map[string]*merge.Store{}
+	for name := range c.Brokers {
+		stores[name] = merge.New(brokers.bucket(name, merge.Bucket))
+	}
+	return stores
+}
+
+func (h *Host) mergesOf(queue string) *merge.Store { return h.merges[h.Config().BucketBroker(queue)] }
 
 // bucket opens itself when it is first used. If the broker cannot be reached, the next call tries again.
 type bucket struct {

@@ -25,6 +25,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/health"
 	"github.com/guesthand/guesthand/host/internal/lazy"
 	"github.com/guesthand/guesthand/host/internal/lookup"
+	"github.com/guesthand/guesthand/host/internal/merge"
 	"github.com/guesthand/guesthand/host/internal/peers"
 	"github.com/guesthand/guesthand/host/internal/resources"
 	"github.com/guesthand/guesthand/host/internal/shared"
@@ -68,6 +69,7 @@ type Host struct {
 	resources resources.Set
 	followers map[string]*shared.Follower // by broker
 	limits    map[string]*limit.Limiter   // by broker
+	merges    map[string]*merge.Store     // by broker
 	ends      lookup.Ends
 	events    *events.Events
 	metrics   *metrics.Metrics
@@ -119,6 +121,7 @@ func New(ctx context.Context, o Options) (*Host, error) {
 		h.followers[broker] = shared.NewFollower(broker, f)
 	}
 	h.buckets.brokers = brokers
+	h.merges = newMerges(o.Config, brokers)
 	h.journals = newJournals(brokers, o.Config, o.Logger)
 	h.openMetrics()
 	h.events = events.New(events.Options{Worker: h.name, Config: h.Config, Queue: h.metered, Count: h.metrics.Event, Logger: h.log})
@@ -162,7 +165,7 @@ func (h *Host) open(ctx context.Context, o Options) (err error) {
 	h.records = records.Open(records.Dir(c), h.recording, h.log)
 	h.worker = worker.New(worker.Options{Name: h.name, Config: h.Config, Plugins: h.plugins, Pauses: pauses, Events: h.events,
 		Metrics: h.metrics, Ledger: h.ledger, Records: h.records, Tracer: h.tracer, Logger: h.log, Bucket: h.bucket, OnEnd: h.messageEnded,
-		Journals: h.journal, Limits: h.limitsOf, Resources: h.resources})
+		Journals: h.journal, Limits: h.limitsOf, Merges: h.mergesOf, Resources: h.resources})
 	if c.Store.Broker != "" {
 		if _, err := h.brokers.keyValue(ctx, c.Store.Broker); err != nil {
 			return fmt.Errorf("[store]: %w", err)

@@ -1,6 +1,7 @@
 package host
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -96,6 +97,12 @@ func handlerSetup(c config.Handler) HandlerSetup {
 			text += fmt.Sprintf(", key = %q", l.Key)
 		}
 		v.Limits = append(v.Limits, text)
+	}
+	if m := c.Unique; m != nil {
+		v.Limits = append(v.Limits, fmt.Sprintf("unique by %s", cmp.Or(m.Key, "payload")))
+	}
+	if m := c.Debounce; m != nil {
+		v.Limits = append(v.Limits, fmt.Sprintf("debounced for %s by %s", config.FormatDuration(m.Wait), cmp.Or(m.Key, "payload")))
 	}
 	if c.Retry != nil {
 		v.Retry = c.Retry.String()

@@ -170,6 +170,7 @@ var cases = []testCase{
 	{name: "WaitingReceive", run: waitingReceive},
 	{name: "CancelledReceivesLoseNothing", run: cancelStorm},
 	{name: "Ordered", run: ordered},
+	{name: "OrderOfSending", run: orderOfSending},
 	{name: "Hammer", run: hammer},
 	// send.go
 	{name: "SendIDs", run: sendIDs},

@@ -5,11 +5,16 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/internal/deadlog"
+	"github.com/guesthand/guesthand/drivers/internal/records"
 )
+
+// numbers counts the messages of all queues.
+var numbers atomic.Int64
 
 // message is an unfinished message. It is in exactly one of its store's heaps. The memory that headers, payload and
 // carry point to never changes, so it can be copied without the lock.
@@ -18,6 +23,7 @@ type message struct {
 	headers  drivers.Header
 	payload  []byte
 	enqueued time.Time
+	number   int64 // in the order of sending; 0 after a replay
 	carry    drivers.Carry
 	replays  int
 	subqueue string // the one that it waits in, or ""
@@ -144,7 +150,7 @@ func (s *store) hold(q *queue, from *msgHeap, now time.Time) *drivers.Delivery {
 		ID: m.id, Job: m.job, Headers: m.headers, Payload: m.payload, EnqueuedAt: m.enqueued,
 		Received: now, Carry: m.carry, Stalled: m.stalled, Redelivered: m.handed,
 		Held:  m.carry.Stalls > 0, // it may have stalled while it only waited in a worker
-		Token: m.lease,
+		Order: records.Counted(m.number), Token: m.lease,
 	}
 	m.handed, m.stalled = true, 0
 	return d

@@ -207,6 +207,7 @@ func (q *queue) delivery(rows pgx.Rows, begun time.Time, more ...any) (*drivers.
 	}
 	d.Carry.Tally = tallyOf(c)
 	d.Redelivered = t.claims > 1
+	d.Order = records.Counted(t.entry)
 	if stalled {
 		d.Stalled, d.Held = 1, true
 	}

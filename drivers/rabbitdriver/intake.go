@@ -22,6 +22,8 @@ type intake struct {
 	q  *queue
 	s  *session
 	ch *amqp.Channel
+	// name differs from that of every other intake, on any host.
+	name string
 	// gone is closed when the channel has ended.
 	gone chan struct{}
 	// rpc is locked during a request. The client library cannot tell apart the answers of two requests on one
@@ -81,7 +83,7 @@ func (q *queue) openIntake(ctx context.Context, s *session) (*intake, error) {
 	if err != nil {
 		return nil, err
 	}
-	in := &intake{q: q, s: s, ch: ch, gone: make(chan struct{}), base: 1, cancelled: time.Now()}
+	in := &intake{q: q, s: s, ch: ch, name: records.NewID(), gone: make(chan struct{}), base: 1, cancelled: time.Now()}
 	closes, cancels := ch.NotifyClose(make(chan *amqp.Error, 1)), ch.NotifyCancel(make(chan string, maxConsumers))
 	in.ending.Go(func() { in.watch(closes, cancels) })
 	return in, nil

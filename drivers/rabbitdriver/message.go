@@ -174,6 +174,7 @@ func (t *token) carrying(r record) (amqp.Publishing, error) {
 	if r.Enqueued == 0 {
 		r.Enqueued = t.enqueued.UnixMilli()
 	}
+	r.Series, r.Number = t.order.Series, t.order.Number
 	for {
 		text, err := r.text()
 		if err != nil {
@@ -205,6 +206,7 @@ type token struct {
 	ownID, ownJob bool      // id or job is not in the copied properties, so the record must have it
 	notBefore     time.Time // as the producer's header says
 	enqueued      time.Time
+	order         drivers.Order
 	stored        drivers.Verdict // the verdict whose copy or dead letter is already stored, 0 for none
 }
 
@@ -249,7 +251,24 @@ func (q *queue) newItem(in *intake, m *amqp.Delivery, at time.Time) (*item, erro
 	d.EnqueuedAt = t.enqueued
 	q.steer(t, m)
 	d.Provisional = rec == nil && (t.ownID || t.enqueued.Equal(at))
+	t.order = t.findOrder()
+	d.Order = t.order
 	return it, err
+}
+
+// findOrder returns the message's order. RabbitMQ neither numbers nor dates messages. But each channel gets new messages
+// in the order of the queue.
+func (t *token) findOrder() drivers.Order {
+	if t.rec != nil && t.rec.Series != "" {
+		return drivers.Order{Series: t.rec.Series, Number: t.rec.Number}
+	}
+	if byID := records.OrderOfID(t.d); byID.Series != "" && !t.ownID {
+		return byID
+	}
+	if t.rec != nil || t.props.Redelivered { // it has lost its place
+		return drivers.Order{Series: records.NewID(), Number: 1}
+	}
+	return drivers.Order{Series: t.in.name, Number: t.tag}
 }
 
 // deliveries returns how many earlier deliveries of this copy ended with the death of their worker. Only quorum

@@ -27,6 +27,8 @@ type record struct {
 	NotBefore  int64  `json:"nb,omitempty"`  // no delivery before this time, Unix ms
 	Whole      int64  `json:"w,omitempty"`   // the whole delay, ms
 	Unreported int    `json:"k,omitempty"`   // stalls that no delivery has reported yet
+	Series     string `json:"os,omitempty"`  // the message's drivers.Order
+	Number     uint64 `json:"on,omitempty"`
 }
 
 // delay sets a delay that begins now.

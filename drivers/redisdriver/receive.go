@@ -267,7 +267,7 @@ func (q *queue) delivery(f []any, lease string, begun time.Time) *drivers.Delive
 	t := &token{q: q, id: text(f[0]), lease: lease}
 	d := &drivers.Delivery{
 		Payload: []byte(text(f[2])), EnqueuedAt: time.UnixMilli(number(f[6])), Received: begun,
-		Redelivered: number(f[1]) > 1, Token: t,
+		Redelivered: number(f[1]) > 1, Order: records.Counted(number(f[0])), Token: t,
 	}
 	var err error
 	if d.Headers, err = records.DecodeHeaders(text(f[3])); err != nil {

@@ -207,7 +207,7 @@ func (s *Server) letters(ctx context.Context, queue, id string) ([]drivers.DeadL
 
 // stateOf returns the state of a message after its latest run.
 func stateOf(r ledger.Row) string {
-	if r.Settlement == ledger.Acked && r.Outcome == string(abi.Cancelled) {
+	if r.Settlement == ledger.Acked && (r.Outcome == string(abi.Cancelled) || r.Outcome == ledger.Merged) {
 		return r.Outcome
 	}
 	switch r.Settlement {

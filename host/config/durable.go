@@ -80,11 +80,15 @@ func (c *Config) LacksJournals(queue string) string {
 	b := c.Brokers[c.BucketBroker(queue)]
 	switch {
 	case b.NeedsStore():
-		return fmt.Sprintf("does not work for messages of queue %s, because broker %s (%s) cannot store values; "+
-			"name one that can under [store]", queue, b.Name, b.Driver)
+		return lacksValues(queue, b)
 	case c.Store.Key == "" && !b.Alone():
 		return fmt.Sprintf("needs a key, because other hosts can read what is stored on broker %s; "+
 			`write a random text into a file, and add key = "file:PATH" under [store] on all hosts`, b.Name)
 	}
 	return ""
+}
+
+func lacksValues(queue string, b Broker) string {
+	return fmt.Sprintf("does not work for messages of queue %s, because broker %s (%s) cannot store values; "+
+		"name one that can under [store]", queue, b.Name, b.Driver)
 }

@@ -49,6 +49,8 @@ func handlerFields(h *Handler) fields {
 		"concurrency":    integer(&h.Concurrency, 0, maxConcurrency),
 		"rate":           optional(&h.Rate, parsed(&h.Rate, "10/s", parseRate)),
 		"limits":         sharedLimits(&h.Limits),
+		"unique":         unique(&h.Unique),
+		"debounce":       debounce(&h.Debounce),
 		"instances":      instances(&h.Instances),
 		"retry":          retry(&h.Retry),
 		"recycle":        integer(&h.Recycle, 1, math.MaxInt32),
@@ -139,7 +141,7 @@ var (
 	// harmless are the keys that every sidecar may have.
 	harmless = []string{"timeout", "memory", "concurrency", "rate", "limits", "instances", "retry"}
 	// individual are the keys, beside grants, that have no default in [limits].
-	individual = []string{"concurrency", "rate", "limits", "retry", "sha256", "function", "record", "durable"}
+	individual = []string{"concurrency", "rate", "limits", "unique", "debounce", "retry", "sha256", "function", "record", "durable"}
 )
 
 // grants returns the keys that give a handler access to something. A sidecar may have them if it is trusted.

@@ -134,6 +134,7 @@ func (c *Config) check(root node) {
 			c.checkSends(root)
 			c.checkSchedules(root)
 			c.checkDurable(root)
+			c.checkMerges(root)
 		}
 	}
 	c.checkBuckets(root)

@@ -119,6 +119,79 @@ func (c *Config) checkLimits(root node) {
 	}
 }
 
+// Merge is a handler's key unique or debounce: which of its messages need only one run together.
+type Merge struct {
+	Key  limit.Key     // "": those with the same payload
+	Wait time.Duration // debounce: the time without a newer message before the run
+	Max  time.Duration // debounce: how long newer messages may delay a run; 0: any time
+}
+
+// unique reads unique = true, unique = "json:/id" or unique = { key = "json:/id" }.
+func unique(p **Merge) setter {
+	return func(n node) {
+		m := &Merge{}
+		key := parsed(&m.Key, "json:/id", limit.ParseKey)
+		switch v := n.v.(type) {
+		case bool:
+			if !v {
+				m = nil
+			}
+		case string:
+			key(n)
+		default:
+			n.table(fields{"key": key})
+		}
+		*p = m
+	}
+}
+
+// maxDebounce is the longest wait. Brokers delete messages that are some days old.
+const maxDebounce = day
+
+// debounce reads debounce = { key = "json:/id", wait = "30s", max = "10m" }.
+func debounce(p **Merge) setter {
+	return func(n node) {
+		const example = `write debounce = { key = "json:/id", wait = "30s" }, for example`
+		if _, table := n.v.(map[string]any); !table {
+			n.fail("%s is not a table; %s", n.quote(), example)
+			return
+		}
+		m := &Merge{}
+		given := n.table(fields{"key": parsed(&m.Key, "json:/id", limit.ParseKey), "wait": duration(&m.Wait), "max": duration(&m.Max)})
+		switch {
+		case !given["wait"]:
+			n.fail("needs wait; %s", example)
+		case m.Wait > maxDebounce:
+			n.key("wait").fail("can be at most %s", FormatDuration(maxDebounce))
+		case m.Max > 0 && m.Max < m.Wait:
+			n.key("max").fail("is shorter than wait; make it longer, or remove it")
+		}
+		*p = m
+	}
+}
+
+// checkMerges refuses unique and debounce together, and where hosts cannot agree on them.
+func (c *Config) checkMerges(root node) {
+	for job, h := range c.Handlers {
+		key := "unique"
+		switch {
+		case h.Unique == nil && h.Debounce == nil:
+			continue
+		case h.Unique == nil:
+			key = "debounce"
+		case h.Debounce != nil:
+			root.key("handlers", job, key).fail("cannot be combined with debounce, which merges messages too; remove one of them")
+		}
+		for _, name := range slices.Sorted(maps.Keys(c.Queues)) {
+			q, b := c.Queues[name], c.Brokers[c.BucketBroker(name)]
+			if (q.Handler == "" || q.Handler == job) && b.Driver != "" && b.NeedsStore() {
+				root.key("handlers", job, key).fail("%s", lacksValues(name, b))
+				break
+			}
+		}
+	}
+}
+
 // checkFair refuses fair queues on brokers that cannot set messages aside.
 func (c *Config) checkFair(root node) {
 	var able []string

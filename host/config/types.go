@@ -78,6 +78,8 @@ type Handler struct {
 	Concurrency int           // 0: only the queue's limit
 	Rate        Rate          // zero: no limit
 	Limits      []limit.Limit // over all hosts
+	Unique      *Merge        // nil: not unique
+	Debounce    *Merge        // nil: not debounced
 	Instances   string        // "fresh" or "reuse"; in Config.Handlers, "" if it is "auto" or not written
 	Recycle     int
 	Payload     int

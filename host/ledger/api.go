@@ -32,7 +32,7 @@ type Row struct {
 	Attempt    int
 	Failures   int    // of the message so far, including this run
 	Delays     int    // the same for delays
-	Outcome    string // an outcome's name, or interrupted, stalled, lease-lost, cancelled
+	Outcome    string // an outcome's name, or interrupted, stalled, lease-lost, cancelled, merged
 	Cause      string // returned, exit, trap, memory, limit, timeout, load; "" for those last four outcomes
 	Code       int    // the outcome's low byte; -1 if the run returned none
 	Delay      time.Duration
@@ -89,7 +89,7 @@ type Filter struct {
 // Validate returns an error for an unknown outcome. It would match no row, which looks like good
 // news.
 func (f Filter) Validate() error {
-	if words := abi.Words(); f.Outcome != "" && !slices.Contains(words, f.Outcome) {
+	if words := append(abi.Words(), Merged); f.Outcome != "" && !slices.Contains(words, f.Outcome) {
 		return fmt.Errorf("%q is not an outcome; there are %s", f.Outcome, strings.Join(words, ", "))
 	}
 	return nil
@@ -130,3 +130,6 @@ func contains(text string, in ...string) bool {
 	text = strings.ToLower(text)
 	return slices.ContainsFunc(in, func(s string) bool { return strings.Contains(strings.ToLower(s), text) })
 }
+
+// Merged is the outcome of a unique or debounced message in whose place another one runs.
+const Merged = "merged"

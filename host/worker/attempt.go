@@ -48,6 +48,8 @@ type attempt struct {
 	journal *journal.Journal // nil unless the handler is durable
 	seat    engine.Seat      // nil unless the handler has a resource
 	step    string           // the last one that the resource has committed for a durable run
+	// mergedInto is the id of the message that runs in place of this one.
+	mergedInto string
 	// committed is true if the resource may have an outcome. Its follow-up messages must then be sent, even after a cancellation.
 	committed bool
 	// keepState is true if the module itself asked for another run: the next one gets the state that this one wrote.
@@ -113,8 +115,7 @@ func (a *attempt) process(ctx context.Context, slot *admit.Slot, call *engine.Ca
 	case admit.Again:
 		return true
 	case admit.Needless:
-		a.outcome = string(d.Status().Why)
-		a.settle(abi.End{}, policy.Decision{Verdict: drivers.Ack, Tally: a.message.Tally, Reason: a.outcome})
+		a.endNeedless(ctx)
 	case admit.Admitted:
 		if a.enter(ctx) && a.openJournal(ctx) {
 			began := clock.Advance(now)

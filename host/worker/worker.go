@@ -17,6 +17,7 @@ import (
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/events"
 	"github.com/guesthand/guesthand/host/internal/admit"
+	"github.com/guesthand/guesthand/host/internal/merge"
 	"github.com/guesthand/guesthand/host/internal/resources"
 	"github.com/guesthand/guesthand/host/journal"
 	"github.com/guesthand/guesthand/host/ledger"
@@ -47,6 +48,8 @@ type Options struct {
 	Journals func(queue string) (*journal.Store, error)
 	// Limits returns this host's part in the limits of a queue's messages.
 	Limits func(queue string) *limit.Limiter
+	// Merges returns where hosts agree on the unique and debounced messages of a queue. If it is nil, every message runs.
+	Merges func(queue string) *merge.Store
 	// OnEnd is called for each message that has ended, with the outcome and settlement of its last run.
 	OnEnd func(queue string, d *drivers.Delivery, outcome, settlement string)
 }
@@ -85,6 +88,10 @@ func New(o Options) *Worker {
 	w := &Worker{Options: o, queues: map[string]*queue{}, outbox: outbox{}, rooms: admit.NewHost()}
 	if len(o.Resources) > 0 {
 		w.rooms.Rules = []admit.Rule{w.seatRule}
+	}
+	if o.Merges != nil {
+		w.rooms.Early = []admit.Rule{mergeRule(false)}
+		w.rooms.Rules = append(w.rooms.Rules, mergeRule(true))
 	}
 	return w
 }

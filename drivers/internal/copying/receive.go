@@ -172,6 +172,7 @@ func (q *Queue) open(ctx context.Context, a Arrival) (*drivers.Delivery, error) 
 		m.due = hop
 	}
 	d.ID = cmp.Or(d.ID, m.DefaultID)
+	d.Order = records.OrderOfID(d)
 	m.MessageID, m.Job = d.ID, d.Job
 	return d, nil
 }

@@ -1,6 +1,6 @@
 // --- One message --------------------------------------------------------------------------
 
-const stories = {succeeded: '', cancelled: 'An operator cancelled it.', dead: 'It failed and became a dead letter.', rejected: 'Its handler rejected it, and the broker’s own policy applies.',
+const stories = {succeeded: '', merged: 'It was merged: another message with the same key runs in its place.', cancelled: 'An operator cancelled it.', dead: 'It failed and became a dead letter.', rejected: 'Its handler rejected it, and the broker’s own policy applies.',
   gone: 'It failed. Its dead letter was replayed or dropped, or this broker cannot find it by its message.', waiting: 'It will run again.', unknown: 'No host knows this message. It may wait for its first run, or it ended so long ago that the ledgers have deleted it.'};
 
 // callItem shows what a run asked, and what it was answered.
@@ -65,6 +65,6 @@ async function messageView(show, id, params) {
     draw();
   };
   await refresh();
-  const live = paced(refresh, 5000), final = () => ['succeeded', 'cancelled', 'rejected'].includes(f.state) || f.dead.length > 0;
+  const live = paced(refresh, 5000), final = () => ['succeeded', 'merged', 'cancelled', 'rejected'].includes(f.state) || f.dead.length > 0;
   return () => { if (f.now || ended() !== at && !final()) return live(); };
 }

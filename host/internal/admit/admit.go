@@ -62,6 +62,8 @@ const (
 type Host struct {
 	// Rules are asked after those of this package. Set them before the first room is made.
 	Rules []Rule
+	// Early are asked before a message takes its turn and its place under the limits.
+	Early []Rule
 
 	gates    gates
 	suspects suspects

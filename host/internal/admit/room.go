@@ -78,7 +78,7 @@ type Room struct {
 // NewRoom returns the empty room of a queue.
 func (h *Host) NewRoom(c config.Queue, o Options) *Room {
 	r := &Room{o: o, host: h}
-	r.rules = append([]Rule{r.pause, r.turn, r.limits}, h.Rules...)
+	r.rules = slices.Concat([]Rule{r.pause}, h.Early, []Rule{r.turn, r.limits}, h.Rules)
 	r.lines = make([]atomic.Int64, len(r.rules))
 	r.waiting.L, r.slotFree.L = &r.mu, &r.mu
 	r.ahead.lease = o.Lease

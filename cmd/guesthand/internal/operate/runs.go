@@ -59,7 +59,7 @@ func NewRuns(g *cli.Globals) *cobra.Command {
 	fl := c.Flags()
 	fl.StringVar(&f.filter.Queue, "queue", "", "only this `queue`")
 	fl.StringVar(&f.filter.Job, "job", "", "only this `job`")
-	fl.StringVar(&f.filter.Outcome, "outcome", "", "only this `outcome`: "+strings.Join(abi.Words(), ", "))
+	fl.StringVar(&f.filter.Outcome, "outcome", "", "only this `outcome`: "+strings.Join(append(abi.Words(), ledger.Merged), ", "))
 	fl.StringVar(&f.filter.ID, "id", "", "only the message with this `id`")
 	fl.StringVar(&f.since, "since", "", "only runs that ended within this `duration`, for example 10m")
 	fl.BoolVar(&f.unfinished, "unfinished", false, "messages that are running or waiting, with the reason "+

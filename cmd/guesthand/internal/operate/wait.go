@@ -186,7 +186,7 @@ func answered(id string, a drivers.Answer) *ledger.Row {
 		row.Settlement, row.Code, row.Result, row.Error = ledger.Acked, 0, a.Payload, ""
 	case abi.Reject.String():
 		row.Settlement = ledger.Rejected
-	case string(abi.Cancelled):
+	case string(abi.Cancelled), ledger.Merged:
 		row.Settlement = ledger.Acked
 	}
 	return row
@@ -252,12 +252,14 @@ func printEnd(g *cli.Globals, out io.Writer, r ledger.Row) error {
 		if _, err := out.Write(result); err != nil {
 			return err
 		}
+	case r.Outcome == ledger.Merged:
+		fmt.Fprintf(os.Stderr, "guesthand: message %s was %s\n", r.ID, cli.Marked(r.Error))
 	case r.Error == "":
 		fmt.Fprintf(os.Stderr, "guesthand: message %s %s\n", r.ID, fate(r))
 	default:
 		fmt.Fprintf(os.Stderr, "guesthand: message %s %s: %s\n", r.ID, fate(r), cli.Marked(r.Error))
 	}
-	if !ok {
+	if !ok && r.Outcome != ledger.Merged {
 		return cli.ErrNotFine
 	}
 	return nil

@@ -1,0 +1,223 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/guesthand/guesthand/abi/guest"
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/redisdriver/redistest"
+	"github.com/guesthand/guesthand/host/hosttest"
+)
+
+const mergeConfig = `
+%s
+[admin]
+listen = "none"
+[queues.q]
+broker = "b"
+concurrency = 16
+lease = "10s"
+retry = { max_attempts = 5, base = "20ms", max_stalls = 100 }
+[handlers.job]
+%s
+%s
+`
+
+// mergeScript tells a server of its run. With "nap" in the payload it then sleeps, and tells it again.
+const mergeScript = `export default async (m) => {
+	const tell = async (body) => (await fetch(%q, { method: "POST", body })).check();
+	await tell(m.text);
+	if (m.text.includes("nap")) {
+		await new Promise((wake) => setTimeout(wake, 3600_000));
+		await tell("awake");
+	}
+}`
+
+// merging is hosts whose handler is unique or debounced.
+type merging struct {
+	t     testing.TB
+	sites []*site
+	hosts []*process
+
+	mu  sync.Mutex
+	ran []string // payloads
+}
+
+func newMerging(t testing.TB, broker string, hosts int, keys string) *merging {
+	m := &merging{t: t}
+	server := httptest.NewServer(m)
+	t.Cleanup(server.Close)
+	config := fmt.Sprintf(mergeConfig, everyBroker[broker].start(t), keys, allowing(server))
+	if slices.Contains([]string{"rabbitmq", "sqs", "cloudflare"}, broker) {
+		config += fmt.Sprintf("[store]\nbroker = 's'\n[brokers.s]\ndriver = 'redis'\nurl = %q\n", redistest.Start(t).URL)
+	}
+	if broker == "cloudflare" { // its leases cannot be extended
+		config = strings.Replace(config, `lease = "10s"`, `lease = "70s"`, 1)
+	}
+	if broker == "memory" || broker == "embedded" {
+		hosts = 1
+	}
+	for range hosts {
+		s := newSite(t, config)
+		hosttest.Install(t, filepath.Join(s.dir, "plugins"), "job", guest.JavaScript("job.js", fmt.Appendf(nil, mergeScript, server.URL)))
+		m.sites, m.hosts = append(m.sites, s), append(m.hosts, s.start())
+		s.awaitLoaded("job")
+	}
+	return m
+}
+
+func (m *merging) ServeHTTP(_ http.ResponseWriter, r *http.Request) {
+	if body, err := io.ReadAll(r.Body); err == nil { // otherwise its host was killed
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		m.ran = append(m.ran, string(body))
+	}
+}
+
+func (m *merging) runs() []string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.Clone(m.ran)
+}
+
+func (m *merging) drain() []string {
+	hosttest.Eventually(m.t, 10*patience, "an empty queue", func() bool {
+		return !slices.ContainsFunc(m.sites, func(s *site) bool { return !s.drained("q") })
+	})
+	return m.runs()
+}
+
+func change(key, version int) string { return fmt.Sprintf(`{"key":%d,"version":%d}`, key, version) }
+
+// send sends versions from+1 to from+n of each key.
+func (m *merging) send(keys, from, n int) {
+	var ms []drivers.Message
+	for i := range keys * n {
+		ms = append(ms, drivers.Message{Job: "job", Payload: []byte(change(i%keys, from+1+i/keys))})
+	}
+	for batch := range slices.Chunk(ms, 1000) {
+		m.sites[0].sendAll("q", batch)
+	}
+}
+
+func TestUniqueOnEveryBroker(t *testing.T) {
+	t.Parallel()
+	messages, hosts := 10, 1
+	if soak() {
+		messages, hosts = 1000, 3
+	}
+	for broker := range everyBroker {
+		t.Run(broker, func(t *testing.T) {
+			if !soak() && broker != "redis" {
+				t.Skip("make soak-merge runs it")
+			}
+			t.Parallel()
+			m := newMerging(t, broker, hosts, "unique = 'json:/key'\nlimits = [{ running = 1, key = 'json:/key' }]")
+			s := m.sites[0]
+			s.must("pause", "q")
+			m.send(1, 0, messages)
+			s.must("resume", "q")
+			if ran := m.drain(); len(ran) != 1 {
+				t.Fatalf("%d runs, want 1", len(ran))
+			}
+			hosttest.Eventually(t, patience, "the merged messages in the ledger", func() bool {
+				return len(s.runs("--outcome", "merged", "-n", "1000")) == messages-1
+			})
+			row := s.runs("--outcome", "merged", "-n", "1")[0]
+			if _, text, status := s.do("runs", "--id", row.ID, "--wait"); status != 0 || !strings.Contains(text, "was merged into message ") {
+				t.Errorf("the wait for a merged message: status %d, %s", status, text)
+			}
+			s.sendAll("q", []drivers.Message{{Job: "job", Payload: []byte(change(0, 0))}, {Job: "job"}, {Job: "job"}})
+			if ran := m.drain(); len(ran) != 4 {
+				t.Errorf("after a new message, and two without a key: %q", ran)
+			}
+		})
+	}
+}
+
+func TestDebounceOnEveryBroker(t *testing.T) {
+	t.Parallel()
+	for broker := range everyBroker {
+		t.Run(broker, func(t *testing.T) {
+			t.Parallel()
+			m := newMerging(t, broker, 1, "debounce = { key = 'json:/key', wait = '1s' }")
+			m.send(2, 0, 5)
+			// A starved host may take longer than the wait to see the next message, so the count is not exact.
+			if ran := m.drain(); len(ran) > 6 || !slices.Contains(ran, change(0, 5)) || !slices.Contains(ran, change(1, 5)) {
+				t.Errorf("these ran: %q", ran)
+			}
+		})
+	}
+}
+
+func TestDebounceFinishesDurableRuns(t *testing.T) {
+	t.Parallel()
+	m := newMerging(t, "embedded", 1, "durable = true\nlimits = [{ running = 1 }]\ndebounce = { key = 'json:/key', wait = '100ms' }")
+	s, first := m.sites[0], `{"key":0,"nap":true}`
+	s.sendAll("q", []drivers.Message{{ID: "first", Job: "job", Payload: []byte(first)}})
+	hosttest.Eventually(t, patience, "the sleep", func() bool { return len(s.runs("--id", "first")) > 0 })
+	m.send(1, 0, 1)
+	hosttest.Eventually(t, patience, "the newer message", func() bool { return len(m.runs()) == 2 })
+	s.must("promote", "q", "first")
+	if ran := m.drain(); !slices.Equal(ran, []string{first, change(0, 1), "awake"}) {
+		t.Errorf("these ran: %q", ran)
+	}
+}
+
+func TestDebounceUnderKill(t *testing.T) {
+	if !soak() {
+		t.Skip("make soak-merge runs it")
+	}
+	t.Parallel()
+	const keys, versions, kills = 100, 100, 10
+	for _, broker := range []string{"nats", "redis", "postgres", "rabbitmq"} {
+		t.Run(broker, func(t *testing.T) {
+			t.Parallel()
+			m := newMerging(t, broker, 3, "debounce = { key = 'json:/key', wait = '30s' }")
+			kill := func(i int) {
+				m.hosts[i].kill()
+				m.hosts[i] = m.sites[i].start()
+			}
+			for round := range kills {
+				m.send(keys, round*versions/kills, versions/kills)
+				kill(round % 3)
+			}
+			hosttest.Eventually(t, 10*patience, "the first run", func() bool { return len(m.runs()) > 0 })
+			kill(1)
+			ran := m.drain()
+			for key := range keys {
+				if !slices.Contains(ran, change(key, versions)) {
+					t.Errorf("the last change of key %d did not run", key)
+				}
+			}
+			if t.Logf("%d runs", len(ran)); len(ran) > 5*keys {
+				t.Errorf("more than %d runs", 5*keys)
+			}
+		})
+	}
+}
+
+// The processor time of a host with its embedded broker, for one message of each key.
+func BenchmarkDebounceKeys(b *testing.B) {
+	for _, keys := range []int{10_000, 100_000} {
+		b.Run(fmt.Sprint(keys), func(b *testing.B) {
+			for b.Loop() {
+				m := newMerging(b, "embedded", 1, "debounce = { key = 'json:/key', wait = '5s' }")
+				before := m.sites[0].metric("process_cpu_seconds_total")
+				m.send(keys, 0, 1)
+				if ran := m.drain(); len(ran) < keys {
+					b.Fatalf("%d runs", len(ran))
+				}
+				b.ReportMetric(m.sites[0].metric("process_cpu_seconds_total")-before, "cpu-s")
+			}
+		})
+	}
+}

@@ -1,0 +1,130 @@
+// Package merge decides which messages with the same key need no run of their own, for the handler keys unique and
+// debounce. Hosts agree through one entry for each key, which they change by compare-and-set.
+//
+// An entry never holds a payload. A message is merged only into one that the broker still has, or that has run. So a
+// lost entry or a dead host can cause more runs, but never fewer.
+package merge
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/stored"
+	"github.com/guesthand/guesthand/host/limit"
+)
+
+// Bucket is where the entries are.
+var Bucket = drivers.BucketOptions{Name: "guesthand.merges", MaxKeys: 2_000_000, MaxBytes: 512 << 20}
+
+const (
+	format = 1
+	// keepWaiting is how long an entry outlasts the wait of its message, which may return behind a long backlog.
+	keepWaiting = 24 * time.Hour
+	// keepStarted is how long an entry outlasts the start of its run, for older messages that come late.
+	keepStarted = time.Hour
+)
+
+// Message is a delivery with what names its entry.
+type Message struct {
+	*drivers.Delivery
+	Queue, Handler string
+	Value          string // of its key
+	// Starts is true if nothing else keeps the message from running now.
+	Starts bool
+}
+
+// Answer says what becomes of a message. The zero value lets it run.
+type Answer struct {
+	Into  string    // the id of the message that runs in its place
+	Until time.Time // when to ask again
+	// Full is true if the store had no room for the entry. The answer holds, but the message may cause one run more.
+	Full bool
+}
+
+// Store has the entries of all keys. Its methods may be called concurrently.
+type Store struct {
+	bucket limit.Bucket
+	// locks keep the slots of one host from making each other's compare-and-set fail.
+	locks [256]sync.Mutex
+}
+
+// New returns a store. It does not use the bucket before the first message.
+func New(b limit.Bucket) *Store { return &Store{bucket: b} }
+
+// digest returns a hash of texts. The value of a key may be long, or a secret.
+func digest(parts ...string) []byte {
+	h := sha256.New()
+	for _, part := range parts {
+		h.Write(binary.BigEndian.AppendUint64(nil, uint64(len(part))))
+		h.Write([]byte(part))
+	}
+	return h.Sum(nil)[:16]
+}
+
+// update lets decide change an entry, again if another host was faster. decide returns how long to keep the entry, or 0
+// if it has changed nothing.
+func update[E any](ctx context.Context, s *Store, sum []byte, decide func(*E) (Answer, time.Duration)) (Answer, error) {
+	s.locks[sum[0]].Lock()
+	defer s.locks[sum[0]].Unlock()
+	key := hex.AppendEncode(nil, sum)
+	for ctx.Err() == nil {
+		var entry E
+		old, err := s.read(ctx, key, &entry)
+		if err != nil {
+			return Answer{}, err
+		}
+		answer, keep := decide(&entry)
+		if keep == 0 {
+			return answer, nil
+		}
+		if err := s.write(ctx, key, old, entry, keep); !errors.Is(err, drivers.ErrExists) && !errors.Is(err, drivers.ErrNotFound) {
+			return answer, err
+		}
+	}
+	return Answer{}, ctx.Err()
+}
+
+// read fills an entry, and returns it as it is stored: nil if there is none.
+func (s *Store) read(ctx context.Context, key []byte, entry any) ([]byte, error) {
+	value, err := s.bucket.Get(ctx, key)
+	if errors.Is(err, drivers.ErrNotFound) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	if err := stored.Check("the entry of a key", value, format); err != nil {
+		return nil, err
+	}
+	if err := json.Unmarshal(value, entry); err != nil {
+		return nil, fmt.Errorf("entry %s of bucket %s is damaged; delete it: %w", key, Bucket.Name, err)
+	}
+	return value, nil
+}
+
+func (s *Store) write(ctx context.Context, key, old []byte, entry any, keep time.Duration) error {
+	value, err := json.Marshal(entry)
+	if err != nil {
+		return err
+	}
+	if old == nil {
+		return s.bucket.Create(ctx, key, value, keep)
+	}
+	return s.bucket.Replace(ctx, key, old, value, keep)
+}
+
+// until returns the answer for a message that may run from due on.
+func until(due time.Time) Answer {
+	if time.Now().Before(due) {
+		return Answer{Until: due}
+	}
+	return Answer{}
+}

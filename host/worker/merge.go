@@ -1,0 +1,122 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/admit"
+	"github.com/guesthand/guesthand/host/internal/merge"
+	"github.com/guesthand/guesthand/host/internal/stored"
+	"github.com/guesthand/guesthand/host/journal"
+	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/logkey"
+	"github.com/guesthand/guesthand/host/policy"
+)
+
+const (
+	// mergeTime is how long the store may take to decide about a message.
+	mergeTime = 10 * time.Second
+	// mergeRetry is when a message comes back if the store has failed.
+	mergeRetry = 3 * time.Second
+)
+
+// mergeRule returns the waiting room's rule for unique and debounced messages. The room asks it before the limits, so
+// that a needless message does not use them. It asks again last, with starts, because only then is the run certain.
+func mergeRule(starts bool) admit.Rule {
+	return func(ctx context.Context, m *admit.Message, _ time.Time) (admit.Place, *admit.Wait) {
+		why, settings := admit.Reason("unique"), m.Handler.Unique
+		if settings == nil {
+			why, settings = "debounce", m.Handler.Debounce
+		}
+		if settings == nil {
+			return nil, nil
+		}
+		a := deliveryOf(m).attempt
+		answer, err := a.askMerge(ctx, settings, starts)
+		if answer.Full {
+			a.warnOfMerge("the store is full, so messages run without being merged")
+		}
+		switch {
+		case err != nil:
+			if ctx.Err() == nil {
+				a.warnOfMerge("could not ask the store whether to merge a message; it is put back", logkey.Error, err)
+			}
+			return nil, &admit.Wait{Why: why, Own: true, Until: time.Now().Add(admit.Spread(mergeRetry))}
+		case answer.Into != "":
+			a.mergedInto = answer.Into
+			return nil, &admit.Wait{Why: ledger.Merged, Needless: true}
+		case !answer.Until.IsZero():
+			return nil, &admit.Wait{Why: why, Own: true, Until: answer.Until}
+		}
+		return nil, nil
+	}
+}
+
+func (a *attempt) warnOfMerge(text string, args ...any) {
+	a.q.worker.once.warn(a.q.log, text+a.job, text, append(args, logkey.Job, a.job, logkey.ID, a.d.ID)...)
+}
+
+func (a *attempt) askMerge(ctx context.Context, c *config.Merge, starts bool) (merge.Answer, error) {
+	q, d := a.q, a.d
+	if len(d.Headers[abi.HeaderReplays]) > 0 { // an operator wants this one to run, and its new time makes it no newer
+		return merge.Answer{}, nil
+	}
+	m := merge.Message{Delivery: d.Delivery, Queue: q.name, Handler: a.job, Starts: starts}
+	if c.Key == "" {
+		m.Value = string(d.Payload)
+	} else if m.Value = c.Key.Of(d.Headers, d.Payload); m.Value == "" {
+		a.warnOfMerge("a message has no value for the key of unique or debounce; it runs without being merged", "key", c.Key)
+		return merge.Answer{}, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, mergeTime)
+	defer cancel()
+	halfDone, err := a.halfDone(ctx)
+	if err != nil {
+		return merge.Answer{}, err
+	}
+	store := q.worker.Merges(q.name)
+	if d.Handler.Unique != nil {
+		at, _, _ := q.worker.Resources.Of(d.Handler)         // enter reports the error
+		mayBeCommitted := at != nil && d.Carry.Attempt() > 1 // then it would not run for those that rely on it
+		return store.Unique(ctx, merge.UniqueMessage{Message: m, Begun: halfDone || mayBeCommitted || d.Carry.Failures > 0,
+			Overtakes: q.driver.Info().Caps.DueFirst})
+	}
+	if halfDone {
+		return merge.Answer{}, nil
+	}
+	return store.Debounce(ctx, m, c.Wait, c.Max)
+}
+
+// halfDone reports whether a run of the message has left a state or a journal to go on from. No other can do that.
+func (a *attempt) halfDone(ctx context.Context) (bool, error) {
+	d := a.d
+	if len(d.Carry.State) > 0 {
+		return true, nil
+	}
+	if d.Handler.Durable == nil || !d.Redelivered && d.Carry.Attempt() == 1 {
+		return false, nil
+	}
+	store, err := a.q.worker.Journals(a.q.name)
+	if err != nil {
+		return false, err
+	}
+	runs, err := store.Read(ctx, a.journaled(d.Handler), 1)
+	if errors.As(err, new(*journal.BadError)) || errors.As(err, new(*stored.NewerError)) {
+		return true, nil // openJournal reports it
+	}
+	return len(runs) > 0, err
+}
+
+// endNeedless acknowledges a message that needs no run.
+func (a *attempt) endNeedless(ctx context.Context) {
+	if a.d.Carry.Attempt() > 1 && a.committedBefore(ctx) { // its follow-up messages may not have been sent
+		return
+	}
+	a.outcome = string(a.d.Status().Why)
+	text := "merged into message " + a.mergedInto
+	a.settle(abi.End{Text: text}, policy.Decision{Verdict: drivers.Ack, Tally: a.message.Tally, Reason: text})
+}
