@@ -77,6 +77,15 @@ func (o *Operations) Send(ctx context.Context, queue string, ms []drivers.Messag
 	return sent, nil
 }
 
+// MaxPayload returns the largest payload that a queue's broker takes, in bytes, or 0 if that is not known.
+func (o *Operations) MaxPayload(ctx context.Context, queue string) (int, error) {
+	q, err := o.brokers.Queue(ctx, queue)
+	if err != nil {
+		return 0, err
+	}
+	return q.Info().MaxPayload, nil
+}
+
 // Queues implements Service. If a broker does not answer, its queues carry the error; the other queues are still
 // listed.
 func (o *Operations) Queues(ctx context.Context) ([]QueueStatus, error) {

@@ -187,7 +187,7 @@ func (f invokeFlags) input(ctx context.Context, c *config.Config, h config.Handl
 	if in.Headers, err = cli.ReadHeaders(f.headers); err != nil {
 		return in, err
 	}
-	in.Payload, err = cli.ReadPayload(ctx, f.payload)
+	in.Payload, err = cli.ReadPayload(ctx, f.payload, cli.ForHandlers)
 	return in, err
 }
 

@@ -173,7 +173,7 @@ func benchQueue() string {
 
 func (f flags) bytes(ctx context.Context, given bool) ([]byte, error) {
 	if given {
-		return cli.ReadPayload(ctx, f.payload)
+		return cli.ReadPayload(ctx, f.payload, cli.ForHandlers)
 	}
 	n, err := config.ParseSize(f.size)
 	if err == nil && n > 1<<30 {

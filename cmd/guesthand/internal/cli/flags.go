@@ -1,58 +1,13 @@
 package cli
 
 import (
-	"context"
-	"errors"
 	"fmt"
-	"io"
-	"os"
-	"path/filepath"
-	"slices"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
-	"github.com/guesthand/guesthand/host/saved"
 )
-
-// ReadPayload returns the payload for --payload, which is a text, @FILE, or @- for standard input.
-func ReadPayload(ctx context.Context, arg string) (b []byte, err error) {
-	file, isFile := strings.CutPrefix(arg, "@")
-	switch {
-	case !isFile:
-		return []byte(arg), nil
-	case file == "-":
-		file = "standard input"
-		if b, err = readInput(ctx); err != nil {
-			return nil, err
-		}
-	default:
-		if b, err = os.ReadFile(file); err != nil {
-			return nil, Fail(ExitUsage, "a payload that begins with @ is the name of a file; @- is standard input",
-				fmt.Errorf("payload: %w", err))
-		}
-	}
-	if doubt := PayloadDoubt(file, b); doubt != "" {
-		fmt.Fprintln(os.Stderr, "guesthand: warning:", doubt)
-	}
-	return b, nil
-}
-
-// PayloadDoubt says why a handler may not read a file as its author sees it, or "". Payloads are never converted: they
-// may be binary, or signed.
-func PayloadDoubt(file string, payload []byte) string {
-	form := saved.Form(payload)
-	isText := slices.Contains([]string{".json", ".jsonl", ".txt", ".csv"}, strings.ToLower(filepath.Ext(file)))
-	if form == "" && isText && !utf8.Valid(payload) {
-		form = "is not UTF-8, but perhaps Windows-1252"
-	}
-	if form == "" {
-		return ""
-	}
-	return file + " " + form + ", and the handler gets its bytes as they are; most handlers expect plain UTF-8"
-}
 
 // Duration is a flag that takes the durations of the configuration.
 type Duration time.Duration
@@ -73,23 +28,6 @@ func (d *Duration) String() string {
 
 // Type implements pflag.Value.
 func (*Duration) Type() string { return "duration" }
-
-// readInput reads standard input to its end. It returns early if ctx ends, so that Ctrl-C works.
-func readInput(ctx context.Context) ([]byte, error) {
-	var b []byte
-	var err error
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		b, err = io.ReadAll(os.Stdin)
-	}()
-	select {
-	case <-done:
-		return b, err
-	case <-ctx.Done():
-		return nil, Fail(ExitNotFine, "", errors.New("stopped while reading the payload"))
-	}
-}
 
 // Positive parses the duration in a flag. It must be more than 0.
 func Positive(flag, value string) (time.Duration, error) {

@@ -55,7 +55,7 @@ func NewSend(g *cli.Globals) *cobra.Command {
 	return c
 }
 
-func (f sendFlags) message(ctx context.Context, job string) (m drivers.Message, timeout time.Duration, err error) {
+func (f sendFlags) message(job string) (m drivers.Message, timeout time.Duration, err error) {
 	m = drivers.Message{Job: job, Key: f.key}
 	if f.count < 1 {
 		return m, 0, cli.Fail(cli.ExitUsage, "", fmt.Errorf("count: %d is less than 1", f.count))
@@ -82,15 +82,12 @@ func (f sendFlags) message(ctx context.Context, job string) (m drivers.Message, 
 	if timeout, err = cli.Positive("timeout", f.timeout); err != nil {
 		return m, 0, err
 	}
-	if m.Headers, err = cli.ReadHeaders(f.headers); err != nil {
-		return m, 0, err
-	}
-	m.Payload, err = cli.ReadPayload(ctx, f.payload)
+	m.Headers, err = cli.ReadHeaders(f.headers)
 	return m, timeout, err
 }
 
 func send(ctx context.Context, g *cli.Globals, out io.Writer, f sendFlags, queue, job string) error {
-	m, timeout, err := f.message(ctx, job)
+	m, timeout, err := f.message(job)
 	if err != nil {
 		return err
 	}
@@ -99,6 +96,9 @@ func send(ctx context.Context, g *cli.Globals, out io.Writer, f sendFlags, queue
 		return err
 	}
 	defer done()
+	if m.Payload, err = cli.ReadPayload(ctx, f.payload, payloadBound(ctx, s, queue)); err != nil {
+		return err
+	}
 	var w *waiter
 	if f.wait {
 		if w, err = newWaiter(ctx, g, s, queue); err != nil {
@@ -144,6 +144,19 @@ func send(ctx context.Context, g *cli.Globals, out io.Writer, f sendFlags, queue
 			errors.New("cannot wait for the first message with this key"))
 	}
 	return printFate(ctx, g, out, w, last.ID, timeout)
+}
+
+func payloadBound(ctx context.Context, s host.Service, queue string) cli.Bound {
+	o, hostless := s.(*host.Operations)
+	if !hostless {
+		return cli.ForAPI
+	}
+	return func() (int, string) {
+		if most, err := o.MaxPayload(ctx, queue); err == nil && most > 0 { // the send reports an error
+			return most, "the broker"
+		}
+		return cli.ForHandlers()
+	}
 }
 
 // seenBefore explains why the broker dropped a message.

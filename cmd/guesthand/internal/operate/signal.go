@@ -21,7 +21,7 @@ func NewSignal(g *cli.Globals) *cobra.Command {
 			"so a handler that asks for it later gets it, too.",
 		Example: `  guesthand signal default approval/7 --payload yes`,
 		RunE: func(c *cobra.Command, args []string) error {
-			payload, err := cli.ReadPayload(c.Context(), text)
+			payload, err := cli.ReadPayload(c.Context(), text, cli.ForAPI)
 			if err != nil {
 				return err
 			}
