@@ -88,6 +88,11 @@ func TestBuildRefuses(t *testing.T) {
 	if _, talk, _ := s.do("build", "h.js"); !strings.Contains(talk, "read this one in the handler name=KEY") {
 		t.Errorf("a secret at the top level: %s", talk)
 	}
+	s.write("h.js", `process.env.url.length; export default () => {}`)
+	s.must("build", "h.js")
+	if out := s.must("inspect", "h.wasm"); strings.Contains(out, "TypeError") {
+		t.Errorf("inspect has started it without its environment: %s", out)
+	}
 	if left, _ := filepath.Glob(filepath.Join(s.dir, ".guesthand-*")); left != nil {
 		t.Errorf("left behind: %v", left)
 	}

@@ -1,7 +1,6 @@
 package author
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -82,15 +81,19 @@ func build(g *cli.Globals, c *cobra.Command, file, out string, start bool, how b
 		return err
 	}
 	defer e.Close(c.Context())
-	wasm, err := scriptModule(c.Context(), e, file, how)
+	ctx, end := withProgress(c.Context(), os.Stderr, "compiling "+file+" and what it imports")
+	wasm, err := scriptModule(ctx, e, file, how)
 	if err != nil {
-		return cli.Fail(cli.ExitNotFine, "", err)
+		err = cli.Fail(cli.ExitNotFine, "", err)
+	} else if start {
+		err = startBuilt(ctx, g, e, log, wasm, file, out)
 	}
-	if start {
-		cfg, hint := startConfig(g, out)
-		if err := startOnce(c.Context(), e, wasm, cfg); err != nil {
-			return cli.Fail(cli.ExitNotFine, cmp.Or(missingPackage(err), hint), fmt.Errorf("%s: %w", file, err))
-		}
+	end()
+	if ctx.Err() != nil {
+		return fmt.Errorf("stopped before %s was written", out)
+	}
+	if err != nil {
+		return err
 	}
 	if err := replaceFile(out, wasm); err != nil {
 		return err

@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -42,7 +41,13 @@ func NewInspect(g *cli.Globals) *cobra.Command {
 			}
 			var startErr error
 			if refused == nil {
-				if info, startErr = tryStart(c.Context(), e, wasm, info); startErr != nil && c.Context().Err() != nil {
+				info, startErr = tryStart(c.Context(), e, wasm, info, engine.Config{Job: "inspect"})
+				if _, failed := errors.AsType[*engine.StartError](startErr); failed { // it may need its environment
+					if cfg, _ := startConfig(g, args[0]); len(cfg.Values)+len(cfg.Secrets) > 0 {
+						info, startErr = tryStart(c.Context(), e, wasm, info, cfg)
+					}
+				}
+				if startErr != nil && c.Context().Err() != nil {
 					return startErr
 				}
 				errors.As(startErr, &refused) // some faults show up only when the module is compiled
@@ -59,8 +64,10 @@ func NewInspect(g *cli.Globals) *cobra.Command {
 }
 
 // tryStart starts the module as a host would, and adds the facts that only a start can show.
-func tryStart(ctx context.Context, e *engine.Engine, wasm []byte, info engine.ModuleInfo) (engine.ModuleInfo, error) {
-	m, err := e.Load(ctx, wasm, engine.Config{Job: "inspect", Memory: max(64<<20, info.MinMemory), Timeout: 10 * time.Second})
+func tryStart(ctx context.Context, e *engine.Engine, wasm []byte, info engine.ModuleInfo,
+	cfg engine.Config) (engine.ModuleInfo, error) {
+	cfg.Memory = max(cfg.Memory, 64<<20, info.MinMemory)
+	m, err := e.Load(ctx, wasm, cfg)
 	if err != nil {
 		return info, err
 	}
