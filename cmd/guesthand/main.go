@@ -54,7 +54,9 @@ func newRoot() *cobra.Command {
 	root := &cobra.Command{
 		Use: "guesthand", Short: "Run queue handlers as WebAssembly plug-ins",
 		Long: "guesthand runs queue handlers as WebAssembly plug-ins: drop a .wasm file into a directory, name a\n" +
-			"message broker in a TOML file, and your handler gets messages, with retries, delays and dead letters.",
+			"message broker in a TOML file, and your handler gets messages, with retries, delays and dead letters.\n\n" +
+			"Begin with guesthand init. The manual is README.md and docs/: in the archive, in /usr/share/doc/guesthand,\n" +
+			"or in the repository.",
 		SilenceErrors: true, SilenceUsage: true,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -70,7 +72,8 @@ func newRoot() *cobra.Command {
 		return cli.Fail(cli.ExitUsage, "see: "+c.CommandPath()+" --help", err)
 	})
 	f := root.PersistentFlags()
-	f.StringVarP(&g.Config, "config", "c", "", "configuration `file` (default $GUESTHAND_CONFIG, else ./config.toml)")
+	f.StringVarP(&g.Config, "config", "c", "", "configuration `file` (default $GUESTHAND_CONFIG, else ./config.toml, "+
+		"else that of the Debian package)")
 	f.BoolVar(&g.JSON, "json", false, "print JSON lines")
 	f.StringVar(&g.Host, "host", "", "`URL` of a running host (default the host that uses the configured data directory); "+
 		"$GUESTHAND_TOKEN is its token")
@@ -89,8 +92,8 @@ func addCommands(root *cobra.Command, g *cli.Globals) {
 		}
 		root.AddCommand(commands...)
 	}
-	group("Run a host", serve.NewRun(g), operate.NewReload(g), operate.NewDeploy(g), setup.NewCheck(g),
-		setup.NewMigrate(g), setup.NewCluster(g), bench.NewCommand(g))
+	group("Run a host", setup.NewInit(g), serve.NewRun(g), operate.NewReload(g), operate.NewDeploy(g),
+		setup.NewCheck(g), setup.NewMigrate(g), setup.NewCluster(g), bench.NewCommand(g))
 	group("Write a handler", scaffold.NewCommand(g), author.NewBuild(g), author.NewInvoke(g), author.NewTest(g),
 		author.NewDev(g), author.NewInspect(g), author.NewRecord(g), author.NewReplay(g), author.NewCompare(g))
 	group("See what happens", operate.NewStatus(g), operate.NewQueues(g), operate.NewRuns(g), operate.NewHosts(g),

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// The programs in the archive and in the Debian package start, and the package's configuration is valid.
+// The programs in the archive and in the Debian package start, find a valid configuration, and have the manual.
 func TestRelease(t *testing.T) {
 	t.Parallel()
 	if runtime.GOOS != "linux" {
@@ -45,6 +45,15 @@ func TestRelease(t *testing.T) {
 			t.Errorf("%s version says %s", program, out)
 		}
 	}
-	sh("mkdir -p state/plugins && sed s,/var/lib/guesthand,state, deb/etc/guesthand/config.toml > config.toml && deb/usr/bin/guesthand check")
+	sh("mkdir -p state/plugins && sed -i s,/var/lib/guesthand,$PWD/state, deb/etc/guesthand/config.toml")
+	for _, check := range []string{"deb/usr/bin/guesthand check", "cd guesthand-linux-*/ && ./guesthand check"} {
+		if out := sh("unset GUESTHAND_CONFIG; " + check); !strings.Contains(out, "queues: 1") {
+			t.Errorf("%s: %s", check, out)
+		}
+	}
+	for _, manual := range []string{"guesthand-linux-*/", "deb/usr/share/doc/guesthand"} {
+		sh("cd " + manual + ` && ls docs/handlers.md $(grep -oP '\]\(\K[^):#]+(?=[#)])' README.md)`)
+		sh("cd " + manual + ` && grep -q call_depth $(grep -oP '\]\(\K\w+\.toml' README.md) /dev/null`)
+	}
 	sh("grep -q ^ExecStart=/usr/bin/guesthand deb/usr/lib/systemd/system/guesthand.service")
 }

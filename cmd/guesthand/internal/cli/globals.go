@@ -5,6 +5,7 @@ package cli
 import (
 	"errors"
 	"os"
+	"strings"
 
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/config"
@@ -23,11 +24,28 @@ type Globals struct {
 	Service host.Service
 }
 
+// find returns the name of the configuration file. The program of the Debian package falls back on that package's. No
+// other copy does, so that an experiment does not reach the installed host by mistake.
+func (g *Globals) find() (string, error) {
+	file, err := config.Find(g.Config)
+	if !errors.Is(err, config.ErrNoFile) || g.InProject() != g {
+		return file, err
+	}
+	program, _ := os.Executable() // "" if it is not known
+	if root, installed := strings.CutSuffix(program, "/usr/bin/guesthand"); installed {
+		file = root + "/etc/guesthand/config.toml"
+		if _, missing := os.Stat(file); !errors.Is(missing, os.ErrNotExist) {
+			return file, nil
+		}
+	}
+	return "", err
+}
+
 // Load reads the configuration file.
 func (g *Globals) Load(envDirs ...string) (*config.Config, error) {
-	file, err := config.Find(g.Config)
+	file, err := g.find()
 	if err != nil {
-		return nil, Fail(ExitUsage, "name a file with -c FILE, or copy config.toml from the repository", err)
+		return nil, Fail(ExitUsage, "name a file with -c FILE, or write one with: guesthand init", err)
 	}
 	c, err := config.Load(file, Kinds, envDirs...)
 	if err != nil {
