@@ -100,11 +100,14 @@ func (o *order) write(name, text string) {
 	}
 }
 
-// module returns a handler with the given body. Only one that names topPlan reads a setting at its top level.
+// module returns a handler with the given body. Only one that names topPlan or topEnv reads settings at its top level.
 func (o *order) module(body string) []byte {
 	top := ""
 	if strings.Contains(body, "topPlan") {
 		top = `const topPlan = guesthand.config("plan");`
+	}
+	if strings.Contains(body, "topEnv") {
+		top = `const topEnv = { names: guesthand.attribute("env").replaceAll("\0", " "), key: guesthand.attribute("env.KEY") };`
 	}
 	return sdk.JavaScript("order.js", fmt.Appendf(nil, `%s
 const hour = 3600e3, url = %q;
