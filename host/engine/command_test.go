@@ -114,7 +114,7 @@ func TestCommandEnvironment(t *testing.T) {
 	m := load(t, e, wat(t, "command"), engine.Config{
 		Job:     "resize",
 		Values:  map[string]string{"image-quality": "85", "image.quality": "90", "nul": "a\x00b", "a=b": "x"},
-		Secrets: map[string]string{"API_KEY": "s3cret"},
+		Secrets: map[string]string{"API_KEY": "s3cret", "RAW": "\xff"},
 	})
 	in := engine.Input{
 		ID: "id-1", Job: "resize", Queue: "default", MaxAttempts: 5, EnqueuedAt: time.UnixMilli(1700000000123),
@@ -127,7 +127,8 @@ func TestCommandEnvironment(t *testing.T) {
 		"GUESTHAND_ATTEMPT=4", "GUESTHAND_FAILURES=1", "GUESTHAND_DELAYS=2", "GUESTHAND_STALLS=0",
 		"GUESTHAND_INTERRUPTIONS=0", "GUESTHAND_MAX_ATTEMPTS=5", "GUESTHAND_ENQUEUED_AT=1700000000123",
 		"GUESTHAND_HEADER_BAD=\ufffd", "GUESTHAND_HEADER_X_TAG=one", "GUESTHAND_HEADER_TRACEPARENT=00-1-2-3",
-		"GUESTHAND_CONFIG_IMAGE_QUALITY=85", "GUESTHAND_SECRET_API_KEY=s3cret",
+		"GUESTHAND_CONFIG_IMAGE_QUALITY=85", "GUESTHAND_SECRET_API_KEY=s3cret", "GUESTHAND_SECRET_RAW=\ufffd",
+		"image-quality=85", "image.quality=90", "API_KEY=s3cret",
 	}
 	got = slices.DeleteFunc(got, func(v string) bool { return strings.HasPrefix(v, "GUESTHAND_DEADLINE=") })
 	slices.Sort(got)

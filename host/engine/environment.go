@@ -79,7 +79,8 @@ func (c *Call) variable(name []byte) (value string, ok bool) {
 func (c *Call) secret(name []byte) (string, bool) {
 	value, ok := c.run.m.cfg.Secrets[string(name)]
 	if ok && c.withholds() { // to the guest, the secret only seems to be missing
-		const text = "a module gets no secrets while it starts; set secrets_at_start = true, or read this one in the handler"
+		const text = "a module cannot read secrets while it starts; " +
+			"set secrets_at_start = true, or read this one in the handler"
 		c.log(slog.LevelWarn, []byte(text), slog.String("name", string(name)))
 		return "", false
 	}

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"unicode/utf8"
 )
 
 // Go reads its whole environment when it starts, so the host cannot tell which settings a handler uses. If all of them
@@ -13,9 +14,9 @@ import (
 // EnvironmentName is the name of the whole environment among Settings. Journals store it.
 const EnvironmentName = "=environment"
 
-// IsVariable reports whether an environment can hold a name and its value.
+// IsVariable reports whether an environment can hold a name and its value. Rust panics at one that is not UTF-8.
 func IsVariable(name, value string) bool {
-	return name != "" && !strings.ContainsAny(name, "=\x00") && !strings.Contains(value, "\x00")
+	return name != "" && !strings.ContainsAny(name, "=\x00") && !strings.Contains(value, "\x00") && utf8.ValidString(value)
 }
 
 // Environment returns the handler's values as NAME=VALUE, sorted by name. t may be nil.
