@@ -2,7 +2,10 @@
 
 import io
 import os
-from collections.abc import Buffer
+
+TYPE_CHECKING = False  # importing typing would cost each message that opens the file
+if TYPE_CHECKING:
+    from _typeshed import ReadableBuffer
 
 
 class Null(io.RawIOBase):
@@ -14,8 +17,8 @@ class Null(io.RawIOBase):
     def writable(self) -> bool:
         return True
 
-    def readinto(self, buffer: Buffer) -> int:
+    def readinto(self, buffer: object) -> int:
         return 0
 
-    def write(self, data: Buffer) -> int:
+    def write(self, data: "ReadableBuffer") -> int:
         return memoryview(data).nbytes

@@ -224,6 +224,7 @@ func (b *pythonBuild) compile(m *guest.PythonModule, installed bool) ([]string, 
 	case !errors.Is(encodingErr, saved.ErrNotUTF8): // else its first lines may name its encoding to Python
 		return nil, fmt.Errorf("%s %w", m.File, encodingErr)
 	}
+	doing(b.ctx, "compiling "+m.File)
 	output, err := b.compiler.compile(b.ctx, m.File, m.Source, installed)
 	if err != nil && encodingErr != nil {
 		return nil, fmt.Errorf("%w; %s %w", err, m.File, encodingErr)
