@@ -67,7 +67,10 @@ func bodiless(res *http.Response) bool {
 	return res.Body == http.NoBody || res.Request.Method == http.MethodHead || res.StatusCode == http.StatusNotModified
 }
 
-// read reads until the body ends or is longer than most. Memory grows with what has come, not with the stated length.
+// earnest is how much a server must have sent before it gets the memory for its stated length.
+const earnest = 512 << 10
+
+// read reads until the body ends or is longer than most.
 func read(res *http.Response, r *Request, most int) ([]byte, error) {
 	body := make([]byte, 0, min(max(res.ContentLength, 0), smallBody)+bytes.MinRead)
 	for {
@@ -81,7 +84,11 @@ func read(res *http.Response, r *Request, most int) ([]byte, error) {
 		case len(body) < cap(body):
 			continue
 		}
-		size := min(max(2*len(body), min(int(res.ContentLength), 16*len(body))), most) + 1 // one more, to find the end
+		size := 2 * len(body)
+		if len(body) >= earnest {
+			size = max(size, int(res.ContentLength))
+		}
+		size = min(size, most) + 1 // one more, to find the end
 		// The old buffer stays reserved too: it takes memory until the next garbage collection.
 		if size > smallBody && !r.reserve(size) {
 			return nil, errNoMemory

@@ -309,8 +309,9 @@
       const signal = options?.signal;
       if (signal?.aborted) throw signal.reason;
       let url = request ? request.url : `${input}`;
-      if (!host.isLine(url)) url = url.replace(/[\r\n]/g, ""); // as the URL standard does
+      if (!host.isLine(url)) url = url.trim();
       const doing = normal(options?.method) + " " + url;
+      if (!host.isLine(doing)) throw new shared.HostError(doing, -5);
       if (init?.integrity) throw new TypeError("fetch does not check integrity; use crypto.subtle.digest");
       const redirect = redirectMode(options?.redirect);
       const { 0: body, 1: type } = request ? [contentOf(request), ""] : convert(init?.body);

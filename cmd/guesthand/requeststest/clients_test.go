@@ -17,7 +17,7 @@ import (
 const mib = 1 << 20
 
 func TestJavaScript(t *testing.T) {
-	s, e, wasm := newServer(t), newEngine(t), must(bundle.Script("testdata/handler.js", false)).Module()
+	s, e, wasm := newServer(t), newEngine(t), must(bundle.Script("testdata/javascript/handler.js", false)).Module()
 	h := s.start(t, e, wasm, "")
 	h.tryClients(t, "fetch", "node:http")
 	h.evaluate(t, [][2]string{
@@ -63,7 +63,7 @@ func TestJavaScript(t *testing.T) {
 }
 
 func TestPython(t *testing.T) {
-	script := guest.PythonModule{Name: "handler", File: "handler.py", Source: must(os.ReadFile("testdata/handler.py"))}
+	script := guest.PythonModule{Name: "handler", File: "handler.py", Source: must(os.ReadFile("testdata/python/handler.py"))}
 	wasm := must(guest.Python(append([]guest.PythonModule{script}, must(guest.PythonSDK())...)))
 	h := newServer(t).start(t, newEngine(t), wasm, "")
 	h.tryClients(t, "http.client")

@@ -26,7 +26,7 @@ var goLacks = []cause{
 
 const noSockets = "a handler has no sockets; for PostgreSQL, import guestdb and use the database's name with port 5432; " +
 	"for other servers, import guestnet and list them in tcp.allow; " +
-	"for net/http, set http.DefaultTransport = guesthttp.Transport{}"
+	"for net/http, import guesthttp"
 
 // Explain adds the reason to a guest's error text, if the text has the answer that the host gave for that reason, or
 // an error that misleads. why may be "".

@@ -7,9 +7,9 @@ import (
 
 func TestGoErrorsAreExplained(t *testing.T) {
 	for text, want := range map[string]string{
-		"dial tcp: lookup a.example on [::1]:53: write udp 127.0.0.1:8->[::1]:53: write: Connection reset by peer": "Transport{})",
+		"dial tcp: lookup a.example on [::1]:53: write udp 127.0.0.1:8->[::1]:53: write: Connection reset by peer": "guesthttp)",
 
-		"dial tcp 127.0.0.1:80: connect: Connection refused": "Transport{})",
+		"dial tcp 127.0.0.1:80: connect: Connection refused": "guesthttp)",
 		"dial tcp 127.0.0.1:80: connect: connection refused": "refused", // from a server
 		"unknown time zone Europe/Berlin":                    `"time/tzdata" for time zones)`,
 	} {

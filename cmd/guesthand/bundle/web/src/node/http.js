@@ -177,6 +177,10 @@ class ClientRequest extends Writable {
     });
   }
 
+  get url() {
+    return new URL(this.#origin + this.path);
+  }
+
   #obey(signal) {
     const error = () => Object.assign(coded("ABORT_ERR", "The operation was aborted"), { name: "AbortError" });
     const abort = () => this.destroy(Object.assign(error(), { cause: signal.reason }));

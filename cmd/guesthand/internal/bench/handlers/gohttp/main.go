@@ -10,10 +10,10 @@ import (
 	"time"
 
 	guesthand "github.com/guesthand/guesthand/abi/guest/go"
-	"github.com/guesthand/guesthand/abi/guest/go/guesthttp"
+	_ "github.com/guesthand/guesthand/abi/guest/go/guesthttp"
 )
 
-var client = http.Client{Transport: guesthttp.Transport{}, Timeout: 20 * time.Second}
+var client = http.Client{Timeout: 20 * time.Second}
 
 func main() {}
 

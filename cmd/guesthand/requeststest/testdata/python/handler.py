@@ -1,4 +1,4 @@
-"""The tasks of ../main_test.go. A client takes a method, a URL, headers and a body, and returns status, length and the
+"""The tasks of main_test.go. A client takes a method, a URL, headers and a body, and returns status, length and the
 pieces of the body."""
 
 import http.client

@@ -1,4 +1,4 @@
-// The tasks of ../main_test.go. send takes a method, a URL, headers and a body, and returns status, length and body.
+// The tasks of main_test.go. send takes a method, a URL, headers and a body, and returns status, length and body.
 async function text(body) {
   let all = "";
   for await (const chunk of body ?? []) all += String.fromCharCode(...chunk);

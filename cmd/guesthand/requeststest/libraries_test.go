@@ -1,0 +1,82 @@
+package requeststest_test
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/guesthand/guesthand/cmd/guesthand/bundle"
+	"github.com/guesthand/guesthand/host/engine"
+)
+
+func provided(t *testing.T, variable string) string {
+	if os.Getenv(variable) == "" {
+		t.Skip(variable + " is not set: make test-http runs this")
+	}
+	return os.Getenv(variable)
+}
+
+func TestLibrariesOfJavaScript(t *testing.T) {
+	packages, dir := provided(t, "GUESTHAND_TEST_HTTP_NPM"), t.TempDir()
+	must(0, os.CopyFS(dir, os.DirFS("testdata/javascript")))
+	must(0, os.Symlink(filepath.Join(packages, "node_modules"), filepath.Join(dir, "node_modules")))
+	h := newServer(t).start(t, newEngine(t), must(bundle.Script(filepath.Join(dir, "libraries.js"), true)).Module(), "")
+	h.tryClients(t, "axios")
+	h.evaluate(t, [][2]string{
+		{`return (await axios.put(base + "/redirect/307", "b")).data`, "PUT /echo b"},
+		{`return (await axios(base + "/packed")).data`, "plain"},
+		{`return axios(base + "/status/404").catch((e) => e.response.statusText)`, "Not Found"},
+		{`return axios(base + "/left", { timeout: 1 }).catch((e) => e.code)`, "ECONNABORTED"},
+		{`return got.post(base + "/redirect/307", { json: [1] }).text()`, "POST /echo [1]"},
+		{`return got(base + "/packed").text()`, "plain"},
+		{`return (await got(base + "/chunks/900000").buffer()).length`, "900000"},
+		{`return (await nodeFetch(base + "/redirect/302")).url`, "BASE/echo"},
+		{`return (await nodeFetch(base + "/packed")).text()`, "plain"},
+		{`return (await (await nodeFetch(base + "/chunks/900000")).arrayBuffer()).byteLength`, "900000"},
+		{`return (await createClient({ url: base }).query({ query: "SELECT 1", query_id: "q", format: "CSV" })).text()`,
+			"POST /?query_id=q SELECT 1 \nFORMAT CSV"},
+	})
+}
+
+func TestLibrariesOfPython(t *testing.T) {
+	wasm := built(t, "PYTHONPATH="+provided(t, "GUESTHAND_TEST_HTTP_PIP"),
+		"go", "run", "..", "build", "testdata/python/libraries.py", "-o", "OUT")
+	h := newServer(t).start(t, newEngine(t), must(os.ReadFile(wasm)), "")
+	h.tryClients(t, "requests", "httpx")
+	h.evaluate(t, [][2]string{
+		{`(r := requests.get(base + "/redirect/302")).url, r.history`, "('BASE/echo', [<Response [302]>])"},
+		{`requests.get(base + "/packed").text + httpx.get(base + "/packed").text`, "plainplain"},
+		{`requests.get(base + "/left", timeout=0.001)`, "!ReadTimeout"},
+		{`httpx.get(base + "/redirect/302", follow_redirects=True).url`, "BASE/echo"},
+		{`httpx.get("http://127.0.0.1:1")`, "!ConnectError"},
+		{`asyncio.run(together(base))`, "abc"},
+		{`asyncio.run(copy(base, "/file/70000000"))`, sum(file(70_000_000), -1)},
+		{`asyncio.run(httpx.AsyncClient(timeout=0.001).get(base + "/left"))`, "!ReadTimeout"},
+	})
+}
+
+// AWS's client makes its own transport. moto is an emulator.
+func TestLibrariesOfGo(t *testing.T) {
+	moto := exec.CommandContext(t.Context(), provided(t, "GUESTHAND_TEST_MOTO"), "-H", "127.0.0.1", "-p", "0")
+	moto.Env = append(os.Environ(), "AWS_EC2_METADATA_DISABLED=true")
+	talk := bufio.NewReader(must(moto.StderrPipe()))
+	must(0, moto.Start())
+	t.Cleanup(func() { moto.Wait() })
+	var s server
+	for s.url == "" {
+		_, s.url, _ = strings.Cut(strings.TrimSpace(must(talk.ReadString('\n'))), "Running on ")
+	}
+	go io.Copy(io.Discard, talk)
+	h := s.start(t, newEngine(t), goModule(t, "../testdata/database/go/objects"), fmt.Sprintf(`[config]
+AWS_ENDPOINT_URL = %q
+AWS_REGION = "us-east-1"
+AWS_ACCESS_KEY_ID = "id"
+AWS_SECRET_ACCESS_KEY = "key"
+AWS_EC2_METADATA_DISABLED = "true"`, s.url))
+	h.expect(t, engine.Input{}, "9000000 9000000 a/../ü 100% true\n")
+}
