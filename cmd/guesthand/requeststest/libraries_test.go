@@ -39,7 +39,7 @@ func TestLibrariesOfJavaScript(t *testing.T) {
 		{`return (await nodeFetch(base + "/packed")).text()`, "plain"},
 		{`return (await (await nodeFetch(base + "/chunks/900000")).arrayBuffer()).byteLength`, "900000"},
 		{`return (await createClient({ url: base }).query({ query: "SELECT 1", query_id: "q", format: "CSV" })).text()`,
-			"POST /?query_id=q SELECT 1 \nFORMAT CSV"},
+			"POST /?query_id=q&default_format=CSV SELECT 1"},
 	})
 }
 

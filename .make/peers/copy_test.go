@@ -1,0 +1,130 @@
+package peers_test
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/guesthand/guesthand/host/hosttest"
+)
+
+// TestCopyTable prints only the table of large bodies.
+func TestCopyTable(t *testing.T) {
+	if os.Getenv(outputVariable) == "" {
+		t.Skip(outputVariable + " is not set: .make/bench runs this")
+	}
+	var p page
+	copyTable(t, newHost(t), &p)
+	fmt.Print(p.String())
+}
+
+// copyTable measures handlers that pass a download on as an upload.
+func copyTable(t *testing.T, host *measuredHost, p *page) {
+	mibs := scaled(1024)
+	from, to := copyServers(t, mibs)
+	hosttest.ShareCache(t, filepath.Join(host.dir, "copy"))
+	config := host.configure("copy", fmt.Sprintf(`data = "copy"
+[handlers.copy]
+timeout = "10m"
+http = { allow = [%q, %q], allow_private = ["127.0.0.1"] }
+[brokers.b]
+driver = "memory"
+`, from, to))
+	run := func(args ...string) []byte {
+		c := exec.Command(args[0], args[1:]...)
+		c.Dir, c.Stderr = filepath.Join(host.root, "cmd/guesthand/requeststest/testdata"), os.Stderr
+		c.Env = append(os.Environ(), "GOOS=wasip1", "GOARCH=wasm", "GUESTHAND_CONFIG="+config)
+		out, err := c.Output()
+		if err != nil {
+			t.Fatalf("%s: %v\n%s", args, err, out)
+		}
+		return out
+	}
+	module := func(build ...string) string {
+		file := filepath.Join(t.TempDir(), "copy.wasm")
+		run(append(build, "-o", file)...)
+		return file
+	}
+	const peer = "a Go program with net/http"
+	g, memory := newGroup(), newGroup()
+	g.add(peer, func() float64 { return float64(mibs) / plainCopy(t, from, to).Seconds() })
+	script := module(host.binary, "build", "javascript/handler.js")
+	for _, h := range []struct{ language, client, file string }{
+		{"Go", "net/http", module("go", "build", "-C", "go", "-buildvcs=false", "-ldflags=-s -w", "-buildmode=c-shared")},
+		{"JavaScript", "fetch", script},
+		{"JavaScript", "node:http", script},
+		{"Python", "http.client", module(host.binary, "build", "python/handler.py")},
+	} {
+		name := "host, " + h.language + " with " + h.client
+		payload := fmt.Sprintf(`{"do": "copy", "client": %q, "method": "GET", "url": %q, "to": %q, "headers": {}, "body": ""}`,
+			h.client, from, to)
+		g.add(name, func() float64 {
+			var r struct {
+				Result   string
+				Duration float64 `json:"duration_ms"`
+				Memory   float64 `json:"memory_bytes"`
+			}
+			out := run(host.binary, "invoke", h.file, "--json", "--payload", payload)
+			if err := json.Unmarshal(out, &r); err != nil || r.Result != "200|" {
+				t.Fatalf("%s: %v\n%s", name, err, out)
+			}
+			memory.record(name, r.Memory/(1<<20))
+			return float64(mibs) / (r.Duration / 1000)
+		})
+	}
+	g.measure()
+	p.heading("Large bodies", fmt.Sprintf(`
+One message copies %d MiB from one server to another, both on the same machine and without TLS. The handler passes the
+body of its GET to a PUT, with the default limit of memory.`, mibs))
+	p.table("copy", "rate", "against", "rate", "ratio", "target", "the handler's memory")
+	for _, name := range g.names[1:] {
+		p.row(g, name, peer, "MiB/s", false, "at least 0.5 | "+number(memory.median(name))+" MiB")
+	}
+}
+
+// copyServers starts a server that has a file, and one that expects it.
+func copyServers(t *testing.T, mibs int) (from, to string) {
+	block := bytes.Repeat([]byte{'x'}, 1<<20)
+	source := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Length", strconv.Itoa(mibs<<20))
+		for range mibs {
+			w.Write(block)
+		}
+	}))
+	sink := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		if n, err := io.Copy(io.Discard, r.Body); err != nil || n != int64(mibs)<<20 {
+			t.Errorf("%d bytes have arrived: %v", n, err)
+		}
+	}))
+	t.Cleanup(source.Close)
+	t.Cleanup(sink.Close)
+	return source.URL, sink.URL
+}
+
+func plainCopy(t *testing.T, from, to string) time.Duration {
+	began := time.Now()
+	got, err := http.Get(from)
+	if err != nil {
+		t.Fatal(err)
+	}
+	put, err := http.NewRequest(http.MethodPut, to, got.Body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	put.ContentLength = got.ContentLength
+	answer, err := http.DefaultClient.Do(put)
+	if err != nil {
+		t.Fatal(err)
+	}
+	answer.Body.Close()
+	return time.Since(began)
+}
