@@ -68,6 +68,10 @@ test-npm: ## install popular packages from npm, and compare their results in a h
 	npm install --prefix "$$dir" --ignore-scripts --no-audit --no-fund --loglevel=error; \
 	GUESTHAND_NPM=$$dir go test -count=1 -timeout 0 -run '^TestPopularPackages$$' -v ./cmd/guesthand
 
+test-http: ## install HTTP clients from npm and PyPI, and run each of them in handlers
+	@libraries=$$(.make/libraries http) && eval "$$libraries" && \
+		go test -count=1 -timeout 45m -run '^TestLibraries' ./cmd/guesthand/requeststest
+
 test-sql: ## install database libraries from npm and PyPI, and run each of them in handlers on PostgreSQL
 	@.make/test-sql
 

@@ -62,9 +62,27 @@ func waitingHandlers(t *testing.T, host *measuredHost) []waitingHandler {
 
 // waitingTable measures handlers that wait for another server.
 func waitingTable(t *testing.T, host *measuredHost, p *page) {
+	waitingRows(t, host, p, waitingHandlers(t, host)...)
+	const most = 10_000
+	r := host.bench(max(2*most, scaled(60_000)), "--broker", "memory", "--wait", waits.String(), "--concurrency", strconv.Itoa(most), "--rate", "0")
+	p.line("With the memory broker, %s C handlers wait at the same time. The host then runs %s messages a second, and takes %s MiB.",
+		number(most), number(r.Drain.PerSecond), number(r.Drain.Memory/(1<<20)))
+}
+
+// TestNetHTTPTable prints only the rows of Go with net/http.
+func TestNetHTTPTable(t *testing.T) {
+	if os.Getenv(outputVariable) == "" {
+		t.Skip(outputVariable + " is not set: .make/bench runs this")
+	}
+	var p page
+	host := newHost(t)
+	waitingRows(t, host, &p, waitingHandler{"host, Go with net/http", host.write("gohttp.wasm", goWasm(t, "gohttp"))})
+	fmt.Print(p.String())
+}
+
+func waitingRows(t *testing.T, host *measuredHost, p *page, handlers ...waitingHandler) {
 	s := natstest.Start(t)
 	config := host.configure("waiting", fmt.Sprintf("[brokers.b]\ndriver = \"nats\"\nurl = %q\n", s.URL))
-	handlers := waitingHandlers(t, host)
 	url := slowServers(t, host, 1)[0]
 	plain := newNATSPeer(t, dialNATS(t, s.URL))
 	const peer = "a Go program with nats.go"
@@ -111,10 +129,6 @@ Fetch, as most client libraries do.`,
 	p.line("| %s | %s us | | | | |", peer, number(cpu.median(peer)))
 	p.line("| target | | at most 3 | Go 500 MB, JavaScript 300 MB | under 50 ms | Go 1 s |")
 	p.line("")
-	const most = 10_000
-	r := host.bench(max(2*most, 3*n), "--broker", "memory", "--wait", waits.String(), "--concurrency", strconv.Itoa(most), "--rate", "0")
-	p.line("With the memory broker, %s C handlers wait at the same time. The host then runs %s messages a second, and takes %s MiB.",
-		number(most), number(r.Drain.PerSecond), number(r.Drain.Memory/(1<<20)))
 }
 
 // slowServers starts n of the servers that guesthand bench --wait uses, and returns their URLs.

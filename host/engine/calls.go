@@ -33,6 +33,7 @@ type exchange struct {
 // calls is the part of a run that belongs to its calls.
 type calls struct {
 	sessions []session
+	account  *linearMemory // counts what sessions hold; they end after the run has let go of its instance
 	open     []*exchange
 	answered chan *exchange       // gets each call that had a goroutine
 	lastID   uint32               // the latest that the instance got, or 0

@@ -129,6 +129,7 @@ func (m *Module) call(c *Call, inst *instance, end *abi.End) {
 	c.run.environ = nil // that of the start may lack the secrets
 	inst.memory.refused, inst.memory.starved, inst.memory.engine = false, false, m.engine
 	c.run.instance = inst
+	c.run.account = inst.memory
 	c.run.kernel = inst.kernel
 	c.run.files = &inst.files
 	if inst.kernel != nil {

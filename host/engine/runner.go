@@ -45,8 +45,8 @@ func (r *runner) MayStream(k *capability.Kind) bool {
 }
 
 func (r *runner) GiveUpRecord(why string) { r.run.tape.GiveUp(why) }
-func (r *runner) Hold(size int) bool      { return r.run.instance.memory.holdBody(uint64(size)) }
-func (r *runner) Drop(size int)           { r.run.instance.memory.dropBody(uint64(size)) }
+func (r *runner) Hold(size int) bool      { return r.run.account.holdBody(uint64(size)) }
+func (r *runner) Drop(size int)           { r.run.account.dropBody(uint64(size)) }
 
 func (r *runner) Kept(k *capability.Kind) *any {
 	inst := r.run.instance

@@ -26,6 +26,8 @@ func TestJavaScript(t *testing.T) {
 		{`const r = await fetch(base + "/a/../b?q=Zürich#c\n"); return [r.redirected, r.url, await r.text()]`,
 			"false,BASE/b?q=Z%C3%BCrich,GET /b?q=Z%C3%BCrich "},
 		{`await fetch(new Request(base + "/redirect/302", { redirect: "error" }))`, "!the server redirects"},
+		{`const body = (await fetch(base + "/file/90000000")).body.getReader(); // the run ends in the middle of it
+			for (let n = 0; n < 1e6; ) n += (await body.read()).value.length`, "undefined"},
 		{`await fetch(base, { redirect: "no" })`, "!redirect must be"},
 		{`await fetch(base, { headers: { ":options": "raw" } })`, "!not a valid header"},
 		{`return (await fetch(base + "/packed", { headers: { "Accept-Encoding": "gzip, br" } })).text()`, "plain"},

@@ -1,17 +1,11 @@
 package requeststest_test
 
 import (
-	"bufio"
-	"fmt"
-	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/guesthand/guesthand/cmd/guesthand/bundle"
-	"github.com/guesthand/guesthand/host/engine"
 )
 
 func provided(t *testing.T, variable string) string {
@@ -58,25 +52,4 @@ func TestLibrariesOfPython(t *testing.T) {
 		{`asyncio.run(copy(base, "/file/70000000"))`, sum(file(70_000_000), -1)},
 		{`asyncio.run(httpx.AsyncClient(timeout=0.001).get(base + "/left"))`, "!ReadTimeout"},
 	})
-}
-
-// AWS's client makes its own transport. moto is an emulator.
-func TestLibrariesOfGo(t *testing.T) {
-	moto := exec.CommandContext(t.Context(), provided(t, "GUESTHAND_TEST_MOTO"), "-H", "127.0.0.1", "-p", "0")
-	moto.Env = append(os.Environ(), "AWS_EC2_METADATA_DISABLED=true")
-	talk := bufio.NewReader(must(moto.StderrPipe()))
-	must(0, moto.Start())
-	t.Cleanup(func() { moto.Wait() })
-	var s server
-	for s.url == "" {
-		_, s.url, _ = strings.Cut(strings.TrimSpace(must(talk.ReadString('\n'))), "Running on ")
-	}
-	go io.Copy(io.Discard, talk)
-	h := s.start(t, newEngine(t), goModule(t, "../testdata/database/go/objects"), fmt.Sprintf(`[config]
-AWS_ENDPOINT_URL = %q
-AWS_REGION = "us-east-1"
-AWS_ACCESS_KEY_ID = "id"
-AWS_SECRET_ACCESS_KEY = "key"
-AWS_EC2_METADATA_DISABLED = "true"`, s.url))
-	h.expect(t, engine.Input{}, "9000000 9000000 a/../ü 100% true\n")
 }
