@@ -15,7 +15,7 @@ WASI        := GOOS=wasip1 GOARCH=wasm
 # The folders with sources for WASI, testdata included, which ./... leaves out.
 WASI_DIRS = $(shell git ls-files -co --exclude-standard '*.go' | xargs grep -l '^//go:build wasip1' | xargs -r -n1 dirname | sort -u | sed 's,^,./,')
 
-.PHONY: help run build plugins guests test test-compat test-race test-long test-large test-moto test-aws test-page test-npm test-sql test-tcp race check cover bench soak soak-fleet soak-cluster soak-failover soak-durable soak-sql soak-merge release clean need-cc
+.PHONY: help run build plugins guests test test-compat test-race test-long test-large test-moto test-aws test-page test-npm test-http test-sql test-tcp race check cover bench soak soak-fleet soak-cluster soak-failover soak-durable soak-sql soak-merge release clean need-cc
 .PHONY: check-format check-vet check-wasi check-static check-tidy check-build check-guests check-tree check-api check-scripts
 
 help: ## list the targets
