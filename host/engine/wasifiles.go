@@ -34,7 +34,7 @@ func (o *filesOwner) Hold(total uint64) bool     { return o.run.files.memory.hol
 func (o *filesOwner) Refused(answer, why string) { o.run.refusal = refusal{answer, why} }
 func (o *filesOwner) Now() int64                 { return (*Call)(o).walltime() }
 
-// wasiWithFiles returns the host's functions of WASI. Those that take a descriptor pass the ones of files on to tmpfs.
+// wasiWithFiles returns the host's functions of WASI. Calls with the descriptor of a file go to tmpfs.
 func wasiWithFiles() []hostFunc {
 	all := slices.Concat(wasiFuncs, wasiEnvFuncs)
 	for _, fn := range tmpfs.PathFuncs {

@@ -15,7 +15,8 @@ import (
 
 // startBuilt starts the module that was built from file. Settings often exist only where the host runs. So if the handler
 // has none here, and its top level needs some, that is only a warning.
-func startBuilt(ctx context.Context, g *cli.Globals, e *engine.Engine, log *slog.Logger, wasm []byte, file, out string) error {
+func startBuilt(ctx context.Context, g *cli.Globals, e *engine.Engine, log *slog.Logger, wasm []byte,
+	file, out string) error {
 	doing(ctx, "starting the module")
 	cfg, hint := startConfig(g, out)
 	err := startOnce(ctx, e, wasm, cfg)

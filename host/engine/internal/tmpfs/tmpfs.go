@@ -62,7 +62,7 @@ type FS struct {
 	size    uint64
 }
 
-// node is a file or a folder. There are no links, so it has one name.
+// node is a file or a folder. It has one name, because links do not exist.
 type node struct {
 	name   string
 	parent *node // nil after its removal

@@ -43,7 +43,7 @@ var PathFuncs = []Func{
 	{"path_symlink", "iiiii", noLinks(2)},
 }
 
-// FileFuncs take a descriptor first. They are for those that IsFile accepts.
+// FileFuncs take a descriptor first, which IsFile must accept.
 var FileFuncs = []Func{
 	{"fd_read", "iiii", on(rightRead, func(c call, o *file) Errno { return c.transfer(o, &o.offset, 3, false) })},
 	{"fd_pread", "iiiIi", on(rightRead, func(c call, o *file) Errno { return c.transfer(o, &c.args[3], 4, false) })},
