@@ -92,7 +92,7 @@ def second(self, n): return [n, self.request.parent_id]`)
 		t.Errorf("the second task returned %s", run.Result)
 	}
 	s.endsAs("always", "1 retry-after/retried, 2 permanent/dead")
-	if run := s.endsAs("pickle", "1 permanent/dead"); !strings.Contains(run.Error, "serialised with pickle") {
+	if run := s.endsAs("pickle", "0 permanent/dead"); !strings.Contains(run.Error, "serialised with pickle") {
 		t.Error(run.Error)
 	}
 }

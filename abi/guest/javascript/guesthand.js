@@ -176,6 +176,7 @@
       [Symbol.for("guesthand.runtime")]: {
         connectDatabase: shared.connectDatabase, askTurn: loop.askTurn, dropTurn: loop.dropTurn,
         host, shared, Message, file: host.file,
+        afterPromise,
         whenIdle(call) { idle = call; },
         readText: host.readText, writeText: host.writeText, textSize: host.textSize, toHex: host.toHex, fromHex: host.fromHex,
       },
@@ -257,6 +258,23 @@
     failed(e);
   }
 
+  // Does what then would do on the handler's promise. A second promise would add a third to the cost of an empty run.
+  let onValue = fulfilled;
+  let onError = rejected;
+  function afterPromise(ifFulfilled, ifRejected) {
+    const step = (call) => (settled) => {
+      try {
+        const value = call(settled);
+        if (typeof value?.then === "function") host.when(value, fulfilled, rejected);
+        else fulfilled(value);
+      } catch (e) {
+        rejected(e);
+      }
+    };
+    onValue = step(ifFulfilled);
+    onError = ifRejected ? step(ifRejected) : rejected;
+  }
+
   // As in Node, a promise that has failed unnoticed is a failure, unless the script listens for unhandledRejection.
   function failUncaught() {
     for (const [promise, e] of uncaught) {
@@ -278,7 +296,7 @@
         loop.reset();
         const value = handler(message);
         pending = typeof value?.then === "function";
-        if (pending) host.when(value, fulfilled, rejected);
+        if (pending) host.when(value, onValue, onError);
         else succeeded(value);
       } catch (e) {
         failed(e);

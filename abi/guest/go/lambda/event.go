@@ -97,8 +97,11 @@ func (e *event) fill(m *guesthand.Message) error {
 	r.System["ApproximateReceiveCount"], _ = guesthand.Attribute("attempt")
 	r.System["SentTimestamp"] = sent
 	r.System["ApproximateFirstReceiveTimestamp"] = sent
-	if names := slices.DeleteFunc(m.Headers(), hostsOwn); len(names) > 0 {
-		return r.addHeaders(m, names)
+	names, _ := guesthand.Attribute("headers")
+	for name := range strings.Lines(names) {
+		if !hostsOwn(name) {
+			return r.addHeaders(m, slices.DeleteFunc(m.Headers(), hostsOwn))
+		}
 	}
 	return nil
 }

@@ -46,6 +46,29 @@ func newFunction(handler any) (*function, error) {
 	return f, nil
 }
 
+// rehearse fills the caches of reflect and encoding/json, which each fresh instance would otherwise fill again.
+func (f *function) rehearse() {
+	f.spare = newEvent(f.event)
+	t := f.value.Type()
+	zeros := make([]reflect.Value, t.NumOut())
+	for i := range zeros {
+		zeros[i] = reflect.Zero(t.Out(i))
+	}
+	double := *f
+	double.value = reflect.MakeFunc(t, func([]reflect.Value) []reflect.Value { return zeros })
+	var event reflect.Value
+	if f.event != nil {
+		event = reflect.Zero(f.event)
+	}
+	response, _ := double.call(f.base, event)
+	// Errors do not matter here. Marshal of an empty list prepares for its type, and runs none of the author's code.
+	if response != nil {
+		_, _ = json.Marshal(reflect.Zero(reflect.SliceOf(t.Out(0))).Interface())
+	}
+	_ = json.Unmarshal([]byte("{}"), new(report))
+	_, _ = json.Marshal(sqsEvent{})
+}
+
 func (f *function) handle(m *guesthand.Message) error {
 	event, err := f.eventOf(m)
 	if err != nil {
@@ -113,6 +136,8 @@ func (f *function) call(ctx context.Context, event reflect.Value) (response any,
 	return response, err
 }
 
+type report struct{ BatchItemFailures []json.RawMessage }
+
 // respond makes the response the result, unless it reports a failure. Any entry is one: Lambda retries the whole batch if
 // an entry names none of its messages.
 func respond(m *guesthand.Message, response any) error {
@@ -120,8 +145,8 @@ func respond(m *guesthand.Message, response any) error {
 	if err != nil {
 		return fmt.Errorf("encode the response: %w", err)
 	}
-	var report struct{ BatchItemFailures []json.RawMessage }
-	if text[0] == '{' && (json.Unmarshal(text, &report) != nil || len(report.BatchItemFailures) > 0) {
+	var r report
+	if text[0] == '{' && (json.Unmarshal(text, &r) != nil || len(r.BatchItemFailures) > 0) {
 		return errors.New("the handler reports the message in batchItemFailures")
 	}
 	if _, err := m.Write(text); err != nil {

@@ -100,7 +100,7 @@ func Prepare(main func(), identify Identify) {
 	}()
 	serving = <-started
 	serving.identify = identify
-	serving.spare = newEvent(serving.event)
+	serving.rehearse()
 }
 
 // Handle passes a message to the handler that [Prepare] has got. A test can give it to guesthandtest.Run.

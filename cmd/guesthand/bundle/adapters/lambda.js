@@ -93,7 +93,7 @@ function invocation(handler) {
   let message;
   /** @type {{ error?: unknown, response?: unknown, now?: boolean } | undefined} */
   let answer; // the first one that the handler gave without a promise
-  /** @type {((value?: unknown) => void) | undefined} */
+  /** @type {(() => void) | undefined} */
   let wake;
 
   /** @type {(error: unknown, response: unknown, now: boolean) => void} */
@@ -108,7 +108,8 @@ function invocation(handler) {
   /** @param {unknown} returned */
   const finish = (returned) => {
     if (answer?.error != null) throw answer.error;
-    return checked(answer?.response ?? returned);
+    const response = answer?.response ?? returned;
+    return response === undefined ? response : checked(response);
   };
 
   const record = lazy({ eventSource: "aws:sqs" }, {
@@ -139,13 +140,14 @@ function invocation(handler) {
     logStreamName: () => message.queue,
   });
 
+  runtime.afterPromise(finish);
   return (m) => {
     message = m;
     const returned = handler(event, context, callback);
-    if (typeof returned?.then === "function") return returned.then(finish);
+    if (typeof returned?.then === "function") return returned;
     if (answer?.now) return finish(returned);
     // A handler without a promise is done when its requests and timers are.
-    return new Promise((resolve) => runtime.whenIdle((wake = resolve))).then(() => finish(returned));
+    return new Promise((resolve) => runtime.whenIdle((wake = () => resolve(returned))));
   };
 }
 

@@ -1,6 +1,12 @@
 // What the adapters need of the runtime beside the SDK.
 
-/** @type {{ Message: { prototype: object }, whenIdle(call: () => void): void }} */
+/**
+ * @type {{
+ *   Message: { prototype: object },
+ *   whenIdle(call: () => void): void,
+ *   afterPromise(ifFulfilled: (value: unknown) => unknown, ifRejected?: (error: unknown) => unknown): void,
+ * }}
+ */
 export const runtime = Reflect.get(guesthand, Symbol.for("guesthand.runtime"));
 
 /**

@@ -1,6 +1,6 @@
 // Runs a queue consumer that was written for Cloudflare Workers. Its batch has one message.
 import { env, explained } from "./bindings.js";
-import { lazy, prepared, textOf } from "./runtime.js";
+import { lazy, prepared, runtime, textOf } from "./runtime.js";
 
 /** @type {unknown[]} what the run still waits for */
 const waits = [];
@@ -22,19 +22,19 @@ function body(message) {
   if (text === undefined) return message.bytes.buffer;
   if (type?.startsWith("text/plain")) return text;
   try {
-    return message.json();
-  } catch (e) {
-    if (type?.startsWith("application/json")) throw e;
-    return text;
+    return JSON.parse(text);
+  } catch {
+    // json skips a byte order mark, and its error is permanent.
+    return type?.startsWith("application/json") || text.startsWith("\ufeff") ? message.json() : text;
   }
 }
 
 /**
  * Returns the handler for one message.
- * @param {(batch: object) => any} consume
+ * @param {any} worker an object with a method queue, or a class with one
  * @returns {guesthand.Handler}
  */
-function invocation(consume) {
+function invocation(worker) {
   /** @type {guesthand.Message} */
   let message;
   /** @type {"ack" | guesthand.Outcome | undefined} */
@@ -66,21 +66,18 @@ function invocation(consume) {
     for (const e of errors) console.error("the consumer has failed after ack or retry:", e);
     return outcome();
   }
-  const finish = () => (waits.length ? drain() : outcome());
 
+  runtime.afterPromise(() => (waits.length ? drain() : verdict && outcome()), drain);
   return (m) => {
     message = m;
     try {
-      const returned = consume(batch);
-      return typeof returned?.then === "function" ? returned.then(finish, drain) : finish();
+      const returned = (typeof worker === "function" ? new worker(ctx, env) : worker).queue(batch, env, ctx);
+      return typeof returned?.then === "function" ? returned : Promise.resolve();
     } catch (e) {
-      return drain(e);
+      return Promise.reject(e);
     }
   };
 }
 
-/** @param {any} worker an object with a method queue, or a class with one */
-export default function (worker) {
-  if (typeof worker === "function") return prepared(() => invocation((batch) => new worker(ctx, env).queue(batch)));
-  return prepared(() => invocation((batch) => worker.queue(batch, env, ctx)));
-}
+/** @param {unknown} worker */
+export default (worker) => prepared(() => invocation(worker));

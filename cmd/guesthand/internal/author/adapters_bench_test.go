@@ -58,7 +58,7 @@ func BenchmarkAdapters(b *testing.B) {
 
 func compareRuns(b *testing.B, own, adapted *engine.Module) {
 	const runs = 10
-	in := message(`[[7],{},{"callbacks":null,"errbacks":null,"chain":null,"chord":null}]`, "Guesthand-Job", "job")
+	in := message(`[[7], {}, {"callbacks": null, "errbacks": null, "chain": null, "chord": null}]`, "Guesthand-Job", "job")
 	if filepath.Ext(b.Name()) == ".py" {
 		in.Headers.Set("task", "h.t")
 	}

@@ -209,6 +209,8 @@ func TestCelery(t *testing.T) {
 		{"billing.tasks.show", `[[],{},{"chain":[{}]}]`, "permanent a chain is not supported..."},
 		{"billing.tasks.show", `[[],{},{"chord":{"task":"a"}}]`, "permanent a chord is not supported..."},
 		{"billing.tasks.show", "\x80\x04", "permanent pickle is not supported..."},
+		{"billing.tasks.show", `[[1], {"a": 2}, {"callbacks": null, "errbacks": null, "chain": null, "chord": null}]`,
+			"success ((1,), {'a': 2})"},
 		{"billing.tasks.show", "[1,2]", "permanent the payload is not a task's..."},
 		{"proj.tasks.pick", `{"items":{}}`, "retry-after 6s KeyError: 0..."},
 		{"proj.tasks.pick", `{"items":[]}`, "permanent proj.tasks.pick: IndexError..."},

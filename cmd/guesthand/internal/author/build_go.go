@@ -107,17 +107,16 @@ func (b *goBuild) provideSDK(p goPackage) (sdk string, err error) {
 
 // goStart returns a file that runs main at the module's start. It imports only what the program has already.
 func goStart(sdk string, deps []string) string {
-	imports, setup, identify := fmt.Sprintf("_lambda %q\n", sdk+"/lambda"), "", "nil"
+	imports, identify := fmt.Sprintf("_lambda %q\n", sdk+"/lambda"), "nil"
 	if slices.Contains(deps, "net/http") {
-		imports += fmt.Sprintf("_http \"net/http\"\n_guesthttp %q\n", sdk+"/guesthttp")
-		setup = "_http.DefaultTransport = _guesthttp.Transport{}\n"
+		imports += fmt.Sprintf("_ %q\n", sdk+"/guesthttp")
 	}
 	if slices.Contains(deps, awsLambdaContext) {
 		imports += fmt.Sprintf("_context \"context\"\n_aws %q\n", awsLambdaContext)
 		identify = "func(ctx _context.Context, id, arn string) _context.Context {\n" +
 			"return _aws.NewContext(ctx, &_aws.LambdaContext{AwsRequestID: id, InvokedFunctionArn: arn})\n}"
 	}
-	return fmt.Sprintf("package main\nimport (\n%s)\nfunc init() {\n%s_lambda.Prepare(main, %s)\n}\n", imports, setup, identify)
+	return fmt.Sprintf("package main\nimport (\n%s)\nfunc init() { _lambda.Prepare(main, %s) }\n", imports, identify)
 }
 
 // put adds a file to the overlay.

@@ -8,7 +8,7 @@ from decimal import Decimal
 from typing import Any
 from uuid import UUID
 
-from guesthand import Message, Permanent, attribute
+from guesthand import Permanent, attribute
 
 from .canvas import INSTEAD
 from .exceptions import NotSupported
@@ -54,23 +54,35 @@ def untagged(value: dict[str, Any]) -> Any:
 
 
 encode = json.JSONEncoder(separators=(",", ":"), default=tagged).encode
+decoder = json.JSONDecoder(object_hook=untagged)
 
 
 def decode(payload: bytes) -> Any:
     try:
-        return json.loads(payload, object_hook=untagged)
+        return decoder.decode(payload.decode("utf-8").removeprefix("\ufeff"))
     except (ValueError, TypeError, KeyError, ArithmeticError) as e:
         raise Permanent(f"decode the task's arguments: {e}") from None
 
 
-def arguments(message: Message) -> tuple[list[Any], dict[str, Any]]:
+scan = json.JSONDecoder().scan_once  # type: ignore[attr-defined]
+PLAIN_END = b', {"callbacks": null, "errbacks": null, "chain": null, "chord": null}]'
+
+
+def arguments(payload: bytes) -> tuple[list[Any], dict[str, Any]]:
     """For `guesthand send` and schedules, the payload may also be empty, or an object of keyword arguments."""
-    payload = message.payload
+    if payload.endswith(PLAIN_END) and b'"__type__"' not in payload:  # most tasks; this way costs half as much
+        text = payload[:-len(PLAIN_END)] + b"]"
+        try:
+            (args, kwargs), end = scan(text.decode(), 0)
+            if end == len(text) and type(args) is list and type(kwargs) is dict:
+                return args, kwargs
+        except (ValueError, TypeError, StopIteration):
+            pass  # the general way explains it
     if not payload:
         return [], {}
     if payload[0] == 0x80:
         raise NotSupported("pickle", 'set task_serializer = "json" in the producer')
-    body = decode(payload) if b'"__type__"' in payload else message.json()
+    body = decode(payload)
     if type(body) is dict:
         return [], body
     if type(body) is not list or len(body) not in (2, 3) or type(body[0]) is not list or type(body[1]) is not dict:

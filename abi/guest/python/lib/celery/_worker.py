@@ -13,7 +13,7 @@ from . import signals, states
 from ._app import Celery, tasks
 from ._send import check_serializer
 from ._task import Request, Task, current_task
-from ._wire import arguments, decode, encode, header, seconds_until
+from ._wire import PLAIN_END, arguments, encode, header, seconds_until
 from .exceptions import Ignore, NotSupported, Reject, Retry
 from .utils.time import get_exponential_backoff_interval
 
@@ -34,7 +34,15 @@ def start() -> Callable[[Message], Any]:
         configure(task, app.conf)
         watched = signals.Signal.used or any(getattr(type(task), hook) is not Task._hook for hook in HOOKS)
         known[task.name.encode()] = task, watched
+    rehearse()
     return handle
+
+
+def rehearse() -> None:
+    """Python speeds up code that has run several times. What a message gains in this way is lost with its instance."""
+    idle = type("Idle", (Task,), {"run": staticmethod(lambda n: None)})()
+    for _ in range(20):
+        perform(idle, False, Message.__new__(Message), b"[[1], {}" + PLAIN_END)
 
 
 def configure(task: Task, conf: Any) -> None:
@@ -83,10 +91,14 @@ def handle(message: Message) -> Any:
     task, watched = known.get(read("header.task")) or find(message)
     if read("header.expires") not in (b"", -1) or read("header.eta") not in (b"", -1):
         check_times()
-    request = task.request = Request()
+    return perform(task, watched, message, _host.state_read() or _host.payload())  # a retry may have other arguments
+
+
+def perform(task: Task, watched: bool, message: Message, body: bytes) -> Any:
+    request = Request()
     request.message = message
-    state = _host.state_read()  # the arguments that a retry has replaced
-    request.args, request.kwargs = decode(state) if state else arguments(message)
+    request.args, request.kwargs = arguments(body)
+    task.request = request
     current_task.task = task
     try:
         value = run_watched(task, request) if watched else run(task, request)
