@@ -53,7 +53,7 @@ func celeryRefusal(m *amqp.Delivery) string {
 	return ""
 }
 
-// writeCelery adds what a Celery worker needs to run a message. Whoever receives it waits for its eta.
+// writeCelery adds what a Celery worker needs to run a message. The receiver waits for its eta.
 func writeCelery(p *amqp.Publishing, m drivers.Message) {
 	id := cmp.Or(textOf(p.Headers[celeryID]), m.ID)
 	p.Headers[celeryID] = id

@@ -138,8 +138,8 @@ func (f *function) call(ctx context.Context, event reflect.Value) (response any,
 
 type report struct{ BatchItemFailures []json.RawMessage }
 
-// respond makes the response the result, unless it reports a failure. Any entry is one: Lambda retries the whole batch if
-// an entry names none of its messages.
+// respond makes the response the result, unless it reports a failure. Any entry is one: Lambda retries the whole
+// batch if an entry names none of its messages.
 func respond(m *guesthand.Message, response any) error {
 	text, err := json.Marshal(response)
 	if err != nil {

@@ -90,8 +90,8 @@ var (
 	serving *function
 )
 
-// Prepare runs main until it calls [Start]. `guesthand build` adds a call to the program, so that main runs once, at the
-// module's start. Otherwise main runs with an instance's first message. identify may be nil.
+// Prepare runs main until it calls [Start]. `guesthand build` adds a call to the program, so that main runs once,
+// at the module's start. Otherwise main runs with an instance's first message. identify may be nil.
 func Prepare(main func(), identify Identify) {
 	started = make(chan *function)
 	go func() {

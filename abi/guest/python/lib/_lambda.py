@@ -41,7 +41,7 @@ def system_attributes(message: Message) -> dict[str, Any]:
 def attributes(message: Message) -> dict[str, dict[str, Any]]:
     """Returns the headers, sorted by name. In SQS, names that differ in case are different attributes."""
     types, arrays = details("types"), details("arrays")
-    found = {}
+    found: dict[str, dict[str, Any]] = {}
     for name in (message._attribute("headers") or "").split("\n"):
         if name not in ("", "Sqs-Details", "Sqs-Message-Group-Id") and not name.lower().startswith("guesthand-"):
             kind = types.get(name, "String")
@@ -146,7 +146,7 @@ class Context:
 def number(value: Any) -> float:
     """Lambda accepts a Decimal in a response, because DynamoDB's numbers are."""
     if type(value).__name__ != "Decimal":
-        raise guesthand.Permanent(f"the handler has done its work, but a {type(value).__name__} cannot be in its result")
+        raise guesthand.Permanent(f"the handler has done its work, but its result has a {type(value).__name__}")
     return float(value)
 
 

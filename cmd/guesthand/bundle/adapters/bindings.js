@@ -34,7 +34,7 @@ function namespace(name) {
   /** @type {(key: string, as?: ReadAs) => { value: unknown, metadata: unknown }} */
   function read(key, as) {
     const type = (typeof as === "string" ? as : as?.type) ?? "text";
-    if (!Object.hasOwn(readers, type)) unsupported(`the type ${type} of ${name}.get`, "use text, json or arrayBuffer")();
+    if (!Object.hasOwn(readers, type)) unsupported(`${name}.get as ${type}`, "use text, json or arrayBuffer")();
     const bytes = guesthand.kv.get(stored(key));
     if (!bytes) return { value: null, metadata: null };
     const end = bytes.indexOf(10);
@@ -78,10 +78,11 @@ const contentTypes = { json: "application/json", text: "text/plain", bytes: "app
 function producer(queue, job = queue, defaultDelay = 0) {
   /** @type {(body: unknown, options?: SendOptions) => void} */
   function send(body, { contentType = "json", delaySeconds = defaultDelay } = {}) {
-    if (!Object.hasOwn(contentTypes, contentType)) unsupported(`the content type ${contentType}`, "use json, text or bytes")();
+    if (!Object.hasOwn(contentTypes, contentType)) unsupported(`sending ${contentType}`, "use json, text or bytes")();
     if (body === undefined) throw new TypeError("the body of a message must not be undefined");
     const payload = contentType === "json" ? JSON.stringify(body) : bytesOf(body);
-    guesthand.send({ queue, job, payload, delay: 1000 * delaySeconds, headers: { "Content-Type": contentTypes[contentType] } });
+    const headers = { "Content-Type": contentTypes[contentType] };
+    guesthand.send({ queue, job, payload, headers, delay: 1000 * delaySeconds });
   }
   return {
     /** @type {(body: unknown, options?: SendOptions) => Promise<void>} */

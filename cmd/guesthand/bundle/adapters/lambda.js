@@ -77,7 +77,7 @@ function attributesSum(message) {
  */
 function checked(response) {
   const failures = response?.batchItemFailures;
-  if ((failures != null && failures.length !== 0) || (typeof response === "string" && response.includes('"itemIdentifier"'))) {
+  if (typeof response === "string" ? response.includes('"itemIdentifier"') : failures && failures.length !== 0) {
     throw guesthand.retry("the handler reports the message in batchItemFailures");
   }
   return response;
@@ -102,7 +102,8 @@ function invocation(handler) {
     if (now) wake?.();
   };
   /** @type {Callback} */
-  const callback = (error, response) => answered(error, response, error != null || !context.callbackWaitsForEmptyEventLoop);
+  const callback = (error, response) =>
+    answered(error, response, error != null || !context.callbackWaitsForEmptyEventLoop);
   /** @type {Callback} */
   const done = (error, response) => answered(error, response, true);
   /** @param {unknown} returned */

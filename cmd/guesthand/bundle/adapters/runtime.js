@@ -31,8 +31,8 @@ export function lazy(object, fields) {
 }
 
 /**
- * Returns a handler that uses a new one for each message. The first is made at the start, so that a fresh instance finds
- * its objects in the image.
+ * Returns a handler that uses a new one for each message. The first is made at the start, so that a fresh instance
+ * finds its objects in the image.
  * @param {() => guesthand.Handler} make
  * @returns {guesthand.Handler}
  */

@@ -57,7 +57,8 @@ function invocation(worker) {
   /** @param {unknown[]} errors */
   async function drain(...errors) {
     while (waits.length) {
-      for (const end of await Promise.allSettled(waits.splice(0))) if (end.status === "rejected") errors.push(end.reason);
+      const ends = await Promise.allSettled(waits.splice(0));
+      for (const end of ends) if (end.status === "rejected") errors.push(end.reason);
     }
     errors = errors.map(explained);
     // A missing permission or binding overrules an ack, because at Cloudflare the work would have been done.

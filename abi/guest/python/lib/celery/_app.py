@@ -50,7 +50,8 @@ class Celery:
     signature = Signature
 
     def __init__(self, main: str | None = None, *, broker: Any = None, backend: Any = None, include: Any = None,
-                 config_source: Any = None, namespace: str | None = None, task_cls: Any = Task, **settings: Any) -> None:
+                 config_source: Any = None, namespace: str | None = None, task_cls: Any = Task,
+                 **settings: Any) -> None:
         Celery.current = self
         self.main = main
         self.Task = named(task_cls)

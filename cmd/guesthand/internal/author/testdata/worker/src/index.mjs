@@ -9,7 +9,8 @@ const ways = {
   wait(m, env, ctx) { ctx.waitUntil(later().then(() => ctx.waitUntil(later().then(() => env.NEXT.send(m.id))))); },
   waitFails(m, env, ctx) { ctx.waitUntil(later().then(ways.fail)); },
   refused(m, env, ctx) { ctx.waitUntil(env.FORBIDDEN.send(1)); m.ack(); },
-  env: (m, env) => env.MAILS.sendBatch([{ body: [env.AWS_REGION, env.TOKEN, env.LIMITS.most, env.DEBUG] }], { delaySeconds: 2 }),
+  env: (m, env) =>
+    env.MAILS.sendBatch([{ body: [env.AWS_REGION, env.TOKEN, env.LIMITS.most, env.DEBUG] }], { delaySeconds: 2 }),
   async kv(m, { SEEN, CARTS, NEXT }) {
     const key = "k".repeat(500);
     await SEEN.put(key, "[1,\n2]", { expirationTtl: 60, metadata: { by: "me" } });
