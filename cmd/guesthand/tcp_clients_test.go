@@ -119,7 +119,9 @@ tcp.roots = "%s/cert.pem"
 				}
 			}
 			host.stop()
-			t.Log(strings.Join(host.find(10, `"WARN"`), "\n"))
+			if warned := host.find(3, "still running", "must start an instance"); len(warned) > 0 {
+				t.Errorf("the host warns: %q", warned)
+			}
 			s.replaysAlike("clients", len(tc.ports))
 			s.recordsHideLogins()
 			mails := servers.shell("cat mail/new/*")

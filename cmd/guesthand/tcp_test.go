@@ -170,8 +170,8 @@ tcp.connections = 20
 				s.awaitLoaded(job)
 				for _, tc := range cases {
 					got := s.sendAndWait(job, fmt.Sprint(tc[0], " ", peer.port))
-					if t.Logf("%s, %s: %s", job, tc[0], got); strings.Count(got, tc[1]) != 1 {
-						t.Errorf("%s, %s: want %q", job, tc[0], tc[1])
+					if strings.Count(got, tc[1]) != 1 {
+						t.Errorf("%s, %s: got %q, want %q once", job, tc[0], got, tc[1])
 					}
 				}
 			}
@@ -187,6 +187,34 @@ tcp.connections = 20
 				t.Errorf("the peer has %d notes after the replay", n)
 			}
 		})
+	}
+}
+
+// A script can connect at its top level, as clients of Redis do. Each message then gets a connection, also if instances
+// are reused. It builds without the host's configuration.
+func TestTCPAtTheTopLevel(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, tcpQueue)
+	peer := newTCPPeer(s)
+	script := fmt.Sprintf(`import net from "node:net";
+const socket = net.connect(%d, "127.0.0.1");
+const written = new Promise((resolve, reject) => socket.on("error", reject).write("note\n", (e) => e || resolve()));
+export default () => written;
+`, peer.port)
+	s.write("top.js", script)
+	s.buildFor("top.js", "top")
+	s.write("config.toml", tcpQueue+fmt.Sprintf(`[handlers.top]
+instances = "reuse"
+tcp = { allow = ["127.0.0.1:%d"], allow_private = ["127.0.0.1"] }`, peer.port))
+	s.start()
+	s.awaitLoaded("top")
+	for range 3 {
+		s.must("send", "q", "top", "--wait")
+	}
+	hosttest.Eventually(t, patience, "three connections", func() bool { return peer.notes.Load() == 3 })
+	s.write("top.js", script+"await written;")
+	if _, talk, _ := s.do("build", "top.js", "-o", "top.wasm"); !strings.Contains(talk, "connect in the handler") {
+		t.Errorf("a top level that waits for its connection: %s", talk)
 	}
 }
 

@@ -51,7 +51,7 @@ def create_default_context(*args, **named):
     return SSLContext()
 
 
-_create_default_https_context = _create_unverified_context = create_default_context
+_create_default_https_context = _create_unverified_context = _create_stdlib_context = create_default_context
 
 
 def __getattr__(name):

@@ -32,7 +32,7 @@ func lookUp(name string) (netip.Addr, error) {
 		}
 		reasons = append(reasons, err.Error())
 	}
-	return netip.Addr{}, errors.New(strings.Join(reasons, ", and without that "))
+	return netip.Addr{}, errors.New(strings.Join(reasons, "; "))
 }
 
 // nameServer is a connection on which Go's resolver speaks DNS, as over TCP.
