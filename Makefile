@@ -66,7 +66,7 @@ test-page: ## check the dashboard with axe-core from npm: in three widths, light
 test-npm: ## install popular packages from npm, and compare their results in a handler with those in Node
 	@dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; cp cmd/guesthand/testdata/javascript/npm/package.json "$$dir"; \
 	npm install --prefix "$$dir" --ignore-scripts --no-audit --no-fund --loglevel=error; \
-	GUESTHAND_NPM=$$dir go test -count=1 -timeout 0 -run '^TestPopularPackages$$' -v ./cmd/guesthand
+	. .make/moto; GUESTHAND_NPM=$$dir go test -count=1 -timeout 0 -run '^Test(PopularPackages|PlatformInNode|IntlAsInNode)$$' -v ./cmd/guesthand
 
 test-http: ## install HTTP clients from npm and PyPI, and run each of them in handlers
 	@libraries=$$(.make/libraries http) && eval "$$libraries" && \

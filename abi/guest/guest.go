@@ -6,6 +6,7 @@ import (
 	"embed"
 	"encoding/binary"
 	"iter"
+	"maps"
 	"slices"
 )
 
@@ -31,6 +32,9 @@ type Script struct {
 	Files []File
 	// Lines are in the order of their offsets. If there are none, Code is the only file.
 	Lines []Line
+	// Library has the files that the runtime evaluates at their first use, by name. Each is the text of a function
+	// with the parameters module, exports and require, compressed with DEFLATE.
+	Library map[string][]byte
 }
 
 // File is a source of a script.
@@ -46,6 +50,9 @@ type Line struct{ Offset, Number uint32 }
 func (s Script) Module() []byte {
 	wasm := appendSection(slices.Clone(runtime), scriptSection, s.Code)
 	wasm = appendSection(wasm, "guesthand.script.files", s.files())
+	for _, name := range slices.Sorted(maps.Keys(s.Library)) {
+		wasm = appendSection(wasm, "guesthand.library."+name, s.Library[name])
+	}
 	if s.Lines == nil {
 		return wasm
 	}

@@ -2,7 +2,6 @@ package main
 
 import (
 	"encoding/json"
-	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -37,6 +36,22 @@ func TestWebAPI(t *testing.T) {
 	}
 }
 
+// platform.cjs gives the same answers as in Node, which TestPlatformInNode confirms.
+func TestPlatform(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, quiet+"[handlers.script]\nstart_timeout = \"2m\"\nconfig = { TZ = \"Europe/Berlin\" }\n")
+	if got := s.result(t, "platform.cjs", string(testdata(t, "cmd/guesthand/testdata/javascript/platform.cjs"))); got != "all right" {
+		t.Error(got)
+	}
+	got := s.result(t, "unnamed.js", `export default async () => {
+		const { body } = new Response("passed on");
+		return [await new Response(body).text(), eval(atob("KDEyMzQpLnRvTG9jYWxlU3RyaW5nKCk="))].join(" ");
+	}`)
+	if got != "passed on 1,234" {
+		t.Errorf("a script that names neither streams nor toLocaleString returns %q", got)
+	}
+}
+
 // guesthand.d.ts declares the globals that exist, and no others.
 func TestGlobalsAreDeclared(t *testing.T) {
 	t.Parallel()
@@ -45,14 +60,15 @@ func TestGlobalsAreDeclared(t *testing.T) {
 	for _, m := range regexp.MustCompile(`(?m)^declare (?:class|const|function) (\w+)`).FindAllStringSubmatch(types, -1) {
 		declared = append(declared, m[1])
 	}
-	// The names in the script bring their parts of the library. Those of the language itself are removed.
-	script := fmt.Sprintf("const used = () => [%s];\n%s", strings.Join(declared, ", "), `
+	// The script names none of them. Those of the language itself are removed.
+	script := `
 const language = "Object Function Error AggregateError EvalError RangeError ReferenceError SyntaxError TypeError URIError " +
   "InternalError Array parseInt parseFloat isNaN isFinite decodeURI decodeURIComponent encodeURI encodeURIComponent escape unescape " +
   "Infinity NaN undefined Iterator Number Boolean String Math Reflect Symbol eval globalThis Date RegExp JSON Proxy Map Set WeakMap WeakSet " +
   "ArrayBuffer SharedArrayBuffer DataView Atomics BigInt Promise WeakRef FinalizationRegistry Intl __date_clock";
-export default () => used() && Object.getOwnPropertyNames(globalThis)
-  .filter((name) => !language.split(" ").includes(name) && !/^(Big)?(Int|Uint|Float)\d+(Clamped)?Array$/.test(name));`)
+export default () => Object.getOwnPropertyNames(globalThis)
+  .filter((name) => !language.split(" ").includes(name) && !/^(Big)?(Int|Uint|Float)\d+(Clamped)?Array$/.test(name))
+  .filter((name) => globalThis[name] !== undefined);`
 	s := newSite(t, quiet)
 	var exist []string
 	if err := json.Unmarshal([]byte(s.result(t, "globals.js", script)), &exist); err != nil {

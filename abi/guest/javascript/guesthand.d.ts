@@ -463,6 +463,39 @@ declare class TransformStream<I = any, O = any> {
   readonly writable: WritableStream<I>;
 }
 
+declare class TextEncoderStream {
+  readonly readable: ReadableStream<Uint8Array>;
+  readonly writable: WritableStream<string>;
+}
+declare class TextDecoderStream {
+  constructor(label?: string, options?: { fatal?: boolean; ignoreBOM?: boolean });
+  readonly readable: ReadableStream<string>;
+  readonly writable: WritableStream<Uint8Array>;
+}
+declare class ByteLengthQueuingStrategy {
+  constructor(options: { highWaterMark: number });
+  readonly highWaterMark: number;
+}
+declare class CountQueuingStrategy {
+  constructor(options: { highWaterMark: number });
+  readonly highWaterMark: number;
+}
+declare const ReadableStreamDefaultReader: new <T>(stream: ReadableStream<T>) => ReturnType<typeof stream.getReader>;
+declare const WritableStreamDefaultWriter: new <T>(stream: WritableStream<T>) => ReturnType<typeof stream.getWriter>;
+
+declare class MessageEvent extends Event {
+  readonly data: any;
+}
+declare class MessagePort extends EventTarget {
+  onmessage: ((event: MessageEvent) => void) | null;
+  postMessage(value: unknown): void;
+  close(): void;
+}
+declare class MessageChannel {
+  readonly port1: MessagePort;
+  readonly port2: MessagePort;
+}
+
 declare class TextEncoder {
   readonly encoding: "utf-8";
   encode(text?: string): Uint8Array;
@@ -552,6 +585,9 @@ declare const console: {
   groupEnd(): void;
   table(value: unknown): void;
   time(label?: string): void;
+  count(label?: string): void;
+  countReset(label?: string): void;
+  timeLog(label?: string, ...values: unknown[]): void;
   timeEnd(label?: string): void;
 };
 

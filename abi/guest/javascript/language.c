@@ -12,6 +12,12 @@ static JSValue js_set_context(JSContext *c, JSValueConst self, int argc, JSValue
 	return JS_UNDEFINED;
 }
 
+/* ---- util.types.isProxy */
+
+static JSValue js_is_proxy(JSContext *c, JSValueConst self, int argc, JSValueConst *argv) {
+	return JS_NewBool(ctx, JS_GetClassID(argv[0]) == JS_CLASS_PROXY);
+}
+
 /* ---- RegExp.$1 and the like */
 
 static void note_match(JSValueConst text, uint8_t **capture, int count) {

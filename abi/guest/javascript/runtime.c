@@ -328,7 +328,8 @@ static const JSCFunctionListEntry host_functions[] = {
 	JS_CFUNC_DEF("toHex", 3, js_to_hex), JS_CFUNC_DEF("fromHex", 1, js_from_hex),
 	JS_CFUNC_DEF("httpCancel", 1, js_http_cancel), JS_CFUNC_DEF("pending", 0, js_pending), JS_CFUNC_DEF("when", 3, js_when),
 	JS_CFUNC_MAGIC_DEF("fulfill", 2, js_settle, false), JS_CFUNC_MAGIC_DEF("reject", 2, js_settle, true),
-	JS_CFUNC_DEF("context", 0, js_context), JS_CFUNC_DEF("setContext", 1, js_set_context), JS_CFUNC_DEF("memory", 1, js_memory),
+	JS_CFUNC_DEF("context", 0, js_context), JS_CFUNC_DEF("setContext", 1, js_set_context),
+	JS_CFUNC_DEF("memory", 1, js_memory), JS_CFUNC_DEF("isProxy", 1, js_is_proxy),
 	JS_CFUNC_DEF("setZone", 1, js_set_zone), JS_CFUNC_DEF("unpack", 2, js_unpack), JS_CFUNC_DEF("file", 6, js_file),
 };
 

@@ -15,10 +15,10 @@ import (
 )
 
 // Extensions are the endings of the files that Script accepts.
-var Extensions = []string{".js", ".mjs", ".ts", ".mts"}
+var Extensions = []string{".js", ".mjs", ".cjs", ".ts", ".mts", ".cts"}
 
 // Script returns the script of a handler. It removes types without checking them. An error has a line for each
-// mistake, with its place. If a package has a version for browsers and one for Node, node selects the latter.
+// mistake, with its place. A package gets its version for Node unless that cannot work. With node it always does.
 func Script(file string, node bool) (guest.Script, error) { return LambdaScript(file, "", node) }
 
 // LambdaScript is Script for a handler that was written for AWS Lambda and has this name among the exports.
@@ -28,7 +28,7 @@ func LambdaScript(file, export string, node bool) (guest.Script, error) {
 		return guest.Script{}, err
 	}
 	dir := filepath.Dir(path)
-	npm, free, err := newPackages(dir)
+	npm, free, err := newPackages(dir, node)
 	if err != nil {
 		return guest.Script{}, err
 	}
@@ -36,7 +36,7 @@ func LambdaScript(file, export string, node bool) (guest.Script, error) {
 	builtin := &library{handler: path, adapters: newAdapters(path, export)}
 	o := options(dir, builtin, npm)
 	if node {
-		o.Platform = api.PlatformNode
+		o.MainFields = nil
 	}
 	build, failed := api.Context(o)
 	if failed != nil {
@@ -44,23 +44,24 @@ func LambdaScript(file, export string, node bool) (guest.Script, error) {
 	}
 	defer build.Dispose()
 	result := build.Rebuild()
-	for npm.avoidCloudflare() {
+	for npm.reconsider(result.Errors) {
 		result = build.Rebuild()
 	}
 	code, sourceMap, err := outputs(result)
 	if err == nil && builtin.adapters.use(code) {
 		code, sourceMap, err = outputs(build.Rebuild())
 	}
-	if err == nil && builtin.useRequire(code, npm.computedRequire()) { // it brings code that may use more globals
-		code, sourceMap, err = outputs(build.Rebuild())
-	}
-	if err == nil && builtin.use(code) {
+	if err == nil && builtin.useRequire(code, npm.computedRequire()) {
 		code, sourceMap, err = outputs(build.Rebuild())
 	}
 	if err != nil {
 		return guest.Script{}, err
 	}
-	return script(code, sourceMap)
+	s, err := script(code, sourceMap)
+	if err == nil {
+		s.Library, err = carriedBy(code)
+	}
+	return s, err
 }
 
 func options(dir string, builtin *library, npm *packages) api.BuildOptions {
@@ -72,10 +73,11 @@ func options(dir string, builtin *library, npm *packages) api.BuildOptions {
 		EntryPoints: []string{entry}, Bundle: true, Outfile: "handler.js", AbsWorkingDir: dir, LogLevel: api.LogLevelSilent,
 		Format: api.FormatESModule, Target: api.ES2023, Charset: api.CharsetUTF8, Loader: loaders,
 		Sourcemap: api.SourceMapExternal, SourcesContent: api.SourcesContentExclude,
-		// Packages have a version for browsers and workers, which uses fetch and Web Crypto instead of Node's modules.
-		Platform: api.PlatformBrowser, Conditions: []string{"workerd", "worker", "module"},
+		Platform: api.PlatformNode, MainFields: []string{"module", "main"},
 		Define: map[string]string{
 			"process.env.NODE_ENV": `"production"`, "global": "globalThis", "import.meta.url": `"file:///handler.js"`,
+			"__dirname": `"/"`, "__filename": `"/handler.js"`,
+			"import.meta.dirname": `"/"`, "import.meta.filename": `"/handler.js"`,
 		},
 		MinifySyntax: true, // drops code for development
 		Plugins:      []api.Plugin{{Name: "guesthand", Setup: builtin.setup}, {Name: "npm", Setup: npm.setup}, decoder(loaders)},

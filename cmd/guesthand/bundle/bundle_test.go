@@ -3,6 +3,7 @@ package bundle_test
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -71,68 +72,64 @@ func TestPlaces(t *testing.T) {
 	}
 }
 
-// Only the parts of the library that a script uses are added.
-func TestGlobals(t *testing.T) {
+// Every module carries the same library, so that must stay small.
+func TestSizeOfAPlainHandler(t *testing.T) {
 	t.Parallel()
-	dir := write(t, map[string]string{
-		"small.js": `export default (m) => m.text;`,
-		"url.js":   `export default (m) => new URL(m.text).host;`,
-	})
-	for name, want := range map[string]bool{"small.js": false, "url.js": true} {
-		s, err := bundle.Script(filepath.Join(dir, name), false)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if got := strings.Contains(string(s.Code), "URLSearchParams"); got != want {
-			t.Errorf("%s: URLSearchParams is there: %v", name, got)
-		}
+	s, err := bundle.Script(filepath.Join(write(t, map[string]string{"h.js": `export default (m) => m.text;`}), "h.js"), false)
+	if size := len(s.Module()); err != nil || size > 995_000 {
+		t.Errorf("%d bytes, %v", size, err)
 	}
 }
 
 func TestVersionOfPackage(t *testing.T) {
 	t.Parallel()
-	dir := write(t, map[string]string{
-		"h.js":                        `export { default } from "p";`,
-		"node_modules/p/package.json": `{ "main": "n.js", "browser": "b.js" }`,
-		"node_modules/p/n.js":         `export default () => "for Node";`,
-		"node_modules/p/b.js":         `export default () => "for browsers";`,
-	})
-	for node, want := range map[bool]string{false: "for browsers", true: "for Node"} {
-		if s, err := bundle.Script(filepath.Join(dir, "h.js"), node); err != nil || !strings.Contains(string(s.Code), want) {
-			t.Errorf("want the version %s: %v\n%s", want, err, s.Code)
+	const (
+		fields  = `"main": "n.js", "browser": { "./n.js": "./b.js", "./off.js": false, "gone": false }`
+		exports = `"exports": { "workerd": "./b.js", "default": "./n.js" }`
+		dual    = `"main": "n.js", "module": "m.js"`
+		uses    = `import "p"`
+	)
+	for name, tc := range map[string]struct {
+		handler, manifest, node, browser, project string
+		onlyNode                                  bool
+		want                                      string
+	}{
+		"fields":        {handler: uses, manifest: fields, want: "node"},
+		"conditions":    {handler: uses, manifest: exports, want: "node"},
+		"undici":        {handler: uses, manifest: exports, node: `import "undici"`, want: "web"},
+		"flag":          {handler: uses, manifest: exports, node: `import "undici"`, onlyNode: true, want: "node"},
+		"addon":         {handler: uses, manifest: fields, node: `require("./a.node")`, browser: `import "./off"; import "gone"`, want: "web"},
+		"own files":     {handler: uses, manifest: fields, node: `fs.readFileSync(__dirname + "/a")`, want: "web"},
+		"database":      {handler: uses, manifest: fields + `, "dependencies": { "pg": "8" }`, node: `import "undici"`, want: "node"},
+		"export of web": {handler: `import { a } from "p"; a()`, manifest: exports, node: `export {}`, browser: `export let a`, want: "web"},
+		"chosen":        {handler: uses, manifest: exports, project: `"guesthand": { "browser": ["p"] }`, want: "web"},
+		"imported":      {handler: uses, manifest: dual, want: "module"},
+		"also required": {handler: uses + `; require("p")`, manifest: dual, want: "node"},
+		"default":       {handler: `import p from "p"; p()`, manifest: dual, node: `exports.a = 1`, want: "node"},
+		"createRequire": {handler: uses, manifest: fields, node: `const r$1 = createRequire(import.meta.url); r$1("./off.js")`, want: "off node"},
+		"own require":   {handler: `const require = createRequire(import.meta.url); require("p")`, manifest: fields, want: "node"},
+	} {
+		dir := write(t, map[string]string{
+			"package.json":                 "{" + tc.project + "}",
+			"h.js":                         tc.handler + "; export default () => {}",
+			"node_modules/undici/index.js": "",
+			"node_modules/pg/index.js":     "",
+			"node_modules/p/package.json":  `{ "name": "p", ` + tc.manifest + "}",
+			"node_modules/p/n.js":          tc.node + `; ran("node")`,
+			"node_modules/p/b.js":          tc.browser + `; ran("web")`,
+			"node_modules/p/m.js":          `export {}; ran("module")`,
+			"node_modules/p/off.js":        `ran("off")`,
+			"node_modules/p/a.node":        "",
+		})
+		s, err := bundle.Script(filepath.Join(dir, "h.js"), tc.onlyNode)
+		var got []string
+		for _, m := range regexp.MustCompile(`\bran\("(\w+)`).FindAllStringSubmatch(string(s.Code), -1) {
+			got = append(got, m[1])
+		}
+		if err != nil || strings.Join(got, " ") != tc.want {
+			t.Errorf("%s: the script has %q, want %s: %v", name, got, tc.want, err)
 		}
 	}
-}
-
-// Packages that reach a database get their version for Node, and the others keep theirs.
-func TestPackagesWithSockets(t *testing.T) {
-	t.Parallel()
-	const orm = `{ "peerDependenciesMeta": { "pg": { "optional": true } }, "browser": { "./n.js": "./b.js", "pg": false }, "main": "n.js" }`
-	const both = `{ "exports": { "workerd": "./w.js", "default": "./n.js" } }`
-	files := map[string]string{
-		"h.js":                                `import a from "@a/socket"; import b from "web"; import c from "orm"; export default () => [a, b, c];`,
-		"node_modules/@a/socket/package.json": both,
-		"node_modules/@a/socket/w.js":         `export default async () => { try { await import("cloudflare:sockets") } catch {} };`,
-		"node_modules/@a/socket/n.js":         `export default "socket for Node";`,
-		"node_modules/web/package.json":       both,
-		"node_modules/web/w.js":               `export default "web for workers";`,
-		"node_modules/web/n.js":               `export default "web for Node";`,
-		"node_modules/orm/package.json":       orm,
-		"node_modules/orm/b.js":               `module.exports = "orm for browsers";`,
-		"node_modules/orm/n.js":               `module.exports = ["orm for Node", require("pg"), () => require("mysql")];`,
-	}
-	check := func(want ...string) {
-		t.Helper()
-		s, err := bundle.Script(filepath.Join(write(t, files), "h.js"), false)
-		for _, text := range want {
-			if err != nil || !strings.Contains(string(s.Code), text) {
-				t.Errorf("no %q: %v\n%s", text, err, s.Code)
-			}
-		}
-	}
-	check("socket for Node", "web for workers", "orm for browsers")
-	files["node_modules/pg/index.js"] = `module.exports = "the driver";`
-	check("socket for Node", "web for workers", "orm for Node", "the driver")
 }
 
 // Only a package that npm would not have installed may be missing, and only if it is imported on demand.

@@ -35,6 +35,9 @@ func decoder(more map[string]api.Loader) api.Plugin {
 		if err != nil && !(errors.Is(err, saved.ErrNotUTF8) && onlyInComments(text, loader)) {
 			return unchanged, fmt.Errorf("%s %w", filepath.Base(a.Path), err)
 		}
+		if loader == api.LoaderJS || loader == api.LoaderTS {
+			text = withPlainRequire(text)
+		}
 		if bytes.Equal(text, data) {
 			return unchanged, nil
 		}

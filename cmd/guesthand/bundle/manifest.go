@@ -2,17 +2,25 @@ package bundle
 
 import (
 	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
+
+	"github.com/guesthand/guesthand/host/saved"
 )
 
 // manifest is what the bundler needs to know of an npm package.
 type manifest struct {
-	Browser              any
-	Dependencies         map[string]any
-	PeerDependencies     map[string]any
-	PeerDependenciesMeta map[string]struct{ Optional bool }
+	Name                  string
+	Main, Module, Browser any
+	Exports               json.RawMessage
+	Dependencies          map[string]any
+	PeerDependencies      map[string]any
+	PeerDependenciesMeta  map[string]struct{ Optional bool }
 
 	dir       string
 	driverDir string // the folder of the driver, if the package can use it and it is installed
@@ -28,6 +36,55 @@ func readManifest(dir string) *manifest {
 		m.driverDir = installed(driver, dir)
 	}
 	return m
+}
+
+// hasModuleField reports whether the package has an ES module that only bundlers find.
+func (m *manifest) hasModuleField() bool { return m.Module != nil && m.Main != nil && m.Exports == nil }
+
+var platformCondition = regexp.MustCompile(`"(browser|workerd?|node)"\s*:`)
+
+// hasWebVersion reports whether the package has a version for the web that is of use. Those of database libraries
+// cannot connect.
+func (m *manifest) hasWebVersion() bool {
+	return m.driverDir == "" && (m.Browser != nil || platformCondition.Match(m.Exports))
+}
+
+// replacement returns what the version for the web uses for an import: a path, false for nothing, or nil for the same.
+func (m *manifest) replacement(path string) any {
+	replaced, _ := m.Browser.(map[string]any) // a string only replaces the main file
+	return replaced[path]
+}
+
+// leavesOut reports whether the version for the web replaces one of the package's files with nothing.
+func (m *manifest) leavesOut(file string) bool {
+	path := "." + strings.TrimSuffix(filepath.ToSlash(strings.TrimPrefix(file, m.dir)), ".js")
+	return m.replacement(path) == false || m.replacement(path+".js") == false
+}
+
+// webNames returns the packages whose version for the web the nearest package.json asks for.
+func webNames(dir string) ([]string, error) {
+	file := filepath.Join(dir, "package.json")
+	text, err := os.ReadFile(file)
+	if errors.Is(err, fs.ErrNotExist) {
+		if dir == filepath.Dir(dir) {
+			return nil, nil
+		}
+		return webNames(filepath.Dir(dir))
+	}
+	if err == nil {
+		text, err = saved.Text(text)
+	}
+	var project struct{ Guesthand struct{ Browser []string } }
+	if err == nil {
+		err = json.Unmarshal(text, &project)
+	}
+	if errors.As(err, new(*json.UnmarshalTypeError)) {
+		err = errors.New(`"guesthand" must look like { "browser": ["axios"] }`)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", file, err)
+	}
+	return project.Guesthand.Browser, nil
 }
 
 // needs reports whether npm installs the named package together with this one.

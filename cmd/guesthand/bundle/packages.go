@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"path/filepath"
 	"slices"
 	"sync"
 
@@ -15,30 +16,50 @@ const driver = "pg"
 
 // packages is a plug-in for esbuild. It resolves the imports of npm packages that were not written to be bundled:
 //
-//   - A package that needs a socket gets its version for Node. Its other versions have none, or use Cloudflare's.
+//   - A package gets the version that works in a handler: see versions.go.
 //   - A package that is required, but is neither installed nor a dependency, fails when it is required, as in Node.
 //   - A package that requires its driver by a computed name finds it.
 type packages struct {
-	node    api.PluginBuild // resolves as Node does
-	avoided map[string]bool // cloudflare as it was when the current build began
+	dir       string // of the handler
+	onlyNode  bool
+	webNames  []string // the author's choice
+	resolvers map[version]api.PluginBuild
+	versions  map[string]version // in the current build, by folder
 
-	mu         sync.Mutex // esbuild resolves in many goroutines
-	manifests  map[string]*manifest
-	cloudflare map[string]bool // folders of packages that have imported Cloudflare's sockets
+	mu        sync.Mutex // esbuild resolves in many goroutines
+	manifests map[string]*manifest
+	next      map[string]version // in the next build
 }
 
 // newPackages returns the plug-in for a handler in dir, and a function that frees it.
-func newPackages(dir string) (*packages, func(), error) {
-	p := &packages{avoided: map[string]bool{}, manifests: map[string]*manifest{}, cloudflare: map[string]bool{}}
-	// The conditions of a build hold for all its packages. So a second one, which never runs, resolves for Node.
-	resolver, failed := api.Context(api.BuildOptions{
-		AbsWorkingDir: dir, Bundle: true, Platform: api.PlatformNode, LogLevel: api.LogLevelSilent,
-		Plugins: []api.Plugin{{Name: "node", Setup: func(build api.PluginBuild) { p.node = build }}},
-	})
-	if failed != nil {
-		return nil, nil, mistakes(failed.Errors)
+func newPackages(dir string, onlyNode bool) (*packages, func(), error) {
+	names, err := webNames(dir)
+	if err != nil {
+		return nil, nil, err
 	}
-	return p, resolver.Dispose, nil
+	p := &packages{dir: dir, onlyNode: onlyNode, webNames: names, resolvers: map[version]api.PluginBuild{},
+		versions: map[string]version{}, manifests: map[string]*manifest{}, next: map[string]version{}}
+	var builds []api.BuildContext
+	free := func() {
+		for _, b := range builds {
+			b.Dispose()
+		}
+	}
+	// The conditions of a build hold for all its packages. So other builds, which never run, resolve the other versions.
+	for v, o := range map[version]api.BuildOptions{
+		nodeMain: {Platform: api.PlatformNode},
+		web:      {Platform: api.PlatformBrowser, Conditions: []string{"workerd", "worker", "module"}},
+	} {
+		o.AbsWorkingDir, o.Bundle, o.LogLevel = dir, true, api.LogLevelSilent
+		o.Plugins = []api.Plugin{{Name: "resolver", Setup: func(build api.PluginBuild) { p.resolvers[v] = build }}}
+		build, failed := api.Context(o)
+		if failed != nil {
+			free()
+			return nil, nil, mistakes(failed.Errors)
+		}
+		builds = append(builds, build)
+	}
+	return p, free, nil
 }
 
 // again marks a resolution that the plug-in has asked for itself.
@@ -56,6 +77,26 @@ func (p *packages) setup(build api.PluginBuild) {
 	build.OnResolve(api.OnResolveOptions{Filter: ".*"}, func(a api.OnResolveArgs) (api.OnResolveResult, error) {
 		return p.resolve(build, a), nil
 	})
+	build.OnLoad(api.OnLoadOptions{Filter: `node_modules.*\.[cm]?js$`, Namespace: "file"}, p.load)
+	build.OnLoad(api.OnLoadOptions{Filter: `\.node$`, Namespace: "file"}, func(a api.OnLoadArgs) (api.OnLoadResult, error) {
+		p.move(p.manifest(packageOf(a.Path)), web)
+		// Many packages catch this error, and go on in JavaScript.
+		source := fmt.Sprintf("throw new Error(%q);", filepath.Base(a.Path)+" is a native addon, which a handler cannot load")
+		return api.OnLoadResult{Contents: &source, Loader: api.LoaderJS}, nil
+	})
+	build.OnLoad(api.OnLoadOptions{Filter: ".*", Namespace: leftOut}, func(api.OnLoadArgs) (api.OnLoadResult, error) {
+		return api.OnLoadResult{Contents: new(string), Loader: api.LoaderJS}, nil
+	})
+}
+
+// leftOut is the namespace of what the version of a package for the web replaces with nothing.
+const leftOut = "left-out"
+
+// unusable are packages that need WebAssembly, or that load native addons.
+var unusable = []string{"undici", "bindings", "node-gyp-build"}
+
+func onDemand(a api.OnResolveArgs) bool {
+	return a.Kind == api.ResolveJSRequireCall || a.Kind == api.ResolveJSDynamicImport
 }
 
 // resolve returns the zero value to leave an import to esbuild.
@@ -64,16 +105,24 @@ func (p *packages) resolve(build api.PluginBuild, a api.OnResolveArgs) api.OnRes
 		return api.OnResolveResult{}
 	}
 	from, name := p.manifest(packageOf(a.Importer)), packageName(a.Path)
-	if a.Path == "cloudflare:sockets" && from != nil {
-		p.mu.Lock()
-		p.cloudflare[from.dir] = true
-		p.mu.Unlock()
+	if slices.Contains(unusable, name) && a.Kind != api.ResolveJSDynamicImport {
+		p.move(from, web)
 	}
-	forNode := p.forNode(from) || p.forNode(p.manifest(installed(name, a.ResolveDir)))
-	onDemand := a.Kind == api.ResolveJSRequireCall || a.Kind == api.ResolveJSDynamicImport
-	optional := onDemand && name != "" && from != nil && !from.needs(name)
-	if forNode {
-		build = p.node
+	target := p.manifest(installed(name, a.ResolveDir))
+	if a.Kind == api.ResolveJSRequireCall { // require expects module.exports, and the package must exist only once
+		p.move(target, nodeMain)
+	}
+	v := p.versionOf(target)
+	if p.versionOf(from) == web && (target == nil || from.replacement(name) != nil) {
+		v = web
+		if from.replacement(a.Path) == false {
+			return api.OnResolveResult{Namespace: leftOut, Path: a.Path}
+		}
+	}
+	resolver, other := p.resolvers[v]
+	optional := onDemand(a) && name != "" && from != nil && !from.needs(name)
+	if other {
+		build = resolver
 	} else if !optional {
 		return api.OnResolveResult{}
 	}
@@ -81,8 +130,10 @@ func (p *packages) resolve(build api.PluginBuild, a api.OnResolveArgs) api.OnRes
 	switch {
 	case optional && len(found.Errors) > 0:
 		return api.OnResolveResult{Path: a.Path, External: true}
-	case !forNode || len(found.Errors) > 0: // esbuild knows which errors a script catches
+	case !other || len(found.Errors) > 0: // esbuild knows which errors a script catches
 		return api.OnResolveResult{}
+	case v == web && from != nil && from.leavesOut(found.Path):
+		return api.OnResolveResult{Namespace: leftOut, Path: a.Path}
 	case found.SideEffects:
 		return api.OnResolveResult{Path: found.Path, External: found.External}
 	}
@@ -102,19 +153,6 @@ func (p *packages) manifest(dir string) *manifest {
 		p.manifests[dir] = m
 	}
 	return m
-}
-
-// forNode reports whether a package gets its version for Node. m may be nil.
-func (p *packages) forNode(m *manifest) bool {
-	return m != nil && (p.avoided[m.dir] || m.driverDir != "" && m.Browser != nil)
-}
-
-// avoidCloudflare gives the packages that have imported Cloudflare's sockets their version for Node. It reports whether
-// there is a new one, so that the script must be built again.
-func (p *packages) avoidCloudflare() bool {
-	before := len(p.avoided)
-	maps.Copy(p.avoided, p.cloudflare)
-	return len(p.avoided) > before
 }
 
 // computedRequire returns a module that lets require find the driver by a name that esbuild cannot see, or "" if no

@@ -1,9 +1,8 @@
 // Bundles each file of src for ../lib, with its npm packages but without the other files.
 import { builtinModules, createRequire } from "node:module";
-import { existsSync, mkdirSync, readFileSync, readdirSync, writeFileSync } from "node:fs";
+import { appendFileSync, existsSync, mkdirSync, readFileSync, readdirSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
-import { build } from "esbuild";
-import moment from "moment-timezone";
+import { build, transformSync } from "esbuild";
 
 const lib = "../lib";
 const sources = (dir) =>
@@ -20,35 +19,14 @@ const node = {
     );
     // Streams would get a nextTick that uses timers. It is slow, and does not run at the top level of a script.
     build.onResolve({ filter: /\/shims\/process$/ }, () => ({ path: "node:process", external: true }));
+    // It copies all built-in objects, also one that the runtime lacks and that it does not use.
+    build.onLoad({ filter: /node-inspect-extracted/ }, ({ path }) => ({
+      contents: readFileSync(path, "utf8").replace('"Atomics",', ""),
+    }));
   },
 };
 
-writeFileSync("src/zones.json", JSON.stringify(zones()));
-
-// Returns the time zones from 1970 to 2037, in the form that src/zones.js reads.
-function zones() {
-  const { zones, links } = JSON.parse(readFileSync("node_modules/moment-timezone/data/packed/latest.json", "utf8"));
-  const all = Object.fromEntries(links.map((link) => link.split("|")).map(([name, alias]) => [alias, `=${name}`]));
-  for (const packed of zones) {
-    const { name, abbrs, offsets, untils } = moment.tz.unpack(packed);
-    const kinds = [];
-    const indices = [];
-    const changes = [];
-    let last = 0;
-    for (let i = 0; i < untils.length; i++) {
-      if (untils[i] !== null && untils[i] <= 0) continue;
-      const kind = `${abbrs[i]} ${Math.round(-offsets[i]).toString(36)}`;
-      if (!kinds.includes(kind)) kinds.push(kind);
-      indices.push(kinds.indexOf(kind).toString(36));
-      const minutes = Math.round(untils[i] / 60000);
-      if (untils[i] === Infinity || minutes > Date.UTC(2038, 0) / 60000) break;
-      changes.push((minutes - last).toString(36));
-      last = minutes;
-    }
-    all[name] = `${kinds.join(" ")}|${indices.join("")}|${changes.join(" ")}`;
-  }
-  return all;
-}
+const modules = builtinModules.filter((name) => !name.startsWith("_") && !name.includes(":") && name !== "sys");
 
 const { metafile } = await build({
   entryPoints: ["src/absent.js", "src/signatures.js", ...sources("globals"), ...sources("node")],
@@ -61,7 +39,7 @@ const { metafile } = await build({
   external: ["node:*", "guesthand:*"],
   alias: { qs: "./src/qs.js" },
   plugins: [node],
-  define: { global: "globalThis" },
+  define: { global: "globalThis", "process.env.BUILTIN_MODULES": JSON.stringify(JSON.stringify(modules)) },
   minifySyntax: true,
   minifyWhitespace: true,
   legalComments: "none",
@@ -70,32 +48,25 @@ const { metafile } = await build({
   logLevel: "warning",
 });
 
-// Node's modules that need a computer around them. Their functions throw an error when they are called, because many
-// packages import them without need.
-const absent = [
-  "child_process",
-  "cluster",
-  "dgram",
-  "http2",
-  "inspector",
-  "module",
-  "readline",
-  "v8",
-  "vm",
-  "worker_threads",
-];
+// Every module carries these files. Short names make them smaller.
+for (const file of ["signatures", "globals/collator", "globals/intl"].map((name) => `${lib}/${name}.js`).filter(existsSync)) {
+  writeFileSync(file, transformSync(readFileSync(file, "utf8"), { minify: true, format: "cjs", charset: "utf8" }).code);
+}
+
+// Many packages import modules without need. So those that src lacks exist too, with Node's constants, and with
+// functions that throw an error. The modules in partial get such functions beside their own. The others do not,
+// because packages look which functions they have.
+const partial = ["async_hooks", "module", "os", "perf_hooks", "readline", "tty", "vm", "worker_threads"];
 const require = createRequire(import.meta.url);
-for (const name of absent) {
-  const functions = Object.entries(require(name))
-    .filter(([, value]) => typeof value === "function")
-    .map(([key]) => key);
+for (const name of modules) {
   const file = `${lib}/node/${name}.js`;
+  if (existsSync(file) && !partial.includes(name)) continue;
+  const all = Object.entries(require(name)).filter(([key]) => !key.startsWith("_"));
+  const functions = all.filter(([, value]) => typeof value === "function").map(([key]) => key);
+  const constants = all.filter(([key, value]) => key === "constants" || ["number", "boolean"].includes(typeof value));
+  const absent = `require("guesthand:absent")(${JSON.stringify(name)}, ${JSON.stringify(functions)})`;
   mkdirSync(dirname(file), { recursive: true });
-  const promises = ["fs", "dns"].includes(name) ? `module.exports.promises = require("node:${name}/promises");\n` : "";
-  writeFileSync(
-    file,
-    `module.exports = require("guesthand:absent")(${JSON.stringify(name)}, ${JSON.stringify(functions)});\n${promises}`,
-  );
+  appendFileSync(file, `module.exports = Object.assign(${absent}, ${JSON.stringify(Object.fromEntries(constants))}, module.exports);\n`);
 }
 
 // The licences of all packages that are part of the result.
@@ -109,4 +80,6 @@ const texts = [...packages].sort().map((dir) => {
   const file = readdirSync(dir).find((file) => /^licen[cs]e/i.test(file));
   return `${name} ${version} (${license})\n\n${file ? readFileSync(`${dir}/${file}`, "utf8").trim() : "The package has no licence file."}\n`;
 });
+texts.push("The data of Intl comes from Unicode's CLDR, under Unicode's licence (see make-plural above), and from the\n" +
+  "IANA time zone database, which is in the public domain.\n");
 writeFileSync(`${lib}/LICENSES`, texts.join(`\n${"-".repeat(80)}\n\n`));

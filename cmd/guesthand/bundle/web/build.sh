@@ -4,7 +4,7 @@ set -euo pipefail
 cd "$(dirname "$0")"
 npm install --silent --ignore-scripts --no-package-lock
 rm -rf ../lib
-node build.mjs
+node --no-warnings build.mjs
 
 # TestBuiltFromSources in docs/ compares the tree with these sums.
-find build.sh *.mjs package.json src ../lib -type f ! -path src/zones.json | LC_ALL=C sort | xargs sha256sum >SHA256SUMS
+find build.sh *.mjs package.json src ../lib -type f | LC_ALL=C sort | xargs sha256sum >SHA256SUMS

@@ -75,11 +75,11 @@ export default function () {
   equal(new Date(0).toLocaleDateString("en-US", { timeZone: "Asia/Tokyo" }), "1/1/1970");
   let error;
   try {
-    new Intl.NumberFormat("de");
+    new Intl.NumberFormat("th");
   } catch (e) {
     error = e.message;
   }
-  equal(error, "Intl has no data for de: handlers can only use en-US");
+  equal(error, "Intl has no data for th in a handler (see docs/javascript.md)");
   equal(new Intl.DateTimeFormat().resolvedOptions().timeZone, "UTC");
   if (failures.length) throw guesthand.permanent(failures.join("\n"));
   return `${checks} checks`;

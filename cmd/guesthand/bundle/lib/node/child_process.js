@@ -1,1 +1,1 @@
-module.exports = require("guesthand:absent")("child_process", ["_forkChild","ChildProcess","exec","execFile","execFileSync","execSync","fork","spawn","spawnSync"]);
+module.exports = Object.assign(require("guesthand:absent")("child_process", ["ChildProcess","exec","execFile","execFileSync","execSync","fork","spawn","spawnSync"]), {}, module.exports);

@@ -1,1 +1,1 @@
-module.exports = require("guesthand:absent")("cluster", ["Worker","setupPrimary","setupMaster","fork","disconnect"]);
+module.exports = Object.assign(require("guesthand:absent")("cluster", ["Worker","setupPrimary","setupMaster","fork","disconnect"]), {"isWorker":false,"isMaster":true,"isPrimary":true,"SCHED_NONE":1,"SCHED_RR":2,"schedulingPolicy":2}, module.exports);

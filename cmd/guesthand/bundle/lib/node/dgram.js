@@ -1,1 +1,1 @@
-module.exports = require("guesthand:absent")("dgram", ["_createSocketHandle","createSocket","Socket"]);
+module.exports = Object.assign(require("guesthand:absent")("dgram", ["createSocket","Socket"]), {}, module.exports);

@@ -1,1 +1,2 @@
-module.exports = require("guesthand:absent")("worker_threads", ["MessagePort","MessageChannel","markAsUntransferable","moveMessagePortToContext","receiveMessageOnPort","postMessageToThread","Worker","BroadcastChannel","setEnvironmentData","getEnvironmentData"]);
+module.exports={isMainThread:!0,threadId:0,parentPort:null,workerData:null,MessageChannel,MessagePort};
+module.exports = Object.assign(require("guesthand:absent")("worker_threads", ["MessagePort","MessageChannel","markAsUntransferable","moveMessagePortToContext","receiveMessageOnPort","postMessageToThread","Worker","BroadcastChannel","setEnvironmentData","getEnvironmentData"]), {"isMainThread":true,"threadId":0}, module.exports);

@@ -1,8 +1,11 @@
-// Makes a module whose functions throw an error.
+// Makes a module whose functions throw an error. Those of a module for promises reject.
 module.exports = (module, names) => {
   const absent = (name) =>
     function () {
-      throw new Error(`${module}.${name} is not available: a handler has no files, sockets or processes`);
+      const error = new Error(`${module}.${name} is not available in a handler (see docs/packages.md)`);
+      error.code = "ERR_FEATURE_UNAVAILABLE_ON_PLATFORM";
+      if (module.endsWith("/promises") && !new.target) return Promise.reject(error);
+      throw error;
     };
-  return { ...Object.fromEntries(names.map((name) => [name, absent(name)])), constants: {} };
+  return Object.fromEntries(names.map((name) => [name, absent(name)]));
 };

@@ -20,6 +20,7 @@ function read(name) {
 
 /** @param {string | symbol} name @param {string | undefined} value @returns {boolean} */
 function write(name, value) {
+  if (name === "TZ") require("./runtime.cjs").shared.require("globals/intl").setLocalZone(value ?? "");
   (names("start.withheld").includes(String(name)) ? defaults : changed).set(name, value);
   return true;
 }

@@ -1,25 +1,49 @@
-// Returns the language that a formatter uses, or throws an error.
-export function localeOf(locales) {
-  const wanted = [locales ?? []].flat().map(String);
-  const known = wanted.find((locale) => /^en(-US)?(-u-.*)?$/i.test(locale));
-  if (known || !wanted.length) return known?.replace(/-u-.*/, "") || "en-US";
-  throw new RangeError(`Intl has no data for ${wanted.join()}: handlers can only use en-US`);
+import { cs, da, de, en, es, fi, fr, id, it, ja, ko, nb, nl, pl, pt, pt_PT, ru, sv, tr, uk, zh } from "make-plural/plurals";
+import data from "./data/locales.json";
+import { lacks, wanted, withKeywords } from "./tags.ts";
+
+const plurals = { cs, da, de, en, es, fi, fr, id, it, ja, ko, nb, nl, pl, pt, "pt-PT": pt_PT, ru, sv, tr, uk, zh };
+
+// Returns the name of the data for a tag, or undefined. Another region's formats would be wrong.
+function keyOf({ language, script, region }) {
+  if (language === "no") language = "nb";
+  if (script && script !== (language === "zh" ? "Hans" : "Latn")) return undefined;
+  const key = !region || region === data.regions[language] ? language : `${language}-${region}`;
+  return Object.hasOwn(data.dates, key) ? key : undefined;
 }
 
-// What all formatters have in common.
+// Returns a part of a locale's data, which intl.mjs has written.
+export function dataOf(part, key) {
+  if (typeof data[part][key] === "string") data[part][key] = JSON.parse(data[part][key]);
+  return data[part][key];
+}
+for (const part of ["dates", "numbers"]) dataOf(part, "en"); // once for all messages
+
+// What all formatters have in common. given has the caller's options, and options those that are in effect.
 export class Formatter {
-  constructor(locales, options) {
-    this.locale = localeOf(locales);
-    this.options = options;
+  constructor(locales, options = {}) {
+    const tags = wanted(locales);
+    const tag = tags.find(new.target.keyOf) ?? (tags[0] && lacks(tags.map((tag) => tag.baseName).join()));
+    this.key = tag ? new.target.keyOf(tag) : "en";
+    this.locale = tag?.baseName ?? "en-US";
+    this.given = withKeywords(tag, options);
+    const { numberingSystem = "latn" } = this.given;
+    if (numberingSystem !== "latn") lacks(`the numberingSystem ${numberingSystem}`);
+  }
+  lacks(what) {
+    lacks(`${what} in ${this.locale}`);
+  }
+  // Returns the plural category for the digits of a number.
+  plural(digits, ordinal) {
+    return (plurals[this.key] ?? plurals[this.key.slice(0, 2)])(digits, ordinal);
   }
   resolvedOptions() {
-    return { locale: this.locale, numberingSystem: "latn", ...this.options };
+    const all = Object.entries({ locale: this.locale, ...this.options });
+    return Object.fromEntries(all.filter(([, value]) => value !== undefined));
   }
+  static keyOf = keyOf;
   static supportedLocalesOf(locales) {
-    return [locales ?? []]
-      .flat()
-      .map(String)
-      .filter((locale) => /^en(-US)?(-u-.*)?$/i.test(locale));
+    return wanted(locales).filter(this?.keyOf ?? keyOf).map((tag) => tag.baseName + tag.rest);
   }
 }
 

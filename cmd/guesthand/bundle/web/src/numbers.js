@@ -1,204 +1,194 @@
-import { Formatter, join } from "./locale.js";
+// In a shape, # stands for the number and ¤ for the currency.
+import { Formatter, dataOf, join } from "./locale.js";
+import { lacks, option } from "./tags.ts";
 
-const symbols = {
-  AUD: "A$",
-  BRL: "R$",
-  CAD: "CA$",
-  CNY: "CN¥",
-  EUR: "€",
-  GBP: "£",
-  HKD: "HK$",
-  ILS: "₪",
-  INR: "₹",
-  JPY: "¥",
-  KRW: "₩",
-  MXN: "MX$",
-  NZD: "NZ$",
-  PHP: "₱",
-  TWD: "NT$",
-  USD: "$",
-  VND: "₫",
-};
-const decimals = {
-  BHD: 3,
-  CLP: 0,
-  ISK: 0,
-  JOD: 3,
-  JPY: 0,
-  KRW: 0,
-  KWD: 3,
-  OMR: 3,
-  PYG: 0,
-  TND: 3,
-  UGX: 0,
-  VND: 0,
-  XAF: 0,
-  XOF: 0,
-};
-const scales = [
-  ["T", 12],
-  ["B", 9],
-  ["M", 6],
-  ["K", 3],
-]; // names of powers of ten
-const units = {
-  byte: "byte",
-  kilobyte: "kB",
-  megabyte: "MB",
-  gigabyte: "GB",
-  terabyte: "TB",
-  percent: "%",
-  celsius: "°C",
-  fahrenheit: "°F",
-  meter: "m",
-  kilometer: "km",
-  centimeter: "cm",
-  mile: "mi",
-  gram: "g",
-  kilogram: "kg",
-  pound: "lb",
-  liter: "L",
-  millisecond: "ms",
-  second: "sec",
-  minute: "min",
-  hour: "hr",
-  day: "day",
-  "kilometer-per-hour": "km/h",
-};
+const modes = ["ceil", "floor", "expand", "trunc", "halfCeil", "halfFloor", "halfExpand", "halfTrunc", "halfEven"];
+const increments = [1, 2, 5, 10, 20, 25, 50, 100, 200, 250, 500, 1000, 2000, 2500, 5000];
+const signs = { "-": "minusSign", "−": "minusSign", "+": "plusSign", "%": "percentSign", "¤": "currency" };
+
+function count(options, name, least, most) {
+  if (options[name] === undefined) return undefined;
+  if (!(options[name] >= least && options[name] <= most)) throw new RangeError(`${name} value is out of range.`);
+  return Math.floor(options[name]);
+}
+
+// Returns the options for digits and rounding. least and most are the style's digits behind the point.
+export function digitOptions(given, least, most, compact) {
+  const o = {
+    minimumIntegerDigits: count(given, "minimumIntegerDigits", 1, 21) ?? 1,
+    roundingIncrement: option(given, "roundingIncrement", increments, 1),
+    roundingMode: option(given, "roundingMode", modes, "halfExpand"),
+    roundingPriority: option(given, "roundingPriority", ["auto", "morePrecision", "lessPrecision"], "auto"),
+    trailingZeroDisplay: option(given, "trailingZeroDisplay", ["auto", "stripIfInteger"], "auto"),
+  };
+  const fewest = count(given, "minimumSignificantDigits", 1, 21);
+  const significant = count(given, "maximumSignificantDigits", fewest ?? 1, 21);
+  const from = count(given, "minimumFractionDigits", 0, 100);
+  const to = count(given, "maximumFractionDigits", from ?? 0, 100);
+  const both = o.roundingPriority !== "auto";
+  if (compact && !both && (fewest ?? significant ?? from ?? to) === undefined) {
+    return digitOptions({ ...o, roundingPriority: "morePrecision", maximumSignificantDigits: 2 }, 0, 0);
+  }
+  if (both || fewest || significant) [o.minimumSignificantDigits, o.maximumSignificantDigits] = [fewest ?? 1, significant ?? 21];
+  if (both || !(fewest || significant)) {
+    o.minimumFractionDigits = from ?? Math.min(least, to ?? least);
+    o.maximumFractionDigits = to ?? Math.max(o.minimumFractionDigits, o.roundingIncrement > 1 ? least : most);
+  }
+  if (o.roundingIncrement > 1 && (o.maximumSignificantDigits || o.minimumFractionDigits !== o.maximumFractionDigits)) {
+    throw new RangeError("roundingIncrement needs a fixed number of fraction digits");
+  }
+  return o;
+}
 
 export class NumberFormat extends Formatter {
-  constructor(locales, options = {}) {
-    const style = options.style || "decimal";
-    const currency = options.currency?.toUpperCase();
-    if (style === "currency" && !/^[A-Z]{3}$/.test(currency))
-      throw new TypeError("Currency code is required with currency style.");
-    if (style === "unit" && !units[options.unit])
-      throw new RangeError(`Intl has no unit ${options.unit} in handlers`);
-    const compact = options.notation === "compact";
-    const digits = style === "currency" ? (decimals[currency] ?? 2) : 0;
-    const least =
-      options.minimumFractionDigits ?? (compact ? 0 : Math.min(digits, options.maximumFractionDigits ?? digits));
-    const most =
-      options.maximumFractionDigits ??
-      Math.max(least, style === "currency" ? digits : style === "percent" || compact ? 0 : 3);
-    if (!(least >= 0 && most <= 100 && least <= most))
-      throw new RangeError("maximumFractionDigits value is out of range.");
-    super(locales, {
-      minimumIntegerDigits: 1,
-      useGrouping: true,
-      signDisplay: "auto",
-      ...options,
-      style,
-      currency,
-      minimumFractionDigits: least,
-      maximumFractionDigits: most,
-    });
-    this.short =
-      compact && options.minimumFractionDigits === undefined && options.maximumFractionDigits === undefined;
+  #data = dataOf("numbers", this.key);
+  #layout = this.#data.decimal; // the shapes without a sign, with a minus and with a plus, then two separators
+  #symbol;
+  #names; // the shapes of a unit or a currency's name, by plural category
+  #scales; // of the compact notation
+  constructor(locales, options) {
+    super(locales, options);
+    const { given } = this;
+    const first = (name, ...values) => option(given, name, values, values[0]);
+    const o = {
+      numberingSystem: "latn",
+      style: first("style", "decimal", "percent", "currency", "unit"),
+      notation: first("notation", "standard", "compact", "scientific", "engineering"),
+      signDisplay: first("signDisplay", "auto", "always", "never", "exceptZero", "negative"),
+    };
+    const compact = o.notation === "compact";
+    const { useGrouping = compact ? "min2" : "auto" } = given;
+    o.useGrouping = useGrouping === true ? "always" : !!useGrouping && option({ useGrouping }, "useGrouping", ["auto", "always", "min2"]);
+    let digits = [0, 3];
+    if (o.style === "percent") {
+      digits = [0, 0];
+      this.#layout = this.#data.percent;
+    } else if (o.style === "unit") {
+      o.unit = given.unit;
+      o.unitDisplay = first("unitDisplay", "short", "long", "narrow");
+      this.#names = dataOf("words", this.key).units[o.unit]?.[o.unitDisplay] ?? this.lacks(`the unit ${o.unit}`);
+    } else if (o.style === "currency") {
+      if (given.currency === undefined) throw new TypeError("Currency code is required with currency style.");
+      o.currency = String(given.currency).toUpperCase();
+      o.currencyDisplay = first("currencyDisplay", "symbol", "narrowSymbol", "code", "name");
+      o.currencySign = first("currencySign", "standard", "accounting");
+      digits.fill(dataOf("numbers", "en").digits[o.currency] ?? 2);
+      this.#useCurrency(o);
+    }
+    if (compact) {
+      o.compactDisplay = first("compactDisplay", "short", "long");
+      if (o.style !== "decimal" && this.key !== "en") this.lacks(`a compact ${o.style}`);
+      if (o.style === "percent") [this.#layout, this.#names] = [this.#data.decimal, { other: "#%" }];
+      if (o.currencySign === "accounting") lacks("compact accounting");
+      this.#scales = this.#data.compact[this.#symbol ? "short" : o.compactDisplay] ?? this.lacks("compactDisplay long");
+    }
+    this.options = Object.assign(o, digitOptions(given, ...digits, compact));
     this.format = (value) => join(this.formatToParts(value));
   }
 
-  // Returns the digits of a number that is not negative, after it was multiplied with a power of ten.
-  #digits(value, power) {
-    const {
-      minimumSignificantDigits: least,
-      maximumSignificantDigits: most,
-      minimumFractionDigits,
-      maximumFractionDigits,
-    } = this.options;
-    const number = decimal(value, power);
-    const whole = String(number.digits).length - number.places; // digits before the point; 0 or less for small numbers
-    if (least || most) return written(number, (most || 21) - whole, (least || 1) - whole);
-    if (this.short) return written(number, Math.max(0, 2 - whole), 0); // two digits, but never less than the whole number
-    return written(number, maximumFractionDigits, minimumFractionDigits);
+  #useCurrency({ currency, currencyDisplay: display, currencySign }) {
+    if (!/^[A-Z]{3}$/.test(currency)) throw new RangeError(`Invalid currency code : ${currency}`);
+    if (display === "name") {
+      this.#names = dataOf("words", this.key).currencies[currency] ?? this.lacks(`the name of ${currency}`);
+      return;
+    }
+    const usual = display === "narrowSymbol" ? dataOf("numbers", "en").narrowSymbol[currency] : undefined;
+    this.#symbol = this.#data[display]?.[currency] ?? usual ?? currency;
+    const layouts = (this.#data.ownMoney[currency] ?? this.#data.money).slice(currencySign === "accounting" ? 2 : 0);
+    const beside = this.#symbol.at(layouts[0][0].startsWith("#") ? 0 : -1); // a letter does not touch the number
+    this.#layout = layouts[/\p{S}/u.test(beside) ? 0 : 1];
   }
 
   formatToParts(input) {
-    const value = typeof input === "bigint" ? input : Number(input);
-    const { style, useGrouping, notation, minimumIntegerDigits, signDisplay } = this.options;
-    const amount = value < 0 ? -value : value;
-    const percent = style === "percent" ? 2 : 0;
-    const scale =
-      notation === "compact"
-        ? scales.find(([, power]) => Number(amount) >= 0.9995 * 10 ** (power - percent))
-        : undefined;
-    const parts = [];
-    if (Number.isNaN(amount)) parts.push({ type: "nan", value: "NaN" });
-    else if (amount === Infinity) parts.push({ type: "infinity", value: "∞" });
-    else {
-      const [whole, fraction] = this.#digits(amount, percent - (scale?.[1] ?? 0)).split(".");
-      const grouped = useGrouping && (notation !== "compact" || whole.length > 4);
-      const groups = whole
-        .padStart(minimumIntegerDigits, "0")
-        .replace(grouped ? /\B(?=(\d{3})+$)/g : /$^/, ",")
-        .split(",");
-      groups.forEach((group, i) =>
-        parts.push(...(i ? [{ type: "group", value: "," }] : []), { type: "integer", value: group }),
-      );
-      if (fraction) parts.push({ type: "decimal", value: "." }, { type: "fraction", value: fraction });
-    }
-    if (scale) parts.push({ type: "compact", value: scale[0] });
-    const zero = !/[1-9∞N]/.test(join(parts));
+    const { style, signDisplay } = this.options;
+    const value = Number(input);
     const negative = value < 0 || Object.is(value, -0);
-    return this.#sign(
-      this.#unit(parts),
-      negative,
-      { auto: negative, always: true, never: false, exceptZero: !zero, negative: negative && !zero }[signDisplay],
-    );
+    const number = decimal(input);
+    const odd = Number.isNaN(value) ? { type: "nan", value: this.#data.nan } : { type: "infinity", value: "∞" };
+    const { parts, text, power } = number ? this.#digits(shifted(number, style === "percent" ? 2 : 0)) : { parts: [odd] };
+    const zero = Number.isNaN(value) || Number(text) === 0;
+    const signed = { auto: negative, always: true, exceptZero: !zero, negative: negative && !zero }[signDisplay];
+    const all = [...this.#layout[!signed ? 0 : negative ? 1 : 2]].flatMap((c) =>
+      c === "#" ? parts : { type: signs[c] ?? "literal", value: c === "¤" ? this.#symbol : c });
+    if (!this.#names) return all;
+    return filled((power === 0 && this.#names[this.plural(text)]) || this.#names.other, all, style === "currency" ? style : "unit");
   }
 
-  #unit(parts) {
-    const { style, currency, currencyDisplay, unit } = this.options;
-    if (style === "percent") return [...parts, { type: "percentSign", value: "%" }];
-    if (style === "unit") {
-      const gap = /^[%°]/.test(units[unit]) ? [] : [{ type: "literal", value: " " }];
-      return [...parts, ...gap, { type: "unit", value: units[unit] }];
+  formatRange() {
+    lacks("formatRange");
+  }
+
+  // Returns the power of ten that the notation takes out of a number with a magnitude, and the shape that says so.
+  #scale(magnitude) {
+    const { notation } = this.options;
+    if (this.#scales) return this.#scales[Math.max(0, Math.min(14, magnitude))];
+    return [notation === "standard" ? 0 : notation === "scientific" ? magnitude : 3 * Math.floor(magnitude / 3)];
+  }
+
+  #digits(number) {
+    const { useGrouping, notation, minimumIntegerDigits } = this.options;
+    let [power, shape] = this.#scale(magnitude(number));
+    let text = written(shifted(number, -power), this.options);
+    if (notation !== "standard" && Number(text)) { // 999,999 becomes 1M
+      [power, shape] = this.#scale(magnitude(decimal(text)) + power);
+      text = written(shifted(number, -power), this.options);
     }
-    if (style !== "currency") return parts;
-    const symbol =
-      currencyDisplay === "code"
-        ? currency
-        : currencyDisplay === "narrowSymbol"
-          ? symbols[currency]?.slice(-1) || currency
-          : symbols[currency] || currency;
-    return [
-      { type: "currency", value: symbol },
-      ...(/[A-Z]$/.test(symbol) ? [{ type: "literal", value: "\u00a0" }] : []),
-      ...parts,
-    ];
-  }
-
-  #sign(parts, negative, shown) {
-    if (!shown) return parts;
-    if (negative && this.options.currencySign === "accounting")
-      return [{ type: "literal", value: "(" }, ...parts, { type: "literal", value: ")" }];
-    return [negative ? { type: "minusSign", value: "-" } : { type: "plusSign", value: "+" }, ...parts];
+    const [digits, fraction] = text.split(".");
+    const whole = digits.padStart(minimumIntegerDigits, "0");
+    const grouped = whole.length >= { always: 4, min2: 5, auto: this.#data.groupsFrom }[useGrouping];
+    const lakhs = this.#data.lakhs && this.options.currencySign !== "accounting";
+    const groups = grouped ? whole.split(lakhs ? /(?=(?:\d\d)*\d{3}$)/ : /(?=(?:\d{3})+$)/) : [whole];
+    const parts = groups.flatMap((value) => [{ type: "group", value: this.#layout[3] }, { type: "integer", value }]).slice(1);
+    if (fraction) parts.push({ type: "decimal", value: this.#layout[4] }, { type: "fraction", value: fraction });
+    if (!shape && notation !== "standard") {
+      parts.push({ type: "exponentSeparator", value: this.#data.exponent[0] });
+      if (power < 0) parts.push({ type: "exponentMinusSign", value: this.#data.exponent[1] });
+      parts.push({ type: "exponentInteger", value: String(Math.abs(power)) });
+    }
+    return { parts: shape ? filled(shape, parts, "compact") : parts, text, power };
   }
 }
 
-// Returns a number as digits and how many of them are behind the point. It has the digits that people see: 1.005 has
-// three places, although the nearest binary number is a little smaller.
-function decimal(value, power) {
-  if (typeof value === "bigint")
-    return { digits: value * 10n ** BigInt(Math.max(0, power)), places: Math.max(0, -power) };
-  const [mantissa, exponent] = value.toExponential().split("e");
-  const [first, rest = ""] = mantissa.split(".");
-  const places = rest.length - Number(exponent) - power;
-  return { digits: BigInt(first + rest) * 10n ** BigInt(Math.max(0, -places)), places: Math.max(0, places) };
+// Puts the parts of a number into a shape, whose words have a type.
+export function filled(shape, parts, type) {
+  const pieces = shape.split(type === "literal" ? /(#)/ : /(\s*)(#)(\s*)/).filter(Boolean);
+  return pieces.flatMap((value) => (value === "#" ? parts : { type: value.trim() ? type : "literal", value }));
 }
 
-// Rounds to at most so many places, and writes at least so many.
-function written({ digits, places }, most, least) {
-  if (places > most) {
-    const unit = 10n ** BigInt(places - most);
-    digits = ((digits + unit / 2n) / unit) * (most < 0 ? 10n ** BigInt(-most) : 1n);
-    places = Math.max(0, most);
-  }
-  const text = String(digits).padStart(places + 1, "0");
-  const fraction = text
-    .slice(text.length - places, text.length)
-    .replace(/0+$/, "")
-    .padEnd(Math.max(0, least), "0");
+// Returns a number as digits and how many of them are behind the point, or undefined if it is not finite. It has the
+// digits that people see: 1.005 has three places, although the nearest binary number is a little smaller.
+export function decimal(value) {
+  const exact = typeof value === "bigint" || (typeof value === "string" && /^-?\d+(\.\d+)?$/.test(value));
+  if (!exact && !Number.isFinite(Number(value))) return undefined;
+  const [mantissa, exponent = 0] = String(exact ? value : Number(value)).split("e");
+  const [first, rest = ""] = mantissa.replace("-", "").split(".");
+  return { digits: BigInt(first + rest), places: rest.length - Number(exponent), negative: mantissa[0] === "-" };
+}
+
+const shifted = (number, power) => (power ? { ...number, places: number.places - power } : number);
+const magnitude = ({ digits, places }) => (digits ? String(digits).length - places - 1 : 0);
+
+function rounded({ digits, places, negative }, to, { roundingMode, roundingIncrement }) {
+  if (places < to) digits *= 10n ** BigInt(to - places);
+  const unit = 10n ** BigInt(Math.max(0, places - to)) * BigInt(roundingIncrement);
+  const [steps, rest] = [digits / unit, digits % unit];
+  const direction = roundingMode.replace("half", "").toLowerCase();
+  const away = { ceil: !negative, floor: negative, expand: true, even: steps % 2n === 1n }[direction];
+  const up = roundingMode.startsWith("half") && 2n * rest !== unit ? 2n * rest > unit : rest && away;
+  return { digits: (up ? steps + 1n : steps) * BigInt(roundingIncrement), places: to };
+}
+
+// Rounds a number as the options say, and returns its digits with a point.
+export function written(number, o) {
+  const significant = o.maximumSignificantDigits - magnitude(number) - 1; // as places
+  const bySignificant = o.roundingPriority === "auto"
+    ? o.maximumSignificantDigits
+    : significant >= o.maximumFractionDigits === (o.roundingPriority === "morePrecision");
+  const result = rounded(number, bySignificant ? significant : o.maximumFractionDigits, o);
+  const least = bySignificant ? o.minimumSignificantDigits - magnitude(result) - 1 : o.minimumFractionDigits;
+  const places = Math.max(0, result.places);
+  const text = (result.digits + "0".repeat(places - result.places)).padStart(places + 1, "0");
   const whole = text.slice(0, text.length - places);
-  return fraction ? `${whole}.${fraction}` : whole;
+  const fraction = text.slice(whole.length).replace(/0+$/, "");
+  return fraction || (least > 0 && o.trailingZeroDisplay === "auto") ? `${whole}.${fraction.padEnd(least, "0")}` : whole;
 }

@@ -65,6 +65,9 @@ class FormData {
   #entries = [];
   append(name, value, filename) {
     const isFile = value instanceof Blob;
+    if (!isFile && (filename !== undefined || typeof value?.arrayBuffer === "function")) {
+      throw new TypeError(`FormData needs the file ${name} as a global Blob or File`);
+    }
     const file =
       isFile && (!(value instanceof File) || filename !== undefined)
         ? new File([value], filename ?? "blob", { type: value.type })
@@ -72,20 +75,22 @@ class FormData {
     this.#entries.push([String(name), isFile ? file : String(value)]);
   }
   set(name, value, filename) {
+    const at = this.#entries.findIndex(([key]) => key === String(name));
     this.delete(name);
     this.append(name, value, filename);
+    if (at >= 0) this.#entries.splice(at, 0, this.#entries.pop());
   }
   delete(name) {
-    this.#entries = this.#entries.filter(([key]) => key !== name);
+    this.#entries = this.#entries.filter(([key]) => key !== String(name));
   }
   get(name) {
     return this.getAll(name)[0] ?? null;
   }
   getAll(name) {
-    return this.#entries.filter(([key]) => key === name).map(([, value]) => value);
+    return this.#entries.filter(([key]) => key === String(name)).map(([, value]) => value);
   }
   has(name) {
-    return this.#entries.some(([key]) => key === name);
+    return this.#entries.some(([key]) => key === String(name));
   }
   forEach(call, self) {
     for (const [name, value] of this) call.call(self, value, name, this);
@@ -135,7 +140,8 @@ class FormData {
     for (;;) {
       const start = text.indexOf("\r\n\r\n", at);
       const end = text.indexOf(`\r\n--${boundary}`, start);
-      if (start < 0 || end < 0) return form;
+      if (at >= 0 && text.startsWith(`--${boundary}--`, at)) return form;
+      if (start < 0 || end < 0) throw new TypeError("the form is incomplete");
       const head = new TextDecoder().decode(bytes.subarray(at, start));
       const name = / name="([^"]*)"/i.exec(head)?.[1] ?? "";
       const filename = / filename="([^"]*)"/i.exec(head)?.[1];

@@ -1,46 +1,66 @@
-// A value for the functions that run inside run. It does not follow await, because the engine has no hook for that.
+// The runtime's context follows await, then and timers. Here it is a Map from storages to stores, which never changes.
+const { context, setContext } = require("../runtime.cjs").host;
+
+function within(stores, call, self, args) {
+  const outer = context();
+  setContext(stores);
+  try {
+    return Reflect.apply(call, self, args);
+  } finally {
+    setContext(outer);
+  }
+}
+
 class AsyncLocalStorage {
-  #value;
+  #key = {};
+  #default;
+  constructor(options) {
+    this.#default = options?.defaultValue;
+  }
+  #with(store) {
+    return new Map(context() || []).set(this.#key, store);
+  }
   getStore() {
-    return this.#value;
+    const stores = context();
+    return stores && stores.has(this.#key) ? stores.get(this.#key) : this.#default;
   }
-  enterWith(value) {
-    this.#value = value;
+  enterWith(store) {
+    setContext(this.#with(store));
   }
-  run(value, call, ...args) {
-    const before = this.#value;
-    this.#value = value;
-    const restore = () => {
-      this.#value = before;
-    };
-    let result;
-    try {
-      result = call(...args);
-    } catch (e) {
-      restore();
-      throw e;
-    }
-    if (result instanceof Promise) return result.finally(restore);
-    restore();
-    return result;
+  run(store, call, ...args) {
+    return within(this.#with(store), call, null, args);
   }
   exit(call, ...args) {
     return this.run(undefined, call, ...args);
   }
   disable() {
-    this.#value = undefined;
+    this.#key = {};
+  }
+  static bind(call) {
+    return AsyncResource.bind(call);
+  }
+  static snapshot() {
+    return AsyncResource.bind((call, ...args) => call(...args));
   }
 }
 
 class AsyncResource {
+  #stores = context();
   constructor(type) {
     this.type = type;
   }
   runInAsyncScope(call, self, ...args) {
-    return call.apply(self, args);
+    return within(this.#stores, call, self, args);
   }
-  static bind(call) {
-    return call;
+  bind(call, self) {
+    const stores = this.#stores;
+    const bound = function (...args) {
+      return within(stores, call, self ?? this, args);
+    };
+    return Object.defineProperty(bound, "length", { value: call.length });
+  }
+  static bind(call, type, self) {
+    return new AsyncResource(type).bind(call, self);
   }
   emitDestroy() {
     return this;

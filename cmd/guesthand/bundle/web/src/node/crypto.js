@@ -23,6 +23,11 @@ class Digest {
     this.#data.push(Buffer.from(bytes(data, encoding)));
     return this;
   }
+  copy() {
+    const copy = new Digest(this.#compute);
+    copy.#data = [...this.#data];
+    return copy;
+  }
   digest(encoding) {
     const result = this.#compute(Buffer.concat(this.#data));
     this.#compute = () => {

@@ -1,6 +1,7 @@
 // Node's global object process, as far as a handler can have it.
 
 const env = require("../environment.cjs");
+const { host, shared } = require("../runtime.cjs");
 
 const hrtime = (earlier) => {
   const ns = hrtime.bigint() - (earlier ? BigInt(earlier[0]) * 1_000_000_000n + BigInt(earlier[1]) : 0n);
@@ -8,21 +9,61 @@ const hrtime = (earlier) => {
 };
 hrtime.bigint = () => BigInt(Math.round(performance.now() * 1e6));
 
-const none = () => process; // there are no events: nothing calls a listener
-const stream = (log) => ({
-  write: (text) => {
-    log(String(text).trimEnd());
+// Returns an object with the methods of an EventEmitter. node:events is too large for every module to carry.
+function emitter() {
+  let all = []; // {name, call, once}
+  const adding = (once, first) =>
+    function (name, call) {
+      all = all.toSpliced(first ? 0 : all.length, 0, { name, call, once });
+      return this;
+    };
+  function off(name, call) {
+    all = all.filter((l) => (name ?? l.name) !== l.name || (call ?? l.call) !== l.call);
+    return this;
+  }
+  const listeners = (name) => all.filter((l) => l.name === name).map((l) => l.call);
+  return {
+    on: adding(false), addListener: adding(false), once: adding(true),
+    prependListener: adding(false, true), prependOnceListener: adding(true, true),
+    off, removeListener: off, removeAllListeners: off, listeners,
+    listenerCount: (name) => listeners(name).length,
+    getMaxListeners: () => 0, // there is no limit
+    setMaxListeners() {
+      return this;
+    },
+    emit(name, ...args) {
+      const calls = listeners(name);
+      all = all.filter((l) => l.name !== name || !l.once);
+      for (const call of calls) call.apply(this, args);
+      return calls.length > 0;
+    },
+  };
+}
+
+const stream = (fd, log) => ({
+  ...emitter(),
+  fd,
+  write(text, ...rest) {
+    log((ArrayBuffer.isView(text) ? host.text(text) : String(text)).trimEnd());
+    if (typeof rest.at(-1) === "function") process.nextTick(rest.at(-1));
     return true;
   },
   isTTY: false,
-  on: none,
-  once: none,
+  writable: true,
 });
 
+function memoryUsage() {
+  const all = host.memory(true);
+  return { rss: all, heapTotal: all, heapUsed: host.memory(false), external: 0, arrayBuffers: 0 };
+}
+
 const process = {
+  ...emitter(),
+  [Symbol.toStringTag]: "process",
+  memoryUsage,
   env,
   hrtime,
-  argv: ["guesthand"],
+  argv: ["/guesthand", "/handler.js"],
   execArgv: [],
   pid: 1,
   platform: "linux",
@@ -30,12 +71,13 @@ const process = {
   title: "guesthand",
   version: "v20.0.0",
   versions: { node: "20.0.0" },
-  release: { name: "guesthand" },
-  browser: true,
+  release: { name: "node" },
+  features: {},
+  execPath: "/guesthand",
   exitCode: undefined,
-  stdout: stream(console.log),
-  stderr: stream(console.error),
-  nextTick: (call, ...args) => queueMicrotask(() => call(...args)),
+  stdout: stream(1, console.log),
+  stderr: stream(2, console.error),
+  nextTick: shared.loop.nextTick,
   cwd: () => "/",
   chdir: () => {
     throw new Error("process.chdir is not available: use absolute paths, such as /tmp/NAME");
@@ -46,15 +88,7 @@ const process = {
   exit: (code) => {
     throw new Error(`process.exit(${code ?? ""}): a handler ends when it returns`);
   },
-  on: none,
-  once: none,
-  off: none,
-  addListener: none,
-  removeListener: none,
-  removeAllListeners: none,
-  emit: () => false,
-  listeners: () => [],
-  listenerCount: () => 0,
 };
+shared.emit = process.emit.bind(process); // the runtime emits only unhandledRejection
 
 module.exports = process;

@@ -1,16 +1,40 @@
 const util = require("util/");
+const timers = require("node:timers/promises");
+const { isProxy } = require("../runtime.cjs").host;
+
+// Node's own code. The npm package util shows a Map as {}. Few scripts call these functions, so they load it late.
+const node = () => require("node-inspect-extracted");
+const inspect = (...args) => node().inspect(...args);
+inspect.custom = Symbol.for("nodejs.util.inspect.custom");
+for (const name of ["colors", "styles", "defaultOptions"]) {
+  Object.defineProperty(inspect, name, { get: () => node().inspect[name], set: (v) => (node().inspect[name] = v) });
+}
+
+function promisify(call) {
+  if (call === setTimeout) return timers.setTimeout;
+  if (call === setImmediate) return timers.setImmediate;
+  return call?.[promisify.custom] ?? util.promisify(call);
+}
+promisify.custom = Symbol.for("nodejs.util.promisify.custom");
+
+const tagged = (tag) => (value) => Object.prototype.toString.call(value) === `[object ${tag}]`;
 
 module.exports = {
   ...util,
   TextEncoder,
   TextDecoder,
-  isDeepStrictEqual(a, b) {
-    try {
-      require("node:assert").deepStrictEqual(a, b);
-      return true;
-    } catch (e) {
-      return false;
-    }
+  inspect,
+  promisify,
+  types: { ...util.types, isProxy, isKeyObject: tagged("KeyObject"), isCryptoKey: (value) => value instanceof CryptoKey },
+  format: (...args) => node().format(...args),
+  formatWithOptions: (...args) => node().formatWithOptions(...args),
+  // The npm package replaces the prototype, and so loses the methods that it has already.
+  inherits(type, base) {
+    Object.defineProperty(type, "super_", { value: base, configurable: true, writable: true });
+    Object.setPrototypeOf(type.prototype, base.prototype);
   },
-  stripVTControlCharacters: (text) => text.replace(/\x1b\[[0-?]*[ -/]*[@-~]/g, ""),
+  isDeepStrictEqual: (a, b) => require("assert/build/internal/util/comparisons.js").isDeepStrictEqual(a, b),
+  stripVTControlCharacters: (text) => node().stripVTControlCharacters(text),
+  styleText: (style, text) => text, // as in Node when the output is not a terminal
+  toUSVString: (text) => `${text}`.toWellFormed(),
 };

@@ -1,1 +1,1 @@
-module.exports = require("web-streams-polyfill");
+module.exports = { ...require("guesthand:globals/streams") };

@@ -1,3 +1,24 @@
-const wait = (ms, value) => new Promise((resolve) => setTimeout(resolve, ms, value));
+const aborted = require("../../aborted.cjs");
 
-module.exports = { setTimeout: wait, setImmediate: (value) => wait(0, value), scheduler: { wait } };
+const wait = (ms, value, { signal } = {}) =>
+  new Promise((resolve, reject) => {
+    if (signal?.aborted) throw aborted(signal);
+    const abort = () => {
+      clearTimeout(timer);
+      reject(aborted(signal));
+    };
+    const timer = setTimeout(() => {
+      signal?.removeEventListener("abort", abort);
+      resolve(value);
+    }, ms);
+    signal?.addEventListener("abort", abort);
+  });
+
+module.exports = {
+  setTimeout: wait,
+  setImmediate: (value, options) => wait(0, value, options),
+  async *setInterval(ms = 1, value, options) {
+    for (let at = Date.now() + ms; ; at += ms) yield wait(at - Date.now(), value, options);
+  },
+  scheduler: { wait: (ms, options) => wait(ms, undefined, options), yield: () => wait(0) },
+};

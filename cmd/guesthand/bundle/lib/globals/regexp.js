@@ -1,1 +1,0 @@
-var{exec}=RegExp.prototype,last=[];Object.defineProperty(RegExp.prototype,"exec",{value:{exec(text){let match=exec.call(this,text);return match&&(last=match),match}}.exec,configurable:!0,writable:!0});for(let i=1;i<=9;i++)Object.defineProperty(RegExp,`$${i}`,{get:()=>last[i]??"",configurable:!0});

@@ -1,0 +1,1 @@
+module.exports = Object.assign(require("guesthand:absent")("domain", ["Domain","createDomain","create"]), {}, module.exports);

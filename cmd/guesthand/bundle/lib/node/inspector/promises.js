@@ -1,0 +1,1 @@
+module.exports = Object.assign(require("guesthand:absent")("inspector/promises", ["open","close","url","waitForDebugger","Session"]), {}, module.exports);

@@ -1,0 +1,1 @@
+module.exports = Object.assign(require("guesthand:absent")("trace_events", ["createTracing","getEnabledCategories"]), {}, module.exports);

@@ -1,0 +1,1 @@
+module.exports = Object.assign(require("guesthand:absent")("wasi", ["WASI"]), {}, module.exports);
