@@ -53,7 +53,7 @@ var databaseHandlers = []databaseHandler{
 	{"Python, SQLAlchemy", "sqlalchemy", "with_sqlalchemy.py", 50, "", ""},
 }
 
-// sources is a folder of testdata with handlers. The variables name the folders that .make/libraries has filled for them.
+// sources is a folder of testdata with handlers. The variables name the folders with their libraries.
 type sources struct{ folder, npmVariable, pipVariable string }
 
 var databaseSources = sources{"database", "GUESTHAND_TEST_SQL_NPM", "GUESTHAND_TEST_SQL_PIP"}
@@ -264,7 +264,8 @@ func (s sources) build(t *testing.T, host *measuredHost, handlers []databaseHand
 		c := host.command(dir, "build", h.source, "-o", out)
 		c.Env = append(c.Env, "PYTHONPATH="+os.Getenv(s.pipVariable))
 		if filepath.Ext(h.source) == "" {
-			c = exec.Command("go", "build", "-buildvcs=false", "-buildmode=c-shared", "-o", out, "./testdata/"+s.folder+"/"+h.source)
+			c = exec.Command("go", "build", "-buildvcs=false", "-buildmode=c-shared", "-o", out,
+				"./testdata/"+s.folder+"/"+h.source)
 			c.Env = append(os.Environ(), "GOOS=wasip1", "GOARCH=wasm")
 		}
 		succeed(t, c)

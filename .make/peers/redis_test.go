@@ -30,12 +30,12 @@ func TestRedisTable(t *testing.T) {
 		t.Skip(outputVariable + " is not set: .make/bench runs this")
 	}
 	var p page
-	redisTable(t, newHost(t), &p)
+	redisCommandTable(t, newHost(t), &p)
 	fmt.Print(p.String())
 }
 
-// redisTable measures the CPU time of a command on an open connection.
-func redisTable(t *testing.T, host *measuredHost, p *page) {
+// redisCommandTable measures the CPU time of a command on an open connection.
+func redisCommandTable(t *testing.T, host *measuredHost, p *page) {
 	if runtime.GOOS != "linux" {
 		t.Skip("it reads /proc")
 	}
@@ -79,8 +79,8 @@ func redisTable(t *testing.T, host *measuredHost, p *page) {
 	}
 	g.measure()
 	p.heading("A Redis command", `
-One message makes thousands of INCR commands on one connection without TLS, each after the answer to the last. The figure
-is the CPU time of the whole host for a command, without that of Redis.`)
+One message makes thousands of INCR commands on one connection without TLS, each after the answer to the last.
+The figure is the CPU time of the whole host for a command, without that of Redis.`)
 	p.table("handler", "CPU time", "against", "CPU time", "ratio", "target")
 	for _, h := range handlers {
 		p.row(g, h.name, peer, "us", false, "")

@@ -21,7 +21,7 @@ import (
 // maxPiece is the most bytes of one tcp_write.
 const maxPiece = 64 << 10
 
-// never is no deadline.
+// never removes a deadline.
 var never time.Time
 
 // connections counts the connections of this instance.

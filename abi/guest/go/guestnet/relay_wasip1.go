@@ -44,7 +44,7 @@ func (g *relayGroup) start(run func(context.Context)) {
 	}()
 }
 
-// idle reports whether the relays have passed on everything. There is one thread, so those that can run do so here.
+// idle reports whether the relays have passed on everything. There is one thread, so each relay gets its turn here.
 func (g *relayGroup) idle() bool {
 	for range 4 {
 		runtime.Gosched()
@@ -70,7 +70,7 @@ func (g *relayGroup) end() {
 	g.done.Wait()
 }
 
-// reset is the only error that Go's in-memory network can carry. The host logs the cause, and adds it to the run's error.
+// reset is the only error that Go's in-memory network can carry. The host adds the cause to the run's error.
 func reset(library *net.TCPConn) {
 	library.SetLinger(0) // both fail only if it is closed already
 	library.Close()

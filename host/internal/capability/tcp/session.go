@@ -243,8 +243,8 @@ func (s *session) explain(target string) string {
 // Waits implements capability.Holder.
 func (*session) Waits() {}
 
-// Ends implements capability.Holder. All calls are over by then. An instance with open or failed connections is not used
-// again, because its libraries would wait for sockets and timers that are gone.
+// Ends implements capability.Holder. All calls are over by then. An instance with open or failed connections is not
+// used again, because its libraries would wait for sockets and timers that are gone.
 func (s *session) Ends(end *abi.End) (reusable bool) {
 	latest := time.Now().Add(grace)
 	for _, c := range s.open {

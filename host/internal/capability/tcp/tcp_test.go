@@ -123,7 +123,8 @@ func TestRefusals(t *testing.T) {
 		"127.1:" + port:           {"EINVAL", "four decimal numbers"},
 		"localhost":               {"EINVAL", ""},
 	} {
-		grant := drivers.Settings{"allow": []string{"localhost:" + port, "*.shop.example:" + port}, "allow_private": []string{}}
+		grant := drivers.Settings{"allow": []string{"localhost:" + port, "*.shop.example:" + port},
+			"allow_private": []string{}}
 		begin(t, to, grant).want("connect", "", want[0], want[1])
 	}
 }

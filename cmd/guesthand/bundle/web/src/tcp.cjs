@@ -8,7 +8,7 @@ const maxPiece = 64 << 10; // of one write
 let connections = 0;
 
 /**
- * Begins a call. Its name is not written out, or `guesthand inspect` would say that each script with a socket needs tcp.
+ * Begins a call. Its name is not written out, or `guesthand inspect` would say that every socket needs tcp.
  * @param {string} verb @param {string} target @param {Uint8Array | string} body @returns {number}
  */
 const begin = (verb, target, body) => host.callStart(`tcp_${verb}`, target, body, 0);
@@ -48,7 +48,10 @@ class TCPTransport {
     this.#call("connect", "", () => (serverName === undefined ? this.#ready() : this.startTLS(serverName, peer)));
   }
 
-  /** @param {string} verb @param {Uint8Array | string} body @param {(answer: ArrayBuffer) => void} then @returns {void} */
+  /**
+   * @param {string} verb @param {Uint8Array | string} body @param {(answer: ArrayBuffer) => void} then
+   * @returns {void}
+   */
   #call(verb, body, then) {
     const id = begin(verb, this.#target, body);
     if (id < 0) return this.#fail(verb);

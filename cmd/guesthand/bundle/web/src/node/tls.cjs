@@ -57,8 +57,10 @@ function checkServerIdentity(name, certificate) {
   return new Error(`tls.checkServerIdentity cannot check a certificate for ${name} in a handler`);
 }
 
+const absent = ["convertALPNProtocols", "createSecurePair", "createServer", "getCiphers", "Server"];
+
 module.exports = {
-  ...require("../absent.js")("tls", ["convertALPNProtocols", "createSecurePair", "createServer", "getCiphers", "Server"]),
+  ...require("../absent.js")("tls", absent),
   TLSSocket,
   connect,
   SecureContext,
