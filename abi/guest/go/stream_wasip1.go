@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/bits"
 )
 
 // The last line of a request's head.
@@ -82,7 +83,7 @@ func bodyCall(ctx context.Context, name, target string, body, buffer []byte) ([]
 		defer calling.Unlock()
 		n := callWait(id, addr(buffer), uint32(len(buffer)))
 		if int(n) > len(buffer) {
-			buffer = make([]byte, max(int(n), min(2*int(n), pieceSize)))
+			buffer = make([]byte, 1<<bits.Len32(uint32(n-1)))
 			n = callWait(id, addr(buffer), uint32(len(buffer)))
 		}
 		if n < 0 {

@@ -21,6 +21,7 @@
 
   const mostOpen = 16; // calls that a run can have at the same time
   const pieceSize = 512 << 10; // of a body, in one call. A smaller body goes with its request.
+  const largestPiece = 2 << 20;
   /** @type {Exchange[]} they start when the script next waits, as in Node */
   const queued = [];
   /** @type {Map<number | undefined, Exchange>} by the host's id */
@@ -174,8 +175,9 @@
     let number = "";
     try {
       for (let more = true; more; ) {
-        const bytes = await gather(chunks, number ? pieceSize / 8 : pieceSize); // a call costs less than a large copy
-        more = bytes.length >= (number ? pieceSize / 8 : pieceSize);
+        const least = number ? pieceSize / 8 : pieceSize; // a call costs less than a large copy
+        const bytes = await gather(chunks, least);
+        more = bytes.length >= least;
         if (!more && !number) return checkLength(exchange, bytes);
         number ||= host.text(await call(exchange, "http_upload", exchange.head).promise);
         if (!(await write(exchange, number, bytes))) break;
@@ -211,8 +213,8 @@
    * @param {Uint8Array} bytes
    */
   async function write(exchange, number, bytes) {
-    for (let at = 0; at < bytes.length; at += pieceSize) {
-      const enough = await call(exchange, "http_write", number, bytes.subarray(at, at + pieceSize)).promise;
+    for (let at = 0; at < bytes.length; at += largestPiece) {
+      const enough = await call(exchange, "http_write", number, bytes.subarray(at, at + largestPiece)).promise;
       if (enough.byteLength) return false;
     }
     return true;

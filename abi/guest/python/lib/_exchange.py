@@ -13,6 +13,7 @@ T = TypeVar("T")
 Header = tuple[bytes, bytes]
 
 PIECE = 512 << 10  # of a body, in one call. A smaller body goes with its request.
+LARGEST_PIECE = 2 << 20
 UNAVAILABLE, MALFORMED, TIMED_OUT = -4, -5, -6
 
 # Headers that describe the connection, which is the host's.
@@ -87,9 +88,10 @@ class Exchange:
         if not self.number:
             head = self.head + (b"\nContent-Length: " + self.length if self.length else b"")
             self.number = await self.call("http_upload", head, b"", timeout)
-        for at in range(0, len(data), PIECE):
+        for at in range(0, len(data), LARGEST_PIECE):
             if not self.enough:
-                self.enough = bool(await self.call("http_write", self.number, memoryview(data)[at:at + PIECE], timeout))
+                piece = memoryview(data)[at:at + LARGEST_PIECE]
+                self.enough = bool(await self.call("http_write", self.number, piece, timeout))
 
     async def respond(self, timeout: float | None) -> tuple[int, bytes, list[Header]]:
         """Ends the request, and returns the response's status, reason and headers."""

@@ -166,12 +166,12 @@ func TestFloodWaitsForTheGuest(t *testing.T) {
 		}
 	}, func(t *testing.T, g *guest) {
 		a, err := g.call(request, g.head, nil)
-		for n := 0; err == nil && n < 8*lastBuffer; {
+		for n := 0; err == nil && n < 8*usualBuffer; {
 			var next capability.Answer
 			next, err = g.call(readPiece, a.Header.Get(bodyName), nil)
 			n += len(next.Body)
 		}
-		if err != nil || g.held.Load() != 2*lastBuffer {
+		if err != nil || g.held.Load() != 2*usualBuffer {
 			t.Errorf("%d bytes are held, %v", g.held.Load(), err)
 		}
 	})

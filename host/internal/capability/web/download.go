@@ -11,11 +11,16 @@ import (
 	"github.com/guesthand/guesthand/host/internal/capability"
 )
 
-// A download's buffer grows while the server is faster than the guest. Sizes are in bytes.
+// A download's buffer grows each time that it is full. Sizes are in bytes.
 const (
 	firstBuffer = 2 << 10
 	freeBuffer  = 32 << 10 // a larger one counts against the host's memory
-	lastBuffer  = 512 << 10
+	usualBuffer = 512 << 10
+	// Each piece costs an interpreter about as much as moving usualBuffer costs the host. So a long body gets larger
+	// ones, unless the guest would need memory for many of them.
+	lastBuffer = 2 << 20
+	longBody   = 16 << 20
+	fewBodies  = 4
 )
 
 // shortBody is how long a response waits for its end. Most bodies of unknown length come with their headers, and then
@@ -24,7 +29,7 @@ const shortBody = 2 * time.Millisecond
 
 // download reads a response's body ahead of the guest. So a small body frees its connection even if nobody reads it.
 type download struct {
-	run    capability.Streams
+	s      *session
 	cancel context.CancelFunc // ends the request
 	ended  chan struct{}      // closed when pump has returned
 
@@ -40,7 +45,7 @@ type download struct {
 
 // receive adds the beginning of a body to an answer, and the number under which the guest finds the rest.
 func (s *session) receive(a *capability.Answer, id uint32, rest io.ReadCloser, cancel context.CancelFunc) {
-	d := &download{run: s.run, cancel: cancel, ended: make(chan struct{}), total: int64(len(a.Body))}
+	d := &download{s: s, cancel: cancel, ended: make(chan struct{}), total: int64(len(a.Body))}
 	d.changed.L = &d.mu
 	d.buffer = make([]byte, 0, firstBuffer)
 	s.bodies.moving.Go(func() { d.pump(rest) })
@@ -82,7 +87,7 @@ func (d *download) room() []byte {
 		switch {
 		case len(d.buffer) < size:
 			return d.buffer[len(d.buffer):size]
-		case size < lastBuffer && d.hold(4*size):
+		case size < d.largest() && d.hold(4*size):
 			d.buffer = append(make([]byte, 0, 4*size), d.buffer[d.taken:]...)
 			d.taken, d.spare = 0, nil
 		case d.taken == size:
@@ -97,12 +102,19 @@ func (d *download) room() []byte {
 	return nil
 }
 
+func (d *download) largest() int {
+	if d.total > longBody && d.s.bodies.count() <= fewBodies {
+		return lastBuffer
+	}
+	return usualBuffer
+}
+
 // hold reports whether the host has memory for two buffers of a size. If not, the download goes on with smaller ones.
 func (d *download) hold(size int) bool {
 	if size <= freeBuffer {
 		return true
 	}
-	ok := d.run.Hold(2*size - d.held)
+	ok := d.s.run.Hold(2*size - d.held)
 	if ok {
 		d.held = 2 * size
 	}
@@ -157,7 +169,7 @@ func (d *download) close() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.held > 0 {
-		d.run.Drop(d.held)
+		d.s.run.Drop(d.held)
 	}
 	d.buffer, d.spare, d.taken, d.held, d.err = nil, nil, 0, 0, capability.ErrLeft
 	d.changed.Broadcast()

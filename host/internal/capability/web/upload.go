@@ -14,7 +14,7 @@ import (
 )
 
 // maxPiece is the most that one http_write takes, in bytes.
-const maxPiece = 1 << 20
+const maxPiece = lastBuffer
 
 // enough answers a write if the request is over. The guest then asks for the response, which says why.
 var enough = []byte("enough")

@@ -12,7 +12,7 @@ def plain(method, url, headers, body):
     connection = http.client.HTTPConnection(server, timeout=600)
     connection.request(method, "/" + path, body, headers)
     r = connection.getresponse()
-    return r.status, r.getheader("Content-Length"), pieces(r, iter(lambda: r.read1(1 << 19), b""))
+    return r.status, r.getheader("Content-Length"), pieces(r, iter(lambda: r.read1(2 << 20), b""))
 
 
 def pieces(response, source):

@@ -10,7 +10,7 @@ def with_requests(method, url, headers, body):
     if "Content-Length" in headers:
         del request.headers["Transfer-Encoding"]
     r = requests.Session().send(request, stream=True, allow_redirects=False, timeout=600)
-    return r.status_code, r.headers.get("Content-Length"), pieces(r, r.raw.stream(1 << 19))
+    return r.status_code, r.headers.get("Content-Length"), pieces(r, r.raw.stream(2 << 20))
 
 
 def with_httpx(method, url, headers, body):
