@@ -130,8 +130,8 @@ func (p *Proxy) connect(conn net.Conn, address string) error {
 		return errors.New("did not answer CONNECT in HTTP") // err may repeat what was sent
 	case res.StatusCode/100 == 2:
 		return nil
-	case res.StatusCode == http.StatusProxyAuthRequired:
-		return errors.New("answered 407; check its user and password")
+	case res.StatusCode == http.StatusProxyAuthRequired, res.StatusCode == http.StatusUnauthorized: // Tinyproxy: 401
+		return fmt.Errorf("answered %d; check its user and password", res.StatusCode)
 	case res.StatusCode == http.StatusForbidden && !p.Resolves:
 		return fmt.Errorf("answered 403 to CONNECT %s; if it allows servers by name, set http.proxy.resolves", address)
 	}
