@@ -37,7 +37,7 @@ func defaultHandler() Handler {
 	return Handler{Timeout: 30 * time.Second, Memory: 64 << 20, Instances: "fresh", Recycle: 10000,
 		Payload: 8 << 20, Result: 1 << 20, Error: 16 << 10, Log: 256 << 10, CallDepth: 10000,
 		SendMax: 100, SendTotal: maxSendTotal, SendBytes: 8 << 20,
-		StartTimeout: 10 * time.Second, CompileMemory: 2 << 30, CompileTime: 2 * time.Minute}
+		StartTimeout: 10 * time.Second, CompileMemory: 2 << 30, CompileTime: 2 * time.Minute, Optimize: true}
 }
 
 // handlerFields returns the keys of [handlers.JOB]. Each has the name of its field: send_max is SendMax.
@@ -62,6 +62,7 @@ func handlerFields(h *Handler) fields {
 		"start_timeout":  duration(&h.StartTimeout),
 		"compile_memory": size(&h.CompileMemory, minCompileMemory, 1<<40),
 		"compile_time":   duration(&h.CompileTime),
+		"optimize":       boolean(&h.Optimize),
 		"sha256":         parsed(&h.SHA256, "9f86d0...", parseDigest),
 		"function":       text(&h.Function, "run"),
 		"config":         texts(&h.Config, anyText),

@@ -109,6 +109,7 @@ type Handler struct {
 	StartTimeout  time.Duration // for the start of an instance
 	CompileMemory uint64
 	CompileTime   time.Duration // CPU time
+	Optimize      bool
 
 	given keys // the keys that were written, because a written zero also wins over a sidecar
 }

@@ -236,10 +236,11 @@ func (c *Call) yield() {
 	if cause := c.stopCause(); cause != "" {
 		c.abort(cause, stopText(cause))
 	}
-	now := time.Now()
-	if !now.Before(c.run.deadline) {
+	left := time.Until(c.run.deadline) // reads one clock, and time.Now two
+	if left <= 0 {
 		c.abort(abi.Timeout, c.timeoutText())
 	}
+	now := c.run.deadline.Add(-left)
 	c.checkStack()
 	c.checkMemory(now)
 	if now.Sub(c.run.slice) >= turn {

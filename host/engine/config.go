@@ -45,6 +45,8 @@ type Config struct {
 	// Options.Compiler that compiles this module.
 	CompileMemory uint64
 	CompileTime   time.Duration
+	// NoOptimize compiles the module's code as it is, with only the counters for its limits.
+	NoOptimize bool
 }
 
 // withDefaults sets the defaults that Config documents, except for Instances, which depends on the module.

@@ -20,6 +20,7 @@ import (
 	"github.com/guesthand/guesthand/host/engine/internal/codecache"
 	"github.com/guesthand/guesthand/host/engine/internal/compile"
 	"github.com/guesthand/guesthand/host/engine/internal/peek"
+	"github.com/guesthand/guesthand/host/engine/rewrite"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -109,6 +110,14 @@ func (e *Engine) Inspect(wasm []byte) (ModuleInfo, error) {
 // compiled code. If the module cannot be loaded, the error is a *RefusedError; any other error comes from ctx
 // or the engine. The caller must close the Module.
 func (e *Engine) Load(ctx context.Context, wasm []byte, cfg Config) (*Module, error) {
+	level := rewrite.Unchanged
+	if !cfg.NoOptimize {
+		level = rewrite.LevelOf(wasm)
+	}
+	return e.load(ctx, wasm, cfg, level)
+}
+
+func (e *Engine) load(ctx context.Context, wasm []byte, cfg Config, level rewrite.Level) (*Module, error) {
 	cfg = cfg.withDefaults()
 	if cfg.Memory > e.budget.Most { // a single run could get the process killed
 		cfg.Memory = e.budget.Most &^ (1<<20 - 1)
@@ -116,7 +125,7 @@ func (e *Engine) Load(ctx context.Context, wasm []byte, cfg Config) (*Module, er
 			logkey.Job, cfg.Job, "limit", sizeText(cfg.Memory))
 	}
 	err := e.compilers.Try(ctx, wasm, compile.Settings{
-		Function: cfg.Function, CallDepth: cfg.CallDepth, Memory: cfg.Memory,
+		Function: cfg.Function, CallDepth: cfg.CallDepth, Level: level, Memory: cfg.Memory,
 		CompileMemory: cfg.CompileMemory, CompileTime: cfg.CompileTime,
 	})
 	if err != nil {
@@ -126,7 +135,7 @@ func (e *Engine) Load(ctx context.Context, wasm []byte, cfg Config) (*Module, er
 	if err != nil {
 		return nil, err
 	}
-	c, err := e.codes.Acquire(ctx, l.Core, l.Outline.ImportedFunctions, cfg.CallDepth)
+	c, err := e.codes.Acquire(ctx, l.Core, l.Outline.ImportedFunctions, cfg.CallDepth, level)
 	if err != nil {
 		return nil, refused(err)
 	}
@@ -207,7 +216,8 @@ func loadOnce(core []byte, dir string, s compile.Settings) {
 		return
 	}
 	ctx := context.Background()
-	if m, err := e.Load(ctx, core, Config{Function: s.Function, CallDepth: s.CallDepth, Memory: s.Memory}); err == nil {
+	cfg := Config{Function: s.Function, CallDepth: s.CallDepth, Memory: s.Memory}
+	if m, err := e.load(ctx, core, cfg, s.Level); err == nil {
 		m.Close()
 	}
 	_ = e.Close(ctx) // an error here could only mean unreleased memory

@@ -92,7 +92,7 @@ func Compiling(e *Engine) (done func()) {
 		return nil, errors.New("not a module")
 	}
 	var compiling sync.WaitGroup
-	compiling.Go(func() { _, _ = e.codes.Acquire(context.Background(), nil, 0, 0) }) // returns that error
+	compiling.Go(func() { _, _ = e.codes.Acquire(context.Background(), nil, 0, 0, 0) }) // returns that error
 	<-began
 	return func() {
 		close(goOn)

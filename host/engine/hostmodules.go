@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"crypto"
 	"fmt"
 
 	"github.com/tetratelabs/wazero"
@@ -11,6 +12,7 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/engine/internal/check"
 	"github.com/guesthand/guesthand/host/engine/internal/crash"
+	"github.com/guesthand/guesthand/host/engine/internal/gohash"
 	"github.com/guesthand/guesthand/host/engine/rewrite"
 )
 
@@ -67,12 +69,22 @@ func export(b wazero.HostModuleBuilder, funcs []hostFunc) {
 	}
 }
 
-// controlFuncs are called by the counters that the rewriter injects.
+// controlFuncs are called by the code that the rewriter injects.
 var controlFuncs = []hostFunc{
 	{name: rewrite.YieldName, call: func(c *Call, _ api.Module, _ []uint64) { c.yield() }},
 	{name: rewrite.DepthName, call: func(c *Call, _ api.Module, _ []uint64) {
 		c.abort(abi.Limit, fmt.Sprintf("call depth of %d exceeded", c.run.m.cfg.CallDepth))
 	}},
+	{name: rewrite.HashName, params: []api.ValueType{i32, i32, i32}, results: []api.ValueType{i32}, call: hashBlocks},
+}
+
+func hashBlocks(c *Call, mod api.Module, stack []uint64) {
+	which, table, arguments := crypto.Hash(uint32(stack[0])), uint64(uint32(stack[1])), uint64(uint32(stack[2]))
+	memory := c.slice(mod, rewrite.HashName, 0, uint64(mod.Memory().Size()))
+	result(stack, 0)
+	if gohash.Blocks(memory, which, table, arguments, c.yield) {
+		result(stack, 1)
+	}
 }
 
 // envFuncs are the functions that the runtimes of AssemblyScript and Emscripten import by default.

@@ -175,7 +175,7 @@ func (w *suiteWorld) prepare(wasm []byte) (*Module, error) {
 	if mem := l.Outline.Memory; mem != nil && mem.Min > cfg.Memory {
 		return nil, fmt.Errorf("the module needs %s of memory to start", sizeText(mem.Min))
 	}
-	c, err := w.engine.codes.Acquire(context.Background(), core, l.Outline.ImportedFunctions, cfg.CallDepth)
+	c, err := w.engine.codes.Acquire(context.Background(), core, l.Outline.ImportedFunctions, cfg.CallDepth, rewrite.AnyCode)
 	if err != nil {
 		return nil, err
 	}

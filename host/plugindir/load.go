@@ -34,6 +34,7 @@ func EngineConfig(h config.Handler) engine.Config {
 		StartTimeout:   h.StartTimeout,
 		CompileMemory:  h.CompileMemory,
 		CompileTime:    h.CompileTime,
+		NoOptimize:     !h.Optimize,
 
 		Result:    h.Result,
 		ErrorText: h.Error,

@@ -43,3 +43,24 @@ func TestLongestPathIsCharged(t *testing.T) {
 		}
 	}
 }
+
+// The loop of an interpreter pays for the case that it runs.
+func TestCasesPayForThemselves(t *testing.T) {
+	const rounds, long = 60, 16_000 // nops for 1000 charges
+	for which, want := range [][2]int{{900, 1200}, {1, 20}} {
+		code := slices.Concat(
+			[]byte{1, 1, 0x7f, 0x03, 0x40, 0x02, 0x40, 0x02, 0x40, 0x41, byte(which), 0x0e, 100, 0}, bytes.Repeat([]byte{1}, 100),
+			[]byte{0x0b}, bytes.Repeat([]byte{0x01}, long), []byte{0x10, 1, 0x0b},
+			[]byte{0x20, 0, 0x41, 1, 0x6a, 0x22, 0, 0x41, rounds, 0x49, 0x0d, 0, 0x0b, 0x0b})
+		wasm := rewrite.Header + "\x01\x04\x01\x60\x00\x00\x03\x03\x02\x00\x00\x07\x05\x01\x01f\x00\x00\x0a" +
+			sized("\x02"+sized(string(code))+sized("\x00\x0b"))
+		h := newHost(t, wazero.NewRuntimeConfig())
+		m := h.start(t, meter(t, []byte(wasm), rewrite.Options{Every: 100 * rounds}))
+		for range 100 {
+			must(m.ExportedFunction("f").Call(t.Context()))
+		}
+		if h.yields < want[0] || h.yields > want[1] {
+			t.Errorf("case %d: %d charges a round, want %v", which, h.yields, want)
+		}
+	}
+}

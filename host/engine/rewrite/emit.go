@@ -1,5 +1,7 @@
 package rewrite
 
+import "math"
+
 // emitter writes one function. It adds locals after the function's own.
 type emitter struct {
 	p       *plan
@@ -22,7 +24,7 @@ func (p *plan) function(d []byte, i int) []byte {
 	e := &emitter{p: p, shape: &p.shapes[i], counted: p.counted[i], d: d}
 	e.declare(f)
 	if p.free[i] < 0 {
-		e.chargeGlobal(e.shape.regions[0])
+		e.charge(e.shape.regions[0].cost, false)
 		if e.counted {
 			e.enter()
 		}
@@ -72,8 +74,14 @@ func (e *emitter) instructions(f *function) {
 	r := f.code.reader()
 	r.pos = f.instrs
 	loop, copied := 0, r.pos
+	tolls := e.shape.tolls
 	for r.more() {
 		start := r.pos
+		if len(tolls) > 0 && tolls[0].at == start {
+			e.d = append(e.d, r.b[copied:start]...)
+			e.charge(tolls[0].cost, false)
+			copied, tolls = start, tolls[1:]
+		}
 		in := e.p.m.instr(r, f.locals)
 		switch {
 		case in.bulk, in.alters && e.p.watches():
@@ -133,53 +141,49 @@ func (e *emitter) unpadded(b []byte, start int, in instr) int {
 // loop writes the opcode of a loop, including its block type, and the charge.
 func (e *emitter) loop(region int, opcode []byte) {
 	at := e.shape.regions[region]
-	if !e.inLocal(region) {
-		e.d = append(e.d, opcode...)
-		e.chargeGlobal(at)
-		return
-	}
-	if !e.inLocal(at.parent) {
+	if e.inLocal(region) && !e.inLocal(at.parent) {
 		e.op(opGlobalGet, e.p.yieldGlobal())
 		e.op(opLocalSet, e.ticks)
 	}
 	e.d = append(e.d, opcode...)
-	e.chargeLocal(at)
+	if typ := opcode[1]; typ == typeEmpty || isValType(typ) {
+		e.chargeAtHead(at.cost, e.inLocal(region))
+	} else { // a branch to this loop may need parameters
+		e.charge(at.cost, e.inLocal(region))
+	}
 }
 
-// chargeGlobal charges the global counter. If the counter is not negative, the price is subtracted. Otherwise
-// the guest yields, and the counter starts again.
+// charge charges for a number of instructions, in a loop of its own.
+func (e *emitter) charge(cost int, inLocal bool) {
+	e.d = append(e.d, opLoop, typeEmpty)
+	e.chargeAtHead(cost, inLocal)
+	e.d = append(e.d, opEnd)
+}
+
+// chargeAtHead charges at the head of a loop. If the counter is negative, the guest yields, and the counter and the
+// loop start again. So no path with a call joins the usual one: wazero places the yield out of the way, and the
+// usual path keeps its registers and takes no jump.
 //
-// The order of the branches matters. Where they join, wazero's register allocator continues with the registers
-// of the first branch. So the first branch must not be the one with the call.
-func (e *emitter) chargeGlobal(r region) {
-	g := e.p.yieldGlobal()
-	e.op(opGlobalGet, g)
-	e.ifNotNegative()
-	e.op(opGlobalGet, g)
-	e.i32(e.p.price(r))
+// If the counter is in a local, each new value is also stored in the global. So the loop waits only for a register,
+// not for a value that it has just stored. And the global is right, however the guest leaves the loop.
+func (e *emitter) chargeAtHead(cost int, inLocal bool) {
+	price := e.p.price(cost)
+	get, set, counter := byte(opGlobalGet), byte(opGlobalSet), e.p.yieldGlobal()
+	if inLocal {
+		get, set, counter = opLocalGet, opLocalSet, e.ticks
+	}
+	e.op(get, counter)
+	e.yieldIfNegative()
+	e.i32(int32(min(int64(e.p.refill())+int64(price), math.MaxInt32)))
+	e.op(set, counter)
+	e.d = append(e.d, opBr, 1, opEnd)
+	e.op(get, counter)
+	e.i32(price)
 	e.d = append(e.d, opI32Sub)
-	e.op(opGlobalSet, g)
-	e.elseYield()
-	e.op(opGlobalSet, g)
-	e.d = append(e.d, opEnd)
-}
-
-// chargeLocal charges the counter in a local, and also stores each new value in the global. So the loop waits
-// only for a register, not for a value that it has just stored. And the global is right, however the guest
-// leaves the loop.
-func (e *emitter) chargeLocal(r region) {
-	g := e.p.yieldGlobal()
-	e.op(opLocalGet, e.ticks)
-	e.ifNotNegative()
-	e.op(opLocalGet, e.ticks)
-	e.i32(e.p.price(r))
-	e.d = append(e.d, opI32Sub)
-	e.op(opLocalTee, e.ticks)
-	e.op(opGlobalSet, g)
-	e.elseYield()
-	e.op(opLocalTee, e.ticks)
-	e.op(opGlobalSet, g)
-	e.d = append(e.d, opEnd)
+	if inLocal {
+		e.op(opLocalTee, e.ticks)
+	}
+	e.op(opGlobalSet, e.p.yieldGlobal())
 }
 
 // chargeBulk charges for a bulk instruction. Its length is on the stack and stays there. If that uses up the
@@ -193,23 +197,20 @@ func (e *emitter) chargeBulk() {
 	e.d = append(e.d, opI32ShrU, opI32Sub)
 	e.op(opGlobalSet, g)
 	e.op(opGlobalGet, g)
-	e.ifNotNegative()
-	e.elseYield()
+	e.yieldIfNegative()
+	e.i32(e.p.refill())
 	e.op(opGlobalSet, g)
 	e.d = append(e.d, opEnd)
 }
 
-// ifNotNegative tests the value on the stack.
-func (e *emitter) ifNotNegative() {
+// yieldIfNegative tests the value on the stack, and leaves the branch with the yield open.
+//
+// The order of the branches matters. wazero places the first one next, and continues with its registers where they
+// join. So the first branch must not be the one with the call.
+func (e *emitter) yieldIfNegative() {
 	e.i32(0)
-	e.d = append(e.d, opI32GeS, opIf, typeEmpty)
-}
-
-// elseYield begins the other branch. It yields, and leaves the new value of the counter on the stack.
-func (e *emitter) elseYield() {
-	e.d = append(e.d, opElse)
+	e.d = append(e.d, opI32GeS, opIf, typeEmpty, opElse)
 	e.op(opCall, e.p.yieldFunc())
-	e.i32(e.p.refill())
 }
 
 // enter computes the function's depth from that of its caller, and compares it with the limit.
@@ -219,7 +220,7 @@ func (e *emitter) enter() {
 	e.d = append(e.d, opI32Add)
 	e.op(opLocalTee, e.depth)
 	e.i32(e.p.o.MaxDepth)
-	e.d = append(e.d, opI32GtU, opIf, typeEmpty)
+	e.d = append(e.d, opI32LeU, opIf, typeEmpty, opElse)
 	e.op(opCall, e.p.depthFunc())
 	e.d = append(e.d, opUnreachable, opEnd)
 }

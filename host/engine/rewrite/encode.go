@@ -4,6 +4,14 @@ import "slices"
 
 // added is the number of imports that Meter appends. The index of every defined function grows by it.
 func (p *plan) added() int {
+	if p.o.Hashes {
+		return p.counters() + 1
+	}
+	return p.counters()
+}
+
+// counters is the number of counters. Each has an import and a global.
+func (p *plan) counters() int {
 	if p.o.MaxDepth > 0 {
 		return 2
 	}
@@ -12,6 +20,9 @@ func (p *plan) added() int {
 
 // to returns the new index of a function.
 func (p *plan) to(f uint32) uint32 {
+	if p.o.Hashes && int(f) == p.m.allFuncs()-1 {
+		return p.yieldFunc() + uint32(p.counters())
+	}
 	if int(f) >= len(p.m.funcImports) {
 		return f + uint32(p.added())
 	}
@@ -37,7 +48,7 @@ func (p *plan) depthGlobal() uint32 { return p.yieldGlobal() + 1 }
 // watches reports whether alteredGlobal records changes of tables and segments.
 func (p *plan) watches() bool { return p.o.ExportGlobals && p.m.effects.alters }
 
-func (p *plan) alteredGlobal() uint32 { return p.yieldGlobal() + uint32(p.added()) }
+func (p *plan) alteredGlobal() uint32 { return p.yieldGlobal() + uint32(p.counters()) }
 
 // refGlobal is the constant global that takes the place of ref.func f. Each time that instruction runs, wazero allocates
 // on the host's heap and keeps the memory until the instance ends. So a loop could end the process.
@@ -134,9 +145,13 @@ func (p *plan) addedTypes() [][]byte {
 
 func (p *plan) imports() []byte {
 	d := p.grown(secImport, len(p.m.imports), p.added())
-	for _, name := range []string{YieldName, DepthName}[:p.added()] {
+	for _, name := range []string{YieldName, DepthName}[:p.counters()] {
 		d = appendName(appendName(d, YieldModule), name)
 		d = appendU32(append(d, byte(KindFunction)), uint32(len(p.m.types)))
+	}
+	if p.o.Hashes {
+		d = appendName(appendName(d, YieldModule), HashName)
+		d = appendU32(append(d, byte(KindFunction)), p.m.typeOf(uint32(p.m.allFuncs()-1)))
 	}
 	return d
 }
@@ -219,7 +234,7 @@ func BoundTables(core []byte) ([]byte, error) {
 }
 
 func (p *plan) globals() []byte {
-	added := []int32{p.refill(), 0}[:p.added()]
+	added := []int32{p.refill(), 0}[:p.counters()]
 	if p.watches() {
 		added = append(added, 0)
 	}

@@ -46,16 +46,19 @@ func goGuest(t testing.TB) []byte {
 // goOptions are the options of all tests with the Go guest.
 var goOptions = rewrite.Options{Every: 100, MaxDepth: 10000, LazyTable: 1}
 
-// TestGo compiles the Go guest only twice, once plain and once metered, because compiling takes most of the
-// time.
+// TestGo compiles the Go guest only twice, once plain and once optimized and metered, because compiling takes
+// most of the time. Their memories must stay equal, or recorded runs would not replay.
 func TestGo(t *testing.T) {
 	wasm := goGuest(t)
 	h := newHost(t, wazero.NewRuntimeConfig())
-	metered := meter(t, wasm, goOptions)
+	faster, _ := optimized(t, wasm, rewrite.GoCode)
+	metered := meter(t, faster, goOptions)
 	m := h.start(t, metered)
 	t.Run("results", func(t *testing.T) {
 		plain := h.start(t, wasm)
-		compare(t, plain, m, "json_work", nil)
+		for range 200 { // enough garbage for a collection
+			compare(t, plain, m, "json_work", nil)
+		}
 		for _, n := range []uint64{1, 200} {
 			compare(t, plain, m, "sum", []uint64{n})
 		}

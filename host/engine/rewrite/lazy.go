@@ -48,12 +48,14 @@ func (m *module) sharesTable() bool {
 func (p *plan) fillFunc() uint32 { return uint32(p.m.allFuncs() + p.added() + p.addedFuncs() - 1) }
 func (p *plan) fillType() uint32 { return uint32(len(p.m.types) + len(p.addedTypes()) - 1) }
 
-// fillIfEmpty comes before a call_indirect. The index of the entry is on the stack and stays there. The call is in the
-// second branch for the same reason as in chargeGlobal.
+// fillIfEmpty comes before a call_indirect. The index of the entry is on the stack and stays there. The call comes
+// second for the same reason as in yieldIfNegative.
 func (e *emitter) fillIfEmpty() {
-	e.op(opLocalTee, e.operand)
+	e.op(opLocalSet, e.operand)
+	e.d = append(e.d, opBlock, typeEmpty, opBlock, typeEmpty)
+	e.op(opLocalGet, e.operand)
 	e.op(opTableGet, 0)
-	e.d = append(e.d, opRefIsNull, opI32Eqz, opIf, typeEmpty, opElse)
+	e.d = append(e.d, opRefIsNull, opBrIf, 0, opBr, 1, opEnd)
 	e.op(opLocalGet, e.operand)
 	e.op(opCall, e.p.fillFunc())
 	e.d = append(e.d, opEnd)

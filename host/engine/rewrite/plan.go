@@ -34,6 +34,9 @@ type shape struct {
 	imports  []uint32 // the imports that it calls
 	indirect bool     // calls through a table
 	bulk     bool     // has bulk instructions
+	// switches is true if the function has a br_table as large as that of an interpreter. Only then it has tolls.
+	switches bool
+	tolls    []toll
 }
 
 // Module is a decoded module. Facts and Meter work on it. Several goroutines may use it. It shares memory with
@@ -125,6 +128,7 @@ func (m *Module) scan(i int) error {
 	for len(open) > 0 {
 		top := &open[len(open)-1]
 		at := &s.regions[top.region]
+		start := r.pos
 		in := m.m.instr(r, f.locals)
 		if r.err != nil {
 			return r.err
@@ -159,6 +163,8 @@ func (m *Module) scan(i int) error {
 			} else {
 				s.imports = append(s.imports, in.index)
 			}
+		case opBrTable:
+			s.switches = s.switches || r.pos-start > largeSwitch
 		case opCallIndirect:
 			at.calls = true
 			s.indirect = true
@@ -213,9 +219,9 @@ func (m *Module) findFree() {
 	}
 }
 
-// price is the charge for running a region once.
-func (p *plan) price(r region) int32 {
-	return int32(min(int64(1+r.cost/unit), int64(p.o.Every)))
+// price is the charge for a number of instructions.
+func (p *plan) price(cost int) int32 {
+	return int32(min(int64(1+cost/unit), int64(p.o.Every)))
 }
 
 // refill is the counter's value after a yield. The counter is used up when it is negative. The charge that

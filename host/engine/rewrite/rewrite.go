@@ -1,7 +1,8 @@
 // Package rewrite reads core WebAssembly modules, and edits them before they are compiled. It is the only
-// package that reads WebAssembly's binary format. The edits have three purposes:
+// package that reads WebAssembly's binary format. The edits have four purposes:
 //
 //   - Custom sections are removed.
+//   - Optimize makes the code faster under wazero, above all that of Go.
 //   - Counters are added, so that a host can stop a guest that never returns. Compiled guest code cannot be
 //     preempted, so it has to call the host regularly.
 //   - The state of instances becomes accessible to the host, so that one start serves many messages.
@@ -13,7 +14,7 @@
 // function can run before the next charge. So there are at most about 16 times Options.Every instructions
 // between two yields, in any module. That takes milliseconds, even if each instruction waits for memory. Small
 // functions without loops that call only functions of the same kind are not charged: their instructions count
-// for their callers.
+// for their callers. The loop of an interpreter has more charges within its long cases, so that short ones pay less.
 //
 // A few instructions work on up to the whole memory or table: memory.fill, memory.copy, memory.init, and their
 // counterparts for tables. They charge 1 more for each 4096 bytes or entries, so a yield comes after about
@@ -67,6 +68,11 @@ const (
 	// DepthName is imported only if Options.MaxDepth is set. It must panic; if it returns, the guest traps.
 	DepthName = "depth"
 )
+
+// HashName is imported from YieldModule if Options.Hashes is set. It does the work of a block function of Go. Its
+// three i32 parameters are a crypto.Hash, the address of the round constants, and the address of the block
+// function's arguments. It returns the i32 1, or 0 if the guest must do the work.
+const HashName = "hash"
 
 // The names that Meter exports in addition to the guest's own exports. A module that uses a name with
 // ReservedPrefix is refused.
@@ -128,6 +134,8 @@ type Options struct {
 	// entry when it first calls through it, instead of thousands of them when it is made. The guest cannot tell the
 	// difference, so the filled entries are not part of its state.
 	LazyTable int
+	// Hashes imports HashName in place of the module's last function. Apply says whether to set it.
+	Hashes bool
 }
 
 func (o Options) withDefaults() Options {

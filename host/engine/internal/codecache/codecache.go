@@ -82,8 +82,10 @@ func (c *Cache) own() error {
 		return err
 	}
 	kept, err := filepath.Glob(filepath.Join(escapeGlob(c.dir), "wazero-*"))
-	if _, statErr := os.Stat(filepath.Join(c.dir, trialDir)); statErr == nil {
-		kept = append(kept, filepath.Join(c.dir, trialDir))
+	for _, name := range []string{trialDir, patchDir} {
+		if _, statErr := os.Stat(filepath.Join(c.dir, name)); statErr == nil {
+			kept = append(kept, filepath.Join(c.dir, name))
+		}
 	}
 	for _, dir := range kept {
 		writable, ownErr := perms.PrivateDir(dir)
@@ -194,11 +196,11 @@ func (c *Cache) files(pattern string) []Entry {
 			list = append(list, Entry{Path: path, size: info.Size(), time: info.ModTime()})
 		}
 	}
-	slices.SortFunc(list, func(a, b Entry) int {
-		return cmp.Or(a.time.Compare(b.time), strings.Compare(a.Path, b.Path))
-	})
+	slices.SortFunc(list, byAge)
 	return list
 }
+
+func byAge(a, b Entry) int { return cmp.Or(a.time.Compare(b.time), strings.Compare(a.Path, b.Path)) }
 
 func escapeGlob(dir string) string {
 	if os.PathSeparator == '\\' {
@@ -230,7 +232,8 @@ func (c *Cache) grown() {
 func (c *Cache) prune() {
 	c.pruned = time.Now()
 	c.pruneTrials()
-	list := c.Entries()
+	list := append(c.Entries(), c.files(patchDir+"/*")...)
+	slices.SortFunc(list, byAge)
 	total := int64(0)
 	for _, e := range list {
 		total += e.size

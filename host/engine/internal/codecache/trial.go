@@ -2,10 +2,10 @@ package codecache
 
 import (
 	"crypto/sha256"
-	"encoding/binary"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"runtime/debug"
@@ -36,9 +36,13 @@ const maxTrials = 10_000
 
 // TrialKey names a trial after everything that its result depends on. The data segments are not part of that: they
 // are usually not compiled, and otherwise take no effort.
-func TrialKey(core []byte, callDepth int) string {
+func TrialKey(core []byte, callDepth int, level rewrite.Level) string {
+	return codeKey(core, fmt.Sprintln(buildVersion(), callDepth, level.Revision()))
+}
+
+func codeKey(core []byte, settings string) string {
 	h := sha256.New()
-	h.Write(binary.AppendVarint([]byte(buildVersion()), int64(callDepth)))
+	h.Write([]byte(settings))
 	for _, part := range rewrite.Code(core) {
 		h.Write(part)
 	}
@@ -125,13 +129,15 @@ func (c *Cache) Adopt(dir string) (entry string, err error) {
 		return "", nil
 	}
 	found, err := filepath.Glob(filepath.Join(escapeGlob(dir), "wazero-*", "*"))
-	for _, path := range found {
+	patches, patchErr := filepath.Glob(filepath.Join(escapeGlob(dir), patchDir, "*"))
+	err = errors.Join(err, patchErr)
+	for _, path := range append(patches, found...) {
 		rel, relErr := filepath.Rel(dir, path)
 		err = errors.Join(err, relErr, os.MkdirAll(filepath.Join(c.dir, filepath.Dir(rel)), 0o700),
 			os.Rename(path, filepath.Join(c.dir, rel)))
 		entry = rel
 	}
-	if err != nil {
+	if err != nil || len(found) == 0 {
 		return "", err
 	}
 	return entry, nil

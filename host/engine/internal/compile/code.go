@@ -10,13 +10,15 @@ import (
 
 	"github.com/guesthand/guesthand/host/engine/internal/check"
 	"github.com/guesthand/guesthand/host/engine/rewrite"
+	"github.com/guesthand/guesthand/host/logkey"
 )
 
-// codeKey identifies compiled code by the module without its custom sections, and the call depth that is
+// codeKey identifies compiled code by the module without its custom sections, and the settings that are
 // compiled in.
 type codeKey struct {
 	core  [sha256.Size]byte
 	depth int
+	level rewrite.Level
 }
 
 // Code is a compiled module. All Modules loaded from the same bytes share it.
@@ -50,6 +52,12 @@ func (s *Store) build(c *Code, core []byte, imported int) {
 		c.err = ErrClosed
 		return
 	}
+	var failed error
+	if c.key.level != rewrite.Unchanged {
+		if failed = s.buildOptimized(c, core, imported); failed == nil {
+			return
+		}
+	}
 	module, err := s.Read(core)
 	switch {
 	case check.NotUnderstood(err):
@@ -60,15 +68,40 @@ func (s *Store) build(c *Code, core []byte, imported int) {
 		c.err = check.Invalid(err)
 		return
 	}
-	metered, err := s.meter(c, module)
+	c.err = s.buildMetered(c, module, imported, false)
+	if c.err == nil && failed != nil {
+		s.logger.Warn("could not optimize a module, running it as it is", logkey.Error, failed)
+	}
+}
+
+// buildOptimized also fails for a module that is invalid. The original then tells the author why.
+func (s *Store) buildOptimized(c *Code, core []byte, imported int) error {
+	patch, err := s.Cache.Patch(core, c.key.level)
 	if err != nil {
-		c.err = check.Invalid(err)
-		return
+		return err
+	}
+	optimized, hashes, err := rewrite.Apply(core, patch)
+	if err != nil {
+		return err
+	}
+	module, err := s.Read(optimized)
+	if err != nil {
+		return err
+	}
+	return s.buildMetered(c, module, imported, hashes)
+}
+
+func (s *Store) buildMetered(c *Code, module *rewrite.Module, imported int, hashes bool) error {
+	metered, err := s.meter(c, module, hashes)
+	if err != nil {
+		return check.Invalid(err)
+	}
+	if c.Compiled, err = s.compile(s.Metered, metered); err != nil {
+		return err
 	}
 	c.Machine = s.Metered
-	if c.Compiled, c.err = s.compile(s.Metered, metered); c.err == nil {
-		c.Shift = len(c.Compiled.ImportedFunctions()) - imported
-	}
+	c.Shift = len(c.Compiled.ImportedFunctions()) - imported
+	return nil
 }
 
 func (s *Store) buildUnmetered(c *Code, core []byte) {
@@ -89,8 +122,10 @@ const lazyTable = 200
 
 // meter adds the counters that end a run at its deadline. If an instance's state can be kept, it also takes out
 // the data segments and the start function, and records in c what the host has to do instead.
-func (s *Store) meter(c *Code, module *rewrite.Module) ([]byte, error) {
+func (s *Store) meter(c *Code, module *rewrite.Module, hashes bool) ([]byte, error) {
 	o := rewrite.Options{Every: s.Every, MaxDepth: int32(min(c.key.depth, math.MaxInt32)), LazyTable: lazyTable}
+	o.Hashes = hashes
+	c.Globals, c.Data = nil, nil // of an attempt with optimized code
 	facts := module.Facts()
 	if len(facts.NoDetach) > 0 {
 		c.NoImage = facts.NoDetach[0]

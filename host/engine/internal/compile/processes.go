@@ -44,6 +44,7 @@ func NewProcesses(start func() *exec.Cmd, cache *codecache.Cache, logger *slog.L
 type Settings struct {
 	Function      string
 	CallDepth     int
+	Level         rewrite.Level
 	Memory        uint64        // of an instance
 	CompileMemory uint64        // of the process
 	CompileTime   time.Duration // its processor time
@@ -92,7 +93,7 @@ func (c *Processes) Try(ctx context.Context, wasm []byte, cfg Settings) error {
 	if err != nil {
 		return nil // package check reports it
 	}
-	key := codecache.TrialKey(core, cfg.CallDepth)
+	key := codecache.TrialKey(core, cfg.CallDepth, cfg.Level)
 	done, err := c.claim(ctx, key)
 	if err != nil {
 		return err
@@ -158,7 +159,7 @@ func (c *Processes) load(ctx context.Context, core []byte, cfg Settings, memory 
 	limited, cancel := context.WithTimeout(ctx, patience(cfg.CompileTime))
 	defer cancel()
 	got, err := p.load(limited, order{
-		Size: len(core), Function: cfg.Function, CallDepth: cfg.CallDepth,
+		Size: len(core), Function: cfg.Function, CallDepth: cfg.CallDepth, Level: cfg.Level,
 		Memory: cfg.Memory, CompileMemory: memory, CompileTime: cfg.CompileTime,
 	}, core)
 	switch {

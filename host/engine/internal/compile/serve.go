@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/engine/internal/sysmem"
+	"github.com/guesthand/guesthand/host/engine/rewrite"
 )
 
 // order asks a compiler process to load a module. The module's bytes follow it.
@@ -20,6 +21,7 @@ type order struct {
 	Dir           string // for compiled code
 	Function      string
 	CallDepth     int
+	Level         rewrite.Level
 	Memory        uint64
 	CompileMemory uint64
 	CompileTime   time.Duration
@@ -95,7 +97,7 @@ func (o order) serve(core []byte, out io.Writer, load Loader) {
 // time loads the module, and returns the processor time used.
 func (o order) time(load Loader, core []byte) time.Duration {
 	began := processorTime()
-	load(core, o.Dir, Settings{Function: o.Function, CallDepth: o.CallDepth, Memory: o.Memory})
+	load(core, o.Dir, Settings{Function: o.Function, CallDepth: o.CallDepth, Level: o.Level, Memory: o.Memory})
 	return processorTime() - began
 }
 

@@ -74,8 +74,8 @@ func (s *Store) Close() error {
 
 // Acquire returns the compiled code of a core module. It compiles the module unless another call already has,
 // or is doing so.
-func (s *Store) Acquire(ctx context.Context, core []byte, imported, depth int) (*Code, error) {
-	key := codeKey{core: sha256.Sum256(core), depth: depth}
+func (s *Store) Acquire(ctx context.Context, core []byte, imported, depth int, level rewrite.Level) (*Code, error) {
+	key := codeKey{core: sha256.Sum256(core), depth: depth, level: level}
 	s.mu.Lock()
 	if s.closed {
 		s.mu.Unlock()
