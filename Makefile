@@ -9,14 +9,14 @@ export CGO_ENABLED = 0
 
 VERSION     := $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
-PACKAGES    := ./... ./.make/summary ./.make/compat ./.make/portable
+PACKAGES    := ./... ./.make/summary ./.make/compat ./.make/compute ./.make/portable
 WASI        := GOOS=wasip1 GOARCH=wasm
 
 # The folders with sources for WASI, testdata included, which ./... leaves out.
 WASI_DIRS = $(shell git ls-files -co --exclude-standard '*.go' | xargs grep -l '^//go:build wasip1' | xargs -r -n1 dirname | sort -u | sed 's,^,./,')
 
 .PHONY: help run build plugins guests test test-compat test-race test-long test-large test-moto test-aws test-page test-npm test-http test-sql test-tcp race check cover bench soak soak-fleet soak-cluster soak-failover soak-durable soak-sql soak-merge release clean need-cc
-.PHONY: check-format check-vet check-wasi check-static check-tidy check-build check-guests check-tree check-api check-scripts
+.PHONY: test-go check-format check-vet check-wasi check-static check-tidy check-build check-guests check-tree check-api check-scripts
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' Makefile
@@ -51,6 +51,10 @@ test-large: ## run the drivers' suites with 2,000 dead letters and races for 1,0
 		go test -count=1 -timeout 0 -p 1 -run '^TestConformance/DeadMany|^TestConformance//DeadMany|^TestBuckets$$/Once|^Test(OneWinner|BucketRaces)OnCluster$$|^TestRunsRaceForKeys$$' \
 			./drivers/*driver ./cmd/guesthand; \
 		go test -timeout 0 -run '^$$' -bench '^BenchmarkDeadCommands$$' -benchtime 1x ./cmd/guesthand
+
+test-go: ## run Go's own tests on optimized code; P="sort time" names other packages
+	GUESTHAND_TEST_GO='$(or $(P),runtime sync reflect encoding/json crypto/sha256)' \
+		go test -count=1 -timeout 0 -run '^TestGoPackages$$' -v ./host/engine/rewrite
 
 test-moto: ## run the tests that use an SQS emulator on moto (needs moto_server or micromamba)
 	@.make/test-moto
