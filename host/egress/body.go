@@ -2,6 +2,7 @@ package egress
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -121,11 +122,15 @@ func (b *bounded) Read(p []byte) (int, error) {
 type restOfBody struct {
 	c      *Client
 	body   io.ReadCloser
+	ended  func() error // the Err of the request's context
 	cancel context.CancelFunc
 }
 
 func (r *restOfBody) Read(p []byte) (int, error) {
 	n, err := r.body.Read(p)
+	if err != nil { // a server that sees the connection close may still end its body, which then looks complete
+		err = cmp.Or(r.ended(), err)
+	}
 	if err != nil && err != io.EOF { //nolint:errorlint // a reader does not wrap its end
 		err = r.c.failure(err)
 	}

@@ -77,12 +77,12 @@ func (c *Client) do(ctx context.Context, r Request) (*Response, error) {
 	}
 	response, err := c.exchange(req, &r)
 	if err == nil && response.Rest != nil {
-		response.Rest = &restOfBody{c, response.Rest, cancel}
+		response.Rest = &restOfBody{c, response.Rest, ctx.Err, cancel}
 		return response, nil
 	}
 	defer cancel()
-	if err != nil && r.Upload != nil && ctx.Err() != nil {
-		err = ctx.Err() // and not the error of the closed body
+	if ctx.Err() != nil && (err == nil || r.Upload != nil) { // it may have cut either body short
+		err = ctx.Err()
 	}
 	if err != nil {
 		return nil, c.failure(err)

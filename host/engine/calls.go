@@ -168,7 +168,7 @@ func (c *Call) make(ctx context.Context, x *exchange) {
 // start begins an admitted call. It returns when the call no longer needs the guest's memory.
 func (c *Call) start(x *exchange) {
 	switch {
-	case !x.Op.Concurrent:
+	case !x.Op.Concurrent || x.Quick:
 		c.do(x)
 		x.Done = true
 	case c.ask(x):

@@ -64,6 +64,26 @@ func TestJavaScript(t *testing.T) {
 	}
 }
 
+// The next run must find the same times and the same order, although no journal has the calls for pieces.
+func TestDurableUploadsRepeat(t *testing.T) {
+	h := newServer(t).start(t, newEngine(t), guest.JavaScript("handler.js", []byte(`
+		async function* pieces(n) {
+			while (n--) yield* [new Uint8Array(600000), String(performance.now())];
+		}
+		export default async function (message) {
+			const put = (n) => fetch(message.text + "/sum/" + n, { method: "PUT", body: pieces(n) });
+			await put(0);
+			await Promise.all([3, 4, 5].map(put));
+		}`)), "")
+	j := new(journal)
+	for range 2 {
+		h.expect(t, j.nextRun(engine.Input{Payload: []byte(h.url)}), "")
+	}
+	if made := h.requests.Load(); made != 4 {
+		t.Errorf("two runs made %d requests", made)
+	}
+}
+
 func TestPython(t *testing.T) {
 	script := guest.PythonModule{Name: "handler", File: "handler.py", Source: must(os.ReadFile("testdata/python/handler.py"))}
 	wasm := must(guest.Python(append([]guest.PythonModule{script}, must(guest.PythonSDK())...)))
@@ -160,7 +180,8 @@ func (j *journal) Signal(context.Context, string) ([]byte, error) { return nil, 
 
 func (j *journal) nextRun(in engine.Input) engine.Input {
 	now := time.Now()
-	j.Add(engine.Step{Run: &engine.RunStart{At: now.UnixNano(), Deadline: now.Add(time.Hour).UnixNano()}}, false)
+	run := &engine.RunStart{At: now.UnixNano(), Deadline: now.Add(time.Hour).UnixNano(), Secrets: "the same"}
+	j.Add(engine.Step{Run: run}, false)
 	j.past, in.Journal = nil, j
 	must(0, json.Unmarshal(must(json.Marshal(j.steps)), &j.past))
 	return in

@@ -61,6 +61,8 @@ type Exchange struct {
 	Expired []string
 	// Own is what Admit leaves for Do. No tape has it.
 	Own any
+	// Quick is set by Admit if this call of a Concurrent Op will not wait. It is then over when the guest goes on.
+	Quick bool
 	// Cut is set by Fill if the answer did not fit. The guest then asks again.
 	Cut bool
 }

@@ -81,3 +81,6 @@ type Guest interface {
 
 // MaxHead limits the names, targets and headers that a guest passes, in bytes.
 const MaxHead = 64 << 10
+
+// MaxRecord is the most that the record of a run can hold, in bytes.
+const MaxRecord = 4 << 20

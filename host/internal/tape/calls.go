@@ -95,7 +95,8 @@ func (t *Tape) Answered(x *Exchange) {
 	if t.durable != nil && t.held != nil && x.write && !x.Op.Tentative && !t.run.MidStep() { // or a failure would lose this answer
 		t.commit()
 	}
-	if t.repeating() && !t.run.Busy() { // the guest has nothing to wait for before its next call
+	relays := len(t.waits) > 0 && t.waits[0].Relayed
+	if t.repeating() && !t.run.Busy() && !relays { // the guest has nothing to wait for before its next call
 		t.skipWaits(t.calls)
 	}
 	a := new(capability.Answer)

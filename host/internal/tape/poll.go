@@ -33,6 +33,7 @@ func (t *Tape) Poll(p *Poll) (due bool) {
 	due = t.run.Poll(p)
 	w := Wait{At: t.passed(time.Now().UnixNano()), Due: due}
 	for _, x := range p.Calls {
+		w.Relayed = w.Relayed || !x.Op.Taped()
 		if x.Done {
 			w.Ready = append(w.Ready, x.ID)
 		}

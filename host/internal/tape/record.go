@@ -74,6 +74,8 @@ type Wait struct {
 	At    int64
 	Ready []uint32 // ids of requests
 	Due   bool     // the time to wait was over
+	// Relayed is true if the guest has waited for a call that is not noted.
+	Relayed bool `json:",omitempty"`
 }
 
 // Tick says that the guest's clock moved because it had fallen behind while the guest computed.
@@ -98,4 +100,4 @@ type Resume struct {
 }
 
 // MaxRecord is the size of the largest record, in bytes of payload, calls and results. A larger one is incomplete.
-const MaxRecord = 4 << 20
+const MaxRecord = capability.MaxRecord

@@ -100,7 +100,9 @@ func (s *session) admitPiece(x *capability.Exchange) error {
 	}
 	x.Own = s.bodies.find(x.Target)
 	if u, ok := x.Own.(*upload); ok && x.Op == writePiece {
-		return u.admit(len(x.Body))
+		err := u.admit(len(x.Body))
+		x.Quick = u.stream == nil // so a replay finds the same order of events
+		return err
 	}
 	if _, ok := x.Own.(*download); !ok || x.Op == writePiece {
 		return errNoBody

@@ -135,9 +135,12 @@ func (u *upload) start() error {
 func (u *upload) write(ctx context.Context, x *capability.Exchange) ([]byte, error) {
 	defer u.busy.Store(false)
 	unsent, err := u.take(x)
-	x.Copied()
-	if err != nil || u.stream == nil || u.stream.body.hand(ctx, unsent) {
+	if err != nil || u.stream == nil {
 		return nil, err
+	}
+	x.Copied()
+	if u.stream.body.hand(ctx, unsent) {
+		return nil, nil
 	}
 	u.stream.body.refuse()
 	return enough, ctx.Err()

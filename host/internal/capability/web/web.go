@@ -17,7 +17,6 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/egress"
 	"github.com/guesthand/guesthand/host/internal/capability"
-	"github.com/guesthand/guesthand/host/internal/tape"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -167,7 +166,7 @@ func (s *session) send(ctx context.Context, x *capability.Exchange) (*egress.Res
 	}
 	r.Stream = true
 	if s.taped {
-		r.Ahead = tape.MaxRecord
+		r.Ahead = capability.MaxRecord
 	}
 	lasting, cancel := context.WithCancel(o.run)
 	if ctx != o.run {
