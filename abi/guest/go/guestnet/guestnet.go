@@ -18,7 +18,7 @@ import (
 	"net"
 )
 
-// Dial connects without Go's in-memory network. That saves CPU time, and its errors name their cause. It is optional:
+// Dial connects without Go's in-memory network, so its errors name their cause. It is optional:
 //
 //	redis.NewClient(&redis.Options{Addr: "cache.internal:6379", Dialer: guestnet.Dial})
 func Dial(ctx context.Context, network, address string) (net.Conn, error) {
