@@ -240,6 +240,9 @@ func TestShapes(t *testing.T) {
 			export default async (j) => { await j.updateProgress(5); throw new UnrecoverableError("at " + j.progress) }`,
 			"permanent at 5"},
 		{"h.js", "", "export default (m) => { m.data = 1; return m.data }", "success 1"},
+		{"h.js", "", `import { Console } from "node:console"; // as Powertools' logger does
+			export const handler = () => new Promise((write) => new Console({ stdout: { write } }).warn("%d left", 2))`,
+			"success 2 left"},
 		{"h.py", "handle", "def handle(event, context): return len(event['Records'])", "success 1"},
 		{"h.py", "", "import celery\napp = celery.Celery()" + task, "success 7"},
 		{"h.py", "", "import celery\napp = celery.Celery(backend='rpc://')" + task, "a result backend is not supported"},
