@@ -51,6 +51,7 @@ type Request struct {
 
 	Style       Style
 	NoRedirects bool // a redirect is returned like any other response
+	Redirected  bool // another server has chosen the URL, so the request gets none of the host's secrets
 	// Upload takes the place of Body if it is not nil. Length is its size, or -1. The end of ctx and
 	// Close must interrupt its Read.
 	Upload io.ReadCloser

@@ -138,6 +138,9 @@ func (c *Client) request(ctx context.Context, r Request) (*http.Request, error) 
 		return nil, err
 	}
 	req := (&http.Request{Method: r.Method, URL: u, Host: u.Host, Header: header}).WithContext(ctx)
+	if r.Redirected {
+		req.Response = &http.Response{Request: &http.Request{URL: new(url.URL)}}
+	}
 	return req, c.requestBody(req, &r)
 }
 

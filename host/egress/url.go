@@ -41,6 +41,23 @@ func (s Style) URL(raw string) string {
 	return urlText(u)
 }
 
+// ServerOf returns the server of a reference from a URL. It is the zero Target if clients may disagree about it.
+func ServerOf(base, reference string) Target {
+	u, err := Web.parse(base, nil)
+	if err == nil {
+		u, err = Web.parse(reference, u)
+	}
+	start, _, _ := strings.Cut(reference, "?")
+	if err != nil || strings.Contains(start, `\`) || start != "" && start[0] >= 0x7f { // some trim Unicode's spaces
+		return Target{}
+	}
+	server, err := canonical(u)
+	if err != nil {
+		return Target{}
+	}
+	return server
+}
+
 func urlText(u *url.URL) string { return u.Scheme + "://" + u.Host + u.RequestURI() }
 
 var withoutBreaks = strings.NewReplacer("\t", "", "\n", "", "\r", "")

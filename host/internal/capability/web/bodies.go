@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -55,6 +57,8 @@ type body interface {
 type bodies struct {
 	moving    sync.WaitGroup // the goroutines that carry them
 	collected atomic.Int64   // the memory of all uploads
+	ahead     atomic.Int64   // that of all downloads
+	pressing  atomic.Int64   // requests without a response; each may need the connection of a download
 
 	mu   sync.Mutex
 	open map[string]body
@@ -81,6 +85,19 @@ func (b *bodies) count() int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return len(b.open)
+}
+
+// press adds to pressing, and tells the downloads.
+func (b *bodies) press() {
+	b.pressing.Add(1)
+	b.mu.Lock()
+	all := slices.Collect(maps.Values(b.open))
+	b.mu.Unlock()
+	for _, one := range all {
+		if d, ok := one.(*download); ok {
+			d.wake()
+		}
+	}
 }
 
 func (b *bodies) close(number string) {

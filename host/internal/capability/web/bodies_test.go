@@ -34,6 +34,7 @@ type guest struct {
 	durable, gaveUp bool
 }
 
+func (g *guest) Debugs() bool                    { return false }
 func (g *guest) Starting() bool                  { return false }
 func (g *guest) Header(string) (string, bool)    { return "", false }
 func (g *guest) MayStream(*capability.Kind) bool { return !g.durable }
@@ -54,8 +55,9 @@ func withServer(t *testing.T, timeout time.Duration, serve http.HandlerFunc, tes
 			roots := x509.NewCertPool()
 			roots.AddCert(server.Certificate())
 			client := egress.New(egress.Options{Allow: []egress.Target{target}, Roots: roots, Timeout: timeout,
-				Private:    []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")},
-				MaxRequest: len(piece), MaxUpload: 1 << 40, MaxDownload: 1 << 40})
+				Private:        []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")},
+				Inject:         map[egress.Target]map[string]string{target: {"Key": "secret"}},
+				MaxConnections: 1, MaxRequest: len(piece), MaxUpload: 1 << 40, MaxDownload: 1 << 40})
 			defer client.Close()
 			g := &guest{t: t, head: "PUT " + server.URL + "\n:options: stream"}
 			g.s = &session{kind: Kind, run: g, grant: &Grant{Client: client, Calls: 10}}
@@ -173,6 +175,36 @@ func TestFloodWaitsForTheGuest(t *testing.T) {
 		}
 		if err != nil || g.held.Load() != 2*usualBuffer {
 			t.Errorf("%d bytes are held, %v", g.held.Load(), err)
+		}
+	})
+}
+
+func TestUnreadBodyFreesItsConnection(t *testing.T) {
+	withServer(t, time.Minute, func(w http.ResponseWriter, _ *http.Request) {
+		w.Write(make([]byte, 3*usualBuffer))
+	}, func(t *testing.T, g *guest) {
+		for range 3 {
+			if _, err := g.call(request, g.head, nil); err != nil {
+				t.Fatal(err)
+			}
+		}
+	})
+}
+
+func TestRedirectOfALibraryGetsNoSecret(t *testing.T) {
+	withServer(t, 0, func(w http.ResponseWriter, r *http.Request) {
+		io.WriteString(w, r.Header.Get("Key"))
+	}, func(t *testing.T, g *guest) {
+		own := strings.Fields(g.head)[1]
+		for location, want := range map[string]string{
+			"/next": "secret", "https://third.example": "secret", own + "/delete": "", `https://third.example\@x`: "",
+		} {
+			g.s.leads = nil
+			g.s.Answered(&capability.Exchange{Op: request, Call: capability.Call{Target: "https://other.example",
+				Answer: &capability.Answer{Status: http.StatusFound, Header: http.Header{"Location": {location}}}}})
+			if a, err := g.call(request, g.head+" manual", nil); err != nil || string(a.Body) != want {
+				t.Errorf("after %s: %q, %v", location, a.Body, err)
+			}
 		}
 	})
 }

@@ -61,6 +61,7 @@ func (s *session) receive(a *capability.Answer, id uint32, rest io.ReadCloser, c
 		}
 	}
 	a.Header[bodyName] = []string{s.bodies.add(id, d)}
+	d.wake() // press could not find it until here
 }
 
 func (d *download) pump(from io.ReadCloser) {
@@ -102,7 +103,27 @@ func (d *download) room() []byte {
 	return nil
 }
 
+// maxAhead bounds the memory that a run's downloads take to free their connections.
+const maxAhead = 256 << 20
+
+// largest returns the size at which the buffer stops growing. A guest may wait for another response before it reads on,
+// and connections may be few. So a body that could have come whole is then read to its end.
 func (d *download) largest() int {
+	b := &d.s.bodies
+	_, whole := d.s.limits()
+	if b.pressing.Load() > 0 && d.total < int64(whole) && b.ahead.Load() < maxAhead {
+		return max(whole, usualBuffer)
+	}
+	return d.pieceSize()
+}
+
+func (d *download) wake() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.changed.Broadcast()
+}
+
+func (d *download) pieceSize() int {
 	if d.total > longBody && d.s.bodies.count() <= fewBodies {
 		return lastBuffer
 	}
@@ -116,12 +137,13 @@ func (d *download) hold(size int) bool {
 	}
 	ok := d.s.run.Hold(2*size - d.held)
 	if ok {
+		d.s.bodies.ahead.Add(int64(2*size - d.held))
 		d.held = 2 * size
 	}
 	return ok
 }
 
-// next waits for bytes, and returns all that have come, or none at the end. They are valid until the next call.
+// next waits for bytes, and returns those that have come, or none at the end. They are valid until the next call.
 func (d *download) next(ctx context.Context) ([]byte, error) {
 	defer context.AfterFunc(ctx, d.close)()
 	d.mu.Lock()
@@ -129,8 +151,8 @@ func (d *download) next(ctx context.Context) ([]byte, error) {
 	for d.taken == len(d.buffer) && d.err == nil {
 		d.changed.Wait()
 	}
-	piece := d.buffer[d.taken:]
-	d.taken = len(d.buffer)
+	piece := d.buffer[d.taken:min(len(d.buffer), d.taken+d.pieceSize())]
+	d.taken += len(piece)
 	d.total += int64(len(piece))
 	d.changed.Broadcast()
 	if len(piece) > 0 || d.err == io.EOF { //nolint:errorlint // it is never wrapped
@@ -170,6 +192,7 @@ func (d *download) close() {
 	defer d.mu.Unlock()
 	if d.held > 0 {
 		d.s.run.Drop(d.held)
+		d.s.bodies.ahead.Add(-int64(d.held))
 	}
 	d.buffer, d.spare, d.taken, d.held, d.err = nil, nil, 0, 0, capability.ErrLeft
 	d.changed.Broadcast()

@@ -25,6 +25,7 @@ const (
 type options struct {
 	style       egress.Style
 	noRedirects bool
+	redirected  bool   // see leads
 	stream      bool   // the guest can read the response in pieces
 	accept      string // the Accept-Encoding of a raw request
 	upload      *upload
@@ -33,8 +34,8 @@ type options struct {
 }
 
 // takeOptions removes the line of options from a request's header.
-func (s *session) takeOptions(h http.Header) (*options, error) {
-	o := new(options)
+func (s *session) takeOptions(c *capability.Call) (*options, error) {
+	o, h := new(options), c.Header
 	for word := range strings.FieldsSeq(strings.Join(h[optionsName], " ")) {
 		name, number, _ := strings.Cut(word, "=")
 		switch name {
@@ -55,6 +56,7 @@ func (s *session) takeOptions(h http.Header) (*options, error) {
 		}
 	}
 	delete(h, optionsName)
+	o.redirected = o.noRedirects && s.leads.has(c.Target)
 	if o.style == egress.Raw {
 		o.accept = strings.Join(h["Accept-Encoding"], ", ")
 		h.Del("Accept-Encoding")
@@ -74,7 +76,7 @@ func (o *options) request(c *capability.Call) egress.Request {
 		c.Header.Set("Accept-Encoding", o.accept)
 	}
 	return egress.Request{Method: c.Name, URL: c.Target, Header: c.Header, Body: c.Body,
-		Style: o.style, NoRedirects: o.noRedirects}
+		Style: o.style, NoRedirects: o.noRedirects, Redirected: o.redirected}
 }
 
 // answerOf returns a response as records and journals have it.

@@ -63,7 +63,7 @@ func (s *session) beginUpload(x *capability.Exchange) (number []byte, err error)
 			return nil, fmt.Errorf("%w: the Content-Length %.20q is not a size", capability.ErrMalformed, stated)
 		}
 	}
-	if u.how, err = s.takeOptions(head.Header); err != nil {
+	if u.how, err = s.takeOptions(&head); err != nil {
 		return nil, err
 	}
 	if !u.how.stream || u.how.upload != nil {

@@ -54,6 +54,7 @@ type session struct {
 	taped   bool
 	bodies  bodies
 	calls   atomic.Int64
+	leads   leads
 	warned  bool
 	latest  *capability.Exchange // the one whose response the guest can read, or nil
 }
@@ -79,7 +80,7 @@ func (s *session) Admit(x *capability.Exchange) error {
 	}
 	s.passTrace(x.Header)
 	if x.Header[optionsName] != nil {
-		o, err := s.takeOptions(x.Header)
+		o, err := s.takeOptions(&x.Call)
 		if err != nil {
 			return err
 		}
@@ -155,6 +156,8 @@ func (s *session) send(ctx context.Context, x *capability.Exchange) (*egress.Res
 		}
 		return o.upload.finish(ctx)
 	}
+	s.bodies.press()
+	defer s.bodies.pressing.Add(-1)
 	r := o.request(&x.Call)
 	r.Copied, r.Reserve = x.Copied, x.Reserve
 	if !o.stream || o.run == nil {
@@ -208,6 +211,7 @@ func credentialsOf(c *capability.Call) (found []string) {
 // Answered implements capability.Session. Only a run's first failure is a warning, because a guest may try again many
 // times. Of the URL, a log line contains only the host.
 func (s *session) Answered(x *capability.Exchange) {
+	s.noteLeads(x)
 	if s.taped && x.Answer != nil && x.Answer.Header[bodyName] != nil {
 		s.run.GiveUpRecord(notRecorded)
 	}
