@@ -15,7 +15,7 @@ WASI        := GOOS=wasip1 GOARCH=wasm
 # The folders with sources for WASI, testdata included, which ./... leaves out.
 WASI_DIRS = $(shell git ls-files -co --exclude-standard '*.go' | xargs grep -l '^//go:build wasip1' | xargs -r -n1 dirname | sort -u | sed 's,^,./,')
 
-.PHONY: help run build plugins guests test test-compat test-race test-long test-large test-moto test-aws test-page test-npm test-http test-sql test-tcp race check cover bench soak soak-fleet soak-cluster soak-failover soak-durable soak-sql soak-merge release clean need-cc
+.PHONY: help run build plugins guests test test-compat test-race test-long test-large test-moto test-aws test-page test-npm test-pip test-python test-http test-sql test-tcp race check cover bench soak soak-fleet soak-cluster soak-failover soak-durable soak-sql soak-merge release clean need-cc
 .PHONY: test-go check-format check-vet check-wasi check-static check-tidy check-build check-guests check-tree check-api check-scripts
 
 help: ## list the targets
@@ -75,6 +75,12 @@ test-npm: ## install popular packages from npm, and compare their results in a h
 test-http: ## install HTTP clients from npm and PyPI, and run each of them in handlers
 	@libraries=$$(.make/libraries http) && eval "$$libraries" && \
 		go test -count=1 -timeout 45m -run '^TestLibraries' ./cmd/guesthand/requeststest
+
+test-pip: ## compare the results of popular Python packages in a handler with those in CPython (needs micromamba)
+	@.make/test-pip
+
+test-python: ## run CPython's own regression tests in a handler (needs Debian)
+	@.make/test-python
 
 test-sql: ## install database libraries from npm and PyPI, and run each of them in handlers on PostgreSQL
 	@.make/test-sql

@@ -140,10 +140,13 @@ func PythonSDK() (modules []PythonModule, err error) {
 // Python returns a module of WebAssembly that runs the first of the modules as a script. The others are what it
 // imports, and the SDK.
 func Python(modules []PythonModule) ([]byte, error) {
-	wasm, err := pythonRuntime()
+	runtime, err := pythonRuntimeFor(modules)
 	if err != nil {
 		return nil, err
 	}
+	// The first section of a name counts, so a module of the author can take the place of one in the library.
+	const header = 8
+	wasm := slices.Clone(runtime[:header])
 	for _, m := range modules {
 		if m.Name != "" {
 			wasm = appendSection(wasm, "py."+m.Name, m.section())
@@ -151,7 +154,7 @@ func Python(modules []PythonModule) ([]byte, error) {
 			wasm = appendSection(wasm, "file."+path.Join("/", m.File), m.Source)
 		}
 	}
-	wasm = appendFolders(wasm, modules)
+	wasm = append(appendFolders(wasm, modules), runtime[header:]...)
 	script := modules[0]
 	wasm = appendSection(wasm, scriptSection, script.Source)
 	return appendSection(wasm, scriptSection+".name", []byte(script.Name)), nil
@@ -199,14 +202,16 @@ func (m PythonModule) section() []byte {
 	return slices.Concat([]byte{flags | isSource}, []byte(m.File+"\n"), m.Source)
 }
 
-var pythonRuntime = sync.OnceValues(func() ([]byte, error) {
-	r, err := gzip.NewReader(bytes.NewReader(pythonPacked))
+var pythonRuntime = sync.OnceValues(func() ([]byte, error) { return gunzip(pythonPacked) })
+
+func gunzip(packed []byte) ([]byte, error) {
+	r, err := gzip.NewReader(bytes.NewReader(packed))
 	if err != nil {
 		return nil, err
 	}
 	wasm, err := io.ReadAll(r)
 	return slices.Clip(wasm), err // so that appending copies it
-})
+}
 
 // PythonLibrary returns the names of the modules and packages that Python itself has. It leaves out modules that
 // are part of the interpreter, like math.

@@ -30,12 +30,14 @@ func TestPythonPackages(t *testing.T) {
 	s := newSite(t, quiet)
 	module := s.python(t, `import importlib.metadata, json, os
 import prices, psycopg2, shop, texts
+from profile import mine
 def handle(m):
     if m.text: __import__("shop.core")
     version = importlib.metadata.version("my-shop")
     return [prices.gross(__import__("lazy").net), shop.fast, shop.tax.rates, version, open("texts/hello.txt").read(), os.listdir("texts")]`, map[string]string{
 		"prices.py":                               "def gross(net): return net + 19",
-		"psycopg2.py":                             "", // a stub for a package that imports it
+		"psycopg2.py":                             "",         // a stub for a package that imports it
+		"profile.py":                              "mine = 1", // also a name in the library
 		"packages/lazy.py":                        "net = 100",
 		"texts/hello.txt":                         "Hello",
 		"packages/shop/__init__.py":               "from . import tax\ntry: from ._speedups import fast\nexcept ImportError: fast = False",

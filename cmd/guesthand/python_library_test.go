@@ -49,6 +49,7 @@ func TestPythonLibrary(t *testing.T) {
 	for _, tc := range []struct{ expression, outcome, want string }{
 		{"", "success", "7 checks"},
 		{"str(datetime.fromtimestamp(0))", "success", "1970-01-01 09:00:00"},
+		{"os.path.expanduser('~/.aws')", "success", "/tmp/.aws"},
 		{"late_thread(message)", "success", "late"},
 		{"late_daemon(message)", "success", "late"},
 		{"stuck_thread(message)", "retry", "threads in a handler take turns"},

@@ -41,7 +41,12 @@ func TestPopularPythonPackages(t *testing.T) {
 				url = sqstest.StartEmulator(t).URL
 			}
 			services.events.Store(0)
-			compareWithCPython(t, installed, string(script.Data), url)
+			s := compareWithCPython(t, installed, string(script.Data), url)
+			if name == "boto3" || name == "sentry" {
+				if got := lines[inspection](t, s.must("inspect", "use.wasm", "--json"))[0]; got.NoImage != "" {
+					t.Errorf("each message starts an interpreter: %s", got.NoImage)
+				}
+			}
 			if n := services.events.Load(); name == "sentry" && n != 4 {
 				t.Errorf("%d events arrived, want two from each run", n)
 			}
@@ -49,7 +54,7 @@ func TestPopularPythonPackages(t *testing.T) {
 	}
 }
 
-func compareWithCPython(t *testing.T, installed, script, url string) {
+func compareWithCPython(t *testing.T, installed, script, url string) *site {
 	env := []string{"URL=" + url, "OPENAI_BASE_URL=" + url, "ANTHROPIC_BASE_URL=" + url, "AWS_ENDPOINT_URL=" + url,
 		"AWS_DEFAULT_REGION=us-east-1", "AWS_ACCESS_KEY_ID=test", "AWS_SECRET_ACCESS_KEY=test",
 		"AWS_EC2_METADATA_DISABLED=true", "SENTRY_DSN=" + strings.Replace(url, "//", "//key@", 1) + "/1"}
@@ -74,7 +79,7 @@ def error(function, *args, **named):
 
 def handle(message): return ascii(use())
 `)
-	python := exec.Command("python3.13", "-S", "-B", "-c", "import use; print(use.handle(None), end='')")
+	python := exec.Command("python3.13", "-S", "-c", "import use; print(use.handle(None), end='')")
 	python.Dir = s.dir
 	python.Env = append(env, "PYTHONPATH=packages", "TZ=UTC", "HOME="+s.dir, "PATH="+os.Getenv("PATH"))
 	python.Stderr = t.Output()
@@ -84,12 +89,14 @@ def handle(message): return ascii(use())
 	}
 	built := s.must("build", "use.py", "--no-start")
 	invoke := s.command("invoke", "use.wasm", "--json")
-	invoke.Stderr = t.Output()
+	var talk strings.Builder
+	invoke.Stderr = &talk
 	out, err := invoke.Output()
 	if got := lines[invocation](t, string(out)); len(got) != 1 || got[0].Result != string(want) {
-		t.Fatalf("%s (%v)\nin CPython: %s", out, err, want)
+		t.Fatalf("%s%s (%v)\nin CPython: %s", &talk, out, err, want)
 	}
 	t.Logf("%s; %v of processor time to load, start and run", strings.TrimSpace(built), invoke.ProcessState.UserTime())
+	return s
 }
 
 // mockServices answers with the file that has the request's path as its name, and counts Sentry's events.

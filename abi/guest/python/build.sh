@@ -4,12 +4,11 @@
 #
 # Needs Debian with dpkg-dev, clang 19 with lld (clang-19 lld-19 llvm-19 libclang-rt-19-dev-wasm32), and Python 3.13
 # for this machine, in PYTHON. If WORK is set, the build happens there, and a second one continues it. The first one
-# takes ten minutes of processor time.
+# takes six minutes of processor time.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 work=${WORK:-$(mktemp -d)}
 [ -n "${WORK-}" ] || trap 'rm -rf "$work"' EXIT
-python=$(command -v "${PYTHON:-python3.13}")
 export SOURCE_DATE_EPOCH=1749600000 # the date that sys.version shows
 
 # Debian 13's archive is where this machine's packages come from, whatever release it runs.
@@ -19,7 +18,7 @@ sed -E 's/^Types:.*/Types: deb deb-src/; s/^Suites: [a-z]+-security.*/Suites: tr
 	/etc/apt/sources.list.d/debian.sources >apt/parts/debian.sources
 apt=(apt-get -qq -o Dir::Etc::sourcelist=/dev/null -o Dir::Etc::sourceparts="$work/apt/parts"
 	-o Dir::State::lists="$work/apt/lists" -o Dir::Cache="$work/apt/cache" -o APT::Sandbox::User=)
-[ -d root ] || "${apt[@]}" update
+[ -d python ] || "${apt[@]}" update
 
 # fetch FOLDER PACKAGE=VERSION unpacks a source package, with Debian's patches.
 fetch() {
@@ -27,6 +26,8 @@ fetch() {
 	(cd "$work" && "${apt[@]}" source --download-only "$2" && dpkg-source -q -x "${2%=*}"_*.dsc "$1")
 }
 fetch python python3.13=3.13.5-2+deb13u5
+[ "${1-}" != --source ] || exit 0 # .make/test-python needs no more
+python=$(command -v "${PYTHON:-python3.13}")
 fetch zlib zlib=1:1.3.dfsg+really1.3.1-1
 fetch bzip2 bzip2=1.0.8-6
 fetch xz xz-utils=5.8.1-1+deb13u2
@@ -99,8 +100,9 @@ cat core.wasm sections | gzip -9n >"$here/runtime.wasm.gz"
 	printf '\nwasi-libc\n---------\n\n'
 	cat "$work/root/usr/share/doc/wasi-libc/copyright"
 } >"$here/LICENSES"
-ls -l core.wasm sections "$here/runtime.wasm.gz"
+. "$here/extended/build.sh"
+ls -l core.wasm extended.wasm sections "$here"/*.wasm.gz
 
 # TestBuiltFromSources in docs/ compares the tree with these sums.
 cd "$here"
-printf '%s\n' build.sh *.[ch] *.py runtime.wasm.gz | grep -vx compile.py | LC_ALL=C sort | xargs sha256sum >SHA256SUMS
+printf '%s\n' build.sh *.[ch] *.py extended/* *.wasm.gz | grep -vx compile.py | LC_ALL=C sort | xargs sha256sum >SHA256SUMS

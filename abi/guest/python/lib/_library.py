@@ -35,7 +35,9 @@ def load(name: str, import_: Any) -> Any:
     try:
         return find_and_load(name, import_)
     except ModuleNotFoundError as e:
-        if e.name == name and name in sys.stdlib_module_names:  # nobody should look for a package of this name
+        if name == "_sqlite3":
+            e.msg = "sqlite3 is not in this module: build adds it if a file has the statement import sqlite3"
+        elif e.name == name and name in sys.stdlib_module_names:  # nobody should look for a package of this name
             e.msg = f"{name} is not available: this part of Python's library is for other systems"
         elif e.name == name and name in removed:
             e.msg = f"{name} is not available: handlers run on Python 3.13, whose library no longer has it"
@@ -68,6 +70,14 @@ def adapt_sysconfig(sysconfig: Any) -> None:
     sysconfig.get_platform = lambda: "wasi-wasm32"
 
 
+def expanduser(path: Any, real: Callable[[Any], Any] = os.path.expanduser) -> Any:
+    """Without the variable HOME, the home is /tmp. Many packages look for their settings there."""
+    path = os.fspath(path)
+    if os.fsdecode(path[:2]) not in ("~", "~/") or "HOME" in os.environ:
+        return real(path)
+    return ("/tmp" if isinstance(path, str) else b"/tmp") + path[1:]
+
+
 def later(module: str, function: str) -> Callable[..., Any]:
     """Returns a function whose module is imported at the first call."""
     return lambda *args: getattr(__import__(module), function)(*args)
@@ -88,6 +98,7 @@ def install() -> None:
         "multiprocessing.context": later("_processes", "adapt_context"),
         "multiprocessing.pool": later("_processes", "adapt_pool"),
     })
+    vars(os.path)["expanduser"] = expanduser
     time.tzset = later("_localtime", "tzset")
     if isinstance(host.attribute("config.TZ"), bytes):
         time.tzset()

@@ -23,7 +23,7 @@ def adapt_logging(logging):
 
     logging.root.addHandler(Handler())
     logging.root.setLevel(logging.DEBUG)
-    for name in "boto3", "botocore", "s3transfer", "httpcore", "openai", "anthropic", "fontTools", "markdown_it":
+    for name in "boto3", "botocore", "s3transfer", "urllib3", "openai", "anthropic", "stripe", "fontTools":
         logging.getLogger(name).setLevel(logging.INFO)  # their debug lines cost more than their work, and hold bodies
 
 
@@ -43,8 +43,8 @@ def adapt_sockets(socket):
 
 def report(kind, e, trace):
     """Replaces the interpreter's report of an error that ends the instance."""
-    if _run.Message._current:  # another hook passes on an error that the run reports itself
-        return
+    if _run.Message._current:  # the script or another hook has called it, and the instance goes on
+        return sys.__excepthook__(kind, e, trace)
     text = _run.describe(_run.chain(e))
     if host.error_write(text) < 0:  # no message has started
         sys.stderr.write(text + "\n")

@@ -48,6 +48,16 @@ def jiter(module: ModuleType, execute: Execute) -> None:
     vars(module)["from_json"] = from_json
 
 
+def rpds(module: ModuleType, execute: Execute) -> None:
+    import _rpds
+    vars(module).update({name: getattr(_rpds, name) for name in _rpds.__all__})
+
+
+def pydantic_core(module: ModuleType, execute: Execute) -> None:
+    raise ImportError("pydantic 2 is written in Rust, so it cannot run in a handler. Use pydantic 1 instead: "
+                      "pip install 'pydantic<2'", name=module.__name__)
+
+
 def driver_in_c(module: ModuleType, execute: Execute) -> None:
     """Says what to use instead. A module of this name that is all Python, such as the author's own stub, runs."""
     try:
@@ -71,7 +81,10 @@ adapters = {
     "psycopg.waiting": waiting,
     "psycopg_pool.pool": pool,
     "httpx._transports.default": httpx_transports,
+    "httpx2._transports.default": httpx_transports,
     "jiter": jiter,
+    "rpds": rpds,
+    "pydantic_core": pydantic_core,
     "psycopg2": driver_in_c,
     "asyncpg": driver_in_c,
 }

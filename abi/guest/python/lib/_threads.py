@@ -20,6 +20,7 @@ import _guesthand as host
 MOST = 1000  # threads at the same time
 LONG = 60  # seconds; a daemon's timer must not cut such a sleep into pieces, or a durable run could not end for it
 PATIENCE = 5  # seconds that a sleeping daemon may keep the threads below it waiting
+YIELDS = 1000  # turns after a message for threads that call sleep(0), as Sentry's does between two events
 NEVER = float("inf")
 
 
@@ -104,7 +105,7 @@ def wait(ready: Callable[[], object], timeout: float | None = None, daemons: boo
         return True
     me, now = stack[-1], monotonic()
     deadline = NEVER if timeout is None or timeout < 0 else now + timeout
-    me.ready, me.deadline = ready, deadline
+    me.ready, me.deadline = ready, 0 if timeout == 0 else deadline
     if leave():
         return bool(ready())
     while True:
@@ -143,6 +144,9 @@ def sleep(module: object, seconds: float, /) -> None:
 def run_ready() -> None:
     """Runs threads until all wait, if only for a timer."""
     stack[-1].deadline = -NEVER
+    for _ in range(YIELDS):
+        if not step(0):
+            return
     while step(-NEVER):
         pass
 

@@ -45,15 +45,14 @@ func buildPython(ctx context.Context, e *engine.Engine, file, function string) (
 		return nil, err
 	}
 	defer stop()
-	library, err := guest.PythonLibrary()
-	if err != nil {
-		return nil, err
-	}
 	dir, script, err := pythonPlace(file)
 	if err != nil {
 		return nil, err
 	}
-	b := pythonBuild{ctx: ctx, compiler: compiler, dir: dir, packages: pythonPackages(dir), known: library}
+	b := pythonBuild{ctx: ctx, compiler: compiler, dir: dir, packages: pythonPackages(dir)}
+	if err := b.useLibrary(); err != nil {
+		return nil, err
+	}
 	if b.installed, err = distributions(append([]string{dir}, b.packages...)); err != nil {
 		return nil, err
 	}
@@ -159,6 +158,9 @@ func (b *pythonBuild) find(name string) error {
 		modules, err := guest.PythonModules(os.DirFS(folder), name)
 		if err != nil {
 			return err
+		}
+		if instead := linked(name, modules); instead != nil {
+			return b.add("", instead...)
 		}
 		if slices.ContainsFunc(modules, func(m guest.PythonModule) bool { return m.Binary || m.Name != "" && m.Source != nil }) {
 			b.django = b.django || name == "django"

@@ -35,7 +35,7 @@ func (b *pythonBuild) namedForDjango() (names []string) {
 // namedModules returns the names that a pattern captures and that are modules or packages.
 func (b *pythonBuild) namedModules(pattern *regexp.Regexp, source []byte) (names []string) {
 	for _, match := range pattern.FindAllSubmatch(source, -1) {
-		if name := string(match[1]); !b.known[name] && b.hasModule(name) {
+		if name := string(match[1]); !b.known[name] && (name == "sqlite3" || b.hasModule(name)) {
 			names = append(names, name)
 		}
 	}

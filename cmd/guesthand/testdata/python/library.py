@@ -18,6 +18,7 @@ def work():
     while True:
         jobs.get()()
         jobs.task_done()
+        time.sleep(0)
 
 
 threading.Thread(target=work, daemon=True).start()  # it waits inside the memory image
@@ -124,7 +125,8 @@ def late_thread(message):
 
 
 def late_daemon(message):
-    jobs.put(lambda: message.write("late"))
+    jobs.put(lambda: message.write("la"))
+    jobs.put(lambda: message.write("te"))
 
 
 def stuck_thread(message):

@@ -11,6 +11,10 @@ from test.support import import_helper, os_helper, threading_helper, warnings_he
 
 support.use_resources = []  # no network, and nothing that takes minutes
 support.verbose = 0
+threading_helper.can_start_thread = True  # it assumes that WASI has no threads
+# It would make the whole tests of argparse, getopt and optparse skip themselves.
+sys.modules["test.support.i18n_helper"] = unittest.mock.Mock(
+    TestTranslationsBase=unittest.skip("needs a process")(type("Translations", (unittest.TestCase,), {})))
 
 
 class Result(unittest.TestResult):
