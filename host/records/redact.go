@@ -32,6 +32,8 @@ type redactor struct {
 	scrub   *secrets.Scrubber
 	// passed are the values of the fields in one record. A handler may pass them on under another name, or in a path.
 	passed []edit
+	// split is true if the record has streams. A field at the end of a text may then have its value in the next.
+	split bool
 }
 
 // newRedactor returns a redactor for a handler's own secrets, and for the ones that the host adds to its requests.
@@ -41,7 +43,12 @@ func newRedactor(names []string, own map[string]string, added ...map[string]stri
 
 // redact changes only r itself, not what its fields refer to.
 func (d redactor) redact(r *engine.Record) {
-	d = d.knowing(*r)
+	streams := streamsOf(r)
+	d = d.knowing(*r, streams...)
+	d.split = len(streams) > 0
+	for _, s := range streams {
+		d.redactStream(s)
+	}
 	rewrite(r, d.header, d.incoming, d.outgoing)
 }
 
@@ -82,7 +89,7 @@ type change func([]byte) []byte
 func (c change) of(text string) string { return string(c([]byte(text))) }
 
 // knowing returns a redactor that knows the values of the fields in a record.
-func (d redactor) knowing(r engine.Record) redactor {
+func (d redactor) knowing(r engine.Record, streams ...stream) redactor {
 	if d.passed = nil; len(d.names) == 0 {
 		return d
 	}
@@ -106,6 +113,9 @@ func (d redactor) knowing(r engine.Record) redactor {
 		}
 		return look(value)
 	}, look, look)
+	for _, s := range streams {
+		look(s.pieces().Joined())
+	}
 	return d
 }
 
@@ -120,7 +130,9 @@ func (d redactor) header(name string, value []byte, text change) []byte {
 // redact, it changes only r itself.
 func (d redactor) reveal(r *engine.Record) {
 	r.Headers, r.Payload, r.State = d.headerWithSecrets(r.Headers), d.secrets.Reveal(r.Payload), d.secrets.Reveal(r.State)
-	r.Calls = slices.Clone(r.Calls)
+	for _, body := range slices.Concat(streamsOf(r)...) { // which copies r.Calls
+		*body = d.secrets.RevealParts(*body)
+	}
 	for i := range r.Calls {
 		c := &r.Calls[i]
 		c.Target = string(d.secrets.Reveal([]byte(c.Target)))
@@ -156,7 +168,8 @@ func (d redactor) outgoing(b []byte) []byte { return d.scrub.Bytes(d.body(b)) }
 
 // withoutFields replaces the values of the named fields. All other bytes stay as they are.
 func (d redactor) withoutFields(b []byte) []byte {
-	return apply(b, slices.DeleteFunc(d.names.edits(b, 0), func(e edit) bool { return d.inSecret(b, e) }))
+	stays := func(e edit) bool { return d.split && e.from == len(b) || d.inSecret(b, e) }
+	return apply(b, slices.DeleteFunc(d.names.edits(b, 0), stays))
 }
 
 // inSecret reports whether a value is a part of a secret that has fields itself. Hide would not find the rest of it.

@@ -63,6 +63,9 @@ type Op struct {
 	Tentative bool
 	// Incidental is true if libraries make the call for their own sake. compare does not count it.
 	Incidental bool
+	// Piecewise is true if the calls for one target carry one text in pieces, as bodies or as answers. Records redact
+	// them together.
+	Piecewise bool
 
 	// Unrecorded may be nil. It answers a call that a replay does not find in its record, in place of ErrUnavailable.
 	Unrecorded func() error

@@ -105,11 +105,10 @@ func (s *Scrubber) replace(text []byte, onlyWhole bool) []byte {
 	if s == nil {
 		return text
 	}
-	all := s.find(text, onlyWhole, layers)
+	all := s.findOrdered(text, onlyWhole)
 	if len(all) == 0 {
 		return text
 	}
-	slices.SortFunc(all, func(a, b found) int { return cmp.Or(a.from-b.from, b.to-a.to, cmp.Compare(a.mark, b.mark)) })
 	var out []byte
 	done := 0
 	for _, f := range all {
@@ -158,6 +157,12 @@ func (s *Scrubber) Head(text []byte, limit int) []byte {
 	}
 	head := s.Bytes(text[:limit+margin])
 	return head[:max(0, len(head)-fragment)]
+}
+
+func (s *Scrubber) findOrdered(text []byte, onlyWhole bool) []found {
+	all := s.find(text, onlyWhole, layers)
+	slices.SortFunc(all, func(a, b found) int { return cmp.Or(a.from-b.from, b.to-a.to, cmp.Compare(a.mark, b.mark)) })
+	return all
 }
 
 func (s *Scrubber) find(text []byte, onlyWhole bool, layers int) (all []found) {

@@ -40,8 +40,8 @@ var Kind = &capability.Kind{
 var (
 	connectOp  = waiting("tcp_connect", capability.Reads)
 	tlsOp      = waiting("tcp_tls", capability.Reads)
-	readOp     = waiting("tcp_read", capability.Reads)
-	writeOp    = waiting("tcp_write", capability.Writes)
+	readOp     = piecewise("tcp_read", capability.Reads)
+	writeOp    = piecewise("tcp_write", capability.Writes)
 	shutdownOp = waiting("tcp_shutdown", capability.Writes)
 	closeOp    = &capability.Op{Name: "tcp_close", Effect: capability.Reads, Incidental: true, Span: span,
 		Unrecorded: func() error { return nil }}
@@ -56,6 +56,12 @@ var allowedOp = &capability.Op{Name: "tcp_allowed", Effect: capability.Relays}
 
 func waiting(name string, effect capability.Effect) *capability.Op {
 	return &capability.Op{Name: name, Effect: effect, Concurrent: true, Noted: noted, Span: span}
+}
+
+func piecewise(name string, effect capability.Effect) *capability.Op {
+	op := waiting(name, effect)
+	op.Piecewise = true
+	return op
 }
 
 func span(c *capability.Call) []slog.Attr {
