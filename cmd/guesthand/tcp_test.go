@@ -159,6 +159,7 @@ tcp.connections = 20
 				{"starttls localhost", "localhost (tcp.roots"},
 				{"echo other.test", "is not in tcp.allow"},
 				{"echo absent.example", "no such host"},
+				{"note absent.example", "no such host"},
 				{"reset 127.0.0.1", "connection reset by peer"},
 				{"flood 127.0.0.1", "only 512 KiB (tcp.bytes)"},
 				{"note localhost", ""},

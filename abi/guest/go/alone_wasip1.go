@@ -14,11 +14,17 @@ func alone() bool { return timers != nil && runtime.NumGoroutine() == 1 }
 
 // beforeTimers reports whether the response to a request comes before the next timer is due. It waits for the first
 // of the two, and the whole program waits with it.
-func beforeTimers(id int32) bool {
+func beforeTimers(id int32) bool { return answeredBy(id, timers.next(), absolute) }
+
+// How WASI reads a time on the monotonic clock.
+const relative, absolute = 0, 1
+
+// answeredBy is beforeTimers for any time, in nanoseconds.
+func answeredBy(id int32, when int64, flags uint64) bool {
 	// The layout and the numbers are those of WASI preview 1.
-	const clock, readable, monotonic, absolute = 0, 1, 1, 1
+	const clock, readable, monotonic = 0, 1, 1
 	subscriptions := [2]struct{ userdata, kind, id, time, precision, flags uint64 }{
-		{kind: clock, id: monotonic, time: uint64(timers.next()), flags: absolute},
+		{kind: clock, id: monotonic, time: uint64(when), flags: flags},
 		{kind: readable, id: uint64(id), userdata: readable},
 	}
 	var events [2]struct{ userdata, _, _, _ uint64 }

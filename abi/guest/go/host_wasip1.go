@@ -32,7 +32,9 @@ func call(handle func(*Message) error) error {
 	m := &Message{}
 	err := handle(m)
 	for _, f := range onReturn {
-		f()
+		if failed := f(); err == nil {
+			err = failed
+		}
 	}
 	// Give goroutines that are about to return the time for it.
 	for turns := 0; runtime.NumGoroutine() > before && turns < 10; turns++ {

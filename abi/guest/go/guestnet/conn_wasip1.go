@@ -21,8 +21,8 @@ import (
 // maxPiece is the most bytes of one tcp_write.
 const maxPiece = 64 << 10
 
-// never removes a deadline.
-var never time.Time
+// never removes a deadline, and past ends a wait.
+var never, past = time.Time{}, time.Unix(1, 0)
 
 // connections counts the connections of this instance.
 var connections atomic.Int64
@@ -91,7 +91,8 @@ func (c *conn) begin(s *side, name string, body []byte) (err error) {
 	case s.call != nil:
 		return nil
 	}
-	if s.call, err = guesthand.Begin(name, c.target, body); err == nil && !s.deadline.IsZero() {
+	if s.call, err = guesthand.Begin(name, c.target, body); err == nil {
+		s.call.Brief = s == &c.out || alone() // a write seldom waits
 		s.call.SetDeadline(s.deadline)
 	}
 	return err

@@ -48,7 +48,7 @@ func (d *direct) Write(b []byte) (int, error) {
 		if err != nil {
 			return 0, err
 		}
-		relays.start(func(ctx context.Context) { relay(ctx, far, server) })
+		relays.start(func(ctx context.Context) error { return relay(ctx, far, server, nil) })
 	}
 	return d.halfCloser.Write(b)
 }

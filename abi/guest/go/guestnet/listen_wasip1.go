@@ -6,11 +6,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/netip"
 	"runtime"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	guesthand "github.com/guesthand/guesthand/abi/guest/go"
 	"github.com/guesthand/guesthand/abi/guest/go/internal/names"
@@ -30,9 +32,9 @@ func init() {
 		panic("guestnet: " + err.Error())
 	}
 	names.Add(lookUp)
-	guesthand.OnReturn(func() {
-		relays.end()
-		forgetNames()
+	guesthand.OnReturn(func() error {
+		defer forgetNames()
+		return relays.end()
 	})
 	runtime.Gosched() // lets the goroutines run until they wait
 }
@@ -95,19 +97,27 @@ func forgetNames() {
 	named.addresses = nil
 }
 
+// listening counts the goroutines of listen.
+var listening atomic.Int64
+
+// alone reports whether this is the handler's only goroutine.
+func alone() bool { return runtime.NumGoroutine() == 1+int(listening.Load()) }
+
 // listen relays the connections that come in at an address of the module to a server.
 func listen(at netip.AddrPort, address string) (net.Listener, error) {
 	listener, err := net.ListenTCP("tcp", net.TCPAddrFromAddrPort(at))
 	if err != nil {
 		return nil, err
 	}
+	listening.Add(1)
 	go func() {
+		defer listening.Add(-1)
 		for {
 			library, closed := listener.AcceptTCP()
 			if closed != nil {
 				return
 			}
-			relays.start(func(ctx context.Context) { serve(ctx, library, address) })
+			relays.start(func(ctx context.Context) error { return serve(ctx, library, address) })
 		}
 	}()
 	return listener, nil
@@ -116,12 +126,37 @@ func listen(at netip.AddrPort, address string) (net.Listener, error) {
 // explainReset runs once, because libraries try again.
 var explainReset sync.Once
 
-func serve(ctx context.Context, library *net.TCPConn, address string) {
+// serve returns an error only if the library cannot learn of it: it has written, and left without waiting for anything.
+func serve(ctx context.Context, library *net.TCPConn, address string) error {
+	first, closed := writtenSoFar(library)
+	left := len(first) > 0 && (closed || relays.ending.Load())
 	server, err := connect(ctx, "tcp", address)
-	if err != nil {
+	if err == nil {
+		err = relay(ctx, library, server, first)
+	} else {
 		explainReset.Do(func() { guesthand.Logf(guesthand.LevelWarn, "a library's connection is reset: %v", err) })
 		reset(library)
-		return
 	}
-	relay(ctx, library, server)
+	if err == nil || !left {
+		return nil
+	}
+	if ctx.Err() != nil {
+		err = fmt.Errorf("no answer within %s after the handler returned", linger)
+	}
+	return fmt.Errorf("the bytes for %s were not sent: %w", address, err)
+}
+
+// writtenSoFar returns what a library writes before it first waits.
+func writtenSoFar(library *net.TCPConn) (first []byte, closed bool) {
+	var reader sync.WaitGroup
+	reader.Go(func() {
+		var err error // the relay gets it again, unless it is the deadline
+		first, err = io.ReadAll(io.LimitReader(library, maxPiece))
+		closed = err == nil && len(first) < maxPiece
+	})
+	takeTurns()
+	library.SetReadDeadline(past)
+	reader.Wait()
+	library.SetReadDeadline(never)
+	return first, closed
 }

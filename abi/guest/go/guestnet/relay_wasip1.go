@@ -23,14 +23,16 @@ const linger = 2 * time.Second
 var relays relayGroup
 
 type relayGroup struct {
-	busy atomic.Int64 // relays that do not wait for their library
-	done sync.WaitGroup
+	busy   atomic.Int64 // relays that do not wait for their library
+	ending atomic.Bool  // the handler has returned
+	done   sync.WaitGroup
 
 	mu      sync.Mutex
 	cancels []context.CancelFunc
+	lost    error // why a relay has lost bytes unnoticed
 }
 
-func (g *relayGroup) start(run func(context.Context)) {
+func (g *relayGroup) start(run func(context.Context) error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -40,20 +42,31 @@ func (g *relayGroup) start(run func(context.Context)) {
 	go func() {
 		defer g.done.Done()
 		defer g.busy.Add(-1)
-		run(ctx)
+		if err := run(ctx); err != nil {
+			g.mu.Lock()
+			defer g.mu.Unlock()
+			g.lost = err
+		}
 	}()
 }
 
-// idle reports whether the relays have passed on everything. There is one thread, so each relay gets its turn here.
-func (g *relayGroup) idle() bool {
+// takeTurns lets the other goroutines run until they wait. There is one thread.
+func takeTurns() {
 	for range 4 {
 		runtime.Gosched()
 	}
+}
+
+// idle reports whether the relays have passed on everything.
+func (g *relayGroup) idle() bool {
+	takeTurns()
 	return g.busy.Load() == 0
 }
 
 // end follows the handler. A library's Write has returned before its relay has seen the bytes.
-func (g *relayGroup) end() {
+func (g *relayGroup) end() (lost error) {
+	g.ending.Store(true)
+	defer g.ending.Store(false)
 	for waited := time.Duration(0); !g.idle(); waited += time.Millisecond {
 		if waited == linger {
 			guesthand.Logf(guesthand.LevelWarn, "a server has not taken the handler's last bytes within %s", linger)
@@ -68,6 +81,8 @@ func (g *relayGroup) end() {
 	g.cancels = nil
 	g.mu.Unlock()
 	g.done.Wait()
+	lost, g.lost = g.lost, nil
+	return lost
 }
 
 // reset is the only error that Go's in-memory network can carry. The host adds the cause to the run's error.
@@ -78,7 +93,9 @@ func reset(library *net.TCPConn) {
 
 // relay passes bytes both ways until the library closes its connection or ctx ends. In the second case it leaves the
 // connection open, so that the host does not reuse an instance whose library still counts on it.
-func relay(ctx context.Context, library *net.TCPConn, server *conn) {
+//
+// first was read from the library already. The error says why it was not sent.
+func relay(ctx context.Context, library *net.TCPConn, server *conn, first []byte) error {
 	defer context.AfterFunc(ctx, func() {
 		if !server.unwanted.Load() {
 			server.abandon()
@@ -88,13 +105,20 @@ func relay(ctx context.Context, library *net.TCPConn, server *conn) {
 	})()
 	defer server.Close()
 	defer reset(library)
-	hello := pass(library, library, server)
+	hello := first
+	if !isClientHello(first) {
+		if _, err := server.Write(first); err != nil {
+			return err
+		}
+		hello = pass(library, library, server)
+	}
 	if hello == nil {
-		return
+		return nil
 	}
 	if secure, err := acceptTLS(ctx, library, hello, server); err == nil { // else the library has got an alert
 		pass(secure, library, server)
 	}
+	return nil
 }
 
 // pass relays plain, which is the library's connection or TLS on it. If the library begins TLS, pass returns its first
@@ -115,7 +139,7 @@ func pass(plain halfCloser, library *net.TCPConn, server *conn) (hello []byte) {
 		if hello == nil {
 			reset(library)
 		}
-		server.in.setDeadline(time.Unix(1, 0))
+		server.in.setDeadline(past)
 		<-answered
 		server.in.setDeadline(never)
 	}()
