@@ -27,7 +27,7 @@ const (
 // need no further call.
 const shortBody = 2 * time.Millisecond
 
-// download reads a response's body ahead of the guest. So a small body frees its connection even if nobody reads it.
+// download reads a response's body ahead of the guest. So a small body frees its connection even if it stays unread.
 type download struct {
 	s      *session
 	cancel context.CancelFunc // ends the request
@@ -143,7 +143,7 @@ func (d *download) hold(size int) bool {
 	return ok
 }
 
-// next waits for bytes, and returns those that have come, or none at the end. They are valid until the next call.
+// next waits for bytes, and returns what has come, or none at the end. It is valid until the next call.
 func (d *download) next(ctx context.Context) ([]byte, error) {
 	defer context.AfterFunc(ctx, d.close)()
 	d.mu.Lock()
