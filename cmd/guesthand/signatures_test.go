@@ -65,7 +65,7 @@ func TestSignatures(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := newSite(t, quiet+"[handlers.sign]\ntimeout = \"5m\"\n") // it computes a lot
+	s := newSite(t, quiet)
 	s.write("sign.js", signing)
 	s.write("keys.json", string(payload))
 	s.must("build", "sign.js")

@@ -40,6 +40,8 @@ type calls struct {
 	waited   *capability.Exchange // by the latest call_wait
 	stepper  capability.Stepper   // has made the latest Tentative call
 	stoodIn  *exchange            // the latest one that the StandIn has answered in the run's goroutine
+
+	computing *computing // nil until the guest needs it
 }
 
 type session struct {
@@ -274,6 +276,10 @@ func (c *Call) release(x *capability.Exchange) {
 
 // endCalls waits for the open calls at the end of a run, which has cancelled them.
 func (c *Call) endCalls() {
+	if p := c.run.computing; p != nil {
+		p.Close()
+		c.run.computing = nil
+	}
 	for len(c.run.open) > 0 {
 		x := c.run.open[0]
 		if c.closeCall(x); x.Err != nil && !x.accepted {

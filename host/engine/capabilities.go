@@ -115,6 +115,10 @@ func callStart(c *Call, mod api.Module, stack []uint64) {
 	name := c.slice(mod, "call_start", stack[0], stack[1])
 	target := c.slice(mod, "call_start", stack[2], stack[3])
 	body := c.slice(mod, "call_start", stack[4], stack[5])
+	if string(name) == "compute" {
+		result(stack, c.compute(target, body))
+		return
+	}
 	if len(name) == 0 || len(name)+len(target) > capability.MaxHead {
 		c.run.refusal = refusal{"malformed", "a call needs a name, which has at most " + sizeText(capability.MaxHead) + " with its target"}
 		result(stack, abi.ErrMalformed)
@@ -138,6 +142,10 @@ func callStart(c *Call, mod api.Module, stack []uint64) {
 // it waits for another call.
 func callWait(c *Call, mod api.Module, stack []uint64) {
 	id, dst := uint32(stack[0]), c.slice(mod, "call_wait", stack[1], stack[2])
+	if id == computeID && c.run.computing != nil {
+		result(stack, c.run.computing.fill(dst))
+		return
+	}
 	if x := c.openCall(id); x != nil && x.Op.Name != "" { // others have answers of their own form
 		c.run.waited = (*runner)(c).Wait(x.Kind, id, c.run.waited)
 	}

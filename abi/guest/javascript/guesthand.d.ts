@@ -472,6 +472,16 @@ declare class TextDecoderStream {
   readonly readable: ReadableStream<string>;
   readonly writable: WritableStream<Uint8Array>;
 }
+declare class CompressionStream {
+  constructor(format: "gzip" | "deflate" | "deflate-raw");
+  readonly readable: ReadableStream<Uint8Array>;
+  readonly writable: WritableStream<Uint8Array>;
+}
+declare class DecompressionStream {
+  constructor(format: "gzip" | "deflate" | "deflate-raw");
+  readonly readable: ReadableStream<Uint8Array>;
+  readonly writable: WritableStream<Uint8Array>;
+}
 declare class ByteLengthQueuingStrategy {
   constructor(options: { highWaterMark: number });
   readonly highWaterMark: number;
@@ -520,36 +530,55 @@ declare class CryptoKey {
 type HashName = "SHA-1" | "SHA-256" | "SHA-384" | "SHA-512";
 type HMAC = { name: "HMAC"; hash: HashName | { name: HashName }; length?: number };
 type KeyPairAlgorithm =
-  | { name: "RSASSA-PKCS1-v1_5"; hash: HashName | { name: HashName } }
-  | { name: "ECDSA"; namedCurve: "P-256" | "P-384" };
+  | { name: "RSASSA-PKCS1-v1_5" | "RSA-PSS" | "RSA-OAEP"; hash: HashName | { name: HashName } }
+  | { name: "ECDSA" | "ECDH"; namedCurve: "P-256" | "P-384" | "P-521" }
+  | SubtleCrypto.Named<"Ed25519">;
 type SignAlgorithm =
-  | "HMAC"
-  | "RSASSA-PKCS1-v1_5"
-  | { name: "HMAC" | "RSASSA-PKCS1-v1_5" }
+  | SubtleCrypto.Named<"HMAC" | "RSASSA-PKCS1-v1_5" | "Ed25519">
+  | { name: "RSA-PSS"; saltLength: number }
   | { name: "ECDSA"; hash: HashName | { name: HashName } };
+declare namespace SubtleCrypto {
+  type Named<Name> = Name | { name: Name };
+  type Bytes = ArrayBuffer | ArrayBufferView;
+  type Format = "raw" | "jwk" | "pkcs8" | "spki";
+  type Usage = "sign" | "verify" | "encrypt" | "decrypt" | "deriveBits" | "deriveKey" | "wrapKey" | "unwrapKey";
+  type Rights = [extractable: boolean, usages: Usage[]];
+  type AES = "AES-GCM" | "AES-CBC" | "AES-CTR";
+  type Secret = HMAC | { name: AES; length: number };
+  type Key = Secret | KeyPairAlgorithm | Named<AES | "PBKDF2" | "HKDF">;
+  type Cipher =
+    | { name: "AES-GCM"; iv: Bytes; additionalData?: Bytes; tagLength?: number }
+    | { name: "AES-CBC"; iv: Bytes }
+    | { name: "AES-CTR"; counter: Bytes; length: number }
+    | { name: "RSA-OAEP"; label?: Bytes }
+    | "RSA-OAEP";
+  type Derivation =
+    | { name: "PBKDF2"; hash: Named<HashName>; salt: Bytes; iterations: number }
+    | { name: "HKDF"; hash: Named<HashName>; salt: Bytes; info: Bytes }
+    | { name: "ECDH"; public: CryptoKey };
+  interface Methods {
+    digest(hash: Named<HashName>, data: Bytes): Promise<ArrayBuffer>;
+    importKey(format: Format, key: any, algorithm: Key, ...rights: Rights): Promise<CryptoKey>;
+    exportKey(format: Format, key: CryptoKey): Promise<any>;
+    generateKey(algorithm: Secret, ...rights: Rights): Promise<CryptoKey>;
+    /** It cannot generate RSA keys. */
+    generateKey(algorithm: KeyPairAlgorithm, ...rights: Rights): Promise<Record<"publicKey" | "privateKey", CryptoKey>>;
+    sign(algorithm: SignAlgorithm, key: CryptoKey, data: Bytes): Promise<ArrayBuffer>;
+    verify(algorithm: SignAlgorithm, key: CryptoKey, signature: Bytes, data: Bytes): Promise<boolean>;
+    encrypt(algorithm: Cipher, key: CryptoKey, data: Bytes): Promise<ArrayBuffer>;
+    decrypt(algorithm: Cipher, key: CryptoKey, data: Bytes): Promise<ArrayBuffer>;
+    deriveBits(algorithm: Derivation, key: CryptoKey, bits?: number | null): Promise<ArrayBuffer>;
+    deriveKey(algorithm: Derivation, key: CryptoKey, wanted: Key, ...rights: Rights): Promise<CryptoKey>;
+    wrapKey(format: Format, key: CryptoKey, wrapper: CryptoKey, algorithm: Cipher): Promise<ArrayBuffer>;
+    unwrapKey(
+      format: Format, data: Bytes, wrapper: CryptoKey, algorithm: Cipher, wanted: Key, ...rights: Rights
+    ): Promise<CryptoKey>;
+  }
+}
 declare const crypto: {
   randomUUID(): string;
   getRandomValues<T extends ArrayBufferView>(array: T): T;
-  /** Hashes, HMAC, and signatures with RSA and ECDSA. There is no encryption, and it cannot generate key pairs. */
-  readonly subtle: {
-    digest(hash: HashName | { name: HashName }, data: ArrayBuffer | ArrayBufferView): Promise<ArrayBuffer>;
-    importKey(
-      format: "raw" | "jwk" | "pkcs8" | "spki",
-      key: any,
-      algorithm: HMAC | KeyPairAlgorithm,
-      extractable: boolean,
-      usages: ("sign" | "verify")[],
-    ): Promise<CryptoKey>;
-    exportKey(format: "raw" | "jwk", key: CryptoKey): Promise<any>;
-    generateKey(algorithm: HMAC, extractable: boolean, usages: ("sign" | "verify")[]): Promise<CryptoKey>;
-    sign(algorithm: SignAlgorithm, key: CryptoKey, data: ArrayBuffer | ArrayBufferView): Promise<ArrayBuffer>;
-    verify(
-      algorithm: SignAlgorithm,
-      key: CryptoKey,
-      signature: ArrayBuffer | ArrayBufferView,
-      data: ArrayBuffer | ArrayBufferView,
-    ): Promise<boolean>;
-  };
+  readonly subtle: SubtleCrypto.Methods;
 };
 
 declare function structuredClone<T>(value: T): T;

@@ -63,7 +63,8 @@ var early = []struct {
 	{"streams", regexp.MustCompile(`(Readable|Writable|Transform|coder|ompression)Stream\b|(?s:fetch\(.*\.body\b)|\.stream\(\)`)},
 	{"intl", regexp.MustCompile(`\bIntl\b|\btoLocale(Date|Time)?String\b`)},
 	{"collator", regexp.MustCompile(`\b(localeCompare|Collator)\b`)},
-	{"signatures", regexp.MustCompile(`\b(RSASSA-PKCS1-v1_5|ECDSA)\b`)},
+	{"subtle", regexp.MustCompile(`\bsubtle\b`)},
+	{"compression", regexp.MustCompile(`ompressionStream\b`)},
 	{"rare", regexp.MustCompile(`MessageChannel|performance\.m|toLocale(Lower|Upper)Case`)},
 }
 

@@ -33,7 +33,7 @@ def load(name: str, import_: Any) -> Any:
         if not isinstance(section, bytes) or section[0] & LIBRARY:  # else the author has written one
             return __import__("_absent").load(name, why)
     try:
-        return find_and_load(name, import_)
+        module = find_and_load(name, import_)
     except ModuleNotFoundError as e:
         if name == "_sqlite3":
             e.msg = "sqlite3 is not in this module: build adds it if a file has the statement import sqlite3"
@@ -42,6 +42,9 @@ def load(name: str, import_: Any) -> Any:
         elif e.name == name and name in removed:
             e.msg = f"{name} is not available: handlers run on Python 3.13, whose library no longer has it"
         raise
+    if name in adapt and name in sys.builtin_module_names:  # the Importer adapts the others
+        adapt[name](module)
+    return module
 
 
 class Folder:
@@ -91,6 +94,10 @@ def install() -> None:
     sys.path_importer_cache.clear()
     adapt.update({
         "sysconfig": adapt_sysconfig,
+        "binascii": later("_compute", "adapt_binascii"),
+        "hashlib": later("_hashes", "adapt"),
+        "zlib": later("_deflate", "adapt_zlib"),
+        "gzip": later("_deflate", "adapt_gzip"),
         "threading": _threads.adapt_threading,
         "queue": _threads.adapt_queue,
         "concurrent.futures.thread": _threads.adapt_executor,

@@ -29,7 +29,7 @@ const node = {
 const modules = builtinModules.filter((name) => !name.startsWith("_") && !name.includes(":") && name !== "sys");
 
 const { metafile } = await build({
-  entryPoints: ["src/absent.js", "src/signatures.js", ...sources("globals"), ...sources("node")],
+  entryPoints: ["src/absent.js", ...sources("globals"), ...sources("node")],
   outdir: lib,
   outbase: "src",
   bundle: true,
@@ -49,14 +49,16 @@ const { metafile } = await build({
 });
 
 // Every module carries these files. Short names make them smaller.
-for (const file of ["signatures", "globals/collator", "globals/intl"].map((name) => `${lib}/${name}.js`).filter(existsSync)) {
+for (const file of ["globals/subtle", "globals/collator", "globals/intl"].map((name) => `${lib}/${name}.js`).filter(existsSync)) {
   writeFileSync(file, transformSync(readFileSync(file, "utf8"), { minify: true, format: "cjs", charset: "utf8" }).code);
 }
 
 // Many packages import modules without need. So those that src lacks exist too, with Node's constants, and with
 // functions that throw an error. The modules in partial get such functions beside their own. The others do not,
 // because packages look which functions they have.
-const partial = ["async_hooks", "module", "os", "perf_hooks", "readline", "tty", "vm", "worker_threads"];
+const partial = [
+  "async_hooks", "crypto", "module", "os", "perf_hooks", "readline", "tty", "vm", "worker_threads", "zlib",
+];
 const require = createRequire(import.meta.url);
 for (const name of modules) {
   const file = `${lib}/node/${name}.js`;

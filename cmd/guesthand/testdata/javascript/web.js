@@ -76,7 +76,7 @@ async function hashes() {
   equal("export", await crypto.subtle.exportKey("raw", key).catch((e) => e.name), "InvalidAccessError");
   equal(
     "encrypt",
-    await crypto.subtle.encrypt({ name: "AES-GCM" }, key, data).catch((e) => e.name),
+    await crypto.subtle.encrypt({ name: "AES-OCB" }, key, data).catch((e) => e.name),
     "NotSupportedError",
   );
   equal(

@@ -1,5 +1,6 @@
 // Every script begins with this file. It defines the names of the other files here, and loads each at its first use.
 const { host, shared } = require("../runtime.cjs");
+const { encode, decode } = require("../compute.cjs");
 
 const globals = {
   url: "URL URLSearchParams",
@@ -7,6 +8,7 @@ const globals = {
   process: "process",
   blob: "Blob File FormData",
   intl: "Intl",
+  compression: "CompressionStream DecompressionStream",
   rare: "MessageChannel MessagePort MessageEvent",
   streams:
     "ReadableStream WritableStream TransformStream TextDecoderStream TextEncoderStream " +
@@ -53,15 +55,21 @@ methods("collator", String.prototype, "localeCompare");
 methods("rare", String.prototype, "toLocaleLowerCase toLocaleUpperCase");
 methods("rare", performance, "mark measure getEntries getEntriesByName getEntriesByType clearMarks clearMeasures");
 
-// The runtime's crypto.subtle has only HMAC. The file replaces importKey, and passes on what it does not know.
-const { importKey } = crypto.subtle;
-let signatures = false;
-crypto.subtle.importKey = (/** @type {any[]} */ ...args) => {
-  if (signatures || /^HMAC$/i.test(args[2]?.name ?? args[2])) return Reflect.apply(importKey, crypto.subtle, args);
-  load("signatures");
-  signatures = true;
-  return Reflect.apply(crypto.subtle.importKey, crypto.subtle, args);
-};
+methods("subtle", crypto.subtle, Object.keys(crypto.subtle).join(" "));
+
+// The runtime's own two convert character by character.
+/** @param {string} from @param {string} to @param {unknown} text */
+function recode(from, to, text) {
+  try {
+    return encode(to, decode(from, String(text)));
+  } catch (e) {
+    throw e instanceof Error && e.name === "Error" ? new DOMException(e.message, "InvalidCharacterError") : e;
+  }
+}
+Object.assign(globalThis, {
+  atob: (/** @type {unknown} */ text) => recode("atob", "latin1", text),
+  btoa: (/** @type {unknown} */ text) => recode("btoa", "base64", text),
+});
 
 const zone = host.attribute("config.TZ");
 if (zone) load("intl").setLocalZone(host.text(zone));

@@ -1,0 +1,185 @@
+package bulk
+
+import (
+	"compress/flate"
+	"compress/gzip"
+	"compress/zlib"
+	"encoding/binary"
+	"errors"
+	"io"
+	"iter"
+)
+
+const (
+	// inflaterSize covers a stream's window, tables, buffer, dictionary and stack.
+	inflaterSize = 256 << 10
+	window       = 32 << 10
+)
+
+var errNoStream = errors.New("the stream is closed: it cannot outlast the message or the top level that began it")
+
+// inflater is a stream that is being decompressed. The library pulls its input, but the guest pushes it. So the
+// library runs in a coroutine, which pauses when it has output, and with nil when it needs input.
+type inflater struct {
+	next  func() ([]byte, bool)
+	stop  func()
+	pause func([]byte) bool
+
+	input []byte // in the guest's memory, so only set during a call
+	last  bool   // no more input follows
+	used  int    // bytes of the latest call's body
+	err   error
+}
+
+func inflateOpen(w *Worker, a []arg, _ []byte) ([]byte, error) {
+	id, format, dictionary := a[0].n, a[1].word, a[2].bytes
+	if w.inflaters[id] != nil {
+		return nil, errors.New("another stream has this number")
+	}
+	if err := w.reserve(inflaterSize); err != nil {
+		return nil, err
+	}
+	f := new(inflater)
+	f.next, f.stop = iter.Pull(func(yield func([]byte) bool) {
+		f.pause = yield
+		f.err = f.unpack(format, dictionary)
+	})
+	if w.inflaters == nil {
+		w.inflaters = map[int]*inflater{}
+	}
+	w.inflaters[id] = f
+	return nil, nil
+}
+
+// inflate works until it has enough output, the body is used up, or the stream ends.
+func inflate(w *Worker, a []arg, body []byte) ([]byte, error) {
+	f, end, enough := w.inflaters[a[0].n], a[1].word, a[2].n
+	if f == nil {
+		return nil, errNoStream
+	}
+	defer func() { f.input = nil }()
+	out := &output{w: w}
+	for f.used = 0; len(out.bytes) < enough; w.run.Yield() {
+		upTo := min(f.used+piece, len(body))
+		f.input = body[f.used:upTo]
+		f.last = upTo == len(body) && end != "more"
+		p, going := f.next()
+		f.used = upTo - len(f.input)
+		if _, err := out.Write(p); err != nil {
+			return nil, err
+		}
+		if !going || p == nil && f.used == len(body) {
+			break
+		}
+	}
+	return out.bytes, inZlibWords(f.err, end == "cut")
+}
+
+// inZlibWords returns the texts that programs know from zlib.
+func inZlibWords(err error, mayBeCut bool) error {
+	switch err {
+	case io.EOF, io.ErrUnexpectedEOF:
+		if mayBeCut {
+			return nil
+		}
+		return errors.New("unexpected end of file")
+	case gzip.ErrHeader, zlib.ErrHeader:
+		return errors.New("incorrect header check")
+	case gzip.ErrChecksum, zlib.ErrChecksum:
+		return errors.New("incorrect data check")
+	}
+	return err
+}
+
+func inflateUsed(w *Worker, a []arg, _ []byte) ([]byte, error) {
+	f := w.inflaters[a[0].n]
+	if f == nil {
+		return nil, errNoStream
+	}
+	return binary.BigEndian.AppendUint32(nil, uint32(f.used)), nil
+}
+
+func inflateClose(w *Worker, a []arg, _ []byte) ([]byte, error) {
+	if f := w.inflaters[a[0].n]; f != nil {
+		f.stop()
+		delete(w.inflaters, a[0].n)
+	}
+	return nil, nil
+}
+
+const gzipMagic = 0x1f
+
+func (f *inflater) unpack(format string, dictionary []byte) error {
+	switch {
+	case format == "raw":
+		return f.drain(flate.NewReaderDict(f, dictionary), make([]byte, window))
+	case format == "gzip" || format == "auto" && f.more() && f.input[0] == gzipMagic:
+		return f.members()
+	case format == "zlib" || format == "auto":
+		r, err := zlib.NewReaderDict(f, dictionary)
+		if err != nil {
+			return err
+		}
+		return f.drain(r, make([]byte, window))
+	}
+	return lacks("the format", format)
+}
+
+// members reads gzip files that follow each other. As in Node, a zero after one of them begins padding.
+func (f *inflater) members() error {
+	var r gzip.Reader
+	buffer := make([]byte, window)
+	for {
+		if f.more() && f.input[0] != gzipMagic {
+			return gzip.ErrHeader
+		}
+		if err := r.Reset(f); err != nil {
+			return err
+		}
+		r.Multistream(false)
+		if err := f.drain(&r, buffer); err != nil || !f.more() || f.input[0] == 0 {
+			return err
+		}
+	}
+}
+
+func (f *inflater) drain(r io.Reader, buffer []byte) error {
+	for {
+		n, err := r.Read(buffer)
+		if !f.pause(buffer[:n]) || err == io.EOF {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// more waits for input, and reports whether there is any.
+func (f *inflater) more() bool {
+	for len(f.input) == 0 {
+		if f.last || !f.pause(nil) {
+			return false
+		}
+	}
+	return true
+}
+
+func (f *inflater) Read(p []byte) (int, error) {
+	if !f.more() {
+		return 0, io.EOF
+	}
+	n := copy(p, f.input)
+	f.input = f.input[n:]
+	return n, nil
+}
+
+// ReadByte lets the library stop exactly at the end of the stream.
+func (f *inflater) ReadByte() (byte, error) {
+	if len(f.input) == 0 && !f.more() {
+		return 0, io.EOF
+	}
+	b := f.input[0]
+	f.input = f.input[1:]
+	return b, nil
+}
