@@ -231,7 +231,7 @@ func (q *queue) send(m drivers.Message, sent *drivers.Sent, now time.Time) error
 		}
 	}
 	made := &message{id: m.ID, job: m.Job, headers: m.Headers, payload: slices.Clone(m.Payload), enqueued: now.Round(0),
-		number: numbers.Add(1), subqueue: m.Subqueue}
+		sent: drivers.Order{Series: series, Number: numbers.Add(1)}, subqueue: m.Subqueue}
 	if err := q.s.admit(made, m.NotBefore, now); err != nil {
 		return err
 	}

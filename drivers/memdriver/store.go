@@ -13,8 +13,11 @@ import (
 	"github.com/guesthand/guesthand/drivers/internal/records"
 )
 
-// numbers counts the messages of all queues.
-var numbers atomic.Int64
+// numbers counts the messages of all queues. Each process counts anew, so it has its own series.
+var (
+	numbers atomic.Uint64
+	series  = records.NewID()
+)
 
 // message is an unfinished message. It is in exactly one of its store's heaps. The memory that headers, payload and
 // carry point to never changes, so it can be copied without the lock.
@@ -23,7 +26,7 @@ type message struct {
 	headers  drivers.Header
 	payload  []byte
 	enqueued time.Time
-	number   int64 // in the order of sending; 0 after a replay
+	sent     drivers.Order // zero after a replay
 	carry    drivers.Carry
 	replays  int
 	subqueue string // the one that it waits in, or ""
@@ -150,7 +153,7 @@ func (s *store) hold(q *queue, from *msgHeap, now time.Time) *drivers.Delivery {
 		ID: m.id, Job: m.job, Headers: m.headers, Payload: m.payload, EnqueuedAt: m.enqueued,
 		Received: now, Carry: m.carry, Stalled: m.stalled, Redelivered: m.handed,
 		Held:  m.carry.Stalls > 0, // it may have stalled while it only waited in a worker
-		Order: records.Counted(m.number), Token: m.lease,
+		Order: m.sent, Token: m.lease,
 	}
 	m.handed, m.stalled = true, 0
 	return d

@@ -257,7 +257,7 @@ func (q *queue) newItem(in *intake, m *amqp.Delivery, at time.Time) (*item, erro
 }
 
 // findOrder returns the message's order. RabbitMQ neither numbers nor dates messages. But each channel gets new messages
-// in the order of the queue.
+// of one priority in the order of sending.
 func (t *token) findOrder() drivers.Order {
 	if t.rec != nil && t.rec.Series != "" {
 		return drivers.Order{Series: t.rec.Series, Number: t.rec.Number}
@@ -267,6 +267,9 @@ func (t *token) findOrder() drivers.Order {
 	}
 	if t.rec != nil || t.props.Redelivered { // it has lost its place
 		return drivers.Order{Series: records.NewID(), Number: 1}
+	}
+	if t.props.Priority > 0 {
+		return drivers.Order{Series: fmt.Sprintf("%s/%d", t.in.name, t.props.Priority), Number: t.tag}
 	}
 	return drivers.Order{Series: t.in.name, Number: t.tag}
 }

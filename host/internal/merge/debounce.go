@@ -39,7 +39,7 @@ func (s *Store) Debounce(ctx context.Context, m Message, wait, longest time.Dura
 			e.Since = time.Time{}
 			return Answer{}, keepStarted
 		case number <= e.Number:
-			return until(e.Due), 0
+			return until(e.Due, now), 0
 		case !m.Starts && longest > 0 && !e.Since.IsZero() && now.Sub(e.Since) >= longest:
 			// It is noted when it starts. Otherwise, on a busy key, each would displace the one that is about to start.
 			return Answer{}, 0
@@ -50,7 +50,7 @@ func (s *Store) Debounce(ctx context.Context, m Message, wait, longest time.Dura
 				e.Since = time.Time{}
 				return Answer{}, keepStarted
 			}
-			return until(e.Due), wait + keepWaiting
+			return until(e.Due, now), wait + keepWaiting
 		}
 	})
 	if errors.Is(err, drivers.ErrQuota) { // a full broker must drain

@@ -121,9 +121,10 @@ func (s *Store) write(ctx context.Context, key, old []byte, entry any, keep time
 	return s.bucket.Replace(ctx, key, old, value, keep)
 }
 
-// until returns the answer for a message that may run from due on.
-func until(due time.Time) Answer {
-	if time.Now().Before(due) {
+// until returns the answer for a message that may run from due on. now must be the time of the decision: with a later
+// one, the message could start although its entry says that it waits.
+func until(due, now time.Time) Answer {
+	if now.Before(due) {
 		return Answer{Until: due}
 	}
 	return Answer{}

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/stored"
 	"github.com/guesthand/guesthand/host/limit"
@@ -132,6 +133,21 @@ func TestRules(t *testing.T) {
 			r.after(t, 4, one, "runs")
 			r.after(t, 600, three, "into 1")
 			r.after(t, 0, near, "waits 1s") // by a slow clock, it may have been sent after the start
+		},
+		"a run does not stand for a message that is due later": func(t *testing.T, s *Store, _ *faulty) {
+			r, delayed, two := unique(s, true), message(1), message(2)
+			delayed.Headers = drivers.Header{abi.HeaderNotBefore: {time.Now().Add(time.Minute).Format(time.RFC3339)}}
+			r.after(t, 10, two, "waits 1s")
+			r.after(t, 1, two, "runs")
+			r.after(t, 49, delayed, "waits 1s")
+			r.after(t, 1, delayed, "runs")
+		},
+		"a wait that ends during the decision starts nothing": func(t *testing.T, _ *Store, _ *faulty) {
+			e, m := gathering{Waiting: []uint64{1}, Due: time.Now()}, UniqueMessage{Message: message(1)}
+			m.Starts = true
+			if a, _ := e.decide(m, 1, e.Due.Add(-time.Nanosecond)); a.Until.IsZero() {
+				t.Errorf("the message runs, and the entry is %+v", e)
+			}
 		},
 		"a message that stays away holds up no other": func(t *testing.T, s *Store, _ *faulty) {
 			r, one, two := unique(s, false), message(1), message(2)

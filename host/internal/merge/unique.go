@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 )
 
@@ -48,7 +49,17 @@ type UniqueMessage struct {
 	Overtakes bool
 }
 
-// Unique merges a message into one of the same key that starts after this one was sent.
+// ready returns when the message was sent, or when its producer's delay ended.
+func (m UniqueMessage) ready() time.Time {
+	if text, delayed := m.Headers.Get(abi.HeaderNotBefore); delayed {
+		if due, err := drivers.ParseTime(text); err == nil && due.After(m.EnqueuedAt) { // the driver reports a bad one
+			return due
+		}
+	}
+	return m.EnqueuedAt
+}
+
+// Unique merges a message into one of the same key that starts after this one was ready.
 func (s *Store) Unique(ctx context.Context, m UniqueMessage) (Answer, error) {
 	self := binary.BigEndian.Uint64(digest(m.ID, strconv.FormatInt(m.EnqueuedAt.UnixMilli(), 10)))
 	var closed time.Time // from then on, no host merges others into this message
@@ -59,7 +70,7 @@ func (s *Store) Unique(ctx context.Context, m UniqueMessage) (Answer, error) {
 		return e.decide(m, self, time.Now().UTC())
 	})
 	if errors.Is(err, drivers.ErrQuota) { // a full broker must drain
-		return Answer{Until: until(closed).Until, Full: true}, nil
+		return Answer{Until: until(closed, time.Now()).Until, Full: true}, nil
 	}
 	return answer, err
 }
@@ -72,10 +83,10 @@ func (e *gathering) decide(m UniqueMessage, self uint64, now time.Time) (Answer,
 		*e = gathering{Started: now, Runner: self, RunnerID: m.ID, Covered: covered[:min(len(covered), maxListed)]}
 		return Answer{}, keepStarted
 	case waits:
-		return until(e.Due), 0
+		return until(e.Due, now), 0
 	case m.Begun, e.Runner == self:
 		return Answer{}, 0
-	case slices.Contains(e.Covered, self), m.Overtakes && !m.EnqueuedAt.Add(window).After(e.Started):
+	case slices.Contains(e.Covered, self), m.Overtakes && !m.ready().Add(window).After(e.Started):
 		return Answer{Into: e.RunnerID}, 0
 	case now.Before(e.Open):
 		if len(e.Waiting) == 1 && now.Before(e.Due) { // more may follow, and a later start covers them by their time
