@@ -26,6 +26,7 @@ var adapterFiles embed.FS
 type adapters struct {
 	script string // its path
 	export string // the Lambda handler's name, if the author has given one
+	own    bool   // it was written for guesthand, so its message gets no other members
 
 	lambda, worker, job bool
 }
@@ -34,6 +35,8 @@ var (
 	lambdaWords = regexp.MustCompile(`\b(handler|lambdaHandler)\b|export \*|\bexports\b`) // in the script's own file
 	workerWords = regexp.MustCompile(`\bqueue\b`)
 	jobWords    = regexp.MustCompile(`\b(data|name|opts|attemptsMade|updateProgress|job|Records)\b`)
+	// parameter finds the first one of the default function.
+	parameter = regexp.MustCompile(`(?m)^(?:export default|module\.exports =) (?:async ?)?(?:function ?\w* ?)?\(\s*(\w+)`)
 )
 
 // standIns take the place of modules that the author's files import.
@@ -41,7 +44,16 @@ var standIns = map[string]string{"bullmq": "bullmq.js", "cloudflare:workers": "c
 
 func newAdapters(script, export string) *adapters {
 	source, err := readText(script) // esbuild reports the error if it matters
-	return &adapters{script: script, export: export, lambda: err != nil || lambdaWords.Match(source)}
+	return &adapters{script: script, export: export, own: readsPayload(source),
+		lambda: err != nil || lambdaWords.Match(source)}
+}
+
+// readsPayload reports whether a script's default function reads its argument as only our own handlers can. A job that
+// does so has begun as a processor for BullMQ, and may still need its other members.
+func readsPayload(source []byte) bool {
+	found := parameter.FindSubmatch(source)
+	return found != nil && string(found[1]) != "job" &&
+		regexp.MustCompile(`[^\w.]`+string(found[1])+`\.(json|text|bytes)\b`).Match(source)
 }
 
 func readText(file string) ([]byte, error) {
@@ -54,8 +66,8 @@ func readText(file string) ([]byte, error) {
 
 // use adds the adapters that the bundled code may need, and reports whether there are any.
 func (a *adapters) use(code string) bool {
-	a.worker = workerWords.MatchString(code)
-	a.job = jobWords.MatchString(code)
+	a.worker = !a.own && workerWords.MatchString(code)
+	a.job = !a.own && jobWords.MatchString(code)
 	return a.export == "" && (a.worker || a.job)
 }
 

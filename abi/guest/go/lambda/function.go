@@ -1,10 +1,12 @@
 package lambda
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"reflect"
 
 	guesthand "github.com/guesthand/guesthand/abi/guest/go"
@@ -136,17 +138,27 @@ func (f *function) call(ctx context.Context, event reflect.Value) (response any,
 	return response, err
 }
 
+// encode returns a response as JSON. As in AWS's runtime, a reader without fields for JSON stands for its content.
+func encode(response any) ([]byte, error) {
+	text, err := json.Marshal(response)
+	if r, ok := response.(io.Reader); ok && (err != nil || string(text) == "{}") {
+		return io.ReadAll(r)
+	}
+	return text, err
+}
+
 type report struct{ BatchItemFailures []json.RawMessage }
 
 // respond makes the response the result, unless it reports a failure. Any entry is one: Lambda retries the whole
 // batch if an entry names none of its messages.
 func respond(m *guesthand.Message, response any) error {
-	text, err := json.Marshal(response)
+	text, err := encode(response)
 	if err != nil {
 		return fmt.Errorf("encode the response: %w", err)
 	}
 	var r report
-	if text[0] == '{' && (json.Unmarshal(text, &r) != nil || len(r.BatchItemFailures) > 0) {
+	if bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) &&
+		(json.Unmarshal(text, &r) != nil || len(r.BatchItemFailures) > 0) {
 		return errors.New("the handler reports the message in batchItemFailures")
 	}
 	if _, err := m.Write(text); err != nil {

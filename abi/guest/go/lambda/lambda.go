@@ -7,7 +7,6 @@ package lambda
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 
 	guesthand "github.com/guesthand/guesthand/abi/guest/go"
@@ -79,7 +78,7 @@ func (f *function) Invoke(ctx context.Context, payload []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return json.Marshal(response)
+	return encode(response)
 }
 
 // Identify returns a context with the request's id and the function's ARN, as AWS's package lambdacontext stores them.

@@ -2,7 +2,7 @@
 
 import sys
 from collections.abc import Callable
-from types import ModuleType
+from types import CodeType, FunctionType, ModuleType
 from typing import Any
 
 from guesthand import Message
@@ -12,15 +12,37 @@ Handle = Callable[[Message], Any]
 
 def find(script: ModuleType) -> Handle | None:
     """Returns what runs the script's messages, or None. A task may have any name, also `handle`."""
-    celery = sys.modules.get("celery._task")
-    for name in "handle", "lambda_handler", "handler":
-        function: Handle | None = getattr(script, name, None)
-        if callable(function) and not (celery and isinstance(function, celery.Task)):
-            return function if name == "handle" else for_lambda(script, name)
+    celery = sys.modules.get("celery._app")
+    found: dict[str, Any] = {name: getattr(script, name, None) for name in ("handle", "lambda_handler", "handler")}
+    found = {name: f for name, f in found.items() if callable(f) and not (celery and isinstance(f, celery.Task))}
+    own: Handle | None = found.pop("handle", None)
+    if celery and (code := code_of(found.get("handler"))) and not any("event" in n for n in code.co_varnames[:1]):
+        del found["handler"]  # beside tasks, it is a signal's receiver or a helper
+    other = next(iter(found), None)
+    if own and (takes_message(own) or not (other or celery)):
+        if other and (code := code_of(found[other])) and "handle" in code.co_names:
+            sys.stderr.write(f"handle gets the messages, although {other} calls it; "
+                             f"for AWS Lambda, build with --handler {other}\n")
+        return own
+    if other:
+        return for_lambda(script, other)
     if celery:
         from celery._worker import start
         return start()
     return None
+
+
+def code_of(function: Any) -> CodeType | None:
+    """Returns the code below a function's decorators."""
+    if not isinstance(function, FunctionType):
+        return None
+    return code_of(getattr(function, "__wrapped__", None)) or function.__code__
+
+
+def takes_message(function: Any) -> bool:
+    """A function that needs several arguments is only a helper."""
+    return (not isinstance(function, FunctionType)
+            or function.__code__.co_argcount - len(function.__defaults__ or ()) <= 1)
 
 
 def for_lambda(script: ModuleType, name: str) -> Handle:

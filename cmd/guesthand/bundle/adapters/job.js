@@ -23,25 +23,12 @@ const members = {
     job.data = data;
   },
   log: () => async (/** @type {string} */ line) => console.log(line),
-  toJSON: (job) => () => ({ id: job.id, name: job.name, data: dataOrText(job), attemptsMade: job.attemptsMade }),
   moveToDelayed: () => unsupported("job.moveToDelayed", "throw guesthand.delay(reason, ms)"),
   moveToWaitingChildren: () => unsupported("job.moveToWaitingChildren", "there are no flows"),
   getChildrenValues: () => unsupported("job.getChildrenValues", "there are no flows"),
   // A default function that was written for Lambda must not succeed with no records.
   Records: unsupported("message.Records", "build a default export for Lambda with --handler default"),
 };
-
-/**
- * Any handler may log its message, whatever the payload is.
- * @param {Job} job
- */
-function dataOrText(job) {
-  try {
-    return job.data;
-  } catch {
-    return job.text;
-  }
-}
 
 for (const [name, read] of Object.entries(members)) {
   Object.defineProperty(runtime.Message.prototype, name, {

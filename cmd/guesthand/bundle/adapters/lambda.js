@@ -84,6 +84,13 @@ function checked(response) {
 }
 
 /**
+ * A handler with a callback may return a request or a timer by the way, which Lambda ignores.
+ * @param {any} value
+ */
+const isResponse = (value) =>
+  typeof value !== "object" || [Object, Array, undefined].includes(value?.constructor) || "batchItemFailures" in value;
+
+/**
  * Returns the handler for one message.
  * @param {(event: object, context: object, callback: Callback) => any} handler
  * @returns {guesthand.Handler}
@@ -144,8 +151,9 @@ function invocation(handler) {
   runtime.afterPromise(finish);
   return (m) => {
     message = m;
-    const returned = handler(event, context, callback);
+    let returned = handler(event, context, callback);
     if (typeof returned?.then === "function") return returned;
+    if (!isResponse(returned)) returned = undefined;
     if (answer?.now) return finish(returned);
     // A handler without a promise is done when its requests and timers are.
     return new Promise((resolve) => runtime.whenIdle((wake = () => resolve(returned))));

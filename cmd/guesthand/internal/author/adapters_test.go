@@ -129,7 +129,8 @@ func TestLambda(t *testing.T) {
 			"noPromise": "success -> q/later 0s x", "noWait": "success now", "replace": "success other"},
 		"app.py": {"context": context, "spread": "success [10,1.5]", "copy": "success [10]",
 			"pop": `success ["eu-west-1",null]`},
-		"lambdago/main.go": {"context": `success [true,null,"init main"]`, "nil": "success"},
+		"lambdago/main.go": {"context": `success [true,null,"init main"]`, "nil": "success",
+			"reader": "retry the handler reports..."},
 	} {
 		t.Run(filepath.Ext(file)[1:], func(t *testing.T) {
 			w := newWorkshop(t)
@@ -221,6 +222,24 @@ func TestCelery(t *testing.T) {
 	}
 }
 
+// A task's name includes its package.
+func TestPlaceOfTasks(t *testing.T) {
+	dir := t.TempDir()
+	for source, inPackage := range map[string]bool{
+		"\ufefffrom celery import shared_task\r\n":                         true,
+		"from celery import shared_task\n@shared_task\ndef handle(): pass": true,
+		"import celery\ndef handle(m): pass":                               false,
+	} {
+		file := filepath.Join(dir, "__init__.py")
+		if err := os.WriteFile(file, []byte(source), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if _, script, err := pythonPlace(file); err != nil || strings.Contains(script, "/") != inPackage {
+			t.Errorf("%q is %s (%v)", source, script, err)
+		}
+	}
+}
+
 // The build finds out what a script was written for.
 func TestShapes(t *testing.T) {
 	w := newWorkshop(t)
@@ -243,6 +262,19 @@ func TestShapes(t *testing.T) {
 		{"h.js", "", `import { Console } from "node:console"; // as Powertools' logger does
 			export const handler = () => new Promise((write) => new Console({ stdout: { write } }).warn("%d left", 2))`,
 			"success 2 left"},
+		{"h.js", "", "export default (m) => m.Records ?? m.data ?? m.json().n", "success 7"},
+		{"h.js", "", "export default (m) => m.job + JSON.stringify(m)", "success job{}"},
+		{"h.js", "", "class Request { me = this }; export const handler = (e, c, done) => new Request(done())", "success"},
+		{"h.py", "", "def handle(a, b): return 3\ndef lambda_handler(e, c): return handle(e, c)", "success 3"},
+		{"h.py", "", `import celery, guesthand
+@celery.shared_task()
+def early(n): raise guesthand.Retry(str(n))
+class Base(celery.Task):
+    def __call__(self, n): return self.run(n + 1)
+    def on_failure(self, *args): raise Exception("given up")
+app = celery.Celery(task_cls=Base)
+@celery.signals.task_prerun.connect
+def handler(sender, task_id, **more): pass`, "retry 8"},
 		{"h.py", "handle", "def handle(event, context): return len(event['Records'])", "success 1"},
 		{"h.py", "", "import celery\napp = celery.Celery()" + task, "success 7"},
 		{"h.py", "", "import celery\napp = celery.Celery(backend='rpc://')" + task, "a result backend is not supported"},

@@ -1,6 +1,7 @@
 package author
 
 import (
+	"bytes"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -14,12 +15,15 @@ var (
 	ownHandler = regexp.MustCompile(`(?m)^(async )?def handle\(|^handle\b|import .*\bhandle\b`)
 	// foreignHandler matches a script for Celery or Lambda that must be imported by its full name.
 	foreignHandler = regexp.MustCompile(`(?m)^from \.|^(from|import) .*\bcelery|^@\w+\.task\b`)
+	// taskDefinition matches the beginning of one, since a task may have the name handle too.
+	taskDefinition = regexp.MustCompile(`(?m)^(@(?:\w+\.|shared_)task\b).*\ndef\b`)
 )
 
 // pythonPlace returns the folder from which a script imports, and the script's path below it. That is its own folder,
 // except in a package such as a Django app: tasks have its name in theirs, and import relatively.
 func pythonPlace(file string) (dir, script string, err error) {
 	source, err := os.ReadFile(file)
+	source = taskDefinition.ReplaceAll(bytes.TrimPrefix(source, []byte("\ufeff")), []byte("$1"))
 	dir, script = filepath.Dir(file), filepath.Base(file)
 	if err != nil || ownHandler.Match(source) || !foreignHandler.Match(source) {
 		return dir, script, err

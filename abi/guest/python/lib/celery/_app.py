@@ -12,6 +12,7 @@ from .result import AsyncResult
 from .signals import Signal
 
 tasks: dict[str, Task] = {}  # of all applications, since a module is one worker
+shared: list[Task] = []  # those that take their base class from the application, which may not exist yet
 
 
 class Settings(dict[str, Any]):
@@ -113,6 +114,10 @@ class Celery:
                 import_module(module)
         for packages, related in self._searches:
             discover((packages() if callable(packages) else packages) or django_apps, related)
+        for task in shared:
+            if not isinstance(task, self.Task):
+                type(task).__bases__ = (self.Task,)
+                self.Task.__init__(task)
         self.on_after_finalize.send(self)
 
     def _configure(self, source: Any) -> None:
@@ -145,4 +150,9 @@ current_app = Current()
 
 
 def shared_task(function: Callable[..., Any] | None = None, /, **options: Any) -> Any:
-    return Celery.current.task(function, **options)
+    if function is None:
+        return lambda function: shared_task(function, **options)
+    task = Celery.current.task(function, **options)
+    if not options.get("base"):
+        shared.append(task)
+    return task

@@ -31,6 +31,7 @@ def send(conf: Any, name: str, task: Task | None, args: Any, kwargs: Any, option
         raise NotSupported("sending by exchange or routing_key", "name the queue")
     queue = queue or conf.task_default_queue or task and guesthand.attribute("queue") or "celery"
     headers = {**(options.get("headers") or {}), "task": name, **lineage(options.get("task_id"))}
+    headers = {key: str(value) for key, value in headers.items() if value is not None}
     if expires := options.get("expires") or task and task.expires:
         headers["expires"] = (datetime.now(UTC) + timedelta(seconds=seconds_until(expires))).isoformat()
     # If messages name this module as their job, the queue may know nothing of the tasks' names.

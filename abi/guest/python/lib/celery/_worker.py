@@ -121,7 +121,8 @@ def perform(task: Task, watched: bool, message: Message, body: bytes) -> Any:
 
 def run(task: Task, request: Request) -> Any:
     try:
-        value = task(*request.args, **request.kwargs)
+        call = task.run if type(task).__call__ is Task.__call__ else task  # saves packing the arguments again
+        value = call(*request.args, **request.kwargs)
     except (Ignore, Retry, guesthand.Outcome):
         raise
     except Exception as e:
@@ -175,6 +176,10 @@ def run_watched(task: Task, request: Request) -> Any:
         raise
     except Exception as e:
         value, info = e, ExceptionInfo(e)
+        if isinstance(e, guesthand.Outcome | guesthand.HostError) and not isinstance(e, Permanent | guesthand.Reject):
+            state = states.RETRY  # the host runs the task again, so a hook must not give it up
+            task.on_retry(e, *call.values(), info)
+            raise
         task.on_failure(e, *call.values(), info)
         signals.task_failure.send(task, exception=e, traceback=info.tb, einfo=info, **call)
         raise

@@ -4,6 +4,7 @@ package main
 import (
 	"context"
 	"errors"
+	"strings"
 	"time"
 
 	"github.com/aws/aws-lambda-go/lambda"
@@ -49,6 +50,8 @@ func handle(ctx context.Context, e event) (any, error) {
 		return response{"batchItemFailures": {{"itemIdentifier": r.ID}}}, nil
 	case "stranger":
 		return response{"batchItemFailures": {{"itemIdentifier": ""}}}, nil
+	case "reader":
+		return strings.NewReader(`{"batchItemFailures":[{}]}`), nil
 	case "event":
 		return r, nil
 	case "context":
