@@ -73,8 +73,9 @@ for source in runtime.c "$quickjs"/{libregexp,libunicode,cutils,dtoa}.c "$LIBMD"
 	objects+=("$object")
 done
 
+# Each module carries the SDK, so indentation and lines of comments are left out. The lines keep their numbers.
 for name in "${sdk[@]}"; do
-	printf 'guesthand:%s.js\0%s\0' "$name" "$(<"$name.js")"
+	printf 'guesthand:%s.js\0%s\0' "$name" "$(sed -E 's/^ +//; s,^//.*,,; /\*\//!s/^\* @.*//' "$name.js")"
 done | gzip -9n | tail -c +11 >"$scratch/sdk" # without gzip's header
 printf 'const unsigned char sdk[] = {\n#embed "sdk"\n};\nconst unsigned sdk_size = sizeof sdk;\n' >"$scratch/sdk.c"
 "$CC" "${flags[@]}" "${link[@]}" -o runtime.wasm "${objects[@]}" "$scratch/sdk.c"

@@ -303,7 +303,8 @@
       }
     },
     outcome() {
-      if (outcome === undefined || (outcome === 0 && loop.owes())) return undefined;
+      if (outcome === undefined || !(uncaught || loop.touched())) return outcome;
+      if (outcome === 0 && loop.owes()) return undefined;
       if (outcome === 0 && uncaught?.size) {
         failUncaught();
         if (outcome === 0) return void loop.nextTick(() => {}); // a listener may have begun more work

@@ -82,7 +82,7 @@
     if (!alarm) return;
     alarms.delete(id);
     const last = timers.pop();
-    if (last !== alarm) sift(last, alarm.index);
+    if (last && last !== alarm) sift(last, alarm.index);
   }
 
   // A timer has Node's methods, and can be used as a number like those of browsers.
@@ -249,9 +249,11 @@
       }
       return true;
     },
+    // Reports whether the message may have left something. If not, it needs neither owes nor end.
+    touched: () => used || requests.queued.length > 0,
     // Reports whether a handler that has returned has left requests that Node would send, as forEach(async ...) does.
     owes() {
-      if (!requests.queued.length && !(used && (ticks.length || late?.size))) return false;
+      if (!requests.queued.length && !ticks.length && !late?.size) return false;
       used = true;
       late ??= new Set();
       return true;

@@ -76,7 +76,7 @@ func TestPlaces(t *testing.T) {
 func TestSizeOfAPlainHandler(t *testing.T) {
 	t.Parallel()
 	s, err := bundle.Script(filepath.Join(write(t, map[string]string{"h.js": `export default (m) => m.text;`}), "h.js"), false)
-	if size := len(s.Module()); err != nil || size > 995_000 {
+	if size := len(s.Module()); err != nil || size > 994_000 {
 		t.Errorf("%d bytes, %v", size, err)
 	}
 }

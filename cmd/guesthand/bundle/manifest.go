@@ -17,7 +17,7 @@ import (
 type manifest struct {
 	Name                  string
 	Main, Module, Browser any
-	Exports               json.RawMessage
+	Exports, Imports      json.RawMessage
 	Dependencies          map[string]any
 	PeerDependencies      map[string]any
 	PeerDependenciesMeta  map[string]struct{ Optional bool }
@@ -46,7 +46,7 @@ var platformCondition = regexp.MustCompile(`"(browser|workerd?|node)"\s*:`)
 // hasWebVersion reports whether the package has a version for the web that is of use. Those of database libraries
 // cannot connect.
 func (m *manifest) hasWebVersion() bool {
-	return m.driverDir == "" && (m.Browser != nil || platformCondition.Match(m.Exports))
+	return m.driverDir == "" && (m.Browser != nil || platformCondition.Match(m.Exports) || platformCondition.Match(m.Imports))
 }
 
 // replacement returns what the version for the web uses for an import: a path, false for nothing, or nil for the same.

@@ -13,6 +13,7 @@ import (
 func script(code string, sourceMap []byte) (guest.Script, error) {
 	var m struct {
 		Sources  []string
+		Names    []string
 		Mappings string
 	}
 	if err := json.Unmarshal(sourceMap, &m); err != nil {
@@ -22,6 +23,7 @@ func script(code string, sourceMap []byte) (guest.Script, error) {
 	if err != nil {
 		return guest.Script{}, err
 	}
+	code = withClassNames(code, segments, m.Names)
 	s := guest.Script{Code: []byte(code), Files: make([]guest.File, len(m.Sources))}
 	lengths := make([]uint32, len(m.Sources))
 	for _, g := range segments {
@@ -46,13 +48,14 @@ func script(code string, sourceMap []byte) (guest.Script, error) {
 type segment struct {
 	line, column       int // column counts UTF-16 units
 	source, sourceLine uint32
+	name               int // of a renamed identifier, in the map's list, or -1
 }
 
 // decode reads the mappings of a source map. Lines are separated by semicolons, and segments by commas. A segment has
 // differences to earlier numbers: column, source, its line, its column and a name.
 func decode(mappings string) ([]segment, error) {
 	var segments []segment
-	var source, sourceLine int
+	var source, sourceLine, name int
 	for line, text := range strings.Split(mappings, ";") {
 		column := 0
 		for text := range strings.SplitSeq(text, ",") {
@@ -68,7 +71,12 @@ func decode(mappings string) ([]segment, error) {
 			}
 			source += numbers[1]
 			sourceLine += numbers[2]
-			segments = append(segments, segment{line, column, uint32(source), uint32(sourceLine)})
+			g := segment{line, column, uint32(source), uint32(sourceLine), -1}
+			if len(numbers) > 4 {
+				name += numbers[4]
+				g.name = name
+			}
+			segments = append(segments, g)
 		}
 	}
 	return segments, nil

@@ -83,7 +83,7 @@ func (p *packages) load(a api.OnLoadArgs) (api.OnLoadResult, error) {
 	if err != nil {
 		return api.OnLoadResult{}, err
 	}
-	if ownFile.Match(source) { // a module does not have the package's other files
+	if bytes.Contains(source, []byte("readFileSync")) && ownFile.Match(source) { // a module does not have the package's other files
 		p.move(p.manifest(packageOf(a.Path)), web)
 	}
 	changed := withPlainRequire(source)

@@ -48,7 +48,7 @@ func NewBuild(g *cli.Globals) *cobra.Command {
 	c.Flags().StringVarP(&out, "output", "o", "", "the `FILE` to write (default the script's name with .wasm)")
 	c.Flags().BoolVar(&noStart, "no-start", false, "do not start the module, for scripts whose top level needs "+
 		"a configuration that is not here")
-	c.Flags().BoolVar(&how.node, "node", false, "use the version for Node of npm packages that also have one for browsers")
+	c.Flags().BoolVar(&how.node, "node", false, "use exactly what Node would load of each npm package")
 	c.Flags().StringVar(&how.handler, "handler", "", "the `FUNCTION` that AWS Lambda calls, if it has another name than "+
 		"handler or lambda_handler")
 	return c

@@ -12,6 +12,14 @@ const { setTimeout: sleep } = require("node:timers/promises");
 const url = require("node:url");
 const util = require("node:util");
 
+class Own extends Error {
+  static make = () => new Own();
+}
+function inner() {
+  class Own {}
+  return [Own, new Own()];
+}
+
 const storage = new AsyncLocalStorage();
 const store = () => storage.getStore();
 const all = (iterable) => Readable.from(iterable).toArray();
@@ -24,6 +32,8 @@ const cases = [
     "9223372036854775808,3735928559,18446744073709551615,255,0"],
   [() => /(b)(x)?(€)/.test("ab€d") && ["$1", "$2", "$3", "lastMatch", "leftContext", "$'"].map((n) => RegExp[n]), "b,,€,b€,a,d"],
   [() => new RangeError("a").stack.split("\n")[0], "RangeError: a"],
+  [() => [Own.make().constructor.name, inner()[0].name], "Own,Own"],
+  [() => path.win32.normalize("c:/a/../../b/c"), "c:\\b\\c"],
   [() => new Function(`return ${(a) => a + 1}`)()(1), "2"],
   [() => [july.getHours(), july.getTimezoneOffset(), july.toLocaleTimeString("de")], "12,-120,12:00:00"],
   [() => ["03-29T01:30", "03-29T02:30", "10-25T02:30", "10-25T03:00"].map((t) => new Date(`2026-${t}`).getUTCHours()), "0,1,0,2"],

@@ -1,2 +1,4 @@
 // What the runtime offers to this library: its host calls, and the functions that its files share.
-module.exports = Reflect.get(globalThis, "guesthand")[Symbol.for("guesthand.runtime")];
+const { host, shared } = Reflect.get(globalThis, "guesthand")[Symbol.for("guesthand.runtime")];
+
+module.exports = { host, shared };

@@ -40,7 +40,12 @@ class MessagePort extends EventTarget {
     super.addEventListener(...args);
     this.start();
   }
+  on(/** @type {string} */ type, /** @type {(data: unknown) => void} */ call) {
+    this.addEventListener(type, (event) => call(Reflect.get(event, "data")));
+    return this;
+  }
   close() {
+    for (const port of [this, peers.get(this)]) setImmediate(() => port?.dispatchEvent(new Event("close")));
     peers.delete(peers.get(this) ?? this);
     peers.delete(this);
   }
