@@ -154,3 +154,15 @@ func TestMissingPackages(t *testing.T) {
 		}
 	}
 }
+
+func TestClientsOfAWSAvoidHTTP2(t *testing.T) {
+	t.Parallel()
+	dir := write(t, map[string]string{
+		"h.js": `export { default } from "@aws-sdk/client-kinesis";`,
+		"node_modules/@aws-sdk/client-kinesis/index.js": `export { NodeHttp2Handler as default } from "handlers";`,
+		"node_modules/handlers/index.js":                `export const NodeHttpHandler = () => "plain", NodeHttp2Handler = () => 2;`,
+	})
+	if s, err := bundle.Script(filepath.Join(dir, "h.js"), false); err != nil || !strings.Contains(string(s.Code), `"plain"`) {
+		t.Errorf("%v\n%s", err, s.Code)
+	}
+}

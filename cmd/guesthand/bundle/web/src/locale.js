@@ -19,7 +19,7 @@ export function dataOf(part, key) {
 }
 for (const part of ["dates", "numbers"]) dataOf(part, "en"); // once for all messages
 
-// What all formatters have in common. given has the caller's options, and options those that are in effect.
+// What all formatters have in common. given has the caller's options, and options the resolved ones.
 export class Formatter {
   constructor(locales, options = {}) {
     const tags = wanted(locales);

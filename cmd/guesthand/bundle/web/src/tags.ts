@@ -33,7 +33,7 @@ export function parseTag(text: unknown): Tag {
   return { language, script, region, rest, baseName: [language, script, region].filter(Boolean).join("-") };
 }
 
-/** Returns the tags that a caller asks for. "default" is no language, so it means the default. */
+/** Returns the tags that a caller asks for. The common "default" asks for none. */
 export const wanted = (locales: unknown): Tag[] =>
   [locales ?? []].flat().map(parseTag).filter(({ language }) => language !== "default" && language !== "und");
 
