@@ -45,12 +45,12 @@ const (
 
 type commands [ways][]string
 
-const rounds = 7
+const maxRounds = 21
 
 const heading = `
 ## Computing
 
-Each figure is the CPU time for one job, the least of up to %d alternating rounds. All ways to run a job must give the
+Each figure is the CPU time for one job, the median of up to %d alternating rounds. All ways to run a job must give the
 same checksum. *Native* is the same source in Go, Node, CPython or Rust. *V8* is the same module on Node's
 WebAssembly, without deadlines or fresh memory. The means are geometric, and leave out the jobs that the host can take
 over.
@@ -100,7 +100,7 @@ func run(args []string) error {
 	if err != nil {
 		return err
 	}
-	fmt.Printf(heading, rounds)
+	fmt.Printf(heading, maxRounds)
 	for i, l := range languages {
 		l.jobs = slices.DeleteFunc(slices.Clone(l.jobs), func(job string) bool { return !chosen(job, allJobs) })
 		if !chosen(names[i], names) || len(l.jobs) == 0 {
@@ -133,42 +133,55 @@ func (l language) print(w *workshop, key string) (err error) {
 		if line == nil {
 			continue
 		}
-		if runners[way], err = start(line); err != nil {
+		runners[way], err = start(line)
+		if err != nil && way == onNode { // Node lacks most of the host's functions
+			log.Printf("V8 is left out: %v", err)
+			continue
+		}
+		if err != nil {
 			return err
 		}
 		defer func() { err = errors.Join(err, runners[way].stop()) }()
 	}
-	mean, counted := [ways]float64{1, 1, 1, 1}, 0
+	var counted []row
 	for _, job := range l.jobs {
 		t, err := measure(runners, job, key)
 		if err != nil {
 			return fmt.Errorf("%s: %w", job, err)
 		}
-		l.row(job, t)
+		r := row{t[current].median(), t[released].median(), t[released].over(t[current]),
+			t[native].median(), t[current].over(t[native]), t[onNode].median(), t[current].over(t[onNode])}
+		r.print(l.name, job)
 		if slices.Contains(l.mean, job) {
-			counted++
-			for way := range mean {
-				mean[way] *= math.Pow(t[way], 1/float64(len(l.mean)))
-			}
+			counted = append(counted, r)
 		}
 	}
-	if counted == len(l.mean) {
-		l.row("**mean**"+l.target, mean)
+	if len(counted) == len(l.mean) {
+		geometricMean(counted).print(l.name, "**mean**"+l.target)
 	}
 	return nil
 }
 
-func (l language) row(job string, t [ways]float64) {
-	fmt.Printf("| %s | %s | %.0f us |", l.name, job, t[current])
-	for way := released; way < ways; way++ {
-		switch {
-		case t[way] == 0:
-			fmt.Print(" | |")
-		case way == released:
-			fmt.Printf(" %.0f us | %.2f |", t[way], t[way]/t[current])
-		default:
-			fmt.Printf(" %.0f us | %.1f |", t[way], t[current]/t[way])
+// row has the figures of the table's columns. 0 stands for none.
+type row [7]float64
+
+func geometricMean(rows []row) (mean row) {
+	for i := range mean {
+		mean[i] = 1
+		for _, r := range rows {
+			mean[i] *= math.Pow(r[i], 1/float64(len(rows)))
 		}
+	}
+	return mean
+}
+
+func (r row) print(language, job string) {
+	fmt.Printf("| %s | %s |", language, job)
+	for i, format := range []string{" %.0f us", " %.0f us", " %.2f", " %.0f us", " %.1f", " %.0f us", " %.2f"} {
+		if r[i] > 0 {
+			fmt.Printf(format, r[i])
+		}
+		fmt.Print(" |")
 	}
 	fmt.Println()
 }

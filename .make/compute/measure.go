@@ -9,6 +9,7 @@ import (
 	"log"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"time"
 
@@ -16,7 +17,7 @@ import (
 )
 
 // A round repeats a job for about roundTime. A runner gets no more rounds of a job after jobTime.
-const roundTime, jobTime = 40 * time.Millisecond, time.Second
+const roundTime, jobTime = 20 * time.Millisecond, time.Second
 
 // runner is a process that answers each line "JOB COUNT KEY" with a checksum, or with "failed: " and the reason.
 type runner struct {
@@ -70,36 +71,54 @@ func (r *runner) ask(job string, count int, key string) (sum string, took time.D
 	return sum, after - before, nil
 }
 
-// measure returns the microseconds that each runner needs for a job, or 0 if it cannot do it. The last release may
-// lack a library, and Node lacks the host's functions.
-func measure(runners [ways]*runner, job, key string) (least [ways]float64, err error) {
+// rounds holds the microseconds that one job took in each round. It is empty for a runner that cannot do the job: the
+// last release may lack a library, and Node lacks the host's functions.
+type rounds []float64
+
+func (r rounds) median() float64 {
+	if len(r) == 0 {
+		return 0
+	}
+	return slices.Sorted(slices.Values(r))[(len(r)-1)/2]
+}
+
+// over returns the median of the ratios within each round. The speed of a shared machine changes from round to round.
+func (r rounds) over(other rounds) float64 {
+	var ratios rounds
+	for i := range min(len(r), len(other)) {
+		ratios = append(ratios, r[i]/other[i])
+	}
+	return ratios.median()
+}
+
+// measure lets the runners do a job in turns.
+func measure(runners [ways]*runner, job, key string) (all [ways]rounds, err error) {
 	var spent [ways]time.Duration
 	var want string
-	for range rounds {
+	for range maxRounds {
 		for way, r := range runners {
 			if r == nil || spent[way] > jobTime {
 				continue
 			}
 			count := 1
-			if least[way] > 0 {
-				count += int(float64(roundTime.Microseconds()) / least[way])
+			if len(all[way]) > 0 {
+				count += int(float64(roundTime.Microseconds()) / slices.Min(all[way]))
 			}
 			sum, took, err := r.ask(job, count, key)
 			want = cmp.Or(want, sum)
 			switch {
 			case errors.Is(err, errFailed) && (way == released || way == onNode):
 				log.Printf("%s is left out: %v", job, err)
-				runners[way], least[way] = nil, 0
+				runners[way], all[way] = nil, nil
 				continue
 			case err != nil:
-				return least, err
+				return all, err
 			case sum != want:
-				return least, fmt.Errorf("%s gives the checksum %s, and the working tree %s", r.cmd, sum, want)
+				return all, fmt.Errorf("%s gives %.100s, and the working tree %.100s", r.cmd, sum, want)
 			}
 			spent[way] += took
-			each := took.Seconds() * 1e6 / float64(count)
-			least[way] = min(cmp.Or(least[way], each), each)
+			all[way] = append(all[way], took.Seconds()*1e6/float64(count))
 		}
 	}
-	return least, nil
+	return all, nil
 }

@@ -1,4 +1,4 @@
-// The jobs in TypeScript. A message is "JOB COUNT KEY", and its result a checksum of what the job made.
+// The jobs in TypeScript. A message is "JOB COUNT KEY", and its result what the job made.
 import { createHash, createSign } from "node:crypto";
 import { gunzipSync, gzipSync } from "node:zlib";
 
@@ -36,8 +36,7 @@ function pem(label: string, base64: string): string {
 
 export default function (message: { bytes: Uint8Array }): string {
   const [job, count, key] = new TextDecoder().decode(message.bytes).split(" ");
-  let made = "", sum = 0;
+  let made = "";
   for (let i = 0; i < Number(count); i++) made = jobs[job](key);
-  for (let i = 0; i < made.length; i++) sum = (Math.imul(sum, 31) + made.charCodeAt(i)) | 0;
-  return String(sum);
+  return `=${made}`; // never empty
 }

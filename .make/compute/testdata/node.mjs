@@ -1,5 +1,5 @@
 // Gives each line of its input to a handler in Node, and prints the result. The handler is a script, or a module that
-// needs no more of the host than its payload and its result.
+// needs no more of the host than its sections, its payload and its result.
 import { readFileSync } from "node:fs";
 import process from "node:process";
 import { createInterface } from "node:readline";
@@ -11,7 +11,7 @@ function instantiate(file) {
   const view = (at, size) => new Uint8Array(instance.exports.memory.buffer, at, size);
   let payload, result;
   const host = {
-    payload_size: () => payload.length,
+    payload_size: () => payload?.length ?? notGranted(),
     payload_read(dst, size, offset) {
       const part = payload.subarray(offset, offset + size);
       view(dst, size).set(part);
@@ -21,7 +21,12 @@ function instantiate(file) {
       result += new TextDecoder().decode(view(at, size));
       return 0;
     },
-    attribute_read: () => -1,
+    attribute_read(name, nameSize, dst, size) {
+      const wanted = new TextDecoder().decode(view(name, nameSize));
+      const [section] = wanted.startsWith("section.") ? WebAssembly.Module.customSections(module, wanted.slice(8)) : [];
+      if (section) view(dst, size).set(new Uint8Array(section).subarray(0, size));
+      return section?.byteLength ?? -1;
+    },
     remaining: () => 3600000n,
   };
   const notGranted = () => -2;

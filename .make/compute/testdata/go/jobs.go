@@ -75,6 +75,12 @@ var jobs = map[string]func(out *bytes.Buffer, key string){
 	},
 }
 
+// The packages fill their caches at the first use, which would count in every message with fresh memory.
+func init() {
+	work("json 1 -")
+	work("template 1 -")
+}
+
 func work(message string) string {
 	fields := strings.Fields(message)
 	var out bytes.Buffer
