@@ -13,6 +13,10 @@ const (
 // memory.fill it does so once for each doubling.
 const maxInlineCopy, maxInlineClear = 128, 512
 
+// maxArguments limits the shared check above a frame. With package unsafe, a branch that is never taken can reach
+// farther, and beyond the memory.
+const maxArguments = 2 << 10
+
 // folder improves the parts of a Go function. Go computes everything in 64 bits, and wazero folds nothing.
 type folder struct {
 	*goFunc
@@ -24,6 +28,7 @@ type folder struct {
 	// pointer must be narrowed only once.
 	narrow   [maxGoLocals]int64
 	operands [2]int64     // the locals for the addresses of a copy
+	inlined  int          // the pieces so far; the function's size limits them, and so the growth of the code
 	reaches  [bases]int64 // the end of the highest access through each base
 }
 
@@ -82,7 +87,7 @@ func (f *folder) push(s step) {
 		f.replace(1, do(traits[last.op].opposite))
 	case s.op == opI32Eqz:
 		f.replace(0, do(opI32Const), do(opI32Eq))
-	case s.op != opPrefixMisc || last.op != opI32Const || last.n < 8:
+	case s.op != opPrefixMisc || last.op != opI32Const || last.n < 8 || f.inlined > len(f.code):
 		f.replace(0, s)
 	case s.sub == miscMemoryCopy && last.n <= maxInlineCopy:
 		f.replace(1)
@@ -167,6 +172,7 @@ func (f *folder) copy(size int64) {
 	width, load, store, _ := pieces(size)
 	at := int64(0)
 	for ; at < size; at += width {
+		f.inlined++
 		f.replace(0, to, from, with(load, min(at, size-width)))
 	}
 	for at -= width; at >= 0; at -= width {
@@ -178,6 +184,7 @@ func (f *folder) clear(size int64) {
 	to := f.popAddress(&f.operands[0])
 	width, _, store, zero := pieces(size)
 	for at := int64(0); at < size; at += width {
+		f.inlined++
 		f.replace(0, to, do(zero), with(store, min(at, size-width)))
 	}
 }
@@ -195,7 +202,7 @@ func (f *folder) useBases() {
 		}
 		address, base := &f.folded[from], int64(frameBase)
 		switch reach := address.n + access.reach(); {
-		case address.op == opFrame && reach <= maxFrame:
+		case address.op == opFrame && reach <= f.frame+maxArguments:
 		case address.op == opI32Const && address.n >= 0 && reach <= memory:
 			base = zeroBase
 		default:

@@ -13,6 +13,7 @@ import "slices"
 //   - A call that does not unwind has only popped its return address. unwindIfMoved removes the one exception.
 //   - A function without a return instruction never returns to its caller. Nor do sigpanic and morestack, except that
 //     the caller of morestack starts again.
+//   - No import calls back into the guest, which could move the stack.
 //   - A function's frame and arguments lie within the memory.
 //
 // The guest's memory is written exactly as before, except for the frame of a hash's block function (gohash.go). A
@@ -113,7 +114,7 @@ func endingOf(code []step) ending {
 
 // unwindIfMoved changes a decoded function that switches stacks and then returns: systemstack. If the goroutine's
 // stack has moved meanwhile, the function unwinds. The runtime then resumes its callers, which find their frames
-// anew.
+// again.
 func (o *optimizer) unwindIfMoved() {
 	if o.endings == nil || !o.isGo() || !ends(o.code, unwindExit...) {
 		return
@@ -256,7 +257,7 @@ func (g *goFunc) number(table *reader) bool {
 	return at == len(g.parts)-1
 }
 
-// parsePart links part n to those that follow it, and replaces its code.
+// parsePart links part n to its successors, and replaces its code.
 func (g *goFunc) parsePart(n int) bool {
 	p := &g.parts[n]
 	toLoop, toUnwind := int64(-2), int64(len(g.parts)-1-n) // the depths of branches; -2 matches none

@@ -179,7 +179,8 @@ func (w *goWriter) part(n int) {
 
 func sized(s string) string { return string(binary.AppendUvarint(nil, uint64(len(s)))) + s }
 
-func randomGoModule(seed uint64, parts int) []byte {
+// randomGoModule returns a module whose function begins with the given code.
+func randomGoModule(seed uint64, parts int, first ...any) []byte {
 	w := &goWriter{Rand: rand.New(rand.NewPCG(seed, 0)), parts: parts}
 	w.frame = 8 * w.IntN(4)
 	const begin = "\x02\x01\x7f\x05\x7e\x23\x00\x21\x01"
@@ -190,6 +191,9 @@ func randomGoModule(seed uint64, parts int) []byte {
 	for n := range parts {
 		if w.put("\x0b"); n == 0 && w.frame > 0 {
 			w.moveSP("\x6b", w.frame)
+		}
+		if n == 0 {
+			w.put(first...)
 		}
 		w.part(n)
 	}
@@ -255,6 +259,24 @@ func TestOptimizeIsLinear(t *testing.T) {
 	}
 	if small, large := took(80, 100), took(8000, 1); large > 20*small {
 		t.Errorf("100 small functions take %.3f s, and one of their size %.3f s", small, large)
+	}
+}
+
+func TestOptimizedSizeIsBounded(t *testing.T) {
+	wasm := randomGoModule(1, 2, slices.Repeat([]any{"\x20\x01\x41\x00\x41", 512, "\xfc\x0b\x00"}, 1000)...)
+	if faster, _ := optimized(t, wasm, rewrite.GoCode); len(faster) > 15*len(wasm) {
+		t.Errorf("%d bytes became %d", len(wasm), len(faster))
+	}
+}
+
+// An access far above the frame must not trap if it never runs.
+func TestFarAccessIsNotCheckedEarly(t *testing.T) {
+	const load = "\x20\x01\x29\x00"
+	wasm := randomGoModule(1, 2, load, 0, "\x1a\x41\x07\x0f", load, 1<<25, "\x1a")
+	faster, _ := optimized(t, wasm, rewrite.GoCode)
+	got, err := newHost(t, wazero.NewRuntimeConfig()).start(t, faster).ExportedFunction("f").Call(t.Context(), 0)
+	if err != nil || got[0] != 7 || !must(rewrite.GoFunctions(wasm))[goMain].Understood {
+		t.Errorf("%v, %v", got, err)
 	}
 }
 

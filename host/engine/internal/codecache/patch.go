@@ -23,7 +23,7 @@ func (c *Cache) Patch(core []byte, level rewrite.Level) ([]byte, error) {
 	if c.dir == "" || len(core) < minKept {
 		return rewrite.Optimize(core, level)
 	}
-	path := filepath.Join(c.dir, patchDir, codeKey(core, level.Revision()))
+	path := filepath.Join(c.dir, patchDir, codeKey(core, buildVersion()+level.Revision()))
 	if kept, err := os.ReadFile(path); err == nil && len(kept) > crc32.Size {
 		patch := kept[:len(kept)-crc32.Size]
 		if crc32.ChecksumIEEE(patch) == binary.LittleEndian.Uint32(kept[len(patch):]) {

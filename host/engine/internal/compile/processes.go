@@ -68,17 +68,21 @@ func patience(limit time.Duration) time.Duration { return time.Minute + 10*limit
 
 // refusal explains why a module that went over a limit is not tried again. It is nil if the limits were raised.
 func refusal(t codecache.Trial, memory uint64, cfg Settings) error {
+	where := "under [limits] or its [handlers.JOB]"
+	if cfg.Level != rewrite.Unchanged {
+		where += ", or try optimize = false"
+	}
 	switch {
 	case t.Memory > 0 && t.Memory+t.Memory/2 >= memory && memory < cfg.CompileMemory: // free memory varies
 		return check.RefuseForNow("compiling it takes more than %s of memory, which is all that this machine can spare now "+
 			"(compile_memory allows %s); give the machine or container more memory",
 			bytesize.Text(t.Memory), bytesize.Text(cfg.CompileMemory))
 	case t.Memory > 0 && t.Memory >= memory:
-		return check.Refuse("compiling it takes more than %s of memory; if you trust the module, raise compile_memory "+
-			"under [limits] or its [handlers.JOB]", bytesize.Text(memory))
+		return check.Refuse("compiling it takes more than %s of memory; if you trust the module, raise compile_memory %s",
+			bytesize.Text(memory), where)
 	case t.Time > 0 && t.Time >= cfg.CompileTime:
-		return check.Refuse("compiling it takes more than %s of processor time; if you trust the module, raise compile_time "+
-			"under [limits] or its [handlers.JOB]", cfg.CompileTime)
+		return check.Refuse("compiling it takes more than %s of processor time; if you trust the module, raise compile_time %s",
+			cfg.CompileTime, where)
 	}
 	return nil
 }
