@@ -89,6 +89,21 @@ type instr struct {
 // instr reads one instruction with all its immediates. It checks the indices of functions, types, locals and
 // globals.
 func (m *module) instr(r *reader, locals int) instr {
+	// Every start reads millions of instructions three times. Most have no immediate, or one of a single byte.
+	if b := r.b[r.pos:]; len(b) > 1 && r.err == nil {
+		switch op, n := b[0], b[1]; {
+		case op >= opFirstNumeric && op <= opLastNumeric, op == opEnd, op == opElse:
+			r.pos++
+			return instr{op: op}
+		case n >= 0x80:
+		case op >= opLocalGet && op <= opLocalTee && int(n) < locals:
+			r.pos += 2
+			return instr{op: op, index: uint32(n)}
+		case op == opI32Const, op == opI64Const, op == opBr, opens(op) && n == typeEmpty:
+			r.pos += 2
+			return instr{op: op}
+		}
+	}
 	in := instr{op: r.byte()}
 	switch op := in.op; {
 	case r.err != nil:
