@@ -142,7 +142,7 @@ func tryPythonLibrary(t *testing.T, name, script, packages string, values *strin
 	var handlers strings.Builder
 	var modes []string
 	for mode, settings := range pythonModes {
-		fmt.Fprintf(&handlers, "[handlers.%s]\n%s\n", mode, values.Replace(settings))
+		fmt.Fprintf(&handlers, "[handlers.%s]\nstart_timeout = '2m'\n%s\n", mode, values.Replace(settings))
 		modes = append(modes, mode)
 	}
 	s, server := newDatabaseSite(t, pythonItems, handlers.String())

@@ -67,9 +67,7 @@ def load():
 def finish(error):
     """Ends a message like a program: a hook, such as Sentry's, sees the uncaught error, and threads do their work."""
     if error is None:
-        if _threads.waiting or _threads.failures:
-            _threads.finish()
-        return
+        return _threads.finish()
     try:
         if sys.excepthook is not report and not _run.mark(error):
             sys.excepthook(type(error), error, error.__traceback__)

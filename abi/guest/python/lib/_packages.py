@@ -43,6 +43,12 @@ def pool(module: ModuleType, execute: Execute) -> None:
     adapt(module)
 
 
+def botocore(module: ModuleType, execute: Execute) -> None:
+    """Without credentials, as in a build, it would ask EC2's metadata service, and fail when the host refuses."""
+    os.environ.setdefault("AWS_EC2_METADATA_DISABLED", "true")
+    execute(module)
+
+
 def jiter(module: ModuleType, execute: Execute) -> None:
     from _jiter import from_json
     vars(module)["from_json"] = from_json
@@ -82,6 +88,7 @@ adapters = {
     "psycopg_pool.pool": pool,
     "httpx._transports.default": httpx_transports,
     "httpx2._transports.default": httpx_transports,
+    "botocore": botocore,
     "jiter": jiter,
     "rpds": rpds,
     "pydantic_core": pydantic_core,

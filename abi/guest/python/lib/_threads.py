@@ -16,6 +16,7 @@ from types import MethodType
 from typing import Any
 
 import _guesthand as host
+from guesthand import _run
 
 MOST = 1000  # threads at the same time
 LONG = 60  # seconds; a daemon's timer must not cut such a sleep into pieces, or a durable run could not end for it
@@ -59,6 +60,7 @@ def start(function: Callable[[], object], handle: Handle, daemon: bool) -> int:
     if len(waiting) >= MOST:
         raise RuntimeError(f"can't start new thread: a handler can have {MOST} at the same time")
     last_ident += 1
+    _run.threads = True
     handle.function, handle.daemon, handle.ident = function, daemon, last_ident
     waiting.append(handle)
     return last_ident

@@ -11,6 +11,7 @@ plain = Outcome, HostError, ResponseError  # errors that do not need their name 
 generator = "the handler is a generator, so its code does not run: use return instead of yield"
 encode = JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode
 raw = str, bytes, bytearray, memoryview
+threads = False  # one has been started; without that, a success need not touch the memory of finish
 no_results = BaseException, GeneratorType, AsyncGeneratorType
 
 
@@ -26,9 +27,10 @@ def run(handle, finish=lambda error: None):
             if e.code not in (0, None):
                 raise
             value = None
-        if isinstance(value, no_results):
+        if value is not None and issubclass(type(value), no_results):
             raise value if isinstance(value, BaseException) else Permanent(generator)
-        finish(None)
+        if threads:
+            finish(None)
         if value is not None:
             try:
                 _check("write the result", _host.result_write(value if isinstance(value, raw) else encode(value)))
