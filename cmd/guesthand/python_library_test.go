@@ -47,7 +47,7 @@ func TestPythonLibrary(t *testing.T) {
 	s.must("build", "h.py", "--no-start")
 	run := s.pythonRuns(t, "h.wasm", engine.Config{Values: map[string]string{"TZ": "Asia/Tokyo"}})
 	for _, tc := range []struct{ expression, outcome, want string }{
-		{"", "success", "7 checks"},
+		{"", "success", "8 checks"},
 		{"str(datetime.fromtimestamp(0))", "success", "1970-01-01 09:00:00"},
 		{"os.path.expanduser('~/.aws')", "success", "/tmp/.aws"},
 		{"late_thread(message)", "success", "late"},

@@ -23,8 +23,19 @@ def adapt_logging(logging):
 
     logging.root.addHandler(Handler())
     logging.root.setLevel(logging.DEBUG)
-    for name in "boto3", "botocore", "s3transfer", "urllib3", "openai", "anthropic", "stripe", "fontTools":
-        logging.getLogger(name).setLevel(logging.INFO)  # their debug lines cost more than their work, and hold bodies
+    # Their debug lines cost more than their work, and hold bodies. They are off until the script sets a level.
+    noisy = [logging.getLogger(name) for name in "boto3 botocore s3transfer urllib3 openai anthropic stripe fontTools".split()]
+    quiet = logging.DEBUG + 1
+    for logger in noisy:
+        logger.setLevel(quiet)
+
+    def set_level(level):
+        for logger in noisy:
+            if logger.level == quiet:
+                logger.setLevel(logging.NOTSET)
+        logging.Logger.setLevel(logging.root, level)
+
+    logging.root.setLevel = set_level
 
 
 def adapt_asyncio(asyncio):

@@ -10,11 +10,18 @@ def refuse(*args: object, **named: object) -> NoReturn:
     raise OSError("a handler cannot start processes; use a ThreadPoolExecutor, or send a message for each part")
 
 
+class Queue(queue.Queue[Any]):
+    def close(self) -> None:
+        """There is no pipe to close, and no thread that feeds it."""
+
+    join_thread = cancel_join_thread = close
+
+
 def adapt_context(context: Any) -> None:
     base = context.BaseContext
     for name in "Lock", "RLock", "Condition", "Semaphore", "BoundedSemaphore", "Event", "Barrier":
         setattr(base, name, staticmethod(getattr(threading, name)))
-    base.Queue = base.JoinableQueue = queue.Queue
+    base.Queue = base.JoinableQueue = Queue
     base.SimpleQueue = queue.SimpleQueue
     base.cpu_count = lambda self: 1
     base.Pool = base.Manager = base.Pipe = context.process.BaseProcess.start = refuse

@@ -102,7 +102,8 @@ def next_timer(daemons: bool) -> float:
 
 
 def wait(ready: Callable[[], object], timeout: float | None = None, daemons: bool = True) -> bool:
-    """Lets other threads run until ready returns true, or for timeout seconds. A negative timeout is none."""
+    """Lets other threads run until ready returns true, or for timeout seconds. A negative timeout is none. Without
+    `daemons`, their timers only count in the first seconds."""
     if ready():
         return True
     me, now = stack[-1], monotonic()
@@ -110,9 +111,10 @@ def wait(ready: Callable[[], object], timeout: float | None = None, daemons: boo
     me.ready, me.deadline = ready, 0 if timeout == 0 else deadline
     if leave():
         return bool(ready())
+    soon = now + PATIENCE
     while True:
         if not step(now):
-            until = min(deadline, next_timer(daemons))
+            until = min(deadline, next_timer(daemons or next_timer(daemons=True) < soon))
             check_stack(now, until)
             sleep_alone(max(0, until - now))
             now = until  # the clock stands still at the top level of a script

@@ -8,9 +8,11 @@ import (
 )
 
 // replaceable has the standard modules that the first release lacked. Handlers have their own files of these names.
-var replaceable = strings.Fields(`bdb bz2 cProfile cmd code codeop compileall dbm doctest ftplib imaplib lzma mailbox
-	modulefinder multiprocessing pdb pickletools poplib profile pstats pty pydoc smtplib sqlite3 symtable this timeit
-	trace tracemalloc tty venv webbrowser xmlrpc`)
+var replaceable = strings.Fields(`
+	bdb bz2 cProfile cmd code codeop compileall dbm doctest ftplib getpass imaplib lzma mailbox modulefinder
+	multiprocessing nturl2path pdb pickletools poplib profile pstats pty py_compile pyclbr pydoc pydoc_data
+	rlcompleter smtplib socketserver sqlite3 symtable tabnanny this timeit trace tracemalloc tty unittest venv
+	webbrowser wsgiref xmlrpc zipapp`)
 
 // useLibrary notes what Python itself has, so that the build does not look for it.
 func (b *pythonBuild) useLibrary() (err error) {

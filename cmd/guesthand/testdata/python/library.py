@@ -108,7 +108,19 @@ def same_loops():
     equal(asyncio.run(main()), 1)
     loop = asyncio.new_event_loop()
     threading.Thread(target=loop.run_forever, daemon=True).start()
-    equal(asyncio.run_coroutine_threadsafe(asyncio.sleep(0.001, "slept"), loop).result(), "slept")
+
+    async def patient():
+        future = asyncio.run_coroutine_threadsafe(asyncio.sleep(0.1, "slept"), loop)
+        return await asyncio.wait_for(asyncio.wrap_future(future), 600)
+
+    equal(asyncio.run(patient()), "slept")
+
+
+def same_levels():
+    import logging
+    equal(logging.getLogger("botocore.auth").isEnabledFor(logging.DEBUG), False)
+    logging.getLogger().setLevel(logging.WARNING)
+    equal(logging.getLogger("botocore.auth").isEnabledFor(logging.INFO), False)
 
 
 def absent_modules():
