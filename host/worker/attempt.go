@@ -340,7 +340,7 @@ func (a *attempt) settle(end abi.End, decision policy.Decision) {
 	if a.trace != nil {
 		a.trace.Settling(s.Verdict.String())
 	}
-	a.q.settle.add(settlement{d: a.d, Settlement: s, reported: true})
+	a.q.settle.add(settlement{d: a.d, Settlement: s, reported: true, merged: a.mergedInto != ""})
 }
 
 // settled is called by the settler once for each settlement, with the broker's answer.

@@ -32,6 +32,7 @@ type settlement struct {
 	drivers.Settlement
 	d        *delivery
 	reported bool // it ends a run or a message and is reported; false if it only puts a message back
+	merged   bool // it acknowledges a message that has not run
 	// The fields below are set once the broker has refused it.
 	err   error
 	until time.Time // when it is given up
@@ -201,8 +202,9 @@ func (s *settler) try(c *call, batch []settlement, until time.Time) []settlement
 	c.reset()
 	now := time.Now()
 	for _, one := range batch {
-		// Another worker may have the message by now. Then only a success is still true.
-		if one.Verdict != drivers.Ack && !one.d.settleable(now) {
+		// Another worker may have the message by now. Then only a success is still true: a message that was
+		// merged here may stand for others there.
+		if (one.Verdict != drivers.Ack || one.merged) && !one.d.settleable(now) {
 			s.giveUp(one, lostBefore(one.err))
 			continue
 		}

@@ -149,9 +149,9 @@ func TestPastTheLeaseOnlySuccessIsSettled(t *testing.T) {
 			asked = append(asked, s.Verdict)
 			return nil
 		})
-		for i, v := range []drivers.Verdict{drivers.Requeue, drivers.Dead, drivers.Reject, drivers.Ack} {
+		for i, v := range []drivers.Verdict{drivers.Requeue, drivers.Dead, drivers.Reject, drivers.Ack, drivers.Ack} {
 			h := &d.l.add([]*drivers.Delivery{{ID: strconv.Itoa(i), Received: time.Now().Add(-2 * time.Hour)}})[0]
-			d.settler.add(settlement{d: h, Settlement: drivers.Settlement{Delivery: h.Delivery, Verdict: v}})
+			d.settler.add(settlement{d: h, Settlement: drivers.Settlement{Delivery: h.Delivery, Verdict: v}, merged: i == 4})
 		}
 		d.close()
 		if len(asked) != 1 || asked[0] != drivers.Ack {

@@ -95,6 +95,10 @@ var labels = map[string][]string{
 	"execute-api": {}, // anybody can have a server there
 }
 
+// fronts is what AWS itself puts before the name of a service. Anything else may be a customer's server, except for a
+// bucket of S3 and an account of DynamoDB.
+var fronts = []string{"", ".api", ".runtime", ".data"}
+
 // serves reports whether a server may get signed requests. They contain the host's session token, and AWS's customers
 // run many servers below amazonaws.com, so the domain alone is not enough.
 func (g *Grant) serves(server egress.Target, service, region string) bool {
@@ -102,7 +106,10 @@ func (g *Grant) serves(server egress.Target, service, region string) bool {
 		return true
 	}
 	u := server.URL()
-	within := func(domain string) bool { return strings.HasSuffix("."+u.Host, "."+domain) } // a bucket can come first
+	within := func(domain string) bool {
+		front, ok := strings.CutSuffix("."+u.Host, "."+domain)
+		return ok && (service == "s3" || service == "dynamodb" || slices.Contains(fronts, front))
+	}
 	if g.Endpoint != nil {
 		own := g.Endpoint.URL()
 		return u.Scheme == own.Scheme && (u.Host == own.Host || service == "s3" && within(own.Host))

@@ -71,6 +71,7 @@ func TestWhatIsSigned(t *testing.T) {
 		{"eu-west-1/dynamodb", "https://123456789012.ddb.eu-west-1.amazonaws.com", ""},
 		{"eu-west-1/execute-api", "https://ours.execute-api.eu-west-1.amazonaws.com", ""},
 		{"eu-west-1/execute-api", "https://theirs.execute-api.eu-west-1.amazonaws.com", unknown},
+		{"eu-west-1/ses", "https://theirs.email.eu-west-1.amazonaws.com", unknown},
 		{s3, "https://s3.eu-west-1.elb.amazonaws.com", unknown},
 		{s3, "https://xs3.eu-west-1.amazonaws.com", unknown},
 		{s3, "https://s3.eu-west-1.amazonaws.com.example", unknown},
