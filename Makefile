@@ -15,8 +15,8 @@ WASI        := GOOS=wasip1 GOARCH=wasm
 # The folders with sources for WASI, testdata included, which ./... leaves out.
 WASI_DIRS = $(shell git ls-files -co --exclude-standard '*.go' | xargs grep -l '^//go:build wasip1' | xargs -r -n1 dirname | sort -u | sed 's,^,./,')
 
-.PHONY: help run build plugins guests test test-compat test-race test-long test-large test-moto test-aws test-page test-npm test-pip test-python test-http test-sql test-tcp race check cover bench soak soak-fleet soak-cluster soak-failover soak-durable soak-sql soak-merge release clean need-cc
-.PHONY: test-go check-format check-vet check-wasi check-static check-tidy check-build check-guests check-tree check-api check-scripts
+# No target is a file.
+.PHONY: $(shell grep -oE '^[a-z][a-z-]*' Makefile)
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' Makefile
@@ -85,7 +85,6 @@ test-python: ## run CPython's own regression tests in a handler (needs Debian)
 test-sql: ## install database libraries from npm and PyPI, and run each of them in handlers on PostgreSQL
 	@.make/test-sql
 
-.PHONY: test-moving
 test-moving: ## install Celery, Django and Powertools, and run jobs that were written for them
 	@.make/test-moving
 
