@@ -92,7 +92,7 @@ func TestRefusalIsKept(t *testing.T) {
 	for i, tt := range []struct {
 		time    time.Duration
 		started int
-	}{{100 * time.Millisecond, 1}, {100 * time.Millisecond, 1}, {200 * time.Millisecond, 2}} {
+	}{{100 * time.Millisecond, 2}, {100 * time.Millisecond, 2}, {200 * time.Millisecond, 4}} { // optimized, and not
 		e := newEngine(t, engine.Options{CacheDir: dir, Compiler: count})
 		_, err := e.Load(t.Context(), wasm, engine.Config{CompileTime: tt.time})
 		want := "compiling it takes more than " + tt.time.String() + " of processor time"
@@ -176,7 +176,7 @@ func refusedForNow(t *testing.T, e *engine.Engine) {
 	}
 }
 
-// Handlers with the same module are loaded at the same time. Only one process compiles it.
+// Handlers with the same module are loaded at the same time. It is tried once optimized, and once not.
 func TestSameModuleIsTriedOnce(t *testing.T) {
 	var started atomic.Int64
 	e := newEngine(t, engine.Options{CacheDir: t.TempDir(), Compiler: func() *exec.Cmd {
@@ -194,7 +194,7 @@ func TestSameModuleIsTriedOnce(t *testing.T) {
 		})
 	}
 	loads.Wait()
-	if n := started.Load(); n != 1 {
-		t.Errorf("%d processes, want 1", n)
+	if n := started.Load(); n != 2 {
+		t.Errorf("%d processes, want 2", n)
 	}
 }

@@ -124,8 +124,8 @@ func (e *Engine) load(ctx context.Context, wasm []byte, cfg Config, level rewrit
 		e.logger.Warn("the machine has less free memory than the handler may use, lowering the handler's limit",
 			logkey.Job, cfg.Job, "limit", sizeText(cfg.Memory))
 	}
-	err := e.compilers.Try(ctx, wasm, compile.Settings{
-		Function: cfg.Function, CallDepth: cfg.CallDepth, Level: level, Memory: cfg.Memory,
+	level, err := e.compilers.Try(ctx, wasm, compile.Settings{
+		Job: cfg.Job, Function: cfg.Function, CallDepth: cfg.CallDepth, Level: level, Memory: cfg.Memory,
 		CompileMemory: cfg.CompileMemory, CompileTime: cfg.CompileTime,
 	})
 	if err != nil {

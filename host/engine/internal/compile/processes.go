@@ -42,6 +42,7 @@ func NewProcesses(start func() *exec.Cmd, cache *codecache.Cache, logger *slog.L
 
 // Settings are the handler's settings that loading a module depends on.
 type Settings struct {
+	Job           string // for the log
 	Function      string
 	CallDepth     int
 	Level         rewrite.Level
@@ -68,10 +69,7 @@ func patience(limit time.Duration) time.Duration { return time.Minute + 10*limit
 
 // refusal explains why a module that went over a limit is not tried again. It is nil if the limits were raised.
 func refusal(t codecache.Trial, memory uint64, cfg Settings) error {
-	where := "under [limits] or its [handlers.JOB]"
-	if cfg.Level != rewrite.Unchanged {
-		where += ", or try optimize = false"
-	}
+	const where = "under [limits] or its [handlers.JOB]"
 	switch {
 	case t.Memory > 0 && t.Memory+t.Memory/2 >= memory && memory < cfg.CompileMemory: // free memory varies
 		return check.RefuseForNow("compiling it takes more than %s of memory, which is all that this machine can spare now "+
@@ -87,9 +85,24 @@ func refusal(t codecache.Trial, memory uint64, cfg Settings) error {
 	return nil
 }
 
-// Try loads a new module in another process, unless it has been tried before. It returns a *check.Refusal if the
+// Try returns the level at which this process may compile a module. A module that is refused at cfg.Level gets a
+// second trial without the optimizer. That one has the full limits again, so that the optimizer never locks a module out.
+func (c *Processes) Try(ctx context.Context, wasm []byte, cfg Settings) (rewrite.Level, error) {
+	first := c.try(ctx, wasm, cfg)
+	if _, refused := errors.AsType[*check.Refusal](first); !refused || cfg.Level == rewrite.Unchanged {
+		return cfg.Level, first
+	}
+	cfg.Level = rewrite.Unchanged
+	err := c.try(ctx, wasm, cfg)
+	if err == nil {
+		c.logger.Warn("could not optimize a module, running it as it is", logkey.Job, cfg.Job, logkey.Error, first)
+	}
+	return cfg.Level, err
+}
+
+// try loads a new module in another process, unless it has been tried before. It returns a *check.Refusal if the
 // module exceeds a limit, or ctx's error. It leaves all other faults of the module for this process to find.
-func (c *Processes) Try(ctx context.Context, wasm []byte, cfg Settings) error {
+func (c *Processes) try(ctx context.Context, wasm []byte, cfg Settings) error {
 	if c.start == nil || check.Header(wasm) != nil {
 		return nil
 	}
