@@ -67,8 +67,9 @@ instances = "reuse"
 		{"values", "all", "checked"},
 		{"without", "all", "sql: not granted ("},
 		{"socket", "all", "checked"},
-		{"socket", "forget", ""},
+		{"socket", "forget", "gave up"},
 		{"socket", "all", "checked"}, // and does not send what was forgotten
+		{"socket", "leave", ""},      // adds 1 to the id twice, and awaits neither
 		{"socket", "other", "connect to other:5432: not granted ("},
 	} {
 		s.awaitLoaded(tc.job)
@@ -76,7 +77,7 @@ instances = "reuse"
 			t.Errorf("%s, %s: got %q, want %q", tc.job, tc.payload, got, tc.want)
 		}
 	}
-	if got := server.Query("SELECT id FROM products"); got != "7" {
+	if got := server.Query("SELECT id FROM products"); got != "9" {
 		t.Errorf("the products are %q", got)
 	}
 	host.waitFor("statements were not sent, because nothing awaited them: 1")

@@ -22,6 +22,7 @@
   function makeKey(bytes, algorithm, extractable, usages) {
     const hash = named(algorithm.hash);
     hashOf(hash);
+    if (!bytes.length) throw new DOMException("Zero-length key is not supported", "DataError");
     const key = new CryptoKey({ name: "HMAC", hash: { name: hash }, length: bytes.length * 8 }, extractable, usages);
     secrets.set(key, bytes.slice());
     return key;

@@ -34,6 +34,7 @@
   let timerId = 0;
   let alarmCount = 0;
   let used = false; // the lists above may not be empty
+  let connected = false; // a socket has asked for a turn, in any message or at the top level
   /** @type {Requests} */
   let requests;
 
@@ -85,9 +86,15 @@
     if (last && last !== alarm) sift(last, alarm.index);
   }
 
+  // Unlike a timer that has fired, one that the script has cleared cannot be refreshed.
+  function cancel(/** @type {unknown} */ timer) {
+    (timer instanceof Timer ? timer : alarms.get(Number(timer))?.timer)?.close();
+  }
+
   // A timer has Node's methods, and can be used as a number like those of browsers.
   class Timer {
     id = ++timerId;
+    closed = false;
     awaited = true; // if it is left at the end, that is probably a mistake
     /** @param {boolean} repeats @param {Function} call @param {unknown} ms @param {unknown[]} args */
     constructor(repeats, call, ms, args) {
@@ -97,6 +104,7 @@
       this.refresh();
     }
     refresh() {
+      if (this.closed) return this;
       const alarm = alarms.get(this.id) ?? { timer: this, at: 0, order: ++alarmCount, index: timers.length };
       alarms.set(this.id, alarm);
       alarm.at = Date.now() + this.after;
@@ -105,6 +113,7 @@
       return this;
     }
     close() {
+      this.closed = true;
       clear(this.id);
       return this;
     }
@@ -171,6 +180,10 @@
     else takeTurn();
   }
 
+  // Reports whether statements may be unsent. postgres.js collects them until setImmediate calls it.
+  const hasStatements = () =>
+    turns.size > 0 || (connected && timers.some(({ timer }) => timer.awaited && !timer.after));
+
   function startQueued() {
     if (!late) return requests.startQueued();
     const before = new Set(watched.keys());
@@ -201,7 +214,7 @@
     atFirstMessage: (/** @type {Function} */ call) => first.push(call),
     // Calls a function when the script next waits, so that a socket sends all writes until then together.
     askTurn(/** @type {Function} */ call) {
-      used = true;
+      used = connected = true;
       if (!turns.has(call)) turns.set(call, timers.length ? Date.now() : -Infinity);
     },
     dropTurn: (/** @type {Function} */ call) => turns.delete(call),
@@ -228,7 +241,8 @@
       if (!waits) return false;
       for (const { timer } of alarms.values()) {
         if (timer.after > 1 || timer.repeats) continue;
-        timer.close().call();
+        clear(timer.id);
+        timer.call();
         return true;
       }
       const call = first.shift();
@@ -251,9 +265,9 @@
     },
     // Reports whether the message may have left something. If not, it needs neither owes nor end.
     touched: () => used || requests.queued.length > 0,
-    // Reports whether a handler that has returned has left requests that Node would send, as forEach(async ...) does.
+    // Reports whether a handler that has returned has left requests or statements, as forEach(async ...) does.
     owes() {
-      if (!requests.queued.length && !ticks.length && !late?.size) return false;
+      if (!requests.queued.length && !ticks.length && !late?.size && !hasStatements()) return false;
       used = true;
       late ??= new Set();
       return true;
@@ -277,8 +291,8 @@
     setInterval: (call, ms, ...args) => new Timer(true, call, ms, args),
     /** @type {(call: Function, ...args: unknown[]) => Timer} */
     setImmediate: (call, ...args) => new Timer(false, call, 0, args),
-    clearTimeout: clear,
-    clearInterval: clear,
-    clearImmediate: clear,
+    clearTimeout: cancel,
+    clearInterval: cancel,
+    clearImmediate: cancel,
   });
 });

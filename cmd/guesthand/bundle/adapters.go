@@ -34,7 +34,9 @@ type adapters struct {
 var (
 	lambdaWords = regexp.MustCompile(`\b(handler|lambdaHandler)\b|export \*|\bexports\b`) // in the script's own file
 	workerWords = regexp.MustCompile(`\bqueue\b`)
-	jobWords    = regexp.MustCompile(`\b(data|name|opts|attemptsMade|updateProgress|job|Records)\b`)
+	// jobWords must have every value of job.js, which would be undefined without it. A missing method throws.
+	jobWords = regexp.MustCompile(`\b(data|name|queueName|opts|attemptsMade|attemptsStarted|stalledCounter|timestamp|` +
+		`progress|updateProgress|updateData|job|Records)\b`)
 	// parameter finds the first one of the default function.
 	parameter = regexp.MustCompile(`(?m)^(?:export default|module\.exports =) (?:async ?)?(?:function ?\w* ?)?\(\s*(\w+)`)
 )

@@ -81,6 +81,17 @@ func TestSizeOfAPlainHandler(t *testing.T) {
 	}
 }
 
+// Without the adapter, these values would be undefined and the message would succeed.
+func TestValuesOfAJobBringItsAdapter(t *testing.T) {
+	t.Parallel()
+	for _, value := range []string{"queueName", "attemptsStarted", "stalledCounter", "timestamp", "progress"} {
+		s, err := bundle.Script(filepath.Join(write(t, map[string]string{"h.js": "export default (j) => j." + value}), "h.js"), false)
+		if err != nil || !strings.Contains(string(s.Code), "attemptsMade") {
+			t.Errorf("%s: %v\n%s", value, err, s.Code)
+		}
+	}
+}
+
 func TestVersionOfPackage(t *testing.T) {
 	t.Parallel()
 	const (
@@ -107,6 +118,7 @@ func TestVersionOfPackage(t *testing.T) {
 		"also required": {handler: uses + `; require("p")`, manifest: dual, want: "node"},
 		"default":       {handler: `import p from "p"; p()`, manifest: dual, node: `exports.a = 1`, want: "node"},
 		"createRequire": {handler: uses, manifest: fields, node: `const r$1 = createRequire(import.meta.url); r$1("./off.js")`, want: "off node"},
+		"its export":    {handler: uses, manifest: fields, node: `const require = createRequire(import.meta.url); export { require }`, want: "node"},
 		"own require":   {handler: `const require = createRequire(import.meta.url); require("p")`, manifest: fields, want: "node"},
 	} {
 		dir := write(t, map[string]string{

@@ -7,7 +7,7 @@ import (
 )
 
 // classHead matches the rest of a line from a class's name on, as esbuild prints it.
-var classHead = regexp.MustCompile(`^([\w$]+)(?:( = class)(?: (_[\w$]+))?)?(?: extends [\w$.]+)? \{$`)
+var classHead = regexp.MustCompile(`^([\w$]+)(?:( = class)(?: (_[\w$]+))?)?(?: extends .*[\w$)\]])? \{$`)
 
 // withClassNames gives classes their names back. esbuild renames a class that refers to itself or shares its name, and
 // many errors take their name from their class. Its option KeepNames would slow down the creation of every function.
@@ -25,6 +25,9 @@ func withClassNames(code string, segments []segment, names []string) string {
 		head := classHead.FindStringSubmatch(line[g.column:])
 		if head == nil || head[2] == "" && !strings.HasSuffix(line[:g.column], "class ") {
 			continue
+		}
+		if strings.Count(head[0], "(") != strings.Count(head[0], ")") || strings.Contains(head[0], "function") {
+			continue // the brace belongs to the expression after extends
 		}
 		own, given := head[1], head[1]
 		if g.name >= 0 {

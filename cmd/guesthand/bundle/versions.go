@@ -98,6 +98,8 @@ func (p *packages) load(a api.OnLoadArgs) (api.OnLoadResult, error) {
 	return api.OnLoadResult{Contents: &contents, Loader: api.LoaderJS, ResolveDir: filepath.Dir(a.Path)}, nil
 }
 
+var exportedRequire = regexp.MustCompile(`\bexport\s*(\{[^}]*|(const|let|var) )\brequire\b`)
+
 // withPlainRequire lets esbuild see what an ES module loads through createRequire(import.meta.url).
 func withPlainRequire(source []byte) []byte {
 	if !bytes.Contains(source, []byte("createRequire")) {
@@ -109,6 +111,9 @@ func withPlainRequire(source []byte) []byte {
 	}
 	name := string(source[at[2]:at[3]])
 	if name == "require" {
+		if exportedRequire.Match(source) { // other files need it under this name
+			return source
+		}
 		return slices.Concat(source[:at[2]], []byte("unused$"), source[at[2]:])
 	}
 	calls := regexp.MustCompile(`([^\w$.])` + regexp.QuoteMeta(name) + `(\(["'])`)

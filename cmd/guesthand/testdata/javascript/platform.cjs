@@ -20,6 +20,11 @@ function inner() {
   return [Own, new Own()];
 }
 
+class Mixed extends Object(Error) {
+  static make = () => new Mixed();
+}
+
+const hmacKey = (format, data) => crypto.subtle.importKey(format, data, { name: "HMAC", hash: "SHA-256" }, true, ["sign"]);
 const storage = new AsyncLocalStorage();
 const store = () => storage.getStore();
 const all = (iterable) => Readable.from(iterable).toArray();
@@ -33,6 +38,7 @@ const cases = [
   [() => /(b)(x)?(€)/.test("ab€d") && ["$1", "$2", "$3", "lastMatch", "leftContext", "$'"].map((n) => RegExp[n]), "b,,€,b€,a,d"],
   [() => new RangeError("a").stack.split("\n")[0], "RangeError: a"],
   [() => [Own.make().constructor.name, inner()[0].name], "Own,Own"],
+  [() => Mixed.make().constructor.name, "Mixed"],
   [() => path.win32.normalize("c:/a/../../b/c"), "c:\\b\\c"],
   [() => new Function(`return ${(a) => a + 1}`)()(1), "2"],
   [() => [july.getHours(), july.getTimezoneOffset(), july.toLocaleTimeString("de")], "12,-120,12:00:00"],
@@ -55,6 +61,12 @@ const cases = [
     await sleep(1);
     return [fired.length, fired.every((n, i) => n === 3 * i)];
   }, "1000,true"],
+  [() => new Promise((done) => {
+    const timer = setTimeout(done, 1, "fired");
+    clearTimeout(timer);
+    timer.refresh();
+    setTimeout(done, 1, "cleared");
+  }), "cleared"],
   [() => sleep(1e7, 1, { signal: AbortSignal.timeout(1) }), "AbortError"],
   [() => util.promisify(setTimeout)(1, "a"), "a"],
 
@@ -63,6 +75,9 @@ const cases = [
   [() => all(Readable.toWeb(Readable.from(["\ud83d", "\ude00"])).pipeThrough(new TextEncoderStream()).pipeThrough(new TextDecoderStream())), "😀"],
   [() => [require("node:stream/web").ReadableStream === ReadableStream, require("node:buffer").Buffer === Buffer], "true,true"],
   [() => JSON.stringify(structuredClone(JSON.parse('{"__proto__":1}'))), '{"__proto__":1}'],
+  [() => hmacKey("raw", new Uint8Array(0)), "DataError"],
+  [() => Promise.all([{ ext: false }, { key_ops: ["verify"] }, { alg: "HS512" }, { alg: "HS256", key_ops: ["sign"] }].map((limits) =>
+    hmacKey("jwk", { kty: "oct", k: "YWJj", ...limits }).then((key) => key.type, (e) => e.name))), "DataError,DataError,DataError,secret"],
   [() => new DOMException("a", { name: "NotFoundError" }).code, "8"],
   [() => performance.mark("a", { startTime: 2 }) && performance.measure("b", { start: "a", end: 5 }).duration, "3"],
   [() => new Promise((done) => {
@@ -79,6 +94,12 @@ const cases = [
   [() => [path.win32.parse("c:\\a\\b.txt").dir, path.win32.isAbsolute("c:a"), path.format({ name: "a", ext: "b" })], "c:\\a,false,a.b"],
   [() => events.once(new events(), "a", { signal: AbortSignal.abort() }), "AbortError"],
   [() => all(readline.createInterface({ input: Readable.from(["a\r", "\nb", "c\n\nd"]), crlfDelay: Infinity })), "a,bc,,d"],
+  [async () => {
+    const input = Readable.from(Array(3).fill("a\n".repeat(1100)));
+    const lines = readline.createInterface({ input })[Symbol.asyncIterator]();
+    await events.once(input, "pause");
+    return [input.readableEnded, (await all(lines)).length];
+  }, "false,3300"],
   [async () => {
     const end = new PassThrough();
     const from = Readable.fromWeb(new Blob(["a"]).stream());

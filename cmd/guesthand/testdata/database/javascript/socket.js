@@ -120,7 +120,14 @@ async function checkFlow() {
 }
 
 export default async function (message) {
-  if (message.text === "forget") return void early.write(query("DELETE FROM products"));
+  if (message.text === "forget") {
+    early.write(query("DELETE FROM products"));
+    throw guesthand.permanent("gave up");
+  }
+  if (message.text === "leave") {
+    const add = () => ask(early, query("UPDATE products SET id = id + 1"));
+    return void add().then(() => setImmediate(add));
+  }
   if (message.text === "other") return once(net.connect(5432, "other"), "connect");
   assert.ok(early instanceof Duplex && early.readyState === "open" && unawaited.bytesRead > 0);
   const addresses = ["1.2.3.4", "1.2.3", "1.2.3.256", "::", "fe80::1%a", "::ffff:1.2.3.4", "1::2::3", "1:2", "main"];

@@ -66,6 +66,8 @@ function makeKey(a, held, extractable, usages) {
   if ((kind === "rsa" || a.name === "HMAC") && hashOf(a.hash)) shown.hash = { name: nameOf(a.hash) };
   if (kind === "secret" && allowed !== deriving) shown.length = held.length * 8;
   if (a.name.startsWith("AES") && ![16, 24, 32].includes(held.length)) fail("DataError", "Invalid key length");
+  // A secret that is not set would let anybody sign.
+  if (a.name === "HMAC" && !held.length) fail("DataError", "Zero-length key is not supported");
   const key = new Key(shown, extractable, usages);
   if (kind !== "secret") key.type = held.private ? "private" : "public";
   material.set(key, held);
@@ -103,7 +105,19 @@ function importKey(format, data, given, ...rights) {
     if (algorithms[a.name][0] === "secret") return view(data).slice();
     return importPair("raw", view(data), a.namedCurve ?? a.name);
   });
-  return makeKey(a, held, ...rights);
+  const key = makeKey(a, held, ...rights);
+  if (format === "jwk") checkLimits(data, key);
+  return key;
+}
+
+/** @param {{ext?: boolean, key_ops?: string[], alg?: string}} jwk @param {CryptoKey} key */
+function checkLimits({ ext, key_ops: allowed, alg }, { extractable, usages, algorithm }) {
+  if (ext === false && extractable) fail("DataError", "the JWK's ext does not allow an extractable key");
+  const wrong = allowed && usages.find((usage) => !allowed.includes(usage));
+  if (wrong) fail("DataError", `the JWK's key_ops does not allow ${wrong}`);
+  if (alg && algorithm.name === "HMAC" && alg !== jwkName(algorithm)) {
+    fail("DataError", `the JWK's alg is ${alg}, not ${jwkName(algorithm)}`);
+  }
 }
 
 /** @param {Algorithm} a */

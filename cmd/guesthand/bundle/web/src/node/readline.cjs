@@ -4,6 +4,8 @@ const { StringDecoder } = require("node:string_decoder");
 
 /** @typedef {NodeJS.ReadableStream | {input: NodeJS.ReadableStream, signal?: AbortSignal}} Options */
 
+const mostHeld = 1024; // lines that an iterator has not passed on. With more, the input pauses.
+
 class Interface extends EventEmitter {
   #decoder = new StringDecoder();
   #rest = "";
@@ -44,8 +46,33 @@ class Interface extends EventEmitter {
     this.input.off("data", this.#read).off("end", this.#end).off("error", this.#fail).pause();
     this.emit("close");
   }
-  async *[Symbol.asyncIterator]() {
-    for await (const [line] of on(this, "line", { close: ["close"] })) yield line;
+  // It is not a generator itself, because that would miss the lines before the first call of next.
+  [Symbol.asyncIterator]() {
+    const lines = on(this, "line", { close: ["close"] });
+    let held = 0;
+    let full = false;
+    const count = () => {
+      if (++held <= mostHeld) return;
+      full = true;
+      this.pause();
+    };
+    const release = () => {
+      if (full && !this.closed) this.resume();
+      full = false;
+    };
+    const stop = () => this.off("line", count);
+    this.on("line", count);
+    return (async function* () {
+      try {
+        for await (const [line] of lines) {
+          yield line;
+          if (--held === 0) release();
+        }
+      } finally {
+        stop();
+        release();
+      }
+    })();
   }
 }
 
