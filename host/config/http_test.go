@@ -153,7 +153,10 @@ func TestCertificateAndProxy(t *testing.T) {
 	c := parseHTTP(t, table)
 	h := handler(t, c, "a", nil)
 	asJSON, err := json.Marshal(h)
-	all := fmt.Sprintf("%s %v %+[2]v %#[2]v %[2]s", asJSON, any(h))
+	all := string(asJSON)
+	for _, verb := range []string{"%v", "%+v", "%#v", "%s"} {
+		all += fmt.Sprintf(verb, h)
+	}
 	if err != nil || strings.Contains(all, "hunter2") || strings.Contains(all, "PrivateKey") {
 		t.Errorf("%s, %v", all, err)
 	}
