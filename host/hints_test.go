@@ -4,6 +4,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/guesthand/guesthand/host/hosttest"
 )
@@ -15,8 +16,10 @@ func TestHintNamesOneDeadLetter(t *testing.T) {
 	h := r.start()
 	for id, want := range map[string]string{"--all": "guesthand dead drop -- q --all", "order 7": "guesthand dead drop q 'order 7'"} {
 		h.end(h.send("small", strings.Repeat("x", 2000), "Guesthand-Id", id))
-		if _, err := h.Cancel(t.Context(), "q", id); err == nil || !strings.HasSuffix(err.Error(), want) {
-			t.Errorf("%v, want %s", err, want)
-		}
+		// The ledger can have the message's end a moment before the worker lets go of it.
+		hosttest.Eventually(t, time.Minute, "the hint "+want, func() bool {
+			_, err := h.Cancel(t.Context(), "q", id)
+			return err != nil && strings.HasSuffix(err.Error(), want)
+		})
 	}
 }

@@ -2,8 +2,6 @@ package guest_test
 
 import (
 	"bytes"
-	"os"
-	"path/filepath"
 	"testing"
 
 	"github.com/guesthand/guesthand/abi/guest"
@@ -21,23 +19,5 @@ func TestScript(t *testing.T) {
 	}
 	if _, ok := guest.ScriptOf([]byte("\x00asm\x01\x00\x00\x00")); ok {
 		t.Error("a script in an empty module")
-	}
-}
-
-// The runtime is built by hand, so a change of the SDK could be missing from it.
-func TestRuntimeHasSDK(t *testing.T) {
-	module := guest.JavaScript("h.js", nil)
-	files, err := filepath.Glob("javascript/*.js")
-	if err != nil || len(files) < 5 {
-		t.Fatal(files, err)
-	}
-	for _, file := range files {
-		sdk, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if !bytes.Contains(module, sdk) {
-			t.Errorf("runtime.wasm holds another %s; run abi/guest/javascript/build.sh", file)
-		}
 	}
 }

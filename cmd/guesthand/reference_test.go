@@ -94,6 +94,8 @@ func TestReferenceDefaults(t *testing.T) {
 func TestReferenceExamples(t *testing.T) {
 	c := reference(t, func(text string) string {
 		text = strings.Replace(text, `# roots =`, `#  roots =`, 1) // the file does not exist
+		text = strings.Replace(text, `# certificates =`, `#  certificates =`, 1)
+		text = strings.Replace(text, `# unique =`, `#  unique =`, 1) // it excludes debounce
 		return uncomment(defaultLine, exampleLine)(text)
 	})
 	if len(c.Brokers) != 9 || len(c.Queues) != 9 || c.Queues["orders"].Names["stream"] != "ORDERS" {

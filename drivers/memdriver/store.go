@@ -13,7 +13,7 @@ import (
 	"github.com/guesthand/guesthand/drivers/internal/records"
 )
 
-// numbers counts the messages of all queues. Each process counts anew, so it has its own series.
+// numbers counts the messages of all queues. Each process counts from 1, so it has its own series.
 var (
 	numbers atomic.Uint64
 	series  = records.NewID()

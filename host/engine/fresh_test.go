@@ -333,6 +333,7 @@ func TestPlain(t *testing.T) {
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.skip", strings.Join([]string{
 		"^TestPlain$",                                                            // itself
 		"^TestCodeCache", "^TestSuite", "^TestLiveness$", "^TestHandlersMatrix$", // not affected by plainEnv
+		"^TestFallsBackToUnoptimized$", "^TestOptimizedCodeIsKept$", "^TestScriptSucceedsOnlyWithItsWork$",
 		"^TestNotMetered$", "^TestHalfAFile$", "^TestLoadsShareCode$",
 		"^TestOnlyConstantsChanged$", "^TestPython", "^TestReplay$",
 		"^TestTimeoutAfterUpgrade$", "^TestScriptSignalFreesResponses$",

@@ -171,7 +171,7 @@ func TestGoCommand(t *testing.T) {
 		{"hog", abi.Memory, "retry", "memory limit of 64 MiB reached (memory): fatal error: out of memory", ""},
 		{"flood", abi.Limit, "retry", "result limit of 1 MiB exceeded", ""},
 		{"later", abi.Returned, "delay", "not yet", ""},
-		{"files", abi.Returned, "success", "", "open /: "},
+		{"files", abi.Returned, "success", "", "readdirent /: Permission denied"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.payload, func(t *testing.T) {

@@ -81,7 +81,7 @@ func (a *attempt) askMerge(ctx context.Context, c *config.Merge, starts bool) (m
 	store := q.worker.Merges(q.name)
 	if d.Handler.Unique != nil {
 		at, _, _ := q.worker.Resources.Of(d.Handler)         // enter reports the error
-		mayBeCommitted := at != nil && d.Carry.Attempt() > 1 // then it would not run for those that rely on it
+		mayBeCommitted := at != nil && d.Carry.Attempt() > 1 // then it would not run for the messages merged into it
 		return store.Unique(ctx, merge.UniqueMessage{Message: m, Begun: halfDone || mayBeCommitted || d.Carry.Failures > 0,
 			Overtakes: q.driver.Info().Caps.DueFirst})
 	}

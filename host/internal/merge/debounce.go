@@ -9,7 +9,7 @@ import (
 )
 
 // renumbered: a message that was sent so much later than one with a higher number is not older. Its broker has begun to
-// count anew, for example after a restore.
+// count from 1 again, for example after a restore.
 const renumbered = time.Minute
 
 // newest is the entry of a debounced key: the latest of its messages that any host has seen.

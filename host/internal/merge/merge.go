@@ -37,7 +37,7 @@ type Message struct {
 	*drivers.Delivery
 	Queue, Handler string
 	Value          string // of its key
-	// Starts is true if nothing else keeps the message from running now.
+	// Starts is true if all other rules let the message run now.
 	Starts bool
 }
 

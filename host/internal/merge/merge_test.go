@@ -113,7 +113,7 @@ func TestRules(t *testing.T) {
 			for _, m := range ms {
 				r.after(t, 30, m, "runs")
 			}
-			r.after(t, 0, message(1), "runs") // the broker counts anew
+			r.after(t, 0, message(1), "runs") // the broker counts from 1 again
 		},
 		"one waits, and the next is taken after its start": func(t *testing.T, s *Store, _ *faulty) {
 			r, one, late := unique(s, false), message(1), message(3)

@@ -13,7 +13,7 @@ export class UnrecoverableError extends Outcome {
 }
 
 export const Job = runtime.Message;
-export const Queue = unsupported("BullMQ's Queue", "use guesthand.send");
+export const Queue = unsupported("BullMQ's Queue", "send a follow-up message");
 export const Worker = unsupported("BullMQ's Worker", "make its processor the default export");
 export const FlowProducer = unsupported("BullMQ's FlowProducer", "there are no flows");
 export const DelayedError = unsupported("BullMQ's DelayedError", "throw guesthand.delay(reason, ms)");
