@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"math/big"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -256,7 +257,7 @@ func (q *queue) newItem(in *intake, m *amqp.Delivery, at time.Time) (*item, erro
 	return it, err
 }
 
-// findOrder returns the message's order. RabbitMQ neither numbers nor dates messages. But each channel gets new messages
+// findOrder returns the message's order. RabbitMQ neither numbers nor dates messages. But each consumer gets new messages
 // of one priority in the order of sending.
 func (t *token) findOrder() drivers.Order {
 	if t.rec != nil && t.rec.Series != "" {
@@ -268,10 +269,8 @@ func (t *token) findOrder() drivers.Order {
 	if t.rec != nil || t.props.Redelivered { // it has lost its place
 		return drivers.Order{Series: records.NewID(), Number: 1}
 	}
-	if t.props.Priority > 0 {
-		return drivers.Order{Series: fmt.Sprintf("%s/%d", t.in.name, t.props.Priority), Number: t.tag}
-	}
-	return drivers.Order{Series: t.in.name, Number: t.tag}
+	series := t.in.name + "/" + t.props.ConsumerTag + "/" + strconv.Itoa(int(t.props.Priority))
+	return drivers.Order{Series: series, Number: t.tag}
 }
 
 // deliveries returns how many earlier deliveries of this copy ended with the death of their worker. Only quorum
