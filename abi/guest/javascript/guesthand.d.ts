@@ -564,7 +564,12 @@ declare namespace SubtleCrypto {
     /** It cannot generate RSA keys. */
     generateKey(algorithm: KeyPairAlgorithm, ...rights: Rights): Promise<Record<"publicKey" | "privateKey", CryptoKey>>;
     sign(algorithm: SignAlgorithm, key: CryptoKey, data: Bytes): Promise<ArrayBuffer>;
-    verify(algorithm: SignAlgorithm, key: CryptoKey, signature: Bytes, data: Bytes): Promise<boolean>;
+    verify(
+      algorithm: SignAlgorithm,
+      key: CryptoKey,
+      signature: Bytes,
+      data: Bytes,
+    ): Promise<boolean>;
     encrypt(algorithm: Cipher, key: CryptoKey, data: Bytes): Promise<ArrayBuffer>;
     decrypt(algorithm: Cipher, key: CryptoKey, data: Bytes): Promise<ArrayBuffer>;
     deriveBits(algorithm: Derivation, key: CryptoKey, bits?: number | null): Promise<ArrayBuffer>;
