@@ -98,7 +98,7 @@ func TestReferenceExamples(t *testing.T) {
 		text = strings.Replace(text, `# unique =`, `#  unique =`, 1) // it excludes debounce
 		return uncomment(defaultLine, exampleLine)(text)
 	})
-	if len(c.Brokers) != 9 || len(c.Queues) != 9 || c.Queues["orders"].Names["stream"] != "ORDERS" {
+	if len(c.Brokers) != 9 || len(c.Queues) != 10 || c.Queues["orders"].Names["stream"] != "ORDERS" {
 		t.Errorf("brokers %v, queues %v", c.Brokers, c.Queues)
 	}
 }
