@@ -40,7 +40,7 @@ func TestBodies(t *testing.T) {
 	arrived := make(chan int, 100)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		defer all.limit(w, r)()
-		buf := make([]byte, 100)
+		buf := make([]byte, 600)
 		n, err := io.ReadFull(r.Body, buf)
 		arrived <- n
 		if err == nil {
@@ -52,7 +52,7 @@ func TestBodies(t *testing.T) {
 	}))
 	defer server.Close()
 	slow := post(t, server, 900, 600)
-	<-arrived // its handler is running, so it is the oldest
+	<-arrived // it is the oldest, and all that it has sent is counted
 	for range 3 {
 		if status := post(t, server, 600, 600)(); status != http.StatusOK {
 			t.Errorf("a whole body beside an unfinished one: status %d", status)
