@@ -2,10 +2,8 @@ package lambda
 
 import (
 	"cmp"
-	"crypto/md5"
 	"encoding/base64"
 	"encoding/binary"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -43,24 +41,30 @@ type (
 	}
 )
 
-// event is an SQS event with one record.
+// event is an SQS event with one record. It is one block of memory, so that a run writes few pages.
 type event struct {
-	value  reflect.Value
-	record *sqsMessage
+	value   reflect.Value // of sqs
+	sqs     sqsEvent
+	records [1]sqsMessage
+	ctx     invocation
+	texts   texts
 }
 
 // newEvent returns an event without a message. If the handler's type is laid out as ours, the value has that type. That
 // saves the way through JSON, which costs many times as much as an empty run.
 func newEvent(wanted reflect.Type) *event {
-	e := &sqsEvent{[]sqsMessage{{
-		Source: "aws:sqs", Region: region(),
+	region := region()
+	e := &event{records: [1]sqsMessage{{
+		Source: "aws:sqs", Region: region, SourceARN: "arn:aws:sqs:" + region + ":" + account + ":",
 		System: map[string]string{"SenderId": account}, Attributes: map[string]sqsAttribute{},
 	}}}
-	pointer := reflect.ValueOf(e)
+	e.sqs.Records = e.records[:]
+	pointer := reflect.ValueOf(&e.sqs)
 	if wanted != nil && alike(wanted, pointer.Type().Elem()) {
 		pointer = reflect.NewAt(wanted, pointer.UnsafePointer())
 	}
-	return &event{pointer.Elem(), &e.Records[0]}
+	e.value = pointer.Elem()
+	return e
 }
 
 // alike reports whether two types are the same in memory and in JSON.
@@ -84,23 +88,22 @@ func alike(a, b reflect.Type) bool {
 }
 
 func (e *event) fill(m *guesthand.Message) error {
-	r := e.record
-	if !utf8.Valid(m.Payload()) {
+	r, t := &e.records[0], &e.texts
+	r.Body = t.payload(m)
+	if !utf8.ValidString(r.Body) {
 		return errors.New("the payload is not UTF-8, as the body of an SQS message must be")
 	}
-	r.ID = m.ID()
+	r.BodySum = t.sum(r.Body)
+	r.ID = t.attribute("", "id")
 	r.Receipt = r.ID
-	r.Body = string(m.Payload())
-	r.BodySum = sum(m.Payload())
-	r.SourceARN = "arn:aws:sqs:" + r.Region + ":" + account + ":" + m.Queue()
-	sent, _ := guesthand.Attribute("enqueued_at")
-	r.System["ApproximateReceiveCount"], _ = guesthand.Attribute("attempt")
+	r.SourceARN = t.attribute(r.SourceARN, "queue")
+	sent := t.attribute("", "enqueued_at")
+	r.System["ApproximateReceiveCount"] = t.attribute("", "attempt")
 	r.System["SentTimestamp"] = sent
 	r.System["ApproximateFirstReceiveTimestamp"] = sent
-	names, _ := guesthand.Attribute("headers")
-	for name := range strings.Lines(names) {
+	for name := range strings.Lines(t.attribute("", "headers")) {
 		if !hostsOwn(name) {
-			return r.addHeaders(m, slices.DeleteFunc(m.Headers(), hostsOwn))
+			return e.addHeaders(m, slices.DeleteFunc(m.Headers(), hostsOwn))
 		}
 	}
 	return nil
@@ -108,12 +111,14 @@ func (e *event) fill(m *guesthand.Message) error {
 
 func hostsOwn(header string) bool {
 	const prefix = "Guesthand-"
-	return len(header) >= len(prefix) && strings.EqualFold(header[:len(prefix)], prefix)
+	start := header[:min(len(header), len(prefix))]
+	return start == prefix || strings.EqualFold(start, prefix)
 }
 
 // addHeaders makes attributes of headers. The names are sorted, as SQS's checksum needs them.
-func (r *sqsMessage) addHeaders(m *guesthand.Message, names []string) error {
+func (e *event) addHeaders(m *guesthand.Message, names []string) error {
 	const group, more = "Sqs-Message-Group-Id", "Sqs-Details"
+	r := &e.records[0]
 	details := struct{ Types, Arrays, System map[string]string }{System: r.System}
 	if slices.Contains(names, more) {
 		if err := json.Unmarshal([]byte(m.Header(more)), &details); err != nil {
@@ -144,16 +149,11 @@ func (r *sqsMessage) addHeaders(m *guesthand.Message, names []string) error {
 		r.Attributes[name] = a
 	}
 	if summed != nil {
-		r.AttributesSum = sum(summed)
+		r.AttributesSum = e.texts.sum(string(summed))
 	}
 	return nil
 }
 
 func sized(b []byte, s string) []byte {
 	return append(binary.BigEndian.AppendUint32(b, uint32(len(s))), s...)
-}
-
-func sum(b []byte) string {
-	s := md5.Sum(b)
-	return hex.EncodeToString(s[:])
 }

@@ -19,7 +19,8 @@ type function struct {
 	event        reflect.Type // nil if it takes none
 	base         context.Context
 	identify     Identify
-	spare        *event // made at the start, so that a fresh instance finds it in its image
+	direct       directCall // nil for an unusual signature
+	spare        *event     // made at the start, so that a fresh instance finds it in its image
 }
 
 func newFunction(handler any) (*function, error) {
@@ -45,12 +46,14 @@ func newFunction(handler any) (*function, error) {
 	if in == 2 || in == 1 && !f.takesContext {
 		f.event = t.In(in - 1)
 	}
+	f.direct = f.newDirectCall()
 	return f, nil
 }
 
 // rehearse fills the caches of reflect and encoding/json, which each fresh instance would otherwise fill again.
 func (f *function) rehearse() {
 	f.spare = newEvent(f.event)
+	f.spare.texts.free = make([]byte, textRoom)
 	t := f.value.Type()
 	zeros := make([]reflect.Value, t.NumOut())
 	for i := range zeros {
@@ -69,34 +72,46 @@ func (f *function) rehearse() {
 	}
 	_ = json.Unmarshal([]byte("{}"), new(report))
 	_, _ = json.Marshal(sqsEvent{})
+	_, _ = json.Marshal(sqsResponse{})
 }
 
 func (f *function) handle(m *guesthand.Message) error {
-	event, err := f.eventOf(m)
-	if err != nil {
-		return guesthand.Permanent(err)
+	e := f.spare
+	f.spare = nil
+	if e == nil {
+		e = newEvent(f.event)
 	}
-	ctx := &invocation{f: f}
-	defer ctx.end()
-	response, err := f.call(ctx, event)
+	e.ctx.f = f
+	defer e.ctx.end()
+	response, err := f.run(e, m)
 	if err != nil || response == nil || reflect.ValueOf(response).IsZero() {
 		return err
 	}
 	return respond(m, response)
 }
 
-// eventOf returns a message as the handler's argument.
-func (f *function) eventOf(m *guesthand.Message) (reflect.Value, error) {
+// run fills an event with a message, and passes it to the handler.
+func (f *function) run(e *event, m *guesthand.Message) (response any, err error) {
 	if f.event == nil {
-		return reflect.Value{}, nil
+		return f.call(&e.ctx, reflect.Value{})
 	}
-	e := f.spare
-	f.spare = nil
-	if e == nil {
-		e = newEvent(f.event)
+	if err := e.fill(m); err != nil {
+		return nil, guesthand.Permanent(err)
 	}
-	if err := e.fill(m); err != nil || e.value.Type() == f.event {
-		return e.value, err
+	if f.direct != nil {
+		return f.direct(&e.ctx, e.sqs)
+	}
+	argument, err := f.convert(e)
+	if err != nil {
+		return nil, guesthand.Permanent(err)
+	}
+	return f.call(&e.ctx, argument)
+}
+
+// convert returns an event as the handler's type.
+func (f *function) convert(e *event) (reflect.Value, error) {
+	if e.value.Type() == f.event {
+		return e.value, nil
 	}
 	text, err := json.Marshal(e.value.Interface())
 	if err != nil {
