@@ -130,7 +130,7 @@ func TestLambda(t *testing.T) {
 		"app.py": {"context": context, "spread": "success [10,1.5]", "copy": "success [10]",
 			"pop": `success ["eu-west-1",null]`},
 		"lambdago/main.go": {"context": `success [true,null,"init main"]`, "nil": "success",
-			"reader": "retry the handler reports..."},
+			"reader": "retry the handler reports...", strings.Repeat("x", 5000) + "\xff": "permanent the payload..."},
 	} {
 		t.Run(filepath.Ext(file)[1:], func(t *testing.T) {
 			w := newWorkshop(t)
@@ -174,6 +174,7 @@ func TestWorker(t *testing.T) {
 
 func TestCelery(t *testing.T) {
 	w := newWorkshop(t)
+	w.handler.Instances = "reuse" // a request must not outlive its message
 	m := w.start("testdata/celery/proj/celery.py", "")
 	const embed = `{},{"callbacks":null,"errbacks":null,"chain":null,"chord":null}]`
 	do := func(way string, headers ...string) engine.Input {
@@ -204,14 +205,17 @@ func TestCelery(t *testing.T) {
 	again.State = w.expect(m, again, "retry-after 1s...").State
 	w.expect(m, again, `success ["t1",1,{"shop":"7"}]`)
 
+	const plain = `, {"callbacks": null, "errbacks": null, "chain": null, "chord": null}]`
 	for _, tc := range [][3]string{
 		{"billing.tasks.show", `[[{"__type__":"date","__value__":"2026-05-02"}],{"a":1},{}]`,
 			"success ((datetime.date(2026, 5, 2),), {'a': 1})"},
 		{"billing.tasks.show", `[[],{},{"chain":[{}]}]`, "permanent a chain is not supported..."},
 		{"billing.tasks.show", `[[],{},{"chord":{"task":"a"}}]`, "permanent a chord is not supported..."},
 		{"billing.tasks.show", "\x80\x04", "permanent pickle is not supported..."},
-		{"billing.tasks.show", `[[1], {"a": 2}, {"callbacks": null, "errbacks": null, "chain": null, "chord": null}]`,
-			"success ((1,), {'a': 2})"},
+		{"billing.tasks.show", `[[1], {"a": 2}` + plain, "success ((1,), {'a': 2})"},
+		{"billing.tasks.show", `[["Köln"], {}` + plain, "success (('Köln',), {})"},
+		{"billing.tasks.show", `[[{"__type__": "bytes", "__value__": "a"}], {}` + plain, "success ((b'a',), {})"},
+		{"billing.tasks.show", `[[], {}]` + plain, "permanent decode the task's arguments..."},
 		{"billing.tasks.show", "[1,2]", "permanent the payload is not a task's..."},
 		{"proj.tasks.pick", `{"items":{}}`, "retry-after 6s KeyError: 0..."},
 		{"proj.tasks.pick", `{"items":[]}`, "permanent proj.tasks.pick: IndexError..."},

@@ -68,12 +68,26 @@ class Request(Context):
         return f"<Context: { {name: self.get(name) for name in ('task', 'args', 'kwargs', *FIELDS)} }>"
 
 
+class CurrentRequest:
+    """Task.request. Most tasks never ask for it, so it is made on first use."""
+
+    direct = Context()
+
+    def __get__(self, task: "Task | None", kind: Any = None) -> Context:
+        if task is None or task is not current_task.task:
+            return self.direct
+        if current_task._request is None:
+            request = current_task._request = Request()
+            request.message, request.args, request.kwargs = current_task._call
+        return current_task._request
+
+
 class Task:
     """The base class of tasks. Options of the decorator become attributes of a subclass."""
 
     name = ""
     run: Callable[..., Any]
-    request = Context()
+    request = CurrentRequest()
     max_retries: int | None = 3
     default_retry_delay: float = 180
     autoretry_for: tuple[type[BaseException], ...] = ()
@@ -161,7 +175,10 @@ class Task:
 class Running:
     """Stands for the task of the current message. It is false if there is none."""
 
-    task: Task | None = None
+    def __init__(self) -> None:
+        self.task: Task | None = None
+        self._call: Any = None  # the message, args and kwargs
+        self._request: Request | None = None
 
     def __bool__(self) -> bool:
         return self.task is not None

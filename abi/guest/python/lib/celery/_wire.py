@@ -65,19 +65,20 @@ def decode(payload: bytes) -> Any:
 
 
 scan = json.JSONDecoder().scan_once  # type: ignore[attr-defined]
-PLAIN_END = b', {"callbacks": null, "errbacks": null, "chain": null, "chord": null}]'
+PLAIN_END = ', {"callbacks": null, "errbacks": null, "chain": null, "chord": null}]'
 
 
 def arguments(payload: bytes) -> tuple[list[Any], dict[str, Any]]:
     """For `guesthand send` and schedules, the payload may also be empty, or an object of keyword arguments."""
-    if payload.endswith(PLAIN_END) and b'"__type__"' not in payload:  # most tasks; this way costs half as much
-        text = payload[:-len(PLAIN_END)] + b"]"
-        try:
-            (args, kwargs), end = scan(text.decode(), 0)
-            if end == len(text) and type(args) is list and type(kwargs) is dict:
+    try:
+        text = payload.decode()
+        start = text.removesuffix(PLAIN_END)
+        if start != text and '"__type__"' not in start:  # most tasks; this way costs half as much
+            (args, kwargs), end = scan(start + "]", 0)
+            if end > len(start) and type(args) is list and type(kwargs) is dict:
                 return args, kwargs
-        except (ValueError, TypeError, StopIteration):
-            pass  # the general way explains it
+    except (ValueError, TypeError, StopIteration):
+        pass  # the general way explains it
     if not payload:
         return [], {}
     if payload[0] == 0x80:

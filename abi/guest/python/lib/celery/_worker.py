@@ -12,15 +12,18 @@ from guesthand import Message, Permanent, _host
 from . import signals, states
 from ._app import Celery, tasks
 from ._send import check_serializer
-from ._task import Request, Task, current_task
+from ._task import Task, current_task
 from ._wire import PLAIN_END, arguments, encode, header, seconds_until
 from .exceptions import Ignore, NotSupported, Reject, Retry
 from .utils.time import get_exponential_backoff_interval
 
 HOOKS = "before_start", "on_success", "on_retry", "on_failure", "after_return"
 
-# By the header task: the task, and whether a hook or a signal watches it.
-known: dict[bytes, tuple[Task, bool]] = {}
+read, read_state, read_payload = _host.attribute, _host.state_read, _host.payload
+
+Function = Callable[..., Any]
+Entry = tuple[Task, Function, bool]  # a task, what takes its arguments, and whether a hook or a signal watches it
+known: dict[bytes, Entry] = {}  # by the header task
 
 
 def start() -> Callable[[Message], Any]:
@@ -33,16 +36,24 @@ def start() -> Callable[[Message], Any]:
     for task in tasks.values():
         configure(task, app.conf)
         watched = signals.Signal.used or any(getattr(type(task), hook) is not Task._hook for hook in HOOKS)
-        known[task.name.encode()] = task, watched
+        # To call run itself saves packing the arguments again.
+        function = getattr(task, "run", task) if type(task).__call__ is Task.__call__ else task
+        known[task.name.encode()] = task, function, watched
     rehearse()
     return handle
 
 
 def rehearse() -> None:
     """Python speeds up code that has run several times. What a message gains in this way is lost with its instance."""
-    idle = type("Idle", (Task,), {"run": staticmethod(lambda n: None)})()
+    global read, read_state, read_payload
+    real = read, read_state, read_payload
+    # There is no message yet. Like the host's functions, these are written in C. The first two return b"".
+    read, read_state, read_payload = b"".removeprefix, b"".lower, ("[[1], {}" + PLAIN_END).encode().lower
+    known[b""] = Task(), lambda n: None, False
     for _ in range(20):
-        perform(idle, False, Message.__new__(Message), b"[[1], {}" + PLAIN_END)
+        handle(Message.__new__(Message))
+    del known[b""]
+    read, read_state, read_payload = real
 
 
 def configure(task: Task, conf: Any) -> None:
@@ -65,7 +76,7 @@ def configure(task: Task, conf: Any) -> None:
             logging.warning("%s of %s has no effect; set the handler's %s", option, task.name, key)
 
 
-def find(message: Message) -> tuple[Task, bool]:
+def find(message: Message) -> Entry:
     """A message from `guesthand send` or a schedule names its task as the job. The only task needs no name."""
     name = header("task") or header("Guesthand-Job") or message.job
     if name == message.job and len(known) == 1:
@@ -87,21 +98,15 @@ def check_times() -> None:
 
 
 def handle(message: Message) -> Any:
-    read = _host.attribute  # it returns -1 for a missing header
-    task, watched = known.get(read("header.task")) or find(message)
-    if read("header.expires") not in (b"", -1) or read("header.eta") not in (b"", -1):
+    """A fresh run pays for each object that it touches, so the usual way through here touches few."""
+    task, function, watched = known.get(read(b"header.task")) or find(message)
+    if (read(b"header.expires") or -1) != -1 or (read(b"header.eta") or -1) != -1:  # -1 is a missing header
         check_times()
-    return perform(task, watched, message, _host.state_read() or _host.payload())  # a retry may have other arguments
-
-
-def perform(task: Task, watched: bool, message: Message, body: bytes) -> Any:
-    request = Request()
-    request.message = message
-    request.args, request.kwargs = arguments(body)
-    task.request = request
+    args, kwargs = arguments(read_state() or read_payload())  # a retry may have other arguments
     current_task.task = task
+    current_task._call = message, args, kwargs
     try:
-        value = run_watched(task, request) if watched else run(task, request)
+        value = run_watched(task, function) if watched else run(task, function, args, kwargs)
     except Ignore:
         return None
     except Retry as e:
@@ -114,25 +119,23 @@ def perform(task: Task, watched: bool, message: Message, body: bytes) -> Any:
         logging.debug("%s has failed", task.name, exc_info=True)
         raise Permanent(task.name) from e
     finally:
-        task.request = Task.request
-        current_task.task = None
+        current_task.task = current_task._call = current_task._request = None
     return None if value is None or task.ignore_result else result(value)
 
 
-def run(task: Task, request: Request) -> Any:
+def run(task: Task, function: Function, args: Any, kwargs: Any) -> Any:
     try:
-        call = task.run if type(task).__call__ is Task.__call__ else task  # saves packing the arguments again
-        value = call(*request.args, **request.kwargs)
+        value = function(*args, **kwargs)
     except (Ignore, Retry, guesthand.Outcome):
         raise
     except Exception as e:
         if isinstance(e, tuple(task.autoretry_for)) and not isinstance(e, tuple(task.dont_autoretry_for)):
             raise task.retry(exc=e, **retry_options(task)) from e
-        if request.retry:
-            raise request.retry from e
+        if current_task._request is not None and current_task._request.retry:
+            raise current_task._request.retry from e
         raise
-    if request.retry:
-        raise request.retry
+    if current_task._request is not None and current_task._request.retry:
+        raise current_task._request.retry
     if value is not None and isinstance(value, CoroutineType | GeneratorType | AsyncGeneratorType):
         raise NotSupported("a task with async or yield", "its code has not run; write an ordinary function")
     return value
@@ -157,15 +160,16 @@ class ExceptionInfo:
     traceback = property(__str__)
 
 
-def run_watched(task: Task, request: Request) -> Any:
+def run_watched(task: Task, function: Function) -> Any:
     """Like run, with the task's hooks and the signals."""
+    request = task.request
     call = {"task_id": request.id, "args": request.args, "kwargs": request.kwargs}
     state, info = states.FAILURE, None
     value: Any = None
     signals.task_prerun.send(task, task=task, **call)
     try:
         task.before_start(*call.values())
-        value = run(task, request)
+        value = run(task, function, request.args, request.kwargs)
     except (Ignore, Reject) as e:
         state = states.IGNORED if isinstance(e, Ignore) else states.REJECTED
         raise
