@@ -88,6 +88,12 @@ func (m *merging) runs() []string {
 	return slices.Clone(m.ran)
 }
 
+func (m *merging) count() int {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return len(m.ran)
+}
+
 func (m *merging) drain() []string {
 	hosttest.Eventually(m.t, 10*patience, "an empty queue", func() bool {
 		return !slices.ContainsFunc(m.sites, func(s *site) bool { return !s.drained("q") })
@@ -213,9 +219,9 @@ func BenchmarkDebounceKeys(b *testing.B) {
 				m := newMerging(b, "embedded", 1, "debounce = { key = 'json:/key', wait = '5s' }")
 				before := m.sites[0].metric("process_cpu_seconds_total")
 				m.send(keys, 0, 1)
-				if ran := m.drain(); len(ran) < keys {
-					b.Fatalf("%d runs", len(ran))
-				}
+				// Each count of the queue makes the broker read up to 1,000 tallies, so drain comes only at the end.
+				hosttest.Eventually(b, 10*patience, "a run for each key", func() bool { return m.count() >= keys })
+				m.drain()
 				b.ReportMetric(m.sites[0].metric("process_cpu_seconds_total")-before, "cpu-s")
 			}
 		})

@@ -31,7 +31,7 @@ func (s *Store) Debounce(ctx context.Context, m Message, wait, longest time.Dura
 		number = uint64(max(1, m.EnqueuedAt.UnixNano()))
 	}
 	key := digest("debounce", m.Queue, m.Handler, m.Value, m.Order.Series)
-	answer, err := update(ctx, s, key, func(e *newest) (Answer, time.Duration) {
+	answer, err := update(ctx, s, key, m.Starts, func(e *newest) (Answer, time.Duration) {
 		switch now := time.Now().UTC(); {
 		case number < e.Number && m.EnqueuedAt.Sub(e.Sent) < renumbered:
 			return Answer{Into: e.ID}, 0

@@ -6,6 +6,7 @@
 package merge
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
@@ -52,8 +53,15 @@ type Answer struct {
 // Store has the entries of all keys. Its methods may be called concurrently.
 type Store struct {
 	bucket limit.Bucket
-	// locks keep the slots of one host from making each other's compare-and-set fail.
-	locks [256]sync.Mutex
+	shards [256]shard
+}
+
+// shard stands for a part of all keys.
+type shard struct {
+	// mu keeps the slots of one host from making each other's compare-and-set fail.
+	mu sync.Mutex
+	// key and value are the entry that the last update read and did not change. value is nil if there is none.
+	key, value []byte
 }
 
 // New returns a store. It does not use the bucket before the first message.
@@ -71,29 +79,45 @@ func digest(parts ...string) []byte {
 
 // update lets decide change an entry, again if another host was faster. decide returns how long to keep the entry, or 0
 // if it has changed nothing.
-func update[E any](ctx context.Context, s *Store, sum []byte, decide func(*E) (Answer, time.Duration)) (Answer, error) {
-	s.locks[sum[0]].Lock()
-	defer s.locks[sum[0]].Unlock()
-	key := hex.AppendEncode(nil, sum)
-	for ctx.Err() == nil {
+//
+// A message that starts has just read its entry, so its first try uses that copy. The copy may be out of date. So this
+// try counts only if its write succeeds.
+func update[E any](ctx context.Context, s *Store, sum []byte, starts bool,
+	decide func(*E) (Answer, time.Duration)) (Answer, error) {
+	shard := &s.shards[sum[0]]
+	shard.mu.Lock()
+	defer shard.mu.Unlock()
+	key, old := hex.AppendEncode(nil, sum), shard.value
+	shard.value = nil
+	for copied := starts && old != nil && bytes.Equal(key, shard.key); ctx.Err() == nil; copied = false {
+		var err error
+		if !copied {
+			if old, err = s.read(ctx, key); err != nil {
+				return Answer{}, err
+			}
+		}
 		var entry E
-		old, err := s.read(ctx, key, &entry)
-		if err != nil {
+		if err := decode(key, old, &entry); err != nil {
 			return Answer{}, err
 		}
 		answer, keep := decide(&entry)
+		if keep != 0 {
+			err = s.write(ctx, key, old, entry, keep)
+		}
+		overtaken := errors.Is(err, drivers.ErrExists) || errors.Is(err, drivers.ErrNotFound)
+		if overtaken || copied && (keep == 0 || errors.Is(err, drivers.ErrQuota)) {
+			continue
+		}
 		if keep == 0 {
-			return answer, nil
+			shard.key, shard.value = key, old
 		}
-		if err := s.write(ctx, key, old, entry, keep); !errors.Is(err, drivers.ErrExists) && !errors.Is(err, drivers.ErrNotFound) {
-			return answer, err
-		}
+		return answer, err
 	}
 	return Answer{}, ctx.Err()
 }
 
-// read fills an entry, and returns it as it is stored: nil if there is none.
-func (s *Store) read(ctx context.Context, key []byte, entry any) ([]byte, error) {
+// read returns an entry as it is stored: nil if there is none.
+func (s *Store) read(ctx context.Context, key []byte) ([]byte, error) {
 	value, err := s.bucket.Get(ctx, key)
 	if errors.Is(err, drivers.ErrNotFound) {
 		return nil, nil
@@ -101,13 +125,17 @@ func (s *Store) read(ctx context.Context, key []byte, entry any) ([]byte, error)
 	if err != nil {
 		return nil, err
 	}
-	if err := stored.Check("the entry of a key", value, format); err != nil {
-		return nil, err
+	return append([]byte{}, value...), stored.Check("the entry of a key", value, format) // an empty one is not nil
+}
+
+func decode(key, value []byte, entry any) error {
+	if value == nil {
+		return nil
 	}
 	if err := json.Unmarshal(value, entry); err != nil {
-		return nil, fmt.Errorf("entry %s of bucket %s is damaged; delete it: %w", key, Bucket.Name, err)
+		return fmt.Errorf("entry %s of bucket %s is damaged; delete it: %w", key, Bucket.Name, err)
 	}
-	return value, nil
+	return nil
 }
 
 func (s *Store) write(ctx context.Context, key, old []byte, entry any, keep time.Duration) error {

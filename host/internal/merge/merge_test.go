@@ -65,9 +65,11 @@ type faulty struct {
 	refuse error
 	value  string
 	key    string // the last that was read
+	reads  int
 }
 
 func (f *faulty) Get(ctx context.Context, key []byte) ([]byte, error) {
+	f.reads++
 	if f.key = string(key); f.value != "" {
 		return []byte(f.value), nil
 	}
@@ -93,6 +95,30 @@ func TestRules(t *testing.T) {
 			r.after(t, 60, two, "into 3")
 			r.after(t, 0, three, "runs") // its host died
 			r.after(t, 0, message(4), "waits 30s")
+		},
+		"a start needs no read of its own": func(t *testing.T, s *Store, b *faulty) {
+			r, one := debounced(s, 0), message(1)
+			r.after(t, 0, one, "waits 30s")
+			r.after(t, 30, one, "runs")
+			if b.reads != 2 {
+				t.Errorf("%d reads for two deliveries", b.reads)
+			}
+		},
+		"another host writes just before the start": func(t *testing.T, s *Store, b *faulty) {
+			r, other := debounced(s, 0), debounced(New(b), 0)
+			for i, wait := range []time.Duration{0, 30 * time.Second} { // by its copy, the message would wait or run
+				m, newer := message(2*i+1), message(2*i+2)
+				r.after(t, 0, m, "waits 30s")
+				time.Sleep(wait)
+				if _, err := r(m); err != nil {
+					t.Fatal(err)
+				}
+				other.after(t, 0, newer, "waits 30s")
+				m.Starts = true
+				if a, err := r(m); err != nil || a.Into != newer.ID {
+					t.Errorf("after %s: %+v, %v", wait, a, err)
+				}
+			}
 		},
 		"a busy key runs after max": func(t *testing.T, s *Store, _ *faulty) {
 			r := debounced(s, 50*time.Second)

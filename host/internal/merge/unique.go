@@ -63,7 +63,8 @@ func (m UniqueMessage) ready() time.Time {
 func (s *Store) Unique(ctx context.Context, m UniqueMessage) (Answer, error) {
 	self := binary.BigEndian.Uint64(digest(m.ID, strconv.FormatInt(m.EnqueuedAt.UnixMilli(), 10)))
 	var closed time.Time // from then on, no host merges others into this message
-	answer, err := update(ctx, s, digest("unique", m.Queue, m.Handler, m.Value), func(e *gathering) (Answer, time.Duration) {
+	key := digest("unique", m.Queue, m.Handler, m.Value)
+	answer, err := update(ctx, s, key, m.Starts, func(e *gathering) (Answer, time.Duration) {
 		if slices.Contains(e.Waiting, self) {
 			closed = e.Open.Add(window)
 		}
