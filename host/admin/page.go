@@ -9,6 +9,7 @@ import (
 	"html/template"
 	"net/http"
 	"regexp"
+	"sync"
 )
 
 //go:embed page
@@ -22,9 +23,9 @@ var pageScripts = []string{"base.js", "chart.js", "problems.js", "overview.js", 
 // spans lines, so none can match.
 var commentLines = regexp.MustCompile(`(?m)^ *(//.*|/\*\*.*\*/|/\*\*(\n \* .*)*\n \*/)\n`)
 
-// page is the dashboard. pagePolicy lets the browser run only its script, so that text from handlers and
-// producers stays text.
-var page, pagePolicy = buildPage()
+// dashboard returns the page and its policy, which lets the browser run only the page's script, so that text from
+// handlers and producers stays text. Most commands never need it.
+var dashboard = sync.OnceValues(buildPage)
 
 func buildPage() (document []byte, policy string) {
 	var b bytes.Buffer
@@ -56,9 +57,10 @@ func hashOf(text string) string {
 }
 
 func (s *Server) page(w http.ResponseWriter, _ *http.Request) {
+	page, policy := dashboard()
 	h := w.Header()
 	h.Set("Content-Type", "text/html; charset=utf-8")
-	h.Set("Content-Security-Policy", pagePolicy)
+	h.Set("Content-Security-Policy", policy)
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Referrer-Policy", "no-referrer")
 	h.Set("Cache-Control", "no-cache")

@@ -326,7 +326,8 @@ func (p *plan) code() []byte {
 	if p.m.secs[secCode] == nil {
 		return nil
 	}
-	d := appendU32(nil, uint32(len(p.m.funcs)+p.addedFuncs()))
+	d := make([]byte, 0, len(p.m.secs[secCode].raw)*3/2) // with room for the counters
+	d = appendU32(d, uint32(len(p.m.funcs)+p.addedFuncs()))
 	var body []byte
 	for i := range p.m.funcs {
 		body = p.function(body[:0], i)

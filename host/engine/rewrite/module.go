@@ -523,7 +523,9 @@ func (m *module) readLocals(r *reader, f *function) {
 }
 
 func (m *module) readData(r *reader) {
-	for n := r.count(2); n > 0 && r.err == nil; n-- {
+	n := r.count(2)
+	m.data = make([]segment, 0, min(n, 100_000)) // Go's linker writes up to that many
+	for ; n > 0 && r.err == nil; n-- {
 		var s segment
 		switch kind := r.u32(); kind {
 		case 0:
