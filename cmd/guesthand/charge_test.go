@@ -43,7 +43,7 @@ func (s *site) charge() {
 func buildGuest(t testing.TB, name string, flags ...string) []byte {
 	t.Helper()
 	out := filepath.Join(t.TempDir(), name+".wasm")
-	c := exec.Command("go", slices.Concat([]string{"build", "-buildmode=c-shared", "-o", out}, flags, []string{"./testdata/" + name})...)
+	c := exec.Command("go", slices.Concat([]string{"build", "-buildvcs=false", "-buildmode=c-shared", "-o", out}, flags, []string{"./testdata/" + name})...)
 	c.Env = append(os.Environ(), "GOOS=wasip1", "GOARCH=wasm", "CGO_ENABLED=0")
 	if text, err := c.CombinedOutput(); err != nil {
 		t.Fatalf("build %s: %v\n%s", name, err, text)

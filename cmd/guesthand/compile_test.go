@@ -30,8 +30,8 @@ func tooMuch(ifs int) []byte {
 // If a module cannot be compiled, the host still serves the others, and stops at once when asked.
 func TestModulesThatTakeTooMuch(t *testing.T) {
 	t.Parallel()
-	s := newSite(t, plainConfig+"[limits]\ncompile_memory = \"512MiB\"\noptimize = false\n"+ // or each is tried twice
-		"[handlers.small]\ncompile_time = \"300ms\"\noptimize = true\n")
+	s := newSite(t, plainConfig+"[limits]\ncompile_memory = \"256MiB\"\noptimize = false\n"+ // or each is tried twice
+		"[handlers.small]\ncompile_time = \"300ms\"\ncompile_memory = \"1GiB\"\noptimize = true\n")
 	for i := range 4 {
 		hosttest.Install(t, s.plugin(""), fmt.Sprint("bomb", i), tooMuch(4000+i))
 	}

@@ -26,7 +26,8 @@ func TestRelease(t *testing.T) {
 		c := exec.CommandContext(t.Context(), "bash", "-euc", command)
 		c.Dir = dist
 		// Without -trimpath, the build uses the packages that this test was built from.
-		c.Env = append(os.Environ(), "FLAGS=", "TARGETS=linux/"+runtime.GOARCH, "CGO_ENABLED=0")
+		c.Env = append(os.Environ(), "FLAGS=", "TARGETS=linux/"+runtime.GOARCH, "CGO_ENABLED=0",
+			"DPKG_DEB_COMPRESSOR_LEVEL=1")
 		out, err := c.CombinedOutput()
 		if err != nil {
 			t.Fatalf("%s\n%v\n%s", command, err, out)

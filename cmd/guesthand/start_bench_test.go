@@ -7,19 +7,21 @@ import (
 	"strconv"
 	"testing"
 	"time"
+
+	"github.com/guesthand/guesthand/host/hosttest"
 )
 
 // BenchmarkStart starts a host on the embedded broker, with one compiled Go handler and a waiting message. It
 // reports the time from exec to the end of the message, and the resident memory one second later.
 func BenchmarkStart(b *testing.B) {
 	s := newSite(b, fmt.Sprintf(killConfig, embedded, 4))
-	s.puppet("puppet")
+	hosttest.Install(b, s.plugin(""), "shop", hosttest.Shop(b, ""))
 	p := s.start() // compiles the module
 	p.stop()
 	var took time.Duration
 	rss := 0
 	for range b.N {
-		s.must("send", "q", "puppet", "--payload", "12")
+		s.must("send", "q", "shop", "--payload", "no order")
 		began := time.Now()
 		p := s.start()
 		p.waitFor("dead-lettered")

@@ -338,6 +338,8 @@ func TestPlain(t *testing.T) {
 		"^TestOnlyConstantsChanged$", "^TestPython", "^TestReplay$",
 		"^TestTimeoutAfterUpgrade$", "^TestScriptSignalFreesResponses$",
 		"^TestGo(Native|RandomDiffers)$", "^TestForgottenGoroutines$", "^TestKeptMessage$", "^TestNothingIsRemembered$/^(go|javascript)",
+		"^TestBombs$", "^TestRefusalIsKept$", "^TestParseRetryAfter$", "^TestGo(Client|SelectDiffers|InstanceAllocatesLittle)$",
+		"^TestResume$/^python", // would start the interpreter hundreds of times
 		"^TestConformance$/^(go|javascript|python|rust-command|zig|assemblyscript)", // slow to compile
 	}, "|"), "-test.timeout", timeout.String())
 	cmd.Env = append(os.Environ(), plainEnv+"=1")

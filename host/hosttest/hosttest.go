@@ -3,6 +3,7 @@
 package hosttest
 
 import (
+	_ "embed"
 	"fmt"
 	"os"
 	"os/exec"
@@ -13,21 +14,11 @@ import (
 	"time"
 )
 
-var built struct {
-	once sync.Once
-	wasm []byte
-	err  error
-}
+//go:embed puppet/puppet.wasm
+var puppet string
 
-// Puppet returns the puppet's module, which is built once for each test process.
-func Puppet(t testing.TB) []byte {
-	t.Helper()
-	built.once.Do(func() { built.wasm, built.err = build("./host/hosttest/puppet") })
-	if built.err != nil {
-		t.Fatal(built.err)
-	}
-	return built.wasm
-}
+// Puppet returns the module of puppet/puppet.c.
+func Puppet(testing.TB) []byte { return []byte(puppet) }
 
 // Shop returns the module of the handler in shop. If discountOver is not "", it is another version, in which orders
 // over that total cost less.
