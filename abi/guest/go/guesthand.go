@@ -60,9 +60,10 @@ import (
 	"os"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 	"unsafe"
+
+	"github.com/guesthand/guesthand/abi/guest/go/internal/calls"
 )
 
 // Run passes the current message to handle and returns the outcome. Call it in the exported function
@@ -295,7 +296,7 @@ func (m *Message) Traceparent() string { return m.text("traceparent") }
 // State returns what SetState has stored in this run or an earlier one.
 func (m *Message) State() []byte {
 	m.inUse()
-	b, _ := sized(func(dst unsafe.Pointer, size uint32) int32 { return stateRead(dst, size) })
+	b, _ := calls.Sized(func(dst unsafe.Pointer, size uint32) int32 { return stateRead(dst, size) })
 	return b
 }
 
@@ -418,12 +419,13 @@ func FetchContext(ctx context.Context, r Request) (*Response, error) {
 		r.Method = "GET"
 	}
 	what := r.Method + " " + r.URL
-	head, err := heads(what, r.Header)
+	options := ""
+	if r.NoRedirects {
+		options = manually
+	}
+	head, err := heads(what, r.Header, options)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", what, err)
-	}
-	if r.NoRedirects {
-		head += manually
 	}
 	response, err := exchange(ctx, what, head, r.Body)
 	if err != nil {
@@ -470,7 +472,7 @@ func (r *Response) Err() error {
 // KVGet returns the value of a key, or [ErrAbsent]. A key has up to 256 bytes. Each handler has its own
 // keys, which all hosts share.
 func KVGet(key string) ([]byte, error) {
-	b, n := sized(func(dst unsafe.Pointer, size uint32) int32 { return kvGet(key, dst, size) })
+	b, n := calls.Sized(func(dst unsafe.Pointer, size uint32) int32 { return kvGet(key, dst, size) })
 	return b, resultError("kv get", n)
 }
 
@@ -502,7 +504,7 @@ func KVDelete(key string) error { return resultError("kv delete", kvDelete(key))
 // timeout the error is [ErrTimedOut]. The handler must be durable. All its goroutines stand still meanwhile, and it needs
 // no worker.
 func Await(name string, timeout time.Duration) ([]byte, error) {
-	b, n := sized(func(dst unsafe.Pointer, size uint32) int32 {
+	b, n := calls.Sized(func(dst unsafe.Pointer, size uint32) int32 {
 		return signalAwait(name, dst, size, milliseconds(timeout))
 	})
 	return b, resultError("await "+name, n)
@@ -511,19 +513,15 @@ func Await(name string, timeout time.Duration) ([]byte, error) {
 // Call makes a call of any capability that the host has, and returns its answer. abi/ABI.md lists the names, and says what
 // target, body and d mean for each. All goroutines stand still meanwhile.
 func Call(name, target string, body []byte, d time.Duration) ([]byte, error) {
-	calling.Lock()
-	defer calling.Unlock()
+	calls.Reading.Lock()
+	defer calls.Reading.Unlock()
 	id := callStart(name, target, addr(body), uint32(len(body)), lifetime(d))
 	if id < 0 {
 		return nil, resultError(name, id)
 	}
-	b, n := sized(func(dst unsafe.Pointer, size uint32) int32 { return callWait(id, dst, size) })
+	b, n := calls.Sized(func(dst unsafe.Pointer, size uint32) int32 { return callWait(id, dst, size) })
 	return b, resultError(name, n)
 }
-
-// calling is held during a Call. The host keeps only the latest answer, and a garbage collection may let another goroutine
-// run before all of it is read.
-var calling sync.Mutex
 
 // Outgoing is a message that the host sends if the run succeeds.
 type Outgoing struct {
@@ -548,30 +546,35 @@ func Send(o Outgoing) error {
 		lines["Delay"] = strconv.FormatInt(milliseconds(o.Delay), 10) + "ms"
 	}
 	what := "send to " + o.Queue
-	head, err := heads(o.Queue+" "+o.Job, lines)
+	head, err := heads(o.Queue+" "+o.Job, lines, "")
 	if err != nil {
 		return fmt.Errorf("%s: %w", what, err)
 	}
 	return resultError(what, messageSend(head, addr(o.Payload), uint32(len(o.Payload))))
 }
 
-// heads joins a first line and the `Name: value` lines. It refuses line breaks, because these could add
+// heads joins a first line, the `Name: value` lines and the options. It refuses line breaks, because these could add
 // other headers.
-func heads(first string, lines map[string]string) (string, error) {
-	broken := strings.ContainsAny(first, "\r\n")
+func heads(first string, lines map[string]string, options string) (string, error) {
+	broken := hasLineBreak(first)
 	if len(lines) == 0 && !broken {
-		return first, nil
+		return first + options, nil
 	}
-	var b strings.Builder
-	b.WriteString(first)
+	// A usual head fits on the stack. On the heap, each size that it grows through is another page to restore.
+	b := append(make([]byte, 0, 512), first...)
 	for name, value := range lines {
-		broken = broken || strings.ContainsAny(name+value, "\r\n") || strings.Contains(name, ":")
-		b.WriteString("\n" + name + ": " + value)
+		broken = broken || hasLineBreak(name) || hasLineBreak(value) || strings.IndexByte(name, ':') >= 0
+		b = append(append(b, '\n'), name...)
+		b = append(append(b, ": "...), value...)
 	}
 	if broken {
 		return "", ErrMalformed
 	}
-	return b.String(), nil
+	return string(append(b, options...)), nil
+}
+
+func hasLineBreak(s string) bool {
+	return strings.IndexByte(s, '\n') >= 0 || strings.IndexByte(s, '\r') >= 0
 }
 
 func addr(b []byte) unsafe.Pointer { return unsafe.Pointer(unsafe.SliceData(b)) }
@@ -589,24 +592,8 @@ func readAll(size int32, read func(dst unsafe.Pointer, size, offset uint32) int3
 	return b
 }
 
-// sized reads a value whose size is unknown. The host copies what fits and returns the full size. If n is
-// negative, it is an error of the host.
-func sized(read func(dst unsafe.Pointer, size uint32) int32) (b []byte, n int32) {
-	b = make([]byte, 256)
-	for {
-		n = read(addr(b), uint32(len(b)))
-		switch {
-		case n < 0:
-			return nil, n
-		case int(n) <= len(b):
-			return b[:n], n
-		}
-		b = make([]byte, n)
-	}
-}
-
 func attribute(name string) ([]byte, bool) {
-	b, n := sized(func(dst unsafe.Pointer, size uint32) int32 { return attributeRead(name, dst, size) })
+	b, n := calls.Sized(func(dst unsafe.Pointer, size uint32) int32 { return attributeRead(name, dst, size) })
 	return b, n >= 0
 }
 

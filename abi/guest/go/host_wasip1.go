@@ -12,7 +12,11 @@ import (
 	"strings"
 	"sync"
 	"unsafe"
+
+	"github.com/guesthand/guesthand/abi/guest/go/internal/calls"
 )
+
+func init() { calls.ResultError = resultError }
 
 // unfinished is the number of goroutines that were still running after the last message.
 var unfinished int
@@ -31,7 +35,7 @@ func call(handle func(*Message) error) error {
 	before := runtime.NumGoroutine()
 	m := &Message{}
 	err := handle(m)
-	for _, f := range onReturn {
+	for _, f := range calls.OnReturn {
 		if failed := f(); err == nil {
 			err = failed
 		}
@@ -116,7 +120,7 @@ func whenAnswered[T any](ctx context.Context, what string, id int32, take func(i
 		return take(id)
 	}
 	w := firstWaiter
-	if id != firstRequest || w == nil {
+	if id != calls.FirstID || w == nil {
 		w = newWaiter(id, what)
 		defer w.file.Close()
 	}
@@ -184,10 +188,12 @@ func response(status int32) (*Response, error) {
 	if status < 0 {
 		return nil, HostError(status)
 	}
-	lines, _ := sized(func(dst unsafe.Pointer, size uint32) int32 { return httpHeaderRead("", dst, size) })
+	lines, _ := calls.Sized(func(dst unsafe.Pointer, size uint32) int32 { return httpHeaderRead("", dst, size) })
 	r := &Response{Status: int(status), Headers: headers(asString(lines)), Body: readAll(httpBodySize(), httpBodyRead)}
 	if httpHeaderRead(":location", nil, 0) > 0 {
-		url, _ := sized(func(dst unsafe.Pointer, size uint32) int32 { return httpHeaderRead(":location", dst, size) })
+		url, _ := calls.Sized(func(dst unsafe.Pointer, size uint32) int32 {
+			return httpHeaderRead(":location", dst, size)
+		})
 		r.URL = asString(url)
 	}
 	return r, nil
@@ -223,9 +229,11 @@ func stateRead(dst unsafe.Pointer, size uint32) int32
 func stateWrite(src unsafe.Pointer, size uint32) int32
 
 //go:wasmimport guesthand_v1 http_send
+//go:noescape
 func httpSend(head string, body unsafe.Pointer, size uint32) int32
 
 //go:wasmimport guesthand_v1 http_start
+//go:noescape
 func httpStart(head string, body unsafe.Pointer, size uint32) int32
 
 //go:wasmimport guesthand_v1 http_wait
@@ -258,11 +266,11 @@ func signalAwait(name string, dst unsafe.Pointer, size uint32, timeout int64) in
 //go:wasmimport guesthand_v1 message_send
 func messageSend(head string, body unsafe.Pointer, size uint32) int32
 
-//go:wasmimport guesthand_v1 call_start
-func callStart(name, target string, body unsafe.Pointer, size uint32, ms int64) int32
+func callStart(name, target string, body unsafe.Pointer, size uint32, ms int64) int32 {
+	return calls.Start(name, target, body, size, ms)
+}
 
-//go:wasmimport guesthand_v1 call_wait
-func callWait(id int32, dst unsafe.Pointer, size uint32) int32
+func callWait(id int32, dst unsafe.Pointer, size uint32) int32 { return calls.Wait(id, dst, size) }
 
 // headers reads `Name: value` lines, which are ordered by name.
 func headers(lines string) map[string][]string {

@@ -1,7 +1,6 @@
 package guesthand
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"fmt"
@@ -13,14 +12,13 @@ import (
 // from the second result, and close that.
 func FetchStream(ctx context.Context, r Request, upload io.Reader) (*Response, io.ReadCloser, error) {
 	what := cmp.Or(r.Method, "GET") + " " + r.URL
-	head, err := heads(what, r.Header)
+	options := stream
+	if r.NoRedirects {
+		options = streamManually
+	}
+	head, err := heads(what, r.Header, options)
 	if err != nil {
 		return nil, nil, fmt.Errorf("%s: %w", what, err)
-	}
-	if r.NoRedirects {
-		head += streamManually
-	} else {
-		head += stream
 	}
 	var response *Response
 	if upload == nil {
@@ -32,11 +30,8 @@ func FetchStream(ctx context.Context, r Request, upload io.Reader) (*Response, i
 		return nil, nil, fmt.Errorf("%s: %w", what, err)
 	}
 	body := bodyOf(ctx, response)
-	response.Body, response.URL = nil, cmp.Or(response.URL, r.URL)
+	response.Body = nil
+	// With r.URL itself, the compiler would put all that r points to on the heap.
+	response.URL = cmp.Or(response.URL, what[len(what)-len(r.URL):])
 	return response, body, nil
 }
-
-// wholeBody is the body of a response that has come at once.
-type wholeBody struct{ bytes.Reader }
-
-func (*wholeBody) Close() error { return nil }

@@ -7,6 +7,8 @@ import (
 	"context"
 	"fmt"
 	"io"
+
+	"github.com/guesthand/guesthand/abi/guest/go/internal/whole"
 )
 
 // A [Host] takes no options. It follows no redirects, and its bodies are whole.
@@ -21,5 +23,5 @@ func exchangeFrom(ctx context.Context, what, head string, from io.Reader) (*Resp
 }
 
 func bodyOf(_ context.Context, r *Response) io.ReadCloser {
-	return &wholeBody{*bytes.NewReader(r.Body)}
+	return &whole.Body{Reader: *bytes.NewReader(r.Body)}
 }

@@ -4,12 +4,11 @@ package guesthand
 
 import (
 	"time"
+
+	"github.com/guesthand/guesthand/abi/guest/go/internal/calls"
 )
 
-// firstRequest is the id of an instance's first request. Most runs make only that one.
-const firstRequest = 3
-
-// firstWaiter waits for that request, or is nil.
+// firstWaiter waits for an instance's first request, or is nil.
 var firstWaiter *waiter
 
 // firstHeaders is an empty map for the headers of the first response, or nil.
@@ -21,9 +20,10 @@ func init() {
 	if HostError(payloadSize()) != ErrNotGranted {
 		return // a command, which starts for each message
 	}
-	warm.waiter = newWaiter(firstRequest, "request")
+	warm.waiter = newWaiter(calls.FirstID, "request")
 	if warm.waiter.file.SetReadDeadline(time.Time{}) == nil { // it fails if an older host does not let Go wait for the file
 		firstWaiter = warm.waiter
+		calls.FirstFile = warm.waiter.file
 	}
 	firstHeaders = map[string][]string{"": nil} // a map gets its memory with its first key
 	clear(firstHeaders)

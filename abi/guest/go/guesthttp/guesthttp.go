@@ -20,6 +20,7 @@ import (
 	"strings"
 
 	guesthand "github.com/guesthand/guesthand/abi/guest/go"
+	"github.com/guesthand/guesthand/abi/guest/go/internal/whole"
 )
 
 // Transport is an [http.RoundTripper] that sends requests through the host. Bodies stream.
@@ -30,10 +31,16 @@ func (Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if r.Body != nil {
 		defer r.Body.Close()
 	}
-	out, upload, err := request(r)
+	small, upload, err := requestBody(r)
 	if err != nil {
 		return nil, err
 	}
+	header := map[string]string{} // made here, so that it stays on the stack
+	joinHeader(header, r.Header)
+	if upload != nil && r.ContentLength > 0 {
+		header["Content-Length"] = strconv.FormatInt(r.ContentLength, 10)
+	}
+	out := guesthand.Request{Method: r.Method, URL: target(r), Header: header, Body: small, NoRedirects: true}
 	in, body, err := fetch(r.Context(), out, upload)
 	if err != nil {
 		return nil, errors.Unwrap(err) // the client adds method and URL itself
@@ -45,45 +52,57 @@ func (Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	}, nil
 }
 
-type fetcher func(context.Context, guesthand.Request, io.Reader) (*guesthand.Response, io.ReadCloser, error)
+// rehearsing is true only while the module starts.
+var rehearsing bool
 
-// fetch is another function only while the module starts.
-var fetch fetcher = guesthand.FetchStream
+func fetch(ctx context.Context, r guesthand.Request, upload io.Reader) (*guesthand.Response, io.ReadCloser, error) {
+	if rehearsing {
+		return &guesthand.Response{Status: http.StatusOK}, new(whole.Body), nil
+	}
+	return guesthand.FetchStream(ctx, r, upload)
+}
 
-// smallBody is the size up to which a body goes with its request.
-const smallBody = 512 << 10
-
-// request returns a request for the host, and its body unless that is small.
-func request(r *http.Request) (out guesthand.Request, upload io.Reader, err error) {
+// target returns a request's URL for the host.
+func target(r *http.Request) string {
 	url := *r.URL
 	url.User = nil // the client has put it into the Authorization header
 	if strings.HasPrefix(url.Opaque, "/") && !strings.HasPrefix(url.Opaque, "//") {
 		url.Opaque = "//" + url.Host + url.Opaque
 	}
-	out = guesthand.Request{Method: r.Method, URL: url.String(), Header: map[string]string{}, NoRedirects: true}
-	for name, values := range r.Header {
+	return url.String()
+}
+
+// joinHeader gives each name one value.
+func joinHeader(to map[string]string, from http.Header) {
+	for name, values := range from {
 		between := ", "
-		if strings.EqualFold(name, "Cookie") {
+		if len(values) > 1 && strings.EqualFold(name, "Cookie") {
 			between = "; "
 		}
-		out.Header[name] = strings.Join(values, between)
+		to[name] = strings.Join(values, between)
 	}
+}
+
+// smallBody is the size up to which a body goes with its request.
+const smallBody = 512 << 10
+
+// requestBody returns a body's bytes if it is known to be small, and a reader otherwise.
+func requestBody(r *http.Request) (small []byte, upload io.Reader, err error) {
 	switch {
 	case r.Body == nil || r.Body == http.NoBody:
 	case r.ContentLength <= 0:
 		upload = r.Body
 	case r.ContentLength > smallBody:
-		out.Header["Content-Length"] = strconv.FormatInt(r.ContentLength, 10)
 		upload = &exactly{r.Body, r.ContentLength}
 	default:
-		out.Body, err = (&exactly{r.Body, r.ContentLength}).all()
+		small, err = (&exactly{r.Body, r.ContentLength}).all()
 	}
-	return out, upload, err
+	return small, upload, err
 }
 
 // exactly fails if a body does not have its stated length.
 type exactly struct {
-	body io.Reader
+	body io.ReadCloser // as the request has it: a conversion would search Go's method tables
 	left int64
 }
 
@@ -111,9 +130,9 @@ func (e *exactly) all() ([]byte, error) {
 }
 
 // length returns the size of a whole body. For HEAD and for streams it is the size that the server states, or -1.
-func length(r *http.Request, in *guesthand.Response, body io.Reader) int64 {
-	if whole, ok := body.(interface{ Size() int64 }); ok && r.Method != http.MethodHead {
-		return whole.Size()
+func length(r *http.Request, in *guesthand.Response, body io.ReadCloser) int64 {
+	if b, ok := body.(*whole.Body); ok && r.Method != http.MethodHead {
+		return b.Size()
 	}
 	n, err := strconv.ParseUint(http.Header(in.Headers).Get("Content-Length"), 10, 63)
 	if err != nil {

@@ -4,7 +4,6 @@ package guesthttp
 
 import (
 	"bytes"
-	"context"
 	"io"
 	"net/http"
 	"runtime"
@@ -21,10 +20,8 @@ func init() {
 	if guesthand.HostError(payloadSize()) != guesthand.ErrNotGranted {
 		return // a command, which starts for each message
 	}
-	defer func(usual fetcher) { fetch = usual }(fetch)
-	fetch = func(context.Context, guesthand.Request, io.Reader) (*guesthand.Response, io.ReadCloser, error) {
-		return &guesthand.Response{Status: http.StatusOK}, http.NoBody, nil
-	}
+	rehearsing = true
+	defer func() { rehearsing = false }()
 	for _, transport := range []http.RoundTripper{Transport{}, &http.Transport{Proxy: http.ProxyFromEnvironment}} {
 		rehearse(&http.Client{Transport: transport, Timeout: time.Hour})
 	}
@@ -33,6 +30,7 @@ func init() {
 func rehearse(client *http.Client) {
 	for _, body := range []io.Reader{bytes.NewReader([]byte("{}")), bytes.NewBufferString("{}"), strings.NewReader("{}")} {
 		if r, err := client.Post("https://example.com/a?b=c", "application/json", body); err == nil {
+			_, _ = io.Copy(io.Discard, r.Body) // an empty body cannot fail
 			r.Body.Close()
 		}
 		runtime.Gosched() // lets the client's goroutine end

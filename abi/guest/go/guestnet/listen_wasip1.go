@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 
 	guesthand "github.com/guesthand/guesthand/abi/guest/go"
+	"github.com/guesthand/guesthand/abi/guest/go/internal/calls"
 	"github.com/guesthand/guesthand/abi/guest/go/internal/names"
 )
 
@@ -32,7 +33,7 @@ func init() {
 		panic("guestnet: " + err.Error())
 	}
 	names.Add(lookUp)
-	guesthand.OnReturn(func() error {
+	calls.OnReturn = append(calls.OnReturn, func() error {
 		defer forgetNames()
 		return relays.end()
 	})
