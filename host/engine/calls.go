@@ -199,9 +199,22 @@ func (c *Call) makeAside(x *exchange) {
 			x.Copied() // a call that is refused has not done it
 			answered <- x
 		}()
+		growStack(-1)
 		c.make(ctx, x)
 	}()
 	<-copied
+}
+
+// growStack gives a new goroutine the stack that a request needs. The runtime copies a stack frame by frame, so that
+// costs much less here than deep in net/http. With a negative index it does not touch the memory.
+//
+//go:noinline
+func growStack(i int) byte {
+	if i < 0 {
+		return 0
+	}
+	var frame [5 << 10]byte
+	return frame[i]
 }
 
 // accept gives the guest the answer to a call.

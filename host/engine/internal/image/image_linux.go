@@ -114,6 +114,9 @@ func (i *Image) Same(memory []byte) bool {
 	return len(memory) == len(i.view)
 }
 
+// isBlank reports whether a page begins as zeros, like all pages after the image.
+func (i *Image) isBlank(p int) bool { return p >= len(i.blank) || i.blank[p] }
+
 // Free releases the image. No instance made from it may be left.
 func (i *Image) Free() {
 	// Both fail only for an address or a descriptor that is not valid.
@@ -130,7 +133,7 @@ type Space struct {
 
 	search pageSearch
 	held   int // pages that the last restore found written
-	copied int // pages restored since the space was last entirely mapped from the image
+	copied int // pages restored since the space was last entirely mapped from the image, or found steady
 
 	mirror  []byte // nil until the instance is busy; see mirror_linux.go
 	runs    int    // since counted
@@ -169,9 +172,11 @@ func (s *Space) Free() {
 }
 
 const (
-	// manyPages is the number of restored pages after which the system drops all written pages. Until then, a
-	// page that was written once is copied after every message.
+	// manyPages is the number of restored pages after which the system drops all written pages, unless runs still
+	// change them. Until then, a page that was written once is copied after every message.
 	manyPages = 4096
+	// maxSteady is the most pages that a space keeps for longer than that.
+	maxSteady = 1024
 	// longTail is the size above which grown memory is dropped at once, instead of searched for written pages.
 	longTail = 1 << 20
 )
@@ -191,6 +196,9 @@ func (s *Space) Restore() error {
 		s.Measure() // the budget needs to know how much of the image a run changes
 		return s.drop()
 	}
+	if s.copied+s.held >= manyPages && s.steady() {
+		s.copied = 0
+	}
 	n, err := s.putBack(high)
 	if err != nil {
 		return s.drop()
@@ -202,6 +210,32 @@ func (s *Space) Restore() error {
 		return s.drop()
 	}
 	return nil
+}
+
+// steady reports whether the last run changed at least half of the written pages. The next run would probably
+// write them again, and a page fault costs many times as much as a copy.
+func (s *Space) steady() bool {
+	if s.held > maxSteady {
+		return false
+	}
+	written, changed := 0, 0
+	err := s.find(s.high, func(at, size int) {
+		for p := at / osPage; p < (at+size)/osPage; p++ {
+			written++
+			if s.changed(p) {
+				changed++
+			}
+		}
+	})
+	return err == nil && written <= maxSteady && 2*changed >= written
+}
+
+func (s *Space) changed(p int) bool {
+	page := s.b[p*osPage:][:osPage]
+	if s.image.isBlank(p) {
+		return bytes.Count(page, []byte{0}) < osPage
+	}
+	return !bytes.Equal(page, s.image.view[p*osPage:][:osPage])
 }
 
 // Measure finds out how many bytes of the image are changed now. Without the pagemap, it must assume all of them.
@@ -243,7 +277,7 @@ func (s *Space) putBack(high uint64) (written int, err error) {
 
 func (s *Space) putPageBack(p int) {
 	page := s.b[p*osPage:][:osPage]
-	if p >= len(s.image.blank) || s.image.blank[p] {
+	if s.image.isBlank(p) {
 		clear(page)
 	} else {
 		copy(page, s.image.view[p*osPage:])

@@ -122,6 +122,35 @@ func TestRestoreForgets(t *testing.T) {
 	}
 }
 
+// Pages that every message changes stay with the instance, so that they cost no more page faults.
+func TestRestoreKeepsSteadyPages(t *testing.T) {
+	const pages = 64
+	for _, fill := range []byte{0, 7} {
+		memory := bytes.Repeat([]byte{fill}, pages*osPage)
+		s := spaceOf(t, memory, uint64(len(memory)))
+		run := func(writes int) (kept int) {
+			for p := range writes {
+				s.b[p*osPage+p]++
+			}
+			if err := s.Restore(); err != nil || !bytes.Equal(s.Bytes(), memory) {
+				t.Fatalf("the space differs from its image, or: %v", err)
+			}
+			return int(s.Measure()) / osPage
+		}
+		for n := range 2 * manyPages / pages {
+			if kept := run(pages); kept != pages {
+				t.Fatalf("image of %ds: run %d keeps %d of its %d pages", fill, n, kept, pages)
+			}
+		}
+		for range manyPages / pages {
+			run(pages / 4)
+		}
+		if kept := run(pages / 4); kept != pages/4 {
+			t.Errorf("image of %ds: %d pages are kept for runs that write %d", fill, kept, pages/4)
+		}
+	}
+}
+
 // An image is made without reading pages that were never written. Reading them would make the system provide them.
 func TestImageOfWrittenPages(t *testing.T) {
 	if err := pagemap.check(); err != nil {
