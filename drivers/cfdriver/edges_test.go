@@ -164,6 +164,7 @@ func TestNewerEnvelope(t *testing.T) {
 	t.Parallel()
 	b := newBench(t, setting{})
 	b.s.Inject(b.name, "text", []byte(`{"guesthand":2,"text":[]}`))
+	queuetest.NothingUntil(t, b.q, "a pull", func() bool { return b.s.Messages(b.name)[0].Attempts > 0 })
 	b.nothing(300 * time.Millisecond)
 	if ms := b.s.Messages(b.name); len(ms) != 1 || ms[0].Attempts != 1 || ms[0].Body != `{"guesthand":2,"text":[]}` {
 		t.Errorf("messages %+v", ms)

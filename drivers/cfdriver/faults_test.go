@@ -93,7 +93,7 @@ func TestDeferralOnForeignQueue(t *testing.T) {
 	}
 	d := b.take(1)[0]
 	b.mustSettle(requeue(d, want, 0)) // the fourth delivery was the last
-	b.nothing(200 * time.Millisecond)
+	queuetest.NothingUntil(t, b.q, "a dead letter", func() bool { return len(s.Messages(deadName)) > 0 })
 	ls, err := b.dead().ListDead(t.Context(), "", 10)
 	if err != nil || len(ls) != 1 || string(ls[0].Payload) != "body" || !strings.Contains(ls[0].Reason, "max_retries") {
 		t.Fatalf("dead letters %+v, %v", ls, err)
@@ -125,7 +125,7 @@ func TestRetryDelayAndMaxRetriesOfConsumer(t *testing.T) {
 	s.Add(cftest.Queue{Name: deadName, Consumer: "http_pull"})
 	s.Add(cftest.Queue{Name: "guesthand-q", Consumer: "http_pull", MaxRetries: 1, Dead: deadName, Delay: time.Hour})
 	s.RetryDelay("guesthand-q", time.Hour)
-	b := benchOn(t, s, setting{lease: 3 * time.Second})
+	b := benchOn(t, s, setting{lease: queuetest.ShortLease})
 	if l := b.q.Info().DeliveryLimit; l.Deliveries != 2 || !l.PerCopy || !strings.Contains(l.Setting, "guesthand-q") {
 		t.Errorf("delivery limit %+v", l)
 	}
@@ -151,7 +151,7 @@ func TestRetryDelayAndMaxRetriesOfConsumer(t *testing.T) {
 // repeat the pull, which would lease a second batch.
 func TestPullAnswerLost(t *testing.T) {
 	t.Parallel()
-	b := newBench(t, setting{lease: 2 * time.Second})
+	b := newBench(t, setting{lease: queuetest.ShortLease})
 	b.sendIDs("1", "2")
 	b.s.Fault(on(cftest.ActionPull, 1, cftest.Fault{Lose: true}))
 	start := time.Now()
@@ -161,7 +161,7 @@ func TestPullAnswerLost(t *testing.T) {
 		}
 		b.mustSettle(ack(d))
 	}
-	if took := time.Since(start); took < 2*time.Second {
+	if took := time.Since(start); took < queuetest.ShortLease {
 		t.Errorf("came back after %s, which is before the lease was over", took)
 	}
 	b.depth(0)
@@ -223,12 +223,12 @@ func TestWarnings(t *testing.T) {
 // A message that comes again after its acknowledgement succeeded is acknowledged again, and not handed out.
 func TestAcknowledgedComesAgain(t *testing.T) {
 	t.Parallel()
-	b := newBench(t, setting{lease: 3 * time.Second})
+	b := newBench(t, setting{lease: queuetest.ShortLease})
 	b.sendIDs("1", "2")
 	ds := b.take(2)
 	b.s.Fault(on(cftest.ActionAck, 1, cftest.Fault{Forget: true}))
 	b.mustSettle(ack(ds[0]), requeue(ds[1], drivers.Carry{}, time.Hour))
-	b.nothing(4 * time.Second)
+	queuetest.NothingUntil(t, b.q, "the originals are gone", func() bool { return len(b.s.Messages(b.name)) == 1 })
 	b.depth(1) // the copy
 	if n := b.s.Calls(cftest.ActionAck); n < 2 {
 		t.Errorf("%d acknowledgements", n)
@@ -286,11 +286,11 @@ func TestTooManyRequests(t *testing.T) {
 // On a half-open connection no answer comes, and no call blocks forever.
 func TestHalfOpen(t *testing.T) {
 	t.Parallel()
-	b := newBench(t, setting{Options: cfdriver.Options{CallTimeout: 2 * time.Second}})
+	b := newBench(t, setting{lease: time.Hour, Options: cfdriver.Options{CallTimeout: queuetest.ShortTimeout}})
 	b.sendIDs("running")
 	d := b.take(1)[0]
 	b.s.Silence(true)
-	b.nothing(2200 * time.Millisecond)
+	b.nothing(queuetest.ShortTimeout + 200*time.Millisecond)
 	if err := b.settle(ack(d))[0]; err == nil {
 		t.Error("acknowledged without an answer")
 	}
@@ -320,10 +320,10 @@ func TestHalfOpen(t *testing.T) {
 func TestPoisonMessage(t *testing.T) {
 	t.Parallel()
 	s := cftest.Start(t)
-	b := benchOn(t, s, setting{lease: time.Second})
+	b := benchOn(t, s, setting{})
 	b.sendIDs("poison")
 	for n := range 4 {
-		w := benchOn(t, s, setting{lease: time.Second})
+		w := benchOn(t, s, setting{lease: queuetest.ShortTimeout})
 		d := w.take(1)[0]
 		if d.Carry.Stalls != n || d.Stalled != min(n, 1) || d.Held != (n > 0) || d.Carry.Failures != 0 {
 			t.Fatalf("after %d deaths: %+v, stalled %d, held %t", n, d.Carry.Tally, d.Stalled, d.Held)
@@ -402,9 +402,10 @@ func TestQuietQueue(t *testing.T) {
 	b := newBench(t, setting{Options: cfdriver.Options{FirstPoll: 50 * time.Millisecond, LastPoll: time.Hour}})
 	b.s.Fault(nil)
 	b.nothing(time.Second)
-	if n := b.s.Calls(cftest.ActionPull); n < 2 || n > 6 {
+	if n := b.s.Calls(cftest.ActionPull); n > 6 {
 		t.Errorf("%d pulls in a second at 50, 100, 200, 400 ms", n)
 	}
+	queuetest.NothingUntil(t, b.q, "a second pull", func() bool { return b.s.Calls(cftest.ActionPull) >= 2 })
 	b.sendIDs("m")
 	b.mustSettle(ack(b.take(1)[0]))
 	b.depth(0)
@@ -415,10 +416,10 @@ func TestQuietQueue(t *testing.T) {
 func TestPulledAheadGoesBack(t *testing.T) {
 	t.Parallel()
 	s := cftest.Start(t)
-	a := benchOn(t, s, setting{lease: 3 * time.Second})
+	a := benchOn(t, s, setting{lease: queuetest.ShortLease})
 	b := benchOn(t, s, setting{lease: time.Hour})
 	a.sendIDs("1", "2")
-	a.mustSettle(ack(a.takeOf(2, 2)))
+	a.mustSettle(ack(a.takeOf(2)))
 	d := b.take(1)[0]
 	if d.Carry.Stalls != 0 || d.Stalled != 0 {
 		t.Errorf("stalls %d", d.Carry.Stalls)
@@ -438,10 +439,11 @@ func TestStallPulledAheadIsTold(t *testing.T) {
 			on := func(lease time.Duration) *bench {
 				return benchOn(t, s, setting{foreign: isForeign, lease: lease, Options: cfdriver.Options{Store: kv}})
 			}
-			dead, a, b := on(time.Second), on(3*time.Second), on(time.Hour)
+			dead, a, b := on(queuetest.ShortLease), on(queuetest.ShortLease), on(time.Hour)
 			dead.sendIDs("1", "2")
 			dead.take(2)
-			a.mustSettle(ack(a.takeOf(2, 4)))
+			time.Sleep(queuetest.ShortLease + queuetest.ClockSlack) // until one pull gets both
+			a.mustSettle(ack(a.takeOf(2)))
 			d := b.take(1)[0]
 			if d.Carry.Stalls != 1 || d.Stalled != 1 || !d.Held {
 				t.Errorf("stalls %d, stalled %d, held %t; want 1, 1, true", d.Carry.Stalls, d.Stalled, d.Held)
@@ -457,21 +459,13 @@ func TestStallPulledAheadIsTold(t *testing.T) {
 }
 
 // takeOf sends a pull for that many messages while no Receive waits, then receives one of them.
-func (b *bench) takeOf(asked, there int) *drivers.Delivery {
+func (b *bench) takeOf(asked int) *drivers.Delivery {
 	b.Helper()
-	pulled := func() (n int) {
-		for _, m := range b.s.Messages(b.name) {
-			n += m.Attempts
-		}
-		return n
-	}
-	for end := time.Now().Add(patience); pulled() < there && time.Now().Before(end); {
-		ctx, cancel := context.WithCancel(context.Background())
-		b.s.Fault(func(string, int) *cftest.Fault { cancel(); return nil })
-		ds, err := b.q.Receive(ctx, asked)
-		if len(ds) > 0 || err == nil {
-			b.Fatalf("received %d messages, %v: the end of the context came before the answer", len(ds), err)
-		}
+	ctx, cancel := context.WithTimeout(b.Context(), patience)
+	defer cancel()
+	b.s.Fault(func(string, int) *cftest.Fault { cancel(); return nil })
+	if ds, err := b.q.Receive(ctx, asked); !errors.Is(err, context.Canceled) {
+		b.Fatalf("received %d messages, %v: the end of the context came before the answer", len(ds), err)
 	}
 	b.s.Fault(nil)
 	return b.take(1)[0]

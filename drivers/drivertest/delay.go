@@ -6,6 +6,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/internal/queuetest"
 )
 
 // arrivals receives one message for each delay, and checks its time and carry.
@@ -141,11 +142,11 @@ func dueFirst(s *suite) {
 	q := s.worker("a")
 	s.send(q, "due")
 	wait := max(500*time.Millisecond, s.caps.Granularity)
-	s.settle(q, drivers.Settlement{Delivery: s.take(q, 1)[0], Verdict: drivers.Requeue, Delay: wait})
-	due := time.Now().Add(wait)
+	due := s.take(q, 1)[0]
 	fresh := numbered("new", 10)
 	s.send(q, fresh...)
-	time.Sleep(time.Until(due) + wait) // a request in between would get the new messages
+	s.settle(q, drivers.Settlement{Delivery: due, Verdict: drivers.Requeue, Delay: wait})
+	time.Sleep(wait + queuetest.ShortTimeout) // a request in between would get the new messages
 	var got []string
 	for range len(fresh) + 1 {
 		d := s.take(q, 1)[0]

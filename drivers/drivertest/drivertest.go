@@ -35,7 +35,7 @@ type Harness struct {
 	Open func(t *testing.T, worker string, o Tuning) drivers.Driver
 	// Caps is what the driver claims about itself. Every queue without Tuning must report the same.
 	Caps drivers.Caps
-	// Lease is a short lease that the broker keeps reliably. Default: 1.5 s.
+	// Lease is a short lease that the broker keeps reliably. Default: 4 s.
 	Lease time.Duration
 	// Hammer is how many messages the hammer test sends. Default: 2000.
 	Hammer int
@@ -242,7 +242,7 @@ var serial atomic.Int64
 
 func newSuite(t *testing.T, h *Harness, bubble bool) *suite {
 	if h.Lease == 0 {
-		h.Lease = 1500 * time.Millisecond
+		h.Lease = queuetest.ShortLease
 	}
 	if h.Hammer == 0 {
 		h.Hammer = 2000
@@ -332,7 +332,5 @@ func noLeak(t *testing.T, open Opener) {
 		s.close(d)
 		s.close(q)
 	})
-	if err := goleak.Find(append(leaks, base)...); err != nil {
-		t.Error(err)
-	}
+	queuetest.Until(t, func() error { return goleak.Find(append(leaks, base)...) })
 }

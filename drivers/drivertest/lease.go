@@ -8,26 +8,25 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 )
 
-// mortal opens a queue with a short lease. The returned function lets the worker die.
+// mortal opens a queue whose messages come back soon after the returned function has let the worker
+// die. Without Harness.Die, that takes a short lease.
 func (s *suite) mortal(worker string) (drivers.Queue, func()) {
 	s.Helper()
 	d := s.openDriver(worker, Tuning{})
-	q := s.openQueue(d, drivers.QueueOptions{Worker: worker, Lease: s.h.Lease})
-	return q, func() {
-		if s.h.Die != nil {
-			s.h.Die(s.T, d)
-		}
+	if s.h.Die != nil {
+		return s.openQueue(d, drivers.QueueOptions{Worker: worker}), func() { s.h.Die(s.T, d) }
 	}
+	return s.openQueue(d, drivers.QueueOptions{Worker: worker, Lease: s.h.Lease}), func() {}
 }
 
 // stalled receives the one message that another worker lost. It must not arrive before the lease of
-// the earlier delivery has ended.
-func (s *suite) stalled(q drivers.Queue, earlier *drivers.Delivery, stalls int) *drivers.Delivery {
+// the earlier delivery has ended. That lease began at the broker, between asked and earlier.Received.
+func (s *suite) stalled(q drivers.Queue, asked time.Time, earlier *drivers.Delivery, stalls int) *drivers.Delivery {
 	s.Helper()
 	d := s.take(q, 1)[0]
-	if due := earlier.Received.Add(s.h.Lease); s.h.Die == nil {
-		s.notBefore(d.ID, due.Add(-s.h.Lease/20)) // the lease began at the broker, before the message arrived here
-		s.soonAfter(d.ID, due, s.h.Lease)
+	if s.h.Die == nil {
+		s.notBefore(d.ID, asked.Add(s.h.Lease-s.h.Lease/20))
+		s.soonAfter(d.ID, earlier.Received.Add(s.h.Lease), s.h.Lease)
 	}
 	if s.caps.ExactCounts && (d.Stalled != 1 || d.Carry.Stalls != stalls) {
 		s.Errorf("%s: stalled %d, stalls %d, want 1 and %d", d.ID, d.Stalled, d.Carry.Stalls, stalls)
@@ -41,10 +40,11 @@ func (s *suite) stalled(q drivers.Queue, earlier *drivers.Delivery, stalls int) 
 func expiryIsStall(s *suite) {
 	a, die := s.mortal("a")
 	b, _ := s.mortal("b")
+	asked := time.Now()
 	s.send(a, "m")
 	lost := s.take(a, 1)[0]
 	die()
-	d := s.stalled(b, lost, 1)
+	d := s.stalled(b, asked, lost, 1)
 	s.hasCarry(d, drivers.Carry{Tally: drivers.Tally{Stalls: 1}})
 	s.ack(b, d)
 	s.finished(b)
@@ -52,12 +52,14 @@ func expiryIsStall(s *suite) {
 
 func stallsAddUp(s *suite) {
 	q, die := s.mortal("first")
+	asked := time.Now()
 	s.send(q, "m")
 	d := s.take(q, 1)[0]
 	for n := 1; n <= 3; n++ {
 		die()
 		q, die = s.mortal("next")
-		d = s.stalled(q, d, n)
+		d = s.stalled(q, asked, d, n)
+		asked = asked.Add(s.h.Lease)
 	}
 	// After a settlement the stalls stay in the tally, but are not reported again.
 	carry := d.Carry
@@ -75,20 +77,21 @@ func stallsAddUp(s *suite) {
 func stallKeepsTally(s *suite) {
 	a, die := s.mortal("a")
 	b, _ := s.mortal("b")
+	asked := time.Now()
 	s.send(a, "m")
 	carry := fullCarry()
 	s.settle(a, drivers.Settlement{Delivery: s.take(a, 1)[0], Verdict: drivers.Requeue, Carry: carry})
 	lost := s.take(a, 1)[0]
 	die()
-	d := s.stalled(b, lost, carry.Stalls+1)
+	d := s.stalled(b, asked, lost, carry.Stalls+1)
 	carry.Stalls++
 	s.hasCarry(d, carry)
 	s.ack(b, d)
 }
 
 func renew(s *suite) {
-	a, _ := s.mortal("a")
-	b, _ := s.mortal("b")
+	short := drivers.QueueOptions{Lease: s.h.Lease}
+	a, b := s.workerWith("a", short), s.workerWith("b", short)
 	s.send(a, "1", "2", "3")
 	ds := s.take(a, 3)
 	step := s.h.Lease / 4
@@ -116,10 +119,11 @@ func (s *suite) stale() (a, b drivers.Queue, old, now *drivers.Delivery) {
 	s.Helper()
 	a, die := s.mortal("a")
 	b, _ = s.mortal("b")
+	asked := time.Now()
 	s.send(a, "m")
 	old = s.take(a, 1)[0]
 	die()
-	return a, b, old, s.stalled(b, old, 1)
+	return a, b, old, s.stalled(b, asked, old, 1)
 }
 
 // isStale checks the result of settling a delivery that the worker has lost.

@@ -120,7 +120,8 @@ func (s *suite) drain(q drivers.Queue, recorded map[string]drivers.Tally, ids ..
 			if got != recorded[d.ID] {
 				s.Errorf("%s: tally %+v, want %+v", d.ID, got, recorded[d.ID])
 			}
-			if s.settleAnyhow(q, drivers.Settlement{Delivery: d, Verdict: drivers.Ack}) {
+			end := s.settleInDoubt(q, drivers.Settlement{Delivery: d, Verdict: drivers.Ack})[0]
+			if end.confirmed || end.doubt {
 				delete(missing, d.ID)
 			}
 		}

@@ -169,7 +169,7 @@ func (s *suite) notBefore(what string, earliest time.Time) {
 // soonAfter fails if it is called much later than due.
 func (s *suite) soonAfter(what string, due time.Time, wait time.Duration) {
 	s.Helper()
-	most := 10 * max(time.Second, wait/20)
+	most := max(patience/3, wait/2)
 	if s.bubble {
 		most = s.caps.Granularity
 	}

@@ -283,6 +283,7 @@ func cancelStorm(s *suite) {
 				s.Errorf("%s was delivered twice", d.ID)
 			}
 			seen[d.ID] = true
+			end = time.Now().Add(patience)
 			s.hasCarry(d, drivers.Carry{})
 			if d.Stalled != 0 && s.caps.ExactCounts {
 				s.Errorf("%s: stalled %d", d.ID, d.Stalled)

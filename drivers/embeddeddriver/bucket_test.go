@@ -25,6 +25,7 @@ func openBroker(t testing.TB, dir string) *embeddeddriver.Driver {
 }
 
 func TestBuckets(t *testing.T) {
+	t.Parallel()
 	d := openBroker(t, t.TempDir())
 	drivertest.RunBuckets(t, func(*testing.T) drivers.KeyValue { return d })
 }
@@ -42,12 +43,14 @@ func TestBucketRacesOnCluster(t *testing.T) {
 }
 
 func TestReplies(t *testing.T) {
+	t.Parallel()
 	d := openBroker(t, t.TempDir())
 	drivertest.RunReplies(t, func(*testing.T) drivers.Driver { return d })
 }
 
 // Values outlive the process.
 func TestBucketsOutliveTheBroker(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	d := openBroker(t, dir)
 	put := func(d *embeddeddriver.Driver, key string) {
@@ -72,6 +75,7 @@ func TestBucketsOutliveTheBroker(t *testing.T) {
 
 // A producer that connects over the network gets its answer over the network.
 func TestReplyToProducer(t *testing.T) {
+	t.Parallel()
 	d, err := embeddeddriver.Open(t.Context(), embeddeddriver.Options{Dir: t.TempDir(), Listen: "127.0.0.1:0"})
 	if err != nil {
 		t.Fatal(err)
@@ -81,7 +85,7 @@ func TestReplyToProducer(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	nc, err := nats.Connect("nats://" + d.Addr())
+	nc, err := nats.Connect("nats://"+d.Addr(), nats.Timeout(queuetest.Patience))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -19,9 +19,11 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/embeddeddriver"
+	"github.com/guesthand/guesthand/drivers/internal/queuetest"
 )
 
 func TestStoreIsLocked(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	d, _ := openStore(t, dir)
 	_, err := embeddeddriver.Open(t.Context(), embeddeddriver.Options{Dir: dir})
@@ -68,6 +70,7 @@ func TestSlowLogin(t *testing.T) {
 }
 
 func TestUnusableStore(t *testing.T) {
+	t.Parallel()
 	file := filepath.Join(t.TempDir(), "file")
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)
@@ -95,9 +98,15 @@ func TestUnusableStore(t *testing.T) {
 	}
 }
 
+// noLeaks waits until all new goroutines have ended.
+func noLeaks(t *testing.T, old goleak.Option) {
+	t.Helper()
+	queuetest.Until(t, func() error { return goleak.Find(old) })
+}
+
 // TestFailedOpenUnlocks: a failed Open leaves nothing locked.
 func TestFailedOpenUnlocks(t *testing.T) {
-	defer goleak.VerifyNone(t, goleak.IgnoreCurrent())
+	defer noLeaks(t, goleak.IgnoreCurrent())
 	dir := t.TempDir()
 	taken := openListening(t, t.TempDir(), "", "")
 	if _, err := embeddeddriver.Open(t.Context(), embeddeddriver.Options{Dir: dir, Listen: taken.Addr()}); err == nil {
@@ -121,6 +130,7 @@ func openListening(t *testing.T, dir, user, password string) *embeddeddriver.Dri
 
 // TestProducersOnlyPublish: a producer can send work and read the answers, and nothing else.
 func TestProducersOnlyPublish(t *testing.T) {
+	t.Parallel()
 	for _, user := range []string{"", "me"} {
 		t.Run("user="+user, func(t *testing.T) {
 			password := strings.Repeat("secret", len(user))
@@ -129,7 +139,7 @@ func TestProducersOnlyPublish(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			nc, err := nats.Connect("nats://"+d.Addr(), nats.UserInfo(user, password),
+			nc, err := nats.Connect("nats://"+d.Addr(), nats.UserInfo(user, password), nats.Timeout(queuetest.Patience),
 				nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})) // errors about forbidden subjects
 			if err != nil {
 				t.Fatal(err)
@@ -268,7 +278,7 @@ func TestLargeBacklogs(t *testing.T) {
 
 // TestCleanReopen: after an orderly end there is nothing to recover. Runs that were given back are not stalls.
 func TestCleanReopen(t *testing.T) {
-	defer goleak.VerifyNone(t, goleak.IgnoreCurrent())
+	defer noLeaks(t, goleak.IgnoreCurrent())
 	dir := t.TempDir()
 	d, q := openStore(t, dir)
 	for i := range 10 {
@@ -299,6 +309,7 @@ func TestRecordStartIsCheap(t *testing.T) {
 
 // TestLeaseLowered: after a restart with a shorter lease both the server and the host use it.
 func TestLeaseLowered(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	for _, lease := range []time.Duration{time.Hour, 2 * time.Second} {
 		d, err := embeddeddriver.Open(t.Context(), embeddeddriver.Options{Dir: dir})
@@ -326,6 +337,7 @@ func TestLeaseLowered(t *testing.T) {
 
 // TestLeaseRaised: a restart with a longer lease does not delay the messages that wait.
 func TestLeaseRaised(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	var due time.Time
 	for _, lease := range []time.Duration{10 * time.Second, time.Hour} {
@@ -348,19 +360,21 @@ func TestLeaseRaised(t *testing.T) {
 			closeAll(t, d)
 			continue
 		}
-		for _, want := range []string{"held", "delayed"} {
-			if got := receive(t, q, 1)[0]; got.ID != want || got.Carry.Attempt() != 1 {
-				t.Errorf("received %s, %+v; want %s", got.ID, got.Carry.Tally, want)
+		for range 2 { // in any order, because the restart may take longer than the delay
+			got := receive(t, q, 1)[0]
+			if got.Carry.Attempt() != 1 {
+				t.Errorf("%s came with %+v", got.ID, got.Carry.Tally)
 			}
-		}
-		if time.Now().Before(due) {
-			t.Error("the delayed message came early")
+			if got.ID == "delayed" && time.Until(due) > queuetest.ClockSlack {
+				t.Error("the delayed message came early")
+			}
 		}
 	}
 }
 
 // TestInFlight: a message that is due again counts as in flight only after its delivery.
 func TestInFlight(t *testing.T) {
+	t.Parallel()
 	_, q := openStore(t, t.TempDir())
 	for i := range 20 {
 		send(t, q, drivers.Message{ID: fmt.Sprint(i), Job: "job"})

@@ -9,7 +9,7 @@ import (
 
 // Connect opens a connection with the host's own rights.
 func (d *Driver) Connect() (*nats.Conn, error) {
-	return nats.Connect("", nats.InProcessServer(d.server), nats.UserInfo(hostUser, d.secret))
+	return nats.Connect("", nats.InProcessServer(d.server), nats.UserInfo(hostUser, d.secret), nats.Timeout(time.Minute))
 }
 
 // Dial opens a connection on which nothing was said yet.
@@ -48,4 +48,14 @@ func (d *Driver) HoldRestarts() {
 		}
 		return diskSpace(dir)
 	}
+}
+
+// RelayPatience is relayPatience for tests.
+const RelayPatience = relayPatience
+
+// Producers returns how many producers are connected.
+func (d *Driver) Producers() int {
+	d.relay.mu.Lock()
+	defer d.relay.mu.Unlock()
+	return len(d.relay.producers)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/embeddeddriver"
 	"github.com/guesthand/guesthand/drivers/internal/queuetest"
+	"github.com/guesthand/guesthand/drivers/internal/servertest"
 	"github.com/guesthand/guesthand/host/loopbacktest"
 )
 
@@ -27,6 +28,7 @@ func TestMain(m *testing.M) {
 	tests := loopbacktest.Confine(m)
 	p, ok := children[os.Getenv(childPart)]
 	if !ok {
+		servertest.Parallel(10)
 		os.Exit(tests.Run())
 	}
 	if err := child(p); err != nil {
@@ -49,7 +51,7 @@ func child(p part) error {
 	if err != nil {
 		return err
 	}
-	q, err := d.OpenQueue(ctx, queueOptions())
+	q, err := d.OpenQueue(ctx, killedOptions)
 	if err != nil {
 		return err
 	}
@@ -57,8 +59,11 @@ func child(p part) error {
 }
 
 func queueOptions() drivers.QueueOptions {
-	return drivers.QueueOptions{Name: "q", Create: true, Lease: time.Second}
+	return drivers.QueueOptions{Name: "q", Create: true, Lease: time.Hour}
 }
+
+// killedOptions are for a store on which a child is killed. Its messages may only come back after their lease.
+var killedOptions = drivers.QueueOptions{Name: "q", Create: true, Lease: queuetest.ShortLease}
 
 // killer acknowledges all messages except for the one that kills it.
 func killer(ctx context.Context, _ *embeddeddriver.Driver, q drivers.Queue) error {
@@ -108,24 +113,23 @@ func holder(ctx context.Context, _ *embeddeddriver.Driver, q drivers.Queue) erro
 
 // failer records a failure of each message. It is killed before the server has stored the deliveries.
 func failer(ctx context.Context, _ *embeddeddriver.Driver, q drivers.Queue) error {
-	for n := 0; n < 64; {
-		ds, err := q.Receive(ctx, 64-n)
+	var ss []drivers.Settlement
+	for len(ss) < 64 { // all first, or one that was put back could come again and fail twice
+		ds, err := q.Receive(ctx, 64-len(ss))
 		if err != nil {
 			return err
 		}
-		var ss []drivers.Settlement
 		for _, d := range ds {
 			q.(drivers.StartRecorder).RecordStart(d)
 			c := d.Carry
 			c.Failures++
 			ss = append(ss, drivers.Settlement{Delivery: d, Verdict: drivers.Requeue, Carry: c})
 		}
-		for _, err := range q.Settle(ctx, ss) {
-			if err != nil {
-				return err
-			}
+	}
+	for _, err := range q.Settle(ctx, ss) {
+		if err != nil {
+			return err
 		}
-		n += len(ds)
 	}
 	fmt.Println("failed")
 	return nil
@@ -191,12 +195,17 @@ var (
 
 func openStore(t *testing.T, dir string) (*embeddeddriver.Driver, drivers.Queue) {
 	t.Helper()
+	return openStoreWith(t, dir, queueOptions())
+}
+
+func openStoreWith(t *testing.T, dir string, o drivers.QueueOptions) (*embeddeddriver.Driver, drivers.Queue) {
+	t.Helper()
 	d, err := embeddeddriver.Open(t.Context(), embeddeddriver.Options{Dir: dir})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { closeAll(t, d) })
-	q, err := d.OpenQueue(t.Context(), queueOptions())
+	q, err := d.OpenQueue(t.Context(), o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -205,8 +214,9 @@ func openStore(t *testing.T, dir string) (*embeddeddriver.Driver, drivers.Queue)
 
 // TestKillerCountsUp: a killed server under load forgets its last deliveries. The journal does not.
 func TestKillerCountsUp(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
-	d, q := openStore(t, dir)
+	d, q := openStoreWith(t, dir, killedOptions)
 	ms := make([]drivers.Message, 4000)
 	for i := range ms {
 		ms[i] = drivers.Message{Job: "job", Payload: []byte("load")}
@@ -222,7 +232,7 @@ func TestKillerCountsUp(t *testing.T) {
 		}
 		p.kill()
 	}
-	_, q = openStore(t, dir)
+	_, q = openStoreWith(t, dir, killedOptions)
 	for {
 		m := receive(t, q, 1)[0]
 		if m.ID == "killer" {
@@ -237,8 +247,9 @@ func TestKillerCountsUp(t *testing.T) {
 
 // TestKillInFlight: all messages come again. Started ones have a stall, the others have none.
 func TestKillInFlight(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
-	d, q := openStore(t, dir)
+	d, q := openStoreWith(t, dir, killedOptions)
 	ms := make([]drivers.Message, inFlight)
 	for i := range ms {
 		ms[i] = drivers.Message{ID: strconv.Itoa(i), Job: "job", Payload: []byte("x")}
@@ -252,7 +263,7 @@ func TestKillInFlight(t *testing.T) {
 	}
 	p.kill()
 
-	_, q = openStore(t, dir)
+	_, q = openStoreWith(t, dir, killedOptions)
 	seen := map[string]bool{}
 	for range inFlight {
 		m := receive(t, q, 1)[0] // one at a time, so that no lease ends while its message waits here
@@ -275,8 +286,9 @@ func TestKillInFlight(t *testing.T) {
 // TestKillAfterFailures: a recorded failure is kept although the server has forgotten the delivery, and does not
 // count as a stall, too.
 func TestKillAfterFailures(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
-	d, q := openStore(t, dir)
+	d, q := openStoreWith(t, dir, killedOptions)
 	ms := make([]drivers.Message, 64)
 	for i := range ms {
 		ms[i] = drivers.Message{ID: strconv.Itoa(i), Job: "job"}
@@ -289,7 +301,7 @@ func TestKillAfterFailures(t *testing.T) {
 			t.Fatal(got)
 		}
 		p.kill()
-		d, q := openStore(t, dir)
+		d, q := openStoreWith(t, dir, killedOptions)
 		ds := receive(t, q, len(ms))
 		for _, m := range ds {
 			if m.Carry.Failures != failures || m.Carry.Stalls != 0 || m.Stalled != 0 {

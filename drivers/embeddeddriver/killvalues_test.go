@@ -67,8 +67,9 @@ func keeper(ctx context.Context, d *embeddeddriver.Driver, q drivers.Queue) erro
 
 // TestKillKeepsValuesGone: a deleted or expired value does not come back, and neither does the value before it.
 func TestKillKeepsValuesGone(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
-	d, q := openStore(t, dir)
+	d, q := openStoreWith(t, dir, killedOptions)
 	send(t, q, drivers.Message{ID: "a", Job: "job"})
 	closeAll(t, d)
 	p := start(t, "keeper", dir)
@@ -76,7 +77,7 @@ func TestKillKeepsValuesGone(t *testing.T) {
 		t.Fatal(got)
 	}
 	p.kill()
-	d, _ = openStore(t, dir)
+	d, _ = openStoreWith(t, dir, killedOptions)
 	b, err := d.OpenBucket(t.Context(), drivers.BucketOptions{Name: "b", MaxKeys: 100})
 	if err != nil {
 		t.Fatal(err)

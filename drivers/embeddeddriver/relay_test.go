@@ -40,7 +40,8 @@ func listening(t *testing.T, o embeddeddriver.Options) (*embeddeddriver.Driver, 
 func connect(t *testing.T, d *embeddeddriver.Driver, o ...nats.Option) *nats.Conn {
 	t.Helper()
 	nc, err := nats.Connect("nats://"+d.Addr(),
-		append(o, nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))...)
+		append(o, nats.Timeout(queuetest.Patience),
+			nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -77,7 +78,8 @@ func answer(t *testing.T, q drivers.Queue, to string, payload []byte) {
 
 // A client that subscribes and does not read is disconnected. The host and the other clients are not affected.
 func TestSlowProducer(t *testing.T) {
-	d, q := listening(t, embeddeddriver.Options{})
+	var log queuetest.Log
+	d, q := listening(t, embeddeddriver.Options{Logger: log.Logger()})
 	slow := speak(t, d, "SUB _INBOX.slow 1", "PING")
 	for line := ""; line != "PONG\r\n"; {
 		var err error
@@ -93,12 +95,18 @@ func TestSlowProducer(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	began := time.Now()
 	for range 80 {
 		answer(t, q, "_INBOX.slow", make([]byte, 1<<20))
 	}
 	answer(t, q, inbox.Subject, []byte("done"))
 	if m, err := inbox.NextMsg(queuetest.Patience); err != nil || string(m.Data) != "done" {
 		t.Errorf("the other client got %v, %v", m, err)
+	}
+	// The answers may still be in the server. If the client began to read now, it would keep up.
+	queuetest.Eventually(t, "one client is left", func() bool { return d.Producers() == 1 })
+	if !strings.Contains(log.String(), "reads too slowly") && time.Since(began) < embeddeddriver.RelayPatience {
+		t.Errorf("the log does not say why:\n%s", &log)
 	}
 	if n, err := io.Copy(io.Discard, slow); errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("the slow client was not disconnected, and read %d bytes", n)
@@ -107,6 +115,7 @@ func TestSlowProducer(t *testing.T) {
 
 // One answer costs the host a few copies of it at most, however many subscriptions match.
 func TestAnswerIsNotMultiplied(t *testing.T) {
+	t.Parallel()
 	d, q := listening(t, embeddeddriver.Options{})
 	nc := connect(t, d)
 	own := nc.NewInbox()
@@ -123,6 +132,7 @@ func TestAnswerIsNotMultiplied(t *testing.T) {
 	}
 	flush()
 	answer(t, q, inbox, []byte("a"))
+	queuetest.Eventually(t, "the answer", func() bool { return len(got) > 0 })
 	flush()
 	if len(got) != 1 {
 		t.Errorf("one client got %d copies", len(got))
@@ -144,6 +154,7 @@ func TestAnswerIsNotMultiplied(t *testing.T) {
 
 // A client can read its own inbox, and no answers to others.
 func TestProducersReadTheirOwnInbox(t *testing.T) {
+	t.Parallel()
 	d, q := listening(t, embeddeddriver.Options{})
 	spy := speak(t, d, "SUB > 1", "sub\t_INBOX.> 2", "SUB _INBOX.* 3", "SUB  _INBOX.*.* 4", "SUB *.> 5",
 		"SUB _INBOX 6", "PING")
@@ -189,6 +200,7 @@ func TestProducersReadTheirOwnInbox(t *testing.T) {
 
 // The server remembers the ids of messages to recognise duplicates. Long ones would fill its memory.
 func TestLongMessageIDsAreRefused(t *testing.T) {
+	t.Parallel()
 	d, q := listening(t, embeddeddriver.Options{})
 	publish := func(header, id string) string {
 		headers := "NATS/1.0\r\nX-Nats-Msg-Id: a\r\n" + header + ": " + id + "\r\n\r\n"
@@ -218,6 +230,7 @@ func TestLongMessageIDsAreRefused(t *testing.T) {
 
 // A client that speaks another protocol is disconnected.
 func TestProducerOfAnotherProtocol(t *testing.T) {
+	t.Parallel()
 	d, _ := listening(t, embeddeddriver.Options{})
 	for _, line := range []string{"GET / HTTP/1.1", "", "PUB guesthand.q.job -1", "PUB",
 		"HPUB 12 12", "HPUB guesthand.q.job 2000000 2000000", "MSG _INBOX.a 1 0",
@@ -230,6 +243,7 @@ func TestProducerOfAnotherProtocol(t *testing.T) {
 
 // A client's mistakes are not logged as errors of the host, and many of them do not fill the log.
 func TestProducersCannotFillTheLog(t *testing.T) {
+	t.Parallel()
 	var log queuetest.Log
 	d, _ := listening(t, embeddeddriver.Options{Logger: log.Logger(), User: "me", Password: "secret"})
 	for range 30 {

@@ -14,6 +14,7 @@ import (
 )
 
 func TestBuckets(t *testing.T) {
+	t.Parallel()
 	s := natstest.Start(t)
 	drivertest.RunBuckets(t, func(t *testing.T) drivers.KeyValue {
 		d := open(t, s, natsdriver.Options{})
@@ -36,6 +37,7 @@ func sizeOf(t *testing.T, s *natstest.Server, bucket string) uint64 {
 
 // NATS' own tools can read a bucket, and a deleted key leaves no message.
 func TestBucketOnTheServer(t *testing.T) {
+	t.Parallel()
 	s := natstest.Start(t)
 	d := open(t, s, natsdriver.Options{})
 	t.Cleanup(func() { closeAll(t, d) })
@@ -82,6 +84,7 @@ func TestBucketOnTheServer(t *testing.T) {
 // A deleted stream is made again. Each bucket has its own name: a server that deletes the same stream twice within
 // milliseconds may find the old files again.
 func TestBucketDeleted(t *testing.T) {
+	t.Parallel()
 	s := natstest.Start(t)
 	d := open(t, s, natsdriver.Options{})
 	t.Cleanup(func() { closeAll(t, d) })
@@ -116,6 +119,7 @@ func TestBucketDeleted(t *testing.T) {
 // A stream that others made is not changed. This one has neither direct reads nor a time to live, as on a server
 // before 2.11, so expired values are removed when their room is needed.
 func TestBucketOfOthers(t *testing.T) {
+	t.Parallel()
 	s := natstest.Start(t)
 	_, js := client(t, s)
 	config := jetstream.StreamConfig{Name: "KV_guesthand-kv_b", Subjects: []string{"$KV.guesthand-kv_b.>"},
@@ -198,6 +202,7 @@ func BenchmarkBucketGet(b *testing.B) {
 // A bucket that an older version of guesthand made keeps its values. From now on it takes new values for existing
 // keys even when it is full.
 func TestBucketOfAnOlderVersion(t *testing.T) {
+	t.Parallel()
 	s := natstest.Start(t)
 	_, js := client(t, s)
 	config := jetstream.StreamConfig{Name: "KV_guesthand-kv_b", Subjects: []string{"$KV.guesthand-kv_b.>"},

@@ -35,7 +35,7 @@ func openAll(t *testing.T, d *natsdriver.Driver) {
 
 func replicas(t *testing.T, url string) map[string]int {
 	t.Helper()
-	nc, err := nats.Connect(url)
+	nc, err := nats.Connect(url, nats.Timeout(queuetest.Patience))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -182,7 +182,7 @@ func TestTalliesAreAway(t *testing.T) {
 	t.Parallel()
 	c := natstest.StartCluster(t, 3)
 	place(t, "q", c.Nodes[0], c.Nodes[1])
-	const lease = 2 * time.Second
+	const lease = queuetest.ShortLease
 	q := openQueue(t, openURL(t, natsdriver.Options{URL: c.Nodes[0].URL}), drivers.QueueOptions{Lease: lease})
 	send(t, q, jobs(5)...)
 	for _, d := range receive(t, q, 5) {
@@ -190,7 +190,7 @@ func TestTalliesAreAway(t *testing.T) {
 			Carry: drivers.Carry{Tally: drivers.Tally{Failures: 1}}})
 	}
 	c.Nodes[1].Kill()
-	nothing(t, q, 4*lease)
+	nothing(t, q, 3*lease)
 	back := time.Now()
 	c.Nodes[1].Restart()
 	for _, d := range receive(t, q, 5) {
@@ -401,12 +401,31 @@ func TestMessageEndedOnItsWay(t *testing.T) {
 	q := openQueue(t, openURL(t, natsdriver.Options{URL: p.URL}), drivers.QueueOptions{})
 	_, js := client(t, c.Nodes[0].Server)
 	send(t, q, drivers.Message{ID: "m", Job: "job"})
-	settle(t, q, drivers.Settlement{Delivery: receive(t, q, 1)[0], Verdict: drivers.Requeue, Delay: 500 * time.Millisecond})
-	nothing(t, q, 100*time.Millisecond) // leaves a request open
-	p.Hold()
-	eventually(t, "the second delivery", func() bool {
-		k, err := js.Consumer(t.Context(), "guesthand_q", "guesthand")
-		return err == nil && k.CachedInfo().Delivered.Consumer == 3 // the anchor was delivered, too
+	operator := opened(t, c.Nodes[0].Server, natsdriver.Options{}, drivers.QueueOptions{SendOnly: true})
+	consumer := func() (info *jetstream.ConsumerInfo) {
+		queuetest.Until(t, func() error {
+			k, err := js.Consumer(t.Context(), "guesthand_q", "guesthand")
+			if err == nil {
+				info = k.CachedInfo()
+			}
+			return err
+		})
+		return info
+	}
+	eventually(t, "a delivery on its way", func() bool {
+		p.Release()
+		settle(t, q, drivers.Settlement{Delivery: receive(t, q, 1)[0], Verdict: drivers.Requeue, Delay: time.Hour})
+		before := consumer().Delivered.Consumer
+		nothing(t, q, 100*time.Millisecond) // leaves a request open, but only for a second
+		p.Hold()
+		if _, err := operator.(drivers.Finder).PromoteWaiting(t.Context(), "m"); err != nil {
+			t.Fatal(err)
+		}
+		delivered := func() bool { return consumer().Delivered.Consumer > before }
+		eventually(t, "a delivery, or the request's end", func() bool {
+			return delivered() || consumer().NumWaiting == 0
+		})
+		return delivered()
 	})
 	for _, name := range []string{"KV_guesthand-tally_q", "guesthand_q"} {
 		s, err := js.Stream(t.Context(), name)

@@ -19,7 +19,7 @@ func TestConflictWithoutAnotherWorker(t *testing.T) {
 	t.Parallel()
 	// The mapping takes the writes of tallies away from the stream, so that the test can answer them.
 	server := natstest.StartWith(t, natstest.Options{Config: `mappings: { "$KV.guesthand-tally_q.>": "tallies.>" }`})
-	nc, err := nats.Connect(server.URL)
+	nc, err := nats.Connect(server.URL, nats.Timeout(queuetest.Patience))
 	if err != nil {
 		t.Fatal(err)
 	}

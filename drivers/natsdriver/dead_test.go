@@ -17,6 +17,7 @@ import (
 
 // TestDeadBoundIsSaid: the log says when old dead letters are dropped.
 func TestDeadBoundIsSaid(t *testing.T) {
+	t.Parallel()
 	s := natstest.Start(t)
 	log := &queuetest.Log{}
 	q := opened(t, s, natsdriver.Options{Logger: log.Logger()}, drivers.QueueOptions{DeadMax: 2})
@@ -41,6 +42,7 @@ func TestDeadBoundIsSaid(t *testing.T) {
 
 // TestDeadLetterIsNative: other consumers can read a dead letter as the original message.
 func TestDeadLetterIsNative(t *testing.T) {
+	t.Parallel()
 	s := natstest.Start(t)
 	q := opened(t, s, natsdriver.Options{Worker: "w1"}, drivers.QueueOptions{})
 	send(t, q, drivers.Message{ID: "m", Job: "job", Key: "k",
@@ -79,6 +81,7 @@ func TestDeadLetterIsNative(t *testing.T) {
 
 // TestDeadHasNoRoom: guesthand's own headers are removed, the payload stays whole.
 func TestDeadHasNoRoom(t *testing.T) {
+	t.Parallel()
 	s := natstest.Start(t)
 	q := opened(t, s, natsdriver.Options{}, drivers.QueueOptions{})
 	payload := bytes.Repeat([]byte("x"), 1<<20-4000)
@@ -110,6 +113,7 @@ func TestDeadHasNoRoom(t *testing.T) {
 // A dead letter needs more room than its message. It is complete even if the message is as large as the server allows,
 // and the server refuses to store it twice.
 func TestLargeDeadLetters(t *testing.T) {
+	t.Parallel()
 	s := natstest.Start(t)
 	q := opened(t, s, natsdriver.Options{}, drivers.QueueOptions{})
 	letters := q.(drivers.DeadLetters)

@@ -44,6 +44,7 @@ func ack(d *drivers.Delivery) drivers.Settlement {
 }
 
 func TestOldServerIsRefused(t *testing.T) {
+	t.Parallel()
 	s := natstest.StartWith(t, natstest.Options{Binary: natstest.Old(t)})
 	_, err := natsdriver.Open(t.Context(), natsdriver.Options{URL: s.URL})
 	if err == nil || !strings.Contains(err.Error(), "2.10.4") ||
@@ -53,6 +54,7 @@ func TestOldServerIsRefused(t *testing.T) {
 }
 
 func TestOpenWithoutServer(t *testing.T) {
+	t.Parallel()
 	_, err := natsdriver.Open(t.Context(), natsdriver.Options{URL: "nats://user:secret@127.0.0.1:1"})
 	if err == nil || !strings.Contains(err.Error(), "127.0.0.1:1") || strings.Contains(err.Error(), "secret") {
 		t.Fatalf("got %v, want the address without the password", err)
@@ -60,6 +62,7 @@ func TestOpenWithoutServer(t *testing.T) {
 }
 
 func TestNames(t *testing.T) {
+	t.Parallel()
 	s := natstest.Start(t)
 	d := open(t, s, natsdriver.Options{})
 	t.Cleanup(func() { closeAll(t, d) })
@@ -85,6 +88,7 @@ func TestNames(t *testing.T) {
 
 // TestConsumerMadeAgain: a new consumer counts deliveries from one again. The tally still has the right counts.
 func TestConsumerMadeAgain(t *testing.T) {
+	t.Parallel()
 	s := natstest.Start(t)
 	log := &queuetest.Log{}
 	q := opened(t, s, natsdriver.Options{Logger: log.Logger()}, drivers.QueueOptions{})
@@ -113,6 +117,7 @@ func TestConsumerMadeAgain(t *testing.T) {
 // TestStreamMadeAgain: a new stream repeats sequence numbers. Tallies, dead letters and the memory of acknowledged
 // messages are not mixed up.
 func TestStreamMadeAgain(t *testing.T) {
+	t.Parallel()
 	s := natstest.Start(t)
 	q := opened(t, s, natsdriver.Options{}, drivers.QueueOptions{})
 	_, js := client(t, s)
@@ -165,6 +170,7 @@ var orders = drivers.QueueOptions{Names: map[string]string{"stream": "ORDERS"}}
 // A message over a foreign stream's own limit is refused permanently. Otherwise a host would send it again and
 // again.
 func TestForeignStreamTakesSmallMessagesOnly(t *testing.T) {
+	t.Parallel()
 	s := natstest.Start(t)
 	foreign(t, s, jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.>"}, MaxMsgSize: 4 << 10})
 	q := opened(t, s, natsdriver.Options{}, orders)
@@ -177,6 +183,7 @@ func TestForeignStreamTakesSmallMessagesOnly(t *testing.T) {
 }
 
 func TestForeignStream(t *testing.T) {
+	t.Parallel()
 	s := natstest.Start(t)
 	js := foreign(t, s, jetstream.StreamConfig{Name: "ORDERS",
 		Subjects: []string{"orders.>"}, MaxAge: time.Hour, MaxMsgs: 1000})
@@ -232,6 +239,7 @@ func TestForeignStream(t *testing.T) {
 
 // TestForeignConsumerGone: on a stream that keeps finished messages a new consumer would run all of them again.
 func TestForeignConsumerGone(t *testing.T) {
+	t.Parallel()
 	s := natstest.Start(t)
 	js := foreign(t, s, jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.>"}})
 	q := opened(t, s, natsdriver.Options{}, orders)
@@ -258,10 +266,11 @@ func TestForeignConsumerGone(t *testing.T) {
 // TestForgottenAcks: a killed server forgets the last acknowledgements on a stream with limits retention. The host
 // does not run those messages again.
 func TestForgottenAcks(t *testing.T) {
+	t.Parallel()
 	s := natstest.Start(t)
 	foreign(t, s, jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.>"}})
 	o := orders
-	o.Lease = 2 * time.Second
+	o.Lease = queuetest.ShortLease
 	q := opened(t, s, natsdriver.Options{}, o)
 	ms := make([]drivers.Message, 200)
 	for i := range ms {
@@ -283,6 +292,7 @@ func TestForgottenAcks(t *testing.T) {
 }
 
 func TestForeignConsumerFindings(t *testing.T) {
+	t.Parallel()
 	s := natstest.Start(t)
 	js := foreign(t, s, jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.>"}})
 	if _, err := js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{
@@ -310,6 +320,7 @@ func TestForeignConsumerFindings(t *testing.T) {
 
 // TestLostLeasesAreForgotten: lost deliveries that the caller never settles do not stay in memory.
 func TestLostLeasesAreForgotten(t *testing.T) {
+	t.Parallel()
 	s := natstest.Start(t)
 	q := opened(t, s, natsdriver.Options{}, drivers.QueueOptions{Lease: time.Second})
 	send(t, q, drivers.Message{Job: "job", Payload: make([]byte, 1<<19)})
@@ -320,25 +331,31 @@ func TestLostLeasesAreForgotten(t *testing.T) {
 // TestLateArrivals: this process was stopped while messages arrived. By the time it reads them, another worker has
 // them.
 func TestLateArrivals(t *testing.T) {
+	t.Parallel()
 	s := natstest.Start(t)
 	p := servertest.Through(t, s.URL)
-	o := drivers.QueueOptions{Lease: 2 * time.Second}
+	o := drivers.QueueOptions{Lease: queuetest.ShortLease}
 	stopped := opened(t, s, natsdriver.Options{URL: p.URL}, o)
-	nothing(t, stopped, 100*time.Millisecond) // leaves a request open
-	p.Hold()
 	other := opened(t, s, natsdriver.Options{}, o)
-	send(t, other, drivers.Message{ID: "m", Job: "job"})
-	d := receive(t, other, 1)[0]
-	if d.Stalled != 1 {
-		t.Fatalf("it was not sent to the one that was stopped: %+v", d.Carry.Tally)
-	}
-	p.Release()
+	var d *drivers.Delivery
+	eventually(t, "a message is sent to the one that was stopped", func() bool {
+		nothing(t, stopped, 100*time.Millisecond) // leaves a request open, but only for a second
+		p.Hold()
+		defer p.Release()
+		send(t, other, drivers.Message{ID: "m", Job: "job"})
+		d = receive(t, other, 1)[0]
+		if d.Stalled != 1 {
+			settle(t, other, ack(d))
+		}
+		return d.Stalled == 1
+	})
 	nothing(t, stopped, 300*time.Millisecond)
 	settle(t, other, ack(d))
 }
 
 // TestOrderOverTheBirthMark: messages older than the consumer need a look at their tallies, and still come first.
 func TestOrderOverTheBirthMark(t *testing.T) {
+	t.Parallel()
 	s := natstest.Start(t)
 	producer := opened(t, s, natsdriver.Options{}, drivers.QueueOptions{SendOnly: true})
 	var want, got []string
@@ -362,6 +379,7 @@ func TestOrderOverTheBirthMark(t *testing.T) {
 // TestOldBacklog: a new consumer finds a backlog in which one message has failed before. It knows that failure, and
 // does not ask the server about each of the others.
 func TestOldBacklog(t *testing.T) {
+	t.Parallel()
 	s := natstest.Start(t)
 	const n = 400
 	old := opened(t, s, natsdriver.Options{}, drivers.QueueOptions{})
@@ -405,6 +423,7 @@ func TestOldBacklog(t *testing.T) {
 // TestSpellingsOfAHeader: a foreign message has a header in several spellings. The driver always chooses the same
 // one.
 func TestSpellingsOfAHeader(t *testing.T) {
+	t.Parallel()
 	s := natstest.Start(t)
 	q := opened(t, s, natsdriver.Options{}, drivers.QueueOptions{})
 	const n = 32
@@ -422,6 +441,7 @@ func TestSpellingsOfAHeader(t *testing.T) {
 
 // TestNewerTally: the tally of a newer host is neither used nor replaced.
 func TestNewerTally(t *testing.T) {
+	t.Parallel()
 	s := natstest.Start(t)
 	log := &queuetest.Log{}
 	q := opened(t, s, natsdriver.Options{Logger: log.Logger()}, drivers.QueueOptions{})
@@ -442,18 +462,17 @@ func TestNewerTally(t *testing.T) {
 	if _, err := kv.Put(t.Context(), key, newer); err != nil {
 		t.Fatal(err)
 	}
-	nothing(t, q, 2*time.Second)
+	queuetest.NothingUntil(t, q, "a warning", func() bool { return strings.Contains(log.String(), "newer version") })
+	nothing(t, q, 300*time.Millisecond)
 	e, err := kv.Get(t.Context(), key)
 	if err != nil || !bytes.Equal(e.Value(), newer) {
 		t.Errorf("the tally is now %s, %v", e.Value(), err)
-	}
-	if !strings.Contains(log.String(), "newer version") {
-		t.Errorf("nothing said about it: %s", log)
 	}
 }
 
 // TestTallyIsRemoved: a finished message leaves no tally.
 func TestTallyIsRemoved(t *testing.T) {
+	t.Parallel()
 	s := natstest.Start(t)
 	q := opened(t, s, natsdriver.Options{}, drivers.QueueOptions{})
 	_, js := client(t, s)
@@ -476,6 +495,7 @@ func TestTallyIsRemoved(t *testing.T) {
 
 // TestUnaskedIsGivenBack: messages that arrive after a worker stopped receiving go to another worker, uncounted.
 func TestUnaskedIsGivenBack(t *testing.T) {
+	t.Parallel()
 	s := natstest.Start(t)
 	a := opened(t, s, natsdriver.Options{}, drivers.QueueOptions{})
 	b := opened(t, s, natsdriver.Options{}, drivers.QueueOptions{})
@@ -499,17 +519,18 @@ func TestUnaskedIsGivenBack(t *testing.T) {
 
 // TestLongDelayHops: with a low MaxDelay a long delay takes several steps, and none is counted.
 func TestLongDelayHops(t *testing.T) {
+	t.Parallel()
 	s := natstest.Start(t)
 	q := opened(t, s, natsdriver.Options{MaxDelay: 200 * time.Millisecond}, drivers.QueueOptions{})
 	if got := q.Info().Caps.MaxDelay; got != 200*time.Millisecond {
 		t.Errorf("Caps.MaxDelay %s", got)
 	}
-	start := time.Now()
-	send(t, q, drivers.Message{ID: "sent", Job: "job", NotBefore: start.Add(time.Second)},
-		drivers.Message{ID: "delayed", Job: "job"})
+	send(t, q, drivers.Message{ID: "delayed", Job: "job"})
 	want := drivers.Tally{Delays: 1}
 	st := requeue(receive(t, q, 1)[0], want)
 	st.Delay = time.Second
+	start := time.Now()
+	send(t, q, drivers.Message{ID: "sent", Job: "job", NotBefore: start.Add(time.Second)})
 	settle(t, q, st)
 	for _, d := range receive(t, q, 2) {
 		if early := time.Until(start.Add(time.Second)); early > queuetest.ClockSlack {
@@ -529,6 +550,7 @@ func TestLongDelayHops(t *testing.T) {
 
 // TestBrokenHeaders: a message with an invalid header block is neither lost nor delivered for ever.
 func TestBrokenHeaders(t *testing.T) {
+	t.Parallel()
 	s := natstest.Start(t)
 	q := opened(t, s, natsdriver.Options{}, drivers.QueueOptions{})
 	raw(t, s, "guesthand.q.job", "NATS/1.0\r\nno colon here\r\n\r\n", "payload")
@@ -574,6 +596,7 @@ func raw(t *testing.T, s *natstest.Server, subject, header, payload string) {
 }
 
 func TestSendRefusesCommands(t *testing.T) {
+	t.Parallel()
 	s := natstest.Start(t)
 	q := opened(t, s, natsdriver.Options{}, drivers.QueueOptions{})
 	for _, name := range []string{"Nats-Rollup", "nats-expected-stream", "NATS-Msg-Id"} {
@@ -587,8 +610,9 @@ func TestSendRefusesCommands(t *testing.T) {
 // TestRestartedServerKeepsTallies: a killed server may count deliveries from one again. The tallies stay right for
 // hosts that were connected then, and for later ones.
 func TestRestartedServerKeepsTallies(t *testing.T) {
+	t.Parallel()
 	s := natstest.Start(t)
-	q := opened(t, s, natsdriver.Options{}, drivers.QueueOptions{Lease: 2 * time.Second})
+	q := opened(t, s, natsdriver.Options{}, drivers.QueueOptions{Lease: queuetest.ShortLease})
 	ms := make([]drivers.Message, 100)
 	for i := range ms {
 		ms[i] = drivers.Message{ID: fmt.Sprint(i), Job: "job"}
@@ -596,7 +620,7 @@ func TestRestartedServerKeepsTallies(t *testing.T) {
 	send(t, q, ms...)
 	for failures := range 4 {
 		if failures == 2 { // a host that was not connected when the server was killed
-			q = opened(t, s, natsdriver.Options{}, drivers.QueueOptions{Lease: 2 * time.Second})
+			q = opened(t, s, natsdriver.Options{}, drivers.QueueOptions{Lease: queuetest.ShortLease})
 		}
 		var ss []drivers.Settlement
 		for _, d := range receive(t, q, len(ms)) {
@@ -614,6 +638,7 @@ func TestRestartedServerKeepsTallies(t *testing.T) {
 // TestAckOverABrokenConnection: an acknowledgement that never reached the server is not reported as confirmed. A
 // message with a confirmed one is gone from the server.
 func TestAckOverABrokenConnection(t *testing.T) {
+	t.Parallel()
 	s := natstest.Start(t)
 	p := servertest.Through(t, s.URL)
 	q := opened(t, s, natsdriver.Options{URL: p.URL}, drivers.QueueOptions{})
@@ -645,6 +670,7 @@ func TestAckOverABrokenConnection(t *testing.T) {
 
 // A bucket of tallies that was made as the error text advises is emptied, too.
 func TestForeignTallies(t *testing.T) {
+	t.Parallel()
 	s := natstest.Start(t)
 	_, js := client(t, s)
 	bucket := jetstream.KeyValueConfig{Bucket: "guesthand-tally_q", History: 2}

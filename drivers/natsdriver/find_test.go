@@ -18,6 +18,7 @@ import (
 
 // On a stream that others read, a cancelled message is not delivered any more, but stays for the others.
 func TestDropOnAForeignStream(t *testing.T) {
+	t.Parallel()
 	s := natstest.Start(t)
 	js := foreign(t, s, jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.>"}})
 	q := opened(t, s, natsdriver.Options{}, orders)
@@ -79,6 +80,7 @@ func TestFindBehindABacklog(t *testing.T) {
 
 // A delayed message can be promoted before any host has read its queue.
 func TestPromoteBeforeTheFirstHost(t *testing.T) {
+	t.Parallel()
 	s := natstest.Start(t)
 	sender := opened(t, s, natsdriver.Options{}, drivers.QueueOptions{Create: true, SendOnly: true})
 	send(t, sender, drivers.Message{ID: "a", Job: "job", NotBefore: time.Now().Add(time.Hour)})
@@ -93,6 +95,7 @@ func TestPromoteBeforeTheFirstHost(t *testing.T) {
 
 // A replayed message is found until it ends, also after a host has put it back.
 func TestFindAReplayThatWasPutBack(t *testing.T) {
+	t.Parallel()
 	q := opened(t, natstest.Start(t), natsdriver.Options{}, drivers.QueueOptions{Create: true})
 	queuetest.SendIDs(t, q, "m")
 	settle(t, q, drivers.Settlement{Delivery: receive(t, q, 1)[0], Verdict: drivers.Dead,

@@ -17,7 +17,7 @@ func TestHalfOpen(t *testing.T) {
 	t.Parallel()
 	s := natstest.Start(t)
 	p := servertest.Through(t, s.URL)
-	q := opened(t, s, natsdriver.Options{URL: p.URL, PingEvery: 200 * time.Millisecond},
+	q := opened(t, s, natsdriver.Options{URL: p.URL, PingEvery: time.Second},
 		drivers.QueueOptions{Lease: 5 * time.Minute})
 	other := opened(t, s, natsdriver.Options{}, drivers.QueueOptions{Lease: 5 * time.Minute})
 	send(t, other, drivers.Message{ID: "1", Job: "job"})

@@ -52,8 +52,8 @@ func TestLostStartsAreForgotten(t *testing.T) {
 	q := opened(t, s, o, drivers.QueueOptions{Lease: 300 * time.Millisecond})
 	send(t, q, drivers.Message{Job: "job"})
 	q.(drivers.StartRecorder).RecordStart(receive(t, q, 1)[0])
-	if j.used() != 1 {
-		t.Fatalf("%d starts noted", j.used())
+	if j.next != 1 {
+		t.Fatalf("%d starts noted", j.next)
 	}
 	eventually(t, "it is forgotten", func() bool { return j.used() == 0 })
 }

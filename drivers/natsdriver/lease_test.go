@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/internal/queuetest"
 	"github.com/guesthand/guesthand/drivers/natsdriver"
 	"github.com/guesthand/guesthand/drivers/natsdriver/natstest"
 )
@@ -50,7 +51,7 @@ func TestLeaseLoweredUnderARunningHost(t *testing.T) {
 	t.Parallel()
 	s := natstest.Start(t)
 	_, js := client(t, s)
-	const long, short = 9 * time.Second, 2 * time.Second
+	const long, short = 9 * time.Second, queuetest.ShortLease
 	running := opened(t, s, natsdriver.Options{}, drivers.QueueOptions{Lease: long})
 	send(t, running, drivers.Message{ID: "a", Job: "job"})
 	d := receive(t, running, 1)[0]
@@ -78,7 +79,7 @@ func TestLeaseLoweredUnderARunningHost(t *testing.T) {
 	select {
 	case err := <-taken:
 		t.Fatal(err)
-	case <-time.After(3 * short):
+	case <-time.After(short + short/2):
 	}
 	stop()
 	settle(t, running, ack(d))

@@ -10,6 +10,6 @@ import (
 
 func TestMain(m *testing.M) {
 	tests := loopbacktest.Confine(m)
-	servertest.Parallel(6)
+	servertest.Parallel(10)
 	os.Exit(tests.Run())
 }

@@ -14,7 +14,7 @@ import (
 func TestMoveRepeatsWriteInProgress(t *testing.T) {
 	t.Parallel()
 	server := natstest.Start(t)
-	nc, err := nats.Connect(server.URL)
+	nc, err := nats.Connect(server.URL, nats.Timeout(queuetest.Patience))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -39,7 +39,7 @@ func open(t testing.TB, s *natstest.Server, o natsdriver.Options) *natsdriver.Dr
 // client returns a plain connection, as other programs use.
 func client(t testing.TB, s *natstest.Server) (*nats.Conn, jetstream.JetStream) {
 	t.Helper()
-	nc, err := nats.Connect(s.URL)
+	nc, err := nats.Connect(s.URL, nats.Timeout(queuetest.Patience))
 	if err != nil {
 		t.Fatal(err)
 	}

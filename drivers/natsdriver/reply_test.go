@@ -16,6 +16,7 @@ import (
 )
 
 func TestReplies(t *testing.T) {
+	t.Parallel()
 	s := natstest.Start(t)
 	drivertest.RunReplies(t, func(t *testing.T) drivers.Driver {
 		d := open(t, s, natsdriver.Options{})
@@ -26,6 +27,7 @@ func TestReplies(t *testing.T) {
 
 // A producer must not be able to make the host publish on any subject.
 func TestReplyGoesToInboxesOnly(t *testing.T) {
+	t.Parallel()
 	s := natstest.Start(t)
 	d := open(t, s, natsdriver.Options{Replies: []string{"answers."}})
 	t.Cleanup(func() { closeAll(t, d) })

@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/internal/queuetest"
 	"github.com/guesthand/guesthand/drivers/natsdriver"
 	"github.com/guesthand/guesthand/drivers/natsdriver/natstest"
 )
@@ -65,7 +66,7 @@ func TestSendsWithoutAnswers(t *testing.T) {
 				ms[i].Job = "kept"
 			}
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), queuetest.ShortTimeout)
 		for i, s := range q.Send(ctx, ms) {
 			if (s.Err == nil) != (ms[i].Job == "kept") {
 				t.Errorf("message %d, %s: %v", i, ms[i].Job, s.Err)

@@ -14,6 +14,7 @@ import (
 
 // A consumer has no filter only if the stream is named after the queue, and the queue reads all of it.
 func TestConsumerFilter(t *testing.T) {
+	t.Parallel()
 	s := natstest.Start(t)
 	_, js := client(t, s)
 	for _, tt := range []struct{ stream, subject, filter string }{
@@ -40,6 +41,7 @@ func TestConsumerFilter(t *testing.T) {
 
 // If the queue's own stream gets another subject, the next host that starts leaves those messages alone.
 func TestFilterAfterSubjectWasAdded(t *testing.T) {
+	t.Parallel()
 	s := natstest.Start(t)
 	_, js := client(t, s)
 	opened(t, s, natsdriver.Options{}, drivers.QueueOptions{})

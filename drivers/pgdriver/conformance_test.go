@@ -59,6 +59,7 @@ func rejected(t *testing.T, s *pgtest.Server, queue string) []drivers.Tally {
 }
 
 func TestBuckets(t *testing.T) {
+	t.Parallel()
 	s := pgtest.Shared(t)
 	drivertest.RunBuckets(t, func(t *testing.T) drivers.KeyValue {
 		d := open(t, s, pgdriver.Options{})

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/internal/queuetest"
 	"github.com/guesthand/guesthand/drivers/internal/servertest"
 	"github.com/guesthand/guesthand/drivers/pgdriver"
 	"github.com/guesthand/guesthand/drivers/pgdriver/pgtest"
@@ -100,7 +101,7 @@ func TestStaleWorkerCannotOverwrite(t *testing.T) {
 func TestLongRunIsNotRescued(t *testing.T) {
 	t.Parallel()
 	s := pgtest.Shared(t)
-	const lease = 2 * time.Second
+	const lease = queuetest.ShortLease
 	a := worker(t, s, quick, drivers.QueueOptions{Lease: lease})
 	b := worker(t, s, quick, drivers.QueueOptions{Lease: lease})
 	send(t, a, drivers.Message{ID: "long"}, drivers.Message{ID: "neglected"})
@@ -138,7 +139,7 @@ func TestLongRunIsNotRescued(t *testing.T) {
 func TestSettlementsThroughALock(t *testing.T) {
 	t.Parallel()
 	s := pgtest.Shared(t)
-	q := worker(t, s, pgdriver.Options{AnswerTimeout: time.Second}, drivers.QueueOptions{Lease: time.Hour})
+	q := worker(t, s, pgdriver.Options{AnswerTimeout: queuetest.ShortTimeout}, drivers.QueueOptions{Lease: time.Hour})
 	var ms []drivers.Message
 	for i := range 100 {
 		ms = append(ms, drivers.Message{ID: fmt.Sprint(i)})
@@ -172,7 +173,8 @@ func TestLostAnswers(t *testing.T) {
 	t.Parallel()
 	s := pgtest.Shared(t)
 	p := servertest.Through(t, s.URL)
-	q := worker(t, s, pgdriver.Options{URL: p.URL, AnswerTimeout: time.Second}, drivers.QueueOptions{Lease: time.Hour})
+	q := worker(t, s, pgdriver.Options{URL: p.URL, AnswerTimeout: queuetest.ShortTimeout},
+		drivers.QueueOptions{Lease: time.Hour})
 	other := worker(t, s, pgdriver.Options{}, drivers.QueueOptions{})
 	send(t, other, drivers.Message{ID: "ack"}, drivers.Message{ID: "requeue"}, drivers.Message{ID: "dead"}, drivers.Message{ID: "reject"})
 	ds := receive(t, q, 4)
@@ -212,7 +214,8 @@ func TestLostClaim(t *testing.T) {
 	t.Parallel()
 	s := pgtest.Shared(t)
 	p := servertest.Through(t, s.URL)
-	q := worker(t, s, pgdriver.Options{URL: p.URL, AnswerTimeout: time.Second}, drivers.QueueOptions{Lease: time.Hour})
+	q := worker(t, s, pgdriver.Options{URL: p.URL, AnswerTimeout: queuetest.ShortTimeout},
+		drivers.QueueOptions{Lease: time.Hour})
 	other := worker(t, s, pgdriver.Options{}, drivers.QueueOptions{})
 	c := client(t, s.URL)
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
@@ -246,13 +249,13 @@ func TestLostClaimAndServerAway(t *testing.T) {
 	t.Parallel()
 	s := pgtest.Shared(t)
 	p := servertest.Through(t, s.URL)
-	const lease = 20 * time.Second // it is extended after a tenth of that
+	const lease = 40 * queuetest.ShortTimeout // it is extended after a tenth of that
 	q := worker(t, s, pgdriver.Options{URL: p.URL, AnswerTimeout: lease / 40}, drivers.QueueOptions{Lease: lease})
 	other := worker(t, s, pgdriver.Options{}, drivers.QueueOptions{})
 	send(t, other, drivers.Message{ID: "first"}, drivers.Message{ID: "m"})
 	settle(t, q, drivers.Ack, receive(t, q, 1)...) // the worker is known, and its connection warm
 	p.LoseAnswers()
-	empty(t, q, lease/4)
+	empty(t, q, lease/8)
 	hasCounts(t, other, drivers.Counts{Depth: 1, InFlight: 1})
 	p.Cut()
 	d := receive(t, q, 1)
@@ -268,7 +271,8 @@ func TestHalfOpen(t *testing.T) {
 	t.Parallel()
 	s := pgtest.Shared(t)
 	p := servertest.Through(t, s.URL)
-	q := worker(t, s, pgdriver.Options{URL: p.URL, AnswerTimeout: time.Second, PingEvery: 200 * time.Millisecond}, drivers.QueueOptions{Lease: time.Hour})
+	q := worker(t, s, pgdriver.Options{URL: p.URL, AnswerTimeout: queuetest.ShortTimeout,
+		PingEvery: 200 * time.Millisecond}, drivers.QueueOptions{Lease: time.Hour})
 	other := worker(t, s, pgdriver.Options{}, drivers.QueueOptions{})
 	send(t, other, drivers.Message{ID: "1"}, drivers.Message{ID: "2"})
 	ds := receive(t, q, 1)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/internal/queuetest"
+	"github.com/guesthand/guesthand/drivers/internal/servertest"
 	"github.com/guesthand/guesthand/drivers/pgdriver"
 	"github.com/guesthand/guesthand/drivers/pgdriver/pgtest"
 	"github.com/guesthand/guesthand/host/loopbacktest"
@@ -16,6 +17,7 @@ import (
 
 func TestMain(m *testing.M) {
 	loopbacktest.Confine(m) // pgtest runs the tests, so a refusal ends the process at once
+	servertest.Parallel(10)
 	pgtest.Main(m)
 }
 

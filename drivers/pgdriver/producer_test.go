@@ -225,7 +225,8 @@ func TestDocumentedAccounts(t *testing.T) {
 		t.Fatal("no CREATE ROLE in the documentation")
 	}
 	s.Exec("CREATE ROLE app LOGIN; CREATE ROLE guesthand" + grants)
-	q := worker(t, s, pgdriver.Options{URL: s.As("guesthand", "secret")}, drivers.QueueOptions{DeadMax: 1, DeadKeep: time.Hour, Lease: time.Second})
+	q := worker(t, s, pgdriver.Options{URL: s.As("guesthand", "secret")},
+		drivers.QueueOptions{DeadMax: 1, DeadKeep: time.Hour, Lease: time.Minute})
 	for _, f := range q.Info().Findings {
 		if f.Warning && !strings.Contains(f.Text, "fsync") {
 			t.Errorf("finding %q", f.Text)

@@ -11,6 +11,7 @@ import (
 )
 
 func TestReplies(t *testing.T) {
+	t.Parallel()
 	s := pgtest.Shared(t)
 	for name, o := range map[string]pgdriver.Options{
 		"Notified":   {},

@@ -2,7 +2,6 @@ package pgdriver_test
 
 import (
 	"testing"
-	"time"
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/internal/queuetest"
@@ -11,7 +10,7 @@ import (
 )
 
 // leased are the options of TestKilledWorker's queue in both processes.
-var leased = drivers.QueueOptions{Lease: 3 * time.Second}
+var leased = drivers.QueueOptions{Lease: queuetest.ShortLease}
 
 func TestWorkerProcess(t *testing.T) {
 	queuetest.WorkerProcess(t, func(url string) drivers.Queue {

@@ -73,7 +73,7 @@ func harness(kind string, caps drivers.Caps) drivertest.Opener {
 	var mu sync.Mutex
 	proxies := map[drivers.Driver]*servertest.Proxy{}
 	return func(t *testing.T, exclusive bool) *drivertest.Harness {
-		n := plain.get(t)
+		var n *rabbittest.Node
 		h := &drivertest.Harness{Caps: caps, OwnInFlight: true, StallsOfHeld: true, Hammer: 600}
 		var last *typed // the last driver of this case
 		// Each restart of a node takes ten seconds.
@@ -90,6 +90,8 @@ func harness(kind string, caps drivers.Caps) drivertest.Opener {
 					turns.wait(t, func() error { return killUp(n) })
 				}
 			}
+		} else {
+			n = plain.get(t)
 		}
 		if exclusive {
 			h.Disconnect = func(t *testing.T, d drivers.Driver) {
@@ -175,7 +177,7 @@ func (r *restarts) wait(t *testing.T, how func() error) {
 	var err error
 	select {
 	case err = <-done:
-	case <-time.After(time.Minute): // another case hangs
+	case <-time.After(3 * time.Minute): // another case hangs
 		go r.run(true)
 		err = <-done
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -16,7 +17,6 @@ import (
 	"github.com/guesthand/guesthand/drivers/internal/queuetest"
 	"github.com/guesthand/guesthand/drivers/internal/servertest"
 	"github.com/guesthand/guesthand/drivers/rabbitdriver"
-	"github.com/guesthand/guesthand/drivers/rabbitdriver/rabbittest"
 )
 
 func retry(d *drivers.Delivery, delay time.Duration) drivers.Settlement {
@@ -335,7 +335,7 @@ func TestHalfOpen(t *testing.T) {
 	t.Parallel()
 	n := plain.get(t)
 	p := servertest.Through(t, n.URL)
-	q := openQueue(t, opened(t, p.URL, rabbitdriver.Options{Heartbeat: time.Second}), drivers.QueueOptions{})
+	q := openQueue(t, opened(t, p.URL, rabbitdriver.Options{Heartbeat: queuetest.ShortTimeout}), drivers.QueueOptions{})
 	send(t, q, drivers.Message{ID: "m", Job: "job"})
 	d := take(t, q, 1)
 	p.HalfOpen()
@@ -407,15 +407,20 @@ func TestBodyAtTheLimit(t *testing.T) {
 // The broker's alarms stop publishers. Then Send returns an error, and no work is started because its retry could
 // not be stored. Finished work can still be acknowledged.
 func TestBlocked(t *testing.T) {
-	t.Parallel()
-	n := rabbittest.Start(t, rabbittest.Options{})
+	n := restartable.get(t) // an alarm stops the whole node, so this test is not parallel
 	d := opened(t, n.URL, rabbitdriver.Options{})
 	q := openQueue(t, d, drivers.QueueOptions{})
 	send(t, q, drivers.Message{ID: "1", Job: "job"}, drivers.Message{ID: "2", Job: "job"})
 	first := take(t, q, 1)
-	short := openQueue(t, d, drivers.QueueOptions{Name: "short", Create: true, Lease: time.Second})
+	short := openQueue(t, d, drivers.QueueOptions{Name: "short", Create: true, Lease: queuetest.ShortLease})
 	send(t, short, drivers.Message{ID: "given up", Job: "job"})
 	givenUp := take(t, short, 1)[0]
+	endAlarm := sync.OnceFunc(func() {
+		if err := n.Ctl(t.Context(), "set_vm_memory_high_watermark", "0.4"); err != nil {
+			t.Error(err)
+		}
+	})
+	defer endAlarm()
 	if err := n.Ctl(t.Context(), "set_vm_memory_high_watermark", "0.0001"); err != nil {
 		t.Fatal(err)
 	}
@@ -437,9 +442,7 @@ func TestBlocked(t *testing.T) {
 	if ds, err := q.Receive(ctx, 1); err == nil {
 		t.Errorf("received %s while nothing could be stored", ds[0].ID)
 	}
-	if err := n.Ctl(t.Context(), "set_vm_memory_high_watermark", "0.4"); err != nil {
-		t.Fatal(err)
-	}
+	endAlarm()
 	ack(t, q, take(t, q, 1)...)
 	until(t, func() error { return q.Send(t.Context(), []drivers.Message{{Job: "job"}})[0].Err })
 	again := take(t, short, 1)[0]

@@ -19,11 +19,12 @@ import (
 	"github.com/guesthand/guesthand/host/loopbacktest"
 )
 
-// TestMain allows many parallel tests, which mostly wait: they share nodes, whose start takes seconds, and their
-// restarts.
+// TestMain starts all parallel tests at once, so that those that restart a node share each restart. The others wait
+// for a place on their node.
 func TestMain(m *testing.M) {
 	tests := loopbacktest.Confine(m)
-	servertest.Parallel(32)
+	servertest.Parallel(256)
+	rabbitdriver.SharedURL = func(t testing.TB) string { return plain.get(t).URL }
 	code := tests.Run()
 	for _, n := range []*sharedNode{&plain, &restartable, &tuned} {
 		n.end()
@@ -42,10 +43,10 @@ var (
 
 // The nodes that tests share: one that always runs, one that is restarted, and one with small limits.
 var (
-	plain       = sharedNode{o: rabbittest.Options{Erlang: retrySoon}}
+	plain       = sharedNode{o: rabbittest.Options{Erlang: retrySoon}, places: make(chan struct{}, 12)}
 	restartable = sharedNode{o: rabbittest.Options{Erlang: retrySoon}}
 	tuned       = sharedNode{o: rabbittest.Options{
-		Config: "max_message_size = 262144\nconsumer_timeout = 2000",
+		Config: "max_message_size = 262144\nconsumer_timeout = 4000",
 		Erlang: "-rabbit channel_tick_interval 500",
 	}}
 )
@@ -59,6 +60,9 @@ type sharedNode struct {
 	once sync.Once
 	node *rabbittest.Node
 	err  error
+	// places limits the tests at a time, unless it is nil. A node creates quorum queues slowly, and on a busy machine
+	// the last of many would take longer than the driver waits.
+	places chan struct{}
 }
 
 func (s *sharedNode) get(t testing.TB) *rabbittest.Node {
@@ -69,6 +73,10 @@ func (s *sharedNode) get(t testing.TB) *rabbittest.Node {
 	s.start()
 	if s.err != nil {
 		t.Fatal(s.err)
+	}
+	if s.places != nil {
+		s.places <- struct{}{}
+		t.Cleanup(func() { <-s.places })
 	}
 	return s.node
 }

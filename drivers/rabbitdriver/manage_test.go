@@ -8,20 +8,21 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/internal/queuetest"
-	"github.com/guesthand/guesthand/drivers/rabbitdriver/rabbittest"
 )
+
+// SharedURL returns the address of a node that tests share. TestMain sets it.
+var SharedURL func(testing.TB) string
 
 // A Receive may begin just before the manager cancels the consumers whose credit it relies on. The manager must
 // then check the queue again, or Receive waits for ever.
 func TestCancelledUnderReceive(t *testing.T) {
 	t.Parallel()
-	n := rabbittest.Start(t, rabbittest.Options{})
-	d, err := Open(t.Context(), Options{URL: n.URL})
+	d, err := Open(t.Context(), Options{URL: SharedURL(t)})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer d.Close(t.Context())
-	opened, err := d.OpenQueue(t.Context(), drivers.QueueOptions{Name: "q", Create: true})
+	opened, err := d.OpenQueue(t.Context(), drivers.QueueOptions{Name: "cancelled", Create: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -83,12 +84,12 @@ func TestUntake(t *testing.T) {
 func TestFewFreeSlotsOfMany(t *testing.T) {
 	t.Parallel()
 	const slots = 300
-	d, err := Open(t.Context(), Options{URL: rabbittest.Start(t, rabbittest.Options{}).URL})
+	d, err := Open(t.Context(), Options{URL: SharedURL(t)})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer queuetest.Close(t, d)
-	q := queuetest.Open(t, d, drivers.QueueOptions{Name: "q", Lease: time.Hour}).(*queue)
+	q := queuetest.Open(t, d, drivers.QueueOptions{Name: "few-slots", Lease: time.Hour}).(*queue)
 	queuetest.Send(t, q, make([]drivers.Message, 4*slots)...)
 	queuetest.Take(t, q, slots)
 	for taken := slots + 1; taken <= slots+3*maxConsumers; taken++ {

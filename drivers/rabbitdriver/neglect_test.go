@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/internal/queuetest"
 	"github.com/guesthand/guesthand/drivers/rabbitdriver"
 )
 
@@ -18,7 +19,7 @@ func TestNeglectedComesBack(t *testing.T) {
 	for _, kind := range []string{"quorum", "classic"} {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
-			const lease = time.Second
+			const lease = queuetest.ShortLease
 			q := openQueue(t, opened(t, n.URL, rabbitdriver.Options{}),
 				drivers.QueueOptions{Name: queueName(t), Create: true, Lease: lease,
 					Names: map[string]string{"type": kind}})
@@ -62,9 +63,7 @@ func TestNeglectedComesBack(t *testing.T) {
 				return nil
 			})
 			ack(t, q, kept)
-			if c, err := q.Counts(t.Context()); err != nil || c.Depth != 0 {
-				t.Errorf("left: %+v, %v", c, err)
-			}
+			queuetest.HasDepth(t, q, 0)
 		})
 	}
 }

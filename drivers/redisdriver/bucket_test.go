@@ -13,6 +13,7 @@ import (
 )
 
 func TestBuckets(t *testing.T) {
+	t.Parallel()
 	s := redistest.Start(t, "proto-max-bulk-len 8mb")
 	drivertest.RunBuckets(t, func(t *testing.T) drivers.KeyValue {
 		d := open(t, s, redisdriver.Options{})
@@ -35,7 +36,7 @@ func TestBucketQuotaExact(t *testing.T) {
 	}
 	key := func(i int) []byte { return fmt.Appendf(nil, "%04d", i) }
 	for i := range n { // the first keys expire last
-		if err := b.Put(t.Context(), key(i), []byte("x"), time.Minute-time.Duration(i)*time.Millisecond); err != nil {
+		if err := b.Put(t.Context(), key(i), []byte("x"), time.Hour-time.Duration(i)*time.Millisecond); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/internal/queuetest"
 	"github.com/guesthand/guesthand/drivers/internal/servertest"
 	"github.com/guesthand/guesthand/drivers/redisdriver"
 	"github.com/guesthand/guesthand/drivers/redisdriver/redistest"
@@ -39,7 +40,7 @@ func TestOrphanInFlight(t *testing.T) {
 	dying.Abandon()
 	raw(t, client(t, s), "del", "guesthand:{q}:lease")
 
-	q := worker(t, s, quickReap, drivers.QueueOptions{Lease: time.Second})
+	q := worker(t, s, quickReap, drivers.QueueOptions{Lease: queuetest.ShortLease})
 	d := receive(t, q, 1)[0]
 	if d.Carry.Tally != stall(1) || d.Stalled != 1 || !d.Held {
 		t.Errorf("came back with %+v, stalled %d, held %t", d.Carry.Tally, d.Stalled, d.Held)
@@ -88,7 +89,7 @@ func TestOrphanOfALongerLease(t *testing.T) {
 func TestOrphanWaiting(t *testing.T) {
 	t.Parallel()
 	s := redistest.Start(t)
-	q := worker(t, s, quickReap, drivers.QueueOptions{Lease: 500 * time.Millisecond})
+	q := worker(t, s, quickReap, drivers.QueueOptions{Lease: queuetest.ShortLease})
 	send(t, q, drivers.Message{ID: "1"}, drivers.Message{ID: "2"}, drivers.Message{ID: "later", NotBefore: time.Now().Add(time.Hour)})
 	raw(t, client(t, s), "del", "guesthand:{q}:ready")
 	ds := receive(t, q, 2)
@@ -98,7 +99,7 @@ func TestOrphanWaiting(t *testing.T) {
 		}
 	}
 	settle(t, q, drivers.Ack, ds...)
-	empty(t, q, time.Second) // the delayed message is not an orphan
+	empty(t, q, queuetest.ShortLease+time.Second) // the delayed message is not an orphan
 	hasCounts(t, q, drivers.Counts{Depth: 1, Delayed: 1})
 }
 
@@ -175,8 +176,9 @@ func TestInFlightAfterFailover(t *testing.T) {
 func TestFinishedReturnsAfterFailover(t *testing.T) {
 	t.Parallel()
 	primary, replica, between := failover(t)
+	caughtUp(t, client(t, primary)) // the first copy takes long, so it comes before the lease
 	d1 := open(t, primary, redisdriver.Options{})
-	q1 := openQueue(t, d1, drivers.QueueOptions{Lease: time.Second})
+	q1 := openQueue(t, d1, drivers.QueueOptions{Lease: queuetest.ShortLease})
 	send(t, q1, drivers.Message{ID: "m"})
 	ds := receive(t, q1, 1)
 	caughtUp(t, client(t, primary))
@@ -247,7 +249,7 @@ func TestStallGivenBack(t *testing.T) {
 func TestRunsLongerThanItsLease(t *testing.T) {
 	t.Parallel()
 	s := redistest.Start(t)
-	const lease = time.Second
+	const lease = queuetest.ShortLease
 	a := worker(t, s, redisdriver.Options{}, drivers.QueueOptions{Lease: lease})
 	b := worker(t, s, redisdriver.Options{}, drivers.QueueOptions{Lease: lease})
 	send(t, a, drivers.Message{ID: "m"})
@@ -337,16 +339,17 @@ func TestLostAnswerThenRefusal(t *testing.T) {
 	s := redistest.Start(t)
 	c := client(t, s)
 	p := servertest.Through(t, s.URL)
-	q := worker(t, s, redisdriver.Options{URL: p.URL + keepIdle, NoWake: true, AnswerTimeout: 500 * time.Millisecond}, drivers.QueueOptions{Lease: time.Hour})
+	q := worker(t, s, redisdriver.Options{URL: p.URL + keepIdle, NoWake: true}, drivers.QueueOptions{Lease: time.Hour})
 	send(t, worker(t, s, redisdriver.Options{}, drivers.QueueOptions{SendOnly: true}), drivers.Message{ID: "m"})
 	p.LoseAnswers()
-	empty(t, q, time.Second)
+	queuetest.NothingUntil(t, q, "a lost answer", func() bool {
+		return raw(t, c, "zcard", "guesthand:{q}:lease") == int64(1)
+	})
 	raw(t, c, "config", "set", "min-replicas-to-write", 1)
 	p.Cut()
-	empty(t, q, time.Second)
-	if said := fmt.Sprint(raw(t, c, "info", "errorstats")); !strings.Contains(said, "NOREPLICAS") {
-		t.Fatalf("nothing was refused: %s", said)
-	}
+	queuetest.NothingUntil(t, q, "a refusal", func() bool {
+		return strings.Contains(fmt.Sprint(raw(t, c, "info", "errorstats")), "NOREPLICAS")
+	})
 	raw(t, c, "config", "set", "min-replicas-to-write", 0)
 	d := receive(t, q, 1)
 	if d[0].ID != "m" || d[0].Stalled != 0 {
@@ -360,12 +363,15 @@ func TestLostAnswerOfReceiveThenClose(t *testing.T) {
 	t.Parallel()
 	s := redistest.Start(t)
 	p := servertest.Through(t, s.URL)
-	d := open(t, s, redisdriver.Options{URL: p.URL + keepIdle, NoWake: true, AnswerTimeout: 500 * time.Millisecond})
+	d := open(t, s, redisdriver.Options{URL: p.URL + keepIdle, NoWake: true})
 	q := openQueue(t, d, drivers.QueueOptions{Lease: time.Hour})
 	other := worker(t, s, redisdriver.Options{}, drivers.QueueOptions{})
 	send(t, other, drivers.Message{ID: "1"}, drivers.Message{ID: "2"})
+	c := client(t, s)
 	p.LoseAnswers()
-	empty(t, q, time.Second)
+	queuetest.NothingUntil(t, q, "a lost answer", func() bool {
+		return raw(t, c, "zcard", "guesthand:{q}:lease") == int64(2)
+	})
 	p.Cut()
 	closeAll(t, d)
 	for i, m := range receive(t, other, 2) {
@@ -381,7 +387,8 @@ func TestLostAnswerOfSettle(t *testing.T) {
 	t.Parallel()
 	s := redistest.Start(t)
 	p := servertest.Through(t, s.URL)
-	q := worker(t, s, redisdriver.Options{URL: p.URL + keepIdle, NoWake: true, AnswerTimeout: 500 * time.Millisecond}, drivers.QueueOptions{Lease: time.Hour})
+	q := worker(t, s, redisdriver.Options{URL: p.URL + keepIdle, NoWake: true, AnswerTimeout: queuetest.ShortTimeout},
+		drivers.QueueOptions{Lease: time.Hour})
 	watch := worker(t, s, redisdriver.Options{}, drivers.QueueOptions{})
 	send(t, q, drivers.Message{ID: "ack"}, drivers.Message{ID: "reject"}, drivers.Message{ID: "dead"}, drivers.Message{ID: "requeue"}, drivers.Message{ID: "delay"})
 	ds := receive(t, q, 5)
@@ -420,7 +427,8 @@ func TestHalfOpen(t *testing.T) {
 	t.Parallel()
 	s := redistest.Start(t)
 	p := servertest.Through(t, s.URL)
-	q := worker(t, s, redisdriver.Options{URL: p.URL, AnswerTimeout: 500 * time.Millisecond}, drivers.QueueOptions{Lease: time.Minute})
+	q := worker(t, s, redisdriver.Options{URL: p.URL + keepIdle, AnswerTimeout: queuetest.ShortTimeout},
+		drivers.QueueOptions{Lease: time.Minute})
 	other := worker(t, s, redisdriver.Options{}, drivers.QueueOptions{})
 	send(t, other, drivers.Message{ID: "1"}, drivers.Message{ID: "2"})
 	ds := receive(t, q, 2)
@@ -445,8 +453,9 @@ func TestHalfOpenPool(t *testing.T) {
 	t.Parallel()
 	s := redistest.Start(t)
 	p := servertest.Through(t, s.URL)
-	const patience = 500 * time.Millisecond
-	q := worker(t, s, redisdriver.Options{URL: p.URL, AnswerTimeout: patience, ReapEvery: time.Hour}, drivers.QueueOptions{})
+	const patience = queuetest.ShortTimeout
+	q := worker(t, s, redisdriver.Options{URL: p.URL + keepIdle, AnswerTimeout: patience, ReapEvery: time.Hour},
+		drivers.QueueOptions{})
 	s.Pause() // so that each of these needs its own connection
 	var wg sync.WaitGroup
 	for range 30 {
@@ -486,10 +495,10 @@ func TestScriptsForgotten(t *testing.T) {
 func TestPausedServer(t *testing.T) {
 	t.Parallel()
 	s := redistest.Start(t)
-	q := worker(t, s, redisdriver.Options{AnswerTimeout: 300 * time.Millisecond}, drivers.QueueOptions{Lease: time.Hour})
+	q := worker(t, s, redisdriver.Options{AnswerTimeout: queuetest.ShortTimeout}, drivers.QueueOptions{Lease: time.Hour})
 	send(t, q, drivers.Message{ID: "1"})
 	s.Pause()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), queuetest.ShortTimeout+time.Second)
 	defer cancel()
 	if ds, err := q.Receive(ctx, 1); err == nil {
 		t.Errorf("received %d from a server that stands still", len(ds))

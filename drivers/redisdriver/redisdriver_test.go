@@ -32,7 +32,7 @@ const patience = queuetest.Patience
 
 func TestMain(m *testing.M) {
 	tests := loopbacktest.Confine(m)
-	servertest.Parallel(6)
+	servertest.Parallel(10)
 	os.Exit(tests.Run())
 }
 

@@ -10,6 +10,7 @@ import (
 )
 
 func TestReplies(t *testing.T) {
+	t.Parallel()
 	s := redistest.Start(t)
 	drivertest.RunReplies(t, func(t *testing.T) drivers.Driver {
 		d := open(t, s, redisdriver.Options{})

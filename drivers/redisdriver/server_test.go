@@ -323,7 +323,7 @@ func TestLargestPayload(t *testing.T) {
 func TestManyLargeMessages(t *testing.T) {
 	t.Parallel()
 	s := redistest.Start(t)
-	q := worker(t, s, redisdriver.Options{}, drivers.QueueOptions{})
+	q := worker(t, s, redisdriver.Options{AnswerTimeout: patience}, drivers.QueueOptions{})
 	payload := bytes.Repeat([]byte("x"), 3<<20)
 	for i := range 8 {
 		send(t, q, drivers.Message{ID: fmt.Sprint(i), Payload: payload})

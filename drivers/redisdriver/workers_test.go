@@ -4,7 +4,6 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/internal/queuetest"
@@ -13,7 +12,7 @@ import (
 )
 
 // leased is the queue that both processes of TestKilledWorker use.
-var leased = drivers.QueueOptions{Lease: 2 * time.Second}
+var leased = drivers.QueueOptions{Lease: queuetest.ShortLease}
 
 func TestWorkerProcess(t *testing.T) {
 	queuetest.WorkerProcess(t, func(url string) drivers.Queue {

@@ -174,8 +174,9 @@ func TestNewerVersionIsLeftAlone(t *testing.T) {
 	b := newBench(t, setting{lease: time.Second, Options: sqsdriver.Options{Logger: log.Logger()}})
 	b.native("guesthand_q", &sqs.SendMessageInput{MessageBody: aws.String("m"),
 		MessageAttributes: map[string]types.MessageAttributeValue{"Guesthand-Packed": text("String", `{"v":2,"f":"other"}`)}})
+	queuetest.NothingUntil(t, b.q, "a warning", func() bool { return strings.Contains(log.String(), "newer version") })
 	b.nothing(1500 * time.Millisecond)
-	if _, attrs := b.s.Bodies("guesthand_q"); attrs[0]["Guesthand-Packed"] != `{"v":2,"f":"other"}` || !strings.Contains(log.String(), "newer version") {
+	if _, attrs := b.s.Bodies("guesthand_q"); attrs[0]["Guesthand-Packed"] != `{"v":2,"f":"other"}` {
 		t.Errorf("attributes %v, logged %q", attrs, log.String())
 	}
 }
@@ -342,7 +343,7 @@ func TestFIFOWithoutStore(t *testing.T) {
 // a dead letter in the end.
 func TestRejectAndRedrive(t *testing.T) {
 	t.Parallel()
-	b := newBench(t, setting{lease: 2 * time.Second})
+	b := newBench(t, setting{lease: queuetest.ShortLease})
 	if l := b.q.Info().DeliveryLimit; l.Deliveries != 20 || !l.PerCopy || !strings.Contains(l.Setting, "maxReceiveCount of queue guesthand_q") {
 		t.Errorf("limit of a queue of ours %+v", l)
 	}
@@ -484,13 +485,14 @@ func TestStoreIsShared(t *testing.T) {
 	t.Parallel()
 	s, kv := sqstest.Start(t), store(t)
 	s.WaitSecond(100 * time.Millisecond)
-	a := benchOn(t, s, setting{fifo: true, lease: 3 * time.Second, Options: sqsdriver.Options{Store: kv}})
-	b := benchOn(t, s, setting{fifo: true, lease: 3 * time.Second, Options: sqsdriver.Options{Store: kv}})
+	a := benchOn(t, s, setting{fifo: true, lease: time.Hour, Options: sqsdriver.Options{Store: kv}})
+	b := benchOn(t, s, setting{fifo: true, lease: time.Hour, Options: sqsdriver.Options{Store: kv}})
 	a.sendIDs("m")
 	carry := drivers.Carry{Tally: drivers.Tally{Failures: 1, Delays: 2, Interruptions: 3}}
 	a.mustSettle(requeued(a.take(1)[0], carry))
 	b.take(1)
 	b.d.Abandon()
+	s.Expire("guesthand_q.fifo")
 	d := a.take(1)[0]
 	carry.Stalls = 1
 	if d.Carry.Tally != carry.Tally || d.Stalled != 1 {

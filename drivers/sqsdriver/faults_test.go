@@ -58,17 +58,14 @@ func TestReceiveHangs(t *testing.T) {
 func TestPollsAreShortAfterAStall(t *testing.T) {
 	t.Parallel()
 	b := newBench(t, setting{Options: sqsdriver.Options{Wait: 7 * time.Second}})
-	b.nothing(300 * time.Millisecond)
-	if n := b.s.PollWait(); n != 7 {
-		t.Errorf("a poll waits %d s without a stall, want 7", n)
-	}
+	queuetest.NothingUntil(t, b.q, "a poll of 7 s", func() bool { return b.s.PollWait() == 7 })
 	b.sendIDs("m")
 	b.take(1)
 	b.s.Expire("guesthand_q")
 	d := b.take(1)[0]
-	b.nothing(300 * time.Millisecond)
-	if n := b.s.PollWait(); n != 1 || d.Carry.Stalls != 1 {
-		t.Errorf("a poll waits %d s after %d stalls, want 1 s after 1", n, d.Carry.Stalls)
+	queuetest.NothingUntil(t, b.q, "a poll of 1 s", func() bool { return b.s.PollWait() == 1 })
+	if d.Carry.Stalls != 1 {
+		t.Errorf("%d stalls, want 1", d.Carry.Stalls)
 	}
 	b.mustSettle(ack(d))
 }
@@ -77,12 +74,13 @@ func TestPollsAreShortAfterAStall(t *testing.T) {
 func TestLongPollOutlastsCallTimeout(t *testing.T) {
 	t.Parallel()
 	log := &queuetest.Log{}
-	b := newBench(t, setting{Options: sqsdriver.Options{CallTimeout: 2 * time.Second, Wait: 3 * time.Second, Logger: log.Logger()}})
+	b := newBench(t, setting{Options: sqsdriver.Options{CallTimeout: 3 * time.Second, Wait: 4 * time.Second,
+		Logger: log.Logger()}})
 	b.s.WaitSecond(time.Second)
 	b.s.Fault(nil)
-	b.nothing(3500 * time.Millisecond)
+	b.nothing(4500 * time.Millisecond)
 	if n, text := b.s.Calls("ReceiveMessage"), log.String(); n > 2 || text != "" {
-		t.Errorf("%d polls in 3.5 s of 3 s each, logged %q", n, text)
+		t.Errorf("%d polls in 4.5 s of 4 s each, logged %q", n, text)
 	}
 	b.sendIDs("m")
 	d := b.take(1)[0]
@@ -96,9 +94,10 @@ func TestLongPollOutlastsCallTimeout(t *testing.T) {
 // included. The driver ends it before that. The run's outcome no longer counts when another worker has the message.
 func TestRenewalEndsAtTotalVisibility(t *testing.T) {
 	t.Parallel()
-	b := newBench(t, setting{lease: 2 * time.Second, Options: sqsdriver.Options{MaxVisibility: 7 * time.Second}})
-	b.s.MaxVisibility(8 * time.Second)
-	other := benchOn(t, b.s, setting{lease: 2 * time.Second, Options: sqsdriver.Options{MaxVisibility: 7 * time.Second}})
+	const lease, longest = queuetest.ShortLease, 9 * time.Second
+	b := newBench(t, setting{lease: lease, Options: sqsdriver.Options{MaxVisibility: longest}})
+	b.s.MaxVisibility(longest + queuetest.ShortTimeout)
+	other := benchOn(t, b.s, setting{lease: lease, Options: sqsdriver.Options{MaxVisibility: longest}})
 	b.sendIDs("m")
 	d := b.take(1)[0]
 	var last time.Time // when the last renewal that worked was asked for
@@ -114,7 +113,7 @@ func TestRenewalEndsAtTotalVisibility(t *testing.T) {
 		last = asked
 		other.nothing(250 * time.Millisecond)
 	}
-	if end := last.Add(2 * time.Second); last.IsZero() || end.Sub(d.Received) > 7*time.Second {
+	if end := last.Add(lease); last.IsZero() || end.Sub(d.Received) > longest {
 		t.Errorf("received at %s, and renewed until %s", d.Received, end)
 	}
 	again := other.take(1)[0]
@@ -363,12 +362,12 @@ func TestPoisonMessage(t *testing.T) {
 	t.Parallel()
 	s := sqstest.Start(t)
 	s.WaitSecond(100 * time.Millisecond)
-	healthy := benchOn(t, s, setting{})
+	healthy := benchOn(t, s, setting{lease: time.Hour})
 	healthy.sendIDs("neighbour")
 	neighbour := healthy.take(1)[0]
 	healthy.sendIDs("poison")
 	for n := range 4 {
-		b := benchOn(t, s, setting{lease: time.Second})
+		b := benchOn(t, s, setting{lease: queuetest.ShortTimeout})
 		d := b.take(1)[0]
 		if d.ID != "poison" || d.Carry.Stalls != n || d.Stalled != min(n, 1) || d.Carry.Failures != 0 {
 			t.Fatalf("%s: stalls %d, stalled %d, want %d", d.ID, d.Carry.Stalls, d.Stalled, n)
@@ -389,7 +388,7 @@ func TestPoisonMessage(t *testing.T) {
 	}
 }
 
-// A delay of three hops makes copies that count nothing.
+// A delay of three hops or more makes copies that count nothing.
 func TestDelayOfThreeHops(t *testing.T) {
 	t.Parallel()
 	for _, isFIFO := range []bool{false, true} {
@@ -401,7 +400,7 @@ func TestDelayOfThreeHops(t *testing.T) {
 			carry := drivers.Carry{Tally: drivers.Tally{Delays: 1}, State: []byte("state")}
 			b.s.Fault(nil)
 			start := time.Now()
-			const delay = 2500 * time.Millisecond
+			const delay = 3500 * time.Millisecond
 			b.mustSettle(drivers.Settlement{Delivery: d, Verdict: drivers.Requeue, Carry: carry, Delay: delay})
 			again := b.take(1)[0]
 			if took := time.Since(start); took < delay || took > delay+10*time.Second {
@@ -411,9 +410,9 @@ func TestDelayOfThreeHops(t *testing.T) {
 				t.Errorf("came with %+v, stalled %d", again.Carry, again.Stalled)
 			}
 			action := map[bool]string{false: "SendMessageBatch", true: "ChangeMessageVisibilityBatch"}[isFIFO]
-			// Three hops of a second; one is saved where the machine was late for another.
-			if n := b.s.Calls(action); n < 2 || n > 3 {
-				t.Errorf("%d hops, want 3", n)
+			// Four hops of a second. A machine that is late for one saves others.
+			if n := b.s.Calls(action); n < 2 || n > 4 {
+				t.Errorf("%d hops, want 4", n)
 			}
 			b.mustSettle(ack(again))
 			b.empty()
@@ -426,8 +425,8 @@ func TestOneOfTwoWorkersKilled(t *testing.T) {
 	t.Parallel()
 	s := sqstest.Start(t)
 	s.WaitSecond(100 * time.Millisecond)
-	a := benchOn(t, s, setting{lease: 2 * time.Second})
-	b := benchOn(t, s, setting{lease: 2 * time.Second})
+	a := benchOn(t, s, setting{lease: queuetest.ShortLease})
+	b := benchOn(t, s, setting{lease: time.Hour})
 	const total = 40
 	for i := range total {
 		a.sendIDs(string(rune('A' + i)))
@@ -459,8 +458,8 @@ func TestReceivedAheadGoesBack(t *testing.T) {
 	t.Parallel()
 	s := sqstest.Start(t)
 	s.WaitSecond(time.Second)
-	a := benchOn(t, s, setting{lease: 3 * time.Second})
-	a.nothing(50 * time.Millisecond) // leaves a poll open
+	a := benchOn(t, s, setting{lease: 2 * queuetest.ShortTimeout}) // they go back after half of it
+	a.nothing(50 * time.Millisecond)                               // leaves a poll open
 	a.sendIDs("1")
 	b := benchOn(t, s, setting{lease: 30 * time.Second})
 	d := b.take(1)[0] // a's poll had it first

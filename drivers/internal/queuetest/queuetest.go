@@ -16,6 +16,14 @@ import (
 // Patience is the longest wait for something that must happen.
 const Patience = time.Minute
 
+// On a busy machine, a test or a server may stand still for a Hiccup. ShortLease and ShortTimeout outlast that. They
+// are for tests in which a lease or a timeout must expire at one step, and must not at the others.
+const (
+	Hiccup       = 2 * time.Second
+	ShortTimeout = Hiccup + time.Second
+	ShortLease   = 2 * Hiccup
+)
+
 // ClockSlack is how much earlier than expected a broker may act. A broker uses the wall clock. While the system
 // adjusts that clock, it can run ahead of the monotonic clock that tests use.
 const ClockSlack = 50 * time.Millisecond
@@ -112,6 +120,15 @@ func Nothing(t testing.TB, q drivers.Queue, d time.Duration) {
 	if err == nil || !errors.Is(err, ctx.Err()) {
 		t.Fatalf("receive of nothing: %v, want the context's error", err)
 	}
+}
+
+// NothingUntil receives until a condition is true, and fails the test if a message arrives.
+func NothingUntil(t testing.TB, q drivers.Queue, what string, ok func() bool) {
+	t.Helper()
+	Eventually(t, what, func() bool {
+		Nothing(t, q, 300*time.Millisecond)
+		return ok()
+	})
 }
 
 func ids(ds []*drivers.Delivery) []string {

@@ -133,9 +133,7 @@ func (n *Node) configure(o Options, distribution int) error {
 			return err
 		}
 	}
-	// By default idle threads of the Erlang machine spin, which slows down tests on two cores.
-	erlang := strings.TrimSpace("+sbwt none +sbwtdcpu none +sbwtdio none +S 2:2 -kernel inet_dist_use_interface " +
-		"{127,0,0,1} " + o.Erlang)
+	erlang := strings.TrimSpace("+S 2:2 -kernel inet_dist_use_interface {127,0,0,1} " + o.Erlang)
 	n.env = append(os.Environ(),
 		"HOME="+n.dir, // for the Erlang cookie
 		"RABBITMQ_NODENAME="+n.name,
@@ -146,6 +144,10 @@ func (n *Node) configure(o Options, distribution int) error {
 		"RABBITMQ_CONF_ENV_FILE="+filepath.Join(n.dir, "env.conf"),
 		fmt.Sprintf("RABBITMQ_DIST_PORT=%d", distribution),
 		"RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS="+erlang,
+		// By default, idle threads of an Erlang machine spin, also in rabbitmqctl. And a node binds each of its threads
+		// to one core, however busy that is.
+		"ERL_FLAGS=+sbwt none +sbwtdcpu none +sbwtdio none",
+		"RABBITMQ_SCHEDULER_BIND_TYPE=u",
 		fmt.Sprintf("ERL_EPMD_PORT=%d", n.epmd),
 		"ERL_EPMD_ADDRESS=127.0.0.1",
 	)
