@@ -3,7 +3,6 @@ package host_test
 import (
 	"encoding/json"
 	"fmt"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -16,6 +15,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/drivers/drivertest"
 	"github.com/guesthand/guesthand/host/hosttest"
 )
 
@@ -109,12 +109,10 @@ global: { scrape_interval: 1s, evaluation_interval: 500ms }
 rule_files: [alerts.yaml]
 scrape_configs: [{ job_name: guesthand, static_configs: [{ targets: [%q] }] }]
 `, target), 0o600))
-	free, err := net.Listen("tcp", "127.0.0.1:0")
-	check(err)
-	check(free.Close())
+	address := drivertest.FreeAddress(t)
 	var log logBuffer
 	c := exec.CommandContext(t.Context(), server, "--config.file=prometheus.yml", "--storage.tsdb.path=data",
-		"--web.listen-address="+free.Addr().String())
+		"--web.listen-address="+address)
 	c.Dir, c.Stderr = dir, &log
 	check(c.Start())
 	client := &http.Client{Transport: &http.Transport{}, Timeout: patience}
@@ -126,7 +124,7 @@ scrape_configs: [{ job_name: guesthand, static_configs: [{ targets: [%q] }] }]
 	})
 	return func(query string) (all []map[string]string) {
 		time.Sleep(100 * time.Millisecond) // between two questions
-		res, err := client.PostForm("http://"+free.Addr().String()+"/api/v1/query", map[string][]string{"query": {query}})
+		res, err := client.PostForm("http://"+address+"/api/v1/query", map[string][]string{"query": {query}})
 		if err != nil {
 			return nil
 		}

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -19,6 +20,7 @@ import (
 	"github.com/guesthand/guesthand/drivers/memdriver"
 	"github.com/guesthand/guesthand/host/hosttest"
 	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/worker"
 )
 
 // OpenBucket implements drivers.KeyValue.
@@ -351,12 +353,21 @@ func (w waiting) OpenBucket(ctx context.Context, _ drivers.BucketOptions) (drive
 func TestFollowUpsOfALostLease(t *testing.T) {
 	r := newRig(t, sending)
 	r.driver = waiting{r.driver}
+	var loses atomic.Bool
 	r.with(stub{lease: 300 * time.Millisecond, renew: func(_ context.Context, _ drivers.Queue, ds []*drivers.Delivery) []error {
+		if !loses.Load() {
+			return make([]error, len(ds))
+		}
 		return fail(len(ds), drivers.ErrLeaseLost)
 	}})
 	r.installEffects("a")
 	h := r.start()
 	id := h.send("a", hosttest.Op('s', "out x", 0, "")+hosttest.Op('g', "k", 0, ""))
+	hosttest.Eventually(t, patience, "a run", func() bool {
+		ws, err := h.Waiting(t.Context(), ledger.Filter{ID: id})
+		return err == nil && len(ws) == 1 && ws[0].Why == worker.WhyRunning
+	})
+	loses.Store(true)
 	var rows []ledger.Row
 	hosttest.Eventually(t, patience, "the run to end", func() bool { rows = h.history(id); return len(rows) > 0 })
 	if rows[0].Outcome != "lease-lost" {

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -221,7 +222,8 @@ retry = { max_attempts = 3, base = "10ms", max = "20ms" }
 `
 
 func TestOutcomes(t *testing.T) {
-	r := newRig(t, quick+"[handlers.puppet]\ntimeout = \"1s\"\n")
+	t.Parallel()
+	r := newRig(t, quick+"[handlers.puppet]\ntimeout = \"3s\"\n")
 	r.install("puppet")
 	h := r.start()
 	tests := []struct {
@@ -249,7 +251,7 @@ func TestOutcomes(t *testing.T) {
 		{"delays spend no attempt", "11 1|1|11 1|1|11 1|1", "delay/delayed retry/retried delay/delayed retry/retried delay/delayed retry/dead",
 			"max attempts (3) exhausted after failure 3: retry", 3, 3},
 		{"trap", "trap", "retry/retried retry/retried retry/dead", "max attempts (3) exhausted after failure 3: trap", 3, 0},
-		{"timeout", "loop|0", "retry/retried success/acked", "", 0, 0},
+		{"timeout", "hang|0", "retry/retried success/acked", "", 0, 0},
 		{"exit", "exit 0|0", "retry/retried success/acked", "", 0, 0},
 		{"a forged interruption", "exit 4294967295|0", "retry/retried success/acked", "", 0, 0},
 		{"a forged timeout", "exit 4026531839|0", "retry/retried success/acked", "", 0, 0},
@@ -431,10 +433,10 @@ func TestPayloadOverTheLimit(t *testing.T) {
 }
 
 func TestDrainLetsRunsFinish(t *testing.T) {
-	r := newRig(t, quick)
+	r := newRig(t, quick+"[handlers.puppet]\ntimeout = \"1h\"\n")
 	r.install("puppet")
 	h := r.start()
-	id := h.send("puppet", "sleep 300")
+	id := h.send("puppet", "give-way sleep 300") // the sleep begins with the drain
 	hosttest.Eventually(t, patience, "the run to start", func() bool { return runs(h) == 1 })
 	h.stop()
 	again := r.start()
@@ -445,6 +447,19 @@ func TestDrainLetsRunsFinish(t *testing.T) {
 
 // runs returns the number of messages that are running now. Messages in flight may not have started yet.
 func runs(h *running) int { return h.Overview(h.t.Context()).Queues[0].Running }
+
+// occupy starts a run of the puppet that lasts until release is called.
+func (h *running) occupy() (release func()) {
+	h.t.Helper()
+	id := h.send("puppet", "hang")
+	hosttest.Eventually(h.t, patience, "a slot to be taken", func() bool { return runs(h) == 1 })
+	return func() {
+		h.t.Helper()
+		if _, err := h.Cancel(h.t.Context(), "q", id); err != nil {
+			h.t.Fatal(err)
+		}
+	}
+}
 
 func inFlight(h *running) int {
 	qs, err := h.Queues(h.t.Context())
@@ -463,7 +478,7 @@ func TestInterruptionSpendsNoAttempt(t *testing.T) {
 	for range 3 {
 		h.send("puppet", "sleep 60000|0")
 	}
-	hosttest.Eventually(t, patience, "the slots to be full", func() bool { return inFlight(h) == 4 })
+	hosttest.Eventually(t, patience, "the slots to be full", func() bool { return runs(h) == 4 })
 	waiting := h.send("puppet", "0") // never starts here
 	h.stop()
 	again := r.start()
@@ -518,6 +533,7 @@ func TestSettlementIsTriedAgain(t *testing.T) {
 // losing is a queue that answers every renewal with ErrLeaseLost.
 type losing struct {
 	drivers.Queue
+	loses   atomic.Bool // set during a run, because a message that loses its lease earlier has none
 	mu      sync.Mutex
 	settled []drivers.Settlement
 }
@@ -529,11 +545,10 @@ func (l *losing) Info() drivers.Info {
 }
 
 func (l *losing) Renew(_ context.Context, ds []*drivers.Delivery) []error {
-	errs := make([]error, len(ds))
-	for i := range errs {
-		errs[i] = drivers.ErrLeaseLost
+	if !l.loses.Load() {
+		return make([]error, len(ds))
 	}
-	return errs
+	return fail(len(ds), drivers.ErrLeaseLost)
 }
 
 func (l *losing) Settle(ctx context.Context, ss []drivers.Settlement) []error {
@@ -550,7 +565,11 @@ func TestLostLeaseStopsTheGuestAndSettlesNothing(t *testing.T) {
 	r.install("puppet")
 	h := r.start()
 	for _, payload := range []string{"loop", "sleep 60000"} {
+		hosttest.Eventually(t, patience, "no run", func() bool { return runs(h) == 0 })
+		q.loses.Store(false)
 		id := h.send("puppet", payload)
+		hosttest.Eventually(t, patience, "a run", func() bool { return runs(h) == 1 })
+		q.loses.Store(true)
 		hosttest.Eventually(t, patience, "the run to be stopped", func() bool { return len(h.history(id)) == 1 })
 		if row := h.history(id)[0]; row.Outcome != "lease-lost" || row.Settlement != ledger.None || row.Code != -1 {
 			t.Errorf("%s: %+v", payload, row)
@@ -616,7 +635,7 @@ func TestOneLoopDoesNotStopTheOthers(t *testing.T) {
 	r.install("puppet")
 	h := r.start()
 	bad := h.send("bad", "loop|0")
-	hosttest.Eventually(t, patience, "the loop to run", func() bool { return runs(h) == 1 })
+	hosttest.Eventually(t, patience, "the loop to run", func() bool { return runs(h) == 1 || len(h.history(bad)) > 0 })
 	for range 200 {
 		h.end(h.send("puppet", "0"))
 	}

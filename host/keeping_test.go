@@ -120,7 +120,10 @@ func TestLeaseThatEndsInASettlementIsNotLost(t *testing.T) {
 		renew: func(_ context.Context, _ drivers.Queue, ds []*drivers.Delivery) []error {
 			select {
 			case <-settling:
-				defer func() { renewed <- struct{}{} }()
+				select {
+				case renewed <- struct{}{}:
+				default: // the settlement has seen enough renewals
+				}
 				return fail(len(ds), drivers.ErrLeaseLost)
 			default:
 				return make([]error, len(ds))
@@ -175,27 +178,22 @@ func TestTimeoutOverALeaseThatCannotBeRenewed(t *testing.T) {
 
 func TestLeaseLostWhileWaitingIsNoRun(t *testing.T) {
 	r := newRig(t, quick+"handler = \"puppet\"\n[handlers.puppet]\nconcurrency = 1\n")
-	var lost sync.Map // deliveries that wait
-	r.with(stub{lease: 300 * time.Millisecond,
+	r.with(stub{lease: 4 * time.Second,
 		renew: func(_ context.Context, _ drivers.Queue, ds []*drivers.Delivery) []error {
 			errs := make([]error, len(ds))
 			for i, d := range ds {
 				if string(d.Payload) == "0" {
 					errs[i] = drivers.ErrLeaseLost
-					lost.Store(d.ID, true)
 				}
 			}
 			return errs
 		}})
 	r.install("puppet")
 	h := r.start()
-	busy := h.send("puppet", "sleep 1000")
-	hosttest.Eventually(t, patience, "the only slot to be taken", func() bool { return runs(h) == 1 })
+	release := h.occupy()
 	waits := h.send("puppet", "0")
-	h.end(busy)
-	if _, ok := lost.Load(waits); !ok {
-		t.Fatal("the lease was not lost in time")
-	}
+	hosttest.Eventually(t, patience, "the lease to be lost", r.logged("lease lost"))
+	release()
 	after := h.send("puppet", "1|0") // the slot was free before this one came
 	h.end(after)
 	for _, row := range h.history(waits) {

@@ -145,19 +145,24 @@ func TestSuspectsDoNotWaitBesideARun(t *testing.T) {
 
 func TestPauseHoldsForThoseThatWaitForASlot(t *testing.T) {
 	r := newRig(t, quick+"[handlers.puppet]\nconcurrency = 1\n")
+	var received atomic.Int64
+	r.with(stub{receive: func(ctx context.Context, q drivers.Queue, max int) ([]*drivers.Delivery, error) {
+		ds, err := q.Receive(ctx, max)
+		received.Add(int64(len(ds)))
+		return ds, err
+	}})
 	r.install("puppet")
 	h := r.start()
-	// The second message waits for the handler's slot while the first one asks for the pause.
-	h.send("puppet", "sleep 500")
-	hosttest.Eventually(t, patience, "the only slot to be taken", func() bool { return runs(h) == 1 })
-	first := h.send("puppet", "14 3000|0")
-	hosttest.Eventually(t, patience, "the first to wait", func() bool { return inFlight(h) == 2 })
-	second := h.send("puppet", "0")
-	h.end(first)
-	h.end(second)
-	paused := h.history(first)[0]
-	if row := h.history(second)[0]; row.Started.Before(paused.Started.Add(2500 * time.Millisecond)) {
-		t.Errorf("started %s after a pause of 3s was asked for", row.Started.Sub(paused.Started))
+	// One message waits for the handler's slot while the other asks for the pause. Either may come first.
+	release := h.occupy()
+	a, b := h.send("puppet", "14 3000|0"), h.send("puppet", "14 3000|0")
+	hosttest.Eventually(t, patience, "both to wait", func() bool { return received.Load() >= 3 })
+	release()
+	hosttest.Eventually(t, patience, "both to run", func() bool {
+		return len(h.history(a)) > 0 && len(h.history(b)) > 0
+	})
+	if apart := h.history(a)[0].Started.Sub(h.history(b)[0].Started).Abs(); apart < 2500*time.Millisecond {
+		t.Errorf("started %s after a pause of 3s was asked for", apart)
 	}
 }
 
@@ -216,12 +221,11 @@ func TestWaitingMessageRunsOnTheNewModule(t *testing.T) {
 	r := newRig(t, quick+"handler = \"puppet\"\n[handlers.puppet]\nconcurrency = 1\n")
 	r.install("puppet")
 	h := r.start()
+	release := h.occupy()
 	before, err := h.Handlers(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	h.send("x", "sleep 4000")
-	hosttest.Eventually(t, patience, "the only slot to be taken", func() bool { return runs(h) == 1 })
 	waits := h.send("x", "1")
 	hosttest.Eventually(t, patience, "the second to wait", func() bool { return inFlight(h) == 2 })
 	hosttest.Install(t, filepath.Join(r.dir, "plugins"), "puppet", hosttest.Noop(t))
@@ -229,6 +233,7 @@ func TestWaitingMessageRunsOnTheNewModule(t *testing.T) {
 		s, err := h.Handlers(t.Context())
 		return err == nil && len(s) == 1 && s[0].Digest != before[0].Digest
 	})
+	release()
 	rows := h.end(waits)
 	if outcomes(rows) != "success/acked" {
 		t.Errorf("%s", outcomes(rows))

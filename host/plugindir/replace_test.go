@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -13,7 +14,10 @@ import (
 	"github.com/guesthand/guesthand/host/plugindir"
 )
 
-// slowly writes a file in place, in steps over about two seconds. It pauses at each stop, where the
+// longStill is Options.Still for tests that pause while they write. A busy machine may add two seconds to a pause.
+const longStill = 2500 * time.Millisecond
+
+// slowly writes a file in place, in steps that together take longer than longStill. It pauses at each stop, where the
 // part written so far is a valid module.
 func (f *fixture) slowly(name string, data []byte, stops ...int) {
 	f.t.Helper()
@@ -33,7 +37,7 @@ func (f *fixture) slowly(name string, data []byte, stops ...int) {
 			f.t.Fatal(err)
 		}
 		at = end
-		time.Sleep(2 * time.Second / steps)
+		time.Sleep((longStill + time.Second) / steps)
 	}
 	if err := w.Close(); err != nil {
 		f.t.Fatal(err)
@@ -42,6 +46,7 @@ func (f *fixture) slowly(name string, data []byte, stops ...int) {
 
 // A new version takes over while messages run without a pause.
 func TestReplace(t *testing.T) {
+	t.Parallel()
 	tests := []struct {
 		name    string
 		replace func(f *fixture, b []byte)
@@ -84,13 +89,14 @@ func TestReplace(t *testing.T) {
 			}
 		}},
 	}
+	var all sync.WaitGroup // the cases mostly wait, so more of them run at once than -parallel allows
+	defer all.Wait()
 	for _, tt := range tests {
-		t.Run(tt.name, func(t *testing.T) {
-			t.Parallel()
+		run := func(t *testing.T) {
 			f := setUp(t)
 			f.old("job.wasm", version(t, 'A'))
 			o := f.options()
-			o.Still = 500 * time.Millisecond
+			o.Still = longStill
 			f.open(o)
 			f.await("job", plugindir.Loaded)
 			f.serves("job", "version A")
@@ -110,7 +116,8 @@ func TestReplace(t *testing.T) {
 					t.Errorf("a message got %q", got)
 				}
 			}
-		})
+		}
+		all.Go(func() { t.Run(tt.name, run) })
 	}
 }
 
@@ -147,7 +154,13 @@ func (f *fixture) modTime(name string) time.Time {
 
 // No message may run on a module with the sidecar of another version.
 func TestSidecarComesWithItsModule(t *testing.T) {
-	f := start(t, map[string][]byte{"job.wasm": version(t, 'A'), "job.toml": []byte("concurrency = 1\n")})
+	t.Parallel()
+	f := setUp(t)
+	f.old("job.wasm", version(t, 'A'))
+	f.old("job.toml", []byte("concurrency = 1\n"))
+	o := f.options()
+	o.Still = longStill
+	f.open(o)
 	f.await("job", plugindir.Loaded)
 	seen := func() (string, int) {
 		p, _ := f.Acquire("job")
@@ -161,7 +174,7 @@ func TestSidecarComesWithItsModule(t *testing.T) {
 	f.rename("job.wasm", version(t, 'B'))
 	time.Sleep(50 * time.Millisecond)
 	f.rename("job.toml", []byte("concurrency = 2\n"))
-	for deadline := time.Now().Add(patience); ; {
+	for deadline := time.Now().Add(patience); ; time.Sleep(time.Millisecond) {
 		digest, n := seen()
 		if (digest == old) != (n == 1) {
 			t.Fatalf("version %s with concurrency %d", digest, n)
