@@ -19,8 +19,8 @@ import (
 	"github.com/guesthand/guesthand/host/loopbacktest"
 )
 
-// TestMain starts all parallel tests at once, so that those that restart a node share each restart. The others wait
-// for a place on their node.
+// TestMain starts all parallel tests at once, so that they share each restart of a node. On the plain node they wait
+// for a place.
 func TestMain(m *testing.M) {
 	tests := loopbacktest.Confine(m)
 	servertest.Parallel(256)
