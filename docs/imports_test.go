@@ -53,6 +53,7 @@ func TestImportRule(t *testing.T) {
 		{"abi/abi.go", "fmt", true},
 		{"abi/abi.go", module + "/drivers", false},
 		{"abi/abi.go", "github.com/google/uuid", false},
+		{"abi/guest/go/stream.go", module + "/abi/guest/go/internal/names", false},
 		{"abi/abi_test.go", "pgregory.net/rapid", true},
 		{"drivers/driver.go", module + "/abi", true},
 		{"drivers/driver.go", module + "/host/policy", false},
@@ -160,6 +161,9 @@ func importBreaks(file, imp string) string {
 		}
 	}
 	own, isOwn := strings.CutPrefix(imp, module+"/")
+	if dir == "abi/guest/go" && !test && !isStd(imp) {
+		return "authors copy the Go SDK's folder, so it imports the standard library only"
+	}
 	if isOwn {
 		return ownBreaks(dir, own, test)
 	}

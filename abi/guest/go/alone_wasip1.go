@@ -7,8 +7,6 @@ import (
 	"strings"
 	"time"
 	"unsafe"
-
-	"github.com/guesthand/guesthand/abi/guest/go/internal/calls"
 )
 
 // alone reports whether this is the only goroutine. Then nothing else can run until the next timer is due.
@@ -16,7 +14,28 @@ func alone() bool { return timers != nil && runtime.NumGoroutine() == 1 }
 
 // beforeTimers reports whether the response to a request comes before the next timer is due. It waits for the first
 // of the two, and the whole program waits with it.
-func beforeTimers(id int32) bool { return calls.AnsweredBy(id, timers.next(), calls.Absolute) }
+func beforeTimers(id int32) bool { return answeredBy(id, timers.next(), absolute) }
+
+// How WASI reads a time on the monotonic clock.
+const relative, absolute = 0, 1
+
+// answeredBy is beforeTimers for any time, in nanoseconds.
+func answeredBy(id int32, when int64, flags uint64) bool {
+	// The layout and the numbers are those of WASI preview 1.
+	const clock, readable, monotonic = 0, 1, 1
+	subscriptions := [2]struct{ userdata, kind, id, time, precision, flags uint64 }{
+		{kind: clock, id: monotonic, time: uint64(when), flags: flags},
+		{kind: readable, id: uint64(id), userdata: readable},
+	}
+	var events [2]struct{ userdata, _, _, _ uint64 }
+	var n uint32
+	errno := pollOneoff(unsafe.Pointer(&subscriptions), unsafe.Pointer(&events), 2, &n)
+	return errno == 0 && n == 1 && events[0].userdata == readable
+}
+
+//go:wasmimport wasi_snapshot_preview1 poll_oneoff
+//go:noescape
+func pollOneoff(subscriptions, events unsafe.Pointer, count uint32, n *uint32) int32
 
 // timers is nil if they were not found. Then every request waits in Go's scheduler, which only takes longer.
 var timers *runtimeTimers

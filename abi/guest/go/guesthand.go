@@ -60,10 +60,9 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 	"unsafe"
-
-	"github.com/guesthand/guesthand/abi/guest/go/internal/calls"
 )
 
 // Run passes the current message to handle and returns the outcome. Call it in the exported function
@@ -296,7 +295,7 @@ func (m *Message) Traceparent() string { return m.text("traceparent") }
 // State returns what SetState has stored in this run or an earlier one.
 func (m *Message) State() []byte {
 	m.inUse()
-	b, _ := calls.Sized(func(dst unsafe.Pointer, size uint32) int32 { return stateRead(dst, size) })
+	b, _ := sized(func(dst unsafe.Pointer, size uint32) int32 { return stateRead(dst, size) })
 	return b
 }
 
@@ -472,7 +471,7 @@ func (r *Response) Err() error {
 // KVGet returns the value of a key, or [ErrAbsent]. A key has up to 256 bytes. Each handler has its own
 // keys, which all hosts share.
 func KVGet(key string) ([]byte, error) {
-	b, n := calls.Sized(func(dst unsafe.Pointer, size uint32) int32 { return kvGet(key, dst, size) })
+	b, n := sized(func(dst unsafe.Pointer, size uint32) int32 { return kvGet(key, dst, size) })
 	return b, resultError("kv get", n)
 }
 
@@ -504,7 +503,7 @@ func KVDelete(key string) error { return resultError("kv delete", kvDelete(key))
 // timeout the error is [ErrTimedOut]. The handler must be durable. All its goroutines stand still meanwhile, and it needs
 // no worker.
 func Await(name string, timeout time.Duration) ([]byte, error) {
-	b, n := calls.Sized(func(dst unsafe.Pointer, size uint32) int32 {
+	b, n := sized(func(dst unsafe.Pointer, size uint32) int32 {
 		return signalAwait(name, dst, size, milliseconds(timeout))
 	})
 	return b, resultError("await "+name, n)
@@ -513,15 +512,19 @@ func Await(name string, timeout time.Duration) ([]byte, error) {
 // Call makes a call of any capability that the host has, and returns its answer. abi/ABI.md lists the names, and says what
 // target, body and d mean for each. All goroutines stand still meanwhile.
 func Call(name, target string, body []byte, d time.Duration) ([]byte, error) {
-	calls.Reading.Lock()
-	defer calls.Reading.Unlock()
+	calling.Lock()
+	defer calling.Unlock()
 	id := callStart(name, target, addr(body), uint32(len(body)), lifetime(d))
 	if id < 0 {
 		return nil, resultError(name, id)
 	}
-	b, n := calls.Sized(func(dst unsafe.Pointer, size uint32) int32 { return callWait(id, dst, size) })
+	b, n := sized(func(dst unsafe.Pointer, size uint32) int32 { return callWait(id, dst, size) })
 	return b, resultError(name, n)
 }
+
+// calling is held during a Call. The host keeps only the latest answer, and a garbage collection may let another goroutine
+// run before all of it is read.
+var calling sync.Mutex
 
 // Outgoing is a message that the host sends if the run succeeds.
 type Outgoing struct {
@@ -592,8 +595,24 @@ func readAll(size int32, read func(dst unsafe.Pointer, size, offset uint32) int3
 	return b
 }
 
+// sized reads a value whose size is unknown. The host copies what fits and returns the full size. If n is
+// negative, it is an error of the host.
+func sized(read func(dst unsafe.Pointer, size uint32) int32) (b []byte, n int32) {
+	b = make([]byte, 256)
+	for {
+		n = read(addr(b), uint32(len(b)))
+		switch {
+		case n < 0:
+			return nil, n
+		case int(n) <= len(b):
+			return b[:n], n
+		}
+		b = make([]byte, n)
+	}
+}
+
 func attribute(name string) ([]byte, bool) {
-	b, n := calls.Sized(func(dst unsafe.Pointer, size uint32) int32 { return attributeRead(name, dst, size) })
+	b, n := sized(func(dst unsafe.Pointer, size uint32) int32 { return attributeRead(name, dst, size) })
 	return b, n >= 0
 }
 

@@ -12,11 +12,7 @@ import (
 	"strings"
 	"sync"
 	"unsafe"
-
-	"github.com/guesthand/guesthand/abi/guest/go/internal/calls"
 )
-
-func init() { calls.ResultError = resultError }
 
 // unfinished is the number of goroutines that were still running after the last message.
 var unfinished int
@@ -35,7 +31,7 @@ func call(handle func(*Message) error) error {
 	before := runtime.NumGoroutine()
 	m := &Message{}
 	err := handle(m)
-	for _, f := range calls.OnReturn {
+	for _, f := range onReturn {
 		if failed := f(); err == nil {
 			err = failed
 		}
@@ -120,7 +116,7 @@ func whenAnswered[T any](ctx context.Context, what string, id int32, take func(i
 		return take(id)
 	}
 	w := firstWaiter
-	if id != calls.FirstID || w == nil {
+	if id != firstRequest || w == nil {
 		w = newWaiter(id, what)
 		defer w.file.Close()
 	}
@@ -188,12 +184,10 @@ func response(status int32) (*Response, error) {
 	if status < 0 {
 		return nil, HostError(status)
 	}
-	lines, _ := calls.Sized(func(dst unsafe.Pointer, size uint32) int32 { return httpHeaderRead("", dst, size) })
+	lines, _ := sized(func(dst unsafe.Pointer, size uint32) int32 { return httpHeaderRead("", dst, size) })
 	r := &Response{Status: int(status), Headers: headers(asString(lines)), Body: readAll(httpBodySize(), httpBodyRead)}
 	if httpHeaderRead(":location", nil, 0) > 0 {
-		url, _ := calls.Sized(func(dst unsafe.Pointer, size uint32) int32 {
-			return httpHeaderRead(":location", dst, size)
-		})
+		url, _ := sized(func(dst unsafe.Pointer, size uint32) int32 { return httpHeaderRead(":location", dst, size) })
 		r.URL = asString(url)
 	}
 	return r, nil
@@ -266,11 +260,11 @@ func signalAwait(name string, dst unsafe.Pointer, size uint32, timeout int64) in
 //go:wasmimport guesthand_v1 message_send
 func messageSend(head string, body unsafe.Pointer, size uint32) int32
 
-func callStart(name, target string, body unsafe.Pointer, size uint32, ms int64) int32 {
-	return calls.Start(name, target, body, size, ms)
-}
+//go:wasmimport guesthand_v1 call_start
+func callStart(name, target string, body unsafe.Pointer, size uint32, ms int64) int32
 
-func callWait(id int32, dst unsafe.Pointer, size uint32) int32 { return calls.Wait(id, dst, size) }
+//go:wasmimport guesthand_v1 call_wait
+func callWait(id int32, dst unsafe.Pointer, size uint32) int32
 
 // headers reads `Name: value` lines, which are ordered by name.
 func headers(lines string) map[string][]string {

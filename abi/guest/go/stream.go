@@ -1,6 +1,7 @@
 package guesthand
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"fmt"
@@ -35,3 +36,8 @@ func FetchStream(ctx context.Context, r Request, upload io.Reader) (*Response, i
 	response.URL = cmp.Or(response.URL, what[len(what)-len(r.URL):])
 	return response, body, nil
 }
+
+// wholeBody is the body of a response that has come at once.
+type wholeBody struct{ bytes.Reader }
+
+func (*wholeBody) Close() error { return nil }

@@ -7,8 +7,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-
-	"github.com/guesthand/guesthand/abi/guest/go/internal/whole"
 )
 
 // A [Host] takes no options. It follows no redirects, and its bodies are whole.
@@ -23,5 +21,5 @@ func exchangeFrom(ctx context.Context, what, head string, from io.Reader) (*Resp
 }
 
 func bodyOf(_ context.Context, r *Response) io.ReadCloser {
-	return &whole.Body{Reader: *bytes.NewReader(r.Body)}
+	return &wholeBody{*bytes.NewReader(r.Body)}
 }

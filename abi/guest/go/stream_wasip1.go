@@ -9,9 +9,6 @@ import (
 	"fmt"
 	"io"
 	"math/bits"
-
-	"github.com/guesthand/guesthand/abi/guest/go/internal/calls"
-	"github.com/guesthand/guesthand/abi/guest/go/internal/whole"
 )
 
 // The last line of a request's head.
@@ -82,8 +79,8 @@ func bodyCall(ctx context.Context, name, target string, body, buffer []byte) ([]
 	defer func() { <-open }()
 	id := callStart(name, target, addr(body), uint32(len(body)), 0)
 	return whenAnswered(ctx, name, id, func(id int32) ([]byte, error) {
-		calls.Reading.Lock()
-		defer calls.Reading.Unlock()
+		calling.Lock()
+		defer calling.Unlock()
 		n := callWait(id, addr(buffer), uint32(len(buffer)))
 		if int(n) > len(buffer) {
 			buffer = make([]byte, 1<<bits.Len32(uint32(n-1)))
@@ -103,7 +100,7 @@ func closeBody(number string) { _, _ = Call("http_close", number, nil, 0) }
 func bodyOf(ctx context.Context, r *Response) io.ReadCloser {
 	number := r.Headers[":body"]
 	if number == nil {
-		return &whole.Body{Reader: *bytes.NewReader(r.Body)}
+		return &wholeBody{*bytes.NewReader(r.Body)}
 	}
 	delete(r.Headers, ":body")
 	d := &download{number: number[0], unread: r.Body}

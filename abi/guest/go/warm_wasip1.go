@@ -3,12 +3,14 @@
 package guesthand
 
 import (
+	"io"
 	"time"
-
-	"github.com/guesthand/guesthand/abi/guest/go/internal/calls"
 )
 
-// firstWaiter waits for an instance's first request, or is nil.
+// firstRequest is the id of an instance's first request. Most runs make only that one.
+const firstRequest = 3
+
+// firstWaiter waits for that request, or is nil.
 var firstWaiter *waiter
 
 // firstHeaders is an empty map for the headers of the first response, or nil.
@@ -20,13 +22,15 @@ func init() {
 	if HostError(payloadSize()) != ErrNotGranted {
 		return // a command, which starts for each message
 	}
-	warm.waiter = newWaiter(calls.FirstID, "request")
+	warm.waiter = newWaiter(firstRequest, "request")
 	if warm.waiter.file.SetReadDeadline(time.Time{}) == nil { // it fails if an older host does not let Go wait for the file
 		firstWaiter = warm.waiter
-		calls.FirstFile = warm.waiter.file
 	}
 	firstHeaders = map[string][]string{"": nil} // a map gets its memory with its first key
 	clear(firstHeaders)
+	// The runtime builds a method table when a type is first asked for an interface.
+	body := new(wholeBody)
+	warm.reader, warm.writerTo, warm.sized = body, body, body
 	timers = findTimers()
 	growStack(0)
 	for range spareGoroutines {
@@ -57,4 +61,7 @@ var warm struct {
 	waiter   *waiter
 	bytes    []byte
 	pointers []*byte
+	reader   io.Reader
+	writerTo io.WriterTo
+	sized    interface{ Size() int64 }
 }

@@ -20,7 +20,6 @@ import (
 	"strings"
 
 	guesthand "github.com/guesthand/guesthand/abi/guest/go"
-	"github.com/guesthand/guesthand/abi/guest/go/internal/whole"
 )
 
 // Transport is an [http.RoundTripper] that sends requests through the host. Bodies stream.
@@ -57,7 +56,7 @@ var rehearsing bool
 
 func fetch(ctx context.Context, r guesthand.Request, upload io.Reader) (*guesthand.Response, io.ReadCloser, error) {
 	if rehearsing {
-		return &guesthand.Response{Status: http.StatusOK}, new(whole.Body), nil
+		return &guesthand.Response{Status: http.StatusOK}, http.NoBody, nil
 	}
 	return guesthand.FetchStream(ctx, r, upload)
 }
@@ -131,8 +130,8 @@ func (e *exactly) all() ([]byte, error) {
 
 // length returns the size of a whole body. For HEAD and for streams it is the size that the server states, or -1.
 func length(r *http.Request, in *guesthand.Response, body io.ReadCloser) int64 {
-	if b, ok := body.(*whole.Body); ok && r.Method != http.MethodHead {
-		return b.Size()
+	if whole, ok := body.(interface{ Size() int64 }); ok && r.Method != http.MethodHead {
+		return whole.Size()
 	}
 	n, err := strconv.ParseUint(http.Header(in.Headers).Get("Content-Length"), 10, 63)
 	if err != nil {

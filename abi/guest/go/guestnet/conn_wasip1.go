@@ -16,7 +16,6 @@ import (
 	"time"
 
 	guesthand "github.com/guesthand/guesthand/abi/guest/go"
-	"github.com/guesthand/guesthand/abi/guest/go/internal/calls"
 )
 
 // maxPiece is the most bytes of one tcp_write.
@@ -43,7 +42,7 @@ type side struct {
 
 	mu       sync.Mutex
 	deadline time.Time
-	call     *calls.Pending // it outlasts a deadline, or its bytes would be lost
+	call     *guesthand.Pending // it outlasts a deadline, or its bytes would be lost
 }
 
 func connect(ctx context.Context, network, address string) (*conn, error) {
@@ -69,7 +68,7 @@ func (c *conn) startTLS(ctx context.Context, name string) error {
 
 // setUp makes a call that a context bounds, and no deadline.
 func (c *conn) setUp(ctx context.Context, name, body string) error {
-	call, err := calls.Begin(name, c.target, []byte(body))
+	call, err := guesthand.Begin(name, c.target, []byte(body))
 	if err == nil {
 		defer context.AfterFunc(ctx, call.Cancel)()
 		_, err = call.Wait()
@@ -92,7 +91,7 @@ func (c *conn) begin(s *side, name string, body []byte) (err error) {
 	case s.call != nil:
 		return nil
 	}
-	if s.call, err = calls.Begin(name, c.target, body); err == nil {
+	if s.call, err = guesthand.Begin(name, c.target, body); err == nil {
 		s.call.Brief = s == &c.out || alone() // a write seldom waits
 		s.call.SetDeadline(s.deadline)
 	}

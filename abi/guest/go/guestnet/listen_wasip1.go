@@ -15,7 +15,6 @@ import (
 	"sync/atomic"
 
 	guesthand "github.com/guesthand/guesthand/abi/guest/go"
-	"github.com/guesthand/guesthand/abi/guest/go/internal/calls"
 	"github.com/guesthand/guesthand/abi/guest/go/internal/names"
 )
 
@@ -33,7 +32,7 @@ func init() {
 		panic("guestnet: " + err.Error())
 	}
 	names.Add(lookUp)
-	calls.OnReturn = append(calls.OnReturn, func() error {
+	guesthand.OnReturn(func() error {
 		defer forgetNames()
 		return relays.end()
 	})

@@ -1,6 +1,6 @@
 //go:build wasip1
 
-package calls
+package guesthand
 
 import (
 	"os"
@@ -13,17 +13,6 @@ import (
 // moment is how long the whole program may wait for one answer. The way through Go's scheduler needs a file, a timer
 // and a rebuilt stack, which cost more than a nearby server takes.
 const moment = time.Millisecond
-
-// FirstID is the id of an instance's first call. Most runs make only that one.
-const FirstID = 3
-
-// Package guesthand sets these during the start.
-var (
-	// FirstFile is the file with the number FirstID, or nil.
-	FirstFile *os.File
-	// ResultError returns the error for a negative result of the host, and nil for others.
-	ResultError func(name string, n int32) error
-)
 
 // Pending is a call on its way. It is for packages that give a capability its usual API, such as guestnet.
 type Pending struct {
@@ -39,11 +28,11 @@ type Pending struct {
 	over     bool
 }
 
-// Begin is like guesthand.Call, but returns before the answer is there.
+// Begin is like Call, but returns before the answer is there.
 func Begin(name, target string, body []byte) (*Pending, error) {
-	id := Start(name, target, unsafe.Pointer(unsafe.SliceData(body)), uint32(len(body)), 0)
+	id := callStart(name, target, addr(body), uint32(len(body)), 0)
 	if id < 0 {
-		return nil, ResultError(name, id)
+		return nil, resultError(name, id)
 	}
 	return &Pending{name: name, id: id}, nil
 }
@@ -51,7 +40,7 @@ func Begin(name, target string, body []byte) (*Pending, error) {
 // Wait returns the answer. Other goroutines continue meanwhile. After os.ErrDeadlineExceeded the call goes on, and Wait
 // can be called again.
 func (p *Pending) Wait() ([]byte, error) {
-	if !p.Brief || !AnsweredBy(p.id, int64(moment), Relative) {
+	if !p.Brief || !answeredBy(p.id, int64(moment), relative) {
 		conn, err := p.watch()
 		if err != nil {
 			return nil, err
@@ -62,10 +51,10 @@ func (p *Pending) Wait() ([]byte, error) {
 		}
 	}
 	defer p.Cancel()
-	Reading.Lock()
-	defer Reading.Unlock()
-	b, n := Sized(func(dst unsafe.Pointer, size uint32) int32 { return Wait(p.id, dst, size) })
-	return b, ResultError(p.name, n)
+	calling.Lock()
+	defer calling.Unlock()
+	b, n := sized(func(dst unsafe.Pointer, size uint32) int32 { return callWait(p.id, dst, size) })
+	return b, resultError(p.name, n)
 }
 
 // watch lets Go's scheduler wait for the call.
@@ -75,8 +64,8 @@ func (p *Pending) watch() (syscall.RawConn, error) {
 	switch {
 	case p.over:
 		return nil, os.ErrClosed
-	case p.id == FirstID && FirstFile != nil: // Go's runtime must not have two files with one number
-		p.file = FirstFile
+	case p.id == firstRequest && firstWaiter != nil: // Go's runtime must not have two files with one number
+		p.file = firstWaiter.file
 	case p.file == nil:
 		p.file = os.NewFile(uintptr(p.id), p.name)
 	}
@@ -111,6 +100,9 @@ func (p *Pending) Cancel() {
 	p.over = true
 }
 
-// OnReturn has functions that run each time the handler has returned, while calls still work. An error replaces a
-// success. Add to it in init.
-var OnReturn []func() error
+// onReturn has the functions of OnReturn.
+var onReturn []func() error
+
+// OnReturn adds a function that runs each time the handler has returned, while calls still work. Its error replaces a
+// success. Call OnReturn in init.
+func OnReturn(f func() error) { onReturn = append(onReturn, f) }
