@@ -140,10 +140,18 @@ func safely(decode func() error) (err error) {
 }
 
 func (c *client) add(it item) {
+	if c.plan == nil {
+		c.plan = make([]item, 0, 4) // Parse, Bind, Execute and Sync
+	}
 	c.plan, c.planned = append(c.plan, it), c.planned+entrySize
 }
 
-func (c *client) reply(m pgproto3.BackendMessage) { c.add(item{reply: put(nil, m)}) }
+// The replies that never differ.
+var (
+	parseComplete = put(nil, &pgproto3.ParseComplete{})
+	bindComplete  = put(nil, &pgproto3.BindComplete{})
+	closeComplete = put(nil, &pgproto3.CloseComplete{})
+)
 
 // refuse plans an error that also fails the transaction, as one of the server does.
 func (c *client) refuse(code, format string, args ...any) {
@@ -183,9 +191,9 @@ func (c *client) parse(m *pgproto3.Parse, starting bool) error {
 		return nil
 	}
 	c.forget(m.Name)
-	c.statements[m.Name] = &prepared{Statement: statement.Parse(m.Query), types: m.ParameterOIDs}
+	c.statements[m.Name] = &prepared{Statement: statement.Recall(m.Query), types: m.ParameterOIDs}
 	c.named += entrySize + len(m.Name) + c.statements[m.Name].size()
-	c.reply(&pgproto3.ParseComplete{})
+	c.add(item{reply: parseComplete})
 	return nil
 }
 
@@ -218,7 +226,7 @@ func (c *client) bind(m *pgproto3.Bind) error {
 	c.portals[name] = &work{prepared: p, bind: *m}
 	c.bound += c.portals[name].size() + len(name)
 	c.planned += p.size() // the server gets the text each time
-	c.reply(&pgproto3.BindComplete{})
+	c.add(item{reply: bindComplete})
 	return nil
 }
 
@@ -322,7 +330,7 @@ func (c *client) close(m *pgproto3.Close) error {
 	default:
 		return fmt.Errorf("a Close message is about S or P, not %q", m.ObjectType)
 	}
-	c.reply(&pgproto3.CloseComplete{})
+	c.add(item{reply: closeComplete})
 	return nil
 }
 

@@ -22,7 +22,7 @@ type pipeline struct {
 	sync bool
 
 	left   []*work // nil stands for a statement of the host
-	next   *result // of left[0]
+	next   result  // of left[0]
 	latest *work   // the last one with a result
 	failed bool
 	own    error // of a statement of the host
@@ -31,7 +31,15 @@ type pipeline struct {
 // copyPart is the size of the messages with the data of a COPY, in bytes.
 const copyPart = 64 << 10
 
+// The messages that never differ.
+var (
+	bindNothing    = &pgproto3.Bind{}
+	describePortal = &pgproto3.Describe{ObjectType: 'P'}
+	executeAll     = &pgproto3.Execute{}
+)
+
 func (p *pipeline) run(ctx context.Context, c *pool.Conn, room func(int) error) error {
+	p.left = make([]*work, 0, len(p.before)+len(p.works)+len(p.after))
 	p.queueOwn(c, p.before)
 	for _, w := range p.works {
 		p.left = append(p.left, w)
@@ -40,7 +48,7 @@ func (p *pipeline) run(ctx context.Context, c *pool.Conn, room func(int) error) 
 		}
 	}
 	p.queueOwn(c, p.after)
-	if p.next = new(result); p.sync {
+	if p.sync {
 		c.Queue(&pgproto3.Sync{})
 	} else {
 		c.Queue(&pgproto3.Flush{})
@@ -60,7 +68,7 @@ func (p *pipeline) run(ctx context.Context, c *pool.Conn, room func(int) error) 
 func (p *pipeline) queueOwn(c *pool.Conn, statements []string) {
 	for _, text := range statements {
 		p.left = append(p.left, nil)
-		c.Queue(&pgproto3.Parse{Query: text}, &pgproto3.Bind{}, &pgproto3.Execute{})
+		c.Queue(&pgproto3.Parse{Query: text}, bindNothing, executeAll)
 	}
 }
 
@@ -77,7 +85,7 @@ func queue(c *pool.Conn, w *work) {
 	if len(w.known) >= len(types) && w.known != nil { // the guest has encoded its values for these, also if a table has changed since
 		types = w.known
 	}
-	c.Queue(&pgproto3.Parse{Query: w.Text, ParameterOIDs: types}, &w.bind, &pgproto3.Describe{ObjectType: 'P'}, &pgproto3.Execute{})
+	c.Queue(&pgproto3.Parse{Query: w.Text, ParameterOIDs: types}, &w.bind, describePortal, executeAll)
 	if w.Kind != statement.CopyIn {
 		return
 	}
@@ -97,7 +105,7 @@ func (p *pipeline) read(kind byte, body []byte) (last bool, err error) {
 	if len(p.left) > 0 {
 		w = p.left[0]
 	}
-	r, done := p.next, false
+	r, done := &p.next, false
 	switch kind {
 	case 'Z':
 		if p.latest != nil { // the server reports changed settings last
@@ -139,12 +147,14 @@ func (p *pipeline) read(kind byte, body []byte) (last bool, err error) {
 }
 
 func (p *pipeline) finish(w *work) {
-	r := p.next
-	if p.left, p.next = p.left[1:], new(result); w != nil {
-		w.result, p.latest = r, w
-	} else {
-		p.next.aside = r.aside
+	p.left = p.left[1:]
+	if w == nil {
+		p.next = result{aside: p.next.aside}
+		return
 	}
+	w.result = new(p.next)
+	p.latest = w
+	p.next = result{}
 }
 
 func (p *pipeline) fail(w *work, body []byte) error {

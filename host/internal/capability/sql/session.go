@@ -25,6 +25,8 @@ const (
 	// keptAnswers times the key answer is what the host keeps for the connections of a guest: prepared statements, the data of a
 	// COPY, rows that wait in portals.
 	keptAnswers = 4
+	// shortAnswer is room for an answer with one short row, in bytes.
+	shortAnswer = 192
 )
 
 var errStarting = failure(codeNoConnection, "a module may connect while it starts, but statements need a message; move this one into the handler")
@@ -123,7 +125,7 @@ func (s *session) relay(x *capability.Exchange) (a capability.Answer, err error)
 	for _, other := range s.clients {
 		s.others += other.size()
 	}
-	a.Body, err = c.write(nil, x.Body, s)
+	a.Body, err = c.write(make([]byte, 0, shortAnswer), x.Body, s)
 	if err == nil && s.run.Starting() && (len(c.in) > 0 || len(c.plan) > 0) {
 		err = errors.New("while the module starts, each call must end where the driver waits for an answer")
 	}

@@ -37,6 +37,7 @@ type Conn struct {
 	in       *bufio.Reader
 	out      []byte
 	err      error             // of encoding
+	written  chan error        // gets the result of each write
 	settings map[string]string // that the server reports, as they were at first
 	changed  map[string]bool   // the settings that differ now
 	broken   bool
@@ -49,7 +50,7 @@ var reported = []string{"client_encoding", "DateStyle", "IntervalStyle", "TimeZo
 
 func newConn(ctx context.Context, p *Pool, pg *pgconn.PgConn) (*Conn, error) {
 	c := &Conn{Status: 'I', pool: p, pg: pg, in: bufio.NewReaderSize(pg.Conn(), buffer), settings: map[string]string{},
-		changed: map[string]bool{}, opened: time.Now()}
+		changed: map[string]bool{}, written: make(chan error, 1), opened: time.Now()}
 	err := pg.SyncConn(ctx)
 	for _, name := range reported {
 		c.settings[name] = pg.ParameterStatus(name)
@@ -104,17 +105,15 @@ func (c *Conn) Exchange(ctx context.Context, room func(size int) error, each fun
 	socket := c.pg.Conn()
 	stop := context.AfterFunc(ctx, func() { _ = socket.Close() }) // the read reports it
 	c.Unsynced = true
-	written := make(chan error, 1)
-	write := func(out []byte) { _, err := socket.Write(out); written <- err }
 	err := c.err
 	switch {
 	case err != nil:
-		written <- nil
+		c.written <- nil
 	case len(c.out) <= buffer:
-		write(c.out)
+		c.write(c.out)
 		c.out = c.out[:0]
 	default: // the server may answer before it has read all, and then stops reading
-		go write(c.out)
+		go c.write(c.out)
 		c.out = nil
 	}
 	for last := false; !last && err == nil; {
@@ -127,7 +126,7 @@ func (c *Conn) Exchange(ctx context.Context, room func(size int) error, each fun
 	if err != nil {
 		_ = socket.Close() // ends the write
 	}
-	if werr := <-written; err == nil && werr != nil {
+	if werr := <-c.written; err == nil && werr != nil {
 		err = fmt.Errorf("%w: %w", ErrLost, werr)
 	}
 	if !stop() {
@@ -139,6 +138,11 @@ func (c *Conn) Exchange(ctx context.Context, room func(size int) error, each fun
 		c.abort(err)
 	}
 	return err
+}
+
+func (c *Conn) write(out []byte) {
+	_, err := c.pg.Conn().Write(out)
+	c.written <- err
 }
 
 func (c *Conn) read(room func(int) error) (kind byte, body []byte, err error) {
@@ -233,6 +237,7 @@ const maxOwnAnswer = 1 << 30
 // one, the error is a *pgconn.PgError, and the connection is not Broken.
 func (c *Conn) Query(ctx context.Context, statements ...string) (answers []Answer, err error) {
 	c.Queue(&pgproto3.Query{String: strings.Join(statements, "; ")})
+	answers = make([]Answer, 0, len(statements))
 	var rows [][][]byte
 	var refused error
 	room := func(size int) error {

@@ -80,7 +80,13 @@ func Config(url, password string) (*pgconn.Config, error) {
 		c.ConnectTimeout = connectTime
 	}
 	alive := net.KeepAliveConfig{Enable: true, Idle: 15 * time.Second, Interval: 5 * time.Second, Count: 3}
-	c.DialFunc = dialer.Confined(&net.Dialer{KeepAliveConfig: alive}).DialContext
+	c.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
+		conn, err := dialer.Confined(&net.Dialer{KeepAliveConfig: alive}).DialContext(ctx, network, address)
+		if err != nil {
+			return nil, err
+		}
+		return direct(conn), nil
+	}
 	return c, nil
 }
 

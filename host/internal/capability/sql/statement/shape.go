@@ -19,6 +19,8 @@ type Value struct {
 // each gets the values in their order, and may be nil.
 func (st *Statement) Shape(each func(Value)) string {
 	switch {
+	case each == nil && st.shape != "":
+		return st.shape
 	case st.Kind == Commit && !st.Chain:
 		return "COMMIT"
 	case st.Kind == Rollback && !st.Chain:

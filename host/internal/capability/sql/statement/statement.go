@@ -72,6 +72,8 @@ type Statement struct {
 	Configs []Config
 	// Conditional is true if its functions may be called any number of times.
 	Conditional bool
+
+	shape string // "" unless it comes from Recall
 }
 
 // Config is a call of set_config.

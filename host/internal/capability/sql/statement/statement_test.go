@@ -96,3 +96,24 @@ func FuzzLexer(f *testing.F) {
 		}
 	})
 }
+
+// There are more statements than places, so some share one.
+func TestRecall(t *testing.T) {
+	for n := range 2 * len(recent) {
+		text := fmt.Sprintf("SELECT  a%d, 'b', $1", n)
+		st := Recall(text)
+		if st != Recall(text) {
+			t.Fatalf("%s was not kept", text)
+		}
+		values := 0
+		st.Shape(func(Value) { values++ })
+		if want := fmt.Sprintf("SELECT a%d, $1, $2", n); st.Shape(nil) != want || values != 2 {
+			t.Fatalf("%s has the shape %s and %d values", text, st.Shape(nil), values)
+		}
+	}
+	for _, text := range []string{"SELECT 'a'", "SELECT $1" + strings.Repeat(" ", maxRecent)} {
+		if first := Recall(text); first == Recall(text) {
+			t.Errorf("%.20s was kept", text)
+		}
+	}
+}

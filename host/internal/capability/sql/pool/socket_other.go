@@ -1,0 +1,7 @@
+//go:build !linux
+
+package pool
+
+import "net"
+
+func direct(c net.Conn) net.Conn { return c }
