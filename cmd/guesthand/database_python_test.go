@@ -192,6 +192,7 @@ func TestDatabasePythonPsycopg(t *testing.T) {
 	host := s.start()
 	for _, job := range []string{"pooler", "once"} {
 		s.wantOK(job, "strings", "escaping", "settings", "prepared", "results", "many", "copy", "cursors", "pipeline", "asynchronous", "pool")
+		s.wantOK(job, "rehearsed")
 	}
 	if warned := host.find(1, "could not prepare"); len(warned) > 0 {
 		t.Errorf("the host warns: %q", warned)

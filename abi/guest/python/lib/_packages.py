@@ -3,7 +3,7 @@ each message."""
 
 import os
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Generator
 from types import ModuleType
 from typing import Any
 
@@ -35,6 +35,16 @@ def waiting(module: ModuleType, execute: Execute) -> None:
     from _libpq.waiting import wait, wait_async
     execute(module)
     vars(module).update(wait=wait, wait_conn=wait, wait_async=wait_async, wait_conn_async=wait_async)
+
+
+def generators(module: ModuleType, execute: Execute) -> None:
+    """psycopg polls for each result of a statement, but here all arrive at once."""
+    execute(module)
+
+    def run(pgconn: Any) -> Generator[int, int, Any]:
+        return pgconn.take_results() or (yield from module.fetch_many(pgconn))
+
+    vars(module)["execute"] = run
 
 
 def pool(module: ModuleType, execute: Execute) -> None:
@@ -84,6 +94,7 @@ def httpx_transports(module: ModuleType, execute: Execute) -> None:
 adapters = {
     "psycopg.pq.misc": without_ctypes,
     "psycopg.pq.pq_ctypes": libpq,
+    "psycopg.generators": generators,
     "psycopg.waiting": waiting,
     "psycopg_pool.pool": pool,
     "httpx._transports.default": httpx_transports,

@@ -25,6 +25,9 @@ _PING_OK, _PING_NO_RESPONSE = 0, 2
 
 _PROTOCOL = b"\0\3\0\0"
 
+# The rehearsal replaces this. It is not in PGconn, because a change to a class undoes what Python has specialised.
+link_type = _wire.Connection
+
 
 def _option(key: bytes) -> Any:
     return property(lambda self: self._options.get(key, b""))
@@ -38,8 +41,6 @@ def _absent(what: str) -> Callable[..., NoReturn]:
 
 
 class PGconn(Answers):
-    link_type = _wire.Connection
-    status = _BAD
     nonblocking = 0
     notify_handler: Callable[[Any], None] | None = None
     protocol_version = 3
@@ -59,6 +60,7 @@ class PGconn(Answers):
     encrypt_password = change_password = _absent("libpq's encryption of passwords")
 
     def __init__(self, options: dict[bytes, bytes]) -> None:
+        self.status = _BAD
         self._options = options
         self._open()
 
@@ -85,7 +87,7 @@ class PGconn(Answers):
         self._pieces: Iterator[int] | None = None  # of the COPY that is being read
         self._copied = b""
         host = (self.host or self.hostaddr).decode()
-        self._link = self.link_type("" if host.startswith("/") else host)  # a socket's folder names no database
+        self._link = link_type("" if host.startswith("/") else host)  # a socket's folder names no database
         try:
             self._commands.append(QUERY)
             self._receive(self._link.exchange(self._startup()))
@@ -260,6 +262,19 @@ class PGconn(Answers):
         if result and result.status == COPY_OUT:
             self._copied, self._pieces = result.answer, iter(result.rows)
         return result
+
+    def take_results(self) -> list[PGresult] | None:
+        """Flushes, and returns all results of a command. In a pipeline or a COPY it takes none, and returns None."""
+        self.flush()
+        if self._pipeline or self._commands:
+            return None
+        results = []
+        for result in self._results:
+            if result is None or result.status == COPY_OUT:
+                return None
+            results.append(result)
+        self._results.clear()
+        return results
 
     def notifies(self) -> None:
         """The host refuses LISTEN, so there is never a notification."""

@@ -16,21 +16,21 @@ _no_column: _wire.Column = b"", 0, 0, 0, 0, 0, 0
 class PGresult:
     """Rows stay in the host's answer until they are read, because as objects they would need many times the memory."""
 
-    columns: Sequence[_wire.Column] = ()
-    nfields = 0
-    binary_tuples = 0
-    answer = b""
-    rows: Sequence[int] = ()  # where each row, or each piece of a COPY, begins in the answer
+    oid_value = 0  # tables have had no OIDs since PostgreSQL 12
     parameters: Sequence[int] = ()
     fields: dict[int, bytes] = {}  # of an error or a notice
-    command_status: bytes | None = None
-    oid_value = 0  # tables have had no OIDs since PostgreSQL 12
-
-    _row_number = -1
-    _row: Sequence[bytes | None] = ()
 
     def __init__(self, status: int) -> None:
+        # Each statement reads these. Python does that faster if the class has no defaults for them.
         self.status = status
+        self.columns: Sequence[_wire.Column] = ()
+        self.nfields = 0
+        self.binary_tuples = 0
+        self.answer = b""
+        self.rows: Sequence[int] = ()  # where each row, or each piece of a COPY, begins in the answer
+        self.command_status: bytes | None = None
+        self._row_number = -1
+        self._row: Sequence[bytes | None] = ()
 
     def describe(self, columns: Sequence[_wire.Column]) -> None:
         self.columns = columns
@@ -43,7 +43,7 @@ class PGresult:
 
     def clear(self) -> None:
         vars(self).clear()
-        self.status = FATAL_ERROR
+        PGresult.__init__(self, FATAL_ERROR)
 
     @property
     def ntuples(self) -> int:

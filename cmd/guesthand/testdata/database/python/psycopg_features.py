@@ -25,6 +25,17 @@ def one(db, *query, **options):
     return db.execute(*query, **options).fetchone()[0]
 
 
+named = "SELECT %(n)s + 41"
+
+
+def rehearsed(db):
+    cache = psycopg._queries._query2pg.cache_info
+    before = cache().misses
+    same((one(db, "SELECT %s + 40", [1]), one(db, named, {"n": 1}), cache().misses), (41, 42, before))
+    with raises(psycopg.ProgrammingError, "placeholder"):
+        db.execute("SELECT 7 % %s", [2])
+
+
 def strings(db):
     for text, want in {
         "postgresql://a%40b:p%3A@[::1]:1,h/d?sslmode=require&application_name=x%20y": {
