@@ -96,10 +96,21 @@ func (d *Driver) connect(ctx context.Context) error {
 	d.directMode, c.ConnConfig.DefaultQueryExecMode = c.ConnConfig.DefaultQueryExecMode, pgx.QueryExecModeCacheDescribe
 	c.ConnConfig.DescriptionCacheCapacity = max(c.ConnConfig.DescriptionCacheCapacity, leastDescriptions)
 	d.localSettings = d.o.settingsSQL(true)
-	c.BeforeConnect, c.AfterConnect = d.reread, d.session
+	c.BeforeConnect, c.AfterConnect = d.configure, d.session
 	d.handlers = connect.NewShare(max(1, int(c.MaxConns)-1), d.o.AnswerTimeout)
 	d.pool, err = pgxpool.NewWithConfig(ctx, c)
 	return err
+}
+
+// configure completes the configuration of a new connection of the pool.
+func (d *Driver) configure(_ context.Context, c *pgx.ConnConfig) error {
+	if err := d.reread(c); err != nil {
+		return err
+	}
+	if d.server.pooling != noPooler {
+		neverCancel(c) // statement_timeout ends a statement that the driver has given up
+	}
+	return nil
 }
 
 // do runs f, which talks to the server, for at most AnswerTimeout. It notes whether the connection works.

@@ -9,7 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/guesthand/guesthand/drivers/internal/connect"
@@ -179,7 +178,7 @@ func (h *hints) connection() (worked bool, err error) {
 		return false, err
 	}
 	c.ConnConfig.DialFunc = h.d.conns.Watch(c.ConnConfig.DialFunc)
-	conn, err := pgx.ConnectConfig(h.done, withMode(c.ConnConfig, pgx.QueryExecModeSimpleProtocol))
+	conn, err := connectAside(h.done, c.ConnConfig)
 	if err != nil {
 		return false, err
 	}

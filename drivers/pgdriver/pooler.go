@@ -4,13 +4,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 )
 
 // pooling says what stands between the driver and the server. It decides only whether the driver listens for
-// notifications, and how many connections it opens. No mode allows session state behind a pooler; see session.go.
+// notifications, whether it cancels statements, and how many connections it opens. No mode allows session state behind
+// a pooler; see session.go.
 type pooling int
 
 const (
@@ -23,6 +27,31 @@ const (
 // probeRounds is how often the driver looks for a sign of transaction mode. Other clients can hide the signs in one
 // round, but hardly in all.
 const probeRounds = 10
+
+// neverCancel changes the configuration of one connection, so that it sends no cancel request. pgx sends one whenever
+// it gives up a statement, and PgBouncer 1.18 and 1.19 can crash on it, which cuts off all their other clients.
+// pgx has no setting for this, but after the login it dials for nothing else.
+func neverCancel(c *pgx.ConnConfig) {
+	var loggedIn atomic.Bool
+	c.AfterConnect = func(context.Context, *pgconn.PgConn) error {
+		loggedIn.Store(true)
+		return nil
+	}
+	dial := c.DialFunc
+	c.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		if loggedIn.Load() {
+			return nil, errors.New("this connection sends no cancel requests")
+		}
+		return dial(ctx, network, addr)
+	}
+}
+
+// connectAside opens a connection outside the pool, for statements that take no time. It may lead to a pooler.
+func connectAside(ctx context.Context, c *pgx.ConnConfig) (*pgx.Conn, error) {
+	c = withMode(c, pgx.QueryExecModeSimpleProtocol)
+	neverCancel(c)
+	return pgx.ConnectConfig(ctx, c)
+}
 
 // backend returns the server process that answers on a connection.
 func backend(ctx context.Context, conn *pgx.Conn, wait time.Duration) (pid uint32, err error) {
@@ -38,12 +67,13 @@ func behindPooler(ctx context.Context, conn *pgx.Conn, wait time.Duration) (bool
 	return pid != conn.PgConn().PID(), err
 }
 
-// poolerMode finds out the mode of the pooler that conn leads to. The process own has answered on conn before.
+// poolerMode finds out the mode of the pooler that c and conn lead to. The process own has answered on conn before.
 //
 // In session mode, two connections have two processes and keep them. Anything else is transaction mode. The probe
 // holds no transaction open, because a pool may have only one server connection.
-func poolerMode(ctx context.Context, conn *pgx.Conn, own uint32, wait time.Duration) (mode pooling, err error) {
-	second, err := pgx.ConnectConfig(ctx, conn.Config())
+func poolerMode(ctx context.Context, c *pgx.ConnConfig, conn *pgx.Conn, own uint32,
+	wait time.Duration) (mode pooling, err error) {
+	second, err := connectAside(ctx, c)
 	if err != nil {
 		return 0, err
 	}

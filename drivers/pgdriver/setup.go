@@ -23,7 +23,7 @@ type server struct {
 // inspect reads the server's properties over a separate connection. A server that is too old or a standby is an
 // error. wait is the longest time for one answer.
 func inspect(ctx context.Context, c *pgx.ConnConfig, wait time.Duration) (s server, err error) {
-	conn, err := pgx.ConnectConfig(ctx, withMode(c, pgx.QueryExecModeSimpleProtocol))
+	conn, err := connectAside(ctx, c)
 	if err != nil {
 		return s, err
 	}
@@ -50,7 +50,7 @@ current_setting('session_replication_role')`).
 			"name the primary, or all servers, separated by commas")
 	}
 	if pid != conn.PgConn().PID() { // there is a pooler
-		if s.pooling, err = poolerMode(ctx, conn, pid, wait); err != nil {
+		if s.pooling, err = poolerMode(ctx, c, conn, pid, wait); err != nil {
 			return s, fmt.Errorf("find out the pooler's mode: %w", err)
 		}
 	}

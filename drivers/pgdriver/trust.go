@@ -1,7 +1,6 @@
 package pgdriver
 
 import (
-	"context"
 	"crypto/tls"
 	"crypto/x509"
 
@@ -12,7 +11,7 @@ import (
 )
 
 // reread gives a new connection of the pool what the URL's files have now, such as sslrootcert and sslcert.
-func (d *Driver) reread(_ context.Context, c *pgx.ConnConfig) error {
+func (d *Driver) reread(c *pgx.ConnConfig) error {
 	fresh, err := d.o.poolConfig()
 	if err != nil {
 		return err
