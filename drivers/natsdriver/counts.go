@@ -16,6 +16,9 @@ import (
 // maxCounted is the most tallies that one call of Counts reads. Each costs the server about 10 µs.
 const maxCounted = 1000
 
+// explainEvery is how often a queue logs why its messages wait, at most.
+const explainEvery = 30 * time.Second
+
 // Counts implements drivers.Queue. The server counts delayed messages as in flight. Their tallies tell them apart.
 // Counts reads at most the maxCounted oldest tallies, so with more of them both figures are estimates.
 func (q *queue) Counts(ctx context.Context) (drivers.Counts, error) {
@@ -67,8 +70,12 @@ func (q *queue) counts(ctx context.Context) (c drivers.Counts, err error) {
 	default:
 		waiting = max(0, waiting-1)
 	}
-	if anchor == nil && q.strands(s, info.Config) {
-		waiting = max(waiting, int(s.State.Msgs)-c.InFlight)
+	if text := q.pauseText(info); text != "" && waiting > 0 {
+		q.explain(text)
+	}
+	if stored := int(s.State.Msgs) - c.InFlight; stored > waiting && anchor == nil && q.strands(s, info.Config) {
+		waiting = stored
+		q.explain(q.filterText(info.Config))
 	}
 	c.Depth = waiting + c.InFlight
 	if c.Depth > 0 && s.Config.Retention == jetstream.WorkQueuePolicy {
@@ -89,6 +96,14 @@ func (q *queue) counts(ctx context.Context) (c drivers.Counts, err error) {
 		c.InFlight = min(c.InFlight, here)
 	}
 	return c, nil
+}
+
+// explain logs why messages wait although the server reports no error. The host takes the cause of a stop from the log.
+func (q *queue) explain(text string) {
+	last, now := q.explained.Load(), time.Now().UnixNano()
+	if !q.o.SendOnly && time.Duration(now-last) >= explainEvery && q.explained.CompareAndSwap(last, now) {
+		q.log.Warn(text)
+	}
 }
 
 // strands reports whether the stream may keep messages of the queue that no consumer reads. They count as waiting, so that

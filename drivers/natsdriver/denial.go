@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -36,4 +37,36 @@ func (d *Driver) withDenial(err error) error {
 		return fmt.Errorf("%w; the user lacks a permission, see docs/drivers/nats.md: %s", err, last.text)
 	}
 	return err
+}
+
+// permissionFindings reports the missing permissions that a host would only meet with its first message. The server
+// ignores both probes: a request without a reply subject, and progress on the sequence 0.
+func (q *queue) permissionFindings(ctx context.Context) {
+	consumer := q.n.stream + "." + q.n.consumer
+	for _, probe := range []struct{ subject, body, verb string }{
+		{q.d.apiSubject("CONSUMER.MSG.NEXT." + consumer), "", "receive"},
+		{"$JS.ACK." + consumer + ".0.0.0.0.0", "+WPI", "acknowledge"},
+	} {
+		switch denied, err := q.d.denies(ctx, probe.subject, probe.body); {
+		case err != nil:
+			q.addFinding(false, "could not test the permission to %s messages: %v", probe.verb, err)
+		case denied:
+			q.addFinding(true, "the user may not publish to %s, so hosts cannot %s messages: "+
+				"grant the permissions in docs/drivers/nats.md", probe.subject, probe.verb)
+		}
+	}
+}
+
+// denies publishes a message, and reports whether the server forbids that. A denial comes before the answer to a flush.
+func (d *Driver) denies(ctx context.Context, subject, body string) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, sendWait)
+	defer cancel()
+	if err := d.nc.Publish(subject, []byte(body)); err != nil {
+		return false, err
+	}
+	if err := d.nc.FlushWithContext(ctx); err != nil {
+		return false, err
+	}
+	last := d.nc.LastError() // it may be an older one, and only its text has the subject
+	return errors.Is(last, nats.ErrPermissionViolation) && strings.Contains(last.Error(), `"`+subject+`"`), nil
 }

@@ -44,6 +44,8 @@ type queue struct {
 	bounds  deadBounds
 	former  formerKeys
 	wasFair atomic.Bool // a host has opened the queue with subqueues; written by setupDead
+	// explained is when Counts last logged why messages wait, in Unix ns.
+	explained atomic.Int64
 
 	pump     pump
 	inFlight tokenSet

@@ -209,9 +209,23 @@ func (q *queue) filterFindings(c jetstream.ConsumerConfig, s jetstream.StreamCon
 		}
 	}
 	if !coveredBy(filters, q.n.subject) {
-		q.addFinding(true, "consumer %s reads only %q, so other messages to %s never run: "+
-			"set its filter to %[3]s, or set subject to its filter", q.n.consumer, filters, q.n.subject)
+		q.addFinding(true, "%s", q.filterText(c))
 	}
+}
+
+// filterText describes a consumer whose filters leave out messages of the queue.
+func (q *queue) filterText(c jetstream.ConsumerConfig) string {
+	return fmt.Sprintf("consumer %s reads only %q, so other messages to %s never run: "+
+		"set its filter to %[3]s, or set subject to its filter", q.n.consumer, filtersOf(c), q.n.subject)
+}
+
+// pauseText describes the pause of a consumer. It is "" if there is none.
+func (q *queue) pauseText(info *jetstream.ConsumerInfo) string {
+	if !info.Paused || info.Config.PauseUntil == nil {
+		return ""
+	}
+	return fmt.Sprintf("consumer %s is paused until %s, so nothing runs: nats consumer resume %s %s", q.n.consumer,
+		info.Config.PauseUntil.UTC().Format(time.RFC3339), drivers.ShellWord(q.n.stream), drivers.ShellWord(q.n.consumer))
 }
 
 // consumerFindings reports consumer settings that stop the queue or interfere with policies.
@@ -222,9 +236,8 @@ func (q *queue) consumerFindings(info *jetstream.ConsumerInfo) {
 			q.addFinding(true, "consumer %s %s", q.n.consumer, fmt.Sprintf(format, args...))
 		}
 	}
-	if info.Paused && c.PauseUntil != nil {
-		warn(true, "is paused until %s, so nothing runs: nats consumer resume %s %s",
-			c.PauseUntil.UTC().Format(time.RFC3339), q.n.stream, q.n.consumer)
+	if text := q.pauseText(info); text != "" {
+		q.addFinding(true, "%s", text)
 	}
 	warn(len(c.BackOff) > 0, "has a backoff of %v, which is its lease and prolongs every delay", c.BackOff)
 	warn(c.MaxAckPending > 0 && c.MaxAckPending < fewPending,

@@ -62,6 +62,9 @@ func (q *queue) setup(ctx context.Context) error {
 		return err
 	}
 	q.accountFindings(ctx)
+	if q.o.KeepSettings { // a host finds out by receiving
+		q.permissionFindings(ctx)
+	}
 	q.fillReserve(ctx)
 	return nil
 }
