@@ -35,6 +35,12 @@ func TestDocumentedBackup(t *testing.T) {
 	if out, _, status := s.do("check"); status != exitNotFine || !strings.Contains(out, "journal.key is missing") {
 		t.Errorf("check without the key: status %d\n%s", status, out)
 	}
+	p = s.start()
+	hosttest.Eventually(t, 5*patience, "check to name the key beside a running host", func() bool {
+		out, _, _ := s.do("check")
+		return strings.Contains(out, "journal.key is missing")
+	})
+	p.stop()
 	s.shell("mv journal.key data")
 
 	s.start()

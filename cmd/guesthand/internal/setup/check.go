@@ -11,6 +11,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -171,7 +172,7 @@ func checkSchedules(c *config.Config, jobs map[string]config.Handler) (fs []Find
 
 // checkQueues opens every queue and compares the broker's limits with the retry policies.
 func checkQueues(ctx context.Context, c *config.Config, jobs map[string]config.Handler, log *slog.Logger) (fs []Finding) {
-	_, err := admin.DialSocket(ctx, cli.SocketPath(c.Data))
+	client, err := admin.DialSocket(ctx, cli.SocketPath(c.Data))
 	running := err == nil
 	// This opens the consumers too, because they have limits of their own.
 	brokers := host.NewBrokers(c, drivers.OpenOptions{Worker: host.WorkerName(), Logger: log, Visit: true}, drivers.QueueOptions{KeepSettings: true})
@@ -214,9 +215,30 @@ func checkQueues(ctx context.Context, c *config.Config, jobs map[string]config.H
 	}
 	fs = append(fs, checkReplicas(ctx, c, brokers)...)
 	if running { // it has the embedded broker
+		fs = append(fs, checkRefused(ctx, c, client, jobs)...)
 		return append(fs, checkData(ctx, c, nil, jobs)...)
 	}
 	return append(fs, checkData(ctx, c, brokers, jobs)...)
+}
+
+// hostWait is how long a check waits for the running host.
+const hostWait = 10 * time.Second
+
+// checkRefused names the modules that load here, but not in the running host. Only that host can tell, for example,
+// that its broker has journals whose key is missing. These are warnings, because the cause may be gone at the next reload.
+func checkRefused(ctx context.Context, c *config.Config, client *admin.Client, jobs map[string]config.Handler) (fs []Finding) {
+	ctx, cancel := context.WithTimeout(ctx, hostWait)
+	defer cancel()
+	all, err := client.Handlers(ctx)
+	if err != nil {
+		return []Finding{{"plugin", c.Plugins, "warning", "the running host does not list its handlers: " + err.Error()}}
+	}
+	for _, s := range all {
+		if _, loads := jobs[s.Job]; loads && s.Error != "" {
+			fs = append(fs, Finding{"plugin", s.File, "warning", "the running host has refused it: " + s.Error})
+		}
+	}
+	return fs
 }
 
 func levelOf(f drivers.Finding) string {
