@@ -16,7 +16,7 @@ var (
 	recentSeed = maphash.MakeSeed()
 )
 
-// Recall is Parse for a text that may have come before. The result is shared, so nobody may change it.
+// Recall is Parse for a text that may have come before. The result is shared, so the caller must not change it.
 func Recall(text string) *Statement {
 	if len(text) > maxRecent || !strings.Contains(text, "$1") {
 		return Parse(text)
