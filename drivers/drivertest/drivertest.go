@@ -18,6 +18,7 @@ package drivertest
 import (
 	"context"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -91,13 +92,20 @@ type Tuning struct {
 // Otherwise all cases may share one, since queue names do not repeat.
 type Opener func(t *testing.T, exclusive bool) *Harness
 
-// Run runs every case in parallel against a real broker.
+// Run runs every case against a real broker: first the heavy ones in parallel, then the others.
 func Run(t *testing.T, open Opener) {
 	t.Run("NoLeak", func(t *testing.T) { noLeak(t, open) })
+	var heavy sync.WaitGroup
+	defer heavy.Wait() // cases that call Parallel begin after the calling test has returned
 	for _, c := range cases {
+		run := func(t *testing.T) { c.run(newSuite(t, open(t, c.exclusive), false)) }
+		if c.heavy {
+			heavy.Go(func() { t.Run(c.name, run) })
+			continue
+		}
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			c.run(newSuite(t, open(t, c.exclusive), false))
+			run(t)
 		})
 	}
 }
@@ -117,6 +125,7 @@ func RunSynctest(t *testing.T, open Opener) {
 type testCase struct {
 	name      string
 	exclusive bool
+	heavy     bool // it keeps the processors so busy that the short leases of other cases could expire
 	run       func(s *suite)
 }
 
@@ -159,7 +168,7 @@ var cases = []testCase{
 	{name: "ExpiredSettlement", run: expiredSettlement},
 	{name: "StaleClose", run: staleClose},
 	// workers.go
-	{name: "TwoWorkersShare", run: twoWorkersShare},
+	{name: "TwoWorkersShare", heavy: true, run: twoWorkersShare},
 	{name: "BackPressure", run: backPressure},
 	{name: "CloseGivesBack", run: closeGivesBack},
 	{name: "DriverCloseGivesBack", run: driverCloseGivesBack},
@@ -168,10 +177,10 @@ var cases = []testCase{
 	{name: "CloseEndsReceive", run: closeEndsReceive},
 	{name: "ReceiveEndsWithContext", run: receiveEndsWithContext},
 	{name: "WaitingReceive", run: waitingReceive},
-	{name: "CancelledReceivesLoseNothing", run: cancelStorm},
+	{name: "CancelledReceivesLoseNothing", heavy: true, run: cancelStorm},
 	{name: "Ordered", run: ordered},
 	{name: "OrderOfSending", run: orderOfSending},
-	{name: "Hammer", run: hammer},
+	{name: "Hammer", heavy: true, run: hammer},
 	// send.go
 	{name: "SendIDs", run: sendIDs},
 	{name: "SendBatch", run: sendBatch},
@@ -180,8 +189,8 @@ var cases = []testCase{
 	{name: "Headers", run: headers},
 	{name: "InvalidHeaders", run: invalidHeaders},
 	{name: "ManyHeaders", run: manyHeaders},
-	{name: "Payloads", run: payloads},
-	{name: "TooLarge", run: tooLarge},
+	{name: "Payloads", heavy: true, run: payloads},
+	{name: "TooLarge", heavy: true, run: tooLarge},
 	{name: "JobNames", run: jobNames},
 	{name: "Foreign", run: foreign},
 	// steering.go
@@ -199,7 +208,7 @@ var cases = []testCase{
 	{name: "DeadMax", run: deadMax},
 	{name: "DeadKeep", run: deadKeep},
 	{name: "DeadTwice", run: deadTwice},
-	{name: "DeadMany", run: deadMany},
+	{name: "DeadMany", heavy: true, run: deadMany},
 	// find.go
 	{name: "DropWaiting", run: dropWaiting},
 	{name: "PromoteWaiting", run: promoteWaiting},

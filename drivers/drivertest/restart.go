@@ -223,7 +223,9 @@ func restartSettling(s *suite) {
 				ss[i] = drivers.Settlement{Delivery: d, Verdict: drivers.Ack}
 			}
 			for i, end := range s.settleInDoubt(q, ss...) {
-				acked[ds[i].ID] = end.confirmed || end.doubt
+				if end.confirmed || end.doubt { // after its lease, a message may be among the hundred twice
+					acked[ds[i].ID] = true
+				}
 			}
 		}
 		for _, d := range ds[:30] {
