@@ -123,6 +123,7 @@ const sqsRecord = `{"messageId": "m1", "receiptHandle": "m1", "body": "event", "
 		"raw": {"dataType": "Binary", "binaryValue": "/wA=", "stringListValues": [], "binaryListValues": []}}}`
 
 func TestLambda(t *testing.T) {
+	skipIfShort(t)
 	const context = `success [true,"job","b015662c-5601-411f-8f24-3bea77e4290c"]`
 	for file, own := range map[string]map[string]string{
 		"lambda.cjs": {"context": context, "callback": "success late", "callbackError": "retry too late...",
@@ -246,6 +247,7 @@ func TestPlaceOfTasks(t *testing.T) {
 
 // The build finds out what a script was written for.
 func TestShapes(t *testing.T) {
+	skipIfShort(t)
 	w := newWorkshop(t)
 	const task = "\n@app.task\ndef handle(n): return n"
 	for _, tc := range []struct{ file, handler, script, want string }{

@@ -63,6 +63,7 @@ secrets = { KEY = "file:key", REGION = "file:key" }
 `
 
 func TestEnvironmentAndFiles(t *testing.T) {
+	skipIfShort(t)
 	e := platformEngine(t)
 	for _, file := range []string{"main.go", "handler.mjs", "handler.py"} {
 		t.Run(file, func(t *testing.T) {
