@@ -40,6 +40,17 @@ type tab struct {
 	ctx context.Context
 }
 
+// browsers bounds the tests of the page that run at a time. A browser has dozens of threads, and as root it raises their
+// priority, so many browsers starve each other and their hosts.
+var browsers = make(chan struct{}, 2)
+
+// awaitBrowser is t.Parallel for such a test.
+func awaitBrowser(t *testing.T) {
+	t.Parallel()
+	browsers <- struct{}{}
+	t.Cleanup(func() { <-browsers })
+}
+
 // browse opens the page at an address.
 func browse(t testing.TB, url string) *tab {
 	t.Helper()
@@ -121,6 +132,12 @@ func (b *tab) click(button string) {
 		.some((e) => e.innerText === %q && !e.click())`, button))
 }
 
+// press is click for the first element that matches a selector. It waits until that is visible.
+func (b *tab) press(selector string) {
+	b.t.Helper()
+	b.until(fmt.Sprintf(`[document.querySelector(%q)].some((e) => e?.checkVisibility() && !e.focus() && !e.click())`, selector))
+}
+
 // shot saves a screenshot for the docs.
 func (b *tab) shot(name string) {
 	b.t.Helper()
@@ -137,7 +154,7 @@ func (b *tab) shot(name string) {
 func tail(id string) string { return id[len(id)-8:] }
 
 func TestPage(t *testing.T) {
-	t.Parallel()
+	awaitBrowser(t)
 	address := drivertest.FreeAddress(t)
 	s := newSite(t, fmt.Sprintf(pageConfig, address))
 	s.puppet("orders")
@@ -186,7 +203,7 @@ func TestPage(t *testing.T) {
 	b.sees("Replayed after ", "Attempt 3: failed for good", "Dead letter")
 	b.click("Drop")
 	b.sees("Its message is deleted permanently.")
-	do(b, chromedp.Click("#confirm-yes"))
+	b.press("#confirm-yes")
 	b.sees("Dropped.", "Its dead letter was replayed or dropped")
 	if n := len(s.dead("default")); n != 0 {
 		t.Errorf("%d dead letters after the last was dropped", n)
@@ -197,7 +214,7 @@ func TestPage(t *testing.T) {
 	b.sees("default")
 	b.click("Pause")
 	b.sees("All hosts stop receiving")
-	do(b, chromedp.Click("#confirm-yes"))
+	b.press("#confirm-yes")
 	b.sees("paused")
 	if !s.queue("default").Paused {
 		t.Error("the queue is not paused")
@@ -218,7 +235,7 @@ func TestPage(t *testing.T) {
 	b.sees("Attempt 2: delayed")
 	b.click("Cancel")
 	b.sees("Cancel this message?")
-	do(b, chromedp.Click("#confirm-yes"))
+	b.press("#confirm-yes")
 	b.sees("An operator cancelled it.")
 
 	// Letters that die again are counted. An open letter has an address.
@@ -296,7 +313,7 @@ func (b *tab) until(expression string) {
 
 // Markup, escape sequences, text that runs backwards and very long names stay text, and fit the screen.
 func TestPageOfBadInput(t *testing.T) {
-	t.Parallel()
+	awaitBrowser(t)
 	address := drivertest.FreeAddress(t)
 	s := newSite(t, "customer = \"header.X-Customer\"\n"+fmt.Sprintf(pageConfig, address))
 	s.puppet("orders")
@@ -323,7 +340,7 @@ func TestPageOfBadInput(t *testing.T) {
 
 // Buttons and links concern only what the page showed.
 func TestPageDoesWhatItShows(t *testing.T) {
-	t.Parallel()
+	awaitBrowser(t)
 	address := drivertest.FreeAddress(t)
 	s := newSite(t, fmt.Sprintf(pageConfig, address))
 	s.puppet("orders")
@@ -361,7 +378,7 @@ func TestPageDoesWhatItShows(t *testing.T) {
 	s.must("dead", "drop", "default", "same")
 	s.sendTo("default", "orders", "12;no stock")
 	awaitDead(3)
-	do(b, chromedp.Click("#confirm-yes"))
+	b.press("#confirm-yes")
 	b.until("overview.batches[0]?.total === 2")
 	b.click("Undo")
 	b.until("overview.batches[0].state === 'stopped'")
@@ -369,7 +386,7 @@ func TestPageDoesWhatItShows(t *testing.T) {
 	// The download of a chosen letter breaks after the host has sent all of it.
 	b.until("[...document.querySelectorAll('main td input[type=checkbox]')].slice(-1).some((e) => !e.click())")
 	b.click("Drop 1 chosen")
-	do(b, chromedp.Click("#confirm-yes"))
+	b.press("#confirm-yes")
 	b.until("overview.batches[0].total === 1")
 	b.until("!!(Response.prototype.blob = () => Promise.reject(new Error('connection lost')))")
 	b.click("Save them")
@@ -378,7 +395,7 @@ func TestPageDoesWhatItShows(t *testing.T) {
 
 // A bad version of one of ten jobs hits two customers, on two hosts. The first screen explains it, and two clicks end it.
 func TestPageOfAnIncident(t *testing.T) {
-	t.Parallel()
+	awaitBrowser(t)
 	address, broker := drivertest.FreeAddress(t), everyBroker["nats"].start(t)
 	jobs := strings.Fields("orders checkout invoices mail receipts refunds resize search shipping webhooks")
 	var sites []*site
@@ -419,7 +436,7 @@ func TestPageOfAnIncident(t *testing.T) {
 	// A drop by mistake.
 	b.click("Drop " + all)
 	b.sees("Drop " + all + " dead letters?")
-	do(b, chromedp.Click("#confirm-yes"))
+	b.press("#confirm-yes")
 	b.until("document.activeElement.innerText === 'Undo'")
 	do(b, chromedp.KeyEvent(kb.Enter))
 	b.sees("Drop of " + all + " dead letters undone")
@@ -444,7 +461,7 @@ func TestPageOfAnIncident(t *testing.T) {
 	sites[1].must("pause", "default", "--here")
 	b.click("Resume")
 	b.sees("Resume default on all hosts?")
-	do(b, chromedp.Click("#confirm-yes"))
+	b.press("#confirm-yes")
 	b.sees("No problems")
 }
 
@@ -536,7 +553,7 @@ func TestPageAsksForToken(t *testing.T) {
 // The page stays fast with a hundred thousand runs (fewer by default), because it loads one page of them at a
 // time.
 func TestPageOfManyRuns(t *testing.T) {
-	t.Parallel()
+	awaitBrowser(t)
 	address := drivertest.FreeAddress(t)
 	s := newSite(t, fmt.Sprintf(pageConfig, address))
 	hosttest.Install(t, filepath.Join(s.dir, "plugins"), "noop", hosttest.Noop(t))

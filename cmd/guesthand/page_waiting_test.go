@@ -23,7 +23,7 @@ func (b *tab) follow(text string) {
 func (b *tab) confirm(texts ...string) {
 	b.t.Helper()
 	b.sees(texts...)
-	do(b, chromedp.Click("#confirm-yes"))
+	b.press("#confirm-yes")
 }
 
 // lists waits until a table has n rows.
@@ -34,7 +34,7 @@ func (b *tab) lists(table string, n int) {
 
 // When does the schedule run next?
 func TestPageOfSchedules(t *testing.T) {
-	t.Parallel()
+	awaitBrowser(t)
 	address := drivertest.FreeAddress(t)
 	s := newSite(t, fmt.Sprintf(pageConfig, address)+
 		"[schedules.report]\ncron = '0 6 29 2 *'\nqueue = 'default'\njob = 'orders'\npayload = '0'\n")
@@ -56,7 +56,7 @@ func TestPageOfSchedules(t *testing.T) {
 
 // Send this signal. Its name is the producer's text.
 func TestPageSendsASignal(t *testing.T) {
-	t.Parallel()
+	awaitBrowser(t)
 	address, shop := drivertest.FreeAddress(t), newShop(t, "charge await=168h", nil)
 	s := newDurableSite(t, embedded, shop, `listen = "none"`, fmt.Sprintf("listen = %q", address),
 		"kv = {}", `kv = {}`+"\n"+`secrets = { token = "file:token" }`)
@@ -95,7 +95,7 @@ func TestPageSendsASignal(t *testing.T) {
 
 // Whose messages wait? Many of them are cancelled at once, and no others.
 func TestPageOfCustomers(t *testing.T) {
-	t.Parallel()
+	awaitBrowser(t)
 	address := drivertest.FreeAddress(t)
 	s := newSite(t, "customer = 'header:X-Customer'\n"+fmt.Sprintf(pageConfig, address)+
 		"[handlers.sync]\nlimits = [{ rate = '1/h', key = 'header:X-Customer' }]\n")
@@ -144,7 +144,7 @@ func TestPageOfCustomers(t *testing.T) {
 
 	b.follow(globex)
 	b.lists("Unfinished", 3)
-	do(b, chromedp.Click(`table[aria-label=Unfinished] tbody input`))
+	b.press(`table[aria-label=Unfinished] tbody input`)
 	b.click("Cancel 1 chosen")
 	b.confirm("Cancel 1 message?")
 	b.lists("Unfinished", 2)
@@ -168,7 +168,7 @@ func TestPageOfCustomers(t *testing.T) {
 
 // Browsers remove the ids . and .. from a path. And the buttons of one message do nothing once another one is asked for.
 func TestPageCancelsTheMessageThatItNames(t *testing.T) {
-	t.Parallel()
+	awaitBrowser(t)
 	address := drivertest.FreeAddress(t)
 	s := newSite(t, fmt.Sprintf(pageConfig, address))
 	s.puppet("orders")
