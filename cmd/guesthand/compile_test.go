@@ -29,7 +29,7 @@ func tooMuch(ifs int) []byte {
 
 // If a module cannot be compiled, the host still serves the others, and stops at once when asked.
 func TestModulesThatTakeTooMuch(t *testing.T) {
-	t.Parallel()
+	// Not in parallel: compiler processes have a low priority, and would starve beside the other tests.
 	s := newSite(t, plainConfig+"[limits]\ncompile_memory = \"256MiB\"\noptimize = false\n"+ // or each is tried twice
 		"[handlers.small]\ncompile_time = \"300ms\"\ncompile_memory = \"1GiB\"\noptimize = true\n")
 	for i := range 4 {
