@@ -200,6 +200,9 @@ func TestMovingWithCelery(t *testing.T) {
 			"memory = '128MiB'\nstart_timeout = '2m'\n")
 	s.buildMoved(libraries, "site/proj/celery.py", "tasks")
 	s.start()
+	if out := s.must("inspect", s.plugin("tasks.wasm")); strings.Contains(out, "every message starts an instance") {
+		t.Fatalf("the handler has no image:\n%s", out)
+	}
 	s.must("pause", "old")
 
 	ctx, cancel := context.WithTimeout(t.Context(), 5*patience)

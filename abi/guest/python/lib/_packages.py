@@ -47,6 +47,17 @@ def generators(module: ModuleType, execute: Execute) -> None:
     vars(module)["execute"] = run
 
 
+def without_process_key(module: ModuleType, execute: Execute) -> None:
+    """billiard, which kombu imports, draws a key for child processes. A handler has none, and random numbers during the
+    start would cost it its image."""
+    urandom = os.urandom
+    vars(os)["urandom"] = bytes
+    try:
+        execute(module)
+    finally:
+        vars(os)["urandom"] = urandom
+
+
 def pool(module: ModuleType, execute: Execute) -> None:
     from _libpq.pool import adapt
     execute(module)
@@ -99,6 +110,7 @@ adapters = {
     "psycopg_pool.pool": pool,
     "httpx._transports.default": httpx_transports,
     "httpx2._transports.default": httpx_transports,
+    "billiard.process": without_process_key,
     "botocore": botocore,
     "jiter": jiter,
     "rpds": rpds,
