@@ -86,7 +86,7 @@ func newRoot() *cobra.Command {
 // addCommands adds all commands, in the groups of the help.
 func addCommands(root *cobra.Command, g *cli.Globals) {
 	group := func(title string, commands ...*cobra.Command) {
-		root.AddGroup(&cobra.Group{ID: title, Title: title + ":"})
+		root.AddGroup(&cobra.Group{ID: title, Title: " " + title + ":"})
 		for _, c := range commands {
 			c.GroupID = title
 		}
@@ -101,6 +101,11 @@ func addCommands(root *cobra.Command, g *cli.Globals) {
 	group("Send and control messages", operate.NewSend(g), operate.NewSignal(g), operate.NewCancel(g),
 		operate.NewPromote(g), operate.NewPause(g), operate.NewResume(g), operate.NewDead(g))
 	root.AddCommand(newVersion(g), cli.NewCompile(), bench.NewAnswer())
+	// Scripts find the commands between the heading and the next empty line, so the groups stand within these.
+	root.SetUsageTemplate(strings.NewReplacer(
+		"{{range $group := .Groups}}\n\n", "\n\nAvailable Commands:{{range $group := .Groups}}\n",
+		"\nAdditional Commands:", " Other:",
+	).Replace(root.UsageTemplate()))
 }
 
 // usageErrors makes all commands exit with 2 if their arguments are wrong.
