@@ -129,6 +129,9 @@ func TestUniqueOnEveryBroker(t *testing.T) {
 			m := newMerging(t, broker, hosts, "unique = 'json:/key'\nlimits = [{ running = 1, key = 'json:/key' }]")
 			s := m.sites[0]
 			s.must("pause", "q")
+			hosttest.Eventually(t, patience, "all hosts to see the pause", func() bool {
+				return !slices.ContainsFunc(m.sites, func(s *site) bool { return !s.queue("q").Paused })
+			})
 			m.send(1, 0, messages)
 			s.must("resume", "q")
 			if ran := m.drain(); len(ran) != 1 {
