@@ -50,7 +50,9 @@ func TestTables(t *testing.T) {
 	var skipped []string
 	part := func(name string, f func(t *testing.T)) {
 		t.Run(name, func(t *testing.T) {
+			printed := len(p.String())
 			defer func() {
+				fmt.Print(p.String()[printed:]) // a later part may fail
 				if t.Skipped() {
 					skipped = append(skipped, name)
 				}
@@ -90,7 +92,6 @@ leases for each message. For SQS the server is an emulator, for Cloudflare a par
 	if err := replaceBetween(file, p.String()); err != nil {
 		t.Fatal(err)
 	}
-	fmt.Print(p.String())
 }
 
 // TestDatabaseTable prints only the table of handlers with a database. `.make/bench database` runs it.
