@@ -37,6 +37,7 @@ func (s *site) succeeded() map[string]bool {
 
 // The ledger can be read while it cannot be written.
 func TestRunsOfALedgerThatCannotBeWritten(t *testing.T) {
+	t.Parallel()
 	s := newSite(t, plainConfig)
 	s.puppet("puppet")
 	s.start()

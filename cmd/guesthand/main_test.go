@@ -49,7 +49,7 @@ func TestMain(m *testing.M) {
 	}
 	// Most tests wait for leases and brokers, so run more of them in parallel than there are processors, unless
 	// the command line sets -parallel.
-	if err := flag.Set("test.parallel", strconv.Itoa(4*runtime.GOMAXPROCS(0))); err != nil {
+	if err := flag.Set("test.parallel", strconv.Itoa(5*runtime.GOMAXPROCS(0))); err != nil {
 		panic(err)
 	}
 	testscript.Main(suite{tests}, map[string]func(){"guesthand": main})

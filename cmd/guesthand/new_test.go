@@ -260,6 +260,7 @@ func TestNewProjects(t *testing.T) {
 
 // The tests of a Go project pass. It can use net/http, and all of its packages use the same copy of the SDK.
 func TestNewGoProjectHasTransport(t *testing.T) {
+	t.Parallel()
 	s := newSite(t, quiet)
 	s.must("new", "hello", "--lang", "go")
 	s.shell("cd hello && go vet ./... && go test ./...")

@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"sync"
-	"sync/atomic"
 	"testing"
 
 	"github.com/guesthand/guesthand/drivers/rabbitdriver/rabbittest"
@@ -11,11 +10,21 @@ import (
 
 // rabbit is the RabbitMQ node that all tests share, because a start takes several seconds of processor time.
 var rabbit struct {
-	once   sync.Once
-	node   *rabbittest.Node
-	err    error
-	vhosts atomic.Int32
+	once sync.Once
+	node *rabbittest.Node
+	err  error
+
+	mu     sync.Mutex
+	vhosts int // how many were given to tests
 }
+
+// addVhosts creates the virtual hosts with a range of numbers. One call of rabbitmqctl makes many, because each call
+// starts an Erlang machine.
+const addVhosts = `[begin
+	V = <<"test", (integer_to_binary(N))/binary>>,
+	ok = rabbit_vhost:add(V, <<"guest">>),
+	ok = rabbit_auth_backend_internal:set_permissions(<<"guest">>, V, <<".*">>, <<".*">>, <<".*">>, <<"guest">>)
+end || N <- lists:seq(%d, %d)].`
 
 // rabbitURL returns the URL of a new virtual host. It skips the test if RabbitMQ is not installed.
 func rabbitURL(t testing.TB) string {
@@ -27,13 +36,16 @@ func rabbitURL(t testing.TB) string {
 	if rabbit.err != nil {
 		t.Fatal(rabbit.err)
 	}
-	vhost := fmt.Sprint("test", rabbit.vhosts.Add(1))
-	for _, args := range [][]string{{"add_vhost", vhost}, {"set_permissions", "-p", vhost, "guest", ".*", ".*", ".*"}} {
-		if err := rabbit.node.Ctl(t.Context(), args...); err != nil {
+	rabbit.mu.Lock()
+	defer rabbit.mu.Unlock()
+	const batch = 8
+	if rabbit.vhosts%batch == 0 {
+		if err := rabbit.node.Ctl(t.Context(), "eval", fmt.Sprintf(addVhosts, rabbit.vhosts+1, rabbit.vhosts+batch)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	return rabbit.node.URL + vhost
+	rabbit.vhosts++
+	return fmt.Sprint(rabbit.node.URL, "test", rabbit.vhosts)
 }
 
 // removeRabbit ends the node, if a test has started it.

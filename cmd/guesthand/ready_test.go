@@ -13,6 +13,7 @@ import (
 
 // A host is ready while its brokers answer and each queue has a handler. Otherwise it names the problem.
 func TestReadiness(t *testing.T) {
+	t.Parallel()
 	server := natstest.Start(t)
 	s := newSite(t, fmt.Sprintf("[brokers.b]\ndriver = \"nats\"\nurl = %q\n[queues.any]\nbroker = \"b\"\nretry = {}\n"+
 		"[queues.mail]\nbroker = \"b\"\nhandler = \"mail\"\nretry = {}\n[admin]\nlisten = \"none\"\n", server.URL))

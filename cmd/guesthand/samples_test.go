@@ -46,6 +46,7 @@ func (s *slow) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // The webhook waits as long as the server asks. The validator sends invalid messages straight to the dead
 // letters.
 func TestSamples(t *testing.T) {
+	t.Parallel()
 	s := newSite(t, "")
 	server := &slow{asked: map[string][]time.Time{}}
 	web := httptest.NewServer(server)
@@ -120,6 +121,7 @@ func (s *site) trySamples(server *slow, url, ending string) {
 
 // make plugins builds every sample in plugins/README.md, and all of them run.
 func TestMakePlugins(t *testing.T) {
+	t.Parallel()
 	if _, err := exec.LookPath("bash"); err != nil {
 		t.Skip("no bash here")
 	}

@@ -22,6 +22,7 @@ const confine = `mount --bind "$1" "$1" && mount --bind "$1/data" "$1/data" && m
 // The binary needs no other files. It runs alone in a read-only root, as an ordinary user, with its data on a
 // volume.
 func TestStaticBinaryInAReadOnlyRoot(t *testing.T) {
+	t.Parallel()
 	if os.Getuid() != 0 {
 		t.Skip("only root can make a folder a read-only root")
 	}

@@ -128,6 +128,7 @@ func TestWaiting(t *testing.T) {
 
 // A message is also listed before its first run if this host cannot run it.
 func TestWaitingForTheFirstRun(t *testing.T) {
+	t.Parallel()
 	for _, driver := range []string{"embedded", "memory"} {
 		t.Run(driver, func(t *testing.T) {
 			s := newSite(t, fmt.Sprintf(waitingConfig, driver))

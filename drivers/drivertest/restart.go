@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
@@ -232,11 +231,18 @@ func restartSettling(s *suite) {
 			settle(d)
 		}
 		close(started)
-		for _, d := range ds[30:40] {
-			settle(d)
-		}
-		for ds := range slices.Chunk(ds[40:], 20) {
-			settle(ds...)
+		for rest := ds[30:]; len(rest) > 0; {
+			n := 20
+			select {
+			case <-drained: // if the server has forgotten the deliveries, each call waits for a timeout
+				n = len(rest)
+			default:
+				if len(rest) > 60 {
+					n = 1
+				}
+			}
+			settle(rest[:n]...)
+			rest = rest[n:]
 		}
 		<-drained
 		var left []string
