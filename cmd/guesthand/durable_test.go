@@ -264,15 +264,19 @@ func TestDurableRunAndNewVersion(t *testing.T) {
 			}
 			if old == "unreadable at first" {
 				s.write("data/modules", "not a directory")
-				s.start().waitFor("could not load the version of the message's earlier runs")
+				p = s.start()
+				p.waitFor("could not load the version of the message's earlier runs")
 				if err := errors.Join(os.Symlink(modules+".away", modules+".link"), os.Rename(modules+".link", modules)); err != nil {
 					t.Fatal(err)
 				}
 			} else {
-				s.start()
+				p = s.start()
 			}
 			hosttest.Eventually(t, 5*patience, "the queue to be empty", func() bool { return s.drained("q") })
 			shop.check(t)
+			if hints := p.find(1, "durable.reads"); len(hints) > 0 {
+				t.Errorf("no answer was at fault, but the host logged %s", hints[0])
+			}
 			calls, letters := shop.called("7"), s.dead("q")
 			if kept && (calls != "charge label label" || len(letters) != 0) {
 				t.Errorf("calls: %s; %d dead letters", calls, len(letters))

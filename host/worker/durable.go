@@ -191,7 +191,7 @@ func (a *attempt) closeJournal(end abi.End) {
 		a.q.log.Warn("could not store the end of a journal, the next run may repeat the last request",
 			logkey.Job, a.job, logkey.ID, a.d.ID, logkey.Error, err)
 	}
-	if failed(end) && a.journal.OnlyRepeated() {
+	if failed(end) && a.result.Difference == nil && a.journal.OnlyRepeated() { // a difference names its own cause
 		a.q.worker.once.warn(a.q.log, "repeated "+a.job, "a run failed although all its requests had worked before; "+
 			"if one of the answers was a failure in fact, list its URL in durable.reads",
 			logkey.Job, a.job, logkey.ID, a.d.ID, logkey.Attempt, a.message.Tally.Attempt())
