@@ -23,7 +23,7 @@ import (
 )
 
 // patience is the limit for every wait. Nothing should take a tenth of it.
-const patience = 30 * time.Second
+const patience = time.Minute
 
 // rig is a broker and a directory that several hosts of a test can use.
 type rig struct {

@@ -3,13 +3,17 @@ package main
 import (
 	"bufio"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"io"
 	"math"
 	"net"
 	"net/http"
+	"os"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -34,6 +38,9 @@ func knock(t *testing.T, address string, write func(io.Writer) error) int {
 	}
 	conn.SetWriteDeadline(time.Now())
 	<-sent // writing may fail, because the host may close the connection early
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Fatal("the host neither answered nor closed the connection")
+	}
 	if err != nil {
 		return 0
 	}
@@ -141,85 +148,82 @@ func TestMistakes(t *testing.T) {
 	chunk := fmt.Appendf(nil, "%x\r\n%s\r\n", len(mib), mib)
 	quit, asked := make(chan struct{}), make(chan time.Duration)
 	go askOn(open, quit, asked)
-	// The slow cases run in parallel, because each takes as long as the host's timeout.
-	t.Run("each", func(t *testing.T) {
-		for _, tt := range []struct {
-			name    string
-			address string
-			write   func(io.Writer) error
-			want    []int // any of these
-		}{
-			{"a fine request", open, text("%s\r\n", get("/v1/queues", open)), []int{200}},
-			{"wrong host", open, text("%s\r\n", get("/v1/queues", "evil.example")), []int{403}},
-			{"a rebound name with our port", open, text("%s\r\n", get("/v1/queues", "evil.example:7070")), []int{403}},
-			{"a name that begins as ours", open, text("%s\r\n", get("/v1/queues", "127.0.0.1.evil.example")), []int{403}},
-			{"another address", open, text("%s\r\n", get("/v1/queues", "192.168.0.1")), []int{403}},
-			{"no host", open, text("GET /v1/queues HTTP/1.1\r\n\r\n"), []int{400}},
-			{"no host, as of old", open, text("GET /v1/queues HTTP/1.0\r\n\r\n"), []int{403}},
-			{"two hosts", open, text("%sHost: %s\r\n\r\n", get("/v1/queues", open), open), []int{400}},
-			{"a host in the request line", open, text("%s\r\n", get("http://evil.example/v1/queues", open)), []int{403}},
-			{"foreign origin", open, text("%sHost: %s\r\nOrigin: https://evil.example\r\nContent-Length: 1\r\n\r\n0", post, open), []int{403}},
-			{"origin of a sandbox", open, text("%sHost: %s\r\nOrigin: null\r\nContent-Length: 1\r\n\r\n0", post, open), []int{403}},
-			{"origin with another port", open, text("%sHost: %s\r\nOrigin: http://127.0.0.1:1\r\nContent-Length: 1\r\n\r\n0", post, open), []int{403}},
-			{"an image on a page elsewhere", open, text("%sSec-Fetch-Site: cross-site\r\nSec-Fetch-Mode: no-cors\r\n\r\n", get("/v1/queues/q/dead", open)), []int{403}},
-			{"a script of another port's page", open, text("%sSec-Fetch-Site: same-site\r\nSec-Fetch-Mode: no-cors\r\n\r\n", get("/v1/queues/q/dead", open)), []int{403}},
-			{"a link on a page elsewhere", open, text("%sSec-Fetch-Site: cross-site\r\nSec-Fetch-Mode: navigate\r\n\r\n", get("/", open)), []int{200}},
-			{"no token", locked, text("%s\r\n", get("/v1/queues", locked)), []int{401}},
-			{"an empty token", locked, text("%sAuthorization: Bearer \r\n\r\n", get("/v1/queues", locked)), []int{401}},
-			{"a wrong token", locked, text("%sAuthorization: Bearer sesam\r\n\r\n", get("/v1/queues", locked)), []int{401}},
-			{"the token as basic", locked, text("%sAuthorization: Basic sesame\r\n\r\n", get("/v1/queues", locked)), []int{401}},
-			{"the token in the query", locked, text("%s\r\n", get("/v1/queues?token=sesame", locked)), []int{401}},
-			{"a wrong host with the token", locked, text("%sAuthorization: Bearer sesame\r\n\r\n", get("/v1/queues", "evil.example")), []int{403}},
-			{"metrics without a token", locked, text("%s\r\n", get("/metrics", locked)), []int{401}},
-			{"the stream without a token", locked, text("%s\r\n", get("/v1/live", locked)), []int{401}},
-			{"a way around by dots", locked, text("%s\r\n", get("/healthz/../v1/queues", locked)), []int{401}},
-			{"a way around by hidden dots", locked, text("%s\r\n", get("/healthz/%2e%2e/v1/queues", locked)), []int{401}},
-			{"a way around by slashes", locked, text("%s\r\n", get("//v1/queues", locked)), []int{401}},
-			{"a way around by a hidden slash", locked, text("%s\r\n", get("/healthz%2f..%2fv1%2fqueues", locked)), []int{401}},
-			{"a file", open, text("%s\r\n", get("/../../../../etc/passwd", open)), []int{301, 307, 404}},
-			{"a file by hidden dots", open, text("%s\r\n", get("/%2e%2e/%2e%2e/etc/passwd", open)), []int{301, 307, 404}},
-			{"a queue that climbs", open, text("%s\r\n", get("/v1/queues/..%2f..%2fdead/dead", open)), []int{404}},
-			{"a NUL in a path", open, text("%s\r\n", get("/v1/queues/q%00/dead", open)), []int{404}},
-			{"a space in a path", open, text("%s\r\n", get("/v1/queues/q q/dead", open)), []int{400}},
-			{"delete where one reads", open, text("DELETE /v1/queues HTTP/1.1\r\nHost: %s\r\n\r\n", open), []int{405}},
-			{"get where one sends", open, text("%s\r\n", get("/v1/queues/q/jobs/puppet", open)), []int{405}},
-			{"trace", open, text("TRACE /v1/queues HTTP/1.1\r\nHost: %s\r\n\r\n", open), []int{405}},
-			{"connect", open, text("CONNECT 127.0.0.1:22 HTTP/1.1\r\nHost: %s\r\n\r\n", open), []int{404, 405, 403}},
-			{"a method made up", open, text("G3T /v1/queues HTTP/1.1\r\nHost: %s\r\n\r\n", open), []int{405}},
-			{"a method in another's clothes", open, text("%sX-HTTP-Method-Override: DELETE\r\n\r\n", get("/v1/queues/q/dead/1", open)), []int{404}},
-			{"an upgrade", open, text("%sConnection: Upgrade\r\nUpgrade: h2c\r\n\r\n", get("/v1/nothing", open)), []int{404}},
-			{"HTTP/2 unasked", open, text("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"), []int{0, 403, 404, 405, 505}},
-			{"no HTTP", open, text("EHLO example.com\r\n"), []int{400}},
-			{"TLS where there is none", open, text("\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03\r\n\r\n"), []int{400}},
-			{"a line without an end", open, endless("GET /", []byte(strings.Repeat("x", 4096)), 8<<20), []int{0, 400, 414, 431}},
-			{"a header without an end", open, endless("GET / HTTP/1.1\r\nHost: "+open+"\r\nX: ", []byte(strings.Repeat("x", 4096)), 8<<20), []int{0, 400, 431}},
-			{"headers without an end", open, endless("GET / HTTP/1.1\r\nHost: "+open+"\r\n", []byte(strings.Repeat("X: y\r\n", 500)), 8<<20), []int{0, 400, 431}},
-			{"lengths that differ", open, text("%sHost: %s\r\nContent-Length: 1\r\nContent-Length: 2\r\n\r\n00", post, open), []int{400}},
-			{"a length below zero", open, text("%sHost: %s\r\nContent-Length: -1\r\n\r\n", post, open), []int{400}},
-			{"a length that is none", open, text("%sHost: %s\r\nContent-Length: 0x1\r\n\r\n0", post, open), []int{400}},
-			{"a coding that is none", open, text("%sHost: %s\r\nTransfer-Encoding: gzip\r\n\r\n", post, open), []int{400, 501}},
-			{"a chunk that is none", open, text("%sHost: %s\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\n", post, open), []int{400}},
-			{"a header folded", open, text("%sX: a\r\n b\r\n: c\r\n\r\n", get("/v1/queues", open)), []int{400}},
-			{"100 MB", open, endless(post+"Host: "+open+"\r\nContent-Length: 104857600\r\n\r\n", mib, 100<<20), []int{0, 413}},
-			{"chunks without an end", open, endless(post+"Host: "+open+"\r\nTransfer-Encoding: chunked\r\n\r\n", chunk, 100<<20), []int{0, 413}},
-			{"100 MB without a token", locked, endless(post+"Host: "+locked+"\r\nContent-Length: 104857600\r\n\r\n", mib, 100<<20), []int{0, 401}},
-			{"100 MB of JSON", open, endless("POST /v1/queues/q/messages HTTP/1.1\r\nHost: "+open+"\r\nContent-Length: 104857600\r\n\r\n{\"messages\":[{\"job\":\"", []byte(strings.Repeat("x", 1<<20)), 100<<20), []int{0, 413}},
-			{"a head that takes its time", open, slowly("GET / HTTP/1.1\r\n", strings.Repeat("X: y\r\n", 1000), 100*time.Millisecond), []int{0, 400, 408}},
-			{"nothing at all", open, text(""), []int{0, 408}},
-			{"a body that takes its time", open, slowly(post+"Host: "+open+"\r\nContent-Length: 10000\r\n\r\n", strings.Repeat("0", 2000), 100*time.Millisecond), []int{0, 400, 408}},
-		} {
+	// The slow cases take as long as the host's timeout, so all run at once. With t.Parallel they would wait for other tests.
+	var cases sync.WaitGroup
+	for _, tt := range []struct {
+		name    string
+		address string
+		write   func(io.Writer) error
+		want    []int // any of these
+	}{
+		{"a fine request", open, text("%s\r\n", get("/v1/queues", open)), []int{200}},
+		{"wrong host", open, text("%s\r\n", get("/v1/queues", "evil.example")), []int{403}},
+		{"a rebound name with our port", open, text("%s\r\n", get("/v1/queues", "evil.example:7070")), []int{403}},
+		{"a name that begins as ours", open, text("%s\r\n", get("/v1/queues", "127.0.0.1.evil.example")), []int{403}},
+		{"another address", open, text("%s\r\n", get("/v1/queues", "192.168.0.1")), []int{403}},
+		{"no host", open, text("GET /v1/queues HTTP/1.1\r\n\r\n"), []int{400}},
+		{"no host, as of old", open, text("GET /v1/queues HTTP/1.0\r\n\r\n"), []int{403}},
+		{"two hosts", open, text("%sHost: %s\r\n\r\n", get("/v1/queues", open), open), []int{400}},
+		{"a host in the request line", open, text("%s\r\n", get("http://evil.example/v1/queues", open)), []int{403}},
+		{"foreign origin", open, text("%sHost: %s\r\nOrigin: https://evil.example\r\nContent-Length: 1\r\n\r\n0", post, open), []int{403}},
+		{"origin of a sandbox", open, text("%sHost: %s\r\nOrigin: null\r\nContent-Length: 1\r\n\r\n0", post, open), []int{403}},
+		{"origin with another port", open, text("%sHost: %s\r\nOrigin: http://127.0.0.1:1\r\nContent-Length: 1\r\n\r\n0", post, open), []int{403}},
+		{"an image on a page elsewhere", open, text("%sSec-Fetch-Site: cross-site\r\nSec-Fetch-Mode: no-cors\r\n\r\n", get("/v1/queues/q/dead", open)), []int{403}},
+		{"a script of another port's page", open, text("%sSec-Fetch-Site: same-site\r\nSec-Fetch-Mode: no-cors\r\n\r\n", get("/v1/queues/q/dead", open)), []int{403}},
+		{"a link on a page elsewhere", open, text("%sSec-Fetch-Site: cross-site\r\nSec-Fetch-Mode: navigate\r\n\r\n", get("/", open)), []int{200}},
+		{"no token", locked, text("%s\r\n", get("/v1/queues", locked)), []int{401}},
+		{"an empty token", locked, text("%sAuthorization: Bearer \r\n\r\n", get("/v1/queues", locked)), []int{401}},
+		{"a wrong token", locked, text("%sAuthorization: Bearer sesam\r\n\r\n", get("/v1/queues", locked)), []int{401}},
+		{"the token as basic", locked, text("%sAuthorization: Basic sesame\r\n\r\n", get("/v1/queues", locked)), []int{401}},
+		{"the token in the query", locked, text("%s\r\n", get("/v1/queues?token=sesame", locked)), []int{401}},
+		{"a wrong host with the token", locked, text("%sAuthorization: Bearer sesame\r\n\r\n", get("/v1/queues", "evil.example")), []int{403}},
+		{"metrics without a token", locked, text("%s\r\n", get("/metrics", locked)), []int{401}},
+		{"the stream without a token", locked, text("%s\r\n", get("/v1/live", locked)), []int{401}},
+		{"a way around by dots", locked, text("%s\r\n", get("/healthz/../v1/queues", locked)), []int{401}},
+		{"a way around by hidden dots", locked, text("%s\r\n", get("/healthz/%2e%2e/v1/queues", locked)), []int{401}},
+		{"a way around by slashes", locked, text("%s\r\n", get("//v1/queues", locked)), []int{401}},
+		{"a way around by a hidden slash", locked, text("%s\r\n", get("/healthz%2f..%2fv1%2fqueues", locked)), []int{401}},
+		{"a file", open, text("%s\r\n", get("/../../../../etc/passwd", open)), []int{301, 307, 404}},
+		{"a file by hidden dots", open, text("%s\r\n", get("/%2e%2e/%2e%2e/etc/passwd", open)), []int{301, 307, 404}},
+		{"a queue that climbs", open, text("%s\r\n", get("/v1/queues/..%2f..%2fdead/dead", open)), []int{404}},
+		{"a NUL in a path", open, text("%s\r\n", get("/v1/queues/q%00/dead", open)), []int{404}},
+		{"a space in a path", open, text("%s\r\n", get("/v1/queues/q q/dead", open)), []int{400}},
+		{"delete where one reads", open, text("DELETE /v1/queues HTTP/1.1\r\nHost: %s\r\n\r\n", open), []int{405}},
+		{"get where one sends", open, text("%s\r\n", get("/v1/queues/q/jobs/puppet", open)), []int{405}},
+		{"trace", open, text("TRACE /v1/queues HTTP/1.1\r\nHost: %s\r\n\r\n", open), []int{405}},
+		{"connect", open, text("CONNECT 127.0.0.1:22 HTTP/1.1\r\nHost: %s\r\n\r\n", open), []int{404, 405, 403}},
+		{"a method made up", open, text("G3T /v1/queues HTTP/1.1\r\nHost: %s\r\n\r\n", open), []int{405}},
+		{"a method in another's clothes", open, text("%sX-HTTP-Method-Override: DELETE\r\n\r\n", get("/v1/queues/q/dead/1", open)), []int{404}},
+		{"an upgrade", open, text("%sConnection: Upgrade\r\nUpgrade: h2c\r\n\r\n", get("/v1/nothing", open)), []int{404}},
+		{"HTTP/2 unasked", open, text("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"), []int{0, 403, 404, 405, 505}},
+		{"no HTTP", open, text("EHLO example.com\r\n"), []int{400}},
+		{"TLS where there is none", open, text("\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03\r\n\r\n"), []int{400}},
+		{"a line without an end", open, endless("GET /", []byte(strings.Repeat("x", 4096)), 8<<20), []int{0, 400, 414, 431}},
+		{"a header without an end", open, endless("GET / HTTP/1.1\r\nHost: "+open+"\r\nX: ", []byte(strings.Repeat("x", 4096)), 8<<20), []int{0, 400, 431}},
+		{"headers without an end", open, endless("GET / HTTP/1.1\r\nHost: "+open+"\r\n", []byte(strings.Repeat("X: y\r\n", 500)), 8<<20), []int{0, 400, 431}},
+		{"lengths that differ", open, text("%sHost: %s\r\nContent-Length: 1\r\nContent-Length: 2\r\n\r\n00", post, open), []int{400}},
+		{"a length below zero", open, text("%sHost: %s\r\nContent-Length: -1\r\n\r\n", post, open), []int{400}},
+		{"a length that is none", open, text("%sHost: %s\r\nContent-Length: 0x1\r\n\r\n0", post, open), []int{400}},
+		{"a coding that is none", open, text("%sHost: %s\r\nTransfer-Encoding: gzip\r\n\r\n", post, open), []int{400, 501}},
+		{"a chunk that is none", open, text("%sHost: %s\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\n", post, open), []int{400}},
+		{"a header folded", open, text("%sX: a\r\n b\r\n: c\r\n\r\n", get("/v1/queues", open)), []int{400}},
+		{"100 MB", open, endless(post+"Host: "+open+"\r\nContent-Length: 104857600\r\n\r\n", mib, 100<<20), []int{0, 413}},
+		{"chunks without an end", open, endless(post+"Host: "+open+"\r\nTransfer-Encoding: chunked\r\n\r\n", chunk, 100<<20), []int{0, 413}},
+		{"100 MB without a token", locked, endless(post+"Host: "+locked+"\r\nContent-Length: 104857600\r\n\r\n", mib, 100<<20), []int{0, 401}},
+		{"100 MB of JSON", open, endless("POST /v1/queues/q/messages HTTP/1.1\r\nHost: "+open+"\r\nContent-Length: 104857600\r\n\r\n{\"messages\":[{\"job\":\"", []byte(strings.Repeat("x", 1<<20)), 100<<20), []int{0, 413}},
+		{"a head that takes its time", open, slowly("GET / HTTP/1.1\r\n", strings.Repeat("X: y\r\n", 1000), 100*time.Millisecond), []int{0, 400, 408}},
+		{"nothing at all", open, text(""), []int{0, 408}},
+		{"a body that takes its time", open, slowly(post+"Host: "+open+"\r\nContent-Length: 10000\r\n\r\n", strings.Repeat("0", 2000), 100*time.Millisecond), []int{0, 400, 408}},
+	} {
+		cases.Go(func() {
 			t.Run(tt.name, func(t *testing.T) {
-				t.Parallel()
-				got := knock(t, tt.address, tt.write)
-				for _, want := range tt.want {
-					if got == want {
-						return
-					}
+				if got := knock(t, tt.address, tt.write); !slices.Contains(tt.want, got) {
+					t.Errorf("answered with %d, want one of %d", got, tt.want)
 				}
-				t.Errorf("answered with %d, want one of %d", got, tt.want)
 			})
-		}
-	})
+		})
+	}
+	cases.Wait()
 	close(quit)
 	if slowest := <-asked; slowest > 10*time.Second {
 		t.Errorf("another client had to wait %s for an answer", slowest)

@@ -192,6 +192,7 @@ func TestExpiredKeyOfAnotherJob(t *testing.T) {
 	c := client(t, s.URL)
 	send(t, q, drivers.Message{Job: "a", Key: "k"}, drivers.Message{Job: "b", Key: "k"})
 	sql(t, c, "UPDATE guesthand.keys SET expires_at = now() - interval '1 s' WHERE job = 'a'")
+	worker(t, s, pgdriver.Options{}, drivers.QueueOptions{}) // a new driver deletes expired keys at once
 	var jobs []string
 	for end := time.Now().Add(queuetest.Patience); !slices.Equal(jobs, []string{"b"}) && time.Now().Before(end); {
 		time.Sleep(10 * time.Millisecond)

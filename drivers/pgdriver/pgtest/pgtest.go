@@ -184,12 +184,12 @@ func (s *Server) program(name string, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// template is a new data directory that the servers of a process copy, because creating one takes seconds.
-var template struct {
+// template has the new data directories that the servers of a process copy, because creating one takes seconds.
+var template = struct {
 	dir  string // set by Main
-	once sync.Once
-	made bool
-}
+	mu   sync.Mutex
+	made map[string]string // by the directory of the programs, since each version needs its own
+}{made: map[string]string{}}
 
 // Main runs a package's tests; TestMain calls it. With it Shared works and servers start faster. It runs more tests
 // at a time than there are processors, because they mostly wait.
@@ -219,24 +219,30 @@ func Run(m interface{ Run() int }) int {
 // initdb creates the data directory, if possible as a copy of template.
 func (s *Server) initdb() {
 	s.t.Helper()
-	if template.dir != "" && s.bin == installed() { // another version cannot use it
-		from := filepath.Join(template.dir, "data")
-		template.once.Do(func() {
-			s.makeData(from)
-			template.made = true
-		})
-		if template.made {
-			cmd := exec.Command("cp", "-a", from, s.data)
-			asOther(cmd)
-			if cmd.Run() == nil {
-				return
-			}
-			if err := os.RemoveAll(s.data); err != nil {
-				s.t.Fatal(err)
-			}
+	if template.dir != "" {
+		cmd := exec.Command("cp", "-a", s.template(), s.data)
+		asOther(cmd)
+		if cmd.Run() == nil {
+			return
+		}
+		if err := os.RemoveAll(s.data); err != nil {
+			s.t.Fatal(err)
 		}
 	}
 	s.makeData(s.data)
+}
+
+// template returns the data directory to copy for this server's version.
+func (s *Server) template() string {
+	s.t.Helper()
+	template.mu.Lock()
+	defer template.mu.Unlock()
+	if template.made[s.bin] == "" {
+		dir := filepath.Join(template.dir, fmt.Sprint("data", len(template.made)))
+		s.makeData(dir)
+		template.made[s.bin] = dir
+	}
+	return template.made[s.bin]
 }
 
 func (s *Server) makeData(dir string) {

@@ -4,10 +4,10 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"io"
 	"log/slog"
 	"net/url"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -15,29 +15,19 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/hosttest"
 	"github.com/guesthand/guesthand/host/loopbacktest"
 	"github.com/guesthand/guesthand/plugins/examples/examplestest"
 )
 
-// cache is the folder for compiled modules, so that each is compiled once for all tests.
-var cache string
-
-func TestMain(m *testing.M) {
-	tests := loopbacktest.Confine(m)
-	dir, err := os.MkdirTemp("", "guesthand-examples-")
-	if err != nil {
-		panic(err)
-	}
-	cache = dir
-	code := tests.Run()
-	os.RemoveAll(dir)
-	os.Exit(code)
-}
+func TestMain(m *testing.M) { os.Exit(loopbacktest.Confine(m).Run()) }
 
 // load loads a sample handler and starts it.
 func load(t *testing.T, job string, c engine.Config) *engine.Module {
 	t.Helper()
-	e, err := engine.New(engine.Options{CacheDir: cache, Logger: slog.New(slog.NewTextHandler(io.Discard, nil))})
+	data := t.TempDir()
+	hosttest.ShareCache(t, data)
+	e, err := engine.New(engine.Options{CacheDir: filepath.Join(data, "cache"), Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}
