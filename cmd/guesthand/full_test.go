@@ -60,18 +60,21 @@ var smallBrokers = map[string]func(t *testing.T) string{
 // creates a key and sends a follow-up message.
 func (s *site) fill(accepted []string) []string {
 	s.t.Helper()
-	for _, size := range []int{256 << 10, 32 << 10, 4 << 10, 0} {
-		for {
-			id, padding := strconv.Itoa(len(accepted)), make([]byte, size)
-			rand.Read(padding) // a broker may compress
-			ops := hosttest.Op('c', id, 0, "x") + hosttest.Op('s', "q end", 0, "") + hosttest.Op('r', "", 0, string(padding))
-			sent, err := s.client().Send(s.t.Context(), "q", []drivers.Message{{ID: id, Job: "work", Payload: []byte(ops)}})
-			if err != nil || sent[0].Err != nil {
-				break
-			}
-			if accepted = append(accepted, id); len(accepted) > 450 {
-				s.t.Fatal("the broker does not become full")
-			}
+	all := []int{256 << 10, 32 << 10, 4 << 10, 0}
+	for sizes := all; len(sizes) > 0; {
+		id, padding := strconv.Itoa(len(accepted)), make([]byte, sizes[0])
+		rand.Read(padding) // a broker may compress
+		ops := hosttest.Op('c', id, 0, "x") + hosttest.Op('s', "q end", 0, "") + hosttest.Op('r', "", 0, string(padding))
+		sent, err := s.client().Send(s.t.Context(), "q", []drivers.Message{{ID: id, Job: "work", Payload: []byte(ops)}})
+		if err != nil || sent[0].Err != nil {
+			sizes = sizes[1:]
+			continue
+		}
+		if accepted = append(accepted, id); len(accepted) > 450 {
+			s.t.Fatal("the broker does not become full")
+		}
+		if len(accepted)%32 == 0 { // the embedded broker estimates its room, and may find more when it measures again
+			sizes = all
 		}
 	}
 	return accepted
