@@ -630,6 +630,9 @@ func TestRestartedServerKeepsTallies(t *testing.T) {
 			ss = append(ss, requeue(d, drivers.Tally{Failures: failures + 1}))
 		}
 		settle(t, q, ss...)
+		if failures%2 == 1 { // while it is connected, because it may have messages to give back
+			queuetest.Close(t, q)
+		}
 		s.Kill()
 		s.Restart()
 	}
