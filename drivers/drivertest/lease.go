@@ -12,11 +12,17 @@ import (
 // die. Without Harness.Die, that takes a short lease.
 func (s *suite) mortal(worker string) (drivers.Queue, func()) {
 	s.Helper()
+	return s.mortalFor(worker, s.h.Lease)
+}
+
+// mortalFor is mortal with another lease.
+func (s *suite) mortalFor(worker string, lease time.Duration) (drivers.Queue, func()) {
+	s.Helper()
 	d := s.openDriver(worker, Tuning{})
 	if s.h.Die != nil {
 		return s.openQueue(d, drivers.QueueOptions{Worker: worker}), func() { s.h.Die(s.T, d) }
 	}
-	return s.openQueue(d, drivers.QueueOptions{Worker: worker, Lease: s.h.Lease}), func() {}
+	return s.openQueue(d, drivers.QueueOptions{Worker: worker, Lease: lease}), func() {}
 }
 
 // stalled receives the one message that another worker lost. It must not arrive before the lease of

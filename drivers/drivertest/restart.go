@@ -322,7 +322,7 @@ func restartOutOfOrder(s *suite) {
 	if s.h.Restart == nil {
 		s.Skip("the broker cannot be restarted while its driver lives")
 	}
-	a, die := s.mortal("a")
+	a, die := s.mortalFor("a", 3*s.h.Lease) // it must outlast many calls, one after the other
 	left := s.settleHalf(a)
 	s.h.Restart(s.T)
 	die()
