@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -315,17 +316,46 @@ func (s *Server) Kill() {
 	if s.cmd == nil {
 		return
 	}
-	// Child processes end when the server is gone, but busy ones only after a while.
+	// A child that is missed may wait for ever for a lock of the killed ones, and no new server starts beside it. So
+	// the server must not fork once its children are listed.
+	suspend(s.cmd.Process.Pid)
 	all := append(children(s.cmd.Process.Pid), s.cmd.Process.Pid)
 	for _, pid := range all {
 		kill(pid)
 	}
 	<-s.ended
 	for _, pid := range all {
-		for end := time.Now().Add(10 * time.Second); alive(pid) && time.Now().Before(end); time.Sleep(2 * time.Millisecond) {
-		}
+		while(func() bool { return alive(pid) })
 	}
 	s.cmd = nil
+	if err := s.freeSharedMemory(); err != nil {
+		log.Printf("pgtest: a segment of shared memory stays: %v", err) // the shared server has no test to tell
+	}
+}
+
+// while waits as long as a condition holds, but for upWait at most.
+func while(holds func() bool) {
+	for end := time.Now().Add(upWait); holds() && time.Now().Before(end); time.Sleep(2 * time.Millisecond) {
+	}
+}
+
+// freeSharedMemory removes the System V segment of a killed server. It would stay until the machine restarts, and a
+// machine has only so many.
+func (s *Server) freeSharedMemory() error {
+	text, err := os.ReadFile(filepath.Join(s.data, "postmaster.pid"))
+	if errors.Is(err, os.ErrNotExist) { // the server has shut down
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	const line = 6 // has the segment's key and id, where there is one
+	if lines := strings.Split(string(text), "\n"); len(lines) > line {
+		if fields := strings.Fields(lines[line]); len(fields) == 2 {
+			return exec.Command("ipcrm", "-m", fields[1]).Run()
+		}
+	}
+	return nil
 }
 
 // Restart starts the server again with its old data. If it is still running it is shut down first, which ends all

@@ -70,16 +70,21 @@ func children(pid int) []int {
 func kill(pid int) { _ = syscall.Kill(pid, syscall.SIGKILL) } // it may have ended already
 
 // alive reports whether a process is running. A zombie is not.
-func alive(pid int) bool {
-	if syscall.Kill(pid, 0) != nil {
-		return false
-	}
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	if err != nil {
-		return true
-	}
-	_, rest, _ := strings.Cut(string(b), ") ")
-	return !strings.HasPrefix(rest, "Z")
+func alive(pid int) bool { return syscall.Kill(pid, 0) == nil && state(pid) != "Z" }
+
+// suspend stops a process, and waits until the signal has taken effect.
+func suspend(pid int) {
+	_ = syscall.Kill(pid, syscall.SIGSTOP) // it may have ended already
+	while(func() bool { return strings.ContainsAny(state(pid), "RSD") })
 }
 
-func suspend(pid int) { _ = syscall.Kill(pid, syscall.SIGSTOP) } // it may have ended already
+// state returns the letter that /proc has for a process, or "".
+func state(pid int) string {
+	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	if err != nil {
+		return ""
+	}
+	_, rest, _ := strings.Cut(string(b), ") ")
+	letter, _, _ := strings.Cut(rest, " ")
+	return letter
+}
