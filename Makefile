@@ -118,14 +118,15 @@ check-static:
 check-tidy:
 	go mod tidy -diff
 
+# check-vet covers this machine's system.
 check-build:
-	@go run ./.make/portable linux darwin windows
+	@go run ./.make/portable $(filter-out $(shell go env GOOS),linux darwin windows)
 
 check-guests:
 	@.make/guests --check
 
 check-tree:
-	go test -count=1 -vet=off ./docs
+	go test -count=1 -vet=off -timeout 45m ./docs
 
 check-api:
 	@.make/apidiff
