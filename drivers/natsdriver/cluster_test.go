@@ -387,9 +387,14 @@ func TestSendOutlivesLeader(t *testing.T) {
 	}
 	leader.Resume()
 	c.Await(t)
-	if n, err := q.Counts(t.Context()); err != nil || n.Depth != len(ms) {
-		t.Errorf("%+v, %v", n, err)
-	}
+	// The old leader may answer with its own count until it learns of the new one.
+	queuetest.Until(t, func() error {
+		n, err := q.Counts(t.Context())
+		if err == nil && n.Depth != len(ms) {
+			return fmt.Errorf("depth %d, want %d", n.Depth, len(ms))
+		}
+		return err
+	})
 }
 
 // A message can be on its way to this host, through a node that was frozen, while another host ends it under a new
