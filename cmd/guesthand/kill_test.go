@@ -232,15 +232,17 @@ func TestKilledHostHandsOver(t *testing.T) {
 		if r := other.runs("--here", "--id", hang)[0]; r.Attempt != 2 && !(r.Attempt == 3 && strings.Contains(broker, `"sqs"`)) {
 			t.Errorf("%+v", r)
 		}
-		hosttest.Eventually(t, 2*patience, "the queue to be empty", func() bool { return other.drained("q") })
+		// The ledger lacks runs that ended just before the host was killed. RabbitMQ's count alone can be 0 too early.
 		done := map[string]bool{}
-		for _, r := range append(one.runs("--here", "--outcome", "success", "-n", "1000"), other.runs("--here", "--outcome", "success", "-n", "1000")...) {
+		for _, r := range one.runs("--here", "--outcome", "success", "-n", "1000") {
 			done[r.ID] = true
 		}
-		// The ledger lacks runs that ended just before the host was killed.
-		if len(done) < 101-settling {
-			t.Errorf("%d of 101 messages succeeded", len(done))
-		}
+		hosttest.Eventually(t, 2*patience, "the other messages to succeed", func() bool {
+			for _, r := range other.runs("--here", "--outcome", "success", "-n", "1000") {
+				done[r.ID] = true
+			}
+			return len(done) >= 101-settling && other.drained("q")
+		})
 		for _, s := range []*site{one, other} {
 			if n := len(s.runs("--here", "--outcome", "retry")); n != 0 {
 				t.Errorf("%d failures", n)

@@ -94,7 +94,13 @@ func (m *merging) count() int {
 	return len(m.ran)
 }
 
-func (m *merging) drain() []string {
+// drain waits until the given payloads have run and the queue is empty, and returns all that ran. An empty queue alone
+// proves nothing: RabbitMQ does not count a message on its way from a hold queue to the host.
+func (m *merging) drain(payloads ...string) []string {
+	m.t.Helper()
+	for _, payload := range payloads {
+		hosttest.Eventually(m.t, 3*patience, "a run of "+payload, func() bool { return slices.Contains(m.runs(), payload) })
+	}
 	hosttest.Eventually(m.t, 10*patience, "an empty queue", func() bool {
 		return !slices.ContainsFunc(m.sites, func(s *site) bool { return !s.drained("q") })
 	})
@@ -134,6 +140,7 @@ func TestUniqueOnEveryBroker(t *testing.T) {
 			})
 			m.send(1, 0, messages)
 			s.must("resume", "q")
+			hosttest.Eventually(t, 10*patience, "a run", func() bool { return m.count() > 0 })
 			if ran := m.drain(); len(ran) != 1 {
 				t.Fatalf("%d runs, want 1", len(ran))
 			}
@@ -145,6 +152,7 @@ func TestUniqueOnEveryBroker(t *testing.T) {
 				t.Errorf("the wait for a merged message: status %d, %s", status, text)
 			}
 			s.sendAll("q", []drivers.Message{{Job: "job", Payload: []byte(change(0, 0))}, {Job: "job"}, {Job: "job"}})
+			hosttest.Eventually(t, patience, "three more runs", func() bool { return m.count() >= 4 })
 			if ran := m.drain(); len(ran) != 4 {
 				t.Errorf("after a new message, and two without a key: %q", ran)
 			}
@@ -160,7 +168,7 @@ func TestDebounceOnEveryBroker(t *testing.T) {
 			m := newMerging(t, broker, 1, "debounce = { key = 'json:/key', wait = '1s' }")
 			m.send(2, 0, 5)
 			// A starved host may take longer than the wait to see the next message, so the count is not exact.
-			if ran := m.drain(); len(ran) > 6 || !slices.Contains(ran, change(0, 5)) || !slices.Contains(ran, change(1, 5)) {
+			if ran := m.drain(change(0, 5), change(1, 5)); len(ran) > 6 {
 				t.Errorf("these ran: %q", ran)
 			}
 		})
@@ -201,12 +209,11 @@ func TestDebounceUnderKill(t *testing.T) {
 			}
 			hosttest.Eventually(t, 10*patience, "the first run", func() bool { return len(m.runs()) > 0 })
 			kill(1)
-			ran := m.drain()
+			var last []string
 			for key := range keys {
-				if !slices.Contains(ran, change(key, versions)) {
-					t.Errorf("the last change of key %d did not run", key)
-				}
+				last = append(last, change(key, versions))
 			}
+			ran := m.drain(last...)
 			if t.Logf("%d runs", len(ran)); len(ran) > 5*keys {
 				t.Errorf("more than %d runs", 5*keys)
 			}
