@@ -232,8 +232,15 @@ func TestTreePath(t *testing.T) {
 var elsewhere = regexp.MustCompile(strings.Join([]string{
 	`(?:proxy|sum)\.` + `golang\.org`, `registry\.` + `npmjs\.org`, `(?:deb|security)\.` + `debian\.org`,
 	`(?:files\.python` + `hosted|pypi)\.` + `org`, `(?:static|index)\.` + `crates\.io`, `repo1?\.` + `maven\.org`,
-	"(?m)(?:^|[\\s\"'`(=:,])/(?:work|root|home/[a-z]+)/",
+	"(?:^|[\\s\"'`(=:,])/(?:work|root|home/[a-z]+)/",
 }, "|"))
+
+// mayBeElsewhere is true for each line that elsewhere matches. That expression alone needs seconds for the whole tree.
+func mayBeElsewhere(line string) bool {
+	return slices.ContainsFunc([]string{".org", ".io", "/work", "/root", "/home"}, func(part string) bool {
+		return strings.Contains(line, part)
+	})
+}
 
 // No file has the host of a registry or a folder of one machine.
 func TestElsewhere(t *testing.T) {
@@ -242,9 +249,13 @@ func TestElsewhere(t *testing.T) {
 		if strings.IndexByte(text[:min(len(text), 8000)], 0) >= 0 {
 			continue // not text
 		}
-		for _, at := range elsewhere.FindAllStringIndex(text, 5) {
-			line := 1 + strings.Count(text[:at[1]], "\n")
-			t.Errorf("%s:%d names %q, which belongs to one machine", file, line, strings.TrimSpace(text[at[0]:at[1]]))
+		for i, line := range strings.Split(text, "\n") {
+			if !mayBeElsewhere(line) {
+				continue
+			}
+			if found := elsewhere.FindString(line); found != "" {
+				t.Errorf("%s:%d names %q, which belongs to one machine", file, i+1, strings.TrimSpace(found))
+			}
 		}
 	}
 }
