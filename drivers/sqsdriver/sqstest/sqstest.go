@@ -31,6 +31,7 @@ func Credentials() {
 	for name, value := range map[string]string{
 		"AWS_ACCESS_KEY_ID": "test", "AWS_SECRET_ACCESS_KEY": "test", "AWS_REGION": "us-east-1",
 		"AWS_EC2_METADATA_DISABLED": "true", "AWS_CONFIG_FILE": os.DevNull, "AWS_SHARED_CREDENTIALS_FILE": os.DevNull,
+		"AWS_CA_BUNDLE": "", // the servers have no TLS, and each new client would parse the machine's certificates
 	} {
 		_ = os.Setenv(name, value) // fails for malformed names only
 	}
