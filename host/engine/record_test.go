@@ -17,6 +17,9 @@ import (
 // that another engine started. Every run must do the same, end the same and leave the same memory. GUESTHAND_REPLAYS sets
 // how often each handler runs, over all rows.
 func TestReplay(t *testing.T) {
+	if testing.Short() {
+		t.Skip("-short: it repeats the runs of TestConformance, and reads all memory after each")
+	}
 	times, err := strconv.Atoi(os.Getenv("GUESTHAND_REPLAYS"))
 	if err != nil {
 		times = 100
