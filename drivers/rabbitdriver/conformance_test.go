@@ -69,6 +69,14 @@ func (d *typed) settled(t *testing.T) {
 	})
 }
 
+// mayRestart reports whether a case may restart its node. If not, a skipped subtest shows that the case is not complete.
+func mayRestart(t *testing.T) bool {
+	if testing.Short() {
+		t.Run("restart", func(t *testing.T) { t.Skip("-short: each restart of a node takes ten seconds") })
+	}
+	return !testing.Short()
+}
+
 func harness(kind string, caps drivers.Caps) drivertest.Opener {
 	var mu sync.Mutex
 	proxies := map[drivers.Driver]*servertest.Proxy{}
@@ -76,8 +84,7 @@ func harness(kind string, caps drivers.Caps) drivertest.Opener {
 		var n *rabbittest.Node
 		h := &drivertest.Harness{Caps: caps, OwnInFlight: true, StallsOfHeld: true, Hammer: 600}
 		var last *typed // the last driver of this case
-		// Each restart of a node takes ten seconds.
-		if exclusive && !testing.Short() {
+		if exclusive && mayRestart(t) {
 			n = restartable.get(t)
 			turns.join(t)
 			h.Restart = func(t *testing.T) {
