@@ -2,9 +2,9 @@
 //
 //	go list -f '{{.ImportPath}} {{.Dir}}' PACKAGES | raced LOG FOLDER
 //
-// LOG is the output of `go test -json` under the race detector. raced prints each package in which not all tests have
-// passed. For those that have, it writes a pattern for -test.skip to FOLDER/<the package's directory>/skip, where the
-// script beside this file finds it. A test that was skipped, or that has a skipped subtest, has not passed.
+// LOG is the output of `go test -json` under the race detector. raced prints each package that still has tests to run.
+// It writes a -test.skip pattern for the package's passed tests to FOLDER/<the package's directory>/skip, where the
+// script .make/raced/skip reads it. A test does not count as passed if it or one of its subtests was skipped.
 package main
 
 import (
@@ -63,7 +63,7 @@ func run(logFile, folder string, packages io.Reader, left io.Writer) error {
 
 var testFunction = regexp.MustCompile(`(?m)^func ((?:Test|Fuzz|Example)[^(]*)\(`)
 
-// declared lists the tests in a package's sources. The log does not name those that -run has left out.
+// declared lists the tests in a package's sources. The log does not name a test that -run has left out.
 func declared(dir string) (tests []string, err error) {
 	files, err := os.ReadDir(dir)
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// readPassed returns the tests of each package that have passed with all of their subtests, but not those subtests.
+// readPassed returns the tests of each package that passed with all of their subtests. It does not list those subtests too.
 // Nothing counts in a package that has failed or not ended.
 func readPassed(log io.Reader) (map[string][]string, error) {
 	whole := map[string]map[string]bool{} // by package and test
@@ -40,7 +40,7 @@ func readPassed(log io.Reader) (map[string][]string, error) {
 	}
 }
 
-// outermost returns the whole tests that are not part of another one.
+// outermost returns the tests that passed whole, unless a parent did too.
 func outermost(whole map[string]bool) (tests []string) {
 	for test := range whole {
 		outer := parent(test)
@@ -55,7 +55,7 @@ func outermost(whole map[string]bool) (tests []string) {
 	return tests
 }
 
-// parent returns "" for a test that is no subtest.
+// parent returns "" for a top-level test.
 func parent(test string) string { return test[:max(0, strings.LastIndex(test, "/"))] }
 
 // pattern returns a pattern for -test.skip that matches these tests and no others. Siblings share one alternative,
