@@ -47,6 +47,7 @@ class PGconn(Answers):
     full_protocol_version = 30000
     needs_password = used_password = used_gssapi = ssl_in_use = False  # they describe the way to the host
     tty = b""
+    pgconn_ptr = None  # there is no structure in C
 
     db = _option(b"dbname")
     user = _option(b"user")

@@ -9,15 +9,20 @@ from psycopg.errors import NotSupportedError
 _READ = 1  # psycopg's Wait.R; Wait and Ready have the same numbers
 
 
-def wait(gen: Generator[int, int, Any], fileno: int = -1, interval: float | None = None) -> Any:
+def wait(gen: Generator[Any, int, Any], *timing: object, **named: object) -> Any:
+    """The other arguments say where and how long to wait. They differ between versions, and nothing waits here."""
     try:
         wanted = next(gen)
-        while wanted != _READ:
+        while True:
+            if isinstance(wanted, tuple):  # while it connects, psycopg names the socket too
+                wanted = wanted[-1]
+            if wanted == _READ:
+                break
             wanted = gen.send(int(wanted))
     except StopIteration as end:
         return end.value
     raise NotSupportedError("a handler cannot wait for notifications: its database sends nothing unasked")
 
 
-async def wait_async(gen: Generator[int, int, Any], fileno: int = -1, interval: float | None = None) -> Any:
+async def wait_async(gen: Generator[Any, int, Any], *timing: object, **named: object) -> Any:
     return wait(gen)
