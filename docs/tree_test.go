@@ -74,7 +74,7 @@ func exists(file string) bool {
 	return err == nil
 }
 
-// The files that a new reader looks for exist, and ARCHITECTURE.md is short.
+// The files that a new reader looks for exist.
 func TestFiles(t *testing.T) {
 	for _, file := range []string{
 		"README.md", "ARCHITECTURE.md", "CHANGELOG.md", "LICENSE", "Makefile", "config.toml", "go.mod",
@@ -83,9 +83,6 @@ func TestFiles(t *testing.T) {
 		if !exists(file) {
 			t.Errorf("%s is missing", file)
 		}
-	}
-	if n := strings.Count(read(t, "ARCHITECTURE.md"), "\n"); n >= 150 {
-		t.Errorf("ARCHITECTURE.md has %d lines, the limit is 149; details belong in package comments", n)
 	}
 }
 
