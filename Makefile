@@ -9,7 +9,7 @@ export CGO_ENABLED = 0
 
 VERSION     := $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
-PACKAGES    := ./... ./.make/summary ./.make/compat ./.make/compute ./.make/portable
+PACKAGES    := ./... ./.make/summary ./.make/compat ./.make/compute ./.make/portable ./.make/rules
 WASI        := GOOS=wasip1 GOARCH=wasm
 
 # The folders with sources for WASI, testdata included, which ./... leaves out.
@@ -126,7 +126,7 @@ check-guests:
 	@.make/guests --check
 
 check-tree:
-	go test -count=1 -vet=off -timeout 45m ./docs
+	go test -count=1 -vet=off -timeout 45m ./.make/rules
 
 check-api:
 	@.make/apidiff

@@ -1,4 +1,4 @@
-package docs_test
+package rules_test
 
 import (
 	"encoding/json"

@@ -1,4 +1,4 @@
-package docs_test
+package rules_test
 
 import (
 	"crypto/sha256"
@@ -32,7 +32,7 @@ var artifacts = []artifact{
 // The committed interpreters and the library for scripts were built from the sources beside them.
 func TestBuiltFromSources(t *testing.T) {
 	for _, a := range artifacts {
-		if changes := a.changes(t, os.DirFS("..")); changes != nil {
+		if changes := a.changes(t, os.DirFS(root)); changes != nil {
 			t.Errorf("run %s, because these files differ from its last build: %s", a.script, strings.Join(changes, ", "))
 		}
 	}

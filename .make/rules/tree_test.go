@@ -1,6 +1,6 @@
-// Package docs_test checks rules of the repository: the direction of imports, links and paths in the
+// Package rules_test checks rules of the repository: the direction of imports, links and paths in the
 // documents, and the list of dependencies.
-package docs_test
+package rules_test
 
 import (
 	"bytes"
@@ -15,7 +15,7 @@ import (
 	"testing"
 )
 
-const root = ".."
+const root = "../.."
 
 // treeFiles returns the repository's files as slash paths from the root. It leaves out files that git
 // ignores, if git is installed.
@@ -186,7 +186,7 @@ func treePath(text string) string {
 	p := strings.TrimSuffix(strings.TrimPrefix(text, "./"), "...")
 	top, rest, ok := strings.Cut(p, "/")
 	if !ok || strings.ContainsAny(p, " *<>{}$|,;=\"'") ||
-		!slices.Contains([]string{"host", "abi", "plugins", "drivers", "cmd", "docs", ".make", ".ci"}, top) {
+		!slices.Contains([]string{"host", "abi", "plugins", "drivers", "cmd", "docs", ".make", ".ci", ".packaging"}, top) {
 		return ""
 	}
 	if top == "plugins" && !strings.Contains(rest, "/") && !strings.HasPrefix(rest, "examples") {

@@ -1,4 +1,4 @@
-// Package check_test decodes docs/deploy/kubernetes.yaml into the types of Kubernetes' API. It is a
+// Package check_test decodes .packaging/kubernetes.yaml into the types of Kubernetes' API. It is a
 // separate module, so that no other package depends on these types.
 package check_test
 

@@ -1,4 +1,4 @@
-# promtool test rules docs/deploy/alerts_test.yaml
+# promtool test rules .packaging/alerts_test.yaml
 # The series have the labels that a scrape gives them. host/alerts_test.go tries the rules on a real Prometheus.
 rule_files: [alerts.yaml]
 evaluation_interval: 1m

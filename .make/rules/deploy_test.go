@@ -1,4 +1,4 @@
-package docs_test
+package rules_test
 
 import (
 	"os"
@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-const deploy = "docs/deploy/"
+const deploy = ".packaging/"
 
 // systemd accepts the unit. The test replaces the binary's path with one that exists.
 func TestUnit(t *testing.T) {

@@ -1,4 +1,4 @@
-module github.com/guesthand/guesthand/docs/deploy/check
+module github.com/guesthand/guesthand/packaging/check
 
 go 1.26.0
 
