@@ -25,7 +25,7 @@ run: plugins ## build, start the host on its embedded broker with ./config.toml,
 	@.make/run
 
 build: ## build bin/guesthand
-	go build -ldflags '-X main.version=$(VERSION)' -o bin/guesthand ./cmd/guesthand
+	go build -ldflags '-s -w -X main.version=$(VERSION)' -o bin/guesthand ./cmd/guesthand
 
 plugins: build ## build the sample handlers into plugins/
 	@.make/plugins

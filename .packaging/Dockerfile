@@ -1,4 +1,4 @@
-# The host alone in an image: a static binary, certificates, and nothing else, run by an
+# The host alone in an image: a static binary, certificates and licences, run by an
 # ordinary user. Build it from the repository's root:
 #
 #   docker build -f .packaging/Dockerfile --build-arg VERSION=$(git describe --tags --always) -t guesthand .
@@ -19,11 +19,14 @@ RUN go mod download
 COPY . .
 ARG VERSION=""
 RUN CGO_ENABLED=0 go build -trimpath -ldflags "-s -w -X main.version=${VERSION}" -o /out/guesthand ./cmd/guesthand \
- && mkdir /out/data
+ && mkdir /out/data /out/licences \
+ && .make/licences >/out/licences/LICENSES.go-modules \
+ && find LICENSE abi/guest cmd/guesthand/bundle -name "LICENSE*" -not -path "*/node_modules/*" -exec cp --parents -t /out/licences {} +
 
 FROM scratch
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/ca-certificates.crt
 COPY --from=build /out/guesthand /guesthand
+COPY --from=build /out/licences /licences
 # A new volume takes the owner of what it covers.
 COPY --from=build --chown=65532:65532 /out/data /data
 USER 65532:65532

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"debug/buildinfo"
+	"debug/elf"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -9,7 +11,7 @@ import (
 	"testing"
 )
 
-// The programs in the archive and in the Debian package start, find a valid configuration, and have the manual.
+// The programs in the archive and in the Debian package start, find a valid configuration, and have the manual and the licences.
 func TestRelease(t *testing.T) {
 	t.Parallel()
 	if runtime.GOOS != "linux" {
@@ -57,4 +59,49 @@ func TestRelease(t *testing.T) {
 		sh("cd " + manual + ` && grep -q call_depth $(grep -oP '\]\(\K\w+\.toml' README.md) /dev/null`)
 	}
 	sh("grep -q ^ExecStart=/usr/bin/guesthand deb/usr/lib/systemd/system/guesthand.service")
+	archive := filepath.Join(dist, "guesthand-linux-"+runtime.GOARCH)
+	expectStripped(t, filepath.Join(archive, "guesthand"))
+	expectLicences(t, filepath.Join(archive, "guesthand"), archive)
+	expectLicences(t, filepath.Join(dist, "deb/usr/bin/guesthand"), filepath.Join(dist, "deb/usr/share/doc/guesthand"))
+}
+
+func expectStripped(t *testing.T, program string) {
+	t.Helper()
+	f, err := elf.Open(program)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	for _, section := range []string{".symtab", ".debug_info"} {
+		if f.Section(section) != nil {
+			t.Errorf("the program has the section %s, want it stripped", section)
+		}
+	}
+}
+
+// expectLicences checks that a folder has a text for each module that the program says it was built from.
+func expectLicences(t *testing.T, program, folder string) {
+	t.Helper()
+	info, err := buildinfo.ReadFile(program)
+	if err != nil {
+		t.Fatal(err)
+	}
+	text, err := os.ReadFile(filepath.Join(folder, "LICENSES.go-modules"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	wanted := []string{"standard library: LICENSE", ": NOTICE", "Apache License"}
+	for _, module := range info.Deps {
+		wanted = append(wanted, module.Path+"@"+module.Version+": ")
+	}
+	for _, want := range wanted {
+		if !strings.Contains(string(text), want) {
+			t.Errorf("the licences in %s lack %q", folder, want)
+		}
+	}
+	for _, part := range []string{"LICENSES.npm", "LICENSES.python", "LICENSE.quickjs.javascript"} {
+		if _, err := os.Stat(filepath.Join(folder, part)); err != nil {
+			t.Error(err)
+		}
+	}
 }
