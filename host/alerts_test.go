@@ -101,7 +101,7 @@ func startPrometheus(t *testing.T, server, target string) (ask func(query string
 		}
 	}
 	dir := t.TempDir()
-	rules, err := os.ReadFile(filepath.Join(hosttest.Root(), "docs", "deploy", "alerts.yaml"))
+	rules, err := os.ReadFile(filepath.Join(hosttest.Root(), ".packaging", "alerts.yaml"))
 	check(err)
 	check(os.WriteFile(filepath.Join(dir, "alerts.yaml"), regexp.MustCompile(`(?m)^ +for: .*\n`).ReplaceAll(rules, nil), 0o600))
 	check(os.WriteFile(filepath.Join(dir, "prometheus.yml"), fmt.Appendf(nil, `

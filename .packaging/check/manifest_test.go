@@ -135,7 +135,7 @@ func TestConfiguration(t *testing.T) {
 		t.Fatal(err)
 	}
 	c := exec.CommandContext(t.Context(), "go", "run", "./cmd/guesthand", "check", "-c", file)
-	c.Dir, c.Env = "../../..", append(os.Environ(), "GUESTHAND_TOKEN=sesame", "CGO_ENABLED=0")
+	c.Dir, c.Env = "../..", append(os.Environ(), "GUESTHAND_TOKEN=sesame", "CGO_ENABLED=0")
 	if out, err := c.CombinedOutput(); err != nil {
 		t.Errorf("guesthand check: %v\n%s", err, out)
 	}
