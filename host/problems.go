@@ -19,16 +19,18 @@ type (
 
 // The kinds of problems.
 const (
-	NoHost     = problems.NoHost     // no host runs on the data directory
-	HostAway   = problems.HostAway   // another host does not answer
-	BrokerAway = problems.BrokerAway // a broker does not answer
-	Database   = problems.Database   // a database of handlers does not answer, is slow, or lacks what they need
-	Stuck      = problems.Stuck      // a broker answers, but messages do not get on
-	Broken     = problems.Broken     // the newest module of a job cannot be used
-	NoHandler  = problems.NoHandler  // messages wait for a job that has no handler
-	Failing    = problems.Failing    // all recent runs of a job failed, and their messages wait for a retry
-	DeadLetter = problems.DeadLetter // dead letters with one cause
-	Paused     = problems.Paused     // a person paused a queue or job, without an end
+	NoHost      = problems.NoHost      // no host runs on the data directory
+	HostAway    = problems.HostAway    // another host does not answer
+	BrokerAway  = problems.BrokerAway  // a broker does not answer
+	Database    = problems.Database    // a database of handlers does not answer, is slow, or lacks what they need
+	Stuck       = problems.Stuck       // a broker answers, but messages do not get on
+	Broken      = problems.Broken      // the newest module of a job cannot be used
+	NoHandler   = problems.NoHandler   // messages wait for a job that has no handler
+	Failing     = problems.Failing     // all recent runs of a job failed, and their messages wait for a retry
+	Interrupted = problems.Interrupted // messages start again and again, because their runs are cut off
+	Refused     = problems.Refused     // runs succeed although the host has refused a part of their work
+	DeadLetter  = problems.DeadLetter  // dead letters with one cause
+	Paused      = problems.Paused      // a person paused a queue or job, without an end
 )
 
 // Problems implements Service.

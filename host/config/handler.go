@@ -36,7 +36,7 @@ const secretsAtStart = "secrets_at_start"
 func defaultHandler() Handler {
 	return Handler{Timeout: 30 * time.Second, Memory: 64 << 20, Instances: "fresh", Recycle: 10000,
 		Payload: 8 << 20, Result: 1 << 20, Error: 16 << 10, Log: 256 << 10, CallDepth: 10000,
-		SendMax: 100, SendTotal: maxSendTotal, SendBytes: 8 << 20,
+		SendMax: 10_000, SendTotal: maxSendTotal, SendBytes: 16 << 20,
 		StartTimeout: 10 * time.Second, CompileMemory: 2 << 30, CompileTime: 2 * time.Minute, Optimize: true}
 }
 
@@ -72,7 +72,7 @@ func handlerFields(h *Handler) fields {
 		"record":         recording(&h.Record),
 		"durable":        durability(&h.Durable),
 		"send":           list(&h.Send, "default", must(validQueue, "is not a queue name; "+queueNameRule)),
-		"send_max":       integer(&h.SendMax, 1, 10000),
+		"send_max":       integer(&h.SendMax, 1, 100_000),
 		"send_total":     integer(&h.SendTotal, 0, maxSendTotal),
 		"send_bytes":     size(&h.SendBytes, 1, maxBytes),
 	}

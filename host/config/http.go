@@ -80,7 +80,7 @@ func (h HTTP) Pool() *x509.CertPool {
 
 // DefaultHTTP returns the defaults of an http table. They allow no server.
 func DefaultHTTP() HTTP {
-	return HTTP{Request: 8 << 20, Response: 8 << 20, Calls: 100, Connections: maxConcurrency,
+	return HTTP{Request: 8 << 20, Response: 8 << 20, Calls: 10_000, Connections: maxConcurrency,
 		Upload: 16 << 30, Download: 16 << 30}
 }
 
@@ -100,7 +100,7 @@ func httpGrants(p **HTTP) setter {
 			"request":       size(&h.Request, 1, maxBytes),
 			"response":      size(&h.Response, 1, maxBytes),
 			"stream":        size(&h.Download, 1, 1<<40),
-			"calls":         integer(&h.Calls, 1, 10000),
+			"calls":         integer(&h.Calls, 1, 1_000_000),
 			"connections":   integer(&h.Connections, 1, maxConcurrency),
 			"timeout":       optional(&h.Timeout, duration(&h.Timeout)),
 		})

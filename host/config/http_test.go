@@ -80,7 +80,7 @@ func TestHTTP(t *testing.T) {
 		t.Errorf("%+v", h)
 	}
 	h = handler(t, parseHTTP(t, `{ allow = ["a.example"] }`), "a", nil).HTTP
-	if h.Request != 8<<20 || h.Response != 8<<20 || h.Calls != 100 || h.Connections != 10000 || h.Timeout != 0 || h.Pool() != nil {
+	if h.Request != 8<<20 || h.Response != 8<<20 || h.Calls != 10_000 || h.Connections != 10000 || h.Timeout != 0 || h.Pool() != nil {
 		t.Errorf("defaults %+v", h)
 	}
 	if other := handler(t, c, "other", nil); other.HTTP != nil {

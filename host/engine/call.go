@@ -15,6 +15,7 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/engine/internal/gorandom"
 	"github.com/guesthand/guesthand/host/engine/internal/guestlog"
+	"github.com/guesthand/guesthand/host/internal/capability"
 	"github.com/guesthand/guesthand/host/internal/tape"
 )
 
@@ -70,6 +71,9 @@ type run struct {
 
 	ended bool // the host decided how the run ends; end says how
 	end   abi.End
+
+	strict bool               // the guest has called "run_strict"
+	worst  capability.Refusal // the first of the most severe class
 
 	stdin     int      // how much of the payload the guest read from stdin
 	environ   []string // made when the guest asks

@@ -74,7 +74,7 @@ func (c *Call) admit(k *capability.Kind, op *capability.Op, call capability.Call
 		c.run.toldToStop = false
 	}
 	if most := cmp.Or(k.MaxOpen, abi.MaxOpenRequests); open && c.openLike(k) >= most {
-		x.Err = fmt.Errorf("%w: a run can have %d requests at once; wait for one first", capability.ErrTooLarge, most)
+		x.Err = fmt.Errorf("%w: a run can have %d requests at once; wait for one first", errTooManyOpen, most)
 	} else if x.Err = x.session.Admit(&x.Exchange.Exchange); errors.Is(x.Err, capability.ErrNotGranted) && c.standsIn(k, op) {
 		x.Err = nil
 	}
@@ -237,6 +237,9 @@ func (c *Call) tell(x *exchange) {
 	if x.Err != nil {
 		if answer, why := x.Kind.Explain(x.Err); why != "" {
 			c.run.refusal = refusal{answer, why}
+		}
+		if !errors.Is(x.Err, errTooManyOpen) {
+			c.refused(x.Kind.RefusalOf(x.Err, c.grant(x.Kind) != nil))
 		}
 	}
 	x.session.Answered(&x.Exchange.Exchange)

@@ -115,8 +115,16 @@ func callStart(c *Call, mod api.Module, stack []uint64) {
 	name := c.slice(mod, "call_start", stack[0], stack[1])
 	target := c.slice(mod, "call_start", stack[2], stack[3])
 	body := c.slice(mod, "call_start", stack[4], stack[5])
-	if string(name) == "compute" {
+	switch string(name) {
+	case "compute":
 		result(stack, c.compute(target, body))
+		return
+	case "run_strict":
+		c.run.strict = !c.run.starting
+		result(stack, noticeID)
+		return
+	case "run_refused":
+		result(stack, c.guestRefused(target, body))
 		return
 	}
 	if len(name) == 0 || len(name)+len(target) > capability.MaxHead {
@@ -144,6 +152,10 @@ func callWait(c *Call, mod api.Module, stack []uint64) {
 	id, dst := uint32(stack[0]), c.slice(mod, "call_wait", stack[1], stack[2])
 	if id == computeID && c.run.computing != nil {
 		result(stack, c.run.computing.fill(dst))
+		return
+	}
+	if id == noticeID {
+		result(stack, 0)
 		return
 	}
 	if x := c.openCall(id); x != nil && x.Op.Name != "" { // others have answers of their own form

@@ -26,11 +26,11 @@ type Config struct {
 	Hidden    map[string]string // further secrets, which the guest is not given but may meet in an answer
 	Function  string            // the entry function of an Extism plug-in; "": the only one it exports
 	Send      []string          // queues that message_send may name
-	Sends     int               // messages per run, 100
-	SendBytes int               // bytes of heads and bodies per run, 8 MiB
+	Sends     int               // messages per run, 10000
+	SendBytes int               // bytes of heads and bodies per run, 16 MiB
 	KVBytes   int64             // size limit of the bucket, keys and values; 0: only the bucket knows it
 	HTTP      HTTP              // makes the handler's requests; nil: HTTP is not granted
-	HTTPCalls int               // requests per run, 100
+	HTTPCalls int               // requests per run, 10000
 	Origin    *Origin           // needed for runs with a tape; nil: the real time and new random numbers
 	Reads     []string          // URLs whose requests change nothing, whatever their method; for durable runs
 	Durable   bool              // the handler is; only a replay needs to be told
@@ -64,9 +64,9 @@ func (c Config) withDefaults() Config {
 	setDefault(&c.Log, 256<<10)
 	setDefault(&c.CallDepth, 10000)
 	setDefault(&c.Recycle, 10000)
-	setDefault(&c.Sends, 100)
-	setDefault(&c.SendBytes, 8<<20)
-	setDefault(&c.HTTPCalls, 100)
+	setDefault(&c.Sends, 10000)
+	setDefault(&c.SendBytes, 16<<20)
+	setDefault(&c.HTTPCalls, 10000)
 	return c
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/guesthand/guesthand/host/engine/internal/crash"
 	"github.com/guesthand/guesthand/host/engine/internal/guestlog"
 	"github.com/guesthand/guesthand/host/engine/rewrite"
+	"github.com/guesthand/guesthand/host/internal/health"
 	"github.com/guesthand/guesthand/host/internal/secrets"
 	"github.com/guesthand/guesthand/host/internal/tape"
 	"github.com/guesthand/guesthand/host/logkey"
@@ -56,6 +57,7 @@ type Module struct {
 	starts       chan struct{}     // holds a value for each run that starts an instance
 	firstInLine  chan struct{}     // holds a value while a run waits for memory; the others wait for that run
 	started      sync.Map          // see capability.Run.Started
+	troubles     health.Troubles
 	envWarning   sync.Once
 	imageWarning sync.Once
 }

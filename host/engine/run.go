@@ -11,6 +11,8 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/engine/internal/check"
+	"github.com/guesthand/guesthand/host/internal/capability"
+	"github.com/guesthand/guesthand/host/internal/health"
 	"github.com/guesthand/guesthand/host/internal/tape"
 	"github.com/guesthand/guesthand/host/logkey"
 )
@@ -36,6 +38,9 @@ func (m *Module) Run(c *Call) (r Result) {
 		}
 		m.leave(inst, keep)
 	}()
+	if n := c.Tally.Interruptions + c.Tally.Stalls; n >= health.OftenCutOff && c.startsAgain() {
+		defer m.troubles.StartsAgain(c.ID, n)()
+	}
 	c.run.tape = m.newTape(c)
 	inst = m.topUp(inst)
 	if inst == nil {
@@ -55,6 +60,9 @@ func (m *Module) Run(c *Call) (r Result) {
 		if len(c.run.sessions) > 0 {
 			c.endSessions(inst, &r.End)
 			r.Starved = r.Starved || c.Seat != nil && r.End.Cause == abi.Interrupted && r.End.Text != stopText(abi.Interrupted)
+		}
+		if c.run.worst.Class != 0 {
+			c.judgeRefusal(&r.End)
 		}
 		keep = r.End.Cause == abi.Returned && inst.reusable(r.Memory)
 	}
@@ -77,6 +85,9 @@ func (m *Module) Run(c *Call) (r Result) {
 	r.Duration = time.Since(now)
 	return r
 }
+
+// startsAgain reports whether a live run has nothing of the work of earlier ones.
+func (c *Call) startsAgain() bool { return c.Replay == nil && c.Journal == nil && len(c.State) == 0 }
 
 // ready returns an instance for a run that found no idle one. It waits until there is memory for a new one. While it
 // waits, it may get an instance that another run no longer needs. If it returns no instance, the end says why.
@@ -173,7 +184,10 @@ func (m *Module) call(c *Call, inst *instance, end *abi.End) {
 	default:
 		*end = c.outcome(abi.DecodeNative(int64(inst.stack[0])))
 	}
-	if inst.memory.starved && end.Outcome.Kind != abi.Success &&
+	if inst.memory.refused && end.Outcome.Kind == abi.Success {
+		c.refused(capability.Refusal{Class: capability.OverLimit, Why: m.memoryText()})
+	}
+	if inst.memory.starved && (end.Outcome.Kind != abi.Success || c.run.strict) &&
 		end.Cause != abi.LeaseLost && end.Cause != abi.Cancelled {
 		*end = abi.End{Cause: abi.Interrupted, Text: m.engine.budget.Text()}
 	}

@@ -28,6 +28,8 @@ func (r *runner) Starting() bool                    { return r.run.starting }
 func (r *runner) Charge(bytes int)                  { r.call().charge(bytes) }
 func (r *runner) Release(x *capability.Exchange)    { r.call().release(x) }
 
+func (r *runner) Refused(refusal capability.Refusal) { r.call().refused(refusal) }
+
 func (r *runner) Debugs() bool {
 	return r.call().logger().Enabled(context.Background(), slog.LevelDebug)
 }

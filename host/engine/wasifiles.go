@@ -6,6 +6,7 @@ import (
 	"github.com/tetratelabs/wazero/api"
 
 	"github.com/guesthand/guesthand/host/engine/internal/tmpfs"
+	"github.com/guesthand/guesthand/host/internal/capability"
 )
 
 // files is the /tmp of an instance.
@@ -30,9 +31,15 @@ func (f *files) end() bool {
 // filesOwner is a Call as a tmpfs.Owner.
 type filesOwner Call
 
-func (o *filesOwner) Hold(total uint64) bool     { return o.run.files.memory.holdFiles(total) }
-func (o *filesOwner) Refused(answer, why string) { o.run.refusal = refusal{answer, why} }
-func (o *filesOwner) Now() int64                 { return (*Call)(o).walltime() }
+func (o *filesOwner) Hold(total uint64) bool { return o.run.files.memory.holdFiles(total) }
+func (o *filesOwner) Now() int64             { return (*Call)(o).walltime() }
+
+func (o *filesOwner) Refused(answer, why string) {
+	o.run.refusal = refusal{answer, why}
+	if answer == tmpfs.NoSpace {
+		(*Call)(o).refused(capability.Refusal{Class: capability.OverLimit, Why: why})
+	}
+}
 
 // wasiWithFiles returns the host's functions of WASI. Calls with the descriptor of a file go to tmpfs.
 func wasiWithFiles() []hostFunc {

@@ -25,6 +25,8 @@ type Kind struct {
 	Prepare func(drivers.Settings) (key string, err error)
 	// NotDurable says why a durable handler cannot have the capability, and what to do instead. It is "" if one can.
 	NotDurable string
+	// ListsAddresses is true if a grant lists servers. ErrNotGranted then refuses an address, if the handler has the Key.
+	ListsAddresses bool
 	// MaxOpen is how many of its calls a run can have open. If it is 0, they count among abi.MaxOpenRequests.
 	MaxOpen int
 

@@ -26,6 +26,8 @@ type Run interface {
 	Resume()
 	// End ends the run. After an interruption the message waits a while before its next one.
 	End(abi.End)
+	// Refused notes a refusal that the guest gets inside an answer. The errors of Admit and Do count without it.
+	Refused(Refusal)
 	// Kept returns a place that lasts as long as the guest's memory, or nil if that serves only this message.
 	Kept(k *Kind) *any
 	// Started returns a place for what the module has done while it started. All its instances share that.

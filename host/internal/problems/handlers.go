@@ -16,8 +16,8 @@ const (
 	failingFor  = 15 * time.Minute
 )
 
-// OfHandlers lists jobs that are failing, modules that cannot be used, and jobs whose messages wait for a module.
-// refused returns when the newest module of a job was refused.
+// OfHandlers lists jobs that are failing or in trouble, modules that cannot be used, and jobs whose messages wait for a
+// module. refused returns when the newest module of a job was refused.
 func OfHandlers(wk *worker.Worker, refused func(job string) time.Time) (all []Problem) {
 	waiting := unhandled(wk)
 	for _, s := range wk.Plugins.Status() {
@@ -28,6 +28,7 @@ func OfHandlers(wk *worker.Worker, refused func(job string) time.Time) (all []Pr
 			p.Count = f.Retried
 			all = append(all, p)
 		}
+		all = append(all, troubles(wk, s.Job)...)
 		w := waiting[s.Job]
 		delete(waiting, s.Job) // it has a module, which may still be loading
 		if s.Error == "" {
@@ -45,6 +46,27 @@ func OfHandlers(wk *worker.Worker, refused func(job string) time.Time) (all []Pr
 	}
 	for _, p := range waiting {
 		all = append(all, *p)
+	}
+	return all
+}
+
+// troubles lists what is wrong with the runs of a job's current version, although they do not fail.
+func troubles(wk *worker.Worker, job string) (all []Problem) {
+	plugin, _ := wk.Plugins.Acquire(job)
+	if plugin == nil {
+		return nil
+	}
+	defer plugin.Release()
+	for _, t := range plugin.Module().Troubles() {
+		kind := Refused
+		if t.CutOff {
+			kind = Interrupted
+		}
+		p := New(kind, "", job, t.What, t.First) // the same problem, whatever the latest cause is
+		p.Text += ": " + t.Cause
+		p.Count = t.Count
+		p.Last = t.Last
+		all = append(all, p)
 	}
 	return all
 }

@@ -16,16 +16,18 @@ type ProblemKind string
 
 // The kinds of problems.
 const (
-	NoHost     ProblemKind = "no-host"    // no host runs on the data directory
-	HostAway   ProblemKind = "host"       // another host does not answer
-	BrokerAway ProblemKind = "broker"     // a broker does not answer
-	Database   ProblemKind = "database"   // a database of handlers does not answer, is slow, or lacks what they need
-	Stuck      ProblemKind = "stuck"      // a broker answers, but messages do not get on
-	Broken     ProblemKind = "handler"    // the newest module of a job cannot be used
-	NoHandler  ProblemKind = "no-handler" // messages wait for a job that has no handler
-	Failing    ProblemKind = "failing"    // all recent runs of a job failed, and their messages wait for a retry
-	DeadLetter ProblemKind = "dead"       // dead letters with one cause
-	Paused     ProblemKind = "paused"     // a person paused a queue or job, without an end
+	NoHost      ProblemKind = "no-host"     // no host runs on the data directory
+	HostAway    ProblemKind = "host"        // another host does not answer
+	BrokerAway  ProblemKind = "broker"      // a broker does not answer
+	Database    ProblemKind = "database"    // a database of handlers does not answer, is slow, or lacks what they need
+	Stuck       ProblemKind = "stuck"       // a broker answers, but messages do not get on
+	Broken      ProblemKind = "handler"     // the newest module of a job cannot be used
+	NoHandler   ProblemKind = "no-handler"  // messages wait for a job that has no handler
+	Failing     ProblemKind = "failing"     // all recent runs of a job failed, and their messages wait for a retry
+	Interrupted ProblemKind = "interrupted" // messages start again and again, because their runs are cut off
+	Refused     ProblemKind = "refused"     // runs succeed although the host has refused a part of their work
+	DeadLetter  ProblemKind = "dead"        // dead letters with one cause
+	Paused      ProblemKind = "paused"      // a person paused a queue or job, without an end
 )
 
 // Problem is something that a person should look at. Count is how many messages or runs it concerns, and First is
@@ -67,7 +69,8 @@ func ByUrgency(all []Problem) []Problem {
 		}
 	}
 	// What stops messages now comes before dead letters, which may have a thousand causes.
-	order := []ProblemKind{NoHost, BrokerAway, HostAway, Database, Stuck, Broken, Failing, NoHandler, DeadLetter, Paused}
+	order := []ProblemKind{NoHost, BrokerAway, HostAway, Database, Stuck, Broken, Failing, NoHandler, Interrupted, Refused,
+		DeadLetter, Paused}
 	slices.SortFunc(list, func(a, b Problem) int {
 		return cmp.Or(slices.Index(order, a.Kind)-slices.Index(order, b.Kind), b.Count-a.Count, strings.Compare(a.ID, b.ID))
 	})

@@ -151,8 +151,11 @@ func (f *FS) shrink(by uint64) {
 	f.owner.Hold(f.size) // less always fits
 }
 
+// NoSpace is the answer that Owner.Refused gets at a limit. Languages differ in the case of its first letter.
+const NoSpace = "o space left"
+
 func (f *FS) full(why string) Errno {
-	f.owner.Refused("o space left", why)
+	f.owner.Refused(NoSpace, why)
 	return errNospc
 }
 

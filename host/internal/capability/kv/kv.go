@@ -24,7 +24,7 @@ var Kind = &capability.Kind{
 		{Err: drivers.ErrQuota, Code: abi.ErrTooLarge, Why: overLimit},
 		{Err: drivers.ErrTooLarge, Code: abi.ErrTooLarge, Why: overLimit},
 		{Err: drivers.ErrInvalid, Code: abi.ErrMalformed},
-		{Err: drivers.ErrUnsupported, Code: abi.ErrNotGranted}, // the host found no broker that keeps values
+		{Err: drivers.ErrUnsupported, Code: abi.ErrNotGranted, Why: "kv needs a broker that keeps values"},
 	},
 	Imports: []capability.Import{
 		{Name: get.Name, Params: 4, Func: capability.Method((*session).get)},

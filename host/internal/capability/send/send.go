@@ -22,7 +22,7 @@ import (
 var Kind = &capability.Kind{
 	Name: "send", Key: "send", Ops: []*capability.Op{op}, Begin: begin, Words: capability.OfSDK("send"),
 	Errors: []capability.Error{
-		{Err: drivers.ErrTooLarge, Code: abi.ErrTooLarge},
+		{Err: drivers.ErrTooLarge, Code: abi.ErrTooLarge, Why: "a sent payload is over the limit of its queue's broker"},
 		{Err: drivers.ErrInvalid, Code: abi.ErrMalformed},
 		{Err: drivers.ErrUnsupported, Code: abi.ErrMalformed},
 	},

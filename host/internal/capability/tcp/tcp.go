@@ -19,7 +19,7 @@ const maxConnections = 100
 
 // Kind describes the capability.
 var Kind = &capability.Kind{
-	Name: "tcp", Key: "tcp", Begin: begin, Prepare: prepare, Errors: knownErrors,
+	Name: "tcp", Key: "tcp", Begin: begin, Prepare: prepare, Errors: knownErrors, ListsAddresses: true,
 	Ops:   []*capability.Op{connectOp, tlsOp, readOp, writeOp, shutdownOp, closeOp, allowedOp, errorOp},
 	Words: `\b(import|from) +(smtplib|pymysql)\b|\b(Redis|createTransport)\(|\brediss?://`,
 	Settings: []drivers.Setting{

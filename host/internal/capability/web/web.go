@@ -22,7 +22,7 @@ import (
 
 // Kind describes the capability.
 var Kind = &capability.Kind{
-	Name: "http", Key: "http", Imports: imports, Begin: begin,
+	Name: "http", Key: "http", Imports: imports, Begin: begin, ListsAddresses: true,
 	Ops:       []*capability.Op{request, readPiece, readRest, beginUpload, writePiece, closeBody},
 	Passwords: []string{"access_token", "refresh_token", "id_token"}, // as OAuth servers return them
 	Words:     `\bfetch(_async)?\b|(?m)^\s*(import|from) +(urllib\.request|http\.client|requests|httpx)\b`,
