@@ -91,6 +91,10 @@ type Result struct {
 	StateWritten bool
 	// Sends are the messages to send if the run succeeded, in the order of the calls.
 	Sends []Send
+	// KeepState reports that State stands even if the run did not come to its own end, as other workers store it at once.
+	KeepState bool
+	// KeepSends reports that the guest has returned, and wants Sends to leave whatever its outcome is.
+	KeepSends bool
 	// ToldToStop reports that the guest asked for its remaining time, learned that the host is stopping, and
 	// made no request and sent no message after that.
 	ToldToStop bool

@@ -123,6 +123,10 @@ func callStart(c *Call, mod api.Module, stack []uint64) {
 		c.run.strict = !c.run.starting
 		result(stack, noticeID)
 		return
+	case "run_keep_sends":
+		c.run.keepSends = !c.run.starting
+		result(stack, noticeID)
+		return
 	case "run_refused":
 		result(stack, c.guestRefused(target, body))
 		return

@@ -170,6 +170,13 @@ func (c *Call) startAttribute(name string) (value string, ok bool) {
 			value = nameList(c.run.m.secretVariables())
 		}
 		return value, true
+	case "start.instances":
+		if c.run.m.reuse {
+			return string(Reuse), true
+		}
+		return string(Fresh), true
+	case "start.memory":
+		return strconv.FormatUint(c.run.m.cfg.Memory, 10), true
 	case "start.seed":
 		var b [16]byte
 		io.ReadFull(c.run.tape.Random(), b[:]) //nolint:errcheck // neither source fails
@@ -216,6 +223,11 @@ func (c *Call) numberAttribute(name []byte) (int64, bool) {
 		return int64(c.Tally.Interruptions), true
 	case "max_attempts":
 		return int64(c.MaxAttempts), true
+	case "durable":
+		if c.run.tape.Durable() {
+			return 1, true
+		}
+		return 0, true
 	case "enqueued_at":
 		return unixMilli(c.EnqueuedAt), true
 	case "deadline":
@@ -251,12 +263,11 @@ func resultWrite(c *Call, mod api.Module, stack []uint64) {
 }
 
 func errorWrite(c *Call, mod api.Module, stack []uint64) {
-	if refusedWhileStarting(c, stack) {
-		return
-	}
 	c.charge(c.run.m.cfg.ErrorText)
 	c.run.errorText = c.shown(c.slice(mod, "error_write", stack[0], stack[1]), c.run.m.cfg.ErrorText)
-	result(stack, 0)
+	if !refusedWhileStarting(c, stack) { // the text still explains a start that fails
+		result(stack, 0)
+	}
 }
 
 // cutText returns guest text as valid UTF-8 of at most limit bytes, without cutting a character.

@@ -14,7 +14,7 @@ import (
 // A guest can catch the error of a refusal, and then report a success without its work. So the host keeps each run's
 // most severe refusal, and compares it with the outcome.
 
-// noticeID is the id of every call of "run_strict" and "run_refused". Like computeID, no journal contains it.
+// noticeID is the id of every call whose name begins with "run_". Like computeID, no journal contains it.
 const noticeID = 2
 
 // maxRefusal is how much of a refusal's text is kept, in bytes.
@@ -55,8 +55,8 @@ func (c *Call) guestRefused(target, why []byte) int32 {
 
 // judgeRefusal overrules or reports the outcome of a run that has had a refusal.
 func (c *Call) judgeRefusal(end *abi.End) {
-	if t := c.run.tape; end.Cause != abi.Returned || (t != nil && (t.Asleep || t.Difference != nil)) {
-		return // the outcome is not the guest's
+	if !c.guestReturned(end) {
+		return
 	}
 	kind, why := end.Outcome.Kind, c.run.worst.Why
 	if !c.mayNotSucceed() {
@@ -73,6 +73,12 @@ func (c *Call) judgeRefusal(end *abi.End) {
 	if kind != abi.Reject && (kind != abi.Retry || !c.retryMayHelp()) {
 		end.Outcome = abi.Outcome{Kind: abi.Permanent, Code: abi.CodePermanent}
 	}
+}
+
+// guestReturned reports whether an end has the guest's own outcome, and not one that its tape has chosen.
+func (c *Call) guestReturned(end *abi.End) bool {
+	t := c.run.tape
+	return end.Cause == abi.Returned && (t == nil || (!t.Asleep && t.Difference == nil))
 }
 
 func (c *Call) mayNotSucceed() bool {

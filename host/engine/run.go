@@ -76,6 +76,8 @@ func (m *Module) Run(c *Call) (r Result) {
 		r.Difference, r.Asleep, r.Awaits = t.Difference, t.Asleep, t.Awaits
 		r.Starved = r.Starved || t.NoJournal && r.End.Cause == abi.Interrupted
 	}
+	r.KeepState = c.run.strict && r.StateWritten && c.Journal == nil
+	r.KeepSends = c.run.keepSends && !c.run.ended && c.guestReturned(&r.End) && !c.mayNotSucceed()
 	if r.End.Cause != abi.Returned || r.End.Outcome.Kind != abi.Success {
 		r.Log = c.run.log.Story(c.run.trapStack)
 		m.scrubTexts(&r)
@@ -137,6 +139,7 @@ func (m *Module) create(c *Call, s *snapshot) (*instance, abi.End) {
 // call runs the message on a started instance and sets how it ended.
 func (m *Module) call(c *Call, inst *instance, end *abi.End) {
 	c.run.starting = false
+	c.run.errorText = ""
 	c.run.environ = nil // that of the start may lack the secrets
 	inst.memory.refused, inst.memory.starved, inst.memory.engine = false, false, m.engine
 	c.run.instance = inst
