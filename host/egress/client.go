@@ -92,7 +92,7 @@ func (c *Client) do(ctx context.Context, r Request) (*Response, error) {
 
 // exchange sends a request, and reads the response as far as r asks for it.
 func (c *Client) exchange(req *http.Request, r *Request) (*Response, error) {
-	decodes := r.Style.negotiate(req.Header)
+	decodes := r.Style.negotiate(req)
 	res, location, err := c.send(req, r)
 	if err != nil {
 		return nil, err

@@ -3,18 +3,20 @@ package egress
 import (
 	"bufio"
 	"compress/flate"
-	"compress/gzip"
 	"compress/zlib"
 	"fmt"
 	"io"
 	"net/http"
 	"slices"
 	"strings"
+
+	"github.com/guesthand/guesthand/host/internal/gunzip"
 )
 
 // negotiate sets a request's Accept-Encoding. It reports whether the response is for decode.
-func (s Style) negotiate(h http.Header) (decodes bool) {
+func (s Style) negotiate(req *http.Request) (decodes bool) {
 	const name = "Accept-Encoding"
+	h := req.Header
 	asked := h.Get(name)
 	switch {
 	case s == Raw && asked == "": // otherwise net/http asks for gzip
@@ -22,6 +24,10 @@ func (s Style) negotiate(h http.Header) (decodes bool) {
 	case s == Web && !strings.EqualFold(asked, "identity"):
 		if strings.Contains(asked, "br") || strings.Contains(asked, "zstd") || strings.Contains(asked, "*") {
 			h.Set(name, "gzip, deflate")
+		}
+		if asked == "" && h.Get("Range") == "" && req.Method != http.MethodHead {
+			req.Header = h.Clone()       // records keep the guest's map
+			req.Header.Set(name, "gzip") // net/http would ask the same, but then decode by its own, stricter rules
 		}
 		return true
 	}
@@ -79,7 +85,7 @@ func (d *decoder) open() (io.Reader, error) {
 	case err != nil:
 		return nil, err
 	case d.coding != "deflate":
-		return gzip.NewReader(packed)
+		return gunzip.NewReader(packed), nil
 	case first[0]&0x0f == 8: // zlib's header, which some servers leave out
 		return zlib.NewReader(packed)
 	}

@@ -100,3 +100,24 @@ func TestDecodingLikeABrowser(t *testing.T) {
 		}
 	}
 }
+
+func TestGzipWithPaddingAndALongComment(t *testing.T) {
+	s := newSite(t, false, func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Encoding", "gzip")
+		packer := gzip.NewWriter(w)
+		packer.Comment = strings.Repeat("x", 600)
+		io.WriteString(packer, "text")
+		packer.Close()
+		w.Write(make([]byte, 20))
+	}, nil)
+	for _, header := range []http.Header{{}, {"Accept-Encoding": {"gzip"}}} {
+		stated := header.Get("Accept-Encoding")
+		r, err := s.client.Do(t.Context(), egress.Request{Method: "GET", URL: s.URL, Style: egress.Web, Header: header})
+		if err != nil || string(r.Body) != "text" {
+			t.Errorf("Do() with %v = %+v, %v; want the text", header, r, err)
+		}
+		if header.Get("Accept-Encoding") != stated { // records keep this map
+			t.Errorf("the guest's header became %v", header)
+		}
+	}
+}

@@ -13,7 +13,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
+
+	"github.com/guesthand/guesthand/host/engine/internal/space"
 )
 
 const (
@@ -34,8 +35,9 @@ type Run interface {
 type Worker struct {
 	run       Run
 	limit     int
-	used      int      // by the latest call
-	borrowed  *scratch // has the latest answer, or is nil
+	used      int         // by the latest call
+	borrowed  *scratch    // has the latest answer, or is nil
+	large     space.Space // has it if it is larger than a scratch
 	inflaters map[int]*inflater
 	// A guest often uses one key many times, and checking an RSA key is costly.
 	lastDER string
@@ -91,9 +93,9 @@ var functions = map[string]function{
 }
 
 // Do answers a request: the name of a function and its arguments, with one space before each. It keeps neither slice.
-// The answer is valid until Release or the next Do. An error is meant for the handler's author.
+// The answer is valid until Release, Close or the next Do. An error is meant for the handler's author.
 func (w *Worker) Do(request, body []byte) ([]byte, error) {
-	w.used = 0
+	w.forget()
 	w.run.Yield()
 	if len(request) > maxRequest {
 		return nil, fmt.Errorf("keys, salts and additional data can have %d KiB together", maxRequest/2>>10)
@@ -139,11 +141,7 @@ func (w *Worker) parse(kind byte, word string) (a arg, err error) {
 
 // Release says that the latest answer is no longer needed.
 func (w *Worker) Release() {
-	if w.borrowed != nil {
-		scratches.Put(w.borrowed)
-		w.borrowed = nil
-	}
-	w.used = 0
+	w.forget()
 	w.run.Hold(len(w.inflaters) * inflaterSize)
 }
 
@@ -153,34 +151,7 @@ func (w *Worker) Close() {
 		f.stop()
 	}
 	w.inflaters = nil
-}
-
-// reserve comes before each allocation whose size the guest decides.
-func (w *Worker) reserve(size int) error {
-	total := w.used + size + len(w.inflaters)*inflaterSize
-	if total > w.limit {
-		return fmt.Errorf("the result needs more than the handler's memory of %d MiB", w.limit>>20)
-	}
-	w.used += size
-	w.run.Hold(total)
-	return nil
-}
-
-// scratch is used again, because clearing and collecting a buffer costs as much as encrypting it.
-type scratch [2 << 20]byte
-
-var scratches = sync.Pool{New: func() any { return new(scratch) }}
-
-// room returns an empty slice for the answer. Its capacity may hold bytes of another run.
-func (w *Worker) room(size int) ([]byte, error) {
-	if err := w.reserve(size); err != nil {
-		return nil, err
-	}
-	if size < len(scratch{})/8 || size > len(scratch{}) {
-		return make([]byte, 0, size), nil
-	}
-	w.borrowed = scratches.Get().(*scratch)
-	return w.borrowed[:0:size], nil
+	w.forget()
 }
 
 // pieces splits data, and checks the deadline between the pieces.
@@ -195,24 +166,6 @@ func (w *Worker) pieces(data []byte) iter.Seq[[]byte] {
 			}
 		}
 	}
-}
-
-// output collects an answer whose size is not known beforehand.
-type output struct {
-	w     *Worker
-	bytes []byte
-}
-
-func (o *output) Write(p []byte) (int, error) {
-	if len(p) > cap(o.bytes)-len(o.bytes) {
-		more := max(len(p), min(cap(o.bytes), (o.w.limit-o.w.used)/2))
-		if err := o.w.reserve(more); err != nil {
-			return 0, err
-		}
-		o.bytes = append(make([]byte, 0, cap(o.bytes)+more), o.bytes...)
-	}
-	o.bytes = append(o.bytes, p...)
-	return len(p), nil
 }
 
 func lacks(kind, name string) error {

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"math/big"
 	"math/rand/v2"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -162,6 +163,32 @@ func TestOddArguments(t *testing.T) {
 			if err == nil && len(answer) > run.held+1024 {
 				t.Errorf("%s: %d bytes that nothing has counted", request, len(answer))
 			}
+		}
+	}
+}
+
+// Garbage on the heap is in no run's account, so it would take the host over its memory.
+func TestLargeAnswersLeaveNoGarbage(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("a space is on the heap")
+	}
+	w, run := worker(t, 64<<20)
+	text := bytes.Repeat([]byte("0123456789"), 2<<20)
+	packed := must(t, w, "deflate 1 15 1 ", text)
+	must(t, w, "inflate_open 0 raw ", nil)
+	for request, body := range map[string][]byte{"inflate 0 last 99999999": packed, "decode latin1": text} {
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		got, err := w.Do([]byte(request), body)
+		runtime.ReadMemStats(&after)
+		if err != nil || !bytes.Equal(got, text) || run.held < len(text) {
+			t.Errorf("%s: %d bytes, %d held, %v; want the text of %d", request, len(got), run.held, err, len(text))
+		}
+		if heap := after.TotalAlloc - before.TotalAlloc; heap > 8<<20 {
+			t.Errorf("%s took %d bytes of the heap, want under 8 MiB", request, heap)
+		}
+		if w.Release(); w.large != nil {
+			t.Errorf("%s: the answer outlasts Release", request)
 		}
 	}
 }

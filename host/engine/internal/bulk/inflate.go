@@ -8,6 +8,8 @@ import (
 	"errors"
 	"io"
 	"iter"
+
+	"github.com/guesthand/guesthand/host/internal/gunzip"
 )
 
 const (
@@ -107,43 +109,24 @@ func inflateClose(w *Worker, a []arg, _ []byte) ([]byte, error) {
 	return nil, nil
 }
 
-const gzipMagic = 0x1f
-
 func (f *inflater) unpack(format string, dictionary []byte) error {
 	switch {
 	case format == "raw":
-		return f.drain(flate.NewReaderDict(f, dictionary), make([]byte, window))
-	case format == "gzip" || format == "auto" && f.more() && f.input[0] == gzipMagic:
-		return f.members()
+		return f.drain(flate.NewReaderDict(f, dictionary))
+	case format == "gzip" || (format == "auto" && f.more() && f.input[0] == gunzip.Magic):
+		return f.drain(gunzip.NewReader(f))
 	case format == "zlib" || format == "auto":
 		r, err := zlib.NewReaderDict(f, dictionary)
 		if err != nil {
 			return err
 		}
-		return f.drain(r, make([]byte, window))
+		return f.drain(r)
 	}
 	return lacks("the format", format)
 }
 
-// members reads gzip files that follow each other. As in Node, a zero after one of them begins padding.
-func (f *inflater) members() error {
-	var r gzip.Reader
+func (f *inflater) drain(r io.Reader) error {
 	buffer := make([]byte, window)
-	for {
-		if f.more() && f.input[0] != gzipMagic {
-			return gzip.ErrHeader
-		}
-		if err := r.Reset(f); err != nil {
-			return err
-		}
-		r.Multistream(false)
-		if err := f.drain(&r, buffer); err != nil || !f.more() || f.input[0] == 0 {
-			return err
-		}
-	}
-}
-
-func (f *inflater) drain(r io.Reader, buffer []byte) error {
 	for {
 		n, err := r.Read(buffer)
 		if !f.pause(buffer[:n]) || err == io.EOF {
@@ -182,4 +165,12 @@ func (f *inflater) ReadByte() (byte, error) {
 	b := f.input[0]
 	f.input = f.input[1:]
 	return b, nil
+}
+
+// Peek returns the next bytes, at least one.
+func (f *inflater) Peek(int) ([]byte, error) {
+	if !f.more() {
+		return nil, io.EOF
+	}
+	return f.input, nil
 }
