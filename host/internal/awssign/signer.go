@@ -16,6 +16,7 @@ import (
 	"time"
 
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
+	"github.com/aws/smithy-go/encoding/httpbinding"
 
 	"github.com/guesthand/guesthand/host/egress"
 )
@@ -93,11 +94,25 @@ func (s *Signer) Sign(req *http.Request) (hide func(*http.Response) error, err e
 		req.Header.Set(hashHeader, hash)
 	}
 	req.Header.Del("X-Amz-Security-Token")
-	req.Header.Set("Accept-Encoding", "identity") // redact must be able to read an error
+	req.Header.Set("Accept-Encoding", "identity")                    // redact must be able to read an error
+	if service == "s3" && req.Header.Get("X-Amz-Account-Id") == "" { // with it, the path is one of S3 Control, and no key
+		defer func(sent string) { req.URL.Opaque = sent }(req.URL.Opaque)
+		req.URL.Opaque = "//" + req.URL.Host + objectPath(req.URL)
+	}
 	err = s.v4.SignHTTP(req.Context(), key, req, hash, service, region, time.Now(), func(o *v4.SignerOptions) {
 		o.DisableURIPathEscaping = service == "s3" || strings.HasPrefix(service, "s3-") // the others escape twice
 	})
 	return func(res *http.Response) error { return redact(res, key) }, err
+}
+
+// objectPath returns the path whose signature S3 checks. S3 decodes the key, with + as a space, and encodes it again.
+func objectPath(u *url.URL) string {
+	sent, _, _ := strings.Cut(u.RequestURI(), "?")
+	key, err := url.QueryUnescape(sent)
+	if err != nil { // S3 will say what is wrong with it
+		return sent
+	}
+	return httpbinding.EscapePath(key, false)
 }
 
 // payloadHash returns what stands for the body in the signature. The guest's own value will do, since AWS checks it.

@@ -179,3 +179,28 @@ func TestWhatTheGuestGets(t *testing.T) {
 		c.Close()
 	}
 }
+
+func TestKeysOfS3(t *testing.T) {
+	withKey(t, "")
+	for _, tt := range []struct{ sent, signed, account string }{
+		{"/day=2026/12:00/copy(1).pdf", "/day%3D2026/12%3A00/copy%281%29.pdf", ""},
+		{"/a%2Fb+c%2B%7e%c3%a9", "/a/b%20c%2B~%C3%A9", ""},
+		{"//a/../100%25", "//a/../100%25", ""},
+		{"/tags/arn%3Aa%2Fb", "/tags/arn%3Aa%2Fb", "123456789012"},
+	} {
+		req, _ := http.NewRequest("GET", "https://aws.example:9000"+tt.sent, nil)
+		req.Header = asking("eu-west-1/s3")
+		req.Header.Set("X-Amz-Account-Id", tt.account)
+		if _, err := awssign.New(grant(), 0).Sign(req); err != nil || req.URL.RequestURI() != tt.sent {
+			t.Fatalf("%s is sent as %s (%v), want it unchanged", tt.sent, req.URL.RequestURI(), err)
+		}
+		want, _ := http.NewRequest("GET", "https://aws.example:9000"+tt.signed, nil)
+		want.Header = req.Header.Clone()
+		at, _ := time.Parse("20060102T150405Z", req.Header.Get("X-Amz-Date"))
+		err := v4.NewSigner(func(o *v4.SignerOptions) { o.DisableURIPathEscaping = true }).
+			SignHTTP(t.Context(), hostKey, want, req.Header.Get("X-Amz-Content-Sha256"), "s3", "eu-west-1", at)
+		if err != nil || req.Header.Get("Authorization") != want.Header.Get("Authorization") {
+			t.Errorf("%s does not have the signature of %s (%v)", tt.sent, tt.signed, err)
+		}
+	}
+}
