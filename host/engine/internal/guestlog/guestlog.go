@@ -80,8 +80,10 @@ func (l *Log) Left() int { return l.left }
 // Write writes a line, and keeps it for the case that the run fails.
 func (l *Log) Write(level slog.Level, text []byte, attrs ...slog.Attr) {
 	text, attrs = l.scrubbed(text), l.scrubbedAttrs(attrs)
+	fields := l.objectOf(text)
+	level = fields.level(level)
 	l.recent.add(level, text, attrs)
-	l.write(level, text, attrs...)
+	l.write(level, text, fields, attrs...)
 }
 
 // scrubbed returns a record without secrets. Of a long one it reads only what can be shown: its start and its end.
@@ -125,8 +127,9 @@ func (l *Log) Flush() {
 	}
 }
 
-// write writes a line of a run, within the budgets of the run and of the handler.
-func (l *Log) write(level slog.Level, text []byte, attrs ...slog.Attr) {
+// write writes a line of a run, within the budgets of the run and of the handler. fields repeat the text, and count
+// with it.
+func (l *Log) write(level slog.Level, text []byte, fields object, attrs ...slog.Attr) {
 	run := l.source.Describe()
 	if run.Silent {
 		return
@@ -139,7 +142,10 @@ func (l *Log) write(level slog.Level, text []byte, attrs ...slog.Attr) {
 	if l.left == 0 {
 		return
 	}
-	text = text[:min(len(text), l.left)]
+	if len(text) > l.left {
+		text = text[:l.left]
+		fields = nil
+	}
 	l.left -= len(text)
 	if !run.Logger.Enabled(context.Background(), level) {
 		return
@@ -153,6 +159,9 @@ func (l *Log) write(level slog.Level, text []byte, attrs ...slog.Attr) {
 	}
 	if hidden := l.meter.hidden.Swap(0); hidden > 0 {
 		attrs = append(attrs, slog.Int64(logkey.Hidden, hidden))
+	}
+	if _, forMachines := run.Logger.Handler().(*slog.JSONHandler); forMachines && fields != nil {
+		attrs = append(attrs, fields.attrs()...)
 	}
 	run.Logger.LogAttrs(context.Background(), level, strings.ToValidUTF8(string(text), "\ufffd"), attrs...)
 }

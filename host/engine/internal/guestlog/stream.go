@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// maxLine is the longest line of stdout or stderr that becomes one record, in bytes.
+	// maxLine is the longest line of stdout or stderr that becomes one record, in bytes. JSON has maxObject.
 	maxLine = 8 << 10
 	// tailSize is how much of the end of stderr is searched for the error text, in bytes.
 	tailSize = 4 << 10
@@ -40,27 +40,40 @@ func (w *lineWriter) write(l *Log, stream string, p []byte) {
 		if l.left <= 0 && !w.wantsTrace() { // the budget is used up, so do not search for lines
 			return
 		}
-		end := bytes.IndexByte(p[:min(len(p), maxLine)], '\n') // a longer line is cut anyway
+		longest := w.longest(p)
+		end := bytes.IndexByte(p[:min(len(p), longest)], '\n') // a longer line is cut anyway
 		if end < 0 {
 			end = len(p)
 		}
-		take := min(end, maxLine-len(w.line))
+		take := min(end, longest-len(w.line))
 		w.line = append(w.line, p[:take]...)
 		p = p[take:]
 		switch {
 		case take == end && len(p) > 0: // p begins with the line's end
 			p = p[1:]
 			w.flush(l, stream)
-		case len(w.line) == maxLine:
+		case len(w.line) == longest:
 			w.split(l, stream)
 		}
 	}
 }
 
+// longest returns the size at which the current line is split. next is what follows it.
+func (w *lineWriter) longest(next []byte) int {
+	start := w.line
+	if len(start) == 0 {
+		start = next
+	}
+	if start[0] == '{' {
+		return maxObject
+	}
+	return maxLine
+}
+
 // split logs a line that is too long. If there are secrets, it cuts before the last word, which may be the start of one.
 func (w *lineWriter) split(l *Log, stream string) {
 	var word []byte
-	if i := bytes.LastIndexAny(w.line, ` "`); l.scrub != nil && i >= maxLine/2 {
+	if i := bytes.LastIndexAny(w.line, ` "`); l.scrub != nil && i >= len(w.line)-maxLine/2 {
 		w.line, word = w.line[:i+1], w.line[i+1:]
 	}
 	w.flush(l, stream)
@@ -71,15 +84,17 @@ func (w *lineWriter) split(l *Log, stream string) {
 // one byte, because a guest's memory has room for billions of them.
 func (w *lineWriter) flush(l *Log, stream string) {
 	line := l.scrub.Bytes(bytes.TrimRight(w.line, "\r"))
-	source := slog.String("stream", stream)
+	source := slog.String(streamKey, stream)
 	switch traced := w.traces(line); {
 	case len(line) == 0:
 		l.left--
 	case traced:
-		l.write(slog.LevelDebug, line, source)
+		l.write(slog.LevelDebug, line, nil, source)
 	default:
-		l.recent.add(slog.LevelInfo, line, nil)
-		l.write(slog.LevelInfo, line, source)
+		fields := l.objectOf(line)
+		level := fields.level(labelled(line))
+		l.recent.add(level, line, nil)
+		l.write(level, line, fields, source)
 		switch {
 		case crash.Begins(string(line)):
 			w.mark = string(line)
