@@ -95,11 +95,11 @@ func TestPayloads(t *testing.T) {
 	eachBroker(t, func(t *testing.T, broker string) {
 		s := newSite(t, fmt.Sprintf(faultConfig, broker))
 		s.puppet("puppet")
-		s.start()
 
 		// A message above the handler's limit does not run, but is kept in full.
 		long := strings.Repeat("0123456789abcdef", 64) + "!"
 		id := s.send(long)
+		s.start()
 		s.idle()
 		l := s.letterOf(id)
 		if l.Reason != "payload of 1025 bytes is over the limit of 1024" || string(l.Payload) != long || l.LastAttempt() != 0 || l.Tally != (drivers.Tally{}) {
@@ -112,9 +112,14 @@ func TestPayloads(t *testing.T) {
 			t.Error("a payload as long as the limit is over it")
 		}
 
+		// A running host knows that limit, and tells the sender.
+		if status, answer := s.post("/v1/queues/q/jobs/puppet", nil, long); status != http.StatusRequestEntityTooLarge {
+			t.Errorf("POST of 1025 bytes = %d %s, want 413", status, answer)
+		}
+
 		// A message above the broker's limit is refused, and the sender sees why.
 		s.write("large", strings.Repeat("x", 10<<20))
-		_, talk, status := s.do("send", "q", "puppet", "--payload", "@large")
+		_, talk, status := s.do("send", "q", "elsewhere", "--payload", "@large")
 		if status != exitUsage || !strings.Contains(talk, "payload of 10485760 bytes, the server takes") {
 			t.Errorf("status %d: %s", status, talk)
 		}

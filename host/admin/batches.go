@@ -22,9 +22,7 @@ type batchRequest struct {
 // startBatch handles POST /v1/batches.
 func (s *Server) startBatch(w http.ResponseWriter, r *http.Request) {
 	var b batchRequest
-	d := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxBody))
-	d.DisallowUnknownFields() // a misspelt cause would select all dead letters
-	if err := d.Decode(&b); err != nil {
+	if err := readJSON(w, r, &b); err != nil {
 		s.badBody(w, err)
 		return
 	}

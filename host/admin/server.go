@@ -347,7 +347,7 @@ func (s *Server) enqueue(w http.ResponseWriter, r *http.Request) {
 			m.NotBefore = time.Now().Add(d)
 		}
 	}
-	results, err := s.host.Send(r.Context(), r.PathValue("queue"), []drivers.Message{m})
+	results, err := s.sendFitting(r.Context(), r.PathValue("queue"), []drivers.Message{m})
 	if err == nil {
 		err = results[0].Err
 	}
@@ -370,9 +370,7 @@ func carried(name string) bool {
 
 func (s *Server) send(w http.ResponseWriter, r *http.Request) {
 	var req sendRequest
-	d := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxBody))
-	d.DisallowUnknownFields() // otherwise a misspelt field would be ignored
-	if err := d.Decode(&req); err != nil {
+	if err := readJSON(w, r, &req); err != nil {
 		s.badBody(w, err)
 		return
 	}
@@ -384,7 +382,7 @@ func (s *Server) send(w http.ResponseWriter, r *http.Request) {
 	for i, m := range req.Messages {
 		ms[i] = drivers.Message{ID: m.ID, Job: m.Job, Key: m.Key, NotBefore: m.NotBefore.Time, Headers: m.Headers, Payload: m.Payload}
 	}
-	results, err := s.host.Send(r.Context(), r.PathValue("queue"), ms)
+	results, err := s.sendFitting(r.Context(), r.PathValue("queue"), ms)
 	if err != nil {
 		s.fail(w, statusOf(err), err)
 		return

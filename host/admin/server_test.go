@@ -184,7 +184,7 @@ func (d deadLetters) DropDead(_ context.Context, entry string) error {
 }
 
 // serve serves f on a loopback address and a socket until the test ends or stop is called.
-func serve(t *testing.T, f *fake, token string) (address, socket string, stop func() error) {
+func serve(t *testing.T, f admin.Host, token string) (address, socket string, stop func() error) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
