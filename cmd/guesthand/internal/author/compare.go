@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/bounded"
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/cli"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/engine"
@@ -130,7 +130,7 @@ func printSum(g *cli.Globals, out io.Writer, sum compared) error {
 // replayer returns what repeats the runs of a job with a module, under the settings that a host would use.
 func replayer(ctx context.Context, c *config.Config, file, job string, log *slog.Logger) (
 	p *records.Replayer, done func(), err error) {
-	wasm, err := os.ReadFile(file)
+	wasm, err := bounded.Module.Read(file)
 	if err != nil {
 		return nil, nil, cli.Fail(cli.ExitUsage, "", err)
 	}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/bounded"
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/cli"
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/operate"
 	"github.com/guesthand/guesthand/host/config"
@@ -139,7 +140,7 @@ func (d *devLoop) round(ctx context.Context) error {
 // serve deploys the module, and begins to print the runs of the job.
 func (d *devLoop) serve(ctx context.Context, module string) error {
 	job := strings.TrimSuffix(module, ".wasm")
-	b, err := os.ReadFile(module)
+	b, err := bounded.Module.Read(module)
 	if err != nil {
 		return err
 	}
@@ -200,7 +201,7 @@ func (d *devLoop) sources() (list []string, err error) {
 		add(filepath.Join(filepath.Dir(file), config.DotEnv))
 	}
 	ignored := []string{".?*", "*.wasm"}
-	if b, err := saved.ReadFile(".gitignore"); err == nil || errors.Is(err, saved.ErrNotUTF8) {
+	if b, err := bounded.Text.Lines(".gitignore"); err == nil || errors.Is(err, saved.ErrNotUTF8) {
 		for line := range strings.Lines(string(b)) {
 			ignored = append(ignored, strings.Trim(line, "/\r\n "))
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/guesthand/guesthand/abi/guest"
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/bounded"
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/cli"
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/config"
@@ -25,7 +26,7 @@ func NewInspect(g *cli.Globals) *cobra.Command {
 	return &cobra.Command{
 		Use: "inspect m.wasm", Short: "Explain a module, and why a host would refuse it", Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			wasm, err := os.ReadFile(args[0])
+			wasm, err := bounded.Module.Read(args[0])
 			if err != nil {
 				return cli.Fail(cli.ExitUsage, "", err)
 			}
@@ -41,12 +42,11 @@ func NewInspect(g *cli.Globals) *cobra.Command {
 			}
 			var startErr error
 			if refused == nil {
-				info, startErr = tryStart(c.Context(), e, wasm, info, engine.Config{Job: "inspect"})
-				if _, failed := errors.AsType[*engine.StartError](startErr); failed { // it may need its environment
-					if cfg, _ := startConfig(g, args[0]); len(cfg.Values)+len(cfg.Secrets) > 0 {
-						info, startErr = tryStart(c.Context(), e, wasm, info, cfg)
-					}
+				cfg, _ := startConfig(g, args[0]) // granted reports a wrong configuration
+				if !cfg.Durable {
+					cfg.Instances = "" // show the module's own default
 				}
+				info, startErr = tryStart(c.Context(), e, wasm, info, cfg)
 				if startErr != nil && c.Context().Err() != nil {
 					return startErr
 				}

@@ -4,8 +4,10 @@ import (
 	"context"
 	"encoding/base64"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -18,12 +20,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/bounded"
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/cli"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/engine"
-	"github.com/guesthand/guesthand/host/saved"
 )
 
 type invokeFlags struct {
@@ -128,10 +130,14 @@ func cacheDir(c *config.Config) string {
 // sidecarOf returns the settings beside a module, or nil.
 func sidecarOf(c *config.Config, module string) (*config.Sidecar, error) {
 	name := strings.TrimSuffix(module, ".wasm") + ".toml"
-	if b, err := os.ReadFile(name); err == nil {
-		return config.ParseSidecar(name, b, c.TrustSidecars)
+	b, err := bounded.Sidecar.Read(name)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
 	}
-	return nil, nil
+	if err != nil {
+		return nil, cli.Fail(cli.ExitUsage, "", err)
+	}
+	return config.ParseSidecar(name, b, c.TrustSidecars)
 }
 
 func invokedHandler(c *config.Config, f invokeFlags, file string) (h config.Handler, err error) {
@@ -249,7 +255,7 @@ func printInvocationText(w io.Writer, v Invocation) error {
 
 // readLetter reads a file with the output of `dead show --json`.
 func readLetter(file string) (l drivers.DeadLetter, err error) {
-	b, err := saved.ReadFile(file)
+	b, err := bounded.Text.Lines(file)
 	if err != nil {
 		return l, err
 	}

@@ -8,11 +8,11 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"os"
 	"slices"
 	"strings"
 
 	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/bounded"
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/cli"
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/config"
@@ -32,7 +32,7 @@ type localModule struct {
 // openModule loads a module. The caller must call close.
 func openModule(ctx context.Context, file string, c *config.Config, handler config.Handler,
 	log *slog.Logger) (*localModule, error) {
-	wasm, err := os.ReadFile(file)
+	wasm, err := bounded.Module.Read(file)
 	if err != nil {
 		return nil, cli.Fail(cli.ExitUsage, "", err)
 	}

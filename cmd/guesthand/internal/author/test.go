@@ -22,14 +22,17 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/bounded"
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/cli"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/engine"
-	"github.com/guesthand/guesthand/host/saved"
 )
 
 // ExpectedFile says how the messages in its folder must end.
 const ExpectedFile = "expected.json"
+
+// maxSample is the size of a sample, unless the handler's limit is higher. Tests often run without the host's settings.
+const maxSample = 256 << 20
 
 // NewTest returns the command `test`.
 func NewTest(g *cli.Globals) *cobra.Command {
@@ -149,9 +152,9 @@ func (e expectation) unlike(v Invocation, result []byte) string {
 
 // sample is a message of the folder payloads.
 type sample struct {
-	name    string
-	payload []byte
-	want    expectation
+	name, file string
+	payload    []byte // read only for its run
+	want       expectation
 }
 
 // doubt says how an editor, or git on Windows, may have changed the sample.
@@ -163,7 +166,7 @@ func (s sample) doubt() string {
 	return doubt
 }
 
-// readSamples reads the folder payloads in dir.
+// readSamples lists the folder payloads in dir.
 func readSamples(dir string) ([]sample, error) {
 	dir = filepath.Join(dir, "payloads")
 	files, err := os.ReadDir(dir)
@@ -179,11 +182,7 @@ func readSamples(dir string) ([]sample, error) {
 		if f.IsDir() || f.Name() == ExpectedFile || strings.HasPrefix(f.Name(), ".") {
 			continue
 		}
-		payload, err := os.ReadFile(filepath.Join(dir, f.Name()))
-		if err != nil {
-			return nil, cli.Fail(cli.ExitUsage, "", err)
-		}
-		samples = append(samples, sample{f.Name(), payload, want[f.Name()]})
+		samples = append(samples, sample{name: f.Name(), file: filepath.Join(dir, f.Name()), want: want[f.Name()]})
 		delete(want, f.Name())
 	}
 	if len(samples) == 0 {
@@ -197,7 +196,7 @@ func readSamples(dir string) ([]sample, error) {
 
 // readExpected returns the expectations by the name of their sample. The file does not have to exist.
 func readExpected(file string) (want map[string]expectation, err error) {
-	b, err := saved.ReadFile(file)
+	b, err := bounded.Text.Lines(file)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -269,7 +268,11 @@ func test(ctx context.Context, g *cli.Globals, out io.Writer, file, job string, 
 	}
 	passed = true
 	var database string
+	limit := bounded.Limit{Bytes: max(handler.Payload, maxSample), Of: "a sample"}
 	for _, s := range samples {
+		if s.payload, err = limit.Read(s.file); err != nil {
+			return false, cli.Fail(cli.ExitUsage, "", err)
+		}
 		f.headers = nil
 		for name, value := range s.want.Headers {
 			f.headers = append(f.headers, name+"="+value)

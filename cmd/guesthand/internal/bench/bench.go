@@ -20,6 +20,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/bounded"
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/cli"
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/serve"
 	"github.com/guesthand/guesthand/drivers"
@@ -154,7 +155,7 @@ func planBench(ctx context.Context, g *cli.Globals, f flags, given func(flag str
 	}
 	if f.plugin != "" {
 		b.job = strings.TrimSuffix(filepath.Base(f.plugin), ".wasm")
-		if b.wasm, err = os.ReadFile(f.plugin); err != nil {
+		if b.wasm, err = bounded.Module.Read(f.plugin); err != nil {
 			return nil, cli.Fail(cli.ExitUsage, "", err)
 		}
 		if !config.ValidJob(b.job) {

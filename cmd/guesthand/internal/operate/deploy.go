@@ -5,13 +5,13 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/bounded"
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/cli"
 	"github.com/guesthand/guesthand/host/admin"
 	"github.com/guesthand/guesthand/host/plugindir"
@@ -39,7 +39,7 @@ func NewDeploy(g *cli.Globals) *cobra.Command {
 			if job == "" {
 				job = strings.TrimSuffix(filepath.Base(args[0]), ".wasm")
 			}
-			module, err := os.ReadFile(args[0])
+			module, err := bounded.Module.Read(args[0])
 			if err != nil {
 				return cli.Fail(cli.ExitUsage, "", err)
 			}
