@@ -10,7 +10,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/capability/sql/statement"
 )
 
-// run carries out the plan, and appends the answers. It stops at a COPY that has no data yet.
+// run carries out the plan, and appends the answers. It stops at a COPY that has no data yet, and where a flow pauses.
 func (c *client) run(out []byte, s *session) ([]byte, error) {
 	for ; len(c.plan) > 0; c.plan = c.plan[1:] {
 		switch it := c.plan[0]; {
@@ -22,7 +22,10 @@ func (c *client) run(out []byte, s *session) ([]byte, error) {
 		case it.execute && it.work.waitsForData():
 			return c.beginCopy(out), nil
 		default:
-			out = c.answer(out, it, s)
+			var done bool
+			if out, done = c.answer(out, it, s); !done {
+				return c.appendPart(out), nil
+			}
 		}
 		if err := s.fits(c, len(out)); err != nil {
 			return nil, err
@@ -32,12 +35,12 @@ func (c *client) run(out []byte, s *session) ([]byte, error) {
 	return out, nil
 }
 
-func (w *work) waitsForData() bool { return w.Kind == statement.CopyIn && !w.describe && !w.copyEnded }
+func (w *work) waitsForData() bool { return w.Kind == statement.CopyIn && !w.describe && !w.copy.ended }
 
 // ahead returns the works that can go to the server in one round trip with w, which is the plan's next one.
 func (c *client) ahead(w *work) []*work {
 	all := []*work{w}
-	if len(c.plan) == 0 || c.plan[0].work != w {
+	if len(c.plan) == 0 || c.plan[0].work != w || w.most > 0 || w.continues || w.copy.large {
 		return all
 	}
 	listed := map[*work]bool{w: true}
@@ -46,8 +49,12 @@ func (c *client) ahead(w *work) []*work {
 		switch {
 		case it.sync, it.fails, w.alone():
 			return all
+		case next != nil && (it.most > 0 || next.portal != ""):
+			return all
 		case next == nil, next.result != nil, listed[next]:
 		case next.alone(), next.waitsForData(), !it.execute && !next.describe:
+			return all
+		case next.Kind != statement.Plain && slices.ContainsFunc(all, (*work).trusts): // a savepoint would be in the way of undoing
 			return all
 		default:
 			all, listed[next] = append(all, next), true
@@ -71,7 +78,7 @@ func (c *client) sync(out []byte, s *session) []byte {
 	return put(out, &pgproto3.ReadyForQuery{TxStatus: c.status})
 }
 
-// beginCopy asks for the data without the server. So the server gets a COPY whole, as any other statement.
+// beginCopy asks for the data without the server. See copy.go.
 func (c *client) beginCopy(out []byte) []byte {
 	it := &c.plan[0]
 	if !it.simple { // during COPY a Sync does not count
@@ -89,8 +96,11 @@ func (c *client) beginCopy(out []byte) []byte {
 	return put(out, m)
 }
 
-// answer appends the answer to a Describe, an Execute or both.
-func (c *client) answer(out []byte, it item, s *session) []byte {
+// answer appends the answer to a Describe, an Execute or both, unless a flow pauses in it.
+func (c *client) answer(out []byte, it item, s *session) (_ []byte, done bool) {
+	if it.execute {
+		c.limit(s)
+	}
 	w := it.work
 	if !it.execute && !w.describe && !w.asked { // a portal, whose statement must not run yet
 		w = description(w.prepared)
@@ -99,17 +109,20 @@ func (c *client) answer(out []byte, it item, s *session) []byte {
 	if !w.asked {
 		r = s.ask(c, w)
 	}
+	if r == nil {
+		return out, false
+	}
 	out, r.aside = append(out, r.aside...), nil
 	if it.describe && (r.err == nil || r.table) {
 		out = it.appendDescription(out, r)
 	}
 	switch {
 	case !it.execute, r.err != nil && r.tag == "" && len(r.rows) == 0:
-		return c.conclude(out, r)
+		return c.conclude(out, r), true
 	case r.err == nil && w.Kind == statement.Empty:
-		return put(out, &pgproto3.EmptyQueryResponse{})
+		return put(out, &pgproto3.EmptyQueryResponse{}), true
 	}
-	return c.appendRows(out, it, r)
+	return c.appendRows(out, it, r), true
 }
 
 // appendRows answers an Execute. With a limit it gives a part of the rows, and the portal keeps the others.
@@ -120,7 +133,12 @@ func (c *client) appendRows(out []byte, it item, r *result) []byte {
 		rows, n = firstRows(rows, it.most)
 	}
 	out = append(out, rows...)
-	if it.most > 0 && n == it.most && r.err == nil { // the driver may never ask for the rest, but must learn of an error
+	more := r.suspended || (w.portal == "" && it.most > 0 && n == it.most)
+	if more && r.err == nil { // the driver may never ask for the rest, but must learn of an error
+		if r.suspended && w.sent+len(rows) == len(r.rows) {
+			c.dropRows(w)
+			return put(out, &pgproto3.PortalSuspended{})
+		}
 		if w.sent == 0 {
 			c.suspended += len(r.rows)
 		}
@@ -162,6 +180,7 @@ func (it item) appendDescription(out []byte, r *result) []byte {
 	}
 	switch {
 	case r.table:
+		it.work.told = digestOf(r.fields)
 		fields := slices.Clone(r.fields)
 		for i := range fields {
 			fields[i].Format = formatOf(it.work.bind.ResultFormatCodes, i)

@@ -27,6 +27,10 @@ type client struct {
 	introduced bool
 	closed     bool
 
+	parts  bool  // the guest takes answers in parts
+	unread spool // those that it has not got
+	flow   *flow // nil unless a statement is paused
+
 	// Bytes that the host keeps for the statements, for the portals, and for the plan.
 	named, bound, planned int
 
@@ -53,13 +57,17 @@ func newClient() *client {
 }
 
 func (c *client) size() int {
-	return entrySize + len(c.in) + c.named + c.bound + c.planned + c.kept + c.suspended
+	n := entrySize + len(c.in) + c.named + c.bound + c.planned + c.kept + c.suspended
+	if len(c.plan) > 0 && c.plan[0].work != nil {
+		n += c.plan[0].work.copy.size()
+	}
+	return n
 }
 
 // write takes bytes of the guest, and appends what a server would answer.
 func (c *client) write(out, data []byte, s *session) ([]byte, error) {
 	c.in = append(c.in, data...)
-	for !c.closed {
+	for !c.closed && !c.paused() {
 		kind, body, rest, err := cut(c.in, s.grant.answer)
 		if errors.Is(err, errIncomplete) {
 			break
@@ -83,11 +91,11 @@ func (c *client) write(out, data []byte, s *session) ([]byte, error) {
 // take handles one message.
 func (c *client) take(out []byte, kind byte, body []byte, s *session) (_ []byte, err error) {
 	switch {
+	case c.copying != nil:
+		return c.takeCopy(out, kind, body, s)
 	case kind == 'X':
 		c.closed = true
 		return out, nil
-	case c.copying != nil:
-		return c.takeCopy(out, kind, body, s)
 	case kind == opening:
 		return c.greet(out, body)
 	case kind == 'S':
@@ -113,7 +121,7 @@ func (c *client) take(out []byte, kind byte, body []byte, s *session) (_ []byte,
 	case 'E':
 		err = decoded(body, c.execute)
 	case 'C':
-		err = decoded(body, c.close)
+		err = decoded(body, func(m *pgproto3.Close) error { return c.close(m, s) })
 	}
 	return out, err
 }
@@ -162,7 +170,7 @@ func (c *client) refuse(code, format string, args ...any) {
 
 func (c *client) addSync() {
 	for _, it := range slices.Backward(c.plan) {
-		if it.work != nil && it.work.result == nil {
+		if it.work != nil && (it.work.result == nil || it.work.result.suspended) {
 			it.work.last = true
 			break
 		}
@@ -223,7 +231,7 @@ func (c *client) bind(m *pgproto3.Bind) error {
 	name := m.DestinationPortal
 	m.DestinationPortal, m.PreparedStatement = "", ""
 	c.dropPortal(name)
-	c.portals[name] = &work{prepared: p, bind: *m}
+	c.portals[name] = &work{prepared: p, bind: *m, boundAs: name}
 	c.bound += c.portals[name].size() + len(name)
 	c.planned += p.size() // the server gets the text each time
 	c.add(item{reply: bindComplete})
@@ -289,6 +297,7 @@ func (c *client) execute(m *pgproto3.Execute) error {
 	it := item{work: w, most: int(int32(m.MaxRows))}
 	if n := len(c.plan) - 1; n >= 0 && c.plan[n].work == w && !c.plan[n].execute { // one round trip answers both
 		it.describe, c.plan = true, c.plan[:n]
+		w.described = true
 	}
 	c.addExecute(it)
 	return nil
@@ -321,36 +330,18 @@ func (c *client) ownResult(w *work) *result {
 	return nil
 }
 
-func (c *client) close(m *pgproto3.Close) error {
+func (c *client) close(m *pgproto3.Close, s *session) error {
 	switch m.ObjectType {
 	case 'S':
 		c.forget(m.Name)
 	case 'P':
+		if w := c.portals[m.Name]; w != nil {
+			s.warnOfUnread(w)
+		}
 		c.dropPortal(m.Name)
 	default:
 		return fmt.Errorf("a Close message is about S or P, not %q", m.ObjectType)
 	}
 	c.add(item{reply: closeComplete})
 	return nil
-}
-
-// takeCopy is take while a COPY waits for its data.
-func (c *client) takeCopy(out []byte, kind byte, body []byte, s *session) ([]byte, error) {
-	w := c.copying
-	switch kind {
-	case 'H', 'S':
-		return out, nil
-	case 'd':
-		w.copied, c.planned = append(w.copied, body...), c.planned+len(body)
-		return out, nil
-	case 'f':
-		if err := decoded(body, func(m *pgproto3.CopyFail) error { w.copyFail = m; return nil }); err != nil {
-			return nil, err
-		}
-	case 'c':
-	default:
-		return nil, fmt.Errorf("a message of the kind %q during COPY", kind)
-	}
-	w.copyEnded, c.copying = true, nil
-	return c.run(out, s)
 }

@@ -76,6 +76,7 @@ func TestBadInputEndsTheRun(t *testing.T) {
 			{query("SELECT pg_terminate_backend(pg_backend_pid())"), 1, abi.Interrupted, "lost the connection"},
 		} {
 			r := b.start(transaction)
+			r.parts = false
 			r.connect().do("BEGIN", "INSERT INTO t VALUES (1)")
 			b.Logf("%.40q", tt.data)
 			for range tt.times {
@@ -175,7 +176,7 @@ func TestRefusals(t *testing.T) {
 	})
 }
 
-// The host reads a portal to its end. So the guest must learn of an error in rows that it never asks for.
+// In a durable run the host reads a portal to its end. So the guest must learn of an error in rows that it never asks for.
 func TestErrorInAPortal(t *testing.T) {
 	inBothModes(t, 1, func(b *bench, transaction bool) {
 		var data []byte
@@ -183,7 +184,9 @@ func TestErrorInAPortal(t *testing.T) {
 			&pgproto3.Execute{MaxRows: 1}, &pgproto3.Sync{}} {
 			data, _ = m.Encode(data)
 		}
-		if answer, err := b.start(transaction).send(1, data); !strings.Contains(string(answer), "division by zero") {
+		r := b.start(transaction)
+		r.durable = true
+		if answer, err := r.send(1, data); !strings.Contains(string(answer), "division by zero") {
 			b.Errorf("%q, %v", answer, err)
 		}
 	})

@@ -11,6 +11,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -82,17 +83,21 @@ func (b *bench) hasRows(want string) {
 // run stands in for the engine. It notes calls as a tape does, and repeats those of replay.
 type run struct {
 	capability.Run
-	t        testing.TB
-	ctx      context.Context
-	session  *session
-	seat     capability.Seat
-	entry    capability.Entry
-	taped    bool
-	starting bool
-	calls    []capability.Call
-	replay   []capability.Call
-	logged   []string
-	started  sync.Map
+	t          testing.TB
+	ctx        context.Context
+	session    *session
+	seat       capability.Seat
+	entry      capability.Entry
+	taped      bool
+	starting   bool
+	durable    bool
+	parts      bool         // the guest takes answers in parts
+	gaveUp     bool         // the record
+	held, peak atomic.Int64 // bytes of the host's memory
+	calls      []capability.Call
+	replay     []capability.Call
+	logged     []string
+	started    sync.Map
 
 	mu    sync.Mutex // pgx writes in several goroutines
 	end   *abi.End
@@ -104,7 +109,7 @@ func grantFor(transaction bool) drivers.Settings {
 }
 
 func newRun(t testing.TB, grant drivers.Settings) *run {
-	r := &run{t: t, ctx: t.Context()}
+	r := &run{t: t, ctx: t.Context(), parts: true}
 	r.session = begin(Kind, r, grant).(*session)
 	return r
 }
@@ -118,6 +123,7 @@ func (b *bench) start(transaction bool) *run {
 func (b *bench) enter(v capability.Visit) *run {
 	b.Helper()
 	r := newRun(b.T, v.Grant)
+	r.durable = v.Durable
 	if v.Timeout == 0 {
 		v.Timeout = patience
 	}
@@ -152,6 +158,17 @@ func (r *run) Started(*capability.Kind) *sync.Map            { return &r.started
 func (r *run) Charge(int)                                    {}
 func (r *run) Log(_ slog.Level, text string, _ ...slog.Attr) { r.logged = append(r.logged, text) }
 func (r *run) End(end abi.End)                               { panic(end) }
+
+func (r *run) Durable() bool                   { return r.durable }
+func (r *run) MayStream(*capability.Kind) bool { return !r.durable && r.replay == nil }
+func (r *run) GiveUpRecord(string)             { r.gaveUp = true }
+func (r *run) Context() context.Context        { return r.ctx }
+func (r *run) Drop(size int)                   { r.held.Add(int64(-size)) }
+
+func (r *run) Hold(size int) bool {
+	r.peak.Store(max(r.peak.Load(), r.held.Add(int64(size))))
+	return true
+}
 
 func (r *run) Resume() {
 	if r.ctx.Err() != nil {
@@ -203,7 +220,11 @@ func (r *run) guarded(f func()) (err error) {
 func (r *run) send(conn int, data []byte) (answer []byte, err error) {
 	var x *capability.Exchange
 	err = r.guarded(func() {
-		x = r.Do(Kind, sendOp, capability.Call{Name: sendOp.Name, Target: fmt.Sprint("main/", conn), Body: data})
+		call := capability.Call{Name: sendOp.Name, Target: fmt.Sprint("main/", conn), Body: data}
+		if r.parts {
+			call.TTL = takesParts
+		}
+		x = r.Do(Kind, sendOp, call)
 	})
 	if err != nil {
 		return nil, err
@@ -221,6 +242,7 @@ type socket struct {
 	n      int
 	ready  *sync.Cond
 	in     bytes.Buffer
+	more   bool
 	closed bool
 }
 
@@ -228,6 +250,7 @@ func (s *socket) Write(p []byte) (int, error) {
 	answer, err := s.r.send(s.n, p)
 	s.ready.L.Lock()
 	defer s.ready.L.Unlock()
+	answer, s.more = bytes.CutPrefix(answer, []byte{moreFollows})
 	s.in.Write(answer)
 	s.closed = s.closed || err != nil
 	s.ready.Broadcast()
@@ -238,7 +261,16 @@ func (s *socket) Read(p []byte) (int, error) {
 	s.ready.L.Lock()
 	defer s.ready.L.Unlock()
 	for s.in.Len() == 0 && !s.closed {
-		s.ready.Wait()
+		if !s.more {
+			s.ready.Wait()
+			continue
+		}
+		s.ready.L.Unlock()
+		_, err := s.Write(nil)
+		s.ready.L.Lock()
+		if err != nil {
+			return 0, err
+		}
 	}
 	if s.in.Len() == 0 {
 		return 0, io.EOF

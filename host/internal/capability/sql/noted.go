@@ -25,6 +25,8 @@ import (
 type notedResult struct {
 	Tag  string            `json:"$tag,omitempty"`
 	Rows []json.RawMessage `json:"$rows,omitempty"`
+	// More is true if the portal has kept the other rows. No journal has that.
+	More bool `json:"$more,omitempty"`
 	// Columns has TYPE,SIZE,MODIFIER,TABLE,NUMBER,NAME for each.
 	Columns *[]string `json:"$columns,omitempty"`
 	Params  []uint32  `json:"$parameters,omitempty"`
@@ -59,8 +61,8 @@ func (w *work) note() (shape string, values []byte) {
 			others = append(add(others, v), ',')
 		}
 	})
-	if w.Kind == statement.CopyIn {
-		others = append(appendValue(others, 0, asText, append([]byte{}, w.copied...)), ',')
+	if w.Kind == statement.CopyIn && !w.copy.large {
+		others = append(appendValue(others, 0, asText, w.copy.whole()), ',')
 	}
 	if n := len(others) - 1; n > 0 {
 		b = append(append(appendKey(b, anyOf(w.Names())), others[:n]...), ']')
@@ -134,7 +136,7 @@ func messageOf(texts []string) ([]byte, error) {
 
 // note returns a result as JSON.
 func (r *result) note(w *work) []byte {
-	n := notedResult{Tag: r.tag, Params: r.params}
+	n := notedResult{Tag: r.tag, More: r.suspended, Params: r.params}
 	if r.table {
 		n.Columns = &[]string{}
 	}
@@ -240,7 +242,7 @@ func resultOf(w *work, text []byte) (*result, error) {
 	if err := json.Unmarshal(text, &n); err != nil {
 		return nil, err
 	}
-	r := &result{tag: n.Tag, params: n.Params, table: n.Columns != nil}
+	r := &result{tag: n.Tag, suspended: n.More, params: n.Params, table: n.Columns != nil}
 	if r.table {
 		for i, column := range *n.Columns {
 			f := pgproto3.FieldDescription{Format: formatOf(w.bind.ResultFormatCodes, i)}

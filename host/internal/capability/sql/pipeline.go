@@ -21,30 +21,42 @@ type pipeline struct {
 	// sync is false if the server's implicit transaction must stay open.
 	sync bool
 
-	left   []*work // nil stands for a statement of the host
-	next   result  // of left[0]
-	latest *work   // the last one with a result
-	failed bool
-	own    error // of a statement of the host
+	left    []*work // nil stands for a statement of the host
+	next    result  // of left[0]
+	latest  *work   // the last one with a result
+	changed *work   // has other columns than the guest expects
+	conn    *pool.Conn
+	failed  bool
+	own     error // of a statement of the host
 }
-
-// copyPart is the size of the messages with the data of a COPY, in bytes.
-const copyPart = 64 << 10
 
 // The messages that never differ.
 var (
 	bindNothing    = &pgproto3.Bind{}
 	describePortal = &pgproto3.Describe{ObjectType: 'P'}
 	executeAll     = &pgproto3.Execute{}
+	// provoke is a syntax error, so that the server's transaction fails as the guest's does.
+	provoke = &pgproto3.Parse{Query: "refused by guesthand"}
 )
 
 func (p *pipeline) run(ctx context.Context, c *pool.Conn, room func(int) error) error {
 	p.left = make([]*work, 0, len(p.before)+len(p.works)+len(p.after))
+	p.conn = c
+	sync := p.sync
+	if c.Status == idle && p.mayUndo(c.Unsynced) { // the Sync would commit
+		p.sync = false
+	}
+	queueCloses(c, p.works[0])
 	p.queueOwn(c, p.before)
 	for _, w := range p.works {
 		p.left = append(p.left, w)
 		if queue(c, w); w.refusal != nil {
 			break
+		}
+		if w.Kind == statement.CopyIn && !w.describe {
+			if err := sendCopy(ctx, c, w); err != nil {
+				return err
+			}
 		}
 	}
 	p.queueOwn(c, p.after)
@@ -54,10 +66,17 @@ func (p *pipeline) run(ctx context.Context, c *pool.Conn, room func(int) error) 
 		c.Queue(&pgproto3.Flush{})
 	}
 	err := c.Exchange(ctx, room, p.read)
-	if err == nil && p.failed && !p.sync {
+	undo := p.changed != nil && !p.failed && (c.Status != idle || c.Unsynced)
+	if undo {
+		c.Queue(provoke)
+	}
+	if err == nil && (undo || (!p.sync && (sync || p.failed))) {
 		p.sync = true
 		c.Queue(&pgproto3.Sync{})
 		err = c.Exchange(ctx, room, p.read)
+	}
+	if p.changed != nil {
+		p.refuseChanged()
 	}
 	if err == nil && p.latest == nil && p.own == nil {
 		err = errors.New("the server has not answered a statement")
@@ -74,8 +93,8 @@ func (p *pipeline) queueOwn(c *pool.Conn, statements []string) {
 
 func queue(c *pool.Conn, w *work) {
 	switch {
-	case w.refusal != nil: // a syntax error, so that the server's transaction fails as the guest's does
-		c.Queue(&pgproto3.Parse{Query: "refused by guesthand"})
+	case w.refusal != nil:
+		c.Queue(provoke)
 		return
 	case w.describe:
 		c.Queue(&pgproto3.Parse{Query: w.Text, ParameterOIDs: w.types}, &pgproto3.Describe{ObjectType: 'S'})
@@ -85,18 +104,15 @@ func queue(c *pool.Conn, w *work) {
 	if len(w.known) >= len(types) && w.known != nil { // the guest has encoded its values for these, also if a table has changed since
 		types = w.known
 	}
-	c.Queue(&pgproto3.Parse{Query: w.Text, ParameterOIDs: types}, &w.bind, describePortal, executeAll)
-	if w.Kind != statement.CopyIn {
+	if !w.continues {
+		w.bind.DestinationPortal = w.portal
+		c.Queue(&pgproto3.Parse{Query: w.Text, ParameterOIDs: types}, &w.bind)
+	}
+	if w.portal == "" {
+		c.Queue(describePortal, executeAll)
 		return
 	}
-	if w.copyFail != nil {
-		c.Queue(w.copyFail)
-		return
-	}
-	for part := range slices.Chunk(w.copied, copyPart) {
-		c.Queue(&pgproto3.CopyData{Data: part})
-	}
-	c.Queue(&pgproto3.CopyDone{})
+	c.Queue(&pgproto3.Describe{ObjectType: 'P', Name: w.portal}, &pgproto3.Execute{Portal: w.portal, MaxRows: uint32(w.most)})
 }
 
 // read takes a message of the server, and reports whether it is the last.
@@ -125,10 +141,21 @@ func (p *pipeline) read(kind byte, body []byte) (last bool, err error) {
 		var m pgproto3.RowDescription
 		err = m.Decode(slices.Clone(body))
 		r.fields, r.table, done = m.Fields, true, w != nil && w.describe
+		if p.changed == nil && w != nil && w.misleads(m.Fields) {
+			p.changed = w
+		}
 	case 'n':
 		done = w != nil && w.describe
 	case 'D', 'H', 'd', 'c':
+		if len(r.rows)+len(body)+5 > cap(r.rows) { // append grows by a quarter, and would leave much garbage
+			r.rows = slices.Grow(r.rows, len(r.rows)+len(body)+5)
+		}
 		r.rows = frame(r.rows, kind, body)
+		if w != nil && w.flow != nil {
+			err = w.flow.offer(p.conn, r, p.changed != nil)
+		}
+	case 's':
+		r.suspended, done = true, true
 	case 'C':
 		var m pgproto3.CommandComplete
 		err = m.Decode(body)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -22,9 +23,6 @@ const (
 	maxClients = 100
 	// maxStarted is the highest number of a connection that is made, with settings, while the module starts.
 	maxStarted = 1000
-	// keptAnswers times the key answer is what the host keeps for the connections of a guest: prepared statements, the data of a
-	// COPY, rows that wait in portals.
-	keptAnswers = 4
 	// shortAnswer is room for an answer with one short row, in bytes.
 	shortAnswer = 192
 )
@@ -39,12 +37,14 @@ type session struct {
 	grant   grant
 	clients map[uint64]*client
 
-	// These are about the current call of sendOp.
-	send           *capability.Exchange
-	others         int // bytes that the other clients keep
-	read, reserved int // bytes of results
-	client         *client
-	work           *work // that the tape is asked about
+	portals    []*portal // at the server
+	named      int       // portals so far
+	noted      int       // bytes of results for the tape
+	unrecorded bool      // the record is given up
+	account
+
+	client *client
+	work   *work // that the tape is asked about
 
 	fault     error  // ends the run
 	faultedAt string // the shape of the statement
@@ -66,8 +66,11 @@ func (s *session) seat() *seat {
 	return own
 }
 
+// taped reports whether a tape keeps or has the results.
+func (s *session) taped() bool { return s.run.Taped() && !s.unrecorded }
+
 // notes reports whether the values and results of the run's statements are needed.
-func (s *session) notes() bool { return s.run.Taped() || s.seat() != nil && s.seat().visit.Watched }
+func (s *session) notes() bool { return s.taped() || s.seat() != nil && s.seat().visit.Watched }
 
 // Admit implements capability.Session.
 func (s *session) Admit(x *capability.Exchange) error {
@@ -93,21 +96,30 @@ func (s *session) Do(ctx context.Context, x *capability.Exchange) (capability.An
 	}
 	w := s.work
 	if w.result == nil {
-		seat := s.seat()
-		if seat == nil {
+		if s.seat() == nil {
 			s.run.End(abi.End{Cause: abi.Load, Text: "sql: this run has no connection to database " + s.grant.database})
 		}
-		if err := seat.mode.execute(ctx, s.client, s.client.ahead(w), s.room); err != nil {
+		if s.blocked(s.client) {
+			s.run.End(abi.End{Cause: abi.Limit, Text: "sql: " + errCopyBlocks.Error()})
+		}
+		if err := s.execute(ctx, s.client, s.client.ahead(w)); err != nil {
 			s.fault, s.faultedAt = err, x.Target
 			return capability.Answer{}, fmt.Errorf("%w: %w", capability.ErrUnavailable, err)
 		}
 	}
 	var a capability.Answer
+	if s.client.flow != nil || (s.noted > capability.MaxRecord && s.mayStream()) {
+		s.giveUpRecord()
+	}
+	if w.result == nil { // it streams
+		return a, nil
+	}
 	if w.result.err != nil {
 		a.Status, a.Code = http.StatusBadRequest, w.result.err.Code
 	}
-	if s.notes() {
+	if s.notes() && (!s.unrecorded || len(w.result.rows) == 0) {
 		a.Body = w.result.note(w)
+		s.noted += len(a.Body)
 	}
 	return a, nil
 }
@@ -121,17 +133,18 @@ func (s *session) relay(x *capability.Exchange) (a capability.Answer, err error)
 	}
 	s.run.Charge(len(x.Body))
 	c := s.clientOf(n)
-	s.send, s.others, s.read, s.reserved = x, -c.size(), 0, 0
-	for _, other := range s.clients {
-		s.others += other.size()
-	}
-	a.Body, err = c.write(make([]byte, 0, shortAnswer), x.Body, s)
+	c.parts = x.TTL == takesParts && !s.run.Durable() && !s.run.Starting()
+	a.Body, err = s.exchange(c, x.Body)
 	if err == nil && s.run.Starting() && (len(c.in) > 0 || len(c.plan) > 0) {
 		err = errors.New("while the module starts, each call must end where the driver waits for an answer")
 	}
 	switch {
 	case errors.Is(err, errTooLarge):
-		s.run.End(abi.End{Cause: abi.Limit, Text: fmt.Sprintf("sql: %v; the limit is %s (sql.answer)", err, bytesize.Text(uint64(s.grant.answer)))})
+		s.run.End(abi.End{Cause: abi.Limit, Text: fmt.Sprintf("sql: %v; %s", err, s.limitText())})
+	case errors.Is(err, errSpool):
+		s.run.End(abi.End{Cause: abi.Limit, Text: "sql: " + err.Error()})
+	case errors.Is(err, errNoMemory):
+		s.run.End(abi.End{Cause: abi.Interrupted, Text: "sql: " + err.Error()})
 	case err != nil:
 		s.run.End(abi.End{Cause: abi.Trap, Text: "sql: the handler does not follow PostgreSQL's protocol: " + err.Error()})
 	case s.run.Starting():
@@ -171,6 +184,10 @@ func (s *session) clientOf(n uint64) *client {
 
 // drop ends the session of a connection.
 func (s *session) drop(c *client) {
+	c.dropStreams()
+	if s.seat() != nil && s.seat().transaction == nil { // they end with its transaction
+		s.portals = slices.DeleteFunc(s.portals, func(p *portal) bool { return p.client == c })
+	}
 	if c.open() && c.wrote && c.status != failed {
 		s.run.Log(slog.LevelWarn, "sql: a transaction has written, but was not committed; it is rolled back")
 	}
@@ -179,44 +196,39 @@ func (s *session) drop(c *client) {
 	}
 }
 
-// fits checks what the host keeps for a client, and the size of its answer so far.
-func (s *session) fits(c *client, answer int) error {
-	switch {
-	case answer > 2*s.grant.answer: // room has seen what the server sent, but a tape or a portal gives more
-		return fmt.Errorf("%w: an answer of over %d bytes", errTooLarge, answer)
-	case s.others+c.size() > keptAnswers*s.grant.answer:
-		return fmt.Errorf("%w: the host would have to keep over %d times the limit for prepared statements, a batch, the data of a COPY or unread rows",
-			errTooLarge, keptAnswers)
+// limitText names the key answer.
+func (s *session) limitText() string {
+	text := "the limit is " + bytesize.Text(uint64(s.grant.answer)) + " (sql.answer)"
+	if s.run.Durable() {
+		return "a durable run cannot stream, so " + text
 	}
-	return nil
-}
-
-// errNoMemory means that the host has none for an answer.
-var errNoMemory = errors.New("the host has no memory for the answer")
-
-// reserveStep is in which parts an answer counts against the host's memory. The first is free.
-const reserveStep = 256 << 10
-
-// room counts a message of the server.
-func (s *session) room(size int) error {
-	if s.read += size; s.read > s.grant.answer {
-		return pool.ErrTooLarge
-	}
-	if more := (s.read - s.reserved) / reserveStep * reserveStep; more > 0 {
-		if !s.send.Reserve(2 * more) { // in the result, and in the guest's answer
-			return errNoMemory
-		}
-		s.reserved += more
-	}
-	return nil
+	return text
 }
 
 // ask returns the result of a work, from the server or from a tape. If there is none, it ends the run: a guest that got an error
-// could catch it, and succeed without its writes.
+// could catch it, and succeed without its writes. It returns nil while the work's flow is paused.
 func (s *session) ask(c *client, w *work) *result {
 	if s.run.Starting() {
 		return &result{err: errStarting}
 	}
+	if c.flow != nil && w.result == nil && c.flow.partial == nil {
+		s.resume(c, w)
+	}
+	if !w.reported && (c.flow == nil || w.result != nil) {
+		s.report(c, w)
+	}
+	if w.result == nil {
+		return nil
+	}
+	w.asked = true
+	w.copy.data.clear()
+	w.copy.tail = nil
+	c.note(w)
+	return w.result
+}
+
+// report makes the call for a work, which the tape or Do answers.
+func (s *session) report(c *client, w *work) {
 	op, call := executeOp, capability.Call{}
 	if w.describe {
 		op = describeOp
@@ -235,12 +247,10 @@ func (s *session) ask(c *client, w *work) *result {
 	if s.fault != nil {
 		s.fail()
 	}
-	if w.result == nil || s.run.Taped() { // a taped run gets the very bytes that its replay will
+	w.reported = true
+	if c.flow == nil && (w.result == nil || s.taped()) { // a taped run gets the very bytes that its replay will
 		w.result = noted(w, x)
 	}
-	w.asked, w.copied = true, nil
-	c.note(w)
-	return w.result
 }
 
 // fail ends the run for its fault.
@@ -250,8 +260,11 @@ func (s *session) fail() {
 		text += ", at: " + drivers.Abridge(s.faultedAt, maxShown)
 	}
 	if errors.Is(s.fault, pool.ErrTooLarge) {
-		s.run.End(abi.End{Cause: abi.Limit, Text: fmt.Sprintf("%s; the limit is %s (sql.answer): read fewer rows at a time, or raise it",
-			text, bytesize.Text(uint64(s.grant.answer)))})
+		remedy := "read fewer rows at a time, or raise it"
+		if s.client.parts {
+			remedy = "raise it; it holds for each row, and for notices"
+		}
+		s.run.End(abi.End{Cause: abi.Limit, Text: text + "; " + s.limitText() + ": " + remedy})
 	}
 	s.run.End(s.seat().endFor(s.fault, text))
 }
@@ -289,7 +302,7 @@ func (s *session) CommitStep(ctx context.Context, name string) {
 
 // Ends implements capability.Holder.
 func (s *session) Ends(end *abi.End) (reusable bool) {
-	reusable = true
+	reusable = s.endStreams(end)
 	for _, c := range s.clients {
 		if end.Cause == abi.Returned && end.Outcome.Kind == abi.Success {
 			s.drop(c)

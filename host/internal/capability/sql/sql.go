@@ -5,6 +5,8 @@
 //	                 client.go         session.go         seat.go  pooler.go, transaction.go
 //	                 batch.go          noted.go                    pipeline.go, inbox.go
 //
+// Large answers and COPY go through stream.go and copy.go, which pause the way to the server with flow.go.
+//
 // A client keeps the names of statements and portals, so the server sees only unnamed ones, each with its text. What a client
 // knows follows from the guest's bytes and the results alone. So it is the same in a run that gets the results from a tape.
 package sql

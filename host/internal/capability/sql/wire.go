@@ -60,3 +60,14 @@ func split(b []byte) (kind byte, body, rest []byte) {
 	end := 1 + binary.BigEndian.Uint32(b[1:])
 	return b[0], b[5:end], b[end:]
 }
+
+// wholeMessages returns where the first messages of an answer end that have at least size bytes, or else its length.
+func wholeMessages(b []byte, size int) (end int) {
+	for end < size {
+		if end+5 > len(b) { // the answer to a request for TLS is one byte
+			return len(b)
+		}
+		end += 1 + int(min(binary.BigEndian.Uint32(b[end+1:]), maxAnswer))
+	}
+	return min(end, len(b))
+}

@@ -15,6 +15,7 @@ type prepared struct {
 	*statement.Statement
 	types []uint32 // of its parameters, if the guest has named them
 	known []uint32 // as the server has described them; nil before that
+	told  uint64   // the digest of the columns that the guest was last told of; 0 before that
 }
 
 // work is one thing for the server to do: to run a statement, or to describe it.
@@ -23,29 +24,37 @@ type work struct {
 	describe bool
 	bind     pgproto3.Bind // without names
 
-	copied    []byte // the data of a COPY FROM
-	copyEnded bool
-	copyFail  *pgproto3.CopyFail
+	described bool // the guest gets the columns with the rows
+
+	copy copyIn
+	flow *flow // nil unless it may stream
+
+	boundAs, portal string    // the names of its portal for the guest and at the server
+	most            int       // rows; 0: all
+	continues       bool      // the server has given rows of the portal before
+	closes          []*portal // before it runs
 
 	// last is true if a Sync follows, and no other work before that.
 	last bool
 	// refusal is the error that the work gets in place of running.
 	refusal *pgproto3.ErrorResponse
 
-	result *result // nil until the server or a tape has answered
-	asked  bool    // the tape and the client know the result
-	sent   int     // bytes of result.rows that the guest has got
+	result   *result // nil until the server or a tape has answered
+	asked    bool    // the tape and the client know the result
+	reported bool    // its call has been made, if perhaps without a result yet
+	sent     int     // bytes of result.rows that the guest has got
 }
 
 // result is what the server has answered to a work.
 type result struct {
-	aside  []byte   // notices and changes of settings, as messages
-	params []uint32 // of a description
-	fields []pgproto3.FieldDescription
-	table  bool   // it has fields, if perhaps none
-	rows   []byte // as messages; also those of COPY TO
-	tag    string
-	err    *pgproto3.ErrorResponse
+	aside     []byte   // notices and changes of settings, as messages
+	params    []uint32 // of a description
+	fields    []pgproto3.FieldDescription
+	table     bool   // it has fields, if perhaps none
+	rows      []byte // as messages; also those of COPY TO
+	tag       string
+	suspended bool // the portal may have more rows
+	err       *pgproto3.ErrorResponse
 }
 
 // SQLSTATE codes.

@@ -34,6 +34,7 @@ type Conn struct {
 
 	pool     *Pool
 	pg       *pgconn.PgConn
+	source   source
 	in       *bufio.Reader
 	out      []byte
 	err      error             // of encoding
@@ -49,8 +50,9 @@ type Conn struct {
 var reported = []string{"client_encoding", "DateStyle", "IntervalStyle", "TimeZone", "standard_conforming_strings"}
 
 func newConn(ctx context.Context, p *Pool, pg *pgconn.PgConn) (*Conn, error) {
-	c := &Conn{Status: 'I', pool: p, pg: pg, in: bufio.NewReaderSize(pg.Conn(), buffer), settings: map[string]string{},
+	c := &Conn{Status: 'I', pool: p, pg: pg, source: source{socket: pg.Conn()}, settings: map[string]string{},
 		changed: map[string]bool{}, written: make(chan error, 1), opened: time.Now()}
+	c.in = bufio.NewReaderSize(&c.source, buffer)
 	err := pg.SyncConn(ctx)
 	for _, name := range reported {
 		c.settings[name] = pg.ParameterStatus(name)
@@ -212,10 +214,17 @@ func (c *Conn) abort(cause error) {
 	if reason := (*pgconn.PgError)(nil); errors.As(cause, &reason) { // the server has ended the session
 		return
 	}
+	c.Cancel()
+}
+
+// Cancel asks the server to end the current statement. Without a confirmation it closes the socket, or the request could
+// hit a later statement.
+func (c *Conn) Cancel() {
 	ctx, cancel := context.WithTimeout(context.Background(), cancelTime)
 	defer cancel()
 	if err := errors.Join(c.pg.CancelRequest(ctx), ctx.Err()); err != nil {
-		c.pool.noteReach(fmt.Errorf("%w, and a request to cancel a statement failed: %w", cause, err))
+		_ = c.pg.Conn().Close() // the next read reports it
+		c.pool.noteReach(fmt.Errorf("a request to cancel a statement failed: %w", err))
 	}
 }
 

@@ -1,0 +1,159 @@
+package sql
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/jackc/pgx/v5/pgproto3"
+
+	"github.com/guesthand/guesthand/host/internal/capability"
+	"github.com/guesthand/guesthand/host/internal/capability/sql/pool"
+)
+
+// A COPY FROM blocks its connection to the server until its data ends. So the host collects a small one, and sends it whole.
+// A larger one begins early, unless the guest may need that connection meanwhile. Then its data waits in a file.
+
+// copyIn is what the guest has sent for a COPY FROM, and the server has not got.
+type copyIn struct {
+	data  spool
+	tail  []byte // follows data
+	large bool   // it is written part by part, and no record has it
+	ended bool
+	fail  *pgproto3.CopyFail
+}
+
+var errCopyBlocks = errors.New("a large COPY FROM has the run's only connection to the server; " +
+	"use the handler's other connection after the COPY, or also once before it")
+
+func (in *copyIn) size() int { return in.data.held + len(in.tail) }
+
+// whole returns the data of a COPY that is not large.
+func (in *copyIn) whole() []byte {
+	all := make([]byte, 0, in.size())
+	for _, part := range in.data.parts {
+		all = append(all, part...)
+	}
+	return append(all, in.tail...)
+}
+
+// takeCopy is take while a COPY waits for its data.
+func (c *client) takeCopy(out []byte, kind byte, body []byte, s *session) ([]byte, error) {
+	in := &c.copying.copy
+	switch kind {
+	case 'H', 'S':
+		return out, nil
+	case 'd':
+		for part := range slices.Chunk(body, partSize) {
+			if err := s.addCopyData(c, part); err != nil {
+				return nil, err
+			}
+		}
+		return out, nil
+	case 'X':
+		c.closed = true
+		if c.flow == nil {
+			return out, nil
+		}
+		in.fail = &pgproto3.CopyFail{Message: "the handler has closed its connection"}
+	case 'f':
+		if err := decoded(body, func(m *pgproto3.CopyFail) error { in.fail = m; return nil }); err != nil {
+			return nil, err
+		}
+	case 'c':
+	default:
+		return nil, fmt.Errorf("a message of the kind %q during COPY", kind)
+	}
+	in.ended = true
+	c.copying = nil
+	return c.run(out, s)
+}
+
+func (s *session) addCopyData(c *client, data []byte) error {
+	w := c.copying
+	in := &w.copy
+	if w.asked { // it has failed, which the guest learns at the end
+		return nil
+	}
+	if len(in.tail)+len(data) <= partSize {
+		in.tail = append(in.tail, data...)
+		return nil
+	}
+	part := in.tail
+	in.tail = append(make([]byte, 0, partSize), data...)
+	if !in.large && in.size() > min(s.grant.answer, capability.MaxRecord) && s.mayStream() {
+		in.large = true
+		s.giveUpRecord()
+	}
+	switch {
+	case c.flow != nil:
+		in.data.keep(part)
+		s.resume(c, w)
+	case !in.large || in.data.held < s.grant.answer:
+		in.data.keep(part)
+	case in.data.file == nil && (len(s.clients) == 1 || s.hasConnections()):
+		in.data.keep(part)
+		s.ask(c, w)
+	default:
+		return in.data.store(part, s.spooled())
+	}
+	return nil
+}
+
+// blocked reports whether a COPY of another client has the only connection to the server.
+func (s *session) blocked(c *client) bool {
+	for _, other := range s.clients {
+		if other != c && other.flow != nil && s.seat().transaction != nil {
+			return true
+		}
+	}
+	return false
+}
+
+// sendCopy follows the Execute of a COPY FROM. If that fails, the server ignores the data.
+func sendCopy(ctx context.Context, c *pool.Conn, w *work) error {
+	in := &w.copy
+	if in.large {
+		if err := upload(ctx, c, w); err != nil {
+			return err
+		}
+	}
+	if in.fail != nil {
+		c.Queue(in.fail)
+		return nil
+	}
+	for _, part := range in.data.parts {
+		c.Queue(&pgproto3.CopyData{Data: part})
+	}
+	c.Queue(&pgproto3.CopyData{Data: in.tail}, &pgproto3.CopyDone{})
+	return nil
+}
+
+// upload writes the parts of a large COPY as the guest brings them.
+func upload(ctx context.Context, c *pool.Conn, w *work) error {
+	in, s, held := &w.copy, w.flow.session, 0
+	defer func() { s.run.Drop(held) }()
+	room := func(size int) error {
+		if held+size > s.grant.answer {
+			return fmt.Errorf("%w: the notices during a COPY", pool.ErrTooLarge)
+		}
+		if !s.run.Hold(size) {
+			return errNoMemory
+		}
+		held += size
+		return nil
+	}
+	return c.Upload(ctx, room, func() ([]byte, error) {
+		for in.data.empty() && !in.ended {
+			if err := w.flow.pause(); err != nil {
+				return nil, err
+			}
+		}
+		if in.data.empty() || in.fail != nil {
+			return nil, io.EOF
+		}
+		return in.data.pop()
+	})
+}
