@@ -1,4 +1,4 @@
-# `make` alone lists the targets. Nothing here needs root or installs anything.
+# `make` alone lists the main targets. Nothing here needs root or installs anything.
 
 SHELL       := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
@@ -11,6 +11,7 @@ VERSION     := $(shell git describe --tags --always --dirty 2>/dev/null || echo 
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 PACKAGES    := ./... ./.make/summary ./.make/compat ./.make/compute ./.make/portable ./.make/rules
 WASI        := GOOS=wasip1 GOARCH=wasm
+DESCRIBE    := awk -F ':.*\#\# ' '{ printf "  make %-16s %s\n", $$1, $$2 }'
 
 # The folders with sources for WASI, testdata included, which ./... leaves out.
 WASI_DIRS = $(shell git ls-files -co --exclude-standard '*.go' | xargs grep -l '^//go:build wasip1' | xargs -r -n1 dirname | sort -u | sed 's,^,./,')
@@ -18,8 +19,15 @@ WASI_DIRS = $(shell git ls-files -co --exclude-standard '*.go' | xargs grep -l '
 # No target is a file.
 .PHONY: $(shell grep -oE '^[a-z][a-z-]*' Makefile)
 
-help: ## list the targets
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' Makefile
+# What a new contributor needs, in that order.
+FIRST := run build test check test-race test-compat test-long bench release clean
+
+help: ## list the main targets
+	@for target in $(FIRST); do grep "^$$target:.*## " Makefile; done | $(DESCRIBE)
+	@echo "  make help-all lists the soaks and the other targets too."
+
+help-all: ## list all targets
+	@grep '^[a-z-]*:.*## ' Makefile | $(DESCRIBE)
 
 run: plugins ## build, start the host on its embedded broker with ./config.toml, send sample work
 	@.make/run
@@ -33,7 +41,7 @@ plugins: build ## build the sample handlers into plugins/
 guests: ## rebuild the committed .wasm files whose toolchain is here
 	@.make/guests
 
-test: ## run all tests, real brokers included; the last lines say what was skipped and why
+test: ## run the tests, with real brokers and libraries; the last lines say what was skipped and why
 	@.make/test
 
 test-compat: ## build the last release, and try its configuration, handlers and data on this tree
@@ -59,9 +67,6 @@ test-go: ## run Go's own tests on optimized code; P="sort time" names other pack
 test-moto: ## run the tests that use an SQS emulator on moto (needs moto_server or micromamba)
 	@.make/test-moto
 
-test-aws: ## run AWS's clients in handlers without keys, on moto (needs npm, and moto_server or micromamba)
-	@.make/test-aws
-
 test-page: ## check the dashboard with axe-core from npm: in three widths, light and dark
 	@dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; eval "$$(.make/brokers)"; \
 		npm install --silent --no-audit --no-fund --prefix "$$dir" axe-core@4; \
@@ -72,24 +77,11 @@ test-npm: ## install popular packages from npm, and compare their results in a h
 	npm install --prefix "$$dir" --ignore-scripts --no-audit --no-fund --loglevel=error; \
 	. .make/moto; GUESTHAND_NPM=$$dir go test -count=1 -timeout 0 -run '^Test(PopularPackages|PlatformInNode|IntlAsInNode)$$' -v ./cmd/guesthand
 
-test-http: ## install HTTP clients from npm and PyPI, and run each of them in handlers
-	@libraries=$$(.make/libraries http) && eval "$$libraries" && \
-		go test -count=1 -timeout 45m -run '^TestLibraries' ./cmd/guesthand/requeststest
-
 test-pip: ## compare the results of popular Python packages in a handler with those in CPython (needs micromamba)
 	@.make/test-pip
 
 test-python: ## run CPython's own regression tests in a handler (needs Debian)
 	@.make/test-python
-
-test-sql: ## install database libraries from npm and PyPI, and run each of them in handlers on PostgreSQL
-	@.make/test-sql
-
-test-moving: ## install Celery, Django and Powertools, and run jobs that were written for them
-	@.make/test-moving
-
-test-tcp: ## run clients of Redis, mail and MySQL in handlers against real servers, and 10,000 hostile peers
-	@.make/test-tcp
 
 race: ## run all tests under the race detector (needs a C compiler)
 	@CGO_ENABLED=1 .make/test -race
@@ -168,6 +160,9 @@ soak-sql: ## kill hosts and the database under handlers that write rows, on five
 soak-merge: ## unique messages on every broker, debounced ones while hosts are killed, and the cost of 100,000 keys
 	@found=$$(.make/brokers); eval "$$found"; GUESTHAND_SOAK=1 go test -count=1 -timeout 0 \
 		-run '^Test(UniqueOnEveryBroker|DebounceUnderKill)$$' -bench '^BenchmarkDebounceKeys$$' -benchtime 1x -v ./cmd/guesthand
+
+soak-tcp: ## run handlers against 10,000 peers that hang, reset or flood
+	GUESTHAND_SOAK=1 go test -count=1 -timeout 0 -run '^TestTCPHostilePeers$$' -v ./cmd/guesthand
 
 release: ## build archives for all systems and Debian packages into dist/, with checksums
 	@.make/release
