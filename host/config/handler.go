@@ -280,6 +280,7 @@ func (c *Config) Resolve(job string, s *Sidecar) (r Resolved, err error) {
 	}
 	r.AutoInstances = h.Instances == ""
 	h.Instances = cmp.Or(h.Instances, "fresh")
+	c.inherit(&h)
 	r.Handler = h
 	return r, nil
 }

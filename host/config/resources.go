@@ -72,6 +72,22 @@ func (c *Config) missingResources(h *Handler) map[string]string {
 	return missing
 }
 
+// inherit gives a handler's grants what they get from their resources. It copies them first, because they are shared.
+func (c *Config) inherit(h *Handler) {
+	for _, k := range builtin.All {
+		for _, r := range c.Resources {
+			if k.Resources == nil || r.Table != k.Resources.Table || r.Name != h.Grants[k.Key].Text(k.Resources.Key) {
+				continue
+			}
+			if grant := k.Resources.Inherited(r.Settings); len(grant) > 0 {
+				maps.Copy(grant, h.Grants[k.Key])
+				h.Grants = maps.Clone(h.Grants)
+				h.Grants[k.Key] = grant
+			}
+		}
+	}
+}
+
 func (c *Config) checkResources(root node) {
 	for _, job := range slices.Sorted(maps.Keys(c.Handlers)) {
 		h := c.Handlers[job]

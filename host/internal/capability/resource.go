@@ -19,6 +19,8 @@ type Resources struct {
 	Key string
 	// Check refuses settings that cannot work. key is the one to report. The error must not show a password.
 	Check func(drivers.Settings) (key string, err error)
+	// Inherited returns what the grants that name a resource get from its settings.
+	Inherited func(drivers.Settings) drivers.Settings
 	// Open does not connect yet.
 	Open func(name string, s drivers.Settings, log *slog.Logger) (Resource, error)
 }

@@ -21,10 +21,10 @@ type client struct {
 	statements map[string]*prepared
 	portals    map[string]*work
 	plan       []item
-	skipping   bool      // after an error, until Sync
-	copying    *work     // waits for its data
-	initial    []setting // of the handshake
+	skipping   bool  // after an error, until Sync
+	copying    *work // waits for its data
 	introduced bool
+	waiting    bool // for its turn
 	closed     bool
 
 	parts  bool  // the guest takes answers in parts
@@ -97,7 +97,7 @@ func (c *client) take(out []byte, kind byte, body []byte, s *session) (_ []byte,
 		c.closed = true
 		return out, nil
 	case kind == opening:
-		return c.greet(out, body)
+		return c.greet(out, body, s.grant.greeting)
 	case kind == 'S':
 		c.addSync()
 		return c.run(out, s)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -29,6 +28,11 @@ type database struct {
 	entry, cleaned trouble
 	slow           slowness
 	warned         sync.Map // jobs
+
+	catalog   atomic.Pointer[catalog]
+	surveyed  sync.Map     // jobs whose units have left something in a session
+	sequenced sync.Map     // jobs that have called currval or lastval; true if that has failed
+	spared    atomic.Int64 // connections that runs keep in case they do
 }
 
 func openDatabase(name string, s drivers.Settings, log *slog.Logger) (capability.Resource, error) {
@@ -119,14 +123,11 @@ func (d *database) Check(ctx context.Context, commits bool) (found []drivers.Fin
 		if _, _, err := d.inbox.look(ctx, c); err != nil {
 			return err
 		}
-		answers, err := c.Query(ctx, setters)
+		functions, err := d.catalogAt(ctx, c, "")
 		if err != nil {
 			return err
 		}
-		if names := answers[0].Rows[0][0]; names != nil {
-			found = append(found, drivers.Finding{Warning: true, Text: "with transaction = true, a setting that a function makes for the session " +
-				"ends with the handler's next transaction; these seem to make one: " + string(names)})
-		}
+		found = append(found, functions.warnings()...)
 		defer c.Reset(ctx)
 		trial := capability.Visit{Key: []byte("check")}
 		if _, err = d.inbox.claim(ctx, c, []string{"BEGIN"}, &trial); err == nil {
@@ -135,33 +136,6 @@ func (d *database) Check(ctx context.Context, commits bool) (found []drivers.Fin
 		return err
 	})
 	return found, d.advised(err)
-}
-
-// setters finds some functions that call set_config for the session.
-const setters = `SELECT string_agg(proname, ', ') FROM (SELECT proname FROM pg_catalog.pg_proc WHERE oid >= 16384
-	AND concat(prosrc, pg_catalog.pg_get_function_sqlbody(oid)) ~* 'set_config\s*\([^;]*,\s*false\s*\)' ORDER BY 1 LIMIT 10) p`
-
-// describe says what handlers find at the server.
-func (d *database) describe(ctx context.Context, c *pool.Conn) ([]drivers.Finding, error) {
-	answers, err := c.Query(ctx, `SELECT current_setting('server_version'), current_user, rolsuper, current_setting('log_timezone'),
-		current_setting('server_version_num')::int < 150000, current_setting('synchronous_commit') = 'off' FROM pg_catalog.pg_roles WHERE rolname = current_user`)
-	if err != nil {
-		return nil, err
-	}
-	row := answers[0].Rows[0]
-	found := []drivers.Finding{{Text: fmt.Sprintf("PostgreSQL %s, role %s, time zone %s", row[0], row[1], c.Setting("TimeZone"))}}
-	warn := func(when bool, format string, args ...any) {
-		if when {
-			found = append(found, drivers.Finding{Warning: true, Text: fmt.Sprintf(format, args...)})
-		}
-	}
-	warn(string(row[2]) == "t", "role %s is a superuser, so handlers can read files and run programs on the server; use a role with only the rights that they need", row[1])
-	warn(string(row[4]) == "t", "drivers are told that this is PostgreSQL 15, and may send what it does not know; upgrade it")
-	warn(string(row[5]) == "t", "synchronous_commit is off, so a crash of the server loses writes whose messages are done")
-	// The session cannot see the server's own TimeZone, but initdb gives the log the same.
-	warn(!slices.Contains([]string{"UTC", "Etc/UTC", "GMT"}, string(row[3])) && !strings.Contains(strings.ToLower(d.url), "timezone"),
-		"the server's time zone seems to be %[1]s, but handlers get UTC; add timezone=%[1]s or timezone=UTC to the url", row[3])
-	return found, nil
 }
 
 // Migrate implements capability.Resource.

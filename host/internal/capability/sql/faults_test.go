@@ -142,40 +142,6 @@ func TestNothingReachesTheNextMessage(t *testing.T) {
 	})
 }
 
-func TestRefusals(t *testing.T) {
-	inBothModes(t, 1, func(b *bench, transaction bool) {
-		refused := map[string]string{"LISTEN news": codeUnsupported, "BEGIN; PREPARE TRANSACTION 'x'": codeUnsupported, "COMMIT PREPARED 'x'": codeUnsupported}
-		if transaction {
-			for text, code := range map[string]string{
-				"SET SESSION CHARACTERISTICS AS TRANSACTION ISOLATION LEVEL SERIALIZABLE":   codeActive,
-				"SET SESSION CHARACTERISTICS AS TRANSACTION ISOLATION LEVEL READ COMMITTED": "",
-				"SET default_transaction_read_only = on":                                    codeActive,
-				"BEGIN ISOLATION LEVEL REPEATABLE READ":                                     codeActive,
-				"CREATE TEMP TABLE x () ON COMMIT DELETE ROWS":                              codeUnsupported,
-				"SELECT set_config('app.a', now()::text, false)":                            codeUnsupported,
-				"SELECT set_config('app.a', now()::text, true)":                             "",
-				"BEGIN; RELEASE " + unit:                                                    codeUnsupported,
-				"CREATE TEMP TABLE IF NOT EXISTS x () ON COMMIT DROP":                       codeUnsupported,
-				"SELECT set_config('app.a', 'b', false) WHERE false":                        codeUnsupported,
-				"VACUUM": codeActive,
-			} {
-				refused[text] = code
-			}
-		}
-		r := b.start(transaction)
-		g := r.connect()
-		g.do("INSERT INTO t VALUES (1)")
-		for text, want := range refused {
-			if got := g.try(text); got != want {
-				b.Errorf("%s: %q, want %q", text, got, want)
-			}
-			g.do("ROLLBACK")
-		}
-		r.succeed()
-		b.hasRows("1")
-	})
-}
-
 // In a durable run the host reads a portal to its end. So the guest must learn of an error in rows that it never asks for.
 func TestErrorInAPortal(t *testing.T) {
 	inBothModes(t, 1, func(b *bench, transaction bool) {
@@ -196,22 +162,24 @@ func TestNoCommitAroundTheHost(t *testing.T) {
 	t.Parallel()
 	b := newBench(t, 1)
 	b.server.Exec("CREATE PROCEDURE p() LANGUAGE plpgsql AS 'BEGIN COMMIT; END'")
-	r := b.start(true)
-	g := r.connect()
-	g.do("INSERT INTO t VALUES (1)")
 	for _, text := range []string{"COMMIT", ";COMMIT", "/* /* */ */ END", "--\rcommit", "\f\vCOMMIT TRANSACTION", "BEGIN; COMMIT AND CHAIN", "CALL p()",
 		"DO 'BEGIN COMMIT; END'", "PREPARE TRANSACTION 'x'", "SELECT (1; COMMIT", "SELECT 1) ; COMMIT", "CREATE x BEGIN ATOMIC; COMMIT",
-		"SET standard_conforming_strings = off", `SELECT '\''; COMMIT; --'`, "SELECT E'a'\n'\\''; COMMIT; --'"} {
-		g.try(text)
-		g.try("ROLLBACK")
-		g.PgConn().ExecParams(background, text, nil, nil, nil, nil).Read()
-		g.try("ROLLBACK")
-		if b.hasRows(""); r.end != nil {
-			t.Fatalf("%s: %+v", text, r.end)
+		`SELECT '\''; COMMIT; --'`, "SELECT E'a'\n'\\''; COMMIT; --'"} {
+		for _, extended := range []bool{false, true} {
+			r := b.start(true)
+			g := r.connect()
+			g.do("INSERT INTO t VALUES (1)", "SET standard_conforming_strings = off")
+			if extended {
+				g.PgConn().ExecParams(background, text, nil, nil, nil, nil).Read()
+			} else {
+				g.try(text)
+			}
+			if r.seat.Leave(); r.end != nil && r.end.Outcome.Kind != abi.Permanent {
+				t.Errorf("%s: %+v", text, r.end)
+			}
 		}
+		b.hasRows("")
 	}
-	r.succeed()
-	b.hasRows("1")
 }
 
 func TestHandshake(t *testing.T) {

@@ -154,8 +154,11 @@ const maxExcused = 20
 
 // endFor returns the end of a run that the database has failed. If a message may well work the next time, it spends no attempt.
 func (s *seat) endFor(err error, text string) abi.End {
+	if own := (*refusal)(nil); errors.As(err, &own) {
+		return own.end(text)
+	}
 	var refused *pgconn.PgError
-	passing := !errors.As(err, &refused) || refused.Code == codeSerialization || errors.Is(err, pool.ErrLost)
+	passing := !errors.As(err, &refused) || refused.Code == codeSerialization || refused.Code == codeDeadlock || errors.Is(err, pool.ErrLost)
 	if passing && s.visit.Tally.Interruptions < maxExcused || errors.Is(err, errTaken) {
 		return abi.End{Cause: abi.Interrupted, Text: text}
 	}

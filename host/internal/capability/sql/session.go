@@ -77,7 +77,7 @@ func (s *session) Admit(x *capability.Exchange) error {
 	switch host, _, _ := strings.Cut(x.Target, "/"); {
 	case !s.granted:
 		return fmt.Errorf(`%w: the handler has no database; in config.toml, add sql = "NAME" to its [handlers.JOB]`, capability.ErrNotGranted)
-	case x.Op != sendOp && s.work == nil:
+	case x.Op.Taped() && s.work == nil:
 		return fmt.Errorf("%w: a guest sends its statements with %s", capability.ErrMalformed, sendOp.Name)
 	case x.Op == sendOp && host != "" && s.grant.database != "" && !strings.EqualFold(host, s.grant.database):
 		return fmt.Errorf("%[1]w: the handler may only connect to its database, and not to %.100[3]q; use the host %[2]s, as in postgres://%[2]s",
@@ -91,7 +91,7 @@ func (*session) Answered(*capability.Exchange) {}
 
 // Do implements capability.Session.
 func (s *session) Do(ctx context.Context, x *capability.Exchange) (capability.Answer, error) {
-	if x.Op == sendOp {
+	if x.Op == sendOp || x.Op == turnOp {
 		return s.relay(x)
 	}
 	w := s.work
@@ -133,6 +133,12 @@ func (s *session) relay(x *capability.Exchange) (a capability.Answer, err error)
 	}
 	s.run.Charge(len(x.Body))
 	c := s.clientOf(n)
+	if x.Op == turnOp {
+		turn := s.turn(c, x.Body)
+		c.waiting = turn == turnWait
+		return capability.Answer{Body: []byte(turn)}, nil
+	}
+	s.takesTurn(c)
 	c.parts = x.TTL == takesParts && !s.run.Durable() && !s.run.Starting()
 	a.Body, err = s.exchange(c, x.Body)
 	if err == nil && s.run.Starting() && (len(c.in) > 0 || len(c.plan) > 0) {
@@ -209,7 +215,8 @@ func (s *session) limitText() string {
 // could catch it, and succeed without its writes. It returns nil while the work's flow is paused.
 func (s *session) ask(c *client, w *work) *result {
 	if s.run.Starting() {
-		return &result{err: errStarting}
+		w.result = c.whileStarting(w)
+		return w.result
 	}
 	if c.flow != nil && w.result == nil && c.flow.partial == nil {
 		s.resume(c, w)
@@ -302,6 +309,7 @@ func (s *session) CommitStep(ctx context.Context, name string) {
 
 // Ends implements capability.Holder.
 func (s *session) Ends(end *abi.End) (reusable bool) {
+	s.endTurns(end)
 	reusable = s.endStreams(end)
 	for _, c := range s.clients {
 		if end.Cause == abi.Returned && end.Outcome.Kind == abi.Success {

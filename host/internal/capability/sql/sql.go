@@ -9,6 +9,9 @@
 //
 // A client keeps the names of statements and portals, so the server sees only unnamed ones, each with its text. What a client
 // knows follows from the guest's bytes and the results alone. So it is the same in a run that gets the results from a tape.
+//
+// In the run's transaction, unit.go stands in for the guest's COMMIT, with leftovers.go, locks.go and catalog.go. turn.go keeps
+// the guest's connections apart, and refusal.go ends a run that would mean something else than on a server of its own.
 package sql
 
 import (
@@ -20,6 +23,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgproto3"
+
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/bytesize"
 	"github.com/guesthand/guesthand/host/internal/capability"
@@ -29,7 +34,7 @@ import (
 
 // Kind describes the capability.
 var Kind = &capability.Kind{
-	Name: "sql", Key: "sql", Ops: []*capability.Op{executeOp, describeOp, sendOp}, Begin: begin,
+	Name: "sql", Key: "sql", Ops: []*capability.Op{executeOp, describeOp, turnOp, sendOp}, Begin: begin,
 	Words: capability.OfSDK("sql") + `|\bpostgres(ql)?(\+\w+)?://|\b(import|from) (psycopg|pg8000)\b|django\.db\.backends\.postgresql`,
 	Settings: []drivers.Setting{
 		{Name: "database", Required: true, Example: "main"},
@@ -38,7 +43,7 @@ var Kind = &capability.Kind{
 		{Name: "answer", Form: drivers.Size, Default: "8MiB"},
 	},
 	Resources: &capability.Resources{
-		Table: "databases", Key: "database", Check: checkDatabase, Open: openDatabase,
+		Table: "databases", Key: "database", Check: checkDatabase, Open: openDatabase, Inherited: inherited,
 		Settings: []drivers.Setting{
 			{Name: "url", Form: drivers.URL, Required: true, Schemes: []string{"postgres", "postgresql"}, Example: "postgres://app@db.example/app"},
 			{Name: "password", Form: drivers.Secret},
@@ -82,6 +87,7 @@ type grant struct {
 	transaction bool
 	isolation   statement.Level
 	answer      int // bytes
+	greeting    []pgproto3.ParameterStatus
 }
 
 // maxAnswer caps the key answer. No message of the protocol is larger.
@@ -91,6 +97,7 @@ func grantOf(s drivers.Settings) grant {
 	g := grant{database: s.Text("database"), answer: int(min(bytesize.OfSetting(s.Text("answer")), maxAnswer))}
 	g.transaction, _ = s["transaction"].(bool)
 	g.isolation = statement.Level(slices.Index(statement.Levels[:], s.Text("isolation")))
+	g.greeting = greetingOf(s)
 	return g
 }
 

@@ -2,6 +2,7 @@ package sql
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/guesthand/guesthand/host/internal/capability/sql/pool"
@@ -20,13 +21,18 @@ const (
 type state struct {
 	status   byte
 	unsynced bool // statements have run, and no Sync has followed
-	stays    bool // a statement may have left something on the server's connection
+	history
 
 	// These are about the current unit.
 	isolation  statement.Level
 	readOnly   bool
 	acted      bool // it has done more than to read
+	changed    bool // and not only perhaps, in a function
 	wrote      bool // rows
+	ran        bool // a statement
+	declared   bool // a cursor
+	passed     bool // another client has waited for its end in vain
+	sawWrites  int  // transaction.writes after its latest statement
 	savepoints []mark
 	before     int // the number of settings when it began
 
@@ -35,8 +41,25 @@ type state struct {
 	suspended int       // bytes of the rows of portals that the guest has not read to their end
 }
 
+// history is the part of a state that outlasts its units.
+type history struct {
+	initial  []setting // of the handshake
+	units    int       // that have ended
+	stays    bool      // a statement may have left something on the server's connection
+	summoned bool      // one has called a function for its own sake, perhaps for a lock
+	hasActed bool      // one has done more than to read
+}
+
 // setting is a statement that repeats a change of a setting.
-type setting struct{ name, text string }
+type setting struct {
+	name, text string
+	value      string // only if it is initial
+	late       bool   // it is initial, but has followed the handshake
+}
+
+func setConfig(name, value string, local bool) string {
+	return "SELECT pg_catalog.set_config(" + pool.Quote(name) + ", " + pool.Quote(value) + ", " + strconv.FormatBool(local) + ")"
+}
 
 // repeating returns the statements that make settings again.
 func repeating(settings []setting) (texts []string) {
@@ -63,7 +86,7 @@ func (s *state) note(w *work) {
 		s.endUnit(false)
 		return
 	case r.err != nil:
-		s.status, s.acted = failed, true
+		s.status, s.acted, s.changed = failed, true, true
 		return
 	case w.describe:
 		w.known = r.params
@@ -97,8 +120,11 @@ func (s *state) noteStatement(w *work) {
 	case statement.Release, statement.RollbackTo:
 		s.leaveSavepoint(w)
 	case statement.Set:
-		if !strings.HasPrefix(w.Name, "transaction_") { // these end with the unit
+		if !strings.HasPrefix(w.Name, "transaction_") && w.Name != "seed" { // these must not be repeated
 			s.set(w.Name, w.Text)
+		}
+		for _, one := range s.defaults(w) {
+			s.set(one.name, one.text)
 		}
 	}
 	for _, c := range w.Configs {
@@ -110,10 +136,15 @@ func (s *state) noteStatement(w *work) {
 	verb, _, _ := strings.Cut(w.result.tag, " ")
 	s.wrote = s.wrote || slices.Contains([]string{"INSERT", "UPDATE", "DELETE", "MERGE", "TRUNCATE"}, verb) || w.Kind == statement.CopyIn
 	s.acted, s.stays = s.acted || !w.Reads, s.stays || w.Stays
+	s.ran = true
+	s.changed = s.changed || !w.Selects
+	s.declared = s.declared || w.Verb == "DECLARE" || w.Verb == "FETCH"
+	s.summoned = s.summoned || (w.Stays && len(w.Calls) > 0)
+	s.hasActed = s.hasActed || s.acted
 }
 
 func (s *state) set(name, text string) {
-	s.settings, s.kept = append(s.settings, setting{strings.Clone(name), strings.Clone(text)}), s.kept+entrySize+len(text)
+	s.settings, s.kept = append(s.settings, setting{name: strings.Clone(name), text: strings.Clone(text)}), s.kept+entrySize+len(text)
 }
 
 func (s *state) leaveSavepoint(w *work) {
@@ -135,7 +166,8 @@ func (s *state) endUnit(committed bool) {
 	if !committed {
 		all = all[:s.before]
 	}
-	*s = state{status: idle, stays: s.stays, suspended: s.suspended}
+	s.units++
+	*s = state{status: idle, history: s.history, suspended: s.suspended}
 	seen := map[string]bool{}
 	for _, one := range slices.Backward(all) { // the latest for each name counts
 		if !seen[one.name] {
@@ -151,7 +183,7 @@ func (s *state) endUnit(committed bool) {
 // call outlasts its transaction, or whether and what it then sets.
 func (w *work) config(c statement.Config) (name, value string, local, known bool) {
 	scope, known := w.argument(c.Local)
-	if known && scope != nil && slices.Contains([]string{"t", "true", "y", "yes", "on", "1"}, strings.ToLower(*scope)) {
+	if known && scope != nil && statement.IsTrue(*scope) {
 		return "", "", true, true
 	}
 	n, nameKnown := w.argument(c.Name)

@@ -5,10 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
-	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/guesthand/guesthand/host/internal/capability"
@@ -18,10 +16,12 @@ import (
 
 // transaction is the mode in which a run has one transaction, or a durable run one for each step. Each unit of the guest is a
 // savepoint in it. What ends a unit is sent with the statements of the next, so BEGIN, COMMIT and ROLLBACK cost no round trip.
+// unit.go has that.
 type transaction struct {
 	*seat
-	conn *pool.Conn // nil between two steps
-	step string     // the last one that the inbox has for this run
+	conn   *pool.Conn // nil between two steps
+	step   string     // the last one that the inbox has for this run
+	writes int        // counts the statements that have surely changed something
 	begun
 }
 
@@ -31,16 +31,25 @@ type begun struct {
 	used  bool            // a statement of the guest has run
 	acted bool            // and not only read
 
+	changed bool            // or left something that a new transaction would lack
+	carries bool            // a unit before the last one has acted
+	writer  *client         // has acted last
+	called  statement.Names // the functions of all statements, until changed is true
+
 	owner  *client // whose unit the savepoint is for; nil if that has ended
 	marked bool    // the savepoint exists
 	undo   bool    // its unit was rolled back
-	// settingsOf is the client whose settings the session has. stale is true if it may have others too.
-	settingsOf *client
-	stale      bool
-}
+	last   lastUnit
 
-// unit is the name of the savepoint.
-const unit = "guesthand_unit"
+	catalog    *catalog          // nil until the server has confirmed one
+	planned    statement.Effects // of all statements after PREPARE
+	cursors    map[string]cursor
+	tables     map[string]table // by their OIDs
+	durability int              // the strongest of durabilities that a unit has had
+	adopted    bool             // a function has made a setting for the session
+	opaque     *client          // has such settings whose names are unknown, so that nothing can be reset
+	locks
+}
 
 // errTaken means that the message's row in the inbox has changed since the run began.
 var errTaken = errors.New("another run has the message")
@@ -86,53 +95,145 @@ func (t *transaction) execute(ctx context.Context, c *client, works []*work, roo
 	if first.result = t.answer(c, first); first.result != nil {
 		return nil
 	}
+	works, err := admitted(works, func(w *work) error { return t.check(c, w) })
+	if err != nil {
+		return err
+	}
 	for _, w := range works {
-		if w.refusal == nil && !w.describe {
-			w.refusal = t.refusal(c, w)
+		if c.status == idle && w.needsBlock() {
+			w.refusal = failure(codeNoTransaction, "%s can only be used in transaction blocks", w.Shape(nil))
 		}
 	}
 	if first.alone() && first.Kind != statement.RollbackTo && first.refusal == nil {
 		return t.setModes(ctx, c, first)
 	}
-	if t.owner != nil && t.owner != c && t.owner.acted {
-		first.result = &result{err: failure(codeActive, "another connection of this run has an open transaction, and with "+
-			"transaction = true all share one; use that connection, or wait until it has committed")}
-		return nil
-	}
-	if t.conn != nil && c.isolation > t.level { // another connection has begun since this one's BEGIN
-		if t.used {
-			first.result = &result{err: t.lateIsolation(c.isolation)}
-			return nil
-		}
-		t.leave()
-	}
-	if err := t.ensure(ctx, c.isolation); err != nil {
+	if err := t.makeWay(ctx, c); err != nil {
 		return err
 	}
-	line := pipeline{before: t.openUnit(c), works: works, sync: true}
-	if err := line.run(ctx, t.conn, room); err != nil {
+	line, err := t.send(ctx, c, works, room)
+	if err != nil {
 		return err
 	}
-	c.introduce(t.conn, first.result)
+	c.introduce(t.conn, &t.grant, first.result)
 	if t.conn.Status == idle { // no statement is known that does this
 		return errors.New("the handler has ended the host's transaction")
 	}
 	ran := c.unsynced
-	for _, w := range works {
+	for _, w := range line.works {
 		if !w.describe {
-			// A setting for the unit alone is of use only if a statement follows.
-			t.stale = t.stale || ran || c.status != idle || w.Verb == "SET" || w.Verb == "RESET" || len(w.Configs) > 0 || w.Verb == "DO"
-			t.used, t.acted, ran = t.used || w.refusal == nil, t.acted || !w.Reads && w.Kind == statement.Plain || w.Kind == statement.CopyIn, true
+			ran = true
+			t.noteWork(c, w)
 		}
 	}
-	last := line.latest
-	if e := last.result.err; e != nil && e.Code == codeSerialization { // the guest would try again with the same snapshot
-		return pgconn.ErrorResponseToPgError(e)
+	if max(t.last.effects.Len(), t.planned.Len(), len(t.called)) > statement.MaxNames {
+		return refuse("a transaction names over %d different functions, tables and settings; divide the work", statement.MaxNames)
 	}
-	if c.status == idle && (line.failed || last.last || !ran) {
+	if c.status == idle && (line.failed || line.latest.last || !ran) {
 		t.endUnit(line.failed)
 	}
-	return nil
+	return t.blame(c, line.latest)
+}
+
+func (w *work) needsBlock() bool {
+	return !w.describe && w.refusal == nil &&
+		(w.Kind == statement.Savepoint || w.Kind == statement.Release || w.Kind == statement.RollbackTo || w.Chain)
+}
+
+// makeWay makes sure that the server has a transaction in which a client can run a statement.
+func (t *transaction) makeWay(ctx context.Context, c *client) error {
+	if t.owner != nil && t.owner != c {
+		if err := t.interrupt(ctx); err != nil {
+			return err
+		}
+	}
+	if t.conn != nil && c.isolation > t.level {
+		if err := t.mayRestart(ctx, c); err != nil {
+			return err
+		}
+		t.leave()
+	}
+	return t.ensure(ctx, c.isolation)
+}
+
+// hasWritten asks whether the transaction has a lock that reading does not take, other than on the inbox in the given schema.
+const hasWritten = `SELECT EXISTS (SELECT FROM pg_catalog.pg_lock_status() l LEFT JOIN pg_catalog.pg_class c ON c.oid = l.relation
+	WHERE pid = pg_catalog.pg_backend_pid() AND (locktype = 'advisory' OR locktype = 'relation' AND mode <> 'AccessShareLock'
+	AND (relname IN ('inbox', 'inbox_pkey', 'inbox_at') AND relnamespace = pg_catalog.to_regnamespace('%s')) IS NOT TRUE))`
+
+// mayRestart refuses a higher isolation level, unless the run has only read so far. Libraries ask the server about itself first.
+func (t *transaction) mayRestart(ctx context.Context, c *client) error {
+	if !t.used {
+		return nil
+	}
+	if !t.changed && !c.ran && (t.owner == nil || !t.owner.unsynced) {
+		all := append(t.closeUnit(), anyVolatile(t.called), fmt.Sprintf(hasWritten, t.db.inbox.schema))
+		answers, err := t.conn.Query(ctx, all...)
+		if err != nil || !slices.ContainsFunc(answers[len(all)-2:], func(a pool.Answer) bool { return isTrue(a.Rows[0][0]) }) {
+			return err
+		}
+	}
+	return refuse("the run's transaction has begun as %s; add isolation = %q to the handler's sql in config.toml",
+		statement.Levels[t.level], statement.Levels[c.isolation])
+}
+
+// send runs works, or the first of them, in the unit of their client.
+func (t *transaction) send(ctx context.Context, c *client, works []*work, room func(int) error) (line *pipeline, err error) {
+	works, after := c.untilReset(works)
+	opens := t.owner != c
+	try := func(careful bool) (err error) {
+		line = &pipeline{works: works, after: after, sync: true}
+		if opens {
+			if line.before, err = t.openUnit(ctx, c, careful); err != nil {
+				return err
+			}
+		}
+		return line.run(ctx, t.conn, room)
+	}
+	err = try(slices.ContainsFunc(works, func(w *work) bool { return w.Kind == statement.CopyIn })) // its data is sent only once
+	if stoppedByGuard(err) {
+		if err = t.retreat(ctx); err == nil {
+			err = try(true)
+		}
+	}
+	if opens {
+		t.carries = t.acted
+		t.last = lastUnit{cursor: cursor{c, c.units}}
+	}
+	return line, err
+}
+
+// noteWork follows a statement that the server has got.
+func (t *transaction) noteWork(c *client, w *work) {
+	acts := (!w.Reads && w.Kind == statement.Plain) || w.Kind == statement.CopyIn
+	t.used = t.used || w.refusal == nil
+	t.last.ran = true
+	if !c.ran {
+		c.sawWrites = t.writes
+	}
+	w.trace(&t.last.effects)
+	if !acts {
+		return
+	}
+	t.acted, t.last.acted, t.writer = true, true, c
+	t.last.leaves = t.last.leaves || w.Advisory()
+	if !w.Selects {
+		t.changed = true
+		t.writes++
+		c.sawWrites++
+	}
+	if !t.changed {
+		t.called.Join(t.last.effects.Calls)
+	}
+	switch w.Verb {
+	case "DECLARE":
+		t.changed, t.last.leaves = true, true
+	case "PREPARE":
+		w.trace(&t.planned)
+	case "EXECUTE":
+		t.last.effects.Join(t.planned)
+	case "CREATE", "ALTER", "DROP", "DO", "CALL":
+		t.catalog = nil
+	}
 }
 
 // answer returns the result of a work that needs no server, or nil.
@@ -140,7 +241,7 @@ func (t *transaction) answer(c *client, w *work) *result {
 	ends := !w.describe && (w.Kind == statement.Commit || w.Kind == statement.Rollback)
 	switch {
 	case ends && w.Chain && c.status == idle:
-		return nil // see refusal
+		return nil // see needsBlock
 	case ends, w.Kind == statement.Empty:
 		undo := w.Kind == statement.Rollback || c.status == failed
 		if t.owner == c {
@@ -158,39 +259,6 @@ func (t *transaction) answer(c *client, w *work) *result {
 			Message: "current transaction is aborted, commands ignored until end of transaction block"}}
 	}
 	return nil
-}
-
-// refusal returns the error for a statement that would mean something else in the run's transaction, or nil.
-func (t *transaction) refusal(c *client, w *work) *pgproto3.ErrorResponse {
-	level := max(t.grant.isolation, statement.ReadCommitted)
-	switch k := w.Kind; {
-	case c.status == idle && (k == statement.Savepoint || k == statement.Release || k == statement.RollbackTo || w.Chain):
-		return failure(codeNoTransaction, "%s can only be used in transaction blocks", w.Shape(nil))
-	case w.Name == unit:
-		return failure(codeUnsupported, "the name %s is the host's", unit)
-	case k == statement.SetCharacteristics && (w.Isolation > level || w.ReadOnly),
-		k == statement.Set && w.Verb == "SET" && strings.HasPrefix(w.Name, "default_transaction_"):
-		return failure(codeActive, "the defaults for transactions cannot change, because the run has only one; "+
-			"set sql.isolation in config.toml, or name the modes in BEGIN")
-	case k != statement.SetCharacteristics && w.Isolation > max(level, t.level) && t.used:
-		return t.lateIsolation(w.Isolation)
-	case w.Empties:
-		return failure(codeUnsupported, "the table would keep its rows, because only the host commits; use TRUNCATE or DROP TABLE")
-	case w.Locks && t.visit.Durable:
-		return failure(codeUnsupported, "a session's advisory lock would end with the step of a durable run; use pg_advisory_xact_lock")
-	}
-	for _, config := range w.Configs {
-		if _, _, _, known := w.config(config); !known {
-			return failure(codeUnsupported, "the host must repeat a set_config that outlasts its transaction, so it needs "+
-				"constants or parameters, and no FROM, WHERE or CASE; pass true as the third one, or use SET")
-		}
-	}
-	return nil
-}
-
-func (t *transaction) lateIsolation(wanted statement.Level) *pgproto3.ErrorResponse {
-	return failure(codeActive, "the run's transaction has begun as %s; add isolation = %q to the handler's sql in config.toml",
-		statement.Levels[t.level], statement.Levels[wanted])
 }
 
 // setModes stands in for BEGIN and SET TRANSACTION. The client remembers the modes for the unit's first statement.
@@ -214,38 +282,6 @@ func (t *transaction) setModes(ctx context.Context, c *client, w *work) error {
 	return err
 }
 
-// openUnit returns the statements that must precede one of a client.
-func (t *transaction) openUnit(c *client) []string {
-	if t.owner == c {
-		return nil
-	}
-	all := t.closeUnit()
-	// The end of a savepoint does not end SET LOCAL, and functions can set what the host does not see. So all is reset.
-	if other := t.settingsOf; t.stale || other != c && (len(c.settings) > 0 || other != nil && len(other.settings) > 0) {
-		all = slices.Concat(all, []string{"SET SESSION AUTHORIZATION DEFAULT", "RESET ALL"}, t.conn.Restore, repeating(c.settings),
-			[]string{t.idleLimit()})
-	}
-	if all = append(all, "SAVEPOINT "+unit); c.readOnly {
-		all = append(all, "SET TRANSACTION READ ONLY") // ends with the savepoint
-	}
-	t.owner, t.settingsOf, t.marked, t.stale = c, c, true, false
-	return all
-}
-
-func (t *transaction) endUnit(undo bool) { t.owner, t.undo = nil, undo }
-
-// closeUnit returns the statements that remove the savepoint. A unit that is still open has only read.
-func (t *transaction) closeUnit() (all []string) {
-	if t.undo {
-		all = append(all, "ROLLBACK TO "+unit)
-	}
-	if t.marked {
-		all = append(all, "RELEASE "+unit)
-	}
-	t.owner, t.marked, t.undo = nil, false, false
-	return all
-}
-
 func (t *transaction) drop(c *client) {
 	if t.owner == c {
 		t.endUnit(true)
@@ -266,6 +302,17 @@ func (t *transaction) commitStep(ctx context.Context, name string) error {
 	if err := t.ensure(ctx, statement.Unnamed); err != nil {
 		return err
 	}
+	if t.needsSurvey(nil, t.knownCatalog()) {
+		if _, _, err := t.inspect(ctx, nil); err != nil {
+			return err
+		}
+	}
+	switch {
+	case slices.ContainsFunc(t.holds, func(h hold) bool { return !h.client.closed }):
+		return errLockInStep
+	case t.adopted: // a later run gets the function's answer from the journal, without its setting
+		return refuse("a setting that a function has made for the session would end with the step of a durable run; use SET, or a local one")
+	}
 	t.step = name
 	return t.commit(ctx, t.db.inbox.step(t.visit.Key, name))
 }
@@ -275,8 +322,13 @@ func (t *transaction) commitRun(ctx context.Context, outcome []byte) error {
 	if t.visit.Key == nil && t.conn == nil {
 		return nil
 	}
+	if t.mayHaveClashed() {
+		if _, err := t.settle(ctx, t.last.client); err != nil {
+			return err
+		}
+	}
 	if t.visit.RollBack { // a trial fails where a commit would
-		_, err := t.conn.Query(ctx, append(t.closeUnit(), "SET CONSTRAINTS ALL IMMEDIATE")...)
+		_, err := t.conn.Query(ctx, append(t.closeUnit(), runDeferred)...)
 		return err
 	}
 	if err := t.ensure(ctx, statement.Unnamed); err != nil {
@@ -288,9 +340,22 @@ func (t *transaction) commitRun(ctx context.Context, outcome []byte) error {
 	return t.commit(ctx, t.db.inbox.done(t.visit.Key, outcome))
 }
 
+// mayHaveClashed reports whether the last unit may have used a lock or a temporary table of another client.
+func (t *transaction) mayHaveClashed() bool {
+	for _, one := range t.tables {
+		if one.client != t.last.client {
+			return true
+		}
+	}
+	return slices.ContainsFunc(t.holds, func(h hold) bool { return h.client != t.last.client })
+}
+
 // commit ends the server's transaction, after an update of the inbox unless that is "".
 func (t *transaction) commit(ctx context.Context, update string) error {
 	all := t.closeUnit()
+	if t.last.client != nil { // deferred triggers need the guest's role and settings
+		all = append(all, runDeferred, t.strongestCommit())
+	}
 	if update != "" {
 		all = append(all, "SET SESSION AUTHORIZATION DEFAULT", update) // the guest may have taken another role
 	}

@@ -102,11 +102,7 @@ func TestConnectionsShareTheTransaction(t *testing.T) {
 		t.Errorf("the settings are %q", who)
 	}
 	one.do("INSERT INTO t VALUES (2)")
-	two.do("BEGIN")
-	if code := two.try("INSERT INTO t VALUES (3)"); code != codeActive {
-		t.Errorf("beside a transaction that has written: %q", code)
-	}
-	two.do("ROLLBACK")
+	two.do("BEGIN", "ROLLBACK")
 	one.do("ROLLBACK", "BEGIN", "INSERT INTO t VALUES (4)")
 	one.Close(background)
 	two.do("INSERT INTO t VALUES (5)")
@@ -122,8 +118,8 @@ func TestIsolationIsNeverLowered(t *testing.T) {
 	one, two := r.connect(), r.connect()
 	one.do("BEGIN ISOLATION LEVEL SERIALIZABLE")
 	two.do("SELECT 1")
-	if code := one.try("SELECT 1"); code != codeActive {
-		t.Errorf("%q", code)
+	if got := one.value("SHOW transaction_isolation"); got != "serializable" {
+		t.Errorf("the isolation level is %s", got)
 	}
 }
 
@@ -153,9 +149,6 @@ func TestStepsOfADurableRun(t *testing.T) {
 	}
 	g.do("INSERT INTO t VALUES (current_setting('app.n')::int)", "COMMIT")
 	step(r, "second")
-	if code := g.try("SELECT pg_advisory_lock(1)"); code != codeUnsupported {
-		t.Errorf("a lock that would end with the step: %q", code)
-	}
 	g.do("BEGIN", "INSERT INTO t VALUES (3)")
 	step(r, "third")
 	r.hasEnded(abi.Returned, "must commit or roll back")

@@ -88,14 +88,9 @@ func (w *work) alone() bool {
 		statement.SetTransaction, statement.SetCharacteristics, statement.RollbackTo}, w.Kind)
 }
 
-// unsupported returns the error for a statement that works in no mode, or nil.
+// unsupported returns the error for a statement that the server must not get, or nil.
 func unsupported(st *statement.Statement) *pgproto3.ErrorResponse {
-	switch st.Kind {
-	case statement.Listen:
-		return failure(codeUnsupported, "LISTEN does not work, because a connection lasts for one message; send a message instead")
-	case statement.TwoPhase:
-		return failure(codeUnsupported, "prepared transactions do not work; transaction = true commits writes and messages together")
-	case statement.Garbled:
+	if st.Kind == statement.Garbled {
 		return failure(codeSyntax, "syntax error in %s", st.Verb)
 	}
 	return nil

@@ -66,7 +66,7 @@ func Config(url, password string) (*pgconn.Config, error) {
 	if password != "" {
 		c.Password = password
 	}
-	for name, value := range map[string]string{"application_name": "guesthand", "TimeZone": "UTC", "DateStyle": "ISO"} {
+	for name, value := range map[string]string{"application_name": "guesthand", "TimeZone": "UTC"} {
 		if !Sets(c, name) {
 			c.RuntimeParams[name] = value
 		}
@@ -114,6 +114,9 @@ func (p *Pool) connect(ctx context.Context) (*Conn, error) {
 	if err != nil && checked && strings.Contains(err.Error(), checkInterval) {
 		p.unchecked.Store(true)
 		return p.connect(ctx)
+	}
+	if err == nil {
+		pg, err = withISODates(ctx, c, pg)
 	}
 	if err != nil {
 		return nil, err

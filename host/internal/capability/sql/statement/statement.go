@@ -6,6 +6,7 @@
 package statement
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -67,8 +68,16 @@ type Statement struct {
 
 	// Stays is true if it may leave something on its connection. Locks is true if that is an advisory lock.
 	Stays, Locks bool
-	// Empties is true if it makes a table that each commit empties, or drops so that it is made again without an error.
-	Empties bool
+	// Selects is true if it changes and locks nothing, unless one of its Calls does.
+	Selects bool
+	// Calls has the names before its brackets, without those of common functions that change nothing.
+	Calls []string
+	// Temporary is true if it creates a temporary table.
+	Temporary bool
+	// Resets is true if it gives a setting its default.
+	Resets bool
+	// Value is that of a SET, if it is one text in quotes.
+	Value   string
 	Configs []Config
 	// Conditional is true if its functions may be called any number of times.
 	Conditional bool
@@ -110,7 +119,15 @@ func Parse(s string) *Statement {
 func (st *Statement) classify(l lexer) {
 	switch st.Verb {
 	case "SELECT", "WITH", "VALUES", "TABLE", "SHOW":
-		st.Reads = true
+		st.Reads, st.Selects = true, true
+	case "FETCH", "MOVE", "CLOSE":
+		st.Selects = true
+	case "DECLARE":
+		st.Selects, st.Stays = true, true
+	case "CREATE":
+		_ = l.take("LOCAL") || l.take("GLOBAL")
+		st.Temporary = l.take("TEMP", "TABLE") || l.take("TEMPORARY", "TABLE") || l.take("TABLE", "PG_TEMP") ||
+			l.take("TABLE", "IF", "NOT", "EXISTS", "PG_TEMP")
 	case "BEGIN", "START":
 		_ = l.take("WORK") || l.take("TRANSACTION")
 		st.Kind = st.modes(l, Begin, Garbled)
@@ -139,7 +156,7 @@ func (st *Statement) classify(l lexer) {
 		}
 	case "LISTEN":
 		st.Kind = Listen
-	case "DECLARE", "DO", "CALL", "LOAD":
+	case "DO", "CALL", "LOAD":
 		st.Stays = true
 	}
 }
@@ -207,6 +224,12 @@ func (st *Statement) setting(l lexer) {
 	case l.takeAlone("CONSTRAINTS"):
 		st.Kind = Plain
 	case l.take("ALL"):
+	case l.take("TIME", "ZONE"):
+		st.Name, st.Resets = "timezone", l.take("LOCAL")
+	case l.take("SESSION", "AUTHORIZATION"):
+		st.Name = "session_authorization"
+	case l.takeAlone("SCHEMA"):
+		st.Name = "search_path"
 	default:
 		name := []string{l.next().name()}
 		for l.take(".") {
@@ -214,13 +237,18 @@ func (st *Statement) setting(l lexer) {
 		}
 		st.Name = strings.ToLower(strings.Join(name, "."))
 	}
+	_ = l.take("TO") || l.take("=")
+	st.Resets = st.Resets || st.Verb == "RESET" || l.take("DEFAULT")
+	if value, exact := l.peek().constant(); exact && l.next().kind == text && l.atEnd() {
+		st.Value = value
+	}
 	st.Stays = st.Kind == Set
 }
 
 // search looks at all tokens.
 func (st *Statement) search(l lexer) {
 	var last, schema token // schema stands before the latest dot
-	query, calls, ifMissing := l, false, false
+	query, calls := l, false
 	copies := st.Verb == "COPY" && !query.take("COPY", "(") // a table, and not the rows of a query
 	for t := l.next(); t.kind != end; last, t = t, l.next() {
 		switch {
@@ -232,10 +260,11 @@ func (st *Statement) search(l lexer) {
 			name := last.name()
 			if st.call(name, l); !keywords[name] && !harmless[name] || schema.isName() && schema.name() != "pg_catalog" {
 				st.Reads, calls = false, calls || name != "set_config"
+				st.addCall(last.shortName())
 			}
 		case t.kind != word:
 		case t.is("INSERT"), t.is("UPDATE"), t.is("DELETE"), t.is("MERGE"), t.is("INTO"), t.is("SHARE"):
-			st.Reads = false
+			st.Reads, st.Selects = false, false
 		case t.is("RETURNING"):
 			st.Returns = true
 		case t.is("FROM"), t.is("WHERE"), t.is("CASE"):
@@ -248,16 +277,33 @@ func (st *Statement) search(l lexer) {
 		if !t.is(".") && !last.is(".") {
 			schema = token{}
 		}
-		switch st.Verb {
-		case "COPY":
+		if st.Verb == "COPY" {
 			st.Binary = st.Binary || t.is("BINARY") || last.is("FORMAT") && strings.EqualFold(t.text, "'binary'")
-		case "CREATE":
-			ifMissing = ifMissing || last.is("NOT") && t.is("EXISTS")
-			st.Empties = st.Empties || last.is("COMMIT") && (t.is("DELETE") || t.is("DROP") && ifMissing)
 		}
 	}
 	// A function that is called for its own sake may well set something.
 	st.Stays = st.Stays || calls && st.Verb == "SELECT" && !st.Conditional
+}
+
+// maxCalls bounds Calls. No statement that people or libraries write has that many different ones.
+const maxCalls = 256
+
+func (st *Statement) addCall(name string) {
+	switch {
+	case slices.Contains(st.Calls, name):
+	case len(st.Calls) < maxCalls:
+		st.Calls = append(st.Calls, name)
+	default:
+		st.Selects = false
+	}
+}
+
+// Advisory reports whether it names a function for advisory locks.
+func (st *Statement) Advisory() bool { return slices.ContainsFunc(st.Calls, isAdvisory) }
+
+// AsksSequence reports whether it asks for a value that an earlier one has taken from a sequence.
+func (st *Statement) AsksSequence() bool {
+	return (slices.Contains(st.Calls, "currval") || slices.Contains(st.Calls, "lastval")) && !slices.Contains(st.Calls, "nextval")
 }
 
 // param returns the number of a parameter, or 0 if there can be no such parameter.
@@ -275,10 +321,15 @@ func (st *Statement) call(name string, l lexer) {
 		st.Stays, st.Locks = true, true
 	case "set_config":
 		if st.Verb != "CREATE" && len(st.Configs) < maxConfigs {
-			l.rest = l.rest[:min(len(l.rest), maxArguments)]
-			st.Configs = append(st.Configs, Config{argument(&l), argument(&l), argument(&l)})
+			st.Configs = append(st.Configs, configOf(l))
 		}
 	}
+}
+
+// configOf reads the arguments of set_config.
+func configOf(l lexer) Config {
+	l.rest = l.rest[:min(len(l.rest), maxArguments)]
+	return Config{argument(&l), argument(&l), argument(&l)}
 }
 
 // Each call of set_config may contain all the others. So only that many are looked at, and no more than that many bytes of
