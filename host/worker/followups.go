@@ -50,7 +50,7 @@ func (o outbox) Check(queue string, m *drivers.Message) error {
 // complete commits a successful run and sends what it asked to send. It returns what the run came to: a success counts only
 // if every follow-up message was confirmed. seen has the headers as the run saw them.
 func (a *attempt) complete(end abi.End, seen drivers.Header) abi.End {
-	sends := len(a.result.Sends) > 0 && succeeded(end)
+	sends := len(a.result.Sends) > 0 && (succeeded(end) || a.sendsAnyway(end))
 	if a.d.lost.Load() && (sends || !succeeded(end) || a.seat != nil && a.journal != nil) {
 		return abi.End{Cause: abi.LeaseLost, Text: end.Text}
 	}
@@ -65,7 +65,10 @@ func (a *attempt) complete(end abi.End, seen drivers.Header) abi.End {
 		share = a.shares(left)
 	}
 	parcels := a.pack(time.Now(), seen, share)
-	failed := a.commit(parcels)
+	var failed *abi.End
+	if succeeded(end) {
+		failed = a.commit(parcels)
+	}
 	if failed == nil && sends {
 		failed = a.publishAll(parcels)
 	}
@@ -118,7 +121,7 @@ func (a *attempt) pack(now time.Time, seen drivers.Header, share func(*engine.Se
 	parent := printable(a.d.ID)
 	for i, s := range a.result.Sends {
 		m := s.Message
-		m.ID = drivers.Shorten(parent + "." + strconv.Itoa(i)) // each generation makes it longer
+		m.ID = drivers.Shorten(parent + a.idPrefix() + strconv.Itoa(i)) // each generation makes it longer
 		m.Headers = m.Headers.Clone()
 		m.Headers.Set(abi.HeaderParent, parent)
 		if share != nil {
