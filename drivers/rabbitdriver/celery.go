@@ -28,6 +28,9 @@ func (t *token) readCelery() {
 	d.ID = cmp.Or(d.ID, drivers.Shorten(textOf(h[celeryID])))
 	d.Job = cmp.Or(d.Job, drivers.Shorten(textOf(h[celeryTask])))
 	d.Broken = cmp.Or(d.Broken, celeryRefusal(&t.props))
+	if values := valuesOf(h); values != "" && h[celeryValues] == nil { // an older host sends that header as it is
+		d.Headers[celeryValues] = []string{values}
+	}
 	eta, err := drivers.ParseTime(textOf(h[celeryETA]))
 	if err != nil {
 		d.Broken = cmp.Or(d.Broken, fmt.Sprintf("header %s: %v", celeryETA, err))
@@ -55,6 +58,7 @@ func celeryRefusal(m *amqp.Delivery) string {
 
 // writeCelery adds what a Celery worker needs to run a message. The receiver waits for its eta.
 func writeCelery(p *amqp.Publishing, m drivers.Message) {
+	applyValues(p.Headers)
 	id := cmp.Or(textOf(p.Headers[celeryID]), m.ID)
 	p.Headers[celeryID] = id
 	p.Headers[celeryTask] = cmp.Or(textOf(p.Headers[celeryTask]), m.Job)
