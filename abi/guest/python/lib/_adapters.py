@@ -23,13 +23,21 @@ def find(script: ModuleType) -> Handle | None:
         if other and (code := code_of(found[other])) and "handle" in code.co_names:
             sys.stderr.write(f"handle gets the messages, although {other} calls it; "
                              f"for AWS Lambda, build with --handler {other}\n")
+        warn_of_tasks(celery, "handle")
         return own
     if other:
+        warn_of_tasks(celery, other)
         return for_lambda(script, other)
     if celery:
         from celery._worker import start
-        return start()
+        return start(script)
     return None
+
+
+def warn_of_tasks(celery: ModuleType | None, function: str) -> None:
+    if celery and celery.tasks:
+        __import__("logging").warning("the function %s gets all messages, and none goes to a task of Celery; "
+                                      "if it is only a helper, give it another name", function)
 
 
 def code_of(function: Any) -> CodeType | None:

@@ -12,6 +12,8 @@ from guesthand import Message
 
 ACCOUNT = "000000000000"
 
+tell = guesthand._host.call_start
+
 
 def region() -> str:
     return guesthand.config("AWS_REGION") or "us-east-1"
@@ -153,12 +155,20 @@ def number(value: Any) -> float:
 encode = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"), default=number).encode
 
 
-def checked(response: Any) -> Any:
+def reports_failure(response: Any) -> bool:
     """Any entry is a failure: Lambda retries the whole batch if an entry names none of its messages."""
+    if isinstance(response, str | bytes | bytearray):  # the handler may have made the JSON itself
+        try:
+            response = json.loads(response)
+        except ValueError:
+            return False
+    return isinstance(response, dict) and bool(response.get("batchItemFailures"))
+
+
+def checked(response: Any) -> Any:
     if hasattr(response, "__await__"):
         return checked_later(response)
-    if (isinstance(response, dict) and response.get("batchItemFailures")
-            or isinstance(response, str) and '"itemIdentifier"' in response):
+    if reports_failure(response):
         raise guesthand.Retry("the handler reports the message in batchItemFailures")
     return encode(response) if isinstance(response, dict | list) else response
 
@@ -177,6 +187,7 @@ def adapt(handler: Callable[[dict[str, Any], Context], Any]) -> Callable[[Messag
 
     def handle(message: Message) -> Any:
         nonlocal used
+        tell(b"run_strict", b"", b"", 0)  # a handler that catches a refusal of the host must not succeed
         record, event, context = arguments() if used else first
         used = True
         record.message = message

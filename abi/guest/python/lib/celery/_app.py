@@ -1,69 +1,74 @@
 """The application: its settings and its tasks."""
 
+import logging
 import os
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable
+from datetime import UTC, datetime, tzinfo
+from functools import cached_property
 from importlib import import_module
+from types import FunctionType
 from typing import Any
 
 from . import _send
-from ._task import Task
-from .canvas import Signature
-from .result import AsyncResult
+from ._settings import Settings, named
+from ._task import Task, current_task
+from .canvas import Signature, given
+from .exceptions import refuse
+from .result import NO_BACKEND, AsyncResult
 from .signals import Signal
 
 tasks: dict[str, Task] = {}  # of all applications, since a module is one worker
 shared: list[Task] = []  # those that take their base class from the application, which may not exist yet
-
-
-class Settings(dict[str, Any]):
-    """Settings as keys and as attributes. One that is not set is None."""
-
-    def __init__(self) -> None:
-        super().__init__(beat_schedule={}, broker_transport_options={})
-
-    def __getattr__(self, name: str) -> Any:
-        if name.startswith("_"):
-            raise AttributeError(name)
-        # Django's settings have a prefix, and before version 4 most names had no "task_".
-        for key in name, name.upper(), "CELERY_" + name.upper(), "CELERY_" + name.removeprefix("task_").upper():
-            if key in self:
-                return self[key]
-        return None
-
-    def __setattr__(self, name: str, value: Any) -> None:
-        self[name] = value
-
-
-def named(name: Any) -> Any:
-    """Returns what "module", "module:name" or "module.name" stands for. Anything but text stands for itself."""
-    if not isinstance(name, str):
-        return name
-    name = name.replace(":", ".")
-    module, _, member = name.rpartition(".")
-    if module and hasattr(import_module(module), member):
-        return getattr(import_module(module), member)
-    return import_module(name)
+apps: list["Celery"] = []  # the default one, and those that the top level has made
 
 
 class Celery:
-    current: "Celery"  # the latest one
+    current: "Celery"
     tasks = tasks
-    signature = Signature
+    task_cls: Any = Task
 
     def __init__(self, main: str | None = None, *, broker: Any = None, backend: Any = None, include: Any = None,
-                 config_source: Any = None, namespace: str | None = None, task_cls: Any = Task,
-                 **settings: Any) -> None:
-        Celery.current = self
+                 config_source: Any = None, namespace: str | None = None, task_cls: Any = None, changes: Any = None,
+                 set_as_current: bool = True, strict_typing: bool = True, **settings: Any) -> None:
         self.main = main
-        self.Task = named(task_cls)
+        self.task_cls = task_cls or self.task_cls
+        self.strict_typing = strict_typing
         self.AsyncResult = AsyncResult
         self.conf = Settings()
-        given = {"broker_url": broker, "result_backend": backend, "include": include, **settings}
-        self.conf.update({name: value for name, value in given.items() if value is not None})
+        self.conf._use(config_source, namespace)
+        self.conf.update(changes or {}, **given(broker_url=broker, result_backend=backend, include=include, **settings))
+        if not hasattr(self, "on_configure"):  # a subclass may have a method instead
+            self.on_configure: Any = Signal("on_configure")
         self.on_after_configure = Signal("on_after_configure")
         self.on_after_finalize = Signal("on_after_finalize")
-        self._source, self._namespace = config_source, namespace
         self._searches: list[tuple[Any, str | None]] = []
+        if not current_task:
+            apps.append(self)
+        if set_as_current:
+            self.set_current()
+        self.on_init()
+
+    def on_init(self) -> None:
+        """For subclasses to override."""
+
+    @cached_property
+    def Task(self) -> Any:
+        return named(self.task_cls)
+
+    @property
+    def current_task(self) -> Any:
+        return current_task.task
+
+    current_worker_task = current_task
+
+    @property
+    def timezone(self) -> tzinfo:
+        zone = self.conf.timezone or self.conf.TIME_ZONE or UTC
+        found: tzinfo = named("zoneinfo.ZoneInfo")(zone) if isinstance(zone, str) else zone
+        return found
+
+    def now(self) -> datetime:
+        return datetime.now(self.timezone)
 
     def set_default(self) -> None:
         Celery.current = self
@@ -71,11 +76,20 @@ class Celery:
     set_current = set_default
 
     def config_from_object(self, obj: Any, silent: bool = False, force: bool = False, namespace: Any = None) -> None:
-        self._source, self._namespace = obj, namespace or self._namespace
+        self.conf._use(obj, namespace, silent)
 
     def config_from_envvar(self, variable_name: str, silent: bool = False, force: bool = False) -> None:
         if variable_name in os.environ or not silent:
-            self._source = os.environ[variable_name]
+            self.conf._use(os.environ[variable_name])
+
+    def add_defaults(self, defaults: Any) -> None:
+        self.conf._added.update(defaults() if callable(defaults) else defaults)
+
+    def signature(self, *args: Any, **options: Any) -> Signature:
+        return Signature(*args, **options | {"app": self})
+
+    def gen_task_name(self, name: str, module: str) -> str:
+        return f"{module}.{name}"
 
     def autodiscover_tasks(self, packages: Any = None, related_name: str | None = "tasks", force: bool = False) -> None:
         self._searches.append((packages, related_name))
@@ -87,45 +101,64 @@ class Celery:
         if function is None:
             return lambda function: self.task(function, **options)
         base = named(options.pop("base", None) or self.Task)
-        options["name"] = options.get("name") or f"{function.__module__}.{function.__name__}"
-        options["run"] = function if options.pop("bind", False) else staticmethod(function)
+        options["name"] = options.get("name") or self.gen_task_name(function.__name__, function.__module__)
+        bind = options.pop("bind", False)
+        options["run"] = options["__wrapped__"] = function if bind else staticmethod(function)
+        if head := head_of(function):
+            options["__header__"] = head if bind else staticmethod(head)
         options.update(__module__=function.__module__, __doc__=function.__doc__, __name__=function.__name__)
         return self.register_task(type(function.__name__, (base,), options))
 
     def register_task(self, task: Any) -> Any:
         task = task() if isinstance(task, type) else task
-        task.name = task.name or f"{task.__module__}.{type(task).__name__}"
+        task.name = task.name or self.gen_task_name(type(task).__name__, task.__module__)
+        task._app = None if self is apps[0] else self
         tasks[task.name] = task
         return task
 
     def send_task(self, name: str, args: Any = None, kwargs: Any = None, **options: Any) -> AsyncResult:
         return _send.send(self.conf, name, tasks.get(name), args or (), kwargs or {}, options)
 
-    def _load(self) -> None:
-        """Reads the settings and imports the tasks' modules, as a worker does when it starts."""
-        django_apps: list[str] = []
-        if os.environ.get("DJANGO_SETTINGS_MODULE"):
-            named("django.setup")()
-            django_apps = [app.name for app in named("django.apps.apps").get_app_configs()]
-        self._configure(named(self._source or os.environ.get("CELERY_CONFIG_MODULE") or {}))
+    def _load(self, django_apps: list[str]) -> None:
+        """Imports the tasks' modules, as a worker does when it starts."""
+        if isinstance(self.on_configure, Signal):
+            self.on_configure.send(self)
+        else:
+            self.on_configure()
         self.on_after_configure.send(self, source=self.conf)
         for modules in self.conf.imports or (), self.conf.include or ():
             for module in [modules] if isinstance(modules, str) else modules:
                 import_module(module)
         for packages, related in self._searches:
             discover((packages() if callable(packages) else packages) or django_apps, related)
+
+    def _finalize(self) -> None:
         for task in shared:
             if not isinstance(task, self.Task):
                 type(task).__bases__ = (self.Task,)
                 self.Task.__init__(task)
         self.on_after_finalize.send(self)
 
-    def _configure(self, source: Any) -> None:
-        prefix = self._namespace.upper() + "_" if self._namespace else ""
-        for key in source if isinstance(source, Mapping) else dir(source):
-            if key.upper().startswith(prefix) and not key.startswith("_"):
-                value = source[key] if isinstance(source, Mapping) else getattr(source, key)
-                self.conf.setdefault(key[len(prefix):], value)
+
+refuse(Celery, "control", "use guesthand cancel, pause and status, or let a task check whether it is still wanted")
+refuse(Celery, "amqp broker_connection connection connection_for_read connection_for_write connection_or_acquire "
+       "events pool producer_or_acquire producer_pool", "only the host talks to the broker; use delay or send_task")
+refuse(Celery, "backend GroupResult", NO_BACKEND)
+refuse(Celery, "Beat Worker start steps user_options worker_main", "the host is the worker")
+
+
+def head_of(function: Any) -> Any:
+    """Returns a function with the same parameters that does nothing, or None. inspect would cost much more."""
+    if not isinstance(function, FunctionType):
+        return None
+    code, empty = function.__code__, (lambda: None).__code__
+    starred = code.co_flags & 12  # *args and **kwargs
+    head = FunctionType(empty.replace(
+        co_argcount=code.co_argcount, co_kwonlyargcount=code.co_kwonlyargcount, co_nlocals=code.co_nlocals,
+        co_posonlyargcount=code.co_posonlyargcount, co_varnames=code.co_varnames, co_qualname=function.__name__,
+        co_flags=empty.co_flags | starred), {}, argdefs=function.__defaults__)
+    head.__kwdefaults__ = function.__kwdefaults__
+    return head
 
 
 def discover(packages: Iterable[str], related: str | None) -> None:
@@ -136,10 +169,12 @@ def discover(packages: Iterable[str], related: str | None) -> None:
         except ModuleNotFoundError as e:
             if not f"{module}.".startswith(f"{e.name}."):  # the module is there, but not what it imports
                 raise
+            if e.name != module or not related:
+                logging.warning("autodiscover_tasks names %s, which the module lacks; use build --include", package)
 
 
 class Current:
-    """Stands for the latest application."""
+    """Stands for the current application."""
 
     def __getattr__(self, name: str) -> Any:
         return getattr(Celery.current, name)
@@ -153,6 +188,7 @@ def shared_task(function: Callable[..., Any] | None = None, /, **options: Any) -
     if function is None:
         return lambda function: shared_task(function, **options)
     task = Celery.current.task(function, **options)
+    task._app = None
     if not options.get("base"):
         shared.append(task)
     return task

@@ -1,5 +1,6 @@
 """Starts another task, with a follow-up message."""
 
+import logging
 from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta
 from fnmatch import fnmatchcase
@@ -8,14 +9,17 @@ from uuid import NAMESPACE_OID, uuid5
 
 import guesthand
 
-from ._task import Task, current_task
-from ._wire import encode, header, seconds_until
-from .canvas import INSTEAD
+from . import signals
+from ._settings import named
+from ._task import PROTOCOL, Task, current_task
+from ._wire import arguments, encode, header, header_lines, seconds_until
+from .canvas import BUILT_IN, INSTEAD, given
 from .exceptions import NotSupported
 from .result import AsyncResult
 from .utils import uuid
 
 EMBED = {"callbacks": None, "errbacks": None, "chain": None, "chord": None}
+MAX_STATE = 4 << 10  # bytes that a message can take along to its next run
 
 
 def send(conf: Any, name: str, task: Task | None, args: Any, kwargs: Any, options: dict[str, Any]) -> AsyncResult:
@@ -23,54 +27,104 @@ def send(conf: Any, name: str, task: Task | None, args: Any, kwargs: Any, option
     for option in "link", "link_error", "chain", "chord":
         if options.get(option):
             raise NotSupported(option, INSTEAD)
-    check_serializer(options.get("serializer"))
+    check_serializer(options.get("serializer"), name)
     if not isinstance(args, list | tuple) or not isinstance(kwargs, Mapping):
         raise TypeError("a task's args must be a list or tuple, and its kwargs a dict")
-    queue = options.get("queue") or task and task.queue or route(conf.task_routes, name, args, kwargs, options, task)
-    if not queue and (options.get("exchange") or options.get("routing_key")):
-        raise NotSupported("sending by exchange or routing_key", "name the queue")
-    queue = queue or conf.task_default_queue or task and guesthand.attribute("queue") or "celery"
-    headers = {**(options.get("headers") or {}), "task": name, **lineage(options.get("task_id"))}
-    headers = {key: str(value) for key, value in headers.items() if value is not None}
-    if expires := options.get("expires") or task and task.expires:
-        headers["expires"] = (datetime.now(UTC) + timedelta(seconds=seconds_until(expires))).isoformat()
-    # If messages name this module as their job, the queue may know nothing of the tasks' names.
-    job = guesthand.attribute("job")
-    guesthand.send(getattr(queue, "name", queue), job if task and job and header("Guesthand-Job") == job else name,
-                   encode([args, dict(kwargs), EMBED]), headers=headers,
-                   delay=max(0, seconds_until(options.get("countdown") or options.get("eta") or 0)))
+    ours = task is not None or name in BUILT_IN
+    options = given(**options)
+    options = route(conf.task_routes, options.get("route_name", name), args, kwargs, options, task) | options
+    queue = queue_of(conf, name, ours, options)
+    headers = protocol_headers(name, options) | dict(options.get("headers", {}))
+    body = args, dict(kwargs), dict(EMBED)
+    told = {"body": body, "headers": headers, "exchange": "", "routing_key": queue}
+    signals.before_task_publish.send(name, declare=[], properties={}, retry_policy=None, **told)
+    if not (is_retry(name, options) and retry_in_place(queue, body, headers)):
+        # If messages name this module as their job, the queue may know nothing of the tasks' names.
+        job = guesthand.attribute("job")
+        guesthand.send(queue, job if ours and job and header("Guesthand-Job") == job else name, encode(body),
+                       headers=header_lines(headers),
+                       delay=max(0, seconds_until(options.get("countdown") or options.get("eta") or 0)))
+        if current_task:
+            current_task.request.sent += 1
+            current_task.request.resent |= is_retry(name, options)
+    signals.after_task_publish.send(name, **told)
     return AsyncResult(headers["id"])
 
 
-def check_serializer(name: str | None) -> None:
-    if name not in (None, "json"):
-        raise NotSupported(f"the serializer {name}", 'use "json", also in the producer')
+def check_serializer(serializer: str | None, task: str) -> None:
+    if serializer not in (None, "json"):
+        raise NotSupported(f"the serializer {serializer}", f'use "json" for {task}, also in the producer')
 
 
-def lineage(task_id: str | None) -> dict[str, str]:
-    """Returns the new task's id and those of its ancestors. A repeated run gives it the same id."""
+def queue_of(conf: Any, name: str, ours: bool, options: dict[str, Any]) -> str:
+    queue = options.get("queue")
+    if not queue and (options.get("exchange") or options.get("routing_key")):
+        raise NotSupported("sending by exchange or routing_key", f"name the queue of {name}")
+    queue = queue or conf._given("task_default_queue") or (ours and guesthand.attribute("queue")) or "celery"
+    return str(getattr(queue, "name", queue))
+
+
+def protocol_headers(name: str, options: dict[str, Any]) -> dict[str, Any]:
+    headers = {"task": name, "id": str(options.get("task_id") or new_id())}
+    if current_task:
+        headers.update(parent_id=current_task.request.id, root_id=current_task.request.root_id)
+    expires = options.get("expires")
+    if isinstance(expires, int | float | timedelta):
+        expires = datetime.now(UTC) + timedelta(seconds=seconds_until(expires))
+    limits = [options.get("time_limit"), options.get("soft_time_limit")]
+    if options.get("priority") and not (current_task and current_task.request.sent):
+        logging.warning("the priority of %s has no effect; give urgent tasks their own queue", name)
+    return headers | given(
+        expires=expires.isoformat() if isinstance(expires, datetime) else expires,
+        timelimit=limits if any(limits) else None, group=options.get("group_id"),
+        **{key: options.get(key) for key in ("group_index", "parent_id", "retries", "root_id", "shadow")})
+
+
+def new_id(kind: str = "") -> str:
+    """A run that is repeated after a crash gives its tasks the same ids. A retry gives them others."""
     if not current_task:
-        return {"id": task_id or uuid()}
+        return uuid()
     parent = current_task.request
-    parent.sent += 1
-    return {"id": task_id or str(uuid5(NAMESPACE_OID, f"{parent.id}/{parent.sent}")),
-            "parent_id": parent.id, "root_id": parent.root_id}
+    retry = f"/{parent.retries}" if parent.retries else ""
+    return str(uuid5(NAMESPACE_OID, f"{parent.id}/{parent.sent + 1}{retry}{kind}"))
 
 
-def route(routes: Any, name: str, args: Any, kwargs: Any, options: Any, task: Task | None) -> Any:
-    """Returns the queue that task_routes names, or None."""
-    from ._app import named
+def is_retry(name: str, options: dict[str, Any]) -> bool:
+    return bool(current_task) and current_task.request.retrying and name == current_task.name and "retries" in options
+
+
+def retry_in_place(queue: str, body: Any, headers: dict[str, Any]) -> bool:
+    """Stores what a retry changes in the message's state, so that the message keeps its history. It returns False if
+    only a new message can carry that."""
+    request = current_task.request
+    message = request.message
+    if queue != message.queue:
+        return False
+    wanted = {"headers": {name: value for name, value in headers.items() if name not in PROTOCOL},
+              "expires": headers.get("expires"), "timelimit": headers.get("timelimit", [None, None])}
+    changes = {key: value for key, value in wanted.items() if encode(value) != encode(request.as_sent(key))}
+    if not changes and not message.state and encode(body[:2]) == encode(arguments(message.payload)):
+        return True
+    state = encode([*body[:2], changes])
+    if len(state) > MAX_STATE:
+        return False
+    message.state = state
+    return True
+
+
+def route(routes: Any, name: str, args: Any, kwargs: Any, options: Any, task: Task | None) -> dict[str, Any]:
+    """Returns the options that task_routes has for a task."""
     for router in map(named, routes if isinstance(routes, list | tuple) else [routes or {}]):
-        if callable(router):
+        if hasattr(router, "route_for_task"):
+            found = (router() if isinstance(router, type) else router).route_for_task(name, args, kwargs)
+        elif callable(router):
             found = router(name, args, kwargs, options, task=task)
         else:
             table = dict(router)
             found = table.get(name) or next((to for pattern, to in table.items() if matches(pattern, name)), None)
-        if found and not isinstance(found, str) and "queue" not in found:
-            raise NotSupported(f"the route of {name}", "name its queue")
         if found:
-            return found if isinstance(found, str) else found["queue"]
-    return None
+            return {"queue": found} if isinstance(found, str) else dict(found)
+    return {}
 
 
 def matches(pattern: Any, name: str) -> bool:

@@ -1,20 +1,24 @@
 """A task, and the request that it is running."""
 
 import sys
-from collections.abc import Callable
-from typing import Any, NoReturn
+from collections.abc import Callable, Iterable
+from functools import cached_property
+from typing import Any
 
 import guesthand
 
 from . import exceptions
-from ._wire import encode, header
-from .canvas import INSTEAD, Signature
-from .exceptions import NotSupported, Retry
-from .result import AsyncResult
+from ._wire import VALUES, decode, header, header_values
+from .canvas import INSTEAD, Signature, chunks, given, xmap, xstarmap
+from .exceptions import Retry, refuse
+from .result import NO_BACKEND, AsyncResult
 
 # The headers of the protocol. All others are the producer's own.
 PROTOCOL = frozenset("lang task id shadow eta expires group group_index retries timelimit root_id parent_id argsrepr "
                      "kwargsrepr origin ignore_result replaced_task_nesting stamped_headers stamps".split())
+# How the headers of the host and of the broker begin.
+FOREIGN = ("guesthand-", VALUES.lower(), "x-death", "x-first-death-", "x-last-death-", "x-delivery-count",
+           "x-acquired-count")
 
 
 class Context:
@@ -27,9 +31,15 @@ class Context:
     callbacks = errbacks = chain = chord = reply_to = None
     retry: Retry | None = None  # it takes place even if the task catches it
     sent = 0  # how many tasks this one has started
+    retrying = False  # Task.retry is sending the task again
+    resent = False  # its retry is a new message
+    state = b""  # of the message, when the run began
 
     def get(self, name: str, default: Any = None) -> Any:
         return getattr(self, name, default)
+
+    def update(self, *args: Any, **kwargs: Any) -> None:
+        vars(self).update(*args, **kwargs)
 
     def __getattr__(self, name: str) -> Any:
         if name not in PROTOCOL and name not in FIELDS:
@@ -37,9 +47,12 @@ class Context:
         return 0 if name == "retries" else None
 
 
-def own_headers(message: guesthand.Message) -> dict[str, str]:
-    return {name: value for name, value in message.headers.items()
-            if name not in PROTOCOL and not name.lower().startswith("guesthand-")}
+def own_headers(message: guesthand.Message) -> dict[str, Any]:
+    values = header_values()
+    typed = {name.lower() for name in values}
+    texts = {name: value for name, value in message.headers.items() if name.lower() not in typed}
+    return {name: value for name, value in (texts | values).items()
+            if name not in PROTOCOL and not name.lower().startswith(FOREIGN)}
 
 
 FIELDS: dict[str, Callable[[guesthand.Message], Any]] = {
@@ -47,7 +60,10 @@ FIELDS: dict[str, Callable[[guesthand.Message], Any]] = {
     "correlation_id": lambda message: header("id") or message.id,
     "root_id": lambda message: header("root_id") or header("id") or message.id,
     "retries": lambda message: int(header("retries") or 0) + message.failures,
-    "timelimit": lambda message: (None, None),
+    "timelimit": lambda message: header_values().get("timelimit") or [None, None],
+    "group_index": lambda message: (index := header("group_index")) and int(index),
+    "ignore_result": lambda message: header("ignore_result") == "true",
+    "task": lambda message: current_task.name,
     "hostname": lambda message: "guesthand",
     "headers": own_headers,
     "delivery_info": lambda message: {"exchange": "", "routing_key": message.queue, "priority": 0,
@@ -61,8 +77,27 @@ class Request(Context):
     called_directly = False
     message: guesthand.Message
 
+    @cached_property
+    def _changes(self) -> dict[str, Any]:
+        """What earlier retries have changed besides the arguments."""
+        body = decode(self.state or b"[]")
+        return body[2] if len(body) == 3 else {}
+
+    @cached_property
+    def headers(self) -> Any:
+        return self._changes["headers"] if "headers" in self._changes else self.as_sent("headers")
+
+    def as_sent(self, name: str) -> Any:
+        return FIELDS[name](self.message) if name in FIELDS else header(name)
+
     def __getattr__(self, name: str) -> Any:
-        return FIELDS[name](self.message) if name in FIELDS else header(name) or super().__getattr__(name)
+        if self.state and name in self._changes:
+            return self._changes[name]
+        if name in FIELDS or name in PROTOCOL:
+            return self.as_sent(name)
+        if name in self.headers:
+            return self.headers[name]
+        return ("headers" not in self._changes and header(name)) or super().__getattr__(name)
 
     def __repr__(self) -> str:
         return f"<Context: { {name: self.get(name) for name in ('task', 'args', 'kwargs', *FIELDS)} }>"
@@ -78,7 +113,7 @@ class CurrentRequest:
             return self.direct
         if current_task._request is None:
             request = current_task._request = Request()
-            request.message, request.args, request.kwargs = current_task._call
+            request.message, request.args, request.kwargs, request.state = current_task._call
         return current_task._request
 
 
@@ -98,6 +133,10 @@ class Task:
     retry_jitter = True
     ignore_result: bool | None = None
     queue = serializer = expires = rate_limit = time_limit = soft_time_limit = None
+    acks_late = priority = track_started = None
+    typing: bool | None = None
+    _app: Any = None  # None: the current one
+    __header__: Any = None  # a function with the parameters of run, which does nothing
     MaxRetriesExceededError = exceptions.MaxRetriesExceededError
     OperationalError = exceptions.OperationalError
     AsyncResult: Any = AsyncResult
@@ -111,7 +150,11 @@ class Task:
     @property
     def app(self) -> Any:
         from ._app import Celery
-        return Celery.current
+        return self._app or Celery.current
+
+    @classmethod
+    def on_bound(cls, app: Any) -> None:
+        """For subclasses to override."""
 
     def __call__(self, /, *args: Any, **kwargs: Any) -> Any:
         return self.run(*args, **kwargs)
@@ -119,8 +162,13 @@ class Task:
     def delay(self, /, *args: Any, **kwargs: Any) -> Any:
         return self.apply_async(args, kwargs)
 
-    def apply_async(self, args: Any = None, kwargs: Any = None, task_id: str | None = None, **options: Any) -> Any:
-        return self.app.send_task(self.name, args, kwargs, task_id=task_id, **options)
+    def apply_async(self, args: Any = None, kwargs: Any = None, task_id: str | None = None, producer: Any = None,
+                    link: Any = None, link_error: Any = None, shadow: str | None = None, **options: Any) -> Any:
+        if self.__header__ and (self.app.strict_typing if self.typing is None else self.typing):
+            self.__header__(*(args or ()), **(kwargs or {}))
+        options = given(queue=self.queue, expires=self.expires) | options
+        return self.app.send_task(self.name, args, kwargs, task_id=task_id, link=link, link_error=link_error,
+                                  shadow=shadow, **options)
 
     def delay_on_commit(self, /, *args: Any, **kwargs: Any) -> None:
         self.apply_async_on_commit(args, kwargs)
@@ -128,31 +176,55 @@ class Task:
     def apply_async_on_commit(self, *args: Any, **options: Any) -> None:
         sys.modules["django.db.transaction"].on_commit(lambda: self.apply_async(*args, **options))
 
-    def signature(self, args: Any = None, kwargs: Any = None, **options: Any) -> Signature:
-        return Signature(self, args, kwargs, **options)
+    def signature(self, args: Any = None, *more: Any, **options: Any) -> Signature:
+        return Signature(self, args, *more, **options)
 
     subtask = signature
 
     def s(self, /, *args: Any, **kwargs: Any) -> Signature:
-        return Signature(self, args, kwargs)
+        return self.signature(args, kwargs)
 
     def si(self, /, *args: Any, **kwargs: Any) -> Signature:
-        return Signature(self, args, kwargs, immutable=True)
+        return self.signature(args, kwargs, immutable=True)
+
+    def chunks(self, it: Iterable[Any], n: int) -> Any:
+        return chunks(self.s(), it, n)
+
+    def map(self, it: Iterable[Any]) -> Signature:
+        return xmap(self.s(), it)
+
+    def starmap(self, it: Iterable[Any]) -> Signature:
+        return xstarmap(self.s(), it)
+
+    def signature_from_request(self, request: Any = None, args: Any = None, kwargs: Any = None, queue: Any = None,
+                               **options: Any) -> Signature:
+        request = request or self.request
+        hard, soft = request.timelimit
+        same = {name: request.get(name) for name in ("expires", "headers", "parent_id", "retries", "root_id")}
+        same.update(task_id=request.id, group_id=request.group, time_limit=hard, soft_time_limit=soft,
+                    queue=queue or request.delivery_info["routing_key"])
+        return self.signature(request.args if args is None else args, request.kwargs if kwargs is None else kwargs,
+                              same | options)
 
     def retry(self, args: Any = None, kwargs: Any = None, exc: BaseException | None = None, throw: bool = True,
               eta: Any = None, countdown: float | None = None, max_retries: int | None = None, **options: Any) -> Retry:
         request = self.request
         if request.called_directly:
             raise exc or Retry()
-        if options.get("queue") not in (None, request.message.queue):
-            raise NotSupported("a retry on another queue", "call apply_async(queue=...) and return")
+        if not eta and countdown is None:
+            countdown = self.default_retry_delay
+        options.update(countdown=countdown, eta=eta, retries=request.retries + 1)
+        again = self.signature_from_request(request, args, kwargs, **options)
         most = self.max_retries if max_retries is None else max_retries
         if most is not None and request.retries >= most:
-            raise exc or self.MaxRetriesExceededError(f"{self.name} has used its {most} retries")
-        if args is not None or kwargs is not None:
-            request.message.state = encode([request.args if args is None else args,
-                                            request.kwargs if kwargs is None else kwargs])
-        request.retry = Retry(exc=exc, when=(eta or self.default_retry_delay) if countdown is None else countdown)
+            raise exc or self.MaxRetriesExceededError(f"{self.name} has used its {most} retries",
+                                                      task_args=again.args, task_kwargs=again.kwargs)
+        request.retrying = True
+        try:
+            again.apply_async()
+        finally:
+            request.retrying = False
+        request.retry = Retry(exc=exc, when=countdown or eta or 0)
         if throw:
             raise request.retry
         return request.retry
@@ -160,16 +232,16 @@ class Task:
     def update_state(self, task_id: Any = None, state: Any = None, meta: Any = None, **options: Any) -> None:
         """Stores nothing, as in Celery without a result backend."""
 
-    def replace(self, signature: Any) -> NoReturn:
-        raise NotSupported("Task.replace", INSTEAD)
-
-    def apply(self, *args: Any, **options: Any) -> NoReturn:
-        raise NotSupported("Task.apply", "call the task as a function")
-
     def _hook(self, *args: Any, **kwargs: Any) -> None:
         """For subclasses to override."""
 
     before_start = on_success = on_retry = on_failure = after_return = _hook
+
+
+refuse(Task, "replace add_to_chord", INSTEAD)
+refuse(Task, "apply push_request pop_request", "call the task as a function")
+refuse(Task, "backend", NO_BACKEND)
+refuse(Task, "send_event", "write to the log")
 
 
 class Running:
@@ -177,7 +249,7 @@ class Running:
 
     def __init__(self) -> None:
         self.task: Task | None = None
-        self._call: Any = None  # the message, args and kwargs
+        self._call: Any = None  # the message, args, kwargs and state
         self._request: Request | None = None
 
     def __bool__(self) -> bool:

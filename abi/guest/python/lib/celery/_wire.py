@@ -99,6 +99,32 @@ def header(name: str) -> str | None:
     return attribute("header." + name) or None
 
 
+# Headers are lines of text. This one has the values that are not, as a JSON object. A queue with format = "celery"
+# converts it from and to the broker's own types.
+VALUES = "Celery-Values"
+
+
+def header_lines(headers: dict[str, Any]) -> dict[str, str]:
+    lines, values = {}, {}
+    for name, value in headers.items():
+        text = str(value)
+        steers = name.lower() in ("key", "delay")  # the host would take these for orders
+        if value is not None and not steers and ":" not in name and text.isprintable() and text == text.strip():
+            lines[name] = text
+        if (name not in lines or not isinstance(value, str)) and not name.lower().startswith("guesthand-"):
+            values[name] = value
+    if values:
+        lines[VALUES] = encode(values)
+    return lines
+
+
+def header_values() -> dict[str, Any]:
+    values = decode((header(VALUES) or "{}").encode())
+    if type(values) is not dict:
+        raise Permanent(f"the header {VALUES} is not a JSON object")
+    return values
+
+
 def seconds_until(when: Any) -> float:
     """`when` is seconds, a timedelta, a datetime or its text. A time without a zone is UTC."""
     if isinstance(when, str):

@@ -1,126 +1,184 @@
 """Runs the task that a message names, and turns its end into an outcome."""
 
 import logging
+import os
 import traceback
 from collections.abc import Callable
-from types import AsyncGeneratorType, CoroutineType, GeneratorType
-from typing import Any
+from functools import partial
+from importlib import import_module
+from types import AsyncGeneratorType, CoroutineType, GeneratorType, ModuleType
+from typing import Any, cast
 
 import guesthand
 from guesthand import Message, Permanent, _host
 
-from . import signals, states
-from ._app import Celery, tasks
-from ._send import check_serializer
+from . import _options, signals, states
+from ._app import Celery, apps, tasks
 from ._task import Task, current_task
-from ._wire import PLAIN_END, arguments, encode, header, seconds_until
+from ._wire import PLAIN_END, VALUES, arguments, encode, header, seconds_until
+from .canvas import BUILT_IN
 from .exceptions import Ignore, NotSupported, Reject, Retry
 from .utils.time import get_exponential_backoff_interval
 
 HOOKS = "before_start", "on_success", "on_retry", "on_failure", "after_return"
+VALUES_HEADER = f"header.{VALUES}".encode()
 
-read, read_state, read_payload = _host.attribute, _host.state_read, _host.payload
+read, read_state, read_payload, tell = _host.attribute, _host.state_read, _host.payload, _host.call_start
 
 Function = Callable[..., Any]
-Entry = tuple[Task, Function, bool]  # a task, what takes its arguments, and whether a hook or a signal watches it
+Entry = tuple[Task, Function, bool]  # a task, what takes its arguments, and whether it has a hook, signal or limit
 known: dict[bytes, Entry] = {}  # by the header task
 
 
-def start() -> Callable[[Message], Any]:
-    app = Celery.current
-    app._load()
+def start(script: ModuleType) -> Callable[[Message], Any]:
+    app = application(script)
+    app.set_current()
+    early = load(app)
     if not tasks:
         raise Exception("the script imports celery, but has no task and no function handle")
+    app.set_current()  # an imported module may have made another
     signals.worker_init.send(None)
     signals.worker_process_init.send(None)
-    for task in tasks.values():
-        configure(task, app.conf)
-        watched = signals.Signal.used or any(getattr(type(task), hook) is not Task._hook for hook in HOOKS)
-        # To call run itself saves packing the arguments again.
-        function = getattr(task, "run", task) if type(task).__call__ is Task.__call__ else task
-        known[task.name.encode()] = task, function, watched
+    for task in list(tasks.values()):
+        _options.configure(task, app.conf)
+        try:
+            _options.check(task, app.conf)
+            register(task)
+        except NotSupported as e:
+            if task.name in early:
+                raise
+            logging.warning("%s cannot run: %s", task.name, e)
+            known[task.name.encode()] = task, partial(fail, str(e)), False
+    for name, function in BUILT_IN.items():
+        register(type(name, (Task,), {"name": name, "run": staticmethod(function)})())
+    _options.warn(list(tasks.values()), app.conf)
+    for other in apps:
+        if other is not app and other.conf._changes.get("broker_url") not in (None, app.conf.broker_url):
+            logging.warning("the broker of the application %s has no effect: it sends to the host's queues", other.main)
     rehearse()
     return handle
 
 
+def fail(reason: str, /, *args: Any, **kwargs: Any) -> None:
+    raise Permanent(reason)
+
+
+def application(script: ModuleType) -> Celery:
+    """Returns the one that `celery -A` would take. A script with only tasks gets the current one."""
+    names = vars(script)
+    for value in names.get("app"), names.get("celery"), *names.values():
+        if issubclass(type(value), Celery):  # isinstance would wake lazy objects
+            return cast(Celery, value)
+    return apps[-1] if Celery.current is apps[0] else Celery.current
+
+
+def load(app: Celery) -> set[str]:
+    """Imports all tasks. It returns the names of those that did not need Django's checks: only they can fail a build."""
+    django = import_module("celery._django") if os.environ.get("DJANGO_SETTINGS_MODULE") else None
+    app._load(django.setup() if django else [])
+    early = set(tasks)
+    if django:
+        django.run_checks()
+    app._finalize()
+    return early
+
+
+def register(task: Task) -> None:
+    watched = signals.Signal.used or any(getattr(type(task), hook) is not Task._hook for hook in HOOKS)
+    if task.soft_time_limit:
+        import_module("celery._soft_limit")  # for the image
+    # To call run itself saves packing the arguments again.
+    function = getattr(task, "run", task) if type(task).__call__ is Task.__call__ else task
+    known[task.name.encode()] = task, function, watched or bool(task.soft_time_limit)
+
+
 def rehearse() -> None:
     """Python speeds up code that has run several times. What a message gains in this way is lost with its instance."""
-    global read, read_state, read_payload
-    real = read, read_state, read_payload
+    global read, read_state, read_payload, tell
+    real = read, read_state, read_payload, tell
     # There is no message yet. Like the host's functions, these are written in C. The first two return b"".
     read, read_state, read_payload = b"".removeprefix, b"".lower, ("[[1], {}" + PLAIN_END).encode().lower
+    tell = "".format
     known[b""] = Task(), lambda n: None, False
     for _ in range(20):
         handle(Message.__new__(Message))
     del known[b""]
-    read, read_state, read_payload = real
-
-
-def configure(task: Task, conf: Any) -> None:
-    """Applies the application's settings to a task, and refuses what it cannot have."""
-    annotations = conf.task_annotations or {}
-    if not isinstance(annotations, dict):
-        raise NotSupported("task_annotations as a list", "write one dict")
-    for key, value in (annotations.get(task.name, {}) | annotations.get("*", {})).items():
-        setattr(type(task), key, value)
-    check_serializer(task.serializer or conf.task_serializer)
-    if task.ignore_result is None:
-        task.ignore_result = bool(conf.task_ignore_result)
-    if conf.result_backend not in (None, "", "disabled") and not task.ignore_result:
-        raise NotSupported("a result backend", f"nobody would get the result of {task.name}; remove the backend, "
-                           "or set task_ignore_result = True")
-    if getattr(task, "pydantic", False):
-        raise NotSupported("pydantic=True", f"let {task.name} validate its arguments")
-    for option, key in ("rate_limit", "rate"), ("time_limit", "timeout"), ("soft_time_limit", "timeout"):
-        if getattr(task, option) or getattr(conf, "task_" + option):
-            logging.warning("%s of %s has no effect; set the handler's %s", option, task.name, key)
+    read, read_state, read_payload, tell = real
 
 
 def find(message: Message) -> Entry:
     """A message from `guesthand send` or a schedule names its task as the job. The only task needs no name."""
     name = header("task") or header("Guesthand-Job") or message.job
-    if name == message.job and len(known) == 1:
+    if name == message.job and len(tasks) == 1:
         [name] = tasks
     if name not in tasks:
         raise Permanent(f"there is no task {name}; the header task must be one of {', '.join(sorted(tasks))}")
     return known[name.encode()]
 
 
-def check_times() -> None:
+def check_times(request: Any) -> None:
     try:
-        expires, eta = [seconds_until(header(name) or 0) for name in ("expires", "eta")]
+        expires, eta = [seconds_until(request.get(name) or 0) for name in ("expires", "eta")]
     except ValueError as e:
         raise Permanent(f"header expires or eta: {e}") from None
     if expires < 0 and not header("Guesthand-Replays"):
-        raise Permanent(f"the task expired at {header('expires')}")
+        raise Permanent(f"the task expired at {request.expires}")
     if eta > 1:  # the queue has no format, so the host did not wait
         raise guesthand.Delay("the task's eta has not come", eta)
 
 
 def handle(message: Message) -> Any:
     """A fresh run pays for each object that it touches, so the usual way through here touches few."""
+    tell(b"run_strict", b"", b"", 0)  # a task that catches a refusal of the host must not succeed
     task, function, watched = known.get(read(b"header.task")) or find(message)
-    if (read(b"header.expires") or -1) != -1 or (read(b"header.eta") or -1) != -1:  # -1 is a missing header
-        check_times()
-    args, kwargs = arguments(read_state() or read_payload())  # a retry may have other arguments
+    state = read_state()  # a retry may have other arguments
+    args, kwargs = arguments(state or read_payload())
     current_task.task = task
-    current_task._call = message, args, kwargs
+    current_task._call = message, args, kwargs, state
     try:
+        if state or (read(b"header.expires") or -1) != -1 or (read(b"header.eta") or -1) != -1:  # -1: it is missing
+            check_times(task.request)
+        watched = watched or bool(state) or (read(VALUES_HEADER) or -1) != -1  # both can have a time limit
         value = run_watched(task, function) if watched else run(task, function, args, kwargs)
     except Ignore:
         return None
     except Retry as e:
+        if task.request.resent:
+            logging.info("%s is retried as a new message: %s", task.name, e.exc or e)
+            return None
+        keep_sends(task)
         raise guesthand.RetryAfter("" if e.exc else str(e), max(0.001, seconds_until(e.when or 0))) from e.exc
     except Reject as e:
+        keep_sends(task)
         raise (guesthand.Delay if e.requeue else guesthand.Reject)(str(e)) from None
     except (guesthand.Outcome, guesthand.HostError):  # the operator can add a permission before the retry
         raise
     except Exception as e:  # Celery retries only if the task asks for it
         logging.debug("%s has failed", task.name, exc_info=True)
+        keep_sends(task)
         raise Permanent(task.name) from e
     finally:
         current_task.task = current_task._call = current_task._request = None
     return None if value is None or task.ignore_result else result(value)
+
+
+def keep_sends(task: Task) -> None:
+    """Under Celery, a task that was started is on its way, however its parent ends."""
+    if task.request.sent and tell(b"run_keep_sends", b"", b"", 0) < 0:
+        logging.warning("%s has not succeeded, so this host drops the tasks that it started; upgrade it", task.name)
+
+
+def limited(task: Task, function: Function) -> Function:
+    """Returns the function under its soft time limit."""
+    seconds = float(task.request.timelimit[1] or task.soft_time_limit or 0)
+    if not seconds or seconds >= guesthand.remaining():
+        return function
+    from ._soft_limit import SoftLimit
+
+    def call(*args: Any, **kwargs: Any) -> Any:
+        with SoftLimit(seconds, getattr(task, "run", None)):
+            return function(*args, **kwargs)
+    return call
 
 
 def run(task: Task, function: Function, args: Any, kwargs: Any) -> Any:
@@ -161,7 +219,7 @@ class ExceptionInfo:
 
 
 def run_watched(task: Task, function: Function) -> Any:
-    """Like run, with the task's hooks and the signals."""
+    """Like run, with the task's hooks, the signals and the soft time limit."""
     request = task.request
     call = {"task_id": request.id, "args": request.args, "kwargs": request.kwargs}
     state, info = states.FAILURE, None
@@ -169,7 +227,7 @@ def run_watched(task: Task, function: Function) -> Any:
     signals.task_prerun.send(task, task=task, **call)
     try:
         task.before_start(*call.values())
-        value = run(task, function, request.args, request.kwargs)
+        value = run(task, limited(task, function), request.args, request.kwargs)
     except (Ignore, Reject) as e:
         state = states.IGNORED if isinstance(e, Ignore) else states.REJECTED
         raise

@@ -1,15 +1,41 @@
 """The exceptions that tasks raise and catch."""
 
-from typing import Any
+from typing import Any, NoReturn
 
 import guesthand
 
 
 class NotSupported(guesthand.Permanent):
-    """A part of Celery that handlers do not have. autoretry_for does not retry it."""
+    """A part of Celery that handlers do not have. autoretry_for does not retry it. Unless it is `catchable`, the host
+    fails the run even if the task catches it, because under Celery that work would have been done."""
 
-    def __init__(self, what: str, instead: str) -> None:
+    def __init__(self, what: str, instead: str, catchable: bool = False) -> None:
         super().__init__(f"{what} is not supported: {instead}")
+        if not catchable:
+            guesthand._host.call_start("run_refused", "limit", str(self), 0)
+
+
+class Refused:
+    """Stands for such a part. Calling it, or anything in it, fails by name."""
+
+    def __init__(self, name: str, instead: str) -> None:
+        self._name, self._instead = name, instead
+
+    def __getattr__(self, name: str) -> "Refused":
+        if name.startswith("_"):
+            raise AttributeError(name)
+        return Refused(f"{self._name}.{name}", self._instead)
+
+    def __call__(self, *args: Any, **kwargs: Any) -> NoReturn:
+        raise NotSupported(self._name, self._instead)
+
+    __getitem__ = __call__
+
+
+def refuse(kind: type, names: str, instead: str) -> None:
+    """Gives a class these members of Celery's, as refusals."""
+    for name in names.split():
+        setattr(kind, name, Refused(f"{kind.__name__}.{name}", instead))
 
 
 class CeleryError(Exception):
@@ -45,14 +71,17 @@ class TaskError(CeleryError):
 
 
 class MaxRetriesExceededError(TaskError):
-    pass
-
-
-# Nothing raises the rest, but tasks name them in `except`.
+    def __init__(self, *args: Any, task_args: Any = (), task_kwargs: Any = None) -> None:
+        super().__init__(*args)
+        self.task_args, self.task_kwargs = task_args, task_kwargs or {}
 
 
 class SoftTimeLimitExceeded(Exception):
-    pass
+    def __str__(self) -> str:
+        return f"SoftTimeLimitExceeded{self.args}"
+
+
+# Nothing raises the rest, but tasks name them in `except`.
 
 
 class TimeLimitExceeded(Exception):
