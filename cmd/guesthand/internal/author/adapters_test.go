@@ -129,7 +129,8 @@ func TestLambda(t *testing.T) {
 		"lambda.cjs": {"context": context, "callback": "success late", "callbackError": "retry too late...",
 			"noPromise": "success -> q/later 0s x", "noWait": "success now", "replace": "success other"},
 		"app.py": {"context": context, "spread": "success [10,1.5]", "copy": "success [10]",
-			"pop": `success ["eu-west-1",null]`},
+			"pop": `success ["eu-west-1",null]`, "bytes": "retry the handler reports...",
+			"words": `success no "itemIdentifier"`, "caught": "permanent ..."},
 		"lambdago/main.go": {"context": `success [true,null,"init main"]`, "nil": "success",
 			"reader": "retry the handler reports...", strings.Repeat("x", 5000) + "\xff": "permanent the payload..."},
 	} {
@@ -206,6 +207,7 @@ func TestCelery(t *testing.T) {
 	again.State = w.expect(m, again, "retry-after 1s...").State
 	w.expect(m, again, `success ["t1",1,{"shop":"7"}]`)
 
+	const caught = "permanent the handler went on after a refusal, so its work is not complete: "
 	const plain = `, {"callbacks": null, "errbacks": null, "chain": null, "chord": null}]`
 	for _, tc := range [][3]string{
 		{"billing.tasks.show", `[[{"__type__":"date","__value__":"2026-05-02"}],{"a":1},{}]`,
@@ -221,6 +223,8 @@ func TestCelery(t *testing.T) {
 		{"proj.tasks.pick", `{"items":{}}`, "retry-after 6s KeyError: 0..."},
 		{"proj.tasks.pick", `{"items":[]}`, "permanent proj.tasks.pick: IndexError..."},
 		{"proj.tasks.watched", "", "success 7 -> mails/billing.tasks.show 0s [[7],..."},
+		{"proj.tasks.careless", `{"way":"revoke"}`, caught + "Celery.control.revoke is not supported..."},
+		{"proj.tasks.careless", `{"way":"forbidden"}`, caught + `send does not list "forbidden"...`},
 		{"lost", "", "permanent there is no task lost; the header task must be one of billing.tasks.show, do,..."},
 	} {
 		w.expect(m, message(tc[1], "task", tc[0]), tc[2])
@@ -233,6 +237,7 @@ func TestPlaceOfTasks(t *testing.T) {
 	for source, inPackage := range map[string]bool{
 		"\ufefffrom celery import shared_task\r\n":                         true,
 		"from celery import shared_task\n@shared_task\ndef handle(): pass": true,
+		"'''Tasks that\nhandle orders.'''\nimport celery # to handle them": true,
 		"import celery\ndef handle(m): pass":                               false,
 	} {
 		file := filepath.Join(dir, "__init__.py")

@@ -51,6 +51,8 @@ func NewBuild(g *cli.Globals) *cobra.Command {
 	c.Flags().BoolVar(&how.node, "node", false, "use exactly what Node would load of each npm package")
 	c.Flags().StringVar(&how.handler, "handler", "", "the `FUNCTION` that AWS Lambda calls, if it has another name than "+
 		"handler or lambda_handler")
+	c.Flags().StringArrayVar(&how.include, "include", nil, "also put the file or folder at `PATH` into a Python "+
+		"handler's module; may be repeated")
 	return c
 }
 
@@ -58,6 +60,10 @@ func NewBuild(g *cli.Globals) *cobra.Command {
 type buildFlags struct {
 	node    bool
 	handler string
+	include []string
+
+	log    *slog.Logger      // for warnings; may be nil
+	values map[string]string // the handler's config, for Django's settings
 }
 
 // built is what build --json prints.
@@ -75,18 +81,25 @@ func build(g *cli.Globals, c *cobra.Command, file, out string, start bool, how b
 	if _, err := os.Stat(file); err != nil {
 		return cli.Fail(cli.ExitUsage, "", err)
 	}
+	if len(how.include) > 0 && filepath.Ext(file) != ".py" {
+		return cli.Fail(cli.ExitUsage, `import the file, as in import text from "./mail.html"; in Go, use go:embed`,
+			errors.New("--include is only for Python"))
+	}
 	log := slog.New(plainLog{w: os.Stderr, level: slog.LevelWarn})
 	e, err := engine.New(engine.Options{CacheDir: cacheDir(nil), Logger: log, Compiler: cli.CompilerProcess})
 	if err != nil {
 		return err
 	}
 	defer e.Close(c.Context())
+	cfg, _ := startConfig(g, out) // startBuilt gives the hint
+	how.log = log
+	how.values = cfg.Values
 	ctx, end := withProgress(c.Context(), os.Stderr, "compiling "+file+" and what it imports")
 	wasm, err := scriptModule(ctx, e, file, how)
 	if err != nil {
 		err = cli.Fail(cli.ExitNotFine, "", err)
 	} else if start {
-		err = startBuilt(ctx, g, e, log, wasm, file, out)
+		wasm, err = startBuilt(ctx, g, e, log, wasm, file, out)
 	}
 	end()
 	if ctx.Err() != nil {
@@ -109,7 +122,7 @@ func scriptModule(ctx context.Context, e *engine.Engine, file string, how buildF
 	case ".go":
 		return buildGo(ctx, file)
 	case ".py":
-		return buildPython(ctx, e, file, function)
+		return buildPython(ctx, e, file, function, how)
 	}
 	script, err := bundle.LambdaScript(file, function, how.node)
 	return script.Module(), err

@@ -3,12 +3,12 @@ package author
 import (
 	"bytes"
 	"fmt"
-	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
 
 	"github.com/guesthand/guesthand/abi/guest"
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/bounded"
 )
 
 var (
@@ -16,14 +16,17 @@ var (
 	// foreignHandler matches a script for Celery or Lambda that must be imported by its full name.
 	foreignHandler = regexp.MustCompile(`(?m)^from \.|^(from|import) .*\bcelery|^@\w+\.task\b`)
 	// taskDefinition matches the beginning of one, since a task may have the name handle too.
-	taskDefinition = regexp.MustCompile(`(?m)^(@(?:\w+\.|shared_)task\b).*\ndef\b`)
+	taskDefinition = regexp.MustCompile(`(?m)^(@(?:\w+\.|shared_)task\b)(?s:.*?)\ndef\b`)
+	// prose matches comments and strings, which say nothing about the script.
+	prose = regexp.MustCompile(`(?s:""".*?"""|'''.*?''')|"(?:\\.|[^"\\\n])*"|'(?:\\.|[^'\\\n])*'|#.*`)
 )
 
 // pythonPlace returns the folder from which a script imports, and the script's path below it. That is its own folder,
 // except in a package such as a Django app: tasks have its name in theirs, and import relatively.
 func pythonPlace(file string) (dir, script string, err error) {
-	source, err := os.ReadFile(file)
-	source = taskDefinition.ReplaceAll(bytes.TrimPrefix(source, []byte("\ufeff")), []byte("$1"))
+	source, err := bounded.Text.Read(file)
+	source = prose.ReplaceAll(bytes.TrimPrefix(source, []byte("\ufeff")), nil)
+	source = taskDefinition.ReplaceAll(source, []byte("$1"))
 	dir, script = filepath.Dir(file), filepath.Base(file)
 	if err != nil || ownHandler.Match(source) || !foreignHandler.Match(source) {
 		return dir, script, err
@@ -51,8 +54,10 @@ func pythonEntry(module, function string) guest.PythonModule {
 func (b *pythonBuild) addMain(script guest.PythonModule, function string) error {
 	if strings.Contains(script.File, "/") { // the entry's import brings its whole package
 		module := strings.TrimSuffix(strings.TrimSuffix(script.File, ".py"), "/__init__")
-		return b.add("", pythonEntry(strings.ReplaceAll(module, "/", "."), function))
+		b.script = strings.ReplaceAll(module, "/", ".")
+		return b.add("", pythonEntry(b.script, function))
 	}
+	b.script = script.Name
 	if function != "" {
 		if err := b.add("", pythonEntry(script.Name, function)); err != nil {
 			return err

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"os"
 	"path"
 	"path/filepath"
@@ -17,6 +18,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/guesthand/guesthand/abi/guest"
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/bounded"
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/hint"
 	"github.com/guesthand/guesthand/host/saved"
@@ -30,16 +32,24 @@ type pythonBuild struct {
 	packages []string        // folders where packages are installed
 	known    map[string]bool // modules that Python itself has, and names that were looked up
 	imported []string        // the names still to look up
-	own      [][]byte        // the author's source files that namedForDjango has not read yet
-	django   bool            // it is among the modules
+	script   string          // its name as a module
+	own      [][]byte        // the author's source files
+	searched int             // how many of them namedInStrings has read
+	byName   bool            // Django or Celery is in use, which import by names in strings
 	modules  []guest.PythonModule
+
+	log    *slog.Logger
+	values map[string]string // the handler's config
+	warned []string
+	files  []guest.PythonModule // of the project, outside its packages
+	named  []string             // the places of what was included or taken
 
 	installed      []*distribution
 	botocoreUnzips bool // the package that is being added is a botocore that reads .json.gz
 }
 
 // buildPython returns a module that runs a script, with the modules and packages that it imports.
-func buildPython(ctx context.Context, e *engine.Engine, file, function string) ([]byte, error) {
+func buildPython(ctx context.Context, e *engine.Engine, file, function string, how buildFlags) ([]byte, error) {
 	compiler, stop, err := newPythonCompiler(ctx, e)
 	if err != nil {
 		return nil, err
@@ -49,14 +59,27 @@ func buildPython(ctx context.Context, e *engine.Engine, file, function string) (
 	if err != nil {
 		return nil, err
 	}
-	b := pythonBuild{ctx: ctx, compiler: compiler, dir: dir, packages: pythonPackages(dir)}
+	b := pythonBuild{ctx: ctx, compiler: compiler, dir: dir, packages: pythonPackages(dir),
+		log: cmp.Or(how.log, slog.New(slog.DiscardHandler)), values: how.values}
 	if err := b.useLibrary(); err != nil {
 		return nil, err
 	}
 	if b.installed, err = distributions(append([]string{dir}, b.packages...)); err != nil {
 		return nil, err
 	}
+	for _, file := range how.include {
+		if err := b.include(file); err != nil {
+			return nil, fmt.Errorf("--include %s: %w", file, err)
+		}
+	}
 	if err := b.addScript(script, function); err != nil {
+		return nil, err
+	}
+	b.takeUsualFolders()
+	b.takeDjangoFolders(e)
+	b.removeSecrets()
+	b.addFiles()
+	if err := b.reportLeftOut(); err != nil {
 		return nil, err
 	}
 	return guest.Python(b.modules)
@@ -113,7 +136,7 @@ func within(folder, pattern string) []string {
 
 // addScript adds the script, what it imports, and the SDK.
 func (b *pythonBuild) addScript(file, function string) error {
-	source, err := os.ReadFile(filepath.Join(b.dir, file))
+	source, err := bounded.Text.Read(filepath.Join(b.dir, file))
 	if err != nil {
 		return err
 	}
@@ -138,7 +161,7 @@ func (b *pythonBuild) addScript(file, function string) error {
 		if err := b.find(name); err != nil {
 			return err
 		}
-		b.imported = append(b.imported, b.namedForDjango()...)
+		b.imported = append(b.imported, b.namedInStrings()...)
 		if len(b.imported) == 0 {
 			b.imported = b.plugins()
 		}
@@ -163,7 +186,7 @@ func (b *pythonBuild) find(name string) error {
 			return b.add("", instead...)
 		}
 		if slices.ContainsFunc(modules, func(m guest.PythonModule) bool { return m.Binary || m.Name != "" && m.Source != nil }) {
-			b.django = b.django || name == "django"
+			b.byName = b.byName || name == "django"
 			b.botocoreUnzips = slices.ContainsFunc(modules, func(m guest.PythonModule) bool {
 				return m.Name == "botocore.loaders" && bytes.Contains(m.Source, []byte(".json.gz"))
 			})
@@ -209,7 +232,7 @@ func (b *pythonBuild) add(folder string, modules ...guest.PythonModule) error {
 		}
 		if folder == b.dir && m.Name != "" {
 			b.own = append(b.own, m.Source)
-			b.django = b.django || bytes.Contains(m.Source, []byte("Celery(")) // it also imports by names in strings
+			b.byName = b.byName || slices.ContainsFunc(imports[i], func(name string) bool { return strings.HasPrefix(name+".", "celery.") })
 		}
 		b.imported = append(b.imported, imports[i]...)
 	}

@@ -4,11 +4,12 @@ import (
 	"bytes"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"regexp"
 )
 
-// moduleName matches a string that could name a module, and captures its first part.
-const moduleName = `["']([A-Za-z_]\w*)(?:\.\w+)*["']`
+// moduleName matches a string that could name a module or something in it. It captures the first part and the second.
+const moduleName = `["']([A-Za-z_]\w*)(?:\.(\w+))?(?:[.:]\w+)*["']`
 
 var (
 	quotedModule = regexp.MustCompile(moduleName)
@@ -23,11 +24,11 @@ func (b *pythonBuild) calledImports(source []byte) []string {
 	return b.namedModules(importCall, source)
 }
 
-// namedForDjango returns what any string in the author's files names, if Django is among the modules. Django imports its
-// settings, its apps and much else by such names. It looks at each file once.
-func (b *pythonBuild) namedForDjango() (names []string) {
-	for ; b.django && len(b.own) > 0; b.own = b.own[1:] {
-		names = append(names, b.namedModules(quotedModule, b.own[0])...)
+// namedInStrings returns what any string in the author's files names, if Django or Celery is in use. They import their
+// settings, their apps and much else by such names. It looks at each file once.
+func (b *pythonBuild) namedInStrings() (names []string) {
+	for ; b.byName && b.searched < len(b.own); b.searched++ {
+		names = append(names, b.namedModules(quotedModule, b.own[b.searched])...)
 	}
 	return names
 }
@@ -35,11 +36,22 @@ func (b *pythonBuild) namedForDjango() (names []string) {
 // namedModules returns the names that a pattern captures and that are modules or packages.
 func (b *pythonBuild) namedModules(pattern *regexp.Regexp, source []byte) (names []string) {
 	for _, match := range pattern.FindAllSubmatch(source, -1) {
-		if name := string(match[1]); !b.known[name] && (name == "sqlite3" || b.hasModule(name)) {
+		name, member := string(match[1]), string(match[2])
+		if !b.known[name] && (name == "sqlite3" || b.hasModule(name) || b.hasApp(name, member)) {
 			names = append(names, name)
 		}
 	}
 	return names
+}
+
+// hasApp reports whether a folder of the project is a package although it lacks __init__.py.
+func (b *pythonBuild) hasApp(name, member string) bool {
+	for _, file := range []string{member + ".py", member + "/__init__.py", member + "/tasks.py", "tasks/__init__.py", "apps.py", "models.py"} {
+		if _, err := os.Stat(filepath.Join(b.dir, name, file)); err == nil {
+			return true
+		}
+	}
+	return false
 }
 
 // hasModule reports whether there is a module or a regular package of this name. Any other folder may have the name

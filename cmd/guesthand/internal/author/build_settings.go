@@ -14,23 +14,39 @@ import (
 )
 
 // startBuilt starts the module that was built from file. Settings often exist only where the host runs. So if the handler
-// has none here, and its top level needs some, that is only a warning.
+// has none here, and its top level needs some, that is only a warning. It returns the module to write.
 func startBuilt(ctx context.Context, g *cli.Globals, e *engine.Engine, log *slog.Logger, wasm []byte,
-	file, out string) error {
+	file, out string) ([]byte, error) {
 	doing(ctx, "starting the module")
 	cfg, hint := startConfig(g, out)
 	err := startOnce(ctx, e, wasm, cfg)
 	if err == nil {
-		return nil
+		return wasm, nil
 	}
 	var failed *engine.StartError
-	if errors.As(err, &failed) && len(cfg.Values)+len(cfg.Secrets) == 0 &&
+	if errors.As(err, &failed) {
+		if lighter := withoutDjangoChecks(ctx, e, wasm, cfg, failed); lighter != nil {
+			return lighter, nil
+		}
+	}
+	if failed != nil && len(cfg.Values)+len(cfg.Secrets) == 0 &&
 		(filepath.Ext(file) == ".go" || lacksSettings(ctx, e, log, wasm, cfg, failed)) { // Go does not tell what it reads
 		log.Warn(fmt.Sprintf("the module is built, but did not start without its environment: %s\n"+
 			"on the host, give it config and secrets under [handlers.%s], with secrets_at_start = true", err, cfg.Job))
-		return nil
+		return wasm, nil
 	}
-	return cli.Fail(cli.ExitNotFine, cmp.Or(missingPackage(err), hint), fmt.Errorf("%s: %w", file, err))
+	return nil, cli.Fail(cli.ExitNotFine, cmp.Or(missingPackage(err), missingFile(err, file), hint), fmt.Errorf("%s: %w", file, err))
+}
+
+// fileError matches the errors of a script that has used the disk.
+var fileError = regexp.MustCompile(`\b(FileNotFoundError|PermissionError|ENOENT|EROFS)\b|Read-only file system`)
+
+// missingFile returns a hint if a script in Python cannot start because of a file, or "".
+func missingFile(err error, script string) string {
+	if filepath.Ext(script) != ".py" || !fileError.MatchString(err.Error()) {
+		return ""
+	}
+	return "a handler can write only in /tmp, and reads only the files of its module; add those with --include PATH"
 }
 
 // mistakes are errors of scripts that no setting repairs.
@@ -47,10 +63,25 @@ func lacksSettings(ctx context.Context, e *engine.Engine, log *slog.Logger, wasm
 		return true
 	}
 	log.Warn("the module did not start; trying again with placeholders for the environment variables that it looked for")
-	cfg.Values = map[string]string{}
-	for _, name := range failed.Unset {
-		cfg.Values[name] = "https://placeholder.invalid"
+	onDisk := fileError.MatchString(failed.Text)
+	for _, placeholder := range []string{"https://placeholder.invalid", "1"} {
+		cfg.Values = map[string]string{}
+		for _, name := range failed.Unset {
+			cfg.Values[name] = placeholder
+		}
+		switch err := startOnce(ctx, e, wasm, cfg); {
+		case err == nil:
+			return true
+		case err.Error() == failed.Text:
+			return false
+		case onDisk && fileError.MatchString(err.Error()): // a variable has the path
+			return true
+		case !onDisk && !badPlaceholder.MatchString(err.Error()):
+			return true
+		}
 	}
-	err := startOnce(ctx, e, wasm, cfg)
-	return err == nil || err.Error() != failed.Text
+	return !onDisk
 }
+
+// badPlaceholder matches an error that a placeholder itself has caused, perhaps before the script came to the first one.
+var badPlaceholder = regexp.MustCompile(`placeholder\.invalid|JSON|ValueError`)

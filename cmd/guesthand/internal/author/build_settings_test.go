@@ -18,6 +18,9 @@ func TestStartWithoutSettings(t *testing.T) {
 	const needsKey = `if (!process.env.KEY) throw new Error("no credentials");` + handler
 	for _, tt := range []struct{ file, script, config, warning, failure string }{
 		{"h.py", "import os\nos.environ['BUCKET']", "", "BUCKET is in neither config nor secrets", ""},
+		{"h.py", "import os\nint(os.getenv('DEBUG', 0))\nopen('VERSION')", "", "", "FileNotFoundError"},
+		{"h.py", "import os\nint(os.getenv('DEBUG', 0))\n1 / 0", "", "", "ZeroDivisionError"},
+		{"h.py", "import os\nint(os.getenv('PORT'))", "", "without its environment", ""},
 		{"h.js", needsKey, "", "no credentials", ""},
 		{"h.js", needsKey, withSettings, "", "set secrets_at_start = true"},
 		{"h.js", `process.env.DEBUG; null.x;` + handler, "", "", "TypeError"},
@@ -29,7 +32,7 @@ func TestStartWithoutSettings(t *testing.T) {
 			t.Fatal(err)
 		}
 		var log strings.Builder
-		err := startBuilt(t.Context(), configured(t, tt.config), e, slog.New(plainLog{w: &log}), platformModule(t, e, file), file, "h.wasm")
+		_, err := startBuilt(t.Context(), configured(t, tt.config), e, slog.New(plainLog{w: &log}), platformModule(t, e, file), file, "h.wasm")
 		if (err == nil) != (tt.failure == "") || !strings.Contains(fmt.Sprint(err), tt.failure) || !strings.Contains(log.String(), tt.warning) {
 			t.Errorf("%s: %v; %s", tt.script, err, &log)
 		}

@@ -77,6 +77,8 @@ type Invocation struct {
 	Sends []invokedSend `json:"sends"`
 	// Database is nil unless the handler has one.
 	Database *databaseUse `json:"database,omitempty"`
+
+	sendsKept bool // they leave even after a failure
 }
 
 func invoke(ctx context.Context, g *cli.Globals, out io.Writer, file string, f invokeFlags) error {
@@ -201,6 +203,7 @@ func newInvocation(info engine.ModuleInfo, r engine.Result, used *databaseUse) I
 	v := Invocation{Outcome: r.End.Word(), Cause: r.End.CauseWord(), Code: r.End.CodeOrNone(),
 		DelayMS: r.End.Outcome.Delay.Milliseconds(), Error: runError(r.End), DurationMS: cli.Millis(r.Duration),
 		MemoryBytes: r.Memory, Dialect: string(info.Dialect), Digest: info.Digest, Sends: invokedSends(r.Sends), Database: used}
+	v.sendsKept = r.KeepSends
 	if utf8.Valid(r.Output) {
 		v.Result = string(r.Output)
 	} else {

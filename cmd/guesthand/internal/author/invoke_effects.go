@@ -44,7 +44,7 @@ func invokedSends(sends []engine.Send) []invokedSend {
 
 func printSends(w io.Writer, v Invocation) {
 	label := "send     "
-	if v.Outcome != abi.Success.String() {
+	if v.Outcome != abi.Success.String() && !v.sendsKept {
 		label = "not sent "
 	}
 	for _, s := range v.Sends {

@@ -1,6 +1,8 @@
 """The body says what to do."""
+import contextlib
 import copy
 import json
+import urllib.request
 from decimal import Decimal
 
 
@@ -13,6 +15,14 @@ def lambda_handler(event, context):
             return {"batchItemFailures": [{"itemIdentifier": record["messageId"]}]}
         case "stranger":
             return {"batchItemFailures": [{"itemIdentifier": ""}]}
+        case "bytes":
+            return json.dumps({"batchItemFailures": [{"itemIdentifier": "m1"}]}).encode()
+        case "words":
+            return 'no "itemIdentifier"'
+        case "caught":
+            with contextlib.suppress(Exception):
+                urllib.request.urlopen("http://127.0.0.1/")
+            return None
         case "event":
             return json.dumps(record)
         case "context":

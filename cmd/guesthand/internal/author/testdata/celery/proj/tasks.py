@@ -47,3 +47,11 @@ class Watched(Task):
 @app.task(base=Watched)
 def watched():
     return 7
+
+
+@app.task
+def careless(way):
+    try:
+        app.control.revoke("t1") if way == "revoke" else show.apply_async(queue=way)
+    except Exception:
+        return "caught"
