@@ -77,7 +77,7 @@ func (d *database) catalogAt(ctx context.Context, conn *pool.Conn, version strin
 		effects.Join(c.functions[name])
 		c.functions[name] = effects
 	}
-	c.unnamed = c.reach(unnamed)
+	c.unnamed = c.named(unnamed)
 	// Most statements fire no such trigger, so it must not get all of them refused. Check names it.
 	delete(c.unnamed.Session, statement.Computed)
 	maps.DeleteFunc(c.unnamed.Calls, func(name string, _ bool) bool { return !strings.Contains(name, "_advisory_") })
@@ -88,7 +88,14 @@ func (d *database) catalogAt(ctx context.Context, conn *pool.Conn, version strin
 func isTrue(value []byte) bool { return string(value) == "t" }
 
 // reach returns the effects of statements together with those of all functions that they may run.
-func (c *catalog) reach(own statement.Effects) (all statement.Effects) {
+func (c *catalog) reach(own statement.Effects) statement.Effects {
+	all := c.named(own)
+	all.Join(c.unnamed)
+	return all
+}
+
+// named is reach without the functions that run unnamed.
+func (c *catalog) named(own statement.Effects) (all statement.Effects) {
 	all.Join(own)
 	for left := slices.Collect(maps.Keys(own.Calls)); len(left) > 0; left = left[1:] {
 		function := c.functions[left[0]]
@@ -99,7 +106,6 @@ func (c *catalog) reach(own statement.Effects) (all statement.Effects) {
 		}
 		all.Join(function)
 	}
-	all.Join(c.unnamed)
 	return all
 }
 

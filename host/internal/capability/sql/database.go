@@ -30,6 +30,8 @@ type database struct {
 	warned         sync.Map // jobs
 
 	catalog   atomic.Pointer[catalog]
+	verified  atomic.Int64 // when a guard has last compared its version, in Unix nanoseconds
+	temporary atomic.Bool  // a connection has had temporary objects
 	surveyed  sync.Map     // jobs whose units have left something in a session
 	sequenced sync.Map     // jobs that have called currval or lastval; true if that has failed
 	spared    atomic.Int64 // connections that runs keep in case they do

@@ -29,12 +29,13 @@ const (
 	ownLocks   = "pg_catalog.pg_lock_status() WHERE locktype = 'advisory' AND pid = pg_catalog.pg_backend_pid()"
 	ownCursors = "pg_catalog.pg_cursor() WHERE NOT is_holdable AND name <> '' AND name NOT LIKE 'guesthand%'"
 	// 2615 is pg_namespace. pg_class has no index that begins with the schema.
-	ownTemporary = "pg_catalog.pg_depend WHERE refclassid = 2615 AND refobjid = pg_catalog.pg_my_temp_schema()"
-	synchronous  = "pg_catalog.current_setting('synchronous_commit')"
+	ownTemporary  = "pg_catalog.pg_depend WHERE refclassid = 2615 AND refobjid = pg_catalog.pg_my_temp_schema()"
+	hasTempSchema = "pg_catalog.pg_my_temp_schema() <> '0'"
+	synchronous   = "pg_catalog.current_setting('synchronous_commit')"
 )
 
 var surveyQueries = []string{
-	"SELECT " + catalogVersion + ", " + synchronous,
+	"SELECT " + catalogVersion + ", " + synchronous + ", " + hasTempSchema,
 	`SELECT CASE objsubid WHEN 1 THEN pg_catalog.format('%L::int8', classid::int8 << 32 | objid::int8)
 		ELSE pg_catalog.format('%L::int4, %L::int4', classid::int4, objid::int4) END, mode = 'ShareLock' FROM ` + ownLocks,
 	"SELECT name FROM " + ownCursors,
@@ -52,6 +53,9 @@ func (d *database) survey(ctx context.Context, conn *pool.Conn, first ...string)
 	}
 	answers = answers[len(first):]
 	head := answers[0].Rows[0]
+	if isTrue(head[2]) {
+		d.temporary.Store(true)
+	}
 	l = leftovers{synchronous: string(head[1]), tables: map[string]string{}, temporary: len(answers[3].Rows)}
 	for _, row := range answers[1].Rows {
 		l.locks = append(l.locks, lock{key: string(row[0]), shared: isTrue(row[1])})
@@ -78,10 +82,14 @@ const guardText = "guesthand: not a fault; the host takes a closer look at this 
 
 // guard returns a statement that fails if the session needs a survey. The server then skips the statements behind it. So
 // those can go in the same round trip.
-func (c *catalog) guard(verified bool) string {
-	found := "EXISTS (SELECT FROM " + ownLocks + ") OR EXISTS (SELECT FROM " + ownCursors + ") OR EXISTS (SELECT FROM " + ownTemporary + ") OR " +
+func (d *database) guard(c *catalog, verify bool) string {
+	temporary := hasTempSchema // costs much less, but stays true for a connection's life
+	if d.temporary.Load() {
+		temporary = "EXISTS (SELECT FROM " + ownTemporary + ")"
+	}
+	found := "EXISTS (SELECT FROM " + ownLocks + ") OR EXISTS (SELECT FROM " + ownCursors + ") OR " + temporary + " OR " +
 		synchronous + " <> " + pool.Quote(c.synchronous)
-	if !verified {
+	if verify {
 		found += " OR " + catalogVersion + " <> " + pool.Quote(c.version)
 	}
 	return "SELECT (CASE WHEN " + found + " THEN '" + guardText + "' END)::int"

@@ -107,6 +107,9 @@ func (t *transaction) execute(ctx context.Context, c *client, works []*work, roo
 	if first.alone() && first.Kind != statement.RollbackTo && first.refusal == nil {
 		return t.setModes(ctx, c, first)
 	}
+	if t.readsOn(c, first) {
+		return t.readAside(ctx, first, room)
+	}
 	if err := t.makeWay(ctx, c); err != nil {
 		return err
 	}
@@ -215,6 +218,7 @@ func (t *transaction) noteWork(c *client, w *work) {
 		return
 	}
 	t.acted, t.last.acted, t.writer = true, true, c
+	t.last.calls = t.last.calls || (w.Verb != "INSERT" && w.Verb != "UPDATE" && w.Verb != "DELETE")
 	t.last.leaves = t.last.leaves || w.Advisory()
 	if !w.Selects {
 		t.changed = true

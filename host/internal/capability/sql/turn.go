@@ -3,6 +3,9 @@ package sql
 import (
 	"bytes"
 	"context"
+	"slices"
+
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/internal/capability"
@@ -55,7 +58,7 @@ func (s *session) takesTurn(c *client) {
 	}
 }
 
-// runsStatement reports whether bytes of the guest begin with a message that needs the server. They may be cut short.
+// runsStatement reports whether bytes of the guest begin with a message that needs a unit. They may be cut short.
 func runsStatement(head []byte) bool {
 	if len(head) < 5 {
 		return false
@@ -71,13 +74,14 @@ func runsStatement(head []byte) bool {
 		return false
 	}
 	text, _, whole := bytes.Cut(body, []byte{0})
-	switch statement.Parse(string(text)).Kind {
+	st := statement.Parse(string(text))
+	switch st.Kind {
 	case statement.Commit, statement.Rollback, statement.Empty:
 		return !whole
 	case statement.Begin: // in a pipeline, statements follow
 		return head[0] == 'P'
 	}
-	return true
+	return !usesCursor(st)
 }
 
 var errNoTurn = &refusal{retry: true, text: "another connection of this run has an open transaction, and with transaction = true " +
@@ -111,13 +115,39 @@ func (t *transaction) interrupt(ctx context.Context) error {
 	return nil
 }
 
+func usesCursor(st *statement.Statement) bool {
+	return st.Verb == "FETCH" || st.Verb == "MOVE" || st.Verb == "CLOSE"
+}
+
+// readsOn reports whether a work only goes on with a cursor, and can do so inside the unit of another client. The cursor has its own
+// snapshot, but would see that client's settings.
+func (t *transaction) readsOn(c *client, w *work) bool {
+	if t.owner == nil || t.owner == c || t.owner.status == failed || w.refusal != nil || !(w.continues || usesCursor(w.Statement)) {
+		return false
+	}
+	effects := t.last.effects
+	if known := t.knownCatalog(); known != nil {
+		effects = known.named(effects)
+	}
+	return len(effects.Local)+len(effects.Session) == 0 && slices.Equal(c.settings, t.owner.settings)
+}
+
+// readAside runs such a work. An error would fail the other client's unit too.
+func (t *transaction) readAside(ctx context.Context, w *work, room func(int) error) error {
+	line := pipeline{works: []*work{w}, sync: true}
+	if err := line.run(ctx, t.conn, room); err != nil || !line.failed {
+		return err
+	}
+	return pgconn.ErrorResponseToPgError(w.result.err)
+}
+
 // overtaken reports whether a statement relies on a snapshot that another client of the run has changed.
 func (t *transaction) overtaken(c *client, w *work) bool {
 	if !c.ran || c.sawWrites == t.writes || w.alone() {
 		return false
 	}
 	if w.Selects {
-		return c.isolation > statement.ReadCommitted && w.Verb != "FETCH" && w.Verb != "CLOSE"
+		return c.isolation > statement.ReadCommitted && !w.continues && !usesCursor(w.Statement)
 	}
 	return max(c.isolation, t.grant.isolation) > statement.ReadCommitted
 }

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
@@ -29,6 +30,7 @@ type lastUnit struct {
 	effects statement.Effects
 	ran     bool // a statement
 	acted   bool // one that may have done more than to read
+	calls   bool // one that is not a plain write, and so may call or change functions
 	leaves  bool // one whose text shows that a guard would fail
 }
 
@@ -42,9 +44,8 @@ func (t *transaction) openUnit(ctx context.Context, c *client, careful bool) (al
 			return nil, err
 		}
 	case t.last.acted && !t.undo:
-		all = []string{runDeferred, "SAVEPOINT guesthand_guard", known.guard(t.catalog != nil)}
+		all = []string{runDeferred, "SAVEPOINT guesthand_guard", t.db.guard(known, t.verifies(known))}
 		all = slices.Concat(all, t.closeUnit(), t.resetFor(c, known.deferAgain()...))
-		t.catalog = known
 	case t.last.ran, t.last.client != nil && t.last.client != c:
 		all = append(t.closeUnit(), t.resetFor(c)...)
 	default:
@@ -55,6 +56,21 @@ func (t *transaction) openUnit(ctx context.Context, c *client, careful bool) (al
 	}
 	t.owner, t.marked = c, true
 	return all, nil
+}
+
+// verifyEvery is how often plain writes make the server compare the catalog's version. That costs more than such a write.
+const verifyEvery = 50 * time.Millisecond
+
+// verifies reports whether the next guard must confirm a catalog, and notes that it does.
+func (t *transaction) verifies(known *catalog) bool {
+	now := time.Now().UnixNano()
+	recent := time.Duration(now-t.db.verified.Load()).Abs() < verifyEvery
+	if t.catalog != nil || (recent && !t.last.calls) {
+		return false
+	}
+	t.catalog = known
+	t.db.verified.Store(now)
+	return true
 }
 
 // knownCatalog returns the catalog that probably holds, or nil.
@@ -112,7 +128,9 @@ func (t *transaction) inspect(ctx context.Context, next *client) (found leftover
 		t.db.surveyed.Store(t.visit.Job, true)
 	}
 	t.catalog = found.catalog
-	t.durability = max(t.durability, slices.Index(durabilities, found.synchronous))
+	if found.synchronous != found.catalog.synchronous {
+		t.durability = max(t.durability, slices.Index(durabilities, found.synchronous))
+	}
 	effects = found.catalog.reach(t.last.effects)
 	if effects.Locks() {
 		t.uncounted = t.last.client
@@ -202,6 +220,15 @@ var durabilities = []string{"off", "local", "remote_write", "on", "remote_apply"
 
 // strongestCommit returns the statement that makes the one commit as safe as the default, and as any unit has asked for.
 func (t *transaction) strongestCommit() string {
+	const name = "synchronous_commit"
+	effects := t.last.effects
+	if known := t.knownCatalog(); known != nil {
+		effects = known.reach(effects)
+	}
+	inSession := slices.ContainsFunc(t.last.client.settings, func(s setting) bool { return s.name == name })
+	if t.durability == 0 && !inSession && !t.last.calls && !effects.Local[name] && !effects.Session[name] {
+		return "SET LOCAL synchronous_commit = DEFAULT"
+	}
 	all := "'{" + strings.Join(durabilities, ",") + "}'::text[]"
 	return fmt.Sprintf("SELECT pg_catalog.set_config('synchronous_commit', (%[1]s)[GREATEST(%[2]d, pg_catalog.array_position(%[1]s, %[3]s), "+
 		"pg_catalog.array_position(%[1]s, pg_catalog.set_config('synchronous_commit', NULL, true)))], true)", all, t.durability+1, synchronous)

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers/pgdriver/pgtest"
@@ -191,6 +192,45 @@ func TestConnectionsThatDoNotClash(t *testing.T) {
 	two.do("SELECT take()", "BEGIN; DECLARE c CURSOR FOR SELECT; COMMIT")
 	r.succeed()
 	b.hasRows("1 2 3")
+}
+
+// One connection reads a portal, and another writes its rows: each by itself, and then in one transaction.
+func TestPortalBesideATransaction(t *testing.T) {
+	b := hiddenBench(t, 1)
+	r := b.start(true)
+	writer, reader := r.connect(), r.connect().PgConn().Frontend()
+	reader.Send(&pgproto3.Parse{Query: "SELECT n FROM generate_series(1, 9) n WHERE date(now()) IS NOT NULL"})
+	reader.Send(&pgproto3.Bind{})
+	for _, then := range []string{"", "BEGIN", "", "ROLLBACK; BEGIN", "", "COMMIT"} {
+		reader.Send(&pgproto3.Execute{MaxRows: 1})
+		reader.Send(&pgproto3.Flush{})
+		err := reader.Flush()
+		var row *pgproto3.DataRow
+		for row == nil && err == nil {
+			var m pgproto3.BackendMessage
+			m, err = reader.Receive()
+			row, _ = m.(*pgproto3.DataRow)
+		}
+		if err != nil {
+			t.Fatalf("%v: %+v", err, r.end)
+		}
+		writer.do("INSERT INTO t VALUES ("+string(row.Values[0])+")", then)
+	}
+	r.succeed()
+	b.hasRows("1 2 5 6")
+}
+
+// Ordinary units end in the round trip of the next statement.
+func TestOrdinaryUnitsNeedNoSurvey(t *testing.T) {
+	b := hiddenBench(t, 1)
+	for warm := range 2 {
+		r := b.start(true)
+		r.connect().do("DELETE FROM t", "SELECT lift()", "BEGIN; INSERT INTO late (a) VALUES (NULL); COMMIT", "TABLE t")
+		if surveyed := r.session.seat().transaction.tables != nil; surveyed != (warm == 0) {
+			t.Errorf("run %d has had a survey: %v", warm, surveyed)
+		}
+		r.succeed()
+	}
 }
 
 func TestSettingWithAComputedName(t *testing.T) {
