@@ -17,6 +17,8 @@ func (h *Host) Reload(ctx context.Context, c *config.Config) (applied, restart [
 	old := h.Config()
 	applied, restart = config.Diff(old, c)
 	now := reloaded(old, c)
+	now.Resources = withLogins(old.Resources, c.Resources, restart)
+	h.resources.Follow(now)
 	h.current.Store(now)
 	waiting := map[string]bool{"events": now.Events != c.Events, "on_dead": now.OnDead != c.OnDead}
 	for name, s := range c.Schedules {
@@ -36,6 +38,18 @@ func (h *Host) Reload(ctx context.Context, c *config.Config) (applied, restart [
 		}
 	}
 	return applied, restart, errs
+}
+
+// withLogins replaces the resources that need no restart.
+func withLogins(old, read []config.Resource, restart []string) []config.Resource {
+	all := slices.Clone(old)
+	for _, r := range read {
+		i := slices.IndexFunc(all, func(o config.Resource) bool { return o.Table == r.Table && o.Name == r.Name })
+		if i >= 0 && !slices.Contains(restart, r.Table+"."+r.Name) {
+			all[i] = r
+		}
+	}
+	return all
 }
 
 // reloaded returns the old configuration with the parts of the new one that can change while queues are open.

@@ -45,6 +45,8 @@ func TestDatabaseCheckAndMigrate(t *testing.T) {
 
 	db.Exec("ALTER ROLE app PASSWORD '" + databasePassword + "'")
 	s.printed(0, "check --json", `{"kind":"database","name":"main","level":"ok","text":"PostgreSQL `, "role app")
+	s.printed(0, "migrate", "database main is skipped")
+	s.printed(exitNotFine, "migrate main", "permission denied")
 	s.reconfigure("sql = 'main'", "sql = { database = 'main', transaction = true }")
 	s.printed(exitNotFine, "check", "no table guesthand.inbox; run guesthand migrate")
 	s.printed(exitNotFine, "migrate", "permission denied", "guesthand migrate --print main")

@@ -21,6 +21,9 @@ func Diff(old, new *Config) (applies, needsRestart []string) {
 	a, b := old.settings(), new.settings()
 	both := maps.Clone(a)
 	maps.Copy(both, b)
+	for _, r := range new.Resources {
+		both[toml.Key{r.Table, r.Name}.String()] = setting{live: slices.ContainsFunc(old.Resources, r.sameButLogin)}
+	}
 	for _, key := range slices.Sorted(maps.Keys(both)) {
 		if reflect.DeepEqual(a[key].value, b[key].value) {
 			continue

@@ -15,6 +15,8 @@ import (
 type Resource struct {
 	Table, Name string
 	Settings    drivers.Settings
+
+	origin *origin
 }
 
 // Format leaves out the settings, because they have passwords.
@@ -39,6 +41,9 @@ func (c *Config) withResources(known fields) fields {
 
 func readResource(n node, d *capability.Resources) Resource {
 	r, before := Resource{Table: d.Table, Name: n.name(), Settings: drivers.Settings{}}, len(n.issues)
+	var done func()
+	r.origin, done = originOf(n)
+	defer done()
 	if !queueName.MatchString(r.Name) {
 		n.fail("is not a %s name; %s", d.Key, queueNameRule)
 	}
@@ -47,6 +52,7 @@ func readResource(n node, d *capability.Resources) Resource {
 			n.key(key).fail("%v", err)
 		}
 	}
+	r.origin.first = maps.Clone(r.Settings)
 	return r
 }
 

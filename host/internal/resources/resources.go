@@ -42,7 +42,24 @@ func OpenAll(c *config.Config, log *slog.Logger) (Set, error) {
 			s = append(s, &Open{open, k, r.Name})
 		}
 	}
+	s.Follow(c)
 	return s, nil
+}
+
+// follower is a Resource whose login can change while it is open.
+type follower interface {
+	Follow(current func() (drivers.Settings, error))
+}
+
+// Follow makes the resources log in as a configuration says. Nothing else about them may differ in it.
+func (s Set) Follow(c *config.Config) {
+	for _, o := range s {
+		for _, r := range c.Resources {
+			if f, ok := o.Resource.(follower); ok && r.Table == o.Kind.Resources.Table && r.Name == o.Name {
+				f.Follow(r.Current)
+			}
+		}
+	}
 }
 
 // Of returns the resource that a handler was granted, and the grant; nil if it has none. There is an error if the resource was

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"slices"
 
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/cli"
@@ -22,10 +23,7 @@ func checkDatabases(ctx context.Context, c *config.Config, handlers []config.Han
 	}
 	defer r.Close()
 	for _, db := range r.All {
-		commits := slices.ContainsFunc(handlers, func(h config.Handler) bool {
-			own, grant, _ := r.All.Of(&h) // the configuration has no handler whose database is missing
-			return own == db && db.Commits(grant, h.Durable != nil)
-		})
+		commits := needsInbox(r, db.Name, handlers)
 		add := func(level, text string) { fs = append(fs, Finding{"database", db.Name, level, text}) }
 		found, err := db.Check(ctx, commits)
 		for _, f := range found {
@@ -43,6 +41,13 @@ func checkDatabases(ctx context.Context, c *config.Config, handlers []config.Han
 	return fs
 }
 
+func needsInbox(r host.Resources, database string, handlers []config.Handler) bool {
+	return slices.ContainsFunc(handlers, func(h config.Handler) bool {
+		own, grant, _ := r.All.Of(&h) // the configuration has no handler whose database is missing
+		return own != nil && own.Name == database && own.Commits(grant, h.Durable != nil)
+	})
+}
+
 // migratedInbox is one line of output.
 type migratedInbox struct {
 	Database string `json:"database"`
@@ -50,8 +55,9 @@ type migratedInbox struct {
 	Applied  bool   `json:"applied"`
 }
 
-// migrateDatabases makes the inboxes of the configuration's databases.
-func migrateDatabases(ctx context.Context, g *cli.Globals, out io.Writer, c *config.Config) error {
+// migrateDatabases makes the inboxes of the configuration's databases. One such as a replica may refuse that, unless the
+// user has named it or a handler needs its inbox.
+func migrateDatabases(ctx context.Context, g *cli.Globals, out, notes io.Writer, c *config.Config, named bool) error {
 	r, err := host.OpenResources(c, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return err
@@ -63,6 +69,8 @@ func migrateDatabases(ctx context.Context, g *cli.Globals, out io.Writer, c *con
 		switch line.Applied, err = db.Migrate(ctx); {
 		case errors.Is(err, host.ErrResourceUnreachable):
 			return fmt.Errorf("%s: %w", db, err)
+		case err != nil && ctx.Err() == nil && !named && !needsInbox(r, db.Name, slices.Collect(maps.Values(c.Handlers))):
+			_, err = fmt.Fprintf(notes, "note: %s is skipped, because no handler needs an inbox there, and it says: %v\n", db, err)
 		case err != nil:
 			refused = append(refused, cli.Fail(cli.ExitNotFine, "only transaction = true needs an inbox; if the role may not make tables, "+
 				"give the database's owner the output of: "+hint.Command("guesthand migrate --print", db.Name).String(), fmt.Errorf("%s: %w", db, err)))

@@ -80,7 +80,7 @@ func NewMigrate(g *cli.Globals) *cobra.Command {
 			if show {
 				return printInboxes(c.Context(), c.OutOrStdout(), c.ErrOrStderr(), conf, all)
 			}
-			return migrateDatabases(c.Context(), g, c.OutOrStdout(), conf)
+			return migrateDatabases(c.Context(), g, c.OutOrStdout(), c.ErrOrStderr(), conf, len(args) > 0)
 		},
 	}
 	c.Flags().BoolVar(&show, "print", false, "print the SQL of the steps that the database lacks, and change nothing")

@@ -26,6 +26,8 @@ type client struct {
 	introduced bool
 	waiting    bool // for its turn
 	closed     bool
+	// choseReadOnly is true if the guest may have made its session read-only.
+	choseReadOnly bool
 
 	parts  bool  // the guest takes answers in parts
 	unread spool // those that it has not got

@@ -93,7 +93,7 @@ func (s *session) addCopyData(c *client, data []byte) error {
 		s.resume(c, w)
 	case !in.large || in.data.held < s.grant.answer:
 		in.data.keep(part)
-	case in.data.file == nil && (len(s.clients) == 1 || s.hasConnections()):
+	case in.data.file == nil && (len(s.clients) == 1 || s.hasConnections(c)):
 		in.data.keep(part)
 		s.ask(c, w)
 	default:

@@ -26,6 +26,7 @@ type database struct {
 
 	claims         atomic.Bool // a run has used the inbox
 	entry, cleaned trouble
+	demoted        trouble
 	slow           slowness
 	warned         sync.Map // jobs
 
@@ -76,7 +77,7 @@ func (d *database) Outcome(ctx context.Context, key []byte) (outcome []byte, err
 // noteEntry notes whether a run could claim its message.
 func (d *database) noteEntry(err error) error {
 	d.claims.Store(true)
-	if refused := (*pgconn.PgError)(nil); err == nil || errors.As(err, &refused) && !errors.Is(err, pool.ErrLost) {
+	if refused := (*pgconn.PgError)(nil); err == nil || errors.Is(err, context.DeadlineExceeded) || errors.As(err, &refused) && !errors.Is(err, pool.ErrLost) {
 		d.entry.note(d.advised(err))
 	}
 	return d.advised(err)
@@ -94,7 +95,7 @@ func (d *database) advised(err error) error {
 	case "42501":
 		return fmt.Errorf("%[1]s; let the table's owner run: GRANT USAGE ON SCHEMA %[2]s TO %[3]s; GRANT SELECT, INSERT, UPDATE, DELETE ON %[2]s.inbox TO %[3]s",
 			refused.Message, d.inbox.schema, d.role())
-	case "25006":
+	case pool.CodeReadOnly:
 		return fmt.Errorf("%s; the url must lead to the primary, and the role must be able to write", refused.Message)
 	}
 	return err
@@ -132,7 +133,7 @@ func (d *database) Check(ctx context.Context, commits bool) (found []drivers.Fin
 		found = append(found, functions.warnings()...)
 		defer c.Reset(ctx)
 		trial := capability.Visit{Key: []byte("check")}
-		if _, err = d.inbox.claim(ctx, c, []string{"BEGIN"}, &trial); err == nil {
+		if _, err = d.inbox.claim(ctx, c, []string{"BEGIN"}, &trial, ""); err == nil {
 			_, err = c.Query(ctx, "DELETE FROM "+d.inbox.table()+" WHERE key = "+literal(trial.Key))
 		}
 		return err

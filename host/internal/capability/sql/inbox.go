@@ -78,7 +78,24 @@ func literal(b []byte) string {
 const codeLocked = "55P03"
 
 // claim runs the statements that begin a transaction, and takes a message's row. It waits only briefly for another run.
-func (b inbox) claim(ctx context.Context, c *pool.Conn, begin []string, v *capability.Visit) (e capability.Entry, err error) {
+// What it finds of earlier runs would outlast a failover. known is a step of which that is known already.
+func (b inbox) claim(ctx context.Context, c *pool.Conn, begin []string, v *capability.Visit, known string) (capability.Entry, error) {
+	e, err := b.take(ctx, c, begin, v)
+	if err != nil || e.Step == "" || e.Step == known {
+		return e, err
+	}
+	if err := confirm(ctx, c, b.touch(v.Key)); err != nil || c.Status != idle {
+		return e, err
+	}
+	return b.claim(ctx, c, begin, v, e.Step)
+}
+
+// touch returns a statement that writes a row as it is.
+func (b inbox) touch(key []byte) string {
+	return "UPDATE " + b.table() + " SET at = at WHERE key = " + literal(key)
+}
+
+func (b inbox) take(ctx context.Context, c *pool.Conn, begin []string, v *capability.Visit) (e capability.Entry, err error) {
 	own, may := "NULL", "i.copy IS NOT NULL"
 	if v.Durable {
 		own = strconv.FormatInt(v.Copy, 10)
@@ -105,7 +122,7 @@ func (b inbox) claim(ctx context.Context, c *pool.Conn, begin []string, v *capab
 	return e, err
 }
 
-// outcome reads the row of a message that is done.
+// outcome reads the row of a message that is done. It may end the connection's transaction.
 func (b inbox) outcome(ctx context.Context, c *pool.Conn, key []byte) ([]byte, error) {
 	answers, err := c.Query(ctx, "SELECT pg_catalog.encode(outcome, 'hex') FROM "+b.table()+" WHERE copy IS NULL AND key = "+literal(key))
 	if err != nil {
@@ -113,6 +130,9 @@ func (b inbox) outcome(ctx context.Context, c *pool.Conn, key []byte) ([]byte, e
 	}
 	if len(answers[0].Rows) == 0 {
 		return nil, drivers.ErrNotFound
+	}
+	if err := confirm(ctx, c, b.touch(key)); err != nil {
+		return nil, err
 	}
 	return hex.AppendDecode(nil, answers[0].Rows[0][0])
 }

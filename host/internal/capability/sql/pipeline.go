@@ -75,6 +75,9 @@ func (p *pipeline) run(ctx context.Context, c *pool.Conn, room func(int) error) 
 		c.Queue(&pgproto3.Sync{})
 		err = c.Exchange(ctx, room, p.read)
 	}
+	if w := p.latest; w != nil && w.result.err != nil {
+		w.demoted = w.result.err.Code == pool.CodeReadOnly && c.Demoted()
+	}
 	if p.changed != nil {
 		p.refuseChanged()
 	}

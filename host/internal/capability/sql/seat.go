@@ -31,6 +31,7 @@ type seat struct {
 	db          *database
 	places      int
 	waited      time.Duration // for places, during the run
+	borrowed    bool          // a connection
 	visit       capability.Visit
 	grant       grant
 	mode        mode         // nil before Enter
@@ -58,7 +59,7 @@ func (s *seat) Enter(ctx context.Context, v capability.Visit) (capability.Entry,
 	ctx, cancel := context.WithTimeout(ctx, ownTime)
 	defer cancel()
 	e, err := t.begin(ctx, statement.Unnamed)
-	if errors.Is(err, pool.ErrLost) { // an idle connection may have been lost long ago
+	if errors.Is(err, pool.ErrLost) || refusedWrite(err) { // an idle connection may be lost, or lead to a former primary
 		e, err = t.begin(ctx, statement.Unnamed)
 	}
 	t.step = e.Step
@@ -77,12 +78,17 @@ func (s *seat) Pending() bool { return s.transaction != nil && s.transaction.act
 
 // Commit implements capability.Seat.
 func (s *seat) Commit(outcome []byte) *abi.End {
-	if s.transaction == nil {
+	if s.transaction == nil && (s.visit.Tally.Attempt() == 1 || !s.borrowed) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), ownTime)
 	defer cancel()
-	err := s.transaction.commitRun(ctx, outcome)
+	var err error
+	if s.transaction == nil {
+		err = s.confirmEarlier(ctx)
+	} else {
+		err = s.transaction.commitRun(ctx, outcome)
+	}
 	if err == nil {
 		return nil
 	}
@@ -119,6 +125,7 @@ func (s *seat) borrow(ctx context.Context, has int) (*pool.Conn, error) {
 		}
 		s.places++
 	}
+	s.borrowed = true
 	return s.db.pool.Get(ctx)
 }
 
@@ -158,8 +165,10 @@ func (s *seat) endFor(err error, text string) abi.End {
 		return own.end(text)
 	}
 	var refused *pgconn.PgError
-	passing := !errors.As(err, &refused) || refused.Code == codeSerialization || refused.Code == codeDeadlock || errors.Is(err, pool.ErrLost)
-	if passing && s.visit.Tally.Interruptions < maxExcused || errors.Is(err, errTaken) {
+	passing := !errors.As(err, &refused) || refused.Code == codeSerialization || refused.Code == codeDeadlock ||
+		refusedWrite(err) || errors.Is(err, pool.ErrLost)
+	noPrimary := errors.Is(err, errDemoted) && s.db.pool.ReadOnly() // no message can cause that
+	if passing && s.visit.Tally.Interruptions < maxExcused || errors.Is(err, errTaken) || noPrimary {
 		return abi.End{Cause: abi.Interrupted, Text: text}
 	}
 	return abi.End{Cause: abi.Returned, Outcome: abi.Outcome{Kind: abi.Retry, Code: abi.CodeRetry, Text: text}, Text: text}

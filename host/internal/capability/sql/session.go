@@ -227,6 +227,7 @@ func (s *session) ask(c *client, w *work) *result {
 	if w.result == nil {
 		return nil
 	}
+	s.checkDemotion(c, w)
 	w.asked = true
 	w.copy.data.clear()
 	w.copy.tail = nil

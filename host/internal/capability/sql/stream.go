@@ -96,7 +96,7 @@ func (s *session) exchange(c *client, data []byte) (out []byte, err error) {
 	for err == nil && c.paused() && ((c.unread.empty() && len(out) == 0) || c.leaves()) {
 		out, err = s.proceed(c)
 	}
-	whole := c.unread.empty() && !c.paused() && (!c.parts || len(out) <= partSize)
+	whole := c.unread.empty() && !c.paused() && (!c.parts || c.closed || len(out) <= partSize)
 	if err != nil || whole {
 		return out, err
 	}
@@ -148,7 +148,7 @@ func (s *session) spooled() (n int64) {
 // makeWay reads the answers of other clients to their end, unless the run has another connection to the server for this one.
 func (s *session) makeWay(c *client) error {
 	for _, other := range s.clients {
-		if other == c || !other.paused() || s.hasConnections() {
+		if other == c || !other.paused() || s.hasConnections(c) {
 			continue
 		}
 		for other.paused() {
@@ -164,19 +164,19 @@ func (s *session) makeWay(c *client) error {
 	return nil
 }
 
-// hasConnections reports whether the run has a place in the pool for each client that keeps one, and for a client that does
-// not. It takes free places for that, but waits for none: runs that stream would wait for each other.
-func (s *session) hasConnections() bool {
+// hasConnections reports whether the run has a place in the pool for a client, and for each other one that keeps its
+// connection; at least two. It takes free places, but waits for none: runs that stream would wait for each other.
+func (s *session) hasConnections(c *client) bool {
 	seat, need := s.seat(), 1
 	if seat.transaction != nil {
 		return false
 	}
-	for _, c := range s.clients {
-		if c.flow != nil || c.copying != nil || c.open() || c.stays {
+	for _, other := range s.clients {
+		if other != c && (other.flow != nil || other.open() || other.stays) {
 			need++
 		}
 	}
-	for ; seat.places < min(need, len(s.clients)); seat.places++ {
+	for ; seat.places < max(need, 2); seat.places++ {
 		if !seat.db.pool.TryAdmit() {
 			return false
 		}
@@ -194,7 +194,9 @@ func (s *session) interject(c *client, data []byte) error {
 		return err
 	}
 	asked := len(c.in) == 16 && c.in[0] == opening && binary.BigEndian.Uint32(c.in[4:]) == cancelRequest
-	if asked || (bytes.Equal(c.in, terminate) && c.dispensable()) {
+	w := c.plan[0].work
+	query := !w.Returns && w.Verb != "WITH" && w.Verb != "EXECUTE" // a server would undo what its functions have done, too
+	if asked || (bytes.Equal(c.in, terminate) && c.dispensable(query || w.Reads)) {
 		c.flow.conn.Cancel()
 	}
 	return nil
@@ -220,8 +222,8 @@ func (c *client) followed() bool {
 }
 
 // dispensable reports whether no write is lost if the statement of a paused client is cancelled, and its connection ends.
-func (c *client) dispensable() bool {
-	return !c.followed() && (c.status != idle || (c.plan[0].work.Reads && !c.acted))
+func (c *client) dispensable(reads bool) bool {
+	return !c.followed() && (c.status != idle || (reads && !c.acted))
 }
 
 // endStreams follows the guest's end, and fails a run that leaves work undone. It reports whether the guest has read all.
@@ -254,7 +256,8 @@ func (c *client) finishStream() error {
 	case len(c.in) > 0, c.followed():
 		return errors.New("the handler has returned while statements wait behind rows that it has not read; read all rows")
 	}
-	w, dispensable := c.plan[0].work, c.dispensable()
+	w := c.plan[0].work
+	dispensable := c.dispensable(w.Reads)
 	if dispensable {
 		c.flow.conn.Cancel()
 	}
@@ -262,6 +265,9 @@ func (c *client) finishStream() error {
 	defer cancel()
 	c.flow.discard = true
 	err := c.resume(ctx)
+	if err != nil && ctx.Err() != nil {
+		err = fmt.Errorf("it did not end in %s; read all rows, or close the connection", ownTime)
+	}
 	if err == nil && w.result.err != nil && !dispensable {
 		err = pgconn.ErrorResponseToPgError(w.result.err)
 	}

@@ -69,7 +69,7 @@ func (t *transaction) begin(ctx context.Context, level statement.Level) (e capab
 	if t.visit.Key == nil {
 		_, err = t.conn.Query(ctx, start...)
 	} else {
-		e, err = t.db.inbox.claim(ctx, t.conn, start, &t.visit)
+		e, err = t.db.inbox.claim(ctx, t.conn, start, &t.visit, t.step)
 	}
 	if t.begun = (begun{level: max(level, statement.ReadCommitted)}); err != nil || e.Found != capability.Open {
 		t.leave()

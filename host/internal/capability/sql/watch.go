@@ -16,6 +16,8 @@ const (
 	// watchEvery is how often the host looks after a database; retryEvery holds while that cannot be reached.
 	watchEvery = 5 * time.Second
 	retryEvery = 250 * time.Millisecond
+	// demotedFor is longer than an interrupted message waits.
+	demotedFor = 2 * time.Minute
 )
 
 // Run implements capability.Resource.
@@ -50,6 +52,7 @@ func (d *database) watch(ctx context.Context) {
 		return // the pool has noted it
 	}
 	d.slow.note(took)
+	d.demoted.forget(demotedFor)
 	for more := d.claims.Load(); more && ctx.Err() == nil; {
 		err := d.pool.Use(ctx, func(c *pool.Conn) (err error) {
 			ctx, cancel := context.WithTimeout(ctx, ownTime)
@@ -74,6 +77,9 @@ func (d *database) State() capability.State {
 	}
 	if s.Problems = d.entry.add(s.Problems, "cannot note messages in its inbox"); len(s.Problems) == 0 {
 		s.Problems = d.cleaned.add(s.Problems, "cannot clean its inbox")
+	}
+	if d.pool.ReadOnly() {
+		s.Problems = d.demoted.add(s.Problems, "refuses writes")
 	}
 	s.Problems = d.slow.add(s.Problems, "is slow")
 	return s

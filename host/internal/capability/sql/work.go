@@ -42,6 +42,7 @@ type work struct {
 	result   *result // nil until the server or a tape has answered
 	asked    bool    // the tape and the client know the result
 	reported bool    // its call has been made, if perhaps without a result yet
+	demoted  bool    // the result is an error of a server that has turned read-only
 	sent     int     // bytes of result.rows that the guest has got
 }
 

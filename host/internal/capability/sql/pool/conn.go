@@ -42,6 +42,8 @@ type Conn struct {
 	settings map[string]string // that the server reports, as they were at first
 	changed  map[string]bool   // the settings that differ now
 	broken   bool
+	readOnly bool // as far as the server has told
+	refused  bool // a write, since Get
 	opened   time.Time
 	used     time.Time
 }
@@ -65,6 +67,9 @@ func newConn(ctx context.Context, p *Pool, pg *pgconn.PgConn) (*Conn, error) {
 	}
 	if err == nil && len(c.Restore) > 0 {
 		_, err = c.Query(ctx, c.Restore...)
+	}
+	if err == nil {
+		err = c.learnRole(ctx)
 	}
 	if err != nil {
 		c.close()
@@ -180,13 +185,22 @@ func (c *Conn) note(kind byte, body []byte) error {
 		c.Status, c.Unsynced = body[0], false
 	case 'S':
 		name, value, _ := strings.Cut(strings.TrimSuffix(string(body), "\x00"), "\x00")
+		if name == "default_transaction_read_only" || name == "in_hot_standby" {
+			c.readOnly = value == "on"
+		}
 		if first, ok := c.settings[name]; ok && value != first {
 			c.changed[name] = true
 		} else {
 			delete(c.changed, name)
 		}
+	case 'N':
+		if ErrorOf(body).Routine == "SyncRepWaitForLSN" {
+			return ErrUnconfirmed
+		}
 	case 'E':
-		if e := ErrorOf(body); e.SeverityUnlocalized != "ERROR" && e.Severity != "ERROR" {
+		e := ErrorOf(body)
+		c.refused = c.refused || e.Code == CodeReadOnly
+		if e.SeverityUnlocalized != "ERROR" && e.Severity != "ERROR" {
 			return fmt.Errorf("%w: %w", ErrLost, e)
 		}
 	}

@@ -24,7 +24,7 @@ func withISODates(ctx context.Context, c *pgconn.Config, first *pgconn.PgConn) (
 // OwnZone returns the time zone that other programs get with the same URL. That takes a connection of its own, because a session
 // cannot see what its handshake has overridden.
 func (p *Pool) OwnZone(ctx context.Context) (string, error) {
-	c, err := Config(p.url, p.password)
+	c, _, err := p.config()
 	if err != nil {
 		return "", err
 	}

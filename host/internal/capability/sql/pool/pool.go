@@ -31,10 +31,15 @@ const (
 
 // Pool has at most as many connections as places. Its methods may be called concurrently.
 type Pool struct {
-	url, password string
-	size          int
+	url    string
+	login  atomic.Pointer[Login]
+	latest atomic.Pointer[credentials]
+	size   int
 	// unchecked is true if the server, or a proxy before it, has refused checkInterval.
 	unchecked atomic.Bool
+	// writes is true once the URL has led to a primary, unless it asks for other servers too.
+	writes   atomic.Bool
+	readOnly atomic.Bool // the newest connection
 
 	mu             sync.Mutex // guards what follows
 	free           int        // places
@@ -48,7 +53,9 @@ type Pool struct {
 
 // New returns a pool without connections. password may be "".
 func New(url, password string, size int) *Pool {
-	return &Pool{url: url, password: password, size: size, free: size}
+	p := &Pool{url: url, size: size, free: size}
+	p.latest.Store(&credentials{url, password})
+	return p
 }
 
 // checkInterval makes the server end a statement whose host was killed.
@@ -73,7 +80,7 @@ func Config(url, password string) (*pgconn.Config, error) {
 	}
 	c.RuntimeParams["client_encoding"], c.RuntimeParams["standard_conforming_strings"] = "UTF8", "on"
 	another := func(f *pgconn.FallbackConfig) bool { return f.Host != c.Host || f.Port != c.Port }
-	if c.ValidateConnect == nil && slices.ContainsFunc(c.Fallbacks, another) {
+	if c.ValidateConnect == nil && sessionAttrs(url) == "" && slices.ContainsFunc(c.Fallbacks, another) {
 		c.ValidateConnect = pgconn.ValidateConnectTargetSessionAttrsReadWrite
 	}
 	if c.ConnectTimeout <= 0 {
@@ -102,7 +109,7 @@ func Sets(c *pgconn.Config, setting string) bool {
 }
 
 func (p *Pool) connect(ctx context.Context) (*Conn, error) {
-	c, err := Config(p.url, p.password)
+	c, stale, err := p.config()
 	if err != nil {
 		return nil, err
 	}
@@ -118,6 +125,9 @@ func (p *Pool) connect(ctx context.Context) (*Conn, error) {
 	if err == nil {
 		pg, err = withISODates(ctx, c, pg)
 	}
+	if err != nil && stale != nil {
+		return nil, fmt.Errorf("%s; the password was not read again: %w", oneLine(err), stale)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -130,7 +140,7 @@ func (p *Pool) connect(ctx context.Context) (*Conn, error) {
 // capability.ErrUnreachable.
 func (p *Pool) Get(ctx context.Context) (*Conn, error) {
 	for c := p.takeIdle(); c != nil; c = p.takeIdle() {
-		if time.Since(c.used) < fresh || c.ping(ctx) == nil {
+		if (time.Since(c.used) < fresh || c.ping(ctx) == nil) && !c.misplaced() {
 			return c, nil
 		}
 		if p.Put(c); ctx.Err() != nil {
@@ -185,7 +195,12 @@ func (p *Pool) takeIdle() *Conn {
 
 // Put takes a connection back. It must be as Get returned it, or Broken.
 func (p *Pool) Put(c *Conn) {
-	if c.used = time.Now(); !c.broken && (c.Status != 'I' || c.Unsynced || c.used.Sub(c.opened) > maxAge) {
+	misplaced := c.misplaced()
+	if misplaced {
+		p.closeIdle(0)
+	}
+	c.refused = false
+	if c.used = time.Now(); !c.broken && (misplaced || c.Status != 'I' || c.Unsynced || c.used.Sub(c.opened) > maxAge) {
 		c.quit()
 	}
 	p.mu.Lock()

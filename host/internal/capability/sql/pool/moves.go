@@ -1,0 +1,78 @@
+package pool
+
+import (
+	"context"
+	"errors"
+	"net/url"
+	"os"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+)
+
+// After a switchover the former primary may keep its connections, but refuses writes. Only a new connection finds the new one.
+
+// CodeReadOnly is the SQLSTATE of such a refusal.
+const CodeReadOnly = "25006"
+
+// ErrUnconfirmed means that a commit's wait for a synchronous standby was cancelled. The server only warns of that.
+var ErrUnconfirmed = errors.New("the server has committed, but its synchronous standby has not confirmed that")
+
+// sessionAttrs returns which servers a URL asks for, or "". A pgconn.Config does not tell "any" from that.
+func sessionAttrs(text string) string {
+	if u, err := url.Parse(text); err == nil && u.Query().Has("target_session_attrs") {
+		return u.Query().Get("target_session_attrs")
+	}
+	return os.Getenv("PGTARGETSESSIONATTRS")
+}
+
+// learnRole asks a new connection whether it can write.
+func (c *Conn) learnRole(ctx context.Context) error {
+	answers, err := c.Query(ctx, "SHOW transaction_read_only")
+	if err != nil {
+		return err
+	}
+	c.readOnly = string(answers[0].Rows[0][0]) == "on"
+	c.pool.readOnly.Store(c.readOnly)
+	switch sessionAttrs(c.pool.url) {
+	case "", "read-write", "primary":
+		c.pool.writes.CompareAndSwap(false, !c.readOnly)
+	}
+	return nil
+}
+
+// ReadOnly reports whether the newest connection was read-only at first.
+func (p *Pool) ReadOnly() bool { return p.readOnly.Load() }
+
+// Demoted reports whether the server has refused a write because it is read-only, although the URL has led to a primary
+// before. The caller must rule out that the session has asked for that itself. A proxy does not report the change.
+func (c *Conn) Demoted() bool {
+	return c.refused && c.pool.writes.Load() && (c.readOnly || c.pool.unchecked.Load())
+}
+
+// misplaced reports whether a new connection may find a better server.
+func (c *Conn) misplaced() bool {
+	return c.Demoted() || (c.readOnly && (c.refused || (c.pool.writes.Load() && time.Since(c.opened) > fresh)))
+}
+
+// Login returns the URL and the password as they are at the moment.
+type Login func() (url, password string, err error)
+
+// Follow makes each new connection take its user and password from login.
+func (p *Pool) Follow(login Login) { p.login.Store(&login) }
+
+// config returns how to connect. If the login cannot be read, as while its file is replaced, it has the last one that could,
+// and stale says why.
+func (p *Pool) config() (c *pgconn.Config, stale, err error) {
+	if login := p.login.Load(); login != nil {
+		var now credentials
+		if now.url, now.password, stale = (*login)(); stale == nil {
+			p.latest.Store(&now)
+		}
+	}
+	latest := p.latest.Load()
+	c, err = Config(latest.url, latest.password)
+	return c, stale, err
+}
+
+type credentials struct{ url, password string }
