@@ -290,6 +290,31 @@ func (c *Call) release(x *capability.Exchange) {
 	}
 }
 
+// finishWrites waits for the open calls that change something, because a success must not cut them off. If they
+// outlast the run, it does not succeed.
+func (c *Call) finishWrites() {
+	for _, x := range c.run.open {
+		if x.accepted || x.Replayed || x.Op.Effect != capability.Writes || !x.Op.Changes(&x.Call, c.run.m.cfg.Reads) {
+			continue
+		}
+		if c.finishCall(&x.Exchange); x.Err == nil {
+			continue
+		}
+		exited := c.run.ended // a command has, and check must be able to replace that end
+		c.run.ended = false
+		if x.starved {
+			c.starve()
+		}
+		if c.stopCause() == "" && time.Until(c.run.deadline) <= 0 {
+			c.abort(abi.Timeout, c.timeoutText()+"; the handler had returned, but its "+x.Name+" was not finished")
+		}
+		c.check()
+		c.run.ended = exited
+		x.accepted = true
+		c.tell(x)
+	}
+}
+
 // endCalls waits for the open calls at the end of a run, which has cancelled them.
 func (c *Call) endCalls() {
 	if p := c.run.computing; p != nil {

@@ -30,6 +30,7 @@ var goGuests = map[string]func() ([]byte, error){
 	"native":   sync.OnceValues(func() ([]byte, error) { return buildGuest("native", "-buildmode=c-shared") }),
 	"client":   sync.OnceValues(func() ([]byte, error) { return buildGuest("client", "-buildmode=c-shared") }),
 	"fetches":  sync.OnceValues(func() ([]byte, error) { return buildGuest("fetches", "-buildmode=c-shared") }),
+	"late":     sync.OnceValues(func() ([]byte, error) { return buildGuest("late", "-buildmode=c-shared") }),
 	"leftover": sync.OnceValues(func() ([]byte, error) { return buildGuest("leftover", "-buildmode=c-shared") }),
 	"command":  sync.OnceValues(func() ([]byte, error) { return buildGuest("command") }),
 }

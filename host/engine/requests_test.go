@@ -192,21 +192,19 @@ func TestGoClient(t *testing.T) {
 	}
 }
 
-// A request ends with its context, with the handler that forgot it, and with the run.
+// A request ends with its context, and with the run. A handler that forgets one does not succeed without it.
 func TestRequestsEnd(t *testing.T) {
 	s := newMeeting(t, 2)
-	var log bytes.Buffer
-	e := cachingEngine(t, engine.Options{Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	e := cachingEngine(t, engine.Options{Logger: slog.New(slog.DiscardHandler)})
+	urls := s.URL + "/never " + s.URL + "/1"
 	m := started(t, e, goGuest(t, "fetches"), engine.Config{Timeout: time.Minute, HTTP: s.client})
-	for how, want := range map[string]string{"cancel": "context canceled", "forget": ""} {
-		r := run(m, how+" "+s.URL+"/never "+s.URL+"/1")
-		if answer, _, _ := strings.Cut(string(r.Output), "\n"); r.End.Word() != "success" || !strings.HasSuffix(answer, want) {
-			t.Errorf("%s: %+v, %q", how, r.End, answer)
-		}
-		<-s.gone
+	if r := run(m, "cancel "+urls); r.End.Word() != "success" || !strings.Contains(string(r.Output), "context canceled\n") {
+		t.Errorf("cancel: %+v, %q", r.End, r.Output)
 	}
-	if want := "cancelled: the run ended before the response arrived"; strings.Count(log.String(), want) != 1 {
-		t.Errorf("%q is not in the log once: %s", want, log.String())
+	<-s.gone
+	m = started(t, e, goGuest(t, "fetches"), engine.Config{Timeout: time.Second, HTTP: s.client})
+	if r := run(m, "forget "+urls); r.End.Cause != abi.Timeout {
+		t.Errorf("forget: %+v, want a timeout", r.End)
 	}
 	s = newMeeting(t, 3)
 	payload := []byte("fetch" + strings.Repeat(" "+s.URL+"/never", 3))

@@ -168,6 +168,9 @@ func (m *Module) call(c *Call, inst *instance, end *abi.End) {
 		err = inst.entry.CallWithStack(c.guestContext(), inst.stack[:])
 		inst.lastID = c.run.lastID
 		inst.spent = err == nil && inst.leftBehind(c)
+		if len(c.run.open) > 0 && c.succeeds(inst, err) {
+			outsideGuest(c.finishWrites)
+		}
 		if t != nil && err == nil {
 			outsideGuest(t.CatchUp)
 		}
@@ -194,6 +197,14 @@ func (m *Module) call(c *Call, inst *instance, end *abi.End) {
 		end.Cause != abi.LeaseLost && end.Cause != abi.Cancelled {
 		*end = abi.End{Cause: abi.Interrupted, Text: m.engine.budget.Text()}
 	}
+}
+
+// succeeds reports whether a guest whose entry has ended with err reports a success.
+func (c *Call) succeeds(inst *instance, err error) bool {
+	if c.run.ended {
+		return c.run.end.Outcome.Kind == abi.Success
+	}
+	return err == nil && inst.stack[0] == 0
 }
 
 // outcome is the end of a run that returned a code. Its text includes the guest's.

@@ -3,7 +3,9 @@
 package guesthand
 
 import (
+	"cmp"
 	"runtime"
+	"slices"
 	"strings"
 	"time"
 	"unsafe"
@@ -37,22 +39,62 @@ func answeredBy(id int32, when int64, flags uint64) bool {
 //go:noescape
 func pollOneoff(subscriptions, events unsafe.Pointer, count uint32, n *uint32) int32
 
-// timers is nil if they were not found. Then every request waits in Go's scheduler, which only takes longer.
+// timers is nil if they were not found. Then every request waits in Go's scheduler, and no run waits for a timer.
 var timers *runtimeTimers
 
-// Go has no function that lists timers. These two types repeat the first fields of timers and timeTimer in
+// Go has no function that lists timers. These types repeat the first fields of timers, timeTimer and timer in
 // runtime/time.go. WebAssembly has one thread, so all timers are in one list.
 type runtimeTimers struct {
-	_                            uintptr    // mu
-	_                            []struct{} // heap
-	len, zombies                 int32      // zombies were stopped, but are still in the list
-	_                            uintptr    // raceCtx
-	minWhenHeap, minWhenModified int64      // 0 for none
+	_                            uintptr // mu
+	heap                         []heapEntry
+	len, zombies                 int32   // zombies were stopped, but are still in the list
+	_                            uintptr // raceCtx
+	minWhenHeap, minWhenModified int64   // 0 for none
 }
 
 type runtimeTimer struct {
-	_  [11]uintptr // from c to seq
-	ts *runtimeTimers
+	_ [2]uintptr // c and init
+	timer
+}
+
+type heapEntry struct {
+	timer *timer
+	_     int64 // when
+}
+
+type timer struct {
+	_            uintptr // mu
+	_, state     uint8
+	isChan       bool
+	_            [2]uint32 // blocked and rand
+	when, period int64
+	_            uintptr // f
+	arg          any     // for time.AfterFunc, its function
+	_            uintptr // seq
+	ts           *runtimeTimers
+}
+
+// zombie is a bit of timer.state.
+const zombie = 4
+
+// nanotime reads the clock of timers.
+//
+//go:linkname nanotime runtime.nanotime
+func nanotime() int64
+
+// oneShots returns the timers that will fire once, the earliest first. t may be nil.
+func (t *runtimeTimers) oneShots(except []*timer) (found []*timer) {
+	if t == nil || t.pending() == 0 {
+		return nil
+	}
+	found = make([]*timer, 0, len(t.heap)) // an allocation in the loop could let the runtime change the heap
+	for _, entry := range t.heap {
+		if one := entry.timer; one.period == 0 && one.state&zombie == 0 && !slices.Contains(except, one) {
+			found = append(found, one)
+		}
+	}
+	slices.SortFunc(found, func(a, b *timer) int { return cmp.Compare(a.when, b.when) })
+	return found
 }
 
 func (t *runtimeTimers) pending() int32 { return t.len - t.zombies }

@@ -37,8 +37,9 @@
 //
 // # Goroutines
 //
-// The message ends when the handler returns. Goroutines that are still running then end too, and the log has a
-// warning that names them. Wait for all goroutines whose work matters.
+// After a handler has returned nil, the run finishes its goroutines' requests, statements and writes, and waits for
+// timers that are due within a second. What is left then ends, and the log has a warning that names it. Only a
+// handler that waits for its goroutines can return their errors.
 //
 // # Tests
 //

@@ -4,11 +4,9 @@ package guesthand
 
 import (
 	"context"
-	"fmt"
 	"os"
 	"runtime"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"unsafe"
@@ -23,69 +21,32 @@ var unfinished int
 //go:wasmexport guesthand_unfinished
 func askUnfinished() int32 { return int32(unfinished) }
 
-// call runs the handler and reports goroutines that are still running.
+// call runs the handler, finishes the work that it has begun, and reports what is left.
 func call(handle func(*Message) error) error {
 	if err := completeEnvironment(); err != nil {
 		return err
 	}
-	before := runtime.NumGoroutine()
+	left := leftovers{goroutines: runtime.NumGoroutine(), earlier: timers.oneShots(nil)}
 	m := &Message{}
+	returned = false
 	err := handle(m)
+	returned = true
+	if err == nil {
+		left.finish()
+	}
 	for _, f := range onReturn {
 		if failed := f(); err == nil {
 			err = failed
 		}
 	}
 	// Give goroutines that are about to return the time for it.
-	for turns := 0; runtime.NumGoroutine() > before && turns < 10; turns++ {
+	for turns := 0; runtime.NumGoroutine() > left.goroutines && turns < 10; turns++ {
 		runtime.Gosched()
 	}
 	m.over = true
-	if unfinished = max(0, runtime.NumGoroutine()-before); unfinished > 0 {
-		Logf(LevelWarn, "goroutines still running when the handler returned end with the message; wait for them: %s",
-			strings.Join(newest(unfinished), ", "))
-	}
+	clear(underWay.owing)
+	unfinished = left.report()
 	return err
-}
-
-// newest describes the n newest goroutines by the place in the handler's code where they are. It names at
-// most 5.
-func newest(n int) []string {
-	buffer := make([]byte, 64<<10)
-	all := strings.Split(string(buffer[:runtime.Stack(buffer, true)]), "\n\n")[1:] // without the current one
-	id := func(stack string) int {
-		number, _, _ := strings.Cut(strings.TrimPrefix(stack, "goroutine "), " ")
-		id, _ := strconv.Atoi(number) // 0 if the stack was cut off
-		return id
-	}
-	slices.SortFunc(all, func(a, b string) int { return id(b) - id(a) })
-	var names []string
-	for _, stack := range all[:min(n, 5, len(all))] {
-		names = append(names, place(stack))
-	}
-	if n > len(names) {
-		names = append(names, fmt.Sprintf("%d more", n-len(names)))
-	}
-	return names
-}
-
-// place returns the function, file and line where a goroutine is: the innermost function of package main,
-// or the outermost function if there is none.
-func place(stack string) string {
-	found := "unknown"
-	lines := strings.Split(stack, "\n")
-	for i := 1; i+1 < len(lines); i += 2 {
-		function, isCaller := strings.CutPrefix(lines[i], "created by ")
-		if isCaller {
-			break
-		}
-		at, _, _ := strings.Cut(lines[i+1][strings.LastIndexByte(lines[i+1], '/')+1:], " ")
-		found = function[:max(0, strings.LastIndexByte(function, '('))] + " (" + strings.TrimSpace(at) + ")"
-		if strings.HasPrefix(function, "main.") {
-			break
-		}
-	}
-	return found
 }
 
 // open has room for the requests that a run can have at the same time. Further ones wait.
@@ -115,6 +76,9 @@ func whenAnswered[T any](ctx context.Context, what string, id int32, take func(i
 	if alone() && (timers.pending() == 0 || beforeTimers(id)) {
 		return take(id)
 	}
+	counter := counterOf(what)
+	*counter++
+	defer callEnded(counter)
 	w := firstWaiter
 	if id != firstRequest || w == nil {
 		w = newWaiter(id, what)

@@ -19,8 +19,8 @@ type Pending struct {
 	// Brief lets Wait hold up other goroutines and timers for a millisecond, which saves CPU time.
 	Brief bool
 
-	name string
-	id   int32
+	name, target string
+	id           int32
 
 	mu       sync.Mutex
 	file     *os.File // nil until a Wait needs the scheduler
@@ -34,12 +34,16 @@ func Begin(name, target string, body []byte) (*Pending, error) {
 	if id < 0 {
 		return nil, resultError(name, id)
 	}
-	return &Pending{name: name, id: id}, nil
+	noteTurn(name, target)
+	return &Pending{name: name, target: target, id: id}, nil
 }
 
 // Wait returns the answer. Other goroutines continue meanwhile. After os.ErrDeadlineExceeded the call goes on, and Wait
 // can be called again.
 func (p *Pending) Wait() ([]byte, error) {
+	counter := counterOf(p.name)
+	*counter++
+	defer callEnded(counter)
 	if !p.Brief || !answeredBy(p.id, int64(moment), relative) {
 		conn, err := p.watch()
 		if err != nil {
@@ -54,6 +58,10 @@ func (p *Pending) Wait() ([]byte, error) {
 	calling.Lock()
 	defer calling.Unlock()
 	b, n := sized(func(dst unsafe.Pointer, size uint32) int32 { return callWait(p.id, dst, size) })
+	if onSocket(p.name) == "read" || n < 0 {
+		delete(underWay.owing, p.target)
+		underWay.received += min(1, len(b))
+	}
 	return b, resultError(p.name, n)
 }
 

@@ -4,6 +4,7 @@ package guesthand
 
 import (
 	"io"
+	"runtime/metrics"
 	"time"
 )
 
@@ -19,6 +20,7 @@ var firstHeaders map[string][]string
 // Go's runtime sets up many things when they are first used. Each message begins with the memory as it was after the
 // start, so each message would set them up again. Using them once during the start saves that.
 func init() {
+	timers = findTimers()
 	if HostError(payloadSize()) != ErrNotGranted {
 		return // a command, which starts for each message
 	}
@@ -31,7 +33,7 @@ func init() {
 	// The runtime builds a method table when a type is first asked for an interface.
 	body := new(wholeBody)
 	warm.reader, warm.writerTo, warm.sized = body, body, body
-	timers = findTimers()
+	metrics.Read(runnable)
 	growStack(0)
 	for range spareGoroutines {
 		go func() {}()

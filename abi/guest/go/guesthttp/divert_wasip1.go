@@ -4,7 +4,9 @@ package guesthttp
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
+	"net"
 	"net/http"
 	"time"
 	"unsafe"
@@ -23,6 +25,27 @@ func divert() {
 		return
 	}
 	theirs.method = ours.method
+}
+
+func route(t *http.Transport) {
+	t.Protocols = nil
+	t.TLSNextProto = map[string]func(string, *tls.Conn) http.RoundTripper{} // or HTTP/2 would register for https too
+	t.RegisterProtocol("http", (*diverted)(t))
+	t.RegisterProtocol("https", (*diverted)(t))
+}
+
+// reportLookups tells the host of code that looks up a name to make its own connection. That fails as if the network
+// were down, which jobs often take for the server's fault. guestnet and guestdb have their own resolver.
+func reportLookups() {
+	if net.DefaultResolver.Dial != nil {
+		return
+	}
+	net.DefaultResolver.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+		const why = "the handler cannot look up names; for a direct call of a transport's RoundTrip, use guesthttp.Route; " +
+			"for other servers, import guestnet and list them in tcp.allow"
+		_, _ = guesthand.Call("run_refused", "grant", []byte(why), 0) // older hosts lack the call
+		return new(net.Dialer).DialContext(ctx, network, address)
+	}
 }
 
 // methodTable repeats ITab of Go's package internal/abi.
@@ -78,6 +101,9 @@ func (d *diverted) check(r *http.Request) error {
 	if c := d.TLSClientConfig; c != nil && (len(c.Certificates) > 0 || c.GetClientCertificate != nil ||
 		c.VerifyPeerCertificate != nil || c.VerifyConnection != nil) {
 		return errors.New("the host does the TLS: set certificates in the handler's http table, not in a transport")
+	}
+	if err := d.checkDialer(r); err != nil {
+		return err
 	}
 	if d.Proxy == nil {
 		return nil

@@ -3,7 +3,8 @@
 //	import _ "handler/guesthand/guesthttp"
 //
 // In a module, every [http.Transport] then uses the host, also one that a library makes for itself. The host makes the
-// connections, so a transport's dialer and its trusted certificates have no effect.
+// connections, so a transport's trusted certificates have no effect. A dialer's Control is called only if the URL has an
+// IP address; the log warns of a dialer that is skipped.
 //
 // Outside of a module the import does nothing. For guesthandtest, set http.DefaultTransport = guesthttp.Transport{}.
 //
@@ -49,6 +50,14 @@ func (Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 		Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1,
 		Header: in.Headers, Body: body, ContentLength: length(r, in, body), Request: r,
 	}, nil
+}
+
+// Route returns a copy of t that also uses the host if its RoundTrip is called directly, and not by a client or through an
+// interface. Give it to libraries that do so. A clone of the copy needs Route again.
+func Route(t *http.Transport) *http.Transport {
+	t = t.Clone()
+	route(t)
+	return t
 }
 
 // rehearsing is true only while the module starts.

@@ -195,7 +195,10 @@ func (c *conn) Close() error {
 	if !c.abandon() {
 		return c.failure("close", net.ErrClosed)
 	}
-	_, err := guesthand.Call("tcp_close", c.target, nil, 0)
+	call, err := guesthand.Begin("tcp_close", c.target, nil) // unlike Call, it notes that no reply is due any more
+	if err == nil {
+		call.Cancel() // a close is over at once, and cannot fail
+	}
 	return err
 }
 

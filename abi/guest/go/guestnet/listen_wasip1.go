@@ -32,6 +32,7 @@ func init() {
 		panic("guestnet: " + err.Error())
 	}
 	names.Add(lookUp)
+	names.Unknown = func(name string) { reportRefused(name, len(entries) > 0) }
 	guesthand.OnReturn(func() error {
 		defer forgetNames()
 		return relays.end()
@@ -46,6 +47,15 @@ func allowed(host string) ([]string, error) {
 		return nil, nil
 	}
 	return strings.Fields(string(lines)), err
+}
+
+// reportRefused tells the host of a server that it was never asked for.
+func reportRefused(name string, hasTCP bool) {
+	class := "grant"
+	if hasTCP {
+		class = "address"
+	}
+	_, _ = guesthand.Call("run_refused", class, []byte(name+" is not in tcp.allow"), 0) // older hosts lack the call
 }
 
 // named has the names that this message has looked up.
@@ -129,7 +139,7 @@ var explainReset sync.Once
 // serve returns an error only if the library cannot learn of it: it has written, and left without waiting for anything.
 func serve(ctx context.Context, library *net.TCPConn, address string) error {
 	first, closed := writtenSoFar(library)
-	left := len(first) > 0 && (closed || relays.ending.Load())
+	left := len(first) > 0 && (closed || guesthand.Returned())
 	server, err := connect(ctx, "tcp", address)
 	if err == nil {
 		err = relay(ctx, library, server, first)
@@ -143,7 +153,7 @@ func serve(ctx context.Context, library *net.TCPConn, address string) error {
 	if ctx.Err() != nil {
 		err = fmt.Errorf("no answer within %s after the handler returned", linger)
 	}
-	return fmt.Errorf("the bytes for %s were not sent: %w", address, err)
+	return notSent(address, err)
 }
 
 // writtenSoFar returns what a library writes before it first waits.

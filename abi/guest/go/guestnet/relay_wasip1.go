@@ -5,6 +5,7 @@ package guestnet
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"os"
@@ -16,16 +17,16 @@ import (
 	guesthand "github.com/guesthand/guesthand/abi/guest/go"
 )
 
-// linger is how long the bytes that a handler has written may take to go out after it has returned.
+// linger is how long the bytes that a handler has written may take to go out after it has failed. A success waits
+// for them until its deadline.
 const linger = 2 * time.Second
 
 // relays are those of the current message.
 var relays relayGroup
 
 type relayGroup struct {
-	busy   atomic.Int64 // relays that do not wait for their library
-	ending atomic.Bool  // the handler has returned
-	done   sync.WaitGroup
+	busy atomic.Int64 // relays that do not wait for their library
+	done sync.WaitGroup
 
 	mu      sync.Mutex
 	cancels []context.CancelFunc
@@ -43,11 +44,19 @@ func (g *relayGroup) start(run func(context.Context) error) {
 		defer g.done.Done()
 		defer g.busy.Add(-1)
 		if err := run(ctx); err != nil {
-			g.mu.Lock()
-			defer g.mu.Unlock()
-			g.lost = err
+			g.lose(err)
 		}
 	}()
+}
+
+func (g *relayGroup) lose(why error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.lost = why
+}
+
+func notSent(address string, cause error) error {
+	return fmt.Errorf("the bytes for %s were not sent: %w", address, cause)
 }
 
 // takeTurns lets the other goroutines run until they wait. There is one thread.
@@ -65,8 +74,6 @@ func (g *relayGroup) idle() bool {
 
 // end follows the handler. A library's Write has returned before its relay has seen the bytes.
 func (g *relayGroup) end() (lost error) {
-	g.ending.Store(true)
-	defer g.ending.Store(false)
 	for waited := time.Duration(0); !g.idle(); waited += time.Millisecond {
 		if waited == linger {
 			guesthand.Logf(guesthand.LevelWarn, "a server has not taken the handler's last bytes within %s", linger)
@@ -152,6 +159,9 @@ func pass(plain halfCloser, library *net.TCPConn, server *conn) (hello []byte) {
 			return buffer[:n]
 		}
 		if _, err := server.Write(buffer[:n]); err != nil {
+			if guesthand.Returned() && !errors.Is(err, net.ErrClosed) { // the library's Write has succeeded
+				relays.lose(notSent(server.address, err))
+			}
 			return nil
 		}
 		if readErr == io.EOF && server.CloseWrite() == nil { // the library may still read: Close looks the same from here

@@ -26,6 +26,7 @@ var goLacks = []cause{
 
 const noSockets = "a handler has no sockets; for PostgreSQL, import guestdb and use the database's name with port 5432; " +
 	"for other servers, import guestnet and list them in tcp.allow; " +
+	"for a direct call of a transport's RoundTrip, use guesthttp.Route; " +
 	"for net/http, import guesthttp"
 
 // Explain adds the reason to a guest's error text, if the text has the answer that the host gave for that reason, or

@@ -17,6 +17,9 @@ type Source func(name string) (netip.Addr, error)
 
 var sources []Source
 
+// Unknown is told of a name that no source has. Set it in init.
+var Unknown = func(name string) {}
+
 // Add makes net.DefaultResolver ask a source, before those that were added earlier. Call it in init.
 func Add(s Source) {
 	sources = append([]Source{s}, sources...)
@@ -32,6 +35,7 @@ func lookUp(name string) (netip.Addr, error) {
 		}
 		reasons = append(reasons, err.Error())
 	}
+	Unknown(name)
 	return netip.Addr{}, errors.New(strings.Join(reasons, "; "))
 }
 
