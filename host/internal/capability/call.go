@@ -2,6 +2,7 @@ package capability
 
 import (
 	"bytes"
+	"errors"
 	"maps"
 	"math"
 	"net/http"
@@ -65,6 +66,19 @@ type Exchange struct {
 	Quick bool
 	// Cut is set by Fill if the answer did not fit. The guest then asks again.
 	Cut bool
+}
+
+// ErrNoMemory is the error of a call after Reserve has refused. The guest never gets it, because the run is interrupted.
+var ErrNoMemory = errors.New("the host has no memory for the call")
+
+// Keep is Reserve for memory that outlasts the call. It counts until Run.Drop or the end of the run.
+func (x *Exchange) Keep(size int) error {
+	held := x.Held
+	if x.Reserve != nil && !x.Reserve(size) {
+		return ErrNoMemory
+	}
+	x.Held = held
+	return nil
 }
 
 // Send is a message that is sent if the run that asked for it succeeds.

@@ -82,9 +82,15 @@ func (s *session) Admit(x *capability.Exchange) error {
 	return nil
 }
 
+// smallValue is the size up to which the copy of a value does not count against the host's memory.
+const smallValue = 32 << 10
+
 // Do implements capability.Session. It copies a value, because a driver may still use it after the call, when the guest's
 // memory already serves another message.
 func (s *session) Do(ctx context.Context, x *capability.Exchange) (a capability.Answer, err error) {
+	if len(x.Body) > smallValue && !x.Reserve(len(x.Body)) {
+		return a, capability.ErrNoMemory
+	}
 	switch b, key := s.run.Bucket(), []byte(x.Target); x.Op {
 	case get:
 		a.Body, err = b.Get(ctx, key)
@@ -94,6 +100,9 @@ func (s *session) Do(ctx context.Context, x *capability.Exchange) (a capability.
 		err = b.Create(ctx, key, bytes.Clone(x.Body), x.TTL)
 	case remove:
 		err = b.Delete(ctx, key)
+	}
+	if len(a.Body) > smallValue && !x.Reserve(len(a.Body)) {
+		return capability.Answer{}, capability.ErrNoMemory
 	}
 	return a, err
 }
@@ -117,7 +126,9 @@ func (s *session) call(op *capability.Op, params []uint64) capability.Call {
 
 func (s *session) get(params []uint64) int32 {
 	c, dst := s.call(get, params), s.run.Memory(params[2], params[3])
-	return s.run.Do(s.kind, get, c).Fill(dst)
+	x := s.run.Do(s.kind, get, c)
+	defer s.run.Release(x)
+	return x.Fill(dst)
 }
 
 func (s *session) remove(params []uint64) int32 {
@@ -133,6 +144,7 @@ func store(op *capability.Op) func(capability.Session, []uint64) int32 {
 		c := s.call(op, params)
 		c.Body, c.TTL = s.run.Memory(params[2], params[3]), capability.Milliseconds(int64(params[4]))
 		x := s.run.Do(s.kind, op, c)
+		s.run.Release(x)
 		if errors.Is(x.Err, drivers.ErrExists) {
 			return exists
 		}

@@ -44,6 +44,7 @@ type session struct {
 	run             capability.Run
 	grant           *Grant // nil: not granted
 	messages, bytes int
+	uncounted       int // the memory of the messages that the host has not reserved yet
 }
 
 func begin(k *capability.Kind, r capability.Run, grant any) capability.Session {
@@ -76,10 +77,27 @@ func (s *session) Do(_ context.Context, x *capability.Exchange) (none capability
 	case err == nil:
 		s.messages++
 		s.bytes += size
+		err = s.hold(x, size+len(m.Message.Headers)*headerCost+messageCost)
 	case s.kind.Known(err).Err == nil: // there is no such queue
 		err = fmt.Errorf("%w: %w", capability.ErrNotGranted, err)
 	}
 	return none, err
+}
+
+// About how much memory a message and each of its headers take beside their text, and the step in which that is reserved.
+const (
+	messageCost = 1 << 10
+	headerCost  = 128
+	holdStep    = 64 << 10
+)
+
+// hold counts a message against the host's memory.
+func (s *session) hold(x *capability.Exchange, size int) error {
+	if s.uncounted += size; s.uncounted < holdStep {
+		return nil
+	}
+	size, s.uncounted = s.uncounted, 0
+	return x.Keep(size)
 }
 
 // Answered implements capability.Session.

@@ -23,7 +23,7 @@ import (
 
 const (
 	exampleServer      = "cache.internal:6379"
-	defaultConnections = 16
+	defaultConnections = 64
 	defaultBytes       = "64MiB"
 	maxRoots           = 4 << 20 // bytes; all certificates of a system fit
 	// rootsPEM is the setting in which prepare leaves the content of roots. So a reload sees a change of the file.

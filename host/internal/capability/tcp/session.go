@@ -22,6 +22,9 @@ import (
 // maxConnects is how often a run may connect. Each closed connection blocks a local port for a minute.
 const maxConnects = 1000
 
+// connectionCost is the most memory of a connection: its buffer, a piece in each direction, and TLS.
+const connectionCost = 4 * maxPiece
+
 // session is the capability's part in a run.
 type session struct {
 	kind  *capability.Kind
@@ -37,8 +40,9 @@ type session struct {
 
 	moved atomic.Uint64 // bytes
 
-	mu   sync.Mutex
-	open map[string]*connection // by target
+	mu       sync.Mutex
+	open     map[string]*connection // by target
+	reserved int                    // for how many connections at once the run has memory
 }
 
 var _ capability.Holder = (*session)(nil)
@@ -125,7 +129,7 @@ func (s *session) Do(ctx context.Context, x *capability.Exchange) (a capability.
 }
 
 func (s *session) connect(ctx context.Context, x *capability.Exchange) error {
-	c, err := s.add(x.Target)
+	c, err := s.add(x)
 	if err != nil {
 		return err
 	}
@@ -172,7 +176,8 @@ func (s *session) count(c *connection, piece []byte) error {
 	return err
 }
 
-func (s *session) add(target string) (*connection, error) {
+func (s *session) add(x *capability.Exchange) (*connection, error) {
+	target := x.Target
 	to, err := parseTarget(target)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -184,6 +189,12 @@ func (s *session) add(target string) (*connection, error) {
 	case len(s.open) >= s.grant.connections:
 		return nil, fmt.Errorf("%w: connect to %s: a run may have only %d connections at once (tcp.connections)",
 			capability.ErrTooLarge, to, s.grant.connections)
+	}
+	if len(s.open) == s.reserved {
+		if err := x.Keep(connectionCost); err != nil {
+			return nil, err
+		}
+		s.reserved++
 	}
 	s.open[target] = &connection{to: to, grant: s.grant}
 	return s.open[target], nil

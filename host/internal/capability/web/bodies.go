@@ -2,7 +2,6 @@ package web
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -25,12 +24,11 @@ var (
 )
 
 var (
-	errNoBody   = fmt.Errorf("%w: this run has no such body, or it is closed", capability.ErrMalformed)
-	errBusy     = fmt.Errorf("%w: another call uses this body; wait for it first", capability.ErrMalformed)
-	errNoMemory = errors.New("the host has no memory for the body")
+	errNoBody = fmt.Errorf("%w: this run has no such body, or it is closed", capability.ErrMalformed)
+	errBusy   = fmt.Errorf("%w: another call uses this body; wait for it first", capability.ErrMalformed)
 )
 
-const notRecorded = "a body was streamed, because it is too large for a record"
+const notRecorded = "a body was streamed, because it is too large or too slow for a record"
 
 // streamer is a Client that knows the fields of egress.Request for streams.
 type streamer interface {
@@ -60,8 +58,27 @@ type bodies struct {
 	ahead     atomic.Int64   // that of all downloads
 	pressing  atomic.Int64   // requests without a response; each may need the connection of a download
 
-	mu   sync.Mutex
-	open map[string]body
+	mu       sync.Mutex
+	open     map[string]body
+	reserved int // for how many beyond freeBodies the run has memory
+}
+
+// The first open bodies of a run are free. Each further one counts against the host's memory, with its head, its
+// connection and its small buffers.
+const (
+	freeBodies = abi.MaxOpenRequests
+	bodyCost   = 2 * freeBuffer
+)
+
+// makeRoom precedes add.
+func (b *bodies) makeRoom(x *capability.Exchange) error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if len(b.open) < freeBodies+b.reserved {
+		return nil
+	}
+	b.reserved++
+	return x.Keep(bodyCost)
 }
 
 func (b *bodies) add(id uint32, one body) (number string) {

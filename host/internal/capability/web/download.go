@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strconv"
 	"sync"
 	"time"
 
@@ -44,24 +45,79 @@ type download struct {
 }
 
 // receive adds the beginning of a body to an answer, and the number under which the guest finds the rest.
-func (s *session) receive(a *capability.Answer, id uint32, rest io.ReadCloser, cancel context.CancelFunc) {
+func (s *session) receive(ctx context.Context, x *capability.Exchange, a *capability.Answer, rest io.ReadCloser,
+	cancel context.CancelFunc) error {
 	d := &download{s: s, cancel: cancel, ended: make(chan struct{}), total: int64(len(a.Body))}
 	d.changed.L = &d.mu
 	d.buffer = make([]byte, 0, firstBuffer)
 	s.bodies.moving.Go(func() { d.pump(rest) })
-	if len(a.Body) == 0 && a.Header["Content-Length"] == nil {
+	if s.taped && !s.streamed.Load() {
+		if whole, err := d.gather(ctx, a, x.Reserve); whole || err != nil {
+			d.close()
+			return err
+		}
+		s.streamed.Store(true)
+	} else if len(a.Body) == 0 && a.Header["Content-Length"] == nil {
 		select {
 		case <-d.ended:
 			_, most := s.limits()
 			if d.err == io.EOF && d.held == 0 && len(d.buffer) <= most { //nolint:errorlint // it is never wrapped
 				a.Body = d.buffer
-				return
+				return nil
 			}
 		case <-time.After(shortBody):
 		}
 	}
-	a.Header[bodyName] = []string{s.bodies.add(id, d)}
+	if err := s.bodies.makeRoom(x); err != nil {
+		d.close()
+		return err
+	}
+	a.Header[bodyName] = []string{s.bodies.add(x.ID, d)}
 	d.wake() // press could not find it until here
+	return nil
+}
+
+// recordWait is how long a recorded run waits for the end of a body, but at most a tenth of its time. The guest may
+// want only the status, and a record must not change how the run ends.
+const recordWait = time.Second
+
+// gather reads a body into the answer, for as long as a record can have it and wait for it.
+func (d *download) gather(ctx context.Context, a *capability.Answer, reserve func(int) bool) (whole bool, _ error) {
+	_, most := d.s.limits()
+	most = min(most, capability.MaxRecord)
+	if stated, err := strconv.Atoi(a.Header.Get("Content-Length")); err == nil && stated > most {
+		return false, nil
+	}
+	wait := recordWait
+	if deadline, ok := ctx.Deadline(); ok {
+		wait = min(wait, time.Until(deadline)/10)
+	}
+	patience, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	for len(a.Body) <= most && d.ready(patience) {
+		piece, err := d.next(ctx)
+		if len(piece) == 0 {
+			return err == nil, err
+		}
+		if a.Body, err = appendReserved(a.Body, piece, most, reserve); err != nil {
+			return false, err
+		}
+	}
+	return false, ctx.Err()
+}
+
+// ready waits until next would not wait. It returns false if ctx ends first.
+func (d *download) ready(ctx context.Context) bool {
+	defer context.AfterFunc(ctx, d.wake)()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for d.taken == len(d.buffer) && d.err == nil {
+		if ctx.Err() != nil {
+			return false
+		}
+		d.changed.Wait()
+	}
+	return true
 }
 
 func (d *download) pump(from io.ReadCloser) {
@@ -175,15 +231,23 @@ func (d *download) rest(ctx context.Context, most int, reserve func(int) bool) (
 				capability.ErrTooLarge, most)
 		case len(piece) == 0:
 			return all, err
-		case size > cap(all):
-			size = min(max(size, 2*len(all)), most)
-			if size > freeBuffer && !reserve(size) { // the old buffer stays until the next garbage collection
-				return nil, errNoMemory
-			}
-			all = slices.Grow(all, size-len(all))
 		}
-		all = append(all, piece...)
+		if all, err = appendReserved(all, piece, most, reserve); err != nil {
+			return nil, err
+		}
 	}
+}
+
+// appendReserved is append that asks for its memory first. It leaves no spare room beyond most.
+func appendReserved(all, piece []byte, most int, reserve func(int) bool) ([]byte, error) {
+	if size := len(all) + len(piece); size > cap(all) {
+		size = max(size, min(2*len(all), most))
+		if size > freeBuffer && !reserve(size) { // the old buffer stays until the next garbage collection
+			return nil, capability.ErrNoMemory
+		}
+		all = slices.Grow(all, size-len(all))
+	}
+	return append(all, piece...), nil
 }
 
 func (d *download) close() {

@@ -57,6 +57,9 @@ func (s *session) beginUpload(x *capability.Exchange) (number []byte, err error)
 	if s.bodies.count() >= s.grant.Calls {
 		return nil, s.tooMany()
 	}
+	if err := s.bodies.makeRoom(x); err != nil {
+		return nil, err
+	}
 	u := &upload{s: s, head: head, length: -1}
 	if stated := head.Header.Get("Content-Length"); stated != "" {
 		if u.length, err = strconv.ParseInt(stated, 10, 64); err != nil || u.length < 0 {
@@ -160,10 +163,9 @@ func (u *upload) take(x *capability.Exchange) ([]byte, error) {
 	if need > u.held {
 		most, _ := u.s.limits()
 		size := max(need, min(2*len(u.buffer), most))
-		if !x.Reserve(size - u.held) {
-			return nil, errNoMemory
+		if err := x.Keep(size - u.held); err != nil {
+			return nil, err
 		}
-		x.Held = 0 // the upload outlasts this call
 		u.s.bodies.collected.Add(int64(size - u.held))
 		u.buffer, u.held = append(make([]byte, 0, size), u.buffer...), size
 	}

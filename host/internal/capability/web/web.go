@@ -47,16 +47,17 @@ type Grant struct {
 }
 
 type session struct {
-	kind    *capability.Kind
-	run     capability.Run
-	grant   *Grant // nil: not granted
-	durable bool
-	taped   bool
-	bodies  bodies
-	calls   atomic.Int64
-	leads   leads
-	warned  bool
-	latest  *capability.Exchange // the one whose response the guest can read, or nil
+	kind     *capability.Kind
+	run      capability.Run
+	grant    *Grant // nil: not granted
+	durable  bool
+	taped    bool
+	streamed atomic.Bool // a response has, so the run has no record
+	bodies   bodies
+	calls    atomic.Int64
+	leads    leads
+	warned   bool
+	latest   *capability.Exchange // the one whose response the guest can read, or nil
 }
 
 func begin(k *capability.Kind, r capability.Run, grant any) capability.Session {
@@ -138,10 +139,10 @@ func (s *session) Do(ctx context.Context, x *capability.Exchange) (capability.An
 	a := answerOf(r)
 	if r.Rest == nil {
 		cancel()
-	} else {
-		s.receive(&a, x.ID, r.Rest, cancel)
+		return a, nil
 	}
-	return a, nil
+	err = s.receive(ctx, x, &a, r.Rest, cancel)
+	return a, err
 }
 
 // send makes a request. The rest of its response goes on after ctx has ended, until cancel or the end of the run.
@@ -168,9 +169,6 @@ func (s *session) send(ctx context.Context, x *capability.Exchange) (*egress.Res
 		return response, func() {}, err
 	}
 	r.Stream = true
-	if s.taped {
-		r.Ahead = capability.MaxRecord
-	}
 	lasting, cancel := context.WithCancel(o.run)
 	if ctx != o.run {
 		defer context.AfterFunc(ctx, cancel)()
@@ -212,6 +210,7 @@ func credentialsOf(c *capability.Call) (found []string) {
 // times. Of the URL, a log line contains only the host.
 func (s *session) Answered(x *capability.Exchange) {
 	s.noteLeads(x)
+	x.Body = nil // it may be a collected upload, whose memory no longer counts
 	if s.taped && x.Answer != nil && x.Answer.Header[bodyName] != nil {
 		s.run.GiveUpRecord(notRecorded)
 	}
