@@ -23,45 +23,84 @@ func Script(file string, node bool) (guest.Script, error) { return LambdaScript(
 
 // LambdaScript is Script for a handler that was written for AWS Lambda and has this name among the exports.
 func LambdaScript(file, export string, node bool) (guest.Script, error) {
+	s, _, err := Build(file, Options{Export: export, Node: node})
+	return s, err
+}
+
+// Options are the arguments of LambdaScript.
+type Options struct {
+	Export string
+	Node   bool
+}
+
+// Build is LambdaScript with warnings. Each says how the script differs from what Node would run.
+func Build(file string, o Options) (s guest.Script, warnings []string, err error) {
 	path, err := filepath.Abs(file)
 	if err != nil {
-		return guest.Script{}, err
+		return s, nil, err
 	}
+	s, warnings, anyMode := bundle(path, o, false)
+	if anyMode == nil {
+		return s, warnings, nil
+	}
+	// Code for development often imports what is not installed.
+	if s, warnings, err = bundle(path, o, true); err != nil {
+		return s, nil, err
+	}
+	return s, append(warnings, `the module starts only if NODE_ENV is "production" or not set, because the code for `+
+		"other values cannot be built: "+anyMode.Error()), nil
+}
+
+const nodeEnv = "process.env.NODE_ENV"
+
+func bundle(path string, how Options, onlyProduction bool) (s guest.Script, warnings []string, err error) {
 	dir := filepath.Dir(path)
-	npm, free, err := newPackages(dir, node)
+	npm, free, err := newPackages(dir, how.Node)
 	if err != nil {
-		return guest.Script{}, err
+		return s, nil, err
 	}
 	defer free()
-	builtin := &library{handler: path, adapters: newAdapters(path, export)}
+	builtin := &library{handler: path, adapters: &adapters{script: path, export: how.Export}}
 	o := options(dir, builtin, npm)
-	if node {
+	if how.Node {
 		o.MainFields = nil
+	}
+	if onlyProduction {
+		o.Define[nodeEnv] = `"production"`
+		builtin.first = append(builtin.first, "adapter:production.js")
 	}
 	build, failed := api.Context(o)
 	if failed != nil {
-		return guest.Script{}, mistakes(failed.Errors)
+		return s, nil, mistakes(dir, failed.Errors)
 	}
 	defer build.Dispose()
 	result := build.Rebuild()
-	for npm.reconsider(result.Errors) {
+	for npm.reconsider(result) {
 		result = build.Rebuild()
 	}
-	code, sourceMap, err := outputs(result)
-	if err == nil && builtin.adapters.use(code) {
-		code, sourceMap, err = outputs(build.Rebuild())
+	code, sourceMap, err := outputs(dir, result)
+	var metadata bool
+	if err == nil && hasDecorators(code) {
+		metadata, err = wantsMetadata(dir, sourceMap)
 	}
-	if err == nil && builtin.useRequire(code, npm.computedRequire()) {
-		code, sourceMap, err = outputs(build.Rebuild())
+	if metadata {
+		builtin.first = append(builtin.first, "adapter:decorators.js")
+	}
+	if err == nil && (builtin.useRequire(code, npm.computedRequire()) || metadata) {
+		code, sourceMap, err = outputs(dir, build.Rebuild())
 	}
 	if err != nil {
-		return guest.Script{}, err
+		return s, nil, err
 	}
-	s, err := script(code, sourceMap)
-	if err == nil {
+	warnings = npm.warnings()
+	if metadata {
+		code = withDecoratorHooks(code)
+		warnings = append(warnings, metadataWarning)
+	}
+	if s, err = script(code, sourceMap); err == nil {
 		s.Library, err = carriedBy(code)
 	}
-	return s, err
+	return s, warnings, err
 }
 
 func options(dir string, builtin *library, npm *packages) api.BuildOptions {
@@ -75,18 +114,19 @@ func options(dir string, builtin *library, npm *packages) api.BuildOptions {
 		Sourcemap: api.SourceMapExternal, SourcesContent: api.SourcesContentExclude,
 		Platform: api.PlatformNode, MainFields: []string{"module", "main"},
 		Define: map[string]string{
-			"process.env.NODE_ENV": `"production"`, "global": "globalThis", "import.meta.url": `"file:///handler.js"`,
+			nodeEnv: "guesthand$mode.NODE_ENV", "global": "globalThis", "import.meta.url": `"file:///handler.js"`,
 			"__dirname": `"/"`, "__filename": `"/handler.js"`,
 			"import.meta.dirname": `"/"`, "import.meta.filename": `"/handler.js"`,
 		},
-		MinifySyntax: true, // drops code for development
-		Plugins:      []api.Plugin{{Name: "guesthand", Setup: builtin.setup}, {Name: "npm", Setup: npm.setup}, decoder(loaders)},
+		Inject:       []string{"adapter:mode.js"},
+		MinifySyntax: true, // drops code that cannot run
+		Plugins:      []api.Plugin{{Name: "guesthand", Setup: builtin.setup}, {Name: "npm", Setup: npm.setup}, decoder(loaders, npm)},
 	}
 }
 
-func outputs(r api.BuildResult) (code string, sourceMap []byte, err error) {
+func outputs(dir string, r api.BuildResult) (code string, sourceMap []byte, err error) {
 	if len(r.Errors) > 0 {
-		return "", nil, mistakes(r.Errors)
+		return "", nil, mistakes(dir, r.Errors)
 	}
 	for _, f := range r.OutputFiles {
 		if strings.HasSuffix(f.Path, ".map") {
@@ -100,11 +140,14 @@ func outputs(r api.BuildResult) (code string, sourceMap []byte, err error) {
 
 var missingPackage = regexp.MustCompile(`^Could not resolve "([^./":][^":]*)"$`)
 
-func mistakes(messages []api.Message) error {
+func mistakes(dir string, messages []api.Message) error {
 	var errs []error
 	for _, m := range messages {
 		text := missingPackage.ReplaceAllString(m.Text, `the package "$1" is not installed: run npm install`)
 		if l := m.Location; l != nil {
+			if form := formOfSettings(filepath.Join(dir, l.File), l.LineText); form != "" { // the other errors follow from it
+				return fmt.Errorf("%s %s; save the file as UTF-8", l.File, form)
+			}
 			text = fmt.Sprintf("%s:%d:%d: %s", l.File, l.Line, l.Column+1, text)
 		}
 		errs = append(errs, errors.New(text))

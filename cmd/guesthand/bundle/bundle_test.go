@@ -76,29 +76,19 @@ func TestPlaces(t *testing.T) {
 func TestSizeOfAPlainHandler(t *testing.T) {
 	t.Parallel()
 	s, err := bundle.Script(filepath.Join(write(t, map[string]string{"h.js": `export default (m) => m.text;`}), "h.js"), false)
-	if size := len(s.Module()); err != nil || size > 994_000 {
+	if size := len(s.Module()); err != nil || size > 1_020_000 {
 		t.Errorf("%d bytes, %v", size, err)
-	}
-}
-
-// Without the adapter, these values would be undefined and the message would succeed.
-func TestValuesOfAJobBringItsAdapter(t *testing.T) {
-	t.Parallel()
-	for _, value := range []string{"queueName", "attemptsStarted", "stalledCounter", "timestamp", "progress"} {
-		s, err := bundle.Script(filepath.Join(write(t, map[string]string{"h.js": "export default (j) => j." + value}), "h.js"), false)
-		if err != nil || !strings.Contains(string(s.Code), "attemptsMade") {
-			t.Errorf("%s: %v\n%s", value, err, s.Code)
-		}
 	}
 }
 
 func TestVersionOfPackage(t *testing.T) {
 	t.Parallel()
 	const (
-		fields  = `"main": "n.js", "browser": { "./n.js": "./b.js", "./off.js": false, "gone": false }`
-		exports = `"exports": { "workerd": "./b.js", "default": "./n.js" }`
-		dual    = `"main": "n.js", "module": "m.js"`
-		uses    = `import "p"`
+		fields   = `"main": "n.js", "browser": { "./n.js": "./b.js", "./off.js": false, "gone": false }`
+		exports  = `"exports": { "workerd": "./b.js", "default": "./n.js" }`
+		dual     = `"main": "n.js", "module": "m.js"`
+		nodeOnly = `import "undici"; export let a`
+		uses     = `import "p"`
 	)
 	for name, tc := range map[string]struct {
 		handler, manifest, node, browser, project string
@@ -111,6 +101,9 @@ func TestVersionOfPackage(t *testing.T) {
 		"flag":          {handler: uses, manifest: exports, node: `import "undici"`, onlyNode: true, want: "node"},
 		"addon":         {handler: uses, manifest: fields, node: `require("./a.node")`, browser: `import "./off"; import "gone"`, want: "web"},
 		"own files":     {handler: uses, manifest: fields, node: `fs.readFileSync(__dirname + "/a")`, want: "web"},
+		"a comment":     {handler: uses, manifest: fields, node: `/* fs.readFileSync(__dirname + "/a") */`, want: "node"},
+		"only in Node":  {handler: `import { a } from "p"; a()`, manifest: exports, node: nodeOnly, browser: `export {}`, want: "node"},
+		"its member":    {handler: `import * as p from "p"; p.a()`, manifest: exports, node: nodeOnly, browser: `export {}`, want: "node"},
 		"database":      {handler: uses, manifest: fields + `, "dependencies": { "pg": "8" }`, node: `import "undici"`, want: "node"},
 		"export of web": {handler: `import { a } from "p"; a()`, manifest: exports, node: `export {}`, browser: `export let a`, want: "web"},
 		"chosen":        {handler: uses, manifest: exports, project: `"guesthand": { "browser": ["p"] }`, want: "web"},

@@ -25,16 +25,18 @@ const computedRequire = "guesthand:require"
 type library struct {
 	adapters *adapters
 
-	handler string // the script's path
-	require string // the source of the module computedRequire, if the script needs it
+	handler string   // the script's path
+	first   []string // the modules that run before it
+	require string   // the source of the module computedRequire, if the script needs it
 }
 
-// unresolved is how esbuild writes a require that it has not bundled.
-const unresolved = "__require("
+// unresolved is esbuild's helper for a require that it has not bundled.
+const unresolved = " __require = "
 
 // useRequire adds the module computedRequire with the given source if the script needs one, and reports whether it did.
 func (l *library) useRequire(code, source string) bool {
-	if strings.Contains(code, unresolved) {
+	helpers, _ := splitHelpers(code)
+	if strings.Contains(helpers, unresolved) {
 		l.require = source
 	}
 	return l.require != ""
@@ -84,6 +86,9 @@ func (l *library) load(a api.OnLoadArgs) (api.OnLoadResult, error) {
 func (l *library) entry() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "import %q;\n", "guesthand:"+start)
+	for _, module := range l.first {
+		fmt.Fprintf(&b, "import %q;\n", module)
+	}
 	if l.require != "" {
 		fmt.Fprintf(&b, "import %q;\n", computedRequire)
 	}

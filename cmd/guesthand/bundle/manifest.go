@@ -1,15 +1,15 @@
 package bundle
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
-	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
 
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/bounded"
 	"github.com/guesthand/guesthand/host/saved"
 )
 
@@ -29,7 +29,8 @@ type manifest struct {
 // readManifest returns nil if it cannot read dir/package.json. esbuild reports that, if it matters.
 func readManifest(dir string) *manifest {
 	m := &manifest{dir: dir}
-	if text, err := os.ReadFile(filepath.Join(dir, "package.json")); err != nil || json.Unmarshal(text, m) != nil {
+	text, err := bounded.Text.Read(filepath.Join(dir, "package.json"))
+	if err != nil || json.Unmarshal(bytes.TrimPrefix(text, []byte("\ufeff")), m) != nil {
 		return nil
 	}
 	if _, peer := m.PeerDependenciesMeta[driver]; peer || m.needs(driver) {
@@ -63,14 +64,11 @@ func (m *manifest) leavesOut(file string) bool {
 
 // webNames returns the packages whose version for the web the nearest package.json asks for.
 func webNames(dir string) ([]string, error) {
-	file := filepath.Join(dir, "package.json")
-	text, err := os.ReadFile(file)
-	if errors.Is(err, fs.ErrNotExist) {
-		if dir == filepath.Dir(dir) {
-			return nil, nil
-		}
-		return webNames(filepath.Dir(dir))
+	file := nearest(dir, "package.json")
+	if file == "" {
+		return nil, nil
 	}
+	text, err := bounded.Text.Read(file)
 	if err == nil {
 		text, err = saved.Text(text)
 	}

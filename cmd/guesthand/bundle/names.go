@@ -19,6 +19,9 @@ func withClassNames(code string, segments []segment, names []string) string {
 		if !strings.HasSuffix(line, "{") || len(line)-g.column > 300 || g.column >= len(line) {
 			continue
 		}
+		if (g.column == 0 && g.name < 0) || strings.Contains(line, "`") { // the line may end within a template
+			continue
+		}
 		if !strings.Contains(line[max(0, g.column-len("class ")):], "class ") {
 			continue
 		}

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/evanw/esbuild/pkg/api"
 )
@@ -29,6 +30,9 @@ type packages struct {
 	mu        sync.Mutex // esbuild resolves in many goroutines
 	manifests map[string]*manifest
 	next      map[string]version // in the next build
+	whyWeb    map[string]obstacle
+
+	prisma atomic.Bool // the script has a client that needs its engine
 }
 
 // newPackages returns the plug-in for a handler in dir, and a function that frees it.
@@ -38,7 +42,8 @@ func newPackages(dir string, onlyNode bool) (*packages, func(), error) {
 		return nil, nil, err
 	}
 	p := &packages{dir: dir, onlyNode: onlyNode, webNames: names, resolvers: map[version]api.PluginBuild{},
-		versions: map[string]version{}, manifests: map[string]*manifest{}, next: map[string]version{}}
+		versions: map[string]version{}, manifests: map[string]*manifest{}, next: map[string]version{},
+		whyWeb: map[string]obstacle{}}
 	var builds []api.BuildContext
 	free := func() {
 		for _, b := range builds {
@@ -55,7 +60,7 @@ func newPackages(dir string, onlyNode bool) (*packages, func(), error) {
 		build, failed := api.Context(o)
 		if failed != nil {
 			free()
-			return nil, nil, mistakes(failed.Errors)
+			return nil, nil, mistakes(dir, failed.Errors)
 		}
 		builds = append(builds, build)
 	}
@@ -79,7 +84,7 @@ func (p *packages) setup(build api.PluginBuild) {
 	})
 	build.OnLoad(api.OnLoadOptions{Filter: `node_modules.*\.[cm]?js$`, Namespace: "file"}, p.load)
 	build.OnLoad(api.OnLoadOptions{Filter: `\.node$`, Namespace: "file"}, func(a api.OnLoadArgs) (api.OnLoadResult, error) {
-		p.move(p.manifest(packageOf(a.Path)), web)
+		p.toWeb(p.manifest(packageOf(a.Path)), obstacle{text: "needs a native addon"})
 		// Many packages catch this error, and go on in JavaScript.
 		source := fmt.Sprintf("throw new Error(%q);", filepath.Base(a.Path)+" is a native addon, which a handler cannot load")
 		return api.OnLoadResult{Contents: &source, Loader: api.LoaderJS}, nil
@@ -106,7 +111,7 @@ func (p *packages) resolve(build api.PluginBuild, a api.OnResolveArgs) api.OnRes
 	}
 	from, name := p.manifest(packageOf(a.Importer)), packageName(a.Path)
 	if slices.Contains(unusable, name) && a.Kind != api.ResolveJSDynamicImport {
-		p.move(from, web)
+		p.toWeb(from, obstacle{text: "needs " + name, partial: name == "undici"})
 	}
 	target := p.manifest(installed(name, a.ResolveDir))
 	if a.Kind == api.ResolveJSRequireCall { // require expects module.exports, and the package must exist only once

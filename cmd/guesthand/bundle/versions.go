@@ -2,13 +2,14 @@ package bundle
 
 import (
 	"bytes"
-	"os"
+	"fmt"
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strings"
 
 	"github.com/evanw/esbuild/pkg/api"
+
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/bounded"
 )
 
 // version is one of the builds that an npm package may contain. A package only moves to a later one, so the builds of
@@ -19,6 +20,7 @@ const (
 	nodeModule version = iota // for Node, and as an ES module if there is one, so that unused code is left out
 	nodeMain                  // exactly what Node would load
 	web                       // for browsers and workers
+	nodeAgain                 // nodeMain, because the version for the web lacks an export that the script uses
 )
 
 // smallerOnWeb are packages that offer the same in both versions, and need none of Node's modules in that for the web.
@@ -31,7 +33,7 @@ func (p *packages) versionOf(m *manifest) version {
 		return nodeModule
 	case slices.Contains(p.webNames, m.Name):
 		return web
-	case p.onlyNode:
+	case p.onlyNode, p.versions[m.dir] == nodeAgain:
 		return nodeMain
 	case slices.Contains(smallerOnWeb, m.Name):
 		return web
@@ -49,20 +51,64 @@ func (p *packages) move(m *manifest, to version) {
 	p.next[m.dir] = max(p.next[m.dir], to)
 }
 
-var missingExport = regexp.MustCompile(`^No matching export in "([^"]+)" for import "([^"]+)"`)
+// obstacle is what speaks against a package's version for Node.
+type obstacle struct {
+	text    string
+	partial bool // it stops only some functions
+}
 
-// reconsider learns from a build and its errors. It reports whether the script must be built again.
-func (p *packages) reconsider(errors []api.Message) (changed bool) {
-	for _, e := range errors {
-		if found := missingExport.FindStringSubmatch(e.Text); found != nil { // the script was written for another version
-			m := p.manifest(packageOf(filepath.Join(p.dir, found[1])))
-			if m != nil && m.hasModuleField() && found[2] == "default" {
-				p.move(m, nodeMain)
-			} else {
-				p.move(m, web)
-			}
-		} else if e.Location != nil {
-			p.move(p.manifest(packageOf(filepath.Join(p.dir, e.Location.File))), web)
+// toWeb moves a package to its version for the web, and notes the gravest reason. m may be nil.
+func (p *packages) toWeb(m *manifest, why obstacle) {
+	if m == nil || p.versionOf(m) == web {
+		return
+	}
+	p.move(m, web)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if earlier, ok := p.whyWeb[m.dir]; !ok || earlier.partial {
+		p.whyWeb[m.dir] = why
+	}
+}
+
+// warnings names what the author has not chosen.
+func (p *packages) warnings() (all []string) {
+	for dir, why := range p.whyWeb {
+		if m := p.manifests[dir]; p.versionOf(m) == web {
+			all = append(all, fmt.Sprintf(`%s gets its version for browsers, which may offer less, because that for Node %s; `+
+				`choose with --node, or with "guesthand": { "browser": [%[1]q] } in package.json`, m.Name, why.text))
+		}
+	}
+	if p.prisma.Load() {
+		all = append(all, prismaWarning)
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
+// missingExport matches esbuild's error about a named import, and its warning about a member of import *.
+var missingExport = regexp.MustCompile(`[Nn]o matching export in "([^"]+)"(?: for import "([^"]+)")?`)
+
+// lacksExport moves a package if a script was written for another of its versions. name is "" for a mere warning.
+func (p *packages) lacksExport(m *manifest, name string) {
+	switch {
+	case m == nil:
+	case p.versionOf(m) == web && p.whyWeb[m.dir].partial:
+		p.move(m, nodeAgain)
+	case name == "default" && m.hasModuleField():
+		p.move(m, nodeMain)
+	case name != "":
+		p.toWeb(m, obstacle{text: "does not export " + name})
+	}
+}
+
+// reconsider learns from a build. It reports whether the script must be built again.
+func (p *packages) reconsider(r api.BuildResult) (changed bool) {
+	owner := func(file string) *manifest { return p.manifest(packageOf(filepath.Join(p.dir, file))) }
+	for i, e := range slices.Concat(r.Errors, r.Warnings) {
+		if found := missingExport.FindStringSubmatch(e.Text); found != nil {
+			p.lacksExport(owner(found[1]), found[2])
+		} else if e.Location != nil && i < len(r.Errors) {
+			p.toWeb(owner(e.Location.File), obstacle{text: "cannot be bundled (" + e.Text + ")"})
 		}
 	}
 	for dir, to := range p.next {
@@ -72,50 +118,20 @@ func (p *packages) reconsider(errors []api.Message) (changed bool) {
 	return changed
 }
 
-var (
-	ownRequire = regexp.MustCompile(`\b(?:const|let|var) ([\w$]+) ?= ?(?:/\*[^/]*/ ?)?[\w$.]*createRequire[\w$]*\(import\.meta\.url[^()\n]*\)`)
-	ownFile    = regexp.MustCompile(`readFileSync\)?\([^;\n]{0,80}(__dirname|import\.meta)`)
-)
-
 // load reads a file of a package, and changes what cannot work in a bundle. Its lines keep their numbers.
 func (p *packages) load(a api.OnLoadArgs) (api.OnLoadResult, error) {
-	source, err := os.ReadFile(a.Path)
+	source, err := bounded.Text.Read(a.Path)
 	if err != nil {
 		return api.OnLoadResult{}, err
 	}
-	if bytes.Contains(source, []byte("readFileSync")) && ownFile.Match(source) { // a module does not have the package's other files
-		p.move(p.manifest(packageOf(a.Path)), web)
+	m := p.manifest(packageOf(a.Path))
+	if m != nil && m.hasWebVersion() && readsOwnFile(source) {
+		p.toWeb(m, obstacle{text: "reads its own files", partial: true})
 	}
-	changed := withPlainRequire(source)
-	// Some of AWS's clients, such as Bedrock's, prefer node:http2. The host chooses the protocol by itself.
-	if strings.Contains(filepath.ToSlash(a.Path), "/@aws-sdk/client-") {
-		changed = bytes.ReplaceAll(changed, []byte("NodeHttp2Handler"), []byte("NodeHttpHandler"))
-	}
+	changed := p.patched(a.Path, withPlainRequire(source, api.LoaderJS))
 	if bytes.Equal(changed, source) {
 		return api.OnLoadResult{}, nil
 	}
 	contents := string(changed)
 	return api.OnLoadResult{Contents: &contents, Loader: api.LoaderJS, ResolveDir: filepath.Dir(a.Path)}, nil
-}
-
-var exportedRequire = regexp.MustCompile(`\bexport\s*(\{[^}]*|(const|let|var) )\brequire\b`)
-
-// withPlainRequire lets esbuild see what an ES module loads through createRequire(import.meta.url).
-func withPlainRequire(source []byte) []byte {
-	if !bytes.Contains(source, []byte("createRequire")) {
-		return source
-	}
-	at := ownRequire.FindSubmatchIndex(source)
-	if at == nil {
-		return source
-	}
-	name := string(source[at[2]:at[3]])
-	if name == "require" {
-		if exportedRequire.Match(source) { // other files need it under this name
-			return source
-		}
-		return slices.Concat(source[:at[2]], []byte("unused$"), source[at[2]:])
-	}
-	calls := regexp.MustCompile(`([^\w$.])` + regexp.QuoteMeta(name) + `(\(["'])`)
-	return calls.ReplaceAll(source, []byte("${1}require$2"))
 }

@@ -1,5 +1,5 @@
 // The env of a Worker: the handler's settings and secrets, and below them what Wrangler's configuration says.
-import { hex, unsupported } from "./runtime.js";
+import { hex, runtime, unsupported } from "./runtime.js";
 import wrangler from "./wrangler.js";
 
 // Under another name, so that inspect does not take these calls for needs of the script.
@@ -85,6 +85,7 @@ function producer(queue, job = queue, defaultDelay = 0) {
     if (body === undefined) throw new TypeError("the body of a message must not be undefined");
     const payload = contentType === "json" ? JSON.stringify(body) : bytesOf(body);
     const headers = { "Content-Type": contentTypes[contentType] };
+    runtime.host.callStart("run_keep_sends", "", "", 0); // at Cloudflare, a retry does not take it back
     host.send({ queue, job, payload, headers, delay: 1000 * delaySeconds });
   }
   return {
@@ -110,6 +111,9 @@ function setting(name, text) {
   return producer(queue, job);
 }
 
+/** @param {string | symbol} member that code such as a logger looks for in any object */
+const isProbe = (member) => typeof member !== "string" || member === "then" || member === "toJSON";
+
 /** @type {Record<string | symbol, unknown>} */
 const declared = { ...wrangler.vars };
 for (const [kind, entries] of Object.entries(wrangler)) {
@@ -119,7 +123,7 @@ for (const [kind, entries] of Object.entries(wrangler)) {
     if (!name) continue;
     if (kind === "kv_namespaces") declared[name] = namespace(name);
     else if (kind === "queues") declared[name] = producer(entry.queue, entry.queue, entry.delivery_delay);
-    else declared[name] = new Proxy({}, { get: refuse });
+    else declared[name] = new Proxy({}, { get: (_, member) => (isProbe(member) ? undefined : refuse) });
   }
 }
 
@@ -132,13 +136,27 @@ function find(name) {
 
 let missed = ""; // the last name that env did not have
 
+/** @type {typeof declared} */
 export const env = new Proxy(declared, {
   get(_, name) {
-    const value = find(name);
-    if (value === undefined) missed = String(name);
+    const value = Object.isExtensible(declared) ? find(name) : declared[name];
+    if (value === undefined && !isProbe(name)) missed = String(name);
     return value;
   },
   has: (_, name) => find(name) !== undefined,
+  set: (_, name, value) => Reflect.set(declared, name, value),
+  ownKeys() {
+    const settings = (guesthand.attribute("env") ?? "").split("\0").filter((name) => name && find(name) !== undefined);
+    return [...new Set([...Reflect.ownKeys(declared), ...settings])];
+  },
+  getOwnPropertyDescriptor(_, name) {
+    const own = Reflect.getOwnPropertyDescriptor(declared, name);
+    if (own ? !own.configurable : name in declared) return own; // fixed, or inherited
+    const value = find(name);
+    return value === undefined ? own : { value, writable: true, enumerable: true, configurable: true };
+  },
+  // A frozen object must really have what it lists.
+  preventExtensions: (target) => !Object.isExtensible(target) || Reflect.preventExtensions(Object.assign(target, { ...env })),
 });
 
 /**

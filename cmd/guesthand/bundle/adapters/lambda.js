@@ -1,5 +1,5 @@
 // Runs a handler that was written for AWS Lambda and SQS. Its event has one record.
-import { hex, lazy, prepared, runtime, textOf } from "./runtime.js";
+import { hex, lazy, prepared, runtime, textOf, unsupported } from "./runtime.js";
 
 /** @typedef {(error?: unknown, response?: unknown) => void} Callback */
 /** @typedef {{ dataType: string, stringValue?: string, binaryValue?: string }} Attribute */
@@ -90,6 +90,11 @@ function checked(response) {
 const isResponse = (value) =>
   typeof value !== "object" || [Object, Array, undefined].includes(value?.constructor) || "batchItemFailures" in value;
 
+/** @type {(string | symbol)[]} */
+const membersOfJobs = ["data", "name", "opts", "queueName", "attemptsMade", "updateProgress", "updateData"];
+const refuseProcessor = unsupported("a processor for BullMQ under a name",
+  "it has read an event of Lambda as a job; write export { NAME as default }, and build it without --handler");
+
 /**
  * Returns the handler for one message.
  * @param {(event: object, context: object, callback: Callback) => any} handler
@@ -102,6 +107,8 @@ function invocation(handler) {
   let answer; // the first one that the handler gave without a promise
   /** @type {(() => void) | undefined} */
   let wake;
+  let soughtJob = false;
+  let readRecords = false;
 
   /** @type {(error: unknown, response: unknown, now: boolean) => void} */
   const answered = (error, response, now) => {
@@ -115,9 +122,15 @@ function invocation(handler) {
   const done = (error, response) => answered(error, response, true);
   /** @param {unknown} returned */
   const finish = (returned) => {
+    if (soughtJob && !readRecords) refuseProcessor();
     if (answer?.error != null) throw answer.error;
     const response = answer?.response ?? returned;
     return response === undefined ? response : checked(response);
+  };
+  /** @param {unknown} e */
+  const fail = (e) => {
+    if (soughtJob && !readRecords) refuseProcessor();
+    throw e;
   };
 
   const record = lazy({ eventSource: "aws:sqs" }, {
@@ -131,7 +144,15 @@ function invocation(handler) {
     eventSourceARN: () => `arn:aws:sqs:${region()}:${account}:${message.queue}`,
     awsRegion: region,
   });
-  const event = { Records: [record] };
+  // A processor for BullMQ finds nothing in an event, and must not succeed without its work.
+  const event = new Proxy({ Records: [record] }, {
+    get(plain, name) {
+      if (name === "Records") readRecords = true;
+      else if (name === "toJSON") return () => plain; // to log the records is not to read them
+      else if (membersOfJobs.includes(name) && !(name in plain)) soughtJob = true;
+      return Reflect.get(plain, name);
+    },
+  });
   const context = lazy({
     callbackWaitsForEmptyEventLoop: true,
     functionVersion: "$LATEST",
@@ -148,10 +169,15 @@ function invocation(handler) {
     logStreamName: () => message.queue,
   });
 
-  runtime.afterPromise(finish);
+  runtime.afterPromise(finish, fail);
   return (m) => {
     message = m;
-    let returned = handler(event, context, callback);
+    let returned;
+    try {
+      returned = handler(event, context, callback);
+    } catch (e) {
+      fail(e);
+    }
     if (typeof returned?.then === "function") return returned;
     if (!isResponse(returned)) returned = undefined;
     if (answer?.now) return finish(returned);

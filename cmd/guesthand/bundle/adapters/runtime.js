@@ -3,11 +3,15 @@
 /**
  * @type {{
  *   Message: { prototype: object },
+ *   host: { callStart(name: string, target: string, body: string, ms: number): number },
  *   whenIdle(call: () => void): void,
  *   afterPromise(ifFulfilled: (value: unknown) => unknown, ifRejected?: (error: unknown) => unknown): void,
  * }}
  */
 export const runtime = Reflect.get(guesthand, Symbol.for("guesthand.runtime"));
+
+// Tells the host that this run's code was written for another worker, so it must not succeed after a caught refusal.
+export const strict = () => runtime.host.callStart("run_strict", "", "", 0);
 
 /**
  * Gives an object fields that are computed when they are read, so that a run pays only for what it uses. They can be
@@ -40,6 +44,7 @@ export function prepared(make) {
   const first = make();
   let used = false;
   return (message) => {
+    strict();
     if (used) return make()(message);
     used = true;
     return first(message);
@@ -62,10 +67,13 @@ export function textOf(message) {
 export const hex = (bytes) => Array.from(bytes, (b) => b.toString(16).padStart(2, "0")).join("");
 
 /**
- * Returns a function that refuses to be called.
+ * Returns a function that refuses to be called. The host learns of it, in case the error is caught.
  * @param {string} what
  * @param {string} instead
+ * @param {"limit" | "fatal"} kind of the refusal, as in ABI.md
  */
-export const unsupported = (what, instead) => function () {
-  throw guesthand.permanent(`${what} is not supported: ${instead}`);
+export const unsupported = (what, instead, kind = "limit") => function () {
+  const text = `${what} is not supported: ${instead}`;
+  runtime.host.callStart("run_refused", kind, text, 0);
+  throw guesthand.permanent(text);
 };

@@ -1,4 +1,4 @@
-// The build replaces this module if the project has a configuration for Wrangler.
+// The build replaces this module with the project's configuration for Wrangler.
 
 /** @type {Record<string, any>} */
 const wrangler = {};

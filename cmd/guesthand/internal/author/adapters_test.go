@@ -273,8 +273,8 @@ func TestShapes(t *testing.T) {
 		{"h.js", "", `import { Console } from "node:console"; // as Powertools' logger does
 			export const handler = () => new Promise((write) => new Console({ stdout: { write } }).warn("%d left", 2))`,
 			"success 2 left"},
-		{"h.js", "", "export default (m) => m.Records ?? m.data ?? m.json().n", "success 7"},
-		{"h.js", "", "export default (m) => m.job + JSON.stringify(m)", "success job{}"},
+		{"h.js", "", "export default (m) => m.Records ?? m.json().n", "success 7"},
+		{"h.js", "", "export default (m) => m.job + JSON.stringify(m)", `success job{"id":"m1","data":{"n":7},...`},
 		{"h.js", "", "class Request { me = this }; export const handler = (e, c, done) => new Request(done())", "success"},
 		{"h.py", "", "def handle(a, b): return 3\ndef lambda_handler(e, c): return handle(e, c)", "success 3"},
 		{"h.py", "", `import celery, guesthand

@@ -124,7 +124,12 @@ func scriptModule(ctx context.Context, e *engine.Engine, file string, how buildF
 	case ".py":
 		return buildPython(ctx, e, file, function, how)
 	}
-	script, err := bundle.LambdaScript(file, function, how.node)
+	script, warnings, err := bundle.Build(file, bundle.Options{Export: function, Node: how.node})
+	if how.log != nil {
+		for _, text := range warnings {
+			how.log.Warn(text)
+		}
+	}
 	return script.Module(), err
 }
 

@@ -1,0 +1,24 @@
+// Prisma's engine is machine code. Its enums, Decimal and Accelerate need no engine, so only the queries are refused.
+import { unsupported } from "./runtime.js";
+
+const refuse = unsupported("Prisma's engine", "use drizzle or kysely (docs/database-javascript.md)", "fatal");
+
+/** @param {{ getPrismaClient?: (config: object) => { prototype: Record<string, Function> } }} prisma its runtime */
+export function withoutEngine(prisma) {
+  const make = prisma.getPrismaClient;
+  if (!make) return prisma;
+  return {
+    ...prisma,
+    /** @param {object} config */
+    getPrismaClient(config) {
+      const Client = make(config);
+      for (const name of ["_request", "$connect", "$transaction"]) {
+        const original = Client.prototype[name];
+        Client.prototype[name] = function (/** @type {unknown[]} */ ...args) {
+          return this._engine?.name === "DataProxyEngine" ? original.apply(this, args) : Promise.resolve().then(refuse);
+        };
+      }
+      return Client;
+    },
+  };
+}
