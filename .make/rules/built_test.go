@@ -24,7 +24,7 @@ type artifact struct {
 var artifacts = []artifact{
 	{script: "abi/guest/javascript/build.sh", files: []string{"build.sh", "*.[ch]", "*.js", "*.patch", "runtime.wasm"}},
 	// The command adds compile.py and lib/ to a handler. They are not part of the interpreter.
-	{script: "abi/guest/python/build.sh", files: []string{"build.sh", "*.[ch]", "*.py", "extended", "*.wasm.gz"},
+	{script: "abi/guest/python/build.sh", files: []string{"build.sh", "*.[ch]", "*.py", "sources.sha256", "extended", "*.wasm.gz"},
 		except: "compile.py"},
 	{script: "cmd/guesthand/bundle/web/build.sh", files: []string{"build.sh", "*.mjs", "package.json", "src", "../lib"}},
 }

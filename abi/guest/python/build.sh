@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Builds runtime.wasm.gz: CPython, its library and the time zones. All sources are packages of Debian 13 at the versions
-# below. Debian removes a version some weeks after it has published a newer one. The result is committed.
+# below, and sources.sha256 has their hashes. Debian removes a version some weeks after it has published a newer one. Its
+# files are then in Debian's snapshots; put them into WORK. The result is committed.
 #
 # Needs Debian with dpkg-dev, clang 19 with lld (clang-19 lld-19 llvm-19 libclang-rt-19-dev-wasm32), and Python 3.13
 # for this machine, in PYTHON. If WORK is set, the build happens there, and a second one continues it. The first one
@@ -20,11 +21,23 @@ apt=(apt-get -qq -o Dir::Etc::sourcelist=/dev/null -o Dir::Etc::sourceparts="$wo
 	-o Dir::State::lists="$work/apt/lists" -o Dir::Cache="$work/apt/cache" -o APT::Sandbox::User=)
 [ -d python ] || "${apt[@]}" update
 
-# fetch FOLDER PACKAGE=VERSION unpacks a source package, with Debian's patches.
-fetch() {
-	[ ! -d "$work/$1" ] || return 0
-	(cd "$work" && "${apt[@]}" source --download-only "$2" && dpkg-source -q -x "${2%=*}"_*.dsc "$1")
+# pinned FILE... fails unless each file has its hash from sources.sha256.
+pinned() {
+	local file sum
+	for file; do
+		sum=$(sha256sum "$file")
+		grep -qxF "$sum" "$here/sources.sha256" || { echo "build.sh: sources.sha256 lacks: $sum" >&2 && return 1; }
+	done
 }
+
+# fetch FOLDER PACKAGE=VERSION unpacks a source package, with Debian's patches.
+fetch() (
+	cd "$work"
+	[ ! -d "$1" ] || return 0
+	compgen -G "${2%=*}_*.dsc" >/dev/null || "${apt[@]}" source --download-only "$2"
+	pinned "${2%=*}"_*
+	dpkg-source -q -x "${2%=*}"_*.dsc "$1"
+)
 fetch python python3.13=3.13.5-2+deb13u5
 [ "${1-}" != --source ] || exit 0 # .make/test-python needs no more
 python=$(command -v "${PYTHON:-python3.13}")
@@ -32,7 +45,8 @@ fetch zlib zlib=1:1.3.dfsg+really1.3.1-1
 fetch bzip2 bzip2=1.0.8-6
 fetch xz xz-utils=5.8.1-1+deb13u2
 if [ ! -d root ]; then
-	"${apt[@]}" download wasi-libc=0.0~git20241209.574b88d-2 tzdata{,-legacy}=2026f-0+deb13u1
+	compgen -G "*.deb" >/dev/null || "${apt[@]}" download wasi-libc=0.0~git20241209.574b88d-2 tzdata{,-legacy}=2026f-0+deb13u1
+	pinned *.deb
 	for package in ./*.deb; do dpkg -x "$package" root; done
 fi
 
@@ -103,6 +117,6 @@ cat core.wasm sections | gzip -9n >"$here/runtime.wasm.gz"
 . "$here/extended/build.sh"
 ls -l core.wasm extended.wasm sections "$here"/*.wasm.gz
 
-# TestBuiltFromSources in docs/ compares the tree with these sums.
+# TestBuiltFromSources compares the tree with these sums.
 cd "$here"
-printf '%s\n' build.sh *.[ch] *.py extended/* *.wasm.gz | grep -vx compile.py | LC_ALL=C sort | xargs sha256sum >SHA256SUMS
+printf '%s\n' build.sh sources.sha256 *.[ch] *.py extended/* *.wasm.gz | grep -vx compile.py | LC_ALL=C sort | xargs sha256sum >SHA256SUMS
