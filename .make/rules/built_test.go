@@ -26,7 +26,7 @@ var artifacts = []artifact{
 	// The command adds compile.py and lib/ to a handler. They are not part of the interpreter.
 	{script: "abi/guest/python/build.sh", files: []string{"build.sh", "*.[ch]", "*.py", "sources.sha256", "extended", "*.wasm.gz"},
 		except: "compile.py"},
-	{script: "cmd/guesthand/bundle/web/build.sh", files: []string{"build.sh", "*.mjs", "package.json", "src", "../lib"}},
+	{script: "cmd/guesthand/bundle/web/build.sh", files: []string{"build.sh", "*.mjs", "package*.json", "src", "../lib"}},
 }
 
 // The committed interpreters and the library for scripts were built from the sources beside them.

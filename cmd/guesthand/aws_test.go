@@ -42,9 +42,7 @@ http = { %[1]s, profile = "wrong" } }
 
 // AWS's clients work without a key or a setting of their own, on an emulator that checks signatures.
 func TestAWS(t *testing.T) {
-	if os.Getenv("GUESTHAND_TEST_AWS_NPM") == "" {
-		t.Skip("GUESTHAND_TEST_AWS_NPM is not set: make test-aws runs this")
-	}
+	t.Setenv("GUESTHAND_TEST_MOTO", filepath.Join(provided(t, "GUESTHAND_TEST_AWS_MOTO"), "bin", "moto_server"))
 	moto := sqstest.StartEmulator(t).URL
 	id, secret := motoUser(t, moto)
 	// Only over TLS do the clients send bodies as aws-chunked.
@@ -110,10 +108,10 @@ func (s *site) objectsHandler(language string) []byte {
 		c.Env = append(os.Environ(), "GOOS=wasip1", "GOARCH=wasm")
 	case "python":
 		c = s.command("build", "objects.py", "-o", out)
-		c.Env = append(c.Env, "PYTHONPATH="+os.Getenv("GUESTHAND_TEST_AWS_PIP"))
+		c.Env = append(c.Env, "PYTHONPATH="+provided(s.t, "GUESTHAND_TEST_AWS_PIP"))
 	default:
 		c = s.command("build", "objects.mjs", "-o", out)
-		if err := os.Symlink(os.Getenv("GUESTHAND_TEST_AWS_NPM")+"/node_modules", s.dir+"/node_modules"); err != nil {
+		if err := os.Symlink(provided(s.t, "GUESTHAND_TEST_AWS_NPM")+"/node_modules", s.dir+"/node_modules"); err != nil {
 			s.t.Fatal(err)
 		}
 	}

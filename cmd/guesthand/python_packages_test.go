@@ -41,7 +41,7 @@ func TestPopularPythonPackages(t *testing.T) {
 				url = sqstest.StartEmulator(t).URL
 			}
 			services.events.Store(0)
-			s := compareWithCPython(t, installed, string(script.Data), url)
+			s := compareWithCPython(t, "python3.13", installed, string(script.Data), url)
 			if name == "boto3" || name == "sentry" {
 				if got := lines[inspection](t, s.must("inspect", "use.wasm", "--json"))[0]; got.NoImage != "" {
 					t.Errorf("each message starts an interpreter: %s", got.NoImage)
@@ -54,7 +54,20 @@ func TestPopularPythonPackages(t *testing.T) {
 	}
 }
 
-func compareWithCPython(t *testing.T, installed, script, url string) *site {
+// The interpreter's own Pillow and SQLite give the results of those in CPython.
+func TestPillowAndSQLite(t *testing.T) {
+	t.Parallel()
+	env := provided(t, "GUESTHAND_TEST_PILLOW")
+	installed, err := filepath.Glob(filepath.Join(env, "lib", "python*", "site-packages"))
+	if err != nil || len(installed) != 1 {
+		t.Fatalf("%s has the package folders %q (%v), want one", env, installed, err)
+	}
+	files := txtar.Parse(testdata(t, "cmd/guesthand/testdata/python/uses.txtar")).Files
+	script := files[slices.IndexFunc(files, func(f txtar.File) bool { return f.Name == "pillow-and-sqlite3.py" })]
+	compareWithCPython(t, filepath.Join(env, "bin", "python"), installed[0], string(script.Data), "http://127.0.0.1:1")
+}
+
+func compareWithCPython(t *testing.T, cpython, installed, script, url string) *site {
 	env := []string{"URL=" + url, "OPENAI_BASE_URL=" + url, "ANTHROPIC_BASE_URL=" + url, "AWS_ENDPOINT_URL=" + url,
 		"AWS_DEFAULT_REGION=us-east-1", "AWS_ACCESS_KEY_ID=test", "AWS_SECRET_ACCESS_KEY=test",
 		"AWS_EC2_METADATA_DISABLED=true", "SENTRY_DSN=" + strings.Replace(url, "//", "//key@", 1) + "/1"}
@@ -79,7 +92,7 @@ def error(function, *args, **named):
 
 def handle(message): return ascii(use())
 `)
-	python := exec.Command("python3.13", "-S", "-c", "import use; print(use.handle(None), end='')")
+	python := exec.Command(cpython, "-S", "-c", "import use; print(use.handle(None), end='')")
 	python.Dir = s.dir
 	python.Env = append(env, "PYTHONPATH=packages", "TZ=UTC", "HOME="+s.dir, "PATH="+os.Getenv("PATH"))
 	python.Stderr = t.Output()

@@ -30,12 +30,12 @@ var errOtherDead = errors.New("the dead letter's place is taken by another messa
 
 // deadLetter stores the dead letter, then acknowledges the message.
 func (q *queue) deadLetter(ctx context.Context, t *token, s *drivers.Settlement) error {
-	err := q.storeDead(ctx, t, s)
+	err := q.dead.store(ctx, q.inc.Load().stream, t, s)
 	if errors.Is(err, errOtherDead) {
 		// The stream was deleted and made again, and its sequences start from 1. setupConsumer reads when it was
 		// made, which is part of the subject.
 		if err = q.setupConsumer(ctx, false); err == nil {
-			err = q.storeDead(ctx, t, s)
+			err = q.dead.store(ctx, q.inc.Load().stream, t, s)
 		}
 	}
 	if err != nil {
@@ -46,17 +46,27 @@ func (q *queue) deadLetter(ctx context.Context, t *token, s *drivers.Settlement)
 	}
 	q.acked.add([]*token{t}, 2*time.Duration(q.ackWait.Load()))
 	q.dropTallies(ctx, []*token{t})
-	q.bounds.check(ctx, q)
+	q.dead.bounds.check(ctx, &q.dead)
 	return nil
 }
 
-// storeDead stores the dead letter of a message, unless the stream has it already.
-func (q *queue) storeDead(ctx context.Context, t *token, s *drivers.Settlement) error {
-	subject := q.n.deadPrefix + strconv.FormatInt(q.inc.Load().stream, 10) + "." + number(t.seq)
+// deadStore is the stream with a queue's dead letters. It knows their form and their limits, and nothing of the consumer.
+type deadStore struct {
+	d      *Driver
+	n      names
+	log    *slog.Logger
+	worker string
+	tails  string // the stream with the ends of large payloads
+	bounds deadBounds
+}
+
+// store stores the dead letter of a message, unless the stream has it already.
+func (ds *deadStore) store(ctx context.Context, stream int64, t *token, s *drivers.Settlement) error {
+	subject := ds.n.deadPrefix + strconv.FormatInt(stream, 10) + "." + number(t.seq)
 	// The caller may have changed the delivery's bytes, so read the original from the stream.
-	original, err := q.d.rawMessage(ctx, q.n.stream, byNumber(t.seq))
+	original, err := ds.d.rawMessage(ctx, ds.n.stream, byNumber(t.seq))
 	if isAPIError(err, codeNoMessage) || err == nil && original.Time.UnixNano() != t.stamp {
-		if stored, err := q.isStored(ctx, subject, t); err != nil || stored {
+		if stored, err := ds.has(ctx, subject, t); err != nil || stored {
 			return err
 		}
 		return drivers.ErrLeaseLost // another worker finished the message
@@ -64,27 +74,27 @@ func (q *queue) storeDead(ctx context.Context, t *token, s *drivers.Settlement) 
 	if err != nil {
 		return fmt.Errorf("read the message: %w", err)
 	}
-	m, err := q.deadMessage(subject, original, t, s)
+	m, err := ds.message(subject, original, t, s)
 	if err != nil {
 		return err
 	}
-	if err := q.storeTail(ctx, m); err != nil {
+	if err := ds.storeTail(ctx, m); err != nil {
 		return err
 	}
-	_, err = q.d.publish(ctx, m)
+	_, err = ds.d.publish(ctx, m)
 	if !isConflict(err) {
 		return wrap(err, "store the dead letter")
 	}
-	stored, err := q.isStored(ctx, subject, t)
+	stored, err := ds.has(ctx, subject, t)
 	if err == nil && !stored {
 		err = errOtherDead
 	}
 	return err
 }
 
-// isStored reports whether the subject has the dead letter of this very message.
-func (q *queue) isStored(ctx context.Context, subject string, t *token) (bool, error) {
-	m, err := q.d.rawMessage(ctx, q.n.deadStream, lastOf(subject))
+// has reports whether the subject has the dead letter of this very message.
+func (ds *deadStore) has(ctx context.Context, subject string, t *token) (bool, error) {
+	m, err := ds.d.rawMessage(ctx, ds.n.deadStream, lastOf(subject))
 	if isAPIError(err, codeNoMessage) {
 		return false, nil
 	}
@@ -95,8 +105,8 @@ func (q *queue) isStored(ctx context.Context, subject string, t *token) (bool, e
 	return m.Header.Get(headerDeathStamp) == strconv.FormatInt(t.stamp, 10) && id == t.messageID, nil
 }
 
-// deadMessage returns the dead letter of a message. Its headers fit; its payload may be too long, see storeTail.
-func (q *queue) deadMessage(subject string, original *storedMessage, t *token,
+// message returns the dead letter of a message. Its headers fit; its payload may be too long, see storeTail.
+func (ds *deadStore) message(subject string, original *storedMessage, t *token,
 	s *drivers.Settlement) (*nats.Msg, error) {
 	m := nats.NewMsg(subject)
 	m.Data = original.Data
@@ -107,21 +117,21 @@ func (q *queue) deadMessage(subject string, original *storedMessage, t *token,
 			m.Header[name] = values
 		}
 	}
-	enqueued := q.n.enqueued(drivers.Header(original.Header), original.Time)
+	enqueued := ds.n.enqueued(drivers.Header(original.Header), original.Time)
 	for name, value := range records.DeathHeaders(records.Bury(drivers.DeadLetter{
-		ID: t.messageID, Job: t.job, Queue: q.n.queue, Enqueued: enqueued}, s, q.o.Worker)) {
+		ID: t.messageID, Job: t.job, Queue: ds.n.queue, Enqueued: enqueued}, s, ds.worker)) {
 		m.Header[name] = []string{escapeText(fmt.Sprint(value))}
 	}
 	m.Header[headerDeathSubject] = []string{escapeText(original.Subject)}
 	m.Header[headerDeathStamp] = []string{strconv.FormatInt(t.stamp, 10)}
 	m.Header[headerExpectSubjectSeq] = []string{"0"}
-	m.Header[headerExpectStream] = []string{q.n.deadStream}
+	m.Header[headerExpectStream] = []string{ds.n.deadStream}
 	errs := s.Carry.Errors
 	for {
 		if err := setErrors(m.Header, errs); err != nil {
 			return nil, err
 		}
-		if q.fits(m) {
+		if ds.fits(m) {
 			return m, nil
 		}
 		if len(errs) == 0 {
@@ -129,30 +139,30 @@ func (q *queue) deadMessage(subject string, original *storedMessage, t *token,
 		}
 		errs = errs[1:]
 	}
-	return q.shrink(m)
+	return ds.shrink(m)
 }
 
 // maxHeaders is the size of a message's headers above which JetStream refuses it.
 const maxHeaders = 64<<10 - 1
 
 // excess returns by how many bytes a dead letter is too large, or 0.
-func (q *queue) excess(m *nats.Msg) int { return max(0, msgSize(m)+512-int(q.d.nc.MaxPayload())) }
+func (ds *deadStore) excess(m *nats.Msg) int { return max(0, msgSize(m)+512-int(ds.d.nc.MaxPayload())) }
 
-func (q *queue) fits(m *nats.Msg) bool { return q.excess(m) == 0 && headersFit(m) }
+func (ds *deadStore) fits(m *nats.Msg) bool { return ds.excess(m) == 0 && headersFit(m) }
 
 func headersFit(m *nats.Msg) bool { return msgSize(m)-len(m.Data) <= maxHeaders }
 
 // divisible reports whether a dead letter fits, at the latest when storeTail has cut it.
-func (q *queue) divisible(m *nats.Msg) bool {
-	return q.fits(m) || headersFit(m) && q.excess(m)+tailRoom <= len(m.Data)
+func (ds *deadStore) divisible(m *nats.Msg) bool {
+	return ds.fits(m) || headersFit(m) && ds.excess(m)+tailRoom <= len(m.Data)
 }
 
 // shrink removes headers until the dead letter fits, the least important first. It removes the producer's own only if
 // the headers alone are too large.
-func (q *queue) shrink(m *nats.Msg) (*nats.Msg, error) {
+func (ds *deadStore) shrink(m *nats.Msg) (*nats.Msg, error) {
 	for _, name := range []string{abi.HeaderDeathDigest, abi.HeaderDeathWorker, abi.HeaderDeathCause,
 		abi.HeaderEnqueued} {
-		if m.Header.Del(name); q.fits(m) {
+		if m.Header.Del(name); ds.fits(m) {
 			return m, nil
 		}
 	}
@@ -160,21 +170,21 @@ func (q *queue) shrink(m *nats.Msg) (*nats.Msg, error) {
 		m.Header[abi.HeaderDeathReason] = []string{escapeText(drivers.Abridge(unescapeText(r), 256))}
 	}
 	for _, name := range drivers.Header(m.Header).Names() {
-		if q.divisible(m) {
+		if ds.divisible(m) {
 			return m, nil
 		}
 		// Without the conditions in Nats- headers, a repeated settlement would store a second dead letter.
 		if !records.HasMeaning(name) && !hasFoldedPrefix(name, "Nats-") {
-			q.log.Warn("a dead letter has too many headers, leaving one out",
+			ds.log.Warn("a dead letter has too many headers, leaving one out",
 				slog.String("id", m.Header.Get(records.HeaderDeathID)), slog.String("header", name))
 			m.Header.Del(name)
 		}
 	}
-	if q.divisible(m) {
+	if ds.divisible(m) {
 		return m, nil
 	}
 	return nil, fmt.Errorf("dead letter of %d bytes, the server takes %d: %w",
-		msgSize(m), q.d.nc.MaxPayload(), drivers.ErrTooLarge)
+		msgSize(m), ds.d.nc.MaxPayload(), drivers.ErrTooLarge)
 }
 
 func setErrors(h nats.Header, errs []drivers.RunError) error {
@@ -228,7 +238,7 @@ const (
 
 // check warns if the stream of dead letters is at its limit, where each new dead letter removes an old one. It asks
 // the server only every few seconds.
-func (b *deadBounds) check(ctx context.Context, q *queue) {
+func (b *deadBounds) check(ctx context.Context, ds *deadStore) {
 	now := time.Now()
 	b.mu.Lock()
 	due := now.Sub(b.checked) >= boundsEvery && now.Sub(b.warned) >= boundsWarn
@@ -239,9 +249,9 @@ func (b *deadBounds) check(ctx context.Context, q *queue) {
 	if !due {
 		return
 	}
-	s, err := q.d.stream(ctx, q.n.deadStream)
+	s, err := ds.d.stream(ctx, ds.n.deadStream)
 	if err != nil {
-		q.log.Debug("could not check the limits of the dead letters", slog.Any("error", err))
+		ds.log.Debug("could not check the limits of the dead letters", slog.Any("error", err))
 		return
 	}
 	info := s.CachedInfo()
@@ -255,12 +265,12 @@ func (b *deadBounds) check(ctx context.Context, q *queue) {
 	b.warned = now
 	b.mu.Unlock()
 	if full {
-		q.log.Warn("the dead letters have reached their limit, the oldest are dropped: replay or drop some, "+
+		ds.log.Warn("the dead letters have reached their limit, the oldest are dropped: replay or drop some, "+
 			"or raise dead.max",
-			slog.String("stream", q.n.deadStream), slog.Uint64("count", info.State.Msgs),
+			slog.String("stream", ds.n.deadStream), slog.Uint64("count", info.State.Msgs),
 			slog.Int64("max", info.Config.MaxMsgs))
 		return
 	}
-	q.log.Warn("the oldest dead letters will soon be dropped for their age: replay them, or raise dead.keep",
-		slog.String("stream", q.n.deadStream), slog.Duration("keep", info.Config.MaxAge))
+	ds.log.Warn("the oldest dead letters will soon be dropped for their age: replay them, or raise dead.keep",
+		slog.String("stream", ds.n.deadStream), slog.Duration("keep", info.Config.MaxAge))
 }

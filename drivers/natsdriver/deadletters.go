@@ -55,14 +55,14 @@ func (q *queue) ListDead(ctx context.Context, after string, limit int) ([]driver
 	}
 	var out []drivers.DeadLetter
 	for len(out) < limit {
-		m, err := q.readDead(ctx, getRequest{Seq: from, NextFor: q.n.deadPrefix + ">"})
+		m, err := q.dead.read(ctx, getRequest{Seq: from, NextFor: q.n.deadPrefix + ">"})
 		if isAPIError(err, codeNoMessage) {
 			break
 		}
 		if err != nil {
 			return nil, wrap(err, "dead letters of "+q.n.queue)
 		}
-		out = append(out, q.letterOf(m))
+		out = append(out, q.dead.letterOf(m))
 		from = m.Seq + 1
 	}
 	return out, nil
@@ -71,14 +71,14 @@ func (q *queue) ListDead(ctx context.Context, after string, limit int) ([]driver
 // GetDead implements drivers.DeadLetters. A search by id reads the headers of all dead letters.
 func (q *queue) GetDead(ctx context.Context, entryOrID string) ([]drivers.DeadLetter, error) {
 	if m, err := q.deadEntry(ctx, entryOrID); err == nil {
-		return []drivers.DeadLetter{q.letterOf(m)}, nil
+		return []drivers.DeadLetter{q.dead.letterOf(m)}, nil
 	} else if !errors.Is(err, drivers.ErrNotFound) {
 		return nil, err
 	}
 	var seqs []uint64
 	err := q.d.scan(ctx, scanOptions{stream: q.n.deadStream, filter: q.n.deadPrefix + ">",
 		from: 1, headersOnly: true}, func(m jetstream.Msg, meta *jetstream.MsgMetadata) bool {
-		if q.deadID(drivers.Header(m.Headers())) == entryOrID {
+		if deadID(drivers.Header(m.Headers())) == entryOrID {
 			seqs = append(seqs, meta.Sequence.Stream)
 		}
 		return true
@@ -88,14 +88,14 @@ func (q *queue) GetDead(ctx context.Context, entryOrID string) ([]drivers.DeadLe
 	}
 	var out []drivers.DeadLetter
 	for _, seq := range seqs {
-		m, err := q.readDead(ctx, byNumber(seq))
+		m, err := q.dead.read(ctx, byNumber(seq))
 		if isAPIError(err, codeNoMessage) {
 			continue
 		}
 		if err != nil {
 			return nil, fmt.Errorf("dead letters of %s: %w", q.n.queue, err)
 		}
-		out = append(out, q.letterOf(m))
+		out = append(out, q.dead.letterOf(m))
 	}
 	if len(out) == 0 {
 		return nil, fmt.Errorf("dead letter %q of %s: %w", entryOrID, q.n.queue, drivers.ErrNotFound)
@@ -112,7 +112,7 @@ func (q *queue) deadEntry(ctx context.Context, entry string) (*storedMessage, er
 	if err != nil {
 		return nil, err
 	}
-	m, err := q.readDead(ctx, byNumber(seq))
+	m, err := q.dead.read(ctx, byNumber(seq))
 	switch {
 	case isAPIError(err, codeNoMessage),
 		err == nil && (m.Time.UnixNano() != stamp || !strings.HasPrefix(m.Subject, q.n.deadPrefix)):
@@ -129,7 +129,7 @@ func (q *queue) DropDead(ctx context.Context, entry string) error {
 	if err != nil {
 		return err
 	}
-	return wrap(q.removeDead(ctx, m), "drop dead letter "+entry)
+	return wrap(q.dead.remove(ctx, m), "drop dead letter "+entry)
 }
 
 // ReplayDead implements drivers.DeadLetters. If it is repeated within the stream's window for duplicates, the
@@ -142,7 +142,7 @@ func (q *queue) ReplayDead(ctx context.Context, entry string) error {
 	if err := m.replayable(); err != nil {
 		return fmt.Errorf("replay %s: %w", entry, err)
 	}
-	d := q.letterOf(m)
+	d := q.dead.letterOf(m)
 	subject := unescapeText(m.Header.Get(headerDeathSubject))
 	if subject == "" || !covers(q.n.subject, subject) {
 		if subject, err = q.n.subjectFor(d.Job); err != nil {
@@ -164,10 +164,10 @@ func (q *queue) ReplayDead(ctx context.Context, entry string) error {
 	if _, err := q.d.publish(ctx, &nats.Msg{Subject: subject, Header: nats.Header(h), Data: m.Data}); err != nil {
 		return fmt.Errorf("replay %s: %w", entry, err)
 	}
-	return wrap(q.removeDead(ctx, m), "replayed, but could not remove the dead letter "+entry)
+	return wrap(q.dead.remove(ctx, m), "replayed, but could not remove the dead letter "+entry)
 }
 
-func (q *queue) deadID(h drivers.Header) string {
+func deadID(h drivers.Header) string {
 	if id, ok := h.Get(records.HeaderDeathID); ok {
 		return unescapeText(id)
 	}
@@ -176,17 +176,17 @@ func (q *queue) deadID(h drivers.Header) string {
 }
 
 // letterOf decodes a dead letter. One that others stored has only the fields that its headers fill.
-func (q *queue) letterOf(m *storedMessage) drivers.DeadLetter {
+func (ds *deadStore) letterOf(m *storedMessage) drivers.DeadLetter {
 	h := drivers.Header(m.Header)
 	d, err := records.ReadDeath(h, func(name string) string {
 		v, _ := h.Get(name)
 		return unescapeText(v)
 	}, m.Time)
 	if err != nil {
-		q.log.Debug("could not read the errors of a dead letter",
+		ds.log.Debug("could not read the errors of a dead letter",
 			slog.String("subject", m.Subject), slog.Any("error", err))
 	}
-	d.ID, d.Entry, d.Queue = q.deadID(h), entryOf(m.Seq, m.Time), q.n.queue
+	d.ID, d.Entry, d.Queue = deadID(h), entryOf(m.Seq, m.Time), ds.n.queue
 	d.Payload, d.Headers = m.Data, drivers.Header{}
 	if d.Job == "" {
 		d.Job, _ = h.Get(abi.HeaderJob)

@@ -41,7 +41,7 @@ type queue struct {
 	ackWait atomic.Int64 // as the server has it, ns
 	lease   atomic.Int64 // by which to renew, ns: ackWait, or a shorter one that was announced
 	acked   *ackedSet
-	bounds  deadBounds
+	dead    deadStore
 	former  formerKeys
 	wasFair atomic.Bool // a host has opened the queue with subqueues; written by setupDead
 	// explained is when Counts last logged why messages wait, in Unix ns.
@@ -82,6 +82,7 @@ func (d *Driver) newQueue(ctx context.Context, o drivers.QueueOptions) (*queue, 
 		d: d, o: o, n: n, writer: newWriter(), done: make(chan struct{}),
 		log: d.log.With(slog.String("queue", o.Name)),
 	}
+	q.dead = deadStore{d: d, n: n, log: q.log, worker: o.Worker, tails: q.tallies().stream}
 	q.info = drivers.Info{Caps: Caps(), Lease: o.Lease, MaxPayload: payloadRoom(int(d.nc.MaxPayload()))}
 	q.info.Caps.MaxDelay = d.o.MaxDelay
 	q.ackWait.Store(int64(o.Lease))

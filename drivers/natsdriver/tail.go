@@ -21,23 +21,23 @@ const headerDeathTail = "Guesthand-Death-Tail"
 const tailRoom = len(headerDeathTail) + 16
 
 // tailSubject returns the subject of a dead letter's tail. No consumer's tallies have such a subject.
-func (q *queue) tailSubject(dead string) string {
-	return tailPrefix(q.n.bucket) + strings.TrimPrefix(dead, q.n.deadPrefix)
+func (ds *deadStore) tailSubject(dead string) string {
+	return tailPrefix(ds.n.bucket) + strings.TrimPrefix(dead, ds.n.deadPrefix)
 }
 
 func tailPrefix(bucket string) string { return "$KV." + bucket + ".=tail." }
 
 // storeTail cuts a dead letter that is too large, and stores the rest. Storing it twice does no harm.
-func (q *queue) storeTail(ctx context.Context, m *nats.Msg) error {
-	excess := q.excess(m)
+func (ds *deadStore) storeTail(ctx context.Context, m *nats.Msg) error {
+	excess := ds.excess(m)
 	if excess == 0 {
 		return nil
 	}
 	at := max(0, len(m.Data)-excess-tailRoom)
-	tail := nats.NewMsg(q.tailSubject(m.Subject))
+	tail := nats.NewMsg(ds.tailSubject(m.Subject))
 	tail.Data = m.Data[at:]
 	tail.Header[headerRollup] = rollupSubject
-	if _, err := q.d.publish(ctx, tail); err != nil {
+	if _, err := ds.d.publish(ctx, tail); err != nil {
 		return fmt.Errorf("store the end of the payload: %w", err)
 	}
 	m.Header[headerDeathTail] = []string{strconv.Itoa(len(tail.Data))}
@@ -45,13 +45,13 @@ func (q *queue) storeTail(ctx context.Context, m *nats.Msg) error {
 	return nil
 }
 
-// readDead reads a dead letter with its whole payload.
-func (q *queue) readDead(ctx context.Context, r getRequest) (*storedMessage, error) {
-	m, err := q.d.rawMessage(ctx, q.n.deadStream, r)
+// read reads a dead letter with its whole payload.
+func (ds *deadStore) read(ctx context.Context, r getRequest) (*storedMessage, error) {
+	m, err := ds.d.rawMessage(ctx, ds.n.deadStream, r)
 	if err != nil || m.Header.Get(headerDeathTail) == "" {
 		return m, err
 	}
-	tail, err := q.d.rawMessage(ctx, q.tallies().stream, lastOf(q.tailSubject(m.Subject)))
+	tail, err := ds.d.rawMessage(ctx, ds.tails, lastOf(ds.tailSubject(m.Subject)))
 	if isAPIError(err, codeNoMessage) {
 		return m, nil // replayable refuses it
 	}
@@ -64,12 +64,12 @@ func (q *queue) readDead(ctx context.Context, r getRequest) (*storedMessage, err
 	return m, nil
 }
 
-// removeDead deletes a dead letter and its tail.
-func (q *queue) removeDead(ctx context.Context, m *storedMessage) error {
-	if err := q.d.deleteMessage(ctx, q.n.deadStream, m.Seq); err != nil || m.tail == 0 {
+// remove deletes a dead letter and its tail.
+func (ds *deadStore) remove(ctx context.Context, m *storedMessage) error {
+	if err := ds.d.deleteMessage(ctx, ds.n.deadStream, m.Seq); err != nil || m.tail == 0 {
 		return err
 	}
-	_, err := q.d.purge(ctx, q.tallies().stream, q.tailSubject(m.Subject), m.tail)
+	_, err := ds.d.purge(ctx, ds.tails, ds.tailSubject(m.Subject), m.tail)
 	return err
 }
 
