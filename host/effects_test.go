@@ -561,3 +561,16 @@ func TestFollowUpsHaveABound(t *testing.T) {
 		}
 	}
 }
+
+// The messages of a large page can still send their own.
+func TestFollowUpsOfALargePage(t *testing.T) {
+	r := newRig(t, strings.Replace(sending, "[handlers.b]", "[handlers.b]\nsend = [\"q\"]", 1))
+	r.installEffects("a", "b", "c")
+	h := r.start()
+	h.end(h.send("b", ""))
+	leaf := hosttest.Op('s', "q c", 0, "")
+	id := h.send("a", hosttest.Op('s', "q b", 0, leaf)+strings.Repeat(leaf, 1000)+hosttest.Op('s', "q a", 0, ""))
+	if got := outcomes(h.end(id + ".0")); got != "success/acked" {
+		t.Errorf("the first message of the page ended with %s, want a success", got)
+	}
+}

@@ -215,6 +215,9 @@ func (a *attempt) tooMany(left int) string {
 // otherJobs is the part of the remainder that goes to messages of other jobs: one in so many.
 const otherJobs = 1000
 
+// largePage is the number of messages above which a job that may send gets no smaller share. It would soon get none.
+const largePage = 100
+
 // shares returns how much of the remainder each message of this run gets. Messages of the run's own job continue its
 // work and get nearly all of it; messages of other jobs get little. If there is only one kind, all get the same.
 func (a *attempt) shares(left int) func(s *engine.Send) int {
@@ -229,13 +232,41 @@ func (a *attempt) shares(left int) func(s *engine.Send) int {
 		return func(*engine.Send) int { return left / n }
 	}
 	small := left / (otherJobs * n)
-	large := (left - small*(n-own)) / own
+	medium := min(left/(otherJobs*min(n, largePage)), left/(2*n))
+	senders := 0
+	maySend := map[[2]string]bool{} // by queue and job; a reload must not change the answer
+	for i := range a.result.Sends {
+		s := &a.result.Sends[i]
+		to := [2]string{s.Queue, s.Message.Job}
+		if _, known := maySend[to]; !known {
+			maySend[to] = !a.continues(s) && a.maySend(s)
+		}
+		if maySend[to] {
+			senders++
+		}
+	}
+	large := (left - medium*senders - small*(n-own-senders)) / own
 	return func(s *engine.Send) int {
-		if a.continues(s) {
+		switch {
+		case a.continues(s):
 			return large
+		case maySend[[2]string{s.Queue, s.Message.Job}]:
+			return medium
 		}
 		return small
 	}
+}
+
+// maySend reports whether this host has a handler for a message that can send others.
+func (a *attempt) maySend(s *engine.Send) bool {
+	w := a.q.worker
+	queue := w.Config().Queues[s.Queue]
+	p, _ := w.Plugins.Acquire(queue.Route(s.Message.Job))
+	if p == nil {
+		return false
+	}
+	defer p.Release()
+	return len(p.Handler().Send) > 0
 }
 
 func (a *attempt) continues(s *engine.Send) bool {
