@@ -32,6 +32,9 @@ type Wait struct {
 	// The message is put back if Hold is nil, if it returns false, or if the room is full.
 	Hold func(ctx context.Context) (Place, bool)
 	For  time.Duration // how long Hold may take; 0 means standbyWait
+	// RunsNeedIt: runs may wait for the place that Hold returns. So the message keeps it only if a slot is free. Otherwise it
+	// would wait for the slots of runs that wait for its place.
+	RunsNeedIt bool
 	// Until is when the message returns if it is put back. If it is zero, the messages of a job return one after the other.
 	Until time.Time
 	// Own: the reason is about this message only. Otherwise, in a fair queue, the others of its customer wait behind it.

@@ -24,6 +24,7 @@ type Message struct {
 	limited bool         // a limit of all hosts had no room for it, and has had none since
 	claim   *limit.Claim // under these limits; nil if its handler has none
 	kept    *kept        // what it got while it was held; guarded by the room's lock until it leaves the backlog
+	woken   bool         // it was held before it came to the backlog; guarded by the room's lock
 
 	seat   atomic.Pointer[seat]   // its place in a fair queue until it runs; nil in other queues
 	status atomic.Pointer[Status] // nil unless a rule made it wait

@@ -292,3 +292,35 @@ func TestSinceWhenAMessageWaits(t *testing.T) {
 		}
 	})
 }
+
+// A run has given its place back for a while, and has the only slot. The held messages must leave that place to it.
+func TestHeldMessagesLeavePlacesToRuns(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		p := fullPool()
+		rule := func(ctx context.Context, m *Message, now time.Time) (Place, *Wait) {
+			if m.ID == "running" {
+				return nil, nil
+			}
+			place, w := p.rule(ctx, m, now)
+			if w != nil {
+				w.RunsNeedIt = true
+			}
+			return place, w
+		}
+		q := newQueue(hostWith(rule), config.Queue{Concurrency: 1})
+		q.length = 10 * time.Second
+		q.work(t)
+		for _, id := range append(numbered(3), "running") {
+			q.receive(nil, id)
+		}
+		<-p
+		synctest.Wait()
+		if len(p) != 0 {
+			t.Error("a message without a slot keeps the place")
+		}
+		pass(4 * q.length)
+		if want := []string{"running", "0", "1", "2"}; !slices.Equal(q.ran, want) || len(q.back) != 0 {
+			t.Errorf("%q ran and %d were put back, want %q and none", q.ran, len(q.back), want)
+		}
+	})
+}

@@ -89,7 +89,7 @@ func (r *Room) hold(ctx context.Context, m *Message, rule int, w *Wait) bool {
 		defer cancel()
 		m.Owner.OnStop(cancel)
 		place, woken := w.Hold(waiting)
-		if woken && r.offer(m, rule, place) {
+		if woken && r.offer(m, rule, place, w.RunsNeedIt) {
 			return
 		}
 		if place != nil {
@@ -104,13 +104,14 @@ func (r *Room) hold(ctx context.Context, m *Message, rule int, w *Wait) bool {
 
 // offer gives a message that was woken to the next free slot. It returns false if the queue stops. It also does if the
 // message has a place and no slot is free for long: then another queue can make better use of the place.
-func (r *Room) offer(m *Message, rule int, place Place) bool {
-	if place == nil {
-		return r.toFront(m, nil)
+func (r *Room) offer(m *Message, rule int, place Place, runsNeedIt bool) bool {
+	var k *kept
+	if place != nil {
+		k = &kept{rule: rule, place: place, taken: make(chan struct{})}
 	}
-	k := &kept{rule: rule, place: place, taken: make(chan struct{})}
-	if !r.toFront(m, k) {
-		return false
+	keeps, ok := r.toFront(m, k, runsNeedIt)
+	if !keeps {
+		return ok
 	}
 	timer := time.NewTimer(slotWait)
 	defer timer.Stop()
@@ -130,21 +131,29 @@ func (r *Room) offer(m *Message, rule int, place Place) bool {
 	return false
 }
 
-// toFront puts a message at the front of the backlog, unless the queue stops. Messages with a place stay in order.
-func (r *Room) toFront(m *Message, k *kept) bool {
+// toFront puts a message at the front of the backlog, unless the queue stops. Messages with a place come first, then the
+// others that were woken, each in their order. It reports whether the message keeps a place.
+func (r *Room) toFront(m *Message, k *kept, runsNeedIt bool) (keeps, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.stopped {
-		return false
+		return false, false
 	}
 	at := 0
-	for k != nil && at < len(r.backlog) && r.backlog[at].kept != nil {
+	for at < len(r.backlog) && r.backlog[at].kept != nil {
 		at++
 	}
-	m.kept = k
+	if k != nil && runsNeedIt && at >= r.idle {
+		k.place(false) // under the lock: afterwards a slot may have the message
+		k = nil
+	}
+	for k == nil && at < len(r.backlog) && r.backlog[at].woken {
+		at++
+	}
+	m.kept, m.woken = k, true
 	r.backlog = slices.Insert(r.backlog, at, m)
 	r.wakeOne()
-	return true
+	return k != nil, true
 }
 
 // sendAway returns a message that cannot wait in this host to the broker.
