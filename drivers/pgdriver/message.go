@@ -122,6 +122,3 @@ func ceilMicro(d time.Duration) int64 {
 	}
 	return int64((d-1)/time.Microsecond) + 1
 }
-
-// ceilTime rounds up to microseconds, which the server stores.
-func ceilTime(t time.Time) time.Time { return t.Add(time.Microsecond - 1).Truncate(time.Microsecond) }

@@ -24,7 +24,7 @@ type outgoing struct {
 	headers  []string
 	ids      []string
 	keys     []*string
-	due      []*time.Time
+	delays   []int64  // microseconds, because the server has its own clock
 	aside    []string // subqueues
 	keyed    bool     // some have a key
 	fresh    bool     // some do not continue the work of another message
@@ -35,11 +35,12 @@ type outgoing struct {
 func (q *queue) Send(ctx context.Context, ms []drivers.Message) []drivers.Sent {
 	sent := make([]drivers.Sent, len(ms))
 	out := &outgoing{}
+	now := time.Now() // one for all, so that messages with the same time stay in order
 	for i, m := range ms {
 		m, err := m.Outgoing(records.NewID())
 		sent[i].ID = m.ID
 		if err == nil {
-			err = q.prepare(out, i, m)
+			err = q.prepare(out, i, m, now)
 		}
 		if err != nil {
 			sent[i].Err = fmt.Errorf("send to %s: %w", q.o.Name, err)
@@ -55,7 +56,7 @@ func (q *queue) Send(ctx context.Context, ms []drivers.Message) []drivers.Sent {
 }
 
 // prepare adds a message to out, or returns an error if it cannot be sent.
-func (q *queue) prepare(out *outgoing, place int, m drivers.Message) error {
+func (q *queue) prepare(out *outgoing, place int, m drivers.Message, now time.Time) error {
 	switch {
 	case q.closing.Load():
 		return drivers.ErrClosed
@@ -66,13 +67,6 @@ func (q *queue) prepare(out *outgoing, place int, m drivers.Message) error {
 	if m.Key != "" {
 		key = &m.Key
 		out.keyed = true
-	}
-	var due *time.Time
-	if !m.NotBefore.IsZero() {
-		at := ceilTime(m.NotBefore)
-		if at.After(time.Now()) { // a time in the past would put the message before older ones
-			due = &at
-		}
 	}
 	headers, err := encodeHeaders(m.Headers)
 	if err != nil {
@@ -88,7 +82,7 @@ func (q *queue) prepare(out *outgoing, place int, m drivers.Message) error {
 	out.headers = append(out.headers, headers)
 	out.ids = append(out.ids, m.ID)
 	out.keys = append(out.keys, key)
-	out.due = append(out.due, due)
+	out.delays = append(out.delays, ceilMicro(m.NotBefore.Sub(now)))
 	out.aside = append(out.aside, m.Subqueue)
 	out.fresh = out.fresh || !records.ContinuesWork(m)
 	out.bytes += len(payload) + len(headers)
@@ -116,7 +110,7 @@ func (q *queue) flush(ctx context.Context, out *outgoing, sent []drivers.Sent) {
 	if len(out.places) > 1 && aboutData(err) {
 		for i := range out.places {
 			one := &outgoing{places: out.places[i : i+1], jobs: out.jobs[i : i+1], payloads: out.payloads[i : i+1],
-				headers: out.headers[i : i+1], ids: out.ids[i : i+1], keys: out.keys[i : i+1], due: out.due[i : i+1],
+				headers: out.headers[i : i+1], ids: out.ids[i : i+1], keys: out.keys[i : i+1], delays: out.delays[i : i+1],
 				aside: out.aside[i : i+1], keyed: out.keyed}
 			q.flush(ctx, one, sent)
 		}
@@ -129,7 +123,7 @@ func (q *queue) flush(ctx context.Context, out *outgoing, sent []drivers.Sent) {
 
 // insert runs the statement. The rows that it returns lack the messages whose key was known: they were dropped.
 func (q *queue) insert(ctx context.Context, out *outgoing, sent []drivers.Sent) error {
-	args := []any{q.name, out.jobs, out.payloads, out.headers, out.ids, out.keys, out.due, out.aside}
+	args := []any{q.name, out.jobs, out.payloads, out.headers, out.ids, out.keys, out.delays, out.aside}
 	if !out.keyed {
 		_, err := q.d.exec(ctx, q.d.sql.at(q.version).send, args...)
 		return err

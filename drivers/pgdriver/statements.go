@@ -51,9 +51,9 @@ const letter = `d.entry, d.id, d.job, CASE WHEN octet_length(d.payload) > {max} 
 
 // send stores messages in the order of the arrays. Messages with a known key are dropped by a trigger.
 const send = `INSERT INTO guesthand.messages (queue, job, payload, headers, id, key, run_at, subqueue)
-SELECT $1, s.job, s.payload, s.headers::jsonb, s.id, s.key, coalesce(s.run_at, now()), nullif(s.subqueue, '')
-FROM unnest($2::text[], $3::bytea[], $4::text[], $5::text[], $6::text[], $7::timestamptz[], $8::text[])
-	WITH ORDINALITY AS s(job, payload, headers, id, key, run_at, subqueue, place)`
+SELECT $1, s.job, s.payload, s.headers::jsonb, s.id, s.key, now() + s.delay * interval '1 microsecond', nullif(s.subqueue, '')
+FROM unnest($2::text[], $3::bytea[], $4::text[], $5::text[], $6::text[], $7::bigint[], $8::text[])
+	WITH ORDINALITY AS s(job, payload, headers, id, key, delay, subqueue, place)`
 
 const (
 	sendOrder  = ` ORDER BY s.place`

@@ -15,6 +15,7 @@ const sendBytes = 8 << 20
 // Send implements drivers.Queue.
 func (q *queue) Send(ctx context.Context, ms []drivers.Message) []drivers.Sent {
 	sent := make([]drivers.Sent, len(ms))
+	now := time.Now() // one for all, so that messages with the same time stay together
 	var c *call
 	var places []int
 	bytes, continuing := 0, false
@@ -29,7 +30,7 @@ func (q *queue) Send(ctx context.Context, ms []drivers.Message) []drivers.Sent {
 		sent[i].ID = m.ID
 		var args []any
 		if err == nil {
-			args, err = q.message(m)
+			args, err = q.message(m, now)
 		}
 		if err != nil {
 			sent[i].Err = fmt.Errorf("send to %s: %w", q.o.Name, err)
@@ -75,16 +76,16 @@ func (q *queue) sendSome(ctx context.Context, c *call, sent []drivers.Sent, plac
 }
 
 // message returns the arguments that the script needs for a message.
-func (q *queue) message(m drivers.Message) ([]any, error) {
+func (q *queue) message(m drivers.Message, now time.Time) ([]any, error) {
 	if q.isDone() {
 		return nil, drivers.ErrClosed
 	}
 	if err := q.d.server.fits("payload", len(m.Payload)); err != nil {
 		return nil, err
 	}
-	due := int64(0)
-	if !m.NotBefore.IsZero() {
-		due = m.NotBefore.Add(time.Millisecond - 1).UnixMilli()
+	delay := int64(0) // not a time, because the server has its own clock
+	if m.NotBefore.After(now) {
+		delay = (m.NotBefore.Sub(now) + time.Millisecond - 1).Milliseconds()
 	}
 	key := ""
 	if m.Key != "" {
@@ -101,7 +102,7 @@ func (q *queue) message(m drivers.Message) ([]any, error) {
 	if payload == nil {
 		payload = []byte{}
 	}
-	return []any{m.ID, m.Job, headers, payload, due, key, m.Subqueue, records.FormerKey(m.Key)}, nil
+	return []any{m.ID, m.Job, headers, payload, delay, key, m.Subqueue, records.FormerKey(m.Key)}, nil
 }
 
 // Counts implements drivers.Queue. Oldest is unknown, since no key has the messages by age.

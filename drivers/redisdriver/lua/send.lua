@@ -1,9 +1,9 @@
 -- Stores messages. ARGV: 2 how long to remember keys, ms, then for each message: id, job, headers,
--- payload, not-before in Unix ms or 0, key or '', subqueue or '', the key as older hosts store it or ''.
+-- payload, delay in ms or 0, key or '', subqueue or '', the key as older hosts store it or ''.
 -- Returns the duplicates: for each its index, from 0, and the id of the first message with the key.
 local window, known, woken = tonumber(ARGV[2]), {}, false
 for i = 3, #ARGV, 8 do
-  local due, dedupe = tonumber(ARGV[i + 4]), ARGV[i + 5]
+  local delay, dedupe = tonumber(ARGV[i + 4]), ARGV[i + 5]
   local first = dedupe ~= '' and redis.call('GET', prefix .. ':k:' .. dedupe)
     or ARGV[i + 7] ~= '' and redis.call('GET', prefix .. ':k:' .. ARGV[i + 7])
   if first then
@@ -18,8 +18,9 @@ for i = 3, #ARGV, 8 do
       redis.call('HSET', key, 'id', ARGV[i], 'job', ARGV[i + 1], 'payload', ARGV[i + 3], 'at', now,
         'headers', ARGV[i + 2])
     end
-    if due > now then
-      redis.call('ZADD', delayed, due, id)
+    if delay > 0 then
+      -- The clock was rounded down to ms, so add one: the message must never come too early.
+      redis.call('ZADD', delayed, now + delay + 1, id)
       woken = woken or redis.call('ZRANGE', delayed, 0, 0)[1] == tostring(id)
     elseif ARGV[i + 6] ~= '' then
       setAside(id, ARGV[i + 6])
