@@ -16,13 +16,17 @@
 package limit
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/saved"
 )
 
 // Limit is a limit for each group of a job's messages.
@@ -79,9 +83,32 @@ func (k Key) Of(h drivers.Header, payload []byte) string {
 		return value
 	}
 	if pointer, ok := strings.CutPrefix(string(k), jsonKey); ok {
-		return valueAt(payload, pointer)
+		if value := valueAt(payload, pointer); value != "" {
+			return value
+		}
+		if !json.Valid(payload) {
+			return valueAt(standardJSON(payload), pointer)
+		}
 	}
 	return ""
+}
+
+// stringOrNaN matches strings too, so that the words inside them stay.
+var stringOrNaN = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|NaN|-?Infinity`)
+
+// standardJSON converts what handlers read as JSON although it is not: a byte order mark, UTF-16 and UTF-32, and the NaN and
+// Infinity that Python writes.
+func standardJSON(payload []byte) []byte {
+	text, _ := saved.Text(payload) // nil if it cannot be converted, and then it has no values
+	if !bytes.Contains(text, []byte("NaN")) && !bytes.Contains(text, []byte("Infinity")) {
+		return text
+	}
+	return stringOrNaN.ReplaceAllFunc(text, func(token []byte) []byte {
+		if token[0] == '"' {
+			return token
+		}
+		return []byte("null")
+	})
 }
 
 var unescape = strings.NewReplacer("~1", "/", "~0", "~")
@@ -110,6 +137,9 @@ func valueAt(document json.RawMessage, pointer string) string {
 	}
 	switch v := value.(type) {
 	case string:
+		if !utf8.Valid(document) { // the decoder has replaced all such letters with the same one
+			return strconv.Quote(string(document[1 : len(document)-1]))
+		}
 		return v
 	case json.Number:
 		return v.String()

@@ -28,6 +28,13 @@ func TestKey(t *testing.T) {
 		{"json:/list/-1/id", payload, ""},
 		{"json:/a", "not JSON", ""},
 		{"json:/a", "", ""},
+		{"json:/a", "\ufeff" + `{"a":"x"}`, "x"},
+		{"json:/0", "\xff\xfe[\x007\x00]\x00", "7"},
+		{"json:/0", "\x00[\x007\x00]", "7"},
+		{"json:/0", "\xff\xfe[\x007\x00]", ""},
+		{"json:/a", `{"n":[NaN,-Infinity],"a":"\" NaN"}`, `" NaN`},
+		{"json:/a", "{\"a\": \"M\xfcller\" }", `"M\xfcller"`},
+		{"json:/a", "\ufeff{\"a\":\"x\",\"b\":\"\xfc\"}", "x"},
 		{"json:/a", `{"a":"x"`, ""},
 	} {
 		key, err := limit.ParseKey(c.key)
