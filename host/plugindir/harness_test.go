@@ -161,6 +161,12 @@ func (f *fixture) old(name string, data []byte) {
 func (f *fixture) rename(name string, data []byte) {
 	f.t.Helper()
 	f.write("."+name, data)
+	f.reveal(name)
+}
+
+// reveal renames a file from its dot-name into place.
+func (f *fixture) reveal(name string) {
+	f.t.Helper()
 	if err := os.Rename(f.path("."+name), f.path(name)); err != nil {
 		f.t.Fatal(err)
 	}

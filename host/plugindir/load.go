@@ -201,6 +201,13 @@ func pause(poll, took time.Duration) time.Duration {
 // machine was short of memory or time, or that could not be kept.
 const refusedPause = time.Minute
 
+// errSlowStart means that a start has used up start_timeout. That counts the wall clock, so the module may be fine.
+var errSlowStart = errors.New("the machine may have been busy, so a running host tries again")
+
+// slowStartPause returns the time until the next try, after so many earlier ones. It doubles up to about five minutes, because
+// each try of a module that never starts takes a processor for all of start_timeout.
+func slowStartPause(retries int) time.Duration { return 5 * time.Second << min(retries, 6) }
+
 // dueLocked reports whether the job's files have a version to load: a new one, or one to retry.
 func (d *Directory) dueLocked(j *job) bool {
 	retry := !j.retryAt.IsZero() && !time.Now().Before(j.retryAt)
@@ -332,7 +339,11 @@ func (d *Directory) start(ctx context.Context, module []byte, digest string, h c
 	if err != nil {
 		return nil, err
 	}
+	began := time.Now()
 	if err := m.Start(ctx); err != nil {
+		if time.Since(began) >= ec.StartTimeout {
+			err = fmt.Errorf("%w; %w", err, errSlowStart)
+		}
 		m.Close()
 		closeHTTP()
 		return nil, fmt.Errorf("start: %w", err)
@@ -422,7 +433,14 @@ func (d *Directory) finish(ctx context.Context, j *job, s stamp, epoch int, p *P
 		j.since = time.Now()
 		j.tried, j.triedEpoch = stamp{}, epoch
 	default:
+		if err == nil || j.triedEpoch != epoch || !j.tried.same(s) {
+			j.slowStarts = 0
+		}
 		j.tried, j.triedEpoch, j.turns, j.retryAt = s, epoch, 0, time.Time{}
+		if errors.Is(err, errSlowStart) {
+			j.retryAt = time.Now().Add(slowStartPause(j.slowStarts))
+			j.slowStarts++
+		}
 		if errors.As(err, &refused) && refused.Temporary || err == nil && p.version.unkept.Load() {
 			j.retryAt = time.Now().Add(refusedPause)
 		}

@@ -129,6 +129,7 @@ type job struct {
 	tried      stamp // the version that was last loaded or refused
 	triedEpoch int
 	retryAt    time.Time // when to retry a version that was refused temporarily; zero: never
+	slowStarts int       // how often in a row that version has used up start_timeout
 	loading    bool
 	began      time.Time          // start of the running load
 	interrupt  context.CancelFunc // cancels the running load

@@ -195,7 +195,7 @@ func TestRefused(t *testing.T) {
 		spoil func(f *fixture)
 		want  string // part of the error
 	}{
-		{"garbage", func(f *fixture) { f.write("job.wasm", []byte("garbage")) }, "this is not a WebAssembly module"},
+		{"garbage", func(f *fixture) { f.rename("job.wasm", []byte("garbage")) }, "this is not a WebAssembly module"},
 		{"empty", func(f *fixture) { f.write("job.wasm", nil) }, "the file is empty"},
 		{"truncated", func(f *fixture) { f.rename("job.wasm", version(f.t, 'B')[:dataStart-3]) }, "incomplete or damaged"},
 		{"truncated in place", func(f *fixture) {
@@ -203,19 +203,19 @@ func TestRefused(t *testing.T) {
 				f.t.Fatal(err)
 			}
 		}, "incomplete or damaged"},
-		{"traps at its start", func(f *fixture) { f.write("job.wasm", guest(f.t, "start_trap")) }, "start: "},
+		{"traps at its start", func(f *fixture) { f.rename("job.wasm", guest(f.t, "start_trap")) }, "start: "},
 		{"too large", func(f *fixture) {
 			if err := os.Truncate(f.path("job.wasm"), 256<<20+1); err != nil {
 				f.t.Fatal(err)
 			}
 		}, "and may be 256MiB, an eighth of compile_memory"},
 		{"a link to nothing", func(f *fixture) {
-			f.remove("job.wasm")
-			f.symlink("nothing", "job.wasm")
+			f.symlink("nothing", ".job.wasm")
+			f.reveal("job.wasm")
 		}, "no such file"},
 		{"a link to itself", func(f *fixture) {
-			f.remove("job.wasm")
-			f.symlink("job.wasm", "job.wasm")
+			f.symlink("job.wasm", ".job.wasm")
+			f.reveal("job.wasm")
 		}, "too many"},
 		{"no permission", func(f *fixture) {
 			if os.Geteuid() == 0 || runtime.GOOS == "windows" {
@@ -226,10 +226,10 @@ func TestRefused(t *testing.T) {
 			}
 		}, "permission denied"},
 		{"a pipe", func(f *fixture) {
-			f.remove("job.wasm")
-			if err := mkfifo(f.path("job.wasm")); err != nil {
+			if err := mkfifo(f.path(".job.wasm")); err != nil {
 				f.t.Skipf("no pipes here: %v", err)
 			}
+			f.reveal("job.wasm")
 		}, "job.wasm is not a regular file"},
 		{"a sidecar that is not TOML", func(f *fixture) { f.write("job.toml", []byte("timeout = ")) }, "job.toml"},
 		{"a sidecar that grants itself something", func(f *fixture) {
@@ -272,7 +272,11 @@ func TestRefused(t *testing.T) {
 				}
 			}
 
-			_ = os.Remove(f.path("job.toml")) // most have none
+			// One change at a time: if the test stands still between two, the host rightly reports each.
+			if os.Remove(f.path("job.toml")) == nil { // most have none
+				f.await("job", plugindir.Loaded)
+				f.serves("job", "version A")
+			}
 			f.rename("job.wasm", version(t, 'C'))
 			f.await("job", plugindir.Loaded)
 			f.serves("job", "version C")

@@ -50,3 +50,18 @@ func TestRefusedForNowIsTriedAgain(t *testing.T) {
 		})
 	}
 }
+
+func TestSlowStartsBackOff(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		j := &job{name: "a"}
+		d := &Directory{jobs: map[string]*job{"a": j}, changed: make(chan struct{})}
+		for epoch := range 2 { // new settings begin anew
+			for _, seconds := range []time.Duration{5, 10, 20, 40, 80, 160, 320, 320} {
+				d.finish(t.Context(), j, stamp{}, epoch, nil, "", errSlowStart)
+				if got := time.Until(j.retryAt); got != seconds*time.Second {
+					t.Errorf("the next try is in %s, want %s", got, seconds*time.Second)
+				}
+			}
+		}
+	})
+}
