@@ -1,16 +1,20 @@
 package host
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/hint"
+	"github.com/guesthand/guesthand/host/internal/merge"
 	"github.com/guesthand/guesthand/host/internal/shared"
 	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/logkey"
 	"github.com/guesthand/guesthand/host/worker"
 )
 
@@ -19,6 +23,32 @@ func (o *Operations) Cancel(ctx context.Context, queue, id string) (Cancelled, e
 	if err := o.brokers.known(queue); err != nil {
 		return "", err
 	}
+	state, err := o.cancel(ctx, queue, id)
+	if err == nil {
+		o.freeKey(ctx, queue, id)
+	}
+	return state, err
+}
+
+// freeTime is how long the store may take to note a cancellation.
+const freeTime = 5 * time.Second
+
+// freeKey keeps all hosts from merging unique messages into a cancelled one. It does not ask whether a handler is unique,
+// because that may stand in a sidecar on another host.
+func (o *Operations) freeKey(ctx context.Context, queue, id string) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), freeTime)
+	defer cancel()
+	options := merge.Bucket
+	options.Existing = true // without the bucket, nothing is merged
+	err := merge.Cancel(ctx, o.brokers.bucket(o.config().BucketBroker(queue), options), queue, id)
+	if err != nil && !errors.Is(err, drivers.ErrNotFound) && !errors.Is(err, drivers.ErrUnsupported) {
+		cmp.Or(o.brokers.options.Logger, slog.Default()).Warn(
+			"could not note a cancellation in the store; if the message was unique, others may be merged into it for 5 seconds",
+			logkey.Queue, queue, logkey.ID, id, logkey.Error, err)
+	}
+}
+
+func (o *Operations) cancel(ctx context.Context, queue, id string) (Cancelled, error) {
 	held := o.cancelHeld(queue, id)
 	if len(held) == 0 {
 		state, err := o.cancelAtBroker(ctx, queue, id)

@@ -150,11 +150,14 @@ func grantText(k *capability.Kind, grant drivers.Settings, durable bool) string 
 	return text
 }
 
-// GroupsBy reports whether the configuration tells the customers of a job apart by this header.
+// GroupsBy reports whether the configuration tells the customers or the keys of a job apart by this header.
 func (h *Host) GroupsBy(queue, job, header string) bool {
 	c := h.Config()
 	q := c.Queues[queue]
-	limits := c.Handlers[q.Route(job)].Limits // not a sidecar's: it could name a header with a proxy's secret
+	handler := c.Handlers[q.Route(job)] // not a sidecar's: it could name a header with a proxy's secret
+	if m := cmp.Or(handler.Unique, handler.Debounce); m != nil && m.Key.IsHeader(header) {
+		return true
+	}
 	return c.Customer.IsHeader(header) || q.Fair.IsHeader(header) ||
-		slices.ContainsFunc(limits, func(l limit.Limit) bool { return l.Key.IsHeader(header) })
+		slices.ContainsFunc(handler.Limits, func(l limit.Limit) bool { return l.Key.IsHeader(header) })
 }

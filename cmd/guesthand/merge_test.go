@@ -107,6 +107,11 @@ func (m *merging) drain(payloads ...string) []string {
 	return m.runs()
 }
 
+// different leaves out the second run of a message. A broker may deliver one twice, as SQS does.
+func different(payloads []string) []string {
+	return slices.Compact(slices.Sorted(slices.Values(payloads)))
+}
+
 func change(key, version int) string { return fmt.Sprintf(`{"key":%d,"version":%d}`, key, version) }
 
 // send sends versions from+1 to from+n of each key.
@@ -141,8 +146,8 @@ func TestUniqueOnEveryBroker(t *testing.T) {
 			m.send(1, 0, messages)
 			s.must("resume", "q")
 			hosttest.Eventually(t, 10*patience, "a run", func() bool { return m.count() > 0 })
-			if ran := m.drain(); len(ran) != 1 {
-				t.Fatalf("%d runs, want 1", len(ran))
+			if ran := different(m.drain()); len(ran) != 1 {
+				t.Fatalf("%d messages ran, want 1", len(ran))
 			}
 			hosttest.Eventually(t, patience, "the merged messages in the ledger", func() bool {
 				return len(s.runs("--outcome", "merged", "-n", "1000")) >= messages-1 // SQS may deliver one twice
@@ -151,9 +156,10 @@ func TestUniqueOnEveryBroker(t *testing.T) {
 			if _, text, status := s.do("runs", "--id", row.ID, "--wait"); status != 0 || !strings.Contains(text, "was merged into message ") {
 				t.Errorf("the wait for a merged message: status %d, %s", status, text)
 			}
-			s.sendAll("q", []drivers.Message{{Job: "job", Payload: []byte(change(0, 0))}, {Job: "job"}, {Job: "job"}})
-			hosttest.Eventually(t, patience, "three more runs", func() bool { return m.count() >= 4 })
-			if ran := m.drain(); len(ran) != 4 {
+			s.sendAll("q", []drivers.Message{{Job: "job", Payload: []byte(change(0, 0))},
+				{Job: "job", Payload: []byte("a")}, {Job: "job", Payload: []byte("b")}})
+			hosttest.Eventually(t, patience, "three more runs", func() bool { return len(different(m.runs())) >= 4 })
+			if ran := different(m.drain()); len(ran) != 4 {
 				t.Errorf("after a new message, and two without a key: %q", ran)
 			}
 		})

@@ -48,6 +48,7 @@ type attempt struct {
 	journal *journal.Journal // nil unless the handler is durable
 	seat    engine.Seat      // nil unless the handler has a resource
 	step    string           // the last one that the resource has committed for a durable run
+	commits bool             // the resource commits the run together with its outcome
 	// mergedInto is the id of the message that runs in place of this one.
 	mergedInto string
 	// committed is true if the resource may have an outcome. Its follow-up messages must then be sent, even after a cancellation.
@@ -232,7 +233,7 @@ func (a *attempt) input() engine.Input {
 // ownEnd is how the run ended, before its follow-up messages are sent.
 func (a *attempt) ownEnd() abi.End {
 	end := a.result.End
-	a.keepState = keepsState(end) && !a.result.Asleep
+	a.keepState = (keepsState(end) || a.result.KeepState) && !a.result.Asleep
 	if a.result.ToldToStop && policy.GivesWay(end) {
 		return abi.End{Cause: abi.Interrupted, Text: end.Text}
 	}

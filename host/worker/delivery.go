@@ -13,10 +13,11 @@ import (
 // delivery is a message in flight, from its receipt to its confirmed settlement. leases.add makes it, and
 // leases.remove ends it. Deliveries are not reused, so a stale pointer does no harm; its attempt is reused.
 type delivery struct {
-	admit.Message          // its Delivery is nil once it was removed
-	number        uint64   // counts the queue's deliveries from 1
-	attempt       *attempt // nil before the first look at the message
-	seat          seat     // set by the waiting room if its handler has a resource
+	admit.Message             // its Delivery is nil once it was removed
+	number        uint64      // counts the queue's deliveries from 1
+	attempt       *attempt    // nil before the first look at the message
+	seat          seat        // set by the waiting room if its handler has a resource
+	inbox         inboxAnswer // set by the waiting room if merging has asked that resource
 	// leaseEnd is when the lease ends by the local clock. After that only a success may still be settled, since
 	// the broker may have given the message to another worker.
 	leaseEnd leaseEnd

@@ -9,6 +9,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/internal/admit"
+	"github.com/guesthand/guesthand/host/internal/capability"
 	"github.com/guesthand/guesthand/host/internal/merge"
 	"github.com/guesthand/guesthand/host/internal/stored"
 	"github.com/guesthand/guesthand/host/journal"
@@ -35,8 +36,23 @@ func mergeRule(starts bool) admit.Rule {
 		if settings == nil {
 			return nil, nil
 		}
-		a := deliveryOf(m).attempt
-		answer, err := a.askMerge(ctx, settings, starts)
+		return nil, deliveryOf(m).attempt.awaitMerge(ctx, why, settings, starts)
+	}
+}
+
+// awaitMerge returns nil if merging lets the message run.
+func (a *attempt) awaitMerge(ctx context.Context, why admit.Reason, c *config.Merge, starts bool) *admit.Wait {
+	for inbox := &a.d.inbox; ; {
+		switch {
+		case inbox.err != nil:
+			a.warnOfResource(ctx, inbox.err)
+			return &admit.Wait{Why: why, Own: true, Until: time.Now().Add(admit.Spread(seatRetry))}
+		case inbox.Found == capability.Busy:
+			return &admit.Wait{Why: why, Own: true, Until: time.Now().Add(admit.Spread(time.Second))}
+		case inbox.Found == capability.Done:
+			return &admit.Wait{Why: ledger.Merged, Needless: true}
+		}
+		answer, err := a.askMerge(ctx, c, starts)
 		if answer.Full {
 			a.warnOfMerge("the store is full, so messages run without being merged")
 		}
@@ -45,14 +61,19 @@ func mergeRule(starts bool) admit.Rule {
 			if ctx.Err() == nil {
 				a.warnOfMerge("could not ask the store whether to merge a message; it is put back", logkey.Error, err)
 			}
-			return nil, &admit.Wait{Why: why, Own: true, Until: time.Now().Add(admit.Spread(mergeRetry))}
+			return &admit.Wait{Why: why, Own: true, Until: time.Now().Add(admit.Spread(mergeRetry))}
+		case answer.AskInbox, answer.TellInbox:
+			if wait := a.visitInbox(ctx, answer.Into); wait != nil {
+				return wait
+			}
 		case answer.Into != "":
 			a.mergedInto = answer.Into
-			return nil, &admit.Wait{Why: ledger.Merged, Needless: true}
+			return &admit.Wait{Why: ledger.Merged, Needless: true}
 		case !answer.Until.IsZero():
-			return nil, &admit.Wait{Why: why, Own: true, Until: answer.Until}
+			return &admit.Wait{Why: why, Own: true, Until: answer.Until}
+		default:
+			return nil
 		}
-		return nil, nil
 	}
 }
 
@@ -62,10 +83,12 @@ func (a *attempt) warnOfMerge(text string, args ...any) {
 
 func (a *attempt) askMerge(ctx context.Context, c *config.Merge, starts bool) (merge.Answer, error) {
 	q, d := a.q, a.d
-	if len(d.Headers[abi.HeaderReplays]) > 0 { // an operator wants this one to run, and its new time makes it no newer
-		return merge.Answer{}, nil
+	at, visit, err := a.visit(d.Handler)
+	if err != nil {
+		return merge.Answer{}, nil //nolint:nilerr // enter reports it, and puts the message back
 	}
-	m := merge.Message{Delivery: d.Delivery, Queue: q.name, Handler: a.job, Starts: starts}
+	m := merge.Message{Delivery: d.Delivery, Queue: q.name, Handler: a.job, Starts: starts, Once: visit.Key,
+		Unseen: d.inbox.asked, Routed: q.config().Handler != "" || len(q.config().Jobs) > 0}
 	if c.Key == "" {
 		m.Value = string(d.Payload)
 	} else if m.Value = c.Key.Of(d.Headers, d.Payload); m.Value == "" {
@@ -78,23 +101,24 @@ func (a *attempt) askMerge(ctx context.Context, c *config.Merge, starts bool) (m
 	if err != nil {
 		return merge.Answer{}, err
 	}
+	// An operator wants a replayed message to run, and its new time makes it no newer.
+	alone := halfDone || len(d.Headers[abi.HeaderReplays]) > 0
 	store := q.worker.Merges(q.name)
 	if d.Handler.Unique != nil {
-		at, _, _ := q.worker.Resources.Of(d.Handler)         // enter reports the error
 		mayBeCommitted := at != nil && d.Carry.Attempt() > 1 // then it would not run for the messages merged into it
-		return store.Unique(ctx, merge.UniqueMessage{Message: m, Begun: halfDone || mayBeCommitted || d.Carry.Failures > 0,
-			Overtakes: q.driver.Info().Caps.DueFirst})
+		return store.Unique(ctx, merge.UniqueMessage{Message: m, Begun: alone || mayBeCommitted || d.Carry.Failures > 0,
+			Overtakes: q.driver.Info().Caps.DueFirst, SameClock: q.worker.Config().Brokers[q.config().Broker].Alone()})
 	}
-	if halfDone {
+	if alone {
 		return merge.Answer{}, nil
 	}
 	return store.Debounce(ctx, m, c.Wait, c.Max)
 }
 
-// halfDone reports whether a run of the message has left a state or a journal to go on from. No other can do that.
+// halfDone reports whether a run of the message has left a state, a step or a journal to go on from. No other can do that.
 func (a *attempt) halfDone(ctx context.Context) (bool, error) {
 	d := a.d
-	if len(d.Carry.State) > 0 {
+	if len(d.Carry.State) > 0 || d.inbox.Found == capability.OtherCopy || d.inbox.Step != "" {
 		return true, nil
 	}
 	if d.Handler.Durable == nil || !d.Redelivered && d.Carry.Attempt() == 1 {
@@ -113,10 +137,18 @@ func (a *attempt) halfDone(ctx context.Context) (bool, error) {
 
 // endNeedless acknowledges a message that needs no run.
 func (a *attempt) endNeedless(ctx context.Context) {
+	if a.d.inbox.Found == capability.Done {
+		a.conclude(ctx, a.d.inbox.Outcome)
+		return
+	}
 	if a.d.Carry.Attempt() > 1 && a.committedBefore(ctx) { // its follow-up messages may not have been sent
 		return
 	}
-	a.outcome = string(a.d.Status().Why)
+	a.endMerged(string(a.d.Status().Why))
+}
+
+func (a *attempt) endMerged(outcome string) {
+	a.outcome = outcome
 	text := "merged into message " + a.mergedInto
 	a.settle(abi.End{Text: text}, policy.Decision{Verdict: drivers.Ack, Tally: a.message.Tally, Reason: text})
 }

@@ -11,10 +11,13 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/internal/admit"
 	"github.com/guesthand/guesthand/host/internal/capability"
+	"github.com/guesthand/guesthand/host/internal/merge"
 	"github.com/guesthand/guesthand/host/internal/resources"
 	"github.com/guesthand/guesthand/host/internal/stored"
+	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -45,7 +48,7 @@ func (w *Worker) seatRule(_ context.Context, m *admit.Message, _ time.Time) (adm
 	if place, ok := sit(at.TrySeat()); ok {
 		return place, nil
 	}
-	return nil, &admit.Wait{Why: admit.Reason(at.Kind.Resources.Key), For: seatWait,
+	return nil, &admit.Wait{Why: admit.Reason(at.Kind.Resources.Key), For: seatWait, RunsNeedIt: true,
 		Hold: func(ctx context.Context) (admit.Place, bool) { return sit(at.AwaitSeat(ctx)) }}
 }
 
@@ -60,20 +63,29 @@ const (
 	copyWait = time.Hour
 )
 
+// visit returns the handler's resource, or nil, and describes the message to it.
+func (a *attempt) visit(h *config.Handler) (*resources.Open, capability.Visit, error) {
+	at, grant, err := a.q.worker.Resources.Of(h)
+	if at == nil {
+		return nil, capability.Visit{}, err
+	}
+	v := capability.Visit{Job: a.job, Grant: grant, Timeout: h.Timeout, Tally: a.d.Carry.Tally, Durable: h.Durable != nil,
+		Copy: a.d.EnqueuedAt.UnixMilli()}
+	if at.Commits(grant, v.Durable) {
+		v.Key = a.key()
+	}
+	return at, v, nil
+}
+
 // enter precedes the run of a handler with a resource. If the message must not run, enter settles it and returns false.
 func (a *attempt) enter(ctx context.Context) bool {
-	h, d := a.plugin.Handler(), a.d
-	at, grant, err := a.q.worker.Resources.Of(h)
+	d := a.d
+	at, v, err := a.visit(a.plugin.Handler())
 	if at == nil && err == nil {
 		return true
 	}
-	v := capability.Visit{Job: a.job, Grant: grant, Timeout: h.Timeout, Tally: d.Carry.Tally, Durable: h.Durable != nil,
-		Copy: d.EnqueuedAt.UnixMilli()}
 	var found capability.Entry
 	if err == nil {
-		if at.Commits(grant, v.Durable) {
-			v.Key = a.key()
-		}
 		// A reload may have changed the resource while the message waited. And a provisional id would be another after a crash.
 		if d.seat.at != at || v.Key != nil && d.Provisional {
 			a.q.putBack(d, 0)
@@ -97,7 +109,7 @@ func (a *attempt) enter(ctx context.Context) bool {
 		d.seat.Leave()
 		a.conclude(ctx, found.Outcome)
 	default:
-		a.seat, a.step = d.seat.Seat, found.Step
+		a.seat, a.step, a.commits = d.seat.Seat, found.Step, v.Key != nil
 		return true
 	}
 	return false
@@ -113,11 +125,15 @@ func (a *attempt) leave() {
 	a.seat.Leave()
 }
 
-// awaitResource puts a message back because its resource has failed. That costs it no attempt.
-func (a *attempt) awaitResource(ctx context.Context, err error) {
+func (a *attempt) warnOfResource(ctx context.Context, err error) {
 	if ctx.Err() == nil {
 		a.q.worker.once.warn(a.q.log, "resource "+a.job, "a handler's messages are put back", logkey.Job, a.job, logkey.Error, err)
 	}
+}
+
+// awaitResource puts a message back because its resource has failed. That costs it no attempt.
+func (a *attempt) awaitResource(ctx context.Context, err error) {
+	a.warnOfResource(ctx, err)
 	if !a.d.Cancelled() {
 		a.q.putBack(a.d, admit.Spread(seatRetry))
 		return
@@ -170,6 +186,8 @@ type outcome struct {
 	Format int        `json:"format"`
 	Output []byte     `json:"output,omitempty"`
 	Sends  []followUp `json:"sends,omitempty"`
+	// MergedInto is the id of a newer message, if this one has had no run.
+	MergedInto string `json:"merged_into,omitempty"`
 }
 
 const outcomeFormat = 1
@@ -191,8 +209,12 @@ func (a *attempt) commit(parcels []parcel) *abi.End {
 	}
 	defer a.seat.Leave() // the follow-up messages may take long
 	o := outcome{Format: outcomeFormat, Output: a.result.Output}
+	now := time.Now().UTC()
 	for _, p := range parcels {
-		for _, m := range p.ms {
+		for i, m := range p.ms {
+			if a.commits { // the nanoseconds keep the messages of one run in order
+				m.Headers.Set(merge.HeaderCommitted, now.Add(time.Duration(i)).Format(time.RFC3339Nano))
+			}
 			o.Sends = append(o.Sends, followUp{p.to, m.ID, m.Job, m.Key, m.Headers, m.Payload, m.NotBefore})
 		}
 	}
@@ -223,12 +245,19 @@ func (a *attempt) conclude(ctx context.Context, text []byte) {
 			return
 		}
 	}
+	if o.MergedInto != "" {
+		a.mergedInto = o.MergedInto
+		a.endMerged(ledger.Merged)
+		return
+	}
 	var parcels []parcel
 	for _, s := range o.Sends {
 		if _, open := a.q.worker.outbox[s.Queue]; !open {
 			a.deadLetter(fmt.Sprintf("the message was committed before, but its follow-up messages are for the queue %q, which the configuration lacks", s.Queue))
 			return
 		}
+		s.Headers = s.Headers.Clone()
+		s.Headers.Set(merge.HeaderResent, "true")
 		parcels = a.addTo(parcels, s.Queue, drivers.Message{ID: s.ID, Job: s.Job, Key: s.Key, Headers: s.Headers, Payload: s.Payload, NotBefore: s.NotBefore})
 	}
 	end := abi.End{Cause: abi.Returned, Outcome: abi.Outcome{Kind: abi.Success}}

@@ -38,8 +38,14 @@ type Message struct {
 	*drivers.Delivery
 	Queue, Handler string
 	Value          string // of its key
+	// Routed is true if the handler may get messages of several jobs.
+	Routed bool
 	// Starts is true if all other rules let the message run now.
 	Starts bool
+	// Once is the message's key in its handler's inbox, which lets only one copy of it run. It is nil without an inbox.
+	Once []byte
+	// Unseen is true if that inbox was asked, and knows no run of any copy.
+	Unseen bool
 }
 
 // Answer says what becomes of a message. The zero value lets it run.
@@ -48,12 +54,17 @@ type Answer struct {
 	Until time.Time // when to ask again
 	// Full is true if the store had no room for the entry. The answer holds, but the message may cause one run more.
 	Full bool
+	// AskInbox is true if nothing is decided. The message would stand for others, so it must be Unseen first.
+	AskInbox bool
+	// TellInbox is true if the inbox must note the merge. Otherwise a late copy of the message would count as the newest.
+	TellInbox bool
 }
 
 // Store has the entries of all keys. Its methods may be called concurrently.
 type Store struct {
 	bucket limit.Bucket
 	shards [256]shard
+	lags   lags
 }
 
 // shard stands for a part of all keys.
@@ -65,7 +76,9 @@ type shard struct {
 }
 
 // New returns a store. It does not use the bucket before the first message.
-func New(b limit.Bucket) *Store { return &Store{bucket: b} }
+func New(b limit.Bucket) *Store {
+	return &Store{bucket: b, lags: lags{youngest: map[string]arrival{}}}
+}
 
 // digest returns a hash of texts. The value of a key may be long, or a secret.
 func digest(parts ...string) []byte {
@@ -76,6 +89,9 @@ func digest(parts ...string) []byte {
 	}
 	return h.Sum(nil)[:16]
 }
+
+// fingerprint is a short digest, for the lists of an entry.
+func fingerprint(parts ...string) uint64 { return binary.BigEndian.Uint64(digest(parts...)) }
 
 // update lets decide change an entry, again if another host was faster. decide returns how long to keep the entry, or 0
 // if it has changed nothing.

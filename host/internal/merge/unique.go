@@ -2,7 +2,6 @@ package merge
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"slices"
 	"strconv"
@@ -19,14 +18,17 @@ const (
 	// firstWait is that moment.
 	firstWait = time.Second
 	// window is how long other messages are merged at once into one that waits. Later ones wait beside it, because it may
-	// have been cancelled. It is also how far the clocks of hosts and broker may differ.
+	// be gone. It is also how far the clocks of hosts may differ.
 	window = 5 * time.Second
 	// maxListed bounds the lists of an entry. A message that falls out of one counts as new.
 	maxListed = 256
+	// maxBegun is how many of a key's latest runs its entry names. The inbox knows the earlier ones.
+	maxBegun = 32
 )
 
 // gathering is the entry of a unique key. Its lists hold fingerprints of messages.
 type gathering struct {
+	owned
 	Waiting []uint64  `json:"waiting,omitempty"` // the first of them to start stands for all
 	Latest  string    `json:"latest,omitempty"`  // the id of the last of them
 	Open    time.Time `json:"open,omitzero"`     // the end of its window
@@ -34,10 +36,14 @@ type gathering struct {
 	// Merged makes each merge a write. Only a write proves that the entry was current, and that nothing has started.
 	Merged uint64 `json:"merged,omitempty"`
 
-	Started  time.Time `json:"started,omitzero"` // the last run
+	Started  time.Time `json:"started,omitzero"` // the last run; earlier if the broker's clock may be far behind
 	Runner   uint64    `json:"runner,omitempty"`
 	RunnerID string    `json:"id,omitempty"`
 	Covered  []uint64  `json:"covered,omitempty"` // they waited when a run started
+
+	// Begun has the inbox keys of the latest runs. Such a run may commit at any time, and the inbox then skips its copies.
+	Begun []uint64 `json:"begun,omitempty"`
+	Freed uint64   `json:"freed,omitempty"` // the token of the last cancellation that has emptied the entry
 }
 
 // UniqueMessage is a message of a handler with the key unique.
@@ -47,6 +53,10 @@ type UniqueMessage struct {
 	Begun bool
 	// Overtakes is its broker's Caps.DueFirst.
 	Overtakes bool
+	// SameClock is true if its broker runs inside this host.
+	SameClock bool
+
+	lag time.Duration // how far the broker's clock can be behind
 }
 
 // ready returns when the message was sent, or when its producer's delay ended.
@@ -61,32 +71,87 @@ func (m UniqueMessage) ready() time.Time {
 
 // Unique merges a message into one of the same key that starts after this one was ready.
 func (s *Store) Unique(ctx context.Context, m UniqueMessage) (Answer, error) {
-	self := binary.BigEndian.Uint64(digest(m.ID, strconv.FormatInt(m.EnqueuedAt.UnixMilli(), 10)))
+	if m.Overtakes && !m.SameClock {
+		m.lag = s.lags.note(m.Queue, m.EnqueuedAt)
+	}
+	self := fingerprint(m.ID, strconv.FormatInt(m.EnqueuedAt.UnixMilli(), 10))
 	var closed time.Time // from then on, no host merges others into this message
-	key := digest("unique", m.Queue, m.Handler, m.Value)
-	answer, err := update(ctx, s, key, m.Starts, func(e *gathering) (Answer, time.Duration) {
+	var cancellation, freed uint64
+	decide := func(e *gathering) (Answer, time.Duration) {
 		if slices.Contains(e.Waiting, self) {
 			closed = e.Open.Add(window)
 		}
+		if cancellation != 0 && cancellation != e.Freed {
+			*e = gathering{Begun: e.Begun, Freed: cancellation}
+		}
+		freed = e.Freed
 		return e.decide(m, self, time.Now().UTC())
-	})
-	if errors.Is(err, drivers.ErrQuota) { // a full broker must drain
-		return Answer{Until: until(closed, time.Now()).Until, Full: true}, nil
 	}
-	return answer, err
+	for {
+		answer, err := updateJob(ctx, s, m.Message, []string{"unique", m.Queue, m.Handler, m.Value}, decide)
+		if errors.Is(err, drivers.ErrQuota) { // a full broker must drain
+			return Answer{Until: until(closed, time.Now()).Until, Full: true}, nil
+		}
+		if err != nil || answer.Into == "" {
+			return answer, err
+		}
+		if cancellation, err = s.cancelled(ctx, m.Queue, answer.Into); err != nil {
+			return Answer{}, err
+		}
+		if cancellation == 0 || cancellation == freed {
+			return answer, nil
+		}
+	}
+}
+
+// start notes the run that stands for all messages that wait.
+func (e *gathering) start(m UniqueMessage, self uint64, now time.Time) {
+	covered := without(append(e.Waiting, e.Covered...), self)
+	*e = gathering{Started: now.Add(-max(0, m.lag-window)), Runner: self, RunnerID: m.ID,
+		Covered: covered[:min(len(covered), maxListed)], Begun: e.Begun, Freed: e.Freed}
+	e.noteBegun(m)
+}
+
+// runAlone is for a message that stands for no other. With an inbox, its copies can stand for none either from its start on.
+func (e *gathering) runAlone(m UniqueMessage, self uint64) (Answer, time.Duration) {
+	if m.Once == nil || !m.Starts {
+		return Answer{}, 0
+	}
+	e.noteBegun(m)
+	e.Waiting = without(e.Waiting, self)
+	if e.Latest == m.ID {
+		e.Open = time.Time{}
+	}
+	if len(e.Waiting) > 0 {
+		return Answer{}, keepWaiting
+	}
+	return Answer{}, keepStarted
+}
+
+func (e *gathering) noteBegun(m UniqueMessage) {
+	if m.Once != nil {
+		key := fingerprint(string(m.Once))
+		e.Begun = append(without(e.Begun, key), key)
+		e.Begun = e.Begun[max(0, len(e.Begun)-maxBegun):]
+	}
+}
+
+func without(list []uint64, one uint64) []uint64 {
+	return slices.DeleteFunc(list, func(other uint64) bool { return other == one })
 }
 
 func (e *gathering) decide(m UniqueMessage, self uint64, now time.Time) (Answer, time.Duration) {
 	waits := slices.Contains(e.Waiting, self)
 	switch {
+	case m.Once != nil && slices.Contains(e.Begun, fingerprint(string(m.Once))):
+		return e.runAlone(m, self)
 	case waits && m.Starts && !now.Before(e.Due):
-		covered := slices.DeleteFunc(append(e.Waiting, e.Covered...), func(other uint64) bool { return other == self })
-		*e = gathering{Started: now, Runner: self, RunnerID: m.ID, Covered: covered[:min(len(covered), maxListed)]}
+		e.start(m, self, now)
 		return Answer{}, keepStarted
 	case waits:
 		return until(e.Due, now), 0
 	case m.Begun, e.Runner == self:
-		return Answer{}, 0
+		return e.runAlone(m, self)
 	case slices.Contains(e.Covered, self), m.Overtakes && !m.ready().Add(window).After(e.Started):
 		return Answer{Into: e.RunnerID}, 0
 	case now.Before(e.Open):
@@ -97,6 +162,8 @@ func (e *gathering) decide(m UniqueMessage, self uint64, now time.Time) (Answer,
 		return Answer{Into: e.Latest}, keepWaiting
 	case m.Provisional: // after a crash it would have another fingerprint, and be merged into itself
 		return Answer{Until: now}, 0
+	case m.Once != nil && !m.Unseen:
+		return Answer{AskInbox: true}, 0
 	}
 	if len(e.Waiting) == 0 {
 		e.Due = now.Add(firstWait)
