@@ -1,0 +1,19 @@
+/**
+ * The handler of TestGuarantees. A relay passes its message on. Any other job asks the test for the current version, between
+ * two writes.
+ * @param {{ job: string, text: string }} message
+ */
+export default function (message) {
+  const { key, job, version } = JSON.parse(message.text);
+  /** @type {(step: string, seen: number) => unknown} */
+  const write = (step, seen) => guesthand.sql`INSERT INTO writes VALUES (${key}, ${version}, ${step}, ${seen})`;
+  if (message.job === "relay") {
+    write("relay", 0);
+    guesthand.send({ queue: "q", job, payload: message.text });
+    return;
+  }
+  write("begin", 0);
+  const answer = guesthand.fetch(`${guesthand.config("source")}/${key}/${version}`);
+  if (answer.status === 502) throw guesthand.permanent("the test wants a dead letter");
+  write("end", answer.check().json());
+}
