@@ -216,8 +216,11 @@ func (d *Directory) dueLocked(j *job) bool {
 }
 
 // pendingLocked reports whether the newest version has not been tried yet, because it is still
-// being written or loaded.
-func (d *Directory) pendingLocked(j *job) bool { return j.loading || d.dueLocked(j) }
+// being written or loaded. A version whose start was slow stays refused while it is tried again.
+func (d *Directory) pendingLocked(j *job) bool {
+	again := j.slowStarts > 0 && j.triedEpoch == d.epoch && j.tried.same(j.seen)
+	return !again && (j.loading || d.dueLocked(j))
+}
 
 // signalLocked wakes Run, Wait and Reconfigure.
 func (d *Directory) signalLocked() {
