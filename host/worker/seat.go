@@ -100,6 +100,9 @@ func (a *attempt) enter(ctx context.Context) bool {
 		a.awaitResource(ctx, err)
 	case found.Found == capability.Busy:
 		a.q.putBack(d, admit.Spread(time.Second))
+	case found.Step != "" && !d.Redelivered && d.Carry.Attempt() == 1:
+		// The step is from a copy of the same millisecond. They share a journal, which only a redelivered message reads.
+		a.q.putBack(d, admit.Spread(time.Second))
 	case found.Found == capability.OtherCopy && time.Since(d.EnqueuedAt) < copyWait:
 		a.q.putBack(d, admit.Spread(time.Second+time.Since(d.EnqueuedAt)/4))
 	case found.Found == capability.OtherCopy:
