@@ -85,6 +85,7 @@ config = { dial = "yes" }
 		{"once", "start e", ""},
 		{"pooler", "drop main", ""},
 		{"once", "drop main", ""},
+		{"once", "turns", ""},
 		{"once", "idle", "true"},
 		{"dial", "start f", ""},
 		{"dial", "drop main", ""},

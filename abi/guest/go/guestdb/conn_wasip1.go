@@ -48,6 +48,7 @@ func newConn() *conn {
 const terminate = "X\x00\x00\x00\x04"
 
 func (c *conn) Write(b []byte) (int, error) {
+	awaitTurn(c.target, b)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.ended {
@@ -104,6 +105,7 @@ func (c *conn) Close() (err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.ended {
+		wakeOthers()
 		_, err = send(c.target, []byte(terminate))
 	}
 	c.unread, c.ended, c.closed = nil, true, true

@@ -82,6 +82,7 @@ func relay(driver net.Conn) {
 		if err != nil {
 			break
 		}
+		awaitTurn(target, buffer[:n])
 		answer, err := send(target, buffer[:n])
 		if err != nil {
 			answer = fatal(err)
@@ -95,6 +96,7 @@ func relay(driver net.Conn) {
 			return
 		}
 	}
+	wakeOthers()
 	if _, err := send(target, []byte(terminate)); err != nil {
 		guesthand.Logf(guesthand.LevelWarn, "close a connection to the database: %v", err)
 	}

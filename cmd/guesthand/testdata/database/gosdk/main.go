@@ -36,6 +36,8 @@ func handle(m *guesthand.Message) error {
 			return guesthand.Permanent(startErr)
 		}
 		return query(atStart, "INSERT INTO notes VALUES ('"+argument+"')")
+	case "turns":
+		return turns()
 	case "idle": // drivers check a connection by a read that must time out
 		if err := atStart.SetDeadline(time.Now().Add(time.Millisecond)); err != nil {
 			return err
@@ -52,6 +54,27 @@ func handle(m *guesthand.Message) error {
 		return errors.Join(query(c, "BEGIN; "+insert), c.Close(), query(atStart, insert))
 	}
 	return guesthand.Permanent(fmt.Errorf("unknown word %q", word))
+}
+
+// turns has transactions of several goroutines at once.
+func turns() (err error) {
+	const goroutines = 3
+	ends := make(chan error)
+	for range goroutines {
+		go func() {
+			c, err := connect("main")
+			if err == nil {
+				err = errors.Join(query(c, "BEGIN"), query(c, "UPDATE notes SET name = name"))
+				time.Sleep(5 * time.Millisecond)
+				err = errors.Join(err, query(c, "COMMIT"), c.Close())
+			}
+			ends <- err
+		}()
+	}
+	for range goroutines {
+		err = errors.Join(err, <-ends)
+	}
+	return err
 }
 
 // statements goes on after errors, and leaves one row.
