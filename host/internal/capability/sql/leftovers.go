@@ -20,6 +20,7 @@ type leftovers struct {
 	synchronous string // synchronous_commit
 	locks       []lock
 	cursors     []string          // without HOLD
+	held        bool              // it has one with HOLD
 	tables      map[string]string // the names of the temporary ones, by their OIDs
 	temporary   int               // objects of any kind
 }
@@ -35,7 +36,7 @@ const (
 )
 
 var surveyQueries = []string{
-	"SELECT " + catalogVersion + ", " + synchronous + ", " + hasTempSchema,
+	"SELECT " + catalogVersion + ", " + synchronous + ", " + hasTempSchema + ", EXISTS (SELECT FROM pg_catalog.pg_cursor() WHERE is_holdable)",
 	`SELECT CASE objsubid WHEN 1 THEN pg_catalog.format('%L::int8', classid::int8 << 32 | objid::int8)
 		ELSE pg_catalog.format('%L::int4, %L::int4', classid::int4, objid::int4) END, mode = 'ShareLock' FROM ` + ownLocks,
 	"SELECT name FROM " + ownCursors,
@@ -56,7 +57,7 @@ func (d *database) survey(ctx context.Context, conn *pool.Conn, first ...string)
 	if isTrue(head[2]) {
 		d.temporary.Store(true)
 	}
-	l = leftovers{synchronous: string(head[1]), tables: map[string]string{}, temporary: len(answers[3].Rows)}
+	l = leftovers{synchronous: string(head[1]), held: isTrue(head[3]), tables: map[string]string{}, temporary: len(answers[3].Rows)}
 	for _, row := range answers[1].Rows {
 		l.locks = append(l.locks, lock{key: string(row[0]), shared: isTrue(row[1])})
 	}

@@ -230,7 +230,7 @@ func (t *transaction) noteWork(c *client, w *work) {
 	}
 	switch w.Verb {
 	case "DECLARE":
-		t.changed, t.last.leaves = true, true
+		t.changed, t.last.leaves, t.last.declares = true, true, true
 	case "PREPARE":
 		w.trace(&t.planned)
 	case "EXECUTE":

@@ -30,7 +30,7 @@ func (s *session) turn(c *client, head []byte) string {
 	if c.changed || c.unsynced || len(c.in)+len(c.plan) > 0 || !runsStatement(head) {
 		return turnNow
 	}
-	shared := s.grant.transaction || s.run.Durable()
+	shared := s.grant.transaction || s.run.Durable() || (s.seat() != nil && s.seat().visit.RollBack)
 	answer := turnNow
 	for _, other := range s.clients {
 		isolated := other.ran && c.status != idle && !c.ran && max(other.isolation, s.grant.isolation) > statement.ReadCommitted
@@ -129,7 +129,7 @@ func (t *transaction) readsOn(c *client, w *work) bool {
 	if known := t.knownCatalog(); known != nil {
 		effects = known.named(effects)
 	}
-	return len(effects.Local)+len(effects.Session) == 0 && slices.Equal(c.settings, t.owner.settings)
+	return !changesRows(effects.Local) && !changesRows(effects.Session) && slices.Equal(c.settings, t.owner.settings)
 }
 
 // readAside runs such a work. An error would fail the other client's unit too.

@@ -27,11 +27,12 @@ const runDeferred = "SET CONSTRAINTS ALL IMMEDIATE"
 // lastUnit is what has happened in the latest savepoint.
 type lastUnit struct {
 	cursor
-	effects statement.Effects
-	ran     bool // a statement
-	acted   bool // one that may have done more than to read
-	calls   bool // one that is not a plain write, and so may call or change functions
-	leaves  bool // one whose text shows that a guard would fail
+	effects  statement.Effects
+	ran      bool // a statement
+	acted    bool // one that may have done more than to read
+	calls    bool // one that is not a plain write, and so may call or change functions
+	declares bool // one that makes a cursor
+	leaves   bool // one whose text shows that a guard would fail
 }
 
 // openUnit returns the statements that must precede one of a client. Unless careful is true, they may have a guard.
@@ -112,11 +113,25 @@ func (t *transaction) settle(ctx context.Context, next *client) ([]string, error
 		return nil, refuse("a function makes a setting for the session under a name that it computes, so the host cannot keep it " +
 			"apart from local settings and other connections; use SET, or write the name into the function")
 	}
+	if found.held && t.last.declares && changesRows(found.catalog.named(t.last.effects).Local) {
+		return nil, refuse("a cursor WITH HOLD would compute its rows after the local settings of its transaction have ended, " +
+			"because only the host commits; fetch them before COMMIT, or use SET")
+	}
 	tables, err := t.endTables(&found, effects.Tables)
 	if err != nil {
 		return nil, err
 	}
 	return t.resetFor(next, slices.Concat(t.pin(found.locks), found.catalog.deferAgain(), t.closeCursors(found.cursors), tables)...), nil
+}
+
+// changesRows reports whether one of these settings may change what a query returns.
+func changesRows(settings statement.Names) bool {
+	for name := range settings {
+		if !strings.HasSuffix(name, "_timeout") && name != "work_mem" && name != "synchronous_commit" {
+			return true
+		}
+	}
+	return false
 }
 
 // inspect removes the savepoint, and learns what the last unit has left. next is nil before a commit.
@@ -186,9 +201,11 @@ func (t *transaction) adoptSettings(ctx context.Context, effects statement.Effec
 	if err != nil {
 		return err
 	}
+	named := t.catalog.named(t.last.effects)
 	for i, name := range names {
 		switch value := string(answers[0].Rows[0][i]); {
 		case value == string(answers[len(answers)-1].Rows[0][i]):
+		case named.Local[name] && !named.Session[name]: // and no trigger is known to have run
 		case effects.Local[name], effects.Local[statement.Computed]:
 			return refuse("the host cannot tell whether the setting %s ends with its transaction, because the code makes it both "+
 				"locally and for the session; keep to one of the two, or use SET", name)

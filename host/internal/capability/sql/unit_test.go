@@ -1,8 +1,10 @@
 package sql
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
@@ -144,6 +146,7 @@ func TestRefusalsCannotBeCaught(t *testing.T) {
 		"VACUUM cannot run":           {"VACUUM"},
 		"only the host commits":       {"CALL commits()"},
 		"unsafe use of new value":     {"ALTER TYPE mood ADD VALUE 'a'", "SELECT 'a'::mood"},
+		"WITH HOLD":                   {"BEGIN; SELECT visit('a'); DECLARE c CURSOR WITH HOLD FOR TABLE t; COMMIT", "FETCH c"},
 		"late_a_key":                  {"INSERT INTO late (a) VALUES (1), (1)", "DELETE FROM late"},
 		"the temporary table e,":      {"SELECT either(false)", "SELECT 1"},
 		"the setting app.tenant":      {"SELECT enter('a'), visit('b')", "SELECT 1"},
@@ -230,6 +233,28 @@ func TestOrdinaryUnitsNeedNoSurvey(t *testing.T) {
 			t.Errorf("run %d has had a survey: %v", warm, surveyed)
 		}
 		r.succeed()
+	}
+}
+
+// Each run has committed what the other waits for. A handler that tried again would keep its lock.
+func TestDeadlockOverEarlierUnitsInterrupts(t *testing.T) {
+	t.Parallel()
+	b := newBench(t, 2)
+	b.db = reopened(b, "&deadlock_timeout=10")
+	runs := []*run{b.start(true), b.start(true)}
+	for i, r := range runs {
+		r.play(fmt.Sprintf("SELECT pg_advisory_xact_lock(%d)", i))
+	}
+	var both sync.WaitGroup
+	for i, r := range runs {
+		both.Go(func() {
+			r.play(fmt.Sprintf("SELECT pg_advisory_xact_lock(%d)", 1-i))
+			r.seat.Leave()
+		})
+	}
+	both.Wait()
+	if end := cmp.Or(runs[0].end, runs[1].end); end == nil || end.Cause != abi.Interrupted {
+		t.Errorf("the loser has ended with %+v, want an interruption", end)
 	}
 }
 

@@ -55,6 +55,22 @@ func TestReads(t *testing.T) {
 	}
 }
 
+func TestEffects(t *testing.T) {
+	for source, want := range map[string]string{
+		"BEGIN UPDATE t SET a = 1; EXECUTE 'UPDATE t' || ' SET b = 1'; SET CONSTRAINTS ALL DEFERRED; END":   "map[] map[] map[]",
+		"IF a THEN SET TIME ZONE 'UTC'; ELSE SET LOCAL ROLE b; END IF":                                      "map[timezone:true] map[role:true] map[]",
+		"EXECUTE format('SET app.%I = 1', a); PERFORM set_config('A.b', c, d)":                              "map[:true a.b:true] map[a.b:true] map[]",
+		`CREATE TEMP TABLE "A" (n int) ON COMMIT DROP; CREATE TABLE pg_temp.b AS SELECT; CREATE TABLE c ()`: "map[] map[] map[A:4 b:1]",
+		"EXECUTE format('CREATE TEMP TABLE a_%s () ON COMMIT DELETE ROWS', b)":                              "map[] map[] map[:2]",
+		"q := 'CREATE TEMP TABLE a ()'; q := q || ' ON COMMIT DROP'":                                        "map[] map[] map[a:5]",
+	} {
+		e := EffectsOf(source)
+		if got := fmt.Sprint(e.Session, e.Local, e.Tables); got != want {
+			t.Errorf("%s: %s, want %s", source, got, want)
+		}
+	}
+}
+
 func TestShape(t *testing.T) {
 	for text, want := range map[string]string{
 		`insert into t ( a,"B" ) values ('x''y'::text, f($1, 2)), (1.5e-3, $q$'$q$) on conflict (a) do update set c = 3`: `` +
@@ -93,6 +109,7 @@ func FuzzLexer(f *testing.F) {
 				t.Errorf("%q is %+v, and behind a comment %+v", one, st, spaced)
 			}
 			st.Names()
+			EffectsOf(one)
 		}
 	})
 }
