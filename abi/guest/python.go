@@ -21,7 +21,7 @@ var pythonPacked []byte
 //go:embed python/compile.py
 var pythonCompiler string
 
-//go:embed all:python/lib
+//go:embed all:python/lib all:python/packages
 var pythonFiles embed.FS
 
 // PythonModule is a module of Python for the runtime's importer, or a data file of a package.
@@ -117,14 +117,34 @@ func pythonModule(folder fs.FS, file string, isDir bool) (m PythonModule, ok boo
 	return m, true, err
 }
 
-// PythonSDK returns the modules that every script needs: the SDK, and what connects Python's own library to the host.
+// PythonSDK returns the modules that every script needs: the SDK, and what connects Python's own library and other
+// people's packages to the host.
 func PythonSDK() (modules []PythonModule, err error) {
-	lib, err := fs.Sub(pythonFiles, "python/lib")
+	packages, err := fs.Glob(pythonFiles, "python/packages/*")
+	if err != nil {
+		return nil, err
+	}
+	for _, folder := range append([]string{"python/lib"}, packages...) {
+		found, err := embeddedModules(folder)
+		if err != nil {
+			return nil, err
+		}
+		modules = append(modules, found...)
+	}
+	return modules, nil
+}
+
+// embeddedModules returns the modules and packages in a folder of pythonFiles.
+func embeddedModules(folder string) (modules []PythonModule, err error) {
+	lib, err := fs.Sub(pythonFiles, folder)
 	if err != nil {
 		return nil, err
 	}
 	entries, err := fs.ReadDir(lib, ".")
 	for _, entry := range entries {
+		if !entry.IsDir() && path.Ext(entry.Name()) != ".py" {
+			continue
+		}
 		found, err := PythonModules(lib, strings.TrimSuffix(entry.Name(), ".py"))
 		if err != nil {
 			return nil, err

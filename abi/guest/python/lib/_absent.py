@@ -6,6 +6,8 @@ from dis import Bytecode
 from types import FrameType, ModuleType
 from typing import Any, NoReturn
 
+IMPORTERS = "importlib", "_frozen_importlib", "_importer", "_library", "_packages"
+
 
 class Absent(type):
     """Anything in such a module. It is a class, so that it can be a base class or a part of an annotation."""
@@ -35,7 +37,7 @@ def expected(frame: FrameType | None) -> bool:
     """Reports whether the package that imports is inside a `try` or `with` of its own."""
     importer = None
     while frame:
-        if package(frame) not in ("importlib", "_frozen_importlib", "_importer", "_library", "_packages"):
+        if package(frame) not in IMPORTERS and not package(frame).startswith("_patch_"):
             importer = importer or package(frame)
             if package(frame) != importer:
                 break

@@ -6,6 +6,7 @@ import io
 import os
 import sys
 
+import _disk
 import _environ
 import _guesthand as host
 from _importer import Importer, adapt
@@ -35,7 +36,9 @@ def packed_stat(path):
 
 def find(path, dir_fd=None):
     """Returns the absolute path as text, or None if only the host can know it."""
-    return None if isinstance(path, int) or dir_fd is not None or not os.fspath(path) else os.path.abspath(os.fsdecode(path))
+    if isinstance(path, int) or dir_fd is not None or not os.fspath(path):
+        return None
+    return "/" + os.path.abspath(os.fsdecode(path)).lstrip("/")  # abspath keeps two slashes at the start
 
 
 def read(path):
@@ -52,11 +55,11 @@ def open_file(file, mode="r", buffering=-1, encoding=None, errors=None, newline=
     if path == os.devnull:
         from _null import Null
         return Null() if "b" in mode else io.TextIOWrapper(Null(), encoding or "utf-8", errors, newline)
-    if writes and path and not opener and not (path + "/").startswith("/tmp/"):
-        import errno
-        raise OSError(errno.EROFS, "Read-only file system, a handler can write only in /tmp", os.fspath(file))
+    if writes and path and not opener and _disk.is_outside(path):
+        _disk.refuse("write", os.fspath(file), fatal=False)  # it may be a cache
     data = read(path) if path and not writes else None
     if data is None:
+        _disk.missed(path)
         return real_open(file, mode, buffering, encoding, errors, newline, closefd, opener)
     opened = io.BytesIO(data)
     opened.name = file
@@ -64,16 +67,22 @@ def open_file(file, mode="r", buffering=-1, encoding=None, errors=None, newline=
 
 
 def stat(path, **named):
-    return packed_stat(find(path, named.get("dir_fd"))) or real_stat(path, **named)
+    return look_up(find(path, named.get("dir_fd"))) or real_stat(path, **named)
+
+
+def look_up(path):
+    return packed_stat(path) or _disk.missed(path)
 
 
 def access(path, mode, **named):
-    return not mode & os.W_OK if packed_stat(find(path)) else real_access(path, mode, **named)
+    return not mode & os.W_OK if look_up(find(path, named.get("dir_fd"))) else real_access(path, mode, **named)
 
 
 def listdir(path=None):
-    entries = listing(find("." if path is None else path))
+    folder = find("." if path is None else path)
+    entries = listing(folder)
     if entries is None:
+        look_up(folder)
         return real_listdir(path)
     names = [entry.partition("/")[0] for entry in entries.split("\0")[1:]]
     return list(map(os.fsencode, names)) if isinstance(path, bytes) else names
@@ -82,6 +91,7 @@ def listdir(path=None):
 def scandir(path=None):
     path = "." if path is None else path
     if listing(find(path)) is None:
+        look_up(find(path))
         return real_scandir(path)
     return Entries(lambda name: Entry(path, name), listdir(path))
 
@@ -147,6 +157,8 @@ real_access, real_scandir = os.access, os.scandir
 builtins.open = io.open = open_file
 os.stat = os.lstat = stat
 os.access, os.listdir, os.scandir = access, listdir, scandir
+for name, verb in {"remove": "delete", "unlink": "delete", "rmdir": "delete", "rename": "move", "replace": "move"}.items():
+    setattr(os, name, _disk.guard(verb, getattr(os, name), find))
 adapt["tempfile"] = adapt_tempfile
 Importer.get_data = lambda self, path: open_file(path, "rb").read()
 Importer.get_resource_reader = lambda self, package: Resources(package)

@@ -4,7 +4,7 @@ from collections.abc import Coroutine
 from typing import Any
 
 from _exchange import TIMED_OUT, UNAVAILABLE, Exchange, T, now
-from guesthand import HostError
+from guesthand import HostError, _unfinished
 
 MAX_LINE = 64 << 10
 
@@ -18,6 +18,7 @@ class Connection:
     answered = False
     expects = False  # the client waits for 100 Continue
     chunked = False  # the request is; once it is answered, the response
+    place = ""
     left = 0  # bytes of the request's body, or of its chunk
 
     def __init__(self, scheme: str, name: str, port: int) -> None:
@@ -52,6 +53,17 @@ class Connection:
                 self.run(self.exchange.write(piece, timeout))
             else:
                 rest = self.read_line(rest)
+            if self.complete:
+                self.place = _unfinished.origin()[0]
+                _unfinished.at_end(self, self.deliver)
+
+    def deliver(self) -> None:
+        """Makes a request whose response nobody has asked for. A real socket would have sent it."""
+        try:
+            self.receive(None)
+        except (OSError, HostError) as e:
+            _unfinished.failed(f"a request to {self.origin}", self.place, e)
+        self.close()
 
     def read_line(self, data: memoryview) -> memoryview:
         """Reads the head or the size of a chunk, as far as it has come. Returns what follows."""
@@ -93,6 +105,7 @@ class Connection:
             return self.unread.pop()
         if not self.answered:
             self.answered, self.chunked = True, False  # also if it fails, or the next receive would repeat the request
+            _unfinished.steps.pop(self, None)
             return self.respond(timeout)
         piece = self.run(self.exchange.read(timeout))
         if not self.chunked:
@@ -111,5 +124,5 @@ class Connection:
         return b"\r\n".join(lines)
 
     def close(self) -> None:
-        if self.begun:
+        if self.begun and self not in _unfinished.steps:
             self.exchange.close()

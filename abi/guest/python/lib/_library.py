@@ -51,7 +51,7 @@ class Folder:
     """Lets pkgutil list the modules of a package, as the search for plug-ins and migrations does."""
 
     def __init__(self, path: str) -> None:
-        self.path = os.path.normpath(path)
+        self.path = os.path.normpath(path).replace("//", "/")
         if not self.path.startswith("/") or (self.path + "/").startswith("/tmp/"):
             raise ImportError(f"{path} is not a folder of the module")
 
@@ -100,7 +100,7 @@ def install() -> None:
         "gzip": later("_deflate", "adapt_gzip"),
         "threading": _threads.adapt_threading,
         "queue": _threads.adapt_queue,
-        "concurrent.futures.thread": _threads.adapt_executor,
+        "concurrent.futures.thread": later("_executors", "adapt"),
         "concurrent.futures.process": later("_processes", "adapt_executor"),
         "multiprocessing.context": later("_processes", "adapt_context"),
         "multiprocessing.pool": later("_processes", "adapt_pool"),

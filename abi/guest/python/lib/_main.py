@@ -5,6 +5,7 @@ import os
 import sys
 
 import _adapters
+import _ending
 import _files  # replaces open, before the script uses it
 import _guesthand as host
 import _library
@@ -21,6 +22,7 @@ def adapt_logging(logging):
         def emit(self, record):
             host.log(min(8, (record.levelno - logging.INFO) * 2 // 5), self.format(record))
 
+    _ending.watch_handlers(logging)
     logging.root.addHandler(Handler())
     logging.root.setLevel(logging.DEBUG)
     # Their debug lines cost more than their work, and hold bodies. They are off until the script sets a level.
@@ -45,6 +47,8 @@ def adapt_asyncio(asyncio):
             return Loop()
 
     asyncio.set_event_loop_policy(Policy())
+    from guesthand import _tasks
+    _tasks.adapt(asyncio)
 
 
 def adapt_sockets(socket):
@@ -76,16 +80,10 @@ def load():
 
 
 def finish(error):
-    """Ends a message like a program: a hook, such as Sentry's, sees the uncaught error, and threads do their work."""
     if error is None:
-        return _threads.finish()
-    try:
-        if sys.excepthook is not report and not _run.mark(error):
-            sys.excepthook(type(error), error, error.__traceback__)
-        _threads.run_ready()
-    except Exception as e:  # the handler's own error decides the outcome
-        host.log(4, f"sys.excepthook failed: {e!r}")
-    _threads.failures.clear()
+        _ending.after_success()
+    else:
+        _ending.after_failure(error, hooked=sys.excepthook is not report)
 
 
 def run():
@@ -106,6 +104,7 @@ gc.set_threshold(50_000)  # imports make many objects and little garbage
 handle = load()
 _packages.preload()
 _threads.run_ready()
+_threads.warn_of_timers()
 if gc.get_threshold()[0] == 50_000:
     gc.set_threshold(*thresholds)
 if getattr(getattr(handle, "__code__", None), "co_flags", 0) & 128:  # it is async, and each message needs the loop

@@ -41,9 +41,8 @@ def select_sockets(readers: Iterable[Any], writers: Iterable[Any], others: Itera
         return [file for file in reading if not socket_of(file) or socket_of(file).readable()]
 
     if not writing and timeout != 0 and not ready():
-        connections = filter(None, (socket_of(file).connection for file in reading))
-        if calls := [connection.begin("tcp_read") for connection in connections]:
-            _tcp.wait(calls, timeout)
+        if connections := list(filter(None, (socket_of(file).connection for file in reading))):
+            _tcp.wait_readable(connections, timeout)
         elif timeout is None:
             raise OSError("select would wait for ever, because these sockets get nothing unasked")
         else:

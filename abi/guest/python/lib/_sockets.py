@@ -2,11 +2,13 @@
 first bytes say whether they carry a request of HTTP, or go to the handler's database; see _streams.py."""
 
 import errno
+from _weakref import ref
 
 import _select
 import _socket
 import _streams
 import _tcp
+from guesthand import _unfinished
 
 
 class Socket:
@@ -65,6 +67,7 @@ class Socket:
 
     def begin(self, stream):
         self.stream = stream
+        _unfinished.steps.pop(self, None)
         sent, self.sent = self.sent, bytearray()
         stream.send(sent, self.timeout)
         return stream
@@ -84,7 +87,11 @@ class Socket:
         if stream := _streams.connect(self.scheme, self.getpeername(), self.sent):
             self.begin(stream)
         elif not _streams.undecided(self.sent):
+            _unfinished.steps.pop(self, None)
             self.open()
+        elif self.sent:
+            place = _unfinished.origin()[0]
+            _unfinished.at_end(self, lambda: _unfinished.dropped(f"a write to {self.address}, which tcp.allow lacks", place))
 
     def send(self, data, flags=0):
         self.sendall(data)
@@ -94,7 +101,10 @@ class Socket:
         raise OSError(errno.EPROTONOSUPPORT, "a handler has only TCP, and neither UDP nor Unix sockets")
 
     def makefile(self, mode="r", buffering=None, **text):
-        return _streams.makefile(self, mode, buffering, **text)
+        file = _streams.makefile(self, mode, buffering, **text)
+        if "w" in mode and self.connection:
+            _unfinished.at_end(object(), lambda kept=ref(file): flush(kept()))
+        return file
 
     def recv(self, size, flags=0):
         data = self.open().read(size, 0 if flags & constants["MSG_DONTWAIT"] else self.timeout)
@@ -148,6 +158,8 @@ class Socket:
     def close(self):
         self.closed = True
         if self.stream and not self.files:
+            if deliver := _unfinished.steps.get(self.stream.transport):
+                deliver()
             self.stream.close()
 
     def listen(self, *args):
@@ -160,6 +172,12 @@ class Socket:
             return -1
         self.number = self.number or _select.register(self)
         return self.number
+
+
+def flush(file):
+    """Python does this at its exit for each file that is still open."""
+    if file and not file.closed:
+        file.flush()
 
 
 def getaddrinfo(host, port, family=0, type=0, proto=0, flags=0):

@@ -2,10 +2,18 @@
 
 import errno
 import itertools
+from time import monotonic
 
 import _guesthand as host
+import _threads
 
 MAX_PIECE = 64 << 10  # of one write
+
+# Seconds of silence after which a connection counts as idle.
+AFTER_WRITE = 10
+AFTER_CONNECT = 2  # the server may greet
+AFTER_READ = 0.25  # the answer may have another part
+HEARTBEAT = 1024  # fewer bytes that come unasked leave a connection idle
 
 numbers = itertools.count(1)
 
@@ -26,6 +34,14 @@ def wait(calls: list[int], timeout: float | None) -> bool:
     return bool(host.wait(-1 if timeout is None else int(min(2**31 - 1, timeout * 1000 + 0.999)), calls))
 
 
+def wait_readable(connections: "list[Connection]", timeout: float | None) -> bool:
+    calls = [connection.begin("tcp_read") for connection in connections]
+    if timeout == 0 or not _threads.stack[-1].daemon:
+        return wait(calls, timeout)
+    due = max(connection.answer_due(patient=True) for connection in connections)
+    return _threads.wait_for_bytes(calls, due, timeout)
+
+
 class Connection:
     """A transport, as _streams.py describes it."""
 
@@ -34,6 +50,23 @@ class Connection:
         self.target = f"{self.address}/{next(numbers)}"
         # The ids of the calls that are on their way. A call outlasts a timeout, or its bytes would be lost.
         self.calls: dict[str, int] = {}
+        self.active_at = 0.0
+        self.silence = 0.0  # how long it may last from then on
+
+    def answer_due(self, patient: bool) -> float:
+        """Returns the time from which the connection is idle."""
+        if patient:
+            return self.active_at + self.silence
+        return self.active_at + AFTER_READ if self.silence > AFTER_READ else 0
+
+    def note(self, name: str, answer: bytes) -> None:
+        if name != "tcp_read":
+            self.silence = AFTER_CONNECT if name in ("tcp_connect", "tcp_tls") else AFTER_WRITE
+        elif self.silence > AFTER_READ or len(answer) >= HEARTBEAT:
+            self.silence = AFTER_READ
+        else:
+            return
+        self.active_at = monotonic()
 
     def begin(self, name: str, body: bytes | memoryview | str = b"") -> int:
         """Returns the id of the call with this name, which it begins if there is none."""
@@ -50,10 +83,12 @@ class Connection:
         answer = host.call_wait(self.calls.pop(name))
         if not isinstance(answer, bytes):
             raise self.error()
+        self.note(name, answer)
         return answer
 
     def call(self, name: str, timeout: float | None, body: bytes | memoryview | str = b"") -> bytes:
-        if wait([self.begin(name, body)], timeout):
+        ready = wait_readable([self], timeout) if name == "tcp_read" else wait([self.begin(name, body)], timeout)
+        if ready:
             return self.take(name)
         if timeout == 0:
             raise BlockingIOError(errno.EAGAIN, f"{self.address} is not ready")

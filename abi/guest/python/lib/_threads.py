@@ -8,7 +8,7 @@ from __future__ import annotations
 import _thread
 import sys
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 from time import monotonic
 from time import sleep as sleep_alone
@@ -16,13 +16,17 @@ from types import MethodType
 from typing import Any
 
 import _guesthand as host
-from guesthand import _run
+from guesthand import Message, _run, _unfinished
+from guesthand._unfinished import failures
 
 MOST = 1000  # threads at the same time
 LONG = 60  # seconds; a daemon's timer must not cut such a sleep into pieces, or a durable run could not end for it
 PATIENCE = 5  # seconds that a sleeping daemon may keep the threads below it waiting
 YIELDS = 1000  # turns after a message for threads that call sleep(0), as Sentry's does between two events
+TICK = 0.001  # seconds that a timer counts for at least
 NEVER = float("inf")
+
+fresh = host.attribute("start.instances") == b"fresh"  # a host that does not say so may send another message
 
 
 def no() -> bool:
@@ -39,6 +43,19 @@ class Handle:
     deadline = NEVER
     blocked_others = 0.0  # seconds
 
+    # For the end of a run.
+    name = "a thread"
+    place = ""  # where it was started
+    own = False  # the author has started it
+    timer = False  # it is a threading.Timer
+    interval = NEVER  # of that
+    new = False  # this run has started it
+    busy = False  # this run has started or woken it
+    expired = 0  # how many of its timers have, since the handler returned
+    timeout = NEVER  # of its wait
+    waits_at = ""  # the author's line, if there is one on its stack
+    calls: Sequence[int] = ()  # the reads that it waits for
+
     def __init__(self) -> None:
         self.ready: Callable[[], object] = lambda: True
 
@@ -46,12 +63,28 @@ class Handle:
         return self.done
 
     def join(self, timeout: float | None = None) -> None:
+        if exiting and self.daemon and self.ready is no:  # a keep-alive was told to stop, and need not sleep first
+            self.deadline = 0
         wait(self.is_done, timeout)
+
+    def is_working(self) -> bool:
+        """Reports whether it is in the middle of something, and does not just wait for more to do."""
+        return self.timer or (bool(self.waits_at) and (self.ready is no or (self.new and self.deadline < NEVER)))
+
+    def is_awaited(self, now: float) -> bool:
+        """Reports whether the end of the run waits for its timer."""
+        if not self.busy or self.calls or self.deadline == NEVER:
+            return False
+        if not self.daemon:
+            return self.own or not self.timer or self.timeout <= PATIENCE
+        one_shot = not self.expired and self.timeout <= _unfinished.LIBRARY_TIMER
+        return max(0, self.deadline - now) <= patience and (one_shot or self.is_working())
 
 
 stack = [Handle()]  # the main thread first, the one that runs last
 waiting: deque[Handle] = deque()  # all others
-failures: list[Exception] = []  # of threads that would have gone on in CPython
+patience = _unfinished.TIMERS  # what this run has left of it
+exiting = False  # the functions of atexit have begun, and no message follows
 last_ident = 1
 
 
@@ -60,7 +93,10 @@ def start(function: Callable[[], object], handle: Handle, daemon: bool) -> int:
     if len(waiting) >= MOST:
         raise RuntimeError(f"can't start new thread: a handler can have {MOST} at the same time")
     last_ident += 1
-    _run.threads = True
+    _run.background = True
+    place, handle.own = _unfinished.origin()
+    handle.place = place or stack[-1].place
+    handle.new = handle.busy = bool(Message._current) and (len(stack) == 1 or stack[-1].busy)
     handle.function, handle.daemon, handle.ident = function, daemon, last_ident
     waiting.append(handle)
     return last_ident
@@ -84,6 +120,10 @@ def step(now: float) -> bool:
     else:
         return False
     thread = waiting.popleft()
+    if thread.state and not thread.calls and thread.ready():
+        thread.busy = bool(Message._current)
+    elif thread.state and thread.timeout:
+        thread.expired += _unfinished.returned
     function, state = thread.function, thread.state
     thread.function, thread.state = reenter, None
     stack.append(thread)
@@ -109,18 +149,60 @@ def wait(ready: Callable[[], object], timeout: float | None = None, daemons: boo
     me, now = stack[-1], monotonic()
     deadline = NEVER if timeout is None or timeout < 0 else now + timeout
     me.ready, me.deadline = ready, 0 if timeout == 0 else deadline
+    if len(stack) > 1:
+        me.timeout = NEVER if timeout is None or timeout < 0 else timeout
+        me.waits_at = _unfinished.origin()[0]
     if leave():
         return bool(ready())
     soon = now + PATIENCE
     while True:
         if not step(now):
             until = min(deadline, next_timer(daemons or next_timer(daemons=True) < soon))
-            check_stack(now, until)
-            sleep_alone(max(0, until - now))
-            now = until  # the clock stands still at the top level of a script
+            if _unfinished.returned and me.daemon and is_in_the_way(until - now):
+                abandon(me)
+            calls = [call for thread in (me, *waiting) for call in thread.calls]
+            if not calls:
+                check_stack(now, until)
+                sleep_alone(max(0, until - now))
+            if not calls or not host.wait(milliseconds(until - now), calls):
+                now = until  # the clock stands still at the top level of a script
         now = max(now, monotonic())
         if ready() or now >= deadline:
             return bool(ready())
+
+
+def milliseconds(seconds: float) -> int:
+    return -1 if seconds == NEVER else int(min(2**31 - 1, max(0, seconds) * 1000 + 0.999))
+
+
+def wait_for_bytes(calls: list[int], due: float, timeout: float | None, woken: Callable[[], object] = no) -> bool:
+    """Waits in a daemon for one of these reads. Once no answer is due, it gives way."""
+    me, now = stack[-1], monotonic()
+    end = NEVER if timeout is None else now + timeout
+    if host.wait(milliseconds(min(due, end) - now), calls):
+        return True
+    if end <= due:
+        return False
+    me.calls = calls
+    try:
+        return wait(lambda: woken() or host.wait(0, calls), max(0, end - monotonic()))
+    finally:
+        me.calls = ()
+
+
+def is_in_the_way(seconds: float) -> bool:
+    """Reports whether the end of a run must not wait so long for the daemon on top of the stack."""
+    *_, below, me = stack
+    if below.deadline > monotonic():
+        return False
+    return bool(me.calls) or (fresh and me.blocked_others + seconds > (PATIENCE if me.waits_at else patience))
+
+
+def abandon(thread: Handle) -> None:
+    """Ends a daemon that cannot leave the stack, as the end of a program does."""
+    if thread.waits_at and (thread.calls or thread.deadline < NEVER):
+        _unfinished.dropped(thread.name, thread.place)
+    raise SystemExit
 
 
 def check_stack(now: float, until: float) -> None:
@@ -155,15 +237,55 @@ def run_ready() -> None:
         pass
 
 
-def finish() -> None:
-    """Ends a message as Python ends a program, except that idle threads, such as those of a pool, may stay."""
+def run_due() -> None:
+    """Gives a turn to the timers that were set before this run, because one may send what the run has collected. In an
+    image all timers are old, so only the short ones count."""
+    now = monotonic()
+    for thread in waiting:
+        due = (thread.timeout <= _unfinished.TIMERS) if fresh else (thread.deadline <= now)
+        if due and not thread.busy and not thread.calls:
+            thread.deadline = 0
     run_ready()
-    while next_timer(daemons=False) < NEVER:
-        wait(no, max(0, next_timer(daemons=False) - monotonic()))
-        step(monotonic())
+
+
+def finish() -> None:
+    """Runs the threads until all that this run has given work to are idle, or daemons with distant timers."""
+    global patience
+    run_ready()
+    while waiting:
+        now = monotonic()
+        awaited = [thread for thread in waiting if thread.is_awaited(now)]
+        if not awaited:
+            return
+        first = min(awaited, key=lambda thread: thread.deadline)
+        left = max(0, first.deadline - now)
+        if all(thread.daemon for thread in awaited):
+            patience -= max(left, TICK)
+            sleep_alone(left)
+            first.deadline = 0
+        else:
+            wait(no, left, daemons=left < LONG)
+            step(monotonic())
         run_ready()
-    if failures:
-        raise failures[0]
+
+
+def drop() -> None:
+    """Names the threads that the run leaves in the middle of their work."""
+    global patience
+    for thread in waiting:
+        if thread.busy and (thread.is_working() or (thread.calls and thread.waits_at)):
+            _unfinished.dropped(thread.name + (thread.waits_at and f", which waits at {thread.waits_at}"), thread.place)
+        thread.new = thread.busy = False
+        thread.expired = 0
+    patience = _unfinished.TIMERS
+
+
+def warn_of_timers() -> None:
+    """Runs after the top level."""
+    for thread in waiting:
+        if thread.own and (_unfinished.TIMERS if fresh else 0) < thread.timeout < NEVER:
+            host.log(_unfinished.WARN, f"no run waits for the timer of {_unfinished.begun(thread.name, thread.place)}; "
+                                       "if it sends what runs collect, send that before the handler returns")
 
 
 def before_select(loop: Any, timeout: float | None) -> float | None:
@@ -173,6 +295,11 @@ def before_select(loop: Any, timeout: float | None) -> float | None:
         return 0
     wait(no, 0)
     if loop._ready or any(thread.ready() for thread in waiting):
+        return 0
+    reading = loop.reading()
+    if stack[-1].daemon and len(reading) == len(loop.waiting):
+        due = max(transport.answer_due(awaited=True) for transport in reading)
+        wait_for_bytes(list(loop.waiting), due, timeout, lambda: loop._ready)
         return 0
     left = min(NEVER if timeout is None else timeout, max(0, next_timer(daemons=False) - monotonic()))
     return None if left == NEVER else left
@@ -219,7 +346,18 @@ def adapt_threading(threading: Any) -> None:
         """The caller must not wait for the start, because it often holds a lock that the thread needs."""
         thread = bootstrap.__self__
         thread._ident = start(bootstrap, handle, daemon)
+        handle.timer = isinstance(thread, threading.Timer)
+        if handle.timer and not handle.own and thread.interval == stack[-1].interval:
+            handle.busy = False  # a library's keep-alive sets itself again
+        handle.interval = thread.interval if handle.timer else NEVER
+        handle.name = "a timer" if handle.timer else f"the thread {thread.name}"
         thread._started.set()
+
+    def excepthook(args: Any, show: Any = threading.excepthook) -> None:
+        show(args)
+        me = stack[-1]
+        if isinstance(args.exc_value, Exception):
+            _unfinished.failed(me.name, me.place, args.exc_value, fatal=me.own and me.busy and _unfinished.returned)
 
     def run(self: Any) -> None:
         try:
@@ -230,15 +368,11 @@ def adapt_threading(threading: Any) -> None:
 
     vars(threading).update(_ThreadHandle=Handle, _start_joinable_thread=start_later, _allocate_lock=Waiter)
     threading.Thread.run = run
+    threading.excepthook = threading.__excepthook__ = excepthook
 
 
 def adapt_queue(queue: Any) -> None:
     queue.SimpleQueue = queue._PySimpleQueue  # the one in C waits without a lock
-
-
-def adapt_executor(module: Any) -> None:
-    item = module._WorkItem
-    module._WorkItem = lambda future, *work: item(future, call, work, {})
 
 
 # A method, because it must not become one if a class keeps it.

@@ -6,6 +6,7 @@ from collections.abc import Callable, Coroutine
 from typing import Any
 
 import _tcp
+from guesthand import _unfinished
 
 
 class Transport(asyncio.Transport):
@@ -20,6 +21,19 @@ class Transport(asyncio.Transport):
         self.paused = self.full = False
         self.ended = self.ending = self.closing = self.lost = False
         self.set_write_buffer_limits()
+        self.place = _unfinished.origin()[0]
+
+    def sending(self) -> list[asyncio.Task[None]]:
+        return [task for name, task in self.tasks.items() if name == "send" and not task.done()]
+
+    def answer_due(self, awaited: bool) -> float:
+        """Returns until when the end of a run waits for bytes. `awaited` says that a task of the author is left."""
+        if isinstance(self.protocol, asyncio.StreamReaderProtocol):
+            if not getattr(getattr(self.protocol, "_stream_reader", None), "_waiter", None):
+                return 0  # nobody reads
+        elif code := getattr(getattr(self.protocol, "data_received", None), "__code__", None):
+            awaited = awaited or _unfinished.is_own(code.co_filename)
+        return self.connection.answer_due(patient=awaited)
 
     async def call(self, name: str, body: bytes | str = b"") -> bytes:
         call = self.connection.begin(name, body)
@@ -35,6 +49,9 @@ class Transport(asyncio.Transport):
             try:
                 await work()
             except Exception as e:
+                unseen = _unfinished.returned and not getattr(self.protocol, "_drain_waiters", None)
+                if unseen and (self.unsent or work == self.send):
+                    _unfinished.failed(f"a write to {self.connection.address}", self.place, e)
                 self.abort(e)
 
         task = self.tasks.get(work.__name__)
@@ -100,6 +117,7 @@ class Transport(asyncio.Transport):
         if self.lost:
             return
         self.lost = self.closing = True
+        self.loop.transports.pop(self, None)
         for task in self.tasks.values():
             task.cancel()
         self.connection.close()
@@ -165,6 +183,7 @@ async def create_connection(loop: Any, protocol_factory: Callable[[], Any], host
     except BaseException:
         connection.close()
         raise
+    loop.transports[transport] = None
     transport.keep_running(transport.read)
     return transport, transport.protocol
 

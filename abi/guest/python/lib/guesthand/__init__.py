@@ -337,7 +337,9 @@ def _request(url: str, method: str, headers: Mapping[str, str] | None, body: Dat
         if not any(name.lower() == "content-type" for name in lines):
             lines["Content-Type"] = "application/json"
     doing = f"{method} {url}"
-    head = _head(doing, doing, lines) + ("" if follow else "\n:options: manual")
+    start, mark, query = doing.partition("?")
+    query = query.replace('"', "%22").replace("<", "%3C").replace(">", "%3E")  # the host encodes the rest
+    head = _head(doing, start + mark + query, lines) + ("" if follow else "\n:options: manual")
     return _check(doing, _host.http_start(head, body))
 
 

@@ -1,9 +1,10 @@
 """Runs `async def handle`: an event loop that waits for the host's responses instead of sockets."""
 
 import sys
-from asyncio import Semaphore, all_tasks, base_events, events, gather
+from asyncio import Semaphore, all_tasks, base_events, events
+from weakref import WeakKeyDictionary
 
-from . import _host
+from . import _host, _tasks, _unfinished
 
 most_requests = 16  # that a run can have at the same time
 
@@ -14,9 +15,54 @@ class Loop(base_events.BaseEventLoop):
         self.requests = Semaphore(most_requests)
         self.waiting = {}  # by the host's id, the future to complete when the response is there
         self._selector = self
+        self.transports = {}  # the open ones, as keys
+        self.timers = WeakKeyDictionary()  # where the author has set each
+        self.ending = None
 
     def __del__(self):
         pass  # it is never closed, because it serves all messages
+
+    def create_task(self, coro, **named):
+        task = super().create_task(coro, **named)
+        if self is not loop:
+            _unfinished.at_end(self, self.end)
+        elif not self.is_running():  # the handler itself
+            return task
+        place, direct = _unfinished.origin()
+        code = getattr(coro, "cr_code", None)
+        if direct or (code and _unfinished.is_own(code.co_filename)):
+            task.begun_at = place or f"{code.co_filename}:{code.co_firstlineno}"
+            if self.ending:
+                self.ending.tasks.append(task)
+        return task
+
+    def call_at(self, when, callback, *args, context=None):
+        timer = super().call_at(when, callback, *args, context=context)
+        if getattr(callback, "__module__", None) not in ("asyncio.futures", "asyncio.tasks", "asyncio.timeouts"):
+            place, direct = _unfinished.origin()  # sleeps and timeouts belong to their task
+            if direct:
+                self.timers[timer] = place
+        return timer
+
+    def default_exception_handler(self, context):
+        super().default_exception_handler(context)
+        if context.get("handle") in self.timers:
+            _unfinished.failed("a timer", self.timers[context["handle"]], context["exception"], _unfinished.returned)
+
+    def end(self):
+        """Ends a message for a loop of the script's own, whose tasks may serve the next one."""
+        if not self.is_running():  # else it has a thread
+            _tasks.finish(self)
+        _tasks.report(all_tasks(self))
+        _unfinished.steps.pop(self, None)
+
+    def close(self):
+        if not self.is_running() and not self.is_closed():
+            _tasks.flush(self)
+            _tasks.report(all_tasks(self))
+            _tasks.drop_timers(self)
+            _unfinished.steps.pop(self, None)
+        super().close()
 
     async def response(self, request):
         """Waits until the response to a request is there."""
@@ -36,6 +82,13 @@ class Loop(base_events.BaseEventLoop):
         return __import__("_transports").start_tls(*args, **named)
 
     def select(self, timeout):
+        return self.ending.select(timeout) if self.ending else self.poll(timeout)
+
+    def reading(self):
+        """Returns the transports that wait for bytes."""
+        return [t for t in self.transports if t.connection.calls.get("tcp_read") in self.waiting]
+
+    def poll(self, timeout):
         threads = sys.modules.get("_threads")  # tests of a handler have none
         if threads and (threads.waiting or len(threads.stack) > 1):
             timeout = threads.before_select(self, timeout)
@@ -72,12 +125,16 @@ loop = Loop()
 
 
 def wait(coroutine):
-    """Returns the coroutine's result. Its other tasks end with it."""
+    """Returns the coroutine's result. Its other tasks finish their work, and end with it."""
+    left = True
     try:
-        return loop.run_until_complete(coroutine)
-    finally:
-        left = all_tasks(loop)
-        for task in left:
-            task.cancel()
+        value = loop.run_until_complete(coroutine)
+        left = loop._scheduled or loop._ready or all_tasks(loop)
         if left:
-            loop.run_until_complete(gather(*left, return_exceptions=True))
+            _tasks.finish(loop)
+        return value
+    finally:
+        if left:
+            _tasks.cancel(loop, all_tasks(loop))
+            _tasks.drop_timers(loop)
+            loop.transports.clear()

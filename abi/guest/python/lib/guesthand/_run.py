@@ -5,13 +5,14 @@ from json import JSONEncoder
 from types import AsyncGeneratorType, GeneratorType
 
 from . import HostError, Message, Outcome, Permanent, ResponseError, _check, _host
+from ._unfinished import failures, steps
 
 words = {1: "retry", 10: "retry-after", 11: "delay", 12: "permanent", 13: "reject", 14: "pause"}
 plain = Outcome, HostError, ResponseError  # errors that do not need their name or place
 generator = "the handler is a generator, so its code does not run: use return instead of yield"
 encode = JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode
 raw = str, bytes, bytearray, memoryview
-threads = False  # one has been started; without that, a success need not touch the memory of finish
+background = False  # there are threads or batches; without them, a success need not touch the memory of finish
 no_results = BaseException, GeneratorType, AsyncGeneratorType
 
 
@@ -29,7 +30,7 @@ def run(handle, finish=lambda error: None):
             value = None
         if value is not None and issubclass(type(value), no_results):
             raise value if isinstance(value, BaseException) else Permanent(generator)
-        if threads:
+        if background or steps or failures:
             finish(None)
         if value is not None:
             try:

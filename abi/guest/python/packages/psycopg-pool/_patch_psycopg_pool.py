@@ -1,0 +1,14 @@
+"""Lets the pool work without threads."""
+
+from types import ModuleType
+
+from _packages import Execute
+
+
+def pool(module: ModuleType, execute: Execute) -> None:
+    from _libpq.pool import adapt
+    execute(module)
+    adapt(module)
+
+
+adapters = {"psycopg_pool.pool": pool}
