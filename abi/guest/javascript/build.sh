@@ -9,14 +9,14 @@ cd "$(dirname "$0")"
 CC=${CC:-clang-19}
 
 # The files of the SDK, in the order in which the runtime evaluates them.
-sdk=(errors library web crypto loop exchanges fetch deprecated sqlvalues sql guesthand)
+sdk=(errors library web crypto origin loop finish exchanges fetch deprecated sqlvalues sql guesthand)
 
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
 work=${WORK:-$scratch}
 mkdir -p "$work"
 
-# debian_source NAME=VERSION unpacks a source package of Debian 13 in $work, on any version of Debian.
+# debian_source NAME=VERSION SHA256 unpacks a source package of Debian 13 in $work, on any version of Debian.
 debian_source() {
 	local apt=(apt-get -qq -o "Dir::Etc::sourcelist=$work/sources.list" -o Dir::Etc::sourceparts=/dev/null
 		-o "Dir::State::lists=$work/apt" -o APT::Sandbox::User=root)
@@ -27,19 +27,22 @@ debian_source() {
 		echo "deb-src [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror trixie main" >"$work/sources.list"
 		"${apt[@]}" update
 	fi
-	(cd "$work" && "${apt[@]}" source --tar-only "$1" && tar xf "${1%=*}"_*.orig.tar.*)
+	(cd "$work" && "${apt[@]}" source --tar-only "$1")
+	local archive=("$work/${1%=*}"_*.orig.tar.?z)
+	sha256sum --check --quiet <<<"$2  ${archive[0]}"
+	tar xf "${archive[0]}" -C "$work"
 }
 if [ -z "${QUICKJS-}" ]; then
 	QUICKJS=$work/quickjs-2025.04.26
-	[ -d "$QUICKJS" ] || debian_source quickjs=2025.04.26-1
+	[ -d "$QUICKJS" ] || debian_source quickjs=2025.04.26-1 ec81da5b3249ed648dbc7df4a1654988910e66a118d9b71cb63534216efcfbbe
 fi
 if [ -z "${LIBMD-}" ]; then
 	LIBMD=$work/libmd-1.1.0
-	[ -d "$LIBMD" ] || debian_source libmd=1.1.0-2
+	[ -d "$LIBMD" ] || debian_source libmd=1.1.0-2 1bd6aa42275313af3141c7cf2e5b964e8b1fd488025caf2f971f43b00776b332
 fi
 if [ -z "${ZLIB-}" ]; then
 	ZLIB=$work/zlib-1.3.1
-	[ -d "$ZLIB" ] || debian_source zlib=1:1.3.dfsg+really1.3.1-1
+	[ -d "$ZLIB" ] || debian_source zlib=1:1.3.dfsg+really1.3.1-1 60dd315c07f616887caa029408308a018ace66e3d142726a97db164b3b8f69fb
 fi
 quickjs=$scratch/q
 cp -r "$QUICKJS" "$quickjs"

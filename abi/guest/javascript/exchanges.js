@@ -11,6 +11,7 @@
  * @property {AbortSignal} [signal]
  * @property {(status: number, exchange: Exchange) => unknown} [read] returns the promise's value for a response
  * @property {number} [id] the host's
+ * @property {boolean} [late] of a call: its response came after the handler had returned
  * @property {() => void} [unlisten]
  */
 
@@ -26,6 +27,8 @@
   const queued = [];
   /** @type {Map<number | undefined, Exchange>} by the host's id */
   const open = new Map();
+  const patience = 3000; // ms that the end of a run waits for an answer that may not be wanted
+  let uploads = 0; // whose bodies are being read
 
   // ---- Bodies
 
@@ -100,7 +103,7 @@
      */
     constructor({ doing, signal }, number, first) {
       super();
-      this.#of = { doing, signal };
+      this.#of = { doing, signal, late: Boolean(loop.ending) };
       this.#number = number;
       this.#first = first.byteLength ? new Uint8Array(first) : undefined;
       signal?.addEventListener("abort", this.#abort);
@@ -152,14 +155,14 @@
   /**
    * Begins a call for a request's body. It does not wait for the loop, or a stream that reads ahead would count as a
    * request that nothing has awaited.
-   * @param {{ doing: string, signal?: AbortSignal }} request
+   * @param {{ doing: string, signal?: AbortSignal, late?: boolean }} request
    * @param {string} name
    * @param {string} target
    * @param {Uint8Array} [body]
    */
-  function call({ doing, signal }, name, target, body) {
+  function call({ doing, signal, late }, name, target, body) {
     if (signal?.aborted) throw signal.reason;
-    const exchange = { doing, name, head: target, body, promise: host.pending() };
+    const exchange = { doing, name, late, head: target, body, promise: host.pending() };
     if (signal) listen(exchange, signal);
     if (open.size < mostOpen) start(exchange);
     else queued.push(exchange);
@@ -173,6 +176,7 @@
    */
   async function upload(exchange, chunks) {
     let number = "";
+    uploads++;
     try {
       for (let more = true; more; ) {
         const least = number ? pieceSize / 8 : pieceSize; // a call costs less than a large copy
@@ -188,6 +192,7 @@
       if (number) closeBody(number);
       throw e;
     } finally {
+      uploads--;
       chunks.close();
     }
   }
@@ -311,8 +316,33 @@
     }
     exchange.id = id;
     open.set(id, exchange);
-    loop.watch(id, respond);
+    loop.watch(id, respond, loop.ending && !name ? undefined : new Claim(exchange));
     return true;
+  }
+
+  /** Tells finish.js whether to wait for an exchange. The handler may have given up on it, as after a race. */
+  class Claim {
+    /** @param {Exchange} exchange */
+    constructor(exchange) {
+      this.exchange = exchange;
+    }
+    /** @param {() => boolean} unawaited */
+    patience(unawaited) {
+      const { name, doing, late } = this.exchange;
+      if (name === "http_read") { // streams read ahead, and some have no end
+        if (uploads > 0) return Infinity;
+        return late ? patience : 0;
+      }
+      if (late || name === "http_upload" || name === "http_write") return Infinity;
+      const reads = name || doing.startsWith("GET ") || doing.startsWith("HEAD ");
+      if (unawaited()) return reads ? patience : Infinity;
+      return reads ? 0 : patience;
+    }
+    /** The rest of a URL may be secret. */
+    describe() {
+      const [start, , server = ""] = this.exchange.doing.split(/[/?#]/);
+      return `the answer to ${start}//${server.split("@").pop()}`;
+    }
   }
 
   /** @param {number} id */
@@ -336,6 +366,7 @@
     },
     reset() {
       queued.length = 0;
+      uploads = 0;
       open.clear();
     },
   });

@@ -30,7 +30,7 @@
 (function (host, shared) {
   "use strict";
 
-  const { Outcome, HostError, ResponseError, chain, said, describe, check, data, parseJSON, head, loop, view } = shared;
+  const { Outcome, HostError, ResponseError, chain, said, describe, check, data, parseJSON, head, loop, finish, view } = shared;
 
   const text = (buffer) => (buffer === undefined ? undefined : host.text(buffer));
   const attribute = (name) => text(host.attribute(String(name)));
@@ -215,6 +215,8 @@
   let pending = false; // true until the handler's promise is settled
   let idle; // what to call when there is nothing left to wait for
   let uncaught; // the errors of rejected promises that nothing waits for, by promise
+  let excused; // those of these promises that do not fail the run
+  let step; // what finish.js wants to do next
 
   function failed(e) {
     const mark = chain(e).find((e) => e instanceof Outcome);
@@ -222,7 +224,11 @@
     if (!mark && e instanceof Error) log.debug(e);
     outcome = mark ? mark.code + 256 * mark.delay : 1;
   }
-  shared.failed = failed;
+  shared.failed = (e) => (finish.excuses(e) ? ignore(e) : failed(e));
+
+  function ignore(e) {
+    if (e?.code !== "ERR_PROCESS_EXIT_0") log.warn(`a timer has failed after the handler had returned: ${describe(e)}`);
+  }
 
   function succeeded(value) {
     if (outcome) return; // a callback has thrown an error already
@@ -279,6 +285,10 @@
   function failUncaught() {
     for (const [promise, e] of uncaught) {
       uncaught.delete(promise);
+      if (excused?.has(promise)) {
+        ignore(e);
+        continue;
+      }
       if (shared.emit?.("unhandledRejection", e, promise)) continue;
       return failed(new Error("a promise that nothing awaited has failed", { cause: e }));
     }
@@ -303,13 +313,15 @@
       }
     },
     outcome() {
-      if (outcome === undefined || !(uncaught || loop.touched())) return outcome;
-      if (outcome === 0 && loop.owes()) return undefined;
+      if (outcome === undefined || !(uncaught || loop.touched() || shared.atExit)) return outcome;
+      if (outcome === 0 && (step = finish.next())) return undefined;
       if (outcome === 0 && uncaught?.size) {
         failUncaught();
         if (outcome === 0) return void loop.nextTick(() => {}); // a listener may have begun more work
       }
-      loop.end();
+      const failure = outcome === 0 && finish.failure();
+      if (failure) failed(failure);
+      finish.report(outcome === 0);
       uncaught?.forEach((e) => log.warn("a promise that nothing awaited has failed:", e));
       uncaught?.clear();
       return outcome;
@@ -318,11 +330,14 @@
       uncaught ??= new Map();
       if (handled) uncaught.delete(promise);
       else if (uncaught.size < 100) uncaught.set(promise, e);
+      if (!handled && finish.excuses(e)) (excused ??= new WeakSet()).add(promise);
     },
-    unfinished: () => pending || loop.sending(),
+    unfinished: () => pending || loop.sending() || shared.exited === true,
     tickAtStart: loop.tickAtStart,
     tick() {
-      if (loop.tick()) return;
+      const next = step;
+      if (next) step = undefined;
+      if (loop.tick(next)) return;
       const call = idle;
       const errors = [...(uncaught?.values() ?? [])];
       idle = undefined;

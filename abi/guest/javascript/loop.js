@@ -7,7 +7,7 @@
  * @property {() => unknown} context
  * @property {(context: unknown) => void} setContext
  *
- * @typedef {{loop: unknown, failed(e: unknown): void, install(values: object): void}} Shared
+ * @typedef {{loop: unknown, origin(): object, failed(e: unknown): void, install(values: object): void}} Shared
  *
  * @typedef {object} Requests What fetch.js provides.
  * @property {unknown[]} queued The requests that start when the script next waits.
@@ -20,7 +20,7 @@
 
   /** @typedef {{timer: Timer, at: number, order: number, index: number}} Alarm */
 
-  const watched = new Map(); // what to call when the host has an answer, by the host's id
+  const watched = new Map(); // what to call when the host has an answer, and its Claim (finish.js), by the host's id
   const turns = new Map(); // functions of sockets that have bytes to send, with the time since when
   /** @type {Alarm[]} */
   const timers = []; // a binary heap, the earliest first
@@ -29,12 +29,17 @@
   const ticks = []; // of process.nextTick
   /** @type {Function[]} */
   const first = []; // what the top level has left for the first message
-  /** @type {Set<number> | undefined} */
-  let late; // the ids of requests that were sent after the handler had returned
+  /** @type {Map<unknown, Timer>} timers that will never fire, one for each origin; the script may still count on them */
+  const dropped = new Map();
+  const mostDropped = 100;
+  /** @type {{repeatsUntil: number} | undefined} from finish.js, once the handler has returned */
+  let ending;
+  /** @type {Function | undefined} the callback of the timer that runs now */
+  let firing;
   let timerId = 0;
   let alarmCount = 0;
   let used = false; // the lists above may not be empty
-  let connected = false; // a socket has asked for a turn, in any message or at the top level
+  let begun = false; // the top level is over
   /** @type {Requests} */
   let requests;
 
@@ -95,16 +100,22 @@
   class Timer {
     id = ++timerId;
     closed = false;
-    awaited = true; // if it is left at the end, that is probably a mistake
+    awaited = true;
     /** @param {boolean} repeats @param {Function} call @param {unknown} ms @param {unknown[]} args */
-    constructor(repeats, call, ms, args) {
+    constructor(repeats, call, ms, args, limit = false) {
+      this.limit = limit;
+      this.callback = call;
+      this.beats = repeats || (call === firing && Number(ms) > 0);
       this.repeats = repeats;
       this.call = bound(call, this, args);
       this.after = Math.max(repeats ? 1 : 0, Number(ms) || 0);
+      // A stack costs more than an immediate, and those of a message are hardly ever dropped.
+      this.origin = limit || (begun && this.after === 0) ? undefined : shared.origin();
       this.refresh();
     }
     refresh() {
       if (this.closed) return this;
+      if (dropped.get(this.origin) === this) dropped.delete(this.origin);
       const alarm = alarms.get(this.id) ?? { timer: this, at: 0, order: ++alarmCount, index: timers.length };
       alarms.set(this.id, alarm);
       alarm.at = Date.now() + this.after;
@@ -133,6 +144,23 @@
     }
   }
 
+  function drop(/** @type {Timer} */ timer) {
+    if (timer.origin && dropped.size < mostDropped) dropped.set(timer.origin, timer);
+  }
+
+  function fire(/** @type {Timer} */ timer) {
+    const allowed = !ending || !timer.beats || Date.now() <= ending.repeatsUntil;
+    if (timer.repeats && allowed) timer.refresh();
+    else clear(timer.id);
+    if (!allowed) return drop(timer);
+    firing = timer.callback;
+    try {
+      timer.call();
+    } finally {
+      firing = undefined;
+    }
+  }
+
   // The clock goes back when a durable handler's sleep is ended early. Timers for the same moment stay due.
   function keepDue(/** @type {number} */ at) {
     if (timers[1]?.at !== at && timers[2]?.at !== at) return;
@@ -146,23 +174,21 @@
   function respond(/** @type {number} */ ms) {
     const id = host.wait(ms, watched.size ? Int32Array.from(watched.keys()) : nothing);
     if (!id) return false;
-    const call = watched.get(id);
+    const { call } = watched.get(id);
     watched.delete(id);
-    late?.delete(id);
     call();
     return true;
   }
   const nothing = new Int32Array(0);
 
-  // Waits for the next answer or timer, and passes it on.
-  function wait() {
+  // Waits for the next answer or timer, and passes it on. It gives up after ms.
+  function wait(ms = Infinity) {
     const next = timers[0];
-    if (respond(next ? Math.max(0, next.at - Date.now()) : -1)) return;
+    const due = next ? Math.max(0, next.at - Date.now()) : Infinity;
+    const longest = Math.min(due, ms);
+    if (respond(longest === Infinity ? -1 : longest) || due > ms) return;
     keepDue(next.at);
-    const { timer } = next;
-    if (timer.repeats) timer.refresh();
-    else clear(timer.id);
-    timer.call();
+    fire(next.timer);
   }
 
   // Calls the first function in turns.
@@ -180,29 +206,38 @@
     else takeTurn();
   }
 
-  // Reports whether statements may be unsent. postgres.js collects them until setImmediate calls it.
-  const hasStatements = () =>
-    turns.size > 0 || (connected && timers.some(({ timer }) => timer.awaited && !timer.after));
-
-  function startQueued() {
-    if (!late) return requests.startQueued();
-    const before = new Set(watched.keys());
-    const all = requests.startQueued();
-    for (const id of watched.keys()) if (!before.has(id)) late.add(id);
-    return all;
+  function advance(ms = Infinity) {
+    if (!requests.startQueued()) return;
+    if (turns.size) send();
+    else wait(requests.queued.length ? Infinity : ms);
   }
 
+  const hasUnsent = () => turns.size > 0 || requests.queued.length > 0;
+
   shared.loop = {
+    // For finish.js.
+    timers, watched, dropped, compare, fire, advance, runTicks, hasUnsent,
+    hasTicks: () => ticks.length > 0,
+    busy: () => ticks.length > 0 || timers.length > 0 || watched.size > 0 || hasUnsent(),
+    get ending() {
+      return ending;
+    },
+    endWith(/** @type {typeof ending} */ given) {
+      used = true;
+      return (ending = given);
+    },
+
+    // Like setTimeout, for a time limit of the platform. It holds no work, so the end of a run ignores it.
+    setLimit: (/** @type {Function} */ call, /** @type {number} */ ms) => new Timer(false, call, ms, [], true).unref(),
     serve(/** @type {Requests} */ given) {
       requests = given;
     },
-    // Calls a function once, when the host has the answer for an id.
-    watch(/** @type {number} */ id, /** @type {Function} */ call) {
+    // Calls a function once, when the host has the answer for an id. Without a claim, the run does not end before.
+    watch(/** @type {number} */ id, /** @type {Function} */ call, /** @type {unknown} */ claim) {
       used = true;
-      watched.set(id, bound(call, undefined, [id]));
+      watched.set(id, { call: bound(call, undefined, [id]), claim });
     },
     unwatch(/** @type {number} */ id) {
-      late?.delete(id);
       return watched.delete(id);
     },
     // As in Node, the call comes after the reactions to promises that are under way, or right after a timer's function.
@@ -214,7 +249,7 @@
     atFirstMessage: (/** @type {Function} */ call) => first.push(call),
     // Calls a function when the script next waits, so that a socket sends all writes until then together.
     askTurn(/** @type {Function} */ call) {
-      used = connected = true;
+      used = true;
       if (!turns.has(call)) turns.set(call, timers.length ? Date.now() : -Infinity);
     },
     dropTurn: (/** @type {Function} */ call) => turns.delete(call),
@@ -223,7 +258,8 @@
     reset() {
       if (used || requests.queued.length) {
         used = false;
-        late = undefined;
+        ending = undefined;
+        for (const { timer } of timers) drop(timer);
         timers.length = ticks.length = 0;
         alarms.clear();
         watched.clear();
@@ -238,7 +274,10 @@
         (ticks.length ? runTicks : takeTurn)();
         return true;
       }
-      if (!waits) return false;
+      if (!waits) {
+        begun = true;
+        return false;
+      }
       for (const { timer } of alarms.values()) {
         if (timer.after > 1 || timer.repeats) continue;
         clear(timer.id);
@@ -249,12 +288,15 @@
       call?.();
       return call !== undefined;
     },
-    // Lets the script continue with a timer or an answer. Returns false if there is none to wait for.
-    tick() {
+    // Lets the script continue with a step of finish.js, a timer or an answer. Returns false if there is none to wait for.
+    tick(/** @type {Function | undefined} */ step) {
       try {
-        if (ticks.length) runTicks();
+        if (step) {
+          step();
+          runTicks();
+        } else if (ticks.length) runTicks();
         else if (turns.size || timers.length || watched.size || requests.queued.length > 1) {
-          if (startQueued()) (turns.size ? send : wait)();
+          advance();
           runTicks();
         } else if (requests.queued.length) requests.sendOnly();
         else return false;
@@ -263,26 +305,18 @@
       }
       return true;
     },
-    // Reports whether the message may have left something. If not, it needs neither owes nor end.
-    touched: () => used || requests.queued.length > 0,
-    // Reports whether a handler that has returned has left requests or statements, as forEach(async ...) does.
-    owes() {
-      if (!requests.queued.length && !ticks.length && !late?.size && !hasStatements()) return false;
-      used = true;
-      late ??= new Set();
-      return true;
-    },
-    // Reports what the handler has not waited for. The host does that for open requests.
-    end() {
-      if (requests.queued.length) unawaited(4, "requests that were not sent", requests.queued.length);
-      if (turns.size) unawaited(4, "connections whose last statements were not sent", turns.size);
-      const left = timers.length && timers.filter(({ timer }) => timer.awaited).length;
-      if (left) unawaited(-4, "timers that ended with the message", left);
+    // Reports whether the message may have left something. If not, it does not need finish.js.
+    touched: () => used || requests.queued.length > 0 || dropped.size > 0,
+    // Warns of what a run that fails has not sent.
+    reportUnsent() {
+      const { queued } = requests;
+      if (queued.length) unawaited("requests that were not sent", queued.length);
+      if (turns.size) unawaited("connections whose last statements were not sent", turns.size);
     },
   };
 
-  /** @type {(level: number, what: string, count: number) => void} */
-  const unawaited = (level, what, count) => host.log(level, `${what}, because nothing awaited them: ${count}`);
+  /** @type {(what: string, count: number) => void} */
+  const unawaited = (what, count) => host.log(4, `${what}, because nothing awaited them: ${count}`);
 
   shared.install({
     /** @type {(call: Function, ms: unknown, ...args: unknown[]) => Timer} */

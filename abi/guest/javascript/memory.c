@@ -81,6 +81,20 @@ static void *block_resize(JSMallocState *s, void *old, size_t size) {
 
 static const JSMallocFunctions memory = {block_new, block_free, block_resize, block_size};
 
+/* ---- Garbage */
+
+static int64_t memory_limit; /* of the instance; 0 if the host does not tell */
+extern uint8_t __heap_base;
+
+/* Returns the malloc_size at which to collect garbage next. QuickJS cannot do it when an allocation fails, so garbage
+ * gets only half of the room that is left. */
+static size_t next_collection(size_t growth) {
+	int64_t live = rt->malloc_state.malloc_size;
+	int64_t room = memory_limit - (uintptr_t)&__heap_base - live - live / 8; /* blocks have headers and gaps */
+	if (memory_limit) growth = min_int64(growth, max_int64(room / 2, memory_limit / 64));
+	return live + growth;
+}
+
 /* ---- The end of the start */
 
 /* QuickJS creates a built-in function when it is first used. Each message would do that again. */
@@ -124,6 +138,6 @@ static bool settle_memory(void) {
 	if (2 * (rt->shape_hash_count + ROOM) > rt->shape_hash_size) resize_shape_hash(rt, rt->shape_hash_bits + 1);
 	if (rt->atom_count + ROOM > rt->atom_count_resize) JS_ResizeAtomHash(rt, rt->atom_hash_size * 2);
 	make_immortal();
-	JS_SetGCThreshold(rt, rt->malloc_state.malloc_size * 5 / 4 + (4 << 20));
+	JS_SetGCThreshold(rt, next_collection(rt->malloc_state.malloc_size / 4 + (4 << 20)));
 	return true;
 }

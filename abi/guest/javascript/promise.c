@@ -40,3 +40,41 @@ static JSValue new_promise(JSValue *resolving) {
 	JS_FreeValue(ctx, promise);
 	return JS_EXCEPTION;
 }
+
+/* Reports whether a promise was made after the start, is pending, and has nothing that waits for it. */
+static bool is_loose(JSValueConst promise) {
+	JSPromiseData *s = JS_GetOpaque(promise, JS_CLASS_PROMISE);
+	return s && s->promise_state == JS_PROMISE_PENDING && list_empty(&s->promise_reactions[0]) &&
+	       JS_VALUE_GET_OBJ(promise)->header.ref_count < IMMORTAL;
+}
+
+/* Returns how many loose promises come from reactions that only pass a result on, such as those of Promise.race. */
+static int count_relays(JSPromiseData *s) {
+	int n = 0;
+	struct list_head *el, *other = &s->promise_reactions[1];
+	list_for_each(el, &s->promise_reactions[0]) {
+		other = other->next;
+		JSPromiseReactionData *fulfill = list_entry(el, JSPromiseReactionData, link);
+		JSPromiseReactionData *reject = list_entry(other, JSPromiseReactionData, link);
+		JSPromiseFunctionData *result = JS_GetOpaque(fulfill->resolving_funcs[0], JS_CLASS_PROMISE_RESOLVE_FUNCTION);
+		bool relays = JS_GetClassID(fulfill->handler) == JS_CLASS_PROMISE_RESOLVE_FUNCTION ||
+		              JS_GetClassID(reject->handler) == JS_CLASS_PROMISE_REJECT_FUNCTION;
+		n += relays && result && is_loose(result->promise);
+	}
+	return n;
+}
+
+/* unawaited() reports whether a message has begun a chain of promises that nothing waits for. The loser of a race does
+ * not count. It looks at every object. */
+static JSValue js_unawaited(JSContext *c, JSValueConst self, int argc, JSValueConst *argv) {
+	int n = 0;
+	struct list_head *el;
+	list_for_each(el, &rt->gc_obj_list) {
+		JSGCObjectHeader *header = list_entry(el, JSGCObjectHeader, link);
+		if (header->gc_obj_type != JS_GC_OBJ_TYPE_JS_OBJECT) continue;
+		JSValue object = JS_MKPTR(JS_TAG_OBJECT, header);
+		JSPromiseData *s = JS_GetOpaque(object, JS_CLASS_PROMISE);
+		if (s) n += is_loose(object) - count_relays(s);
+	}
+	return JS_NewBool(ctx, n > 0);
+}

@@ -107,6 +107,7 @@ static struct {
 static JSValue handler; /* the script's default export */
 static bool started;    /* the top level of the script has run */
 
+#include "ahead.c"
 #include "memory.c"
 
 /* ---- Arguments and results */
@@ -195,6 +196,7 @@ static bool is_line(const bytes *b) {
 }
 
 static JSValue call_with(int which, const bytes *a, const bytes *b, int64_t n) {
+	if (which == HTTP_SEND || which == HTTP_START || (which >= KV_GET && which <= MESSAGE_SEND)) catch_up();
 	switch (which) {
 	case IS_TOKEN: return JS_NewBool(ctx, is_token(a));
 	case IS_LINE: return JS_NewBool(ctx, is_line(a));
@@ -287,8 +289,10 @@ static JSValue js_call_start(JSContext *c, JSValueConst self, int argc, JSValueC
 	bytes name = {0}, target = {0}, body = {0};
 	int64_t ms;
 	JSValue v = JS_EXCEPTION;
-	if (!JS_ToInt64(ctx, &ms, argv[3]) && take(&name, argv[0]) && take(&target, argv[1]) && take(&body, argv[2]))
+	if (!JS_ToInt64(ctx, &ms, argv[3]) && take(&name, argv[0]) && take(&target, argv[1]) && take(&body, argv[2])) {
+		if (!noticed && name.text && is_noticeable(name.text)) catch_up();
 		v = JS_NewInt32(ctx, gh_call_start(name.at, name.len, target.at, target.len, body.at, body.len, ms));
+	}
 	drop(&name);
 	drop(&target);
 	drop(&body);
@@ -331,6 +335,7 @@ static const JSCFunctionListEntry host_functions[] = {
 	JS_CFUNC_DEF("context", 0, js_context), JS_CFUNC_DEF("setContext", 1, js_set_context),
 	JS_CFUNC_DEF("memory", 1, js_memory), JS_CFUNC_DEF("isProxy", 1, js_is_proxy),
 	JS_CFUNC_DEF("setZone", 1, js_set_zone), JS_CFUNC_DEF("unpack", 2, js_unpack), JS_CFUNC_DEF("file", 6, js_file),
+	JS_CFUNC_DEF("runAhead", 1, js_run_ahead), JS_CFUNC_DEF("noticed", 0, js_noticed), JS_CFUNC_DEF("unawaited", 0, js_unawaited),
 };
 
 /* ---- Start */
@@ -349,7 +354,11 @@ static size_t start_attribute(const char *name, char *text, size_t size) {
 __wasi_errno_t __real___wasi_clock_time_get(__wasi_clockid_t, __wasi_timestamp_t, __wasi_timestamp_t *);
 __wasi_errno_t __wrap___wasi_clock_time_get(__wasi_clockid_t id, __wasi_timestamp_t precision, __wasi_timestamp_t *t) {
 	static __wasi_timestamp_t start, passed; /* in ns */
-	if (started) return __real___wasi_clock_time_get(id, precision, t);
+	if (started) {
+		__wasi_errno_t e = __real___wasi_clock_time_get(id, precision, t);
+		*t += lead * 1000000;
+		return e;
+	}
 	char ms[24];
 	if (!start && start_attribute("start.time", ms, sizeof ms)) start = strtoull(ms, NULL, 10) * 1000000;
 	passed += 1000; /* a loop may wait for some time to pass */
@@ -523,6 +532,8 @@ static int waiting(void) {
 }
 
 __attribute__((constructor)) static void start(void) {
+	char limit[24];
+	if (start_attribute("start.memory", limit, sizeof limit)) memory_limit = strtoull(limit, NULL, 10);
 	rt = JS_NewRuntime2(&memory, NULL);
 	/* The stack has 1 MiB. This limit is reached before the host's limit for nested calls, so a script
 	 * with an endless recursion gets an exception with its line. */

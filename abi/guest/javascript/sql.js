@@ -9,7 +9,7 @@
  * @property {(bytes: Uint8Array, start: number, end: number, text: string) => number} writeText
  * @property {(bytes: Uint8Array, start: number, end: number) => string | undefined} readText
  *
- * @typedef {(bytes: Uint8Array) => ArrayBuffer} Connection Sends bytes, and returns all that the server answers.
+ * @typedef {(bytes: Uint8Array, time?: number) => ArrayBuffer} Connection Sends bytes, and returns the answer.
  *
  * @typedef {object} Shared What other files provide, and what this file adds.
  * @property {(doing: string, code: number) => number} check
@@ -28,11 +28,13 @@
 
   shared.connectDatabase = (database, doing) => {
     const target = `${database}/${++connections}`;
-    return (bytes) => {
-      const answer = host.callWait(check(doing, host.callStart("sql_send", target, bytes, 0)));
+    /** @type {Connection} */
+    const send = (bytes, time = 0) => {
+      const answer = host.callWait(check(doing, host.callStart("sql_send", target, bytes, time)));
       if (typeof answer === "number") check(doing, answer);
       return /** @type {ArrayBuffer} */ (answer);
     };
+    return Object.assign(send, { target });
   };
 
   // No name means the handler's database. This connection needs no handshake.

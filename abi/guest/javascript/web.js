@@ -108,10 +108,10 @@
     }
     static timeout(ms) {
       const signal = new AbortSignal();
-      setTimeout(
+      shared.loop.setLimit(
         () => abort(signal, new DOMException("The operation was aborted due to timeout", "TimeoutError")),
         ms,
-      ).unref();
+      );
       return signal;
     }
     static any(signals) {

@@ -3,6 +3,7 @@ const { Duplex } = require("node:stream");
 const { nextTick } = require("node:process");
 const { Buffer } = require("node:buffer");
 const { route } = require("./route.cjs");
+const { shared } = require("./runtime.cjs");
 const { withoutTLS } = require("./tls.cjs");
 
 /**
@@ -18,6 +19,8 @@ const { withoutTLS } = require("./tls.cjs");
  * @property {(bytes: Buffer) => boolean} received Returns whether the socket wants more.
  * @property {() => void} ended
  * @property {(error: Error) => void} failed
+ * @property {() => boolean} listens Reports whether the script looks at what arrives.
+ * @property {{package: string}} [origin] Where the script has connected.
  *
  * @typedef {{buffer: Uint8Array | (() => Uint8Array), callback(size: number, buffer: Uint8Array): unknown}} OnRead
  * @typedef {{host?: string, port?: number | string, path?: string, timeout?: number, onread?: OnRead}} Options
@@ -103,9 +106,10 @@ class Socket extends Duplex {
     this.remoteAddress = host || "localhost";
     this.remotePort = Number(port);
     const { remoteAddress, remotePort } = this;
+    const peer = { ...this.#peer(), origin: shared.origin() };
     route(remoteAddress, remotePort, this.#serverName !== undefined, (Transport) => {
       if (!this.connecting || this.#transport) return; // it was closed before the first message
-      this.#use(new Transport(remoteAddress, remotePort, this.#peer(), this.#serverName));
+      this.#use(new Transport(remoteAddress, remotePort, peer, this.#serverName));
     });
     return this;
   }
@@ -125,6 +129,7 @@ class Socket extends Duplex {
       received: (bytes) => this.#received(bytes),
       ended: () => this.#received(null),
       failed: (error) => this.destroy(error),
+      listens: () => Boolean(this.#onread) || this.listenerCount("data") + this.listenerCount("readable") > 0,
     };
   }
 
@@ -254,7 +259,7 @@ class Socket extends Duplex {
   setTimeout(ms, listener) {
     if (this.#idle) clearTimeout(this.#idle);
     this.timeout = ms;
-    this.#idle = ms > 0 && !this.destroyed ? setTimeout(() => this.emit("timeout"), ms).unref() : undefined;
+    this.#idle = ms > 0 && !this.destroyed ? shared.loop.setLimit(() => this.emit("timeout"), ms) : undefined;
     if (listener) this[ms > 0 ? "once" : "off"]("timeout", listener);
     return this;
   }
@@ -276,7 +281,7 @@ class Socket extends Duplex {
     return {};
   }
 
-  // There are no packets to tune, and no socket keeps a run from ending. So these have nothing to change.
+  // There are no packets to tune, and no idle socket keeps a run from ending. So these have nothing to change.
 
   /** @returns {this} */
   setNoDelay() {

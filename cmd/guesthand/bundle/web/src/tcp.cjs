@@ -1,11 +1,20 @@
 // The transport of a Socket that is connected to a server in tcp.allow. The host has the real socket, and does the TLS.
 const { Buffer } = require("node:buffer");
 const { nextTick } = require("node:process");
+const { Dialogue } = require("./dialogue.cjs");
 
 const { host, shared } = Reflect.get(globalThis, "guesthand")[Symbol.for("guesthand.runtime")];
 
 const maxPiece = 64 << 10; // of one write
 let connections = 0;
+
+// How many ms the end of a run waits for a server whose protocol may have no answers, or one that has answered before.
+const shortPatience = 1000;
+const longPatience = 5000;
+// The servers of these ports and packages speak first.
+const greeted = [25, 465, 587, 3306, "mariadb", "mysql", "mysql2", "nodemailer"];
+// These packages have a promise for each command that waits for the connection.
+const promising = ["@redis/client", "ioredis", "iovalkey"];
 
 /**
  * Begins a call. Its name is not written out, or `guesthand inspect` would say that every socket needs tcp.
@@ -35,6 +44,15 @@ class TCPTransport {
   #closed = false;
   /** @type {((error?: Error) => void) | undefined} */
   #written;
+  #origin;
+  #address;
+  #dialogue = new Dialogue();
+  #heard = false; // bytes have arrived
+  #late = false; // it has connected or written after the handler had returned
+  /** Tells the runtime whether a run may end during a read. */
+  #reading = this.#claim("an answer from", (unawaited) => this.#patience(unawaited));
+  #writing = this.#claim("a write to", () => Infinity);
+  #connecting = this.#claim("a connection to", (unawaited) => (this.#isUnused(unawaited) ? 0 : Infinity));
 
   /**
    * @param {string} name @param {number} port @param {import("./socket.cjs").Peer} peer
@@ -43,9 +61,41 @@ class TCPTransport {
   constructor(name, port, peer, serverName) {
     this.#name = name;
     this.#port = port;
-    this.#target = `${name.includes(":") ? `[${name}]` : name}:${port}/${++connections}`;
+    this.#address = `${name.includes(":") ? `[${name}]` : name}:${port}`;
+    this.#target = `${this.#address}/${++connections}`;
+    this.#origin = peer.origin;
     this.#peer = peer;
     this.#call("connect", "", () => (serverName === undefined ? this.#ready() : this.startTLS(serverName, peer)));
+  }
+
+  /**
+   * @param {string} what @param {(unawaited: () => boolean) => number} patience
+   * @returns {{patience: Function, describe(): string, since?: number}}
+   */
+  #claim(what, patience) {
+    return { patience, describe: () => `${what} ${this.#address}, begun at ${this.#origin}` };
+  }
+
+  /** @param {() => boolean} unawaited @returns {boolean} */
+  #isUnused(unawaited) {
+    return promising.includes(this.#origin?.package ?? "") && !unawaited();
+  }
+
+  /** @param {() => boolean} unawaited @returns {number} */
+  #patience(unawaited) {
+    const { owed, last } = this.#dialogue;
+    if (!this.#peer.listens()) return 0;
+    if (owed !== undefined) return owed ? Infinity : 0;
+    if (last === "client") return this.#heard && this.#late ? longPatience : shortPatience;
+    if (last === "server") return this.#late && unawaited() ? shortPatience : 0; // the answer may have more pieces
+    if (greeted.includes(this.#port) || greeted.includes(this.#origin?.package ?? "")) return Infinity;
+    return this.#late ? shortPatience : 0;
+  }
+
+  /** Notes that it is the server's turn. @returns {void} */
+  #expect() {
+    this.#late = Boolean(shared.loop.ending);
+    this.#reading.since = undefined;
   }
 
   /**
@@ -56,12 +106,14 @@ class TCPTransport {
     const id = begin(verb, this.#target, body);
     if (id < 0) return this.#fail(verb);
     this.#calls.set(verb, id);
-    shared.loop.watch(id, () => {
+    const answered = () => {
       this.#calls.delete(verb);
       const answer = host.callWait(id);
       if (typeof answer === "number") this.#fail(verb);
       else then(answer);
-    });
+    };
+    const connects = verb === "connect" || verb === "tls";
+    shared.loop.watch(id, answered, connects ? this.#connecting : verb === "read" ? this.#reading : this.#writing);
   }
 
   /** @param {string} verb @returns {void} */
@@ -77,6 +129,7 @@ class TCPTransport {
     const [code, ...words] = (ask("error", this.#target) || "ENOSYS this host has no tcp; a newer one may").split(" ");
     const error = Object.assign(new Error(words.join(" ")), { code, syscall, address: this.#name, port: this.#port });
     this.#readable = false;
+    shared.finish.unreachable.set(this.#address, error);
     const report = () => this.#closed || this.#peer.failed(error);
     // Libraries add their listeners some promises after connect has returned.
     if (syscall === "connect") shared.loop.askTurn(report);
@@ -86,6 +139,7 @@ class TCPTransport {
   /** @returns {void} */
   #ready() {
     this.#readable = true;
+    this.#expect();
     this.#peer.connected();
     this.resume();
   }
@@ -106,20 +160,30 @@ class TCPTransport {
   #received = (/** @type {ArrayBuffer} */ bytes) => {
     if (bytes.byteLength === 0) {
       this.#readable = false;
-      this.#peer.ended();
-    } else if (this.#peer.received(Buffer.from(bytes))) {
-      this.resume();
+      if (this.#dialogue.owed) shared.finish.unreachable.set(this.#address, new Error("the server closed the connection"));
+      return this.#peer.ended();
     }
+    if (!this.#heard) shared.finish.unreachable.delete(this.#address);
+    this.#heard = true;
+    this.#dialogue.read(new Uint8Array(bytes));
+    if (this.#peer.received(Buffer.from(bytes))) this.resume();
   };
 
   /** @param {Uint8Array} bytes @param {(error?: Error) => void} done @returns {void} */
   write(bytes, done) {
     if (bytes.length === 0) return done();
+    this.#dialogue.wrote(new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length));
+    this.#expect();
+    this.#send(bytes, done);
+  }
+
+  /** @param {Uint8Array} bytes @param {(error?: Error) => void} done @returns {void} */
+  #send(bytes, done) {
     const more = bytes.length > maxPiece;
     this.#written = done;
     this.#call("write", more ? bytes.subarray(0, maxPiece) : bytes, () => {
       this.#written = undefined;
-      if (more) this.write(bytes.subarray(maxPiece), done);
+      if (more) this.#send(bytes.subarray(maxPiece), done);
       else done();
     });
   }

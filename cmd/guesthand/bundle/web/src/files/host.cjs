@@ -1,9 +1,9 @@
 // The host's /tmp, with Node's errors. files.c in the runtime makes the calls.
 const { Buffer } = require("node:buffer");
+const { resolve } = require("node:path");
+const { host, shared } = require("../runtime.cjs");
 
 /** @typedef {string | Uint8Array | URL} Path */
-/** @type {{file(op: number, path: string, bytes: string | ArrayBufferView, ...numbers: number[]): number}} */
-const host = Reflect.get(globalThis, "guesthand")[Symbol.for("guesthand.runtime")].host;
 
 /** In the order of files.c, by the names that Node's errors have. */
 const calls = "open close read write stat fstat ftruncate mkdir rmdir unlink rename scandir futime".split(" ");
@@ -30,7 +30,7 @@ const errors = {
 /** @param {string} code @param {string} syscall @param {string} [path] @returns {NodeJS.ErrnoException} */
 function failure(code, syscall, path) {
   const [, errno, text] = errors[code];
-  const outside = code === "ENOENT" && path && !path.startsWith("/tmp/") ? " (a handler has files only in /tmp)" : "";
+  const outside = ["ENOENT", "EROFS"].includes(code) && path && !path.startsWith("/tmp/") ? " (a handler has files only in /tmp)" : "";
   const error = new Error(`${code}: ${text}, ${syscall}${path ? ` '${path}'` : ""}${outside}`);
   return Object.assign(error, { errno: -errno, code, syscall }, path ? { path } : {});
 }
@@ -47,13 +47,44 @@ function nameOf(path) {
   return path;
 }
 
+/** Reports whether a path would be on the machine's disk. @param {string} path @returns {boolean} */
+const isOnDisk = (path) => !`${resolve("/", path)}/`.startsWith("/tmp/");
+
+/**
+ * Clean-up code takes ENOENT for "deleted already", and often catches other errors too. So the host gets to know.
+ * @param {string} syscall @param {Path} path
+ */
+function checkRemoval(syscall, path) {
+  const name = nameOf(path);
+  if (!name || !isOnDisk(name)) return;
+  const why = `cannot remove ${name} at ${shared.origin()}: a handler has files only in /tmp, not on the machine's disk`;
+  const id = host.callStart("run_refused", "limit", why, 0);
+  if (id < 0) console.warn(why); // an older host
+  throw failure("EROFS", syscall, name);
+}
+
+// Other packages look for optional files of their own, such as ~/.aws/config.
+const lookingForAuthor = ["", "@nodelib/fs.scandir", "fs-extra", "graceful-fs", "path-scurry", "rimraf", "universalify"];
+const warned = new Set(); // places in the script
+
+/** A job that finds no file may skip its work. @param {string} path */
+function warnOfAbsence(path) {
+  if (!isOnDisk(path) || !host.attribute("job")) return;
+  const origin = shared.origin();
+  if (!lookingForAuthor.includes(origin.package) || warned.has(String(origin))) return;
+  warned.add(String(origin));
+  console.warn(`${path} looks absent at ${origin}: a handler has files only in /tmp, not on the machine's disk`);
+}
+
 /**
  * @param {string} name @param {Path} path @param {string | ArrayBufferView} bytes @param {number[]} numbers
  * @returns {number}
  */
 function call(name, path, bytes = "", ...numbers) {
   if (!numbers.every(Number.isInteger)) throw invalid(`fs.${name}: a descriptor, position or size must be an integer`);
+  if (name === "unlink" || name === "rmdir" || name === "rename") checkRemoval(name, path);
   const n = host.file(calls.indexOf(name), nameOf(path), bytes, ...numbers);
+  if (n === -errors.ENOENT[0]) warnOfAbsence(nameOf(path));
   if (n < 0) throw failure(Object.keys(errors).find((code) => errors[code][0] === -n) ?? "EIO", name, nameOf(path));
   return n;
 }
@@ -123,4 +154,4 @@ function entriesOf(fd, folder) {
   return entries.sort((x, y) => (x.name < y.name ? -1 : 1));
 }
 
-module.exports = { call, failure, invalid, nameOf, entriesOf, Dirent, Stats };
+module.exports = { call, checkRemoval, failure, invalid, nameOf, entriesOf, Dirent, Stats };

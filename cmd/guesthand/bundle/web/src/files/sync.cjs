@@ -1,7 +1,7 @@
 // The functions of node:fs that end in Sync, without that ending. The other forms are made from them.
 const { Buffer } = require("node:buffer");
 const { join, resolve } = require("node:path");
-const { call, failure, invalid, nameOf, entriesOf, Stats } = require("./host.cjs");
+const { call, checkRemoval, failure, invalid, nameOf, entriesOf, Stats } = require("./host.cjs");
 
 /**
  * @typedef {import("./host.cjs").Path} Path
@@ -187,6 +187,7 @@ function mkdtemp(prefix, given) {
 
 /** @param {Path} path @param {Options} [options] */
 function rm(path, options) {
+  checkRemoval("rm", path);
   if (options?.force && !found(path)) return;
   if (!stat(path).isDirectory()) return void call("unlink", path);
   if (!options?.recursive) throw Object.assign(failure("EISDIR", "rm", nameOf(path)), { code: "ERR_FS_EISDIR" });

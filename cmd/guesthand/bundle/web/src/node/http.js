@@ -42,7 +42,7 @@ class Socket extends EventEmitter {
     if (call) this.once("timeout", call);
     clearTimeout(this.#timer);
     this.timeout = ms;
-    this.#timer = ms > 0 && !this.#rests ? setTimeout(() => this.emit("timeout"), ms).unref() : undefined;
+    this.#timer = ms > 0 && !this.#rests ? shared.loop.setLimit(() => this.emit("timeout"), ms) : undefined;
     return this;
   }
   moved() {

@@ -9,12 +9,28 @@ const hrtime = (earlier) => {
 };
 hrtime.bigint = () => BigInt(Math.round(performance.now() * 1e6));
 
+// Each run that succeeds ends like a process. A listener may close what the next message needs, so its instance is not
+// used again. Sentry's listeners only flush.
+const repeatable = new WeakSet();
+function listenForExit(call, once) {
+  const origin = shared.origin();
+  if (!once && origin.package.startsWith("@sentry/")) repeatable.add(call);
+  else if (host.text(host.attribute("start.instances") ?? "") === "reuse") {
+    console.warn(`instances cannot be reused, because ${origin} listens for the exit of the process`);
+  }
+  shared.atExit = (name) => {
+    if (!process.listeners(name).every((listener) => repeatable.has(listener))) shared.exited = true;
+    process.emit(name, 0);
+  };
+}
+
 // Returns an object with the methods of an EventEmitter. node:events is too large for every module to carry.
 function emitter() {
   let all = []; // {name, call, once}
   const adding = (once, first) =>
     function (name, call) {
       all = all.toSpliced(first ? 0 : all.length, 0, { name, call, once });
+      if (name === "beforeExit" || name === "exit") listenForExit(call, once);
       return this;
     };
   function off(name, call) {
@@ -86,9 +102,10 @@ const process = {
   uptime: () => performance.now() / 1000,
   emitWarning: (warning) => console.warn(warning),
   exit: (code) => {
-    throw new Error(`process.exit(${code ?? ""}): a handler ends when it returns`);
+    const error = new Error(`process.exit(${code ?? ""}): a handler ends when it returns`);
+    throw Object.assign(error, { code: `ERR_PROCESS_EXIT_${code ?? 0}` });
   },
 };
-shared.emit = process.emit.bind(process); // the runtime emits only unhandledRejection
+shared.emit = process.emit.bind(process); // for unhandledRejection
 
 module.exports = process;

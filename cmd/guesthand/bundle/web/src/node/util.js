@@ -25,7 +25,12 @@ module.exports = {
   TextDecoder,
   inspect,
   promisify,
-  types: { ...util.types, isProxy, isKeyObject: tagged("KeyObject"), isCryptoKey: (value) => value instanceof CryptoKey },
+  debug: util.debuglog,
+  types: {
+    ...util.types, isProxy, isKeyObject: tagged("KeyObject"), isCryptoKey: (value) => value instanceof CryptoKey,
+    isModuleNamespaceObject: tagged("Module"),
+    isExternal: () => false, // only native addons make such values
+  },
   format: (...args) => node().format(...args),
   formatWithOptions: (...args) => node().formatWithOptions(...args),
   // The npm package replaces the prototype, and so loses the methods that it has already.

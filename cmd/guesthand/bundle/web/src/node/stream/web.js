@@ -1,1 +1,1 @@
-module.exports = { ...require("guesthand:globals/streams") };
+module.exports = { ...require("guesthand:globals/streams"), CompressionStream, DecompressionStream };

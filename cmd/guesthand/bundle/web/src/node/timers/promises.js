@@ -1,6 +1,6 @@
 const aborted = require("../../aborted.cjs");
 
-const wait = (ms, value, { signal } = {}) =>
+const wait = (ms, value, { signal, ref = true } = {}) =>
   new Promise((resolve, reject) => {
     if (signal?.aborted) throw aborted(signal);
     const abort = () => {
@@ -11,6 +11,7 @@ const wait = (ms, value, { signal } = {}) =>
       signal?.removeEventListener("abort", abort);
       resolve(value);
     }, ms);
+    if (!ref) timer.unref();
     signal?.addEventListener("abort", abort);
   });
 

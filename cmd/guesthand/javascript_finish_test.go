@@ -1,0 +1,192 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/guesthand/guesthand/drivers/redisdriver/redistest"
+)
+
+// Real clients finish what nothing awaits. Their idle connections and timers cause no warning.
+func TestTCPUnawaitedInJavaScript(t *testing.T) {
+	packages := os.Getenv("GUESTHAND_TEST_TCP_NPM")
+	if packages == "" || os.Getenv("GUESTHAND_TEST_MARIADB") == "" {
+		t.Skip("it needs libraries and servers: make test-tcp")
+	}
+	t.Parallel()
+	s := newSite(t, "")
+	s.certify(1, "localhost")
+	mysql, smtp := s.startMariaDB(), s.startSMTP()
+	_, redis, _ := strings.Cut(redistest.Start(t, "requirepass "+tcpPassword).Addr, ":")
+	handler := func(job, redis, more string) string {
+		return fmt.Sprintf(`[handlers.%s]
+config = { REDIS = "%s", MYSQL = "%s", SMTP = "%s", PASSWORD = "%s" }
+tcp.allow = ["localhost:%[2]s", "localhost:%s", "localhost:%s"]
+tcp.allow_private = ["127.0.0.1"]
+tcp.roots = "cert.pem"
+`, job, redis, mysql, smtp, tcpPassword) + more + "\n"
+	}
+	s.write("config.toml", tcpQueue+handler("up", redis, "record = { share = 1 }")+handler("down", vacantPort(t), ""))
+	s.tcpHandlers(t, "unawaited.js", packages, "up", "down")
+	host := s.start()
+	s.awaitLoaded("up")
+	cases := strings.Fields("unused ioredis pipeline buffer subscriber redis mysql mysql-idle mail mail-pool")
+	for _, name := range cases {
+		if got := s.sendAndWait("up", name); got != "done" {
+			t.Errorf("%s: got %q, want done", name, got)
+		}
+	}
+	if n := strings.Count(s.shell("cat mail/new/*"), "X-RcptTo: late@"); n != 4 {
+		t.Errorf("%d mails have arrived, want 4", n)
+	}
+	if warned := host.find(5, "was dropped"); len(warned) > 0 {
+		t.Errorf("the host warns: %q", warned)
+	}
+	s.awaitLoaded("down")
+	for name, want := range map[string]string{"unused": "done", "mysql-idle": "done", "ioredis": "were not carried out"} {
+		if got := s.sendAndWait("down", name); !strings.Contains(got, want) {
+			t.Errorf("%s without Redis: got %q, want %q", name, got, want)
+		}
+	}
+	host.stop()
+	s.replaysAlike("up", len(cases))
+}
+
+// What timers and the listeners for the exit write belongs to the run, and to its transaction.
+func TestScriptWritesAfterItsReturn(t *testing.T) {
+	t.Parallel()
+	s, server := newDatabaseSite(t, "CREATE TABLE notes (id serial, job text, note text)", `
+[handlers.reuse]
+sql = "main"
+instances = "reuse"
+[handlers.once]
+sql = { database = "main", transaction = true }
+[handlers.durable]
+sql = { database = "main", transaction = true }
+durable = true
+`)
+	s.write("late.js", "const note = (text) => guesthand.sql`INSERT INTO notes (job, note) VALUES (${job}, ${text})`;"+`
+let job;
+process.once("beforeExit", async () => { await note("before"); process.exit(0); });
+process.on("exit", async () => await note("exit"));
+export default (message) => {
+  job = message.job;
+  setTimeout(async () => { await note("timer"); if (message.text === "fail") throw "too bad"; }, 10);
+};`)
+	jobs := []string{"reuse", "once", "durable"}
+	s.buildFor("late.js", jobs...)
+	s.start()
+	s.awaitLoaded("once")
+	if got := s.sendAndWait("once", "fail"); !strings.Contains(got, "too bad") {
+		t.Errorf("a timer that fails: got %q, want its error", got)
+	}
+	for _, job := range jobs {
+		s.awaitLoaded(job)
+		said := s.sendAndWait(job, "1") + s.sendAndWait(job, "2")
+		got := server.Query("SELECT string_agg(note, ' ' ORDER BY id) FROM notes WHERE job = '" + job + "'")
+		if want := "timer before exit timer before exit"; got != want || said != "" {
+			t.Errorf("%s: wrote %q, want %q; %s", job, got, want, said)
+		}
+	}
+}
+
+func TestScriptIsToldWhatItLacks(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, quiet)
+	s.write("lacks.js", `import fs from "node:fs";
+import util, { parseArgs } from "node:util";
+export default (message) => ({
+  mime: () => new util.MIMEType("text/html"),
+  args: () => parseArgs({}),
+  force: () => fs.rmSync("/tmp/../srv/a", { force: true }),
+  caught: () => fs.promises.unlink("media/a").catch(() => {}),
+  exists: () => fs.existsSync("/srv/a") && fs.unlinkSync("/srv/a"),
+  own: () => fs.rmSync("/tmp/a", { force: true }) ?? "removed",
+  interval: () => void setInterval(() => {}, 1000),
+})[message.text]();`)
+	s.must("build", "lacks.js")
+	for name, want := range map[string]string{
+		"mime":     "util.MIMEType is not available",
+		"args":     "util.parseArgs is not available",
+		"force":    "EROFS",
+		"caught":   "cannot remove media/a at lacks.js:7",
+		"exists":   "/srv/a looks absent at lacks.js:8",
+		"own":      "removed",
+		"interval": "an interval of 1000 ms, begun at lacks.js:10",
+	} {
+		if out, talk, _ := s.do("invoke", "lacks.wasm", "--payload", name); !strings.Contains(out+talk, want) {
+			t.Errorf("%s: got %s%s, want %q", name, out, talk, want)
+		}
+	}
+}
+
+// One small chunk holds more than the handler's memory.
+func TestDecompressionStreamWaitsForItsReader(t *testing.T) {
+	t.Parallel()
+	got := newSite(t, quiet).result(t, "large.js", `export default async () => {
+  const zeros = ReadableStream.from(Array(100).fill(new Uint8Array(1 << 20)));
+  const packed = await new Response(zeros.pipeThrough(new CompressionStream("gzip"))).arrayBuffer();
+  let size = 0;
+  for await (const piece of ReadableStream.from([packed]).pipeThrough(new DecompressionStream("gzip"))) size += piece.length;
+  return size >> 20;
+};`)
+	if got != "100" {
+		t.Errorf("unpacked %s MiB, want 100", got)
+	}
+}
+
+func TestRecipeForLongIDs(t *testing.T) {
+	t.Parallel()
+	recipe := regexp.MustCompile("(?s)64-bit ids.*?```js\n(.*?)```").FindSubmatch(testdata(t, "docs/javascript.md"))
+	if recipe == nil {
+		t.Fatal("docs/javascript.md has no recipe for 64-bit ids")
+	}
+	const same = `{"note":"\"card: 4111111111111111, thanks\\","part":0.1234567890123456,"n":7,"ids":`
+	script := fmt.Sprintf("const message = { text: %q };\n%s\nexport default () => order;",
+		same+`[9007199254740993,-9007199254740993]}`, recipe[1])
+	got := newSite(t, quiet).result(t, "ids.js", script)
+	if want := same + `["9007199254740993","-9007199254740993"]}`; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func TestExportersOfJavaScript(t *testing.T) {
+	packages := os.Getenv("GUESTHAND_TEST_HTTP_NPM")
+	if packages == "" {
+		t.Skip("it needs libraries from npm: make test-http")
+	}
+	t.Parallel()
+	var arrived sync.Map
+	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		body, err := io.ReadAll(r.Body)
+		if err != nil {
+			t.Errorf("read a request: %v", err)
+		}
+		for _, word := range regexp.MustCompile(`late-\w+`).FindAllString(string(body), -1) {
+			arrived.Store(word, true)
+		}
+	}))
+	defer server.Close()
+	s := newSite(t, quiet+fmt.Sprintf(`[handlers.script]
+start_timeout = "2m"
+config = { SERVER = %q }
+http = { allow = [%[1]q], allow_private = ["127.0.0.1"] }
+`, server.URL))
+	if err := os.Symlink(filepath.Join(packages, "node_modules"), filepath.Join(s.dir, "node_modules")); err != nil {
+		t.Fatal(err)
+	}
+	s.result(t, "exporters.js", string(testdata(t, "cmd/guesthand/testdata/javascript/exporters.js")), "--no-start")
+	for _, word := range []string{"late-error", "late-log", "late-span", "late-upload"} {
+		if _, ok := arrived.Load(word); !ok {
+			t.Errorf("%s has not arrived", word)
+		}
+	}
+}
