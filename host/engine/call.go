@@ -72,9 +72,10 @@ type run struct {
 	ended bool // the host decided how the run ends; end says how
 	end   abi.End
 
-	strict    bool               // the guest has called "run_strict"
-	keepSends bool               // the guest has called "run_keep_sends"
-	worst     capability.Refusal // the first of the most severe class
+	strict      bool               // the guest has called "run_strict"
+	keepSends   bool               // the guest has called "run_keep_sends"
+	worst       capability.Refusal // the first of the most severe class
+	worstLogged bool               // its capability has warned of it
 
 	stdin     int      // how much of the payload the guest read from stdin
 	environ   []string // made when the guest asks

@@ -147,12 +147,8 @@ func TestKVErrors(t *testing.T) {
 		if got := code(t, runEffects(m, troubled{err: tt.err}, get+get)); got != tt.want {
 			t.Errorf("%v: %d, want %d", tt.err, got, tt.want)
 		}
-		lines, want := strings.Count(log.String(), "\n"), 1
-		if tt.want == abi.ErrNotGranted {
-			want = 0
-		}
-		if lines != want {
-			t.Errorf("%v: %d lines logged, want %d: %s", tt.err, lines, want, log.String())
+		if lines := strings.Count(log.String(), "\n"); lines != 1 {
+			t.Errorf("%v: %d lines logged, want 1: %s", tt.err, lines, log.String())
 		}
 	}
 }

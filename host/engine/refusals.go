@@ -38,6 +38,16 @@ func (m *Module) Troubles() []health.Trouble { return m.troubles.List() }
 func (c *Call) refused(r capability.Refusal) {
 	if !c.run.starting && r.Class > c.run.worst.Class {
 		c.run.worst = capability.Refusal{Class: r.Class, Why: c.shown([]byte(r.Why), maxRefusal)}
+		c.run.worstLogged = false
+	}
+}
+
+// noteWarning follows a capability's warning, so that the log does not have the same refusal twice.
+func (c *Call) noteWarning(attrs []slog.Attr) {
+	for _, a := range attrs {
+		if c.run.log.Left() > 0 && strings.HasSuffix(a.Value.String(), c.run.worst.Why) {
+			c.run.worstLogged = true
+		}
 	}
 }
 
@@ -96,9 +106,11 @@ func (c *Call) retryMayHelp() bool {
 func (c *Call) reportCaught() {
 	const text = "the run succeeded, but a part of its work was refused"
 	r := c.run.worst
-	if c.run.log.Left() > 2*maxRefusal {
+	switch {
+	case c.run.worstLogged:
+	case c.run.log.Left() > 2*maxRefusal:
 		c.log(slog.LevelWarn, []byte(text), slog.String(logkey.Reason, r.Why))
-	} else { // a guest that logs each error has used up its log
+	default: // a guest that logs each error has used up its log
 		c.logger().Warn(text, logkey.Job, c.job(), logkey.ID, c.ID, logkey.Reason, r.Why)
 	}
 	switch {

@@ -42,7 +42,7 @@ func TestOutcomeAfterARefusal(t *testing.T) {
 		{"fatal", "permanent", "lost [secret.S]"},
 	} {
 		r, log := logged(m, tc.steps)
-		_, warning, _ := strings.Cut(log, "a part of its work was refused")
+		_, warning, _ := strings.Cut(log, "level=WARN")
 		if said := r.End.Text + warning; r.End.Word() != tc.outcome || !strings.Contains(said, tc.says) {
 			t.Errorf("%s: %s with %q, want %s with %q", tc.steps, r.End.Word(), said, tc.outcome, tc.says)
 		}

@@ -36,6 +36,9 @@ func (r *runner) Debugs() bool {
 
 func (r *runner) Log(level slog.Level, text string, attrs ...slog.Attr) {
 	r.call().log(level, []byte(text), attrs...)
+	if level >= slog.LevelWarn {
+		r.call().noteWarning(attrs)
+	}
 }
 
 func (r *runner) Bucket() drivers.Bucket { return r.Input.Bucket }
