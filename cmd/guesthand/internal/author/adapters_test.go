@@ -132,6 +132,7 @@ func TestLambda(t *testing.T) {
 			"pop": `success ["eu-west-1",null]`, "bytes": "retry the handler reports...",
 			"words": `success no "itemIdentifier"`, "caught": "permanent ..."},
 		"lambdago/main.go": {"context": `success [true,null,"init main"]`, "nil": "success",
+			"caught": "permanent the handler went on after a refusal...",
 			"reader": "retry the handler reports...", strings.Repeat("x", 5000) + "\xff": "permanent the payload..."},
 	} {
 		t.Run(filepath.Ext(file)[1:], func(t *testing.T) {
