@@ -53,12 +53,14 @@ func TestDatabaseScriptSDK(t *testing.T) {
 	s, server := newScriptSite(t, `
 [handlers.values]
 sql = { database = "main", transaction = true }
+[handlers.turns]
+sql = { database = "main", transaction = true }
 [handlers.socket]
 sql = "main"
 instances = "reuse"
 `)
 	s.buildFor("values.js", "values", "without")
-	s.buildFor("socket.js", "socket")
+	s.buildFor("socket.js", "socket", "turns")
 	if got := lines[inspection](t, s.must("inspect", s.plugin("socket.wasm"), "--json"))[0]; got.NoImage != "" {
 		t.Errorf("a connected script has no image: %s", got.NoImage)
 	}
@@ -66,6 +68,7 @@ instances = "reuse"
 	for _, tc := range []struct{ job, payload, want string }{
 		{"values", "all", "checked"},
 		{"without", "all", "sql: not granted ("},
+		{"turns", "turns", "checked"},
 		{"socket", "all", "checked"},
 		{"socket", "forget", "gave up"},
 		{"socket", "all", "checked"}, // and does not send what was forgotten

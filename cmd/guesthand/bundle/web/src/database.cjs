@@ -1,6 +1,7 @@
 // The transport of a Socket that is connected to the host's database. The host answers each call at once and sends
 // nothing unasked, so there is nothing to poll.
 const { Buffer } = require("node:buffer");
+const { Turns } = require("./database-turns.cjs");
 const { withoutTLS } = require("./tls.cjs");
 
 /**
@@ -44,6 +45,7 @@ function completeMessages(bytes, size) {
 class DatabaseTransport {
   #send;
   #peer;
+  #turns;
   /** @type {"connecting" | "connected" | "session" | "closed"} A session begins with the startup packet. */
   #state = "connecting";
   #waiting = Buffer.allocUnsafe(usualSize);
@@ -55,6 +57,7 @@ class DatabaseTransport {
   constructor(host, port, peer) {
     this.#send = connectDatabase(host, `connect to ${host}:${port}`);
     this.#peer = peer;
+    this.#turns = new Turns(Reflect.get(this.#send, "target"), this.#turn);
     askTurn(this.#turn);
   }
 
@@ -84,6 +87,7 @@ class DatabaseTransport {
 
   /** Sends what was written. Terminate makes the host roll back an open transaction. @returns {Buffer | undefined} */
   close() {
+    this.#turns.sends();
     dropTurn(this.#turn);
     try {
       const answer = this.#size > 0 && this.#state !== "closed" ? this.#exchange() : undefined;
@@ -103,6 +107,7 @@ class DatabaseTransport {
   }
 
   #turn = () => {
+    if (this.#state === "session" && this.#turns.mustWait(this.#waiting, this.#size)) return;
     const connecting = this.#state === "connecting";
     /** @type {Buffer | undefined} */
     let answer;

@@ -24,4 +24,6 @@ export default await handler({
   state: (e) => e.parent.code,
   transaction: within,
   nested: within,
+  // Each call has a transaction of its own.
+  more: () => Promise.all([21, 22, 23].map((id) => Product.findOrCreate({ where: { id }, defaults: { name: "found" } }))),
 });

@@ -119,7 +119,22 @@ async function checkFlow() {
   while (!due) await ask(early, query(""));
 }
 
+// The second transaction waits for the first, also while that sleeps.
+async function checkTurns() {
+  await Promise.all(["COMMIT", "ROLLBACK", "COMMIT"].map(async (end) => {
+    const socket = net.connect(5432, "main");
+    await ask(socket, startup);
+    await ask(socket, query("BEGIN"));
+    await ask(socket, query("UPDATE products SET id = id + 100"));
+    await new Promise((resolve) => setTimeout(resolve, 5));
+    await ask(socket, query(end));
+  }));
+  assert.match(await ask(early, query("UPDATE products SET id = id - 200 WHERE id = 207")), /UPDATE 1/);
+  return "checked";
+}
+
 export default async function (message) {
+  if (message.text === "turns") return checkTurns();
   if (message.text === "forget") {
     early.write(query("DELETE FROM products"));
     throw guesthand.permanent("gave up");
