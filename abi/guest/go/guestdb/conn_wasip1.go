@@ -26,13 +26,14 @@ func dial(_ context.Context, network, hostPort string) (net.Conn, error) {
 	return newConn(), nil
 }
 
-// conn is a connection to the host. The answer to a Write is there when it returns, and nothing else ever arrives.
+// conn is a connection to the host. The answer to a Write begins when it returns, and nothing else ever arrives.
 type conn struct {
 	target string
 
 	mu       sync.Mutex
 	changed  sync.Cond // wakes a Read, which pgx begins in another goroutine before it writes the data of a COPY
 	unread   []byte
+	more     bool // the host has another part
 	ended    bool // the host has got Terminate
 	closed   bool
 	deadline time.Time // for Read; a Write cannot be interrupted
@@ -54,17 +55,22 @@ func (c *conn) Write(b []byte) (int, error) {
 	if c.ended {
 		return 0, net.ErrClosed
 	}
-	answer, err := send(c.target, b)
-	if err != nil {
+	if err := c.exchange(b); err != nil {
 		return 0, err
 	}
-	if len(c.unread) > 0 {
-		answer = append(c.unread, answer...)
-	}
-	c.unread = answer
 	c.ended = bytes.Equal(b, []byte(terminate))
 	c.changed.Broadcast()
 	return len(b), nil
+}
+
+// exchange sends bytes, if there are any, and keeps the next part of the answer. The caller holds mu.
+func (c *conn) exchange(b []byte) error {
+	part, more, err := sendPart(c.target, b)
+	if len(c.unread) > 0 {
+		part = append(c.unread, part...)
+	}
+	c.unread, c.more = part, more
+	return err
 }
 
 func (c *conn) Read(b []byte) (int, error) {
@@ -87,10 +93,11 @@ func (c *conn) wait() error {
 		return net.ErrClosed
 	case c.ended:
 		return io.EOF
-	case c.deadline.IsZero():
-	case !time.Now().Before(c.deadline):
+	case !c.deadline.IsZero() && !time.Now().Before(c.deadline):
 		return os.ErrDeadlineExceeded
-	default:
+	case c.more:
+		return c.exchange(nil)
+	case !c.deadline.IsZero():
 		defer time.AfterFunc(time.Until(c.deadline), func() {
 			c.mu.Lock()
 			defer c.mu.Unlock()

@@ -3,6 +3,7 @@
 package guestdb
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/binary"
 	"errors"
@@ -11,6 +12,7 @@ import (
 	"runtime"
 	"strconv"
 	"sync/atomic"
+	"time"
 
 	guesthand "github.com/guesthand/guesthand/abi/guest/go"
 	"github.com/guesthand/guesthand/abi/guest/go/internal/names"
@@ -72,6 +74,29 @@ func send(target string, b []byte) (answer []byte, err error) {
 	return guesthand.Call("sql_send", target, b, 0)
 }
 
+// sendPart is send for an answer that may come in parts. If more is true, the next call gives the next part, also without bytes.
+func sendPart(target string, b []byte) (part []byte, more bool, err error) {
+	part, err = guesthand.Call("sql_send", target, b, time.Millisecond)
+	part, more = bytes.CutPrefix(part, []byte{'+'})
+	return part, more, err
+}
+
+// forward sends a driver's bytes, and gives it the answer as fast as it reads. It reports whether the driver has gone.
+func forward(driver net.Conn, target string, b []byte) (gone bool, err error) {
+	for more := true; more; b = nil {
+		var part []byte
+		if part, more, err = sendPart(target, b); err != nil {
+			part = fatal(err)
+		}
+		if len(part) > 0 {
+			if _, closed := driver.Write(part); closed != nil {
+				return true, err
+			}
+		}
+	}
+	return false, err
+}
+
 // relay passes a driver's bytes to the host, and the answers back, until one side ends the connection.
 func relay(driver net.Conn) {
 	defer driver.Close()
@@ -83,14 +108,9 @@ func relay(driver net.Conn) {
 			break
 		}
 		awaitTurn(target, buffer[:n])
-		answer, err := send(target, buffer[:n])
-		if err != nil {
-			answer = fatal(err)
-		}
-		if len(answer) > 0 {
-			if _, gone := driver.Write(answer); gone != nil {
-				break
-			}
+		gone, err := forward(driver, target, buffer[:n])
+		if gone {
+			break
 		}
 		if err != nil || string(buffer[:n]) == terminate {
 			return

@@ -44,7 +44,7 @@ class Database:
     """Carries PostgreSQL's protocol to the host. It holds back what is sent until the driver waits for the answer."""
 
     def __init__(self, name: str) -> None:
-        self.connection = _wire.Connection(name)
+        self.connection = _wire.Connection(name, parts=True)
         self.unsent = bytearray()
         self.answer = b""
 
@@ -63,13 +63,15 @@ class Database:
     def receive(self, timeout: float | None) -> bytes:
         self.flush()
         answer, self.answer = self.answer, b""
+        if not answer and self.connection.more:
+            return self.connection.next_part()
         if not answer:
             raise TimeoutError("the database has answered everything, and sends nothing unasked")
         return answer
 
     def readable(self) -> bool:
         self.flush()
-        return bool(self.answer)
+        return bool(self.answer) or self.connection.more
 
     def close(self) -> None:
         if self.connection.used:

@@ -1,7 +1,8 @@
 """Turns the server's messages into the results of the commands that were sent, in libpq's order."""
 
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from io import BytesIO
 
 from guesthand import _wire
 
@@ -30,6 +31,7 @@ class Answers:
 
     notice_handler: Callable[[PGresult], None] | None = None
     backend_pid = 0
+    _link: _wire.Connection
 
     def __init__(self) -> None:
         self._commands: deque[int] = deque()  # those whose answer has not ended
@@ -40,11 +42,32 @@ class Answers:
         self._pipeline = False
         self._aborted = False  # a command of the pipeline has failed, so the server skips all until the next Sync
         self._copying = False  # the server waits for the data of a COPY
+        self._copying_out = False  # the data of a COPY TO has not all arrived
+        self._pieces: Iterator[int] | None = None  # of the COPY that is being read
+        self._copied = b""
         self._chunk: tuple[int, int] | None = None  # the status and size of the parts that rows are wanted in
         self._error: PGresult | None = None
 
     def _receive(self, answer: bytes) -> None:
+        """Reads an answer to its end, or until the script has rows or data that it takes one by one."""
+        self._receive_part(answer)
+        while self._link.more and not self._copying_out and not (self._chunk and self._results):
+            self._receive_part(self._link.next_part())
+
+    def _with_rest(self, answer: bytes) -> bytes:
+        """Adds all further parts, because a result has its rows in one buffer."""
+        whole = BytesIO()
+        whole.write(answer)
+        while self._link.more:
+            whole.write(self._link.next_part())
+        return whole.getvalue()
+
+    def _receive_part(self, answer: bytes) -> None:
         rows: list[int] = []
+        if self._copying_out:
+            self._copied, self._pieces = answer, iter(rows)
+        elif self._current:
+            self._current.answer, self._current.rows = answer, rows
         end = 0
         while end < len(answer):
             kind, at = answer[end], end + 5
@@ -52,6 +75,8 @@ class Answers:
             if kind == _ROW or kind == _COPY_DATA:
                 rows.append(at)
             elif kind == _COLUMNS:
+                if self._link.more and not self._chunk:
+                    answer = self._with_rest(answer)
                 result = self._current = self._current or PGresult(TUPLES_OK)
                 result.describe(_wire.columns(answer, at, end))
                 result.answer = answer
@@ -66,6 +91,8 @@ class Answers:
                 rows = self._begin_copy(kind, answer, at, end)
             elif kind != _BOUND:
                 self._receive_other(kind, answer, at, end)
+        if self._chunk:
+            self._split(*self._chunk)
 
     def _receive_other(self, kind: int, answer: bytes, at: int, end: int) -> None:
         if kind == _PARSED or kind == _CLOSED or kind == _NO_DATA:
@@ -98,6 +125,7 @@ class Answers:
         result.rows = pieces
         self._results.append(result)
         self._copying = kind == _COPY_IN
+        self._copying_out = kind == _COPY_OUT
         return pieces
 
     def _end(self, status: int) -> PGresult:
@@ -106,6 +134,7 @@ class Answers:
             self._split(*self._chunk)
         result = self._current or PGresult(status)
         result.status = status
+        self._copying_out = False
         self._current = None
         self._results.append(result)
         if self._pipeline:

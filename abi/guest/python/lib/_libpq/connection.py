@@ -1,7 +1,7 @@
-"""A connection with libpq's functions. Commands are collected until a flush, which also brings their whole answer. So
-psycopg never has to wait."""
+"""A connection with libpq's functions. Commands are collected until a flush, which also brings their answer, or its
+first part. So psycopg never has to wait."""
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from typing import Any, NoReturn, Self
 
 from guesthand import HostError, _wire
@@ -85,10 +85,8 @@ class PGconn(Answers):
         Answers.__init__(self)
         self._out = bytearray()
         self._due = False  # _out ends with a message that the server answers
-        self._pieces: Iterator[int] | None = None  # of the COPY that is being read
-        self._copied = b""
         host = (self.host or self.hostaddr).decode()
-        self._link = link_type("" if host.startswith("/") else host)  # a socket's folder names no database
+        self._link = link_type("" if host.startswith("/") else host, parts=True)  # a socket's folder names no database
         try:
             self._commands.append(QUERY)
             self._receive(self._link.exchange(self._startup()))
@@ -195,6 +193,8 @@ class PGconn(Answers):
                 self.finish()  # the commands and their answers would be out of step
                 raise OperationalError(str(e)) from None
             self._receive(answer)
+        elif self._link.more and not self._results and not self._copying_out:
+            self._receive(self._link.next_part())
         return 0
 
     def send_query(self, command: bytes) -> None:
@@ -249,7 +249,9 @@ class PGconn(Answers):
     # ---- Results
 
     def is_busy(self) -> int:
-        return not self._results and bool(self._commands) and not self._copying
+        if self._link.more:
+            self.flush()
+        return not self._results and bool(self._commands) and not self._copying and not self._copying_out
 
     def consume_input(self) -> None:
         self.flush()
@@ -258,6 +260,8 @@ class PGconn(Answers):
         if not self._results:
             self.flush()
             if not self._results:
+                if self._copying_out:
+                    return PGresult(COPY_OUT)
                 return PGresult(COPY_IN) if self._copying else None
         result = self._results.popleft()
         if result and result.status == COPY_OUT:
@@ -290,10 +294,10 @@ class PGconn(Answers):
         return PGresult(exec_status)
 
     def get_cancel(self) -> "PGcancel":
-        return PGcancel()
+        return PGcancel(self._link)
 
     def cancel_conn(self) -> "PGcancelConn":
-        return PGcancelConn()
+        return PGcancelConn(self._link)
 
     # ---- COPY
 
@@ -319,9 +323,13 @@ class PGconn(Answers):
     def get_copy_data(self, async_: int) -> tuple[int, memoryview]:
         if self._pieces is None:
             raise OperationalError("receiving copy data failed: no COPY in progress")
-        for at in self._pieces:
-            if size := _wire.int32_at(self._copied, at - 4)[0] - 4:
-                return size, memoryview(self._copied[at:at + size])
+        while True:
+            for at in self._pieces:
+                if size := _wire.int32_at(self._copied, at - 4)[0] - 4:
+                    return size, memoryview(self._copied[at:at + size])
+            if self._results or not self._copying_out:  # this COPY has ended
+                break
+            self._receive(self._link.next_part())
         self._copied, self._pieces = b"", None
         return -1, memoryview(b"")
 
@@ -365,20 +373,25 @@ def _counted(values: Sequence[Any] | None) -> Sequence[Any]:
 
 
 class PGcancel:
-    """The script stands still while the server runs a statement. So a request to cancel always comes after its end,
-    and has no effect, as with a real server."""
+    """The script stands still while the server runs a statement. So a request to cancel only has an effect on an
+    answer that comes in parts."""
+
+    def __init__(self, link: _wire.Connection) -> None:
+        self._link = link
 
     def cancel(self) -> None:
-        pass
+        self._link.cancel()
 
-    free = cancel
+    def free(self) -> None:
+        pass
 
 
 class PGcancelConn(PGcancel):
     status = _OK
     socket = -1
     error_message = b""
-    start = blocking = reset = finish = PGcancel.cancel
+    start = blocking = PGcancel.cancel
+    reset = finish = PGcancel.free
 
     def poll(self) -> int:
         return _POLLING_OK

@@ -18,6 +18,7 @@ MOST_PARAMETERS = 65535
 SYNC = b"S\0\0\0\4"
 FLUSH = b"H\0\0\0\4"
 TERMINATE = b"X\0\0\0\4"
+_CANCEL = pack("!II8x", 16, 80877102)
 _DESCRIBE_AND_EXECUTE = b"D\0\0\0\6P\0" + b"E\0\0\0\x09\0\0\0\0\0"
 _NULL = b"\xff\xff\xff\xff"
 
@@ -29,21 +30,34 @@ _numbers = count(1)
 
 
 class Connection:
-    """Carries bytes to the database with this name. An empty name means the handler's database."""
+    """Carries bytes to the database with this name. An empty name means the handler's database. With `parts`, a
+    large answer comes in parts of whole messages."""
 
-    def __init__(self, database: str) -> None:
+    def __init__(self, database: str, parts: bool = False) -> None:
+        self._parts = int(parts)
+        self._cancelled = False
+        self.more = False  # the host has another part
         self._target = f"{database}/{next(_numbers)}"
         self._doing = f"connect to the database {database}".rstrip()
         self.used = False  # the host knows this connection
 
     def exchange(self, data: bytes | bytearray) -> bytes:
-        answer = _host.call_start("sql_send", self._target, data, 0)
+        answer = _host.call_start("sql_send", self._target, data, self._parts)
         if answer >= 0:
             answer = _host.call_wait(answer)
         if not isinstance(answer, bytes):
             raise HostError("send to the database" if self.used else self._doing, answer)
         self.used = True
-        return answer
+        self.more = answer.startswith(b"+")
+        return answer[1:] if self.more else answer
+
+    def next_part(self) -> bytes:
+        cancelled, self._cancelled = self._cancelled, False
+        return self.exchange(_CANCEL if cancelled else b"")
+
+    def cancel(self) -> None:
+        """Ends the statement whose answer is arriving. Its error follows the parts that are on their way."""
+        self._cancelled = self.more
 
     def close(self) -> None:
         """Ends the connection. The host rolls back its open transaction."""
