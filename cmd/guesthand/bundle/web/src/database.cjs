@@ -1,12 +1,12 @@
 // The transport of a Socket that is connected to the host's database. The host answers each call at once and sends
-// nothing unasked, so there is nothing to poll.
+// nothing unasked, so there is nothing to poll. A large answer comes in parts, as fast as the socket is read.
 const { Buffer } = require("node:buffer");
 const { Turns } = require("./database-turns.cjs");
 const { withoutTLS } = require("./tls.cjs");
 
 /**
  * @typedef {object} Runtime
- * @property {(database: string, doing: string) => (bytes: Uint8Array) => ArrayBuffer} connectDatabase
+ * @property {(database: string, doing: string) => (bytes: Uint8Array, time?: number) => ArrayBuffer} connectDatabase
  * @property {(call: () => void) => void} askTurn
  * @property {(call: () => void) => void} dropTurn
  */
@@ -16,6 +16,8 @@ const { connectDatabase, askTurn, dropTurn } = Reflect.get(globalThis, "guesthan
 const terminate = Uint8Array.of(0x58, 0, 0, 0, 4);
 const cancelRequest = 80877102;
 const sslRequest = 80877103;
+const inParts = 1; // as the time of a call
+const moreFollows = 0x2b; // begins each part but the last
 const usualSize = 1024; // of the bytes that wait for a turn
 const mostWaiting = 64 << 10; // from here on, a writer has to wait
 const absurdLength = 1 << 29; // text of another protocol reads as this, or more
@@ -52,6 +54,8 @@ class DatabaseTransport {
   #size = 0;
   /** @type {(() => void) | undefined} */
   #blocked;
+  #more = false; // the host has another part
+  joinsWrites = true;
 
   /** @param {string} host @param {number} port @param {import("./socket.cjs").Peer} peer */
   constructor(host, port, peer) {
@@ -79,6 +83,11 @@ class DatabaseTransport {
   }
 
   /** @returns {void} */
+  resume() {
+    if (this.#more) askTurn(this.#pull);
+  }
+
+  /** @returns {void} */
   end() {
     const answer = this.close();
     if (answer?.length) this.#peer.received(answer);
@@ -89,12 +98,14 @@ class DatabaseTransport {
   close() {
     this.#turns.sends();
     dropTurn(this.#turn);
+    dropTurn(this.#pull);
     try {
-      const answer = this.#size > 0 && this.#state !== "closed" ? this.#exchange() : undefined;
+      const answer = this.#size > 0 && this.#state !== "closed" ? this.#exchange(0) : undefined;
       if (this.#state === "session") this.#send(terminate);
       return answer;
     } finally {
       this.#state = "closed";
+      this.#more = false;
       this.#unblock();
     }
   }
@@ -112,17 +123,28 @@ class DatabaseTransport {
     /** @type {Buffer | undefined} */
     let answer;
     try {
-      answer = connecting ? this.#connect() : this.#exchange();
+      answer = connecting ? this.#connect() : this.#exchange(inParts);
     } catch (e) {
       this.#state = "closed";
       return this.#peer.failed(/** @type {Error} */ (e));
     }
     if (connecting) return this.#peer.connected();
     const ended = this.#state === "closed";
-    if (answer?.length) this.#peer.received(answer);
+    if (answer?.length && this.#peer.received(answer)) this.resume();
     if (ended) this.#peer.ended();
     this.#unblock(); // last, because the writer may go on to end the connection
   };
+
+  #pull = () => {
+    if (this.#more && this.#peer.received(this.#ask(new Uint8Array(0), inParts))) this.resume();
+  };
+
+  /** Returns the answer to bytes, or its next part. @param {Uint8Array} bytes @param {number} time @returns {Buffer} */
+  #ask(bytes, time) {
+    const answer = Buffer.from(this.#send(bytes, time));
+    this.#more = answer[0] === moreFollows;
+    return this.#more ? answer.subarray(1) : answer;
+  }
 
   /** Asks the host whether it has this database. A client of another protocol may never write. @returns {undefined} */
   #connect() {
@@ -132,18 +154,18 @@ class DatabaseTransport {
 
   /**
    * Sends the complete messages, and returns the answer. The rest waits, so that Terminate can follow at any time.
-   * @returns {Buffer | undefined}
+   * @param {number} time @returns {Buffer | undefined}
    */
-  #exchange() {
+  #exchange(time) {
     const waiting = this.#waiting;
     const { end, last } = completeMessages(waiting, this.#size);
     if (end === 0) return undefined;
-    const answer = this.#send(new Uint8Array(waiting.buffer, 0, end));
+    const answer = this.#ask(new Uint8Array(waiting.buffer, 0, end), time);
     this.#state = last ? "closed" : "session";
     this.#size -= end;
     if (waiting.length > 2 * mostWaiting) this.#waiting = Buffer.allocUnsafe(Math.max(usualSize, this.#size));
     if (this.#size > 0) this.#waiting.set(waiting.subarray(end, end + this.#size));
-    return Buffer.from(answer);
+    return answer;
   }
 }
 

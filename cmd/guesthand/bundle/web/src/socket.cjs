@@ -12,6 +12,7 @@ const { withoutTLS } = require("./tls.cjs");
  * @property {() => void} end Nothing more will be written.
  * @property {(error?: Error | null) => unknown} close Nothing more will be written or read.
  * @property {() => void} [resume] The socket wants bytes again. Without it, the transport delivers unasked.
+ * @property {boolean} [joinsWrites] It collects small writes itself.
  * @property {(serverName: string, peer: Peer) => void} [startTLS] It goes on with another peer, which gets connected.
  *
  * @typedef {object} Peer What a transport tells its socket.
@@ -117,7 +118,7 @@ class Socket extends Duplex {
   /** @param {Transport} transport @returns {void} */
   #use(transport) {
     this.#transport = transport;
-    if (!transport.resume) return; // the database's transport joins writes itself
+    if (transport.joinsWrites) return;
     this._writev = (/** @type {{chunk: Buffer}[]} */ writes, /** @type {Done} */ done) =>
       this._write(Buffer.concat(writes.map(({ chunk }) => chunk)), "buffer", done);
   }
