@@ -126,3 +126,18 @@ func TestInspectScripts(t *testing.T) {
 		}
 	}
 }
+
+func TestInspectStartsWithTheGrants(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, quiet)
+	s.write("h.js", `import net from "node:net";
+		await new Promise((done, fail) => net.connect(5432, "main", done).on("error", fail));
+		export default () => {}`)
+	s.must("build", "h.js", "--no-start")
+	for grant, starts := range map[string]bool{"[handlers.h]\nsql = 'main'\n": true, "": false} {
+		s.write("config.toml", quiet+"[databases.main]\nurl = 'postgres://127.0.0.1/none'\n"+grant)
+		if got := lines[inspection](t, s.must("inspect", "h.wasm", "--json"))[0]; (got.StartError == "") != starts {
+			t.Errorf("inspect with %q: start error %q, want a start: %t", grant, got.StartError, starts)
+		}
+	}
+}
