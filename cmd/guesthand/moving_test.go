@@ -51,8 +51,9 @@ func TestMovingCeleryQueue(t *testing.T) {
 @celery.shared_task(bind=True, max_retries=1)
 def first(self, retries):
     assert guesthand.kv.create(self.request.id, "")
-    if self.request.retries < retries: raise self.retry(countdown=1)
     second.apply_async([retries], countdown=1)
+    self.request.headers["changed"] = self.request.retries
+    if self.request.retries < retries: raise self.retry(countdown=1)
 @celery.shared_task(bind=True)
 def second(self, n): return [n, self.request.parent_id]`)
 	s.must("build", "tasks.py", "-o", "plugins/tasks.wasm")
@@ -90,6 +91,9 @@ def second(self, n): return [n, self.request.parent_id]`)
 	s.endsAs("once", "1 retry-after/retried, 2 success/acked")
 	if run := s.endsAs("once.0", "1 success/acked"); string(run.Result) != `[1,"once"]` {
 		t.Errorf("the second task returned %s", run.Result)
+	}
+	if runs := s.runs("--id", "once.r1.0"); len(runs) > 0 {
+		t.Error("the durable task has also sent the second one before its retry")
 	}
 	s.endsAs("always", "1 retry-after/retried, 2 permanent/dead")
 	if run := s.endsAs("pickle", "0 permanent/dead"); !strings.Contains(run.Error, "serialised with pickle") {

@@ -93,6 +93,10 @@ def is_retry(name: str, options: dict[str, Any]) -> bool:
     return bool(current_task) and current_task.request.retrying and name == current_task.name and "retries" in options
 
 
+def durable() -> bool:
+    return guesthand.attribute("durable") == "1"
+
+
 def retry_in_place(queue: str, body: Any, headers: dict[str, Any]) -> bool:
     """Stores what a retry changes in the message's state, so that the message keeps its history. It returns False if
     only a new message can carry that."""
@@ -103,9 +107,13 @@ def retry_in_place(queue: str, body: Any, headers: dict[str, Any]) -> bool:
     wanted = {"headers": {name: value for name, value in headers.items() if name not in PROTOCOL},
               "expires": headers.get("expires"), "timelimit": headers.get("timelimit", [None, None])}
     changes = {key: value for key, value in wanted.items() if encode(value) != encode(request.as_sent(key))}
-    if not changes and not message.state and encode(body[:2]) == encode(arguments(message.payload)):
-        return True
     state = encode([*body[:2], changes])
+    if state == (message.state.decode() or encode([*arguments(message.payload), {}])):
+        return True
+    if durable() and not request.restarts:  # with a new state, it would repeat its requests
+        logging.warning("the handler is durable, so the retry goes on with the first arguments and headers; "
+                        "to begin again with others, pass them to retry")
+        return True
     if len(state) > MAX_STATE:
         return False
     message.state = state

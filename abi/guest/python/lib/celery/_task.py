@@ -32,6 +32,7 @@ class Context:
     retry: Retry | None = None  # it takes place even if the task catches it
     sent = 0  # how many tasks this one has started
     retrying = False  # Task.retry is sending the task again
+    restarts = False  # the call of Task.retry has named something to change
     resent = False  # its retry is a new message
     state = b""  # of the message, when the run began
 
@@ -213,6 +214,7 @@ class Task:
             raise exc or Retry()
         if not eta and countdown is None:
             countdown = self.default_retry_delay
+        request.restarts = args is not None or kwargs is not None or bool(options.keys() & {"headers", "expires"})
         options.update(countdown=countdown, eta=eta, retries=request.retries + 1)
         again = self.signature_from_request(request, args, kwargs, **options)
         most = self.max_retries if max_retries is None else max_retries
@@ -259,4 +261,4 @@ class Running:
         return getattr(self.task, name)
 
 
-current_task = Running()
+current_task: Running = Running()

@@ -14,6 +14,7 @@ from guesthand import Message, Permanent, _host
 
 from . import _options, signals, states
 from ._app import Celery, apps, tasks
+from ._send import durable
 from ._task import Task, current_task
 from ._wire import PLAIN_END, VALUES, arguments, encode, header, seconds_until
 from .canvas import BUILT_IN
@@ -73,7 +74,7 @@ def application(script: ModuleType) -> Celery:
 
 
 def load(app: Celery) -> set[str]:
-    """Imports all tasks. It returns the names of those that did not need Django's checks: only they can fail a build."""
+    """Imports all tasks, and returns those that did not need Django's checks. Only they can fail a build."""
     django = import_module("celery._django") if os.environ.get("DJANGO_SETTINGS_MODULE") else None
     app._load(django.setup() if django else [])
     early = set(tasks)
@@ -146,25 +147,29 @@ def handle(message: Message) -> Any:
         if task.request.resent:
             logging.info("%s is retried as a new message: %s", task.name, e.exc or e)
             return None
-        keep_sends(task)
+        keep_sends(task, again=True)
         raise guesthand.RetryAfter("" if e.exc else str(e), max(0.001, seconds_until(e.when or 0))) from e.exc
     except Reject as e:
-        keep_sends(task)
+        keep_sends(task, again=e.requeue)
         raise (guesthand.Delay if e.requeue else guesthand.Reject)(str(e)) from None
     except (guesthand.Outcome, guesthand.HostError):  # the operator can add a permission before the retry
         raise
     except Exception as e:  # Celery retries only if the task asks for it
         logging.debug("%s has failed", task.name, exc_info=True)
-        keep_sends(task)
+        keep_sends(task, again=False)
         raise Permanent(task.name) from e
     finally:
         current_task.task = current_task._call = current_task._request = None
     return None if value is None or task.ignore_result else result(value)
 
 
-def keep_sends(task: Task) -> None:
+def keep_sends(task: Task, again: bool) -> None:
     """Under Celery, a task that was started is on its way, however its parent ends."""
-    if task.request.sent and tell(b"run_keep_sends", b"", b"", 0) < 0:
+    if not task.request.sent:
+        return
+    if again and durable() and read_state() == task.request.state:  # the next run goes the same way, and sends again
+        logging.warning("%s is durable, so only the tasks that its last run starts are sent", task.name)
+    elif tell(b"run_keep_sends", b"", b"", 0) < 0:
         logging.warning("%s has not succeeded, so this host drops the tasks that it started; upgrade it", task.name)
 
 

@@ -1,7 +1,6 @@
 """Signatures and groups. Both only send messages; what needs a task's result is refused."""
 
 from collections.abc import Callable, Iterable, Iterator
-from itertools import batched
 from typing import Any, NoReturn
 
 from .exceptions import NotSupported, refuse
@@ -158,7 +157,8 @@ class group:
 
 class chunks(group):
     def __init__(self, task: Signature, it: Iterable[Any], n: int, **options: Any) -> None:
-        super().__init__([xstarmap(task, part) for part in batched(it, n, strict=False)], **options)
+        values = list(it)
+        super().__init__([xstarmap(task, values[at:at + n]) for at in range(0, len(values), n)], **options)
 
     def group(self) -> "chunks":
         return self
