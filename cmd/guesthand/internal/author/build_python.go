@@ -38,11 +38,12 @@ type pythonBuild struct {
 	byName   bool            // Django or Celery is in use, which import by names in strings
 	modules  []guest.PythonModule
 
-	log    *slog.Logger
-	values map[string]string // the handler's config
-	warned []string
-	files  []guest.PythonModule // of the project, outside its packages
-	named  []string             // the places of what was included or taken
+	log          *slog.Logger
+	values       map[string]string // the handler's config
+	warned       []string
+	files        []guest.PythonModule // of the project, outside its packages
+	named        []string             // the places of what was included or taken
+	includedCode []string             // the files of Python among what was included
 
 	installed      []*distribution
 	botocoreUnzips bool // the package that is being added is a botocore that reads .json.gz

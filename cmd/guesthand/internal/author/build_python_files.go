@@ -7,6 +7,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -47,6 +48,7 @@ func (b *pythonBuild) include(file string) error {
 	for _, m := range found.files {
 		if module, ok := strings.CutSuffix(m.File, ".py"); ok {
 			b.imported = append(b.imported, strings.ReplaceAll(module, "/", "."))
+			b.includedCode = append(b.includedCode, m.File)
 		} else {
 			b.files = append(b.files, m)
 		}
@@ -84,6 +86,11 @@ func (b *pythonBuild) addFiles() {
 	for _, m := range b.modules {
 		have[m.File] = true
 	}
+	for _, file := range b.includedCode {
+		if !have[file] {
+			b.log.Warn(file + " stays out of the module: it is a test, or the script cannot import it from its own folder")
+		}
+	}
 	for _, m := range b.files {
 		if !have[m.File] {
 			have[m.File] = true
@@ -111,8 +118,7 @@ func (b *pythonBuild) mentions(name string) bool {
 	for _, source := range b.own {
 		parts := bytes.Split(source, []byte(name))
 		for i, after := range parts[1:] {
-			before := parts[i]
-			if len(before) > 0 && len(after) > 0 && bounds(before[len(before)-1]) && bounds(after[0]) {
+			if aroundPath(parts[i], after) {
 				return true
 			}
 		}
@@ -120,7 +126,15 @@ func (b *pythonBuild) mentions(name string) bool {
 	return false
 }
 
-func bounds(c byte) bool { return c == '"' || c == '\'' || c == '/' }
+// aroundPath reports whether what stands between two pieces of source is a string or a part of a path, and no key of a dict.
+func aroundPath(before, after []byte) bool {
+	const bounds = `"'/`
+	code, rest := bytes.TrimRight(before, bounds), bytes.TrimLeft(after, bounds)
+	return len(code) < len(before) && len(rest) < len(after) && !keyUse.Match(code[max(0, len(code)-5):]) &&
+		!bytes.HasPrefix(rest, []byte(":"))
+}
+
+var keyUse = regexp.MustCompile(`([\w)\]]\[|\.get\()$`)
 
 // reportLeftOut names what lies beside the code and stays out, if the code may miss it. Many libraries take a missing
 // file for an empty one.
