@@ -106,6 +106,7 @@ func TestMovingDjangoProject(t *testing.T) {
 		"proj/celery.py": `import celery, os
 os.environ.setdefault("DJANGO_SETTINGS_MODULE", "proj.settings")
 app = celery.Celery()
+app.config_from_object("django.conf:settings", namespace="CELERY")
 app.autodiscover_tasks()`,
 		"proj/settings.py": `import os, pathlib
 BASE = pathlib.Path(__file__).parent.parent

@@ -121,6 +121,7 @@ class Celery:
 
     def _load(self, django_apps: list[str]) -> None:
         """Imports the tasks' modules, as a worker does when it starts."""
+        self.conf._loaded = None  # the first read may have come while Django's settings were half imported
         if isinstance(self.on_configure, Signal):
             self.on_configure.send(self)
         else:

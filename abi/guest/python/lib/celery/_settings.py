@@ -33,6 +33,28 @@ def named(name: Any) -> Any:
     return import_module(name)
 
 
+class Attributes(Mapping[str, Any]):
+    """A module or object as a source. It reads only what is asked for: Django raises for a missing SECRET_KEY."""
+
+    def __init__(self, source: Any) -> None:
+        self.source = source
+        self.names = dict.fromkeys(name for name in dir(source) if not name.startswith("_"))
+
+    def __contains__(self, name: object) -> bool:
+        return name in self.names
+
+    def __getitem__(self, name: str) -> Any:
+        if name not in self.names:
+            raise KeyError(name)
+        return getattr(self.source, name)
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self.names)
+
+    def __len__(self) -> int:
+        return len(self.names)
+
+
 class Settings(MutableMapping[str, Any]):
     """Settings as keys and as attributes. An attribute that is not set, and has no default, is None."""
 
@@ -45,11 +67,11 @@ class Settings(MutableMapping[str, Any]):
 
     def _use(self, source: Any, namespace: str | None = None, silent: bool = False) -> None:
         self._source, self._silent = source, silent
-        self._loaded: dict[str, Any] | None = None
+        self._loaded: Mapping[str, Any] | None = None
         if namespace:
             self._prefix = namespace.rstrip("_").upper() + "_"
 
-    def _read(self) -> dict[str, Any]:
+    def _read(self) -> Mapping[str, Any]:
         if self._loaded is None:
             try:
                 source = named(self._source or os.environ.get("CELERY_CONFIG_MODULE") or {})
@@ -57,9 +79,7 @@ class Settings(MutableMapping[str, Any]):
                 if not self._silent:
                     raise
                 source = {}
-            if not isinstance(source, Mapping):
-                source = {key: getattr(source, key, None) for key in dir(source) if not key.startswith("_")}
-            self._loaded = dict(source)
+            self._loaded = source if isinstance(source, Mapping) else Attributes(source)
         return self._loaded
 
     def _given(self, name: str, default: Any = None) -> Any:
@@ -87,7 +107,8 @@ class Settings(MutableMapping[str, Any]):
         del self._changes[name]
 
     def __iter__(self) -> Iterator[str]:
-        return iter(self._defaults | self._added | self._read() | self._changes)
+        loaded = [name for name in self._read() if name.upper().startswith(self._prefix)]
+        return iter(dict.fromkeys([*self._defaults, *self._added, *loaded, *self._changes]))
 
     def __len__(self) -> int:
         return sum(1 for _ in self)
