@@ -31,8 +31,9 @@ var modelFeatures = [][]struct{ name, toml string }{
 
 // modelActions has what can happen to a key, each as often as it stands here.
 var modelActions = []func(*modelKey, *modelTurn){
-	(*modelKey).change, (*modelKey).change, (*modelKey).change,
-	(*modelKey).repeat, (*modelKey).repeat, (*modelKey).repeat,
+	(*modelKey).change, (*modelKey).change,
+	(*modelKey).repeat, (*modelKey).repeat,
+	(*modelKey).repeatAndChange, (*modelKey).repeatAndChange,
 	(*modelKey).cancelAndChange,
 }
 
@@ -86,12 +87,13 @@ type modelChange struct {
 	seen   int            // the newest version that a run of it has read
 }
 
-// modelTurn collects what happens to all keys at one moment. The cancellations come first.
+// modelTurn collects what happens to all keys at one moment. Its lists are carried out in this order.
 type modelTurn struct {
 	*rand.Rand
+	early   []drivers.Message
 	cancels []string
 	sends   []drivers.Message
-	changed map[*modelKey]bool
+	active  map[*modelKey]bool // they have sent something
 }
 
 func (k *modelKey) note(what string, c *modelChange) {
@@ -107,10 +109,10 @@ func (k *modelKey) change(turn *modelTurn) {
 }
 
 func (k *modelKey) changeJob(turn *modelTurn, job string) {
-	if k.relayed && turn.changed[k] { // two relays at once would have no order
+	if k.relayed && turn.active[k] { // two relays at once would have no order
 		return
 	}
-	turn.changed[k] = true
+	turn.active[k] = true
 	c := &modelChange{job: job, version: len(k.changes), writes: map[string]int{}}
 	c.Message = drivers.Message{ID: fmt.Sprintf("%d-%d", k.number, c.version), Job: job,
 		Payload: fmt.Appendf(nil, `{"key":%d,"job":%q,"version":%d}`, k.number, job, c.version)}
@@ -146,6 +148,7 @@ func (k *modelKey) repeat(turn *modelTurn) {
 		return
 	}
 	c.repeated = true
+	turn.active[k] = true
 	if k.has("debounce") && !k.knowsCopies() {
 		k.last[c.job] = c
 	}
@@ -153,9 +156,20 @@ func (k *modelKey) repeat(turn *modelTurn) {
 	turn.sends = append(turn.sends, c.Message)
 }
 
+// repeatAndChange is a producer that was restarted, and begins with something that it has sent already.
+func (k *modelKey) repeatAndChange(turn *modelTurn) {
+	k.repeat(turn)
+	k.change(turn)
+}
+
 // cancelAndChange replaces the newest message. The new one also stands for what was merged into that.
 func (k *modelKey) cancelAndChange(turn *modelTurn) {
-	if len(k.changes) == k.earlier || turn.changed[k] {
+	if !k.relayed && !turn.active[k] && turn.IntN(3) > 0 { // the message of an earlier turn has often ended
+		k.change(turn)
+		last := len(turn.sends) - 1
+		turn.early = append(turn.early, turn.sends[last])
+		turn.sends = turn.sends[:last]
+	} else if len(k.changes) == k.earlier || turn.active[k] {
 		return
 	}
 	c := k.changes[len(k.changes)-1]

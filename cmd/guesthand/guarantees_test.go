@@ -148,11 +148,12 @@ func (w *modelWorld) playRound() {
 	killAt := w.random.IntN(2 * modelTurns)
 	for i := range modelTurns {
 		turn, s := w.nextTurn(), w.sites[w.random.IntN(len(w.sites))]
+		s.sendAll("q", turn.early)
 		for _, id := range turn.cancels {
 			w.cancel(s, id)
 		}
 		s.sendAll("q", turn.sends)
-		w.counts["sent"] += len(turn.sends)
+		w.counts["sent"] += len(turn.early) + len(turn.sends)
 		if i == killAt {
 			w.kill()
 		}
@@ -168,7 +169,7 @@ func (w *modelWorld) playRound() {
 func (w *modelWorld) nextTurn() *modelTurn {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	turn := &modelTurn{Rand: w.random, changed: map[*modelKey]bool{}}
+	turn := &modelTurn{Rand: w.random, active: map[*modelKey]bool{}}
 	for _, k := range w.keys {
 		for range w.random.IntN(3) {
 			modelActions[w.random.IntN(len(modelActions))](k, turn)
