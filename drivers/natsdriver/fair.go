@@ -228,7 +228,7 @@ func (f fairQueue) copyOf(s drivers.Settlement) (*nats.Msg, error) {
 	h.Set(abi.HeaderEnqueued, d.EnqueuedAt.UTC().Format(time.RFC3339Nano))
 	h.Set(HeaderCarried, string(text))
 	h.Set(headerMsgID, number(t.seq)+"."+stampToken(t.stamp))
-	if !f.fits(m) {
+	if !f.dead.fits(m) {
 		return nil, drivers.ErrTooLarge
 	}
 	return m, nil
