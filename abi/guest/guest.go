@@ -13,7 +13,7 @@ import (
 // Files contains the SDKs as LANGUAGE/FILE, and what is done to other people's packages as LANGUAGE/packages/NAME.
 //
 //go:embed go all:python/lib/guesthand rust/guesthand.rs c/guesthand.h assemblyscript/guesthand.ts zig/guesthand.zig wat/handler.wat javascript/guesthand.d.ts
-//go:embed all:python/packages
+//go:embed all:python/packages all:javascript/packages
 var Files embed.FS
 
 //go:embed javascript/runtime.wasm

@@ -2,11 +2,15 @@ package bundle
 
 import (
 	"embed"
+	"errors"
 	"fmt"
+	"io/fs"
 	"path"
 	"path/filepath"
 
 	"github.com/evanw/esbuild/pkg/api"
+
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/adapted"
 )
 
 //go:embed adapters
@@ -18,10 +22,11 @@ var adapterFiles embed.FS
 type adapters struct {
 	script string // its path
 	export string // the Lambda handler's name, if the author has given one
+
+	declared *adapted.Set // has more files
 }
 
-// standIns take the place of modules that the author's files import.
-var standIns = map[string]string{"bullmq": "bullmq.js", "cloudflare:workers": "cloudflare.js"}
+const workersModule = "cloudflare:workers"
 
 // entry returns the lines that import the script and export its handler.
 func (a *adapters) entry() string {
@@ -47,20 +52,23 @@ func (a *adapters) setup(build api.PluginBuild) {
 	resolve := func(filter, namespace string, file func(api.OnResolveArgs) string) {
 		options := api.OnResolveOptions{Filter: filter, Namespace: namespace}
 		build.OnResolve(options, func(r api.OnResolveArgs) (api.OnResolveResult, error) {
-			if standIns[r.Path] != "" && packageOf(r.Importer) != "" { // a package may import it only to learn where it runs
+			if r.Path == workersModule && packageOf(r.Importer) != "" { // a package may import it only to learn where it runs
 				return api.OnResolveResult{}, nil
 			}
 			return api.OnResolveResult{Namespace: adapterSpace, Path: file(r)}, nil
 		})
 	}
 	resolve(`^adapter:`, "", func(r api.OnResolveArgs) string { return r.Path[len("adapter:"):] })
-	resolve(`^\./`, adapterSpace, func(r api.OnResolveArgs) string { return path.Base(r.Path) })
-	resolve(`^(bullmq|cloudflare:workers)$`, "file", func(r api.OnResolveArgs) string { return standIns[r.Path] })
+	resolve(`^\.\.?/`, adapterSpace, func(r api.OnResolveArgs) string { return path.Base(r.Path) })
+	resolve("^"+workersModule+"$", "file", func(api.OnResolveArgs) string { return "cloudflare.js" })
 	build.OnLoad(api.OnLoadOptions{Filter: ".*", Namespace: adapterSpace}, a.load)
 }
 
 func (a *adapters) load(l api.OnLoadArgs) (api.OnLoadResult, error) {
 	file, err := adapterFiles.ReadFile("adapters/" + l.Path)
+	if errors.Is(err, fs.ErrNotExist) {
+		file, err = a.declared.Code(l.Path)
+	}
 	source := string(file)
 	if l.Path == "wrangler.js" {
 		source = wranglerModule(filepath.Dir(a.script))

@@ -12,6 +12,7 @@ import (
 	"github.com/evanw/esbuild/pkg/api"
 
 	"github.com/guesthand/guesthand/abi/guest"
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/adapted"
 )
 
 // Extensions are the endings of the files that Script accepts.
@@ -31,11 +32,16 @@ func LambdaScript(file, export string, node bool) (guest.Script, error) {
 type Options struct {
 	Export string
 	Node   bool
+	// Declared has the changes to packages, and notes which are made. The default is those that guesthand comes with.
+	Declared *adapted.Set
 }
 
 // Build is LambdaScript with warnings. Each says how the script differs from what Node would run.
 func Build(file string, o Options) (s guest.Script, warnings []string, err error) {
 	path, err := filepath.Abs(file)
+	if err == nil && o.Declared == nil {
+		o.Declared, err = adapted.Read(guest.Files, "javascript")
+	}
 	if err != nil {
 		return s, nil, err
 	}
@@ -55,12 +61,12 @@ const nodeEnv = "process.env.NODE_ENV"
 
 func bundle(path string, how Options, onlyProduction bool) (s guest.Script, warnings []string, err error) {
 	dir := filepath.Dir(path)
-	npm, free, err := newPackages(dir, how.Node)
+	npm, free, err := newPackages(dir, how)
 	if err != nil {
 		return s, nil, err
 	}
 	defer free()
-	builtin := &library{handler: path, adapters: &adapters{script: path, export: how.Export}}
+	builtin := &library{handler: path, adapters: &adapters{script: path, export: how.Export, declared: how.Declared}}
 	o := options(dir, builtin, npm)
 	if how.Node {
 		o.MainFields = nil
@@ -120,7 +126,8 @@ func options(dir string, builtin *library, npm *packages) api.BuildOptions {
 		},
 		Inject:       []string{"adapter:mode.js"},
 		MinifySyntax: true, // drops code that cannot run
-		Plugins:      []api.Plugin{{Name: "guesthand", Setup: builtin.setup}, {Name: "npm", Setup: npm.setup}, decoder(loaders, npm)},
+		Plugins: []api.Plugin{npm.declarations(), {Name: "guesthand", Setup: builtin.setup}, {Name: "npm", Setup: npm.setup},
+			decoder(loaders, npm)},
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 // manifest is what the bundler needs to know of an npm package.
 type manifest struct {
 	Name                  string
+	Version               any
 	Main, Module, Browser any
 	Exports, Imports      json.RawMessage
 	Dependencies          map[string]any

@@ -1,15 +1,15 @@
 package bundle
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"path/filepath"
 	"slices"
 	"sync"
-	"sync/atomic"
 
 	"github.com/evanw/esbuild/pkg/api"
+
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/adapted"
 )
 
 // driver is the package through which query builders and ORMs reach PostgreSQL.
@@ -23,6 +23,7 @@ const driver = "pg"
 type packages struct {
 	dir       string // of the handler
 	onlyNode  bool
+	declared  *adapted.Set
 	webNames  []string // the author's choice
 	resolvers map[version]api.PluginBuild
 	versions  map[string]version // in the current build, by folder
@@ -31,17 +32,15 @@ type packages struct {
 	manifests map[string]*manifest
 	next      map[string]version // in the next build
 	whyWeb    map[string]obstacle
-
-	prisma atomic.Bool // the script has a client that needs its engine
 }
 
 // newPackages returns the plug-in for a handler in dir, and a function that frees it.
-func newPackages(dir string, onlyNode bool) (*packages, func(), error) {
+func newPackages(dir string, o Options) (*packages, func(), error) {
 	names, err := webNames(dir)
 	if err != nil {
 		return nil, nil, err
 	}
-	p := &packages{dir: dir, onlyNode: onlyNode, webNames: names, resolvers: map[version]api.PluginBuild{},
+	p := &packages{dir: dir, onlyNode: o.Node, declared: o.Declared, webNames: names, resolvers: map[version]api.PluginBuild{},
 		versions: map[string]version{}, manifests: map[string]*manifest{}, next: map[string]version{},
 		whyWeb: map[string]obstacle{}}
 	var builds []api.BuildContext
@@ -71,14 +70,6 @@ func newPackages(dir string, onlyNode bool) (*packages, func(), error) {
 type again struct{}
 
 func (p *packages) setup(build api.PluginBuild) {
-	// Prisma itself would fail later, with an error that does not name the cause. A package may only offer to use it.
-	build.OnResolve(api.OnResolveOptions{Filter: "^@prisma/adapter-"}, func(a api.OnResolveArgs) (api.OnResolveResult, error) {
-		if packageOf(a.Importer) != "" {
-			return api.OnResolveResult{}, nil
-		}
-		return api.OnResolveResult{}, errors.New("handlers cannot use Prisma, because its query compiler is WebAssembly, " +
-			"which a script cannot load: use drizzle or kysely (docs/database-javascript.md)")
-	})
 	build.OnResolve(api.OnResolveOptions{Filter: ".*"}, func(a api.OnResolveArgs) (api.OnResolveResult, error) {
 		return p.resolve(build, a), nil
 	})
@@ -97,9 +88,6 @@ func (p *packages) setup(build api.PluginBuild) {
 // leftOut is the namespace of what the version of a package for the web replaces with nothing.
 const leftOut = "left-out"
 
-// unusable are packages that need WebAssembly, or that load native addons.
-var unusable = []string{"undici", "bindings", "node-gyp-build"}
-
 func onDemand(a api.OnResolveArgs) bool {
 	return a.Kind == api.ResolveJSRequireCall || a.Kind == api.ResolveJSDynamicImport
 }
@@ -110,9 +98,6 @@ func (p *packages) resolve(build api.PluginBuild, a api.OnResolveArgs) api.OnRes
 		return api.OnResolveResult{}
 	}
 	from, name := p.manifest(packageOf(a.Importer)), packageName(a.Path)
-	if slices.Contains(unusable, name) && a.Kind != api.ResolveJSDynamicImport {
-		p.toWeb(from, obstacle{text: "needs " + name, partial: name == "undici"})
-	}
 	target := p.manifest(installed(name, a.ResolveDir))
 	if a.Kind == api.ResolveJSRequireCall { // require expects module.exports, and the package must exist only once
 		p.move(target, nodeMain)

@@ -2,50 +2,107 @@ package bundle
 
 import (
 	"bytes"
+	"errors"
 	"path"
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/evanw/esbuild/pkg/api"
+
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/adapted"
 )
 
-// alwaysProduction are packages with a second, large copy of their code that only adds checks for development.
-var alwaysProduction = []string{"react", "react-dom", "react-is", "react-reconciler", "scheduler"}
+// This file makes the changes that abi/guest/javascript/packages declares.
 
-const prismaWarning = "handlers cannot run Prisma's engine, so each query that needs it makes a dead letter: " +
-	"use drizzle or kysely (docs/database-javascript.md)"
-
-// patched returns the source of a file with the changes that its package needs. Lines keep their numbers.
-func (p *packages) patched(file string, source []byte) []byte {
-	var name string
-	if m := p.manifest(packageOf(file)); m != nil {
-		name = m.Name
+// use reports whether to make a change to the package in dir, which is "" if it is not installed.
+func (p *packages) use(c *adapted.Change, name, dir string) bool {
+	var version string
+	if m := p.manifest(dir); m != nil {
+		version, _ = m.Version.(string)
 	}
-	file = filepath.ToSlash(file)
-	switch {
-	case strings.Contains(file, "/@aws-sdk/client-"):
-		// Some of AWS's clients, such as Bedrock's, prefer node:http2. The host chooses the protocol by itself.
-		return bytes.ReplaceAll(source, []byte("NodeHttp2Handler"), []byte("NodeHttpHandler"))
-	case slices.Contains(alwaysProduction, name):
-		return bytes.ReplaceAll(source, []byte(nodeEnv), []byte(`"production"`))
-	// A worker that a framework starts would take jobs from the old queue, and abandon them when the run ends.
-	case name == "bullmq" && strings.HasSuffix(file, "/classes/worker.js"):
-		return []byte(`export { Worker } from "adapter:bullmq.js";`)
-	case name == "bull" && strings.HasSuffix(file, "/lib/queue.js"):
-		return slices.Concat(source, []byte("\n;module.exports.prototype.process = require('adapter:bullmq.js').Worker;"))
-	case isPrismaRuntime(file, source):
-		p.prisma.Store(true)
-		if base, module := strings.CutSuffix(path.Base(file), ".mjs"); module {
-			return []byte(`export * from "./` + base + `.js";`)
+	return p.declared.Use(c, name, version)
+}
+
+// prefersWeb reports whether a package offers the same in its version for the web, which is smaller.
+func (p *packages) prefersWeb(m *manifest) bool {
+	return slices.ContainsFunc(p.declared.For(m.Name), func(c *adapted.Change) bool { return c.Web && p.use(c, m.Name, m.dir) })
+}
+
+// declarations is a plug-in for esbuild. It comes first, so that it sees each import of a package.
+func (p *packages) declarations() api.Plugin {
+	return api.Plugin{Name: "declarations", Setup: func(build api.PluginBuild) {
+		build.OnResolve(api.OnResolveOptions{Filter: "^[^./]"}, p.resolveDeclared)
+	}}
+}
+
+// resolveDeclared returns the zero value unless the author imports a package that is refused or has a stand-in. Other
+// packages may import that one only to offer its use.
+func (p *packages) resolveDeclared(a api.OnResolveArgs) (api.OnResolveResult, error) {
+	name, importer := packageName(a.Path), packageOf(a.Importer)
+	for _, c := range p.declared.For(name) {
+		dir := installed(name, a.ResolveDir)
+		switch {
+		case c.Obstacle != "" && a.Kind != api.ResolveJSDynamicImport && p.use(c, name, dir):
+			p.toWeb(p.manifest(importer), obstacle{text: "needs " + name, partial: c.Obstacle == "some"})
+		case c.Kind == adapted.StandIn && len(c.Code) == 0: // the library has it
+			p.use(c, name, dir)
+		case importer != "":
+		case c.Error != "":
+			return api.OnResolveResult{}, errors.New(c.Error)
+		case c.Kind == adapted.StandIn && a.Path == name && p.use(c, name, dir):
+			return api.OnResolveResult{Namespace: adapterSpace, Path: c.Code[0]}, nil
 		}
-		return slices.Concat(source, []byte("\n;module.exports = require('adapter:prisma.js').withoutEngine(module.exports);"))
+	}
+	return api.OnResolveResult{}, nil
+}
+
+// patched returns the source of a file with the edits that its package needs.
+func (p *packages) patched(file string, source []byte) []byte {
+	dir := packageOf(file)
+	name := p.nameOf(dir)
+	file = filepath.ToSlash(file)
+	for _, c := range p.declared.Changes {
+		// An untried version counts even if no edit applies, because it may have moved the file.
+		own := len(c.Edits) > 0 && c.IsFor(name)
+		if own && !p.use(c, name, dir) {
+			continue
+		}
+		for _, e := range c.Edits {
+			if (own || e.Contains != nil) && applies(e, file, source) && (own || p.use(c, path.Base(c.Package.Folder), "")) {
+				source = edited(e, file, source)
+				p.declared.Warn(c.Warning)
+			}
+		}
 	}
 	return source
 }
 
-// isPrismaRuntime also knows the copy that Prisma generates among the author's files.
-func isPrismaRuntime(file string, source []byte) bool {
-	dir, base := path.Split(file)
-	return strings.HasSuffix(dir, "/runtime/") &&
-		slices.Contains([]string{"library.js", "library.mjs", "binary.js", "binary.mjs"}, base) &&
-		bytes.Contains(source, []byte("getPrismaClient")) && bytes.Contains(source, []byte("PRISMA_QUERY_ENGINE"))
+// nameOf returns the name of the package in dir, which may be installed under another.
+func (p *packages) nameOf(dir string) string {
+	if m := p.manifest(dir); m != nil && m.Name != "" {
+		return m.Name
+	}
+	parts := strings.Split(filepath.ToSlash(dir), "/node_modules/")
+	return parts[len(parts)-1]
+}
+
+func applies(e adapted.Edit, file string, source []byte) bool {
+	lacks := func(text string) bool { return !bytes.Contains(source, []byte(text)) }
+	return (e.Files == nil || e.Files.MatchString(file)) && !slices.ContainsFunc(e.Contains, lacks)
+}
+
+func edited(e adapted.Edit, file string, source []byte) []byte {
+	switch {
+	case e.Source != "" && e.Files != nil:
+		source = e.Files.ExpandString(nil, e.Source, file, e.Files.FindStringSubmatchIndex(file))
+	case e.Source != "":
+		source = []byte(e.Source)
+	case e.Old != "":
+		source = bytes.ReplaceAll(source, []byte(e.Old), []byte(e.New))
+	}
+	if e.Append != "" {
+		source = slices.Concat(source, []byte("\n;"+e.Append))
+	}
+	return source
 }

@@ -23,9 +23,6 @@ const (
 	nodeAgain                 // nodeMain, because the version for the web lacks an export that the script uses
 )
 
-// smallerOnWeb are packages that offer the same in both versions, and need none of Node's modules in that for the web.
-var smallerOnWeb = []string{"nanoid", "ulid", "uuid"}
-
 // versionOf returns a package's version in the current build. m may be nil.
 func (p *packages) versionOf(m *manifest) version {
 	switch {
@@ -35,7 +32,7 @@ func (p *packages) versionOf(m *manifest) version {
 		return web
 	case p.onlyNode, p.versions[m.dir] == nodeAgain:
 		return nodeMain
-	case slices.Contains(smallerOnWeb, m.Name):
+	case p.prefersWeb(m):
 		return web
 	}
 	return p.versions[m.dir]
@@ -78,9 +75,7 @@ func (p *packages) warnings() (all []string) {
 				`choose with --node, or with "guesthand": { "browser": [%[1]q] } in package.json`, m.Name, why.text))
 		}
 	}
-	if p.prisma.Load() {
-		all = append(all, prismaWarning)
-	}
+	all = append(all, p.declared.Warnings()...)
 	slices.Sort(all)
 	return slices.Compact(all)
 }

@@ -16,7 +16,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/guesthand/guesthand/abi/guest"
 	"github.com/guesthand/guesthand/cmd/guesthand/bundle"
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/adapted"
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/cli"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
@@ -124,13 +126,20 @@ func scriptModule(ctx context.Context, e *engine.Engine, file string, how buildF
 	case ".py":
 		return buildPython(ctx, e, file, function, how)
 	}
-	script, warnings, err := bundle.Build(file, bundle.Options{Export: function, Node: how.node})
+	declared, err := adapted.Read(guest.Files, "javascript")
+	if err != nil {
+		return nil, err
+	}
+	script, warnings, err := bundle.Build(file, bundle.Options{Export: function, Node: how.node, Declared: declared})
+	if err != nil {
+		return nil, err
+	}
 	if how.log != nil {
 		for _, text := range warnings {
 			how.log.Warn(text)
 		}
 	}
-	return script.Module(), err
+	return declared.AppendTo(script.Module())
 }
 
 // startConfig returns the settings that a host would start the module with. Most scripts need none, and a build

@@ -32,6 +32,7 @@ type pythonBuild struct {
 	packages []string        // folders where packages are installed
 	known    map[string]bool // modules that Python itself has, and names that were looked up
 	imported []string        // the names still to look up
+	reached  map[string]bool // the top-level names that something imports
 	script   string          // its name as a module
 	own      [][]byte        // the author's source files
 	searched int             // how many of them namedInStrings has read
@@ -61,7 +62,7 @@ func buildPython(ctx context.Context, e *engine.Engine, file, function string, h
 		return nil, err
 	}
 	b := pythonBuild{ctx: ctx, compiler: compiler, dir: dir, packages: pythonPackages(dir),
-		log: cmp.Or(how.log, slog.New(slog.DiscardHandler)), values: how.values}
+		log: cmp.Or(how.log, slog.New(slog.DiscardHandler)), values: how.values, reached: map[string]bool{}}
 	if err := b.useLibrary(); err != nil {
 		return nil, err
 	}
@@ -83,7 +84,7 @@ func buildPython(ctx context.Context, e *engine.Engine, file, function string, h
 	if err := b.reportLeftOut(); err != nil {
 		return nil, err
 	}
-	return guest.Python(b.modules)
+	return b.assemble()
 }
 
 // distributionNames has popular modules that pip knows by another name. The module's name may belong to a stranger.
@@ -173,6 +174,7 @@ func (b *pythonBuild) addScript(file, function string) error {
 // find adds a module of the script's folder or an installed package. If there is none of this name, the import will
 // fail when the script starts, unless the script expects that. A folder without modules counts only beside the script.
 func (b *pythonBuild) find(name string) error {
+	b.reached[name] = true
 	if b.known[name] {
 		return nil
 	}

@@ -16,7 +16,8 @@ import (
 
 // distribution is what pip has installed under one name.
 type distribution struct {
-	folder  string               // the folder with packages that it is in
+	folder  string // the folder with packages that it is in
+	version string
 	modules map[string]bool      // its top-level modules and packages
 	groups  []string             // of its entry points
 	plugins []string             // the modules that its entry points name
@@ -57,6 +58,8 @@ func readDistribution(info string) (*distribution, error) {
 			d.readEntryPoints(string(text))
 		default:
 			text = bytes.SplitAfterN(text, []byte("\n\n"), 2)[0] // a long text follows
+			_, rest, _ := strings.Cut(string(text), "\nVersion: ")
+			d.version, _, _ = strings.Cut(rest, "\n")
 		}
 		if name != "RECORD" {
 			d.files = append(d.files, guest.PythonModule{File: path.Join(filepath.Base(info), name), Source: text})

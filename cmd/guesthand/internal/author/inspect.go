@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/guesthand/guesthand/abi/guest"
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/adapted"
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/bounded"
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/cli"
 	"github.com/guesthand/guesthand/host"
@@ -52,7 +53,7 @@ func NewInspect(g *cli.Globals) *cobra.Command {
 				}
 				errors.As(startErr, &refused) // some faults show up only when the module is compiled
 			}
-			if err := printInfo(g, c.OutOrStdout(), info, needs(info.Imports, wasm), granted(g, args[0]), refused, startErr); err != nil {
+			if err := printInfo(g, c.OutOrStdout(), info, wasm, granted(g, args[0]), refused, startErr); err != nil {
 				return err
 			}
 			if refused != nil {
@@ -104,11 +105,13 @@ type Inspection struct {
 	ImageKept    uint64         `json:"image_kept"`   // bytes of pages that are not blank
 	NoImage      string         `json:"no_image"`
 	Refused      string         `json:"refused"`
+	Packages     []adapted.Use  `json:"packages,omitempty"` // what its build has done to them
 }
 
-func printInfo(g *cli.Globals, w io.Writer, m engine.ModuleInfo, needs, granted []string, refused *engine.RefusedError,
+func printInfo(g *cli.Globals, w io.Writer, m engine.ModuleInfo, wasm []byte, granted []string, refused *engine.RefusedError,
 	startErr error) error {
-	v := Inspection{Digest: m.Digest, Size: m.Size, Dialect: string(m.Dialect), Entry: m.Entry, Imports: orNone(m.Imports), Needs: needs, Exports: orNone(m.Exports),
+	v := Inspection{Digest: m.Digest, Size: m.Size, Dialect: string(m.Dialect), Entry: m.Entry, Imports: orNone(m.Imports),
+		Needs: needs(m.Imports, wasm), Exports: orNone(m.Exports),
 		MinMemory: m.MinMemory, MaxMemory: m.MaxMemory, Sections: m.Sections, Metered: m.Metered, Note: m.Note, Warning: m.Warning,
 		Instances: string(m.Instances), InstancesWhy: m.InstancesWhy, NoImage: m.NoImage, Granted: granted}
 	if m.Start != nil {
@@ -126,6 +129,8 @@ func printInfo(g *cli.Globals, w io.Writer, m engine.ModuleInfo, needs, granted 
 	}
 	if refused != nil {
 		v.Refused = refused.Reason
+	} else {
+		v.Packages = adaptedPackages(wasm)
 	}
 	if g.JSON {
 		return cli.JSONLine(w, v)
@@ -145,6 +150,9 @@ func printInfo(g *cli.Globals, w io.Writer, m engine.ModuleInfo, needs, granted 
 	}
 	fmt.Fprintln(w)
 	printSections(w, v.Sections)
+	for _, use := range v.Packages {
+		fmt.Fprintf(w, "package    %s\n", cli.Printable(use.String()))
+	}
 	if v.Warning != "" {
 		fmt.Fprintf(w, "warning    %s\n", cli.Printable(v.Warning))
 	}
@@ -205,6 +213,15 @@ func (v Inspection) start() string {
 		text += ", " + strings.Join(did, ", ")
 	}
 	return text
+}
+
+// adaptedPackages goes on after an error, because a host does not read that part of a module.
+func adaptedPackages(wasm []byte) []adapted.Use {
+	uses, err := adapted.UsesOf(wasm)
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "note: the packages are not shown:", cli.Printable(err.Error()))
+	}
+	return uses
 }
 
 // needs returns the keys of [handlers.JOB] that a module needs.

@@ -6,7 +6,7 @@ from _packages import Execute
 
 
 def pool(module: ModuleType, execute: Execute) -> None:
-    from _libpq.pool import adapt
+    from _psycopg_pool import adapt
     execute(module)
     adapt(module)
 

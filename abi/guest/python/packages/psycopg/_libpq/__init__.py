@@ -1,4 +1,4 @@
-"""Takes the place of libpq below psycopg 3. _packages.py puts this package where psycopg expects its wrapper of the C
+"""Takes the place of libpq below psycopg 3. _patch_psycopg.py puts it where psycopg expects its wrapper of the C
 library, so the classes follow psycopg.pq.abc. The host logs in and does TLS."""
 
 from .connection import PGcancel, PGcancelConn, PGconn
