@@ -17,10 +17,11 @@ class Exporter(export.SpanExporter):
             urlopen(f"http://{os.environ['WEB']}/", span.name.encode()).close()
 
 
-sentry_sdk.init(f"http://key@{os.environ['WEB']}/1", auto_enabling_integrations=False, include_source_context=False)
+sentry_sdk.init(f"http://key@{os.environ['WEB']}/1", auto_enabling_integrations=False)
 provider = TracerProvider()
 provider.add_span_processor(export.BatchSpanProcessor(Exporter()))
 logger = Logger()
+MARK = "mark-"  # apart from its word, because Sentry also sends lines of this file
 
 
 @logger.inject_lambda_context
@@ -31,6 +32,6 @@ def is_cold(event, context):
 @Celery("shop").task
 def job():
     context = SimpleNamespace(function_name="", memory_limit_in_mb=0, invoked_function_arn="", aws_request_id="")
-    sentry_sdk.logger.error("mark-cold" if is_cold({}, context) else "mark-log")
-    provider.get_tracer("shop").start_span("mark-span").end()
-    raise ValueError("mark-error")
+    sentry_sdk.logger.error(MARK + "cold" if is_cold({}, context) else MARK + "log")
+    provider.get_tracer("shop").start_span(MARK + "span").end()
+    raise ValueError(MARK + "error")
