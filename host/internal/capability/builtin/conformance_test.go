@@ -258,6 +258,7 @@ func TestConformance(t *testing.T) {
 				t.Errorf("the error %q does not say that the key %s is missing", text, k.Key)
 			}
 		})
+		successRules(t, e, k)
 		t.Run(k.Name+"/deadline", func(t *testing.T) {
 			s := start(t, e, x, true, 100*time.Millisecond)
 			s.hang = x.hangs
