@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"os"
 	"sync"
@@ -93,10 +94,21 @@ func loadPair(certFile, keyFile string) (tls.Certificate, error) {
 	return tls.X509KeyPair(cert, key)
 }
 
+// maxPEM is the size of a file with certificates or a key.
+const maxPEM = 16 << 20
+
 func readPEM(file string) ([]byte, error) {
-	data, err := os.ReadFile(file)
+	f, err := os.Open(file)
 	if err != nil {
 		return nil, err
+	}
+	defer f.Close()
+	data, err := io.ReadAll(io.LimitReader(f, maxPEM+1))
+	if err != nil {
+		return nil, err
+	}
+	if len(data) > maxPEM {
+		return nil, fmt.Errorf("%s is too large: the limit for a PEM file is %d bytes", file, maxPEM)
 	}
 	if data, err = saved.PEM(data); err != nil {
 		return nil, fmt.Errorf("%s %w", file, err)
