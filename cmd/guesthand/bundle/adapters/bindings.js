@@ -93,7 +93,7 @@ function producer(queue, job = queue, defaultDelay = 0) {
     send: async (body, options) => send(body, options),
     /** @type {(messages: Iterable<SendOptions & { body: unknown }>, options?: SendOptions) => Promise<void>} */
     async sendBatch(messages, options) {
-      for (const m of messages) send(m.body, { ...m, delaySeconds: m.delaySeconds ?? options?.delaySeconds });
+      for (const { body, ...m } of messages) send(body, { ...m, delaySeconds: m.delaySeconds ?? options?.delaySeconds });
     },
   };
 }

@@ -172,6 +172,7 @@ function invocation(handler) {
   runtime.afterPromise(finish, fail);
   return (m) => {
     message = m;
+    /** @type {any} */
     let returned;
     try {
       returned = handler(event, context, callback);
