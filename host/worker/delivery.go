@@ -35,6 +35,9 @@ type delivery struct {
 	prev, next *delivery // in the list of leases
 }
 
+// first reports whether no host has had the message before.
+func (d *delivery) first() bool { return !d.Redelivered && d.Carry.Attempt() == 1 }
+
 // settleable reports whether a verdict other than a success may still be settled.
 func (d *delivery) settleable(now time.Time) bool {
 	return !d.lost.Load() && !d.leaseEnd.passed(now)

@@ -121,7 +121,7 @@ func (a *attempt) halfDone(ctx context.Context) (bool, error) {
 	if len(d.Carry.State) > 0 || d.inbox.Found == capability.OtherCopy || d.inbox.Step != "" {
 		return true, nil
 	}
-	if d.Handler.Durable == nil || !d.Redelivered && d.Carry.Attempt() == 1 {
+	if d.Handler.Durable == nil || d.first() {
 		return false, nil
 	}
 	store, err := a.q.worker.Journals(a.q.name)

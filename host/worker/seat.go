@@ -100,7 +100,7 @@ func (a *attempt) enter(ctx context.Context) bool {
 		a.awaitResource(ctx, err)
 	case found.Found == capability.Busy:
 		a.q.putBack(d, admit.Spread(time.Second))
-	case found.Step != "" && !d.Redelivered && d.Carry.Attempt() == 1:
+	case found.Step != "" && d.first():
 		// The step is from a copy of the same millisecond. They share a journal, which only a redelivered message reads.
 		a.q.putBack(d, admit.Spread(time.Second))
 	case found.Found == capability.OtherCopy && time.Since(d.EnqueuedAt) < copyWait:
@@ -159,7 +159,7 @@ func (a *attempt) key() []byte {
 // committedBefore is for a message that is about to end without a run, although an earlier one may have been committed. It
 // settles the message, unless that is surely not so.
 func (a *attempt) committedBefore(ctx context.Context) bool {
-	if !a.d.Redelivered && a.d.Carry.Attempt() == 1 {
+	if a.d.first() {
 		return false
 	}
 	h := a.handler()
@@ -253,6 +253,10 @@ func (a *attempt) conclude(ctx context.Context, text []byte) {
 		a.endMerged(ledger.Merged)
 		return
 	}
+	resent := "true"
+	if a.d.first() && a.d.Headers.Count(abi.HeaderReplays) == 0 {
+		resent = merge.ResentForCopy
+	}
 	var parcels []parcel
 	for _, s := range o.Sends {
 		if _, open := a.q.worker.outbox[s.Queue]; !open {
@@ -260,7 +264,7 @@ func (a *attempt) conclude(ctx context.Context, text []byte) {
 			return
 		}
 		s.Headers = s.Headers.Clone()
-		s.Headers.Set(merge.HeaderResent, "true")
+		s.Headers.Set(merge.HeaderResent, resent)
 		parcels = a.addTo(parcels, s.Queue, drivers.Message{ID: s.ID, Job: s.Job, Key: s.Key, Headers: s.Headers, Payload: s.Payload, NotBefore: s.NotBefore})
 	}
 	end := abi.End{Cause: abi.Returned, Outcome: abi.Outcome{Kind: abi.Success}}

@@ -15,6 +15,8 @@ const (
 	HeaderCommitted = "Guesthand-Committed-At"
 	// HeaderResent marks a follow-up message that was sent from the inbox. After a crash it may be the only copy.
 	HeaderResent = "Guesthand-Resent"
+	// ResentForCopy is its value if the parent is a new copy. Then the parent's original has sent the message, or will.
+	ResentForCopy = "copy"
 
 	// maxSeen is how many of a key's newest messages its entry names.
 	maxSeen = 128
@@ -45,6 +47,12 @@ func changeOf(m Message) change {
 		c.identity = fingerprint(string(m.Once))
 	}
 	return c
+}
+
+// outlived reports whether the message only repeats one whose entry may have expired, together with all newer ones.
+func (c change) outlived(now time.Time) bool {
+	why, _ := c.Headers.Get(HeaderResent)
+	return why == ResentForCopy && now.Sub(c.committed) >= keepStarted
 }
 
 // sighting is the earliest copy of a message that any host has seen.

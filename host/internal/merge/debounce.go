@@ -49,6 +49,9 @@ func (s *Store) Debounce(ctx context.Context, m Message, wait, longest time.Dura
 }
 
 func (e *newest) decide(c change, now time.Time, wait, longest time.Duration) (Answer, time.Duration) {
+	if e.Number == 0 && c.outlived(now) {
+		return Answer{Into: c.ID}, 0
+	}
 	var keep time.Duration
 	news := e.see(&c)
 	if news {

@@ -150,6 +150,12 @@ func TestWithOtherFeatures(t *testing.T) {
 			r.after(t, 30, three, "into edit-4")
 			r.after(t, 0, four, "runs")
 		},
+		"a follow-up that is repeated much later brings back no old state": func(t *testing.T, s *Store) {
+			r, repeated := debounced(s, 0), followUp(1, 1, true)
+			repeated.Headers.Set(HeaderResent, ResentForCopy)
+			r.after(t, 0, repeated, "into edit-1")
+			r.after(t, 0, followUp(2, 1, true), "waits 30s") // after a crash, it may be the only one
+		},
 		"a follow-up of an older host displaces nothing": func(t *testing.T, s *Store) {
 			r, one, old := debounced(s, 0), message(1), followUp(2, 0, true)
 			old.Headers.Del(HeaderCommitted)
