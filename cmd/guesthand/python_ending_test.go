@@ -197,6 +197,7 @@ func TestPythonFinishesItsWork(t *testing.T) {
 		{jobs: both, function: "conversation", arrives: "first? done"},
 		{jobs: "fresh", function: "idle_stream"},
 		{jobs: both, function: "idle_sockets", arrives: "hello? hello?"},
+		{jobs: "fresh", function: "woken_reader", arrives: "hello? again?"},
 		{jobs: "fresh", function: "query", arrives: "find?where={%22a%22:%22%3C%C3%A9%3E%22}"},
 
 		{jobs: "fresh", function: "delete", failure: "only in /tmp: '/srv/media/7.zip'"},

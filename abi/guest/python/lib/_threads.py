@@ -302,6 +302,9 @@ def before_select(loop: Any, timeout: float | None) -> float | None:
         wait_for_bytes(list(loop.waiting), due, timeout, lambda: loop._ready)
         return 0
     left = min(NEVER if timeout is None else timeout, max(0, next_timer(daemons=False) - monotonic()))
+    if reads := [call for thread in waiting for call in thread.calls]:  # the loop may depend on such a daemon
+        host.wait(milliseconds(left), [*loop.waiting, *reads])
+        return 0
     return None if left == NEVER else left
 
 

@@ -230,6 +230,17 @@ def idle_sockets():
         vendor.listen(connection.makefile().readline if buffered else connection.recv, 100)
 
 
+async def woken_reader():
+    loop, answered = asyncio.get_running_loop(), asyncio.Event()
+    connection = socket.create_connection(LINES)
+    connection.sendall(b"hello?\n")
+    connection.recv(100)
+    vendor.listen(lambda: [connection.recv(100), loop.call_soon_threadsafe(answered.set)])
+    await idle_stream()
+    connection.sendall(b"again?\n")
+    await answered.wait()
+
+
 def query():
     post('find?where={"a":"<é>"}')
 
