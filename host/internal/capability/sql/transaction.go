@@ -198,6 +198,9 @@ func (t *transaction) send(ctx context.Context, c *client, works []*work, room f
 			err = try(true)
 		}
 	}
+	if err != nil && line.own != nil && opens && t.last.acted { // such as a deferred constraint
+		err = fmt.Errorf("COMMIT of the previous transaction: %w", err)
+	}
 	if opens {
 		t.carries = t.acted
 		t.last = lastUnit{cursor: cursor{c, c.units}}
