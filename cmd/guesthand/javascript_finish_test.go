@@ -190,3 +190,14 @@ http = { allow = [%[1]q], allow_private = ["127.0.0.1"] }
 		}
 	}
 }
+
+func TestScriptFollowsProtocols(t *testing.T) {
+	t.Parallel()
+	file, err := filepath.Abs("testdata/javascript/dialogues.js")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := newSite(t, quiet).result(t, "follow.js", fmt.Sprintf("export { default } from %q;", file)); got != "all right" {
+		t.Error(got)
+	}
+}

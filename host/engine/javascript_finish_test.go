@@ -36,6 +36,7 @@ func TestScriptFinishesItsTimers(t *testing.T) {
 			{code: `setTimeout(async () => { await post("a"); throw "refused" }, 100)`, sent: "a", failure: "refused"},
 			{code: `sleep(60e3).then(() => post("no"))`, warning: "dropped: a timer of 60000 ms, begun at h.js:2"},
 			{code: `every(50, () => post("no")); sleep(500)`, warning: "dropped: an interval of 50 ms, begun at h.js:3"},
+			{code: `(function spin() { setImmediate(spin) })()`, warning: "a timer of 0 ms"},
 			{code: `(function beat() { setTimeout(beat, 70) })()`, warning: "a timer of 70 ms"},
 			{code: `const t = setTimeout(() => post("a") && t.refresh(), 9000).unref()`, sent: "a", warning: "9000 ms"},
 			{code: `setTimeout(post, 11, "no"); throw "own"`, failure: "own", warning: "a timer of 11 ms"},

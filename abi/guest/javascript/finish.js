@@ -21,7 +21,7 @@
   const timerBudget = 3000; // ms that a run may spend on timers alone
   const longestBatch = 10_000; // ms; exporters send their batches after 1 to 10 s
   const shortestGuard = 100; // ms
-  const mostImmediates = 100_000; // timers that are due at once cost no budget
+  const mostImmediates = 10_000; // in a row; timers that are due at once cost no budget
   const mostWarnings = 10;
 
   // The timers of these packages ping, reconnect and expire. They hold no work, unless a command waits for them.
@@ -101,6 +101,7 @@
     /** @param {number} ms */
     #wait(ms) {
       this.guard = undefined;
+      this.#immediates = 0;
       loop.advance(ms);
     }
 
