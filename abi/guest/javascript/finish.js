@@ -146,7 +146,7 @@
 
   /** @param {Timer} timer */
   function describe({ repeats, after, origin }) {
-    return `${repeats ? "an interval" : "a timer"} of ${after} ms${origin ? `, begun at ${origin}` : ""}`;
+    return `${repeats ? "an interval" : "a timer"} of ${Math.round(after)} ms${origin ? `, begun at ${origin}` : ""}`;
   }
 
   shared.finish = {
