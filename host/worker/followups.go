@@ -62,7 +62,7 @@ func (a *attempt) complete(end abi.End, seen drivers.Header) abi.End {
 		if len(a.result.Sends) > left {
 			return abi.End{Cause: abi.Limit, Text: a.tooMany(left)}
 		}
-		share = a.shares(left)
+		share = a.shares(left, a.maySend)
 	}
 	parcels := a.pack(time.Now(), seen, share)
 	var failed *abi.End
@@ -220,7 +220,8 @@ const largePage = 100
 
 // shares returns how much of the remainder each message of this run gets. Messages of the run's own job continue its
 // work and get nearly all of it; messages of other jobs get little. If there is only one kind, all get the same.
-func (a *attempt) shares(left int) func(s *engine.Send) int {
+// sends reports whether a message's handler can send others.
+func (a *attempt) shares(left int, sends func(*engine.Send) bool) func(s *engine.Send) int {
 	n, own := len(a.result.Sends), 0
 	for i := range a.result.Sends {
 		if a.continues(&a.result.Sends[i]) {
@@ -239,7 +240,7 @@ func (a *attempt) shares(left int) func(s *engine.Send) int {
 		s := &a.result.Sends[i]
 		to := [2]string{s.Queue, s.Message.Job}
 		if _, known := maySend[to]; !known {
-			maySend[to] = !a.continues(s) && a.maySend(s)
+			maySend[to] = !a.continues(s) && sends(s)
 		}
 		if maySend[to] {
 			senders++

@@ -30,7 +30,7 @@ func TestShares(t *testing.T) {
 		a.result.Sends = tt.sends
 		left, generations := 1_000_000, 0
 		for ; left >= len(tt.sends); generations++ {
-			share, total := a.shares(left), len(tt.sends)
+			share, total := a.shares(left, func(*engine.Send) bool { return true }), len(tt.sends)
 			for i := range tt.sends {
 				total += share(&tt.sends[i])
 			}
