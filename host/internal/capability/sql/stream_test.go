@@ -207,6 +207,9 @@ func converse(t testing.TB, c *pgx.Conn, ms ...pgproto3.FrontendMessage) (seen s
 			t.Fatal(err)
 		case *pgproto3.ErrorResponse:
 			seen += m.Code + " " + m.Routine + "; "
+			if flushed {
+				return seen
+			}
 		case *pgproto3.DataRow:
 			seen += fmt.Sprintf("%s; ", m.Values)
 		case *pgproto3.PortalSuspended, *pgproto3.CommandComplete:
