@@ -21,7 +21,7 @@ ARG VERSION=""
 RUN CGO_ENABLED=0 go build -trimpath -ldflags "-s -w -X main.version=${VERSION}" -o /out/guesthand ./cmd/guesthand \
  && mkdir /out/data /out/licences \
  && .make/licences >/out/licences/LICENSES.go-modules \
- && find LICENSE abi/guest cmd/guesthand/bundle -name "LICENSE*" -not -path "*/node_modules/*" -exec cp --parents -t /out/licences {} +
+ && find LICENSE abi/guest -name "LICENSE*" -not -path "*/node_modules/*" -exec cp --parents -t /out/licences {} +
 
 FROM scratch
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/ca-certificates.crt

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/peers"
+	"github.com/guesthand/guesthand/host/internal/peers/ask"
 	"github.com/guesthand/guesthand/host/journal"
 	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/records"
@@ -17,7 +17,7 @@ import (
 // Calls returns what the recorded and durable runs of a message asked and were answered, on all hosts, oldest first. It
 // needs the filter's Queue, Job and ID.
 func (h *Host) Calls(ctx context.Context, f ledger.Filter) (Gathered[records.Transcript], error) {
-	all, err := peers.Gather[records.Transcript](ctx, h.peers, peers.Question{Calls: &f})
+	all, err := ask.Gather[records.Transcript](ctx, h.peers, ask.Question{Calls: &f})
 	if err != nil {
 		return all, err
 	}

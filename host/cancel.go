@@ -11,8 +11,8 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/hint"
-	"github.com/guesthand/guesthand/host/internal/merge"
-	"github.com/guesthand/guesthand/host/internal/shared"
+	"github.com/guesthand/guesthand/host/internal/admit/merge"
+	"github.com/guesthand/guesthand/host/internal/peers"
 	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/logkey"
 	"github.com/guesthand/guesthand/host/worker"
@@ -131,7 +131,7 @@ func (o *Operations) cancelLater(ctx context.Context, q drivers.Queue, queue, id
 			return "", fmt.Errorf("message %s of queue %s: %w", id, queue, notFound)
 		}
 	}
-	err := shared.Change(ctx, o.peers.Of(queue), func(s *shared.State) error { return s.Cancel(queue, id) })
+	err := peers.Change(ctx, o.peers.Of(queue), func(s *peers.State) error { return s.Cancel(queue, id) })
 	if errors.Is(err, drivers.ErrUnsupported) {
 		return "", fmt.Errorf("message %s is not in this host's hands, and the broker of queue %s cannot find it: "+
 			"name a broker in [store], so that it can be cancelled at its next delivery: %w", id, queue, drivers.ErrUnsupported)

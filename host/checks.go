@@ -5,8 +5,8 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
-	"github.com/guesthand/guesthand/host/internal/journalkey"
-	"github.com/guesthand/guesthand/host/internal/vet"
+	"github.com/guesthand/guesthand/host/internal/diagnose/vet"
+	"github.com/guesthand/guesthand/host/internal/durable/journalkey"
 	"github.com/guesthand/guesthand/host/worker"
 )
 

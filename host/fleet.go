@@ -15,8 +15,7 @@ import (
 	"github.com/guesthand/guesthand/host/fleet"
 	"github.com/guesthand/guesthand/host/internal/dead"
 	"github.com/guesthand/guesthand/host/internal/peers"
-	"github.com/guesthand/guesthand/host/internal/shared"
-	"github.com/guesthand/guesthand/host/internal/survey"
+	"github.com/guesthand/guesthand/host/internal/peers/ask"
 	"github.com/guesthand/guesthand/host/logkey"
 	"github.com/guesthand/guesthand/host/plugindir"
 	"github.com/guesthand/guesthand/host/worker"
@@ -24,14 +23,14 @@ import (
 
 type (
 	// HostStatus is one line of `guesthand hosts`. Its fields are those of /v1/hosts in docs/api.md.
-	HostStatus = survey.HostStatus
+	HostStatus = peers.HostStatus
 	// HostQueue is what a host has run of a Queue since its start: the runs that are Running, and the totals of its Jobs.
-	HostQueue = survey.HostQueue
+	HostQueue = peers.HostQueue
 )
 
 // newFleets returns the fleet of each broker at which queues keep values. o is the same for all, without buckets.
 // changed gets the shared state of each.
-func newFleets(c *config.Config, b *Brokers, o fleet.Options, changed func(broker string, s shared.State) error) map[string]*fleet.Fleet {
+func newFleets(c *config.Config, b *Brokers, o fleet.Options, changed func(broker string, s peers.State) error) map[string]*fleet.Fleet {
 	all := map[string]*fleet.Fleet{}
 	for name := range c.Queues {
 		broker := c.BucketBroker(name)
@@ -43,7 +42,7 @@ func newFleets(c *config.Config, b *Brokers, o fleet.Options, changed func(broke
 			o.Existing = b.bucket(broker, drivers.BucketOptions{Name: fleet.Bucket, Existing: true})
 		}
 		o.Changed = func(state json.RawMessage) error {
-			s, err := shared.Decode(state)
+			s, err := peers.Decode(state)
 			if err != nil {
 				return fmt.Errorf("broker %s: %w", broker, err)
 			}
@@ -55,7 +54,7 @@ func newFleets(c *config.Config, b *Brokers, o fleet.Options, changed func(broke
 }
 
 // sharedChanged is called for each new state.
-func (h *Host) sharedChanged(broker string, s shared.State) error {
+func (h *Host) sharedChanged(broker string, s peers.State) error {
 	h.followers[broker].Changed(s)
 	return h.sharePauses(broker, s.Pauses)
 }
@@ -75,7 +74,7 @@ func (h *Host) readShared(ctx context.Context) {
 
 // answer answers another host.
 func (h *Host) answer(ctx context.Context, text json.RawMessage) (any, error) {
-	var q peers.Question
+	var q ask.Question
 	if err := json.Unmarshal(text, &q); err != nil {
 		return nil, err
 	}
@@ -105,15 +104,15 @@ func (h *Host) answer(ctx context.Context, text json.RawMessage) (any, error) {
 }
 
 // report is what this host tells others about itself.
-func (h *Host) report() survey.Report {
-	return survey.Report{HostStatus: h.status(), Now: time.Now(), Sections: h.Config().Sections(h.plugins.Handlers())}
+func (h *Host) report() peers.Report {
+	return peers.Report{HostStatus: h.status(), Now: time.Now(), Sections: h.Config().Sections(h.plugins.Handlers())}
 }
 
 // pingBudget is how long brokers may take to answer while another host waits for a report.
 const pingBudget = 2 * time.Second
 
 // fullReport is a report with what the overviews of other hosts need.
-func (h *Host) fullReport(ctx context.Context) survey.Report {
+func (h *Host) fullReport(ctx context.Context) peers.Report {
 	ctx, cancel := context.WithTimeout(ctx, pingBudget)
 	defer cancel()
 	own := h.ownProblems(h.brokers.Ping(ctx))
@@ -146,10 +145,10 @@ func (h *Host) status() HostStatus {
 
 // Hosts implements Service.
 func (h *Host) Hosts(ctx context.Context) (Gathered[HostStatus], error) {
-	return survey.Hosts(ctx, h.peers, h.report())
+	return peers.Hosts(ctx, h.peers, h.report())
 }
 
 // Hosts implements Service.
 func (o *Operations) Hosts(ctx context.Context) (Gathered[HostStatus], error) {
-	return survey.Hosts(ctx, o.peers)
+	return peers.Hosts(ctx, o.peers)
 }

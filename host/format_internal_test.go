@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/guesthand/guesthand/host/fleet"
-	"github.com/guesthand/guesthand/host/internal/shared"
+	"github.com/guesthand/guesthand/host/internal/peers"
 	"github.com/guesthand/guesthand/host/journal"
 	"github.com/guesthand/guesthand/host/schedule"
 )
@@ -26,7 +26,7 @@ func TestStoredSharedValues(t *testing.T) {
 	for text, value := range map[string]any{
 		`{"pauses":[{"queue":"q","job":"job","since":` + at + `,"until":` + at + `}],` +
 			`"resumed":[{"id":"1","queue":"q","job":"job","at":` + at + `}],` +
-			`"cancelled":[{"queue":"q","id":"m","until":` + at + `}]}`: &shared.State{},
+			`"cancelled":[{"queue":"q","id":"m","until":` + at + `}]}`: &peers.State{},
 		`{"worker":"w","version":"v","address":"127.0.0.1:7070","started":` + at + `,"running":1,"unready":["why"],` +
 			`"queues":[{"queue":"q","running":1,"jobs":[]}],"handlers":{"job":"ab12"},"silent":false,"differs":[]}`: &HostStatus{},
 	} {

@@ -21,15 +21,13 @@ import (
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/events"
 	"github.com/guesthand/guesthand/host/fleet"
+	"github.com/guesthand/guesthand/host/internal/admit/merge"
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 	"github.com/guesthand/guesthand/host/internal/dead"
-	"github.com/guesthand/guesthand/host/internal/health"
-	"github.com/guesthand/guesthand/host/internal/lazy"
-	"github.com/guesthand/guesthand/host/internal/lookup"
-	"github.com/guesthand/guesthand/host/internal/merge"
+	"github.com/guesthand/guesthand/host/internal/diagnose/health"
+	"github.com/guesthand/guesthand/host/internal/outbound/resources"
 	"github.com/guesthand/guesthand/host/internal/peers"
-	"github.com/guesthand/guesthand/host/internal/resources"
-	"github.com/guesthand/guesthand/host/internal/shared"
-	"github.com/guesthand/guesthand/host/internal/survey"
+	"github.com/guesthand/guesthand/host/internal/peers/ask"
 	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/limit"
 	"github.com/guesthand/guesthand/host/logkey"
@@ -67,17 +65,17 @@ type Host struct {
 	records   *records.Store
 	buckets   buckets
 	resources resources.Set
-	followers map[string]*shared.Follower // by broker
-	limits    map[string]*limit.Limiter   // by broker
-	merges    map[string]*merge.Store     // by broker
-	ends      lookup.Ends
+	followers map[string]*peers.Follower // by broker
+	limits    map[string]*limit.Limiter  // by broker
+	merges    map[string]*merge.Store    // by broker
+	ends      peers.Ends
 	events    *events.Events
 	metrics   *metrics.Metrics
 	tracer    *tracing.Tracer // nil if nothing is traced
 	states    stateCache
 	dead      map[string]*dead.Index // by queue
 	indexing  *lazy.Refresher        // updates dead
-	surveyed  atomic.Pointer[survey.Survey]
+	surveyed  atomic.Pointer[peers.Survey]
 	surveys   *lazy.Refresher // updates surveyed
 	refused   sync.Map        // by job, the time.Time at which its newest module was refused
 	replayed  *dead.ReplayLog
@@ -106,19 +104,19 @@ func New(ctx context.Context, o Options) (*Host, error) {
 	if o.Logger == nil {
 		o.Logger = slog.Default()
 	}
-	h := &Host{log: o.Logger, name: WorkerName(), version: o.Version, started: time.Now(), followers: map[string]*shared.Follower{},
+	h := &Host{log: o.Logger, name: WorkerName(), version: o.Version, started: time.Now(), followers: map[string]*peers.Follower{},
 		limits: map[string]*limit.Limiter{}, metrics: metrics.New(o.Version), dead: map[string]*dead.Index{},
 		indexing: lazy.NewRefresher(), surveys: lazy.NewRefresher(), replayed: dead.NewReplayLog(),
 		intakes: map[string]*health.Intake{}}
-	h.surveyed.Store(&survey.Survey{})
+	h.surveyed.Store(&peers.Survey{})
 	h.current.Store(o.Config)
 	h.scheduledEnds = make(chan scheduledEnd, maxScheduledEnds)
 	brokers := NewBrokers(o.Config, drivers.OpenOptions{Worker: h.name, Logger: o.Logger, LockWait: o.LockWait}, drivers.QueueOptions{})
-	h.Operations = &Operations{config: h.Config, brokers: brokers, peers: peers.Peers{Config: h.Config}}
+	h.Operations = &Operations{config: h.Config, brokers: brokers, peers: ask.Peers{Config: h.Config}}
 	h.peers.Fleets = newFleets(o.Config, brokers, fleet.Options{ID: rand.Text(), Name: h.name, Logger: h.log,
 		Entry: func() any { return h.status() }, Answer: h.answer}, h.sharedChanged)
 	for broker, f := range h.peers.Fleets {
-		h.followers[broker] = shared.NewFollower(broker, f)
+		h.followers[broker] = peers.NewFollower(broker, f)
 	}
 	h.buckets.brokers = brokers
 	h.merges = newMerges(o.Config, brokers)
@@ -291,7 +289,7 @@ func (h *Host) Run(ctx context.Context) error {
 	var watchErr error
 	watching.Go(func() { watchErr = h.plugins.Run(watchCtx) })
 	h.readShared(ctx)
-	follows := shared.Host{Worker: h.worker, Peers: h.peers, Runs: h.Runs, Resume: h.resumeHere}
+	follows := peers.Host{Worker: h.worker, Peers: h.peers, Runs: h.Runs, Resume: h.resumeHere}
 	for broker, f := range h.peers.Fleets {
 		watching.Go(func() { f.Run(watchCtx) })
 		watching.Go(func() { h.followers[broker].Run(watchCtx, follows) })

@@ -9,8 +9,8 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/engine"
-	"github.com/guesthand/guesthand/host/internal/journalkey"
-	"github.com/guesthand/guesthand/host/internal/lazy"
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
+	"github.com/guesthand/guesthand/host/internal/durable/journalkey"
 	"github.com/guesthand/guesthand/host/journal"
 	"github.com/guesthand/guesthand/host/logkey"
 )

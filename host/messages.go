@@ -3,16 +3,16 @@ package host
 import (
 	"context"
 
-	"github.com/guesthand/guesthand/host/internal/lookup"
+	"github.com/guesthand/guesthand/host/internal/peers"
 	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/worker"
 )
 
 // History is how runs ended over time: its Items, oldest first, and the Versions of modules that began to serve.
-type History = lookup.History
+type History = peers.History
 
-func (o *Operations) lookup() lookup.Lookup {
-	return lookup.Lookup{Config: o.config, Ledger: o.ledger, Worker: o.worker, Peers: o.peers, Queue: o.brokers.Queue, Pauses: o.pauses}
+func (o *Operations) lookup() peers.Lookup {
+	return peers.Lookup{Config: o.config, Ledger: o.ledger, Worker: o.worker, Peers: o.peers, Queue: o.brokers.Queue, Pauses: o.pauses}
 }
 
 // Runs implements Service.

@@ -12,10 +12,10 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/fleet"
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 	"github.com/guesthand/guesthand/host/internal/dead"
-	"github.com/guesthand/guesthand/host/internal/lazy"
 	"github.com/guesthand/guesthand/host/internal/peers"
-	"github.com/guesthand/guesthand/host/internal/shared"
+	"github.com/guesthand/guesthand/host/internal/peers/ask"
 	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/plugindir"
 	"github.com/guesthand/guesthand/host/worker"
@@ -28,7 +28,7 @@ type Operations struct {
 	ledger   *ledger.Ledger
 	pauses   func() (*worker.Pauses, error)
 	worker   *worker.Worker // nil if no host runs
-	peers    peers.Peers
+	peers    ask.Peers
 	journals *journals
 	batches  dead.Batches
 }
@@ -41,7 +41,7 @@ func NewOperations(c *config.Config, b *Brokers, l *ledger.Ledger) *Operations {
 		pauses: lazy.UntilSuccess(func() (*worker.Pauses, error) { return worker.OpenPauses(pausesFile(c)) })}
 	o.peers.Config = o.config
 	o.peers.Fleets = newFleets(c, b, fleet.Options{ID: rand.Text(), Name: b.options.Worker, Logger: b.options.Logger},
-		func(broker string, s shared.State) error { return o.sharePauses(broker, s.Pauses) })
+		func(broker string, s peers.State) error { return o.sharePauses(broker, s.Pauses) })
 	return o
 }
 

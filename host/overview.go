@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/dead"
-	"github.com/guesthand/guesthand/host/internal/problems"
-	"github.com/guesthand/guesthand/host/internal/survey"
+	"github.com/guesthand/guesthand/host/internal/diagnose/problems"
+	"github.com/guesthand/guesthand/host/internal/peers"
 	"github.com/guesthand/guesthand/host/logkey"
 	"github.com/guesthand/guesthand/host/metrics"
 	"github.com/guesthand/guesthand/host/plugindir"
@@ -124,7 +124,7 @@ const surveyEvery = 3 * time.Second
 
 // refreshSurvey replaces the survey that overviews use.
 func (h *Host) refreshSurvey(ctx context.Context) {
-	s := survey.Take(ctx, h.peers, h.report())
+	s := peers.Take(ctx, h.peers, h.report())
 	s.Follow(h.surveyed.Load())
 	h.surveyed.Store(s)
 }
@@ -150,7 +150,7 @@ func (h *Host) Overview(ctx context.Context) Overview {
 	for _, s := range queues {
 		m := h.worker.QueueMetrics(s.Queue)
 		own := HostQueue{Jobs: m.Totals()}
-		o.Queues = append(o.Queues, QueueOverview{QueueStatus: s, Running: m.Running(), Ended: survey.Ended(own),
+		o.Queues = append(o.Queues, QueueOverview{QueueStatus: s, Running: m.Running(), Ended: peers.Ended(own),
 			Rate: all.Rates[s.Queue], Jobs: own.Jobs})
 	}
 	for _, s := range h.plugins.Status() {
@@ -185,11 +185,11 @@ func (o *Overview) serves(job, digest string) {
 }
 
 // add adds what another host reported.
-func (o *Overview) add(r *survey.Report) {
+func (o *Overview) add(r *peers.Report) {
 	for i := range o.Queues {
 		q := r.Queue(o.Queues[i].Queue)
 		o.Queues[i].Running += q.Running
-		o.Queues[i].Ended += survey.Ended(q)
+		o.Queues[i].Ended += peers.Ended(q)
 	}
 	for job, digest := range r.Handlers {
 		o.serves(job, digest)

@@ -10,7 +10,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
-	"github.com/guesthand/guesthand/host/internal/shared"
+	"github.com/guesthand/guesthand/host/internal/peers"
 	"github.com/guesthand/guesthand/host/worker"
 )
 
@@ -24,7 +24,7 @@ func (o *Operations) Pause(ctx context.Context, p worker.Pause) error {
 	}
 	p.Since, p.ByHandler = time.Now().UTC(), false
 	if !p.Here && !o.peers.Alone(p.Queue) {
-		return o.shareFor(ctx, p.Queue, func(s *shared.State) (err error) {
+		return o.shareFor(ctx, p.Queue, func(s *peers.State) (err error) {
 			s.Pauses, err = worker.WithPause(s.Pauses, p)
 			return err
 		})
@@ -43,7 +43,7 @@ func (o *Operations) Resume(ctx context.Context, p worker.Pause) error {
 		return err
 	}
 	if !p.Here && !o.peers.Alone(p.Queue) {
-		err := o.shareFor(ctx, p.Queue, func(s *shared.State) error { s.Resume(p.Queue, p.Job); return nil })
+		err := o.shareFor(ctx, p.Queue, func(s *peers.State) error { s.Resume(p.Queue, p.Job); return nil })
 		if err != nil && !errors.Is(err, drivers.ErrUnsupported) { // without a way to tell other hosts, only this one was paused
 			return err
 		}
@@ -77,8 +77,8 @@ func (o *Operations) resumeHere(queue, job string, before time.Time) error {
 }
 
 // shareFor changes what holds for all hosts of a queue.
-func (o *Operations) shareFor(ctx context.Context, queue string, edit func(*shared.State) error) error {
-	err := shared.Change(ctx, o.peers.Of(queue), edit)
+func (o *Operations) shareFor(ctx context.Context, queue string, edit func(*peers.State) error) error {
+	err := peers.Change(ctx, o.peers.Of(queue), edit)
 	if errors.Is(err, drivers.ErrUnsupported) {
 		return fmt.Errorf("the broker of queue %s cannot tell other hosts: name a broker in [store]: %w", queue, err)
 	}

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/guesthand/guesthand/host/internal/problems"
-	"github.com/guesthand/guesthand/host/internal/survey"
+	"github.com/guesthand/guesthand/host/internal/diagnose/problems"
+	"github.com/guesthand/guesthand/host/internal/peers"
 )
 
 type (
@@ -40,7 +40,7 @@ func (o *Operations) Problems(ctx context.Context) ([]Problem, error) {
 		return nil, err
 	}
 	all := []Problem{problems.New(NoHost, "", "", "no host is running on "+o.config().Data, time.Time{})}
-	all = slices.Concat(all, queueProblems(queues, nil), survey.Take(ctx, o.peers).Problems())
+	all = slices.Concat(all, queueProblems(queues, nil), peers.Take(ctx, o.peers).Problems())
 	for _, q := range queues {
 		if q.Dead == 0 {
 			continue
@@ -56,7 +56,7 @@ func (o *Operations) Problems(ctx context.Context) ([]Problem, error) {
 
 // Problems implements Service.
 func (h *Host) Problems(ctx context.Context) ([]Problem, error) {
-	others := survey.Take(ctx, h.peers)
+	others := peers.Take(ctx, h.peers)
 	h.states.expire()
 	queues, away := h.brokerStates(ctx)
 	if err := h.indexDead(ctx, queues, true); err != nil {
@@ -67,7 +67,7 @@ func (h *Host) Problems(ctx context.Context) ([]Problem, error) {
 }
 
 // problems returns the problems of all hosts, and the causes of the dead letters that were read so far.
-func (h *Host) problems(queues []QueueStatus, away map[string]error, others *survey.Survey) []Problem {
+func (h *Host) problems(queues []QueueStatus, away map[string]error, others *peers.Survey) []Problem {
 	list := slices.Concat(queueProblems(queues, away), h.ownProblems(away), others.Problems())
 	for _, q := range queues {
 		if q.Dead > 0 && q.Error == "" {

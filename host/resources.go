@@ -9,7 +9,7 @@ import (
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/capability"
-	"github.com/guesthand/guesthand/host/internal/resources"
+	"github.com/guesthand/guesthand/host/internal/outbound/resources"
 )
 
 // Resources are what the handlers of a configuration share through their capabilities: its databases. Commands use them

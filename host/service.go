@@ -7,8 +7,8 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/causes"
-	"github.com/guesthand/guesthand/host/internal/lookup"
 	"github.com/guesthand/guesthand/host/internal/peers"
+	"github.com/guesthand/guesthand/host/internal/peers/ask"
 	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/plugindir"
 	"github.com/guesthand/guesthand/host/worker"
@@ -75,11 +75,11 @@ type Service interface {
 }
 
 // Gathered is what all hosts together answered: the Items, and the hosts that were Silent, whose part is missing.
-type Gathered[T any] = peers.Gathered[T]
+type Gathered[T any] = ask.Gathered[T]
 
 var (
 	// ErrNoLedger is the answer to questions about runs if none are recorded.
-	ErrNoLedger = lookup.ErrNoLedger
+	ErrNoLedger = peers.ErrNoLedger
 	// ErrNotCancelled is the answer if a message was found and had ended in another way.
 	ErrNotCancelled = errors.New("not cancelled")
 )

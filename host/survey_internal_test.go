@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/fleet"
-	"github.com/guesthand/guesthand/host/internal/problems"
-	"github.com/guesthand/guesthand/host/internal/survey"
+	"github.com/guesthand/guesthand/host/internal/diagnose/problems"
+	"github.com/guesthand/guesthand/host/internal/peers"
 )
 
 // Problems and batches of a host with a wrong clock have the times of this host. A silent host is a problem.
@@ -15,17 +15,17 @@ func TestSurveyOfWrongClocks(t *testing.T) {
 	now := time.Now()
 	for _, wrong := range []time.Duration{time.Hour, -time.Hour} {
 		there := now.Add(wrong)
-		text, err := json.Marshal(survey.Report{Now: there, Batches: []Batch{{Begins: there}},
+		text, err := json.Marshal(peers.Report{Now: there, Batches: []Batch{{Begins: there}},
 			Problems: []Problem{problems.New(Broken, "", "orders", "broken", there)}})
 		if err != nil {
 			t.Fatal(err)
 		}
-		r, err := survey.ReportOf(fleet.Answer{Value: text, Asked: now, Received: now})
+		r, err := peers.ReportOf(fleet.Answer{Value: text, Asked: now, Received: now})
 		if err != nil {
 			t.Fatal(err)
 		}
-		var s survey.Survey
-		s.Items = []survey.Report{r, {HostStatus: HostStatus{Worker: "web2", Silent: true}}}
+		var s peers.Survey
+		s.Items = []peers.Report{r, {HostStatus: HostStatus{Worker: "web2", Silent: true}}}
 		if all := s.Problems(); len(all) != 2 || !all[0].First.Equal(now) || all[1].Kind != HostAway {
 			t.Errorf("%s: %+v", wrong, all)
 		}

@@ -22,11 +22,11 @@ type artifact struct {
 }
 
 var artifacts = []artifact{
-	{script: "abi/guest/javascript/build.sh", files: []string{"build.sh", "*.[ch]", "*.js", "*.patch", "runtime.wasm"}},
+	{script: "abi/guest/javascript/engine/build.sh", files: []string{"build.sh", "*.[ch]", "*.js", "*.patch", "runtime.wasm"}},
 	// The command adds compile.py and lib/ to a handler. They are not part of the interpreter.
-	{script: "abi/guest/python/build.sh", files: []string{"build.sh", "*.[ch]", "*.py", "sources.sha256", "extended", "*.wasm.gz"},
+	{script: "abi/guest/python/engine/build.sh", files: []string{"build.sh", "*.[ch]", "*.py", "sources.sha256", "extended", "*.wasm.gz"},
 		except: "compile.py"},
-	{script: "cmd/guesthand/bundle/web/build.sh", files: []string{"build.sh", "*.mjs", "package*.json", "src", "../lib"}},
+	{script: "abi/guest/javascript/stdlib/build.sh", files: []string{"build.sh", "*.mjs", "package*.json", "src", "lib"}},
 }
 
 // The committed interpreters and the library for scripts were built from the sources beside them.

@@ -145,7 +145,7 @@ var brokerClients = map[string][]string{
 	"github.com/rabbitmq/":                {"drivers/rabbitdriver"},
 	"github.com/redis/":                   {"drivers/redisdriver"},
 	"github.com/jackc/":                   {"drivers/pgdriver", sqlCapability},
-	"github.com/aws/":                     {"drivers/sqsdriver", "host/internal/awssign"},
+	"github.com/aws/":                     {"drivers/sqsdriver", "host/internal/outbound/awssign"},
 	"github.com/cloudflare/cloudflare-go": {"drivers/cfdriver"},
 }
 

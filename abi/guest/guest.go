@@ -10,13 +10,13 @@ import (
 	"slices"
 )
 
-// Files contains the SDKs as LANGUAGE/FILE, and what is done to other people's packages as LANGUAGE/packages/NAME.
+// Files contains the SDKs as LANGUAGE/FILE, and the parts of the script platforms that a build adds to a handler.
 //
 //go:embed go all:python/lib/guesthand rust/guesthand.rs c/guesthand.h assemblyscript/guesthand.ts zig/guesthand.zig wat/handler.wat javascript/guesthand.d.ts
-//go:embed all:python/packages all:javascript/packages
+//go:embed all:python/packages all:javascript/packages javascript/platforms all:javascript/stdlib/lib
 var Files embed.FS
 
-//go:embed javascript/runtime.wasm
+//go:embed javascript/engine/runtime.wasm
 var runtime []byte
 
 // JavaScript returns a module that runs a script. It is the runtime with more custom sections: the script, and

@@ -15,13 +15,13 @@ import (
 	"sync"
 )
 
-//go:embed python/runtime.wasm.gz
+//go:embed python/engine/runtime.wasm.gz
 var pythonPacked []byte
 
-//go:embed python/compile.py
+//go:embed python/engine/compile.py
 var pythonCompiler string
 
-//go:embed all:python/lib all:python/packages
+//go:embed all:python/lib all:python/stdlib all:python/platforms all:python/packages
 var pythonFiles embed.FS
 
 // PythonModule is a module of Python for the runtime's importer, or a data file of a package.
@@ -124,7 +124,7 @@ func PythonSDK() (modules []PythonModule, err error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, folder := range append([]string{"python/lib"}, packages...) {
+	for _, folder := range append([]string{"python/lib", "python/stdlib", "python/platforms"}, packages...) {
 		found, err := embeddedModules(folder)
 		if err != nil {
 			return nil, err
@@ -180,7 +180,7 @@ func Python(modules []PythonModule) ([]byte, error) {
 	return appendSection(wasm, scriptSection+".name", []byte(script.Name)), nil
 }
 
-// appendFolders appends a section for each folder, with its entries in the form that lib/_files.py reads.
+// appendFolders appends a section for each folder, with its entries in the form that stdlib/_files.py reads.
 func appendFolders(wasm []byte, modules []PythonModule) []byte {
 	folders := map[string]map[string]string{} // the size of each file; "" for a folder
 	for _, m := range modules {

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-//go:embed python/extended.wasm.gz
+//go:embed python/engine/extended.wasm.gz
 var pythonExtendedPacked []byte
 
 // pythonRuntimeFor returns the interpreter for these modules, with the library. The larger one has SQLite and Pillow.

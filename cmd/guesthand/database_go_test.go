@@ -32,13 +32,6 @@ func buildGoHandler(t *testing.T, dir string) []byte {
 	return wasm
 }
 
-func needGoLibraries(t *testing.T) {
-	t.Helper()
-	if os.Getenv("GUESTHAND_TEST_SQL") == "" {
-		t.Skip("it fetches and compiles libraries: make test-sql")
-	}
-}
-
 // awaitLoaded waits for a module that may take minutes to compile.
 func (s *site) awaitLoaded(job string) {
 	s.t.Helper()
@@ -137,7 +130,6 @@ config = { library = "LIBRARY", connect = "start", url = "URL" }`,
 
 // Each library needs only the import of guestdb. All handlers have the same large file, and the default limits.
 func TestDatabaseGoLibraries(t *testing.T) {
-	needGoLibraries(t)
 	var requests sync.Map
 	web := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		if _, again := requests.LoadOrStore(r.URL.Path, true); again {
@@ -196,7 +188,6 @@ func tryGoLibrary(t *testing.T, wasm []byte, library, url string) {
 
 // A module with GORM and three services of the AWS SDK is deployed and loaded with the default limits.
 func TestDatabaseGoLargeModule(t *testing.T) {
-	needGoLibraries(t)
 	s := newSite(t, embedded+databaseQueue)
 	if err := os.Remove(filepath.Join(s.dir, "data", "cache")); err != nil { // the link to code that is compiled already
 		t.Fatal(err)
@@ -211,7 +202,6 @@ func TestDatabaseGoLargeModule(t *testing.T) {
 
 // The commands in the example's README work.
 func TestDatabaseGoExample(t *testing.T) {
-	needGoLibraries(t)
 	s, server := newDatabaseSite(t, "SELECT", "[handlers.order]\nsql = { database = \"main\", transaction = true }\n")
 	s.must("new", "order", "--lang", "go", "--example", "database")
 	read := func(name string) string {

@@ -40,10 +40,7 @@ func (s *site) buildFor(script string, jobs ...string) {
 // npmLibraries returns the folder node_modules with the libraries for PostgreSQL.
 func npmLibraries(t *testing.T) string {
 	t.Helper()
-	dir := os.Getenv("GUESTHAND_TEST_SQL_NPM")
-	if dir == "" {
-		t.Skip("it needs libraries from npm: make test-sql")
-	}
+	dir := provided(t, "GUESTHAND_TEST_SQL_NPM")
 	return filepath.Join(dir, "node_modules")
 }
 

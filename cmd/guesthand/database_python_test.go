@@ -15,11 +15,7 @@ import (
 // pythonLibraries returns the folder with the packages of testdata/database/python/requirements.txt.
 func pythonLibraries(t *testing.T) string {
 	t.Helper()
-	dir := os.Getenv("GUESTHAND_TEST_SQL_PIP")
-	if dir == "" {
-		t.Skip("it needs libraries from PyPI: make test-sql")
-	}
-	return dir
+	return provided(t, "GUESTHAND_TEST_SQL_PIP")
 }
 
 // pythonHandlers builds a script of testdata/database/python, and installs it for the jobs.

@@ -17,7 +17,6 @@ func TestDatabaseStreams(t *testing.T) {
 		install func(*testing.T, *site)
 	}{
 		"go": {[]string{"dial"}, func(t *testing.T, s *site) {
-			needGoLibraries(t)
 			wasm := buildGoHandler(t, "go/streams")
 			s.put("pooler.wasm", wasm)
 			s.put("once.wasm", wasm)

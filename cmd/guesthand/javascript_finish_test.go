@@ -17,10 +17,8 @@ import (
 
 // Real clients finish what nothing awaits. Their idle connections and timers cause no warning.
 func TestTCPUnawaitedInJavaScript(t *testing.T) {
-	packages := os.Getenv("GUESTHAND_TEST_TCP_NPM")
-	if packages == "" || os.Getenv("GUESTHAND_TEST_MARIADB") == "" {
-		t.Skip("it needs libraries and servers: make test-tcp")
-	}
+	packages := provided(t, "GUESTHAND_TEST_TCP_NPM")
+	provided(t, "GUESTHAND_TEST_MARIADB")
 	t.Parallel()
 	s := newSite(t, "")
 	s.certify(1, "localhost")
@@ -159,10 +157,7 @@ func TestRecipeForLongIDs(t *testing.T) {
 }
 
 func TestExportersOfJavaScript(t *testing.T) {
-	packages := os.Getenv("GUESTHAND_TEST_HTTP_NPM")
-	if packages == "" {
-		t.Skip("it needs libraries from npm: make test-http")
-	}
+	packages := provided(t, "GUESTHAND_TEST_HTTP_NPM")
 	t.Parallel()
 	var arrived sync.Map
 	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {

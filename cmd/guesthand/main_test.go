@@ -24,21 +24,22 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/author"
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/program"
 	"github.com/guesthand/guesthand/drivers/cfdriver/cftest"
 	"github.com/guesthand/guesthand/drivers/pgdriver/pgtest"
 	"github.com/guesthand/guesthand/host/admin"
 	"github.com/guesthand/guesthand/host/hosttest"
-	"github.com/guesthand/guesthand/host/loopbacktest"
 )
 
 // beMain makes the test binary run the command instead of the tests. So tests can start it like a user, and
 // kill it.
 const beMain = "GUESTHAND_TEST_BE_MAIN"
 
-func TestMain(m *testing.M) {
-	tests := loopbacktest.Confine(m)
+// Main runs the tests of a subject, and exits.
+func Main(tests testscript.TestingM) {
+	guesthand := func() { os.Exit(program.Run("")) }
 	if os.Getenv(beMain) != "" {
-		os.Exit(command())
+		guesthand()
 	}
 	// The tests' configurations refer to these variables. Parallel tests cannot set their own.
 	for name, value := range map[string]string{"CLOUDFLARE_TOKEN": cftest.Token, "MISTAKES_TOKEN": "sesame",
@@ -52,7 +53,7 @@ func TestMain(m *testing.M) {
 	if err := flag.Set("test.parallel", strconv.Itoa(5*runtime.GOMAXPROCS(0))); err != nil {
 		panic(err)
 	}
-	testscript.Main(suite{tests}, map[string]func(){"guesthand": main})
+	testscript.Main(suite{tests}, map[string]func(){"guesthand": guesthand})
 }
 
 // shortTests are the tests that -short runs: whole hosts with as many parts at work as possible, and the commands that
@@ -65,6 +66,10 @@ type suite struct{ tests testscript.TestingM }
 
 func (s suite) Run() int {
 	flag.Parse()
+	// All subjects share cmd/guesthand/testdata.
+	if err := os.Chdir("../../.."); err != nil {
+		panic(err)
+	}
 	if testing.Short() && flag.Lookup("test.run").Value.String() == "" {
 		if err := flag.Set("test.run", shortTests); err != nil {
 			panic(err)
@@ -323,32 +328,5 @@ func (p *process) stop() {
 	p.signal(syscall.SIGTERM)
 	if status := p.wait(); status != 0 {
 		p.t.Fatalf("status %d after a drain\n%s", status, p.tail())
-	}
-}
-
-func TestScripts(t *testing.T) {
-	puppet := hosttest.Puppet(t)
-	testscript.Run(t, testscript.Params{Dir: "testdata/script", Cmds: map[string]func(*testscript.TestScript, bool, []string){"status": cmdStatus}, Setup: func(e *testscript.Env) error {
-		e.Setenv("HOME", e.WorkDir)
-		e.Setenv(loopbacktest.Record, os.Getenv(loopbacktest.Record))
-		return os.WriteFile(filepath.Join(e.WorkDir, "puppet.wasm"), puppet, 0o600)
-	}})
-}
-
-// cmdStatus is `status N command args...`: the command must end with exit status N.
-func cmdStatus(ts *testscript.TestScript, neg bool, args []string) {
-	if neg || len(args) < 2 {
-		ts.Fatalf("usage: status N command args...")
-	}
-	err := ts.Exec(args[1], args[2:]...)
-	status := 0
-	var exit *exec.ExitError
-	if errors.As(err, &exit) {
-		status = exit.ExitCode()
-	} else if err != nil {
-		ts.Fatalf("%v", err)
-	}
-	if strconv.Itoa(status) != args[0] {
-		ts.Fatalf("exit status %d, want %s", status, args[0])
 	}
 }

@@ -154,11 +154,7 @@ func TestMovingAttributes(t *testing.T) {
 
 // movingLibraries returns a folder with node_modules, and with bin/python and its packages.
 func movingLibraries(t *testing.T) string {
-	dir := os.Getenv("GUESTHAND_TEST_MOVING")
-	if dir == "" {
-		t.Skip("it needs Celery, Django and Powertools: make test-moving")
-	}
-	return dir
+	return provided(t, "GUESTHAND_TEST_MOVING")
 }
 
 // buildMoved copies testdata/moving, and builds one of its files for a job.

@@ -81,8 +81,8 @@ func (s *site) startSMTP() string {
 
 // Unchanged clients of each language use real servers. Their runs can be replayed, and their records have no password.
 func TestTCPClients(t *testing.T) {
-	if os.Getenv("GUESTHAND_TEST_TCP") == "" {
-		t.Skip("it needs libraries and servers: make test-tcp")
+	for _, needed := range []string{"TCP_NPM", "TCP_PIP", "MARIADB", "AIOSMTPD"} {
+		provided(t, "GUESTHAND_TEST_"+needed)
 	}
 	servers := newSite(t, "")
 	servers.certify(1, "localhost")

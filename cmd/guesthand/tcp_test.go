@@ -219,14 +219,14 @@ tcp = { allow = ["127.0.0.1:%d"], allow_private = ["127.0.0.1"] }`, peer.port))
 	}
 }
 
-// Peers that hang, reset or flood leave nothing behind in the host. `make test-tcp` sends 10,000 messages.
+// Peers that hang, reset or flood leave nothing behind in the host. `make soak-tcp` sends 10,000 messages.
 func TestTCPHostilePeers(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("it counts descriptors")
 	}
 	t.Parallel()
 	messages := 100
-	if os.Getenv("GUESTHAND_TEST_TCP") != "" {
+	if os.Getenv("GUESTHAND_SOAK") != "" {
 		messages = 10_000
 	}
 	s := newSite(t, "")

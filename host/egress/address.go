@@ -9,7 +9,7 @@ import (
 	"slices"
 	"syscall"
 
-	"github.com/guesthand/guesthand/host/internal/dialer"
+	"github.com/guesthand/guesthand/host/internal/outbound/dialer"
 )
 
 // reach says whether an address may be reached.

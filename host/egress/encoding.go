@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/guesthand/guesthand/host/internal/gunzip"
+	"github.com/guesthand/guesthand/host/internal/outbound/gunzip"
 )
 
 // negotiate sets a request's Accept-Encoding. It reports whether the response is for decode.

@@ -16,7 +16,7 @@ import (
 	"github.com/guesthand/guesthand/host/engine/internal/gorandom"
 	"github.com/guesthand/guesthand/host/engine/internal/guestlog"
 	"github.com/guesthand/guesthand/host/internal/capability"
-	"github.com/guesthand/guesthand/host/internal/tape"
+	"github.com/guesthand/guesthand/host/internal/durable/tape"
 )
 
 // Call is the run of one message: its input, the way to stop it, and the state that host functions work on.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/engine/internal/compile"
-	"github.com/guesthand/guesthand/host/internal/bytesize"
+	"github.com/guesthand/guesthand/host/internal/base/bytesize"
 )
 
 // Config holds one handler's settings for the engine. A zero value means the default, which the comment of each

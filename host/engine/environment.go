@@ -9,7 +9,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/engine/internal/crash"
-	"github.com/guesthand/guesthand/host/internal/tape"
+	"github.com/guesthand/guesthand/host/internal/durable/tape"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 

@@ -17,9 +17,9 @@ import (
 	"github.com/guesthand/guesthand/host/engine/internal/crash"
 	"github.com/guesthand/guesthand/host/engine/internal/guestlog"
 	"github.com/guesthand/guesthand/host/engine/rewrite"
-	"github.com/guesthand/guesthand/host/internal/health"
-	"github.com/guesthand/guesthand/host/internal/secrets"
-	"github.com/guesthand/guesthand/host/internal/tape"
+	"github.com/guesthand/guesthand/host/internal/base/secrets"
+	"github.com/guesthand/guesthand/host/internal/diagnose/health"
+	"github.com/guesthand/guesthand/host/internal/durable/tape"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/internal/capability"
-	"github.com/guesthand/guesthand/host/internal/health"
+	"github.com/guesthand/guesthand/host/internal/diagnose/health"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 

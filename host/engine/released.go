@@ -11,7 +11,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/capability/kv"
 	"github.com/guesthand/guesthand/host/internal/capability/send"
 	"github.com/guesthand/guesthand/host/internal/capability/web"
-	"github.com/guesthand/guesthand/host/internal/tape"
+	"github.com/guesthand/guesthand/host/internal/durable/tape"
 )
 
 // Released names for what lives in other packages, and the released ways to grant and to watch a capability. This is the one

@@ -12,8 +12,8 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/engine/internal/check"
 	"github.com/guesthand/guesthand/host/internal/capability"
-	"github.com/guesthand/guesthand/host/internal/health"
-	"github.com/guesthand/guesthand/host/internal/tape"
+	"github.com/guesthand/guesthand/host/internal/diagnose/health"
+	"github.com/guesthand/guesthand/host/internal/durable/tape"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/capability"
-	"github.com/guesthand/guesthand/host/internal/tape"
+	"github.com/guesthand/guesthand/host/internal/durable/tape"
 )
 
 // runner is a Call as capabilities and its tape see it. It is another type so that Call gets no exported methods.

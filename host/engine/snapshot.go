@@ -13,7 +13,7 @@ import (
 	"github.com/guesthand/guesthand/host/engine/internal/image"
 	"github.com/guesthand/guesthand/host/engine/internal/tmpfs"
 	"github.com/guesthand/guesthand/host/engine/rewrite"
-	"github.com/guesthand/guesthand/host/internal/tape"
+	"github.com/guesthand/guesthand/host/internal/durable/tape"
 )
 
 // snapshot is the state of a newly started instance: its memory and its globals. A snapshot is only taken if

@@ -12,7 +12,7 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/engine/internal/gorandom"
 	"github.com/guesthand/guesthand/host/engine/internal/tmpfs"
-	"github.com/guesthand/guesthand/host/internal/tape"
+	"github.com/guesthand/guesthand/host/internal/durable/tape"
 )
 
 // wasiFuncs replace functions of wazero that would sleep past the deadline, discard what a guest writes, close

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/stored"
+	"github.com/guesthand/guesthand/host/internal/base/stored"
 )
 
 // The keys and values in these tests are format 1. A change that makes them fail needs a new format

@@ -14,7 +14,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/engine"
-	"github.com/guesthand/guesthand/host/internal/stored"
+	"github.com/guesthand/guesthand/host/internal/base/stored"
 	"github.com/guesthand/guesthand/host/journal"
 )
 

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/guesthand/guesthand/host/internal/stored"
+	"github.com/guesthand/guesthand/host/internal/base/stored"
 )
 
 // testdata/versionN.db.gz is a file that the code of version N wrote, with one plain row and a block of 64. Never write

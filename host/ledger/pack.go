@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/guesthand/guesthand/host/internal/stored"
+	"github.com/guesthand/guesthand/host/internal/base/stored"
 )
 
 // A block holds rows that were written together. Texts that repeat from row to row are stored

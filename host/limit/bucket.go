@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/stored"
+	"github.com/guesthand/guesthand/host/internal/base/stored"
 )
 
 const (

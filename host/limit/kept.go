@@ -10,8 +10,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/guesthand/guesthand/host/internal/stored"
-	"github.com/guesthand/guesthand/host/internal/synced"
+	"github.com/guesthand/guesthand/host/internal/base/stored"
+	"github.com/guesthand/guesthand/host/internal/base/synced"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 

@@ -17,7 +17,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/guesthand/guesthand/host/internal/dialer"
+	"github.com/guesthand/guesthand/host/internal/outbound/dialer"
 )
 
 // Record is the environment variable with the file in which a test process and its children record what the

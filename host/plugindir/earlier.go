@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/config"
-	"github.com/guesthand/guesthand/host/internal/synced"
+	"github.com/guesthand/guesthand/host/internal/base/synced"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 

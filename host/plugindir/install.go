@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 
 	"github.com/guesthand/guesthand/host/config"
-	"github.com/guesthand/guesthand/host/internal/synced"
+	"github.com/guesthand/guesthand/host/internal/base/synced"
 )
 
 // Install puts a module into the directory, as the newest version of a job. It returns before the module is loaded, and

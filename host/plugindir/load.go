@@ -19,7 +19,7 @@ import (
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/egress"
 	"github.com/guesthand/guesthand/host/engine"
-	"github.com/guesthand/guesthand/host/internal/awssign"
+	"github.com/guesthand/guesthand/host/internal/outbound/awssign"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 

@@ -15,7 +15,7 @@ import (
 	"sync"
 	"unicode/utf8"
 
-	"github.com/guesthand/guesthand/host/internal/secrets"
+	"github.com/guesthand/guesthand/host/internal/base/secrets"
 )
 
 // fieldNames are the names of the fields whose values a record must not have. This file finds these values in a text.

@@ -13,7 +13,7 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/engine"
-	"github.com/guesthand/guesthand/host/internal/stored"
+	"github.com/guesthand/guesthand/host/internal/base/stored"
 )
 
 // storedRun is the run in testdata/format1.jsonl. Never write that file again: a change that needs it needs a new format

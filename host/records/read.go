@@ -12,7 +12,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/guesthand/guesthand/host/internal/stored"
+	"github.com/guesthand/guesthand/host/internal/base/stored"
 )
 
 // Read returns the stored runs of a job, oldest first. A host may write at the same time. An error ends the sequence.

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/guesthand/guesthand/host/engine"
-	"github.com/guesthand/guesthand/host/internal/secrets"
+	"github.com/guesthand/guesthand/host/internal/base/secrets"
 )
 
 // redacted takes the place of a value.

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/base/secrets"
 	"github.com/guesthand/guesthand/host/internal/capability/builtin"
-	"github.com/guesthand/guesthand/host/internal/secrets"
 )
 
 // stream is the bodies that a connection has carried in one direction. A value may be split between them.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/guesthand/guesthand/host/internal/stored"
+	"github.com/guesthand/guesthand/host/internal/base/stored"
 )
 
 // importWatch is for how long after they began a schedule the hosts look for an import every minute.

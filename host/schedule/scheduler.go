@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/stored"
+	"github.com/guesthand/guesthand/host/internal/base/stored"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/guesthand/guesthand/host/internal/clock"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 )
 
 // Alive returns an error if the renewal of a queue's leases has stopped. It does not ask brokers and does not look at

@@ -12,7 +12,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/admit"
-	"github.com/guesthand/guesthand/host/internal/clock"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/journal"
 	"github.com/guesthand/guesthand/host/logkey"
 	"github.com/guesthand/guesthand/host/plugindir"

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/guesthand/guesthand/host/internal/stored"
+	"github.com/guesthand/guesthand/host/internal/base/stored"
 )
 
 // storedPauses is format 1. A change that makes the test fail needs a new format (docs/compatibility.md).

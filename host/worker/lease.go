@@ -9,7 +9,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/clock"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 )
 
 // leaseEnd is when a lease ends, by two clocks, of which the first one to pass counts. The wall clock may be set back,

@@ -8,7 +8,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/health"
+	"github.com/guesthand/guesthand/host/internal/diagnose/health"
 )
 
 const (

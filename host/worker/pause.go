@@ -14,8 +14,8 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/admit"
-	"github.com/guesthand/guesthand/host/internal/stored"
-	"github.com/guesthand/guesthand/host/internal/synced"
+	"github.com/guesthand/guesthand/host/internal/base/stored"
+	"github.com/guesthand/guesthand/host/internal/base/synced"
 )
 
 // Pause is a queue, or one job of it, from which hosts take no messages.

@@ -13,10 +13,10 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/internal/admit"
+	"github.com/guesthand/guesthand/host/internal/admit/merge"
+	"github.com/guesthand/guesthand/host/internal/base/stored"
 	"github.com/guesthand/guesthand/host/internal/capability"
-	"github.com/guesthand/guesthand/host/internal/merge"
-	"github.com/guesthand/guesthand/host/internal/resources"
-	"github.com/guesthand/guesthand/host/internal/stored"
+	"github.com/guesthand/guesthand/host/internal/outbound/resources"
 	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/logkey"
 )

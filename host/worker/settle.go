@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/clock"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 )
 
 const (

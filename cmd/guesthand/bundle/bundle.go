@@ -3,20 +3,12 @@
 package bundle
 
 import (
-	"errors"
-	"fmt"
-	"path/filepath"
-	"regexp"
-	"strings"
-
-	"github.com/evanw/esbuild/pkg/api"
-
 	"github.com/guesthand/guesthand/abi/guest"
-	"github.com/guesthand/guesthand/cmd/guesthand/internal/adapted"
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/script/javascript"
 )
 
 // Extensions are the endings of the files that Script accepts.
-var Extensions = []string{".js", ".mjs", ".cjs", ".ts", ".mts", ".cts"}
+var Extensions = javascript.Extensions
 
 // Script returns the script of a handler. It removes types without checking them. An error has a line for each
 // mistake, with its place. A package gets its version for Node unless that cannot work. With node it always does.
@@ -24,140 +16,6 @@ func Script(file string, node bool) (guest.Script, error) { return LambdaScript(
 
 // LambdaScript is Script for a handler that was written for AWS Lambda and has this name among the exports.
 func LambdaScript(file, export string, node bool) (guest.Script, error) {
-	s, _, err := Build(file, Options{Export: export, Node: node})
+	s, _, err := javascript.Build(file, javascript.Options{Export: export, Node: node})
 	return s, err
-}
-
-// Options are the arguments of LambdaScript.
-type Options struct {
-	Export string
-	Node   bool
-	// Declared has the changes to packages, and notes which are made. The default is those that guesthand comes with.
-	Declared *adapted.Set
-}
-
-// Build is LambdaScript with warnings. Each says how the script differs from what Node would run.
-func Build(file string, o Options) (s guest.Script, warnings []string, err error) {
-	path, err := filepath.Abs(file)
-	if err == nil && o.Declared == nil {
-		o.Declared, err = adapted.Read(guest.Files, "javascript")
-	}
-	if err != nil {
-		return s, nil, err
-	}
-	s, warnings, anyMode := bundle(path, o, false)
-	if anyMode == nil {
-		return s, warnings, nil
-	}
-	// Code for development often imports what is not installed.
-	if s, warnings, err = bundle(path, o, true); err != nil {
-		return s, nil, err
-	}
-	return s, append(warnings, `the module starts only if NODE_ENV is "production" or not set, because the code for `+
-		"other values cannot be built: "+anyMode.Error()), nil
-}
-
-const nodeEnv = "process.env.NODE_ENV"
-
-func bundle(path string, how Options, onlyProduction bool) (s guest.Script, warnings []string, err error) {
-	dir := filepath.Dir(path)
-	npm, free, err := newPackages(dir, how)
-	if err != nil {
-		return s, nil, err
-	}
-	defer free()
-	builtin := &library{handler: path, adapters: &adapters{script: path, export: how.Export, declared: how.Declared}}
-	o := options(dir, builtin, npm)
-	if how.Node {
-		o.MainFields = nil
-	}
-	if onlyProduction {
-		o.Define[nodeEnv] = `"production"`
-		builtin.first = append(builtin.first, "adapter:production.js")
-	}
-	build, failed := api.Context(o)
-	if failed != nil {
-		return s, nil, mistakes(dir, failed.Errors)
-	}
-	defer build.Dispose()
-	result := build.Rebuild()
-	for npm.reconsider(result) {
-		result = build.Rebuild()
-	}
-	code, sourceMap, err := outputs(dir, result)
-	var metadata bool
-	if err == nil && hasDecorators(code) {
-		metadata, err = wantsMetadata(dir, sourceMap)
-	}
-	if metadata {
-		builtin.first = append(builtin.first, "adapter:decorators.js")
-	}
-	if err == nil && (builtin.useRequire(code, npm.computedRequire()) || metadata) {
-		code, sourceMap, err = outputs(dir, build.Rebuild())
-	}
-	if err != nil {
-		return s, nil, err
-	}
-	warnings = npm.warnings()
-	if metadata {
-		code = withDecoratorHooks(code)
-		warnings = append(warnings, metadataWarning)
-	}
-	if s, err = script(code, sourceMap); err == nil {
-		s.Library, err = carriedBy(code)
-	}
-	return s, warnings, err
-}
-
-func options(dir string, builtin *library, npm *packages) api.BuildOptions {
-	loaders := map[string]api.Loader{}
-	for _, ext := range []string{".html", ".md", ".csv", ".svg", ".pem", ".sql"} {
-		loaders[ext] = api.LoaderText
-	}
-	return api.BuildOptions{
-		EntryPoints: []string{entry}, Bundle: true, Outfile: "handler.js", AbsWorkingDir: dir, LogLevel: api.LogLevelSilent,
-		Format: api.FormatESModule, Target: api.ES2023, Charset: api.CharsetUTF8, Loader: loaders,
-		Sourcemap: api.SourceMapExternal, SourcesContent: api.SourcesContentExclude,
-		Platform: api.PlatformNode, MainFields: []string{"module", "main"},
-		Define: map[string]string{
-			nodeEnv: "guesthand$mode.NODE_ENV", "global": "globalThis", "import.meta.url": `"file:///handler.js"`,
-			"__dirname": `"/"`, "__filename": `"/handler.js"`,
-			"import.meta.dirname": `"/"`, "import.meta.filename": `"/handler.js"`,
-		},
-		Inject:       []string{"adapter:mode.js"},
-		MinifySyntax: true, // drops code that cannot run
-		Plugins: []api.Plugin{npm.declarations(), {Name: "guesthand", Setup: builtin.setup}, {Name: "npm", Setup: npm.setup},
-			decoder(loaders, npm)},
-	}
-}
-
-func outputs(dir string, r api.BuildResult) (code string, sourceMap []byte, err error) {
-	if len(r.Errors) > 0 {
-		return "", nil, mistakes(dir, r.Errors)
-	}
-	for _, f := range r.OutputFiles {
-		if strings.HasSuffix(f.Path, ".map") {
-			sourceMap = f.Contents
-		} else {
-			code = string(f.Contents)
-		}
-	}
-	return code, sourceMap, nil
-}
-
-var missingPackage = regexp.MustCompile(`^Could not resolve "([^./":][^":]*)"$`)
-
-func mistakes(dir string, messages []api.Message) error {
-	var errs []error
-	for _, m := range messages {
-		text := missingPackage.ReplaceAllString(m.Text, `the package "$1" is not installed: run npm install`)
-		if l := m.Location; l != nil {
-			if form := formOfSettings(filepath.Join(dir, l.File), l.LineText); form != "" { // the other errors follow from it
-				return fmt.Errorf("%s %s; save the file as UTF-8", l.File, form)
-			}
-			text = fmt.Sprintf("%s:%d:%d: %s", l.File, l.Line, l.Column+1, text)
-		}
-		errs = append(errs, errors.New(text))
-	}
-	return errors.Join(errs...)
 }

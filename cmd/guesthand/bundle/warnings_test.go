@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/guesthand/guesthand/cmd/guesthand/bundle"
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/script/javascript"
 )
 
 func TestWhatBuildSays(t *testing.T) {
@@ -34,7 +34,7 @@ func TestWhatBuildSays(t *testing.T) {
 			"node_modules/p/b.js":             "",
 			"node_modules/base/tsconfig.json": `{ "compilerOptions": { "experimentalDecorators": true, "emitDecoratorMetadata": true } }`,
 		})
-		_, warnings, err := bundle.Build(filepath.Join(dir, "h.ts"), bundle.Options{})
+		_, warnings, err := javascript.Build(filepath.Join(dir, "h.ts"), javascript.Options{})
 		got := strings.Join(warnings, "\n")
 		if err != nil {
 			got = fmt.Sprint(err)

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/guesthand/guesthand/host/config"
-	"github.com/guesthand/guesthand/host/internal/clock"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 )
 
 // gates holds one gate for each job that ran on this host, over all queues.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/config"
-	"github.com/guesthand/guesthand/host/internal/clock"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 )
 
 // Slot is room for one run. One goroutine uses it for one message after another: Next, Admit, and for a run Begin and End.

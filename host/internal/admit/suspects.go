@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/guesthand/guesthand/host/internal/clock"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 )
 
 // suspects runs messages that have stalled twice or more one at a time, beside healthy ones. If one of them kills the

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/peers"
+	"github.com/guesthand/guesthand/host/internal/peers/ask"
 )
 
 // MaxBatches is how many batches a host remembers.
@@ -69,8 +69,8 @@ func (bs *Batches) Start(ctx context.Context, at Site, verb Verb, s Selection, w
 }
 
 // All lists the batches of all hosts, newest first.
-func (bs *Batches) All(ctx context.Context, others peers.Peers) ([]Batch, error) {
-	theirs, err := peers.Gather[Batch](ctx, others, peers.Question{Batches: true})
+func (bs *Batches) All(ctx context.Context, others ask.Peers) ([]Batch, error) {
+	theirs, err := ask.Gather[Batch](ctx, others, ask.Question{Batches: true})
 	return NewestFirst(append(bs.List(), theirs.Items...)), err
 }
 
@@ -110,11 +110,11 @@ func (bs *Batches) Letters(ctx context.Context, at Site, id string, f func(drive
 }
 
 // StopAnywhere stops a batch, on whatever host.
-func (bs *Batches) StopAnywhere(ctx context.Context, others peers.Peers, id string) error {
+func (bs *Batches) StopAnywhere(ctx context.Context, others ask.Peers, id string) error {
 	if bs.Stop(id) {
 		return nil
 	}
-	found, err := peers.Gather[bool](ctx, others, peers.Question{StopBatch: id})
+	found, err := ask.Gather[bool](ctx, others, ask.Question{StopBatch: id})
 	switch {
 	case err != nil || slices.Contains(found.Items, true):
 		return err

@@ -13,7 +13,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/causes"
 	"github.com/guesthand/guesthand/host/config"
-	"github.com/guesthand/guesthand/host/internal/peers"
+	"github.com/guesthand/guesthand/host/internal/peers/ask"
 	"github.com/guesthand/guesthand/host/journal"
 	"github.com/guesthand/guesthand/host/ledger"
 )
@@ -25,7 +25,7 @@ type Site struct {
 	Config  func() *config.Config
 	Logger  *slog.Logger
 	Ledger  *ledger.Ledger
-	Peers   peers.Peers
+	Peers   ask.Peers
 	// These reach a queue's dead letters, its counts, and the journals of its messages.
 	Open     func(ctx context.Context, queue string) (drivers.DeadLetters, error)
 	Count    func(ctx context.Context, queue string) (drivers.Counts, error)

@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"github.com/guesthand/guesthand/host/causes"
-	"github.com/guesthand/guesthand/host/internal/peers"
+	"github.com/guesthand/guesthand/host/internal/peers/ask"
 	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/logkey"
 )
@@ -25,7 +25,7 @@ func (at Site) shareOrigins(ctx context.Context, origins []ledger.Origin) {
 	if len(origins) == 0 || !at.Running {
 		return
 	}
-	if _, errs := at.Peers.Ask(ctx, peers.Question{Origins: origins}); errs != nil {
+	if _, errs := at.Peers.Ask(ctx, ask.Question{Origins: origins}); errs != nil {
 		at.Logger.Debug("could not tell other hosts when causes began", logkey.Error, errors.Join(errs...))
 	}
 }

@@ -12,7 +12,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/peers"
+	"github.com/guesthand/guesthand/host/internal/peers/ask"
 	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/logkey"
 )
@@ -112,7 +112,7 @@ func (bs *Batches) WatchReplays(ctx context.Context, at Site) {
 		if !bs.awaited() {
 			continue
 		}
-		all, err := peers.Gather[ReplayNews](ctx, at.Peers, peers.Question{Replayed: read})
+		all, err := ask.Gather[ReplayNews](ctx, at.Peers, ask.Question{Replayed: read})
 		if err != nil {
 			at.Logger.Debug("could not ask other hosts for the results of a replay", logkey.Error, err)
 		} else if len(all.Silent) == 0 {

@@ -17,9 +17,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/guesthand/guesthand/abi/guest"
-	"github.com/guesthand/guesthand/cmd/guesthand/bundle"
-	"github.com/guesthand/guesthand/cmd/guesthand/internal/adapted"
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/cli"
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/script"
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/script/adapted"
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/script/javascript"
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/script/python"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/engine"
@@ -76,7 +78,7 @@ type built struct {
 }
 
 func build(g *cli.Globals, c *cobra.Command, file, out string, start bool, how buildFlags) error {
-	if !slices.Contains(append([]string{".py", ".go"}, bundle.Extensions...), filepath.Ext(file)) {
+	if !slices.Contains(append([]string{".py", ".go"}, javascript.Extensions...), filepath.Ext(file)) {
 		return cli.Fail(cli.ExitUsage, "for other languages, use their compilers; see docs/languages.md",
 			fmt.Errorf("%s is not a .js, .ts or .py file", file))
 	}
@@ -96,7 +98,7 @@ func build(g *cli.Globals, c *cobra.Command, file, out string, start bool, how b
 	cfg, _ := startConfig(g, out) // startBuilt gives the hint
 	how.log = log
 	how.values = cfg.Values
-	ctx, end := withProgress(c.Context(), os.Stderr, "compiling "+file+" and what it imports")
+	ctx, end := script.WithProgress(c.Context(), os.Stderr, "compiling "+file+" and what it imports")
 	wasm, err := scriptModule(ctx, e, file, how)
 	if err != nil {
 		err = cli.Fail(cli.ExitNotFine, "", err)
@@ -110,7 +112,7 @@ func build(g *cli.Globals, c *cobra.Command, file, out string, start bool, how b
 	if err != nil {
 		return err
 	}
-	if err := replaceFile(out, wasm); err != nil {
+	if err := script.ReplaceFile(out, wasm); err != nil {
 		return err
 	}
 	digest := sha256.Sum256(wasm)
@@ -124,13 +126,13 @@ func scriptModule(ctx context.Context, e *engine.Engine, file string, how buildF
 	case ".go":
 		return buildGo(ctx, file)
 	case ".py":
-		return buildPython(ctx, e, file, function, how)
+		return python.Build(ctx, e, file, python.Options{Function: function, Include: how.include, Log: how.log, Values: how.values})
 	}
 	declared, err := adapted.Read(guest.Files, "javascript")
 	if err != nil {
 		return nil, err
 	}
-	script, warnings, err := bundle.Build(file, bundle.Options{Export: function, Node: how.node, Declared: declared})
+	code, warnings, err := javascript.Build(file, javascript.Options{Export: function, Node: how.node, Declared: declared})
 	if err != nil {
 		return nil, err
 	}
@@ -139,7 +141,7 @@ func scriptModule(ctx context.Context, e *engine.Engine, file string, how buildF
 			how.log.Warn(text)
 		}
 	}
-	return declared.AppendTo(script.Module())
+	return declared.AppendTo(code.Module())
 }
 
 // startConfig returns the settings that a host would start the module with. Most scripts need none, and a build
@@ -175,24 +177,6 @@ func startOnce(ctx context.Context, e *engine.Engine, wasm []byte, cfg engine.Co
 	}
 	defer m.Close()
 	return m.Start(ctx)
-}
-
-// replaceFile writes to a temporary file and renames it, so that a host never reads a half-written module.
-func replaceFile(name string, b []byte) (err error) {
-	f, err := os.CreateTemp(filepath.Dir(name), ".guesthand-*")
-	if err != nil {
-		return err
-	}
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, os.Remove(f.Name()))
-		}
-	}()
-	_, err = f.Write(b)
-	if err = errors.Join(err, f.Chmod(0o644), f.Close()); err != nil {
-		return err
-	}
-	return os.Rename(f.Name(), name)
 }
 
 func printBuilt(g *cli.Globals, w io.Writer, b built) error {

@@ -1,6 +1,7 @@
 package author
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -8,8 +9,11 @@ import (
 	"log/slog"
 	"path/filepath"
 	"regexp"
+	"slices"
 
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/cli"
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/script"
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/script/python"
 	"github.com/guesthand/guesthand/host/engine"
 )
 
@@ -17,7 +21,7 @@ import (
 // has none here, and its top level needs some, that is only a warning. It returns the module to write.
 func startBuilt(ctx context.Context, g *cli.Globals, e *engine.Engine, log *slog.Logger, wasm []byte,
 	file, out string) ([]byte, error) {
-	doing(ctx, "starting the module")
+	script.Doing(ctx, "starting the module")
 	cfg, hint := startConfig(g, out)
 	err := startOnce(ctx, e, wasm, cfg)
 	if err == nil {
@@ -35,7 +39,7 @@ func startBuilt(ctx context.Context, g *cli.Globals, e *engine.Engine, log *slog
 			"on the host, give it config and secrets under [handlers.%s], with secrets_at_start = true", err, cfg.Job))
 		return wasm, nil
 	}
-	return nil, cli.Fail(cli.ExitNotFine, cmp.Or(missingPackage(err), missingFile(err, file), hint), fmt.Errorf("%s: %w", file, err))
+	return nil, cli.Fail(cli.ExitNotFine, cmp.Or(python.MissingPackage(err), missingFile(err, file), hint), fmt.Errorf("%s: %w", file, err))
 }
 
 // fileError matches the errors of a script that has used the disk.
@@ -85,3 +89,19 @@ func lacksSettings(ctx context.Context, e *engine.Engine, log *slog.Logger, wasm
 
 // badPlaceholder matches an error that a placeholder itself has caused, perhaps before the script came to the first one.
 var badPlaceholder = regexp.MustCompile(`placeholder\.invalid|JSON|ValueError`)
+
+// withoutDjangoChecks is for a module that has not started. Django's checks import all views, which can be too much for the
+// handler's limits. If the module starts without them, it returns one that skips them and warns of that; otherwise nil.
+func withoutDjangoChecks(ctx context.Context, e *engine.Engine, wasm []byte, cfg engine.Config, failed *engine.StartError) []byte {
+	if !bytes.Contains(wasm, []byte("py.django.core.checks")) || !overLimit.MatchString(failed.Text) {
+		return nil
+	}
+	const name = "celery.skip_checks"
+	section := slices.Concat([]byte{0, byte(len(name) + 2), byte(len(name))}, []byte(name), []byte{1})
+	if wasm = slices.Concat(wasm, section); startOnce(ctx, e, wasm, cfg) != nil {
+		return nil
+	}
+	return wasm
+}
+
+var overLimit = regexp.MustCompile(`(?i)memory|timeout|deadline`)

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/script"
 )
 
 func TestStartWithoutSettings(t *testing.T) {
@@ -55,9 +57,9 @@ func TestStoppedBuildWritesNothing(t *testing.T) {
 func TestProgressOfABuild(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out strings.Builder
-		ctx, end := withProgress(t.Context(), &out, "reading")
+		ctx, end := script.WithProgress(t.Context(), &out, "reading")
 		time.Sleep(4 * time.Second)
-		doing(ctx, "compiling")
+		script.Doing(ctx, "compiling")
 		time.Sleep(4 * time.Second)
 		if end(); out.String() != "3s: reading\n6s: compiling\n" {
 			t.Error(out.String())

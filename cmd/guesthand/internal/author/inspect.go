@@ -14,9 +14,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/guesthand/guesthand/abi/guest"
-	"github.com/guesthand/guesthand/cmd/guesthand/internal/adapted"
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/bounded"
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/cli"
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/script/adapted"
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/engine"

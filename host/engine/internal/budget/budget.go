@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/engine/internal/sysmem"
-	"github.com/guesthand/guesthand/host/internal/bytesize"
+	"github.com/guesthand/guesthand/host/internal/base/bytesize"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 

@@ -9,7 +9,7 @@ import (
 	"io"
 	"iter"
 
-	"github.com/guesthand/guesthand/host/internal/gunzip"
+	"github.com/guesthand/guesthand/host/internal/outbound/gunzip"
 )
 
 const (

@@ -4,7 +4,7 @@ package check
 
 import (
 	"github.com/guesthand/guesthand/host/engine/rewrite"
-	"github.com/guesthand/guesthand/host/internal/bytesize"
+	"github.com/guesthand/guesthand/host/internal/base/bytesize"
 )
 
 // The dialects.

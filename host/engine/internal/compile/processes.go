@@ -14,7 +14,7 @@ import (
 	"github.com/guesthand/guesthand/host/engine/internal/codecache"
 	"github.com/guesthand/guesthand/host/engine/internal/sysmem"
 	"github.com/guesthand/guesthand/host/engine/rewrite"
-	"github.com/guesthand/guesthand/host/internal/bytesize"
+	"github.com/guesthand/guesthand/host/internal/base/bytesize"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 

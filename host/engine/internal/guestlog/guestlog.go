@@ -14,7 +14,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/guesthand/guesthand/host/engine/internal/crash"
-	"github.com/guesthand/guesthand/host/internal/secrets"
+	"github.com/guesthand/guesthand/host/internal/base/secrets"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 

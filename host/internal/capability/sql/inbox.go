@@ -14,9 +14,9 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/stored"
 	"github.com/guesthand/guesthand/host/internal/capability"
 	"github.com/guesthand/guesthand/host/internal/capability/sql/pool"
-	"github.com/guesthand/guesthand/host/internal/stored"
 )
 
 // inbox is the table with a row for each message whose writes are committed. A run inserts the row first, so it also keeps

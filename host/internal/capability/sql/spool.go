@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/guesthand/guesthand/host/internal/bytesize"
+	"github.com/guesthand/guesthand/host/internal/base/bytesize"
 )
 
 const (

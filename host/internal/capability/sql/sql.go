@@ -26,7 +26,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/bytesize"
+	"github.com/guesthand/guesthand/host/internal/base/bytesize"
 	"github.com/guesthand/guesthand/host/internal/capability"
 	"github.com/guesthand/guesthand/host/internal/capability/sql/pool"
 	"github.com/guesthand/guesthand/host/internal/capability/sql/statement"

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/guesthand/guesthand/abi"
-	"github.com/guesthand/guesthand/host/internal/bytesize"
+	"github.com/guesthand/guesthand/host/internal/base/bytesize"
 	"github.com/guesthand/guesthand/host/internal/capability"
 )
 

@@ -1,5 +1,5 @@
 // Takes the place of the package bullmq in a processor.
-import { runtime, unsupported } from "../../../../../cmd/guesthand/bundle/adapters/runtime.js";
+import { runtime, unsupported } from "../../platforms/runtime.js";
 
 const Outcome = /** @type {new (code: number, reason: string) => Error} */ (guesthand.Outcome);
 const permanent = 12;

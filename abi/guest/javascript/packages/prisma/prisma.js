@@ -1,5 +1,5 @@
 // Prisma's engine is machine code. Its enums, Decimal and Accelerate need no engine, so only the queries are refused.
-import { unsupported } from "../../../../../cmd/guesthand/bundle/adapters/runtime.js";
+import { unsupported } from "../../platforms/runtime.js";
 
 const refuse = unsupported("Prisma's engine", "use drizzle or kysely (docs/database-javascript.md)", "fatal");
 

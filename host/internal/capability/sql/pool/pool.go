@@ -16,7 +16,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/guesthand/guesthand/host/internal/capability"
-	"github.com/guesthand/guesthand/host/internal/dialer"
+	"github.com/guesthand/guesthand/host/internal/outbound/dialer"
 )
 
 const (

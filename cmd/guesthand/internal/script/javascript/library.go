@@ -1,0 +1,94 @@
+package javascript
+
+import (
+	"fmt"
+	"path"
+	"strings"
+
+	"github.com/evanw/esbuild/pkg/api"
+
+	"github.com/guesthand/guesthand/abi/guest"
+)
+
+// built is the folder of guest.Files with parts of the web's API as globals/NAME.js, and Node's modules as node/NAME.js.
+const built = "javascript/stdlib/lib/"
+
+// entry is the module that imports everything else: the globals, then the handler.
+const entry = "guesthand:entry"
+
+// computedRequire is the module that defines a global require.
+const computedRequire = "guesthand:require"
+
+// library is a plug-in for esbuild. It provides the modules in built.
+type library struct {
+	adapters *adapters
+
+	handler string   // the script's path
+	first   []string // the modules that run before it
+	require string   // the source of the module computedRequire, if the script needs it
+}
+
+// unresolved is esbuild's helper for a require that it has not bundled.
+const unresolved = " __require = "
+
+// useRequire adds the module computedRequire with the given source if the script needs one, and reports whether it did.
+func (l *library) useRequire(code, source string) bool {
+	helpers, _ := splitHelpers(code)
+	if strings.Contains(helpers, unresolved) {
+		l.require = source
+	}
+	return l.require != ""
+}
+
+func (l *library) setup(build api.PluginBuild) {
+	l.adapters.setup(build)
+	build.OnResolve(api.OnResolveOptions{Filter: `^guesthand:`}, func(a api.OnResolveArgs) (api.OnResolveResult, error) {
+		return api.OnResolveResult{Namespace: "guesthand", Path: strings.TrimPrefix(a.Path, "guesthand:")}, nil
+	})
+	build.OnResolve(api.OnResolveOptions{Filter: `^(node:)?[a-z][a-z0-9_-]*(/[a-z0-9]+)?$`}, l.resolveNode)
+	build.OnLoad(api.OnLoadOptions{Filter: ".*", Namespace: "guesthand"}, l.load)
+}
+
+// resolveNode finds Node's modules. They come before packages of the same name, like in Node.
+func (l *library) resolveNode(a api.OnResolveArgs) (api.OnResolveResult, error) {
+	name := strings.TrimPrefix(a.Path, "node:")
+	file := "node/" + name
+	if _, err := guest.Files.Open(path.Join(built, file+".js")); err == nil {
+		return api.OnResolveResult{Namespace: "guesthand", Path: file}, nil
+	}
+	if name != a.Path {
+		if packageOf(a.Importer) != "" && onDemand(a) { // it fails when it is required, as in an older Node
+			return api.OnResolveResult{Path: a.Path, External: true}, nil
+		}
+		return api.OnResolveResult{}, fmt.Errorf("handlers cannot use Node's module %q", name)
+	}
+	return api.OnResolveResult{}, nil
+}
+
+func (l *library) load(a api.OnLoadArgs) (api.OnLoadResult, error) {
+	var source string
+	switch "guesthand:" + a.Path {
+	case entry:
+		source = l.entry()
+	case computedRequire:
+		source = l.require
+	default:
+		var err error
+		if source, err = librarySource(a.Path); err != nil {
+			return api.OnLoadResult{}, err
+		}
+	}
+	return api.OnLoadResult{Contents: &source, ResolveDir: path.Dir(l.handler), Loader: api.LoaderJS}, nil
+}
+
+func (l *library) entry() string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "import %q;\n", "guesthand:"+start)
+	for _, module := range l.first {
+		fmt.Fprintf(&b, "import %q;\n", module)
+	}
+	if l.require != "" {
+		fmt.Fprintf(&b, "import %q;\n", computedRequire)
+	}
+	return b.String() + l.adapters.entry()
+}

@@ -1,0 +1,268 @@
+// Package tape makes a run repeatable. It notes what the run asked and was answered, in a record or in the journal of a
+// durable run, and gives a later run the same answers. Random numbers follow from a seed. The guest's clock stands still
+// between calls, so its readings need not be noted.
+//
+// Only the run's goroutine uses a tape. A method may end the run, and then does not return.
+package tape
+
+import (
+	"bytes"
+	"context"
+	crand "crypto/rand"
+	"io"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/bytesize"
+	"github.com/guesthand/guesthand/host/internal/base/secrets"
+	"github.com/guesthand/guesthand/host/internal/capability"
+)
+
+// Run is what a tape needs of its run.
+type Run interface {
+	Context() context.Context
+	// Left returns the time until the deadline.
+	Left() time.Duration
+	// Resume follows a wait. It ends the run if it was stopped or its deadline has passed.
+	Resume()
+	Stopped() bool
+	End(abi.End)
+	TimeOut()
+	// Become gives the guest the counts of an earlier run.
+	Become(t drivers.Tally, maxAttempts int)
+
+	// MidStep and CommitStep are those of the capability.Stepper that has made the latest Tentative call.
+	MidStep() bool
+	CommitStep(name string)
+
+	// Busy reports whether the guest has open calls.
+	Busy() bool
+	// Poll really waits. It returns true if the time ended the wait.
+	Poll(p *Poll) (due bool)
+	// Finish waits until an open call is Done.
+	Finish(x *Exchange)
+}
+
+// Options says what a tape is for.
+type Options struct {
+	Record  *Record // to be filled; may be nil
+	Replay  *Record // to be repeated; may be nil
+	Journal Journal // may be nil
+
+	Durable bool // the handler is, also if this run is a replay
+	Timeout time.Duration
+	Reads   []string // see capability.Op.Changes
+	Secrets *secrets.Scrubber
+}
+
+// Tape belongs to one run. Runs that are neither recorded, replayed nor durable have none.
+type Tape struct {
+	// These say why the tape has ended the run.
+	Difference *Difference
+	Asleep     bool   // the next run goes on after a sleep or a wait
+	Awaits     string // the target of the call that waits
+	NoJournal  bool   // the store of the journal has failed
+
+	run    Run
+	o      Options
+	record *Record // what this run does
+	replay *Record // nil if this run is live; a durable run becomes live where the earlier runs were cut off
+	random *rand.ChaCha8
+	calls  int      // so far
+	checks int      // of messages to send
+	size   int      // of the record
+	read   Settings // what the guest has read, and no step has yet
+
+	// left are the calls of replay that the guest has not repeated yet; the others likewise.
+	left    []*capability.Call
+	ticks   []Tick
+	waits   []Wait
+	resumes []Resume
+	// wasDue is true if a timer ended the last wait that was repeated, and no call has followed.
+	wasDue bool
+
+	clock
+	*durable // nil without a journal
+}
+
+// Exchange is a call with what a tape remembers of it.
+type Exchange struct {
+	capability.Exchange
+	Done     bool // the guest can have the answer without a wait
+	Replayed bool // the answer comes from an earlier run
+
+	index      int
+	write      bool
+	at         int64 // when the earlier run got the answer
+	unanswered bool  // it never did
+	// expired is the earlier answer to a call that is made again for new credentials.
+	expired *capability.Answer
+}
+
+// Starting returns the tape of an instance that starts for all messages, or nil if o is nil.
+func Starting(run Run, o *Origin) *Tape {
+	if o == nil {
+		return nil
+	}
+	return &Tape{run: run, random: chacha(o.Seed), clock: clock{still: true, now: o.Time, zero: o.Time}}
+}
+
+// New returns the tape of a run. given has the message, the module and its Start. The run must use the State and the
+// EnqueuedAt that New leaves there, because a durable run finds those of the first one.
+func New(run Run, given *Record, o Options) *Tape {
+	t := &Tape{run: run, o: o, record: o.Record, replay: o.Replay}
+	t.o.Durable = o.Journal != nil || o.Replay != nil && (o.Durable || len(o.Replay.Resumes) > 0)
+	if t.record == nil {
+		t.record = new(Record)
+	}
+	*t.record = *given
+	t.record.Payload, t.record.Reads = nil, o.Reads
+	if o.Record == nil && o.Replay == nil {
+		t.giveUp("the run is only durable")
+	}
+	switch r := o.Replay; {
+	case o.Journal != nil:
+		first := t.resume(o.Journal)
+		given.State, given.EnqueuedAt = first.State, first.EnqueuedAt
+	case r != nil:
+		t.begin(r.Seed, r.Began)
+		t.deadline, t.ticks, t.waits, t.resumes = r.Deadline, r.Ticks, r.Waits, r.Resumes
+		if len(r.Resumes) > 0 {
+			t.resumeAt(r.Resumes[0])
+			t.resumes = r.Resumes[1:]
+		}
+		for i := range r.Calls {
+			t.left = append(t.left, &r.Calls[i])
+		}
+	default:
+		t.begin(newSeed(), time.Now().UnixNano())
+	}
+	if t.grow(len(given.Payload)) {
+		t.record.Payload, t.record.State = bytes.Clone(given.Payload), bytes.Clone(given.State)
+		t.record.EnqueuedAt = given.EnqueuedAt
+	}
+	return t
+}
+
+func (t *Tape) begin(seed []byte, at int64) {
+	t.record.Seed, t.record.Began = seed, at
+	t.random = chacha(seed)
+	t.now, t.zero = at, at
+}
+
+func chacha(seed []byte) *rand.ChaCha8 {
+	var s [32]byte
+	copy(s[:], seed)
+	return rand.NewChaCha8(s)
+}
+
+// Random returns the source of the guest's random numbers. t may be nil.
+func (t *Tape) Random() io.Reader {
+	if t == nil {
+		return crand.Reader
+	}
+	return t.random
+}
+
+// Durable reports whether the run has a journal, or repeats one that had. t may be nil.
+func (t *Tape) Durable() bool { return t != nil && t.o.Durable }
+
+// Image is what an instance had learned when the image of its memory was taken.
+type Image struct {
+	Clock    int64 // the monotonic one
+	Settings Settings
+}
+
+// Image is for a tape that Starting has made.
+func (t *Tape) Image() Image { return Image{t.now - t.zero + 1, t.read} }
+
+// Enter precedes the guest's entry. from is nil if the instance was started for this run.
+func (t *Tape) Enter(deadline time.Time, from *Image) {
+	if t.durable == nil && t.replay == nil {
+		t.deadline = deadline.UnixNano()
+	}
+	t.record.Deadline = t.deadline
+	if from != nil {
+		t.zero -= from.Clock - 1
+		t.adopt(from.Settings)
+	}
+	if t.repeating() {
+		t.takeOver()
+	}
+	t.followResumes()
+}
+
+// Ending is what a run has come to.
+type Ending struct {
+	abi.End
+	Output, State []byte
+	StateWritten  bool
+	Sends         []capability.Send
+	ToldToStop    bool
+}
+
+// Finish completes the record. It returns how the run ended, which the tape may know better.
+func (t *Tape) Finish(e Ending) abi.End {
+	if t.durable != nil {
+		e.End = t.judge(e.End)
+	}
+	switch {
+	case cutOff(e.End):
+		t.giveUp("the run did not come to its own end: " + string(e.Cause))
+	case e.ToldToStop:
+		t.giveUp("the host was stopping")
+	}
+	t.grow(len(e.Output) + len(e.State))
+	for _, s := range e.Sends {
+		t.grow(len(s.Message.Payload))
+	}
+	r := t.record
+	if r.Incomplete != "" {
+		*r = Record{ID: r.ID, Job: r.Job, Incomplete: r.Incomplete}
+		return e.End
+	}
+	r.End, r.Output, r.Sends = e.End, e.Output, slices.Clone(e.Sends)
+	for i := range r.Sends { // the host changes the original
+		r.Sends[i].Message.Headers = maps.Clone(r.Sends[i].Message.Headers)
+	}
+	r.NewState, r.StateWritten, r.size = e.State, e.StateWritten, t.size
+	return e.End
+}
+
+// cutOff reports whether the host ended a run for a reason that has nothing to do with the guest.
+func cutOff(end abi.End) bool {
+	switch end.Cause {
+	case abi.Interrupted, abi.LeaseLost, abi.Cancelled, abi.Stalled, abi.Load:
+		return true
+	}
+	return false
+}
+
+// giveUp marks the record as incomplete. The run goes on, with the clock and the random numbers it has.
+func (t *Tape) giveUp(why string) {
+	if t.record.Incomplete == "" {
+		t.record.Incomplete = why
+	}
+}
+
+// GiveUp is giveUp for a run that does something which no tape can repeat. t may be nil.
+func (t *Tape) GiveUp(why string) {
+	if t != nil {
+		t.giveUp(why)
+	}
+}
+
+// grow counts n more bytes and reports whether the record has room for them.
+func (t *Tape) grow(n int) bool {
+	t.size += n
+	if t.size > MaxRecord && t.o.Replay == nil {
+		t.giveUp("the record would be over " + bytesize.Text(MaxRecord))
+	}
+	return t.record.Incomplete == ""
+}
+
+const entrySize = 64 // of a small entry of the record, about

@@ -1,0 +1,42 @@
+package ask
+
+import (
+	"time"
+
+	"github.com/guesthand/guesthand/host/ledger"
+)
+
+// Question is what hosts ask each other. One of the first fields is set.
+type Question struct {
+	Report  bool           `json:"report,omitempty"`
+	Runs    *ledger.Filter `json:"runs,omitempty"`
+	Waiting *ledger.Filter `json:"waiting,omitempty"`
+	// Last asks for the last run of each message with these ids, without results that are larger than MaxResult.
+	// If Queue is set, only runs in that queue count.
+	Last      []string `json:"last,omitempty"`
+	Queue     string   `json:"queue,omitempty"`
+	MaxResult int      `json:"max_result,omitempty"`
+	// Problems asks for a report that also has the host's problems and batches.
+	Problems  bool                  `json:"problems,omitempty"`
+	History   *ledger.HistoryFilter `json:"history,omitempty"`
+	Calls     *ledger.Filter        `json:"calls,omitempty"`
+	Batches   bool                  `json:"batches,omitempty"`
+	StopBatch string                `json:"stop_batch,omitempty"`
+	// Replayed asks how replayed messages ended. It says how many ends of each log the asking host has read.
+	Replayed map[string]int `json:"replayed,omitzero"`
+	// Origins are for the ledgers of the other hosts.
+	Origins []ledger.Origin `json:"origins,omitempty"`
+	// Now is the time of the asking host.
+	Now time.Time `json:"now"`
+}
+
+// questionTime is how long a question may be on its way.
+const questionTime = 5 * time.Second
+
+// Here converts a time of the asking host to the clock of this one, if that is behind. The result may be a little early.
+func (q *Question) Here(t time.Time) time.Time {
+	if behind := time.Until(q.Now); behind > 0 && !t.IsZero() {
+		return t.Add(-behind - questionTime)
+	}
+	return t
+}

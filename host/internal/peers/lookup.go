@@ -1,0 +1,45 @@
+package peers
+
+import (
+	"context"
+	"errors"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/peers/ask"
+	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/worker"
+)
+
+// Lookup is where one host can look, or a command while no host runs.
+type Lookup struct {
+	Config func() *config.Config
+	Ledger *ledger.Ledger // nil if nothing is recorded, or nothing was run yet
+	Worker *worker.Worker // nil if no host runs
+	Peers  ask.Peers
+	Queue  func(ctx context.Context, name string) (drivers.Queue, error)
+	Pauses func() (*worker.Pauses, error)
+}
+
+// ErrNoLedger is the answer to questions about runs if none are recorded.
+var ErrNoLedger = errors.New(`no runs are recorded, because [ledger] driver is "none"`)
+
+// Answer answers the questions of other hosts about runs and messages.
+func (l Lookup) Answer(ctx context.Context, q ask.Question) (any, error) {
+	var answer any
+	var err error
+	switch {
+	case q.Runs != nil:
+		f := *q.Runs
+		f.Since = q.Here(f.Since)
+		answer, err = l.Runs(ctx, f)
+	case q.Waiting != nil:
+		answer, err = l.known(ctx, *q.Waiting)
+	default:
+		answer, err = l.last(ctx, q.Queue, q.Last, q.MaxResult)
+	}
+	if errors.Is(err, ErrNoLedger) {
+		return []any{}, nil
+	}
+	return answer, err
+}

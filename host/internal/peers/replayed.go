@@ -1,0 +1,99 @@
+package peers
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/worker"
+)
+
+// A death ends a message only until its dead letter is replayed. No ledger records a replay, and a dead letter is also
+// gone after it was dropped or has expired. So a death counts as undone if its letter is gone and the message is found.
+
+// transitTime is how long a message may be on its way from the broker to a host, where neither can find it.
+const transitTime = 500 * time.Millisecond
+
+// death identifies the run that made a message a dead letter.
+type death struct {
+	queue    string
+	attempt  int
+	finished int64
+}
+
+func deathOf(r *ledger.Row) death { return death{r.Queue, r.Attempt, r.Finished.UnixNano()} }
+
+// undone has the deaths of one message that a wait has passed over. A search may read all dead letters, so a wait
+// makes only one for each death.
+type undone map[death]bool
+
+// end returns the run that ended a message, given its last run on some host. It returns nil if the message has not
+// ended.
+func (u undone) end(ctx context.Context, l Lookup, r *ledger.Row) (*ledger.Row, error) {
+	switch {
+	case r == nil || !r.Final() || u[deathOf(r)] && r.Settlement == ledger.DeadLettered:
+		return nil, nil
+	case r.Settlement != ledger.DeadLettered:
+		return r, nil
+	}
+	gone, err := l.letterGone(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	if !gone {
+		return r, nil
+	}
+	u[deathOf(r)] = true
+	if again, err := l.waitsAgain(ctx, r); again || err != nil {
+		return nil, err
+	}
+	// It was dropped, unless it has run again, possibly on another host.
+	last, err := l.AllRuns(ctx, ledger.Filter{ID: r.ID, Queue: r.Queue, Limit: 1})
+	if err != nil {
+		return nil, err
+	}
+	if len(last.Items) == 0 || lastAttemptFirst(last.Items[0], *r) >= 0 {
+		return r, nil
+	}
+	return u.end(ctx, l, &last.Items[0])
+}
+
+// letterGone reports whether a message that died is known to have no dead letter.
+func (l Lookup) letterGone(ctx context.Context, r *ledger.Row) (bool, error) {
+	if _, configured := l.Config().Queues[r.Queue]; !configured {
+		return false, nil
+	}
+	q, err := l.Queue(ctx, r.Queue)
+	if err != nil {
+		return false, err
+	}
+	letters, ok := q.(drivers.DeadLetters)
+	if !ok || !q.Info().Caps.BrowseDead { // a search would receive the letters, and could miss this one
+		return false, nil
+	}
+	if _, err = letters.GetDead(ctx, r.ID); errors.Is(err, drivers.ErrNotFound) {
+		return true, nil
+	}
+	return false, err
+}
+
+// waitsAgain reports whether a host or the broker has a message that died.
+func (l Lookup) waitsAgain(ctx context.Context, r *ledger.Row) (bool, error) {
+	f := ledger.Filter{ID: r.ID, Queue: r.Queue}
+	// A host lists the run that died until it has settled it.
+	later := func(w worker.Waiting) bool { return w.Why != worker.WhyRunning || w.Attempt > r.Attempt }
+	all, err := l.AllWaiting(ctx, f)
+	if found := slices.ContainsFunc(all.Items, later); found || err != nil {
+		return found, err
+	}
+	select {
+	case <-time.After(transitTime):
+	case <-ctx.Done():
+		return false, ctx.Err()
+	}
+	all, err = l.allKnown(ctx, f)
+	return slices.ContainsFunc(all.Items, later), err
+}

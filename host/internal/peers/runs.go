@@ -1,0 +1,91 @@
+package peers
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/guesthand/guesthand/host/internal/peers/ask"
+	"github.com/guesthand/guesthand/host/ledger"
+)
+
+// maxListedResult is the largest result in a list of many runs, in bytes. A list of one message's runs has them in
+// full.
+const maxListedResult = 4 << 10
+
+// Runs reads this host's ledger, newest first.
+func (l Lookup) Runs(ctx context.Context, f ledger.Filter) ([]ledger.Row, error) {
+	switch {
+	case l.Config().Ledger.Driver == "none":
+		return nil, ErrNoLedger
+	case l.Ledger == nil: // nothing was run yet
+		return nil, nil
+	}
+	if f.ID == "" {
+		f.MaxResult = maxListedResult
+	}
+	return l.Ledger.Runs(ctx, f)
+}
+
+// AllRuns is Runs for the ledgers of all hosts.
+func (l Lookup) AllRuns(ctx context.Context, f ledger.Filter) (ask.Gathered[ledger.Row], error) {
+	all, err := ask.Gather[ledger.Row](ctx, l.Peers, ask.Question{Runs: &f})
+	if err != nil {
+		return all, err
+	}
+	own, err := l.Runs(ctx, f)
+	if err != nil && !(errors.Is(err, ErrNoLedger) && len(all.Items) > 0) {
+		return all, err
+	}
+	// A host of an older version ignores the customer.
+	all.Items = slices.DeleteFunc(all.Items, func(r ledger.Row) bool { return f.Customer != "" && f.Customer != r.Customer })
+	all.Items = append(all.Items, own...)
+	slices.SortStableFunc(all.Items, func(a, b ledger.Row) int {
+		if f.ID == "" || a.ID != b.ID {
+			return b.Finished.Compare(a.Finished)
+		}
+		return lastAttemptFirst(a, b)
+	})
+	all.Items = all.Items[:min(len(all.Items), cmp.Or(max(f.Limit, 0), ledger.DefaultLimit))]
+	return all, nil
+}
+
+// lastAttemptFirst orders the runs of a message. Attempts count before times, because the clocks of hosts may disagree.
+func lastAttemptFirst(a, b ledger.Row) int {
+	return cmp.Or(cmp.Compare(b.Attempt, a.Attempt), b.Finished.Compare(a.Finished))
+}
+
+// last returns the last run on this host of each of these messages. It leaves out larger results.
+// If queue is not "", it looks only there.
+func (l Lookup) last(ctx context.Context, queue string, ids []string, maxResult int) (all []ledger.Row, err error) {
+	for _, id := range ids {
+		rows, err := l.Runs(ctx, ledger.Filter{ID: id, Queue: queue, Limit: 1, MaxResult: maxResult})
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, rows...)
+	}
+	return all, nil
+}
+
+// lastOfEachHost returns the last run of these ids on each host, without its result. If queue is not "", it looks only there.
+func (l Lookup) lastOfEachHost(ctx context.Context, queue string, ids []string) ([]ledger.Row, error) {
+	all, err := ask.Gather[ledger.Row](ctx, l.Peers, ask.Question{Last: ids, Queue: queue, MaxResult: 1})
+	if err != nil {
+		return nil, err
+	}
+	own, err := l.last(ctx, queue, ids, 1)
+	if err != nil && !errors.Is(err, ErrNoLedger) {
+		return nil, err
+	}
+	// A host of an older version ignores the queue.
+	return slices.DeleteFunc(append(all.Items, own...), func(r ledger.Row) bool { return queue != "" && r.Queue != queue }), nil
+}
+
+// LastRuns returns the last run of these ids on each host, the last run of all first.
+func (l Lookup) LastRuns(ctx context.Context, queue string, ids ...string) ([]ledger.Row, error) {
+	rows, err := l.lastOfEachHost(ctx, queue, ids)
+	slices.SortStableFunc(rows, lastAttemptFirst)
+	return rows, err
+}

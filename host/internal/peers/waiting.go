@@ -1,0 +1,263 @@
+package peers
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/causes"
+	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/peers/ask"
+	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/worker"
+)
+
+// defaultWaiting is the most messages of an answer if the caller gives no limit.
+const defaultWaiting = 100
+
+// Waiting lists the unfinished messages that this host knows. If the filter names another one, it asks the brokers.
+func (l Lookup) Waiting(ctx context.Context, f ledger.Filter) ([]worker.Waiting, error) {
+	all, err := l.known(ctx, f)
+	if err != nil || f.ID == "" || len(all) > 0 {
+		return all, err
+	}
+	last, err := l.last(ctx, f.Queue, []string{f.ID}, 1)
+	if err != nil && !errors.Is(err, ErrNoLedger) {
+		return nil, err
+	}
+	return l.find(ctx, f, last)
+}
+
+// allKnown is known for all hosts.
+func (l Lookup) allKnown(ctx context.Context, f ledger.Filter) (ask.Gathered[worker.Waiting], error) {
+	all, err := ask.Gather[worker.Waiting](ctx, l.Peers, ask.Question{Waiting: &f})
+	if err != nil {
+		return all, err
+	}
+	all.Items = selected(all.Items, f) // a host of an older version ignores the customer and the text
+	for i := range all.Items {
+		all.Items[i].Here = false
+		addSignal(&all.Items[i])
+	}
+	own, err := l.known(ctx, f)
+	if err != nil && !(errors.Is(err, ErrNoLedger) && len(all.Items) > 0) {
+		return all, err
+	}
+	all.Items, err = l.latest(ctx, append(all.Items, own...))
+	return all, err
+}
+
+// AllWaiting is Waiting for all hosts.
+func (l Lookup) AllWaiting(ctx context.Context, f ledger.Filter) (ask.Gathered[worker.Waiting], error) {
+	all, err := l.allKnown(ctx, f)
+	if err != nil {
+		return all, err
+	}
+	if f.ID != "" && len(all.Items) == 0 {
+		last, err := l.LastRuns(ctx, f.Queue, f.ID)
+		if err != nil {
+			return all, err
+		}
+		all.Items, err = l.find(ctx, f, last)
+		return all, err
+	}
+	sortWaiting(all.Items)
+	all.Items = all.Items[:min(len(all.Items), cmp.Or(max(f.Limit, 0), defaultWaiting))]
+	return all, nil
+}
+
+// sortWaiting puts the running messages first, then the others by the time of their next run.
+func sortWaiting(all []worker.Waiting) {
+	slices.SortStableFunc(all, func(a, b worker.Waiting) int {
+		return cmp.Or(worker.RunningFirst(a, b), a.Until.Compare(b.Until))
+	})
+}
+
+// known lists the messages that this host holds or put back, then the messages that last ran here and will run again.
+func (l Lookup) known(ctx context.Context, f ledger.Filter) ([]worker.Waiting, error) {
+	if f.Limit <= 0 {
+		f.Limit = defaultWaiting
+	}
+	f.Limit = min(f.Limit, worker.MaxWaiting)
+	var held map[string]bool // ids, in whatever queue
+	var all []worker.Waiting
+	if l.Worker != nil {
+		held, all = l.Worker.Held(f)
+	}
+	listed := map[inQueue]bool{}
+	for _, w := range all {
+		listed[inQueue{w.Queue, w.ID}] = true
+	}
+	rows, err := l.unfinished(ctx, f)
+	if err != nil && !(errors.Is(err, ErrNoLedger) && l.Worker != nil) {
+		return nil, err
+	}
+	ran := make([]worker.Waiting, len(rows))
+	for i, r := range rows {
+		ran[i] = l.waitingRow(r)
+	}
+	sinceLastRun(all, ran)
+	ran = slices.DeleteFunc(ran, func(w worker.Waiting) bool {
+		return listed[inQueue{w.Queue, w.ID}] || held[w.ID] && l.Worker.Holds(w.Queue, w.ID) != nil // being settled
+	})
+	all = selected(append(all, ran...), f)
+	all = all[:min(len(all), f.Limit)]
+	return all, l.block(all)
+}
+
+// selected keeps the messages with a filter's customer and text.
+func selected(all []worker.Waiting, f ledger.Filter) []worker.Waiting {
+	has := func(s string) bool { return strings.Contains(strings.ToLower(s), strings.ToLower(f.Text)) }
+	return slices.DeleteFunc(all, func(w worker.Waiting) bool {
+		return f.Customer != "" && f.Customer != w.Customer ||
+			f.Text != "" && !slices.ContainsFunc([]string{w.ID, w.Customer, w.Awaits, w.Error}, has)
+	})
+}
+
+// unfinished returns the ledger's rows of messages that are to run again.
+func (l Lookup) unfinished(ctx context.Context, f ledger.Filter) ([]ledger.Row, error) {
+	if l.Config().Ledger.Driver == "none" {
+		return nil, ErrNoLedger
+	}
+	return l.Ledger.Unfinished(ctx, ledger.Filter{Queue: f.Queue, Job: f.Job, ID: f.ID, Customer: f.Customer, Text: f.Text,
+		Limit: worker.MaxWaiting})
+}
+
+// waitingRow describes a message that waits at the broker after this run.
+func (l Lookup) waitingRow(r ledger.Row) worker.Waiting {
+	w := worker.Waiting{ID: r.ID, Queue: r.Queue, Job: r.Job, Attempt: r.Attempt, Failures: r.Failures, Delays: r.Delays,
+		Why: worker.WhyRetry, Since: r.Finished, Error: r.Error, Customer: r.Customer, Awaits: r.Awaits}
+	switch r.Outcome {
+	case abi.Delay.String(), abi.Pause.String():
+		w.Why, w.Until = worker.WhyDelayed, r.Finished.Add(max(r.Delay, time.Second))
+	case abi.Retry.String(), abi.RetryAfter.String():
+		c := l.Config()
+		// Rows of an earlier version have no failures. There the attempts are an upper bound.
+		wait := c.Policy(r.Queue, c.Handlers[r.Job]).Wait(cmp.Or(r.Failures, r.Attempt), func() float64 { return 1 })
+		w.Until = r.Finished.Add(cmp.Or(r.Delay, wait))
+	}
+	addSignal(&w)
+	return w
+}
+
+// addSignal finds the signal of a message if only the text of its run names it: an older host ran it, or a secret was
+// taken out of the name.
+func addSignal(w *worker.Waiting) {
+	quoted, waits := strings.CutPrefix(w.Error, "the handler waits for the signal ")
+	if name, err := strconv.Unquote(quoted); waits && err == nil && w.Awaits == "" && w.Why == worker.WhyDelayed {
+		w.Awaits = name
+	}
+}
+
+// findBudget is how long brokers may search for one message.
+const findBudget = 3 * time.Second
+
+// find asks the brokers for a message that no host holds. last has its last run, if there is one.
+func (l Lookup) find(ctx context.Context, f ledger.Filter, last []ledger.Row) ([]worker.Waiting, error) {
+	if len(last) > 0 && last[0].Final() && (f.Queue == "" || f.Queue == last[0].Queue) {
+		if last[0].Settlement != ledger.DeadLettered {
+			return nil, nil
+		}
+		f.Queue = last[0].Queue // its dead letter may have been replayed there
+	}
+	ctx, cancel := context.WithTimeout(ctx, findBudget)
+	defer cancel()
+	var asking sync.WaitGroup
+	var mu sync.Mutex
+	var all []worker.Waiting
+	var errs []error
+	for name, c := range l.Config().Queues {
+		if f.Queue != "" && f.Queue != name {
+			continue
+		}
+		asking.Go(func() {
+			found, err := l.findIn(ctx, c, f.ID)
+			mu.Lock()
+			defer mu.Unlock()
+			all = append(all, found...)
+			errs = append(errs, err)
+		})
+	}
+	asking.Wait()
+	all = slices.DeleteFunc(selected(all, f), func(w worker.Waiting) bool { return f.Job != "" && f.Job != w.Job })
+	if len(all) > 0 || slices.Contains(errs, nil) { // one broker that answered is enough
+		all = all[:min(len(all), cmp.Or(f.Limit, defaultWaiting))]
+		return all, l.block(all)
+	}
+	return nil, errors.Join(errs...)
+}
+
+func (l Lookup) findIn(ctx context.Context, c config.Queue, id string) (all []worker.Waiting, err error) {
+	q, err := l.Queue(ctx, c.Name)
+	if err != nil {
+		return nil, err
+	}
+	finder, ok := q.(drivers.Finder)
+	if !ok {
+		return nil, nil
+	}
+	ds, err := finder.FindWaiting(ctx, id)
+	switch {
+	case errors.Is(err, drivers.ErrNotFound), errors.Is(err, drivers.ErrUnsupported), errors.Is(err, context.DeadlineExceeded):
+		return nil, nil // it is not there, or there are too many messages to search
+	}
+	customerOf := causes.CustomerAt(cmp.Or(l.Config().Customer, c.Fair))
+	for _, d := range ds {
+		w := worker.AtBroker(c, d)
+		if customerOf != nil {
+			w.Customer = customerOf(drivers.DeadLetter{Headers: d.Headers, Payload: d.Payload})
+		}
+		all = append(all, w)
+	}
+	return all, err
+}
+
+// block changes why messages wait if they could not run even now, and sorts them.
+func (l Lookup) block(all []worker.Waiting) error {
+	pauses, err := l.Pauses()
+	if err != nil {
+		return err
+	}
+	for i := range all {
+		l.blockOne(pauses, &all[i])
+	}
+	sortWaiting(all)
+	return nil
+}
+
+func (l Lookup) blockOne(pauses *worker.Pauses, w *worker.Waiting) {
+	q, ok := l.Config().Queues[w.Queue]
+	if !ok || w.Why == worker.WhyRunning { // the queue may be one of an earlier configuration
+		return
+	}
+	if l.Worker != nil && l.Worker.WasCancelled(w.Queue, w.ID) {
+		w.Why, w.WhySince = worker.WhyCancelled, time.Time{}
+		return
+	}
+	some, _ := l.PausesOf(pauses, q)
+	for _, p := range some {
+		if p.Job == "" || p.Job == w.Job {
+			w.Why, w.WhySince, w.Until = worker.WhyPaused, p.Since, p.Until
+			return
+		}
+	}
+	if l.Worker != nil && !l.Worker.HasHandler(w.Job) {
+		w.Why, w.WhySince, w.Until = worker.WhyNoHandler, time.Time{}, time.Time{}
+	}
+}
+
+// PausesOf lists the pauses of a queue, and reports whether together they pause all of it.
+func (l Lookup) PausesOf(p *worker.Pauses, q config.Queue) (some []worker.Pause, all bool) {
+	some = p.Of(q.Name)
+	if l.Worker != nil {
+		some = append(some, l.Worker.HandlerPauses(q.Name, q.Handler)...)
+	}
+	return some, slices.ContainsFunc(some, func(p worker.Pause) bool { return p.Job == "" || p.Job == q.Handler })
+}
