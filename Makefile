@@ -9,7 +9,8 @@ export CGO_ENABLED = 0
 
 VERSION     := $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
-PACKAGES    := ./... ./.make/summary ./.make/compat ./.make/compute ./.make/portable ./.make/rules
+PACKAGES    := ./... ./.make/summary ./.make/compat ./.make/compute ./.make/portable ./.make/rules ./.make/standards
+E2E         := ./cmd/guesthand/internal/e2e
 WASI        := GOOS=wasip1 GOARCH=wasm
 DESCRIBE    := awk -F ':.*\#\# ' '{ printf "  make %-16s %s\n", $$1, $$2 }'
 
@@ -57,8 +58,8 @@ test-long: ## run short soaks: handlers and brokers with kills, a NATS cluster w
 test-large: ## run the drivers' suites with 2,000 dead letters and races for 1,000 keys, then time the dead letter commands
 	@found=$$(.make/brokers); eval "$$found"; export GUESTHAND_TEST_LARGE=1; \
 		go test -count=1 -timeout 0 -p 1 -run '^TestConformance/DeadMany|^TestConformance//DeadMany|^TestBuckets$$/Once|^Test(OneWinner|BucketRaces)OnCluster$$|^TestRunsRaceForKeys$$' \
-			./drivers/*driver ./cmd/guesthand; \
-		go test -timeout 0 -run '^$$' -bench '^BenchmarkDeadCommands$$' -benchtime 1x ./cmd/guesthand
+			./drivers/*driver $(E2E)/capabilities; \
+		go test -timeout 0 -run '^$$' -bench '^BenchmarkDeadCommands$$' -benchtime 1x $(E2E)/operating
 
 test-go: ## run Go's own tests on optimized code; P="sort time" names other packages
 	GUESTHAND_TEST_GO='$(or $(P),runtime sync reflect encoding/json crypto/sha256)' \
@@ -70,15 +71,18 @@ test-moto: ## run the tests that use an SQS emulator on moto (needs moto_server 
 test-page: ## check the dashboard with axe-core from npm: in three widths, light and dark
 	@dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; eval "$$(.make/brokers)"; \
 		npm install --silent --no-audit --no-fund --prefix "$$dir" axe-core@4; \
-		GUESTHAND_TEST_AXE=$$dir/node_modules/axe-core/axe.min.js go test -count=1 -run '^TestPageOfBadInput$$' -v ./cmd/guesthand
+		GUESTHAND_TEST_AXE=$$dir/node_modules/axe-core/axe.min.js go test -count=1 -run '^TestPageOfBadInput$$' -v $(E2E)/operating
 
 test-npm: ## install popular packages from npm, and compare their results in a handler with those in Node
 	@dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; cp cmd/guesthand/testdata/javascript/npm/package.json "$$dir"; \
 	npm install --prefix "$$dir" --ignore-scripts --no-audit --no-fund --loglevel=error; \
-	. .make/moto; GUESTHAND_NPM=$$dir go test -count=1 -timeout 0 -run '^Test(PopularPackages|PlatformInNode|IntlAsInNode)$$' -v ./cmd/guesthand
+	. .make/moto; GUESTHAND_NPM=$$dir go test -count=1 -timeout 0 -run '^Test(PopularPackages|PlatformInNode|IntlAsInNode)$$' -v $(E2E)/authoring
 
 test-pip: ## compare the results of popular Python packages in a handler with those in CPython (needs micromamba)
 	@.make/test-pip
+
+test-javascript: ## run test262 and the Web Platform Tests in a handler, against the list of known failures
+	@.make/test-javascript
 
 test-python: ## run CPython's own regression tests in a handler (needs Debian)
 	@.make/test-python
@@ -102,7 +106,7 @@ check-vet:
 	go vet -C .make/apidiff.d .
 
 check-wasi:
-	@for dir in $(WASI_DIRS); do echo "$(WASI) go vet $$dir"; $(WASI) go vet "$$dir"; done
+	@for dir in $(WASI_DIRS); do echo "$(WASI) go vet $$dir"; $(WASI) go vet -C "$$dir" .; done
 
 check-static:
 	go run $(STATICCHECK) $(PACKAGES)
@@ -139,30 +143,33 @@ soak: ## run hostile and healthy handlers with kills, for T=30m, then mixed jobs
 
 soak-fleet: ## kill three hosts that share limits, a fair queue with 100,000 messages, and schedules; 25 minutes on an idle machine
 	@found=$$(.make/brokers) && eval "$$found" && GUESTHAND_FLEET_SOAK=1 go test -count=1 -timeout 0 -p 1 \
-		-run '^Test(FairFleet|SchedulesUnderKill|FairShareOfARate|ManyGroups)$$' -v ./cmd/guesthand ./host ./host/limit
+		-run '^Test(FairFleet|SchedulesUnderKill|FairShareOfARate|ManyGroups)$$' -v $(E2E)/fleet ./host ./host/limit
 
 soak-cluster: ## let nodes, hosts and network of a NATS cluster fail under load, for T=30m, then three hosts that are their own broker; fails if a message is lost
-	@GUESTHAND_CLUSTER_SOAK_FOR=$(or $(T),30m) go test -count=1 -timeout 0 -run '^Test(Cluster|Trio)Soak$$' -v ./cmd/guesthand
+	@GUESTHAND_CLUSTER_SOAK_FOR=$(or $(T),30m) go test -count=1 -timeout 0 -run '^Test(Cluster|Trio)Soak$$' -v $(E2E)/brokers
 
 soak-failover: ## kill the leaders of PostgreSQL, Redis, RabbitMQ and NATS under load, for T=5m each; fails if a message is lost
 	@found=$$(.make/brokers); eval "$$found"; GUESTHAND_CLUSTER_SOAK_FOR=$(or $(T),5m) \
-		go test -count=1 -timeout 0 -p 1 -run '^Test(Failover|LeaderDeath)Soak' -v ./cmd/guesthand ./drivers/natsdriver
+		go test -count=1 -timeout 0 -p 1 -run '^Test(Failover|LeaderDeath)Soak' -v $(E2E)/brokers ./drivers/natsdriver
 
 soak-durable: ## kill hosts and brokers 1,000 times under durable handlers, replay and compare thousands of runs (15 minutes)
 	@GUESTHAND_REPLAYS=1000 go test -count=1 -timeout 0 -run '^Test(Replay|Resume)$$' ./host/engine
-	@found=$$(.make/brokers); eval "$$found"; GUESTHAND_SOAK=1 go test -count=1 -timeout 0 -run '^Test(DurableUnderKill|DurableSleepOfAMinute|DurableRollingDeploy|Compare)$$' -v ./cmd/guesthand
+	@found=$$(.make/brokers); eval "$$found"; GUESTHAND_SOAK=1 go test -count=1 -timeout 0 -run '^Test(DurableUnderKill|DurableSleepOfAMinute|DurableRollingDeploy|Compare)$$' -v $(E2E)/durable
 
-soak-sql: ## kill hosts and the database under handlers that write rows, on five brokers; then a burst on a small pool (about 20 minutes of CPU time)
-	@found=$$(.make/brokers); eval "$$found"; export GUESTHAND_SOAK=1; \
-		go test -count=1 -timeout 0 -parallel 1 -run '^TestDatabaseUnderKill$$' -v ./cmd/guesthand; \
-		go test -count=1 -timeout 0 -run '^TestDatabase(Burst|Compare)$$' -v ./cmd/guesthand
+soak-sql: ## kill hosts and the database under handlers that write rows, on five brokers; then a burst on a small pool, and streams of 1 GiB (about 20 minutes of CPU time)
+	@found=$$(.make/brokers && .make/libraries sql); eval "$$found"; export GUESTHAND_SOAK=1 GUESTHAND_TEST_ROWS=65536; \
+		go test -count=1 -timeout 0 -parallel 1 -run '^TestDatabaseUnderKill$$' -v $(E2E)/database; \
+		go test -count=1 -timeout 0 -run '^TestDatabase(Burst|Compare|Streams)$$' -v $(E2E)/database
 
 soak-merge: ## unique messages on every broker, debounced ones while hosts are killed, and the cost of 100,000 keys
 	@found=$$(.make/brokers); eval "$$found"; GUESTHAND_SOAK=1 go test -count=1 -timeout 0 \
-		-run '^Test(UniqueOnEveryBroker|DebounceUnderKill)$$' -bench '^BenchmarkDebounceKeys$$' -benchtime 1x -v ./cmd/guesthand
+		-run '^Test(UniqueOnEveryBroker|DebounceUnderKill)$$' -bench '^BenchmarkDebounceKeys$$' -benchtime 1x -v $(E2E)/fleet
+
+soak-model: ## compare random sends, cancels, replays and kills with a model of the guarantees; GUESTHAND_TEST_SEED repeats a run
+	@found=$$(.make/brokers); eval "$$found"; GUESTHAND_SOAK=1 go test -count=1 -timeout 0 -run '^TestGuarantees$$' -v $(E2E)/fleet
 
 soak-tcp: ## run handlers against 10,000 peers that hang, reset or flood
-	GUESTHAND_SOAK=1 go test -count=1 -timeout 0 -run '^TestTCPHostilePeers$$' -v ./cmd/guesthand
+	GUESTHAND_SOAK=1 go test -count=1 -timeout 0 -run '^TestTCPHostilePeers$$' -v $(E2E)/capabilities
 
 release: ## build archives for all systems and Debian packages into dist/, with checksums
 	@.make/release

@@ -156,7 +156,7 @@ var driverUses = map[string]string{"drivers/embeddeddriver": "drivers/natsdriver
 func importBreaks(file, imp string) string {
 	dir, test := path.Dir(file), strings.HasSuffix(file, "_test.go")
 	for client, owners := range brokerClients {
-		if strings.HasPrefix(imp, client) && !underAny(dir, owners) && !(test && under(dir, "cmd")) {
+		if strings.HasPrefix(imp, client) && !underAny(dir, owners) && !(under(dir, "cmd") && (test || path.Base(dir) == "sitetest")) {
 			return "only a driver's own package, and tests of the command, import its broker's client"
 		}
 	}
