@@ -2,7 +2,8 @@
 //
 //	apidiff OLD NEW PATTERN
 //
-// It differs from golang.org/x/exp/cmd/apidiff in one way: a type may move to another package if it leaves an alias.
+// It differs from golang.org/x/exp/cmd/apidiff in that types may move: from one internal package to another, or out of
+// a public one if they leave an alias.
 package main
 
 import (
@@ -10,6 +11,7 @@ import (
 	"go/types"
 	"log"
 	"os"
+	"slices"
 	"strings"
 
 	"golang.org/x/exp/apidiff"
@@ -21,7 +23,9 @@ func main() {
 	if len(os.Args) != 4 {
 		log.Fatal("usage: apidiff OLD NEW PATTERN")
 	}
-	before, after := load(os.Args[1], os.Args[3]), load(os.Args[2], os.Args[3])
+	before, hiddenBefore := load(os.Args[1], os.Args[3])
+	after, hiddenAfter := load(os.Args[2], os.Args[3])
+	follow(hiddenBefore, hiddenAfter)
 	for _, old := range before.Packages {
 		for _, now := range after.Packages {
 			if old.Path() == now.Path() {
@@ -36,10 +40,10 @@ func main() {
 	}
 }
 
-// load returns the packages that another module can import.
-func load(dir, pattern string) *apidiff.Module {
+// load returns the packages that another module can import, and the types of the internal ones by their full names.
+func load(dir, pattern string) (*apidiff.Module, map[string]*types.TypeName) {
 	config := &packages.Config{Dir: dir, BuildFlags: []string{"-buildvcs=false"},
-		Mode: packages.NeedName | packages.NeedTypes | packages.NeedImports | packages.NeedModule}
+		Mode: packages.NeedName | packages.NeedFiles | packages.NeedTypes | packages.NeedImports | packages.NeedModule}
 	all, err := packages.Load(config, pattern)
 	if err != nil {
 		log.Fatal(err)
@@ -48,12 +52,61 @@ func load(dir, pattern string) *apidiff.Module {
 		log.Fatalf("%s: %s cannot be loaded", dir, pattern)
 	}
 	m := &apidiff.Module{Path: all[0].Module.Path}
+	hidden := map[string]*types.TypeName{}
 	for _, p := range all {
-		if p.Name != "main" && !strings.Contains(p.PkgPath+"/", "/internal/") {
+		scope := p.Types.Scope()
+		if strings.Contains(p.PkgPath+"/", "/internal/") {
+			for _, name := range scope.Names() {
+				if t, ok := scope.Lookup(name).(*types.TypeName); ok {
+					hidden[p.PkgPath+"."+name] = t
+				}
+			}
+		} else if p.Name != "main" && len(p.GoFiles) > 0 { // a folder with tests alone cannot be imported
 			m.Packages = append(m.Packages, p.Types)
 		}
 	}
-	return m
+	return m, hidden
+}
+
+// follow declares each internal type that has moved in its old package again, because apidiff knows such a type only by
+// its path. It has moved if a new type has its name and all its exported members.
+func follow(before, after map[string]*types.TypeName) {
+	for oldName, was := range before {
+		if after[oldName] != nil {
+			continue
+		}
+		for newName, now := range after {
+			if before[newName] == nil && now.Name() == was.Name() && keepsMembers(was.Type(), now.Type()) {
+				declare(now, was.Pkg(), was.Name(), now.Type())
+			}
+		}
+	}
+}
+
+func keepsMembers(was, now types.Type) bool {
+	kept := members(now)
+	return !slices.ContainsFunc(members(was), func(m string) bool { return !slices.Contains(kept, m) })
+}
+
+// members describes the exported fields and methods of a type, and what it is made of, without the names of packages.
+func members(t types.Type) (all []string) {
+	short := func(t types.Type) string { return types.TypeString(t, func(*types.Package) string { return "" }) }
+	add := func(o types.Object) {
+		if o.Exported() {
+			all = append(all, o.Name()+" "+short(o.Type()))
+		}
+	}
+	if s, ok := t.Underlying().(*types.Struct); ok {
+		for field := range s.Fields() {
+			add(field)
+		}
+	} else {
+		all = append(all, short(t.Underlying()))
+	}
+	for method := range types.NewMethodSet(types.NewPointer(t)).Methods() {
+		add(method.Obj())
+	}
+	return all
 }
 
 // moveBack declares each type that has left a package there again, under the name of its alias. apidiff then compares its

@@ -120,7 +120,7 @@ func moduleUsers(t *testing.T) map[string][]string {
 
 // isTest reports whether a file belongs to a test or to the conformance suite, and so to no binary.
 func isTest(file string) bool {
-	return strings.HasSuffix(file, "_test.go") || under(file, "drivers/drivertest")
+	return strings.HasSuffix(file, "_test.go") || underAny(file, []string{"drivers/drivertest", "cmd/guesthand/internal/e2e"})
 }
 
 // moduleOf returns the required module of a package. If several match, it is the longest.
