@@ -114,15 +114,24 @@ static bool create_builtins(void) {
 	return true;
 }
 
+static bool is_pending(JSGCObjectHeader *header) {
+	return header->gc_obj_type == JS_GC_OBJ_TYPE_JS_OBJECT &&
+	       JS_PromiseState(ctx, JS_MKPTR(JS_TAG_OBJECT, header)) == JS_PROMISE_PENDING;
+}
+
 /* Makes the objects and names that exist now immortal, so that using them does not write to them. Scripts can still
- * change them. */
+ * change them. They leave the collector's list, so a collection takes no longer in a large application. */
 static void make_immortal(void) {
+	static struct list_head immortals = LIST_HEAD_INIT(immortals);
 	const int count = IMMORTAL + IMMORTAL / 2; /* the collector lowers counts for a moment */
-	struct list_head *el;
-	list_for_each(el, &rt->gc_obj_list) {
+	struct list_head *el, *next;
+	list_for_each_safe(el, next, &rt->gc_obj_list) {
 		JSGCObjectHeader *header = list_entry(el, JSGCObjectHeader, link);
 		/* QuickJS changes a shape in place if it has only one owner. */
 		if (header->gc_obj_type != JS_GC_OBJ_TYPE_SHAPE || header->ref_count > 1) header->ref_count = count;
+		if (is_pending(header)) continue; /* js_unawaited looks for it */
+		list_del(el);
+		list_add_tail(el, &immortals);
 	}
 	for (int i = 1; i < rt->atom_size; i++)
 		if (!atom_is_free(rt->atom_array[i])) rt->atom_array[i]->header.ref_count = count;
@@ -130,7 +139,7 @@ static void make_immortal(void) {
 
 /* Prepares the memory for messages. Returns false if there is an exception. */
 static bool settle_memory(void) {
-	JS_RunGC(rt); /* it writes to every object, so messages should seldom need it */
+	JS_RunGC(rt);
 	JS_SetGCThreshold(rt, SIZE_MAX);
 	if (!create_builtins()) return false;
 	/* If these tables were almost full, each message would enlarge them. */

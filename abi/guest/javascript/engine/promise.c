@@ -65,7 +65,7 @@ static int count_relays(JSPromiseData *s) {
 }
 
 /* unawaited() reports whether a message has begun a chain of promises that nothing waits for. The loser of a race does
- * not count. It looks at every object. */
+ * not count. It looks at every object that is younger than the start. */
 static JSValue js_unawaited(JSContext *c, JSValueConst self, int argc, JSValueConst *argv) {
 	int n = 0;
 	struct list_head *el;

@@ -517,20 +517,6 @@ static void load_script(void) {
 static int waiting_at_start;
 static JSValue context_at_start;
 
-/* Returns the number of async functions that are waiting. Generators have the same type, but they only continue
- * when they are called. */
-static int waiting(void) {
-	struct list_head *el;
-	int n = 0;
-	list_for_each(el, &rt->gc_obj_list) {
-		JSGCObjectHeader *object = list_entry(el, JSGCObjectHeader, link);
-		if (object->gc_obj_type != JS_GC_OBJ_TYPE_ASYNC_FUNCTION) continue;
-		JSAsyncFunctionState *f = (JSAsyncFunctionState *)object;
-		n += !f->is_completed && !JS_IsUndefined(f->resolving_funcs[0]);
-	}
-	return n;
-}
-
 __attribute__((constructor)) static void start(void) {
 	char limit[24];
 	if (start_attribute("start.memory", limit, sizeof limit)) memory_limit = strtoull(limit, NULL, 10);
@@ -556,7 +542,7 @@ __attribute__((constructor)) static void start(void) {
 	JS_SetHostPromiseRejectionTracker(rt, track_rejection, NULL);
 	load_script();
 	if (!settle_memory()) die_of_exception();
-	waiting_at_start = waiting();
+	waiting_at_start = rt->waiting;
 	context_at_start = JS_DupValue(ctx, rt->async_context);
 	set_value(ctx, &rt->matched, JS_UNDEFINED); /* or each message would write to its page */
 	started = true;
@@ -586,5 +572,5 @@ __attribute__((export_name("handle"))) int64_t handle(void) {
 /* Reports whether an async function or the handler's promise could continue during the next message. */
 __attribute__((export_name("guesthand_unfinished"))) int32_t unfinished(void) {
 	JS_UpdateStackTop(rt);
-	return waiting() > waiting_at_start || JS_ToBool(ctx, call_entry(entry.unfinished, 0, NULL)) != 0;
+	return rt->waiting > waiting_at_start || JS_ToBool(ctx, call_entry(entry.unfinished, 0, NULL)) != 0;
 }
