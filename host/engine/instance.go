@@ -54,7 +54,7 @@ type instance struct {
 	// snapshot is the state that the instance was made from, or nil if it was started. over is the memory that
 	// is mapped over the snapshot's image.
 	snapshot *snapshot
-	over     *image.Space
+	over     image.Space
 }
 
 func (m *Module) newInstance() *instance {

@@ -7,10 +7,7 @@ import (
 	"testing"
 
 	"github.com/guesthand/guesthand/host/engine/internal/space"
-	"github.com/guesthand/guesthand/host/engine/rewrite"
 )
-
-const pageSize = rewrite.PageSize
 
 // After restoring, a space equals the image, whatever was written to it and however much it grew. The test uses
 // all ways of restoring: with the pagemap, with a mirror, and by dropping all pages.
@@ -27,7 +24,7 @@ func TestRestoreIsExact(t *testing.T) {
 }
 
 // spaceOf returns a space with an image of memory, which may grow to most bytes.
-func spaceOf(t *testing.T, memory []byte, most uint64) *Space {
+func spaceOf(t *testing.T, memory []byte, most uint64) *mapped {
 	t.Helper()
 	i, err := New(memory, most)
 	if err != nil {
@@ -39,7 +36,7 @@ func spaceOf(t *testing.T, memory []byte, most uint64) *Space {
 		t.Fatal(err)
 	}
 	t.Cleanup(s.Free)
-	return s
+	return s.(*mapped)
 }
 
 func restoreIsExact(t *testing.T, mirror bool) {
@@ -171,5 +168,38 @@ func TestImageOfWrittenPages(t *testing.T) {
 	}
 	if i.kept != 3 || !bytes.Equal(i.view, memory) {
 		t.Errorf("the image keeps %d pages, want 3, or differs from the memory", i.kept)
+	}
+}
+
+// Python writes thousands of pages in each run, and leaves most as they were: it only counts references. They stay with
+// the instance, also if its memory grows, and the budget is told. They go when runs no longer write them.
+func TestRestoreKeepsPagesOfLargeRuns(t *testing.T) {
+	const pages = 2208
+	for _, growth := range []int{0, 2 * longTail} {
+		size := uint64(pages*osPage + growth)
+		s := spaceOf(t, make([]byte, pages*osPage), size)
+		run := func(writes int) (kept int) {
+			b := s.Resize(size)
+			clear(b[:writes*osPage])
+			if err := s.Restore(); err != nil || s.Written() < uint64(writes*osPage) {
+				t.Fatalf("Restore() = %v, and counts %d bytes for %d pages", err, s.Written(), writes)
+			}
+			return int(s.Measure()) / osPage
+		}
+		drops := 0
+		for range fewRuns {
+			if run(pages) < pages {
+				drops++
+			}
+		}
+		if drops > 1 {
+			t.Errorf("growth of %d: pages were dropped %d times in %d runs, want once", growth, drops, fewRuns)
+		}
+		for range fewRuns {
+			run(1)
+		}
+		if kept := run(1); kept != 1 {
+			t.Errorf("growth of %d: %d pages are kept for runs that write one", growth, kept)
+		}
 	}
 }

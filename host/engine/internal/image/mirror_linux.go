@@ -21,7 +21,7 @@ const (
 )
 
 // needsMirror counts a run, and reports whether it is time for addMirror.
-func (s *Space) needsMirror() bool {
+func (s *mapped) needsMirror() bool {
 	s.runs++
 	if s.mirror != nil || s.high > s.image.size || s.image.size > maxMirror || s.runs < busyRuns {
 		return false
@@ -33,7 +33,7 @@ func (s *Space) needsMirror() bool {
 }
 
 // addMirror maps the image again, from a new mirror. After an error the space's state is unknown.
-func (s *Space) addMirror() (err error) {
+func (s *mapped) addMirror() (err error) {
 	fd, err := unix.MemfdCreate("guesthand", unix.MFD_CLOEXEC)
 	if err != nil {
 		return err
@@ -55,10 +55,10 @@ func (s *Space) addMirror() (err error) {
 }
 
 // Mirrored returns the size of the mirror in bytes, or 0.
-func (s *Space) Mirrored() uint64 { return uint64(len(s.mirror)) }
+func (s *mapped) Mirrored() uint64 { return uint64(len(s.mirror)) }
 
 // putBackByMirror restores every page of the image that was written since it was mapped, and returns their number.
-func (s *Space) putBackByMirror() (written int) {
+func (s *mapped) putBackByMirror() (written int) {
 	const cacheLine = 64
 	var first [maxMirror / 4096]byte
 	pages := len(s.image.blank)
@@ -72,7 +72,7 @@ func (s *Space) putBackByMirror() (written int) {
 		shared := s.b[p*step] == s.mirror[p*step]
 		s.mirror[p*step] = first[p]
 		if !shared {
-			s.putPageBack(p)
+			s.image.putBack(s.b, p)
 			written++
 		}
 	}

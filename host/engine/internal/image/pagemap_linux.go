@@ -147,15 +147,16 @@ func (p *pagemapFile) try() error {
 		memory[n] = byte(n/osPage + 1)
 	}
 	clear(memory[2*osPage : 3*osPage])
-	i, err := makeImage(memory, uint64(len(memory)+2*osPage), []span{{0, len(memory)}})
+	i, err := newShared(memory, uint64(len(memory)+2*osPage), allPages)
 	if err != nil {
 		return err
 	}
 	defer i.Free()
-	s, err := i.NewSpace()
+	made, err := i.NewSpace()
 	if err != nil {
 		return err
 	}
+	s := made.(*mapped)
 	defer s.Free()
 	b := s.Resize(uint64(len(memory) + 2*osPage))
 	if b == nil {
