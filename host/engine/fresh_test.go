@@ -28,8 +28,8 @@ func started(t testing.TB, e *engine.Engine, wasm []byte, cfg engine.Config) *en
 	return m
 }
 
-// images reports whether this system can make instances from a memory image.
-func images() bool { return !plain && runtime.GOOS == "linux" }
+// images reports whether the engine makes instances from a memory image.
+func images() bool { return !plain }
 
 // Every message finds the same state as the first one: memory and its size, globals, tables and segments. It
 // does not matter what the earlier messages did, and how they ended.
@@ -132,7 +132,7 @@ func TestInstancesInfo(t *testing.T) {
 
 // Loading a module again and again leaves no memory, mappings or descriptors behind.
 func TestReloadsAreFlat(t *testing.T) {
-	if !images() {
+	if !images() || runtime.GOOS != "linux" {
 		t.Skip("no memory images here")
 	}
 	e := newEngine(t, engine.Options{})
@@ -193,7 +193,7 @@ func TestSoak(t *testing.T) {
 	if testing.Short() {
 		t.Skip("-short: the race detector takes memory of its own")
 	}
-	if !images() {
+	if !images() || runtime.GOOS != "linux" {
 		t.Skip("no memory images here")
 	}
 	messages := 20_000

@@ -205,6 +205,10 @@ func (m *Module) recordStart(inst *instance, c *Call) {
 		m.engine.budget.AddImage(snap.image.Cost(), m.cfg.Job)
 		m.info.Image = &ImageInfo{Size: snap.image.Size(), Kept: snap.image.Cost()}
 		m.info.InstancesWhy = "the memory is restored after each message"
+		if why := snap.image.Unshared(); why != nil {
+			m.info.InstancesWhy += "; each instance has a copy of the image (" + why.Error() + ")"
+			m.learn(ownCost + snap.image.Size())
+		}
 	}
 }
 

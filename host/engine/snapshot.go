@@ -113,6 +113,7 @@ func (m *Module) fromSnapshot(c *Call, s *snapshot) (inst *instance, err error) 
 	inst.over = over
 	inst.memory.space = over
 	inst.memory.shared = s.image.Size()
+	inst.memory.copied = over.Written()
 	defer func() {
 		// wazero panics if it gets no memory for the module's minimum size.
 		if p := recover(); p != nil {
