@@ -30,6 +30,7 @@ const (
 	Interrupted = problems.Interrupted // messages start again and again, because their runs are cut off
 	Refused     = problems.Refused     // runs succeed although the host has refused a part of their work
 	DeadLetter  = problems.DeadLetter  // dead letters with one cause
+	Starting    = problems.Starting    // a job spends most of its time on starting instances
 	Paused      = problems.Paused      // a person paused a queue or job, without an end
 )
 

@@ -105,6 +105,8 @@ type Result struct {
 	Memory   uint64
 	Started  time.Time
 	Duration time.Duration
+	// Starting is the part of Duration in which an instance was started for this run.
+	Starting time.Duration
 	// Difference is set if a durable run asked for something else than the runs before it, and was ended for that.
 	Difference *Difference
 	// Asleep is true if a durable run ended because the guest sleeps for long. The next run goes on after the sleep.

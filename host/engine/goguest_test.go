@@ -96,7 +96,7 @@ func TestGoNative(t *testing.T) {
 			if r.End.Cause != tt.cause || !strings.HasPrefix(r.End.Text, tt.text) {
 				t.Errorf("got  %s %q\nwant %s %q", r.End.Cause, r.End.Text, tt.cause, tt.text)
 			}
-			if tt.cause == abi.Timeout && r.Duration > cfg.Timeout+late {
+			if tt.cause == abi.Timeout && r.Duration-r.Starting > cfg.Timeout+late {
 				t.Errorf("took %s", r.Duration)
 			}
 			if r := run(m, "again"); string(r.Output) != "AGAIN" {

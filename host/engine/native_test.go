@@ -70,7 +70,7 @@ func TestAttributes(t *testing.T) {
 	}
 	in.Payload = []byte("deadline")
 	r := m.Run(&engine.Call{Input: in})
-	if want := fmt.Sprint(r.Started.Add(30 * time.Second).UnixMilli()); string(r.Output[4:]) != want {
+	if want := fmt.Sprint(r.Started.Add(r.Starting + 30*time.Second).UnixMilli()); string(r.Output[4:]) != want {
 		t.Errorf("deadline %s, want %s", r.Output[4:], want)
 	}
 	in.Payload, in.Headers, in.EnqueuedAt = []byte("traceparent"), nil, time.Time{}

@@ -7,7 +7,6 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/internal/capability"
-	"github.com/guesthand/guesthand/host/internal/diagnose/health"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -30,9 +29,6 @@ var refusalClasses = map[string]capability.Class{
 
 // errTooManyOpen does not count as a refusal, because the SDKs wait and try again.
 var errTooManyOpen = fmt.Errorf("%w", capability.ErrTooLarge)
-
-// Troubles returns what is wrong with the module's runs although they do not fail.
-func (m *Module) Troubles() []health.Trouble { return m.troubles.List() }
 
 // refused notes a refusal. What happens while an instance starts does not belong to a message.
 func (c *Call) refused(r capability.Refusal) {

@@ -46,7 +46,11 @@ func (m *Module) Run(c *Call) (r Result) {
 	if inst == nil {
 		inst, r.End = m.ready(c, snap)
 		if inst != nil {
-			now = clock.now() // the start of an instance does not count as the message's time
+			asked := now
+			now = clock.now() // the deadline includes neither the wait for an instance nor its start
+			if inst.runs == 0 {
+				r.Starting = min(inst.startTook, now.Sub(asked))
+			}
 		}
 	}
 	if inst != nil {
@@ -83,8 +87,11 @@ func (m *Module) Run(c *Call) (r Result) {
 		m.scrubTexts(&r)
 	}
 	c.run.calls, c.run.kernel, c.run.function, c.run.caller = calls{}, nil, nil, nil // may be large, and the Call is used again
-	r.Started = now
-	r.Duration = time.Since(now)
+	r.Started = now.Add(-r.Starting)
+	r.Duration = time.Since(r.Started)
+	if inst != nil && inst.snapshot == nil {
+		m.troubles.Starts.Ran(inst.startTook, r.Duration-r.Starting, keep && m.reuse)
+	}
 	return r
 }
 

@@ -62,7 +62,7 @@ const batchList = (batches) => batches.length > 0 && [heading('Replays and drops
 // --- Problems -----------------------------------------------------------------------------
 
 const problemNames = {host: 'Host away', broker: 'Broker away', database: 'Database', stuck: 'Stuck', handler: 'Broken module', failing: 'Failing', 'no-handler': 'No handler',
-  interrupted: 'Interrupted', refused: 'Refused', dead: 'Dead letters', paused: 'Paused'};
+  interrupted: 'Interrupted', refused: 'Refused', starting: 'Slow starts', dead: 'Dead letters', paused: 'Paused'};
 const where = (x) => [clip(x.job), x.queue].filter(Boolean).join(' on ');
 const lettersOf = (p, customer) => address('#/dead/' + q(p.queue), {cause: p.example && p.id, customer});
 const small = (...c) => el('div', {class: 'muted'}, c);
@@ -112,7 +112,7 @@ function problemFacts(p) {
 function problemActions(p) {
   if (p.kind === 'paused') return act('Resume', () => (p.workers?.some((w) => w !== overview.worker) ? resumeEverywhere : resume)(p.queue, p.job));
   if (p.kind === 'failing') return [link('See the failures', address('#/runs', {job: p.job, end: 'failed'})), steerJob(p.job)];
-  if (p.kind === 'refused' || p.kind === 'interrupted') return link('See the runs', address('#/runs', {job: p.job}));
+  if (['refused', 'interrupted', 'starting'].includes(p.kind)) return link('See the runs', address('#/runs', {job: p.job}));
   if (p.kind === 'stuck') return false; // the messages are at the broker, where no list has them
   if (p.kind === 'database') return p.count > 0 && link('List', address('#/waiting', {why: 'database'}));
   if (p.kind !== 'dead') return p.count > 0 && link('List', address('#/waiting', {job: p.job}));
@@ -125,11 +125,11 @@ function problemActions(p) {
 }
 
 const hostsOf = (p) => p.workers && overview.hosts.length > 1 && 'on ' + (p.workers.length === overview.hosts.length ? 'all hosts' : p.workers.join(', '));
-const problemTitle = (p) => el('span', {}, badge(problemNames[p.kind] || p.kind, p.kind === 'paused' ? 'warn' : 'bad'), ' ', el('strong', {}, where(p)));
+const problemTitle = (p) => el('span', {}, badge(problemNames[p.kind] || p.kind, ['paused', 'starting'].includes(p.kind) ? 'warn' : 'bad'), ' ', el('strong', {}, where(p)));
 
 // briefItem shows a problem in two lines.
 const briefItem = (p) => el('li', {key: p.id + p.queue, class: 'brief'},
-  el('div', {}, el('p', {class: 'words'}, problemTitle(p), p.count > 0 && muted(many(p.count, {dead: 'dead letter', failing: 'failed run', refused: 'run', interrupted: 'message'}[p.kind] || 'waiting message')),
+  el('div', {}, el('p', {class: 'words'}, problemTitle(p), p.count > 0 && muted(many(p.count, {dead: 'dead letter', failing: 'failed run', refused: 'run', starting: 'start', interrupted: 'message'}[p.kind] || 'waiting message')),
     known(p.first) && muted('since ', when(p.first)), hostsOf(p) && muted(hostsOf(p))), el('p', {}, p.text)),
   el('div', {class: 'actions'}, p.kind === 'dead' ? link('Open', lettersOf(p)) : problemActions(p)));
 

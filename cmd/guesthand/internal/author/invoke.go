@@ -69,7 +69,8 @@ type Invocation struct {
 	Error        string  `json:"error"`
 	Result       string  `json:"result"`
 	ResultBase64 string  `json:"result_base64"`
-	DurationMS   float64 `json:"duration_ms"`
+	DurationMS   float64 `json:"duration_ms"` // without the start, which a host does once
+	StartMS      float64 `json:"start_ms"`
 	MemoryBytes  uint64  `json:"memory_bytes"`
 	Dialect      string  `json:"dialect"`
 	Digest       string  `json:"digest"`
@@ -201,8 +202,9 @@ func (f invokeFlags) input(ctx context.Context, c *config.Config, h config.Handl
 
 func newInvocation(info engine.ModuleInfo, r engine.Result, used *databaseUse) Invocation {
 	v := Invocation{Outcome: r.End.Word(), Cause: r.End.CauseWord(), Code: r.End.CodeOrNone(),
-		DelayMS: r.End.Outcome.Delay.Milliseconds(), Error: runError(r.End), DurationMS: cli.Millis(r.Duration),
+		DelayMS: r.End.Outcome.Delay.Milliseconds(), Error: runError(r.End), DurationMS: cli.Millis(r.Duration - r.Starting),
 		MemoryBytes: r.Memory, Dialect: string(info.Dialect), Digest: info.Digest, Sends: invokedSends(r.Sends), Database: used}
+	v.StartMS = cli.Millis(r.Starting)
 	v.sendsKept = r.KeepSends
 	if utf8.Valid(r.Output) {
 		v.Result = string(r.Output)
@@ -242,7 +244,8 @@ func printInvocationText(w io.Writer, v Invocation) error {
 	if v.Error != "" {
 		fmt.Fprintf(w, "error     %s\n", cli.Marked(v.Error))
 	}
-	fmt.Fprintf(w, "duration  %.3f ms\nmemory    %d KiB\nmodule    %s, %s\n", v.DurationMS, v.MemoryBytes>>10, v.Dialect, cli.Short(v.Digest))
+	fmt.Fprintf(w, "duration  %.3f ms\nstart     %.3f ms\n", v.DurationMS, v.StartMS)
+	fmt.Fprintf(w, "memory    %d KiB\nmodule    %s, %s\n", v.MemoryBytes>>10, v.Dialect, cli.Short(v.Digest))
 	switch {
 	case v.ResultBase64 != "":
 		fmt.Fprintf(w, "result    base64 %s\n", v.ResultBase64)

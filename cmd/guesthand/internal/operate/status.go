@@ -21,8 +21,8 @@ func NewStatus(g *cli.Globals) *cobra.Command {
 		Use: "status", Short: "List what is broken, since when, and what to do about it", Args: cobra.NoArgs,
 		Long: "List the problems of all hosts and of the queues: brokers and hosts that do not answer, databases that are\n" +
 			"lost or slow, modules that cannot be used, jobs that keep failing or have no handler, runs that catch a refusal\n" +
-			"or keep being interrupted, dead letters by their cause, and pauses without an end.\n" +
-			"The exit status is 0 if there are none, and otherwise 1.",
+			"or keep being interrupted, jobs that spend most of their time starting, dead letters by their cause, and\n" +
+			"pauses without an end. The exit status is 0 if there are none, and otherwise 1.",
 		RunE: func(c *cobra.Command, _ []string) error {
 			s, done, err := g.Connect(c.Context())
 			if err != nil {
@@ -93,6 +93,8 @@ func numbers(p host.Problem) string {
 		parts = append(parts, counted(p.Count, "run")+" in a row failed")
 	case p.Kind == host.Refused:
 		parts = append(parts, counted(p.Count, "run"))
+	case p.Kind == host.Starting:
+		parts = append(parts, counted(p.Count, "start"))
 	case p.Kind == host.Interrupted:
 		parts = append(parts, counted(p.Count, "message"))
 	default:
@@ -152,6 +154,8 @@ func advice(p host.Problem) string {
 	case host.Interrupted:
 		return "if restarts are the cause, raise drain or make the job durable; to see the causes: " +
 			hint.Command("guesthand runs").With("--job", p.Job).String()
+	case host.Starting:
+		return "to see what the start does: " + hint.Command("guesthand profile --start", "plugins/"+p.Job+".wasm").String()
 	case host.NoHandler:
 		if !config.ValidJob(p.Job) {
 			return "no module can have this name: correct the producer, or route the name in the queue's jobs"

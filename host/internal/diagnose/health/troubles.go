@@ -18,15 +18,18 @@ const (
 
 // Trouble is something wrong with a job's runs that is not a failure.
 type Trouble struct {
-	CutOff      bool   // messages keep starting again; otherwise runs have caught a refusal
+	CutOff      bool   // messages keep starting again
+	Starting    bool   // instances do; if neither is set, runs have caught a refusal
 	What        string // stays the same while the cause changes
 	Cause       string
-	Count       int // of those messages or runs
+	Count       int // of those messages, instances or runs
 	First, Last time.Time
 }
 
 // Troubles keeps those of one job. The zero value is ready for use, and the methods may be called concurrently.
 type Troubles struct {
+	Starts Starts // List does not include it
+
 	mu     sync.Mutex
 	caught []Trouble
 	cutOff []*string // describes each such message that runs now

@@ -61,6 +61,8 @@ func troubles(wk *worker.Worker, job string) (all []Problem) {
 		kind := Refused
 		if t.CutOff {
 			kind = Interrupted
+		} else if t.Starting {
+			kind = Starting
 		}
 		p := New(kind, "", job, t.What, t.First) // the same problem, whatever the latest cause is
 		p.Text += ": " + t.Cause
