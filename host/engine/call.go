@@ -37,6 +37,7 @@ type Call struct {
 type run struct {
 	m             *Module
 	instance      *instance // nil until it has started
+	unstarted     *instance // the instance while it starts
 	files         *files    // the instance's, also while it starts
 	deadline      time.Time
 	memoryChecked time.Time

@@ -116,6 +116,9 @@ func callStart(c *Call, mod api.Module, stack []uint64) {
 	target := c.slice(mod, "call_start", stack[2], stack[3])
 	body := c.slice(mod, "call_start", stack[4], stack[5])
 	switch string(name) {
+	case "inner":
+		result(stack, c.innerCall(mod, stack[6], uint32(stack[4]), uint32(stack[5])))
+		return
 	case "compute":
 		result(stack, c.compute(target, body))
 		return

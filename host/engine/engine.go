@@ -57,6 +57,7 @@ func New(o Options) (*Engine, error) {
 	if e.codes, err = compile.NewStore(compile.Host{Modules: hostModules, Build: hostModule}, cache, logger); err != nil {
 		return nil, err
 	}
+	delete(e.codes.Metered.Imports, rewrite.InnerImports) // it is not for guests
 	return e, nil
 }
 
@@ -124,10 +125,11 @@ func (e *Engine) load(ctx context.Context, wasm []byte, cfg Config, level rewrit
 		e.logger.Warn("the machine has less free memory than the handler may use, lowering the handler's limit",
 			logkey.Job, cfg.Job, "limit", sizeText(cfg.Memory))
 	}
-	level, err := e.compilers.Try(ctx, wasm, compile.Settings{
+	settings := compile.Settings{
 		Job: cfg.Job, Function: cfg.Function, CallDepth: cfg.CallDepth, Level: level, Memory: cfg.Memory,
 		CompileMemory: cfg.CompileMemory, CompileTime: cfg.CompileTime,
-	})
+	}
+	level, err := e.compilers.Try(ctx, wasm, settings)
 	if err != nil {
 		return nil, refused(err)
 	}
@@ -139,6 +141,11 @@ func (e *Engine) load(ctx context.Context, wasm []byte, cfg Config, level rewrit
 	if err != nil {
 		return nil, refused(err)
 	}
+	carried, err := e.innerLoader().Load(ctx, l.Sections, settings)
+	if err != nil {
+		e.codes.Release(c)
+		return nil, refused(err)
+	}
 	info.Metered = !c.Machine.ClosesOnDone
 	info.Note = c.Note
 	if info.Warning != "" {
@@ -146,6 +153,7 @@ func (e *Engine) load(ctx context.Context, wasm []byte, cfg Config, level rewrit
 	}
 	cfg.Instances = cmp.Or(cfg.Instances, info.Instances)
 	m := newModule(e, cfg, l, info, c)
+	m.inner = carried
 	e.mu.Lock()
 	closed := e.closed
 	if !closed {
@@ -154,6 +162,7 @@ func (e *Engine) load(ctx context.Context, wasm []byte, cfg Config, level rewrit
 	e.mu.Unlock()
 	if closed {
 		e.codes.Release(c)
+		e.innerLoader().Release(carried)
 		return nil, compile.ErrClosed
 	}
 	return m, nil
@@ -217,7 +226,9 @@ func loadOnce(core []byte, dir string, s compile.Settings) {
 	}
 	ctx := context.Background()
 	cfg := Config{Function: s.Function, CallDepth: s.CallDepth, Memory: s.Memory}
-	if m, err := e.load(ctx, core, cfg, s.Level); err == nil {
+	if m, err := e.innerLoader().Compile(ctx, core, s); err == nil {
+		e.codes.Release(m.Code)
+	} else if m, err := e.load(ctx, core, cfg, s.Level); err == nil {
 		m.Close()
 	}
 	_ = e.Close(ctx) // an error here could only mean unreleased memory

@@ -24,7 +24,7 @@ const (
 )
 
 // hostModules are the modules that guests can import.
-var hostModules = []string{controlModule, abi.Module, extismModule, envModule, wasi_snapshot_preview1.ModuleName}
+var hostModules = []string{controlModule, rewrite.InnerImports, abi.Module, extismModule, envModule, wasi_snapshot_preview1.ModuleName}
 
 const (
 	i32 = api.ValueTypeI32
@@ -44,6 +44,8 @@ func hostModule(r wazero.Runtime, name string) wazero.HostModuleBuilder {
 	switch name {
 	case controlModule:
 		export(b, controlFuncs)
+	case rewrite.InnerImports:
+		export(b, innerFuncs)
 	case envModule:
 		export(b, envFuncs)
 	case abi.Module:
@@ -72,7 +74,8 @@ func export(b wazero.HostModuleBuilder, funcs []hostFunc) {
 // controlFuncs are called by the code that the rewriter injects.
 var controlFuncs = []hostFunc{
 	{name: rewrite.YieldName, call: func(c *Call, _ api.Module, _ []uint64) { c.yield() }},
-	{name: rewrite.DepthName, call: func(c *Call, _ api.Module, _ []uint64) {
+	{name: rewrite.DepthName, call: func(c *Call, mod api.Module, _ []uint64) {
+		c.siblings().TooDeep(mod)
 		c.abort(abi.Limit, fmt.Sprintf("call depth of %d exceeded", c.run.m.cfg.CallDepth))
 	}},
 	{name: rewrite.HashName, params: []api.ValueType{i32, i32, i32}, results: []api.ValueType{i32}, call: hashBlocks},

@@ -14,6 +14,7 @@ import (
 	"github.com/guesthand/guesthand/host/engine/internal/check"
 	"github.com/guesthand/guesthand/host/engine/internal/extismmem"
 	"github.com/guesthand/guesthand/host/engine/internal/image"
+	"github.com/guesthand/guesthand/host/engine/internal/inner"
 	"github.com/guesthand/guesthand/host/engine/internal/tmpfs"
 	"github.com/guesthand/guesthand/host/engine/rewrite"
 	"github.com/guesthand/guesthand/host/internal/capability"
@@ -28,6 +29,8 @@ type instance struct {
 	memory *linearMemory
 	files  files
 	kernel *kernel // of an Extism plug-in
+	// siblings is nil until the guest calls an inner module.
+	siblings *inner.Set
 	// entry is handle, _start or a plug-in's function. It is kept because each lookup of an export allocates a
 	// new call stack of 12 KiB.
 	entry api.Function
@@ -74,6 +77,8 @@ func (m *Module) start(c *Call) (*instance, abi.End) {
 	inst := m.newInstance()
 	c.run.kernel = inst.kernel
 	c.run.files = &inst.files
+	c.run.unstarted = inst
+	defer func() { c.run.unstarted = nil }()
 	if cause := c.stopCause(); cause != "" {
 		c.finish()
 		return nil, abi.End{Cause: cause, Text: stopText(cause)}
@@ -174,10 +179,11 @@ func (i *instance) size() uint64 { return i.memory.size + i.memory.beside }
 // close releases the instance. No call may be running on it.
 func (i *instance) close() {
 	if i.mod != nil {
-		if err := i.mod.Close(context.Background()); err != nil {
+		if err := errors.Join(i.siblings.Close(), i.mod.Close(context.Background())); err != nil {
 			i.m.engine.logger.Warn("could not close an instance", logkey.Job, i.m.cfg.Job, logkey.Error, err)
 		}
 		i.mod, i.guest = nil, nil
+		i.siblings = nil
 		i.entry, i.unfinished = nil, nil
 		i.globals, i.alteredGlobal = nil, nil
 	}

@@ -27,6 +27,7 @@ type linearMemory struct {
 	size    uint64
 	beside  uint64 // what the host holds for the guest outside this memory; it counts against limit
 	files   uint64 // the part of beside that is in /tmp
+	inner   uint64 // the part of beside that inner modules take
 	onHeap  bool
 	refused bool
 	// reserved is this instance's part of the engine's budget. It grows when a message needs more. If the budget has
@@ -129,7 +130,7 @@ func (l *linearMemory) dropBody(size uint64) {
 func (l *linearMemory) Claim(total uint64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.claim(total + l.files)
+	return l.claim(total + l.files + l.inner)
 }
 
 // holdFiles is Claim for the size of /tmp.
@@ -179,6 +180,7 @@ const (
 // checkStack ends a run whose calls use too much stack. It cannot check a start section: wazero calls that
 // itself, with a function that is not known here.
 func (c *Call) checkStack() {
+	c.siblings().Measure((*innerRun)(c))
 	depth := c.run.m.cfg.CallDepth
 	if c.run.function != nil && peek.StackSize(c.run.function) > max(keptStack, depth*stackPerCall) {
 		c.abort(abi.Limit, fmt.Sprintf("call depth of %d exceeded, at %s a call", depth, sizeText(stackPerCall)))

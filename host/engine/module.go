@@ -16,6 +16,7 @@ import (
 	"github.com/guesthand/guesthand/host/engine/internal/compile"
 	"github.com/guesthand/guesthand/host/engine/internal/crash"
 	"github.com/guesthand/guesthand/host/engine/internal/guestlog"
+	"github.com/guesthand/guesthand/host/engine/internal/inner"
 	"github.com/guesthand/guesthand/host/engine/rewrite"
 	"github.com/guesthand/guesthand/host/internal/base/secrets"
 	"github.com/guesthand/guesthand/host/internal/diagnose/health"
@@ -31,6 +32,7 @@ type Module struct {
 	grants   map[string]any // by key
 	sections map[string][]byte
 	code     *compile.Code
+	inner    []inner.Module
 	outline  rewrite.Outline
 	dialect  Dialect
 	entry    string   // the export that takes the messages
@@ -130,6 +132,7 @@ func (m *Module) release() {
 		m.snap.image.Free()
 	}
 	m.engine.codes.Release(m.code)
+	m.engine.innerLoader().Release(m.inner)
 	m.engine.mu.Lock()
 	delete(m.engine.modules, m)
 	m.engine.mu.Unlock()

@@ -1,0 +1,28 @@
+;; An inner module. The first slot says what it does, and the second is the argument.
+(module
+  (type $slots (func
+    (param i64 i64 i64 i64 i64 i64 i64 i64 i64 i64 i64 i64 i64 i64 i64 i64 i64 i64 i64 i64)
+    (result i64 i64 i64 i64 i64 i64 i64 i64)))
+  (import "guesthand_inner" "back" (func $back (type $slots)))
+  (memory 0)
+  (table 1 funcref)
+  (global $count (mut i32) (i32.const 0))
+  (func $ask (param i64 i64)
+    (call $back (local.get 0) (local.get 1)
+      (i64.const 0) (i64.const 0) (i64.const 0) (i64.const 0) (i64.const 0) (i64.const 0)
+      (i64.const 0) (i64.const 0) (i64.const 0) (i64.const 0) (i64.const 0) (i64.const 0)
+      (i64.const 0) (i64.const 0) (i64.const 0) (i64.const 0) (i64.const 0) (i64.const 0))
+    (return))
+  (func $deep (param i32)
+    (if (local.get 0) (then (call $deep (i32.sub (local.get 0) (i32.const 1))))))
+  (func (export "enter") (type $slots) (local $at i32)
+    (local.set $at (i32.wrap_i64 (local.get 1)))
+    (global.set $count (i32.add (global.get $count) (i32.const 1)))
+    (if (i64.eq (local.get 0) (i64.const 0)) (then
+      (i32.store8 (local.get $at) (i32.const 1))
+      (call $ask (local.get 0) (local.get 1))
+      (i32.store8 (local.get $at) (i32.const 2))))
+    (if (i64.eq (local.get 0) (i64.const 1)) (then (call $deep (local.get $at))))
+    (if (i64.eq (local.get 0) (i64.const 2)) (then (loop (br 0))))
+    (i64.extend_i32_s (memory.grow (i32.const 1))) (i64.extend_i32_u (memory.size))
+    (i64.const 0) (i64.const 0) (i64.const 0) (i64.const 0) (i64.const 0) (i64.const 0)))
