@@ -8,6 +8,7 @@ import _adapters
 import _ending
 import _files  # replaces open, before the script uses it
 import _guesthand as host
+import _image
 import _library
 import _packages
 import _threads
@@ -109,5 +110,5 @@ if gc.get_threshold()[0] == 50_000:
     gc.set_threshold(*thresholds)
 if getattr(getattr(handle, "__code__", None), "co_flags", 0) & 128:  # it is async, and each message needs the loop
     import guesthand._loop
-gc.collect()
-gc.freeze()  # collections leave alone what all messages share
+settle = _image.settle  # the host calls it again after the samples
+settle()

@@ -1,6 +1,6 @@
 """The other end of a socket that speaks HTTP. It reads a request, lets the host make it, and answers as a server."""
 
-from collections.abc import Coroutine
+from collections.abc import Coroutine, Iterator
 from typing import Any
 
 from _exchange import TIMED_OUT, UNAVAILABLE, Exchange, T, now
@@ -12,6 +12,7 @@ MAX_LINE = 64 << 10
 class Connection:
     """A transport, as _streams.py describes it, for one request."""
 
+    exchange_type = Exchange
     exchange: Exchange
     begun = False  # the head is complete, and there is an exchange
     complete = False  # so is the body
@@ -28,18 +29,29 @@ class Connection:
         self.unread: list[bytes] = []
 
     def run(self, step: Coroutine[Any, Any, T]) -> T:
-        """Raises the errors that packages expect of a socket, after which they often try again."""
         try:
             return now(step)
         except HostError as e:
-            if e.code == TIMED_OUT:
-                raise TimeoutError(str(e)) from None
-            if e.code == UNAVAILABLE:
-                refused = self.exchange.unreached == b"ECONNREFUSED"
-                raise (ConnectionRefusedError if refused else ConnectionError)(str(e)) from None
-            raise
+            raise self.socket_error(e) from None
+
+    def socket_error(self, e: HostError) -> Exception:
+        """Returns the error that packages expect of a socket, after which they often try again."""
+        if e.code == TIMED_OUT:
+            return TimeoutError(str(e))
+        if e.code == UNAVAILABLE:
+            refused = self.exchange.unreached == b"ECONNREFUSED"
+            return (ConnectionRefusedError if refused else ConnectionError)(str(e))
+        return e
 
     def send(self, data: bytes | bytearray | memoryview, timeout: float | None = None) -> None:
+        for piece in self.parse(data):
+            self.run(self.exchange.write(piece, timeout))
+        if self.complete and not self.answered:
+            self.place = _unfinished.origin()[0]
+            _unfinished.at_end(self, self.deliver)
+
+    def parse(self, data: bytes | bytearray | memoryview) -> Iterator[memoryview]:
+        """Takes the next bytes of the request, and yields those of its body."""
         rest = memoryview(data).cast("B")
         while rest:
             if self.complete:
@@ -50,12 +62,9 @@ class Connection:
                 piece, rest = rest[:self.left], rest[self.left:]
                 self.left -= len(piece)
                 self.complete = not self.left and not self.chunked
-                self.run(self.exchange.write(piece, timeout))
+                yield piece
             else:
                 rest = self.read_line(rest)
-            if self.complete:
-                self.place = _unfinished.origin()[0]
-                _unfinished.at_end(self, self.deliver)
 
     def deliver(self) -> None:
         """Makes a request whose response nobody has asked for. A real socket would have sent it."""
@@ -86,7 +95,7 @@ class Connection:
             raise OSError(f"{self.origin} cannot be a proxy, because the host makes the connections: set http.proxy")
         headers = [(name, value.strip()) for name, _, value in (line.partition(b":") for line in lines)]
         names = {name.lower() for name, _ in headers}
-        self.exchange, self.begun = Exchange(method, self.origin + path, headers), True
+        self.exchange, self.begun = self.exchange_type(method, self.origin + path, headers), True
         self.chunked, self.expects = b"transfer-encoding" in names, b"expect" in names
         self.left = 0 if self.chunked else int(self.exchange.length or 0)
         self.complete = not self.left and not self.chunked
@@ -96,6 +105,9 @@ class Connection:
         return self.complete or self.expects
 
     def receive(self, timeout: float | None) -> bytes:
+        return self.run(self.next_bytes(timeout))
+
+    async def next_bytes(self, timeout: float | None) -> bytes:
         if not self.complete:
             if not self.expects:
                 raise OSError(f"the HTTP request to {self.origin} is not complete, so there is no response")
@@ -106,16 +118,16 @@ class Connection:
         if not self.answered:
             self.answered, self.chunked = True, False  # also if it fails, or the next receive would repeat the request
             _unfinished.steps.pop(self, None)
-            return self.respond(timeout)
-        piece = self.run(self.exchange.read(timeout))
+            return await self.respond(timeout)
+        piece = await self.exchange.read(timeout)
         if not self.chunked:
             return piece
         self.chunked = bool(piece)
         self.unread = [b"\r\n", piece] if piece else [b"\r\n"]
         return b"%x\r\n" % len(piece)
 
-    def respond(self, timeout: float | None) -> bytes:
-        status, reason, headers = self.run(self.exchange.respond(timeout))
+    async def respond(self, timeout: float | None) -> bytes:
+        status, reason, headers = await self.exchange.respond(timeout)
         # Libraries pass on each chunk at once. Without chunks they wait until their buffer is full.
         self.chunked = bool(self.exchange.number) and b"Content-Length" not in dict(headers)
         if self.chunked:

@@ -99,6 +99,7 @@ def install() -> None:
         "zlib": later("_deflate", "adapt_zlib"),
         "gzip": later("_deflate", "adapt_gzip"),
         "threading": _threads.adapt_threading,
+        "subprocess": later("_refusals", "adapt_subprocess"),
         "queue": _threads.adapt_queue,
         "concurrent.futures.thread": later("_executors", "adapt"),
         "concurrent.futures.process": later("_processes", "adapt_executor"),
@@ -106,6 +107,7 @@ def install() -> None:
         "multiprocessing.pool": later("_processes", "adapt_pool"),
     })
     vars(os.path)["expanduser"] = expanduser
+    vars(os)["system"] = later("_refusals", "process")
     time.tzset = later("_localtime", "tzset")
     if isinstance(host.attribute("config.TZ"), bytes):
         time.tzset()

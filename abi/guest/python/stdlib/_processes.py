@@ -3,11 +3,9 @@ is an error."""
 
 import queue
 import threading
-from typing import Any, NoReturn
+from typing import Any
 
-
-def refuse(*args: object, **named: object) -> NoReturn:
-    raise OSError("a handler cannot start processes; use a ThreadPoolExecutor, or send a message for each part")
+from _refusals import process as refuse
 
 
 class Queue(queue.Queue[Any]):

@@ -4,6 +4,7 @@ first bytes say whether they carry a request of HTTP, or go to the handler's dat
 import errno
 from _weakref import ref
 
+import _refusals
 import _select
 import _socket
 import _streams
@@ -98,7 +99,7 @@ class Socket:
         return len(data)
 
     def sendto(self, *args):
-        raise OSError(errno.EPROTONOSUPPORT, "a handler has only TCP, and neither UDP nor Unix sockets")
+        _refusals.other_socket()
 
     def makefile(self, mode="r", buffering=None, **text):
         file = _streams.makefile(self, mode, buffering, **text)

@@ -36,10 +36,14 @@ def wait(calls: list[int], timeout: float | None) -> bool:
 
 def wait_readable(connections: "list[Connection]", timeout: float | None) -> bool:
     calls = [connection.begin("tcp_read") for connection in connections]
-    if timeout == 0 or not _threads.stack[-1].daemon:
+    if timeout == 0 or (len(_threads.stack) == 1 and not _threads.waiting):
         return wait(calls, timeout)
     due = max(connection.answer_due(patient=True) for connection in connections)
-    return _threads.wait_for_bytes(calls, due, timeout)
+
+    def closed() -> bool:  # by another thread
+        return any("tcp_read" not in connection.calls for connection in connections)
+
+    return _threads.wait_for_bytes(calls, due, timeout, closed)
 
 
 class Connection:

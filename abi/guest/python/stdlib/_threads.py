@@ -12,11 +12,12 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from time import monotonic
 from time import sleep as sleep_alone
-from types import MethodType
+from types import FrameType, MethodType
 from typing import Any
 
 import _guesthand as host
-from guesthand import Message, _run, _unfinished
+import _image
+from guesthand import Message, _holding, _run, _unfinished
 from guesthand._unfinished import failures
 
 MOST = 1000  # threads at the same time
@@ -24,6 +25,8 @@ LONG = 60  # seconds; a daemon's timer must not cut such a sleep into pieces, or
 PATIENCE = 5  # seconds that a sleeping daemon may keep the threads below it waiting
 YIELDS = 1000  # turns after a message for threads that call sleep(0), as Sentry's does between two events
 TICK = 0.001  # seconds that a timer counts for at least
+ALONE = 1  # seconds that a thread which cannot leave the stack waits for a socket, before it runs the others
+MAX_READERS = 8  # threads that give way while their answer is due; more would use up the handler's connections
 NEVER = float("inf")
 
 fresh = host.attribute("start.instances") == b"fresh"  # a host that does not say so may send another message
@@ -55,9 +58,13 @@ class Handle:
     timeout = NEVER  # of its wait
     waits_at = ""  # the author's line, if there is one on its stack
     calls: Sequence[int] = ()  # the reads that it waits for
+    due = 0.0  # until when it expects their answer
+    frame: FrameType | None = None  # while it has left the stack
+    keep_alive = False  # a patch knows that it does no work for the job
 
     def __init__(self) -> None:
         self.ready: Callable[[], object] = lambda: True
+        self.sizes: dict[int, int] = {}  # of its buffers, before this run
 
     def is_done(self) -> bool:
         return self.done
@@ -71,9 +78,15 @@ class Handle:
         """Reports whether it is in the middle of something, and does not just wait for more to do."""
         return self.timer or (bool(self.waits_at) and (self.ready is no or (self.new and self.deadline < NEVER)))
 
+    def held_work(self) -> str:
+        """Describes the work that it has put off since the last call, or returns ""."""
+        if self.calls or self.keep_alive:
+            return ""
+        return _holding.describe(_holding.callers(self.frame), self.sizes, asleep=self.busy and self.ready is no)
+
     def is_awaited(self, now: float) -> bool:
         """Reports whether the end of the run waits for its timer."""
-        if not self.busy or self.calls or self.deadline == NEVER:
+        if not self.busy or self.calls or self.keep_alive or self.deadline == NEVER:
             return False
         if not self.daemon:
             return self.own or not self.timer or self.timeout <= PATIENCE
@@ -122,7 +135,7 @@ def step(now: float) -> bool:
     thread = waiting.popleft()
     if thread.state and not thread.calls and thread.ready():
         thread.busy = bool(Message._current)
-    elif thread.state and thread.timeout:
+    elif thread.state and thread.timeout and not thread.calls:
         thread.expired += _unfinished.returned
     function, state = thread.function, thread.state
     thread.function, thread.state = reenter, None
@@ -141,18 +154,29 @@ def next_timer(daemons: bool) -> float:
     return min((thread.deadline for thread in waiting if daemons or not thread.daemon), default=NEVER)
 
 
+def step_aside(ready: Callable[[], object], timeout: float, now: float) -> bool:
+    """Notes what the thread waits for. If it can leave the stack, it returns true when that wait is over."""
+    me = stack[-1]
+    me.ready, me.deadline = ready, 0 if timeout == 0 else now + timeout
+    if len(stack) == 1:
+        return False
+    me.timeout = timeout
+    me.waits_at = _unfinished.origin()[0]
+    me.frame = sys._getframe(1)
+    left: bool = leave()
+    me.frame = None
+    return left
+
+
 def wait(ready: Callable[[], object], timeout: float | None = None, daemons: bool = True) -> bool:
     """Lets other threads run until ready returns true, or for timeout seconds. A negative timeout is none. Without
     `daemons`, their timers only count in the first seconds."""
     if ready():
         return True
     me, now = stack[-1], monotonic()
-    deadline = NEVER if timeout is None or timeout < 0 else now + timeout
-    me.ready, me.deadline = ready, 0 if timeout == 0 else deadline
-    if len(stack) > 1:
-        me.timeout = NEVER if timeout is None or timeout < 0 else timeout
-        me.waits_at = _unfinished.origin()[0]
-    if leave():
+    timeout = NEVER if timeout is None or timeout < 0 else timeout
+    deadline = now + timeout
+    if step_aside(ready, timeout, now):
         return bool(ready())
     soon = now + PATIENCE
     while True:
@@ -175,19 +199,37 @@ def milliseconds(seconds: float) -> int:
     return -1 if seconds == NEVER else int(min(2**31 - 1, max(0, seconds) * 1000 + 0.999))
 
 
-def wait_for_bytes(calls: list[int], due: float, timeout: float | None, woken: Callable[[], object] = no) -> bool:
-    """Waits in a daemon for one of these reads. Once no answer is due, it gives way."""
+def due_readers() -> list[Handle]:
+    return [thread for thread in waiting if thread.calls and not thread.keep_alive and thread.due > monotonic()]
+
+
+def wait_for_bytes(calls: list[int], due: float, timeout: float | None, woken: Callable[[], object]) -> bool:
+    """Waits for one of these reads, and gives way. After `due`, the end of a run does not wait for a daemon."""
+    def ready() -> object:
+        return woken() or host.wait(0, calls)
+
     me, now = stack[-1], monotonic()
     end = NEVER if timeout is None else now + timeout
-    if host.wait(milliseconds(min(due, end) - now), calls):
-        return True
-    if end <= due:
-        return False
-    me.calls = calls
+    me.calls, me.due = calls, due if me.daemon else NEVER
     try:
-        return wait(lambda: woken() or host.wait(0, calls), max(0, end - monotonic()))
+        if len(due_readers()) < MAX_READERS and step_aside(ready, end - now, now):
+            return bool(ready())
+        # The others would run on top of this thread. If one needs its lock, neither can go on.
+        alone = due if me.daemon else now + ALONE
+        if host.wait(milliseconds(min(alone, end) - now), calls):
+            return True
+        if end <= alone:
+            return False
+        if not me.daemon and (len(due_readers()) >= MAX_READERS or may_hold_lock()):
+            return bool(host.wait(milliseconds(end - monotonic()), calls))
+        return wait(ready, max(0, end - monotonic()))
     finally:
         me.calls = ()
+
+
+def may_hold_lock() -> bool:
+    """A plain lock does not know its owner."""
+    return any(lock.locked() if type(lock) is _thread.LockType else lock._is_owned() for lock in _image.locks())
 
 
 def is_in_the_way(seconds: float) -> bool:
@@ -228,7 +270,20 @@ def sleep(module: object, seconds: float, /) -> None:
 
 
 def run_ready() -> None:
-    """Runs threads until all wait, if only for a timer."""
+    """Runs threads until all wait, if only for a timer, and no answer is due."""
+    take_turns()
+    while readers := due_readers():
+        until = min(next_timer(daemons=False), *(min(thread.due, thread.deadline) for thread in readers))
+        if not host.wait(milliseconds(until - monotonic()), [call for thread in waiting for call in thread.calls]):
+            for thread in waiting:
+                if thread.due <= until:
+                    thread.due = 0
+                if thread.deadline <= until and (thread.calls or not thread.daemon):
+                    thread.deadline = 0
+        take_turns()
+
+
+def take_turns() -> None:
     stack[-1].deadline = -NEVER
     for _ in range(YIELDS):
         if not step(0):
@@ -275,6 +330,8 @@ def drop() -> None:
     for thread in waiting:
         if thread.busy and (thread.is_working() or (thread.calls and thread.waits_at)):
             _unfinished.dropped(thread.name + (thread.waits_at and f", which waits at {thread.waits_at}"), thread.place)
+        elif (fresh or thread.busy) and (work := thread.held_work()):
+            _unfinished.dropped(f"{thread.name}, which {work}", thread.place)
         thread.new = thread.busy = False
         thread.expired = 0
     patience = _unfinished.TIMERS
@@ -283,6 +340,7 @@ def drop() -> None:
 def warn_of_timers() -> None:
     """Runs after the top level."""
     for thread in waiting:
+        thread.held_work()  # what it has now is not the work of a message
         if thread.own and (_unfinished.TIMERS if fresh else 0) < thread.timeout < NEVER:
             host.log(_unfinished.WARN, f"no run waits for the timer of {_unfinished.begun(thread.name, thread.place)}; "
                                        "if it sends what runs collect, send that before the handler returns")

@@ -5,8 +5,20 @@ import socket
 from collections.abc import Callable, Coroutine
 from typing import Any
 
+import _refusals
+import _streams
 import _tcp
 from guesthand import _unfinished
+
+
+async def answer(loop: Any, connection: _tcp.Connection, name: str, body: bytes | str = b"") -> None:
+    """Makes a call, and waits until its answer can be taken."""
+    call = connection.begin(name, body)
+    try:
+        await loop.response(call)
+    except BaseException:
+        connection.calls.pop(name, None)  # the loop has cancelled it
+        raise
 
 
 class Transport(asyncio.Transport):
@@ -36,12 +48,7 @@ class Transport(asyncio.Transport):
         return self.connection.answer_due(patient=awaited)
 
     async def call(self, name: str, body: bytes | str = b"") -> bytes:
-        call = self.connection.begin(name, body)
-        try:
-            await self.loop.response(call)
-        except BaseException:
-            self.connection.calls.pop(name, None)  # the loop has cancelled it
-            raise
+        await answer(self.loop, self.connection, name, body)
         return self.connection.take(name)
 
     def keep_running(self, work: Callable[[], Coroutine[Any, Any, None]]) -> None:
@@ -186,6 +193,27 @@ async def create_connection(loop: Any, protocol_factory: Callable[[], Any], host
     loop.transports[transport] = None
     transport.keep_running(transport.read)
     return transport, transport.protocol
+
+
+async def sock_connect(loop: Any, sock: Any, address: Any) -> None:
+    if sock.type == socket.SOCK_DGRAM or not isinstance(address, tuple):
+        _refusals.other_socket()
+    connection = _tcp.Connection(*address[:2])
+    try:
+        await answer(loop, connection, "tcp_connect")
+        connection.take("tcp_connect")
+    except BaseException:
+        connection.close()
+        raise
+    sock.address, sock.connection = address, connection
+    sock.begin(_streams.Stream(connection))
+
+
+async def sock_recv(loop: Any, sock: Any, size: int) -> bytes:
+    if sock.connection and not sock.readable():
+        await answer(loop, sock.connection, "tcp_read")
+    data: bytes = sock.recv(size)
+    return data
 
 
 async def start_tls(transport: Transport, protocol: Any, sslcontext: Any, *, server_hostname: str | None = None,

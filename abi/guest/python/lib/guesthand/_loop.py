@@ -78,6 +78,28 @@ class Loop(base_events.BaseEventLoop):
     def create_connection(self, *args, **named):
         return __import__("_transports").create_connection(self, *args, **named)
 
+    def sock_connect(self, sock, address):
+        return __import__("_transports").sock_connect(self, sock, address)
+
+    def sock_recv(self, sock, size):
+        return __import__("_transports").sock_recv(self, sock, size)
+
+    async def sock_recv_into(self, sock, buffer):
+        data = await self.sock_recv(sock, len(buffer))
+        buffer[:len(data)] = data
+        return len(data)
+
+    async def sock_sendall(self, sock, data):
+        sock.sendall(data)
+
+    async def create_datagram_endpoint(self, *args, **named):
+        __import__("_refusals").other_socket()
+
+    create_unix_connection = sock_sendto = create_datagram_endpoint
+
+    async def _make_subprocess_transport(self, *args, **named):
+        __import__("_refusals").process()
+
     def start_tls(self, *args, **named):
         return __import__("_transports").start_tls(*args, **named)
 

@@ -7,7 +7,7 @@ import sys
 from time import monotonic
 from typing import Any
 
-from . import _unfinished
+from . import _holding, _unfinished
 
 MAX_TURNS = 10_000  # in a row without a call of the host, for tasks that only call sleep(0)
 
@@ -75,7 +75,7 @@ def finish(loop: Any) -> None:
 
 
 def describe(task: Any) -> tuple[str, str]:
-    return "the task " + getattr(task.get_coro(), "__qualname__", task.get_name()), task.begun_at
+    return "the task " + getattr(task.get_coro(), "__qualname__", task.get_name()), getattr(task, "begun_at", "")
 
 
 def is_idle(task: Any) -> bool:
@@ -88,8 +88,21 @@ def is_idle(task: Any) -> bool:
 
 def report(tasks: Any) -> None:
     for task in tasks:
-        if is_own(task) and not is_idle(task) and not getattr(task, "cancelling", int)():
-            _unfinished.dropped(*describe(task))
+        if getattr(task, "cancelling", int)():
+            continue
+        name, place = describe(task)
+        if is_own(task) and not is_idle(task):
+            _unfinished.dropped(name, place)
+        elif work := held_work(task):
+            _unfinished.dropped(f"{name}, which {work}", place)
+
+
+def held_work(task: Any) -> str:
+    """Describes the work that a task has put off while it sleeps or waits for more, or returns ""."""
+    frames = list(_holding.awaiters(task.get_coro()))[::-1]
+    if not frames or frames[0].f_globals.get("__name__") not in ("asyncio.tasks", "asyncio.queues", "asyncio.locks"):
+        return ""
+    return _holding.describe(frames, {}, asleep=frames[0].f_code is asyncio.sleep.__code__)
 
 
 def cancel(loop: Any, tasks: Any) -> None:
@@ -104,6 +117,10 @@ def drop_timers(loop: Any) -> None:
     for timer in own_timers(loop):
         _unfinished.dropped("a timer", loop.timers[timer])
         timer.cancel()
+    for timer in loop._scheduled:
+        owner = getattr(timer._callback, "__self__", None)
+        if work := _holding.grown([("its object", owner)], {}):
+            _unfinished.dropped(f"a timer of {type(owner).__name__}, which {work}", "")
 
 
 def flush(loop: Any) -> None:

@@ -17,7 +17,8 @@ steps: dict[object, Callable[[], object]] = {}  # what the end of this run must 
 failures: list[BaseException] = []  # the first one fails the run
 returned = False  # the handler can no longer see an error
 
-_RUNTIME = {*getattr(sys, "stdlib_module_names", ()), "guesthand", "_threads", "_executors", "_ending"}
+_RUNTIME = {*getattr(sys, "stdlib_module_names", ()), "guesthand", "_threads", "_executors", "_ending", "_refusals",
+            "_library"}
 
 
 def is_own(file: str) -> bool:

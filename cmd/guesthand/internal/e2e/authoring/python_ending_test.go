@@ -201,6 +201,24 @@ func TestPythonFinishesItsWork(t *testing.T) {
 		{jobs: "fresh", function: "woken_reader", arrives: "hello? again?"},
 		{jobs: "fresh", function: "query", arrives: "find?where={%22a%22:%22%3C%C3%A9%3E%22}"},
 
+		{jobs: both, function: "reader_gives_way", arrives: "there? yes"},
+		{jobs: "fresh", function: "main_gives_way", arrives: "there? yes"},
+		{jobs: "fresh", function: "reader_with_lock", arrives: "done"},
+		{jobs: both, function: "late_reader", arrives: "there? yes"},
+		{jobs: "fresh", function: "many_readers", arrives: strings.TrimSpace(strings.Repeat("there? ", 40))},
+		{jobs: "fresh", function: "socket_of_loop", arrives: "there? yes"},
+
+		{jobs: "fresh", function: "collected", warning: "may not have sent what is in events, begun at job.py:"},
+		{jobs: both, function: "sleep_of_library", warning: "which sleeps at /vendor.py:"},
+		{jobs: both, function: "task_of_library", warning: "once, which sleeps at /vendor.py:"},
+		{jobs: "fresh", function: "batch_of_library", warning: "may not have sent what is in pair"},
+		{jobs: "fresh", function: "ping_of_library"},
+
+		{jobs: "fresh", function: "caught_process", failure: "not complete: a handler cannot start processes"},
+		{jobs: "fresh", function: "process_of_library", warning: "cannot start processes"},
+		{jobs: "fresh", function: "probe_of_machine"},
+		{jobs: "fresh", function: "caught_datagram", warning: "neither UDP nor Unix sockets (at job.py:"},
+
 		{jobs: "fresh", function: "delete", failure: "only in /tmp: '/srv/media/7.zip'"},
 		{jobs: "fresh", function: "caught_delete", failure: "cannot delete '/srv/media/7.zip'"},
 		{jobs: both + " reuse", function: "search", warning: "'/srv/inbox' was not found at job.py:"},
@@ -220,7 +238,8 @@ func TestPythonFinishesItsWork(t *testing.T) {
 				if words := strings.Join(got.take(), " "); words != tc.arrives {
 					t.Errorf("the servers got %q, want %q", words, tc.arrives)
 				}
-				if warnings := warningsOf(p, id); tc.failure+tc.warning == "" && strings.Contains(warnings, "job.py") {
+				warnings := warningsOf(p, id)
+				if tc.failure+tc.warning == "" && (strings.Contains(warnings, "job.py") || strings.Contains(warnings, "dropped")) {
 					t.Errorf("want no warning, got %s", warnings)
 				}
 			})

@@ -7,8 +7,10 @@ import glob
 import http.client
 import logging.handlers
 import os
+import platform
 import queue
 import socket
+import subprocess
 import sys
 import threading
 import time
@@ -45,6 +47,8 @@ audit = logging.getLogger("audit")
 audit.addHandler(logging.handlers.MemoryHandler(100, target=Log()))
 pool = ThreadPoolExecutor()
 kept = []
+lock = threading.Lock()
+collector = vendor.Collector(post)
 vendor.KeepAlive(lambda: post("ping"), 3600)
 
 
@@ -239,6 +243,96 @@ async def woken_reader():
     await idle_stream()
     connection.sendall(b"again?\n")
     await answered.wait()
+
+
+def collected():
+    collector.events.append("never")
+
+
+def sleep_of_library():
+    vendor.later(post)
+
+
+async def task_of_library():
+    vendor.in_tasks(post, "once")
+
+
+async def batch_of_library():
+    vendor.in_tasks(post, "pairs")
+
+
+async def ping_of_library():
+    vendor.in_tasks(post, "ping")
+
+
+def reader_gives_way():
+    with socket.create_connection(LINES) as connection:
+        answer = pool.submit(connection.recv, 100)
+        time.sleep(0.01)  # the turn of the reader
+        connection.sendall(b"there?\n")
+        post(answer.result().decode().strip())
+
+
+def main_gives_way():
+    with socket.create_connection(LINES) as connection:
+        pool.submit(connection.sendall, b"there?\n")
+        post(connection.makefile().readline().strip())
+
+
+def reader_with_lock():
+    def after():
+        with lock:
+            post()
+
+    with lock, socket.create_connection(LINES) as connection, contextlib.suppress(TimeoutError):
+        pool.submit(after)
+        connection.settimeout(1.2)
+        connection.recv(100)
+
+
+def ask():
+    with socket.create_connection(LINES) as connection:
+        connection.sendall(b"there?\n")
+        return connection.recv(100).decode().strip()
+
+
+def late_reader():
+    in_daemon(lambda: post(ask()))
+
+
+def many_readers():
+    with ThreadPoolExecutor(40) as threads:
+        assert set(threads.map(lambda _: ask(), range(40))) == {"yes"}
+
+
+async def socket_of_loop():
+    loop = asyncio.get_running_loop()
+    with socket.socket() as connection:
+        connection.setblocking(False)
+        await loop.sock_connect(connection, LINES)
+        await loop.sock_sendall(connection, b"there?\n")
+        post((await loop.sock_recv(connection, 3)).decode())
+
+
+def caught_process():
+    guesthand.call("run_strict")
+    with contextlib.suppress(OSError):
+        subprocess.run(["convert"])
+
+
+def process_of_library():
+    guesthand.call("run_strict")
+    vendor.convert()
+
+
+def probe_of_machine():
+    guesthand.call("run_strict")
+    platform.processor()
+
+
+def caught_datagram():
+    with contextlib.suppress(OSError):
+        socket.socket(type=socket.SOCK_DGRAM).sendto(b"never", LINES)
 
 
 def query():

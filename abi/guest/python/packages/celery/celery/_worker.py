@@ -175,7 +175,11 @@ def keep_sends(task: Task, again: bool) -> None:
 
 def limited(task: Task, function: Function) -> Function:
     """Returns the function under its soft time limit."""
-    seconds = float(task.request.timelimit[1] or task.soft_time_limit or 0)
+    hard, soft = task.request.timelimit
+    if hard and hard != task.time_limit:  # the start has warned of the task's own
+        logging.warning("time_limit=%s in this call of %s has no effect; set the handler's timeout, or use "
+                        "soft_time_limit", hard, task.name)
+    seconds = float(soft or task.soft_time_limit or 0)
     if not seconds or seconds >= guesthand.remaining():
         return function
     from ._soft_limit import SoftLimit

@@ -2,7 +2,9 @@
 
 import asyncio
 import atexit
+import contextlib
 import os
+import subprocess
 import threading
 import time
 
@@ -59,3 +61,41 @@ def probe():
 
 def has(path):
     return os.path.exists(path)
+
+
+class Collector:
+    def __init__(self, send):
+        self.send, self.events, self.servers = send, [], ["first"]
+        listen(self.run)
+
+    def run(self):
+        while True:
+            time.sleep(3600)
+            self.send(self.events.pop())
+
+
+def later(function):
+    listen(lambda: [time.sleep(3600), function()])
+
+
+def in_tasks(function, way):
+    async def once():
+        await asyncio.sleep(3600)
+        function()
+
+    async def in_pairs(calls):
+        calls.put_nowait(function)
+        pair = []
+        while len(pair) < 2:
+            pair.append(await calls.get())
+
+    async def ping():
+        while True:
+            await asyncio.sleep(3600)
+
+    asyncio.create_task(in_pairs(asyncio.Queue()) if way == "pairs" else locals()[way]())
+
+
+def convert():
+    with contextlib.suppress(OSError):
+        subprocess.run(["convert"])
