@@ -72,6 +72,8 @@ type Input struct {
 	Outbox Outbox
 	// Record, if set, is filled with all that is needed to repeat the run. It is complete when Run has returned.
 	Record *Record
+	// Sample is true if Record is for a Sample. The module then needs no Config.Origin.
+	Sample bool
 	// Replay, if set, is the record that the run repeats. The run then calls nothing outside.
 	Replay *Record
 	// Journal, if set, makes the run durable. The module must have a Config.Origin that is the same on all hosts.
@@ -152,6 +154,8 @@ type ModuleInfo struct {
 	// instance. NoImage then says why, once Module.Start has tried.
 	Image   *ImageInfo
 	NoImage string
+	// Warm is nil unless the module has samples, and has started.
+	Warm *WarmInfo
 }
 
 // StartInfo describes what an instance did while it started.

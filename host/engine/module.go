@@ -49,8 +49,11 @@ type Module struct {
 	running int
 	idle    []*instance // in the order in which they became idle
 	trimmer *time.Timer // closes idle instances that no message needs; nil if there are none
-	// snap is the state that instances are made from. Start sets it once. If it is nil, instances are started.
+	// snap is the state that instances are made from. Start sets it. If it is nil, instances are started.
 	snap *snapshot
+	// spare is the other one if there are a cold and a warm image. The premises, which may be nil, choose between them.
+	spare    *snapshot
+	premises atomic.Pointer[premises]
 
 	need         atomic.Uint64 // what an instance cost lately, in bytes
 	logs         *guestlog.Meter
@@ -127,10 +130,8 @@ func (m *Module) Close() {
 
 // release frees the image and gives up the code. No run may be left.
 func (m *Module) release() {
-	if m.snap != nil {
-		m.engine.budget.RemoveImage(m.snap.image.Cost())
-		m.snap.image.Free()
-	}
+	m.freeImage(m.snap)
+	m.freeImage(m.spare)
 	m.engine.codes.Release(m.code)
 	m.engine.innerLoader().Release(m.inner)
 	m.engine.mu.Lock()
@@ -168,8 +169,8 @@ func (m *Module) Start(ctx context.Context) error {
 		return &StartError{Text: end.Text, Unset: c.run.unset, Blamed: crash.Named(end.Text, c.run.unset)}
 	}
 	m.recordStart(inst, &c)
-	m.leave(inst, true)
-	return nil
+	defer m.leave(inst, true)
+	return m.useSamples(ctx)
 }
 
 // slowStart is how long each message may wait for its instance to start without a warning in the log.

@@ -55,7 +55,7 @@ func (m *Module) takeIdle() *instance {
 func (m *Module) leave(inst *instance, keep bool) {
 	keep = inst != nil && m.renew(inst, keep)
 	m.mu.Lock()
-	if keep && !m.closed {
+	if keep && !m.closed && (m.spare == nil || inst.snapshot != m.spare) {
 		m.keepIdle(inst)
 	} else if inst != nil {
 		m.mu.Unlock()

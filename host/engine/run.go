@@ -21,6 +21,10 @@ import (
 // instance. Run returns soon after the deadline at the latest, because the guest checks the clock every few thousand
 // steps.
 func (m *Module) Run(c *Call) (r Result) {
+	if p := m.premises.Load(); p != nil {
+		p.confirm(m, c.Seat)
+		defer p.after(&r.End)
+	}
 	now := clock.now()
 	c.prepare(m)
 	inst, snap, open := m.enter()

@@ -55,7 +55,7 @@ func (r *runner) Drop(size int)           { r.run.account.dropBody(uint64(size))
 
 func (r *runner) Kept(k *capability.Kind) *any {
 	inst := r.run.instance
-	if !r.run.m.reuse || inst == nil {
+	if inst == nil || (!r.run.m.reuse && !inst.snapshot.keeps()) {
 		return nil
 	}
 	if inst.kept == nil {
@@ -63,6 +63,9 @@ func (r *runner) Kept(k *capability.Kind) *any {
 	}
 	if inst.kept[k] == nil {
 		inst.kept[k] = new(any)
+		if s := inst.snapshot; s.keeps() && s.kept[k] != nil {
+			*inst.kept[k] = s.kept[k].Clone()
+		}
 	}
 	return inst.kept[k]
 }
@@ -150,6 +153,7 @@ func (m *Module) newTape(c *Call) *tape.Tape {
 	given := tape.Record{ID: c.ID, Job: c.job(), Queue: c.Queue, Digest: m.info.Digest, Tally: c.Tally, MaxAttempts: c.MaxAttempts,
 		EnqueuedAt: c.EnqueuedAt, Headers: c.Headers, Payload: c.Payload, State: c.State}
 	switch {
+	case c.Sample:
 	case m.cfg.Origin == nil:
 		given.Incomplete = "the module was loaded without an origin"
 	case m.reuse:

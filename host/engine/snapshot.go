@@ -13,6 +13,7 @@ import (
 	"github.com/guesthand/guesthand/host/engine/internal/image"
 	"github.com/guesthand/guesthand/host/engine/internal/tmpfs"
 	"github.com/guesthand/guesthand/host/engine/rewrite"
+	"github.com/guesthand/guesthand/host/internal/capability"
 	"github.com/guesthand/guesthand/host/internal/durable/tape"
 )
 
@@ -27,7 +28,15 @@ type snapshot struct {
 	files   *tmpfs.FS            // nil if the start did not use /tmp
 	taken   tape.Image           // Clock is the host's, unless the module has an origin
 	random  *gorandom.Generators // nil if the start drew no random numbers
+	use     startUse
+
+	// Only a warm image has these: what capabilities know about its memory, and the latest ids that the guest may have kept.
+	kept           map[*capability.Kind]capability.Cloner
+	lastID, lastFD uint32
 }
+
+// keeps reports whether messages find what capabilities have kept. s may be nil.
+func (s *snapshot) keeps() bool { return s != nil && s.kept != nil }
 
 // snapshot takes the state of an instance that has just started. The error says why that is not possible.
 func (m *Module) snapshot(inst *instance, run *run) (*snapshot, error) {
@@ -49,7 +58,7 @@ func (m *Module) snapshot(inst *instance, run *run) (*snapshot, error) {
 	if !ok {
 		return nil, errors.New("its memory cannot be read")
 	}
-	s := &snapshot{globals: make([]uint64, len(inst.globals)), files: inst.files.started, taken: run.taken()}
+	s := &snapshot{globals: make([]uint64, len(inst.globals)), files: inst.files.started, taken: run.taken(), use: run.startUse}
 	for i, g := range inst.globals {
 		s.globals[i] = g.Get()
 	}
@@ -58,7 +67,11 @@ func (m *Module) snapshot(inst *instance, run *run) (*snapshot, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.image, err = image.New(memory, m.mostMemory())
+	if inst.snapshot != nil {
+		s.image, err = inst.snapshot.image.Derive(memory)
+	} else {
+		s.image, err = image.New(memory, m.mostMemory())
+	}
 	return s, err
 }
 
@@ -131,6 +144,7 @@ func (m *Module) fromSnapshot(c *Call, s *snapshot) (inst *instance, err error) 
 		return inst, errors.New("its memory cannot be made as large as it was")
 	}
 	inst.setGlobals()
+	inst.lastID = s.lastID
 	inst.files.started = s.files
 	inst.memory.holdFiles(s.files.Size()) // they have fitted during the start
 	inst.startSize = inst.size()
@@ -169,7 +183,7 @@ func (i *instance) restore() bool {
 	}
 	i.memory.copied = i.over.Written()/copiedStep*copiedStep + i.over.Mirrored()
 	i.setGlobals()
-	i.lastID = 0
+	i.lastID, i.kept = i.snapshot.lastID, nil
 	if i.kernel != nil {
 		i.kernel.restart()
 	}

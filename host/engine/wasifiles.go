@@ -73,6 +73,9 @@ func fileFunc(fn tmpfs.Func) hostFunc {
 		if f.current == nil {
 			if !c.run.m.reuse { // a run that is repeated must get the same descriptors
 				f.lastFD = 0
+				if inst := c.run.instance; inst != nil && inst.snapshot != nil {
+					f.lastFD = inst.snapshot.lastFD
+				}
 			}
 			f.current = tmpfs.New((*filesOwner)(c), f.started, f.lastFD)
 		}

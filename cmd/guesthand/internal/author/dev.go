@@ -124,7 +124,7 @@ func (d *devLoop) round(ctx context.Context) error {
 		return err
 	}
 	fmt.Fprintf(os.Stderr, "built %s in %s\n", module, time.Since(began).Round(10*time.Millisecond))
-	passed, err := test(ctx, d.g, d.out, module, "", d.commit)
+	passed, err := test(ctx, d.g, d.out, module, testFlags{commit: d.commit})
 	if err != nil {
 		return err
 	}

@@ -104,6 +104,7 @@ type Inspection struct {
 	ImageBytes   uint64         `json:"image_bytes"`  // 0 without a memory image
 	ImageKept    uint64         `json:"image_kept"`   // bytes of pages that are not blank
 	NoImage      string         `json:"no_image"`
+	Warm         *warmth        `json:"warm,omitempty"` // if it has samples
 	Refused      string         `json:"refused"`
 	Packages     []adapted.Use  `json:"packages,omitempty"` // what its build has done to them
 }
@@ -113,7 +114,7 @@ func printInfo(g *cli.Globals, w io.Writer, m engine.ModuleInfo, wasm []byte, gr
 	v := Inspection{Digest: m.Digest, Size: m.Size, Dialect: string(m.Dialect), Entry: m.Entry, Imports: orNone(m.Imports),
 		Needs: needs(m.Imports, wasm), Exports: orNone(m.Exports),
 		MinMemory: m.MinMemory, MaxMemory: m.MaxMemory, Sections: m.Sections, Metered: m.Metered, Note: m.Note, Warning: m.Warning,
-		Instances: string(m.Instances), InstancesWhy: m.InstancesWhy, NoImage: m.NoImage, Granted: granted}
+		Instances: string(m.Instances), InstancesWhy: m.InstancesWhy, NoImage: m.NoImage, Granted: granted, Warm: warmthOf(m.Warm)}
 	if m.Start != nil {
 		v.StartMS = float64(m.Start.Took.Microseconds()) / 1000
 		v.StartRandom, v.StartClock = m.Start.DrewRandom, m.Start.ReadClock
@@ -171,6 +172,9 @@ func printInfo(g *cli.Globals, w io.Writer, m engine.ModuleInfo, wasm []byte, gr
 	fmt.Fprintf(w, "start      %s\n", cli.Printable(v.start()))
 	if v.ImageBytes > 0 {
 		fmt.Fprintf(w, "image      %d KiB of memory after the start, %d KiB of it not blank\n", v.ImageBytes>>10, v.ImageKept>>10)
+	}
+	if v.Warm != nil {
+		fmt.Fprintf(w, "warm       %s\n", v.Warm)
 	}
 	_, err := fmt.Fprintf(w, "instances  %s: %s\n", cli.OrDash(v.Instances), cli.Printable(cli.OrDash(v.InstancesWhy)))
 	return err

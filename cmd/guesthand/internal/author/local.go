@@ -36,6 +36,12 @@ func openModule(ctx context.Context, file string, c *config.Config, handler conf
 	if err != nil {
 		return nil, cli.Fail(cli.ExitUsage, "", err)
 	}
+	return loadModule(ctx, file, wasm, c, handler, log)
+}
+
+// loadModule is openModule for a file that was read.
+func loadModule(ctx context.Context, file string, wasm []byte, c *config.Config, handler config.Handler,
+	log *slog.Logger) (*localModule, error) {
 	resources, err := host.OpenResources(cmp.Or(c, config.Defaults()), log)
 	if err != nil {
 		return nil, err

@@ -34,10 +34,16 @@ const ExpectedFile = "expected.json"
 // maxSample is the size of a sample, unless the handler's limit is higher. Tests often run without the host's settings.
 const maxSample = 256 << 20
 
+type testFlags struct {
+	job        string
+	commit     bool
+	cost, warm bool
+	redact     []string
+}
+
 // NewTest returns the command `test`.
 func NewTest(g *cli.Globals) *cobra.Command {
-	var job string
-	var commit bool
+	var how testFlags
 	c := &cobra.Command{
 		Use: "test m.wasm", Short: "Run sample messages through a module and check the outcomes", Args: cobra.ExactArgs(1),
 		Long: "Run each file of the folder payloads, beside the module, as a message, and compare the outcome with\n" +
@@ -51,17 +57,20 @@ func NewTest(g *cli.Globals) *cobra.Command {
 			"part of it) and `sent` (the body) describe a request; `status`, `headers` and `body` are its response.\n" +
 			"The keys " + capabilityKeys() + " all work like that, with `name` and `target` for `method` and `url`.\n" +
 			"A call with an `error`, such as \"timed out\" or, for kv, \"not found\", gets that in place of an answer.\n\n" +
-			"As with invoke, the section [handlers.JOB] of the configuration applies." + rollBackHelp,
+			"As with invoke, the section [handlers.JOB] of the configuration applies." + rollBackHelp + warmHelp,
 		RunE: func(c *cobra.Command, args []string) error {
-			passed, err := test(c.Context(), g, c.OutOrStdout(), args[0], job, commit)
+			how.cost = !g.JSON
+			passed, err := test(c.Context(), g, c.OutOrStdout(), args[0], how)
 			if err == nil && !passed {
 				return cli.ErrNotFine
 			}
 			return err
 		},
 	}
-	c.Flags().StringVar(&job, "job", "", "the `job`'s name (default the file's, without .wasm)")
-	commitFlag(c, &commit)
+	c.Flags().StringVar(&how.job, "job", "", "the `job`'s name (default the file's, without .wasm)")
+	c.Flags().BoolVar(&how.warm, "warm", false, "store the samples in the module, for a warm image")
+	c.Flags().StringSliceVar(&how.redact, "redact", nil, "`fields`, columns and headers whose values --warm must not store")
+	commitFlag(c, &how.commit)
 	return c
 }
 
@@ -240,13 +249,13 @@ type tested struct {
 }
 
 // test runs all samples and reports whether they ended as expected.
-func test(ctx context.Context, g *cli.Globals, out io.Writer, file, job string, commit bool) (passed bool, err error) {
+func test(ctx context.Context, g *cli.Globals, out io.Writer, file string, how testFlags) (passed bool, err error) {
 	samples, err := readSamples(filepath.Dir(file))
 	if err != nil {
 		return false, err
 	}
-	f := invokeFlags{job: job, attempt: 1}
-	if job == "" {
+	f := invokeFlags{job: how.job, attempt: 1}
+	if f.job == "" {
 		f.job = strings.TrimSuffix(filepath.Base(file), ".wasm")
 	}
 	c, err := g.LoadIfThere()
@@ -258,7 +267,11 @@ func test(ctx context.Context, g *cli.Globals, out io.Writer, file, job string, 
 		return false, err
 	}
 	log := slog.New(plainLog{w: os.Stderr, level: slog.LevelInfo, prefix: "      "})
-	m, err := openModule(ctx, file, c, handler, log)
+	wasm, err := readTested(file, how)
+	if err != nil {
+		return false, cli.Fail(cli.ExitUsage, "", err)
+	}
+	m, err := loadModule(ctx, file, wasm, c, handler, log)
 	if err != nil {
 		return false, err
 	}
@@ -268,6 +281,7 @@ func test(ctx context.Context, g *cli.Globals, out io.Writer, file, job string, 
 	}
 	passed = true
 	var database string
+	runs := sampler{m: m, flags: how}
 	limit := bounded.Limit{Bytes: max(handler.Payload, maxSample), Of: "a sample"}
 	for _, s := range samples {
 		if s.payload, err = limit.Read(s.file); err != nil {
@@ -284,10 +298,14 @@ func test(ctx context.Context, g *cli.Globals, out io.Writer, file, job string, 
 		in.Payload, in.Logger = s.payload, log
 		outside := newStandIn(s.want.calls)
 		in.StandIn = outside
-		r, used, err := m.run(ctx, in, commit)
+		if runs.wanted() {
+			in.Record, in.Sample = new(engine.Record), true
+		}
+		r, used, err := m.run(ctx, in, how.commit)
 		if err != nil {
 			return false, err
 		}
+		runs.add(s.name, in.Record, r)
 		t := tested{Payload: s.name, Invocation: newInvocation(m.Info(), r, used)}
 		t.Want = cmp.Or(outside.unlike(), s.want.unlike(t.Invocation, r.Output))
 		if t.Passed = t.Want == ""; !t.Passed {
@@ -301,9 +319,27 @@ func test(ctx context.Context, g *cli.Globals, out io.Writer, file, job string, 
 		}
 	}
 	if database != "" && !g.JSON {
-		fmt.Fprintf(out, "database %s: %s\n", database, (&databaseUse{asked: commit}).fate())
+		fmt.Fprintf(out, "database %s: %s\n", database, (&databaseUse{asked: how.commit}).fate())
 	}
-	return passed, ctx.Err()
+	switch {
+	case passed && how.warm:
+		err = runs.store(ctx, g, out, file, wasm)
+	case passed && how.cost:
+		err = runs.printCost(ctx, os.Stderr) // the output stays the same from run to run
+	}
+	return passed, cmp.Or(ctx.Err(), err)
+}
+
+// readTested reads a module. New samples must be recorded cold, so that they have the calls of a first message.
+func readTested(file string, how testFlags) ([]byte, error) {
+	wasm, err := bounded.Module.Read(file)
+	if err != nil || !how.warm {
+		return wasm, err
+	}
+	if wasm, err = engine.WithSamples(wasm, nil); err != nil {
+		return nil, fmt.Errorf("%s: %w", file, err)
+	}
+	return wasm, nil
 }
 
 func printTested(g *cli.Globals, out io.Writer, t tested, r engine.Result) error {

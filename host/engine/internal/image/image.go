@@ -50,7 +50,24 @@ type Space interface {
 
 // New copies memory, whose size is whole pages. Instances made from it may grow to most bytes.
 func New(memory []byte, most uint64) (*Image, error) {
-	i, err := share(memory, most)
+	return newImage(memory, most, writtenPages)
+}
+
+// Derive is New for the memory of one of the image's spaces.
+func (i *Image) Derive(memory []byte) (*Image, error) {
+	return newImage(memory, i.most, func(memory []byte) []span {
+		used := writtenPages(memory)
+		for p, blank := range i.blank {
+			if !blank {
+				used = append(used, span{p * osPage, osPage})
+			}
+		}
+		return used
+	})
+}
+
+func newImage(memory []byte, most uint64, written func([]byte) []span) (*Image, error) {
+	i, err := newShared(memory, most, written)
 	if err != nil {
 		return newUnshared(memory, most, err)
 	}
@@ -70,7 +87,7 @@ func outline(memory []byte, most uint64, written []span) *Image {
 	i := &Image{size: size, most: max(most, size), blank: slices.Repeat([]bool{true}, len(memory)/osPage)}
 	for _, w := range written {
 		for p := w.at / osPage; p < (w.at+w.size)/osPage; p++ {
-			if !bytes.Equal(pageOf(memory, p), blankPage) {
+			if i.blank[p] && !bytes.Equal(pageOf(memory, p), blankPage) {
 				i.blank[p] = false
 				i.kept++
 			}

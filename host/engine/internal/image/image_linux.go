@@ -42,8 +42,6 @@ func newShared(memory []byte, most uint64, written func([]byte) []span) (*Image,
 	return f.image, nil
 }
 
-func share(memory []byte, most uint64) (*Image, error) { return newShared(memory, most, writtenPages) }
-
 // fill leaves holes for the blank pages.
 func (f memfd) fill(memory []byte) (err error) {
 	if err := unix.Ftruncate(f.fd, int64(len(memory))); err != nil {

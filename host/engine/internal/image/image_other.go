@@ -4,4 +4,8 @@ package image
 
 import "errors"
 
-func share([]byte, uint64) (*Image, error) { return nil, errors.New("sharing it needs Linux") }
+func writtenPages(memory []byte) []span { return allPages(memory) }
+
+func newShared([]byte, uint64, func([]byte) []span) (*Image, error) {
+	return nil, errors.New("sharing it needs Linux")
+}

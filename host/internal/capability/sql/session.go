@@ -170,9 +170,9 @@ func (s *session) relay(x *capability.Exchange) (a capability.Answer, err error)
 func (s *session) clientOf(n uint64) *client {
 	if kept := s.run.Kept(s.kind); kept != nil {
 		if *kept == nil {
-			*kept = map[uint64]*client{}
+			*kept = clients{}
 		}
-		s.clients = (*kept).(map[uint64]*client)
+		s.clients = (*kept).(clients)
 	} else if s.clients == nil {
 		s.clients = map[uint64]*client{}
 	}

@@ -28,6 +28,8 @@ func (t *Tape) Ask(x *Exchange) {
 	switch {
 	case t.durable != nil:
 		t.meet(x, &c)
+	case t.rehearsal != nil:
+		t.cue(x, &c)
 	case t.replay != nil:
 		t.followResumes()
 		x.replay(t.find(&c))

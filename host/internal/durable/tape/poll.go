@@ -27,6 +27,8 @@ func (t *Tape) Poll(p *Poll) (due bool) {
 	case len(p.Calls) == 0:
 		t.sleep(p.After)
 		return true
+	case t.rehearsal != nil:
+		return t.improvise(p)
 	case t.replay != nil:
 		return t.repeat(p)
 	}

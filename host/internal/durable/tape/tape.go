@@ -85,6 +85,8 @@ type Tape struct {
 	// wasDue is true if a timer ended the last wait that was repeated, and no call has followed.
 	wasDue bool
 
+	rehearsal *Rehearsal // nil unless the replay is one
+
 	clock
 	*durable // nil without a journal
 }
@@ -98,7 +100,8 @@ type Exchange struct {
 	index      int
 	write      bool
 	at         int64 // when the earlier run got the answer
-	unanswered bool  // it never did
+	due        int64 // in place of at, in a rehearsal
+	unanswered bool  // there never was one
 	// expired is the earlier answer to a call that is made again for new credentials.
 	expired *capability.Answer
 }
@@ -164,6 +167,9 @@ func chacha(seed []byte) *rand.ChaCha8 {
 func (t *Tape) Random() io.Reader {
 	if t == nil {
 		return crand.Reader
+	}
+	if t.rehearsal != nil {
+		return t.rehearsal
 	}
 	return t.random
 }

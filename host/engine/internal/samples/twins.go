@@ -1,0 +1,152 @@
+package samples
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"regexp"
+	"slices"
+
+	"github.com/guesthand/guesthand/host/internal/capability"
+)
+
+// Trace is what the outside can see of a run.
+type Trace struct {
+	Drawn int // random bytes
+	// Asides are the questions of libraries. Their premises may be nil.
+	Asides map[Question]capability.Premise
+
+	deeds []deed
+	size  int
+}
+
+// Question identifies a call that is capability.Role.Aside.
+type Question struct{ Name, Target, Body string }
+
+// deed is a call, or a part of how a run has ended. Only its name may be shown.
+type deed struct {
+	name, text string
+	opens      bool
+}
+
+// maxText is the length from which only the digest of a deed is kept, and maxTrace the size of a trace that is Full.
+const maxText, maxTrace = 64 << 10, 8 << 20
+
+// Full reports whether the run must end, because its trace takes too much memory.
+func (t *Trace) Full() bool { return t.size > maxTrace }
+
+// Add notes a part of how the run has ended.
+func (t *Trace) Add(name, head string, body []byte) {
+	const overhead = 256
+	if len(body) > maxText {
+		body = fmt.Appendf(nil, "%x", sha256.Sum256(body))
+	}
+	t.deeds = append(t.deeds, deed{name: name, text: head + "\n" + string(body)})
+	t.size += overhead + len(name) + len(head) + len(body)
+}
+
+// Call notes a call.
+func (t *Trace) Call(c *capability.Call, role capability.Role) {
+	last := len(t.deeds) - 1
+	switch {
+	case role.Aside:
+		if t.Asides == nil {
+			t.Asides = map[Question]capability.Premise{}
+		}
+		const premiseSize = 4 << 10 // about
+		t.Asides[Question{c.Name, c.Target, string(c.Body)}] = role.Premise
+		t.size += premiseSize + len(c.Target) + len(c.Body)
+	case role.Closes && last >= 0 && t.deeds[last].opens:
+		t.deeds = t.deeds[:last]
+	default:
+		t.Add("the call "+c.Name+" "+role.Target, fmt.Sprintln(c.Name, role.Target, c.TTL, capability.HeaderLines(c.Header)), c.Body)
+		t.deeds[last+1].opens = role.Opens
+	}
+}
+
+// maxSeeds is with how many seeds Compare looks for what is random.
+const maxSeeds = 16
+
+// Compare returns how a warm run differs from a cold one, or "". twins makes both with the seed of the given number.
+//
+// Go's maps use up numbers of math/rand, so the same seed may give a warm run other numbers. Therefore a word may differ if
+// it changes with the seed in both runs.
+func Compare(twins func(seed int) (cold, warm *Trace, err error)) (difference string, err error) {
+	var colds, warms pattern
+	for seed := range maxSeeds {
+		cold, warm, err := twins(seed)
+		if err != nil {
+			return "", err
+		}
+		if seed == 0 && warm.Drawn >= cold.Drawn && slices.Equal(cold.deeds, warm.deeds) {
+			return "", nil
+		}
+		if name, differs := extraDeed(cold, warm); differs {
+			return name, nil
+		}
+		if warm.Drawn < cold.Drawn {
+			return fmt.Sprintf("draws %d random bytes instead of %d, so messages would share the rest", warm.Drawn, cold.Drawn), nil
+		}
+		if !colds.add(cold) || !warms.add(warm) {
+			break
+		}
+		i := colds.firstUnlike(warms)
+		if i < 0 {
+			return "", nil
+		}
+		difference = "changes " + cold.deeds[i].name
+	}
+	return difference, nil
+}
+
+// extraDeed describes the first deed that only one of the runs has, if their numbers differ.
+func extraDeed(cold, warm *Trace) (string, bool) {
+	verb, more, fewer := "leaves out ", cold.deeds, warm.deeds
+	if len(more) == len(fewer) {
+		return "", false
+	}
+	if len(more) < len(fewer) {
+		verb, more, fewer = "adds ", fewer, more
+	}
+	i := 0
+	for i < len(fewer) && more[i].name == fewer[i].name {
+		i++
+	}
+	return verb + more[i].name, true
+}
+
+// pattern has the words of each deed. Those that change with the seed are "".
+type pattern [][]string
+
+var word = regexp.MustCompile(`\w+|\W+`)
+
+// add reports whether the trace has the shape of the earlier ones.
+func (p *pattern) add(t *Trace) bool {
+	var next pattern
+	for _, d := range t.deeds {
+		next = append(next, word.FindAllString(d.text, -1))
+	}
+	if *p == nil {
+		*p = next
+	}
+	if !slices.EqualFunc(*p, next, func(a, b []string) bool { return len(a) == len(b) }) {
+		return false
+	}
+	for i, words := range *p {
+		for j := range words {
+			if words[j] != next[i][j] {
+				words[j] = ""
+			}
+		}
+	}
+	return true
+}
+
+// firstUnlike returns the index of the first deed that differs, or -1. Both have as many.
+func (p pattern) firstUnlike(other pattern) int {
+	for i := range p {
+		if !slices.Equal(p[i], other[i]) {
+			return i
+		}
+	}
+	return -1
+}

@@ -1,0 +1,27 @@
+package rewrite
+
+import (
+	"encoding/binary"
+	"slices"
+)
+
+// WithSection returns a copy of the module whose only custom section of that name has the given data. If data is nil, it
+// has none.
+func WithSection(wasm []byte, name string, data []byte) ([]byte, error) {
+	secs, err := split(wasm)
+	if err != nil {
+		return nil, err
+	}
+	out := append(make([]byte, 0, len(wasm)), Header...)
+	for _, s := range secs {
+		if s.id != secCustom || s.reader().name() != name {
+			out = append(out, s.raw...)
+		}
+	}
+	if data == nil {
+		return out, nil
+	}
+	body := slices.Concat(binary.AppendUvarint(nil, uint64(len(name))), []byte(name), data)
+	out = binary.AppendUvarint(append(out, secCustom), uint64(len(body)))
+	return append(out, body...), nil
+}
