@@ -9,7 +9,7 @@ cd "$(dirname "$0")"
 CC=${CC:-clang-19}
 
 # The files of the SDK, in the order in which the runtime evaluates them.
-sdk=(errors library web crypto origin loop finish exchanges fetch deprecated sqlvalues sql guesthand)
+sdk=(errors library web crypto origin prepare loop finish exchanges fetch deprecated sqlvalues sql guesthand)
 
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
@@ -47,6 +47,8 @@ fi
 quickjs=$scratch/q
 cp -r "$QUICKJS" "$quickjs"
 patch -s -p1 -d "$quickjs" <quickjs.patch
+patch -s -p1 -d "$quickjs" <shortcuts.patch
+cp matching.c "$quickjs"
 # References are counted with the macros of runtime.c.
 counted='s/([a-z_][a-z_.>-]*COUNT)\+\+/RETAIN(\1)/; s/--([a-z_]+COUNT)|([a-z_]+COUNT)--/RELEASE(\1\2)/'
 sed -i -E "${counted//COUNT/->header\\.ref_count}" "$quickjs/quickjs.c"

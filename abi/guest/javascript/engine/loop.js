@@ -7,7 +7,8 @@
  * @property {() => unknown} context
  * @property {(context: unknown) => void} setContext
  *
- * @typedef {{loop: unknown, origin(): object, failed(e: unknown): void, install(values: object): void}} Shared
+ * @typedef {{loop: unknown, origin(): object, failed(e: unknown): void, install(values: object): void,
+ *   runPreparations(): boolean}} Shared
  *
  * @typedef {object} Requests What fetch.js provides.
  * @property {unknown[]} queued The requests that start when the script next waits.
@@ -275,6 +276,7 @@
         return true;
       }
       if (!waits) {
+        if (shared.runPreparations()) return true;
         begun = true;
         return false;
       }

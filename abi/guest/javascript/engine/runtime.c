@@ -314,7 +314,11 @@ static JSValue js_call_wait(JSContext *c, JSValueConst self, int argc, JSValueCo
 #include "language.c"
 #include "library.c"
 #include "promise.c"
+#include "regexp.c"
+#include "stack.c"
 #include "text.c"
+
+#include "buffer.c" /* it needs text.c */
 
 #define HOST(name, length, which) JS_CFUNC_MAGIC_DEF(name, length, call_host, which)
 static const JSCFunctionListEntry host_functions[] = {
@@ -329,7 +333,7 @@ static const JSCFunctionListEntry host_functions[] = {
 	JS_CFUNC_DEF("digest", 3, js_digest), JS_CFUNC_DEF("random", 1, js_random), JS_CFUNC_DEF("now", 0, js_now),
 	JS_CFUNC_DEF("toBase64", 1, js_to_base64), JS_CFUNC_DEF("fromBase64", 1, js_from_base64),
 	JS_CFUNC_DEF("readText", 3, js_read_text), JS_CFUNC_DEF("writeText", 4, js_write_text), JS_CFUNC_DEF("textSize", 1, js_text_size),
-	JS_CFUNC_DEF("toHex", 3, js_to_hex), JS_CFUNC_DEF("fromHex", 1, js_from_hex),
+	JS_CFUNC_DEF("toHex", 3, js_to_hex), JS_CFUNC_DEF("fromHex", 1, js_from_hex), JS_CFUNC_DEF("shortcut", 2, js_shortcut),
 	JS_CFUNC_DEF("httpCancel", 1, js_http_cancel), JS_CFUNC_DEF("pending", 0, js_pending), JS_CFUNC_DEF("when", 3, js_when),
 	JS_CFUNC_MAGIC_DEF("fulfill", 2, js_settle, false), JS_CFUNC_MAGIC_DEF("reject", 2, js_settle, true),
 	JS_CFUNC_DEF("context", 0, js_context), JS_CFUNC_DEF("setContext", 1, js_set_context),
@@ -538,6 +542,8 @@ __attribute__((constructor)) static void start(void) {
 	JS_AddIntrinsicPromise(ctx);
 	JS_AddIntrinsicWeakRef(ctx);
 	JS_SetPropertyFunctionList(ctx, ctx->regexp_ctor, match_properties, countof(match_properties));
+	if (!create_builtins()) die("out of memory", 13);
+	note_regexp_members();
 	load_sdk();
 	JS_SetHostPromiseRejectionTracker(rt, track_rejection, NULL);
 	load_script();

@@ -15,7 +15,7 @@ static bool take_range(bytes *b, JSValueConst view, JSValueConst from, JSValueCo
 }
 
 static bool is_utf8(const bytes *b) {
-	for (const uint8_t *p = b->at, *end = p + b->len; p < end;) {
+	for (const uint8_t *p = b->at + count_ascii(b->at, b->len), *end = b->at + b->len; p < end;) {
 		int c = *p < 0x80 ? *p++ : unicode_from_utf8(p, (int)(end - p), &p);
 		if (c < 0 || c > 0x10ffff || is_surrogate(c)) return false;
 	}

@@ -32,6 +32,8 @@ function fromText(text, name) {
 }
 
 Base.allocUnsafe = (size) => (within(0, size, kMaxLength - 1) ? construct(Uint8Array, [size], Base) : allocUnsafe(size));
+const { alloc } = Base;
+Base.alloc = (size, fill, encoding) => (fill === undefined ? Base.allocUnsafe(size) : alloc(size, fill, encoding)); // both are 0
 Base.from = (value, encoding, length) => {
   if (typeof value === "string" && isUTF8(encoding)) {
     const buffer = construct(Uint8Array, [textSize(value)], Base);
@@ -110,8 +112,13 @@ Base.prototype.fill = function (value, ...rest) {
   if (typeof value !== "number" || !within(start, end, this.length)) return fill.call(this, value, ...rest);
   return Uint8Array.prototype.fill.call(this, value, start, end);
 };
+const { copy } = Base.prototype;
+Base.prototype.copy = function (target, at, start, end) {
+  return copy.call(this, target, at, start, end === 0 ? (start ?? 0) : end); // the package would count backwards
+};
 Base.copyBytesFrom = (array, start = 0, length = array.length) =>
   Base.from(view(array.subarray(start, start + length)));
+require("../shortcuts.cjs")(Base.prototype);
 
 const textOf = (data) => readText(view(data), 0, data.byteLength);
 

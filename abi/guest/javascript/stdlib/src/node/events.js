@@ -3,10 +3,19 @@ const EventEmitter = require("events/");
 const aborted = require("../aborted.cjs");
 
 const errorMonitor = Symbol("events.errorMonitor");
+const { apply } = Reflect;
 const { emit } = EventEmitter.prototype;
-EventEmitter.prototype.emit = function (name, error) {
-  if (name === "error") emit.call(this, errorMonitor, error);
-  return emit.apply(this, arguments);
+EventEmitter.prototype.emit = function (name, ...args) {
+  if (name === "error") {
+    emit.call(this, errorMonitor, args[0]);
+    return emit.call(this, name, ...args);
+  }
+  // The package copies the arguments and the listeners one by one.
+  const listeners = this._events?.[name];
+  if (listeners === undefined) return false;
+  if (typeof listeners === "function") apply(listeners, this, args);
+  else for (const listener of listeners.slice()) apply(listener, this, args);
+  return true;
 };
 
 // Adds a listener to an emitter or an EventTarget, and returns a function that removes it.
