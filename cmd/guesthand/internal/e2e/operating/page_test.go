@@ -60,7 +60,6 @@ func TestPage(t *testing.T) {
 	// The history of a message.
 	b.Open("#/runs")
 	b.Sees(sitetest.Tail(failing), "upstream said 503")
-	b.Shot("runs")
 	b.Open("#/runs?end=dead")
 	b.Sees(sitetest.Tail(failing), "There are no older runs.")
 	hosttest.Eventually(t, sitetest.Patience, "the other runs to be left out", func() bool { return !strings.Contains(b.Text(), sitetest.Tail(retried)) })
@@ -74,14 +73,12 @@ func TestPage(t *testing.T) {
 	}
 	b.Open("#/handlers")
 	b.Sees("WebAssembly module", "upstream said 503")
-	b.Shot("handlers")
 
 	// A dead letter can be shown and replayed. It dies again, with the next attempt number.
 	b.Open("#/dead/default")
 	b.Sees("no such order <b>x</b>", sitetest.Tail(failing))
 	b.Click("no such order <b>x</b>")
 	b.Sees("2 failures", "1;upstream said 503|12;no such order <b>x</b>")
-	b.Shot("dead")
 	b.Click("Replay")
 	hosttest.Eventually(t, sitetest.Patience, "the replay's end", func() bool {
 		dead := s.Dead("default")
@@ -141,7 +138,6 @@ func TestPage(t *testing.T) {
 
 	b.Open("#/setup")
 	b.Sees("2 attempts", "64 MiB", "config.toml")
-	b.Shot("setup")
 
 	b.Open("#/__proto__") // not a view, but a property of every object
 	hosttest.Eventually(t, sitetest.Patience, "the overview", func() bool {

@@ -124,7 +124,6 @@ func TestPageOfCustomers(t *testing.T) {
 
 	b.Follow("Unfinished")
 	b.Sees("limit 12 messages\tsync on default\tacme", "delayed 3 messages\torders on default\t"+globex)
-	b.Shot("waiting")
 	b.Click("Cancel 12")
 	confirm(b, "Cancel 12 messages?", "12 of sync on default, for acme.")
 	b.Sees("Cancelled 12 of 12.")
