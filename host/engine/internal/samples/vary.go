@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/guesthand/guesthand/host/internal/capability"
 )
@@ -38,6 +39,7 @@ func Vary(all []Sample, fixed func(*capability.Call) bool) []Variation {
 		for _, e := range editsOf(s.Payload, "payload") {
 			add(s, e.change, func(s *Sample) { s.Payload = e.apply(s.Payload) })
 		}
+		add(s, "with slow answers", (*Sample).slowDown)
 		for _, name := range s.Headers.Names() {
 			add(s, "without the header "+name, func(s *Sample) {
 				s.Headers = maps.Clone(s.Headers)
@@ -60,6 +62,17 @@ func Vary(all []Sample, fixed func(*capability.Call) bool) []Variation {
 		}
 	}
 	return made
+}
+
+// slowDown gives timers the time to send what the samples have left in a buffer.
+func (s *Sample) slowDown() {
+	s.Calls = slices.Clone(s.Calls)
+	for i, c := range s.Calls {
+		if c.Answer != nil {
+			s.Calls[i].Answer = new(*c.Answer)
+			s.Calls[i].Answer.At += int64(15 * time.Second)
+		}
+	}
 }
 
 // edit replaces a range of a text. The rest stays as it is, because the order of fields may matter.
