@@ -81,6 +81,9 @@ test-npm: ## install popular packages from npm, and compare their results in a h
 test-pip: ## compare the results of popular Python packages in a handler with those in CPython (needs micromamba)
 	@.make/test-pip
 
+test-native: ## run the own test suites of Python's libraries in C and Rust, and the newest packages that use them (needs Python 3.13)
+	@.make/test-native
+
 test-javascript: ## run test262 and the Web Platform Tests in a handler, against the list of known failures
 	@.make/test-javascript
 

@@ -24,14 +24,22 @@ type artifact struct {
 var artifacts = []artifact{
 	{script: "abi/guest/javascript/engine/build.sh", files: []string{"build.sh", "*.[ch]", "*.js", "*.patch", "runtime.wasm"}},
 	// The command adds compile.py and lib/ to a handler. They are not part of the interpreter.
-	{script: "abi/guest/python/engine/build.sh", files: []string{"build.sh", "*.[ch]", "*.py", "sources.sha256", "extended", "*.wasm.gz"},
+	{script: "abi/guest/python/engine/build.sh", files: []string{"*.sh", "*.[ch]", "*.py", "sources.sha256", "*.wasm.gz"},
 		except: "compile.py"},
 	{script: "abi/guest/javascript/stdlib/build.sh", files: []string{"build.sh", "*.mjs", "package*.json", "src", "lib"}},
 }
 
 // The committed interpreters and the library for scripts were built from the sources beside them.
 func TestBuiltFromSources(t *testing.T) {
-	for _, a := range artifacts {
+	recipes, err := fs.Glob(os.DirFS(root), "abi/guest/python/native/*/recipe.sh")
+	if err != nil || recipes == nil {
+		t.Fatalf("found no recipes of Python's libraries: %v", err)
+	}
+	all := slices.Clone(artifacts)
+	for _, recipe := range recipes { // ../build.sh runs it
+		all = append(all, artifact{script: recipe, files: []string{"*"}, except: "SHA256SUMS"})
+	}
+	for _, a := range all {
 		if changes := a.changes(t, os.DirFS(root)); changes != nil {
 			t.Errorf("run %s, because these files differ from its last build: %s", a.script, strings.Join(changes, ", "))
 		}

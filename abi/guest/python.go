@@ -12,7 +12,6 @@ import (
 	"path"
 	"slices"
 	"strings"
-	"sync"
 )
 
 //go:embed python/engine/runtime.wasm.gz
@@ -29,9 +28,11 @@ type PythonModule struct {
 	Name    string // "jinja2.filters"; "": a data file
 	File    string // its name in tracebacks; a script's own files have relative ones
 	Package bool   // it can contain other modules
-	Binary  bool   // it is machine code, so importing it is an error
-	Source  []byte
-	Code    []byte // the compiled Source; nil: each start compiles it
+	// Binary says that it is machine code. With Code, that is a shared library of WebAssembly, which is merged into the
+	// interpreter. Without, importing it is an error, whose text Source can have.
+	Binary bool
+	Source []byte
+	Code   []byte // the compiled Source; nil: each start compiles it
 }
 
 // PythonModules returns the module or package of this name below a folder, and all that a package contains except
@@ -73,6 +74,8 @@ func PythonModules(folder fs.FS, name string) (modules []PythonModule, err error
 func withoutTwins(modules []PythonModule) []PythonModule {
 	rank := func(m PythonModule) int {
 		switch {
+		case m.isLibrary():
+			return 3
 		case m.Source != nil:
 			return 2
 		case m.Binary:
@@ -108,7 +111,8 @@ func pythonModule(folder fs.FS, file string, isDir bool) (m PythonModule, ok boo
 	switch path.Ext(file) {
 	case ".so", ".pyd":
 		m.Binary = true
-		return m, true, nil
+		m.Code, err = sharedLibrary(folder, file)
+		return m, true, err
 	case ".pyc", ".pyi", ".pyx", ".pxd", ".c", ".h", ".cpp":
 		return m, false, nil
 	}
@@ -160,6 +164,10 @@ func embeddedModules(folder string) (modules []PythonModule, err error) {
 // Python returns a module of WebAssembly that runs the first of the modules as a script. The others are what it
 // imports, and the SDK.
 func Python(modules []PythonModule) ([]byte, error) {
+	modules, err := withSupplied(modules)
+	if err != nil {
+		return nil, err
+	}
 	runtime, err := pythonRuntimeFor(modules)
 	if err != nil {
 		return nil, err
@@ -216,21 +224,18 @@ func (m PythonModule) section() []byte {
 	if m.Binary {
 		flags |= isBinary
 	}
-	if m.Code != nil {
+	if m.Code != nil && !m.Binary {
 		return append([]byte{flags}, m.Code...)
 	}
 	return slices.Concat([]byte{flags | isSource}, []byte(m.File+"\n"), m.Source)
 }
-
-var pythonRuntime = sync.OnceValues(func() ([]byte, error) { return gunzip(pythonPacked) })
 
 func gunzip(packed []byte) ([]byte, error) {
 	r, err := gzip.NewReader(bytes.NewReader(packed))
 	if err != nil {
 		return nil, err
 	}
-	wasm, err := io.ReadAll(r)
-	return slices.Clip(wasm), err // so that appending copies it
+	return io.ReadAll(r)
 }
 
 // PythonLibrary returns the names of the modules and packages that Python itself has. It leaves out modules that

@@ -10,34 +10,10 @@ set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 work=${WORK:-$(mktemp -d)}
 [ -n "${WORK-}" ] || trap 'rm -rf "$work"' EXIT
-export SOURCE_DATE_EPOCH=1749600000 # the date that sys.version shows
-
-# Debian 13's archive is where this machine's packages come from, whatever release it runs.
-mkdir -p "$work"/apt/{parts,lists/partial,cache/archives/partial}
+mkdir -p "$work"
 cd "$work"
-sed -E 's/^Types:.*/Types: deb deb-src/; s/^Suites: [a-z]+-security.*/Suites: trixie-security/; t; s/^Suites:.*/Suites: trixie/' \
-	/etc/apt/sources.list.d/debian.sources >apt/parts/debian.sources
-apt=(apt-get -qq -o Dir::Etc::sourcelist=/dev/null -o Dir::Etc::sourceparts="$work/apt/parts"
-	-o Dir::State::lists="$work/apt/lists" -o Dir::Cache="$work/apt/cache" -o APT::Sandbox::User=)
-[ -d python ] || "${apt[@]}" update
+. "$here/toolchain.sh"
 
-# pinned FILE... fails unless each file has its hash from sources.sha256.
-pinned() {
-	local file sum
-	for file; do
-		sum=$(sha256sum "$file")
-		grep -qxF "$sum" "$here/sources.sha256" || { echo "build.sh: sources.sha256 lacks: $sum" >&2 && return 1; }
-	done
-}
-
-# fetch FOLDER PACKAGE=VERSION unpacks a source package, with Debian's patches.
-fetch() (
-	cd "$work"
-	[ ! -d "$1" ] || return 0
-	compgen -G "${2%=*}_*.dsc" >/dev/null || "${apt[@]}" source --download-only "$2"
-	pinned "${2%=*}"_*
-	dpkg-source -q -x "${2%=*}"_*.dsc "$1"
-)
 fetch python python3.13=3.13.5-2+deb13u5
 [ "${1-}" != --source ] || exit 0 # .make/test-python needs no more
 python=$(command -v "${PYTHON:-python3.13}")
@@ -45,41 +21,20 @@ fetch zlib zlib=1:1.3.dfsg+really1.3.1-1
 fetch bzip2 bzip2=1.0.8-6
 fetch xz xz-utils=5.8.1-1+deb13u2
 if [ ! -d root ]; then
-	compgen -G "*.deb" >/dev/null || "${apt[@]}" download wasi-libc=0.0~git20241209.574b88d-2 tzdata{,-legacy}=2026f-0+deb13u1
+	compgen -G "*.deb" >/dev/null || debian trixie download wasi-libc=0.0~git20241209.574b88d-2 tzdata{,-legacy}=2026f-0+deb13u1
 	pinned *.deb
 	for package in ./*.deb; do dpkg -x "$package" root; done
 fi
 
-# No -mbulk-memory: the host meters each such instruction, and the C library uses them for all but short copies.
-CC="clang-19 --target=wasm32-wasi --sysroot=$work/root/usr -mnontrapping-fptoint"
-flags=(-O2 -g0 -w -DNDEBUG "-ffile-prefix-map=$work=." "-ffile-prefix-map=$here=."
-	-D_WASI_EMULATED_{SIGNAL,GETPID,PROCESS_CLOCKS})
-headers=(-I"$work"/{build,python/Include,python/Include/internal,python/Include/internal/mimalloc})
+# Each branch notes its history in the code, for an optimizer that is not built. That makes messages write to those pages.
+history='this_instr\[1\].cache << 1'
+! grep -q "$history" python/Python/generated_cases.c.h || sed -i "/$history/d" python/Python/generated_cases.c.h
 
-# archive NAME ARGUMENT... compiles C files into NAME.a in the current folder, unless that is there.
-archive() {
-	[ ! -f "$1.a" ] || return 0
-	mkdir -p "$1.objects"
-	(cd "$1.objects" && $CC "${flags[@]}" -c "${@:2}" && llvm-ar-19 rcs "../$1.a" ./*.o)
-}
-
-# link OUTPUT "MODULE..." ARCHIVE... links an interpreter with these modules in C, besides those of every interpreter.
-link() {
-	local module modules="zlib _bz2 _lzma $2"
-	{
-		echo '#include <Python.h>'
-		for module in $modules; do echo "PyObject *PyInit_${module##*.}(void);"; done
-		echo 'struct _inittab linked_modules[] = {'
-		for module in $modules; do echo "{\"$module\", PyInit_${module##*.}},"; done
-		echo '{0}};'
-	} >linked.c
-	$CC "${flags[@]}" "${headers[@]}" --embed-dir="$PWD" -mexec-model=reactor \
-		-Wl,--strip-all,--compress-relocations,--stack-first,-z,stack-size=2097152 \
-		-Wl,--wrap={__wasi_clock_time_get,__wasi_random_get,localtime_r,mktime,wcsftime,_PyMutex_LockTimed} \
-		-Wl,--wrap=PyThread_{get_thread_ident,get_thread_ident_ex,acquire_lock,acquire_lock_timed_with_retries} \
-		-o "$1" "$here"/*.c linked.c "${@:3}" "${libs[@]}" compression.a zlib.a bzip2.a xz.a \
-		-ldl -lwasi-emulated-{signal,getpid,process-clocks} -lm
-}
+internal=$work/python/Include/internal
+if ! cmp -s "$here/arity.h" "$internal/pycore_emscripten_trampoline.h"; then
+	cp "$here/arity.h" "$internal/pycore_emscripten_trampoline.h"
+	sed -i '/^#define _PyCFunction.*_TrampolineCall/,+1d' "$internal/pycore_object.h"
+fi
 
 # This script compiles the modules that need another library itself, or leaves them out.
 mkdir -p build/Modules
@@ -89,8 +44,9 @@ cd build
 	--host=wasm32-unknown-wasi --build="$(uname -m)-linux-gnu" --with-build-python="$python" --disable-test-modules \
 	--with-pymalloc --with-ensurepip=no --disable-ipv6 CC="$CC" CPP="$CC -E" AR=llvm-ar-19 \
 	RANLIB=llvm-ranlib-19 CFLAGS="-g0 -ffile-prefix-map=$work=." PKG_CONFIG_LIBDIR=/nonexistent PKG_CONFIG_PATH=
+! grep -q 'DVPATH=.*(VPATH)' Makefile || sed -i '/DVPATH=/s/$(VPATH)//' Makefile # it would name this machine's folder
 libs=(libpython3.13.a Modules/_decimal/libmpdec/libmpdec.a Modules/expat/libexpat.a Modules/_hacl/libHacl_Hash_SHA2.a)
-make -s -j"$(nproc)" OPT="-DNDEBUG -fwrapv -O2 -w" "${libs[@]}"
+make -s -j"${JOBS:-$(nproc)}" OPT="-DNDEBUG -fwrapv -O2 -w" "${libs[@]}"
 
 archive zlib -DHAVE_UNISTD_H "$work"/zlib/{adler32,compress,crc32,deflate,inffast,inflate,inftrees,trees,uncompr,zutil}.c
 archive bzip2 -Os "$work"/bzip2/{blocksort,bzlib,compress,crctable,decompress,huffman,randtable}.c
@@ -103,7 +59,23 @@ archive compression "${headers[@]}" -I"$work"/{zlib,bzip2} -I"$lzma/api" -DHAVE_
 	"$work"/python/Modules/{zlib,_bz2,_lzma}module.c
 
 "$python" "$here/library.py" "$work/python/Lib" "$work/root/usr/share/zoneinfo" sections
-link core.wasm ""
+
+# Libraries can use Python's API and most of the C library. The merger takes these exports out again.
+wrapped=(__wasi_{clock_time_get,random_get} localtime_r mktime wcsftime _PyMutex_LockTimed
+	PyThread_{get_thread_ident,get_thread_ident_ex,acquire_lock,acquire_lock_timed_with_retries}
+	open __wasilibc_open_nomode stat lstat access __wasi_fd_{read,pread,seek,tell,filestat_get,fdstat_get,close})
+defined() { llvm-nm-19 --defined-only -g "$@" 2>/dev/null | awk 'NF == 3 { print $3 }'; }
+{
+	defined libpython3.13.a | grep -E '^_?Py' | grep -vE '^(PyInit_|Py_(Bytes|Run|Frozen)?Main)'
+	defined "$work/root/usr/lib/wasm32-wasi"/lib{c,wasi-emulated-{signal,getpid,process-clocks}}.a |
+		grep -E '^([a-z]|_CLOCK|_[eE]xit|__(wasilibc|assert|errno|cxa|ctype|SIG))' |
+		grep -vE '^(pthread_|iconv|crypt|encrypt|setkey|reg(comp|exec)|arc4random)' # unusable, large, or with a state
+	printf '__wrap_%s\n' "${wrapped[@]}"
+	printf '%s\n' linked_{modules,arities} is_packed_file
+} | sort -u | sed 's/^/--export=/' >exports
+$CC "${flags[@]}" "${headers[@]}" --embed-dir="$PWD" -mexec-model=reactor \
+	-Wl,--strip-all,--compress-relocations,--stack-first,-z,stack-size=2097152,@exports "${wrapped[@]/#/-Wl,--wrap=}" \
+	-o core.wasm "$here"/*.c "${libs[@]}" {compression,zlib,bzip2,xz}.a -ldl -lwasi-emulated-{signal,getpid,process-clocks} -lm
 cat core.wasm sections | gzip -9n >"$here/runtime.wasm.gz"
 {
 	cat "$work/python/Doc/license.rst"
@@ -114,9 +86,8 @@ cat core.wasm sections | gzip -9n >"$here/runtime.wasm.gz"
 	printf '\nwasi-libc\n---------\n\n'
 	cat "$work/root/usr/share/doc/wasi-libc/copyright"
 } >"$here/LICENSES"
-. "$here/extended/build.sh"
-ls -l core.wasm extended.wasm sections "$here"/*.wasm.gz
+ls -l core.wasm sections "$here"/*.wasm.gz
 
 # TestBuiltFromSources compares the tree with these sums.
 cd "$here"
-printf '%s\n' build.sh sources.sha256 *.[ch] *.py extended/* *.wasm.gz | grep -vx compile.py | LC_ALL=C sort | xargs sha256sum >SHA256SUMS
+printf '%s\n' *.sh sources.sha256 *.[ch] *.py *.wasm.gz | grep -vx compile.py | LC_ALL=C sort | xargs sha256sum >SHA256SUMS

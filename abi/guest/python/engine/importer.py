@@ -23,8 +23,7 @@ class Importer:
         if not isinstance(section, bytes):
             return None
         if section[0] & COMPILED:
-            raise ImportError(f"{name} is compiled for another processor. Handlers can only use packages in pure Python",
-                              name=name)
+            return foreign(name, section[1:].partition(b"\n")[2].decode())
         package = bool(section[0] & PACKAGE)
         origin = "/" + name.replace(".", "/") + ("/__init__.py" if package else ".py")
         spec = ModuleSpec(name, self, origin=origin, loader_state=section, is_package=package)
@@ -59,6 +58,12 @@ class Importer:
         if host.attribute("section.guesthand.script.name") != name.encode():
             return None
         return host.attribute("section.guesthand.script").decode()
+
+
+def foreign(name, reason):
+    """Stands for the spec of a module in machine code. The build may know more about it."""
+    raise ImportError(reason or f"{name} is compiled for another processor, and guesthand has no build of it for handlers",
+                      name=name)
 
 
 def code(section):

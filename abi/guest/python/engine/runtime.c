@@ -223,7 +223,8 @@ static PyMethodDef functions[] = {
 	{"kv_delete", kv_delete, METH_O}, {"message_send", message_send, METH_VARARGS}, {"wait", wait_for, METH_VARARGS},
 	{"call_start", call_start, METH_VARARGS}, {"call_wait", call_wait, METH_O}, {"share", share, METH_O},
 	{"run_thread", run_thread, METH_VARARGS}, {"leave_thread", leave_thread, METH_NOARGS},
-	{"reenter_thread", reenter_thread, METH_NOARGS}, {"set_zone", set_zone, METH_O}, {NULL}};
+	{"reenter_thread", reenter_thread, METH_NOARGS}, {"set_zone", set_zone, METH_O},
+	{"make_immortal", make_immortal, METH_VARARGS}, {"fill_gaps", fill_gaps, METH_O}, {NULL}};
 static struct PyModuleDef module = {PyModuleDef_HEAD_INIT, "_guesthand", NULL, -1, functions};
 static PyObject *init_module(void) { return PyModule_Create(&module); }
 
@@ -265,12 +266,15 @@ static void check(PyStatus s) {
 	if (PyStatus_Exception(s)) die(s.err_msg ? s.err_msg : "the interpreter cannot start");
 }
 
-extern struct _inittab linked_modules[]; /* written by build.sh */
+PyObject *PyInit_zlib(void), *PyInit__bz2(void), *PyInit__lzma(void);
+static struct _inittab own_modules[] = {
+	{"_guesthand", init_module}, {"zlib", PyInit_zlib}, {"_bz2", PyInit__bz2}, {"_lzma", PyInit__lzma}, {0}};
+extern struct _inittab *linked_modules;
 
 static void start_interpreter(void) {
 	PyImport_FrozenModules = frozen;
-	PyImport_AppendInittab("_guesthand", init_module);
-	PyImport_ExtendInittab(linked_modules);
+	PyImport_ExtendInittab(own_modules);
+	if (linked_modules) PyImport_ExtendInittab(linked_modules);
 	PyPreConfig pre;
 	PyPreConfig_InitIsolatedConfig(&pre);
 	pre.utf8_mode = 1;
@@ -306,4 +310,10 @@ __attribute__((export_name("handle"))) int64_t handle(void) {
 	Py_XDECREF(v);
 	if (PyErr_Occurred()) die(NULL);
 	return outcome;
+}
+
+/* The host calls this after the samples, before it takes a warm image. */
+__attribute__((export_name("guesthand_settle"))) void settle(void) {
+	PyObject *main = PyImport_ImportModule("_main");
+	if (!main || !PyObject_CallMethod(main, "settle", NULL)) die(NULL);
 }

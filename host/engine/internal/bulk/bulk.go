@@ -83,6 +83,7 @@ var functions = map[string]function{
 	"oaep_encrypt":  {"khbb", oaepEncrypt},
 	"oaep_decrypt":  {"khb", oaepDecrypt},
 	"ecdh":          {"kk", agree},
+	"prime":         {"n", isPrime},
 	"deflate":       {"nnnb", deflate},
 	"inflate_open":  {"nwb", inflateOpen},
 	"inflate":       {"nwn", inflate},

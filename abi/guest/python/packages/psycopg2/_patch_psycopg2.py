@@ -1,18 +1,15 @@
-"""Says what to use in place of psycopg2."""
+"""Puts what psycopg2's library calls into the image."""
 
 from types import ModuleType
 
-from _packages import Execute
+from _packages import Execute, exists
 
 
-def driver_in_c(module: ModuleType, execute: Execute) -> None:
-    """Says what to use instead. A module of this name that is all Python, such as the author's own stub, runs."""
-    try:
-        execute(module)
-    except ImportError:
-        raise ImportError(f"{module.__name__} is written in C, so it cannot run in a handler. Use psycopg 3 instead: "
-                          "pip install psycopg. For SQLAlchemy, begin the URL with postgresql+psycopg://",
-                          name=module.__name__) from None
+def extensions(module: ModuleType, execute: Execute) -> None:
+    execute(module)
+    if exists("psycopg"):
+        __import__("psycopg")  # first, because it and _libpq import each other
+    __import__("_libpq2")
 
 
-adapters = {"psycopg2": driver_in_c}
+adapters = {"psycopg2.extensions": extensions}

@@ -1,13 +1,15 @@
-"""Says what to use in place of pydantic 2."""
+"""Keeps the image although the library draws seeds."""
 
 from types import ModuleType
 
 from _packages import Execute
+from _seeds import seeding, shared
 
 
 def pydantic_core(module: ModuleType, execute: Execute) -> None:
-    raise ImportError("pydantic 2 is written in Rust, so it cannot run in a handler. Use pydantic 1 instead: "
-                      "pip install 'pydantic<2'", name=module.__name__)
+    seeding("pydantic_core._pydantic_core")(module, execute)
+    if hasattr(module, "_pydantic_core"):  # it draws more of them at its first use
+        shared(lambda: module.SchemaValidator({"type": "str", "pattern": "(?P<a>a)+"}).validate_json('"aa"'))
 
 
 adapters = {"pydantic_core": pydantic_core}

@@ -1,13 +1,5 @@
-"""Puts _rpds in the place of rpds."""
+"""Keeps the image although the library draws seeds."""
 
-from types import ModuleType
+from _seeds import seeding
 
-from _packages import Execute
-
-
-def rpds(module: ModuleType, execute: Execute) -> None:
-    import _rpds
-    vars(module).update({name: getattr(_rpds, name) for name in _rpds.__all__})
-
-
-adapters = {"rpds": rpds}
+adapters = {"rpds": seeding("rpds.rpds")}

@@ -147,7 +147,7 @@ func TestBuildRefusesPython(t *testing.T) {
 		{"import broken\ndef handle(m): pass", "SyntaxError: unmatched ')' at broken.py:2"},
 		{"import nothing", "ModuleNotFoundError: No module named 'nothing' at <module> (h.py:1)"},
 		{"import nothing.at_all", "hint: install the package beside the script, for example with pip install --target packages nothing"},
-		{"import psycopg2", "hint: psycopg2 is written in C and cannot run; use psycopg 3: pip install --target packages psycopg"},
+		{"import psycopg2", "pip install --target packages psycopg2-binary"},
 		{"import asyncpg", "ImportError: asyncpg is written in C, so it cannot run in a handler. Use psycopg 3"},
 		{"import yaml", "pip install --target packages PyYAML"},
 		{"import winreg", "winreg is not available: this part of Python's library is for other systems"},

@@ -31,6 +31,10 @@ type Change struct {
 	Code    []string // files and folders beside package.toml
 	Untried string   // what happens with a version that was not tried; "": the change does not depend on it
 
+	// These two are for a Library.
+	Companion  string // a package that runs with only one version of it, and is replaced with it
+	AnyVersion bool   `toml:"any_version"` // it also replaces a newer version, or one that another package insists on
+
 	// The others are for JavaScript.
 	Edits    []Edit `toml:"edit"`
 	Web      bool   // the package gets its version for browsers
@@ -55,6 +59,7 @@ const (
 	Patch       = "patch"
 	Preparation = "preparation"
 	Refusal     = "refusal"
+	Library     = "library" // abi/guest/python/native has a folder of the same name
 )
 
 // The values of Change.Untried.
@@ -104,8 +109,8 @@ func readPackage(files fs.FS, folder string) (*Package, error) {
 
 func (c *Change) validate(files fs.FS) error {
 	switch {
-	case !slices.Contains([]string{StandIn, Patch, Preparation, Refusal}, c.Kind):
-		return fmt.Errorf("kind %q must be stand-in, patch, preparation or refusal", c.Kind)
+	case !slices.Contains([]string{StandIn, Patch, Preparation, Refusal, Library}, c.Kind):
+		return fmt.Errorf("kind %q must be stand-in, patch, preparation, refusal or library", c.Kind)
 	case !slices.Contains([]string{"", warn, skip}, c.Untried):
 		return fmt.Errorf("untried %q must be warn or skip", c.Untried)
 	case !slices.Contains([]string{"", "all", "some"}, c.Obstacle):

@@ -86,7 +86,7 @@ func TestCodeIsDeclared(t *testing.T) {
 }
 
 func TestManual(t *testing.T) {
-	const page = "../../../../docs/packages.md"
+	const page = "../../../../../docs/packages.md"
 	text, err := os.ReadFile(page)
 	if err != nil {
 		t.Fatal(err)

@@ -37,6 +37,8 @@ type Use struct {
 	Refuses string `json:"refuses"`
 	Untried bool   `json:"untried"` // the change depends on the version, and this one was not tried
 	Skipped bool   `json:"skipped"`
+	// Installed is the version that the author has, if the module has another one.
+	Installed string `json:"installed,omitempty"`
 }
 
 func (u Use) String() string {
@@ -44,6 +46,8 @@ func (u Use) String() string {
 	switch {
 	case u.Skipped:
 		text += " (left out, because this version was not tried)"
+	case u.Installed != "":
+		text += " (instead of the installed " + u.Installed + ")"
 	case u.Untried:
 		text += " (this version was not tried)"
 	}
@@ -85,6 +89,20 @@ func (s *Set) Use(c *Change, name, version string) bool {
 		s.uses = append(s.uses, u)
 	}
 	return !u.Skipped
+}
+
+// UseLibrary notes that the module has our build of a package in place of the installed one.
+func (s *Set) UseLibrary(c *Change, name, version, installed string) {
+	u := Use{Package: name, Version: version, Kind: c.Kind, What: c.What, Refuses: strings.Join(c.Package.Refuses, ", ")}
+	if name == c.Companion {
+		u.What = "comes with " + c.Names[0]
+	}
+	if installed != version {
+		u.Installed = installed
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.uses = append(s.uses, u)
 }
 
 // Warn adds a warning, unless it is empty or known.

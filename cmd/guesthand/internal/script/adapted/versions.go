@@ -26,6 +26,8 @@ func (v *Versions) UnmarshalText(text []byte) error {
 	return nil
 }
 
+func (v Versions) String() string { return v.text }
+
 func (v Versions) contains(version string) bool {
 	version, _, _ = strings.Cut(version, ".post") // it has the same code
 	n := numbers(version)

@@ -1,6 +1,7 @@
 package python
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -11,10 +12,7 @@ import (
 // assemble returns the module, with a note of what abi/guest/python/packages does to its packages. The SDK has the code
 // of all those changes, so assemble takes out what is not for the installed version.
 func (b *builder) assemble() ([]byte, error) {
-	declared, err := adapted.Read(guest.Files, "python")
-	if err != nil {
-		return nil, err
-	}
+	declared := b.declared
 	present := map[string]bool{}
 	for _, m := range b.modules {
 		name, _, _ := strings.Cut(m.Name, ".")
@@ -22,7 +20,7 @@ func (b *builder) assemble() ([]byte, error) {
 	}
 	for name := range b.reached {
 		for _, c := range declared.For(name) {
-			if present[name] && !declared.Use(c, name, b.versionOf(name)) {
+			if present[name] && c.Kind != adapted.Library && !declared.Use(c, name, b.versionOf(name)) {
 				b.leaveOut(c.Code)
 			}
 		}
@@ -37,14 +35,9 @@ func (b *builder) assemble() ([]byte, error) {
 	return declared.AppendTo(wasm)
 }
 
-// versionOf returns the installed version of a top-level module, or "".
+// versionOf returns the version of a top-level module, or "".
 func (b *builder) versionOf(name string) string {
-	for _, d := range b.installed {
-		if d.modules[name] {
-			return d.version
-		}
-	}
-	return ""
+	return cmp.Or(b.brought[name], b.distributionOf(name).version)
 }
 
 // leaveOut removes files and folders of the SDK.

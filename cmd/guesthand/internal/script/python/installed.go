@@ -16,12 +16,14 @@ import (
 
 // distribution is what pip has installed under one name.
 type distribution struct {
-	folder  string // the folder with packages that it is in
-	version string
-	modules map[string]bool      // its top-level modules and packages
-	groups  []string             // of its entry points
-	plugins []string             // the modules that its entry points name
-	files   []guest.PythonModule // what importlib.metadata reads; nil once the build has them
+	folder   string // the folder with packages that it is in
+	name     string // normalized
+	version  string
+	requires []requirement
+	modules  map[string]bool      // its top-level modules and packages
+	groups   []string             // of its entry points
+	plugins  []string             // the modules that its entry points name
+	files    []guest.PythonModule // what importlib.metadata reads; nil once the build has them
 }
 
 // distributions returns what is installed in the folders.
@@ -58,8 +60,7 @@ func readDistribution(info string) (*distribution, error) {
 			d.readEntryPoints(string(text))
 		default:
 			text = bytes.SplitAfterN(text, []byte("\n\n"), 2)[0] // a long text follows
-			_, rest, _ := strings.Cut(string(text), "\nVersion: ")
-			d.version, _, _ = strings.Cut(rest, "\n")
+			d.readMetadata(string(text))
 		}
 		if name != "RECORD" {
 			d.files = append(d.files, guest.PythonModule{File: path.Join(filepath.Base(info), name), Source: text})
@@ -80,6 +81,16 @@ func (d *distribution) readEntryPoints(text string) {
 			d.plugins = append(d.plugins, match[2])
 		}
 	}
+}
+
+// distributionOf returns what has installed a top-level module. It is empty if that is unknown.
+func (b *builder) distributionOf(name string) *distribution {
+	for _, d := range b.installed {
+		if d.modules[name] {
+			return d
+		}
+	}
+	return &distribution{}
 }
 
 // describe adds the descriptions of the distributions that installed a package.

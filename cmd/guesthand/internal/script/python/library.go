@@ -1,7 +1,6 @@
 package python
 
 import (
-	"slices"
 	"strings"
 
 	"github.com/guesthand/guesthand/abi/guest"
@@ -18,24 +17,12 @@ var replaceable = strings.Fields(`
 func (b *builder) useLibrary() (err error) {
 	b.known, err = guest.PythonLibrary()
 	for _, name := range replaceable {
-		if b.hasModule(name) || name == "sqlite3" { // linked must see that one
+		if b.hasModule(name) || name == "sqlite3" { // find must see that one
 			delete(b.known, name)
 		}
 	}
 	return err
 }
 
-// linked returns what takes the place of a package whose machine code the interpreter can bring along, or nil. found is
-// what is installed under the name.
-func linked(name string, found []guest.PythonModule) []guest.PythonModule {
-	if name == "sqlite3" && found == nil {
-		return []guest.PythonModule{{Name: "_sqlite3", File: "_sqlite3.so", Binary: true}}
-	}
-	i := slices.IndexFunc(found, func(m guest.PythonModule) bool { return m.Binary && m.Name == "PIL._imaging" })
-	if i < 0 {
-		return nil
-	}
-	// The interpreter also has Pillow's Python, because both parts must be of one version.
-	return []guest.PythonModule{found[i],
-		{File: "pillow-11.1.0.dist-info/METADATA", Source: []byte("Name: pillow\nVersion: 11.1.0\n")}}
-}
+// sqlite asks guest.Python for the part of sqlite3 that is in C.
+var sqlite = guest.PythonModule{Name: "_sqlite3", File: "_sqlite3.so", Binary: true}

@@ -21,6 +21,7 @@ import (
 	"github.com/guesthand/guesthand/abi/guest"
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/bounded"
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/script"
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/script/adapted"
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/hint"
 	"github.com/guesthand/guesthand/host/saved"
@@ -48,6 +49,8 @@ type builder struct {
 	named        []string             // the places of what was included or taken
 	includedCode []string             // the files of Python among what was included
 
+	declared       *adapted.Set
+	brought        map[string]string // the versions of our builds that replace installed packages
 	installed      []*distribution
 	botocoreUnzips bool // the package that is being added is a botocore that reads .json.gz
 }
@@ -73,6 +76,10 @@ func Build(ctx context.Context, e *engine.Engine, file string, how Options) ([]b
 	}
 	b := builder{ctx: ctx, compiler: compiler, dir: dir, packages: pythonPackages(dir),
 		log: cmp.Or(how.Log, slog.New(slog.DiscardHandler)), values: how.Values, reached: map[string]bool{}}
+	b.brought = map[string]string{}
+	if b.declared, err = adapted.Read(guest.Files, "python"); err != nil {
+		return nil, err
+	}
 	if err := b.useLibrary(); err != nil {
 		return nil, err
 	}
@@ -101,6 +108,7 @@ func Build(ctx context.Context, e *engine.Engine, file string, how Options) ([]b
 var distributionNames = map[string]string{
 	"attr": "attrs", "bs4": "beautifulsoup4", "dateutil": "python-dateutil", "docx": "python-docx",
 	"dotenv": "python-dotenv", "fpdf": "fpdf2", "jose": "python-jose", "jwt": "PyJWT", "PIL": "pillow",
+	"psycopg2": "psycopg2-binary", "rpds": "rpds-py",
 	"pptx": "python-pptx", "slugify": "python-slugify", "yaml": "PyYAML",
 }
 
@@ -111,7 +119,7 @@ func MissingPackage(err error) string {
 		return ""
 	}
 	name, _, _ = strings.Cut(name, "'")
-	if name == "psycopg2" || name == "asyncpg" {
+	if name == "asyncpg" {
 		return name + " is written in C and cannot run; use psycopg 3: " +
 			hint.Command("pip install --target packages", "psycopg").String() +
 			" (for SQLAlchemy, begin the URL with postgresql+psycopg://)"
@@ -195,10 +203,13 @@ func (b *builder) find(name string) error {
 		if err != nil {
 			return err
 		}
-		if instead := linked(name, modules); instead != nil {
-			return b.add("", instead...)
+		if name == "sqlite3" && modules == nil {
+			return b.add("", sqlite)
 		}
 		if slices.ContainsFunc(modules, func(m guest.PythonModule) bool { return m.Binary || m.Name != "" && m.Source != nil }) {
+			if ours, err := b.replace(folder, name, modules); ours || err != nil {
+				return err
+			}
 			b.byName = b.byName || name == "django"
 			b.botocoreUnzips = slices.ContainsFunc(modules, func(m guest.PythonModule) bool {
 				return m.Name == "botocore.loaders" && bytes.Contains(m.Source, []byte(".json.gz"))

@@ -5,12 +5,10 @@ from collections.abc import Callable, Sequence
 from typing import Any, NoReturn, Self
 
 from guesthand import HostError, _wire
-from psycopg._encodings import pg2pyenc
-from psycopg.errors import NotSupportedError, OperationalError
-from psycopg.pq.misc import ConninfoOption, connection_summary
 
 from . import conninfo
 from .answers import CLOSE, DESCRIBE, EXECUTE, PREPARE, QUERY, SYNC, Answers
+from .driver import ConninfoOption, NotSupportedError, OperationalError, pg2pyenc
 from .result import COPY_IN, COPY_OUT, FATAL_ERROR, SINGLE_TUPLE, TUPLES_CHUNK, PGresult
 
 Buffer = bytes | bytearray | memoryview
@@ -69,6 +67,7 @@ class PGconn(Answers):
         self.finish()
 
     def __repr__(self) -> str:
+        from psycopg.pq.misc import connection_summary
         return f"<psycopg.pq.PGconn {connection_summary(self)} at 0x{id(self):x}>"
 
     # ---- Connecting
@@ -151,7 +150,7 @@ class PGconn(Answers):
     @property
     def _encoding(self) -> str:
         name = self._settings.get(b"client_encoding", b"UTF8")
-        return "utf-8" if name == b"UTF8" else str(pg2pyenc(name))
+        return "utf-8" if name in (b"UTF8", b"UNICODE") else str(pg2pyenc(name))
 
     @property
     def server_version(self) -> int:

@@ -4,8 +4,7 @@ import os
 import re
 from urllib.parse import unquote_to_bytes
 
-from psycopg.errors import OperationalError
-from psycopg.pq.misc import ConninfoOption
+from .driver import ConninfoOption, OperationalError
 
 # libpq's keywords. After a colon comes the environment variable.
 _keywords = b"""

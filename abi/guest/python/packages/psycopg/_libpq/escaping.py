@@ -1,9 +1,9 @@
 """Quotes values that become part of a statement's text, as with ClientCursor and psycopg.sql."""
 
 from guesthand._values import bytea
-from psycopg.errors import OperationalError
 
 from .connection import Buffer, PGconn
+from .driver import OperationalError
 
 
 class Escaping:
