@@ -49,6 +49,8 @@ type Options struct {
 	Version string
 	// Compiler is as in engine.Options. If it is nil, modules are compiled in this process, without limits.
 	Compiler func() *exec.Cmd
+	// OtherCacheDir is as in engine.Options.
+	OtherCacheDir string
 }
 
 // Host is a running worker process. Its methods may be called concurrently.
@@ -145,7 +147,9 @@ func (h *Host) open(ctx context.Context, o Options) (err error) {
 	if h.ledger, err = openLedger(ctx, c, h.log); err != nil {
 		return err
 	}
-	if h.engine, err = engine.New(engine.Options{CacheDir: CacheDir(c), Logger: h.log, Compiler: o.Compiler, Memory: c.Memory}); err != nil {
+	h.engine, err = engine.New(engine.Options{CacheDir: CacheDir(c), OtherCacheDir: o.OtherCacheDir, Logger: h.log,
+		Compiler: o.Compiler, Memory: c.Memory})
+	if err != nil {
 		return fmt.Errorf("engine: %w", err)
 	}
 	if why := engine.Slow(); why != "" {

@@ -21,7 +21,9 @@ type Options struct {
 	// CacheDir holds compiled code between starts. If it is "", modules are compiled again after each start.
 	// Anyone who can write to CacheDir controls the process, so it is created with mode 0700.
 	CacheDir string
-	Logger   *slog.Logger // default: slog.Default()
+	// OtherCacheDir is the CacheDir of other engines of this user. What a Compiler has left there is copied, not compiled.
+	OtherCacheDir string
+	Logger        *slog.Logger // default: slog.Default()
 	// Compiler returns a command that is not started yet, for a process that compiles new modules. The command
 	// must call ServeCompiler with its standard streams. If Compiler is nil, this process compiles, without
 	// limits.
@@ -29,6 +31,8 @@ type Options struct {
 	// Memory is the most that this process may use, bytes. Near it, runs wait for others to end. The default is
 	// what the process has, and three quarters of what is free.
 	Memory uint64
+	// Profile makes Module.Profiler work, and each call of the host slower.
+	Profile bool
 }
 
 // Dialect is how a module speaks to the host.
@@ -162,6 +166,7 @@ type ModuleInfo struct {
 type StartInfo struct {
 	Took                  time.Duration
 	DrewRandom, ReadClock bool
+	Memory                uint64 // at its end, bytes
 }
 
 // ImageInfo describes the memory image of a newly started instance. Every message finds exactly that memory:

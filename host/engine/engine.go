@@ -20,6 +20,7 @@ import (
 	"github.com/guesthand/guesthand/host/engine/internal/codecache"
 	"github.com/guesthand/guesthand/host/engine/internal/compile"
 	"github.com/guesthand/guesthand/host/engine/internal/peek"
+	"github.com/guesthand/guesthand/host/engine/internal/profile"
 	"github.com/guesthand/guesthand/host/engine/rewrite"
 	"github.com/guesthand/guesthand/host/logkey"
 )
@@ -30,6 +31,7 @@ type Engine struct {
 	codes     *compile.Store
 	compilers *compile.Processes
 	budget    *budget.Budget
+	sampler   profile.Sampler
 	waiting   atomic.Int64  // runs that wait for memory
 	freed     chan struct{} // wakes one of them
 	overdue   atomic.Int64  // runs that were first in line for overdueAfter; all others give way to them
@@ -46,15 +48,21 @@ func New(o Options) (*Engine, error) {
 		logger = slog.Default()
 	}
 	cache := codecache.Open(o.CacheDir, logger)
+	cache.Other = o.OtherCacheDir
 	e := &Engine{
+		sampler:   profile.Sampler{Clock: compile.ProcessorTime},
 		logger:    logger,
 		compilers: compile.NewProcesses(o.Compiler, cache, logger),
 		budget:    budget.New(o.Memory, logger),
 		freed:     make(chan struct{}),
 		modules:   map[*Module]struct{}{},
 	}
+	host := compile.Host{Modules: hostModules, Build: hostModule}
+	if o.Profile {
+		host.Listener = &e.sampler
+	}
 	var err error
-	if e.codes, err = compile.NewStore(compile.Host{Modules: hostModules, Build: hostModule}, cache, logger); err != nil {
+	if e.codes, err = compile.NewStore(host, cache, logger); err != nil {
 		return nil, err
 	}
 	delete(e.codes.Metered.Imports, rewrite.InnerImports) // it is not for guests
@@ -131,7 +139,7 @@ func (e *Engine) load(ctx context.Context, wasm []byte, cfg Config, level rewrit
 	}
 	level, err := e.compilers.Try(ctx, wasm, settings)
 	if err != nil {
-		return nil, refused(err)
+		return nil, withLimits(refused(err), wasm, cfg)
 	}
 	l, info, err := e.examine(wasm, cfg)
 	if err != nil {

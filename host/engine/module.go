@@ -189,7 +189,8 @@ func (m *Module) recordStart(inst *instance, c *Call) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.info.Start = &StartInfo{Took: inst.startTook, DrewRandom: c.run.randomDraws > 0, ReadClock: c.run.readClock}
+	m.info.Start = &StartInfo{Took: inst.startTook, Memory: inst.startSize,
+		DrewRandom: c.run.randomDraws > 0, ReadClock: c.run.readClock}
 	switch {
 	case m.reuse:
 	case err != nil:

@@ -18,6 +18,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi/guest"
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/cli"
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/limits"
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/script"
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/script/adapted"
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/script/javascript"
@@ -90,7 +91,7 @@ func build(g *cli.Globals, c *cobra.Command, file, out string, start bool, how b
 			errors.New("--include is only for Python"))
 	}
 	log := slog.New(plainLog{w: os.Stderr, level: slog.LevelWarn})
-	e, err := engine.New(engine.Options{CacheDir: cacheDir(nil), Logger: log, Compiler: cli.CompilerProcess})
+	e, err := userEngine(g, log)
 	if err != nil {
 		return err
 	}
@@ -104,6 +105,8 @@ func build(g *cli.Globals, c *cobra.Command, file, out string, start bool, how b
 		err = cli.Fail(cli.ExitNotFine, "", err)
 	} else if start {
 		wasm, err = startBuilt(ctx, g, e, log, wasm, file, out)
+	} else {
+		printNeeds(wasm, cfg, nil)
 	}
 	end()
 	if ctx.Err() != nil {
@@ -163,7 +166,7 @@ func startConfig(g *cli.Globals, module string) (cfg engine.Config, hint string)
 }
 
 // startOnce runs the top level of the script.
-func startOnce(ctx context.Context, e *engine.Engine, wasm []byte, cfg engine.Config) error {
+func startOnce(ctx context.Context, e *engine.Engine, wasm []byte, cfg engine.Config) (*engine.StartInfo, error) {
 	// The top level may connect to a database that only the host's configuration names. No server is asked for that.
 	if cfg.Grants["sql"] == nil {
 		grants := map[string]drivers.Settings{}
@@ -171,12 +174,7 @@ func startOnce(ctx context.Context, e *engine.Engine, wasm []byte, cfg engine.Co
 		grants["sql"] = drivers.Settings{"answer": "1MiB"}
 		cfg.Grants = grants
 	}
-	m, err := e.Load(ctx, wasm, cfg)
-	if err != nil {
-		return err
-	}
-	defer m.Close()
-	return m.Start(ctx)
+	return limits.Start(ctx, e, wasm, cfg)
 }
 
 func printBuilt(g *cli.Globals, w io.Writer, b built) error {

@@ -7,11 +7,13 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/cli"
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/limits"
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/script"
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/script/python"
 	"github.com/guesthand/guesthand/host/engine"
@@ -23,7 +25,14 @@ func startBuilt(ctx context.Context, g *cli.Globals, e *engine.Engine, log *slog
 	file, out string) ([]byte, error) {
 	script.Doing(ctx, "starting the module")
 	cfg, hint := startConfig(g, out)
-	err := startOnce(ctx, e, wasm, cfg)
+	start, err := startOnce(ctx, e, wasm, cfg)
+	if err != nil {
+		start = limits.Measure(cfg, err.Error(), func(raised engine.Config) (*engine.StartInfo, error) {
+			script.Doing(ctx, "starting the module with higher limits")
+			return startOnce(ctx, e, wasm, raised)
+		})
+	}
+	printNeeds(wasm, cfg, start)
 	if err == nil {
 		return wasm, nil
 	}
@@ -33,6 +42,12 @@ func startBuilt(ctx context.Context, g *cli.Globals, e *engine.Engine, log *slog
 			return lighter, nil
 		}
 	}
+	if start != nil { // only its limits are in the way
+		if filepath.Ext(file) == ".go" && len(cfg.Values)+len(cfg.Secrets) == 0 { // as below, the host may have other settings
+			return wasm, nil
+		}
+		return nil, cli.Fail(cli.ExitNotFine, "set the limits above, or use --no-start", fmt.Errorf("%s: %w", file, err))
+	}
 	if failed != nil && len(cfg.Values)+len(cfg.Secrets) == 0 &&
 		(filepath.Ext(file) == ".go" || lacksSettings(ctx, e, log, wasm, cfg, failed)) { // Go does not tell what it reads
 		log.Warn(fmt.Sprintf("the module is built, but did not start without its environment: %s\n"+
@@ -40,6 +55,13 @@ func startBuilt(ctx context.Context, g *cli.Globals, e *engine.Engine, log *slog
 		return wasm, nil
 	}
 	return nil, cli.Fail(cli.ExitNotFine, cmp.Or(python.MissingPackage(err), missingFile(err, file), hint), fmt.Errorf("%s: %w", file, err))
+}
+
+// printNeeds prints the limits to raise, if there are any.
+func printNeeds(wasm []byte, cfg engine.Config, start *engine.StartInfo) {
+	if section := limits.Section(wasm, cfg, start); section != "" {
+		fmt.Fprintf(os.Stderr, "%s\n%s\n\n", limits.Heading, section)
+	}
 }
 
 // fileError matches the errors of a script that has used the disk.
@@ -73,7 +95,7 @@ func lacksSettings(ctx context.Context, e *engine.Engine, log *slog.Logger, wasm
 		for _, name := range failed.Unset {
 			cfg.Values[name] = placeholder
 		}
-		switch err := startOnce(ctx, e, wasm, cfg); {
+		switch _, err := startOnce(ctx, e, wasm, cfg); {
 		case err == nil:
 			return true
 		case err.Error() == failed.Text:
@@ -98,7 +120,8 @@ func withoutDjangoChecks(ctx context.Context, e *engine.Engine, wasm []byte, cfg
 	}
 	const name = "celery.skip_checks"
 	section := slices.Concat([]byte{0, byte(len(name) + 2), byte(len(name))}, []byte(name), []byte{1})
-	if wasm = slices.Concat(wasm, section); startOnce(ctx, e, wasm, cfg) != nil {
+	wasm = slices.Concat(wasm, section)
+	if _, err := startOnce(ctx, e, wasm, cfg); err != nil {
 		return nil
 	}
 	return wasm

@@ -138,7 +138,7 @@ func replayer(ctx context.Context, c *config.Config, file, job string, log *slog
 	if err != nil {
 		return nil, nil, err
 	}
-	e, err := engine.New(engine.Options{CacheDir: cacheDir(c), Logger: log, Compiler: cli.CompilerProcess})
+	e, err := engine.New(engineOptions(c, log))
 	if err != nil {
 		return nil, nil, err
 	}

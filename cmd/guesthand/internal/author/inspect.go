@@ -31,7 +31,7 @@ func NewInspect(g *cli.Globals) *cobra.Command {
 			if err != nil {
 				return cli.Fail(cli.ExitUsage, "", err)
 			}
-			e, err := engine.New(engine.Options{CacheDir: cacheDir(nil), Compiler: cli.CompilerProcess})
+			e, err := userEngine(g, nil)
 			if err != nil {
 				return err
 			}

@@ -23,7 +23,6 @@ import (
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/bounded"
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/cli"
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/engine"
 )
@@ -32,7 +31,7 @@ type invokeFlags struct {
 	job, payload, timeout, deadLetter string
 	headers                           []string
 	attempt                           int
-	commit                            bool
+	commit, profile                   bool
 }
 
 // NewInvoke returns the command `invoke`.
@@ -49,6 +48,11 @@ func NewInvoke(g *cli.Globals) *cobra.Command {
 			return invoke(c.Context(), g, c.OutOrStdout(), args[0], f)
 		},
 	}
+	f.declare(c)
+	return c
+}
+
+func (f *invokeFlags) declare(c *cobra.Command) {
 	fl := c.Flags()
 	fl.StringVar(&f.job, "job", "", "the `job`'s name (default the file's, without .wasm)")
 	fl.StringVar(&f.payload, "payload", "", "the payload: `TEXT`, @FILE or @- for standard input")
@@ -57,7 +61,6 @@ func NewInvoke(g *cli.Globals) *cobra.Command {
 	fl.StringVar(&f.timeout, "timeout", "", "end the run after this `duration`, instead of the handler's timeout")
 	fl.StringVar(&f.deadLetter, "dead-letter", "", "run the dead letter in this `FILE`, the output of dead show --json")
 	commitFlag(c, &f.commit)
-	return c
 }
 
 // Invocation is what invoke --json prints.
@@ -83,28 +86,7 @@ type Invocation struct {
 }
 
 func invoke(ctx context.Context, g *cli.Globals, out io.Writer, file string, f invokeFlags) error {
-	if f.job == "" {
-		f.job = strings.TrimSuffix(filepath.Base(file), ".wasm")
-	}
-	c, err := g.LoadIfThere()
-	if err != nil {
-		return err
-	}
-	handler, err := invokedHandler(c, f, file)
-	if err != nil {
-		return err
-	}
-	in, err := f.input(ctx, c, handler)
-	if err != nil {
-		return err
-	}
-	if len(in.Payload) > handler.Payload {
-		return cli.Fail(cli.ExitNotFine, "the host would not run it; to change the limit, set payload under [handlers.JOB]",
-			fmt.Errorf("payload of %d bytes is over the limit of %d", len(in.Payload), handler.Payload))
-	}
-	log := slog.New(plainLog{w: os.Stderr, level: slog.LevelDebug})
-	in.Logger = log
-	m, err := openModule(ctx, file, c, handler, log)
+	m, in, err := f.open(ctx, g, file)
 	if err != nil {
 		return err
 	}
@@ -116,18 +98,33 @@ func invoke(ctx context.Context, g *cli.Globals, out io.Writer, file string, f i
 	return printInvocation(g, out, m.Info(), r, used)
 }
 
-// cacheDir returns the directory for compiled modules, so that the next command starts faster.
-func cacheDir(c *config.Config) string {
-	if c != nil {
-		if _, err := os.Stat(c.Data); err == nil {
-			return host.CacheDir(c)
-		}
+// open loads the module and makes its message. The caller must close the module.
+func (f invokeFlags) open(ctx context.Context, g *cli.Globals, file string) (m *localModule, in engine.Input, err error) {
+	if f.job == "" {
+		f.job = strings.TrimSuffix(filepath.Base(file), ".wasm")
 	}
-	dir, err := os.UserCacheDir()
+	c, err := g.LoadIfThere()
 	if err != nil {
-		return ""
+		return nil, in, err
 	}
-	return filepath.Join(dir, "guesthand", "compiled")
+	handler, err := invokedHandler(c, f, file)
+	if err != nil {
+		return nil, in, err
+	}
+	in, err = f.input(ctx, c, handler)
+	if err != nil {
+		return nil, in, err
+	}
+	if len(in.Payload) > handler.Payload {
+		return nil, in, cli.Fail(cli.ExitNotFine, "the host would not run it; to change the limit, set payload under [handlers.JOB]",
+			fmt.Errorf("payload of %d bytes is over the limit of %d", len(in.Payload), handler.Payload))
+	}
+	log := slog.New(plainLog{w: os.Stderr, level: slog.LevelDebug})
+	in.Logger = log
+	o := engineOptions(c, log)
+	o.Profile = f.profile
+	m, err = openModule(ctx, file, c, handler, o)
+	return m, in, err
 }
 
 // sidecarOf returns the settings beside a module, or nil.

@@ -27,26 +27,28 @@ type localModule struct {
 	handler   config.Handler
 	resources host.Resources
 	close     func()
+	around    func(run func()) // calls each run; a profile replaces it
 }
 
 // openModule loads a module. The caller must call close.
 func openModule(ctx context.Context, file string, c *config.Config, handler config.Handler,
-	log *slog.Logger) (*localModule, error) {
+	o engine.Options) (*localModule, error) {
 	wasm, err := bounded.Module.Read(file)
 	if err != nil {
 		return nil, cli.Fail(cli.ExitUsage, "", err)
 	}
-	return loadModule(ctx, file, wasm, c, handler, log)
+	return loadModule(ctx, file, wasm, c, handler, o)
 }
 
 // loadModule is openModule for a file that was read.
 func loadModule(ctx context.Context, file string, wasm []byte, c *config.Config, handler config.Handler,
-	log *slog.Logger) (*localModule, error) {
+	o engine.Options) (*localModule, error) {
+	log := o.Logger
 	resources, err := host.OpenResources(cmp.Or(c, config.Defaults()), log)
 	if err != nil {
 		return nil, err
 	}
-	e, err := engine.New(engine.Options{CacheDir: cacheDir(c), Logger: log, Compiler: cli.CompilerProcess})
+	e, err := engine.New(o)
 	if err != nil {
 		resources.Close()
 		return nil, err
@@ -68,7 +70,7 @@ func loadModule(ctx context.Context, file string, wasm []byte, c *config.Config,
 		}
 		return nil, err
 	}
-	return &localModule{m, handler, resources, func() { m.Close(); closeAll() }}, nil
+	return &localModule{m, handler, resources, func() { m.Close(); closeAll() }, func(run func()) { run() }}, nil
 }
 
 // run runs one message. Its stored values begin empty. What it writes to a database stays only if commit is true. used is nil
@@ -85,7 +87,8 @@ func (m *localModule) run(ctx context.Context, in engine.Input, commit bool) (r 
 	in.Observer, in.Seat = seen, trial.Seat
 	call := engine.Call{Input: in}
 	defer context.AfterFunc(ctx, func() { call.Stop(abi.Cancelled) })()
-	if r = m.Run(&call); trial.Seat == nil {
+	m.around(func() { r = m.Run(&call) })
+	if trial.Seat == nil {
 		return r, nil, nil
 	}
 	used = &databaseUse{Name: trial.Name, RolledBack: trial.End(&r.End), Statements: seen.shown(m.handler), More: seen.more, asked: commit}

@@ -331,7 +331,8 @@ func (b *plan) open(ctx context.Context, m *meter) (*host.Host, benchModule, err
 	if err := os.Setenv("OTEL_SDK_DISABLED", "true"); err != nil {
 		return nil, benchModule{}, err
 	}
-	h, err := host.New(ctx, host.Options{Config: b.config, Logger: log, Version: b.release, Compiler: cli.CompilerProcess})
+	h, err := host.New(ctx, host.Options{Config: b.config, Logger: log, Version: b.release, Compiler: cli.CompilerProcess,
+		OtherCacheDir: cli.UserCacheDir()})
 	if err != nil {
 		return nil, benchModule{}, err
 	}

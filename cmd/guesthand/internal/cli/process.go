@@ -3,6 +3,7 @@ package cli
 import (
 	"os"
 	"os/exec"
+	"path/filepath"
 	"runtime"
 
 	"github.com/spf13/cobra"
@@ -20,6 +21,15 @@ func NewCompile() *cobra.Command {
 
 // CompilerProcess returns a process that compiles modules under limits.
 func CompilerProcess() *exec.Cmd { return OwnProcess("compile") }
+
+// UserCacheDir returns where commands keep compiled code if there is no data directory, or "". Hosts only read it.
+func UserCacheDir() string {
+	dir, err := os.UserCacheDir()
+	if err != nil {
+		return ""
+	}
+	return filepath.Join(dir, "guesthand", "compiled")
+}
 
 // OwnProcess returns a second process of this program, for one of its commands.
 func OwnProcess(args ...string) *exec.Cmd {

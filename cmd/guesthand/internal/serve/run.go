@@ -67,7 +67,7 @@ func run(early context.Context, g *cli.Globals) error {
 	go onSignals(ctx, stop, signals, reload, log)
 
 	h, err := host.New(ctx, host.Options{Config: c, Logger: log, LockWait: LockWait, Version: g.Version,
-		Compiler: cli.CompilerProcess})
+		Compiler: cli.CompilerProcess, OtherCacheDir: cli.UserCacheDir()})
 	switch {
 	case err != nil && ctx.Err() != nil:
 		log.Info("stopped during the start", "error", err)

@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/cli"
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/limits"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/admin"
@@ -71,11 +72,20 @@ func printFindings(w io.Writer, asJSON bool, fs []Finding) error {
 	if asJSON {
 		return cli.JSONLines(w, fs)
 	}
-	return cli.Table(w, "LEVEL KIND NAME TEXT", func(add func(...any)) {
+	var sections []string
+	err := cli.Table(w, "LEVEL KIND NAME TEXT", func(add func(...any)) {
 		for _, f := range fs {
+			if section, ok := strings.CutPrefix(f.Text, limits.Heading); ok {
+				sections = append(sections, section)
+				f.Text = "the module needs higher limits: put the lines below into the configuration"
+			}
 			add(f.Level, f.Kind, f.Name, strings.ReplaceAll(f.Text, "\n", "; "))
 		}
 	})
+	if err == nil && len(sections) > 0 {
+		_, err = fmt.Fprintf(w, "\n%s\n", strings.Join(sections, "\n\n"))
+	}
+	return err
 }
 
 func issues(bad *config.Error) []Finding {
@@ -112,12 +122,14 @@ func findings(ctx context.Context, g *cli.Globals) ([]Finding, error) {
 
 // checkPlugins loads the plug-in directory and returns the handlers that can run, by job.
 func checkPlugins(ctx context.Context, c *config.Config, log *slog.Logger) (map[string]config.Handler, []Finding, error) {
-	e, err := engine.New(engine.Options{CacheDir: host.CacheDir(c), Logger: log, Compiler: cli.CompilerProcess})
+	e, err := engine.New(engine.Options{CacheDir: host.CacheDir(c), OtherCacheDir: cli.UserCacheDir(), Logger: log,
+		Compiler: cli.CompilerProcess})
 	if err != nil {
 		return nil, nil, err
 	}
 	defer e.Close(ctx)
-	d, err := plugindir.Open(plugindir.Options{Dir: c.Plugins, Engine: e, Config: func() *config.Config { return c }, Logger: log})
+	needed := limitsCheck{engine: e, config: c}
+	d, err := plugindir.Open(plugindir.Options{Dir: c.Plugins, Load: needed.load, Config: func() *config.Config { return c }, Logger: log})
 	if err != nil {
 		return nil, []Finding{{"plugin", c.Plugins, "error", err.Error()}}, nil
 	}
@@ -142,6 +154,7 @@ func checkPlugins(ctx context.Context, c *config.Config, log *slog.Logger) (map[
 		if s.Warning != "" {
 			fs = append(fs, Finding{"plugin", s.File, "warning", s.Warning})
 		}
+		fs = append(fs, needed.of(ctx, d, s)...)
 	}
 	jobs := d.Handlers()
 	for _, note := range d.Notes() {

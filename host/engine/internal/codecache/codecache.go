@@ -34,6 +34,8 @@ const (
 // the lengths that it reads there. So each entry is checked before wazero reads it, and deleted if it is
 // damaged.
 type Cache struct {
+	Other string // the directory that Borrow reads, or ""
+
 	dir    string // "" if nothing is kept on disk
 	logger *slog.Logger
 	wazero wazero.CompilationCache

@@ -18,12 +18,17 @@ const patchDir = "optimized"
 // file.
 const minKept = 2 << 10
 
+// patchFile is the path of a patch below the cache directory.
+func patchFile(core []byte, level rewrite.Level) string {
+	return filepath.Join(patchDir, codeKey(core, buildVersion()+level.Revision()))
+}
+
 // Patch returns the result of rewrite.Optimize, from the cache if possible.
 func (c *Cache) Patch(core []byte, level rewrite.Level) ([]byte, error) {
 	if c.dir == "" || len(core) < minKept {
 		return rewrite.Optimize(core, level)
 	}
-	path := filepath.Join(c.dir, patchDir, codeKey(core, buildVersion()+level.Revision()))
+	path := filepath.Join(c.dir, patchFile(core, level))
 	if kept, err := os.ReadFile(path); err == nil && len(kept) > crc32.Size {
 		patch := kept[:len(kept)-crc32.Size]
 		if crc32.ChecksumIEEE(patch) == binary.LittleEndian.Uint32(kept[len(patch):]) {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/tetratelabs/wazero"
+	"github.com/tetratelabs/wazero/experimental"
 
 	"github.com/guesthand/guesthand/host/engine/internal/check"
 )
@@ -14,6 +15,8 @@ import (
 type Host struct {
 	Modules []string
 	Build   func(r wazero.Runtime, module string) wazero.HostModuleBuilder
+	// Listener, if set, hears of each call of their functions.
+	Listener experimental.FunctionListenerFactory
 }
 
 // Machine is a wazero runtime with the host modules that guests import.
@@ -25,7 +28,7 @@ type Machine struct {
 }
 
 func newMachine(host Host, cache wazero.CompilationCache, closesOnDone bool) (*Machine, error) {
-	ctx := context.Background()
+	ctx := experimental.WithFunctionListenerFactory(context.Background(), host.Listener)
 	config := wazero.NewRuntimeConfig().
 		WithCompilationCache(cache).
 		WithCloseOnContextDone(closesOnDone).

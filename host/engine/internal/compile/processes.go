@@ -87,9 +87,13 @@ func refusal(t codecache.Trial, memory uint64, cfg Settings) error {
 
 // Try returns the level at which this process may compile a module. A module that is refused at cfg.Level gets a
 // second trial without the optimizer. That one has the full limits again, so that the optimizer never locks a module out.
+// But Go's code costs more without the optimizer, so a second trial would only delay the refusal of a large module.
 func (c *Processes) Try(ctx context.Context, wasm []byte, cfg Settings) (rewrite.Level, error) {
 	first := c.try(ctx, wasm, cfg)
 	if _, refused := errors.AsType[*check.Refusal](first); !refused || cfg.Level == rewrite.Unchanged {
+		return cfg.Level, first
+	}
+	if cfg.Level == rewrite.GoCode && sizeExplains(rewrite.SizesOf(wasm), cfg) {
 		return cfg.Level, first
 	}
 	cfg.Level = rewrite.Unchanged
@@ -117,12 +121,14 @@ func (c *Processes) try(ctx context.Context, wasm []byte, cfg Settings) error {
 	}
 	defer done()
 	memory := max(MinMemory, min(cfg.CompileMemory, sysmem.Free()/freeShare))
-	if t, ok := c.cache.Trial(key); ok {
-		if err := refusal(t, memory, cfg); err != nil || t.Entry != "" {
-			return err
-		}
+	t, known := c.cache.Trial(key)
+	if (known && t.Entry != "") || c.cache.Borrow(key, core, cfg.Level) {
+		return nil
 	}
-	t, err := c.load(ctx, core, cfg, memory)
+	if err := refusal(t, memory, cfg); err != nil {
+		return err
+	}
+	t, err = c.load(ctx, core, cfg, memory)
 	if err != nil {
 		return err
 	}

@@ -72,45 +72,59 @@ func (o order) serve(core []byte, out io.Writer, load Loader) {
 			os.Exit(1)
 		}
 	}
-	debug.FreeOSMemory()                                             // what the previous module left does not count
 	debug.SetMemoryLimit(int64(o.CompileMemory - o.CompileMemory/8)) // collect garbage before it counts
-	done := make(chan struct{})
-	var watching sync.WaitGroup
-	watching.Go(func() {
-		if r := o.watch(done); r != loaded {
+	watched := func(step func([]byte, Loader) reply) {
+		debug.FreeOSMemory() // what came before does not count
+		done := make(chan struct{})
+		var watching sync.WaitGroup
+		watching.Go(func() {
+			if r := o.watch(done); r != loaded {
+				answer(r)
+			}
+		})
+		if r := step(core, load); r != loaded {
 			answer(r)
 		}
-	})
+		close(done)
+		watching.Wait()
+	}
+	if len(core) >= largeCode {
+		watched(o.foresee)
+	}
+	watched(o.try)
+	answer(loaded)
+}
+
+// try loads the whole module. The caller watches the limits meanwhile.
+func (o order) try(core []byte, load Loader) reply {
 	took := o.time(load, core)
 	// After this trial the host itself reads and checks the module, and nothing can stop it there. For most
 	// modules that takes little time. If it may take long, load the module again, now with its code in the
 	// cache, and measure.
 	short := o.CompileTime / 5
 	if o.Dir != "" && took > short && o.time(load, core) > short {
-		answer(overTime)
+		return overTime
 	}
-	close(done)
-	watching.Wait()
-	answer(loaded)
+	return loaded
 }
 
 // time loads the module, and returns the processor time used.
 func (o order) time(load Loader, core []byte) time.Duration {
-	began := processorTime()
+	began := ProcessorTime()
 	load(core, o.Dir, Settings{Function: o.Function, CallDepth: o.CallDepth, Level: o.Level, Memory: o.Memory})
-	return processorTime() - began
+	return ProcessorTime() - began
 }
 
 // watch returns the limit that was exceeded, or loaded once done is closed.
 func (o order) watch(done <-chan struct{}) reply {
-	began := processorTime()
+	began := ProcessorTime()
 	tick := time.NewTicker(watchEvery)
 	defer tick.Stop()
 	for {
 		switch {
 		case sysmem.Runtime() > o.CompileMemory:
 			return overMemory
-		case processorTime()-began > o.CompileTime:
+		case ProcessorTime()-began > o.CompileTime:
 			return overTime
 		}
 		select {

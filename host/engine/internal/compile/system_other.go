@@ -8,5 +8,5 @@ func lowerPriority() {}
 
 var processStart = time.Now()
 
-// processorTime is the time since the start. This system is not asked for processor time.
-func processorTime() time.Duration { return time.Since(processStart) }
+// ProcessorTime is the time since the start. This system is not asked for processor time.
+func ProcessorTime() time.Duration { return time.Since(processStart) }

@@ -19,8 +19,8 @@ func lowerPriority() {
 	_ = os.WriteFile("/proc/self/oom_score_adj", []byte("1000"), 0)
 }
 
-// processorTime is the processor time that this process has used.
-func processorTime() time.Duration {
+// ProcessorTime is the processor time that this process has used.
+func ProcessorTime() time.Duration {
 	var u unix.Rusage
 	if err := unix.Getrusage(unix.RUSAGE_SELF, &u); err != nil {
 		return 0
