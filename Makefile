@@ -73,6 +73,12 @@ test-page: ## check the dashboard with axe-core from npm: in three widths, light
 		npm install --silent --no-audit --no-fund --prefix "$$dir" axe-core@4; \
 		GUESTHAND_TEST_AXE=$$dir/node_modules/axe-core/axe.min.js go test -count=1 -run '^TestPageOfBadInput$$' -v $(E2E)/operating
 
+test-wasm: ## run large WebAssembly packages in a script, and fuzz inner modules for three minutes
+	@eval "$$(.make/libraries wasm)"; GUESTHAND_SOAK=1 go test -count=1 -run '^TestWebAssemblyEqualsNode$$' ./cmd/guesthand/internal/author
+	go test -run '^$$' -fuzz FuzzFrame -fuzztime 1m ./host/engine/internal/inner
+	go test -run '^$$' -fuzz FuzzSection -fuzztime 1m ./host/engine/internal/inner
+	go test -run '^$$' -fuzz FuzzLower -fuzztime 1m ./host/engine/rewrite
+
 test-npm: ## install popular packages from npm, and compare their results in a handler with those in Node
 	@dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; cp cmd/guesthand/testdata/javascript/npm/package.json "$$dir"; \
 	npm install --prefix "$$dir" --ignore-scripts --no-audit --no-fund --loglevel=error; \

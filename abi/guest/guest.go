@@ -37,6 +37,8 @@ type Script struct {
 	// Library has the files that the runtime evaluates at their first use, by name. Each is the text of a function
 	// with the parameters module, exports and require, compressed with DEFLATE.
 	Library map[string][]byte
+	// Sections are further custom sections, by name.
+	Sections map[string][]byte
 }
 
 // File is a source of a script.
@@ -54,6 +56,9 @@ func (s Script) Module() []byte {
 	wasm = appendSection(wasm, "guesthand.script.files", s.files())
 	for _, name := range slices.Sorted(maps.Keys(s.Library)) {
 		wasm = appendSection(wasm, "guesthand.library."+name, s.Library[name])
+	}
+	for _, name := range slices.Sorted(maps.Keys(s.Sections)) {
+		wasm = appendSection(wasm, name, s.Sections[name])
 	}
 	if s.Lines == nil {
 		return wasm

@@ -76,7 +76,7 @@ func TestPlaces(t *testing.T) {
 func TestSizeOfAPlainHandler(t *testing.T) {
 	t.Parallel()
 	s, err := bundle.Script(filepath.Join(write(t, map[string]string{"h.js": `export default (m) => m.text;`}), "h.js"), false)
-	if size := len(s.Module()); err != nil || size > 1_020_000 {
+	if size := len(s.Module()); err != nil || size > 1_050_000 {
 		t.Errorf("%d bytes, %v", size, err)
 	}
 }
@@ -148,7 +148,6 @@ func TestMissingPackages(t *testing.T) {
 		{`import "p"`, `{ "peerDependencies": { "gone": "1" } }`, `require("gone")`, install},
 		{`require("gone")`, `{}`, ``, install},
 		{`import "p"`, `{}`, `import "cloudflare:sockets"`, `Could not resolve "cloudflare:sockets"`},
-		{`import "@prisma/adapter-pg"`, `{}`, ``, "its query compiler is WebAssembly"},
 		{`import "p"`, `{}`, `try { require("@prisma/adapter-pg") } catch {}`, ""},
 	} {
 		dir := write(t, map[string]string{"h.js": tc.handler + "; export default () => {}",

@@ -53,7 +53,7 @@
 
   const plain = [Outcome, HostError, ResponseError]; // errors that do not need their name or place
 
-  const lacking = /^'(WebAssembly|Worker|WebSocket|XMLHttpRequest|DOMParser|document|window)' is not defined$/;
+  const lacking = /^'(Worker|WebSocket|XMLHttpRequest|DOMParser|document|window)' is not defined$/;
 
   // Returns the text of a thrown value that is not an Error, such as { code: 404, message: "no such user" }.
   function thrown(value) {
@@ -72,6 +72,9 @@
     const all = chain(e);
     const texts = all.map((e) => {
       if (!(e instanceof Error)) return thrown(e);
+      if (e instanceof ReferenceError && e.message === "'WebAssembly' is not defined") {
+        return `${e.name}: ${e.message}, because the build found no module that can run, or the host is too old (see docs/webassembly.md)`;
+      }
       if (e instanceof ReferenceError && lacking.test(e.message)) {
         return `${e.name}: ${e.message}, because handlers do not have it (see docs/packages.md)`;
       }

@@ -311,6 +311,7 @@ static JSValue js_call_wait(JSContext *c, JSValueConst self, int argc, JSValueCo
 
 #include "codec.c"
 #include "files.c"
+#include "inner.c"
 #include "language.c"
 #include "library.c"
 #include "promise.c"
@@ -338,6 +339,7 @@ static const JSCFunctionListEntry host_functions[] = {
 	JS_CFUNC_MAGIC_DEF("fulfill", 2, js_settle, false), JS_CFUNC_MAGIC_DEF("reject", 2, js_settle, true),
 	JS_CFUNC_DEF("context", 0, js_context), JS_CFUNC_DEF("setContext", 1, js_set_context),
 	JS_CFUNC_DEF("memory", 1, js_memory), JS_CFUNC_DEF("isProxy", 1, js_is_proxy),
+	JS_CFUNC_DEF("innerFunction", 4, js_inner_function), JS_CFUNC_DEF("innerMemory", 2, js_inner_memory),
 	JS_CFUNC_DEF("setZone", 1, js_set_zone), JS_CFUNC_DEF("unpack", 2, js_unpack), JS_CFUNC_DEF("file", 6, js_file),
 	JS_CFUNC_DEF("runAhead", 1, js_run_ahead), JS_CFUNC_DEF("noticed", 0, js_noticed), JS_CFUNC_DEF("unawaited", 0, js_unawaited),
 };
@@ -579,4 +581,9 @@ __attribute__((export_name("handle"))) int64_t handle(void) {
 __attribute__((export_name("guesthand_unfinished"))) int32_t unfinished(void) {
 	JS_UpdateStackTop(rt);
 	return rt->waiting > waiting_at_start || JS_ToBool(ctx, call_entry(entry.unfinished, 0, NULL)) != 0;
+}
+
+/* The host calls this after the samples, before it takes a warm image. */
+__attribute__((export_name("guesthand_settle"))) void settle(void) {
+	if (!settle_memory()) die_of_exception();
 }

@@ -28,7 +28,7 @@ const node = {
 };
 
 const { metafile } = await build({
-  entryPoints: ["src/absent.js", ...sources("globals"), ...sources("node")],
+  entryPoints: ["src/absent.js", "src/webassembly.cjs", ...sources("globals"), ...sources("node")],
   outdir: lib,
   outbase: "src",
   bundle: true,

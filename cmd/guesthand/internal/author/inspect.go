@@ -17,6 +17,7 @@ import (
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/bounded"
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/cli"
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/script/adapted"
+	scriptwasm "github.com/guesthand/guesthand/cmd/guesthand/internal/script/javascript/wasm"
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/engine"
@@ -107,6 +108,8 @@ type Inspection struct {
 	Warm         *warmth        `json:"warm,omitempty"` // if it has samples
 	Refused      string         `json:"refused"`
 	Packages     []adapted.Use  `json:"packages,omitempty"` // what its build has done to them
+
+	WebAssembly []scriptwasm.Use `json:"webassembly,omitempty"` // the modules that a script carries
 }
 
 func printInfo(g *cli.Globals, w io.Writer, m engine.ModuleInfo, wasm []byte, granted []string, refused *engine.RefusedError,
@@ -132,6 +135,7 @@ func printInfo(g *cli.Globals, w io.Writer, m engine.ModuleInfo, wasm []byte, gr
 		v.Refused = refused.Reason
 	} else {
 		v.Packages = adaptedPackages(wasm)
+		v.WebAssembly = carriedModules(wasm)
 	}
 	if g.JSON {
 		return cli.JSONLine(w, v)
@@ -151,6 +155,9 @@ func printInfo(g *cli.Globals, w io.Writer, m engine.ModuleInfo, wasm []byte, gr
 	}
 	fmt.Fprintln(w)
 	printSections(w, v.Sections)
+	for _, use := range v.WebAssembly {
+		fmt.Fprintf(w, "wasm       %s\n", cli.Printable(use.String()))
+	}
 	for _, use := range v.Packages {
 		fmt.Fprintf(w, "package    %s\n", cli.Printable(use.String()))
 	}
@@ -224,6 +231,15 @@ func adaptedPackages(wasm []byte) []adapted.Use {
 	uses, err := adapted.UsesOf(wasm)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "note: the packages are not shown:", cli.Printable(err.Error()))
+	}
+	return uses
+}
+
+// carriedModules goes on after an error, like adaptedPackages.
+func carriedModules(wasm []byte) []scriptwasm.Use {
+	uses, err := scriptwasm.UsesOf(wasm)
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "note: the script's WebAssembly is not shown:", cli.Printable(err.Error()))
 	}
 	return uses
 }

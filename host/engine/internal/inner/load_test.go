@@ -30,13 +30,14 @@ var (
 )
 
 func TestMain(m *testing.M) {
+	tests := loopbacktest.Confine(m)
 	if slices.Contains(os.Args, "compiler") {
 		if err := engine.ServeCompiler(os.Stdin, os.Stdout); err != nil {
 			log.Fatal(err)
 		}
 		return
 	}
-	os.Exit(loopbacktest.Confine(m).Run())
+	os.Exit(tests.Run())
 }
 
 func newEngine(t testing.TB, o engine.Options) *engine.Engine {

@@ -1,7 +1,7 @@
 // Prisma's engine is machine code. Its enums, Decimal and Accelerate need no engine, so only the queries are refused.
 import { unsupported } from "../../platforms/runtime.js";
 
-const refuse = unsupported("Prisma's engine", "use drizzle or kysely (docs/database-javascript.md)", "fatal");
+const refuse = unsupported("Prisma's native engine", "use its driver adapter, as build says (docs/database-javascript.md)", "fatal");
 
 /** @param {{ getPrismaClient?: (config: object) => { prototype: Record<string, Function> } }} prisma its runtime */
 export function withoutEngine(prisma) {

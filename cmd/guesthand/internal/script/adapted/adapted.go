@@ -40,6 +40,7 @@ type Change struct {
 	Web      bool   // the package gets its version for browsers
 	Obstacle string // "all" or "some" functions of a package that imports this one cannot run
 	Error    string // ends a build in which the author imports the package
+	Instead  string // the nearest package that works, for one that needs machine code
 	Warning  string // for a build in which an edit applies
 }
 

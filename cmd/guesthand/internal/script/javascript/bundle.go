@@ -57,7 +57,8 @@ func bundle(path string, how Options, onlyProduction bool) (s guest.Script, warn
 	}
 	defer free()
 	builtin := &library{handler: path, adapters: &adapters{script: path, export: how.Export, declared: how.Declared}}
-	o := options(dir, builtin, npm)
+	native := &natives{npm: npm}
+	o := options(dir, builtin, npm, native)
 	if how.Node {
 		o.MainFields = nil
 	}
@@ -74,6 +75,9 @@ func bundle(path string, how Options, onlyProduction bool) (s guest.Script, warn
 	for npm.reconsider(result) {
 		result = build.Rebuild()
 	}
+	if result, err = native.rebuild(build, result); err != nil {
+		return s, nil, err
+	}
 	code, sourceMap, err := outputs(dir, result)
 	var metadata bool
 	if err == nil && hasDecorators(code) {
@@ -88,18 +92,22 @@ func bundle(path string, how Options, onlyProduction bool) (s guest.Script, warn
 	if err != nil {
 		return s, nil, err
 	}
-	warnings = npm.warnings()
+	warnings = append(npm.warnings(), native.warnings()...)
 	if metadata {
 		code = withDecoratorHooks(code)
 		warnings = append(warnings, metadataWarning)
 	}
-	if s, err = script(code, sourceMap); err == nil {
-		s.Library, err = carriedBy(code)
+	if s, err = script(code, sourceMap); err != nil {
+		return s, nil, err
 	}
-	return s, warnings, err
+	var refused []string
+	if s.Sections, refused, err = npm.wasm.Sections(s); err == nil {
+		s.Library, err = carriedBy(code, s.Sections != nil)
+	}
+	return s, append(warnings, refused...), err
 }
 
-func options(dir string, builtin *library, npm *packages) api.BuildOptions {
+func options(dir string, builtin *library, npm *packages, native *natives) api.BuildOptions {
 	loaders := map[string]api.Loader{}
 	for _, ext := range []string{".html", ".md", ".csv", ".svg", ".pem", ".sql"} {
 		loaders[ext] = api.LoaderText
@@ -107,7 +115,7 @@ func options(dir string, builtin *library, npm *packages) api.BuildOptions {
 	return api.BuildOptions{
 		EntryPoints: []string{entry}, Bundle: true, Outfile: "handler.js", AbsWorkingDir: dir, LogLevel: api.LogLevelSilent,
 		Format: api.FormatESModule, Target: api.ES2023, Charset: api.CharsetUTF8, Loader: loaders,
-		Sourcemap: api.SourceMapExternal, SourcesContent: api.SourcesContentExclude,
+		Sourcemap: api.SourceMapExternal, SourcesContent: api.SourcesContentExclude, Metafile: true,
 		Platform: api.PlatformNode, MainFields: []string{"module", "main"},
 		Define: map[string]string{
 			nodeEnv: "guesthand$mode.NODE_ENV", "global": "globalThis", "import.meta.url": `"file:///handler.js"`,
@@ -116,8 +124,8 @@ func options(dir string, builtin *library, npm *packages) api.BuildOptions {
 		},
 		Inject:       []string{"adapter:mode.js"},
 		MinifySyntax: true, // drops code that cannot run
-		Plugins: []api.Plugin{npm.declarations(), {Name: "guesthand", Setup: builtin.setup}, {Name: "npm", Setup: npm.setup},
-			decoder(loaders, npm)},
+		Plugins: []api.Plugin{npm.declarations(), {Name: "guesthand", Setup: builtin.setup}, {Name: "natives", Setup: native.setup},
+			npm.wasm.Plugin(), {Name: "npm", Setup: npm.setup}, decoder(loaders, npm)},
 	}
 }
 

@@ -74,7 +74,7 @@ var early = []struct {
 const licences = "/*! Bundled license information:"
 
 // carriedBy returns the files for the module of a script.
-func carriedBy(code string) (map[string][]byte, error) {
+func carriedBy(code string, webAssembly bool) (map[string][]byte, error) {
 	files, err := carried()
 	if err != nil {
 		return nil, err
@@ -87,6 +87,13 @@ func carriedBy(code string) (map[string][]byte, error) {
 		}
 	}
 	files = maps.Clone(files)
+	if webAssembly {
+		text, err := librarySource("webassembly")
+		if err != nil {
+			return nil, err
+		}
+		source += "\n" + text
+	}
 	files[start], err = pack(source)
 	return files, err
 }

@@ -37,7 +37,7 @@ func decoder(more map[string]api.Loader, npm *packages) api.Plugin {
 			return unchanged, fmt.Errorf("%s %w", filepath.Base(a.Path), err)
 		}
 		if loader == api.LoaderJS || loader == api.LoaderTS {
-			text = npm.patched(a.Path, withPlainRequire(text, loader))
+			text = npm.patched(a.Path, forBundle(text, loader))
 		}
 		if bytes.Equal(text, data) {
 			return unchanged, nil

@@ -20,6 +20,8 @@ type manifest struct {
 	Main, Module, Browser any
 	Exports, Imports      json.RawMessage
 	Dependencies          map[string]any
+	OptionalDependencies  map[string]any
+	Napi, Binary          any // the settings of tools for addons
 	PeerDependencies      map[string]any
 	PeerDependenciesMeta  map[string]struct{ Optional bool }
 
@@ -43,11 +45,24 @@ func readManifest(dir string) *manifest {
 // hasModuleField reports whether the package has an ES module that only bundlers find.
 func (m *manifest) hasModuleField() bool { return m.Module != nil && m.Main != nil && m.Exports == nil }
 
+// hasBinaries reports whether npm installs machine code for the package.
+func (m *manifest) hasBinaries() bool {
+	for name := range m.OptionalDependencies {
+		if strings.Contains(name, "linux-x64") {
+			return true
+		}
+	}
+	return m.Napi != nil || m.Binary != nil
+}
+
 var platformCondition = regexp.MustCompile(`"(browser|workerd?|node)"\s*:`)
 
 // hasWebVersion reports whether the package has a version for the web that is of use. Those of database libraries
 // cannot connect.
 func (m *manifest) hasWebVersion() bool {
+	if m.Napi != nil && m.Browser != nil { // it needs threads
+		return false
+	}
 	return m.driverDir == "" && (m.Browser != nil || platformCondition.Match(m.Exports) || platformCondition.Match(m.Imports))
 }
 
@@ -63,27 +78,33 @@ func (m *manifest) leavesOut(file string) bool {
 	return m.replacement(path) == false || m.replacement(path+".js") == false
 }
 
-// webNames returns the packages whose version for the web the nearest package.json asks for.
-func webNames(dir string) ([]string, error) {
+// project has the author's choices, from the key "guesthand" in the nearest package.json.
+type project struct {
+	Browser []string // the packages that get their version for the web
+	Wasm    []string // see wasm.Finder.Listed
+	dir     string
+}
+
+func readProject(dir string) (project, error) {
 	file := nearest(dir, "package.json")
 	if file == "" {
-		return nil, nil
+		return project{dir: dir}, nil
 	}
 	text, err := bounded.Text.Read(file)
 	if err == nil {
 		text, err = saved.Text(text)
 	}
-	var project struct{ Guesthand struct{ Browser []string } }
+	all := struct{ Guesthand project }{project{dir: filepath.Dir(file)}}
 	if err == nil {
-		err = json.Unmarshal(text, &project)
+		err = json.Unmarshal(text, &all)
 	}
 	if errors.As(err, new(*json.UnmarshalTypeError)) {
-		err = errors.New(`"guesthand" must look like { "browser": ["axios"] }`)
+		err = errors.New(`"guesthand" must look like { "browser": ["axios"] } or { "wasm": ["lib/*.wasm"] }`)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", file, err)
+		return project{}, fmt.Errorf("%s: %w", file, err)
 	}
-	return project.Guesthand.Browser, nil
+	return all.Guesthand, nil
 }
 
 // needs reports whether npm installs the named package together with this one.

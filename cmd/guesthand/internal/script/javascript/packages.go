@@ -10,6 +10,7 @@ import (
 	"github.com/evanw/esbuild/pkg/api"
 
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/script/adapted"
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/script/javascript/wasm"
 )
 
 // driver is the package through which query builders and ORMs reach PostgreSQL.
@@ -22,6 +23,8 @@ const driver = "pg"
 //   - A package that requires its driver by a computed name finds it.
 type packages struct {
 	dir       string // of the handler
+	realDir   string // dir without links; esbuild names files relative to it
+	wasm      *wasm.Finder
 	onlyNode  bool
 	declared  *adapted.Set
 	webNames  []string // the author's choice
@@ -36,13 +39,18 @@ type packages struct {
 
 // newPackages returns the plug-in for a handler in dir, and a function that frees it.
 func newPackages(dir string, o Options) (*packages, func(), error) {
-	names, err := webNames(dir)
+	realDir, err := filepath.EvalSymlinks(dir)
 	if err != nil {
 		return nil, nil, err
 	}
-	p := &packages{dir: dir, onlyNode: o.Node, declared: o.Declared, webNames: names, resolvers: map[version]api.PluginBuild{},
+	own, err := readProject(realDir)
+	if err != nil {
+		return nil, nil, err
+	}
+	p := &packages{dir: dir, onlyNode: o.Node, declared: o.Declared, webNames: own.Browser, resolvers: map[version]api.PluginBuild{},
 		versions: map[string]version{}, manifests: map[string]*manifest{}, next: map[string]version{},
-		whyWeb: map[string]obstacle{}}
+		whyWeb: map[string]obstacle{}, realDir: realDir,
+		wasm: &wasm.Finder{Dir: realDir, Project: own.dir, Listed: own.Wasm, PackageOf: packageOf}}
 	var builds []api.BuildContext
 	free := func() {
 		for _, b := range builds {
@@ -125,9 +133,9 @@ func (p *packages) resolve(build api.PluginBuild, a api.OnResolveArgs) api.OnRes
 	case v == web && from != nil && from.leavesOut(found.Path):
 		return api.OnResolveResult{Namespace: leftOut, Path: a.Path}
 	case found.SideEffects:
-		return api.OnResolveResult{Path: found.Path, External: found.External}
+		return api.OnResolveResult{Path: found.Path, Suffix: found.Suffix, External: found.External}
 	}
-	return api.OnResolveResult{Path: found.Path, External: found.External, SideEffects: api.SideEffectsFalse}
+	return api.OnResolveResult{Path: found.Path, Suffix: found.Suffix, External: found.External, SideEffects: api.SideEffectsFalse}
 }
 
 // manifest returns the manifest of the package in dir, or nil if there is none.

@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"github.com/evanw/esbuild/pkg/api"
+
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/script/javascript/wasm"
 )
 
 // A regular expression cannot tell code from a comment or a string. So it only suggests places, and esbuild's parser
@@ -15,18 +17,33 @@ import (
 // findCode returns the indexes of the first match that begins in code, as FindSubmatchIndex does.
 func findCode(pattern *regexp.Regexp, source []byte, loader api.Loader) []int {
 	for _, at := range pattern.FindAllSubmatchIndex(source, -1) {
-		probe := slices.Concat(source[:at[0]], []byte("\x01"), source[at[0]:]) // a mistake in code, but nowhere else
-		if len(api.Transform(string(probe), api.TransformOptions{Loader: loader}).Errors) > 0 {
+		if isCode(source, at[0], loader) {
 			return at
 		}
 	}
 	return nil
 }
 
+func isCode(source []byte, at int, loader api.Loader) bool {
+	probe := slices.Concat(source[:at], []byte("\x01"), source[at:]) // a mistake in code, but nowhere else
+	return len(api.Transform(string(probe), api.TransformOptions{Loader: loader}).Errors) > 0
+}
+
+// forBundle changes the ways to reach other files that esbuild cannot follow.
+func forBundle(source []byte, loader api.Loader) []byte {
+	source = wasm.Prepare(source, func(source []byte, at int) bool { return isCode(source, at, loader) })
+	return withPlainRequire(source, loader)
+}
+
+var ownWasm = regexp.MustCompile(`readFileSync(\)?\([^;\n]{0,120}\.wasm)`)
+
 var ownFile = regexp.MustCompile(`readFileSync\)?\([^;\n]{0,80}(__dirname|import\.meta)`)
 
-// readsOwnFile reports whether a package's code reads a file beside itself, which a module does not have.
-func readsOwnFile(source []byte) bool { return findCode(ownFile, source, api.LoaderJS) != nil }
+// readsOwnFile reports whether a package's code reads a file beside itself, which a module has only if it is
+// WebAssembly.
+func readsOwnFile(source []byte) bool {
+	return findCode(ownFile, ownWasm.ReplaceAll(source, []byte("readWasm$1")), api.LoaderJS) != nil
+}
 
 var (
 	ownRequire      = regexp.MustCompile(`\b(?:const|let|var)\s+([\w$]+)\s*=\s*(?:/\*[^/]*/ ?)?[\w$.]*createRequire[\w$]*\(\s*import\.meta\.url[^()]*\)`)

@@ -123,7 +123,7 @@ func (p *packages) load(a api.OnLoadArgs) (api.OnLoadResult, error) {
 	if m != nil && m.hasWebVersion() && readsOwnFile(source) {
 		p.toWeb(m, obstacle{text: "reads its own files", partial: true})
 	}
-	changed := p.patched(a.Path, withPlainRequire(source, api.LoaderJS))
+	changed := p.patched(a.Path, withFixedAddons(forBundle(source, api.LoaderJS)))
 	if bytes.Equal(changed, source) {
 		return api.OnLoadResult{}, nil
 	}

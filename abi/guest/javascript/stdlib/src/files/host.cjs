@@ -83,7 +83,7 @@ function warnOfAbsence(path) {
 function call(name, path, bytes = "", ...numbers) {
   if (!numbers.every(Number.isInteger)) throw invalid(`fs.${name}: a descriptor, position or size must be an integer`);
   if (name === "unlink" || name === "rmdir" || name === "rename") checkRemoval(name, path);
-  const n = host.file(calls.indexOf(name), nameOf(path), bytes, ...numbers);
+  const n = shared.carriedFile?.(name, nameOf(path), bytes, numbers) ?? host.file(calls.indexOf(name), nameOf(path), bytes, ...numbers);
   if (n === -errors.ENOENT[0]) warnOfAbsence(nameOf(path));
   if (n < 0) throw failure(Object.keys(errors).find((code) => errors[code][0] === -n) ?? "EIO", name, nameOf(path));
   return n;
