@@ -12,6 +12,8 @@
   let budget = 1000;
   const mostMemory = (Number(setting("memory")) || Infinity) / 2;
 
+  shared.ownTexts = {}; // `guesthand build` fills it
+
   /** @param {() => unknown} step @param {number} ms about how long it takes */
   shared.prepare = (step, ms) => {
     if (!steps || ms > budget) return;
@@ -19,10 +21,9 @@
     steps.push(step);
   };
 
-  /** Runs the steps. Returns false if there are none. */
+  /** Runs the steps, which may add more. Returns false if there are none. */
   shared.runPreparations = () => {
     const due = steps ?? [];
-    steps = undefined;
     for (const step of due) {
       try {
         if (host.memory(false) < mostMemory) step();
@@ -30,6 +31,7 @@
         host.log(-4, `a preparation is left to each message: ${shared.describe(e)}`); // which gets the same error
       }
     }
+    steps = undefined;
     return due.length > 0;
   };
 });

@@ -1,5 +1,6 @@
 import { cs, da, de, en, es, fi, fr, id, it, ja, ko, nb, nl, pl, pt, pt_PT, ru, sv, tr, uk, zh } from "make-plural/plurals";
 import data from "./data/locales.json";
+import runtime from "./runtime.cjs";
 import { lacks, wanted, withKeywords } from "./tags.ts";
 
 const plurals = { cs, da, de, en, es, fi, fr, id, it, ja, ko, nb, nl, pl, pt, "pt-PT": pt_PT, ru, sv, tr, uk, zh };
@@ -18,6 +19,10 @@ export function dataOf(part, key) {
   return data[part][key];
 }
 for (const part of ["dates", "numbers"]) dataOf(part, "en"); // once for all messages
+const { prepare, ownTexts } = runtime.shared;
+prepare(() => {
+  for (const key of wanted(ownTexts.locales).map(keyOf)) if (key) for (const part of ["dates", "numbers"]) dataOf(part, key);
+}, 10);
 
 // What all formatters have in common. given has the caller's options, and options the resolved ones.
 export class Formatter {

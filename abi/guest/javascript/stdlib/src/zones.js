@@ -35,6 +35,11 @@ export function canonicalZone(name) {
   return known;
 }
 
+const { prepare, ownTexts } = runtime.shared;
+prepare(() => {
+  for (const name of [localZone, ...(ownTexts.zones ?? [])]) if (Object.hasOwn(zones, name)) unpack(name);
+}, 10);
+
 const rulesSince = Date.UTC(2036, 0); // a zone that still changes later follows a rule
 const end = Date.UTC(2038, 0); // of the data
 

@@ -24,7 +24,7 @@ func script(code string, sourceMap []byte) (guest.Script, error) {
 		return guest.Script{}, err
 	}
 	code = withClassNames(code, segments, m.Names)
-	s := guest.Script{Code: []byte(code), Files: make([]guest.File, len(m.Sources))}
+	s := guest.Script{Code: []byte(code + preparations(code)), Files: make([]guest.File, len(m.Sources))}
 	lengths := make([]uint32, len(m.Sources))
 	for _, g := range segments {
 		lengths[g.source] = max(lengths[g.source], g.sourceLine+1)

@@ -1,9 +1,10 @@
 const util = require("util/");
 const timers = require("node:timers/promises");
-const { isProxy } = require("../runtime.cjs").host;
+const { host: { isProxy }, shared } = require("../runtime.cjs");
 
-// Node's own code. The npm package util shows a Map as {}. Few scripts call these functions, so they load it late.
+// Node's own code. The npm package util shows a Map as {}.
 const node = () => require("node-inspect-extracted");
+shared.prepare(node, 10);
 const inspect = (...args) => node().inspect(...args);
 inspect.custom = Symbol.for("nodejs.util.inspect.custom");
 for (const name of ["colors", "styles", "defaultOptions"]) {
