@@ -177,6 +177,9 @@ soak-merge: ## unique messages on every broker, debounced ones while hosts are k
 soak-model: ## compare random sends, cancels, replays and kills with a model of the guarantees; GUESTHAND_TEST_SEED repeats a run
 	@found=$$(.make/brokers); eval "$$found"; GUESTHAND_SOAK=1 go test -count=1 -timeout 0 -run '^TestGuarantees$$' -v $(E2E)/fleet
 
+soak-random: ## make 100,000 ids with each known package on two hosts, and look for a repeat
+	@found=$$(.make/libraries random); eval "$$found"; GUESTHAND_SOAK=1 go test -count=1 -timeout 0 -run '^TestIDsNeverRepeat$$' -v $(E2E)/random
+
 soak-tcp: ## run handlers against 10,000 peers that hang, reset or flood
 	GUESTHAND_SOAK=1 go test -count=1 -timeout 0 -run '^TestTCPHostilePeers$$' -v $(E2E)/capabilities
 

@@ -31,7 +31,10 @@ const maxConcurrency = 10000
 // maxSendTotal is the largest count that a message's header can hold.
 const maxSendTotal = 1_000_000
 
-const secretsAtStart = "secrets_at_start"
+const (
+	secretsAtStart = "secrets_at_start"
+	randomAtStart  = "random_at_start"
+)
 
 func defaultHandler() Handler {
 	return Handler{Timeout: 30 * time.Second, Memory: 64 << 20, Instances: "fresh", Recycle: 10000,
@@ -77,6 +80,7 @@ func handlerFields(h *Handler) fields {
 		"send_bytes":     size(&h.SendBytes, 1, maxBytes),
 	}
 	known[secretsAtStart] = boolean(&h.SecretsAtStart)
+	known[randomAtStart] = drawers(&h.RandomAtStart)
 	for _, k := range builtin.All {
 		if known[k.Key] == nil {
 			known[k.Key] = h.grant(k)
@@ -112,6 +116,15 @@ func (h *Handler) grant(k *capability.Kind) setter {
 	}
 }
 
+// drawers reads a list of packages and lines. An empty list differs from none.
+func drawers(p *[]string) setter {
+	valid := func(s string) bool { return s != "" && !strings.Contains(s, "*") }
+	return func(n node) {
+		*p = []string{}
+		list(p, "job.js:3", must(valid, "is neither a package nor FILE:LINE; guesthand inspect names them"))(n)
+	}
+}
+
 // instances reads "auto" as "", which also stands for a key that is not written.
 func instances(p *string) setter {
 	return func(n node) {
@@ -142,7 +155,7 @@ var (
 	// harmless are the keys that every sidecar may have.
 	harmless = []string{"timeout", "memory", "concurrency", "rate", "limits", "instances", "retry"}
 	// individual are the keys, beside grants, that have no default in [limits].
-	individual = []string{"concurrency", "rate", "limits", "unique", "debounce", "retry", "sha256", "function", "record", "durable"}
+	individual = []string{"concurrency", "rate", "limits", "unique", "debounce", "retry", "sha256", "function", "record", "durable", randomAtStart}
 )
 
 // grants returns the keys that give a handler access to something. A sidecar may have them if it is trusted.

@@ -28,7 +28,7 @@ func (c *Config) Sections(handlers map[string]Handler) map[string]string {
 	for job, h := range handlers {
 		name := "handlers." + job
 		for _, key := range slices.Sorted(maps.Keys(handlerFields(&h))) {
-			if key == secretsAtStart && !h.SecretsAtStart { // released hosts do not know the key
+			if (key == secretsAtStart || key == randomAtStart) && h.field(key).IsZero() { // released hosts do not know them
 				continue
 			}
 			value := h.field(key).Interface()

@@ -104,7 +104,8 @@ type Handler struct {
 	// Grants has the settings of the capabilities that have no field above, by their keys. nil: not granted.
 	Grants map[string]drivers.Settings
 
-	SecretsAtStart bool // the top level may read Secrets
+	SecretsAtStart bool     // the top level may read Secrets
+	RandomAtStart  []string // packages and lines whose random numbers from the start messages may share; nil if not written
 
 	StartTimeout  time.Duration // for the start of an instance
 	CompileMemory uint64

@@ -8,7 +8,6 @@ import (
 	"github.com/tetratelabs/wazero/api"
 
 	"github.com/guesthand/guesthand/abi"
-	"github.com/guesthand/guesthand/host/engine/internal/gorandom"
 	"github.com/guesthand/guesthand/host/engine/internal/guestlog"
 	"github.com/guesthand/guesthand/host/internal/capability"
 	"github.com/guesthand/guesthand/host/internal/durable/tape"
@@ -72,8 +71,7 @@ type run struct {
 // startUse is what the guest asked for while it started. All instances made from that start share the answers.
 type startUse struct {
 	readClock, readEnvironment bool
-	randomDraws                int
-	goSeed                     gorandom.Seed // the first draw, if it was as large as a seed
+	drawing                    *drawing
 }
 
 // progress is what the guest has done with its message.

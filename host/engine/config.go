@@ -39,6 +39,9 @@ type Config struct {
 
 	// SecretsAtStart lets an instance read Secrets while it starts, so they may become part of its image.
 	SecretsAtStart bool
+	// RandomAtStart names the packages and lines whose random numbers from the start all messages may share. While it is
+	// nil, durable runs find the random numbers that they would find on the hosts that do not know it.
+	RandomAtStart []string
 	// StartTimeout limits the start of an instance; 10 s.
 	StartTimeout time.Duration
 	// CompileMemory (bytes, 2 GiB) and CompileTime (processor time, 2 min) limit the process of

@@ -50,7 +50,8 @@ type Module struct {
 	idle    []*instance // in the order in which they became idle
 	trimmer *time.Timer // closes idle instances that no message needs; nil if there are none
 	// snap is the state that instances are made from. Start sets it. If it is nil, instances are started.
-	snap *snapshot
+	snap    *snapshot
+	reseeds bool // see Reseeds
 	// spare is the other one if there are a cold and a warm image. The premises, which may be nil, choose between them.
 	spare    *snapshot
 	premises atomic.Pointer[premises]
@@ -159,6 +160,7 @@ func (m *Module) Start(ctx context.Context) error {
 	defer stop()
 	c.prepare(m)
 	c.run.tape = tape.Starting((*runner)(&c), m.cfg.Origin)
+	c.run.drawing = m.newDrawing(ctx)
 	inst, end := m.start(&c)
 	c.finish()
 	if inst == nil {
@@ -190,7 +192,7 @@ func (m *Module) recordStart(inst *instance, c *Call) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.info.Start = &StartInfo{Took: inst.startTook, Memory: inst.startSize,
-		DrewRandom: c.run.randomDraws > 0, ReadClock: c.run.readClock}
+		DrewRandom: len(c.run.drawing.Draws) > 0, ReadClock: c.run.readClock}
 	switch {
 	case m.reuse:
 	case err != nil:
@@ -203,13 +205,10 @@ func (m *Module) recordStart(inst *instance, c *Call) {
 			inst.startTook.Round(10*time.Microsecond), m.info.NoImage)
 	default:
 		m.snap = snap
-		if snap.random != nil && !snap.random.SeedsSelect() {
-			m.engine.logger.Warn("this version of Go is unknown to the host, so select makes the same choices in every message; "+
-				"upgrade guesthand, or build the module with an older Go", logkey.Job, m.cfg.Job)
-		}
 		m.engine.budget.AddImage(snap.image.Cost(), m.cfg.Job)
 		m.info.Image = &ImageInfo{Size: snap.image.Size(), Kept: snap.image.Cost()}
 		m.info.InstancesWhy = "the memory is restored after each message"
+		m.adoptRandomness(&snap.random)
 		if why := snap.image.Unshared(); why != nil {
 			m.info.InstancesWhy += "; each instance has a copy of the image (" + why.Error() + ")"
 			m.learn(ownCost + snap.image.Size())

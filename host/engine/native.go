@@ -12,6 +12,7 @@ import (
 	"github.com/tetratelabs/wazero/api"
 
 	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/host/engine/internal/draws"
 	"github.com/guesthand/guesthand/host/internal/capability"
 )
 
@@ -140,6 +141,10 @@ func (c *Call) handlerAttribute(name []byte) (value string, ok, known bool) {
 	if rest, is := cutPrefix(name, "env."); is {
 		value, ok = c.variable(rest)
 		return value, ok, true
+	}
+	if site, is := cutPrefix(name, "start.draw."); is && c.run.drawing != nil {
+		c.run.drawing.Name(draws.ParseSite(site))
+		return "", true, true
 	}
 	if string(name) == "env" {
 		return c.variableNames(), true, true

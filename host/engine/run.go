@@ -57,6 +57,12 @@ func (m *Module) Run(c *Call) (r Result) {
 			}
 		}
 	}
+	if c.needsOwnStart(inst) {
+		if inst, r.End = m.startInstead(c, inst); inst != nil {
+			now = clock.now()
+			r.Starting += inst.startTook
+		}
+	}
 	if inst != nil {
 		c.begin(now, m.cfg.Timeout)
 		m.call(c, inst, &r.End)

@@ -161,6 +161,7 @@ func (m *Module) newTape(c *Call) *tape.Tape {
 	default:
 		given.Start = *m.cfg.Origin
 	}
+	given.Reseeded = m.Reseeds()
 	c.noteBucket(&given)
 	t := tape.New((*runner)(c), &given, tape.Options{
 		Record: (*tape.Record)(c.Record), Replay: (*tape.Record)(c.Replay), Journal: c.Journal,

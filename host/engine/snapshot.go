@@ -9,7 +9,6 @@ import (
 	"github.com/tetratelabs/wazero/api"
 	"github.com/tetratelabs/wazero/experimental"
 
-	"github.com/guesthand/guesthand/host/engine/internal/gorandom"
 	"github.com/guesthand/guesthand/host/engine/internal/image"
 	"github.com/guesthand/guesthand/host/engine/internal/tmpfs"
 	"github.com/guesthand/guesthand/host/engine/rewrite"
@@ -24,10 +23,10 @@ import (
 // restored to it, which takes a few microseconds.
 type snapshot struct {
 	image   *image.Image
-	globals []uint64             // in the order of code.Globals
-	files   *tmpfs.FS            // nil if the start did not use /tmp
-	taken   tape.Image           // Clock is the host's, unless the module has an origin
-	random  *gorandom.Generators // nil if the start drew no random numbers
+	globals []uint64   // in the order of code.Globals
+	files   *tmpfs.FS  // nil if the start did not use /tmp
+	taken   tape.Image // Clock is the host's, unless the module has an origin
+	random  randomness
 	use     startUse
 
 	// Only a warm image has these: what capabilities know about its memory, and the latest ids that the guest may have kept.
@@ -63,7 +62,7 @@ func (m *Module) snapshot(inst *instance, run *run) (*snapshot, error) {
 		s.globals[i] = g.Get()
 	}
 	var err error
-	s.random, err = run.random(memory)
+	s.random, err = run.random(inst, memory)
 	if err != nil {
 		return nil, err
 	}
@@ -75,26 +74,10 @@ func (m *Module) snapshot(inst *instance, run *run) (*snapshot, error) {
 	return s, err
 }
 
-// random finds the random generators in the memory after a start, because they must differ between messages.
-// The error names something that cannot be found and would be the same in every message.
-func (r *run) random(memory []byte) (*gorandom.Generators, error) {
-	switch {
-	case r.randomDraws == 1 && r.goSeed != gorandom.Seed{}:
-		return gorandom.Find(memory, r.goSeed)
-	case r.randomDraws > 0:
-		return nil, gorandom.ErrNotGo
-	case r.readClock: // guests may also make random numbers from the time
-		return nil, errors.New("it reads the clock while starting, and messages would share what it made of that")
-	}
-	return nil, nil
-}
-
 // begin prepares an instance for a message, with new random numbers. It returns how far the instance's
 // monotonic clock is behind the host's, in ns.
 func (s *snapshot) begin(memory api.Memory, t *tape.Tape) (clockBehind int64) {
-	if s.random != nil {
-		s.random.Reseed(memory, t.Random())
-	}
+	s.random.renew(memory, t)
 	return nanotime() - s.taken.Clock
 }
 

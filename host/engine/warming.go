@@ -102,7 +102,7 @@ func (w *warming) measure(ctx context.Context, on *stage, when string) (time.Dur
 // takeImage runs the samples in one memory, and returns its snapshot.
 func (w *warming) takeImage(ctx context.Context, rounds int) (*snapshot, error) {
 	from := *w.cold.snap
-	from.random = nil // Go's generators can only be found again by the seed of the start
+	from.random = randomness{} // Go's generators can only be found again by the seed of the start
 	from.kept = map[*capability.Kind]capability.Cloner{}
 	on := stage{m: w.m, snap: &from}
 	if err := on.open(); err != nil {

@@ -10,7 +10,6 @@ import (
 	"github.com/tetratelabs/wazero/api"
 
 	"github.com/guesthand/guesthand/abi"
-	"github.com/guesthand/guesthand/host/engine/internal/gorandom"
 	"github.com/guesthand/guesthand/host/engine/internal/tmpfs"
 	"github.com/guesthand/guesthand/host/internal/durable/tape"
 )
@@ -113,11 +112,8 @@ func randomGet(c *Call, mod api.Module, stack []uint64) {
 			c.check()
 		}
 	}
-	if c.run.starting {
-		c.run.randomDraws++
-		if c.run.randomDraws == 1 && len(drawn) == len(c.run.goSeed) {
-			c.run.goSeed = gorandom.Seed(drawn)
-		}
+	if d := c.run.drawing; d != nil {
+		d.Drew(drawn, c.run.m.goStack(mod))
 	}
 	fail(stack, errnoSuccess)
 }

@@ -73,6 +73,9 @@ func clockTimeGet(c *Call, mod api.Module, stack []uint64) {
 		fail(stack, errnoFault)
 		return
 	}
+	if d := c.run.drawing; d != nil {
+		now = d.Clock(now, uint32(stack[0]) == clockRealtime, c.run.m.goStack(mod))
+	}
 	binary.LittleEndian.PutUint64(b, uint64(now))
 	fail(stack, errnoSuccess)
 }

@@ -54,6 +54,7 @@ type Message struct {
 	Digest      string        // of the module
 	Timeout     time.Duration // of the run
 	MaxAttempts int
+	Reseeded    bool              // see engine.Module.Reseeds
 	Secrets     map[string]string // of the handler; a journal keeps only whether they have changed
 	Held        func() bool       // reports whether this host still has the message
 	Keep        time.Duration     // how long to keep the journal
@@ -128,6 +129,7 @@ func (s *Store) Open(ctx context.Context, m *Message) (*Journal, error) {
 func (j *Journal) begin(run *engine.RunStart) {
 	run.Seed, run.State, run.EnqueuedAt = make([]byte, 32), j.m.Carry.State, j.m.EnqueuedAt
 	rand.Read(run.Seed) // never fails
+	run.Reseeded = j.m.Reseeded
 	j.past = []engine.Step{{Run: run}}
 }
 

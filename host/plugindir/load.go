@@ -31,6 +31,7 @@ func EngineConfig(h config.Handler) engine.Config {
 		Timeout: h.Timeout,
 
 		SecretsAtStart: h.SecretsAtStart,
+		RandomAtStart:  h.RandomAtStart,
 		StartTimeout:   h.StartTimeout,
 		CompileMemory:  h.CompileMemory,
 		CompileTime:    h.CompileTime,

@@ -34,7 +34,9 @@ func (a *attempt) openJournal(ctx context.Context) bool {
 	}
 	store, err := a.q.worker.Journals(a.q.name)
 	if err == nil {
-		a.journal, err = store.Open(ctx, a.journaled(a.plugin.Handler()))
+		message := a.journaled(a.plugin.Handler())
+		message.Reseeded = a.plugin.Module().Reseeds()
+		a.journal, err = store.Open(ctx, message)
 	}
 	if err == nil {
 		err = a.journal.Settle(a.step)

@@ -304,6 +304,7 @@
       payload = undefined;
       try {
         loop.reset();
+        shared.renew();
         const value = handler(message);
         pending = typeof value?.then === "function";
         if (pending) host.when(value, onValue, onError);

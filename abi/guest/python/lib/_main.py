@@ -5,6 +5,7 @@ import os
 import sys
 
 import _adapters
+import _draws
 import _ending
 import _files  # replaces open, before the script uses it
 import _guesthand as host
@@ -88,8 +89,7 @@ def finish(error):
 
 
 def run():
-    if "random" in sys.modules:
-        sys.modules["random"].seed()  # else all messages would get the same numbers
+    _draws.renew()
     outcome = _run.run(handle, finish)
     sys.stdout.flush()
     return outcome
@@ -106,6 +106,7 @@ handle = load()
 _packages.preload()
 _threads.run_ready()
 _threads.warn_of_timers()
+_draws.report()
 if gc.get_threshold()[0] == 50_000:
     gc.set_threshold(*thresholds)
 if getattr(getattr(handle, "__code__", None), "co_flags", 0) & 128:  # it is async, and each message needs the loop

@@ -1,9 +1,11 @@
-// Package gorandom finds the random generators of Go's runtime in a guest's memory, and seeds them again.
+// Package gorandom finds what is random in the memory of a Go guest that has started, and makes it anew for each message:
+// the generators of the runtime (this file) and of packages (own.go), and bytes from crypto/rand (copies.go).
 package gorandom
 
 import (
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"io"
 	"math/rand/v2"
 	"slices"
@@ -20,7 +22,8 @@ import (
 type Generators struct {
 	chacha uint32 // address of the thread's chacha8rand.State
 	// cheap has the addresses of the thread's cheap generators, which decide select. It is empty if they were not found.
-	cheap []uint32
+	cheap  []uint32
+	others []generator // of the same kind, which belong to packages
 }
 
 // Seed is a seed of the runtime's ChaCha8 generators.
@@ -40,12 +43,11 @@ const (
 
 var (
 	// ErrNotGo is about a guest whose generators cannot be found.
-	ErrNotGo = errors.New("it draws random numbers while starting, which messages would share")
-	// errOwnGenerator is about generators that were seeded before the image was taken.
-	errOwnGenerator = errors.New("a package variable holds a random generator, whose numbers messages would share")
+	ErrNotGo   = errors.New("the random generators of Go's runtime are not in its memory")
+	errTooMany = fmt.Errorf("it makes more than %d random generators while starting", maxGenerators)
 )
 
-// Find finds the generators in the memory of an instance that has just started with the given seed.
+// Find finds the runtime's generators in the memory of an instance that has started with the given seed.
 func Find(memory []byte, seed Seed) (*Generators, error) {
 	states, err := chachaStates(memory)
 	if err != nil {
@@ -62,11 +64,8 @@ func Find(memory []byte, seed Seed) (*Generators, error) {
 			g.chacha = s.at
 		case global: // seeds new threads, which WebAssembly does not have
 		default:
-			return nil, errOwnGenerator
+			g.others = append(g.others, generator{chacha8, s.at})
 		}
-	}
-	if holdsMathRand(memory) {
-		return nil, errOwnGenerator
 	}
 	g.cheap = findCheap(memory, g.chacha+cheapRand, first)
 	return g, nil
@@ -92,14 +91,18 @@ func (g *Generators) Reseed(memory api.Memory, source io.Reader) {
 	var b [chachaSize - chachaSeed + 8]byte
 	io.ReadFull(source, b[:]) //nolint:errcheck // neither source fails
 	state, cheap := b[:chachaSize-chachaSeed], b[chachaSize-chachaSeed:]
-	// All numbers count as used, so the first draw makes new ones from the seed.
-	binary.LittleEndian.PutUint32(state[chachaUsed-chachaSeed:], 32)
-	binary.LittleEndian.PutUint32(state[chachaCount-chachaSeed:], 32)
-	binary.LittleEndian.PutUint32(state[chachaCounter-chachaSeed:], 0)
+	exhaust(state)
 	memory.Write(g.chacha+chachaSeed, state)
 	for _, at := range g.cheap { // more bytes from source would change the numbers that stored runs have drawn
 		memory.Write(at, cheap)
 	}
+}
+
+// exhaust counts all numbers as used, so the next draw makes new ones. state begins with the seed.
+func exhaust(state []byte) {
+	binary.LittleEndian.PutUint32(state[chachaUsed-chachaSeed:], 32)
+	binary.LittleEndian.PutUint32(state[chachaCount-chachaSeed:], 32)
+	binary.LittleEndian.PutUint32(state[chachaCounter-chachaSeed:], 0)
 }
 
 type chachaState struct {
@@ -111,7 +114,7 @@ type chachaState struct {
 // actual states.
 const (
 	maxLookalikes = 1 << 16
-	maxStates     = 16
+	maxGenerators = 256
 )
 
 // chachaStates finds every chacha8rand.State in memory. The seed of a state must produce the numbers beside it.
@@ -141,8 +144,8 @@ func chachaStates(memory []byte) (found []chachaState, err error) {
 			continue
 		}
 		found = append(found, s)
-		if len(found) > maxStates {
-			return nil, errOwnGenerator
+		if len(found) > maxGenerators {
+			return nil, errTooMany
 		}
 	}
 	return found, nil
@@ -203,27 +206,6 @@ func followsXorshift(first, state uint64) bool {
 		s1 ^= s1 << 17
 		s1 = s1 ^ s0 ^ s1>>7 ^ s0>>16
 		first = uint64(s0) | uint64(s1)<<32
-	}
-	return false
-}
-
-// holdsMathRand reports whether memory holds a source made by math/rand.NewSource. Such a source has two
-// positions at a fixed distance, and 607 words, none of which is small.
-func holdsMathRand(memory []byte) bool {
-	const length, distance, looked = 607, 334, 32
-	for at := 0; at+8*(2+length) <= len(memory); at += 8 {
-		tap, feed := binary.LittleEndian.Uint64(memory[at:]), binary.LittleEndian.Uint64(memory[at+8:])
-		if tap >= length || feed >= length || (tap+distance)%length != feed {
-			continue
-		}
-		large := true
-		for n := 2; large && n < 2+looked; n++ {
-			word := binary.LittleEndian.Uint64(memory[at+8*n:])
-			large = word>>32 != 0 && uint32(word) != 0
-		}
-		if large {
-			return true
-		}
 	}
 	return false
 }

@@ -147,5 +147,5 @@ func Differ(all []Sample) bool {
 func (s *Sample) Record(at time.Time, timeout time.Duration) tape.Record {
 	const maxAttempts = 5
 	return tape.Record{ID: s.ID, Queue: "invoke", MaxAttempts: maxAttempts, EnqueuedAt: at, Headers: s.Headers, Payload: s.Payload,
-		KV: s.KV, Calls: s.Calls, Began: at.UnixNano(), Deadline: at.Add(timeout).UnixNano()}
+		KV: s.KV, Calls: s.Calls, Began: at.UnixNano(), Deadline: at.Add(timeout).UnixNano(), Reseeded: true}
 }

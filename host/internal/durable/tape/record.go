@@ -23,6 +23,7 @@ type Record struct {
 
 	Start           Origin // of the memory that the run began with
 	Seed            []byte // of the random numbers
+	Reseeded        bool   `json:",omitempty"` // see RunStart
 	Began, Deadline int64
 	KV              bool // the handler had a bucket
 

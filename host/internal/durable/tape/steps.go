@@ -73,6 +73,9 @@ type RunStart struct {
 	Seed       []byte    `json:",omitempty"` // of the random numbers
 	State      []byte    `json:",omitempty"`
 	EnqueuedAt time.Time `json:",omitzero"`
+	// Reseeded is true if the run began with an image although packages had taken random numbers during the start. Without it,
+	// such a run starts its own instance.
+	Reseeded bool `json:",omitempty"`
 }
 
 // Sleep is a sleep for which the run ended. The next run begins when it is over.

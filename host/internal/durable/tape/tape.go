@@ -67,15 +67,16 @@ type Tape struct {
 	Awaits     string // the target of the call that waits
 	NoJournal  bool   // the store of the journal has failed
 
-	run    Run
-	o      Options
-	record *Record // what this run does
-	replay *Record // nil if this run is live; a durable run becomes live where the earlier runs were cut off
-	random *rand.ChaCha8
-	calls  int      // so far
-	checks int      // of messages to send
-	size   int      // of the record
-	read   Settings // what the guest has read, and no step has yet
+	run     Run
+	o       Options
+	record  *Record // what this run does
+	replay  *Record // nil if this run is live; a durable run becomes live where the earlier runs were cut off
+	random  *rand.ChaCha8
+	reseeds bool
+	calls   int      // so far
+	checks  int      // of messages to send
+	size    int      // of the record
+	read    Settings // what the guest has read, and no step has yet
 
 	// left are the calls of replay that the guest has not repeated yet; the others likewise.
 	left    []*capability.Call
@@ -131,8 +132,10 @@ func New(run Run, given *Record, o Options) *Tape {
 	case o.Journal != nil:
 		first := t.resume(o.Journal)
 		given.State, given.EnqueuedAt = first.State, first.EnqueuedAt
+		given.Reseeded = first.Reseeded
 	case r != nil:
 		t.begin(r.Seed, r.Began)
+		given.Reseeded = r.Reseeded
 		t.deadline, t.ticks, t.waits, t.resumes = r.Deadline, r.Ticks, r.Waits, r.Resumes
 		if len(r.Resumes) > 0 {
 			t.resumeAt(r.Resumes[0])
@@ -144,6 +147,8 @@ func New(run Run, given *Record, o Options) *Tape {
 	default:
 		t.begin(newSeed(), time.Now().UnixNano())
 	}
+	t.reseeds = given.Reseeded
+	t.record.Reseeded = given.Reseeded
 	if t.grow(len(given.Payload)) {
 		t.record.Payload, t.record.State = bytes.Clone(given.Payload), bytes.Clone(given.State)
 		t.record.EnqueuedAt = given.EnqueuedAt
@@ -173,6 +178,9 @@ func (t *Tape) Random() io.Reader {
 	}
 	return t.random
 }
+
+// Reseeded returns RunStart.Reseeded of the first run. t may be nil.
+func (t *Tape) Reseeded() bool { return t == nil || t.reseeds }
 
 // Durable reports whether the run has a journal, or repeats one that had. t may be nil.
 func (t *Tape) Durable() bool { return t != nil && t.o.Durable }

@@ -30,6 +30,7 @@ type Change struct {
 	Names   []string // default: those of the package
 	Code    []string // files and folders beside package.toml
 	Untried string   // what happens with a version that was not tried; "": the change does not depend on it
+	Shares  []string // where it draws random numbers at the start that messages may share
 
 	// These two are for a Library.
 	Companion  string // a package that runs with only one version of it, and is replaced with it

@@ -17,6 +17,9 @@ import (
 // section has a module's uses as JSON. So inspect shows what the module's own build has done.
 const section = "guesthand.packages"
 
+// sharesSection has the Shares of these uses, one on each line. The interpreters read it.
+const sharesSection = "guesthand.shares"
+
 // Set has the packages of a language, and notes what one build does to them. It is safe for concurrent use.
 type Set struct {
 	Packages []*Package
@@ -26,6 +29,7 @@ type Set struct {
 	mu       sync.Mutex
 	uses     []Use
 	warnings []string
+	shares   []string
 }
 
 // Use is a change to a package of a module.
@@ -87,6 +91,9 @@ func (s *Set) Use(c *Change, name, version string) bool {
 	defer s.mu.Unlock()
 	if !slices.Contains(s.uses, u) {
 		s.uses = append(s.uses, u)
+		if !u.Skipped {
+			s.shares = append(s.shares, c.Shares...)
+		}
 	}
 	return !u.Skipped
 }
@@ -143,8 +150,16 @@ func (s *Set) AppendTo(wasm []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	body := slices.Concat([]byte{byte(len(section))}, []byte(section), data)
-	return append(binary.AppendUvarint(append(wasm, 0), uint64(len(body))), body...), nil
+	if len(s.shares) > 0 {
+		slices.Sort(s.shares)
+		wasm = appendSection(wasm, sharesSection, []byte(strings.Join(s.shares, "\n")))
+	}
+	return appendSection(wasm, section, data), nil
+}
+
+func appendSection(wasm []byte, name string, data []byte) []byte {
+	body := slices.Concat([]byte{byte(len(name))}, []byte(name), data)
+	return append(binary.AppendUvarint(append(wasm, 0), uint64(len(body))), body...)
 }
 
 // UsesOf returns what AppendTo has added to a module.

@@ -64,7 +64,7 @@ func (p *packages) patched(file string, source []byte) []byte {
 	file = filepath.ToSlash(file)
 	for _, c := range p.declared.Changes {
 		// An untried version counts even if no edit applies, because it may have moved the file.
-		own := len(c.Edits) > 0 && c.IsFor(name)
+		own := len(c.Edits)+len(c.Shares) > 0 && c.IsFor(name)
 		if own && !p.use(c, name, dir) {
 			continue
 		}

@@ -1,0 +1,166 @@
+"""Random numbers at the top level. They are part of the image, so all messages find the same ones. That is safe if
+
+- they have only seeded a random.Random, which each run seeds again;
+- the module that drew them expects a fork, see _fork.py;
+- a package.toml says so, with the key `shares`.
+
+The host learns who has drawn the others, and then keeps no image unless the operator allows them."""
+
+import os
+import sys
+import time
+from _weakref import ref
+from collections.abc import Iterable
+from types import FrameType, FunctionType, MethodType
+from typing import Any
+
+import _fork
+import _guesthand as host
+import _threads
+from _importer import adapt
+from guesthand import _unfinished
+
+Site = tuple[tuple[str, str, str], ...]  # module, function and place of each call, from the draw up to a top level
+
+SEED = 32  # bytes
+EQUALITY = 2, 3  # == and != in the argument of COMPARE_OP
+
+draw = os.urandom
+starting: bool = _fork.due
+sites: dict[Site, None] = {}  # in their order
+generators: dict[int, Any] = {}  # weak references to those without a fixed seed, by id
+seeded: dict[int, tuple[Any, Site, object]] = {}  # those that the top level has seeded: where, and with which state
+
+
+def find_site() -> Site:
+    """The site is empty for what the standard library and the preparations of packages draw for themselves."""
+    site = []
+    frame: FrameType | None = sys._getframe()
+    while frame:
+        code, module = frame.f_code, str(frame.f_globals.get("__name__"))
+        if module.startswith("_prepare_"):
+            return ()
+        platform = module.startswith("_") or module.partition(".")[0] in sys.stdlib_module_names
+        if not platform or _unfinished.is_own(code.co_filename):
+            site.append((module, code.co_qualname, f"{code.co_filename}:{frame.f_lineno}"))
+        if code.co_name == "<module>":
+            return tuple(site)
+        frame = frame.f_back
+    return tuple(site) or (("", "", _threads.stack[-1].place or "a thread"),)
+
+
+def shared_bytes(size: int) -> bytes:
+    """They are as random as others, but the host does not count them."""
+    made = bytearray()
+    while len(made) < size:
+        made += bytes.fromhex(host.attribute("start.seed").decode())
+    return bytes(made[:size])
+
+
+def urandom(module: object, size: int, /) -> bytes:
+    if not starting or size <= 0:
+        return draw(size)
+    sites[find_site()] = None
+    return shared_bytes(size)
+
+
+def is_time(seed: object) -> bool:
+    now = time.time()
+    return isinstance(seed, (int, float)) and any((now - 5) * unit < seed < (now + 5) * unit for unit in (1, 1e3, 1e6, 1e9))
+
+
+def adapt_random(random: Any) -> None:
+    plain = random.Random.seed
+
+    def seed(self: Any, a: Any = None, version: int = 2) -> None:
+        key = id(self)
+        generators.pop(key, None)
+        if starting:
+            check_unused(key)
+        if self is not random._inst and _fork.due and (a is None or (starting and is_time(a))):
+            generators[key] = ref(self, lambda dead: generators.pop(key, None))
+        if a is not None or not starting:
+            plain(self, a, version)
+            return
+        plain(self, int.from_bytes(shared_bytes(SEED)))
+        if self is not random._inst:
+            seeded[key] = self, find_site(), random.Random.getstate(self)
+
+    random.Random.seed = seed
+    random.seed = random._inst.seed
+
+
+def check_unused(key: int) -> None:
+    """What a generator has given to the top level counts as a draw."""
+    if key in seeded:
+        generator, site, state = seeded.pop(key)
+        if sys.modules["random"].Random.getstate(generator) != state:
+            sites[site] = None
+
+
+def compares_pid(values: Iterable[Any], module: str, classes: bool = True) -> bool:
+    """Reports whether a function or method takes the process id, and tests something called pid for equality. To put it
+    into an id is not enough."""
+    from _opcode_metadata import opmap
+    for value in values:
+        if type(value) in (classmethod, staticmethod):
+            value = value.__func__
+        if type(value) is FunctionType and value.__module__ == module and "getpid" in value.__code__.co_names:
+            code = value.__code__
+            kept = any("pid" in name.lower() for name in code.co_names if name != "getpid")
+            operations = zip(code.co_code[::2], code.co_code[1::2], strict=True)
+            if kept and any(op == opmap["COMPARE_OP"] and argument >> 5 in EQUALITY for op, argument in operations):
+                return True
+        elif classes and issubclass(type(value), type) and compares_pid(vars(value).values(), module, classes=False):
+            return True
+    return False
+
+
+def is_safe(site: Site, shares: tuple[str, ...]) -> bool:
+    for module, function, place in site:
+        if _unfinished.is_own(place):
+            break
+        if f"{module}:{function}".startswith(shares):
+            return True
+    drawer = site[0][0]
+    if any(module == drawer for _, module in _fork.in_child):
+        _fork.drawers.add(drawer)
+        return True
+    return drawer in sys.modules and compares_pid(vars(sys.modules[drawer]).values(), drawer)
+
+
+def report() -> None:
+    """Runs at the end of the start."""
+    global starting
+    starting = False
+    for key in list(seeded):
+        check_unused(key)
+    section = host.attribute("section.guesthand.shares")
+    shares = tuple(section.decode().split("\n")) if isinstance(section, bytes) else ()
+    before = host.share(False)
+    for site in sites:
+        if site and not is_safe(site, shares):
+            host.attribute("start.draw." + "\n".join(
+                f" {place}" if _unfinished.is_own(place) else f"{module.partition('.')[0]} {place.lstrip('/')}"
+                for module, _, place in site))
+            draw(1)
+    host.share(before)
+    sites.clear()
+
+
+def renew() -> None:
+    """Runs before each message."""
+    if not _fork.due:
+        return
+    _fork.due = _threads.fresh
+    if random := sys.modules.get("random"):
+        random.seed()
+        for weak in list(generators.values()):
+            if (generator := weak()) is not None:
+                random._random.Random.seed(generator, int.from_bytes(draw(SEED)))
+                generator.gauss_next = None
+    _fork.fork()
+
+
+adapt["random"] = adapt_random
+vars(os)["urandom"] = MethodType(urandom, os)
