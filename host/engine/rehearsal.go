@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/host/engine/internal/compile"
 	"github.com/guesthand/guesthand/host/engine/internal/samples"
 	"github.com/guesthand/guesthand/host/internal/capability"
 	"github.com/guesthand/guesthand/host/internal/durable/tape"
@@ -137,7 +138,7 @@ func (s *stage) rehearse(ctx context.Context, record tape.Record) (*rehearsal, e
 	if err := s.open(); err != nil {
 		return nil, err
 	}
-	began := time.Now()
+	began, used := time.Now(), compile.ProcessorTime()
 	r, err := s.m.rehearse(ctx, s.inst, record)
 	if err != nil {
 		return nil, err
@@ -145,7 +146,7 @@ func (s *stage) rehearse(ctx context.Context, record tape.Record) (*rehearsal, e
 	if r.end.Cause != abi.Returned || !s.inst.restore() || !s.inst.files.end() {
 		s.close()
 	}
-	r.took = time.Since(began)
+	r.took = min(time.Since(began), compile.ProcessorTime()-used) // other processes add to one, other goroutines to the other
 	return r, nil
 }
 

@@ -76,6 +76,7 @@ func TestWarmTwins(t *testing.T) {
 		{"a compiled pattern", `(kept ??= new RegExp("^a")).test(order.who)`, ""},
 		{"ids and the time", `crypto.randomUUID(), Math.random(), Date.now(), await get(crypto.randomUUID())`, ""},
 		{"a first use that takes a number", `(kept ??= Math.random()) < 2, Math.floor(Math.random() * 1e9)`, ""},
+		{"a number only in the first use", `(kept ??= Math.random()) < 2`, ""},
 		{"timers and requests at once", `await Promise.all([get("a"), get("b"), new Promise((go) => setTimeout(go, 5))])`, ""},
 		{"a pool of random bytes", `(kept ??= draw(4096)).splice(0, 16)`, "random bytes"},
 		{"a random number", `kept ??= Math.floor(Math.random() * 1e9), Math.random()`, "changes the result"},

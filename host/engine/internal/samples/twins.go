@@ -66,6 +66,9 @@ func (t *Trace) Call(c *capability.Call, role capability.Role) {
 // maxSeeds is with how many seeds Compare looks for what is random.
 const maxSeeds = 16
 
+// plainSeed is how many bytes Math.random takes in each run that uses it. Drivers use it only when they connect.
+const plainSeed = 8
+
 // Compare returns how a warm run differs from a cold one, or "". twins makes both with the seed of the given number.
 //
 // Go's maps use up numbers of math/rand, so the same seed may give a warm run other numbers. Therefore a word may differ if
@@ -77,14 +80,14 @@ func Compare(twins func(seed int) (cold, warm *Trace, err error)) (difference st
 		if err != nil {
 			return "", err
 		}
-		if seed == 0 && warm.Drawn >= cold.Drawn && slices.Equal(cold.deeds, warm.deeds) {
-			return "", nil
-		}
 		if name, differs := extraDeed(cold, warm); differs {
 			return name, nil
 		}
-		if warm.Drawn < cold.Drawn {
+		if warm.Drawn+plainSeed < cold.Drawn {
 			return fmt.Sprintf("draws %d random bytes instead of %d, so messages would share the rest", warm.Drawn, cold.Drawn), nil
+		}
+		if seed == 0 && slices.Equal(cold.deeds, warm.deeds) {
+			return "", nil
 		}
 		if !colds.add(cold) || !warms.add(warm) {
 			break
