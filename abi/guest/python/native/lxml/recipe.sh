@@ -31,6 +31,7 @@ glue
 
 # lxml's other modules in C also exist in Python.
 sdist lxml 6.2.1
+change "$source/src/lxml/html/diff.py" '/^@cython.final/d' # its substitute for Cython lacks that
 archive lxml "${headers[@]}" "${include[@]}" -I"$source"/src{,/lxml,/lxml/includes} -DCYTHON_CLINE_IN_TRACEBACK=0 \
 	"$source"/src/lxml/{etree,objectify}.c
 link "lxml.etree lxml.objectify" lxml.a lib{exslt,xslt,xml2}.a zlib.a glue.a

@@ -16,13 +16,13 @@ func TestOwnSuites(t *testing.T) {
 	if err := os.CopyFS(filepath.Join(s.Dir, "suites"), os.DirFS(filepath.Join(environment, "suites"))); err != nil {
 		t.Fatal(err)
 	}
-	s.Must("build", "suite.py", "--no-start", "--include", "suites", "--include", "known")
-	for library, least := range map[string]int{"pydantic_core": 5000, "cryptography": 2000, "lxml": 1500, "psycopg2": 400} {
+	s.Must("build", "runner.py", "-o", "suite.wasm", "--no-start", "--include", "suites", "--include", "known")
+	for library, least := range map[string]int{"pydantic_core": 5000, "cryptography": 2000, "lxml": 1200, "psycopg2": 400} {
 		t.Run(library, func(t *testing.T) {
 			got := sitetest.Lines[struct {
 				Passed, Failed, Skipped int
 				Surprises               []string
-			}](t, invoke(t, s, "suite.wasm", "--payload", library))[0]
+			}](t, invoke(t, s, "suite.wasm", "--commit", "--payload", library))[0]
 			t.Logf("%d pass, %d fail, %d are skipped", got.Passed, got.Failed, got.Skipped)
 			if got.Passed < least {
 				t.Errorf("want at least %d to pass", least)

@@ -1,6 +1,7 @@
 import datetime
 import io
 import os
+import pickle
 import sqlite3
 
 import jiter
@@ -22,6 +23,7 @@ shelf = rpds.HashTrieMap(a=1)
 def use():
     yield early, word.search("Ärger").groupdict(), error(regex.compile, "("), sorted(shelf.insert("b", 2).items())
     yield orjson.dumps([2**63, "é茶", datetime.datetime(2040, 1, 2)]), orjson.loads("[9000000000, 1.5]"), error(orjson.loads, "{")
+    yield pickle.loads(pickle.dumps([word, shelf]))
     yield font.getname(), font.getlength("Tea"), rates.execute("SELECT * FROM rates").fetchall()
     for lossless in True, False:
         Image.new("RGB", (32, 16), "red").save(out := io.BytesIO(), "WEBP", lossless=lossless)

@@ -28,7 +28,7 @@ class Judge:
         lines = [line.partition(" ") for line in Path(f"/known/{library}.txt").read_text().splitlines()]
         self.patterns = {kind: [pattern for word, _, pattern in lines if word == kind] for kind in ("fail", "skip")}
         self.unused = set(self.patterns["fail"])
-        self.counts = collections.Counter()
+        self.outcomes = {}
         self.surprises = []
 
     def matching(self, kind, name):
@@ -38,13 +38,12 @@ class Judge:
         return bool(self.matching("skip", str(collection_path))) or None
 
     def pytest_collection_modifyitems(self, items):
-        kept = [item for item in items if not self.matching("skip", item.nodeid)]
-        self.counts["skipped"] += len(items) - len(kept)
-        items[:] = kept
+        self.outcomes |= {item.nodeid: "skipped" for item in items if self.matching("skip", item.nodeid)}
+        items[:] = [item for item in items if item.nodeid not in self.outcomes]
 
     def pytest_runtest_logreport(self, report):
         if report.when == "call" or not report.passed:
-            self.counts[report.outcome] += 1
+            self.outcomes[report.nodeid] = report.outcome
         if report.failed:
             known = self.matching("fail", report.nodeid)
             self.unused -= known
@@ -77,6 +76,7 @@ def handle(message):
     os.environ.update(PYTEST_DISABLE_PLUGIN_AUTOLOAD="1", PSYCOPG2_TESTDB_HOST="main", PSYCOPG2_TEST_FAST="1")
     sys.modules["hypothesis"] = mock.MagicMock()  # pydantic-core's conftest.py imports it
     if library == "cryptography":
+        sys.modules["mmap"] = mock.MagicMock()  # its conftest.py asks whether malloc can fail
         skip_missing_vectors()
     if library == "lxml":
         Path("src/suite/__init__.py").write_text("from lxml import *")
@@ -85,6 +85,7 @@ def handle(message):
     judge = Judge(library)
     without = [f"-pno:{name}" for name in ("faulthandler", "cacheprovider", "logging", "doctest", "subtests")]
     status = pytest.main([*arguments, *without, "-qq", "--capture=sys", "--assert=plain", "--tb=native", "--no-summary",
-                          "--continue-on-collection-errors"], [judge, pytest_mock])
+                          "--basetemp=/tmp/pytest", "--maxfail=200", "--continue-on-collection-errors"], [judge, pytest_mock])
     assert status in (pytest.ExitCode.OK, pytest.ExitCode.TESTS_FAILED), status
-    return {**judge.counts, "surprises": judge.surprises + [f"{pattern} does not fail" for pattern in sorted(judge.unused)]}
+    mended = [f"{pattern} does not fail" for pattern in sorted(judge.unused)]
+    return {**collections.Counter(judge.outcomes.values()), "surprises": judge.surprises + mended}
