@@ -62,6 +62,7 @@ func TestTables(t *testing.T) {
 	}
 	part("engine", func(t *testing.T) { engineTables(t, &p) })
 	part("compute", func(t *testing.T) { computeTable(t, &p) })
+	part("native", func(t *testing.T) { nativeTable(t, host, &p) })
 	gosum := host.write("gosum.wasm", goSumWasm(t))
 	part("nats", func(t *testing.T) { natsTables(t, host, &p, gosum) })
 	part("waiting", func(t *testing.T) { waitingTable(t, host, &p) })

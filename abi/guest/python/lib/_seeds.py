@@ -4,12 +4,13 @@ Without that, the handler would lose its image. Never share around making or usi
 import sys
 from collections.abc import Callable
 from types import ModuleType
+from typing import Any
 
 import _guesthand as host
 from _packages import Execute
 
 
-def shared[**P, T](function: Callable[P, T], /, *arguments: P.args, **named: P.kwargs) -> T:
+def shared(function: Callable[..., Any], /, *arguments: Any, **named: Any) -> Any:
     """While the instance starts, what the function draws may be the same for all messages."""
     before = host.share(True)
     try:

@@ -53,7 +53,8 @@ def crate_licenses() -> Iterator[tuple[str, bytes]]:
         yield "Rust's standard library", b"Copyright (c) The Rust Project Contributors. MIT OR Apache-2.0\n"
     for manifest in sorted(manifests):
         crate = manifest.parent
-        found = [f for f in sorted(crate.iterdir()) if re.match("licen[cs]e|copying|notice", f.name, re.I) and f.is_file()]
+        found = [f for f in sorted(crate.iterdir())
+                 if re.match("licen[cs]e|copying|notice", f.name, re.I) and f.is_file()]
         for file in found:
             yield f"{crate.name}/{file.name}", file.read_bytes()
         if not found:

@@ -1,4 +1,4 @@
-"""Connects psycopg2 to _libpq. The C files in ../../native/psycopg2 call these functions, and take None for a failure."""
+"""Connects psycopg2 to _libpq. The C files in ../../native/psycopg2 call this, and take None for a failure."""
 
 import re
 from collections.abc import Callable
@@ -11,7 +11,7 @@ from _libpq.result import FATAL_ERROR
 _MESSAGE, _POSITION, _CONTEXT = b"MPW"
 _WIDTH, _MARGIN = 60, 10  # of a statement's line in an error, and of its part behind the position
 _absent = {
-    "asynchronous": "a handler has no asynchronous connections of psycopg2 and no wait callback; use a plain connection",
+    "asynchronous": "a handler has no asynchronous connections and no wait callback; use a plain connection",
     "large": "a handler has no lobject; use the SQL functions lo_from_bytea, lo_get and lo_put",
     "password": "a handler has no encrypt_password; let the server encrypt it",
 }

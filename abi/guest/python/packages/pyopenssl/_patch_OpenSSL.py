@@ -6,8 +6,8 @@ from _packages import Execute
 
 
 def refuse(module: ModuleType, execute: Execute) -> None:
-    raise ImportError("pyOpenSSL needs cffi, so it cannot run in a handler. Use ssl for connections, and cryptography for "
-                      "keys and certificates", name="OpenSSL")
+    raise ImportError("pyOpenSSL needs cffi, so it cannot run in a handler. Use ssl for connections, and "
+                      "cryptography for keys and certificates", name="OpenSSL")
 
 
 adapters = {"OpenSSL._util": refuse}

@@ -1,4 +1,4 @@
-"""Lets pickle find the function that makes a pattern. A built-in module of the old kind does not learn of its package."""
+"""Lets pickle find the function that makes a pattern. A built-in module of the old kind does not know its package."""
 
 from types import ModuleType
 

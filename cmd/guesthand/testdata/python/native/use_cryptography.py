@@ -6,11 +6,17 @@ from cryptography.hazmat.backends import default_backend
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519, padding, rsa
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from cryptography.hazmat.primitives.hashes import SHA256
-from cryptography.hazmat.primitives.serialization import load_pem_private_key
+from cryptography.hazmat.primitives.serialization import (
+    Encoding,
+    PublicFormat,
+    load_pem_private_key,
+    load_pem_public_key,
+)
 from errors import error
 
 key = load_pem_private_key(pems.rsa, None, default_backend())
 curve = load_pem_private_key(pems.ec, None)
+point = load_pem_public_key(curve.public_key().public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo))
 fernet = Fernet(b"a" * 43 + b"=")
 
 
@@ -20,13 +26,14 @@ def job():
 
 def key_of(p, q, e=65537):
     d = pow(e, -1, (p - 1) * (q - 1))
-    return rsa.RSAPrivateNumbers(p, q, d, d % (p - 1), d % (q - 1), pow(q, -1, p), rsa.RSAPublicNumbers(e, p * q)).private_key()
+    public = rsa.RSAPublicNumbers(e, p * q)
+    return rsa.RSAPrivateNumbers(p, q, d, d % (p - 1), d % (q - 1), pow(q, -1, p), public).private_key()
 
 
 def use():
     token, public = job(), key.public_key()
     yield token, jwt.decode(token, public, ["RS256"]), error(jwt.decode, token[:-8] + "A" * 8, public, ["RS256"])
-    yield jwt.decode(jwt.encode({"a": 1}, curve, "ES256"), curve.public_key(), ["ES256"])
+    yield jwt.decode(jwt.encode({"a": 1}, curve, "ES256"), point, ["ES256"])
     yield fernet.decrypt(fernet.encrypt(b"tea")), error(fernet.decrypt, b"tea")
     yield AESGCM(bytes(32)).encrypt(bytes(12), b"tea", None), error(load_pem_private_key, b"tea", None)
     yield key_of(2**521 - 1, 2**607 - 1).key_size, error(key_of, 2**523 - 1, 2**607 - 1)  # that one is no prime

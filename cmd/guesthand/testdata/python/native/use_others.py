@@ -16,13 +16,15 @@ from PIL import Image, ImageFont
 word = regex.compile(r"(?P<w>\p{Lu}\p{Ll}+){e<=1}")
 font = ImageFont.truetype("files/font.ttf", 40, layout_engine=ImageFont.Layout.BASIC)
 rates = sqlite3.connect("files/rates.db")
-early = nh3.clean("<b onclick=x>a</b><script>b</script>"), jiter.from_json(b'{"a": [1, "b', partial_mode=True), orjson.loads('{"a": 1}')
+early = [nh3.clean("<b onclick=x>a</b><script>b</script>"), jiter.from_json(b'{"a": [1, "b', partial_mode=True),
+         orjson.loads('{"a": 1}')]
 shelf = rpds.HashTrieMap(a=1)
 
 
 def use():
     yield early, word.search("Ärger").groupdict(), error(regex.compile, "("), sorted(shelf.insert("b", 2).items())
-    yield orjson.dumps([2**63, "é茶", datetime.datetime(2040, 1, 2)]), orjson.loads("[9000000000, 1.5]"), error(orjson.loads, "{")
+    yield orjson.dumps([2**63, "é茶", datetime.datetime(2040, 1, 2)])
+    yield orjson.loads("[9000000000, 1.5]"), error(orjson.loads, "{")
     yield pickle.loads(pickle.dumps([word, shelf]))
     yield font.getname(), font.getlength("Tea"), rates.execute("SELECT * FROM rates").fetchall()
     for lossless in True, False:

@@ -42,7 +42,7 @@ def use():
     yield sum(len(text) for text, in c)
     c.execute("DO $$BEGIN RAISE NOTICE 'tea'; END$$; SELECT %s", [b"\0\xff'"])
     yield bytes(c.fetchone()[0]), db.notices
-    for statement in "INSERT INTO teas VALUES (2)", "SELECT 'é',\n nothing_here", f"SELECT {'1, ' * 40}nope{', 1' * 40}":
+    for statement in "INSERT INTO teas VALUES (2)", "SELECT 'é',\n nope", f"SELECT {'1, ' * 40}nope{', 1' * 40}":
         yield error(c.execute, statement)
         db.rollback()
     yield error(psycopg2.connect, "what=1")

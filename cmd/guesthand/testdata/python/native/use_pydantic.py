@@ -34,7 +34,8 @@ class Node(BaseModel):
 
 
 good = {"id": str(uuid.UUID(int=7)), "number": 2**40, "at": "2040-01-02T03:04:05+02:00", "state": "paid",
-        "hook": "https://bücher.example/a b", "note": " é ", "lines": [{"sku": "AB-1", "count": "2", "price": "1.10"}] * 3}
+        "hook": "https://bücher.example/a b", "note": " é ",
+        "lines": [{"sku": "AB-1", "count": "2", "price": "1.10"}] * 3}
 text = json.dumps(good)
 
 

@@ -8,7 +8,8 @@ from django.db import IntegrityError, connection, models, transaction
 from psycopg2.extensions import parse_dsn
 
 options = parse_dsn(os.environ.get("DATABASE_URL", "postgres://main/shop"))
-settings.configure(DATABASES={"default": {"ENGINE": "django.db.backends.postgresql", "NAME": options["dbname"], "OPTIONS": options}})
+settings.configure(DATABASES={"default": {"ENGINE": "django.db.backends.postgresql", "NAME": options["dbname"],
+                                          "OPTIONS": options}})
 django.setup()
 
 

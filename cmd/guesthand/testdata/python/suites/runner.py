@@ -1,5 +1,5 @@
-"""Runs the tests of the library that the message names, and compares the failures with known/LIBRARY.txt. Each line there
-is "fail" or "skip" and a pattern for tests or files. The comment above it has the reason."""
+"""Runs the tests of the library that the message names, and compares the failures with known/LIBRARY.txt. Each
+line there is "fail" or "skip" and a pattern for tests or files. The comment above it has the reason."""
 # ruff: noqa: F401 (the tests import these packages)
 import collections
 import fnmatch
@@ -85,7 +85,8 @@ def handle(message):
     judge = Judge(library)
     without = [f"-pno:{name}" for name in ("faulthandler", "cacheprovider", "logging", "doctest", "subtests")]
     status = pytest.main([*arguments, *without, "-qq", "--capture=sys", "--assert=plain", "--tb=native", "--no-summary",
-                          "--basetemp=/tmp/pytest", "--maxfail=200", "--continue-on-collection-errors"], [judge, pytest_mock])
+                          "--basetemp=/tmp/pytest", "--maxfail=200", "--continue-on-collection-errors"],
+                         [judge, pytest_mock])
     assert status in (pytest.ExitCode.OK, pytest.ExitCode.TESTS_FAILED), status
     mended = [f"{pattern} does not fail" for pattern in sorted(judge.unused)]
     return {**collections.Counter(judge.outcomes.values()), "surprises": judge.surprises + mended}
