@@ -10,7 +10,7 @@
   let steps = setting("instances") === "worker" ? undefined : [];
   // In ms. It counts estimates, because all hosts must make the same image.
   let budget = 1000;
-  const mostMemory = (Number(setting("memory")) || Infinity) / 2;
+  const memory = Number(setting("memory")) || Infinity;
 
   shared.ownTexts = {}; // `guesthand build` fills it
 
@@ -24,6 +24,7 @@
   /** Runs the steps, which may add more. Returns false if there are none. */
   shared.runPreparations = () => {
     const due = steps ?? [];
+    const mostMemory = Math.min(memory / 2, host.memory(false) + memory / 8); // messages need the rest
     for (const step of due) {
       try {
         if (host.memory(false) < mostMemory) step();

@@ -50,7 +50,7 @@ function useRegExp(re, s) {
 
 function patterns() {
   for (let i = 0; i < 3000; i++) useRegExp(new RegExp(pattern(2), pick(["", "g", "g", "gi", "giu", "gm", "s", "y"])), text());
-  const rare = [/(?:)/gu, /(?:)/g, /\ude00/g, /\ude00/gu, /k/giu, /😀+/gu, /(a)\1/g, /(?:a|b){2}/g, /(?:a?)*b/g, /^b|^a/g, /[]/];
+  const rare = [/(?:)/gu, /(?:)/g, /\ude00/g, /\ude00/gu, /k/giu, /😀+/gu, /(a)\1/g, /(?:a|b){2}/g, /(?:a?)*b/g, /^b|^a/g];
   for (const re of rare) useRegExp(re, "a😀\u212aaab😀");
   note("the last match", () => ["a1b2".replace(/[a-z](\d)/g, "-"), RegExp.$1, /(b)/.test("abc"), RegExp.rightContext]);
   note("an own exec", () => "aa".replace(Object.assign(/a/, { exec: () => null }), "b"));

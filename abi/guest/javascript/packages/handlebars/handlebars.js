@@ -6,6 +6,15 @@ import { prepare, templateCost } from "../../platforms/prepare.js";
 /** @type {WeakMap<Environment, Map<string, Function | undefined>>} compiled partials, by options and text */
 const partials = new WeakMap();
 
+/** @param {string} text @param {object} options @returns {string} "" unless it is a partial */
+function partialKey(text, options) {
+  try {
+    return "blockParams" in options ? JSON.stringify(options) + text : ""; // the compiler has added that option
+  } catch {
+    return ""; // options that are no JSON cannot be compared
+  }
+}
+
 /**
  * Is called for each new template. Returns its code if it is a partial that was prepared.
  * @param {unknown} text @param {object} options @param {Environment} env @param {() => Function} compile
@@ -13,7 +22,7 @@ const partials = new WeakMap();
  */
 export function prepared(text, options, env, compile) {
   if (typeof text !== "string") return undefined;
-  const key = "blockParams" in options && JSON.stringify(options) + text; // the compiler has added that option
+  const key = partialKey(text, options);
   if (key && partials.get(env)?.has(key)) return partials.get(env)?.get(key);
   prepare(() => {
     const known = partials.get(env) ?? new Map();

@@ -24,7 +24,7 @@ const settingsOf = (pool, defaults) =>
 function offer(pool, spare, defaults) {
   const { Client } = pool;
   const before = settingsOf(pool, defaults);
-  spare.connect = (/** @type {Function} */ done) => {
+  spare.connect = (/** @type {(error: null, client: unknown) => void} */ done) => {
     delete spare.connect;
     process.nextTick(done, null, spare);
   };

@@ -67,7 +67,7 @@ func TestPreparedScriptSteps(t *testing.T) {
 		prepare(() => done.push("too long"), 1001);
 		prepare(() => {
 			done.push("fits");
-			prepare(() => (globalThis.large = new ArrayBuffer(33 << 20)), 1);
+			prepare(() => (globalThis.large = new ArrayBuffer(9 << 20)), 1);
 			prepare(() => done.push("too large"), 1);
 		}, 1);
 		export default () => {

@@ -1,6 +1,7 @@
 // Uses prepared packages. The first line of the result names those that had work left. The others are as in Node.
 import fonts from "@pdf-lib/standard-fonts/lib/index.js";
 import Ajv from "ajv";
+import { entityKind, is } from "drizzle-orm/entity";
 import Handlebars from "handlebars";
 import moment from "moment-timezone";
 import Mustache from "mustache";
@@ -19,6 +20,9 @@ const letter = nunjucks.compile("Dear {{ name }}", env, "letter");
 const late = nunjucks.compile("{{ name | later }}", env);
 const ajv = new Ajv();
 const Order = z.object({ id: z.number(), note: z.string().default("none") });
+/** @type {(kind: string, Base?: any) => any} */
+const entity = (kind, Base = Object) => Object.assign(class extends Base {}, { [entityKind]: kind });
+const column = new (entity("Text", entity("Column")))();
 const data = { name: "<Ada>", more: [{ name: "&" }] };
 
 /** @type {[string, any, string, () => unknown][]} a name, the method that only a first use calls, and a use */
@@ -65,6 +69,7 @@ export default async function () {
     await (async () => broken(data))().catch((e) => e.message),
     await new Promise((resolve) => late.render(data, (/** @type {unknown[]} */ ...args) => resolve(args))),
     Array.from({ length: 60 }, (_, id) => Order.safeParse({ id: id % 2 ? id : "" })),
+    ["Text", "Column", "Table"].map((kind) => [is(column, entity(kind)), is({}, entity(kind))]),
     await escaped(DataStream),
     await escaped(OldDataStream),
   );

@@ -47,6 +47,7 @@ class Lines {
   next() {
     if (this.#taken < this.#held.length) return Promise.resolve({ value: this.#held[this.#taken++], done: false });
     this.#empty();
+    if (this.#held.length) return this.next(); // the input has answered at once
     if (this.#errors.length) return Promise.reject(this.#errors.pop());
     if (this.#ended) return Promise.resolve({ value: undefined, done: true });
     return new Promise((resolve) => this.#waiting.push(() => resolve(this.next())));
