@@ -68,6 +68,9 @@ test-go: ## run Go's own tests on optimized code; P="sort time" names other pack
 test-moto: ## run the tests that use an SQS emulator on moto (needs moto_server or micromamba)
 	@.make/test-moto
 
+test-mongodb: ## run pymongo in a handler against MongoDB (needs mongod or micromamba)
+	@.make/test-mongodb
+
 test-page: ## check the dashboard with axe-core from npm: in three widths, light and dark
 	@dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; eval "$$(.make/brokers)"; \
 		npm install --silent --no-audit --no-fund --prefix "$$dir" axe-core@4; \

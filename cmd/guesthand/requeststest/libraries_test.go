@@ -3,6 +3,7 @@ package requeststest_test
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/guesthand/guesthand/cmd/guesthand/bundle"
@@ -51,5 +52,25 @@ func TestLibrariesOfPython(t *testing.T) {
 		{`asyncio.run(together(base))`, "abc"},
 		{`asyncio.run(copy(base, "/file/70000000"))`, sum(file(70_000_000), -1)},
 		{`asyncio.run(httpx.AsyncClient(timeout=0.001).get(base + "/left"))`, "!ReadTimeout"},
+	})
+}
+
+func TestAiohttp(t *testing.T) {
+	wasm := built(t, "PYTHONPATH="+provided(t, "GUESTHAND_TEST_USUAL"),
+		"go", "run", "..", "build", "testdata/python/with_aiohttp.py", "--no-start", "-o", "OUT")
+	newServer(t).start(t, newEngine(t), must(os.ReadFile(wasm)), "").evaluate(t, [][2]string{
+		{`text("/redirect/307", "POST", json=[1])`, "POST /echo [1]"},
+		{`text("/echo", "PUT", data=b"b", expect100=True)`, "PUT /echo b"},
+		{`text("/packed")`, "plain"},
+		{`text("/status/404", raise_for_status=True)`, "!ClientResponseError"},
+		{`together("/events", "/next", "/next", "/next")`, "abc"},
+		{`together(*["/packed"] * 40)`, strings.Repeat("plain", 40)},
+		{`copy("/file/70000000")`, sum(file(70_000_000), -1)},
+		{`text("/left", timeout=aiohttp.ClientTimeout(0.01))`, "!TimeoutError"},
+		{`text("/", base="http://127.0.0.1:1")`, "!ClientConnectorError"},
+		{`text("/", base="http://other.example")`, "!http.allow"},
+		{`text("/echo", proxy=task["url"])`, "!cannot be a proxy"},
+		{`text("/echo", ssl=aiohttp.Fingerprint(bytes(32)))`, "!cannot check a fingerprint"},
+		{`session.ws_connect(task["url"])`, "!tcp.allow"},
 	})
 }

@@ -3,6 +3,9 @@
 from collections.abc import Iterator
 from opcode import opname
 from types import CodeType
+from typing import Any
+
+NAME, ATTRIBUTE, CONSTANT, IMPORT, OTHER = range(5)
 
 
 def instructions(code: CodeType) -> Iterator[tuple[int, str, int]]:
@@ -19,3 +22,27 @@ def instructions(code: CodeType) -> Iterator[tuple[int, str, int]]:
 def loops(code: CodeType) -> list[range]:
     """Returns the offsets of each loop. A jump counts from its end, in pairs of bytes."""
     return [range(at + 4 - 2 * back, at) for at, name, back in instructions(code) if name == "JUMP_BACKWARD"]
+
+
+def words(code: CodeType) -> Iterator[tuple[int, Any]]:
+    """Yields the kind and the value of what the code loads, in its order."""
+    for _, name, argument in instructions(code):
+        if name == "LOAD_GLOBAL":
+            yield NAME, code.co_names[argument >> 1]
+        elif name == "LOAD_FAST" and argument < code.co_nlocals:
+            yield NAME, code.co_varnames[argument]
+        elif name == "LOAD_ATTR":
+            yield ATTRIBUTE, code.co_names[argument >> 1]
+        elif name == "LOAD_CONST":
+            yield CONSTANT, code.co_consts[argument]
+        elif name == "IMPORT_NAME":
+            yield IMPORT, code.co_names[argument]
+        elif name != "PUSH_NULL":
+            yield OTHER, None
+
+
+def with_inner(code: CodeType) -> Iterator[CodeType]:
+    yield code
+    for constant in code.co_consts:
+        if type(constant) is CodeType:
+            yield from with_inner(constant)

@@ -8,7 +8,9 @@ from collections.abc import Callable
 from types import ModuleType
 from typing import Any
 
+import _authored
 import _guesthand as host
+import _rehearsal
 import guesthand
 from _importer import Importer
 
@@ -31,21 +33,42 @@ class Adapter(Importer):  # type: ignore[misc]
         adapters[module.__name__](module, super().exec_module)
 
 
-def prepare(name: str) -> None:
+def attempt(name: str, step: Callable[[], object]) -> None:
     try:
-        __import__("_prepare_" + name).prepare()
+        step()
+    except MemoryError:  # build then leaves the preparations out
+        raise
     except Exception as e:  # only speed is lost, and a real fault shows again in the handler
         host.log(4, f"could not prepare {name}, so messages take longer: {e!r}")
 
 
+def prepare(name: str, module: str) -> None:
+    attempt(name, lambda: __import__(module).prepare())
+
+
+def repeat() -> None:
+    while _rehearsal.repeats:
+        _rehearsal.repeats.pop(0)()
+
+
 def preload() -> None:
     """Runs after the script's top level. What a message imports or learns is lost with its instance."""
+    if host.attribute("start.instances") == b"worker":  # it has no image, and its start reaches real servers
+        return
+    if guesthand.section("python.skip_preparations"):
+        host.log(4, "preparing the packages did not fit the handler's limits when it was built, so messages take "
+                    "longer; raise its memory and start_timeout, and build it again")
+        return
+    _rehearsal.last_block = sys.getallocatedblocks() + _rehearsal.MAX_BLOCKS
     seen: set[str] = set()
     while names := sorted(sys.modules.keys() - seen):  # to prepare one package may import another
         seen.update(names)
         for name in names:
             if exists("_prepare_" + name):
-                prepare(name)
+                prepare(name, "_prepare_" + name)
+    prepare("Python's library", "_first_use")
+    attempt("the packages", lambda: _rehearsal.quietly(repeat))
+    _authored.functions.cache_clear()
     if any(map(may_call_sql, list(sys.modules.items()))):
         __import__("guesthand._sql")
 

@@ -16,7 +16,7 @@ ADVICE = ("a handler sees its module's files and /tmp, not the machine's disk: k
           "as S3, and add others with build --include")
 
 # Where packages look for the system's settings. They do without them.
-SYSTEM = {"bin", "dev", "etc", "lib", "lib64", "proc", "run", "sbin", "sys", "usr"}
+SYSTEM = {".aws", "Modules", "bin", "dev", "etc", "lib", "lib64", "proc", "run", "sbin", "sys", "usr"}
 
 # The modules that use a path for their caller, by the beginning of their names.
 go_betweens = ["_disk.", "_files.", "os.", "genericpath.", "posixpath.", "pathlib.", "glob.", "shutil."]

@@ -5,7 +5,7 @@ import queue
 import threading
 from typing import Any
 
-from _refusals import process as refuse
+from _refusals import worker_process as refuse
 
 
 class Queue(queue.Queue[Any]):

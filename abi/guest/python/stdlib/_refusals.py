@@ -21,13 +21,23 @@ def is_probe() -> bool:
     return frame is not None
 
 
+def refuse_process(kind: str, advice: str) -> NoReturn:
+    text = "a handler cannot start processes; " + advice
+    place = _unfinished.origin()[0]
+    if not is_probe():
+        host.call_start("run_refused", kind, text + (place and f" (at {place})"), 0)
+    raise OSError(errno.ENOTSUP, text)
+
+
 def process(*args: object, **named: object) -> NoReturn:
     """A package may have another way, so only the author's own call keeps a moved job from succeeding."""
-    text = "a handler cannot start processes; use a ThreadPoolExecutor, or send a message for each part"
-    place, direct = _unfinished.origin()
-    if not is_probe():
-        host.call_start("run_refused", "limit" if direct else "address", text + (place and f" (at {place})"), 0)
-    raise OSError(errno.ENOTSUP, text)
+    _, direct = _unfinished.origin()
+    refuse_process("limit" if direct else "address", "use a package or a service in place of the program")
+
+
+def worker_process(*args: object, **named: object) -> NoReturn:
+    """It is only a warning. Pools also fail on Lambda and in Celery's workers, so jobs then do the work themselves."""
+    refuse_process("address", "use a ThreadPoolExecutor, or send a message for each part")
 
 
 def other_socket(*args: object, **named: object) -> NoReturn:

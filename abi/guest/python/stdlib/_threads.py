@@ -182,7 +182,9 @@ def wait(ready: Callable[[], object], timeout: float | None = None, daemons: boo
     while True:
         if not step(now):
             until = min(deadline, next_timer(daemons or next_timer(daemons=True) < soon))
-            if _unfinished.returned and me.daemon and is_in_the_way(until - now):
+            if readers := due_readers():  # one may have the lock that this thread waits for
+                until = min(until, *(thread.due for thread in readers))
+            elif _unfinished.returned and me.daemon and is_in_the_way(until - now):
                 abandon(me)
             calls = [call for thread in (me, *waiting) for call in thread.calls]
             if not calls:

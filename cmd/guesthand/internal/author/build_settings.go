@@ -38,7 +38,7 @@ func startBuilt(ctx context.Context, g *cli.Globals, e *engine.Engine, log *slog
 	}
 	var failed *engine.StartError
 	if errors.As(err, &failed) {
-		if lighter := withoutDjangoChecks(ctx, e, wasm, cfg, failed); lighter != nil {
+		if lighter := withLighterStart(ctx, e, wasm, cfg, failed); lighter != nil {
 			return lighter, nil
 		}
 	}
@@ -112,19 +112,29 @@ func lacksSettings(ctx context.Context, e *engine.Engine, log *slog.Logger, wasm
 // badPlaceholder matches an error that a placeholder itself has caused, perhaps before the script came to the first one.
 var badPlaceholder = regexp.MustCompile(`placeholder\.invalid|JSON|ValueError`)
 
-// withoutDjangoChecks is for a module that has not started. Django's checks import all views, which can be too much for the
-// handler's limits. If the module starts without them, it returns one that skips them and warns of that; otherwise nil.
-func withoutDjangoChecks(ctx context.Context, e *engine.Engine, wasm []byte, cfg engine.Config, failed *engine.StartError) []byte {
-	if !bytes.Contains(wasm, []byte("py.django.core.checks")) || !overLimit.MatchString(failed.Text) {
+// optionalSteps are the parts of a start in Python that can be too much for the handler's limits, the least needed first.
+// Each has a module that shows it, and a section that skips it with a warning. Django's checks import all views.
+var optionalSteps = []struct{ module, skip string }{
+	{"py._rehearsal", "python.skip_preparations"},
+	{"py.django.core.checks", "celery.skip_checks"},
+}
+
+// withLighterStart is for a module that has not started. It returns one that starts without some optionalSteps, or nil.
+func withLighterStart(ctx context.Context, e *engine.Engine, wasm []byte, cfg engine.Config, failed *engine.StartError) []byte {
+	if !overLimit.MatchString(failed.Text) {
 		return nil
 	}
-	const name = "celery.skip_checks"
-	section := slices.Concat([]byte{0, byte(len(name) + 2), byte(len(name))}, []byte(name), []byte{1})
-	wasm = slices.Concat(wasm, section)
-	if _, err := startOnce(ctx, e, wasm, cfg); err != nil {
-		return nil
+	for _, step := range optionalSteps {
+		if !bytes.Contains(wasm, []byte(step.module)) {
+			continue
+		}
+		size := byte(len(step.skip))
+		wasm = slices.Concat(wasm, []byte{0, size + 2, size}, []byte(step.skip), []byte{1})
+		if _, err := startOnce(ctx, e, wasm, cfg); err == nil {
+			return wasm
+		}
 	}
-	return wasm
+	return nil
 }
 
 var overLimit = regexp.MustCompile(`(?i)memory|timeout|deadline`)

@@ -6,7 +6,7 @@ from __future__ import annotations
 import sys
 from collections import deque
 from collections.abc import Iterable, Iterator
-from types import FrameType, ModuleType
+from types import FrameType, FunctionType, GetSetDescriptorType, ModuleType
 from typing import Any
 
 from ._unfinished import _RUNTIME
@@ -47,7 +47,7 @@ def variables(frame: FrameType) -> Iterator[tuple[str, Any]]:
     for name in frame.f_code.co_names:
         value = shared.get(name)
         yield name, value
-        if value is not None and type(value) is type(variables) and value.__globals__ is shared:
+        if type(value) is FunctionType and value.__globals__ is shared:
             yield from ((inner, shared.get(inner)) for inner in value.__code__.co_names)
 
 
@@ -70,8 +70,17 @@ def buffers(named: Iterable[tuple[str, Any]], nested: bool) -> Iterator[tuple[st
             yield name, value
         elif kind.__module__ in QUEUES:
             yield from ((name, items) for key, items in vars(value).items() if key in ("queue", "_queue"))
-        elif not nested and kind.__dictoffset__ and not is_runtime(kind.__module__) and not issubclass(kind, (type, ModuleType)):
-            yield from buffers(object.__getattribute__(value, "__dict__").items(), nested=True)
+        elif not nested and not is_runtime(kind.__module__) and not issubclass(kind, (type, ModuleType)):
+            yield from buffers(attributes(value), nested=True)
+
+
+def attributes(value: Any) -> Any:
+    """Runs no code of the object, which may be a proxy."""
+    for kind in type(value).__mro__:
+        descriptor = vars(kind).get("__dict__")
+        if type(descriptor) is GetSetDescriptorType:
+            return descriptor.__get__(value).items()
+    return ()
 
 
 def is_in_loop(frame: FrameType) -> bool:

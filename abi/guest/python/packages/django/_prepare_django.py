@@ -1,19 +1,111 @@
-"""Does what the first query of each message would do."""
+"""Does what the first query, template and mail of each message would do."""
 
 import sys
+from functools import partial
+from importlib import import_module
+from typing import Any
+
+import _authored
+import _templates
+from _rehearsal import ROUNDS, guess, repeats
+
+PACKAGES = "django asgiref psycopg psycopg2 sqlparse tzdata"
+MAX_MODELS = 20
+TEXT = "{% for a in all %}{{ a.real }} {{ text|lower }}{% if a %}.{% endif %}{% endfor %}"
+
+django: Any = sys.modules["django"]
 
 
 def prepare() -> None:
-    """Finds the relations between all models, and loads the backends with their compilers and patterns."""
-    django = sys.modules["django"]
-    if "django.db.models" not in sys.modules or not django.apps.apps.ready:
+    if "django.apps" not in sys.modules or not django.apps.apps.ready:
         return
-    for model in django.apps.apps.get_models():
-        model._meta.get_fields()
+    names, settings = _authored.names(), django.conf.settings
+    if "django.db.models" in sys.modules:
+        prepare_models(names)
+    if settings.TEMPLATES and not names.isdisjoint({"get_template", "render_to_string", "select_template", "Template"}):
+        prepare_templates()
+    if settings.USE_I18N and not names.isdisjoint({"_", "gettext", "ngettext", "override", "activate"}):
+        guess(partial(django.utils.translation.gettext, "Yes"), PACKAGES)
+    if "reverse" in names and getattr(settings, "ROOT_URLCONF", None) in sys.modules:
+        guess(lambda: django.urls.get_resolver().reverse_dict, PACKAGES)
+    if not names.isdisjoint({"send_mail", "EmailMessage", "EmailMultiAlternatives"}):
+        guess(partial(import_module, "django.core.mail.backends.smtp"), PACKAGES)
+    compile_patterns()
+
+
+def compile_patterns() -> None:
+    for name, module in list(sys.modules.items()):
+        for value in list(vars(module).values()) if name.startswith("django.") else ():
+            is_lazy = type(value) is django.utils.functional.SimpleLazyObject
+            if is_lazy and getattr(vars(value)["_setupfunc"], "__module__", "") == "django.utils.regex_helper":
+                getattr(value, "pattern", None)
+
+
+def prepare_models(names: set[str]) -> None:
+    models = [model for app in django.apps.apps.all_models.values() for model in app.values()]
+    for model in models:
+        model._meta.get_fields()  # finds the relations between all
     for connection in django.db.connections.all():
         if connection.vendor == "postgresql":
             connection.ops.compiler("SQLCompiler")
-    for name, module in list(sys.modules.items()):
-        for value in vars(module).values() if name.startswith("django.db.models.") else ():
-            if type(value) is django.utils.functional.SimpleLazyObject:
-                getattr(value, "pattern", None)
+    connection = django.db.connections["default"]
+    used = [model for model in models if model.__name__ in names][:MAX_MODELS]
+    if not used or not connect(connection, names):
+        return
+    steps = [partial(compile_queries, model, connection) for model in used]
+    steps = [step for step in steps if guess(step, PACKAGES)]
+    repeats.extend(steps + steps[:1] * ROUNDS)
+
+
+def connect(connection: Any, names: set[str]) -> bool:
+    """The host answers the handshake. A connection that needs statements, or that a message sets up, is left to it."""
+    if connection.connection is not None:
+        return bool(connection.vendor == "postgresql")
+    settings = connection.settings_dict
+    ordinary = settings["ENGINE"] == "django.db.backends.postgresql" and settings["AUTOCOMMIT"]
+    needs_statements = (not settings["OPTIONS"].keys().isdisjoint({"pool", "assume_role"})
+                        or django.db.backends.signals.connection_created.receivers)
+    if not ordinary or needs_statements or names & {"settings_dict", "DATABASES", "databases", "connection_created"}:
+        return False
+    if guess(connection.ensure_connection, PACKAGES):
+        return True
+    connection.close()
+    return False
+
+
+def compile_queries(model: Any, connection: Any) -> None:
+    rows = django.db.models.QuerySet(model).filter(pk__isnull=False)
+    if isinstance(model._meta.pk, django.db.models.IntegerField):
+        rows = rows.filter(pk=1)
+    rows.query.get_compiler(connection=connection).as_sql()
+    fields = model._meta.concrete_fields
+    row = model.from_db("default", [field.attname for field in fields], [None] * len(fields))
+    insert = django.db.models.sql.InsertQuery(model)
+    insert.insert_values(model._meta.local_concrete_fields[1:], [row], raw=True)
+    insert.get_compiler(connection=connection).as_sql()
+
+
+def prepare_templates() -> None:
+    engines = import_module("django.template").engines
+    if not guess(engines.all, PACKAGES):
+        return
+    for backend in engines.all():
+        if type(backend).__name__ != "DjangoTemplates":
+            continue
+        if not any(str(folder).startswith("/tmp") for folder in backend.engine.dirs):  # a message can write there
+            _templates.load_named(partial(load, backend.engine), PACKAGES)
+        if guess(partial(render, backend), PACKAGES):
+            repeats.extend([partial(render, backend)] * ROUNDS)
+
+
+def load(engine: Any, name: str) -> str:
+    try:
+        return str(engine.get_template(name).source)
+    except django.template.TemplateDoesNotExist:
+        for loader in engine.template_loaders:  # they must not remember a wrong guess
+            getattr(loader, "get_template_cache", {}).pop(name, None)
+        raise
+
+
+def render(backend: Any) -> None:
+    backend.from_string(TEXT).render({"all": [1, 2], "text": "a"})

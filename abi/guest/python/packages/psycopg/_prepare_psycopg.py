@@ -1,5 +1,8 @@
 """Does what the first statements of each message would do."""
 
+import _rehearsal
 from _libpq.rehearsal import rehearse
 
-prepare = rehearse
+
+def prepare() -> None:
+    _rehearsal.repeats.insert(0, rehearse)

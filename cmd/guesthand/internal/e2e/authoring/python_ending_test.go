@@ -205,7 +205,8 @@ func TestPythonFinishesItsWork(t *testing.T) {
 		{jobs: "fresh", function: "main_gives_way", arrives: "there? yes"},
 		{jobs: "fresh", function: "reader_with_lock", arrives: "done"},
 		{jobs: both, function: "late_reader", arrives: "there? yes"},
-		{jobs: "fresh", function: "many_readers", arrives: strings.TrimSpace(strings.Repeat("there? ", 40))},
+		{jobs: "fresh", function: "many_readers", arrives: strings.TrimSpace(strings.Repeat("there? ", 70))},
+		{jobs: "fresh", function: "readers_share_lock", arrives: strings.TrimSpace(strings.Repeat("there? ", 70))},
 		{jobs: "fresh", function: "socket_of_loop", arrives: "there? yes"},
 
 		{jobs: "fresh", function: "collected", warning: "may not have sent what is in events, begun at job.py:"},
@@ -245,6 +246,21 @@ func TestPythonFinishesItsWork(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestTimeLimitOfACall(t *testing.T) {
+	t.Parallel()
+	s := sitetest.New(t, sitetest.TCPQueue+"[handlers.tasks]\nsend = ['q']\nstart_timeout = '5m'\n")
+	s.Write("tasks.py", `import celery
+@celery.shared_task
+def job(first=False):
+    if first: job.apply_async(time_limit=5)`)
+	s.Must("build", "tasks.py", "--no-start", "-o", s.Plugin("tasks.wasm"))
+	p := s.Start()
+	id, _ := lastError(s, "tasks", `{"first": true}`)
+	hosttest.Eventually(t, sitetest.Patience, "the warning", func() bool {
+		return strings.Contains(warningsOf(p, id), "time_limit=5 in this call of tasks.job has no effect")
+	})
 }
 
 // Sentry and OpenTelemetry get the batches and the error of each task, and Powertools sees no cold start.

@@ -109,6 +109,9 @@ def handle(message): return ascii(use())
 	if got := sitetest.Lines[sitetest.Invocation](t, string(out)); len(got) != 1 || got[0].Result != string(want) {
 		t.Fatalf("%s%s (%v)\nin CPython: %s", &talk, out, err, want)
 	}
+	if strings.Contains(talk.String(), "could not prepare") {
+		t.Errorf("a preparation has failed: %s", &talk)
+	}
 	t.Logf("%s; %v of processor time to load, start and run", strings.TrimSpace(built), invoke.ProcessState.UserTime())
 	return s
 }

@@ -300,9 +300,18 @@ def late_reader():
     in_daemon(lambda: post(ask()))
 
 
+def readers_share_lock():
+    def alone():
+        with lock:
+            ask()
+
+    for _ in range(70):
+        in_daemon(alone)
+
+
 def many_readers():
-    with ThreadPoolExecutor(40) as threads:
-        assert set(threads.map(lambda _: ask(), range(40))) == {"yes"}
+    with ThreadPoolExecutor(70) as threads:
+        assert set(threads.map(lambda _: ask(), range(70))) == {"yes"}
 
 
 async def socket_of_loop():

@@ -1,0 +1,5 @@
+"""Its top level needs a message."""
+
+import guesthand
+
+attempt = guesthand.Message().attempt
