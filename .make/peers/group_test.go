@@ -104,7 +104,9 @@ func (p *page) row(g *group, a, b, unit string, inverse bool, target string) {
 const beginMark, endMark = "<!-- make bench: begin -->", "<!-- make bench: end -->"
 
 // replaceBetween puts text between the marks of a file.
-func replaceBetween(file, text string) error {
+func replaceBetween(file, text string) error { return replacePart(file, beginMark, endMark, text) }
+
+func replacePart(file, beginMark, endMark, text string) error {
 	b, err := os.ReadFile(file)
 	if err != nil {
 		return err

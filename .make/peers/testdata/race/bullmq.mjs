@@ -12,6 +12,6 @@ if (verb === "send") {
 } else {
   const { default: job } = await import(`./${what}`);
   const worker = new Worker("q", job, { connection, concurrency: Number(number) });
-  worker.on("failed", (_, error) => console.error(error));
+  worker.on("failed", (_, error) => console.error("ERROR", error));
   process.on("SIGTERM", () => worker.close().then(() => process.exit()));
 }

@@ -21,7 +21,7 @@ settings.configure(
             "ENGINE": "django.db.backends.postgresql",
             "HOST": os.environ["DB_HOST"],
             "PORT": os.environ["DB_PORT"],
-            "NAME": "postgres",
+            "NAME": os.environ["DB_NAME"],
             "USER": "postgres",
             "CONN_MAX_AGE": None,
         }

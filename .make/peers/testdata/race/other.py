@@ -14,7 +14,7 @@ from playhouse.psycopg3_ext import Psycopg3Database
 
 app = Celery("tasks", broker=os.environ.get("BROKER"))
 app.conf.task_acks_late = True
-db = Psycopg3Database("postgres", host=os.environ["DB_HOST"], port=os.environ["DB_PORT"], user="postgres")
+db = Psycopg3Database(os.environ["DB_NAME"], host=os.environ["DB_HOST"], port=os.environ["DB_PORT"], user="postgres")
 page = Template(r"""<h1>Order ${order}</h1>\
 % for r in rows:
 <p>${r.name | h}: ${r.cents}</p>\
