@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"runtime"
 
 	"github.com/google/uuid"
@@ -94,6 +95,7 @@ func (f profileFlags) sample(ctx context.Context, m *localModule, in engine.Inpu
 			return runs, fmt.Errorf("run %d ended with %s: %s", runs, r.End.Word(), runError(r.End))
 		}
 		in.ID = uuid.NewString()
+		in.Logger = slog.New(slog.DiscardHandler) // the log of the first run is enough
 	}
 	return runs, nil
 }

@@ -144,7 +144,9 @@ func checkPlugins(ctx context.Context, c *config.Config, log *slog.Logger) (map[
 	if why := engine.Slow(); why != "" {
 		fs = append(fs, Finding{"plugin", c.Plugins, "warning", why})
 	}
+	var files []string // the jobs that have one, even if it is refused
 	for _, s := range d.Status() {
+		files = append(files, s.Job)
 		switch {
 		case s.Error != "":
 			fs = append(fs, Finding{"plugin", s.File, "error", s.Error})
@@ -161,7 +163,7 @@ func checkPlugins(ctx context.Context, c *config.Config, log *slog.Logger) (map[
 		fs = append(fs, Finding{"plugin", c.Plugins, "warning", note})
 	}
 	for _, job := range slices.Sorted(maps.Keys(c.Handlers)) {
-		if _, ok := jobs[job]; !ok {
+		if !slices.Contains(files, job) {
 			fs = append(fs, Finding{"plugin", job, "warning",
 				fmt.Sprintf("[handlers.%s] is configured, but there is no %s.wasm in %s", job, job, c.Plugins)})
 		}

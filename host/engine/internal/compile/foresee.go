@@ -41,7 +41,7 @@ func sizeExplains(s rewrite.Sizes, cfg Settings) bool {
 // leastMemory is what the copies of a module and its machine code take in any case.
 func leastMemory(s rewrite.Sizes, level rewrite.Level) uint64 {
 	if level == rewrite.GoCode {
-		return 2*s.Core + 12*s.Code
+		return 2*s.Core + 16*s.Code
 	}
 	return s.Core + 4*s.Code
 }

@@ -46,6 +46,9 @@ func packageOf(file string) string {
 		if len(parts) == 3 && strings.HasPrefix(parts[0], "@") {
 			return parts[0] + "/" + parts[1]
 		}
+		if parts[0] == "src" { // a source map points out of its package, as those of Drizzle do
+			return "(a package's sources)"
+		}
 		return parts[0]
 	}
 	switch {
