@@ -127,7 +127,7 @@ func (r *randomness) renew(memory api.Memory, t *tape.Tape) {
 	}
 }
 
-// adoptRandomness describes the image, and warns of what its messages lack. The caller holds mu.
+// adoptRandomness decides whether new runs are reseeded, and warns of what they lack. The caller holds mu.
 func (m *Module) adoptRandomness(r *randomness) {
 	m.reseeds = r.reseeds()
 	if r.runtime != nil && !r.runtime.SeedsSelect() {

@@ -66,7 +66,8 @@ def urandom(module: object, size: int, /) -> bytes:
 
 def is_time(seed: object) -> bool:
     now = time.time()
-    return isinstance(seed, (int, float)) and any((now - 5) * unit < seed < (now + 5) * unit for unit in (1, 1e3, 1e6, 1e9))
+    units = 1, 1e3, 1e6, 1e9
+    return isinstance(seed, (int, float)) and any((now - 5) * unit < seed < (now + 5) * unit for unit in units)
 
 
 def adapt_random(random: Any) -> None:
@@ -101,7 +102,7 @@ def check_unused(key: int) -> None:
 def compares_pid(values: Iterable[Any], module: str, classes: bool = True) -> bool:
     """Reports whether a function or method takes the process id, and tests something called pid for equality. To put it
     into an id is not enough."""
-    from _opcode_metadata import opmap
+    compare = __import__("_opcode_metadata").opmap["COMPARE_OP"]
     for value in values:
         if type(value) in (classmethod, staticmethod):
             value = value.__func__
@@ -109,7 +110,7 @@ def compares_pid(values: Iterable[Any], module: str, classes: bool = True) -> bo
             code = value.__code__
             kept = any("pid" in name.lower() for name in code.co_names if name != "getpid")
             operations = zip(code.co_code[::2], code.co_code[1::2], strict=True)
-            if kept and any(op == opmap["COMPARE_OP"] and argument >> 5 in EQUALITY for op, argument in operations):
+            if kept and any(op == compare and argument >> 5 in EQUALITY for op, argument in operations):
                 return True
         elif classes and issubclass(type(value), type) and compares_pid(vars(value).values(), module, classes=False):
             return True

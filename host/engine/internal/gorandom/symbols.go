@@ -37,6 +37,7 @@ type symbols struct {
 	view
 	count                                  uint64
 	names, units, files, values, functions uint64 // where its parts begin
+	work                                   *int   // how many entries of tables may still be read
 }
 
 // Offsets in runtime._func, the same since Go 1.20.
@@ -53,6 +54,7 @@ const (
 const (
 	firstFunction = 0x1000 // an address is the function's number from here, and 16 bits for the step in it
 	maxFunctions  = 1 << 21
+	maxWork       = 1 << 25 // a hostile table must not keep the host busy
 	maxFrames     = 32
 )
 
@@ -63,7 +65,7 @@ func findSymbols(memory view) symbols {
 	}
 	at := uint64(found)
 	part := func(n uint64) uint64 { return at + memory.word(at+32+8*n) }
-	return symbols{memory, min(memory.word(at+8), maxFunctions), part(0), part(1), part(2), part(3), part(4)}
+	return symbols{memory, min(memory.word(at+8), maxFunctions), part(0), part(1), part(2), part(3), part(4), new(maxWork)}
 }
 
 func (s symbols) function(n uint64) uint64 { return s.functions + s.half(s.functions+8*n+4) }
@@ -86,7 +88,7 @@ func (s symbols) value(field, step uint64) (value int64, unset uint64) {
 	}
 	b := s.from(s.values + s.half(field))
 	value = -1
-	for end := uint64(0); end <= step; {
+	for end := uint64(0); end <= step && *s.work > 0; *s.work-- {
 		change, n := binary.Varint(b)
 		length, m := binary.Uvarint(b[max(n, 0):])
 		if n <= 0 || m <= 0 || length == 0 || length > 1<<16 {

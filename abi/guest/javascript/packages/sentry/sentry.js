@@ -1,6 +1,6 @@
 // Sentry.init draws the ids of a trace and of a session. Without new ones, all messages would belong to them.
 
-import { beforeMessage } from "./renew.js";
+import { beforeMessage } from "../../platforms/renew.js";
 
 const newID = () => crypto.randomUUID().replaceAll("-", "");
 

@@ -1,4 +1,4 @@
-"""After a fork, an ObjectId has only 40 new bits. That is enough for some processes, but not for one in each message."""
+"""After a fork, an ObjectId has only 40 new bits. That is too few if each message is a process."""
 
 import os
 from types import ModuleType

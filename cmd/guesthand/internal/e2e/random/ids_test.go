@@ -108,8 +108,10 @@ http = { allow = [%[1]q], allow_private = ["127.0.0.1"] }
 				return got.has(messages)
 			})
 			for _, host := range hosts {
-				if host.Stop(); host.Count("the module starts") != 1 {
-					t.Errorf("the module has started %d times, want once", host.Count("the module starts"))
+				host.Stop()
+				starts := host.Count("the module starts")
+				if starts != 1 {
+					t.Errorf("the module has started %d times, want once", starts)
 				}
 			}
 			got.check(t, packages, messages)
