@@ -85,7 +85,7 @@ func databaseTable(t *testing.T, host *measuredHost, p *page) {
 		t.Fatal(err)
 	}
 	defer pool.Close()
-	running := startDatabaseHost(t, host, handlers, plain, broker.URL, db.URL)
+	running := startDatabaseHost(t, host, databaseSources.build, handlers, plain, broker.URL, db.URL)
 	const peer = "a Go program with nats.go and pgxpool"
 	g := newGroup()
 	add := func(name string, count int, drain func(count int) (micros float64)) {
@@ -185,7 +185,10 @@ type databaseHost struct {
 	sent   int // each message needs its own id, or the inbox would stop it
 }
 
-func startDatabaseHost(t *testing.T, host *measuredHost, handlers []databaseHandler, sender *natsPeer,
+// builder is like sources.build.
+type builder func(t *testing.T, host *measuredHost, handlers []databaseHandler, dir string)
+
+func startDatabaseHost(t *testing.T, host *measuredHost, build builder, handlers []databaseHandler, sender *natsPeer,
 	brokerURL, databaseURL string) *databaseHost {
 	dir := t.TempDir()
 	stream, err := sender.js.CreateStream(t.Context(), jetstream.StreamConfig{Name: foreignStream,
@@ -215,7 +218,7 @@ pool = %[2]d
 	if err := os.WriteFile(filepath.Join(dir, "config.toml"), []byte(config), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	databaseSources.build(t, host, handlers, dir)
+	build(t, host, handlers, dir)
 	succeed(t, host.command(dir, "migrate"))
 	h := runHost(t, host, dir, len(handlers))
 	h.sender, h.stream = sender, stream

@@ -80,6 +80,7 @@ leases for each message. For SQS the server is an emulator, for Cloudflare a par
 	part("cloudflare", func(t *testing.T) { cloudflareTable(t, host, &p) })
 	part("durable", func(t *testing.T) { durableTable(t, &p) })
 	part("database", func(t *testing.T) { databaseTable(t, host, &p) })
+	part("webassembly", func(t *testing.T) { webAssemblyTable(t, host, &p) })
 	part("redis command", func(t *testing.T) { redisCommandTable(t, host, &p) })
 	part("handlers", func(t *testing.T) { handlersTable(t, host, &p) })
 	if len(skipped) > 0 {

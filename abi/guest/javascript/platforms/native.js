@@ -46,6 +46,7 @@ function placeholder(path, advice, members = []) {
   /** @type {Function} */
   const value = new Proxy(refuse, {
     get: (_, key) => (isMember(key) ? member(String(key)) : Reflect.get(refuse, key)),
+    getPrototypeOf: () => new Proxy(Function.prototype, { get: (_, key) => Reflect.get(value, key) }), // for import *
     set: (_, key, other) => Reflect.defineProperty(refuse, key, { value: other, configurable: true, writable: true }),
   });
   return value;

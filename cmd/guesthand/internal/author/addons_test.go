@@ -16,7 +16,7 @@ func TestAddonsStopNothing(t *testing.T) {
 		"node_modules/tries/index.js":    `try { require("between"); exports.way = "native" } catch { exports.way = "pure" }`,
 		"node_modules/calls/index.js":    `const load = () => require("fast"); try { load(); exports.way = "native" } catch { exports.way = "pure" }`,
 		"node_modules/own/index.js":      `try { require("node-gyp-build")(__dirname); exports.way = "native" } catch { exports.way = "pure" }`,
-		"shared.mjs":                     `export * from "fast"; export const two = 2`,
+		"shared.mjs":                     `export * from "fast"; export * as all from "fast"; export const two = 2`,
 		"h.mjs": `import late, { pure } from "late"; import needs from "needs";
 			import tries from "tries"; import calls from "calls"; import own from "own";
 			const uses = {
@@ -24,6 +24,7 @@ func TestAddonsStopNothing(t *testing.T) {
 				run: needs.run,
 				extend: () => new needs.A(),
 				passedOn: async () => (await import("./shared.mjs")).run(),
+				unlisted: async () => (await import("./shared.mjs")).all.other(),
 				onDemand: () => import("fast"),
 				late,
 				caught() { try { needs.run() } catch {} },
@@ -36,6 +37,7 @@ func TestAddonsStopNothing(t *testing.T) {
 		"run":       "permanent fast.run is not supported: it needs machine code; use a package in JavaScript or WebAssembly",
 		"extend":    "permanent fast.Base is not supported...",
 		"passedOn":  "permanent fast.run is not supported...",
+		"unlisted":  "permanent fast.other is not supported...",
 		"onDemand":  "retry fast needs a native addon...",
 		"late":      "permanent late is not supported...",
 		"caught":    "permanent...",

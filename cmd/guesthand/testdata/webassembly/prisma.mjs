@@ -2,7 +2,8 @@
 import { PrismaPg } from "@prisma/adapter-pg";
 import { PrismaClient } from "./generated/index.js";
 
-const db = new PrismaClient({ adapter: new PrismaPg({ connectionString: process.env.PRISMA_URL ?? "postgres://main" }) });
+const adapter = new PrismaPg({ connectionString: process.env.PRISMA_URL ?? "postgres://main" });
+const db = new PrismaClient({ adapter, transactionOptions: { maxWait: 60_000, timeout: 60_000 } }); // for a busy machine
 await db.$connect();
 
 const failure = (e) => [e.name, e.code, e.message.trim().split("\n").at(-1)];

@@ -89,6 +89,7 @@ class Entries {
 }
 
 class Table {
+  /** @type {Entries} */
   #entries;
   /** @param {import("./common.cjs").Extent} extent @param {unknown} [value] */
   constructor(extent, value) {
