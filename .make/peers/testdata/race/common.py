@@ -57,7 +57,8 @@ class Receipt(models.Model):
 def receipt(order, email):
     rows = list(Item.objects.filter(order_id=order))
     total = sum(r.cents for r in rows)
-    body = json.dumps({"to": email, "html": render_to_string("receipt", {"order": order, "rows": rows, "total": total})})
+    html = render_to_string("receipt", {"order": order, "rows": rows, "total": total})
+    body = json.dumps({"to": email, "html": html})
     signature = hmac.new(b"key", body.encode(), hashlib.sha256).hexdigest()
     answer = requests.post(os.environ["MAIL_URL"], data=body, headers={"signature": signature}, timeout=30)
     if not answer.json()["ok"]:
