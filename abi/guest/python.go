@@ -58,6 +58,9 @@ func PythonModules(folder fs.FS, name string) (modules []PythonModule, err error
 	}
 	files, err := fs.Glob(folder, name+".*")
 	for _, file := range files {
+		if info, err := fs.Stat(folder, file); err == nil && info.IsDir() { // pycurl.libs
+			continue
+		}
 		m, ok, err := pythonModule(folder, file, false)
 		if err != nil {
 			return nil, err

@@ -6,6 +6,8 @@ from dis import Bytecode
 from types import FrameType, ModuleType
 from typing import Any, NoReturn
 
+import _guesthand as host
+
 IMPORTERS = "importlib", "_frozen_importlib", "_importer", "_library", "_packages"
 
 
@@ -18,13 +20,30 @@ class Absent(type):
         return member(cls.__name__, name, cls.why)
 
     def __call__(cls, *args: object, **named: object) -> NoReturn:
-        raise NotImplementedError(f"{cls.__name__} is not available: {cls.why}")
+        error = NotImplementedError(f"{cls.__name__} is not available: {cls.why}")
+        vars(error)["absent"] = cls.why
+        if cls.__name__.partition(".")[0] not in sys.stdlib_module_names and not is_importing():
+            host.call_start("run_refused", "limit", str(error), 0)  # jobs often catch every error, and go on
+        raise error
 
-    __bool__ = __index__ = __iter__ = __mul__ = __and__ = __rand__ = __invert__ = __call__
+    def __getitem__(cls, parameters: object) -> "Absent":
+        return cls
+
+    # It may stand for a value, which must not end up in a result.
+    __bool__ = __index__ = __float__ = __str__ = __format__ = __iter__ = __lt__ = __le__ = __gt__ = __ge__ = __call__
+    __add__ = __radd__ = __sub__ = __rsub__ = __mul__ = __rmul__ = __truediv__ = __rtruediv__ = __neg__ = __call__
+    __and__ = __rand__ = __invert__ = __call__
+
+
+def is_importing() -> bool:
+    frame: FrameType | None = sys._getframe()
+    while frame and package(frame) != "_importer":
+        frame = frame.f_back
+    return frame is not None
 
 
 def member(parent: str, name: str, why: str) -> Absent:
-    if name.startswith("__"):
+    if name.startswith("__") and name != "__version__":
         raise AttributeError(name)
     return Absent(f"{parent}.{name}", (Exception,), {"why": why})  # it may stand after `except`
 
@@ -51,6 +70,20 @@ def expected(frame: FrameType | None) -> bool:
 def load(name: str, why: str) -> ModuleType:
     if expected(sys._getframe(1)):
         raise ModuleNotFoundError(f"{name} is not available: {why}", name=name)
-    module = ModuleType(name)
-    vars(module)["__getattr__"] = lambda attribute: member(name, attribute, why)
-    return module
+    return module(name, why)
+
+
+def sizeof(kind: Absent) -> int:
+    """Pure packages ask ctypes how wide the machine is."""
+    if kind.__name__.removeprefix("ctypes.c_") not in "int uint long ulong size_t ssize_t void_p voidp".split():
+        kind()
+    return 4
+
+
+KNOWN: dict[str, dict[str, object]] = {"ctypes": {"sizeof": sizeof}, "resource": {"RLIM_INFINITY": -1}}
+
+
+def module(name: str, why: str) -> ModuleType:
+    made = ModuleType(name)
+    vars(made).update(KNOWN.get(name, {}), __getattr__=lambda attribute: member(name, attribute, why))
+    return made

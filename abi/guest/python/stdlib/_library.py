@@ -34,17 +34,24 @@ def load(name: str, import_: Any) -> Any:
             return __import__("_absent").load(name, why)
     try:
         module = find_and_load(name, import_)
-    except ModuleNotFoundError as e:
-        if name == "_sqlite3":
-            e.msg = "sqlite3 is not in this module: build adds it if a file has the statement import sqlite3"
-        elif e.name == name and name in sys.stdlib_module_names:  # nobody should look for a package of this name
-            e.msg = f"{name} is not available: this part of Python's library is for other systems"
-        elif e.name == name and name in removed:
-            e.msg = f"{name} is not available: handlers run on Python 3.13, whose library no longer has it"
+    except Exception as e:
+        if "_foreign" in sys.modules and (stand_in := sys.modules["_foreign"].stand_in(name, e)):
+            return stand_in
+        if isinstance(e, ModuleNotFoundError):
+            explain(name, e)
         raise
     if name in adapt and name in sys.builtin_module_names:  # the Importer adapts the others
         adapt[name](module)
     return module
+
+
+def explain(name: str, e: ModuleNotFoundError) -> None:
+    if name == "_sqlite3":
+        e.msg = "sqlite3 is not in this module: build adds it if a file has the statement import sqlite3"
+    elif e.name == name and name in sys.stdlib_module_names:  # nobody should look for a package of this name
+        e.msg = f"{name} is not available: this part of Python's library is for other systems"
+    elif e.name == name and name in removed:
+        e.msg = f"{name} is not available: handlers run on Python 3.13, whose library no longer has it"
 
 
 class Folder:
@@ -106,6 +113,8 @@ def install() -> None:
         "multiprocessing.context": later("_processes", "adapt_context"),
         "multiprocessing.pool": later("_processes", "adapt_pool"),
     })
+    if isinstance(host.attribute("section.py._machine_code"), bytes):
+        __import__("_foreign").install()
     vars(os.path)["expanduser"] = expanduser
     vars(os)["system"] = later("_refusals", "process")
     time.tzset = later("_localtime", "tzset")

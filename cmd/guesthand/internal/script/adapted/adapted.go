@@ -24,13 +24,15 @@ type Package struct {
 
 // Change is one thing that is done to a package.
 type Change struct {
-	Package *Package `toml:"-"`
-	Kind    string
-	What    string
-	Names   []string // default: those of the package
-	Code    []string // files and folders beside package.toml
-	Untried string   // what happens with a version that was not tried; "": the change does not depend on it
-	Shares  []string // where it draws random numbers at the start that messages may share
+	Package  *Package `toml:"-"`
+	Kind     string
+	What     string
+	Names    []string // default: those of the package
+	Code     []string // files and folders beside package.toml
+	Untried  string   // what happens with a version that was not tried; "": the change does not depend on it
+	Shares   []string // where it draws random numbers at the start that messages may share
+	Instead  string   // the nearest package that works, for one that needs machine code
+	Observes string   // a package in Python whose modules import other packages only to watch them
 
 	// These two are for a Library.
 	Companion  string // a package that runs with only one version of it, and is replaced with it
@@ -41,7 +43,6 @@ type Change struct {
 	Web      bool   // the package gets its version for browsers
 	Obstacle string // "all" or "some" functions of a package that imports this one cannot run
 	Error    string // ends a build in which the author imports the package
-	Instead  string // the nearest package that works, for one that needs machine code
 	Warning  string // for a build in which an edit applies
 }
 

@@ -42,6 +42,11 @@ type builder struct {
 	byName   bool            // Django or Celery is in use, which import by names in strings
 	modules  []guest.PythonModule
 
+	others   map[string]bool   // the installed packages among them, by their top-level names
+	wanted   map[string]bool   // the modules that are imported from outside their package
+	importer map[string]string // for each package, the first file that does so
+	offers   []offer
+
 	log          *slog.Logger
 	values       map[string]string // the handler's config
 	warned       []string
@@ -76,7 +81,8 @@ func Build(ctx context.Context, e *engine.Engine, file string, how Options) ([]b
 	}
 	b := builder{ctx: ctx, compiler: compiler, dir: dir, packages: pythonPackages(dir),
 		log: cmp.Or(how.Log, slog.New(slog.DiscardHandler)), values: how.Values, reached: map[string]bool{}}
-	b.brought = map[string]string{}
+	b.brought, b.importer = map[string]string{}, map[string]string{}
+	b.others, b.wanted = map[string]bool{}, map[string]bool{}
 	if b.declared, err = adapted.Read(guest.Files, "python"); err != nil {
 		return nil, err
 	}
@@ -183,8 +189,11 @@ func (b *builder) addScript(file, function string) error {
 		}
 		b.imported = append(b.imported, b.namedInStrings()...)
 		if len(b.imported) == 0 {
-			b.imported = b.plugins()
+			b.imported = append(b.plugins(), b.acceptedOffers()...)
 		}
+	}
+	if err := b.noteForeign(); err != nil {
+		return err
 	}
 	return b.add("", sdk...)
 }
@@ -207,6 +216,9 @@ func (b *builder) find(name string) error {
 			return b.add("", sqlite)
 		}
 		if slices.ContainsFunc(modules, func(m guest.PythonModule) bool { return m.Binary || m.Name != "" && m.Source != nil }) {
+			if folder != b.dir || b.distributionOf(name).folder == b.dir {
+				b.others[name] = true
+			}
 			if ours, err := b.replace(folder, name, modules); ours || err != nil {
 				return err
 			}
@@ -258,9 +270,16 @@ func (b *builder) add(folder string, modules ...guest.PythonModule) error {
 			b.own = append(b.own, m.Source)
 			b.byName = b.byName || slices.ContainsFunc(imports[i], func(name string) bool { return strings.HasPrefix(name+".", "celery.") })
 		}
-		b.imported = append(b.imported, imports[i]...)
+		b.follow(m, imports[i])
 	}
 	b.modules = append(b.modules, modules...)
+	for _, m := range modules {
+		if folder == b.dir && m.Name != "" {
+			if err := b.addImportedTests(m); err != nil {
+				return err
+			}
+		}
+	}
 	return nil
 }
 

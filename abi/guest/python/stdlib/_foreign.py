@@ -1,0 +1,137 @@
+"""Installed packages whose machine code a handler cannot run. Applications import many that a job never calls.
+
+Such a package first gets the chance to take its way in pure Python, and so does each importer that has a `try`. If
+nobody has one, the importer gets a module in which each use is an error."""
+
+import importlib.util
+import sys
+from collections.abc import Iterator
+from dis import Bytecode, opmap
+from types import FrameType, ModuleType
+from typing import Any, NoReturn
+
+import _absent
+import _guesthand as host
+import _importer
+from guesthand import _unfinished
+
+found = __import__("_machine_code")  # build writes it
+advice: dict[str, str] = found.advice  # by package
+installed: list[str] = found.installed  # all packages that are not the author's
+
+# They import an application's parts by name, and their `try` only serves a better error.
+LOADERS = "django", "celery", "_adapters", "_main", "_entry"
+
+real_find_spec = importlib.util.find_spec
+
+
+def unavailable(why: str, name: str | None) -> ModuleNotFoundError:
+    error = ModuleNotFoundError(why, name=name)
+    vars(error)["absent"] = why
+    return error
+
+
+def machine_code(name: str, reason: str) -> NoReturn:
+    # With a name, `from package import name` would replace the error with one that lacks the reason.
+    raise unavailable(reason or describe(name), None)
+
+
+def describe(name: str) -> str:
+    instead = advice.get(name.partition(".")[0])
+    return (f"{name} is compiled for another processor, and guesthand has no build of it for handlers"
+            + (f"; use {instead}" if instead else ""))
+
+
+def cause(name: str, error: Exception) -> str | None:
+    """Returns why an import failed, if machine code is to blame."""
+    link: BaseException | None = error
+    while link is not None:
+        if why := vars(link).get("absent"):
+            return str(why)
+        link = link.__context__
+    # Some look at the platform, or for the file, before they import it.
+    instead = advice.get(name.partition(".")[0])
+    kinds = (NotImplementedError, OSError, ImportError) if instead else (NotImplementedError, OSError)
+    if instead is not None and type(error) in kinds:
+        return f"{describe(name)} ({error})"
+    return None
+
+
+def is_machinery(frame: FrameType) -> bool:
+    return _absent.package(frame) in _absent.IMPORTERS or _absent.package(frame).startswith("_patch_")
+
+
+def importers(frame: FrameType) -> Iterator[FrameType]:
+    """Yields the frames that wait for an import, the nearest first."""
+    while caller := frame.f_back:
+        if is_machinery(frame) and not is_machinery(caller):
+            yield caller
+        frame = caller
+
+
+def is_statement(frame: FrameType) -> bool:
+    return frame.f_code.co_code[frame.f_lasti] == opmap["IMPORT_NAME"]
+
+
+def has_another_way(frame: FrameType) -> bool:
+    if _absent.package(frame) in LOADERS and not is_statement(frame):
+        return False
+    code: Any = Bytecode(frame.f_code)
+    # A coroutine also has an entry for its whole body, which catches nothing.
+    return any(entry.start <= frame.f_lasti < entry.end and frame.f_code.co_code[entry.target] == opmap["PUSH_EXC_INFO"]
+               for entry in code.exception_entries)
+
+
+def is_for_a_child(load: FrameType) -> bool:
+    """Reports whether a package is imported only on the way to a module in it."""
+    frame = load.f_back
+    while frame and is_machinery(frame) and frame.f_code is not load.f_code:
+        frame = frame.f_back
+    return frame is not None and frame.f_code is load.f_code
+
+
+def stand_in(name: str, error: Exception) -> ModuleType | None:
+    """Returns what takes the place of a module whose import has failed. With None, the error stands."""
+    load, package = sys._getframe(1), name.partition(".")[0]
+    why = package in installed and cause(name, error)
+    if not why or is_for_a_child(load):
+        return None
+    waiting = list(importers(load))
+    if not waiting or _absent.package(waiting[0]) == package:
+        return None
+    # What is imported by name, such as an app or a plug-in, is wanted for what its import does.
+    if not is_statement(waiting[0]) or any(map(has_another_way, waiting)):
+        if _unfinished.is_own(file := waiting[0].f_code.co_filename):
+            host.log(4, f"{file} cannot import {name}: {why}")
+        raise unavailable(why, name) from error
+    if package not in advice:
+        host.log(4, f"{name} was not imported for {waiting[0].f_code.co_filename}, and fails when it is used: {why}")
+    show_in_parent(name, why)
+    return _absent.module(name, why)
+
+
+def show_in_parent(name: str, why: str) -> None:
+    """`from package import module` looks for it in the package."""
+    parent, _, child = name.rpartition(".")
+    if parent in sys.modules:
+        setattr(sys.modules[parent], child, _absent.module(name, why))
+    elif parent:
+        show_in_parent(parent, why)
+
+
+def find_spec(name: str, package: str | None = None) -> Any:
+    """Who asks whether a package is there wants to know whether it works."""
+    try:
+        spec = real_find_spec(name, package)
+        if spec and name in advice:
+            __import__(name)
+    except ModuleNotFoundError as e:
+        if "absent" not in vars(e):
+            raise
+        return None
+    return spec
+
+
+def install() -> None:
+    _importer.foreign = machine_code
+    importlib.util.find_spec = find_spec

@@ -1,0 +1,91 @@
+package author
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+)
+
+func TestPackagesWithMachineCode(t *testing.T) {
+	skipIfShort(t)
+	w := newWorkshop(t)
+	const so = ".cpython-313-x86_64-linux-gnu.so"
+	t.Chdir(w.project(map[string]string{
+		"h.py": `import ctypes, importlib.util, resource, threading
+import numpy as np, numpy.linalg, probe, quick, charts, half.native, single
+from half import native, pure
+try:
+    import optional
+except ModuleNotFoundError:
+    optional = None
+class Matrix(np.ndarray): pass
+def typed(a: np.typing.NDArray[np.float64] | None): pass
+def handle(m): return str(eval(m.text))`,
+		"tasks.py": `import celery, numpy
+@celery.Celery().task
+def careless():
+    try: numpy.save()
+    except Exception: pass`,
+		"packages/numpy/__init__.py": "try:\n  from . import _core\nexcept ImportError:\n  raise ImportError('reinstall')",
+		"packages/numpy/_core" + so:  "", "packages/numpy/linalg.py": "",
+		"packages/probe/__init__.py": "raise NotImplementedError('platform wasi')", "packages/probe/_linux" + so: "",
+		"packages/quick/__init__.py": "try:\n  from ._c import way\nexcept ModuleNotFoundError:\n  way = 'pure'",
+		"packages/quick/_c" + so:     "",
+		"packages/half/__init__.py":  "", "packages/half/pure.py": "n = 1", "packages/half/native" + so: "",
+		"packages/single" + so: "", "packages/single.libs/libz.so.1": "",
+		"packages/charts.py":   "import numpy\nZERO = numpy.zeros(1)",
+		"packages/optional.py": "import numpy",
+	}))
+	wasm, log := w.buildWith("h.py")
+	for _, want := range []string{"half (imported by h.py), numpy (imported by h.py; use math", "single (imported by h.py)"} {
+		if !strings.Contains(log, want) {
+			t.Errorf("the warnings lack %q:\n%s", want, log)
+		}
+	}
+	m := w.mustLoad(wasm)
+	const fails, core = "retry NotImplementedError: ", " is not available: numpy._core is compiled for another processor..."
+	for expression, want := range map[string]string{
+		"quick.way, pure.n, optional, isinstance(1, np.ndarray)":                              "success ('pure', 1, None, False)",
+		"[bool(importlib.util.find_spec(n)) for n in ('numpy', 'single', 'quick')]":           "success [False, False, True]",
+		"ctypes.sizeof(ctypes.c_long), resource.RLIM_INFINITY, threading.get_native_id() > 0": "success (4, -1, True)",
+
+		"np.zeros(3)":     fails + "numpy.zeros" + core,
+		"np.pi":           fails + "numpy.pi" + core,
+		"2 * np.pi":       fails + "numpy.pi" + core,
+		"charts.draw()":   fails + "charts.draw" + core,
+		"half.native.f()": fails + "half.native.f is not available...",
+		"probe.cpu()":     fails + "probe.cpu is not available...",
+	} {
+		w.expect(m, message(expression), want)
+	}
+	wasm, _ = w.buildWith("tasks.py")
+	w.expect(w.mustLoad(wasm), message("", "task", "tasks.careless"), "permanent ...")
+}
+
+func TestModuleHoldsWhatItNeeds(t *testing.T) {
+	skipIfShort(t)
+	w := newWorkshop(t)
+	files := map[string]string{
+		"h.py": "import sentry_sdk.integrations.named, tool, shop\ndef handle(m): return shop.n",
+
+		"shop/__init__.py": "from .tests.factories import n", "shop/tests/factories.py": "n = 'made'",
+
+		"packages/sentry_sdk/integrations/aws.py":   "import unused",
+		"packages/sentry_sdk/integrations/named.py": "import used",
+		"packages/tool/plugin.py":                   "import pytest, flask, storage",
+	}
+	held := map[string]bool{"sentry_sdk": true, "tool": true, "used": true, "storage": true, "flask": true, "unused": false, "pytest": false}
+	for name := range held {
+		files["packages/"+name+"/__init__.py"] = "MARK = 'this is " + name + "'"
+		files["packages/"+name+"-1.dist-info/top_level.txt"] = name
+		files["packages/"+name+"-1.dist-info/METADATA"] = "Name: " + name + "\nRequires-Dist: Flask\nRequires-Dist: pytest; extra == 'dev'\n"
+	}
+	t.Chdir(w.project(files))
+	wasm, _ := w.buildWith("h.py")
+	for name, want := range held {
+		if got := bytes.Contains(wasm, []byte("this is "+name)); got != want {
+			t.Errorf("the module has %s: %v, want %v", name, got, want)
+		}
+	}
+	w.expect(w.mustLoad(wasm), message(""), "success made")
+}
