@@ -48,6 +48,15 @@ func TestAddonsStopNothing(t *testing.T) {
 	}
 }
 
+func TestScriptOfVMStopsNothing(t *testing.T) {
+	const made = `import { Script } from "node:vm"; const s = new Script("6 * 7"); export default () => `
+	newWorkshop(t).tryScripts(t.TempDir(), nil, []scriptCase{
+		{made + `s.runInThisContext()`, "success 42"},
+		{made + `s.runInNewContext({})`, "retry vm.Script's runInNewContext is not available..."},
+		{made + `new Script("6 *")`, "retry SyntaxError..."},
+	}...)
+}
+
 func TestAddonsOfRealPackages(t *testing.T) {
 	skipIfShort(t)
 	file := filepath.Join(wasmProject(t), "natives.mjs")
