@@ -38,7 +38,7 @@ def find_site() -> Site:
     frame: FrameType | None = sys._getframe()
     while frame:
         code, module = frame.f_code, str(frame.f_globals.get("__name__"))
-        if module.startswith("_prepare_"):
+        if module.startswith(("_prepare_", "_rehearsal")):
             return ()
         platform = module.startswith("_") or module.partition(".")[0] in sys.stdlib_module_names
         if not platform or _unfinished.is_own(code.co_filename):

@@ -43,7 +43,7 @@ func TestPopularPythonPackages(t *testing.T) {
 			}
 			services.events.Store(0)
 			s := compareWithCPython(t, "python3.13", installed, string(script.Data), url)
-			if name == "boto3" || name == "sentry" {
+			if name == "boto3" || name == "sentry" || name == "openai" {
 				if got := sitetest.Lines[sitetest.Inspection](t, s.Must("inspect", "use.wasm", "--json"))[0]; got.NoImage != "" {
 					t.Errorf("each message starts an interpreter: %s", got.NoImage)
 				}
