@@ -87,6 +87,9 @@ test-npm: ## install popular packages from npm, and compare their results in a h
 	npm install --prefix "$$dir" --ignore-scripts --no-audit --no-fund --loglevel=error; \
 	. .make/moto; GUESTHAND_NPM=$$dir go test -count=1 -timeout 0 -run '^Test(PopularPackages|PlatformInNode|IntlAsInNode)$$' -v $(E2E)/authoring
 
+test-newest: ## try the packages of docs/packages.md at their newest versions, and write those into it (needs Python 3.13)
+	@.make/test-newest
+
 test-pip: ## compare the results of popular Python packages in a handler with those in CPython (needs micromamba)
 	@.make/test-pip
 
