@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/guesthand/guesthand/host/internal/capability"
 )
@@ -26,6 +27,7 @@ type Question struct{ Name, Target, Body string }
 type deed struct {
 	name, text string
 	opens      bool
+	digested   bool // the text has only the digest of the body
 }
 
 // maxText is the length from which only the digest of a deed is kept, and maxTrace the size of a trace that is Full.
@@ -37,10 +39,11 @@ func (t *Trace) Full() bool { return t.size > maxTrace }
 // Add notes a part of how the run has ended.
 func (t *Trace) Add(name, head string, body []byte) {
 	const overhead = 256
-	if len(body) > maxText {
+	digested := len(body) > maxText
+	if digested {
 		body = fmt.Appendf(nil, "%x", sha256.Sum256(body))
 	}
-	t.deeds = append(t.deeds, deed{name: name, text: head + "\n" + string(body)})
+	t.deeds = append(t.deeds, deed{name: name, text: head + "\n" + string(body), digested: digested})
 	t.size += overhead + len(name) + len(head) + len(body)
 }
 
@@ -71,8 +74,8 @@ const plainSeed = 8
 
 // Compare returns how a warm run differs from a cold one, or "". twins makes both with the seed of the given number.
 //
-// Go's maps use up numbers of math/rand, so the same seed may give a warm run other numbers. Therefore a word may differ if
-// it changes with the seed in both runs.
+// Go's maps use up numbers of math/rand, so the same seed may give a warm run other numbers. Therefore a part of a word may
+// differ if it changes with the seed in both runs.
 func Compare(twins func(seed int) (cold, warm *Trace, err error)) (difference string, err error) {
 	var colds, warms pattern
 	for seed := range maxSeeds {
@@ -88,6 +91,9 @@ func Compare(twins func(seed int) (cold, warm *Trace, err error)) (difference st
 		}
 		if seed == 0 && slices.Equal(cold.deeds, warm.deeds) {
 			return "", nil
+		}
+		if name, differs := otherDigest(cold, warm); differs {
+			return "changes " + name + ", which is too large to look for random parts; use a smaller sample", nil
 		}
 		if !colds.add(cold) || !warms.add(warm) {
 			break
@@ -117,8 +123,38 @@ func extraDeed(cold, warm *Trace) (string, bool) {
 	return verb + more[i].name, true
 }
 
-// pattern has the words of each deed. Those that change with the seed are "".
-type pattern [][]string
+// otherDigest names the first large body that differs. One random byte changes all of a digest, and would excuse the rest.
+func otherDigest(cold, warm *Trace) (string, bool) {
+	digest := func(d deed) string { return d.text[strings.LastIndexByte(d.text, '\n'):] }
+	for i, d := range cold.deeds {
+		if (d.digested || warm.deeds[i].digested) && digest(d) != digest(warm.deeds[i]) {
+			return d.name, true
+		}
+	}
+	return "", false
+}
+
+// pattern has the words of each deed.
+type pattern [][]ends
+
+// ends are the beginning and the end of a word, as far as all seeds agree. A key such as NAME_RANDOM is one word.
+type ends struct {
+	head, tail string
+	random     bool
+}
+
+// narrow keeps what the word of another seed has too.
+func (e *ends) narrow(other string) {
+	e.random = e.random || other != e.head
+	head, tail := 0, 0
+	for head < min(len(e.head), len(other)) && e.head[head] == other[head] {
+		head++
+	}
+	for tail < min(len(e.tail), len(other)) && e.tail[len(e.tail)-1-tail] == other[len(other)-1-tail] {
+		tail++
+	}
+	e.head, e.tail = e.head[:head], e.tail[len(e.tail)-tail:]
+}
 
 var word = regexp.MustCompile(`\w+|\W+`)
 
@@ -126,19 +162,21 @@ var word = regexp.MustCompile(`\w+|\W+`)
 func (p *pattern) add(t *Trace) bool {
 	var next pattern
 	for _, d := range t.deeds {
-		next = append(next, word.FindAllString(d.text, -1))
+		var words []ends
+		for _, w := range word.FindAllString(d.text, -1) {
+			words = append(words, ends{head: w, tail: w})
+		}
+		next = append(next, words)
 	}
 	if *p == nil {
 		*p = next
 	}
-	if !slices.EqualFunc(*p, next, func(a, b []string) bool { return len(a) == len(b) }) {
+	if !slices.EqualFunc(*p, next, func(a, b []ends) bool { return len(a) == len(b) }) {
 		return false
 	}
 	for i, words := range *p {
 		for j := range words {
-			if words[j] != next[i][j] {
-				words[j] = ""
-			}
+			words[j].narrow(next[i][j].head)
 		}
 	}
 	return true
