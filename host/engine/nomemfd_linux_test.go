@@ -68,3 +68,19 @@ func TestImageWithoutMemfd(t *testing.T) {
 		}
 	}
 }
+
+// Without memfd, released hosts start an instance for each message, as a module does that was only loaded.
+func TestStoredRunsWithoutMemfd(t *testing.T) {
+	e, wasm := cachingEngine(t, engine.Options{}), drawer(t)
+	cfg := engine.Config{Values: map[string]string{"case": "runtime"}, Origin: engine.NewOrigin(), StartTimeout: time.Minute}
+	released := load(t, e, wasm, cfg)
+	refuseMemfd(t)
+	m := started(t, e, wasm, cfg)
+	for name, first := range map[string]*engine.Module{"released": released, "new": m} {
+		var record engine.Record
+		want := resultOf(t, first, engine.Input{Record: &record})
+		if got := resultOf(t, m, record.Input()); got != want {
+			t.Errorf("the run of a %s host has made %s, and its replay %s", name, want, got)
+		}
+	}
+}

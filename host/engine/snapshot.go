@@ -71,6 +71,9 @@ func (m *Module) snapshot(inst *instance, run *run) (*snapshot, error) {
 	} else {
 		s.image, err = image.New(memory, m.mostMemory())
 	}
+	if err == nil && s.image.Unshared() != nil { // released hosts have no image on such a system
+		s.random.drawn = true
+	}
 	return s, err
 }
 

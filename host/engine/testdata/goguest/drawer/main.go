@@ -76,6 +76,8 @@ func init() {
 			r.Read(b[:6])
 			return b
 		}
+	case "runtime":
+		next = func() any { return randv2.Uint64() }
 	}
 }
 
