@@ -172,6 +172,9 @@ func (m *Module) Start(ctx context.Context) error {
 	}
 	m.recordStart(inst, &c)
 	defer m.leave(inst, true)
+	if c.run.drawing.missesImage(&m.cfg) {
+		return &StartError{Text: errLateTwin.Error()}
+	}
 	return m.useSamples(ctx)
 }
 

@@ -21,12 +21,25 @@ type drawing struct {
 	*draws.Log
 	again func(*draws.Log, func(memory []byte)) error
 	found *randomness // for the first image of this start
+	late  bool        // a twin has used up Config.StartTimeout
 }
 
 func (m *Module) newDrawing(ctx context.Context) *drawing {
-	return &drawing{Log: new(draws.Log), again: func(log *draws.Log, see func([]byte)) error {
-		return m.startTwin(ctx, log, see)
-	}}
+	d := &drawing{Log: new(draws.Log)}
+	d.again = func(log *draws.Log, see func([]byte)) error {
+		err := m.startTwin(ctx, log, see)
+		d.late = errors.Is(err, errLateTwin)
+		return err
+	}
+	return d
+}
+
+var errLateTwin = errors.New("a start with other random numbers takes longer than start_timeout; raise it")
+
+// missesImage reports whether only a lack of time has cost an image from which other hosts begin durable runs. Without it,
+// those would go on with other random numbers.
+func (d *drawing) missesImage(cfg *Config) bool {
+	return d.late && cfg.Durable && cfg.RandomAtStart != nil
 }
 
 // startTwin starts an instance only to see its memory. A start reaches nothing outside but the log.
@@ -38,6 +51,9 @@ func (m *Module) startTwin(ctx context.Context, log *draws.Log, see func(memory 
 	c.run.drawing = &drawing{Log: log}
 	inst, end := m.start(&c)
 	c.finish()
+	if end.Cause == abi.Timeout {
+		return errLateTwin
+	}
 	if inst == nil {
 		return fmt.Errorf("a start with other random numbers has failed: %s", m.scrub.String(end.Text))
 	}

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	sdk "github.com/guesthand/guesthand/abi/guest"
 	"github.com/guesthand/guesthand/host/engine"
@@ -135,6 +136,17 @@ func TestStoredRunsKeepTheirRandomNumbers(t *testing.T) {
 				t.Errorf("%s, pair %d: the durable run has %q, want %q", name, i, got, want)
 			}
 		}
+	}
+}
+
+// A busy host must not go on with durable runs without the image that they began with.
+func TestLateTwinFailsADurableStart(t *testing.T) {
+	t.Parallel()
+	values := map[string]string{"case": "late twin", "until": fmt.Sprint(time.Now().Add(time.Hour).Unix())}
+	cfg := engine.Config{Values: values, Origin: engine.NewOrigin(), Durable: true, RandomAtStart: []string{}, StartTimeout: 3 * time.Second}
+	err := load(t, cachingEngine(t, engine.Options{}), drawer(t), cfg).Start(t.Context())
+	if err == nil || !strings.Contains(err.Error(), "other random numbers takes longer than start_timeout") {
+		t.Errorf("Start() = %v, want an error about the second start", err)
 	}
 }
 

@@ -76,6 +76,11 @@ func init() {
 			r.Read(b[:6])
 			return b
 		}
+	case "late twin":
+		numbers(rand.New(rand.NewSource(time.Now().Unix())))
+		for fmt.Sprint(time.Now().Unix()) > os.Getenv("until") { // a twin starts a day later
+			runtime.Gosched()
+		}
 	case "runtime":
 		next = func() any { return randv2.Uint64() }
 	}
