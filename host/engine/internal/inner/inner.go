@@ -75,6 +75,7 @@ type level struct {
 	frame
 	enter, back function
 	slots       [rewrite.InnerSlots]uint64
+	inBack      bool // the sibling waits for BackExport, after which the frame is loaded again
 }
 
 // function has a stack on the host's heap.
@@ -90,6 +91,10 @@ func NewSet(guest api.Module, modules []Module) *Set {
 
 // Call runs a module with the frame at an address of the guest's memory, and returns how that ended.
 func (s *Set) Call(r Run, module uint64, at uint32) int32 {
+	// The profiler runs the guest at a sibling's yields. A call from there could leave that sibling a smaller memory.
+	if s.depth > 0 && !s.levels[s.depth-1].inBack {
+		r.Fail(errors.New("while an inner module runs, another call may come only from " + BackExport))
+	}
 	l := s.level(s.sibling(r, module), at)
 	must(r, l.load(l.slots[:]))
 	err := error(errDeep)
@@ -180,7 +185,10 @@ func (s *Set) Back(r Run, caller api.Module, slots []uint64) {
 	s.cross(r)
 	must(r, l.store(slots[:rewrite.InnerSlots]))
 	slots[0] = uint64(l.at)
-	must(r, l.back.CallWithStack(r.Context(), slots[:1]))
+	l.inBack = true
+	err := l.back.CallWithStack(r.Context(), slots[:1])
+	l.inBack = false
+	must(r, err)
 	if uint32(slots[0]) != Returned {
 		panic(errThrew)
 	}

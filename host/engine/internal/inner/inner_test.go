@@ -53,11 +53,17 @@ func usual() order {
 // run returns the order as it is afterwards.
 func (o order) run(t testing.TB, m *engine.Module) (after order, r engine.Result) {
 	t.Helper()
+	return o.runAs(t, m, &engine.Call{})
+}
+
+func (o order) runAs(t testing.TB, m *engine.Module, c *engine.Call) (after order, r engine.Result) {
+	t.Helper()
 	payload, err := binary.Append(nil, binary.LittleEndian, o)
 	if err != nil {
 		t.Fatal(err)
 	}
-	r = m.Run(&engine.Call{Input: engine.Input{Payload: payload}})
+	c.Payload = payload
+	r = m.Run(c)
 	if _, err := binary.Decode(r.Output, binary.LittleEndian, &after); err != nil && r.End.Cause == abi.Returned {
 		t.Fatal(err)
 	}
@@ -142,6 +148,29 @@ func TestEndsTheRun(t *testing.T) {
 		if _, r := o.run(t, started(t, cfg, sibling)); r.End.Cause != tc.cause || !strings.Contains(r.End.Text, tc.text) {
 			t.Errorf("%s: %+v, want %s with %q", tc.name, r.End, tc.cause, tc.text)
 		}
+	}
+}
+
+// The profiler runs the guest's code at any yield. This guest calls the sibling from there, and crashes in the callback.
+func TestCallFromTheProfiler(t *testing.T) {
+	m, err := newEngine(t, engine.Options{Profile: true}).Load(t.Context(), carrying(sibling), engine.Config{Timeout: 10 * time.Second})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for does, want := range map[uint64]string{spin: "only from " + inner.BackExport, writeTwice: "unreachable"} {
+		c := &engine.Call{}
+		record := m.Profiler(func(s engine.ProfileSample) {
+			if len(s.Stack) > 0 && s.Stack[0].Function == "(unreadable stack)" {
+				c.Stop(abi.Cancelled)
+			}
+		})
+		o := usual()
+		o.Slots[0], o.Slots[1], o.Then = does, 0, thenSpin
+		record(func() {
+			if _, r := o.runAs(t, m, c); r.End.Cause != abi.Trap || !strings.Contains(r.End.Text, want) {
+				t.Errorf("%+v, want a trap with %q", r.End, want)
+			}
+		})
 	}
 }
 

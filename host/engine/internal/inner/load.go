@@ -68,7 +68,8 @@ func shares(total time.Duration, carried [][]byte) (each []time.Duration) {
 	}
 	for _, wasm := range carried {
 		part := 0.25/float64(len(carried)) + 0.75*float64(len(wasm))/float64(size)
-		each = append(each, time.Duration(part*float64(total)).Truncate(time.Millisecond))
+		share := time.Duration(part * float64(total)).Truncate(time.Millisecond)
+		each = append(each, max(share, time.Millisecond)) // a trial that exceeds a limit of 0 would count as passed
 	}
 	return each
 }

@@ -8,6 +8,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tetratelabs/wazero/api"
@@ -44,6 +45,10 @@ const (
 // Sampler takes the samples of one run at a time. It counts the processor time of the whole process.
 type Sampler struct {
 	Clock func() time.Duration // the processor time
+
+	// asking is true while the sampler itself calls the guest, and holds mu. A mark in the context would not reach inner
+	// modules.
+	asking atomic.Bool
 
 	mu       sync.Mutex
 	guest    *Guest // nil outside of Record
@@ -83,13 +88,10 @@ func (s *Sampler) lap() (cpu, wall time.Duration) {
 // NewFunctionListener implements experimental.FunctionListenerFactory.
 func (s *Sampler) NewFunctionListener(api.FunctionDefinition) experimental.FunctionListener { return s }
 
-// asking marks the context in which the sampler itself calls the guest.
-type asking struct{}
-
 // Before implements experimental.FunctionListener.
-func (s *Sampler) Before(ctx context.Context, mod api.Module, _ api.FunctionDefinition, _ []uint64,
+func (s *Sampler) Before(_ context.Context, mod api.Module, _ api.FunctionDefinition, _ []uint64,
 	calls experimental.StackIterator) {
-	if ctx.Value(asking{}) != nil {
+	if s.asking.Load() {
 		return
 	}
 	s.mu.Lock()
@@ -103,7 +105,7 @@ func (s *Sampler) Before(ctx context.Context, mod api.Module, _ api.FunctionDefi
 
 // After implements experimental.FunctionListener.
 func (s *Sampler) After(ctx context.Context, _ api.Module, f api.FunctionDefinition, _ []uint64) {
-	if ctx.Value(asking{}) != nil {
+	if s.asking.Load() {
 		return
 	}
 	s.mu.Lock()
@@ -128,7 +130,9 @@ func (s *Sampler) take(ctx context.Context, spent *Sample, inner ...Frame) {
 	if spent.CPU+spent.Waiting < s.interval {
 		return
 	}
-	spent.Stack = slices.Concat(inner, s.guest.stack(context.WithValue(ctx, asking{}, true)))
+	s.asking.Store(true)
+	defer s.asking.Store(false)
+	spent.Stack = slices.Concat(inner, s.guest.stack(ctx))
 	s.add(*spent)
 	*spent = Sample{}
 	cost, _ := s.lap()

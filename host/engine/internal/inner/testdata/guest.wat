@@ -13,6 +13,9 @@
     (i32.store (i32.const 208) (call $call))
     (drop (call $write (i32.const 0) (i32.const 0x40000)))
     (i64.const 0))
+  (func (export "guesthand_stack") (result i32) ;; calls again once the sibling has written its first byte
+    (if (i32.load8_u (i32.const 0x10000)) (then (i32.store (i32.const 204) (i32.const 3)) (drop (call $call))))
+    (i32.const 512))
   (func (export "guesthand_inner_back") (param i32) (result i32) (local $then i32)
     (local.set $then (i32.load (i32.const 204)))
     (memory.copy (i32.const 0) (i32.const 176) (i32.const 16))

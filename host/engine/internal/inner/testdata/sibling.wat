@@ -23,6 +23,6 @@
       (call $ask (local.get 0) (local.get 1))
       (i32.store8 (local.get $at) (i32.const 2))))
     (if (i64.eq (local.get 0) (i64.const 1)) (then (call $deep (local.get $at))))
-    (if (i64.eq (local.get 0) (i64.const 2)) (then (loop (br 0))))
+    (if (i64.eq (local.get 0) (i64.const 2)) (then (i32.store8 (i32.const 0) (i32.const 1)) (loop (br 0))))
     (i64.extend_i32_s (memory.grow (i32.const 1))) (i64.extend_i32_u (memory.size))
     (i64.const 0) (i64.const 0) (i64.const 0) (i64.const 0) (i64.const 0) (i64.const 0)))
