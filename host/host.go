@@ -157,7 +157,7 @@ func (h *Host) open(ctx context.Context, o Options) (err error) {
 	}
 	h.plugins, err = plugindir.Open(plugindir.Options{Dir: c.Plugins, Engine: h.engine, Config: h.Config, Logger: h.log,
 		OnChange: h.pluginChanged, OnHTTP: h.metrics.HTTPCall, Origin: h.journals.origin,
-		Kept: filepath.Join(c.Data, "modules")})
+		Home: h.home, Kept: filepath.Join(c.Data, "modules")})
 	if err != nil {
 		return err
 	}
@@ -341,21 +341,23 @@ const closeBudget = 30 * time.Second
 func (h *Host) Close(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, closeBudget)
 	defer cancel()
-	h.Operations.Close()
-	h.events.Close()
-	h.journals.close()
-	errs := []error{h.brokers.Close(ctx)}
-	if h.worker != nil {
-		h.worker.Close()
-		h.records.Close()
-	}
-	h.resources.Close()
+	var errs []error
+	// These come first, because worker instances use brokers and databases while they stop.
 	if h.plugins != nil {
 		h.plugins.Close()
 	}
 	if h.engine != nil {
 		errs = append(errs, h.engine.Close(ctx))
 	}
+	h.Operations.Close()
+	h.events.Close()
+	h.journals.close()
+	errs = append(errs, h.brokers.Close(ctx))
+	if h.worker != nil {
+		h.worker.Close()
+		h.records.Close()
+	}
+	h.resources.Close()
 	if err := h.tracer.Close(ctx); err != nil { // no message depends on it
 		h.log.Warn("the last traces could not be sent", logkey.Error, err)
 	}

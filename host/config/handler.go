@@ -128,7 +128,7 @@ func drawers(p *[]string) setter {
 // instances reads "auto" as "", which also stands for a key that is not written.
 func instances(p *string) setter {
 	return func(n node) {
-		if oneOf(p, "auto", "fresh", "reuse")(n); *p == "auto" {
+		if oneOf(p, "auto", "fresh", "reuse", "worker")(n); *p == "auto" {
 			*p = ""
 		}
 	}
@@ -293,6 +293,17 @@ func (c *Config) Resolve(job string, s *Sidecar) (r Resolved, err error) {
 	}
 	r.AutoInstances = h.Instances == ""
 	h.Instances = cmp.Or(h.Instances, "fresh")
+	if h.Instances == "worker" {
+		if h.Durable != nil || h.Record != nil {
+			text := `instances = "worker" does not work with durable or record, because a run then depends on earlier ones; ` +
+				`set instances = "fresh" here`
+			return r, &Error{Issues: []Issue{{File: c.File, Key: "handlers." + job, Text: text}}}
+		}
+		written := own.given["recycle"] || (s != nil && s.handler.given["recycle"]) || h.Recycle != defaultHandler().Recycle
+		if !written { // it starts once
+			h.Recycle = math.MaxInt32
+		}
+	}
 	c.inherit(&h)
 	r.Handler = h
 	return r, nil

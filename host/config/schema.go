@@ -159,11 +159,12 @@ func readHandler(n node) Handler {
 		n.fail("is not a job name; %s", jobNameRule)
 	}
 	h.given = n.table(handlerFields(&h))
-	if h.Record != nil && h.Instances == "reuse" {
-		n.key("record").fail(`does not work with instances = "reuse", because a run then depends on earlier ones; remove one of them`)
+	shared := h.Instances == "reuse" || h.Instances == "worker"
+	if h.Record != nil && shared {
+		n.key("record").fail(`does not work with instances = %q, because a run then depends on earlier ones; remove one of them`, h.Instances)
 	}
-	if h.Durable != nil && h.Instances == "reuse" {
-		n.key("durable").fail(`does not work with instances = "reuse", because a run then depends on earlier ones; remove one of them`)
+	if h.Durable != nil && shared {
+		n.key("durable").fail(`does not work with instances = %q, because a run then depends on earlier ones; remove one of them`, h.Instances)
 	}
 	return h
 }

@@ -80,7 +80,7 @@ type Handler struct {
 	Limits      []limit.Limit // over all hosts
 	Unique      *Merge        // nil: not unique
 	Debounce    *Merge        // nil: not debounced
-	Instances   string        // "fresh" or "reuse"; in Config.Handlers, "" if it is "auto" or not written
+	Instances   string        // "fresh", "reuse" or "worker"; in Config.Handlers, "" if it is "auto" or not written
 	Recycle     int
 	Payload     int
 	Result      int

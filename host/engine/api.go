@@ -52,6 +52,8 @@ type Instances string
 const (
 	Fresh Instances = "fresh"
 	Reuse Instances = "reuse"
+	// Worker instances also keep their connections, and do background work between messages. See Config.Home.
+	Worker Instances = "worker"
 )
 
 // Input is the message a run works on.

@@ -37,6 +37,7 @@ type run struct {
 	m             *Module
 	instance      *instance // nil until it has started
 	unstarted     *instance // the instance while it starts
+	worker        *worker   // nil unless this is the Call of a Worker instance
 	files         *files    // the instance's, also while it starts
 	deadline      time.Time
 	memoryChecked time.Time
@@ -160,6 +161,9 @@ func (c *Call) begin(now time.Time, d time.Duration) {
 
 // finish ends the run: from here on Stop has no effect. It returns the cause that Stop was given before, or "".
 func (c *Call) finish() abi.Cause {
+	if c.run.worker != nil { // its calls go on
+		return c.stopCause()
+	}
 	index := c.stopped.Swap(over)
 	c.alarm.release()
 	c.endCalls()

@@ -24,6 +24,7 @@ import (
 type exchange struct {
 	tape.Exchange
 	session  capability.Session
+	standIn  StandIn            // answers in place of the session; usually nil
 	answer   Answer             // where its Answer points after a live call
 	cancel   context.CancelFunc // nil unless it has a goroutine
 	starved  bool               // the host had no memory for one of its bodies
@@ -56,7 +57,11 @@ func (c *Call) session(k *capability.Kind) capability.Session {
 			return s.Session
 		}
 	}
-	s := k.Begin(k, (*runner)(c), c.grant(k))
+	var run capability.Run = (*runner)(c)
+	if c.run.worker != nil {
+		run = workerRun{(*runner)(c)}
+	}
+	s := k.Begin(k, run, c.grant(k))
 	c.run.sessions = append(c.run.sessions, session{k, s})
 	return s
 }
@@ -66,8 +71,12 @@ func (c *Call) admit(k *capability.Kind, op *capability.Op, call capability.Call
 	x := &exchange{session: c.session(k)}
 	x.Call, x.Kind, x.Op = call, k, op
 	c.check()
-	if c.run.starting && op.Effect != capability.Relays {
+	if c.standsIn(k, op) {
+		x.standIn = c.StandIn
+	}
+	if c.sealed() && op.Effect != capability.Relays {
 		x.Err = fmt.Errorf("%w while an instance starts", capability.ErrNotGranted)
+		c.run.refusal = refusal{capability.ErrNotGranted.Error(), `only with instances = "worker" can a module do that while it starts`}
 		return x
 	}
 	if op.Concurrent || op.Effect == capability.Deferred { // with a quick call, the guest may save its state and give way
@@ -75,7 +84,7 @@ func (c *Call) admit(k *capability.Kind, op *capability.Op, call capability.Call
 	}
 	if most := cmp.Or(k.MaxOpen, abi.MaxOpenRequests); open && c.openLike(k) >= most {
 		x.Err = fmt.Errorf("%w: a run can have %d requests at once; wait for one first", errTooManyOpen, most)
-	} else if x.Err = x.session.Admit(&x.Exchange.Exchange); errors.Is(x.Err, capability.ErrNotGranted) && c.standsIn(k, op) {
+	} else if x.Err = x.session.Admit(&x.Exchange.Exchange); errors.Is(x.Err, capability.ErrNotGranted) && x.standIn != nil {
 		x.Err = nil
 	}
 	if x.Err != nil {
@@ -112,7 +121,7 @@ func (c *Call) askStandIn(x *exchange) (Answer, error) {
 			return last.answer, nil
 		}
 	}
-	return c.StandIn.Answer(x.Kind.Name, &x.Call)
+	return x.standIn.Answer(x.Kind.Name, &x.Call)
 }
 
 // ask notes an admitted call, and reports whether it has to be made.
@@ -148,13 +157,13 @@ func (c *Call) do(x *exchange) {
 // make makes a call. It may run in its own goroutine.
 func (c *Call) make(ctx context.Context, x *exchange) {
 	x.Reserve = func(size int) bool {
-		if x.starved = !c.run.instance.memory.holdBody(uint64(size)); !x.starved {
+		if x.starved = !c.run.account.holdBody(uint64(size)); !x.starved {
 			x.Held += uint64(size)
 		}
 		return !x.starved
 	}
 	began := time.Now()
-	if c.standsIn(x.Kind, x.Op) {
+	if x.standIn != nil {
 		x.answer, x.Err = c.askStandIn(x)
 	} else {
 		x.answer, x.Err = x.session.Do(ctx, &x.Exchange.Exchange)
@@ -242,6 +251,9 @@ func (c *Call) tell(x *exchange) {
 			c.refused(x.Kind.RefusalOf(x.Err, c.grant(x.Kind) != nil))
 		}
 	}
+	if w := c.run.worker; w != nil && w.stopping {
+		w.lastCall = time.Now()
+	}
 	x.session.Answered(&x.Exchange.Exchange)
 }
 
@@ -285,7 +297,7 @@ func (c *Call) leave(x *exchange) {
 // release lets the run use the memory of an exchange for something else.
 func (c *Call) release(x *capability.Exchange) {
 	if x != nil && x.Held > 0 {
-		c.run.instance.memory.dropBody(x.Held)
+		c.run.account.dropBody(x.Held)
 		x.Held = 0
 	}
 }
@@ -344,9 +356,17 @@ func (c *Call) waits() {
 
 // endSessions tells the sessions how the guest has ended.
 func (c *Call) endSessions(inst *instance, end *abi.End) {
+	if c.run.m.reuse { // so that Kept tells sessions whether the memory lasts
+		c.run.instance = inst
+		defer func() { c.run.instance = nil }()
+	}
 	for _, s := range c.run.sessions {
 		if h, ok := s.Session.(capability.Holder); ok && !h.Ends(end) && c.run.m.reuse {
-			inst.spent = true
+			why := "a message has left calls of " + s.kind.Name + " unfinished"
+			if spoiler, ok := h.(capability.Spoiler); ok {
+				why = spoiler.Spoiled()
+			}
+			inst.spoil(why)
 		}
 	}
 }
@@ -355,6 +375,9 @@ func (c *Call) endSessions(inst *instance, end *abi.End) {
 func (c *Call) poll(p *tape.Poll) (due bool) {
 	for len(c.run.answered) > 0 {
 		(<-c.run.answered).Done = true
+	}
+	if w := c.run.worker; w != nil && w.awaitsBell(p) {
+		return w.poll(p)
 	}
 	if p.Ready() {
 		return false

@@ -82,7 +82,11 @@ func ownerOf(name string) *capability.Kind {
 
 // observe reports a call that was made.
 func (c *Call) observe(x *exchange, began time.Time) {
-	err := c.run.m.scrub.Err(x.Err) // it may quote the other side, and spans show it
+	err := c.run.m.scrub.Err(x.Err)  // it may quote the other side, and spans show it
+	if w := c.run.worker; w != nil { // the call may outlast its message
+		w.mu.Lock()
+		defer w.mu.Unlock()
+	}
 	if c.Observer != nil && x.Op.Taped() {
 		c.Observer.Called(x.Kind.Name, &x.Call, began, err)
 	}
@@ -129,6 +133,9 @@ func callStart(c *Call, mod api.Module, stack []uint64) {
 	case "run_keep_sends":
 		c.run.keepSends = !c.run.starting
 		result(stack, noticeID)
+		return
+	case "run_side":
+		result(stack, c.takeSide(target))
 		return
 	case "run_refused":
 		result(stack, c.guestRefused(target, body))

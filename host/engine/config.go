@@ -37,6 +37,9 @@ type Config struct {
 	// Grants has the settings of the capabilities that have no field above, by their keys.
 	Grants map[string]drivers.Settings
 
+	// Home is for Worker instances.
+	Home Home
+
 	// SecretsAtStart lets an instance read Secrets while it starts, so they may become part of its image.
 	SecretsAtStart bool
 	// RandomAtStart names the packages and lines whose random numbers from the start all messages may share. While it is

@@ -45,6 +45,9 @@ func (c *Call) Done() <-chan struct{} {
 // used again for other messages, it may outlive the run. It comes from the standard library, so that contexts
 // derived from it need no goroutine.
 func (c *Call) context() context.Context {
+	if w := c.run.worker; w != nil {
+		return w.ctx
+	}
 	ctx := c.alarm.context(c.run.deadline)
 	if c.stopCause() != "" {
 		c.alarm.ring()

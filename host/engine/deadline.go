@@ -35,6 +35,9 @@ func (c *Call) check() {
 		c.abort(abi.Timeout, c.timeoutText())
 	}
 	c.checkMemory(c.run.deadline.Add(-left))
+	if w := c.run.worker; w != nil {
+		w.throttle()
+	}
 }
 
 // turn is how long a guest computes before it lets other goroutines use its processor. Without that, Go would
@@ -53,9 +56,12 @@ func (c *Call) yield() {
 	now := c.run.deadline.Add(-left)
 	c.checkStack()
 	c.checkMemory(now)
+	if w := c.run.worker; w != nil {
+		w.throttle()
+	}
 	if now.Sub(c.run.slice) >= turn {
 		runtime.Gosched()
-		c.run.slice = time.Now()
+		c.beginTurn()
 	}
 }
 
@@ -86,11 +92,18 @@ func (c *Call) timeoutText() string {
 // remaining is the time until the deadline, or until the host stops if that is earlier.
 func (c *Call) remaining() time.Duration {
 	left := time.Until(c.run.deadline)
+	drainEnd := &c.drainEnd
+	if w := c.run.worker; w != nil {
+		if w.message == nil {
+			return min(left, c.run.m.cfg.Timeout)
+		}
+		drainEnd = &w.message.drainEnd
+	}
 	if t := c.run.tape; t != nil {
 		left = time.Duration(t.Deadline() - t.Now())
 	}
 	// A durable run that is cut off goes on elsewhere. Whether its host was stopping must not change what it does.
-	if drain := c.drainEnd.Load(); drain != nil && c.Journal == nil {
+	if drain := drainEnd.Load(); drain != nil && c.Journal == nil {
 		if stops := time.Until(*drain); stops < left {
 			c.run.toldToStop = true
 			return stops
@@ -102,6 +115,13 @@ func (c *Call) remaining() time.Duration {
 // resume follows every wait. It ends the run if it was stopped or its deadline has passed. Otherwise the
 // guest's turn starts again, because others had the processor in the meantime.
 func (c *Call) resume() {
+	c.beginTurn()
 	c.check()
+}
+
+func (c *Call) beginTurn() {
 	c.run.slice = time.Now()
+	if w := c.run.worker; w != nil {
+		w.computes = c.run.slice
+	}
 }

@@ -37,7 +37,7 @@ func (c *Call) environ() []string {
 }
 
 // withholds reports whether the guest must do without secrets at this time.
-func (c *Call) withholds() bool { return c.run.starting && !c.run.m.cfg.SecretsAtStart }
+func (c *Call) withholds() bool { return c.sealed() && !c.run.m.cfg.SecretsAtStart }
 
 // secretVariables returns the names of the secrets that belong to the environment. A setting of the same name wins.
 func (m *Module) secretVariables() []string {

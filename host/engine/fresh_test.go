@@ -113,7 +113,7 @@ func TestInstancesInfo(t *testing.T) {
 	}{
 		{"echo", engine.Config{}, engine.Fresh, true, "is restored"},
 		{"echo", engine.Config{Instances: engine.Fresh}, engine.Fresh, true, "is restored"},
-		{"echo", engine.Config{Instances: engine.Reuse}, engine.Reuse, false, "configured"},
+		{"echo", engine.Config{Instances: engine.Reuse}, engine.Reuse, true, "configured"},
 		{"command", engine.Config{}, engine.Fresh, true, "is restored"},
 		{"command", engine.Config{Instances: engine.Reuse}, engine.Fresh, true, "is restored"},
 		{"init_random", engine.Config{}, engine.Fresh, false, "it draws random numbers while starting"},

@@ -15,7 +15,6 @@ import (
 	"github.com/guesthand/guesthand/host/engine/internal/extismmem"
 	"github.com/guesthand/guesthand/host/engine/internal/image"
 	"github.com/guesthand/guesthand/host/engine/internal/inner"
-	"github.com/guesthand/guesthand/host/engine/internal/tmpfs"
 	"github.com/guesthand/guesthand/host/engine/rewrite"
 	"github.com/guesthand/guesthand/host/internal/capability"
 	"github.com/guesthand/guesthand/host/logkey"
@@ -37,10 +36,13 @@ type instance struct {
 	stack [1]uint64 // holds the entry's result
 	// unfinished is the export that reports whether a message left something running, such as goroutines. It is
 	// nil if the module has no such export, or if instances are not reused.
-	unfinished api.Function
-	runs       int
-	spent      bool  // a message left something running
-	idleSince  int64 // as nanotime returns it
+	unfinished  api.Function
+	runs        int
+	spoiled     string  // why it must not serve another message, or ""
+	worker      *worker // nil unless it is of that kind
+	measured    int64   // when countWritten has, as nanotime returns it
+	clockBehind int64   // see run
+	idleSince   int64   // as nanotime returns it
 	// kept has what capabilities know about this memory, if it serves several messages.
 	kept map[*capability.Kind]*any
 	// lastID is the latest id of a call. The next message gets others, because the guest may
@@ -71,8 +73,16 @@ func (m *Module) newInstance() *instance {
 
 // start makes and starts an instance within Config.StartTimeout. If it returns no instance, the end says why.
 func (m *Module) start(c *Call) (*instance, abi.End) {
+	c.begin(time.Now(), m.cfg.StartTimeout)
+	if m.cfg.Instances == Worker {
+		return m.startWorker(c)
+	}
+	return m.startIn(c)
+}
+
+// startIn runs the start in a Call that has its deadline.
+func (m *Module) startIn(c *Call) (*instance, abi.End) {
 	began := time.Now()
-	c.begin(began, m.cfg.StartTimeout)
 	c.run.starting = true
 	inst := m.newInstance()
 	c.run.kernel = inst.kernel
@@ -83,6 +93,9 @@ func (m *Module) start(c *Call) (*instance, abi.End) {
 		c.finish()
 		return nil, abi.End{Cause: cause, Text: stopText(cause)}
 	}
+	if w := c.run.worker; w != nil {
+		w.adopt(inst)
+	}
 	if err := m.initialize(c, inst); err != nil {
 		stopped := c.finish()
 		c.run.log.Flush()
@@ -91,11 +104,16 @@ func (m *Module) start(c *Call) (*instance, abi.End) {
 		if end.Cause == abi.Trap || end.Cause == abi.Load {
 			end = abi.End{Cause: abi.Load, Text: "an instance cannot start: " + end.Text}
 		}
-		inst.close()
+		if inst.worker != nil {
+			inst.worker.release()
+		}
+		inst.free()
 		return nil, end
 	}
-	inst.files.started = inst.files.current
-	inst.files.end()
+	if inst.worker == nil {
+		inst.files.started = inst.files.current
+		inst.files.end()
+	}
 	inst.startSize = inst.size()
 	inst.startTook = time.Since(began)
 	return inst, abi.End{}
@@ -128,7 +146,10 @@ func (m *Module) initialize(c *Call, inst *instance) (err error) {
 			return err
 		}
 	}
-	return inst.findEntry()
+	if err := inst.findEntry(); err != nil || inst.worker == nil {
+		return err
+	}
+	return inst.worker.finishStart()
 }
 
 func (i *instance) findEntry() error {
@@ -136,7 +157,7 @@ func (i *instance) findEntry() error {
 	if i.entry == nil {
 		return errors.New("the export " + i.m.entry + " is missing")
 	}
-	if i.m.reuse && i.m.reportsUnfinished {
+	if i.m.reuse && i.worker == nil && i.m.reportsUnfinished {
 		i.unfinished = i.mod.ExportedFunction(check.UnfinishedExport)
 	}
 	return nil
@@ -161,23 +182,18 @@ func (i *instance) leftBehind(c *Call) bool {
 	return err != nil || stack[0] != 0
 }
 
-// reusable reports whether the instance may serve another message, given the size of its memory. It may not
-// after Config.Recycle messages. Without a snapshot, it also may not after its memory grew to over four times
-// its size after the start and over half of the limit.
-func (i *instance) reusable(size uint64) bool {
-	if i.spent || i.lastID > tmpfs.FirstFD/2 {
-		return false
-	}
-	if i.snapshot != nil {
-		return i.runs < i.m.cfg.Recycle
-	}
-	return i.runs < i.m.cfg.Recycle && !(size > 4*i.startSize && size > i.m.cfg.Memory/2)
-}
-
 func (i *instance) size() uint64 { return i.memory.size + i.memory.beside }
 
 // close releases the instance. No call may be running on it.
 func (i *instance) close() {
+	if i.worker != nil {
+		i.worker.retire()
+	} else {
+		i.free()
+	}
+}
+
+func (i *instance) free() {
 	if i.mod != nil {
 		if err := errors.Join(i.siblings.Close(), i.mod.Close(context.Background())); err != nil {
 			i.m.engine.logger.Warn("could not close an instance", logkey.Job, i.m.cfg.Job, logkey.Error, err)

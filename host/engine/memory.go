@@ -78,6 +78,13 @@ func (l *linearMemory) Reallocate(size uint64) []byte {
 	return nil
 }
 
+// begin precedes a run.
+func (l *linearMemory) begin(e *Engine) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.refused, l.starved, l.engine = false, false, e
+}
+
 // cost returns how much of the host's memory the instance takes at the given size.
 func (l *linearMemory) cost(size uint64) uint64 {
 	return ownCost + l.copied + l.beside + l.bodies + size - min(size, l.shared)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tetratelabs/wazero"
+	"golang.org/x/time/rate"
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/engine/internal/check"
@@ -66,6 +67,10 @@ type Module struct {
 	troubles     health.Troubles
 	envWarning   sync.Once
 	imageWarning sync.Once
+
+	throttleWarning sync.Once
+	spoiledWarning  rate.Sometimes
+	lostBecause     atomic.Pointer[string] // why a shared instance was last replaced
 }
 
 func newModule(e *Engine, cfg Config, l *check.Module, info ModuleInfo, c *compile.Code) *Module {
@@ -86,12 +91,13 @@ func newModule(e *Engine, cfg Config, l *check.Module, info ModuleInfo, c *compi
 		entry:    info.Entry,
 		starters: l.Initializers(),
 		guest:    guestConfig(),
-		reuse:    info.Instances == Reuse,
+		reuse:    info.Instances != Fresh,
 		gone:     make(chan struct{}),
 		logs:     guestlog.NewMeter(cfg.Log),
 		scrub:    secrets.NewScrubber(cfg.Secrets, cfg.Hidden),
 		starts:   make(chan struct{}, maxStarts()),
 
+		spoiledWarning:    rate.Sometimes{Interval: spoiledEvery},
 		firstInLine:       make(chan struct{}, 1),
 		reportsUnfinished: l.ReportsUnfinished(),
 	}
@@ -138,12 +144,15 @@ func (m *Module) release() {
 	m.engine.mu.Lock()
 	delete(m.engine.modules, m)
 	m.engine.mu.Unlock()
+	if left := m.cfg.Home.Left; left != nil {
+		left()
+	}
 	close(m.gone)
 }
 
 // Start starts one instance within Config.StartTimeout, to find a module that cannot start before its first message.
-// If instances are reused, Start keeps the instance. Otherwise it keeps an image of the instance's memory, from which
-// fresh instances are made. Without Start, every message starts an instance. If ctx ends, Start returns its error.
+// If messages share instances, Start keeps this one. Except for a Worker, it keeps an image of its memory, from which
+// others are made. Without Start, every message starts an instance. If ctx ends, Start returns its error.
 func (m *Module) Start(ctx context.Context) error {
 	m.starting.Lock()
 	defer m.starting.Unlock()
@@ -181,12 +190,11 @@ func (m *Module) Start(ctx context.Context) error {
 // slowStart is how long each message may wait for its instance to start without a warning in the log.
 const slowStart = time.Millisecond
 
-// recordStart records how an instance started. If messages get fresh instances, it also makes the image of its
-// memory.
+// recordStart records how an instance started. It also makes the image of its memory.
 func (m *Module) recordStart(inst *instance, c *Call) {
 	var snap *snapshot
 	var err error
-	if !m.reuse {
+	if inst.worker == nil {
 		snap, err = m.snapshot(inst, &c.run)
 		if err == nil {
 			err = m.tryOut(c, inst, snap)
@@ -197,7 +205,7 @@ func (m *Module) recordStart(inst *instance, c *Call) {
 	m.info.Start = &StartInfo{Took: inst.startTook, Memory: inst.startSize,
 		DrewRandom: len(c.run.drawing.Draws) > 0, ReadClock: c.run.readClock}
 	switch {
-	case m.reuse:
+	case inst.worker != nil, m.reuse && err != nil:
 	case err != nil:
 		m.info.NoImage = err.Error()
 		if inst.startTook >= slowStart {
@@ -210,7 +218,9 @@ func (m *Module) recordStart(inst *instance, c *Call) {
 		m.snap = snap
 		m.engine.budget.AddImage(snap.image.Cost(), m.cfg.Job)
 		m.info.Image = &ImageInfo{Size: snap.image.Size(), Kept: snap.image.Cost()}
-		m.info.InstancesWhy = "the memory is restored after each message"
+		if !m.reuse {
+			m.info.InstancesWhy = "the memory is restored after each message"
+		}
 		m.adoptRandomness(&snap.random)
 		if why := snap.image.Unshared(); why != nil {
 			m.info.InstancesWhy += "; each instance has a copy of the image (" + why.Error() + ")"
@@ -246,6 +256,8 @@ func expectedInstances(l *check.Module, cfg Config) (Instances, string) {
 		return Reuse, "the default for JavaScript that an earlier guesthand built: messages share the memory"
 	case l.Dialect == check.Command || l.Entry == check.StartExport:
 		return Fresh, "a command always gets a new memory"
+	case cfg.Instances == Worker:
+		return Worker, "configured: messages share the memory, connections and background work"
 	case cfg.Instances == Reuse:
 		return Reuse, "configured: messages share the memory"
 	}

@@ -30,13 +30,13 @@ var nativeFuncs = []hostFunc{
 	{"state_write", []api.ValueType{i32, i32}, []api.ValueType{i32}, stateWrite},
 }
 
-// refusedWhileStarting reports whether the instance is still starting, and then refuses the call. Functions that
+// refusedWhileStarting reports whether the instance has no message, and then refuses the call. Functions that
 // need a message use it.
 func refusedWhileStarting(c *Call, stack []uint64) bool {
-	if c.run.starting {
+	if !c.hasMessage() {
 		result(stack, abi.ErrNotGranted)
 	}
-	return c.run.starting
+	return !c.hasMessage()
 }
 
 func payloadSize(c *Call, _ api.Module, stack []uint64) {
@@ -149,7 +149,10 @@ func (c *Call) handlerAttribute(name []byte) (value string, ok, known bool) {
 	if string(name) == "env" {
 		return c.variableNames(), true, true
 	}
-	if c.run.starting {
+	if w := c.run.worker; w != nil {
+		value, ok = w.attribute(name)
+	}
+	if c.run.starting && !ok {
 		value, ok = c.startAttribute(string(name))
 	}
 	return value, ok, ok
@@ -176,6 +179,9 @@ func (c *Call) startAttribute(name string) (value string, ok bool) {
 		}
 		return value, true
 	case "start.instances":
+		if c.run.worker != nil {
+			return string(Worker), true
+		}
 		if c.run.m.reuse {
 			return string(Reuse), true
 		}
@@ -297,7 +303,7 @@ func logWrite(c *Call, mod api.Module, stack []uint64) {
 
 func remaining(c *Call, _ api.Module, stack []uint64) {
 	left := int64(abi.ErrNotGranted)
-	if !c.run.starting {
+	if !c.sealed() {
 		left = c.remaining().Milliseconds()
 	}
 	stack[0] = uint64(left)

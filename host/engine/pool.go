@@ -75,6 +75,15 @@ func (m *Module) leave(inst *instance, keep bool) {
 
 // renew prepares an instance for another message if keep is true. It reports whether the instance may serve one.
 func (m *Module) renew(inst *instance, keep bool) bool {
+	if inst.worker != nil {
+		if keep {
+			inst.worker.rest()
+		}
+		return keep
+	}
+	if keep && m.reuse {
+		inst.countWritten()
+	}
 	if !keep && inst.entry != nil { // otherwise restore finds out how much of the image was changed
 		inst.memory.copied = inst.unasked()
 	}
@@ -91,9 +100,12 @@ func (m *Module) renew(inst *instance, keep bool) bool {
 
 // keepIdle keeps an instance for the next message. The caller holds mu.
 func (m *Module) keepIdle(inst *instance) {
-	m.engine.correct(inst)
 	inst.idleSince = nanotime()
 	m.idle = append(m.idle, inst)
+	if inst.worker != nil { // it is at work, and stays until memory is short
+		return
+	}
+	m.engine.correct(inst)
 	if m.trimmer == nil {
 		m.trimmer = time.AfterFunc(idleTime, m.trim)
 	}

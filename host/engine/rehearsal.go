@@ -77,7 +77,7 @@ func (m *Module) rehearse(ctx context.Context, inst *instance, record tape.Recor
 			r.leaves = cmp.Or(r.leaves, "unfinished calls of "+s.kind.Name)
 		}
 	}
-	if inst.spent {
+	if inst.spoiled != "" {
 		r.leaves = cmp.Or(r.leaves, "a goroutine, a promise or a timer behind")
 	}
 	inst.memory.bodies = 0

@@ -46,7 +46,7 @@ func (m *Module) learn(cost uint64) {
 // If there is not enough memory, it closes the instance and returns nil. inst may be nil.
 func (m *Module) topUp(inst *instance) *instance {
 	need := m.need.Load()
-	if inst == nil || need < inst.memory.reserved+copiedStep {
+	if inst == nil || inst.worker != nil || need < inst.memory.reserved+copiedStep {
 		return inst
 	}
 	if !m.engine.grow(need-inst.memory.reserved, inst.memory.reserved) {
@@ -154,7 +154,7 @@ func (c *Call) checkMemory(now time.Time) {
 
 // starve ends a run for which the host has no more memory.
 func (c *Call) starve() {
-	c.run.instance.memory.starved = true
+	c.run.account.starved = true
 	c.abort(abi.Interrupted, c.run.m.engine.budget.Text())
 }
 

@@ -47,8 +47,8 @@ func (m *Module) Run(c *Call) (r Result) {
 	}
 	c.run.tape = m.newTape(c)
 	inst = m.topUp(inst)
-	if inst == nil {
-		inst, r.End = m.ready(c, snap)
+	if inst == nil || inst.worker != nil {
+		inst, r.End = m.obtain(c, inst, snap)
 		if inst != nil {
 			asked := now
 			now = clock.now() // the deadline includes neither the wait for an instance nor its start
@@ -65,7 +65,11 @@ func (m *Module) Run(c *Call) (r Result) {
 	}
 	if inst != nil {
 		c.begin(now, m.cfg.Timeout)
-		m.call(c, inst, &r.End)
+		if inst.worker != nil {
+			inst.worker.serve(c, &r.End)
+		} else {
+			m.call(c, inst, &r.End)
+		}
 		if c.seeMemory != nil {
 			c.seeMemory(inst.guest)
 		}
@@ -78,7 +82,10 @@ func (m *Module) Run(c *Call) (r Result) {
 		if c.run.worst.Class != 0 {
 			c.judgeRefusal(&r.End)
 		}
-		keep = r.End.Cause == abi.Returned && inst.reusable(r.Memory)
+		keep = inst.reusable(&r.End)
+	}
+	if m.cfg.Instances == Worker { // its database or its start has failed
+		r.Starved = r.End.Cause == abi.Interrupted && r.End.Text != stopText(abi.Interrupted)
 	}
 	r.Output = c.run.output
 	r.State, r.StateWritten = c.run.state, c.run.stateSet
@@ -108,6 +115,24 @@ func (m *Module) Run(c *Call) (r Result) {
 // startsAgain reports whether a live run has nothing of the work of earlier ones.
 func (c *Call) startsAgain() bool { return c.Replay == nil && c.Journal == nil && len(c.State) == 0 }
 
+// obtain is ready for a run that may have found a worker, which must first return from its background work.
+func (m *Module) obtain(c *Call, inst *instance, s *snapshot) (_ *instance, end abi.End) {
+	for {
+		if inst == nil {
+			inst, end = m.ready(c, s)
+		}
+		if inst == nil || inst.worker == nil || inst.worker.claim(m.cfg.Timeout, c.Done()) {
+			return inst, end
+		}
+		inst.close()
+		if cause := c.stopCause(); cause != "" {
+			c.finish()
+			return nil, abi.End{Cause: cause, Text: stopText(cause)}
+		}
+		inst = m.idleInstance()
+	}
+}
+
 // ready returns an instance for a run that found no idle one. It waits until there is memory for a new one. While it
 // waits, it may get an instance that another run no longer needs. If it returns no instance, the end says why.
 func (m *Module) ready(c *Call, s *snapshot) (inst *instance, end abi.End) {
@@ -120,7 +145,9 @@ func (m *Module) ready(c *Call, s *snapshot) (inst *instance, end abi.End) {
 		return nil, abi.End{Cause: cause, Text: stopText(cause)}
 	}
 	defer func() {
-		if inst != nil { // it takes the reservation over; an idle one has its own already
+		if inst != nil && inst.worker != nil {
+			inst.worker.reserve()
+		} else if inst != nil { // it takes the reservation over; an idle one has its own already
 			m.engine.budget.Change(inst.memory.reserved, inst.memory.reserved+reserved)
 			inst.memory.reserved += reserved
 		}
@@ -153,14 +180,16 @@ func (m *Module) create(c *Call, s *snapshot) (*instance, abi.End) {
 	return m.start(c)
 }
 
-// call runs the message on a started instance and sets how it ended.
-func (m *Module) call(c *Call, inst *instance, end *abi.End) {
+// call runs the message on a started instance and sets how it ended. It reports whether the guest has returned.
+func (m *Module) call(c *Call, inst *instance, end *abi.End) (returned bool) {
 	c.run.starting = false
 	c.run.errorText = ""
 	c.run.environ = nil // that of the start may lack the secrets
-	inst.memory.refused, inst.memory.starved, inst.memory.engine = false, false, m.engine
+	inst.memory.begin(m.engine)
 	c.run.instance = inst
-	c.run.account = inst.memory
+	if inst.worker == nil { // otherwise the Call has these, and open calls use them
+		c.run.account, c.run.lastID = inst.memory, inst.lastID
+	}
 	c.run.kernel = inst.kernel
 	c.run.files = &inst.files
 	if inst.kernel != nil {
@@ -168,7 +197,10 @@ func (m *Module) call(c *Call, inst *instance, end *abi.End) {
 	}
 	var from *tape.Image
 	if inst.snapshot != nil {
-		c.run.clockBehind, from = inst.snapshot.begin(inst.guest, c.run.tape), &inst.snapshot.taken
+		if inst.runs == 0 || !m.reuse {
+			inst.clockBehind = inst.snapshot.begin(inst.guest, c.run.tape)
+		}
+		c.run.clockBehind, from = inst.clockBehind, &inst.snapshot.taken
 	}
 	t := c.run.tape
 	if t != nil {
@@ -181,11 +213,13 @@ func (m *Module) call(c *Call, inst *instance, end *abi.End) {
 		c.run.ended = true
 		c.run.end = abi.End{Cause: cause, Text: stopText(cause)}
 	} else if !c.run.ended {
-		c.run.function, c.run.lastID = inst.entry, inst.lastID
+		c.run.function = inst.entry
 		err = inst.entry.CallWithStack(c.guestContext(), inst.stack[:])
 		inst.lastID = c.run.lastID
-		inst.spent = err == nil && inst.leftBehind(c)
-		if len(c.run.open) > 0 && c.succeeds(inst, err) {
+		if err == nil && inst.leftBehind(c) {
+			inst.spoil("a message has left a goroutine or a promise unfinished")
+		}
+		if len(c.run.open) > 0 && inst.worker == nil && c.succeeds(inst, err) {
 			outsideGuest(c.finishWrites)
 		}
 		if t != nil && err == nil {
@@ -214,6 +248,7 @@ func (m *Module) call(c *Call, inst *instance, end *abi.End) {
 		end.Cause != abi.LeaseLost && end.Cause != abi.Cancelled {
 		*end = abi.End{Cause: abi.Interrupted, Text: m.engine.budget.Text()}
 	}
+	return err == nil && !c.run.ended
 }
 
 // succeeds reports whether a guest whose entry has ended with err reports a success.

@@ -24,7 +24,7 @@ func (r *runner) call() *Call { return (*Call)(r) }
 
 func (r *runner) Header(name string) (string, bool) { return r.Headers.Get(name) }
 func (r *runner) Durable() bool                     { return r.run.tape.Durable() }
-func (r *runner) Starting() bool                    { return r.run.starting }
+func (r *runner) Starting() bool                    { return r.call().sealed() }
 func (r *runner) Charge(bytes int)                  { r.call().charge(bytes) }
 func (r *runner) Release(x *capability.Exchange)    { r.call().release(x) }
 
@@ -54,6 +54,9 @@ func (r *runner) Hold(size int) bool      { return r.run.account.holdBody(uint64
 func (r *runner) Drop(size int)           { r.run.account.dropBody(uint64(size)) }
 
 func (r *runner) Kept(k *capability.Kind) *any {
+	if r.run.worker != nil { // its sessions last
+		return nil
+	}
 	inst := r.run.instance
 	if inst == nil || (!r.run.m.reuse && !inst.snapshot.keeps()) {
 		return nil

@@ -454,6 +454,6 @@ func (w *suiteWorld) message(t *testing.T, m *Module, function string, args []ui
 	results, err := f.Call(c.guestContext(), slices.Clone(args)...)
 	text := shown(f, results, err, &c) + state(inst.mod, globals)
 	c.finish()
-	m.leave(inst, err == nil && inst.reusable(inst.size()))
+	m.leave(inst, err == nil && inst.reusable(&abi.End{Cause: abi.Returned}))
 	return text
 }

@@ -16,6 +16,8 @@ func (m *Module) whyStarts() string {
 	info := m.Info()
 	why := "its instances are replaced (the log and the failed runs say why, unless recycle is low)"
 	switch {
+	case m.lostBecause.Load() != nil:
+		why = "its instances are replaced (" + *m.lostBecause.Load() + ")"
 	case m.reuse:
 	case info.NoImage != "":
 		why = "it has no image (" + info.NoImage + ")"
@@ -23,7 +25,7 @@ func (m *Module) whyStarts() string {
 		why = "its image cannot be used (the log says why)"
 	}
 	why += "; remove that cause"
-	if info.Instances != "worker" && m.cfg.Origin == nil && !m.runsOnce() {
+	if info.Instances != Worker && m.cfg.Origin == nil && !m.runsOnce() {
 		why += `, or set instances = "worker" if messages may share memory`
 	}
 	return why

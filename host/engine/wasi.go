@@ -307,7 +307,9 @@ func (s *subscription) read(c *Call, b []byte) {
 		s.wait, s.errno = c.clockWait(clock, timeout, binary.LittleEndian.Uint16(b[40:])&flagAbsolute != 0)
 	case eventFdRead, eventFdWrite:
 		fd := binary.LittleEndian.Uint32(b[16:])
-		if s.request = c.openCall(fd); s.request == nil && fd > fdStderr && !tmpfs.IsFile(fd) {
+		if w := c.run.worker; w != nil && fd == bellID {
+			s.request = &w.bell
+		} else if s.request = c.openCall(fd); s.request == nil && fd > fdStderr && !tmpfs.IsFile(fd) {
 			s.errno = errnoBadf
 		}
 	default:

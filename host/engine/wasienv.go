@@ -110,7 +110,7 @@ const (
 // poll_oneoff and lets other goroutines run. A guest that is starting may already ask about its first request.
 func fdStat(c *Call, mod api.Module, stack []uint64) {
 	fd, kind, flags := uint32(stack[0]), byte(typeBlockDevice), byte(0)
-	if c.openCall(fd) != nil || c.run.starting && fd == fdStderr+1 {
+	if c.openCall(fd) != nil || (c.run.starting && fd == fdStderr+1) || (c.run.worker != nil && fd == bellID) {
 		kind, flags = typeSocket, flagNonblock
 	} else if fd == tmpfs.Preopened {
 		kind = typeDirectory

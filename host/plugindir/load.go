@@ -205,6 +205,9 @@ const refusedPause = time.Minute
 // errSlowStart means that a start has used up start_timeout. That counts the wall clock, so the module may be fine.
 var errSlowStart = errors.New("the machine may have been busy, so a running host tries again")
 
+// errWorkerStart is the same for a start that can use servers.
+var errWorkerStart = errors.New("a running host tries again, in case a server was away")
+
 // slowStartPause returns the time until the next try, after so many earlier ones. It doubles up to about five minutes, because
 // each try of a module that never starts takes a processor for all of start_timeout.
 func slowStartPause(retries int) time.Duration { return 5 * time.Second << min(retries, 6) }
@@ -339,6 +342,14 @@ func (d *Directory) start(ctx context.Context, module []byte, digest string, h c
 	}
 	granted, closeHTTP := WithHTTP(ec, h, d.o.OnHTTP)
 	granted.Origin = origin
+	if ec.Instances == engine.Worker {
+		if d.o.Home != nil {
+			if granted.Home, err = d.o.Home(h); err != nil {
+				return nil, err
+			}
+		}
+		granted.Home.Left, closeHTTP = closeHTTP, func() {} // its instances still make requests while they stop
+	}
 	m, err := d.o.Load(ctx, module, granted)
 	if err != nil {
 		return nil, err
@@ -347,6 +358,8 @@ func (d *Directory) start(ctx context.Context, module []byte, digest string, h c
 	if err := m.Start(ctx); err != nil {
 		if time.Since(began) >= ec.StartTimeout {
 			err = fmt.Errorf("%w; %w", err, errSlowStart)
+		} else if ec.Instances == engine.Worker {
+			err = fmt.Errorf("%w; %w", err, errWorkerStart)
 		}
 		m.Close()
 		closeHTTP()
@@ -441,7 +454,7 @@ func (d *Directory) finish(ctx context.Context, j *job, s stamp, epoch int, p *P
 			j.slowStarts = 0
 		}
 		j.tried, j.triedEpoch, j.turns, j.retryAt = s, epoch, 0, time.Time{}
-		if errors.Is(err, errSlowStart) {
+		if errors.Is(err, errSlowStart) || errors.Is(err, errWorkerStart) {
 			j.retryAt = time.Now().Add(slowStartPause(j.slowStarts))
 			j.slowStarts++
 		}

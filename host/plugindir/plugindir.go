@@ -60,6 +60,8 @@ type Options struct {
 	// Origin returns what the module of a durable handler finds while it starts. If it is nil, that is different in each
 	// process.
 	Origin func(digest string) (*engine.Origin, error)
+	// Home returns what the worker instances of a handler use without a message. May be nil.
+	Home func(config.Handler) (engine.Home, error)
 	// Kept is a directory for modules of durable handlers that were replaced. If it is "", none are kept.
 	Kept string
 	// Load replaces Engine.Load, for callers that add something around it.

@@ -88,6 +88,13 @@ func Main(handle func(*Message) error) {
 	os.Exit(int(code) | int(seconds)<<8)
 }
 
+// onStop has the functions of OnStop.
+var onStop []func()
+
+// OnStop adds a function that runs when an instance of the kind "worker" stops, the latest first. Calls still work then.
+// Other instances never call it.
+func OnStop(f func()) { onStop = append(onStop, f) }
+
 // finish sends the error text to the host and returns the outcome.
 func finish(err error) (Code, time.Duration) {
 	if err == nil {
@@ -513,8 +520,10 @@ func Await(name string, timeout time.Duration) ([]byte, error) {
 // Call makes a call of any capability that the host has, and returns its answer. abi/ABI.md lists the names, and says what
 // target, body and d mean for each. All goroutines stand still meanwhile.
 func Call(name, target string, body []byte, d time.Duration) ([]byte, error) {
+	holdBack(name)
 	calling.Lock()
 	defer calling.Unlock()
+	tellSide()
 	id := callStart(name, target, addr(body), uint32(len(body)), lifetime(d))
 	if id < 0 {
 		return nil, resultError(name, id)
@@ -554,6 +563,7 @@ func Send(o Outgoing) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", what, err)
 	}
+	tellSide()
 	return resultError(what, messageSend(head, addr(o.Payload), uint32(len(o.Payload))))
 }
 

@@ -128,6 +128,10 @@ func signalAwait(name string, dst unsafe.Pointer, size uint32, _ int64) int32 {
 	return fill(dst, size, []byte(payload))
 }
 
+// A test has no background work.
+func holdBack(string) {}
+func tellSide()       {}
+
 func messageSend(head string, body unsafe.Pointer, size uint32) int32 {
 	return here().Send(head, bytesAt(body, size))
 }

@@ -23,6 +23,9 @@ func askUnfinished() int32 { return int32(unfinished) }
 
 // call runs the handler, finishes the work that it has begun, and reports what is left.
 func call(handle func(*Message) error) error {
+	if isWorker {
+		return serve(handle)
+	}
 	if err := completeEnvironment(); err != nil {
 		return err
 	}
@@ -127,7 +130,7 @@ func newWaiter(id int32, name string) *waiter {
 	waited := false
 	once := func(uintptr) bool {
 		done := waited
-		waited = true
+		waited = !waited // so that the next wait begins like this one
 		return done
 	}
 	return &waiter{file, func() error { return conn.Read(once) }}

@@ -21,6 +21,9 @@ var firstHeaders map[string][]string
 // start, so each message would set them up again. Using them once during the start saves that.
 func init() {
 	timers = findTimers()
+	if isWorker {
+		return // it has no image
+	}
 	if HostError(payloadSize()) != ErrNotGranted {
 		return // a command, which starts for each message
 	}

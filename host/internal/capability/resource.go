@@ -30,6 +30,9 @@ type Resource interface {
 	// TrySeat returns a seat if one is free and the resource works, else nil. AwaitSeat waits for that until ctx ends.
 	TrySeat() Seat
 	AwaitSeat(ctx context.Context) Seat
+	// WorkerSeat returns the seat of a Worker, which needs no Enter. It never waits for what the seats of messages have,
+	// because those messages may wait for its instance.
+	WorkerSeat(v Visit) Seat
 	// Commits reports whether the runs of a handler are committed together with their outcome.
 	Commits(grant drivers.Settings, durable bool) bool
 	// Outcome returns what was committed for a message, without a seat. The error is drivers.ErrNotFound if nothing was.

@@ -102,9 +102,14 @@ func relay(driver net.Conn) {
 	defer driver.Close()
 	target := newTarget("") // only the name of the handler's database has this address
 	buffer := make([]byte, 32<<10)
+	answers := answersOf(driver.(*net.TCPConn))
 	for {
 		n, err := driver.Read(buffer)
 		if err != nil {
+			break
+		}
+		if err := guesthand.ActForReceiver(answers); err != nil {
+			driver.Write(fatal(err)) // it fails only if the driver has gone
 			break
 		}
 		awaitTurn(target, buffer[:n])

@@ -34,6 +34,9 @@ func init() {
 	names.Add(lookUp)
 	names.Unknown = func(name string) { reportRefused(name, len(entries) > 0) }
 	guesthand.OnReturn(func() error {
+		if isWorker { // its connections last
+			return nil
+		}
 		defer forgetNames()
 		return relays.end()
 	})

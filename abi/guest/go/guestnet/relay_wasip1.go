@@ -21,6 +21,8 @@ import (
 // for them until its deadline.
 const linger = 2 * time.Second
 
+var _, isWorker = guesthand.Attribute("worker")
+
 // relays are those of the current message.
 var relays relayGroup
 
@@ -37,11 +39,14 @@ func (g *relayGroup) start(run func(context.Context) error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.cancels = append(g.cancels, cancel)
+	if !isWorker {
+		g.cancels = append(g.cancels, cancel)
+	}
 	g.busy.Add(1)
 	g.done.Add(1)
 	go func() {
 		defer g.done.Done()
+		defer cancel()
 		defer g.busy.Add(-1)
 		if err := run(ctx); err != nil {
 			g.lose(err)
@@ -50,6 +55,9 @@ func (g *relayGroup) start(run func(context.Context) error) {
 }
 
 func (g *relayGroup) lose(why error) {
+	if isWorker {
+		guesthand.Logf(guesthand.LevelWarn, "work in the background failed: %v", why)
+	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.lost = why

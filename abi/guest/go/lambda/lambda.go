@@ -59,6 +59,20 @@ func WithContextValue(key, value any) Option {
 	return func(f *function) { f.base = context.WithValue(f.base, key, value) }
 }
 
+// WithEnableSIGTERM adds functions that run when the instance stops. That needs instances = "worker".
+func WithEnableSIGTERM(callbacks ...func()) Option {
+	return func(*function) {
+		if instances, _ := guesthand.Attribute("worker"); instances == "" && len(callbacks) > 0 {
+			guesthand.Logf(guesthand.LevelWarn, `the functions of WithEnableSIGTERM run only with instances = "worker"`)
+		}
+		guesthand.OnStop(func() {
+			for _, callback := range callbacks {
+				callback()
+			}
+		})
+	}
+}
+
 // NewHandler returns a [Handler] for anything that [Start] accepts, so that middleware can wrap it.
 func NewHandler(handler any) Handler {
 	f, err := newFunction(handler)

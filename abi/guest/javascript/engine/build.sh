@@ -9,7 +9,7 @@ cd "$(dirname "$0")"
 CC=${CC:-clang-19}
 
 # The files of the SDK, in the order in which the runtime evaluates them.
-sdk=(errors library web random crypto origin prepare loop finish exchanges fetch deprecated sqlvalues sql guesthand)
+sdk=(errors library web random crypto origin prepare loop finish worker exchanges fetch deprecated sqlvalues sql guesthand)
 
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT

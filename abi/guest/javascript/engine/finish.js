@@ -150,7 +150,7 @@
   }
 
   shared.finish = {
-    unreachable,
+    unreachable, keepsHouse,
     /** Returns what a run has to do next whose handler has succeeded, or nothing if it may end. */
     next() {
       anyUnawaited = undefined;

@@ -31,6 +31,7 @@
   "use strict";
 
   const { Outcome, HostError, ResponseError, chain, said, describe, check, data, parseJSON, head, loop, finish, view } = shared;
+  const { worker } = shared; // undefined in other kinds of instance
 
   const text = (buffer) => (buffer === undefined ? undefined : host.text(buffer));
   const attribute = (name) => text(host.attribute(String(name)));
@@ -84,6 +85,7 @@
     const lines = Object.entries(message.headers || {});
     if (message.key) lines.push(["Key", message.key]);
     if (message.delay > 0) lines.push(["Delay", `${Math.ceil(message.delay)}ms`]);
+    worker?.tellSide();
     check(doing, host.messageSend(head(doing, `${message.queue} ${message.job}`, lines), data(message.payload)));
   }
 
@@ -224,7 +226,11 @@
     if (!mark && e instanceof Error) log.debug(e);
     outcome = mark ? mark.code + 256 * mark.delay : 1;
   }
-  shared.failed = (e) => (finish.excuses(e) ? ignore(e) : failed(e));
+  shared.failed = (e) => {
+    if (worker && !message) worker.report(e);
+    else if (finish.excuses(e)) ignore(e);
+    else failed(e);
+  };
 
   function ignore(e) {
     if (e?.code !== "ERR_PROCESS_EXIT_0") log.warn(`a timer has failed after the handler had returned: ${describe(e)}`);
@@ -251,6 +257,7 @@
   }
 
   function fulfilled(value) {
+    if (worker && !worker.owns()) return; // a callback has failed its message earlier
     pending = false;
     try {
       succeeded(value);
@@ -260,6 +267,7 @@
   }
 
   function rejected(e) {
+    if (worker && !worker.owns()) return worker.report(e);
     pending = false;
     failed(e);
   }
@@ -294,16 +302,35 @@
     }
   }
 
+  // Is outcome for a worker, whose other work goes on after the message.
+  function outcomeInWorker() {
+    for (const [promise, e] of uncaught ?? []) {
+      if (!excused?.has(promise)) continue;
+      uncaught.delete(promise);
+      worker.report(e, "unhandledRejection", promise);
+    }
+    if (outcome === undefined || (step = worker.next(outcome !== 0))) return undefined;
+    if (outcome === 0 && uncaught?.size) failUncaught();
+    uncaught?.forEach((e) => log.warn("a promise that nothing awaited has failed:", e));
+    uncaught?.clear();
+    return outcome;
+  }
+
   return {
     describe,
     begin(handler) {
       outcome = undefined;
       if (idle) idle = undefined;
       if (message) Object.setPrototypeOf(message, spent);
+      if (worker && !worker.begin()) {
+        message = undefined;
+        outcome = 0;
+        return;
+      }
       message = new Message();
       payload = undefined;
       try {
-        loop.reset();
+        if (!worker) loop.reset();
         shared.renew();
         const value = handler(message);
         pending = typeof value?.then === "function";
@@ -314,6 +341,7 @@
       }
     },
     outcome() {
+      if (worker) return outcomeInWorker();
       if (outcome === undefined || !(uncaught || loop.touched() || shared.atExit)) return outcome;
       if (outcome === 0 && (step = finish.next())) return undefined;
       if (outcome === 0 && uncaught?.size) {
@@ -331,14 +359,15 @@
       uncaught ??= new Map();
       if (handled) uncaught.delete(promise);
       else if (uncaught.size < 100) uncaught.set(promise, e);
-      if (!handled && finish.excuses(e)) (excused ??= new WeakSet()).add(promise);
+      if (!handled && (worker ? !worker.owns() : finish.excuses(e))) (excused ??= new WeakSet()).add(promise);
     },
     unfinished: () => pending || loop.sending() || shared.exited === true,
     tickAtStart: loop.tickAtStart,
     tick() {
       const next = step;
       if (next) step = undefined;
-      if (loop.tick(next)) return;
+      const done = worker && idle && !next && !worker.hasWork(); // the loop of a worker is never empty
+      if (!done && loop.tick(next)) return;
       const call = idle;
       const errors = [...(uncaught?.values() ?? [])];
       idle = undefined;

@@ -7,7 +7,7 @@
  * @property {() => unknown} context
  * @property {(context: unknown) => void} setContext
  *
- * @typedef {{loop: unknown, origin(): object, failed(e: unknown): void, install(values: object): void,
+ * @typedef {{loop: any, worker?: any, origin(): object, failed(e: unknown): void, install(values: object): void,
  *   runPreparations(): boolean}} Shared
  *
  * @typedef {object} Requests What fetch.js provides.
@@ -52,7 +52,8 @@
       const outer = host.context();
       host.setContext(context);
       try {
-        call.apply(self, args);
+        if (shared.worker) shared.worker.guard(() => call.apply(self, args));
+        else call.apply(self, args);
       } finally {
         host.setContext(outer);
       }
@@ -104,6 +105,7 @@
     awaited = true;
     /** @param {boolean} repeats @param {Function} call @param {unknown} ms @param {unknown[]} args */
     constructor(repeats, call, ms, args, limit = false) {
+      if (shared.worker) this.owner = shared.worker.owner();
       this.limit = limit;
       this.callback = call;
       this.beats = repeats || (call === firing && Number(ms) > 0);
@@ -188,6 +190,7 @@
     const due = next ? Math.max(0, next.at - Date.now()) : Infinity;
     const longest = Math.min(due, ms);
     if (respond(longest === Infinity ? -1 : longest) || due > ms) return;
+    if (shared.worker?.holds(next)) return;
     keepDue(next.at);
     fire(next.timer);
   }
@@ -202,6 +205,7 @@
   // Lets a socket send, unless an answer or a timer came first. A timer that became due while another socket blocked
   // the script does not come first: it would be a time-out for something that was never tried.
   function send() {
+    if (shared.worker?.inTransaction()) return takeTurn(); // a driver must not mix two sides in one batch
     if (watched.size && respond(0)) return;
     if (timers.length && timers[0].at < Math.min(turns.values().next().value, Date.now())) wait();
     else takeTurn();
@@ -226,6 +230,13 @@
     endWith(/** @type {typeof ending} */ given) {
       used = true;
       return (ending = given);
+    },
+
+    // For worker.js.
+    takeTurn,
+    move(/** @type {Alarm} */ alarm, /** @type {number} */ at) {
+      alarm.at = at;
+      sift(alarm, alarm.index);
     },
 
     // Like setTimeout, for a time limit of the platform. It holds no work, so the end of a run ignores it.
@@ -279,6 +290,11 @@
         if (shared.runPreparations()) return true;
         begun = true;
         return false;
+      }
+      if (shared.worker) {
+        const busy = shared.loop.busy();
+        if (busy) advance();
+        return busy;
       }
       for (const { timer } of alarms.values()) {
         if (timer.after > 1 || timer.repeats) continue;

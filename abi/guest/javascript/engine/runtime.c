@@ -105,6 +105,7 @@ static struct {
 	JSValue describe, begin, outcome, track, unfinished, tick, tick_at_start;
 } entry;
 static JSValue handler; /* the script's default export */
+static bool worker;     /* the instance has no image, so its start has the real clock and random numbers */
 static bool started;    /* the top level of the script has run */
 
 #include "ahead.c"
@@ -360,7 +361,7 @@ static size_t start_attribute(const char *name, char *text, size_t size) {
 __wasi_errno_t __real___wasi_clock_time_get(__wasi_clockid_t, __wasi_timestamp_t, __wasi_timestamp_t *);
 __wasi_errno_t __wrap___wasi_clock_time_get(__wasi_clockid_t id, __wasi_timestamp_t precision, __wasi_timestamp_t *t) {
 	static __wasi_timestamp_t start, passed; /* in ns */
-	if (started) {
+	if (started || worker) {
 		__wasi_errno_t e = __real___wasi_clock_time_get(id, precision, t);
 		*t += lead * 1000000;
 		return e;
@@ -374,7 +375,7 @@ __wasi_errno_t __wrap___wasi_clock_time_get(__wasi_clockid_t id, __wasi_timestam
 
 static uint64_t random_seed(void) {
 	uint64_t seed = 0;
-	if (started) {
+	if (started || worker) {
 		if (getentropy(&seed, sizeof seed)) __builtin_trap();
 		return seed;
 	}
@@ -406,7 +407,7 @@ static _Noreturn void die_of_exception(void) {
 
 /* QuickJS calls this when it rejects a promise that nothing waits for, and again if something does later. */
 static void track_rejection(JSContext *c, JSValueConst promise, JSValueConst reason, BOOL handled, void *opaque) {
-	if (!started) return;
+	if (!started && !worker) return;
 	JSValue v = call_entry(entry.track, 3, (JSValueConst[]){promise, reason, JS_NewBool(ctx, handled)});
 	if (JS_IsException(v)) JS_FreeValue(ctx, JS_GetException(ctx)); /* out of stack or memory */
 }
@@ -499,7 +500,9 @@ static JSModuleDef *evaluate(const char *script, size_t len) {
 		JS_Throw(ctx, JS_PromiseResult(ctx, v));
 		die_of_exception();
 	}
-	const char waits[] = "the top level of the script waits for something that needs a message";
+	const char waits[] = "the top level of the script waits for something that needs a message, or instances = \"worker\"";
+	const char never[] = "the top level of the script waits for something that never happens";
+	if (worker && JS_PromiseState(ctx, v) == JS_PROMISE_PENDING) die(never, sizeof never - 1);
 	if (JS_PromiseState(ctx, v) == JS_PROMISE_PENDING) die(waits, sizeof waits - 1);
 	JS_FreeValue(ctx, v);
 	return module;
@@ -525,6 +528,7 @@ static JSValue context_at_start;
 
 __attribute__((constructor)) static void start(void) {
 	char limit[24];
+	worker = gh_attribute_read("worker", strlen("worker"), NULL, 0) > 0;
 	if (start_attribute("start.memory", limit, sizeof limit)) memory_limit = strtoull(limit, NULL, 10);
 	rt = JS_NewRuntime2(&memory, NULL);
 	/* The stack has 1 MiB. This limit is reached before the host's limit for nested calls, so a script

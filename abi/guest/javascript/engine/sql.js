@@ -16,6 +16,7 @@
  * @property {(type: number) => ((text: string) => unknown) | undefined} sqlReader
  * @property {(value: unknown, type: number | undefined) => string | null} sqlText
  * @property {(database: string, doing: string) => Connection} connectDatabase
+ * @property {{tellSide(isStatement: boolean): void}} [worker]
  * @property {unknown} sql
  * @property {unknown} SQLError
  */
@@ -30,6 +31,7 @@
     const target = `${database}/${++connections}`;
     /** @type {Connection} */
     const send = (bytes, time = 0) => {
+      shared.worker?.tellSide(true);
       const answer = host.callWait(check(doing, host.callStart("sql_send", target, bytes, time)));
       if (typeof answer === "number") check(doing, answer);
       return /** @type {ArrayBuffer} */ (answer);

@@ -85,7 +85,7 @@ def flush_handlers(logging: Any) -> None:
         try:
             if handler and getattr(handler, "flushOnClose", True):
                 handler.flush()
-            if handler and fresh:
+            if handler and _threads.exiting:
                 handler.close()
         except Exception as e:
             if not getattr(getattr(handler, "stream", None), "closed", False):
@@ -128,19 +128,24 @@ def after_success() -> None:
     reset()
 
 
-def after_failure(error: BaseException, hooked: bool) -> None:
-    """A hook, such as Sentry's, sees the error. Nothing here changes the outcome."""
-    _unfinished.returned = True
-    # The next durable run goes on after the last request that succeeded, so it would not repeat the one that failed.
-    # It collects the same batches again.
-    durable = host.attribute("durable") == b"1"
+def show(error: BaseException, hooked: bool, durable: bool) -> None:
+    """Lets a hook, such as Sentry's, see an error."""
     outcome = _run.mark(error)
     uncaught = None if outcome else error
     if isinstance(outcome, Permanent) and not durable:
         uncaught = outcome.__cause__  # as for a failed task of Celery
+    if hooked and uncaught:
+        sys.excepthook(type(uncaught), uncaught, uncaught.__traceback__)
+
+
+def after_failure(error: BaseException, hooked: bool) -> None:
+    """Nothing here changes the outcome."""
+    _unfinished.returned = True
+    # The next durable run goes on after the last request that succeeded, so it would not repeat the one that failed.
+    # It collects the same batches again.
+    durable = host.attribute("durable") == b"1"
     try:
-        if hooked and uncaught:
-            sys.excepthook(type(uncaught), uncaught, uncaught.__traceback__)
+        show(error, hooked, durable)
         _threads.run_ready()
         if not durable:
             flush_libraries()

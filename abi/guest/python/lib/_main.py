@@ -81,6 +81,24 @@ def load():
     return function
 
 
+def start():
+    """Runs the top level, and returns the handler."""
+    thresholds = gc.get_threshold()
+    gc.set_threshold(50_000)  # imports make many objects and little garbage
+    handle = load()
+    if not _threads.worker:
+        _packages.preload()
+        _threads.run_ready()
+        _threads.warn_of_timers()
+        _draws.report()
+    if gc.get_threshold()[0] == 50_000:
+        gc.set_threshold(*thresholds)
+    if getattr(getattr(handle, "__code__", None), "co_flags", 0) & 128:  # it is async, and each message needs the loop
+        import guesthand._loop
+    settle()
+    return handle
+
+
 def finish(error):
     if error is None:
         _ending.after_success()
@@ -100,16 +118,9 @@ sys.excepthook = report
 sys.stdout.reconfigure(line_buffering=True)
 adapt.update({"asyncio": adapt_asyncio, "logging": adapt_logging, "socket": adapt_sockets})
 _library.install()
-thresholds = gc.get_threshold()
-gc.set_threshold(50_000)  # imports make many objects and little garbage
-handle = load()
-_packages.preload()
-_threads.run_ready()
-_threads.warn_of_timers()
-_draws.report()
-if gc.get_threshold()[0] == 50_000:
-    gc.set_threshold(*thresholds)
-if getattr(getattr(handle, "__code__", None), "co_flags", 0) & 128:  # it is async, and each message needs the loop
-    import guesthand._loop
 settle = _image.settle  # the host calls it again after the samples
-settle()
+if _threads.worker:
+    import _worker
+    run = _worker.Worker(start).run
+else:
+    handle = start()

@@ -3,7 +3,7 @@
 from typing import Any
 
 from _threads import call
-from guesthand import _unfinished
+from guesthand import _side, _unfinished
 
 
 def adapt(module: Any) -> None:
@@ -26,10 +26,12 @@ def adapt(module: Any) -> None:
     base.Future.result = watching(base.Future.result)
     base.Future.exception = watching(base.Future.exception)
     base._create_and_install_waiters = watch_all
-    module._WorkItem = lambda future, *work: item(future, run, (future, *_unfinished.origin(), work), {})
+    module._WorkItem = lambda future, *work: item(
+        future, run, (future, *_unfinished.origin(), _side.owner.get(), work), {})
 
 
-def run(future: Any, place: str, direct: bool, work: Any) -> Any:
+def run(future: Any, place: str, direct: bool, owner: object, work: Any) -> Any:
+    _side.owner.set(owner)  # the thread may be older than the message
     try:
         return call(*work)
     except Exception as e:

@@ -17,7 +17,7 @@ from typing import Any
 
 import _guesthand as host
 import _image
-from guesthand import Message, _holding, _run, _unfinished
+from guesthand import Message, _holding, _run, _side, _unfinished
 from guesthand._unfinished import failures
 
 MOST = 1000  # threads at the same time
@@ -30,6 +30,7 @@ MAX_READERS = 8  # threads that give way while their answer is due; more would u
 NEVER = float("inf")
 
 fresh = host.attribute("start.instances") == b"fresh"  # a host that does not say so may send another message
+worker = host.attribute("worker") == b"start"  # threads go on between messages; see _worker.py
 
 
 def no() -> bool:
@@ -110,6 +111,8 @@ def start(function: Callable[[], object], handle: Handle, daemon: bool) -> int:
     place, handle.own = _unfinished.origin()
     handle.place = place or stack[-1].place
     handle.new = handle.busy = bool(Message._current) and (len(stack) == 1 or stack[-1].busy)
+    if worker:  # no message waits for a thread, so each must give way while it reads
+        function, daemon = _side.inherited(function), True
     handle.function, handle.daemon, handle.ident = function, daemon, last_ident
     waiting.append(handle)
     return last_ident
@@ -212,6 +215,8 @@ def wait_for_bytes(calls: list[int], due: float, timeout: float | None, woken: C
 
     me, now = stack[-1], monotonic()
     end = NEVER if timeout is None else now + timeout
+    if worker:  # a message may come, and the thread can go on after it
+        due = now
     me.calls, me.due = calls, due if me.daemon else NEVER
     try:
         if len(due_readers()) < MAX_READERS and step_aside(ready, end - now, now):
@@ -266,7 +271,7 @@ def check_stack(now: float, until: float) -> None:
 
 def sleep(module: object, seconds: float, /) -> None:
     if (waiting or len(stack) > 1) and seconds >= 0:
-        wait(no, seconds, daemons=seconds < LONG)
+        wait(no, seconds, daemons=worker or seconds < LONG)
     else:
         sleep_alone(seconds)
 
@@ -361,7 +366,7 @@ def before_select(loop: Any, timeout: float | None) -> float | None:
         due = max(transport.answer_due(awaited=True) for transport in reading)
         wait_for_bytes(list(loop.waiting), due, timeout, lambda: loop._ready)
         return 0
-    left = min(NEVER if timeout is None else timeout, max(0, next_timer(daemons=False) - monotonic()))
+    left = min(NEVER if timeout is None else timeout, max(0, next_timer(daemons=worker) - monotonic()))
     if reads := [call for thread in waiting for call in thread.calls]:  # the loop may depend on such a daemon
         host.wait(milliseconds(left), [*loop.waiting, *reads])
         return 0

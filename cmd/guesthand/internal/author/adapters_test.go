@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/cli"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/engine"
@@ -87,7 +88,7 @@ func message(payload string, headers ...string) engine.Input {
 func (w *workshop) expect(m *engine.Module, in engine.Input, want string) engine.Result {
 	w.Helper()
 	var err error
-	if in.Bucket, err = memoryBucket(w.Context(), w.handler); err != nil {
+	if in.Bucket, err = cli.MemoryBucket(w.Context(), w.handler); err != nil {
 		w.Fatal(err)
 	}
 	r := m.Run(&engine.Call{Input: in})

@@ -25,6 +25,10 @@ func startBuilt(ctx context.Context, g *cli.Globals, e *engine.Engine, log *slog
 	file, out string) ([]byte, error) {
 	script.Doing(ctx, "starting the module")
 	cfg, hint := startConfig(g, out)
+	if cfg.Instances == engine.Worker {
+		log.Info("a worker instance needs its servers to start; try it with guesthand check")
+		return wasm, nil
+	}
 	start, err := startOnce(ctx, e, wasm, cfg)
 	if err != nil {
 		start = limits.Measure(cfg, err.Error(), func(raised engine.Config) (*engine.StartInfo, error) {

@@ -45,7 +45,7 @@ func NewInspect(g *cli.Globals) *cobra.Command {
 			var startErr error
 			if refused == nil {
 				cfg, _ := startConfig(g, args[0]) // granted reports a wrong configuration
-				if !cfg.Durable {
+				if !cfg.Durable && cfg.Instances != engine.Worker {
 					cfg.Instances = "" // show the module's own default
 				}
 				info, startErr = tryStart(c.Context(), e, wasm, info, cfg)
@@ -74,7 +74,9 @@ func tryStart(ctx context.Context, e *engine.Engine, wasm []byte, info engine.Mo
 		return info, err
 	}
 	defer m.Close()
-	err = m.Start(ctx)
+	if cfg.Instances != engine.Worker { // its start needs its servers
+		err = m.Start(ctx)
+	}
 	started := m.Info()
 	started.Warning = info.Warning // for the default limits
 	return started, err

@@ -123,7 +123,7 @@ func (f invokeFlags) open(ctx context.Context, g *cli.Globals, file string) (m *
 	in.Logger = log
 	o := engineOptions(c, log)
 	o.Profile = f.profile
-	m, err = openModule(ctx, file, c, handler, o)
+	m, err = openModule(ctx, file, c, handler, f.commit, o)
 	return m, in, err
 }
 

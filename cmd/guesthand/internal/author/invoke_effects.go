@@ -1,7 +1,6 @@
 package author
 
 import (
-	"context"
 	"encoding/base64"
 	"fmt"
 	"io"
@@ -12,8 +11,6 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/cli"
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/drivers/memdriver"
-	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/engine"
 )
 
@@ -65,16 +62,4 @@ func printSends(w io.Writer, v Invocation) {
 		}
 		fmt.Fprintf(w, "%s %s: %s\n", label, cli.PrintableLines(b.String()), cli.PrintableLines(payload))
 	}
-}
-
-// memoryBucket returns an empty bucket for one run, or nil if the handler may not store values.
-func memoryBucket(ctx context.Context, h config.Handler) (drivers.Bucket, error) {
-	if h.KV == nil {
-		return nil, nil
-	}
-	d, err := memdriver.Open(ctx, memdriver.Options{})
-	if err != nil {
-		return nil, err
-	}
-	return d.OpenBucket(ctx, drivers.BucketOptions{Name: h.KV.BucketName(h.Job), MaxKeys: h.KV.MaxKeys, MaxBytes: h.KV.MaxBytes})
 }

@@ -30,19 +30,19 @@ type localModule struct {
 	around    func(run func()) // calls each run; a profile replaces it
 }
 
-// openModule loads a module. The caller must call close.
+// openModule loads a module. commit is as for run. The caller must call close.
 func openModule(ctx context.Context, file string, c *config.Config, handler config.Handler,
-	o engine.Options) (*localModule, error) {
+	commit bool, o engine.Options) (*localModule, error) {
 	wasm, err := bounded.Module.Read(file)
 	if err != nil {
 		return nil, cli.Fail(cli.ExitUsage, "", err)
 	}
-	return loadModule(ctx, file, wasm, c, handler, o)
+	return loadModule(ctx, file, wasm, c, handler, commit, o)
 }
 
 // loadModule is openModule for a file that was read.
 func loadModule(ctx context.Context, file string, wasm []byte, c *config.Config, handler config.Handler,
-	o engine.Options) (*localModule, error) {
+	commit bool, o engine.Options) (*localModule, error) {
 	log := o.Logger
 	resources, err := host.OpenResources(cmp.Or(c, config.Defaults()), log)
 	if err != nil {
@@ -55,10 +55,16 @@ func loadModule(ctx context.Context, file string, wasm []byte, c *config.Config,
 	}
 	granted, closeHTTP := plugindir.WithHTTP(plugindir.EngineConfig(handler), handler, nil)
 	closeAll := func() {
-		closeHTTP()
-		resources.Close()
+		defer resources.Close() // a worker instance uses these while it stops
+		defer closeHTTP()
 		if err := e.Close(context.WithoutCancel(ctx)); err != nil {
 			log.Warn("could not close the engine", logkey.Error, err)
+		}
+	}
+	if granted.Instances == engine.Worker {
+		if granted.Home, err = cli.TrialHome(ctx, resources, handler, commit, log); err != nil {
+			closeAll()
+			return nil, err
 		}
 	}
 	m, err := e.Load(ctx, wasm, granted)
@@ -76,8 +82,10 @@ func loadModule(ctx context.Context, file string, wasm []byte, c *config.Config,
 // run runs one message. Its stored values begin empty. What it writes to a database stays only if commit is true. used is nil
 // unless the handler has one.
 func (m *localModule) run(ctx context.Context, in engine.Input, commit bool) (r engine.Result, used *databaseUse, err error) {
-	if in.Bucket, err = memoryBucket(ctx, m.handler); err != nil {
-		return r, nil, err
+	if in.Bucket = m.Config().Home.Bucket; in.Bucket == nil {
+		if in.Bucket, err = cli.MemoryBucket(ctx, m.handler); err != nil {
+			return r, nil, err
+		}
 	}
 	trial, err := m.resources.Try(ctx, m.handler, commit)
 	if err != nil {

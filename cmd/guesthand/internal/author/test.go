@@ -271,7 +271,7 @@ func test(ctx context.Context, g *cli.Globals, out io.Writer, file string, how t
 	if err != nil {
 		return false, cli.Fail(cli.ExitUsage, "", err)
 	}
-	m, err := loadModule(ctx, file, wasm, c, handler, engineOptions(c, log))
+	m, err := loadModule(ctx, file, wasm, c, handler, how.commit, engineOptions(c, log))
 	if err != nil {
 		return false, err
 	}

@@ -83,7 +83,7 @@ func NewCommand(g *cli.Globals) *cobra.Command {
 	fl.StringVar(&f.payload, "payload", "", "the payload: `TEXT`, @FILE or @- for standard input, instead of --size")
 	fl.StringVar(&f.plugin, "plugin", "", "run the module in this `FILE`, instead of one that adds up its payload; "+
 		"[handlers.JOB] applies, except for kv and send")
-	fl.StringVar(&f.instances, "instances", "", "`fresh|reuse` (default the configuration's)")
+	fl.StringVar(&f.instances, "instances", "", "`fresh|reuse|worker` (default the configuration's)")
 	fl.IntVar(&f.concurrency, "concurrency", 0, "the `number` of runs at the same time (default the queue's, or 16)")
 	fl.StringVar(&f.wait, "wait", "", "the handler posts its payload to a server that answers after this `duration`; "+
 		"a --plugin finds its address in config.url")
@@ -127,8 +127,8 @@ func planBench(ctx context.Context, g *cli.Globals, f flags, given func(flag str
 	case f.broker != "memory" && f.broker != "embedded":
 		return usage("broker: %q is neither memory nor embedded; "+
 			"for another broker, name one of its queues with --queue", f.broker)
-	case f.instances != "" && f.instances != "fresh" && f.instances != "reuse":
-		return usage("instances: %q is neither fresh nor reuse", f.instances)
+	case f.instances != "" && f.instances != "fresh" && f.instances != "reuse" && f.instances != "worker":
+		return usage("instances: %q is not fresh, reuse or worker", f.instances)
 	case f.count < 1 || f.count > benchMost:
 		return usage("count: %d is not from 1 to %d", f.count, benchMost)
 	case f.rate < 0:

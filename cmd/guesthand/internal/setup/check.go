@@ -122,6 +122,12 @@ func findings(ctx context.Context, g *cli.Globals) ([]Finding, error) {
 
 // checkPlugins loads the plug-in directory and returns the handlers that can run, by job.
 func checkPlugins(ctx context.Context, c *config.Config, log *slog.Logger) (map[string]config.Handler, []Finding, error) {
+	resources, err := host.OpenResources(c, log)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer resources.Close()
+	home := func(h config.Handler) (engine.Home, error) { return cli.TrialHome(ctx, resources, h, false, log) }
 	e, err := engine.New(engine.Options{CacheDir: host.CacheDir(c), OtherCacheDir: cli.UserCacheDir(), Logger: log,
 		Compiler: cli.CompilerProcess})
 	if err != nil {
@@ -129,7 +135,8 @@ func checkPlugins(ctx context.Context, c *config.Config, log *slog.Logger) (map[
 	}
 	defer e.Close(ctx)
 	needed := limitsCheck{engine: e, config: c}
-	d, err := plugindir.Open(plugindir.Options{Dir: c.Plugins, Load: needed.load, Config: func() *config.Config { return c }, Logger: log})
+	d, err := plugindir.Open(plugindir.Options{Dir: c.Plugins, Load: needed.load, Config: func() *config.Config { return c },
+		Home: home, Logger: log})
 	if err != nil {
 		return nil, []Finding{{"plugin", c.Plugins, "error", err.Error()}}, nil
 	}

@@ -45,6 +45,7 @@ type session struct {
 	grant           *Grant // nil: not granted
 	messages, bytes int
 	uncounted       int // the memory of the messages that the host has not reserved yet
+	held            int // and that of the others
 }
 
 func begin(k *capability.Kind, r capability.Run, grant any) capability.Session {
@@ -73,6 +74,11 @@ func (s *session) Do(_ context.Context, x *capability.Exchange) (none capability
 		return none, fmt.Errorf("%w: over send_max = %d or send_bytes = %d", capability.ErrTooLarge, g.Messages, g.Bytes)
 	}
 	m.Message.Payload = bytes.Clone(x.Body)
+	if w, ok := s.run.(capability.Worker); ok && w.Side() == capability.InBackground {
+		s.messages++
+		s.bytes += size
+		return none, w.SendNow(w.Context(), m)
+	}
 	switch err = s.run.Defer(x, m); {
 	case err == nil:
 		s.messages++
@@ -97,7 +103,17 @@ func (s *session) hold(x *capability.Exchange, size int) error {
 		return nil
 	}
 	size, s.uncounted = s.uncounted, 0
-	return x.Keep(size)
+	err := x.Keep(size)
+	if err == nil {
+		s.held += size
+	}
+	return err
+}
+
+// Renew implements capability.Renewer.
+func (s *session) Renew() {
+	s.run.Drop(s.held)
+	*s = session{kind: s.kind, run: s.run, grant: s.grant}
 }
 
 // Answered implements capability.Session.

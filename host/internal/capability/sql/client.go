@@ -29,6 +29,10 @@ type client struct {
 	// choseReadOnly is true if the guest may have made its session read-only.
 	choseReadOnly bool
 
+	// Only in a worker.
+	intruded bool // its next statement comes from another side than its open unit
+	cutOff   bool // the server has rolled that unit back
+
 	parts  bool  // the guest takes answers in parts
 	unread spool // those that it has not got
 	flow   *flow // nil unless a statement is paused

@@ -23,6 +23,8 @@ type database struct {
 	log       *slog.Logger
 	pool      *pool.Pool
 	inbox     inbox
+	// forWorkers is the same database with a second pool, which stays empty unless worker instances use it.
+	forWorkers *database
 
 	claims         atomic.Bool // a run has used the inbox
 	entry, cleaned trouble
@@ -39,9 +41,15 @@ type database struct {
 }
 
 func openDatabase(name string, s drivers.Settings, log *slog.Logger) (capability.Resource, error) {
+	d := newDatabase(name, s, log)
+	d.forWorkers = newDatabase(name, s, log)
+	return d, nil
+}
+
+func newDatabase(name string, s drivers.Settings, log *slog.Logger) *database {
 	return &database{name: name, url: s.Text("url"), log: log.With("database", name),
 		pool:  pool.New(s.Text("url"), s.Text("password"), s.Integer("pool")),
-		inbox: inbox{s.Text("inbox"), s.Duration("keep")}}, nil
+		inbox: inbox{s.Text("inbox"), s.Duration("keep")}}
 }
 
 // TrySeat implements capability.Resource.
@@ -169,4 +177,7 @@ func (d *database) Migrate(ctx context.Context) (applied bool, err error) {
 func (d *database) Migration() string { return strings.Join(d.inbox.migration(), ";\n") + ";\n" }
 
 // Close implements capability.Resource.
-func (d *database) Close() { d.pool.Close() }
+func (d *database) Close() {
+	d.pool.Close()
+	d.forWorkers.pool.Close()
+}

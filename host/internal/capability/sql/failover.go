@@ -15,10 +15,12 @@ import (
 
 // Follow takes the user and the password for each new connection from current. Package resources calls it.
 func (d *database) Follow(current func() (drivers.Settings, error)) {
-	d.pool.Follow(func() (url, password string, err error) {
+	login := func() (url, password string, err error) {
 		s, err := current()
 		return s.Text("url"), s.Text("password"), err
-	})
+	}
+	d.pool.Follow(login)
+	d.forWorkers.pool.Follow(login)
 }
 
 // errDemoted ends a run in place of the server's error, which the handler would take for its own fault.

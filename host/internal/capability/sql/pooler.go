@@ -15,6 +15,9 @@ type pooler struct {
 	lines []*line
 	// parted has the clients that have acted on a line which they have lost since.
 	parted map[*client]bool
+
+	lasts     bool // it serves a worker; see lasting.go
+	impatient bool // statements need limitLockWait
 }
 
 // line is a borrowed connection.
@@ -27,6 +30,8 @@ type line struct {
 	// unsure is true if the client has acted since the server was asked what it has left. effects are those of its statements.
 	unsure  bool
 	effects statement.Effects
+	// pinned is what pooler.pinned has found, if surveyed is true.
+	pinned, surveyed bool
 }
 
 func (l *line) acted() bool { return l.writer == l.client }
@@ -46,6 +51,9 @@ func (p *pooler) execute(ctx context.Context, c *client, works []*work, room fun
 	first, last := works[0], works[len(works)-1]
 	runs := l.Unsynced || slices.ContainsFunc(works, func(w *work) bool { return !w.describe })
 	turns := first.alone() && first.Kind != statement.SetTransaction && first.Kind != statement.SetCharacteristics
+	if p.impatient && c.status != failed && !l.Unsynced {
+		l.setup = append(l.setup, limitLockWait(c)...)
+	}
 	line := pipeline{before: l.setup, works: works, after: after, sync: last.last || turns || c.status != idle || !runs}
 	if turns && (first.Kind == statement.Begin || first.Chain) {
 		line.after = []string{p.idleLimit()}
@@ -90,9 +98,12 @@ func (p *pooler) check(l *line, w *work) error {
 
 func (l *line) note(w *work) {
 	l.writer, l.unsure = l.client, true
-	if !l.client.stays {
+	l.surveyed = false
+	if l.effects.Len() <= statement.MaxNames {
 		w.trace(&l.effects)
-		l.client.stays = l.effects.Len() > statement.MaxNames
+	}
+	if l.effects.Len() > statement.MaxNames {
+		l.client.stays, l.client.unrepeatable = true, true
 	}
 }
 
@@ -147,7 +158,7 @@ func (p *pooler) lineOf(ctx context.Context, c *client) (*line, error) {
 	}
 	free := func(l *line) bool { return !p.needed(ctx, l, false) }
 	for _, l := range p.lines {
-		if free(l) && slices.Equal(l.client.initial, c.initial) {
+		if !p.lasts && free(l) && slices.Equal(l.client.initial, c.initial) {
 			p.part(l)
 			*l = line{Conn: l.Conn, client: c, writer: l.writer}
 			return l, nil
@@ -159,6 +170,9 @@ func (p *pooler) lineOf(ctx context.Context, c *client) (*line, error) {
 		return nil, err
 	}
 	l := &line{Conn: conn, client: c, setup: committed(append(p.grant.keepWord(conn), repeating(c.initial)...)...)}
+	if p.lasts {
+		l.setup = append(l.setup, p.sessionOf(c)...)
+	}
 	p.lines = append(p.lines, l)
 	return l, nil
 }

@@ -34,8 +34,9 @@ type seat struct {
 	borrowed    bool          // a connection
 	visit       capability.Visit
 	grant       grant
-	mode        mode         // nil before Enter
-	transaction *transaction // the mode, or nil
+	mode        mode          // nil before Enter
+	transaction *transaction  // the mode, or nil
+	left        chan struct{} // closed by Leave; nil unless a worker waits for that
 }
 
 const (
@@ -102,6 +103,10 @@ func (s *seat) Leave() {
 		s.mode.leave()
 	}
 	s.keepPlaces(0)
+	if s.left != nil {
+		close(s.left)
+		s.left = nil
+	}
 }
 
 func (s *seat) keepPlaces(n int) {

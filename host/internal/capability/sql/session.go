@@ -27,7 +27,8 @@ const (
 	shortAnswer = 192
 )
 
-var errStarting = failure(codeNoConnection, "a module may connect while it starts, but statements need a message; move this one into the handler")
+var errStarting = failure(codeNoConnection,
+	`a module may connect while it starts, but statements need a message; move this one into the handler, or set instances = "worker"`)
 
 // session is the capability's part in a run.
 type session struct {
@@ -36,6 +37,7 @@ type session struct {
 	granted bool
 	grant   grant
 	clients map[uint64]*client
+	worker  *worker // nil unless the session is a part of one
 
 	portals    []*portal // at the server
 	named      int       // portals so far
@@ -57,7 +59,11 @@ var (
 
 func begin(k *capability.Kind, r capability.Run, g any) capability.Session {
 	settings, granted := g.(drivers.Settings)
-	return &session{kind: k, run: r, granted: granted, grant: grantOf(settings)}
+	s := &session{kind: k, run: r, granted: granted, grant: grantOf(settings)}
+	if w, ok := r.(capability.Worker); ok {
+		return newWorker(w, s)
+	}
+	return s
 }
 
 // seat returns nil in a run that has none: a replay.
@@ -102,7 +108,13 @@ func (s *session) Do(ctx context.Context, x *capability.Exchange) (capability.An
 		if s.blocked(s.client) {
 			s.run.End(abi.End{Cause: abi.Limit, Text: "sql: " + errCopyBlocks.Error()})
 		}
-		if err := s.execute(ctx, s.client, s.client.ahead(w)); err != nil {
+		var err error
+		if works := s.client.ahead(w); s.worker != nil {
+			err = s.worker.execute(ctx, s, s.client, works)
+		} else {
+			err = s.execute(ctx, s.client, works)
+		}
+		if err != nil {
 			s.fault, s.faultedAt = err, x.Target
 			return capability.Answer{}, fmt.Errorf("%w: %w", capability.ErrUnavailable, err)
 		}
@@ -124,10 +136,15 @@ func (s *session) Do(ctx context.Context, x *capability.Exchange) (capability.An
 	return a, nil
 }
 
+// numberOf returns the number of the connection that a target names.
+func numberOf(target string) (uint64, error) {
+	_, digits, _ := strings.Cut(target, "/")
+	return strconv.ParseUint(digits, 10, 64)
+}
+
 // relay gives bytes of the guest to their client.
 func (s *session) relay(x *capability.Exchange) (a capability.Answer, err error) {
-	_, digits, _ := strings.Cut(x.Target, "/")
-	n, err := strconv.ParseUint(digits, 10, 64)
+	n, err := numberOf(x.Target)
 	if err != nil {
 		return a, fmt.Errorf("%w: the target of %s is HOST/NUMBER", capability.ErrMalformed, sendOp.Name)
 	}
@@ -262,7 +279,9 @@ func (s *session) report(c *client, w *work) {
 }
 
 // fail ends the run for its fault.
-func (s *session) fail() {
+func (s *session) fail() { s.run.End(s.faultEnd()) }
+
+func (s *session) faultEnd() abi.End {
 	text := "sql: " + s.fault.Error()
 	if s.faultedAt != "" {
 		text += ", at: " + drivers.Abridge(s.faultedAt, maxShown)
@@ -272,9 +291,13 @@ func (s *session) fail() {
 		if s.client.parts {
 			remedy = "raise it; it holds for each row, and for notices"
 		}
-		s.run.End(abi.End{Cause: abi.Limit, Text: text + "; " + s.limitText() + ": " + remedy})
+		return abi.End{Cause: abi.Limit, Text: text + "; " + s.limitText() + ": " + remedy}
 	}
-	s.run.End(s.seat().endFor(s.fault, text))
+	seat := s.seat()
+	if s.worker != nil && s.worker.messageSeat() != nil { // it knows how often the message was excused
+		seat = s.worker.messageSeat()
+	}
+	return seat.endFor(s.fault, text)
 }
 
 // Waits implements capability.Holder.
@@ -313,14 +336,37 @@ func (s *session) Ends(end *abi.End) (reusable bool) {
 	s.endTurns(end)
 	reusable = s.endStreams(end)
 	for _, c := range s.clients {
+		if c.stays && reusable && end.Cause == abi.Returned && s.seat() != nil && s.run.Kept(s.kind) != nil {
+			c.stays = !s.seat().leavesNothing(c)
+		}
 		if end.Cause == abi.Returned && end.Outcome.Kind == abi.Success {
 			s.drop(c)
 		}
 		reusable = reusable && !c.open() && !c.stays && !c.skipping && len(c.in)+len(c.plan) == 0
 	}
+	s.explainTimeout(end)
+	return reusable
+}
+
+// Spoiled implements capability.Spoiler.
+func (s *session) Spoiled() string {
+	for _, c := range s.clients {
+		switch {
+		case c.open():
+			return "a transaction stays open"
+		case c.stays && c.stayer != nil:
+			return "a statement may have left something in its session: " + drivers.Abridge(c.stayer.Shape(nil), maxShown)
+		case c.stays:
+			return "a function has left a lock, a table or a setting in its session"
+		}
+	}
+	return "the database's answer was not read to its end"
+}
+
+func (s *session) explainTimeout(end *abi.End) {
 	seat := s.seat()
 	if end.Cause != abi.Timeout || seat == nil {
-		return reusable
+		return
 	}
 	if s.fault != nil {
 		end.Text += " while the database worked on: " + drivers.Abridge(s.faultedAt, maxShown)
@@ -328,5 +374,4 @@ func (s *session) Ends(end *abi.End) (reusable bool) {
 	if cause := seat.excuse(); cause != nil {
 		*end = seat.endFor(cause, end.Text+"; "+cause.Error())
 	}
-	return reusable
 }

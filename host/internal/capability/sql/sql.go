@@ -12,6 +12,8 @@
 //
 // In the run's transaction, unit.go stands in for the guest's COMMIT, with leftovers.go, locks.go and catalog.go. turn.go keeps
 // the guest's connections apart, and refusal.go ends a run that would mean something else than on a server of its own.
+//
+// For instances = "worker", worker.go keeps background work out of a message's transaction, and lasting.go frees its connections.
 package sql
 
 import (

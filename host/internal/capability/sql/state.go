@@ -48,6 +48,10 @@ type history struct {
 	stays    bool      // a statement may have left something on the server's connection
 	summoned bool      // one has called a function for its own sake, perhaps for a lock
 	hasActed bool      // one has done more than to read
+
+	stayer       *statement.Statement // the latest one that has set stays
+	unrepeatable bool                 // one has left something that neither settings nor a survey show
+	sessionLocks int                  // advisory locks that were asked for and not released
 }
 
 // setting is a statement that repeats a change of a setting.
@@ -129,6 +133,7 @@ func (s *state) noteStatement(w *work) {
 	}
 	for _, c := range w.Configs {
 		name, value, local, known := w.config(c)
+		s.unrepeatable = s.unrepeatable || !known
 		if s.stays = s.stays || !local; known && !local {
 			s.set(strings.ToLower(name), "SELECT pg_catalog.set_config("+pool.Quote(name)+", "+value+", false)")
 		}
@@ -136,6 +141,10 @@ func (s *state) noteStatement(w *work) {
 	verb, _, _ := strings.Cut(w.result.tag, " ")
 	s.wrote = s.wrote || slices.Contains([]string{"INSERT", "UPDATE", "DELETE", "MERGE", "TRUNCATE"}, verb) || w.Kind == statement.CopyIn
 	s.acted, s.stays = s.acted || !w.Reads, s.stays || w.Stays
+	if w.Stays {
+		s.stayer = w.Statement
+	}
+	s.noteLasting(w)
 	s.ran = true
 	s.changed = s.changed || !w.Selects
 	s.declared = s.declared || w.Verb == "DECLARE" || w.Verb == "FETCH"

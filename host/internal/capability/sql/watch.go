@@ -28,6 +28,7 @@ func (d *database) Run(ctx context.Context) {
 	for reachable := true; ctx.Err() == nil; {
 		if !d.pool.Reachable() || time.Since(looked) >= watchEvery {
 			d.watch(ctx)
+			d.forWorkers.pool.Trim()
 			looked = time.Now()
 		}
 		switch problems := d.pool.State().Problems; {
@@ -71,7 +72,10 @@ func (d *database) watch(ctx context.Context) {
 
 // State implements capability.Resource.
 func (d *database) State() capability.State {
-	s := d.pool.State()
+	s, second := d.pool.State(), d.forWorkers.pool.State()
+	s.InUse += second.InUse
+	s.Idle += second.Idle
+	s.Waiting += second.Waiting
 	if len(s.Problems) > 0 { // the others follow from it
 		return s
 	}

@@ -9,6 +9,7 @@ import (
 	"io"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/capability"
@@ -41,7 +42,8 @@ type stream interface {
 type connection struct {
 	to     server
 	grant  *grant
-	buffer []byte // of the call that reads
+	buffer []byte                    // of the call that reads
+	asked  atomic.Pointer[time.Time] // when the guest has connected or written; nil if the server has spoken since
 
 	mu       sync.Mutex
 	socket   stream // nil until it is connected
@@ -132,6 +134,7 @@ func (c *connection) connect(ctx context.Context) error {
 	defer c.mu.Unlock()
 	c.socket = socket.(stream)
 	c.stream = c.socket
+	c.asked.Store(new(time.Now()))
 	if c.broken != nil { // the guest has closed it meanwhile
 		c.breakLocked(c.broken)
 	}
@@ -165,6 +168,7 @@ func (c *connection) read(ctx context.Context) (piece []byte, err error) {
 		}
 		defer interrupt(ctx, c.socket.SetReadDeadline, 0)()
 		n, err := c.stream.Read(c.buffer)
+		c.asked.Store(nil)
 		piece = bytes.Clone(c.buffer[:n])
 		if n == len(c.buffer) && n < maxPiece {
 			c.buffer = make([]byte, maxPiece)
@@ -182,6 +186,7 @@ func (c *connection) read(ctx context.Context) (piece []byte, err error) {
 func (c *connection) write(ctx context.Context, piece []byte, begun func()) error {
 	return c.use(writing, "write to", func() error {
 		defer interrupt(ctx, c.socket.SetWriteDeadline, grace)()
+		c.asked.Store(new(time.Now()))
 		begun()
 		_, err := c.stream.Write(piece)
 		return err

@@ -226,6 +226,9 @@ func (s *session) Answered(x *capability.Exchange) {
 	if x.Err == nil || x.Op == closeOp {
 		return
 	}
+	if x.Op == connectOp && !s.run.Taped() { // a worker may try for days
+		delete(s.logins, x.Target)
+	}
 	level := slog.LevelDebug
 	if s.failure == nil {
 		level = slog.LevelWarn
@@ -242,7 +245,7 @@ func (s *session) Answered(x *capability.Exchange) {
 func (s *session) explain(target string) string {
 	if s.run.Starting() {
 		return "EACCES connections end with each message, so a module cannot connect while it starts; " +
-			"connect in the handler"
+			`connect in the handler, or set instances = "worker"`
 	}
 	err := s.failures[target]
 	if err == nil {
@@ -261,6 +264,12 @@ func (s *session) Ends(end *abi.End) (reusable bool) {
 	for _, c := range s.open {
 		c.close(latest)
 	}
+	s.explainEnd(end)
+	return len(s.open) == 0 && s.failure == nil && s.awaited == ""
+}
+
+// explainEnd adds what has gone wrong with connections to the end of a run that has failed.
+func (s *session) explainEnd(end *abi.End) {
 	failed := end.Cause == abi.Timeout || end.Cause == abi.Returned && end.Outcome.Kind != abi.Success
 	if failed && s.failure != nil { // many libraries report only that they have given up
 		if cause := causeOf(s.kind, s.failure); !strings.Contains(end.Text, cause) {
@@ -270,5 +279,4 @@ func (s *session) Ends(end *abi.End) (reusable bool) {
 		address, _, _ := strings.Cut(s.awaited, "/")
 		end.Text += "; nothing more came from " + address + " (tcp.timeout ends such a wait earlier)"
 	}
-	return len(s.open) == 0 && s.failure == nil && s.awaited == ""
 }

@@ -4,11 +4,12 @@
 /**
  * @typedef {object} Runtime
  * @property {(call: () => void) => void} askTurn
+ * @property {{worker?: {tellSide(): void}}} shared
  * @property {{callStart(name: string, target: string, body: Uint8Array, ms: number): number,
  *   callWait(id: number): ArrayBuffer | number}} host
  */
 /** @type {Runtime} */
-const { askTurn, host } = Reflect.get(globalThis, "guesthand")[Symbol.for("guesthand.runtime")];
+const { askTurn, host, shared } = Reflect.get(globalThis, "guesthand")[Symbol.for("guesthand.runtime")];
 
 const headSize = 256; // of the bytes that the host looks at
 // If no connection has sent for this many milliseconds, the open transaction probably awaits the one that waits for it.
@@ -61,6 +62,7 @@ class Turns {
 
   /** @param {Uint8Array} head @returns {string} */
   #ask(head) {
+    shared.worker?.tellSide();
     const id = host.callStart("sql_turn", this.#target, head, 0);
     const answer = id < 0 ? id : host.callWait(id);
     // An older host lacks the call. The send reports every other error.

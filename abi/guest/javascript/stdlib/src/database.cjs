@@ -1,6 +1,7 @@
 // The transport of a Socket that is connected to the host's database. The host answers each call at once and sends
 // nothing unasked, so there is nothing to poll. A large answer comes in parts, as fast as the socket is read.
 const { Buffer } = require("node:buffer");
+const { Speaker } = require("./speaker.cjs");
 const { Turns } = require("./database-turns.cjs");
 const { withoutTLS } = require("./tls.cjs");
 
@@ -48,6 +49,7 @@ class DatabaseTransport {
   #send;
   #peer;
   #turns;
+  #speaker = new Speaker();
   /** @type {"connecting" | "connected" | "session" | "closed"} A session begins with the startup packet. */
   #state = "connecting";
   #waiting = Buffer.allocUnsafe(usualSize);
@@ -71,6 +73,7 @@ class DatabaseTransport {
       this.#peer.failed(Object.assign(new Error("write after the database closed the connection"), { code: "EPIPE" }));
       return done();
     }
+    this.#speaker.speaks();
     const size = this.#size + bytes.length;
     if (size > this.#waiting.length) {
       this.#waiting = Buffer.concat([this.#waiting], Math.max(size, 2 * this.#waiting.length));
@@ -117,7 +120,7 @@ class DatabaseTransport {
     blocked?.();
   }
 
-  #turn = () => {
+  #turn = this.#speaker.follow(() => {
     if (this.#state === "session" && this.#turns.mustWait(this.#waiting, this.#size)) return;
     const connecting = this.#state === "connecting";
     /** @type {Buffer | undefined} */
@@ -133,11 +136,11 @@ class DatabaseTransport {
     if (answer?.length && this.#peer.received(answer)) this.resume();
     if (ended) this.#peer.ended();
     this.#unblock(); // last, because the writer may go on to end the connection
-  };
+  });
 
-  #pull = () => {
+  #pull = this.#speaker.follow(() => {
     if (this.#more && this.#peer.received(this.#ask(new Uint8Array(0), inParts))) this.resume();
-  };
+  });
 
   /** Returns the answer to bytes, or its next part. @param {Uint8Array} bytes @param {number} time @returns {Buffer} */
   #ask(bytes, time) {

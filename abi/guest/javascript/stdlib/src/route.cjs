@@ -15,7 +15,7 @@ const postgresPort = 5432;
 function route(name, port, secure, open) {
   const toDatabase = !secure && !isListed(name, port) && (port === postgresPort || isDatabase(name));
   const transport = toDatabase ? DatabaseTransport : TCPTransport;
-  const starting = () => !(host.attribute("job") instanceof ArrayBuffer);
+  const starting = () => !shared.worker && !(host.attribute("job") instanceof ArrayBuffer);
   // `guesthand build` tries the top level with a database that has every name.
   const now = (toDatabase && port === postgresPort) || !starting() || (toDatabase && !isDatabase("?"));
   if (now) open(transport);

@@ -1,6 +1,7 @@
 // The transport of a Socket that is connected to a server in tcp.allow. The host has the real socket, and does the TLS.
 const { Buffer } = require("node:buffer");
 const { nextTick } = require("node:process");
+const { Speaker } = require("./speaker.cjs");
 const { Dialogue } = require("./dialogue.cjs");
 
 const { host, shared } = Reflect.get(globalThis, "guesthand")[Symbol.for("guesthand.runtime")];
@@ -47,6 +48,7 @@ class TCPTransport {
   #origin;
   #address;
   #dialogue = new Dialogue();
+  #speaker = new Speaker();
   #heard = false; // bytes have arrived
   #late = false; // it has connected or written after the handler had returned
   /** Tells the runtime whether a run may end during a read. */
@@ -106,12 +108,12 @@ class TCPTransport {
     const id = begin(verb, this.#target, body);
     if (id < 0) return this.#fail(verb);
     this.#calls.set(verb, id);
-    const answered = () => {
+    const answered = this.#speaker.follow(() => {
       this.#calls.delete(verb);
       const answer = host.callWait(id);
       if (typeof answer === "number") this.#fail(verb);
       else then(answer);
-    };
+    });
     const connects = verb === "connect" || verb === "tls";
     shared.loop.watch(id, answered, connects ? this.#connecting : verb === "read" ? this.#reading : this.#writing);
   }
@@ -130,7 +132,7 @@ class TCPTransport {
     const error = Object.assign(new Error(words.join(" ")), { code, syscall, address: this.#name, port: this.#port });
     this.#readable = false;
     shared.finish.unreachable.set(this.#address, error);
-    const report = () => this.#closed || this.#peer.failed(error);
+    const report = this.#speaker.follow(() => this.#closed || this.#peer.failed(error));
     // Libraries add their listeners some promises after connect has returned.
     if (syscall === "connect") shared.loop.askTurn(report);
     else nextTick(report);
@@ -172,6 +174,7 @@ class TCPTransport {
   /** @param {Uint8Array} bytes @param {(error?: Error) => void} done @returns {void} */
   write(bytes, done) {
     if (bytes.length === 0) return done();
+    this.#speaker.speaks();
     this.#dialogue.wrote(new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length));
     this.#expect();
     this.#send(bytes, done);

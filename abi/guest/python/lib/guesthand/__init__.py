@@ -380,6 +380,8 @@ def send(queue: str, job: str, payload: Any = b"", *, key: str | None = None, de
     if delay:
         lines["Delay"] = f"{_ms(delay)}ms"
     doing = f"send to {queue}"
+    from . import _side
+    _side.tell()
     _check(doing, _host.message_send(_head(doing, f"{queue} {job}", lines), _data(payload)))
 
 

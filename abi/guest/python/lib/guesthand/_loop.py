@@ -4,7 +4,7 @@ import sys
 from asyncio import Semaphore, all_tasks, base_events, events
 from weakref import WeakKeyDictionary
 
-from . import _host, _tasks, _unfinished
+from . import _host, _side, _tasks, _unfinished
 
 most_requests = 16  # that a run can have at the same time
 
@@ -51,6 +51,8 @@ class Loop(base_events.BaseEventLoop):
 
     def end(self):
         """Ends a message for a loop of the script's own, whose tasks may serve the next one."""
+        if _side.message and self.is_running():  # in a worker instance, its thread goes on
+            return
         if not self.is_running():  # else it has a thread
             _tasks.finish(self)
         _tasks.report(all_tasks(self))
@@ -148,6 +150,8 @@ loop = Loop()
 
 def wait(coroutine):
     """Returns the coroutine's result. Its other tasks finish their work, and end with it."""
+    if _side.message:  # in a worker instance they go on
+        return _tasks.run_in_worker(loop, coroutine)
     left = True
     try:
         value = loop.run_until_complete(coroutine)

@@ -7,8 +7,9 @@ import sys
 from time import monotonic
 from typing import Any
 
-from . import _holding, _unfinished
+from . import _holding, _side, _unfinished
 
+STRAGGLERS = 2.0  # seconds that a failed transaction waits for the rest of its tasks
 MAX_TURNS = 10_000  # in a row without a call of the host, for tasks that only call sleep(0)
 
 
@@ -72,6 +73,18 @@ def finish(loop: Any) -> None:
     for task in ending.tasks:
         if task._log_traceback:  # nobody has asked for its error
             raise Exception(_unfinished.FAILED + _unfinished.begun(*describe(task))) from task.exception()
+
+
+def run_in_worker(loop: Any, coroutine: Any) -> Any:
+    """After gather has failed, its other tasks go on. Their writes must be rolled back with the message's."""
+    try:
+        return loop.run_until_complete(coroutine)
+    except Exception:
+        tasks: list[Any] = [task for task in asyncio.all_tasks(loop) if is_own(task) and not is_idle(task)]
+        tasks = [task for task in tasks if task.get_context().get(_side.owner) is _side.message]
+        if tasks and _side.transaction:
+            loop.run_until_complete(asyncio.wait(tasks, timeout=STRAGGLERS))
+        raise
 
 
 def describe(task: Any) -> tuple[str, str]:

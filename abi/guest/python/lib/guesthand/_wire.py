@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from itertools import count
 from struct import Struct, pack
 
-from . import HostError, _host
+from . import HostError, _host, _side
 
 Column = tuple[bytes, int, int, int, int, int, int]  # name, table, number in the table, type, size, modifier, format
 
@@ -42,6 +42,8 @@ class Connection:
         self.used = False  # the host knows this connection
 
     def exchange(self, data: bytes | bytearray) -> bytes:
+        if _side.message:
+            _side.tell(statement=True)
         answer = _host.call_start("sql_send", self._target, data, self._parts)
         if answer >= 0:
             answer = _host.call_wait(answer)

@@ -26,6 +26,7 @@ var modelFeatures = [][]struct{ name, toml string }{
 	}, {
 		{"free", ""},
 		{"limited", "limits = [{ running = 1, key = 'json:/key' }, { rate = '200/s' }]"},
+		{"worker", "instances = 'worker'"},
 	},
 }
 
@@ -57,7 +58,7 @@ func modelMixes() []modelMix {
 		}
 		mixes = longer
 	}
-	return mixes
+	return slices.DeleteFunc(mixes, func(m modelMix) bool { return m.has("worker") && m.has("durable") })
 }
 
 func (m modelMix) handler() string         { return strings.Join(m.features, "-") }

@@ -233,6 +233,9 @@ func (p *Pool) closeIdle(d time.Duration) {
 	}
 }
 
+// Trim closes the connections that have been idle for long.
+func (p *Pool) Trim() { p.closeIdle(maxIdle) }
+
 // Close closes the idle connections. All places must have been given back.
 func (p *Pool) Close() { p.closeIdle(0) }
 
@@ -263,7 +266,7 @@ func (p *Pool) Use(ctx context.Context, f func(*Conn) error) error {
 
 // Probe finds out whether the server answers, and how long that takes. It also closes connections that are idle for long.
 func (p *Pool) Probe(ctx context.Context) (took time.Duration, err error) {
-	p.closeIdle(maxIdle)
+	p.Trim()
 	err = p.Use(ctx, func(c *Conn) error {
 		began := time.Now()
 		err := c.ping(ctx)

@@ -4,6 +4,8 @@ import logging
 from collections.abc import Callable
 from typing import Any
 
+from guesthand import _host
+
 Receiver = Callable[..., Any]
 
 
@@ -41,6 +43,9 @@ before_task_publish = Signal("before_task_publish")
 after_task_publish = Signal("after_task_publish")
 worker_init = Signal("worker_init")
 worker_process_init = Signal("worker_process_init")
+_stops = isinstance(_host.attribute("worker"), bytes)  # only such an instance does
+worker_process_shutdown = Signal("worker_process_shutdown", sent=_stops)
+worker_shutdown = Signal("worker_shutdown", sent=_stops)
 task_prerun = Signal("task_prerun")
 task_success = Signal("task_success")
 task_retry = Signal("task_retry")

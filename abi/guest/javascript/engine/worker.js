@@ -1,0 +1,167 @@
+// With instances = "worker", timers, sockets and promises outlast a message. ABI.md describes the phases. In other
+// instances this file does nothing.
+
+/**
+ * @typedef {{after: number, awaited: boolean, repeats: boolean, owner?: object}} Timer
+ * @typedef {{timer: Timer, at: number, index: number}} Alarm
+ */
+(function (/** @type {Record<string, Function>} */ host, /** @type {Record<string, any>} */ shared) {
+  "use strict";
+
+  if (!(host.attribute("worker") instanceof ArrayBuffer)) return;
+
+  const { loop, finish } = shared;
+  /** @type {{timers: Alarm[]}} */
+  const { timers } = loop;
+
+  const bell = 3; // the descriptor that becomes readable when the host wants the instance back
+  const mostHold = 1000; // ms that timers wait for the end of one message's transaction
+  const mostStraggling = 2000; // ms that a failed transaction waits for the rest of its work
+  const mostSteps = 10_000; // after a handler's return, or before the bell
+
+  const key = Symbol("message"); // in the context, which follows await, then and timers
+  /** @type {object | undefined} stands for the current message */
+  let message;
+  let phase = "start";
+  let ahead = 0; // how far the host has moved the clock of timers, in ms
+  let steps = 0;
+
+  // These are about the current message's transaction.
+  let used = false;
+  let holdEnds = 0;
+  let stragglersEnd = 0;
+  /** @type {Set<Alarm>} */
+  const held = new Set();
+
+  // These are about the current idle phase.
+  let began = 0;
+  let rung = false;
+
+  const owner = () => (host.context() || undefined)?.get(key);
+  const owns = () => message !== undefined && owner() === message;
+  const contextOf = (/** @type {object | undefined} */ whose) => new Map(host.context() || []).set(key, whose);
+
+  /** Unlike in Node, an error in the background does not end the process. @param {unknown} e */
+  function report(e, event = "uncaughtException", /** @type {unknown} */ detail = event) {
+    if (String(Object(e).code).startsWith("ERR_PROCESS_EXIT_") && ahead > 0) return;
+    host.log(8, `work in the background failed: ${shared.describe(e)}`);
+    try {
+      shared.emit?.(event, e, detail);
+    } catch (second) {
+      host.log(8, `a listener for ${event} failed: ${shared.describe(second)}`);
+    }
+  }
+
+  /** Only the message's own errors fail it. @param {() => void} call */
+  function guard(call) {
+    try {
+      call();
+    } catch (e) {
+      if (phase === "start" || owns()) throw e;
+      report(e);
+    }
+  }
+
+  /** @param {(timer: Timer) => boolean} suits */
+  const ownTimer = (suits) => timers.find(({ timer }) => timer.owner === message && !timer.repeats && suits(timer));
+
+  function hasWork(within = Infinity) {
+    if (loop.hasTicks() || loop.hasUnsent()) return true;
+    if (ownTimer((timer) => timer.awaited && timer.after <= within && !finish.keepsHouse(timer))) return true;
+    return [...loop.watched.values()].some(({ claim }) => !claim || claim.patience(() => true) > 0);
+  }
+
+  function beginIdle() {
+    began = Date.now();
+    rung = false;
+    for (const alarm of held) if (timers[alarm.index] === alarm) loop.move(alarm, began);
+    held.clear();
+    const jump = Number(host.text(host.attribute("worker.ahead"))) - ahead;
+    ahead += jump;
+    if (jump) for (const alarm of timers) alarm.at -= jump;
+    loop.watch(bell, () => (rung = true));
+  }
+
+  /** Returns the next step that needs no wait, or nothing. */
+  function ready(/** @type {Alarm | undefined} */ due) {
+    if (++steps > mostSteps) return undefined;
+    if (loop.hasTicks()) return loop.runTicks;
+    if (loop.sending()) return loop.takeTurn;
+    return due && (() => loop.fire(due.timer));
+  }
+
+  shared.worker = {
+    owner, owns, guard, report, hasWork,
+    inTransaction: () => phase === "transaction",
+
+    /** Calls a function for the owner of other work. @param {object | undefined} whose @param {() => void} call */
+    as(whose, call) {
+      const outer = host.context();
+      if (whose !== owner()) host.setContext(contextOf(whose));
+      try {
+        guard(call);
+      } finally {
+        host.setContext(outer);
+      }
+    },
+
+    /** Precedes a call whose effect belongs either to the message or to nobody. */
+    tellSide(isStatement = false) {
+      if (!message) return;
+      used ||= isStatement && owns();
+      host.callStart("run_side", owns() ? "message" : "background", "", 0);
+    },
+
+    /**
+     * The whole instance stands still during a statement, so one of background work must not meet a lock of the
+     * message. Returns true if the timer waits for that reason. @param {Alarm} alarm
+     */
+    holds(alarm) {
+      if (!used || phase !== "transaction" || alarm.timer.owner === message || alarm.timer.after === 0) return false;
+      holdEnds ||= Date.now() + mostHold;
+      if (Math.max(alarm.at, Date.now()) >= holdEnds) {
+        held.delete(alarm);
+        return false;
+      }
+      held.add(alarm);
+      loop.move(alarm, holdEnds);
+      return true;
+    },
+
+    /** Begins a call of the host, and reports whether that is for a message. */
+    begin() {
+      phase = host.text(host.attribute("worker"));
+      message = phase === "message" || phase === "transaction" ? {} : undefined;
+      steps = holdEnds = stragglersEnd = 0;
+      used = false;
+      if (message) host.setContext(contextOf(message));
+      else if (phase === "idle") beginIdle();
+      else if (phase === "stop") {
+        guard(() => shared.emit?.("SIGTERM", "SIGTERM"));
+        for (const event of ["beforeExit", "exit"]) guard(() => shared.emit?.(event, 0));
+      }
+      return message !== undefined;
+    },
+
+    /**
+     * Returns what to do next once the outcome is known, or nothing if the host's call may return.
+     * @param {boolean} failed @returns {Function | undefined}
+     */
+    next(failed) {
+      if (phase === "idle") {
+        // Under steady load the bell rings at once, and timers must still get their turn.
+        const [first] = timers;
+        const step = ready(first && (first.at <= began || first.timer.after === 0) ? first : undefined);
+        if (step || rung) return step;
+        steps = 0;
+        return loop.advance;
+      }
+      const step = ready(ownTimer((timer) => timer.after === 0));
+      if (step || !failed || phase !== "transaction") return step;
+      // After Promise.all has failed, the other branches go on. Their writes must be rolled back too.
+      stragglersEnd ||= Date.now() + Math.min(mostStraggling, host.remaining() / 2);
+      const left = stragglersEnd - Date.now();
+      return left > 0 && hasWork(mostStraggling) ? () => loop.advance(left) : undefined;
+    },
+  };
+});

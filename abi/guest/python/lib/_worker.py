@@ -1,0 +1,118 @@
+"""With instances = "worker", threads, tasks and connections outlast a message. ABI.md describes the phases."""
+
+import os
+import sys
+from collections.abc import Callable
+from time import monotonic
+from typing import Any
+
+import _ending
+import _guesthand as host
+import _threads
+from guesthand import _run, _side, _unfinished
+
+BELL = 3  # the descriptor that becomes readable when the host wants the instance back
+MAX_HOLD = 1.0  # seconds that background statements wait for the end of one message's transaction
+
+
+class Worker:
+    handle: Callable[..., Any]
+
+    def __init__(self, load: Callable[[], Callable[..., Any]]) -> None:
+        self.load = load
+        self.excepthook = sys.excepthook
+        self.used = False  # the message has used its transaction
+        self.hold_ends = 0.0
+        _side.before_statement = self.hold_back
+
+    def run(self) -> int:
+        """Serves a call of the host."""
+        phase, outcome = host.attribute("worker"), 0
+        if phase == b"idle":
+            idle()
+        elif phase == b"start":  # the script is imported only here, because the interpreter's start has no clock
+            self.handle = self.load()
+        elif phase == b"stop":
+            stop()
+        else:
+            outcome = self.serve(transaction=phase == b"transaction")
+        for error in _unfinished.failures:
+            host.log(_unfinished.WARN, _run.describe(_run.chain(error)))
+        _unfinished.failures.clear()
+        sys.stdout.flush()
+        return outcome
+
+    def serve(self, transaction: bool) -> int:
+        self.used, self.hold_ends = False, 0.0
+        _side.begin(transaction)
+        try:
+            return int(_run.run(self.handle, self.finish))
+        finally:
+            _side.end()
+            _unfinished.steps.clear()
+            _unfinished.returned = False
+            for thread in _threads.waiting:
+                thread.new = thread.busy = False
+
+    def finish(self, error: BaseException | None) -> None:
+        if error is None:
+            _ending.take_steps(run_own_threads)
+            _ending.check()
+            return
+        _unfinished.failures.clear()
+        try:
+            _ending.show(error, hooked=sys.excepthook is not self.excepthook, durable=False)
+            _ending.take_steps(run_own_threads)
+        except Exception as e:
+            host.log(_unfinished.WARN, f"sys.excepthook or other work after the handler's error failed: {e!r}")
+
+    def hold_back(self) -> None:
+        """The whole instance stands still during a statement, so one of background work must not meet a lock of the
+        message. A thread waits for the message's end, unless the message may be waiting for it."""
+        message, main = _side.message, _threads.stack[0]
+        if _side.owns():
+            self.used = True
+        elif self.used and len(_threads.stack) > 1:
+            self.hold_ends = self.hold_ends or monotonic() + MAX_HOLD
+            if (left := self.hold_ends - monotonic()) > 0:
+                _threads.wait(lambda: _side.message is not message or main.ready is not _threads.no, left)
+
+
+def run_own_threads() -> None:
+    """What a message has started belongs to its transaction, as far as it gets without a wait."""
+    if any(thread.new and not thread.state for thread in _threads.waiting):
+        _threads.run_ready()
+
+
+def idle() -> None:
+    # Under steady load the bell rings at once, and timers must still get their turn.
+    now = monotonic()
+    for thread in _threads.waiting:
+        if thread.deadline <= now:
+            thread.deadline = 0
+    _threads.run_ready()
+    if loops := sys.modules.get("guesthand._loop"):
+        loops.loop.run_until_complete(loops.loop.response(BELL))
+        return
+    main = _threads.stack[0]
+    main.calls = [BELL]
+    try:
+        _threads.wait(lambda: host.wait(0, [BELL]))
+    finally:
+        main.calls = ()
+
+
+def stop() -> None:
+    _threads.exiting = True
+    signal = sys.modules.get("signal")
+    if signal and callable(handler := signal.getsignal(signal.SIGTERM)):
+        try:
+            handler(signal.SIGTERM, None)
+        except SystemExit:
+            pass  # the rest of the exit follows
+    if signals := sys.modules.get("celery.signals"):
+        signals.worker_process_shutdown.send(None, pid=os.getpid(), exitcode=0)
+        signals.worker_shutdown.send(None)
+    _ending.run_exits()
+    if logging := sys.modules.get("logging"):
+        _ending.flush_handlers(logging)

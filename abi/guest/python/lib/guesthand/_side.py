@@ -1,0 +1,48 @@
+"""Tells a message's work from background work, for instances = "worker". Threads and tasks belong to the message that
+has started them, until that ends."""
+
+from __future__ import annotations
+
+from _contextvars import ContextVar
+from collections.abc import Callable
+
+from . import _host
+
+owner: ContextVar[object] = ContextVar("guesthand.owner", default=None)
+message: object = None  # stands for the current one; always None in other kinds of instance
+transaction = False  # it has one
+before_statement: Callable[[], None] | None = None  # _worker.py sets it
+
+
+def begin(with_transaction: bool) -> None:
+    global message, transaction
+    message, transaction = object(), with_transaction
+    owner.set(message)
+
+
+def end() -> None:
+    global message, transaction
+    message, transaction = None, False
+
+
+def owns() -> bool:
+    return owner.get() is message
+
+
+def tell(statement: bool = False) -> None:
+    """Precedes a call whose effect belongs either to the message or to nobody."""
+    if statement and transaction and before_statement:
+        before_statement()
+    if message:
+        _host.call_start("run_side", "message" if owns() else "background", b"", 0)
+
+
+def inherited(function: Callable[[], object]) -> Callable[[], object]:
+    """Returns the function for a new thread."""
+    whose = owner.get()
+
+    def run() -> object:
+        owner.set(whose)
+        return function()
+
+    return run

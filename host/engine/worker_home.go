@@ -1,0 +1,83 @@
+package engine
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+
+	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/capability"
+)
+
+// Home has what instances of the kind Worker use without a message. Others get all that with their Input. Each field may be nil.
+type Home struct {
+	// Seat returns an instance's own seat at the handler's resource.
+	Seat func() Seat
+	// Commits is true if the resource commits a message's writes with its outcome.
+	Commits bool
+	Bucket  drivers.Bucket
+	// Send returns when the broker has confirmed a message.
+	Send func(ctx context.Context, s Send) error
+	// Observer is told of the calls between messages.
+	Observer Observer
+	// Left is called after Module.Close, when the last instance has stopped.
+	Left func()
+}
+
+// workerRun is a worker's Call as capabilities see it.
+type workerRun struct{ *runner }
+
+var _ capability.Worker = workerRun{}
+
+func (r workerRun) OwnSeat() Seat { return r.run.worker.seat }
+
+func (r workerRun) Side() capability.Side {
+	if w := r.run.worker; w.message != nil {
+		return w.side
+	}
+	return capability.InBackground
+}
+
+func (r workerRun) SendNow(ctx context.Context, s Send) error {
+	cfg := &r.run.m.cfg
+	if cfg.Home.Send == nil {
+		return fmt.Errorf("%w: background work has no broker here", capability.ErrUnavailable)
+	}
+	ctx, cancel := context.WithTimeout(ctx, cfg.Timeout)
+	defer cancel()
+	err := cfg.Home.Send(ctx, s)
+	r.Resume()
+	return err
+}
+
+// sides are the targets of "run_side".
+var sides = map[string]capability.Side{
+	"":           capability.UnknownSide,
+	"message":    capability.ForMessage,
+	"background": capability.InBackground,
+}
+
+// takeSide returns the result of call_start for "run_side".
+func (c *Call) takeSide(target []byte) int32 {
+	c.charge(len(target))
+	side, ok := sides[string(target)]
+	if !ok || c.run.worker == nil {
+		c.run.refusal = refusal{"malformed", "run_side is for worker instances, and its target is message, background or empty"}
+		return abi.ErrMalformed
+	}
+	c.run.worker.side = side
+	return noticeID
+}
+
+// attribute returns one that only workers have.
+func (w *worker) attribute(name []byte) (value string, ok bool) {
+	switch string(name) {
+	case "worker":
+		w.aware = true
+		return string(w.phase), true
+	case "worker.ahead":
+		return strconv.FormatInt(w.ahead.Milliseconds(), 10), true
+	}
+	return "", false
+}

@@ -1,0 +1,90 @@
+package host
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/capability"
+	"github.com/guesthand/guesthand/host/internal/capability/builtin"
+	"github.com/guesthand/guesthand/host/logkey"
+	"github.com/guesthand/guesthand/host/metrics"
+)
+
+// home returns what the worker instances of a handler use without a message.
+func (h *Host) home(handler config.Handler) (engine.Home, error) {
+	home, err := Resources{h.resources}.home(handler, true)
+	if err != nil {
+		return home, err
+	}
+	home.Send = h.sendNow
+	home.Observer = callCounter{h.metrics, handler.Job}
+	if handler.KV == nil {
+		return home, nil
+	}
+	c, first := h.Config(), ""
+	for queue := range c.Queues {
+		if first == "" {
+			first = queue
+		} else if c.BucketBroker(queue) != c.BucketBroker(first) {
+			return home, errors.New(`with instances = "worker", kv needs one place for the messages of all brokers; name it in [store]`)
+		}
+	}
+	home.Bucket = h.bucket(first, &handler)
+	return home, nil
+}
+
+func (h *Host) sendNow(ctx context.Context, s engine.Send) error {
+	q, err := h.metered(ctx, s.Queue)
+	if err != nil {
+		return err
+	}
+	m := s.Message
+	m.ID = uuid.NewString()
+	if s.Delay > 0 {
+		m.NotBefore = time.Now().Add(s.Delay)
+	}
+	if err := q.Send(ctx, []drivers.Message{m})[0].Err; err != nil {
+		h.log.Warn("background work could not send a message", logkey.Queue, s.Queue, logkey.Error, err)
+		return fmt.Errorf("queue %s: %w", s.Queue, err)
+	}
+	return nil
+}
+
+// callCounter adds the calls of background work to the metrics.
+type callCounter struct {
+	metrics *metrics.Metrics
+	job     string
+}
+
+func (c callCounter) Called(name string, call *engine.OutsideCall, began time.Time, err error) {
+	kind, _ := builtin.Of(call.Name)
+	c.metrics.Call(c.job, name, kind.Failure(call, err) == "")
+	c.metrics.CallTook(c.job, name, time.Since(began))
+}
+
+// TrialHome is Try for what a worker instance does without a message. Its messages are only logged, and it has no bucket.
+func (r Resources) TrialHome(h config.Handler, commit bool, log *slog.Logger) (engine.Home, error) {
+	home, err := r.home(h, commit)
+	home.Send = func(_ context.Context, s engine.Send) error {
+		log.Info("background work would send a message", logkey.Queue, s.Queue, "to", s.Message.Job)
+		return nil
+	}
+	return home, err
+}
+
+func (r Resources) home(h config.Handler, commit bool) (engine.Home, error) {
+	at, grant, err := r.All.Of(&h)
+	if at == nil {
+		return engine.Home{}, err
+	}
+	v := capability.Visit{Job: h.Job, Grant: grant, Timeout: h.Timeout, RollBack: !commit}
+	return engine.Home{Seat: func() engine.Seat { return at.WorkerSeat(v) }, Commits: at.Commits(grant, false)}, nil
+}
