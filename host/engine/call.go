@@ -146,7 +146,9 @@ func (c *Call) SetDrainEnd(t time.Time) {
 
 // prepare makes c a run of m. The run has no deadline until begin.
 func (c *Call) prepare(m *Module) {
-	c.run.m = m
+	if c.run.m != m { // the open calls of a worker read it
+		c.run.m = m
+	}
 	c.run.log.Begin((*logSource)(c), m.logs, m.scrub, m.cfg.Log)
 }
 

@@ -117,16 +117,20 @@ func (w *worker) awaitsBell(p *tape.Poll) bool {
 	return w.phase == phaseIdle && slices.Contains(p.Calls, &w.bell.Exchange)
 }
 
+func (w *worker) renewIfDue() {
+	if time.Since(w.renewed) > renewEvery {
+		w.renew()
+	}
+}
+
 // poll is Call.poll for such a guest.
 func (w *worker) poll(p *tape.Poll) (due bool) {
 	var clock <-chan time.Time
 	if p.After > 0 {
 		clock = time.After(p.After)
 	}
-	if time.Since(w.renewed) > renewEvery {
-		w.renew()
-	}
 	for {
+		w.renewIfDue()
 		wanted := w.wanted
 		var again <-chan time.Time
 		if w.stopping || w.isWanted() {
@@ -148,6 +152,7 @@ func (w *worker) poll(p *tape.Poll) (due bool) {
 		case <-w.ctx.Done():
 		}
 		if w.own.resume(); due {
+			w.renewIfDue()
 			return true
 		}
 	}

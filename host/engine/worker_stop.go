@@ -22,7 +22,7 @@ const (
 
 	// How long one round waits for calls that change something, for those that read, and for timers between calls. The
 	// last two may be an endless poll and a heartbeat.
-	writesTime = 6 * time.Second
+	writesTime = 4 * time.Second
 	readsTime  = 2 * time.Second
 	pausesTime = time.Second
 	// longestPause is the time between two calls from which they are not one piece of work.

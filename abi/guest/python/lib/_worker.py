@@ -108,8 +108,10 @@ def stop() -> None:
     if signal and callable(handler := signal.getsignal(signal.SIGTERM)):
         try:
             handler(signal.SIGTERM, None)
-        except SystemExit:
+        except (SystemExit, KeyboardInterrupt):
             pass  # the rest of the exit follows
+        except Exception as e:
+            _unfinished.failed("the handler of SIGTERM", "", e, fatal=False)
     if signals := sys.modules.get("celery.signals"):
         signals.worker_process_shutdown.send(None, pid=os.getpid(), exitcode=0)
         signals.worker_shutdown.send(None)
