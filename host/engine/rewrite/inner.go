@@ -33,9 +33,6 @@ func CheckInner(core []byte) (cost uint64, err error) {
 	if e := outline.Exports; len(e) != 1 || e[0].Name != InnerEnter || e[0].Type != typ {
 		return 0, notInner("export only " + InnerEnter)
 	}
-	if outline.Exports[0].Index == 0 { // wazero panics when it looks up an export that is the host's function
-		return 0, notInner("export a function of its own")
-	}
 	read, err := Read(core)
 	if err != nil {
 		return 0, err

@@ -110,7 +110,6 @@ var malformed = []struct {
 	{"empty", nil, "not a core module"},
 	{"a guest", guest, "import only"},
 	{"another export", bytes.Replace(sibling, []byte("enter"), []byte("other"), 1), "export only"},
-	{"the import as the export", with(map[byte]string{7: "\x01\x05enter\x00\x00"}), "a function of its own"},
 	{"own memory", with(map[byte]string{memories: "\x01\x00\x01"}), "one memory"},
 	{"no memory", with(map[byte]string{memories: ""}), "one memory"},
 	{"shared memory", with(map[byte]string{memories: "\x01\x03\x00\x01"}), "threads"},
