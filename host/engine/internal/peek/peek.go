@@ -6,33 +6,42 @@ import (
 	"fmt"
 	"reflect"
 	"strings"
-	"sync"
+	"sync/atomic"
 
 	"github.com/tetratelabs/wazero"
 	"github.com/tetratelabs/wazero/api"
 )
 
-// stackField locates the stack in wazero's functions by reflection, because their API does not show it. It
-// holds the index of the field and the size of its elements. If the field is not found, stacks are not limited.
-var stackField struct {
-	once        sync.Once
-	index, size int
+// stackField says where a type of function has its stack.
+type stackField struct {
+	of          reflect.Type
+	index, size int // size is that of an element, or 0 if there is no stack
+}
+
+// lastField saves the search by name. Nearly all functions have one type, but an import that a module exports has another.
+var lastField atomic.Pointer[stackField]
+
+func findStack(t reflect.Type) *stackField {
+	if t.Kind() == reflect.Pointer && t.Elem().Kind() == reflect.Struct {
+		if field, ok := t.Elem().FieldByName("stack"); ok && len(field.Index) == 1 && field.Type.Kind() == reflect.Slice {
+			return &stackField{t, field.Index[0], int(field.Type.Elem().Size())}
+		}
+	}
+	return &stackField{of: t}
 }
 
 // StackSize is the size of the stack that a function's calls use, in bytes.
 func StackSize(f api.Function) int {
 	v := reflect.ValueOf(f)
-	stackField.once.Do(func() {
-		if t := v.Type(); t.Kind() == reflect.Pointer && t.Elem().Kind() == reflect.Struct {
-			if field, ok := t.Elem().FieldByName("stack"); ok && len(field.Index) == 1 && field.Type.Kind() == reflect.Slice {
-				stackField.index, stackField.size = field.Index[0], int(field.Type.Elem().Size())
-			}
-		}
-	})
-	if stackField.size == 0 {
+	field := lastField.Load()
+	if field == nil || field.of != v.Type() {
+		field = findStack(v.Type())
+		lastField.Store(field)
+	}
+	if field.size == 0 {
 		return 0
 	}
-	return v.Elem().Field(stackField.index).Len() * stackField.size
+	return v.Elem().Field(field.index).Len() * field.size
 }
 
 // Interprets reports whether wazero interprets modules with this configuration. Only the type of a function
