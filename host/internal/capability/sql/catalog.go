@@ -18,11 +18,12 @@ type catalog struct {
 	functions map[string]statement.Effects // those with one name count as one
 	// unnamed is what any statement may do through triggers, views, policies and defaults.
 	unnamed     statement.Effects
+	readsSet    bool   // a view or policy may make a setting for the session
 	immediate   string // the constraints that are DEFERRABLE INITIALLY IMMEDIATE, as a list in SQL
 	synchronous string // the default of synchronous_commit
 }
 
-// catalogAge is how long a catalog is used. Its version misses a new view on an old function.
+// catalogAge is how long a catalog is used. Its version misses a new view.
 const catalogAge = time.Minute
 
 // The objects that initdb has not made have numbers from 16384 on.
@@ -39,10 +40,17 @@ const (
 			AND connamespace <> pg_catalog.pg_my_temp_schema() AND pg_catalog.has_schema_privilege(session_user, connamespace, 'USAGE')),
 		(SELECT reset_val FROM pg_catalog.pg_settings WHERE name = 'synchronous_commit')`
 
-	// catalogFunctions has the name, the source, whether it runs without being named, and whether it is part of an extension.
+	// catalogFunctions has the name, the source, whether it runs without being named, whether it is part of an extension,
+	// and whether it is a trigger's.
 	catalogFunctions = `SELECT proname, pg_catalog.concat(prosrc, pg_catalog.pg_get_function_sqlbody(p.oid)),
 		prorettype = 'trigger'::regtype OR EXISTS (SELECT FROM pg_catalog.pg_depend WHERE refclassid = p.tableoid AND refobjid = p.oid AND classid <> p.tableoid),
-		EXISTS (SELECT FROM pg_catalog.pg_depend WHERE classid = p.tableoid AND objid = p.oid AND deptype = 'e') FROM ` + ownFunctions
+		EXISTS (SELECT FROM pg_catalog.pg_depend WHERE classid = p.tableoid AND objid = p.oid AND deptype = 'e'),
+		prorettype = 'trigger'::regtype FROM ` + ownFunctions
+
+	// catalogViews has the name and the source of each view that calls set_config, whose number is 2078. pg_depend does not
+	// list the server's own functions.
+	catalogViews = `SELECT ev_class::regclass::text, pg_catalog.pg_get_viewdef(ev_class) FROM pg_catalog.pg_rewrite
+		WHERE CASE WHEN oid >= 16384 AND ev_type = '1' THEN ev_action::text LIKE '%:funcid 2078 %' END`
 )
 
 // recentCatalog returns the catalog that was read last, or nil if that is too old.
@@ -58,18 +66,21 @@ func (d *database) catalogAt(ctx context.Context, conn *pool.Conn, version strin
 	if c := d.recentCatalog(); c != nil && c.version == version {
 		return c, nil
 	}
-	answers, err := conn.Query(ctx, catalogHead, catalogFunctions)
+	answers, err := conn.Query(ctx, catalogHead, catalogFunctions, catalogViews)
 	if err != nil {
 		return nil, err
 	}
 	head := answers[0].Rows[0]
 	c := &catalog{version: string(head[0]), immediate: string(head[1]), synchronous: string(head[2]), read: time.Now(),
 		functions: map[string]statement.Effects{}}
-	var unnamed statement.Effects
+	var unnamed, inReads statement.Effects
 	for _, row := range answers[1].Rows {
 		name, effects := string(row[0]), statement.EffectsOf(string(row[1]))
 		if isTrue(row[2]) {
 			unnamed.Calls.Add(name)
+		}
+		if isTrue(row[2]) && !isTrue(row[4]) {
+			inReads.Calls.Add(name)
 		}
 		if isTrue(row[3]) { // extensions put search_path back in this way
 			delete(effects.Session, statement.Computed)
@@ -77,6 +88,16 @@ func (d *database) catalogAt(ctx context.Context, conn *pool.Conn, version strin
 		effects.Join(c.functions[name])
 		c.functions[name] = effects
 	}
+	for _, row := range answers[2].Rows {
+		if name, effects := "the view "+string(row[0]), statement.EffectsOf(string(row[1])); len(effects.Session) > 0 {
+			c.functions[name] = effects
+			unnamed.Calls.Add(name)
+			inReads.Calls.Add(name)
+		}
+	}
+	settings := c.named(inReads).Session
+	delete(settings, statement.Computed)
+	c.readsSet = len(settings) > 0
 	c.unnamed = c.named(unnamed)
 	// Most statements fire no such trigger, so it must not get all of them refused. Check names it.
 	delete(c.unnamed.Session, statement.Computed)

@@ -87,6 +87,9 @@ func (t *transaction) needsSurvey(next *client, known *catalog) bool {
 	if t.mustCount(next) || len(t.cursors)+len(t.tables) > 0 || t.opaque != nil {
 		return true
 	}
+	if t.last.ran && (known == nil || known.readsSet) {
+		return true
+	}
 	return t.last.acted && (t.last.leaves || known == nil || lasting(known.reach(t.last.effects)))
 }
 

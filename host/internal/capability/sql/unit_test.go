@@ -98,6 +98,15 @@ func TestCommitsAsWithTheServer(t *testing.T) {
 	}
 }
 
+func TestViewMakesASettingForTheSession(t *testing.T) {
+	t.Parallel()
+	b := newBench(t, 1)
+	b.server.Exec("CREATE VIEW entered AS SELECT set_config('app.kept', 'a', false) AS a, set_config('app.local', 'b', true) AS b")
+	compareWithServer(b, true, func(c *pgx.Conn) string {
+		return transcript(c, []string{"SELECT * FROM entered", "SHOW app.kept", "SHOW app.local", "SHOW app.kept"})
+	})
+}
+
 // play runs statements and catches their errors. "2: " sends one on a second connection.
 func (r *run) play(script ...string) {
 	one, two := r.connect(), r.connect()
