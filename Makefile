@@ -184,7 +184,7 @@ soak-model: ## compare random sends, cancels, replays and kills with a model of 
 	@found=$$(.make/brokers); eval "$$found"; GUESTHAND_SOAK=1 go test -count=1 -timeout 0 -run '^TestGuarantees$$' -v $(E2E)/fleet
 
 soak-random: ## make 100,000 ids with each known package on two hosts, and look for a repeat
-	@found=$$(.make/libraries random); eval "$$found"; GUESTHAND_SOAK=1 go test -count=1 -timeout 0 -run '^TestIDsNeverRepeat$$' -v $(E2E)/random
+	@found=$$(.make/libraries random); eval "$$found"; GUESTHAND_SOAK=1 go test -count=1 -timeout 0 -run '^TestIDs' -v $(E2E)/random
 
 soak-workers: ## run 10,000 messages, a deploy and a stop through worker instances in each language
 	@found=$$(.make/brokers && .make/libraries worker); eval "$$found"; GUESTHAND_SOAK=1 \

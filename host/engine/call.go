@@ -72,6 +72,8 @@ type run struct {
 // startUse is what the guest asked for while it started. All instances made from that start share the answers.
 type startUse struct {
 	readClock, readEnvironment bool
+	readShared                 bool // start.time or start.seed
+	watched                    bool // the guest reports a draw when it gives those to its script
 	drawing                    *drawing
 }
 

@@ -205,7 +205,10 @@ func (m *Module) recordStart(inst *instance, c *Call) {
 	m.info.Start = &StartInfo{Took: inst.startTook, Memory: inst.startSize,
 		DrewRandom: len(c.run.drawing.Draws) > 0, ReadClock: c.run.readClock}
 	switch {
-	case inst.worker != nil, m.reuse && err != nil:
+	case inst.worker != nil:
+	case m.reuse && err != nil:
+		m.info.InstancesWhy += "; each instance starts for itself: " + err.Error()
+		m.engine.logger.Info("each reused instance starts for itself, see docs/random.md", logkey.Job, m.cfg.Job, logkey.Reason, err.Error())
 	case err != nil:
 		m.info.NoImage = err.Error()
 		if inst.startTook >= slowStart {

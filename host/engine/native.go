@@ -171,7 +171,11 @@ func (c *Call) config(name []byte) (string, bool) {
 // starting could mean that each message needs its own.
 func (c *Call) startAttribute(name string) (value string, ok bool) {
 	switch name {
+	case "start.watched":
+		c.run.watched = true
+		return "", true
 	case "start.time":
+		c.run.readShared = true
 		return strconv.FormatInt(c.walltime()/int64(time.Millisecond), 10), true
 	case "start.withheld":
 		if c.withholds() {
@@ -189,6 +193,7 @@ func (c *Call) startAttribute(name string) (value string, ok bool) {
 	case "start.memory":
 		return strconv.FormatUint(c.run.m.cfg.Memory, 10), true
 	case "start.seed":
+		c.run.readShared = true
 		var b [16]byte
 		io.ReadFull(c.run.tape.Random(), b[:]) //nolint:errcheck // neither source fails
 		return hex.EncodeToString(b[:]), true

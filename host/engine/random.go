@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 
 	"github.com/tetratelabs/wazero/api"
 
@@ -95,6 +96,11 @@ func (r *run) random(inst *instance, memory []byte) (found randomness, err error
 	if d.Overflow {
 		return found, fmt.Errorf("it draws random numbers over %d times while starting; draw them in the handler", len(d.Draws))
 	}
+	// Reused instances count on from the image, so even a time or a number of math/rand may be the prefix of their ids.
+	if r.m.reuse && (r.readClock || r.readShared) && !r.watched && !slices.Contains(allowed, draws.Unnamed) {
+		return found, fmt.Errorf("the host cannot see whether its start keeps a time or a random number; "+
+			"if no message makes an id from one, add %q to random_at_start", draws.Unnamed)
+	}
 	if len(d.Draws) > 0 && d.Draws[0].Site == nil && len(d.Draws[0].Bytes) == len(gorandom.Seed{}) {
 		found.runtime, err = gorandom.Find(memory, gorandom.Seed(d.Draws[0].Bytes))
 	}
@@ -104,7 +110,7 @@ func (r *run) random(inst *instance, memory []byte) (found randomness, err error
 	case found.runtime == nil:
 		return randomness{drawn: len(d.Draws) > 0}, r.refuseShared()
 	case d.found != nil:
-		found.packages, err = d.found.packages.After(memory, found.runtime)
+		found.packages, err = d.found.packages.After(memory, d.found.runtime, found.runtime)
 	default:
 		start := gorandom.Start{Memory: memory, Runtime: found.runtime, Log: d.Log, Allowed: allowed,
 			Files: inst.files.started.Size() > 0, Again: d.again}

@@ -98,6 +98,9 @@ func TestPythonDrawsAtStart(t *testing.T) {
 		{code: "random.seed(); r = random.Random()\ndef handle(m): return r.random()"},
 		{code: "r = random.Random(time.time())\ndef handle(m): return r.random()"},
 		{code: "r = random.Random(); r.seed(42)\ndef handle(m): return r.random()", same: true},
+		{code: "r = copy.deepcopy(random.Random(42))\ndef handle(m): assert r.random() == random.Random(42).random()", same: true},
+		{code: "r = copy.deepcopy(random.Random())\ndef handle(m): return r.random()"},
+		{code: "r = random.Random(1); r.setstate(random.getstate())\ndef handle(m): return r.random()"},
 		{code: "n = random.Random().random()\ndef handle(m): return n", blamed: "h.py:2"},
 		{code: key + "def handle(m): return key if pid == os.getpid() else os.urandom(8)"},
 		{code: key + "os.register_at_fork(after_in_child=lambda: globals().update(key=os.urandom(8)))\ndef handle(m): return key"},
@@ -105,7 +108,7 @@ func TestPythonDrawsAtStart(t *testing.T) {
 		{code: key + "def handle(m): return key", allowed: []string{"h.py:2"}, same: true},
 		{code: replacedThread, same: true},
 	} {
-		wasm, err := pythonModule("h", []byte("import os, random, time\n"+c.code))
+		wasm, err := pythonModule("h", []byte("import copy, os, random, time\n"+c.code))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -150,6 +153,15 @@ func TestLateTwinFailsADurableStart(t *testing.T) {
 	}
 }
 
+func TestWarmImageKeepsNoGeneratorOfASample(t *testing.T) {
+	t.Parallel()
+	m := started(t, cachingEngine(t, engine.Options{}), drawer(t), engine.Config{Values: map[string]string{"case": "late pcg"}})
+	info, err := m.TrySamples(t.Context(), samplesOf(t, m), false)
+	if err != nil || !strings.Contains(info.Refused, "leaves a random generator behind") {
+		t.Errorf("refused because %q (%v), want the generator as the reason", info.Refused, err)
+	}
+}
+
 func TestWarmImageIsReseeded(t *testing.T) {
 	t.Parallel()
 	e := cachingEngine(t, engine.Options{})
@@ -157,7 +169,7 @@ func TestWarmImageIsReseeded(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name, wasm := range map[string][]byte{"buffer": drawer(t), "python": python} {
+	for name, wasm := range map[string][]byte{"buffer": drawer(t), "unused pcg": drawer(t), "python": python} {
 		cfg := engine.Config{Values: map[string]string{"case": name}, RandomAtStart: []string{"main.go:73"}}
 		wasm, err := engine.WithSamples(wasm, samplesOf(t, started(t, e, wasm, cfg)))
 		if err != nil {

@@ -36,6 +36,11 @@
     return owner === "nodemailer" ? !awaited : after > 0 && housekeepers.has(owner); // its other timers hold mail back
   }
 
+  /** Sentry's client sends its reports on an interval, and also before the exit. @param {Timer} timer */
+  function flushesAtExit({ repeats, awaited, origin }) {
+    return repeats && !awaited && shared.atExit && ["@sentry/node", "@sentry/node-core"].includes(origin?.package ?? "");
+  }
+
   /** @type {Map<string, Error>} Why the latest connection to a server has failed, by address. Sockets fill it. */
   const unreachable = new Map();
 
@@ -183,6 +188,7 @@
         if (succeeded) host.httpCancel(id); // or the host would go on waiting
       }
       for (const timer of [...timers.map((alarm) => alarm.timer), ...dropped.values()]) {
+        if (succeeded && flushesAtExit(timer)) continue;
         if (!timer.closed && !timer.limit && !keepsHouse(timer)) texts.add(describe(timer));
       }
       for (const text of [...texts].slice(0, mostWarnings)) host.log(4, `unfinished work was dropped: ${text}`);

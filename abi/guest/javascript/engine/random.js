@@ -44,13 +44,47 @@
       bytes.set(more.subarray(0, bytes.length - at), at);
       at += more.length;
     }
-    const frames = site();
+    report(site());
+  };
+
+  /** @param {{name: string, place: string}[]} frames */
+  function report(frames) {
     const text = frames.map(({ name, place }) => `${name} ${place}`).join("\n");
     if (isSafe(frames) || reported.has(text)) return;
     reported.add(text);
     host.attribute(`start.draw.${text}`);
     draw(new Uint8Array(1));
-  };
+  }
+
+  // A reused instance may make its ids from a counter, and a time or Math.random of its top level. Instances from one image
+  // would repeat these ids. So such values count as draws.
+  function watchPrefixes() {
+    let looks = 2000; // each costs a stack; after them, the draw has no name
+    function note() {
+      if (!starting || looks === 0) return;
+      if (--looks === 0) return report([]);
+      const calls = String(new Error().stack).split("\n");
+      const caller = calls.find((line) => /:.*\)$/.test(line) && !/guesthand:random\.js|timeOrigin/.test(line));
+      if (!caller?.includes("(guesthand:")) report(site()); // timers read the clock too
+    }
+    /** @type {ProxyHandler<any>} */
+    const traps = {
+      apply(target, self, args) {
+        note();
+        return Reflect.apply(target, self, args);
+      },
+      construct(target, args, kind) {
+        if (!args.length) note();
+        return Reflect.construct(target, args, kind);
+      },
+    };
+    Math.random = new Proxy(Math.random, traps);
+    Date.now = new Proxy(Date.now, traps);
+    globalThis.Date = Date.prototype.constructor = new Proxy(Date, traps);
+    renewals.push(() => (traps.apply = traps.construct = undefined));
+    host.attribute("start.watched");
+  }
+  if (instances === "reuse") watchPrefixes();
 
   shared.beforeMessage = (/** @type {() => void} */ renew) => void renewals.push(renew);
   shared.renew = () => {

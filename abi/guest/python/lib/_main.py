@@ -117,6 +117,9 @@ host.cancel = os.close  # the id of a request is also a file descriptor
 sys.excepthook = report
 sys.stdout.reconfigure(line_buffering=True)
 adapt.update({"asyncio": adapt_asyncio, "logging": adapt_logging, "socket": adapt_sockets})
+if host.attribute("start.instances") == b"reuse":
+    import _prefixes
+    _prefixes.watch()
 _library.install()
 settle = _image.settle  # the host calls it again after the samples
 if _threads.worker:

@@ -32,6 +32,12 @@ generators: dict[int, Any] = {}  # weak references to those without a fixed seed
 seeded: dict[int, tuple[Any, Site, object]] = {}  # those that the top level has seeded: where, and with which state
 
 
+def is_platform(frame: FrameType) -> bool:
+    module = str(frame.f_globals.get("__name__"))
+    ours = module.startswith("_") or module.partition(".")[0] in sys.stdlib_module_names
+    return ours and not _unfinished.is_own(frame.f_code.co_filename)
+
+
 def find_site() -> Site:
     """The site is empty for what the standard library and the preparations of packages draw for themselves."""
     site = []
@@ -40,8 +46,7 @@ def find_site() -> Site:
         code, module = frame.f_code, str(frame.f_globals.get("__name__"))
         if module.startswith(("_prepare_", "_rehearsal")):
             return ()
-        platform = module.startswith("_") or module.partition(".")[0] in sys.stdlib_module_names
-        if not platform or _unfinished.is_own(code.co_filename):
+        if not is_platform(frame):
             site.append((module, code.co_qualname, f"{code.co_filename}:{frame.f_lineno}"))
         if code.co_name == "<module>":
             return tuple(site)
@@ -71,24 +76,46 @@ def is_time(seed: object) -> bool:
 
 
 def adapt_random(random: Any) -> None:
-    plain = random.Random.seed
+    plain, plain_get, plain_set = random.Random.seed, random.Random.getstate, random.Random.setstate
+    unfixed: set[int] = set()  # the hashes of the states that were taken from generators without a fixed seed
+    module_is_fixed = False
 
-    def seed(self: Any, a: Any = None, version: int = 2) -> None:
-        key = id(self)
+    def follow(generator: Any, fixed: bool) -> None:
+        nonlocal module_is_fixed
+        key = id(generator)
         generators.pop(key, None)
         if starting:
             check_unused(key)
-        if self is not random._inst and _fork.due and (a is None or (starting and is_time(a))):
-            generators[key] = ref(self, lambda dead: generators.pop(key, None))
+        if generator is random._inst:
+            module_is_fixed = fixed
+        elif _fork.due and not fixed:
+            generators[key] = ref(generator, lambda dead: generators.pop(key, None))
+
+    def seed(self: Any, a: Any = None, version: int = 2) -> None:
+        follow(self, fixed=a is not None and not (starting and is_time(a)))
         if a is not None or not starting:
             plain(self, a, version)
             return
         plain(self, int.from_bytes(shared_bytes(SEED)))
         if self is not random._inst:
-            seeded[key] = self, find_site(), random.Random.getstate(self)
+            seeded[id(self)] = self, find_site(), plain_get(self)
 
-    random.Random.seed = seed
-    random.seed = random._inst.seed
+    def getstate(self: Any) -> Any:
+        state = plain_get(self)
+        if _fork.due and (id(self) in generators or (self is random._inst and not module_is_fixed)):
+            unfixed.add(hash(state[1]))
+        return state
+
+    def setstate(self: Any, state: Any) -> None:
+        """copy and pickle call it. A copy has a fixed seed if its original has one."""
+        follow(self, fixed=hash(tuple(state[1])) not in unfixed)
+        plain_set(self, state)
+        if starting and id(self) in generators:
+            seeded[id(self)] = self, find_site(), plain_get(self)
+
+    for method in seed, getstate, setstate:
+        setattr(random.Random, method.__name__, method)
+        setattr(random, method.__name__, MethodType(method, random._inst))
 
 
 def check_unused(key: int) -> None:

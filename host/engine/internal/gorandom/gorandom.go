@@ -24,6 +24,7 @@ type Generators struct {
 	// cheap has the addresses of the thread's cheap generators, which decide select. It is empty if they were not found.
 	cheap  []uint32
 	others []generator // of the same kind, which belong to packages
+	fixed  []generator // those of packages that Start.Renewal has found to have a fixed seed
 }
 
 // Seed is a seed of the runtime's ChaCha8 generators.

@@ -28,7 +28,6 @@ type Renewal struct {
 	Needed bool
 
 	generators []generator
-	fixed      []generator // they stay as they are
 	ahead      []span
 	machines   []span
 	copies     []copied
@@ -71,7 +70,7 @@ func (s *Start) sort(r *Renewal, all []generator) error {
 	return s.Again(draws.Stranger(), func(stranger []byte) {
 		for _, g := range all {
 			if g.fixed(s.Memory, stranger) {
-				r.fixed = append(r.fixed, g)
+				s.Runtime.fixed = append(s.Runtime.fixed, g)
 			} else {
 				r.generators = append(r.generators, g)
 			}
@@ -140,8 +139,9 @@ func findMachines(s symbols) (found []span) {
 	return found
 }
 
-// After returns the Renewal for the same memory after it has served messages. r may be nil.
-func (r *Renewal) After(memory []byte, runtime *Generators) (*Renewal, error) {
+// After returns the Renewal for the same memory after it has served messages. r may be nil. A generator that a run has
+// made cannot be seeded again: it may be dead, and its memory may belong to another object.
+func (r *Renewal) After(memory []byte, atStart, runtime *Generators) (*Renewal, error) {
 	var next Renewal
 	if r != nil {
 		next = *r
@@ -155,8 +155,8 @@ func (r *Renewal) After(memory []byte, runtime *Generators) (*Renewal, error) {
 	for _, g := range slices.Concat(sources, runtime.others, findPCG(findSymbols(memory))) {
 		if slices.Contains(known, g) {
 			next.generators = append(next.generators, g)
-		} else if !slices.Contains(next.fixed, g) && g.kind != pcg {
-			return nil, errors.New("a run leaves a random generator behind, whose numbers messages would share")
+		} else if !slices.Contains(atStart.fixed, g) {
+			return nil, errors.New("a run leaves a random generator behind, whose numbers messages would share; make it at the start")
 		}
 	}
 	if r == nil {

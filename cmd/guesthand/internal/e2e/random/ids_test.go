@@ -119,6 +119,43 @@ http = { allow = [%[1]q], allow_private = ["127.0.0.1"] }
 	}
 }
 
+// Each message gets another instance. Reused ones come from the image.
+func TestIDsOfSharedInstances(t *testing.T) {
+	const messages = 3
+	modes := []string{"reuse"}
+	if sitetest.Soak() {
+		modes = append(modes, "worker")
+	}
+	for language, packages := range map[string]int{"javascript": 13, "python": 9} {
+		for _, mode := range modes {
+			t.Run(mode+" "+language, func(t *testing.T) {
+				got := &collector{ids: map[string]map[string]bool{}}
+				server := httptest.NewServer(got)
+				defer server.Close()
+				s := sitetest.New(t, sitetest.TCPQueue+fmt.Sprintf(`[handlers.ids]
+config = { COLLECTOR = %q, EACH = "%d" }
+instances = %q
+recycle = 1
+random_at_start = ["bson/src/objectid.ts:52"] # where its counter begins
+memory = "256MiB"
+http = { allow = [%[1]q], allow_private = ["127.0.0.1"] }
+`, server.URL, idsEach, mode))
+				build(t, s, language)
+				host := s.Start()
+				s.AwaitLoaded("ids")
+				if why := s.Handler("ids").InstancesWhy; strings.Contains(why, "starts for itself") {
+					t.Fatal(why)
+				}
+				for range messages {
+					s.SendAndWait("ids", "{}")
+				}
+				host.Stop()
+				got.check(t, packages, messages)
+			})
+		}
+	}
+}
+
 func (c *collector) check(t *testing.T, packages, messages int) {
 	c.Lock()
 	defer c.Unlock()

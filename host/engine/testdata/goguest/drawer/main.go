@@ -81,8 +81,29 @@ func init() {
 		for fmt.Sprint(time.Now().Unix()) > os.Getenv("until") { // a twin starts a day later
 			runtime.Gosched()
 		}
+	case "random prefix":
+		count(rand.Int63())
+	case "time prefix":
+		count(time.Now().UnixNano())
+	case "late pcg":
+		next = func() any {
+			numbers(randv2.New(randv2.NewPCG(randv2.Uint64(), 1)))
+			return next()
+		}
+	case "unused pcg":
+		unused = randv2.New(randv2.NewPCG(1<<40, 2))
+		next = func() any { return randv2.Uint64() }
 	case "runtime":
 		next = func() any { return randv2.Uint64() }
+	}
+}
+
+var unused *randv2.Rand
+
+func count(from int64) {
+	next = func() any {
+		from++
+		return from
 	}
 }
 
