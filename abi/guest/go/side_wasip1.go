@@ -66,10 +66,14 @@ func side() string {
 //
 // Go has no function that names that goroutine. So it reads the runtime's structures, after it has tried that on one of its own.
 func ActForReceiver(channel reflect.Value) error {
-	if !inTransaction {
+	if messageMark == nil {
 		return nil
 	}
 	if channel.Kind() != reflect.Chan || labelOffset() < 0 {
+		if !inTransaction {
+			setLabel(unknownMark)
+			return nil
+		}
 		return errors.New("with " + runtime.Version() + " the SDK cannot keep background work out of a message's transaction; " +
 			"upgrade it, or connect with guestdb.Dial")
 	}

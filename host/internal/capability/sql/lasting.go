@@ -23,14 +23,30 @@ func (d *database) WorkerSeat(v capability.Visit) capability.Seat {
 	return s
 }
 
-// limitLockWait precedes background work during a message's transaction. The guest stands still during a statement, so a lock
-// of that message would never be released.
-func limitLockWait(c *client) []string {
-	const limit = "SET lock_timeout = '2s'"
-	if c.status == idle {
-		return committed(limit)
+// The guest stands still during a statement, so a lock of another of its connections would never be released.
+const shortLockWait = "lock_timeout = '2s'"
+
+// locksBeside reports whether another client has an open unit that may hold locks.
+func (p *pooler) locksBeside(c *client) bool {
+	return slices.ContainsFunc(p.lines, func(l *line) bool { return l.client != c && l.Status != idle && l.client.acted })
+}
+
+// limitLockWait returns the statements that set shortLockWait while the instance may block itself, and that take it back later.
+func (p *pooler) limitLockWait(l *line) []string {
+	c := l.client
+	switch needed := p.impatient || p.locksBeside(c); {
+	case c.status == failed || l.Unsynced:
+	case needed && c.status == active:
+		return []string{"SET LOCAL " + shortLockWait}
+	case needed:
+		l.limited = true
+		return committed("SET " + shortLockWait)
+	case l.limited && c.status == idle:
+		l.limited = false
+		own := slices.DeleteFunc(slices.Clone(c.settings), func(s setting) bool { return s.name != "lock_timeout" })
+		return committed(append([]string{"RESET lock_timeout"}, repeating(own)...)...)
 	}
-	return []string{limit}
+	return nil
 }
 
 // sessionOf returns the statements that make a client's session again, after the settings of its handshake.

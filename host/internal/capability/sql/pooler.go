@@ -17,7 +17,7 @@ type pooler struct {
 	parted map[*client]bool
 
 	lasts     bool // it serves a worker; see lasting.go
-	impatient bool // statements need limitLockWait
+	impatient bool // the transaction of the worker's message may hold locks
 }
 
 // line is a borrowed connection.
@@ -32,6 +32,7 @@ type line struct {
 	effects statement.Effects
 	// pinned is what pooler.pinned has found, if surveyed is true.
 	pinned, surveyed bool
+	limited          bool // its session has shortLockWait
 }
 
 func (l *line) acted() bool { return l.writer == l.client }
@@ -51,8 +52,8 @@ func (p *pooler) execute(ctx context.Context, c *client, works []*work, room fun
 	first, last := works[0], works[len(works)-1]
 	runs := l.Unsynced || slices.ContainsFunc(works, func(w *work) bool { return !w.describe })
 	turns := first.alone() && first.Kind != statement.SetTransaction && first.Kind != statement.SetCharacteristics
-	if p.impatient && c.status != failed && !l.Unsynced {
-		l.setup = append(l.setup, limitLockWait(c)...)
+	if p.lasts {
+		l.setup = append(l.setup, p.limitLockWait(l)...)
 	}
 	line := pipeline{before: l.setup, works: works, after: after, sync: last.last || turns || c.status != idle || !runs}
 	if turns && (first.Kind == statement.Begin || first.Chain) {

@@ -32,6 +32,7 @@ type state struct {
 	ran        bool // a statement
 	declared   bool // a cursor
 	passed     bool // another client has waited for its end in vain
+	ofMessage  bool // a worker's current message has a statement in it
 	sawWrites  int  // transaction.writes after its latest statement
 	savepoints []mark
 	before     int // the number of settings when it began

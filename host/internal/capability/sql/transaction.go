@@ -22,6 +22,8 @@ type transaction struct {
 	conn   *pool.Conn // nil between two steps
 	step   string     // the last one that the inbox has for this run
 	writes int        // counts the statements that have surely changed something
+	// impatient is true while background work of the same worker may hold locks.
+	impatient bool
 	begun
 }
 
@@ -189,6 +191,9 @@ func (t *transaction) send(ctx context.Context, c *client, works []*work, room f
 			if line.before, err = t.openUnit(ctx, c, careful); err != nil {
 				return err
 			}
+		}
+		if t.impatient && c.status != failed {
+			line.before = append(line.before, "SET LOCAL "+shortLockWait)
 		}
 		return line.run(ctx, t.conn, room)
 	}

@@ -173,6 +173,11 @@ func (w *worker) execute(ctx context.Context, s *session, c *client, works []*wo
 		first.result = answerCutOff(first)
 		return nil
 	}
+	side := w.run.Side()
+	c.ofMessage = c.ofMessage || side == capability.ForMessage || (side == capability.UnknownSide && !c.open())
+	if p := w.pooler(); p != nil && s == w.message {
+		s.seat().transaction.impatient = p.locksBeside(c)
+	}
 	fault := errMixed
 	if !c.intruded {
 		fault = s.execute(ctx, c, works)
@@ -183,7 +188,7 @@ func (w *worker) execute(ctx context.Context, s *session, c *client, works []*wo
 	s.fault, s.faultedAt = fault, first.Shape(nil)
 	end := s.faultEnd()
 	s.fault = nil
-	if s != w.message && w.run.Side() == capability.InBackground {
+	if s != w.message && side == capability.InBackground {
 		w.run.Log(slog.LevelWarn, "background work has failed: "+end.Text)
 	} else if w.failed == nil {
 		w.failed = &end
@@ -254,9 +259,11 @@ func (w *worker) Settle(end *abi.End) (spoiled string) {
 			own.visit.Tally = seat.visit.Tally
 			w.own.explainTimeout(end)
 		}
-		return ""
+		return w.settleOwn(end)
 	}
+	spoiled = w.settleOwn(end)
 	for n, c := range s.clients {
+		c.ofMessage = false
 		if !c.movable() {
 			spoiled = "a message has left a transaction open, or rows unread"
 			c.cutOff = true
@@ -277,6 +284,26 @@ func (w *worker) Settle(end *abi.End) (spoiled string) {
 	}
 	if len(w.own.clients) > maxClients {
 		return fmt.Sprintf("it has over %d connections to its database", maxClients)
+	}
+	return spoiled
+}
+
+// settleOwn looks after the units that a message has left open outside its transaction. After a success, its background work may
+// still commit one. After a failure nobody may, because the message comes again.
+func (w *worker) settleOwn(end *abi.End) (spoiled string) {
+	for _, c := range w.own.clients {
+		left := c.ofMessage && c.status != idle && c.acted
+		c.ofMessage = false
+		switch {
+		case !left:
+		case end.Cause != abi.Returned || end.Outcome.Kind != abi.Success:
+			w.own.drop(c)
+			c.cutOff, c.status = true, failed
+			spoiled = "a message has failed, and has left a transaction open"
+		case c.wrote:
+			w.run.Log(slog.LevelWarn, "sql: a transaction has written, but was not committed before the end of its message; "+
+				"it keeps its locks, and its writes are lost unless a commit follows")
+		}
 	}
 	return spoiled
 }
