@@ -24,7 +24,7 @@ func (h *Host) home(handler config.Handler) (engine.Home, error) {
 	if err != nil {
 		return home, err
 	}
-	home.Send = h.sendNow
+	home.Send, home.SendTotal = h.sendNow, handler.SendTotal
 	home.Observer = callCounter{h.metrics, handler.Job}
 	if handler.KV == nil {
 		return home, nil

@@ -24,6 +24,7 @@ import (
 type exchange struct {
 	tape.Exchange
 	session  capability.Session
+	author   author
 	standIn  StandIn            // answers in place of the session; usually nil
 	answer   Answer             // where its Answer points after a live call
 	cancel   context.CancelFunc // nil unless it has a goroutine
@@ -68,7 +69,7 @@ func (c *Call) session(k *capability.Kind) capability.Session {
 
 // admit returns the exchange for a call. If the call is refused, it has its Err.
 func (c *Call) admit(k *capability.Kind, op *capability.Op, call capability.Call, open bool) *exchange {
-	x := &exchange{session: c.session(k)}
+	x := &exchange{session: c.session(k), author: c.takeAuthor()}
 	x.Call, x.Kind, x.Op = call, k, op
 	c.check()
 	if c.standsIn(k, op) {
@@ -247,8 +248,12 @@ func (c *Call) tell(x *exchange) {
 		if answer, why := x.Kind.Explain(x.Err); why != "" {
 			c.run.refusal = refusal{answer, why}
 		}
-		if !errors.Is(x.Err, errTooManyOpen) {
-			c.refused(x.Kind.RefusalOf(x.Err, c.grant(x.Kind) != nil))
+		switch r := x.Kind.RefusalOf(x.Err, c.grant(x.Kind) != nil); {
+		case errors.Is(x.Err, errTooManyOpen):
+		case x.Op.Piecewise: // the read of a connection serves whoever uses that next
+			c.refused(r)
+		default:
+			c.refusedTo(x.author, r)
 		}
 	}
 	if w := c.run.worker; w != nil && w.stopping {

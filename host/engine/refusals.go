@@ -32,7 +32,9 @@ var errTooManyOpen = fmt.Errorf("%w", capability.ErrTooLarge)
 
 // refused notes a refusal. What happens while an instance starts does not belong to a message.
 func (c *Call) refused(r capability.Refusal) {
-	if !c.run.starting && r.Class > c.run.worst.Class {
+	if w := c.run.worker; w != nil && w.message == nil && !c.run.starting {
+		w.reportRefusal(r)
+	} else if !c.run.starting && r.Class > c.run.worst.Class {
 		c.run.worst = capability.Refusal{Class: r.Class, Why: c.shown([]byte(r.Why), maxRefusal)}
 		c.run.worstLogged = false
 	}
@@ -55,7 +57,7 @@ func (c *Call) guestRefused(target, why []byte) int32 {
 		c.run.refusal = refusal{"malformed", "run_refused needs a text, and the target address, grant, limit or fatal"}
 		return abi.ErrMalformed
 	}
-	c.refused(capability.Refusal{Class: class, Why: c.shown(why, maxRefusal)})
+	c.refusedTo(c.takeAuthor(), capability.Refusal{Class: class, Why: c.shown(why, maxRefusal)})
 	return noticeID
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/abi/guest"
+	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/egress"
 )
 
@@ -25,6 +26,10 @@ func (s *sumServer) Do(_ context.Context, r egress.Request) (*egress.Response, e
 	s.sum.Add(int64(n))
 	return &egress.Response{Status: 200}, err
 }
+
+type brokenSeat struct{ Seat }
+
+func (brokenSeat) Leave() { panic("a bug") }
 
 func TestSharedInstances(t *testing.T) {
 	e, err := New(Options{Logger: slog.New(slog.DiscardHandler)})
@@ -54,6 +59,34 @@ func TestSharedInstances(t *testing.T) {
 		if inst := m.idle[0]; got != "12312" || inst.snapshot == nil || inst.memory.reserved < 8<<20 {
 			t.Errorf("runs count %s, want 12312; from the image: %t; %d bytes reserved, want 8 MiB",
 				got, inst.snapshot != nil, inst.memory.reserved)
+		}
+	})
+
+	t.Run("a bug in a worker's end frees it all the same", func(t *testing.T) {
+		before := e.budget.Reserved()
+		m := start(t, Config{Instances: Worker, Home: Home{Seat: func() Seat { return brokenSeat{} }}}, `export default () => {};`)
+		m.Close()
+		<-m.gone
+		if left := e.budget.Reserved() - before; left != 0 {
+			t.Errorf("%d bytes stay reserved", left)
+		}
+	})
+
+	t.Run("background sends cannot multiply for ever", func(t *testing.T) {
+		const total = 5000
+		w := &worker{m: &Module{cfg: Config{Home: Home{SendTotal: total}}}}
+		queue := make([]drivers.Message, 1)
+		for i := 0; i < len(queue) && i < 2*total; i++ {
+			w.inherit(queue[i].Headers)
+			for range 2 {
+				var m drivers.Message
+				if w.share(&m) == nil {
+					queue = append(queue, m)
+				}
+			}
+		}
+		if got := len(queue) - 1; got != total {
+			t.Errorf("%d messages have followed, want %d", got, total)
 		}
 	})
 

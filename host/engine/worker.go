@@ -3,7 +3,6 @@ package engine
 import (
 	"context"
 	"fmt"
-	"runtime/debug"
 	"sync"
 	"time"
 
@@ -56,6 +55,11 @@ type worker struct {
 	dead  bool          // the guest cannot be called again
 	idling
 
+	phases    int  // counts them
+	toldAside bool // the guest has said that its next call is background work
+	warned    bool // of a refusal, since renew
+	mayFollow int  // how many messages may still follow from background work
+
 	mu      sync.Mutex // lets the goroutines of calls use the observers in own
 	message *Call      // nil between messages
 }
@@ -70,7 +74,7 @@ func (m *Module) startWorker(c *Call) (*instance, abi.End) {
 		c.finish()
 		return nil, abi.End{Cause: abi.Load, Text: `runs cannot be repeated with instances = "worker"; set instances = "fresh"`}
 	}
-	w := &worker{m: m}
+	w := &worker{m: m, mayFollow: m.cfg.Home.SendTotal}
 	w.ctx, w.cancel = context.WithCancel(context.Background())
 	w.own.Input = w.inputAfter(c)
 	w.own.prepare(m)
@@ -142,7 +146,8 @@ func (w *worker) follow(c *Call) (unfollow func()) {
 // enter begins a phase.
 func (w *worker) enter(p phase) {
 	w.phase = p
-	w.side = capability.UnknownSide
+	w.phases++
+	w.side, w.toldAside = capability.UnknownSide, false
 	w.own.run.progress = progress{}
 	w.own.run.starting = p == phaseStart
 	w.own.run.slice = time.Now()
@@ -152,6 +157,10 @@ func (w *worker) enter(p phase) {
 // renew lets the limits of a run begin again.
 func (w *worker) renew() {
 	w.renewed = time.Now()
+	w.warned = false
+	if p := w.own.run.computing; p != nil {
+		p.CloseStale()
+	}
 	w.own.run.log.Flush()
 	w.own.run.log = guestlog.Log{}
 	w.own.prepare(w.m)
@@ -175,6 +184,7 @@ func (w *worker) serve(c *Call, end *abi.End) {
 	} else {
 		w.enter(phaseMessage)
 	}
+	w.inherit(c.Headers)
 	w.lend(c, c.Input)
 	defer w.lend(nil, w.inputAfter(c))
 
@@ -219,13 +229,7 @@ func (w *worker) background(p phase, deadline time.Time) {
 	if w.dead {
 		return
 	}
-	defer func() {
-		if bug := recover(); bug != nil {
-			w.m.engine.logger.Error("background work panicked",
-				logkey.Job, w.m.cfg.Job, "panic", bug, "stack", string(debug.Stack()))
-			w.dead = true
-		}
-	}()
+	defer w.recoverBug()
 	w.enter(p)
 	w.own.run.deadline = deadline
 	err := w.callGuest()

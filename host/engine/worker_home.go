@@ -19,6 +19,8 @@ type Home struct {
 	Bucket  drivers.Bucket
 	// Send returns when the broker has confirmed a message.
 	Send func(ctx context.Context, s Send) error
+	// SendTotal bounds how many messages may follow from those; 0: no bound.
+	SendTotal int
 	// Observer is told of the calls between messages.
 	Observer Observer
 	// Left is called after Module.Close, when the last instance has stopped.
@@ -44,11 +46,44 @@ func (r workerRun) SendNow(ctx context.Context, s Send) error {
 	if cfg.Home.Send == nil {
 		return fmt.Errorf("%w: background work has no broker here", capability.ErrUnavailable)
 	}
+	if err := r.run.worker.share(&s.Message); err != nil {
+		return err
+	}
 	ctx, cancel := context.WithTimeout(ctx, cfg.Timeout)
 	defer cancel()
 	err := cfg.Home.Send(ctx, s)
 	r.Resume()
 	return err
+}
+
+// Nobody knows from which message background work follows. So an instance has one budget for it, to which each message adds
+// its own share. Messages that only lead to each other use that up.
+
+// inherit adds a message's share to the budget.
+func (w *worker) inherit(h drivers.Header) {
+	room := w.m.cfg.Home.SendTotal - w.mayFollow
+	if _, ok := h.Get(abi.HeaderFollowUps); ok {
+		room = min(room, h.Count(abi.HeaderFollowUps))
+	}
+	w.mayFollow += room
+}
+
+// share takes a message from the budget, and gives it a thousandth for its follow-ups. Half of the budget is never given away.
+func (w *worker) share(m *drivers.Message) error {
+	total := w.m.cfg.Home.SendTotal
+	if total == 0 {
+		return nil
+	}
+	if w.mayFollow == 0 {
+		return fmt.Errorf("%w: background work has used up send_total = %d; 0 lifts the bound", capability.ErrTooLarge, total)
+	}
+	share := max(0, min(w.mayFollow/1000, w.mayFollow-1-total/2))
+	w.mayFollow -= 1 + share
+	if m.Headers == nil {
+		m.Headers = drivers.Header{}
+	}
+	m.Headers.Set(abi.HeaderFollowUps, strconv.Itoa(share))
+	return nil
 }
 
 // sides are the targets of "run_side".
@@ -66,7 +101,7 @@ func (c *Call) takeSide(target []byte) int32 {
 		c.run.refusal = refusal{"malformed", "run_side is for worker instances, and its target is message, background or empty"}
 		return abi.ErrMalformed
 	}
-	c.run.worker.side = side
+	c.run.worker.side, c.run.worker.toldAside = side, side == capability.InBackground
 	return noticeID
 }
 

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"runtime/debug"
 	"slices"
 	"time"
 
@@ -35,7 +36,7 @@ func (w *worker) retire() {
 	w.m.running++
 	w.m.mu.Unlock()
 	go func() {
-		w.stop()
+		w.survive(w.stop)
 		w.release()
 		w.m.engine.passOn()
 		w.m.leave(nil, false)
@@ -93,11 +94,27 @@ func expectsAnswer(x *exchange) bool { return !x.Done && !x.Op.Piecewise }
 func (w *worker) release() {
 	w.dead = true
 	w.cancel()
-	w.own.endCalls()
-	w.own.endSessions(w.inst, &abi.End{Cause: abi.Returned, Outcome: abi.Outcome{Kind: abi.Success}})
+	w.survive(w.own.endCalls)
+	w.survive(func() {
+		w.own.endSessions(w.inst, &abi.End{Cause: abi.Returned, Outcome: abi.Outcome{Kind: abi.Success}})
+	})
 	w.own.run.sessions = nil
 	if w.seat != nil {
-		w.seat.Leave()
+		w.survive(w.seat.Leave)
 	}
-	w.inst.free()
+	w.survive(w.inst.free)
+}
+
+// survive takes a step outside a run. A bug there must end neither the host nor the steps that follow.
+func (w *worker) survive(step func()) {
+	defer w.recoverBug()
+	step()
+}
+
+// recoverBug must be deferred.
+func (w *worker) recoverBug() {
+	if bug := recover(); bug != nil {
+		w.m.engine.logger.Error("background work panicked", logkey.Job, w.m.cfg.Job, "panic", bug, "stack", string(debug.Stack()))
+		w.dead = true
+	}
 }

@@ -479,6 +479,7 @@ func (r *Response) Err() error {
 // KVGet returns the value of a key, or [ErrAbsent]. A key has up to 256 bytes. Each handler has its own
 // keys, which all hosts share.
 func KVGet(key string) ([]byte, error) {
+	tellSide()
 	b, n := sized(func(dst unsafe.Pointer, size uint32) int32 { return kvGet(key, dst, size) })
 	return b, resultError("kv get", n)
 }
@@ -486,12 +487,14 @@ func KVGet(key string) ([]byte, error) {
 // KVPut stores a value for ttl, or without a limit if ttl is 0. If ttl is negative, the error is
 // [ErrMalformed].
 func KVPut(key string, value []byte, ttl time.Duration) error {
+	tellSide()
 	return resultError("kv put", kvPut(key, addr(value), uint32(len(value)), lifetime(ttl)))
 }
 
 // KVCreate stores a value if the key does not exist, and reports whether it did. If several runs try this
 // at the same time, on any hosts, it returns true for only one of them.
 func KVCreate(key string, value []byte, ttl time.Duration) (created bool, err error) {
+	tellSide()
 	n := kvCreate(key, addr(value), uint32(len(value)), lifetime(ttl))
 	return n == 0, resultError("kv create", n)
 }
@@ -505,7 +508,10 @@ func lifetime(ttl time.Duration) int64 {
 }
 
 // KVDelete deletes a key. The error is [ErrAbsent] if the key does not exist.
-func KVDelete(key string) error { return resultError("kv delete", kvDelete(key)) }
+func KVDelete(key string) error {
+	tellSide()
+	return resultError("kv delete", kvDelete(key))
+}
 
 // Await waits until `guesthand signal` or the API sends the signal with this name, and returns its payload. After the
 // timeout the error is [ErrTimedOut]. The handler must be durable. All its goroutines stand still meanwhile, and it needs

@@ -61,12 +61,14 @@ func exchange(ctx context.Context, what, head string, body []byte) (*Response, e
 		return nil, err
 	}
 	if alone() && timers.pending() == 0 { // nothing can happen meanwhile, and http_send costs the host less
+		tellSide()
 		return response(httpSend(head, addr(body), uint32(len(body))))
 	}
 	if err := enter(ctx); err != nil {
 		return nil, err
 	}
 	defer func() { <-open }()
+	tellSide()
 	return whenAnswered(ctx, what, httpStart(head, addr(body), uint32(len(body))), take)
 }
 

@@ -7,9 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/netip"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -35,6 +37,7 @@ func init() {
 	names.Unknown = func(name string) { reportRefused(name, len(entries) > 0) }
 	guesthand.OnReturn(func() error {
 		if isWorker { // its connections last
+			forgetOldNames()
 			return nil
 		}
 		defer forgetNames()
@@ -61,20 +64,30 @@ func reportRefused(name string, hasTCP bool) {
 	_, _ = guesthand.Call("run_refused", class, []byte(name+" is not in tcp.allow"), 0) // older hosts lack the call
 }
 
-// named has the names that this message has looked up.
+// named has the names that this message, or this worker instance, has looked up.
 var named struct {
 	sync.Mutex
-	addresses map[string]netip.Addr
-	listeners []net.Listener
+	hosts         map[string]*namedHost
+	made, lookUps int
 }
 
+type namedHost struct {
+	addr      netip.Addr
+	listeners []net.Listener
+	lastUse   int // named.lookUps
+}
+
+// keptNames bounds named in a worker instance. The connections of a forgotten name stay open.
+const keptNames = 128
+
 // lookUp gives a name an address in a reserved range, which tcp.allow cannot have.
-func lookUp(name string) (netip.Addr, error) {
+func lookUp(name string) (addr netip.Addr, err error) {
 	named.Lock()
 	defer named.Unlock()
-	addr, ok := named.addresses[name]
-	if ok {
-		return addr, nil
+	named.lookUps++
+	if h := named.hosts[name]; h != nil {
+		h.lastUse = named.lookUps
+		return h.addr, nil
 	}
 	entries, err := allowed(name)
 	if err != nil {
@@ -83,31 +96,53 @@ func lookUp(name string) (netip.Addr, error) {
 	if len(entries) == 0 {
 		return addr, fmt.Errorf("%s is not in tcp.allow", name)
 	}
-	n := len(named.addresses) + 1
+	named.made++
+	n := named.made
 	addr = netip.AddrFrom4([4]byte{240, byte(n >> 16), byte(n >> 8), byte(n)})
+	h := &namedHost{addr: addr, lastUse: named.lookUps}
 	for _, entry := range entries {
 		port := entry[strings.LastIndexByte(entry, ':'):]
 		listener, err := listen(netip.MustParseAddrPort(addr.String()+port), name+port)
 		if err != nil {
+			h.close()
 			return addr, err
 		}
-		named.listeners = append(named.listeners, listener)
+		h.listeners = append(h.listeners, listener)
 	}
-	if named.addresses == nil {
-		named.addresses = map[string]netip.Addr{}
+	if named.hosts == nil {
+		named.hosts = map[string]*namedHost{}
 	}
-	named.addresses[name] = addr
+	named.hosts[name] = h
 	return addr, nil
+}
+
+func (h *namedHost) close() {
+	for _, listener := range h.listeners {
+		listener.Close()
+	}
 }
 
 func forgetNames() {
 	named.Lock()
 	defer named.Unlock()
-	for _, listener := range named.listeners {
-		listener.Close()
+	for _, h := range named.hosts {
+		h.close()
 	}
-	named.listeners = nil
-	named.addresses = nil
+	named.hosts, named.made = nil, 0
+}
+
+// forgetOldNames keeps those that were used last. Other names do not get the free addresses, which a library may remember.
+func forgetOldNames() {
+	named.Lock()
+	defer named.Unlock()
+	if len(named.hosts) <= keptNames {
+		return
+	}
+	latestFirst := func(a, b string) int { return named.hosts[b].lastUse - named.hosts[a].lastUse }
+	for _, name := range slices.SortedFunc(maps.Keys(named.hosts), latestFirst)[keptNames:] {
+		named.hosts[name].close()
+		delete(named.hosts, name)
+	}
 }
 
 // listening counts the goroutines of listen.

@@ -39,6 +39,7 @@ type Worker struct {
 	borrowed  *scratch    // has the latest answer, or is nil
 	large     space.Space // has it if it is larger than a scratch
 	inflaters map[int]*inflater
+	uses      int // of inflaters
 	// A guest often uses one key many times, and checking an RSA key is costly.
 	lastDER string
 	lastKey any

@@ -192,3 +192,15 @@ func TestLargeAnswersLeaveNoGarbage(t *testing.T) {
 		}
 	}
 }
+
+func TestCloseStale(t *testing.T) {
+	w, _ := worker(t, 2*keptStreams*inflaterSize)
+	for id := range 3 * keptStreams {
+		must(t, w, fmt.Sprintf("inflate_open %d raw ", id), nil)
+		must(t, w, "inflate 0 more 1", nil)
+		w.CloseStale()
+	}
+	if len(w.inflaters) != keptStreams {
+		t.Errorf("%d streams are open, want %d", len(w.inflaters), keptStreams)
+	}
+}

@@ -8,6 +8,8 @@ import (
 	"errors"
 	"io"
 	"iter"
+	"maps"
+	"slices"
 
 	"github.com/guesthand/guesthand/host/internal/outbound/gunzip"
 )
@@ -18,7 +20,8 @@ const (
 	window       = 32 << 10
 )
 
-var errNoStream = errors.New("the stream is closed: it cannot outlast the message or the top level that began it")
+var errNoStream = errors.New("the stream is closed: it cannot outlast the message or the top level that began it, " +
+	"and a worker instance keeps only the 32 that it has used last")
 
 // inflater is a stream that is being decompressed. The library pulls its input, but the guest pushes it. So the
 // library runs in a coroutine, which pauses when it has output, and with nil when it needs input.
@@ -31,6 +34,8 @@ type inflater struct {
 	last  bool   // no more input follows
 	used  int    // bytes of the latest call's body
 	err   error
+
+	lastUse int // Worker.uses
 }
 
 func inflateOpen(w *Worker, a []arg, _ []byte) ([]byte, error) {
@@ -50,7 +55,29 @@ func inflateOpen(w *Worker, a []arg, _ []byte) ([]byte, error) {
 		w.inflaters = map[int]*inflater{}
 	}
 	w.inflaters[id] = f
+	w.touch(f)
 	return nil, nil
+}
+
+func (w *Worker) touch(f *inflater) {
+	w.uses++
+	f.lastUse = w.uses
+}
+
+// keptStreams is how many outlast CloseStale.
+const keptStreams = 32
+
+// CloseStale ends the streams that were not used for longest. It is for a run without an end, because guests drop streams
+// without a word.
+func (w *Worker) CloseStale() {
+	if len(w.inflaters) <= keptStreams {
+		return
+	}
+	ids := slices.SortedFunc(maps.Keys(w.inflaters), func(a, b int) int { return w.inflaters[b].lastUse - w.inflaters[a].lastUse })
+	for _, id := range ids[keptStreams:] {
+		w.inflaters[id].stop()
+		delete(w.inflaters, id)
+	}
 }
 
 // inflate works until it has enough output, the body is used up, or the stream ends.
@@ -59,6 +86,7 @@ func inflate(w *Worker, a []arg, body []byte) ([]byte, error) {
 	if f == nil {
 		return nil, errNoStream
 	}
+	w.touch(f)
 	defer func() { f.input = nil }()
 	out := &output{w: w}
 	for f.used = 0; len(out.bytes) < enough; w.run.Yield() {

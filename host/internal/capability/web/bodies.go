@@ -60,6 +60,8 @@ type bodies struct {
 
 	mu       sync.Mutex
 	open     map[string]body
+	uses     map[string]use
+	clock    int // counts the changes of uses
 	reserved int // for how many beyond freeBodies the run has memory
 }
 
@@ -121,6 +123,7 @@ func (b *bodies) close(number string) {
 	b.mu.Lock()
 	one := b.open[number]
 	delete(b.open, number)
+	delete(b.uses, number)
 	b.mu.Unlock()
 	if one != nil {
 		one.close()
@@ -146,6 +149,8 @@ func (s *session) admitPiece(x *capability.Exchange) error {
 
 // doPiece is Do for the calls above. A call that fails or is cancelled closes its body, which has lost a piece.
 func (s *session) doPiece(ctx context.Context, x *capability.Exchange) (answer []byte, err error) {
+	s.bodies.noteUse(x.Target, 1)
+	defer s.bodies.noteUse(x.Target, -1)
 	over := true
 	switch x.Op {
 	case beginUpload:
