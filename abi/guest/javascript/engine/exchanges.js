@@ -10,6 +10,7 @@
  * @property {Promise<any>} promise from host.pending
  * @property {AbortSignal} [signal]
  * @property {(status: number, exchange: Exchange) => unknown} [read] returns the promise's value for a response
+ * @property {object} [owner] of a request in a worker instance: its message
  * @property {number} [id] the host's
  * @property {boolean} [late] of a call: its response came after the handler had returned
  * @property {() => void} [unlisten]
@@ -309,6 +310,7 @@
    */
   function start(exchange) {
     const { name, head, body } = exchange;
+    if (!name) shared.worker?.tellSideOf(exchange.owner);
     const id = name ? host.callStart(name, head, body ?? "", 0) : host.httpStart(head, body ?? "");
     if (id < 0) {
       settle(exchange, id);
@@ -361,7 +363,7 @@
     // The host needs less for a request that it can wait for at once.
     sendOnly() {
       const only = /** @type {Exchange} */ (queued.pop());
-      if (only.name) start(only);
+      if (only.name || shared.worker) start(only);
       else settle(only, host.httpSend(only.head, only.body ?? ""));
     },
     reset() {
@@ -376,6 +378,7 @@
     /** @param {Exchange} exchange */
     send(exchange) {
       const { body, signal } = exchange;
+      if (shared.worker) exchange.owner = shared.worker.owner();
       if (signal) listen(exchange, signal);
       if (body instanceof Promise || body instanceof Chunks) queueWhenRead(exchange);
       else queued.push(exchange);

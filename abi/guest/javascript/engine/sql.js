@@ -31,7 +31,7 @@
     const target = `${database}/${++connections}`;
     /** @type {Connection} */
     const send = (bytes, time = 0) => {
-      shared.worker?.tellSide(true);
+      shared.worker?.tellSide(Object(bytes)[0] !== 0x58); // not for Terminate, which pools send on a timer
       const answer = host.callWait(check(doing, host.callStart("sql_send", target, bytes, time)));
       if (typeof answer === "number") check(doing, answer);
       return /** @type {ArrayBuffer} */ (answer);

@@ -2,7 +2,8 @@
 // instances this file does nothing.
 
 /**
- * @typedef {{after: number, awaited: boolean, repeats: boolean, owner?: object}} Timer
+ * @typedef {{after: number, awaited: boolean, repeats: boolean, callback: Function, owner?: Owner}} Timer
+ * @typedef {{rolledBack?: boolean}} Owner Stands for a message.
  * @typedef {{timer: Timer, at: number, index: number}} Alarm
  */
 (function (/** @type {Record<string, Function>} */ host, /** @type {Record<string, any>} */ shared) {
@@ -16,11 +17,11 @@
 
   const bell = 3; // the descriptor that becomes readable when the host wants the instance back
   const mostHold = 1000; // ms that timers wait for the end of one message's transaction
-  const mostStraggling = 2000; // ms that a failed transaction waits for the rest of its work
+  const mostStraggling = 2000; // ms that a failed transaction waits for work that may be its own
   const mostSteps = 10_000; // after a handler's return, or before the bell
 
   const key = Symbol("message"); // in the context, which follows await, then and timers
-  /** @type {object | undefined} stands for the current message */
+  /** @type {Owner | undefined} the current one */
   let message;
   let phase = "start";
   let ahead = 0; // how far the host has moved the clock of timers, in ms
@@ -30,6 +31,7 @@
   let used = false;
   let holdEnds = 0;
   let stragglersEnd = 0;
+  let branchesEnd = 0;
   /** @type {Set<Alarm>} */
   const held = new Set();
 
@@ -71,6 +73,34 @@
     return [...loop.watched.values()].some(({ claim }) => !claim || claim.patience(() => true) > 0);
   }
 
+  /** Reports whether a branch of the handler awaits a request, or a sleep that ends in time. */
+  function hasBranch() {
+    // A timer with other code may flush a buffer, which must not be rolled back.
+    const sleeps = (/** @type {Timer} */ { callback, awaited }) =>
+      awaited && !callback.name && String(callback).includes("[native code]");
+    if (timers.some(({ timer, at }) => timer.owner === message && at < branchesEnd && sleeps(timer))) return true;
+    return loop.hasUnsent() || [...loop.watched.values()].some(({ claim }) => claim?.exchange?.owner === message);
+  }
+
+  /** Precedes a call whose effect or refusal belongs either to the message or to nobody. @param {Owner} [whose] */
+  function tellSideOf(whose) {
+    if (message) callStart("run_side", whose === message ? "message" : "background", "", 0);
+  }
+
+  const { callStart } = host;
+  const sided = /^(kv_|message_send|run_refused|tcp_connect)/;
+  host.callStart = (/** @type {string} */ name, /** @type {unknown[]} */ ...rest) => {
+    if (sided.test(name)) tellSideOf(owner());
+    return callStart(name, ...rest);
+  };
+  for (const name of ["kvGet", "kvPut", "kvCreate", "kvDelete"]) {
+    const call = host[name];
+    host[name] = (/** @type {unknown[]} */ ...args) => {
+      tellSideOf(owner());
+      return call(...args);
+    };
+  }
+
   function beginIdle() {
     began = Date.now();
     rung = false;
@@ -91,7 +121,7 @@
   }
 
   shared.worker = {
-    owner, owns, guard, report, hasWork,
+    owner, owns, guard, report, hasWork, tellSideOf,
     inTransaction: () => phase === "transaction",
 
     /** Calls a function for the owner of other work. @param {object | undefined} whose @param {() => void} call */
@@ -105,11 +135,33 @@
       }
     },
 
-    /** Precedes a call whose effect belongs either to the message or to nobody. */
+    /**
+     * Returns a function that works for the present owner, whoever calls it.
+     * @param {Function} call @returns {(...args: unknown[]) => unknown}
+     */
+    bind(call) {
+      const whose = owner();
+      return /** @this {unknown} */ function (...args) {
+        const outer = host.context();
+        if (whose !== owner()) host.setContext(contextOf(whose));
+        try {
+          return call.apply(this, args);
+        } finally {
+          host.setContext(outer);
+        }
+      };
+    },
+
+    /** Is tellSideOf for the running code. */
     tellSide(isStatement = false) {
-      if (!message) return;
+      const whose = owner();
+      if (isStatement && whose?.rolledBack && !owns()) {
+        whose.rolledBack = false;
+        host.log(4, "sql: work that a failed message has started goes on after the rollback; " +
+          "its statements commit on their own, and a retry may repeat them");
+      }
       used ||= isStatement && owns();
-      host.callStart("run_side", owns() ? "message" : "background", "", 0);
+      tellSideOf(whose);
     },
 
     /**
@@ -132,7 +184,7 @@
     begin() {
       phase = host.text(host.attribute("worker"));
       message = phase === "message" || phase === "transaction" ? {} : undefined;
-      steps = holdEnds = stragglersEnd = 0;
+      steps = holdEnds = stragglersEnd = branchesEnd = 0;
       used = false;
       if (message) host.setContext(contextOf(message));
       else if (phase === "idle") beginIdle();
@@ -160,6 +212,9 @@
       if (step || !failed || phase !== "transaction") return step;
       // After Promise.all has failed, the other branches go on. Their writes must be rolled back too.
       stragglersEnd ||= Date.now() + Math.min(mostStraggling, host.remaining() / 2);
+      branchesEnd ||= Date.now() + host.remaining() / 2;
+      /** @type {Owner} */ (message).rolledBack = true;
+      if (Date.now() < branchesEnd && hasBranch()) return () => loop.advance(Math.max(0, branchesEnd - Date.now()));
       const left = stragglersEnd - Date.now();
       return left > 0 && hasWork(mostStraggling) ? () => loop.advance(left) : undefined;
     },

@@ -24,6 +24,7 @@ class Worker:
         self.used = False  # the message has used its transaction
         self.hold_ends = 0.0
         _side.before_statement = self.hold_back
+        tell_sides()
 
     def run(self) -> int:
         """Serves a call of the host."""
@@ -59,6 +60,7 @@ class Worker:
             _ending.take_steps(run_own_threads)
             _ending.check()
             return
+        _side.fail()
         _unfinished.failures.clear()
         try:
             _ending.show(error, hooked=sys.excepthook is not self.excepthook, durable=False)
@@ -76,6 +78,23 @@ class Worker:
             self.hold_ends = self.hold_ends or monotonic() + MAX_HOLD
             if (left := self.hold_ends - monotonic()) > 0:
                 _threads.wait(lambda: _side.message is not message or main.ready is not _threads.no, left)
+
+
+def tell_sides() -> None:
+    """Lets the host know whose a call is, so that a refusal of background work does not fail a message."""
+
+    def telling(call: Callable[..., object], only: tuple[str, ...] = ()) -> Callable[..., object]:
+        def told(*args: Any) -> object:
+            if not only or os.fsdecode(args[0]).startswith(only):  # a name may be bytes
+                _side.tell()
+            return call(*args)
+
+        return told
+
+    calls = vars(host)
+    for name in ("http_start", "kv_get", "kv_put", "kv_create", "kv_delete"):
+        calls[name] = telling(calls[name])
+    calls["call_start"] = telling(calls["call_start"], ("kv_", "message_send", "run_refused", "tcp_connect"))
 
 
 def run_own_threads() -> None:

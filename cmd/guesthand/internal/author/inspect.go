@@ -214,6 +214,9 @@ func (v Inspection) start() string {
 	if v.StartError != "" {
 		return "fails: " + v.StartError
 	}
+	if v.Instances == string(engine.Worker) {
+		return "not tried, because it may need its servers; use guesthand check"
+	}
 	var did []string
 	if v.StartRandom {
 		did = append(did, "reads random numbers")

@@ -8,21 +8,35 @@ from collections.abc import Callable
 
 from . import _host
 
+
+class Owner:
+    """Stands for a message."""
+
+    rolled_back = False
+
+
+WARN = 4
 owner: ContextVar[object] = ContextVar("guesthand.owner", default=None)
-message: object = None  # stands for the current one; always None in other kinds of instance
+message: Owner | None = None  # the current one; always None in other kinds of instance
 transaction = False  # it has one
 before_statement: Callable[[], None] | None = None  # _worker.py sets it
 
 
 def begin(with_transaction: bool) -> None:
     global message, transaction
-    message, transaction = object(), with_transaction
+    message, transaction = Owner(), with_transaction
     owner.set(message)
 
 
 def end() -> None:
     global message, transaction
     message, transaction = None, False
+    owner.set(None)
+
+
+def fail() -> None:
+    if message:
+        message.rolled_back = transaction
 
 
 def owns() -> bool:
@@ -33,6 +47,10 @@ def tell(statement: bool = False) -> None:
     """Precedes a call whose effect belongs either to the message or to nobody."""
     if statement and transaction and before_statement:
         before_statement()
+    if statement and isinstance(whose := owner.get(), Owner) and whose.rolled_back and whose is not message:
+        whose.rolled_back = False
+        _host.log(WARN, "sql: work that a failed message has started goes on after the rollback; "
+                        "its statements commit on their own, and a retry may repeat them")
     if message:
         _host.call_start("run_side", "message" if owns() else "background", b"", 0)
 

@@ -42,7 +42,7 @@ class Connection:
         self.used = False  # the host knows this connection
 
     def exchange(self, data: bytes | bytearray) -> bytes:
-        if _side.message:
+        if _side.before_statement:
             _side.tell(statement=True)
         answer = _host.call_start("sql_send", self._target, data, self._parts)
         if answer >= 0:

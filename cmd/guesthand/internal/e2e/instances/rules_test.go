@@ -28,6 +28,10 @@ signal.signal(signal.SIGTERM, lambda *_: note("signal"))
 async def after(wait, text):
     await wait
     note(text)
+async def refused():
+    await go.wait()
+    try: guesthand.call("kv_get", target="key")
+    except guesthand.HostError: return "caught"
 async def fail(): raise ValueError("undone")
 async def handle(m):
     global runs
@@ -36,11 +40,13 @@ async def handle(m):
     return f"{runs} {await step()}"`
 )
 
-const rulesConfig = `pool = 1
+const rulesConfig = `pool = %d
 [handlers.app]
 instances = %q
 sql = { database = "main", transaction = %t }
 send = ["q"]
+tcp = { allow = ["*.example.test:1"] }
+compile_time = "10m"
 timeout = "5s"
 start_timeout = "5m"
 concurrency = 1
@@ -56,8 +62,12 @@ type rules struct {
 }
 
 func newRules(t *testing.T, instances string, transaction bool) rules {
+	return newRulesWithPool(t, 1, instances, transaction)
+}
+
+func newRulesWithPool(t *testing.T, pool int, instances string, transaction bool) rules {
 	t.Parallel()
-	s, db := sitetest.NewDatabaseSite(t, "CREATE TABLE notes (text text UNIQUE)", fmt.Sprintf(rulesConfig, instances, transaction))
+	s, db := sitetest.NewDatabaseSite(t, "CREATE TABLE notes (text text UNIQUE)", fmt.Sprintf(rulesConfig, pool, instances, transaction))
 	s.Put("app.wasm", guest.JavaScript("app.js", []byte(javaScript)))
 	return rules{s, db}
 }
@@ -137,8 +147,11 @@ func TestWorkerInPython(t *testing.T) {
 		step{code: `global task; task = asyncio.create_task(after(go.wait(), "aside"))`},
 		step{code: `executor.submit(note, "own").result(); go.set(); await task; await fail()`, result: "undone", notes: "aside"},
 		step{code: `await asyncio.gather(after(asyncio.sleep(0.03), "straggler"), fail())`, result: "undone"},
+		step{code: `threading.Timer(0.2, note, ["late"]).start(); await fail()`, notes: "late", log: "goes on after the rollback"},
+		step{code: `go.clear(); global task; task = asyncio.create_task(refused())`},
+		step{code: `guesthand.call("run_strict"); go.set(); return await task`, result: "7 caught", log: "background work was refused"},
 		step{code: `atexit.register(note, "exit"); threading.Timer(600, note, ["timer"]).start(); ` +
-			`asyncio.create_task(after(asyncio.sleep(600), "task"))`, result: "5 "},
+			`asyncio.create_task(after(asyncio.sleep(600), "task"))`, result: "8 "},
 	)
 }
 
@@ -186,7 +199,7 @@ func TestWorkerCommands(t *testing.T) {
 	r.Shell("mkdir plugins/payloads && echo {} >plugins/payloads/sample.json")
 	r.Says("build app.js -o other.wasm", 1, `instances = "worker"`)
 	r.Says("build app.js -o plugins/app.wasm", 0)
-	r.Says("inspect plugins/app.wasm", 0, "instances  worker")
+	r.Says("inspect plugins/app.wasm", 0, "instances  worker", "not tried")
 	r.Says("check", 0)
 	r.Says("test plugins/app.wasm", 0, "ok")
 	r.Says("invoke plugins/app.wasm --payload {}", 0, "rolled back")
