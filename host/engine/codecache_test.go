@@ -2,8 +2,6 @@ package engine_test
 
 import (
 	"bytes"
-	"errors"
-	"io/fs"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -134,7 +132,7 @@ func TestCodeCacheOfOthers(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
 			entry := cached(t, dir)
-			if err := spoil(dir, entry); errors.Is(err, fs.ErrPermission) {
+			if err := spoil(dir, entry); err != nil && os.Geteuid() != 0 && strings.HasSuffix(name, "another user") {
 				t.Skip("only root can give a directory away")
 			} else if err != nil {
 				t.Fatal(err)

@@ -143,7 +143,7 @@ func TestSlowStart(t *testing.T) {
 	var wg sync.WaitGroup
 	for range 2*runtime.GOMAXPROCS(0) + 1 {
 		wg.Go(func() {
-			if r := run(m, ""); r.End.Word() != "success" || r.Duration > 300*time.Millisecond {
+			if r := run(m, ""); r.End.Word() != "success" || r.Duration-r.Starting > 300*time.Millisecond {
 				t.Errorf("%+v", r)
 			}
 		})

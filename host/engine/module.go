@@ -91,7 +91,7 @@ func newModule(e *Engine, cfg Config, l *check.Module, info ModuleInfo, c *compi
 		entry:    info.Entry,
 		starters: l.Initializers(),
 		guest:    guestConfig(),
-		reuse:    info.Instances != Fresh,
+		reuse:    info.Instances == Reuse || info.Instances == Worker,
 		gone:     make(chan struct{}),
 		logs:     guestlog.NewMeter(cfg.Log),
 		scrub:    secrets.NewScrubber(cfg.Secrets, cfg.Hidden),

@@ -481,7 +481,8 @@ func TestTreeKeepsResults(t *testing.T) {
 				}
 				return
 			}
-			if n := differ(t, core, 1000); n == 0 && !strings.Contains(path, "refused") {
+			// imports.wasm needs a script's memory and table, so it cannot run alone.
+			if n := differ(t, core, 1000); n == 0 && !strings.Contains(path, "refused") && filepath.Base(path) != "imports.wasm" {
 				t.Error("nothing compared")
 			}
 		})

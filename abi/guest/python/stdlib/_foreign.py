@@ -103,7 +103,7 @@ def stand_in(name: str, error: Exception) -> ModuleType | None:
     if not is_statement(waiting[0]) or any(map(has_another_way, waiting)):
         if _unfinished.is_own(file := waiting[0].f_code.co_filename):
             host.log(4, f"{file} cannot import {name}: {why}")
-        raise unavailable(why, name) from error
+        raise unavailable(why, name) from None
     if package not in advice:
         host.log(4, f"{name} was not imported for {waiting[0].f_code.co_filename}, and fails when it is used: {why}")
     show_in_parent(name, why)

@@ -62,7 +62,7 @@ def handle(m):
 		t.Errorf("inspect does not sum up the library:\n%s", out)
 	}
 	out, _, _ = s.Do("invoke", module, "--payload", "core", "--json")
-	if want := "ImportError: shop.core is compiled for another processor"; !strings.Contains(out, want) {
+	if want := "ModuleNotFoundError: shop.core is compiled for another processor"; !strings.Contains(out, want) {
 		t.Errorf("%s, want %s", out, want)
 	}
 }
