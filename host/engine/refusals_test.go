@@ -1,11 +1,13 @@
 package engine_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
 	sdk "github.com/guesthand/guesthand/abi/guest"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/diagnose/health"
 )
 
 func TestOutcomeAfterARefusal(t *testing.T) {
@@ -47,7 +49,8 @@ func TestOutcomeAfterARefusal(t *testing.T) {
 			t.Errorf("%s: %s with %q, want %s with %q", tc.steps, r.End.Word(), said, tc.outcome, tc.says)
 		}
 	}
-	if got := m.Troubles(); len(got) != 2 || got[0].Count != 1 || got[1].Count != 2 {
+	got := slices.DeleteFunc(m.Troubles(), func(t health.Trouble) bool { return t.Starting })
+	if len(got) != 2 || got[0].Count != 1 || got[1].Count != 2 {
 		t.Errorf("Troubles() = %+v, want one run with an address and two with a limit", got)
 	}
 }

@@ -3,6 +3,7 @@ package operate
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -22,7 +23,7 @@ func NewStatus(g *cli.Globals) *cobra.Command {
 		Long: "List the problems of all hosts and of the queues: brokers and hosts that do not answer, databases that are\n" +
 			"lost or slow, modules that cannot be used, jobs that keep failing or have no handler, runs that catch a refusal\n" +
 			"or keep being interrupted, jobs that spend most of their time starting, dead letters by their cause, and\n" +
-			"pauses without an end. The exit status is 0 if there are none, and otherwise 1.",
+			"pauses without an end. The exit status is 0 if there are none or only slow starts, and otherwise 1.",
 		RunE: func(c *cobra.Command, _ []string) error {
 			s, done, err := g.Connect(c.Context())
 			if err != nil {
@@ -38,7 +39,8 @@ func NewStatus(g *cli.Globals) *cobra.Command {
 			} else {
 				err = printProblems(c.OutOrStdout(), problems)
 			}
-			if err == nil && len(problems) > 0 {
+			// A job that only starts slowly does its work, so it must not fail a health check.
+			if err == nil && slices.ContainsFunc(problems, func(p host.Problem) bool { return p.Kind != host.Starting }) {
 				return cli.ErrNotFine
 			}
 			return err

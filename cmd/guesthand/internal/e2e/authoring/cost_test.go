@@ -115,7 +115,7 @@ export default () => key.length;`)
 	for range 3 {
 		s.Must("send", "q", "slow", "--payload", "x", "--wait")
 	}
-	s.Says("status", sitetest.ExitNotFine, "slow: it spends most of its time starting", "random numbers",
+	s.Says("status", 0, "slow: it spends most of its time starting", "random numbers",
 		`instances = "worker"`, "3 starts", "guesthand profile --start plugins/slow.wasm")
 	hosttest.Eventually(t, sitetest.Patience, "three runs are listed", func() bool { return len(s.Runs()) == 3 })
 	for _, r := range s.Runs() {
