@@ -41,7 +41,7 @@ var changingCommands = []commandCase{
 	{"promote work postponed", 0}, {"promote work none", 1}, {"cancel work unwanted", 0}, {"cancel work put", 1},
 	{"signal work go-await --payload yes", 0}, {"schedules run yearly", 0}, {"schedules run none", 1},
 	{"dead replay work dead-0", 0}, {"dead drop work dead-1", 0}, {"dead drop work --all", 0},
-	{"deploy ping.wasm", 0},
+	{"deploy ping.wasm", 0}, {"reload", 0}, {"init other", 0},
 	{"new greet --lang typescript", 0}, {"new greet --lang typescript", 2},
 	{"build greet/handler.ts -o greet/greet.wasm", 0}, {"build config.toml", 2},
 	{"test greet/greet.wasm", 0}, {"dev greet --once", 0},

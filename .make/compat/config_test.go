@@ -1,6 +1,7 @@
 package compat_test
 
 import (
+	"crypto/x509"
 	"encoding/pem"
 	"fmt"
 	"net/http/httptest"
@@ -28,13 +29,17 @@ func TestConfiguration(t *testing.T) {
 	t.Parallel()
 	reference := string(readFile(t, released.tree, "config.toml"))
 	withDefaults := defaultLine.ReplaceAllString(reference, "$1")
+	withExamples := exampleLine.ReplaceAllString(withDefaults, "$1")
+	cert, key := certificate(t)
 	for _, c := range []struct {
 		name, text string
 		status     int
 	}{
 		{"as released", reference, 0},
 		{"with all defaults", withDefaults, 0},
-		{"with all examples", exampleLine.ReplaceAllString(withDefaults, "$1"), 0},
+		// These two keys exclude each other.
+		{"with all examples but unique", strings.Replace(withExamples, "\nunique =", "\n#", 1), 0},
+		{"with all examples but debounce", strings.Replace(withExamples, "\ndebounce =", "\n#", 1), 0},
 		{"other forms of values", string(readFile(t, "testdata", "values.toml")), 0},
 		{"with an unknown key", "no_such_key = 1\n" + reference, 2}, // shows that invoke reads the file
 	} {
@@ -42,7 +47,9 @@ func TestConfiguration(t *testing.T) {
 			dir := t.TempDir()
 			writeFile(t, filepath.Join(dir, "config.toml"), c.text)
 			writeFile(t, filepath.Join(dir, "ping.wasm"), ping(t))
-			writeFile(t, filepath.Join(dir, "ca.pem"), certificate())
+			writeFile(t, filepath.Join(dir, "ca.pem"), cert)
+			writeFile(t, filepath.Join(dir, "client.pem"), cert)
+			writeFile(t, filepath.Join(dir, "client.key"), key)
 			writeFile(t, filepath.Join(dir, "secret.txt"), secret)
 			env := map[string]bool{}
 			var lines strings.Builder
@@ -62,11 +69,14 @@ func TestConfiguration(t *testing.T) {
 	}
 }
 
-// certificate returns any certificate, for keys that name a file with one.
-func certificate() []byte {
+// certificate returns any certificate and its key, for settings that name such files.
+func certificate(t *testing.T) (cert, key []byte) {
 	server := httptest.NewTLSServer(nil)
 	defer server.Close()
-	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
+	key, err := x509.MarshalPKCS8PrivateKey(server.TLS.Certificates[0].PrivateKey)
+	check(t, err)
+	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}),
+		pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})
 }
 
 // A sidecar of the release gives its handler the same settings in the tree, and so does the lack of one.

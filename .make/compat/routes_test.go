@@ -48,7 +48,7 @@ var routeCases = []routeCase{
 	{"POST /v1/queues/work/signals/go-await", "yes", 200}, {"POST /v1/queues/work/signals/with/slash", "", 200},
 	{"POST /v1/schedules/yearly/run", "", 200}, {"POST /v1/schedules/none/run", "", 404}, {"GET /v1/schedules", "", 200},
 	{"POST /v1/queues/work/pause?job=probe&for=10m", "", 200}, {"POST /v1/queues/work/resume", "", 200},
-	{"PUT /v1/handlers/ping", "", 403},
+	{"PUT /v1/handlers/ping", "", 403}, {"POST /v1/reload", "", 200},
 }
 
 // The routes of the release answer with the same statuses and fields in the tree, and its metrics are all there.

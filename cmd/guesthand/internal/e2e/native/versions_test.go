@@ -28,8 +28,8 @@ func TestNewerVersion(t *testing.T) {
 	t.Parallel()
 	s := sitetest.New(t, sitetest.Quiet+"[handlers.h]\n"+patient)
 	install(s, "orjson", "99.0", "orjson")
-	s.Write("h.py", "import orjson")
-	s.Says("build h.py", sitetest.ExitNotFine, "ImportError: orjson 99.0 cannot run in a handler", "that is older", "orjson==3.")
+	s.Write("h.py", "import orjson\norjson.dumps(1)")
+	s.Says("build h.py", sitetest.ExitNotFine, "orjson.dumps is not available: orjson 99.0 cannot run in a handler", "that is older", "orjson==3.")
 	s.Write("h.py", "try: import orjson\nexcept ImportError: pass\ndef handle(m): pass")
 	s.Says("build h.py", 0, "orjson 99.0 cannot run in a handler")
 }
