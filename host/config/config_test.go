@@ -50,7 +50,7 @@ func TestMinimal(t *testing.T) {
 	h := handler(t, c, "resize", nil)
 	wantHandler := config.Handler{Job: "resize", Timeout: 30 * time.Second, Memory: 64 << 20, Instances: "fresh", Recycle: 10000,
 		Payload: 8 << 20, Result: 1 << 20, Error: 16 << 10, Log: 256 << 10, CallDepth: 10000, SendMax: 10_000, SendTotal: 1_000_000, SendBytes: 16 << 20,
-		StartTimeout: 10 * time.Second, CompileMemory: 2 << 30, CompileTime: 2 * time.Minute, Optimize: true}
+		StartTimeout: 30 * time.Second, CompileMemory: 2 << 30, CompileTime: 2 * time.Minute, Optimize: true}
 	if !reflect.DeepEqual(h, wantHandler) {
 		t.Errorf("handler: got %+v, want %+v", h, wantHandler)
 	}

@@ -40,7 +40,7 @@ func defaultHandler() Handler {
 	return Handler{Timeout: 30 * time.Second, Memory: 64 << 20, Instances: "fresh", Recycle: 10000,
 		Payload: 8 << 20, Result: 1 << 20, Error: 16 << 10, Log: 256 << 10, CallDepth: 10000,
 		SendMax: 10_000, SendTotal: maxSendTotal, SendBytes: 16 << 20,
-		StartTimeout: 10 * time.Second, CompileMemory: 2 << 30, CompileTime: 2 * time.Minute, Optimize: true}
+		StartTimeout: 30 * time.Second, CompileMemory: 2 << 30, CompileTime: 2 * time.Minute, Optimize: true}
 }
 
 // handlerFields returns the keys of [handlers.JOB]. Each has the name of its field: send_max is SendMax.

@@ -45,7 +45,7 @@ type Config struct {
 	// RandomAtStart names the packages and lines whose random numbers from the start all messages may share. While it is
 	// nil, durable runs find the random numbers that they would find on the hosts that do not know it.
 	RandomAtStart []string
-	// StartTimeout limits the start of an instance; 10 s.
+	// StartTimeout limits the start of an instance; 30 s.
 	StartTimeout time.Duration
 	// CompileMemory (bytes, 2 GiB) and CompileTime (processor time, 2 min) limit the process of
 	// Options.Compiler that compiles this module.
@@ -63,7 +63,7 @@ func (c Config) withDefaults() Config {
 	c.Memory = min(c.Memory, 1<<32) / pageSize * pageSize
 	c.CompileMemory = max(cmp.Or(c.CompileMemory, 2<<30), compile.MinMemory)
 	setDefault(&c.Timeout, 30*time.Second)
-	setDefault(&c.StartTimeout, 10*time.Second)
+	setDefault(&c.StartTimeout, 30*time.Second)
 	setDefault(&c.CompileTime, 2*time.Minute)
 	setDefault(&c.Result, 1<<20)
 	setDefault(&c.ErrorText, 16<<10)

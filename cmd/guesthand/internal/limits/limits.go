@@ -23,7 +23,7 @@ func Measure(cfg engine.Config, failure string, start Starter) *engine.StartInfo
 		return nil
 	}
 	cfg.Memory = max(4*cfg.Memory, 1<<30)
-	cfg.StartTimeout = 6*cfg.StartTimeout + 10*time.Second
+	cfg.StartTimeout = 2*cfg.StartTimeout + 30*time.Second
 	info, err := start(cfg)
 	if err != nil {
 		return nil // the first failure stands
