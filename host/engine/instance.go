@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"runtime"
 	"time"
 
 	"github.com/tetratelabs/wazero"
@@ -140,9 +141,8 @@ func (m *Module) initialize(c *Call, inst *instance) (err error) {
 		starters = append([]string{rewrite.StartName}, starters...)
 	}
 	for _, name := range starters {
-		var parameters [2]uint64 // only hs_init takes parameters: argc and argv, which may be 0
 		c.run.function = inst.mod.ExportedFunction(name)
-		if err := c.run.function.CallWithStack(c.guestContext(), parameters[:]); err != nil {
+		if err := callForEffect(c.guestContext(), c.run.function); err != nil {
 			return err
 		}
 	}
@@ -180,6 +180,15 @@ func (i *instance) leftBehind(c *Call) bool {
 	err := i.unfinished.CallWithStack(c.guestContext(), stack[:])
 	c.run.ended = false
 	return err != nil || stack[0] != 0
+}
+
+// callForEffect calls a function whose result nobody reads. wazero's machine code writes the result through a pointer that
+// the collector does not see. So the place must be kept alive, or it may belong to something else by then.
+func callForEffect(ctx context.Context, f api.Function) error {
+	stack := make([]uint64, 2) // only hs_init takes parameters: argc and argv, which may be 0
+	err := f.CallWithStack(ctx, stack)
+	runtime.KeepAlive(stack)
+	return err
 }
 
 func (i *instance) size() uint64 { return i.memory.size + i.memory.beside }

@@ -2,12 +2,17 @@ package engine
 
 import (
 	"context"
+	"errors"
 	"log/slog"
+	"runtime"
 	"strconv"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
+	"weak"
+
+	"github.com/tetratelabs/wazero/api"
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/abi/guest"
@@ -114,4 +119,23 @@ func TestSharedInstances(t *testing.T) {
 			t.Errorf("the server has got %d, want %d; %d bytes stay reserved", got, 2*slots*each, left)
 		}
 	})
+}
+
+// forgetful keeps no pointer to its stack while it runs, like a function of wazero's compiler.
+type forgetful struct{ api.Function }
+
+func (forgetful) CallWithStack(_ context.Context, stack []uint64) error {
+	result := weak.Make(&stack[0])
+	runtime.GC()
+	if result.Value() == nil {
+		return errors.New("the place of the result was freed during the call")
+	}
+	return nil
+}
+
+func TestBackgroundResultOutlivesItsCall(t *testing.T) {
+	w := &worker{entry: forgetful{}}
+	if err := w.callGuest(); err != nil {
+		t.Error(err)
+	}
 }

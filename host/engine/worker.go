@@ -120,9 +120,8 @@ func (w *worker) finishStart() error {
 }
 
 func (w *worker) callGuest() error {
-	var result [1]uint64
 	w.own.run.function = w.entry
-	return w.entry.CallWithStack(&w.own, result[:])
+	return callForEffect(&w.own, w.entry)
 }
 
 // follow makes the deadline and the stop of c those of the worker, until unfollow.
