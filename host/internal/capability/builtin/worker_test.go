@@ -78,7 +78,9 @@ func (s subject) home(sent *atomic.Int64, left chan struct{}) engine.Home {
 		home.Bucket = s.outside
 	}
 	if s.resource != nil {
-		home.Seat = func() engine.Seat { return s.resource.WorkerSeat(capability.Visit{Grant: s.database, Timeout: time.Minute}) }
+		home.Seat = func() engine.Seat {
+			return s.resource.WorkerSeat(capability.Visit{Grant: s.database, Timeout: time.Minute})
+		}
 	}
 	return home
 }
