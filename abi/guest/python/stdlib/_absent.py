@@ -69,7 +69,9 @@ def expected(frame: FrameType | None) -> bool:
 
 def load(name: str, why: str) -> ModuleType:
     if expected(sys._getframe(1)):
-        raise ModuleNotFoundError(f"{name} is not available: {why}", name=name)
+        error = ModuleNotFoundError(f"{name} is not available: {why}", name=name)
+        vars(error)["absent"] = why  # for _foreign, if the package has no other way after all
+        raise error
     return module(name, why)
 
 

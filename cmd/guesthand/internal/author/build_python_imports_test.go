@@ -12,7 +12,7 @@ func TestPackagesWithMachineCode(t *testing.T) {
 	const so = ".cpython-313-x86_64-linux-gnu.so"
 	t.Chdir(w.project(map[string]string{
 		"h.py": `import ctypes, importlib.util, resource, threading
-import numpy as np, numpy.linalg, probe, quick, charts, half.native, single
+import numpy as np, numpy.linalg, probe, quick, charts, half.native, single, cipher
 from half import native, pure
 try:
     import optional
@@ -33,6 +33,7 @@ def careless():
 		"packages/quick/_c" + so:     "",
 		"packages/half/__init__.py":  "", "packages/half/pure.py": "n = 1", "packages/half/native" + so: "",
 		"packages/single" + so: "", "packages/single.libs/libz.so.1": "",
+		"packages/cipher.py":   "try:\n  import cffi\nexcept ImportError:\n  import ctypes",
 		"packages/charts.py":   "import numpy\nZERO = numpy.zeros(1)",
 		"packages/optional.py": "import numpy",
 	}))
