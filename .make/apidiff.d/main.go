@@ -88,7 +88,7 @@ func keepsMembers(was, now types.Type) bool {
 	return !slices.ContainsFunc(members(was), func(m string) bool { return !slices.Contains(kept, m) })
 }
 
-// members describes the exported fields and methods of a type, and what it is made of, without the names of packages.
+// members describes a type's exported fields and methods, and its underlying type. It leaves out package names.
 func members(t types.Type) (all []string) {
 	short := func(t types.Type) string { return types.TypeString(t, func(*types.Package) string { return "" }) }
 	add := func(o types.Object) {

@@ -28,7 +28,7 @@ func TestLibrariesLink(t *testing.T) {
 			}
 			m, _, err := pythonModule(wheel, f.Name, false)
 			if err != nil || !m.isLibrary() {
-				t.Fatalf("%s: %s is no library (%v)", file, f.Name, err)
+				t.Fatalf("%s: %s is not a library (%v)", file, f.Name, err)
 			}
 			if _, err := pythonRuntimeFor([]PythonModule{m}); err != nil {
 				t.Errorf("%s: %v", file, err)

@@ -80,7 +80,7 @@ func serve(handle func(*Message) error) (err error) {
 	return handle(m)
 }
 
-// tellSide precedes a call whose effect belongs either to the message or to nobody.
+// tellSide tells the host whether the next call belongs to the message or to background work.
 func tellSide() {
 	if isWorker {
 		callStart("run_side", side(), nil, 0, 0)

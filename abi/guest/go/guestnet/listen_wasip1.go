@@ -131,7 +131,7 @@ func forgetNames() {
 	named.hosts, named.made = nil, 0
 }
 
-// forgetOldNames keeps those that were used last. Other names do not get the free addresses, which a library may remember.
+// forgetOldNames keeps the most recently used names. Other names do not get the free addresses, which a library may remember.
 func forgetOldNames() {
 	named.Lock()
 	defer named.Unlock()

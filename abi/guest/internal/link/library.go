@@ -175,7 +175,7 @@ func (lib *library) address(s symbol) (address int, ok bool) {
 	return 0, false
 }
 
-// register adds the library's modules to those that the interpreter has built in.
+// register adds the library's modules to the interpreter's built-in modules.
 func (lib *library) register(module string) error {
 	l := lib.into
 	parent := module[:strings.LastIndex(module, ".")+1]

@@ -82,7 +82,7 @@
     return loop.hasUnsent() || [...loop.watched.values()].some(({ claim }) => claim?.exchange?.owner === message);
   }
 
-  /** Precedes a call whose effect or refusal belongs either to the message or to nobody. @param {Owner} [whose] */
+  /** Tells the host whether the next call is for the message or for background work. @param {Owner} [whose] */
   function tellSideOf(whose) {
     if (message) callStart("run_side", whose === message ? "message" : "background", "", 0);
   }
@@ -136,7 +136,7 @@
     },
 
     /**
-     * Returns a function that works for the present owner, whoever calls it.
+     * Returns a function that works for the present owner, even if another owner calls it.
      * @param {Function} call @returns {(...args: unknown[]) => unknown}
      */
     bind(call) {

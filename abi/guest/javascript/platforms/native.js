@@ -31,7 +31,7 @@ const probes = ["then", "__esModule"];
 
 /**
  * Returns a value that has every member. It can be passed on, bound and extended, but not called or converted.
- * @param {string} path @param {string} advice @param {string[]} members Those that it lists. @returns {Function}
+ * @param {string} path @param {string} advice @param {string[]} members The names that it exports. @returns {Function}
  */
 function placeholder(path, advice, members = []) {
   const refuse = refusal(path, advice);

@@ -85,7 +85,7 @@ func (s *sampler) add(name string, record *engine.Record, r engine.Result) {
 	}
 }
 
-// costTime is how much longer a test may take for a figure that nobody has asked for.
+// costTime limits the time that a test without --warm spends on measuring the cost.
 const costTime = 10 * time.Second
 
 func (s *sampler) printCost(ctx context.Context, out io.Writer) error {

@@ -11,7 +11,7 @@ function partialKey(text, options) {
   try {
     return "blockParams" in options ? JSON.stringify(options) + text : ""; // the compiler has added that option
   } catch {
-    return ""; // options that are no JSON cannot be compared
+    return ""; // options can only be compared as JSON
   }
 }
 

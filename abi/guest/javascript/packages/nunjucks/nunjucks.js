@@ -1,4 +1,4 @@
-// Nunjucks compiles a template when it is first rendered. The start compiles those that it knows, for any environment
+// Nunjucks compiles a template when it is first rendered. The start compiles the known templates, for any environment
 // that has the same settings later.
 import { ownTexts, prepare, templateCost } from "../../platforms/prepare.js";
 

@@ -1,4 +1,4 @@
-// pg sends a query that has waited from the callback of whoever had the connection before. In a worker instance, that
+// pg sends a waiting query from the callback of the connection's previous user. In a worker instance, that
 // would decide whether it is in the message's transaction.
 
 const { worker } = Reflect.get(guesthand, Symbol.for("guesthand.runtime")).shared;

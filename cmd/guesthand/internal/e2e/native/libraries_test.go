@@ -64,7 +64,7 @@ func wantImage(t *testing.T, s *sitetest.Site, module string) {
 	}
 }
 
-// One module has all libraries, because each set of them is compiled anew. It has the default limit of memory.
+// One module has all libraries, because the host compiles each set of them separately. It has the default limit of memory.
 func TestLibraries(t *testing.T) {
 	t.Parallel()
 	environment := sitetest.Provided(t, "GUESTHAND_TEST_NATIVE")
