@@ -1,6 +1,7 @@
 package author
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -23,6 +24,7 @@ import (
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/script/adapted"
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/script/javascript"
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/script/python"
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/script/report"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/engine"
@@ -73,9 +75,12 @@ type buildFlags struct {
 
 // built is what build --json prints.
 type built struct {
-	Module string `json:"module"`
-	Size   int    `json:"size"`
-	Digest string `json:"digest"`
+	Module string `json:"module,omitempty"`
+	Size   int    `json:"size,omitempty"`
+	Digest string `json:"digest,omitempty"`
+	*report.Report
+	Config string `json:"config,omitempty"`
+	Error  string `json:"error,omitempty"`
 }
 
 func build(g *cli.Globals, c *cobra.Command, file, out string, start bool, how buildFlags) error {
@@ -100,26 +105,34 @@ func build(g *cli.Globals, c *cobra.Command, file, out string, start bool, how b
 	how.log = log
 	how.values = cfg.Values
 	ctx, end := script.WithProgress(c.Context(), os.Stderr, "compiling "+file+" and what it imports")
+	ctx, found := report.With(ctx)
 	wasm, err := scriptModule(ctx, e, file, how)
-	if err != nil {
+	if err = cmp.Or(err, found.Err()); err != nil {
 		err = cli.Fail(cli.ExitNotFine, "", err)
 	} else if start {
 		wasm, err = startBuilt(ctx, g, e, log, wasm, file, out)
 	} else {
-		printNeeds(wasm, cfg, nil)
+		found.SetLimits(engine.LimitsFor(wasm, cfg, nil))
 	}
 	end()
 	if ctx.Err() != nil {
 		return fmt.Errorf("stopped before %s was written", out)
 	}
-	if err != nil {
+	fmt.Fprint(os.Stderr, cli.PrintableLines(found.Text(cfg.Job)))
+	result := built{Report: found, Config: found.Config(cfg.Job)}
+	if err = cmp.Or(err, found.Err()); err != nil {
+		if g.JSON {
+			result.Error = err.Error()
+			return errors.Join(err, cli.JSONLine(c.OutOrStdout(), result))
+		}
 		return err
 	}
 	if err := script.ReplaceFile(out, wasm); err != nil {
 		return err
 	}
 	digest := sha256.Sum256(wasm)
-	return printBuilt(g, c.OutOrStdout(), built{out, len(wasm), hex.EncodeToString(digest[:])})
+	result.Module, result.Size, result.Digest = out, len(wasm), hex.EncodeToString(digest[:])
+	return printBuilt(g, c.OutOrStdout(), result)
 }
 
 // scriptModule returns a module with a script, what it imports, and the runtime of its language.

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -16,6 +15,7 @@ import (
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/limits"
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/script"
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/script/python"
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/script/report"
 	"github.com/guesthand/guesthand/host/engine"
 )
 
@@ -36,7 +36,7 @@ func startBuilt(ctx context.Context, g *cli.Globals, e *engine.Engine, log *slog
 			return startOnce(ctx, e, wasm, raised)
 		})
 	}
-	printNeeds(wasm, cfg, start)
+	report.From(ctx).SetLimits(engine.LimitsFor(wasm, cfg, start))
 	if err == nil {
 		return wasm, nil
 	}
@@ -59,13 +59,6 @@ func startBuilt(ctx context.Context, g *cli.Globals, e *engine.Engine, log *slog
 		return wasm, nil
 	}
 	return nil, cli.Fail(cli.ExitNotFine, cmp.Or(python.MissingPackage(err), missingFile(err, file), hint), fmt.Errorf("%s: %w", file, err))
-}
-
-// printNeeds prints the limits to raise, if there are any.
-func printNeeds(wasm []byte, cfg engine.Config, start *engine.StartInfo) {
-	if section := limits.Section(wasm, cfg, start); section != "" {
-		fmt.Fprintf(os.Stderr, "%s\n%s\n\n", limits.Heading, section)
-	}
 }
 
 // fileError matches the errors of a script that has used the disk.

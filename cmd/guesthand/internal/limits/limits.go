@@ -37,11 +37,15 @@ func Section(wasm []byte, cfg engine.Config, start *engine.StartInfo) string {
 	if len(lines) == 0 {
 		return ""
 	}
-	job := cfg.Job
+	return "[" + Table(cfg.Job) + "]\n" + strings.Join(lines, "\n")
+}
+
+// Table returns the name of a handler's table in the configuration.
+func Table(job string) string {
 	if !bareKey.MatchString(job) {
 		job = strconv.Quote(job)
 	}
-	return "[handlers." + job + "]\n" + strings.Join(lines, "\n")
+	return "handlers." + job
 }
 
 var bareKey = regexp.MustCompile(`^[\w-]+$`)
