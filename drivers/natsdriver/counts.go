@@ -73,7 +73,15 @@ func (q *queue) counts(ctx context.Context) (c drivers.Counts, err error) {
 	if text := q.pauseText(info); text != "" && waiting > 0 {
 		q.explain(text)
 	}
-	if stored := int(s.State.Msgs) - c.InFlight; stored > waiting && anchor == nil && q.strands(s, info.Config) {
+	stored := int(s.State.Msgs) - c.InFlight
+	if anchor != nil {
+		stored--
+	}
+	switch {
+	case stored <= waiting || !q.owns(s):
+	case coveredBy(filtersOf(info.Config), q.n.subject): // the server confirms a message before its consumer counts it
+		waiting = max(waiting, min(stored, int(s.State.LastSeq)-int(info.Delivered.Stream)))
+	case anchor == nil: // no consumer reads them; they count, so that the host notices that they do not run
 		waiting = stored
 		q.explain(q.filterText(info.Config))
 	}
@@ -106,11 +114,10 @@ func (q *queue) explain(text string) {
 	}
 }
 
-// strands reports whether the stream may keep messages of the queue that no consumer reads. They count as waiting, so that
-// the host notices that they do not run.
-func (q *queue) strands(s *jetstream.StreamInfo, c jetstream.ConsumerConfig) bool {
+// owns reports whether all messages in the stream are unfinished messages of this queue.
+func (q *queue) owns(s *jetstream.StreamInfo) bool {
 	return s.Config.Retention == jetstream.WorkQueuePolicy && s.State.Consumers == 1 && s.Config.SubjectTransform == nil &&
-		slices.Equal(s.Config.Subjects, []string{q.n.subject}) && !coveredBy(filtersOf(c), q.n.subject)
+		slices.Equal(s.Config.Subjects, []string{q.n.subject})
 }
 
 // oldest returns when the oldest message was stored, or the zero time if there is none.

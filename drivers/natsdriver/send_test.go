@@ -35,6 +35,20 @@ func TestManySenders(t *testing.T) {
 	}
 }
 
+// TestConfirmedIsCounted: a script that sends and then waits for an empty queue must not see one too early.
+func TestConfirmedIsCounted(t *testing.T) {
+	t.Parallel()
+	q := opened(t, natstest.Start(t), natsdriver.Options{}, drivers.QueueOptions{})
+	for sent := 1; sent <= 500; sent++ {
+		if err := q.Send(t.Context(), []drivers.Message{{Job: "job"}})[0].Err; err != nil {
+			t.Fatal(err)
+		}
+		if c, err := q.Counts(t.Context()); err != nil || c.Depth != sent {
+			t.Fatalf("after %d messages: counts %+v, %v", sent, c, err)
+		}
+	}
+}
+
 // TestSendsWithoutAnswers: a message that is never confirmed, because its stream has lost its quorum for example,
 // counts as not sent. The other messages of its batch and later ones are sent.
 func TestSendsWithoutAnswers(t *testing.T) {
