@@ -105,12 +105,12 @@
     awaited = true;
     /** @param {boolean} repeats @param {Function} call @param {unknown} ms @param {unknown[]} args */
     constructor(repeats, call, ms, args, limit = false) {
-      if (shared.worker) this.owner = shared.worker.owner();
       this.limit = limit;
       this.callback = call;
       this.beats = repeats || (call === firing && Number(ms) > 0);
       this.repeats = repeats;
       this.call = bound(call, this, args);
+      shared.worker?.adopt(this, () => (this.call = bound(call, this, args)));
       this.after = Math.max(repeats ? 1 : 0, Number(ms) || 0);
       // A stack costs more than an immediate, and those of a message are hardly ever dropped.
       this.origin = limit || (begun && this.after === 0) ? undefined : shared.origin();
@@ -127,6 +127,7 @@
       return this;
     }
     close() {
+      if (alarms.has(this.id)) shared.worker?.cancels(this);
       this.closed = true;
       clear(this.id);
       return this;

@@ -34,6 +34,8 @@
   let branchesEnd = 0;
   /** @type {Set<Alarm>} */
   const held = new Set();
+  /** @type {Set<string>} the code of the timers of background work that the message has cleared */
+  const postponed = new Set();
 
   // These are about the current idle phase.
   let began = 0;
@@ -73,11 +75,14 @@
     return [...loop.watched.values()].some(({ claim }) => !claim || claim.patience(() => true) > 0);
   }
 
+  const codeOf = (/** @type {Timer} */ { callback }) => `${callback.name} ${callback}`;
+  /** Reports whether a timer only resolves a promise. */
+  const wakes = (/** @type {Timer} */ { callback }) => !callback.name && String(callback).includes("[native code]");
+
   /** Reports whether a branch of the handler awaits a request, or a sleep that ends in time. */
   function hasBranch() {
     // A timer with other code may flush a buffer, which must not be rolled back.
-    const sleeps = (/** @type {Timer} */ { callback, awaited }) =>
-      awaited && !callback.name && String(callback).includes("[native code]");
+    const sleeps = (/** @type {Timer} */ timer) => timer.awaited && wakes(timer);
     if (timers.some(({ timer, at }) => timer.owner === message && at < branchesEnd && sleeps(timer))) return true;
     return loop.hasUnsent() || [...loop.watched.values()].some(({ claim }) => claim?.exchange?.owner === message);
   }
@@ -152,6 +157,20 @@
       };
     },
 
+    /** @param {Timer} timer that has not fired */
+    cancels(timer) {
+      if (phase === "transaction" && timer.owner !== message && !wakes(timer)) postponed.add(codeOf(timer));
+    },
+
+    /**
+     * Gives a new timer its owner. A debounced flush stays background work, because it has the events of earlier messages.
+     * @param {Timer} timer @param {() => void} rebind lets it fire in the current context
+     */
+    adopt(timer, rebind) {
+      if (postponed.size && postponed.has(codeOf(timer))) this.as(undefined, rebind);
+      else timer.owner = owner();
+    },
+
     /** Is tellSideOf for the running code. */
     tellSide(isStatement = false) {
       const whose = owner();
@@ -186,6 +205,7 @@
       message = phase === "message" || phase === "transaction" ? {} : undefined;
       steps = holdEnds = stragglersEnd = branchesEnd = 0;
       used = false;
+      postponed.clear();
       if (message) host.setContext(contextOf(message));
       else if (phase === "idle") beginIdle();
       else if (phase === "stop") {

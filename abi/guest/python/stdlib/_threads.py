@@ -412,6 +412,8 @@ def start_new_thread(function: Any, args: Any, named: Any = None, /) -> int:
 def adapt_threading(threading: Any) -> None:
     threading.get_native_id = threading.get_ident
     threading.Thread.native_id = threading.Thread.ident
+    if worker:
+        _side.keep_debounced_aside(threading.Timer)
 
     def start_later(bootstrap: Any, handle: Handle, daemon: bool) -> None:
         """The caller must not wait for the start, because it often holds a lock that the thread needs."""

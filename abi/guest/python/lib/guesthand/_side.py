@@ -8,11 +8,17 @@ from collections.abc import Callable
 
 from . import _host
 
+TYPE_CHECKING = False  # importing typing would slow every start
+if TYPE_CHECKING:
+    from threading import Timer
+
 
 class Owner:
     """Stands for a message."""
 
-    rolled_back = False
+    def __init__(self) -> None:
+        self.rolled_back = False
+        self.postponed: set[object] = set()  # the code of the timers of background work that it has cancelled
 
 
 WARN = 4
@@ -64,3 +70,28 @@ def inherited(function: Callable[[], object]) -> Callable[[], object]:
         return function()
 
     return run
+
+
+def keep_debounced_aside(timer_class: type[Timer]) -> None:
+    """A flush that a message puts off stays background work, because it has the events of earlier messages."""
+    cancel = timer_class.cancel
+
+    def code(timer: Timer) -> object:
+        function = getattr(timer.function, "func", timer.function)
+        return getattr(function, "__code__", type(function))
+
+    def start_for_owner(timer: Timer) -> None:
+        whose = vars(timer)["_guesthand_owner"] = None if message and code(timer) in message.postponed else owner.get()
+        before = owner.set(whose)
+        try:
+            super(timer_class, timer).start()  # looked up late, because Sentry wraps it
+        finally:
+            owner.reset(before)
+
+    def cancel_and_note(timer: Timer) -> None:
+        if message and not timer.finished.is_set() and vars(timer).get("_guesthand_owner", message) is not message:
+            message.postponed.add(code(timer))
+        cancel(timer)
+
+    for name, method in ("start", start_for_owner), ("cancel", cancel_and_note):
+        setattr(timer_class, name, method)

@@ -152,6 +152,9 @@ func TestWorkerInPython(t *testing.T) {
 		step{code: `guesthand.call("run_strict"); go.set(); return await task`, result: "7 caught", log: "background work was refused"},
 		step{code: `atexit.register(note, "exit"); threading.Timer(600, note, ["timer"]).start(); ` +
 			`asyncio.create_task(after(asyncio.sleep(600), "task"))`, result: "8 "},
+		step{code: `global timer; timer = threading.Timer(600, note, ["debounced"]); timer.start()`},
+		step{code: `timer.cancel(); again = threading.Timer(0.01, note, ["debounced"]); again.start(); again.join(); await fail()`,
+			result: "undone", notes: "debounced"},
 	)
 }
 

@@ -19,9 +19,11 @@ func withDrivers(t *testing.T, transaction bool) rules {
 	}
 	r.Write("app.js", `import pg from "pg";
 		import postgres from "postgres";
+		import postgres3 from "postgres3";
 		const url = "postgres://app@main/app";
 		Object.assign(globalThis, {
-			pool: new pg.Pool({ connectionString: url, max: 1 }), client: new pg.Client(url), batched: postgres(url, { max: 1 }),
+			pool: new pg.Pool({ connectionString: url, max: 1 }), client: new pg.Client(url),
+			batched: postgres(url, { max: 1 }), batched3: postgres3(url, { max: 1 }),
 			insert: (text) => "INSERT INTO notes VALUES ('" + text + "')",
 			later: (work) => void (globalThis.done = new Promise((wake) => globalThis.go = wake).then(work)),
 		});
@@ -51,9 +53,9 @@ func TestWorkerBlocksItself(t *testing.T) {
 
 func TestWorkerQueuedQueries(t *testing.T) {
 	var steps []step
-	for _, db := range []string{"pool", "client"} {
-		aside := step{code: `later(() => ` + db + `.query(insert("aside")))`}
-		own := db + `.query(insert("own"))`
+	for _, query := range []string{"pool.query", "client.query", "batched.unsafe", "batched3.unsafe"} {
+		aside := step{code: `later(() => ` + query + `(insert("aside")))`}
+		own := query + `(insert("own"))`
 		steps = append(steps,
 			aside, step{code: `go(); await null; await ` + own + `; await done; throw Error("undone")`, result: "undone", notes: "aside"},
 			aside, step{code: `go(); await ` + own + `; await done; throw Error("undone")`, result: "undone", notes: "aside"})
@@ -62,8 +64,6 @@ func TestWorkerQueuedQueries(t *testing.T) {
 		step{code: `later(() => client.query("BEGIN;" + insert("same")).then(() => later(() => client.query("COMMIT"))))`},
 		step{code: `go(); await done; const error = await pool.query(insert("same")).catch((e) => e.code); go(); await done; return error`,
 			result: "55P03", notes: "same"},
-		step{code: `later(() => batched.unsafe("SELECT 1").execute())`},
-		step{code: `go(); await batched.unsafe("SELECT 2"); await done`, log: "give background work its own postgres()"},
 	)...)
 }
 
@@ -71,6 +71,8 @@ func TestWorkerAfterRollback(t *testing.T) {
 	newRules(t, "worker", true).play("",
 		step{code: `await Promise.all([sleep(2050).then(() => note("branch")), Promise.reject(Error("undone"))])`, result: "undone"},
 		step{code: `setTimeout(() => note("flushed"), 2050); throw Error("undone")`, notes: "flushed", log: "goes on after the rollback"},
+		step{code: `let timer; go = (ms) => { clearTimeout(timer); timer = setTimeout(() => note("debounced"), ms) }; go(600e3)`},
+		step{code: `go(10); await sleep(50); throw Error("undone")`, result: "undone", notes: "debounced"},
 	)
 }
 

@@ -45,7 +45,8 @@ func Main(tests testscript.TestingM) {
 // shortTests are the tests that -short runs: whole hosts with as many parts at work as possible, and the commands that
 // start goroutines. All tests would take too long under the race detector.
 const shortTests = "^Test(SameTableOnEveryBroker|TwoStepStop|Bench|DevDeploys|(Control|View|Status)OfAllHosts|SharedLimits|" +
-	"DatabaseSteps|DurableSleep|Signal|Events|OnDead|Schedules|Trace|MessageFromSendingToItsEnd|SendWaitsForAnotherHost)$"
+	"DatabaseSteps|DurableSleep|Signal|Events|OnDead|Schedules|Trace|MessageFromSendingToItsEnd|SendWaitsForAnotherHost|" +
+	"WorkerSessions)$"
 
 // suite runs the tests, and ends what they share.
 type suite struct{ tests testscript.TestingM }
