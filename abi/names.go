@@ -45,6 +45,14 @@ const (
 	HeaderReplays     = "Guesthand-Replays"    // how often it was replayed from the dead letters
 	HeaderPrior       = "Guesthand-Prior"      // attempts made before the last replay
 	HeaderEnqueued    = "Guesthand-Enqueued-At"
+	HeaderPriority    = "Guesthand-Priority"
+)
+
+// The values of HeaderPriority.
+const (
+	PriorityHigh   = "high"
+	PriorityNormal = "normal"
+	PriorityLow    = "low"
 )
 
 // The headers that guesthand adds to a dead letter. The original message's headers stay.

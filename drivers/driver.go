@@ -378,6 +378,9 @@ type Caps struct {
 	FindDelayed bool
 	// FindReady: so can a message that is ready, unless a worker has it.
 	FindReady bool
+	// Priorities: Receive chooses among ready messages by their Header.Level, as Turns does. Ordered holds within
+	// each level. A message keeps its level through delays, stalls and replays.
+	Priorities bool
 }
 
 // Message is what a producer sends.
@@ -396,6 +399,9 @@ type Message struct {
 	// Subqueue, unless it is "", sends the message to the end of this subqueue. Such a message has
 	// no key and no delay.
 	Subqueue string
+	// Priority, unless it is "", is the name of a Level and sets Guesthand-Priority. If Caps.Priorities is false, a
+	// message with another one than normal is refused with ErrUnsupported.
+	Priority string `json:",omitempty"`
 }
 
 // Sent is the result of sending one message.

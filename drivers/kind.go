@@ -19,6 +19,8 @@ type Kind struct {
 	Keys     bool      // all its queues have Caps.Keys
 	Volatile bool      // messages and values are lost when the host process ends
 
+	Priorities bool // its queues can have Caps.Priorities
+
 	// Alone may be nil. It reports whether no other host can use a broker with these settings.
 	Alone func(Settings) bool
 	// Check may be nil. It refuses settings that contradict each other. key is the one to report.

@@ -29,7 +29,7 @@ const (
 var lastTime = time.Date(2200, 1, 1, 0, 0, 0, 0, time.UTC)
 
 // Outgoing returns m as every driver sends it. If a field is empty its header is used, and newID
-// if neither has an id. The result has id, job, key and NotBefore in its headers too, which
+// if neither has an id. The result has id, job, key, priority and NotBefore in its headers too, which
 // are a copy. The error wraps ErrInvalid.
 func (m Message) Outgoing(newID string) (Message, error) {
 	h := m.Headers.Clone()
@@ -60,12 +60,18 @@ func (m Message) Outgoing(newID string) (Message, error) {
 	if !m.NotBefore.IsZero() {
 		h.Set(abi.HeaderNotBefore, m.NotBefore.UTC().Format(time.RFC3339Nano))
 	}
+	if priority := cmp.Or(m.Priority, asked.priority); priority != "" {
+		if err := CheckPriority(priority); err != nil {
+			return m, err
+		}
+		h.Set(abi.HeaderPriority, priority)
+	}
 	return m, h.Validate()
 }
 
 // producers are the headers by which a producer steers its message.
 var producers = []string{abi.HeaderJob, abi.HeaderID, abi.HeaderKey, abi.HeaderNotBefore, abi.HeaderMaxAttempts,
-	abi.HeaderMaxDelays, abi.HeaderReplyTo}
+	abi.HeaderMaxDelays, abi.HeaderReplyTo, abi.HeaderPriority}
 
 // hostsOwn are the headers that only the host and its drivers set, besides those that begin with deathPrefix. A
 // name that is added here breaks the producers that use it.
@@ -130,6 +136,7 @@ func Shorten(name string) string {
 type steering struct {
 	id, job, key, replyTo string
 	eventID, eventType    string // from CloudEvents, used if id or job is empty
+	priority              string // "" unless it names a level
 	due                   time.Time
 	attempts, delays      int
 }
@@ -151,6 +158,10 @@ func (h Header) steering() (s steering, err error) {
 			s.key = h.value(name, values, abi.HeaderKey)
 		case is(name, abi.HeaderReplyTo):
 			s.replyTo = h.value(name, values, abi.HeaderReplyTo)
+		case is(name, abi.HeaderPriority):
+			if value := h.value(name, values, abi.HeaderPriority); slices.Contains(levelNames, value) {
+				s.priority = value
+			}
 		case is(name, abi.HeaderCEID):
 			s.eventID = h.value(name, values, abi.HeaderCEID)
 		case is(name, abi.HeaderCEType):

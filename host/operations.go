@@ -12,6 +12,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/fleet"
+	"github.com/guesthand/guesthand/host/internal/admit"
 	"github.com/guesthand/guesthand/host/internal/base/lazy"
 	"github.com/guesthand/guesthand/host/internal/dead"
 	"github.com/guesthand/guesthand/host/internal/peers"
@@ -64,6 +65,7 @@ func (o *Operations) Send(ctx context.Context, queue string, ms []drivers.Messag
 			places = append(places, i)
 		}
 	}
+	valid = admit.WithPriorities(o.config(), queue, valid)
 	subqueues, err := worker.SetAside(ctx, o.config().Queues[queue], q, valid)
 	if err != nil {
 		return nil, err

@@ -56,6 +56,9 @@ func sendError(err error) error {
 
 // NewMessage implements copying.Broker.
 func (q *queue) NewMessage(m drivers.Message) (*copying.Outgoing, error) {
+	if m.NeedsPriorities() {
+		return nil, fmt.Errorf("priority %s on Cloudflare: %w", m.Priority, drivers.ErrUnsupported)
+	}
 	if m.Key != "" {
 		return nil, fmt.Errorf("a key: %w", drivers.ErrUnsupported)
 	}

@@ -50,6 +50,8 @@ func (q *queue) Send(ctx context.Context, ms []drivers.Message) []drivers.Sent {
 // publicationOf returns an outgoing message in RabbitMQ's form.
 func (q *queue) publicationOf(ctx context.Context, m drivers.Message) (*publication, error) {
 	switch {
+	case m.NeedsPriorities():
+		return nil, fmt.Errorf("priority %s on RabbitMQ: %w", m.Priority, drivers.ErrUnsupported)
 	case m.Key != "":
 		return nil, fmt.Errorf("%s: %w", abi.HeaderKey, drivers.ErrUnsupported)
 	case q.info.MaxPayload > 0 && len(m.Payload) > q.info.MaxPayload:

@@ -64,6 +64,9 @@ func sendError(err error) error {
 
 // NewMessage implements copying.Broker. On a FIFO queue a message without a group gets a group of its own.
 func (q *queue) NewMessage(m drivers.Message) (*copying.Outgoing, error) {
+	if m.NeedsPriorities() {
+		return nil, fmt.Errorf("priority %s on SQS: %w", m.Priority, drivers.ErrUnsupported)
+	}
 	if m.Key != "" && !q.n.fifo {
 		return nil, fmt.Errorf("a key needs a FIFO queue: %w", drivers.ErrUnsupported)
 	}

@@ -166,7 +166,8 @@ func batch(ms []drivers.Message) (req sendRequest, n int) {
 		if n > 0 && (n == maxMessages || size > maxBody/2) {
 			break
 		}
-		req.Messages = append(req.Messages, message{ID: m.ID, Job: m.Job, Key: m.Key, NotBefore: notBefore{m.NotBefore}, Headers: m.Headers, Payload: m.Payload})
+		req.Messages = append(req.Messages, message{ID: m.ID, Job: m.Job, Key: m.Key, Priority: m.Priority,
+			NotBefore: notBefore{m.NotBefore}, Headers: m.Headers, Payload: m.Payload})
 		n++
 	}
 	return req, n

@@ -17,6 +17,7 @@ type message struct {
 	ID        string         `json:"id,omitempty"`
 	Job       string         `json:"job"`
 	Key       string         `json:"key,omitempty"`
+	Priority  string         `json:"priority,omitempty"`
 	NotBefore notBefore      `json:"not_before,omitzero"`
 	Headers   drivers.Header `json:"headers,omitempty"`
 	Payload   []byte         `json:"payload_base64,omitempty"`

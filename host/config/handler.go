@@ -54,6 +54,7 @@ func handlerFields(h *Handler) fields {
 		"limits":         sharedLimits(&h.Limits),
 		"unique":         unique(&h.Unique),
 		"debounce":       debounce(&h.Debounce),
+		"priority":       oneOf(&h.Priority, "high", "normal", "low"),
 		"instances":      instances(&h.Instances),
 		"retry":          retry(&h.Retry),
 		"recycle":        integer(&h.Recycle, 1, math.MaxInt32),
@@ -155,7 +156,8 @@ var (
 	// harmless are the keys that every sidecar may have.
 	harmless = []string{"timeout", "memory", "concurrency", "rate", "limits", "instances", "retry"}
 	// individual are the keys, beside grants, that have no default in [limits].
-	individual = []string{"concurrency", "rate", "limits", "unique", "debounce", "retry", "sha256", "function", "record", "durable", randomAtStart}
+	individual = []string{"concurrency", "rate", "limits", "unique", "debounce", "priority",
+		"retry", "sha256", "function", "record", "durable", randomAtStart}
 )
 
 // grants returns the keys that give a handler access to something. A sidecar may have them if it is trusted.

@@ -141,6 +141,7 @@ func (c *Config) check(root node) {
 	c.checkResources(root)
 	c.checkLimits(root)
 	c.checkFair(root)
+	c.checkPriorities(root)
 	c.checkFormats(root)
 	c.checkEvents(root)
 	// If a token is written but could not be resolved, that is already reported.

@@ -80,6 +80,7 @@ type Handler struct {
 	Limits      []limit.Limit // over all hosts
 	Unique      *Merge        // nil: not unique
 	Debounce    *Merge        // nil: not debounced
+	Priority    string        // of messages that are sent without one; "": normal
 	Instances   string        // "fresh", "reuse" or "worker"; in Config.Handlers, "" if it is "auto" or not written
 	Recycle     int
 	Payload     int

@@ -21,7 +21,7 @@ type outbox map[string]target
 
 type target struct {
 	queue      drivers.Queue
-	keys       bool
+	caps       drivers.Caps
 	maxPayload int
 	system     string
 }
@@ -30,7 +30,7 @@ var _ engine.Outbox = outbox(nil)
 
 func (o outbox) add(name, system string, q drivers.Queue) {
 	info := q.Info()
-	o[name] = target{q, info.Caps.Keys, info.MaxPayload, system}
+	o[name] = target{q, info.Caps, info.MaxPayload, system}
 }
 
 // Check implements engine.Outbox.
@@ -39,8 +39,10 @@ func (o outbox) Check(queue string, m *drivers.Message) error {
 	switch {
 	case !ok:
 		return fmt.Errorf("no queue %q in the configuration", queue)
-	case m.Key != "" && !t.keys:
+	case m.Key != "" && !t.caps.Keys:
 		return fmt.Errorf("queue %s: a key is %w", queue, drivers.ErrUnsupported)
+	case m.Headers.Level() != drivers.Normal && !t.caps.Priorities:
+		return fmt.Errorf("queue %s: a priority is %w", queue, drivers.ErrUnsupported)
 	case t.maxPayload > 0 && len(m.Payload) > t.maxPayload:
 		return fmt.Errorf("queue %s: %w", queue, drivers.ErrTooLarge)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/admit"
 	"github.com/guesthand/guesthand/host/internal/diagnose/health"
 )
 
@@ -119,20 +120,22 @@ func (w *Worker) Sends(queue string) *health.Meter {
 	return nil
 }
 
-// Metered returns a queue whose Send counts for the meter of Sends. It has no optional methods.
+// Metered returns a queue whose Send counts for the meter of Sends, and gives messages the priorities of their jobs.
+// It has no optional methods.
 func (w *Worker) Metered(queue string) drivers.Queue {
-	return metered{w.queues[queue].driver, w.Sends(queue)}
+	return metered{w.queues[queue].driver, w.queues[queue]}
 }
 
 type metered struct {
 	drivers.Queue
-	meter *health.Meter
+	to *queue
 }
 
 // Send implements drivers.Queue.
 func (m metered) Send(ctx context.Context, ms []drivers.Message) []drivers.Sent {
-	began := m.meter.Begin()
-	sent := m.Queue.Send(ctx, ms)
-	m.meter.Sent(began, sent)
+	meter := &m.to.meters.send
+	began := meter.Begin()
+	sent := m.Queue.Send(ctx, admit.WithPriorities(m.to.worker.Config(), m.to.name, ms))
+	meter.Sent(began, sent)
 	return sent
 }

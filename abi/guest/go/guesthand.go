@@ -549,7 +549,18 @@ type Outgoing struct {
 	Key        string        // the broker drops a second message with the same key
 	Delay      time.Duration // the time before the first run
 	Header     map[string]string
+	Priority   Priority // "": that of the job
 }
+
+// Priority says which messages of a queue go first.
+type Priority string
+
+// The priorities. Send returns an error for High and Low if the queue's broker has no priorities.
+const (
+	High   Priority = "high"
+	Normal Priority = "normal"
+	Low    Priority = "low"
+)
 
 // Send passes a message to the host. If this run succeeds, the host sends the message before it
 // acknowledges the current one. If the run fails, the message is dropped.
@@ -560,6 +571,9 @@ func Send(o Outgoing) error {
 	}
 	if o.Key != "" {
 		lines["Key"] = o.Key
+	}
+	if o.Priority != "" {
+		lines["Guesthand-Priority"] = string(o.Priority)
 	}
 	if o.Delay > 0 {
 		lines["Delay"] = strconv.FormatInt(milliseconds(o.Delay), 10) + "ms"

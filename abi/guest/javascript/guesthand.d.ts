@@ -152,6 +152,7 @@ declare const guesthand: {
     payload?: unknown;
     key?: string;
     delay?: number;
+    priority?: "high" | "normal" | "low";
     headers?: Record<string, string>;
   }): void;
 

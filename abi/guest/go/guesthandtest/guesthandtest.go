@@ -420,6 +420,11 @@ func (h *host) Send(head string, body []byte) int32 {
 		switch name {
 		case "Key":
 			out.Key = values[0]
+		case "Guesthand-Priority":
+			out.Priority = guesthand.Priority(values[0])
+			if out.Priority != guesthand.High && out.Priority != guesthand.Normal && out.Priority != guesthand.Low {
+				return int32(guesthand.ErrMalformed)
+			}
 		case "Delay":
 			delay, err := time.ParseDuration(values[0])
 			if err != nil {

@@ -84,6 +84,7 @@
     const doing = `send to ${message.queue}`;
     const lines = Object.entries(message.headers || {});
     if (message.key) lines.push(["Key", message.key]);
+    if (message.priority) lines.push(["Guesthand-Priority", message.priority]);
     if (message.delay > 0) lines.push(["Delay", `${Math.ceil(message.delay)}ms`]);
     worker?.tellSide();
     check(doing, host.messageSend(head(doing, `${message.queue} ${message.job}`, lines), data(message.payload)));

@@ -26,6 +26,7 @@ const SendBatch = 500
 
 type sendFlags struct {
 	payload, delay, key, timeout string
+	priority                     string
 	headers                      []string
 	count                        int
 	wait                         bool
@@ -48,6 +49,7 @@ func NewSend(g *cli.Globals) *cobra.Command {
 	fl.StringArrayVar(&f.headers, "header", nil, "a header `NAME=VALUE`; may be repeated")
 	fl.StringVar(&f.delay, "delay", "", "run it after this `duration`")
 	fl.StringVar(&f.key, "key", "", "drop the message if the broker has recently seen one with this `key` and job")
+	fl.StringVar(&f.priority, "priority", "", "its `level` in the queue: high, normal or low (default: that of the job)")
 	fl.IntVar(&f.count, "count", 1, "send this `number` of copies, each with its own id")
 	fl.BoolVar(&f.wait, "wait", false, "wait until the message has ended, and print its result; "+
 		"the exit status is 1 unless it succeeded")
@@ -56,7 +58,12 @@ func NewSend(g *cli.Globals) *cobra.Command {
 }
 
 func (f sendFlags) message(job string) (m drivers.Message, timeout time.Duration, err error) {
-	m = drivers.Message{Job: job, Key: f.key}
+	m = drivers.Message{Job: job, Key: f.key, Priority: f.priority}
+	if f.priority != "" {
+		if err := drivers.CheckPriority(f.priority); err != nil {
+			return m, 0, cli.Fail(cli.ExitUsage, "", err)
+		}
+	}
 	if f.count < 1 {
 		return m, 0, cli.Fail(cli.ExitUsage, "", fmt.Errorf("count: %d is less than 1", f.count))
 	}

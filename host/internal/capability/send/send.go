@@ -161,6 +161,11 @@ func set(s *capability.Send, name, value string) bool {
 	case strings.EqualFold(name, "Key"):
 		s.Message.Key = value
 		return value != ""
+	case strings.EqualFold(name, abi.HeaderPriority):
+		name = abi.HeaderPriority
+		if drivers.CheckPriority(value) != nil {
+			return false
+		}
 	case ours(name) && !strings.EqualFold(name, abi.HeaderMaxAttempts) && !strings.EqualFold(name, abi.HeaderMaxDelays):
 		return false // only the host may set these headers
 	}

@@ -372,11 +372,14 @@ async def fetch_async(url: str, *, method: str = "GET", headers: Mapping[str, st
 
 
 def send(queue: str, job: str, payload: Any = b"", *, key: str | None = None, delay: Seconds = 0,
-         headers: Mapping[str, str] | None = None) -> None:
-    """Passes a message to the host, which sends it if this run succeeds. If the run fails, it is dropped."""
+         headers: Mapping[str, str] | None = None, priority: str | None = None) -> None:
+    """Passes a message to the host, which sends it if this run succeeds. If the run fails, it is dropped.
+    The priority is "high", "normal" or "low"."""
     lines = dict(headers or {})
     if key:
         lines["Key"] = key
+    if priority:
+        lines["Guesthand-Priority"] = priority
     if delay:
         lines["Delay"] = f"{_ms(delay)}ms"
     doing = f"send to {queue}"
