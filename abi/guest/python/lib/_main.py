@@ -11,6 +11,7 @@ import _files  # replaces open, before the script uses it
 import _guesthand as host
 import _image
 import _library
+import _log_files
 import _packages
 import _threads
 from _importer import adapt
@@ -25,6 +26,7 @@ def adapt_logging(logging):
             host.log(min(8, (record.levelno - logging.INFO) * 2 // 5), self.format(record))
 
     _ending.watch_handlers(logging)
+    _log_files.adapt_logging(logging, Handler)
     logging.root.addHandler(Handler())
     logging.root.setLevel(logging.DEBUG)
     # Their debug lines cost more than their work, and hold bodies. They are off until the script sets a level.

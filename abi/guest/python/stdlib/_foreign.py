@@ -22,6 +22,11 @@ installed: list[str] = found.installed  # all packages that are not the author's
 # They import an application's parts by name, and their `try` only serves a better error.
 LOADERS = "django", "celery", "_adapters", "_main", "_entry"
 
+# Packages whose __init__.py imports machine code, with the modules that load without it. They stay out of sys.modules,
+# so that a later import inside `try` still fails.
+pure_parts: dict[str, dict[str, ModuleType]] = {}
+retried: set[str] = set()  # the packages that pure_part is importing
+
 real_find_spec = importlib.util.find_spec
 
 
@@ -97,6 +102,8 @@ def stand_in(name: str, error: Exception) -> ModuleType | None:
     if not why or is_for_a_child(load):
         return None
     waiting = list(importers(load))
+    if package in retried:
+        return leaf(name, why) if is_compiled(name) and not has_another_way(waiting[0]) else None
     if not waiting or _absent.package(waiting[0]) == package:
         return None
     # What is imported by name, such as an app or a plug-in, is wanted for what its import does.
@@ -104,10 +111,44 @@ def stand_in(name: str, error: Exception) -> ModuleType | None:
         if _unfinished.is_own(file := waiting[0].f_code.co_filename):
             host.log(4, f"{file} cannot import {name}: {why}")
         raise unavailable(why, name) from None
+    if module := pure_part(name):
+        return module
     if package not in advice:
         host.log(4, f"{name} was not imported for {waiting[0].f_code.co_filename}, and fails when it is used: {why}")
+    return leaf(name, why)
+
+
+def leaf(name: str, why: str) -> ModuleType:
     show_in_parent(name, why)
     return _absent.module(name, why)
+
+
+def is_compiled(name: str) -> bool:
+    section = host.attribute("section.py." + name)
+    return isinstance(section, bytes) and bool(section[0] & _importer.COMPILED)
+
+
+def pure_part(name: str) -> ModuleType | None:
+    """Imports a module again, with stand-ins for only the machine code of its package. That is of no use for a package
+    with advice, which is known to need its machine code."""
+    package = name.partition(".")[0]
+    if advice.get(package) != "" or package in sys.modules:
+        return None
+    kept = pure_parts.setdefault(package, {})
+    if name == package:
+        return kept.get(name)
+    before = set(sys.modules)
+    sys.modules.update(kept)
+    retried.add(package)
+    try:
+        return importlib.import_module(name)
+    except MemoryError:
+        raise
+    except Exception:  # the caller reports the first error
+        return None
+    finally:
+        retried.remove(package)
+        kept.update({part: sys.modules.pop(part) for part in sys.modules.keys() - before if part.partition(".")[0] == package})
 
 
 def show_in_parent(name: str, why: str) -> None:

@@ -147,3 +147,32 @@ def job(): return [name for _, name in paid.send(None)] + [loader.render_to_stri
 	}
 	w.expect(w.mustLoad(lighter), message("", "task", "shop.tasks.job"), `success ["ours","Rechnung"]`)
 }
+
+func TestLogFilesOfTheStart(t *testing.T) {
+	skipIfShort(t)
+	w := newWorkshop(t)
+	t.Chdir(w.project(map[string]string{"h.py": `import logging.handlers, os, pathlib
+os.makedirs("/var/log/shop")
+pathlib.Path("exports/daily").mkdir(parents=True, exist_ok=True)
+assert os.path.isdir("exports/daily")
+log = logging.getLogger("shop")
+log.propagate = False
+log.addHandler(logging.handlers.RotatingFileHandler("/var/log/shop/a.log", maxBytes=1, backupCount=1))
+def handle(m): return str(eval(m.text))`}))
+	wasm, _ := w.buildWith("h.py")
+	m := w.mustLoad(wasm)
+	for expression, want := range map[string]string{
+		"open('exports/daily/a.csv', 'w')":           "retry OSError...",
+		"logging.FileHandler('/var/log/shop/b.log')": "retry OSError...",
+		"os.listdir('exports/daily')":                "retry FileNotFoundError...",
+	} {
+		w.expect(m, message(expression), want)
+	}
+	var log strings.Builder
+	in := message("log.error('out of tea')")
+	in.Logger = slog.New(slog.NewTextHandler(&log, nil))
+	w.expect(m, in, "success None")
+	if want := `level=ERROR msg="out of tea"`; !strings.Contains(log.String(), want) {
+		t.Errorf("the log lacks %q:\n%s", want, &log)
+	}
+}

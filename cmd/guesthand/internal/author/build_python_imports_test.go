@@ -14,6 +14,12 @@ func TestPackagesWithMachineCode(t *testing.T) {
 		"h.py": `import ctypes, importlib.util, resource, threading
 import numpy as np, numpy.linalg, probe, quick, charts, half.native, single, cipher
 from half import native, pure
+import mixed.old
+from mixed.old import mirror
+try:
+    from mixed import fast
+except ImportError:
+    fast = None
 try:
     import optional
 except ModuleNotFoundError:
@@ -32,13 +38,15 @@ def careless():
 		"packages/quick/__init__.py": "try:\n  from ._c import way\nexcept ModuleNotFoundError:\n  way = 'pure'",
 		"packages/quick/_c" + so:     "",
 		"packages/half/__init__.py":  "", "packages/half/pure.py": "n = 1", "packages/half/native" + so: "",
-		"packages/single" + so: "", "packages/single.libs/libz.so.1": "",
+		"packages/mixed/__init__.py": "from ._rust import fast", "packages/mixed/_rust" + so: "",
+		"packages/mixed/old.py": "def mirror(s): return s[::-1]",
+		"packages/single" + so:  "", "packages/single.libs/libz.so.1": "",
 		"packages/cipher.py":   "try:\n  import cffi\nexcept ImportError:\n  import ctypes",
 		"packages/charts.py":   "import numpy\nZERO = numpy.zeros(1)",
 		"packages/optional.py": "import numpy",
 	}))
 	wasm, log := w.buildWith("h.py")
-	for _, want := range []string{"half (imported by h.py), numpy (imported by h.py; use math", "single (imported by h.py)"} {
+	for _, want := range []string{"half (imported by h.py), ", "numpy (imported by h.py; use math", "single (imported by h.py)"} {
 		if !strings.Contains(log, want) {
 			t.Errorf("the warnings lack %q:\n%s", want, log)
 		}
@@ -50,6 +58,9 @@ def careless():
 		"[bool(importlib.util.find_spec(n)) for n in ('numpy', 'single', 'quick')]":           "success [False, False, True]",
 		"ctypes.sizeof(ctypes.c_long), resource.RLIM_INFINITY, threading.get_native_id() > 0": "success (4, -1, True)",
 
+		"mirror('ab'), mirror is mixed.old.mirror, fast": "success ('ba', True, None)",
+
+		"mixed.fast()":    fails + "mixed._rust.fast is not available...",
 		"np.zeros(3)":     fails + "numpy.zeros" + core,
 		"np.pi":           fails + "numpy.pi" + core,
 		"2 * np.pi":       fails + "numpy.pi" + core,
