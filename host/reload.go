@@ -18,6 +18,9 @@ func (h *Host) Reload(ctx context.Context, c *config.Config) (applied, restart [
 	applied, restart = config.Diff(old, c)
 	now := reloaded(old, c)
 	now.Resources = withLogins(old.Resources, c.Resources, restart)
+	if slices.Contains(applied, "admin.token") || slices.Contains(applied, "admin.tokens") {
+		now.Admin.Token, now.Admin.Tokens = c.Admin.Token, c.Admin.Tokens
+	}
 	h.resources.Follow(now)
 	h.current.Store(now)
 	waiting := map[string]bool{"events": now.Events != c.Events, "on_dead": now.OnDead != c.OnDead}

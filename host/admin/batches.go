@@ -34,13 +34,14 @@ func (s *Server) startBatch(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
-	started, err := s.host.StartBatch(r.Context(), b.Verb, b.Selection, wait)
+	started, err := s.view.StartBatch(r.Context(), b.Verb, b.Selection, wait)
+	auditDetails(w, "verb", started.Verb, "queue", started.Queue, "batch", started.ID, "total", started.Total)
 	respond(s, w, started, err)
 }
 
 // batches handles GET /v1/batches.
 func (s *Server) batches(w http.ResponseWriter, r *http.Request) {
-	bs, err := s.host.Batches(r.Context())
+	bs, err := s.view.Batches(r.Context())
 	respond(s, w, orEmpty(bs), err)
 }
 
@@ -48,7 +49,7 @@ func (s *Server) batches(w http.ResponseWriter, r *http.Request) {
 func (s *Server) batchLetters(w http.ResponseWriter, r *http.Request) {
 	lines := json.NewEncoder(w)
 	begun := false
-	err := s.host.BatchLetters(r.Context(), r.PathValue("id"), func(l drivers.DeadLetter) error {
+	err := s.view.BatchLetters(r.Context(), r.PathValue("id"), func(l drivers.DeadLetter) error {
 		if !begun {
 			w.Header().Set("Content-Type", "application/x-ndjson")
 			w.Header().Set("X-Content-Type-Options", "nosniff")
@@ -68,7 +69,7 @@ func (s *Server) batchLetters(w http.ResponseWriter, r *http.Request) {
 
 // stopBatch handles DELETE /v1/batches/{id}.
 func (s *Server) stopBatch(w http.ResponseWriter, r *http.Request) {
-	respond(s, w, struct{}{}, s.host.StopBatch(r.Context(), r.PathValue("id")))
+	respond(s, w, struct{}{}, s.view.StopBatch(r.Context(), r.PathValue("id")))
 }
 
 // StartBatch implements Service.

@@ -15,7 +15,7 @@ type cancelResponse struct {
 // cancel handles POST /v1/queues/Q/messages/ID/cancel.
 func (s *Server) cancel(w http.ResponseWriter, r *http.Request) {
 	id := pathName(r, "id")
-	state, err := s.host.Cancel(r.Context(), r.PathValue("queue"), id)
+	state, err := s.view.Cancel(r.Context(), r.PathValue("queue"), id)
 	respond(s, w, cancelResponse{id, state}, err)
 }
 

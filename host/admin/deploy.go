@@ -10,12 +10,14 @@ import (
 
 // errNoDeploy answers network clients that may not replace handlers.
 var errNoDeploy = errors.New("this host takes handlers only through its plug-in directory and its socket; " +
-	"to allow it here, set deploy = true and a token under [admin]")
+	"to allow it here, set deploy = true and a token under [admin], or use a token with the role deploy")
 
 // deploy handles PUT /v1/handlers/JOB. The body is the module.
 func (s *Server) deploy(w http.ResponseWriter, r *http.Request) {
-	if !isLocal(r) && !(s.config.Deploy && s.config.Token != "") {
-		s.fail(w, http.StatusForbidden, errNoDeploy)
+	// A handler serves all queues, so a limited token must name its job.
+	c, job := callerOf(r), r.PathValue("job")
+	if !c.anyPlace(func(_, named string) bool { return named == job }) {
+		s.fail(w, http.StatusForbidden, c.outside(fmt.Sprintf("the handler %.100q", job)))
 		return
 	}
 	module, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxModule))
@@ -23,7 +25,7 @@ func (s *Server) deploy(w http.ResponseWriter, r *http.Request) {
 		s.badBody(w, err)
 		return
 	}
-	if err := s.host.Deploy(r.PathValue("job"), module); err != nil {
+	if err := s.host.Deploy(job, module); err != nil {
 		s.fail(w, http.StatusConflict, fmt.Errorf("deploy: %w", err))
 		return
 	}

@@ -1,8 +1,6 @@
 package admin
 
 import (
-	"crypto/sha256"
-	"crypto/subtle"
 	"errors"
 	"fmt"
 	"net"
@@ -18,6 +16,7 @@ import (
 // The reasons for refusing a request, which are also labels in the metrics.
 const (
 	refusedToken  = "token"
+	refusedRole   = "role"
 	refusedHost   = "host"
 	refusedOrigin = "origin"
 	refusedSite   = "site"
@@ -30,7 +29,7 @@ const behindProxy = "if a proxy sends it, add the name to hosts under [admin] in
 // name, and Origin, if there is one, must be this host.
 func (s *Server) guard(addr net.Addr, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		authorized := s.config.Token == "" || s.authorized(r)
+		authorized := callerOf(r).has(anyRole)
 		if !authorized {
 			w.Header().Set("Connection", "close") // strangers cannot keep connections open
 		}
@@ -80,13 +79,6 @@ func (s *Server) named(host string) bool {
 		name = bare
 	}
 	return slices.ContainsFunc(s.config.Hosts, func(h string) bool { return strings.EqualFold(h, name) })
-}
-
-// authorized compares digests, so that its duration reveals nothing about the token.
-func (s *Server) authorized(r *http.Request) bool {
-	given, ok := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
-	a, b := sha256.Sum256([]byte(given)), sha256.Sum256([]byte(s.config.Token))
-	return ok && subtle.ConstantTimeCompare(a[:], b[:]) == 1
 }
 
 func isLoopback(hostport string) bool {

@@ -34,6 +34,6 @@ func (s *Server) history(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
-	h, err := s.host.History(r.Context(), f)
+	h, err := s.view.History(r.Context(), f)
 	respond(s, w, h, err)
 }

@@ -15,14 +15,15 @@ const (
 )
 
 func (s *Server) overview(w http.ResponseWriter, r *http.Request) {
-	s.answer(w, http.StatusOK, s.host.Overview(r.Context()))
+	s.answer(w, http.StatusOK, s.view.Overview(r.Context()))
 }
 
-func (s *Server) setup(w http.ResponseWriter, _ *http.Request) {
-	s.answer(w, http.StatusOK, s.host.Setup())
+func (s *Server) setup(w http.ResponseWriter, r *http.Request) {
+	s.answer(w, http.StatusOK, s.view.Setup(r.Context()))
 }
 
-// live streams the overview as server-sent events, until the client closes the connection or the host stops.
+// live streams the overview as server-sent events, until the client closes the connection, the host stops, or the
+// rights of the token change.
 func (s *Server) live(w http.ResponseWriter, r *http.Request) {
 	select {
 	case s.lives <- struct{}{}:
@@ -37,8 +38,12 @@ func (s *Server) live(w http.ResponseWriter, r *http.Request) {
 	out := http.NewResponseController(w)
 	tick := time.NewTicker(liveTick)
 	defer tick.Stop()
-	for {
-		b := s.latest.get(liveTick*9/10, func() []byte { return s.snapshot(r.Context()) })
+	latest := &s.latest
+	if callerOf(r).limited() {
+		latest = &recent[[]byte]{} // its overview differs from the shared one
+	}
+	for !s.rightsChanged(r) {
+		b := latest.get(liveTick*9/10, func() []byte { return s.snapshot(r.Context()) })
 		// The server's write timeout is for a whole answer, but this answer never ends.
 		err := out.SetWriteDeadline(time.Now().Add(10 * liveTick))
 		if err == nil {
@@ -59,7 +64,7 @@ func (s *Server) live(w http.ResponseWriter, r *http.Request) {
 
 // snapshot returns the overview as JSON. All clients share it, so it does not end with one client's request.
 func (s *Server) snapshot(ctx context.Context) []byte {
-	b, err := json.Marshal(s.host.Overview(context.WithoutCancel(ctx)))
+	b, err := json.Marshal(s.view.Overview(context.WithoutCancel(ctx)))
 	if err != nil {
 		s.log.Error("could not write the overview as JSON", "error", err)
 	}

@@ -40,12 +40,18 @@ type Fate struct {
 	Silent []string `json:"silent,omitempty"`
 	// TimedOut: the request waited for the end of the message, and its time was over first.
 	TimedOut bool `json:"timed_out,omitempty"`
+	// Redacted: the token may not see the results of the runs.
+	Redacted bool `json:"redacted,omitempty"`
 }
 
 // message handles GET /v1/messages/ID. With ?wait=30s, it waits for the end of the message first.
 func (s *Server) message(w http.ResponseWriter, r *http.Request) {
 	id := pathName(r, "id")
 	queue := r.URL.Query().Get("queue")
+	if c := callerOf(r); !c.sees(queue, "") {
+		s.fail(w, http.StatusForbidden, c.outside(fmt.Sprintf("queue %.100q", queue)))
+		return
+	}
 	timedOut := false
 	if v := r.URL.Query().Get("wait"); v != "" {
 		wait, err := config.ParseDuration(v)
@@ -61,6 +67,7 @@ func (s *Server) message(w http.ResponseWriter, r *http.Request) {
 	}
 	f, err := s.fate(r.Context(), id, queue)
 	f.TimedOut = timedOut
+	f.Redacted = !callerOf(r).has(send | operate)
 	respond(s, w, f, err)
 }
 
@@ -71,7 +78,7 @@ func (s *Server) calls(w http.ResponseWriter, r *http.Request) {
 		s.fail(w, http.StatusBadRequest, errors.New("name the message's queue and job: ?queue=default&job=orders"))
 		return
 	}
-	all, err := s.host.Calls(r.Context(), f)
+	all, err := s.view.Calls(r.Context(), f)
 	respond(s, w, whole(all), err)
 }
 
@@ -147,11 +154,11 @@ func (f Fate) replayed(waited bool) bool {
 // fate looks only in queue, if it is not "". There it also finds dead letters that no ledger knows any more.
 func (s *Server) fate(ctx context.Context, id, queue string) (Fate, error) {
 	f := Fate{ID: id, State: "unknown", Runs: []ledger.Row{}, Dead: []drivers.DeadLetter{}}
-	waiting, err := s.host.AllWaiting(ctx, ledger.Filter{ID: id, Queue: queue, Limit: 1})
+	waiting, err := s.view.AllWaiting(ctx, ledger.Filter{ID: id, Queue: queue, Limit: 1})
 	if err != nil {
 		return f, err
 	}
-	runs, err := s.host.AllRuns(ctx, ledger.Filter{ID: id, Queue: queue, Limit: maxPage})
+	runs, err := s.view.AllRuns(ctx, ledger.Filter{ID: id, Queue: queue, Limit: maxPage})
 	now, rows := waiting.Items, runs.Items
 	if err != nil && !(errors.Is(err, host.ErrNoLedger) && (len(now) > 0 || queue != "")) {
 		return f, err
@@ -172,7 +179,7 @@ func (s *Server) fate(ctx context.Context, id, queue string) (Fate, error) {
 		if err != nil {
 			return f, err
 		}
-		f.Dead = append(f.Dead, letters...)
+		f.Dead = append(f.Dead, callerIn(ctx).visibleLetters(queue, letters)...)
 	}
 	switch {
 	case len(now) > 0:

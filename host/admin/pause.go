@@ -30,7 +30,7 @@ func (s *Server) pause(w http.ResponseWriter, r *http.Request) {
 		}
 		p.Until = time.Now().Add(d)
 	}
-	respond(s, w, struct{}{}, s.host.Pause(r.Context(), p))
+	respond(s, w, struct{}{}, s.view.Pause(r.Context(), p))
 }
 
 // resume handles POST /v1/queues/Q/resume?job=J.
@@ -40,7 +40,7 @@ func (s *Server) resume(w http.ResponseWriter, r *http.Request) {
 		s.fail(w, http.StatusBadRequest, err)
 		return
 	}
-	respond(s, w, struct{}{}, s.host.Resume(r.Context(), p))
+	respond(s, w, struct{}{}, s.view.Resume(r.Context(), p))
 }
 
 // pauseOf returns what a request is about: a queue or one of its jobs, on all hosts or, with ?here=true, on this one.

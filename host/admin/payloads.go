@@ -24,6 +24,9 @@ func (e overLimit) Error() string {
 
 // sendFitting sends the messages, except those whose size would make them dead letters.
 func (s *Server) sendFitting(ctx context.Context, queue string, ms []drivers.Message) ([]drivers.Sent, error) {
+	if err := callerIn(ctx).allowSends(queue, ms); err != nil {
+		return nil, err
+	}
 	limiter, ok := s.host.(payloadLimiter)
 	if !ok {
 		return s.host.Send(ctx, queue, ms)

@@ -8,7 +8,7 @@ import (
 // promote handles POST /v1/queues/Q/messages/ID/promote.
 func (s *Server) promote(w http.ResponseWriter, r *http.Request) {
 	id := pathName(r, "id")
-	respond(s, w, map[string]string{"id": id}, s.host.Promote(r.Context(), r.PathValue("queue"), id))
+	respond(s, w, map[string]string{"id": id}, s.view.Promote(r.Context(), r.PathValue("queue"), id))
 }
 
 // Promote implements Service.

@@ -14,13 +14,13 @@ type started struct {
 
 // schedules handles GET /v1/schedules.
 func (s *Server) schedules(w http.ResponseWriter, r *http.Request) {
-	all, err := s.host.Schedules(r.Context())
+	all, err := s.view.Schedules(r.Context())
 	respond(s, w, orEmpty(all), err)
 }
 
 // runSchedule handles POST /v1/schedules/NAME/run.
 func (s *Server) runSchedule(w http.ResponseWriter, r *http.Request) {
-	id, err := s.host.RunSchedule(r.Context(), r.PathValue("schedule"))
+	id, err := s.view.RunSchedule(r.Context(), r.PathValue("schedule"))
 	respond(s, w, started{id}, err)
 }
 

@@ -15,6 +15,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/time/rate"
@@ -54,9 +55,12 @@ const (
 // Server serves the API.
 type Server struct {
 	host   Host
+	view   view // the host within the rights of a request
 	log    *slog.Logger
 	config config.Admin
 	mux    *http.ServeMux
+
+	credentials atomic.Pointer[[]credential]
 
 	reloader func(context.Context) (Reloaded, error) // nil if the program cannot reload
 
@@ -70,49 +74,16 @@ type Server struct {
 	stopping chan struct{}  // closed when the server stops
 }
 
-// NewServer returns a server for a host. If there is a token, network clients need it. The socket does not need
+// NewServer returns a server for a host. If there are tokens, network clients need one. The socket does not need
 // one, because its file mode protects it.
 func NewServer(h Host, c config.Admin, log *slog.Logger) *Server {
 	s := &Server{host: h, log: log, config: c, mux: http.NewServeMux(), bodies: bodies{most: maxBodies}, refusals: newRefusals(),
 		lives: make(chan struct{}, maxLive), waiters: make(chan struct{}, maxWaiters), stopping: make(chan struct{})}
-	s.mux.HandleFunc("GET /{$}", s.page)
-	s.mux.HandleFunc("GET /healthz", s.healthz)
-	s.mux.HandleFunc("GET /readyz", s.readyz)
-	// TimeoutHandler collects the whole answer before it sends any of it, so a slow reader does not delay other
-	// scrapes.
-	s.mux.Handle("GET /metrics", http.TimeoutHandler(h.Metrics(), scrapeBudget, "the scrape took too long"))
-	s.mux.HandleFunc("GET /v1/overview", s.overview)
-	s.mux.HandleFunc("GET /v1/live", s.live)
-	s.mux.HandleFunc("GET /v1/setup", s.setup)
-	s.mux.HandleFunc("POST /v1/reload", s.reload)
-	s.mux.HandleFunc("GET /v1/messages/{id}", s.message)
-	s.mux.HandleFunc("GET /v1/messages/{id}/calls", s.calls)
-	s.mux.HandleFunc("GET /v1/hosts", s.hosts)
-	s.mux.HandleFunc("GET /v1/queues", s.queues)
-	s.mux.HandleFunc("GET /v1/handlers", s.handlers)
-	s.mux.HandleFunc("PUT /v1/handlers/{job}", s.deploy)
-	s.mux.HandleFunc("GET /v1/runs", s.runs)
-	s.mux.HandleFunc("GET /v1/history", s.history)
-	s.mux.HandleFunc("GET /v1/waiting", s.waiting)
-	s.mux.HandleFunc("GET /v1/problems", s.problems)
-	s.mux.HandleFunc("GET /v1/causes", s.causes)
-	s.mux.HandleFunc("GET /v1/batches", s.batches)
-	s.mux.HandleFunc("POST /v1/batches", s.startBatch)
-	s.mux.HandleFunc("GET /v1/batches/{id}/letters", s.batchLetters)
-	s.mux.HandleFunc("DELETE /v1/batches/{id}", s.stopBatch)
-	s.mux.HandleFunc("GET /v1/schedules", s.schedules)
-	s.mux.HandleFunc("POST /v1/schedules/{schedule}/run", s.runSchedule)
-	s.mux.HandleFunc("POST /v1/queues/{queue}/jobs/{job}", s.enqueue)
-	s.mux.HandleFunc("POST /v1/queues/{queue}/messages", s.send)
-	s.mux.HandleFunc("POST /v1/queues/{queue}/messages/{id}/cancel", s.cancel)
-	s.mux.HandleFunc("POST /v1/queues/{queue}/messages/{id}/promote", s.promote)
-	s.mux.HandleFunc("POST /v1/queues/{queue}/signals/{name...}", s.signal)
-	s.mux.HandleFunc("POST /v1/queues/{queue}/pause", s.pause)
-	s.mux.HandleFunc("POST /v1/queues/{queue}/resume", s.resume)
-	s.mux.HandleFunc("GET /v1/queues/{queue}/dead", s.deadList)
-	s.mux.HandleFunc("GET /v1/queues/{queue}/dead/{id}", s.deadGet)
-	s.mux.HandleFunc("POST /v1/queues/{queue}/dead/{id}/replay", s.deadReplay)
-	s.mux.HandleFunc("DELETE /v1/queues/{queue}/dead/{id}", s.deadDrop)
+	s.view = view{h}
+	s.SetTokens(c)
+	for _, rt := range s.routes() {
+		s.mux.HandleFunc(rt.pattern, s.protect(rt))
+	}
 	return s
 }
 
@@ -130,7 +101,7 @@ func (s *Server) Serve(ctx context.Context, listeners ...net.Listener) error {
 			handler = s.guard(l.Addr(), handler)
 			servers[i].ConnContext = withConn
 		}
-		servers[i].Handler = handler
+		servers[i].Handler = s.withCaller(handler)
 		go func() { failed <- servers[i].Serve(l) }()
 	}
 	var err error
@@ -218,7 +189,7 @@ func (s *Server) healthz(w http.ResponseWriter, _ *http.Request) {
 	s.answer(w, http.StatusOK, map[string]string{"status": "ok"})
 }
 
-// readyz needs no token. But without it, the answer does not contain the reasons, because they contain the
+// readyz needs no token. But without the role read, the answer does not contain the reasons, because they contain the
 // names and addresses of brokers.
 func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
 	why := s.unready.get(readyFresh, func() []string {
@@ -230,7 +201,7 @@ func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
 	if len(why) > 0 {
 		status, word = http.StatusServiceUnavailable, "not ready"
 	}
-	if s.config.Token != "" && !isLocal(r) && !s.authorized(r) {
+	if !callerOf(r).has(read) {
 		why = nil
 	}
 	s.answer(w, status, map[string]any{"status": word, "reasons": orEmpty(why).Items})
@@ -259,12 +230,12 @@ func (r *recent[T]) get(fresh time.Duration, ask func() T) T {
 }
 
 func (s *Server) queues(w http.ResponseWriter, r *http.Request) {
-	qs, err := s.host.Queues(r.Context())
+	qs, err := s.view.Queues(r.Context())
 	respond(s, w, orEmpty(qs), err)
 }
 
 func (s *Server) handlers(w http.ResponseWriter, r *http.Request) {
-	hs, err := s.host.Handlers(r.Context())
+	hs, err := s.view.Handlers(r.Context())
 	respond(s, w, orEmpty(hs), err)
 }
 
@@ -299,7 +270,7 @@ func (s *Server) runs(w http.ResponseWriter, r *http.Request) {
 		s.fail(w, http.StatusBadRequest, err)
 		return
 	}
-	answerAll(s, w, r, f, s.host.Runs, s.host.AllRuns)
+	answerAll(s, w, r, f, s.view.Runs, s.view.AllRuns)
 }
 
 func limitOf(q url.Values) (int, error) {
@@ -414,7 +385,12 @@ func (s *Server) deadList(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	s.withDead(w, r, func(d drivers.DeadLetters) (any, error) {
-		return deadPage(r.Context(), d, r.URL.Query().Get("after"), limit, s.chosen(r.URL.Query()))
+		c, queue, chosen := callerOf(r), r.PathValue("queue"), s.chosen(r.URL.Query())
+		page, err := deadPage(r.Context(), d, r.URL.Query().Get("after"), limit, func(l drivers.DeadLetter) bool {
+			return c.covers(queue, l.Job) && chosen(l)
+		})
+		page.Items = c.visibleLetters(queue, page.Items)
+		return page, err
 	})
 }
 
@@ -457,19 +433,25 @@ func deadPage(ctx context.Context, d drivers.DeadLetters, after string, limit in
 func (s *Server) deadGet(w http.ResponseWriter, r *http.Request) {
 	s.withDead(w, r, func(d drivers.DeadLetters) (any, error) {
 		ls, err := d.GetDead(r.Context(), pathName(r, "id"))
-		return orEmpty(ls), err
+		return orEmpty(callerOf(r).visibleLetters(r.PathValue("queue"), ls)), err
 	})
 }
 
 func (s *Server) deadReplay(w http.ResponseWriter, r *http.Request) {
-	s.withDead(w, r, func(d drivers.DeadLetters) (any, error) {
-		return map[string]string{"entry": pathName(r, "id")}, d.ReplayDead(r.Context(), pathName(r, "id"))
-	})
+	s.changeDead(w, r, drivers.DeadLetters.ReplayDead)
 }
 
 func (s *Server) deadDrop(w http.ResponseWriter, r *http.Request) {
+	s.changeDead(w, r, drivers.DeadLetters.DropDead)
+}
+
+func (s *Server) changeDead(w http.ResponseWriter, r *http.Request, change func(drivers.DeadLetters, context.Context, string) error) {
+	entry := pathName(r, "id")
 	s.withDead(w, r, func(d drivers.DeadLetters) (any, error) {
-		return map[string]string{"entry": pathName(r, "id")}, d.DropDead(r.Context(), pathName(r, "id"))
+		if err := callerOf(r).allowLetter(r.Context(), d, r.PathValue("queue"), entry); err != nil {
+			return nil, err
+		}
+		return map[string]string{"entry": entry}, change(d, r.Context(), entry)
 	})
 }
 
@@ -494,6 +476,8 @@ func respond[T any](s *Server, w http.ResponseWriter, v T, err error) {
 // statusOf returns the HTTP status for an error. With a 5xx, the request may or may not have been carried out.
 func statusOf(err error) int {
 	switch {
+	case errors.Is(err, errForbidden):
+		return http.StatusForbidden
 	case errors.Is(err, drivers.ErrNotFound):
 		return http.StatusNotFound
 	case errors.Is(err, drivers.ErrInvalid):

@@ -20,7 +20,7 @@ type Host interface {
 	// Alive returns an error if one of the host's own loops is stuck. Problems of brokers and handlers do not
 	// count.
 	Alive() error
-	// Refused counts a refused request. The reason is token, host, origin or site.
+	// Refused counts a refused request. The reason is token, role, host, origin or site.
 	Refused(reason string)
 	// Metrics serves the metrics in Prometheus' text format.
 	Metrics() http.Handler

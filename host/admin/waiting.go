@@ -19,7 +19,7 @@ func (s *Server) waiting(w http.ResponseWriter, r *http.Request) {
 	}
 	f := ledger.Filter{Queue: q.Get("queue"), Job: q.Get("job"), ID: q.Get("id"), Customer: q.Get("customer"), Text: q.Get("text"),
 		Limit: limit}
-	answerAll(s, w, r, f, s.host.Waiting, s.host.AllWaiting)
+	answerAll(s, w, r, f, s.view.Waiting, s.view.AllWaiting)
 }
 
 // answerAll answers with the lists of all hosts, or only with that of this one for ?here=true.

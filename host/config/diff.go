@@ -24,6 +24,8 @@ func Diff(old, new *Config) (applies, needsRestart []string) {
 	for _, r := range new.Resources {
 		both[toml.Key{r.Table, r.Name}.String()] = setting{live: slices.ContainsFunc(old.Resources, r.sameButLogin)}
 	}
+	both["admin.token"] = setting{live: old.Admin.tokensReload(new.Admin)}
+	both["admin.tokens"] = both["admin.token"]
 	for _, key := range slices.Sorted(maps.Keys(both)) {
 		if reflect.DeepEqual(a[key].value, b[key].value) {
 			continue

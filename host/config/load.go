@@ -135,6 +135,7 @@ func (c *Config) check(root node) {
 			c.checkSchedules(root)
 			c.checkDurable(root)
 			c.checkMerges(root)
+			c.checkTokens(root)
 		}
 	}
 	c.checkBuckets(root)
@@ -145,7 +146,7 @@ func (c *Config) check(root node) {
 	c.checkFormats(root)
 	c.checkEvents(root)
 	// If a token is written but could not be resolved, that is already reported.
-	if c.Admin.Listen != "" && !loopback(c.Admin.Listen) && !root.key("admin", "token").written() {
+	if c.Admin.Listen != "" && !loopback(c.Admin.Listen) && !root.key("admin", "token").written() && len(c.Admin.Tokens) == 0 {
 		root.key("admin", "listen").fail("%q is not loopback, so a token is required; "+
 			`add token = "env:NAME", or listen on 127.0.0.1`, c.Admin.Listen)
 	}

@@ -190,6 +190,7 @@ func readAdmin(n node, a *Admin) {
 	given := n.table(fields{
 		"listen": address(&a.Listen),
 		"token":  secret((*string)(&a.Token)),
+		"tokens": func(n node) { readTokens(n, a) },
 		"hosts":  hostNames(&a.Hosts),
 		"deploy": boolean(&a.Deploy),
 		"cert":   path(&a.Cert, "tls/cert.pem"),
@@ -201,7 +202,7 @@ func readAdmin(n node, a *Admin) {
 	if a.Deploy && !given["token"] {
 		n.key("deploy").fail("needs a token, because handlers run with the permissions of the configuration")
 	}
-	if len(a.Hosts) > 0 && !given["token"] {
+	if len(a.Hosts) > 0 && !given["token"] && len(a.Tokens) == 0 {
 		n.key("hosts").warn("has no effect on access: without a token, every client of the proxy can use the whole API; " +
 			"let the proxy forward only POST /v1/queues/, or set a token and let the proxy add it")
 	}

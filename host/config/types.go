@@ -144,8 +144,9 @@ type Store struct {
 
 // Admin is [admin].
 type Admin struct {
-	Listen string // "": the API is only on the socket
-	Token  Secret // required unless Listen is loopback
+	Listen string           // "": the API is only on the socket
+	Token  Secret           // has all rights. Unless Listen is loopback, it or one of Tokens is required.
+	Tokens map[string]Token // by name
 	// Hosts are the names by which clients reach a proxy in front of a loopback Listen.
 	Hosts []string
 	// Deploy lets clients of Listen replace handlers. It needs a token.

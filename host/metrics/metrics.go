@@ -61,7 +61,7 @@ func New(version string) *Metrics {
 	m.httpCalls = m.counter("http_calls_total", "HTTP requests of handlers, by result: the class of the status (2xx to 5xx), refused or failed.",
 		"job", "handler", "result")
 	m.events = m.counter("events_total", "Events, by kind.", "kind")
-	m.refused = m.counter("admin_refused_total", "Requests refused on [admin] listen: a wrong host, origin, site or token.", "reason")
+	m.refused = m.counter("admin_refused_total", "Requests refused on [admin] listen: a wrong host, origin, role, site or token.", "reason")
 	m.runSeconds = m.histogram("run_seconds", "How long runs took.", runBuckets, "queue", "job", "handler")
 	m.waitSeconds = m.histogram("wait_seconds", "Time from enqueueing a message to the start of its first run.", waitBuckets,
 		"queue", "job", "handler")
@@ -69,7 +69,7 @@ func New(version string) *Metrics {
 		"job", "handler", "capability")
 	m.inFlight = m.gauge("in_flight", "Runs in progress.", "queue")
 	m.memory = m.gauge("memory_bytes", "Linear memory of the handler's instance after its last run.", "job", "handler")
-	for _, reason := range []string{"host", "origin", "site", "token"} {
+	for _, reason := range []string{"host", "origin", "role", "site", "token"} {
 		m.refused.WithLabelValues(reason)
 	}
 	m.gauge("build_info", "The version of this host; always 1.", "version").WithLabelValues(version).Set(1)

@@ -204,9 +204,10 @@ async function api(path, method = 'GET', body) {
 let asking = null;
 
 // askToken asks for the token once, even if several requests were refused.
-function askToken(refused) {
+function askToken(refused, why = 'This token is wrong.') {
   if (refused !== token) return null;
   $('token-wrong').hidden = !refused;
+  $('token-wrong').textContent = why;
   asking = asking || new Promise((done) => {
     $('token').addEventListener('close', () => {
       token = $('token-value').value;
@@ -242,8 +243,8 @@ async function follow() {
     try {
       const sent = token;
       const res = await ask('/v1/live', {signal: quit.signal});
-      if (res.status === 401) {
-        await askToken(sent);
+      if (res.status === 401 || res.status === 403) {
+        await askToken(sent, res.status === 403 ? (await res.json()).error.text : undefined);
         wait = 1;
         continue;
       }
@@ -251,6 +252,7 @@ async function follow() {
         why = 'The host refused to send updates: ' + (await res.json()).error.text;
         throw new Error(why);
       }
+      await learnRights();
       const reader = res.body.pipeThrough(new TextDecoderStream()).getReader();
       for (let rest = ''; ;) {
         const {value, done} = await reader.read();

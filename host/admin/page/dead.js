@@ -19,13 +19,13 @@ function letter(d, done) {
       fact('Attempts', count(d.attempt), muted([['failure', d.failures], ['delay', d.delays], ['stall', d.stalls], ['interruption', d.interruptions], ['replay', d.replays]]
         .map(([word, n]) => n > 0 && `, ${many(n, word)}`))),
       fact('Ran on', d.worker, d.digest && [', version ', version(d.digest)])),
-    el('h3', {}, 'Payload'), pre(payloadText(d)),
-    fold('Headers', pre(Object.entries(d.headers).flatMap(([k, all]) => all.map((v) => `${k}: ${v}`)).join('\n'))),
+    el('h3', {}, 'Payload'), may('operate') ? pre(payloadText(d)) : el('p', {}, muted('Only the role operate sees it.')),
+    may('operate') && fold('Headers', pre(Object.entries(d.headers).flatMap(([k, all]) => all.map((v) => `${k}: ${v}`)).join('\n'))),
     d.errors.at(-1)?.log && fold('Log of the last attempt', pre(d.errors.at(-1).log)),
     d.errors.length > 1 && fold(`All ${d.errors.length} errors`, d.errors.map((e) => pre(`attempt ${e.attempt}: ${e.text}`))),
-    el('p', {class: 'actions'},
+    may('operate') && el('p', {class: 'actions'},
       act('Replay', async () => { await api(path('/replay'), 'POST'); note('Replayed. It will run again, with all its attempts.'); await done(); }, 'strong'),
-      link('Send a copy', `#/send/${q(d.queue)}/${q(d.entry)}`), d.payload && copy('Copy payload', d.payload),
+      may('send') && link('Send a copy', `#/send/${q(d.queue)}/${q(d.entry)}`), d.payload && copy('Copy payload', d.payload),
       act('Drop', async () => {
         if (!await sure(`Drop the dead letter of ${d.id}?`, 'Its message is deleted permanently.', 'Drop', 'danger')) return;
         await api(path(''), 'DELETE');
@@ -70,7 +70,7 @@ async function deadView(show, queue, params) {
     draw();
   };
   const row = (d) => el('tr', {key: d.entry, class: open === d.entry ? 'open' : null},
-    cell(el('input', {type: 'checkbox', 'aria-label': 'choose ' + d.id, checked: chosen.has(d.entry), onchange: (e) => { if (e.target.checked) chosen.add(d.entry); else chosen.delete(d.entry); draw(); }})),
+    cell(may('operate', queue) && el('input', {type: 'checkbox', 'aria-label': 'choose ' + d.id, checked: chosen.has(d.entry), onchange: (e) => { if (e.target.checked) chosen.add(d.entry); else chosen.delete(d.entry); draw(); }})),
     cell(when(d.died)), cell(clip(d.job)), prose(el('button', {type: 'button', class: 'unfold', 'aria-expanded': String(open === d.entry), onclick: () => unfold(open === d.entry ? null : d.entry)}, reasonOf(d.reason) || 'no reason')),
     num(d.attempt), cell(messageLink(d.id, queue)));
   const detail = (d) => el('tr', {key: 'open ' + d.entry, class: 'detail'}, el('td', {colspan: 6}, letter(d, () => { unfold(null); return refresh(); })));
@@ -81,10 +81,10 @@ async function deadView(show, queue, params) {
       : cause || customer ? [`these ${count(total)}`, total, {queue, cause, customer, limit: total, after: known?.after}] : ['all', Math.max(at, rows.length), {queue}];
     const last = known ? known.last : rows.reduce((t, d) => Math.max(t, new Date(d.died)), counted);
     return el('div', {key: 'bar', class: 'slot'},
-      act(`Replay ${which}`, async () => {
+      may('operate', queue) && act(`Replay ${which}`, async () => {
         if (chosen.size || await sure(`Replay ${many(n, 'dead letter')} of ${queue}?`, 'They will run again, with all their attempts. Fix the cause of the failures first, or try one.', 'Replay')) await replayAll(these);
       }),
-      act(`Drop ${which}`, () => dropAll(these, n, last), 'danger'),
+      may('operate', queue) && act(`Drop ${which}`, () => dropAll(these, n, last), 'danger'),
       stands(queue).dead === at ? muted(more && !cause && !customer ? `Oldest first, showing ${count(rows.length)} of ${count(at)}.` : 'Oldest first.') : act(`Reload: there are now ${count(stands(queue).dead)}`, refresh));
   };
   const all = () => el('input', {type: 'checkbox', 'aria-label': 'choose all shown dead letters', checked: rows.length > 0 && rows.every((d) => chosen.has(d.entry)),
@@ -95,7 +95,7 @@ async function deadView(show, queue, params) {
     (cause || customer) && el('p', {}, `Only those ${[cause && 'with one cause', customer && `of ${customer}`].filter(Boolean).join(' and ')}. `, el('a', {href: '#/dead/' + q(queue)}, 'Show all')),
     cause && !customer ? problemList(overview.problems.filter((p) => p.id === cause).map(causeItem))
       : overview.batches.filter((b) => b.queue === queue).slice(0, 1).map((b) => el('p', {role: 'status'}, muted(when(b.begins)), ' ', batchText(b))),
-    rows.length ? [bar(), table('Dead letters', [[all()], ['Died'], ['Job'], ['Reason'], ['Attempts', 'number minor'], ['Message']], rows.flatMap((d) => (open === d.entry ? [row(d), detail(d)] : [row(d)])), 'list')]
+    rows.length ? [bar(), table('Dead letters', [[may('operate', queue) ? all() : ''], ['Died'], ['Job'], ['Reason'], ['Attempts', 'number minor'], ['Message']], rows.flatMap((d) => (open === d.entry ? [row(d), detail(d)] : [row(d)])), 'list')]
       : empty(problem ? [el('p', {class: 'bad'}, problem.message), act('Try again', refresh)] : `No ${cause || customer ? 'such ' : ''}dead letters in ${queue}.`),
     more && el('p', {}, act('More', async () => {
       const answer = await load(rows[rows.length - 1].entry), next = answer.items;

@@ -44,10 +44,10 @@ function queueRow(s, history) {
   const counted = (n) => num(s.error ? '?' : n);
   return el('tr', {key: s.queue, class: s.error ? 'bad' : s.paused ? 'warn' : null},
     cell(el('strong', {}, s.queue), ' ', el('span', {class: 'muted', title: 'broker ' + s.broker}, s.driver),
-      pausesOf(s.queue).map((p) => el('div', {class: 'warn'}, pauseText(p), ' ', act(p.job ? `Resume ${p.job}` : 'Resume', () => resume(s.queue, p.job), 'unfold')))),
+      pausesOf(s.queue).map((p) => el('div', {class: 'warn'}, pauseText(p), ' ', may('operate', s.queue, p.job) && act(p.job ? `Resume ${p.job}` : 'Resume', () => resume(s.queue, p.job), 'unfold')))),
     counted(Math.max(0, s.depth - s.delayed - s.running)), num(s.running), counted(s.delayed), num(s.depth && known(s.oldest) ? age(s.oldest) : ''),
     counted(s.dead && el('a', {class: 'bad', href: '#/dead/' + q(s.queue)}, count(s.dead))), num(+s.rate.toFixed(s.rate < 10 ? 1 : 0)),
-    prose(dayOf(s.queue, history)), el('td', {class: 'actions'}, !s.paused && act('Pause', () => pause([s.queue]))));
+    prose(dayOf(s.queue, history)), el('td', {class: 'actions'}, !s.paused && may('operate', s.queue) && act('Pause', () => pause([s.queue]))));
 }
 
 function queueTable(history) {

@@ -33,11 +33,11 @@ function batchText(b) {
   return [`${b.state === 'running' ? doing : done} ${count(b.done)} of ${count(b.total)}`, ends, b.error && el('span', {class: 'bad'}, `; stopped: ${b.error}`)];
 }
 
-const stopButton = (b) => (b.state === 'waiting' || b.state === 'running') &&
+const stopButton = (b) => may('operate') && (b.state === 'waiting' || b.state === 'running') &&
   act(b.state === 'waiting' ? 'Undo' : 'Stop', () => api('/v1/batches/' + q(b.id), 'DELETE'));
 
 // save downloads the dead letters of a batch, as long as they exist.
-const save = (b) => b.verb === 'drop' && b.state === 'waiting' && b.worker === overview.worker && act('Save them', async () => {
+const save = (b) => may('operate') && b.verb === 'drop' && b.state === 'waiting' && b.worker === overview.worker && act('Save them', async () => {
   const path = '/v1/batches/' + q(b.id);
   const undo = async (error) => { await api(path, 'DELETE'); throw error; }; // the host may think that the download worked
   const res = await ask(path + '/letters').catch(undo);
@@ -110,18 +110,18 @@ function problemFacts(p) {
 }
 
 function problemActions(p) {
-  if (p.kind === 'paused') return act('Resume', () => (p.workers?.some((w) => w !== overview.worker) ? resumeEverywhere : resume)(p.queue, p.job));
+  if (p.kind === 'paused') return may('operate') && act('Resume', () => (p.workers?.some((w) => w !== overview.worker) ? resumeEverywhere : resume)(p.queue, p.job));
   if (p.kind === 'failing') return [link('See the failures', address('#/runs', {job: p.job, end: 'failed'})), steerJob(p.job)];
   if (['refused', 'interrupted', 'starting'].includes(p.kind)) return link('See the runs', address('#/runs', {job: p.job}));
   if (p.kind === 'stuck') return false; // the messages are at the broker, where no list has them
   if (p.kind === 'database') return p.count > 0 && link('List', address('#/waiting', {why: 'database'}));
   if (p.kind !== 'dead') return p.count > 0 && link('List', address('#/waiting', {job: p.job}));
   const these = {queue: p.queue, cause: p.id, after: p.after};
-  return [link('See one', address('#/runs/' + q(p.example), {queue: p.queue})), link('List', lettersOf(p)),
+  return [link('See one', address('#/runs/' + q(p.example), {queue: p.queue})), link('List', lettersOf(p)), may('operate', p.queue) && [
     p.count > 1 && act('Try one', () => replayCause(p, {...these, limit: 1}), 'strong'),
     act(`Replay ${count(p.count)}`, () => replayCause(p, these)),
     p.job && !pausesOf(p.queue).some((x) => x.job === p.job) && act(`Pause ${clip(p.job)}`, () => pause([p.queue], p.job)),
-    act(`Drop ${count(p.count)}`, () => dropAll(these, p.count, p.last), 'danger')];
+    act(`Drop ${count(p.count)}`, () => dropAll(these, p.count, p.last), 'danger')]];
 }
 
 const hostsOf = (p) => p.workers && overview.hosts.length > 1 && 'on ' + (p.workers.length === overview.hosts.length ? 'all hosts' : p.workers.join(', '));

@@ -97,12 +97,12 @@ function steer(w, done) {
   const ask = (what) => api(named(`/v1/queues/${q(w.queue)}/messages/{id}/${what}`, 'id', w.id), 'POST');
   return [
     w.awaits && w.why !== 'cancelled' && signalButton(w, done),
-    !w.awaits && known(w.until) && (w.why === 'delayed' || w.why === 'retry') && act('Run now', async () => {
+    may('operate') && !w.awaits && known(w.until) && (w.why === 'delayed' || w.why === 'retry') && act('Run now', async () => {
       await ask('promote');
       note('It will run as soon as a host has a free slot.');
       await done();
     }),
-    w.why !== 'cancelled' && act('Cancel', async () => {
+    w.why !== 'cancelled' && (may('operate') || may('send')) && act('Cancel', async () => {
       if (!await sure('Cancel this message?', `It is ${w.id}, of ${whose(w)}. If it is running, it is stopped. It does not run again and does not become a dead letter.`, 'Cancel the message', 'danger')) return;
       const {state} = await ask('cancel');
       note(state === 'cancelled' ? 'Cancelled.' : 'Cancelled. It will end at its next delivery, without a run.');

@@ -8,7 +8,7 @@
 
 /** @param {Schedule} s */
 function scheduleRow(s) {
-  const run = act('Run now', async () => {
+  const run = may('operate') && act('Run now', async () => {
     if (!await sure(`Run ${s.schedule} now?`, `This sends one more message to ${where(s)}. The times of the schedule stay as they are.`, 'Run now')) return;
     const {id} = await api(`/v1/schedules/${q(s.schedule)}/run`, 'POST', undefined);
     location.hash = address('#/runs/' + q(id), {queue: s.queue});

@@ -14,6 +14,7 @@ let lastSent = null; // fills the form the next time
 
 // sendView shows the form to send a message. from is the queue and entry of a dead letter that fills it.
 async function sendView(show, from, params) {
+  if (!may('send') || from.includes('/') && !may('operate')) return show(empty('This token may not send that.'));
   const [, queue, entry] = from.match(/^([^/]*)\/?(.*)$/);
   const old = entry ? (await api(`/v1/queues/${q(queue)}/dead/${q(entry)}`)).items[0] : lastSent;
   const input = (name, label, value, more) => el('label', {}, label, el('input', {name, value, autocomplete: 'off', ...more}));

@@ -16,9 +16,10 @@ function handlerRow(h, day) {
 
 // steerJob returns the button that resumes a job, or pauses it on all queues that can have it.
 function steerJob(job) {
+  if (!may('operate')) return false;
   const paused = overview.queues.filter((s) => pausesOf(s.queue).some((p) => p.job === job));
   if (paused.length) return act('Resume', () => Promise.all(paused.map((s) => resume(s.queue, job))), 'strong');
-  return act('Pause', async () => pause((await api('/v1/setup')).queues.filter((s) => !s.handler || s.handler === job).map((s) => s.queue), job));
+  return act('Pause', async () => pause((await api('/v1/setup')).queues.filter((s) => (!s.handler || s.handler === job) && may('operate', s.queue, job)).map((s) => s.queue), job));
 }
 
 function handlersView(show) {

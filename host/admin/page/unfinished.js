@@ -94,7 +94,7 @@ function waitingGroups(items, filter, done) {
 function signalButton(w, done) {
   // The host has taken a secret out of the name, or JSON has changed it. So another signal would be sent.
   if (w.awaits.includes('[secret.') || w.awaits.includes('\ufffd')) return null;
-  return act('Send signal', async () => {
+  return (may('operate', w.queue) || may('send', w.queue)) && act('Send signal', async () => {
     const yes = await sure(`Send the signal ${w.awaits}?`, `Every message in ${w.queue} that waits for it, or asks for it later, gets it. ` +
       `From a shell: ${command('guesthand signal', w.queue, w.awaits)}`, 'Send', 'strong', [], 'Payload (optional)');
     if (!yes) return;
@@ -113,7 +113,7 @@ function signalButton(w, done) {
  */
 function cancelButton(some, label, done) {
   const all = some.filter((w) => w.why !== 'cancelled'), groups = groupsOf(all, whose);
-  return all.length > 0 && act(label(count(all.length)), async () => {
+  return all.length > 0 && (may('operate') || may('send')) && act(label(count(all.length)), async () => {
     const which = groups.slice(0, 3).map(([text, group]) => `${count(group.length)} of ${text}`).join('; ') + (groups.length > 3 ? '; and others' : '');
     if (!await sure(`Cancel ${many(all.length, 'message')}?`, `${which}. Those that are running are stopped. They do not run again and do not become dead letters. ` +
       'Keep this tab open until it is done.', 'Cancel the messages', 'danger')) return;

@@ -15,6 +15,7 @@ import (
 type reloader struct {
 	load     func(envDirs ...string) (*config.Config, error)
 	host     *host.Host
+	api      *admin.Server
 	notifier *notifier
 	log      *slog.Logger
 	level    *slog.LevelVar
@@ -69,6 +70,7 @@ func (r *reloader) reload(ctx context.Context) reloadOutcome {
 	}
 	logWarnings(r.log, c)
 	applied, restart, errs := r.host.Reload(ctx, c)
+	r.api.SetTokens(r.host.Config().Admin)
 	setLevel(r.level, c.Log.Level)
 	done := admin.Reloaded{Applied: applied, NeedsRestart: restart}
 	for _, err := range errs {

@@ -77,11 +77,11 @@ func run(early context.Context, g *cli.Globals) error {
 	}
 	n := openNotifier(log)
 	defer n.close()
-	r := &reloader{load: g.Load, host: h, notifier: n, log: log, level: level, asked: make(chan chan reloadOutcome),
+	api := admin.NewServer(h, c.Admin, log)
+	r := &reloader{load: g.Load, host: h, api: api, notifier: n, log: log, level: level, asked: make(chan chan reloadOutcome),
 		stopped: ctx.Done()}
 	var reloading sync.WaitGroup
 	reloading.Go(func() { r.run(ctx, reload) })
-	api := admin.NewServer(h, c.Admin, log)
 	api.OnReload(r.ask)
 	err = serve(ctx, stop, c, h, api, n, log)
 	stop()

@@ -28,7 +28,7 @@ func reference(t *testing.T, change func(string) string) *config.Config {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c, err := config.Parse(file, []byte(change(string(data))), func(string) (string, bool) { return strings.Repeat("secret", 6), true }, cli.Kinds)
+	c, err := config.Parse(file, []byte(change(string(data))), func(name string) (string, bool) { return strings.Repeat(name, 6), true }, cli.Kinds)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -34,7 +34,7 @@ type apiExample struct {
 var (
 	apiSection = regexp.MustCompile("(?m)^### `([^`]+)`$")
 	apiBlock   = regexp.MustCompile("(?ms)^```http\n(.*?)^```$")
-	muxRoute   = regexp.MustCompile(`s\.mux\.Handle(?:Func)?\("([^"]+)"`)
+	muxRoute   = regexp.MustCompile(`\{"([A-Z]+ /[^"]*)"`)
 )
 
 func documentedRoutes(t *testing.T) (all []documented) {
@@ -84,7 +84,7 @@ func parseExample(t *testing.T, block string) apiExample {
 
 // docs/api.md has all routes, and no others.
 func TestAPIPageHasEveryRoute(t *testing.T) {
-	code, err := os.ReadFile("../../host/admin/server.go")
+	code, err := os.ReadFile("../../host/admin/routes.go")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,0 +1,46 @@
+package admin
+
+import (
+	"fmt"
+	"log/slog"
+	"net/http"
+)
+
+// audit handles a request that changes something, and logs it with the name of its token.
+func (s *Server) audit(w http.ResponseWriter, r *http.Request, rt route) {
+	answer := &audited{ResponseWriter: w, status: http.StatusOK}
+	rt.handle(answer, r)
+	level := slog.LevelInfo
+	fromPage := r.Header.Get("Origin") != ""
+	if rt.roles == send && !fromPage {
+		level = slog.LevelDebug // applications send thousands of messages a second
+	}
+	if !s.log.Enabled(r.Context(), level) {
+		return
+	}
+	attributes := []any{"token", callerOf(r).name, "method", r.Method, "path", fmt.Sprintf("%.1000s", r.URL.RequestURI()),
+		"status", answer.status, "client", r.RemoteAddr}
+	s.log.Log(r.Context(), level, "audit", append(attributes, answer.details...)...)
+}
+
+// audited collects what the log line says about an answer.
+type audited struct {
+	http.ResponseWriter
+	status  int
+	details []any
+}
+
+func (w *audited) WriteHeader(status int) {
+	w.status = status
+	w.ResponseWriter.WriteHeader(status)
+}
+
+// Unwrap is for http.ResponseController.
+func (w *audited) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+
+// auditDetails adds keys and values to the log line of a change whose path does not say what was changed.
+func auditDetails(w http.ResponseWriter, details ...any) {
+	if answer, ok := w.(*audited); ok {
+		answer.details = details
+	}
+}

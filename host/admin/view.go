@@ -1,0 +1,267 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host"
+	"github.com/guesthand/guesthand/host/causes"
+	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/metrics"
+	"github.com/guesthand/guesthand/host/plugindir"
+	"github.com/guesthand/guesthand/host/records"
+	"github.com/guesthand/guesthand/host/worker"
+)
+
+// view is the host as the caller in a context may use it: within its queues and jobs, and without the data that its
+// roles hide. This file has the methods that read.
+type view struct{ host Host }
+
+// redacted takes the place of a payload or result that the caller may not see.
+const redacted = "[redacted]"
+
+// keep returns the wanted items in a new slice, because the host may share the old one.
+func keep[T any](items []T, wanted func(T) bool) []T {
+	kept := []T{}
+	for _, item := range items {
+		if wanted(item) {
+			kept = append(kept, item)
+		}
+	}
+	return kept
+}
+
+func (v view) Queues(ctx context.Context) ([]host.QueueStatus, error) {
+	all, err := v.host.Queues(ctx)
+	return keep(all, func(q host.QueueStatus) bool { return callerIn(ctx).touches(q.Queue) }), err
+}
+
+func (v view) Handlers(ctx context.Context) ([]plugindir.Status, error) {
+	all, err := v.host.Handlers(ctx)
+	return keep(all, func(h plugindir.Status) bool { return callerIn(ctx).sees("", h.Job) }), err
+}
+
+func (v view) Problems(ctx context.Context) ([]host.Problem, error) {
+	all, err := v.host.Problems(ctx)
+	return keep(all, callerIn(ctx).seesProblem), err
+}
+
+// seesProblem hides problems without a queue from limited callers, because their texts can be about any queue.
+func (c caller) seesProblem(p host.Problem) bool { return c.covers(p.Queue, p.Job) }
+
+func (v view) Causes(ctx context.Context, queue string) ([]causes.Cause, error) {
+	all, err := v.host.Causes(ctx, queue)
+	return keep(all, func(c causes.Cause) bool { return callerIn(ctx).covers(c.Queue, c.Job) }), err
+}
+
+func (v view) Batches(ctx context.Context) ([]host.Batch, error) {
+	all, err := v.host.Batches(ctx)
+	return keep(all, callerIn(ctx).seesBatch), err
+}
+
+func (c caller) seesBatch(b host.Batch) bool { return c.covers(b.Queue, "") }
+
+func (v view) Schedules(ctx context.Context) ([]host.ScheduleStatus, error) {
+	all, err := v.host.Schedules(ctx)
+	return keep(all, func(s host.ScheduleStatus) bool { return callerIn(ctx).covers(s.Queue, s.Job) }), err
+}
+
+func (v view) Setup(ctx context.Context) host.Setup {
+	c, s := callerIn(ctx), v.host.Setup()
+	s.Queues = keep(s.Queues, func(q host.QueueSetup) bool { return c.touches(q.Queue) })
+	s.Handlers = keep(s.Handlers, func(h host.HandlerSetup) bool { return c.sees("", h.Job) })
+	return s
+}
+
+func (v view) Overview(ctx context.Context) host.Overview {
+	c, o := callerIn(ctx), v.host.Overview(ctx)
+	if !c.limited() {
+		return o
+	}
+	o.Queues = keep(o.Queues, func(q host.QueueOverview) bool { return c.touches(q.Queue) })
+	for i, q := range o.Queues {
+		o.Queues[i].Jobs = keep(q.Jobs, func(j metrics.Totals) bool { return c.covers(q.Queue, j.Job) })
+	}
+	o.Handlers = keep(o.Handlers, func(h host.HandlerOverview) bool { return c.sees("", h.Job) })
+	for i, h := range o.Handlers {
+		o.Handlers[i] = host.HandlerOverview{Status: h.Status} // its last error may come from another queue
+	}
+	o.Serving = keep(o.Serving, func(m host.ModuleOverview) bool { return c.sees("", m.Job) })
+	o.Batches = keep(o.Batches, c.seesBatch)
+	o.Problems = keep(o.Problems, c.seesProblem)
+	o.ProblemCount = len(o.Problems)
+	return o
+}
+
+// eachPlace calls f for each of the caller's places within a filter's queue and job, which may be "". Filtering one
+// answer instead would not work: a busy queue of others could fill its limit.
+func (c caller) eachPlace(queue, job string, f func(queue, job string) error) error {
+	if !c.limited() {
+		return f(queue, job)
+	}
+	if !c.sees(queue, job) {
+		return c.outside(fmt.Sprintf("%.200q", strings.Trim(queue+"/"+job, "/")))
+	}
+	for _, place := range c.places {
+		if !(caller{places: []string{place}}).sees(queue, job) {
+			continue
+		}
+		q, j, _ := strings.Cut(place, "/")
+		if err := f(q, cmp.Or(j, job)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// lister lists runs or unfinished messages.
+type lister[T any] func(context.Context, ledger.Filter) (host.Gathered[T], error)
+
+// gather joins the lists of all the caller's places.
+func gather[T any](ctx context.Context, f ledger.Filter, list lister[T], order func(a, b T) int) (all host.Gathered[T], err error) {
+	c := callerIn(ctx)
+	if !c.limited() {
+		return list(ctx, f)
+	}
+	err = c.eachPlace(f.Queue, f.Job, func(queue, job string) error {
+		f.Queue, f.Job = queue, job
+		part, err := list(ctx, f)
+		all.Items = append(all.Items, part.Items...)
+		all.Silent = union(all.Silent, part.Silent)
+		return err
+	})
+	slices.SortStableFunc(all.Items, order)
+	all.Items = all.Items[:min(len(all.Items), f.Limit)]
+	return all, err
+}
+
+func union(a, b []string) []string {
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b))))
+}
+
+// ofThisHost makes a lister from a method that asks no other host.
+func ofThisHost[T any](list func(context.Context, ledger.Filter) ([]T, error)) lister[T] {
+	return func(ctx context.Context, f ledger.Filter) (own host.Gathered[T], err error) {
+		own.Items, err = list(ctx, f)
+		return own, err
+	}
+}
+
+func (v view) Runs(ctx context.Context, f ledger.Filter) ([]ledger.Row, error) {
+	own, err := visibleRuns(ctx, f, ofThisHost(v.host.Runs))
+	return own.Items, err
+}
+
+func (v view) AllRuns(ctx context.Context, f ledger.Filter) (host.Gathered[ledger.Row], error) {
+	return visibleRuns(ctx, f, v.host.AllRuns)
+}
+
+func visibleRuns(ctx context.Context, f ledger.Filter, list lister[ledger.Row]) (host.Gathered[ledger.Row], error) {
+	all, err := gather(ctx, f, list, func(a, b ledger.Row) int { return b.Finished.Compare(a.Finished) })
+	c := callerIn(ctx)
+	if c.has(operate) {
+		return all, err
+	}
+	all.Items = slices.Clone(all.Items)
+	for i, row := range all.Items {
+		all.Items[i].Log = ""
+		if !c.has(send) && len(row.Result) > 0 {
+			all.Items[i].Result = []byte(redacted)
+		}
+	}
+	return all, err
+}
+
+func (v view) Waiting(ctx context.Context, f ledger.Filter) ([]worker.Waiting, error) {
+	own, err := gather(ctx, f, ofThisHost(v.host.Waiting), byNextRun)
+	return own.Items, err
+}
+
+func (v view) AllWaiting(ctx context.Context, f ledger.Filter) (host.Gathered[worker.Waiting], error) {
+	return gather(ctx, f, v.host.AllWaiting, byNextRun)
+}
+
+func byNextRun(a, b worker.Waiting) int {
+	switch aRuns, bRuns := a.Why == worker.WhyRunning, b.Why == worker.WhyRunning; {
+	case aRuns == bRuns:
+		return a.Until.Compare(b.Until)
+	case aRuns:
+		return -1
+	}
+	return 1
+}
+
+func (v view) History(ctx context.Context, f ledger.HistoryFilter) (host.History, error) {
+	c := callerIn(ctx)
+	if !c.limited() {
+		return v.host.History(ctx, f)
+	}
+	all := host.History{Versions: []ledger.Version{}}
+	err := c.eachPlace(f.Queue, f.Job, func(queue, job string) error {
+		f.Queue, f.Job = queue, job
+		part, err := v.host.History(ctx, f)
+		all.Items = append(all.Items, part.Items...)
+		all.Silent = union(all.Silent, part.Silent)
+		all.Versions = append(all.Versions, keep(part.Versions, func(v ledger.Version) bool {
+			return c.sees("", v.Job) && !slices.Contains(all.Versions, v)
+		})...)
+		return err
+	})
+	all.Items = sumPeriods(all.Items)
+	return all, err
+}
+
+// sumPeriods adds up periods with the same time, queue and job. The largest of their percentiles bounds that of the sum.
+func sumPeriods(periods []ledger.Period) []ledger.Period {
+	order := func(a, b ledger.Period) int {
+		return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.Queue, b.Queue), cmp.Compare(a.Job, b.Job))
+	}
+	slices.SortFunc(periods, order)
+	sums := []ledger.Period{}
+	for _, p := range periods {
+		if len(sums) == 0 || order(sums[len(sums)-1], p) != 0 {
+			sums = append(sums, ledger.Period{Time: p.Time, Queue: p.Queue, Job: p.Job})
+			sums[len(sums)-1].Outcomes = map[string]int{}
+		}
+		sum := &sums[len(sums)-1]
+		for outcome, n := range p.Outcomes {
+			sum.Outcomes[outcome] += n
+		}
+		sum.Dead += p.Dead
+		sum.MedianMS = max(sum.MedianMS, p.MedianMS)
+		sum.P95MS = max(sum.P95MS, p.P95MS)
+	}
+	return sums
+}
+
+func (v view) Calls(ctx context.Context, f ledger.Filter) (all host.Gathered[records.Transcript], err error) {
+	if err := callerIn(ctx).allow(f.Queue, f.Job); err != nil {
+		return all, err
+	}
+	if err := v.allowMessage(ctx, f.Queue, f.ID); err != nil { // a journal is found by the id, whatever the job
+		return all, err
+	}
+	return v.host.Calls(ctx, f)
+}
+
+// visibleLetters returns what the caller may see of the dead letters of a queue.
+func (c caller) visibleLetters(queue string, letters []drivers.DeadLetter) []drivers.DeadLetter {
+	letters = keep(letters, func(l drivers.DeadLetter) bool { return c.covers(queue, l.Job) })
+	if c.has(operate) {
+		return letters
+	}
+	for i := range letters {
+		l := &letters[i]
+		l.Payload = []byte(redacted)
+		l.Headers = nil
+		l.Errors = slices.Clone(l.Errors)
+		for k := range l.Errors {
+			l.Errors[k].Log = ""
+		}
+	}
+	return letters
+}

@@ -1,0 +1,146 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host"
+	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/worker"
+)
+
+// The methods of view that change something, and their checks.
+
+// allowSends refuses all messages if one of them is outside the caller's limit.
+func (c caller) allowSends(queue string, ms []drivers.Message) error {
+	if c.covers(queue, "") {
+		return nil
+	}
+	for _, m := range ms {
+		if err := c.allow(queue, m.Job); err != nil {
+			return err
+		}
+		if job, _ := m.Headers.Get(abi.HeaderJob); job != "" && !c.covers(queue, job) {
+			return c.allow(queue, job)
+		}
+	}
+	return nil
+}
+
+// allowMessage looks up the job of a message, if the caller is limited to jobs.
+func (v view) allowMessage(ctx context.Context, queue, id string) error {
+	c := callerIn(ctx)
+	if c.covers(queue, "") {
+		return nil
+	}
+	f := ledger.Filter{Queue: queue, ID: id, Limit: maxPage}
+	waiting, err := v.host.AllWaiting(ctx, f)
+	if err != nil {
+		return err
+	}
+	runs, err := v.host.AllRuns(ctx, f)
+	if err != nil && !errors.Is(err, host.ErrNoLedger) {
+		return err
+	}
+	switch {
+	case len(waiting.Items)+len(runs.Items) == 0:
+		return c.outside("a message whose job no host knows")
+	case slices.ContainsFunc(waiting.Items, func(w worker.Waiting) bool { return !c.covers(queue, w.Job) }),
+		slices.ContainsFunc(runs.Items, func(r ledger.Row) bool { return !c.covers(queue, r.Job) }):
+		return c.outside("a message of another job")
+	}
+	return nil
+}
+
+// allowLetter looks up the job of a dead letter, if the caller is limited to jobs.
+func (c caller) allowLetter(ctx context.Context, d drivers.DeadLetters, queue, entry string) error {
+	if c.covers(queue, "") {
+		return nil
+	}
+	letters, err := d.GetDead(ctx, entry)
+	if err != nil {
+		return err
+	}
+	if !slices.ContainsFunc(letters, func(l drivers.DeadLetter) bool { return l.Entry == entry && c.covers(queue, l.Job) }) {
+		return c.outside("a dead letter that may belong to another job")
+	}
+	return nil
+}
+
+func (v view) allowBatch(ctx context.Context, id string) error {
+	if !callerIn(ctx).limited() {
+		return nil
+	}
+	visible, err := v.Batches(ctx)
+	if err == nil && !slices.ContainsFunc(visible, func(b host.Batch) bool { return b.ID == id }) {
+		return fmt.Errorf("batch %s: %w", id, drivers.ErrNotFound)
+	}
+	return err
+}
+
+func (v view) Cancel(ctx context.Context, queue, id string) (host.Cancelled, error) {
+	if err := v.allowMessage(ctx, queue, id); err != nil {
+		return "", err
+	}
+	return v.host.Cancel(ctx, queue, id)
+}
+
+func (v view) Promote(ctx context.Context, queue, id string) error {
+	if err := v.allowMessage(ctx, queue, id); err != nil {
+		return err
+	}
+	return v.host.Promote(ctx, queue, id)
+}
+
+func (v view) Pause(ctx context.Context, p worker.Pause) error {
+	if err := callerIn(ctx).allow(p.Queue, p.Job); err != nil {
+		return err
+	}
+	return v.host.Pause(ctx, p)
+}
+
+func (v view) Resume(ctx context.Context, p worker.Pause) error {
+	if err := callerIn(ctx).allow(p.Queue, p.Job); err != nil {
+		return err
+	}
+	return v.host.Resume(ctx, p)
+}
+
+func (v view) StartBatch(ctx context.Context, verb host.Verb, s host.Selection, wait time.Duration) (host.Batch, error) {
+	if err := callerIn(ctx).allow(s.Queue, ""); err != nil {
+		return host.Batch{}, err
+	}
+	return v.host.StartBatch(ctx, verb, s, wait)
+}
+
+func (v view) StopBatch(ctx context.Context, id string) error {
+	if err := v.allowBatch(ctx, id); err != nil {
+		return err
+	}
+	return v.host.StopBatch(ctx, id)
+}
+
+func (v view) BatchLetters(ctx context.Context, id string, f func(drivers.DeadLetter) error) error {
+	if err := v.allowBatch(ctx, id); err != nil {
+		return err
+	}
+	return v.host.BatchLetters(ctx, id, f)
+}
+
+func (v view) RunSchedule(ctx context.Context, name string) (string, error) {
+	if callerIn(ctx).limited() {
+		visible, err := v.Schedules(ctx)
+		if err != nil {
+			return "", err
+		}
+		if !slices.ContainsFunc(visible, func(s host.ScheduleStatus) bool { return s.Schedule == name }) {
+			return "", fmt.Errorf("schedule %s: %w", name, drivers.ErrNotFound)
+		}
+	}
+	return v.host.RunSchedule(ctx, name)
+}
