@@ -12,9 +12,9 @@ Handle = Callable[[Message], Any]
 
 def find(script: ModuleType) -> Handle | None:
     """Returns what runs the script's messages, or None. A task may have any name, also `handle`."""
-    celery = sys.modules.get("celery._app")
+    celery = celery_worker()
     found: dict[str, Any] = {name: getattr(script, name, None) for name in ("handle", "lambda_handler", "handler")}
-    found = {name: f for name, f in found.items() if callable(f) and not (celery and isinstance(f, celery.Task))}
+    found = {name: f for name, f in found.items() if callable(f) and not (celery and celery.is_task(f))}
     own: Handle | None = found.pop("handle", None)
     if celery and (code := code_of(found.get("handler"))) and not any("event" in n for n in code.co_varnames[:1]):
         del found["handler"]  # beside tasks, it is a signal's receiver or a helper
@@ -29,13 +29,21 @@ def find(script: ModuleType) -> Handle | None:
         warn_of_tasks(celery, other)
         return for_lambda(script, other)
     if celery:
-        from celery._worker import start
-        return start(script)
+        handle: Handle = celery.start(script)
+        return handle
+    return None
+
+
+def celery_worker() -> ModuleType | None:
+    """Returns what runs the tasks of the stand-in or of the installed Celery, if the script has imported one."""
+    for imported, worker in ("celery._app", "celery._worker"), ("celery.app.base", "_celery.installed.worker"):
+        if imported in sys.modules:
+            return __import__(worker, fromlist=["start"])
     return None
 
 
 def warn_of_tasks(celery: ModuleType | None, function: str) -> None:
-    if celery and celery.tasks:
+    if celery and celery.has_tasks():
         __import__("logging").warning("the function %s gets all messages, and none goes to a task of Celery; "
                                       "if it is only a helper, give it another name", function)
 

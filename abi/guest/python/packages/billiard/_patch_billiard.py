@@ -1,6 +1,7 @@
-"""Keeps the image of a handler that imports billiard."""
+"""Lets a handler import billiard, and keep its image."""
 
 import os
+import sys
 from types import ModuleType
 
 from _packages import Execute
@@ -17,4 +18,15 @@ def without_process_key(module: ModuleType, execute: Execute) -> None:
         vars(os)["urandom"] = urandom
 
 
-adapters = {"billiard.process": without_process_key}
+def without_machine_code(module: ModuleType, execute: Execute) -> None:
+    """It insists on cffi or ctypes, but only uses them in child processes."""
+    empty = ModuleType("cffi")
+    sys.modules.setdefault("cffi", empty)
+    try:
+        execute(module)
+    finally:
+        if sys.modules["cffi"] is empty:
+            del sys.modules["cffi"]
+
+
+adapters = {"billiard.process": without_process_key, "billiard.util": without_machine_code}

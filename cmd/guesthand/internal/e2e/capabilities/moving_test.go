@@ -200,7 +200,7 @@ func TestMovingWithCelery(t *testing.T) {
 		t.Errorf("rows, retries and early runs: %s", got)
 	}
 	dead := s.Must("dead", "list", "celery", "--json")
-	if strings.Count(dead, "\n") != 2 || !strings.Contains(dead, "with pickle") || !strings.Contains(dead, "a chain") {
+	if strings.Count(dead, "\n") != 1 || !strings.Contains(dead, "with pickle") {
 		t.Errorf("dead letters: %s", dead)
 	}
 }

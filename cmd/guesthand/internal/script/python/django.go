@@ -39,7 +39,7 @@ func (b *builder) takeDjangoFolders(e *engine.Engine) {
 // askDjango runs the settings in a module without permissions, because they are code.
 func (b *builder) askDjango(e *engine.Engine) (string, error) {
 	probe := guest.PythonModule{Name: "_probe", File: "/_probe.py", Source: fmt.Appendf(nil,
-		"from celery._django import folders_for_build\ndef handle(message): return folders_for_build(%q)\n", b.script)}
+		"from _celery.django import folders_for_build\ndef handle(message): return folders_for_build(%q)\n", b.script)}
 	wasm, err := guest.Python(slices.Concat([]guest.PythonModule{probe}, b.modules, b.files))
 	if err != nil {
 		return "", err

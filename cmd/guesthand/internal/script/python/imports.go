@@ -32,6 +32,9 @@ func isWithin(module, parent string) bool { return strings.HasPrefix(module+".",
 // follow notes what a module imports.
 func (b *builder) follow(m guest.PythonModule, imports []string) {
 	for _, name := range imports {
+		if b.isCeleryExtra(m.Name, name) {
+			continue
+		}
 		if b.isOffer(m, topLevel(name)) {
 			b.offers = append(b.offers, offer{m.Name, name})
 			continue

@@ -178,6 +178,7 @@ func (b *builder) addScript(file, function string) error {
 	for _, m := range sdk {
 		b.known[m.Name] = true
 	}
+	b.known["celery"] = !b.hasCelery()
 	if err := b.addMain(guest.PythonModule{Name: name, File: file, Source: source}, function); err != nil {
 		return err
 	}
@@ -195,7 +196,7 @@ func (b *builder) addScript(file, function string) error {
 	if err := b.noteForeign(); err != nil {
 		return err
 	}
-	return b.add("", sdk...)
+	return b.add("", b.withOneCelery(sdk)...)
 }
 
 // find adds a module of the script's folder or an installed package. If there is none of this name, the import will

@@ -3,7 +3,6 @@ import os
 from datetime import UTC, datetime, timedelta
 
 import django
-from celery import chain
 from proj import celery_app as app
 
 django.setup()
@@ -13,7 +12,6 @@ for number in range(1, 1001):
     wait = 8 if number % 7 == 0 else 0
     book.apply_async([number], {"due": datetime.now(UTC) + timedelta(seconds=wait)}, countdown=wait, expires=3600)
 book.apply_async([0, None], serializer="pickle")
-chain(book.s(0, None), book.s(0)).delay()
 
 
 @app.task(name="old.note")

@@ -9,10 +9,12 @@ from importlib import import_module
 from types import FunctionType
 from typing import Any
 
+from _celery import given, named
+
 from . import _send
-from ._settings import Settings, named
+from ._settings import Settings
 from ._task import Task, current_task
-from .canvas import Signature, given
+from .canvas import Signature
 from .exceptions import refuse
 from .result import NO_BACKEND, AsyncResult
 from .signals import Signal

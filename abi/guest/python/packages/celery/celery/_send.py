@@ -8,25 +8,24 @@ from typing import Any
 from uuid import NAMESPACE_OID, uuid5
 
 import guesthand
+from _celery import NEEDS_CELERY, NotSupported, given, named
+from _celery.sending import check_serializer, publish
+from _celery.wire import seconds_until
 
 from . import signals
-from ._settings import named
-from ._task import PROTOCOL, Task, current_task
-from ._wire import arguments, encode, header, header_lines, seconds_until
-from .canvas import BUILT_IN, INSTEAD, given
-from .exceptions import NotSupported
+from ._task import Task, current_task
+from .canvas import BUILT_IN
 from .result import AsyncResult
 from .utils import uuid
 
 EMBED = {"callbacks": None, "errbacks": None, "chain": None, "chord": None}
-MAX_STATE = 4 << 10  # bytes that a message can take along to its next run
 
 
 def send(conf: Any, name: str, task: Task | None, args: Any, kwargs: Any, options: dict[str, Any]) -> AsyncResult:
     """`task` is None if this module does not have it."""
     for option in "link", "link_error", "chain", "chord":
         if options.get(option):
-            raise NotSupported(option, INSTEAD)
+            raise NotSupported(option, NEEDS_CELERY)
     check_serializer(options.get("serializer"), name)
     if not isinstance(args, list | tuple) or not isinstance(kwargs, Mapping):
         raise TypeError("a task's args must be a list or tuple, and its kwargs a dict")
@@ -38,22 +37,10 @@ def send(conf: Any, name: str, task: Task | None, args: Any, kwargs: Any, option
     body = args, dict(kwargs), dict(EMBED)
     told = {"body": body, "headers": headers, "exchange": "", "routing_key": queue}
     signals.before_task_publish.send(name, declare=[], properties={}, retry_policy=None, **told)
-    if not (is_retry(name, options) and retry_in_place(queue, body, headers)):
-        # If messages name this module as their job, the queue may know nothing of the tasks' names.
-        job = guesthand.attribute("job")
-        guesthand.send(queue, job if ours and job and header("Guesthand-Job") == job else name, encode(body),
-                       headers=header_lines(headers),
-                       delay=max(0, seconds_until(options.get("countdown") or options.get("eta") or 0)))
-        if current_task:
-            current_task.request.sent += 1
-            current_task.request.resent |= is_retry(name, options)
+    request = current_task.request if current_task else None
+    publish(request, queue, body, headers, options.get("countdown") or options.get("eta"), ours)
     signals.after_task_publish.send(name, **told)
     return AsyncResult(headers["id"])
-
-
-def check_serializer(serializer: str | None, task: str) -> None:
-    if serializer not in (None, "json"):
-        raise NotSupported(f"the serializer {serializer}", f'use "json" for {task}, also in the producer')
 
 
 def queue_of(conf: Any, name: str, ours: bool, options: dict[str, Any]) -> str:
@@ -87,37 +74,6 @@ def new_id(kind: str = "") -> str:
     parent = current_task.request
     retry = f"/{parent.retries}" if parent.retries else ""
     return str(uuid5(NAMESPACE_OID, f"{parent.id}/{parent.sent + 1}{retry}{kind}"))
-
-
-def is_retry(name: str, options: dict[str, Any]) -> bool:
-    return bool(current_task) and current_task.request.retrying and name == current_task.name and "retries" in options
-
-
-def durable() -> bool:
-    return guesthand.attribute("durable") == "1"
-
-
-def retry_in_place(queue: str, body: Any, headers: dict[str, Any]) -> bool:
-    """Stores what a retry changes in the message's state, so that the message keeps its history. It returns False if
-    only a new message can carry that."""
-    request = current_task.request
-    message = request.message
-    if queue != message.queue:
-        return False
-    wanted = {"headers": {name: value for name, value in headers.items() if name not in PROTOCOL},
-              "expires": headers.get("expires"), "timelimit": headers.get("timelimit", [None, None])}
-    changes = {key: value for key, value in wanted.items() if encode(value) != encode(request.as_sent(key))}
-    state = encode([*body[:2], changes])
-    if state == (message.state.decode() or encode([*arguments(message.payload), {}])):
-        return True
-    if durable() and not request.restarts:  # with a new state, it would repeat its requests
-        logging.warning("the handler is durable, so the retry goes on with the first arguments and headers; "
-                        "to begin again with others, pass them to retry")
-        return True
-    if len(state) > MAX_STATE:
-        return False
-    message.state = state
-    return True
 
 
 def route(routes: Any, name: str, args: Any, kwargs: Any, options: Any, task: Task | None) -> dict[str, Any]:

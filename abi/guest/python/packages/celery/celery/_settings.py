@@ -3,11 +3,9 @@
 import os
 from collections.abc import Iterator, Mapping, MutableMapping
 from datetime import timedelta
-from importlib import import_module
 from typing import Any
 
-# These can fail a build, so what the script sets has the last word. Celery prefers a name with the prefix.
-OVERRIDABLE = "result_backend", "task_ignore_result", "task_serializer"
+from _celery import OVERRIDABLE, named
 
 
 def defaults() -> dict[str, Any]:
@@ -20,17 +18,6 @@ def defaults() -> dict[str, Any]:
         "task_protocol": 2, "task_publish_retry": True, "task_serializer": "json", "task_track_started": False,
         "worker_prefetch_multiplier": 4,
     }
-
-
-def named(name: Any) -> Any:
-    """Returns what "module", "module:name" or "module.name" stands for. Anything but text stands for itself."""
-    if not isinstance(name, str):
-        return name
-    name = name.replace(":", ".")
-    module, _, member = name.rpartition(".")
-    if module and hasattr(import_module(module), member):
-        return getattr(import_module(module), member)
-    return import_module(name)
 
 
 class Attributes(Mapping[str, Any]):

@@ -2,106 +2,15 @@
 
 import sys
 from collections.abc import Callable, Iterable
-from functools import cached_property
 from typing import Any
 
-import guesthand
+from _celery import NEEDS_CELERY, given
+from _celery.request import Context, Request
 
 from . import exceptions
-from ._wire import VALUES, decode, header, header_values
-from .canvas import INSTEAD, Signature, chunks, given, xmap, xstarmap
+from .canvas import Signature, chunks, xmap, xstarmap
 from .exceptions import Retry, refuse
 from .result import NO_BACKEND, AsyncResult
-
-# The headers of the protocol. All others are the producer's own.
-PROTOCOL = frozenset("lang task id shadow eta expires group group_index retries timelimit root_id parent_id argsrepr "
-                     "kwargsrepr origin ignore_result replaced_task_nesting stamped_headers stamps".split())
-# How the headers of the host and of the broker begin.
-FOREIGN = ("guesthand-", VALUES.lower(), "x-death", "x-first-death-", "x-last-death-", "x-delivery-count",
-           "x-acquired-count")
-
-
-class Context:
-    """The request of a task that was called as a function."""
-
-    called_directly = True
-    is_eager = False
-    args: Any = None
-    kwargs: Any = None
-    callbacks = errbacks = chain = chord = reply_to = None
-    retry: Retry | None = None  # it takes place even if the task catches it
-    sent = 0  # how many tasks this one has started
-    retrying = False  # Task.retry is sending the task again
-    restarts = False  # the call of Task.retry has named something to change
-    resent = False  # its retry is a new message
-    state = b""  # of the message, when the run began
-
-    def get(self, name: str, default: Any = None) -> Any:
-        return getattr(self, name, default)
-
-    def update(self, *args: Any, **kwargs: Any) -> None:
-        vars(self).update(*args, **kwargs)
-
-    def __getattr__(self, name: str) -> Any:
-        if name not in PROTOCOL and name not in FIELDS:
-            raise AttributeError(name)
-        return 0 if name == "retries" else None
-
-
-def own_headers(message: guesthand.Message) -> dict[str, Any]:
-    values = header_values()
-    typed = {name.lower() for name in values}
-    texts = {name: value for name, value in message.headers.items() if name.lower() not in typed}
-    return {name: value for name, value in (texts | values).items()
-            if name not in PROTOCOL and not name.lower().startswith(FOREIGN)}
-
-
-FIELDS: dict[str, Callable[[guesthand.Message], Any]] = {
-    "id": lambda message: header("id") or message.id,
-    "correlation_id": lambda message: header("id") or message.id,
-    "root_id": lambda message: header("root_id") or header("id") or message.id,
-    "retries": lambda message: int(header("retries") or 0) + message.failures,
-    "timelimit": lambda message: header_values().get("timelimit") or [None, None],
-    "group_index": lambda message: (index := header("group_index")) and int(index),
-    "ignore_result": lambda message: header("ignore_result") == "true",
-    "task": lambda message: current_task.name,
-    "hostname": lambda message: "guesthand",
-    "headers": own_headers,
-    "delivery_info": lambda message: {"exchange": "", "routing_key": message.queue, "priority": 0,
-                                      "redelivered": message.stalls + message.interruptions > 0},
-}
-
-
-class Request(Context):
-    """The request of a message. It asks the host each time, because the counts change within a durable run."""
-
-    called_directly = False
-    message: guesthand.Message
-
-    @cached_property
-    def _changes(self) -> dict[str, Any]:
-        """What earlier retries have changed besides the arguments."""
-        body = decode(self.state or b"[]")
-        return body[2] if len(body) == 3 else {}
-
-    @cached_property
-    def headers(self) -> Any:
-        return self._changes["headers"] if "headers" in self._changes else self.as_sent("headers")
-
-    def as_sent(self, name: str) -> Any:
-        return FIELDS[name](self.message) if name in FIELDS else header(name)
-
-    def __getattr__(self, name: str) -> Any:
-        if self.state and name in self._changes:
-            return self._changes[name]
-        if name in FIELDS or name in PROTOCOL:
-            return self.as_sent(name)
-        if name in self.headers:
-            return self.headers[name]
-        return ("headers" not in self._changes and header(name)) or super().__getattr__(name)
-
-    def __repr__(self) -> str:
-        return f"<Context: { {name: self.get(name) for name in ('task', 'args', 'kwargs', *FIELDS)} }>"
 
 
 class CurrentRequest:
@@ -113,8 +22,7 @@ class CurrentRequest:
         if task is None or task is not current_task.task:
             return self.direct
         if current_task._request is None:
-            request = current_task._request = Request()
-            request.message, request.args, request.kwargs, request.state = current_task._call
+            current_task._request = Request(task.name, *current_task._call)
         return current_task._request
 
 
@@ -226,10 +134,10 @@ class Task:
             again.apply_async()
         finally:
             request.retrying = False
-        request.retry = Retry(exc=exc, when=countdown or eta or 0)
+        retry = request.retry = Retry(exc=exc, when=countdown or eta or 0)
         if throw:
-            raise request.retry
-        return request.retry
+            raise retry
+        return retry
 
     def update_state(self, task_id: Any = None, state: Any = None, meta: Any = None, **options: Any) -> None:
         """Stores nothing, as in Celery without a result backend."""
@@ -240,7 +148,7 @@ class Task:
     before_start = on_success = on_retry = on_failure = after_return = _hook
 
 
-refuse(Task, "replace add_to_chord", INSTEAD)
+refuse(Task, "replace add_to_chord", NEEDS_CELERY)
 refuse(Task, "apply push_request pop_request", "call the task as a function")
 refuse(Task, "backend", NO_BACKEND)
 refuse(Task, "send_event", "write to the log")

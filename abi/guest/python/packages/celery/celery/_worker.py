@@ -10,13 +10,14 @@ from types import AsyncGeneratorType, CoroutineType, GeneratorType, ModuleType
 from typing import Any, cast
 
 import guesthand
+from _celery import NEEDS_CELERY, options, running
+from _celery.wire import PLAIN_END, VALUES, parts
 from guesthand import Message, Permanent, _host
 
 from . import _options, signals, states
 from ._app import Celery, apps, tasks
-from ._send import durable
+from ._send import route
 from ._task import Task, current_task
-from ._wire import PLAIN_END, VALUES, arguments, encode, header, seconds_until
 from .canvas import BUILT_IN
 from .exceptions import Ignore, NotSupported, Reject, Retry
 from .utils.time import get_exponential_backoff_interval
@@ -29,12 +30,21 @@ read, read_state, read_payload, tell = _host.attribute, _host.state_read, _host.
 Function = Callable[..., Any]
 Entry = tuple[Task, Function, bool]  # a task, what takes its arguments, and whether it has a hook, signal or limit
 known: dict[bytes, Entry] = {}  # by the header task
+refused: dict[str, str] = {}  # why a task cannot run
+
+
+def is_task(value: Any) -> bool:
+    return isinstance(value, Task)
+
+
+def has_tasks() -> bool:
+    return bool(tasks)
 
 
 def start(script: ModuleType) -> Callable[[Message], Any]:
     app = application(script)
     app.set_current()
-    early = load(app)
+    load(app)
     if not tasks:
         raise Exception("the script imports celery, but has no task and no function handle")
     app.set_current()  # an imported module may have made another
@@ -46,16 +56,15 @@ def start(script: ModuleType) -> Callable[[Message], Any]:
             _options.check(task, app.conf)
             register(task)
         except NotSupported as e:
-            if task.name in early:
-                raise
-            logging.warning("%s cannot run: %s", task.name, e)
+            refused[task.name] = str(e)
             known[task.name.encode()] = task, partial(fail, str(e)), False
     for name, function in BUILT_IN.items():
         register(type(name, (Task,), {"name": name, "run": staticmethod(function)})())
-    _options.warn(list(tasks.values()), app.conf)
+    options.warn(list(tasks.values()), refused)
+    if app.conf.task_always_eager:
+        logging.warning("task_always_eager has no effect: delay sends a message; %s", NEEDS_CELERY)
     for other in apps:
-        if other is not app and other.conf._changes.get("broker_url") not in (None, app.conf.broker_url):
-            logging.warning("the broker of the application %s has no effect: it sends to the host's queues", other.main)
+        options.warn_of_broker(app, other, other.conf._changes.get("broker_url"))
     rehearse()
     return handle
 
@@ -73,21 +82,19 @@ def application(script: ModuleType) -> Celery:
     return apps[-1] if Celery.current is apps[0] else Celery.current
 
 
-def load(app: Celery) -> set[str]:
-    """Imports all tasks, and returns those that did not need Django's checks. Only they can fail a build."""
-    django = import_module("celery._django") if os.environ.get("DJANGO_SETTINGS_MODULE") else None
+def load(app: Celery) -> None:
+    """Imports all tasks."""
+    django = import_module("_celery.django") if os.environ.get("DJANGO_SETTINGS_MODULE") else None
     app._load(django.setup() if django else [])
-    early = set(tasks)
     if django:
         django.run_checks()
     app._finalize()
-    return early
 
 
 def register(task: Task) -> None:
     watched = signals.Signal.used or any(getattr(type(task), hook) is not Task._hook for hook in HOOKS)
     if task.soft_time_limit:
-        import_module("celery._soft_limit")  # for the image
+        import_module("_celery.soft_limit")  # for the image
     # To call run itself saves packing the arguments again.
     function = getattr(task, "run", task) if type(task).__call__ is Task.__call__ else task
     known[task.name.encode()] = task, function, watched or bool(task.soft_time_limit)
@@ -107,87 +114,50 @@ def rehearse() -> None:
     read, read_state, read_payload, tell = real
 
 
-def find(message: Message) -> Entry:
-    """A message from `guesthand send` or a schedule names its task as the job. The only task needs no name."""
-    name = header("task") or header("Guesthand-Job") or message.job
-    if name == message.job and len(tasks) == 1:
-        [name] = tasks
-    if name not in tasks:
-        raise Permanent(f"there is no task {name}; the header task must be one of {', '.join(sorted(tasks))}")
-    return known[name.encode()]
+def describe() -> dict[str, Any]:
+    conf = Celery.current.conf
+
+    def queue(task: Task) -> Any:
+        return task.queue or route(conf.task_routes, task.name, (), {}, {}, task).get("queue")
+    return options.describe(tasks.values(), conf, queue, refused) | {"refused_names": ["chain", "chord"]}
 
 
-def check_times(request: Any) -> None:
-    try:
-        expires, eta = [seconds_until(request.get(name) or 0) for name in ("expires", "eta")]
-    except ValueError as e:
-        raise Permanent(f"header expires or eta: {e}") from None
-    if expires < 0 and not header("Guesthand-Replays"):
-        raise Permanent(f"the task expired at {request.expires}")
-    if eta > 1:  # the queue has no format, so the host did not wait
-        raise guesthand.Delay("the task's eta has not come", eta)
+def refuse_workflow(embed: dict[str, Any]) -> None:
+    for key, what in ("chain", "a chain"), ("chord", "a chord"), ("callbacks", "link"), ("errbacks", "link_error"):
+        if embed.get(key):
+            raise NotSupported(what, NEEDS_CELERY)
 
 
 def handle(message: Message) -> Any:
     """A fresh run pays for each object that it touches, so the usual way through here touches few."""
     tell(b"run_strict", b"", b"", 0)  # a task that catches a refusal of the host must not succeed
-    task, function, watched = known.get(read(b"header.task")) or find(message)
+    task, function, watched = known.get(read(b"header.task")) or known[running.task_name(message, tasks).encode()]
     state = read_state()  # a retry may have other arguments
-    args, kwargs = arguments(state or read_payload())
+    args, kwargs, embed = parts(state or read_payload())
+    if embed:
+        refuse_workflow(embed)
     current_task.task = task
     current_task._call = message, args, kwargs, state
     try:
         if state or (read(b"header.expires") or -1) != -1 or (read(b"header.eta") or -1) != -1:  # -1: it is missing
-            check_times(task.request)
+            running.check_times(task.request)
         watched = watched or bool(state) or (read(VALUES_HEADER) or -1) != -1  # both can have a time limit
         value = run_watched(task, function) if watched else run(task, function, args, kwargs)
     except Ignore:
         return None
     except Retry as e:
-        if task.request.resent:
-            logging.info("%s is retried as a new message: %s", task.name, e.exc or e)
-            return None
-        keep_sends(task, again=True)
-        raise guesthand.RetryAfter("" if e.exc else str(e), max(0.001, seconds_until(e.when or 0))) from e.exc
+        running.retry(task.request, e)
+        return None
     except Reject as e:
-        keep_sends(task, again=e.requeue)
-        raise (guesthand.Delay if e.requeue else guesthand.Reject)(str(e)) from None
+        running.reject(task.request, e)
     except (guesthand.Outcome, guesthand.HostError):  # the operator can add a permission before the retry
         raise
-    except Exception as e:  # Celery retries only if the task asks for it
+    except Exception as e:
         logging.debug("%s has failed", task.name, exc_info=True)
-        keep_sends(task, again=False)
-        raise Permanent(task.name) from e
+        running.fail(task.request, e)
     finally:
         current_task.task = current_task._call = current_task._request = None
-    return None if value is None or task.ignore_result else result(value)
-
-
-def keep_sends(task: Task, again: bool) -> None:
-    """Under Celery, a task that was started is on its way, however its parent ends."""
-    if not task.request.sent:
-        return
-    if again and durable() and read_state() == task.request.state:  # the next run goes the same way, and sends again
-        logging.warning("%s is durable, so only the tasks that its last run starts are sent", task.name)
-    elif tell(b"run_keep_sends", b"", b"", 0) < 0:
-        logging.warning("%s has not succeeded, so this host drops the tasks that it started; upgrade it", task.name)
-
-
-def limited(task: Task, function: Function) -> Function:
-    """Returns the function under its soft time limit."""
-    hard, soft = task.request.timelimit
-    if hard and hard != task.time_limit:  # the start has warned of the task's own
-        logging.warning("time_limit=%s in this call of %s has no effect; set the handler's timeout, or use "
-                        "soft_time_limit", hard, task.name)
-    seconds = float(soft or task.soft_time_limit or 0)
-    if not seconds or seconds >= guesthand.remaining():
-        return function
-    from ._soft_limit import SoftLimit
-
-    def call(*args: Any, **kwargs: Any) -> Any:
-        with SoftLimit(seconds, getattr(task, "run", None)):
-            return function(*args, **kwargs)
-    return call
+    return None if value is None or task.ignore_result else running.result(value)
 
 
 def run(task: Task, function: Function, args: Any, kwargs: Any) -> Any:
@@ -236,7 +206,7 @@ def run_watched(task: Task, function: Function) -> Any:
     signals.task_prerun.send(task, task=task, **call)
     try:
         task.before_start(*call.values())
-        value = run(task, limited(task, function), request.args, request.kwargs)
+        value = run(task, running.limited(task, request, function), request.args, request.kwargs)
     except (Ignore, Reject) as e:
         state = states.IGNORED if isinstance(e, Ignore) else states.REJECTED
         raise
@@ -247,8 +217,8 @@ def run_watched(task: Task, function: Function) -> Any:
         raise
     except Exception as e:
         value, info = e, ExceptionInfo(e)
-        if isinstance(e, guesthand.Outcome | guesthand.HostError) and not isinstance(e, Permanent | guesthand.Reject):
-            state = states.RETRY  # the host runs the task again, so a hook must not give it up
+        if running.host_retries(e):
+            state = states.RETRY
             task.on_retry(e, *call.values(), info)
             raise
         task.on_failure(e, *call.values(), info)
@@ -263,11 +233,3 @@ def run_watched(task: Task, function: Function) -> Any:
         if state in (states.SUCCESS, states.FAILURE):
             task.after_return(state, value, *call.values(), info)
         signals.task_postrun.send(task, task=task, retval=value, state=state, **call)
-
-
-def result(value: Any) -> str:
-    """Without a backend Celery only logs the result, so any value is allowed."""
-    try:
-        return value if isinstance(value, str) else encode(value)
-    except (TypeError, ValueError):
-        return repr(value)

@@ -3,19 +3,19 @@
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any, NoReturn
 
+from _celery import NEEDS_CELERY, given
+
 from .exceptions import NotSupported, refuse
 from .result import GroupResult
 from .utils import uuid
 
-INSTEAD = "let each task call .delay() for the next, or write the steps in one durable handler"
-
 
 def chain(*args: Any, **kwargs: Any) -> NoReturn:
-    raise NotSupported("a chain", INSTEAD)
+    raise NotSupported("a chain", NEEDS_CELERY)
 
 
 def chord(*args: Any, **kwargs: Any) -> NoReturn:
-    raise NotSupported("a chord", INSTEAD)
+    raise NotSupported("a chord", NEEDS_CELERY)
 
 
 def item(key: str) -> Any:
@@ -39,7 +39,7 @@ class Signature(dict[str, Any]):
             super().__init__({"args": (), "kwargs": {}, "immutable": False, **task})
             self.options = dict(task.get("options") or {})
             if task.get("subtask_type"):
-                raise NotSupported(f"a {task['subtask_type']} as an argument", INSTEAD)
+                raise NotSupported(f"a {task['subtask_type']} as an argument", NEEDS_CELERY)
         else:
             super().__init__(task=getattr(task, "name", task), args=tuple(args or ()), kwargs=kwargs or {},
                              options={**(options or {}), **more}, immutable=immutable)
@@ -111,10 +111,6 @@ def maybe_signature(d: Any, app: Any = None) -> Any:
     return Signature(d, app=app) if type(d) is dict else d
 
 
-def given(**options: Any) -> dict[str, Any]:
-    return {name: value for name, value in options.items() if value is not None}
-
-
 class group:
     def __init__(self, *tasks: Any, app: Any = None, **options: Any) -> None:
         one_list = len(tasks) == 1 and not isinstance(tasks[0], dict)
@@ -150,7 +146,7 @@ class group:
         return self.apply_async(args, **options)
 
     def __json__(self) -> NoReturn:
-        raise NotSupported("a group as an argument", INSTEAD)
+        raise NotSupported("a group as an argument", NEEDS_CELERY)
 
     __or__ = chord
 
@@ -181,7 +177,7 @@ BUILT_IN: dict[str, Callable[..., Any]] = {
 }
 
 for _kind in Signature, group:
-    refuse(_kind, "link link_error on_error __invert__", INSTEAD)
+    refuse(_kind, "link link_error on_error __invert__", NEEDS_CELERY)
     refuse(_kind, "apply", "call the task as a function")
     refuse(_kind, "stamp", "use headers")
 refuse(group, "clone freeze", "make another group of its tasks")

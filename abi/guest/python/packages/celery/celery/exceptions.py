@@ -2,17 +2,7 @@
 
 from typing import Any, NoReturn
 
-import guesthand
-
-
-class NotSupported(guesthand.Permanent):
-    """A part of Celery that handlers do not have. autoretry_for does not retry it. Unless it is `catchable`, the host
-    fails the run even if the task catches it, because under Celery that work would have been done."""
-
-    def __init__(self, what: str, instead: str, catchable: bool = False) -> None:
-        super().__init__(f"{what} is not supported: {instead}")
-        if not catchable:
-            guesthand._host.call_start("run_refused", "limit", str(self), 0)
+from _celery import NotSupported as NotSupported
 
 
 class Refused:

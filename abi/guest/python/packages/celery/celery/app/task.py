@@ -1,5 +1,7 @@
 """Another place from which tasks import these names."""
 
-from .._task import Context, Task
+from _celery.request import Context
+
+from .._task import Task
 
 __all__ = ["Context", "Task"]

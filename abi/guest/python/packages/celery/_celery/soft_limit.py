@@ -10,9 +10,8 @@ from types import CodeType, FunctionType, MethodType
 from typing import Any, NoReturn
 
 import _threads
+from celery.exceptions import SoftTimeLimitExceeded
 from guesthand import _host
-
-from .exceptions import SoftTimeLimitExceeded
 
 monitoring: Any = vars(sys)["monitoring"]
 events = monitoring.events

@@ -1,6 +1,7 @@
 """The body of a task's message, in the JSON that Celery's producers write."""
 
 import json
+import sys
 from binascii import a2b_base64, b2a_base64
 from collections.abc import Callable
 from datetime import UTC, date, datetime, time, timedelta
@@ -10,8 +11,7 @@ from uuid import UUID
 
 from guesthand import Permanent, attribute
 
-from .canvas import INSTEAD
-from .exceptions import NotSupported
+from . import NotSupported
 
 READERS: dict[str, Callable[[Any], Any]] = {
     "datetime": datetime.fromisoformat,
@@ -42,6 +42,8 @@ def tagged(value: Any) -> Any:
         return tag("base64", b2a_base64(value, newline=False).decode())
     if type(value).__name__ == "__proxy__":  # a lazy text of Django
         return str(value)
+    if kombu := sys.modules.get("kombu.utils.json"):  # the application may have registered the type
+        return kombu.JSONEncoder().default(value)
     raise TypeError(f"Object of type {type(value).__name__} is not JSON serializable")
 
 
@@ -49,6 +51,8 @@ def untagged(value: dict[str, Any]) -> Any:
     if len(value) != 2 or "__type__" not in value or "__value__" not in value:
         return value
     if value["__type__"] not in READERS:
+        if kombu := sys.modules.get("kombu.utils.json"):
+            return kombu.object_hook(value)
         raise NotSupported(f"an argument of the type {value['__type__']}", "send plain JSON")
     return READERS[value["__type__"]](value["__value__"])
 
@@ -68,31 +72,31 @@ scan = json.JSONDecoder().scan_once  # type: ignore[attr-defined]
 PLAIN_END = ', {"callbacks": null, "errbacks": null, "chain": null, "chord": null}]'
 
 
-def arguments(payload: bytes) -> tuple[list[Any], dict[str, Any]]:
-    """For `guesthand send` and schedules, the payload may also be empty, or an object of keyword arguments."""
+def parts(payload: bytes) -> tuple[list[Any], dict[str, Any], dict[str, Any] | None]:
+    """Returns args, kwargs and what follows the task: its chain, chord, callbacks and errbacks.
+
+    For `guesthand send` and schedules, the payload may also be empty, or an object of keyword arguments."""
     try:
         text = payload.decode()
         start = text.removesuffix(PLAIN_END)
         if start != text and '"__type__"' not in start:  # most tasks; this way costs half as much
             (args, kwargs), end = scan(start + "]", 0)
             if end > len(start) and type(args) is list and type(kwargs) is dict:
-                return args, kwargs
+                return args, kwargs, None
     except (ValueError, TypeError, StopIteration):
         pass  # the general way explains it
     if not payload:
-        return [], {}
+        return [], {}, None
     if payload[0] == 0x80:
         raise NotSupported("pickle", 'set task_serializer = "json" in the producer')
     body = decode(payload)
     if type(body) is dict:
-        return [], body
+        return [], body, None
     if type(body) is not list or len(body) not in (2, 3) or type(body[0]) is not list or type(body[1]) is not dict:
         raise Permanent("the payload is not a task's [args, kwargs, embed], nor an object of keyword arguments")
     if len(body) == 3 and type(body[2]) is dict and any(body[2].values()):
-        for key, what in ("chain", "a chain"), ("chord", "a chord"), ("callbacks", "link"), ("errbacks", "link_error"):
-            if body[2].get(key):
-                raise NotSupported(what, INSTEAD)
-    return body[0], body[1]
+        return body[0], body[1], body[2]
+    return body[0], body[1], None
 
 
 def header(name: str) -> str | None:

@@ -14,7 +14,7 @@ from typing import Any
 import guesthand
 from guesthand import _run
 
-from ._settings import named
+from . import named
 
 SKIPPED = "the module may lack tasks and receivers that only URLs, views or template tags import"
 
@@ -126,3 +126,10 @@ class LenientImport:
             module = ModuleType(name)
             vars(module)["__getattr__"] = lambda attribute: _absent.member(name, attribute, why)
             return module
+
+
+def close_spent_connections() -> None:
+    """Celery closes all after each task. The host pools them, so only a broken one or one with a cursor must go."""
+    for connection in named("django.db.connections").all():
+        if connection.errors_occurred or getattr(connection, "_named_cursor_idx", 0):
+            connection.close()

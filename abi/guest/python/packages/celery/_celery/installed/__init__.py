@@ -1,0 +1,41 @@
+"""Runs the installed Celery. Its tasks, signals, workflows and result backends are its own. Only its worker and its
+connection to the broker are replaced."""
+
+from collections.abc import Callable
+from functools import wraps
+from typing import Any, ClassVar
+from uuid import NAMESPACE_OID, uuid4, uuid5
+
+from ..request import Request
+
+tasks: dict[str, Any] = {}  # of all applications, since a module is one worker
+
+
+class Run(Request):
+    """The request of the current message, as the host sees it. The task gets Celery's own."""
+
+    current: ClassVar["Run | None"] = None
+    ids = 0  # how many it has made
+
+    def __init__(self, *args: Any) -> None:
+        super().__init__(*args)
+        self.started: set[str] = set()  # the ids of the tasks that wait for the end of this run
+
+
+def new_id() -> str:
+    """A run that is repeated after a crash gives its tasks the same ids. A retry gives them others."""
+    run = Run.current
+    if not run:
+        return str(uuid4())
+    run.ids += 1
+    return str(uuid5(NAMESPACE_OID, f"{run.id}/{run.ids}/{run.retries}/{run.replaced_task_nesting}"))
+
+
+def around(kind: Any, name: str, wrapper: Callable[..., Any]) -> None:
+    """Replaces a method with a function that gets the real one as its first argument."""
+    real = getattr(kind, name)
+
+    @wraps(real)
+    def method(*args: Any, **kwargs: Any) -> Any:
+        return wrapper(real, *args, **kwargs)
+    setattr(kind, name, method)
