@@ -295,7 +295,7 @@ func (s *Server) enqueue(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	m := drivers.Message{Job: r.PathValue("job"), Payload: body, Headers: drivers.Header{},
-		ID: r.Header.Get(abi.HeaderID), Key: r.Header.Get("Idempotency-Key")}
+		ID: r.Header.Get(abi.HeaderID), Key: r.Header.Get("Idempotency-Key"), Priority: r.URL.Query().Get("priority")}
 	if m.Key == "" {
 		m.Key = r.Header.Get(abi.HeaderKey)
 	}
@@ -351,7 +351,8 @@ func (s *Server) send(w http.ResponseWriter, r *http.Request) {
 	}
 	ms := make([]drivers.Message, len(req.Messages))
 	for i, m := range req.Messages {
-		ms[i] = drivers.Message{ID: m.ID, Job: m.Job, Key: m.Key, NotBefore: m.NotBefore.Time, Headers: m.Headers, Payload: m.Payload}
+		ms[i] = drivers.Message{ID: m.ID, Job: m.Job, Key: m.Key, NotBefore: m.NotBefore.Time, Headers: m.Headers, Payload: m.Payload,
+			Priority: m.Priority}
 	}
 	results, err := s.sendFitting(r.Context(), r.PathValue("queue"), ms)
 	if err != nil {
