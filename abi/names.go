@@ -80,3 +80,10 @@ const (
 
 // HeaderTraceparent is the W3C trace context, passed on unchanged.
 const HeaderTraceparent = "traceparent"
+
+// The headers of cohorts. The host sets them; a handler adds a member with the first.
+const (
+	HeaderCohort       = "Guesthand-Cohort"        // on a member: the id of its cohort
+	HeaderCohortMember = "Guesthand-Cohort-Member" // its place there
+	HeaderCohortEnd    = "Guesthand-Cohort-End"    // on a closing message: the cohort's id, name, state and counts, as JSON
+)

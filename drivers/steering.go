@@ -76,7 +76,7 @@ var producers = []string{abi.HeaderJob, abi.HeaderID, abi.HeaderKey, abi.HeaderN
 // hostsOwn are the headers that only the host and its drivers set, besides those that begin with deathPrefix. A
 // name that is added here breaks the producers that use it.
 var hostsOwn = []string{abi.HeaderOutcome, abi.HeaderParent, abi.HeaderFollowUps, abi.HeaderReplays, abi.HeaderPrior,
-	abi.HeaderEnqueued,
+	abi.HeaderEnqueued, abi.HeaderCohort, abi.HeaderCohortMember, abi.HeaderCohortEnd,
 	"Guesthand-Carried",                                              // NATS
 	"Guesthand-Tally",                                                // RabbitMQ
 	"Guesthand-Packed", "Guesthand-Encoding", "Guesthand-Unreadable", // SQS

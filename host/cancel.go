@@ -12,6 +12,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/hint"
 	"github.com/guesthand/guesthand/host/internal/admit/merge"
+	"github.com/guesthand/guesthand/host/internal/cohort"
 	"github.com/guesthand/guesthand/host/internal/peers"
 	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/logkey"
@@ -96,6 +97,9 @@ func (o *Operations) cancelAtBroker(ctx context.Context, queue, id string) (Canc
 	c, ok := q.(drivers.Canceller)
 	if !ok {
 		return o.cancelLater(ctx, q, queue, id, drivers.ErrUnsupported)
+	}
+	if store := o.cohortsOf(queue); store != nil {
+		c = cohort.Canceller{Canceller: c, Queue: q, Name: queue, Store: store}
 	}
 	removed, err := c.DropWaiting(ctx, id)
 	if err != nil {

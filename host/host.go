@@ -23,6 +23,7 @@ import (
 	"github.com/guesthand/guesthand/host/fleet"
 	"github.com/guesthand/guesthand/host/internal/admit/merge"
 	"github.com/guesthand/guesthand/host/internal/base/lazy"
+	"github.com/guesthand/guesthand/host/internal/cohort"
 	"github.com/guesthand/guesthand/host/internal/dead"
 	"github.com/guesthand/guesthand/host/internal/diagnose/health"
 	"github.com/guesthand/guesthand/host/internal/outbound/resources"
@@ -116,13 +117,14 @@ func New(ctx context.Context, o Options) (*Host, error) {
 	brokers := NewBrokers(o.Config, drivers.OpenOptions{Worker: h.name, Logger: o.Logger, LockWait: o.LockWait}, drivers.QueueOptions{})
 	h.Operations = &Operations{config: h.Config, brokers: brokers, peers: ask.Peers{Config: h.Config}}
 	h.peers.Fleets = newFleets(o.Config, brokers, fleet.Options{ID: rand.Text(), Name: h.name, Logger: h.log,
-		Entry: func() any { return h.status() }, Answer: h.answer}, h.sharedChanged)
+		Entry: func() any { return fleetEntry{h.status(), cohort.Format} }, Answer: h.answer}, h.sharedChanged)
 	for broker, f := range h.peers.Fleets {
 		h.followers[broker] = peers.NewFollower(broker, f)
 	}
 	h.buckets.brokers = brokers
 	h.merges = newMerges(o.Config, brokers)
 	h.journals = newJournals(brokers, o.Config, o.Logger)
+	h.openCohorts()
 	h.openMetrics()
 	h.events = events.New(events.Options{Worker: h.name, Config: h.Config, Queue: h.metered, Count: h.metrics.Event, Logger: h.log})
 	if err := h.open(ctx, o); err != nil {
@@ -167,7 +169,7 @@ func (h *Host) open(ctx context.Context, o Options) (err error) {
 	h.records = records.Open(records.Dir(c), h.recording, h.log)
 	h.worker = worker.New(worker.Options{Name: h.name, Config: h.Config, Plugins: h.plugins, Pauses: pauses, Events: h.events,
 		Metrics: h.metrics, Ledger: h.ledger, Records: h.records, Tracer: h.tracer, Logger: h.log, Bucket: h.bucket, OnEnd: h.messageEnded,
-		Journals: h.journal, Limits: h.limitsOf, Merges: h.mergesOf, Resources: h.resources})
+		Journals: h.journal, Limits: h.limitsOf, Merges: h.mergesOf, Cohorts: h.cohortsOf, Resources: h.resources})
 	if c.Store.Broker != "" {
 		if _, err := h.brokers.keyValue(ctx, c.Store.Broker); err != nil {
 			return fmt.Errorf("[store]: %w", err)
@@ -297,6 +299,9 @@ func (h *Host) Run(ctx context.Context) error {
 	for broker, f := range h.peers.Fleets {
 		watching.Go(func() { f.Run(watchCtx) })
 		watching.Go(func() { h.followers[broker].Run(watchCtx, follows) })
+	}
+	for _, s := range h.cohorts {
+		watching.Go(func() { s.Run(watchCtx) })
 	}
 	for _, l := range h.limits {
 		watching.Go(func() { l.Run(watchCtx) })

@@ -14,6 +14,7 @@ import (
 	"github.com/guesthand/guesthand/host/fleet"
 	"github.com/guesthand/guesthand/host/internal/admit"
 	"github.com/guesthand/guesthand/host/internal/base/lazy"
+	"github.com/guesthand/guesthand/host/internal/cohort"
 	"github.com/guesthand/guesthand/host/internal/dead"
 	"github.com/guesthand/guesthand/host/internal/peers"
 	"github.com/guesthand/guesthand/host/internal/peers/ask"
@@ -32,6 +33,7 @@ type Operations struct {
 	peers    ask.Peers
 	journals *journals
 	batches  dead.Batches
+	cohorts  map[string]*cohort.Store // by broker
 }
 
 var _ Service = (*Operations)(nil)
@@ -43,6 +45,7 @@ func NewOperations(c *config.Config, b *Brokers, l *ledger.Ledger) *Operations {
 	o.peers.Config = o.config
 	o.peers.Fleets = newFleets(c, b, fleet.Options{ID: rand.Text(), Name: b.options.Worker, Logger: b.options.Logger},
 		func(broker string, s peers.State) error { return o.sharePauses(broker, s.Pauses) })
+	o.openCohorts()
 	return o
 }
 
@@ -51,10 +54,6 @@ func (o *Operations) Close() { o.batches.Close() }
 
 // Send implements Service.
 func (o *Operations) Send(ctx context.Context, queue string, ms []drivers.Message) ([]drivers.Sent, error) {
-	q, err := o.brokers.Queue(ctx, queue)
-	if err != nil {
-		return nil, err
-	}
 	sent := make([]drivers.Sent, len(ms))
 	var valid []drivers.Message
 	var places []int
@@ -65,14 +64,28 @@ func (o *Operations) Send(ctx context.Context, queue string, ms []drivers.Messag
 			places = append(places, i)
 		}
 	}
-	valid = admit.WithPriorities(o.config(), queue, valid)
-	subqueues, err := worker.SetAside(ctx, o.config().Queues[queue], q, valid)
+	results, err := o.publish(ctx, queue, valid)
 	if err != nil {
 		return nil, err
 	}
-	for k, s := range q.Send(ctx, valid) {
+	for k, s := range results {
 		sent[places[k]] = s
 	}
+	return sent, nil
+}
+
+// publish sends messages that may have the host's own headers. It may change ms.
+func (o *Operations) publish(ctx context.Context, queue string, ms []drivers.Message) ([]drivers.Sent, error) {
+	q, err := o.brokers.Queue(ctx, queue)
+	if err != nil {
+		return nil, err
+	}
+	ms = admit.WithPriorities(o.config(), queue, ms)
+	subqueues, err := worker.SetAside(ctx, o.config().Queues[queue], q, ms)
+	if err != nil {
+		return nil, err
+	}
+	sent := q.Send(ctx, ms)
 	if o.worker != nil {
 		o.worker.Filled(queue, subqueues)
 	}

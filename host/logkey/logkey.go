@@ -8,6 +8,7 @@ const (
 	Driver   = "driver"
 	Job      = "job"
 	ID       = "id"
+	Cohort   = "cohort"
 	Attempt  = "attempt"
 	Outcome  = "outcome"
 	Cause    = "cause"

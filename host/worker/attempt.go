@@ -97,6 +97,9 @@ func (a *attempt) process(ctx context.Context, slot *admit.Slot, call *engine.Ca
 		q.endCancelled(d)
 		return false
 	}
+	if a.endedByCohort(ctx, now) {
+		return false
+	}
 	if d.Broken != "" {
 		a.deadLetter("undecodable message: " + d.Broken)
 		return false

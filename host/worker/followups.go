@@ -12,6 +12,7 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/cohort"
 	"github.com/guesthand/guesthand/host/logkey"
 	"github.com/guesthand/guesthand/host/tracing"
 )
@@ -24,13 +25,14 @@ type target struct {
 	caps       drivers.Caps
 	maxPayload int
 	system     string
+	cohorts    *cohort.Store // may be nil
 }
 
 var _ engine.Outbox = outbox(nil)
 
-func (o outbox) add(name, system string, q drivers.Queue) {
+func (o outbox) add(name, system string, q drivers.Queue, cohorts *cohort.Store) {
 	info := q.Info()
-	o[name] = target{q, info.Caps, info.MaxPayload, system}
+	o[name] = target{q, info.Caps, info.MaxPayload, system, cohorts}
 }
 
 // Check implements engine.Outbox.
@@ -64,11 +66,11 @@ func (a *attempt) complete(end abi.End, seen drivers.Header) abi.End {
 		if len(a.result.Sends) > left {
 			return abi.End{Cause: abi.Limit, Text: a.tooMany(left)}
 		}
-		share = a.shares(left, a.maySend)
+		share = a.sharesWithClosing(left)
 	}
 	parcels := a.pack(time.Now(), seen, share)
-	var failed *abi.End
-	if succeeded(end) {
+	failed := a.refusedByCohort(parcels)
+	if failed == nil && succeeded(end) {
 		failed = a.commit(parcels)
 	}
 	if failed == nil && sends {
@@ -91,13 +93,17 @@ func (a *attempt) publishAll(parcels []parcel) *abi.End {
 	ctx, cancel := context.WithDeadline(context.Background(), until)
 	defer cancel()
 	for wait := firstWait; ; wait = min(2*wait, longestWait) {
-		err := publish(ctx, parcels, a.trace)
+		err := a.eachOrder(ctx, parcels, (*cohort.Store).Carry)
+		if err == nil {
+			parcels = slices.DeleteFunc(parcels, func(p parcel) bool { return p.forCohort })
+			err = publish(ctx, parcels, a.trace)
+		}
 		if err == nil {
 			return nil
 		}
 		text := sendFailed + err.Error()
 		switch {
-		case drivers.Refused(err):
+		case drivers.Refused(err), cohort.Refused(err):
 			return &abi.End{Cause: abi.Limit, Text: text}
 		case errors.Is(err, drivers.ErrClosed), !time.Now().Add(wait).Before(until):
 			a.q.log.Error("follow-up messages could not be sent, the message will run again",
@@ -114,6 +120,8 @@ type parcel struct {
 	system string // the kind of its broker, for traces
 	q      drivers.Queue
 	ms     []drivers.Message
+	// forCohort is true if the messages open or join cohorts. Such parcels come last in a list, and have no q.
+	forCohort bool
 }
 
 // pack sorts the messages by queue, and gives them their ids, their parent and its trace. Delays count from now. share
@@ -144,10 +152,16 @@ func (a *attempt) pack(now time.Time, seen drivers.Header, share func(*engine.Se
 
 // addTo adds a message to the parcel for its queue.
 func (a *attempt) addTo(parcels []parcel, queue string, m drivers.Message) []parcel {
-	k := slices.IndexFunc(parcels, func(p parcel) bool { return p.to == queue })
+	if cohort.Concerns(m.Headers) {
+		return addInOrder(parcels, queue, m)
+	}
+	k := slices.IndexFunc(parcels, func(p parcel) bool { return p.to == queue || p.forCohort })
 	if k < 0 {
+		k = len(parcels)
+	}
+	if k == len(parcels) || parcels[k].forCohort {
 		t := a.q.worker.outbox[queue]
-		k, parcels = len(parcels), append(parcels, parcel{to: queue, system: t.system, q: t.queue})
+		parcels = slices.Insert(parcels, k, parcel{to: queue, system: t.system, q: t.queue})
 	}
 	parcels[k].ms = append(parcels[k].ms, m)
 	return parcels

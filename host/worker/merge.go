@@ -102,7 +102,7 @@ func (a *attempt) askMerge(ctx context.Context, c *config.Merge, starts bool) (m
 		return merge.Answer{}, err
 	}
 	// An operator wants a replayed message to run, and its new time makes it no newer.
-	alone := halfDone || len(d.Headers[abi.HeaderReplays]) > 0
+	alone := halfDone || len(d.Headers[abi.HeaderReplays]) > 0 || d.inCohort()
 	store := q.worker.Merges(q.name)
 	if d.Handler.Unique != nil {
 		mayBeCommitted := at != nil && d.Carry.Attempt() > 1 // then it would not run for the messages merged into it

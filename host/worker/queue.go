@@ -15,6 +15,7 @@ import (
 	"github.com/guesthand/guesthand/host/events"
 	"github.com/guesthand/guesthand/host/internal/admit"
 	"github.com/guesthand/guesthand/host/internal/base/clock"
+	"github.com/guesthand/guesthand/host/internal/cohort"
 	"github.com/guesthand/guesthand/host/logkey"
 	"github.com/guesthand/guesthand/host/metrics"
 )
@@ -33,6 +34,7 @@ type queue struct {
 	retention time.Duration
 	room      *admit.Room // has the messages that do not run yet
 	marks     Marks
+	cohorts   *cohort.Store // nil if the queue has no store
 	settings  atomic.Pointer[settings]
 	// drainEnd is when runs are interrupted; nil until the queue stops.
 	drainEnd atomic.Pointer[time.Time]
@@ -51,6 +53,10 @@ func newQueue(w *Worker, c config.Queue, dq drivers.Queue, marks Marks) *queue {
 	q.leases = newLeases(dq, q.leaseLost, q.renewed)
 	q.settle = newSettler(dq, q.leases, q.settled)
 	q.settle.replace = q.replace
+	if w.Cohorts != nil {
+		q.cohorts = w.Cohorts(c.Name)
+		q.settle.before = q.countMembers
+	}
 	q.openMeters(info.Lease)
 	q.openRoom(c, info.Lease)
 	return q

@@ -193,7 +193,8 @@ type outcome struct {
 	MergedInto string `json:"merged_into,omitempty"`
 }
 
-const outcomeFormat = 1
+// An outcome has format 2 if its messages open or join cohorts. An older host would send them as ordinary ones.
+const outcomeFormat, cohortOutcomeFormat = 1, 2
 
 type followUp struct {
 	Queue     string         `json:"queue"`
@@ -214,6 +215,9 @@ func (a *attempt) commit(parcels []parcel) *abi.End {
 	o := outcome{Format: outcomeFormat, Output: a.result.Output}
 	now := time.Now().UTC()
 	for _, p := range parcels {
+		if p.forCohort {
+			o.Format = cohortOutcomeFormat
+		}
 		for i, m := range p.ms {
 			if a.commits { // the nanoseconds keep the messages of one run in order
 				m.Headers.Set(merge.HeaderCommitted, now.Add(time.Duration(i)).Format(time.RFC3339Nano))
@@ -238,7 +242,7 @@ func (a *attempt) commit(parcels []parcel) *abi.End {
 func (a *attempt) conclude(ctx context.Context, text []byte) {
 	a.committed = true
 	var o outcome
-	if err := stored.Check("the committed outcome", text, outcomeFormat); err != nil {
+	if err := stored.Check("the committed outcome", text, cohortOutcomeFormat); err != nil {
 		a.awaitResource(ctx, err)
 		return
 	}

@@ -47,6 +47,8 @@ type settler struct {
 	leases *leases
 	// done is called exactly once for each settlement, with nil after the broker's confirmation.
 	done func(settlement, error)
+	// before stores what must outlast a batch. It returns nil, or an error for each settlement. It may be nil.
+	before func(batch []settlement, until time.Time) []error
 	// replace may return another settlement for one that the broker can never carry out. It may be nil.
 	replace              func(settlement, error) (settlement, bool)
 	acks, others, failed lane
@@ -208,12 +210,18 @@ func (s *settler) try(c *call, batch []settlement, until time.Time) []settlement
 			s.giveUp(one, lostBefore(one.err))
 			continue
 		}
-		one.d.settling.Store(true)
-		c.ss = append(c.ss, one.Settlement)
+		if one.until.IsZero() {
+			one.until = until
+		}
 		c.asked = append(c.asked, one)
 	}
-	if len(c.ss) == 0 {
-		return nil
+	s.prepare(c, until)
+	if len(c.asked) == 0 {
+		return c.again
+	}
+	for i := range c.asked {
+		c.asked[i].d.settling.Store(true)
+		c.ss = append(c.ss, c.asked[i].Settlement)
 	}
 	ctx, cancel := context.WithDeadline(context.Background(), until)
 	began := s.meters.calls.Begin()
@@ -222,14 +230,25 @@ func (s *settler) try(c *call, batch []settlement, until time.Time) []settlement
 	cancel()
 	now = time.Now()
 	for i, one := range c.asked {
-		if one.until.IsZero() {
-			one.until = until
-		}
 		s.meters.note(one.Verdict, began, errs[i])
 		s.answer(c, one, errs[i], now)
 	}
 	s.leases.remove(c.settled...)
 	return c.again
+}
+
+// prepare calls before, and takes the settlements out of the call for which that has failed.
+func (s *settler) prepare(c *call, until time.Time) {
+	if s.before == nil {
+		return
+	}
+	errs := s.before(c.asked, until)
+	for i, err := range slices.Backward(errs) {
+		if err != nil {
+			s.answer(c, c.asked[i], err, time.Now())
+			c.asked = slices.Delete(c.asked, i, i+1)
+		}
+	}
 }
 
 // answer handles the broker's answer to one settlement.

@@ -18,6 +18,7 @@ import (
 	"github.com/guesthand/guesthand/host/events"
 	"github.com/guesthand/guesthand/host/internal/admit"
 	"github.com/guesthand/guesthand/host/internal/admit/merge"
+	"github.com/guesthand/guesthand/host/internal/cohort"
 	"github.com/guesthand/guesthand/host/internal/outbound/resources"
 	"github.com/guesthand/guesthand/host/journal"
 	"github.com/guesthand/guesthand/host/ledger"
@@ -50,6 +51,8 @@ type Options struct {
 	Limits func(queue string) *limit.Limiter
 	// Merges returns where hosts agree on the unique and debounced messages of a queue. If it is nil, every message runs.
 	Merges func(queue string) *merge.Store
+	// Cohorts returns the store that has the cohorts of a queue, or nil. It may be nil itself.
+	Cohorts func(queue string) *cohort.Store
 	// OnEnd is called for each message that has ended, with the outcome and settlement of its last run.
 	OnEnd func(queue string, d *drivers.Delivery, outcome, settlement string)
 }
@@ -99,7 +102,7 @@ func New(o Options) *Worker {
 // Add gives the worker an open queue.
 func (w *Worker) Add(ctx context.Context, c config.Queue, dq drivers.Queue, marks Marks) error {
 	w.queues[c.Name] = newQueue(w, c, dq, marks)
-	w.outbox.add(c.Name, w.Config().Brokers[c.Broker].Kind.System, w.Metered(c.Name))
+	w.outbox.add(c.Name, w.Config().Brokers[c.Broker].Kind.System, w.Metered(c.Name), w.queues[c.Name].cohorts)
 	return w.queues[c.Name].room.OpenFair(ctx, c, dq)
 }
 

@@ -550,6 +550,7 @@ type Outgoing struct {
 	Delay      time.Duration // the time before the first run
 	Header     map[string]string
 	Priority   Priority // "": that of the job
+	Cohort     string   // the id of a cohort that the message joins
 }
 
 // Priority says which messages of a queue go first.
@@ -565,7 +566,17 @@ const (
 // Send passes a message to the host. If this run succeeds, the host sends the message before it
 // acknowledges the current one. If the run fails, the message is dropped.
 func Send(o Outgoing) error {
-	lines := map[string]string{}
+	what := "send to " + o.Queue
+	head, err := o.head(map[string]string{})
+	if err != nil {
+		return fmt.Errorf("%s: %w", what, err)
+	}
+	tellSide()
+	return resultError(what, messageSend(head, addr(o.Payload), uint32(len(o.Payload))))
+}
+
+// head returns the message's head, with the given lines among its own.
+func (o *Outgoing) head(lines map[string]string) (string, error) {
 	for name, value := range o.Header {
 		lines[name] = value
 	}
@@ -578,13 +589,10 @@ func Send(o Outgoing) error {
 	if o.Delay > 0 {
 		lines["Delay"] = strconv.FormatInt(milliseconds(o.Delay), 10) + "ms"
 	}
-	what := "send to " + o.Queue
-	head, err := heads(o.Queue+" "+o.Job, lines, "")
-	if err != nil {
-		return fmt.Errorf("%s: %w", what, err)
+	if o.Cohort != "" {
+		lines["Guesthand-Cohort"] = o.Cohort
 	}
-	tellSide()
-	return resultError(what, messageSend(head, addr(o.Payload), uint32(len(o.Payload))))
+	return heads(o.Queue+" "+o.Job, lines, "")
 }
 
 // heads joins a first line, the `Name: value` lines and the options. It refuses line breaks, because these could add

@@ -2,6 +2,32 @@
 // A handler is a module with a default export of type guesthand.Handler. Times are in milliseconds.
 
 declare namespace guesthand {
+  /** The counts of a cohort at its end. */
+  interface EndedCohort {
+    id: string;
+    name: string;
+    state: "done" | "cancelled" | "expired";
+    total: number;
+    waiting: number;
+    succeeded: number;
+    dead: number;
+    cancelled: number;
+  }
+
+  /** A member of a cohort. */
+  interface Member {
+    readonly number: number;
+    readonly state: "waiting" | "succeeded" | "dead" | "cancelled";
+    readonly id: string;
+    readonly job: string;
+    readonly error: string;
+    /** The result of its successful run. One over 1 MiB is not kept, and throws a HostError "too large". */
+    readonly bytes: Uint8Array;
+    readonly text: string;
+    /** The result, parsed as JSON, or null if it is empty. */
+    json(): any;
+  }
+
   type Data = string | ArrayBuffer | ArrayBufferView;
 
   /**
@@ -39,6 +65,10 @@ declare namespace guesthand {
     readonly enqueuedAt: Date | null;
     /** The time when the host will stop this run. See guesthand.remaining(). */
     readonly deadline: Date | null;
+    /** The id of the cohort that the message is a member of. */
+    readonly cohort: string | undefined;
+    /** For a closing message: how its cohort has ended. */
+    readonly endedCohort: EndedCohort | undefined;
     /** The names of the message's headers. */
     readonly headers: string[];
     /** The first value of a header. Upper and lower case compare as equal. */
@@ -153,8 +183,22 @@ declare const guesthand: {
     key?: string;
     delay?: number;
     priority?: "high" | "normal" | "low";
+    /** The id of a cohort that the message joins. */
+    cohort?: string;
     headers?: Record<string, string>;
   }): void;
+
+  /**
+   * Opens a cohort if this run succeeds, and returns its id for `send`. The closing message is sent when all members have
+   * ended, or after the timeout (7 days). With `hold`, it also waits until dead letters are replayed.
+   */
+  openCohort(
+    closing: { queue: string; job: string; payload?: unknown; priority?: "high" | "normal" | "low"; cohort?: string; headers?: Record<string, string> },
+    options?: { name?: string; timeout?: number; hold?: boolean },
+  ): string;
+
+  /** The members of the cohort that this message closes or belongs to, in the order in which they were added. */
+  cohortMembers(id: string, options?: { state?: guesthand.Member["state"] }): IterableIterator<guesthand.Member>;
 
   /**
    * Waits until `guesthand signal` or the API sends the signal with this name, and returns its payload, or undefined

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/causes"
 	"github.com/guesthand/guesthand/host/journal"
@@ -23,6 +24,8 @@ type Selection struct {
 	Limit    int    `json:"limit,omitempty"` // at most this many, the oldest first; 0: all
 	// Before selects only letters that died before this time.
 	Before time.Time `json:"before,omitzero"`
+	// Cohort selects only the members of the cohort with this id.
+	Cohort string `json:"cohort,omitempty"`
 	// FromStart makes a replay forget the journals of durable handlers, so that they repeat all their calls.
 	FromStart bool `json:"from_start,omitempty"`
 }
@@ -31,8 +34,8 @@ func (s Selection) validate() error {
 	if s.Limit < 0 || s.Entries != nil && len(s.Entries) == 0 {
 		return fmt.Errorf("%w: limit is negative or entries is empty; leave them out to select all", drivers.ErrInvalid)
 	}
-	if s.Entries != nil && (s.Cause != "" || s.Customer != "" || s.After != "" || s.Limit != 0 || !s.Before.IsZero()) {
-		return fmt.Errorf("%w: entries cannot be combined with cause, customer, after, before or limit", drivers.ErrInvalid)
+	if s.Entries != nil && (s.Cause != "" || s.Customer != "" || s.Cohort != "" || s.After != "" || s.Limit != 0 || !s.Before.IsZero()) {
+		return fmt.Errorf("%w: entries cannot be combined with cause, customer, cohort, after, before or limit", drivers.ErrInvalid)
 	}
 	return nil
 }
@@ -64,6 +67,9 @@ func (at Site) choose(ctx context.Context, d drivers.DeadLetters, b *batch, s Se
 	groups := at.newGroups()
 	err := Read(ctx, d, s.After, func(l drivers.DeadLetter) bool {
 		if s.Cause != "" && causes.Of(l) != s.Cause || !s.Before.IsZero() && !l.Died.Before(s.Before) {
+			return true
+		}
+		if id, _ := l.Headers.Get(abi.HeaderCohort); s.Cohort != "" && id != s.Cohort {
 			return true
 		}
 		groups.Add(l)

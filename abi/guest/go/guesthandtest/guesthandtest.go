@@ -391,6 +391,11 @@ func (h *host) Call(name, target string, body []byte, d time.Duration) ([]byte, 
 		return nil, h.KVDelete(target)
 	case "message_send":
 		return nil, h.Send(target, body)
+	case "cohort_open": // the closing message is among the sent ones
+		n := h.Send(target, body)
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		return fmt.Appendf(nil, "%024x", len(h.sends)), n
 	case "signal_await":
 		if payload, ok := h.Signal(target); ok {
 			return []byte(payload), 0
@@ -425,6 +430,8 @@ func (h *host) Send(head string, body []byte) int32 {
 			if out.Priority != guesthand.High && out.Priority != guesthand.Normal && out.Priority != guesthand.Low {
 				return int32(guesthand.ErrMalformed)
 			}
+		case "Guesthand-Cohort":
+			out.Cohort = values[0]
 		case "Delay":
 			delay, err := time.ParseDuration(values[0])
 			if err != nil {

@@ -67,6 +67,8 @@
     get enqueuedAt() { return date("enqueued_at"); }
     get deadline() { return date("deadline"); }
     get traceparent() { return attribute("traceparent"); }
+    get cohort() { return attribute("header.Guesthand-Cohort"); }
+    get endedCohort() { return parseJSON(attribute("header.Guesthand-Cohort-End") ?? "null") ?? undefined; }
     get headers() { return (attribute("headers") || "").split("\n").filter((name) => name !== ""); }
     header(name) { return attribute(`header.${name}`); }
 
@@ -80,14 +82,48 @@
   const over = () => { throw new Error("message used after its handler returned"); };
   const spent = new Proxy({}, { get: over, set: over, has: over });
 
-  function send(message) {
-    const doing = `send to ${message.queue}`;
-    const lines = Object.entries(message.headers || {});
+  function headOf(doing, message, settings = []) {
+    const lines = settings.concat(Object.entries(message.headers || {}));
+    if (message.cohort) lines.push(["Guesthand-Cohort", message.cohort]);
     if (message.key) lines.push(["Key", message.key]);
     if (message.priority) lines.push(["Guesthand-Priority", message.priority]);
     if (message.delay > 0) lines.push(["Delay", `${Math.ceil(message.delay)}ms`]);
+    return head(doing, `${message.queue} ${message.job}`, lines);
+  }
+
+  function send(message) {
+    const doing = `send to ${message.queue}`;
     worker?.tellSide();
-    check(doing, host.messageSend(head(doing, `${message.queue} ${message.job}`, lines), data(message.payload)));
+    check(doing, host.messageSend(headOf(doing, message), data(message.payload)));
+  }
+
+  function openCohort(closing, { name = "", timeout = 0, hold = false } = {}) {
+    const settings = [["Cohort-Name", name], ["Cohort-Timeout", `${Math.ceil(timeout)}ms`], ["Cohort-Hold", String(Boolean(hold))]];
+    return text(call("cohort_open", { target: headOf("cohort_open", closing, settings), body: closing.payload }));
+  }
+
+  class Member {
+    #item;
+    constructor(item) {
+      const { number, state, id = "", job = "", error = "" } = item;
+      Object.assign(this, { number, state, id, job, error });
+      this.#item = item;
+    }
+    get bytes() {
+      const { result = "", result_base64: binary, too_large: tooLarge } = this.#item;
+      if (tooLarge) check(`the result of member ${this.number}`, -3);
+      return binary ? Uint8Array.from(atob(binary), (c) => c.charCodeAt(0)) : new TextEncoder().encode(result);
+    }
+    get text() { return this.#item.result ?? text(this.bytes); }
+    json() { return parseJSON(this.text || "null"); }
+  }
+
+  function* cohortMembers(id, { state = "" } = {}) {
+    for (let from = 0; from !== undefined;) {
+      const page = parseJSON(text(call("cohort_members", { target: `${id} ${from} ${state}`.trimEnd() })));
+      for (const item of page.items) yield new Member(item);
+      from = page.next;
+    }
   }
 
   const ttl = (options) => Math.ceil((options && options.ttl) || 0);
@@ -173,7 +209,7 @@
       permanent: (reason, options) => new Outcome(12, reason, 0, options),
       reject: (reason, options) => new Outcome(13, reason, 0, options),
       pause: (reason, ms, options) => new Outcome(14, reason, ms, options),
-      Outcome, HostError, ResponseError, attribute, send, awaitSignal, call, ...shared.deprecated,
+      Outcome, HostError, ResponseError, attribute, send, openCohort, cohortMembers, awaitSignal, call, ...shared.deprecated,
       sql: shared.sql, SQLError: shared.SQLError,
       // For Node's modules that `guesthand build` adds to a script. It is not for handlers.
       [Symbol.for("guesthand.runtime")]: {

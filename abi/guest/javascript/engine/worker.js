@@ -93,7 +93,7 @@
   }
 
   const { callStart } = host;
-  const sided = /^(kv_|message_send|run_refused|tcp_connect)/;
+  const sided = /^(kv_|cohort_|message_send|run_refused|tcp_connect)/;
   host.callStart = (/** @type {string} */ name, /** @type {unknown[]} */ ...rest) => {
     if (sided.test(name)) tellSideOf(owner());
     return callStart(name, ...rest);

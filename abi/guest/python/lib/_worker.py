@@ -94,7 +94,7 @@ def tell_sides() -> None:
     calls = vars(host)
     for name in ("http_start", "kv_get", "kv_put", "kv_create", "kv_delete"):
         calls[name] = telling(calls[name])
-    calls["call_start"] = telling(calls["call_start"], ("kv_", "message_send", "run_refused", "tcp_connect"))
+    calls["call_start"] = telling(calls["call_start"], ("kv_", "cohort_", "message_send", "run_refused", "tcp_connect"))
 
 
 def run_own_threads() -> None:

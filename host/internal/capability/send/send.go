@@ -1,5 +1,5 @@
 // Package send is the capability to send follow-up messages. They are a part of the run's result: the worker sends them
-// after a success.
+// after a success. They can open and join cohorts (cohort.go).
 package send
 
 import (
@@ -20,7 +20,8 @@ import (
 
 // Kind describes the capability.
 var Kind = &capability.Kind{
-	Name: "send", Key: "send", Ops: []*capability.Op{op}, Begin: begin, Words: capability.OfSDK("send"),
+	Name: "send", Key: "send", Ops: []*capability.Op{op, openCohort, listMembers}, Begin: begin,
+	Words: capability.OfSDK("send|openCohort|open_cohort"),
 	Errors: []capability.Error{
 		{Err: drivers.ErrTooLarge, Code: abi.ErrTooLarge, Why: "a sent payload is over the limit of its queue's broker"},
 		{Err: drivers.ErrInvalid, Code: abi.ErrMalformed},
@@ -44,8 +45,10 @@ type session struct {
 	run             capability.Run
 	grant           *Grant // nil: not granted
 	messages, bytes int
-	uncounted       int // the memory of the messages that the host has not reserved yet
-	held            int // and that of the others
+	uncounted       int    // the memory of the messages that the host has not reserved yet
+	held            int    // and that of the others
+	cohorts         int    // that the run has opened
+	identity        string // of its message, once it has opened one
 }
 
 func begin(k *capability.Kind, r capability.Run, grant any) capability.Session {
@@ -54,7 +57,10 @@ func begin(k *capability.Kind, r capability.Run, grant any) capability.Session {
 }
 
 // Admit implements capability.Session.
-func (s *session) Admit(*capability.Exchange) error {
+func (s *session) Admit(x *capability.Exchange) error {
+	if x.Op == listMembers {
+		return s.admitQuestion(x)
+	}
 	if s.grant == nil {
 		return fmt.Errorf("%w: the handler has no send", capability.ErrNotGranted)
 	}
@@ -62,7 +68,10 @@ func (s *session) Admit(*capability.Exchange) error {
 }
 
 // Do implements capability.Session.
-func (s *session) Do(_ context.Context, x *capability.Exchange) (none capability.Answer, err error) {
+func (s *session) Do(ctx context.Context, x *capability.Exchange) (none capability.Answer, err error) {
+	if x.Op == listMembers {
+		return s.members(ctx, x)
+	}
 	m, ok := parseHead(x.Target)
 	size, g := len(x.Target)+len(x.Body), s.grant
 	switch {
@@ -74,7 +83,12 @@ func (s *session) Do(_ context.Context, x *capability.Exchange) (none capability
 		return none, fmt.Errorf("%w: over send_max = %d or send_bytes = %d", capability.ErrTooLarge, g.Messages, g.Bytes)
 	}
 	m.Message.Payload = bytes.Clone(x.Body)
-	if w, ok := s.run.(capability.Worker); ok && w.Side() == capability.InBackground {
+	id, err := s.enrol(x.Op, &m)
+	if err != nil {
+		return none, err
+	}
+	if s.inBackground() {
+		w := s.run.(capability.Worker)
 		s.messages++
 		s.bytes += size
 		return none, w.SendNow(w.Context(), m)
@@ -87,7 +101,12 @@ func (s *session) Do(_ context.Context, x *capability.Exchange) (none capability
 	case s.kind.Known(err).Err == nil: // there is no such queue
 		err = fmt.Errorf("%w: %w", capability.ErrNotGranted, err)
 	}
-	return none, err
+	return capability.Answer{Body: id}, err
+}
+
+func (s *session) inBackground() bool {
+	w, ok := s.run.(capability.Worker)
+	return ok && w.Side() == capability.InBackground
 }
 
 // About how much memory a message and each of its headers take beside their text, and the step in which that is reserved.
@@ -166,6 +185,8 @@ func set(s *capability.Send, name, value string) bool {
 		if drivers.CheckPriority(value) != nil {
 			return false
 		}
+	case strings.EqualFold(name, abi.HeaderCohort):
+		name = abi.HeaderCohort
 	case ours(name) && !strings.EqualFold(name, abi.HeaderMaxAttempts) && !strings.EqualFold(name, abi.HeaderMaxDelays):
 		return false // only the host may set these headers
 	}

@@ -266,6 +266,16 @@ class Message:
         return self._attribute("traceparent")
 
     @property
+    def cohort(self) -> str | None:
+        """The id of the cohort that the message is a member of."""
+        return self._attribute("header.Guesthand-Cohort")
+
+    @property
+    def ended_cohort(self) -> dict[str, Any] | None:
+        """For a closing message: its cohort's id, name, state, total, waiting, succeeded, dead and cancelled."""
+        return _json.loads(self._attribute("header.Guesthand-Cohort-End") or "null")
+
+    @property
     def headers(self) -> Headers:
         """The message's headers, each with its first value."""
         names = (self._attribute("headers") or "").split("\n")
@@ -372,12 +382,14 @@ async def fetch_async(url: str, *, method: str = "GET", headers: Mapping[str, st
 
 
 def send(queue: str, job: str, payload: Any = b"", *, key: str | None = None, delay: Seconds = 0,
-         headers: Mapping[str, str] | None = None, priority: str | None = None) -> None:
+         headers: Mapping[str, str] | None = None, priority: str | None = None, cohort: str | None = None) -> None:
     """Passes a message to the host, which sends it if this run succeeds. If the run fails, it is dropped.
-    The priority is "high", "normal" or "low"."""
+    The priority is "high", "normal" or "low". With the id of a cohort, the message becomes a member."""
     lines = dict(headers or {})
     if key:
         lines["Key"] = key
+    if cohort:
+        lines["Guesthand-Cohort"] = cohort
     if priority:
         lines["Guesthand-Priority"] = priority
     if delay:
@@ -386,6 +398,52 @@ def send(queue: str, job: str, payload: Any = b"", *, key: str | None = None, de
     from . import _side
     _side.tell()
     _check(doing, _host.message_send(_head(doing, f"{queue} {job}", lines), _data(payload)))
+
+
+def open_cohort(queue: str, job: str, payload: Any = b"", *, name: str = "", timeout: Seconds = 0, hold: bool = False,
+                cohort: str | None = None, headers: Mapping[str, str] | None = None, priority: str | None = None) -> str:
+    """Opens a cohort if this run succeeds, and returns its id for `send`. The arguments describe the closing message,
+    which is sent when all members have ended, or after `timeout` (7 days). With `hold`, it also waits until dead
+    letters are replayed. With `cohort`, the closing message is a member of that other cohort."""
+    settings = {"Cohort-Name": name, "Cohort-Timeout": f"{_ms(timeout)}ms", "Cohort-Hold": "true" if hold else "",
+                "Guesthand-Cohort": cohort, "Guesthand-Priority": priority}
+    lines = {**(headers or {}), **{key: value for key, value in settings.items() if value}}
+    return call("cohort_open", target=_head("cohort_open", f"{queue} {job}", lines), body=payload).decode()
+
+
+class Member:
+    """A member of a cohort. `state` is "waiting", "succeeded", "dead" or "cancelled"."""
+
+    def __init__(self, item: Mapping[str, Any]) -> None:
+        self._item = item
+        self.number: int = item["number"]
+        self.state: str = item["state"]
+        self.id: str = item.get("id", "")
+        self.job: str = item.get("job", "")
+        self.error: str = item.get("error", "")
+
+    @property
+    def result(self) -> bytes:
+        """The result of its successful run. One over 1 MiB is not kept, and raises a HostError "too large"."""
+        if self._item.get("too_large"):
+            raise HostError(f"the result of member {self.number}", -3)
+        if "result_base64" in self._item:
+            from binascii import a2b_base64
+            return a2b_base64(self._item["result_base64"])
+        return self._item.get("result", "").encode()
+
+    def json(self) -> Any:
+        """Returns the result, parsed as JSON, or None if it is empty."""
+        return _json.loads(self.result or b"null")
+
+
+def cohort_members(cohort: str, state: str = "") -> Iterator[Member]:
+    """Yields the members of the cohort that this message closes or belongs to, in the order in which they were added."""
+    start = 0
+    while start is not None:
+        page = _json.loads(call("cohort_members", target=f"{cohort} {start} {state}".rstrip()))
+        yield from map(Member, page["items"])
+        start = page.get("next")
 
 
 def call(name: str, *, target: Data = "", body: Any = b"", time: Seconds = 0) -> bytes:

@@ -203,6 +203,8 @@ class _Host:
             answer = -abs(getattr(self, name)(target, body, ms))  # 1, for a key that has a value, becomes absent
         elif name == "message_send":
             answer = self.message_send(_bytes(target).decode(), body)
+        elif name == "cohort_open":  # the closing message is among the sent ones
+            answer = self.message_send(_bytes(target).decode(), body) or b"%024x" % len(self.run.sent)
         elif not name:
             answer = malformed
         else:

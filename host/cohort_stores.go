@@ -1,0 +1,74 @@
+package host
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/fleet"
+	"github.com/guesthand/guesthand/host/internal/cohort"
+	"github.com/guesthand/guesthand/host/logkey"
+)
+
+// openCohorts makes a store at each broker that keeps the values of a queue. It does no I/O.
+func (o *Operations) openCohorts() {
+	o.cohorts = map[string]*cohort.Store{}
+	for broker, f := range o.peers.Fleets {
+		if o.config().Brokers[broker].NeedsStore() {
+			continue
+		}
+		o.cohorts[broker] = cohort.New(cohort.Options{
+			Bucket:   o.brokers.bucket(broker, drivers.BucketOptions{Name: cohort.BucketName}),
+			Existing: o.brokers.bucket(broker, drivers.BucketOptions{Name: cohort.BucketName, Existing: true}),
+			Queue:    func(ctx context.Context, name string) (drivers.Info, error) { return o.cohortQueue(ctx, broker, name) },
+			Send:     o.publish,
+			Ready:    func(ctx context.Context) error { return allHostsCount(ctx, f) },
+			Logger:   cmp.Or(o.brokers.options.Logger, slog.Default()).With(logkey.Broker, broker),
+		})
+	}
+}
+
+// cohortsOf returns the store that has the cohorts of a queue, or nil.
+func (o *Operations) cohortsOf(queue string) *cohort.Store {
+	return o.cohorts[o.config().BucketBroker(queue)]
+}
+
+func (o *Operations) cohortQueue(ctx context.Context, store, name string) (drivers.Info, error) {
+	q, err := o.brokers.Queue(ctx, name)
+	if err != nil {
+		return drivers.Info{}, err
+	}
+	if o.config().BucketBroker(name) != store {
+		return drivers.Info{}, cohort.Refuse(drivers.ErrUnsupported,
+			"the cohort is at broker %s, but queue %s is not; for a cohort over several brokers, name one under [store]", store, name)
+	}
+	return q.Info(), nil
+}
+
+// fleetEntry is what a host says about itself to all others.
+type fleetEntry struct {
+	HostStatus
+	Cohorts int `json:"cohorts"` // the highest format that it counts members in
+}
+
+// allHostsCount refuses while a host runs that would end members without counting them.
+func allHostsCount(ctx context.Context, f *fleet.Fleet) error {
+	entries, err := f.Entries(ctx)
+	if err != nil {
+		return err
+	}
+	for _, text := range entries {
+		var e fleetEntry
+		if err := json.Unmarshal(text, &e); err != nil {
+			return fmt.Errorf("the entry of another host: %w", err)
+		}
+		if e.Cohorts < cohort.Format {
+			return cohort.Refuse(drivers.ErrUnsupported,
+				"host %s runs an older guesthand, which does not count the members of cohorts; upgrade all hosts first", e.Worker)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,223 @@
+package cohort
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/guesthand/guesthand/drivers"
+)
+
+// End is a member's new state.
+type End struct {
+	Ref
+	State State
+	Details
+}
+
+func (e *End) entry(details blob) entry { return entry{e.State, uint32(e.Replays), details} }
+
+// Details is what a cohort keeps of a member's end.
+type Details struct {
+	Number   int    `json:"n"` // set by Count
+	ID       string `json:"i"`
+	Queue    string `json:"q"`
+	Job      string `json:"j"`
+	Result   []byte `json:"r,omitempty"`
+	TooLarge bool   `json:"l,omitempty"` // set by Count, which drops the result
+	Error    string `json:"e,omitempty"`
+}
+
+func (d *Details) size() int {
+	return len(d.ID) + len(d.Queue) + len(d.Job) + len(d.Result) + len(d.Error)
+}
+
+// Count notes the states of members, and ends the cohorts that are then complete. The result has an entry for each member.
+// A member whose cohort was deleted is not an error.
+func (s *Store) Count(ctx context.Context, ends []End) []error {
+	places := map[life][]int{}
+	for i := range ends {
+		places[ends[i].life] = append(places[ends[i].life], i)
+	}
+	errs := make([]error, len(ends))
+	turns := make(chan struct{}, atOnce)
+	var counting sync.WaitGroup
+	for l, at := range places {
+		turns <- struct{}{}
+		counting.Go(func() {
+			defer func() { <-turns }()
+			if err := s.count(ctx, ends, at); err != nil {
+				for _, i := range at {
+					errs[i] = fmt.Errorf("count in cohort %s: %w", l.id, err)
+				}
+			}
+		})
+	}
+	counting.Wait()
+	return errs
+}
+
+// count notes the ends at these places, which belong to one cohort.
+func (s *Store) count(ctx context.Context, all []End, places []int) error {
+	var h *head
+	ends := make([]*End, 0, len(places))
+	for _, i := range places {
+		if h == nil || !h.has(all[i].Ref) {
+			found, err := s.headOf(ctx, all[i].Ref, time.Time{})
+			if err != nil {
+				return err
+			}
+			if found == nil {
+				continue
+			}
+			h = found
+		}
+		ends = append(ends, &all[i])
+	}
+	if h == nil {
+		return nil
+	}
+	ends = latest(ends)
+	details, err := s.putDetails(ctx, h, ends)
+	if err != nil {
+		return err
+	}
+	written, err := s.writePages(ctx, h, ends, details)
+	if err != nil {
+		return err
+	}
+	// Also if no page has changed: the host that changed it may have died before this step.
+	_, err = s.change(ctx, h, func(h *head) error {
+		for index, sums := range written {
+			h.take(index, sums)
+		}
+		return nil
+	})
+	if errors.Is(err, drivers.ErrNotFound) { // h was remembered from before the cohort's deletion
+		return nil
+	}
+	return err
+}
+
+// latest returns one end for each member, so that a blob has no details of a copy that does not count.
+func latest(ends []*End) []*End {
+	slices.SortStableFunc(ends, func(a, b *End) int { return a.number - b.number })
+	kept := ends[:1]
+	for _, e := range ends[1:] {
+		if last := &kept[len(kept)-1]; (*last).number != e.number {
+			kept = append(kept, e)
+		} else if e.entry(0).follows((*last).entry(0)) {
+			*last = e
+		}
+	}
+	return kept
+}
+
+// headOf returns the head of a member's cohort, or nil if there is none.
+func (s *Store) headOf(ctx context.Context, r Ref, since time.Time) (*head, error) {
+	h, err := s.head(ctx, r.id, since)
+	if Refused(err) || (err == nil && !h.has(r)) {
+		h, err = s.head(ctx, r.id, time.Now())
+	}
+	if errors.Is(err, drivers.ErrNotFound) || (err == nil && !h.has(r)) {
+		return nil, nil
+	}
+	return h, err
+}
+
+// putDetails stores the details of members in as few blobs as their size allows, and returns the blob of each.
+func (s *Store) putDetails(ctx context.Context, h *head, ends []*End) ([]blob, error) {
+	blobs := make([]blob, 0, len(ends))
+	some := make([]Details, 0, len(ends))
+	size := 0
+	for i, e := range ends {
+		d := e.Details
+		d.Number = e.number
+		d.Error = drivers.Abridge(d.Error, drivers.MaxErrorText)
+		if len(d.Result) > MaxResult {
+			d.Result, d.TooLarge = nil, true
+		}
+		some = append(some, d)
+		size += d.size()
+		if size < partSize/2 && i < len(ends)-1 {
+			continue
+		}
+		b, _, err := s.putBlob(ctx, h, some)
+		if err != nil {
+			return nil, err
+		}
+		for range some {
+			blobs = append(blobs, b)
+		}
+		some, size = some[:0], 0
+	}
+	return blobs, nil
+}
+
+// writePages returns the new sums of the pages, by index.
+func (s *Store) writePages(ctx context.Context, h *head, ends []*End, details []blob) (map[int]sums, error) {
+	places := map[int][]int{}
+	for i, e := range ends {
+		places[e.number/pageSize] = append(places[e.number/pageSize], i)
+	}
+	var mu sync.Mutex
+	written := map[int]sums{}
+	var writing errgroup.Group
+	writing.SetLimit(atOnce)
+	for index, at := range places {
+		writing.Go(func() error {
+			p, err := s.pages.update(ctx, pageName{h.life(), index}, h.ttl(), func(p *page) error {
+				for _, i := range at {
+					p.set(ends[i].number, ends[i].entry(details[i]))
+				}
+				return nil
+			})
+			if err != nil {
+				return err
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			written[index] = p.sums()
+			return nil
+		})
+	}
+	return written, writing.Wait()
+}
+
+// maxAge is how old the state may be by which a member's first delivery is judged.
+const maxAge = 250 * time.Millisecond
+
+// Arrive returns how a delivered member must end without a run, and with which details. Waiting means that it must run.
+func (s *Store) Arrive(ctx context.Context, r Ref, queue string, d *drivers.Delivery, now time.Time) (State, Details, error) {
+	since := now.Add(-maxAge)
+	if (d.Redelivered || r.Replays > 0) && d.Received.After(since) {
+		since = d.Received
+	}
+	h, err := s.headOf(ctx, r, since)
+	if h == nil {
+		return Waiting, Details{}, err
+	}
+	p, err := s.pages.read(ctx, r.page(), since)
+	if err != nil {
+		return Waiting, Details{}, err
+	}
+	e := p.entries[r.number%pageSize]
+	if replayed := (entry{replays: uint32(r.Replays)}); replayed.follows(e) { // the replay itself was not noted
+		e = replayed
+		err = s.Count(ctx, []End{{Ref: r, State: Waiting, Details: Details{ID: d.ID, Queue: queue, Job: d.Job}}})[0]
+	}
+	if e.state > Withdrawn {
+		all, err := s.details(ctx, h, e.details)
+		return e.state, all[r.number], err
+	}
+	replayedSince := r.Replays > 0 && d.EnqueuedAt.After(h.Cancelled)
+	if e.state == Withdrawn || (!h.Cancelled.IsZero() && !replayedSince) {
+		return Cancelled, Details{}, err
+	}
+	return Waiting, Details{}, err
+}

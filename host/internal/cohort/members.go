@@ -1,0 +1,180 @@
+package cohort
+
+import (
+	"context"
+	"slices"
+	"time"
+	"unicode/utf8"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/guesthand/guesthand/drivers"
+)
+
+// Member describes a member. Before its first end, only its number is known.
+type Member struct {
+	Number int    `json:"number"`
+	State  string `json:"state"`
+	ID     string `json:"id,omitempty"`
+	Queue  string `json:"queue,omitempty"`
+	Job    string `json:"job,omitempty"`
+	// Its result is in Result if it is UTF-8, and otherwise in Binary.
+	Result   string `json:"result,omitempty"`
+	Binary   []byte `json:"result_base64,omitempty"`
+	TooLarge bool   `json:"too_large,omitempty"` // the result was over MaxResult, and is not kept
+	Error    string `json:"error,omitempty"`
+}
+
+// Filter selects members.
+type Filter struct {
+	State string // "": all
+	From  int    // the lowest number
+	Limit int    // 0: the most, which is 1,000
+}
+
+// Members is a part of a list of members.
+type Members struct {
+	Items []Member `json:"items"`
+	Next  int      `json:"next,omitempty"` // the From of the next part; 0 after the last
+}
+
+// A part of a list ends after so many members, or when their details have so many bytes.
+const (
+	maxItems  = 1000
+	fullItems = 512 << 10
+	// maxBlobs is how many blobs a call holds at a time.
+	maxBlobs = 4 * atOnce
+)
+
+// Members lists members in the order in which they were added.
+func (s *Store) Members(ctx context.Context, id string, f Filter) (Members, error) {
+	if f.From < 0 || !slices.Contains([]string{"", "waiting", "succeeded", "dead", "cancelled"}, f.State) {
+		return Members{}, Refuse(drivers.ErrInvalid, "members are numbered from 0, and their state is waiting, succeeded, dead or cancelled")
+	}
+	if f.Limit <= 0 || f.Limit > maxItems {
+		f.Limit = maxItems
+	}
+	h, err := s.head(ctx, id, time.Now())
+	if err != nil {
+		return Members{}, err
+	}
+	list, blobs, err := s.choose(ctx, h, f)
+	if err != nil {
+		return Members{}, err
+	}
+	read, size := map[blob]map[int]Details{}, 0
+	for i, b := range blobs {
+		m := &list.Items[i]
+		if size >= fullItems {
+			return Members{list.Items[:i], m.Number}, nil
+		}
+		if b != 0 && read[b] == nil {
+			if err := s.readAhead(ctx, h, blobs[i:], read); err != nil {
+				return Members{}, err
+			}
+		}
+		d := read[b][m.Number]
+		m.describe(d)
+		size += d.size()
+	}
+	return list, nil
+}
+
+func (m *Member) describe(d Details) {
+	m.ID, m.Queue, m.Job = d.ID, d.Queue, d.Job
+	m.Error, m.TooLarge = d.Error, d.TooLarge
+	if utf8.Valid(d.Result) {
+		m.Result = string(d.Result)
+	} else {
+		m.Binary = d.Result
+	}
+}
+
+// choose returns the selected members without details, and where those are.
+func (s *Store) choose(ctx context.Context, h *head, f Filter) (list Members, blobs []blob, err error) {
+	list.Items = []Member{}
+	for index := f.From / pageSize; index*pageSize < h.Total; index++ {
+		if !h.mayHave(index, f.State) {
+			continue
+		}
+		p, err := s.pages.read(ctx, pageName{h.life(), index}, time.Now())
+		if err != nil {
+			return list, nil, err
+		}
+		for n := max(f.From, index*pageSize); n < min(h.Total, (index+1)*pageSize); n++ {
+			e := p.entries[n%pageSize]
+			if f.State != "" && f.State != e.state.String() {
+				continue
+			}
+			if len(blobs) == f.Limit {
+				list.Next = n
+				return list, blobs, nil
+			}
+			list.Items = append(list.Items, Member{Number: n, State: e.state.String()})
+			blobs = append(blobs, e.details)
+		}
+	}
+	return list, blobs, nil
+}
+
+// mayHave reports whether a page may have members in a state.
+func (h *head) mayHave(index int, state string) bool {
+	var n sums
+	if index < len(h.Pages) {
+		n = h.Pages[index]
+	}
+	switch state {
+	case "succeeded":
+		return n.succeeded > 0
+	case "dead":
+		return n.dead > 0
+	case "cancelled":
+		return n.cancelled > 0
+	case "waiting":
+		return n.succeeded+n.dead+n.cancelled < pageSize
+	}
+	return true
+}
+
+// readAhead adds the next few blobs to read. Slow members end one by one, so each may have its own.
+func (s *Store) readAhead(ctx context.Context, h *head, blobs []blob, read map[blob]map[int]Details) error {
+	if len(read) >= maxBlobs {
+		clear(read)
+	}
+	var next []blob
+	for _, b := range blobs {
+		if len(next) < atOnce && b != 0 && read[b] == nil && !slices.Contains(next, b) {
+			next = append(next, b)
+		}
+	}
+	found := make([]map[int]Details, len(next))
+	var reading errgroup.Group
+	for i, b := range next {
+		reading.Go(func() (err error) {
+			found[i], err = s.details(ctx, h, b)
+			return err
+		})
+	}
+	if err := reading.Wait(); err != nil {
+		return err
+	}
+	for i, b := range next {
+		read[b] = found[i]
+	}
+	return nil
+}
+
+// details returns the content of a blob by the members' numbers.
+func (s *Store) details(ctx context.Context, h *head, b blob) (map[int]Details, error) {
+	ctx, cancel := context.WithTimeout(ctx, readTime)
+	defer cancel()
+	var list []Details
+	if err := s.getBlob(ctx, h, b, &list); err != nil {
+		return nil, err
+	}
+	all := make(map[int]Details, len(list))
+	for _, d := range list {
+		all[d.Number] = d
+	}
+	return all, nil
+}

@@ -1,0 +1,97 @@
+package worker
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/cohort"
+)
+
+// Follow-up messages that open or join a cohort are sent by that cohort. They go before the others, because it may refuse them.
+
+// Cohorts returns the store that has the cohorts of a queue, or nil.
+func (o outbox) Cohorts(queue string) *cohort.Store { return o[queue].cohorts }
+
+// addInOrder adds a message for a cohort to the last parcel, or to a new one. Members keep their order over all queues.
+func addInOrder(parcels []parcel, queue string, m drivers.Message) []parcel {
+	if n := len(parcels); n == 0 || !parcels[n-1].forCohort || parcels[n-1].to != queue {
+		parcels = append(parcels, parcel{to: queue, forCohort: true})
+	}
+	last := &parcels[len(parcels)-1]
+	last.ms = append(last.ms, m)
+	return parcels
+}
+
+// eachOrder calls f for all that the run asks of cohorts, until it fails.
+func (a *attempt) eachOrder(ctx context.Context, parcels []parcel, f func(*cohort.Store, context.Context, *cohort.Order) error) error {
+	var ms []*cohort.Message
+	for _, p := range parcels {
+		if !p.forCohort {
+			continue
+		}
+		for _, m := range p.ms {
+			ms = append(ms, cohort.To(p.to, m))
+		}
+	}
+	if ms == nil {
+		return nil
+	}
+	from := cohort.Sender{Key: string(a.key()), Queue: a.q.name, Headers: a.d.Headers}
+	if a.result.KeepSends && !succeeded(a.result.End) {
+		from.Key += a.idPrefix()
+		from.Failed = true
+	}
+	orders, err := cohort.Orders(from, ms)
+	if err != nil {
+		return err
+	}
+	for _, o := range orders {
+		store := a.q.worker.outbox.Cohorts(o.Queue)
+		if store == nil {
+			return cohort.NoStore(o.Queue)
+		}
+		if err := f(store, ctx, o); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// refusedByCohort returns how the run ends if a cohort would not take its messages. That is asked first, so that nothing is
+// committed or sent. Any other error is left to the sending, which tries again.
+func (a *attempt) refusedByCohort(parcels []parcel) *abi.End {
+	if n := len(parcels); n == 0 || !parcels[n-1].forCohort {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), countTime)
+	defer cancel()
+	if err := a.eachOrder(ctx, parcels, (*cohort.Store).Check); cohort.Refused(err) {
+		return &abi.End{Cause: abi.Limit, Text: fmt.Sprintf("%s%v; no message of this run was sent", sendFailed, err)}
+	}
+	return nil
+}
+
+// sharesWithClosing is shares, but closing messages of other jobs get half of the remainder. The next stage of the work starts there.
+func (a *attempt) sharesWithClosing(left int) func(*engine.Send) int {
+	closes := func(s *engine.Send) bool { return cohort.Opens(s.Message.Headers) && !a.continues(s) }
+	closing := 0
+	for i := range a.result.Sends {
+		if closes(&a.result.Sends[i]) {
+			closing++
+		}
+	}
+	if closing == 0 {
+		return a.shares(left, a.maySend)
+	}
+	half := (left - len(a.result.Sends)) / 2
+	others := a.shares(left-half, a.maySend)
+	return func(s *engine.Send) int {
+		if closes(s) {
+			return others(s) + half/closing
+		}
+		return others(s)
+	}
+}
