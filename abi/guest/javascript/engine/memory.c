@@ -84,12 +84,15 @@ static const JSMallocFunctions memory = {block_new, block_free, block_resize, bl
 /* ---- Garbage */
 
 static int64_t memory_limit; /* of the instance; 0 if the host does not tell */
+static int64_t immortal_size; /* in a worker instance, after its start */
 extern uint8_t __heap_base;
 
 /* Returns the malloc_size at which to collect garbage next. QuickJS cannot do it when an allocation fails, so garbage
  * gets only half of the room that is left. */
 static size_t next_collection(size_t growth) {
 	int64_t live = rt->malloc_state.malloc_size;
+	/* A worker keeps each page that its garbage has touched, and a collection visits only what came after the start. */
+	if (immortal_size) growth = max_int64(live - immortal_size, 0) / 2 + (512 << 10);
 	int64_t room = memory_limit - (uintptr_t)&__heap_base - live - live / 8; /* blocks have headers and gaps */
 	if (memory_limit) growth = min_int64(growth, max_int64(room / 2, memory_limit / 64));
 	return live + growth;
@@ -138,7 +141,7 @@ static void make_immortal(void) {
 }
 
 /* Prepares the memory for messages. Returns false if there is an exception. */
-static bool settle_memory(void) {
+static bool settle_memory(bool is_worker) {
 	JS_RunGC(rt);
 	JS_SetGCThreshold(rt, SIZE_MAX);
 	if (!create_builtins()) return false;
@@ -147,6 +150,7 @@ static bool settle_memory(void) {
 	if (2 * (rt->shape_hash_count + ROOM) > rt->shape_hash_size) resize_shape_hash(rt, rt->shape_hash_bits + 1);
 	if (rt->atom_count + ROOM > rt->atom_count_resize) JS_ResizeAtomHash(rt, rt->atom_hash_size * 2);
 	make_immortal();
+	if (is_worker) immortal_size = rt->malloc_state.malloc_size;
 	JS_SetGCThreshold(rt, next_collection(rt->malloc_state.malloc_size / 4 + (4 << 20)));
 	return true;
 }

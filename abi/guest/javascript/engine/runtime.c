@@ -553,7 +553,7 @@ __attribute__((constructor)) static void start(void) {
 	load_sdk();
 	JS_SetHostPromiseRejectionTracker(rt, track_rejection, NULL);
 	load_script();
-	if (!settle_memory()) die_of_exception();
+	if (!settle_memory(worker)) die_of_exception();
 	waiting_at_start = rt->waiting;
 	context_at_start = JS_DupValue(ctx, rt->async_context);
 	set_value(ctx, &rt->matched, JS_UNDEFINED); /* or each message would write to its page */
@@ -589,5 +589,5 @@ __attribute__((export_name("guesthand_unfinished"))) int32_t unfinished(void) {
 
 /* The host calls this after the samples, before it takes a warm image. */
 __attribute__((export_name("guesthand_settle"))) void settle(void) {
-	if (!settle_memory()) die_of_exception();
+	if (!settle_memory(worker)) die_of_exception();
 }
