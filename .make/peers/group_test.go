@@ -116,5 +116,5 @@ func replacePart(file, beginMark, endMark, text string) error {
 	if !ok || !ok2 {
 		return fmt.Errorf("%s has no %s ... %s", file, beginMark, endMark)
 	}
-	return os.WriteFile(file, []byte(head+beginMark+"\n"+text+endMark+tail), 0o644)
+	return os.WriteFile(file, []byte(head+beginMark+"\n"+forManual(text)+endMark+tail), 0o644)
 }
