@@ -83,7 +83,7 @@ func handlerFields(h *Handler) fields {
 	known[secretsAtStart] = boolean(&h.SecretsAtStart)
 	known[randomAtStart] = drawers(&h.RandomAtStart)
 	for _, k := range builtin.All {
-		if known[k.Key] == nil {
+		if k.Key != "" && known[k.Key] == nil {
 			known[k.Key] = h.grant(k)
 		}
 	}
@@ -164,7 +164,7 @@ var (
 func grants() []string {
 	keys := []string{"config", "secrets", secretsAtStart}
 	for _, k := range builtin.All {
-		if !slices.Contains(individual, k.Key) {
+		if k.Key != "" && !slices.Contains(individual, k.Key) {
 			keys = append(keys, k.Key)
 		}
 	}

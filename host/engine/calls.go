@@ -75,6 +75,10 @@ func (c *Call) admit(k *capability.Kind, op *capability.Op, call capability.Call
 	if c.standsIn(k, op) {
 		x.standIn = c.StandIn
 	}
+	if c.sealed() && op.Optional {
+		x.Err = capability.ErrSkipped
+		return x
+	}
 	if c.sealed() && op.Effect != capability.Relays {
 		x.Err = fmt.Errorf("%w while an instance starts", capability.ErrNotGranted)
 		c.run.refusal = refusal{capability.ErrNotGranted.Error(), `only with instances = "worker" can a module do that while it starts`}
@@ -87,6 +91,9 @@ func (c *Call) admit(k *capability.Kind, op *capability.Op, call capability.Call
 		x.Err = fmt.Errorf("%w: a run can have %d requests at once; wait for one first", errTooManyOpen, most)
 	} else if x.Err = x.session.Admit(&x.Exchange.Exchange); errors.Is(x.Err, capability.ErrNotGranted) && x.standIn != nil {
 		x.Err = nil
+	}
+	if x.Err == nil && op.Optional && c.run.tape.Omits(&x.Call) {
+		x.Err = capability.ErrSkipped
 	}
 	if x.Err != nil {
 		c.tell(x)

@@ -63,7 +63,7 @@ func Needs(imports []string, wasm, script []byte) []string {
 			uses = slices.ContainsFunc(imports, func(name string) bool { return ownerOf(name) == k }) ||
 				slices.Contains(imports, abi.Module+".call_start") && named(wasm, "")
 		}
-		if uses {
+		if uses && k.Key != "" {
 			keys = append(keys, k.Key)
 		}
 	}

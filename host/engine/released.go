@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/tetratelabs/wazero/api"
@@ -8,8 +9,11 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/capability"
+	"github.com/guesthand/guesthand/host/internal/capability/dns"
 	"github.com/guesthand/guesthand/host/internal/capability/kv"
 	"github.com/guesthand/guesthand/host/internal/capability/send"
+	"github.com/guesthand/guesthand/host/internal/capability/sql"
+	"github.com/guesthand/guesthand/host/internal/capability/tcp"
 	"github.com/guesthand/guesthand/host/internal/capability/web"
 	"github.com/guesthand/guesthand/host/internal/durable/tape"
 )
@@ -86,7 +90,7 @@ type Outbox interface {
 	Check(queue string, m *drivers.Message) error
 }
 
-// grantsOf returns what a handler was granted, by key.
+// grantsOf returns what a handler was granted, by key. A capability without a key has its name there.
 func grantsOf(cfg *Config) map[string]any {
 	grants := map[string]any{kv.Kind.Key: kv.Grant{MaxBytes: cfg.KVBytes}}
 	if cfg.HTTP != nil {
@@ -100,6 +104,13 @@ func grantsOf(cfg *Config) map[string]any {
 			grants[key] = settings
 		}
 	}
+	lookups := &dns.Grant{Database: cfg.Grants[sql.Kind.Key].Text(sql.Kind.Resources.Key)}
+	for _, k := range []*capability.Kind{tcp.Kind, web.Kind} {
+		if grants[k.Key] != nil {
+			lookups.Through = append(lookups.Through, k)
+		}
+	}
+	grants[dns.Kind.Name] = lookups
 	return grants
 }
 
@@ -109,7 +120,10 @@ func (c *Call) grant(k *capability.Kind) any {
 	if k == web.Kind && m.cfg.HTTP == nil && c.standsIn(k, k.Ops[0]) {
 		return &web.Grant{Calls: m.cfg.HTTPCalls}
 	}
-	return m.grants[k.Key]
+	if s := c.StandIn; k == dns.Kind && s != nil && !s.Has(k.Name) && (s.Has(web.Kind.Name) || s.Has(tcp.Kind.Name)) {
+		return nil // the test's servers need not exist
+	}
+	return m.grants[cmp.Or(k.Key, k.Name)]
 }
 
 // noteBucket tells a record whether the run has a bucket. A replay has one if the recorded run had, and never calls it.

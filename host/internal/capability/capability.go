@@ -18,7 +18,7 @@ import (
 type Kind struct {
 	Name string // in metrics, and in the samples of `guesthand test`
 	// Key grants the capability in [handlers.JOB]. Its value is true, or a table of the Settings. If package config has a
-	// field of its own for the key, Settings is not used.
+	// field of its own for the key, Settings is not used. It is "" if the capability needs no key.
 	Key      string
 	Settings []drivers.Setting
 	// Prepare may be nil. It refuses Settings that cannot work; key is the one to report. It may add the content of files.
@@ -65,6 +65,9 @@ type Op struct {
 	Tentative bool
 	// Incidental is true if libraries make the call for their own sake. compare does not count it.
 	Incidental bool
+	// Optional is true if guests can do without the call. They get ErrSkipped while an instance starts, and where the run
+	// that is being repeated did not make it. So journals and records outlast a guest's SDK that adds the call.
+	Optional bool
 	// Piecewise is true if the calls for one target carry one text in pieces, as bodies or as answers. Records redact
 	// them together.
 	Piecewise bool

@@ -23,6 +23,8 @@ var (
 
 	// ErrNotInTime ends a call that Waits.
 	ErrNotInTime = errors.New("the signal did not come in time")
+	// ErrSkipped answers an Optional call that is not made.
+	ErrSkipped = errors.New("skipped")
 	// ErrLeft ends a call whose answer the guest does not want any more.
 	ErrLeft = errors.New("cancelled: the run ended before the response arrived")
 )
@@ -46,13 +48,14 @@ var plain = []Error{
 	{Err: ErrTimedOut, Code: abi.ErrTimedOut},
 }
 
-var timeouts = []Error{
+var common = []Error{
+	{Err: ErrSkipped, Code: abi.ErrAbsent, Expected: true},
 	{Err: ErrNotInTime, Code: abi.ErrTimedOut, Expected: true},
 	{Err: context.DeadlineExceeded, Code: abi.ErrTimedOut},
 }
 
 func (k *Kind) find(is func(Error) bool) Error {
-	for _, list := range [][]Error{k.Errors, plain, timeouts} {
+	for _, list := range [][]Error{k.Errors, plain, common} {
 		if i := slices.IndexFunc(list, is); i >= 0 {
 			return list[i]
 		}

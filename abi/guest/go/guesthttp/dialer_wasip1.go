@@ -11,11 +11,13 @@ import (
 	"path"
 	"reflect"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"unsafe"
 
 	guesthand "github.com/guesthand/guesthand/abi/guest/go"
+	"github.com/guesthand/guesthand/abi/guest/go/internal/names"
 )
 
 // The host makes the connections, so a transport's dialer is never called. Most only set timeouts. But some refuse
@@ -55,35 +57,54 @@ func (d *diverted) checkDialer(r *http.Request) error {
 
 var defaultPorts = map[string]string{"http": "80", "https": "443"}
 
-// control calls a dialer's Control if the URL has an IP address. Only the host learns the address of a name.
+// control calls a dialer's Control for each address of the server, because the host may connect to any of them.
 func control(dialer *net.Dialer, r *http.Request) error {
 	if dialer.Control == nil && dialer.ControlContext == nil {
 		return nil
 	}
-	host := r.URL.Hostname()
+	addrs, err := addressesOf(r.URL.Hostname())
+	switch {
+	case errors.Is(err, names.ErrSkipped) && dialer.ControlContext != nil:
+		warnSkipped(dialer.ControlContext)
+	case errors.Is(err, names.ErrSkipped):
+		warnSkipped(dialer.Control)
+	case err != nil && !errors.Is(err, guesthand.ErrNotGranted): // the request itself is refused, or signed by the host
+		return &net.OpError{Op: "dial", Net: "tcp", Err: err}
+	}
+	for _, addr := range addrs {
+		address := net.JoinHostPort(addr.String(), cmp.Or(r.URL.Port(), defaultPorts[r.URL.Scheme]))
+		network := "tcp6"
+		if addr.Is4() {
+			network = "tcp4"
+		}
+		if dialer.ControlContext != nil {
+			err = dialer.ControlContext(r.Context(), network, address, noSocket{})
+		} else {
+			err = dialer.Control(network, address, noSocket{})
+		}
+		if err != nil {
+			to, _ := netip.ParseAddrPort(address) // only for the text
+			return &net.OpError{Op: "dial", Net: "tcp", Addr: net.TCPAddrFromAddrPort(to), Err: err}
+		}
+	}
+	return nil
+}
+
+// addressesOf leaves out public IPv6 addresses if there is IPv4. Many rules refuse all of IPv6, and Go then tries IPv4.
+func addressesOf(host string) ([]netip.Addr, error) {
 	if strings.EqualFold(host, "localhost") {
 		host = "127.0.0.1"
 	}
-	to, isName := netip.ParseAddrPort(net.JoinHostPort(host, cmp.Or(r.URL.Port(), defaultPorts[r.URL.Scheme])))
-	address, network := net.TCPAddrFromAddrPort(to), "tcp6"
-	if address.IP.To4() != nil {
-		network = "tcp4"
+	if addr, err := netip.ParseAddr(host); err == nil {
+		return []netip.Addr{addr.Unmap()}, nil
 	}
-	var err error
-	switch {
-	case isName != nil && dialer.ControlContext != nil:
-		warnSkipped(dialer.ControlContext)
-	case isName != nil:
-		warnSkipped(dialer.Control)
-	case dialer.ControlContext != nil:
-		err = dialer.ControlContext(r.Context(), network, address.String(), noSocket{})
-	default:
-		err = dialer.Control(network, address.String(), noSocket{})
+	addrs, err := names.Real(host)
+	if slices.ContainsFunc(addrs, netip.Addr.Is4) {
+		addrs = slices.DeleteFunc(slices.Clone(addrs), func(a netip.Addr) bool {
+			return a.Is6() && a.IsGlobalUnicast() && !a.IsPrivate()
+		})
 	}
-	if err != nil {
-		return &net.OpError{Op: "dial", Net: "tcp", Addr: address, Err: err}
-	}
-	return nil
+	return addrs, err
 }
 
 // noSocket is what Control gets. The options that it would set on a socket change no result.

@@ -12,6 +12,7 @@ import (
 	"unsafe"
 
 	guesthand "github.com/guesthand/guesthand/abi/guest/go"
+	"github.com/guesthand/guesthand/abi/guest/go/internal/names"
 )
 
 // Libraries such as AWS's make their own http.Transport, and net/http has no hook that reaches those. But clients call
@@ -34,17 +35,10 @@ func route(t *http.Transport) {
 	t.RegisterProtocol("https", (*diverted)(t))
 }
 
-// reportLookups tells the host of code that looks up a name to make its own connection. That fails as if the network
-// were down, which jobs often take for the server's fault. guestnet and guestdb have their own resolver.
-func reportLookups() {
-	if net.DefaultResolver.Dial != nil {
-		return
-	}
-	net.DefaultResolver.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
-		const why = "the handler cannot look up names; for a direct call of a transport's RoundTrip, use guesthttp.Route; " +
-			"for other servers, import guestnet and list them in tcp.allow"
-		_, _ = guesthand.Call("run_refused", "grant", []byte(why), 0) // older hosts lack the call
-		return new(net.Dialer).DialContext(ctx, network, address)
+// serveLookups leaves a resolver that another package has set.
+func serveLookups() {
+	if net.DefaultResolver.Dial == nil {
+		names.Serve()
 	}
 }
 
@@ -78,6 +72,10 @@ func (d *diverted) RoundTrip(r *http.Request) (*http.Response, error) {
 			err = errors.Join(err, r.Body.Close())
 		}
 		return nil, err
+	}
+	if names.Answered && r.Host != "" && r.Host != r.URL.Host {
+		r = r.Clone(r.Context())
+		r.Header.Set("Host", r.Host)
 	}
 	if d.DisableCompression && r.Header.Get("Accept-Encoding") == "" {
 		r = r.Clone(r.Context())

@@ -17,7 +17,7 @@ import (
 // each message would set them up again. A few requests during the start save that. They never reach the host.
 func init() {
 	divert()
-	reportLookups()
+	serveLookups()
 	if guesthand.HostError(payloadSize()) != guesthand.ErrNotGranted {
 		return // a command, which starts for each message
 	}

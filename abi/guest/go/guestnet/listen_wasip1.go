@@ -15,6 +15,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 
 	guesthand "github.com/guesthand/guesthand/abi/guest/go"
 	"github.com/guesthand/guesthand/abi/guest/go/internal/names"
@@ -26,7 +27,7 @@ func init() {
 	entries, err := allowed("")
 	for _, entry := range entries {
 		if at, isName := netip.ParseAddrPort(entry); isName == nil {
-			_, failed := listen(at, entry)
+			_, failed := listen(at, func() string { return entry })
 			err = errors.Join(err, failed)
 		}
 	}
@@ -34,6 +35,7 @@ func init() {
 		panic("guestnet: " + err.Error())
 	}
 	names.Add(lookUp)
+	names.Listen = listenFor
 	names.Unknown = func(name string) { reportRefused(name, len(entries) > 0) }
 	guesthand.OnReturn(func() error {
 		if isWorker { // its connections last
@@ -64,84 +66,102 @@ func reportRefused(name string, hasTCP bool) {
 	_, _ = guesthand.Call("run_refused", class, []byte(name+" is not in tcp.allow"), 0) // older hosts lack the call
 }
 
-// named has the names that this message, or this worker instance, has looked up.
+// named has the listeners for the names that this message, or this worker instance, has looked up.
 var named struct {
 	sync.Mutex
-	hosts         map[string]*namedHost
+	servers       map[netip.AddrPort]*namedServer
 	made, lookUps int
 }
 
-type namedHost struct {
-	addr      netip.Addr
-	listeners []net.Listener
-	lastUse   int // named.lookUps
+type namedServer struct {
+	name     string // the latest that had this address
+	listener net.Listener
+	lastUse  int // named.lookUps
 }
 
 // keptNames bounds named in a worker instance. The connections of a forgotten name stay open.
 const keptNames = 128
 
-// lookUp gives a name an address in a reserved range, which tcp.allow cannot have.
-func lookUp(name string) (addr netip.Addr, err error) {
+// reserved begins the addresses for names whose real ones are not known. tcp.allow cannot have that range.
+const reserved = 240
+
+// lookUp gives a name a reserved address.
+func lookUp(name string) (netip.Addr, error) {
+	addr := reservedFor(name)
+	listed, err := listenFor(name, []netip.Addr{addr})
+	if err == nil && !listed {
+		err = fmt.Errorf("%s is not in tcp.allow", name)
+	}
+	return addr, err
+}
+
+func reservedFor(name string) netip.Addr {
 	named.Lock()
 	defer named.Unlock()
-	named.lookUps++
-	if h := named.hosts[name]; h != nil {
-		h.lastUse = named.lookUps
-		return h.addr, nil
-	}
-	entries, err := allowed(name)
-	if err != nil {
-		return addr, err
-	}
-	if len(entries) == 0 {
-		return addr, fmt.Errorf("%s is not in tcp.allow", name)
+	for at, s := range named.servers {
+		if s.name == name && at.Addr().AsSlice()[0] == reserved {
+			return at.Addr()
+		}
 	}
 	named.made++
 	n := named.made
-	addr = netip.AddrFrom4([4]byte{240, byte(n >> 16), byte(n >> 8), byte(n)})
-	h := &namedHost{addr: addr, lastUse: named.lookUps}
-	for _, entry := range entries {
-		port := entry[strings.LastIndexByte(entry, ':'):]
-		listener, err := listen(netip.MustParseAddrPort(addr.String()+port), name+port)
-		if err != nil {
-			h.close()
-			return addr, err
-		}
-		h.listeners = append(h.listeners, listener)
-	}
-	if named.hosts == nil {
-		named.hosts = map[string]*namedHost{}
-	}
-	named.hosts[name] = h
-	return addr, nil
+	return netip.AddrFrom4([4]byte{reserved, byte(n >> 16), byte(n >> 8), byte(n)})
 }
 
-func (h *namedHost) close() {
-	for _, listener := range h.listeners {
-		listener.Close()
+// listenFor listens at the addresses of a name, on the ports that tcp.allow has for it.
+func listenFor(name string, addrs []netip.Addr) (listed bool, err error) {
+	entries, err := allowed(name)
+	for _, entry := range entries {
+		port := entry[strings.LastIndexByte(entry, ':')+1:]
+		for _, addr := range addrs {
+			err = errors.Join(err, listenAs(name, netip.MustParseAddrPort(net.JoinHostPort(addr.String(), port))))
+		}
 	}
+	return len(entries) > 0, err
+}
+
+func listenAs(name string, at netip.AddrPort) (err error) {
+	named.Lock()
+	defer named.Unlock()
+	s := named.servers[at]
+	if s == nil {
+		s = &namedServer{}
+		s.listener, err = listen(at, func() string { return fmt.Sprintf("%s:%d", s.name, at.Port()) })
+		if errors.Is(err, syscall.EADDRINUSE) { // tcp.allow also has the address
+			return nil
+		} else if err != nil {
+			return err
+		}
+		if named.servers == nil {
+			named.servers = map[netip.AddrPort]*namedServer{}
+		}
+		named.servers[at] = s
+	}
+	named.lookUps++
+	s.name, s.lastUse = name, named.lookUps
+	return nil
 }
 
 func forgetNames() {
 	named.Lock()
 	defer named.Unlock()
-	for _, h := range named.hosts {
-		h.close()
+	for _, s := range named.servers {
+		s.listener.Close()
 	}
-	named.hosts, named.made = nil, 0
+	named.servers, named.made = nil, 0
 }
 
 // forgetOldNames keeps the most recently used names. Other names do not get the free addresses, which a library may remember.
 func forgetOldNames() {
 	named.Lock()
 	defer named.Unlock()
-	if len(named.hosts) <= keptNames {
+	if len(named.servers) <= keptNames {
 		return
 	}
-	latestFirst := func(a, b string) int { return named.hosts[b].lastUse - named.hosts[a].lastUse }
-	for _, name := range slices.SortedFunc(maps.Keys(named.hosts), latestFirst)[keptNames:] {
-		named.hosts[name].close()
-		delete(named.hosts, name)
+	latestFirst := func(a, b netip.AddrPort) int { return named.servers[b].lastUse - named.servers[a].lastUse }
+	for _, at := range slices.SortedFunc(maps.Keys(named.servers), latestFirst)[keptNames:] {
+		named.servers[at].listener.Close()
+		delete(named.servers, at)
 	}
 }
 
@@ -152,7 +172,7 @@ var listening atomic.Int64
 func alone() bool { return runtime.NumGoroutine() == 1+int(listening.Load()) }
 
 // listen relays the connections that come in at an address of the module to a server.
-func listen(at netip.AddrPort, address string) (net.Listener, error) {
+func listen(at netip.AddrPort, server func() string) (net.Listener, error) {
 	listener, err := net.ListenTCP("tcp", net.TCPAddrFromAddrPort(at))
 	if err != nil {
 		return nil, err
@@ -165,6 +185,7 @@ func listen(at netip.AddrPort, address string) (net.Listener, error) {
 			if closed != nil {
 				return
 			}
+			address := server()
 			relays.start(func(ctx context.Context) error { return serve(ctx, library, address) })
 		}
 	}()

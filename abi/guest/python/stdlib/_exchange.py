@@ -7,6 +7,7 @@ from collections.abc import Callable, Coroutine, Iterable
 from typing import Any, TypeVar
 
 import _guesthand as host
+import _lookups
 from guesthand import HostError
 
 T = TypeVar("T")
@@ -44,7 +45,7 @@ class Exchange:
                 raise HostError(self.doing, MALFORMED)
             if name.lower() == b"content-length":
                 self.length = b"%d" % int(value)
-            elif name.lower() not in left_out:
+            elif name.lower() not in left_out or (_lookups.answered and name.lower() == b"host"):
                 lines.append(name + b": " + value)
         self.head = b"\n".join([*lines, b":options: raw manual stream"])
         if self.head.count(b"\n") != len(lines):

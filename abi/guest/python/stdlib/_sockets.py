@@ -4,6 +4,7 @@ first bytes say whether they carry a request of HTTP, or go to the handler's dat
 import errno
 from _weakref import ref
 
+import _lookups
 import _refusals
 import _select
 import _socket
@@ -181,23 +182,8 @@ def flush(file):
         file.flush()
 
 
-def getaddrinfo(host, port, family=0, type=0, proto=0, flags=0):
-    """The host finds the address, so the name takes its place."""
-    host = host.decode() if isinstance(host, bytes) else host or "localhost"
-    return [(_socket.AF_INET, type or _socket.SOCK_STREAM, 6, "", (host, int(port or 0)))]
-
-
 def gethostname():
-    """It is the same on every host, so that a run can be replayed."""
-    return "guesthand"
-
-
-def gethostbyname(name):
-    return "127.0.0.1" if name == gethostname() else name
-
-
-def gethostbyname_ex(name):
-    return name, [], [gethostbyname(name)]
+    return _lookups.OWN_NAME
 
 
 def getnameinfo(address, flags):
@@ -215,7 +201,7 @@ constants = {name: getattr(_socket, name, value) for name, value in {
 
 
 def adapt(socket):
-    vars(socket).update(constants, socket=Socket, getaddrinfo=getaddrinfo, getnameinfo=getnameinfo,
-                        gethostname=gethostname, gethostbyname=gethostbyname, gethostbyname_ex=gethostbyname_ex,
-                        gethostbyaddr=gethostbyname_ex)
+    vars(socket).update(constants, socket=Socket, getaddrinfo=_lookups.getaddrinfo, getnameinfo=getnameinfo,
+                        gethostname=gethostname, gethostbyname=_lookups.gethostbyname,
+                        gethostbyname_ex=_lookups.gethostbyname_ex, gethostbyaddr=_lookups.gethostbyaddr)
     _select.adapt()

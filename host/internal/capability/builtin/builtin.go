@@ -3,6 +3,7 @@ package builtin
 
 import (
 	"github.com/guesthand/guesthand/host/internal/capability"
+	"github.com/guesthand/guesthand/host/internal/capability/dns"
 	"github.com/guesthand/guesthand/host/internal/capability/kv"
 	"github.com/guesthand/guesthand/host/internal/capability/send"
 	"github.com/guesthand/guesthand/host/internal/capability/signal"
@@ -19,6 +20,7 @@ var All = []*capability.Kind{
 	signal.Kind,
 	sql.Kind,
 	tcp.Kind,
+	dns.Kind,
 }
 
 // Named returns the Op with this name and its capability, or nil twice.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -57,6 +58,8 @@ var examples = map[string]example{
 			c.Grants = map[string]drivers.Settings{
 				"tcp": {"allow": []string{c.Values["SERVER"]}, "allow_private": []string{"127.0.0.1"}}}
 		}},
+	"dns": {hangs: true, use: `new TextDecoder().decode(guesthand.call("dns_lookup", { target: s }))`,
+		grant: func(c *engine.Config, o *outside) { c.HTTP = o }},
 	"signal": {use: `guesthand.awaitSignal(s, 1000)`, grant: func(_ *engine.Config, o *outside) { o.durable = true }},
 }
 
@@ -114,6 +117,14 @@ func (o *outside) wait(ctx context.Context) error {
 
 func (o *outside) Do(ctx context.Context, _ egress.Request) (*egress.Response, error) {
 	return &egress.Response{Status: 200, Body: fmt.Append(nil, time.Now().UnixNano())}, o.wait(ctx)
+}
+
+func (*outside) Allows(egress.Target) bool { return true }
+
+func (o *outside) LookupOf(string) func(context.Context) ([]netip.Addr, error) {
+	return func(ctx context.Context) ([]netip.Addr, error) {
+		return []netip.Addr{netip.IPv6Loopback()}, o.wait(ctx)
+	}
 }
 
 func (o *outside) Put(ctx context.Context, key, value []byte, ttl time.Duration) error {
@@ -314,7 +325,8 @@ func TestConformance(t *testing.T) {
 					texts += step.Call.Target
 				}
 			}
-			if strings.Contains(texts, secret) || answers && strings.Count(texts, "[secret.S]") < 2 {
+			listed := answers && !k.Ops[0].Incidental
+			if strings.Contains(texts, secret) || (listed && strings.Count(texts, "[secret.S]") < 2) {
 				t.Errorf("the page and the journal have %s", texts)
 			}
 		})

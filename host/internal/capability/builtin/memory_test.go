@@ -87,6 +87,7 @@ var hoards = map[string]func(*hoarder){
 	"tcp":     hoardConnections,
 	"sql":     nil, // needs a seat; its own tests measure it
 	"signal":  nil, // its payloads belong to the journal
+	"dns":     nil, // a fixed number of short answers
 	"reverse": nil,
 }
 

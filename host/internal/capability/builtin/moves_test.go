@@ -23,7 +23,7 @@ import (
 )
 
 // withoutServer are the capabilities that connect to nothing. All but reverse use the broker, which the drivers' suite covers.
-var withoutServer = []string{"kv", "send", "signal", "reverse"}
+var withoutServer = []string{"dns", "kv", "send", "signal", "reverse"}
 
 // movers start the servers "old" and "new", and a script that asks the one behind an address for its name.
 var movers = map[string]func(*testing.T, *engine.Engine, *address) (s subject, old, new string){

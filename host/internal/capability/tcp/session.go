@@ -90,6 +90,8 @@ func (s *session) Admit(x *capability.Exchange) error {
 
 func (s *session) admitServer(x *capability.Exchange) error {
 	to, err := parseTarget(x.Target)
+	to = s.byName(to)
+	x.Own = to
 	switch {
 	case err != nil:
 		return err
@@ -110,7 +112,7 @@ func (s *session) admitServer(x *capability.Exchange) error {
 func (s *session) Do(ctx context.Context, x *capability.Exchange) (a capability.Answer, err error) {
 	switch x.Op {
 	case allowedOp:
-		a.Body = s.grant.allowed(x.Target)
+		a.Body = s.allowed(x.Target)
 	case errorOp:
 		a.Body = []byte(s.explain(x.Target))
 	case closeOp:
@@ -177,13 +179,10 @@ func (s *session) count(c *connection, piece []byte) error {
 }
 
 func (s *session) add(x *capability.Exchange) (*connection, error) {
-	target := x.Target
-	to, err := parseTarget(target)
+	target, to := x.Target, x.Own.(server)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
-	case err != nil:
-		return nil, err
 	case s.open[target] != nil:
 		return nil, fmt.Errorf("%w: the connection %s is open already", capability.ErrMalformed, target)
 	case len(s.open) >= s.grant.connections:

@@ -60,6 +60,7 @@ func (s *session) beginUpload(x *capability.Exchange) (number []byte, err error)
 	if err := s.bodies.makeRoom(x); err != nil {
 		return nil, err
 	}
+	s.restoreName(&head)
 	u := &upload{s: s, head: head, length: -1}
 	if stated := head.Header.Get("Content-Length"); stated != "" {
 		if u.length, err = strconv.ParseInt(stated, 10, 64); err != nil || u.length < 0 {

@@ -79,6 +79,7 @@ func (s *session) Admit(x *capability.Exchange) error {
 	case x.Op != request:
 		return s.admitPiece(x)
 	}
+	s.restoreName(&x.Call)
 	s.passTrace(x.Header)
 	if x.Header[optionsName] != nil {
 		o, err := s.takeOptions(&x.Call)

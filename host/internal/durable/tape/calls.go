@@ -36,6 +36,20 @@ func (t *Tape) Ask(x *Exchange) {
 	}
 }
 
+// Omits reports whether the run repeats one that did not make a call of this name here. t may be nil.
+func (t *Tape) Omits(c *capability.Call) bool {
+	if t == nil {
+		return false
+	}
+	switch t.CatchUp(); {
+	case t.replay == nil:
+		return false
+	case t.durable != nil:
+		return len(t.past) == 0 || t.past[0].Name != c.Name
+	}
+	return !slices.ContainsFunc(t.left, func(r *capability.Call) bool { return r.Name == c.Name })
+}
+
 func headerSize(h map[string][]string) (n int) {
 	for name, values := range h {
 		for _, v := range values {

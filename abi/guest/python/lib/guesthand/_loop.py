@@ -80,6 +80,9 @@ class Loop(base_events.BaseEventLoop):
     def create_connection(self, *args, **named):
         return __import__("_transports").create_connection(self, *args, **named)
 
+    def getaddrinfo(self, *args, **named):
+        return __import__("_lookups").in_loop(self, *args, **named)
+
     def sock_connect(self, sock, address):
         return __import__("_transports").sock_connect(self, sock, address)
 

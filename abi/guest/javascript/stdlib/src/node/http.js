@@ -141,6 +141,7 @@ class ClientRequest extends Writable {
   #headers = new Map(); // name and value by the name in lower case
   #abort = new AbortController();
   #origin;
+  #lookup; // the caller's own, which may refuse an address
   #written; // the chunk that waits for the host, and its callback; no chunk at the end
   #wake; // of #chunks, while it waits for one
   #unwanted = false; // the server has answered before the body's end
@@ -152,6 +153,7 @@ class ClientRequest extends Writable {
     const lost = forTheHost.find((name) => all[name]);
     if (lost) throw new Error(`node:http cannot use ${lost}: the host connects as the handler's http table says`);
     this.agent = agent;
+    this.#lookup = all.lookup;
     this.method = (options.method || "GET").toUpperCase();
     this.protocol = options.protocol;
     this.host = options.hostname || options.host?.replace(/^([^:]*|\[.*\]):\d+$/, "$1") || "localhost";
@@ -234,6 +236,10 @@ class ClientRequest extends Writable {
 
   async #send() {
     this.headersSent = true;
+    if (this.#lookup && !/:|^[\d.]+$/.test(this.host)) {
+      await new Promise((pass, fail) => this.#lookup(this.host, { all: true }, (e) => (e ? fail(e) : pass())));
+      if (this.destroyed) return;
+    }
     const doing = `${this.method} ${this.#origin}${this.path}`;
     const lines = [...this.#headers].flatMap(([key, [, value]]) => valuesOf(key, value).map((v) => `${key}: ${v}`));
     const promise = host.pending();

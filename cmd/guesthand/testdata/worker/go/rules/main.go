@@ -34,7 +34,7 @@ func handle(m *guesthand.Message) (err error) {
 	switch text := string(m.Payload()); text {
 	case "look up":
 		for i := 0; i < 300 && err == nil; i++ {
-			_, err = net.LookupHost(fmt.Sprintf("n%d.example.test", i)) // the module answers that itself
+			_, err = net.Dial("udp", fmt.Sprintf("n%d.example.test:1", i)) // this gives the name its listeners, and sends nothing
 		}
 		fmt.Fprint(m, "has them all")
 	case "count":

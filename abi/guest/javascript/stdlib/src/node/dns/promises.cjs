@@ -1,25 +1,49 @@
-// The host finds a server's address when it connects, and tcp.allow lists names. So lookup returns the name in the
-// place of the address, and queries for records fail.
+// The host looks up addresses. Queries for other records fail.
+const { addressesOf, familyOf } = require("../../lookup.cjs");
 
-/** @param {string} name @param {{all?: boolean}} [options] @returns {Promise<object>} */
-async function lookup(name, options) {
-  const found = { address: name, family: String(name).includes(":") ? 6 : 4 };
-  return options?.all ? [found] : found;
+let defaultOrder = "verbatim";
+
+/**
+ * @param {string} name @param {number | {all?: boolean, family?: number | string, order?: string}} [given]
+ * @returns {Promise<object>}
+ */
+async function lookup(name, given) {
+  const { all = false, family, order = defaultOrder } = typeof given === "number" ? { family: given } : (given ?? {});
+  const addresses = await addressesOf(name, Number(String(family ?? 0).replace("IPv", "")), "getaddrinfo");
+  const found = addresses.map((address) => ({ address, family: familyOf(address) }));
+  if (order !== "verbatim") found.sort((a, b) => (order === "ipv4first" ? a.family - b.family : b.family - a.family));
+  return all ? found : found[0];
 }
 
-const records = ["", "4", "6", "Any", "Caa", "Cname", "Mx", "Naptr", "Ns", "Ptr", "Soa", "Srv", "Txt"];
-const queries = Object.fromEntries(
-  [...records.map((record) => `resolve${record}`), "reverse", "lookupService"].map((syscall) => [
-    syscall,
-    async (/** @type {string} */ hostname) => {
-      const text = `dns.${syscall} is not available: a handler connects by name, and cannot query DNS`;
-      throw Object.assign(new Error(text), { code: "ENOTIMP", syscall, hostname });
-    },
-  ]),
-);
+/** @param {number} family @param {string} name @param {{ttl?: boolean}} [options] @returns {Promise<unknown[]>} */
+async function resolveFamily(family, name, options) {
+  const addresses = await addressesOf(name, family, family === 4 ? "queryA" : "queryAaaa");
+  return options?.ttl ? addresses.map((address) => ({ address, ttl: 0 })) : addresses;
+}
+
+/** @param {string} syscall @param {string} hostname @returns {Promise<never>} */
+async function refuse(syscall, hostname) {
+  const text = `dns.${syscall} is not available: a handler can look up only addresses`;
+  throw Object.assign(new Error(text), { code: "ENOTIMP", syscall, hostname });
+}
+
+/** @param {string} name @param {string} record @returns {Promise<unknown[]>} */
+function resolve(name, record = "A") {
+  const family = { A: 4, AAAA: 6 }[record];
+  return family ? resolveFamily(family, name) : refuse("resolve", name);
+}
+
+const records = ["Any", "Caa", "Cname", "Mx", "Naptr", "Ns", "Ptr", "Soa", "Srv", "Txt"];
+const refused = [...records.map((record) => `resolve${record}`), "reverse", "lookupService"];
+const queries = {
+  ...Object.fromEntries(refused.map((syscall) => [syscall, refuse.bind(null, syscall)])),
+  resolve,
+  resolve4: resolveFamily.bind(null, 4),
+  resolve6: resolveFamily.bind(null, 6),
+};
 
 class Resolver {
-  /** No query is ever under way. @returns {void} */
+  /** The host ends each query within ten seconds. @returns {void} */
   cancel() {}
 }
 Object.assign(Resolver.prototype, queries);
@@ -33,6 +57,6 @@ module.exports = {
   lookup,
   Resolver,
   getServers: () => [],
-  getDefaultResultOrder: () => "verbatim",
-  setDefaultResultOrder() {}, // there is only one result
+  getDefaultResultOrder: () => defaultOrder,
+  setDefaultResultOrder: (/** @type {string} */ order) => void (defaultOrder = order),
 };

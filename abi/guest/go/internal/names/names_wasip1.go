@@ -1,4 +1,5 @@
-// Package names answers Go's resolver in a module, for the packages that listen in its in-memory network.
+//go:build wasip1
+
 package names
 
 import (
@@ -10,9 +11,11 @@ import (
 	"net/netip"
 	"strings"
 	"time"
+
+	guesthand "github.com/guesthand/guesthand/abi/guest/go"
 )
 
-// Source returns the IPv4 address of a name, or why it has none.
+// Source returns the address at which a package listens for a name, or why it does not.
 type Source func(name string) (netip.Addr, error)
 
 var sources []Source
@@ -23,10 +26,37 @@ var Unknown = func(name string) {}
 // Add makes net.DefaultResolver ask a source, before those that were added earlier. Call it in init.
 func Add(s Source) {
 	sources = append([]Source{s}, sources...)
-	net.DefaultResolver.Dial = dialNameServer
+	Serve()
 }
 
-func lookUp(name string) (netip.Addr, error) {
+// Serve makes net.DefaultResolver ask the host. Call it in init.
+func Serve() { net.DefaultResolver.Dial = dialNameServer }
+
+// Listen is told of a name's real addresses, and reports whether a Dial to them can work. Set it in init.
+var Listen = func(name string, addrs []netip.Addr) (bool, error) { return false, nil }
+
+// lookUp prefers real addresses. But a Dial that cannot work would fail as if the server were down, which jobs often
+// take for the server's fault. The sources tell the host of it.
+func lookUp(name string) ([]netip.Addr, error) {
+	addrs, err := Real(name)
+	if len(addrs) > 0 {
+		if listens, err := Listen(name, addrs); listens || err != nil {
+			return addrs, err
+		}
+	}
+	maybeDatabase := len(sources) > 0 && errors.Is(err, guesthand.ErrNotGranted) // pgx looks up before it dials
+	if !errors.Is(err, ErrSkipped) && !maybeDatabase && !onlyDials() {
+		return addrs, err
+	}
+	addr, err := fromSources(name)
+	return []netip.Addr{addr}, err
+}
+
+func fromSources(name string) (netip.Addr, error) {
+	if len(sources) == 0 {
+		return netip.Addr{}, refuse("the handler cannot make its own connections; for a direct call of a transport's " +
+			"RoundTrip, use guesthttp.Route; for other servers, import guestnet and list them in tcp.allow")
+	}
 	var reasons []string
 	for _, source := range sources {
 		addr, err := source(name)
@@ -37,6 +67,12 @@ func lookUp(name string) (netip.Addr, error) {
 	}
 	Unknown(name)
 	return netip.Addr{}, errors.New(strings.Join(reasons, "; "))
+}
+
+// refuse returns an error, and tells the host of it.
+func refuse(why string) error {
+	_, _ = guesthand.Call("run_refused", "grant", []byte(why), 0) // older hosts lack the call
+	return errors.New(why)
 }
 
 // nameServer is a connection on which Go's resolver speaks DNS, as over TCP.
@@ -56,6 +92,7 @@ const (
 	idAt       = 2
 	questionAt = 14
 	typeA      = "\x00\x01\x00\x01"
+	typeAAAA   = "\x00\x1c\x00\x01"
 )
 
 // Write answers a query. Its error becomes part of the library's.
@@ -64,15 +101,22 @@ func (s *nameServer) Write(query []byte) (int, error) {
 	if !ok {
 		return 0, errors.New("the DNS query is malformed")
 	}
-	addr, err := lookUp(name)
+	kind := string(question[len(question)-len(typeA):])
+	if kind != typeA && kind != typeAAAA {
+		return 0, refuse("a handler can look up only addresses, and no other records of " + name)
+	}
+	addrs, err := lookUp(name)
 	if err != nil {
 		return 0, err
 	}
 	var records byte
 	var record []byte
-	if bytes.HasSuffix(question, []byte(typeA)) {
-		records = 1
-		record = append([]byte("\xc0\x0c"+typeA+"\x00\x00\x00\x00\x00\x04"), addr.AsSlice()...) // for the question's name
+	for _, addr := range addrs {
+		if addr.Is4() == (kind == typeA) {
+			records++
+			record = append(record, "\xc0\x0c"+kind+"\x00\x00\x00\x00\x00"...) // for the question's name
+			record = append(append(record, byte(addr.BitLen()/8)), addr.AsSlice()...)
+		}
 	}
 	header := []byte{query[idAt], query[idAt+1], 0x85, 0x80, 0, 1, 0, records, 0, 0, 0, 0} // an authoritative answer
 	s.answer.Write(binary.BigEndian.AppendUint16(nil, uint16(len(header)+len(question)+len(record))))

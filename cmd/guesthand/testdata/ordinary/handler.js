@@ -1,0 +1,32 @@
+// Uses the host through Node's own modules. A message is a function's name and its arguments.
+import dns from "node:dns/promises";
+import http from "node:http";
+import net from "node:net";
+import { text } from "node:stream/consumers";
+
+/** @param {string} name @returns {Promise<string>} */
+const checked = async (name) => (await dns.lookup(name, 4)).address;
+
+/** @param {http.RequestOptions} options @returns {Promise<string>} */
+const request = (options) => new Promise((done, fail) => http.get(options, (r) => done(text(r))).on("error", fail));
+
+/** @type {Record<string, (...args: string[]) => unknown>} */
+const functions = {
+  async lookup(name) {
+    const found = await Promise.all(Array.from({ length: 300 }, () => dns.resolve4(name)));
+    return [...new Set(found.flat())].join();
+  },
+  get: async (name, port) => request({ host: await checked(name), port, headers: { Host: `${name}:${port}` } }),
+  guarded: (host, port) => request({ host, port, lookup: (name, _, done) => done(new Error(`${name} is blocked`), []) }),
+  async connect(name, port) {
+    const server = net.connect(Number(port), await checked(name));
+    server.write("GET / HTTP/1.0\r\nHost: raw\r\n\r\n");
+    return text(server);
+  },
+};
+
+/** @param {{text: string}} m @returns {unknown} */
+export default function handle(m) {
+  const [name, ...args] = m.text.split(" ");
+  return functions[name](...args);
+}
