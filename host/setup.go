@@ -12,6 +12,7 @@ import (
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/capability"
 	"github.com/guesthand/guesthand/host/internal/capability/builtin"
+	"github.com/guesthand/guesthand/host/internal/folders"
 	"github.com/guesthand/guesthand/host/limit"
 )
 
@@ -129,6 +130,7 @@ func Grants(c config.Handler) []string {
 			g = append(g, grantText(k, grant, c.Durable != nil))
 		}
 	}
+	g = append(g, folders.GrantOf(c.Grants[folders.Key]).Lines()...)
 	for _, queue := range c.Send {
 		g = append(g, "send "+queue)
 	}

@@ -77,6 +77,7 @@ func (n node) resolveSecret(ref string) (v variable, err error) {
 			v.doubt = name + " begins or ends with a space, a line break or an invisible character, which is part of the secret"
 		}
 	case kind == "file" && name != "":
+		n.named = append(n.named, within(n.dir, name))
 		data, err := readSmall(within(n.dir, name), maxSecretFile)
 		if err != nil {
 			return v, err

@@ -13,6 +13,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/capability"
 	"github.com/guesthand/guesthand/host/internal/capability/builtin"
+	"github.com/guesthand/guesthand/host/internal/folders"
 	"github.com/guesthand/guesthand/host/policy"
 )
 
@@ -80,6 +81,7 @@ func handlerFields(h *Handler) fields {
 		"send_total":     integer(&h.SendTotal, 0, maxSendTotal),
 		"send_bytes":     size(&h.SendBytes, 1, maxBytes),
 	}
+	known[folders.Key] = h.grantFolders
 	known[secretsAtStart] = boolean(&h.SecretsAtStart)
 	known[randomAtStart] = drawers(&h.RandomAtStart)
 	for _, k := range builtin.All {
@@ -157,7 +159,8 @@ var (
 	harmless = []string{"timeout", "memory", "concurrency", "rate", "limits", "instances", "retry"}
 	// individual are the keys, beside grants, that have no default in [limits].
 	individual = []string{"concurrency", "rate", "limits", "unique", "debounce", "priority",
-		"retry", "sha256", "function", "record", "durable", randomAtStart}
+		"retry", "sha256", "function", "record", "durable",
+		folders.Key, randomAtStart}
 )
 
 // grants returns the keys that give a handler access to something. A sidecar may have them if it is trusted.

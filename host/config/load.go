@@ -140,6 +140,7 @@ func (c *Config) check(root node) {
 	}
 	c.checkBuckets(root)
 	c.checkResources(root)
+	c.checkFolders(root)
 	c.checkLimits(root)
 	c.checkFair(root)
 	c.checkPriorities(root)

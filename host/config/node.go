@@ -30,6 +30,7 @@ type reader struct {
 	env      *environment
 	noEnv    bool // refuse ${NAME}, because the file's author must not see the environment
 	kinds    []*drivers.Kind
+	named    []string // the files and folders that the document names for the host
 	lines    lines
 	issues   []Issue
 	warnings []Issue

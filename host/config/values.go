@@ -139,6 +139,7 @@ func path(p *string, example string) setter {
 		var s string
 		if text(&s, example)(n); s != "" {
 			*p = within(n.dir, s)
+			n.named = append(n.named, *p)
 		}
 	}
 }

@@ -114,6 +114,8 @@ func (m *Module) startIn(c *Call) (*instance, abi.End) {
 	if inst.worker == nil {
 		inst.files.started = inst.files.current
 		inst.files.end()
+		inst.warnOfDisk(inst.files.disk.Freeze())
+		inst.files.disk = nil
 	}
 	inst.startSize = inst.size()
 	inst.startTook = time.Since(began)
@@ -215,6 +217,7 @@ func (i *instance) free() {
 	if i.kernel != nil {
 		i.kernel.Drop()
 	}
+	i.closeDisk()
 	i.files = files{} // a Call may still point here
 	i.memory.Free()
 	i.m.engine.budget.GiveBack(i.memory.reserved)

@@ -22,6 +22,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/base/secrets"
 	"github.com/guesthand/guesthand/host/internal/diagnose/health"
 	"github.com/guesthand/guesthand/host/internal/durable/tape"
+	"github.com/guesthand/guesthand/host/internal/folders"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -31,6 +32,7 @@ type Module struct {
 	engine   *Engine
 	cfg      Config
 	grants   map[string]any // by key
+	folders  *folders.Grant // nil: none
 	sections map[string][]byte
 	code     *compile.Code
 	inner    []inner.Module
@@ -83,6 +85,7 @@ func newModule(e *Engine, cfg Config, l *check.Module, info ModuleInfo, c *compi
 		engine:   e,
 		cfg:      cfg,
 		grants:   grantsOf(&cfg),
+		folders:  folders.GrantOf(cfg.Grants[folders.Key]),
 		sections: sections,
 		code:     c,
 		outline:  l.Outline,

@@ -146,6 +146,9 @@ func (c *Call) handlerAttribute(name []byte) (value string, ok, known bool) {
 		c.run.drawing.Name(draws.ParseSite(site))
 		return "", true, true
 	}
+	if string(name) == "folders" {
+		return strings.Join(m.folders.Lines(), "\n"), m.folders != nil, true
+	}
 	if string(name) == "env" {
 		return c.variableNames(), true, true
 	}

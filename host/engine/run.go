@@ -75,6 +75,9 @@ func (m *Module) Run(c *Call) (r Result) {
 		}
 		r.Memory = inst.size()
 		r.Starved = inst.memory.starved && r.End.Cause == abi.Interrupted
+		if inst.files.disk != nil {
+			inst.leaveDisk(&r.End)
+		}
 		if len(c.run.sessions) > 0 {
 			c.endSessions(inst, &r.End)
 			r.Starved = r.Starved || c.Seat != nil && r.End.Cause == abi.Interrupted && r.End.Text != stopText(abi.Interrupted)

@@ -57,6 +57,7 @@ func (m *Module) snapshot(inst *instance, run *run) (*snapshot, error) {
 	if !ok {
 		return nil, errors.New("its memory cannot be read")
 	}
+	inst.files.imaged = true
 	s := &snapshot{globals: make([]uint64, len(inst.globals)), files: inst.files.started, taken: run.taken(), use: run.startUse}
 	for i, g := range inst.globals {
 		s.globals[i] = g.Get()

@@ -7,14 +7,18 @@ import (
 
 	"github.com/guesthand/guesthand/host/engine/internal/tmpfs"
 	"github.com/guesthand/guesthand/host/internal/capability"
+	"github.com/guesthand/guesthand/host/internal/folders"
 )
 
-// files is the /tmp of an instance.
+// files has the /tmp and the granted folders of an instance.
 type files struct {
 	memory  *linearMemory
 	started *tmpfs.FS // as the start left it, or nil; each message begins with that
 	current *tmpfs.FS // made when the guest first uses it
 	lastFD  uint32
+
+	disk   *folders.Disk // made with current; it lasts as long as the guest's memory
+	imaged bool          // an image shares the open files of started
 }
 
 // end drops what a message has done. It reports whether the files of the start still fit into the memory, which may have
@@ -78,6 +82,7 @@ func fileFunc(fn tmpfs.Func) hostFunc {
 				}
 			}
 			f.current = tmpfs.New((*filesOwner)(c), f.started, f.lastFD)
+			f.mount(c.run.m.folders)
 		}
 		fail(stack, errno(fn.Call(f.current, mod.Memory(), stack)))
 	}}

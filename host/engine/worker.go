@@ -160,6 +160,9 @@ func (w *worker) renew() {
 	if p := w.own.run.computing; p != nil {
 		p.CloseStale()
 	}
+	if w.inst != nil {
+		w.inst.warnOfDisk(w.inst.files.disk.Renew())
+	}
 	w.own.run.log.Flush()
 	w.own.run.log = guestlog.Log{}
 	w.own.prepare(w.m)

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any
 
+import _folders
 import _guesthand as host
 import _threads
 from _threads import fresh
@@ -108,6 +109,8 @@ def take_steps(run_threads: Callable[[], None]) -> None:
     while _unfinished.steps:
         _unfinished.steps.pop(next(iter(_unfinished.steps)))()
         run_threads()
+    if _folders.buffered:
+        _folders.flush()
 
 
 def check() -> None:

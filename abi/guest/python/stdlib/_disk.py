@@ -1,4 +1,4 @@
-"""A handler does not see the machine's disk, so each file there looks absent. A job that cleans up or collects such
+"""A handler does not see the machine's disk outside its folders, so each file there looks absent. A job that collects such
 files would do nothing, and succeed. So to change them is an error, and to look for them a warning."""
 
 import errno
@@ -8,12 +8,13 @@ from collections.abc import Callable
 from types import FrameType
 from typing import Any, NoReturn
 
+import _folders
 import _guesthand as host
 from guesthand import Message, _unfinished
 
 MAX_WARNINGS = 10  # in one run
-ADVICE = ("a handler sees its module's files and /tmp, not the machine's disk: keep files that change in a store such "
-          "as S3, and add others with build --include")
+ADVICE = ("a handler sees its module's files and /tmp, not the machine's disk: grant a folder with the key folders, "
+          "or add files with build --include")
 
 # Where packages look for the system's settings. They do without them.
 SYSTEM = {".aws", "Modules", "bin", "dev", "etc", "lib", "lib64", "proc", "run", "sbin", "sys", "usr"}
@@ -25,7 +26,7 @@ warned: set[str] = set()  # places
 
 
 def is_outside(path: str) -> bool:
-    return not (path + "/").startswith("/tmp/")
+    return not (path + "/").startswith("/tmp/") and not _folders.has(path)
 
 
 def in_module(folder: str) -> bool:
@@ -51,7 +52,7 @@ def warn(text: str) -> None:
 
 def missed(path: str | None) -> None:
     """Takes a path that the module lacks. Packages often try several places in it, as for templates."""
-    if not path or not Message._current or not is_outside(path) or in_module(path):
+    if not path or not Message._current or not is_outside(path) or in_module(path) or _folders.is_above(path):
         return
     top, _, rest = path[1:].partition("/")
     probe = not rest or top in SYSTEM or in_module("/" + top) or path.endswith(".py")  # tracebacks look for sources
@@ -64,7 +65,7 @@ def refuse(verb: str, path: str, fatal: bool) -> NoReturn:
     text = f"cannot {verb} {path!r}"
     if Message._current and (not fatal or host.call_start("run_refused", "limit", f"{text}: {ADVICE}", 0) < 0):
         warn(text)
-    raise OSError(errno.EROFS, "Read-only file system, a handler can write only in /tmp", path)
+    raise OSError(errno.EROFS, "Read-only file system, a handler can write only in /tmp and in folders.write", path)
 
 
 def guard(verb: str, real: Callable[..., None], find: Callable[..., str | None]) -> Callable[..., None]:

@@ -8,19 +8,20 @@ import sys
 
 import _disk
 import _environ
+import _folders
 import _guesthand as host
 from _importer import Importer, adapt
 
 
 def listing(path):
     """Returns the entries of a folder, or None. Each is a zero, the name, a slash and, for a file, the size."""
-    found = path and host.attribute(os.fsencode("section.folder." + path))
+    found = path and not _folders.has(path) and host.attribute(os.fsencode("section.folder." + path))
     return os.fsdecode(found) if isinstance(found, bytes) else None
 
 
 def packed_stat(path):
     """Returns the status of a file or folder of the module, or None."""
-    if not path:
+    if not path or _folders.has(path):
         return None
     if listing(path) is not None:
         mode, size = 0o40555, 0
@@ -57,7 +58,9 @@ def open_file(file, mode="r", buffering=-1, encoding=None, errors=None, newline=
         return Null() if "b" in mode else io.TextIOWrapper(Null(), encoding or "utf-8", errors, newline)
     if writes and path and not opener and _disk.is_outside(path):
         _disk.refuse("write", os.fspath(file), fatal=False)  # it may be a cache
-    data = read(path) if path and not writes else None
+    if writes and _folders.granted and (_folders.has(path) or isinstance(file, int) and file > 2):
+        return _folders.open_to_write(file, mode, buffering, encoding, errors, newline, closefd, opener)
+    data = read(path) if path and not writes and not _folders.has(path) else None
     if data is None:
         _disk.missed(path)
         return real_open(file, mode, buffering, encoding, errors, newline, closefd, opener)
@@ -70,11 +73,17 @@ def stat(path, **named):
     return look_up(find(path, named.get("dir_fd"))) or real_stat(path, **named)
 
 
+def lstat(path, **named):
+    return stat(path, follow_symlinks=False, **named)
+
+
 def look_up(path):
     return packed_stat(path) or _disk.missed(path)
 
 
 def access(path, mode, **named):
+    if mode & os.W_OK and _folders.is_read_only(find(path, named.get("dir_fd"))):
+        return False
     return not mode & os.W_OK if look_up(find(path, named.get("dir_fd"))) else real_access(path, mode, **named)
 
 
@@ -155,7 +164,7 @@ _environ.install()
 real_open, real_stat, real_listdir = open, os.stat, os.listdir
 real_access, real_scandir = os.access, os.scandir
 builtins.open = io.open = open_file
-os.stat = os.lstat = stat
+os.stat, os.lstat = stat, lstat
 os.access, os.listdir, os.scandir = access, listdir, scandir
 for name, verb in {"remove": "delete", "unlink": "delete", "rmdir": "delete", "rename": "move", "replace": "move"}.items():
     setattr(os, name, _disk.guard(verb, getattr(os, name), find))

@@ -204,7 +204,7 @@ async function node() {
   } catch (e) {
     text = e.message;
   }
-  equal("fs", text, "ENOENT: no such file or directory, open 'x' (a handler has files only in /tmp)");
+  equal("fs", text, "ENOENT: no such file or directory, open 'x' (a handler has files only in /tmp, and where its key folders says)");
 }
 
 const started = Date.now(); // the clock also works at the top level, and instances can still be copied

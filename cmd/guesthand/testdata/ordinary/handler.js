@@ -1,8 +1,14 @@
 // Uses the host through Node's own modules. A message is a function's name and its arguments.
 import dns from "node:dns/promises";
+import fs from "node:fs";
 import http from "node:http";
 import net from "node:net";
+import { dirname } from "node:path";
 import { text } from "node:stream/consumers";
+
+const started = fs.existsSync("/srv/out");
+if (started) fs.mkdirSync("/srv/out/logs", { recursive: true });
+const [logFile, table] = started ? [fs.openSync("/srv/out/logs/job.log", "a"), fs.openSync("/srv/in/table", "r")] : [];
 
 /** @param {string} name @returns {Promise<string>} */
 const checked = async (name) => (await dns.lookup(name, 4)).address;
@@ -22,6 +28,26 @@ const functions = {
     const server = net.connect(Number(port), await checked(name));
     server.write("GET / HTTP/1.0\r\nHost: raw\r\n\r\n");
     return text(server);
+  },
+  read: (path) => fs.statSync(path).isFile() && text(fs.createReadStream(path)),
+  write(path, size) {
+    fs.mkdirSync(dirname(path), { recursive: true });
+    fs.createWriteStream(path, { flags: "wx" }).write("x".repeat(Number(size)));
+  },
+  export(path) {
+    fs.writeFileSync("/tmp/part", "exported");
+    fs.renameSync("/tmp/part", `${path}.new`);
+    fs.copyFileSync(`${path}.new`, `${path}.copy`);
+    fs.renameSync(`${path}.copy`, path);
+  },
+  count: (path) => new Set(fs.readdirSync(path)).size,
+  remove: (path) => fs.promises.rm(path, { recursive: true }),
+  log(line) {
+    fs.writeSync(logFile, line);
+    fs.fsyncSync(logFile);
+    const piece = new Uint8Array(2);
+    fs.readSync(table, piece);
+    return piece;
   },
 };
 

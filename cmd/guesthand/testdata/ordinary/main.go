@@ -4,15 +4,29 @@
 package main
 
 import (
+	"fmt"
 	"io"
 	"net"
 	"net/http"
+	"os"
+	"path"
+	"strconv"
 	"strings"
 
 	guesthand "github.com/guesthand/guesthand/abi/guest/go"
 	_ "github.com/guesthand/guesthand/abi/guest/go/guesthttp"
 	_ "github.com/guesthand/guesthand/abi/guest/go/guestnet"
 )
+
+var logFile, table *os.File
+
+func init() {
+	if _, err := os.Stat("/srv/out"); err == nil {
+		check(os.MkdirAll("/srv/out/logs", 0o777))
+		logFile = must(os.OpenFile("/srv/out/logs/job.log", os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o666))
+		table = must(os.Open("/srv/in/table"))
+	}
+}
 
 func main() {}
 
@@ -42,6 +56,23 @@ func handle(m *guesthand.Message) (err error) {
 		request := must(http.NewRequest("GET", "http://"+checked(args[0])+":"+args[1], nil))
 		request.Host = args[0] + ":" + args[1]
 		must(io.Copy(m, must(http.DefaultClient.Do(request)).Body))
+	case "read":
+		must(m.Write(must(os.ReadFile(args[0]))))
+	case "write":
+		check(os.MkdirAll(path.Dir(args[0]), 0o777))
+		file := must(os.OpenFile(args[0], os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666))
+		must(file.WriteString(strings.Repeat("x", must(strconv.Atoi(args[1])))))
+	case "export":
+		check(os.WriteFile("/tmp/part", []byte("exported"), 0o666))
+		check(os.Rename("/tmp/part", args[0]+".new"))
+		check(os.Rename(args[0]+".new", args[0]))
+	case "count":
+		fmt.Fprint(m, len(must(os.ReadDir(args[0]))))
+	case "remove":
+		check(os.RemoveAll(args[0]))
+	case "log":
+		must(logFile.WriteString(args[0]))
+		must(io.CopyN(m, table, 2))
 	case "dial":
 		must(net.Dial("tcp", args[0]))
 	case "connect":

@@ -34,6 +34,8 @@ const (
 	openExclusive = 4
 	openTruncate  = 8
 	flagAppend    = 1
+	flagsSync     = 2 | 16
+	followLinks   = 1
 	rightRead     = 1 << 1
 	rightWrite    = 1 << 6
 	allRights     = 1<<30 - 1
@@ -60,13 +62,19 @@ func (f *FS) open(s spot, how uint32, rights uint64, flags uint16) (fd uint32, e
 	if e != 0 {
 		return 0, e
 	}
-	for fd == 0 || f.files[fd] != nil {
-		f.lastFD = max((f.lastFD+1)&math.MaxInt32, FirstFD)
-		fd = f.lastFD
-	}
+	fd = f.nextFD()
 	n.opened++
 	f.files[fd] = &file{node: n, rights: rights, flags: flags}
 	return fd, 0
+}
+
+func (f *FS) nextFD() uint32 {
+	for {
+		f.lastFD = max((f.lastFD+1)&math.MaxInt32, FirstFD)
+		if f.files[f.lastFD] == nil && f.diskFile(uint64(f.lastFD)) == nil {
+			return f.lastFD
+		}
+	}
 }
 
 func (f *FS) close(fd uint32) {

@@ -1,17 +1,30 @@
-// Package tmpfs is a guest's /tmp. It lives in the host's memory, and never touches a real file.
+// Package tmpfs is a guest's /tmp. It lives in the host's memory, and never touches a real file. Paths in granted
+// folders go to package folders instead (mount.go).
 //
-// tmpfs.go has the tree, file.go the open files, and wasi.go the functions that guests import. Everything follows from
+// tmpfs.go has the tree, file.go the open files, and wasi.go the functions that guests import. In /tmp, all follows from
 // the guest's own calls and clock, so a run that is repeated finds the same names, order and descriptors.
 package tmpfs
 
 import (
 	"cmp"
 	"slices"
+	"strconv"
 	"strings"
+
+	"github.com/guesthand/guesthand/host/internal/folders"
 )
 
 // Errno is an error number of WASI preview 1. 0 is success.
 type Errno uint32
+
+func (e Errno) Error() string { return "WASI error " + strconv.Itoa(int(e)) }
+
+func (e Errno) err() error {
+	if e == 0 {
+		return nil
+	}
+	return e
+}
 
 const (
 	errAcces       Errno = 2
@@ -20,7 +33,9 @@ const (
 	errFault       Errno = 21
 	errFbig        Errno = 22
 	errInval       Errno = 28
+	errIO          Errno = 29
 	errIsdir       Errno = 31
+	errLoop        Errno = 32
 	errMfile       Errno = 33
 	errNametoolong Errno = 37
 	errNoent       Errno = 44
@@ -29,6 +44,7 @@ const (
 	errNotempty    Errno = 55
 	errNotsup      Errno = 58
 	errRofs        Errno = 69
+	errXdev        Errno = 75
 )
 
 const (
@@ -60,6 +76,7 @@ type FS struct {
 	serial  uint64
 	entries int
 	size    uint64
+	disk    *folders.Disk // nil without granted folders
 }
 
 // node is a file or a folder. It has one name, because links do not exist.
@@ -69,6 +86,9 @@ type node struct {
 	inode  uint64
 	place  uint64 // its order in its folder
 	opened int
+
+	readOnly bool // a folder outside /tmp
+	pinned   bool // on the way to a granted folder
 
 	accessed, modified int64
 
@@ -87,7 +107,7 @@ func (n *node) isDir() bool { return n.byName != nil }
 func New(owner Owner, from *FS, lastFD uint32) *FS {
 	f := &FS{owner: owner, files: map[uint32]*file{}, lastFD: lastFD}
 	if from == nil {
-		f.root = &node{inode: 1, byName: map[string]*node{}}
+		f.root = &node{inode: 1, byName: map[string]*node{}, readOnly: true}
 		f.root.parent = f.root
 		f.serial = 2
 		f.attach(f.root, "tmp", &node{inode: 2, byName: map[string]*node{}})
@@ -159,8 +179,10 @@ func (f *FS) full(why string) Errno {
 	return errNospc
 }
 
+const readOnlyAnswer = "ead-only file system"
+
 func (f *FS) readOnly() Errno {
-	f.owner.Refused("ead-only file system", "a handler can write only in /tmp")
+	f.owner.Refused(readOnlyAnswer, "a handler can write only in /tmp and in folders.write")
 	return errRofs
 }
 
@@ -213,7 +235,7 @@ func (f *FS) create(s spot, dir bool) (*node, Errno) {
 	switch {
 	case s.node != nil:
 		return nil, errExist
-	case s.dir == f.root:
+	case s.dir.readOnly:
 		return nil, f.readOnly()
 	case s.onlyDir && !dir:
 		return nil, errIsdir
@@ -277,7 +299,7 @@ func (f *FS) movable(s spot) Errno {
 	switch {
 	case s.node == nil:
 		return errNoent
-	case s.node.parent == f.root:
+	case s.node.parent == f.root || s.node.pinned:
 		return f.readOnly()
 	case s.name == "." || s.name == "..":
 		return errInval
@@ -305,7 +327,7 @@ func (f *FS) rename(from, to spot) Errno {
 	switch e := f.movable(from); {
 	case e != 0 || from.node == to.node:
 		return e
-	case to.dir == f.root:
+	case to.dir.readOnly:
 		return f.readOnly()
 	case to.onlyDir && !from.node.isDir():
 		return errNotdir

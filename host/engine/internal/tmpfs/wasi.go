@@ -24,7 +24,14 @@ func (fn Func) Call(f *FS, memory Memory, args []uint64) Errno {
 			args[i] &= math.MaxUint32
 		}
 	}
-	return fn.run(call{f, memory, args})
+	c := call{f, memory, args}
+	if f.disk != nil {
+		if do := c.onDisk(fn.Name); do != nil {
+			f.owner.(DiskOwner).UsesDisk()
+			return f.errnoOf(do())
+		}
+	}
+	return fn.run(c)
 }
 
 // PathFuncs look up a path, or tell where paths begin.
@@ -123,14 +130,22 @@ func (c call) find(fd, path int) (spot, Errno) {
 	if e != 0 {
 		return spot{}, e
 	}
-	if c.args[path+1] > maxPath {
-		return spot{}, errNametoolong
+	name, e := c.path(path)
+	if e != 0 {
+		return spot{}, e
 	}
-	b, ok := c.memory.Read(uint32(c.args[path]), uint32(c.args[path+1]))
+	return c.walk(from, name)
+}
+
+func (c call) path(arg int) (string, Errno) {
+	if c.args[arg+1] > maxPath {
+		return "", errNametoolong
+	}
+	b, ok := c.memory.Read(uint32(c.args[arg]), uint32(c.args[arg+1]))
 	if !ok {
-		return spot{}, errFault
+		return "", errFault
 	}
-	return c.walk(from, string(b))
+	return string(b), 0
 }
 
 func at(path int, do func(call, spot) Errno) func(call) Errno {
@@ -168,7 +183,7 @@ func noLinks(fd int) func(call) Errno {
 		if _, e := c.folder(fd); e != 0 {
 			return e
 		}
-		c.owner.Refused("ot supported", "/tmp has no links")
+		c.owner.Refused("ot supported", "a handler can make no links")
 		return errNotsup
 	}
 }
@@ -229,17 +244,27 @@ func (c call) setTimes(first int, n *node) Errno {
 	return 0
 }
 
+// buffers returns the list of a read or a write.
+func (c call) buffers() ([]byte, Errno) {
+	const maxBuffers = 1024
+	if c.args[2] > maxBuffers {
+		return nil, errInval
+	}
+	list, ok := c.memory.Read(uint32(c.args[1]), uint32(c.args[2])*8)
+	if !ok {
+		return nil, errFault
+	}
+	return list, 0
+}
+
 // transfer reads or writes the guest's buffers at an offset, and moves it on.
 func (c call) transfer(o *file, offset *uint64, count int, write bool) Errno {
-	const maxBuffers = 1024
-	list, ok := c.memory.Read(uint32(c.args[1]), uint32(c.args[2])*8)
+	list, e := c.buffers()
 	switch {
 	case o.isDir():
 		return errIsdir
-	case c.args[2] > maxBuffers:
-		return errInval
-	case !ok:
-		return errFault
+	case e != 0:
+		return e
 	case write && o.flags&flagAppend != 0:
 		*offset = o.size
 	}

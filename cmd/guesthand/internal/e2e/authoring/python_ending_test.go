@@ -220,7 +220,7 @@ func TestPythonFinishesItsWork(t *testing.T) {
 		{jobs: "fresh", function: "probe_of_machine"},
 		{jobs: "fresh", function: "caught_datagram", warning: "neither UDP nor Unix sockets (at job.py:"},
 
-		{jobs: "fresh", function: "delete", failure: "only in /tmp: '/srv/media/7.zip'"},
+		{jobs: "fresh", function: "delete", failure: "in folders.write: '/srv/media/7.zip'"},
 		{jobs: "fresh", function: "caught_delete", failure: "cannot delete '/srv/media/7.zip'"},
 		{jobs: both + " reuse", function: "search", warning: "'/srv/inbox' was not found at job.py:"},
 		{jobs: "fresh", function: "search_by_library", warning: "'/srv/media/7.zip' was not found at job.py:"},

@@ -26,12 +26,14 @@ func TestOrdinaryLibrary(t *testing.T) {
 	}))
 	defer server.Close()
 	port := strings.TrimPrefix(server.URL, "http://127.0.0.1:")
-	config := sitetest.TCPQueue + fmt.Sprintf(lookupHandlers, port)
+	config := sitetest.TCPQueue + fmt.Sprintf(lookupHandlers, port) + folderHandlers
 	for _, source := range []string{"handler.js", "handler.py", "main.go"} {
 		t.Run(source, func(t *testing.T) {
 			o := ordinary{sitetest.New(t, config), source, port}
-			o.start(t, "web", "both", "socket")
+			o.fillFolders()
+			o.start(t, "web", "both", "socket", "fresh", "reuse", "worker")
 			t.Run("lookups", o.lookups)
+			t.Run("folders", o.folders)
 		})
 	}
 }

@@ -1,5 +1,4 @@
 // Talks to the peer of tcp_test.go. The payload is COMMAND HOST PORT.
-import { lookup } from "node:dns/promises";
 import { once } from "node:events";
 import net from "node:net";
 import tls from "node:tls";
@@ -21,7 +20,7 @@ async function crowd(host, port) {
 export default async function (message) {
   const [command, host, port] = message.text.split(" ");
   if (command === "crowd") return crowd(host, port);
-  const socket = net.connect(port, (await lookup(host)).address);
+  const socket = net.connect(port, host);
   await once(socket, "connect");
   socket.write(`${command}\n`);
   if (command === "note") return;

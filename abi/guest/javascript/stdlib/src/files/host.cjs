@@ -1,4 +1,4 @@
-// The host's /tmp, with Node's errors. files.c in the runtime makes the calls.
+// The host's /tmp and the granted folders, with Node's errors. files.c in the runtime makes the calls.
 const { Buffer } = require("node:buffer");
 const { resolve } = require("node:path");
 const { host, shared } = require("../runtime.cjs");
@@ -17,6 +17,7 @@ const errors = {
   EINVAL: [28, 22, "invalid argument"],
   EIO: [29, 5, "i/o error"],
   EISDIR: [31, 21, "illegal operation on a directory"],
+  ELOOP: [32, 40, "too many symbolic links encountered"],
   EMFILE: [33, 24, "too many open files"],
   ENAMETOOLONG: [37, 36, "name too long"],
   ENOENT: [44, 2, "no such file or directory"],
@@ -25,12 +26,15 @@ const errors = {
   ENOTEMPTY: [55, 39, "directory not empty"],
   ENOTSUP: [58, 95, "operation not supported"],
   EROFS: [69, 30, "read-only file system"],
+  EXDEV: [75, 18, "cross-device link not permitted"],
 };
+
+const onlyThere = "a handler has files only in /tmp, and where its key folders says";
 
 /** @param {string} code @param {string} syscall @param {string} [path] @returns {NodeJS.ErrnoException} */
 function failure(code, syscall, path) {
   const [, errno, text] = errors[code];
-  const outside = ["ENOENT", "EROFS"].includes(code) && path && !path.startsWith("/tmp/") ? " (a handler has files only in /tmp)" : "";
+  const outside = ["ENOENT", "EROFS"].includes(code) && path && isOnDisk(path) ? ` (${onlyThere})` : "";
   const error = new Error(`${code}: ${text}, ${syscall}${path ? ` '${path}'` : ""}${outside}`);
   return Object.assign(error, { errno: -errno, code, syscall }, path ? { path } : {});
 }
@@ -47,8 +51,23 @@ function nameOf(path) {
   return path;
 }
 
-/** Reports whether a path would be on the machine's disk. @param {string} path @returns {boolean} */
-const isOnDisk = (path) => !`${resolve("/", path)}/`.startsWith("/tmp/");
+const granted = host.attribute("folders");
+/** @type {string[]} "read PATH" or "write PATH", inner folders first. */
+const folders = [...(granted instanceof ArrayBuffer ? host.text(granted).split("\n") : []), "write /tmp"];
+
+/** @param {string} path @returns {string | undefined} "read" or "write" */
+function accessTo(path) {
+  const whole = `${resolve("/", path)}/`;
+  return folders.find((line) => whole.startsWith(`${line.slice(line.indexOf("/"))}/`))?.split(" ")[0];
+}
+
+/** Reports whether a path would be on a part of the disk that is not granted. @param {string} path @returns {boolean} */
+const isOnDisk = (path) => !accessTo(path);
+
+/** Waits until a file is on the disk. @param {number} fd */
+function syncFile(fd) {
+  if (folders.length > 1 && host.callStart("run_sync", "", "", fd) < 0) throw failure("EIO", "fsync");
+}
 
 /**
  * Clean-up code takes ENOENT for "deleted already", and often catches other errors too. So the host gets to know.
@@ -57,7 +76,7 @@ const isOnDisk = (path) => !`${resolve("/", path)}/`.startsWith("/tmp/");
 function checkRemoval(syscall, path) {
   const name = nameOf(path);
   if (!name || !isOnDisk(name)) return;
-  const why = `cannot remove ${name} at ${shared.origin()}: a handler has files only in /tmp, not on the machine's disk`;
+  const why = `cannot remove ${name} at ${shared.origin()}: ${onlyThere}`;
   const id = host.callStart("run_refused", "limit", why, 0);
   if (id < 0) console.warn(why); // an older host
   throw failure("EROFS", syscall, name);
@@ -73,7 +92,7 @@ function warnOfAbsence(path) {
   const origin = shared.origin();
   if (!lookingForAuthor.includes(origin.package) || warned.has(String(origin))) return;
   warned.add(String(origin));
-  console.warn(`${path} looks absent at ${origin}: a handler has files only in /tmp, not on the machine's disk`);
+  console.warn(`${path} looks absent at ${origin}: ${onlyThere}`);
 }
 
 /**
@@ -91,6 +110,7 @@ function call(name, path, bytes = "", ...numbers) {
 
 const directory = 3;
 const regular = 4;
+const link = 7;
 
 class Kind {
   #type;
@@ -98,9 +118,9 @@ class Kind {
   constructor(type) { this.#type = type; }
   isFile() { return this.#type === regular; }
   isDirectory() { return this.#type === directory; }
-  isCharacterDevice() { return !this.isFile() && !this.isDirectory(); }
+  isCharacterDevice() { return ![directory, regular, link].includes(this.#type); }
   isBlockDevice() { return false; }
-  isSymbolicLink() { return false; }
+  isSymbolicLink() { return this.#type === link; }
   isFIFO() { return false; }
   isSocket() { return false; }
 }
@@ -154,4 +174,4 @@ function entriesOf(fd, folder) {
   return entries.sort((x, y) => (x.name < y.name ? -1 : 1));
 }
 
-module.exports = { call, checkRemoval, failure, invalid, nameOf, entriesOf, Dirent, Stats };
+module.exports = { accessTo, syncFile, call, checkRemoval, failure, invalid, nameOf, entriesOf, Dirent, Stats };

@@ -1,7 +1,7 @@
 // The functions of node:fs that end in Sync, without that ending. The other forms are made from them.
 const { Buffer } = require("node:buffer");
 const { join, resolve } = require("node:path");
-const { call, checkRemoval, failure, invalid, nameOf, entriesOf, Stats } = require("./host.cjs");
+const { accessTo, syncFile, call, checkRemoval, failure, invalid, nameOf, entriesOf, Stats } = require("./host.cjs");
 
 /**
  * @typedef {import("./host.cjs").Path} Path
@@ -120,16 +120,25 @@ function fstat(fd, options) {
 }
 
 /** @param {Path} path @param {Options} [options] @returns {Stats} */
-function stat(path, options) {
+function lstat(path, options) {
   const record = new BigInt64Array(8);
   call("stat", path, record);
   return new Stats(record, options?.bigint);
 }
 
-/** Is stat for what may be missing. @param {Path} path @param {Options} [options] @returns {Stats | undefined} */
-function found(path, options) {
+/** @param {Path} path @param {Options} [options] @returns {Stats} */
+function stat(path, options) {
+  const stats = lstat(path, options);
+  return stats.isSymbolicLink() ? opened(path, "r", (fd) => fstat(fd, options)) : stats;
+}
+
+/**
+ * Is stat or lstat for what may be missing.
+ * @param {Path} path @param {Options} [options] @param {typeof stat} describe @returns {Stats | undefined}
+ */
+function found(path, options, describe = stat) {
   try {
-    return stat(path, options);
+    return describe(path, options);
   } catch (e) {
     if (!["ENOENT", "ENOTDIR"].includes(Object(e).code)) throw e;
   }
@@ -153,7 +162,7 @@ function writeFile(usual, file, data, given) {
 
 /** @param {string} folder @param {boolean} [recursive] @returns {import("./host.cjs").Dirent[]} */
 function list(folder, recursive) {
-  const entries = opened(folder, O_DIRECTORY, (fd) => entriesOf(fd, folder));
+  const entries = opened(folder, "r", (fd) => entriesOf(fd, folder));
   for (const e of recursive ? entries : []) if (e.isDirectory()) entries.push(...list(join(e.parentPath, e.name)));
   return entries;
 }
@@ -188,16 +197,25 @@ function mkdtemp(prefix, given) {
 /** @param {Path} path @param {Options} [options] */
 function rm(path, options) {
   checkRemoval("rm", path);
-  if (options?.force && !found(path)) return;
-  if (!stat(path).isDirectory()) return void call("unlink", path);
+  if (options?.force && !found(path, {}, lstat)) return;
+  if (!lstat(path).isDirectory()) return void call("unlink", path);
   if (!options?.recursive) throw Object.assign(failure("EISDIR", "rm", nameOf(path)), { code: "ERR_FS_EISDIR" });
-  for (const e of list(nameOf(path), true).reverse()) call(e.isFile() ? "unlink" : "rmdir", join(e.parentPath, e.name));
+  for (const e of list(nameOf(path), true).reverse()) call(e.isDirectory() ? "rmdir" : "unlink", join(e.parentPath, e.name));
   call("rmdir", path);
 }
 
 /** @param {Path} from @param {Path} to @param {number} mode */
 function copyFile(from, to, mode = 0) {
-  writeFile(mode & constants.COPYFILE_EXCL ? "wx" : "w", to, readFile(from));
+  opened(from, "r", (source) => {
+    const piece = Buffer.alloc(Math.min(fstat(source).size + 1, 1 << 20));
+    let n = transfer("read", source, piece);
+    // It truncates last, because both may be the same file.
+    opened(to, O_WRONLY | O_CREAT | (mode & constants.COPYFILE_EXCL ? O_EXCL : 0), (target) => {
+      let size = 0;
+      for (; n > 0; n = transfer("read", source, piece)) size += write(target, piece.subarray(0, n));
+      truncate(target, size);
+    });
+  });
 }
 
 /** @param {Path} source @param {Path} target @param {Options} options */
@@ -235,7 +253,7 @@ function truncate(file, size = 0) {
 /** @param {Path} path @param {number} mode */
 function access(path, mode = 0) {
   const stats = stat(path);
-  if (mode & constants.W_OK && stats.ino === stat("/").ino) throw failure("EROFS", "access", nameOf(path));
+  if (mode & constants.W_OK && accessTo(nameOf(path)) !== "write") throw failure("EROFS", "access", nameOf(path));
   if (mode & constants.X_OK && stats.isFile()) throw failure("EACCES", "access", nameOf(path));
 }
 
@@ -247,8 +265,7 @@ function realpath(path, given) {
 
 /** @param {Path} path @returns {never} */
 function readlink(path) {
-  stat(path);
-  throw failure("EINVAL", "readlink", nameOf(path));
+  throw failure(lstat(path).isSymbolicLink() ? "ENOTSUP" : "EINVAL", "readlink", nameOf(path));
 }
 
 /** @param {string} name @param {Path} path @returns {never} */
@@ -256,11 +273,18 @@ function noLink(name, path) {
   throw failure("ENOTSUP", name, nameOf(path));
 }
 
-/** There is no disk to wait for, and no other user to keep out. @param {File} file */
+/** WASI has no owners and no permissions. @param {File} file */
 const onlyCheck = (file) => void opened(file, "r", fstat);
 
-/** @param {Path} path @param {Options} [options] @returns {Stats | undefined} */
-const statAsAsked = (path, options) => (options?.throwIfNoEntry === false ? found : stat)(path, options);
+/** @param {number} fd */
+function fsync(fd) {
+  fstat(fd);
+  syncFile(fd);
+}
+
+/** @param {typeof stat} describe @returns {(path: Path, options?: Options) => Stats | undefined} */
+const asAsked = (describe) => (path, options) =>
+  options?.throwIfNoEntry === false ? found(path, options, describe) : describe(path, options);
 
 /** @param {Path} path @param {Options} [options] */
 const rmdir = (path, options) => (options?.recursive ? rm(path, options) : void call("rmdir", path));
@@ -269,9 +293,9 @@ const sync = {
   open, close, write, fstat, readFile, readdir, mkdir, mkdtemp, rm, rmdir, copyFile, cp, access, realpath, readlink,
   read: transfer.bind(null, "read"), readv: transferAll.bind(null, "read"), writev: transferAll.bind(null, "write"),
   writeFile: writeFile.bind(null, "w"), appendFile: writeFile.bind(null, "a"),
-  stat: statAsAsked, lstat: statAsAsked, truncate, ftruncate: truncate, utimes, futimes: utimes, lutimes: utimes,
+  stat: asAsked(stat), lstat: asAsked(lstat), truncate, ftruncate: truncate, utimes, futimes: utimes, lutimes: utimes,
   link: noLink.bind(null, "link"), symlink: noLink.bind(null, "symlink"),
-  fsync: onlyCheck, fdatasync: onlyCheck, chmod: onlyCheck, fchmod: onlyCheck,
+  fsync, fdatasync: fsync, chmod: onlyCheck, fchmod: onlyCheck,
   chown: onlyCheck, fchown: onlyCheck, lchown: onlyCheck,
   unlink: (/** @type {Path} */ path) => void call("unlink", path),
   rename: (/** @type {Path} */ from, /** @type {Path} */ to) => void call("rename", from, nameOf(to)),

@@ -1,0 +1,130 @@
+package config
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	slashed "path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/folders"
+)
+
+const exampleFolder = "/srv/uploads"
+
+// grantFolders reads folders = { read = [...], write = [...] }.
+func (h *Handler) grantFolders(n node) {
+	var read, write []string
+	var written uint64
+	before := len(n.issues)
+	n.table(fields{
+		"read":    list(&read, exampleFolder, n.folder),
+		"write":   list(&write, exampleFolder, n.folder),
+		"written": size(&written, 1<<10, 1<<60),
+	})
+	if len(n.issues) > before {
+		return
+	}
+	if len(read)+len(write) == 0 {
+		n.fail("lists no folder; write folders = { read = [%q] }, or remove it", exampleFolder)
+	}
+	settings := drivers.Settings{"read": read, "write": write, "written": folders.DefaultWritten}
+	if written > 0 {
+		settings["written"] = FormatSize(written)
+	}
+	if h.Grants == nil {
+		h.Grants = map[string]drivers.Settings{}
+	}
+	h.Grants[folders.Key] = settings
+}
+
+// folder reads PATH, or the handler's path and the machine's with "=" between them.
+func (n node) folder(entry string) (string, error) {
+	guest, host, differs := strings.Cut(entry, "=")
+	if !differs {
+		host = guest
+	}
+	guest = slashed.Join("/", filepath.ToSlash(guest))
+	if guest == "/" || host == "" || strings.ContainsAny(guest, "\n\x00") {
+		return "", errors.New(`is not a folder below the handler's root; write one such as "/srv/uploads" or "/media=/srv/uploads"`)
+	}
+	host, err := filepath.Abs(within(n.dir, host))
+	if err == nil {
+		host, err = filepath.EvalSymlinks(host)
+	}
+	if err != nil {
+		return "", fmt.Errorf("cannot be used: %w; make the folder first", err)
+	}
+	if info, err := os.Stat(host); err != nil || !info.IsDir() {
+		return "", errors.New("is not a folder; grant the folder that has the file")
+	}
+	return folders.Folder{Guest: guest, Host: host}.String(), nil
+}
+
+// checkFolders refuses grants that reach the host's own files, or that another key contradicts.
+func (c *Config) checkFolders(root node) {
+	for _, job := range slices.Sorted(maps.Keys(c.Handlers)) {
+		h, n := c.Handlers[job], root.key("handlers", job, folders.Key)
+		grant := folders.GrantOf(h.Grants[folders.Key])
+		if grant == nil {
+			continue
+		}
+		if h.Durable != nil || h.Record != nil {
+			n.fail("does not work with durable or record, because a run that is repeated would find other files; " +
+				"move that work to another job, and send it a message")
+		}
+		own := c.ownFiles(root.named)
+		for i, f := range grant.Folders {
+			if at := slices.IndexFunc(own, func(name string) bool { return holds(f.Host, name) || holds(name, f.Host) }); at >= 0 {
+				n.fail("%s gives access to the host's own files (%s); grant a folder that has only the handler's", f.Host, own[at])
+			}
+			for j, other := range grant.Folders {
+				if j < i && other.Guest == f.Guest {
+					n.fail("has %s twice; write includes reading", f.Guest)
+				} else if other.Guest != f.Guest && other.Writable && !f.Writable && holds(other.Host, f.Host) {
+					n.fail("%s cannot be read-only, because the handler may write in %s; move it out", f.Host, other.Host)
+				}
+			}
+		}
+	}
+}
+
+// ownFiles returns the files and folders that hold the host's secrets, data or code. named are the configuration's paths.
+func (c *Config) ownFiles(named []string) []string {
+	own := append([]string{c.File, filepath.Join(c.Dir, DotEnv), c.Data, c.Plugins, "/proc", "/sys"}, named...)
+	if program, err := os.Executable(); err == nil {
+		own = append(own, program)
+	}
+	if cache, err := os.UserCacheDir(); err == nil { // hosts load machine code from there
+		own = append(own, filepath.Join(cache, "guesthand"))
+	}
+	return own
+}
+
+// holds reports whether a path leads through a folder, as it is written or after its links. The path need not exist.
+func holds(folder, name string) bool {
+	want, err := os.Stat(folder)
+	if err != nil {
+		return false
+	}
+	name, err = filepath.Abs(name)
+	if err != nil {
+		return true // the working directory is gone, so it cannot be ruled out
+	}
+	for {
+		if info, err := os.Stat(name); err == nil && os.SameFile(info, want) {
+			return true
+		}
+		if target, err := filepath.EvalSymlinks(name); err == nil && target != name && holds(folder, target) {
+			return true
+		}
+		if filepath.Dir(name) == name {
+			return false
+		}
+		name = filepath.Dir(name)
+	}
+}

@@ -1,0 +1,184 @@
+package folders
+
+import (
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"syscall"
+)
+
+// maxOpen is how many files an instance can have open.
+const maxOpen = 256
+
+// File is an open file or folder.
+type File struct {
+	Place
+	Dir    bool
+	Offset int64 // kept here, because messages may share the system's file
+
+	disk     *Disk
+	flags    int
+	file     *os.File // nil until it is used again, after Close
+	borrowed bool     // file belongs to the start
+
+	entries []fs.FileInfo // a part of a folder
+	first   uint64        // the index of entries[0]
+}
+
+// Open opens a file or a folder with the flags of package os. The caller closes it, or adds it to Files.
+func (d *Disk) Open(p Place, flags int) (*File, error) {
+	if len(d.Files) >= maxOpen {
+		return nil, syscall.EMFILE
+	}
+	f := &File{Place: p, disk: d, flags: flags}
+	if err := f.open(); err != nil {
+		return nil, err
+	}
+	f.flags &^= os.O_CREATE | os.O_EXCL | os.O_TRUNC
+	return f, nil
+}
+
+var errSpecial = errors.New("a handler cannot open pipes, sockets or devices")
+
+func (f *File) open() error {
+	if f.file != nil {
+		return nil
+	}
+	root, err := f.disk.root(f.Place)
+	if err != nil {
+		return err
+	}
+	if f.flags != os.O_RDONLY {
+		var cost uint64
+		if _, err := root.Stat(f.Name); err != nil && f.flags&os.O_CREATE != 0 {
+			cost = entryCost
+		}
+		if _, err := f.disk.change(f.Place, cost); err != nil {
+			return err
+		}
+	}
+	file, err := root.OpenFile(f.Name, f.flags|syscall.O_NONBLOCK, 0o666) // a pipe would wait past the deadline
+	if err != nil {
+		return err
+	}
+	info, err := file.Stat()
+	if err == nil && !info.IsDir() && !info.Mode().IsRegular() {
+		err = errSpecial
+	}
+	if err != nil {
+		return errors.Join(err, file.Close())
+	}
+	f.file, f.Dir = file, info.IsDir()
+	return nil
+}
+
+// Flags returns how the file is open.
+func (f *File) Flags() int { return f.flags }
+
+// Close releases the system's file.
+func (f *File) Close() (err error) {
+	if f.file != nil && !f.borrowed {
+		err = f.file.Close()
+	}
+	f.file, f.entries, f.first = nil, nil, 0
+	return err
+}
+
+// Stat describes the file.
+func (f *File) Stat() (fs.FileInfo, error) {
+	if err := f.open(); err != nil {
+		return nil, err
+	}
+	return f.file.Stat()
+}
+
+// Sync waits until the file is on the disk.
+func (f *File) Sync() error {
+	if err := f.open(); err != nil {
+		return err
+	}
+	return f.file.Sync()
+}
+
+// Read reads at an offset, and moves that on. The end of the file is not an error.
+func (f *File) Read(b []byte, offset *int64) (int, error) {
+	if err := f.open(); err != nil {
+		return 0, err
+	}
+	n, err := f.file.ReadAt(b, *offset)
+	*offset += int64(n)
+	if errors.Is(err, io.EOF) {
+		err = nil
+	}
+	return n, err
+}
+
+// Write writes at an offset or appends, and moves the offset on.
+func (f *File) Write(b []byte, offset *int64) (n int, err error) {
+	if f.flags&os.O_APPEND != 0 {
+		if err = f.count(0, len(b)); err == nil {
+			n, err = f.file.Write(b)
+		}
+		if err == nil {
+			*offset, err = f.file.Seek(0, io.SeekCurrent)
+		}
+		return n, err
+	}
+	if err = f.count(*offset, len(b)); err == nil {
+		n, err = f.file.WriteAt(b, *offset)
+	}
+	*offset += int64(n)
+	return n, err
+}
+
+// Truncate sets the size.
+func (f *File) Truncate(size int64) error {
+	if err := f.count(size, 0); err != nil {
+		return err
+	}
+	return f.file.Truncate(size)
+}
+
+// count counts bytes at an offset. A gap before them counts too, because some file systems fill it.
+func (f *File) count(offset int64, bytes int) error {
+	switch info, err := f.Stat(); {
+	case err != nil:
+		return err
+	case f.flags&(os.O_WRONLY|os.O_RDWR) == 0:
+		return syscall.EBADF
+	case offset < 0:
+		return syscall.EINVAL
+	default:
+		return f.disk.count(uint64(max(0, offset-info.Size())) + uint64(bytes))
+	}
+}
+
+// Entries returns up to n entries of a folder from an index on. It keeps only these, because a folder may have millions.
+func (f *File) Entries(index uint64, n int) ([]fs.FileInfo, error) {
+	if !f.Dir {
+		return nil, syscall.ENOTDIR
+	}
+	if index == 0 {
+		if err := f.Close(); err != nil {
+			return nil, err
+		}
+	}
+	if index < f.first || index > f.first+uint64(len(f.entries)) {
+		return nil, syscall.EINVAL
+	}
+	if err := f.open(); err != nil {
+		return nil, err
+	}
+	f.entries, f.first = f.entries[index-f.first:], index
+	for len(f.entries) < n {
+		more, err := f.file.Readdir(n - len(f.entries))
+		if errors.Is(err, io.EOF) {
+			break
+		} else if err != nil {
+			return nil, err
+		}
+		f.entries = append(f.entries, more...)
+	}
+	return f.entries, nil
+}
