@@ -80,6 +80,10 @@ func NewClient(base, token string) (*Client, error) {
 // do sends a request and decodes the answer into out. If a host that has answered before is away, do waits for
 // it and sends the request again, but only if the request did not reach the host or is harmless to repeat.
 func (c *Client) do(ctx context.Context, method, path string, in, out any) error {
+	return c.repeat(ctx, method, path, in, out, method == http.MethodGet)
+}
+
+func (c *Client) repeat(ctx context.Context, method, path string, in, out any, harmless bool) error {
 	var body []byte
 	if in != nil {
 		var err error
@@ -91,7 +95,7 @@ func (c *Client) do(ctx context.Context, method, path string, in, out any) error
 	for wait := 100 * time.Millisecond; ; wait = min(2*wait, 2*time.Second) {
 		err := c.once(ctx, method, path, body, out)
 		var away *UnreachableError
-		if !errors.As(err, &away) || !(away.NotSent || method == http.MethodGet) || !c.met.Load() || ctx.Err() != nil || time.Now().Add(wait).After(deadline) {
+		if !errors.As(err, &away) || !(away.NotSent || harmless) || !c.met.Load() || ctx.Err() != nil || time.Now().Add(wait).After(deadline) {
 			return err
 		}
 		select {
@@ -166,8 +170,7 @@ func batch(ms []drivers.Message) (req sendRequest, n int) {
 		if n > 0 && (n == maxMessages || size > maxBody/2) {
 			break
 		}
-		req.Messages = append(req.Messages, message{ID: m.ID, Job: m.Job, Key: m.Key, Priority: m.Priority,
-			NotBefore: notBefore{m.NotBefore}, Headers: m.Headers, Payload: m.Payload})
+		req.Messages = append(req.Messages, wireMessage(m))
 		n++
 	}
 	return req, n

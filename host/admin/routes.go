@@ -37,6 +37,14 @@ func (s *Server) routes() []route {
 		{"POST /v1/queues/{queue}/signals/{name...}", send | operate, inQueue, s.signal},
 		{"GET /v1/messages/{id}", send | read, byJob, s.message},
 
+		{"POST /v1/cohorts", send, byJob, s.openCohort},
+		{"POST /v1/cohorts/{id}/messages", send, byJob, s.addMembers},
+		{"POST /v1/cohorts/{id}/seal", send | operate, byJob, s.sealCohort},
+		{"POST /v1/cohorts/{id}/cancel", send | operate, byJob, s.cancelCohort},
+		{"GET /v1/cohorts", read, byJob, s.cohorts},
+		{"GET /v1/cohorts/{id}", send | read, byJob, s.cohort},
+		{"GET /v1/cohorts/{id}/members", send | read, byJob, s.members},
+
 		{"GET /metrics", read, wholeHost, s.metrics()},
 		{"GET /v1/hosts", read, wholeHost, s.hosts},
 		{"GET /v1/overview", read, byJob, s.overview},

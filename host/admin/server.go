@@ -351,8 +351,7 @@ func (s *Server) send(w http.ResponseWriter, r *http.Request) {
 	}
 	ms := make([]drivers.Message, len(req.Messages))
 	for i, m := range req.Messages {
-		ms[i] = drivers.Message{ID: m.ID, Job: m.Job, Key: m.Key, NotBefore: m.NotBefore.Time, Headers: m.Headers, Payload: m.Payload,
-			Priority: m.Priority}
+		ms[i] = m.plain()
 	}
 	results, err := s.sendFitting(r.Context(), r.PathValue("queue"), ms)
 	if err != nil {
@@ -485,7 +484,7 @@ func statusOf(err error) int {
 		return http.StatusBadRequest
 	case errors.Is(err, drivers.ErrUnsupported):
 		return http.StatusUnprocessableEntity
-	case errors.Is(err, host.ErrNoLedger), errors.Is(err, host.ErrNotCancelled):
+	case errors.Is(err, host.ErrNoLedger), errors.Is(err, host.ErrNotCancelled), errors.Is(err, host.ErrCohortClosed):
 		return http.StatusConflict
 	case errors.Is(err, drivers.ErrTooLarge):
 		return http.StatusRequestEntityTooLarge

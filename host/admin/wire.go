@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host"
 )
 
 // The formats that only the API uses. Everything else looks like the output of --json.
@@ -21,6 +22,16 @@ type message struct {
 	NotBefore notBefore      `json:"not_before,omitzero"`
 	Headers   drivers.Header `json:"headers,omitempty"`
 	Payload   []byte         `json:"payload_base64,omitempty"`
+}
+
+func (m message) plain() drivers.Message {
+	return drivers.Message{ID: m.ID, Job: m.Job, Key: m.Key, Priority: m.Priority,
+		NotBefore: m.NotBefore.Time, Headers: m.Headers, Payload: m.Payload}
+}
+
+func wireMessage(m drivers.Message) message {
+	return message{ID: m.ID, Job: m.Job, Key: m.Key, Priority: m.Priority,
+		NotBefore: notBefore{m.NotBefore}, Headers: m.Headers, Payload: m.Payload}
 }
 
 // notBefore can be a number, or a text in any format of drivers.ParseTime.
@@ -95,6 +106,7 @@ var wireCodes = map[string]error{
 	"too_large":   drivers.ErrTooLarge,
 	"closed":      drivers.ErrClosed,
 	"invalid":     drivers.ErrInvalid,
+	"sealed":      host.ErrCohortClosed,
 }
 
 func toWire(err error) *wireError {

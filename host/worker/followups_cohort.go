@@ -40,6 +40,10 @@ func (a *attempt) eachOrder(ctx context.Context, parcels []parcel, f func(*cohor
 		return nil
 	}
 	from := cohort.Sender{Key: string(a.key()), Queue: a.q.name, Headers: a.d.Headers}
+	if !a.commits { // to an inbox, two members with one id and payload are the same message
+		place, _ := a.d.Headers.Get(abi.HeaderCohortMember)
+		from.Key += place
+	}
 	if a.result.KeepSends && !succeeded(a.result.End) {
 		from.Key += a.idPrefix()
 		from.Failed = true

@@ -240,7 +240,7 @@ func (a *attempt) commit(parcels []parcel) *abi.End {
 
 // conclude ends a message whose run was committed before: it sends the follow-up messages again, with the same ids.
 func (a *attempt) conclude(ctx context.Context, text []byte) {
-	a.committed = true
+	a.commits, a.committed = true, true
 	var o outcome
 	if err := stored.Check("the committed outcome", text, cohortOutcomeFormat); err != nil {
 		a.awaitResource(ctx, err)

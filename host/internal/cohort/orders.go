@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
@@ -68,7 +67,7 @@ func Orders(from Sender, ms []*Message) ([]*Order, error) {
 		joins, _ := m.Headers.Get(abi.HeaderCohort)
 		m.Headers.Del(abi.HeaderCohort)
 		if joins == "" || members[joins] == nil {
-			o := &Order{Queue: m.Queue, id: joins, add: Addition{Key: fmt.Sprint(from.Key, "/", self.number)}}
+			o := &Order{Queue: m.Queue, id: joins, add: Addition{Key: from.Key}}
 			if isMember && self.id == joins {
 				o.Queue, o.add.byMember = from.Queue, true
 			}

@@ -158,7 +158,8 @@ func (p *Progress) At(done, of int) {
 		return
 	}
 	p.shown, p.last = true, time.Now()
-	fmt.Fprintf(os.Stderr, "\r%s %d of %d", p.what, done, of)
+	const width = 30
+	fmt.Fprintf(os.Stderr, "\r[%-*s] %s %d of %d", width, strings.Repeat("#", width*min(done, of)/max(of, 1)), p.what, done, of)
 }
 
 // End erases the line.

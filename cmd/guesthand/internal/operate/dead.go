@@ -187,13 +187,15 @@ func newDeadChange(g *cli.Globals, verb, short, done string, change func(drivers
 				return errors.New("name a queue")
 			case set("cause") && some.Cause == "", set("customer") && some.Customer == "":
 				return errors.New("--cause and --customer must not be empty")
+			case set("cohort") && (some.Cohort == "" || all || len(args) > 1):
+				return errors.New("--cohort needs the id of a cohort, and cannot be combined with ids or --all")
 			case set("limit") && some.Limit < 1:
 				return errors.New("--limit must be at least 1")
 			case (some.Limit != 0 || some.Customer != "") && some.Cause == "":
 				return errors.New("--limit and --customer need a --cause")
 			case some.Cause != "" && (all || len(args) > 1):
 				return errors.New("use ids, --all or --cause, not several of them")
-			case some.Cause != "":
+			case some.Cause != "", some.Cohort != "":
 				return nil
 			case all && len(args) > 1:
 				return errors.New("use ids or --all, not both")
@@ -203,7 +205,7 @@ func newDeadChange(g *cli.Globals, verb, short, done string, change func(drivers
 			return nil
 		},
 		RunE: func(c *cobra.Command, args []string) error {
-			if some.Cause != "" || some.FromStart {
+			if some.Cause != "" || some.Cohort != "" || some.FromStart {
 				some.Queue = args[0]
 				return changeCause(c.Context(), g, c.OutOrStdout(), host.Verb(verb), some, args[1:])
 			}
@@ -230,6 +232,7 @@ func newDeadChange(g *cli.Globals, verb, short, done string, change func(drivers
 	}
 	c.Flags().BoolVar(&all, "all", false, "all dead letters of the queue")
 	c.Flags().StringVar(&some.Cause, "cause", "", "all dead letters with this `cause`; see: guesthand dead list --by-cause")
+	c.Flags().StringVar(&some.Cohort, "cohort", "", "all dead members of the cohort with this `ID`")
 	c.Flags().StringVar(&some.Customer, "customer", "", "with --cause, only those of this `customer`")
 	c.Flags().IntVarP(&some.Limit, "limit", "n", 0, "with --cause, only this `number`, the oldest first")
 	if host.Verb(verb) == host.Replay {

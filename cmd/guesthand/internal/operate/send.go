@@ -27,6 +27,8 @@ const SendBatch = 500
 type sendFlags struct {
 	payload, delay, key, timeout string
 	priority                     string
+	lines, cohort                string
+	open                         cohortFlags
 	headers                      []string
 	count                        int
 	wait                         bool
@@ -39,8 +41,17 @@ func NewSend(g *cli.Globals) *cobra.Command {
 		Use: "send QUEUE JOB", Short: "Send a message and print its id", Args: cobra.ExactArgs(2),
 		Example: `  guesthand send default orders --payload '{"id": 1}'
   guesthand send default orders --payload @order.json --delay 5m
-  guesthand send default orders --payload @- --wait < order.json`,
+  guesthand send default orders --payload @- --wait < order.json
+  guesthand send default import --lines customers.jsonl --then report`,
 		RunE: func(c *cobra.Command, args []string) error {
+			for _, name := range []string{"lines", "cohort", "then"} { // such as an unset variable in a script
+				if flag := c.Flag(name); flag.Changed && flag.Value.String() == "" {
+					return cli.Fail(cli.ExitUsage, "", fmt.Errorf("--%s must not be empty", name))
+				}
+			}
+			if f.lines != "" || f.cohort != "" || f.opens() {
+				return sendMany(c.Context(), g, c.OutOrStdout(), f, args[0], args[1])
+			}
 			return send(c.Context(), g, c.OutOrStdout(), f, args[0], args[1])
 		},
 	}
@@ -54,6 +65,9 @@ func NewSend(g *cli.Globals) *cobra.Command {
 	fl.BoolVar(&f.wait, "wait", false, "wait until the message has ended, and print its result; "+
 		"the exit status is 1 unless it succeeded")
 	fl.StringVar(&f.timeout, "timeout", "5m", "the longest `duration` to wait")
+	fl.StringVar(&f.lines, "lines", "", "send a message for each line of JSON in this `FILE`, or - for standard input")
+	fl.StringVar(&f.cohort, "cohort", "", "add the messages to the open cohort with this `ID`")
+	f.open.addTo(c)
 	return c
 }
 
@@ -67,7 +81,7 @@ func (f sendFlags) message(job string) (m drivers.Message, timeout time.Duration
 	if f.count < 1 {
 		return m, 0, cli.Fail(cli.ExitUsage, "", fmt.Errorf("count: %d is less than 1", f.count))
 	}
-	if f.wait && f.count > 1 {
+	if f.wait && f.count > 1 && !f.opens() {
 		return m, 0, cli.Fail(cli.ExitUsage, "", errors.New("--wait works for one message; leave out --count"))
 	}
 	if f.key != "" && f.count > 1 {

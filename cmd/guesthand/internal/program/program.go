@@ -92,7 +92,7 @@ func addCommands(root *cobra.Command, g *cli.Globals) {
 		author.NewProfile(g), author.NewDev(g), author.NewInspect(g), author.NewRecord(g), author.NewReplay(g),
 		author.NewCompare(g))
 	group("See what happens", operate.NewStatus(g), operate.NewQueues(g), operate.NewRuns(g), operate.NewHosts(g),
-		operate.NewSchedules(g))
+		operate.NewSchedules(g), operate.NewCohorts(g))
 	group("Send and control messages", operate.NewSend(g), operate.NewSignal(g), operate.NewCancel(g),
 		operate.NewPromote(g), operate.NewPause(g), operate.NewResume(g), operate.NewDead(g))
 	root.AddCommand(newVersion(g), cli.NewCompile(), bench.NewAnswer())

@@ -1,0 +1,87 @@
+package operate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/cli"
+	"github.com/guesthand/guesthand/host"
+)
+
+func awaitNamedCohort(c *cobra.Command, g *cli.Globals, args []string, timeout string) error {
+	if len(args) == 0 {
+		return cli.Fail(cli.ExitUsage, "", errors.New("--wait needs the id of a cohort"))
+	}
+	longest, err := cli.Positive("timeout", timeout)
+	if err != nil {
+		return err
+	}
+	return withCohorts(c.Context(), g, func(s cohortService) error {
+		found, err := s.Cohort(c.Context(), args[0])
+		if err != nil {
+			return err
+		}
+		if err := requireHost(g, s, found.Queue); err != nil {
+			return err
+		}
+		return awaitCohort(c.Context(), g, c.OutOrStdout(), s, found, longest)
+	})
+}
+
+// awaitCohort shows a cohort's progress until it ends, and then prints the result of its closing message. It fails unless
+// everything has succeeded.
+func awaitCohort(ctx context.Context, g *cli.Globals, out io.Writer, s cohortService, c host.Cohort, timeout time.Duration) error {
+	waiting, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	c, err := followCohort(waiting, s, c)
+	fmt.Fprintf(os.Stderr, "the cohort is %s: %d succeeded, %d dead, %d cancelled, %d waiting\n",
+		c.State, c.Succeeded, c.Dead, c.Cancelled, c.Waiting)
+	if err != nil {
+		if waiting.Err() != nil {
+			err = errors.New("stopped waiting for the cohort")
+		}
+		return cli.Fail(cli.ExitUnreachable, "it goes on; see: guesthand cohorts "+c.ID, err)
+	}
+	if g.JSON || c.ClosingID == "" {
+		if err := printCohortID(g, out, c); err != nil {
+			return err
+		}
+	}
+	if c.ClosingID != "" {
+		if err := printFate(waiting, g, out, &waiter{s: s, queue: c.Queue, ledger: true}, c.ClosingID, timeout); err != nil {
+			return err
+		}
+	}
+	if c.Succeeded < c.Total {
+		return cli.Fail(cli.ExitNotFine, "see: guesthand cohorts members "+c.ID+" --state dead",
+			fmt.Errorf("%d of %d members have not succeeded", c.Total-c.Succeeded, c.Total))
+	}
+	if c.State != "done" {
+		return cli.ErrNotFine
+	}
+	return nil
+}
+
+// followCohort returns when a cohort has ended, or only its dead letters hold it.
+func followCohort(ctx context.Context, s cohortService, c host.Cohort) (host.Cohort, error) {
+	p := cli.NewProgress("ended")
+	defer p.End()
+	for c.Ended.IsZero() && (c.Waiting > 0 || c.State == "open") {
+		p.At(c.Total-c.Waiting, c.Total)
+		if !cli.SleepFor(ctx, batchTick) {
+			return c, ctx.Err()
+		}
+		next, err := s.Cohort(ctx, c.ID)
+		if err != nil {
+			return c, err
+		}
+		c = next
+	}
+	return c, nil
+}

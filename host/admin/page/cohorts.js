@@ -1,0 +1,87 @@
+// --- Cohorts ------------------------------------------------------------------------------
+
+/**
+ * Items of /v1/cohorts, and of the members of one.
+ * @typedef {{id: string, name: string, state: string, queue: string, queues: string[], then: string, hold: boolean, total: number,
+ *   waiting: number, succeeded: number, dead: number, cancelled: number, opened: string, deadline: string, ended?: string,
+ *   closing_id?: string}} Cohort
+ * @typedef {{number: number, state: keyof typeof kinds, id?: string, queue?: string, job?: string, result?: string, error?: string}} CohortMember
+ */
+
+/** @param {Cohort} c */
+function cohortState(c) {
+  if (c.state !== 'sealed') return badge(c.state, c.state === 'done' && !c.dead ? 'good' : 'warn');
+  return c.waiting ? badge('running', 'good') : badge('held by dead letters', 'bad');
+}
+
+/** @param {Cohort} c */
+const cohortBar = (c) => [el('progress', {max: c.total || 1, value: c.total - c.waiting, 'aria-label': 'Ended members'}),
+  ` ${count(c.total - c.waiting)} of ${count(c.total)} ended`];
+
+/** @param {Cohort} c */
+const cohortRow = (c) => el('tr', {key: c.id}, cell(el('a', {href: '#/cohorts/' + c.id}, clip(c.name || c.id))), cell(cohortState(c)),
+  cell(cohortBar(c)), cell(c.dead > 0 && el('a', {class: 'bad', href: `#/cohorts/${c.id}?state=dead`}, `${count(c.dead)} dead`)), cell(when(c.opened)));
+
+/** @param {CohortMember} m */
+const memberRow = (m) => el('tr', {key: m.number}, num(m.number), cell(badge(m.state, kinds[m.state])), cell(clip(m.job || '')),
+  cell(m.id && messageLink(m.id, m.queue)), prose(m.error ? reasonOf(m.error) : firstLine(m.result || '')));
+
+/** @param {Cohort} c */
+async function replayCohort(c) {
+  if (!await sure(`Replay ${many(c.dead, 'dead member')}?`, 'They will run again, with all their attempts.', 'Replay')) return;
+  let total = 0;
+  for (const queue of c.queues) {
+    total += await api('/v1/batches', 'POST', {verb: 'replay', queue, cohort: c.id})
+      .then((batch) => batch.total, (err) => (err.code === 'not_found' ? 0 : Promise.reject(err)));
+  }
+  note(total ? `Replaying ${many(total, 'dead letter')}.` : 'These members have no dead letters: they were rejected or dropped.', '');
+}
+
+/** @param {Cohort} c */
+async function cancelCohort(c) {
+  if (await sure('Cancel this cohort?', 'Waiting members will not run. Running ones go on.', 'Cancel it', 'danger')) {
+    await api(`/v1/cohorts/${c.id}/cancel`, 'POST', undefined);
+  }
+}
+
+/**
+ * @param {string} id
+ * @param {URLSearchParams} params
+ */
+async function cohortPage(id, params) {
+  const state = params.get('state') || '';
+  const here = '#/cohorts/' + q(id);
+  /** @type {Cohort} */
+  const c = await api('/v1/cohorts/' + q(id), 'GET', undefined);
+  const {items, next} = await api(address(`/v1/cohorts/${c.id}/members`, {state, from: params.get('from'), limit: 50}), 'GET', undefined);
+  const counts = Object.entries({'': c.total, waiting: c.waiting, succeeded: c.succeeded, dead: c.dead, cancelled: c.cancelled});
+  return [
+    heading('Cohort ' + clip(c.name || c.id), may('operate', c.queue) && [
+      c.dead > 0 && act(`Replay ${count(c.dead)} dead`, () => replayCohort(c), 'strong'),
+      (!c.ended || c.waiting > 0) && act('Cancel', () => cancelCohort(c), 'danger')]),
+    el('dl', {}, fact('State', cohortState(c)), fact('Progress', cohortBar(c)), fact('Id', el('code', {}, c.id)), fact('Opened', when(c.opened)),
+      fact(c.ended ? 'Ended' : 'Expires', when(c.ended || c.deadline)),
+      c.then && fact('Then', c.then, ' ', c.closing_id && messageLink(c.closing_id, c.queue))),
+    el('div', {class: 'switch row'}, counts.map(([word, n]) =>
+      el('a', {href: address(here, {state: word}), 'aria-current': word === state && 'true'}, `${count(n)} ${word || 'in all'}`))),
+    items.length ? table('Members', [['Number', 'number'], ['State'], ['Job'], ['Message'], ['Result or error']], items.map(memberRow), 'list')
+      : empty('No such members.'),
+    next && el('p', {}, link('Next', address(here, {state, from: next})))];
+}
+
+async function cohortList() {
+  const {items} = await api('/v1/cohorts', 'GET', undefined);
+  return [heading('Cohorts'), items.length ? table('Cohorts', [['Cohort'], ['State'], ['Progress'], ['Dead'], ['Opened']], items.map(cohortRow))
+    : empty('A cohort counts messages that belong together. Start one with ', el('code', {}, 'guesthand send QUEUE JOB --lines FILE --then JOB'), '.')];
+}
+
+/**
+ * @param {(...nodes: unknown[]) => void} show
+ * @param {string} id
+ * @param {URLSearchParams} params
+ */
+async function cohortsView(show, id, params) {
+  const refresh = async () => show(await (id ? cohortPage(id, params) : cohortList()));
+  await refresh();
+  return paced(refresh, id ? 500 : 3000);
+}
