@@ -214,6 +214,11 @@ var cases = []testCase{
 	{name: "PromoteWaiting", run: promoteWaiting},
 	{name: "DropWaitingForeign", run: dropWaitingForeign},
 	{name: "DropWaitingRace", run: dropWaitingRace},
+	// priorities.go
+	{name: "PriorityRefusals", run: priorityRefusals},
+	{name: "PriorityOrder", run: priorityOrder},
+	{name: "PriorityStays", run: priorityStays},
+	{name: "PriorityFromOthers", run: priorityFromOthers},
 	// subqueues.go
 	{name: "SubqueueOrder", run: subqueueOrder},
 	{name: "SubqueueKeepsMessage", run: subqueueKeepsMessage},

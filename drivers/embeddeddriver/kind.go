@@ -10,7 +10,7 @@ import (
 
 // Kind describes this driver to the host.
 var Kind = drivers.Kind{
-	Name: "embedded", System: "nats", Values: true, Fair: true, Keys: true,
+	Name: "embedded", System: "nats", Values: true, Fair: true, Keys: true, Priorities: true,
 	Settings: []drivers.Setting{
 		{Name: "dir", Form: drivers.Directory, Example: "data/broker", Default: "broker"},
 		{Name: "sync", Form: drivers.Duration, Word: "always"},

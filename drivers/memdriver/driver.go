@@ -165,6 +165,7 @@ func Caps() drivers.Caps {
 		StableIDs:   true,
 		Ordered:     true,
 		Keys:        true,
+		Priorities:  true,
 		FindDelayed: true,
 		FindReady:   true,
 	}

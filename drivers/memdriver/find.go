@@ -38,7 +38,8 @@ func (q *queue) PromoteWaiting(ctx context.Context, id string) ([]*drivers.Deliv
 // find returns the waiting messages with an id, and calls found for each.
 func (q *queue) find(ctx context.Context, id string, found func(*msgHeap, *message)) (ds []*drivers.Delivery, err error) {
 	err = q.each(ctx, 1, func(_ int, now time.Time) error {
-		for _, h := range slices.AppendSeq([]*msgHeap{&q.s.ready, &q.s.delayed}, maps.Values(q.s.subqueues)) {
+		heaps := []*msgHeap{&q.s.ready[drivers.High], &q.s.ready[drivers.Normal], &q.s.ready[drivers.Low], &q.s.delayed}
+		for _, h := range slices.AppendSeq(heaps, maps.Values(q.s.subqueues)) {
 			for _, m := range slices.Clone(h.ms) {
 				if m.id != id {
 					continue

@@ -71,16 +71,20 @@ func (q *queue) take(max int) ([]*drivers.Delivery, time.Time, error) {
 	}
 	now := time.Now()
 	q.s.advance(now)
-	n := min(max, q.s.ready.Len())
+	n := min(max, q.s.countReady())
 	if n == 0 {
 		next := q.s.await(q)
 		q.s.mu.Unlock()
 		return nil, next, nil
 	}
-	ds := make([]*drivers.Delivery, n)
-	for i := range ds {
-		ds[i] = q.s.hold(q, &q.s.ready, now)
-	}
+	ds := make([]*drivers.Delivery, 0, n)
+	q.s.turns.Take(max, func(l drivers.Level, n int) int {
+		n = min(n, q.s.ready[l].Len())
+		for range n {
+			ds = append(ds, q.s.hold(q, &q.s.ready[l], now))
+		}
+		return n
+	})
 	q.s.mu.Unlock()
 	detach(ds)
 	return ds, time.Time{}, nil

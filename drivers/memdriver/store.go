@@ -54,7 +54,8 @@ type store struct {
 	log  *slog.Logger
 
 	mu      sync.Mutex
-	ready   msgHeap
+	ready   [drivers.Levels]msgHeap
+	turns   drivers.Turns
 	delayed msgHeap
 	leased  msgHeap
 	order   uint64
@@ -76,7 +77,7 @@ func newStore(name string, o Options) *store {
 	byDue := func(a, b *message) bool { return a.due.Before(b.due) }
 	return &store{
 		name: name, o: o, log: o.Logger.With(slog.String("queue", name)),
-		ready:   msgHeap{less: byOrder},
+		ready:   [drivers.Levels]msgHeap{{less: byOrder}, {less: byOrder}, {less: byOrder}},
 		delayed: msgHeap{less: byDue},
 		leased:  msgHeap{less: byDue},
 		keys:    keys{seen: map[string]seen{}},
@@ -89,7 +90,11 @@ func newStore(name string, o Options) *store {
 
 func byOrder(a, b *message) bool { return a.order < b.order }
 
-func (s *store) depth() int { return s.ready.Len() + s.delayed.Len() + s.leased.Len() + s.aside }
+func (s *store) countReady() int {
+	return s.ready[drivers.High].Len() + s.ready[drivers.Normal].Len() + s.ready[drivers.Low].Len()
+}
+
+func (s *store) depth() int { return s.countReady() + s.delayed.Len() + s.leased.Len() + s.aside }
 
 // advance makes messages ready whose delay or lease has ended.
 func (s *store) advance(now time.Time) {
@@ -112,7 +117,7 @@ func (s *store) append(m *message) {
 		s.setAside(m)
 		return
 	}
-	s.ready.add(m)
+	s.ready[m.headers.Level()].add(m)
 	s.wakeAll()
 }
 
@@ -132,7 +137,7 @@ func (s *store) release(m *message) {
 // giveBack makes m ready at its old place.
 func (s *store) giveBack(m *message) {
 	s.release(m)
-	s.ready.add(m)
+	s.ready[m.headers.Level()].add(m)
 	s.wakeAll()
 }
 

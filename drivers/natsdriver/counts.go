@@ -23,6 +23,9 @@ const explainEvery = 30 * time.Second
 // Counts reads at most the maxCounted oldest tallies, so with more of them both figures are estimates.
 func (q *queue) Counts(ctx context.Context) (drivers.Counts, error) {
 	c, err := q.counts(ctx)
+	if all := q.levels.lanes.Load(); all != nil && err == nil {
+		err = all.addCounts(ctx, &c)
+	}
 	if err != nil {
 		return drivers.Counts{}, wrap(q.d.withDenial(err), "counts of "+q.n.queue)
 	}
@@ -45,6 +48,7 @@ func (q *queue) counts(ctx context.Context) (c drivers.Counts, err error) {
 		return c, err
 	}
 	s := stream.CachedInfo()
+	q.noticeLevels(ctx, s.Config)
 	anchor, err := q.findAnchor(ctx, s)
 	if err != nil {
 		return c, err
@@ -122,10 +126,13 @@ func (q *queue) owns(s *jetstream.StreamInfo) bool {
 
 // oldest returns when the oldest message was stored, or the zero time if there is none.
 func (q *queue) oldest(ctx context.Context, s *jetstream.StreamInfo, anchor *storedMessage) (time.Time, error) {
-	if anchor == nil || anchor.Seq != s.State.FirstSeq {
+	if (anchor == nil || anchor.Seq != s.State.FirstSeq) && !q.sharesStream() {
 		return s.State.FirstTime, nil
 	}
-	m, err := q.d.rawMessage(ctx, q.n.stream, getRequest{Seq: anchor.Seq + 1, NextFor: q.n.subject})
+	m, err := q.d.rawMessage(ctx, q.n.stream, getRequest{Seq: s.State.FirstSeq, NextFor: q.n.subject})
+	if err == nil && m.Subject == q.anchor {
+		m, err = q.d.rawMessage(ctx, q.n.stream, getRequest{Seq: m.Seq + 1, NextFor: q.n.subject})
+	}
 	if isAPIError(err, codeNoMessage) {
 		return time.Time{}, nil
 	}
@@ -153,8 +160,11 @@ func (q *queue) delayed(ctx context.Context, pending int) (int, error) {
 	}
 	read, waiting := 0, 0
 	now := time.Now().UnixMilli()
-	// There is no filter, because the server would compare it with the subjects of all tallies.
+	// Only levels get a filter, because the server compares it with the subjects of all tallies.
 	o := scanOptions{stream: t.stream, from: 1, headersOnly: true}
+	if q.sharesStream() {
+		o.filter = t.prefix + ">"
+	}
 	err := q.d.scan(ctx, o, func(m jetstream.Msg, _ *jetstream.MsgMetadata) bool {
 		if key, ours := strings.CutPrefix(m.Subject(), t.prefix); !ours || key == "birth" {
 			return true

@@ -152,6 +152,9 @@ func (q *queue) ReplayDead(ctx context.Context, entry string) error {
 	if err := q.checkIntake(ctx)(subject); err != nil {
 		return fmt.Errorf("replay %s: %w", entry, err)
 	}
+	if subject, err = q.atLevel(ctx, subject, d.Headers); err != nil {
+		return fmt.Errorf("replay %s: %w", entry, err)
+	}
 	h := d.Headers.Clone()
 	h.Del(abi.HeaderNotBefore)
 	h.Set(abi.HeaderReplays, fmt.Sprint(d.Replays+1))

@@ -49,6 +49,10 @@
 //
 // A fair queue has a second stream, with a subject and a consumer for each subqueue: see fair.go.
 //
+// # Priorities
+//
+// The levels high and low have their own subjects and consumers in the stream: see levels.go.
+//
 // # Values and replies
 //
 // A bucket is the stream KV_guesthand-kv_NAME, with one message for each key. Deleted keys leave no message, so the

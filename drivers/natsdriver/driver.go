@@ -120,6 +120,7 @@ func Caps() drivers.Caps {
 		DueFirst:    true,
 		Durable:     true,
 		Keys:        true,
+		Priorities:  true,
 		FindDelayed: true,
 	}
 }
@@ -316,6 +317,7 @@ func (d *Driver) OpenQueue(ctx context.Context, o drivers.QueueOptions) (drivers
 	if err != nil {
 		return nil, d.withDenial(err)
 	}
+	q.noticeLevels(ctx, q.config)
 	if o.Fair || q.wasFair.Load() {
 		return q.withSubqueues(ctx)
 	}

@@ -76,7 +76,7 @@ func (q *queue) DropWaiting(ctx context.Context, id string) ([]*drivers.Delivery
 			return err
 		}
 		if f.rev > 0 {
-			q.tallies().drop(ctx, q.tallies().key(f.t.seq, f.t.stamp), f.rev)
+			q.tallies().drop(ctx, f.t.q.tallies().key(f.t.seq, f.t.stamp), f.rev)
 		}
 		return nil
 	})
@@ -96,7 +96,7 @@ func (q *queue) PromoteEnqueued(ctx context.Context, id string, at time.Time) ([
 			rec = f.rec
 		}
 		rec.NotBefore, rec.Now = 0, true
-		key := q.tallies().key(f.t.seq, f.t.stamp)
+		key := f.t.q.tallies().key(f.t.seq, f.t.stamp)
 		_, err := q.tallies().put(ctx, key, rec, f.rev)
 		if streamGone(err) && q.o.Create { // no host has read the queue yet
 			if err = q.setupTally(ctx); err == nil {
@@ -174,6 +174,7 @@ func (q *queue) search(ctx context.Context, id string, sent time.Time) ([]*found
 		return nil, err
 	}
 	c := stream.CachedInfo().Config
+	q.noticeLevels(ctx, c)
 	at.shared = (c.Retention != jetstream.WorkQueuePolicy || c.DenyDelete) && !q.n.subqueues()
 	state := stream.CachedInfo().State
 	if number, ok := strings.CutPrefix(id, q.n.stream+":"); ok {
@@ -223,7 +224,7 @@ func (q *queue) firstSince(ctx context.Context, t time.Time, state jetstream.Str
 	low, high := state.FirstSeq, state.LastSeq+1
 	for low < high {
 		middle := low + (high-low)/2
-		m, err := q.d.rawMessage(ctx, q.n.stream, getRequest{Seq: middle, NextFor: q.n.subject})
+		m, err := q.d.rawMessage(ctx, q.n.stream, getRequest{Seq: middle, NextFor: q.searched()})
 		switch {
 		case isAPIError(err, codeNoMessage):
 			high = middle
@@ -246,14 +247,17 @@ func (q *queue) scan(ctx context.Context, id string, from, to uint64, at positio
 		if from > to {
 			return fs, true, nil
 		}
-		m, err := q.d.rawMessage(ctx, q.n.stream, getRequest{Seq: from, NextFor: q.n.subject})
+		m, err := q.d.rawMessage(ctx, q.n.stream, getRequest{Seq: from, NextFor: q.searched()})
 		if isAPIError(err, codeNoMessage) || err == nil && m.Seq > to {
 			return fs, true, nil
 		}
 		if err != nil {
 			return nil, false, err
 		}
-		f, err := q.read(ctx, id, m, at)
+		var f *found
+		if lane := q.laneOf(m.Subject); lane != nil {
+			f, err = lane.read(ctx, id, m, at)
+		}
 		if err != nil {
 			return nil, false, err
 		}
@@ -292,6 +296,11 @@ func (q *queue) read(ctx context.Context, id string, m *storedMessage, at positi
 	if q.n.subqueues() {
 		q.asSent(&f.d)
 		if at, err = q.position(ctx, subqueueConsumer(subqueueOf(m.Subject))); err != nil {
+			return nil, err
+		}
+	}
+	if q.levels.main != nil {
+		if at, err = q.position(ctx, q.n.consumer); err != nil {
 			return nil, err
 		}
 	}

@@ -13,7 +13,7 @@ import (
 
 // Kind describes this driver to the host.
 var Kind = drivers.Kind{
-	Name: "nats", System: "nats", Values: true, Fair: true, Keys: true,
+	Name: "nats", System: "nats", Values: true, Fair: true, Keys: true, Priorities: true,
 	Settings: []drivers.Setting{
 		{Name: "url", Form: drivers.URL, Required: true, Several: true, Example: "nats://127.0.0.1:4222",
 			Schemes: []string{"nats", "tls", "ws", "wss"}},

@@ -97,11 +97,13 @@ type mover struct {
 }
 
 func (m *mover) all(ctx context.Context, c jetstream.StreamConfig, progress func(Moved)) error {
-	if _, err := m.to.js.Stream(ctx, m.stream); errors.Is(err, jetstream.ErrStreamNotFound) {
-		if _, err = m.to.createStream(ctx, c); err != nil {
-			return err
-		}
-	} else if err != nil {
+	there, err := m.to.js.Stream(ctx, m.stream)
+	if errors.Is(err, jetstream.ErrStreamNotFound) {
+		_, err = m.to.createStream(ctx, c)
+	} else if err == nil && hasLevels(c, c.Subjects[0]) {
+		err = m.to.addLevels(ctx, &there.CachedInfo().Config, c.Subjects[0])
+	}
+	if err != nil {
 		return err
 	}
 	form := m.work

@@ -91,6 +91,9 @@ func within[T int | int64 | time.Duration](n, limit T) T {
 func (q *queue) startPump() error {
 	p := &q.pump
 	p.q, p.wake = q, make(chan struct{}, 1)
+	if main := q.levels.main; main != nil {
+		p.wake = main.pump.wake
+	}
 	p.inbox = q.d.nc.NewInbox()
 	p.next = q.d.apiSubject("CONSUMER.MSG.NEXT." + q.n.stream + "." + q.n.consumer)
 	p.left = time.Now()
@@ -106,6 +109,9 @@ func (q *queue) startPump() error {
 	}
 	p.sub = sub
 	q.working.Go(p.maintain)
+	if q.mayHaveLevels() {
+		q.working.Go(q.watchLevels)
+	}
 	if q.d.reserve.needed {
 		q.working.Go(q.keepReserve)
 	}
@@ -306,12 +312,17 @@ func (p *pump) putBack(some []arrival) {
 	p.mu.Unlock()
 }
 
+// pullBytes returns the most bytes for one request.
+func (q *queue) pullBytes() int64 {
+	return max(pullBytes/int64(max(1, q.d.queues.Len())), q.d.nc.MaxPayload()+pullRoom)
+}
+
 // pull sends a request, so that waiting and outstanding messages add up to n. It waits until at least half of n is
 // missing, so that each request brings many messages.
 func (q *queue) pull(n int) {
 	p := &q.pump
 	now := time.Now()
-	bytes := max(pullBytes/int64(max(1, q.d.queues.Len())), q.d.nc.MaxPayload()+pullRoom)
+	bytes := q.pullBytes()
 	p.mu.Lock()
 	if p.outstanding > 0 && now.After(p.deadline) {
 		// The notice of the end was lost or is late, and messages may be late, too. Answers to the requests of
@@ -431,7 +442,10 @@ func (p *pump) maintain() {
 func (p *pump) returnUnasked(keep time.Duration) {
 	p.mu.Lock()
 	var late []arrival
-	if !p.receiving && time.Since(p.left) > keep && !time.Now().Before(p.retryAt) {
+	unused := !p.receiving && time.Since(p.left) > keep
+	// Receive may take them too slowly: it prefers another level, or they came in a batch with early messages.
+	old := len(p.buf) > 0 && !p.buf[0].seen && !p.buf[0].late && time.Since(p.buf[0].at) > time.Duration(p.q.lease.Load())/3
+	if (unused || old) && !time.Now().Before(p.retryAt) {
 		late, p.buf = p.buf, nil
 	}
 	p.mu.Unlock()

@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/nats-io/nats.go/jetstream"
+
 	"github.com/guesthand/guesthand/drivers"
 )
 
@@ -47,6 +49,11 @@ type queue struct {
 	// explained is when Counts last logged why messages wait, in Unix ns.
 	explained atomic.Int64
 
+	levels levels
+	early  earlyMessages
+	// config is that of the stream when the queue was opened.
+	config jetstream.StreamConfig
+
 	pump     pump
 	inFlight tokenSet
 	// receiving is locked during Receive. Close takes it to give back what Receive was about to return.
@@ -74,6 +81,11 @@ var (
 )
 
 func (d *Driver) newQueue(ctx context.Context, o drivers.QueueOptions) (*queue, error) {
+	return d.newQueueOf(ctx, o, nil)
+}
+
+// newQueueOf opens a lane of main, or a queue if main is nil.
+func (d *Driver) newQueueOf(ctx context.Context, o drivers.QueueOptions, main *queue) (*queue, error) {
 	n, err := namesOf(o)
 	if err != nil {
 		return nil, err
@@ -85,6 +97,8 @@ func (d *Driver) newQueue(ctx context.Context, o drivers.QueueOptions) (*queue, 
 	q.dead = deadStore{d: d, n: n, log: q.log, worker: o.Worker, tails: q.tallies().stream}
 	q.info = drivers.Info{Caps: Caps(), Lease: o.Lease, MaxPayload: payloadRoom(int(d.nc.MaxPayload()))}
 	q.info.Caps.MaxDelay = d.o.MaxDelay
+	q.info.Caps.Priorities = q.mayHaveLevels()
+	q.levels.main = main
 	q.ackWait.Store(int64(o.Lease))
 	q.former.note()
 	if !o.SendOnly {
@@ -135,6 +149,9 @@ func (q *queue) Info() drivers.Info {
 	info := q.info
 	if lease := q.lease.Load(); lease > 0 {
 		info.Lease = time.Duration(lease)
+	}
+	if all := q.levels.lanes.Load(); all != nil {
+		info.Lease = min(info.Lease, all[drivers.High].Info().Lease, all[drivers.Low].Info().Lease)
 	}
 	info.Findings = slices.Clone(info.Findings)
 	return info
@@ -251,10 +268,10 @@ func (s *tokenSet) all() []*token {
 // RecordStart implements drivers.StartRecorder.
 func (q journaledQueue) RecordStart(d *drivers.Delivery) {
 	t, ok := d.Token.(*token)
-	if !ok || t.q != q.queue || t.slot.Load() != 0 {
+	if !ok || !q.isOwn(t) || t.slot.Load() != 0 {
 		return
 	}
-	slot := q.session.journal.Start(Started{Seq: t.seq, Stamp: t.stamp, Delivered: t.deliveries})
+	slot := t.q.session.journal.Start(Started{Seq: t.seq, Stamp: t.stamp, Delivered: t.deliveries})
 	t.slot.Store(int32(slot) + 1)
 }
 
@@ -294,6 +311,8 @@ func (q *queue) close(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, closeWait)
 	defer cancel()
 	q.closing.Store(true)
+	lanesClosed := make(chan error)
+	go func() { lanesClosed <- q.closeLanes(ctx) }()
 	var err error
 	if !q.o.SendOnly {
 		// Wait for the requests that are open: the server counts what it sends for them as delivered.
@@ -310,7 +329,7 @@ func (q *queue) close(ctx context.Context) error {
 		close(q.done)
 	}
 	q.d.queues.Remove(q)
-	return errors.Join(err, q.d.release(q.session))
+	return errors.Join(err, <-lanesClosed, q.d.release(q.session))
 }
 
 // giveBackAll puts back every delivery that is not settled, and every message that no Receive took.

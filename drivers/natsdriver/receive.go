@@ -36,14 +36,21 @@ func (q *queue) Receive(ctx context.Context, max int) ([]*drivers.Delivery, erro
 		if err := ctx.Err(); err != nil {
 			return nil, err
 		}
+		if all := q.levels.lanes.Load(); all != nil {
+			if ds := all.receive(ctx, max); len(ds) > 0 && !q.closing.Load() {
+				return ds, nil
+			}
+			continue
+		}
 		if q.pump.mustVerify() {
 			if err := q.verify(ctx); err != nil {
 				return nil, err
 			}
 			continue
 		}
+		q.passEarly(ctx)
 		batch := q.pump.take(max)
-		q.pull(max - len(batch))
+		q.pull(max - len(batch) + q.early.extra())
 		if len(batch) > 0 {
 			ds := q.deliver(ctx, batch)
 			clear(batch) // or the pump would keep the payloads
@@ -70,9 +77,7 @@ func (q *queue) verify(ctx context.Context) error {
 	if errors.Is(err, errGone) && q.limits {
 		return fmt.Errorf("receive %s: %w", q.n.queue, err)
 	}
-	if wait, first := q.pump.postpone(); first {
-		q.log.Warn("could not read the queue, retrying", slog.Duration("in", wait), slog.Any("error", err))
-	}
+	q.retryLater(ctx, err)
 	q.pump.wait(ctx, q.done)
 	return nil
 }
@@ -82,6 +87,11 @@ func (q *queue) setupAgain(ctx context.Context) error {
 	defer cancel()
 	if !q.d.nc.IsConnected() {
 		return q.d.explain(nats.ErrDisconnected)
+	}
+	if q.levels.main != nil { // the stream may have been made again, without the levels
+		if _, err := q.setupStream(ctx); err != nil {
+			return err
+		}
 	}
 	err := q.setupConsumer(ctx, false)
 	if !streamGone(err) || !q.o.Create {
@@ -111,7 +121,11 @@ func (q *queue) restore(ctx context.Context) error {
 	defer q.restoring.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, restoreWait)
 	defer cancel()
-	if _, err := q.setupStream(ctx); err != nil {
+	setup := q.setupStream
+	if q.levels.lanes.Load() != nil {
+		setup = q.setupLevels
+	}
+	if _, err := setup(ctx); err != nil {
 		return err
 	}
 	if err := q.setupDead(ctx); err != nil || q.o.SendOnly {
@@ -179,8 +193,11 @@ func (q *queue) deliver(ctx context.Context, batch []arrival) []*drivers.Deliver
 			ds = append(ds, &items[i].d)
 		case unknown:
 			later = append(later, batch[i])
+		case early:
+			q.early.noteEarly(items[i].t.reply)
 		}
 	}
+	q.early.noteReady(len(ds))
 	if len(later) > 0 {
 		q.pump.putBack(later)
 	}

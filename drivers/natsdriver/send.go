@@ -44,6 +44,7 @@ func (q *queue) Send(ctx context.Context, ms []drivers.Message) []drivers.Sent {
 			bytes += len(ms[to].Payload)
 			to++
 		}
+		q.early.yield(ctx, ms[from:to])
 		q.sendSome(ctx, ms[from:to], sent[from:to])
 		from = to
 	}
@@ -60,7 +61,7 @@ func (q *queue) sendSome(ctx context.Context, ms []drivers.Message, sent []drive
 		out[i] = &outgoing{key: m.Key, err: err}
 		sent[i].ID = m.ID
 		if err == nil {
-			out[i].msg, out[i].err = q.message(m, keeps)
+			out[i].msg, out[i].err = q.message(ctx, m, keeps)
 		}
 		if admit := q.d.o.Admit; admit != nil && out[i].err == nil {
 			out[i].err = admit(msgSize(out[i].msg), records.ContinuesWork(m))
@@ -224,14 +225,20 @@ func (q *queue) publish(ctx context.Context, m *nats.Msg) (jetstream.PubAckFutur
 }
 
 // message returns an outgoing message in NATS' form. keeps is the result of checkIntake.
-func (q *queue) message(m drivers.Message, keeps func(subject string) error) (*nats.Msg, error) {
+func (q *queue) message(ctx context.Context, m drivers.Message, keeps func(subject string) error) (*nats.Msg, error) {
 	if len(m.Payload) > q.info.MaxPayload {
 		return nil, fmt.Errorf("payload of %d bytes, the server takes %d: %w",
 			len(m.Payload), q.info.MaxPayload, drivers.ErrTooLarge)
 	}
+	if m.NeedsPriorities() && !q.info.Caps.Priorities && !q.n.subqueues() {
+		return nil, errNoLevels
+	}
 	subject, err := q.n.subjectOf(m)
 	if err == nil {
 		err = keeps(subject)
+	}
+	if err == nil {
+		subject, err = q.atLevel(ctx, subject, m.Headers)
 	}
 	if err != nil {
 		return nil, err

@@ -45,7 +45,7 @@ func (q *queue) renew(ctx context.Context, d *drivers.Delivery) error {
 		return err
 	case q.closing.Load():
 		return drivers.ErrClosed
-	case t.lost.Load(), t.state.Load() >= settledAs, t.expired(asked, time.Duration(q.ackWait.Load())):
+	case t.lost.Load(), t.state.Load() >= settledAs, t.expired(asked, time.Duration(t.q.ackWait.Load())):
 		return drivers.ErrLeaseLost
 	}
 	if _, err := q.d.request(ctx, t.reply, renewBody); err != nil {
@@ -56,11 +56,21 @@ func (q *queue) renew(ctx context.Context, d *drivers.Delivery) error {
 }
 
 func (q *queue) token(d *drivers.Delivery) (*token, error) {
-	return queues.Token(d, q.n.queue, func(t *token) bool { return t.q == q })
+	return queues.Token(d, q.n.queue, q.isOwn)
 }
+
+// isOwn reports whether the queue or one of its lanes has handed out a delivery.
+func (q *queue) isOwn(t *token) bool { return t.q == q || t.q.levels.main == q }
 
 // Settle implements drivers.Queue. Acknowledgements go as one group, all other settlements in parallel.
 func (q *queue) Settle(ctx context.Context, ss []drivers.Settlement) []error {
+	if all := q.levels.lanes.Load(); all != nil {
+		return all.settle(ctx, ss)
+	}
+	return q.settleOwn(ctx, ss)
+}
+
+func (q *queue) settleOwn(ctx context.Context, ss []drivers.Settlement) []error {
 	q.settling.RLock()
 	defer q.settling.RUnlock()
 	errs := make([]error, len(ss))
@@ -345,6 +355,11 @@ func (q *queue) write(ctx context.Context, t *token, rec *record) (uint64, error
 
 // putBack returns a message to the server, which delivers it again after d or later.
 func (q *queue) putBack(ctx context.Context, t *token, d time.Duration) error {
+	_, err := q.d.request(ctx, t.reply, q.delayBody(d))
+	return wrap(err, "put back")
+}
+
+func (q *queue) delayBody(d time.Duration) []byte {
 	d = max(d, minimumDelay)
 	if most := q.d.o.MaxDelay; most > 0 {
 		d = min(d, most)
@@ -353,8 +368,7 @@ func (q *queue) putBack(ctx context.Context, t *token, d time.Duration) error {
 		d += time.Millisecond - r
 	}
 	body := strconv.AppendInt([]byte(`-NAK {"delay":`), int64(d), 10)
-	_, err := q.d.request(ctx, t.reply, append(body, '}'))
-	return wrap(err, "put back")
+	return append(body, '}')
 }
 
 // reject ends the message by the server's own rejection.

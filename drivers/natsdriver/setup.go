@@ -46,6 +46,8 @@ func (q *queue) setup(ctx context.Context) error {
 		return err
 	}
 	q.streamLimits(stream)
+	q.config = stream.Config
+	q.info.Caps.Priorities = q.mayHaveLevels() && ours(q.config.Metadata) && (q.o.Create || hasLevels(q.config, q.n.subject))
 	// The first version had no subqueues. On the user's own subjects, other programs would get the probes.
 	if stream.Config.Metadata[metaKeys] != "" || q.n.subqueues() || !strings.HasPrefix(q.n.subject, subjectRoot) {
 		q.former.forget()
@@ -70,6 +72,9 @@ func (q *queue) setup(ctx context.Context) error {
 }
 
 func (q *queue) setupStream(ctx context.Context) (*jetstream.StreamInfo, error) {
+	if main := q.levels.main; main != nil {
+		return main.setupLevels(ctx)
+	}
 	s, err := q.d.stream(ctx, q.n.stream)
 	switch {
 	case errors.Is(err, jetstream.ErrStreamNotFound) && !q.o.Create:

@@ -99,7 +99,7 @@ func (s *subqueues) readFrom(ctx context.Context, name string, n int, bytes int6
 			}
 			r.lease = lease
 		}
-		arrived, err := s.pullOnce(ctx, name, n, bytes)
+		arrived, err := q.pullOnce(ctx, subqueueConsumer(name), n, bytes)
 		switch {
 		case len(arrived) > 0:
 			r.checked = time.Now()
@@ -126,8 +126,7 @@ func (s *subqueues) putConsumer(ctx context.Context, name string, lease time.Dur
 }
 
 // pullOnce asks a consumer for the messages that it has now.
-func (s *subqueues) pullOnce(ctx context.Context, name string, n int, bytes int64) (arrived []arrival, err error) {
-	q := s.second
+func (q *queue) pullOnce(ctx context.Context, consumer string, n int, bytes int64) (arrived []arrival, err error) {
 	inbox, err := q.d.nc.SubscribeSync(q.d.nc.NewInbox())
 	if err != nil {
 		return nil, err
@@ -135,7 +134,7 @@ func (s *subqueues) pullOnce(ctx context.Context, name string, n int, bytes int6
 	ctx, done := q.d.asking(ctx)
 	defer func() { err = errors.Join(done(err), inbox.Unsubscribe()) }()
 	asked := time.Now()
-	err = q.d.nc.PublishRequest(q.d.apiSubject("CONSUMER.MSG.NEXT."+q.n.stream+"."+subqueueConsumer(name)), inbox.Subject,
+	err = q.d.nc.PublishRequest(q.d.apiSubject("CONSUMER.MSG.NEXT."+q.n.stream+"."+consumer), inbox.Subject,
 		fmt.Appendf(nil, `{"no_wait":true,"batch":%d,"max_bytes":%d}`, n, bytes))
 	if err != nil {
 		return nil, err

@@ -36,7 +36,7 @@ func (d *Driver) OpenBucket(ctx context.Context, o drivers.BucketOptions) (drive
 	if err != nil {
 		return nil, fmt.Errorf("bucket %s: %w", o.Name, err)
 	}
-	if version >= d.latest && !d.queues.Do(d.keep) {
+	if version >= d.needed && !d.queues.Do(d.keep) {
 		return nil, drivers.ErrClosed
 	}
 	return &bucket{d: d, o: o}, nil

@@ -100,6 +100,7 @@ func Caps() drivers.Caps {
 		Ordered:       true,
 		Durable:       true,
 		Keys:          true,
+		Priorities:    true,
 		FindDelayed:   true,
 		FindReady:     true,
 	}
@@ -115,6 +116,7 @@ type Driver struct {
 	conns    connect.Conns
 	server   server
 	latest   int       // the last step of the schema that the driver knows
+	needed   int       // the last one that a host cannot work without
 	warning  sync.Once // of an older schema
 	hints    *hints
 	reserve  reserve
@@ -144,7 +146,7 @@ func Open(ctx context.Context, o Options) (*Driver, error) {
 	if err != nil {
 		return nil, fmt.Errorf("postgres: %w", err)
 	}
-	d := &Driver{o: o, log: o.Logger, sql: newStatements(o.Schema), latest: all.latest(),
+	d := &Driver{o: o, log: o.Logger, sql: newStatements(o.Schema), latest: all.latest(), needed: all.needed(),
 		done: make(chan struct{}), maintain: make(chan struct{}, 1)}
 	if err := d.connect(ctx); err != nil {
 		return nil, fmt.Errorf("postgres at %s: %w", o.where(), err)

@@ -11,7 +11,7 @@ import (
 
 // Kind describes this driver to the host.
 var Kind = drivers.Kind{
-	Name: "postgres", System: "postgres", Values: true, Fair: true, Keys: true,
+	Name: "postgres", System: "postgres", Values: true, Fair: true, Keys: true, Priorities: true,
 	Settings: []drivers.Setting{
 		{Name: "url", Form: drivers.URL, Required: true, Example: "postgres://127.0.0.1:5432/database",
 			Schemes: []string{"postgres", "postgresql"}},

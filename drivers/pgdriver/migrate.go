@@ -55,6 +55,14 @@ type steps []Migration
 
 func (s steps) latest() int { return s[len(s)-1].Version }
 
+// needed returns the last step that does more than add. A host must work without the later ones.
+func (s steps) needed() (version int) {
+	for _, m := range s {
+		version = max(version, m.row())
+	}
+	return version
+}
+
 // after returns the steps that a schema with this version lacks.
 func (s steps) after(version int) steps {
 	return slices.DeleteFunc(slices.Clone(s), func(m Migration) bool { return m.Version <= version })
@@ -88,7 +96,7 @@ func (o Options) steps() (steps, error) {
 	return ms, nil
 }
 
-// SchemaVersion returns the version of the schema that this driver needs.
+// SchemaVersion returns the version of the schema that Migrate leads to.
 func SchemaVersion() int {
 	ms, err := Options{}.withDefaults().steps()
 	if err != nil || len(ms) == 0 {

@@ -90,7 +90,10 @@ func (d *Driver) newQueue(ctx context.Context, o drivers.QueueOptions) (*queue, 
 	}
 	if q.outdated() {
 		q.info.Findings = append(q.info.Findings, drivers.Finding{Warning: true, Text: d.outdated(q.version)})
+	} else if q.version < prioritiesSince {
+		q.info.Findings = append(q.info.Findings, drivers.Finding{Text: d.lacksPriorities(q.version)})
 	}
+	q.info.Caps.Priorities = q.version >= prioritiesSince
 	return q, nil
 }
 

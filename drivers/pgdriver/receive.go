@@ -35,12 +35,17 @@ type intake struct {
 	leased time.Time // when the worker's lease ends
 	// unsure is set after a claim that got no answer. Until then the claimed messages may still appear.
 	unsure time.Time
-	// from is the run_at at which the next claim starts; zero means the front of the queue. If there is a lot of
-	// work, starting there would read all finished rows that vacuum has not removed yet. front is when a claim last
-	// started at the front.
-	from, front time.Time
-	failures    int // in a row
-	refusals    connect.Refusals
+	// from is the run_at at which the next claim of a level starts; zero means the front of the queue. If there is a lot of
+	// work, starting there would read all finished rows that vacuum has not removed yet. front is when all were last
+	// set to zero.
+	from     [drivers.Levels]time.Time
+	front    time.Time
+	failures int // in a row
+	refusals connect.Refusals
+
+	levelsUntil time.Time // until then the queue claims level by level
+	normalAt    time.Time // until then it leaves out the level normal
+	turns       drivers.Turns
 }
 
 // Receive implements drivers.Queue.
@@ -137,33 +142,44 @@ func (q *queue) touch(ctx context.Context) error {
 	return err
 }
 
-func (q *queue) claim(ctx context.Context, max int) ([]*drivers.Delivery, error) {
+func (q *queue) claim(ctx context.Context, max int) (ds []*drivers.Delivery, err error) {
 	s, begun := &q.intake, time.Now()
 	if q.woken.Swap(false) || begun.Sub(s.front) > frontEvery {
-		s.from = time.Time{}
-	}
-	if s.from.IsZero() {
+		clear(s.from[:])
+		s.normalAt = time.Time{}
 		s.front = begun
 	}
-	ds, err := q.rows(ctx, q.d.sql.claim, q.worker, q.name, q.o.Lease.Microseconds(), max, moment(s.from),
-		int64(claimBytes))
+	switch {
+	case !q.info.Caps.Priorities:
+		ds, err = q.claimAt(ctx, q.d.sql.claimAny, &s.from[drivers.Normal], max)
+	case begun.Before(s.levelsUntil):
+		ds, err = q.claimLevels(ctx, max)
+	default:
+		ds, err = q.claimAt(ctx, q.d.sql.claim, &s.from[drivers.Normal], max)
+	}
+	if err != nil && broken(err) {
+		s.unsure = time.Now().Add(2 * q.d.o.AnswerTimeout)
+	}
+	if err == nil && len(ds) == 0 {
+		s.leased = time.Time{} // perhaps another driver found our lease expired and deleted the row
+	}
+	return ds, err
+}
+
+// claimAt runs a claim that starts at from, and sets from for the next one.
+func (q *queue) claimAt(ctx context.Context, sql string, from *time.Time, max int) ([]*drivers.Delivery, error) {
+	ds, err := q.rows(ctx, sql, q.worker, q.name, q.o.Lease.Microseconds(), max, moment(*from), int64(claimBytes))
+	skipped := !from.IsZero()
+	*from = time.Time{}
 	if err != nil {
-		if broken(err) {
-			s.unsure = time.Now().Add(2 * q.d.o.AnswerTimeout)
-		}
-		s.from = time.Time{}
 		return nil, err
 	}
 	q.hold(ds)
-	skipped := !s.from.IsZero()
-	s.from = time.Time{}
 	switch {
 	case len(ds) == max:
-		s.from = ds[max-1].Token.(*token).due
+		*from = ds[max-1].Token.(*token).due
 	case len(ds) == 0 && skipped:
-		return q.claim(ctx, max)
-	case len(ds) == 0:
-		s.leased = time.Time{} // perhaps another driver found our lease expired and deleted the row
+		return q.claimAt(ctx, sql, from, max)
 	}
 	return ds, nil
 }
@@ -270,12 +286,22 @@ func (q *queue) sleep(ctx context.Context, err error) {
 	}
 }
 
-// untilNext returns the time until the next message is due, at most pollEvery.
+// untilNext returns the time until the next message is due, at most pollEvery. It also notices that levels are in use.
 func (q *queue) untilNext(ctx context.Context) time.Duration {
 	ctx, cancel := q.withGrace(ctx)
 	defer cancel()
 	var ms *int64
-	if err := q.d.row(ctx, q.d.sql.next, []any{q.name}, &ms); err != nil || ms == nil {
+	var levels bool
+	sql := q.d.sql.next
+	if !q.info.Caps.Priorities {
+		sql = q.d.sql.nextAny
+	}
+	err := q.d.row(ctx, sql, []any{q.name}, &ms, &levels)
+	if now := time.Now(); levels && !now.Before(q.intake.levelsUntil) {
+		q.intake.levelsUntil = now.Add(levelsFor)
+		return 0
+	}
+	if err != nil || ms == nil {
 		return pollEvery
 	}
 	return time.Duration(max(1, min(*ms, pollEvery.Milliseconds()))) * time.Millisecond

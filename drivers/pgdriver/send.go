@@ -60,6 +60,8 @@ func (q *queue) prepare(out *outgoing, place int, m drivers.Message, now time.Ti
 	switch {
 	case q.closing.Load():
 		return drivers.ErrClosed
+	case m.NeedsPriorities() && !q.info.Caps.Priorities:
+		return fmt.Errorf("%s: %w", q.d.lacksPriorities(q.version), drivers.ErrUnsupported)
 	case len(m.Payload) > MaxPayload:
 		return fmt.Errorf("payload of %d bytes, the driver takes %d: %w", len(m.Payload), MaxPayload, drivers.ErrTooLarge)
 	}

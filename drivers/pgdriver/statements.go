@@ -3,6 +3,8 @@ package pgdriver
 import (
 	"strconv"
 	"strings"
+
+	"github.com/guesthand/guesthand/drivers"
 )
 
 // statements has the SQL texts for one schema.
@@ -21,6 +23,9 @@ type statements struct {
 	expireKeys, expireReplies, expiredBuckets string
 	kvGet, kvPut, kvReplace                   string
 	kvDelete, kvPurge                         string
+
+	claimLevel        [drivers.Levels]string
+	claimAny, nextAny string // for a schema without priorities
 
 	current, beforeSubqueues versioned
 }
@@ -48,6 +53,34 @@ const returned = `m.entry, m.claims, octet_length(m.payload) + coalesce(octet_le
 const letter = `d.entry, d.id, d.job, CASE WHEN octet_length(d.payload) > {max} THEN '' ELSE d.payload END,
 	d.headers::text, d.enqueued_at, d.died_at, d.failures, d.delays,
 	d.stalls, d.interruptions, d.unrouted, d.prior, d.errors::text, d.reason, d.outcome, d.cause, d.digest, d.worker`
+
+// claimWhere returns the statement that takes the due messages m that meet a condition.
+// $3 is the lease, $4 the number of messages, $5 the run_at to start at, $6 the number of bytes.
+//
+// A claim does not wait for the disk. If the server crashes and forgets it, the message waits again, and the
+// worker's number still tells the old delivery from a new one. Without MATERIALIZED the planner may run the
+// subquery twice and claim too much.
+func claimWhere(condition string) string {
+	return `WITH due AS MATERIALIZED (
+	SELECT m.entry, m.run_at, octet_length(m.payload) + coalesce(octet_length(m.body), 0) AS size FROM guesthand.messages m
+	WHERE m.queue = $2 AND m.worker IS NULL AND ` + condition + ` AND m.run_at <= now() AND m.run_at >= $5
+	AND (SELECT set_config('synchronous_commit', 'off', true)) = 'off'
+	AND EXISTS (
+		SELECT FROM guesthand.workers w WHERE w.worker = $1 AND w.expires_at >= now() + $3::bigint * interval '1 microsecond'
+	)
+	ORDER BY m.run_at, m.entry LIMIT $4 FOR UPDATE OF m SKIP LOCKED
+), fit AS MATERIALIZED (
+	SELECT entry FROM (
+		SELECT entry, sum(size) OVER (ORDER BY run_at, entry) - size AS earlier FROM due
+	) AS sized WHERE earlier < $6::bigint
+)
+UPDATE guesthand.messages m SET worker = $1, claims = m.claims + 1 FROM fit WHERE m.entry = fit.entry RETURNING {returned}`
+}
+
+// next returns the ms until a message is due; a second column must follow. It could use min(run_at), but with outdated
+// statistics the planner then reads all rows.
+const next = `SELECT (SELECT ceil(extract(epoch FROM run_at - now()) * 1000)::bigint FROM guesthand.messages
+WHERE queue = $1 AND worker IS NULL AND subqueue IS NULL AND run_at > now() ORDER BY run_at LIMIT 1), `
 
 // send stores messages in the order of the arrays. Messages with a known key are dropped by a trigger.
 const send = `INSERT INTO guesthand.messages (queue, job, payload, headers, id, key, run_at, subqueue)
@@ -99,25 +132,13 @@ func newStatements(schema string) statements {
 		touch: s(`INSERT INTO guesthand.workers AS w (worker, name, queue, expires_at)
 VALUES ($1, $2, $3, now() + $4::bigint * interval '1 microsecond')
 ON CONFLICT (worker) DO UPDATE SET expires_at = excluded.expires_at WHERE w.expires_at < excluded.expires_at`),
-		// $3 is the lease, $4 the number of messages, $5 the run_at to start at, $6 the number of bytes.
-		//
-		// A claim does not wait for the disk. If the server crashes and forgets it, the message waits again, and the
-		// worker's number still tells the old delivery from a new one. Without MATERIALIZED the planner may run the
-		// subquery twice and claim too much.
-		claim: s(`WITH due AS MATERIALIZED (
-	SELECT m.entry, m.run_at, octet_length(m.payload) + coalesce(octet_length(m.body), 0) AS size FROM guesthand.messages m
-	WHERE m.queue = $2 AND m.worker IS NULL AND m.subqueue IS NULL AND m.run_at <= now() AND m.run_at >= $5
-	AND (SELECT set_config('synchronous_commit', 'off', true)) = 'off'
-	AND EXISTS (
-		SELECT FROM guesthand.workers w WHERE w.worker = $1 AND w.expires_at >= now() + $3::bigint * interval '1 microsecond'
-	)
-	ORDER BY m.run_at, m.entry LIMIT $4 FOR UPDATE OF m SKIP LOCKED
-), fit AS MATERIALIZED (
-	SELECT entry FROM (
-		SELECT entry, sum(size) OVER (ORDER BY run_at, entry) - size AS earlier FROM due
-	) AS sized WHERE earlier < $6::bigint
-)
-UPDATE guesthand.messages m SET worker = $1, claims = m.claims + 1 FROM fit WHERE m.entry = fit.entry RETURNING {returned}`),
+		claim:    s(claimWhere(anyLevel + " AND NOT " + hasLevels("$2"))),
+		claimAny: s(claimWhere(anyLevel)),
+		claimLevel: [...]string{
+			drivers.High:   s(claimWhere(notNormal + " AND " + isHigh)),
+			drivers.Normal: s(claimWhere(isNormal)),
+			drivers.Low:    s(claimWhere(notNormal + " AND NOT " + isHigh)),
+		},
 		// Like claim, but it takes $5[i] messages of the subqueue $4[i]. The first of each comes whatever its size.
 		claimFrom: s(`WITH due AS MATERIALIZED (
 	SELECT s.subqueue, f.entry, f.earlier FROM unnest($4::text[], $5::integer[]) AS s(subqueue, most), LATERAL (
@@ -144,9 +165,8 @@ SELECT subqueue FROM found WHERE subqueue > ''`),
 		// Messages that we hold without knowing, because the answer to a claim was lost. $2 is the known ones.
 		missed: s(`SELECT {returned} FROM guesthand.messages m
 WHERE m.worker = $1 AND m.entry <> ALL ($2::bigint[]) LIMIT $3`),
-		// This could be min(run_at), but with outdated statistics the planner then reads all rows.
-		next: s(`SELECT (SELECT ceil(extract(epoch FROM run_at - now()) * 1000)::bigint FROM guesthand.messages
-WHERE queue = $1 AND worker IS NULL AND subqueue IS NULL AND run_at > now() ORDER BY run_at LIMIT 1)`),
+		next:    s(next + hasLevels("$1")),
+		nextAny: s(next + "false"),
 		renew: s(`WITH alive AS (
 	UPDATE guesthand.workers SET expires_at = greatest(expires_at, now() + $2::bigint * interval '1 microsecond')
 	WHERE worker = $1 RETURNING worker

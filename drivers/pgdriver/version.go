@@ -10,8 +10,9 @@ import (
 
 // The first versions of the schema with these parts. Commands work without them, because they never update a schema.
 const (
-	keyIDsSince    = 2
-	subqueuesSince = 3
+	keyIDsSince     = 2
+	subqueuesSince  = 3
+	prioritiesSince = 5 // hosts work without it too
 )
 
 // versions is what the table migrations says. Both are 0 if the schema does not exist.
@@ -61,6 +62,8 @@ func (d *Driver) ready(ctx context.Context, create bool) (version int, err error
 	switch version = found.latest; {
 	case err != nil || version >= d.latest:
 		return version, err
+	case version >= d.needed && (d.o.visit || !create):
+		return version, nil
 	case d.o.visit && version > 0:
 		d.warning.Do(func() { d.log.Warn(d.outdated(version)) })
 		return version, nil
@@ -68,6 +71,10 @@ func (d *Driver) ready(ctx context.Context, create bool) (version int, err error
 		return version, d.notUpdated(version)
 	}
 	done, err := d.migrate(ctx)
+	if err != nil && version >= d.needed {
+		d.warning.Do(func() { d.log.Warn(d.lacksPriorities(version), slog.Any("error", err)) })
+		return version, nil
+	}
 	if err != nil {
 		return version, fmt.Errorf("%s (%w)", d.noRight(version), err)
 	}
@@ -118,4 +125,4 @@ func (d *Driver) noRight(version int) string {
 }
 
 // outdated reports whether a command has opened the queue on an older schema. Such a queue cannot receive.
-func (q *queue) outdated() bool { return q.version < q.d.latest }
+func (q *queue) outdated() bool { return q.version < q.d.needed }

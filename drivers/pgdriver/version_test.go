@@ -47,7 +47,7 @@ func TestCommandsDoNotMigrate(t *testing.T) {
 	t.Parallel()
 	s := pgtest.Shared(t)
 	c := client(t, s.URL)
-	for version := 1; version < pgdriver.SchemaVersion(); version++ {
+	for version := 1; version < beforePriorities; version++ {
 		o := schemaAt(t, s, version)
 		d := open(t, s, pgdriver.AsCommand(o))
 		t.Cleanup(func() { closeAll(t, d) })

@@ -8,6 +8,7 @@
 //   - :ready is a list of message ids.
 //   - :delayed and :lease are sorted sets of message ids, by when the message is due and by when
 //     its lease ends.
+//   - Ready messages of the levels high and low are in :delayed too: see lua/levels.lua.
 //   - :m:ID is a hash with one message. Its fields are payload, headers (a JSON object, from name
 //     to list of values), job, id, at (when it was enqueued, Unix ms), n (its deliveries), lease
 //     (who holds it), ms (how long that lease is), stalls, carry (JSON) and state.

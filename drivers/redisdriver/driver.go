@@ -95,6 +95,7 @@ func Caps() drivers.Caps {
 		Ordered:     true,
 		Durable:     true,
 		Keys:        true,
+		Priorities:  true,
 		FindDelayed: true,
 		FindReady:   true,
 	}

@@ -12,7 +12,7 @@ import (
 
 // Kind describes this driver to the host.
 var Kind = drivers.Kind{
-	Name: "redis", System: "redis", Values: true, Fair: true, Keys: true,
+	Name: "redis", System: "redis", Values: true, Fair: true, Keys: true, Priorities: true,
 	Settings: []drivers.Setting{
 		{Name: "url", Form: drivers.URL, Required: true, Example: "redis://127.0.0.1:6379/0",
 			Schemes: []string{"redis", "rediss"}},

@@ -13,12 +13,13 @@ if action == 'drop' then
   elseif redis.call('ZREM', delayed, id) + redis.call('LREM', ready, 0, id) == 0 then
     return {}
   end
+  redis.call('ZREM', urgent, id)
   redis.call('UNLINK', key)
 elseif due == 0 and not subqueue and not redis.call('LPOS', ready, id) then
   return {}
 elseif action == 'promote' and due > now then
   if ARGV[4] ~= '' then redis.call('HSET', key, 'headers', ARGV[4]) end
-  redis.call('ZADD', delayed, now, id)
+  delayUntil(id, levelIn(f[4]), now)
   wake()
 end
 local m = {id, f[2] or 0, f[3], f[4], f[5], f[6], f[7] or now}

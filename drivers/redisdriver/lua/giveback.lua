@@ -6,7 +6,7 @@ for i = #ARGV - 1, 2, -2 do
   if redis.call('HGET', key, 'lease') == ARGV[i + 1] then
     redis.call('HDEL', key, 'lease', 'noticed')
     redis.call('ZREM', leased, ARGV[i])
-    redis.call('LPUSH', ready, ARGV[i])
+    toFront(ARGV[i])
     n = n + 1
   end
 end

@@ -23,7 +23,7 @@ for i = 4, #ARGV do
     redis.call('ZADD', leased, 'NX', now + tonumber(f[2] or ARGV[3]) + 1, id)
   elseif there and listed and not listed[id] and not redis.call('ZSCORE', delayed, id) then
     out[#out + 1] = id
-    if put then redis.call('RPUSH', ready, id) end
+    if put then toBack(id, levelOf(id)) end
   end
 end
 if put and #out > 0 then wake() end

@@ -11,5 +11,5 @@ redis.call('HDEL', key, 'stored', 'key', 'subqueue', 'place',
 redis.call('HSET', key, 'headers', ARGV[3], 'carry', ARGV[4], 'job', ARGV[5], 'id', ARGV[6],
   'stalls', 0, 'n', 0, 'at', now)
 redis.call('ZREM', dead, ARGV[2])
-if redis.call('RPUSH', ready, id) == 1 then wake() end
+if toBack(id, levelIn(ARGV[3])) then wake() end
 return 1

@@ -6,19 +6,19 @@ local out, woken = {}, false
 for i = 2, #ARGV, 7 do
   local id, token, delay = ARGV[i], ARGV[i + 1], tonumber(ARGV[i + 2])
   local key = messages .. id
-  local f = redis.call('HMGET', key, 'lease', 'settled')
+  local f = redis.call('HMGET', key, 'lease', 'settled', 'headers')
   if f[1] == token then
     redis.call('HSET', key, 'settled', token, 'stalls', ARGV[i + 3], 'carry', ARGV[i + 4], 'state', ARGV[i + 5])
     redis.call('HDEL', key, 'lease', 'noticed')
     redis.call('ZREM', leased, id)
     if delay > 0 then
       -- The clock was rounded down to ms, so add one: the message must never come too early.
-      redis.call('ZADD', delayed, now + delay + 1, id)
+      delayUntil(id, levelIn(f[3]), now + delay + 1)
       woken = woken or redis.call('ZRANGE', delayed, 0, 0)[1] == id
     elseif ARGV[i + 6] ~= '' then
       setAside(id, ARGV[i + 6])
     else
-      woken = redis.call('RPUSH', ready, id) == 1 or woken
+      woken = toBack(id, levelIn(f[3])) or woken
     end
     out[#out + 1] = 1
   elseif f[2] == token then

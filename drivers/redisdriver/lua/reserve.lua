@@ -56,14 +56,7 @@ if last then
 end
 
 local function front(ids)
-  for i = #ids, 1, -1 do redis.call('LPUSH', ready, ids[i]) end
-end
-
--- Due messages go to the end of the queue. At the front, many of them would hold up new messages.
-local due = redis.call('ZRANGEBYSCORE', delayed, '-inf', now, 'LIMIT', 0, 256)
-if #due > 0 then
-  redis.call('ZREM', delayed, unpack(due))
-  redis.call('RPUSH', ready, unpack(due))
+  for i = #ids, 1, -1 do toFront(ids[i]) end
 end
 
 -- A lease that has ended is a stall. The next delivery reports it.
@@ -81,9 +74,16 @@ if #expired > 0 then
   front(expired)
 end
 
--- pop removes up to n ids from the front and returns them, or false. From a subqueue it takes only
--- one, so that what does not fit into the answer stays there.
+local due, hasLevels = releaseDue()
+local ahead = hasLevels and not ARGV[8] and readTurns()
+
+-- pop removes up to n ids from the front and returns them, or false. From a subqueue or with levels it
+-- takes only one, so that what does not fit into the answer stays there.
 local function pop(n)
+  if ahead then
+    local id = popInTurn(ahead, 'high')
+    return id and {id}
+  end
   if not ARGV[8] then return redis.call('LPOP', ready, n) end
   local ids = redis.call('ZRANGE', subqueues .. ':' .. ARGV[8], 0, 0)
   takeOut(ARGV[8], ids)
@@ -113,13 +113,15 @@ while #handed < most and not full do
   end
 end
 
+if ahead then writeTurns(ahead) end
+
 if #handed > 0 or again then
   if #leases > 0 then redis.call('ZADD', leased, unpack(leases)) end
   local was = {request}
   for i, m in ipairs(handed) do was[i + 1] = m[1] end
   redis.call('SET', record, cmsgpack.pack(was), 'PX', lease + 60000)
 end
-if #due + #expired > (ARGV[8] and 0 or #handed) then wake() end
+if due + #expired > (ARGV[8] and 0 or #handed) then wake() end
 
 local next = 0
 if #handed < most then

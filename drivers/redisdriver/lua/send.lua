@@ -20,12 +20,12 @@ for i = 3, #ARGV, 8 do
     end
     if delay > 0 then
       -- The clock was rounded down to ms, so add one: the message must never come too early.
-      redis.call('ZADD', delayed, now + delay + 1, id)
+      delayUntil(id, levelIn(ARGV[i + 2]), now + delay + 1)
       woken = woken or redis.call('ZRANGE', delayed, 0, 0)[1] == tostring(id)
     elseif ARGV[i + 6] ~= '' then
       setAside(id, ARGV[i + 6])
     else
-      woken = redis.call('RPUSH', ready, id) == 1 or woken
+      woken = toBack(id, levelIn(ARGV[i + 2])) or woken
     end
     -- The key comes last. Redis does not undo a script that fails, and the next try must not count as a duplicate.
     if dedupe ~= '' then redis.call('SET', prefix .. ':k:' .. dedupe, ARGV[i], 'PX', window) end
