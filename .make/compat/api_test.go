@@ -80,6 +80,7 @@ type message struct {
 	do             string // what the probe does with it; see testdata/probe.js
 	key, delay     string
 	customer       string
+	priority       string
 }
 
 // payload is the payload of every message for the probe. It is not UTF-8, so no format can keep it as text.
@@ -95,6 +96,9 @@ func (h *host) send(t *testing.T, m message) (duplicate bool) {
 	}
 	if m.key != "" {
 		r.header["Idempotency-Key"] = m.key
+	}
+	if m.priority != "" {
+		r.header["Guesthand-Priority"] = m.priority
 	}
 	if m.customer != "" {
 		r.header["X-Customer"] = m.customer

@@ -38,6 +38,8 @@ func TestSideBySide(t *testing.T) {
 			t.Run("from the tree to the release", func(t *testing.T) { handOver(t, w, young, old) })
 			t.Run("short sleeps, from the tree to the release", func(t *testing.T) { handOverNaps(t, w, young, old) })
 
+			t.Run("priorities", func(t *testing.T) { handOverPriorities(t, driver, young, old) })
+
 			young.stop(t)
 			old.stop(t)
 			again := released.start(t, old.dir)
@@ -67,9 +69,10 @@ func seeEachOther(t *testing.T, hosts ...*host) {
 // shareMessages lets both hosts send to one queue and take from it at the same time.
 func shareMessages(t *testing.T, w *witness, a, b *host) {
 	const count = 40
+	priorities := []string{"", "", "", "high", "low"}
 	id := func(i int) string { return fmt.Sprint("shared-", i) }
 	for i := range count {
-		[]*host{a, b}[i%2].send(t, message{queue: "shared", id: id(i), do: "call"})
+		[]*host{a, b}[i%2].send(t, message{queue: "shared", id: id(i), do: "call", priority: priorities[i%len(priorities)]})
 	}
 	for _, h := range []*host{a, b} {
 		// Without here=true, a host also asks the other one for its ledger.
@@ -134,6 +137,22 @@ func handOverNaps(t *testing.T, w *witness, young, old *host) {
 	old.promote(t, "naps")
 	expect(t, "the message", old.result(t, "naps"), resumed("napped"))
 	expect(t, "its requests", w.requests("naps"), 2)
+}
+
+// handOverPriorities lets the release run messages with priorities. On NATS they wait for a host of the tree.
+func handOverPriorities(t *testing.T, driver string, young, old *host) {
+	giveWork(t, old, young)
+	for _, priority := range []string{"high", "low", "normal"} {
+		young.send(t, message{id: priority, priority: priority})
+	}
+	old.ran(t, "normal", 1)
+	worker := old
+	if driver == "nats" {
+		worker = young
+		giveWork(t, young, old)
+	}
+	worker.ran(t, "high", 1)
+	worker.ran(t, "low", 1)
 }
 
 // giveWork lets only one of two hosts run the messages of the queue "work".

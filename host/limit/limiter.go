@@ -55,7 +55,9 @@ type Claim struct {
 
 	l       *Limiter
 	places  []place
-	sent    time.Time // older messages go first
+	level   drivers.Level
+	rank    int       // lower ones go first
+	sent    time.Time // within a rank, older messages go first
 	number  uint64    // of the claim, for messages of the same time
 	wake    chan struct{}
 	lost    func()
@@ -72,7 +74,7 @@ type place struct {
 type Group struct {
 	Name    string
 	Limit   Limit
-	Waiting int // other messages that wait for it in this host
+	Waiting int // other messages of the same priority that wait for it in this host
 	Slots   int // that this host has
 }
 
@@ -90,7 +92,7 @@ func (l *Limiter) Claim(job string, limits []Limit, d *drivers.Delivery, lost fu
 	}
 	// A start is lost if a later limit has no room, so the rarest one is taken last.
 	slices.SortStableFunc(places, func(a, b place) int { return cmp.Compare(a.limit.Every(), b.limit.Every()) })
-	c := l.newClaim(places, d.EnqueuedAt, lost)
+	c := l.newClaim(places, d.Headers.Level(), d.EnqueuedAt, lost)
 	c.Missing = missing
 	return c
 }
@@ -101,11 +103,12 @@ func (c *Claim) Under(limits []Limit) bool {
 	return len(limits) == len(c.places) && !slices.ContainsFunc(c.places, gone)
 }
 
-func (l *Limiter) newClaim(places []place, sent time.Time, lost func()) *Claim {
+func (l *Limiter) newClaim(places []place, level drivers.Level, sent time.Time, lost func()) *Claim {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.claims++
-	return &Claim{l: l, places: places, sent: sent, number: l.claims, wake: make(chan struct{}, 1), lost: lost}
+	return &Claim{l: l, places: places, level: level, rank: rankOf(level), sent: sent, number: l.claims,
+		wake: make(chan struct{}, 1), lost: lost}
 }
 
 // Enter takes all that the message needs, or nothing. Then full is the number of the group without room. Enter asks the
@@ -135,7 +138,7 @@ func (c *Claim) WaitsSince(t time.Time) { c.sent = t }
 // itself, which may be given up meanwhile.
 func (c *Claim) AwaitRoom(ctx context.Context) {
 	l := c.l
-	other := l.newClaim(c.places, c.sent, func() {})
+	other := l.newClaim(c.places, c.level, c.sent, func() {})
 	other.patient = true
 	defer other.Quit()
 	for {
@@ -166,7 +169,7 @@ func (c *Claim) Group(i int) Group {
 	c.l.mu.Lock()
 	defer c.l.mu.Unlock()
 	g := c.l.group(c.places[i])
-	others := len(g.line)
+	others := g.linedUp(c.rank)
 	if _, there := slices.BinarySearchFunc(g.line, c, older); there {
 		others--
 	}
@@ -237,10 +240,11 @@ func (c *Claim) giveBack(n int, ran bool) {
 
 // group is what this host knows about a group.
 type group struct {
-	name  string
-	limit Limit    // in force
-	line  []*Claim // what waits here, oldest first
-	timer *time.Timer
+	name   string
+	limit  Limit               // in force
+	line   []*Claim            // what waits here, by rank and then oldest first
+	passed [drivers.Levels]int // entries of each level since the lower ones had a turn
+	timer  *time.Timer
 
 	asking  chan struct{} // closed when the answer of the bucket is there; nil while nothing is asked
 	callers int           // claims that wait for that answer
@@ -311,6 +315,7 @@ func (l *Limiter) take(ctx context.Context, g *group, c *Claim) bool {
 				g.peak = max(g.peak, len(g.runs))
 			}
 			g.quit(c)
+			g.noteEntry(c.level)
 			l.next(g)
 			return true
 		}
@@ -381,7 +386,9 @@ func (g *group) ahead(c *Claim) int {
 	return at
 }
 
-func older(a, b *Claim) int { return cmp.Or(a.sent.Compare(b.sent), cmp.Compare(a.number, b.number)) }
+func older(a, b *Claim) int {
+	return cmp.Or(cmp.Compare(a.rank, b.rank), a.sent.Compare(b.sent), cmp.Compare(a.number, b.number))
+}
 
 func (g *group) join(c *Claim) {
 	if at, there := slices.BinarySearchFunc(g.line, c, older); !there {

@@ -14,7 +14,7 @@ import (
 func (q *queue) openRoom(c config.Queue, lease time.Duration) {
 	w := q.worker
 	q.room = w.rooms.NewRoom(c, admit.Options{
-		Config: q.config, Lease: lease, RecordsStarts: q.starts != nil, Log: q.log,
+		Config: q.config, Lease: lease, RecordsStarts: q.starts != nil, Log: q.log, Priorities: q.driver.Info().Caps.Priorities,
 		Jobs: w.Plugins.Jobs, Customer: q.customer, MayReceive: q.mayReceive, Keep: q.keep, Requeue: q.requeue,
 		Warn:         func(key, text string, args ...any) { w.once.warn(q.log, key, text, args...) },
 		Paused:       func(job string, now time.Time) time.Duration { return w.Pauses.left(q.name, job, now) },

@@ -41,22 +41,24 @@ type fair struct {
 	making *rate.Limiter // of new subqueues
 	wake   chan struct{} // there may be something to fetch
 
-	customers map[string]*customer // by the name of their subqueue
-	ready     []*customer          // customers that may have a message for a free slot
-	filled    map[*customer]bool   // those whose subqueue may have messages, so that plan need not look at all
-	seen      map[string]int       // how many messages of each came since the queue became busy
-	turns     uint64               // given so far
-	started   time.Time            // the last run
-	subqueues int                  // at the broker, roughly
-	sweeping  bool                 // messages of the last batch were set aside
-	direct    int                  // held messages that did not come from a subqueue
-	leaving   int                  // messages on their way to the broker
-	bytes     int                  // of all messages that are held or leaving
+	customers map[string]*customer        // by the name of their subqueue
+	ready     [drivers.Levels][]*customer // customers that may have a message for a free slot
+	filled    map[*customer]bool          // those whose subqueue may have messages, so that plan need not look at all
+	seen      map[string]int              // how many messages of each came since the queue became busy
+	turns     uint64                      // given so far
+	levels    drivers.Turns
+	started   time.Time // the last run
+	subqueues int       // at the broker, roughly
+	sweeping  bool      // messages of the last batch were set aside
+	direct    int       // held messages that did not come from a subqueue
+	leaving   int       // messages on their way to the broker
+	bytes     int       // of all messages that are held or leaving
 }
 
-// customer is the messages of one job that have the same value at the queue's key.
+// customer is the messages of one job and level that have the same value at the queue's key.
 type customer struct {
 	name    string
+	level   drivers.Level
 	held    []*Message             // in order
 	next    *Message               // it was given to a slot, but has not started
 	blocked bool                   // next waits without a slot
@@ -90,15 +92,15 @@ func newFair(r *Room, key limit.Key, broker drivers.Subqueues) *fair {
 
 // subqueueFor returns the name of a message's subqueue. Each job has its own, so that a job that cannot run does not hold
 // up the other jobs of a customer.
-func subqueueFor(key limit.Key, job string, h drivers.Header, payload []byte) string {
+func subqueueFor(key limit.Key, job string, h drivers.Header, payload []byte, l drivers.Level) string {
 	sum := sha256.Sum256([]byte(string(key) + "\x00" + job + "\x00" + key.Of(h, payload)))
-	return hex.EncodeToString(sum[:12])
+	return levelPrefixes[l] + hex.EncodeToString(sum[:12])
 }
 
 func (f *fair) customer(name string) *customer {
 	c := f.customers[name]
 	if c == nil {
-		c = &customer{name: name, turn: f.turns, served: time.Now()}
+		c = &customer{name: name, level: levelOfSubqueue(name), turn: f.turns, served: time.Now()}
 		f.customers[name] = c
 	}
 	return c
@@ -137,7 +139,7 @@ func (f *fair) sort(ms []*Message) {
 	r := f.r
 	names := make([]string, len(ms))
 	for i, m := range ms {
-		names[i] = subqueueFor(f.key, r.o.Config().Route(m.Job), m.Headers, m.Payload)
+		names[i] = subqueueFor(f.key, r.o.Config().Route(m.Job), m.Headers, m.Payload, m.level)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -184,7 +186,7 @@ func (f *fair) update(c *customer) {
 	case c.ready || c.next != nil:
 	case len(c.held) > 0:
 		c.ready = true
-		f.ready = append(f.ready, c)
+		f.ready[c.level] = append(f.ready[c.level], c)
 	case c.running == 0 && !c.resting && !c.aside():
 		delete(f.customers, c.name)
 	}
@@ -198,11 +200,11 @@ func byTurn(a, b *customer) int {
 // feed gives a message to each free slot, and asks for more. Once the queue has stopped, it gives all of them back.
 func (f *fair) feed() {
 	r := f.r
-	for len(f.ready) > 0 && (r.stopped || len(r.backlog) < r.idle) {
-		c := slices.MinFunc(f.ready, byTurn)
-		at := slices.Index(f.ready, c)
-		f.ready = slices.Delete(f.ready, at, at+1)
-		c.ready = false
+	for r.stopped || len(r.backlog) < r.idle {
+		c := f.nextReady()
+		if c == nil {
+			break
+		}
 		switch {
 		case len(c.held) == 0:
 			f.update(c)

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/internal/base/clock"
 )
@@ -31,9 +32,8 @@ type gate struct {
 	lastLong   atomic.Int64 // when a run ended last that took longer than slotWait
 	progressed atomic.Int64 // when a run ended last, or the first of those in progress began
 
-	standby     atomic.Int64 // messages that wait without a slot
+	levels      [drivers.Levels]gateLevel
 	putBackRate *rate.Limiter
-	returns     schedule // of messages that were put back
 
 	firstQueue atomic.Pointer[Room]
 	manyQueues atomic.Bool // messages of the job came to more queues than the first
@@ -43,6 +43,7 @@ type gateLimits struct {
 	concurrency int
 	rate        config.Rate
 	slots       chan struct{} // nil: no cap
+	handover    handover
 	tokens      *rate.Limiter // nil: no limit
 }
 
@@ -69,6 +70,9 @@ func newGateLimits(h *config.Handler) *gateLimits {
 	l := &gateLimits{concurrency: h.Concurrency, rate: h.Rate}
 	if h.Concurrency > 0 {
 		l.slots = make(chan struct{}, h.Concurrency)
+		for level := range l.handover.to {
+			l.handover.to[level] = make(chan struct{})
+		}
 	}
 	if h.Rate.N > 0 {
 		// One second's worth may start at once, as users of token buckets expect.
@@ -138,7 +142,7 @@ func (g *gate) open() bool {
 
 // enter waits until a run may start. It gives up when ctx ends, or earlier if the rate allows no run before that. If
 // ok is true, the caller must call entered.leave.
-func (g *gate) enter(ctx context.Context) (entered *gateLimits, ok bool) {
+func (g *gate) enter(ctx context.Context, level drivers.Level) (entered *gateLimits, ok bool) {
 	if d := g.paused(time.Now()); d > 0 && !clock.Sleep(ctx, d) {
 		return nil, false
 	}
@@ -146,6 +150,7 @@ func (g *gate) enter(ctx context.Context) (entered *gateLimits, ok bool) {
 	if l.slots != nil {
 		select {
 		case l.slots <- struct{}{}:
+		case <-l.handover.to[level]:
 		case <-ctx.Done():
 			return nil, false
 		}
@@ -190,7 +195,7 @@ func (l *gateLimits) leave(ran bool) {
 }
 
 func (l *gateLimits) freeSlot() {
-	if l.slots != nil {
+	if l.slots != nil && !l.handover.pass() {
 		<-l.slots
 	}
 }
@@ -269,11 +274,16 @@ func (g *gate) perSecond(now time.Time) float64 {
 	return min(most, float64(cmp.Or(int64(l.concurrency), g.running.Load()))/length.Seconds())
 }
 
-// hasEnough reports whether enough messages of the job are on standby: as many as the handler takes until others
-// return from the broker.
-func (g *gate) hasEnough(now time.Time) bool {
+// hasEnough reports whether enough messages of a level are on standby: as many as the handler takes until others
+// return from the broker. Beside a higher level it gets only its share of that.
+func (g *gate) hasEnough(level drivers.Level, now time.Time) bool {
 	enough := max(g.limits.Load().concurrency, int(1.5*g.perSecond(now)), 1)
-	return g.standby.Load() >= int64(enough)
+	for higher := range level {
+		if g.levels[higher].standby.Load() > 0 {
+			enough = max(enough/drivers.MaxAhead, 1)
+		}
+	}
+	return g.levels[level].standby.Load() >= int64(enough)
 }
 
 // seenIn notes that a message of the job came to a queue.

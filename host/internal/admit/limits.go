@@ -28,7 +28,7 @@ func (r *Room) limits(ctx context.Context, m *Message, _ time.Time) (Place, *Wai
 		return nil, nil
 	}
 	c := r.claim(m)
-	full, behind := r.rests.ahead(c, time.Now())
+	full, behind := r.rests[m.level].ahead(c, time.Now())
 	if behind { // unless the group has room to spare: then each new message would keep the next one away, for ever
 		group := c.Group(full)
 		behind = group.Waiting > 0 && !m.Redelivered && !m.limited && !r.fair.holdsUp(m, group.Limit)
@@ -54,7 +54,7 @@ func (r *Room) limits(ctx context.Context, m *Message, _ time.Time) (Place, *Wai
 func (r *Room) awaitRoom(m *Message, full int, behind bool) *Wait {
 	c := m.claim
 	group := c.Group(full)
-	w := &Wait{Why: Limit, For: roomWait, line: &r.overLimit}
+	w := &Wait{Why: Limit, For: roomWait, line: &r.overLimit[m.level]}
 	w.Hold = func(ctx context.Context) (Place, bool) {
 		woken := c.Wait(ctx, full)
 		keepsSeat := m.seat.Load() != nil && errors.Is(ctx.Err(), context.DeadlineExceeded)
@@ -133,7 +133,7 @@ func (r *Room) behindGroup(ctx context.Context, m *Message, group limit.Group) t
 	if group.Limit.Running == 0 {
 		longest = longestRatedRest
 	}
-	rest := r.rests.of(group.Name)
+	rest := r.rests[m.level].of(group.Name)
 	returns := &rest.first
 	if m.Redelivered { // it goes before messages that are away for the first time
 		returns = &rest.again

@@ -16,7 +16,8 @@ type Message struct {
 	Owner   Owner
 	Handler *config.Handler // set before the rules are asked
 
-	gate *gate // of its handler
+	gate  *gate // of its handler
+	level drivers.Level
 	// alone: a suspected poison message. It must run with no other suspect held, or the broker would blame
 	// the others for a crash.
 	alone   bool
@@ -25,6 +26,8 @@ type Message struct {
 	claim   *limit.Claim // under these limits; nil if its handler has none
 	kept    *kept        // what it got while it was held; guarded by the room's lock until it leaves the backlog
 	woken   bool         // it was held before it came to the backlog; guarded by the room's lock
+
+	overtaken int // by so many of higher levels in the backlog; guarded by the room's lock
 
 	seat   atomic.Pointer[seat]   // its place in a fair queue until it runs; nil in other queues
 	status atomic.Pointer[Status] // nil unless a rule made it wait

@@ -55,7 +55,7 @@ func (m *Message) inTurn(ctx context.Context, least time.Duration, runs float64)
 	if m.gate.limits.Load().tokens != nil {
 		longest = longestRatedRest
 	}
-	return m.gate.returns.next(time.Now(), least, longest, max(returning, 1.25*runs))
+	return m.gateLevel().returns.next(time.Now(), least, longest, max(returning, 1.25*runs))
 }
 
 // awaitPutBack waits until the job may put back one more message. It returns false if the queue stops.

@@ -23,6 +23,7 @@ type Options struct {
 	Lease  time.Duration
 	// RecordsStarts: the broker can tell a message that ran from one that was merely held.
 	RecordsStarts bool
+	Priorities    bool // the broker has them
 	Log           *slog.Logger
 	Warn          func(key, text string, args ...any) // logs rarely for each key
 
@@ -58,16 +59,17 @@ type Room struct {
 
 	// shared has room for all runs but one: the last slot is for short runs. It is nil if one job may have all slots.
 	shared    chan struct{}
-	unshare   Place        // gives a shared slot back
-	overLimit atomic.Int64 // held messages that wait for a limit of all hosts
-	rests     rests        // of messages over such a limit
-	loading   schedule     // for messages whose handler is being loaded
-	unserved  schedule     // for messages without a handler
+	unshare   Place                        // gives a shared slot back
+	overLimit [drivers.Levels]atomic.Int64 // held messages that wait for a limit of all hosts
+	rests     [drivers.Levels]rests        // of messages over such a limit
+	loading   schedule                     // for messages whose handler is being loaded
+	unserved  schedule                     // for messages without a handler
 
 	mu       sync.Mutex // guards what follows
 	waiting  sync.Cond  // the backlog has a message, or the queue stops
 	slotFree sync.Cond  // a slot became idle, or the queue stops
 	backlog  []*Message // waiting for a slot
+	taken    int        // messages that slots took since the last batch came
 	idle     int        // slots without a run
 	asleep   int        // idle slots whose goroutine waits on the condition
 	waking   bool       // one of them was woken and does not run yet
@@ -111,6 +113,9 @@ func (r *Room) wantNow() int {
 	if n := r.idle + ahead - len(r.backlog); n > ahead/2 {
 		return n
 	}
+	if r.mayPeek() {
+		return 1
+	}
 	return 0
 }
 
@@ -137,6 +142,7 @@ func (r *Room) arrive(earlier []*Message, received []*drivers.Delivery) []*Messa
 	ms := r.o.Keep(earlier[:0], received)
 	for _, m := range ms {
 		r.Forget(m.ID)
+		m.level = m.Headers.Level()
 		m.alone = policy.Suspect(m.Carry.Tally) && (m.Held || !r.o.RecordsStarts)
 		if m.alone {
 			r.host.suspects.add(m)
@@ -154,7 +160,7 @@ func (r *Room) enqueue(ms []*Message) (back []*Message, stopped bool) {
 	for _, m := range ms {
 		bytes += len(m.Payload)
 		if !m.alone && (!m.Redelivered || !m.Held) {
-			r.backlog = append(r.backlog, m)
+			r.lineUp(m)
 			continue
 		}
 		again++
@@ -165,6 +171,7 @@ func (r *Room) enqueue(ms []*Message) (back []*Message, stopped bool) {
 			back = append(back, m)
 		}
 	}
+	r.taken = 0
 	r.ahead.received(len(ms), again, bytes)
 	if r.stopped {
 		back = append(back, r.backlog...)
@@ -183,7 +190,7 @@ func (r *Room) next() *Message {
 		r.fair.feed()
 	}
 	// The same formula as in wantNow: goroutines that were woken still count as idle until they run.
-	if 2*(len(r.backlog)-r.idle) < r.ahead.now {
+	if 2*(len(r.backlog)-r.idle) < r.ahead.now || r.mayPeek() {
 		r.slotFree.Signal()
 	}
 	for len(r.backlog) == 0 && !r.stopped {
@@ -199,6 +206,7 @@ func (r *Room) next() *Message {
 	m := r.backlog[0]
 	r.backlog[0] = nil
 	r.backlog = r.backlog[1:]
+	r.taken++
 	if m.kept != nil {
 		close(m.kept.taken)
 	}

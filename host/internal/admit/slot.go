@@ -64,6 +64,7 @@ func (s *Slot) Admit(ctx context.Context, m *Message, h *config.Handler, now tim
 		}
 	}
 	m.status.Store(nil)
+	m.countStart()
 	s.gate, s.customer = m.gate, r.fair.begin(m)
 	return Admitted
 }

@@ -134,14 +134,14 @@ func (f *fair) plan() map[string]int {
 		return nil
 	}
 	window := f.window()
-	left := window
+	left := [drivers.Levels]int{window, window, window}
 	var waiting []*customer
 	for c := range f.filled {
 		if !c.resting && c.returning == 0 {
 			waiting = append(waiting, c)
 		}
 		if !c.blocked {
-			left -= len(c.held)
+			left[c.level] -= len(c.held)
 		}
 	}
 	slices.SortFunc(waiting, byTurn)
@@ -149,11 +149,11 @@ func (f *fair) plan() map[string]int {
 	for _, c := range waiting {
 		pace := max(c.starts[0], c.starts[1])
 		n := 1 + min(pace/4, window/len(waiting))
-		if left <= 0 || len(c.held) > n/2 || c.blocked && pace == 0 {
+		if left[c.level] <= 0 || len(c.held) > n/2 || c.blocked && pace == 0 {
 			continue
 		}
 		want[c.name] = n
-		left -= n
+		left[c.level] -= n
 		f.setFilled(c, false)
 		c.fetching = true
 	}
@@ -236,7 +236,7 @@ func SetAside(ctx context.Context, c config.Queue, q drivers.Queue, ms []drivers
 	places := map[string][]int{}
 	for i, m := range ms {
 		if out, err := m.Outgoing(""); err == nil && out.Key == "" && out.NotBefore.IsZero() {
-			name := subqueueFor(c.Fair, c.Route(m.Job), m.Headers, m.Payload)
+			name := subqueueFor(c.Fair, c.Route(m.Job), m.Headers, m.Payload, out.Headers.Level())
 			places[name] = append(places[name], i)
 		}
 	}

@@ -17,7 +17,7 @@ func (r *Room) turn(_ context.Context, m *Message, now time.Time) (Place, *Wait)
 		}
 	}
 	g, single, seated := m.gate, r.o.Config().Handler != "", m.seat.Load() != nil
-	w := &Wait{Why: Turn, line: &g.standby}
+	w := &Wait{Why: Turn, For: m.standbyFor(now), line: &m.gateLevel().standby}
 	w.Hold = func(ctx context.Context) (Place, bool) {
 		place, ok := r.waitTurn(ctx, m, suspect)
 		if !ok && single && !suspect && g.paused(time.Now()) == 0 { // nothing else could use the slot, so it stays
@@ -27,7 +27,7 @@ func (r *Room) turn(_ context.Context, m *Message, now time.Time) (Place, *Wait)
 		return place, ok
 	}
 	fits := r.fits(w.line, m, false)
-	full := !fits || g.hasEnough(now)
+	full := !fits || g.hasEnough(m.level, now)
 	lag := !seated && g.putBacksLag(now) // a message with a seat would go to its subqueue at once
 	// The message keeps its slot if no other job needs that: the queue has a single handler, or the handler takes messages
 	// as fast as they could be put back. It also does if put-backs lag, or if it is a suspect that must be the only one held.
@@ -84,7 +84,7 @@ func (r *Room) waitTurn(ctx context.Context, m *Message, suspect bool) (leave Pl
 // not hold the other: the handler may have messages in other queues, and the queue has other jobs.
 func (r *Room) waitGate(ctx context.Context, m *Message) (leave Place, ok bool) {
 	for {
-		entered, ok := m.gate.enter(ctx)
+		entered, ok := m.gate.enter(ctx, m.level)
 		if !ok {
 			return nil, false
 		}

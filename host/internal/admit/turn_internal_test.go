@@ -37,7 +37,7 @@ func TestBytesBesideTheSlotsAreBoundedForAllJobs(t *testing.T) {
 	held := func(job string, others int64) bool {
 		m := &Message{Delivery: &drivers.Delivery{Payload: []byte{0}}, gate: q.host.gates.of(&config.Handler{Job: job, Concurrency: 8})}
 		m.gate.pause(time.Now().Add(time.Hour))
-		m.gate.standby.Store(others)
+		m.gateLevel().standby.Store(others)
 		_, w := q.turn(t.Context(), m, time.Now())
 		return w.Hold != nil && !w.inSlot
 	}
@@ -63,7 +63,7 @@ func TestUnusedTurnDoesNotCountAgainstTheRate(t *testing.T) {
 		q.receive(nil, "message")
 		s := q.NewSlot()
 		q.process(t.Context(), s, s.Next())
-		if g.standby.Load() != 1 {
+		if g.levels[drivers.Normal].standby.Load() != 1 {
 			t.Fatal("the message does not wait on standby")
 		}
 		q.Close()
@@ -83,7 +83,7 @@ func TestPauseDoesNotCountAgainstTheRate(t *testing.T) {
 		g := h.gates.of(&config.Handler{Job: "job", Concurrency: 1, Rate: config.Rate{N: 2, Per: time.Second}})
 		first, _ := g.tryEnter(time.Now())
 		go func() {
-			if _, ok := g.enter(t.Context()); ok {
+			if _, ok := g.enter(t.Context(), drivers.Normal); ok {
 				t.Error("a run starts during the pause")
 			}
 		}()
@@ -135,7 +135,7 @@ func TestRunInsteadOfLatePutBack(t *testing.T) {
 		q.handler.Concurrency = 1
 		g := q.host.gates.of(&q.handler)
 		running, _ := g.tryEnter(time.Now())
-		g.standby.Store(maxHeld)
+		g.levels[drivers.Normal].standby.Store(maxHeld)
 		for range 2 * passing {
 			g.putBackRate.Reserve()
 		}

@@ -45,6 +45,7 @@ func (s *Slot) wait(ctx context.Context, m *Message, rule int, w *Wait) Progress
 		r.PutBack(m, 0)
 		return Gone
 	}
+	m.gateLevel().waited.Store(clock.Ticks(time.Now()))
 	if w.Own {
 		r.fair.pass(m)
 	}

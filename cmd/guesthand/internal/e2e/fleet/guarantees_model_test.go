@@ -88,6 +88,11 @@ type modelChange struct {
 	seen   int            // the newest version that a run of it has read
 }
 
+// priority differs between neighbours, so that messages of a key overtake each other. model.js fails a run with another one.
+func (c *modelChange) priority() string {
+	return drivers.Level(2 * (c.version + 1) % drivers.Levels).String()
+}
+
 // modelTurn collects what happens to all keys at one moment. Its lists are carried out in this order.
 type modelTurn struct {
 	*rand.Rand
@@ -116,7 +121,8 @@ func (k *modelKey) changeJob(turn *modelTurn, job string) {
 	turn.active[k] = true
 	c := &modelChange{job: job, version: len(k.changes), writes: map[string]int{}}
 	c.Message = drivers.Message{ID: fmt.Sprintf("%d-%d", k.number, c.version), Job: job,
-		Payload: fmt.Appendf(nil, `{"key":%d,"job":%q,"version":%d}`, k.number, job, c.version)}
+		Payload: fmt.Appendf(nil, `{"key":%d,"job":%q,"version":%d,"priority":%q}`, k.number, job, c.version, c.priority())}
+	c.Priority = c.priority()
 	if k.relayed {
 		c.Job = "relay"
 	}

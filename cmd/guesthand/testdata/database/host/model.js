@@ -4,12 +4,13 @@
  * @param {{ job: string, text: string }} message
  */
 export default function (message) {
-  const { key, job, version } = JSON.parse(message.text);
+  const { key, job, version, priority } = JSON.parse(message.text);
+  if (guesthand.attribute("header.Guesthand-Priority") !== priority) throw guesthand.permanent("the priority is lost");
   /** @type {(step: string, seen: number) => unknown} */
   const write = (step, seen) => guesthand.sql`INSERT INTO writes VALUES (${key}, ${version}, ${step}, ${seen})`;
   if (message.job === "relay") {
     write("relay", 0);
-    guesthand.send({ queue: "q", job, payload: message.text });
+    guesthand.send({ queue: "q", job, payload: message.text, priority });
     return;
   }
   write("begin", 0);
