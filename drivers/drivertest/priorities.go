@@ -8,6 +8,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/internal/queuetest"
 )
 
 func (s *suite) needPriorities() {
@@ -76,6 +77,7 @@ func priorityStays(s *suite) {
 		}
 		q = s.worker("a")
 		s.send(q, "later")
+		queuetest.HasDepth(s, q, 2)
 		s.ack(q, s.takeByID(q, "later")...)
 		return s.takeByID(q, "m")[0]
 	}

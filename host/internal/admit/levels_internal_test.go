@@ -113,8 +113,6 @@ func TestLevelsWhereMessagesWait(t *testing.T) {
 					b.send(higher, 50)
 					if n := b.next(40, higher); n < 24 || n > 38 {
 						t.Errorf("the higher level has %d of 40 runs, want about 36", n)
-					} else {
-						t.Log(t.Name(), n)
 					}
 				})
 			})

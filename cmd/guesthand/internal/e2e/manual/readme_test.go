@@ -70,6 +70,7 @@ func TestManualShowsCaps(t *testing.T) {
 	row("due retries can delay new messages", flag(func(c drivers.Caps) bool { return c.DueFirst }))
 	row("durable", flag(func(c drivers.Caps) bool { return c.Durable }))
 	row("drops duplicates by key", flag(func(c drivers.Caps) bool { return c.Keys }))
+	row("has priorities", flag(func(c drivers.Caps) bool { return c.Priorities }))
 	row("finds delayed messages by id", flag(func(c drivers.Caps) bool { return c.FindDelayed }))
 	row("finds ready messages by id", flag(func(c drivers.Caps) bool { return c.FindReady }))
 }
