@@ -1,5 +1,5 @@
 -- This part comes before the scripts that make messages wait. The list has the ready messages of
--- the level normal. Those of the other levels are in the set of delayed messages, each level in its
+-- the level normal. The other levels are in the set of delayed messages, each level in its
 -- own range of negative scores. So a host that knows no priorities takes them for due, and runs them.
 local levelBase = {high = -3e15, low = -2e15}
 local levelRange = {high = {'-inf', '(-2e15'}, low = {'-2e15', '(-1e15'}}
