@@ -24,6 +24,7 @@ type Call struct {
 	// stopped is the index into stopCauses of the reason to end the run, or over.
 	stopped  atomic.Uint32
 	drainEnd atomic.Pointer[time.Time]
+	reported atomic.Pointer[Progress]
 
 	alarm alarm
 
@@ -116,6 +117,9 @@ func (c *Call) Reset(in Input) {
 	c.stopped.Store(0)
 	if c.drainEnd.Load() != nil {
 		c.drainEnd.Store(nil)
+	}
+	if c.reported.Load() != nil {
+		c.reported.Store(nil)
 	}
 	c.alarm.reset()
 	c.run.reset()

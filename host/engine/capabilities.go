@@ -137,6 +137,9 @@ func callStart(c *Call, mod api.Module, stack []uint64) {
 	case "run_side":
 		result(stack, c.takeSide(target))
 		return
+	case "run_progress":
+		result(stack, c.takeProgress(target, body))
+		return
 	case "run_sync":
 		result(stack, c.syncFile(uint32(stack[6])))
 		return

@@ -9,6 +9,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/causes"
 	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/admit"
 	"github.com/guesthand/guesthand/host/ledger"
 )
@@ -40,6 +41,8 @@ type Waiting struct {
 	Customer string `json:"customer,omitempty"`
 	// Awaits is the name of the signal that ends the wait before Until.
 	Awaits string `json:"awaits,omitempty"`
+	// Progress is the latest report of the current run, or nil.
+	Progress *engine.Progress `json:"progress,omitempty"`
 }
 
 // Why is the reason why a message waits. A reason that would still hold when the message's time has come goes first: a
@@ -146,6 +149,7 @@ func (q *queue) describe(d *delivery) Waiting {
 	defer d.mu.Unlock()
 	if d.running != nil {
 		w.Why, w.Attempt, w.Since = WhyRunning, w.Attempt+1, d.since.UTC()
+		w.Progress = d.running.Progress()
 	} else {
 		w.waits(d.Status())
 	}

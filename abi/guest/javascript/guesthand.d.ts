@@ -207,6 +207,12 @@ declare const guesthand: {
   awaitSignal(name: string, ms: number): string | undefined;
 
   /**
+   * Reports how far the run is, for the API, `guesthand send --wait` and the dashboard. fraction goes from 0 to 1, and is
+   * null if it is not known. The host keeps 256 bytes of the text.
+   */
+  progress(fraction: number | null, text?: string): void;
+
+  /**
    * Makes a call of any capability that the host has, and returns its answer. abi/ABI.md lists the names, and says what
    * the options mean for each. The whole script stands still meanwhile.
    */

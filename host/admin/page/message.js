@@ -52,7 +52,7 @@ async function messageView(show, id, params) {
     el('p', {}, badge(f.state, kinds[f.state]), ' ', trace() && el('strong', {}, where(trace()), '. '), f.now ? waitText(f.now) : stories[f.state === 'dead' && !f.dead.length ? 'gone' : f.state],
       f.runs[0]?.key && muted(' Key: ', f.runs[0].key),
       customer() && [' Customer: ', customerLink(customer(), '#/runs')]),
-    unanswered(f.silent || calls.silent), calls.failed && el('p', {class: 'warn'}, 'Cannot show its requests: ', calls.failed),
+    progressOf(f.now), unanswered(f.silent || calls.silent), calls.failed && el('p', {class: 'warn'}, 'Cannot show its requests: ', calls.failed),
     el('div', {key: 'parts', class: 'figures'}, life(id, f.runs.toReversed(), calls.items),
       f.dead.map((d) => el('section', {key: d.entry, class: 'panel'}, el('h2', {}, 'Dead letter'), letter(d, refresh)))));
   const refresh = async () => {

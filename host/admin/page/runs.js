@@ -134,7 +134,7 @@ async function waitingView(show, _, params) {
     onchange: (e) => { for (const w of some) if (e.target.checked) chosen.add(keyOf(w)); else chosen.delete(keyOf(w)); draw(); }});
   const row = (w, customers) => {
     const [word, kind, why] = whys[reason(w)];
-    return el('tr', {key: keyOf(w)}, cell(box('choose ' + w.id, [w])), el('td', {title: why}, badge(word, kind), ' ', time(w)), cell(clip(w.job)),
+    return el('tr', {key: keyOf(w)}, cell(box('choose ' + w.id, [w])), el('td', {title: why}, badge(word, kind), ' ', time(w), progressOf(w)), cell(clip(w.job)),
       customers && cell(customerLink(w.customer, '#/waiting', filter)), cell(w.queue), cell(w.worker),
       num(w.attempt), cell(messageLink(w.id, w.queue)), prose(!w.awaits && firstLine(w.error)), el('td', {class: 'actions'}, steer(w, refresh)));
   };
@@ -164,5 +164,5 @@ async function waitingView(show, _, params) {
   };
   await refresh();
   const live = paced(refresh, 30000);
-  return () => { draw(); if (Date.now() - asked >= 5000) return live(); };
+  return () => { draw(); if (Date.now() - asked >= 5000 || items.some((w) => w.progress)) return live(); };
 }

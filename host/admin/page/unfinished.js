@@ -12,6 +12,14 @@
  */
 const reason = (w) => /** @type {keyof typeof whys} */ (w.awaits && w.why === 'delayed' ? 'signal' : w.why);
 
+/**
+ * progressOf shows how far a run says that it is.
+ * @param {{progress?: {fraction: number | null, text: string}} | null} w
+ */
+const progressOf = (w) => w?.progress && el('div', {key: 'progress', style: 'white-space: normal; overflow-wrap: anywhere'},
+  w.progress.fraction != null && [el('progress', {value: w.progress.fraction, 'aria-label': 'Progress'}), ` ${Math.round(100 * w.progress.fraction)}% `],
+  w.progress.text);
+
 /** @param {Waiting} w */
 const whose = (w) => where(w) + (w.customer ? `, for ${clip(w.customer)}` : '');
 

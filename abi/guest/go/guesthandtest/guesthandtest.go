@@ -382,6 +382,8 @@ func (h *host) Call(name, target string, body []byte, d time.Duration) ([]byte, 
 	switch name {
 	case "":
 		return nil, int32(guesthand.ErrMalformed)
+	case "run_progress":
+		return nil, 0
 	case "kv_get":
 		return h.KVGet(target)
 	case "kv_put", "kv_create":

@@ -161,6 +161,12 @@
     return typeof payload === "number" ? check(`await ${name}`, payload) : text(payload);
   }
 
+  function progress(fraction, text = "") {
+    const rounded = fraction == null ? "" : Math.round(fraction * 1e6) / 1e6; // a sum of parts may be a little over 1
+    if (!(rounded >= 0 && rounded <= 1)) throw new RangeError(`progress: the fraction must be from 0 to 1, and is ${fraction}`);
+    host.callStart("run_progress", String(rounded), String(text), 0); // only an older host refuses it
+  }
+
   function call(name, options) {
     if (!Number.isFinite(options?.ms ?? 0)) throw new TypeError("ms must be a number of milliseconds");
     const id = check(name, host.callStart(String(name), options?.target ?? "", data(options?.body ?? ""), Math.ceil(options?.ms ?? 0)));
@@ -209,7 +215,7 @@
       permanent: (reason, options) => new Outcome(12, reason, 0, options),
       reject: (reason, options) => new Outcome(13, reason, 0, options),
       pause: (reason, ms, options) => new Outcome(14, reason, ms, options),
-      Outcome, HostError, ResponseError, attribute, send, openCohort, cohortMembers, awaitSignal, call, ...shared.deprecated,
+      Outcome, HostError, ResponseError, attribute, send, openCohort, cohortMembers, awaitSignal, progress, call, ...shared.deprecated,
       sql: shared.sql, SQLError: shared.SQLError,
       // For Node's modules that `guesthand build` adds to a script. It is not for handlers.
       [Symbol.for("guesthand.runtime")]: {

@@ -210,7 +210,9 @@ func (w *waiter) lastError(ctx context.Context, id string) error {
 func printFate(ctx context.Context, g *cli.Globals, out io.Writer, w *waiter, id string, timeout time.Duration) error {
 	waiting, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+	endProgress := w.showProgress(waiting, id)
 	row, err := w.end(waiting, id)
+	endProgress()
 	if row == nil && err == nil {
 		err = fmt.Errorf("message %s has not ended within %s", id, timeout)
 		if ctx.Err() != nil {

@@ -42,6 +42,11 @@ const functions = {
   },
   count: (path) => new Set(fs.readdirSync(path)).size,
   remove: (path) => fs.promises.rm(path, { recursive: true }),
+  async progress(fraction, until) {
+    guesthand.progress(null, "counting");
+    guesthand.progress(Number(fraction), "4 of 10 rows");
+    while (!fs.existsSync(until)) await new Promise((wake) => setTimeout(wake, 20));
+  },
   log(line) {
     fs.writeSync(logFile, line);
     fs.fsyncSync(logFile);

@@ -5,9 +5,12 @@ import ipaddress
 import os
 import shutil
 import socket
+import time
 import urllib.request
 from pathlib import Path
 from typing import Any
+
+import guesthand
 
 left_open = []
 if os.path.isdir("/srv/out"):
@@ -68,6 +71,13 @@ def remove(path: str) -> None:
 def log(text: str) -> str:
     left_open[0].write(text)
     return left_open[1].read(2)
+
+
+def progress(fraction: str, until: str) -> None:
+    guesthand.progress(None, "counting")
+    guesthand.progress(float(fraction), "4 of 10 rows")
+    while not os.path.exists(until):
+        time.sleep(0.02)
 
 
 def handle(m: Any) -> Any:

@@ -12,6 +12,7 @@ import (
 	"path"
 	"strconv"
 	"strings"
+	"time"
 
 	guesthand "github.com/guesthand/guesthand/abi/guest/go"
 	_ "github.com/guesthand/guesthand/abi/guest/go/guesthttp"
@@ -73,6 +74,12 @@ func handle(m *guesthand.Message) (err error) {
 	case "log":
 		must(logFile.WriteString(args[0]))
 		must(io.CopyN(m, table, 2))
+	case "progress":
+		check(guesthand.Progress(-1, "counting"))
+		check(guesthand.Progress(must(strconv.ParseFloat(args[0], 64)), "4 of 10 rows"))
+		for _, err := os.Stat(args[1]); err != nil; _, err = os.Stat(args[1]) {
+			time.Sleep(20 * time.Millisecond)
+		}
 	case "dial":
 		must(net.Dial("tcp", args[0]))
 	case "connect":

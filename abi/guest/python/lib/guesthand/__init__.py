@@ -455,6 +455,15 @@ def call(name: str, *, target: Data = "", body: Any = b"", time: Seconds = 0) ->
     return answer
 
 
+def progress(fraction: float | None, text: str = "") -> None:
+    """Reports how far the run is, for the API, `guesthand send --wait` and the dashboard. fraction goes from 0 to 1, and
+    is None if it is not known. The host keeps 256 bytes of the text."""
+    target = "" if fraction is None else f"{fraction:.6f}"  # a sum of parts may be a little over 1
+    if target and not 0 <= float(target) <= 1:
+        raise ValueError(f"progress: the fraction must be from 0 to 1, and is {fraction}")
+    _host.call_start("run_progress", target, str(text).encode(errors="replace"), 0)  # only an older host refuses it
+
+
 def await_signal(name: str, timeout: Seconds) -> str | None:
     """Waits until `guesthand signal` or the API sends the signal with this name, and returns its payload, or None after
     the timeout. The handler must be durable. The whole script stands still meanwhile, and needs no worker."""

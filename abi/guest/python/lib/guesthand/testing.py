@@ -49,6 +49,7 @@ class Run:
     state: bytes = b""
     sent: list[Sent] = field(default_factory=list)
     log: list[tuple[int, str]] = field(default_factory=list)  # level (-4 debug, 0 info, 4 warning, 8 error) and text
+    progress: list[tuple[float | None, str]] = field(default_factory=list)
 
     @property
     def text(self) -> str:
@@ -205,6 +206,9 @@ class _Host:
             answer = self.message_send(_bytes(target).decode(), body)
         elif name == "cohort_open":  # the closing message is among the sent ones
             answer = self.message_send(_bytes(target).decode(), body) or b"%024x" % len(self.run.sent)
+        elif name == "run_progress":
+            self.run.progress.append((float(target) if target else None, _bytes(body).decode()))
+            answer = b""
         elif not name:
             answer = malformed
         else:

@@ -33,6 +33,7 @@ func TestOrdinaryLibrary(t *testing.T) {
 			o.fillFolders()
 			o.start(t, "web", "both", "socket", "fresh", "reuse", "worker")
 			t.Run("lookups", o.lookups)
+			t.Run("progress", o.progress)
 			t.Run("folders", o.folders)
 		})
 	}
