@@ -58,6 +58,20 @@ func (b *bodies) limit(w http.ResponseWriter, r *http.Request) (done func()) {
 	}
 }
 
+// uncounted returns a request's body for a reader that does not keep it in memory.
+func uncounted(r io.ReadCloser) io.ReadCloser {
+	switch b := r.(type) {
+	case *arriving:
+		return &arriving{uncounted(b.ReadCloser), b.conn}
+	case *body:
+		b.all.mu.Lock()
+		defer b.all.mu.Unlock()
+		b.all.remove(b)
+		return b.ReadCloser
+	}
+	return r
+}
+
 // remove forgets a body. The caller holds mu.
 func (b *bodies) remove(one *body) {
 	for i, other := range b.open {

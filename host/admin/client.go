@@ -107,7 +107,11 @@ func (c *Client) repeat(ctx context.Context, method, path string, in, out any, h
 }
 
 func (c *Client) once(ctx context.Context, method, path string, body []byte, out any) error {
-	req, err := http.NewRequestWithContext(ctx, method, c.base+path, bytes.NewReader(body))
+	return c.stream(ctx, method, path, bytes.NewReader(body), out)
+}
+
+func (c *Client) stream(ctx context.Context, method, path string, body io.Reader, out any) error {
+	req, err := http.NewRequestWithContext(ctx, method, c.base+path, body)
 	if err != nil {
 		return err
 	}

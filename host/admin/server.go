@@ -30,7 +30,6 @@ import (
 
 const (
 	maxBody     = 32 << 20 // in one request, in bytes
-	maxModule   = 96 << 20 // in a deploy. Go modules with the AWS SDK have over 40 MiB.
 	maxMessages = 1000     // in one request
 	maxPage     = 1000     // dead letters or runs in one answer
 	pingBudget  = 2 * time.Second
@@ -64,6 +63,7 @@ type Server struct {
 
 	reloader func(context.Context) (Reloaded, error) // nil if the program cannot reload
 
+	deploys  atomic.Int32    // whose modules are arriving
 	bodies   bodies          // the request bodies from the network
 	refusals *rate.Sometimes // limits the log lines about refused requests
 

@@ -1,7 +1,9 @@
 package plugindir
 
 import (
+	"bytes"
 	"fmt"
+	"io"
 	"path/filepath"
 
 	"github.com/guesthand/guesthand/host/config"
@@ -11,8 +13,13 @@ import (
 // Install puts a module into the directory, as the newest version of a job. It returns before the module is loaded, and
 // Status tells how that ends.
 func (d *Directory) Install(job string, module []byte) error {
+	return d.InstallFrom(job, bytes.NewReader(module))
+}
+
+// InstallFrom is Install for a module that is still arriving. After an error, the directory is as it was.
+func (d *Directory) InstallFrom(job string, module io.Reader) error {
 	if !config.ValidJob(job) {
 		return fmt.Errorf("%q is not a valid name for a job", job)
 	}
-	return synced.WriteFile(filepath.Join(d.o.Dir, job+moduleExt), module, 0o644) // scans ignore names with a leading dot
+	return synced.WriteFrom(filepath.Join(d.o.Dir, job+moduleExt), module, 0o644) // scans ignore names with a leading dot
 }

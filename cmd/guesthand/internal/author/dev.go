@@ -1,6 +1,7 @@
 package author
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -146,7 +147,7 @@ func (d *devLoop) serve(ctx context.Context, module string) error {
 	}
 	g := d.g.InProject()
 	runs := ledger.Filter{Job: job, Since: time.Now(), Limit: operate.FollowPage}
-	s, err := operate.Deploy(ctx, g, job, b, time.Minute)
+	s, err := operate.Deploy(ctx, g, job, bytes.NewReader(b), time.Minute)
 	if err != nil {
 		return err
 	}

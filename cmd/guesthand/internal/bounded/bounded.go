@@ -41,7 +41,21 @@ func (l Limit) Read(name string) ([]byte, error) {
 			return data, err
 		}
 	}
-	return nil, fmt.Errorf("%s is too large: the limit for %s is %d bytes", name, l.Of, l.Bytes)
+	return nil, l.exceeded(name)
+}
+
+// Open opens a file whose stated size is within the limit. Its reader must limit a pipe or a device.
+func (l Limit) Open(name string) (*os.File, error) {
+	if info, err := os.Stat(name); err == nil && info.IsDir() {
+		return nil, fmt.Errorf("%s is a directory", name)
+	} else if err == nil && info.Size() > int64(l.Bytes) {
+		return nil, l.exceeded(name)
+	}
+	return os.Open(name)
+}
+
+func (l Limit) exceeded(name string) error {
+	return fmt.Errorf("%s is too large: the limit for %s is %d bytes", name, l.Of, l.Bytes)
 }
 
 // readAll needs no second copy if the size is known.

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"io"
 	"path/filepath"
 	"strings"
 	"time"
@@ -39,10 +40,11 @@ func NewDeploy(g *cli.Globals) *cobra.Command {
 			if job == "" {
 				job = strings.TrimSuffix(filepath.Base(args[0]), ".wasm")
 			}
-			module, err := bounded.Module.Read(args[0])
+			module, err := bounded.Module.Open(args[0])
 			if err != nil {
 				return cli.Fail(cli.ExitUsage, "", err)
 			}
+			defer module.Close() // only read from
 			s, err := Deploy(c.Context(), g.InProject(), job, module, longest)
 			if err != nil {
 				return err
@@ -60,17 +62,17 @@ func NewDeploy(g *cli.Globals) *cobra.Command {
 }
 
 // Deploy returns the state of the job once the module serves it.
-func Deploy(ctx context.Context, g *cli.Globals, job string, module []byte, longest time.Duration) (
+func Deploy(ctx context.Context, g *cli.Globals, job string, module io.Reader, longest time.Duration) (
 	s plugindir.Status, err error) {
 	client, err := g.RunningHost(ctx)
 	if err != nil {
 		return s, err
 	}
-	if err := client.Deploy(ctx, job, module); err != nil {
+	sum := sha256.New()
+	if err := client.DeployFrom(ctx, job, io.TeeReader(module, sum)); err != nil {
 		return s, err
 	}
-	sum := sha256.Sum256(module)
-	return awaitVersion(ctx, client, job, hex.EncodeToString(sum[:]), longest)
+	return awaitVersion(ctx, client, job, hex.EncodeToString(sum.Sum(nil)), longest)
 }
 
 // awaitVersion waits until the host has loaded or refused the version with this digest.

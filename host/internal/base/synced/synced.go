@@ -3,7 +3,9 @@
 package synced
 
 import (
+	"bytes"
 	"errors"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -17,12 +19,17 @@ var flush = (*os.File).Sync
 // WriteFile replaces a file as a whole, so that a crash leaves the old or the new one. Until the file is complete, its
 // name begins with a dot.
 func WriteFile(name string, data []byte, mode fs.FileMode) error {
+	return WriteFrom(name, bytes.NewReader(data), mode)
+}
+
+// WriteFrom is WriteFile for content that need not fit into memory.
+func WriteFrom(name string, content io.Reader, mode fs.FileMode) error {
 	dir := filepath.Dir(name)
 	f, err := os.CreateTemp(dir, "."+filepath.Base(name)+"-*")
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(data)
+	_, err = io.Copy(f, content)
 	if err == nil && mode != 0o600 { // some network shares refuse every change of a mode
 		err = f.Chmod(mode)
 	}

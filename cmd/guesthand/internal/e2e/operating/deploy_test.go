@@ -3,6 +3,7 @@ package operating_test
 import (
 	"encoding/binary"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -78,15 +79,48 @@ func TestDeployElsewhere(t *testing.T) {
 	}
 }
 
-// A module may be larger than the body of other requests.
+// A module may be larger than all other bodies together.
 func TestDeployLargeModule(t *testing.T) {
 	t.Parallel()
-	s := sitetest.New(t, sitetest.Embedded+"[queues.q]\nbroker = \"b\"\n[admin]\nlisten = \"none\"\n")
-	const size = 33 << 20
-	section := append(binary.AppendUvarint([]byte{0}, size), make([]byte, size)...) // a custom one without a name
-	s.Write("large.wasm", string(append(hosttest.Noop(t), section...)))
+	address := drivertest.FreeAddress(t)
+	s := sitetest.New(t, sitetest.Quiet+fmt.Sprintf("[admin]\nlisten = %q\ntoken = 'file:token'\ndeploy = true\n", address))
+	s.Write("token", "open sesame")
 	s.Start()
-	if out := s.Must("deploy", "large.wasm"); !strings.HasPrefix(out, "large serves ") {
-		t.Errorf("said %q", out)
+	for size, want := range map[int64]string{130 << 20: "large serves ", 256 << 20: "the limit for a module is"} {
+		head := binary.AppendUvarint(append(hosttest.Noop(t), 0), uint64(size)) // of a custom section without a name
+		s.Write("large.wasm", string(head))
+		if err := os.Truncate(filepath.Join(s.Dir, "large.wasm"), int64(len(head))+size); err != nil {
+			t.Fatal(err)
+		}
+		c := s.Command("deploy", "large.wasm", "--host", "http://"+address)
+		c.Env = append(c.Env, "GUESTHAND_TOKEN=open sesame")
+		if out, err := c.CombinedOutput(); !strings.Contains(string(out), want) {
+			t.Errorf("a deploy of %d MiB said %q (%v), want %q", size>>20, out, err, want)
+		}
 	}
+}
+
+// A module goes to the disk as it arrives, and leaves nothing there if it breaks off.
+func TestDeployBreaksOff(t *testing.T) {
+	t.Parallel()
+	s := sitetest.New(t, sitetest.Quiet+"[admin]\nlisten = 'none'\n")
+	s.Start()
+	module, sender := io.Pipe()
+	client, ended := s.Client(), make(chan error, 1)
+	go func() { ended <- client.DeployFrom(t.Context(), "half", module) }()
+	if _, err := sender.Write(make([]byte, 1<<20)); err != nil {
+		t.Fatal(err)
+	}
+	awaitFiles := func(n int) {
+		hosttest.Eventually(t, sitetest.Patience, fmt.Sprint(n, " files among the plug-ins"), func() bool {
+			files, err := os.ReadDir(s.Plugin(""))
+			return err == nil && len(files) == n
+		})
+	}
+	awaitFiles(1)
+	sender.CloseWithError(io.ErrUnexpectedEOF)
+	if err := <-ended; err == nil {
+		t.Error("DeployFrom() = nil for a module that breaks off")
+	}
+	awaitFiles(0)
 }
