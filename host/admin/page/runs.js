@@ -164,5 +164,10 @@ async function waitingView(show, _, params) {
   };
   await refresh();
   const live = paced(refresh, 30000);
-  return () => { draw(); if (Date.now() - asked >= 5000 || items.some((w) => w.progress)) return live(); };
+  const follow = paced(refresh, 5000);
+  return () => {
+    draw();
+    if (items.some((w) => w.progress)) return follow();
+    if (Date.now() - asked >= 5000) return live();
+  };
 }

@@ -50,7 +50,7 @@ func TestProgressAcrossHosts(t *testing.T) {
 	t.Run("page", func(t *testing.T) {
 		b := sitetest.Browse(t, "http://"+address+"/#/waiting")
 		b.Sees("25%", "<b>rows</b>")
-		b.Follow(sitetest.Tail(id))
+		b.Follow("\u2026" + sitetest.Tail(id))
 		b.Sees("It has been running", "25%", "<b>rows</b> [secret.T]")
 		b.Until(`document.querySelector('main progress').value === 0.25`)
 	})
