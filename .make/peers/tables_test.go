@@ -66,6 +66,7 @@ func TestTables(t *testing.T) {
 	gosum := host.write("gosum.wasm", goSumWasm(t))
 	part("nats", func(t *testing.T) { natsTables(t, host, &p, gosum) })
 	part("waiting", func(t *testing.T) { waitingTable(t, host, &p) })
+	part("cohorts", func(t *testing.T) { cohortTable(t, host, &p) })
 	part("copy", func(t *testing.T) { copyTable(t, host, &p) })
 	part("servers", func(t *testing.T) { serversTable(t, host, &p) })
 	p.heading("The other brokers", `

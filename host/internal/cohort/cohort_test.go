@@ -1,6 +1,7 @@
 package cohort_test
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -114,11 +115,11 @@ func TestResultsInOrder(t *testing.T) {
 	h := w.host()
 	want := make([]string, 1100)
 	h.start(cohort.Settings{}, len(want))
+	want[3] = "\xff"
+	want[4] = strings.Repeat("x", cohort.MaxResult)
+	want[5] = want[4] + "x"
 	for i := range slices.Backward(want) {
-		want[i] = fmt.Sprint(i)
-		if special, ok := map[int]string{3: "\xff", 4: strings.Repeat("x", cohort.MaxResult), 5: strings.Repeat("x", cohort.MaxResult+1)}[i]; ok {
-			want[i] = special
-		}
+		want[i] = cmp.Or(want[i], fmt.Sprint(i))
 		h.end(i, 0, cohort.Succeeded, want[i])
 	}
 	h.end(0, 0, cohort.Succeeded, "of a copy")

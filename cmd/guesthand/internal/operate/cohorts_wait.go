@@ -12,6 +12,7 @@ import (
 
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/cli"
 	"github.com/guesthand/guesthand/host"
+	"github.com/guesthand/guesthand/host/ledger"
 )
 
 func awaitNamedCohort(c *cobra.Command, g *cli.Globals, args []string, timeout string) error {
@@ -48,12 +49,17 @@ func awaitCohort(ctx context.Context, g *cli.Globals, out io.Writer, s cohortSer
 		}
 		return cli.Fail(cli.ExitUnreachable, "it goes on; see: guesthand cohorts "+c.ID, err)
 	}
-	if g.JSON || c.ClosingID == "" {
+	_, noLedger := s.Runs(ctx, ledger.Filter{Limit: 1})
+	if c.ClosingID != "" && noLedger != nil {
+		fmt.Fprintf(os.Stderr, "note: cannot wait for the closing message: %v\n", noLedger)
+	}
+	hasResult := c.ClosingID != "" && noLedger == nil
+	if g.JSON || !hasResult {
 		if err := printCohortID(g, out, c); err != nil {
 			return err
 		}
 	}
-	if c.ClosingID != "" {
+	if hasResult {
 		if err := printFate(waiting, g, out, &waiter{s: s, queue: c.Queue, ledger: true}, c.ClosingID, timeout); err != nil {
 			return err
 		}

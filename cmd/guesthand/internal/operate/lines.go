@@ -3,6 +3,7 @@ package operate
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -26,7 +27,7 @@ type jsonLines struct {
 }
 
 // readLines reads a file, or standard input for "-". The caller must close the result.
-func readLines(name string) (*jsonLines, error) {
+func readLines(ctx context.Context, name string) (*jsonLines, error) {
 	in := os.Stdin
 	if name == "-" {
 		name = "standard input"
@@ -42,7 +43,14 @@ func readLines(name string) (*jsonLines, error) {
 		return nil, err
 	}
 	l := &jsonLines{spool: spool}
-	if err := l.fill(in); err != nil {
+	filled := make(chan error, 1)
+	go func() { filled <- l.fill(in) }() // a read from a terminal cannot be interrupted
+	select {
+	case err = <-filled:
+	case <-ctx.Done():
+		err = ctx.Err()
+	}
+	if err != nil {
 		return nil, errors.Join(fmt.Errorf("%s: %w", name, err), l.close())
 	}
 	return l, nil

@@ -12,6 +12,8 @@ import (
 	"strconv"
 	"strings"
 
+	"golang.org/x/term"
+
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/cli"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host"
@@ -50,7 +52,7 @@ func sendMany(ctx context.Context, g *cli.Globals, out io.Writer, f sendFlags, q
 	if f.lines == "" {
 		err = b.repeat(ctx, f.payload, f.count)
 	} else {
-		lines, unread := readLines(f.lines)
+		lines, unread := readLines(ctx, f.lines)
 		if unread != nil {
 			return cli.Fail(cli.ExitUsage, "nothing was sent", unread)
 		}
@@ -171,7 +173,9 @@ func (b *bulk) flush(ctx context.Context, p *cli.Progress) error {
 		return nil
 	}
 	results, err := b.s.Send(ctx, b.queue, b.batch)
-	p.End() // the ids may go to the same terminal
+	if term.IsTerminal(int(os.Stdout.Fd())) {
+		p.End() // the ids would follow the bar
+	}
 	var failed []int
 	for i, number := range b.numbers {
 		if i >= len(results) || results[i].Err != nil {
