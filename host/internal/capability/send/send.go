@@ -5,6 +5,7 @@ package send
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -82,6 +83,11 @@ func (s *session) Do(ctx context.Context, x *capability.Exchange) (none capabili
 	case s.messages >= g.Messages || size > g.Bytes-s.bytes:
 		return none, fmt.Errorf("%w: over send_max = %d or send_bytes = %d", capability.ErrTooLarge, g.Messages, g.Bytes)
 	}
+	for _, priority := range m.Message.Headers[abi.HeaderPriority] {
+		if err := drivers.CheckPriority(priority); err != nil {
+			return none, fmt.Errorf("%w: %w", capability.ErrMalformed, err)
+		}
+	}
 	m.Message.Payload = bytes.Clone(x.Body)
 	id, err := s.enrol(x.Op, &m)
 	if err != nil {
@@ -98,6 +104,8 @@ func (s *session) Do(ctx context.Context, x *capability.Exchange) (none capabili
 		s.messages++
 		s.bytes += size
 		err = s.hold(x, size+len(m.Message.Headers)*headerCost+messageCost)
+	case errors.Is(err, drivers.ErrUnsupported) && m.Message.Headers.Level() != drivers.Normal: // the run's error then names it
+		err = fmt.Errorf("%w: %w", capability.ErrMalformed, err)
 	case s.kind.Known(err).Err == nil: // there is no such queue
 		err = fmt.Errorf("%w: %w", capability.ErrNotGranted, err)
 	}
@@ -182,9 +190,6 @@ func set(s *capability.Send, name, value string) bool {
 		return value != ""
 	case strings.EqualFold(name, abi.HeaderPriority):
 		name = abi.HeaderPriority
-		if drivers.CheckPriority(value) != nil {
-			return false
-		}
 	case strings.EqualFold(name, abi.HeaderCohort):
 		name = abi.HeaderCohort
 	case ours(name) && !strings.EqualFold(name, abi.HeaderMaxAttempts) && !strings.EqualFold(name, abi.HeaderMaxDelays):

@@ -24,10 +24,13 @@ broker = "b"
 broker = "b"
 handler = "puppet"
 concurrency = 1
+[queues.own]
+broker = "b"
+embedded.subject = "orders.>"
 [handlers]
 puppet.priority = "low"
 go.send = ["held"]
-ts.send = ["held"]
+ts.send = ["held", "own"]
 py.send = ["held"]
 `
 
@@ -36,7 +39,8 @@ func TestPriorities(t *testing.T) {
 	t.Parallel()
 	s := sitetest.New(t, sitetest.Embedded+prioritiesConfig)
 	s.Put("go.wasm", sitetest.BuildGuest(t, "priorities"))
-	s.Write("job.ts", `export default (m: any) => guesthand.send({ queue: "held", job: "puppet", payload: "0", priority: m.text });`)
+	s.Write("job.ts", `export default (m: any) =>
+		guesthand.send({ queue: guesthand.attribute("header.To") ?? "held", job: "puppet", payload: "0", priority: m.text });`)
 	s.BuildFor("job.ts", "ts")
 	s.Write("job.py", "import guesthand\ndef handle(m): guesthand.send('held', 'puppet', '0', priority=m.text)\n")
 	s.BuildFor("job.py", "py")
@@ -62,7 +66,9 @@ func TestPriorities(t *testing.T) {
 		}
 	}
 	s.Says("send q ts --priority urgent", 2, "write high, normal or low")
-	s.Says("send q ts --payload urgent --wait", 1, "send to held")
+	s.Says("send q ts --payload urgent --wait", 1, "write high, normal or low")
+	s.Says("send own ts --priority high", 2, "a priority needs")
+	s.Says("send q ts --payload high --header To=own --wait", 1, "queue own: a priority is not supported")
 	if status, answer := s.Post("/v1/queues/q/jobs/ts?priority=1", nil, ""); status != http.StatusBadRequest {
 		t.Errorf("an unknown priority: status %d, %s", status, answer)
 	}
