@@ -1,0 +1,7 @@
+// The SDK is part of a handler's runtime. In Node only its use fails, so that files that both sides share can import it.
+module.exports = Reflect.get(globalThis, "guesthand") ?? new Proxy({}, {
+  get(_, name) {
+    if (typeof name === "symbol" || name === "__esModule" || name === "then") return undefined;
+    throw new Error(`guesthand.${name} exists only in a handler; applications use guesthand/client, and tests guesthand/testing`);
+  },
+});

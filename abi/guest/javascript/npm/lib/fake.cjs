@@ -1,0 +1,177 @@
+// A client for the application's tests.
+
+/** @import * as api from "../client" */
+/** @import { Answer, Message } from "./wire.cjs" */
+
+const { Client } = require("./client.cjs");
+const { ClientError } = require("./errors.cjs");
+const { encode, newId, resultOf } = require("./wire.cjs");
+
+/**
+ * @param {number} status
+ * @param {string} text
+ */
+const refuse = (status, text) => Response.json({ error: { text } }, { status });
+
+/** Answers requests from memory. */
+class FakeHost {
+  /** @type {api.Recorded[]} */
+  messages = [];
+  /** @type {api.FakeClient["signals"]} */
+  signals = [];
+  /** @type {Map<string, (message: api.Recorded) => unknown>} */
+  handlers = new Map();
+  /** @type {Map<api.Recorded, Answer>} */
+  #outcomes = new Map();
+  /** @type {Answer[]} */
+  #cohorts = [];
+
+  /**
+   * @param {URL} url
+   * @param {Buffer} bytes
+   */
+  async answer(url, bytes) {
+    const [, , kind, name, verb] = url.pathname.split("/").map(decodeURIComponent);
+    const query = Object.fromEntries(url.searchParams);
+    if (verb === "signals") {
+      this.signals.push({ queue: name, name: query.name, payload: resultOf(bytes) });
+      return Response.json({ waited: [] });
+    }
+    if (query.id) return this.#message(query.queue, query.id, url.pathname.endsWith("/cancel"));
+    const body = JSON.parse(bytes.toString() || "{}");
+    if (kind === "cohorts") return this.#cohort(name ?? this.#open(body), verb, query.state, body);
+    const messages = [];
+    for (const wire of body.messages) messages.push(await this.#take(name, wire));
+    return Response.json({ messages });
+  }
+
+  /**
+   * @param {string} queue
+   * @param {Message} wire
+   * @param {string} [cohort]
+   */
+  async #take(queue, wire, cohort) {
+    const { job, key, priority, id = newId() } = wire;
+    const first = key && this.messages.find((m) => m.queue === queue && m.job === job && m.key === key);
+    if (first) return { id: first.id, duplicate: true };
+    /** @type {api.Recorded} */
+    const message = {
+      queue, job, id, key, priority, cohort,
+      state: "waiting",
+      payload: resultOf(Buffer.from(wire.payload_base64, "base64")),
+      notBefore: wire.not_before ? new Date(wire.not_before) : undefined,
+      headers: Object.fromEntries(Object.entries(wire.headers ?? {}).map(([name, [value]]) => [name, value])),
+    };
+    this.messages.push(message);
+    await this.#run(message);
+    return { id };
+  }
+
+  /** @param {api.Recorded} message */
+  async #run(message) {
+    const handler = this.handlers.get(message.job);
+    if (!handler) return;
+    try {
+      this.#outcomes.set(message, { result_base64: encode(await handler(message)).toString("base64") });
+      message.state = "succeeded";
+    } catch (error) {
+      this.#outcomes.set(message, { error: error instanceof Error ? error.message : String(error) });
+      message.state = "dead";
+    }
+  }
+
+  /**
+   * @param {string} queue
+   * @param {string} id
+   * @param {boolean} cancel
+   */
+  #message(queue, id, cancel) {
+    const message = this.messages.find((m) => m.queue === queue && m.id === id);
+    if (!message) return cancel ? refuse(404, `there is no message ${id}`) : Response.json({ state: "unknown", runs: [], dead: [] });
+    if (cancel && message.state !== "waiting") return refuse(409, `message ${id} has ended`);
+    if (cancel) message.state = "cancelled";
+    return Response.json({ state: message.state, runs: [this.#outcomes.get(message)], dead: [] });
+  }
+
+  /** @param {Answer} body */
+  #open(body) {
+    const first = this.#cohorts.find(({ key }) => key === body.key);
+    if (first) return first.id;
+    const id = newId();
+    this.#cohorts.push({ ...body, id, state: "open" });
+    return id;
+  }
+
+  /**
+   * @param {string} id
+   * @param {string | undefined} verb
+   * @param {string | undefined} state
+   * @param {Answer} body
+   */
+  async #cohort(id, verb, state, body) {
+    const cohort = this.#cohorts.find((c) => c.id === id);
+    if (!cohort) return refuse(404, `there is no cohort ${id}`);
+    if (verb === "messages") {
+      if (cohort.state !== "open") return refuse(409, `cohort ${id} is ${cohort.state}`);
+      for (const wire of body.messages) await this.#take(cohort.queue, wire, id);
+      return Response.json({ count: body.messages.length });
+    }
+    const members = this.messages.filter((m) => m.cohort === id);
+    if (verb === "members") {
+      const items = members.map((m, number) => ({ number, id: m.id, state: m.state, ...this.#outcomes.get(m) }));
+      return Response.json({ items: items.filter((item) => !state || item.state === state) });
+    }
+    if (verb === "seal" && cohort.state === "open") cohort.state = "sealed";
+    if (verb === "cancel" && !cohort.ended) {
+      for (const member of members.filter((m) => m.state === "waiting")) member.state = "cancelled";
+      await this.#close(cohort, "cancelled");
+    }
+    const counts = { total: members.length, waiting: 0, succeeded: 0, dead: 0, cancelled: 0 };
+    for (const member of members) counts[member.state]++;
+    const held = cohort.hold && counts.dead > 0;
+    if (cohort.state === "sealed" && counts.waiting === 0 && !held) await this.#close(cohort, "done");
+    return Response.json({ ...cohort, ...counts });
+  }
+
+  /**
+   * @param {Answer} cohort
+   * @param {string} state
+   */
+  async #close(cohort, state) {
+    Object.assign(cohort, { state, ended: true });
+    if (cohort.then) cohort.closing_id = (await this.#take(cohort.queue, cohort.then)).id;
+  }
+}
+
+/** @implements {api.FakeClient} */
+class FakeClient extends Client {
+  #host;
+
+  constructor() {
+    const host = new FakeHost();
+    super({
+      urls: "http://fake.invalid", token: "", autoKeys: false, retryFor: 0,
+      fetch: (url, { body }) => host.answer(new URL(url), encode(body)),
+    });
+    this.#host = host;
+    this.messages = host.messages;
+    this.signals = host.signals;
+  }
+
+  /** @type {api.FakeClient["handle"]} */
+  handle(job, handler) {
+    this.#host.handlers.set(job, handler);
+  }
+
+  /** @type {api.Client["sendTx"]} */
+  sendTx(_transaction, queue, message) {
+    return this.send(queue, message.job, message.payload, message);
+  }
+
+  /** @type {(until: number, deadline: number, state: string) => Promise<void>} */
+  async pause(_until, _deadline, state) {
+    throw new ClientError("timeout", `${state}; give its job a result with FakeClient.handle`);
+  }
+}
+
+module.exports = { FakeClient };

@@ -1,0 +1,34 @@
+"""Lets an application send messages to guesthand hosts, and get their results:
+
+    from guesthand.client import Client
+
+    jobs = Client()  # reads GUESTHAND_URL and GUESTHAND_TOKEN
+    sent = jobs.send("default", "resize", {"image": 7})
+    result = jobs.wait(sent).json()
+
+Handlers do not need it: they call guesthand.send. Times are in seconds.
+"""
+
+from ._client import Client
+from ._errors import (
+    BadAnswer,
+    ClientError,
+    Conflict,
+    Failed,
+    Forbidden,
+    Invalid,
+    NotFound,
+    Timeout,
+    TooLarge,
+    Unauthorized,
+    Unavailable,
+    Unsupported,
+)
+from ._fake import FakeClient, Recorded
+from ._values import Cohort, Member, Message, Progress, Result, Sent, Status
+
+__all__ = [
+    "BadAnswer", "Client", "ClientError", "Cohort", "Conflict", "Failed", "FakeClient", "Forbidden", "Invalid",
+    "Member", "Message", "NotFound", "Progress", "Recorded", "Result", "Sent", "Status", "Timeout", "TooLarge",
+    "Unauthorized", "Unavailable", "Unsupported",
+]
