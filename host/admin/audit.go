@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"strings"
 )
 
 // audit handles a request that changes something, and logs it with the name of its token.
@@ -11,16 +12,30 @@ func (s *Server) audit(w http.ResponseWriter, r *http.Request, rt route) {
 	answer := &audited{ResponseWriter: w, status: http.StatusOK}
 	rt.handle(answer, r)
 	level := slog.LevelInfo
-	fromPage := r.Header.Get("Origin") != ""
-	if rt.roles == send && !fromPage {
+	if rt.roles == send && !byPerson(r) {
 		level = slog.LevelDebug // applications send thousands of messages a second
 	}
 	if !s.log.Enabled(r.Context(), level) {
 		return
 	}
-	attributes := []any{"token", callerOf(r).name, "method", r.Method, "path", fmt.Sprintf("%.1000s", r.URL.RequestURI()),
+	attributes := []any{"token", callerOf(r).name, "method", r.Method, "path", fmt.Sprintf("%.1000s", auditPath(r)),
 		"status", answer.status, "client", r.RemoteAddr}
 	s.log.Log(r.Context(), level, "audit", append(attributes, answer.details...)...)
+}
+
+// byPerson reports whether a request comes from the dashboard, or with an operator's named token.
+func byPerson(r *http.Request) bool {
+	c := callerOf(r)
+	named := c.name != mainToken && c.name != noToken && c.name != viaSocket
+	return r.Header.Get("Origin") != "" || (named && c.has(operate))
+}
+
+// auditPath leaves out the name of a signal, which can contain a handler's secret.
+func auditPath(r *http.Request) string {
+	if name := r.PathValue("name"); name != "" {
+		return strings.TrimSuffix(r.URL.Path, name)
+	}
+	return r.URL.RequestURI()
 }
 
 // audited collects what the log line says about an answer.

@@ -93,7 +93,11 @@ func (s *Server) openCohort(w http.ResponseWriter, r *http.Request) {
 		if err != nil {
 			return nil, err
 		}
-		return cohorts.OpenCohort(r.Context(), c)
+		opened, err := cohorts.OpenCohort(r.Context(), c)
+		if err != nil {
+			return nil, err
+		}
+		return opened, callerOf(r).allowCohort(opened) // the key may name an older cohort with other queues
 	})
 }
 
@@ -177,8 +181,10 @@ func (s *Server) members(w http.ResponseWriter, r *http.Request) {
 	s.withCohort(w, r, func(cohorts host.CohortService, c host.Cohort) (any, error) {
 		list, err := cohorts.Members(r.Context(), c.ID, host.MemberFilter{State: query.Get("state"), From: from, Limit: limit})
 		if !callerOf(r).has(send | operate) {
-			for i := range list.Items {
-				list.Items[i].Result, list.Items[i].Binary = "", nil
+			for i, m := range list.Items {
+				if m.Result != "" || m.Binary != nil {
+					list.Items[i].Result, list.Items[i].Binary = redacted, nil
+				}
 			}
 		}
 		return list, err

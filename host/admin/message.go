@@ -52,6 +52,13 @@ func (s *Server) message(w http.ResponseWriter, r *http.Request) {
 		s.fail(w, http.StatusForbidden, c.outside(fmt.Sprintf("queue %.100q", queue)))
 		return
 	}
+	if r.URL.Query().Get("strict") == "true" {
+		// Dead only opens the queue. Its other errors must not hide what the ledgers know.
+		if _, err := s.host.Dead(r.Context(), queue); statusOf(err) == http.StatusNotFound {
+			s.fail(w, http.StatusNotFound, err)
+			return
+		}
+	}
 	timedOut := false
 	if v := r.URL.Query().Get("wait"); v != "" {
 		wait, err := config.ParseDuration(v)

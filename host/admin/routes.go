@@ -29,6 +29,7 @@ func (s *Server) routes() []route {
 		{"GET /{$}", public, noData, s.page},
 		{"GET /healthz", public, noData, s.healthz},
 		{"GET /readyz", public, noData, s.readyz},
+		{"GET /v1/openapi.json", anyRole, noData, s.openAPI},
 		{"GET /v1/token", anyRole, noData, s.token},
 
 		{"POST /v1/queues/{queue}/jobs/{job}", send, byJob, s.enqueue},

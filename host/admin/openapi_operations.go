@@ -1,0 +1,148 @@
+package admin
+
+import (
+	"net/http"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host"
+	"github.com/guesthand/guesthand/host/causes"
+	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/plugindir"
+	"github.com/guesthand/guesthand/host/records"
+	"github.com/guesthand/guesthand/host/worker"
+)
+
+const anyBytes media = "application/octet-stream"
+
+// probeAnswer is the answer of a health check.
+type probeAnswer struct {
+	Status  string   `json:"status"`
+	Reasons []string `json:"reasons,omitzero"`
+}
+
+// entryAnswer names the dead letter that was replayed or dropped.
+type entryAnswer struct {
+	Entry string `json:"entry"`
+}
+
+// operations has an entry for each route.
+var operations = map[string]operation{
+	"GET /{$}": {id: "dashboard", summary: "The dashboard",
+		answer: media("text/html")},
+	"GET /healthz": {id: "checkAlive", summary: "The liveness check",
+		answer: probeAnswer{}},
+	"GET /readyz": {id: "checkReady", summary: "The readiness check",
+		answer: probeAnswer{}},
+	"GET /metrics": {id: "getMetrics", summary: "The metrics for Prometheus",
+		answer: media("text/plain")},
+	"GET /v1/openapi.json": {id: "getOpenAPI", summary: "This document",
+		answer: object{}},
+	"GET /v1/token": {id: "getToken", summary: "The name and rights of the request's token",
+		answer: rights{}},
+	"POST /v1/queues/{queue}/jobs/{job}": {id: "send", summary: "Send the body as the payload of a message",
+		parameters: "delay priority Idempotency-Key Guesthand-Id traceparent", body: anyBytes, answer: sent{}, status: http.StatusAccepted},
+	"POST /v1/queues/{queue}/messages": {id: "sendMany", summary: "Send 1 to 1000 messages; each can have its own error",
+		body: sendRequest{}, answer: sendResponse{}},
+	"POST /v1/queues/{queue}/messages/{id}/cancel": {id: "cancel", summary: "Cancel a message",
+		answer: cancelResponse{}},
+	"POST /v1/queues/{queue}/messages/{id}/promote": {id: "promote", summary: "Start a delayed message now",
+		answer: started{}},
+	"POST /v1/queues/{queue}/signals/{name...}": {id: "signal", summary: "Send a signal to durable handlers",
+		body: anyBytes, answer: host.Signalled{}},
+	"GET /v1/messages/{id}": {id: "getMessage", summary: "The state, progress and result of a message",
+		parameters: "queue strict wait", answer: Fate{}},
+	"GET /v1/messages/{id}/calls": {id: "listCalls", summary: "What the runs of a message asked and were answered",
+		parameters: "queue! job!", answer: host.Gathered[records.Transcript]{}},
+	"POST /v1/cohorts": {id: "openCohort", summary: "Open a cohort",
+		body: cohortRequest{}, answer: host.Cohort{}},
+	"POST /v1/cohorts/{id}/messages": {id: "addMembers", summary: "Add 1 to 1000 members, all or none",
+		body: membersRequest{}, answer: host.Added{}},
+	"POST /v1/cohorts/{id}/seal": {id: "sealCohort", summary: "Say that all members are added",
+		answer: host.Cohort{}},
+	"POST /v1/cohorts/{id}/cancel": {id: "cancelCohort", summary: "Cancel a cohort",
+		answer: host.Cohort{}},
+	"GET /v1/cohorts": {id: "listCohorts", summary: "The cohorts, newest first",
+		answer: list[host.Cohort]{}},
+	"GET /v1/cohorts/{id}": {id: "getCohort", summary: "The counts of a cohort",
+		answer: host.Cohort{}},
+	"GET /v1/cohorts/{id}/members": {id: "listMembers", summary: "The members of a cohort, with their results",
+		parameters: "state from limit", answer: host.Members{}},
+	"GET /v1/hosts": {id: "listHosts", summary: "All hosts",
+		answer: host.Gathered[host.HostStatus]{}},
+	"GET /v1/overview": {id: "getOverview", summary: "The data of the dashboard's first view",
+		answer: host.Overview{}},
+	"GET /v1/live": {id: "followOverview", summary: "The overview, once a second",
+		answer: media("text/event-stream")},
+	"GET /v1/setup": {id: "getSetup", summary: "The effective configuration",
+		answer: host.Setup{}},
+	"GET /v1/queues": {id: "listQueues", summary: "The queues with their counts",
+		answer: list[host.QueueStatus]{}},
+	"GET /v1/runs": {id: "listRuns", summary: "The runs, newest first",
+		parameters: "queue job outcome id since before customer text end here limit", answer: host.Gathered[ledger.Row]{}},
+	"GET /v1/history": {id: "getHistory", summary: "How runs ended over time",
+		parameters: "step queue job since by", answer: host.History{}},
+	"GET /v1/waiting": {id: "listWaiting", summary: "The unfinished messages",
+		parameters: "queue job id customer text here limit", answer: host.Gathered[worker.Waiting]{}},
+	"GET /v1/problems": {id: "listProblems", summary: "The problems, the most urgent first",
+		answer: list[host.Problem]{}},
+	"GET /v1/causes": {id: "listCauses", summary: "The causes of dead letters",
+		parameters: "queue", answer: list[causes.Cause]{}},
+	"GET /v1/schedules": {id: "listSchedules", summary: "The schedules",
+		answer: list[host.ScheduleStatus]{}},
+	"POST /v1/schedules/{schedule}/run": {id: "runSchedule", summary: "Send the message of a schedule now",
+		answer: started{}},
+	"GET /v1/queues/{queue}/dead": {id: "listDead", summary: "The dead letters, oldest first",
+		parameters: "cause customer after limit", answer: letterPage{}},
+	"GET /v1/queues/{queue}/dead/{id}": {id: "getDead", summary: "The dead letters with a message id or entry",
+		answer: list[drivers.DeadLetter]{}},
+	"POST /v1/queues/{queue}/dead/{id}/replay": {id: "replayDead", summary: "Replay the dead letter with this entry",
+		answer: entryAnswer{}},
+	"DELETE /v1/queues/{queue}/dead/{id}": {id: "dropDead", summary: "Delete the dead letter with this entry",
+		answer: entryAnswer{}},
+	"POST /v1/batches": {id: "startBatch", summary: "Replay or drop many dead letters",
+		body: batchRequest{}, answer: host.Batch{}},
+	"GET /v1/batches": {id: "listBatches", summary: "The latest batches",
+		answer: list[host.Batch]{}},
+	"GET /v1/batches/{id}/letters": {id: "getBatchLetters", summary: "The dead letters of a batch that has not begun",
+		answer: media("application/x-ndjson")},
+	"DELETE /v1/batches/{id}": {id: "stopBatch", summary: "Stop a batch",
+		answer: struct{}{}},
+	"POST /v1/queues/{queue}/pause": {id: "pause", summary: "Pause a queue or a job of it",
+		parameters: "job for here", answer: struct{}{}},
+	"POST /v1/queues/{queue}/resume": {id: "resume", summary: "End the pauses of a queue or a job of it",
+		parameters: "job here", answer: struct{}{}},
+	"POST /v1/reload": {id: "reload", summary: "Read the configuration again",
+		answer: Reloaded{}},
+	"GET /v1/handlers": {id: "listHandlers", summary: "The handlers",
+		answer: list[plugindir.Status]{}},
+	"PUT /v1/handlers/{job}": {id: "deploy", summary: "Deploy a module; the host loads it after the answer",
+		body: media("application/wasm"), answer: struct{}{}, status: http.StatusAccepted},
+}
+
+var parameters = map[string]parameter{
+	"Guesthand-Id":    {"header", "string", "The id of the message"},
+	"Idempotency-Key": {"header", "string", "The broker drops a second message with the same key and job"},
+	"traceparent":     {"header", "string", "The W3C trace context"},
+	"after":           {"query", "string", "The last entry of the previous page"},
+	"before":          {"query", "string", "Only before this time, in RFC 3339"},
+	"by":              {"query", "string", "time, queue or job, or several with commas"},
+	"cause":           {"query", "string", "The id of a cause"},
+	"customer":        {"query", "string", "Only this customer"},
+	"delay":           {"query", "string", "A duration such as 30s"},
+	"end":             {"query", "string", "failed or dead"},
+	"for":             {"query", "string", "A duration such as 10m; without it, there is no end"},
+	"from":            {"query", "integer", "The next of the previous page"},
+	"here":            {"query", "boolean", "Only this host"},
+	"id":              {"query", "string", "Only this message"},
+	"job":             {"query", "string", "Only this job"},
+	"limit":           {"query", "integer", "The most items: 100 by default, at most 1000"},
+	"outcome":         {"query", "string", "Only this outcome"},
+	"priority":        {"query", "string", "high, normal or low"},
+	"queue":           {"query", "string", "Only this queue"},
+	"since":           {"query", "string", "Only from this time on, in RFC 3339"},
+	"state":           {"query", "string", "waiting, succeeded, dead or cancelled"},
+	"step":            {"query", "string", "minute or hour"},
+	"strict":          {"query", "boolean", "Answer 404 if this host does not have the queue"},
+	"text":            {"query", "string", "A part of the id, customer, signal or error"},
+	"wait":            {"query", "string", "How long to wait for the end, such as 30s; at most a minute"},
+}
