@@ -9,7 +9,7 @@ export CGO_ENABLED = 0
 
 VERSION     := $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
-PACKAGES    := ./... ./.make/summary ./.make/compat ./.make/compute ./.make/portable ./.make/rules ./.make/standards
+PACKAGES    := ./... ./.make/summary ./.make/compat ./.make/compute ./.make/packages ./.make/portable ./.make/rules ./.make/standards
 E2E         := ./cmd/guesthand/internal/e2e
 WASI        := GOOS=wasip1 GOARCH=wasm
 DESCRIBE    := awk -F ':.*\#\# ' '{ printf "  make %-16s %s\n", $$1, $$2 }'
@@ -183,6 +183,9 @@ soak-merge: ## unique messages on every broker, debounced ones while hosts are k
 soak-model: ## compare random sends, cancels, replays and kills with a model of the guarantees; GUESTHAND_TEST_SEED repeats a run
 	@found=$$(.make/brokers); eval "$$found"; GUESTHAND_SOAK=1 go test -count=1 -timeout 0 -run '^TestGuarantees$$' -v $(E2E)/fleet
 
+soak-cohorts: ## 20,000 members of a cohort on three hosts through 30 kills, on four brokers
+	@found=$$(.make/brokers); eval "$$found"; GUESTHAND_SOAK=1 go test -count=1 -timeout 0 -run '^TestCohortUnderKills$$' -v $(E2E)/fleet
+
 soak-random: ## make 100,000 ids with each known package on two hosts, and look for a repeat
 	@found=$$(.make/libraries random); eval "$$found"; GUESTHAND_SOAK=1 go test -count=1 -timeout 0 -run '^TestIDs' -v $(E2E)/random
 
@@ -190,11 +193,18 @@ soak-workers: ## run 10,000 messages, a deploy and a stop through worker instanc
 	@found=$$(.make/brokers && .make/libraries worker); eval "$$found"; GUESTHAND_SOAK=1 \
 		go test -count=1 -timeout 0 -run '^TestWorkerApplications$$' -v $(E2E)/instances
 
+soak-clients: ## send 10,000 single messages with each client, while answers are lost and a host is killed
+	@found=$$(.make/brokers && .make/libraries sending moving); eval "$$found"; GUESTHAND_SOAK=1 \
+		go test -count=1 -timeout 0 -run '^TestSendsSurviveLostAnswers$$' -v $(E2E)/sending
+
 soak-tcp: ## run handlers against 10,000 peers that hang, reset or flood
 	GUESTHAND_SOAK=1 go test -count=1 -timeout 0 -run '^TestTCPHostilePeers$$' -v $(E2E)/capabilities
 
-release: ## build archives for all systems and Debian packages into dist/, with checksums
+release: ## build archives for all systems, Debian packages, a wheel, an npm package and a crate into dist/, with checksums
 	@.make/release
+
+packages: ## build only the wheel, the npm package and the crate into dist/
+	@TARGETS= .make/release
 
 clean: ## remove what build and cover left; data/ and plugins/ stay
 	rm -rf bin dist coverage.out coverage.html

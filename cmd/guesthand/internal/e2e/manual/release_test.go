@@ -42,6 +42,7 @@ func TestRelease(t *testing.T) {
 	}
 	sh(script + " " + dist)
 	sh("sha256sum --check --strict SHA256SUMS")
+	sh("for kind in whl tgz crate; do grep -q guesthand-.*$kind SHA256SUMS; done")
 	sh("tar xzf guesthand-linux-*.tar.gz && dpkg-deb -x guesthand_*.deb deb")
 	for _, program := range []string{"guesthand-linux-*/guesthand", "deb/usr/bin/guesthand"} {
 		if out := sh(program + " version"); !strings.HasPrefix(out, "guesthand ") {

@@ -1,0 +1,98 @@
+package main
+
+import (
+	"crypto/sha256"
+	"encoding/base64"
+	"fmt"
+	"strings"
+)
+
+const wheelMetadata = `Metadata-Version: 2.1
+Name: guesthand
+Version: %s
+Summary: The client of guesthand, and the SDK and test helpers for its handlers
+License: Apache-2.0
+Requires-Python: >=3.9
+Classifier: Typing :: Typed
+`
+
+func wheel(version string) ([]byte, error) {
+	info := "guesthand-" + version + ".dist-info/"
+	f, err := collect(map[string]string{
+		"abi/guest/python/lib/guesthand/*.py":        "guesthand/",
+		"abi/guest/python/lib/guesthand/client/*.py": "guesthand/client/",
+		"LICENSE": info,
+	})
+	if err != nil {
+		return nil, err
+	}
+	f["guesthand/py.typed"] = ""
+	f[info+"METADATA"] = fmt.Sprintf(wheelMetadata, version)
+	f[info+"WHEEL"] = "Wheel-Version: 1.0\nGenerator: guesthand\nRoot-Is-Purelib: true\nTag: py3-none-any\n"
+	var record strings.Builder
+	for _, name := range f.names() {
+		sum := sha256.Sum256([]byte(f[name]))
+		fmt.Fprintf(&record, "%s,sha256=%s,%d\n", name, base64.RawURLEncoding.EncodeToString(sum[:]), len(f[name]))
+	}
+	f[info+"RECORD"] = record.String() + info + "RECORD,,\n"
+	return f.zip()
+}
+
+// webTypes begins the part of guesthand.d.ts that would clash with the types of Node or the DOM.
+const webTypes = "// ---- The web's API."
+
+func npm(version string) ([]byte, error) {
+	f, err := collect(map[string]string{
+		"abi/guest/javascript/npm/*.*":        "",
+		"abi/guest/javascript/npm/lib/*.cjs":  "lib/",
+		"abi/guest/javascript/guesthand.d.ts": "",
+		"LICENSE":                             "",
+	})
+	if err != nil {
+		return nil, err
+	}
+	sdk, web, found := strings.Cut(f["guesthand.d.ts"], webTypes)
+	if !found {
+		return nil, fmt.Errorf("guesthand.d.ts lacks the line %q", webTypes)
+	}
+	const reference = "/// <reference path=\"./guesthand.d.ts\" />\n\n"
+	f["guesthand.d.ts"] = sdk
+	f["index.d.ts"] = reference + "export = guesthand;\n"
+	f["globals.d.ts"] = reference + webTypes + web
+	f["package.json"] = strings.Replace(f["package.json"], "0.0.0", version, 1)
+	return f.tarGzip("package/")
+}
+
+const (
+	crateManifest = `[package]
+name = "guesthand"
+version = "%s"
+edition = "2021"
+rust-version = "1.63"
+description = "The SDK and test helper for guesthand's handlers"
+license = "Apache-2.0"
+
+[features]
+no_std = []
+`
+	crateRoot = `//! The SDK for guesthand's handlers. [` + "`sdk`" + `] explains it.
+#![cfg_attr(feature = "no_std", no_std)]
+
+#[path = "guesthand.rs"]
+pub mod sdk;
+pub use sdk::*;
+
+#[cfg(not(any(target_family = "wasm", feature = "no_std")))]
+pub mod testing;
+`
+)
+
+func crate(version string) ([]byte, error) {
+	f, err := collect(map[string]string{"abi/guest/rust/*.rs": "src/", "LICENSE": ""})
+	if err != nil {
+		return nil, err
+	}
+	f["Cargo.toml"] = fmt.Sprintf(crateManifest, version)
+	f["src/lib.rs"] = crateRoot
+	return f.tarGzip("guesthand-" + version + "/")
+}
