@@ -17,11 +17,11 @@ func TestPriorityBehindDueMessages(t *testing.T) {
 	later := time.Now().Add(time.Hour)
 	ms, due := make([]drivers.Message, 1000), []any{"zadd", "guesthand:{q}:delayed", 0, "foreign"}
 	for i := range ms {
-		ms[i].NotBefore = later
 		due = append(due, 1, i+1)
 	}
 	send(t, q, append(ms, drivers.Message{ID: "promoted", Priority: "high", NotBefore: later})...)
 	raw(t, c, "hset", "guesthand:{q}:m:foreign", "job", "job", "payload", "", "headers", `{ "Guesthand-Priority": "high" }`)
+	raw(t, c, "del", "guesthand:{q}:ready")
 	raw(t, c, due...)
 	if _, err := q.(drivers.Finder).PromoteWaiting(t.Context(), "promoted"); err != nil {
 		t.Fatal(err)
