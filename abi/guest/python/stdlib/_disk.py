@@ -1,5 +1,5 @@
-"""A handler does not see the machine's disk outside its folders, so each file there looks absent. A job that collects such
-files would do nothing, and succeed. So to change them is an error, and to look for them a warning."""
+"""A handler does not see the machine's disk outside its folders, so each file there looks absent. A job that collects
+such files would do nothing, and succeed. So to change them is an error, and to look for them a warning."""
 
 import errno
 import os

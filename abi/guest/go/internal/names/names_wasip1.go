@@ -39,6 +39,9 @@ var Listen = func(name string, addrs []netip.Addr) (bool, error) { return false,
 // take for the server's fault. The sources tell the host of it.
 func lookUp(name string) ([]netip.Addr, error) {
 	addrs, err := Real(name)
+	if len(addrs) == 0 && err == nil {
+		return nil, nil
+	}
 	if len(addrs) > 0 {
 		if listens, err := Listen(name, addrs); listens || err != nil {
 			return addrs, err

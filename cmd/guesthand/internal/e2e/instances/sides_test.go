@@ -1,8 +1,10 @@
 package instances_test
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/e2e/sitetest"
@@ -91,6 +93,15 @@ func TestWorkerRefusals(t *testing.T) {
 
 func TestWorkerInGo(t *testing.T) {
 	r := newRules(t, "worker", false)
+	config, err := os.ReadFile(filepath.Join(r.Dir, "config.toml"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	allow := "allow = ["
+	for port := range 300 {
+		allow += fmt.Sprintf(`"localhost:%d", `, port+1)
+	}
+	r.Write("config.toml", strings.Replace(string(config), "allow = [", allow, 1))
 	r.Put("app.wasm", sitetest.BuildGoHandler(t, "../worker/go/rules"))
 	r.play("",
 		step{code: "look up", result: "has them all"},

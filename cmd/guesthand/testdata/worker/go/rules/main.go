@@ -33,9 +33,7 @@ func export() int64 { return guesthand.Run(handle) }
 func handle(m *guesthand.Message) (err error) {
 	switch text := string(m.Payload()); text {
 	case "look up":
-		for i := 0; i < 300 && err == nil; i++ {
-			_, err = net.Dial("udp", fmt.Sprintf("n%d.example.test:1", i)) // this gives the name its listeners, and sends nothing
-		}
+		_, err = net.LookupHost("localhost") // each listed port gets a listener in the module
 		fmt.Fprint(m, "has them all")
 	case "count":
 		fmt.Fprint(m, "few goroutines: ", runtime.NumGoroutine() < 200)
