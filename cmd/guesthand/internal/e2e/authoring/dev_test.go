@@ -168,7 +168,7 @@ func TestSamplesOfCalls(t *testing.T) {
 		{`"kv": [{}, {}]`, sitetest.ExitNotFine, "only a handler with durable = true"},
 		{`"signal": [{"error": "not found"}]`, sitetest.ExitUsage, `signal: the error "not found" is not one of ["not granted" `},
 		{`"kv": [{"key": "seen"}]`, sitetest.ExitUsage, `unknown field "key"`},
-		{`"signals": []`, sitetest.ExitUsage, "a sample has outcome, result, error, headers, http, kv, send, signal"},
+		{`"signals": []`, sitetest.ExitUsage, "a sample has outcome, result, error, headers, dns, http, kv, send, signal"},
 	} {
 		s.Write("payloads/expected.json", `{"a.txt": {`+tt.expected+`}}`)
 		out, talk, status := s.Do("test", module)
