@@ -18,6 +18,7 @@ type delivery struct {
 	attempt       *attempt    // nil before the first look at the message
 	seat          seat        // set by the waiting room if its handler has a resource
 	inbox         inboxAnswer // set by the waiting room if merging has asked that resource
+	spare         bool        // it is a copy of a dead member, and its end does not count in the cohort
 	// leaseEnd is when the lease ends by the local clock. After that only a success may still be settled, since
 	// the broker may have given the message to another worker.
 	leaseEnd leaseEnd

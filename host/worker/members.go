@@ -8,6 +8,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/admit"
 	"github.com/guesthand/guesthand/host/internal/cohort"
+	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/logkey"
 	"github.com/guesthand/guesthand/host/policy"
 )
@@ -56,6 +57,11 @@ func (a *attempt) endedByCohort(ctx context.Context, now time.Time) bool {
 		a.outcome = abi.Reject.String()
 		a.settle(abi.End{Cause: abi.Limit, Text: before.Error},
 			policy.Decision{Verdict: drivers.Reject, Tally: a.message.Tally, Reason: before.Error})
+	case before.Copy != 0 && d.copyTime() != 0 && before.Copy != d.copyTime():
+		// Another copy leaves the dead letter, and has the journal for its replay.
+		d.ReplyTo, d.spare = "", true
+		a.mergedInto = d.ID
+		a.endMerged(ledger.Merged)
 	default:
 		a.deadLetter(before.Error)
 	}
@@ -69,7 +75,10 @@ func (q *queue) countMembers(batch []settlement, until time.Time) []error {
 	var places []int
 	for i := range batch {
 		s := &batch[i]
-		if ref, isMember := q.member(s.Delivery); isMember && s.reported && s.Verdict != drivers.Requeue {
+		if !s.reported || s.Verdict == drivers.Requeue || s.d.spare {
+			continue
+		}
+		if ref, isMember := q.member(s.Delivery); isMember {
 			if ends == nil {
 				ends = make([]cohort.End, 0, len(batch)-i)
 			}
@@ -94,6 +103,7 @@ func (a *attempt) memberEnd(ref cohort.Ref) cohort.End {
 	switch {
 	case a.decision.Verdict == drivers.Dead:
 		e.State, e.Error = cohort.Dead, a.errorText()
+		e.Copy = a.d.copyTime()
 	case a.decision.Verdict == drivers.Reject:
 		e.State, e.Error = cohort.Rejected, a.errorText()
 	case a.end.Cause == abi.Cancelled:
@@ -102,6 +112,14 @@ func (a *attempt) memberEnd(ref cohort.Ref) cohort.End {
 		e.State, e.Result = cohort.Succeeded, a.result.Output
 	}
 	return e
+}
+
+// copyTime tells the copies of a message apart. It is 0 if the next delivery might have another time.
+func (d *delivery) copyTime() int64 {
+	if d.Provisional {
+		return 0
+	}
+	return d.EnqueuedAt.UnixMilli()
 }
 
 // inCohort reports whether the message is a member or a closing message. Its own run counts, so no other can stand for it.

@@ -81,7 +81,11 @@ func (s *Store) Add(ctx context.Context, id string, a Addition) (Added, error) {
 }
 
 func (s *Store) prepare(ctx context.Context, id string, a Addition) (*head, error) {
-	h, err := s.head(ctx, id, time.Now())
+	since := time.Now()
+	if a.byMember { // this host has read the head before the run
+		since = since.Add(-maxAge)
+	}
+	h, err := s.head(ctx, id, since)
 	if err != nil {
 		return nil, err
 	}

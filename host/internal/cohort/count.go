@@ -31,6 +31,7 @@ type Details struct {
 	Result   []byte `json:"r,omitempty"`
 	TooLarge bool   `json:"l,omitempty"` // set by Count, which drops the result
 	Error    string `json:"e,omitempty"`
+	Copy     int64  `json:"c,omitempty"` // when the copy that has died was enqueued, in Unix milliseconds; 0: unknown
 }
 
 func (d *Details) size() int {

@@ -38,7 +38,10 @@ func TestCohortUnderKills(t *testing.T) {
 	t.Parallel()
 	members, kills, brokers := 600, 3, []string{"postgres"}
 	if sitetest.Soak() {
-		members, kills, brokers = 20_000, 30, []string{"embedded", "redis", "postgres", "rabbitmq"}
+		brokers = []string{"embedded", "redis", "postgres", "rabbitmq"}
+		if !testing.Short() {
+			members, kills = 20_000, 30
+		}
 	}
 	for _, broker := range brokers {
 		t.Run(broker, func(t *testing.T) {

@@ -6,9 +6,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/abi/guest"
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/e2e/sitetest"
+	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/drivertest"
+	"github.com/guesthand/guesthand/drivers/redisdriver"
+	"github.com/guesthand/guesthand/drivers/redisdriver/redistest"
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/hosttest"
 )
@@ -37,10 +41,12 @@ const cohortScript = `export default function (m) {
 	return typeof value === "string" ? eval(value) : m.text;
 }`
 
+const inMemory = "[brokers.b]\ndriver = 'memory'"
+
 type cohortSite struct{ *sitetest.Site }
 
 func newCohortSite(t *testing.T, broker, listen string) cohortSite {
-	s := cohortSite{sitetest.New(t, fmt.Sprintf(cohortConfig, sitetest.EveryBroker[broker].Start(t), listen))}
+	s := cohortSite{sitetest.New(t, fmt.Sprintf(cohortConfig, broker, listen))}
 	hosttest.Install(t, s.Plugin(""), "work", guest.JavaScript("work.js", []byte(cohortScript)))
 	s.Start()
 	s.AwaitLoaded("work")
@@ -75,7 +81,7 @@ func TestCohortCommands(t *testing.T) {
 	for _, broker := range []string{"embedded", "redis"} {
 		t.Run(broker, func(t *testing.T) {
 			t.Parallel()
-			s := newCohortSite(t, broker, "none")
+			s := newCohortSite(t, sitetest.EveryBroker[broker].Start(t), "none")
 			s.Write("rows", "1\n-2\n-3\n")
 
 			held := s.run("send q work --lines rows --then work --hold")
@@ -97,7 +103,7 @@ func TestCohortCommands(t *testing.T) {
 
 			stepwise := s.run("cohorts open q --then work")
 			s.run("send q work --payload 1 --delay 1h --cohort " + stepwise)
-			s.run("send other work --payload 2 --cohort " + stepwise)
+			s.run("send other work --payload 2 --priority high --cohort " + stepwise)
 			s.run("cancel q " + stepwise + ".0")
 			s.reaches(stepwise, "open {2 0 1 0 1}")
 			s.run("cohorts seal " + stepwise)
@@ -111,7 +117,7 @@ func TestCohortCommands(t *testing.T) {
 
 func TestCohortErrors(t *testing.T) {
 	t.Parallel()
-	s := newCohortSite(t, "memory", "none")
+	s := newCohortSite(t, inMemory, "none")
 	s.Write("bad", "1\n\n{\"a\":\n")
 	s.Says("send q work --lines bad --then work", sitetest.ExitUsage, "bad: line 3 is not JSON", "nothing was sent")
 	s.Write("many", strings.Repeat("1\n", host.MaxMembers+1))
@@ -145,16 +151,49 @@ func TestCohortErrors(t *testing.T) {
 // Members keep their order over queues, and a closing message can be a member.
 func TestNestedCohorts(t *testing.T) {
 	t.Parallel()
-	s := newCohortSite(t, "memory", "none")
+	s := newCohortSite(t, inMemory, "none")
 	id := s.SendAndWait("work", `"const c = open(); add(c, 1); add(null, 0); add(c, 2, 'other'); add(open(c), 3); open(c); add(c, 4); c"`)
 	s.Says("cohorts --wait "+id, 0, "done(1,2,done(3),done(),4)")
+}
+
+// A crash can send a member twice. If it has ended, its copy neither runs nor counts, and leaves no second dead letter.
+func TestCohortWithCopies(t *testing.T) {
+	t.Parallel()
+	url := redistest.Start(t).URL
+	s := newCohortSite(t, fmt.Sprintf("[brokers.b]\ndriver = 'redis'\nurl = %q", url), "none")
+	s.Write("rows", "-1\n-2\n")
+	id := s.run("send q work --lines rows --hold")
+	s.hasLetters(2)
+	var copies []drivers.Message
+	for _, l := range s.Dead("q") {
+		copies = append(copies, drivers.Message{ID: l.ID, Job: l.Job, Payload: l.Payload,
+			Headers: drivers.Header{abi.HeaderCohort: {id}, abi.HeaderCohortMember: l.Headers[abi.HeaderCohortMember]}})
+	}
+	s.run("dead replay q " + id + ".0")
+	s.reaches(id, "sealed {2 0 1 1 0}")
+
+	broker, err := redisdriver.Open(t.Context(), redisdriver.Options{URL: url})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer broker.Close(t.Context())
+	q, err := broker.OpenQueue(t.Context(), drivers.QueueOptions{Name: "q", SendOnly: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := drivers.FirstError(q.Send(t.Context(), copies)); err != nil {
+		t.Fatal(err)
+	}
+	s.Idle()
+	s.hasLetters(1)
+	s.reaches(id, "sealed {2 0 1 1 0}")
 }
 
 // How far is the import, which members failed, and replay them.
 func TestCohortOnThePage(t *testing.T) {
 	t.Parallel()
 	address := drivertest.FreeAddress(t)
-	s := newCohortSite(t, "memory", address)
+	s := newCohortSite(t, inMemory, address)
 	s.SendTo("q", "work", "-9") // not a member
 	s.Write("rows", "1\n-2\n3\n-4\n")
 	id := s.run("cohorts open q --then work --hold --name import")

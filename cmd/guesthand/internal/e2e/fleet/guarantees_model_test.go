@@ -39,7 +39,7 @@ var modelActions = []func(*modelKey, *modelTurn){
 }
 
 // modelPromises has what must hold for a key when the queue is empty. Each returns how it is broken.
-var modelPromises = []func(*modelKey) []string{(*modelKey).lost, (*modelKey).doubled, (*modelKey).revived}
+var modelPromises = []func(*modelKey) []string{(*modelKey).lost, (*modelKey).doubled, (*modelKey).revived, (*modelKey).miscounted}
 
 // modelMix is the settings of one handler.
 type modelMix struct {
@@ -86,6 +86,8 @@ type modelChange struct {
 	writes map[string]int // by step
 	ended  int            // the writes of its last step in earlier rounds
 	seen   int            // the newest version that a run of it has read
+
+	counted []string // its states in the cohort: that of its relay, and its own
 }
 
 // priority differs between neighbours, so that messages of a key overtake each other. model.js fails a run with another one.
@@ -227,6 +229,31 @@ func (k *modelKey) revived() (broken []string) {
 	for _, c := range k.changes[:k.earlier] {
 		if k.has("debounce") && k.knowsCopies() && c.writes["end"] > c.ended {
 			broken = append(broken, fmt.Sprintf("version %d of an earlier round has run", c.version))
+		}
+	}
+	return broken
+}
+
+// isMember reports whether a change belongs to the cohort of this round.
+func (k *modelKey) isMember(c *modelChange) bool {
+	return c.version >= k.earlier && (k.number+c.version)%5 == 0
+}
+
+// miscounted checks that the cohort has each member once, and as a success only if its own run has landed.
+func (k *modelKey) miscounted() (broken []string) {
+	for _, c := range k.changes[k.earlier:] {
+		if !k.isMember(c) {
+			continue
+		}
+		got := strings.Join(c.counted, " ")
+		relay := ""
+		if k.relayed {
+			relay = "succeeded "
+		}
+		succeeded := got == relay+"succeeded" && c.writes["end"] > 0
+		cancelled := got == relay+"cancelled" && c.cancelled
+		if !succeeded && !cancelled {
+			broken = append(broken, fmt.Sprintf("version %d has the writes %v, and counts as %q", c.version, c.writes, got))
 		}
 	}
 	return broken

@@ -21,7 +21,7 @@ import (
 	"github.com/guesthand/guesthand/host/hosttest"
 )
 
-// Random sends, repeats, cancellations, failures, replays, follow-ups and kills meet every mix of a handler's features. After
+// Random sends, repeats, cancellations, failures, replays, follow-ups, cohorts and kills meet every mix of a handler's features. After
 // each round the database must agree with the model in guarantees_model_test.go.
 //
 // The seed decides what the test does, but not how the hosts interleave. GUESTHAND_TEST_SEED sets it.
@@ -86,6 +86,7 @@ type modelWorld struct {
 	sites    []*sitetest.Site
 	hosts    []*sitetest.Process // by site
 	counts   map[string]int      // of what has happened
+	cohort   string              // of this round
 
 	mu   sync.Mutex // held by ServeHTTP, and while the keys get changes
 	keys []*modelKey
@@ -95,7 +96,7 @@ type modelWorld struct {
 func newModelWorld(t *testing.T, broker string, seed uint64) *modelWorld {
 	w := &modelWorld{t: t, random: rand.New(rand.NewPCG(seed, 0)), db: pgtest.Shared(t), handlers: []string{"relay"},
 		counts: map[string]int{}}
-	w.db.Exec("CREATE TABLE writes (key int, version int, step text, seen int)")
+	w.db.Exec("CREATE TABLE writes (key int, version int, step text, seen int); CREATE TABLE closed (counts text)")
 	source := httptest.NewServer(w)
 	t.Cleanup(source.Close)
 	var routes []string
@@ -147,19 +148,21 @@ func (w *modelWorld) ServeHTTP(answer http.ResponseWriter, r *http.Request) {
 // playRound ends with an empty queue. It kills a host after one of its turns, or when the messages that had to wait run.
 func (w *modelWorld) playRound() {
 	killAt := w.random.IntN(2 * modelTurns)
+	w.openCohort()
 	for i := range modelTurns {
 		turn, s := w.nextTurn(), w.sites[w.random.IntN(len(w.sites))]
-		s.SendAll("q", turn.early)
+		w.send(s, turn.early)
 		for _, id := range turn.cancels {
 			w.cancel(s, id)
 		}
-		s.SendAll("q", turn.sends)
+		w.send(s, turn.sends)
 		w.counts["sent"] += len(turn.early) + len(turn.sends)
 		if i == killAt {
 			w.kill()
 		}
 		hosttest.Eventually(w.t, 3*sitetest.Patience, "the commits of the relay", w.relayed)
 	}
+	w.sealCohort()
 	if killAt >= modelTurns {
 		w.drainTo(w.random.IntN(len(w.keys)))
 		w.kill()
@@ -245,6 +248,7 @@ func (w *modelWorld) readWrites() {
 }
 
 func (w *modelWorld) check(round int) {
+	w.readCohort()
 	w.readWrites()
 	for _, k := range w.keys {
 		for _, promise := range modelPromises {

@@ -1,16 +1,21 @@
 /**
  * The handler of TestGuarantees. A relay passes its message on. Any other job asks the test for the current version, between
  * two writes.
- * @param {{ job: string, text: string }} message
+ * @param {guesthand.Message} message
  */
 export default function (message) {
+  const ended = message.endedCohort;
+  if (ended) {
+    guesthand.sql`INSERT INTO closed VALUES (${`${ended.state}: ${ended.succeeded + ended.cancelled} of ${ended.total}`})`;
+    return;
+  }
   const { key, job, version, priority } = JSON.parse(message.text);
   if (guesthand.attribute("header.Guesthand-Priority") !== priority) throw guesthand.permanent("the priority is lost");
   /** @type {(step: string, seen: number) => unknown} */
   const write = (step, seen) => guesthand.sql`INSERT INTO writes VALUES (${key}, ${version}, ${step}, ${seen})`;
   if (message.job === "relay") {
     write("relay", 0);
-    guesthand.send({ queue: "q", job, payload: message.text, priority });
+    guesthand.send({ queue: "q", job, cohort: message.cohort, payload: message.text, priority });
     return;
   }
   write("begin", 0);
