@@ -127,5 +127,7 @@ settle = _image.settle  # the host calls it again after the samples
 if _threads.worker:
     import _worker
     run = _worker.Worker(start).run
+elif isinstance(host.attribute("section.python.survey"), bytes):
+    run = __import__("_survey").start(load)
 else:
     handle = start()

@@ -51,11 +51,17 @@ def repeat() -> None:
         _rehearsal.repeats.pop(0)()
 
 
+def skips(section: str) -> bool:
+    """Reports whether build has left out a step of the start. The section can name the memory with which it fits."""
+    enough = guesthand.section(section)
+    return enough is not None and not (enough.isdigit() and int(host.attribute("start.memory")) >= int(enough))
+
+
 def preload() -> None:
     """Runs after the script's top level. What a message imports or learns is lost with its instance."""
     if host.attribute("start.instances") == b"worker":  # it has no image, and its start reaches real servers
         return
-    if guesthand.section("python.skip_preparations"):
+    if skips("python.skip_preparations"):
         host.log(4, "preparing the packages did not fit the handler's limits when it was built, so messages take "
                     "longer; raise its memory and start_timeout, and build it again")
         return

@@ -157,21 +157,28 @@ def is_safe(site: Site, shares: tuple[str, ...]) -> bool:
     return drawer in sys.modules and compares_pid(vars(sys.modules[drawer]).values(), drawer)
 
 
-def report() -> None:
-    """Runs at the end of the start."""
-    global starting
-    starting = False
+def unsafe_sites() -> list[Site]:
     for key in list(seeded):
         check_unused(key)
     section = host.attribute("section.guesthand.shares")
     shares = tuple(section.decode().split("\n")) if isinstance(section, bytes) else ()
+    return [site for site in sites if site and not is_safe(site, shares)]
+
+
+def lines(site: Site) -> list[str]:
+    """Each has a package, or nothing for the author's code, and a place."""
+    return [f" {place}" if _unfinished.is_own(place) else f"{module.partition('.')[0]} {place.lstrip('/')}"
+            for module, _, place in site]
+
+
+def report() -> None:
+    """Runs at the end of the start."""
+    global starting
+    starting = False
     before = host.share(False)
-    for site in sites:
-        if site and not is_safe(site, shares):
-            host.attribute("start.draw." + "\n".join(
-                f" {place}" if _unfinished.is_own(place) else f"{module.partition('.')[0]} {place.lstrip('/')}"
-                for module, _, place in site))
-            draw(1)
+    for site in unsafe_sites():
+        host.attribute("start.draw." + "\n".join(lines(site)))
+        draw(1)
     host.share(before)
     sites.clear()
 

@@ -7,6 +7,7 @@ from typing import Any
 import _disk
 import _files
 import _guesthand as host
+from _importer import adapt
 from guesthand import Message, _unfinished
 
 folders: dict[str, str] = {}  # the place that has made each
@@ -33,6 +34,13 @@ def stat(path: Any, **named: Any) -> os.stat_result:
     return real_stat("/" if made else path, **named)
 
 
+def redirect(handler: Any, target: str, to_host: Any) -> None:
+    handler.emit = to_host.emit.__get__(handler)  # a subclass then neither opens nor rotates its file
+    if target not in logs:
+        logs.add(target)
+        host.log(_unfinished.WARN, f"the handler cannot write to {target}, so those lines go to the host's log")
+
+
 def adapt_logging(logging: Any, to_host: Any) -> None:
     """to_host is the class of the handler that writes to the host's log."""
     real = logging.FileHandler.__init__
@@ -43,12 +51,22 @@ def adapt_logging(logging: Any, to_host: Any) -> None:
         redirected = is_pretended(path) and path != os.devnull
         real(self, filename, mode, encoding, delay or redirected, errors)
         if redirected:
-            self.emit = to_host.emit.__get__(self)  # a subclass then neither opens nor rotates the file
-            if path not in logs:
-                logs.add(path)
-                host.log(_unfinished.WARN, f"the handler cannot write {path}, so its lines go to the host's log")
+            redirect(self, path, to_host)
 
     logging.FileHandler.__init__ = init
+    adapt["logging.handlers"] = lambda handlers: adapt_syslog(handlers, to_host)
+
+
+def adapt_syslog(handlers: Any, to_host: Any) -> None:
+    real = handlers.SysLogHandler.createSocket
+
+    def connect(self: Any) -> None:
+        if self.socktype == handlers.socket.SOCK_STREAM and not isinstance(self.address, str):
+            real(self)
+        else:
+            redirect(self, "syslog", to_host)
+
+    handlers.SysLogHandler.createSocket = connect
 
 
 vars(os)["mkdir"] = mkdir

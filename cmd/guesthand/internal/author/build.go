@@ -71,6 +71,7 @@ type buildFlags struct {
 
 	log    *slog.Logger      // for warnings; may be nil
 	values map[string]string // the handler's config, for Django's settings
+	survey *python.Survey    // may be nil
 }
 
 // built is what build --json prints.
@@ -103,6 +104,7 @@ func build(g *cli.Globals, c *cobra.Command, file, out string, start bool, how b
 	defer e.Close(c.Context())
 	cfg, _ := startConfig(g, out) // startBuilt gives the hint
 	how.log = log
+	how.survey = &python.Survey{}
 	how.values = cfg.Values
 	ctx, end := script.WithProgress(c.Context(), os.Stderr, "compiling "+file+" and what it imports")
 	ctx, found := report.With(ctx)
@@ -111,6 +113,9 @@ func build(g *cli.Globals, c *cobra.Command, file, out string, start bool, how b
 		err = cli.Fail(cli.ExitNotFine, "", err)
 	} else if start {
 		wasm, err = startBuilt(ctx, g, e, log, wasm, file, out)
+		if how.survey.Celery || (err != nil && !overLimit.MatchString(err.Error())) {
+			survey(ctx, e, log, how.survey, cfg)
+		}
 	} else {
 		found.SetLimits(engine.LimitsFor(wasm, cfg, nil))
 	}
@@ -142,7 +147,8 @@ func scriptModule(ctx context.Context, e *engine.Engine, file string, how buildF
 	case ".go":
 		return buildGo(ctx, file)
 	case ".py":
-		return python.Build(ctx, e, file, python.Options{Function: function, Include: how.include, Log: how.log, Values: how.values})
+		return python.Build(ctx, e, file, python.Options{Function: function, Include: how.include, Log: how.log,
+			Values: how.values, Survey: how.survey})
 	}
 	declared, err := adapted.Read(guest.Files, "javascript")
 	if err != nil {
@@ -180,14 +186,28 @@ func startConfig(g *cli.Globals, module string) (cfg engine.Config, hint string)
 
 // startOnce runs the top level of the script.
 func startOnce(ctx context.Context, e *engine.Engine, wasm []byte, cfg engine.Config) (*engine.StartInfo, error) {
-	// The top level may connect to a database that only the host's configuration names. No server is asked for that.
+	return limits.Start(ctx, e, wasm, withDatabase(cfg))
+}
+
+// survey reports on a project in Python. Its failure does not fail the build.
+func survey(ctx context.Context, e *engine.Engine, log *slog.Logger, s *python.Survey, cfg engine.Config) {
+	if cfg.Instances == engine.Worker { // its start needs its servers
+		return
+	}
+	if err := s.Run(ctx, e, withDatabase(cfg)); err != nil && ctx.Err() == nil {
+		log.Warn("the list of jobs and obstacles is not complete: " + err.Error())
+	}
+}
+
+// withDatabase lets the top level connect to a database that only the host's configuration names. No server is asked.
+func withDatabase(cfg engine.Config) engine.Config {
 	if cfg.Grants["sql"] == nil {
 		grants := map[string]drivers.Settings{}
 		maps.Copy(grants, cfg.Grants)
 		grants["sql"] = drivers.Settings{"answer": "1MiB"}
 		cfg.Grants = grants
 	}
-	return limits.Start(ctx, e, wasm, cfg)
+	return cfg
 }
 
 func printBuilt(g *cli.Globals, w io.Writer, b built) error {

@@ -146,6 +146,8 @@ def job(): return [name for _, name in paid.send(None)] + [loader.render_to_stri
 		t.Fatal(err)
 	}
 	w.expect(w.mustLoad(lighter), message("", "task", "shop.tasks.job"), `success ["ours","Rechnung"]`)
+	w.handler.Memory = 512 << 20 // with the limit that the build has named, nothing is left out
+	w.expect(w.mustLoad(lighter), message("", "task", "shop.views.welcome"), "success sent")
 }
 
 func TestLogFilesOfTheStart(t *testing.T) {
@@ -157,6 +159,7 @@ pathlib.Path("exports/daily").mkdir(parents=True, exist_ok=True)
 assert os.path.isdir("exports/daily")
 log = logging.getLogger("shop")
 log.propagate = False
+log.addHandler(logging.handlers.SysLogHandler("/dev/log"))
 log.addHandler(logging.handlers.RotatingFileHandler("/var/log/shop/a.log", maxBytes=1, backupCount=1))
 def handle(m): return str(eval(m.text))`}))
 	wasm, _ := w.buildWith("h.py")
@@ -172,7 +175,7 @@ def handle(m): return str(eval(m.text))`}))
 	in := message("log.error('out of tea')")
 	in.Logger = slog.New(slog.NewTextHandler(&log, nil))
 	w.expect(m, in, "success None")
-	if want := `level=ERROR msg="out of tea"`; !strings.Contains(log.String(), want) {
-		t.Errorf("the log lacks %q:\n%s", want, &log)
+	if want := `level=ERROR msg="out of tea"`; strings.Count(log.String(), want) != 2 {
+		t.Errorf("want %q from both handlers, got\n%s", want, &log)
 	}
 }

@@ -101,3 +101,25 @@ func TestModuleHoldsWhatItNeeds(t *testing.T) {
 	}
 	w.expect(w.mustLoad(wasm), message(""), "success made")
 }
+
+func TestCodeWithoutAnImport(t *testing.T) {
+	skipIfShort(t)
+	w := newWorkshop(t)
+	t.Chdir(w.project(map[string]string{
+		"tasks.py": `import celery, os, sys
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "apps"))
+import shop.prices
+settings = __import__(os.environ["SETTINGS_MODULE"])
+@celery.Celery().task
+def price(): return f"{shop.prices.TEA} {settings.CURRENCY}"`,
+		"apps/shop/__init__.py": "", "apps/shop/prices.py": "TEA = 3",
+		"live/__init__.py":    "import glob\nfor f in glob.glob(__path__[0] + '/parts/*.py'): exec(open(f).read())",
+		"live/parts/10-eu.py": "CURRENCY = 'EUR'",
+	}))
+	w.handler.Config["SETTINGS_MODULE"] = "live"
+	wasm, err := scriptModule(t.Context(), w.engine, "tasks.py", buildFlags{values: w.handler.Config})
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.expect(w.mustLoad(wasm), message("", "task", "tasks.price"), "success 3 EUR")
+}

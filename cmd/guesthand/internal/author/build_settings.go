@@ -42,7 +42,7 @@ func startBuilt(ctx context.Context, g *cli.Globals, e *engine.Engine, log *slog
 	}
 	var failed *engine.StartError
 	if errors.As(err, &failed) {
-		if lighter := withLighterStart(ctx, e, wasm, cfg, failed); lighter != nil {
+		if lighter := withLighterStart(ctx, e, wasm, cfg, failed, start); lighter != nil {
 			return lighter, nil
 		}
 	}
@@ -117,16 +117,21 @@ var optionalSteps = []struct{ module, skip string }{
 }
 
 // withLighterStart is for a module that has not started. It returns one that starts without some optionalSteps, or nil.
-func withLighterStart(ctx context.Context, e *engine.Engine, wasm []byte, cfg engine.Config, failed *engine.StartError) []byte {
+// whole is the start with higher limits, or nil. If only memory was short, a host that gives enough skips nothing.
+func withLighterStart(ctx context.Context, e *engine.Engine, wasm []byte, cfg engine.Config, failed *engine.StartError,
+	whole *engine.StartInfo) []byte {
 	if !overLimit.MatchString(failed.Text) {
 		return nil
+	}
+	enough := "none"
+	if whole != nil && whole.Memory > cfg.Memory && whole.Took < cfg.StartTimeout {
+		enough = fmt.Sprint(whole.Memory * 5 / 4)
 	}
 	for _, step := range optionalSteps {
 		if !bytes.Contains(wasm, []byte(step.module)) {
 			continue
 		}
-		size := byte(len(step.skip))
-		wasm = slices.Concat(wasm, []byte{0, size + 2, size}, []byte(step.skip), []byte{1})
+		wasm = python.AppendSection(slices.Clip(wasm), step.skip, []byte(enough))
 		if _, err := startOnce(ctx, e, wasm, cfg); err == nil {
 			return wasm
 		}

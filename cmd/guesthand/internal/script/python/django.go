@@ -2,16 +2,11 @@ package python
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"path"
 	"slices"
-	"strings"
-	"time"
 
-	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/abi/guest"
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/script"
 	"github.com/guesthand/guesthand/host/engine"
@@ -31,30 +26,24 @@ func (b *builder) takeDjangoFolders(e *engine.Engine) {
 		b.log.Warn(fmt.Sprintf("Django's settings cannot be read here: %s\n"+
 			"if they name other folders than templates and locale, add those with --include", err))
 	}
-	for folder := range strings.Lines(folders) {
-		b.takeFolder(path.Join("/", strings.TrimSuffix(folder, "\n"))[1:])
+	for _, folder := range folders {
+		b.takeFolder(path.Join("/", folder)[1:])
 	}
 }
 
 // askDjango runs the settings in a module without permissions, because they are code.
-func (b *builder) askDjango(e *engine.Engine) (string, error) {
-	probe := guest.PythonModule{Name: "_probe", File: "/_probe.py", Source: fmt.Appendf(nil,
-		"from _celery.django import folders_for_build\ndef handle(message): return folders_for_build(%q)\n", b.script)}
-	wasm, err := guest.Python(slices.Concat([]guest.PythonModule{probe}, b.modules, b.files))
+func (b *builder) askDjango(e *engine.Engine) ([]string, error) {
+	wasm, err := guest.Python(slices.Concat(b.modules, b.files))
 	if err != nil {
-		return "", err
+		return nil, err
 	}
-	m, err := e.Load(b.ctx, wasm, engine.Config{Job: "build", Memory: 512 << 20, Timeout: 2 * time.Minute,
-		StartTimeout: time.Minute, Values: b.values})
-	if err != nil {
-		return "", err
+	survey := b.newSurvey(wasm)
+	found, err := survey.ask(b.ctx, e, engine.Config{Job: "build", Values: b.values}, true)
+	switch {
+	case err != nil:
+		return nil, err
+	case found.Folders == nil && len(found.Obstacles) > 0:
+		return nil, errors.New(found.Obstacles[len(found.Obstacles)-1].What)
 	}
-	defer m.Close()
-	call := &engine.Call{Input: engine.Input{Logger: slog.New(slog.DiscardHandler)}}
-	defer context.AfterFunc(b.ctx, func() { call.Stop(abi.Cancelled) })()
-	r := m.Run(call)
-	if r.End.Word() != abi.Success.String() {
-		return "", errors.New(r.End.Text)
-	}
-	return string(r.Output), nil
+	return found.Folders, nil
 }

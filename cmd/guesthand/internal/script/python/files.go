@@ -154,8 +154,8 @@ func (b *builder) reportLeftOut() error {
 		case !entry.IsDir() && secretName(name):
 			b.reportSecret(name)
 		case b.mentions(name):
-			b.log.Warn(fmt.Sprintf("the code names %s, which is not in the module; if the handler reads it, add %s",
-				name, hint.Command("--include", filepath.Join(b.dir, name))))
+			b.obstacle("the code names "+name+", which is not in the module",
+				"if the handler reads it, add "+hint.Command("--include", filepath.Join(b.dir, name)).String())
 		}
 	}
 	return nil

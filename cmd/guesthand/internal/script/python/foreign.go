@@ -57,7 +57,7 @@ func (b *builder) warnOfForeign(advice map[string]string) {
 		list = append(list, name+" ("+text+")")
 	}
 	if list != nil {
-		b.log.Warn("these packages have machine code that a handler cannot run. They can be imported, and fail when " +
-			"they are used, unless they have a way in pure Python: " + strings.Join(list, ", "))
+		b.obstacle("these packages have machine code that a handler cannot run: "+strings.Join(list, ", "),
+			"they can be imported, so replace only the ones that a job uses and that have no way in pure Python")
 	}
 }

@@ -29,6 +29,7 @@ func (b *builder) calledImports(source []byte) []string {
 func (b *builder) namedInStrings() (names []string) {
 	for ; b.byName && b.searched < len(b.own); b.searched++ {
 		names = append(names, b.namedModules(quotedModule, b.own[b.searched])...)
+		names = append(names, b.addedToPath(b.own[b.searched])...)
 	}
 	return names
 }

@@ -134,12 +134,13 @@ func (b *builder) candidates(c *adapted.Change, name string, found []guest.Pytho
 // refuse makes the import of the machine code fail with the reason. The build goes on, because many packages only try
 // such an import.
 func (b *builder) refuse(found []guest.PythonModule, installed *distribution, w *wheel, conflict error) {
-	reason := fmt.Sprintf("%s %s cannot run in a handler: guesthand has version %s, but %s; run %s",
-		w.main.name, installed.version, w.main.version, conflict, w.installCommand(installed))
-	b.warnOnce(reason)
+	what := fmt.Sprintf("%s %s cannot run in a handler: guesthand has version %s, but %s",
+		w.main.name, installed.version, w.main.version, conflict)
+	remedy := "run " + w.installCommand(installed)
+	b.obstacle(what, remedy)
 	for i := range found {
 		if found[i].Binary {
-			found[i].Source = []byte(reason)
+			found[i].Source = []byte(what + "; " + remedy)
 		}
 	}
 }

@@ -49,6 +49,7 @@ type builder struct {
 
 	log          *slog.Logger
 	values       map[string]string // the handler's config
+	survey       *Survey
 	warned       []string
 	files        []guest.PythonModule // of the project, outside its packages
 	named        []string             // the places of what was included or taken
@@ -66,6 +67,7 @@ type Options struct {
 	Include  []string          // more files and folders for the module
 	Log      *slog.Logger      // for warnings; may be nil
 	Values   map[string]string // the handler's config, for Django's settings
+	Survey   *Survey           // if not nil, Build fills it, and the caller prints the context's report
 }
 
 // Build returns a module that runs a script, with the modules and packages that it imports.
@@ -80,7 +82,7 @@ func Build(ctx context.Context, e *engine.Engine, file string, how Options) ([]b
 		return nil, err
 	}
 	b := builder{ctx: ctx, compiler: compiler, dir: dir, packages: pythonPackages(dir),
-		log: cmp.Or(how.Log, slog.New(slog.DiscardHandler)), values: how.Values, reached: map[string]bool{}}
+		log: cmp.Or(how.Log, slog.New(slog.DiscardHandler)), values: how.Values, survey: how.Survey, reached: map[string]bool{}}
 	b.brought, b.importer = map[string]string{}, map[string]string{}
 	b.others, b.wanted = map[string]bool{}, map[string]bool{}
 	if b.declared, err = adapted.Read(guest.Files, "python"); err != nil {
@@ -100,6 +102,7 @@ func Build(ctx context.Context, e *engine.Engine, file string, how Options) ([]b
 	if err := b.addScript(script, how.Function); err != nil {
 		return nil, err
 	}
+	b.keepNamedSources()
 	b.takeUsualFolders()
 	b.takeDjangoFolders(e)
 	b.removeSecrets()
@@ -107,7 +110,11 @@ func Build(ctx context.Context, e *engine.Engine, file string, how Options) ([]b
 	if err := b.reportLeftOut(); err != nil {
 		return nil, err
 	}
-	return b.assemble()
+	wasm, err := b.assemble()
+	if how.Survey != nil {
+		*how.Survey = b.newSurvey(wasm)
+	}
+	return wasm, err
 }
 
 // distributionNames has popular modules that pip knows by another name. The module's name may belong to a stranger.
@@ -182,6 +189,7 @@ func (b *builder) addScript(file, function string) error {
 	if err := b.addMain(guest.PythonModule{Name: name, File: file, Source: source}, function); err != nil {
 		return err
 	}
+	b.imported = append(b.imported, b.namedInConfig()...)
 	for len(b.imported) > 0 {
 		name, _, _ := strings.Cut(b.imported[0], ".")
 		b.imported = b.imported[1:]

@@ -58,7 +58,7 @@ func (b *builder) removeSecrets() {
 }
 
 func (b *builder) reportSecret(file string) {
-	b.warnOnce(file + " stays out of the module, because it may hold secrets; " +
+	b.obstacle(file+" stays out of the module, because it may hold secrets",
 		"give the handler its values as config and secrets in config.toml")
 }
 

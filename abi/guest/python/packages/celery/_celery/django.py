@@ -11,7 +11,7 @@ from importlib import import_module
 from types import ModuleType
 from typing import Any
 
-import guesthand
+import _packages
 from guesthand import _run
 
 from . import named
@@ -36,39 +36,11 @@ def folders() -> list[str]:
     return ["/" + os.path.abspath(folder).lstrip("/") for folder in (*templates, *settings.LOCALE_PATHS)]
 
 
-def folders_for_build(script: str) -> str:
-    """Returns one folder a line. A build lacks the host's environment, so required variables get a placeholder."""
-    for _ in range(100):
-        try:
-            if "DJANGO_SETTINGS_MODULE" not in os.environ:
-                import_module(script)
-            break
-        except Exception as e:  # the settings may be readable all the same, and the real start reports it
-            if not supply(e):
-                break
-    for _ in range(100):
-        try:
-            return "\n".join(folders())
-        except Exception as e:
-            if not supply(e):
-                raise
-    return ""
-
-
-def supply(error: Exception) -> bool:
-    """Sets the environment variable whose absence has led to an error, if there is one."""
-    for e in _run.chain(error):
-        if isinstance(e, KeyError) and e.args and str(e.args[0]) not in os.environ:
-            os.environ[str(e.args[0])] = "1"
-            return True
-    return False
-
-
 def run_checks() -> None:
     """Celery ignores what the checks find. Here, even one that crashes does not stop the tasks."""
     if os.environ.get("CELERY_SKIP_CHECKS"):
         return
-    if guesthand.section("celery.skip_checks"):
+    if _packages.skips("celery.skip_checks"):
         logging.warning("Django's checks did not fit the handler's limits when it was built, so %s; "
                         "raise its memory and start_timeout, and build it again", SKIPPED)
         return

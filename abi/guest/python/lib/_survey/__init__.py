@@ -1,0 +1,68 @@
+"""Starts an application for `guesthand build`, and describes it. Such a module never gets a real message. Its one result
+is the JSON that script/python/survey.go reads."""
+
+import io
+import json
+import os
+import sys
+from collections.abc import Callable
+from typing import Any
+
+import _adapters
+import _draws
+import _guesthand as host
+import guesthand
+
+from . import lenient, reach, settings
+from .found import found, obstacle
+
+
+def start(load: Callable[[], object]) -> Callable[[], int]:
+    """Takes the place of the start. `load` runs the top level, and finds the handler."""
+    silence()
+    lenient.install()
+    request = json.loads(guesthand.section("python.survey") or "")
+    if request["only_folders"]:
+        find_folders(request["script"])
+    elif lenient.attempt(load):
+        describe()
+    settings.describe()
+    text = json.dumps(found)
+    return lambda: 0 if host.result_write(text) >= 0 else 1
+
+
+def silence() -> None:
+    """The real start prints the same lines."""
+    host.log = lambda level, text: 0
+    sys.stdout = sys.stderr = io.TextIOWrapper(open(os.devnull, "wb"), "utf-8", "replace")
+
+
+def find_folders(script: str) -> None:
+    if "DJANGO_SETTINGS_MODULE" not in os.environ:
+        lenient.attempt(lambda: __import__(script))
+    lenient.attempt(settings.find_folders)
+
+
+def describe() -> None:
+    for site in _draws.unsafe_sites():
+        found["draws"].append(" ".join(reversed(_draws.lines(site))).split())
+    if worker := _adapters.celery_worker():
+        describe_tasks(worker.describe())
+
+
+def describe_tasks(celery: dict[str, Any]) -> None:
+    found["broker"] = str(celery["broker"] or "").partition(":")[0]
+    found["backend"] = str(celery["backend"] or "").partition(":")[0]
+    graph = reach.Graph(celery["refused_names"])
+    for task in sorted(celery["tasks"], key=lambda task: task["name"]):
+        name, function = task["name"], reach.unwrap(task["function"])
+        code = function and function.__code__
+        where = f"{code.co_filename.lstrip('/')}:{code.co_firstlineno}" if code else ""
+        found["jobs"].append({"name": name, "queue": task["queue"], "where": where})
+        if task["refused"]:
+            obstacle(where, task["refused"], "change the task, or leave it to Celery's worker; the other tasks run", name)
+        elif function:
+            for use in graph.obstacles(function):
+                obstacle(*use, name)
+    found["http"] = graph.makes_requests
+    found["mail"] = graph.sends_mail

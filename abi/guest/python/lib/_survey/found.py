@@ -1,0 +1,25 @@
+"""Holds the result of the survey."""
+
+from typing import Any
+
+MAX_OBSTACLES = 200
+MAX_TEXT = 500  # characters
+
+found: dict[str, Any] = {
+    "jobs": [], "obstacles": [], "draws": [], "required": [], "optional": [], "databases": [], "servers": [], "written": [],
+}
+
+
+def obstacle(where: str, what: str, remedy: str, *jobs: str) -> None:
+    what = what[:MAX_TEXT]
+    for known in found["obstacles"]:
+        if known["what"] == what:
+            known["jobs"] += [job for job in jobs if job not in known["jobs"]]
+            return
+    if len(found["obstacles"]) < MAX_OBSTACLES:
+        found["obstacles"].append({"where": where, "what": what, "remedy": remedy, "jobs": list(jobs)})
+
+
+def add(key: str, value: str) -> None:
+    if value not in found[key]:
+        found[key].append(value)
