@@ -23,7 +23,8 @@ def find(script: ModuleType) -> Handle | None:
         if other and (code := code_of(found[other])) and "handle" in code.co_names:
             sys.stderr.write(f"handle gets the messages, although {other} calls it; "
                              f"for AWS Lambda, build with --handler {other}\n")
-        warn_of_tasks(celery, "handle")
+        if script.__name__ != "_entry":  # build writes that script, and its handle is a result of this function
+            warn_of_tasks(celery, "handle")
         return own
     if other:
         warn_of_tasks(celery, other)

@@ -61,6 +61,7 @@ except ImportError:
     QUEUE = json.loads('"mail"')
 raise ValueError("bad key " + os.environ["KEY"])`,
 		"local.py": "import toolbar", "VERSION": "1", "packages/numpy.so": "",
+		"late.py": "from celery import shared_task\n@shared_task\ndef hidden(): pass",
 		"tools.py": `import numpy, subprocess
 def mean(): return numpy.mean([])
 class Video:
@@ -68,7 +69,7 @@ class Video:
 		"tasks.py": `import celery, settings, tools
 app = celery.Celery(broker="redis://:hunter2@cache/0")
 @app.task(queue=settings.QUEUE)
-def fine(): pass
+def fine(): import late
 @app.task
 def chart(): tools.mean()
 @app.task
@@ -96,6 +97,7 @@ def preview(video):
 		[]string{"mean uses numpy", "use math", "[tasks.chart]"},
 		[]string{"python-dateutil", "[tasks.preview]"},
 		[]string{"subprocess.run", "[tasks.preview]"},
+		[]string{"does not import late", "setting imports"},
 		[]string{`add "settings.py:8" to random_at_start`})
 	for _, want := range []string{`driver = "redis"`, "[queues.mail]", `send = ["celery", "mail"]`, `CACHE_URL = "env:CACHE_URL"`} {
 		if !strings.Contains(b.Config, want) {

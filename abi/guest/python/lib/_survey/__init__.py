@@ -6,6 +6,7 @@ import json
 import os
 import sys
 from collections.abc import Callable
+from types import ModuleType
 from typing import Any
 
 import _adapters
@@ -25,7 +26,7 @@ def start(load: Callable[[], object]) -> Callable[[], int]:
     if request["only_folders"]:
         find_folders(request["script"])
     elif lenient.attempt(load):
-        describe()
+        describe(request["with_tasks"])
     settings.describe()
     text = json.dumps(found)
     return lambda: 0 if host.result_write(text) >= 0 else 1
@@ -43,11 +44,17 @@ def find_folders(script: str) -> None:
     lenient.attempt(settings.find_folders)
 
 
-def describe() -> None:
+def describe(with_tasks: dict[str, str]) -> None:
+    """with_tasks has the modules that seem to define tasks, by their files."""
     for site in _draws.unsafe_sites():
         found["draws"].append(" ".join(reversed(_draws.lines(site))).split())
     if worker := _adapters.celery_worker():
         describe_tasks(worker.describe())
+        imported = {vars(module).get("__file__") for module in sys.modules.values() if type(module) is ModuleType}
+        for file, name in with_tasks.items():
+            if name not in sys.modules and "/" + file not in imported:
+                obstacle(file, f"the start does not import {name}, so its tasks are unknown",
+                         "if they get messages, add it to Celery's setting imports")
 
 
 def describe_tasks(celery: dict[str, Any]) -> None:

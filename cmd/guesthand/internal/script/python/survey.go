@@ -1,6 +1,7 @@
 package python
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/binary"
@@ -101,7 +102,13 @@ func (s *Survey) Run(ctx context.Context, e *engine.Engine, cfg engine.Config) e
 
 // ask runs the survey. A start reaches no server, and the message only fetches the result.
 func (s *Survey) ask(ctx context.Context, e *engine.Engine, cfg engine.Config, onlyFolders bool) (*surveyed, error) {
-	request, err := json.Marshal(map[string]any{"script": s.script, "only_folders": onlyFolders})
+	withTasks := map[string]string{}
+	for _, m := range s.sources {
+		if bytes.Contains(m.Source, []byte("task")) && taskDefinition.Match(m.Source) {
+			withTasks[m.File] = m.Name
+		}
+	}
+	request, err := json.Marshal(map[string]any{"script": s.script, "with_tasks": withTasks, "only_folders": onlyFolders})
 	if err != nil {
 		return nil, err
 	}
