@@ -18,7 +18,7 @@ Step = Callable[[], object]
 
 URL = "https://rehearsal.invalid/a"  # for `answered`
 ROUNDS = 8  # Python has specialised a function by then
-MAX_BLOCKS = 150_000  # allocations, or about 8 MiB, after which no further step begins
+BLOCKS = 150_000  # allocations, or about 8 MiB
 TOOL = 3  # an id that Python reserves for nobody
 DEBUG = -4
 
@@ -32,6 +32,11 @@ repeats: list[Step] = []  # for the end of all preparations, because each guard 
 
 class Stranger(BaseException):
     """Stops a step. It is no Exception, so that packages do not take it for a result."""
+
+
+def budget() -> int:
+    """Returns after how many allocations no further step begins. A large application gets half of what it has."""
+    return max(BLOCKS, sys.getallocatedblocks() // 2)
 
 
 def has_room() -> bool:

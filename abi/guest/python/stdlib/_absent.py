@@ -8,7 +8,7 @@ from typing import Any, NoReturn
 
 import _guesthand as host
 
-IMPORTERS = "importlib", "_frozen_importlib", "_importer", "_library", "_packages", "_survey"
+IMPORTERS = "importlib", "_frozen_importlib", "_importer", "_library", "_packages", "_survey", "_celery"
 
 
 class Absent(type):

@@ -117,8 +117,8 @@ LOCALE_PATHS = [f"{BASE}/i{18}n"]`,
 		"proj/urls.py": `import os, shop.views
 LARGE = bytearray(int(os.getenv("MIB", 0)) << 20)
 raise RuntimeError("only for the web")`,
-		"packages/native.so": "",
-		"shop/views.py": "from native import clean\n" + receiver + `from celery import shared_task
+		"packages/native.so": "", "packages/terminal.py": "import fcntl\ndef width(): return 80",
+		"shop/views.py": "import terminal\nterminal.width()\nfrom native import clean\n" + receiver + `from celery import shared_task
 @shared_task
 def welcome(html=None): return clean(html) if html else "sent"
 @shared_task(serializer="pickle")

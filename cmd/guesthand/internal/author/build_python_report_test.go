@@ -126,7 +126,7 @@ def notify(url): send_mail(urllib.request.urlopen(url))`,
 	b := reportOf(t, "tasks.py", "")
 	text := b.Text("h") + b.Config
 	for _, want := range []string{"HOST db.example", "on the disk, in /srv/media", `sql = "main"`, `driver = "rabbitmq"`,
-		`allow = ["cache.example:6379", "mail.example:25"]`, `http = { allow = ["*"] }`, `[queues."shop.mail"]`} {
+		`allow = ["cache.example:6379", "mail.example:25"]`, `http = { allow = ["*"] }`, "[queues.shop-mail]", `queue = "shop.mail"`} {
 		if !strings.Contains(text, want) {
 			t.Errorf("the report lacks %s:\n%s%s", want, text, b.Error)
 		}
@@ -137,4 +137,13 @@ def notify(url): send_mail(urllib.request.urlopen(url))`,
 	if _, err := (&cli.Globals{Config: "config.toml"}).Load(); err != nil {
 		t.Errorf("the suggested configuration does not load: %v\n%s", err, b.Config)
 	}
+}
+
+// A task sends to the name that the suggested configuration gives its queue.
+func TestQueueWithAnotherName(t *testing.T) {
+	skipIfShort(t)
+	w := newWorkshop(t)
+	w.handler.Send = []string{"shop-mail"}
+	m := w.start(w.write("tasks.py", "import celery\n@celery.Celery().task(queue='Shop.mail')\ndef again(): again.delay()"), "")
+	w.expect(m, message(""), "success -> shop-mail/...")
 }

@@ -132,7 +132,7 @@ class Graph:
         if type(value) is Absent and value.why != SKIPPED:
             why, _, instead = value.why.partition("; use ")
             remedy = "use " + instead.partition(" (")[0] if instead else ELSEWHERE
-            return f"{value.__name__.partition('.')[0]}, which is not available{'' if instead else ': ' + why}", remedy
+            return f"{value.__name__.rpartition('.')[0]}, which is not available{'' if instead else ': ' + why}", remedy
         if name in PROCESSES:
             return f"{name}, but a handler cannot start processes", ELSEWHERE
         last = name.rpartition(".")[2].lstrip("_")

@@ -11,6 +11,16 @@ from _rehearsal import ROUNDS, guess, repeats
 
 PACKAGES = "django asgiref psycopg psycopg2 sqlparse tzdata"
 MAX_MODELS = 20
+# What a model computes once about itself.
+CACHED = """_forward_fields_map concrete_fields db_returning_fields fields_map local_concrete_fields many_to_many
+related_objects""".split()
+# What a cache or storage imports at its first use, by its BACKEND.
+BACKENDS = {
+    "django.core.cache.backends.redis.RedisCache": "redis django.core.cache.backends.redis",
+    "django_redis.cache.RedisCache": "django_redis.cache django_redis.client django_redis.serializers.pickle",
+    "storages.backends.s3.S3Storage": "boto3",
+    "storages.backends.s3boto3.S3Boto3Storage": "boto3",
+}
 TEXT = "{% for a in all %}{{ a.real }} {{ text|lower }}{% if a %}.{% endif %}{% endfor %}"
 
 django: Any = sys.modules["django"]
@@ -30,7 +40,20 @@ def prepare() -> None:
         guess(lambda: django.urls.get_resolver().reverse_dict, PACKAGES)
     if not names.isdisjoint({"send_mail", "EmailMessage", "EmailMultiAlternatives"}):
         guess(partial(import_module, "django.core.mail.backends.smtp"), PACKAGES)
+    import_backends(settings)
     compile_patterns()
+
+
+def import_backends(settings: Any) -> None:
+    for backend in *settings.CACHES.values(), *settings.STORAGES.values():
+        for module in BACKENDS.get(backend.get("BACKEND"), "").split():
+            guess(partial(import_module, module), PACKAGES + " boto3 django_redis redis")
+
+
+def fill_caches(models: list[Any]) -> None:
+    for model in models:
+        for name in CACHED:
+            getattr(model._meta, name, None)
 
 
 def compile_patterns() -> None:
@@ -45,6 +68,7 @@ def prepare_models(names: set[str]) -> None:
     models = [model for app in django.apps.apps.all_models.values() for model in app.values()]
     for model in models:
         model._meta.get_fields()  # finds the relations between all
+    guess(partial(fill_caches, models), PACKAGES)
     for connection in django.db.connections.all():
         if connection.vendor == "postgresql":
             connection.ops.compiler("SQLCompiler")

@@ -17,7 +17,11 @@ import (
 var (
 	bareKey        = regexp.MustCompile(`^[\w-]+$`)
 	secretVariable = regexp.MustCompile(`KEY|SECRET|PASS|TOKEN|URL|URI|DSN`)
+	notInQueueName = regexp.MustCompile(`[^a-z0-9_-]`)
 )
+
+// queueKeys has each driver's key for the name of a queue on its broker.
+var queueKeys = map[string]string{"rabbitmq": "queue", "redis": "list"}
 
 func (f *surveyed) suggest(r *report.Report, cfg engine.Config) {
 	if len(f.Jobs) > 0 {
@@ -50,15 +54,20 @@ func (f *surveyed) suggestQueues(r *report.Report) {
 		queues = append(queues, cmp.Or(job.Queue, "celery"))
 	}
 	slices.Sort(queues)
-	queues = slices.Compact(queues)
-	for _, queue := range queues {
-		table := "queues." + tomlKey(queue)
+	var names []string
+	for _, queue := range slices.Compact(queues) {
+		name := notInQueueName.ReplaceAllString(strings.ToLower(queue), "-") // as in _celery/sending.py
+		names = append(names, name)
+		table := "queues." + name
 		r.Suggest(table, fmt.Sprintf("broker = %q", broker), `format = "celery"`, `handler = "$JOB"`)
+		if name != queue {
+			r.Suggest(table, fmt.Sprintf("%s = { %s = %q }", broker, queueKeys[broker], queue))
+		}
 		if isRedis(f.Backend) {
 			r.Suggest(table, `results = "redis"`)
 		}
 	}
-	r.Suggest(report.Handler, "send = "+tomlList(queues))
+	r.Suggest(report.Handler, "send = "+tomlList(names))
 }
 
 func isRedis(scheme string) bool { return strings.HasPrefix(scheme, "redis") || scheme == "sentinel" }

@@ -1,6 +1,7 @@
 """Turns the start of a task into a follow-up message, or into a retry of the current one."""
 
 import logging
+import re
 from typing import Any
 
 import guesthand
@@ -11,9 +12,12 @@ from .wire import encode, header, header_lines, parts, seconds_until
 
 MAX_STATE = 4 << 10  # bytes that a message can take along to its next run
 
+not_in_name = re.compile(r"[^a-z0-9_-]")  # of one of the host's queues
+
 
 def publish(request: Request | None, queue: str, body: Any, headers: dict[str, Any], when: Any, ours: bool) -> None:
     """`request` is that of the running task. `ours` says that this module has the new task."""
+    queue = not_in_name.sub("-", queue.lower())
     is_retry = request is not None and request.retrying and headers["task"] == request.task and "retries" in headers
     if request and is_retry and retry_in_place(request, queue, body, headers):
         return
