@@ -30,7 +30,7 @@ def adapt_logging(logging):
     logging.root.addHandler(Handler())
     logging.root.setLevel(logging.DEBUG)
     # Their debug lines cost more than their work, and hold bodies. They are off until the script sets a level.
-    noisy = [logging.getLogger(name) for name in "boto3 botocore s3transfer urllib3 openai anthropic stripe fontTools".split()]
+    noisy = [logging.getLogger(name) for name in "boto3 botocore s3transfer urllib3 openai anthropic stripe fontTools PIL".split()]
     quiet = logging.DEBUG + 1
     for logger in noisy:
         logger.setLevel(quiet)

@@ -76,9 +76,9 @@ def prepare_models(names: set[str]) -> None:
     used = [model for model in models if model.__name__ in names][:MAX_MODELS]
     if not used or not connect(connection, names):
         return
-    steps = [partial(compile_queries, model, connection) for model in used]
+    steps = [partial(step, model, connection) for model in used for step in (compile_select, compile_insert)]
     steps = [step for step in steps if guess(step, PACKAGES)]
-    repeats.extend(steps + steps[:1] * ROUNDS)
+    repeats.extend(steps + steps[:2] * ROUNDS)
 
 
 def connect(connection: Any, names: set[str]) -> bool:
@@ -97,11 +97,15 @@ def connect(connection: Any, names: set[str]) -> bool:
     return False
 
 
-def compile_queries(model: Any, connection: Any) -> None:
+def compile_select(model: Any, connection: Any) -> None:
     rows = django.db.models.QuerySet(model).filter(pk__isnull=False)
     if isinstance(model._meta.pk, django.db.models.IntegerField):
         rows = rows.filter(pk=1)
     rows.query.get_compiler(connection=connection).as_sql()
+
+
+def compile_insert(model: Any, connection: Any) -> None:
+    """It is a step of its own, because a model's __init__ or a receiver can stop it."""
     fields = model._meta.concrete_fields
     row = model.from_db("default", [field.attname for field in fields], [None] * len(fields))
     insert = django.db.models.sql.InsertQuery(model)
