@@ -148,7 +148,9 @@ def pure_part(name: str) -> ModuleType | None:
         return None
     finally:
         retried.remove(package)
-        kept.update({part: sys.modules.pop(part) for part in sys.modules.keys() - before if part.partition(".")[0] == package})
+        for part in sys.modules.keys() - before:
+            if part.partition(".")[0] == package:
+                kept[part] = sys.modules.pop(part)
 
 
 def show_in_parent(name: str, why: str) -> None:

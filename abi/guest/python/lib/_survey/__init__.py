@@ -13,6 +13,7 @@ import _adapters
 import _draws
 import _guesthand as host
 import guesthand
+from _null import Null
 
 from . import lenient, reach, settings
 from .found import found, obstacle
@@ -25,9 +26,11 @@ def start(load: Callable[[], object]) -> Callable[[], int]:
     request = json.loads(guesthand.section("python.survey") or "")
     if request["only_folders"]:
         find_folders(request["script"])
-    elif lenient.attempt(load):
-        describe(request["with_tasks"])
-    settings.describe()
+    else:
+        if not lenient.attempt(lambda: describe(load(), request["with_tasks"])) and _adapters.celery_worker():
+            obstacle("", "the start cannot go on after these errors, so the tasks are not known",
+                     "correct the errors, and build again")
+        lenient.attempt(settings.describe)
     text = json.dumps(found)
     return lambda: 0 if host.result_write(text) >= 0 else 1
 
@@ -35,7 +38,7 @@ def start(load: Callable[[], object]) -> Callable[[], int]:
 def silence() -> None:
     """The real start prints the same lines."""
     host.log = lambda level, text: 0
-    sys.stdout = sys.stderr = io.TextIOWrapper(open(os.devnull, "wb"), "utf-8", "replace")
+    sys.stdout = sys.stderr = io.TextIOWrapper(Null(), "utf-8", "replace")
 
 
 def find_folders(script: str) -> None:
@@ -44,11 +47,12 @@ def find_folders(script: str) -> None:
     lenient.attempt(settings.find_folders)
 
 
-def describe(with_tasks: dict[str, str]) -> None:
+def describe(handle: object, with_tasks: dict[str, str]) -> None:
     """with_tasks has the modules that seem to define tasks, by their files."""
     for site in _draws.unsafe_sites():
         found["draws"].append(" ".join(reversed(_draws.lines(site))).split())
-    if worker := _adapters.celery_worker():
+    worker = _adapters.celery_worker()
+    if worker and reach.full_name(handle).startswith(("celery.", "_celery.")):  # else the script only sends tasks
         describe_tasks(worker.describe())
         imported = {vars(module).get("__file__") for module in sys.modules.values() if type(module) is ModuleType}
         for file, name in with_tasks.items():

@@ -3,15 +3,14 @@
 from typing import Any
 
 MAX_OBSTACLES = 200
-MAX_TEXT = 500  # characters
 
 found: dict[str, Any] = {
-    "jobs": [], "obstacles": [], "draws": [], "required": [], "optional": [], "databases": [], "servers": [], "written": [],
+    "jobs": [], "obstacles": [], "draws": [], "required": [], "optional": [],
+    "databases": [], "servers": [], "written": [],
 }
 
 
 def obstacle(where: str, what: str, remedy: str, *jobs: str) -> None:
-    what = what[:MAX_TEXT]
     for known in found["obstacles"]:
         if known["what"] == what:
             known["jobs"] += [job for job in jobs if job not in known["jobs"]]

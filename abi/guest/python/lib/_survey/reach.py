@@ -54,14 +54,16 @@ def unique_methods() -> dict[str, FunctionType]:
     by_name: dict[str, list[FunctionType]] = {}
     for function in _authored.all_functions():
         by_name.setdefault(function.__code__.co_name, []).append(function)
-    return {name: same[0] for name, same in by_name.items() if len(same) == 1 and "_" in name and "." in same[0].__qualname__}
+    return {name: same[0] for name, same in by_name.items()
+            if len(same) == 1 and "_" in name and "." in same[0].__qualname__}
 
 
 def late_imports(code: CodeType, loaded: list[tuple[int, Any]]) -> list[str]:
     """Returns the absolute imports of a function, unless it expects them to fail."""
     if {"ImportError", "ModuleNotFoundError"}.intersection(code.co_names):
         return []
-    return [name for level, (kind, name) in zip(loaded, loaded[2:], strict=False) if kind == IMPORT and level == (CONSTANT, 0)]
+    return [name for level, (kind, name) in zip(loaded, loaded[2:], strict=False)
+            if kind == IMPORT and level == (CONSTANT, 0)]
 
 
 def missing(module: str) -> tuple[str, str] | None:
@@ -104,7 +106,9 @@ class Graph:
         for module in late_imports(code, loaded):
             if lack := missing(module):
                 yield where, f"{code.co_qualname} imports {module}: {lack[0]}", lack[1]
-            local.update({name: member(sys.modules.get(module), name) for name in code.co_names if name in local and local[name] is None})
+            for name in code.co_names:  # from module import name
+                if name in local and local[name] is None:
+                    local[name] = member(sys.modules.get(module), name)
             local[module] = sys.modules.get(module, ModuleType(module))
         for name, value in self.values(loaded, scope | local):
             self.makes_requests |= name.partition(".")[0] in HTTP or name.startswith("urllib.request.")

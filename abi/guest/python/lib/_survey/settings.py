@@ -34,7 +34,8 @@ def describe() -> None:
                      "if a job uses it, grant it with the handler's key folders")
     conf = sys.modules.get("django.conf")
     if conf and conf.settings.configured:
-        describe_django({name: getattr(conf.settings._wrapped, name) for name in dir(conf.settings._wrapped) if name.isupper()})
+        settings = conf.settings._wrapped  # the outer object checks some values
+        describe_django({name: getattr(settings, name) for name in dir(settings) if name.isupper()})
     elif not {"psycopg", "psycopg2", "pg8000"}.isdisjoint(sys.modules):
         add("databases", "")
 

@@ -90,6 +90,7 @@ func (s *Survey) Run(ctx context.Context, e *engine.Engine, cfg engine.Config) e
 	for _, o := range found.Obstacles {
 		o.What = withoutSecrets(o.What, cfg)
 		o.Remedy = cmp.Or(o.Remedy, s.remedy(o.What))
+		o.What = fmt.Sprintf("%.500s", o.What)
 		r.AddObstacle(o)
 	}
 	found.reportDraws(r, cfg)
