@@ -1,5 +1,5 @@
-"""Starts an application for `guesthand build`, and describes it. Such a module never gets a real message. Its one result
-is the JSON that script/python/survey.go reads."""
+"""Starts an application for `guesthand build`, and describes it. Such a module never gets a real message. Its one
+result is the JSON that script/python/survey.go reads."""
 
 import io
 import json
@@ -71,7 +71,7 @@ def describe_tasks(celery: dict[str, Any]) -> None:
         where = f"{code.co_filename.lstrip('/')}:{code.co_firstlineno}" if code else ""
         found["jobs"].append({"name": name, "queue": task["queue"], "where": where})
         if task["refused"]:
-            obstacle(where, task["refused"], "change the task, or leave it to Celery's worker; the other tasks run", name)
+            obstacle(where, task["refused"], "change the task, or leave it to Celery's worker", name)
         elif function:
             for use in graph.obstacles(function):
                 obstacle(*use, name)

@@ -1,5 +1,6 @@
 """Lets the start go on after an error, so that one build finds all of them. The rest of the author's file then runs one
-statement at a time. What a failed statement would have defined becomes a stand-in, and errors from its use are left out."""
+statement at a time. What a failed statement would have defined becomes a stand-in, and errors from its
+use are left out."""
 
 import ast
 import os
