@@ -118,6 +118,12 @@ func (s *Server) awaitEnd(ctx context.Context, queue, id string, wait time.Durat
 	}
 }
 
+// Fate returns what the hosts know about a message now. queue may be "".
+func (c *Client) Fate(ctx context.Context, queue, id string) (f Fate, err error) {
+	err = c.do(ctx, http.MethodGet, "/v1/messages/"+segment(id)+"?queue="+url.QueryEscape(queue), nil, &f)
+	return f, err
+}
+
 // End implements Service.
 func (c *Client) End(ctx context.Context, queue, id string) (*ledger.Row, error) {
 	path := "/v1/messages/" + segment(id)

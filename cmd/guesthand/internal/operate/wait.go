@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net/http"
 	"os"
 	"strings"
 	"time"
@@ -16,6 +17,7 @@ import (
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/cli"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host"
+	"github.com/guesthand/guesthand/host/admin"
 	"github.com/guesthand/guesthand/host/hint"
 	"github.com/guesthand/guesthand/host/ledger"
 )
@@ -26,6 +28,7 @@ type waiter struct {
 	s       host.Service
 	queue   string // of the message; "" for any
 	ledger  bool
+	sender  *admin.Client // s, if its token lacks the role read
 	inbox   drivers.Inbox // nil without replies
 	brokers *host.Brokers // opened for the inbox
 }
@@ -35,6 +38,10 @@ type waiter struct {
 func newWaiter(ctx context.Context, g *cli.Globals, s host.Service, queue string) (*waiter, error) {
 	w := &waiter{s: s, queue: queue}
 	_, noLedger := s.Runs(ctx, ledger.Filter{Limit: 1})
+	if refused, ok := errors.AsType[*admin.RemoteError](noLedger); ok && refused.Status == http.StatusForbidden {
+		noLedger = nil // a token that only sends may wait for its message, but may not list runs
+		w.sender, _ = s.(*admin.Client)
+	}
 	if w.ledger = noLedger == nil; w.ledger {
 		if err := requireHost(g, s, queue); err != nil {
 			return nil, err

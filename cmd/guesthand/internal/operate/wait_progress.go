@@ -13,6 +13,7 @@ import (
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/cli"
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/worker"
 )
 
 // The shortest and the longest interval of questions about a message's progress.
@@ -29,9 +30,9 @@ func (w *waiter) showProgress(ctx context.Context, id string) (end func()) {
 	asking.Go(func() {
 		for pause := progressTick; cli.SleepFor(ctx, pause); {
 			began := time.Now()
-			all, err := w.s.AllWaiting(ctx, ledger.Filter{ID: id, Queue: w.queue, Limit: 1})
-			if err == nil && len(all.Items) > 0 { // the wait for the end reports a host that does not answer
-				line.show(progressText(all.Items[0].Progress))
+			now, err := w.unfinished(ctx, id)
+			if err == nil && now != nil { // the wait for the end reports a host that does not answer
+				line.show(progressText(now.Progress))
 			}
 			pause = min(max(progressTick, 20*time.Since(began)), slowProgressTick) // a broker may search a long queue
 		}
@@ -41,6 +42,19 @@ func (w *waiter) showProgress(ctx context.Context, id string) (end func()) {
 		asking.Wait()
 		line.show("")
 	}
+}
+
+// unfinished returns where a message runs or waits, or nil if no host knows.
+func (w *waiter) unfinished(ctx context.Context, id string) (*worker.Waiting, error) {
+	if w.sender != nil {
+		f, err := w.sender.Fate(ctx, w.queue, id)
+		return f.Now, err
+	}
+	all, err := w.s.AllWaiting(ctx, ledger.Filter{ID: id, Queue: w.queue, Limit: 1})
+	if len(all.Items) == 0 {
+		return nil, err
+	}
+	return &all.Items[0], err
 }
 
 // progressLine is one line on a terminal. Elsewhere each change gets a line.

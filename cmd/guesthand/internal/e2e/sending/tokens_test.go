@@ -274,7 +274,9 @@ func TestTokensSeeTheirPart(t *testing.T) {
 			t.Errorf("%s with token %s = %s, want %s", tc.request, tc.token, answer, tc.want)
 		}
 	}
-	g.expect("send", "POST /v1/queues/q/jobs/mine 0", http.StatusAccepted)
+	if out := g.Shell("guesthand send q mine --payload 0 --wait --host http://"+g.address, "GUESTHAND_TOKEN=send"); out != "attempt 1" {
+		t.Errorf("send --wait with token send printed %q, want the result", out)
+	}
 	g.expect("send", "POST /v1/queues/q/signals/"+private, http.StatusOK)
 	batch, err := g.Client().StartBatch(t.Context(), "drop", host.Selection{Queue: "foreign"}, time.Minute)
 	check(t, err)
