@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -95,6 +96,7 @@ func TestReferenceExamples(t *testing.T) {
 	c := reference(t, func(text string) string {
 		text = strings.Replace(text, `# roots =`, `#  roots =`, 1) // the file does not exist
 		text = strings.Replace(text, `# certificates =`, `#  certificates =`, 1)
+		text = strings.Replace(text, `# folders =`, `#  folders =`, 1)
 		text = strings.Replace(text, `# unique =`, `#  unique =`, 1) // it excludes debounce
 		return uncomment(defaultLine, exampleLine)(text)
 	})
@@ -121,7 +123,8 @@ func TestReferenceComplete(t *testing.T) {
 	}
 	inAny := func(prefix, key string) bool {
 		for name, text := range tables {
-			if strings.HasPrefix(name, prefix+key) || regexp.MustCompile(`(?m)^`+key+` = `).MatchString(text) && strings.HasPrefix(name, prefix) {
+			isTable := strings.HasPrefix(name, prefix) && slices.Contains(strings.Split(name, "."), key)
+			if isTable || regexp.MustCompile(`(?m)^`+key+` = `).MatchString(text) && strings.HasPrefix(name, prefix) {
 				return true
 			}
 		}
