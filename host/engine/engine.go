@@ -160,7 +160,7 @@ func (e *Engine) load(ctx context.Context, wasm []byte, cfg Config, level rewrit
 		e.logger.Warn("plugin may not do what its author intends", logkey.Job, cfg.Job, "warning", info.Warning)
 	}
 	cfg.Instances = cmp.Or(cfg.Instances, info.Instances)
-	m := newModule(e, cfg, l, info, c)
+	m := newModule(e, withLambdaVariables(cfg, l.Sections), l, info, c)
 	m.inner = carried
 	e.mu.Lock()
 	closed := e.closed

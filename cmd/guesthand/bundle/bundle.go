@@ -3,6 +3,8 @@
 package bundle
 
 import (
+	"context"
+
 	"github.com/guesthand/guesthand/abi/guest"
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/script/javascript"
 )
@@ -16,6 +18,6 @@ func Script(file string, node bool) (guest.Script, error) { return LambdaScript(
 
 // LambdaScript is Script for a handler that was written for AWS Lambda and has this name among the exports.
 func LambdaScript(file, export string, node bool) (guest.Script, error) {
-	s, _, err := javascript.Build(file, javascript.Options{Export: export, Node: node})
+	s, _, err := javascript.Build(context.Background(), file, javascript.Options{Export: export, Node: node})
 	return s, err
 }

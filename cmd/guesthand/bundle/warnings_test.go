@@ -23,6 +23,8 @@ func TestWhatBuildSays(t *testing.T) {
 		{decorated, "tsconfig.json", `{ "extends": "base", "compilerOptions": { "emitDecoratorMetadata": false } }`, ""},
 		{`alert(" __decorateClass = ")`, "tsconfig.json", `{ "extends": "base" }`, ""},
 		{`if (process.env.NODE_ENV === "test") require("gone")`, "package.json", "{}", "the module starts only if NODE_ENV"},
+		{`export const f = () => require("./gone")`, "package.json", "{}", `h.ts: "./gone" is missing, so the function`},
+		{`require("./gone")`, "package.json", "{}", `h.ts:1:9: Could not resolve`},
 		{`import "./runtime/library"`, "runtime/library.js", "exports.getPrismaClient = PRISMA_QUERY_ENGINE", "handlers cannot run Prisma"},
 	} {
 		dir := write(t, map[string]string{
@@ -34,7 +36,7 @@ func TestWhatBuildSays(t *testing.T) {
 			"node_modules/p/b.js":             "",
 			"node_modules/base/tsconfig.json": `{ "compilerOptions": { "experimentalDecorators": true, "emitDecoratorMetadata": true } }`,
 		})
-		_, warnings, err := javascript.Build(filepath.Join(dir, "h.ts"), javascript.Options{})
+		_, warnings, err := javascript.Build(t.Context(), filepath.Join(dir, "h.ts"), javascript.Options{})
 		got := strings.Join(warnings, "\n")
 		if err != nil {
 			got = fmt.Sprint(err)

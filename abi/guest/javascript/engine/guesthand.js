@@ -223,6 +223,7 @@
         host, shared, Message, file: host.file,
         afterPromise,
         whenIdle(call) { idle = call; },
+        startUntil(done, otherwise) { awaited = { done, otherwise }; },
         readText: host.readText, writeText: host.writeText, textSize: host.textSize, toHex: host.toHex, fromHex: host.fromHex,
       },
       config: (name) => attribute(`config.${name}`),
@@ -259,7 +260,9 @@
   let message; // of the run
   let pending = false; // true until the handler's promise is settled
   let idle; // what to call when there is nothing left to wait for
+  let awaited; // a condition for the end of the start, and the error if it cannot become true
   let uncaught; // the errors of rejected promises that nothing waits for, by promise
+  let rejectedAtStart = worker ? undefined : new Map(); // the same during a start, whose errors fail no message
   let excused; // those of these promises that do not fail the run
   let step; // what finish.js wants to do next
 
@@ -359,6 +362,19 @@
     return outcome;
   }
 
+  // Continues the start of an application that its top level has not awaited.
+  function tickUntilReady() {
+    const ready = awaited.done();
+    const rejected = rejectedAtStart ?? uncaught;
+    for (const [promise, e] of rejected ?? []) {
+      rejected.delete(promise);
+      if (!ready || !shared.emit?.("unhandledRejection", e, promise)) throw e;
+    }
+    if (loop.tickAtStart(!ready)) return true;
+    if (!ready) throw new Error(awaited.otherwise());
+    return false;
+  }
+
   return {
     describe,
     begin(handler) {
@@ -399,13 +415,22 @@
       return outcome;
     },
     track(promise, e, handled) {
+      if (rejectedAtStart) {
+        if (handled) rejectedAtStart.delete(promise);
+        else if (rejectedAtStart.size < 100) rejectedAtStart.set(promise, e);
+        return;
+      }
       uncaught ??= new Map();
       if (handled) uncaught.delete(promise);
       else if (uncaught.size < 100) uncaught.set(promise, e);
       if (!handled && (worker ? !worker.owns() : finish.excuses(e))) (excused ??= new WeakSet()).add(promise);
     },
     unfinished: () => pending || loop.sending() || shared.exited === true,
-    tickAtStart: loop.tickAtStart,
+    tickAtStart(waits) {
+      const goesOn = waits || !awaited ? loop.tickAtStart(waits) : tickUntilReady();
+      if (!goesOn) rejectedAtStart = undefined;
+      return goesOn;
+    },
     tick() {
       const next = step;
       if (next) step = undefined;

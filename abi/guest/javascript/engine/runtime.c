@@ -407,7 +407,6 @@ static _Noreturn void die_of_exception(void) {
 
 /* QuickJS calls this when it rejects a promise that nothing waits for, and again if something does later. */
 static void track_rejection(JSContext *c, JSValueConst promise, JSValueConst reason, BOOL handled, void *opaque) {
-	if (!started && !worker) return;
 	JSValue v = call_entry(entry.track, 3, (JSValueConst[]){promise, reason, JS_NewBool(ctx, handled)});
 	if (JS_IsException(v)) JS_FreeValue(ctx, JS_GetException(ctx)); /* out of stack or memory */
 }

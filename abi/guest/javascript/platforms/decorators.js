@@ -1,4 +1,4 @@
-// For a project with emitDecoratorMetadata. esbuild emits no types, and an injector would pass undefined in silence. So
+// For a project with emitDecoratorMetadata and no compiler. esbuild emits no types, and an injector would pass undefined. So
 // reading the type of a constructor's parameter throws, unless a decorator names what to inject.
 import { runtime, unsupported } from "./runtime.js";
 
@@ -14,7 +14,7 @@ function defineTypes(target, decorators) {
   /** @type {unknown[]} */
   const types = [];
   const get = unsupported(`emitDecoratorMetadata, which the constructor of ${target.name} needs,`,
-    "compile the project with tsc and build its output, or give each parameter an @Inject(TYPE)");
+    "install Node.js and the package typescript, and build again");
   for (let i = 0; i < target.length; i++) {
     if (decorators.some((d) => d?.parameter === i)) continue;
     Object.defineProperty(types, i, { get, enumerable: true, configurable: true });

@@ -93,7 +93,7 @@ const isResponse = (value) =>
 /** @type {(string | symbol)[]} */
 const membersOfJobs = ["data", "name", "opts", "queueName", "attemptsMade", "updateProgress", "updateData"];
 const refuseProcessor = unsupported("a processor for BullMQ under a name",
-  "it has read an event of Lambda as a job; write export { NAME as default }, and build it without --handler");
+  "it has read an event of Lambda as a job; build it with --processor NAME");
 
 /**
  * Returns the handler for one message.

@@ -4,6 +4,8 @@
  * @type {{
  *   Message: { prototype: object },
  *   host: { callStart(name: string, target: string, body: string, ms: number): number },
+ *   startUntil(done: () => boolean, otherwise: () => string): void,
+ *   shared: { worker?: object, loop: Record<string, Function> },
  *   whenIdle(call: () => void): void,
  *   afterPromise(ifFulfilled: (value: unknown) => unknown, ifRejected?: (error: unknown) => unknown): void,
  * }}
@@ -12,6 +14,9 @@ export const runtime = Reflect.get(guesthand, Symbol.for("guesthand.runtime"));
 
 // Tells the host that this run's code was written for another worker, so it must not succeed after a caught refusal.
 export const strict = () => runtime.host.callStart("run_strict", "", "", 0);
+
+// Tells the host to send this run's messages even if the run fails.
+export const keepSends = () => runtime.host.callStart("run_keep_sends", "", "", 0);
 
 /**
  * Gives an object fields that are computed when they are read, so that a run pays only for what it uses. They can be

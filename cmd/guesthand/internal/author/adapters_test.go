@@ -132,7 +132,7 @@ func TestLambda(t *testing.T) {
 		"app.py": {"context": context, "spread": "success [10,1.5]", "copy": "success [10]",
 			"pop": `success ["eu-west-1",null]`, "bytes": "retry the handler reports...",
 			"words": `success no "itemIdentifier"`, "caught": "permanent ..."},
-		"lambdago/main.go": {"context": `success [true,null,"init main"]`, "nil": "success",
+		"lambdago/main.go": {"context": `success [true,null,"init main"]`, "nil": "success", "name": `success ["job"]`,
 			"caught": "permanent the handler went on after a refusal...",
 			"reader": "retry the handler reports...", strings.Repeat("x", 5000) + "\xff": "permanent the payload..."},
 	} {

@@ -58,6 +58,8 @@ func NewBuild(g *cli.Globals) *cobra.Command {
 	c.Flags().BoolVar(&how.node, "node", false, "use exactly what Node would load of each npm package")
 	c.Flags().StringVar(&how.handler, "handler", "", "the `FUNCTION` that AWS Lambda calls, if it has another name than "+
 		"handler or lambda_handler")
+	c.Flags().StringVar(&how.processor, "processor", "", "the exported `FUNCTION` that is a processor for BullMQ")
+	c.MarkFlagsMutuallyExclusive("handler", "processor")
 	c.Flags().StringArrayVar(&how.include, "include", nil, "also put the file or folder at `PATH` into a Python "+
 		"handler's module; may be repeated")
 	return c
@@ -65,9 +67,10 @@ func NewBuild(g *cli.Globals) *cobra.Command {
 
 // buildFlags say how to read a script.
 type buildFlags struct {
-	node    bool
-	handler string
-	include []string
+	node      bool
+	handler   string
+	processor string
+	include   []string
 
 	log    *slog.Logger      // for warnings; may be nil
 	values map[string]string // the handler's config, for Django's settings
@@ -91,6 +94,9 @@ func build(g *cli.Globals, c *cobra.Command, file, out string, start bool, how b
 	}
 	if _, err := os.Stat(file); err != nil {
 		return cli.Fail(cli.ExitUsage, "", err)
+	}
+	if how.processor != "" && !slices.Contains(javascript.Extensions, filepath.Ext(file)) {
+		return cli.Fail(cli.ExitUsage, "", errors.New("--processor is only for JavaScript and TypeScript"))
 	}
 	if len(how.include) > 0 && filepath.Ext(file) != ".py" {
 		return cli.Fail(cli.ExitUsage, `import the file, as in import text from "./mail.html"; in Go, use go:embed`,
@@ -142,7 +148,19 @@ func build(g *cli.Globals, c *cobra.Command, file, out string, start bool, how b
 
 // scriptModule returns a module with a script, what it imports, and the runtime of its language.
 func scriptModule(ctx context.Context, e *engine.Engine, file string, how buildFlags) ([]byte, error) {
-	function := how.handler[strings.LastIndexByte(how.handler, '.')+1:] // Lambda's setting is FILE.FUNCTION
+	how.handler = how.handler[strings.LastIndexByte(how.handler, '.')+1:] // Lambda's setting is FILE.FUNCTION
+	if how.handler != "" && javascript.IsProcessor(file, how.handler) {
+		how.handler, how.processor = "", how.handler
+	}
+	wasm, err := compileScript(ctx, e, file, how)
+	if err != nil {
+		return nil, err
+	}
+	return markIfForLambda(wasm, file, how)
+}
+
+func compileScript(ctx context.Context, e *engine.Engine, file string, how buildFlags) ([]byte, error) {
+	function := how.handler
 	switch filepath.Ext(file) {
 	case ".go":
 		return buildGo(ctx, file)
@@ -154,7 +172,8 @@ func scriptModule(ctx context.Context, e *engine.Engine, file string, how buildF
 	if err != nil {
 		return nil, err
 	}
-	code, warnings, err := javascript.Build(file, javascript.Options{Export: function, Node: how.node, Declared: declared})
+	code, warnings, err := javascript.Build(ctx, file,
+		javascript.Options{Export: function, Processor: how.processor, Node: how.node, Declared: declared})
 	if err != nil {
 		return nil, err
 	}

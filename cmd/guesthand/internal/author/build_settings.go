@@ -29,6 +29,9 @@ func startBuilt(ctx context.Context, g *cli.Globals, e *engine.Engine, log *slog
 		log.Info("a worker instance needs its servers to start; try it with guesthand check")
 		return wasm, nil
 	}
+	if isNewApplication(ctx, file, cfg) {
+		return wasm, tryApplication(ctx, e, wasm, cfg, file)
+	}
 	start, err := startOnce(ctx, e, wasm, cfg)
 	if err != nil {
 		start = limits.Measure(cfg, err.Error(), func(raised engine.Config) (*engine.StartInfo, error) {

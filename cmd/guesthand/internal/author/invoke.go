@@ -1,6 +1,7 @@
 package author
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"encoding/json"
@@ -28,10 +29,10 @@ import (
 )
 
 type invokeFlags struct {
-	job, payload, timeout, deadLetter string
-	headers                           []string
-	attempt                           int
-	commit, profile                   bool
+	job, queue, payload, timeout, deadLetter string
+	headers                                  []string
+	attempt                                  int
+	commit, profile                          bool
 }
 
 // NewInvoke returns the command `invoke`.
@@ -55,6 +56,7 @@ func NewInvoke(g *cli.Globals) *cobra.Command {
 func (f *invokeFlags) declare(c *cobra.Command) {
 	fl := c.Flags()
 	fl.StringVar(&f.job, "job", "", "the `job`'s name (default the file's, without .wasm)")
+	fl.StringVar(&f.queue, "queue", "", "the `name` of the queue that the message comes from (default invoke)")
 	fl.StringVar(&f.payload, "payload", "", "the payload: `TEXT`, @FILE or @- for standard input")
 	fl.StringArrayVar(&f.headers, "header", nil, "a header `NAME=VALUE`; may be repeated")
 	fl.IntVar(&f.attempt, "attempt", 1, "the `number` of the attempt; earlier attempts count as failures")
@@ -174,7 +176,7 @@ func (f invokeFlags) input(ctx context.Context, c *config.Config, h config.Handl
 	if c == nil {
 		c = config.Defaults()
 	}
-	in = engine.Input{ID: uuid.NewString(), Job: f.job, Queue: "invoke", EnqueuedAt: time.Now(),
+	in = engine.Input{ID: uuid.NewString(), Job: f.job, Queue: cmp.Or(f.queue, "invoke"), EnqueuedAt: time.Now(),
 		MaxAttempts: c.Policy("", h).MaxAttempts}
 	if f.attempt < 1 {
 		return in, cli.Fail(cli.ExitUsage, "", fmt.Errorf("attempt: %d is less than 1", f.attempt))

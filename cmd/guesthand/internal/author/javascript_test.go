@@ -43,6 +43,9 @@ func TestTextOfAScriptDecidesNothing(t *testing.T) {
 			const load = createRequire(import.meta.url);
 			export default () => [load("./one.json"), ((load) => load("a"))(String), " load('b')"]`, `success [1,"a"," load('b')"]`},
 		{"export default () => String.raw`\nA = class _A {\n`.length", "success 16"},
+		{`const key = (f) => f.name;
+			export default () => key(async function count({ a }: { a: 1 }): Promise<{}> {}) + "(function b() {})"`,
+			"success count(function b() {})"},
 		{`function body() {}; function fields() {}; export default () => body.name + fields.name`, "success bodyfields"},
 	}...)
 }
@@ -60,7 +63,7 @@ func TestProcessor(t *testing.T) {
 			copy: ({ id, ...rest }) => [rest.data, rest.name, typeof rest.log],
 			json: (job) => JSON.parse(JSON.stringify(job)).data,
 			signal: (job, signal) => signal.aborted,
-			swallow(job) { try { job.moveToDelayed(1) } catch {} },
+			swallow(job) { try { job.moveToWaitingChildren() } catch {} },
 			grant: (job) => fetch("https://a.example/" + job.name).catch(() => {}),
 			own: (m) => fetch("https://a.example/").catch(() => console.log(m)),
 			either: (m) => m.Records?.length ?? m.json().n,
@@ -156,10 +159,12 @@ func TestStartErrorIsWhole(t *testing.T) {
 }
 
 // withPackages returns a folder with the npm packages of testdata/moving.
-func withPackages(t *testing.T) string {
-	installed := os.Getenv("GUESTHAND_TEST_MOVING")
+func withPackages(t *testing.T) string { return withPackagesOf(t, "GUESTHAND_TEST_MOVING") }
+
+func withPackagesOf(t *testing.T, variable string) string {
+	installed := os.Getenv(variable)
 	if installed == "" {
-		t.Skip("needs the packages of .make/libraries moving")
+		t.Skip("needs " + variable + " from .make/libraries")
 	}
 	dir := t.TempDir()
 	if err := os.Symlink(filepath.Join(installed, "node_modules"), filepath.Join(dir, "node_modules")); err != nil {
@@ -181,8 +186,8 @@ func TestMovingNestJS(t *testing.T) {
 		{classes + `@Module({ providers: [Prices, Named, { provide: "o", useFactory: () => new Orders(1) }] }) class Fine {}
 			@Injectable() class Bills { constructor(@Inject(Prices) a, b: Prices) {} }
 			@Module({ providers: [Bills] }) class App {}`, "emitDecoratorMetadata, which the constructor of Bills needs"},
-		{`import { Worker } from "bullmq/dist/esm/classes/worker"; // the file that @nestjs/bullmq gets
-			export default () => { new Worker("old") }`, "permanent BullMQ's Worker is not supported..."},
+		{`import { Worker } from "bullmq/dist/esm/classes/worker";
+			new Worker("q", (job) => job.data.n)`, "success 7"},
 	}...)
 }
 

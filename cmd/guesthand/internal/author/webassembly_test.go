@@ -47,7 +47,7 @@ func projectWith(t *testing.T, files map[string]string) string {
 
 func warningsOf(t *testing.T, file string) string {
 	t.Helper()
-	_, warnings, err := javascript.Build(file, javascript.Options{})
+	_, warnings, err := javascript.Build(t.Context(), file, javascript.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,6 +1,7 @@
 package javascript
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -17,8 +18,9 @@ import (
 // BullMQ. What a script exports is only certain once it runs. So it carries all adapters, and its start decides which
 // one it uses.
 type adapters struct {
-	script string // its path
-	export string // the Lambda handler's name, if the author has given one
+	script    string // its path
+	export    string // the Lambda handler's name, if the author has given one
+	processor string // likewise for BullMQ
 
 	declared *adapted.Set // has more files
 }
@@ -29,16 +31,20 @@ const workersModule = "cloudflare:workers"
 func (a *adapters) entry() string {
 	const lambda = `require("adapter:lambda.js").default`
 	source := fmt.Sprintf("import * as script from %q;\n", a.script)
-	if a.export != "" {
+	if name := cmp.Or(a.processor, a.export); name != "" {
+		adapter := lambda
+		if a.processor != "" {
+			adapter = `require("adapter:processor.js").default`
+		}
 		return source + fmt.Sprintf("if (typeof script[%[1]q] !== 'function') throw new Error(%[2]q);\n"+
-			"export default %[3]s(script[%[1]q]);\n", a.export, "the script exports no function "+a.export, lambda)
+			"export default %[3]s(script[%[1]q]);\n", name, "the script exports no function "+name, adapter)
 	}
 	return source + `let main = script.default;
 if (typeof (typeof main === "function" ? main.prototype : main)?.queue === "function")
   main = require("adapter:worker.js").default(main);
 else if (typeof main === "function") main = require("adapter:job.js").default(main);
 else main = ` + lambda + `(script.handler ?? script.lambdaHandler);
-export default main;
+export default require("adapter:workers.js").default(main, script);
 `
 }
 

@@ -3,16 +3,20 @@
 package javascript
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/evanw/esbuild/pkg/api"
 
 	"github.com/guesthand/guesthand/abi/guest"
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/script/adapted"
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/script/javascript/survey"
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/script/report"
 )
 
 // Extensions are the endings of the files that Build accepts.
@@ -20,14 +24,15 @@ var Extensions = []string{".js", ".mjs", ".cjs", ".ts", ".mts", ".cts"}
 
 // Options say how to read a handler.
 type Options struct {
-	Export string // the name of a handler for AWS Lambda among the exports, or ""
-	Node   bool   // packages always get their version for Node
+	Export    string // the name of a handler for AWS Lambda among the exports, or ""
+	Processor string // likewise of a processor for BullMQ
+	Node      bool   // packages always get their version for Node
 	// Declared has the changes to packages, and notes which are made. The default is those that guesthand comes with.
 	Declared *adapted.Set
 }
 
 // Build returns the script of a handler. Each warning says how the script differs from what Node would run.
-func Build(file string, o Options) (s guest.Script, warnings []string, err error) {
+func Build(ctx context.Context, file string, o Options) (s guest.Script, warnings []string, err error) {
 	path, err := filepath.Abs(file)
 	if err == nil && o.Declared == nil {
 		o.Declared, err = adapted.Read(guest.Files, "javascript")
@@ -35,30 +40,59 @@ func Build(file string, o Options) (s guest.Script, warnings []string, err error
 	if err != nil {
 		return s, nil, err
 	}
-	s, warnings, anyMode := bundle(path, o, false)
-	if anyMode == nil {
-		return s, warnings, nil
-	}
-	// Code for development often imports what is not installed.
-	if s, warnings, err = bundle(path, o, true); err != nil {
+	tsc := &compiler{}
+	if tsc.handler, err = filepath.EvalSymlinks(path); err != nil {
 		return s, nil, err
 	}
-	return s, append(warnings, `the module starts only if NODE_ENV is "production" or not set, because the code for `+
-		"other values cannot be built: "+anyMode.Error()), nil
+	defer func() { err = errors.Join(err, tsc.close()) }()
+	b, anyMode := bundle(ctx, path, o, tsc, false)
+	if anyMode != nil { // code for development often imports what is not installed
+		b, err = bundle(ctx, path, o, tsc, true)
+		b.warnings = append(b.warnings, `the module starts only if NODE_ENV is "production" or not set, because the code for `+
+			"other values cannot be built: "+anyMode.Error())
+	}
+	b.report(report.From(ctx), o.Processor)
+	if err != nil {
+		return s, nil, err
+	}
+	return b.script, b.warnings, nil
+}
+
+// bundled is the result of a build. After an error, its script is only for the report.
+type bundled struct {
+	script    guest.Script
+	warnings  []string
+	obstacles []report.Obstacle
+}
+
+// report describes an application on BullMQ. For other scripts, the error and the warnings say all.
+func (b bundled) report(r *report.Report, processor string) {
+	if processor != "" {
+		r.AddJob(report.Job{Name: processor})
+	} else if !survey.UsesBullMQ(b.script) {
+		return
+	}
+	for _, o := range b.obstacles {
+		r.AddObstacle(o)
+	}
+	survey.Report(r, b.script)
 }
 
 const nodeEnv = "process.env.NODE_ENV"
 
-func bundle(path string, how Options, onlyProduction bool) (s guest.Script, warnings []string, err error) {
+func bundle(ctx context.Context, path string, how Options, tsc *compiler, onlyProduction bool) (b bundled, err error) {
 	dir := filepath.Dir(path)
 	npm, free, err := newPackages(dir, how)
 	if err != nil {
-		return s, nil, err
+		return b, err
 	}
 	defer free()
-	builtin := &library{handler: path, adapters: &adapters{script: path, export: how.Export, declared: how.Declared}}
+	builtin := &library{handler: path, adapters: &adapters{script: path, export: how.Export, processor: how.Processor, declared: how.Declared}}
 	native := &natives{npm: npm}
 	o := options(dir, builtin, npm, native)
+	absent := &missing{dir: npm.realDir}
+	o.Plugins = slices.Concat([]api.Plugin{{Name: "missing", Setup: absent.setup}}, o.Plugins,
+		[]api.Plugin{decoder(ctx, o.Loader, npm, tsc)})
 	if how.Node {
 		o.MainFields = nil
 	}
@@ -68,43 +102,52 @@ func bundle(path string, how Options, onlyProduction bool) (s guest.Script, warn
 	}
 	build, failed := api.Context(o)
 	if failed != nil {
-		return s, nil, mistakes(dir, failed.Errors)
+		return b, mistakes(dir, failed.Errors)
 	}
 	defer build.Dispose()
 	result := build.Rebuild()
 	for npm.reconsider(result) {
 		result = build.Rebuild()
 	}
-	if result, err = native.rebuild(build, result); err != nil {
-		return s, nil, err
+	incomplete := mistakes(dir, result.Errors)
+	if incomplete != nil {
+		if !onlyProduction || !absent.leaveOut(result.Errors) {
+			return b, incomplete
+		}
+		result = build.Rebuild()
 	}
-	code, sourceMap, err := outputs(dir, result)
-	var metadata bool
-	if err == nil && hasDecorators(code) {
-		metadata, err = wantsMetadata(dir, sourceMap)
+	code, _, err := outputs(dir, result)
+	if err != nil {
+		return b, errors.Join(incomplete, err)
 	}
-	if metadata {
+	builtin.require = requireSource(code, npm)
+	if tsc.failure != nil {
 		builtin.first = append(builtin.first, "adapter:decorators.js")
 	}
-	if err == nil && (builtin.useRequire(code, npm.computedRequire()) || metadata) {
-		code, sourceMap, err = outputs(dir, build.Rebuild())
+	if result, err = native.rebuild(build, result, builtin.require != "" || tsc.failure != nil); err != nil {
+		return b, err
 	}
+	code, sourceMap, err := outputs(dir, result)
 	if err != nil {
-		return s, nil, err
+		return b, err
 	}
-	warnings = append(npm.warnings(), native.warnings()...)
-	if metadata {
+	b.warnings = slices.Concat(npm.warnings(), native.warnings(), absent.warnings())
+	b.obstacles = slices.Concat(absent.obstacles, native.obstacles())
+	if tsc.failure != nil {
 		code = withDecoratorHooks(code)
-		warnings = append(warnings, metadataWarning)
+		what := noMetadata + ": " + tsc.failure.Error()
+		b.warnings = append(b.warnings, what+"; "+installCompiler)
+		b.obstacles = append(b.obstacles, report.Obstacle{What: what, Remedy: installCompiler})
 	}
-	if s, err = script(code, sourceMap); err != nil {
-		return s, nil, err
+	if b.script, err = script(code, sourceMap); err != nil || incomplete != nil {
+		return b, errors.Join(incomplete, err)
 	}
 	var refused []string
-	if s.Sections, refused, err = npm.wasm.Sections(s); err == nil {
-		s.Library, err = carriedBy(code, s.Sections != nil)
+	if b.script.Sections, refused, err = npm.wasm.Sections(b.script); err == nil {
+		b.script.Library, err = carriedBy(code, b.script.Sections != nil)
 	}
-	return s, append(warnings, refused...), err
+	b.warnings = append(b.warnings, refused...)
+	return b, err
 }
 
 func options(dir string, builtin *library, npm *packages, native *natives) api.BuildOptions {
@@ -125,7 +168,7 @@ func options(dir string, builtin *library, npm *packages, native *natives) api.B
 		Inject:       []string{"adapter:mode.js"},
 		MinifySyntax: true, // drops code that cannot run
 		Plugins: []api.Plugin{npm.declarations(), {Name: "guesthand", Setup: builtin.setup}, {Name: "natives", Setup: native.setup},
-			npm.wasm.Plugin(), {Name: "npm", Setup: npm.setup}, decoder(loaders, npm)},
+			npm.wasm.Plugin(), {Name: "npm", Setup: npm.setup}},
 	}
 }
 

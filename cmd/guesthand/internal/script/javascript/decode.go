@@ -2,6 +2,7 @@ package javascript
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -18,7 +19,7 @@ import (
 
 // decoder is a plug-in for esbuild that reads the author's files however they were saved. esbuild takes every file for
 // UTF-8, and replaces other letters in silence. more are the loaders beside its own.
-func decoder(more map[string]api.Loader, npm *packages) api.Plugin {
+func decoder(ctx context.Context, more map[string]api.Loader, npm *packages, tsc *compiler) api.Plugin {
 	loaders := map[string]api.Loader{".js": api.LoaderJS, ".mjs": api.LoaderJS, ".cjs": api.LoaderJS, ".jsx": api.LoaderJSX,
 		".ts": api.LoaderTS, ".mts": api.LoaderTS, ".cts": api.LoaderTS, ".tsx": api.LoaderTSX,
 		".json": api.LoaderJSON, ".txt": api.LoaderText}
@@ -36,8 +37,16 @@ func decoder(more map[string]api.Loader, npm *packages) api.Plugin {
 		if err != nil && !(errors.Is(err, saved.ErrNotUTF8) && onlyInComments(text, loader)) {
 			return unchanged, fmt.Errorf("%s %w", filepath.Base(a.Path), err)
 		}
+		if loader == api.LoaderTS || loader == api.LoaderTSX {
+			if text, err = tsc.prepared(ctx, a.Path, text, loader); err != nil {
+				return unchanged, err
+			}
+		}
 		if loader == api.LoaderJS || loader == api.LoaderTS {
 			text = npm.patched(a.Path, forBundle(text, loader))
+		}
+		if loader != api.LoaderJSON && loader != api.LoaderText {
+			text = withFunctionNames(text, loader)
 		}
 		if bytes.Equal(text, data) {
 			return unchanged, nil

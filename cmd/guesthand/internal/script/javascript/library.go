@@ -16,9 +16,6 @@ const built = "javascript/stdlib/lib/"
 // entry is the module that imports everything else: the globals, then the handler.
 const entry = "guesthand:entry"
 
-// computedRequire is the module that defines a global require.
-const computedRequire = "guesthand:require"
-
 // library is a plug-in for esbuild. It provides the modules in built.
 type library struct {
 	adapters *adapters
@@ -26,18 +23,6 @@ type library struct {
 	handler string   // the script's path
 	first   []string // the modules that run before it
 	require string   // the source of the module computedRequire, if the script needs it
-}
-
-// unresolved is esbuild's helper for a require that it has not bundled.
-const unresolved = " __require = "
-
-// useRequire adds the module computedRequire with the given source if the script needs one, and reports whether it did.
-func (l *library) useRequire(code, source string) bool {
-	helpers, _ := splitHelpers(code)
-	if strings.Contains(helpers, unresolved) {
-		l.require = source
-	}
-	return l.require != ""
 }
 
 func (l *library) setup(build api.PluginBuild) {

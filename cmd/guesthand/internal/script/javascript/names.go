@@ -3,7 +3,10 @@ package javascript
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
+
+	"github.com/evanw/esbuild/pkg/api"
 )
 
 // classHead matches the rest of a line from a class's name on, as esbuild prints it.
@@ -45,4 +48,44 @@ func withClassNames(code string, segments []segment, names []string) string {
 		}
 	}
 	return strings.Join(lines, "\n")
+}
+
+var (
+	namedFunction    = regexp.MustCompile(`function[\s*]+([\w$]+)\s*[(<]`)
+	beforeExpression = regexp.MustCompile(`(?:[(\[,=:?|&>]|\breturn)\s*(?:async\s+)?$`)
+)
+
+const (
+	maxFunctionHead = 4 << 10 // bytes up to the body
+	maxProbedBytes  = 8 << 20 // each name costs a parse of its file
+)
+
+// withFunctionNames lets each named function expression refer to itself. esbuild drops other names, and wrappers use them, for
+// example as the key of a cache. It leaves a large generated file alone.
+func withFunctionNames(source []byte, loader api.Loader) []byte {
+	expressions := slices.DeleteFunc(namedFunction.FindAllSubmatchIndex(source, -1), func(at []int) bool {
+		return !beforeExpression.Match(source[max(0, at[0]-80):at[0]])
+	})
+	if len(expressions)*len(source) > maxProbedBytes {
+		return source
+	}
+	for _, at := range slices.Backward(expressions) {
+		if body := bodyOf(source, at[0], loader); body > 0 && isCode(source, at[0], loader) {
+			source = slices.Concat(source[:body], fmt.Appendf(nil, "() => %s;", source[at[2]:at[3]]), source[body:])
+		}
+	}
+	return source
+}
+
+// bodyOf returns the offset after the brace that opens a function's body, or 0. Parameters and types have braces too.
+func bodyOf(source []byte, function int, loader api.Loader) int {
+	for end := function; end < min(len(source), function+maxFunctionHead); end++ {
+		if source[end] != '{' {
+			continue
+		}
+		if r := api.Transform("("+string(source[function:end])+"{})", api.TransformOptions{Loader: loader}); len(r.Errors) == 0 {
+			return end + 1
+		}
+	}
+	return 0
 }

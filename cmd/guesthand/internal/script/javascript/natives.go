@@ -196,19 +196,16 @@ func (n *natives) warnings() []string {
 	return []string{"these packages need machine code, so a message that uses them fails: " + strings.Join(list, "; ")}
 }
 
-// rebuild returns the build in which native packages stop nothing.
-func (n *natives) rebuild(build api.BuildContext, first api.BuildResult) (api.BuildResult, error) {
-	if len(first.Errors) > 0 {
-		return first, nil
-	}
+// rebuild returns the build in which native packages stop nothing. outdated says that the first one must be repeated anyway.
+func (n *natives) rebuild(build api.BuildContext, first api.BuildResult, outdated bool) (api.BuildResult, error) {
 	g, err := readGraph(n.npm.realDir, first.Metafile)
-	if err != nil || !n.plan(g) {
+	if err != nil || (!n.plan(g) && !outdated) {
 		return first, err
 	}
 	second := build.Rebuild()
 	if hasMessage(second.Errors, "This require call is not allowed") { // a package has await at its top level
 		n.wrapped = nil
-		return first, nil
+		return build.Rebuild(), nil
 	}
 	return second, nil
 }

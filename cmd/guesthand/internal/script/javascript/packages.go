@@ -31,6 +31,10 @@ type packages struct {
 	resolvers map[version]api.PluginBuild
 	versions  map[string]version // in the current build, by folder
 
+	// A script is built several times, and these stay the same.
+	folders sync.Map // of installed, by its arguments
+	loaded  sync.Map // of load, by path
+
 	mu        sync.Mutex // esbuild resolves in many goroutines
 	manifests map[string]*manifest
 	next      map[string]version // in the next build
@@ -106,11 +110,12 @@ func (p *packages) resolve(build api.PluginBuild, a api.OnResolveArgs) api.OnRes
 		return api.OnResolveResult{}
 	}
 	from, name := p.manifest(packageOf(a.Importer)), packageName(a.Path)
-	target := p.manifest(installed(name, a.ResolveDir))
-	if a.Kind == api.ResolveJSRequireCall { // require expects module.exports, and the package must exist only once
-		p.move(target, nodeMain)
-	}
+	target := p.manifest(p.installed(name, a.ResolveDir))
 	v := p.versionOf(target)
+	if a.Kind == api.ResolveJSRequireCall && target != nil && target.hasModuleField() {
+		p.move(target, nodeMain) // require expects module.exports, and the package must exist only once
+		v = max(v, nodeMain)     // so that this build already finds what that version requires
+	}
 	if p.versionOf(from) == web && (target == nil || from.replacement(name) != nil) {
 		v = web
 		if from.replacement(a.Path) == false {
@@ -138,6 +143,16 @@ func (p *packages) resolve(build api.PluginBuild, a api.OnResolveArgs) api.OnRes
 	return api.OnResolveResult{Path: found.Path, Suffix: found.Suffix, External: found.External, SideEffects: api.SideEffectsFalse}
 }
 
+func (p *packages) installed(name, dir string) string {
+	key := [2]string{name, dir}
+	folder, ok := p.folders.Load(key)
+	if !ok {
+		folder = installed(name, dir)
+		p.folders.Store(key, folder)
+	}
+	return folder.(string)
+}
+
 // manifest returns the manifest of the package in dir, or nil if there is none.
 func (p *packages) manifest(dir string) *manifest {
 	if dir == "" {
@@ -153,15 +168,11 @@ func (p *packages) manifest(dir string) *manifest {
 	return m
 }
 
-// computedRequire returns a module that lets require find the driver by a name that esbuild cannot see, or "" if no
-// package uses the driver.
-func (p *packages) computedRequire() string {
+// driverDir returns the folder of the driver, or "" if no package uses it.
+func (p *packages) driverDir() string {
 	for _, dir := range slices.Sorted(maps.Keys(p.manifests)) {
 		if m := p.manifests[dir]; m != nil && m.driverDir != "" {
-			return fmt.Sprintf(`Object.defineProperty(globalThis, "require", { configurable: true, writable: true, value(name) {
-  if (name === %q) return require(%q);
-  throw Object.assign(new Error("Cannot find module '" + name + "'"), { code: "MODULE_NOT_FOUND" });
-} });`, driver, m.driverDir)
+			return m.driverDir
 		}
 	}
 	return ""

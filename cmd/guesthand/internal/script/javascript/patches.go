@@ -41,7 +41,7 @@ func (p *packages) declarations() api.Plugin {
 func (p *packages) resolveDeclared(a api.OnResolveArgs) (api.OnResolveResult, error) {
 	name, importer := packageName(a.Path), packageOf(a.Importer)
 	for _, c := range p.declared.For(name) {
-		dir := installed(name, a.ResolveDir)
+		dir := p.installed(name, a.ResolveDir)
 		switch {
 		case c.Obstacle != "" && a.Kind != api.ResolveJSDynamicImport && p.use(c, name, dir):
 			p.toWeb(p.manifest(importer), obstacle{text: "needs " + name, partial: c.Obstacle == "some"})

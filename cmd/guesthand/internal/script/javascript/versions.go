@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"sync"
 
 	"github.com/evanw/esbuild/pkg/api"
 
@@ -113,8 +114,13 @@ func (p *packages) reconsider(r api.BuildResult) (changed bool) {
 	return changed
 }
 
-// load reads a file of a package, and changes what cannot work in a bundle. Its lines keep their numbers.
 func (p *packages) load(a api.OnLoadArgs) (api.OnLoadResult, error) {
+	read, _ := p.loaded.LoadOrStore(a.Path, sync.OnceValues(func() (api.OnLoadResult, error) { return p.read(a) }))
+	return read.(func() (api.OnLoadResult, error))()
+}
+
+// read reads a file of a package, and changes what cannot work in a bundle. Its lines keep their numbers.
+func (p *packages) read(a api.OnLoadArgs) (api.OnLoadResult, error) {
 	source, err := bounded.Text.Read(a.Path)
 	if err != nil {
 		return api.OnLoadResult{}, err

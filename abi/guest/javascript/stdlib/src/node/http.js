@@ -434,4 +434,4 @@ function client(protocol) {
   };
 }
 
-module.exports = { ...client("http:"), client };
+module.exports = { ...client("http:"), ...require("../server.cjs"), client };

@@ -7,8 +7,11 @@ function missing(/** @type {string} */ name) {
   throw Object.assign(new Error(text), { code: "MODULE_NOT_FOUND" });
 }
 
+// The builder defines a global require if the script may load one of Node's modules through this function.
+const bundled = Reflect.get(globalThis, "require") ?? missing;
+
 module.exports = {
   builtinModules,
   isBuiltin: (/** @type {string} */ name) => builtinModules.includes(name.replace(/^node:/, "")),
-  createRequire: () => Object.assign(missing.bind(null), { resolve: missing, cache: {} }),
+  createRequire: () => Object.assign(bundled.bind(null), { resolve: missing, cache: {} }),
 };

@@ -58,6 +58,8 @@ func handle(ctx context.Context, e event) (any, error) {
 	case "context":
 		deadline, _ := ctx.Deadline()
 		return []any{time.Until(deadline) > 0, ctx.Err(), steps}, nil
+	case "name":
+		return []string{os.Getenv("AWS_LAMBDA_FUNCTION_NAME")}, nil
 	case "caught":
 		return errors.Join(os.WriteFile("/tmp/a", nil, 0o600), os.Truncate("/tmp/a", 500<<20)) == nil, nil
 	case "fail":

@@ -1,0 +1,113 @@
+// BullMQ's Queue. An added job is a follow-up message.
+import { keepSends, strict, unsupported } from "../../platforms/runtime.js";
+import { hostQueue, workers } from "../../platforms/workers.js";
+import { QueueBase, refuseMethods } from "./bullmq-base.js";
+import { headers, jobOptions, useSchedule } from "./bullmq-options.js";
+
+/** @typedef {import("./bullmq-options.js").Options} Options */
+
+class AddedJob {
+  attemptsMade = 0;
+
+  /** @param {Queue} queue @param {string} name @param {unknown} data @param {Options} [opts] */
+  constructor(queue, name, data, opts) {
+    this.name = name;
+    this.data = data;
+    this.queueName = queue.name;
+    this.opts = jobOptions(queue.jobsOpts, opts);
+    this.id = String(this.opts.jobId || crypto.randomUUID());
+    this.timestamp = this.opts.timestamp || Date.now();
+    this.delay = this.opts.delay ?? 0;
+  }
+
+  toJSON() {
+    return { ...this };
+  }
+}
+refuseMethods(AddedJob, "Job", {
+  "an added job leaves when this run ends": `waitUntilFinished getState isCompleted isFailed isActive isDelayed isWaiting
+    remove promote retry changeDelay changePriority updateData updateProgress log`,
+});
+
+/** @param {AddedJob} job */
+function messageOf(job) {
+  const payload = JSON.stringify(job.data === undefined ? {} : job.data);
+  const { sizeLimit, timestamp } = job.opts;
+  if (sizeLimit && new TextEncoder().encode(payload).length > sizeLimit) {
+    throw new Error(`The size of job ${job.name} exceeds the limit ${sizeLimit} bytes`);
+  }
+  const delay = Number(job.delay) + (timestamp && job.delay ? timestamp - Date.now() : 0);
+  return { queue: hostQueue(job.queueName), job: job.name || "default", payload, delay, headers: headers(job) };
+}
+
+/** The ids that one run has added. Its messages leave together, and the first with an id must be the one that runs. */
+let added = { run: "", ids: new Set() };
+
+/** @param {AddedJob} job */
+function isRepeated({ queueName, opts }) {
+  const message = guesthand.attribute("id");
+  if (!message || !(opts.jobId || opts.deduplication)) return false;
+  const run = `${message} ${guesthand.attribute("deadline")}`;
+  if (added.run !== run) added = { run, ids: new Set() };
+  const id = JSON.stringify([queueName, opts.jobId, opts.deduplication?.id]);
+  if (added.ids.has(id)) return true;
+  added.ids.add(id);
+  return false;
+}
+
+/** Sends all jobs, or none if one is invalid. @param {Queue} queue @param {AddedJob[]} jobs */
+function send(queue, jobs) {
+  const messages = jobs.map(messageOf);
+  keepSends();
+  for (const [i, job] of jobs.entries()) {
+    if (!isRepeated(job)) guesthand.send(messages[i]);
+    queue.emit("waiting", job);
+  }
+  return jobs;
+}
+
+export class Queue extends QueueBase {
+  /** @param {string} name @param {Options} [opts] */
+  constructor(name, opts) {
+    super(name, opts);
+    hostQueue(name);
+    /** @type {Options} */
+    this.jobsOpts = opts?.defaultJobOptions ?? {};
+  }
+
+  get defaultJobOptions() {
+    return { ...this.jobsOpts };
+  }
+
+  /** @param {string} name @param {unknown} data @param {Options} [opts] */
+  async add(name, data, opts) {
+    strict();
+    return send(this, [new AddedJob(this, name, data, opts)])[0];
+  }
+
+  /** @param {{ name: string, data: unknown, opts?: Options }[]} jobs */
+  async addBulk(jobs) {
+    strict();
+    return send(this, jobs.map(({ name, data, opts }) => new AddedJob(this, name, data, opts)));
+  }
+
+  /** @param {number} ms */
+  async rateLimit(ms) {
+    const worker = workers.get(hostQueue(this.name)) ??
+      unsupported("BullMQ's Queue.rateLimit without the queue's Worker", "throw guesthand.pause(reason, ms)")();
+    worker.limitUntil = Date.now() + ms;
+  }
+}
+refuseMethods(Queue, "Queue", {
+  [useSchedule]: `upsertJobScheduler removeJobScheduler getJobScheduler getJobSchedulers getJobSchedulersCount
+    getRepeatableJobs removeRepeatable removeRepeatableByKey`,
+  "set limits for the handler (docs/limits.md)": `setGlobalConcurrency getGlobalConcurrency removeGlobalConcurrency
+    setGlobalRateLimit getGlobalRateLimit removeGlobalRateLimit getRateLimitTtl removeRateLimitKey isMaxed`,
+  "a handler can only add to a queue; use the host's API (docs/api.md)": `getJob getJobs getJobState getJobLogs getJobCounts
+    getJobCountByTypes getCountsPerPriority count getActive getActiveCount getWaiting getWaitingCount getDelayed
+    getDelayedCount getPrioritized getPrioritizedCount getCompleted getCompletedCount getFailed getFailedCount
+    getWaitingChildren getWaitingChildrenCount getDependencies getRanges getWorkers getWorkersCount getQueueEvents getMeta
+    getVersion getMetrics exportPrometheusMetrics getDeduplicationJobId getDebounceJobId removeDeduplicationKey
+    removeDebounceKey pause resume isPaused remove drain clean obliterate retryJobs promoteJobs trimEvents
+    updateJobProgress addJobLog`,
+});

@@ -1,0 +1,7 @@
+// What the adapters use of Node's modules.
+declare module "node:events" {
+  export class EventEmitter {
+    on(event: string, listener: Function): this;
+    emit(event: string, ...args: unknown[]): boolean;
+  }
+}

@@ -1,0 +1,80 @@
+package javascript
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// tsconfig is a tsconfig.json with the compilerOptions that it has and inherits.
+type tsconfig struct {
+	file    string
+	options map[string]any
+}
+
+// readTSConfig returns no options if file is "". heirs extend this one.
+func readTSConfig(file string, heirs ...string) (tsconfig, error) {
+	c := tsconfig{file, map[string]any{}}
+	if file == "" || slices.Contains(heirs, file) {
+		return c, nil
+	}
+	var own struct {
+		Extends         any
+		CompilerOptions map[string]any
+	}
+	if err := readJSONC(file, &own); err != nil {
+		return c, err
+	}
+	bases, several := own.Extends.([]any)
+	if !several && own.Extends != nil {
+		bases = []any{own.Extends}
+	}
+	for _, name := range bases {
+		base, err := readTSConfig(baseConfig(filepath.Dir(file), fmt.Sprint(name)), append(heirs, file)...)
+		if err != nil {
+			return c, err
+		}
+		maps.Copy(c.options, base.options)
+	}
+	maps.Copy(c.options, own.CompilerOptions)
+	return c, nil
+}
+
+func (c tsconfig) isOn(option string) bool { return c.options[option] == true }
+
+func (c tsconfig) word(option string) string {
+	word, _ := c.options[option].(string)
+	return strings.ToLower(word)
+}
+
+// hasOldTarget reports whether tsc would replace classes or async functions, which the runtime has.
+func (c tsconfig) hasOldTarget() bool {
+	return slices.Contains([]string{"es3", "es5", "es6", "es2015", "es2016"}, c.word("target"))
+}
+
+// importsByRequire reports whether tsc compiles import * to a plain require.
+func (c tsconfig) importsByRequire() bool {
+	return c.word("module") == "commonjs" && !c.isOn("esModuleInterop")
+}
+
+// baseConfig returns the file that an "extends" in dir names, or "".
+func baseConfig(dir, base string) string {
+	if name := packageName(base); name != "" {
+		dir, base = installed(name, dir), "."+strings.TrimPrefix(base, name)
+	}
+	if dir == "" {
+		return ""
+	}
+	if !filepath.IsAbs(base) {
+		base = filepath.Join(dir, base)
+	}
+	for _, file := range []string{base, base + ".json", filepath.Join(base, "tsconfig.json")} {
+		if info, err := os.Stat(file); err == nil && !info.IsDir() {
+			return file
+		}
+	}
+	return ""
+}
