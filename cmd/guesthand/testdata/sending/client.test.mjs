@@ -28,6 +28,11 @@ function both(jobs) {
     for (const want of [false, true]) assert.equal((await jobs.send("q", "echo", "", { key: "js" })).duplicate, want);
   });
 
+  test("unknown fields", async () => {
+    await assert.rejects(jobs.send("q", "echo", "", { jobId: "7" }), { code: "invalid", message: /no jobId/ });
+    await assert.rejects(jobs.sendMany("q", [{ job: "echo", data: 7 }]), { code: "invalid", message: /no data/ });
+  });
+
   test("failure", async () => {
     await assert.rejects(jobs.wait(await jobs.send("q", "fail")), { code: "failed", message: /dead.*out of tea/ });
   });

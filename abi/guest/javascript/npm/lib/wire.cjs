@@ -41,7 +41,9 @@ function encode(value) {
  * @param {api.Message} message
  * @param {Record<string, string>} trace
  */
-function toWire({ job, payload, id, key, priority, delay = 0, headers }, trace) {
+function toWire({ job, payload, id, key, priority, delay = 0, headers, ...others }, trace) {
+  const [unknown] = Object.keys(others); // such as BullMQ's data and jobId
+  if (unknown) throw new ClientError("invalid", `a message has no ${unknown}, only job, payload, delay, key, priority, headers and id`);
   if (!job) throw new ClientError("invalid", "the message has no job");
   if (priority !== undefined && !["high", "normal", "low"].includes(priority)) {
     throw new ClientError("invalid", `${priority} is not a priority; use high, normal or low`);
