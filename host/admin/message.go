@@ -108,7 +108,9 @@ func (s *Server) awaitEnd(ctx context.Context, queue, id string, wait time.Durat
 		case <-waiting.Done():
 		}
 	}()
-	switch _, err := s.host.End(waiting, queue, id); {
+	switch row, err := s.host.End(waiting, queue, id); {
+	case row != nil && !callerIn(ctx).sees(row.Queue, row.Job): // a client would ask again at once, without end
+		return http.StatusForbidden, callerIn(ctx).outside("a message of another queue or job")
 	case err == nil:
 		return 0, nil
 	case waiting.Err() != nil:

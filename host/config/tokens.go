@@ -76,10 +76,14 @@ func (c *Config) checkTokens(root node) {
 func (c *Config) checkPlaces(n node, t Token) {
 	namesJob := false
 	for _, place := range t.Queues {
-		queue, _, named := strings.Cut(place, "/")
+		queue, job, named := strings.Cut(place, "/")
 		refer(n, "queues", queue, c.Queues)
 		if named && slices.Contains(t.Queues, queue) {
 			n.fail("has %q, which includes %q; remove one of them", queue, place)
+		}
+		q := c.Queues[queue]
+		if handler := queue + "/" + q.Route(job); named && !slices.Contains(t.Queues, handler) {
+			n.fail("has %q, but its runs and results are kept under the name of its handler; add %q", place, handler)
 		}
 		namesJob = namesJob || named
 	}
