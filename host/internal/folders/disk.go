@@ -74,6 +74,10 @@ func (d *Disk) Freeze() (err error) {
 		}
 		if f.flags&os.O_WRONLY != 0 || f.Dir {
 			err = errors.Join(err, f.Close())
+		} else if info, statErr := f.Stat(); statErr != nil {
+			err = errors.Join(err, statErr)
+		} else {
+			f.startEnd = info.Size()
 		}
 	}
 	return errors.Join(err, d.Renew())

@@ -21,6 +21,8 @@ type File struct {
 	flags    int
 	file     *os.File // nil until it is used again, after Close
 	borrowed bool     // file belongs to the start
+	emptied  bool     // it was opened with O_TRUNC
+	startEnd int64    // its size at the end of the start
 
 	entries []fs.FileInfo // a part of a folder
 	first   uint64        // the index of entries[0]
@@ -31,7 +33,7 @@ func (d *Disk) Open(p Place, flags int) (*File, error) {
 	if len(d.Files) >= maxOpen {
 		return nil, syscall.EMFILE
 	}
-	f := &File{Place: p, disk: d, flags: flags}
+	f := &File{Place: p, disk: d, flags: flags, emptied: flags&os.O_TRUNC != 0}
 	if err := f.open(); err != nil {
 		return nil, err
 	}
@@ -116,6 +118,10 @@ func (f *File) Read(b []byte, offset *int64) (int, error) {
 
 // Write writes at an offset or appends, and moves the offset on.
 func (f *File) Write(b []byte, offset *int64) (n int, err error) {
+	if f.continuesLog(offset) {
+		f.file, f.borrowed = nil, false
+		f.flags |= os.O_APPEND | os.O_CREATE
+	}
 	if f.flags&os.O_APPEND != 0 {
 		if err = f.count(0, len(b)); err == nil {
 			n, err = f.file.Write(b)
@@ -130,6 +136,12 @@ func (f *File) Write(b []byte, offset *int64) (n int, err error) {
 	}
 	*offset += int64(n)
 	return n, err
+}
+
+// continuesLog reports whether a message writes on at the end of a file that the start has made, as with Go's os.Create.
+// All messages begin at that offset, so they would overwrite each other.
+func (f *File) continuesLog(offset *int64) bool {
+	return f.borrowed && f.emptied && offset == &f.Offset && f.Offset == f.startEnd
 }
 
 // Truncate sets the size.
