@@ -64,6 +64,25 @@ func TestProgressAcrossHosts(t *testing.T) {
 	runs.Must("cancel", "q", next)
 }
 
+func TestProgressBeforeTheCommit(t *testing.T) {
+	t.Parallel()
+	s, _ := sitetest.NewDatabaseSite(t, "CREATE TABLE notes (note text)",
+		"[handlers.job]\nsql = { database = 'main', transaction = true }\ntimeout = '10m'\n")
+	s.Put("job.wasm", guest.JavaScript("job.js", []byte(`export default async () => {
+		await guesthand.sql("INSERT INTO notes VALUES ('first')");
+		guesthand.progress(0.5, "one row");
+		await new Promise((wake) => setTimeout(wake, 500e3));
+	}`)))
+	s.Start()
+	s.AwaitLoaded("job")
+	id := s.SendTo("q", "job", "")
+	hosttest.Eventually(t, sitetest.Patience, "a report from the open transaction", func() bool {
+		p := progressOf(s, id)
+		return p != nil && p.Text == "one row"
+	})
+	s.Must("cancel", "q", id)
+}
+
 func progressOf(s *sitetest.Site, id string) *engine.Progress {
 	text, err := s.Get("/v1/messages/" + id)
 	if err != nil {
