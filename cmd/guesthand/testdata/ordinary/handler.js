@@ -5,6 +5,7 @@ import http from "node:http";
 import net from "node:net";
 import { dirname } from "node:path";
 import { text } from "node:stream/consumers";
+import tls from "node:tls";
 
 const started = fs.existsSync("/srv/out");
 if (started) fs.mkdirSync("/srv/out/logs", { recursive: true });
@@ -26,6 +27,17 @@ const functions = {
   guarded: (host, port) => request({ host, port, lookup: (name, _, done) => done(new Error(`${name} is blocked`), []) }),
   async connect(name, port) {
     const server = net.connect(Number(port), await checked(name));
+    server.write("GET / HTTP/1.0\r\nHost: raw\r\n\r\n");
+    return text(server);
+  },
+  filtered(way, port, blocked) {
+    /** @type {net.LookupFunction} */
+    const lookup = async (name, _, done) => {
+      const address = await checked(name);
+      done(address === blocked ? new Error(`${address} is blocked`) : null, [{ address, family: 4 }]);
+    };
+    const options = { host: "localhost", port: Number(port), lookup };
+    const server = way === "tls" ? tls.connect(options) : net.connect(options);
     server.write("GET / HTTP/1.0\r\nHost: raw\r\n\r\n");
     return text(server);
   },

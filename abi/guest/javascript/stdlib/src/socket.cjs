@@ -24,7 +24,8 @@ const { withoutTLS } = require("./tls.cjs");
  * @property {{package: string}} [origin] Where the script has connected.
  *
  * @typedef {{buffer: Uint8Array | (() => Uint8Array), callback(size: number, buffer: Uint8Array): unknown}} OnRead
- * @typedef {{host?: string, port?: number | string, path?: string, timeout?: number, onread?: OnRead}} Options
+ * @typedef {{family?: number, lookup?: import("node:net").LookupFunction}} Lookup
+ * @typedef {{host?: string, port?: number | string, path?: string, timeout?: number, onread?: OnRead} & Lookup} Options
  * @typedef {(error?: Error | null) => void} Done
  */
 
@@ -55,6 +56,7 @@ class Socket extends Duplex {
   #paused = false;
   /** @type {string | undefined} Only a socket with TLS has one. "" means its host. */
   #serverName;
+  #connects = 0;
 
   static optionsOf = optionsOf;
 
@@ -90,7 +92,7 @@ class Socket extends Duplex {
 
   /** @param {unknown[]} args @returns {this} */
   connect(...args) {
-    const { host, port, path } = optionsOf(args);
+    const { host, port, path, family, lookup } = optionsOf(args);
     const listener = args[args.length - 1];
     if (!path && !(Number(port) >= 0 && Number(port) < 65536)) {
       throw coded("ERR_SOCKET_BAD_PORT", `the port must be 0 to 65535, and is ${port}`);
@@ -108,9 +110,18 @@ class Socket extends Duplex {
     this.remotePort = Number(port);
     const { remoteAddress, remotePort } = this;
     const peer = { ...this.#peer(), origin: shared.origin() };
+    const number = ++this.#connects;
+    const wanted = () => this.connecting && !this.#transport && number === this.#connects;
     route(remoteAddress, remotePort, this.#serverName !== undefined, (Transport) => {
-      if (!this.connecting || this.#transport) return; // it was closed before the first message
-      this.#use(new Transport(remoteAddress, remotePort, peer, this.#serverName));
+      if (!wanted()) return; // it was closed before the first message
+      const open = () => this.#use(new Transport(remoteAddress, remotePort, peer, this.#serverName));
+      if (!lookup || /:|^[\d.]+$/.test(remoteAddress)) return open();
+      // The caller's lookup may refuse the server. The host still connects by the name, which its grant lists.
+      lookup(remoteAddress, { family, all: !family }, (error) => {
+        if (!wanted()) return;
+        if (error) this.destroy(error);
+        else open();
+      });
     });
     return this;
   }

@@ -27,6 +27,9 @@ func (o ordinary) lookups(t *testing.T) {
 	switch o.source {
 	case "handler.js":
 		o.expect(t, "web", "guarded localhost "+o.port, "localhost is blocked")
+		o.expect(t, "socket", "filtered net "+o.port+" 127.0.0.1", "127.0.0.1 is blocked")
+		o.expect(t, "socket", "filtered tls "+o.port+" 127.0.0.1", "127.0.0.1 is blocked")
+		o.expect(t, "socket", "filtered net "+o.port+" none", "asked for raw$")
 	case "main.go":
 		o.expect(t, "web", "dial localhost:"+o.port, "localhost is not in tcp.allow")
 	}
