@@ -20,6 +20,7 @@ type Kind struct {
 	Volatile bool      // messages and values are lost when the host process ends
 
 	Priorities bool // its queues can have Caps.Priorities
+	Results    bool // the driver implements ResultStore
 
 	// Alone may be nil. It reports whether no other host can use a broker with these settings.
 	Alone func(Settings) bool

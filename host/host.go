@@ -166,10 +166,14 @@ func (h *Host) open(ctx context.Context, o Options) (err error) {
 	if h.resources, err = resources.OpenAll(c, h.log); err != nil {
 		return err
 	}
+	results, err := h.brokers.resultStores(ctx)
+	if err != nil {
+		return err
+	}
 	h.records = records.Open(records.Dir(c), h.recording, h.log)
 	h.worker = worker.New(worker.Options{Name: h.name, Config: h.Config, Plugins: h.plugins, Pauses: pauses, Events: h.events,
 		Metrics: h.metrics, Ledger: h.ledger, Records: h.records, Tracer: h.tracer, Logger: h.log, Bucket: h.bucket, OnEnd: h.messageEnded,
-		Journals: h.journal, Limits: h.limitsOf, Merges: h.mergesOf, Cohorts: h.cohortsOf, Resources: h.resources})
+		Journals: h.journal, Limits: h.limitsOf, Merges: h.mergesOf, Cohorts: h.cohortsOf, Resources: h.resources, Results: results})
 	if c.Store.Broker != "" {
 		if _, err := h.brokers.keyValue(ctx, c.Store.Broker); err != nil {
 			return fmt.Errorf("[store]: %w", err)

@@ -8,22 +8,16 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/drivers/internal/celery"
 )
 
-// celeryValues is the header in which a handler sends and gets the headers that are not text, as a JSON object. A task must
-// not take False for "false", which is true. On the broker they have AMQP's own types, as Celery expects.
-const celeryValues = "Celery-Values"
+// On the broker, the headers in celery.Values have AMQP's own types, as Celery expects.
 
-// celeryProtocol has the headers whose types a handler knows.
-var celeryProtocol = strings.Fields(`shadow eta expires group group_index retries root_id parent_id ignore_result
-	replaced_task_nesting stamped_headers stamps compression`)
-
-// valuesOf returns the text of the header celeryValues, or "" if no header needs it.
+// valuesOf returns the text of the header celery.Values, or "" if no header needs it.
 func valuesOf(h amqp.Table) string {
 	values := amqp.Table{}
 	for name, v := range h {
-		if _, text := v.(string); text || !isCopied(name) || slices.Contains(celeryProtocol, name) {
+		if _, text := v.(string); text || !isCopied(name) || celery.HasKnownType(name) {
 			continue
 		}
 		if limits, ok := v.([]any); ok && name == "timelimit" && slices.Equal(limits, []any{nil, nil}) {
@@ -58,18 +52,17 @@ func toCeleryJSON(v any) any {
 	return v
 }
 
-// applyValues replaces the header celeryValues with the headers in it. One that is not JSON stays for the handler to refuse.
+// applyValues replaces the header celery.Values with the headers in it. One that is not JSON stays for the handler to refuse.
 func applyValues(h amqp.Table) {
 	var values map[string]any
-	decoder := json.NewDecoder(strings.NewReader(textOf(h[celeryValues])))
+	decoder := json.NewDecoder(strings.NewReader(textOf(h[celery.Values])))
 	decoder.UseNumber()
 	if decoder.Decode(&values) != nil {
 		return
 	}
-	delete(h, celeryValues)
+	delete(h, celery.Values)
 	for name, v := range values {
-		ofHost := strings.HasPrefix(strings.ToLower(name), strings.ToLower(abi.HeaderPrefix))
-		if isCopied(name) && !ofHost && len(name) <= maxShort { // a handler may not set the others
+		if isCopied(name) && !celery.IsOfHost(name) && len(name) <= maxShort { // a handler may not set the others
 			h[name] = fromCeleryJSON(v)
 		}
 	}

@@ -15,7 +15,7 @@ var touchScript = load(drains, "touch")
 func (c *call) needsCopies() bool {
 	switch c.script {
 	case sendScript, sendSpareScript, requeueScript, buryScript, replayScript, dropScript, foundScript,
-		kvPutScript, kvSpareScript, kvDeleteScript:
+		kvPutScript, kvSpareScript, kvDeleteScript, celerySendScript, celerySendSpareScript, resultsScript:
 		return true
 	}
 	return false

@@ -28,7 +28,10 @@ func (s server) reserveUsedUp(full error) error {
 		s.reserve()>>20, full)
 }
 
-// sendSpare repeats a call of sendScript that the full server has refused, if its bytes fit into the reserve.
+// spareScripts has the scripts that send, each with its twin that runs on a full server.
+var spareScripts = map[*script]*script{sendScript: sendSpareScript, celerySendScript: celerySendSpareScript}
+
+// sendSpare repeats a send that the full server has refused, if its bytes fit into the reserve.
 func (d *Driver) sendSpare(ctx context.Context, c *call, bytes int) {
 	full := c.cmd.Err()
 	info := redis.NewStringCmd(ctx, "info", "memory")
@@ -44,7 +47,7 @@ func (d *Driver) sendSpare(ctx context.Context, c *call, bytes int) {
 		c.cmd.SetErr(fmt.Errorf("the server is full, and its reserve of %d MiB is used up; raise maxmemory: %w",
 			d.server.reserve()>>20, full))
 	default:
-		c.script = sendSpareScript
+		c.script = spareScripts[c.script]
 		d.run(ctx, c)
 	}
 }

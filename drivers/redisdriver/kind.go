@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/internal/celery"
 	"github.com/guesthand/guesthand/drivers/internal/settings"
 )
 
@@ -23,7 +24,9 @@ var Kind = drivers.Kind{
 		{Name: "sentinel_password", Form: drivers.Secret},
 		{Name: "copies", Form: drivers.Integer, Most: 9},
 	},
-	Names: []string{"prefix"},
+	Names:   []string{"prefix", "list", "separator"},
+	Formats: []string{celery.Format},
+	Results: true,
 	Check: func(s drivers.Settings) (string, error) {
 		switch {
 		case s.Text("sentinel_user") != "" && s.Text("sentinel_password") == "":

@@ -28,6 +28,7 @@ type queue struct {
 	info    drivers.Info
 	wake    chan struct{}
 	deadLog deadlog.Log
+	celery  *celeryLists // nil unless the queue has that format
 
 	receiving sync.Mutex   // held by Receive
 	requests  requests     // the requests of Receive
@@ -62,6 +63,10 @@ func (d *Driver) newQueue(ctx context.Context, o drivers.QueueOptions) (*queue, 
 		d: d, o: o, prefix: prefix, owner: newOwner(), wake: make(chan struct{}, 1), done: make(chan struct{}),
 		log: d.log.With(slog.String("queue", o.Name)), held: map[*token]struct{}{},
 		info: drivers.Info{Caps: Caps(), Lease: o.Lease, MaxPayload: d.server.bulk, Findings: d.server.findings(d.o.Copies)},
+	}
+	q.celery = newCeleryLists(o)
+	if q.celery != nil { // its lists are not searched
+		q.info.Caps.FindReady = false
 	}
 	if err := q.setup(ctx); err != nil {
 		return nil, err

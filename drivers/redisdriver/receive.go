@@ -196,6 +196,9 @@ func (q *queue) sleep(ctx context.Context, r *request) {
 	if r.next > 0 {
 		wait = min(wait, r.next)
 	}
+	if q.celery != nil {
+		wait = min(wait, q.celery.pollAfter())
+	}
 	wake := q.wake
 	if r.err == nil {
 		q.requests.troubles = 0
@@ -219,6 +222,10 @@ func (q *queue) ask(ctx context.Context, r *request) {
 	again := ""
 	if r.again {
 		again = "1"
+	} else if q.celery != nil {
+		if r.err = q.takeTasks(ctx, r.most); r.err != nil {
+			return
+		}
 	}
 	c := q.call(reserveScript, q.owner, r.number, r.most, q.o.Lease.Milliseconds(), reserveBytes, again)
 	begun := time.Now()
@@ -272,6 +279,9 @@ func (q *queue) delivery(f []any, lease string, begun time.Time) *drivers.Delive
 	var err error
 	if d.Headers, err = records.DecodeHeaders(text(f[3])); err != nil {
 		d.Broken = "the headers cannot be decoded: " + err.Error()
+	}
+	if q.celery != nil && d.Broken == "" {
+		d.Broken, _ = d.Headers.Get(headerUnreadable)
 	}
 	d.Job, d.ID = text(f[4]), text(f[5])
 	t.notBefore = records.Steer(d, t.id)

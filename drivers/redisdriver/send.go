@@ -18,7 +18,7 @@ func (q *queue) Send(ctx context.Context, ms []drivers.Message) []drivers.Sent {
 	now := time.Now() // one for all, so that messages with the same time stay together
 	var c *call
 	var places []int
-	bytes, continuing := 0, false
+	bytes, continuing, toCelery := 0, false, false
 	flush := func() {
 		if len(places) > 0 {
 			q.sendSome(ctx, c, sent, places, bytes, continuing)
@@ -36,12 +36,15 @@ func (q *queue) Send(ctx context.Context, ms []drivers.Message) []drivers.Sent {
 			sent[i].Err = fmt.Errorf("send to %s: %w", q.o.Name, err)
 			continue
 		}
-		continues := records.ContinuesWork(m)
-		if len(places) == batch || bytes > 0 && bytes+len(m.Payload) > sendBytes || continues != continuing {
+		continues, forCelery := records.ContinuesWork(m), q.forCelery(m)
+		otherKind := continues != continuing || forCelery != toCelery
+		if len(places) == batch || bytes > 0 && bytes+len(m.Payload) > sendBytes || otherKind {
 			flush()
 		}
-		continuing = continues
-		if len(places) == 0 {
+		continuing, toCelery = continues, forCelery
+		if len(places) == 0 && toCelery {
+			c = q.call(celerySendScript)
+		} else if len(places) == 0 {
 			c = q.call(sendScript, keyWindow.Milliseconds())
 		}
 		c.args = append(c.args, args...)
@@ -83,6 +86,9 @@ func (q *queue) message(m drivers.Message, now time.Time) ([]any, error) {
 	if err := q.d.server.fits("payload", len(m.Payload)); err != nil {
 		return nil, err
 	}
+	if q.forCelery(m) {
+		return q.task(m)
+	}
 	delay := int64(0) // not a time, because the server has its own clock
 	if m.NotBefore.After(now) {
 		delay = (m.NotBefore.Sub(now) + time.Millisecond - 1).Milliseconds()
@@ -110,11 +116,15 @@ func (q *queue) Counts(ctx context.Context) (drivers.Counts, error) {
 	if q.isDone() {
 		return drivers.Counts{}, drivers.ErrClosed
 	}
+	tasks, err := q.countTasks(ctx) // first, so that a task that is taken meanwhile is not missed
+	if err != nil {
+		return drivers.Counts{}, q.d.wrap("counts of "+q.o.Name, err)
+	}
 	c := q.call(countsScript)
 	q.d.run(ctx, c)
 	n, err := c.answers(5, 0)
 	if err != nil {
 		return drivers.Counts{}, q.d.wrap("counts of "+q.o.Name, err)
 	}
-	return drivers.Counts{Depth: int(n[0] + n[1] + n[2]), InFlight: int(n[1]), Delayed: int(n[3]), Dead: int(n[4])}, nil
+	return drivers.Counts{Depth: tasks + int(n[0]+n[1]+n[2]), InFlight: int(n[1]), Delayed: int(n[3]), Dead: int(n[4])}, nil
 }

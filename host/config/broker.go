@@ -202,6 +202,7 @@ func (c *Config) checkBrokers(root node) {
 	used := map[string]bool{c.Store.Broker: true}
 	for _, q := range c.Queues {
 		used[q.Broker] = true
+		used[q.Results] = true
 	}
 	dirs := map[string]string{}
 	for _, name := range slices.Sorted(maps.Keys(c.Brokers)) {

@@ -107,6 +107,9 @@ func (c *Config) settings() map[string]setting {
 		if q.Format != "" { // hosts that do not know the key have the same hash for a queue without it
 			fixed(q.Format, "queues", name, "format")
 		}
+		if q.Results != "" {
+			fixed(q.Results, "queues", name, "results")
+		}
 		if len(q.Names) > 0 {
 			fixed(q.Names, "queues", name, c.Brokers[q.Broker].Driver)
 		}

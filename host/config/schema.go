@@ -128,6 +128,7 @@ func readQueue(n node) Queue {
 		"jobs":        texts(&q.Jobs, jobText),
 		"fair":        parsed(&q.Fair, "header:Tenant", limit.ParseKey),
 		"format":      text(&q.Format, "celery"),
+		"results":     text(&q.Results, "cache"),
 		"unknown_job": func(n node) {
 			n.table(fields{"wait": duration(&q.UnknownJob.Wait), "tries": integer(&q.UnknownJob.Tries, 0, maxCount)})
 		},

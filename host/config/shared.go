@@ -239,6 +239,9 @@ func (c *Config) checkFormats(root node) {
 	slices.Sort(known)
 	for name, q := range c.Queues {
 		b := c.Brokers[q.Broker]
+		if q.Results != "" {
+			c.checkResults(root.key("queues", name, "results"), q.Results)
+		}
 		if q.Format == "" || b.Kind == nil {
 			continue
 		}
@@ -248,5 +251,14 @@ func (c *Config) checkFormats(root node) {
 		} else if q.Handler == "" && len(q.Jobs) == 0 {
 			n.warn(`each task needs a module with its own name; add handler = "JOB" if one module has all tasks`)
 		}
+	}
+}
+
+// checkResults refuses a broker that cannot be Celery's result backend.
+func (c *Config) checkResults(n node, broker string) {
+	if b, ok := c.Brokers[broker]; !ok {
+		n.fail("there is no broker %q; add one with the URL in Celery's result_backend", broker)
+	} else if b.Kind != nil && !b.Kind.Results {
+		n.fail("broker %s (%s) cannot store results; name the Redis server in Celery's result_backend", b.Name, b.Driver)
 	}
 }

@@ -56,6 +56,7 @@ type Queue struct {
 	Jobs        map[string]string // from names in messages to jobs
 	Fair        limit.Key         // where messages name the customers that are served in turn; "": first come, first served
 	Format      string            // in which other programs write the messages; "": guesthand's own
+	Results     string            // the broker that gets the results of Celery's tasks, or ""
 	UnknownJob  UnknownJob
 	Retry       *policy.Policy // may be nil
 	DeadKeep    time.Duration  // 0: for ever

@@ -228,7 +228,7 @@ func (a *attempt) input() engine.Input {
 	budget, _ := a.policy.Budget(a.message)
 	return engine.Input{
 		ID: d.ID, Job: a.job, Queue: a.q.name, Tally: d.Carry.Tally, MaxAttempts: budget, EnqueuedAt: d.EnqueuedAt,
-		Headers: d.Headers, Payload: d.Payload, State: d.Carry.State, Logger: w.Logger,
+		Headers: a.headers(), Payload: d.Payload, State: d.Carry.State, Logger: w.Logger,
 		Bucket: w.Bucket(a.q.name, a.plugin.Handler()), Outbox: w.outbox, Observer: a, Seat: a.seat,
 	}
 }
@@ -301,6 +301,7 @@ func (a *attempt) deadLetter(reason string) {
 // settle hands the decision to the settler, which calls queue.settled once the broker has answered.
 func (a *attempt) settle(end abi.End, decision policy.Decision) {
 	a.q.room.Pass(&a.d.Message)
+	end, decision = a.keepResults(end, decision)
 	if err := a.keepJournal(decision); err != nil { // without its journal, the message would start from the beginning
 		end = abi.End{Cause: abi.Interrupted, Text: "the message's journal could not be kept: " + err.Error()}
 		decision = policy.Decide(end, a.message, a.policy, time.Now(), nil)
@@ -310,6 +311,7 @@ func (a *attempt) settle(end abi.End, decision policy.Decision) {
 	if decision.Verdict == drivers.Requeue && a.d.Cancelled() && !a.committed { // cancelled too late to stop this run
 		end = abi.End{Cause: abi.Cancelled, Text: end.Text}
 		decision = policy.Decide(end, a.message, a.policy, time.Now(), nil)
+		a.q.storeRevoked(a.d.Delivery)
 	}
 	a.end, a.decision = end, decision
 	a.noteProgress()

@@ -71,6 +71,7 @@ func (w *Worker) Cancelled(queue string, removed []*drivers.Delivery) {
 	q := w.queues[queue]
 	outcome := string(abi.Cancelled)
 	for _, d := range removed {
+		q.storeRevoked(d)
 		q.room.Forget(d.ID)
 		a := &attempt{q: q, d: &delivery{Message: admit.Message{Delivery: d}}, job: q.route(d.Job), outcome: outcome,
 			end: abi.End{Cause: abi.Cancelled}, message: policy.Message{Tally: d.Carry.Tally},

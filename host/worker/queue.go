@@ -145,7 +145,7 @@ func (q *queue) receive(ctx context.Context) {
 			continue
 		}
 		q.meters.asks.Store(true)
-		ds, err := q.driver.Receive(ctx, want)
+		ds, err := q.receiveUntilPaused(ctx, want)
 		if len(ds) > 0 {
 			q.meters.asks.Store(false)
 			q.meters.receive.Succeeded()
@@ -163,6 +163,30 @@ func (q *queue) receive(ctx context.Context) {
 			wait = min(2*wait, 30*time.Second)
 		}
 	}
+}
+
+// receiveUntilPaused is the driver's Receive. On a queue that other programs read too, a pause ends it, because a message
+// that the host puts back may stay out of their reach.
+func (q *queue) receiveUntilPaused(ctx context.Context, want int) ([]*drivers.Delivery, error) {
+	if q.config().Format == "" {
+		return q.driver.Receive(ctx, want)
+	}
+	var watcher sync.WaitGroup
+	defer watcher.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	watcher.Go(func() {
+		for clock.Sleep(ctx, resumeTick) {
+			if q.worker.Pauses.left(q.name, q.config().Handler, time.Now()) > 0 {
+				cancel()
+			}
+		}
+	})
+	ds, err := q.driver.Receive(ctx, want)
+	if ctx.Err() != nil {
+		return ds, nil
+	}
+	return ds, err
 }
 
 // resumeTick is how soon a paused queue notices that it was resumed.

@@ -55,11 +55,15 @@ func (a *attempt) reply() {
 }
 
 func sendReply(r drivers.Replier, d *drivers.Delivery, answer drivers.Reply, budget time.Duration) error {
-	until := time.Now().Add(budget)
+	return tryUntil(time.Now().Add(budget), func(ctx context.Context) error { return r.Reply(ctx, d, answer) })
+}
+
+// tryUntil repeats a call of a broker until it succeeds, is refused, or the time has come.
+func tryUntil(until time.Time, call func(context.Context) error) error {
 	ctx, cancel := context.WithDeadline(context.Background(), until)
 	defer cancel()
 	for wait := firstWait; ; wait = min(2*wait, longestWait) {
-		err := r.Reply(ctx, d, answer)
+		err := call(ctx)
 		if err == nil || drivers.Refused(err) || errors.Is(err, drivers.ErrClosed) || !time.Now().Add(wait).Before(until) {
 			return err
 		}

@@ -53,6 +53,8 @@ type Options struct {
 	Merges func(queue string) *merge.Store
 	// Cohorts returns the store that has the cohorts of a queue, or nil. It may be nil itself.
 	Cohorts func(queue string) *cohort.Store
+	// Results has the result backend of each queue that names one.
+	Results map[string]drivers.ResultStore
 	// OnEnd is called for each message that has ended, with the outcome and settlement of its last run.
 	OnEnd func(queue string, d *drivers.Delivery, outcome, settlement string)
 }

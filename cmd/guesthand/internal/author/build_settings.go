@@ -117,6 +117,7 @@ var badPlaceholder = regexp.MustCompile(`placeholder\.invalid|JSON|ValueError`)
 var optionalSteps = []struct{ module, skip string }{
 	{"py._rehearsal", "python.skip_preparations"},
 	{"py.django.core.checks", "celery.skip_checks"},
+	{"py._patch_celery", "celery.stand_in"},
 }
 
 // withLighterStart is for a module that has not started. It returns one that starts without some optionalSteps, or nil.

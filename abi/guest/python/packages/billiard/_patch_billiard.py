@@ -2,7 +2,9 @@
 
 import os
 import sys
+from collections.abc import Callable
 from types import ModuleType
+from typing import Any
 
 from _packages import Execute
 
@@ -18,15 +20,21 @@ def without_process_key(module: ModuleType, execute: Execute) -> None:
         vars(os)["urandom"] = urandom
 
 
-def without_machine_code(module: ModuleType, execute: Execute) -> None:
-    """It insists on cffi or ctypes, but only uses them in child processes."""
-    empty = ModuleType("cffi")
-    sys.modules.setdefault("cffi", empty)
-    try:
-        execute(module)
-    finally:
-        if sys.modules["cffi"] is empty:
-            del sys.modules["cffi"]
+def pretending(names: dict[str, Any], name: str, value: Any) -> Callable[[ModuleType, Execute], None]:
+    """billiard insists on importing some names that it only uses for child processes."""
+    def adapter(module: ModuleType, execute: Execute) -> None:
+        names.setdefault(name, value)
+        try:
+            execute(module)
+        finally:
+            if names[name] is value:
+                del names[name]
+    return adapter
 
 
-adapters = {"billiard.process": without_process_key, "billiard.util": without_machine_code}
+adapters = {
+    "billiard._ext": pretending(sys.modules, "_billiard", ModuleType("_billiard")),
+    "billiard.pool": pretending(vars(os), "kill", None),
+    "billiard.process": without_process_key,
+    "billiard.util": pretending(sys.modules, "cffi", ModuleType("cffi")),
+}

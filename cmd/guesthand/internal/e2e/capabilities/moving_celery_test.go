@@ -20,15 +20,17 @@ import (
 
 var saidLine = regexp.MustCompile(`SAY (.*?) END`)
 
-// The same tasks say the same on Celery's worker and on a host.
+// The same tasks say the same on Celery's worker and on a host, with and without an installed Celery.
 func TestMovingCeleryAlike(t *testing.T) {
 	t.Parallel()
 	libraries, url := sitetest.MovingLibraries(t), sitetest.RabbitURL(t)
 	silent := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }))
 	t.Cleanup(silent.Close)
-	s := sitetest.New(t, celeryQueue(url)+"[queues.other]\nbroker = 'rabbit'\nformat = 'celery'\nhandler = 'tasks'\n"+
-		"[handlers.tasks]\nsend = ['celery', 'other']\nstart_timeout = '2m'\n"+
-		fmt.Sprintf("http = { allow = [%q], allow_private = ['127.0.0.1'] }\n", silent.URL))
+	config := celeryQueue(url) + "[queues.other]\nbroker = 'rabbit'\nformat = 'celery'\nhandler = 'tasks'\n" +
+		"[handlers.tasks]\nsend = ['celery', 'other']\nstart_timeout = '2m'\n" +
+		fmt.Sprintf("http = { allow = [%q], allow_private = ['127.0.0.1'] }\n", silent.URL)
+	s, bare := sitetest.New(t, config), sitetest.New(t, config)
+	bare.BuildMoved(t.TempDir(), "alike/tasks.py", "tasks")
 	s.BuildMoved(libraries, "alike/tasks.py", "tasks")
 	python := func(args ...string) *exec.Cmd {
 		c := exec.Command(filepath.Join(libraries, "bin", "python"), args...)
@@ -37,7 +39,8 @@ func TestMovingCeleryAlike(t *testing.T) {
 		return c
 	}
 	for name, worker := range map[string]*exec.Cmd{
-		"host": s.Command("run"),
+		"host":     s.Command("run"),
+		"stand-in": bare.Command("run"),
 		"celery": python("-m", "celery", "-A", "tasks", "worker", "--concurrency=2", "--queues=celery,other",
 			"--without-gossip", "--without-mingle"),
 	} {

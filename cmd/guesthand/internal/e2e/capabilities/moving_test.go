@@ -106,7 +106,7 @@ func TestMovingRefusesFormat(t *testing.T) {
 	t.Parallel()
 	s := sitetest.New(t, sitetest.Embedded+sitetest.DatabaseQueue+"format = 'celery'\n")
 	out, talk, status := s.Do("check")
-	if want := `cannot read "celery"; there is "celery" on rabbitmq`; status == 0 || !strings.Contains(out+talk, want) {
+	if want := `cannot read "celery"; there is "celery" on rabbitmq, "celery" on redis`; status == 0 || !strings.Contains(out+talk, want) {
 		t.Errorf("status %d: %s%s", status, out, talk)
 	}
 }

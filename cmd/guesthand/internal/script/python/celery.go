@@ -10,21 +10,17 @@ import (
 // oldestCelery is the first version that runs on the interpreter's Python. Older ones get the stand-in.
 var oldestCelery = []int{5, 3}
 
-// celeryExtras are its command line, and its parts for other brokers, pools and stores. They would bring every such
-// client that is installed into the module.
-var celeryExtras = strings.Fields(`
-	celery.backends celery.bin celery.concurrency celery.contrib celery.security celery.utils.debug
-	kombu.asynchronous kombu.transport`)
-
-// isCeleryExtra reports whether a module's import counts only if the application has it too.
+// isCeleryExtra reports whether a module's import counts only if the application has it too. Celery's command line and its
+// parts for other brokers, pools and stores would bring much of what is installed into the module.
 func (b *builder) isCeleryExtra(module, imported string) bool {
-	switch {
-	case !b.others["celery"] || isWithin(imported, "redis"):
+	own, other := topLevel(module), topLevel(imported)
+	if !b.others["celery"] || !slices.Contains([]string{"celery", "kombu", "billiard"}, own) || other == "redis" {
 		return false
-	case isWithin(imported, "django"):
-		return isWithin(module, "celery") || isWithin(module, "kombu")
 	}
-	return slices.ContainsFunc(celeryExtras, func(extra string) bool { return isWithin(module, extra) })
+	needed := b.distributionOf(other).name
+	return isWithin(module, "celery.bin") || !slices.ContainsFunc(b.distributionOf(own).requires, func(r requirement) bool {
+		return r.name == needed && !strings.Contains(r.marker, "extra")
+	})
 }
 
 // hasCelery reports whether an import of celery finds an installed one that can run.
@@ -34,13 +30,18 @@ func (b *builder) hasCelery() bool {
 	return !hidden && b.hasModule("kombu") && slices.Compare(release(d.version), oldestCelery) >= 0
 }
 
-// withOneCelery takes the stand-in out of the SDK if the module has the installed Celery, or else the code for that.
+// withOneCelery takes the code for an installed Celery out of the SDK, unless the module has one. The stand-in then gets
+// another name, for a handler whose limits are too low for the real one.
 func (b *builder) withOneCelery(sdk []guest.PythonModule) []guest.PythonModule {
-	needless := []string{"_celery.installed", "_patch_celery"}
-	if b.others["celery"] {
-		needless = []string{"celery"}
+	if !b.others["celery"] {
+		return slices.DeleteFunc(sdk, func(m guest.PythonModule) bool {
+			return isWithin(m.Name, "_celery.installed") || m.Name == "_patch_celery" || m.Name == "_prepare_celery"
+		})
 	}
-	return slices.DeleteFunc(sdk, func(m guest.PythonModule) bool {
-		return slices.ContainsFunc(needless, func(name string) bool { return isWithin(m.Name, name) })
-	})
+	for i, m := range sdk {
+		if isWithin(m.Name, "celery") {
+			sdk[i].Name = "_celery." + m.Name
+		}
+	}
+	return sdk
 }

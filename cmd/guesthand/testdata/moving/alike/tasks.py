@@ -117,4 +117,4 @@ def begin(self, url):
 
 
 if __name__ == "__main__":
-    app.send_task("tasks.begin", [os.environ["URL"]], headers={"dry": False, "tags": ["a", 1]})
+    app.send_task("tasks.begin", [os.environ["URL"]], headers={"dry": False, "tags": ["a", 1]}, compression="zlib")

@@ -9,9 +9,6 @@ DEFAULT_TIMEOUT = 30  # of a handler, in seconds
 WITHOUT_EFFECT = {
     "rate_limit": "set the handler's rate",
     "time_limit": "set the handler's timeout",
-    "priority": "give urgent tasks their own queue",
-    "exchange": "name the queue",
-    "routing_key": "name the queue",
 }
 
 
@@ -22,10 +19,14 @@ def warn(tasks: list[Any], refused: dict[str, str]) -> None:
     for name, why in refused.items():
         logging.warning("%s cannot run: %s", name, why)
     for option, instead in WITHOUT_EFFECT.items():
-        if having := [task for task in tasks if getattr(task, option, None)]:
-            logging.warning("%s of %s has no effect; %s", option, some(having), instead)
+        warn_of_option(tasks, option, instead)
     if having := [task for task in tasks if float(task.soft_time_limit or 0) >= DEFAULT_TIMEOUT]:
         logging.warning("soft_time_limit of %s takes effect only if the handler's timeout is longer", some(having))
+
+
+def warn_of_option(tasks: list[Any], option: str, instead: str) -> None:
+    if having := [task for task in tasks if getattr(task, option, None)]:
+        logging.warning("%s of %s has no effect; %s", option, some(having), instead)
 
 
 def some(tasks: list[Any]) -> str:

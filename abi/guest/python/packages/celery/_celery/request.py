@@ -6,14 +6,14 @@ from typing import Any
 
 import guesthand
 
-from .wire import VALUES, decode, header, header_values
+from .wire import CHORD, PRIORITY, VALUES, decode, header, header_values
 
 # The headers of the protocol. All others are the producer's own.
 PROTOCOL = frozenset("lang task id shadow eta expires group group_index retries timelimit root_id parent_id argsrepr "
                      "kwargsrepr origin ignore_result replaced_task_nesting stamped_headers stamps".split())
 # How the headers of the host and of the broker begin.
-FOREIGN = ("guesthand-", VALUES.lower(), "x-death", "x-first-death-", "x-last-death-", "x-delivery-count",
-           "x-acquired-count", "nats-")
+FOREIGN = ("guesthand-", VALUES.lower(), PRIORITY.lower(), CHORD.lower(), "nats-",
+           "x-death", "x-first-death-", "x-last-death-", "x-delivery-count", "x-acquired-count")
 
 
 class Context:
@@ -61,7 +61,8 @@ FIELDS: dict[str, Callable[[guesthand.Message], Any]] = {
     "ignore_result": lambda message: header("ignore_result") == "true",
     "hostname": lambda message: "guesthand",
     "headers": own_headers,
-    "delivery_info": lambda message: {"exchange": "", "routing_key": message.queue, "priority": 0,
+    "delivery_info": lambda message: {"exchange": "", "routing_key": message.queue,
+                                      "priority": int(header(PRIORITY) or 0),
                                       "redelivered": message.stalls + message.interruptions > 0},
 }
 

@@ -51,7 +51,8 @@ def retry(request: Any, e: Any) -> None:
 
 def reject(request: Any, e: Any) -> NoReturn:
     keep_sends(request, again=e.requeue)
-    raise (guesthand.Delay if e.requeue else guesthand.Reject)(str(e.reason or "the task rejected its message")) from None
+    outcome = guesthand.Delay if e.requeue else guesthand.Reject
+    raise outcome(str(e.reason or "the task rejected its message")) from None
 
 
 def fail(request: Any, e: BaseException) -> NoReturn:

@@ -15,14 +15,16 @@ MAX_STATE = 4 << 10  # bytes that a message can take along to its next run
 not_in_name = re.compile(r"[^a-z0-9_-]")  # of one of the host's queues
 
 
-def publish(request: Request | None, queue: str, body: Any, headers: dict[str, Any], when: Any, ours: bool) -> None:
-    """`request` is that of the running task. `ours` says that this module has the new task."""
+def publish(request: Request | None, queue: str, body: Any, headers: dict[str, Any], when: Any, ours: bool,
+            lines: dict[str, str] | None = None) -> None:
+    """`request` is that of the running task. `ours` says that this module has the new task. `lines` are headers
+    that the task does not see."""
     queue = not_in_name.sub("-", queue.lower())
     is_retry = request is not None and request.retrying and headers["task"] == request.task and "retries" in headers
     if request and is_retry and retry_in_place(request, queue, body, headers):
         return
     guesthand.send(queue, job_for(headers["task"]) if ours else headers["task"], encode(body),
-                   headers=header_lines(headers), delay=max(0, seconds_until(when or 0)))
+                   headers=header_lines(headers) | (lines or {}), delay=max(0, seconds_until(when or 0)))
     if request:
         request.sent += 1
         request.resent |= is_retry

@@ -106,6 +106,8 @@ def header(name: str) -> str | None:
 # Headers are lines of text. This one has the values that are not, as a JSON object. A queue with format = "celery"
 # converts it from and to the broker's own types.
 VALUES = "Celery-Values"
+PRIORITY = "Celery-Priority"  # such a queue makes it the priority on the broker
+CHORD = "Celery-Chord"  # on the member of a cohort: the id of the group that the cohort stands for
 
 
 def header_lines(headers: dict[str, Any]) -> dict[str, str]:

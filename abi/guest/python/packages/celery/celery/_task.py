@@ -4,7 +4,7 @@ import sys
 from collections.abc import Callable, Iterable
 from typing import Any
 
-from _celery import NEEDS_CELERY, given
+from _celery import NEEDS_CELERY, given, progress
 from _celery.request import Context, Request
 
 from . import exceptions
@@ -141,6 +141,8 @@ class Task:
 
     def update_state(self, task_id: Any = None, state: Any = None, meta: Any = None, **options: Any) -> None:
         """Stores nothing, as in Celery without a result backend."""
+        if task_id in (None, self.request.id):
+            progress.report(state, meta)
 
     def _hook(self, *args: Any, **kwargs: Any) -> None:
         """For subclasses to override."""

@@ -61,6 +61,8 @@ def start(script: ModuleType) -> Callable[[Message], Any]:
     for name, function in BUILT_IN.items():
         register(type(name, (Task,), {"name": name, "run": staticmethod(function)})())
     options.warn(list(tasks.values()), refused)
+    for option in "priority", "exchange", "routing_key":
+        options.warn_of_option(list(tasks.values()), option, NEEDS_CELERY)
     if app.conf.task_always_eager:
         logging.warning("task_always_eager has no effect: delay sends a message; %s", NEEDS_CELERY)
     for other in apps:

@@ -16,10 +16,14 @@ class Run(Request):
 
     current: ClassVar["Run | None"] = None
     ids = 0  # how many it has made
+    chord: Any = None
+    failed = False  # Celery has made a result for its failure
 
     def __init__(self, *args: Any) -> None:
         super().__init__(*args)
         self.started: set[str] = set()  # the ids of the tasks that wait for the end of this run
+        self.cohorts: dict[str, str] = {}  # it can add to these; by their chord's group, the outermost first
+        self.output: dict[str, Any] = {}  # what the host or a chord reads in place of the plain result
 
 
 def new_id() -> str:

@@ -1,9 +1,14 @@
-"""Adapts Celery's result backends."""
+"""Adapts Celery's result backends. If the queue has the key results, the host stores what a run on Redis ends with."""
 
 from typing import Any
 
-from .. import OVERRIDABLE, NotSupported, named
+import guesthand
+
+from .. import OVERRIDABLE, NotSupported, named, progress
+from ..wire import header
 from . import Run, around
+
+ENDS = "SUCCESS", "FAILURE", "REVOKED", "RETRY"
 
 
 def backend_of(real: Any, app: Any) -> Any:
@@ -12,12 +17,50 @@ def backend_of(real: Any, app: Any) -> Any:
         why = "rpc needs a connection to the broker"
     else:
         try:
-            return real(app)
+            return adapt(real(app))
         except (ImportError, AttributeError, named("celery.exceptions.ImproperlyConfigured")) as e:
             why = f"it cannot load ({e})"
     backend = named("celery.backends.base.DisabledBackend")(app)
     backend.refusal = why
     return backend
+
+
+def is_redis(backend: Any) -> bool:
+    return any(kind.__module__ == "celery.backends.redis" for kind in type(backend).__mro__)
+
+
+def host_stores() -> bool:
+    return header("Guesthand-Results") == "host"
+
+
+def adapt(backend: Any) -> Any:
+    def store(real: Any, task_id: Any, result: Any, state: str, traceback: Any = None, request: Any = None,
+              **options: Any) -> Any:
+        run = Run.current
+        # The backend reads the results of a chord that it counts itself before this run ends.
+        if run and state in ENDS and host_stores() and not (run.chord and run.group not in run.cohorts):
+            value = backend.encode(backend._get_result_meta(result, state, traceback, request) | {"task_id": task_id})
+            seconds = getattr(backend, "failure_expires", backend.expires) if state == "FAILURE" else backend.expires
+            if isinstance(value, str):  # and not compressed
+                key = backend.get_key_for_task(task_id).decode()
+                run.output.setdefault("results", []).append({"key": key, "value": value, "seconds": seconds or 0})
+                return result
+        return real(task_id, result, state, traceback, request=request, **options)
+
+    if is_redis(backend):
+        around(backend, "_store_result", store)
+    return backend
+
+
+def check_reachable(task: Any) -> None:
+    """Without this, each retry would repeat the task's work and then fail to store its result."""
+    if not is_redis(task.backend) or host_stores():
+        return
+    try:
+        task.backend.client.ping()
+    except Exception as e:
+        raise guesthand.Retry("the result backend cannot be reached; name its broker in the queue's key results, "
+                              "or allow it in the handler's tcp") from e
 
 
 def apply_overrides(app: Any) -> None:
@@ -41,7 +84,14 @@ def wait(real: Any, result: Any, *args: Any, **options: Any) -> Any:
     return real(result, *args, **options)
 
 
+def update_state(real: Any, task: Any, task_id: Any = None, state: Any = None, meta: Any = None, **options: Any) -> Any:
+    if Run.current and task_id in (None, Run.current.id):
+        progress.report(state, meta)
+    return real(task, task_id, state, meta, **options)
+
+
 def install() -> None:
+    around(named("celery.Task"), "update_state", update_state)
     module = named("celery.result")
     for kind, name in (module.AsyncResult, "get"), (module.ResultSet, "join"), (module.ResultSet, "join_native"):
         around(kind, name, wait)

@@ -9,18 +9,16 @@ import guesthand
 from guesthand import Message, Permanent, _host
 
 from .. import NotSupported, named, running
-from ..request import PROTOCOL
-from ..wire import header, header_values, parts
-from . import Run, around, tasks
+from ..wire import CHORD, encode, header, parts
+from . import Run, around, chords, plain, results, tasks
+from .context import Context, Retries, request_of
 
 trace, exceptions = named("celery.app.trace"), named("celery.exceptions")
-Context = named("celery.app.task.Context")
 
 tracers: dict[str, running.Function] = {}
+own_tasks: dict[str, Any] = {}  # without the ones that every worker has
 refused: dict[str, str] = {}  # why a task cannot run
 cleanups: list[Callable[[], None]] = []  # they follow each task
-
-FIELDS = (*PROTOCOL - {"retries", "ignore_result"}, "correlation_id", "delivery_info", "hostname")
 
 
 class Ending(trace.TraceInfo):  # type: ignore[misc, name-defined]
@@ -33,30 +31,24 @@ class Ending(trace.TraceInfo):  # type: ignore[misc, name-defined]
         return info
 
 
-class Retries:
-    """request.retries. It asks the host each time, because the count changes within a durable run."""
-
-    def __get__(self, request: Any, kind: Any = None) -> int:
-        run = Run.current
-        return run.retries if run and request and request.id == run.id else 0
-
-
 def start(app: Any) -> Callable[[Message], Any]:
     Context.retries = Retries()
     around(named("celery.Task"), "retry", retry)
     trace.logger.setLevel(trace.logger.level or logging.WARNING)  # the host logs each run
-    for name, task in tasks.items():
-        tracers[name] = trace.build_tracer(name, task, app.loader, "guesthand", app=app, Info=Ending)
-        if task.soft_time_limit:
-            named("_celery.soft_limit")  # for the image
+    for task in list(tasks.values()):
+        register(app, task)
     return handle
 
 
-def own_tasks() -> dict[str, Any]:
-    return {name: task for name, task in tasks.items() if not task.__module__.startswith(("celery.", "_celery."))}
+def register(app: Any, task: Any) -> None:
+    tracers[task.name] = trace.build_tracer(task.name, task, app.loader, "guesthand", app=app, Info=Ending)
+    plain.register(task, tracers[task.name])
+    if task.soft_time_limit:
+        named("_celery.soft_limit")  # for the image
 
 
-def retry(real: Any, task: Any, args: Any = None, kwargs: Any = None, exc: Any = None, *more: Any, **options: Any) -> Any:
+def retry(real: Any, task: Any, args: Any = None, kwargs: Any = None, exc: Any = None, *more: Any,
+          **options: Any) -> Any:
     """Notes that the next task to be sent is this one again. The retry takes place even if the task catches it."""
     run = Run.current
     if not run or task.request.called_directly or task.request.is_eager:
@@ -83,7 +75,7 @@ def handle(message: Message) -> Any:
     _host.call_start(b"run_strict", b"", b"", 0)  # a task that catches a refusal of the host must not succeed
     name = header("task") or header("Guesthand-Job") or ""
     if name not in tasks:
-        name = running.task_name(message, own_tasks())
+        name = running.task_name(message, own_tasks)
     if name in refused:
         raise Permanent(refused[name])
     args, kwargs, embed = parts(message.payload)
@@ -92,33 +84,48 @@ def handle(message: Message) -> Any:
         args, kwargs, _ = parts(state)
     task = tasks[name]
     run = Run.current = Run(name, message, args, kwargs, state)
+    chords.begin(run)
     try:
-        request = request_of(run) | (embed or {})
-        if request["expires"] or request["eta"]:
-            check_times(task, run, request)
-        value, ending, *_ = running.limited(task, run, tracers[name])(request["id"], args, kwargs, request)
-        return outcome(task, run, value, ending)
+        if embed or not plain.fits(task, run):
+            value, ending = trace_task(task, run, embed or {})
+        else:
+            value, ending = plain.call(task, run, Ending)
+        result = outcome(task, run, value, ending)
+    except BaseException as e:
+        if "results" in run.output:
+            message.write(encode({"state": claimed_state(run, e), "results": run.output["results"]}))
+        raise
+    else:
+        return encode({"state": "SUCCESS"} | run.output) if run.output or header(CHORD) else result
     finally:
         Run.current = None
         for cleanup in cleanups:
             cleanup()
 
 
-def request_of(run: Run) -> dict[str, Any]:
-    request: dict[str, Any] = run.headers | {name: getattr(run, name) for name in FIELDS}
-    values = header_values()
-    request.update(args=run.args, kwargs=run.kwargs, properties={"correlation_id": request["id"]},
-                   stamps=values.get("stamps"), stamped_headers=values.get("stamped_headers"),
-                   replaced_task_nesting=int(request["replaced_task_nesting"] or 0))
-    if values.get("ignore_result"):
-        request["ignore_result"] = True
-    return request
+def claimed_state(run: Run, e: BaseException) -> str | None:
+    """Returns the end for which the results of a run without success hold. With None, the host makes its own."""
+    if isinstance(e, guesthand.RetryAfter):
+        return "RETRY"
+    return "FAILURE" if run.failed else None
+
+
+def trace_task(task: Any, run: Run, embed: dict[str, Any]) -> tuple[Any, Any]:
+    request = request_of(task, run) | embed
+    run.chord = embed.get("chord")
+    if not request["ignore_result"]:
+        results.check_reachable(task)
+    if request["expires"] or request["eta"]:
+        check_times(task, run, request)
+    value, ending, *_ = running.limited(task, run, tracers[task.name])(request["id"], run.args, run.kwargs, request)
+    return value, ending
 
 
 def check_times(task: Any, run: Run, request: dict[str, Any]) -> None:
     try:
         running.check_times(run)
     except Permanent:
+        run.failed = True
         context = Context(request)
         task.backend.mark_as_revoked(run.id, "expired", request=context, store_result=not task.ignore_result)
         named("celery.signals.task_revoked").send(task, request=context, terminated=False, signum=None, expired=True)
@@ -128,7 +135,10 @@ def check_times(task: Any, run: Run, request: dict[str, Any]) -> None:
 
 def outcome(task: Any, run: Run, value: Any, ending: Any) -> str | None:
     """Returns the message's result, or raises its outcome. `ending` is None if the task has returned."""
+    if ending is None and value is None and not run.retry:
+        return None
     error = ending and ending.retval
+    run.failed = ending is not None and ending.state == "FAILURE"
     if isinstance(error, guesthand.Outcome | guesthand.HostError):
         raise error
     if run.retry or isinstance(error, exceptions.Retry):

@@ -7,7 +7,8 @@ from typing import Any, NoReturn
 from .. import NotSupported, named
 from ..request import PROTOCOL
 from ..sending import check_serializer, publish
-from . import Run, around, new_id, results, tasks
+from ..wire import PRIORITY
+from . import Run, around, chords, new_id, results, tasks
 from .routing import queue_for
 
 kombu = named("kombu")
@@ -37,18 +38,20 @@ class Producer:
     def __init__(self, app: Any) -> None:
         self.app = app
 
-    def publish(self, body: Any, exchange: Any = "", routing_key: str = "", headers: Any = None, **options: Any) -> None:
+    def publish(self, body: Any, exchange: Any = "", routing_key: str = "", headers: Any = None,
+                **options: Any) -> None:
         if "task" not in (headers or {}):
             if routing_key == "task.sent":  # an event for monitors
                 return
             refuse_connection()
         run, name = Run.current, headers["task"]
         check_serializer(options.get("serializer"), name)
-        if options.get("priority") and not (run and run.sent):
-            logging.warning("the priority of %s has no effect; give urgent tasks their own queue", name)
+        lines = chords.membership(body[2]["chord"] and headers["group"], body[2]["chain"])
+        if options.get("priority"):
+            lines[PRIORITY] = str(options["priority"])
         queue = queue_for(self.app, name, exchange, routing_key, options.get("declare") or [])
         try:
-            publish(run, queue, body, needed(headers), headers.get("eta"), name in tasks)
+            publish(run, queue, body, needed(headers), headers.get("eta"), name in tasks, lines)
         except TypeError as e:
             raise named("kombu.exceptions.EncodeError")(e) from e
         if run:
@@ -70,6 +73,7 @@ def patch_app(module: Any) -> None:
     app.producer_or_acquire = app.default_producer = lambda self, producer=None: nullcontext(Producer(self))
     app.oid = app.thread_oid = "guesthand"  # the address for replies
     around(app, "_get_backend", results.backend_of)
+    around(app, "_get_backend", lambda real, self: chords.adapt(real(self)))
     module.uuid = new_id
     named("celery._state")._set_task_join_will_block(True)
     logging.getLogger("celery.utils.functional").setLevel(logging.INFO)  # it logs a line of code for each task

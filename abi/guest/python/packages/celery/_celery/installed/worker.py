@@ -10,7 +10,7 @@ from guesthand import Message, attribute
 
 from .. import NotSupported, named, options
 from ..sending import check_serializer
-from . import new_id, results, tasks, tracing
+from . import chords, new_id, results, tasks, tracing
 
 celery, signals, state = named("celery"), named("celery.signals"), named("celery._state")
 
@@ -45,6 +45,7 @@ def start(script: ModuleType) -> Callable[[Message], Any]:
     send_signals(worker)
     named("celery.canvas").uuid = new_id
     results.install()
+    chords.install(app)
     for other in *(set(state._get_active_apps()) - {app}), app:  # the last one's tasks count
         tasks.update(other.tasks)
         prepare(other)
@@ -109,7 +110,8 @@ def prepare(app: Any) -> None:
 
 
 def check_tasks() -> None:
-    own = list(tracing.own_tasks().values())
+    own = [task for task in tasks.values() if not task.__module__.startswith(("celery.", "_celery."))]
+    tracing.own_tasks.update({task.name: task for task in own})
     if not own:
         raise Exception("the script imports celery, but has no task and no function handle")
     for task in own:
@@ -124,4 +126,4 @@ def check_tasks() -> None:
 def describe() -> dict[str, Any]:
     def queue(task: Any) -> Any:
         return getattr(task, "queue", None) or task.app.amqp.router.route({}, task.name, task_type=task).get("queue")
-    return options.describe(tracing.own_tasks().values(), state.get_current_app().conf, queue, tracing.refused)
+    return options.describe(tracing.own_tasks.values(), state.get_current_app().conf, queue, tracing.refused)

@@ -1,0 +1,57 @@
+"""A producer. Its first argument names what it sends, and it prints the results."""
+import sys
+import time
+from datetime import date
+from decimal import Decimal
+
+import tasks
+from tasks import app, echo
+
+PATIENCE = 180
+
+
+def show(name, result, words=True):
+    value = result.get(PATIENCE, propagate=False)
+    if not words and isinstance(value, Exception):
+        value = type(value).__name__
+    print(f"{name}: {result.state} {value!r}", flush=True)
+
+
+def alike():
+    stamped = tasks.request.s()
+    stamped.stamp(shop=7)
+    sent = {
+        "types": echo.delay([date(2026, 5, 2), Decimal("1.5"), 2**70, "Köln", {}]),
+        "failure": tasks.fail.delay(),
+        "retries": tasks.again.delay(),
+        "eta": tasks.since.apply_async([time.time() + 2], countdown=2),
+        "expired": echo.apply_async([1], expires="2001-01-01T00:00:00+00:00"),
+        "stamps": stamped.delay(),
+        "bzip2": echo.apply_async(["small"], compression="bzip2"),
+        "state": tasks.report.delay(),
+    } | {name + " of the producer": tasks.FLOWS[name]().delay() for name in ("options", "chord", "chord in a chain")}
+    started = {name: tasks.start.delay(name) for name in tasks.FLOWS | tasks.LINKS}
+    for name, result in sent.items():
+        show(name, result)
+    for name, result in started.items():
+        show(name, app.AsyncResult(result.get(PATIENCE)), words=False)
+
+
+def refused():
+    for way in "nothing", "send", "revoke", "wait":
+        show(way, tasks.careless.delay(way))
+    show("pickle", tasks.pickled.delay())
+    show("unknown", app.AsyncResult((app.signature("lost") | echo.s()).delay().id))
+
+
+def send(first, count):
+    for n in range(int(first), int(first) + int(count)):
+        tasks.square.apply_async([n], task_id=f"square-{n}", priority=n % 10, compression="zlib" if n % 3 else None)
+
+
+def collect(count):
+    results = [app.AsyncResult(f"square-{n}").get(PATIENCE) for n in range(int(count))]
+    print(sum(square == n * n for n, (square, _) in enumerate(results)), sum(on_host for _, on_host in results))
+
+
+globals()[sys.argv[1]](*sys.argv[2:])

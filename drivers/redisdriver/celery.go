@@ -1,0 +1,146 @@
+package redisdriver
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"slices"
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/internal/celery"
+	"github.com/guesthand/guesthand/drivers/internal/records"
+)
+
+// A queue in Celery's format shares Celery's lists with its producers and workers. It takes only as many tasks as the
+// host asks for. From then on they are ordinary messages, with leases, retries and dead letters.
+
+var (
+	celeryTakeScript      = load(drains, "common", "celery_take")
+	celeryAdoptScript     = load(drains, "common", "celery_adopt")
+	celerySendScript      = load("#!lua\n", "common", "celery_send")
+	celerySendSpareScript = load(drains, "common", "celery_send")
+)
+
+// headerUnreadable says why a task must become a dead letter.
+const headerUnreadable = "Guesthand-Unreadable"
+
+// Celery's producers wake no host. So a host asks again after a tenth of the time since the last task, within these bounds.
+const (
+	celeryMinPoll = 2 * time.Millisecond
+	celeryMaxPoll = 200 * time.Millisecond
+)
+
+// celeryLists are the lists of one queue of Celery.
+type celeryLists struct {
+	keys     [10]string   // by priority; 0 is the most urgent
+	lastTask atomic.Int64 // when the last one was taken, Unix ns
+}
+
+// newCeleryLists returns nil for a queue in guesthand's own format.
+func newCeleryLists(o drivers.QueueOptions) *celeryLists {
+	if o.Format != celery.Format {
+		return nil
+	}
+	l := &celeryLists{}
+	l.keys[0] = cmp.Or(o.Names["list"], o.Name)
+	for priority := 1; priority < len(l.keys); priority++ {
+		l.keys[priority] = l.keys[0] + cmp.Or(o.Names["separator"], "\x06\x16") + strconv.Itoa(priority)
+	}
+	return l
+}
+
+func (l *celeryLists) pollAfter() time.Duration {
+	idle := time.Since(time.Unix(0, l.lastTask.Load()))
+	return min(max(idle/10, celeryMinPoll), celeryMaxPoll)
+}
+
+// takeTasks turns tasks from Celery's lists into messages, until this many are ready.
+func (q *queue) takeTasks(ctx context.Context, most int) error {
+	take := q.call(celeryTakeScript, most, reserveBytes)
+	for _, key := range q.celery.keys {
+		take.args = append(take.args, key)
+	}
+	q.d.run(ctx, take)
+	answer, err := take.cmd.StringSlice()
+	if err != nil || len(answer) == 0 {
+		return err
+	}
+	q.celery.lastTask.Store(time.Now().UnixNano())
+	tasks := slices.SortedFunc(slices.Chunk(answer, 2), func(a, b []string) int { return cmp.Compare(number(a[0]), number(b[0])) })
+	adopt, size := q.call(celeryAdoptScript), 0
+	for _, task := range tasks {
+		m := q.unwrap(task[1])
+		headers, err := records.EncodeHeaders(m.Headers)
+		if err != nil {
+			return err
+		}
+		adopt.args = append(adopt.args, task[0], m.ID, m.Job, headers, m.Payload)
+		size += len(m.Payload)
+		if size > reserveBytes { // the next call gets the rest
+			break
+		}
+	}
+	q.d.run(ctx, adopt)
+	return adopt.cmd.Err()
+}
+
+// unwrap returns a task as a message whose headers have its delay, or the reason why it cannot run.
+func (q *queue) unwrap(task string) drivers.Message {
+	m, err := celery.Unwrap([]byte(task))
+	if tooLarge := q.d.server.fits("payload", len(m.Payload)); tooLarge != nil {
+		m.Payload, err = []byte(task), tooLarge
+	}
+	if err != nil {
+		m.Headers.Set(headerUnreadable, err.Error())
+	} else if !m.NotBefore.IsZero() {
+		m.Headers.Set(abi.HeaderNotBefore, celery.FormatTime(m.NotBefore))
+	}
+	return m
+}
+
+// forCelery reports whether a message goes to Celery's list. It does not if only a host can handle it.
+func (q *queue) forCelery(m drivers.Message) bool {
+	if q.celery == nil || m.Key != "" || m.Subqueue != "" || m.Headers.Level() != drivers.Normal {
+		return false
+	}
+	for _, name := range []string{abi.HeaderReplyTo, abi.HeaderCohort, abi.HeaderCohortEnd} {
+		if _, ok := m.Headers.Get(name); ok {
+			return false
+		}
+	}
+	return bytes.HasPrefix(m.Payload, []byte("[")) // and not only keyword arguments
+}
+
+// task returns the arguments that celerySendScript needs for a message.
+func (q *queue) task(m drivers.Message) ([]any, error) {
+	envelope, err := celery.Wrap(m, q.o.Name)
+	if err != nil {
+		return nil, err
+	}
+	step := min(celery.PriorityOf(m.Headers), 9) / 3 * 3 // by default, Celery's workers read only these lists
+	return []any{q.celery.keys[step], envelope}, q.d.server.fits("task", len(envelope))
+}
+
+// countTasks returns how many tasks have not become messages yet.
+func (q *queue) countTasks(ctx context.Context) (n int, err error) {
+	if q.celery == nil {
+		return 0, nil
+	}
+	var cmds []redis.Cmder
+	for _, key := range q.celery.keys {
+		cmds = append(cmds, redis.NewIntCmd(ctx, "llen", key))
+	}
+	cmds = append(cmds, redis.NewIntCmd(ctx, "hlen", q.prefix+":intake"))
+	q.d.do(ctx, cmds...)
+	for _, c := range cmds {
+		n += int(c.(*redis.IntCmd).Val())
+		err = cmp.Or(err, c.Err())
+	}
+	return n, err
+}
