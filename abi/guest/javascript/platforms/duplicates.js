@@ -54,13 +54,18 @@ export function claim(message, job) {
   const hasBegun = last.owner === owner || message.failures > 0 || message.state || message.header("Guesthand-Replays");
   if (!hasBegun && job.timestamp < last.until && job.timestamp > last.from) {
     guesthand.kv.delete(running);
+    console.info(`the job is not run, because the message ${last.owner} had the same id`);
     return undefined;
   }
   return () => {
     const until = coveredUntil(job);
     const from = deduplication?.ttl ? job.timestamp - deduplication.ttl : 0;
     const ttl = Math.max(0, until - Date.now()) + job.delay + hour; // its duplicates still have to arrive
-    guesthand.kv.put(key, JSON.stringify({ owner, from, until }), { ttl });
-    guesthand.kv.delete(running);
+    try {
+      guesthand.kv.put(key, JSON.stringify({ owner, from, until }), { ttl });
+      guesthand.kv.delete(running);
+    } catch (e) { // the job has run, and a failure would repeat it
+      console.error("could not store the job's id, so its duplicates may run:", e);
+    }
   };
 }

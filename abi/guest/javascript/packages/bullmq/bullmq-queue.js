@@ -37,22 +37,22 @@ function messageOf(job) {
     throw new Error(`The size of job ${job.name} exceeds the limit ${sizeLimit} bytes`);
   }
   const delay = Number(job.delay) + (timestamp && job.delay ? timestamp - Date.now() : 0);
+  if (!Number.isFinite(delay)) throw new TypeError(`delay must be a number of milliseconds, not ${job.delay}`);
   return { queue: hostQueue(job.queueName), job: job.name || "default", payload, delay, headers: headers(job) };
 }
 
 /** The ids that one run has added. Its messages leave together, and the first with an id must be the one that runs. */
 let added = { run: "", ids: new Set() };
 
-/** @param {AddedJob} job */
-function isRepeated({ queueName, opts }) {
-  const message = guesthand.attribute("id");
-  if (!message || !(opts.jobId || opts.deduplication)) return false;
-  const run = `${message} ${guesthand.attribute("deadline")}`;
+/** @param {AddedJob} job @param {ReturnType<typeof messageOf>} message */
+function sendOnce({ queueName, opts }, message) {
+  const parent = guesthand.attribute("id");
+  if (!parent || !(opts.jobId || opts.deduplication)) return guesthand.send(message);
+  const run = `${parent} ${guesthand.attribute("deadline")}`;
   if (added.run !== run) added = { run, ids: new Set() };
   const id = JSON.stringify([queueName, opts.jobId, opts.deduplication?.id]);
-  if (added.ids.has(id)) return true;
+  if (!added.ids.has(id)) guesthand.send(message);
   added.ids.add(id);
-  return false;
 }
 
 /** Sends all jobs, or none if one is invalid. @param {Queue} queue @param {AddedJob[]} jobs */
@@ -60,7 +60,7 @@ function send(queue, jobs) {
   const messages = jobs.map(messageOf);
   keepSends();
   for (const [i, job] of jobs.entries()) {
-    if (!isRepeated(job)) guesthand.send(messages[i]);
+    sendOnce(job, messages[i]);
     queue.emit("waiting", job);
   }
   return jobs;

@@ -12,6 +12,9 @@ export class RateLimitError extends Error {
   }
 }
 
+/** @type {Set<Worker>} Several may have one queue. */
+const running = new Set();
+
 export class Worker extends QueueBase {
   #paused = false;
   limitUntil = 0;
@@ -28,17 +31,30 @@ export class Worker extends QueueBase {
     hostQueue(name);
     this.processor = processor;
     this.concurrency = this.opts.concurrency;
-    if (this.opts.autorun !== false) this.run();
+    if (this.opts.autorun !== false) this.#start();
     queueMicrotask(() => this.emit("ready"));
   }
 
   // BullMQ's promise lasts until the Worker is closed. A top level that awaited that would never end.
   async run() {
+    this.#start();
+  }
+
+  #start() {
+    const twin = this.#twin();
+    if (twin && twin.qualifiedName !== this.qualifiedName) {
+      throw new Error(`the queues "${twin.qualifiedName}" and "${this.qualifiedName}" differ only in their prefix: rename one`);
+    }
+    running.add(this);
     workers.set(hostQueue(this.name), this);
   }
 
+  #twin() {
+    return [...running].findLast(({ name }) => name === this.name);
+  }
+
   isRunning() {
-    return workers.get(hostQueue(this.name)) === this;
+    return running.has(this);
   }
 
   async pause() {
@@ -62,7 +78,10 @@ export class Worker extends QueueBase {
 
   async close() {
     this.emit("closing", "closing queue");
-    if (this.isRunning()) workers.delete(hostQueue(this.name));
+    running.delete(this);
+    const twin = this.#twin();
+    if (twin) workers.set(hostQueue(this.name), twin);
+    else workers.delete(hostQueue(this.name));
     this.emit("closed");
   }
 }

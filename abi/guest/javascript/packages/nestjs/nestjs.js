@@ -27,6 +27,8 @@ function rootOf(types, bull) {
   return { providers, imports: [bull.forRoot({}), ...queues.map((name) => bull.registerQueue({ name }))] };
 }
 
+const process = Reflect.get(globalThis, "process");
+
 let started = false;
 let pending = 0;
 /** @type {unknown} */
@@ -58,6 +60,8 @@ function isReady() {
 export function adopt(bull, { NestFactory, NestApplication }, { Module }) {
   for (const name of ["create", "createMicroservice", "createApplicationContext"]) watch(NestFactory, name);
   watch(NestApplication.prototype, "init");
+  // After its shutdown hooks, NestJS sends the signal to itself. The instance is stopping already.
+  process.once("SIGTERM", () => { process.kill = () => true; });
 
   /** @param {object} script */
   async function start(script) {
@@ -66,7 +70,7 @@ export function adopt(bull, { NestFactory, NestApplication }, { Module }) {
     class ExportedClasses {}
     Module(root)(ExportedClasses);
     const application = await NestFactory.createApplicationContext(ExportedClasses, { abortOnError: false });
-    Reflect.get(globalThis, "process").once("SIGTERM", () => application.close());
+    process.once("SIGTERM", () => application.close());
   }
   frameworks.push({ isReady, start: (script) => setImmediate(start, script) }); // the script may be about to start it itself
 }
