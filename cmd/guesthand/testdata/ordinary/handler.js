@@ -37,6 +37,15 @@ const functions = {
       done(address === blocked ? new Error(`${address} is blocked`) : null, [{ address, family: 4 }]);
     };
     const options = { host: "localhost", port: Number(port), lookup };
+    if (way.startsWith("agent")) {
+      const agent = new http.Agent(), create = agent.createConnection;
+      agent.createConnection = (asked) => {
+        if (way === "agent-net") return net.connect(options);
+        const socket = create.call(agent, asked);
+        return socket.on("lookup", (_, address) => address === blocked && socket.destroy(new Error(`${address} is blocked`)));
+      };
+      return new Promise((done, fail) => http.get({ host: "localhost", port, agent }, (r) => done(text(r))).on("error", fail));
+    }
     const server = way === "tls" ? tls.connect(options) : net.connect(options);
     server.write("GET / HTTP/1.0\r\nHost: raw\r\n\r\n");
     return text(server);

@@ -93,6 +93,7 @@ class Socket extends Duplex {
   /** @param {unknown[]} args @returns {this} */
   connect(...args) {
     const { host, port, path, family, lookup } = optionsOf(args);
+    if (shared.probing) return Object.assign(this, { probed: { host, lookup } }); // see agent-check.cjs
     const listener = args[args.length - 1];
     if (!path && !(Number(port) >= 0 && Number(port) < 65536)) {
       throw coded("ERR_SOCKET_BAD_PORT", `the port must be 0 to 65535, and is ${port}`);

@@ -30,6 +30,10 @@ func (o ordinary) lookups(t *testing.T) {
 		o.expect(t, "socket", "filtered net "+o.port+" 127.0.0.1", "127.0.0.1 is blocked")
 		o.expect(t, "socket", "filtered tls "+o.port+" 127.0.0.1", "127.0.0.1 is blocked")
 		o.expect(t, "socket", "filtered net "+o.port+" none", "asked for raw$")
+		for _, way := range []string{"agent-listener", "agent-net"} {
+			o.expect(t, "web", "filtered "+way+" "+o.port+" 127.0.0.1", "127.0.0.1 is blocked")
+			o.expect(t, "web", "filtered "+way+" "+o.port+" none", "asked for localhost")
+		}
 	case "main.go":
 		o.expect(t, "web", "dial localhost:"+o.port, "localhost is not in tcp.allow")
 	}

@@ -3,6 +3,7 @@ const { EventEmitter } = require("node:events");
 const { Readable, Writable } = require("node:stream");
 const { Buffer } = require("node:buffer");
 const { nextTick } = require("node:process");
+const checks = require("../agent-check.cjs");
 
 const { host, shared } = guesthand[Symbol.for("guesthand.runtime")];
 
@@ -141,7 +142,7 @@ class ClientRequest extends Writable {
   #headers = new Map(); // name and value by the name in lower case
   #abort = new AbortController();
   #origin;
-  #lookup; // the caller's own, which may refuse an address
+  #checked; // the options, if the caller has checks that may refuse an address
   #written; // the chunk that waits for the host, and its callback; no chunk at the end
   #wake; // of #chunks, while it waits for one
   #unwanted = false; // the server has answered before the body's end
@@ -153,7 +154,7 @@ class ClientRequest extends Writable {
     const lost = forTheHost.find((name) => all[name]);
     if (lost) throw new Error(`node:http cannot use ${lost}: the host connects as the handler's http table says`);
     this.agent = agent;
-    this.#lookup = all.lookup;
+    if (all.lookup || checks.hasOwn(agent)) this.#checked = all;
     this.method = (options.method || "GET").toUpperCase();
     this.protocol = options.protocol;
     this.host = options.hostname || options.host?.replace(/^([^:]*|\[.*\]):\d+$/, "$1") || "localhost";
@@ -236,8 +237,9 @@ class ClientRequest extends Writable {
 
   async #send() {
     this.headersSent = true;
-    if (this.#lookup && !/:|^[\d.]+$/.test(this.host)) {
-      await new Promise((pass, fail) => this.#lookup(this.host, { all: true }, (e) => (e ? fail(e) : pass())));
+    if (this.#checked) {
+      const port = this.#checked.port || (this.protocol === "https:" ? 443 : 80);
+      await checks.check(this.agent, { ...this.#checked, host: this.host.replace(/^\[|\]$/g, ""), port, path: null });
       if (this.destroyed) return;
     }
     const doing = `${this.method} ${this.#origin}${this.path}`;
@@ -330,6 +332,7 @@ function agentClass(protocol, Parent) {
   }
   Object.setPrototypeOf(Agent.prototype, Parent.prototype);
   Agent.prototype.destroy = () => {};
+  Agent.prototype.createConnection = checks.createConnection;
   return Agent;
 }
 const PlainAgent = agentClass("http:", EventEmitter);
