@@ -75,7 +75,10 @@ def chart(): tools.mean()
 @app.task
 def preview(video):
     import dateutil
-    video.make_preview()`,
+    video.make_preview()
+    lane = SLOW
+    chart.apply_async(queue=lane)
+SLOW = "slow"`,
 	}))
 	t.Setenv("SHOP_KEY", "hunter2")
 	b := reportOf(t, "tasks.py", "secrets = { KEY = 'env:SHOP_KEY' }\nsecrets_at_start = true")
@@ -99,7 +102,7 @@ def preview(video):
 		[]string{"subprocess.run", "[tasks.preview]"},
 		[]string{"does not import late", "setting imports"},
 		[]string{`add "settings.py:8" to random_at_start`})
-	for _, want := range []string{`driver = "redis"`, "[queues.mail]", `send = ["celery", "mail"]`, `CACHE_URL = "env:CACHE_URL"`} {
+	for _, want := range []string{`driver = "redis"`, "[queues.mail]", `send = ["celery", "mail", "slow"]`, `CACHE_URL = "env:CACHE_URL"`} {
 		if !strings.Contains(b.Config, want) {
 			t.Errorf("the configuration lacks %s:\n%s", want, b.Config)
 		}

@@ -54,6 +54,7 @@ def describe(handle: object, with_tasks: dict[str, str]) -> None:
     worker = _adapters.celery_worker()
     if worker and reach.full_name(handle).startswith(("celery.", "_celery.")):  # else the script only sends tasks
         describe_tasks(worker.describe())
+        settings.find_queues()
         imported = {vars(module).get("__file__") for module in sys.modules.values() if type(module) is ModuleType}
         for file, name in with_tasks.items():
             if name not in sys.modules and "/" + file not in imported:

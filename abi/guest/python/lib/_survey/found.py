@@ -6,7 +6,7 @@ MAX_OBSTACLES = 200
 
 found: dict[str, Any] = {
     "jobs": [], "obstacles": [], "draws": [], "required": [], "optional": [],
-    "databases": [], "servers": [], "written": [],
+    "queues": [], "databases": [], "servers": [], "written": [],
 }
 
 

@@ -66,6 +66,12 @@ def late_imports(code: CodeType, loaded: list[tuple[int, Any]]) -> list[str]:
             if kind == IMPORT and level == (CONSTANT, 0)]
 
 
+def replacement(module: str) -> str:
+    """Returns what to use in place of a package with machine code, or ""."""
+    advice: dict[str, str] = getattr(sys.modules.get("_foreign"), "advice", {})
+    return advice.get(module.partition(".")[0], "")
+
+
 def missing(module: str) -> tuple[str, str] | None:
     """Returns why an import cannot work, and the remedy."""
     package = module.partition(".")[0]
@@ -73,7 +79,7 @@ def missing(module: str) -> tuple[str, str] | None:
         return _library.absent[package], ELSEWHERE
     if package not in sys.modules and package not in sys.stdlib_module_names and not _packages.exists(package):
         return f"ModuleNotFoundError: No module named '{package}'", ""
-    if "_foreign" in sys.modules and (instead := sys.modules["_foreign"].advice.get(package)):
+    if instead := replacement(package):
         return "it has machine code", "use " + instead
     return None
 
@@ -134,9 +140,10 @@ class Graph:
 
     def lack(self, name: str, value: Any) -> tuple[str, str] | None:
         if type(value) is Absent and value.why != SKIPPED:
-            why, _, instead = value.why.partition("; use ")
-            remedy = "use " + instead.partition(" (")[0] if instead else ELSEWHERE
-            return f"{value.__name__.rpartition('.')[0]}, which is not available{'' if instead else ': ' + why}", remedy
+            module = value.__name__.rpartition(".")[0]
+            if instead := replacement(module) or value.why.partition("; use ")[2].partition(" (")[0]:
+                return f"{module}, which needs machine code", "use " + instead
+            return f"{module}, which is not available: {value.why}", ELSEWHERE
         if name in PROCESSES:
             return f"{name}, but a handler cannot start processes", ELSEWHERE
         last = name.rpartition(".")[2].lstrip("_")

@@ -5,17 +5,20 @@ import re
 import sys
 from collections.abc import Iterator
 from importlib import import_module
+from types import ModuleType
 from typing import Any
 
 import _log_files
 
 from .found import add, found, obstacle
+from .lenient import source
 
 PORTS = {"redis": 6379, "rediss": 6379, "mongodb": 27017, "mysql": 3306}
 ON_DISK = "django.core.files.storage.FileSystemStorage"
 MAX_DEPTH = 4  # of a setting
 
 url = re.compile(r"(\w+)://(?:[^/]*@)?([\w.-]+)(?::(\d+))?(?:[/?][^@]*)?").fullmatch
+CONSTANT = r"""(?:["']([\w.:-]+)["']|(settings\.)?([A-Z_]+)) *[,)\n]"""
 
 
 def absolute(folder: Any) -> str:
@@ -24,6 +27,20 @@ def absolute(folder: Any) -> str:
 
 def find_folders() -> None:
     found["folders"] = import_module("_celery.django").folders()
+
+
+def find_queues() -> None:
+    """Finds the queues that calls such as apply_async name with a constant, also by way of a variable."""
+    for module in list(sys.modules.values()):
+        scope = vars(module) if type(module) is ModuleType else {}
+        code = source(str(scope.get("__file__"))[1:]).decode(errors="replace")
+        if "queue=" not in code:
+            continue
+        targets = "|".join({"queue", *re.findall(r"\bqueue=([a-z_]+) *[,)\n]", code)})
+        for literal, is_setting, name in re.findall(rf"\b(?:{targets}) ?= ?{CONSTANT}", code):
+            value = getattr(scope.get("settings"), name, None) if is_setting else scope.get(name)
+            if queue := literal or (type(value) is str and value):
+                add("queues", queue)
 
 
 def describe() -> None:

@@ -49,7 +49,7 @@ func (f *surveyed) suggestQueues(r *report.Report) {
 	if broker == "redis" || isRedis(f.Backend) {
 		r.Suggest("brokers.redis", `driver = "redis"`, `url = "redis://127.0.0.1:6379/0" # as in Celery's settings`)
 	}
-	var queues []string
+	queues := slices.Clone(f.Queues)
 	for _, job := range f.Jobs {
 		queues = append(queues, cmp.Or(job.Queue, "celery"))
 	}
@@ -67,7 +67,7 @@ func (f *surveyed) suggestQueues(r *report.Report) {
 			r.Suggest(table, `results = "redis"`)
 		}
 	}
-	r.Suggest(report.Handler, "send = "+tomlList(names))
+	r.Suggest(report.Handler, "send = "+tomlList(names)+" # add the queues whose names the code computes")
 }
 
 func isRedis(scheme string) bool { return strings.HasPrefix(scheme, "redis") || scheme == "sentinel" }

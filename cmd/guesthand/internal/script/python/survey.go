@@ -49,6 +49,7 @@ type surveyed struct {
 	Draws              [][]string        // for each, the entries of random_at_start that would allow it
 	Required, Optional []string          // environment variables that the handler lacks
 	Broker, Backend    string            // the schemes of Celery's URLs
+	Queues             []string          // that calls name
 	Databases          []string          // the hosts of PostgreSQL
 	Servers            []string          // HOST:PORT
 	HTTP               bool
@@ -94,6 +95,9 @@ func (s *Survey) Run(ctx context.Context, e *engine.Engine, cfg engine.Config) e
 		r.AddObstacle(o)
 	}
 	found.reportDraws(r, cfg)
+	if found.start != nil {
+		found.start.Memory += found.start.Memory / 4 // a real start also prepares the packages
+	}
 	if lines := engine.LimitsFor(s.wasm, cfg, found.start); s.Celery && lines != nil {
 		r.Suggest(report.Handler, lines...)
 	}
