@@ -67,7 +67,8 @@ def mean(): return numpy.mean([])
 class Video:
     def make_preview(self): subprocess.run(["ffmpeg"])`,
 		"tasks.py": `import celery, settings, tools
-app = celery.Celery(broker="redis://:hunter2@cache/0")
+app = celery.Celery(broker="redis://:hunter2@cache/0", backend="redis://cache/1")
+app.conf.task_ignore_result = True
 @app.task(queue=settings.QUEUE)
 def fine(): import late
 @app.task
@@ -85,7 +86,7 @@ SLOW = "slow"`,
 	if b.Error == "" || strings.Contains(b.Text("h")+b.Config, "hunter2") {
 		t.Errorf("want a failure, and no secret, got %q and\n%s%s", b.Error, b.Text("h"), b.Config)
 	}
-	const jobs = "[{tasks.chart celery tasks.py:5} {tasks.fine mail tasks.py:3} {tasks.preview celery tasks.py:7}]"
+	const jobs = "[{tasks.chart celery tasks.py:6} {tasks.fine mail tasks.py:4} {tasks.preview celery tasks.py:8}]"
 	if got := fmt.Sprint(b.Jobs); got != jobs {
 		t.Errorf("the jobs are %s, want %s", got, jobs)
 	}
@@ -102,7 +103,8 @@ SLOW = "slow"`,
 		[]string{"subprocess.run", "[tasks.preview]"},
 		[]string{"does not import late", "setting imports"},
 		[]string{`add "settings.py:8" to random_at_start`})
-	for _, want := range []string{`driver = "redis"`, "[queues.mail]", `send = ["celery", "mail", "slow"]`, `CACHE_URL = "env:CACHE_URL"`} {
+	for _, want := range []string{`driver = "redis"`, "[brokers.results]", `results = "results"`, "[queues.mail]",
+		`send = ["celery", "mail", "slow"]`, `CACHE_URL = "env:CACHE_URL"`} {
 		if !strings.Contains(b.Config, want) {
 			t.Errorf("the configuration lacks %s:\n%s", want, b.Config)
 		}

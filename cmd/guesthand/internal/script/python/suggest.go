@@ -20,6 +20,8 @@ var (
 	notInQueueName = regexp.MustCompile(`[^a-z0-9_-]`)
 )
 
+var brokerURLs = map[string]string{"rabbitmq": "amqp://127.0.0.1:5672", "redis": "redis://127.0.0.1:6379/0"}
+
 // queueKeys has each driver's key for the name of a queue on its broker.
 var queueKeys = map[string]string{"rabbitmq": "queue", "redis": "list"}
 
@@ -43,11 +45,9 @@ func (f *surveyed) suggestQueues(r *report.Report) {
 		r.AddObstacle(report.Obstacle{What: "the host cannot read Celery's messages from the broker " + f.Broker,
 			Remedy: "let the producers use RabbitMQ or Redis"})
 	}
-	if broker == "rabbitmq" {
-		r.Suggest("brokers.rabbitmq", `driver = "rabbitmq"`, `url = "amqp://127.0.0.1:5672" # as in broker_url`)
-	}
-	if broker == "redis" || isRedis(f.Backend) {
-		r.Suggest("brokers.redis", `driver = "redis"`, `url = "redis://127.0.0.1:6379/0" # as in Celery's settings`)
+	r.Suggest("brokers."+broker, fmt.Sprintf("driver = %q", broker), fmt.Sprintf("url = %q # as in broker_url", brokerURLs[broker]))
+	if isRedis(f.Backend) { // it is often another database of the broker's server
+		r.Suggest("brokers.results", `driver = "redis"`, `url = "redis://127.0.0.1:6379/NUMBER" # as in result_backend`)
 	}
 	queues := slices.Clone(f.Queues)
 	for _, job := range f.Jobs {
@@ -64,7 +64,7 @@ func (f *surveyed) suggestQueues(r *report.Report) {
 			r.Suggest(table, fmt.Sprintf("%s = { %s = %q }", broker, queueKeys[broker], queue))
 		}
 		if isRedis(f.Backend) {
-			r.Suggest(table, `results = "redis"`)
+			r.Suggest(table, `results = "results"`)
 		}
 	}
 	r.Suggest(report.Handler, "send = "+tomlList(names)+" # add the queues whose names the code computes")
