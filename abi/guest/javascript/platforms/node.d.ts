@@ -1,7 +1,7 @@
 // What the adapters use of Node's modules.
 declare module "node:events" {
   export class EventEmitter {
-    on(event: string, listener: Function): this;
+    on(event: string, listener: (...args: never[]) => unknown): this;
     emit(event: string, ...args: unknown[]): boolean;
   }
 }
