@@ -1,11 +1,13 @@
 package redisdriver
 
 import (
-	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
+	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -39,6 +41,7 @@ const (
 // celeryLists are the lists of one queue of Celery.
 type celeryLists struct {
 	keys     [10]string   // by priority; 0 is the most urgent
+	name     string       // of the queue in Celery, whose workers send their retries there
 	lastTask atomic.Int64 // when the last one was taken, Unix ns
 }
 
@@ -49,10 +52,22 @@ func newCeleryLists(o drivers.QueueOptions) *celeryLists {
 	}
 	l := &celeryLists{}
 	l.keys[0] = cmp.Or(o.Names["list"], o.Name)
+	l.name = celeryName(l.keys[0], o.Name)
 	for priority := 1; priority < len(l.keys); priority++ {
 		l.keys[priority] = l.keys[0] + cmp.Or(o.Names["separator"], "\x06\x16") + strconv.Itoa(priority)
 	}
 	return l
+}
+
+var notInName = regexp.MustCompile(`[^a-z0-9_-]`)
+
+// celeryName returns a list's name without global_keyprefix. That is the end which spells the host's name for the queue.
+func celeryName(list, queue string) string {
+	end := list[max(0, len(list)-len(queue)):]
+	if notInName.ReplaceAllString(strings.ToLower(end), "-") == queue {
+		return end
+	}
+	return list
 }
 
 func (l *celeryLists) pollAfter() time.Duration {
@@ -114,12 +129,13 @@ func (q *queue) forCelery(m drivers.Message) bool {
 			return false
 		}
 	}
-	return bytes.HasPrefix(m.Payload, []byte("[")) // and not only keyword arguments
+	var body []json.RawMessage // a handler also takes shorter forms
+	return m.Headers[celery.Task] != nil && json.Unmarshal(m.Payload, &body) == nil && len(body) == 3
 }
 
 // task returns the arguments that celerySendScript needs for a message.
 func (q *queue) task(m drivers.Message) ([]any, error) {
-	envelope, err := celery.Wrap(m, q.o.Name)
+	envelope, err := celery.Wrap(m, q.celery.name)
 	if err != nil {
 		return nil, err
 	}

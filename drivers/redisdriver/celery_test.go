@@ -22,10 +22,10 @@ func TestCeleryLists(t *testing.T) {
 	s := redistest.Start(t)
 	c := client(t, s)
 	q := worker(t, s, redisdriver.Options{}, drivers.QueueOptions{Name: "q", Format: "celery", Create: true, Lease: time.Hour,
-		Names: map[string]string{"list": "shop:q", "separator": ":"}})
+		Names: map[string]string{"list": "shop:Q", "separator": ":"}})
 	raw(t, c, "hset", "guesthand:{q}:intake", 0, celeryTask("of a dead host"))
-	raw(t, c, "lpush", "shop:q:7", celeryTask("low"), "garbage")
-	raw(t, c, "lpush", "shop:q", celeryTask("first"), celeryTask("second"))
+	raw(t, c, "lpush", "shop:Q:7", celeryTask("low"), "garbage")
+	raw(t, c, "lpush", "shop:Q", celeryTask("first"), celeryTask("second"))
 	hasCounts(t, q, drivers.Counts{Depth: 5})
 
 	var got []string
@@ -35,21 +35,24 @@ func TestCeleryLists(t *testing.T) {
 	if want := []string{"of a dead host", "first", "second", "low"}; !slices.Equal(got, want) {
 		t.Errorf("received %q, want %q", got, want)
 	}
-	if n := raw(t, c, "llen", "shop:q:7"); n != int64(1) {
+	if n := raw(t, c, "llen", "shop:Q:7"); n != int64(1) {
 		t.Errorf("%d tasks are left for Celery's workers, want 1", n)
 	}
 	if d := receive(t, q, 1)[0]; string(d.Payload) != "garbage" || !strings.Contains(d.Broken, "not a message of Celery") {
 		t.Errorf("received %q with the fault %q, want the garbage and its reason", d.Payload, d.Broken)
 	}
 
-	// Only a host knows keys, and payloads of keyword arguments.
-	task := []byte("[[], {}, {}]")
-	send(t, q, drivers.Message{Job: "t", Payload: task, Key: "k"}, drivers.Message{Job: "t", Payload: task},
-		drivers.Message{Job: "t", Payload: []byte("{}")})
-	if n := raw(t, c, "llen", "shop:q"); n != int64(1) {
+	// Only a host knows keys, shorter payloads, and jobs in place of tasks.
+	task, h := []byte("[[], {}, {}]"), drivers.Header{"task": {"t"}}
+	send(t, q, drivers.Message{Job: "t", Headers: h, Payload: task, Key: "k"}, drivers.Message{Job: "t", Headers: h, Payload: task},
+		drivers.Message{Job: "t", Headers: h, Payload: []byte("[[], {}]")}, drivers.Message{Job: "t", Payload: task})
+	if sent := fmt.Sprint(raw(t, c, "lindex", "shop:Q", 0)); !strings.Contains(sent, `"routing_key":"Q"`) {
+		t.Errorf("Celery's list has %s, want a task for the queue Q", sent)
+	}
+	if n := raw(t, c, "llen", "shop:Q"); n != int64(1) {
 		t.Errorf("%d of the sent messages are in Celery's list, want 1", n)
 	}
-	receive(t, q, 3)
+	receive(t, q, 4)
 }
 
 func TestCeleryResults(t *testing.T) {

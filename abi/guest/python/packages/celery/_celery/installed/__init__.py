@@ -6,6 +6,8 @@ from functools import wraps
 from typing import Any, ClassVar
 from uuid import NAMESPACE_OID, uuid4, uuid5
 
+from guesthand import attribute
+
 from ..request import Request
 
 tasks: dict[str, Any] = {}  # of all applications, since a module is one worker
@@ -32,7 +34,9 @@ def new_id() -> str:
     if not run:
         return str(uuid4())
     run.ids += 1
-    return str(uuid5(NAMESPACE_OID, f"{run.id}/{run.ids}/{run.retries}/{run.replaced_task_nesting}"))
+    # A producer may use an id again, and a stored success is never replaced.
+    sent = attribute("header.Guesthand-Results") and attribute("enqueued_at")
+    return str(uuid5(NAMESPACE_OID, f"{run.id}/{run.ids}/{run.retries}/{run.replaced_task_nesting}/{sent}"))
 
 
 def around(kind: Any, name: str, wrapper: Callable[..., Any]) -> None:

@@ -37,6 +37,8 @@ def adapt(backend: Any) -> Any:
     def store(real: Any, task_id: Any, result: Any, state: str, traceback: Any = None, request: Any = None,
               **options: Any) -> Any:
         run = Run.current
+        if run and run.resent and state == "RETRY" and host_stores():  # it could overwrite the new message's result
+            return result
         # The backend reads the results of a chord that it counts itself before this run ends.
         if run and state in ENDS and host_stores() and not (run.chord and run.group not in run.cohorts):
             value = backend.encode(backend._get_result_meta(result, state, traceback, request) | {"task_id": task_id})
