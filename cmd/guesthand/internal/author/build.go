@@ -22,6 +22,7 @@ import (
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/limits"
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/script"
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/script/adapted"
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/script/golang"
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/script/javascript"
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/script/python"
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/script/report"
@@ -37,13 +38,13 @@ func NewBuild(g *cli.Globals) *cobra.Command {
 	var noStart bool
 	var how buildFlags
 	c := &cobra.Command{
-		Use: "build handler.py -o handler.wasm", Short: "Build a module from a Python, JavaScript or TypeScript handler",
+		Use: "build handler.py -o handler.wasm", Short: "Build a module from a Python, JavaScript, TypeScript or Go handler",
 		Args: cobra.ExactArgs(1),
 		Long: "Build a module from a script: in JavaScript or TypeScript with a default function, or in Python with a\n" +
 			"function handle. The module contains the script, the files and packages that it imports, and the runtime\n" +
 			"of its language. It is started once, so that errors in the script show up now.\n\n" +
 			"It also takes a job as it was written for AWS Lambda and SQS (in Go too), for Cloudflare Queues, for Celery\n" +
-			"or for BullMQ: see docs/moving.md.",
+			"or for BullMQ, and a Go program with workers of River or asynq: see docs/moving.md.",
 		Example: "  guesthand build resize.ts -o plugins/resize.wasm",
 		RunE: func(c *cobra.Command, args []string) error {
 			if out == "" {
@@ -163,7 +164,7 @@ func compileScript(ctx context.Context, e *engine.Engine, file string, how build
 	function := how.handler
 	switch filepath.Ext(file) {
 	case ".go":
-		return buildGo(ctx, file)
+		return golang.Build(ctx, file)
 	case ".py":
 		return python.Build(ctx, e, file, python.Options{Function: function, Include: how.include, Log: how.log,
 			Values: how.values, Survey: how.survey})

@@ -14,6 +14,7 @@ import (
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/cli"
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/limits"
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/script"
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/script/golang"
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/script/python"
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/script/report"
 	"github.com/guesthand/guesthand/host/engine"
@@ -25,7 +26,8 @@ func startBuilt(ctx context.Context, g *cli.Globals, e *engine.Engine, log *slog
 	file, out string) ([]byte, error) {
 	script.Doing(ctx, "starting the module")
 	cfg, hint := startConfig(g, out)
-	if cfg.Instances == engine.Worker {
+	if cfg.Instances == engine.Worker || golang.IsWorker(wasm) {
+		report.From(ctx).SetLimits(engine.LimitsFor(wasm, cfg, nil))
 		log.Info("a worker instance needs its servers to start; try it with guesthand check")
 		return wasm, nil
 	}

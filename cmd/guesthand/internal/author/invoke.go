@@ -150,6 +150,7 @@ func invokedHandler(c *config.Config, f invokeFlags, file string) (h config.Hand
 	if err != nil {
 		return h, err
 	}
+	f.job = routedJob(c, f.job, file)
 	r, err := c.Resolve(f.job, sidecar)
 	if err != nil {
 		return h, err
@@ -170,6 +171,18 @@ func invokedHandler(c *config.Config, f invokeFlags, file string) (h config.Hand
 		}
 	}
 	return h, nil
+}
+
+// routedJob returns the file's own name if a queue sends the job to that handler, and the job has no settings of its own.
+func routedJob(c *config.Config, job, file string) string {
+	_, configured := c.Handlers[job]
+	handler := strings.TrimSuffix(filepath.Base(file), ".wasm")
+	for _, q := range c.Queues {
+		if !configured && q.Route(job) == handler {
+			return handler
+		}
+	}
+	return job
 }
 
 func (f invokeFlags) input(ctx context.Context, c *config.Config, h config.Handler) (in engine.Input, err error) {

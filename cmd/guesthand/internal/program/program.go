@@ -90,7 +90,7 @@ func addCommands(root *cobra.Command, g *cli.Globals) {
 		setup.NewCheck(g), setup.NewMigrate(g), setup.NewCluster(g), bench.NewCommand(g))
 	group("Write a handler", scaffold.NewCommand(g), author.NewBuild(g), author.NewInvoke(g), author.NewTest(g),
 		author.NewProfile(g), author.NewDev(g), author.NewInspect(g), author.NewRecord(g), author.NewReplay(g),
-		author.NewCompare(g))
+		author.NewCompare(g), scaffold.NewSDK(g))
 	group("See what happens", operate.NewStatus(g), operate.NewQueues(g), operate.NewRuns(g), operate.NewHosts(g),
 		operate.NewSchedules(g), operate.NewCohorts(g))
 	group("Send and control messages", operate.NewSend(g), operate.NewSignal(g), operate.NewCancel(g),

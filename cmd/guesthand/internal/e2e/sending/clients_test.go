@@ -92,6 +92,6 @@ func TestClients(t *testing.T) {
 	})
 	t.Run("go", func(t *testing.T) {
 		testGoClient(t, at)
-		newProject(t, env...).greets(`cd application && go mod init shop && cp -r "$ROOT/abi/guest/go" guesthand && go run .`)
+		newProject(t, env...).greets(`cd application && go mod init shop && guesthand sdk && go run .`)
 	})
 }

@@ -1,0 +1,128 @@
+package golang
+
+import (
+	"context"
+	"embed"
+	"io/fs"
+	"path/filepath"
+	"regexp"
+	"strings"
+)
+
+//go:embed patches queueing
+var guestFiles embed.FS
+
+// patch is a folder in patches, whose files are added to a package. If one declares a function F that the package has, the
+// package's own becomes originalF.
+type patch struct {
+	folder  string
+	refuses *regexp.Regexp // further functions, which only fail
+}
+
+// library is a job queue whose workers can move.
+type library struct {
+	patch
+	path     string
+	starts   []string // a program that uses one of these functions is a worker
+	versions string   // with which the patch is known to compile
+	timeout  string
+	attempts int
+}
+
+var (
+	river = &library{
+		patch: patch{"river", regexp.MustCompile(`^Client\.(Job(Cancel|Delete|Get|List|Retry|Update)|Queue[A-Z])`)},
+		path:  "github.com/riverqueue/river", starts: []string{"NewWorkers"},
+		versions: "0.23 to 0.51", timeout: "10m", attempts: 25,
+	}
+	asynq = &library{
+		patch: patch{"asynq", regexp.MustCompile(`^Inspector\.([ABD-Z]|Cancel|Cluster)`)},
+		path:  "github.com/hibiken/asynq", starts: []string{"NewServer", "NewServerFromRedisClient"},
+		versions: "0.24 to 0.26", timeout: "30m", attempts: 26,
+	}
+	libraries = []*library{river, asynq}
+)
+
+const (
+	ownStore    = " works on the library's own store, which does not have the host's messages"
+	useTheAPI   = "use the host's API instead: see docs/api.md"
+	patchPrefix = "guesthand_"
+)
+
+// applyPatches patches the packages of a worker.
+func (b *builder) applyPatches(ctx context.Context, packages []*pkg) error {
+	if len(b.workers) == 0 {
+		return nil
+	}
+	patches := map[string]patch{"net/http": {folder: "http"}, "os/signal": {folder: "signal"}}
+	if b.sdk != sdkPath { // the project's go.mod may name another version
+		patches[b.sdk+"/guesthttp"] = patch{folder: "guesthttp"}
+		patches[b.sdk+"/internal/names"] = patch{folder: "names"}
+	}
+	for _, l := range b.workers {
+		patches[l.path] = l.patch
+	}
+	for _, p := range packages {
+		if change, ok := patches[p.ImportPath]; ok && p.Error == nil {
+			if err := b.apply(ctx, p, change); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (b *builder) apply(ctx context.Context, p *pkg, change patch) error {
+	if err := b.open(ctx, p); err != nil {
+		return err
+	}
+	added, err := copyOf(guestFiles, "patches/"+change.folder, b.imports())
+	if err != nil {
+		return err
+	}
+	replaced := map[string]bool{}
+	for name, text := range added {
+		for _, f := range parse(name, text).functions() {
+			replaced[fullName(f)] = f.Name.Name != "init"
+		}
+		if err := b.put(filepath.Join(p.Dir, patchPrefix+name), text); err != nil {
+			return err
+		}
+	}
+	files, err := b.sources(p)
+	if err != nil {
+		return err
+	}
+	for _, s := range files {
+		change.edit(s, replaced)
+	}
+	if change.refuses != nil {
+		if err := b.addRefusal(p); err != nil {
+			return err
+		}
+	}
+	return b.save(files)
+}
+
+func (change patch) edit(s *source, replaced map[string]bool) {
+	for _, f := range s.functions() {
+		name := fullName(f)
+		refused := !replaced[name] && change.refuses != nil && change.refuses.MatchString(name)
+		if refused {
+			s.insert(s.FileEnd, "\n"+s.refusing(f, change.folder+"'s "+name+ownStore+"; "+useTheAPI))
+		}
+		if refused || replaced[name] {
+			s.replace(f.Name, "original"+strings.ToUpper(f.Name.Name[:1])+f.Name.Name[1:])
+		}
+	}
+}
+
+// addRefusal gives a package what the functions from source.refusing call.
+func (b *builder) addRefusal(p *pkg) error {
+	text, err := fs.ReadFile(guestFiles, "patches/refusal/refusal.go")
+	if err != nil {
+		return err
+	}
+	own := strings.Replace(withVersion(string(text)), "package refusal", "package "+p.Name, 1)
+	return b.put(filepath.Join(p.Dir, patchPrefix+"refusal.go"), own)
+}

@@ -1,0 +1,121 @@
+//go:build wasip1
+
+package queueing
+
+import (
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	guesthand "github.com/guesthand/guesthand/abi/guest/go"
+)
+
+// Lock makes a job unique. It is a stored value of the handler, which the job releases when it ends.
+type Lock struct {
+	Name string
+	TTL  time.Duration // from the time when the job is due
+}
+
+// MaxLock bounds a lock for which the library has no time. A message that is cancelled cannot release its lock.
+const MaxLock = 24 * time.Hour
+
+// Duplicate is the error for a lock that another job has.
+type Duplicate struct{ Lock, Token string }
+
+func (d *Duplicate) Error() string { return "the job is a duplicate of " + d.Token }
+
+// holder is the value of a lock.
+type holder struct {
+	Token   string
+	Parent  string `json:",omitempty"` // the message that sends the job when its run ends
+	Attempt int    `json:",omitempty"`
+}
+
+// lost reports whether an earlier run of the current message has taken the lock, and may not have sent the job.
+func (h holder) lost() bool {
+	r := Current
+	return r != nil && h.Parent == r.ID() && h.Attempt != r.Attempt() && !slices.Contains(r.Past.Returned, h.Attempt)
+}
+
+func keyOf(lock string) string { return fmt.Sprintf("unique/%x", sha256.Sum256([]byte(lock))) }
+
+// Holder returns the token of the job that has a lock, or "".
+func Holder(lock string) (token string, err error) {
+	value, err := guesthand.KVGet(keyOf(lock))
+	if errors.Is(err, guesthand.ErrAbsent) {
+		return "", nil
+	}
+	if err != nil {
+		return "", lockError(err)
+	}
+	var h holder
+	if err := json.Unmarshal(value, &h); err != nil || h.lost() {
+		return "", err
+	}
+	return h.Token, nil
+}
+
+func lockError(err error) error {
+	return fmt.Errorf("a unique job needs a value in the handler's kv: %w", err)
+}
+
+func (j Job) lock() (taken []Lock, err error) {
+	if len(j.Locks) > 0 && len(servers) > 0 && !slices.ContainsFunc(servers, j.runsOn) {
+		WarnOnce("job " + j.Name + " is not unique, because another program runs it; set unique in the table of its handler")
+		return nil, nil
+	}
+	for i, lock := range j.Locks {
+		if err := j.take(lock); err != nil {
+			return j.Locks[:i], err
+		}
+	}
+	return j.Locks, nil
+}
+
+func (j Job) runsOn(s Server) bool { return s.Handles(j.Name) && slices.Contains(s.Queues(), j.Queue) }
+
+func (j Job) take(lock Lock) error {
+	h := holder{Token: j.Token}
+	if Current != nil && !j.AtOnce {
+		h.Parent = Current.ID()
+		h.Attempt = Current.Attempt()
+	}
+	value, err := json.Marshal(h)
+	if err != nil {
+		return err
+	}
+	ttl := max(0, time.Until(j.At)) + lock.TTL
+	created, err := guesthand.KVCreate(keyOf(lock.Name), value, ttl)
+	if err != nil {
+		return lockError(err)
+	}
+	if created {
+		return nil
+	}
+	other, err := Holder(lock.Name)
+	if err != nil {
+		return err
+	}
+	if other != "" && other != j.Token {
+		return &Duplicate{lock.Name, other}
+	}
+	return guesthand.KVPut(keyOf(lock.Name), value, ttl)
+}
+
+// Release ends a lock after some time, if the job with this token has it. A failure must not repeat the job, so it is only logged.
+func Release(lock, token string, after time.Duration) {
+	current, err := Holder(lock)
+	switch {
+	case err != nil || current != token:
+	case after > 0:
+		err = guesthand.KVPut(keyOf(lock), fmt.Appendf(nil, `{"Token":%q}`, token), after)
+	default:
+		err = guesthand.KVDelete(keyOf(lock))
+	}
+	if err != nil && !errors.Is(err, guesthand.ErrAbsent) {
+		guesthand.Logf(guesthand.LevelWarn, "the lock of a unique job stays until it expires: %v", err)
+	}
+}
