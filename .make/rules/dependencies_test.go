@@ -89,6 +89,9 @@ func moduleUsers(t *testing.T) map[string][]string {
 	}
 	code, tests := make(map[string]map[string]bool), make(map[string]bool)
 	for _, s := range sources(t) {
+		if under(s.file, "cmd/guesthand/internal/script/golang/patches") { // compiled only as a part of an application's libraries
+			continue
+		}
 		for _, imp := range s.imports {
 			if isStd(imp) || under(imp, module) {
 				continue
