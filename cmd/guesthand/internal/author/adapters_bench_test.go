@@ -1,11 +1,11 @@
 package author
 
 import (
-	"os"
 	"path/filepath"
 	"testing"
 	"time"
 
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/script/golang"
 	"github.com/guesthand/guesthand/host/engine"
 )
 
@@ -39,12 +39,7 @@ func BenchmarkAdapters(b *testing.B) {
 	}
 	b.Run("lambda-empty.go", func(b *testing.B) {
 		w := newWorkshop(b)
-		build := goBuild{ctx: b.Context(), dir: "testdata/emptygo", temp: b.TempDir()}
-		file := filepath.Join(build.temp, "own.wasm")
-		if _, err := build.run("build", "-buildmode=c-shared", "-o", file); err != nil {
-			b.Fatal(err)
-		}
-		wasm, err := os.ReadFile(file)
+		wasm, err := golang.Build(b.Context(), "testdata/emptygo/main.go")
 		if err != nil {
 			b.Fatal(err)
 		}
