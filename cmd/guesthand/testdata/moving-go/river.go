@@ -83,6 +83,11 @@ func (stepWorker) Work(ctx context.Context, job *river.Job[Step]) error {
 		return river.RecordOutput(ctx, 42)
 	case "delete":
 		log.Print(client.JobDelete(ctx, 1))
+	case "elsewhere":
+		tx := must(pool.Begin(ctx))
+		must(tx.Exec(ctx, "SET LOCAL search_path = information_schema, public"))
+		log.Print(must(river.NewClient(riverpgxv5.New(nil), &river.Config{})).InsertTx(ctx, tx, Step{"unread"}, nil))
+		return tx.Rollback(ctx)
 	case "crash":
 		if job.Attempt == 1 {
 			tx := must(pool.Begin(ctx))

@@ -94,6 +94,7 @@ func checkResultsAndRefusals(s *sitetest.Site) {
 	const river, asynq = "send default river_step --wait --payload ", "send default Asynq:step --wait --payload "
 	s.Says(river+`{"Do":"output"}`, 0, "42")
 	s.Says(river+`{"Do":"delete"}`, 1, "Client.JobDelete")
+	s.Says(river+`{"Do":"elsewhere"}`, 1, "the same database")
 	s.Says(asynq+"output", 0, "42")
 	s.Says(asynq+"delete", 1, "Inspector.DeleteTask")
 	s.Says(asynq+"group", 1, "asynq.Group")

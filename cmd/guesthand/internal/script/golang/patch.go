@@ -33,7 +33,7 @@ var (
 	river = &library{
 		patch: patch{"river", regexp.MustCompile(`^Client\.(Job(Cancel|Delete|Get|List|Retry|Update)|Queue[A-Z])`)},
 		path:  "github.com/riverqueue/river", starts: []string{"NewWorkers"},
-		versions: "0.23 to 0.51", timeout: "10m", attempts: 25,
+		versions: "0.26 to 0.51", timeout: "10m", attempts: 25,
 	}
 	asynq = &library{
 		patch: patch{"asynq", regexp.MustCompile(`^Inspector\.([ABD-Z]|Cancel|Cluster)`)},

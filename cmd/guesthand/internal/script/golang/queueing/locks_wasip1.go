@@ -77,17 +77,39 @@ func (j Job) lock() (taken []Lock, err error) {
 
 func (j Job) runsOn(s Server) bool { return s.Handles(j.Name) && slices.Contains(s.Queues(), j.Queue) }
 
-func (j Job) take(lock Lock) error {
-	h := holder{Token: j.Token}
-	if Current != nil && !j.AtOnce {
-		h.Parent = Current.ID()
-		h.Attempt = Current.Attempt()
+func (j Job) leavesWithRun() bool { return Current != nil && !j.AtOnce }
+
+func (j Job) lifetime(lock Lock) time.Duration { return max(0, time.Until(j.At)) + lock.TTL }
+
+func (j Job) holder() holder {
+	if j.leavesWithRun() {
+		return holder{j.Token, Current.ID(), Current.Attempt()}
 	}
-	value, err := json.Marshal(h)
+	return holder{Token: j.Token}
+}
+
+// settleLocks gives the locks of a run's follow-ups their full time if these will be sent, and otherwise ends them.
+func (r *Run) settleLocks(sent bool) {
+	for _, job := range r.locked {
+		for _, lock := range job.Locks {
+			var left time.Duration
+			if sent {
+				left = job.lifetime(lock)
+			}
+			job.holder().keep(lock.Name, left)
+		}
+	}
+}
+
+func (j Job) take(lock Lock) error {
+	value, err := json.Marshal(j.holder())
 	if err != nil {
 		return err
 	}
-	ttl := max(0, time.Until(j.At)) + lock.TTL
+	ttl := j.lifetime(lock)
+	if j.leavesWithRun() { // a run that is cut off sends nothing, so its locks must end too
+		ttl = min(ttl, max(time.Until(Current.Deadline()), time.Second))
+	}
 	created, err := guesthand.KVCreate(keyOf(lock.Name), value, ttl)
 	if err != nil {
 		return lockError(err)
@@ -105,17 +127,23 @@ func (j Job) take(lock Lock) error {
 	return guesthand.KVPut(keyOf(lock.Name), value, ttl)
 }
 
-// Release ends a lock after some time, if the job with this token has it. A failure must not repeat the job, so it is only logged.
-func Release(lock, token string, after time.Duration) {
+// Release ends a lock after some time, if the job with this token has it.
+func Release(lock, token string, after time.Duration) { holder{Token: token}.keep(lock, after) }
+
+// keep sets the time that is left of a lock. A failure must not repeat the job, so it is only logged.
+func (h holder) keep(lock string, left time.Duration) {
 	current, err := Holder(lock)
 	switch {
-	case err != nil || current != token:
-	case after > 0:
-		err = guesthand.KVPut(keyOf(lock), fmt.Appendf(nil, `{"Token":%q}`, token), after)
+	case err != nil || current != h.Token:
+	case left > 0:
+		var value []byte
+		if value, err = json.Marshal(h); err == nil {
+			err = guesthand.KVPut(keyOf(lock), value, left)
+		}
 	default:
 		err = guesthand.KVDelete(keyOf(lock))
 	}
 	if err != nil && !errors.Is(err, guesthand.ErrAbsent) {
-		guesthand.Logf(guesthand.LevelWarn, "the lock of a unique job stays until it expires: %v", err)
+		guesthand.Logf(guesthand.LevelWarn, "could not update the lock of a unique job: %v", err)
 	}
 }

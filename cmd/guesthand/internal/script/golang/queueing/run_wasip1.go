@@ -70,13 +70,9 @@ func handle(m *guesthand.Message) error {
 	Current = r
 	defer func() { Current = nil }()
 	outcome := server.Work(r)
+	r.settleLocks(outcome == nil || !InTransaction()) // a rollback drops the follow-ups
 	if outcome == nil {
 		return nil
-	}
-	if InTransaction() { // the rollback drops the follow-ups
-		for _, job := range r.locked {
-			job.release(job.Locks)
-		}
 	}
 	if err := r.save(); err != nil {
 		return guesthand.Permanent(fmt.Errorf("%v; the job's metadata is over the 4 KiB that a message keeps: %w", outcome, err))

@@ -40,7 +40,7 @@ func (j Job) Send() error {
 	}
 	if err != nil {
 		j.release(taken)
-	} else if Current != nil && len(taken) > 0 && !j.AtOnce {
+	} else if len(taken) > 0 && j.leavesWithRun() {
 		Current.locked = append(Current.locked, j)
 	}
 	return err

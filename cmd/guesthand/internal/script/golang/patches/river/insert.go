@@ -52,6 +52,9 @@ func (c *Client[TTx]) insertManyShared(ctx context.Context, tx riverdriver.Execu
 			if ctx.Value(withoutTx{}) != nil {
 				return sendJobs(jobs)
 			}
+			if err := checkPlace(inner, c.config, tx); err != nil {
+				return nil, err
+			}
 			return storeJobs(inner, c.config, jobs, insert)
 		})
 }

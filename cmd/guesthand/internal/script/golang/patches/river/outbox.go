@@ -36,7 +36,8 @@ type outboxEntry struct {
 }
 
 var (
-	outboxOpen   bool          // a client has been started
+	outboxPlaces []string      // the databases of the started clients
+	outboxClient *Config       // of the latest client that has passed checkPlace
 	outboxTables []string      // one for each schema in use
 	outboxUser   *queueing.Run // the latest run that has stored a job
 	outboxWake   = make(chan struct{}, 1)
@@ -55,11 +56,28 @@ func useOutboxTable(c *Config) {
 	}
 }
 
+// selectPlace identifies a database and its default schema. The answer stays the same after a failover.
+const selectPlace = `SELECT (SELECT concat_ws(' ', oid, datname, current_schema()) FROM pg_database WHERE datname = current_database())`
+
+// checkPlace refuses a transaction whose rows no sweep would read.
+func checkPlace(ctx context.Context, c *Config, tx riverdriver.ExecutorTx) error {
+	starting := len(outboxPlaces) == 0 && queueing.Current == nil
+	if starting || c == outboxClient {
+		return nil
+	}
+	var place string
+	if err := tx.QueryRow(ctx, selectPlace).Scan(&place); err != nil {
+		return err
+	}
+	if !slices.Contains(outboxPlaces, place) {
+		return queueing.Refuse("InsertTx needs a started River client with the same database and search_path; start one, or use Insert")
+	}
+	outboxClient = c
+	return nil
+}
+
 // storeJobs inserts the rows for jobs, except for known duplicates.
 func storeJobs(ctx context.Context, c *Config, jobs []hostedJob, insert insertFunc) ([]*rivertype.JobInsertResult, error) {
-	if !outboxOpen && queueing.Current != nil {
-		return nil, queueing.Refuse("InsertTx needs a started River client, which sends the job after the commit")
-	}
 	results := make([]*rivertype.JobInsertResult, len(jobs))
 	var rows []*riverdriver.JobInsertFastParams
 	var places []int // of the rows in jobs
@@ -128,13 +146,13 @@ type hostedOutbox struct{ exec riverdriver.Executor }
 // openOutbox also warns of producers inside the database.
 func openOutbox(ctx context.Context, exec riverdriver.Executor, c *Config) (*hostedOutbox, error) {
 	var exists bool
-	var producers string
-	err := exec.QueryRow(ctx, `SELECT to_regclass($1) IS NOT NULL, coalesce(string_agg(proname, ', '), '') FROM pg_proc
-		WHERE prosrc ~* 'insert\s+into\s+\S*\mriver_job\M'`, outboxTable(c)).Scan(&exists, &producers)
+	var place, producers string
+	err := exec.QueryRow(ctx, selectPlace+`, to_regclass($1) IS NOT NULL, coalesce(string_agg(proname, ', '), '') FROM pg_proc
+		WHERE prosrc ~* 'insert\s+into\s+\S*\mriver_job\M'`, outboxTable(c)).Scan(&place, &exists, &producers)
 	if err != nil {
 		return nil, fmt.Errorf("connect to the database: %w", err)
 	}
-	outboxOpen = true
+	outboxPlaces = append(outboxPlaces, place)
 	if exists {
 		useOutboxTable(c)
 	}
