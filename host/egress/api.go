@@ -52,6 +52,7 @@ type Request struct {
 	Style       Style
 	NoRedirects bool // a redirect is returned like any other response
 	Redirected  bool // another server has chosen the URL, so the request gets none of the host's secrets
+	Peer        bool // asks for Response.Peer
 	// Upload takes the place of Body if it is not nil. Length is its size, or -1. The end of ctx and
 	// Close must interrupt its Read.
 	Upload io.ReadCloser
@@ -71,6 +72,7 @@ type Response struct {
 	Rest     io.ReadCloser
 	Location string // the URL that redirects have led to, or ""
 	Reason   string // the text after the status, unless it is the usual one
+	Peer     string // the server's address and port; "" if the client has a proxy
 }
 
 // Options configures a Client. The zero value allows no request.

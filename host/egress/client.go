@@ -98,6 +98,9 @@ func (c *Client) exchange(req *http.Request, r *Request) (*Response, error) {
 		return nil, err
 	}
 	response := &Response{Status: res.StatusCode, Header: res.Header, Location: location}
+	if r.Peer && c.o.Proxy == nil {
+		response.Peer = peerOf(res)
+	}
 	_, reason, _ := strings.Cut(res.Status, " ")
 	if reason != http.StatusText(res.StatusCode) && ValidHeaderValue(reason) {
 		response.Reason = reason

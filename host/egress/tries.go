@@ -28,6 +28,7 @@ type tries struct {
 	n         int         // net/http may send a request again (see http.Transport)
 	reused    atomic.Bool // the last connection had served before
 	connected atomic.Bool
+	conn      net.Conn // the last one
 	trace     httptrace.ClientTrace
 }
 
@@ -37,11 +38,20 @@ func countTries(req *http.Request) (*http.Request, *tries) {
 	t.trace.GotConn = func(got httptrace.GotConnInfo) {
 		t.connected.Store(true)
 		t.reused.Store(got.Reused)
+		t.conn = got.Conn
 		if !isHTTP2(got.Conn) { // HTTP/2 only repeats a request that the server has not taken
 			t.n++
 		}
 	}
 	return req.WithContext(httptrace.WithClientTrace(context.WithValue(req.Context(), triesKey{}, t), &t.trace)), t
+}
+
+// peerOf returns the address from which a response has come.
+func peerOf(res *http.Response) string {
+	if t, ok := res.Request.Context().Value(triesKey{}).(*tries); ok && t.conn != nil {
+		return t.conn.RemoteAddr().String()
+	}
+	return ""
 }
 
 func isHTTP2(conn net.Conn) bool {

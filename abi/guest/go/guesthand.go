@@ -405,6 +405,8 @@ type Request struct {
 	Body   []byte
 	// NoRedirects lets a redirect be the response. Otherwise the host follows it.
 	NoRedirects bool
+	// Peer lets [FetchStream] fill Response.Peer.
+	Peer bool
 }
 
 // Response is an HTTP response.
@@ -413,6 +415,7 @@ type Response struct {
 	Headers map[string][]string // by canonical name, as in net/http
 	Body    []byte
 	URL     string // after redirects
+	Peer    string // the server's address and port, if the request has asked, and the host uses no proxy
 }
 
 // Fetch sends an HTTP request and returns the response, whatever its status is. It returns an error only if

@@ -155,6 +155,10 @@ func response(status int32) (*Response, error) {
 	}
 	lines, _ := sized(func(dst unsafe.Pointer, size uint32) int32 { return httpHeaderRead("", dst, size) })
 	r := &Response{Status: int(status), Headers: headers(asString(lines)), Body: readAll(httpBodySize(), httpBodyRead)}
+	if peer := r.Headers[":peer"]; peer != nil {
+		r.Peer = peer[0]
+		delete(r.Headers, ":peer")
+	}
 	if httpHeaderRead(":location", nil, 0) > 0 {
 		url, _ := sized(func(dst unsafe.Pointer, size uint32) int32 { return httpHeaderRead(":location", dst, size) })
 		r.URL = asString(url)

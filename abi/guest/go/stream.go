@@ -17,6 +17,9 @@ func FetchStream(ctx context.Context, r Request, upload io.Reader) (*Response, i
 	if r.NoRedirects {
 		options = streamManually
 	}
+	if r.Peer {
+		options += withPeer
+	}
 	head, err := heads(what, r.Header, options)
 	if err != nil {
 		return nil, nil, fmt.Errorf("%s: %w", what, err)

@@ -10,7 +10,7 @@ import (
 )
 
 // A [Host] takes no options. It follows no redirects, and its bodies are whole.
-const manually, stream, streamManually = "", "", ""
+const manually, stream, streamManually, withPeer = "", "", "", ""
 
 func exchangeFrom(ctx context.Context, what, head string, from io.Reader) (*Response, error) {
 	body, err := io.ReadAll(from)

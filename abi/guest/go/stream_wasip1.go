@@ -16,6 +16,7 @@ const (
 	manually       = "\n:options: manual"
 	stream         = "\n:options: stream"
 	streamManually = stream + " manual"
+	withPeer       = " peer"
 )
 
 // pieceSize is how much of a body one call carries. A smaller body goes with its request.

@@ -16,7 +16,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
+	"net/http/httptrace"
+	"net/netip"
 	"strconv"
 	"strings"
 
@@ -41,9 +44,14 @@ func (Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 		header["Content-Length"] = strconv.FormatInt(r.ContentLength, 10)
 	}
 	out := guesthand.Request{Method: r.Method, URL: target(r), Header: header, Body: small, NoRedirects: true}
+	trace := httptrace.ContextClientTrace(r.Context())
+	out.Peer = trace != nil && trace.GotConn != nil
 	in, body, err := fetch(r.Context(), out, upload)
 	if err != nil {
 		return nil, errors.Unwrap(err) // the client adds method and URL itself
+	}
+	if out.Peer {
+		reportConnection(trace, in.Peer)
 	}
 	return &http.Response{
 		Status: strconv.Itoa(in.Status) + " " + http.StatusText(in.Status), StatusCode: in.Status,
@@ -51,6 +59,27 @@ func (Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 		Header: in.Headers, Body: body, ContentLength: length(r, in, body), Request: r,
 	}, nil
 }
+
+// reportConnection tells a trace which server has answered. Senders of webhooks store that address.
+func reportConnection(trace *httptrace.ClientTrace, peer string) {
+	address, err := netip.ParseAddrPort(peer)
+	if err != nil { // the host does not know it
+		return
+	}
+	if trace.GetConn != nil {
+		trace.GetConn(peer)
+	}
+	trace.GotConn(httptrace.GotConnInfo{Conn: &hostConn{remote: net.TCPAddrFromAddrPort(address)}})
+}
+
+// hostConn stands for the host's connection. Reading and writing fail.
+type hostConn struct {
+	net.IPConn
+	remote net.Addr
+}
+
+func (c *hostConn) RemoteAddr() net.Addr { return c.remote }
+func (c *hostConn) LocalAddr() net.Addr  { return new(net.TCPAddr) }
 
 // Route returns a copy of t that also uses the host if its RoundTrip is called directly, and not by a client or through an
 // interface. Give it to libraries that do so. A clone of the copy needs Route again.

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptrace"
 	"os"
 	"path"
 	"strconv"
@@ -80,6 +81,11 @@ func handle(m *guesthand.Message) (err error) {
 		for _, err := os.Stat(args[1]); err != nil; _, err = os.Stat(args[1]) {
 			time.Sleep(20 * time.Millisecond)
 		}
+	case "traced":
+		trace := &httptrace.ClientTrace{GotConn: func(got httptrace.GotConnInfo) { fmt.Fprint(m, "from ", got.Conn.RemoteAddr()) }}
+		request := must(http.NewRequest("GET", args[0], nil))
+		request = request.WithContext(httptrace.WithClientTrace(request.Context(), trace))
+		check(must(http.DefaultClient.Do(request)).Body.Close())
 	case "dial":
 		must(net.Dial("tcp", args[0]))
 	case "connect":

@@ -16,6 +16,7 @@ const (
 	locationName = ":location" // where redirects have led
 	urlName      = ":url"      // what the request has asked for
 	reasonName   = ":reason"
+	peerName     = ":peer"
 	bodyName     = ":body" // the number of a body that goes on
 	errorName    = ":error"
 )
@@ -25,6 +26,7 @@ const (
 type options struct {
 	style       egress.Style
 	noRedirects bool
+	peer        bool
 	redirected  bool   // see leads
 	stream      bool   // the guest can read the response in pieces
 	accept      string // the Accept-Encoding of a raw request
@@ -45,6 +47,8 @@ func (s *session) takeOptions(c *capability.Call) (*options, error) {
 			o.style = egress.Web
 		case "manual":
 			o.noRedirects = true
+		case "peer":
+			o.peer = true
 		case "stream":
 			o.stream = true
 		case "upload":
@@ -76,7 +80,7 @@ func (o *options) request(c *capability.Call) egress.Request {
 		c.Header.Set("Accept-Encoding", o.accept)
 	}
 	return egress.Request{Method: c.Name, URL: c.Target, Header: c.Header, Body: c.Body,
-		Style: o.style, NoRedirects: o.noRedirects, Redirected: o.redirected}
+		Style: o.style, NoRedirects: o.noRedirects, Redirected: o.redirected, Peer: o.peer}
 }
 
 // answerOf returns a response as records and journals have it.
@@ -86,6 +90,9 @@ func answerOf(r *egress.Response) capability.Answer {
 	}
 	if r.Reason != "" {
 		r.Header[reasonName] = []string{r.Reason}
+	}
+	if r.Peer != "" {
+		r.Header[peerName] = []string{r.Peer}
 	}
 	return capability.Answer{Status: r.Status, Header: r.Header, Body: r.Body}
 }
@@ -109,8 +116,9 @@ func headerLines(x *capability.Exchange) string {
 
 // ofServer returns the headers that the server has sent.
 func ofServer(h http.Header) http.Header {
-	if h[locationName] != nil || h[reasonName] != nil {
+	if h[locationName] != nil || h[reasonName] != nil || h[peerName] != nil {
 		h = h.Clone()
+		delete(h, peerName)
 		delete(h, locationName)
 		delete(h, reasonName)
 	}

@@ -35,6 +35,7 @@ func (o ordinary) lookups(t *testing.T) {
 			o.expect(t, "web", "filtered "+way+" "+o.port+" none", "asked for localhost")
 		}
 	case "main.go":
+		o.expect(t, "web", "traced http://localhost:"+o.port, "from 127.0.0.1:"+o.port)
 		o.expect(t, "web", "dial localhost:"+o.port, "localhost is not in tcp.allow")
 	}
 }
