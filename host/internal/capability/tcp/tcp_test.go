@@ -36,6 +36,9 @@ type run struct {
 	target  string
 }
 
+func (r *run) Session(k *capability.Kind) capability.Session { return k.Begin(k, r, nil) }
+func (*run) Started(*capability.Kind) *sync.Map              { return new(sync.Map) }
+
 func (*run) Durable() bool                        { return false }
 func (*run) Starting() bool                       { return false }
 func (*run) Taped() bool                          { return true }

@@ -10,6 +10,7 @@ import (
 	"net/http/httptest"
 	"net/netip"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -34,14 +35,15 @@ type guest struct {
 	durable, gaveUp bool
 }
 
-func (g *guest) Debugs() bool                    { return false }
-func (g *guest) Starting() bool                  { return false }
-func (g *guest) Header(string) (string, bool)    { return "", false }
-func (g *guest) MayStream(*capability.Kind) bool { return !g.durable }
-func (g *guest) GiveUpRecord(string)             { g.gaveUp = true }
-func (g *guest) Context() context.Context        { return g.t.Context() }
-func (g *guest) Hold(size int) bool              { return g.held.Add(int64(size)) > 0 }
-func (g *guest) Drop(size int)                   { g.held.Add(-int64(size)) }
+func (g *guest) Started(*capability.Kind) *sync.Map { return new(sync.Map) }
+func (g *guest) Debugs() bool                       { return false }
+func (g *guest) Starting() bool                     { return false }
+func (g *guest) Header(string) (string, bool)       { return "", false }
+func (g *guest) MayStream(*capability.Kind) bool    { return !g.durable }
+func (g *guest) GiveUpRecord(string)                { g.gaveUp = true }
+func (g *guest) Context() context.Context           { return g.t.Context() }
+func (g *guest) Hold(size int) bool                 { return g.held.Add(int64(size)) > 0 }
+func (g *guest) Drop(size int)                      { g.held.Add(-int64(size)) }
 
 // withServer runs a test over HTTP/1 and HTTP/2. Afterwards no memory may be held, and no request open.
 func withServer(t *testing.T, timeout time.Duration, serve http.HandlerFunc, test func(*testing.T, *guest)) {

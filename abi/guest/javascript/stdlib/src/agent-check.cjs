@@ -12,6 +12,9 @@ const { addressesOf, familyOf } = require("./lookup.cjs");
  */
 
 class Probe extends EventEmitter {
+  /** @type {Error | undefined} */
+  errored;
+
   /** @param {Options} options */
   constructor(options) {
     super();
