@@ -37,7 +37,7 @@ type run struct {
 }
 
 func (r *run) Session(k *capability.Kind) capability.Session { return k.Begin(k, r, nil) }
-func (*run) Started(*capability.Kind) *sync.Map              { return new(sync.Map) }
+func (*run) Kept(*capability.Kind) *any                      { return nil }
 
 func (*run) Durable() bool                        { return false }
 func (*run) Starting() bool                       { return false }
