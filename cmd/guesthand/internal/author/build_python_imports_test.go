@@ -83,6 +83,7 @@ func TestModuleHoldsWhatItNeeds(t *testing.T) {
 		"shop/__init__.py": "from .tests.factories import n", "shop/tests/factories.py": "n = 'made'",
 
 		"packages/sentry_sdk/integrations/aws.py":   "import unused",
+		"packages/sentry_sdk/ai/helper.py":          "import unused",
 		"packages/sentry_sdk/integrations/named.py": "import used",
 		"packages/tool/plugin.py":                   "import pytest, flask, storage",
 	}
