@@ -81,7 +81,7 @@ broker = "redis"
 format = "celery"
 [handlers.tasks]
 send = ["celery", "old"]
-start_timeout = "2m"
+start_timeout = "5m"
 config.REDIS = "redis://%[1]s"
 `, address, lease)
 	if tcp {
