@@ -80,9 +80,9 @@ type buildFlags struct {
 
 // built is what build --json prints.
 type built struct {
-	Module string `json:"module,omitempty"`
-	Size   int    `json:"size,omitempty"`
-	Digest string `json:"digest,omitempty"`
+	Module string `json:"module"`
+	Size   int    `json:"size"`
+	Digest string `json:"digest"`
 	*report.Report
 	Config string `json:"config,omitempty"`
 	Error  string `json:"error,omitempty"`
