@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/e2e/sitetest"
 	"github.com/guesthand/guesthand/drivers/redisdriver/redistest"
@@ -138,10 +139,11 @@ func TestResultsUnderKill(t *testing.T) {
 	for round := range kills {
 		host := p.Start()
 		p.AwaitLoaded("tasks")
-		before := len(p.Runs("--limit", "100000"))
+		began := time.Now()
 		producer := p.Launch(p.python("produce.py", "send", strconv.Itoa(round*each), strconv.Itoa(each)))
 		hosttest.Eventually(t, 5*sitetest.Patience, "some runs", func() bool {
-			return len(p.Runs("--limit", "100000")) >= before+each/10
+			latest := p.Runs("--limit", strconv.Itoa(each/10))
+			return len(latest) == each/10 && latest[len(latest)-1].Finished.After(began)
 		})
 		host.Kill()
 		<-producer.Done
