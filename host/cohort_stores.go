@@ -48,7 +48,7 @@ func (o *Operations) cohortQueue(ctx context.Context, store, name string) (drive
 	return q.Info(), nil
 }
 
-// fleetEntry is what a host says about itself to all others.
+// fleetEntry describes a host to all others.
 type fleetEntry struct {
 	HostStatus
 	Cohorts int `json:"cohorts"` // the highest format that it counts members in

@@ -31,7 +31,7 @@ var (
 		drivers.ErrUnsupported)
 )
 
-// levels is what a queue has for priorities.
+// levels holds a queue's state for priorities.
 type levels struct {
 	main    *queue                // for a lane, the queue that it belongs to; else nil
 	lanes   atomic.Pointer[lanes] // nil until they are open

@@ -70,7 +70,7 @@ func (f *fair) nextReady() (c *customer) {
 	return c
 }
 
-// gateLevel is what a job's gate knows about its messages of one level.
+// gateLevel is the state of a job's gate for one level.
 type gateLevel struct {
 	standby atomic.Int64 // messages that wait without a slot
 	returns schedule     // of messages that were put back

@@ -30,7 +30,7 @@ type Added struct {
 	Duplicate bool `json:"duplicate"` // the numbers are those of an earlier addition with the same key
 }
 
-// receipt is what remains of an addition.
+// receipt records an addition that was sent.
 type receipt struct {
 	First int    `json:"first"`
 	Count int    `json:"count"`

@@ -77,7 +77,7 @@ func NoStore(queue string) error {
 	return Refuse(drivers.ErrUnsupported, "the broker of queue %s cannot store cohorts; name one that can under [store]", queue)
 }
 
-// Options is what a Store needs from its host.
+// Options connects a Store to its host.
 type Options struct {
 	Bucket interface {
 		drivers.Bucket

@@ -22,7 +22,7 @@ type End struct {
 
 func (e *End) entry(details blob) entry { return entry{e.State, uint32(e.Replays), details} }
 
-// Details is what a cohort keeps of a member's end.
+// Details records a member's end.
 type Details struct {
 	Number   int    `json:"n"` // set by Count
 	ID       string `json:"i"`

@@ -16,7 +16,7 @@ type Counts struct {
 	Cancelled int `json:"cancelled"`
 }
 
-// Summary is what the closing message says.
+// Summary is the content of the closing message.
 type Summary struct {
 	ID   string `json:"id"`
 	Name string `json:"name"`

@@ -78,7 +78,7 @@ type buildFlags struct {
 	survey *python.Survey    // may be nil
 }
 
-// built is what build --json prints.
+// built is the output of build --json.
 type built struct {
 	Module string `json:"module"`
 	Size   int    `json:"size"`

@@ -18,7 +18,7 @@ import (
 	"github.com/guesthand/guesthand/host/hosttest"
 )
 
-// built is what build --json prints.
+// built is the output of build --json.
 type built struct {
 	report.Report
 	Config string

@@ -207,7 +207,7 @@ var rights = []struct{ request, allowed string }{
 	{"PUT /v1/handlers/theirs", "deploy"},
 }
 
-// hidden is what a token must never find in an answer.
+// hidden must never appear in an answer to a token.
 var hidden = map[string][]string{
 	"read": {private}, "deploy": {private}, "send": {"|" + private},
 	"queue": {`"foreign"`}, "job": {`"foreign"`, `"theirs"`},

@@ -33,7 +33,7 @@ type bridge struct {
 	gaps     map[string]*gap // by import path
 }
 
-// gap is what was done to a package.
+// gap describes the changes to a package.
 type gap struct {
 	refused []string // its functions
 	name    string   // of the package, once it was given up

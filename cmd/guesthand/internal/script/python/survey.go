@@ -42,7 +42,7 @@ type Survey struct {
 	wasm        []byte
 }
 
-// surveyed is what the guest has found.
+// surveyed holds the guest's findings.
 type surveyed struct {
 	Jobs               []report.Job
 	Obstacles          []report.Obstacle // without a remedy, What is an error of Python

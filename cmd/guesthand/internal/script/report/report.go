@@ -11,7 +11,7 @@ import (
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/limits"
 )
 
-// Report is what one build has found. Its methods ignore repeated entries. They are not safe for concurrent use.
+// Report holds the jobs and obstacles of one build. Its methods ignore repeated entries. They are not safe for concurrent use.
 type Report struct {
 	Jobs      []Job      `json:"jobs,omitempty"`
 	Obstacles []Obstacle `json:"obstacles,omitempty"`

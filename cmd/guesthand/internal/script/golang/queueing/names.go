@@ -1,4 +1,4 @@
-// Package queueing is what the patches of River and asynq share. It runs in the guest: a build adds it to the project.
+// Package queueing has the common code of the patches for River and asynq. It runs in the guest: a build adds it to the project.
 package queueing
 
 import "strings"

@@ -18,7 +18,7 @@ const (
 	priorityHeader = "Guesthand-Priority"
 )
 
-// Job is what a program enqueues.
+// Job is a job that a program enqueues.
 type Job struct {
 	Queue, Name string
 	Payload     []byte

@@ -133,7 +133,7 @@ func (j hostedJob) row() *rivertype.JobRow {
 	return row
 }
 
-// result is what the program gets for its insert. holder is the token of the job that it duplicates, or "".
+// result returns the answer to the program's insert. holder is the token of the job that it duplicates, or "".
 func (j hostedJob) result(holder string) *rivertype.JobInsertResult {
 	if id, err := strconv.ParseInt(holder, 10, 64); err == nil {
 		j.Options.ID = id
