@@ -48,7 +48,7 @@ type Sender struct {
 	Failed  bool           // the next run gets the same ids for its cohorts, so those of this one need others
 }
 
-// Order is what a run asks of one cohort: to start it, or to add to it.
+// Order is a run's request to one cohort: to start it, or to add to it.
 type Order struct {
 	// Queue is a queue whose store has the cohort.
 	Queue string

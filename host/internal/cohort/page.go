@@ -67,7 +67,7 @@ func (p *page) set(number int, e entry) {
 	}
 }
 
-// sums is what the head keeps of a page.
+// sums is the head's summary of a page.
 type sums struct {
 	revision, succeeded, cancelled, dead int
 	letters                              int // dead members that can be replayed

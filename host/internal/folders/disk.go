@@ -15,7 +15,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/base/bytesize"
 )
 
-// entryCost is what a new file or folder counts as written, in bytes.
+// entryCost is how many written bytes a new file or folder counts as.
 const entryCost = 4096
 
 // RefusedError is an operation that the grant does not allow.

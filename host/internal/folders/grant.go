@@ -27,7 +27,7 @@ type Folder struct {
 
 func (f Folder) String() string { return f.Guest + "=" + f.Host }
 
-// Grant is what a handler's key says.
+// Grant holds the settings of a handler's key.
 type Grant struct {
 	Folders []Folder // inner ones first
 	Written uint64   // the most bytes in one run

@@ -28,7 +28,7 @@ const (
 	Revoked State = "REVOKED"
 )
 
-// output is what a handler writes. The results hold only if the host comes to the same state.
+// output is the data that a handler writes. The results hold only if the host comes to the same state.
 type output struct {
 	State   State `json:"state"`
 	Results []struct {
