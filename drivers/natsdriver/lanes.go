@@ -173,7 +173,7 @@ func (q *queue) laneOf(subject string) *queue {
 	return nil
 }
 
-// close closes the lanes of the levels high and low, as far as they were opened.
+// close closes the lanes of the levels high and low, if they are open.
 func (all *lanes) close(ctx context.Context) error {
 	return inParallel(len(otherLevels), func(i int) error {
 		if lane := all[otherLevels[i]]; lane != nil {

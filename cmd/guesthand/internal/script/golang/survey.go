@@ -46,7 +46,7 @@ var limitations = []struct {
 		"River's client refuses to read or change stored jobs and queues", useTheAPI},
 	{regexp.MustCompile(`^asynq\.Group$`), "a task with a group is refused", "store the items, and handle them in a job with debounce"},
 	{regexp.MustCompile(`^river\.JobCompleteTx$`),
-		"JobCompleteTx does not keep a job from running again", "set transaction = true in the handler's sql"},
+		"a job can run again after JobCompleteTx", "set transaction = true in the handler's sql"},
 	{regexp.MustCompile(`^exec\.Command(Context)?$`), "a handler cannot run programs", "use a Go package, or call a service"},
 	{regexp.MustCompile(`^(http)?\.ListenAndServe(TLS)?$`),
 		"a handler's servers cannot be reached", "use the host's health checks and metrics: see docs/monitoring.md"},

@@ -1,4 +1,4 @@
-// Package report collects what `build` learns about a project: its jobs, what keeps them from running, and the
+// Package report collects what `build` learns about a project: its jobs, their obstacles, and the
 // configuration that they need.
 package report
 
