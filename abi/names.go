@@ -46,6 +46,7 @@ const (
 	HeaderPrior       = "Guesthand-Prior"      // attempts made before the last replay
 	HeaderEnqueued    = "Guesthand-Enqueued-At"
 	HeaderPriority    = "Guesthand-Priority"
+	HeaderTicket      = "Guesthand-Ticket" // tells a message from others with the same id
 )
 
 // The values of HeaderPriority.
