@@ -33,7 +33,7 @@ func (h *Host) bucket(queue string, handler *config.Handler) drivers.Bucket {
 }
 
 func (b *buckets) of(c *config.Config, queue string, h *config.Handler) drivers.Bucket {
-	if h.KV == nil {
+	if h.KV == nil || h.KV.OfHost(h.Job) { // a program can make a Config without its checks
 		return nil
 	}
 	key := bucketKey{c.BucketBroker(queue), drivers.BucketOptions{

@@ -71,7 +71,7 @@ var _ CohortService = (*Operations)(nil)
 
 // OpenCohort implements CohortService.
 func (o *Operations) OpenCohort(ctx context.Context, c NewCohort) (Cohort, error) {
-	if err := cmp.Or(o.brokers.known(c.Queue), c.Then.Headers.CheckProducer()); err != nil {
+	if err := cmp.Or(o.brokers.known(c.Queue), o.checkProduced(c.Queue, c.Then)); err != nil {
 		return Cohort{}, err
 	}
 	if c.Then.ID != "" {
@@ -93,7 +93,7 @@ func (o *Operations) AddMembers(ctx context.Context, id string, m NewMembers) (A
 		}
 		a := cohort.Addition{Key: cmp.Or(m.Key, rand.Text()), Seal: m.Seal}
 		for i, one := range m.Messages {
-			if err := one.Headers.CheckProducer(); err != nil {
+			if err := o.checkProduced(cmp.Or(m.Queue, c.Queue), one); err != nil {
 				return Added{}, cohort.Refuse(drivers.ErrInvalid, "message %d of %d: %v", i+1, len(m.Messages), err)
 			}
 			a.Messages = append(a.Messages, cohort.To(cmp.Or(m.Queue, c.Queue), one))

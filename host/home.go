@@ -25,6 +25,12 @@ func (h *Host) home(handler config.Handler) (engine.Home, error) {
 		return home, err
 	}
 	home.Send, home.SendTotal = h.sendNow, handler.SendTotal
+	if handler.SendAsCustomer {
+		home.Send = func(context.Context, engine.Send) error {
+			return fmt.Errorf("%w: with send_as_customer, only the run of a message can send, because background work has no customer",
+				capability.ErrNotGranted)
+		}
+	}
 	home.Observer = callCounter{h.metrics, handler.Job}
 	if handler.KV == nil {
 		return home, nil
@@ -46,7 +52,10 @@ func (h *Host) sendNow(ctx context.Context, s engine.Send) error {
 	if err != nil {
 		return err
 	}
-	m := s.Message
+	m, to := s.Message, h.Config().Queues[s.Queue]
+	if err := to.CheckJob(m.Job); err != nil {
+		return fmt.Errorf("%w: %s", capability.ErrNotGranted, err.Error())
+	}
 	m.ID = uuid.NewString()
 	if s.Delay > 0 {
 		m.NotBefore = time.Now().Add(s.Delay)

@@ -59,7 +59,7 @@ func (o *Operations) Send(ctx context.Context, queue string, ms []drivers.Messag
 	var places []int
 	for i, m := range ms {
 		sent[i].ID = m.ID
-		if sent[i].Err = m.Headers.CheckProducer(); sent[i].Err == nil {
+		if sent[i].Err = o.checkProduced(queue, m); sent[i].Err == nil {
 			valid = append(valid, m)
 			places = append(places, i)
 		}
@@ -72,6 +72,16 @@ func (o *Operations) Send(ctx context.Context, queue string, ms []drivers.Messag
 		sent[places[k]] = s
 	}
 	return sent, nil
+}
+
+// checkProduced refuses a message from outside that has the host's own headers, or a job that its queue does not serve.
+func (o *Operations) checkProduced(queue string, m drivers.Message) error {
+	if q := o.config().Queues[queue]; m.Job != "" {
+		if err := q.CheckJob(m.Job); err != nil {
+			return err
+		}
+	}
+	return m.Headers.CheckProducer()
 }
 
 // publish sends messages that may have the host's own headers. It may change ms.

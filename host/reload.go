@@ -79,7 +79,7 @@ func reloaded(old, c *config.Config) *config.Config {
 	r.Queues = maps.Clone(old.Queues)
 	for name, q := range r.Queues {
 		if n, ok := c.Queues[name]; ok {
-			q.Retry, q.UnknownJob, q.Jobs = n.Retry, n.UnknownJob, n.Jobs
+			q.Retry, q.UnknownJob, q.Jobs, q.Serves = n.Retry, n.UnknownJob, n.Jobs, n.Serves
 			r.Queues[name] = q
 		}
 	}

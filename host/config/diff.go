@@ -107,6 +107,9 @@ func (c *Config) settings() map[string]setting {
 		if q.Format != "" { // hosts that do not know the key have the same hash for a queue without it
 			fixed(q.Format, "queues", name, "format")
 		}
+		if len(q.Serves) > 0 {
+			live(q.Serves, "queues", name, "serves")
+		}
 		if q.Results != "" {
 			fixed(q.Results, "queues", name, "results")
 		}
@@ -118,7 +121,8 @@ func (c *Config) settings() map[string]setting {
 		live([]any{sched.Times.String(), sched.Queue, sched.Job, string(sched.Payload), sched.Missed}, "schedules", name)
 	}
 	for key := range handlerFields(&c.Limits.Default) {
-		if hasDefault(key) {
+		unset := key == sendAsCustomer && !c.Limits.Default.SendAsCustomer // for the same hash as on hosts without the key
+		if hasDefault(key) && !unset {
 			live(c.Limits.Default.field(key).Interface(), "limits", key)
 		}
 	}

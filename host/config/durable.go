@@ -52,7 +52,7 @@ func (c *Config) checkDurable(root node) {
 			root.key("handlers", job, key).fail("%s", text)
 		}
 		for _, name := range slices.Sorted(maps.Keys(c.Queues)) {
-			if q := c.Queues[name]; q.Handler != "" && q.Handler != job {
+			if q := c.Queues[name]; !q.mayRun(job) {
 				continue
 			}
 			b := c.Brokers[c.BucketBroker(name)]

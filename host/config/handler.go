@@ -34,6 +34,7 @@ const maxSendTotal = 1_000_000
 
 const (
 	secretsAtStart = "secrets_at_start"
+	sendAsCustomer = "send_as_customer"
 	randomAtStart  = "random_at_start"
 )
 
@@ -76,12 +77,13 @@ func handlerFields(h *Handler) fields {
 		"kv":             keyValue(&h.KV),
 		"record":         recording(&h.Record),
 		"durable":        durability(&h.Durable),
-		"send":           list(&h.Send, "default", must(validQueue, "is not a queue name; "+queueNameRule)),
+		"send":           list(&h.Send, "default", must(validPlace, "is neither QUEUE nor QUEUE/JOB; "+queueNameRule)),
 		"send_max":       integer(&h.SendMax, 1, 100_000),
 		"send_total":     integer(&h.SendTotal, 0, maxSendTotal),
 		"send_bytes":     size(&h.SendBytes, 1, maxBytes),
 	}
 	known[folders.Key] = h.grantFolders
+	known[sendAsCustomer] = boolean(&h.SendAsCustomer)
 	known[secretsAtStart] = boolean(&h.SecretsAtStart)
 	known[randomAtStart] = drawers(&h.RandomAtStart)
 	for _, k := range builtin.All {
@@ -323,9 +325,8 @@ func (c *Config) overreach(s *Sidecar, own keys) []Issue {
 	if text := c.sidecarBucket(s); text != "" && !own["kv"] {
 		issues = append(issues, Issue{File: s.File, Key: "kv", Text: text})
 	}
-	for _, name := range s.handler.Send {
-		if _, ok := c.Queues[name]; !ok && !own["send"] {
-			text := "there is no [queues." + name + "] in the configuration"
+	for _, place := range s.handler.Send {
+		if text := c.sendProblem(place); text != "" && !own["send"] {
 			issues = append(issues, Issue{File: s.File, Key: "send", Text: text})
 		}
 	}

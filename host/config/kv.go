@@ -3,9 +3,11 @@ package config
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"fmt"
 	"maps"
 	"regexp"
 	"slices"
+	"strings"
 )
 
 // KV is a handler's kv table: how much it may store.
@@ -17,6 +19,15 @@ type KV struct {
 
 // maxBucketName is the longest name that every broker accepts.
 const maxBucketName = 128
+
+// hostBuckets begins the names of the buckets in which hosts keep their own data.
+const hostBuckets = "guesthand."
+
+// OfHost reports whether the job's bucket has a name that is reserved for the hosts' own data.
+func (k KV) OfHost(job string) bool { return strings.HasPrefix(k.BucketName(job), hostBuckets) }
+
+const reservedBucket = "bucket %s is reserved, because hosts keep their own data in those named " + hostBuckets +
+	`*; set another one in config.toml, as in kv = { bucket = "NAME" } under [handlers.%q]`
 
 var bucketName = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{0,127}$`)
 
@@ -47,7 +58,7 @@ func keyValue(p **KV) setter {
 	}
 }
 
-// checkBuckets refuses a bucket that two handlers would share.
+// checkBuckets refuses a bucket that two handlers would share, or that belongs to the hosts.
 func (c *Config) checkBuckets(root node) {
 	owner := map[string]string{}
 	for _, job := range slices.Sorted(maps.Keys(c.Handlers)) {
@@ -56,6 +67,9 @@ func (c *Config) checkBuckets(root node) {
 			continue
 		}
 		name, n := h.KV.BucketName(job), root.key("handlers", job, "kv")
+		if h.KV.OfHost(job) {
+			n.fail(reservedBucket, name, job)
+		}
 		if other, taken := owner[name]; taken {
 			n.fail("bucket %s already belongs to [handlers.%s], and handlers cannot share one; set another bucket",
 				name, other)
@@ -72,7 +86,7 @@ func (c *Config) warnOfBuckets(n node, job string) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.Queues)) {
 		q := c.Queues[name]
-		if b, ok := c.Brokers[q.Broker]; ok && b.Driver != "" && b.NeedsStore() && (q.Handler == "" || q.Handler == job) {
+		if b, ok := c.Brokers[q.Broker]; ok && b.Driver != "" && b.NeedsStore() && q.mayRun(job) {
 			n.warn("kv does not work for messages of queue %s, because broker %s (%s) cannot store values; "+
 				"name one that can under [store]", name, b.Name, b.Driver)
 		}
@@ -87,6 +101,8 @@ func (c *Config) sidecarBucket(s *Sidecar) string {
 		return ""
 	case k.Bucket != "":
 		return "bucket can only be set in config.toml, under [handlers." + s.Job + "]"
+	case k.OfHost(s.Job):
+		return fmt.Sprintf(reservedBucket, k.BucketName(s.Job), s.Job)
 	}
 	for job, h := range c.Handlers {
 		if h.KV != nil && job != s.Job && h.KV.BucketName(job) == k.BucketName(s.Job) {

@@ -164,6 +164,9 @@ func (c *Config) check(root node) {
 func (c *Config) checkEvents(root node) {
 	if c.Events != "" {
 		refer(root.key("events"), "queues", c.Events, c.Queues)
+		if len(c.Queues[c.Events].Serves) > 0 {
+			root.key("events").fail("queue %s has serves, so it would refuse events; give it a handler instead, or use another queue", c.Events)
+		}
 	}
 	if c.OnDead == "" {
 		return
@@ -178,8 +181,10 @@ func (c *Config) checkEvents(root node) {
 		n.fail("%q is not a job; write JOB or QUEUE/JOB", c.OnDead)
 	case named:
 		refer(n, "queues", queue, c.Queues)
+		c.referToJob(n, queue, job)
 	default:
 		for _, name := range slices.Sorted(maps.Keys(c.Queues)) {
+			c.referToJob(n, name, job)
 			if h := c.Queues[name].Handler; h != "" && h != job {
 				n.warn("queue %s passes every message to %s, also dead letters of its own; "+
 					"write QUEUE/%s to send them to another queue", name, h, job)
@@ -207,11 +212,19 @@ func (c *Config) checkQueues(root node) {
 	}
 }
 
-// checkSends reports handlers that may send to an unknown queue.
+// checkSends reports handlers that may send to an unknown queue, or to a job that the queue does not serve.
 func (c *Config) checkSends(root node) {
 	for job, h := range c.Handlers {
-		for _, name := range h.Send {
-			refer(root.key("handlers", job, "send"), "queues", name, c.Queues)
+		n := root.key("handlers", job, "send")
+		for _, place := range h.Send {
+			queue, to, named := strings.Cut(place, "/")
+			refer(n, "queues", queue, c.Queues)
+			if named {
+				c.referToJob(n, queue, to)
+			}
+			if named && slices.Contains(h.Send, queue) {
+				n.fail("has %q, which includes %q; remove one of them", queue, place)
+			}
 		}
 	}
 }

@@ -27,7 +27,7 @@ func (c *Config) checkPriorities(root node) {
 		}
 		for _, name := range lacking {
 			q := c.Queues[name]
-			named := q.Handler == job || slices.Contains(slices.Collect(maps.Values(q.Jobs)), job)
+			named := slices.Contains(q.Handlers(), job) || slices.Contains(slices.Collect(maps.Values(q.Jobs)), job)
 			if named || len(lacking) == len(c.Queues) {
 				root.key("handlers", job, "priority").fail("queue %s (%s) has no priorities; remove priority and give the job "+
 					"a queue of its own, or use one of these drivers: %s", name, c.Brokers[q.Broker].Driver, strings.Join(able, ", "))

@@ -104,6 +104,7 @@ func (c *Config) checkSchedules(root node) {
 			continue
 		}
 		refer(n, "queues", queue, c.Queues)
+		c.referToJob(root.key("schedules", name, "job"), queue, c.Schedules[name].Job)
 		b := c.Brokers[c.BucketBroker(queue)]
 		if b.Kind != nil && !b.Kind.Values {
 			n.fail("is on broker %s, which cannot store values, so hosts cannot agree who sends the message; "+

@@ -126,6 +126,7 @@ func readQueue(n node) Queue {
 		"lease":       durationFrom(&q.Lease, time.Second),
 		"handler":     jobText(&q.Handler),
 		"jobs":        texts(&q.Jobs, jobText),
+		"serves":      filled(list(&q.Serves, "resize", must(ValidJob, "is not a job name; "+jobNameRule))),
 		"fair":        parsed(&q.Fair, "header:Tenant", limit.ParseKey),
 		"format":      text(&q.Format, "celery"),
 		"results":     text(&q.Results, "cache"),
@@ -148,6 +149,7 @@ func readQueue(n node) Queue {
 	if given["handler"] && given["jobs"] {
 		n.key("jobs").warn("has no effect, because handler takes every message")
 	}
+	checkServes(n, &q)
 	if q.Format != "" && q.Retry == nil {
 		q.Retry = formatRetry()
 	}

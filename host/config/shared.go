@@ -101,7 +101,7 @@ func (c *Config) checkLimits(root node) {
 		}
 		n, brokers := root.key("handlers", job, "limits"), map[string]bool{}
 		for _, q := range c.Queues {
-			if q.Handler == "" || q.Handler == job {
+			if q.mayRun(job) {
 				brokers[q.Broker] = true
 			}
 		}
@@ -184,7 +184,7 @@ func (c *Config) checkMerges(root node) {
 		}
 		for _, name := range slices.Sorted(maps.Keys(c.Queues)) {
 			q, b := c.Queues[name], c.Brokers[c.BucketBroker(name)]
-			if (q.Handler == "" || q.Handler == job) && b.Driver != "" && b.NeedsStore() {
+			if q.mayRun(job) && b.Driver != "" && b.NeedsStore() {
 				root.key("handlers", job, key).fail("%s", lacksValues(name, b))
 				break
 			}

@@ -143,3 +143,26 @@ func TestConcurrencyCeiling(t *testing.T) {
 		t.Errorf("config.toml gives %d, want 0", h.Concurrency)
 	}
 }
+
+func TestSidecarStaysWithinBucketsAndJobs(t *testing.T) {
+	const text = "trust_sidecars = true\n[brokers.b]\ndriver = \"memory\"\n[queues.q]\nbroker = \"b\"\nserves = [\"a\"]\n"
+	c, err := config.Parse("config.toml", []byte(text), env(), kinds)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, tt := range []struct{ job, sidecar, want string }{
+		{"guesthand.hosts", "kv = {}", "bucket guesthand.hosts is reserved"},
+		{"guesthand-hosts", "kv = {}", ""},
+		{"b", `send = ["q/refund"]`, `queue q does not serve the job "refund"`},
+		{"b", `send = ["q/a"]`, ""},
+	} {
+		s, err := config.ParseSidecar(tt.job+".toml", []byte(tt.sidecar), true)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = c.Handler(tt.job, s)
+		if (err == nil) != (tt.want == "") || (err != nil && !strings.Contains(err.Error(), tt.want)) {
+			t.Errorf("Handler(%q) with %s = %v, want %q", tt.job, tt.sidecar, err, tt.want)
+		}
+	}
+}

@@ -78,6 +78,9 @@ func (c *Config) checkPlaces(n node, t Token) {
 	for _, place := range t.Queues {
 		queue, job, named := strings.Cut(place, "/")
 		refer(n, "queues", queue, c.Queues)
+		if named {
+			c.referToJob(n, queue, job)
+		}
 		if named && slices.Contains(t.Queues, queue) {
 			n.fail("has %q, which includes %q; remove one of them", queue, place)
 		}

@@ -54,6 +54,7 @@ type Queue struct {
 	Lease       time.Duration
 	Handler     string            // runs every message; "": the message names its job
 	Jobs        map[string]string // from names in messages to jobs
+	Serves      []string          // the only jobs that run for it; nil: all
 	Fair        limit.Key         // where messages name the customers that are served in turn; "": first come, first served
 	Format      string            // in which other programs write the messages; "": guesthand's own
 	Results     string            // the broker that gets the results of Celery's tasks, or ""
@@ -95,7 +96,7 @@ type Handler struct {
 	KV          *KV            // nil: not granted
 	Record      *Record        // nil: no run is recorded
 	Durable     *Durable       // nil: every run starts from the beginning
-	Send        []string       // the queues that it may send to
+	Send        []string       // where it may send to: QUEUE or QUEUE/JOB
 	SendMax     int            // messages in one run
 	SendTotal   int            // messages that may follow from one message, directly or not; 0: no limit
 	SendBytes   int            // in one run
@@ -105,6 +106,8 @@ type Handler struct {
 
 	// Grants has the settings of the capabilities that have no field above, by their keys. nil: not granted.
 	Grants map[string]drivers.Settings
+
+	SendAsCustomer bool // follow-up messages have the customer of their parent
 
 	SecretsAtStart bool     // the top level may read Secrets
 	RandomAtStart  []string // packages and lines whose random numbers from the start messages may share; nil if not written

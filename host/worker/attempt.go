@@ -104,6 +104,9 @@ func (a *attempt) process(ctx context.Context, slot *admit.Slot, call *engine.Ca
 		a.deadLetter("undecodable message: " + d.Broken)
 		return false
 	}
+	if a.unserved() {
+		return false
+	}
 	var state plugindir.State
 	if a.plugin, state = q.worker.Plugins.Acquire(a.job); a.plugin == nil {
 		a.unhandled(ctx, state)
@@ -176,7 +179,7 @@ func (a *attempt) run(call *engine.Call) {
 		headers = a.runEarlier(call, headers)
 	}
 	q.metrics.End()
-	end := a.complete(a.ownEnd(), headers)
+	end := a.complete(a.withinGrants(a.ownEnd()), headers)
 	if a.seat != nil {
 		a.leave()
 	}
@@ -229,7 +232,7 @@ func (a *attempt) input() engine.Input {
 	return engine.Input{
 		ID: d.ID, Job: a.job, Queue: a.q.name, Tally: d.Carry.Tally, MaxAttempts: budget, EnqueuedAt: d.EnqueuedAt,
 		Headers: a.headers(), Payload: d.Payload, State: d.Carry.State, Logger: w.Logger,
-		Bucket: w.Bucket(a.q.name, a.plugin.Handler()), Outbox: w.outbox, Observer: a, Seat: a.seat,
+		Bucket: w.Bucket(a.q.name, a.plugin.Handler()), Outbox: runOutbox{a}, Observer: a, Seat: a.seat,
 	}
 }
 

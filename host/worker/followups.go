@@ -134,6 +134,7 @@ func (a *attempt) pack(now time.Time, seen drivers.Header, share func(*engine.Se
 		m.ID = drivers.Shorten(parent + a.idPrefix() + strconv.Itoa(i)) // each generation makes it longer
 		m.Headers = m.Headers.Clone()
 		m.Headers.Set(abi.HeaderParent, parent)
+		a.inheritCustomer(s.Queue, m.Headers)
 		if share != nil {
 			m.Headers.Set(abi.HeaderFollowUps, strconv.Itoa(share(&s)))
 		}

@@ -114,7 +114,7 @@ func findings(ctx context.Context, g *cli.Globals) ([]Finding, error) {
 	fs = append(fs, checkQueues(ctx, c, jobs, quiet)...)
 	handlers := slices.AppendSeq(slices.Collect(maps.Values(jobs)), maps.Values(c.Handlers)) // also those without a module yet
 	fs = append(fs, checkDatabases(ctx, c, handlers, quiet)...)
-	for _, text := range host.Exposed(c) {
+	for _, text := range slices.Concat(host.Exposed(c), host.CheckReach(c, jobs)) {
 		fs = append(fs, Finding{"config", c.File, "warning", text})
 	}
 	return fs, nil

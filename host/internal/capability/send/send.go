@@ -36,9 +36,25 @@ var op = &capability.Op{Name: "message_send", Effect: capability.Deferred}
 
 // Grant is what a handler with the key send has.
 type Grant struct {
-	Queues   []string
-	Messages int // in one run
-	Bytes    int // of their heads and bodies
+	Queues   []string // each is QUEUE or QUEUE/JOB
+	Messages int      // in one run
+	Bytes    int      // of their heads and bodies
+}
+
+// lists reports whether the grant has a job of a queue.
+func (g *Grant) lists(queue, job string) bool {
+	return slices.ContainsFunc(g.Queues, func(place string) bool {
+		q, j, named := strings.Cut(place, "/")
+		return q == queue && (!named || j == job)
+	})
+}
+
+// missing returns the entry that would allow a job of a queue, in the form that the grant uses for this queue.
+func (g *Grant) missing(queue, job string) string {
+	if slices.ContainsFunc(g.Queues, func(place string) bool { return strings.HasPrefix(place, queue+"/") }) {
+		return queue + "/" + job
+	}
+	return queue
 }
 
 type session struct {
@@ -78,8 +94,8 @@ func (s *session) Do(ctx context.Context, x *capability.Exchange) (none capabili
 	switch {
 	case !ok || len(x.Target) > capability.MaxHead:
 		return none, capability.ErrMalformed
-	case !slices.Contains(g.Queues, m.Queue):
-		return none, fmt.Errorf("%w: send does not list %.100q", capability.ErrNotGranted, m.Queue)
+	case !g.lists(m.Queue, m.Message.Job):
+		return none, fmt.Errorf("%w: send does not list %.100q", capability.ErrNotGranted, g.missing(m.Queue, m.Message.Job))
 	case s.messages >= g.Messages || size > g.Bytes-s.bytes:
 		return none, fmt.Errorf("%w: over send_max = %d or send_bytes = %d", capability.ErrTooLarge, g.Messages, g.Bytes)
 	}
@@ -106,7 +122,7 @@ func (s *session) Do(ctx context.Context, x *capability.Exchange) (none capabili
 		err = s.hold(x, size+len(m.Message.Headers)*headerCost+messageCost)
 	case errors.Is(err, drivers.ErrUnsupported) && m.Message.Headers.Level() != drivers.Normal: // the run's error then names it
 		err = fmt.Errorf("%w: %w", capability.ErrMalformed, err)
-	case s.kind.Known(err).Err == nil: // there is no such queue
+	case s.kind.Known(err).Err == nil: // there is no such queue, or a rule of the host forbids the message
 		err = fmt.Errorf("%w: %w", capability.ErrNotGranted, err)
 	}
 	return capability.Answer{Body: id}, err

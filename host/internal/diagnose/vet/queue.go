@@ -13,8 +13,12 @@ import (
 
 // Queue compares the broker's own limits for a queue with the policies and timeouts of its handlers, by job.
 func Queue(c *config.Config, queue string, info drivers.Info, handlers map[string]config.Handler) (warnings []string, err error) {
-	if only := c.Queues[queue].Handler; only != "" {
-		handlers = map[string]config.Handler{only: handlers[only]}
+	if q := c.Queues[queue]; q.Handlers() != nil {
+		own := map[string]config.Handler{}
+		for _, job := range q.Handlers() {
+			own[job] = handlers[job]
+		}
+		handlers = own
 	}
 	if len(handlers) == 0 {
 		handlers = map[string]config.Handler{"": c.Limits.Default}

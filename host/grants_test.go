@@ -1,0 +1,179 @@
+package host_test
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host"
+	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/ledger"
+)
+
+const serving = quick + `
+serves = ["a", "b"]
+jobs = { "com.acme.B" = "b" }
+unknown_job = { wait = "10ms", tries = 1 }
+[queues.open]
+broker = "b"
+[handlers.a]
+send = ["q", "open/b"]
+`
+
+func TestQueueRefusesJobsThatItDoesNotServe(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, serving)
+	r.installEffects("a", "b", "refund")
+	h := r.start()
+	refused := func(what string, err error) {
+		t.Helper()
+		if !errors.Is(err, drivers.ErrInvalid) || !strings.Contains(err.Error(), `queue q does not serve the job "refund"`) {
+			t.Errorf("%s = %v, want the refusal of the job", what, err)
+		}
+	}
+	refund := drivers.Message{Job: "refund", Payload: []byte(succeeds)}
+
+	sent, err := h.Send(t.Context(), "q", []drivers.Message{refund, {Job: "com.acme.B", Payload: []byte(succeeds)}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	refused("Send()", sent[0].Err)
+	if got := outcomes(h.end(sent[1].ID)); got != "success/acked" {
+		t.Errorf("a name from the jobs table ended with %s, want a success", got)
+	}
+
+	_, err = h.OpenCohort(t.Context(), host.NewCohort{Queue: "q", Then: refund})
+	refused("OpenCohort()", err)
+	c, err := h.OpenCohort(t.Context(), host.NewCohort{Queue: "open"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = h.AddMembers(t.Context(), c.ID, host.NewMembers{Queue: "q", Messages: []drivers.Message{refund}})
+	refused("AddMembers()", err)
+
+	foreign := r.reader("q").Send(t.Context(), []drivers.Message{refund})[0]
+	if foreign.Err != nil {
+		t.Fatal(foreign.Err)
+	}
+	h.end(foreign.ID)
+	if reason := h.dead(foreign.ID).Reason; !strings.Contains(reason, "does not serve") {
+		t.Errorf("another producer's message died of %q, want the refusal of its job", reason)
+	}
+	if rows, err := h.Runs(t.Context(), ledger.Filter{Job: "refund", Outcome: "success"}); err != nil || len(rows) > 0 {
+		t.Errorf("refund has %d successes and the error %v, want none", len(rows), err)
+	}
+
+	r.config = strings.Replace(r.config, `["a", "b"]`, `["a", "b", "refund"]`, 1)
+	if applied, _, errs := h.Reload(t.Context(), r.parse()); !slices.Equal(applied, []string{"queues.q.serves"}) || errs != nil {
+		t.Fatalf("Reload() applied %v with the errors %v, want queues.q.serves", applied, errs)
+	}
+	if got := outcomes(h.end(h.send("refund", succeeds))); got != "success/acked" {
+		t.Errorf("after the reload, refund ended with %s, want a success", got)
+	}
+}
+
+func TestFollowUpsStayWithinTheirJobs(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, serving)
+	r.installEffects("a", "b", "refund")
+	h := r.start()
+	for head, want := range map[string]int32{
+		"q b": 0, "q com.acme.B": 0, "open b": 0,
+		"q refund": abi.ErrNotGranted, "open refund": abi.ErrNotGranted, "open b/x": abi.ErrNotGranted, "open/b x": abi.ErrNotGranted,
+	} {
+		if got := codes(t, h.end(h.send("a", hosttest.Op('s', head, 0, succeeds)))); !slices.Equal(got, []int32{want}) {
+			t.Errorf("message_send(%q) = %v, want %d", head, got, want)
+		}
+	}
+}
+
+func TestSendAsCustomer(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, quick+`
+fair = "header:Tenant"
+[queues.plain]
+broker = "b"
+handler = "absent"
+[queues.accounts]
+broker = "b"
+handler = "absent"
+fair = "header:Account"
+[queues.json]
+broker = "b"
+handler = "absent"
+fair = "json:/tenant"
+[limits]
+send_as_customer = true
+[handlers.a]
+send = ["plain", "accounts", "json"]
+[handlers.free]
+send = ["plain"]
+send_as_customer = false
+`)
+	r.installEffects("a", "free")
+	h := r.start()
+	readers := map[string]drivers.Queue{"plain": r.reader("plain"), "accounts": r.reader("accounts"), "json": r.reader("json")}
+	for _, tt := range []struct {
+		job, customer, head, body string
+		header                    string // of the follow-up message; "" if it is refused
+		want                      []string
+	}{
+		{"a", "acme", "plain x", "", "Tenant", []string{"acme"}},
+		{"a", "acme", "plain x\ntenant: acme\ntenant: other", "", "Tenant", []string{"acme"}},
+		{"a", "acme", "plain x\nTENANT: other", "", "", nil},
+		{"a", "acme", "plain x\nAccount: other", "", "", nil},
+		{"a", "acme", "plain x", `{"tenant":"other"}`, "", nil},
+		{"a", "", "plain x\nTenant: other", "", "", nil},
+		{"a", "", "plain x\nTenant:\nTenant: other", "", "Tenant", nil},
+		{"a", "acme", "accounts x", "", "Account", []string{"acme"}},
+		{"a", "acme", "json x", `{"tenant":"acme"}`, "Tenant", []string{"acme"}},
+		{"a", "acme", "json x", `{"tenant":"other"}`, "", nil},
+		{"a", "acme", "json x", `{}`, "", nil},
+		{"free", "acme", "plain x\nTenant: other", "", "Tenant", []string{"other"}},
+	} {
+		got := codes(t, h.end(h.send(tt.job, hosttest.Op('s', tt.head, 0, tt.body), "Tenant", tt.customer)))
+		want := int32(0)
+		if tt.header == "" {
+			want = abi.ErrNotGranted
+		}
+		if !slices.Equal(got, []int32{want}) {
+			t.Fatalf("for %q, message_send(%q, %q) = %v, want %d", tt.customer, tt.head, tt.body, got, want)
+		}
+		if tt.header == "" {
+			continue
+		}
+		var values []string
+		for name, all := range r.receive(readers[strings.Fields(tt.head)[0]], 1)[0].Headers {
+			if strings.EqualFold(name, tt.header) {
+				values = append(values, all...)
+			}
+		}
+		if !slices.Equal(values, tt.want) {
+			t.Errorf("for %q, message_send(%q) has %s: %q, want %q", tt.customer, tt.head, tt.header, values, tt.want)
+		}
+	}
+}
+
+func TestCheckReach(t *testing.T) {
+	t.Setenv("TOKEN", strings.Repeat("t", 32))
+	const queues = quick + "[queues.listed]\nbroker = \"b\"\nserves = [\"a\"]\n[queues.one]\nbroker = \"b\"\nhandler = \"b\"\n[handlers.refund]\n"
+	const token = "[admin.tokens.shop]\ntoken = \"env:TOKEN\"\n"
+	for settings, want := range map[string]string{
+		token + "roles = ['send']\nqueues = ['q']":                    "[admin.tokens.shop] can run every handler (such as refund), because it has all of queue q",
+		token + "roles = ['read']\nqueues = ['q']":                    "[admin.tokens.shop] covers the messages of every handler",
+		token + "roles = ['send']\nqueues = ['q/a', 'listed', 'one']": "",
+		token + "roles = ['send']":                                    "",
+		token + "roles = ['deploy']\nqueues = ['q/a']":                "can replace the handler a, which also runs for queue listed;",
+		token + "roles = ['deploy']\nqueues = ['q/a', 'listed/a']":    "",
+		"[handlers.a]\nsend = ['q', 'one']":                           "handler a can run every other handler (such as refund), because its send has all of queue q",
+		"[handlers.a]\nsend = ['q/refund', 'listed', 'one']":          "",
+	} {
+		got := strings.Join(host.CheckReach(newRig(t, queues+settings).parse(), nil), "\n")
+		if !strings.Contains(got, want) || (want == "" && got != "") {
+			t.Errorf("CheckReach() with\n%s\n= %q, want %q", settings, got, want)
+		}
+	}
+}

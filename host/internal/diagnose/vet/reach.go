@@ -1,0 +1,98 @@
+package vet
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/guesthand/guesthand/host/config"
+)
+
+// Reach returns warnings about limited tokens and handlers that reach more than their entries seem to say. handlers
+// are the loaded ones, by job.
+func Reach(c *config.Config, handlers map[string]config.Handler) (warnings []string) {
+	all := maps.Clone(c.Handlers) // also those without a module yet
+	maps.Copy(all, handlers)
+	jobs := slices.Sorted(maps.Keys(all))
+	for _, name := range slices.Sorted(maps.Keys(c.Admin.Tokens)) {
+		warnings = append(warnings, tokenReach(c, name, jobs)...)
+	}
+	for _, job := range jobs {
+		open := openQueues(c, all[job].Send)
+		if len(open) == 0 || len(jobs) == 1 {
+			continue
+		}
+		others := slices.DeleteFunc(slices.Clone(jobs), func(other string) bool { return other == job })
+		warnings = append(warnings, fmt.Sprintf("handler %s can run every other handler%s, because its send has %s",
+			job, examples(others), remedy(open)))
+	}
+	return warnings
+}
+
+func tokenReach(c *config.Config, name string, jobs []string) (warnings []string) {
+	t := c.Admin.Tokens[name]
+	if open := openQueues(c, t.Queues); len(open) > 0 {
+		verb := "covers the messages of"
+		if slices.Contains(t.Roles, "send") {
+			verb = "can run"
+		}
+		warnings = append(warnings, fmt.Sprintf("[admin.tokens.%s] %s every handler%s, because it has %s",
+			name, verb, examples(jobs), remedy(open)))
+	}
+	if !slices.Contains(t.Roles, "deploy") {
+		return warnings
+	}
+	for _, place := range t.Queues {
+		_, job, named := strings.Cut(place, "/")
+		if others := queuesBeyond(c, t, job); named && len(others) > 0 {
+			warnings = append(warnings, fmt.Sprintf("[admin.tokens.%s] can replace the handler %s, which also runs for %s; "+
+				"list other jobs with serves there, or add the job of that queue to the token", name, job, queueNames(others)))
+		}
+	}
+	return warnings
+}
+
+// openQueues returns the entries that are whole queues in which a message can name any handler.
+func openQueues(c *config.Config, places []string) (open []string) {
+	for _, place := range places {
+		if q, whole := c.Queues[place]; whole && q.Handlers() == nil {
+			open = append(open, place)
+		}
+	}
+	return open
+}
+
+// queuesBeyond returns the queues for which a job's handler can run, although the token does not have it there.
+func queuesBeyond(c *config.Config, t config.Token, job string) (names []string) {
+	for _, name := range slices.Sorted(maps.Keys(c.Queues)) {
+		q := c.Queues[name]
+		runs := q.Handlers() == nil || slices.Contains(q.Handlers(), job)
+		if runs && !slices.Contains(t.Queues, name) && !slices.Contains(t.Queues, name+"/"+job) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+func remedy(open []string) string {
+	return fmt.Sprintf(`all of %s, where a message can name any job; write "%s/JOB", or add serves = ["JOB"] under [queues.%[2]s]`,
+		queueNames(open), open[0])
+}
+
+func queueNames(names []string) string {
+	if len(names) == 1 {
+		return "queue " + names[0]
+	}
+	return "the queues " + strings.Join(names, ", ")
+}
+
+// maxExamples is the number of jobs that a warning names.
+const maxExamples = 3
+
+func examples(jobs []string) string {
+	if len(jobs) == 0 {
+		return ""
+	}
+	return " (such as " + strings.Join(jobs[:min(len(jobs), maxExamples)], ", ") + ")"
+}
