@@ -6,27 +6,34 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/hint"
 	"github.com/guesthand/guesthand/host/internal/admit/merge"
 	"github.com/guesthand/guesthand/host/internal/cohort"
-	"github.com/guesthand/guesthand/host/internal/peers"
-	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/logkey"
 	"github.com/guesthand/guesthand/host/worker"
 )
 
 // Cancel implements Service.
 func (o *Operations) Cancel(ctx context.Context, queue, id string) (Cancelled, error) {
+	return o.CancelTarget(ctx, queue, Target{ID: id})
+}
+
+// CancelTarget implements Targeter.
+func (o *Operations) CancelTarget(ctx context.Context, queue string, t Target) (Cancelled, error) {
+	if len(t.Ticket) > drivers.MaxName || slices.ContainsFunc(t.Jobs, func(job string) bool { return len(job) > drivers.MaxName }) {
+		return "", fmt.Errorf("a job or a ticket has at most %d bytes: %w", drivers.MaxName, drivers.ErrInvalid)
+	}
+	t.Jobs = slices.Compact(slices.Sorted(slices.Values(t.Jobs)))
 	if err := o.brokers.known(queue); err != nil {
 		return "", err
 	}
-	state, err := o.cancel(ctx, queue, id)
+	state, err := o.cancel(ctx, queue, worker.Mark{Target: t, At: time.Now()})
 	if err == nil {
-		o.freeKey(ctx, queue, id)
+		o.freeKey(ctx, queue, t)
 	}
 	return state, err
 }
@@ -36,25 +43,37 @@ const freeTime = 5 * time.Second
 
 // freeKey keeps all hosts from merging unique messages into a cancelled one. It does not ask whether a handler is unique,
 // because that may stand in a sidecar on another host.
-func (o *Operations) freeKey(ctx context.Context, queue, id string) {
+func (o *Operations) freeKey(ctx context.Context, queue string, t Target) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), freeTime)
 	defer cancel()
 	options := merge.Bucket
 	options.Existing = true // without the bucket, nothing is merged
-	err := merge.Cancel(ctx, o.brokers.bucket(o.config().BucketBroker(queue), options), queue, id)
+	err := merge.Cancel(ctx, o.brokers.bucket(o.config().BucketBroker(queue), options), queue, t.ID, o.handlersOf(queue, t)...)
 	if err != nil && !errors.Is(err, drivers.ErrNotFound) && !errors.Is(err, drivers.ErrUnsupported) {
 		cmp.Or(o.brokers.options.Logger, slog.Default()).Warn(
 			"could not note a cancellation in the store; if the message was unique, others may be merged into it for 5 seconds",
-			logkey.Queue, queue, logkey.ID, id, logkey.Error, err)
+			logkey.Queue, queue, logkey.ID, t.ID, logkey.Error, err)
 	}
 }
 
-func (o *Operations) cancel(ctx context.Context, queue, id string) (Cancelled, error) {
-	held := o.cancelHeld(queue, id)
+// handlersOf returns the handlers that run the messages of a target, or nothing if it names no job.
+func (o *Operations) handlersOf(queue string, t Target) []string {
+	c := o.config().Queues[queue]
+	handlers := slices.Clone(t.Jobs)
+	for _, job := range t.Jobs {
+		handlers = append(handlers, c.Route(job))
+	}
+	slices.Sort(handlers)
+	return slices.Compact(handlers)
+}
+
+func (o *Operations) cancel(ctx context.Context, queue string, m worker.Mark) (Cancelled, error) {
+	id := m.ID
+	held := o.cancelHeld(queue, m.Target)
 	if len(held) == 0 {
-		state, err := o.cancelAtBroker(ctx, queue, id)
+		state, err := o.cancelAtBroker(ctx, queue, m)
 		if errors.Is(err, drivers.ErrNotFound) {
-			held = o.cancelHeld(queue, id) // it was received in between
+			held = o.cancelHeld(queue, m.Target) // it was received in between
 		}
 		if len(held) == 0 {
 			return state, err
@@ -71,7 +90,7 @@ func (o *Operations) cancel(ctx context.Context, queue, id string) (Cancelled, e
 		case string(abi.Cancelled):
 		case "": // it was put back at the same moment
 			var err error
-			if state, err = o.cancelAtBroker(ctx, queue, id); err != nil {
+			if state, err = o.cancelAtBroker(ctx, queue, m); err != nil {
 				return "", err
 			}
 		default:
@@ -81,29 +100,26 @@ func (o *Operations) cancel(ctx context.Context, queue, id string) (Cancelled, e
 	return state, nil
 }
 
-func (o *Operations) cancelHeld(queue, id string) []*worker.Cancellation {
+func (o *Operations) cancelHeld(queue string, t Target) []*worker.Cancellation {
 	if o.worker == nil {
 		return nil
 	}
-	return o.worker.Cancel(queue, id)
+	return o.worker.CancelTarget(queue, t)
 }
 
 // cancelAtBroker cancels a message that this host does not hold.
-func (o *Operations) cancelAtBroker(ctx context.Context, queue, id string) (Cancelled, error) {
+func (o *Operations) cancelAtBroker(ctx context.Context, queue string, m worker.Mark) (Cancelled, error) {
 	q, err := o.brokers.Queue(ctx, queue)
 	if err != nil {
 		return "", err
 	}
-	c, ok := q.(drivers.Canceller)
-	if !ok {
-		return o.cancelLater(ctx, q, queue, id, drivers.ErrUnsupported)
+	c := o.cancellerOf(q, queue, m.Target)
+	if c == nil {
+		return o.cancelLater(ctx, q, queue, m, drivers.ErrUnsupported)
 	}
-	if store := o.cohortsOf(queue); store != nil {
-		c = cohort.Canceller{Canceller: c, Queue: q, Name: queue, Store: store}
-	}
-	removed, err := c.DropWaiting(ctx, id)
+	removed, err := c.DropWaiting(ctx, m.ID)
 	if err != nil {
-		return o.cancelLater(ctx, q, queue, id, err)
+		return o.cancelLater(ctx, q, queue, m, err)
 	}
 	if o.worker != nil {
 		o.worker.Cancelled(queue, removed)
@@ -111,62 +127,21 @@ func (o *Operations) cancelAtBroker(ctx context.Context, queue, id string) (Canc
 	return CancelledNow, nil
 }
 
-// cancelLater marks a message that was not found at its broker. The host that has the message, or gets it next,
-// then cancels it. notFound is the broker's answer.
-func (o *Operations) cancelLater(ctx context.Context, q drivers.Queue, queue, id string, notFound error) (Cancelled, error) {
-	searched := errors.Is(notFound, drivers.ErrNotFound)
-	if !searched && !errors.Is(notFound, drivers.ErrUnsupported) {
-		return "", fmt.Errorf("message %s of queue %s: %w", id, queue, notFound)
-	}
-	if err := o.hasEnded(ctx, queue, id); err != nil {
-		return "", err
-	}
-	if searched {
-		// Then only another host can have it, and only if the broker's search covers messages that are ready.
-		n, err := q.Counts(ctx)
-		if err != nil {
-			return "", fmt.Errorf("message %s of queue %s: %w", id, queue, err)
+// cancellerOf returns what drops only the messages of a target, or nil if the broker cannot.
+func (o *Operations) cancellerOf(q drivers.Queue, queue string, t Target) drivers.Canceller {
+	if t.Narrow() {
+		f := o.finderOf(q, queue, t)
+		if f == nil {
+			return nil
 		}
-		here := 0
-		if o.worker != nil {
-			here = o.worker.InFlight(queue)
-		}
-		if n.InFlight <= here || !q.Info().Caps.FindReady {
-			return "", fmt.Errorf("message %s of queue %s: %w", id, queue, notFound)
-		}
+		q = narrowedQueue{q, f}
 	}
-	err := peers.Change(ctx, o.peers.Of(queue), func(s *peers.State) error { return s.Cancel(queue, id) })
-	if errors.Is(err, drivers.ErrUnsupported) {
-		return "", fmt.Errorf("message %s is not in this host's hands, and the broker of queue %s cannot find it: "+
-			"name a broker in [store], so that it can be cancelled at its next delivery: %w", id, queue, drivers.ErrUnsupported)
-	}
-	if err != nil {
-		return "", fmt.Errorf("message %s of queue %s could not be marked as cancelled: %w", id, queue, err)
-	}
-	return CancelledLater, nil
-}
-
-// hasEnded returns an error if the message is known to be finished.
-func (o *Operations) hasEnded(ctx context.Context, queue, id string) error {
-	rows, err := o.lookup().LastRuns(ctx, queue, id)
-	if err != nil {
-		return err
-	}
-	if len(rows) == 0 {
+	c, ok := q.(drivers.Canceller)
+	if !ok {
 		return nil
 	}
-	switch last := rows[0]; last.Settlement {
-	case ledger.Acked, ledger.Rejected:
-		return fmt.Errorf("%w: message %s ended in %s at %s", ErrNotCancelled, id, last.Outcome, last.Finished.Format(time.RFC3339))
-	case ledger.DeadLettered: // unless it was replayed since
-		letters, err := o.Dead(ctx, queue)
-		if err != nil {
-			return nil //nolint:nilerr // the broker cannot tell
-		}
-		if found, err := letters.GetDead(ctx, id); err == nil && len(found) > 0 {
-			return fmt.Errorf("%w: message %s is a dead letter; to remove it: %s", ErrNotCancelled, id,
-				hint.Command("guesthand dead drop", queue, id))
-		}
+	if store := o.cohortsOf(queue); store != nil {
+		return cohort.Canceller{Canceller: c, Queue: q, Name: queue, Store: store}
 	}
-	return nil
+	return c
 }

@@ -164,21 +164,27 @@ func (o *Operations) Handlers(context.Context) ([]plugindir.Status, error) { ret
 
 // Promote implements Service.
 func (o *Operations) Promote(ctx context.Context, queue, id string) error {
-	return o.promote(ctx, queue, id, time.Time{})
+	return o.PromoteTarget(ctx, queue, Target{ID: id})
+}
+
+// PromoteTarget implements Targeter.
+func (o *Operations) PromoteTarget(ctx context.Context, queue string, t Target) error {
+	return o.promote(ctx, queue, t, time.Time{})
 }
 
 // promote starts a delayed message now. enqueued may be zero.
-func (o *Operations) promote(ctx context.Context, queue, id string, enqueued time.Time) error {
+func (o *Operations) promote(ctx context.Context, queue string, t Target, enqueued time.Time) error {
+	id := t.ID
 	q, err := o.brokers.Queue(ctx, queue)
 	if err != nil {
 		return err
 	}
-	f, ok := q.(drivers.Finder)
-	if !ok {
+	f := o.finderOf(q, queue, t)
+	if f == nil {
 		return fmt.Errorf("the broker of queue %s cannot find a waiting message by its id, so it runs at its own time: %w",
 			queue, drivers.ErrUnsupported)
 	}
-	if timed, ok := q.(drivers.TimedFinder); ok && !enqueued.IsZero() {
+	if timed, ok := f.(drivers.TimedFinder); ok && !enqueued.IsZero() {
 		_, err = timed.PromoteEnqueued(ctx, id, enqueued)
 	} else {
 		_, err = f.PromoteWaiting(ctx, id)

@@ -65,7 +65,7 @@ func (o *Operations) Wake(ctx context.Context, queue, name string, payload []byt
 	all.SetLimit(wakeAtOnce)
 	for i, id := range ids {
 		all.Go(func() error {
-			errs[i] = o.promote(ctx, queue, id, enqueued[id])
+			errs[i] = o.promote(ctx, queue, Target{ID: id}, enqueued[id])
 			return nil
 		})
 	}

@@ -212,6 +212,7 @@ var cases = []testCase{
 	// find.go
 	{name: "DropWaiting", run: dropWaiting},
 	{name: "PromoteWaiting", run: promoteWaiting},
+	{name: "NarrowedFinder", run: narrowedFinder},
 	{name: "DropWaitingForeign", run: dropWaitingForeign},
 	{name: "DropWaitingRace", run: dropWaitingRace},
 	// priorities.go

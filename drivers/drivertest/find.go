@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 )
 
@@ -131,6 +132,51 @@ func promoteWaiting(s *suite) {
 		}
 	}
 	s.ack(q, ds[1])
+	s.finished(q)
+}
+
+// narrowedFinder: a narrowed Finder finds, drops and promotes only its own messages among those with one id.
+func narrowedFinder(s *suite) {
+	q, all := s.finder()
+	n, ok := q.(drivers.Narrower)
+	if !ok {
+		s.Skip("not a drivers.Narrower")
+	}
+	only := func(job, ticket string) drivers.Finder {
+		return n.Narrow(func(d *drivers.Delivery) bool {
+			got, _ := d.Headers.Get(abi.HeaderTicket)
+			return d.Job == job && got == ticket
+		})
+	}
+	one := func(what string, ds []*drivers.Delivery, err error, want string) {
+		s.Helper()
+		if err != nil || len(ds) != 1 || string(ds[0].Payload) != want {
+			s.Fatalf("%s: %s, %v; want only the message %s", what, ids(ds), err, want)
+		}
+	}
+	for _, name := range []string{"a1", "a2", "b1"} {
+		s.sendMessages(q, drivers.Message{ID: "same", Job: name[:1], Payload: []byte(name), NotBefore: time.Now().Add(time.Hour),
+			Headers: drivers.Header{abi.HeaderTicket: {name[1:]}}})
+	}
+	_, timed := q.(drivers.TimedFinder)
+	if _, stays := only("a", "1").(drivers.TimedFinder); timed && !stays {
+		s.Error("the queue is a drivers.TimedFinder, but its narrowed Finder is not")
+	}
+	s.notDropped(only("b", "2"), "same")
+	ds, err := only("a", "2").FindWaiting(s.Context(), "same")
+	one("find", ds, err, "a2")
+	ds, err = only("a", "2").DropWaiting(s.Context(), "same")
+	one("drop", ds, err, "a2")
+	ds, err = only("b", "1").PromoteWaiting(s.Context(), "same")
+	one("promote", ds, err, "b1")
+	ds = s.take(q, 1)
+	one("receive", ds, nil, "b1")
+	s.ack(q, ds...)
+	ds, err = all.DropWaiting(s.Context(), "same")
+	one("drop the rest", ds, err, "a1")
+	if time.Until(ds[0].NotBefore) < 50*time.Minute {
+		s.Errorf("the other message is due at %v, want in an hour", ds[0].NotBefore)
+	}
 	s.finished(q)
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/internal/finding"
 	"github.com/guesthand/guesthand/drivers/internal/records"
 )
 
@@ -14,29 +15,29 @@ var _ drivers.Finder = (*queue)(nil)
 
 // FindWaiting implements drivers.Finder.
 func (q *queue) FindWaiting(ctx context.Context, id string) ([]*drivers.Delivery, error) {
-	return q.find(ctx, id, func(*msgHeap, *message) {})
+	return q.find(ctx, finding.Look, id, nil)
 }
 
 // DropWaiting implements drivers.Finder.
 func (q *queue) DropWaiting(ctx context.Context, id string) ([]*drivers.Delivery, error) {
-	return q.find(ctx, id, func(h *msgHeap, m *message) {
-		q.s.remove(h, m)
-		q.s.bytes -= len(m.payload)
-	})
+	return q.find(ctx, finding.Drop, id, nil)
 }
 
 // PromoteWaiting implements drivers.Finder.
 func (q *queue) PromoteWaiting(ctx context.Context, id string) ([]*drivers.Delivery, error) {
-	return q.find(ctx, id, func(h *msgHeap, m *message) {
-		if h == &q.s.delayed {
-			h.remove(m)
-			q.s.append(m)
-		}
+	return q.find(ctx, finding.Promote, id, nil)
+}
+
+// Narrow implements drivers.Narrower.
+func (q *queue) Narrow(match func(*drivers.Delivery) bool) drivers.Finder {
+	return finding.Func(func(ctx context.Context, action finding.Action, id string) ([]*drivers.Delivery, error) {
+		return q.find(ctx, action, id, match)
 	})
 }
 
-// find returns the waiting messages with an id, and calls found for each.
-func (q *queue) find(ctx context.Context, id string, found func(*msgHeap, *message)) (ds []*drivers.Delivery, err error) {
+// find acts on the waiting messages with an id, and returns them. match may be nil.
+func (q *queue) find(ctx context.Context, action finding.Action, id string,
+	match func(*drivers.Delivery) bool) (ds []*drivers.Delivery, err error) {
 	err = q.each(ctx, 1, func(_ int, now time.Time) error {
 		heaps := []*msgHeap{&q.s.ready[drivers.High], &q.s.ready[drivers.Normal], &q.s.ready[drivers.Low], &q.s.delayed}
 		for _, h := range slices.AppendSeq(heaps, maps.Values(q.s.subqueues)) {
@@ -50,7 +51,10 @@ func (q *queue) find(ctx context.Context, id string, found func(*msgHeap, *messa
 				if h == &q.s.delayed {
 					d.NotBefore = m.due
 				}
-				found(h, m)
+				if match != nil && !match(d) {
+					continue
+				}
+				q.act(action, h, m)
 				ds = append(ds, d)
 			}
 		}
@@ -60,4 +64,16 @@ func (q *queue) find(ctx context.Context, id string, found func(*msgHeap, *messa
 		return nil
 	})[0]
 	return ds, err
+}
+
+// act drops or promotes a message of the heap h.
+func (q *queue) act(action finding.Action, h *msgHeap, m *message) {
+	switch {
+	case action == finding.Drop:
+		q.s.remove(h, m)
+		q.s.bytes -= len(m.payload)
+	case action == finding.Promote && h == &q.s.delayed:
+		h.remove(m)
+		q.s.append(m)
+	}
 }

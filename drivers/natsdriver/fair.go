@@ -243,38 +243,6 @@ func (f fairQueue) Counts(ctx context.Context) (drivers.Counts, error) {
 	return c, err
 }
 
-// FindWaiting implements drivers.Finder.
-func (f fairQueue) FindWaiting(ctx context.Context, id string) ([]*drivers.Delivery, error) {
-	return f.inEither(ctx, id, (*queue).FindWaiting)
-}
-
-// DropWaiting implements drivers.Finder.
-func (f fairQueue) DropWaiting(ctx context.Context, id string) ([]*drivers.Delivery, error) {
-	return f.inEither(ctx, id, (*queue).DropWaiting)
-}
-
-// PromoteWaiting implements drivers.Finder.
-func (f fairQueue) PromoteWaiting(ctx context.Context, id string) ([]*drivers.Delivery, error) {
-	return f.inEither(ctx, id, (*queue).PromoteWaiting)
-}
-
-// PromoteEnqueued implements drivers.TimedFinder.
-func (f fairQueue) PromoteEnqueued(ctx context.Context, id string, at time.Time) ([]*drivers.Delivery, error) {
-	return f.inEither(ctx, id, func(q *queue, ctx context.Context, id string) ([]*drivers.Delivery, error) {
-		return q.PromoteEnqueued(ctx, id, at)
-	})
-}
-
-// inEither searches the second stream if the first does not have the message.
-func (f fairQueue) inEither(ctx context.Context, id string,
-	find func(*queue, context.Context, string) ([]*drivers.Delivery, error)) ([]*drivers.Delivery, error) {
-	ds, err := find(f.queue, ctx, id)
-	if errors.Is(err, drivers.ErrNotFound) {
-		return find(f.second, ctx, id)
-	}
-	return ds, err
-}
-
 // Close implements drivers.Queue.
 func (f fairQueue) Close(ctx context.Context) error {
 	return errors.Join(f.second.Close(ctx), f.queue.Close(ctx))

@@ -27,7 +27,12 @@ const (
 	findMargin = time.Second
 )
 
-var _ drivers.Finder = (*queue)(nil)
+// wanted is what a search looks for.
+type wanted struct {
+	id    string
+	sent  time.Time                    // zero if it is not known
+	match func(*drivers.Delivery) bool // nil accepts every message with the id
+}
 
 // errReady: the message is ready, or a worker has it.
 var errReady = fmt.Errorf("the message is not delayed: %w", drivers.ErrUnsupported)
@@ -54,15 +59,14 @@ type position struct {
 	shared bool
 }
 
-// FindWaiting implements drivers.Finder.
-func (q *queue) FindWaiting(ctx context.Context, id string) ([]*drivers.Delivery, error) {
-	return q.eachDelayed(ctx, "find", id, time.Time{}, nil)
+// findWaiting returns the messages that no worker seems to have.
+func (q *queue) findWaiting(ctx context.Context, w wanted) ([]*drivers.Delivery, error) {
+	return q.eachDelayed(ctx, "find", w, nil)
 }
 
-// DropWaiting implements drivers.Finder. If others may read the stream, too, the message is acknowledged instead of
-// deleted.
-func (q *queue) DropWaiting(ctx context.Context, id string) ([]*drivers.Delivery, error) {
-	return q.eachDelayed(ctx, "drop", id, time.Time{}, func(f *found) error {
+// dropWaiting deletes delayed messages. If others may read the stream, too, a message is acknowledged instead.
+func (q *queue) dropWaiting(ctx context.Context, w wanted) ([]*drivers.Delivery, error) {
+	return q.eachDelayed(ctx, "drop", w, func(f *found) error {
 		var err error
 		switch {
 		case !f.shared:
@@ -82,15 +86,10 @@ func (q *queue) DropWaiting(ctx context.Context, id string) ([]*drivers.Delivery
 	})
 }
 
-// PromoteWaiting implements drivers.Finder. It first writes to the tally that earlier not-before times are void.
-// Then it replaces the delay at the server by a short one, as the message's last worker could do.
-func (q *queue) PromoteWaiting(ctx context.Context, id string) ([]*drivers.Delivery, error) {
-	return q.PromoteEnqueued(ctx, id, time.Time{})
-}
-
-// PromoteEnqueued implements drivers.TimedFinder.
-func (q *queue) PromoteEnqueued(ctx context.Context, id string, at time.Time) ([]*drivers.Delivery, error) {
-	ds, err := q.eachDelayed(ctx, "promote", id, at, func(f *found) error {
+// promoteWaiting first writes to the tally that earlier not-before times are void. Then it replaces the delay at the
+// server by a short one, as the message's last worker could do.
+func (q *queue) promoteWaiting(ctx context.Context, w wanted) ([]*drivers.Delivery, error) {
+	ds, err := q.eachDelayed(ctx, "promote", w, func(f *found) error {
 		rec := f.t.begin()
 		if f.rec != nil {
 			rec = f.rec
@@ -127,14 +126,13 @@ func (q *queue) tallies() *tally {
 
 // eachDelayed calls then for each message with this id whose delay is not over. A worker may have the others: they
 // are ErrUnsupported, except for FindWaiting.
-func (q *queue) eachDelayed(ctx context.Context, what, id string, sent time.Time,
-	then func(*found) error) (ds []*drivers.Delivery, err error) {
+func (q *queue) eachDelayed(ctx context.Context, what string, w wanted, then func(*found) error) (ds []*drivers.Delivery, err error) {
 	if q.closing.Load() {
 		return nil, drivers.ErrClosed
 	}
-	fs, err := q.search(ctx, id, sent)
+	fs, err := q.search(ctx, w)
 	if err != nil {
-		return nil, fmt.Errorf("%s %s: %w", what, id, err)
+		return nil, fmt.Errorf("%s %s: %w", what, w.id, err)
 	}
 	ready := false
 	for _, f := range fs {
@@ -144,7 +142,7 @@ func (q *queue) eachDelayed(ctx context.Context, what, id string, sent time.Time
 				continue
 			}
 			if err := then(f); err != nil {
-				return ds, fmt.Errorf("%s %s: %w", what, id, err)
+				return ds, fmt.Errorf("%s %s: %w", what, w.id, err)
 			}
 		} else if f.due.IsZero() && f.t.deliveries > 0 && !f.replayed() {
 			continue // most likely a worker has the message
@@ -156,7 +154,7 @@ func (q *queue) eachDelayed(ctx context.Context, what, id string, sent time.Time
 	case len(ds) > 0:
 		return ds, nil
 	case ready:
-		return nil, fmt.Errorf("%s %s: %w", what, id, errReady)
+		return nil, fmt.Errorf("%s %s: %w", what, w.id, errReady)
 	}
 	return nil, drivers.ErrNotFound
 }
@@ -164,7 +162,8 @@ func (q *queue) eachDelayed(ctx context.Context, what, id string, sent time.Time
 // search looks for messages with an id in the stream. The stream has no index of ids, but a UUIDv7 tells when its
 // message was sent, and stream:sequence where it is. For other ids the caller may know the time. If not, and if that finds
 // nothing, the search starts with the oldest message.
-func (q *queue) search(ctx context.Context, id string, sent time.Time) ([]*found, error) {
+func (q *queue) search(ctx context.Context, w wanted) ([]*found, error) {
+	id, sent := w.id, w.sent
 	stream, err := q.d.stream(ctx, q.n.stream)
 	if err != nil {
 		return nil, err
@@ -179,7 +178,7 @@ func (q *queue) search(ctx context.Context, id string, sent time.Time) ([]*found
 	state := stream.CachedInfo().State
 	if number, ok := strings.CutPrefix(id, q.n.stream+":"); ok {
 		if seq, err := parseNumber(number); err == nil {
-			fs, _, err := q.scan(ctx, id, seq, seq, at)
+			fs, _, err := q.scan(ctx, w, seq, seq, at)
 			return fs, err
 		}
 	}
@@ -193,12 +192,12 @@ func (q *queue) search(ctx context.Context, id string, sent time.Time) ([]*found
 			if err != nil {
 				return nil, err
 			}
-			if fs, _, err := q.scan(ctx, id, from, state.LastSeq, at); err != nil || len(fs) > 0 {
+			if fs, _, err := q.scan(ctx, w, from, state.LastSeq, at); err != nil || len(fs) > 0 {
 				return fs, err
 			}
 		}
 	}
-	fs, all, err := q.scan(ctx, id, state.FirstSeq, state.LastSeq, at)
+	fs, all, err := q.scan(ctx, w, state.FirstSeq, state.LastSeq, at)
 	if err == nil && len(fs) == 0 && !all {
 		err = fmt.Errorf("not among the first %d messages, the most that a search reads: %w",
 			findMost, drivers.ErrUnsupported)
@@ -241,7 +240,7 @@ func (q *queue) firstSince(ctx context.Context, t time.Time, state jetstream.Str
 
 // scan reads messages from one sequence to another, within the limits of a search. all is true if it reached the
 // end.
-func (q *queue) scan(ctx context.Context, id string, from, to uint64, at position) (fs []*found, all bool, err error) {
+func (q *queue) scan(ctx context.Context, w wanted, from, to uint64, at position) (fs []*found, all bool, err error) {
 	size := 0
 	for left := findMost; left > 0; left-- {
 		if from > to {
@@ -256,12 +255,12 @@ func (q *queue) scan(ctx context.Context, id string, from, to uint64, at positio
 		}
 		var f *found
 		if lane := q.laneOf(m.Subject); lane != nil {
-			f, err = lane.read(ctx, id, m, at)
+			f, err = lane.read(ctx, w.id, m, at)
 		}
 		if err != nil {
 			return nil, false, err
 		}
-		if f != nil {
+		if f != nil && (w.match == nil || w.match(&f.d)) {
 			fs = append(fs, f)
 			left = min(left, findCopies)
 		}

@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/internal/finding"
 	"github.com/guesthand/guesthand/drivers/internal/records"
 )
 
@@ -18,27 +19,30 @@ var _ drivers.Finder = (*queue)(nil)
 
 // FindWaiting implements drivers.Finder.
 func (q *queue) FindWaiting(ctx context.Context, id string) ([]*drivers.Delivery, error) {
-	return q.find(ctx, "find", id, q.d.sql.found)
+	return q.find(ctx, finding.Look, id, nil)
 }
 
 // DropWaiting implements drivers.Finder.
 func (q *queue) DropWaiting(ctx context.Context, id string) ([]*drivers.Delivery, error) {
-	return q.find(ctx, "drop", id, q.d.sql.cancel)
+	return q.find(ctx, finding.Drop, id, nil)
 }
 
 // PromoteWaiting implements drivers.Finder.
 func (q *queue) PromoteWaiting(ctx context.Context, id string) ([]*drivers.Delivery, error) {
-	ds, err := q.find(ctx, "promote", id, q.d.sql.promote)
-	if err == nil {
-		q.d.wakeLocal(q.name)
-		q.d.announce(q.name)
-	}
-	return ds, err
+	return q.find(ctx, finding.Promote, id, nil)
 }
 
-// find searches all waiting messages for an id, findStep at a time, and runs sql for the matches. The table has
-// no index of ids, because it would slow every message down.
-func (q *queue) find(ctx context.Context, what, id, sql string) (ds []*drivers.Delivery, err error) {
+// Narrow implements drivers.Narrower.
+func (q *queue) Narrow(match func(*drivers.Delivery) bool) drivers.Finder {
+	return finding.Func(func(ctx context.Context, action finding.Action, id string) ([]*drivers.Delivery, error) {
+		return q.find(ctx, action, id, match)
+	})
+}
+
+// find searches all waiting messages for an id, findStep at a time, and acts on them. The table has no index of ids,
+// because it would slow every message down. match may be nil.
+func (q *queue) find(ctx context.Context, action finding.Action, id string,
+	match func(*drivers.Delivery) bool) (ds []*drivers.Delivery, err error) {
 	for last := int64(0); ; {
 		if q.closing.Load() {
 			return ds, drivers.ErrClosed
@@ -47,11 +51,11 @@ func (q *queue) find(ctx context.Context, what, id, sql string) (ds []*drivers.D
 		for len(found) > 0 && err == nil {
 			n := min(len(found), batch)
 			var some []*drivers.Delivery
-			some, err = q.rows(ctx, sql, found[:n])
+			some, err = q.act(ctx, action, found[:n], match)
 			ds, found = append(ds, some...), found[n:]
 		}
 		if err != nil {
-			return ds, q.d.wrap(what+" "+id, err)
+			return ds, q.d.wrap(string(action)+" "+id, err)
 		}
 		if next == last {
 			break
@@ -61,6 +65,10 @@ func (q *queue) find(ctx context.Context, what, id, sql string) (ds []*drivers.D
 	if len(ds) == 0 {
 		return nil, drivers.ErrNotFound
 	}
+	if action == finding.Promote {
+		q.d.wakeLocal(q.name)
+		q.d.announce(q.name)
+	}
 	for _, d := range ds {
 		t := d.Token.(*token)
 		if d.Redelivered, d.Token = t.claims > 0, nil; t.due.After(time.Now()) {
@@ -68,6 +76,25 @@ func (q *queue) find(ctx context.Context, what, id, sql string) (ds []*drivers.D
 		}
 	}
 	return ds, nil
+}
+
+// act looks up, drops or promotes the entries that still wait and that match accepts.
+func (q *queue) act(ctx context.Context, action finding.Action, entries []int64,
+	match func(*drivers.Delivery) bool) ([]*drivers.Delivery, error) {
+	if match != nil {
+		all, err := q.rows(ctx, q.d.sql.found, entries)
+		if err != nil {
+			return nil, err
+		}
+		entries = []int64{}
+		for _, d := range all {
+			if match(d) {
+				entries = append(entries, d.Token.(*token).entry)
+			}
+		}
+	}
+	sql := map[finding.Action]string{finding.Look: q.d.sql.found, finding.Drop: q.d.sql.cancel, finding.Promote: q.d.sql.promote}
+	return q.rows(ctx, sql[action], entries)
 }
 
 // withID returns the messages with this id among the next findStep waiting ones. last is the last message that it

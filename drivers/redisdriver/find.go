@@ -10,6 +10,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/internal/finding"
 	"github.com/guesthand/guesthand/drivers/internal/records"
 )
 
@@ -17,21 +18,29 @@ var _ drivers.Finder = (*queue)(nil)
 
 // FindWaiting implements drivers.Finder.
 func (q *queue) FindWaiting(ctx context.Context, id string) ([]*drivers.Delivery, error) {
-	return q.find(ctx, id, "look")
+	return q.find(ctx, finding.Look, id, nil)
 }
 
 // DropWaiting implements drivers.Finder.
 func (q *queue) DropWaiting(ctx context.Context, id string) ([]*drivers.Delivery, error) {
-	return q.find(ctx, id, "drop")
+	return q.find(ctx, finding.Drop, id, nil)
 }
 
 // PromoteWaiting implements drivers.Finder.
 func (q *queue) PromoteWaiting(ctx context.Context, id string) ([]*drivers.Delivery, error) {
-	return q.find(ctx, id, "promote")
+	return q.find(ctx, finding.Promote, id, nil)
 }
 
-// find reads the keys of the whole server in small steps, so that it does not block other clients.
-func (q *queue) find(ctx context.Context, id, action string) (ds []*drivers.Delivery, err error) {
+// Narrow implements drivers.Narrower.
+func (q *queue) Narrow(match func(*drivers.Delivery) bool) drivers.Finder {
+	return finding.Func(func(ctx context.Context, action finding.Action, id string) ([]*drivers.Delivery, error) {
+		return q.find(ctx, action, id, match)
+	})
+}
+
+// find reads the keys of the whole server in small steps, so that it does not block other clients. match may be nil.
+func (q *queue) find(ctx context.Context, action finding.Action, id string,
+	match func(*drivers.Delivery) bool) (ds []*drivers.Delivery, err error) {
 	var cursor uint64
 	for {
 		if q.isDone() {
@@ -44,11 +53,14 @@ func (q *queue) find(ctx context.Context, id, action string) (ds []*drivers.Deli
 		if err == nil {
 			keys, err = q.withID(ctx, id, keys)
 		}
+		if err == nil && match != nil {
+			keys, err = q.matching(ctx, keys, match)
+		}
 		if err == nil {
 			ds, err = q.found(ctx, action, keys, ds)
 		}
 		if err != nil {
-			return ds, q.d.wrap(action+" "+id, err)
+			return ds, q.d.wrap(string(action)+" "+id, err)
 		}
 		cursor = next
 		if cursor == 0 {
@@ -88,6 +100,20 @@ func (q *queue) withID(ctx context.Context, id string, keys []string) (found []s
 	return found, nil
 }
 
+// matching returns the keys of the waiting messages that match accepts.
+func (q *queue) matching(ctx context.Context, keys []string, match func(*drivers.Delivery) bool) (kept []string, err error) {
+	for _, key := range keys {
+		ds, err := q.found(ctx, finding.Look, []string{key}, nil)
+		if err != nil {
+			return nil, err
+		}
+		if len(ds) > 0 && match(ds[0]) {
+			kept = append(kept, key)
+		}
+	}
+	return kept, nil
+}
+
 // idFrom returns the id that a message is delivered with. own is the id in its hash, or "".
 func (q *queue) idFrom(key, headers, own string) string {
 	d := &drivers.Delivery{ID: own}
@@ -97,17 +123,17 @@ func (q *queue) idFrom(key, headers, own string) string {
 }
 
 // found looks up, drops or promotes the messages that still wait, and appends them to ds.
-func (q *queue) found(ctx context.Context, action string, keys []string, ds []*drivers.Delivery) (
+func (q *queue) found(ctx context.Context, action finding.Action, keys []string, ds []*drivers.Delivery) (
 	[]*drivers.Delivery, error) {
 	for _, key := range keys {
 		headers := ""
-		if action == "promote" {
+		if action == finding.Promote {
 			var err error
 			if headers, err = q.readyHeaders(ctx, key); err != nil {
 				return ds, err
 			}
 		}
-		c := q.call(foundScript, key, action, headers)
+		c := q.call(foundScript, key, string(action), headers)
 		begun := time.Now()
 		q.d.run(ctx, c)
 		answer, err := c.cmd.Slice()

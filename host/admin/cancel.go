@@ -14,14 +14,19 @@ type cancelResponse struct {
 
 // cancel handles POST /v1/queues/Q/messages/ID/cancel.
 func (s *Server) cancel(w http.ResponseWriter, r *http.Request) {
-	id := pathName(r, "id")
-	state, err := s.view.Cancel(r.Context(), r.PathValue("queue"), id)
-	respond(s, w, cancelResponse{id, state}, err)
+	t := targetOf(r)
+	state, err := s.view.Cancel(r.Context(), r.PathValue("queue"), t)
+	respond(s, w, cancelResponse{t.ID, state}, err)
 }
 
 // Cancel implements Service.
 func (c *Client) Cancel(ctx context.Context, queue, id string) (host.Cancelled, error) {
+	return c.CancelTarget(ctx, queue, host.Target{ID: id})
+}
+
+// CancelTarget implements host.Targeter.
+func (c *Client) CancelTarget(ctx context.Context, queue string, t host.Target) (host.Cancelled, error) {
 	var answer cancelResponse
-	err := c.do(ctx, http.MethodPost, "/v1/queues/"+segment(queue)+"/messages/"+segment(id)+"/cancel", nil, &answer)
+	err := c.do(ctx, http.MethodPost, targetPath(queue, t, "cancel"), nil, &answer)
 	return answer.State, err
 }

@@ -44,9 +44,9 @@ var operations = map[string]operation{
 	"POST /v1/queues/{queue}/messages": {id: "sendMany", summary: "Send 1 to 1000 messages; each can have its own error",
 		body: sendRequest{}, answer: sendResponse{}},
 	"POST /v1/queues/{queue}/messages/{id}/cancel": {id: "cancel", summary: "Cancel a message",
-		answer: cancelResponse{}},
+		parameters: "job ticket", answer: cancelResponse{}},
 	"POST /v1/queues/{queue}/messages/{id}/promote": {id: "promote", summary: "Start a delayed message now",
-		answer: started{}},
+		parameters: "job ticket", answer: started{}},
 	"POST /v1/queues/{queue}/signals/{name...}": {id: "signal", summary: "Send a signal to durable handlers",
 		body: anyBytes, answer: host.Signalled{}},
 	"GET /v1/messages/{id}": {id: "getMessage", summary: "The state, progress and result of a message",
@@ -144,5 +144,6 @@ var parameters = map[string]parameter{
 	"step":            {"query", "string", "minute or hour"},
 	"strict":          {"query", "boolean", "Answer 404 if this host does not have the queue"},
 	"text":            {"query", "string", "A part of the id, customer, signal or error"},
+	"ticket":          {"query", "string", "Only the message with this ticket"},
 	"wait":            {"query", "string", "How long to wait for the end, such as 30s; at most a minute"},
 }

@@ -3,15 +3,22 @@ package admin
 import (
 	"context"
 	"net/http"
+
+	"github.com/guesthand/guesthand/host"
 )
 
 // promote handles POST /v1/queues/Q/messages/ID/promote.
 func (s *Server) promote(w http.ResponseWriter, r *http.Request) {
-	id := pathName(r, "id")
-	respond(s, w, map[string]string{"id": id}, s.view.Promote(r.Context(), r.PathValue("queue"), id))
+	t := targetOf(r)
+	respond(s, w, map[string]string{"id": t.ID}, s.view.Promote(r.Context(), r.PathValue("queue"), t))
 }
 
 // Promote implements Service.
 func (c *Client) Promote(ctx context.Context, queue, id string) error {
-	return c.do(ctx, http.MethodPost, "/v1/queues/"+segment(queue)+"/messages/"+segment(id)+"/promote", nil, nil)
+	return c.PromoteTarget(ctx, queue, host.Target{ID: id})
+}
+
+// PromoteTarget implements host.Targeter.
+func (c *Client) PromoteTarget(ctx context.Context, queue string, t host.Target) error {
+	return c.do(ctx, http.MethodPost, targetPath(queue, t, "promote"), nil, nil)
 }

@@ -83,18 +83,20 @@ func (v view) allowBatch(ctx context.Context, id string) error {
 	return err
 }
 
-func (v view) Cancel(ctx context.Context, queue, id string) (host.Cancelled, error) {
-	if err := v.allowMessage(ctx, queue, id); err != nil {
+func (v view) Cancel(ctx context.Context, queue string, t host.Target) (host.Cancelled, error) {
+	t, err := ownTarget(ctx, queue, t)
+	if err != nil {
 		return "", err
 	}
-	return v.host.Cancel(ctx, queue, id)
+	return host.TargeterOf(v.host).CancelTarget(ctx, queue, t)
 }
 
-func (v view) Promote(ctx context.Context, queue, id string) error {
-	if err := v.allowMessage(ctx, queue, id); err != nil {
+func (v view) Promote(ctx context.Context, queue string, t host.Target) error {
+	t, err := ownTarget(ctx, queue, t)
+	if err != nil {
 		return err
 	}
-	return v.host.Promote(ctx, queue, id)
+	return host.TargeterOf(v.host).PromoteTarget(ctx, queue, t)
 }
 
 func (v view) Pause(ctx context.Context, p worker.Pause) error {

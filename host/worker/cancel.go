@@ -6,6 +6,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/internal/admit"
 	"github.com/guesthand/guesthand/host/policy"
 )
@@ -18,20 +19,35 @@ type Cancellation struct {
 	Outcome string
 }
 
-// Cancel stops the deliveries of a message that this host holds, running or not. There are none if it holds none.
+// Cancel stops the deliveries with this id that this host holds, running or not. There are none if it holds none.
 func (w *Worker) Cancel(queue, id string) []*Cancellation {
+	return w.CancelTarget(queue, Target{ID: id})
+}
+
+// CancelTarget is Cancel for the messages that a target selects.
+func (w *Worker) CancelTarget(queue string, t Target) []*Cancellation {
+	return w.cancelIf(queue, t.Selects)
+}
+
+// CancelMarked is Cancel for the messages that a mark is meant for.
+func (w *Worker) CancelMarked(queue string, m Mark) []*Cancellation {
+	return w.cancelIf(queue, m.cancels)
+}
+
+func (w *Worker) cancelIf(queue string, meant func(*config.Queue, *drivers.Delivery) bool) []*Cancellation {
 	q := w.queues[queue]
 	if q == nil {
 		return nil
 	}
-	return q.leases.cancel(id)
+	c := q.config()
+	return q.leases.cancel(func(d *drivers.Delivery) bool { return meant(c, d) })
 }
 
-func (l *leases) cancel(id string) (all []*Cancellation) {
+func (l *leases) cancel(meant func(*drivers.Delivery) bool) (all []*Cancellation) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for d := l.head.next; d != &l.head; d = d.next {
-		if d.ID != id {
+		if !meant(d.Delivery) {
 			continue
 		}
 		c := d.cancel.Load()

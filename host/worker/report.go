@@ -43,7 +43,7 @@ func (a *attempt) report(err error) {
 	a.ended = a.decision.Verdict != 0 && a.decision.Verdict != drivers.Requeue
 	if a.ended {
 		a.dropJournal()
-		q.marks.Done(q.name, d.ID)
+		q.unmark(d.Delivery)
 		q.worker.OnEnd(q.name, d.Delivery, a.outcome, confirmed)
 	}
 	a.log()

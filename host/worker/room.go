@@ -31,8 +31,8 @@ func (q *queue) keep(ms []*admit.Message, received []*drivers.Delivery) []*admit
 	ds := q.leases.add(received)
 	for i := range ds {
 		d := &ds[i]
-		if q.marks.Has(q.name, d.ID) {
-			q.leases.cancel(d.ID)
+		if q.marked(d.Delivery) {
+			q.leases.cancel(func(held *drivers.Delivery) bool { return held == d.Delivery })
 		}
 		q.recordStalls(d)
 		ms = append(ms, &d.Message)

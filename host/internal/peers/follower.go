@@ -36,7 +36,7 @@ type Host struct {
 
 // NewFollower returns the follower of the hosts at a broker.
 func NewFollower(broker string, f *fleet.Fleet) *Follower {
-	return &Follower{broker: broker, fleet: f, marks: Marks{done: map[markedMessage]bool{}}, wake: make(chan struct{}, 1)}
+	return &Follower{broker: broker, fleet: f, marks: Marks{done: map[mark]bool{}}, wake: make(chan struct{}, 1)}
 }
 
 // Marks returns the messages that were cancelled at the broker.

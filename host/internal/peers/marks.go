@@ -4,13 +4,17 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"net/url"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/peers/ask"
 	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/worker"
 )
 
 // If a broker cannot find a cancelled message by its id, the message is marked for all hosts. The host that has the
@@ -19,55 +23,107 @@ const (
 	// markLife is how long a mark lasts, and maxMarks how many there may be at one broker.
 	markLife = 30 * 24 * time.Hour
 	maxMarks = 1000
+	// maxDoubtful is the number of marks from which doubtful ones are refused, so that they leave room for the others.
+	maxDoubtful = maxMarks / 2
 	// marksTick is how soon a host removes the marks of messages that ended there.
 	marksTick = time.Second
 )
 
 // mark names a cancelled message.
 type mark struct {
-	Queue string    `json:"queue"`
+	// Place is QUEUE, or QUEUE?job=JOB&ticket=TICKET. Older hosts take the second form for a queue that they do not have: they
+	// cancel nothing, and keep the mark. They would ignore a new field, and drop it at their next change of the state.
+	Place string    `json:"queue"`
 	ID    string    `json:"id"`
-	Until time.Time `json:"until"`
+	Until time.Time `json:"until"` // markLife after the cancellation
 }
 
-// Cancel cancels a message at its next delivery.
-func (s *State) Cancel(queue, id string) error {
+// read returns the mark's queue, and what it cancels there. A mark with an unreadable selection is for no queue.
+func (m mark) read() (queue string, w worker.Mark) {
+	queue, query, _ := strings.Cut(m.Place, "?")
+	values, err := url.ParseQuery(query)
+	if err != nil {
+		return "", w
+	}
+	return queue, worker.Mark{Target: worker.Target{ID: m.ID, Jobs: values["job"], Ticket: values.Get("ticket")}, At: m.Until.Add(-markLife)}
+}
+
+// Cancel cancels a message at its next delivery. The mark is doubtful if it is likely that no such message waits. Older
+// hosts get no doubtful marks, because they would cancel a later message with the id.
+func (s *State) Cancel(queue string, w worker.Mark, doubtful bool) error {
+	m := mark{Place: queue, ID: w.ID, Until: w.At.Add(markLife).UTC()}
+	if w.Narrow() || doubtful {
+		values := url.Values{"job": w.Jobs}
+		if w.Ticket != "" {
+			values.Set("ticket", w.Ticket)
+		}
+		m.Place += "?" + values.Encode()
+	}
 	now := time.Now()
-	s.Cancelled = slices.DeleteFunc(s.Cancelled, func(m mark) bool {
-		return m.Queue == queue && m.ID == id || now.After(m.Until)
+	s.Cancelled = slices.DeleteFunc(s.Cancelled, func(old mark) bool {
+		return (old.Place == m.Place && old.ID == m.ID) || now.After(old.Until)
 	})
-	if n := len(s.Cancelled); n >= maxMarks {
+	if n := len(s.Cancelled); n >= maxMarks || (doubtful && n >= maxDoubtful) {
 		return fmt.Errorf("%d cancelled messages are still waiting for their next delivery: %w", n, drivers.ErrQuota)
 	}
-	s.Cancelled = append(s.Cancelled, mark{queue, id, now.Add(markLife).UTC()})
+	s.Cancelled = append(s.Cancelled, m)
 	return nil
 }
 
-// markedMessage is a mark without its time.
-type markedMessage struct{ queue, id string }
+// HeldElsewhere lists the messages with an id that other hosts hold. sure is false if a host did not answer.
+func (l Lookup) HeldElsewhere(ctx context.Context, queue, id string) (held []worker.Waiting, sure bool, err error) {
+	all, err := ask.Gather[worker.Waiting](ctx, l.Peers, ask.Question{Waiting: &ledger.Filter{Queue: queue, ID: id}})
+	return slices.DeleteFunc(all.Items, func(w worker.Waiting) bool { return !w.Here }), len(all.Silent) == 0, err
+}
 
-// Marks is a host's copy of the marks at one broker. It implements worker.Marks.
+// markedID is an id in a queue.
+type markedID struct{ queue, id string }
+
+// readMarks are the marks with one id, as they are stored and as the worker gets them.
+type readMarks struct {
+	stored []mark
+	marks  []worker.Mark
+}
+
+// Marks is a host's copy of the marks at one broker. It implements worker.Marks and worker.TargetMarks.
 type Marks struct {
 	// all has the marks as they were last read. It is nil while there are none, so that a delivery costs one atomic load.
-	all atomic.Pointer[map[markedMessage]bool]
+	all atomic.Pointer[map[markedID]readMarks]
 
 	mu    sync.Mutex
-	fresh []mark                 // new, not looked at yet
-	done  map[markedMessage]bool // ended here; their marks must be removed
+	fresh []mark        // new, not looked at yet
+	done  map[mark]bool // their messages ended here, so they must be removed
+}
+
+func (l *Marks) with(queue, id string) readMarks {
+	if all := l.all.Load(); all != nil {
+		return (*all)[markedID{queue, id}]
+	}
+	return readMarks{}
 }
 
 // Has implements worker.Marks.
-func (l *Marks) Has(queue, id string) bool {
-	all := l.all.Load()
-	return all != nil && (*all)[markedMessage{queue, id}]
-}
+func (l *Marks) Has(queue, id string) bool { return len(l.Of(queue, id)) > 0 }
 
 // Done implements worker.Marks.
 func (l *Marks) Done(queue, id string) {
-	if l.Has(queue, id) {
-		l.mu.Lock()
-		l.done[markedMessage{queue, id}] = true
-		l.mu.Unlock()
+	for _, m := range l.Of(queue, id) {
+		l.Used(queue, m)
+	}
+}
+
+// Of implements worker.TargetMarks.
+func (l *Marks) Of(queue, id string) []worker.Mark { return l.with(queue, id).marks }
+
+// Used implements worker.TargetMarks.
+func (l *Marks) Used(queue string, used worker.Mark) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	read := l.with(queue, used.ID)
+	for i, m := range read.marks {
+		if m.At.Equal(used.At) && m.Ticket == used.Ticket && slices.Equal(m.Jobs, used.Jobs) {
+			l.done[read.stored[i]] = true
+		}
 	}
 }
 
@@ -76,13 +132,16 @@ func (l *Marks) set(list []mark) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := time.Now()
-	all := map[markedMessage]bool{}
+	all := map[markedID]readMarks{}
 	for _, m := range list {
 		if now.After(m.Until) {
 			continue
 		}
-		all[markedMessage{m.Queue, m.ID}] = true
-		if !l.Has(m.Queue, m.ID) {
+		m.Until = m.Until.UTC() // so that equal marks are equal keys
+		queue, w := m.read()
+		key := markedID{queue, m.ID}
+		all[key] = readMarks{append(all[key].stored, m), append(all[key].marks, w)}
+		if !slices.Contains(l.with(queue, m.ID).stored, m) {
 			l.fresh = append(l.fresh, m)
 		}
 	}
@@ -103,7 +162,7 @@ func (f *Follower) removeDone(ctx context.Context) error {
 		return nil
 	}
 	err := Change(ctx, f.fleet, func(s *State) error {
-		s.Cancelled = slices.DeleteFunc(s.Cancelled, func(m mark) bool { return gone[markedMessage{m.Queue, m.ID}] })
+		s.Cancelled = slices.DeleteFunc(s.Cancelled, func(m mark) bool { return gone[mark{m.Place, m.ID, m.Until.UTC()}] })
 		return nil
 	})
 	if err != nil {
@@ -111,7 +170,7 @@ func (f *Follower) removeDone(ctx context.Context) error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	maps.DeleteFunc(l.done, func(m markedMessage, _ bool) bool { return gone[m] })
+	maps.DeleteFunc(l.done, func(m mark, _ bool) bool { return gone[m] })
 	return nil
 }
 
@@ -121,20 +180,23 @@ func (f *Follower) cancelMarked(ctx context.Context, h Host) {
 	fresh := f.marks.fresh
 	f.marks.fresh = nil
 	f.marks.mu.Unlock()
-	for _, m := range fresh {
-		if h.Peers.Applies(f.broker, m.Queue) && len(h.Worker.Cancel(m.Queue, m.ID)) == 0 && h.endedSince(ctx, m) {
-			f.marks.Done(m.Queue, m.ID)
+	for _, stored := range fresh {
+		queue, m := stored.read()
+		if h.Peers.Applies(f.broker, queue) && len(h.Worker.CancelMarked(queue, m)) == 0 && h.endedSince(ctx, queue, m) {
+			f.marks.Used(queue, m)
 		}
 	}
 }
 
-// endedSince reports whether a message ended here after it was marked, but before this host had read the mark.
-// Such a mark must go: a replay of the message's dead letter has the same id and would be cancelled.
-func (h Host) endedSince(ctx context.Context, m mark) bool {
-	marked := m.Until.Add(-markLife)
-	if time.Since(marked) > time.Minute { // a starting host reads all marks, and asking the ledger for each is slow
+// endedSince reports whether a message ran here when it was marked, and ended before this host had read the mark.
+// Such a mark would stay for its whole life, and an older host would cancel a replay of the message.
+func (h Host) endedSince(ctx context.Context, queue string, m worker.Mark) bool {
+	// A starting host reads all marks, and asking the ledger for each is slow. The ledger knows no tickets.
+	if time.Since(m.At) > time.Minute || m.Ticket != "" {
 		return false
 	}
-	rows, err := h.Runs(ctx, ledger.Filter{Queue: m.Queue, ID: m.ID, Limit: 1, MaxResult: 1})
-	return err == nil && len(rows) > 0 && rows[0].Final() && rows[0].Finished.After(marked)
+	rows, err := h.Runs(ctx, ledger.Filter{Queue: queue, ID: m.ID, Since: m.At, MaxResult: 1})
+	return err == nil && slices.ContainsFunc(rows, func(r ledger.Row) bool {
+		return r.Final() && !r.Started.After(m.At) && (len(m.Jobs) == 0 || slices.Contains(m.Jobs, r.Job))
+	})
 }

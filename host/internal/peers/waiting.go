@@ -237,7 +237,7 @@ func (l Lookup) blockOne(pauses *worker.Pauses, w *worker.Waiting) {
 	if !ok || w.Why == worker.WhyRunning { // the queue may be one of an earlier configuration
 		return
 	}
-	if l.Worker != nil && l.Worker.WasCancelled(w.Queue, w.ID) {
+	if l.Worker != nil && l.Worker.IsMarked(*w) {
 		w.Why, w.WhySince = worker.WhyCancelled, time.Time{}
 		return
 	}

@@ -13,7 +13,8 @@ import (
 
 // NewCancel returns the command `cancel`.
 func NewCancel(g *cli.Globals) *cobra.Command {
-	return &cobra.Command{
+	var jobs []string
+	cmd := &cobra.Command{
 		Use: "cancel QUEUE ID...", Short: "Cancel messages that are running, waiting or delayed", Args: cobra.MinimumNArgs(2),
 		Long: "Cancel messages. A running message is stopped, a waiting one is dropped. It is recorded with the\n" +
 			"outcome cancelled. It is not retried and does not become a dead letter.\n\n" +
@@ -29,7 +30,7 @@ func NewCancel(g *cli.Globals) *cobra.Command {
 			var errs []error
 			n, later := 0, 0
 			for _, id := range args[1:] {
-				state, err := s.Cancel(c.Context(), args[0], id)
+				state, err := host.TargeterOf(s).CancelTarget(c.Context(), args[0], host.Target{ID: id, Jobs: jobs})
 				if err != nil {
 					errs = append(errs, err)
 					continue
@@ -49,4 +50,6 @@ func NewCancel(g *cli.Globals) *cobra.Command {
 			return errors.Join(errs...)
 		},
 	}
+	cmd.Flags().StringArrayVar(&jobs, "job", nil, "only the messages of this `JOB`, if several jobs have the same id")
+	return cmd
 }

@@ -8,11 +8,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/cli"
+	"github.com/guesthand/guesthand/host"
 )
 
 // NewPromote returns the command `promote`.
 func NewPromote(g *cli.Globals) *cobra.Command {
-	return &cobra.Command{
+	var jobs []string
+	cmd := &cobra.Command{
 		Use: "promote QUEUE ID...", Short: "Start delayed messages and retries now", Args: cobra.MinimumNArgs(2),
 		Long: "Start delayed messages now, whether their sender, their handler or a retry delayed them. They keep\n" +
 			"their ids, counts and state. This works on memory, embedded, nats, redis and postgres brokers.",
@@ -25,7 +27,7 @@ func NewPromote(g *cli.Globals) *cobra.Command {
 			var errs []error
 			n := 0
 			for _, id := range args[1:] {
-				if err := s.Promote(c.Context(), args[0], id); err != nil {
+				if err := host.TargeterOf(s).PromoteTarget(c.Context(), args[0], host.Target{ID: id, Jobs: jobs}); err != nil {
 					errs = append(errs, err)
 					continue
 				}
@@ -37,4 +39,6 @@ func NewPromote(g *cli.Globals) *cobra.Command {
 			return errors.Join(errs...)
 		},
 	}
+	cmd.Flags().StringArrayVar(&jobs, "job", nil, "only the messages of this `JOB`, if several jobs have the same id")
+	return cmd
 }

@@ -95,7 +95,7 @@ func (s *Store) Unique(ctx context.Context, m UniqueMessage) (Answer, error) {
 		if err != nil || answer.Into == "" {
 			return answer, err
 		}
-		if cancellation, err = s.cancelled(ctx, m.Queue, answer.Into); err != nil {
+		if cancellation, err = s.cancelled(ctx, m.Queue, m.Handler, answer.Into); err != nil {
 			return Answer{}, err
 		}
 		if cancellation == 0 || cancellation == freed {

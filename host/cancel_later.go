@@ -1,0 +1,137 @@
+package host
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/hint"
+	"github.com/guesthand/guesthand/host/internal/peers"
+	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/worker"
+)
+
+// cancelLater marks a message that was not found at its broker. The host that has the message, or gets it next,
+// then cancels it. notFound is the broker's answer.
+func (o *Operations) cancelLater(ctx context.Context, q drivers.Queue, queue string, m worker.Mark, notFound error) (Cancelled, error) {
+	searched := errors.Is(notFound, drivers.ErrNotFound)
+	notFound = fmt.Errorf("message %s of queue %s: %w", m.ID, queue, notFound)
+	if !searched && !errors.Is(notFound, drivers.ErrUnsupported) {
+		return "", notFound
+	}
+	held, sure, err := o.heldElsewhere(ctx, queue, m.Target)
+	if err != nil {
+		return "", err
+	}
+	if held {
+		return o.mark(ctx, queue, m, false)
+	}
+	ended := o.hasEnded(ctx, queue, m.Target)
+	if ended != nil && !errors.Is(ended, ErrNotCancelled) {
+		return "", ended
+	}
+	// The message that has ended may be an earlier one with the same id. So it counts only if no other can be there.
+	if ended != nil && ((searched && sure) || (m.Ticket == "" && isGenerated(m.ID))) {
+		return "", ended
+	}
+	if searched || ended != nil {
+		n, err := q.Counts(ctx)
+		if err != nil {
+			return "", fmt.Errorf("message %s of queue %s: %w", m.ID, queue, err)
+		}
+		if !o.mayHide(q, queue, n, searched) {
+			return "", cmp.Or(ended, notFound)
+		}
+	}
+	// A token that is limited to jobs must not use up the marks of all others with ids that do not exist.
+	state, err := o.mark(ctx, queue, m, ended != nil || len(m.Jobs) > 0)
+	if err != nil && ended != nil {
+		return "", fmt.Errorf("%w; if it was sent again since: %s", ended, err.Error())
+	}
+	return state, err
+}
+
+// mayHide reports whether a queue with these counts can have a message that this host neither holds nor found.
+func (o *Operations) mayHide(q drivers.Queue, queue string, n drivers.Counts, searched bool) bool {
+	caps := q.Info().Caps
+	if !searched {
+		return n.Depth > 0 || !caps.FindDelayed // the counts of other brokers can leave messages out
+	}
+	here := 0
+	if o.worker != nil {
+		here = o.worker.InFlight(queue)
+	}
+	// Only another host can have it, and only if the broker's search leaves out what workers have.
+	return n.InFlight > here && caps.FindReady
+}
+
+// isGenerated reports whether an id is of the kind that drivers make, and so names one message.
+func isGenerated(id string) bool {
+	u, err := uuid.Parse(id)
+	return err == nil && u.Version() == 7
+}
+
+// heldElsewhere reports whether another host holds a message with the id and a job of a target. sure is false if a
+// host did not answer.
+func (o *Operations) heldElsewhere(ctx context.Context, queue string, t Target) (held, sure bool, err error) {
+	all, sure, err := o.lookup().HeldElsewhere(ctx, queue, t.ID)
+	c := o.config().Queues[queue]
+	return slices.ContainsFunc(all, func(w worker.Waiting) bool { return t.HasHandler(&c, w.Job) }), sure, err
+}
+
+func (o *Operations) mark(ctx context.Context, queue string, m worker.Mark, doubtful bool) (Cancelled, error) {
+	err := peers.Change(ctx, o.peers.Of(queue), func(s *peers.State) error { return s.Cancel(queue, m, doubtful) })
+	if errors.Is(err, drivers.ErrUnsupported) {
+		return "", fmt.Errorf("message %s is not in this host's hands, and the broker of queue %s cannot find it: "+
+			"name a broker in [store], so that it can be cancelled at its next delivery: %w", m.ID, queue, drivers.ErrUnsupported)
+	}
+	if err != nil {
+		return "", fmt.Errorf("message %s of queue %s could not be marked as cancelled: %w", m.ID, queue, err)
+	}
+	return CancelledLater, nil
+}
+
+// hasEnded returns ErrNotCancelled if the last known message with the id and a job of a target is finished.
+func (o *Operations) hasEnded(ctx context.Context, queue string, t Target) error {
+	last, err := o.lastRunOf(ctx, queue, t)
+	if err != nil {
+		return err
+	}
+	switch last.Settlement {
+	case ledger.Acked, ledger.Rejected:
+		return fmt.Errorf("%w: message %s ended in %s at %s", ErrNotCancelled, t.ID, last.Outcome, last.Finished.Format(time.RFC3339))
+	case ledger.DeadLettered: // unless it was replayed since
+		letters, err := o.Dead(ctx, queue)
+		if err != nil {
+			return nil //nolint:nilerr // the broker cannot tell
+		}
+		c := o.config().Queues[queue]
+		meant := func(l drivers.DeadLetter) bool {
+			return t.Selects(&c, &drivers.Delivery{ID: l.ID, Job: l.Job, Headers: l.Headers})
+		}
+		if found, err := letters.GetDead(ctx, t.ID); err == nil && slices.ContainsFunc(found, meant) {
+			return fmt.Errorf("%w: message %s is a dead letter; to remove it: %s", ErrNotCancelled, t.ID,
+				hint.Command("guesthand dead drop", queue, t.ID))
+		}
+	}
+	return nil
+}
+
+// lastRunOf returns the last run with the id and a job of a target, on whatever host, or the zero row.
+func (o *Operations) lastRunOf(ctx context.Context, queue string, t Target) (ledger.Row, error) {
+	runs, err := o.AllRuns(ctx, ledger.Filter{Queue: queue, ID: t.ID, MaxResult: 1})
+	if err != nil && !errors.Is(err, ErrNoLedger) {
+		return ledger.Row{}, err
+	}
+	c := o.config().Queues[queue]
+	if i := slices.IndexFunc(runs.Items, func(r ledger.Row) bool { return t.HasHandler(&c, r.Job) }); i >= 0 {
+		return runs.Items[i], nil
+	}
+	return ledger.Row{}, nil
+}
