@@ -142,7 +142,7 @@ func (d *Directory) launch(ctx context.Context) (next time.Duration, ended <-cha
 			next = min(next, d.o.Still-age) // then removeGone may remove it
 		}
 		switch wait := d.o.Still/headStart - age; {
-		case wait > 0:
+		case wait > 0 && j.upload == nil:
 			next = min(next, wait)
 		case d.dueLocked(j):
 			due = append(due, j)
@@ -155,7 +155,11 @@ func (d *Directory) launch(ctx context.Context) (next time.Duration, ended <-cha
 		ctx, cancel := context.WithCancel(ctx)
 		j.loading, j.makingWay, j.began, j.interrupt = true, false, now, cancel
 		d.loading++
-		go d.load(ctx, j, j.seen, d.epoch, j.serving)
+		if j.upload != nil {
+			go d.loadUpload(ctx, j, j.upload, d.epoch, j.serving)
+		} else {
+			go d.load(ctx, j, j.seen, d.epoch, j.serving)
+		}
 	}
 	if len(due) > 0 {
 		next = min(next, d.makeWay(due[0], now))
@@ -208,6 +212,12 @@ var errSlowStart = errors.New("the machine may have been busy, so a running host
 // errWorkerStart is the same for a start that can use servers.
 var errWorkerStart = errors.New("a running host tries again, in case a server was away")
 
+// retriedError is a failed start with the reason for another try: errSlowStart or errWorkerStart.
+type retriedError struct{ cause, reason error }
+
+func (e *retriedError) Error() string   { return e.cause.Error() + "; " + e.reason.Error() }
+func (e *retriedError) Unwrap() []error { return []error{e.cause, e.reason} }
+
 // slowStartPause returns the time until the next try, after so many earlier ones. It doubles up to about five minutes, because
 // each try of a module that never starts takes a processor for all of start_timeout.
 func slowStartPause(retries int) time.Duration { return 5 * time.Second << min(retries, 6) }
@@ -215,15 +225,15 @@ func slowStartPause(retries int) time.Duration { return 5 * time.Second << min(r
 // dueLocked reports whether the job's files have a version to load: a new one, or one to retry.
 func (d *Directory) dueLocked(j *job) bool {
 	retry := !j.retryAt.IsZero() && !time.Now().Before(j.retryAt)
-	return !j.loading && !j.seen.module.absent() &&
-		(retry || j.triedEpoch != d.epoch || !j.tried.same(j.seen))
+	file := !j.seen.module.absent() && (retry || j.triedEpoch != d.epoch || !j.tried.same(j.seen))
+	return !j.loading && (file || j.upload != nil)
 }
 
 // pendingLocked reports whether the newest version has not been tried yet, because it is still
 // being written or loaded. A version whose start was slow stays refused while it is tried again.
 func (d *Directory) pendingLocked(j *job) bool {
 	again := j.slowStarts > 0 && j.triedEpoch == d.epoch && j.tried.same(j.seen)
-	return !again && (j.loading || d.dueLocked(j))
+	return j.upload != nil || (!again && (j.loading || d.dueLocked(j)))
 }
 
 // signalLocked wakes Run, Wait and Reconfigure.
@@ -252,9 +262,14 @@ func (d *Directory) load(ctx context.Context, j *job, s stamp, epoch int, servin
 	if !errors.Is(err, errMoved) {
 		err = cmp.Or(d.awaitStill(ctx, j, s), err)
 	}
+	d.conclude(j, p, func() (*Change, *Plugin) { return d.finish(ctx, j, s, epoch, p, digest, err) })
+}
+
+// conclude ends the load of p with finish, and reports the change.
+func (d *Directory) conclude(j *job, p *Plugin, finish func() (*Change, *Plugin)) {
 	d.report.Lock()
 	defer d.report.Unlock()
-	change, drop := d.finish(ctx, j, s, epoch, p, digest, err)
+	change, drop := finish()
 	if drop != nil {
 		drop.Release()
 	}
@@ -356,14 +371,15 @@ func (d *Directory) start(ctx context.Context, module []byte, digest string, h c
 	}
 	began := time.Now()
 	if err := m.Start(ctx); err != nil {
+		err = fmt.Errorf("start: %w", err)
 		if time.Since(began) >= ec.StartTimeout {
-			err = fmt.Errorf("%w; %w", err, errSlowStart)
+			err = &retriedError{err, errSlowStart}
 		} else if ec.Instances == engine.Worker {
-			err = fmt.Errorf("%w; %w", err, errWorkerStart)
+			err = &retriedError{err, errWorkerStart}
 		}
 		m.Close()
 		closeHTTP()
-		return nil, fmt.Errorf("start: %w", err)
+		return nil, err
 	}
 	return &Plugin{version: newVersion(m, ec, closeHTTP), handler: h}, nil
 }
@@ -427,10 +443,7 @@ func (d *Directory) finish(ctx context.Context, j *job, s stamp, epoch int, p *P
 	*Change, *Plugin) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	j.loading = false
-	d.loading--
-	d.signalLocked()
-
+	d.endLoadLocked(j)
 	if d.closed || d.jobs[j.name] != j {
 		return nil, d.unused(j, p)
 	}
@@ -467,6 +480,12 @@ func (d *Directory) finish(ctx context.Context, j *job, s stamp, epoch int, p *P
 		return d.refuseLocked(j, digest, err), nil
 	}
 	return d.takeOverLocked(j, p)
+}
+
+func (d *Directory) endLoadLocked(j *job) {
+	j.loading = false
+	d.loading--
+	d.signalLocked()
 }
 
 // unused returns the discarded Plugin for release, or nil if there is none or if it shares the serving module.

@@ -138,10 +138,18 @@ type job struct {
 	makingWay  bool               // the running load was cancelled to make way for another
 	turns      int                // how often loads of this version made way for others
 
+	upload     *upload   // a deployed module that is to replace the file; nil if there is none
+	shownUntil time.Time // until when Status shows a refused upload, if the job has no file
+
 	serving *Plugin // nil: no version
 	digest  string  // of the newest version that was read; "" if none was
 	err     error   // why the newest version does not serve; nil if it does
 	logged  string  // the last logged error
+}
+
+// onlyRefusal reports whether the job is known only so that Status can show why its upload was refused.
+func (j *job) onlyRefusal() bool {
+	return j.serving == nil && j.seen.module.absent() && time.Now().Before(j.shownUntil)
 }
 
 // Open scans the directory, which must exist. Run then loads the modules in it.
@@ -192,7 +200,7 @@ func (d *Directory) busy(written bool) (ended <-chan struct{}, busy bool) {
 	defer d.mu.Unlock()
 	for _, j := range d.jobs {
 		still := time.Since(j.since) >= d.o.Still
-		busy = busy || j.loading || d.dueLocked(j) && (still || written)
+		busy = busy || j.loading || d.dueLocked(j) && (still || written || j.upload != nil)
 	}
 	return d.changed, busy
 }
@@ -277,7 +285,7 @@ func (d *Directory) Reconfigure(ctx context.Context) []error {
 	d.wait(ctx, 0)
 	var errs []error
 	for _, s := range d.Status() {
-		if s.err != nil && !s.Pending {
+		if s.err != nil && !s.Pending && !s.fileless {
 			errs = append(errs, fmt.Errorf("plugin %s: %w", s.Job, s.err))
 		}
 	}
@@ -298,6 +306,7 @@ func (d *Directory) Close() {
 		if j.serving != nil {
 			gone = append(gone, j.serving)
 		}
+		d.discardUploadLocked(j)
 		delete(d.jobs, name)
 	}
 	d.publish()
@@ -313,9 +322,11 @@ func (d *Directory) Close() {
 func (d *Directory) publish() {
 	t := make(map[string]*Plugin, len(d.jobs))
 	for name, j := range d.jobs {
-		t[name] = j.serving
-		if j.serving == nil && d.pendingLocked(j) {
+		switch {
+		case j.serving == nil && d.pendingLocked(j):
 			t[name] = loading
+		case !j.onlyRefusal():
+			t[name] = j.serving
 		}
 	}
 	d.table.Store(&t)

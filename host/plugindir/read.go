@@ -46,7 +46,7 @@ func linksOut(dir, path string) bool {
 // module and sidecar belong to the same version.
 func read(dir, job string, want stamp) (source, error) {
 	var s source
-	module, err := readFile(filepath.Join(dir, job+moduleExt), want.module, maxModule)
+	module, err := readFile(want.file, want.module, maxModule)
 	if err == nil {
 		s.module = module
 		sidecar := filepath.Join(dir, job+sidecarExt)
@@ -54,7 +54,7 @@ func read(dir, job string, want stamp) (source, error) {
 		s.foreign = s.sidecar != nil && linksOut(dir, sidecar)
 	}
 	// Check after an error too: if the file was being replaced, the error means nothing.
-	if !stampOf(dir, job).same(want) {
+	if !stampWith(dir, job, want.file).same(want) {
 		return source{}, errMoved
 	}
 	return s, err

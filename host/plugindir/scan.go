@@ -47,7 +47,7 @@ func (d *Directory) scan(first bool) error {
 		}
 		if !known || !j.seen.same(s) {
 			j.seen, j.since, j.turns = s, now, 0
-			if j.loading { // its version is outdated
+			if j.loading && j.upload == nil { // its version is outdated
 				j.interrupt()
 			}
 			if first {
@@ -138,7 +138,7 @@ func (d *Directory) removeGone(now time.Time) {
 	d.mu.Lock()
 	var gone []*job
 	for name, j := range d.jobs {
-		if j.seen.module.absent() && now.Sub(j.since) >= d.o.Still {
+		if j.seen.module.absent() && now.Sub(j.since) >= d.o.Still && j.upload == nil && !j.onlyRefusal() {
 			gone = append(gone, j)
 			delete(d.jobs, name)
 			if j.loading {

@@ -10,6 +10,7 @@ import (
 // stamp identifies a version of a job's files without reading them.
 type stamp struct {
 	module, sidecar fileStamp
+	file            string // the module's path
 }
 
 // fileStamp identifies the version of one file. Symbolic links are followed, so a link that points
@@ -42,9 +43,13 @@ func (f fileStamp) same(g fileStamp) bool {
 }
 
 // stampOf reads the stamps of a job's two files.
-func stampOf(dir, job string) stamp {
+func stampOf(dir, job string) stamp { return stampWith(dir, job, filepath.Join(dir, job+moduleExt)) }
+
+// stampWith is stampOf for a module in any file.
+func stampWith(dir, job, file string) stamp {
 	return stamp{
-		module:  stampFile(filepath.Join(dir, job+moduleExt)),
+		file:    file,
+		module:  stampFile(file),
 		sidecar: stampFile(filepath.Join(dir, job+sidecarExt)),
 	}
 }

@@ -32,7 +32,8 @@ type Status struct {
 	InstancesWhy string           `json:"instances_why"`
 	Warning      string           `json:"warning"` // about the module and its sidecar
 
-	err error
+	err      error
+	fileless bool // see job.onlyRefusal
 }
 
 // Status returns the state of every job that has a file, sorted by name.
@@ -67,6 +68,8 @@ func (d *Directory) statusLocked(j *job) Status {
 		State:   Broken,
 		Pending: d.pendingLocked(j),
 		err:     j.err,
+
+		fileless: j.onlyRefusal(),
 	}
 	if j.err != nil {
 		s.Error, s.RefusedDigest = j.err.Error(), j.digest

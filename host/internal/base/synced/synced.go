@@ -45,6 +45,14 @@ func WriteFrom(name string, content io.Reader, mode fs.FileMode) error {
 	return flushDir(dir)
 }
 
+// Rename renames a file within its directory.
+func Rename(from, to string) error {
+	if err := os.Rename(from, to); err != nil {
+		return err
+	}
+	return flushDir(filepath.Dir(to))
+}
+
 // MkdirAll creates a directory and its missing parents, for this user alone.
 func MkdirAll(dir string) error {
 	parent := filepath.Dir(filepath.Clean(dir))
