@@ -102,6 +102,9 @@ func (c *Config) ownFiles(named []string) []string {
 	if cache, err := os.UserCacheDir(); err == nil { // hosts load machine code from there
 		own = append(own, filepath.Join(cache, "guesthand"))
 	}
+	if cache := os.Getenv("GUESTHAND_CACHE"); cache != "" {
+		own = append(own, cache)
+	}
 	return own
 }
 

@@ -9,7 +9,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
-	"sync"
 	"testing"
 	"time"
 )
@@ -47,29 +46,22 @@ func build(pkg string, flags ...string) ([]byte, error) {
 	return os.ReadFile(out)
 }
 
-var cache struct {
-	once sync.Once
-	dir  string
-	err  error
-}
-
 // ShareCache creates a data directory whose compile cache all tests share, because it takes long to
 // compile a Go guest.
 func ShareCache(t testing.TB, data string) {
 	t.Helper()
-	cache.once.Do(func() {
-		if cache.dir, cache.err = os.UserCacheDir(); cache.err == nil {
-			cache.dir = filepath.Join(cache.dir, "guesthand", "test-compiled")
-			cache.err = os.MkdirAll(cache.dir, 0o700)
-		}
-	})
-	if cache.err != nil {
-		t.Fatal(cache.err)
+	root := os.Getenv("GUESTHAND_CACHE") // set by loopbacktest.Confine
+	if root == "" {
+		root = t.TempDir()
+	}
+	shared := filepath.Join(root, "compiled")
+	if err := os.MkdirAll(shared, 0o700); err != nil {
+		t.Fatal(err)
 	}
 	if err := os.MkdirAll(data, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Symlink(cache.dir, filepath.Join(data, "cache")); err != nil {
+	if err := os.Symlink(shared, filepath.Join(data, "cache")); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -25,7 +25,7 @@ import (
 const Record = "GUESTHAND_TEST_REFUSED"
 
 // Confine puts up the barrier for the rest of the process. Call it first in TestMain, so that it also holds where the
-// test binary runs as a child.
+// test binary runs as a child. It also keeps the tests out of the user's cache of compiled modules.
 //
 // Use the result in place of m: its Run fails if the barrier refused something, here or in a child. In a process
 // that has no record, because neither it nor a parent called Run, the first refusal ends the process.
@@ -35,7 +35,7 @@ func Confine(m *testing.M) interface{ Run() int } {
 	b.confineResolver(net.DefaultResolver)
 	b.confineTransport(http.DefaultTransport.(*http.Transport))
 	// The AWS SDK asks the machine's metadata service for what the environment does not say.
-	if err := errors.Join(trapProxy(), os.Setenv("AWS_EC2_METADATA_DISABLED", "true")); err != nil {
+	if err := errors.Join(trapProxy(), leaveUserCache(), os.Setenv("AWS_EC2_METADATA_DISABLED", "true")); err != nil {
 		panic(fmt.Errorf("loopbacktest: %w", err))
 	}
 	return watched{m}

@@ -1,13 +1,25 @@
 package author
 
 import (
+	"log"
 	"os"
 	"testing"
 
+	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/loopbacktest"
 )
 
-func TestMain(m *testing.M) { os.Exit(loopbacktest.Confine(m).Run()) }
+func TestMain(m *testing.M) {
+	tests := loopbacktest.Confine(m)
+	// The commands start their own program to compile modules, which here is the test binary.
+	if len(os.Args) == 2 && os.Args[1] == "compile" {
+		if err := engine.ServeCompiler(os.Stdin, os.Stdout); err != nil {
+			log.Fatal(err)
+		}
+		return
+	}
+	os.Exit(tests.Run())
+}
 
 // skipIfShort is for tests in which the race detector has little to watch.
 func skipIfShort(t *testing.T) {

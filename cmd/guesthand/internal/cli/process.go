@@ -3,11 +3,11 @@ package cli
 import (
 	"os"
 	"os/exec"
-	"path/filepath"
 	"runtime"
 
 	"github.com/spf13/cobra"
 
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/usercache"
 	"github.com/guesthand/guesthand/host/engine"
 )
 
@@ -23,13 +23,7 @@ func NewCompile() *cobra.Command {
 func CompilerProcess() *exec.Cmd { return OwnProcess("compile") }
 
 // UserCacheDir returns where commands keep compiled code if there is no data directory, or "". Hosts only read it.
-func UserCacheDir() string {
-	dir, err := os.UserCacheDir()
-	if err != nil {
-		return ""
-	}
-	return filepath.Join(dir, "guesthand", "compiled")
-}
+func UserCacheDir() string { return usercache.Dir("compiled") }
 
 // OwnProcess returns a second process of this program, for one of its commands.
 func OwnProcess(args ...string) *exec.Cmd {

@@ -59,7 +59,7 @@ func ownCaches(t *testing.T, s *sitetest.Site) (home string, do func(args ...str
 	home = t.TempDir()
 	return home, func(args ...string) (string, time.Duration) {
 		c := s.Command(args...)
-		c.Env = append(c.Env, "XDG_CACHE_HOME="+home)
+		c.Env = append(c.Env, "GUESTHAND_CACHE="+home)
 		out, err := c.CombinedOutput()
 		if c.ProcessState == nil {
 			t.Fatal(err)
@@ -92,7 +92,7 @@ func TestLargeModuleIsRefusedEarlyAndCompiledOnce(t *testing.T) {
 	// With this limit, the host can only have the code from invoke.
 	s.Write("config.toml", sitetest.PlainConfig+"[limits]\ncompile_time = '10ms'\n")
 	c := s.Command("run")
-	c.Env = append(c.Env, "XDG_CACHE_HOME="+home)
+	c.Env = append(c.Env, "GUESTHAND_CACHE="+home)
 	p := s.StartWith(c)
 	s.AwaitLoaded("job")
 	s.Must("send", "q", "job", "--payload", "x", "--wait")

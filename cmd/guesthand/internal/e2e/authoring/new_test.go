@@ -50,13 +50,8 @@ func toolchain(t *testing.T, lang string) (env []string) {
 		need("GO", "go")
 	case "rust":
 		need("RUSTC", "/usr/bin/rustc", "rustc")
-		const target = "wasm32-wasi*"
-		root, err := exec.CommandContext(t.Context(), strings.TrimPrefix(env[0], "RUSTC="), "--print", "sysroot").Output()
-		if err != nil {
-			t.Fatal(err)
-		}
-		if found, _ := filepath.Glob(filepath.Join(strings.TrimSpace(string(root)), "lib/rustlib", target)); found == nil {
-			t.Skipf("rustc without the target %s here", target)
+		if sitetest.RustForWASI(t, strings.TrimPrefix(env[0], "RUSTC=")) == "" {
+			t.Skip("rustc has no target or no linker for WASI here (Debian: libstd-rust-dev-wasm32, lld)")
 		}
 	case "c":
 		need("CC", "clang-19", "clang")

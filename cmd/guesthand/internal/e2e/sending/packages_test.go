@@ -1,7 +1,6 @@
 package sending_test
 
 import (
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -83,6 +82,9 @@ func TestHandlerFromCrate(t *testing.T) {
 	if _, err := exec.LookPath("cargo"); err != nil {
 		t.Skip("no cargo here")
 	}
+	if _, err := exec.LookPath("cc"); err != nil {
+		t.Skip("no cc here, with which rustc links the crate's test")
+	}
 	p := newProject(t, "FOR_WASI="+rustForWASI(t), "CARGO_TARGET_DIR=target")
 	p.Write("Cargo.toml", "[package]\nname = \"greet\"\nversion = \"0.1.0\"\nedition = \"2021\"\n[lib]\npath = \"application/greet.rs\"\n")
 	out := p.run(`tar xzf guesthand-*.crate && cargo add --offline --path guesthand-*/
@@ -97,13 +99,10 @@ func TestHandlerFromCrate(t *testing.T) {
 // rustForWASI returns the command of a rustc that can build handlers.
 func rustForWASI(t *testing.T) string {
 	for _, rustc := range []string{"rustc", "/usr/bin/rustc"} {
-		for _, target := range []string{"wasm32-wasip1", "wasm32-wasi"} {
-			dir, err := exec.Command(rustc, "--print", "target-libdir", "--target", target).Output()
-			if _, missing := os.Stat(strings.TrimSpace(string(dir))); err == nil && missing == nil {
-				return rustc + " --edition 2021 --target " + target
-			}
+		if command := sitetest.RustForWASI(t, rustc); command != "" {
+			return command
 		}
 	}
-	t.Skip("no rustc with a target for WASI is here")
+	t.Skip("no rustc with a target and a linker for WASI is here")
 	return ""
 }

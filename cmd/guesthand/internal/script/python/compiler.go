@@ -16,6 +16,7 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/abi/guest"
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/script"
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/usercache"
 	"github.com/guesthand/guesthand/host/engine"
 )
 
@@ -106,12 +107,8 @@ func (c *compiler) cached(input []byte, convert func() ([]byte, error)) ([]byte,
 
 // pythonCache returns a folder for what this compiler has compiled, or "".
 func pythonCache(compiler []byte) string {
-	dir, err := os.UserCacheDir()
-	if err != nil {
-		return ""
-	}
-	dir = filepath.Join(dir, "guesthand", fmt.Sprintf("python-%.8x", sha256.Sum256(compiler)))
-	if os.MkdirAll(dir, 0o700) != nil {
+	dir := usercache.Dir(fmt.Sprintf("python-%.8x", sha256.Sum256(compiler)))
+	if dir == "" || os.MkdirAll(dir, 0o700) != nil {
 		return ""
 	}
 	return dir
