@@ -7,7 +7,6 @@ import (
 	"maps"
 	"regexp"
 	"slices"
-	"strings"
 )
 
 // KV is a handler's kv table: how much it may store.
@@ -20,14 +19,14 @@ type KV struct {
 // maxBucketName is the longest name that every broker accepts.
 const maxBucketName = 128
 
-// hostBuckets begins the names of the buckets in which hosts keep their own data.
-const hostBuckets = "guesthand."
+// hostBucket matches the names of the buckets in which hosts keep their own data, and two drivers the counts of messages.
+var hostBucket = regexp.MustCompile(`^(guesthand|sqs-tally|cf-tally)\.`)
 
 // OfHost reports whether the job's bucket has a name that is reserved for the hosts' own data.
-func (k KV) OfHost(job string) bool { return strings.HasPrefix(k.BucketName(job), hostBuckets) }
+func (k KV) OfHost(job string) bool { return hostBucket.MatchString(k.BucketName(job)) }
 
-const reservedBucket = "bucket %s is reserved, because hosts keep their own data in those named " + hostBuckets +
-	`*; set another one in config.toml, as in kv = { bucket = "NAME" } under [handlers.%q]`
+const reservedBucket = "bucket %s is reserved, because hosts keep their own data under such names; " +
+	`set another one in config.toml, as in kv = { bucket = "NAME" } under [handlers.%q]`
 
 var bucketName = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{0,127}$`)
 

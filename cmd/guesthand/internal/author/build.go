@@ -63,6 +63,8 @@ func NewBuild(g *cli.Globals) *cobra.Command {
 	c.MarkFlagsMutuallyExclusive("handler", "processor")
 	c.Flags().StringArrayVar(&how.include, "include", nil, "also put the file or folder at `PATH` into a Python "+
 		"handler's module; may be repeated")
+	c.Flags().StringVar(&how.root, "root", "", "for other people's source: read no file outside the folder `DIR` and no "+
+		"configuration, and run none of the project's code outside the sandbox")
 	return c
 }
 
@@ -72,6 +74,7 @@ type buildFlags struct {
 	handler   string
 	processor string
 	include   []string
+	root      string // "" unless the source is other people's
 
 	log    *slog.Logger      // for warnings; may be nil
 	values map[string]string // the handler's config, for Django's settings
@@ -104,22 +107,26 @@ func build(g *cli.Globals, c *cobra.Command, file, out string, start bool, how b
 			errors.New("--include is only for Python"))
 	}
 	log := slog.New(plainLog{w: os.Stderr, level: slog.LevelWarn})
-	e, err := userEngine(g, log)
+	settings, module := g, scriptModule
+	if how.root != "" { // the source could bring a configuration, or get the secrets of the job that has its name
+		settings, module = nil, confinedModule
+	}
+	e, err := userEngine(settings, log)
 	if err != nil {
 		return err
 	}
 	defer e.Close(c.Context())
-	cfg, _ := startConfig(g, out) // startBuilt gives the hint
+	cfg, _ := startConfig(settings, out) // startBuilt gives the hint
 	how.log = log
 	how.survey = &python.Survey{}
 	how.values = cfg.Values
 	ctx, end := script.WithProgress(c.Context(), os.Stderr, "compiling "+file+" and what it imports")
 	ctx, found := report.With(ctx)
-	wasm, err := scriptModule(ctx, e, file, how)
+	wasm, err := module(ctx, e, file, how)
 	if err = cmp.Or(err, found.Err()); err != nil {
 		err = cli.Fail(cli.ExitNotFine, "", err)
 	} else if start {
-		wasm, err = startBuilt(ctx, g, e, log, wasm, file, out)
+		wasm, err = startBuilt(ctx, settings, e, log, wasm, file, out)
 		if how.survey.Celery || (err != nil && !overLimit.MatchString(err.Error())) {
 			survey(ctx, e, log, how.survey, cfg)
 		}
@@ -164,17 +171,17 @@ func compileScript(ctx context.Context, e *engine.Engine, file string, how build
 	function := how.handler
 	switch filepath.Ext(file) {
 	case ".go":
-		return golang.Build(ctx, file)
+		return golang.BuildWithin(ctx, file, how.root)
 	case ".py":
 		return python.Build(ctx, e, file, python.Options{Function: function, Include: how.include, Log: how.log,
-			Values: how.values, Survey: how.survey})
+			Values: how.values, Survey: how.survey, Confined: how.root != ""})
 	}
 	declared, err := adapted.Read(guest.Files, "javascript")
 	if err != nil {
 		return nil, err
 	}
 	code, warnings, err := javascript.Build(ctx, file,
-		javascript.Options{Export: function, Processor: how.processor, Node: how.node, Declared: declared})
+		javascript.Options{Export: function, Processor: how.processor, Node: how.node, Declared: declared, Root: how.root})
 	if err != nil {
 		return nil, err
 	}
@@ -188,8 +195,14 @@ func compileScript(ctx context.Context, e *engine.Engine, file string, how build
 
 // startConfig returns the settings that a host would start the module with. Most scripts need none, and a build
 // machine often lacks the host's secrets. So if the configuration cannot be read, only the hint says so.
+// If g is nil, it reads no configuration and no sidecar.
 func startConfig(g *cli.Globals, module string) (cfg engine.Config, hint string) {
 	job := strings.TrimSuffix(filepath.Base(module), ".wasm")
+	if g == nil {
+		h := config.Defaults().Limits.Default
+		h.Job, h.Instances = job, "" // the engine knows the module's default
+		return plugindir.EngineConfig(h), "with --root, the script starts without a configuration; if it needs one, use --no-start"
+	}
 	c, err := g.LoadIfThere()
 	if err == nil && c == nil {
 		err = config.ErrNoFile

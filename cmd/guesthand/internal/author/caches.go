@@ -26,8 +26,12 @@ func engineOptions(c *config.Config, log *slog.Logger) engine.Options {
 }
 
 // userEngine is for a command that writes nothing to the data directory, and also works if the configuration is wrong.
+// If g is nil, it reads no configuration.
 func userEngine(g *cli.Globals, log *slog.Logger) (*engine.Engine, error) {
 	o := engineOptions(nil, log)
+	if g == nil {
+		return engine.New(o)
+	}
 	if c, err := g.LoadIfThere(); err == nil {
 		o.OtherCacheDir = cacheDir(c)
 	}

@@ -31,14 +31,17 @@ type builder struct {
 }
 
 // Build returns the module for the package of a file. It adds its findings to the context's report.
-func Build(ctx context.Context, file string) (_ []byte, err error) {
+func Build(ctx context.Context, file string) ([]byte, error) { return BuildWithin(ctx, file, "") }
+
+// BuildWithin is Build for a file in the folder of a script.Root, or "". It takes no source outside that folder, except Go's own.
+func BuildWithin(ctx context.Context, file, root string) (_ []byte, err error) {
 	temp, err := os.MkdirTemp("", "guesthand-build-")
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(temp)) }()
 	b := &builder{report: report.From(ctx)}
-	if b.overlay, err = newOverlay(ctx, filepath.Dir(file), temp); err != nil {
+	if b.overlay, err = newOverlay(ctx, filepath.Dir(file), temp, root); err != nil {
 		return nil, err
 	}
 	for _, step := range []func(context.Context, []*pkg) error{b.provideSDK, b.addStart, b.applyPatches} {

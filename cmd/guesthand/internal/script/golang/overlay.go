@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -19,6 +20,7 @@ import (
 type overlay struct {
 	dir      string            // of the package main
 	temp     string            // for the changed files
+	root     string            // see BuildWithin
 	files    map[string]string // from a file as Go sees it to the one with its text, or to "" if it is hidden
 	written  int
 	command  string
@@ -33,6 +35,7 @@ type pkg struct {
 	Standard                         bool
 	Module                           module
 	GoFiles, IgnoredGoFiles, Imports []string
+	SFiles                           []string
 	Error                            *struct{ Err string }
 }
 
@@ -41,10 +44,15 @@ type module struct {
 	Main                      bool
 }
 
-func newOverlay(ctx context.Context, dir, temp string) (*overlay, error) {
+func newOverlay(ctx context.Context, dir, temp, root string) (*overlay, error) {
 	o := &overlay{
-		dir: dir, temp: temp, files: map[string]string{},
+		dir: dir, temp: temp, root: root, files: map[string]string{},
 		command: "go", env: []string{"GOOS=wasip1", "GOARCH=wasm", "CGO_ENABLED=0"},
+	}
+	if root != "" {
+		if err := o.confine(ctx); err != nil {
+			return nil, err
+		}
 	}
 	out, err := o.exec(ctx, nil, "env", "-json", "GOROOT", "GOMODCACHE")
 	if err != nil {
@@ -120,7 +128,7 @@ func (o *overlay) hide(file string) { o.files[file] = "" }
 
 // list runs `go list`. With -deps, each package follows its imports.
 func (o *overlay) list(ctx context.Context, env []string, args ...string) (packages []*pkg, _ error) {
-	const fields = "-json=ImportPath,Name,Dir,Standard,Module,GoFiles,IgnoredGoFiles,Imports,Error"
+	const fields = "-json=ImportPath,Name,Dir,Standard,Module,GoFiles,IgnoredGoFiles,Imports,SFiles,Error"
 	out, err := o.run(ctx, env, "list", append([]string{"-e", fields}, args...)...)
 	if err != nil {
 		return nil, err
@@ -140,6 +148,11 @@ func (o *overlay) list(ctx context.Context, env []string, args ...string) (packa
 
 // run runs a command of Go with the overlay.
 func (o *overlay) run(ctx context.Context, env []string, verb string, args ...string) ([]byte, error) {
+	if verb == "build" || slices.Contains(args, "-export") {
+		if err := o.checkPackages(ctx); err != nil {
+			return nil, err
+		}
+	}
 	file := filepath.Join(o.temp, "overlay.json")
 	text, err := json.Marshal(map[string]any{"Replace": o.files})
 	if err := errors.Join(err, os.WriteFile(file, text, 0o600)); err != nil {

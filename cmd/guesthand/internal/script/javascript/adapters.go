@@ -19,6 +19,7 @@ import (
 // one it uses.
 type adapters struct {
 	script    string // its path
+	root      string // see Options.Root
 	export    string // the Lambda handler's name, if the author has given one
 	processor string // likewise for BullMQ
 
@@ -74,14 +75,14 @@ func (a *adapters) load(l api.OnLoadArgs) (api.OnLoadResult, error) {
 	}
 	source := string(file)
 	if l.Path == "wrangler.js" {
-		source = wranglerModule(filepath.Dir(a.script))
+		source = wranglerModule(a.root, filepath.Dir(a.script))
 	}
 	return api.OnLoadResult{Contents: &source, Loader: api.LoaderJS}, err
 }
 
 // wranglerModule leaves an error to the start, because it matters only if the script is a Worker.
-func wranglerModule(dir string) string {
-	settings, err := wrangler(dir)
+func wranglerModule(root, dir string) string {
+	settings, err := wrangler(root, dir)
 	if err != nil {
 		return fmt.Sprintf("throw new Error(%q); export default {};", err)
 	}

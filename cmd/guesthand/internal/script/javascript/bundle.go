@@ -29,6 +29,8 @@ type Options struct {
 	Node      bool   // packages always get their version for Node
 	// Declared has the changes to packages, and notes which are made. The default is those that guesthand comes with.
 	Declared *adapted.Set
+	// Root is "", or the folder of a script.Root. Build then takes no file outside it, runs no tsc, and changes files in it.
+	Root string
 }
 
 // Build returns the script of a handler. Each warning says how the script differs from what Node would run.
@@ -37,10 +39,13 @@ func Build(ctx context.Context, file string, o Options) (s guest.Script, warning
 	if err == nil && o.Declared == nil {
 		o.Declared, err = adapted.Read(guest.Files, "javascript")
 	}
+	if err == nil && o.Root != "" {
+		err = confineTSConfigs(o.Root)
+	}
 	if err != nil {
 		return s, nil, err
 	}
-	tsc := &compiler{}
+	tsc := &compiler{root: o.Root}
 	if tsc.handler, err = filepath.EvalSymlinks(path); err != nil {
 		return s, nil, err
 	}
@@ -87,11 +92,13 @@ func bundle(ctx context.Context, path string, how Options, tsc *compiler, onlyPr
 		return b, err
 	}
 	defer free()
-	builtin := &library{handler: path, adapters: &adapters{script: path, export: how.Export, processor: how.Processor, declared: how.Declared}}
+	builtin := &library{handler: path, adapters: &adapters{script: path, root: how.Root, export: how.Export, processor: how.Processor, declared: how.Declared}}
 	native := &natives{npm: npm}
 	o := options(dir, builtin, npm, native)
 	absent := &missing{dir: npm.realDir}
-	o.Plugins = slices.Concat([]api.Plugin{{Name: "missing", Setup: absent.setup}}, o.Plugins,
+	inside := newBounds(how.Root, tsc.handler, npm)
+	npm.wasm.MayCarry = inside.mayCarry
+	o.Plugins = slices.Concat([]api.Plugin{{Name: "bounds", Setup: inside.setup}, {Name: "missing", Setup: absent.setup}}, o.Plugins,
 		[]api.Plugin{decoder(ctx, o.Loader, npm, tsc)})
 	if how.Node {
 		o.MainFields = nil
@@ -106,7 +113,7 @@ func bundle(ctx context.Context, path string, how Options, tsc *compiler, onlyPr
 	}
 	defer build.Dispose()
 	result := build.Rebuild()
-	for npm.reconsider(result) {
+	for npm.reconsider(result) || inside.reconsider() {
 		result = build.Rebuild()
 	}
 	incomplete := mistakes(dir, result.Errors)
@@ -131,7 +138,7 @@ func bundle(ctx context.Context, path string, how Options, tsc *compiler, onlyPr
 	if err != nil {
 		return b, err
 	}
-	b.warnings = slices.Concat(npm.warnings(), native.warnings(), absent.warnings())
+	b.warnings = slices.Concat(npm.warnings(), native.warnings(), absent.warnings(), inside.warnings())
 	b.obstacles = slices.Concat(absent.obstacles, native.obstacles())
 	if tsc.failure != nil {
 		code = withDecoratorHooks(code)

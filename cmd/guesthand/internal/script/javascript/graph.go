@@ -2,6 +2,7 @@ package javascript
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"path/filepath"
@@ -28,7 +29,11 @@ type edge struct {
 	Path     string // the imported file
 	Original string // as it is written
 	Kind     string
+	External bool // it is not bundled, or Path is a pattern
 }
+
+// written returns the import's path as the source has it.
+func (e edge) written() string { return cmp.Or(e.Original, e.Path) }
 
 func readGraph(dir, metafile string) (*graph, error) {
 	g := &graph{dir: dir}

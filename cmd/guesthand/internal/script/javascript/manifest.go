@@ -85,8 +85,8 @@ type project struct {
 	dir     string
 }
 
-func readProject(dir string) (project, error) {
-	file := nearest(dir, "package.json")
+func readProject(root, dir string) (project, error) {
+	file := nearest(root, dir, "package.json")
 	if file == "" {
 		return project{dir: dir}, nil
 	}

@@ -47,7 +47,7 @@ func newPackages(dir string, o Options) (*packages, func(), error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	own, err := readProject(realDir)
+	own, err := readProject(o.Root, realDir)
 	if err != nil {
 		return nil, nil, err
 	}

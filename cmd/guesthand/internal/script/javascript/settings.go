@@ -17,16 +17,16 @@ import (
 	"github.com/guesthand/guesthand/host/saved"
 )
 
-// nearest returns the file of that name in dir or above it, or "".
-func nearest(dir, name string) string {
+// nearest returns the file of that name in dir or above it, or "". It stops at root, which may be "".
+func nearest(root, dir, name string) string {
 	file := filepath.Join(dir, name)
 	if _, err := os.Stat(file); err == nil {
 		return file
 	}
-	if dir == filepath.Dir(dir) {
+	if dir == root || dir == filepath.Dir(dir) {
 		return ""
 	}
-	return nearest(filepath.Dir(dir), name)
+	return nearest(root, filepath.Dir(dir), name)
 }
 
 // Both also match strings, so that they find nothing within one.
@@ -74,8 +74,8 @@ func readTOML(file string, v any) error {
 }
 
 // wrangler returns the project's configuration for Wrangler as a JSON object. It searches from dir upwards, as far as
-// the project's package.json.
-func wrangler(dir string) ([]byte, error) {
+// the project's package.json, or root.
+func wrangler(root, dir string) ([]byte, error) {
 	for _, name := range []string{"wrangler.json", "wrangler.jsonc", "wrangler.toml"} {
 		read, settings := readJSONC, any(&map[string]json.RawMessage{}) // the keys within a value keep their order
 		if filepath.Ext(name) == ".toml" {
@@ -89,8 +89,8 @@ func wrangler(dir string) ([]byte, error) {
 			return nil, err
 		}
 	}
-	if readManifest(dir) != nil || dir == filepath.Dir(dir) {
+	if readManifest(dir) != nil || dir == root || dir == filepath.Dir(dir) {
 		return []byte("{}"), nil
 	}
-	return wrangler(filepath.Dir(dir))
+	return wrangler(root, filepath.Dir(dir))
 }

@@ -27,6 +27,7 @@ const tscTimeout = 10 * time.Minute
 // other files, which esbuild does not know.
 type compiler struct {
 	handler string // the script's path, without links
+	root    string // see Options.Root
 
 	mu      sync.Mutex        // esbuild loads in many goroutines
 	temp    string            // has the outputs, at their sources' absolute paths
@@ -41,11 +42,15 @@ func (c *compiler) prepared(ctx context.Context, file string, source []byte, loa
 	if !decorator.Match(source) && !namespaceImport.Match(source) {
 		return source, nil
 	}
-	config, err := readTSConfig(nearest(filepath.Dir(file), "tsconfig.json"))
+	config, err := readTSConfig(nearest(c.root, filepath.Dir(file), "tsconfig.json"))
 	if err != nil {
 		return nil, err
 	}
 	if config.isOn("emitDecoratorMetadata") && findCode(decorator, source, loader) != nil {
+		if c.root != "" {
+			return nil, fmt.Errorf("%s needs the project's tsc for emitDecoratorMetadata, but --root runs nothing outside the sandbox; "+
+				"let its author compile the project, and build the JavaScript", filepath.Base(file))
+		}
 		source = c.compiled(ctx, file, source, config)
 	}
 	if config.importsByRequire() {

@@ -32,7 +32,8 @@ func (b *builder) shrink(m *guest.PythonModule) error {
 	if !b.botocoreUnzips || base != "service-2.json" && base != "endpoint-rule-set-1.json" {
 		return nil
 	}
-	small, err := b.compiler.cached(m.Source, func() ([]byte, error) {
+	// No file name has the first byte, so the cache cannot give this result for a source of Python.
+	small, err := b.compiler.cached(append([]byte{0}, m.Source...), func() ([]byte, error) {
 		text := m.Source
 		if packed {
 			r, err := gzip.NewReader(bytes.NewReader(text))

@@ -29,8 +29,8 @@ func topLevel(module string) string {
 
 func isWithin(module, parent string) bool { return strings.HasPrefix(module+".", parent+".") }
 
-// follow notes what a module imports.
-func (b *builder) follow(m guest.PythonModule, imports []string) {
+// follow notes what a module from a folder imports.
+func (b *builder) follow(folder string, m guest.PythonModule, imports []string) {
 	for _, name := range imports {
 		if b.isCeleryExtra(m.Name, name) {
 			continue
@@ -39,7 +39,11 @@ func (b *builder) follow(m guest.PythonModule, imports []string) {
 			b.offers = append(b.offers, offer{m.Name, name})
 			continue
 		}
-		b.imported = append(b.imported, name)
+		names := []string{name}
+		if own := topLevel(m.Name); b.others[own] && !b.isAuthors(folder, own) {
+			names = b.ofPackages(names)
+		}
+		b.imported = append(b.imported, names...)
 		if top := topLevel(name); top != topLevel(m.Name) {
 			b.wanted[name] = true
 			if b.importer[top] == "" {

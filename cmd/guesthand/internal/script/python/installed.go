@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"io/fs"
-	"os"
 	"path"
 	"path/filepath"
 	"regexp"
@@ -27,10 +26,10 @@ type distribution struct {
 }
 
 // distributions returns what is installed in the folders.
-func distributions(folders []string) (all []*distribution, err error) {
+func (b *builder) distributions(folders []string) (all []*distribution, err error) {
 	for _, folder := range folders {
 		for _, info := range append(within(folder, "*.dist-info/METADATA"), within(folder, "*.egg-info/PKG-INFO")...) {
-			d, err := readDistribution(filepath.Dir(info))
+			d, err := readDistribution(installedFiles{b, folder}, filepath.Base(filepath.Dir(info)))
 			if err != nil {
 				return nil, err
 			}
@@ -41,10 +40,10 @@ func distributions(folders []string) (all []*distribution, err error) {
 	return all, nil
 }
 
-func readDistribution(info string) (*distribution, error) {
+func readDistribution(folder fs.FS, info string) (*distribution, error) {
 	d := &distribution{modules: map[string]bool{}}
 	for _, name := range []string{"METADATA", "PKG-INFO", "RECORD", "top_level.txt", "entry_points.txt"} {
-		text, err := os.ReadFile(filepath.Join(info, name))
+		text, err := fs.ReadFile(folder, path.Join(info, name))
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		} else if err != nil {
@@ -63,7 +62,7 @@ func readDistribution(info string) (*distribution, error) {
 			d.readMetadata(string(text))
 		}
 		if name != "RECORD" {
-			d.files = append(d.files, guest.PythonModule{File: path.Join(filepath.Base(info), name), Source: text})
+			d.files = append(d.files, guest.PythonModule{File: path.Join(info, name), Source: text})
 		}
 	}
 	return d, nil

@@ -46,6 +46,8 @@ type builder struct {
 	wanted   map[string]bool   // the modules that are imported from outside their package
 	importer map[string]string // for each package, the first file that does so
 	offers   []offer
+	withheld map[string]bool // by the names that packages import: whether the script's folder has something of that name
+	real     map[string]bool // see realFolders
 
 	log          *slog.Logger
 	values       map[string]string // the handler's config
@@ -68,6 +70,8 @@ type Options struct {
 	Log      *slog.Logger      // for warnings; may be nil
 	Values   map[string]string // the handler's config, for Django's settings
 	Survey   *Survey           // if not nil, Build fills it, and the caller prints the context's report
+	// Confined is for a script in a script.Root. Build then uses neither the machine's packages nor its Python.
+	Confined bool
 }
 
 // Build returns a module that runs a script, with the modules and packages that it imports.
@@ -77,11 +81,14 @@ func Build(ctx context.Context, e *engine.Engine, file string, how Options) ([]b
 		return nil, err
 	}
 	defer stop()
+	if how.Confined {
+		compiler.local = func() *localPython { return nil }
+	}
 	dir, script, err := pythonPlace(file)
 	if err != nil {
 		return nil, err
 	}
-	b := builder{ctx: ctx, compiler: compiler, dir: dir, packages: pythonPackages(dir),
+	b := builder{ctx: ctx, compiler: compiler, dir: dir, packages: pythonPackages(dir, how.Confined), withheld: map[string]bool{},
 		log: cmp.Or(how.Log, slog.New(slog.DiscardHandler)), values: how.Values, survey: how.Survey, reached: map[string]bool{}}
 	b.brought, b.importer = map[string]string{}, map[string]string{}
 	b.others, b.wanted = map[string]bool{}, map[string]bool{}
@@ -91,7 +98,7 @@ func Build(ctx context.Context, e *engine.Engine, file string, how Options) ([]b
 	if err := b.useLibrary(); err != nil {
 		return nil, err
 	}
-	if b.installed, err = distributions(append([]string{dir}, b.packages...)); err != nil {
+	if b.installed, err = b.distributions(append([]string{dir}, b.packages...)); err != nil {
 		return nil, err
 	}
 	for _, file := range how.Include {
@@ -145,10 +152,14 @@ func MissingPackage(err error) string {
 }
 
 // pythonPackages returns the folders with installed packages: PYTHONPATH, the folder packages beside the script, and
-// the virtual environment in use or beside the script.
-func pythonPackages(dir string) []string {
-	folders := append(filepath.SplitList(os.Getenv("PYTHONPATH")), filepath.Join(dir, "packages"))
-	for _, env := range []string{os.Getenv("VIRTUAL_ENV"), filepath.Join(dir, ".venv"), filepath.Join(dir, "venv")} {
+// the virtual environment in use or beside the script. If it is confined, it ignores the environment's variables.
+func pythonPackages(dir string, confined bool) []string {
+	path, active := os.Getenv("PYTHONPATH"), os.Getenv("VIRTUAL_ENV")
+	if confined {
+		path, active = "", ""
+	}
+	folders := append(filepath.SplitList(path), filepath.Join(dir, "packages"))
+	for _, env := range []string{active, filepath.Join(dir, ".venv"), filepath.Join(dir, "venv")} {
 		for _, pattern := range []string{"lib/python3*/site-packages", "Lib/site-packages"} {
 			if env != "" {
 				folders = append(folders, within(env, pattern)...)
@@ -190,15 +201,12 @@ func (b *builder) addScript(file, function string) error {
 		return err
 	}
 	b.imported = append(b.imported, b.namedInConfig()...)
-	for len(b.imported) > 0 {
-		name, _, _ := strings.Cut(b.imported[0], ".")
-		b.imported = b.imported[1:]
-		if err := b.find(name); err != nil {
+	for more := true; more; {
+		if err := b.findImported(); err != nil {
 			return err
 		}
-		b.imported = append(b.imported, b.namedInStrings()...)
-		if len(b.imported) == 0 {
-			b.imported = append(b.plugins(), b.acceptedOffers()...)
+		if more, err = b.findWithheld(); err != nil {
+			return err
 		}
 	}
 	if err := b.noteForeign(); err != nil {
@@ -207,17 +215,33 @@ func (b *builder) addScript(file, function string) error {
 	return b.add("", b.withOneCelery(sdk)...)
 }
 
-// find adds a module of the script's folder or an installed package. If there is none of this name, the import will
+// findImported adds what is imported, and what that imports.
+func (b *builder) findImported() error {
+	for len(b.imported) > 0 {
+		name, _, _ := strings.Cut(b.imported[0], ".")
+		b.imported = b.imported[1:]
+		if err := b.findIn(append([]string{b.dir}, b.packages...), name); err != nil {
+			return err
+		}
+		b.imported = append(b.imported, b.namedInStrings()...)
+		if len(b.imported) == 0 {
+			b.imported = b.ofPackages(append(b.plugins(), b.acceptedOffers()...))
+		}
+	}
+	return nil
+}
+
+// findIn adds a module of the script's folder or an installed package. If there is none of this name, the import will
 // fail when the script starts, unless the script expects that. A folder without modules counts only beside the script.
-func (b *builder) find(name string) error {
+func (b *builder) findIn(folders []string, name string) error {
 	b.reached[name] = true
 	if b.known[name] {
 		return nil
 	}
 	b.known[name] = true
 	var data []guest.PythonModule
-	for _, folder := range append([]string{b.dir}, b.packages...) {
-		modules, err := guest.PythonModules(os.DirFS(folder), name)
+	for _, folder := range folders {
+		modules, err := guest.PythonModules(b.filesOf(folder, name), name)
 		if err != nil {
 			return err
 		}
@@ -279,7 +303,7 @@ func (b *builder) add(folder string, modules ...guest.PythonModule) error {
 			b.own = append(b.own, m.Source)
 			b.byName = b.byName || slices.ContainsFunc(imports[i], func(name string) bool { return strings.HasPrefix(name+".", "celery.") })
 		}
-		b.follow(m, imports[i])
+		b.follow(folder, m, imports[i])
 	}
 	b.modules = append(b.modules, modules...)
 	for _, m := range modules {

@@ -167,7 +167,7 @@ func (s *Survey) remedy(text string) string {
 		return install
 	}
 	if match := absentFile.FindStringSubmatch(text); match != nil {
-		file := filepath.Join(s.dir, match[1])
+		file := filepath.Join(s.dir, filepath.Join("/", match[1])) // the root is its own parent
 		if _, err := os.Stat(file); err == nil && !secretName(filepath.Base(file)) {
 			return "build with " + hint.Command("--include", file).String()
 		}

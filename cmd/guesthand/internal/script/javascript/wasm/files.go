@@ -65,6 +65,7 @@ func (f *Finder) addListed(pattern string) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", pattern, err)
 	}
+	names = slices.DeleteFunc(names, func(name string) bool { return !f.MayCarry(name, true) })
 	if len(names) == 0 {
 		return fmt.Errorf("no file in %s matches %s", f.Project, pattern)
 	}
@@ -117,11 +118,11 @@ func (f *Finder) locate(written, source string) []string {
 	}
 	for _, dir := range places {
 		name := filepath.Join(dir, written)
-		if info, err := os.Stat(name); err == nil && info.Mode().IsRegular() {
+		if info, err := os.Stat(name); err == nil && info.Mode().IsRegular() && f.MayCarry(name, false) {
 			return []string{name}
 		}
 	}
-	return search(root, path.Base(written))
+	return slices.DeleteFunc(search(root, path.Base(written)), func(name string) bool { return !f.MayCarry(name, false) })
 }
 
 // search returns the files with a last name below a folder. It skips other packages, and what it cannot read.

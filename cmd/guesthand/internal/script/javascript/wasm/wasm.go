@@ -33,6 +33,8 @@ type Finder struct {
 	Listed  []string // patterns for more files, relative to Project; one that begins with ! leaves out a package
 	// PackageOf returns the folder of the package that has a file, or "".
 	PackageOf func(file string) string
+	// MayCarry reports whether the script may have a file, which the author has listed or some code has named.
+	MayCarry func(file string, listed bool) bool
 
 	tickets sync.Map // the module for the digest of each ticket; esbuild writes it in many goroutines
 	found   map[string]module

@@ -1,0 +1,151 @@
+package python
+
+import (
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/guesthand/guesthand/cmd/guesthand/internal/script"
+)
+
+// An installed package gets only its own files and those of other packages. It could reach others through a link, or by
+// importing a module or folder of the project.
+
+// installedFiles is a folder with packages, without the links that lead out of all packages.
+type installedFiles struct {
+	b      *builder
+	folder string
+}
+
+// filesOf returns the files from which a top-level name is read in a folder.
+func (b *builder) filesOf(folder, name string) fs.FS {
+	if b.isAuthors(folder, name) {
+		return os.DirFS(folder)
+	}
+	return installedFiles{b, folder}
+}
+
+// isAuthors reports whether a top-level name in a folder is the author's own: beside the script or in PYTHONPATH, and not
+// installed by pip.
+func (b *builder) isAuthors(folder, name string) bool {
+	own := folder == b.dir || slices.Contains(filepath.SplitList(os.Getenv("PYTHONPATH")), folder)
+	return own && !slices.ContainsFunc(b.installed, func(d *distribution) bool { return d.folder == folder && d.modules[name] })
+}
+
+// Open implements fs.FS.
+func (f installedFiles) Open(name string) (fs.File, error) {
+	if !f.allows(name) {
+		return nil, &fs.PathError{Op: "open", Path: name, Err: fs.ErrNotExist}
+	}
+	return os.DirFS(f.folder).Open(name)
+}
+
+// ReadDir implements fs.ReadDirFS.
+func (f installedFiles) ReadDir(name string) ([]fs.DirEntry, error) {
+	entries, err := fs.ReadDir(struct{ fs.FS }{f}, name)
+	if name == "." { // a search for one module must not warn of the links of others
+		return entries, err
+	}
+	return slices.DeleteFunc(entries, func(e fs.DirEntry) bool {
+		return e.Type()&fs.ModeSymlink != 0 && !f.allows(name+"/"+e.Name())
+	}), err
+}
+
+// allows warns of a file that it refuses.
+func (f installedFiles) allows(name string) bool {
+	file, err := script.RealPath(filepath.Join(f.folder, name))
+	if name == "." || err != nil { // opening it reports the error
+		return true
+	}
+	if f.b.inPackages(file) || isInstalledElsewhere(file, name) || f.isAuthorsLink(name, file) {
+		return true
+	}
+	f.b.warnOnce(name + " stays out of the module, because it is a package's link to a file outside all packages")
+	return false
+}
+
+// inPackages reports whether a real path is in a folder with packages. If that folder has the script too, the path must
+// belong to something that pip has installed there.
+func (b *builder) inPackages(file string) bool {
+	for folder, hasScript := range b.realFolders() {
+		if !script.Within(folder, file) {
+			continue
+		}
+		top, _, _ := strings.Cut(filepath.ToSlash(strings.TrimPrefix(file, folder+string(filepath.Separator))), "/")
+		if !hasScript || strings.HasSuffix(top, "-info") || b.isInstalled(top) {
+			return true
+		}
+	}
+	return false
+}
+
+// realFolders returns the real paths of the folders that may have packages, and whether each contains the script's folder.
+func (b *builder) realFolders() map[string]bool {
+	if b.real == nil {
+		b.real = map[string]bool{}
+		own, _ := script.RealPath(b.dir) // the script was read from it
+		for _, folder := range append([]string{b.dir}, b.packages...) {
+			if folder, err := script.RealPath(folder); err == nil {
+				b.real[folder] = script.Within(folder, own)
+			}
+		}
+	}
+	return b.real
+}
+
+// isInstalled reports whether a distribution has a top-level file or folder.
+func (b *builder) isInstalled(entry string) bool {
+	name := topLevel(entry)
+	return name != "" && b.distributionOf(name).folder != ""
+}
+
+// isInstalledElsewhere reports whether a real path is the same file of a package in another installation, as the links of uv
+// and Nix are.
+func isInstalledElsewhere(file, name string) bool {
+	folder, ok := strings.CutSuffix(filepath.ToSlash(file), "/"+name)
+	return ok && len(within(folder, "*.dist-info"))+len(within(folder, "*.egg-info")) > 0
+}
+
+// isAuthorsLink reports whether a file belongs to a library that the author has linked into the folder by hand.
+func (f installedFiles) isAuthorsLink(name, file string) bool {
+	top, _, _ := strings.Cut(name, "/")
+	library, err := script.RealPath(filepath.Join(f.folder, top))
+	own, _ := script.RealPath(f.b.dir) // the script was read from it
+	return err == nil && !f.b.isInstalled(top) && !strings.HasSuffix(top, "-info") &&
+		script.Within(library, file) && !script.Within(library, own)
+}
+
+// ofPackages returns those imports of installed packages that the script's folder has nothing for. It withholds the others.
+func (b *builder) ofPackages(imports []string) []string {
+	return slices.DeleteFunc(imports, func(name string) bool {
+		top := topLevel(name)
+		if b.known[top] || b.distributionOf(top).folder == b.dir {
+			return false
+		}
+		if _, ok := b.withheld[top]; !ok {
+			_, err := os.Stat(filepath.Join(b.dir, top))
+			b.withheld[top] = err == nil || len(within(b.dir, top+".*")) > 0
+		}
+		return b.withheld[top]
+	})
+}
+
+// findWithheld looks among the installed packages for one name that the author's code has not imported either. It reports
+// whether there was such a name.
+func (b *builder) findWithheld() (bool, error) {
+	for _, name := range slices.Sorted(maps.Keys(b.withheld)) {
+		if !b.withheld[name] || b.known[name] {
+			continue
+		}
+		err := b.findIn(b.packages, name)
+		if !b.others[name] && len(within(b.dir, name+".py"))+len(within(b.dir, name+"/__init__.py")) > 0 {
+			b.warnOnce("a package imports " + name + ", but gets no module of the project by itself; " +
+				"if it needs yours, import that module in the handler")
+		}
+		return true, err
+	}
+	return false, nil
+}
