@@ -47,6 +47,7 @@ const (
 	HeaderEnqueued    = "Guesthand-Enqueued-At"
 	HeaderPriority    = "Guesthand-Priority"
 	HeaderTicket      = "Guesthand-Ticket" // tells a message from others with the same id
+	HeaderResult      = "Guesthand-Result" // "none" if the sender will not ask for the result
 )
 
 // The values of HeaderPriority.

@@ -257,6 +257,9 @@ type BucketOptions struct {
 	// Existing: do not create a missing bucket. OpenBucket or the bucket's methods return
 	// ErrNotFound until another caller has created it.
 	Existing bool
+	// Expendable: the values must never take the room of messages. If the driver knows a limit on the
+	// size of its whole broker, it lowers the quota to an eighth of that.
+	Expendable bool
 }
 
 // Bucket is a set of keys with values. Its methods may be called concurrently and return
@@ -414,6 +417,9 @@ type Sent struct {
 	Duplicate bool
 	// Err: the message was refused, or the broker did not confirm it.
 	Err error
+	// Ticket tells the message from others with its id, if the host keeps its result. For a duplicate
+	// it is that of the first message. Drivers leave it empty.
+	Ticket string `json:",omitempty"`
 }
 
 // FirstError returns the first error among the results of a Send.

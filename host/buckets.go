@@ -1,8 +1,10 @@
 package host
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -151,4 +153,13 @@ func (k *bucket) Delete(ctx context.Context, key []byte) error {
 		return err
 	}
 	return b.Delete(ctx, key)
+}
+
+// WriteMany implements drivers.BulkWriter. All errors are ErrUnsupported if the broker's bucket does not.
+func (k *bucket) WriteMany(ctx context.Context, writes []drivers.BucketWrite) []error {
+	b, err := k.get(ctx)
+	if bulk, ok := b.(drivers.BulkWriter); ok {
+		return bulk.WriteMany(ctx, writes)
+	}
+	return slices.Repeat([]error{cmp.Or(err, drivers.ErrUnsupported)}, len(writes))
 }

@@ -123,6 +123,8 @@ func (o *Operations) cancelAtBroker(ctx context.Context, queue string, m worker.
 	}
 	if o.worker != nil {
 		o.worker.Cancelled(queue, removed)
+	} else {
+		o.keepCancelled(queue, removed)
 	}
 	return CancelledNow, nil
 }

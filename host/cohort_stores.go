@@ -10,6 +10,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/fleet"
 	"github.com/guesthand/guesthand/host/internal/cohort"
+	"github.com/guesthand/guesthand/host/internal/kept"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -52,6 +53,15 @@ func (o *Operations) cohortQueue(ctx context.Context, store, name string) (drive
 type fleetEntry struct {
 	HostStatus
 	Cohorts int `json:"cohorts"` // the highest format that it counts members in
+	Results int `json:"results"` // the format in which it keeps results; 0 if it keeps none
+}
+
+func (h *Host) fleetEntry() fleetEntry {
+	e := fleetEntry{HostStatus: h.status(), Cohorts: cohort.Format}
+	if len(h.kept.stores) > 0 {
+		e.Results = kept.Format
+	}
+	return e
 }
 
 // allHostsCount refuses while a host runs that would end members without counting them.

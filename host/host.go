@@ -23,7 +23,6 @@ import (
 	"github.com/guesthand/guesthand/host/fleet"
 	"github.com/guesthand/guesthand/host/internal/admit/merge"
 	"github.com/guesthand/guesthand/host/internal/base/lazy"
-	"github.com/guesthand/guesthand/host/internal/cohort"
 	"github.com/guesthand/guesthand/host/internal/dead"
 	"github.com/guesthand/guesthand/host/internal/diagnose/health"
 	"github.com/guesthand/guesthand/host/internal/outbound/resources"
@@ -71,7 +70,6 @@ type Host struct {
 	followers map[string]*peers.Follower // by broker
 	limits    map[string]*limit.Limiter  // by broker
 	merges    map[string]*merge.Store    // by broker
-	ends      peers.Ends
 	events    *events.Events
 	metrics   *metrics.Metrics
 	tracer    *tracing.Tracer // nil if nothing is traced
@@ -115,9 +113,9 @@ func New(ctx context.Context, o Options) (*Host, error) {
 	h.current.Store(o.Config)
 	h.scheduledEnds = make(chan scheduledEnd, maxScheduledEnds)
 	brokers := NewBrokers(o.Config, drivers.OpenOptions{Worker: h.name, Logger: o.Logger, LockWait: o.LockWait}, drivers.QueueOptions{})
-	h.Operations = &Operations{config: h.Config, brokers: brokers, peers: ask.Peers{Config: h.Config}}
+	h.Operations = &Operations{config: h.Config, brokers: brokers, peers: ask.Peers{Config: h.Config}, ends: &peers.Ends{}}
 	h.peers.Fleets = newFleets(o.Config, brokers, fleet.Options{ID: rand.Text(), Name: h.name, Logger: h.log,
-		Entry: func() any { return fleetEntry{h.status(), cohort.Format} }, Answer: h.answer}, h.sharedChanged)
+		Entry: func() any { return h.fleetEntry() }, Answer: h.answer}, h.sharedChanged)
 	for broker, f := range h.peers.Fleets {
 		h.followers[broker] = peers.NewFollower(broker, f)
 	}
@@ -125,6 +123,7 @@ func New(ctx context.Context, o Options) (*Host, error) {
 	h.merges = newMerges(o.Config, brokers)
 	h.journals = newJournals(brokers, o.Config, o.Logger)
 	h.openCohorts()
+	h.openKept(true)
 	h.openMetrics()
 	h.events = events.New(events.Options{Worker: h.name, Config: h.Config, Queue: h.metered, Count: h.metrics.Event, Logger: h.log})
 	if err := h.open(ctx, o); err != nil {
@@ -173,7 +172,8 @@ func (h *Host) open(ctx context.Context, o Options) (err error) {
 	h.records = records.Open(records.Dir(c), h.recording, h.log)
 	h.worker = worker.New(worker.Options{Name: h.name, Config: h.Config, Plugins: h.plugins, Pauses: pauses, Events: h.events,
 		Metrics: h.metrics, Ledger: h.ledger, Records: h.records, Tracer: h.tracer, Logger: h.log, Bucket: h.bucket, OnEnd: h.messageEnded,
-		Journals: h.journal, Limits: h.limitsOf, Merges: h.mergesOf, Cohorts: h.cohortsOf, Resources: h.resources, Results: results})
+		Journals: h.journal, Limits: h.limitsOf, Merges: h.mergesOf, Cohorts: h.cohortsOf, Kept: h.keptOf,
+		Resources: h.resources, Results: results})
 	if c.Store.Broker != "" {
 		if _, err := h.brokers.keyValue(ctx, c.Store.Broker); err != nil {
 			return fmt.Errorf("[store]: %w", err)
@@ -305,6 +305,9 @@ func (h *Host) Run(ctx context.Context) error {
 		watching.Go(func() { h.followers[broker].Run(watchCtx, follows) })
 	}
 	for _, s := range h.cohorts {
+		watching.Go(func() { s.Run(watchCtx) })
+	}
+	for _, s := range h.kept.stores {
 		watching.Go(func() { s.Run(watchCtx) })
 	}
 	for _, l := range h.limits {

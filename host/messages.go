@@ -12,7 +12,8 @@ import (
 type History = peers.History
 
 func (o *Operations) lookup() peers.Lookup {
-	return peers.Lookup{Config: o.config, Ledger: o.ledger, Worker: o.worker, Peers: o.peers, Queue: o.brokers.Queue, Pauses: o.pauses}
+	return peers.Lookup{Config: o.config, Ledger: o.ledger, Worker: o.worker, Peers: o.peers, Queue: o.brokers.Queue, Pauses: o.pauses,
+		Ends: o.ends, Kept: o.keptOf, Older: o.hasOlderHosts}
 }
 
 // Runs implements Service.
@@ -33,16 +34,6 @@ func (o *Operations) Waiting(ctx context.Context, f ledger.Filter) ([]worker.Wai
 // AllWaiting implements Service.
 func (o *Operations) AllWaiting(ctx context.Context, f ledger.Filter) (Gathered[worker.Waiting], error) {
 	return o.lookup().AllWaiting(ctx, f)
-}
-
-// End implements Service.
-func (o *Operations) End(ctx context.Context, queue, id string) (*ledger.Row, error) {
-	return o.lookup().End(ctx, queue, id)
-}
-
-// End implements Service.
-func (h *Host) End(ctx context.Context, queue, id string) (*ledger.Row, error) {
-	return h.ends.Await(ctx, h.lookup(), queue, id)
 }
 
 // History adds up the histories of all hosts.

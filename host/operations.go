@@ -16,6 +16,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/base/lazy"
 	"github.com/guesthand/guesthand/host/internal/cohort"
 	"github.com/guesthand/guesthand/host/internal/dead"
+	"github.com/guesthand/guesthand/host/internal/kept"
 	"github.com/guesthand/guesthand/host/internal/peers"
 	"github.com/guesthand/guesthand/host/internal/peers/ask"
 	"github.com/guesthand/guesthand/host/ledger"
@@ -34,6 +35,8 @@ type Operations struct {
 	journals *journals
 	batches  dead.Batches
 	cohorts  map[string]*cohort.Store // by broker
+	kept     keptResults
+	ends     *peers.Ends // nil if no host runs
 }
 
 var _ Service = (*Operations)(nil)
@@ -46,11 +49,15 @@ func NewOperations(c *config.Config, b *Brokers, l *ledger.Ledger) *Operations {
 	o.peers.Fleets = newFleets(c, b, fleet.Options{ID: rand.Text(), Name: b.options.Worker, Logger: b.options.Logger},
 		func(broker string, s peers.State) error { return o.sharePauses(broker, s.Pauses) })
 	o.openCohorts()
+	o.openKept(false)
 	return o
 }
 
-// Close stops all batches. It does not close brokers and ledger.
-func (o *Operations) Close() { o.batches.Close() }
+// Close stops all batches, and closes the stores of results. It does not close brokers and ledger.
+func (o *Operations) Close() {
+	o.batches.Close()
+	o.closeKept()
+}
 
 // Send implements Service.
 func (o *Operations) Send(ctx context.Context, queue string, ms []drivers.Message) ([]drivers.Sent, error) {
@@ -60,13 +67,20 @@ func (o *Operations) Send(ctx context.Context, queue string, ms []drivers.Messag
 	for i, m := range ms {
 		sent[i].ID = m.ID
 		if sent[i].Err = o.checkProduced(queue, m); sent[i].Err == nil {
+			m, sent[i].Err = kept.Stamp(m)
+		}
+		if sent[i].Err == nil {
 			valid = append(valid, m)
 			places = append(places, i)
 		}
 	}
+	began := time.Now()
 	results, err := o.publish(ctx, queue, valid)
 	if err != nil {
 		return nil, err
+	}
+	if store := o.keptOf(queue); store != nil {
+		store.Sent(ctx, queue, valid, results, began)
 	}
 	for k, s := range results {
 		sent[places[k]] = s

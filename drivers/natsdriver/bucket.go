@@ -45,6 +45,14 @@ func (d *Driver) OpenBucket(ctx context.Context, o drivers.BucketOptions) (drive
 	if err := drivers.CheckBucketName(o.Name); err != nil {
 		return nil, err
 	}
+	if o.Expendable && !o.Existing {
+		account, err := d.js.AccountInfo(ctx)
+		if err != nil { // a user may lack this permission; the quota still holds
+			d.log.Debug("could not read the account's limit for a bucket", slog.Any("error", err))
+		} else {
+			o = o.Within(max(0, account.Limits.MaxStore))
+		}
+	}
 	b := d.newBucket(o)
 	if err := b.setup(ctx); err != nil {
 		return nil, fmt.Errorf("bucket %s: %w", o.Name, b.contractError(err))

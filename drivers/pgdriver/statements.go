@@ -22,7 +22,7 @@ type statements struct {
 	named, found, cancel, promote             string
 	expireKeys, expireReplies, expiredBuckets string
 	kvGet, kvPut, kvReplace                   string
-	kvDelete, kvPurge                         string
+	kvDelete, kvPurge, kvWrite                string
 
 	claimLevel        [drivers.Levels]string
 	claimAny, nextAny string // for a schema without priorities
@@ -314,6 +314,10 @@ WHERE bucket = $1 AND key = $2 AND (expires_at IS NULL OR expires_at > now())`),
 	UPDATE guesthand.buckets b SET bytes = b.bytes + $6 WHERE b.bucket = $1 AND $6 <> 0 AND EXISTS (SELECT FROM replaced)
 )
 SELECT count(*) FROM replaced`),
+		// unnest yields the writes in their order, and each sees the ones before it.
+		kvWrite: s(`SELECT array_agg(CASE WHEN value IS NULL THEN guesthand.bucket_delete($1, key)::integer
+	ELSE guesthand.bucket_put($1, key, value, ttl, $5, $6, false) END)
+FROM unnest($2::bytea[], $3::bytea[], $4::bigint[]) AS w (key, value, ttl)`),
 		kvDelete: s(`SELECT guesthand.bucket_delete($1, $2)`),
 		// Deletes the bucket's values among the $2 that expired first. It locks the bucket's row first, as every write
 		// does, and then checks each value again. coalesce keeps the planner from using the index for that check.

@@ -48,7 +48,7 @@ func (d *Driver) OpenBucket(ctx context.Context, o drivers.BucketOptions) (drive
 	if err != nil && !errors.Is(err, redis.Nil) {
 		return nil, d.wrap("bucket "+o.Name, err)
 	}
-	b := &bucket{d: d, o: o, keys: []string{p + ":values", p + ":ends", p + ":bytes", p + ":full"}}
+	b := &bucket{d: d, o: o.Within(d.server.maxMemory), keys: []string{p + ":values", p + ":ends", p + ":bytes", p + ":full"}}
 	if !d.purgeLater(b) {
 		return nil, drivers.ErrClosed
 	}

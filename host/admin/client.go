@@ -159,7 +159,7 @@ func (c *Client) Send(ctx context.Context, queue string, ms []drivers.Message) (
 			return all, err
 		}
 		for _, m := range res.Messages {
-			all = append(all, drivers.Sent{ID: m.ID, Duplicate: m.Duplicate, Err: m.Error.toError(http.StatusBadGateway)})
+			all = append(all, drivers.Sent{ID: m.ID, Ticket: m.Ticket, Duplicate: m.Duplicate, Err: m.Error.toError(http.StatusBadGateway)})
 		}
 	}
 	return all, nil

@@ -24,6 +24,8 @@ type limitListener struct {
 
 	mu   sync.Mutex
 	open map[*limitedConn]bool
+	// parked is how many of them wait for the end of a message. They have their own limit, and do not count here.
+	parked int
 }
 
 const (
@@ -73,7 +75,7 @@ func (c *limitListener) Accept() (net.Conn, error) {
 func (c *limitListener) add(m *limitedConn) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.open) >= c.most && !c.closeIdle() {
+	if len(c.open)-c.parked >= c.most && !c.closeIdle() {
 		return false
 	}
 	m.touch()
@@ -147,6 +149,31 @@ func work(w http.ResponseWriter, r *http.Request, authorized bool) (done func())
 	}
 }
 
+// park takes the connection of a request out of the limit, until done is called.
+func park(ctx context.Context) (done func()) {
+	m, ok := ctx.Value(connKey{}).(*limitedConn)
+	if !ok {
+		return func() {}
+	}
+	m.all.addParked(1)
+	m.all.wake()
+	return func() { m.all.addParked(-1) }
+}
+
+func (c *limitListener) addParked(n int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.parked += n
+}
+
+// wake lets a waiting client try again.
+func (c *limitListener) wake() {
+	select {
+	case c.ended <- struct{}{}:
+	default:
+	}
+}
+
 func (m *limitedConn) touch() { m.moved.Store(time.Now().UnixNano()) }
 
 // Read implements net.Conn.
@@ -172,9 +199,6 @@ func (m *limitedConn) Close() error {
 	m.all.mu.Lock()
 	delete(m.all.open, m)
 	m.all.mu.Unlock()
-	select {
-	case m.all.ended <- struct{}{}:
-	default:
-	}
+	m.all.wake()
 	return m.Conn.Close()
 }

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/kept"
 	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/worker"
 )
@@ -21,7 +23,7 @@ const (
 	// maxWait is how long a request can wait for the end of a message, and maxWaiters the most requests that
 	// wait at the same time.
 	maxWait    = time.Minute
-	maxWaiters = 128
+	maxWaiters = 4096
 	// askAgain is the interval at which a client asks if it may not wait.
 	askAgain = time.Second
 )
@@ -29,6 +31,8 @@ const (
 // Fate is what the hosts know about a message.
 type Fate struct {
 	ID string `json:"id"`
+	// Ticket tells the message from others with its id. It is "" unless the message's result is kept.
+	Ticket string `json:"ticket,omitempty"`
 	// State is running, waiting, succeeded, cancelled, dead, rejected or unknown. Unknown means that the
 	// message waits for its first run at a broker that cannot find it, or ended too long ago.
 	State string `json:"state"`
@@ -36,6 +40,10 @@ type Fate struct {
 	Now  *worker.Waiting      `json:"now"`
 	Runs []ledger.Row         `json:"runs"` // newest first, including stalls and interruptions
 	Dead []drivers.DeadLetter `json:"dead"` // the current dead letters; empty if the broker cannot list them without consuming them
+	// MergedInto is the id of the message that runs in place of this one. After a wait, the other fields describe that message.
+	MergedInto string `json:"merged_into,omitempty"`
+	// ResultLost: the message has succeeded, but its result was too large to keep, or was dropped for newer ones.
+	ResultLost bool `json:"result_lost,omitempty"`
 	// Silent names the hosts that did not answer.
 	Silent []string `json:"silent,omitempty"`
 	// TimedOut: the request waited for the end of the message, and its time was over first.
@@ -44,38 +52,82 @@ type Fate struct {
 	Redacted bool `json:"redacted,omitempty"`
 }
 
+// question is a GET /v1/messages/ID.
+type question struct {
+	kept.Ref
+	waits bool
+	wait  time.Duration
+	// browses is true if a person may be looking, and not a client that needs the result of its own message.
+	browses bool
+}
+
+func questionOf(r *http.Request) (q question, err error) {
+	query := r.URL.Query()
+	q.Ref = kept.Ref{Queue: query.Get("queue"), Job: query.Get("job"), ID: pathName(r, "id"), Ticket: query.Get("ticket")}
+	if q.Ticket != "" && (q.Queue == "" || q.Job == "") {
+		return q, errors.New("with a ticket, also name the message's queue and job: ?queue=default&job=orders&ticket=TICKET")
+	}
+	if v := query.Get("wait"); v != "" {
+		if q.wait, err = config.ParseDuration(v); err != nil || q.wait < 0 {
+			return q, fmt.Errorf("wait: %q is not a duration; write 30s, at most %s", v, maxWait)
+		}
+		q.waits, q.wait = true, min(q.wait, maxWait)
+	}
+	q.browses = !q.waits && q.Ticket == "" && query.Get("strict") != "true"
+	return q, nil
+}
+
 // message handles GET /v1/messages/ID. With ?wait=30s, it waits for the end of the message first.
 func (s *Server) message(w http.ResponseWriter, r *http.Request) {
-	id := pathName(r, "id")
-	queue := r.URL.Query().Get("queue")
-	if c := callerOf(r); !c.sees(queue, "") {
-		s.fail(w, http.StatusForbidden, c.outside(fmt.Sprintf("queue %.100q", queue)))
+	q, err := questionOf(r)
+	if err != nil {
+		s.fail(w, http.StatusBadRequest, err)
+		return
+	}
+	c := callerOf(r)
+	if len(c.ownRefs(q.Ref)) == 0 {
+		s.fail(w, http.StatusForbidden, c.outside(fmt.Sprintf("queue %.100q and job %.100q", q.Queue, q.Job)))
 		return
 	}
 	if r.URL.Query().Get("strict") == "true" {
 		// Dead only opens the queue. Its other errors must not hide what the ledgers know.
-		if _, err := s.host.Dead(r.Context(), queue); statusOf(err) == http.StatusNotFound {
+		if _, err := s.host.Dead(r.Context(), q.Queue); statusOf(err) == http.StatusNotFound {
 			s.fail(w, http.StatusNotFound, err)
 			return
 		}
 	}
-	timedOut := false
-	if v := r.URL.Query().Get("wait"); v != "" {
-		wait, err := config.ParseDuration(v)
-		if err != nil || wait < 0 {
-			s.fail(w, http.StatusBadRequest, fmt.Errorf("wait: %q is not a duration; write 30s, at most %s", v, maxWait))
-			return
+	f, err := s.answerQuestion(r.Context(), q)
+	if errors.Is(err, errWaiters) {
+		s.fail(w, http.StatusServiceUnavailable, err)
+		return
+	}
+	f.Redacted = !c.has(send | operate)
+	respond(s, w, f, err)
+}
+
+// answerQuestion answers from the kept results, or else from the ledgers.
+func (s *Server) answerQuestion(ctx context.Context, q question) (Fate, error) {
+	if h, ok := s.host.(keepingHost); ok {
+		l := h.Lookup()
+		m, err := l.Identify(ctx, callerIn(ctx).ownRefs(q.Ref)...)
+		if err != nil && !q.browses { // the ledgers could answer with an earlier message of this id
+			return Fate{}, err
 		}
-		status, err := s.awaitEnd(r.Context(), queue, id, min(wait, maxWait))
-		if timedOut = errors.Is(err, errNotEnded); err != nil && !timedOut {
-			s.fail(w, status, err)
-			return
+		if m != nil {
+			return s.keptFate(ctx, l, q, m)
 		}
 	}
-	f, err := s.fate(r.Context(), id, queue)
+	timedOut := false
+	if q.waits {
+		var err error
+		timedOut, err = s.waitFor(ctx, q.wait, func(waiting context.Context) error { return s.awaitRun(waiting, q) })
+		if err != nil {
+			return Fate{}, err
+		}
+	}
+	f, err := s.fate(ctx, q)
 	f.TimedOut = timedOut
-	f.Redacted = !callerOf(r).has(send | operate)
-	respond(s, w, f, err)
+	return f, err
 }
 
 // calls handles GET /v1/messages/ID/calls?queue=Q&job=J.
@@ -89,17 +141,18 @@ func (s *Server) calls(w http.ResponseWriter, r *http.Request) {
 	respond(s, w, whole(all), err)
 }
 
-var errNotEnded = errors.New("the message has not ended")
+var errWaiters = fmt.Errorf("%d requests are already waiting for messages; try again later", maxWaiters)
 
-// awaitEnd returns when the message has ended. If the time is over or the server stops first, it returns errNotEnded.
-func (s *Server) awaitEnd(ctx context.Context, queue, id string, wait time.Duration) (status int, err error) {
+// waitFor calls await with a context that ends when the time is over or the server stops. Then timedOut is true.
+func (s *Server) waitFor(ctx context.Context, longest time.Duration, await func(context.Context) error) (timedOut bool, err error) {
 	select {
 	case s.waiters <- struct{}{}:
 		defer func() { <-s.waiters }()
 	default:
-		return http.StatusServiceUnavailable, fmt.Errorf("%d requests are already waiting for messages; try again later", maxWaiters)
+		return false, errWaiters
 	}
-	waiting, cancel := context.WithTimeout(ctx, wait)
+	defer park(ctx)()
+	waiting, cancel := context.WithTimeout(ctx, longest)
 	defer cancel()
 	go func() {
 		select {
@@ -108,73 +161,124 @@ func (s *Server) awaitEnd(ctx context.Context, queue, id string, wait time.Durat
 		case <-waiting.Done():
 		}
 	}()
-	switch row, err := s.host.End(waiting, queue, id); {
-	case row != nil && !callerIn(ctx).sees(row.Queue, row.Job): // a client would ask again at once, without end
-		return http.StatusForbidden, callerIn(ctx).outside("a message of another queue or job")
-	case err == nil:
-		return 0, nil
-	case waiting.Err() != nil:
-		return 0, errNotEnded
-	default:
-		return statusOf(err), err
+	if err := await(waiting); err == nil || waiting.Err() == nil {
+		return false, err
+	}
+	return true, nil
+}
+
+// awaitRun waits until the ledgers have the end of a message that the caller may see.
+func (s *Server) awaitRun(ctx context.Context, q question) error {
+	if c := callerIn(ctx); !c.limited() || c.covers(q.Queue, "") {
+		if row, err := s.host.End(ctx, q.Queue, q.ID); err != nil || s.isOfJob(q, row.Queue, row.Job) {
+			return err
+		}
+	}
+	for { // End could return another job's message with this id
+		runs, err := s.view.AllRuns(ctx, ledger.Filter{ID: q.ID, Queue: q.Queue, Limit: maxPage})
+		if err != nil {
+			return err
+		}
+		own := keep(runs.Items, func(r ledger.Row) bool { return s.isOfJob(q, r.Queue, r.Job) })
+		if len(own) > 0 && own[0].Final() {
+			return nil
+		}
+		select {
+		case <-time.After(askAgain):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
 	}
 }
 
+// isOfJob reports whether a handler of a queue runs the job that a question names, if it names one.
+func (s *Server) isOfJob(q question, queue, handler string) bool {
+	if h, ok := s.host.(keepingHost); ok && q.Job != "" {
+		c := h.Lookup().Config().Queues[queue]
+		return handler == c.Route(q.Job)
+	}
+	return q.Job == "" || q.Job == handler
+}
+
 // Fate returns what the hosts know about a message now. queue may be "".
-func (c *Client) Fate(ctx context.Context, queue, id string) (f Fate, err error) {
-	err = c.do(ctx, http.MethodGet, "/v1/messages/"+segment(id)+"?queue="+url.QueryEscape(queue), nil, &f)
+func (c *Client) Fate(ctx context.Context, queue, id string) (Fate, error) {
+	return c.FateOf(ctx, host.Ref{Queue: queue, ID: id})
+}
+
+// FateOf is Fate for one message among those with the same id.
+func (c *Client) FateOf(ctx context.Context, r host.Ref) (Fate, error) { return c.fateAfter(ctx, r, 0) }
+
+func (c *Client) fateAfter(ctx context.Context, r host.Ref, wait time.Duration) (f Fate, err error) {
+	query := url.Values{}
+	for name, value := range map[string]string{"queue": r.Queue, "job": r.Job, "ticket": r.Ticket} {
+		if value != "" {
+			query.Set(name, value)
+		}
+	}
+	if wait > 0 {
+		query.Set("wait", wait.String())
+	}
+	err = c.do(ctx, http.MethodGet, "/v1/messages/"+segment(r.ID)+"?"+query.Encode(), nil, &f)
 	return f, err
 }
 
 // End implements Service.
 func (c *Client) End(ctx context.Context, queue, id string) (*ledger.Row, error) {
-	path := "/v1/messages/" + segment(id)
-	for wait := true; ; {
-		var f Fate
-		query := url.Values{}
-		if queue != "" {
-			query.Set("queue", queue)
-		}
-		if wait {
-			query.Set("wait", maxWait.String())
-		}
-		err := c.do(ctx, http.MethodGet, path+"?"+query.Encode(), nil, &f)
+	return c.Await(ctx, host.Ref{Queue: queue, ID: id})
+}
+
+// Await implements host.Awaiter.
+func (c *Client) Await(ctx context.Context, r host.Ref) (*ledger.Row, error) {
+	for wait := maxWait; ; {
+		f, err := c.fateAfter(ctx, r, wait)
 		var busy *RemoteError
 		switch {
 		case ctx.Err() != nil:
 			return nil, ctx.Err()
-		case wait && errors.As(err, &busy) && busy.Status == http.StatusServiceUnavailable: // too many requests are waiting
-			wait = false
+		case errors.As(err, &busy) && busy.Status == http.StatusGatewayTimeout: // a proxy is less patient
+			wait = max(wait/4, askAgain)
+		case wait > 0 && errors.As(err, &busy) && busy.Status == http.StatusServiceUnavailable: // too many requests are waiting
+			wait = 0
 			continue
 		case err != nil:
 			return nil, err
-		case len(f.Runs) > 0 && f.Runs[0].Final() && !f.replayed(wait):
+		case f.ended(wait > 0):
 			return &f.Runs[0], nil
+		case wait > 0:
+			continue
 		}
-		if !wait {
-			select {
-			case <-time.After(askAgain):
-			case <-ctx.Done():
-			}
-			wait = true
+		select {
+		case <-time.After(askAgain):
+		case <-ctx.Done():
 		}
+		wait = cmp.Or(wait, maxWait)
 	}
 }
 
-// replayed reports whether the last run is a death that may have been undone. If the host has waited, it has decided that.
-func (f Fate) replayed(waited bool) bool {
-	return f.Runs[0].Settlement == ledger.DeadLettered && len(f.Dead) == 0 && (f.TimedOut || !waited && f.Now != nil)
+// ended reports whether the first of Runs has ended the message for good.
+func (f Fate) ended(waited bool) bool {
+	if len(f.Runs) == 0 || !f.Runs[0].Final() {
+		return false
+	}
+	if f.Ticket != "" { // only a wait goes on from a merged message
+		return f.State == stateOf(f.Runs[0]) && !f.TimedOut && (waited || f.MergedInto == "")
+	}
+	// A death may have been undone by a replay. If the host has waited, it has decided that.
+	replayed := f.Runs[0].Settlement == ledger.DeadLettered && len(f.Dead) == 0 && (f.TimedOut || (!waited && f.Now != nil))
+	return !replayed
 }
 
-// fate looks only in queue, if it is not "". There it also finds dead letters that no ledger knows any more.
-func (s *Server) fate(ctx context.Context, id, queue string) (Fate, error) {
+// fate answers from the ledgers. It looks only in the question's queue, if that has one. There it also finds dead letters that no ledger knows any more.
+func (s *Server) fate(ctx context.Context, q question) (Fate, error) {
+	id, queue := q.ID, q.Queue
 	f := Fate{ID: id, State: "unknown", Runs: []ledger.Row{}, Dead: []drivers.DeadLetter{}}
-	waiting, err := s.view.AllWaiting(ctx, ledger.Filter{ID: id, Queue: queue, Limit: 1})
+	waiting, err := s.view.AllWaiting(ctx, ledger.Filter{ID: id, Queue: queue, Limit: maxPage})
 	if err != nil {
 		return f, err
 	}
 	runs, err := s.view.AllRuns(ctx, ledger.Filter{ID: id, Queue: queue, Limit: maxPage})
-	now, rows := waiting.Items, runs.Items
+	now := keep(waiting.Items, func(w worker.Waiting) bool { return s.isOfJob(q, w.Queue, w.Job) })
+	rows := keep(runs.Items, func(r ledger.Row) bool { return s.isOfJob(q, r.Queue, r.Job) })
 	if err != nil && !(errors.Is(err, host.ErrNoLedger) && (len(now) > 0 || queue != "")) {
 		return f, err
 	}
@@ -194,7 +298,9 @@ func (s *Server) fate(ctx context.Context, id, queue string) (Fate, error) {
 		if err != nil {
 			return f, err
 		}
-		f.Dead = append(f.Dead, callerIn(ctx).visibleLetters(queue, letters)...)
+		f.Dead = append(f.Dead, callerIn(ctx).visibleLetters(queue, keep(letters, func(l drivers.DeadLetter) bool {
+			return q.Job == "" || q.Job == l.Job
+		}))...)
 	}
 	switch {
 	case len(now) > 0:

@@ -18,7 +18,7 @@ import (
 func TestWaitersAreBounded(t *testing.T) {
 	f := &fake{rows: []ledger.Row{{ID: "m", Queue: "q", Settlement: ledger.Acked, Finished: time.Now()}}}
 	address, _, stop := serve(t, f, "")
-	const most = 128
+	const most = 4096
 	statuses := make(chan int, most)
 	for range most {
 		go func() {

@@ -67,18 +67,20 @@ type Server struct {
 	bodies   bodies          // the request bodies from the network
 	refusals *rate.Sometimes // limits the log lines about refused requests
 
-	unready  recent[[]string]
-	latest   recent[[]byte] // the current overview, which all dashboards share
-	lives    chan struct{}  // one token for each open dashboard
-	waiters  chan struct{}  // one token for each request that waits for the end of a message
-	stopping chan struct{}  // closed when the server stops
+	unready    recent[[]string]
+	latest     recent[[]byte] // the current overview, which all dashboards share
+	lives      chan struct{}  // one token for each open dashboard
+	waiters    chan struct{}  // one token for each request that waits for the end of a message
+	describing chan struct{}  // one token for each wait that is over, and asks where its message is
+	stopping   chan struct{}  // closed when the server stops
 }
 
 // NewServer returns a server for a host. If there are tokens, network clients need one. The socket does not need
 // one, because its file mode protects it.
 func NewServer(h Host, c config.Admin, log *slog.Logger) *Server {
 	s := &Server{host: h, log: log, config: c, mux: http.NewServeMux(), bodies: bodies{most: maxBodies}, refusals: newRefusals(),
-		lives: make(chan struct{}, maxLive), waiters: make(chan struct{}, maxWaiters), stopping: make(chan struct{})}
+		lives: make(chan struct{}, maxLive), waiters: make(chan struct{}, maxWaiters), stopping: make(chan struct{}),
+		describing: make(chan struct{}, maxDescribing)}
 	s.view = view{h}
 	s.SetTokens(c)
 	for _, rt := range s.routes() {

@@ -162,18 +162,23 @@ func (v view) AllRuns(ctx context.Context, f ledger.Filter) (host.Gathered[ledge
 
 func visibleRuns(ctx context.Context, f ledger.Filter, list lister[ledger.Row]) (host.Gathered[ledger.Row], error) {
 	all, err := gather(ctx, f, list, func(a, b ledger.Row) int { return b.Finished.Compare(a.Finished) })
-	c := callerIn(ctx)
-	if c.has(operate) {
-		return all, err
-	}
 	all.Items = slices.Clone(all.Items)
 	for i, row := range all.Items {
-		all.Items[i].Log = ""
-		if !c.has(send) && len(row.Result) > 0 {
-			all.Items[i].Result = []byte(redacted)
-		}
+		all.Items[i] = callerIn(ctx).visibleRun(row)
 	}
 	return all, err
+}
+
+// visibleRun takes out what the caller's roles hide.
+func (c caller) visibleRun(row ledger.Row) ledger.Row {
+	if c.has(operate) {
+		return row
+	}
+	row.Log = ""
+	if !c.has(send) && len(row.Result) > 0 {
+		row.Result = []byte(redacted)
+	}
+	return row
 }
 
 func (v view) Waiting(ctx context.Context, f ledger.Filter) ([]worker.Waiting, error) {

@@ -82,12 +82,13 @@ func (ms *messages) UnmarshalJSON(b []byte) error {
 // sent is the result for one message, like drivers.Sent.
 type sent struct {
 	ID        string     `json:"id"`
+	Ticket    string     `json:"ticket,omitempty"`
 	Duplicate bool       `json:"duplicate,omitempty"`
 	Error     *wireError `json:"error,omitempty"`
 }
 
 func sentOf(s drivers.Sent) sent {
-	return sent{ID: s.ID, Duplicate: s.Duplicate, Error: toWire(s.Err)}
+	return sent{ID: s.ID, Ticket: s.Ticket, Duplicate: s.Duplicate, Error: toWire(s.Err)}
 }
 
 type sendResponse struct {

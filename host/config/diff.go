@@ -74,7 +74,7 @@ func (c *Config) settings() map[string]setting {
 	live(c.Limits.Attempts, "limits", "max_attempts")
 	live(c.Limits.Stalls, "limits", "max_stalls")
 	for name, section := range map[string]any{
-		"admin": c.Admin, "ledger": c.Ledger, "log": c.Log, "store": c.Store, "trace": c.Trace,
+		"admin": c.Admin, "ledger": c.Ledger, "log": c.Log, "results": c.Results, "store": c.Store, "trace": c.Trace,
 	} {
 		v := reflect.ValueOf(section)
 		for i := range v.NumField() { // named like the keys

@@ -38,6 +38,7 @@ func defaults(file string) *Config {
 		Limits:    Limits{Default: defaultHandler(), AutoInstances: true, Attempts: 100, Stalls: policy.Default().MaxStalls},
 		Admin:     Admin{Listen: "127.0.0.1:7070"},
 		Ledger:    Ledger{Driver: "sqlite", Keep: 7 * day, Max: 1 << 30},
+		Results:   Results{Keep: day, Max: 256 << 20},
 		Log:       Log{Level: "info"},
 		Trace:     Trace{Sample: 1},
 	}
@@ -77,6 +78,7 @@ func (c *Config) read(root node) {
 		"limits":         func(n node) { limits = n.table(limitFields(&c.Limits)) },
 		"admin":          func(n node) { readAdmin(n, &c.Admin) },
 		"ledger":         func(n node) { ledger = readLedger(n, &c.Ledger) },
+		"results":        func(n node) { readResults(n, &c.Results) },
 		"log":            func(n node) { readLog(n, &c.Log) },
 		"on_dead":        text(&c.OnDead, "bury"),
 		"events":         text(&c.Events, "ops"),
@@ -217,6 +219,17 @@ func readLedger(n node, l *Ledger) keys {
 		"path":   path(&l.Path, "data/ledger.db"),
 		"keep":   optional(&l.Keep, duration(&l.Keep)),
 		"max":    optional(&l.Max, size(&l.Max, 1<<20, 1<<50)),
+	})
+}
+
+func readResults(n node, r *Results) {
+	n.table(fields{
+		"keep": func(n node) {
+			if r.Keep = 0; n.v != "off" {
+				duration(&r.Keep)(n)
+			}
+		},
+		"max": size(&r.Max, 1<<20, 1<<50),
 	})
 }
 

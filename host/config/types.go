@@ -38,6 +38,7 @@ type Config struct {
 	Limits    Limits
 	Admin     Admin
 	Ledger    Ledger
+	Results   Results
 	Trace     Trace
 	Log       Log
 	Store     Store
@@ -165,6 +166,12 @@ type Ledger struct {
 	Path   string
 	Keep   time.Duration // 0: for ever
 	Max    int64         // bytes; 0: no limit
+}
+
+// Results is [results].
+type Results struct {
+	Keep time.Duration // 0: no results are kept
+	Max  int64         // bytes
 }
 
 // Log is [log].

@@ -50,7 +50,9 @@ type attempt struct {
 	step    string           // the last one that the resource has committed for a durable run
 	commits bool             // the resource commits the run together with its outcome
 	// mergedInto is the id of the message that runs in place of this one.
-	mergedInto string
+	mergedInto   string
+	mergedTicket string // of that message; "" if it is not known
+	endKept      bool   // the end was stored for the message's sender
 	// committed is true if the resource may have an outcome. Its follow-up messages must then be sent, even after a cancellation.
 	committed bool
 	// keepState is true if the module itself asked for another run: the next one gets the state that this one wrote.

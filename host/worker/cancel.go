@@ -92,6 +92,9 @@ func (w *Worker) Cancelled(queue string, removed []*drivers.Delivery) {
 		a := &attempt{q: q, d: &delivery{Message: admit.Message{Delivery: d}}, job: q.route(d.Job), outcome: outcome,
 			end: abi.End{Cause: abi.Cancelled}, message: policy.Message{Tally: d.Carry.Tally},
 			decision: policy.Decision{Verdict: drivers.Ack, Tally: d.Carry.Tally, Reason: outcome}}
+		if ends := a.appendEnd(nil); ends != nil {
+			q.kept.Keep(ends)
+		}
 		a.reply()
 		a.announce(drivers.Settlement{Verdict: drivers.Ack})
 		a.report(nil)

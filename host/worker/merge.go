@@ -12,6 +12,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/admit/merge"
 	"github.com/guesthand/guesthand/host/internal/base/stored"
 	"github.com/guesthand/guesthand/host/internal/capability"
+	"github.com/guesthand/guesthand/host/internal/kept"
 	"github.com/guesthand/guesthand/host/journal"
 	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/logkey"
@@ -67,7 +68,7 @@ func (a *attempt) awaitMerge(ctx context.Context, why admit.Reason, c *config.Me
 				return wait
 			}
 		case answer.Into != "":
-			a.mergedInto = answer.Into
+			a.mergedInto, a.mergedTicket = answer.Into, answer.IntoTicket
 			return &admit.Wait{Why: ledger.Merged, Needless: true}
 		case !answer.Until.IsZero():
 			return &admit.Wait{Why: why, Own: true, Until: answer.Until}
@@ -89,6 +90,9 @@ func (a *attempt) askMerge(ctx context.Context, c *config.Merge, starts bool) (m
 	}
 	m := merge.Message{Delivery: d.Delivery, Queue: q.name, Handler: a.job, Starts: starts, Once: visit.Key,
 		Unseen: d.inbox.asked, Routed: q.config().Handler != "" || len(q.config().Jobs) > 0}
+	if r, waited := kept.RefOf(q.name, d.Delivery); waited {
+		m.Ticket = r.Ticket
+	}
 	if c.Key == "" {
 		m.Value = string(d.Payload)
 	} else if m.Value = c.Key.Of(d.Headers, d.Payload); m.Value == "" {

@@ -16,6 +16,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/admit"
 	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/cohort"
+	"github.com/guesthand/guesthand/host/internal/kept"
 	"github.com/guesthand/guesthand/host/logkey"
 	"github.com/guesthand/guesthand/host/metrics"
 )
@@ -35,6 +36,7 @@ type queue struct {
 	room      *admit.Room // has the messages that do not run yet
 	marks     Marks
 	cohorts   *cohort.Store // nil if the queue has no store
+	kept      *kept.Store   // nil if no results are kept
 	settings  atomic.Pointer[settings]
 	// drainEnd is when runs are interrupted; nil until the queue stops.
 	drainEnd atomic.Pointer[time.Time]
@@ -56,6 +58,10 @@ func newQueue(w *Worker, c config.Queue, dq drivers.Queue, marks Marks) *queue {
 	if w.Cohorts != nil {
 		q.cohorts = w.Cohorts(c.Name)
 		q.settle.before = q.countMembers
+	}
+	if w.Kept != nil {
+		q.kept = w.Kept(c.Name)
+		q.settle.keep = q.keepEnds
 	}
 	q.openMeters(info.Lease)
 	q.openRoom(c, info.Lease)

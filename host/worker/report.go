@@ -30,13 +30,8 @@ func (a *attempt) report(err error) {
 		a.trace.Settled(a.outcome, a.failureText(), err)
 	}
 	a.count(err)
-	q.worker.Ledger.Record(ledger.Row{
-		ID: d.ID, Key: d.Key, Queue: q.name, Job: a.job, Attempt: a.number(),
-		Failures: a.decision.Tally.Failures, Delays: a.decision.Tally.Delays, Outcome: a.outcome,
-		Cause: a.end.CauseWord(), Code: a.end.CodeOrNone(), Delay: a.end.Outcome.Delay, Error: a.errorText(),
-		Log: a.result.Log, Result: a.result.Output, Started: a.result.Started, Finished: a.finished(), Settlement: confirmed,
-		Digest: a.digest, Worker: q.worker.Name, Customer: q.customer(d.Delivery), Awaits: a.awaited(),
-	})
+	q.worker.Ledger.Record(a.row(confirmed))
+	a.releaseEnd()
 	if err != nil {
 		return
 	}
@@ -47,6 +42,18 @@ func (a *attempt) report(err error) {
 		q.worker.OnEnd(q.name, d.Delivery, a.outcome, confirmed)
 	}
 	a.log()
+}
+
+// row describes the attempt for the ledger and for the message's sender.
+func (a *attempt) row(settlement string) ledger.Row {
+	q, d := a.q, a.d
+	return ledger.Row{
+		ID: d.ID, Key: d.Key, Queue: q.name, Job: a.job, Attempt: a.number(),
+		Failures: a.decision.Tally.Failures, Delays: a.decision.Tally.Delays, Outcome: a.outcome,
+		Cause: a.end.CauseWord(), Code: a.end.CodeOrNone(), Delay: a.end.Outcome.Delay, Error: a.errorText(),
+		Log: a.result.Log, Result: a.result.Output, Started: a.result.Started, Finished: a.finished(), Settlement: settlement,
+		Digest: a.digest, Worker: q.worker.Name, Customer: q.customer(d.Delivery), Awaits: a.awaited(),
+	}
 }
 
 // awaited returns the name of what the message waits for after this run, or "". The run's text quotes that name, unless

@@ -49,6 +49,8 @@ type settler struct {
 	done func(settlement, error)
 	// before stores what must outlast a batch. It returns nil, or an error for each settlement. It may be nil.
 	before func(batch []settlement, until time.Time) []error
+	// keep sees each batch last, just before the broker. It may be nil.
+	keep func(batch []settlement)
 	// replace may return another settlement for one that the broker can never carry out. It may be nil.
 	replace              func(settlement, error) (settlement, bool)
 	acks, others, failed lane
@@ -218,6 +220,9 @@ func (s *settler) try(c *call, batch []settlement, until time.Time) []settlement
 	s.prepare(c, until)
 	if len(c.asked) == 0 {
 		return c.again
+	}
+	if s.keep != nil {
+		s.keep(c.asked)
 	}
 	for i := range c.asked {
 		c.asked[i].d.settling.Store(true)

@@ -43,6 +43,8 @@ type Waiting struct {
 	Awaits string `json:"awaits,omitempty"`
 	// Progress is the latest report of the current run, or nil.
 	Progress *engine.Progress `json:"progress,omitempty"`
+	// Ticket tells it from other messages with its id. It is "" if the message has none, or if only a ledger knows the message.
+	Ticket string `json:"ticket,omitempty"`
 }
 
 // Why is the reason why a message waits. A reason that would still hold when the message's time has come goes first: a
@@ -144,7 +146,7 @@ func (q *queue) held(f ledger.Filter, ids map[string]bool) (here, back []Waiting
 // describe describes a message that this host holds.
 func (q *queue) describe(d *delivery) Waiting {
 	w := Waiting{ID: d.ID, Queue: q.name, Job: q.route(d.Job), Attempt: d.Carry.Attempt() - 1, Failures: d.Carry.Failures,
-		Delays: d.Carry.Delays, Here: true, Worker: q.worker.Name, Since: waitsSince(d.Delivery)}
+		Delays: d.Carry.Delays, Here: true, Worker: q.worker.Name, Since: waitsSince(d.Delivery), Ticket: ticketOf(d.Delivery)}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.running != nil {
@@ -185,7 +187,8 @@ func (w *Worker) Holds(queue, id string) *drivers.Delivery {
 // AtBroker describes a message that waits at the broker of a queue.
 func AtBroker(c config.Queue, d *drivers.Delivery) Waiting {
 	w := Waiting{ID: d.ID, Queue: c.Name, Job: c.Route(d.Job), Attempt: d.Carry.Attempt() - 1,
-		Failures: d.Carry.Failures, Delays: d.Carry.Delays, Why: WhyTurn, Until: d.NotBefore.UTC(), Since: waitsSince(d)}
+		Failures: d.Carry.Failures, Delays: d.Carry.Delays, Why: WhyTurn, Until: d.NotBefore.UTC(), Since: waitsSince(d),
+		Ticket: ticketOf(d)}
 	if n := len(d.Carry.Errors); n > 0 {
 		w.Error = d.Carry.Errors[n-1].Text
 	}

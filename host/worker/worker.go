@@ -19,6 +19,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/admit"
 	"github.com/guesthand/guesthand/host/internal/admit/merge"
 	"github.com/guesthand/guesthand/host/internal/cohort"
+	"github.com/guesthand/guesthand/host/internal/kept"
 	"github.com/guesthand/guesthand/host/internal/outbound/resources"
 	"github.com/guesthand/guesthand/host/journal"
 	"github.com/guesthand/guesthand/host/ledger"
@@ -53,6 +54,8 @@ type Options struct {
 	Merges func(queue string) *merge.Store
 	// Cohorts returns the store that has the cohorts of a queue, or nil. It may be nil itself.
 	Cohorts func(queue string) *cohort.Store
+	// Kept returns the store that keeps the results of a queue for their senders, or nil. It may be nil itself.
+	Kept func(queue string) *kept.Store
 	// Results has the result backend of each queue that names one.
 	Results map[string]drivers.ResultStore
 	// OnEnd is called for each message that has ended, with the outcome and settlement of its last run.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/kept"
 	"github.com/guesthand/guesthand/host/internal/peers/ask"
 	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/worker"
@@ -19,6 +20,11 @@ type Lookup struct {
 	Peers  ask.Peers
 	Queue  func(ctx context.Context, name string) (drivers.Queue, error)
 	Pauses func() (*worker.Pauses, error)
+	Ends   *Ends // nil if no host runs
+	// Kept returns the store that has the results of a queue, or nil.
+	Kept func(queue string) *kept.Store
+	// Older reports whether a host takes messages of a queue that keeps no results.
+	Older func(ctx context.Context, queue string) bool
 }
 
 // ErrNoLedger is the answer to questions about runs if none are recorded.

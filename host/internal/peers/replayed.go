@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/worker"
@@ -39,7 +40,7 @@ func (u undone) end(ctx context.Context, l Lookup, r *ledger.Row) (*ledger.Row, 
 	case r.Settlement != ledger.DeadLettered:
 		return r, nil
 	}
-	gone, err := l.letterGone(ctx, r)
+	gone, err := l.letterGone(ctx, r, "")
 	if err != nil {
 		return nil, err
 	}
@@ -47,7 +48,7 @@ func (u undone) end(ctx context.Context, l Lookup, r *ledger.Row) (*ledger.Row, 
 		return r, nil
 	}
 	u[deathOf(r)] = true
-	if again, err := l.waitsAgain(ctx, r); again || err != nil {
+	if again, err := l.waitsAgain(ctx, r, ""); again || err != nil {
 		return nil, err
 	}
 	// It was dropped, unless it has run again, possibly on another host.
@@ -61,8 +62,8 @@ func (u undone) end(ctx context.Context, l Lookup, r *ledger.Row) (*ledger.Row, 
 	return u.end(ctx, l, &last.Items[0])
 }
 
-// letterGone reports whether a message that died is known to have no dead letter.
-func (l Lookup) letterGone(ctx context.Context, r *ledger.Row) (bool, error) {
+// letterGone reports whether a message that died is known to have no dead letter. ticket may be "".
+func (l Lookup) letterGone(ctx context.Context, r *ledger.Row, ticket string) (bool, error) {
 	if _, configured := l.Config().Queues[r.Queue]; !configured {
 		return false, nil
 	}
@@ -74,17 +75,24 @@ func (l Lookup) letterGone(ctx context.Context, r *ledger.Row) (bool, error) {
 	if !ok || !q.Info().Caps.BrowseDead { // a search would receive the letters, and could miss this one
 		return false, nil
 	}
-	if _, err = letters.GetDead(ctx, r.ID); errors.Is(err, drivers.ErrNotFound) {
-		return true, nil
+	found, err := letters.GetDead(ctx, r.ID)
+	if err != nil && !errors.Is(err, drivers.ErrNotFound) {
+		return false, err
 	}
-	return false, err
+	return !slices.ContainsFunc(found, func(letter drivers.DeadLetter) bool {
+		own, _ := letter.Headers.Get(abi.HeaderTicket)
+		return ticket == "" || own == ticket
+	}), nil
 }
 
-// waitsAgain reports whether a host or the broker has a message that died.
-func (l Lookup) waitsAgain(ctx context.Context, r *ledger.Row) (bool, error) {
+// waitsAgain reports whether a host or the broker has a message that died. ticket may be "".
+func (l Lookup) waitsAgain(ctx context.Context, r *ledger.Row, ticket string) (bool, error) {
 	f := ledger.Filter{ID: r.ID, Queue: r.Queue}
 	// A host lists the run that died until it has settled it.
-	later := func(w worker.Waiting) bool { return w.Why != worker.WhyRunning || w.Attempt > r.Attempt }
+	later := func(w worker.Waiting) bool {
+		other := ticket != "" && (w.Job != r.Job || (w.Ticket != "" && w.Ticket != ticket))
+		return !other && (w.Why != worker.WhyRunning || w.Attempt > r.Attempt)
+	}
 	all, err := l.AllWaiting(ctx, f)
 	if found := slices.ContainsFunc(all.Items, later); found || err != nil {
 		return found, err

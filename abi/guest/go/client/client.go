@@ -110,12 +110,14 @@ type request struct {
 type answer interface{ complete() bool }
 
 func (c *Client) call(ctx context.Context, r request, out answer) error {
-	return c.repeat(ctx, func(host string) error { return c.once(ctx, host, r, out) })
+	return c.repeat(ctx, 0, func(host string) error { return c.once(ctx, host, r, out) })
 }
 
-// repeat calls try with one host after the other, for as long as it returns ErrUnavailable.
-func (c *Client) repeat(ctx context.Context, try func(host string) error) error {
-	end := time.Now().Add(c.options.RetryFor)
+// repeat calls try with one host after the other, for as long as it returns ErrUnavailable. The first try may be held
+// back for the time wait, which does not count as a time without an answer.
+func (c *Client) repeat(ctx context.Context, wait time.Duration, try func(host string) error) error {
+	var end time.Time
+	began := time.Now()
 	for pause := firstPause; ; {
 		at := c.current.Load()
 		err := try(c.urls[at])
@@ -126,6 +128,12 @@ func (c *Client) repeat(ctx context.Context, try func(host string) error) error 
 			return fail(ErrTimeout, "no answer from %s yet: %w", c.urls[at], ctx.Err())
 		}
 		c.current.CompareAndSwap(at, (at+1)%int64(len(c.urls)))
+		if end.IsZero() {
+			if held := time.Since(began); held < wait {
+				wait = held
+			}
+			end = began.Add(wait + c.options.RetryFor)
+		}
 		if time.Until(end) < pause {
 			return err
 		}

@@ -22,6 +22,7 @@ type Recorded struct {
 	Cohort              string // the id of its cohort, if it is a member
 	State               string // waiting, succeeded, dead or cancelled
 
+	ticket  string
 	outcome wireResult
 }
 

@@ -52,7 +52,7 @@ func (h *fakeHost) answer(u *url.URL, body []byte) (status int, answer any) {
 		return http.StatusOK, signalAnswer{[]string{}}
 	}
 	if query.Has("id") {
-		return h.message(query.Get("queue"), query.Get("id"), verb == "messages/-/cancel")
+		return h.message(query.Get("queue"), query.Get("id"), query.Get("ticket"), verb == "messages/-/cancel")
 	}
 	var r fakeRequest
 	if err := json.Unmarshal(body, &r); len(body) > 0 && err != nil {
@@ -64,7 +64,7 @@ func (h *fakeHost) answer(u *url.URL, body []byte) (status int, answer any) {
 	var sent sendAnswer
 	for _, w := range r.Messages {
 		m, duplicate := h.take(name, "", w)
-		sent.Messages = append(sent.Messages, wireSent{ID: &m.ID, Duplicate: duplicate})
+		sent.Messages = append(sent.Messages, wireSent{ID: &m.ID, Ticket: m.ticket, Duplicate: duplicate})
 	}
 	return http.StatusOK, sent
 }
@@ -92,6 +92,8 @@ func (h *fakeHost) take(queue, cohort string, w wireMessage) (m *Recorded, dupli
 	for name, values := range w.Headers {
 		m.Headers[name] = values[0]
 	}
+	m.ticket = m.Headers[headerTicket]
+	delete(m.Headers, headerTicket)
 	h.messages = append(h.messages, m)
 	if handler := h.handlers[m.Job]; handler != nil {
 		m.end(handler(*m))
@@ -110,8 +112,13 @@ func (m *Recorded) end(result any, err error) {
 	}
 }
 
-func (h *fakeHost) message(queue, id string, cancel bool) (int, any) {
-	m := h.find(func(m *Recorded) bool { return m.Queue == queue && m.ID == id })
+func (h *fakeHost) message(queue, id, ticket string, cancel bool) (int, any) {
+	var m *Recorded // the latest
+	for _, one := range h.messages {
+		if one.Queue == queue && one.ID == id && (ticket == "" || ticket == one.ticket) {
+			m = one
+		}
+	}
 	switch {
 	case m == nil && cancel:
 		return refuse(http.StatusNotFound, "there is no message "+id)

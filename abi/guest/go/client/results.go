@@ -50,6 +50,10 @@ type fate struct {
 	Dead     []struct{ Reason string } `json:"dead"`
 	TimedOut bool                      `json:"timed_out"`
 	Redacted bool                      `json:"redacted"`
+	// MergedInto is set by a host that can wait for the message that runs in place of this one.
+	MergedInto string `json:"merged_into,omitempty"`
+
+	waited bool // the request had a wait
 }
 
 func (f *fate) complete() bool { return f.State != "" && (f.State != "succeeded" || len(f.Runs) > 0) }
@@ -79,7 +83,10 @@ func (f *fate) failed() bool {
 	if f.State == "dead" {
 		return len(f.Dead) > 0 || !f.TimedOut
 	}
-	return f.State == "rejected" || f.State == "cancelled" || f.State == "merged"
+	if f.State == "merged" { // only a wait goes on to the other message
+		return f.waited || f.MergedInto == ""
+	}
+	return f.State == "rejected" || f.State == "cancelled"
 }
 
 // query names the message outside the path, where an id such as ".." would get lost.
@@ -87,7 +94,14 @@ func (s Sent) query() (string, error) {
 	if s.ID == "" {
 		return "", fail(ErrInvalid, "the message has no id; this broker does not name the first message of a duplicate")
 	}
-	return url.Values{"id": {s.ID}, "queue": {s.Queue}}.Encode(), nil
+	query := url.Values{"id": {s.ID}, "queue": {s.Queue}}
+	if s.Job != "" {
+		query.Set("job", s.Job)
+	}
+	if s.Ticket != "" {
+		query.Set("ticket", s.Ticket)
+	}
+	return query.Encode(), nil
 }
 
 // ask gets the fate of a message, after its end or the wait.
@@ -96,11 +110,12 @@ func (c *Client) ask(ctx context.Context, s Sent, wait time.Duration) (f fate, e
 	if err != nil {
 		return f, err
 	}
-	err = c.repeat(ctx, func(host string) error {
+	err = c.repeat(ctx, wait, func(host string) error {
 		r := request{method: http.MethodGet, path: "/v1/messages/-?strict=true&" + query, wait: wait}
 		if wait > 0 {
 			r.path += "&wait=" + wait.String()
 		}
+		f.waited = wait > 0
 		wait = 0 // a host with too many waiting requests still answers a plain one
 		return c.once(ctx, host, r, &f)
 	})
@@ -119,8 +134,9 @@ func (c *Client) Status(ctx context.Context, s Sent) (Status, error) {
 	return f.status(), nil
 }
 
-// Wait returns the result of a message, after any retries. Give ctx a deadline. If the message ends in another way, the
-// error is ErrFailed. onProgress, which may be nil, is called when the progress has changed.
+// Wait returns the result of a message, after any retries. A merged message has the result of the one that runs in its place.
+// Give ctx a deadline. If the message ends in another way, the error is ErrFailed. onProgress, which may be nil, is called
+// when the progress has changed.
 func (c *Client) Wait(ctx context.Context, s Sent, onProgress func(Progress)) ([]byte, error) {
 	poll := longPoll
 	if onProgress != nil {

@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"net/http"
+	"strings"
 	"time"
 )
 
@@ -35,16 +36,25 @@ type Message struct {
 	Priority Priority
 	Headers  map[string]string
 	ID       string // the default is a new UUID
+	NoResult bool   // nobody will wait for the result, so the hosts need not keep it
 }
 
-// Sent names a message. To ask about it in another process, fill in Queue and ID.
+// Sent names a message. To ask about it in another process, fill in Queue, ID, Job and Ticket. Queue and ID alone name the
+// latest message with that id.
 type Sent struct {
 	Queue, ID string
-	// Duplicate is true if an earlier message had the same Key. ID is then that message's, or "" if it is not known.
+	// Duplicate is true if an earlier message had the same Key. ID and Ticket are then that message's, or "" if not known.
 	Duplicate bool
 	// Err is set in the results of SendMany if the broker has not confirmed this message.
 	Err error
+	// Job is the message's. Ticket tells the message from others with its id, and is "" if its result is not kept.
+	Job, Ticket string
 }
+
+const (
+	headerTicket = "Guesthand-Ticket"
+	headerResult = "Guesthand-Result"
+)
 
 type wireMessage struct {
 	ID        string              `json:"id,omitempty"`
@@ -60,6 +70,7 @@ type wireMessage struct {
 
 type wireSent struct {
 	ID        *string    `json:"id"`
+	Ticket    string     `json:"ticket,omitempty"`
 	Duplicate bool       `json:"duplicate"`
 	Error     *wireError `json:"error"`
 }
@@ -158,7 +169,38 @@ func (m Message) wire(trace map[string]string) (w wireMessage, err error) {
 			w.setHeader(name, value)
 		}
 	}
+	if m.NoResult {
+		w.setHeader(headerResult, "none")
+	}
+	w.Key = or(w.Key, w.header("Guesthand-Key"))
+	w.ID = or(w.ID, or(w.header("Guesthand-Id"), w.header("ce-id")))
 	return w, nil
+}
+
+func (w *wireMessage) header(name string) string {
+	for own, values := range w.Headers {
+		if strings.EqualFold(own, name) {
+			return values[0]
+		}
+	}
+	return ""
+}
+
+// stamp makes a text that only this send has. That becomes the message's ticket if its result is to be kept, and its id if
+// it has none.
+func (w *wireMessage) stamp() (fresh, ticket string) {
+	fresh = newID()
+	w.ID = or(w.ID, fresh)
+	if w.header(headerResult) == "none" {
+		return fresh, ""
+	}
+	for name := range w.Headers {
+		if strings.EqualFold(name, headerTicket) { // of another message, whose headers were copied
+			delete(w.Headers, name)
+		}
+	}
+	w.setHeader(headerTicket, fresh)
+	return fresh, fresh
 }
 
 func (w *wireMessage) setHeader(name, value string) {
@@ -173,7 +215,8 @@ func (w *wireMessage) setHeader(name, value string) {
 type outgoing struct {
 	wire    *wireMessage
 	sent    *Sent
-	autoKey bool // the client has chosen the key
+	fresh   string // see stamp
+	autoKey bool   // the client has chosen the key
 }
 
 func (c *Client) sendBatch(ctx context.Context, queue string, wire []wireMessage) []Sent {
@@ -181,15 +224,15 @@ func (c *Client) sendBatch(ctx context.Context, queue string, wire []wireMessage
 	sent := make([]Sent, len(wire))
 	pending := make([]outgoing, len(wire))
 	for i := range wire {
-		w, id := &wire[i], newID()
-		w.ID = or(w.ID, id)
-		sent[i] = Sent{Queue: queue, ID: w.ID}
-		pending[i] = outgoing{w, &sent[i], w.Key == "" && !keyless && !c.options.NoAutoKeys}
+		w := &wire[i]
+		fresh, _ := w.stamp()
+		sent[i] = Sent{Queue: queue, ID: w.ID, Job: w.Job}
+		pending[i] = outgoing{w, &sent[i], fresh, w.Key == "" && !keyless && !c.options.NoAutoKeys}
 		if pending[i].autoKey {
-			w.Key = id
+			w.Key = fresh
 		}
 	}
-	err := c.repeat(ctx, func(host string) (err error) {
+	err := c.repeat(ctx, 0, func(host string) (err error) {
 		for len(pending) > 0 && err == nil {
 			pending, err = c.post(ctx, host, queue, pending)
 		}
@@ -232,10 +275,12 @@ func (c *Client) post(ctx context.Context, host, queue string, pending []outgoin
 }
 
 func (c *Client) confirm(o outgoing, got wireSent) {
+	o.sent.Ticket = got.Ticket
+	repeat := o.autoKey || got.Ticket == o.fresh || *got.ID == o.fresh // a duplicate is an earlier try of this send
 	switch {
 	case o.autoKey && o.wire.Key == "":
 		c.keyless.Store(o.sent.Queue, true)
-	case got.Duplicate && !o.autoKey:
+	case got.Duplicate && !repeat:
 		o.sent.ID = *got.ID
 		o.sent.Duplicate = true
 	}

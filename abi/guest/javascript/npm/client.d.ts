@@ -27,6 +27,8 @@ export interface SendOptions {
   headers?: Record<string, string>;
   /** The default is a new UUID. */
   id?: string;
+  /** If false, nobody will wait for the result, so the hosts need not keep it. */
+  result?: boolean;
 }
 
 export interface Message extends SendOptions {
@@ -35,10 +37,13 @@ export interface Message extends SendOptions {
   payload?: unknown;
 }
 
-/** Names a message. */
+/** Names a message. Queue and id alone name the latest message with that id. */
 export interface Reference {
   queue: string;
   id: string;
+  job?: string;
+  /** Tells the message from others with its id. It needs the job. A message whose result is not kept has none. */
+  ticket?: string;
 }
 
 export interface Sent extends Reference {

@@ -44,7 +44,7 @@ type flags struct {
 	broker, queue, plugin, instances string
 	size, payload, span, wait        string
 	count, concurrency, rate         int
-	ledger, page                     bool
+	ledger, page, results            bool
 }
 
 // NewCommand returns the command `bench`.
@@ -90,6 +90,7 @@ func NewCommand(g *cli.Globals) *cobra.Command {
 	fl.IntVar(&f.rate, "rate", 500, "measure the latency at this `number` of messages a second, "+
 		"but at most at half of the measured speed; 0 turns this off")
 	fl.StringVar(&f.span, "for", "5s", "measure the latency for this `duration`")
+	fl.BoolVar(&f.results, "results", false, "keep each result for its sender, as for a message from a client")
 	fl.BoolVar(&f.ledger, "ledger", false, "record the runs in a ledger, as a host does by default")
 	fl.BoolVar(&f.page, "page", false, "keep a dashboard open meanwhile")
 	return c
@@ -108,13 +109,14 @@ type plan struct {
 	span    time.Duration
 	page    bool
 	ledger  bool
+	results bool
 	waits   time.Duration // how long the server takes that the handler calls; 0: there is no server
 }
 
 // planBench converts the flags to a plan, without connecting to anything.
 func planBench(ctx context.Context, g *cli.Globals, f flags, given func(flag string) bool) (*plan, error) {
 	b := &plan{queue: benchQueue(), release: g.Version, job: benchJob, wasm: benchHandler, count: f.count,
-		rate: f.rate, page: f.page, ledger: f.ledger}
+		rate: f.rate, page: f.page, ledger: f.ledger, results: f.results}
 	usage := func(format string, args ...any) (*plan, error) {
 		return nil, cli.Fail(cli.ExitUsage, "see: guesthand bench --help", fmt.Errorf(format, args...))
 	}

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/cli"
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/operate"
 	"github.com/guesthand/guesthand/drivers"
@@ -24,6 +25,7 @@ type Report struct {
 	SizeBytes   int         `json:"size_bytes"`
 	Concurrency int         `json:"concurrency"`
 	Ledger      bool        `json:"ledger"`
+	Results     bool        `json:"results"`
 	Page        bool        `json:"page"`
 	WaitMillis  float64     `json:"wait_ms"` // 0 without --wait
 
@@ -87,7 +89,8 @@ func (b *plan) measure(ctx context.Context) (r *Report, err error) {
 	defer func() { err = errors.Join(err, h.Close(context.WithoutCancel(ctx))) }()
 	q := b.config.Queues[b.queue]
 	r = &Report{Version: b.release, Broker: q.Broker, Driver: b.config.Brokers[q.Broker].Driver, Handler: module,
-		Count: b.count, SizeBytes: len(b.payload), Concurrency: q.Concurrency, Ledger: b.ledger, Page: b.page, WaitMillis: float64(b.waits.Microseconds()) / 1000, Machine: thisMachine()}
+		Count: b.count, SizeBytes: len(b.payload), Concurrency: q.Concurrency, Ledger: b.ledger, Results: b.results,
+		Page: b.page, WaitMillis: float64(b.waits.Microseconds()) / 1000, Machine: thisMachine()}
 	if settings, err := b.config.Handler(b.job, nil); err == nil && settings.Concurrency > 0 {
 		r.Concurrency = min(r.Concurrency, settings.Concurrency)
 	}
@@ -127,9 +130,13 @@ func (b *plan) measure(ctx context.Context) (r *Report, err error) {
 // send sends n messages, numbered from first on.
 func (b *plan) send(ctx context.Context, h *host.Host, m *meter, first, n int) error {
 	ms := make([]drivers.Message, n)
+	var headers drivers.Header
+	if !b.results {
+		headers = drivers.Header{abi.HeaderResult: {"none"}}
+	}
 	now := m.now()
 	for i := range ms {
-		ms[i] = drivers.Message{ID: m.id(first + i), Job: b.job, Payload: b.payload}
+		ms[i] = drivers.Message{ID: m.id(first + i), Job: b.job, Headers: headers, Payload: b.payload}
 		m.samples[first+i].sent.Store(now)
 	}
 	sent, err := h.Send(ctx, b.queue, ms)

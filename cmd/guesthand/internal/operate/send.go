@@ -31,7 +31,7 @@ type sendFlags struct {
 	open                         cohortFlags
 	headers                      []string
 	count                        int
-	wait                         bool
+	wait, noResult               bool
 }
 
 // NewSend returns the command `send`.
@@ -64,6 +64,7 @@ func NewSend(g *cli.Globals) *cobra.Command {
 	fl.IntVar(&f.count, "count", 1, "send this `number` of copies, each with its own id")
 	fl.BoolVar(&f.wait, "wait", false, "wait until the message has ended, and print its result; "+
 		"the exit status is 1 unless it succeeded")
+	fl.BoolVar(&f.noResult, "no-result", false, "do not keep the result, because nobody will wait for it; this saves two writes to the store")
 	fl.StringVar(&f.timeout, "timeout", "5m", "the longest `duration` to wait")
 	fl.StringVar(&f.lines, "lines", "", "send a message for each line of JSON in this `FILE`, or - for standard input")
 	fl.StringVar(&f.cohort, "cohort", "", "add the messages to the open cohort with this `ID`")
@@ -84,6 +85,9 @@ func (f sendFlags) message(job string) (m drivers.Message, timeout time.Duration
 	if f.wait && f.count > 1 && !f.opens() {
 		return m, 0, cli.Fail(cli.ExitUsage, "", errors.New("--wait works for one message; leave out --count"))
 	}
+	if f.wait && f.noResult {
+		return m, 0, cli.Fail(cli.ExitUsage, "", errors.New("--wait needs the result; leave out --no-result"))
+	}
 	if f.key != "" && f.count > 1 {
 		return m, 0, cli.Fail(cli.ExitUsage, "",
 			errors.New("--key works for one message; with --count the broker would drop all others"))
@@ -102,6 +106,9 @@ func (f sendFlags) message(job string) (m drivers.Message, timeout time.Duration
 	}
 	if timeout, err = cli.Positive("timeout", f.timeout); err != nil {
 		return m, 0, err
+	}
+	if f.noResult {
+		f.headers = append(slices.Clip(f.headers), abi.HeaderResult+"=none")
 	}
 	m.Headers, err = cli.ReadHeaders(f.headers)
 	return m, timeout, err
@@ -160,10 +167,11 @@ func send(ctx context.Context, g *cli.Globals, out io.Writer, f sendFlags, queue
 	if !f.wait {
 		return nil
 	}
-	if _, hostless := s.(*host.Operations); last.Duplicate && (last.ID == "" || hostless) {
+	if _, hostless := s.(*host.Operations); last.Duplicate && (last.ID == "" || (hostless && last.Ticket == "")) {
 		return cli.Fail(cli.ExitNotFine, hint.Command("guesthand runs").With("--job", job).String()+" shows how messages ended",
 			errors.New("cannot wait for the first message with this key"))
 	}
+	w.job, w.ticket = job, last.Ticket
 	return printFate(ctx, g, out, w, last.ID, timeout)
 }
 
@@ -266,8 +274,9 @@ func printSent(w io.Writer, asJSON bool, s drivers.Sent) error {
 	if asJSON {
 		return cli.JSONLine(w, struct {
 			ID        string `json:"id"`
+			Ticket    string `json:"ticket,omitempty"`
 			Duplicate bool   `json:"duplicate"`
-		}{s.ID, s.Duplicate})
+		}{s.ID, s.Ticket, s.Duplicate})
 	}
 	if s.ID == "" {
 		return nil

@@ -23,14 +23,15 @@ import (
 )
 
 // waiter waits for the end of a message. It listens for a reply, which works for every host that may run the
-// message, and asks the ledger of the connected host.
+// message, and asks the connected host.
 type waiter struct {
-	s       host.Service
-	queue   string // of the message; "" for any
-	ledger  bool
-	sender  *admin.Client // s, if its token lacks the role read
-	inbox   drivers.Inbox // nil without replies
-	brokers *host.Brokers // opened for the inbox
+	s           host.Service
+	queue       string        // of the message; "" for any
+	job, ticket string        // of the message, if they are known
+	ledger      bool          // the host can tell the end, from its ledger or from the kept results
+	sender      *admin.Client // s, if its token lacks the role read
+	inbox       drivers.Inbox // nil without replies
+	brokers     *host.Brokers // opened for the inbox
 }
 
 // newWaiter opens an inbox on the queue's broker. Brokers inside a host cannot be reached from another process,
@@ -42,7 +43,7 @@ func newWaiter(ctx context.Context, g *cli.Globals, s host.Service, queue string
 		noLedger = nil // a token that only sends may wait for its message, but may not list runs
 		w.sender, _ = s.(*admin.Client)
 	}
-	if w.ledger = noLedger == nil; w.ledger {
+	if w.ledger = noLedger == nil || keepsResults(g, noLedger); w.ledger {
 		if err := requireHost(g, s, queue); err != nil {
 			return nil, err
 		}
@@ -56,6 +57,19 @@ func newWaiter(ctx context.Context, g *cli.Globals, s host.Service, queue string
 	}
 	w.close(ctx)
 	return nil, err
+}
+
+// keepsResults reports whether a host whose list of runs has failed only lacks a ledger, and may have the result all the same.
+func keepsResults(g *cli.Globals, listErr error) bool {
+	refused, remote := errors.AsType[*admin.RemoteError](listErr)
+	if !errors.Is(listErr, host.ErrNoLedger) && !(remote && refused.Status == http.StatusConflict) {
+		return false
+	}
+	if g.Host != "" {
+		return true
+	}
+	c, err := g.Load()
+	return err == nil && c.Results.Keep > 0
 }
 
 // requireHost returns an error if no host runs and the broker is embedded. This process would then hold the
@@ -150,14 +164,15 @@ func (w *waiter) end(ctx context.Context, id string) (*ledger.Row, error) {
 	}
 	if w.ledger { // also with an inbox, since a reply may be lost
 		go func() {
-			row, err := w.s.End(ctx, w.queue, id)
+			row, err := w.await(ctx, id)
 			endings <- ending{row, err}
 		}()
 	}
 	for {
 		select {
 		case a := <-answers:
-			if a.ID == id || a.ID == "" {
+			follows := a.Outcome == ledger.Merged && w.ticket != "" // the host goes on to the message that runs
+			if (a.ID == id || a.ID == "") && !follows {
 				return answered(id, a), nil
 			}
 		case e := <-endings:
@@ -168,6 +183,17 @@ func (w *waiter) end(ctx context.Context, id string) (*ledger.Row, error) {
 			return nil, nil
 		}
 	}
+}
+
+func (w *waiter) ref(id string) host.Ref {
+	return host.Ref{Queue: w.queue, Job: w.job, ID: id, Ticket: w.ticket}
+}
+
+func (w *waiter) await(ctx context.Context, id string) (*ledger.Row, error) {
+	if s, ok := w.s.(host.Awaiter); ok {
+		return s.Await(ctx, w.ref(id))
+	}
+	return w.s.End(ctx, w.queue, id)
 }
 
 func (w *waiter) listen(ctx context.Context, answers chan<- drivers.Answer) {
@@ -231,6 +257,9 @@ func printFate(ctx context.Context, g *cli.Globals, out io.Writer, w *waiter, id
 	}
 	if err != nil {
 		return err
+	}
+	if row.ID != id {
+		fmt.Fprintf(os.Stderr, "guesthand: message %s was merged into message %s\n", cli.Printable(id), cli.Printable(row.ID))
 	}
 	return printEnd(g, out, *row)
 }

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/cli"
+	"github.com/guesthand/guesthand/host/admin"
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/worker"
@@ -46,8 +47,8 @@ func (w *waiter) showProgress(ctx context.Context, id string) (end func()) {
 
 // unfinished returns where a message runs or waits, or nil if no host knows.
 func (w *waiter) unfinished(ctx context.Context, id string) (*worker.Waiting, error) {
-	if w.sender != nil {
-		f, err := w.sender.Fate(ctx, w.queue, id)
+	if c, remote := w.s.(*admin.Client); w.sender != nil || (remote && w.ticket != "") {
+		f, err := c.FateOf(ctx, w.ref(id))
 		return f.Now, err
 	}
 	all, err := w.s.AllWaiting(ctx, ledger.Filter{ID: id, Queue: w.queue, Limit: 1})

@@ -17,6 +17,7 @@ const renumbered = time.Minute
 type newest struct {
 	owned
 	ID     string    `json:"id"`
+	Ticket string    `json:"ticket,omitempty"`
 	Number uint64    `json:"n"`
 	Sent   time.Time `json:"sent"`
 	Due    time.Time `json:"due"`
@@ -50,7 +51,7 @@ func (s *Store) Debounce(ctx context.Context, m Message, wait, longest time.Dura
 
 func (e *newest) decide(c change, now time.Time, wait, longest time.Duration) (Answer, time.Duration) {
 	if e.Number == 0 && c.outlived(now) {
-		return Answer{Into: c.ID}, 0
+		return Answer{Into: c.ID, IntoTicket: c.Ticket}, 0
 	}
 	var keep time.Duration
 	news := e.see(&c)
@@ -62,7 +63,7 @@ func (e *newest) decide(c change, now time.Time, wait, longest time.Duration) (A
 		if news && now.Before(e.Due) { // the newest may yet turn out to be a copy of a still older one
 			return Answer{Until: e.Due}, keep
 		}
-		return Answer{Into: e.ID, TellInbox: c.Once != nil && c.ID != e.ID && !e.hasStarted(c)}, keep
+		return Answer{Into: e.ID, IntoTicket: e.Ticket, TellInbox: c.Once != nil && c.ID != e.ID && !e.hasStarted(c)}, keep
 	case unordered:
 		return until(e.Due, now), 0
 	case newer:
@@ -73,7 +74,7 @@ func (e *newest) decide(c change, now time.Time, wait, longest time.Duration) (A
 			// It is noted when it starts. Otherwise, on a busy key, each would displace the one that is about to start.
 			return Answer{}, keep
 		}
-		e.ID, e.Number, e.Sent = c.ID, c.number, c.EnqueuedAt.UTC()
+		e.ID, e.Ticket, e.Number, e.Sent = c.ID, c.Ticket, c.number, c.EnqueuedAt.UTC()
 		e.Identity, e.Committed, e.Resent = c.identity, c.committed, c.resent
 		e.postpone(now, wait, longest)
 		keep = wait + keepWaiting

@@ -38,6 +38,7 @@ type Message struct {
 	*drivers.Delivery
 	Queue, Handler string
 	Value          string // of its key
+	Ticket         string // under which its result is kept, or ""
 	// Routed is true if the handler may get messages of several jobs.
 	Routed bool
 	// Starts is true if all other rules let the message run now.
@@ -50,8 +51,10 @@ type Message struct {
 
 // Answer says what becomes of a message. The zero value lets it run.
 type Answer struct {
-	Into  string    // the id of the message that runs in its place
-	Until time.Time // when to ask again
+	Into string // the id of the message that runs in its place
+	// IntoTicket is the Ticket of that message. It is "" if an older host has written the entry.
+	IntoTicket string
+	Until      time.Time // when to ask again
 	// Full is true if the store had no room for the entry. The answer holds, but the message may cause one run more.
 	Full bool
 	// AskInbox is true if nothing is decided. The message would stand for others, so it must be Unseen first.

@@ -29,17 +29,19 @@ const (
 // gathering is the entry of a unique key. Its lists hold fingerprints of messages.
 type gathering struct {
 	owned
-	Waiting []uint64  `json:"waiting,omitempty"` // the first of them to start stands for all
-	Latest  string    `json:"latest,omitempty"`  // the id of the last of them
-	Open    time.Time `json:"open,omitzero"`     // the end of its window
-	Due     time.Time `json:"due,omitzero"`
+	Waiting      []uint64  `json:"waiting,omitempty"` // the first of them to start stands for all
+	Latest       string    `json:"latest,omitempty"`  // the id of the last of them
+	LatestTicket string    `json:"latest_ticket,omitempty"`
+	Open         time.Time `json:"open,omitzero"` // the end of its window
+	Due          time.Time `json:"due,omitzero"`
 	// Merged makes each merge a write. Only a write proves that the entry was current, and that nothing has started.
 	Merged uint64 `json:"merged,omitempty"`
 
-	Started  time.Time `json:"started,omitzero"` // the last run; earlier if the broker's clock may be far behind
-	Runner   uint64    `json:"runner,omitempty"`
-	RunnerID string    `json:"id,omitempty"`
-	Covered  []uint64  `json:"covered,omitempty"` // they waited when a run started
+	Started      time.Time `json:"started,omitzero"` // the last run; earlier if the broker's clock may be far behind
+	Runner       uint64    `json:"runner,omitempty"`
+	RunnerID     string    `json:"id,omitempty"`
+	RunnerTicket string    `json:"ticket,omitempty"`
+	Covered      []uint64  `json:"covered,omitempty"` // they waited when a run started
 
 	// Begun has the inbox keys of the latest runs. Such a run may commit at any time, and the inbox then skips its copies.
 	Begun []uint64 `json:"begun,omitempty"`
@@ -107,7 +109,7 @@ func (s *Store) Unique(ctx context.Context, m UniqueMessage) (Answer, error) {
 // start notes the run that stands for all messages that wait.
 func (e *gathering) start(m UniqueMessage, self uint64, now time.Time) {
 	covered := without(append(e.Waiting, e.Covered...), self)
-	*e = gathering{Started: now.Add(-max(0, m.lag-window)), Runner: self, RunnerID: m.ID,
+	*e = gathering{Started: now.Add(-max(0, m.lag-window)), Runner: self, RunnerID: m.ID, RunnerTicket: m.Ticket,
 		Covered: covered[:min(len(covered), maxListed)], Begun: e.Begun, Freed: e.Freed}
 	e.noteBegun(m)
 }
@@ -153,13 +155,13 @@ func (e *gathering) decide(m UniqueMessage, self uint64, now time.Time) (Answer,
 	case m.Begun, e.Runner == self:
 		return e.runAlone(m, self)
 	case slices.Contains(e.Covered, self), m.Overtakes && !m.ready().Add(window).After(e.Started):
-		return Answer{Into: e.RunnerID}, 0
+		return Answer{Into: e.RunnerID, IntoTicket: e.RunnerTicket}, 0
 	case now.Before(e.Open):
 		if len(e.Waiting) == 1 && now.Before(e.Due) { // more may follow, and a later start covers them by their time
 			e.Due = e.Open
 		}
 		e.Merged++
-		return Answer{Into: e.Latest}, keepWaiting
+		return Answer{Into: e.Latest, IntoTicket: e.LatestTicket}, keepWaiting
 	case m.Provisional: // after a crash it would have another fingerprint, and be merged into itself
 		return Answer{Until: now}, 0
 	case m.Once != nil && !m.Unseen:
@@ -170,6 +172,6 @@ func (e *gathering) decide(m UniqueMessage, self uint64, now time.Time) (Answer,
 	}
 	// The oldest stay listed, because they return first.
 	e.Waiting = append(e.Waiting[:min(len(e.Waiting), maxListed-1)], self)
-	e.Latest, e.Open = m.ID, now.Add(window)
+	e.Latest, e.LatestTicket, e.Open = m.ID, m.Ticket, now.Add(window)
 	return Answer{Until: now.Add(firstWait)}, keepWaiting
 }

@@ -4,13 +4,13 @@
 
 const { ClientError, codeOfStatus } = require("./errors.cjs");
 const { segment } = require("./hosts.cjs");
-const { newId, required } = require("./wire.cjs");
+const { required, stamp } = require("./wire.cjs");
 
 /** Sends messages until the broker has confirmed or refused each. */
 class Batch {
   keyless = false; // the broker has turned out to have no keys
   #path;
-  /** @type {{wire: Message, sent: api.Sent, autoKey: boolean}[]} */
+  /** @type {{wire: Message, sent: api.Sent, autoKey: boolean, fresh: string}[]} */
   #pending;
 
   /**
@@ -21,11 +21,10 @@ class Batch {
   constructor(queue, messages, autoKeys) {
     this.#path = `/v1/queues/${segment(queue)}/messages`;
     this.#pending = messages.map((wire) => {
-      const fresh = newId();
+      const { fresh, id } = stamp(wire);
       const autoKey = autoKeys && !wire.key;
-      wire.id ||= fresh;
       if (autoKey) wire.key = fresh;
-      return { wire, autoKey, sent: { queue, id: wire.id, duplicate: false } };
+      return { wire, autoKey, fresh, sent: { queue, id, job: wire.job, duplicate: false } };
     });
     this.sent = this.#pending.map(({ sent }) => sent);
   }
@@ -55,12 +54,14 @@ class Batch {
     const again = [];
     let unavailable;
     for (const [i, pending] of this.#pending.entries()) {
-      const { wire, sent, autoKey } = pending;
+      const { wire, sent, autoKey, fresh } = pending;
       const id = required(answer.messages[i], "id");
-      const { error, duplicate } = answer.messages[i];
+      const { error, duplicate, ticket } = answer.messages[i];
       if (!error) {
         this.keyless ||= autoKey && !wire.key;
-        if (duplicate && !autoKey) Object.assign(sent, { id, duplicate });
+        if (ticket) sent.ticket = ticket;
+        const repeat = autoKey || ticket === fresh || id === fresh; // a duplicate is an earlier try of this send
+        if (duplicate && !repeat) Object.assign(sent, { id, duplicate });
       } else if (error.code === "unsupported" && autoKey && wire.key) {
         wire.key = undefined; // the broker may have no keys
         again.push(pending);

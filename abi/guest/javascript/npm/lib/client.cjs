@@ -25,9 +25,9 @@ function currentTrace() {
  * Names the message outside the path, where an id such as ".." would get lost.
  * @param {api.Reference} message
  */
-function queryOf({ queue, id }) {
+function queryOf({ queue, id, job, ticket }) {
   if (!id) throw new ClientError("invalid", "the message has no id; this broker does not name the first message of a duplicate");
-  return new URLSearchParams({ id, queue });
+  return new URLSearchParams({ id, queue, ...(job && { job }), ...(ticket && { ticket }) });
 }
 
 /** @implements {api.Client} */
@@ -86,11 +86,14 @@ class Client {
    * @param {number} wait
    * @param {number} deadline
    */
-  #status(message, wait, deadline) {
+  #status(message, wait, deadline, follows = false) {
     const plain = { method: "GET", path: `/v1/messages/-?strict=true&${queryOf(message)}` };
     // Only the first try waits: a host with too many waiting requests still answers a plain one.
     const first = wait > 0 ? [{ method: "GET", path: `${plain.path}&wait=${Math.ceil(wait)}ms`, wait }] : [];
-    return this.#hosts.repeat((host) => this.#hosts.once(host, first.pop() ?? plain, readStatus), deadline);
+    return this.#hosts.repeat((host) => {
+      const request = first.pop() ?? plain;
+      return this.#hosts.once(host, request, (fate) => readStatus(fate, follows && request === plain));
+    }, deadline, Math.max(0, wait));
   }
 
   /** @type {api.Client["wait"]} */
@@ -100,7 +103,7 @@ class Client {
     for (;;) {
       const asked = performance.now();
       const wait = Math.min(onProgress ? shortPoll : longPoll, deadline - asked);
-      const { state, result, error, progress } = await this.#status(message, wait, deadline);
+      const { state, result, error, progress } = await this.#status(message, wait, deadline, true);
       if (result) return result;
       if (["dead", "rejected", "cancelled", "merged"].includes(state)) {
         throw new ClientError("failed", `message ${message.id} is ${state}: ${error || "it has no result"}`);

@@ -5,7 +5,7 @@
 
 const { Client } = require("./client.cjs");
 const { ClientError } = require("./errors.cjs");
-const { encode, newId, resultOf } = require("./wire.cjs");
+const { encode, newId, resultOf, ticketHeader } = require("./wire.cjs");
 
 /**
  * @param {number} status
@@ -23,6 +23,8 @@ class FakeHost {
   handlers = new Map();
   /** @type {Map<api.Recorded, Answer>} */
   #outcomes = new Map();
+  /** @type {Map<api.Recorded, string | undefined>} */
+  #tickets = new Map();
   /** @type {Answer[]} */
   #cohorts = [];
 
@@ -37,7 +39,7 @@ class FakeHost {
       this.signals.push({ queue: name, name: query.name, payload: resultOf(bytes) });
       return Response.json({ waited: [] });
     }
-    if (query.id) return this.#message(query.queue, query.id, url.pathname.endsWith("/cancel"));
+    if (query.id) return this.#message(query.queue, query.id, query.ticket, url.pathname.endsWith("/cancel"));
     const body = JSON.parse(bytes.toString() || "{}");
     if (kind === "cohorts") return this.#cohort(name ?? this.#open(body), verb, query.state, body);
     const messages = [];
@@ -53,18 +55,20 @@ class FakeHost {
   async #take(queue, wire, cohort) {
     const { job, key, priority, id = newId() } = wire;
     const first = key && this.messages.find((m) => m.queue === queue && m.job === job && m.key === key);
-    if (first) return { id: first.id, duplicate: true };
+    if (first) return { id: first.id, ticket: this.#tickets.get(first), duplicate: true };
+    const { [ticketHeader]: [ticket] = [], ...headers } = wire.headers ?? {};
     /** @type {api.Recorded} */
     const message = {
       queue, job, id, key, priority, cohort,
       state: "waiting",
       payload: resultOf(Buffer.from(wire.payload_base64, "base64")),
       notBefore: wire.not_before ? new Date(wire.not_before) : undefined,
-      headers: Object.fromEntries(Object.entries(wire.headers ?? {}).map(([name, [value]]) => [name, value])),
+      headers: Object.fromEntries(Object.entries(headers).map(([name, [value]]) => [name, value])),
     };
     this.messages.push(message);
+    this.#tickets.set(message, ticket);
     await this.#run(message);
-    return { id };
+    return { id, ticket };
   }
 
   /** @param {api.Recorded} message */
@@ -83,10 +87,11 @@ class FakeHost {
   /**
    * @param {string} queue
    * @param {string} id
+   * @param {string | undefined} ticket
    * @param {boolean} cancel
    */
-  #message(queue, id, cancel) {
-    const message = this.messages.find((m) => m.queue === queue && m.id === id);
+  #message(queue, id, ticket, cancel) {
+    const message = this.messages.findLast((m) => m.queue === queue && m.id === id && (!ticket || ticket === this.#tickets.get(m)));
     if (!message) return cancel ? refuse(404, `there is no message ${id}`) : Response.json({ state: "unknown", runs: [], dead: [] });
     if (cancel && message.state !== "waiting") return refuse(409, `message ${id} has ended`);
     if (cancel) message.state = "cancelled";

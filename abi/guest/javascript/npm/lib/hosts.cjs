@@ -58,12 +58,14 @@ class Hosts {
   }
 
   /**
-   * Calls attempt with one host after the other, for as long as it fails with "unavailable".
+   * Calls attempt with one host after the other, for as long as it fails with "unavailable". The first try may be held back
+   * for the time wait, which does not count as a time without an answer.
    * @template T
    * @param {(host: string) => Promise<T>} attempt
    */
-  async repeat(attempt, deadline = Infinity) {
-    const end = Math.min(deadline, performance.now() + (this.#options.retryFor ?? 30_000));
+  async repeat(attempt, deadline = Infinity, wait = 0) {
+    const began = performance.now();
+    let end = deadline;
     for (let pause = firstPause; ; pause = Math.min(2 * pause, 1000)) {
       const at = this.#current;
       try {
@@ -71,6 +73,7 @@ class Hosts {
       } catch (error) {
         if (!hasCode(error, "unavailable")) throw error;
         this.#current = (at + 1) % this.#urls.length;
+        end = Math.min(end, Math.min(performance.now(), began + wait) + (this.#options.retryFor ?? 30_000));
         if (performance.now() + pause > end) throw error;
       }
       await sleep(pause);

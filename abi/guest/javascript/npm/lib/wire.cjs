@@ -13,6 +13,9 @@ const { ClientError } = require("./errors.cjs");
 const batchMessages = 1000;
 const batchBytes = 4 << 20;
 
+const ticketHeader = "Guesthand-Ticket";
+const resultHeader = "Guesthand-Result";
+
 /** Returns a UUID of version 7, like the ids that a host makes. */
 function newId() {
   const now = Date.now();
@@ -41,9 +44,9 @@ function encode(value) {
  * @param {api.Message} message
  * @param {Record<string, string>} trace
  */
-function toWire({ job, payload, id, key, priority, delay = 0, headers, ...others }, trace) {
+function toWire({ job, payload, id, key, priority, delay = 0, headers, result = true, ...others }, trace) {
   const [unknown] = Object.keys(others); // such as BullMQ's data and jobId
-  if (unknown) throw new ClientError("invalid", `a message has no ${unknown}, only job, payload, delay, key, priority, headers and id`);
+  if (unknown) throw new ClientError("invalid", `a message has no ${unknown}, only job, payload, delay, key, priority, headers, id and result`);
   if (!job) throw new ClientError("invalid", "the message has no job");
   if (priority !== undefined && !["high", "normal", "low"].includes(priority)) {
     throw new ClientError("invalid", `${priority} is not a priority; use high, normal or low`);
@@ -59,7 +62,31 @@ function toWire({ job, payload, id, key, priority, delay = 0, headers, ...others
     wire.headers ??= {};
     wire.headers[name] = [String(value)];
   }
+  if (!result) wire.headers = { ...wire.headers, [resultHeader]: ["none"] };
+  wire.key ||= headerOf(wire, "Guesthand-Key");
+  wire.id ||= headerOf(wire, "Guesthand-Id") || headerOf(wire, "ce-id");
   return wire;
+}
+
+/**
+ * @param {Message} wire
+ * @param {string} name
+ */
+function headerOf({ headers }, name) {
+  return headers && Object.entries(headers).find(([own]) => own.toLowerCase() === name.toLowerCase())?.[1][0];
+}
+
+/**
+ * Makes a text that only this send has. That becomes the ticket if the result is to be kept, and the id if there is none.
+ * @param {Message} wire
+ */
+function stamp(wire) {
+  const fresh = newId();
+  const id = (wire.id ||= fresh);
+  if (headerOf(wire, resultHeader) === "none") return { fresh, id, ticket: undefined };
+  const others = Object.entries(wire.headers ?? {}).filter(([name]) => name.toLowerCase() !== ticketHeader.toLowerCase());
+  wire.headers = { ...Object.fromEntries(others), [ticketHeader]: [fresh] };
+  return { fresh, id, ticket: fresh };
 }
 
 /**
@@ -109,14 +136,16 @@ function readResult(run) {
 
 /**
  * @param {Answer} fate
+ * @param {boolean} waitsLater a request that waits will follow, and go on from a merged message to the one that runs
  * @returns {api.Status}
  */
-function readStatus(fate) {
+function readStatus(fate, waitsLater) {
   if (fate.redacted) throw new ClientError("forbidden", "the token needs the role send to see results");
   const replayed = fate.state === "dead" && fate.timed_out && fate.dead.length === 0;
+  const followed = fate.state === "merged" && fate.merged_into && waitsLater;
   const progress = fate.now?.progress;
   return {
-    state: replayed ? "waiting" : required(fate, "state"),
+    state: replayed || followed ? "waiting" : required(fate, "state"),
     progress: progress && { fraction: progress.fraction ?? null, text: progress.text ?? "" },
     result: fate.state === "succeeded" ? readResult(fate.runs[0]) : undefined,
     error: fate.runs[0]?.error || fate.dead[0]?.reason || "",
@@ -142,4 +171,6 @@ function readMember(answer) {
   return { number, id, state, error, tooLarge, result: readResult(answer) };
 }
 
-module.exports = { newId, encode, toWire, batches, resultOf, required, readResult, readStatus, readCohort, readMember };
+module.exports = {
+  ticketHeader, newId, encode, toWire, stamp, batches, resultOf, required, readResult, readStatus, readCohort, readMember,
+};

@@ -4,23 +4,23 @@ from __future__ import annotations
 
 from ._errors import BY_CODE, ClientError, Unavailable, Unsupported
 from ._hosts import Host, Hosts, Request, segment
-from ._values import Sent, Wire, new_id
+from ._values import Sent, Wire, stamp
 
 
 class Batch:
     def __init__(self, queue: str, messages: list[Wire], auto_keys: bool) -> None:
         self.sent: list[Sent] = []
         self.keyless = False  # the broker has turned out to have no keys
+        self._auto_keys = auto_keys
         self._path = f"/v1/queues/{segment(queue)}/messages"
-        self._pending: list[tuple[Wire, Sent, bool]] = []  # with whether the client has chosen the key
+        self._pending: list[tuple[Wire, Sent, str]] = []  # with the text from stamp
         for wire in messages:
-            fresh = new_id()
-            sent = Sent(queue, wire.setdefault("id", fresh))
-            auto_key = auto_keys and "key" not in wire
-            if auto_key:
-                wire["key"] = fresh
+            fresh, _ = stamp(wire)
+            sent = Sent(queue, wire["id"], job=wire["job"])
+            if auto_keys:
+                wire.setdefault("key", fresh)
             self.sent.append(sent)
-            self._pending.append((wire, sent, auto_key))
+            self._pending.append((wire, sent, fresh))
 
     def send(self, hosts: Hosts) -> None:
         """Raises the first error. Each of `sent` has its own."""
@@ -41,9 +41,10 @@ class Batch:
         again = []
         unavailable = None
         for i, pending in enumerate(self._pending):
-            wire, sent, auto_key = pending
+            wire, sent, fresh = pending
+            auto_key = self._auto_keys and wire.get("key", fresh) == fresh
             got = answer["messages"][i]
-            first_id = got["id"]
+            first_id, sent.ticket = got["id"], got.get("ticket", "")
             if "error" in got:
                 error = BY_CODE.get(got["error"].get("code"), Unavailable)(got["error"]["text"])
                 if isinstance(error, Unavailable):
@@ -56,7 +57,7 @@ class Batch:
                     sent.error = error
             elif auto_key:
                 self.keyless |= "key" not in wire
-            elif got.get("duplicate"):
+            elif got.get("duplicate") and fresh not in (first_id, sent.ticket):  # or it is an earlier try of this send
                 sent.id = first_id
                 sent.duplicate = True
         self._pending = again

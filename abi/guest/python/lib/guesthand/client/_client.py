@@ -66,10 +66,10 @@ class Client:
 
     def send(
         self, queue: str, job: str, payload: Any = None, *, delay: float | timedelta = 0, key: str = "",
-        priority: Priority | None = None, headers: Mapping[str, str] | None = None, id: str = "",
+        priority: Priority | None = None, headers: Mapping[str, str] | None = None, id: str = "", result: bool = True,
     ) -> Sent:
         """Returns when the broker has confirmed the message. After a lost answer, sends it again under the same key."""
-        return self.send_many(queue, [Message(job, payload, delay, key, priority, headers, id)])[0]
+        return self.send_many(queue, [Message(job, payload, delay, key, priority, headers, id, result)])[0]
 
     def send_many(self, queue: str, messages: Iterable[Message]) -> list[Sent]:
         """Sends in batches, and stops after one with an error. Messages beyond the error's `sent` were not sent."""
@@ -94,21 +94,29 @@ class Client:
         """Returns the state of a message now."""
         return self._status(sent, 0, inf)
 
-    def _status(self, sent: Sent, wait: float, deadline: float) -> Status:
+    def _status(self, sent: Sent, wait: float, deadline: float, follows: bool = False) -> Status:
         plain = Request("GET", f"/v1/messages/-?strict=true&{_query(sent)}")
         # Only the first try waits: a host with too many waiting requests still answers a plain one.
         first = [Request("GET", f"{plain.path}&wait={ceil(wait * 1000)}ms", wait=wait)] if wait > 0 else []
-        return self._hosts.repeat(lambda host: host.ask(first.pop() if first else plain, _read_fate), deadline)
+
+        def attempt(host: Host) -> Status:
+            request = first.pop() if first else plain
+            return host.ask(request, lambda wire: _read_fate(wire, follows and request is plain))
+
+        return self._hosts.repeat(attempt, deadline, max(0, wait))
 
     def wait(
         self, sent: Sent, timeout: float | timedelta = 300, on_progress: Callable[[Progress], object] | None = None
     ) -> Result:
-        """Returns the result of a message, after any retries. Raises Failed if it ends in another way, or Timeout."""
+        """Returns the result of a message, after any retries. Raises Failed if it ends in another way, or Timeout.
+
+        A merged message has the result of the one that runs in its place.
+        """
         deadline = time.monotonic() + seconds(timeout)
         last = None
         while True:
             asked = time.monotonic()
-            now = self._status(sent, min(SHORT_POLL if on_progress else LONG_POLL, deadline - asked), deadline)
+            now = self._status(sent, min(SHORT_POLL if on_progress else LONG_POLL, deadline - asked), deadline, True)
             if now.result is not None:
                 return now.result
             if now.state in ("dead", "rejected", "cancelled", "merged"):
@@ -202,13 +210,16 @@ def _query(sent: Sent) -> str:
     """Names the message outside the path, where an id such as ".." would get lost."""
     if not sent.id:
         raise Invalid("the message has no id; this broker does not name the first message of a duplicate")
-    return urlencode({"id": sent.id, "queue": sent.queue})
+    names = {"id": sent.id, "queue": sent.queue, "job": sent.job, "ticket": sent.ticket}
+    return urlencode({name: value for name, value in names.items() if value or name == "queue"})
 
 
-def _read_fate(wire: Wire) -> Status:
+def _read_fate(wire: Wire, waits_later: bool) -> Status:
     if wire.get("redacted"):
         raise Forbidden("the token needs the role send to see results")
     status = _values.read_status(wire)
     if status.state == "dead" and wire.get("timed_out") and not wire["dead"]:
         status.state = "waiting"  # it was replayed
+    if status.state == "merged" and waits_later and wire.get("merged_into"):
+        status.state = "waiting"  # a request that waits goes on to the other message
     return status

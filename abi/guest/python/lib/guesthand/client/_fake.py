@@ -14,7 +14,7 @@ from ._client import Client
 from ._errors import Conflict, NotFound, Timeout
 from ._hosts import Host, Hosts, Request
 from ._transaction import Cursor
-from ._values import Message, Result, Sent, Wire, encode, new_id
+from ._values import TICKET, Message, Result, Sent, Wire, encode, new_id
 
 
 @dataclass
@@ -31,6 +31,7 @@ class Recorded:
     headers: dict[str, str]
     cohort: str  # the id of its cohort, if it is a member
     state: str = "waiting"  # or succeeded, dead, cancelled
+    _ticket: str = field(default="", repr=False, compare=False)
     _outcome: Wire = field(default_factory=lambda: {"error": ""}, repr=False)
 
 
@@ -76,7 +77,7 @@ class FakeHost(Host):
             self.signals.append((name, query["name"], Result(body)))
             answer = {"waited": []}
         elif "id" in query:
-            answer = self._message(query["queue"], query["id"], cancel=verb == "messages/-/cancel")
+            answer = self._message(query["queue"], query["id"], query.get("ticket"), cancel=verb == "messages/-/cancel")
         elif kind == "cohorts":
             answer = self._cohort(name or self._open(request.body), verb, query.get("state"), request.body)
         else:
@@ -87,12 +88,13 @@ class FakeHost(Host):
         job, key = wire["job"], wire.get("key", "")
         first = key and next((m for m in self.messages if (m.queue, m.job, m.key) == (queue, job, key)), None)
         if first:
-            return {"id": first.id, "duplicate": True}
+            return {"id": first.id, "ticket": first._ticket, "duplicate": True}
         message = Recorded(
             queue, job, Result(b64decode(wire["payload_base64"])), wire.get("id") or new_id(), key,
             priority=wire.get("priority"),
             not_before=datetime.fromisoformat(wire["not_before"]) if "not_before" in wire else None,
-            headers={name: values[0] for name, values in wire.get("headers", {}).items()},
+            headers={name: values[0] for name, values in wire.get("headers", {}).items() if name != TICKET},
+            _ticket=wire.get("headers", {}).get(TICKET, [""])[0],
             cohort=cohort,
         )
         self.messages.append(message)
@@ -103,10 +105,11 @@ class FakeHost(Host):
             except Exception as e:
                 message._outcome["error"] = str(e)
                 message.state = "dead"
-        return {"id": message.id}
+        return {"id": message.id, "ticket": message._ticket}
 
-    def _message(self, queue: str, id: str, cancel: bool) -> Wire:
-        message = next((m for m in self.messages if (m.queue, m.id) == (queue, id)), None)
+    def _message(self, queue: str, id: str, ticket: str | None, cancel: bool) -> Wire:
+        named = (m for m in reversed(self.messages) if (m.queue, m.id) == (queue, id) and ticket in (None, m._ticket))
+        message = next(named, None)
         if message is None:
             if cancel:
                 raise NotFound(f"there is no message {id}")

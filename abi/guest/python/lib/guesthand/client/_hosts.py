@@ -117,9 +117,12 @@ class Hosts:
         self._retry_for = retry_for
         self._current = 0
 
-    def repeat(self, attempt: Callable[[Host], T], deadline: float = inf) -> T:
-        """Calls `attempt` with one host after the other, for as long as it raises Unavailable."""
-        deadline = min(deadline, time.monotonic() + self._retry_for)
+    def repeat(self, attempt: Callable[[Host], T], deadline: float = inf, wait: float = 0) -> T:
+        """Calls `attempt` with one host after the other, for as long as it raises Unavailable.
+
+        The first try may be held back for the time `wait`, which does not count as a time without an answer.
+        """
+        began = time.monotonic()
         pause = FIRST_PAUSE
         while True:
             at = self._current
@@ -127,6 +130,7 @@ class Hosts:
                 return attempt(self.all[at])
             except Unavailable:
                 self._current = (at + 1) % len(self.all)
+                deadline = min(deadline, min(time.monotonic(), began + wait) + self._retry_for)
                 if time.monotonic() + pause > deadline:
                     raise
             time.sleep(pause)

@@ -7,7 +7,7 @@ import os
 import time
 from base64 import b64decode, b64encode
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Any, Literal
 
@@ -19,6 +19,9 @@ Wire = dict[str, Any]
 # A request ends after this many messages, or before it has this many bytes of payloads and headers.
 BATCH_MESSAGES = 1000
 BATCH_BYTES = 4 << 20
+
+TICKET = "Guesthand-Ticket"
+RESULT = "Guesthand-Result"
 
 _to_json = json.JSONEncoder(separators=(",", ":"), allow_nan=False).encode
 
@@ -34,16 +37,22 @@ class Message:
     priority: Priority | None = None
     headers: Mapping[str, str] | None = None
     id: str = ""  # the default is a new UUID
+    result: bool = True  # False: nobody will wait for the result, so the hosts need not keep it
 
 
 @dataclass
 class Sent:
-    """Names a message. To ask about it in another process, make one from its queue and id."""
+    """Names a message. To ask about it in another process, make one from its queue, id, job and ticket.
+
+    Queue and id alone name the latest message with that id.
+    """
 
     queue: str
     id: str  # of a duplicate: the first message's, or "" if that is not known
     duplicate: bool = False
     error: ClientError | None = None  # in ClientError.sent: why the broker has not confirmed this message
+    job: str = field(default="", compare=False)
+    ticket: str = field(default="", compare=False)  # tells it from others with its id; "" if its result is not kept
 
 
 class Result(bytes):
@@ -128,10 +137,6 @@ def to_wire(message: Message, trace: Mapping[str, str]) -> Wire:
     if not message.job:
         raise Invalid("the message has no job")
     wire: Wire = {"job": message.job, "payload_base64": b64encode(encode(message.payload)).decode()}
-    if message.id:
-        wire["id"] = message.id
-    if message.key:
-        wire["key"] = message.key
     if message.priority is not None:
         if message.priority not in ("high", "normal", "low"):
             raise Invalid(f"{message.priority!r} is not a priority; use high, normal or low")
@@ -143,7 +148,31 @@ def to_wire(message: Message, trace: Mapping[str, str]) -> Wire:
             raise Invalid(f"{message.delay!r} is not a delay; use seconds or a timedelta") from e
     if trace or message.headers:
         wire["headers"] = {name: [str(value)] for name, value in {**trace, **(message.headers or {})}.items()}
+    if not message.result:
+        wire.setdefault("headers", {})[RESULT] = ["none"]
+    if key := message.key or _header(wire, "Guesthand-Key"):
+        wire["key"] = key
+    if id := message.id or _header(wire, "Guesthand-Id") or _header(wire, "ce-id"):
+        wire["id"] = id
     return wire
+
+
+def _header(wire: Wire, name: str) -> str:
+    return next((values[0] for own, values in wire.get("headers", {}).items() if own.lower() == name.lower()), "")
+
+
+def stamp(wire: Wire) -> tuple[str, str]:
+    """Returns a text that only this send has, and the message's ticket.
+
+    The text becomes the ticket if the result is to be kept, and the id if the message has none.
+    """
+    fresh = new_id()
+    wire.setdefault("id", fresh)
+    if _header(wire, RESULT) == "none":
+        return fresh, ""
+    others = {name: values for name, values in wire.get("headers", {}).items() if name.lower() != TICKET.lower()}
+    wire["headers"] = {**others, TICKET: [fresh]}
+    return fresh, fresh
 
 
 def batches(messages: Iterable[Message], trace: Mapping[str, str]) -> Iterator[list[Wire]]:

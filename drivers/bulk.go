@@ -1,0 +1,29 @@
+package drivers
+
+import (
+	"context"
+	"time"
+)
+
+// BucketWrite is a Bucket.Put, or with Delete a Bucket.Delete.
+type BucketWrite struct {
+	Key, Value []byte
+	TTL        time.Duration
+	Delete     bool
+}
+
+// BulkWriter is implemented by buckets that make many writes together much faster than concurrent calls do.
+type BulkWriter interface {
+	// WriteMany makes the writes in their order, and returns an error for each, like Put. It is not an error to delete a key
+	// that has no value.
+	WriteMany(ctx context.Context, writes []BucketWrite) []error
+}
+
+// Within returns the options with the quota that an Expendable bucket has at a broker of so many bytes; 0 means any size.
+func (o BucketOptions) Within(brokerBytes int64) BucketOptions {
+	const share, keyCost = 8, 512
+	if most := brokerBytes / share; o.Expendable && most > 0 && (o.MaxBytes == 0 || most < o.MaxBytes) {
+		o.MaxBytes, o.MaxKeys = most, int(max(1, most/keyCost))
+	}
+	return o
+}

@@ -1,0 +1,56 @@
+package pgdriver
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/guesthand/guesthand/drivers"
+)
+
+// A statement makes at most so many writes, and ends after so many bytes. It keeps the bucket locked until it commits.
+const (
+	bulkWrites = 256
+	bulkBytes  = 4 << 20
+)
+
+// WriteMany implements drivers.BulkWriter. Single writes to a bucket would each wait for the commit of the one before.
+func (b *bucket) WriteMany(ctx context.Context, writes []drivers.BucketWrite) []error {
+	errs := make([]error, len(writes))
+	for next := 0; next < len(writes); {
+		var keys, values [][]byte // a nil value deletes
+		var ttls []int64
+		var places []int
+		for size := 0; next < len(writes) && len(places) < bulkWrites && size < bulkBytes; next++ {
+			w := writes[next]
+			if errs[next] = b.check(ctx, w.Key); errs[next] == nil && len(w.Value) > MaxPayload {
+				errs[next] = fmt.Errorf("value of %d bytes, the driver takes %d: %w", len(w.Value), MaxPayload, drivers.ErrTooLarge)
+			}
+			if errs[next] != nil {
+				continue
+			}
+			switch {
+			case w.Delete:
+				w.Value = nil
+			case w.Value == nil:
+				w.Value = []byte{}
+			}
+			keys, values = append(keys, w.Key), append(values, w.Value)
+			ttls, places = append(ttls, ceilMicro(min(w.TTL, maxTTL))), append(places, next)
+			size += len(w.Value)
+		}
+		if len(places) == 0 {
+			break
+		}
+		var answers []int32
+		err := b.row(ctx, b.d.sql.kvWrite, []any{b.o.Name, keys, values, ttls, b.o.MaxKeys, b.o.MaxBytes}, &answers)
+		for i, place := range places {
+			switch {
+			case err != nil:
+				errs[place] = b.d.wrap("write to bucket "+b.o.Name, err)
+			case answers[i] < 0:
+				errs[place] = drivers.ErrQuota
+			}
+		}
+	}
+	return errs
+}

@@ -1,0 +1,164 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host"
+	"github.com/guesthand/guesthand/host/internal/kept"
+	"github.com/guesthand/guesthand/host/internal/peers"
+	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/worker"
+)
+
+// maxDescribing is how many waits that are over may ask the other hosts at once where their messages are. Further ones
+// answer without that.
+const maxDescribing = 8
+
+// keepingHost is a host that keeps results for their senders.
+type keepingHost interface{ Lookup() peers.Lookup }
+
+var _ keepingHost = (*host.Host)(nil)
+
+// ownRefs returns the messages that r can name for the caller. So the messages of other jobs with the id do not exist for it.
+func (c caller) ownRefs(r kept.Ref) (refs []kept.Ref) {
+	if !c.limited() {
+		return []kept.Ref{r}
+	}
+	for _, place := range c.places {
+		own := r
+		queue, job, named := strings.Cut(place, "/")
+		if own.Queue = queue; named {
+			own.Job = job
+		}
+		if (r.Queue == "" || r.Queue == queue) && (r.Job == "" || r.Job == own.Job) {
+			refs = append(refs, own)
+		}
+	}
+	return refs
+}
+
+// keptFate answers a question about a message whose result is kept. With a wait, it follows a merged message.
+func (s *Server) keptFate(ctx context.Context, l peers.Lookup, q question, m *kept.Label) (f Fate, err error) {
+	f = Fate{ID: q.ID, Ticket: m.Ticket, State: "unknown", Runs: []ledger.Row{}, Dead: []drivers.DeadLetter{}}
+	var end *kept.End
+	if !q.waits {
+		end, err = l.Ended(ctx, m)
+	} else {
+		asked := m.Ref
+		f.TimedOut, err = s.waitFor(ctx, q.wait, func(waiting context.Context) (err error) {
+			m, end, err = l.Await(waiting, m, true)
+			return err
+		})
+		if f.TimedOut { // the time may have been too short for one look
+			if last, err := l.Ended(ctx, m); err == nil && last != nil && last.Into == nil {
+				end, f.TimedOut = last, false
+			}
+		}
+		if m.Ref != asked {
+			f.MergedInto = m.ID
+		}
+	}
+	switch {
+	case end != nil:
+		return f, s.describeEnd(ctx, l, q, m, end, &f)
+	case err != nil && q.waits:
+		return f, err
+	case err != nil: // the hosts may still know
+		f.Silent = []string{"the store: " + err.Error()}
+	}
+	if !m.Sent.IsZero() {
+		f.State = "waiting"
+	}
+	if q.waits {
+		select {
+		case s.describing <- struct{}{}:
+			defer func() { <-s.describing }()
+		default:
+			return f, nil
+		}
+	}
+	return f, s.describeUnfinished(ctx, l, q, m, &f)
+}
+
+func (s *Server) describeEnd(ctx context.Context, l peers.Lookup, q question, m *kept.Label, end *kept.End, f *Fate) error {
+	if end.Lost && !q.browses {
+		return fmt.Errorf("message %s has succeeded, but %w", q.ID, peers.ErrResultLost)
+	}
+	last := end.Row
+	f.State, f.ResultLost = stateOf(last), end.Lost
+	if end.Into != nil {
+		f.MergedInto = end.Into.ID
+	}
+	if last.Attempt > 1 || (q.browses && !m.Unique()) { // otherwise no ledger has more to tell
+		if err := s.addRuns(ctx, l, q, m, f); err != nil {
+			return err
+		}
+		f.Runs = slices.DeleteFunc(f.Runs, func(r ledger.Row) bool {
+			return r.Final() && r.Worker == last.Worker && r.Attempt == last.Attempt && r.Started.Equal(last.Started) && r.Outcome == last.Outcome
+		})
+	}
+	f.Runs = slices.Insert(f.Runs, 0, callerIn(ctx).visibleRun(last))
+	if last.Settlement == ledger.DeadLettered {
+		return s.addLetters(ctx, m, f)
+	}
+	return nil
+}
+
+func (s *Server) describeUnfinished(ctx context.Context, l peers.Lookup, q question, m *kept.Label, f *Fate) error {
+	now, err := l.Unfinished(ctx, m)
+	if err != nil {
+		return err
+	}
+	if err := s.addRuns(ctx, l, q, m, f); err != nil {
+		return err
+	}
+	switch {
+	case len(now.Items) > 0:
+		f.Now = &now.Items[0]
+	case m.Unique() && len(f.Runs) > 0 && f.Runs[0].Settlement == ledger.Acked && f.Runs[0].Outcome != ledger.Merged:
+		// It has just ended, or its host kept no result.
+		f.State, f.TimedOut = stateOf(f.Runs[0]), false
+		return nil
+	case !m.Sent.IsZero():
+		asSent, err := l.AsSent(m)
+		if err != nil {
+			return err
+		}
+		f.Now = &asSent
+	default:
+		return nil
+	}
+	if f.State = "waiting"; f.Now.Why == worker.WhyRunning {
+		f.State = "running"
+	}
+	return nil
+}
+
+// addRuns sets the runs that the ledgers have. Somebody who browses also sees those of other messages with the id.
+func (s *Server) addRuns(ctx context.Context, l peers.Lookup, q question, m *kept.Label, f *Fate) error {
+	runs, err := s.view.AllRuns(ctx, ledger.Filter{ID: m.ID, Queue: m.Queue, Limit: maxPage})
+	if err != nil && !errors.Is(err, host.ErrNoLedger) {
+		return err
+	}
+	f.Silent = union(f.Silent, runs.Silent)
+	f.Runs = keep(runs.Items, func(r ledger.Row) bool { return l.IsRunOf(m, r) })
+	if q.browses && q.Job == "" {
+		f.Runs = append(f.Runs, keep(runs.Items, func(r ledger.Row) bool { return !l.IsRunOf(m, r) })...)
+	}
+	return nil
+}
+
+func (s *Server) addLetters(ctx context.Context, m *kept.Label, f *Fate) error {
+	letters, err := s.letters(ctx, m.Queue, m.ID)
+	f.Dead = callerIn(ctx).visibleLetters(m.Queue, keep(letters, func(l drivers.DeadLetter) bool {
+		ticket, _ := l.Headers.Get(abi.HeaderTicket)
+		return ticket == m.Ticket
+	}))
+	return err
+}

@@ -1,0 +1,261 @@
+// Package kept keeps the ends and results of messages for the senders that wait for them.
+//
+// A producer may use an id twice. So each send gets a ticket, which travels in the header Guesthand-Ticket, and the end of a
+// message is kept under its queue, job and ticket. A label leads from an id, or from a key against duplicates, to the latest
+// ticket. Messages of other producers have no ticket, and cost nothing here.
+//
+// Ends and labels are entries in a bucket of the store (shared.go). If no other host could read them, they are in a file of
+// the data directory instead (file.go). That file also takes them while the store is away. Both places drop their oldest
+// entries when they are full.
+package kept
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/logkey"
+)
+
+// Format is the version of the entries.
+const Format = 1
+
+const (
+	// storeTime is how long the store or the file may take for one read or write.
+	storeTime = 10 * time.Second
+	// hostWriteTime is the same for a write of a running host. Sends and settlements wait for it, and the file is at hand.
+	hostWriteTime = 3 * time.Second
+	// copyEvery is how often a host tries to copy entries from its file to a store that was away, copyStep how many at once.
+	copyEvery = 2 * time.Second
+	copyStep  = 2000
+)
+
+// Options configures a Store.
+type Options struct {
+	Keep time.Duration
+	Max  int64 // bytes
+	File *File
+	// Broker names the store. Bucket is opened with BucketOptions, and Existing is the same without creating it. Both are
+	// nil if no other host can read the store.
+	Broker           string
+	Bucket, Existing drivers.Bucket
+	Logger           *slog.Logger
+}
+
+// Store has the ends and labels of the queues that share one store. Its methods may be called concurrently.
+type Store struct {
+	o      Options
+	shared *shared // nil if everything is in the file
+	// away is true while the file has entries that belong in the store. New entries then go to the file too, in order.
+	away     atomic.Bool
+	wentAway chan struct{}
+	warnings rate.Sometimes
+	waiters  waiters
+
+	writing chan struct{} // holds a token during a write
+	mu      sync.Mutex
+	next    *group // collects the entries for the next write
+}
+
+// New returns a store. It does no I/O.
+func New(o Options) *Store {
+	s := &Store{o: o, wentAway: make(chan struct{}, 1), writing: make(chan struct{}, 1), warnings: rate.Sometimes{Interval: time.Minute}}
+	s.waiters.init()
+	if o.Bucket != nil {
+		s.shared = newShared(o)
+	}
+	return s
+}
+
+// key names an entry. It is a digest, because ids can be long and keys can be secret.
+type key [16]byte
+
+func keyOf(parts ...string) key {
+	var text []byte
+	for _, part := range parts {
+		text = append(binary.AppendUvarint(text, uint64(len(part))), part...)
+	}
+	sum := sha256.Sum256(text)
+	return key(sum[:16])
+}
+
+type entry struct {
+	key   key
+	value []byte
+	ttl   time.Duration
+}
+
+// get returns the value of an entry, or nil if there is none.
+func (s *Store) get(ctx context.Context, k key) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, storeTime)
+	defer cancel()
+	if s.shared == nil || s.away.Load() {
+		if value, err := s.o.File.get(ctx, k); value != nil || s.shared == nil {
+			return value, err
+		}
+	}
+	return s.shared.get(ctx, k)
+}
+
+// group is the entries of concurrent callers, which are written together.
+type group struct {
+	entries []entry
+	done    chan struct{}
+}
+
+// put stores entries. It logs a failure, because no message may wait or run again for the sake of its result.
+func (s *Store) put(entries []entry) {
+	if len(entries) == 0 {
+		return
+	}
+	s.mu.Lock()
+	first := s.next == nil
+	if first {
+		s.next = &group{done: make(chan struct{})}
+	}
+	g := s.next
+	g.entries = append(g.entries, entries...)
+	s.mu.Unlock()
+	if !first {
+		<-g.done
+		return
+	}
+	defer close(g.done)
+	s.writing <- struct{}{}
+	defer func() { <-s.writing }()
+	s.mu.Lock()
+	s.next = nil
+	s.mu.Unlock()
+	if err := s.write(lastOfEach(g.entries)); err != nil {
+		s.warn("could not keep the results of messages; their senders may wait in vain", err)
+	}
+}
+
+// lastOfEach leaves only the last entry of each key.
+func lastOfEach(entries []entry) []entry {
+	last := make(map[key]int, len(entries))
+	for i, e := range entries {
+		last[e.key] = i
+	}
+	all := entries[:0]
+	for i, e := range entries {
+		if last[e.key] == i {
+			all = append(all, e)
+		}
+	}
+	return all
+}
+
+func (s *Store) write(entries []entry) error {
+	if s.shared == nil {
+		return s.o.File.put(entries, "")
+	}
+	if s.away.Load() {
+		return s.o.File.put(entries, s.o.Broker)
+	}
+	if !s.waiters.watched.Load() { // only a running host copies from the file
+		return s.shared.put(entries, storeTime)
+	}
+	storeErr := s.shared.put(entries, hostWriteTime)
+	if storeErr == nil {
+		return nil
+	}
+	if err := s.o.File.put(entries, s.o.Broker); err != nil {
+		return errors.Join(storeErr, err)
+	}
+	s.warn("the store does not take the results of messages; until it does, only this host has them", storeErr)
+	s.away.Store(true)
+	signal(s.wentAway)
+	return nil
+}
+
+func (s *Store) warn(text string, err error) {
+	s.warnings.Do(func() { s.o.Logger.Warn(text, logkey.Error, err) })
+}
+
+// signal leaves a token in a channel with room for one.
+func signal(c chan struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// Run does a host's work in the background, until ctx ends.
+func (s *Store) Run(ctx context.Context) {
+	s.waiters.watched.Store(true)
+	if s.shared == nil {
+		return
+	}
+	var running sync.WaitGroup
+	running.Go(func() { s.shared.announce(ctx) })
+	running.Go(func() { s.watch(ctx) })
+	s.copyToStore(ctx)
+	running.Wait()
+}
+
+// copyToStore moves entries from the file to the store, also those from before the host's start.
+func (s *Store) copyToStore(ctx context.Context) {
+	for {
+		more, err := s.copySome(ctx)
+		var wake <-chan struct{}
+		var again <-chan time.Time
+		switch {
+		case ctx.Err() != nil:
+			return
+		case err != nil:
+			s.warn("could not move results from this host to the store; trying again", err)
+			again = time.After(copyEvery)
+		case more:
+			continue
+		default:
+			wake = s.wentAway
+		}
+		select {
+		case <-wake:
+		case <-again:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (s *Store) copySome(ctx context.Context) (more bool, err error) {
+	if s.away.Load() { // a store that is still away must not hold up the writes to the file
+		if _, err := s.shared.head(ctx); err != nil {
+			return false, err
+		}
+	}
+	s.writing <- struct{}{}
+	defer func() { <-s.writing }()
+	entries, err := s.o.File.owed(ctx, s.o.Broker, copyStep)
+	if err != nil {
+		return false, err
+	}
+	s.away.Store(len(entries) > 0)
+	if len(entries) == 0 {
+		return false, nil
+	}
+	if err := s.shared.put(entries, storeTime); err != nil {
+		return false, err
+	}
+	return true, s.o.File.remove(ctx, entries)
+}
+
+// Close tells the other hosts about the last entries. Run must have returned.
+func (s *Store) Close() {
+	if s.shared == nil {
+		return
+	}
+	if err := s.shared.flush(); err != nil {
+		s.warn("could not tell the other hosts about the last results; they find them within seconds", err)
+	}
+}

@@ -1,0 +1,178 @@
+package kept
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/drivers"
+)
+
+const (
+	// noResult is the value of Guesthand-Result with which a sender says that it will not ask for the result.
+	noResult = "none"
+	// maxDelay bounds how much longer the label of a delayed message is kept.
+	maxDelay = 10 * 365 * 24 * time.Hour
+	// firstSendTime is how long a duplicate waits for the label of a first message that is just being sent.
+	firstSendTime = time.Second
+	// shortestKeyTime is the least time for which a broker remembers a key.
+	shortestKeyTime = 2 * time.Minute
+)
+
+// Label is what is known of a message from its send.
+type Label struct {
+	Ref
+	Sent time.Time `json:"sent"`
+	Due  time.Time `json:"due,omitzero"`
+}
+
+// Unique reports whether the message's id was made for this send, so that no other message has it.
+func (r Ref) Unique() bool { return r.ID == r.Ticket }
+
+// idKey is the key of the latest send with an id. job may be "".
+func idKey(queue, job, id string) key { return keyOf("id", queue, job, id) }
+
+func duplicateKey(queue, job, key string) key { return keyOf("key", queue, job, key) }
+
+func wantsNoResult(h drivers.Header) bool {
+	value, _ := h.Get(abi.HeaderResult)
+	return value == noResult
+}
+
+// Stamp returns a message with a ticket, unless it needs none. A message without an id gets its ticket as the id.
+func Stamp(m drivers.Message) (drivers.Message, error) {
+	if value, _ := m.Headers.Get(abi.HeaderResult); value != "" && value != noResult {
+		return m, fmt.Errorf("header %s: %.64q is not known; write %s, or leave the header out: %w",
+			abi.HeaderResult, value, noResult, drivers.ErrInvalid)
+	}
+	ticket, _ := m.Headers.Get(abi.HeaderTicket)
+	if len(ticket) > drivers.MaxName {
+		return m, fmt.Errorf("ticket of %d bytes, at most %d: %w", len(ticket), drivers.MaxName, drivers.ErrInvalid)
+	}
+	headerID, _ := m.Headers.Get(abi.HeaderID)
+	eventID, _ := m.Headers.Get(abi.HeaderCEID)
+	id := cmp.Or(m.ID, headerID, eventID)
+	if id == "" && wantsNoResult(m.Headers) { // the driver's id tells it from all others
+		return m, nil
+	}
+	if id == "" || ticket == "" {
+		fresh, err := uuid.NewV7()
+		if err != nil {
+			return m, err
+		}
+		id, ticket = cmp.Or(id, fresh.String()), cmp.Or(ticket, fresh.String())
+	}
+	m.ID, m.Headers = id, m.Headers.Clone()
+	m.Headers.Set(abi.HeaderTicket, ticket)
+	return m, nil
+}
+
+// Sent notes stamped messages that were sent from the time began on, and completes the broker's answers with tickets. A
+// duplicate gets the id and ticket of the first message with its key.
+func (s *Store) Sent(ctx context.Context, queue string, ms []drivers.Message, sent []drivers.Sent, began time.Time) {
+	var entries []entry
+	var duplicates []int
+	for i, m := range ms {
+		ticket, _ := m.Headers.Get(abi.HeaderTicket)
+		switch repeat := keyOfMessage(m) == ticket; { // a client's own key: the duplicate is this very send
+		case sent[i].Err != nil || ticket == "":
+		case sent[i].Duplicate && !repeat:
+			duplicates = append(duplicates, i)
+		case !wantsNoResult(m.Headers):
+			sent[i].ID, sent[i].Ticket = m.ID, ticket
+			entries = s.appendLabels(entries, m, Label{Ref: Ref{queue, m.Job, m.ID, ticket}, Sent: began.UTC()})
+		}
+	}
+	s.put(entries)
+	patience := time.Now().Add(firstSendTime)
+	inParallel(len(duplicates), func(n int) error {
+		i := duplicates[n]
+		if first := s.first(ctx, queue, ms[i], sent[i].ID, patience); first != nil {
+			sent[i].ID, sent[i].Ticket = first.ID, first.Ticket
+		}
+		return nil
+	})
+}
+
+func keyOfMessage(m drivers.Message) string {
+	key, _ := m.Headers.Get(abi.HeaderKey)
+	return cmp.Or(m.Key, key)
+}
+
+func (s *Store) appendLabels(entries []entry, m drivers.Message, l Label) []entry {
+	due := m.NotBefore
+	if text, ok := m.Headers.Get(abi.HeaderNotBefore); ok && due.IsZero() {
+		due, _ = drivers.ParseTime(text) // the driver has accepted it
+	}
+	// A label expires before the end, so that it never says of an ended message that it still waits.
+	ttl := s.o.Keep
+	if delay := time.Until(due); delay > 0 {
+		l.Due = time.Now().Add(min(delay, maxDelay)).UTC()
+		ttl += min(delay, maxDelay)
+	}
+	text, err := json.Marshal(l)
+	if err != nil {
+		s.warn("could not note a sent message", err)
+		return entries
+	}
+	entries = append(entries, entry{idKey(l.Queue, "", l.ID), text, ttl})
+	if !l.Unique() {
+		entries = append(entries, entry{idKey(l.Queue, l.Job, l.ID), text, ttl})
+	}
+	if key := keyOfMessage(m); key != "" && key != l.Ticket {
+		entries = append(entries, entry{duplicateKey(l.Queue, l.Job, key), text, ttl})
+	}
+	return entries
+}
+
+// first returns the message of which m is a duplicate, or nil. id is that message's if the broker has named it. Until the
+// time patience, it waits for a label that is missing, or that may be of an earlier message with the key.
+func (s *Store) first(ctx context.Context, queue string, m drivers.Message, id string, patience time.Time) *Label {
+	if wantsNoResult(m.Headers) {
+		patience = time.Time{}
+	}
+	for {
+		l, err := s.label(ctx, queue, duplicateKey(queue, m.Job, keyOfMessage(m)))
+		if err != nil {
+			s.warn("could not look up the first message of a duplicate", err)
+			return nil
+		}
+		if l != nil && id != "" && l.ID != id {
+			l = nil
+		}
+		if l != nil && (id != "" || time.Since(l.Sent) < shortestKeyTime) || time.Now().After(patience) {
+			return l
+		}
+		select {
+		case <-time.After(pageEvery):
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+// Latest returns the latest send with an id, or nil if none is known. Unless job is "", only that job counts.
+func (s *Store) Latest(ctx context.Context, queue, job, id string) (*Label, error) {
+	l, err := s.label(ctx, queue, idKey(queue, "", id))
+	if l == nil || job == "" || l.Job == job {
+		return l, err
+	}
+	return s.label(ctx, queue, idKey(queue, job, id))
+}
+
+func (s *Store) label(ctx context.Context, queue string, k key) (*Label, error) {
+	text, err := s.get(ctx, k)
+	if text == nil {
+		return nil, err
+	}
+	l := &Label{Ref: Ref{Queue: queue}}
+	if err := decode("the label of a message", text, l); err != nil {
+		return nil, err
+	}
+	return l, nil
+}

@@ -1,0 +1,209 @@
+package kept
+
+import (
+	"cmp"
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"log/slog"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/guesthand/guesthand/drivers"
+)
+
+// BucketName is the bucket of the store that has the entries.
+const BucketName = "guesthand.results"
+
+const (
+	// entrySize is about what a small entry takes at a broker, with the broker's own overhead. It limits their number.
+	entrySize = 512
+	// parallel is how many calls go to the store at once.
+	parallel = 64
+)
+
+// BucketOptions describes the bucket for a Store of max bytes.
+func BucketOptions(max int64) drivers.BucketOptions {
+	return drivers.BucketOptions{Name: BucketName, MaxBytes: max, MaxKeys: int(min(max/entrySize, 1<<30)), Expendable: true}
+}
+
+// shared has entries in a bucket. A bucket can neither list its keys nor report changes, so hosts list the entries that
+// they have written in a log (log.go). Waiting hosts read the log's end, and a full bucket drops entries from its beginning.
+type shared struct {
+	bucket, existing drivers.Bucket
+	keep             time.Duration
+	log              *slog.Logger
+
+	mu       sync.Mutex
+	unlisted []listed      // written by this host, and not yet in the log
+	written  chan struct{} // has a token after a write
+
+	changing chan struct{} // holds a token while the log is changed; it guards what follows
+	next     uint64        // no page before this one is free
+	first    uint64        // no page before this one exists
+}
+
+func newShared(o Options) *shared {
+	return &shared{bucket: o.Bucket, existing: o.Existing, keep: o.Keep, log: o.Logger,
+		written: make(chan struct{}, 1), changing: make(chan struct{}, 1)}
+}
+
+func (k key) inBucket() []byte { return hex.AppendEncode(nil, k[:]) }
+
+func (b *shared) get(ctx context.Context, k key) ([]byte, error) { return b.read(ctx, k.inBucket()) }
+
+// read returns nil if a key has no value.
+func (b *shared) read(ctx context.Context, key []byte) ([]byte, error) {
+	value, err := b.existing.Get(ctx, key)
+	if errors.Is(err, drivers.ErrNotFound) {
+		return nil, nil
+	}
+	return value, err
+}
+
+// put stores entries, and drops the oldest ones if there is no room. The store may take so long for each write.
+func (b *shared) put(entries []entry, writeTime time.Duration) (err error) {
+	for {
+		if entries, err = b.putOnce(entries, writeTime); err != nil {
+			return err
+		}
+		if len(entries) == 0 {
+			break
+		}
+		ctx, cancel := context.WithTimeout(context.Background(), storeTime)
+		b.changing <- struct{}{}
+		err = b.makeRoom(ctx, sizeOf(entries))
+		<-b.changing
+		cancel()
+		if err != nil {
+			return err
+		}
+	}
+	b.mu.Lock()
+	many := len(b.unlisted) >= 4*pageEntries
+	b.mu.Unlock()
+	if many { // a command has no goroutine that lists them
+		return b.flush()
+	}
+	signal(b.written)
+	return nil
+}
+
+func sizeOf(entries []entry) (bytes int) {
+	for _, e := range entries {
+		bytes += len(e.value) + entrySize
+	}
+	return bytes
+}
+
+// putOnce returns the entries for which the bucket has no room.
+func (b *shared) putOnce(entries []entry, writeTime time.Duration) (refused []entry, err error) {
+	ctx, cancel := context.WithTimeout(context.Background(), writeTime)
+	defer cancel()
+	writes := make([]drivers.BucketWrite, len(entries))
+	for i, e := range entries {
+		writes[i] = drivers.BucketWrite{Key: e.key.inBucket(), Value: e.value, TTL: e.ttl}
+	}
+	errs := b.write(ctx, writes)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for i, e := range entries {
+		switch {
+		case errs[i] == nil:
+			b.unlisted = append(b.unlisted, listed{e.key, crc32.ChecksumIEEE(e.value)})
+		case errors.Is(errs[i], drivers.ErrQuota):
+			refused = append(refused, e)
+		default:
+			err = errs[i]
+		}
+	}
+	return refused, err
+}
+
+// write returns an error for each write.
+func (b *shared) write(ctx context.Context, writes []drivers.BucketWrite) []error {
+	if bulk, ok := b.bucket.(drivers.BulkWriter); ok {
+		if errs := bulk.WriteMany(ctx, writes); !errors.Is(errs[0], drivers.ErrUnsupported) {
+			return errs
+		}
+	}
+	return inParallel(len(writes), func(i int) error {
+		w := writes[i]
+		if !w.Delete {
+			return b.bucket.Put(ctx, w.Key, w.Value, w.TTL)
+		}
+		if err := b.bucket.Delete(ctx, w.Key); !errors.Is(err, drivers.ErrNotFound) {
+			return err
+		}
+		return nil
+	})
+}
+
+func inParallel(n int, call func(i int) error) []error {
+	errs := make([]error, n)
+	var calls errgroup.Group
+	calls.SetLimit(parallel)
+	for i := range n {
+		calls.Go(func() error {
+			errs[i] = call(i)
+			return nil
+		})
+	}
+	_ = calls.Wait() // the errors are in errs
+	return errs
+}
+
+// makeRoom drops the oldest entries, about twice so many bytes of them. The caller holds changing.
+func (b *shared) makeRoom(ctx context.Context, bytes int) error {
+	for freed := 0; freed < 2*bytes; {
+		oldest, page, err := b.oldest(ctx)
+		if err != nil {
+			return err
+		}
+		if oldest == nil && freed > 0 {
+			return nil
+		}
+		if oldest == nil {
+			return fmt.Errorf("bucket %s has no room for %d bytes, and no entry to drop: %w", BucketName, bytes, drivers.ErrQuota)
+		}
+		dropped, err := b.drop(ctx, oldest, page)
+		if err != nil {
+			return err
+		}
+		if page != nil {
+			b.first++
+		}
+		freed += dropped + 1
+	}
+	return nil
+}
+
+// drop deletes listed entries and their page, which may be nil. It spares entries that were written again since.
+func (b *shared) drop(ctx context.Context, entries []listed, page []byte) (bytes int, err error) {
+	values := make([][]byte, len(entries))
+	err = cmp.Or(inParallel(len(entries), func(i int) (err error) {
+		values[i], err = b.get(ctx, entries[i].key)
+		return err
+	})...)
+	if err != nil {
+		return 0, err
+	}
+	var deletes []drivers.BucketWrite
+	for i, e := range entries {
+		if values[i] != nil && crc32.ChecksumIEEE(values[i]) == e.sum {
+			deletes = append(deletes, drivers.BucketWrite{Key: e.key.inBucket(), Delete: true})
+			bytes += len(values[i]) + entrySize
+		}
+	}
+	if page != nil {
+		deletes = append(deletes, drivers.BucketWrite{Key: page, Delete: true})
+	}
+	if len(deletes) == 0 {
+		return 0, nil
+	}
+	return bytes, cmp.Or(b.write(ctx, deletes)...)
+}

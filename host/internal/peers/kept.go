@@ -1,0 +1,242 @@
+package peers
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/kept"
+	"github.com/guesthand/guesthand/host/internal/peers/ask"
+	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/logkey"
+	"github.com/guesthand/guesthand/host/worker"
+)
+
+// This file follows one message by its ticket. Messages without a kept result are looked up by their id in the ledgers.
+
+const (
+	// maxMerges is the longest chain of merged messages that a wait follows.
+	maxMerges = 100_000
+	// olderTick is how often a wait asks the ledgers while a host runs that keeps no results.
+	olderTick = time.Second
+	// replayTick is how often a wait for a replayed message looks whether that was dropped after all.
+	replayTick = time.Minute
+)
+
+// ErrResultLost means that a message has succeeded, but its result was not kept.
+var ErrResultLost = fmt.Errorf("its result was too large, or was dropped for newer ones; raise max under [results]: %w", drivers.ErrTooLarge)
+
+// Identify returns the latest send that one of refs names, or nil if no result is kept for any. If only the ticket is known
+// of a message, the label has no time.
+func (l Lookup) Identify(ctx context.Context, refs ...kept.Ref) (latest *kept.Label, err error) {
+	for _, r := range refs {
+		queues := []string{r.Queue}
+		if r.Queue == "" {
+			queues = slices.Sorted(maps.Keys(l.Config().Queues))
+		}
+		for _, r.Queue = range queues {
+			found, err := l.identify(ctx, r)
+			if err != nil {
+				return nil, fmt.Errorf("look up message %s of queue %s: %w", r.ID, r.Queue, err)
+			}
+			if found != nil && (latest == nil || found.Sent.After(latest.Sent)) {
+				latest = found
+			}
+		}
+	}
+	return latest, nil
+}
+
+func (l Lookup) identify(ctx context.Context, r kept.Ref) (*kept.Label, error) {
+	store := l.Kept(r.Queue)
+	if store == nil {
+		return nil, nil
+	}
+	found, err := store.Latest(ctx, r.Queue, r.Job, r.ID)
+	switch {
+	case r.Ticket == "" && err != nil && uuid.Validate(r.ID) == nil: // the ledgers cannot confuse it with another message
+		return nil, nil
+	case r.Ticket == "":
+		return found, err
+	case found != nil && found.Ticket == r.Ticket:
+		return found, nil
+	}
+	return &kept.Label{Ref: r}, nil
+}
+
+// Ended returns how a message ended, or nil if it has not, or if its dead letter was replayed.
+func (l Lookup) Ended(ctx context.Context, m *kept.Label) (*kept.End, error) {
+	return l.endOf(ctx, m, map[death]time.Time{}, true)
+}
+
+// endOf is Ended. replayed has the deaths that an earlier call has found undone, with the time of that. The ledgers are
+// asked if the message may have ended on a host that keeps no results, or with expired if its end may have expired.
+func (l Lookup) endOf(ctx context.Context, m *kept.Label, replayed map[death]time.Time, expired bool) (*kept.End, error) {
+	store := l.Kept(m.Queue)
+	end, err := store.End(ctx, m.Ref)
+	if end == nil && err == nil && ((expired && m.Unique() && m.Sent.IsZero()) || l.Older(ctx, m.Queue)) {
+		end, err = l.endInLedgers(ctx, m)
+	}
+	if end == nil || end.Row.Settlement != ledger.DeadLettered {
+		return end, err
+	}
+	died := deathOf(&end.Row)
+	if time.Since(replayed[died]) < replayTick {
+		return nil, nil
+	}
+	if gone, err := l.letterGone(ctx, &end.Row, m.Ticket); !gone || err != nil {
+		return end, err
+	}
+	if again, err := l.waitsAgain(ctx, &end.Row, m.Ticket); again || err != nil {
+		replayed[died] = time.Now()
+		return nil, err
+	}
+	later, err := store.End(ctx, m.Ref) // it may have run again meanwhile
+	return cmp.Or(later, end), err
+}
+
+// endInLedgers returns the end of a message from the ledgers, which know it only by its id, job and time.
+func (l Lookup) endInLedgers(ctx context.Context, m *kept.Label) (*kept.End, error) {
+	runs, err := l.AllRuns(ctx, ledger.Filter{Queue: m.Queue, ID: m.ID})
+	if err != nil && !errors.Is(err, ErrNoLedger) {
+		return nil, err
+	}
+	i := slices.IndexFunc(runs.Items, func(r ledger.Row) bool { return l.IsRunOf(m, r) })
+	if i < 0 || !runs.Items[i].Final() {
+		return nil, nil
+	}
+	return &kept.End{Ref: m.Ref, Row: runs.Items[i]}, nil
+}
+
+// IsRunOf reports whether a row of a ledger can be about this message. A row has no ticket. So of a message whose id may repeat,
+// only runs after its send count, and none once the id was sent again.
+func (l Lookup) IsRunOf(m *kept.Label, r ledger.Row) bool {
+	return l.isAbout(m, r.Queue, r.Job, cmp.Or(r.Started, r.Finished))
+}
+
+func (l Lookup) isAbout(m *kept.Label, queue, handler string, at time.Time) bool {
+	c := l.Config().Queues[m.Queue]
+	return queue == m.Queue && handler == c.Route(m.Job) && (m.Unique() || (!m.Sent.IsZero() && !at.Before(m.Sent)))
+}
+
+// Unfinished returns where a message runs or waits, as far as the hosts and its label say. It does not search the broker,
+// so it costs the same behind any backlog.
+func (l Lookup) Unfinished(ctx context.Context, m *kept.Label) (ask.Gathered[worker.Waiting], error) {
+	all, err := l.allKnown(ctx, ledger.Filter{Queue: m.Queue, ID: m.ID})
+	if err != nil && !errors.Is(err, ErrNoLedger) {
+		return all, err
+	}
+	all.Items = slices.DeleteFunc(all.Items, func(w worker.Waiting) bool {
+		if w.Ticket != "" {
+			return w.Ticket != m.Ticket || w.Job != l.handlerOf(m)
+		}
+		return !l.isAbout(m, w.Queue, w.Job, w.Since)
+	})
+	sortWaiting(all.Items)
+	return all, nil
+}
+
+func (l Lookup) handlerOf(m *kept.Label) string {
+	c := l.Config().Queues[m.Queue]
+	return c.Route(m.Job)
+}
+
+// AsSent describes a message that still waits for its first run.
+func (l Lookup) AsSent(m *kept.Label) (worker.Waiting, error) {
+	d := &drivers.Delivery{ID: m.ID, Job: m.Job, EnqueuedAt: m.Sent, Headers: drivers.Header{abi.HeaderTicket: {m.Ticket}}}
+	if m.Due.After(time.Now()) {
+		d.NotBefore = m.Due
+	}
+	all := []worker.Waiting{worker.AtBroker(l.Config().Queues[m.Queue], d)}
+	err := l.block(all)
+	return all[0], err
+}
+
+// Await waits until a message has ended, and returns ctx's error if ctx ends first. With follow, it goes on from a merged
+// message to the one that runs in its place. last is the message for which it has waited last.
+func (l Lookup) Await(ctx context.Context, m *kept.Label, follow bool) (last *kept.Label, end *kept.End, err error) {
+	seen := map[kept.Ref]bool{}
+	for {
+		seen[m.Ref] = true
+		if end, err = l.awaitOne(ctx, m); end == nil || end.Into == nil || !follow {
+			return m, end, err
+		}
+		into, err := l.Identify(ctx, *end.Into)
+		switch {
+		case err != nil:
+			return m, nil, err
+		case into == nil: // another producer has sent it
+			row, err := l.awaitByID(ctx, m.Queue, end.Into.ID)
+			if row == nil {
+				return m, nil, err
+			}
+			if row.Job == end.Row.Job {
+				end = &kept.End{Ref: *end.Into, Row: *row}
+			}
+			return m, end, nil
+		case seen[into.Ref] || len(seen) > maxMerges:
+			return m, end, nil
+		}
+		m = into
+	}
+}
+
+func (l Lookup) awaitOne(ctx context.Context, m *kept.Label) (*kept.End, error) {
+	pause, stop := l.Kept(m.Queue).Watch(m.Ref)
+	defer stop()
+	replayed := map[death]time.Time{}
+	for first := true; ; first = false {
+		end, err := l.endOf(ctx, m, replayed, first)
+		switch {
+		case err == nil && end != nil:
+			return end, nil
+		case ctx.Err() != nil:
+			return nil, ctx.Err()
+		case errors.Is(err, drivers.ErrClosed):
+			return nil, err
+		case err != nil && l.Worker != nil: // the store may come back, and this host can keep the end without it
+			l.Worker.Logger.Debug("could not read the end of a message", logkey.ID, m.ID, logkey.Error, err)
+		}
+		if l.Older(ctx, m.Queue) {
+			soon, cancel := context.WithTimeout(ctx, olderTick)
+			pause(soon)
+			cancel()
+		} else {
+			pause(ctx)
+		}
+	}
+}
+
+// AwaitRow is Await for any message. It returns the last run.
+func (l Lookup) AwaitRow(ctx context.Context, r kept.Ref, follow bool) (*ledger.Row, error) {
+	m, err := l.Identify(ctx, r)
+	if err != nil {
+		return nil, cmp.Or(ctx.Err(), err)
+	}
+	if m == nil {
+		return l.awaitByID(ctx, r.Queue, r.ID)
+	}
+	_, end, err := l.Await(ctx, m, follow)
+	if end == nil {
+		return nil, err
+	}
+	if end.Lost {
+		return nil, fmt.Errorf("message %s has succeeded, but %w", r.ID, ErrResultLost)
+	}
+	return &end.Row, nil
+}
+
+func (l Lookup) awaitByID(ctx context.Context, queue, id string) (*ledger.Row, error) {
+	if l.Ends == nil {
+		return l.End(ctx, queue, id)
+	}
+	return l.Ends.Await(ctx, l, queue, id)
+}
