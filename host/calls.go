@@ -81,7 +81,8 @@ func (h *Host) atBroker(ctx context.Context, queue, id string) (*drivers.Deliver
 			return nil, err
 		case len(letters) > 0 && letters[0].ID == id:
 			l := letters[len(letters)-1]
-			return &drivers.Delivery{ID: id, Job: l.Job, Payload: l.Payload, Carry: drivers.Carry{Tally: drivers.Tally{Prior: 1}}}, nil
+			return &drivers.Delivery{ID: id, Job: l.Job, Headers: l.Headers, Payload: l.Payload,
+				Carry: drivers.Carry{Tally: drivers.Tally{Prior: 1}}}, nil
 		}
 	}
 	if finder, ok := q.(drivers.Finder); ok {

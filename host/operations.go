@@ -183,17 +183,15 @@ func (o *Operations) Promote(ctx context.Context, queue, id string) error {
 
 // PromoteTarget implements Targeter.
 func (o *Operations) PromoteTarget(ctx context.Context, queue string, t Target) error {
-	return o.promote(ctx, queue, t, time.Time{})
-}
-
-// promote starts a delayed message now. enqueued may be zero.
-func (o *Operations) promote(ctx context.Context, queue string, t Target, enqueued time.Time) error {
-	id := t.ID
 	q, err := o.brokers.Queue(ctx, queue)
 	if err != nil {
 		return err
 	}
-	f := o.finderOf(q, queue, t)
+	return o.promote(ctx, o.finderOf(q, queue, t), queue, t.ID, time.Time{})
+}
+
+// promote starts the delayed messages now that f finds. f is nil if the broker finds none. enqueued may be zero.
+func (o *Operations) promote(ctx context.Context, f drivers.Finder, queue, id string, enqueued time.Time) (err error) {
 	if f == nil {
 		return fmt.Errorf("the broker of queue %s cannot find a waiting message by its id, so it runs at its own time: %w",
 			queue, drivers.ErrUnsupported)

@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/journal"
 )
 
 const (
@@ -47,30 +48,32 @@ func (o *Operations) Signal(ctx context.Context, queue, name string, payload []b
 
 // Wake implements Waker.
 func (o *Operations) Wake(ctx context.Context, queue, name string, payload []byte) (Signalled, error) {
-	if _, err := o.brokers.Queue(ctx, queue); err != nil {
+	q, err := o.brokers.Queue(ctx, queue)
+	if err != nil {
 		return Signalled{}, err
 	}
 	store, err := o.journal(queue)
 	if err != nil {
 		return Signalled{}, err
 	}
-	ids, enqueued, err := store.SignalWithTimes(ctx, queue, name, payload)
+	waiters, err := store.SignalWaiters(ctx, queue, name, payload)
 	if err != nil {
 		return Signalled{}, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, wakeBudget)
 	defer cancel()
-	errs := make([]error, len(ids))
+	ids, errs := make([]string, len(waiters)), make([]error, len(waiters))
 	var all errgroup.Group
 	all.SetLimit(wakeAtOnce)
-	for i, id := range ids {
+	for i, w := range waiters {
+		ids[i] = w.ID
 		all.Go(func() error {
-			errs[i] = o.promote(ctx, queue, Target{ID: id}, enqueued[id])
+			errs[i] = o.wake(ctx, q, queue, w)
 			return nil
 		})
 	}
 	err = all.Wait()
-	s := Signalled{Waited: append([]string{}, ids...)}
+	s := Signalled{Waited: ids}
 	for i, err := range errs {
 		if err == nil || errors.Is(err, drivers.ErrNotFound) { // one that is not delayed finds the signal at once
 			continue
@@ -80,4 +83,13 @@ func (o *Operations) Wake(ctx context.Context, queue, name string, payload []byt
 		}
 	}
 	return s, err
+}
+
+// wake ends the delay of the messages that wait for a signal. Others with their id keep theirs.
+func (o *Operations) wake(ctx context.Context, q drivers.Queue, queue string, w journal.Waiter) error {
+	f, _ := q.(drivers.Finder)
+	if n, ok := q.(drivers.Narrower); ok {
+		f = n.Narrow(w.Is)
+	}
+	return o.promote(ctx, f, queue, w.ID, w.Enqueued)
 }

@@ -12,6 +12,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -35,8 +36,7 @@ type Journal struct {
 
 	outdated *engine.RunStart // see from1
 
-	naming sync.Once
-	named  row // see row
+	named atomic.Pointer[row] // see row
 
 	mu    sync.Mutex
 	steps []engine.Step // not stored yet
@@ -53,8 +53,10 @@ var _ engine.Journal = (*Journal)(nil)
 
 // row returns where the parts are. It is made late, because runs that change nothing outside do not need it.
 func (j *Journal) row() *row {
-	j.naming.Do(func() { j.named = newRow(j.store.secret, nameOf("", j.m, j.m.EnqueuedAt.UnixMilli())) })
-	return &j.named
+	if j.named.Load() == nil {
+		j.named.CompareAndSwap(nil, newRow(j.store.secret, nameOf("", j.m, j.m.EnqueuedAt.UnixMilli())))
+	}
+	return j.named.Load()
 }
 
 // Past implements engine.Journal.
@@ -161,7 +163,13 @@ func (j *Journal) Sync(ctx context.Context) error {
 		return fmt.Errorf("%w: it may have %d bytes (durable.max)", engine.ErrJournalFull, j.m.Max)
 	}
 	for len(j.waiting) > 0 {
-		if err := j.create(ctx, j.waiting[0]); err != nil {
+		err := j.create(ctx, j.waiting[0])
+		if errors.Is(err, engine.ErrTaken) && j.stored == 0 {
+			if err = j.giveWay(ctx); err == nil {
+				continue
+			}
+		}
+		if err != nil {
 			return err
 		}
 		j.waiting = j.waiting[1:]
@@ -280,11 +288,7 @@ func (j *Journal) Forget() {
 	if !j.used {
 		return
 	}
-	s, row := j.store, j.row()
-	var keys [][]byte
-	if j.m.Carry.Prior > 0 {
-		keys = append(keys, graveOf(j.m))
-	}
+	s := j.store
 	if !s.takeSlot() {
 		s.log.Debug("the store is too slow to release the journal of a message that has ended, it will expire later")
 		return
@@ -296,15 +300,25 @@ func (j *Journal) Forget() {
 		j.busy <- struct{}{} // the last answer may still be on its way
 		defer func() { <-j.busy }()
 		j.gone = true
-		for n := j.stored - 1; n >= 0; n-- {
-			keys = append(keys, row.key(n))
-		}
-		for _, key := range keys {
-			if err := s.expire(ctx, key, afterEnd); err != nil && !errors.Is(err, drivers.ErrNotFound) {
-				s.log.Debug("could not release the journal of a message that has ended, it will expire later", logkey.Error, err)
-				return
-			}
+		if err := j.release(ctx); err != nil {
+			s.log.Debug("could not release the journal of a message that has ended, it will expire later", logkey.Error, err)
+			return
 		}
 		s.stuck.Store(false)
 	})
+}
+
+func (j *Journal) release(ctx context.Context) error {
+	m, row := j.m, j.row()
+	if m.Carry.Prior > 0 {
+		if err := j.store.leaveGrave(ctx, m, row.name); err != nil {
+			return err
+		}
+	}
+	for n := j.stored - 1; n >= 0; n-- {
+		if err := j.store.expire(ctx, row.key(n), afterEnd); err != nil && !errors.Is(err, drivers.ErrNotFound) {
+			return err
+		}
+	}
+	return nil
 }

@@ -45,7 +45,7 @@ type row struct {
 }
 
 // newRow derives the row's own key from the secret.
-func newRow(secret []byte, name string) row {
+func newRow(secret []byte, name string) *row {
 	block, err := aes.NewCipher(derive(secret, "journal "+name))
 	if err != nil {
 		panic(err) // the size of the key is right
@@ -54,7 +54,7 @@ func newRow(secret []byte, name string) row {
 	if err != nil {
 		panic(err)
 	}
-	return row{name, [4]byte(derive(secret, "name")), aead}
+	return &row{name, [4]byte(derive(secret, "name")), aead}
 }
 
 // derive returns 32 bytes that follow from the secret and the purpose.
@@ -100,8 +100,8 @@ func (r row) open(n int, part []byte) (text []byte, first, last bool, err error)
 	return text, head[1]&firstPiece != 0, head[1]&lastPiece != 0, nil
 }
 
-// nameOf returns a name for a message that no other message has, although ids may repeat. kind tells different names of
-// a message apart.
+// nameOf returns a name for a message; owner.go says which other messages have the same. kind tells different names of a
+// message apart.
 func nameOf(kind string, m *Message, enqueued int64) string {
 	h := sha256.New()
 	for _, part := range [][]byte{[]byte(kind), []byte(m.Queue), []byte(m.ID), m.Payload, binary.AppendVarint(nil, enqueued)} {

@@ -14,6 +14,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/base/stored"
+	"github.com/guesthand/guesthand/host/internal/durable/tape"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -33,7 +34,7 @@ const (
 )
 
 // signalRow returns the row of a signal. Its name does not depend on the secret, so that a wrong secret is noticed.
-func (s *Store) signalRow(queue, name string) row {
+func (s *Store) signalRow(queue, name string) *row {
 	return newRow(s.secret, fmt.Sprintf("signal-%.16x", sha256.Sum256([]byte(queue+"\n"+name))))
 }
 
@@ -43,16 +44,38 @@ type waiters struct {
 	// Enqueued helps a broker to find a message by its id. Released hosts leave it out.
 	Enqueued map[string]time.Time `json:",omitempty"`
 	Until    time.Time            // when the last wait ends
+	// Owners tells them from other messages with their ids. Released hosts drop it.
+	Owners map[string][]waiter `json:",omitempty"`
+}
+
+// waiter is one of the messages with an id.
+type waiter struct {
+	tape.Owner
+	Enqueued int64 // Unix milliseconds
+}
+
+// Waiter stands for the messages with one id that have waited for a signal.
+type Waiter struct {
+	ID       string
+	Enqueued time.Time // of the earliest of them; zero if that is not known
+	known    []waiter
+}
+
+// Is reports whether a message with the id may be one of them.
+func (w Waiter) Is(d *drivers.Delivery) bool {
+	m := &Message{Delivery: d}
+	return len(w.known) == 0 || slices.ContainsFunc(w.known, func(k waiter) bool {
+		return m.sameSend(&k.Owner) && (k.Ticket != "" || (k.Enqueued == d.EnqueuedAt.UnixMilli() && m.is(&k.Owner)))
+	})
 }
 
 // note says what a message waits for.
 type note struct {
 	Signal       []byte // the key of its payload
 	Since, Until time.Time
-	Delays       int // of the message while it waits
+	Delays       int         // of the message while it waits
+	Owner        *tape.Owner `json:",omitempty"` // released hosts leave it out
 }
-
-func noteKey(m *Message) []byte { return []byte(nameOf("waits", m, m.EnqueuedAt.UnixMilli())) }
 
 // Signal stores a signal for the messages of a queue. It returns the ids of those that have waited for it since it was
 // last sent.
@@ -64,28 +87,41 @@ func (s *Store) Signal(ctx context.Context, queue, name string, payload []byte) 
 // SignalWithTimes is Signal, and also returns when the messages were enqueued, if that is known.
 func (s *Store) SignalWithTimes(ctx context.Context, queue, name string, payload []byte) (
 	ids []string, enqueued map[string]time.Time, err error) {
+	w, err := s.signal(ctx, queue, name, payload)
+	return w.IDs, w.Enqueued, err
+}
+
+// SignalWaiters is Signal with all that is known about the messages.
+func (s *Store) SignalWaiters(ctx context.Context, queue, name string, payload []byte) (all []Waiter, err error) {
+	w, err := s.signal(ctx, queue, name, payload)
+	for _, id := range w.IDs {
+		all = append(all, Waiter{id, w.Enqueued[id], w.Owners[id]})
+	}
+	return all, err
+}
+
+func (s *Store) signal(ctx context.Context, queue, name string, payload []byte) (w waiters, err error) {
 	if name == "" || len(name) > abi.MaxSignalName {
-		return nil, nil, fmt.Errorf("%w: the name of a signal has 1 to %d bytes, not %d", drivers.ErrInvalid, abi.MaxSignalName, len(name))
+		return waiters{}, fmt.Errorf("%w: the name of a signal has 1 to %d bytes, not %d", drivers.ErrInvalid, abi.MaxSignalName, len(name))
 	}
 	if len(payload) > abi.MaxSignal {
-		return nil, nil, fmt.Errorf("%w: the payload of a signal has at most %d bytes, not %d", drivers.ErrInvalid, abi.MaxSignal, len(payload))
+		return waiters{}, fmt.Errorf("%w: the payload of a signal has at most %d bytes, not %d", drivers.ErrInvalid, abi.MaxSignal, len(payload))
 	}
 	r := s.signalRow(queue, name)
 	if err := s.bucket.Put(ctx, r.key(payloadPart), r.seal(payloadPart, payload, true, true), signalTime); err != nil {
-		return nil, nil, err
+		return waiters{}, err
 	}
-	var w waiters
 	if _, err = s.readHint(ctx, r.key(waitersPart), &w); err == nil {
 		err = s.bucket.Delete(ctx, r.key(waitersPart))
 	}
 	if isNewer(err) { // the signal is stored, and the messages find it when they come back
 		s.log.Warn("could not wake the messages that wait for a signal", logkey.Error, err)
-		return nil, nil, nil
+		return waiters{}, nil
 	}
 	if errors.Is(err, drivers.ErrNotFound) {
-		return nil, nil, nil
+		return waiters{}, nil
 	}
-	return w.IDs, w.Enqueued, err
+	return w, err
 }
 
 // readHint decodes a list of waiters or a note. Both only save time, so a damaged one counts as empty.
@@ -120,12 +156,12 @@ func (j *Journal) Signal(ctx context.Context, name string) ([]byte, error) {
 // Await notes that the message is about to be delayed, because it waits for a signal.
 func (j *Journal) Await(ctx context.Context, name string, timeout time.Duration) error {
 	r, now := j.store.signalRow(j.m.Queue, name), time.Now()
-	n := note{Signal: r.key(payloadPart), Since: now, Until: now.Add(timeout), Delays: j.m.Carry.Delays + 1}
+	n := note{Signal: r.key(payloadPart), Since: now, Until: now.Add(timeout), Delays: j.m.Carry.Delays + 1, Owner: j.m.owner()}
 	text, err := json.Marshal(n)
 	if err != nil {
 		return err
 	}
-	if err := j.store.bucket.Put(ctx, noteKey(j.m), text, timeout); err != nil {
+	if err := j.store.bucket.Put(ctx, j.noteKey(), text, timeout); err != nil {
 		return err
 	}
 	for window := 10 * time.Millisecond; ; window = min(2*window, time.Second) {
@@ -143,7 +179,7 @@ func (j *Journal) Await(ctx context.Context, name string, timeout time.Duration)
 
 // addWaiter adds a message to a list. The error is drivers.ErrExists or ErrNotFound if another run changed the list first.
 func (s *Store) addWaiter(ctx context.Context, key []byte, m *Message, until time.Time) error {
-	w := waiters{Enqueued: map[string]time.Time{}}
+	w := waiters{Enqueued: map[string]time.Time{}, Owners: map[string][]waiter{}}
 	old, err := s.readHint(ctx, key, &w)
 	if isNewer(err) { // the message finds the signal when it comes back
 		s.log.Warn("could not note that a message waits for a signal", logkey.ID, m.ID, logkey.Error, err)
@@ -153,11 +189,9 @@ func (s *Store) addWaiter(ctx context.Context, key []byte, m *Message, until tim
 	if err != nil && !first {
 		return err
 	}
-	w.IDs = append(slices.DeleteFunc(w.IDs, func(other string) bool { return other == m.ID }), m.ID)
-	if len(w.IDs) > maxWaiters {
+	if !w.add(m) {
 		return nil
 	}
-	w.Enqueued[m.ID] = m.EnqueuedAt
 	if until.After(w.Until) {
 		w.Until = until
 	}
@@ -172,11 +206,29 @@ func (s *Store) addWaiter(ctx context.Context, key []byte, m *Message, until tim
 	return s.bucket.(drivers.Replacer).Replace(ctx, key, old, text, ttl)
 }
 
+// add returns false if the list is full.
+func (w *waiters) add(m *Message) bool {
+	own := waiter{*m.owner(), m.EnqueuedAt.UnixMilli()}
+	// If a released host has listed the id, nothing tells its message from others.
+	unknown := slices.Contains(w.IDs, m.ID) && len(w.Owners[m.ID]) == 0
+	if !unknown && !slices.Contains(w.Owners[m.ID], own) {
+		w.Owners[m.ID] = append(w.Owners[m.ID], own)
+	}
+	w.IDs = append(slices.DeleteFunc(w.IDs, func(other string) bool { return other == m.ID }), m.ID)
+	if at, listed := w.Enqueued[m.ID]; !listed || m.EnqueuedAt.Before(at) {
+		w.Enqueued[m.ID] = m.EnqueuedAt
+	}
+	n := 0
+	for _, id := range w.IDs {
+		n += max(1, len(w.Owners[id]))
+	}
+	return n <= maxWaiters
+}
+
 // Waits returns how long a message has waited for a signal that has not come, and how long it still may. If left is 0,
 // the message should run.
 func (s *Store) Waits(ctx context.Context, m *Message) (waited, left time.Duration, err error) {
-	var n note
-	_, err = s.readHint(ctx, noteKey(m), &n)
+	n, err := s.noteOf(ctx, m)
 	if errors.Is(err, drivers.ErrNotFound) {
 		return 0, 0, nil
 	}
@@ -187,4 +239,16 @@ func (s *Store) Waits(ctx context.Context, m *Message) (waited, left time.Durati
 		return 0, 0, err
 	}
 	return time.Since(n.Since), max(0, time.Until(n.Until)), nil
+}
+
+// noteOf returns what a message has waited for last, or drivers.ErrNotFound.
+func (s *Store) noteOf(ctx context.Context, m *Message) (note, error) {
+	for _, key := range m.names("waits") {
+		var n note
+		_, err := s.readHint(ctx, []byte(key), &n)
+		if !errors.Is(err, drivers.ErrNotFound) && (err != nil || n.Owner == nil || m.is(n.Owner)) {
+			return n, err
+		}
+	}
+	return note{}, drivers.ErrNotFound
 }

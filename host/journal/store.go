@@ -15,7 +15,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/engine"
-	"github.com/guesthand/guesthand/host/internal/base/stored"
+	"github.com/guesthand/guesthand/host/internal/durable/tape"
 )
 
 // Store has the journals at one broker. Its methods may be called concurrently.
@@ -59,6 +59,9 @@ type Message struct {
 	Held        func() bool       // reports whether this host still has the message
 	Keep        time.Duration     // how long to keep the journal
 	Max         int64             // its largest size, bytes
+	Mark        string            // see engine.Input
+	// Inbox is true if the handler's database takes all copies of the message for one. Those of a millisecond then share a journal.
+	Inbox bool
 }
 
 // BadError is a journal that cannot be used. The message must not run, because it would start from the beginning.
@@ -88,10 +91,10 @@ func Remedy(err error) string {
 func (s *Store) Open(ctx context.Context, m *Message) (*Journal, error) {
 	now := time.Now()
 	run := &engine.RunStart{Digest: m.Digest, At: now.UnixNano(), Deadline: now.Add(m.Timeout).UnixNano(), Tally: m.Carry.Tally,
-		MaxAttempts: m.MaxAttempts}
+		MaxAttempts: m.MaxAttempts, Owner: m.owner()}
 	run.Secrets, run.SecretNames = s.fingerprints(m.Secrets)
 	j := &Journal{store: s, m: m, began: now, busy: make(chan struct{}, 1), steps: []engine.Step{{Run: run}}}
-	if !m.Redelivered && m.Carry.Attempt() == 1 {
+	if m.first() {
 		j.begin(run)
 		return j, nil
 	}
@@ -120,7 +123,7 @@ func (s *Store) Open(ctx context.Context, m *Message) (*Journal, error) {
 	}
 	err = j.Sync(ctx) // from now on, an earlier run that is still at work cannot go on
 	if errors.Is(err, engine.ErrJournalFull) {
-		return nil, j.tooLarge()
+		return nil, m.tooLarge()
 	}
 	return j, err
 }
@@ -129,7 +132,7 @@ func (s *Store) Open(ctx context.Context, m *Message) (*Journal, error) {
 func (j *Journal) begin(run *engine.RunStart) {
 	run.Seed, run.State, run.EnqueuedAt = make([]byte, 32), j.m.Carry.State, j.m.EnqueuedAt
 	rand.Read(run.Seed) // never fails
-	run.Reseeded = j.m.Reseeded
+	run.Reseeded, run.Mark = j.m.Reseeded, j.m.Mark
 	j.past = []engine.Step{{Run: run}}
 }
 
@@ -140,65 +143,28 @@ func hasNewState(m *Message, first *engine.RunStart) bool {
 	return !cleared && !bytes.Equal(first.State, m.Carry.State)
 }
 
-func (j *Journal) tooLarge() error {
-	return remedied{&BadError{fmt.Sprintf("it is over %d bytes (durable.max)", j.m.Max)}, "raise that limit"}
+func (m *Message) tooLarge() error {
+	return remedied{&BadError{fmt.Sprintf("it is over %d bytes (durable.max)", m.Max)}, "raise that limit"}
 }
 
 // find reads the journal. The journal of a replayed dead letter still has its old name.
 func (j *Journal) find(ctx context.Context) ([]engine.Step, error) {
-	steps, err := j.load(ctx)
-	if len(steps) > 0 || err != nil || j.m.Carry.Prior == 0 {
-		return steps, err
-	}
-	name, err := j.store.get(ctx, graveOf(j.m))
-	if errors.Is(err, drivers.ErrNotFound) {
-		return nil, nil
-	}
+	r, err := j.store.findOwn(ctx, j.m)
 	if err != nil {
 		return nil, err
 	}
-	if err := stored.Check("key "+string(graveOf(j.m)), name, plainFormat); err != nil {
-		return nil, err
+	if len(r.steps) == 0 && j.m.Carry.Prior > 0 {
+		buried, err := j.store.findBuried(ctx, j.m)
+		if err != nil {
+			return nil, err
+		}
+		if buried.row != nil {
+			r = buried
+		}
 	}
-	*j.row() = newRow(j.store.secret, string(name))
-	steps, err = j.load(ctx)
-	if err == nil && j.stored == 0 {
-		return nil, &BadError{"it has expired (durable.keep)"}
-	}
-	return steps, err
-}
-
-// graveOf is the key under which a dead letter's journal is found. A replay changes the time of the message.
-func graveOf(m *Message) []byte { return []byte(nameOf("dead", m, 0)) }
-
-// graveTime is how long the store remembers that a dead letter had a journal, after the journal has expired.
-const graveTime = 365 * 24 * time.Hour
-
-// Bury lets a replay of the message's dead letter find the journal, if there is one. j is nil if the message did not run
-// this time.
-func (s *Store) Bury(ctx context.Context, m *Message, j *Journal) error {
-	if j == nil {
-		j = &Journal{store: s, m: m}
-	} else if !j.used {
-		return nil
-	}
-	var bad *BadError
-	switch _, err := j.part(ctx, 0); {
-	case errors.Is(err, drivers.ErrNotFound): // it has none, or one from before its last replay
-		return nil
-	case err != nil && !errors.As(err, &bad):
-		return err
-	}
-	return s.bucket.Put(ctx, graveOf(m), []byte(j.row().name), m.Keep+graveTime)
-}
-
-// Abandon makes a replay of a dead letter start from the beginning. Its journal expires by itself.
-func (s *Store) Abandon(ctx context.Context, queue string, l drivers.DeadLetter) error {
-	err := s.bucket.Delete(ctx, graveOf(&Message{Queue: queue, Delivery: &drivers.Delivery{ID: l.ID, Payload: l.Payload}}))
-	if errors.Is(err, drivers.ErrNotFound) {
-		return nil
-	}
-	return err
+	j.named.Store(r.row)
+	j.stored, j.size, j.outdated = r.parts, r.size, r.outdated
+	return r.steps, nil
 }
 
 // get reads a value. Each has its own time limit, or a long journal could never be read from a slow store.
@@ -209,8 +175,7 @@ func (s *Store) get(ctx context.Context, key []byte) ([]byte, error) {
 }
 
 // part reads a part. The error is drivers.ErrNotFound at the end of the journal, and a *BadError at a gap.
-func (j *Journal) part(ctx context.Context, n int) ([]byte, error) {
-	s, row := j.store, j.row()
+func (s *Store) part(ctx context.Context, row *row, n int) ([]byte, error) {
 	part, err := s.get(ctx, row.key(n))
 	if !errors.Is(err, drivers.ErrNotFound) {
 		return part, err
@@ -225,29 +190,22 @@ func (j *Journal) part(ctx context.Context, n int) ([]byte, error) {
 	return part, err
 }
 
-// load reads all parts.
-func (j *Journal) load(ctx context.Context) (steps []engine.Step, err error) {
+// load reads all parts of a row. The error is errOthers unless is accepts their owner. The result always has the row.
+func (s *Store) load(ctx context.Context, m *Message, name string, is func(*tape.Owner) bool) (reading, error) {
+	r := reading{row: newRow(s.secret, name)}
 	var text []byte
-	for ; ; j.stored++ {
-		part, err := j.part(ctx, j.stored)
+	var owner *tape.Owner
+	for ; ; r.parts++ {
+		part, err := s.part(ctx, r.row, r.parts)
 		if errors.Is(err, drivers.ErrNotFound) {
-			return steps, nil
+			return r, nil
 		}
 		if err != nil {
-			return nil, err
+			return r, err
 		}
-		if j.size += int64(len(part)); j.size > j.m.Max {
-			return nil, j.tooLarge()
-		}
-		piece, first, last, err := j.row().open(j.stored, part)
-		if isNewer(err) {
-			return nil, err
-		}
-		if errors.Is(err, errOtherKey) {
-			return nil, remedied{&BadError{err.Error()}, "put the earlier key back and restart the host"}
-		}
+		piece, first, last, err := r.open(part)
 		if err != nil {
-			return nil, &BadError{err.Error()}
+			return r, err
 		}
 		if first { // a run that was cut off may have left some pieces
 			text = nil
@@ -255,12 +213,30 @@ func (j *Journal) load(ctx context.Context) (steps []engine.Step, err error) {
 		if text = append(text, piece...); last {
 			var more []engine.Step
 			if err := json.Unmarshal(text, &more); err != nil {
-				return nil, &BadError{fmt.Sprintf("part %d: %v", j.stored, err)}
+				return r, &BadError{fmt.Sprintf("part %d: %v", r.parts, err)}
+			}
+			if owner = cmp.Or(owner, ownerIn(more)); owner != nil && !is(owner) {
+				return r, errOthers
 			}
 			if part[0] == 1 {
-				j.outdated = cmp.Or(from1(more, j.m), j.outdated)
+				r.outdated = cmp.Or(from1(more, m), r.outdated)
 			}
-			steps = append(steps, more...)
+			r.steps = append(r.steps, more...)
+		}
+		if r.size += int64(len(part)); r.size > m.Max {
+			return r, m.tooLarge()
 		}
 	}
+}
+
+// open decrypts the next part. The error is a *BadError, unless the part has a newer format.
+func (r *reading) open(part []byte) (piece []byte, first, last bool, err error) {
+	piece, first, last, err = r.row.open(r.parts, part)
+	switch {
+	case errors.Is(err, errOtherKey):
+		err = remedied{&BadError{err.Error()}, "put the earlier key back and restart the host"}
+	case err != nil && !isNewer(err):
+		err = &BadError{err.Error()}
+	}
+	return piece, first, last, err
 }

@@ -178,7 +178,8 @@ func (w *Worker) Holds(queue, id string) *drivers.Delivery {
 	defer q.leases.mu.Unlock()
 	for d := q.leases.head.next; d != &q.leases.head; d = d.next {
 		if d.ID == id {
-			return &drivers.Delivery{ID: id, Job: d.Job, Payload: d.Payload, EnqueuedAt: d.EnqueuedAt, Carry: d.Carry}
+			return &drivers.Delivery{ID: id, Job: d.Job, Headers: d.Headers, Payload: d.Payload, EnqueuedAt: d.EnqueuedAt, Order: d.Order,
+				Carry: d.Carry}
 		}
 	}
 	return nil

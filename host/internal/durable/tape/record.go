@@ -20,6 +20,7 @@ type Record struct {
 	Headers        drivers.Header
 	Payload        []byte
 	State          []byte // left by an earlier run
+	Mark           string `json:",omitempty"` // tells the message from others with its id and payload
 
 	Start           Origin // of the memory that the run began with
 	Seed            []byte // of the random numbers

@@ -68,6 +68,8 @@ type RunStart struct {
 	Expired []int `json:",omitempty"`
 	// Strict is true for the last try of a run that has left the path. It gets no new credentials.
 	Strict bool `json:",omitempty"`
+	// Owner is the run's message. Released hosts leave it out.
+	Owner *Owner `json:",omitempty"`
 
 	// Only a run that starts from the beginning has these. Later runs find the same.
 	Seed       []byte    `json:",omitempty"` // of the random numbers
@@ -75,7 +77,17 @@ type RunStart struct {
 	EnqueuedAt time.Time `json:",omitzero"`
 	// Reseeded is true if the run began with an image although packages had taken random numbers during the start. Without it,
 	// such a run starts its own instance.
-	Reseeded bool `json:",omitempty"`
+	Reseeded bool   `json:",omitempty"`
+	Mark     string `json:",omitempty"` // see Record
+}
+
+// Owner tells a message from others with the same id and payload.
+type Owner struct {
+	Job    string `json:",omitempty"`
+	Ticket string `json:",omitempty"`
+	// Series and Number are its drivers.Order. In the series "", the number is its time in nanoseconds.
+	Series string `json:",omitempty"`
+	Number uint64
 }
 
 // Sleep is a sleep for which the run ended. The next run begins when it is over.

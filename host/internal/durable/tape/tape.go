@@ -115,8 +115,8 @@ func Starting(run Run, o *Origin) *Tape {
 	return &Tape{run: run, random: chacha(o.Seed), clock: clock{still: true, now: o.Time, zero: o.Time}}
 }
 
-// New returns the tape of a run. given has the message, the module and its Start. The run must use the State and the
-// EnqueuedAt that New leaves there, because a durable run finds those of the first one.
+// New returns the tape of a run. given has the message, the module and its Start. The run must use the State, the Mark and
+// the EnqueuedAt that New leaves there, because a durable run finds those of the first one.
 func New(run Run, given *Record, o Options) *Tape {
 	t := &Tape{run: run, o: o, record: o.Record, replay: o.Replay}
 	t.o.Durable = o.Journal != nil || o.Replay != nil && (o.Durable || len(o.Replay.Resumes) > 0)
@@ -131,7 +131,7 @@ func New(run Run, given *Record, o Options) *Tape {
 	switch r := o.Replay; {
 	case o.Journal != nil:
 		first := t.resume(o.Journal)
-		given.State, given.EnqueuedAt = first.State, first.EnqueuedAt
+		given.State, given.EnqueuedAt, given.Mark = first.State, first.EnqueuedAt, first.Mark
 		given.Reseeded = first.Reseeded
 	case r != nil:
 		t.begin(r.Seed, r.Began)
@@ -148,7 +148,7 @@ func New(run Run, given *Record, o Options) *Tape {
 		t.begin(newSeed(), time.Now().UnixNano())
 	}
 	t.reseeds = given.Reseeded
-	t.record.Reseeded = given.Reseeded
+	t.record.Reseeded, t.record.Mark = given.Reseeded, given.Mark
 	if t.grow(len(given.Payload)) {
 		t.record.Payload, t.record.State = bytes.Clone(given.Payload), bytes.Clone(given.State)
 		t.record.EnqueuedAt = given.EnqueuedAt
