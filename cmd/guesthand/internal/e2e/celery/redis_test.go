@@ -91,6 +91,21 @@ config.REDIS = "redis://%[1]s"
 	return build(t, sitetest.New(t, config), "flows", "REDIS=redis://"+address)
 }
 
+func TestGroupsNeedNoConnection(t *testing.T) {
+	t.Parallel()
+	p := onRedis(t, "1m", false)
+	host := p.Start()
+	got := output(t, p.python("produce.py", "flows", "chord in a chain", "chord in a member", "chord of chords", "chord with replace"))
+	want := `chord in a chain: SUCCESS [3, 4, 0]
+chord in a member: SUCCESS [[2, 3], 4]
+chord of chords: SUCCESS [[1, 2], 3]
+chord with replace: SUCCESS [[0, 2, 4], 1]
+`
+	if got != want {
+		t.Errorf("the results are\n%s\nwant\n%s\n%s", got, want, host.Tail())
+	}
+}
+
 // A producer gets the same results from Celery's worker and from a host.
 func TestSameResults(t *testing.T) {
 	t.Parallel()
@@ -110,6 +125,9 @@ func TestSameResults(t *testing.T) {
 	p.celeryWorker("old").WaitFor(" ready.")
 	compare("the host", host)
 
+	if got := output(t, p.python("produce.py", "gathered")); got != "gathered: SUCCESS [0, 1]\n" {
+		t.Errorf("a task that waits for a group: %s", got)
+	}
 	got := output(t, p.python("produce.py", "refused"))
 	for _, line := range []string{
 		`nothing: SUCCESS 3`,

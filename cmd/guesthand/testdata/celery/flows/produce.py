@@ -44,6 +44,15 @@ def refused():
     show("unknown", app.AsyncResult((app.signature("lost") | echo.s()).delay().id))
 
 
+def flows(*names: str) -> None:
+    for name in names:
+        show(name, app.AsyncResult(tasks.start.delay(name).get(PATIENCE)))
+
+
+def gathered() -> None:
+    show("gathered", tasks.gather.delay([echo.apply_async([n], countdown=2).id for n in range(2)]))
+
+
 def send(first, count):
     for n in range(int(first), int(first) + int(count)):
         tasks.square.apply_async([n], task_id=f"square-{n}", priority=n % 10, compression="zlib" if n % 3 else None)

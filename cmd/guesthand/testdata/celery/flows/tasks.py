@@ -107,6 +107,11 @@ def careless(way):
     return add.apply((1, 2)).result
 
 
+@app.task
+def gather(ids: list[str]) -> object:
+    return app.GroupResult("all", [app.AsyncResult(one) for one in ids]).get(20, disable_sync_subtasks=False)
+
+
 @app.task(serializer="pickle")
 def pickled():
     pass

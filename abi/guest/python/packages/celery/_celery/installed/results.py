@@ -86,6 +86,19 @@ def wait(real: Any, result: Any, *args: Any, **options: Any) -> Any:
     return real(result, *args, **options)
 
 
+def then(real: Any, result: Any, callback: Any, on_error: Any = None, weak: bool = False) -> Any:
+    """Each group would subscribe to its results when it is built. That needs a connection, so it is left to a task that waits."""
+    return result.on_ready.then(callback, on_error) if Run.current else real(result, callback, on_error, weak)
+
+
+def iter_native(real: Any, group: Any, *args: Any, **options: Any) -> Any:
+    if Run.current:
+        for part in group.results:
+            if not hasattr(part, "results"):
+                part.backend.add_pending_result(part, weak=True)
+    return real(group, *args, **options)
+
+
 def update_state(real: Any, task: Any, task_id: Any = None, state: Any = None, meta: Any = None, **options: Any) -> Any:
     if Run.current and task_id in (None, Run.current.id):
         progress.report(state, meta)
@@ -97,6 +110,8 @@ def install() -> None:
     module = named("celery.result")
     for kind, name in (module.AsyncResult, "get"), (module.ResultSet, "join"), (module.ResultSet, "join_native"):
         around(kind, name, wait)
+    around(module.AsyncResult, "then", then)
+    around(module.ResultSet, "iter_native", iter_native)
     # A group would subscribe to the results of its tasks, which cannot arrive during this run.
     around(named("celery.canvas.group"), "_apply_tasks",
            lambda real, group, tasks, producer, app, barrier, **options: real(group, tasks, producer, app, **options))
