@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"os"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/cli"
 	"github.com/guesthand/guesthand/host"
+	"github.com/guesthand/guesthand/host/admin"
 	"github.com/guesthand/guesthand/host/ledger"
 )
 
@@ -49,7 +51,7 @@ func awaitCohort(ctx context.Context, g *cli.Globals, out io.Writer, s cohortSer
 		}
 		return cli.Fail(cli.ExitUnreachable, "it goes on; see: guesthand cohorts "+c.ID, err)
 	}
-	_, noLedger := s.Runs(ctx, ledger.Filter{Limit: 1})
+	w, noLedger := closingWaiter(ctx, s, c.Queue)
 	if c.ClosingID != "" && noLedger != nil {
 		fmt.Fprintf(os.Stderr, "note: cannot wait for the closing message: %v\n", noLedger)
 	}
@@ -60,7 +62,7 @@ func awaitCohort(ctx context.Context, g *cli.Globals, out io.Writer, s cohortSer
 		}
 	}
 	if hasResult {
-		if err := printFate(waiting, g, out, &waiter{s: s, queue: c.Queue, ledger: true}, c.ClosingID, timeout); err != nil {
+		if err := printFate(waiting, g, out, w, c.ClosingID, timeout); err != nil {
 			return err
 		}
 	}
@@ -72,6 +74,17 @@ func awaitCohort(ctx context.Context, g *cli.Globals, out io.Writer, s cohortSer
 		return cli.ErrNotFine
 	}
 	return nil
+}
+
+// closingWaiter returns what waits for a closing message. A token that only sends may do that, although it may not list runs.
+func closingWaiter(ctx context.Context, s cohortService, queue string) (*waiter, error) {
+	w := &waiter{s: s, queue: queue, ledger: true}
+	_, err := s.Runs(ctx, ledger.Filter{Limit: 1})
+	if refused, ok := errors.AsType[*admin.RemoteError](err); ok && refused.Status == http.StatusForbidden {
+		w.sender, _ = s.(*admin.Client)
+		return w, nil
+	}
+	return w, err
 }
 
 // followCohort returns when a cohort has ended, or only its dead letters hold it.
