@@ -89,3 +89,7 @@ const (
 	HeaderCohortMember = "Guesthand-Cohort-Member" // its place there
 	HeaderCohortEnd    = "Guesthand-Cohort-End"    // on a closing message: the cohort's id, name, state and counts, as JSON
 )
+
+// HeaderCohortDelay is for a closing message: how many milliseconds after the end of its cohort it is due. It overrules
+// HeaderNotBefore.
+const HeaderCohortDelay = "Guesthand-Cohort-Delay"

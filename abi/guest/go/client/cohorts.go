@@ -5,12 +5,13 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"strconv"
 	"time"
 )
 
 // CohortOptions describe a cohort: messages that are counted together. All fields are optional.
 type CohortOptions struct {
-	Then    *Message      // sent when all members have ended
+	Then    *Message      // sent when all members have ended; its Delay counts from then
 	Name    string        // for the dashboard
 	Key     string        // the same key opens the same cohort
 	Timeout time.Duration // after this time it ends by itself
@@ -60,6 +61,9 @@ func (c *Client) OpenCohort(ctx context.Context, queue string, o CohortOptions) 
 		then, err := o.Then.wire(c.trace(ctx))
 		if err != nil {
 			return opened, err
+		}
+		if o.Then.Delay > 0 {
+			then.setHeader("Guesthand-Cohort-Delay", strconv.FormatInt(o.Then.Delay.Milliseconds(), 10))
 		}
 		body.Then = &then
 	}

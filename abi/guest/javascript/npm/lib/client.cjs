@@ -153,6 +153,9 @@ class Client {
       then: then && toWire(then, this.#trace()),
       timeout: timeout ? `${Math.ceil(timeout)}ms` : undefined,
     };
+    if (body.then && then?.delay && then.delay > 0) { // it counts from the cohort's end
+      body.then.headers = { ...body.then.headers, "Guesthand-Cohort-Delay": [String(Math.ceil(then.delay))] };
+    }
     return this.#hosts.ask({ method: "POST", path: "/v1/cohorts", body }, readCohort);
   }
 

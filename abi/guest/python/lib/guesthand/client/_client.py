@@ -153,11 +153,14 @@ class Client:
     ) -> Cohort:
         """Opens a cohort. Add its members, and then seal it. The same key opens the same cohort.
 
-        `then` is sent when all members have ended. With `hold`, dead letters hold it back until they are replayed.
+        `then` is sent when all members have ended, and its delay counts from then. With `hold`, dead letters hold it back
+        until they are replayed.
         """
         body: Wire = {"queue": queue, "name": name, "key": key or _values.new_id(), "hold": hold}
         if then:
-            body["then"] = _values.to_wire(then, self._trace())
+            body["then"] = wire = _values.to_wire(then, self._trace())
+            if (delay := seconds(then.delay or 0)) > 0:
+                wire.setdefault("headers", {})["Guesthand-Cohort-Delay"] = [str(ceil(delay * 1000))]
         if timeout:
             body["timeout"] = f"{ceil(seconds(timeout) * 1000)}ms"
         return self._hosts.ask(Request("POST", "/v1/cohorts", body), _values.read_cohort)
