@@ -12,6 +12,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/internal/admit/merge"
+	"github.com/guesthand/guesthand/host/internal/tree"
 )
 
 // buckets has the key-value buckets of handlers. A handler has one bucket on the broker of [store], or if there is
@@ -66,6 +67,19 @@ func newMerges(c *config.Config, brokers *Brokers) map[string]*merge.Store {
 		stores[name] = merge.New(brokers.bucket(name, merge.Bucket))
 	}
 	return stores
+}
+
+// newCounters returns where the follow-up messages of each queue are counted.
+func newCounters(c *config.Config, brokers *Brokers) func(queue string) *tree.Counters {
+	at := map[string]*tree.Counters{}
+	for name, b := range c.Brokers {
+		if b.NeedsStore() {
+			at[name] = tree.New(nil)
+		} else {
+			at[name] = tree.New(brokers.bucket(name, tree.Bucket))
+		}
+	}
+	return func(queue string) *tree.Counters { return at[c.BucketBroker(queue)] }
 }
 
 func (h *Host) mergesOf(queue string) *merge.Store { return h.merges[h.Config().BucketBroker(queue)] }

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"log/slog"
+	"slices"
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/fleet"
@@ -27,6 +28,9 @@ func (o *Operations) openCohorts() {
 			Queue:    func(ctx context.Context, name string) (drivers.Info, error) { return o.cohortQueue(ctx, broker, name) },
 			Send:     o.publish,
 			Ready:    func(ctx context.Context) error { return allHostsCount(ctx, f) },
+			Open:     o.brokers.Queue,
+			Held:     func() map[string]bool { return o.heldCohorts(broker) },
+			AllTell:  func(ctx context.Context) (bool, error) { return allHostsTell(ctx, f) },
 			Logger:   cmp.Or(o.brokers.options.Logger, slog.Default()).With(logkey.Broker, broker),
 		})
 	}
@@ -54,27 +58,56 @@ type fleetEntry struct {
 	HostStatus
 	Cohorts int `json:"cohorts"` // the highest format that it counts members in
 	Results int `json:"results"` // the format in which it keeps results; 0 if it keeps none
+	// Tells is true if it tells a cancelled cohort of the members that it still has.
+	Tells bool `json:"tells_cohorts"`
 }
 
 func (h *Host) fleetEntry() fleetEntry {
-	e := fleetEntry{HostStatus: h.status(), Cohorts: cohort.Format}
+	e := fleetEntry{HostStatus: h.status(), Cohorts: cohort.Format, Tells: true}
 	if len(h.kept.stores) > 0 {
 		e.Results = kept.Format
 	}
 	return e
 }
 
-// allHostsCount refuses while a host runs that would end members without counting them.
-func allHostsCount(ctx context.Context, f *fleet.Fleet) error {
+// heldCohorts returns the cohorts at a broker of which this host has members.
+func (o *Operations) heldCohorts(broker string) map[string]bool {
+	ids := map[string]bool{}
+	for queue := range o.config().Queues {
+		if o.config().BucketBroker(queue) == broker {
+			o.worker.AddHeldCohorts(queue, ids)
+		}
+	}
+	return ids
+}
+
+func fleetEntries(ctx context.Context, f *fleet.Fleet) (all []fleetEntry, err error) {
 	entries, err := f.Entries(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	for _, text := range entries {
 		var e fleetEntry
 		if err := json.Unmarshal(text, &e); err != nil {
-			return fmt.Errorf("the entry of another host: %w", err)
+			return nil, fmt.Errorf("the entry of another host: %w", err)
 		}
+		all = append(all, e)
+	}
+	return all, nil
+}
+
+func allHostsTell(ctx context.Context, f *fleet.Fleet) (bool, error) {
+	entries, err := fleetEntries(ctx, f)
+	return err == nil && !slices.ContainsFunc(entries, func(e fleetEntry) bool { return !e.Tells }), err
+}
+
+// allHostsCount refuses while a host runs that would end members without counting them.
+func allHostsCount(ctx context.Context, f *fleet.Fleet) error {
+	entries, err := fleetEntries(ctx, f)
+	if err != nil {
+		return err
+	}
+	for _, e := range entries {
 		if e.Cohorts < cohort.Format {
 			return cohort.Refuse(drivers.ErrUnsupported,
 				"host %s runs an older guesthand, which does not count the members of cohorts; upgrade all hosts first", e.Worker)

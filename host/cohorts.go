@@ -67,7 +67,17 @@ type CohortService interface {
 	Members(ctx context.Context, id string, f MemberFilter) (Members, error)
 }
 
-var _ CohortService = (*Operations)(nil)
+// CohortDeleter is a CohortService that can delete cohorts. Host, Operations and the API's client implement it.
+type CohortDeleter interface {
+	// DeleteCohort removes a cohort with the results of its members, and returns what it was. If the cohort has not ended, the
+	// error is drivers.ErrInvalid.
+	DeleteCohort(ctx context.Context, id string) (Cohort, error)
+}
+
+var (
+	_ CohortService = (*Operations)(nil)
+	_ CohortDeleter = (*Operations)(nil)
+)
 
 // OpenCohort implements CohortService.
 func (o *Operations) OpenCohort(ctx context.Context, c NewCohort) (Cohort, error) {
@@ -114,6 +124,11 @@ func (o *Operations) SealCohort(ctx context.Context, id string) (Cohort, error) 
 // CancelCohort implements CohortService.
 func (o *Operations) CancelCohort(ctx context.Context, id string) (Cohort, error) {
 	return inStoreOf(o, id, func(s *cohort.Store) (Cohort, error) { return s.Cancel(ctx, id) })
+}
+
+// DeleteCohort implements CohortDeleter.
+func (o *Operations) DeleteCohort(ctx context.Context, id string) (Cohort, error) {
+	return inStoreOf(o, id, func(s *cohort.Store) (Cohort, error) { return s.Delete(ctx, id) })
 }
 
 // Cohort implements CohortService.

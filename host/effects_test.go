@@ -19,6 +19,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/memdriver"
 	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/tree"
 	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/worker"
 )
@@ -113,6 +114,7 @@ func TestFollowUps(t *testing.T) {
 	} {
 		d := got[i]
 		want.Headers[abi.HeaderFollowUps] = []string{"249999"} // a quarter of what the first message may lead to
+		want.Headers[tree.Header] = d.Headers[tree.Header]
 		want.Headers[abi.HeaderParent], want.Headers[abi.HeaderID], want.Headers[abi.HeaderJob] = []string{id}, []string{want.ID}, []string{want.Job}
 		if d.ID != want.ID || d.Job != want.Job || string(d.Payload) != string(want.Payload) || !reflect.DeepEqual(d.Headers, want.Headers) {
 			t.Errorf("got %s %s %q %v, want %+v", d.ID, d.Job, d.Payload, d.Headers, want)
@@ -542,11 +544,11 @@ func TestFollowUpsHaveABound(t *testing.T) {
 	r.installEffects("a")
 	h := r.start()
 	three := func(job, payload string) string { return strings.Repeat(hosttest.Op('s', "q "+job, 0, payload), 3) }
-	id := h.send("a", three("a", three("a", "")))
+	id := h.send("a", three("a", strings.Repeat(three("a", ""), 3)))
 	for i := range 3 {
 		child := id + "." + strconv.Itoa(i)
 		h.end(child)
-		if l := h.dead(child); !strings.Contains(l.Reason, "3 messages, but only 2 more may follow from this one") {
+		if l := h.dead(child); !strings.Contains(l.Reason, "9 messages, but only 7 more may follow from this one") {
 			t.Errorf("%s died of %q", child, l.Reason)
 		}
 	}
@@ -556,7 +558,7 @@ func TestFollowUpsHaveABound(t *testing.T) {
 			t.Fatal(err)
 		}
 		ds, err := q.Receive(t.Context(), 1)
-		if err != nil || ds[0].Headers.Count(abi.HeaderFollowUps) != 2 {
+		if err != nil || ds[0].Headers.Count(abi.HeaderFollowUps) != 2 || ds[0].Headers[tree.Header] == nil {
 			t.Errorf("queue %s: %v, %v", name, ds, err)
 		}
 	}

@@ -173,7 +173,7 @@ func (h *Host) open(ctx context.Context, o Options) (err error) {
 	h.worker = worker.New(worker.Options{Name: h.name, Config: h.Config, Plugins: h.plugins, Pauses: pauses, Events: h.events,
 		Metrics: h.metrics, Ledger: h.ledger, Records: h.records, Tracer: h.tracer, Logger: h.log, Bucket: h.bucket, OnEnd: h.messageEnded,
 		Journals: h.journal, Limits: h.limitsOf, Merges: h.mergesOf, Cohorts: h.cohortsOf, Kept: h.keptOf,
-		Resources: h.resources, Results: results})
+		Resources: h.resources, Results: results, Counters: newCounters(c, h.brokers), OnCohorts: h.cohortsOpened})
 	if c.Store.Broker != "" {
 		if _, err := h.brokers.keyValue(ctx, c.Store.Broker); err != nil {
 			return fmt.Errorf("[store]: %w", err)

@@ -46,7 +46,7 @@ func (h *Host) runSchedules(ctx context.Context) {
 }
 
 func (h *Host) runSchedulesOf(ctx context.Context, broker string) {
-	s := schedule.New(schedule.Options{Logger: h.log, Send: h.sendScheduled, Gone: h.scheduledIsGone,
+	s := schedule.New(schedule.Options{Logger: h.log, Send: h.sendScheduled, Gone: h.scheduledIsGone, CohortsEnded: h.cohortsEnded,
 		Bucket: scheduleBucket(h.brokers, cmp.Or(h.Config().Store.Broker, broker))})
 	for ctx.Err() == nil {
 		c := h.Config()
@@ -106,6 +106,32 @@ func (h *Host) scheduledIsGone(ctx context.Context, queue, id string) bool {
 		h.log.Debug("could not look for the end of a scheduled message", logkey.Queue, queue, logkey.ID, id, logkey.Error, err)
 	}
 	return len(last) > 0 && last[0].Final()
+}
+
+// cohortsOpened lets a schedule wait for the cohorts that its message has opened.
+func (h *Host) cohortsOpened(ctx context.Context, queue string, d *drivers.Delivery, ids []string) error {
+	if !schedule.Awaited(d.Headers) {
+		return nil
+	}
+	err := schedule.NoteCohorts(ctx, scheduleBucket(h.brokers, h.Config().BucketBroker(queue)), d.Headers, ids)
+	if drivers.Refused(err) { // the run is not at fault
+		h.log.Warn("could not note the cohorts of a scheduled message, so its schedule does not wait for them",
+			logkey.Queue, queue, logkey.ID, d.ID, logkey.Error, err)
+		return nil
+	}
+	return err
+}
+
+// cohortsEnded reports whether cohorts have ended or are deleted. The last ones of a run tend to end last.
+func (h *Host) cohortsEnded(ctx context.Context, ids []string) (bool, error) {
+	for _, id := range slices.Backward(ids) {
+		switch c, err := h.Cohort(ctx, id); {
+		case errors.Is(err, drivers.ErrNotFound):
+		case err != nil || c.Ended.IsZero():
+			return false, err
+		}
+	}
+	return true, nil
 }
 
 // scheduledEnd is a message that has ended here, and that a schedule waits for.

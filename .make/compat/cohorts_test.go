@@ -36,3 +36,26 @@ func TestCohortsBesideTheRelease(t *testing.T) {
 	expect(t, "the number of the first member", decode[struct{ First int }](t, young.call(t, add)).First, 0)
 	young.stop(t)
 }
+
+// A cohort that one version has begun ends on the other one.
+func TestCohortsAreHandedOver(t *testing.T) {
+	t.Parallel()
+	config := startBroker(t, "redis") + mixedConfig + newWitness(t).handler("probe") + "send = ['work']\n"
+	old := released.start(t, newSite(t, config, probes(t, "probe")))
+	young := current.start(t, newSite(t, config, probes(t, "probe")))
+	seeEachOther(t, old, young)
+	for _, hosts := range [][2]*host{{old, young}, {young, old}} {
+		from, to := hosts[0], hosts[1]
+		giveWork(t, from, to)
+		from.send(t, message{id: from.name, do: "cohort"})
+		id := from.result(t, from.name)
+		from.ran(t, from.name+".1", 1)
+		from.ran(t, from.name+".2", 1)
+
+		giveWork(t, to, from)
+		to.promote(t, from.name+".2")
+		expect(t, "the cohort of "+from.name, to.result(t, id+".end"), "done succeeded,succeeded")
+	}
+	young.stop(t)
+	old.stop(t)
+}

@@ -155,6 +155,16 @@ func (s *Server) cancelCohort(w http.ResponseWriter, r *http.Request) {
 	})
 }
 
+func (s *Server) deleteCohort(w http.ResponseWriter, r *http.Request) {
+	s.withCohort(w, r, func(cohorts host.CohortService, c host.Cohort) (any, error) {
+		deleter, ok := cohorts.(host.CohortDeleter)
+		if !ok {
+			return nil, cohort.Refuse(drivers.ErrUnsupported, "this program cannot delete cohorts")
+		}
+		return deleter.DeleteCohort(r.Context(), c.ID)
+	})
+}
+
 func (s *Server) cohort(w http.ResponseWriter, r *http.Request) {
 	s.withCohort(w, r, func(_ host.CohortService, c host.Cohort) (any, error) { return c, nil })
 }

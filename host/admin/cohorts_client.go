@@ -52,6 +52,12 @@ func (c *Client) CancelCohort(ctx context.Context, id string) (cancelled host.Co
 	return cancelled, err
 }
 
+// DeleteCohort implements host.CohortDeleter. It is not repeated, because the second answer would be that there is no such cohort.
+func (c *Client) DeleteCohort(ctx context.Context, id string) (deleted host.Cohort, err error) {
+	err = c.do(ctx, http.MethodDelete, cohortPath(id), nil, &deleted)
+	return deleted, err
+}
+
 // Cohort implements host.CohortService.
 func (c *Client) Cohort(ctx context.Context, id string) (found host.Cohort, err error) {
 	err = c.do(ctx, http.MethodGet, cohortPath(id), nil, &found)

@@ -61,6 +61,8 @@ var operations = map[string]operation{
 		answer: host.Cohort{}},
 	"POST /v1/cohorts/{id}/cancel": {id: "cancelCohort", summary: "Cancel a cohort",
 		answer: host.Cohort{}},
+	"DELETE /v1/cohorts/{id}": {id: "deleteCohort", summary: "Delete a cohort that has ended, with its results",
+		answer: host.Cohort{}},
 	"GET /v1/cohorts": {id: "listCohorts", summary: "The cohorts, newest first",
 		answer: list[host.Cohort]{}},
 	"GET /v1/cohorts/{id}": {id: "getCohort", summary: "The counts of a cohort",

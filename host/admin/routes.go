@@ -42,6 +42,7 @@ func (s *Server) routes() []route {
 		{"POST /v1/cohorts/{id}/messages", send, byJob, s.addMembers},
 		{"POST /v1/cohorts/{id}/seal", send | operate, byJob, s.sealCohort},
 		{"POST /v1/cohorts/{id}/cancel", send | operate, byJob, s.cancelCohort},
+		{"DELETE /v1/cohorts/{id}", operate, byJob, s.deleteCohort},
 		{"GET /v1/cohorts", read, byJob, s.cohorts},
 		{"GET /v1/cohorts/{id}", send | read, byJob, s.cohort},
 		{"GET /v1/cohorts/{id}/members", send | read, byJob, s.members},

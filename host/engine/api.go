@@ -66,6 +66,8 @@ type Input struct {
 	Payload        []byte
 	State          []byte       // left by an earlier run
 	Logger         *slog.Logger // for the guest's log lines; nil: the engine's logger
+	// Mark tells the message from others with the same id and payload, so that each opens its own cohorts. It may be "".
+	Mark string
 	// Bucket serves the kv_* functions. If it is nil, they are not granted.
 	Bucket drivers.Bucket
 	// OnHTTP, if set, is called after each request, with the status of the answer or the error. Several

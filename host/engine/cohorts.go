@@ -20,5 +20,9 @@ func (r *runner) Cohorts() *cohort.Store {
 // Identity covers more than the id, because producers may use an id twice.
 func (r *runner) Identity() string {
 	member, _ := r.Header(abi.HeaderCohortMember)
-	return cohort.ID(r.Queue, r.call().job(), r.ID, member, string(r.Payload))
+	parts := []string{r.Queue, r.call().job(), r.ID, member, string(r.Payload)}
+	if r.Mark != "" { // the journals and records of released hosts have none
+		parts = append(parts, r.Mark)
+	}
+	return cohort.ID(parts...)
 }

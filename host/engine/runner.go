@@ -154,7 +154,7 @@ func (m *Module) newTape(c *Call) *tape.Tape {
 		return nil
 	}
 	given := tape.Record{ID: c.ID, Job: c.job(), Queue: c.Queue, Digest: m.info.Digest, Tally: c.Tally, MaxAttempts: c.MaxAttempts,
-		EnqueuedAt: c.EnqueuedAt, Headers: c.Headers, Payload: c.Payload, State: c.State}
+		EnqueuedAt: c.EnqueuedAt, Headers: c.Headers, Payload: c.Payload, State: c.State, Mark: c.Mark}
 	switch {
 	case c.Sample:
 	case m.cfg.Origin == nil:
@@ -170,7 +170,7 @@ func (m *Module) newTape(c *Call) *tape.Tape {
 		Record: (*tape.Record)(c.Record), Replay: (*tape.Record)(c.Replay), Journal: c.Journal,
 		Durable: m.cfg.Durable, Timeout: m.cfg.Timeout, Reads: m.cfg.Reads, Secrets: m.scrub,
 	})
-	c.State, c.EnqueuedAt = given.State, given.EnqueuedAt
+	c.State, c.EnqueuedAt, c.Mark = given.State, given.EnqueuedAt, given.Mark
 	return t
 }
 

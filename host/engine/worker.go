@@ -55,10 +55,12 @@ type worker struct {
 	dead  bool          // the guest cannot be called again
 	idling
 
-	phases    int  // counts them
-	toldAside bool // the guest has said that its next call is background work
-	warned    bool // of a refusal, since renew
-	mayFollow int  // how many messages may still follow from background work
+	phases    int    // counts them
+	toldAside bool   // the guest has said that its next call is background work
+	warned    bool   // of a refusal, since renew
+	mayFollow int    // how many messages may still follow from background work
+	earned    int    // what was added to mayFollow since tree began
+	tree      string // the place of those messages; "" before the first
 
 	mu      sync.Mutex // lets the goroutines of calls use the observers in own
 	message *Call      // nil between messages

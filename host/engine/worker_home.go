@@ -2,12 +2,14 @@ package engine
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
 	"strconv"
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/capability"
+	"github.com/guesthand/guesthand/host/internal/tree"
 )
 
 // Home has what instances of the kind Worker use without a message. Others get all that with their Input. Each field may be nil.
@@ -57,15 +59,24 @@ func (r workerRun) SendNow(ctx context.Context, s Send) error {
 }
 
 // Nobody knows from which message background work follows. So an instance has one budget for it, to which each message adds
-// its own share. Messages that only lead to each other use that up.
+// its own share. Messages that only lead to each other use that up. The messages of one budget are one tree.
 
 // inherit adds a message's share to the budget.
 func (w *worker) inherit(h drivers.Header) {
-	room := w.m.cfg.Home.SendTotal - w.mayFollow
+	share := w.m.cfg.Home.SendTotal
 	if _, ok := h.Get(abi.HeaderFollowUps); ok {
-		room = min(room, h.Count(abi.HeaderFollowUps))
+		share = min(share, h.Count(abi.HeaderFollowUps))
 	}
-	w.mayFollow += room
+	w.earn(share)
+}
+
+// earn adds to the budget. When a whole budget has been added, a new tree begins.
+func (w *worker) earn(n int) {
+	total := w.m.cfg.Home.SendTotal
+	w.mayFollow = min(total, w.mayFollow+n)
+	if w.earned += n; w.earned >= total {
+		w.earned, w.tree = 0, ""
+	}
 }
 
 // share takes a message from the budget, and gives it a thousandth for its follow-ups. Half of the budget is never given away.
@@ -83,6 +94,10 @@ func (w *worker) share(m *drivers.Message) error {
 		m.Headers = drivers.Header{}
 	}
 	m.Headers.Set(abi.HeaderFollowUps, strconv.Itoa(share))
+	if w.tree == "" {
+		w.tree = tree.Place{Mark: tree.Name(rand.Text())}.Within(total).String()
+	}
+	m.Headers.Set(tree.Header, w.tree)
 	return nil
 }
 

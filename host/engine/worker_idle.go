@@ -120,7 +120,7 @@ func (w *worker) awaitsBell(p *tape.Poll) bool {
 func (w *worker) renewIfDue() {
 	if time.Since(w.renewed) > renewEvery {
 		w.renew()
-		w.mayFollow = w.m.cfg.Home.SendTotal
+		w.earn(w.m.cfg.Home.SendTotal)
 	}
 }
 

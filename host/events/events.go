@@ -16,6 +16,7 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/tree"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -129,8 +130,10 @@ func (e *Events) send(s *sender, queue, job, parent string, about *drivers.Deliv
 		headers[abi.HeaderParent] = []string{parent}
 	}
 	if about != nil {
-		if left, ok := about.Headers.Get(abi.HeaderFollowUps); ok {
-			headers[abi.HeaderFollowUps] = []string{left}
+		for _, name := range []string{abi.HeaderFollowUps, tree.Header} {
+			if value, ok := about.Headers.Get(name); ok {
+				headers[name] = []string{value}
+			}
 		}
 	}
 	s.offer(notice{queue, drivers.Message{

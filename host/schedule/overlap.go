@@ -25,6 +25,14 @@ type end struct {
 
 func endKey(name string) []byte { return []byte(name + "/end") }
 
+// opened is the note about the cohorts that the last message has opened. Its work goes on until they have ended.
+type opened struct {
+	Due     time.Time `json:"due"`
+	Cohorts []string  `json:"cohorts"`
+}
+
+func openedKey(name string) []byte { return []byte(name + "/cohorts") }
+
 // Awaited reports whether a schedule waits for the end of the message with these headers.
 func Awaited(h drivers.Header) bool {
 	_, ok := h.Get(headerOverlap)
@@ -33,6 +41,16 @@ func Awaited(h drivers.Header) bool {
 
 // NoteEnd tells all hosts that an Awaited message has ended, in whatever way.
 func NoteEnd(ctx context.Context, b drivers.Bucket, h drivers.Header) error {
+	return note(ctx, b, h, endKey, func(due time.Time) any { return end{due} })
+}
+
+// NoteCohorts tells all hosts which cohorts an Awaited message has opened. It precedes NoteEnd.
+func NoteCohorts(ctx context.Context, b drivers.Bucket, h drivers.Header, ids []string) error {
+	return note(ctx, b, h, openedKey, func(due time.Time) any { return opened{due, ids} })
+}
+
+// note stores a value about a message, if that is the last one of its schedule.
+func note(ctx context.Context, b drivers.Bucket, h drivers.Header, key func(name string) []byte, value func(due time.Time) any) error {
 	name, _ := h.Get(HeaderName)
 	text, _ := h.Get(HeaderTime)
 	due, err := time.Parse(time.RFC3339, text)
@@ -46,11 +64,11 @@ func NoteEnd(ctx context.Context, b drivers.Bucket, h drivers.Header) error {
 	if !sameSecond(state.Sent, due) && (state.Claim == nil || !sameSecond(state.Claim.Due, due)) {
 		return nil // an earlier message, such as a replayed dead letter
 	}
-	note, err := json.Marshal(end{due})
+	encoded, err := json.Marshal(value(due))
 	if err != nil {
 		return err
 	}
-	return b.Put(ctx, endKey(name), note, 0)
+	return b.Put(ctx, key(name), encoded, 0)
 }
 
 // sameSecond compares times as exactly as HeaderTime has them.
@@ -91,21 +109,37 @@ func (s *Scheduler) sendOrSkip(ctx context.Context, now time.Time, c *Schedule, 
 	return nil
 }
 
-// lastEnded reports whether the schedule's last message has ended.
+// lastEnded reports whether the schedule's last message has ended, and also the cohorts that it has opened.
 func (s *Scheduler) lastEnded(ctx context.Context, c *Schedule, state *State) (bool, error) {
-	text, err := s.o.Bucket.Get(ctx, endKey(c.Name))
-	var note end
-	if err == nil {
-		err = stored.Check(fmt.Sprintf("key %s of bucket %s", endKey(c.Name), Bucket), text, format)
-	}
-	if err == nil {
-		err = json.Unmarshal(text, &note)
-	}
-	switch {
-	case err != nil && !errors.Is(err, drivers.ErrNotFound):
+	var last end
+	if err := s.readNote(ctx, endKey(c.Name), &last); err != nil {
 		return false, fmt.Errorf("read the end of its last message: %w", err)
-	case note.Due.Unix() >= state.Sent.Unix(): // later, if a host died before it could write that it had sent one
+	}
+	// A note is later than the state if a host died before it could write that it had sent a message.
+	if last.Due.Unix() < state.Sent.Unix() && (s.o.Gone == nil || !s.o.Gone(ctx, c.Queue, state.Message)) {
+		return false, nil
+	}
+	var work opened
+	if err := s.readNote(ctx, openedKey(c.Name), &work); err != nil {
+		return false, fmt.Errorf("read the cohorts of its last message: %w", err)
+	}
+	if work.Due.Unix() < state.Sent.Unix() || s.o.CohortsEnded == nil {
 		return true, nil
 	}
-	return s.o.Gone != nil && s.o.Gone(ctx, c.Queue, state.Message), nil
+	return s.o.CohortsEnded(ctx, work.Cohorts)
+}
+
+// readNote leaves v as it is if there is no note.
+func (s *Scheduler) readNote(ctx context.Context, key []byte, v any) error {
+	text, err := s.o.Bucket.Get(ctx, key)
+	if errors.Is(err, drivers.ErrNotFound) {
+		return nil
+	}
+	if err == nil {
+		err = stored.Check(fmt.Sprintf("key %s of bucket %s", key, Bucket), text, format)
+	}
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(text, v)
 }

@@ -122,6 +122,8 @@ type Options struct {
 	// if the broker has not told it.
 	Gone   func(ctx context.Context, queue, id string) bool
 	Logger *slog.Logger
+	// CohortsEnded reports whether all of these cohorts have ended. It may be nil.
+	CohortsEnded func(ctx context.Context, ids []string) (bool, error)
 }
 
 // Scheduler sends the messages of schedules. Use it from one goroutine.

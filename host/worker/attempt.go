@@ -233,7 +233,7 @@ func (a *attempt) input() engine.Input {
 	budget, _ := a.policy.Budget(a.message)
 	return engine.Input{
 		ID: d.ID, Job: a.job, Queue: a.q.name, Tally: d.Carry.Tally, MaxAttempts: budget, EnqueuedAt: d.EnqueuedAt,
-		Headers: a.headers(), Payload: d.Payload, State: d.Carry.State, Logger: w.Logger,
+		Headers: a.headers(), Payload: d.Payload, State: d.Carry.State, Mark: a.mark(a.plugin.Handler()), Logger: w.Logger,
 		Bucket: w.Bucket(a.q.name, a.plugin.Handler()), Outbox: runOutbox{a}, Observer: a, Seat: a.seat,
 	}
 }

@@ -128,8 +128,10 @@ func (a *attempt) handler() *config.Handler {
 func (a *attempt) journaled(h *config.Handler) *journal.Message {
 	budget, _ := a.policy.Budget(a.message)
 	d := a.d
+	at, grant, _ := a.q.worker.Resources.Of(h) // enter reports the error
 	return &journal.Message{Queue: a.q.name, Delivery: d.Delivery, Digest: a.digest, Timeout: h.Timeout, MaxAttempts: budget,
-		Secrets: h.Secrets, Keep: h.Durable.Keep, Max: h.Durable.Max, Held: func() bool { return d.settleable(time.Now()) }}
+		Secrets: h.Secrets, Keep: h.Durable.Keep, Max: h.Durable.Max, Held: func() bool { return d.settleable(time.Now()) },
+		Mark: a.mark(h), Inbox: at != nil && at.Commits(grant, true)}
 }
 
 const (

@@ -13,6 +13,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/cohort"
+	"github.com/guesthand/guesthand/host/internal/tree"
 	"github.com/guesthand/guesthand/host/logkey"
 	"github.com/guesthand/guesthand/host/tracing"
 )
@@ -61,14 +62,14 @@ func (a *attempt) complete(end abi.End, seen drivers.Header) abi.End {
 	if !sends && (a.seat == nil || !succeeded(end)) {
 		return end
 	}
-	var share func(*engine.Send) int
-	if left, bounded := a.mayFollow(); bounded && sends {
-		if len(a.result.Sends) > left {
-			return abi.End{Cause: abi.Limit, Text: a.tooMany(left)}
+	var heirs lineage
+	if sends {
+		var refused *abi.End
+		if heirs, refused = a.lineage(); refused != nil {
+			return *refused
 		}
-		share = a.sharesWithClosing(left)
 	}
-	parcels := a.pack(time.Now(), seen, share)
+	parcels := a.pack(time.Now(), seen, heirs)
 	failed := a.refusedByCohort(parcels)
 	if failed == nil && succeeded(end) {
 		failed = a.commit(parcels)
@@ -93,7 +94,7 @@ func (a *attempt) publishAll(parcels []parcel) *abi.End {
 	ctx, cancel := context.WithDeadline(context.Background(), until)
 	defer cancel()
 	for wait := firstWait; ; wait = min(2*wait, longestWait) {
-		err := a.eachOrder(ctx, parcels, (*cohort.Store).Carry)
+		err := a.carryOrders(ctx, parcels)
 		if err == nil {
 			parcels = slices.DeleteFunc(parcels, func(p parcel) bool { return p.forCohort })
 			err = publish(ctx, parcels, a.trace)
@@ -124,19 +125,21 @@ type parcel struct {
 	forCohort bool
 }
 
-// pack sorts the messages by queue, and gives them their ids, their parent and its trace. Delays count from now. share
-// returns how many messages may follow from each; it is nil without a bound.
-func (a *attempt) pack(now time.Time, seen drivers.Header, share func(*engine.Send) int) []parcel {
+// pack sorts the messages by queue, and gives them their ids, their parent and its trace. Delays count from now, but
+// that of a closing message counts from the end of its cohort.
+func (a *attempt) pack(now time.Time, seen drivers.Header, heirs lineage) []parcel {
 	var parcels []parcel
 	parent := printable(a.d.ID)
 	for i, s := range a.result.Sends {
 		m := s.Message
-		m.ID = drivers.Shorten(parent + a.idPrefix() + strconv.Itoa(i)) // each generation makes it longer
+		suffix := a.idPrefix() + strconv.Itoa(i)
+		m.ID = drivers.Shorten(parent + suffix) // each generation makes it longer
 		m.Headers = m.Headers.Clone()
 		m.Headers.Set(abi.HeaderParent, parent)
 		a.inheritCustomer(s.Queue, m.Headers)
-		if share != nil {
-			m.Headers.Set(abi.HeaderFollowUps, strconv.Itoa(share(&s)))
+		m.Headers.Set(tree.Header, heirs.place.Heir(suffix).String())
+		if heirs.share != nil {
+			m.Headers.Set(abi.HeaderFollowUps, strconv.Itoa(heirs.share(&s)))
 		}
 		if trace, ok := seen.Get(abi.HeaderTraceparent); ok {
 			if _, own := m.Headers.Get(abi.HeaderTraceparent); !own {
@@ -145,6 +148,7 @@ func (a *attempt) pack(now time.Time, seen drivers.Header, share func(*engine.Se
 		}
 		if s.Delay > 0 {
 			m.NotBefore = now.Add(s.Delay)
+			cohort.DelayIfClosing(m.Headers, s.Delay)
 		}
 		parcels = a.addTo(parcels, s.Queue, m)
 	}
@@ -209,84 +213,4 @@ func publish(ctx context.Context, parcels []parcel, trace *tracing.Message) (fir
 		}
 	}
 	return first
-}
-
-// A handler that sends messages to itself could fill a broker from one message. So each follow-up message carries how
-// many more may follow from it, in Guesthand-Follow-Ups: its share of what its parent had left.
-
-// mayFollow returns how many messages may still follow from this one, and false if the handler has no bound.
-func (a *attempt) mayFollow() (left int, bounded bool) {
-	most := a.plugin.Handler().SendTotal
-	if _, ok := a.d.Headers.Get(abi.HeaderFollowUps); ok {
-		return min(most, a.d.Headers.Count(abi.HeaderFollowUps)), most > 0
-	}
-	return most, most > 0
-}
-
-// tooMany is the error of a run that sends more than may follow from its message.
-func (a *attempt) tooMany(left int) string {
-	return sendFailed + fmt.Sprintf("%d messages, but only %d more may follow from this one; send_total = 0 in [handlers.%s] lifts the bound",
-		len(a.result.Sends), left, a.job)
-}
-
-// otherJobs is the part of the remainder that goes to messages of other jobs: one in so many.
-const otherJobs = 1000
-
-// largePage is the number of messages above which a job that may send gets no smaller share. It would soon get none.
-const largePage = 100
-
-// shares returns how much of the remainder each message of this run gets. Messages of the run's own job continue its
-// work and get nearly all of it; messages of other jobs get little. If there is only one kind, all get the same.
-// sends reports whether a message's handler can send others.
-func (a *attempt) shares(left int, sends func(*engine.Send) bool) func(s *engine.Send) int {
-	n, own := len(a.result.Sends), 0
-	for i := range a.result.Sends {
-		if a.continues(&a.result.Sends[i]) {
-			own++
-		}
-	}
-	left -= n
-	if own == 0 || own == n {
-		return func(*engine.Send) int { return left / n }
-	}
-	small := left / (otherJobs * n)
-	medium := min(left/(otherJobs*min(n, largePage)), left/(2*n))
-	senders := 0
-	maySend := map[[2]string]bool{} // by queue and job; a reload must not change the answer
-	for i := range a.result.Sends {
-		s := &a.result.Sends[i]
-		to := [2]string{s.Queue, s.Message.Job}
-		if _, known := maySend[to]; !known {
-			maySend[to] = !a.continues(s) && sends(s)
-		}
-		if maySend[to] {
-			senders++
-		}
-	}
-	large := (left - medium*senders - small*(n-own-senders)) / own
-	return func(s *engine.Send) int {
-		switch {
-		case a.continues(s):
-			return large
-		case maySend[[2]string{s.Queue, s.Message.Job}]:
-			return medium
-		}
-		return small
-	}
-}
-
-// maySend reports whether this host has a handler for a message that can send others.
-func (a *attempt) maySend(s *engine.Send) bool {
-	w := a.q.worker
-	queue := w.Config().Queues[s.Queue]
-	p, _ := w.Plugins.Acquire(queue.Route(s.Message.Job))
-	if p == nil {
-		return false
-	}
-	defer p.Release()
-	return len(p.Handler().Send) > 0
-}
-
-func (a *attempt) continues(s *engine.Send) bool {
-	return s.Message.Job == a.job || s.Message.Job == a.d.Job
 }

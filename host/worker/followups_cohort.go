@@ -6,7 +6,6 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/cohort"
 )
 
@@ -43,6 +42,7 @@ func (a *attempt) eachOrder(ctx context.Context, parcels []parcel, f func(*cohor
 	if !a.commits { // to an inbox, two members with one id and payload are the same message
 		place, _ := a.d.Headers.Get(abi.HeaderCohortMember)
 		from.Key += place
+		from.Mark = a.place().Mark
 	}
 	if a.result.KeepSends && !succeeded(a.result.End) {
 		from.Key += a.idPrefix()
@@ -64,6 +64,19 @@ func (a *attempt) eachOrder(ctx context.Context, parcels []parcel, f func(*cohor
 	return nil
 }
 
+// carryOrders opens cohorts and adds members.
+func (a *attempt) carryOrders(ctx context.Context, parcels []parcel) error {
+	var opened []string
+	err := a.eachOrder(ctx, parcels, func(s *cohort.Store, ctx context.Context, o *cohort.Order) error {
+		opened = append(opened, o.Opens()...)
+		return s.Carry(ctx, o)
+	})
+	if err != nil || opened == nil || a.q.worker.OnCohorts == nil {
+		return err
+	}
+	return a.q.worker.OnCohorts(ctx, a.q.name, a.d.Delivery, opened)
+}
+
 // refusedByCohort returns how the run ends if a cohort would not take its messages. That is asked first, so that nothing is
 // committed or sent. Any other error is left to the sending, which tries again.
 func (a *attempt) refusedByCohort(parcels []parcel) *abi.End {
@@ -76,26 +89,4 @@ func (a *attempt) refusedByCohort(parcels []parcel) *abi.End {
 		return &abi.End{Cause: abi.Limit, Text: fmt.Sprintf("%s%v; no message of this run was sent", sendFailed, err)}
 	}
 	return nil
-}
-
-// sharesWithClosing is shares, but closing messages of other jobs get half of the remainder. The next stage of the work starts there.
-func (a *attempt) sharesWithClosing(left int) func(*engine.Send) int {
-	closes := func(s *engine.Send) bool { return cohort.Opens(s.Message.Headers) && !a.continues(s) }
-	closing := 0
-	for i := range a.result.Sends {
-		if closes(&a.result.Sends[i]) {
-			closing++
-		}
-	}
-	if closing == 0 {
-		return a.shares(left, a.maySend)
-	}
-	half := (left - len(a.result.Sends)) / 2
-	others := a.shares(left-half, a.maySend)
-	return func(s *engine.Send) int {
-		if closes(s) {
-			return others(s) + half/closing
-		}
-		return others(s)
-	}
 }

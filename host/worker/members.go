@@ -94,8 +94,27 @@ func (q *queue) countMembers(batch []settlement, until time.Time) []error {
 	errs := make([]error, len(batch))
 	for k, err := range q.cohorts.Count(ctx, ends) {
 		errs[places[k]] = err
+		if err != nil {
+			q.worker.once.warn(q.log, "count", "could not count the end of a member; this host keeps it, and tries again; "+
+				"if the store is full, make room, or cancel the cohort", logkey.Cohort, ends[k].Cohort(), logkey.Error, err)
+		}
 	}
 	return errs
+}
+
+// AddHeldCohorts adds the ids of the cohorts whose members this host has received from a queue, and not yet settled.
+func (w *Worker) AddHeldCohorts(queue string, ids map[string]bool) {
+	q := w.queues[queue]
+	if q == nil {
+		return
+	}
+	q.leases.mu.Lock()
+	defer q.leases.mu.Unlock()
+	for d := q.leases.head.next; d != &q.leases.head; d = d.next {
+		if ref, isMember := cohort.RefOf(d.Headers); isMember {
+			ids[ref.Cohort()] = true
+		}
+	}
 }
 
 func (a *attempt) memberEnd(ref cohort.Ref) cohort.End {

@@ -17,6 +17,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/cohort"
 	"github.com/guesthand/guesthand/host/internal/kept"
+	"github.com/guesthand/guesthand/host/internal/tree"
 	"github.com/guesthand/guesthand/host/logkey"
 	"github.com/guesthand/guesthand/host/metrics"
 )
@@ -37,6 +38,7 @@ type queue struct {
 	marks     Marks
 	cohorts   *cohort.Store // nil if the queue has no store
 	kept      *kept.Store   // nil if no results are kept
+	counters  *tree.Counters
 	settings  atomic.Pointer[settings]
 	// drainEnd is when runs are interrupted; nil until the queue stops.
 	drainEnd atomic.Pointer[time.Time]
@@ -62,6 +64,10 @@ func newQueue(w *Worker, c config.Queue, dq drivers.Queue, marks Marks) *queue {
 	if w.Kept != nil {
 		q.kept = w.Kept(c.Name)
 		q.settle.keep = q.keepEnds
+	}
+	q.counters = w.counters
+	if w.Counters != nil {
+		q.counters = w.Counters(c.Name)
 	}
 	q.openMeters(info.Lease)
 	q.openRoom(c, info.Lease)

@@ -242,7 +242,8 @@ func (s *settler) try(c *call, batch []settlement, until time.Time) []settlement
 	return c.again
 }
 
-// prepare calls before, and takes the settlements out of the call for which that has failed.
+// prepare calls before, and takes the settlements out of the call for which that has failed. These are tried again for as long as
+// this host has their messages. Otherwise a store that stays full would make them run again and again.
 func (s *settler) prepare(c *call, until time.Time) {
 	if s.before == nil {
 		return
@@ -250,6 +251,9 @@ func (s *settler) prepare(c *call, until time.Time) {
 	errs := s.before(c.asked, until)
 	for i, err := range slices.Backward(errs) {
 		if err != nil {
+			if c.asked[i].d.settleable(time.Now()) {
+				c.asked[i].until = s.deadline()
+			}
 			s.answer(c, c.asked[i], err, time.Now())
 			c.asked = slices.Delete(c.asked, i, i+1)
 		}

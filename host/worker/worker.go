@@ -21,6 +21,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/cohort"
 	"github.com/guesthand/guesthand/host/internal/kept"
 	"github.com/guesthand/guesthand/host/internal/outbound/resources"
+	"github.com/guesthand/guesthand/host/internal/tree"
 	"github.com/guesthand/guesthand/host/journal"
 	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/limit"
@@ -56,6 +57,10 @@ type Options struct {
 	Cohorts func(queue string) *cohort.Store
 	// Kept returns the store that keeps the results of a queue for their senders, or nil. It may be nil itself.
 	Kept func(queue string) *kept.Store
+	// OnCohorts is called when a message has opened cohorts, before it is settled. After an error it is called again. It may be nil.
+	OnCohorts func(ctx context.Context, queue string, d *drivers.Delivery, ids []string) error
+	// Counters returns where the follow-up messages of a queue's trees are counted. If it is nil, this worker counts alone.
+	Counters func(queue string) *tree.Counters
 	// Results has the result backend of each queue that names one.
 	Results map[string]drivers.ResultStore
 	// OnEnd is called for each message that has ended, with the outcome and settlement of its last run.
@@ -68,6 +73,7 @@ type Worker struct {
 	queues   map[string]*queue
 	outbox   outbox
 	rooms    *admit.Host
+	counters *tree.Counters // without Options.Counters
 	once     onceLog
 	lines    lineLog
 	settled  atomic.Int64
@@ -93,7 +99,7 @@ type Marks interface {
 
 // New returns a worker without queues. Add gives it some, before Run.
 func New(o Options) *Worker {
-	w := &Worker{Options: o, queues: map[string]*queue{}, outbox: outbox{}, rooms: admit.NewHost()}
+	w := &Worker{Options: o, queues: map[string]*queue{}, outbox: outbox{}, rooms: admit.NewHost(), counters: tree.New(nil)}
 	if len(o.Resources) > 0 {
 		w.rooms.Rules = []admit.Rule{w.seatRule}
 	}

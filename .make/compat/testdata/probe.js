@@ -39,6 +39,12 @@ const actions = {
   forward() {
     guesthand.send({ queue: "held", job: "probe", payload: "x", key: "k", delay: 1000, headers: { "X-Do": "report" } });
   },
+  cohort() {
+    const cohort = guesthand.openCohort({ queue: "work", job: "probe", headers: { "X-Do": "close" } });
+    for (const action of ["report", "delay"]) guesthand.send({ queue: "work", job: "probe", headers: { "X-Do": action }, cohort });
+    return cohort;
+  },
+  close: (m) => `${m.endedCohort?.state} ${[...guesthand.cohortMembers(m.endedCohort?.id ?? "")].map((member) => member.state)}`,
   sleep: (m) => durable(m, () => new Promise((done) => setTimeout(() => done("slept"), hour))),
   naps: (m) =>
     durable(m, async () => {

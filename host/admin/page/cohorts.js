@@ -44,6 +44,14 @@ async function cancelCohort(c) {
   }
 }
 
+/** @param {Cohort} c */
+async function deleteCohort(c) {
+  if (await sure('Delete this cohort?', 'Its counts and the results of its members are removed. Its dead letters stay.', 'Delete it', 'danger')) {
+    await api('/v1/cohorts/' + c.id, 'DELETE', undefined);
+    location.hash = '#/cohorts';
+  }
+}
+
 /**
  * @param {string} id
  * @param {URLSearchParams} params
@@ -58,7 +66,8 @@ async function cohortPage(id, params) {
   return [
     heading('Cohort ' + clip(c.name || c.id), may('operate', c.queue) && [
       c.dead > 0 && act(`Replay ${count(c.dead)} dead`, () => replayCohort(c), 'strong'),
-      (!c.ended || c.waiting > 0) && act('Cancel', () => cancelCohort(c), 'danger')]),
+      (!c.ended || c.waiting > 0) && act('Cancel', () => cancelCohort(c), 'danger'),
+      c.ended && act('Delete', () => deleteCohort(c), 'danger')]),
     el('dl', {}, fact('State', cohortState(c)), fact('Progress', cohortBar(c)), fact('Id', el('code', {}, c.id)), fact('Opened', when(c.opened)),
       fact(c.ended ? 'Ended' : 'Expires', when(c.ended || c.deadline)),
       c.then && fact('Then', c.then, ' ', c.closing_id && messageLink(c.closing_id, c.queue))),

@@ -42,7 +42,7 @@ type Run interface {
 	Defer(x *Exchange, s Send) error
 	// Cohorts returns the store that has the cohorts of the message's queue, or nil.
 	Cohorts() *cohort.Store
-	// Identity returns a digest that is the same for all runs and copies of the message.
+	// Identity returns a digest that is the same for all runs of the message, and another one for a second send.
 	Identity() string
 	// Await returns what was posted for the message's queue under the call's Target. If nothing is there yet, it ends the run
 	// with the given text, and a later run makes the call again. After the call's TTL the error is ErrNotInTime. The run must

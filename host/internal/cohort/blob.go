@@ -12,8 +12,8 @@ import (
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
-// blob is the random name of a JSON text that never changes; 0 means none. The text is stored in parts, because brokers
-// limit the size of values. Only the last part is shorter than partSize.
+// blob is the random name of a JSON text, which changes only when its cohort gives up its results; 0 means none. The text is
+// stored in parts, because brokers limit the size of values. Only the last part is shorter than partSize.
 type blob uint64
 
 const partSize = 128 << 10
@@ -22,19 +22,23 @@ func (b blob) key(h *head, part int) []byte {
 	return []byte(h.life().key("blob", strconv.FormatUint(uint64(b), 36)+"-"+strconv.Itoa(part)))
 }
 
+// putBlob stores a new blob. If that fails, it leaves nothing, because the store may be full.
 func (s *Store) putBlob(ctx context.Context, h *head, v any) (b blob, parts int, err error) {
-	text, err := json.Marshal(v)
-	if err != nil {
+	b = blob(rand.Uint64()>>1 | 1)
+	if parts, err = s.writeBlob(ctx, h, b, v); err != nil {
+		s.dropBlob(ctx, h, b, parts)
 		return 0, 0, err
 	}
-	b, parts = blob(rand.Uint64()>>1|1), len(text)/partSize+1
-	for i := range parts {
-		part := text[i*partSize : min((i+1)*partSize, len(text))]
-		if err := s.o.Bucket.Put(ctx, b.key(h, i), part, h.ttl()); err != nil {
-			return 0, 0, err
-		}
-	}
 	return b, parts, nil
+}
+
+// writeBlob returns how many parts it has written, or tried to.
+func (s *Store) writeBlob(ctx context.Context, h *head, b blob, v any) (parts int, err error) {
+	text, err := json.Marshal(v)
+	for ; err == nil && parts*partSize <= len(text); parts++ {
+		err = s.o.Bucket.Put(ctx, b.key(h, parts), text[parts*partSize:min((parts+1)*partSize, len(text))], h.ttl())
+	}
+	return parts, err
 }
 
 // errNoBlob is not drivers.ErrNotFound, which would say that there is no such cohort.
@@ -61,6 +65,18 @@ func (s *Store) dropBlob(ctx context.Context, h *head, b blob, parts int) {
 		if err := s.o.Bucket.Delete(ctx, b.key(h, i)); err != nil && !errors.Is(err, drivers.ErrNotFound) {
 			s.o.Logger.Debug("could not delete the stored copies of members", logkey.Cohort, h.ID, logkey.Error, err)
 			return
+		}
+	}
+}
+
+// deleteParts deletes the parts of a blob from one on. It ends at the first that is missing.
+func (s *Store) deleteParts(ctx context.Context, h *head, b blob, from int) error {
+	for i := from; ; i++ {
+		switch err := s.o.Bucket.Delete(ctx, b.key(h, i)); {
+		case errors.Is(err, drivers.ErrNotFound):
+			return nil
+		case err != nil:
+			return err
 		}
 	}
 }

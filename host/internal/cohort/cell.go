@@ -172,6 +172,21 @@ func (cs *cells[K, T]) rewrite(ctx context.Context, name K, c *cell[T], fresh bo
 	return err
 }
 
+// remove deletes a value, if there is one.
+func (cs *cells[K, T]) remove(ctx context.Context, name K) error {
+	c := cs.cell(name)
+	if err := c.lock(ctx); err != nil {
+		return err
+	}
+	defer c.unlock()
+	asked := time.Now()
+	if err := cs.o.Bucket.Delete(ctx, []byte(cs.key(name))); err != nil && !errors.Is(err, drivers.ErrNotFound) {
+		return err
+	}
+	c.last.Store(&version[T]{nil, new(T), asked})
+	return nil
+}
+
 func decodeJSON[T any](text []byte, v *T) error {
 	if err := stored.Check("the value", text, Format); err != nil {
 		return err

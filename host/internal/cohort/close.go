@@ -3,10 +3,12 @@ package cohort
 import (
 	"context"
 	"encoding/json"
+	"strconv"
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/tree"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -52,7 +54,7 @@ func (h *head) endIfDue(now time.Time) {
 func (s *Store) change(ctx context.Context, known *head, edit func(*head) error) (*head, error) {
 	var claimed, wasFinished bool
 	h, err := s.heads.update(ctx, known.ID, known.ttl(), func(h *head) error {
-		if h.life() != known.life() {
+		if h.life() != known.life() || h.Deleted {
 			return Unknown(known.ID)
 		}
 		wasFinished = h.finished()
@@ -73,12 +75,26 @@ func (s *Store) change(ctx context.Context, known *head, edit func(*head) error)
 	if claimed {
 		err = s.sendClosing(ctx, h)
 	} else if h.finished() && !wasFinished {
-		err = s.retire(ctx, h.ID)
+		err = s.retire(ctx, h.listed())
 	}
 	if err != nil { // the change itself stands
 		s.o.Logger.Warn("could not close a cohort, trying again", logkey.Cohort, h.ID, logkey.Error, err)
 	}
 	return h, nil
+}
+
+// delayOf returns how long after the end of its cohort a closing message is due.
+func delayOf(h drivers.Header) (time.Duration, error) {
+	text, ok := h.Get(abi.HeaderCohortDelay)
+	if !ok {
+		return 0, nil
+	}
+	ms, err := strconv.ParseInt(text, 10, 64)
+	if err != nil || ms < 0 || ms > abi.MaxDelay.Milliseconds() {
+		return 0, Refuse(drivers.ErrInvalid, "header %s: %.40q is not a number of milliseconds up to 365 days; write 5000, for example",
+			abi.HeaderCohortDelay, text)
+	}
+	return time.Duration(ms) * time.Millisecond, nil
 }
 
 func (s *Store) sendClosing(ctx context.Context, h *head) error {
@@ -97,11 +113,18 @@ func (s *Store) sendClosing(ctx context.Context, h *head) error {
 	m := closing.Plain()
 	m.ID = h.closingID()
 	m.Headers.Set(abi.HeaderCohortEnd, string(summary))
+	once := h.life().key("end", "") // a cohort that was deleted can open again with the same id
+	if _, follows := tree.PlaceOf(closing.Headers); !follows {
+		m.Headers.Set(tree.Header, tree.Place{Mark: tree.Name(once)}.String())
+	}
+	if delay, err := delayOf(m.Headers); delay > 0 && err == nil { // only a released host opens a cohort with a bad one
+		m.NotBefore = h.End.At.Add(delay)
+	}
 	if len(m.Payload) == 0 {
 		m.Payload = summary
 	}
 	if info.Caps.Keys {
-		m.Key = m.ID
+		m.Key = once
 	}
 	if err := s.sendTo(ctx, h.Queue, []drivers.Message{m}); err != nil {
 		return err
@@ -117,7 +140,7 @@ func (s *Store) sendClosing(ctx context.Context, h *head) error {
 
 // Seal says that only members add to a cohort from now on. Before that, it does not end unless its time is over.
 func (s *Store) Seal(ctx context.Context, id string) (Status, error) {
-	return s.changeByID(ctx, id, func(h *head) error {
+	return s.changeByID(ctx, id, (*head).givenUp, func(h *head) error {
 		h.Sealed = true
 		return nil
 	})
@@ -125,7 +148,7 @@ func (s *Store) Seal(ctx context.Context, id string) (Status, error) {
 
 // Cancel makes the members of a cohort end without a run. Runs that have begun go on.
 func (s *Store) Cancel(ctx context.Context, id string) (Status, error) {
-	return s.changeByID(ctx, id, func(h *head) error {
+	return s.changeByID(ctx, id, always, func(h *head) error {
 		n, _ := h.counts()
 		if h.End != nil && n.Waiting == 0 && h.Cancelled.IsZero() {
 			return Refuse(ErrClosed, "cohort %s is %s, and has no waiting members to cancel", h.ID, h.state())
@@ -135,12 +158,16 @@ func (s *Store) Cancel(ctx context.Context, id string) (Status, error) {
 	})
 }
 
-func (s *Store) changeByID(ctx context.Context, id string, edit func(*head) error) (Status, error) {
+func (s *Store) changeByID(ctx context.Context, id string, givenUp func(*head) bool, edit func(*head) error) (Status, error) {
 	h, err := s.head(ctx, id, time.Now())
 	if err != nil {
 		return Status{}, err
 	}
-	if h, err = s.change(ctx, h, edit); err != nil {
+	err = s.orShed(ctx, h, givenUp, func(known *head) (err error) {
+		h, err = s.change(ctx, known, edit)
+		return err
+	})
+	if err != nil {
 		return Status{}, err
 	}
 	return h.status(), nil

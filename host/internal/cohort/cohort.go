@@ -11,6 +11,7 @@
 //   - Closing (close.go) fixes the counts in the head, and then sends them.
 //
 // If a host dies between storing and sending, another one finds the cohort in the index (index.go) and sends the rest (sweep.go).
+// It also ends waits that would not end by themselves (stuck.go). free.go makes room in the store.
 package cohort
 
 import (
@@ -22,6 +23,7 @@ import (
 	"log/slog"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -69,7 +71,7 @@ func Refused(err error) bool { return errors.As(err, new(refusal)) }
 
 // Unknown returns the error for an id that names no cohort.
 func Unknown(id string) error {
-	return Refuse(drivers.ErrNotFound, "there is no cohort %.40q; a cohort is deleted 7 days after its timeout", id)
+	return Refuse(drivers.ErrNotFound, "there is no cohort %.40q; a cohort is deleted on request, or 7 days after its timeout", id)
 }
 
 // NoStore returns the error for a queue whose broker keeps no values.
@@ -89,8 +91,13 @@ type Options struct {
 	Queue func(ctx context.Context, name string) (drivers.Info, error)
 	Send  func(ctx context.Context, queue string, ms []drivers.Message) ([]drivers.Sent, error)
 	// Ready refuses if a running host would not count members.
-	Ready  func(context.Context) error
-	Logger *slog.Logger
+	Ready func(context.Context) error
+	// Open returns a queue, for its counts and dead letters.
+	Open func(ctx context.Context, name string) (drivers.Queue, error)
+	// Held returns the ids of the cohorts of which this host has members. AllTell reports whether all hosts tell of theirs.
+	Held    func() map[string]bool
+	AllTell func(context.Context) (bool, error)
+	Logger  *slog.Logger
 }
 
 // Store has the cohorts of one broker. Its methods may be called concurrently.
@@ -101,6 +108,8 @@ type Store struct {
 	shards cells[int, shard]
 	used   atomic.Bool // the bucket is known to have an index
 	active atomic.Bool // this host has read a head since the last sweep
+
+	shedding sync.Mutex // held while results are given up
 }
 
 // New returns a store. It does no I/O yet.

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/logkey"
 )
 
 // End is a member's new state.
@@ -32,6 +33,12 @@ type Details struct {
 	TooLarge bool   `json:"l,omitempty"` // set by Count, which drops the result
 	Error    string `json:"e,omitempty"`
 	Copy     int64  `json:"c,omitempty"` // when the copy that has died was enqueued, in Unix milliseconds; 0: unknown
+}
+
+func (d *Details) dropResult() {
+	if len(d.Result) > 0 {
+		d.Result, d.TooLarge = nil, true
+	}
 }
 
 func (d *Details) size() int {
@@ -73,7 +80,7 @@ func (s *Store) count(ctx context.Context, all []End, places []int) error {
 			if err != nil {
 				return err
 			}
-			if found == nil {
+			if found == nil || found.Deleted {
 				continue
 			}
 			h = found
@@ -83,26 +90,76 @@ func (s *Store) count(ctx context.Context, all []End, places []int) error {
 	if h == nil {
 		return nil
 	}
-	ends = latest(ends)
+	// In parts, so that a slow store makes progress. A repeated part writes nothing.
+	for ends = latest(ends); len(ends) > 0; {
+		n, size := 0, 0
+		for ; n < len(ends) && size < countBytes; n++ {
+			size += ends[n].size()
+		}
+		err := s.orShed(ctx, h, (*head).givenUp, func(h *head) error { return s.note(ctx, h, ends[:n]) })
+		if errors.Is(err, drivers.ErrNotFound) { // h was remembered from before the cohort's deletion
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		ends = ends[n:]
+	}
+	return nil
+}
+
+// countBytes is the size of details at which a part of a batch is counted.
+const countBytes = 2 << 20
+
+// note writes details, pages and head. It leaves no details that no page names.
+func (s *Store) note(ctx context.Context, h *head, ends []*End) error {
 	details, err := s.putDetails(ctx, h, ends)
 	if err != nil {
+		s.dropDetails(ctx, h, details)
 		return err
 	}
 	written, err := s.writePages(ctx, h, ends, details)
+	since := time.Time{} // this host has just written the pages
+	if err != nil {
+		since = time.Now()
+	}
+	s.dropUnnamed(ctx, h, ends, details, since)
 	if err != nil {
 		return err
 	}
 	// Also if no page has changed: the host that changed it may have died before this step.
 	_, err = s.change(ctx, h, func(h *head) error {
-		for index, sums := range written {
-			h.take(index, sums)
-		}
+		h.takeAll(written)
+		h.noteBusy()
 		return nil
 	})
-	if errors.Is(err, drivers.ErrNotFound) { // h was remembered from before the cohort's deletion
-		return nil
+	if errors.Is(err, drivers.ErrNotFound) {
+		s.dropDetails(ctx, h, details)
 	}
 	return err
+}
+
+// dropUnnamed frees the new details that the pages do not name, as they were at some time after since.
+func (s *Store) dropUnnamed(ctx context.Context, h *head, ends []*End, details []blob, since time.Time) {
+	named := map[blob]bool{}
+	for _, e := range ends {
+		p, err := s.pages.read(ctx, e.page(), since)
+		if err != nil { // they expire with the cohort
+			return
+		}
+		named[p.entries[e.number%pageSize].details] = true
+	}
+	s.dropDetails(ctx, h, slices.DeleteFunc(slices.Clone(details), func(b blob) bool { return named[b] }))
+}
+
+// dropDetails frees blobs early. If that fails, they expire with their cohort.
+func (s *Store) dropDetails(ctx context.Context, h *head, details []blob) {
+	for _, b := range slices.Compact(slices.DeleteFunc(slices.Clone(details), func(b blob) bool { return b == 0 })) {
+		if err := s.deleteParts(ctx, h, b, 0); err != nil {
+			s.o.Logger.Debug("could not delete results that do not count", logkey.Cohort, h.ID, logkey.Error, err)
+			return
+		}
+	}
 }
 
 // latest returns one end for each member, so that a blob has no details of a copy that does not count.
@@ -121,9 +178,9 @@ func latest(ends []*End) []*End {
 
 // headOf returns the head of a member's cohort, or nil if there is none.
 func (s *Store) headOf(ctx context.Context, r Ref, since time.Time) (*head, error) {
-	h, err := s.head(ctx, r.id, since)
+	h, err := s.headOrMark(ctx, r.id, since)
 	if Refused(err) || (err == nil && !h.has(r)) {
-		h, err = s.head(ctx, r.id, time.Now())
+		h, err = s.headOrMark(ctx, r.id, time.Now())
 	}
 	if errors.Is(err, drivers.ErrNotFound) || (err == nil && !h.has(r)) {
 		return nil, nil
@@ -131,31 +188,38 @@ func (s *Store) headOf(ctx context.Context, r Ref, since time.Time) (*head, erro
 	return h, err
 }
 
-// putDetails stores the details of members in as few blobs as their size allows, and returns the blob of each.
+// putDetails stores the details of members in as few blobs as their size allows. It returns the blob of each, also with an
+// error. That is 0 for a member whose page has this end already, or a later one.
 func (s *Store) putDetails(ctx context.Context, h *head, ends []*End) ([]blob, error) {
-	blobs := make([]blob, 0, len(ends))
-	some := make([]Details, 0, len(ends))
+	blobs := make([]blob, len(ends))
+	var some []Details
+	var places []int
 	size := 0
 	for i, e := range ends {
-		d := e.Details
-		d.Number = e.number
-		d.Error = drivers.Abridge(d.Error, drivers.MaxErrorText)
-		if len(d.Result) > MaxResult {
-			d.Result, d.TooLarge = nil, true
+		p, err := s.pages.read(ctx, e.page(), time.Time{})
+		if err != nil {
+			return blobs, err
 		}
-		some = append(some, d)
-		size += d.size()
-		if size < partSize/2 && i < len(ends)-1 {
+		if e.entry(0).follows(p.entries[e.number%pageSize]) {
+			d := e.Details
+			d.Number, d.Error = e.number, drivers.Abridge(d.Error, drivers.MaxErrorText)
+			if len(d.Result) > MaxResult || h.Shed {
+				d.dropResult()
+			}
+			some, places = append(some, d), append(places, i)
+			size += d.size()
+		}
+		if len(some) == 0 || (size < partSize/2 && i < len(ends)-1) {
 			continue
 		}
 		b, _, err := s.putBlob(ctx, h, some)
 		if err != nil {
-			return nil, err
+			return blobs, err
 		}
-		for range some {
-			blobs = append(blobs, b)
+		for _, at := range places {
+			blobs[at] = b
 		}
-		some, size = some[:0], 0
+		some, places, size = some[:0], places[:0], 0
 	}
 	return blobs, nil
 }
@@ -174,7 +238,9 @@ func (s *Store) writePages(ctx context.Context, h *head, ends []*End, details []
 		writing.Go(func() error {
 			p, err := s.pages.update(ctx, pageName{h.life(), index}, h.ttl(), func(p *page) error {
 				for _, i := range at {
-					p.set(ends[i].number, ends[i].entry(details[i]))
+					if details[i] != 0 {
+						p.set(ends[i].number, ends[i].entry(details[i]))
+					}
 				}
 				return nil
 			})
@@ -214,6 +280,9 @@ func (s *Store) Arrive(ctx context.Context, r Ref, queue string, d *drivers.Deli
 	}
 	if e.state > Withdrawn {
 		all, err := s.details(ctx, h, e.details)
+		if errors.Is(err, errNoBlob) { // the cohort is being deleted, and the state still holds
+			err = nil
+		}
 		return e.state, all[r.number], err
 	}
 	replayedSince := r.Replays > 0 && d.EnqueuedAt.After(h.Cancelled)

@@ -56,6 +56,11 @@ type head struct {
 	Sealed    bool      `json:"sealed,omitempty"`
 	Cancelled time.Time `json:"cancelled,omitzero"`
 	End       *ending   `json:"end,omitempty"`
+
+	// Released hosts drop these.
+	Busy    time.Time `json:"busy,omitzero"`     // when a host last had a member, after the cancellation
+	Shed    bool      `json:"shed,omitempty"`    // it keeps no results
+	Deleted bool      `json:"deleted,omitempty"` // it only keeps its members from running
 }
 
 func headKey(id string) string { return id + "-head" }
@@ -76,6 +81,14 @@ func (h *head) take(index int, s sums) {
 		h.Pages[index] = s
 	}
 }
+
+func (h *head) takeAll(pages map[int]sums) {
+	for index, s := range pages {
+		h.take(index, s)
+	}
+}
+
+func (h *head) listed() listed { return listed{h.ID, h.Opened.UnixMilli(), h.Deadline.UnixMilli()} }
 
 func (h *head) counts() (n Counts, letters int) {
 	for _, s := range h.Pages {
@@ -116,6 +129,15 @@ func (h *head) status() Status {
 
 // head returns a head as it was at some time after since.
 func (s *Store) head(ctx context.Context, id string, since time.Time) (*head, error) {
+	h, err := s.headOrMark(ctx, id, since)
+	if err == nil && h.Deleted {
+		return nil, Unknown(id)
+	}
+	return h, err
+}
+
+// headOrMark is head, but also returns what is left of a deleted cohort.
+func (s *Store) headOrMark(ctx context.Context, id string, since time.Time) (*head, error) {
 	if !ValidID(id) {
 		return nil, Unknown(id)
 	}

@@ -3,7 +3,9 @@ package cohort
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
+	"fmt"
 	"hash/crc32"
 	"slices"
 	"strconv"
@@ -14,16 +16,22 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 )
 
-// A bucket cannot list its keys, so an index names the cohorts. It is split into shards, which keeps its values small.
+// A bucket cannot list its keys, so an index names the cohorts. It is split into shards, which keeps its values small. Released
+// hosts know only the few main shards. When these are full, cohorts spill into many others, which hosts read only then.
 const (
-	shardCount = 8
-	// A shard has at most so many cohorts that are not finished, and so many that are.
-	shardOpen     = 1500
-	shardFinished = 25
+	mainShards  = 8
+	spillShards = 2048
+	// A main shard takes so many cohorts that are not finished, and so many that are.
+	mainOpen     = 25
+	mainFinished = 25
+	// spillOpen is the size of the other shards.
+	spillOpen = 600
 	// MaxListed is the most cohorts that List returns.
 	MaxListed = 100
 	// usedKey exists once a cohort was opened. Hosts without cohorts read nothing else.
 	usedKey = "used"
+	// spilledKey exists while cohorts may have spilled. Each of them gives it a new value.
+	spilledKey = "spilled"
 )
 
 type shard struct {
@@ -39,9 +47,15 @@ type listed struct {
 
 func shardKey(n int) string { return "index-" + strconv.Itoa(n) }
 
-func shardOf(id string) int { return int(crc32.ChecksumIEEE([]byte(id)) % shardCount) }
+func mainShard(id string) int  { return int(crc32.ChecksumIEEE([]byte(id)) % mainShards) }
+func spillShard(id string) int { return mainShards + int(crc32.ChecksumIEEE([]byte(id))%spillShards) }
 
-func withID(id string) func(listed) bool { return func(l listed) bool { return l.ID == id } }
+// take removes a cohort from a list, and reports whether it was there.
+func take(list *[]listed, id string) bool {
+	n := len(*list)
+	*list = slices.DeleteFunc(*list, func(l listed) bool { return l.ID == id })
+	return len(*list) < n
+}
 
 // everUsed reports whether a cohort was ever opened in this store.
 func (s *Store) everUsed(ctx context.Context) (bool, error) {
@@ -65,67 +79,131 @@ func (s *Store) surelyUnused(ctx context.Context) bool {
 }
 
 func (s *Store) enlist(ctx context.Context, h *head) error {
+	defer s.active.Store(true)
 	if err := s.o.Bucket.Put(ctx, []byte(usedKey), []byte("1"), 0); err != nil {
 		return err
 	}
-	_, err := s.shards.update(ctx, shardOf(h.ID), 0, func(sh *shard) error {
-		sh.Finished = slices.DeleteFunc(sh.Finished, withID(h.ID))
-		sh.Open = slices.DeleteFunc(sh.Open, withID(h.ID))
-		if len(sh.Open) >= shardOpen {
-			return Refuse(drivers.ErrTooLarge, "over 10000 cohorts have not ended yet; wait for some, or cancel them")
+	l := h.listed()
+	if done, err := s.enlistIn(ctx, mainShard(h.ID), mainOpen, l); done || err != nil {
+		return err
+	}
+	done, err := s.enlistIn(ctx, spillShard(h.ID), spillOpen, l)
+	if err != nil {
+		return err
+	}
+	if !done { // not a refusal, because it passes by itself
+		return fmt.Errorf("over a million cohorts have not ended yet; wait for some, or cancel them: %w", drivers.ErrQuota)
+	}
+	return s.o.Bucket.Put(ctx, []byte(spilledKey), []byte(rand.Text()), 0)
+}
+
+// enlistIn adds a cohort to a shard, unless that has so many already.
+func (s *Store) enlistIn(ctx context.Context, n, most int, l listed) (done bool, err error) {
+	if sh, err := s.shards.read(ctx, n, time.Now().Add(-maxAge)); err != nil || len(sh.Open) >= most {
+		return false, err
+	}
+	_, err = s.shards.update(ctx, n, 0, func(sh *shard) error {
+		take(&sh.Finished, l.ID)
+		take(&sh.Open, l.ID)
+		if done = len(sh.Open) < most; done {
+			sh.Open = append(sh.Open, l)
 		}
-		sh.Open = append(sh.Open, listed{h.ID, h.Opened.UnixMilli(), h.Deadline.UnixMilli()})
 		return nil
 	})
-	s.active.Store(true)
-	return err
+	return done, err
 }
 
 // retire notes that a cohort needs no more sweeps.
-func (s *Store) retire(ctx context.Context, id string) error {
-	_, err := s.shards.update(ctx, shardOf(id), 0, func(sh *shard) error {
-		if i := slices.IndexFunc(sh.Open, withID(id)); i >= 0 {
-			sh.Finished = append(sh.Finished[max(0, len(sh.Finished)-shardFinished+1):], sh.Open[i])
-			sh.Open = slices.Delete(sh.Open, i, i+1)
-		}
+func (s *Store) retire(ctx context.Context, l listed) error {
+	inMain := false
+	_, err := s.shards.update(ctx, mainShard(l.ID), 0, func(sh *shard) error {
+		inMain = take(&sh.Open, l.ID)
+		take(&sh.Finished, l.ID)
+		sh.Finished = append(sh.Finished[max(0, len(sh.Finished)-mainFinished+1):], l)
+		return nil
+	})
+	if err != nil || inMain {
+		return err
+	}
+	return s.delistFrom(ctx, spillShard(l.ID), l.ID)
+}
+
+// delist takes a cohort out of the index.
+func (s *Store) delist(ctx context.Context, id string) error {
+	return cmp.Or(s.delistFrom(ctx, mainShard(id), id), s.delistFrom(ctx, spillShard(id), id))
+}
+
+func (s *Store) delistFrom(ctx context.Context, n int, id string) error {
+	_, err := s.shards.update(ctx, n, 0, func(sh *shard) error {
+		take(&sh.Open, id)
+		take(&sh.Finished, id)
 		return nil
 	})
 	return err
 }
 
-// index returns all shards as one.
-func (s *Store) index(ctx context.Context) (all shard, err error) {
-	if used, err := s.everUsed(ctx); !used {
+// readShards returns n shards from the first on, as one.
+func (s *Store) readShards(ctx context.Context, first, n int) (all shard, err error) {
+	now, found := time.Now(), make([]*shard, n)
+	var reading errgroup.Group
+	reading.SetLimit(atOnce)
+	for i := range found {
+		reading.Go(func() (err error) {
+			found[i], err = s.shards.read(ctx, first+i, now)
+			return err
+		})
+	}
+	if err := reading.Wait(); err != nil {
 		return all, err
 	}
-	now := time.Now()
-	for n := range shardCount {
-		sh, err := s.shards.read(ctx, n, now)
-		if err != nil {
-			return shard{}, err
-		}
+	for _, sh := range found {
 		all.Open = append(all.Open, sh.Open...)
 		all.Finished = append(all.Finished, sh.Finished...)
 	}
 	return all, nil
 }
 
-// List returns the newest cohorts. Unfinished ones come first.
+// index returns the main shards as one, and the value of spilledKey, or nil.
+func (s *Store) index(ctx context.Context) (all shard, spilled []byte, err error) {
+	if used, err := s.everUsed(ctx); !used {
+		return all, nil, err
+	}
+	spilled, err = s.o.Existing.Get(ctx, []byte(spilledKey))
+	if err != nil && !errors.Is(err, drivers.ErrNotFound) {
+		return all, nil, err
+	}
+	all, err = s.readShards(ctx, 0, mainShards)
+	return all, spilled, err
+}
+
+// List returns the newest cohorts. Unfinished ones come first. If there are more than a list takes, it has some of them.
 func (s *Store) List(ctx context.Context) ([]Status, error) {
-	index, err := s.index(ctx)
+	index, spilled, err := s.index(ctx)
 	if err != nil {
 		return nil, err
+	}
+	for n := 0; spilled != nil && n < spillShards && len(index.Open) < MaxListed; n += spillWindow {
+		more, err := s.readShards(ctx, mainShards+n, spillWindow)
+		if err != nil {
+			return nil, err
+		}
+		index.Open = append(index.Open, more.Open...)
 	}
 	newestFirst := func(a, b listed) int { return cmp.Compare(b.Opened, a.Opened) }
 	slices.SortFunc(index.Open, newestFirst)
 	slices.SortFunc(index.Finished, newestFirst)
-	all := append(index.Open, index.Finished...)
-	found := make([]Status, min(len(all), MaxListed))
+	var ids []string
+	for _, l := range append(index.Open, index.Finished...) {
+		if len(ids) < MaxListed && !slices.Contains(ids, l.ID) { // a cohort can be in two shards for a while
+			ids = append(ids, l.ID)
+		}
+	}
+	found := make([]Status, len(ids))
 	var reading errgroup.Group
 	reading.SetLimit(atOnce)
 	for i := range found {
 		reading.Go(func() (err error) {
-			if found[i], err = s.Get(ctx, all[i].ID); errors.Is(err, drivers.ErrNotFound) {
+			if found[i], err = s.Get(ctx, ids[i]); errors.Is(err, drivers.ErrNotFound) {
 				return nil
 			}
 			return err

@@ -25,15 +25,21 @@ var id = cohort.ID("test")
 type world struct {
 	t      *testing.T
 	bucket drivers.Bucket
+	queue  drivers.Queue // only for its counts and dead letters
+	// running: a host has a member of the cohort. released: a host of the last release runs.
+	running, released atomic.Bool
 
 	mu               sync.Mutex
 	members, closing []drivers.Message
 }
 
-func newWorld(t *testing.T) *world {
+func newWorld(t *testing.T) *world { return newWorldOf(t, 0) }
+
+func newWorldOf(t *testing.T, maxBytes int64) *world {
 	d := must(memdriver.Open(t.Context(), memdriver.Options{}))
 	t.Cleanup(func() { d.Close(context.Background()) })
-	return &world{t: t, bucket: must(d.OpenBucket(t.Context(), drivers.BucketOptions{Name: cohort.BucketName}))}
+	return &world{t: t, bucket: must(d.OpenBucket(t.Context(), drivers.BucketOptions{Name: cohort.BucketName, MaxBytes: maxBytes})),
+		queue: must(d.OpenQueue(t.Context(), drivers.QueueOptions{Name: "q", Create: true}))}
 }
 
 func must[T any](v T, err error) T {
@@ -55,11 +61,23 @@ var errKilled = errors.New("killed")
 func (w *world) host() *host {
 	h := &host{w: w}
 	h.writes.Store(1 << 60)
-	b := mortalBucket{w.bucket, h}
-	h.Store = cohort.New(cohort.Options{Bucket: b, Existing: b, Send: h.send, Logger: slog.New(slog.DiscardHandler),
-		Queue: func(context.Context, string) (drivers.Info, error) { return drivers.Info{MaxPayload: 1 << 20}, nil },
-		Ready: func(context.Context) error { return nil }})
+	h.Store = cohort.New(h.options())
 	return h
+}
+
+func (h *host) options() cohort.Options {
+	w, b := h.w, mortalBucket{h.w.bucket, h}
+	return cohort.Options{Bucket: b, Existing: b, Send: h.send, Logger: slog.New(slog.DiscardHandler),
+		Queue: func(context.Context, string) (drivers.Info, error) { return drivers.Info{MaxPayload: 1 << 20}, nil },
+		Ready: func(context.Context) error { return nil },
+		Open:  func(context.Context, string) (drivers.Queue, error) { return w.queue, nil },
+		Held: func() map[string]bool {
+			if w.running.Load() {
+				return map[string]bool{id: true}
+			}
+			return nil
+		},
+		AllTell: func(context.Context) (bool, error) { return !w.released.Load(), nil }}
 }
 
 func (h *host) write(do func() error) error {

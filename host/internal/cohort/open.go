@@ -96,7 +96,7 @@ func (s *Store) open(ctx context.Context, id string, c Settings, closing Message
 		}
 	}
 	return s.heads.update(ctx, id, h.ttl(), func(found *head) error {
-		if found.ID == "" {
+		if found.ID == "" || found.Deleted {
 			*found = *h
 		}
 		return nil
@@ -146,7 +146,8 @@ func (m *Message) check(info drivers.Info) error {
 		return Refuse(drivers.ErrTooLarge, "payload of %d bytes, and the broker of queue %s takes %d", len(m.Payload), m.Queue, info.MaxPayload)
 	}
 	m.ID, m.NotBefore = out.ID, out.NotBefore
-	return nil
+	_, err = delayOf(m.Headers)
+	return err
 }
 
 // ErrKey says why messages with a key are refused.

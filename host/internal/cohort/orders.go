@@ -4,6 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"strconv"
+	"time"
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
@@ -37,12 +39,20 @@ func MarkClosing(m *drivers.Message, id string, c Settings) error {
 // Opens reports whether a follow-up message is the closing message of a new cohort.
 func Opens(h drivers.Header) bool { return len(h[headerOpens]) > 0 }
 
+// DelayIfClosing makes the delay of a follow-up message count from the end of the cohort that it opens, if it opens one.
+func DelayIfClosing(h drivers.Header, delay time.Duration) {
+	if Opens(h) {
+		h.Set(abi.HeaderCohortDelay, strconv.FormatInt(delay.Milliseconds(), 10))
+	}
+}
+
 // Concerns reports whether a follow-up message opens or joins a cohort.
 func Concerns(h drivers.Header) bool { return Opens(h) || len(h[abi.HeaderCohort]) > 0 }
 
 // Sender is a run with follow-up messages.
 type Sender struct {
 	Key     string         // the same if the run is repeated
+	Mark    string         // tells its message from a second send with the same Key
 	Queue   string         // of its own message
 	Headers drivers.Header // of its own message
 	Failed  bool           // the next run gets the same ids for its cohorts, so those of this one need others
@@ -56,6 +66,16 @@ type Order struct {
 	add   Addition
 }
 
+// Opens returns the ids of the order's new cohorts, without those inside them.
+func (o *Order) Opens() (ids []string) {
+	for _, m := range o.add.Messages {
+		if m.Closes != nil {
+			ids = append(ids, m.Closes.ID)
+		}
+	}
+	return ids
+}
+
 // Orders sorts the follow-up messages that concern cohorts.
 func Orders(from Sender, ms []*Message) ([]*Order, error) {
 	self, isMember := RefOf(from.Headers)
@@ -67,9 +87,9 @@ func Orders(from Sender, ms []*Message) ([]*Order, error) {
 		joins, _ := m.Headers.Get(abi.HeaderCohort)
 		m.Headers.Del(abi.HeaderCohort)
 		if joins == "" || members[joins] == nil {
-			o := &Order{Queue: m.Queue, id: joins, add: Addition{Key: from.Key}}
-			if isMember && self.id == joins {
-				o.Queue, o.add.byMember = from.Queue, true
+			o := &Order{Queue: m.Queue, id: joins, add: Addition{Key: from.Key + from.Mark}}
+			if isMember && self.id == joins { // its place tells it from all others
+				o.Queue, o.add.Key, o.add.byMember = from.Queue, from.Key, true
 			}
 			orders = append(orders, o)
 			members[joins] = &o.add.Messages

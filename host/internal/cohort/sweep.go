@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"sync"
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
@@ -17,17 +18,34 @@ const (
 	// sweepSize is how many cohorts a sweep visits in turn, beside the ones whose time is over.
 	sweepSize = 50
 	sweepTime = time.Minute
+	// spillWindow is how many of the shards for spilled cohorts a sweep reads.
+	spillWindow = 128
 	// openTime is how long a cohort may be in the index without a head.
 	openTime = time.Hour
 )
 
+// sweeper is what Run remembers from one sweep to the next.
+type sweeper struct {
+	*Store
+	round int
+	// A lap reads all shards for spilled cohorts, a window in each sweep.
+	lap, window int
+	spilled     []byte // the value of spilledKey when the lap began; nil if the lap has found a cohort
+	losses      map[life]loss
+	surveys     map[string]survey // by queue
+}
+
 // Run ends cohorts whose time is over, and sends what dead hosts have left unsent, until ctx ends.
 func (s *Store) Run(ctx context.Context) {
+	var telling sync.WaitGroup
+	defer telling.Wait()
+	telling.Go(func() { s.tellHeld(ctx) })
+	w := &sweeper{Store: s, losses: map[life]loss{}, surveys: map[string]survey{}}
 	tick := time.NewTicker(busyTick)
 	defer tick.Stop()
 	var last time.Time
 	failed := false
-	for round := 0; ; round++ {
+	for {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
@@ -37,7 +55,7 @@ func (s *Store) Run(ctx context.Context) {
 			continue
 		}
 		last = time.Now()
-		err := s.sweep(ctx, round)
+		err := w.sweep(ctx)
 		if err != nil && !failed && s.used.Load() && ctx.Err() == nil {
 			s.o.Logger.Warn("unfinished cohorts may not end in time", logkey.Error, err)
 		}
@@ -45,36 +63,85 @@ func (s *Store) Run(ctx context.Context) {
 	}
 }
 
-func (s *Store) sweep(ctx context.Context, round int) (first error) {
+func (w *sweeper) sweep(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, sweepTime)
 	defer cancel()
-	index, err := s.index(ctx)
-	if err != nil || len(index.Open) == 0 {
+	index, spilled, err := w.index(ctx)
+	if err != nil || (len(index.Open) == 0 && spilled == nil) {
 		return err
 	}
-	rounds := len(index.Open)/sweepSize + 1
-	for i, l := range index.Open {
-		if i%rounds == round%rounds || time.Now().UnixMilli() > l.Deadline {
-			first = cmp.Or(first, s.visit(ctx, l))
-		}
+	w.round++
+	err = w.visitSome(ctx, index.Open, w.round)
+	if spilled != nil {
+		err = cmp.Or(err, w.sweepSpilled(ctx, spilled))
 	}
-	return cmp.Or(first, s.o.Ready(ctx))
+	return cmp.Or(err, w.o.Ready(ctx))
 }
 
-func (s *Store) visit(ctx context.Context, l listed) error {
-	h, err := s.head(ctx, l.ID, time.Now())
+// sweepSpilled goes on with the lap. After one that has found nothing, no host needs another, unless a cohort has spilled meanwhile.
+func (w *sweeper) sweepSpilled(ctx context.Context, spilled []byte) error {
+	w.active.Store(true)
+	if w.window == 0 {
+		w.spilled = spilled
+	}
+	some, err := w.readShards(ctx, mainShards+w.window, spillWindow)
+	if err != nil {
+		return err
+	}
+	if len(some.Open) > 0 {
+		w.spilled = nil
+	}
+	err = w.visitSome(ctx, some.Open, w.lap)
+	if w.window = (w.window + spillWindow) % spillShards; w.window > 0 {
+		return err
+	}
+	w.lap++
+	if w.spilled == nil {
+		return err
+	}
+	// A bucket cannot delete on a condition, so the value expires.
+	if err = w.o.Bucket.Replace(ctx, []byte(spilledKey), w.spilled, []byte("none"), time.Second); errors.Is(err, drivers.ErrNotFound) {
+		return nil
+	}
+	return err
+}
+
+// visitSome visits the cohorts whose turn it is, and those whose time is over.
+func (w *sweeper) visitSome(ctx context.Context, open []listed, turn int) (first error) {
+	turns := len(open)/sweepSize + 1
+	for i, l := range open {
+		if i%turns == turn%turns || time.Now().UnixMilli() > l.Deadline {
+			first = cmp.Or(first, w.visit(ctx, l))
+		}
+	}
+	return first
+}
+
+func (w *sweeper) visit(ctx context.Context, l listed) error {
+	h, err := w.head(ctx, l.ID, time.Now())
 	switch missing := errors.Is(err, drivers.ErrNotFound); {
 	case missing && time.Since(time.UnixMilli(l.Opened)) < openTime:
 		return nil
-	case missing, err == nil && h.finished():
-		return s.retire(ctx, l.ID)
+	case missing:
+		return w.delist(ctx, l.ID)
 	case err != nil:
 		return err
-	case h.End == nil && len(h.Unsent) == 0 && time.Now().Before(h.Deadline):
-		return nil
+	case h.finished():
+		return w.retire(ctx, l)
+	case h.End != nil || len(h.Unsent) > 0 || !time.Now().Before(h.Deadline):
+		return w.goOn(ctx, h)
+	case h.state() == "cancelling":
+		return w.endCancelled(ctx, h)
+	case h.heldByLetters():
+		return w.releaseHold(ctx, h)
 	}
+	return nil
+}
+
+// goOn ends a cohort if that is due, and sends what other hosts have left unsent.
+func (s *Store) goOn(ctx context.Context, h *head) error {
 	var left []unsent
-	h, err = s.change(ctx, h, func(h *head) error {
+	claim := func(h *head) error {
 		left = nil
 		for i, u := range h.Unsent {
 			if time.Since(u.Claimed) > claimTime {
@@ -83,6 +150,10 @@ func (s *Store) visit(ctx context.Context, l listed) error {
 			}
 		}
 		return nil
+	}
+	err := s.orShed(ctx, h, (*head).givenUp, func(h *head) error {
+		_, err := s.change(ctx, h, claim)
+		return err
 	})
 	if err != nil {
 		return err

@@ -18,6 +18,7 @@ import (
 type cohortService interface {
 	host.Service
 	host.CohortService
+	host.CohortDeleter
 }
 
 func withCohorts(ctx context.Context, g *cli.Globals, f func(cohortService) error) error {
@@ -41,7 +42,7 @@ func NewCohorts(g *cli.Globals) *cobra.Command {
 	var wait bool
 	var timeout string
 	c := &cobra.Command{
-		Use: "cohorts [ID]", Short: "Show how far cohorts of messages are; open, seal or cancel one", Args: cobra.MaximumNArgs(1),
+		Use: "cohorts [ID]", Short: "Show how far cohorts of messages are; open, seal, cancel or delete one", Args: cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			if wait {
 				return awaitNamedCohort(c, g, args, timeout)
@@ -66,7 +67,8 @@ func NewCohorts(g *cli.Globals) *cobra.Command {
 	}
 	c.AddCommand(newMembers(g), newOpenCohort(g),
 		change("seal ID", "Let a cohort end when its members have; only they can add more", cohortService.SealCohort),
-		change("cancel ID", "End a cohort's waiting members without a run", cohortService.CancelCohort))
+		change("cancel ID", "End a cohort's waiting members without a run", cohortService.CancelCohort),
+		change("delete ID", "Remove a cohort that has ended, with the results of its members", cohortService.DeleteCohort))
 	return c
 }
 
@@ -115,14 +117,15 @@ func (f *cohortFlags) addTo(c *cobra.Command) {
 	fl.StringVar(&f.expire, "expire", "", "the `duration` after which the cohort ends in any case (default 7d)")
 }
 
-func (f cohortFlags) open(ctx context.Context, g *cli.Globals, s cohortService, queue string) (c host.Cohort, err error) {
+func (f cohortFlags) open(ctx context.Context, g *cli.Globals, s cohortService, queue, priority string) (c host.Cohort, err error) {
 	settings := host.CohortSettings{Name: f.name, Hold: f.hold}
 	if f.expire != "" {
 		if settings.Timeout, err = cli.Positive("expire", f.expire); err != nil {
 			return c, err
 		}
 	}
-	c, err = s.OpenCohort(ctx, host.NewCohort{CohortSettings: settings, Queue: queue, Then: drivers.Message{Job: f.then}})
+	then := drivers.Message{Job: f.then, Priority: priority}
+	c, err = s.OpenCohort(ctx, host.NewCohort{CohortSettings: settings, Queue: queue, Then: then})
 	if refusal(err) {
 		return c, cli.Fail(cli.ExitUsage, "", err)
 	}
@@ -134,11 +137,12 @@ func (f cohortFlags) open(ctx context.Context, g *cli.Globals, s cohortService, 
 
 func newOpenCohort(g *cli.Globals) *cobra.Command {
 	var f cohortFlags
+	var priority string
 	c := &cobra.Command{
 		Use: "open QUEUE", Short: "Open a cohort and print its id, for send --cohort", Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			return withCohorts(c.Context(), g, func(s cohortService) error {
-				opened, err := f.open(c.Context(), g, s, args[0])
+				opened, err := f.open(c.Context(), g, s, args[0], priority)
 				if err != nil {
 					return err
 				}
@@ -147,6 +151,7 @@ func newOpenCohort(g *cli.Globals) *cobra.Command {
 		},
 	}
 	f.addTo(c)
+	c.Flags().StringVar(&priority, "priority", "", "the `level` of the closing message: high, normal or low (default: that of its job)")
 	return c
 }
 

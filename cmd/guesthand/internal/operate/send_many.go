@@ -126,7 +126,7 @@ func (b *bulk) sendAsCohort(ctx context.Context, f sendFlags) (c host.Cohort, er
 		name = drivers.Abridge(cli.Printable(filepath.Base(f.lines)), drivers.MaxName)
 	}
 	f.open.name = cmp.Or(f.open.name, name)
-	if c, err = f.open.open(ctx, b.g, b.s, b.queue); err != nil {
+	if c, err = f.open.open(ctx, b.g, b.s, b.queue, f.priority); err != nil {
 		return c, fmt.Errorf("%w; nothing was sent", err)
 	}
 	b.cohort = c.ID

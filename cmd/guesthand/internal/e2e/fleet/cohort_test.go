@@ -111,6 +111,10 @@ func TestCohortCommands(t *testing.T) {
 
 			s.Says("cohorts --wait "+s.run("cohorts open q --then work --expire 1s"), sitetest.ExitNotFine, "expired()")
 			s.Says("cohorts", 0, held, cancelled, stepwise, "rows")
+			s.Says("cohorts delete "+held, 0, held, "done")
+			if list := s.run("cohorts"); strings.Contains(list, held) {
+				t.Errorf("the list still has the deleted cohort %s: %s", held, list)
+			}
 		})
 	}
 }
@@ -145,6 +149,26 @@ func TestCohortErrors(t *testing.T) {
 	}
 	if all, err := s.Client().Cohorts(t.Context()); len(all) != 3 {
 		t.Errorf("Cohorts() = %+v, %v; want the three of the commands", all, err)
+	}
+}
+
+// A token that only sends learns that the closing message has died.
+func TestClosingMessageOfSend(t *testing.T) {
+	t.Parallel()
+	address := drivertest.FreeAddress(t)
+	const token = "0123456789abcdef0123456789abcdef"
+	s := cohortSite{sitetest.New(t, fmt.Sprintf(cohortConfig, inMemory, address)+"[admin.tokens.shop]\ntoken = 'file:token'\nroles = ['send']\n")}
+	s.Write("token", token)
+	hosttest.Install(t, s.Plugin(""), "work", guest.JavaScript("work.js", []byte(cohortScript)))
+	hosttest.Install(t, s.Plugin(""), "report", guest.JavaScript("report.js",
+		[]byte(`export default (m) => { throw guesthand.permanent("a report of priority " + m.header("Guesthand-Priority")); }`)))
+	s.Start()
+	s.AwaitLoaded("work")
+	s.AwaitLoaded("report")
+	out := s.Shell("guesthand send q work --payload 1 --then report --priority high --wait --host http://"+address+" 2>&1 || echo status $?",
+		"GUESTHAND_TOKEN="+token)
+	if !strings.Contains(out, "a report of priority high") || !strings.Contains(out, "status 1") {
+		t.Errorf("send printed %q, want the error of a closing message with the priority high, and status 1", out)
 	}
 }
 
@@ -214,4 +238,7 @@ func TestCohortOnThePage(t *testing.T) {
 	b.Sees("done", "5 succeeded", "0 dead")
 	s.hasLetters(1)
 	b.Inspect("#/cohorts", "#/cohorts/"+id)
+	b.Click("Delete")
+	b.Press("#confirm-yes")
+	b.Sees("A cohort counts messages that belong together")
 }

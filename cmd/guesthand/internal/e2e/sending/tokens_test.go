@@ -190,6 +190,7 @@ var rights = []struct{ request, allowed string }{
 	{"POST /v1/cohorts/COHORT/seal", "send operate queue"},
 	{"POST /v1/cohorts/COHORT/cancel", "send operate queue"},
 	{`POST /v1/cohorts/COHORT/messages {"queue":"foreign","messages":[{"job":"mine"}]}`, "send"},
+	{"DELETE /v1/cohorts/ENDED", "operate queue"},
 
 	{`POST /v1/batches {"verb":"drop","queue":"foreign","wait":"1m"}`, "operate"},
 	{`POST /v1/batches {"verb":"drop","queue":"q","cause":"none"}`, "operate queue"},
@@ -211,6 +212,14 @@ var rights = []struct{ request, allowed string }{
 var hidden = map[string][]string{
 	"read": {private}, "deploy": {private}, "send": {"|" + private},
 	"queue": {`"foreign"`}, "job": {`"foreign"`, `"theirs"`},
+}
+
+// endedCohort returns the id of a cohort in q that has ended.
+func (g guarded) endedCohort() string {
+	c, err := g.Client().OpenCohort(g.T.Context(), host.NewCohort{Queue: "q"})
+	check(g.T, err)
+	check(g.T, errorOf(g.Client().SealCohort(g.T.Context(), c.ID)))
+	return c.ID
 }
 
 // openCohort returns the id of an open cohort in q, with a private result and a dead letter.
@@ -235,7 +244,7 @@ func TestEveryRouteWithEveryToken(t *testing.T) {
 	g := startGuarded(t)
 	api := g.document()
 	letters := g.Dead("q")
-	names := strings.NewReplacer("COHORT", g.openCohort(),
+	names := strings.NewReplacer("COHORT", g.openCohort(), "ENDED", g.endedCohort(),
 		"MINE", sitetest.Of(letters, "q-mine-dead")[0].Entry, "THEIRS", sitetest.Of(letters, "q-theirs-dead")[0].Entry)
 	for _, right := range rights {
 		// The narrow tokens come first, before another one has removed what the request is about.

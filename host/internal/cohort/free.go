@@ -1,0 +1,149 @@
+package cohort
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/logkey"
+)
+
+// The results of members can fill a store. Their ends then wait in the hosts, so that no result is lost. If nobody makes room,
+// the cohort is cancelled or its time runs out. It then gives up its results, so that it can end and the store has room again.
+
+// orShed makes a change of a cohort. If the store can be read but refuses the change twice, and givenUp says so, the cohort gives
+// up its results first.
+func (s *Store) orShed(ctx context.Context, known *head, givenUp func(*head) bool, change func(*head) error) error {
+	failed := change(known)
+	if failed == nil || Refused(failed) || ctx.Err() != nil {
+		return failed
+	}
+	h, err := s.head(ctx, known.ID, time.Now())
+	if errors.Is(err, drivers.ErrNotFound) || (err == nil && h.life() != known.life()) {
+		return Unknown(known.ID)
+	}
+	if err != nil || !givenUp(h) {
+		return failed
+	}
+	if failed = change(h); failed == nil || Refused(failed) || ctx.Err() != nil {
+		return failed
+	}
+	if h, err = s.shed(ctx, h); err != nil {
+		return errors.Join(failed, err)
+	}
+	return change(h)
+}
+
+// givenUp reports whether the cohort is cancelled, or its time is over.
+func (h *head) givenUp() bool { return !h.Cancelled.IsZero() || time.Now().After(h.Deadline) }
+
+func always(*head) bool { return true }
+
+// shed drops all results of a cohort, and those that are still to come.
+func (s *Store) shed(ctx context.Context, h *head) (*head, error) {
+	s.shedding.Lock()
+	defer s.shedding.Unlock()
+	if err := s.eachBlob(ctx, h, func(b blob) error { return s.strip(ctx, h, b) }); err != nil {
+		return nil, err
+	}
+	news := false
+	h, err := s.change(ctx, h, func(h *head) error {
+		news, h.Shed = !h.Shed, true
+		return nil
+	})
+	if err == nil && news {
+		s.o.Logger.Warn("the store is full, so a cohort that is cancelled or has expired gives up the results of its members", logkey.Cohort, h.ID)
+	}
+	return h, err
+}
+
+// strip takes the results out of a blob of details.
+func (s *Store) strip(ctx context.Context, h *head, b blob) error {
+	var list []Details
+	if err := s.getBlob(ctx, h, b, &list); err != nil {
+		return err
+	}
+	if !slices.ContainsFunc(list, func(d Details) bool { return len(d.Result) > 0 }) {
+		return nil
+	}
+	for i := range list {
+		list[i].dropResult()
+	}
+	parts, err := s.writeBlob(ctx, h, b, list)
+	if err != nil {
+		return err
+	}
+	return s.deleteParts(ctx, h, b, parts)
+}
+
+// eachBlob calls f for the blobs with the details of a cohort's members. It skips those that are gone.
+func (s *Store) eachBlob(ctx context.Context, h *head, f func(blob) error) error {
+	for index := 0; index*pageSize < h.Total; index++ {
+		p, err := s.pages.read(ctx, pageName{h.life(), index}, time.Now())
+		if err != nil {
+			return err
+		}
+		seen := map[blob]bool{0: true}
+		for _, e := range &p.entries {
+			if seen[e.details] {
+				continue
+			}
+			seen[e.details] = true
+			if err := f(e.details); err != nil && !errors.Is(err, errNoBlob) {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// Delete removes a cohort that has ended, with the results of its members, and returns what it was. After an error, some
+// results may be gone; repeat the call.
+func (s *Store) Delete(ctx context.Context, id string) (Status, error) {
+	h, err := s.head(ctx, id, time.Now())
+	if err != nil {
+		return Status{}, err
+	}
+	if h.End == nil {
+		return Status{}, Refuse(drivers.ErrInvalid, "cohort %s is %s; cancel it, and delete it when it has ended", id, h.state())
+	}
+	if err := s.eachBlob(ctx, h, func(b blob) error { return s.deleteParts(ctx, h, b, 0) }); err != nil {
+		return Status{}, err
+	}
+	// A full store may have kept it from sending its closing message, which another cohort may wait for.
+	if !h.End.Sent {
+		if err := s.sendClosing(ctx, h); err != nil {
+			return Status{}, err
+		}
+	}
+	for _, u := range h.Unsent {
+		if err := s.resume(ctx, h, u); err != nil {
+			return Status{}, err
+		}
+	}
+	if err := s.removeHead(ctx, h); err != nil {
+		return Status{}, err
+	}
+	errs := []error{s.delist(ctx, id), s.deleteParts(ctx, h, h.Closing, 0)}
+	for index := 0; index*pageSize < h.Total; index++ {
+		errs = append(errs, s.pages.remove(ctx, pageName{h.life(), index}))
+	}
+	return h.status(), errors.Join(errs...)
+}
+
+// removeHead leaves a mark in place of a cancelled cohort, because its delayed members must not run when they are due.
+func (s *Store) removeHead(ctx context.Context, h *head) error {
+	if h.Cancelled.IsZero() {
+		return s.heads.remove(ctx, h.ID)
+	}
+	_, err := s.heads.update(ctx, h.ID, h.ttl(), func(found *head) error {
+		if found.life() != h.life() {
+			return Unknown(h.ID)
+		}
+		found.Deleted, found.Closing = true, 0
+		return nil
+	})
+	return err
+}

@@ -1,0 +1,241 @@
+package cohort
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/logkey"
+)
+
+// Two things that a cohort waits for may not come, or only much later: the delivery of a cancelled member that is delayed, and
+// the replay of a dead letter that its queue has removed. The sweeper ends both waits.
+
+// quietTime is how long nothing must have happened before that. Hosts tell of their members every busyTick.
+const quietTime = 10 * time.Second
+
+// patience returns how long nothing must have happened in a cohort. A member whose host has died returns only after its lease.
+func (s *Store) patience(ctx context.Context, h *head) (time.Duration, error) {
+	longest := quietTime
+	for _, name := range h.Queues {
+		q, err := s.o.Open(ctx, name)
+		if err != nil {
+			return 0, err
+		}
+		n, err := q.Counts(ctx)
+		if err != nil {
+			return 0, fmt.Errorf("queue %s: %w", name, err)
+		}
+		if info := q.Info(); n.InFlight > 0 || !info.Caps.FindDelayed { // the counts of other brokers are estimates
+			longest = max(longest, info.Lease+busyTick)
+		}
+	}
+	return longest, nil
+}
+
+// tellHeld keeps cancelled cohorts from ending while this host has members of them, until ctx ends.
+func (s *Store) tellHeld(ctx context.Context) {
+	tick := time.NewTicker(busyTick)
+	defer tick.Stop()
+	var before map[string]bool
+	for {
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return
+		}
+		held := s.o.Held()
+		for id := range held {
+			if !before[id] { // most members end sooner
+				continue
+			}
+			if err := s.tell(ctx, id); err != nil && !errors.Is(err, drivers.ErrNotFound) && ctx.Err() == nil {
+				s.o.Logger.Debug("could not note that a member still runs", logkey.Cohort, id, logkey.Error, err)
+			}
+		}
+		before = held
+	}
+}
+
+func (s *Store) tell(ctx context.Context, id string) error {
+	ctx, cancel := context.WithTimeout(ctx, readTime)
+	defer cancel()
+	h, err := s.head(ctx, id, time.Now().Add(-busyTick/2))
+	if err != nil || h.state() != "cancelling" {
+		return err
+	}
+	_, err = s.change(ctx, h, func(h *head) error {
+		h.noteBusy()
+		return nil
+	})
+	return err
+}
+
+func (h *head) noteBusy() {
+	if h.state() == "cancelling" {
+		h.Busy = time.Now().UTC()
+	}
+}
+
+// endCancelled counts the waiting members of a cancelled cohort as cancelled, once no host has any. They never run.
+func (s *Store) endCancelled(ctx context.Context, h *head) error {
+	quiet := min(time.Since(h.Cancelled), time.Since(h.Busy))
+	if quiet < quietTime {
+		return nil
+	}
+	if all, err := s.o.AllTell(ctx); !all {
+		return err
+	}
+	if longest, err := s.patience(ctx, h); err != nil || quiet < longest {
+		return err
+	}
+	return s.orShed(ctx, h, always, func(h *head) error { return s.cancelWaiting(ctx, h) })
+}
+
+func (s *Store) cancelWaiting(ctx context.Context, h *head) error {
+	none, _, err := s.putBlob(ctx, h, []Details{}) // released hosts expect details
+	if err != nil {
+		return err
+	}
+	return s.restate(ctx, h, "waiting", func(e entry) entry {
+		if e.state > Withdrawn {
+			return e
+		}
+		if e.details == 0 {
+			e.details = none
+		}
+		e.state = Cancelled
+		return e
+	})
+}
+
+// restate changes the members in all pages that may have some in a state.
+func (s *Store) restate(ctx context.Context, h *head, state string, next func(entry) entry) error {
+	written := map[int]sums{}
+	for index := 0; index*pageSize < h.Total; index++ {
+		if !h.mayHave(index, state) {
+			continue
+		}
+		p, err := s.pages.update(ctx, pageName{h.life(), index}, h.ttl(), func(p *page) error {
+			for n := range min(pageSize, h.Total-index*pageSize) {
+				p.set(n, next(p.entries[n]))
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+		written[index] = p.sums()
+	}
+	_, err := s.change(ctx, h, func(h *head) error {
+		h.takeAll(written)
+		return nil
+	})
+	return err
+}
+
+// heldByLetters reports whether a cohort waits for nothing but its dead letters.
+func (h *head) heldByLetters() bool {
+	n, letters := h.counts()
+	return h.state() == "sealed" && h.Hold && n.Waiting == 0 && letters > 0
+}
+
+// loss is a cohort whose dead letters were not found.
+type loss struct {
+	since time.Time
+	pages pageSums // as they were then
+}
+
+// maxLosses is how many of those the sweeper remembers.
+const maxLosses = 10_000
+
+// releaseHold counts the dead members of a cohort as dropped, once none of them has a dead letter any more.
+func (w *sweeper) releaseHold(ctx context.Context, h *head) error {
+	for _, queue := range h.Queues {
+		if found, err := w.hasLetter(ctx, queue, h.life()); found || err != nil {
+			delete(w.losses, h.life())
+			return err
+		}
+	}
+	// A member is counted before its letter is stored, and after its letter is replayed.
+	l, known := w.losses[h.life()]
+	if !known || !slices.Equal(l.pages, h.Pages) {
+		if len(w.losses) >= maxLosses {
+			clear(w.losses)
+		}
+		w.losses[h.life()] = loss{time.Now(), h.Pages}
+		return nil
+	}
+	if longest, err := w.patience(ctx, h); err != nil || time.Since(l.since) < longest {
+		return err
+	}
+	err := w.restate(ctx, h, "dead", func(e entry) entry {
+		if e.state == Dead {
+			e.state = Dropped
+		}
+		return e
+	})
+	if err == nil {
+		delete(w.losses, h.life())
+		w.o.Logger.Warn("the dead letters that held a cohort are gone, so it ends; see dead.max and dead.keep of its queues", logkey.Cohort, h.ID)
+	}
+	return err
+}
+
+// survey has one dead letter of a queue for each cohort.
+type survey struct {
+	at      time.Time
+	entries map[life]string
+}
+
+// hasLetter reports whether a queue may have a dead letter of a cohort. It reads through the queue's letters only if the one
+// that it found last is gone.
+func (w *sweeper) hasLetter(ctx context.Context, queue string, of life) (bool, error) {
+	q, err := w.o.Open(ctx, queue)
+	if err != nil {
+		return false, err
+	}
+	letters, ok := q.(drivers.DeadLetters)
+	if !ok || !q.Info().Caps.BrowseDead {
+		n, err := q.Counts(ctx)
+		return !ok || n.Dead > 0, err
+	}
+	last := w.surveys[queue]
+	entry, found := last.entries[of]
+	if time.Since(last.at) < quietTime/2 {
+		return found, nil
+	}
+	if found {
+		if _, err := letters.GetDead(ctx, entry); !errors.Is(err, drivers.ErrNotFound) {
+			return true, err
+		}
+	}
+	entries, err := lettersByCohort(ctx, letters)
+	if err != nil {
+		return false, fmt.Errorf("dead letters of queue %s: %w", queue, err)
+	}
+	w.surveys[queue] = survey{time.Now(), entries}
+	_, found = entries[of]
+	return found, nil
+}
+
+// lettersByCohort returns the newest dead letter of each cohort, which its queue removes last.
+func lettersByCohort(ctx context.Context, letters drivers.DeadLetters) (map[life]string, error) {
+	const atATime = 200
+	entries := map[life]string{}
+	for after := ""; ; {
+		some, err := letters.ListDead(ctx, after, atATime)
+		if err != nil || len(some) == 0 {
+			return entries, err
+		}
+		for _, l := range some {
+			if ref, isMember := RefOf(l.Headers); isMember {
+				entries[ref.life] = l.Entry
+			}
+		}
+		after = some[len(some)-1].Entry
+	}
+}
