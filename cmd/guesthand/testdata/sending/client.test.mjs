@@ -28,6 +28,22 @@ function both(jobs) {
     for (const want of [false, true]) assert.equal((await jobs.send("q", "echo", "", { key: "js" })).duplicate, want);
   });
 
+  test("one id twice", async () => {
+    const sent = await jobs.sendMany("q", ["tea", "cake"].map((payload) => ({ job: "echo", payload, id: "js-twice" })));
+    assert.deepEqual(await Promise.all(sent.map(async (one) => (await jobs.wait(one)).text)), ["tea", "cake"]);
+  });
+
+  test("duplicate by header", async () => {
+    for (const [payload, duplicate] of [["tea", false], ["cake", true]]) {
+      const sent = await jobs.send("q", "echo", payload, { headers: { "guesthand-key": "js-header" } });
+      assert.deepEqual([sent.duplicate, (await jobs.wait(sent)).text], [duplicate, "tea"]);
+    }
+  });
+
+  test("no result", async () => {
+    assert.equal((await jobs.send("q", "small", "", { result: false })).ticket, undefined);
+  });
+
   test("unknown fields", async () => {
     await assert.rejects(jobs.send("q", "echo", "", { jobId: "7" }), { code: "invalid", message: /no jobId/ });
     await assert.rejects(jobs.sendMany("q", [{ job: "echo", data: 7 }]), { code: "invalid", message: /no data/ });

@@ -24,6 +24,17 @@ class Both:
         sent = [self.jobs.send("q", "echo", key="py") for _ in range(2)]
         self.assertEqual([s.duplicate for s in sent], [False, True])
 
+    def test_id_twice(self):
+        sent = [self.jobs.send("q", "echo", payload, id="py-twice") for payload in ("tea", "cake")]
+        self.assertEqual([self.jobs.wait(s) for s in sent], [b"tea", b"cake"])
+
+    def test_duplicate_by_header(self):
+        sent = [self.jobs.send("q", "echo", payload, headers={"guesthand-key": "py-header"}) for payload in ("tea", "cake")]
+        self.assertEqual([(s.duplicate, self.jobs.wait(s)) for s in sent], [(False, b"tea"), (True, b"tea")])
+
+    def test_no_result(self):
+        self.assertEqual(self.jobs.send("q", "small", result=False).ticket, "")
+
     def test_failure(self):
         sent = self.jobs.send("q", "fail")
         self.assertRaisesRegex(client.Failed, "dead.*out of tea", self.jobs.wait, sent)

@@ -109,6 +109,13 @@ func (a application) testMessages() {
 			a.t.Errorf("Send() with a key = %+v, want Duplicate %v", got, want)
 		}
 	}
+	tea := a.send("q", client.Message{Job: "echo", ID: "go-twice", Payload: "tea"})
+	a.gets(a.send("q", client.Message{Job: "echo", ID: "go-twice", Payload: "cake"}), "cake")
+	a.gets(tea, "tea")
+	a.gets(a.send("q", client.Message{Job: "echo", Headers: map[string]string{"Guesthand-Key": "go"}, Payload: "again"}), "")
+	if got := a.send("q", client.Message{Job: "small", NoResult: true}); got.Ticket != "" {
+		a.t.Errorf("Send() with NoResult = %+v, want no ticket", got)
+	}
 	a.fails(errorOf(a.Wait(a.ctx, a.send("q", client.Message{Job: "fail"}), nil)), client.ErrFailed, "out of tea")
 
 	sent, err := a.SendMany(a.ctx, "q", slices.Repeat([]client.Message{{Job: "small", Delay: time.Hour}}, 1001))
