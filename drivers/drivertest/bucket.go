@@ -85,6 +85,7 @@ var bucketCases = []struct {
 	{"TooLarge", bucketTooLarge},
 	{"ContextEnded", bucketContextEnded},
 	{"ManyAtOnce", bucketManyAtOnce},
+	{"WriteMany", bucketWriteMany},
 }
 
 // bucketSuite is the state of one case: a bucket that is opened on two connections.
@@ -565,6 +566,30 @@ func bucketMaxKeys(s *bucketSuite) {
 	for i := range 2 * n {
 		s.put(free, fmt.Sprint(i), "v", 0)
 	}
+}
+
+func bucketWriteMany(s *bucketSuite) {
+	const n = 300
+	b := s.open(s.kv, drivers.BucketOptions{MaxKeys: n})
+	bulk, ok := b.(drivers.BulkWriter)
+	if !ok {
+		s.Skip("the bucket is no BulkWriter")
+	}
+	writes := []drivers.BucketWrite{{Key: []byte("absent"), Delete: true}}
+	for i := range n {
+		writes = append(writes, drivers.BucketWrite{Key: fmt.Append(nil, i), Value: []byte("v"), TTL: time.Hour})
+	}
+	writes = append(writes, drivers.BucketWrite{Key: []byte("more")}, drivers.BucketWrite{},
+		drivers.BucketWrite{Key: []byte("0"), Delete: true}, drivers.BucketWrite{Key: []byte("empty")})
+	want := make([]error, len(writes))
+	want[n+1], want[n+2] = drivers.ErrQuota, drivers.ErrInvalid
+	for i, err := range bulk.WriteMany(s.ctx, writes) {
+		s.refused(fmt.Sprint("write ", i), err, want[i])
+	}
+	s.absent(b, "0")
+	s.absent(b, "more")
+	s.get(b, fmt.Sprint(n-1), "v")
+	s.get(b, "empty", "")
 }
 
 func bucketMaxBytes(s *bucketSuite) {

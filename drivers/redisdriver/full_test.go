@@ -31,6 +31,22 @@ func openBucket(t *testing.T, d *redisdriver.Driver, name string) drivers.Bucket
 
 func isOOM(err error) bool { return strings.Contains(fmt.Sprint(err), "OOM") }
 
+func TestExpendableBucketLeavesRoom(t *testing.T) {
+	t.Parallel()
+	s := redistest.Start(t)
+	raw(t, client(t, s), "config", "set", "maxmemory", "40mb")
+	d := open(t, s, quickReap)
+	defer closeAll(t, d)
+	b, err := d.OpenBucket(t.Context(), drivers.BucketOptions{Name: "b", MaxBytes: 1 << 30, Expendable: true})
+	stored := -1
+	for ; err == nil; stored++ {
+		err = b.Put(t.Context(), fmt.Append(nil, stored), make([]byte, 1e6), 0)
+	}
+	if stored != 5 || !errors.Is(err, drivers.ErrQuota) {
+		t.Errorf("the bucket took %d MB and then said %v, want 5 MB and ErrQuota", stored, err)
+	}
+}
+
 // A host can start on a full server, and it and its handlers can store values. Producers cannot write.
 func TestFullServerServesHosts(t *testing.T) {
 	t.Parallel()

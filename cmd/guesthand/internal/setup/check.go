@@ -228,6 +228,10 @@ func checkQueues(ctx context.Context, c *config.Config, jobs map[string]config.H
 		for _, f := range info.Findings {
 			fs = append(fs, Finding{"queue", name, levelOf(f), f.Text})
 		}
+		if c.Results.Keep > 0 && c.Brokers[c.BucketBroker(name)].NeedsStore() {
+			fs = append(fs, Finding{"queue", name, "ok",
+				"results are kept only on the host that ran the message; for several hosts, name a broker under [store]"})
+		}
 		if q.Handler != "" {
 			if _, ok := jobs[q.Handler]; !ok {
 				fs = append(fs, Finding{"queue", name, "error",
