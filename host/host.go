@@ -220,6 +220,7 @@ func (h *Host) openQueues(ctx context.Context, c *config.Config) (err error) {
 			return err
 		}
 	}
+	h.describeQueues(ctx, c)
 	h.openLimits(c)
 	return nil
 }

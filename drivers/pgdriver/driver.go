@@ -59,6 +59,8 @@ type Options struct {
 
 	visit bool  // a command opens the driver, not a host
 	files fs.FS // has the folder migrations
+
+	patience time.Duration // how long a migration tries to get its locks
 }
 
 func (o Options) withDefaults() Options {
@@ -71,6 +73,7 @@ func (o Options) withDefaults() Options {
 	orDefault(&o.MaintainEvery, time.Second)
 	orDefault(&o.PingEvery, 20*time.Second)
 	orDefault(&o.LongTransaction, 5*time.Minute)
+	orDefault(&o.patience, lockPatience)
 	if o.Schema == "" {
 		o.Schema = defaultSchema
 	}
@@ -121,6 +124,8 @@ type Driver struct {
 	hints    *hints
 	reserve  reserve
 	away     atomic.Bool // the connection is lost, and the log says so
+
+	lockedOut atomic.Bool // optional steps got no locks, so further queues open without another try
 
 	directMode    pgx.QueryExecMode // for connections without a pooler
 	localSettings string            // the statement that comes first in each transaction behind a pooler

@@ -4,6 +4,7 @@ import (
 	"io/fs"
 	"testing"
 	"testing/fstest"
+	"time"
 )
 
 // WithSteps returns the options of another version of guesthand. It knows the steps up to last, and the further
@@ -40,5 +41,11 @@ func WithSteps(t testing.TB, o Options, last int, further map[string]string) Opt
 // AsCommand returns the options with which a command opens the driver.
 func AsCommand(o Options) Options {
 	o.visit = true
+	return o
+}
+
+// WithPatience returns options with which a migration tries for this long to get its locks.
+func WithPatience(o Options, patience time.Duration) Options {
+	o.patience = patience
 	return o
 }

@@ -153,7 +153,7 @@ func (s steps) script(schema string, version int) string {
 		return ""
 	}
 	var b strings.Builder
-	b.WriteString("BEGIN;\n")
+	b.WriteString("BEGIN;\n" + sqlShortLockWait + ";\n")
 	if version == 0 { // IF NOT EXISTS needs the right to create, which an update does not
 		fmt.Fprintf(&b, "\nCREATE SCHEMA IF NOT EXISTS %q;\n%s;\n", schema, inSchema(sqlVersions, schema))
 	}
@@ -169,6 +169,8 @@ func (s steps) script(schema string, version int) string {
 // Migrate creates the schema or updates it to the version that this driver needs, in one transaction. It returns
 // the steps that it took; there are none if the schema was up to date. Several processes may call it at the same
 // time. It is an error if the schema has a later step that this driver cannot work with.
+//
+// While other sessions lock the tables, Migrate holds up their users for about a second at a time, and tries for ten minutes.
 func Migrate(ctx context.Context, o Options) (done []Migration, err error) {
 	o = o.withDefaults()
 	conn, err := o.dial(ctx)
@@ -176,7 +178,7 @@ func Migrate(ctx context.Context, o Options) (done []Migration, err error) {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, conn.Close(context.WithoutCancel(ctx))) }()
-	if done, err = migrate(ctx, conn, o); err != nil {
+	if done, err = migratePatiently(ctx, conn, o); err != nil {
 		return nil, fmt.Errorf("postgres at %s: migrate schema %s: %w", o.where(), o.Schema, err)
 	}
 	return done, nil
@@ -204,9 +206,8 @@ func (o Options) dial(ctx context.Context) (*pgx.Conn, error) {
 const migrationLock = int32(0x67756573)
 
 // sqlLockMigration waits for other migrations. A step may take longer than the database allows ordinary statements.
-// Its lock_timeout still holds for the tables, because a step that waits for one blocks everybody behind it.
 const sqlLockMigration = `SET LOCAL statement_timeout = 0; SET LOCAL lock_timeout = 0;
-SELECT pg_advisory_xact_lock($1, hashtext($2)); SET LOCAL lock_timeout TO DEFAULT`
+SELECT pg_advisory_xact_lock($1, hashtext($2)); ` + sqlShortLockWait
 
 func migrate(ctx context.Context, conn *pgx.Conn, o Options) ([]Migration, error) {
 	schema := o.Schema

@@ -48,8 +48,9 @@ func (d *Driver) hasPart(ctx context.Context, i int) (has bool, err error) {
 	return has, err
 }
 
+// dropPart does not wait long for a backup that reads the part. The next statement or round of maintenance tries again.
 func (d *Driver) dropPart(ctx context.Context, i int) error {
-	_, err := d.queryOnce(ctx, "DROP TABLE IF EXISTS "+d.reservePart(i), nil, nil)
+	_, err := d.queryOnce(ctx, "DO $$ BEGIN "+sqlShortLockWait+"; DROP TABLE IF EXISTS "+d.reservePart(i)+"; END $$", nil, nil)
 	return err
 }
 

@@ -13,6 +13,7 @@ const (
 	keyIDsSince     = 2
 	subqueuesSince  = 3
 	prioritiesSince = 5 // hosts work without it too
+	sendersSince    = 6 // the same
 )
 
 // versions is what the table migrations says. Both are 0 if the schema does not exist.
@@ -70,10 +71,18 @@ func (d *Driver) ready(ctx context.Context, create bool) (version int, err error
 	case !create:
 		return version, d.notUpdated(version)
 	}
-	done, err := d.migrate(ctx)
-	if err != nil && version >= d.needed {
-		d.warning.Do(func() { d.log.Warn(d.lacksPriorities(version), slog.Any("error", err)) })
+	optional := version >= d.needed
+	if optional && d.lockedOut.Load() {
 		return version, nil
+	}
+	done, err := d.migrate(ctx, optional)
+	if err != nil && optional {
+		d.lockedOut.Store(lockedOut(err))
+		d.warning.Do(func() { d.log.Warn(d.lacksSteps(version), slog.Any("error", err)) })
+		return version, nil
+	}
+	if lockedOut(err) {
+		return version, err
 	}
 	if err != nil {
 		return version, fmt.Errorf("%s (%w)", d.noRight(version), err)
@@ -84,12 +93,16 @@ func (d *Driver) ready(ctx context.Context, create bool) (version int, err error
 	return d.ready(ctx, false)
 }
 
-// migrate is Migrate for an open driver.
-func (d *Driver) migrate(ctx context.Context) ([]Migration, error) {
+// migrate is Migrate for an open driver. optional says that the host can work without the missing steps.
+func (d *Driver) migrate(ctx context.Context, optional bool) ([]Migration, error) {
 	if d.server.pooling == fullSessionPool {
 		d.pool.Reset() // Migrate opens its own connection, which would wait for ours
 	}
-	return Migrate(ctx, d.o)
+	o := d.o
+	if optional {
+		o.patience = min(o.patience, optionalPatience)
+	}
+	return Migrate(ctx, o)
 }
 
 // Only the owner of a table can alter it.
@@ -110,6 +123,14 @@ func (d *Driver) hostCanUpdate(ctx context.Context, version int, create bool) er
 func (d *Driver) outdated(version int) string {
 	return fmt.Sprintf("schema %s has version %d, this guesthand needs %d to run messages: "+
 		"run guesthand migrate, or start a host", d.o.Schema, version, d.latest)
+}
+
+// lacksSteps is the warning of a host that works without the last steps.
+func (d *Driver) lacksSteps(version int) string {
+	if version < prioritiesSince {
+		return d.lacksPriorities(version)
+	}
+	return fmt.Sprintf("schema %s stays at version %d of %d: run guesthand migrate, and restart the hosts", d.o.Schema, version, d.latest)
 }
 
 func (d *Driver) notUpdated(version int) error {

@@ -115,10 +115,14 @@ export interface Member {
   tooLarge: boolean;
 }
 
-/** A client of pg inside a transaction, or a function that runs a statement there and returns its number of rows. */
+/**
+ * A client of pg inside a transaction, a transaction of knex, or a function that runs a statement in a transaction and
+ * returns its number of rows. A pool is refused.
+ */
 export type Transaction =
   | { query(text: string, values: string[]): Promise<{ rowCount: number | null }> }
-  | ((text: string, values: string[]) => Promise<number>);
+  | { isTransaction?: boolean; raw(text: string, values: string[]): PromiseLike<unknown> }
+  | ((text: string, values: string[]) => PromiseLike<number | { rowCount: number | null }>);
 
 /** After "unavailable", the request may have been carried out. "failed" is a message that ended without a result. */
 export type Code = "invalid" | "unauthorized" | "forbidden" | "not_found" | "conflict" | "too_large" | "unsupported"

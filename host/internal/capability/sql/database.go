@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
@@ -149,12 +150,34 @@ func (d *database) Check(ctx context.Context, commits bool) (found []drivers.Fin
 	return found, d.advised(err)
 }
 
+// Migrate waits for a lock only briefly, because others would wait behind it. It tries migrateTries times.
+const (
+	migrateTries = 20
+	migratePause = 2 * time.Second
+)
+
 // Migrate implements capability.Resource.
 func (d *database) Migrate(ctx context.Context) (applied bool, err error) {
+	for range migrateTries {
+		applied, err = d.migrateOnce(ctx)
+		if refused := (*pgconn.PgError)(nil); !errors.As(err, &refused) || refused.Code != codeLocked {
+			return applied, err
+		}
+		select {
+		case <-time.After(migratePause):
+		case <-ctx.Done():
+			return false, ctx.Err()
+		}
+	}
+	return false, fmt.Errorf("other sessions keep schema %s locked; try again when their transactions have ended: %w", d.inbox.schema, err)
+}
+
+func (d *database) migrateOnce(ctx context.Context) (applied bool, err error) {
 	err = d.pool.Use(ctx, func(c *pool.Conn) error {
 		defer c.Reset(ctx)
 		// IF NOT EXISTS fails if two do it at once.
-		_, err := c.Query(ctx, "BEGIN ISOLATION LEVEL READ COMMITTED", "SELECT pg_catalog.pg_advisory_xact_lock(pg_catalog.hashtext('guesthand inbox'))")
+		_, err := c.Query(ctx, "BEGIN ISOLATION LEVEL READ COMMITTED", "SET LOCAL lock_timeout = 1000",
+			"SELECT pg_catalog.pg_advisory_xact_lock(pg_catalog.hashtext('guesthand inbox'))")
 		if err != nil {
 			return err
 		}

@@ -5,19 +5,19 @@ from __future__ import annotations
 import os
 import sys
 import time
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import timedelta
 from importlib import import_module
 from math import ceil, inf
 from operator import itemgetter
-from typing import Any
+from typing import Any, overload
 from urllib.parse import urlencode
 
 from . import _values
 from ._batch import Batch
 from ._errors import ClientError, Conflict, Failed, Forbidden, Invalid, NotFound, Timeout
 from ._hosts import Host, Hosts, Request, segment
-from ._transaction import Cursor, insert
+from ._transaction import AsyncTransaction, Cursor, Insert
 from ._values import Cohort, Member, Message, Priority, Progress, Result, Sent, Status, Wire, seconds
 
 LONG_POLL = 20  # how long a host holds a question about the end of a message
@@ -86,9 +86,24 @@ class Client:
             raise
         return sent
 
-    def send_tx(self, cursor: Cursor, queue: str, message: Message) -> Sent:
-        """Sends inside the cursor's transaction, on the database of a postgres broker. It calls no host."""
-        return insert(cursor, self._schema, queue, _values.to_wire(message, self._trace()), seconds(message.delay))
+    @overload
+    def send_tx(  # type: ignore[overload-overlap]
+        self, cursor: AsyncTransaction, queue: str, message: Message
+    ) -> Awaitable[Sent]: ...
+
+    @overload
+    def send_tx(self, cursor: Cursor | object, queue: str, message: Message) -> Sent: ...
+
+    def send_tx(self, cursor: object, queue: str, message: Message) -> Sent | Awaitable[Sent]:
+        """Sends inside a transaction on the database of a postgres broker. It calls no host.
+
+        cursor is a cursor, connection or session of psycopg, psycopg2, Django, asyncpg or SQLAlchemy, but not a pool.
+        If it is asynchronous, await the result.
+        """
+        return self._send_tx(cursor, queue, message)
+
+    def _send_tx(self, cursor: object, queue: str, message: Message) -> Sent | Awaitable[Sent]:
+        return Insert(self._schema, queue, _values.to_wire(message, self._trace()), seconds(message.delay)).send(cursor)
 
     def status(self, sent: Sent) -> Status:
         """Returns the state of a message now."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from base64 import b64decode, b64encode
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any
@@ -13,7 +13,7 @@ from urllib.parse import parse_qsl, unquote, urlsplit
 from ._client import Client
 from ._errors import Conflict, NotFound, Timeout
 from ._hosts import Host, Hosts, Request
-from ._transaction import Cursor
+from ._transaction import is_async, refuse_pool
 from ._values import TICKET, Message, Result, Sent, Wire, encode, new_id
 
 
@@ -49,9 +49,14 @@ class FakeClient(Client):
         """Makes later messages of a job end at once: with the handler's result, or as dead letters if it raises."""
         self._host.handlers[job] = handler
 
-    def send_tx(self, cursor: Cursor, queue: str, message: Message) -> Sent:
+    def _send_tx(self, cursor: object, queue: str, message: Message) -> Sent | Awaitable[Sent]:
         """Records the message at once, even if the transaction is rolled back later."""
-        return self.send_many(queue, [message])[0]
+        refuse_pool(cursor)
+
+        async def send() -> Sent:
+            return self.send_many(queue, [message])[0]
+
+        return send() if is_async(cursor) else self.send_many(queue, [message])[0]
 
     def _pause(self, until: float, deadline: float, state: str) -> None:
         raise Timeout(f"{state}; give its job a result with FakeClient.handle")
