@@ -48,6 +48,8 @@ type Options struct {
 	// MaxDelay, if not 0, is the longest delay given to a hold queue, at least 1 s; longer
 	// ones hop. The default is the longest that RabbitMQ takes, some 48 days.
 	MaxDelay time.Duration
+
+	takeEvery time.Duration // see expiry.go
 }
 
 func (o Options) withDefaults() Options {
@@ -59,6 +61,9 @@ func (o Options) withDefaults() Options {
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
+	}
+	if o.takeEvery <= 0 {
+		o.takeEvery = takeEvery
 	}
 	if o.Heartbeat <= 0 {
 		o.Heartbeat = heartbeat

@@ -264,7 +264,11 @@ func TestQueueDeleted(t *testing.T) {
 func TestUnroutableIsAnError(t *testing.T) {
 	t.Parallel()
 	n := plain.get(t)
-	q := openQueue(t, opened(t, n.URL, rabbitdriver.Options{}), drivers.QueueOptions{})
+	closeAll(t, openQueue(t, opened(t, n.URL, rabbitdriver.Options{}), drivers.QueueOptions{}))
+	q, err := opened(t, n.URL, rabbitdriver.Options{}).OpenQueue(t.Context(), drivers.QueueOptions{Name: queueName(t)}) // without Create
+	if err != nil {
+		t.Fatal(err)
+	}
 	send(t, q, drivers.Message{ID: "m", Job: "job"})
 	d := take(t, q, 1)[0]
 	if _, err := channel(t, n.URL).QueueDelete("guesthand.dead."+queueName(t), false, false, false); err != nil {

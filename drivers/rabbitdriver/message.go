@@ -266,7 +266,7 @@ func (t *token) findOrder() drivers.Order {
 	if byID := records.OrderOfID(t.d); byID.Series != "" && !t.ownID {
 		return byID
 	}
-	if t.rec != nil || t.props.Redelivered { // it has lost its place
+	if (t.rec != nil && (t.rec.NotBefore != 0 || t.rec.Delivered)) || t.props.Redelivered { // it has lost its place
 		return drivers.Order{Series: records.NewID(), Number: 1}
 	}
 	series := t.in.name + "/" + t.props.ConsumerTag + "/" + strconv.Itoa(int(t.props.Priority))

@@ -91,6 +91,7 @@ func (d *Driver) newQueue(ctx context.Context, o drivers.QueueOptions) (*queue, 
 	if !o.SendOnly {
 		q.working.Go(q.manage)
 		q.working.Go(q.reclaim)
+		q.working.Go(q.keepInUse)
 	}
 	return q, nil
 }

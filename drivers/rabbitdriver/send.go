@@ -84,6 +84,14 @@ func (q *queue) publicationOf(ctx context.Context, m drivers.Message) (*publicat
 		if p.queue, err = q.destination(ctx, &r); err != nil {
 			return nil, err
 		}
+	} else if records.OrderOfID(&drivers.Delivery{ID: m.ID, EnqueuedAt: now}).Series == "" {
+		// A producer's id may come again, and the timestamp has only seconds: too coarse to tell whether a cancellation came first.
+		r := record{Enqueued: now.UnixMilli()}
+		text, err := r.text()
+		if err != nil {
+			return nil, err
+		}
+		p.msg.Headers[headerTally] = text
 	}
 	if n := sizeOf(p.msg.Headers); n > headerRoom {
 		return nil, fmt.Errorf("headers of %d bytes, the broker takes %d: %w", n, headerRoom, drivers.ErrTooLarge)

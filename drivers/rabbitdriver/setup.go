@@ -195,8 +195,8 @@ func (q *queue) checkHoldTarget(ctx context.Context, s *session, step int) error
 	return err
 }
 
-// publish publishes messages. Unused hold queues look superfluous, so people delete them. If one is missing,
-// publish makes it again and repeats the message.
+// publish publishes messages. Unused hold queues and dead queues look superfluous, so people delete them. If one is
+// missing, publish makes it again and repeats the message.
 func (q *queue) publish(ctx context.Context, ps []*publication) {
 	q.d.publisher.publish(ctx, ps)
 	made := map[string]bool{}
@@ -215,8 +215,12 @@ func (q *queue) publish(ctx context.Context, ps []*publication) {
 	q.d.publisher.publish(ctx, again)
 }
 
-// remake makes a deleted hold queue again, and reports whether that worked.
+// remake makes a deleted hold queue or dead queue again, and reports whether that worked.
 func (q *queue) remake(ctx context.Context, name string) bool {
+	if name == q.n.dead {
+		s, err := q.d.publishing.get(ctx)
+		return err == nil && q.ensure(ctx, s) == nil
+	}
 	for step := range q.maxStep + 1 {
 		if q.n.holdName(step) == name && q.o.Create {
 			q.holds.add(step, nil)
@@ -328,6 +332,8 @@ func (q *queue) setup(ctx context.Context) error {
 	}
 	q.checkWork(work)
 	q.checkDead(dead)
+	q.addFinding(false, `policies cannot be read over AMQP: one with "expires" deletes delayed messages and dead letters `+
+		"if no host runs for that long, so leave guesthand's queues out of it")
 	return q.checkHolds(ctx, s)
 }
 

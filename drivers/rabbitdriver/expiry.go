@@ -1,0 +1,231 @@
+package rabbitdriver
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/guesthand/guesthand/drivers/internal/records"
+)
+
+// A policy with "expires" deletes queues that are not used, with their messages, and AMQP does not show policies. Nobody
+// reads hold queues, the dead queue or a paused work queue. So a host keeps them in use.
+//
+// For a classic queue a passive declaration counts as use. For a quorum queue only a consumer or basic.get does, not a
+// declaration (rabbitmq-server#5894) and not a new message. Before RabbitMQ 4.0, a consumer can ask for no messages.
+// Since then the host must take the first message, and replace it by a copy.
+const (
+	useEvery  = 2 * time.Second
+	takeEvery = 30 * time.Second
+)
+
+// noCredit makes a consumer that gets no messages. The broker ignores a credit that is not an int64.
+var noCredit = amqp.Table{"x-credit": amqp.Table{"credit": int64(0), "drain": false}}
+
+// user keeps the broker's queues of one queue in use.
+type user struct {
+	q  *queue
+	s  *session
+	ch *amqp.Channel
+	// holds has the consumers without credit, by step. They stay, so that a round costs nothing for them.
+	holds map[int]<-chan amqp.Delivery
+}
+
+// keepInUse runs until the queue is closed.
+func (q *queue) keepInUse() {
+	ctx, cancel := context.WithCancel(q.d.stop)
+	defer cancel()
+	q.working.Go(func() {
+		<-q.done
+		cancel()
+	})
+	every := useEvery
+	if q.limited() {
+		every = q.d.o.takeEvery
+	}
+	u := user{q: q}
+	defer u.closeChannel()
+	failed := false
+	for pause(ctx, every); ctx.Err() == nil; pause(ctx, every) {
+		s, _, _ := q.d.consuming.now()
+		if s == nil {
+			continue
+		}
+		err := u.round(ctx, s)
+		if err != nil && !failed && s.alive() && ctx.Err() == nil {
+			q.log.Warn(`could not keep the queues in use, retrying; a policy with "expires" would delete them`, slog.Any("error", err))
+		}
+		failed = err != nil
+	}
+}
+
+func (u *user) round(ctx context.Context, s *session) error {
+	q := u.q
+	ctx, cancel := context.WithTimeout(ctx, sendWait)
+	defer cancel()
+	if u.s != s || (u.ch != nil && u.ch.IsClosed()) {
+		u.closeChannel()
+		u.s = s
+	}
+	err := u.use(ctx, q.n.dead, q.bounds.counted)
+	if errors.Is(err, errNoQueue) {
+		err = q.ensure(ctx, s)
+	}
+	if !q.isConsumed() {
+		err = errors.Join(err, u.use(ctx, q.n.work, q.info.Caps.ExactCounts))
+	}
+	for step := range maxStep + 1 {
+		if ctx.Err() == nil && !q.holds.isMissing(step) {
+			err = errors.Join(err, u.useHold(ctx, step))
+		}
+	}
+	return err
+}
+
+// isConsumed reports whether this host has a consumer at the work queue.
+func (q *queue) isConsumed() bool {
+	in := q.intake()
+	if in == nil || in.isGone() {
+		return false
+	}
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	return len(in.consumers) > 0
+}
+
+// use uses a queue once. A consumer must not stay there: it could become the queue's single active one.
+func (u *user) use(ctx context.Context, name string, quorum bool) error {
+	if _, err := u.q.inspect(ctx, u.s, name); err != nil || !quorum {
+		return err
+	}
+	if u.q.limited() {
+		return u.takeOne(ctx, name)
+	}
+	tag, _, err := u.consumeNothing(ctx, name)
+	if err != nil {
+		return err
+	}
+	return u.call(ctx, name, func(ch *amqp.Channel) error { return ch.Cancel(tag, false) })
+}
+
+func (u *user) useHold(ctx context.Context, step int) error {
+	if consumer := u.holds[step]; consumer != nil {
+		select {
+		case <-consumer: // closed, because its queue was deleted
+			delete(u.holds, step)
+		default:
+			return nil
+		}
+	}
+	name := u.q.n.holdName(step)
+	_, err := u.q.inspect(ctx, u.s, name)
+	switch {
+	case errors.Is(err, errNoQueue):
+		u.q.holds.miss(step)
+		return nil
+	case err != nil:
+		return err
+	case u.q.limited():
+		return u.takeOne(ctx, name)
+	}
+	_, consumer, err := u.consumeNothing(ctx, name)
+	if err == nil {
+		u.holds[step] = consumer
+	}
+	return err
+}
+
+func (u *user) consumeNothing(ctx context.Context, name string) (tag string, consumer <-chan amqp.Delivery, err error) {
+	tag = "guesthand-in-use-" + records.NewID()
+	made := make(chan (<-chan amqp.Delivery), 1) // the call may outlast this function
+	err = u.call(ctx, name, func(ch *amqp.Channel) error {
+		consumer, err := ch.Consume(name, tag, false, false, false, false, noCredit)
+		made <- consumer
+		return err
+	})
+	if err != nil {
+		return "", nil, err
+	}
+	return tag, <-made, nil
+}
+
+// takeOne replaces the first message of a queue by a copy, if there is one. A message that the broker returned itself
+// would count a delivery. So the end of ctx does not interrupt it.
+func (u *user) takeOne(ctx context.Context, name string) (err error) {
+	if u.q.isBlocked() { // no copy could be stored
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callWait)
+	defer cancel()
+	if name != u.q.n.dead {
+		return u.replaceFirst(ctx, name)
+	}
+	u.q.dead.IfIdle(func() { err = u.replaceFirst(ctx, name) }) // otherwise a reading uses the queue
+	return err
+}
+
+func (u *user) replaceFirst(ctx context.Context, name string) error {
+	got := make(chan amqp.Delivery, 1)
+	err := u.call(ctx, name, func(ch *amqp.Channel) error {
+		m, ok, err := ch.Get(name, false)
+		if ok {
+			got <- m
+		}
+		return err
+	})
+	if err != nil || len(got) == 0 {
+		return err
+	}
+	m := <-got
+	p, err := u.copyOf(ctx, name, &m)
+	if err == nil {
+		u.q.publish(ctx, []*publication{p})
+		err = p.err
+	}
+	if err != nil {
+		u.closeChannel() // returns the message
+		return fmt.Errorf("copy the first message of queue %s: %w", name, err)
+	}
+	return u.call(ctx, name, func(ch *amqp.Channel) error { return ch.Ack(m.DeliveryTag, false) })
+}
+
+func (u *user) copyOf(ctx context.Context, name string, m *amqp.Delivery) (*publication, error) {
+	q := u.q
+	if name == q.n.dead {
+		l := letter{d: q.letter(m), m: *m}
+		return &publication{queue: name, msg: l.again(q.bounds.keep)}, nil
+	}
+	it, err := q.newItem(&intake{name: records.NewID()}, m, time.Now())
+	if err != nil { // its delivery reports that the tally cannot be read
+		l := letter{m: *m}
+		return &publication{queue: q.n.work, msg: l.again(0)}, nil
+	}
+	return q.copyFor(ctx, &replacement{t: &it.t, rec: it.t.incoming()})
+}
+
+// call makes a request on the user's channel, which it opens if necessary.
+func (u *user) call(ctx context.Context, name string, f func(*amqp.Channel) error) (err error) {
+	if u.ch == nil {
+		if u.ch, err = u.s.channel(ctx); err != nil {
+			return err
+		}
+		u.holds = map[int]<-chan amqp.Delivery{}
+	}
+	ch := u.ch
+	if err := u.s.call(ctx, func() error { return f(ch) }); err != nil {
+		u.closeChannel()
+		return fmt.Errorf("queue %s: %w", name, err)
+	}
+	return nil
+}
+
+func (u *user) closeChannel() {
+	if u.ch != nil {
+		u.s.closeChannel(u.ch)
+	}
+	u.ch, u.holds = nil, nil
+}
