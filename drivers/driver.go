@@ -373,6 +373,9 @@ type Caps struct {
 	// DueFirst: a message whose delay is over may overtake new messages, so that many of them
 	// hold up the new ones. Otherwise it queues behind the messages that are already ready.
 	DueFirst bool
+	// DeferredFirst: a message of a Settlement with Deferred passes the ready messages of its level when it is due, for one
+	// delivery. Such messages and the others take turns, so that neither kind starves. Other delayed messages pass none.
+	DeferredFirst bool
 	// Durable: messages survive the end of the host's process.
 	Durable bool
 	// Keys: the broker suppresses duplicates by Message.Key.
@@ -583,6 +586,8 @@ type Settlement struct {
 	// Delay is the least time until a Requeue is delivered again; 0 means at once. Drivers round
 	// it up, never down, and serve it in several parts if it exceeds the broker's limit.
 	Delay time.Duration
+	// Deferred says that the handler has asked for the Delay, without a failure. See Caps.DeferredFirst.
+	Deferred bool
 	// Subqueue, unless it is "", is where a Requeue without a delay puts the message. One that came
 	// from there returns to the front. The caller must not have changed the delivery.
 	Subqueue string

@@ -157,6 +157,10 @@ var cases = []testCase{
 	{name: "DelayOutlivesWorker", run: delayOutlivesWorker},
 	{name: "DelayedDoNotBlock", run: delayedDoNotBlock},
 	{name: "DueFirst", run: dueFirst},
+	// deferred.go
+	{name: "DeferredFirst", run: deferredFirst},
+	{name: "DeferredStarvesNothing", run: deferredStarvesNothing},
+	{name: "DeferredKeepsLevel", run: deferredKeepsLevel},
 	// lease.go
 	{name: "ExpiryIsStall", run: expiryIsStall},
 	{name: "StallsAddUp", run: stallsAddUp},

@@ -167,7 +167,9 @@ func Caps() drivers.Caps {
 		Keys:        true,
 		Priorities:  true,
 		FindDelayed: true,
-		FindReady:   true,
+
+		DeferredFirst: true,
+		FindReady:     true,
 	}
 }
 

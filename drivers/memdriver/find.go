@@ -39,7 +39,11 @@ func (q *queue) Narrow(match func(*drivers.Delivery) bool) drivers.Finder {
 func (q *queue) find(ctx context.Context, action finding.Action, id string,
 	match func(*drivers.Delivery) bool) (ds []*drivers.Delivery, err error) {
 	err = q.each(ctx, 1, func(_ int, now time.Time) error {
-		heaps := []*msgHeap{&q.s.ready[drivers.High], &q.s.ready[drivers.Normal], &q.s.ready[drivers.Low], &q.s.delayed}
+		var heaps []*msgHeap
+		for l := range q.s.ready {
+			heaps = append(heaps, &q.s.deferred[l], &q.s.ready[l])
+		}
+		heaps = append(heaps, &q.s.delayed)
 		for _, h := range slices.AppendSeq(heaps, maps.Values(q.s.subqueues)) {
 			for _, m := range slices.Clone(h.ms) {
 				if m.id != id {

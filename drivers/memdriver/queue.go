@@ -78,12 +78,17 @@ func (q *queue) take(max int) ([]*drivers.Delivery, time.Time, error) {
 		return nil, next, nil
 	}
 	ds := make([]*drivers.Delivery, 0, n)
-	q.s.turns.Take(max, func(l drivers.Level, n int) int {
-		n = min(n, q.s.ready[l].Len())
-		for range n {
-			ds = append(ds, q.s.hold(q, &q.s.ready[l], now))
+	from := func(h *msgHeap) func(int) int {
+		return func(n int) int {
+			n = min(n, h.Len())
+			for range n {
+				ds = append(ds, q.s.hold(q, h, now))
+			}
+			return n
 		}
-		return n
+	}
+	q.s.turns.Take(max, func(l drivers.Level, n int) int {
+		return q.s.passing[l].Take(n, from(&q.s.deferred[l]), from(&q.s.ready[l]))
 	})
 	q.s.mu.Unlock()
 	detach(ds)
@@ -181,6 +186,7 @@ func (q *queue) settle(s drivers.Settlement, now time.Time) error {
 		m.carry = records.Clone(s.Carry)
 		switch {
 		case s.Delay > 0:
+			m.deferred = s.Deferred
 			q.s.delay(m, now.Add(s.Delay))
 		case s.Subqueue != "":
 			m.subqueue = s.Subqueue

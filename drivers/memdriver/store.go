@@ -10,6 +10,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/internal/deadlog"
+	"github.com/guesthand/guesthand/drivers/internal/passing"
 	"github.com/guesthand/guesthand/drivers/internal/records"
 )
 
@@ -30,6 +31,8 @@ type message struct {
 	carry    drivers.Carry
 	replays  int
 	subqueue string // the one that it waits in, or ""
+
+	deferred bool // its handler has asked for its delay
 
 	order   uint64    // place among ready messages
 	due     time.Time // end of the delay or lease
@@ -63,6 +66,9 @@ type store struct {
 	keys    keys
 	dead    deadList
 
+	deferred [drivers.Levels]msgHeap // ready messages that pass the others
+	passing  [drivers.Levels]passing.Turns
+
 	subqueues map[string]*msgHeap // none is empty
 	aside     int                 // messages in them
 
@@ -84,14 +90,18 @@ func newStore(name string, o Options) *store {
 		dead:    deadList{maxBytes: o.MaxBytes, max: o.DeadMax},
 		waiters: map[*queue]time.Time{},
 
+		deferred:  [drivers.Levels]msgHeap{{less: byOrder}, {less: byOrder}, {less: byOrder}},
 		subqueues: map[string]*msgHeap{},
 	}
 }
 
 func byOrder(a, b *message) bool { return a.order < b.order }
 
-func (s *store) countReady() int {
-	return s.ready[drivers.High].Len() + s.ready[drivers.Normal].Len() + s.ready[drivers.Low].Len()
+func (s *store) countReady() (n int) {
+	for l := range s.ready {
+		n += s.ready[l].Len() + s.deferred[l].Len()
+	}
+	return n
 }
 
 func (s *store) depth() int { return s.countReady() + s.delayed.Len() + s.leased.Len() + s.aside }
@@ -117,7 +127,11 @@ func (s *store) append(m *message) {
 		s.setAside(m)
 		return
 	}
-	s.ready[m.headers.Level()].add(m)
+	heaps := &s.ready
+	if m.deferred {
+		heaps, m.deferred = &s.deferred, false
+	}
+	heaps[m.headers.Level()].add(m)
 	s.wakeAll()
 }
 

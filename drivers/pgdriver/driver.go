@@ -101,6 +101,7 @@ func Caps() drivers.Caps {
 		BrowseDead:    true,
 		StableIDs:     true,
 		Ordered:       true,
+		DeferredFirst: true,
 		Durable:       true,
 		Keys:          true,
 		Priorities:    true,

@@ -14,8 +14,9 @@ import (
 // These conditions on a waiting message m must match the indexes in migrations/5_priorities.adds.sql.
 const (
 	anyLevel = `m.subqueue IS NULL`
-	isNormal = anyLevel + ` AND CASE WHEN m.headers -> 'Guesthand-Priority' ? 'high' THEN 0
-		WHEN m.headers -> 'Guesthand-Priority' ? 'low' THEN 2 ELSE 1 END = 1`
+	levelOf  = `CASE WHEN m.headers -> 'Guesthand-Priority' ? 'high' THEN 0
+		WHEN m.headers -> 'Guesthand-Priority' ? 'low' THEN 2 ELSE 1 END`
+	isNormal  = anyLevel + " AND " + levelOf + " = 1"
 	notNormal = `m.headers -> 'Guesthand-Priority' ?| '{high,low}' AND coalesce(m.subqueue, '') = ''`
 	isHigh    = `(m.headers -> 'Guesthand-Priority' ? 'high')`
 )
@@ -46,7 +47,7 @@ func (q *queue) claimLevels(ctx context.Context, max int) (ds []*drivers.Deliver
 		}
 		began := time.Now()
 		var some []*drivers.Delivery
-		some, err = q.claimAt(ctx, q.d.sql.claimLevel[l], &s.from[l], n)
+		some, err = q.claimInTurn(ctx, l, n, q.d.sql.deferredLevel[l], q.d.sql.claimLevel[l])
 		ds = append(ds, some...)
 		for _, d := range some {
 			bytes += len(d.Payload)

@@ -94,6 +94,7 @@ func (d *Driver) newQueue(ctx context.Context, o drivers.QueueOptions) (*queue, 
 		q.info.Findings = append(q.info.Findings, drivers.Finding{Text: d.lacksPriorities(q.version)})
 	}
 	q.info.Caps.Priorities = q.version >= prioritiesSince
+	q.info.Caps.DeferredFirst = q.version >= deferralsSince
 	return q, nil
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/internal/connect"
+	"github.com/guesthand/guesthand/drivers/internal/passing"
 	"github.com/guesthand/guesthand/drivers/internal/records"
 )
 
@@ -46,6 +47,10 @@ type intake struct {
 	levelsUntil time.Time // until then the queue claims level by level
 	normalAt    time.Time // until then it leaves out the level normal
 	turns       drivers.Turns
+
+	deferredAt   [drivers.Levels]time.Time // until then it does not look for deferred messages
+	deferredFrom [drivers.Levels]time.Time // like from
+	passing      [drivers.Levels]passing.Turns
 }
 
 // Receive implements drivers.Queue.
@@ -146,6 +151,7 @@ func (q *queue) claim(ctx context.Context, max int) (ds []*drivers.Delivery, err
 	s, begun := &q.intake, time.Now()
 	if q.woken.Swap(false) || begun.Sub(s.front) > frontEvery {
 		clear(s.from[:])
+		clear(s.deferredFrom[:])
 		s.normalAt = time.Time{}
 		s.front = begun
 	}
@@ -155,7 +161,7 @@ func (q *queue) claim(ctx context.Context, max int) (ds []*drivers.Delivery, err
 	case begun.Before(s.levelsUntil):
 		ds, err = q.claimLevels(ctx, max)
 	default:
-		ds, err = q.claimAt(ctx, q.d.sql.claim, &s.from[drivers.Normal], max)
+		ds, err = q.claimInTurn(ctx, drivers.Normal, max, q.d.sql.deferred, q.d.sql.claim)
 	}
 	if err != nil && broken(err) {
 		s.unsure = time.Now().Add(2 * q.d.o.AnswerTimeout)

@@ -149,6 +149,8 @@ func (q *queue) statement(s drivers.Settlement) (sql string, err error) {
 		return "", drivers.ErrClosed
 	case s.Verdict == drivers.Ack:
 		sql = q.d.sql.ack
+	case s.Verdict == drivers.Requeue && s.Deferred && s.Delay > 0 && q.info.Caps.DeferredFirst:
+		sql = q.d.sql.requeueDeferred
 	case s.Verdict == drivers.Requeue:
 		sql = q.d.sql.requeue
 	case s.Verdict == drivers.Dead && s.Death == nil:
@@ -210,7 +212,7 @@ func (q *queue) addDeath(g *group, t *token, fate string, d drivers.Death) {
 func (g *group) args(s statements, worker int64) []any {
 	c := g.tallies
 	switch g.sql {
-	case s.requeue:
+	case s.requeue, s.requeueDeferred:
 		return []any{worker, g.entries, g.claims, g.delays, c[0], c[1], c[2], c[3], c[4], c[5], g.states, g.errors,
 			g.aside}
 	case s.bury:
@@ -262,7 +264,7 @@ func (q *queue) after(g *group) {
 	case q.d.sql.bury:
 		q.buried.Store(true)
 		q.d.maintainNow()
-	case q.d.sql.requeue:
+	case q.d.sql.requeue, q.d.sql.requeueDeferred:
 		q.d.wakeLocal(q.name)
 		if slices.Contains(g.delays, 0) {
 			q.d.announce(q.name)

@@ -27,6 +27,9 @@ type statements struct {
 	claimLevel        [drivers.Levels]string
 	claimAny, nextAny string // for a schema without priorities
 
+	deferred, requeueDeferred string // like claim and requeue
+	deferredLevel             [drivers.Levels]string
+
 	current, beforeSubqueues versioned
 }
 
@@ -81,6 +84,15 @@ UPDATE guesthand.messages m SET worker = $1, claims = m.claims + 1 FROM fit WHER
 // statistics the planner then reads all rows.
 const next = `SELECT (SELECT ceil(extract(epoch FROM run_at - now()) * 1000)::bigint FROM guesthand.messages
 WHERE queue = $1 AND worker IS NULL AND subqueue IS NULL AND run_at > now() ORDER BY run_at LIMIT 1), `
+
+const requeue = `UPDATE guesthand.messages m SET worker = NULL, settled = m.claims, stalled = false,
+	subqueue = nullif(s.subqueue, ''),
+	run_at = now() + s.delay * interval '1 microsecond', failures = s.failures, delays = s.delays, stalls = s.stalls,
+	interruptions = s.interruptions, unrouted = s.unrouted, prior = s.prior, handler_state = s.state, errors = s.errors::json
+FROM unnest($2::bigint[], $3::integer[], $4::bigint[], $5::integer[], $6::integer[], $7::integer[], $8::integer[],
+	$9::integer[], $10::integer[], $11::bytea[], $12::text[], $13::text[])
+	AS s(entry, claims, delay, failures, delays, stalls, interruptions, unrouted, prior, state, errors, subqueue)
+WHERE m.entry = s.entry AND m.claims = s.claims AND m.worker = $1 RETURNING m.entry, m.claims`
 
 // send stores messages in the order of the arrays. Messages with a known key are dropped by a trigger.
 const send = `INSERT INTO guesthand.messages (queue, job, payload, headers, id, key, run_at, subqueue)
@@ -139,6 +151,12 @@ ON CONFLICT (worker) DO UPDATE SET expires_at = excluded.expires_at WHERE w.expi
 			drivers.Normal: s(claimWhere(isNormal)),
 			drivers.Low:    s(claimWhere(notNormal + " AND NOT " + isHigh)),
 		},
+		deferred: s(claimWhere(isDeferred(drivers.Normal) + " AND NOT " + hasLevels("$2"))),
+		deferredLevel: [...]string{
+			drivers.High:   s(claimWhere(isDeferred(drivers.High))),
+			drivers.Normal: s(claimWhere(isDeferred(drivers.Normal))),
+			drivers.Low:    s(claimWhere(isDeferred(drivers.Low))),
+		},
 		// Like claim, but it takes $5[i] messages of the subqueue $4[i]. The first of each comes whatever its size.
 		claimFrom: s(`WITH due AS MATERIALIZED (
 	SELECT s.subqueue, f.entry, f.earlier FROM unnest($4::text[], $5::integer[]) AS s(subqueue, most), LATERAL (
@@ -176,14 +194,8 @@ JOIN guesthand.messages m ON m.entry = s.entry AND m.claims = s.claims WHERE m.w
 
 		ack: s(`DELETE FROM guesthand.messages m USING unnest($2::bigint[], $3::integer[]) AS s(entry, claims)
 WHERE m.entry = s.entry AND m.claims = s.claims AND m.worker = $1 RETURNING m.entry, m.claims`),
-		requeue: s(`UPDATE guesthand.messages m SET worker = NULL, settled = m.claims, stalled = false,
-	subqueue = nullif(s.subqueue, ''),
-	run_at = now() + s.delay * interval '1 microsecond', failures = s.failures, delays = s.delays, stalls = s.stalls,
-	interruptions = s.interruptions, unrouted = s.unrouted, prior = s.prior, handler_state = s.state, errors = s.errors::json
-FROM unnest($2::bigint[], $3::integer[], $4::bigint[], $5::integer[], $6::integer[], $7::integer[], $8::integer[],
-	$9::integer[], $10::integer[], $11::bytea[], $12::text[], $13::text[])
-	AS s(entry, claims, delay, failures, delays, stalls, interruptions, unrouted, prior, state, errors, subqueue)
-WHERE m.entry = s.entry AND m.claims = s.claims AND m.worker = $1 RETURNING m.entry, m.claims`),
+		requeue:         s(requeue),
+		requeueDeferred: s(strings.Replace(requeue, "SET ", "SET deferred = m.claims, ", 1)),
 		bury: s(`WITH s AS MATERIALIZED (
 	SELECT * FROM unnest($2::bigint[], $3::integer[], $4::text[], $5::integer[], $6::integer[], $7::integer[], $8::integer[],
 		$9::integer[], $10::integer[], $11::text[], $12::text[], $13::text[], $14::text[], $15::text[], $16::text[],

@@ -14,6 +14,7 @@ const (
 	subqueuesSince  = 3
 	prioritiesSince = 5 // hosts work without it too
 	sendersSince    = 6 // the same
+	deferralsSince  = 7 // the same
 )
 
 // versions is what the table migrations says. Both are 0 if the schema does not exist.

@@ -8,10 +8,11 @@
 //   - :ready is a list of message ids.
 //   - :delayed and :lease are sorted sets of message ids, by when the message is due and by when
 //     its lease ends.
-//   - Ready messages of the levels high and low are in :delayed too: see lua/levels.lua.
+//   - Ready messages of the levels high and low, and deferred ones, are in :delayed too: see lua/levels.lua.
 //   - :m:ID is a hash with one message. Its fields are payload, headers (a JSON object, from name
 //     to list of values), job, id, at (when it was enqueued, Unix ms), n (its deliveries), lease
-//     (who holds it), ms (how long that lease is), stalls, carry (JSON) and state.
+//     (who holds it), ms (how long that lease is), stalls, carry (JSON), state and deferred (the n
+//     at which its handler has asked for a delay).
 //   - :sub:NAME is a sorted set with the message ids of one subqueue, and the set :sub has their names.
 //   - :d:N is a hash with one dead letter, and the sorted set :dead has their order.
 //

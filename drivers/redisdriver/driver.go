@@ -85,19 +85,20 @@ func (o Options) withDefaults() Options {
 // Caps returns what every Redis queue can do.
 func Caps() drivers.Caps {
 	return drivers.Caps{
-		Granularity: time.Millisecond,
-		Renewable:   true,
-		Fenced:      true,
-		ExactCounts: true,
-		AtomicDead:  true,
-		BrowseDead:  true,
-		StableIDs:   true,
-		Ordered:     true,
-		Durable:     true,
-		Keys:        true,
-		Priorities:  true,
-		FindDelayed: true,
-		FindReady:   true,
+		Granularity:   time.Millisecond,
+		Renewable:     true,
+		Fenced:        true,
+		ExactCounts:   true,
+		AtomicDead:    true,
+		BrowseDead:    true,
+		StableIDs:     true,
+		Ordered:       true,
+		DeferredFirst: true,
+		Durable:       true,
+		Keys:          true,
+		Priorities:    true,
+		FindDelayed:   true,
+		FindReady:     true,
 	}
 }
 

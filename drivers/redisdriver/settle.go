@@ -188,7 +188,7 @@ func requeueArgs(t *token, s drivers.Settlement) ([]any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return []any{t.id, t.lease, ceilMilli(s.Delay), s.Carry.Stalls, carry, s.Carry.State, s.Subqueue}, nil
+	return []any{t.id, t.lease, ceilMilli(s.Delay), s.Carry.Stalls, carry, s.Carry.State, s.Subqueue, s.Deferred}, nil
 }
 
 func (q *queue) buryArgs(t *token, s drivers.Settlement) ([]any, error) {

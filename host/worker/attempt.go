@@ -338,6 +338,7 @@ func (a *attempt) settle(end abi.End, decision policy.Decision) {
 		a.reply()
 	} else {
 		s.Delay, s.Reason, s.Carry = decision.Delay, decision.Reason, a.carry()
+		s.Deferred = decision.Tally.Delays > a.message.Tally.Delays
 	}
 	if a.result.Awaits != "" {
 		s.Delay = min(s.Delay, firstCheck)

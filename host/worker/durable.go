@@ -110,7 +110,7 @@ func (a *attempt) stillAwaits(ctx context.Context) bool {
 	a.q.room.Pass(&a.d.Message)
 	// putBack would list the message as waiting for its turn. Its last run says what it really waits for.
 	a.q.settle.add(settlement{d: a.d, Settlement: drivers.Settlement{Delivery: a.d.Delivery, Verdict: drivers.Requeue,
-		Delay: min(max(waited, firstCheck), slowest, left), Carry: a.d.Carry}})
+		Delay: min(max(waited, firstCheck), slowest, left), Deferred: true, Carry: a.d.Carry}})
 	return true
 }
 

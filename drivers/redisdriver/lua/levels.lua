@@ -3,7 +3,10 @@
 -- own range of negative scores. So a host that knows no priorities takes them for due, and runs them.
 local levelBase = {high = -3e15, low = -2e15}
 local levelRange = {high = {'-inf', '(-2e15'}, low = {'-2e15', '(-1e15'}}
-local earliestDue = -1e15
+-- Deferred messages that are due have ranges of their own. An older host takes them for due too.
+local deferredBase = {high = -10e14, normal = -8e14, low = -6e14}
+local deferredRange = {high = {'-10e14', '(-8e14'}, normal = {'-8e14', '(-6e14'}, low = {'-6e14', '(-4e14'}}
+local earliestDue = -4e14
 -- A second index of the delayed messages of the level high, so that other due ones do not hide them.
 local urgent = prefix .. ':urgent'
 

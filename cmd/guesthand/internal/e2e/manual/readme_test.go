@@ -68,6 +68,7 @@ func TestManualShowsCaps(t *testing.T) {
 	row("its own message ids survive retries", flag(func(c drivers.Caps) bool { return c.StableIDs }))
 	row("first deliveries are in order", flag(func(c drivers.Caps) bool { return c.Ordered }))
 	row("due retries can delay new messages", flag(func(c drivers.Caps) bool { return c.DueFirst }))
+	row("delays pass the backlog in turns, retries do not", flag(func(c drivers.Caps) bool { return c.DeferredFirst }))
 	row("durable", flag(func(c drivers.Caps) bool { return c.Durable }))
 	row("drops duplicates by key", flag(func(c drivers.Caps) bool { return c.Keys }))
 	row("has priorities", flag(func(c drivers.Caps) bool { return c.Priorities }))
