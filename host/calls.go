@@ -43,7 +43,7 @@ func (h *Host) calls(ctx context.Context, f ledger.Filter, d *drivers.Delivery) 
 	if !ok {
 		return nil, nil
 	}
-	all, err := records.Transcripts(records.Dir(h.Config()), f.ID, handler)
+	all, err := records.TranscriptsIn(records.Dir(h.Config()), f.Queue, f.ID, handler)
 	if err != nil {
 		return nil, err
 	}

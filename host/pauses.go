@@ -67,11 +67,17 @@ func (o *Operations) resumeHere(queue, job string, before time.Time) error {
 	if err := pauses.Resume(queue, job, before); err != nil {
 		return err
 	}
-	if o.worker != nil {
-		if job == "" {
-			job = o.config().Queues[queue].Handler
-		}
+	if o.worker == nil {
+		return nil
+	}
+	q := o.config().Queues[queue]
+	if q.Handlers() == nil {
 		o.worker.ResumeHandler(job)
+	}
+	for _, own := range q.Handlers() { // the pause of a handler holds in all queues, so that of another one stays
+		if job == "" || job == own {
+			o.worker.ResumeHandler(own)
+		}
 	}
 	return nil
 }

@@ -152,6 +152,23 @@ func grantText(k *capability.Kind, grant drivers.Settings, durable bool) string 
 	return text
 }
 
+// HandlersOf returns the jobs whose handlers belong to a queue. If the queue does not list them, they are those in its jobs
+// table, and those for which a running host has had a message of the queue. A job may appear twice.
+func (h *Host) HandlersOf(queue string) []string {
+	q, ok := h.Config().Queues[queue]
+	if !ok || q.Handlers() != nil {
+		return q.Handlers()
+	}
+	jobs, totals := slices.Collect(maps.Values(q.Jobs)), h.worker.QueueMetrics(queue).Totals()
+	for _, r := range h.surveyed.Load().Items {
+		totals = append(totals, r.Queue(queue).Jobs...)
+	}
+	for _, t := range totals {
+		jobs = append(jobs, t.Job)
+	}
+	return jobs
+}
+
 // GroupsBy reports whether the configuration tells the customers or the keys of a job apart by this header.
 func (h *Host) GroupsBy(queue, job, header string) bool {
 	c := h.Config()

@@ -191,8 +191,8 @@ func (s *Server) healthz(w http.ResponseWriter, _ *http.Request) {
 	s.answer(w, http.StatusOK, map[string]string{"status": "ok"})
 }
 
-// readyz needs no token. But without the role read, the answer does not contain the reasons, because they contain the
-// names and addresses of brokers.
+// readyz needs no token. But the reasons need the role read without a limit, because they contain the names of queues
+// and handlers, and the addresses of brokers.
 func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
 	why := s.unready.get(readyFresh, func() []string {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), pingBudget)
@@ -203,7 +203,7 @@ func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
 	if len(why) > 0 {
 		status, word = http.StatusServiceUnavailable, "not ready"
 	}
-	if !callerOf(r).has(read) {
+	if c := callerOf(r); !c.has(read) || c.limited() {
 		why = nil
 	}
 	s.answer(w, status, map[string]any{"status": word, "reasons": orEmpty(why).Items})
@@ -434,8 +434,13 @@ func deadPage(ctx context.Context, d drivers.DeadLetters, after string, limit in
 
 func (s *Server) deadGet(w http.ResponseWriter, r *http.Request) {
 	s.withDead(w, r, func(d drivers.DeadLetters) (any, error) {
-		ls, err := d.GetDead(r.Context(), pathName(r, "id"))
-		return orEmpty(callerOf(r).visibleLetters(r.PathValue("queue"), ls)), err
+		c, queue, id := callerOf(r), r.PathValue("queue"), pathName(r, "id")
+		ls, err := d.GetDead(r.Context(), id)
+		ls = c.visibleLetters(queue, ls)
+		if !c.covers(queue, "") && len(ls) == 0 && (err == nil || errors.Is(err, drivers.ErrNotFound)) {
+			return nil, noLetter(id) // the same answer, whether another job has the id or not
+		}
+		return orEmpty(ls), err
 	})
 }
 

@@ -37,12 +37,18 @@ func keep[T any](items []T, wanted func(T) bool) []T {
 
 func (v view) Queues(ctx context.Context) ([]host.QueueStatus, error) {
 	all, err := v.host.Queues(ctx)
-	return keep(all, func(q host.QueueStatus) bool { return callerIn(ctx).touches(q.Queue) }), err
+	c, own := callerIn(ctx), v.ownHandlers(ctx)
+	all = keep(all, func(q host.QueueStatus) bool { return c.touches(q.Queue) })
+	for i, q := range all {
+		all[i] = c.withOwnPauses(q, own)
+	}
+	return all, err
 }
 
 func (v view) Handlers(ctx context.Context) ([]plugindir.Status, error) {
 	all, err := v.host.Handlers(ctx)
-	return keep(all, func(h plugindir.Status) bool { return callerIn(ctx).sees("", h.Job) }), err
+	own := v.ownHandlers(ctx)
+	return keep(all, func(h plugindir.Status) bool { return own(h.Job) }), err
 }
 
 func (v view) Problems(ctx context.Context) ([]host.Problem, error) {
@@ -54,6 +60,9 @@ func (v view) Problems(ctx context.Context) ([]host.Problem, error) {
 func (c caller) seesProblem(p host.Problem) bool { return c.covers(p.Queue, p.Job) }
 
 func (v view) Causes(ctx context.Context, queue string) ([]causes.Cause, error) {
+	if c := callerIn(ctx); !c.sees(queue, "") { // the error for an unknown queue names the others
+		return nil, c.outside(fmt.Sprintf("queue %.100q", queue))
+	}
 	all, err := v.host.Causes(ctx, queue)
 	return keep(all, func(c causes.Cause) bool { return callerIn(ctx).covers(c.Queue, c.Job) }), err
 }
@@ -71,9 +80,9 @@ func (v view) Schedules(ctx context.Context) ([]host.ScheduleStatus, error) {
 }
 
 func (v view) Setup(ctx context.Context) host.Setup {
-	c, s := callerIn(ctx), v.host.Setup()
+	c, s, own := callerIn(ctx), v.host.Setup(), v.ownHandlers(ctx)
 	s.Queues = keep(s.Queues, func(q host.QueueSetup) bool { return c.touches(q.Queue) })
-	s.Handlers = keep(s.Handlers, func(h host.HandlerSetup) bool { return c.sees("", h.Job) })
+	s.Handlers = keep(s.Handlers, func(h host.HandlerSetup) bool { return own(h.Job) })
 	return s
 }
 
@@ -82,15 +91,22 @@ func (v view) Overview(ctx context.Context) host.Overview {
 	if !c.limited() {
 		return o
 	}
+	own := v.ownHandlers(ctx)
+	o.Unready = withoutReasons(o.Unready)
+	o.Hosts = slices.Clone(o.Hosts)
+	for i, h := range o.Hosts {
+		o.Hosts[i].Unready, o.Hosts[i].Differs = withoutReasons(h.Unready), []string{} // differences name handlers and keys
+	}
 	o.Queues = keep(o.Queues, func(q host.QueueOverview) bool { return c.touches(q.Queue) })
 	for i, q := range o.Queues {
+		o.Queues[i].QueueStatus = c.withOwnPauses(q.QueueStatus, own)
 		o.Queues[i].Jobs = keep(q.Jobs, func(j metrics.Totals) bool { return c.covers(q.Queue, j.Job) })
 	}
-	o.Handlers = keep(o.Handlers, func(h host.HandlerOverview) bool { return c.sees("", h.Job) })
+	o.Handlers = keep(o.Handlers, func(h host.HandlerOverview) bool { return own(h.Job) })
 	for i, h := range o.Handlers {
 		o.Handlers[i] = host.HandlerOverview{Status: h.Status} // its last error may come from another queue
 	}
-	o.Serving = keep(o.Serving, func(m host.ModuleOverview) bool { return c.sees("", m.Job) })
+	o.Serving = keep(o.Serving, func(m host.ModuleOverview) bool { return own(m.Job) })
 	o.Batches = keep(o.Batches, c.seesBatch)
 	o.Problems = keep(o.Problems, c.seesProblem)
 	o.ProblemCount = len(o.Problems)
@@ -205,6 +221,7 @@ func (v view) History(ctx context.Context, f ledger.HistoryFilter) (host.History
 	if !c.limited() {
 		return v.host.History(ctx, f)
 	}
+	own := v.ownHandlers(ctx)
 	all := host.History{Versions: []ledger.Version{}}
 	err := c.eachPlace(f.Queue, f.Job, func(queue, job string) error {
 		f.Queue, f.Job = queue, job
@@ -212,7 +229,7 @@ func (v view) History(ctx context.Context, f ledger.HistoryFilter) (host.History
 		all.Items = append(all.Items, part.Items...)
 		all.Silent = union(all.Silent, part.Silent)
 		all.Versions = append(all.Versions, keep(part.Versions, func(v ledger.Version) bool {
-			return c.sees("", v.Job) && !slices.Contains(all.Versions, v)
+			return own(v.Job) && !slices.Contains(all.Versions, v)
 		})...)
 		return err
 	})
@@ -247,7 +264,7 @@ func (v view) Calls(ctx context.Context, f ledger.Filter) (all host.Gathered[rec
 	if err := callerIn(ctx).allow(f.Queue, f.Job); err != nil {
 		return all, err
 	}
-	if err := v.allowMessage(ctx, f.Queue, f.ID); err != nil { // a journal is found by the id, whatever the job
+	if err := v.allowMessage(ctx, f.Queue, f.Job, f.ID); err != nil {
 		return all, err
 	}
 	return v.host.Calls(ctx, f)

@@ -32,13 +32,14 @@ func (c caller) allowSends(queue string, ms []drivers.Message) error {
 	return nil
 }
 
-// allowMessage looks up the job of a message, if the caller is limited to jobs.
-func (v view) allowMessage(ctx context.Context, queue, id string) error {
+// allowMessage refuses an id that no message of the job has, if the caller is limited to jobs. The answer does not depend on
+// the messages of other jobs.
+func (v view) allowMessage(ctx context.Context, queue, job, id string) error {
 	c := callerIn(ctx)
 	if c.covers(queue, "") {
 		return nil
 	}
-	f := ledger.Filter{Queue: queue, ID: id, Limit: maxPage}
+	f := ledger.Filter{Queue: queue, Job: job, ID: id, Limit: 1}
 	waiting, err := v.host.AllWaiting(ctx, f)
 	if err != nil {
 		return err
@@ -47,12 +48,8 @@ func (v view) allowMessage(ctx context.Context, queue, id string) error {
 	if err != nil && !errors.Is(err, host.ErrNoLedger) {
 		return err
 	}
-	switch {
-	case len(waiting.Items)+len(runs.Items) == 0:
-		return c.outside("a message whose job no host knows")
-	case slices.ContainsFunc(waiting.Items, func(w worker.Waiting) bool { return !c.covers(queue, w.Job) }),
-		slices.ContainsFunc(runs.Items, func(r ledger.Row) bool { return !c.covers(queue, r.Job) }):
-		return c.outside("a message of another job")
+	if len(waiting.Items)+len(runs.Items) == 0 {
+		return c.outside("a message that no host knows for this job")
 	}
 	return nil
 }
@@ -62,14 +59,21 @@ func (c caller) allowLetter(ctx context.Context, d drivers.DeadLetters, queue, e
 	if c.covers(queue, "") {
 		return nil
 	}
-	letters, err := d.GetDead(ctx, entry)
-	if err != nil {
+	letters, err := d.GetDead(ctx, entry) // which also finds the ids of messages
+	if err != nil && !errors.Is(err, drivers.ErrNotFound) {
 		return err
 	}
-	if !slices.ContainsFunc(letters, func(l drivers.DeadLetter) bool { return l.Entry == entry && c.covers(queue, l.Job) }) {
-		return c.outside("a dead letter that may belong to another job")
+	switch i := slices.IndexFunc(letters, func(l drivers.DeadLetter) bool { return l.Entry == entry }); {
+	case i < 0:
+		return noLetter(entry)
+	case !c.covers(queue, letters[i].Job):
+		return c.outside("a dead letter of another job")
 	}
 	return nil
+}
+
+func noLetter(entry string) error {
+	return fmt.Errorf("dead letter %.200q: %w", entry, drivers.ErrNotFound)
 }
 
 func (v view) allowBatch(ctx context.Context, id string) error {

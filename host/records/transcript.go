@@ -93,11 +93,16 @@ func ReadableAnswer(c *engine.OutsideCall) string {
 
 // Transcripts returns the latest recorded runs of a message, oldest first.
 func Transcripts(dir, id string, h config.Handler) (all []Transcript, err error) {
+	return TranscriptsIn(dir, "", id, h)
+}
+
+// TranscriptsIn is Transcripts for the messages of one queue, or of all queues for "".
+func TranscriptsIn(dir, queue, id string, h config.Handler) (all []Transcript, err error) {
 	for run, err := range readWith(dir, h.Job, []byte(`"ID":"`+secrets.InJSON(id, true)+`"`)) {
 		if err != nil {
 			return nil, err
 		}
-		if run.ID == id {
+		if run.ID == id && (queue == "" || run.Queue == queue) {
 			t := Transcribe(run.Record, h)
 			t.Run = run.RunID
 			all = append(all[max(0, len(all)-MaxTranscripts+1):], t)

@@ -257,7 +257,8 @@ func (l Lookup) blockOne(pauses *worker.Pauses, w *worker.Waiting) {
 func (l Lookup) PausesOf(p *worker.Pauses, q config.Queue) (some []worker.Pause, all bool) {
 	some = p.Of(q.Name)
 	if l.Worker != nil {
-		some = append(some, l.Worker.HandlerPauses(q.Name, q.Handler)...)
+		unserved := func(p worker.Pause) bool { return len(q.Serves) > 0 && !slices.Contains(q.Serves, p.Job) }
+		some = append(some, slices.DeleteFunc(l.Worker.HandlerPauses(q.Name, q.Handler), unserved)...)
 	}
 	return some, slices.ContainsFunc(some, func(p worker.Pause) bool { return p.Job == "" || p.Job == q.Handler })
 }
