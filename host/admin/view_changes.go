@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -92,7 +93,8 @@ func (v view) Cancel(ctx context.Context, queue string, t host.Target) (host.Can
 	if err != nil {
 		return "", err
 	}
-	return host.TargeterOf(v.host).CancelTarget(ctx, queue, t)
+	state, err := host.TargeterOf(v.host).CancelTarget(ctx, queue, t)
+	return state, v.refuseUnknown(ctx, queue, t, err)
 }
 
 func (v view) Promote(ctx context.Context, queue string, t host.Target) error {
@@ -100,7 +102,21 @@ func (v view) Promote(ctx context.Context, queue string, t host.Target) error {
 	if err != nil {
 		return err
 	}
-	return host.TargeterOf(v.host).PromoteTarget(ctx, queue, t)
+	return v.refuseUnknown(ctx, queue, t, host.TargeterOf(v.host).PromoteTarget(ctx, queue, t))
+}
+
+// refuseUnknown turns "not found" into a refusal if the caller is limited to jobs, and none of those has had the id.
+func (v view) refuseUnknown(ctx context.Context, queue string, t host.Target, err error) error {
+	if !errors.Is(err, drivers.ErrNotFound) {
+		return err
+	}
+	var refusal error
+	for _, job := range t.Jobs {
+		if refusal = v.allowMessage(ctx, queue, job, t.ID); refusal == nil {
+			break
+		}
+	}
+	return cmp.Or(refusal, err)
 }
 
 func (v view) Pause(ctx context.Context, p worker.Pause) error {

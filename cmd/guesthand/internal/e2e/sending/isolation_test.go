@@ -163,7 +163,7 @@ var isolationRequests = []string{
 	"DELETE /v1/queues/QUEUE/dead/ID", "DELETE /v1/queues/shared/dead/ENTRY",
 	`POST /v1/cohorts {"queue":"OTHERs"}`, `POST /v1/cohorts {"queue":"QUEUE","then":{"job":"OTHER"}} *`,
 	`POST /v1/cohorts/COHORT/messages {"queue":"QUEUE","messages":[{"job":"mine"}]}`,
-	"POST /v1/cohorts/COHORT/seal", "POST /v1/cohorts/COHORT/cancel",
+	"POST /v1/cohorts/COHORT/seal", "POST /v1/cohorts/COHORT/cancel", "DELETE /v1/cohorts/COHORT",
 	`POST /v1/batches {"verb":"drop","queue":"OTHERs"}`, `POST /v1/batches {"verb":"drop","queue":"QUEUE"}`, "DELETE /v1/batches/BATCH",
 	"POST /v1/queues/OTHERs/pause", "POST /v1/queues/shared/resume?job=OTHER",
 	"POST /v1/queues/QUEUE/resume?job=OTHER-pauses *", "POST /v1/queues/QUEUE/resume *",

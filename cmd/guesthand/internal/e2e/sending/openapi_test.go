@@ -42,7 +42,7 @@ type document struct {
 
 func (g guarded) document() *document {
 	d := &document{operations: map[string]operation{}}
-	_, text := g.ask("send", "GET /v1/openapi.json")
+	_, text := g.ask("admin", "GET /v1/openapi.json")
 	check(g.T, json.Unmarshal([]byte(text), d))
 	for path, methods := range d.Paths {
 		for method, op := range methods {

@@ -160,7 +160,7 @@ var rights = []struct{ request, allowed string }{
 	{"GET /v1/messages/q-mine-done", readers + " send"},
 	{"GET /v1/messages/q-theirs-dead?queue=q", readers + " send"},
 	{"GET /v1/messages/q-mine-done?queue=q&wait=30s", readers + " send"},
-	{"GET /v1/messages/q-theirs-done?queue=q&wait=30s", "send read operate queue"},
+	{"GET /v1/messages/q-theirs-done?queue=q&job=theirs&wait=30s", "send read operate queue"},
 	{"GET /v1/messages/foreign-mine-dead", readers + " send"},
 	{"GET /v1/messages/foreign-mine-dead?queue=foreign", "send read operate"},
 	{"GET /v1/messages/q-mine-done/calls?queue=q&job=mine", operators},
