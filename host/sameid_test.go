@@ -68,6 +68,25 @@ func TestOneIDInTwoQueues(t *testing.T) {
 	h.lists(ledger.Filter{ID: "7"}, "other/7 q/7")
 }
 
+func TestOneIDInTwoJobsIsListedTwice(t *testing.T) {
+	t.Parallel()
+	r := newTwoQueues(t)
+	r.installEffects("second")
+	h := r.start()
+	h.runIn("q", "7", sleepsAnHour)
+	send := func(payload string, runs int) {
+		sent, err := h.Send(t.Context(), "q", []drivers.Message{{ID: "7", Job: "second", Payload: []byte(payload)}})
+		if err != nil || sent[0].Err != nil {
+			t.Fatal(err, sent)
+		}
+		hosttest.Eventually(t, patience, "a run", func() bool { return len(h.history("7")) == runs })
+	}
+	send(succeeds, 2)
+	h.lists(ledger.Filter{}, "q/7")
+	send(sleepsAnHour, 3)
+	h.lists(ledger.Filter{}, "q/7 q/7")
+}
+
 func TestCancelThroughAnotherHost(t *testing.T) {
 	t.Parallel()
 	r := newTwoQueues(t)

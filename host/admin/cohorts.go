@@ -58,11 +58,10 @@ func (s *Server) withCohort(w http.ResponseWriter, r *http.Request, f func(host.
 
 // allowCohort needs all queues of a cohort, because it does not know the jobs of its members.
 func (c caller) allowCohort(of host.Cohort) error {
-	err := c.allow(of.Queue, "")
-	for _, queue := range of.Queues {
-		err = cmp.Or(err, c.allow(queue, ""))
+	if !c.covers(of.Queue, "") || slices.ContainsFunc(of.Queues, func(queue string) bool { return !c.covers(queue, "") }) {
+		return c.outside("all the queues of a cohort") // their names may be those of others
 	}
-	return err
+	return nil
 }
 
 // fitting returns the messages of a request, unless the size of one would make it a dead letter.

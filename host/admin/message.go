@@ -92,6 +92,9 @@ func (s *Server) message(w http.ResponseWriter, r *http.Request) {
 	if r.URL.Query().Get("strict") == "true" {
 		// Dead only opens the queue. Its other errors must not hide what the ledgers know.
 		if _, err := s.host.Dead(r.Context(), q.Queue); statusOf(err) == http.StatusNotFound {
+			if c.limited() { // the error names all queues
+				err = fmt.Errorf("no queue %.100q in the configuration", q.Queue)
+			}
 			s.fail(w, http.StatusNotFound, err)
 			return
 		}

@@ -24,10 +24,10 @@ func (r *Row) runsAgain() bool {
 	return false
 }
 
-// inQueue names a message. Two queues may have the same id.
-type inQueue struct{ queue, id string }
+// inQueue names a message. Two queues or two jobs may have the same id.
+type inQueue struct{ queue, job, id string }
 
-func (r *Row) message() inQueue { return inQueue{r.Queue, r.ID} }
+func (r *Row) message() inQueue { return inQueue{r.Queue, r.Job, r.ID} }
 
 // Unfinished returns the last row of each message that was to run again and, according to the
 // ledger, has not done so yet. It only considers as many of the latest rows as the filter's limit.
@@ -96,7 +96,7 @@ func (r *reader) later(ctx context.Context, ends map[inQueue]time.Time) error {
 			first = t
 		}
 	}
-	query := "SELECT id, queue, max(finished) FROM runs WHERE id IN (?" + strings.Repeat(", ?", len(args)-1) + ") GROUP BY id, queue"
+	query := "SELECT id, queue, job, max(finished) FROM runs WHERE id IN (?" + strings.Repeat(", ?", len(args)-1) + ") GROUP BY id, queue, job"
 	rows, err := r.tx.QueryContext(ctx, query, args...)
 	if err != nil {
 		return err
@@ -105,7 +105,7 @@ func (r *reader) later(ctx context.Context, ends map[inQueue]time.Time) error {
 	for rows.Next() {
 		var m inQueue
 		var finished int64
-		if err := rows.Scan(&m.id, &m.queue, &finished); err != nil {
+		if err := rows.Scan(&m.id, &m.queue, &m.job, &finished); err != nil {
 			return err
 		}
 		if end, ok := ends[m]; ok && fromUnixNano(finished).After(end) {

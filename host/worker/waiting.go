@@ -118,10 +118,13 @@ func (w *Worker) Held(f ledger.Filter) (ids map[string]bool, all []Waiting) {
 
 func (q *queue) held(f ledger.Filter, ids map[string]bool) (here, back []Waiting) {
 	var received []*drivers.Delivery
+	listed := map[[2]string]bool{} // by job and id
 	q.leases.mu.Lock() // for both lists: a message moves from one to the other
 	for d := q.leases.head.next; d != &q.leases.head; d = d.next {
 		ids[d.ID] = true
-		if w := q.describe(d); !d.settling.Load() && w.Matches(f) {
+		w := q.describe(d)
+		listed[[2]string{w.Job, w.ID}] = true
+		if !d.settling.Load() && w.Matches(f) {
 			here = append(here, w)
 			received = append(received, d.Delivery)
 		}
@@ -135,8 +138,8 @@ func (q *queue) held(f ledger.Filter, ids map[string]bool) (here, back []Waiting
 		w := AtBroker(*q.config(), a.Delivery)
 		w.waits(a.Status)
 		w.Until, w.Customer = a.Until.UTC(), a.Customer
-		if !ids[w.ID] && w.Matches(f) {
-			ids[w.ID] = true
+		if m := [2]string{w.Job, w.ID}; !listed[m] && w.Matches(f) {
+			ids[w.ID], listed[m] = true, true
 			back = append(back, w)
 		}
 	}

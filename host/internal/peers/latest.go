@@ -11,10 +11,12 @@ import (
 	"github.com/guesthand/guesthand/host/worker"
 )
 
-// An id does not name one message: two queues may have it, and so may a message that is sent after another has ended.
+// An id does not name one message: two queues or jobs may have it, and so may a message that is sent after another has ended.
 
-// inQueue is an id in a queue.
-type inQueue struct{ queue, id string }
+// inQueue is an id of a job in a queue.
+type inQueue struct{ queue, job, id string }
+
+func waitingIn(w worker.Waiting) inQueue { return inQueue{w.Queue, w.Job, w.ID} }
 
 // latest removes outdated entries. A host lists each message that is to run again after a run on that host. Meanwhile,
 // another host may have run or cancelled it.
@@ -35,7 +37,7 @@ func (l Lookup) latest(ctx context.Context, all []worker.Waiting) ([]worker.Wait
 		return nil, err
 	}
 	for _, w := range all {
-		m := inQueue{w.Queue, w.ID}
+		m := waitingIn(w)
 		if w.Worker == "" && slices.ContainsFunc(last[m], func(r ledger.Row) bool { return outdates(r, w) }) {
 			continue
 		}
@@ -44,7 +46,7 @@ func (l Lookup) latest(ctx context.Context, all []worker.Waiting) ([]worker.Wait
 		}
 	}
 	return slices.DeleteFunc(all, func(w worker.Waiting) bool {
-		m := inQueue{w.Queue, w.ID}
+		m := waitingIn(w)
 		kept, ok := newest[m]
 		if ok && kept == w {
 			delete(newest, m) // each message once
@@ -63,12 +65,12 @@ func sinceLastRun(all, ran []worker.Waiting) {
 	}
 	ended := map[run]time.Time{}
 	for _, w := range ran {
-		if r := (run{inQueue{w.Queue, w.ID}, w.Attempt}); w.Since.After(ended[r]) {
+		if r := (run{waitingIn(w), w.Attempt}); w.Since.After(ended[r]) {
 			ended[r] = w.Since
 		}
 	}
 	for i, w := range all {
-		if at := ended[run{inQueue{w.Queue, w.ID}, w.Attempt}]; w.Why != worker.WhyRunning && at.After(w.Since) {
+		if at := ended[run{waitingIn(w), w.Attempt}]; w.Why != worker.WhyRunning && at.After(w.Since) {
 			all[i].Since = at
 		}
 	}
@@ -88,35 +90,36 @@ func outdates(r ledger.Row, w worker.Waiting) bool {
 
 // lastRunsOf returns the last run of these messages on each host.
 func (l Lookup) lastRunsOf(ctx context.Context, messages []worker.Waiting) (map[inQueue][]ledger.Row, error) {
-	queues := map[string][]string{} // by id
+	type place struct{ queue, job string }
+	places := map[string][]place{} // by id
 	var ids []string
 	for _, w := range messages {
-		if queues[w.ID] == nil {
+		if places[w.ID] == nil {
 			ids = append(ids, w.ID)
 		}
-		if !slices.Contains(queues[w.ID], w.Queue) {
-			queues[w.ID] = append(queues[w.ID], w.Queue)
+		if p := (place{w.Queue, w.Job}); !slices.Contains(places[w.ID], p) {
+			places[w.ID] = append(places[w.ID], p)
 		}
 	}
-	rows, err := l.lastOfEachHost(ctx, "", ids)
+	rows, err := l.lastOfEachHost(ctx, "", "", ids)
 	if err != nil {
 		return nil, err
 	}
-	// One question is enough for most ids. But a run in another queue hides the one that was asked for.
-	hidden := map[string][]string{} // by queue
+	// One question is enough for most ids. But a run in another queue or job hides the one that was asked for.
+	hidden := map[place][]string{}
 	for _, r := range rows {
-		for _, queue := range queues[r.ID] {
-			if queue != r.Queue {
-				hidden[queue] = append(hidden[queue], r.ID)
+		for _, p := range places[r.ID] {
+			if p != (place{r.Queue, r.Job}) {
+				hidden[p] = append(hidden[p], r.ID)
 			}
 		}
 	}
 	var asking sync.WaitGroup // together, so that a silent host delays them only once
 	var mu sync.Mutex
-	for queue, ids := range hidden {
+	for p, ids := range hidden {
 		asking.Go(func() {
 			slices.Sort(ids)
-			more, moreErr := l.lastOfEachHost(ctx, queue, slices.Compact(ids))
+			more, moreErr := l.lastOfEachHost(ctx, p.queue, p.job, slices.Compact(ids))
 			mu.Lock()
 			defer mu.Unlock()
 			rows, err = append(rows, more...), errors.Join(err, moreErr)
@@ -125,7 +128,8 @@ func (l Lookup) lastRunsOf(ctx context.Context, messages []worker.Waiting) (map[
 	asking.Wait()
 	last := map[inQueue][]ledger.Row{}
 	for _, r := range rows {
-		last[inQueue{r.Queue, r.ID}] = append(last[inQueue{r.Queue, r.ID}], r)
+		m := inQueue{r.Queue, r.Job, r.ID}
+		last[m] = append(last[m], r)
 	}
 	return last, err
 }

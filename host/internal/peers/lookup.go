@@ -42,7 +42,7 @@ func (l Lookup) Answer(ctx context.Context, q ask.Question) (any, error) {
 	case q.Waiting != nil:
 		answer, err = l.known(ctx, *q.Waiting)
 	default:
-		answer, err = l.last(ctx, q.Queue, q.Last, q.MaxResult)
+		answer, err = l.last(ctx, q.Queue, q.Job, q.Last, q.MaxResult)
 	}
 	if errors.Is(err, ErrNoLedger) {
 		return []any{}, nil

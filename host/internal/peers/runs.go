@@ -58,9 +58,9 @@ func lastAttemptFirst(a, b ledger.Row) int {
 
 // last returns the last run on this host of each of these messages. It leaves out larger results.
 // If queue is not "", it looks only there.
-func (l Lookup) last(ctx context.Context, queue string, ids []string, maxResult int) (all []ledger.Row, err error) {
+func (l Lookup) last(ctx context.Context, queue, job string, ids []string, maxResult int) (all []ledger.Row, err error) {
 	for _, id := range ids {
-		rows, err := l.Runs(ctx, ledger.Filter{ID: id, Queue: queue, Limit: 1, MaxResult: maxResult})
+		rows, err := l.Runs(ctx, ledger.Filter{ID: id, Queue: queue, Job: job, Limit: 1, MaxResult: maxResult})
 		if err != nil {
 			return nil, err
 		}
@@ -69,23 +69,25 @@ func (l Lookup) last(ctx context.Context, queue string, ids []string, maxResult 
 	return all, nil
 }
 
-// lastOfEachHost returns the last run of these ids on each host, without its result. If queue is not "", it looks only there.
-func (l Lookup) lastOfEachHost(ctx context.Context, queue string, ids []string) ([]ledger.Row, error) {
-	all, err := ask.Gather[ledger.Row](ctx, l.Peers, ask.Question{Last: ids, Queue: queue, MaxResult: 1})
+// lastOfEachHost returns the last run of these ids on each host, without its result. If queue or job is not "", it looks only there.
+func (l Lookup) lastOfEachHost(ctx context.Context, queue, job string, ids []string) ([]ledger.Row, error) {
+	all, err := ask.Gather[ledger.Row](ctx, l.Peers, ask.Question{Last: ids, Queue: queue, Job: job, MaxResult: 1})
 	if err != nil {
 		return nil, err
 	}
-	own, err := l.last(ctx, queue, ids, 1)
+	own, err := l.last(ctx, queue, job, ids, 1)
 	if err != nil && !errors.Is(err, ErrNoLedger) {
 		return nil, err
 	}
-	// A host of an older version ignores the queue.
-	return slices.DeleteFunc(append(all.Items, own...), func(r ledger.Row) bool { return queue != "" && r.Queue != queue }), nil
+	// A host of an older version ignores the queue and the job.
+	return slices.DeleteFunc(append(all.Items, own...), func(r ledger.Row) bool {
+		return (queue != "" && r.Queue != queue) || (job != "" && r.Job != job)
+	}), nil
 }
 
 // LastRuns returns the last run of these ids on each host, the last run of all first.
 func (l Lookup) LastRuns(ctx context.Context, queue string, ids ...string) ([]ledger.Row, error) {
-	rows, err := l.lastOfEachHost(ctx, queue, ids)
+	rows, err := l.lastOfEachHost(ctx, queue, "", ids)
 	slices.SortStableFunc(rows, lastAttemptFirst)
 	return rows, err
 }

@@ -28,7 +28,7 @@ func (l Lookup) Waiting(ctx context.Context, f ledger.Filter) ([]worker.Waiting,
 	if err != nil || f.ID == "" || len(all) > 0 {
 		return all, err
 	}
-	last, err := l.last(ctx, f.Queue, []string{f.ID}, 1)
+	last, err := l.last(ctx, f.Queue, f.Job, []string{f.ID}, 1)
 	if err != nil && !errors.Is(err, ErrNoLedger) {
 		return nil, err
 	}
@@ -61,10 +61,11 @@ func (l Lookup) AllWaiting(ctx context.Context, f ledger.Filter) (ask.Gathered[w
 		return all, err
 	}
 	if f.ID != "" && len(all.Items) == 0 {
-		last, err := l.LastRuns(ctx, f.Queue, f.ID)
+		last, err := l.lastOfEachHost(ctx, f.Queue, f.Job, []string{f.ID})
 		if err != nil {
 			return all, err
 		}
+		slices.SortStableFunc(last, lastAttemptFirst)
 		all.Items, err = l.find(ctx, f, last)
 		return all, err
 	}
@@ -93,7 +94,7 @@ func (l Lookup) known(ctx context.Context, f ledger.Filter) ([]worker.Waiting, e
 	}
 	listed := map[inQueue]bool{}
 	for _, w := range all {
-		listed[inQueue{w.Queue, w.ID}] = true
+		listed[waitingIn(w)] = true
 	}
 	rows, err := l.unfinished(ctx, f)
 	if err != nil && !(errors.Is(err, ErrNoLedger) && l.Worker != nil) {
@@ -105,7 +106,7 @@ func (l Lookup) known(ctx context.Context, f ledger.Filter) ([]worker.Waiting, e
 	}
 	sinceLastRun(all, ran)
 	ran = slices.DeleteFunc(ran, func(w worker.Waiting) bool {
-		return listed[inQueue{w.Queue, w.ID}] || held[w.ID] && l.Worker.Holds(w.Queue, w.ID) != nil // being settled
+		return listed[waitingIn(w)] || held[w.ID] && l.Worker.Holds(w.Queue, w.ID) != nil // being settled
 	})
 	all = selected(append(all, ran...), f)
 	all = all[:min(len(all), f.Limit)]

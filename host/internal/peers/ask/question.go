@@ -12,9 +12,10 @@ type Question struct {
 	Runs    *ledger.Filter `json:"runs,omitempty"`
 	Waiting *ledger.Filter `json:"waiting,omitempty"`
 	// Last asks for the last run of each message with these ids, without results that are larger than MaxResult.
-	// If Queue is set, only runs in that queue count.
+	// If Queue or Job is set, only their runs count.
 	Last      []string `json:"last,omitempty"`
 	Queue     string   `json:"queue,omitempty"`
+	Job       string   `json:"job,omitempty"`
 	MaxResult int      `json:"max_result,omitempty"`
 	// Problems asks for a report that also has the host's problems and batches.
 	Problems  bool                  `json:"problems,omitempty"`

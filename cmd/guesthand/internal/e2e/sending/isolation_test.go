@@ -3,6 +3,7 @@ package sending_test
 import (
 	"fmt"
 	"net/http"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -100,6 +101,9 @@ func startIsolated(t *testing.T) (guarded, *strings.Replacer) {
 	return g, strings.NewReplacer("COHORT", cohort.ID, "BATCH", batch.ID, "ENTRY", sitetest.Of(s.Dead("shared"), "only-dead")[0].Entry)
 }
 
+// until matches a time that the host computes anew for each answer.
+var until = regexp.MustCompile(`"until":"[^"]*"`)
+
 // ofOthers returns the state of all that the limited tokens must not change.
 func (g guarded) ofOthers() string {
 	var all strings.Builder
@@ -111,7 +115,7 @@ func (g guarded) ofOthers() string {
 		}
 		for item := range strings.SplitSeq(answer, `{"id":`) {
 			if strings.Contains(item, "zebra") {
-				fmt.Fprintln(&all, path, strings.TrimRight(item, ",]}\n"))
+				fmt.Fprintln(&all, path, until.ReplaceAllString(strings.TrimRight(item, ",]}\n"), ""))
 			}
 		}
 	}
@@ -122,7 +126,7 @@ func (g guarded) ofOthers() string {
 	}
 	for _, p := range g.Queue("shared").Pauses {
 		if strings.HasPrefix(p.Job, "zebra") {
-			fmt.Fprintln(&all, "pause", p.Job, p.Until)
+			fmt.Fprintln(&all, "pause", p.Job)
 		}
 	}
 	batches, err := g.Client().Batches(g.T.Context())
@@ -199,7 +203,7 @@ func TestLimitedTokensAreIsolated(t *testing.T) {
 	after := g.ofOthers()
 	for line := range strings.Lines(before) {
 		if !strings.Contains(after, line) {
-			t.Errorf("the requests have changed or removed %s", line)
+			t.Errorf("the requests have changed or removed %sothers now have:\n%s", line, after)
 		}
 	}
 	if got, want := strings.Count(after, "\n"), strings.Count(before, "\n")+1; got != want {
