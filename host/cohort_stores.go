@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"time"
 
+	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/fleet"
 	"github.com/guesthand/guesthand/host/internal/cohort"
@@ -26,7 +28,7 @@ func (o *Operations) openCohorts() {
 			Bucket:   o.brokers.bucket(broker, drivers.BucketOptions{Name: cohort.BucketName}),
 			Existing: o.brokers.bucket(broker, drivers.BucketOptions{Name: cohort.BucketName, Existing: true}),
 			Queue:    func(ctx context.Context, name string) (drivers.Info, error) { return o.cohortQueue(ctx, broker, name) },
-			Send:     o.publish,
+			Send:     o.sendOfCohort,
 			Ready:    func(ctx context.Context) error { return allHostsCount(ctx, f) },
 			Open:     o.brokers.Queue,
 			Held:     func() map[string]bool { return o.heldCohorts(broker) },
@@ -39,6 +41,22 @@ func (o *Operations) openCohorts() {
 // cohortsOf returns the store that has the cohorts of a queue, or nil.
 func (o *Operations) cohortsOf(queue string) *cohort.Store {
 	return o.cohorts[o.config().BucketBroker(queue)]
+}
+
+// sendOfCohort sends members or a closing message.
+func (o *Operations) sendOfCohort(ctx context.Context, queue string, ms []drivers.Message) ([]drivers.Sent, error) {
+	if len(ms) == 1 && ms[0].Headers[abi.HeaderCohortEnd] != nil {
+		o.labelClosing(ctx, queue, ms[0]) // its first label may have expired
+	}
+	return o.publish(ctx, queue, ms)
+}
+
+// labelClosing lets the id of a closing message lead to its result. A sender asks for that as soon as the cohort has ended,
+// which is before the message is sent.
+func (o *Operations) labelClosing(ctx context.Context, queue string, m drivers.Message) {
+	if store := o.keptOf(queue); store != nil {
+		store.Sent(ctx, queue, []drivers.Message{m}, make([]drivers.Sent, 1), time.Now())
+	}
 }
 
 func (o *Operations) cohortQueue(ctx context.Context, store, name string) (drivers.Info, error) {

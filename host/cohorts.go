@@ -91,7 +91,11 @@ func (o *Operations) OpenCohort(ctx context.Context, c NewCohort) (Cohort, error
 	if store == nil {
 		return Cohort{}, cohort.NoStore(c.Queue)
 	}
-	return store.Open(ctx, cohort.ID(c.Queue, cmp.Or(c.Key, rand.Text())), c.CohortSettings, cohort.To(c.Queue, c.Then))
+	opened, err := store.Open(ctx, cohort.ID(c.Queue, cmp.Or(c.Key, rand.Text())), c.CohortSettings, cohort.To(c.Queue, c.Then))
+	if err == nil && opened.Then != "" && opened.Ended.IsZero() {
+		o.labelClosing(ctx, c.Queue, cohort.Closing(opened, c.Then))
+	}
+	return opened, err
 }
 
 // AddMembers implements CohortService.

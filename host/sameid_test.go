@@ -112,3 +112,20 @@ func TestCancelThroughAnotherHost(t *testing.T) {
 	a.runIn("q", "7", sleepsAnHour)
 	b.lists(ledger.Filter{}, "q/7")
 }
+
+// A signal ends the wait of its own message, and not the sleep of another one with the same id.
+func TestSignalWakesOnlyItsWaiter(t *testing.T) {
+	t.Parallel()
+	o := newOrder(t, `await post(m.header("Do") ?? "first"); if (m.header("Do") === "wait") await guesthand.awaitSignal("go", hour); else await sleep(hour);`)
+	o.next(ledger.Delayed)
+	o.h.send("order", "", "Guesthand-Id", o.id, "Do", "wait")
+	o.next(ledger.Delayed)
+	if _, err := o.h.Signal(t.Context(), "q", "go", nil); err != nil {
+		t.Fatal(err)
+	}
+	o.next(ledger.Acked)
+	hosttest.Eventually(t, patience, "the sleeping message alone in its queue", func() bool {
+		queues, err := o.h.Queues(t.Context())
+		return err == nil && queues[0].Depth == 1 && queues[0].Delayed == 1
+	})
+}

@@ -89,6 +89,33 @@ func TestRefusedSettlementsDoNotHoldUpOthers(t *testing.T) {
 	})
 }
 
+// A member whose end cannot be counted stays with this host, so that it does not run again. A stop ends that.
+func TestUncountedSettlementsOutlastTheirBudget(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		began := time.Now()
+		d := newDesk(func(context.Context, drivers.Settlement) error { return nil })
+		d.before = func(batch []settlement, _ time.Time) []error {
+			errs := make([]error, len(batch))
+			for i, s := range batch {
+				if s.d.ID == "never" || time.Since(began) < 10*settleBudget {
+					errs[i] = drivers.ErrQuota
+				}
+			}
+			return errs
+		}
+		d.hand("late", drivers.Ack)
+		d.hand("never", drivers.Ack)
+		time.Sleep(11 * settleBudget)
+		d.close()
+		if err, ended := d.ended["late"]; !ended || err != nil {
+			t.Errorf("the member that found room ended with %v, want it settled", err)
+		}
+		if err := d.ended["never"]; !errors.Is(err, drivers.ErrQuota) || d.when["never"] < 11*settleBudget {
+			t.Errorf("the other one ended with %v after %s, want ErrQuota after the stop", err, d.when["never"])
+		}
+	})
+}
+
 func TestFailedSettlementsAreTriedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()

@@ -26,6 +26,24 @@ type ending struct {
 
 func (h *head) closingID() string { return h.ID + ".end" }
 
+// ticket tells the closing message from that of a cohort that has had the same id, and was deleted.
+func (l life) ticket() string { return l.key("end", "1") }
+
+// stamp gives a closing message its ticket, so that its result is kept. One that a run has sent needs none.
+func (l life) stamp(h drivers.Header) {
+	if _, ofRun := h.Get(abi.HeaderParent); !ofRun {
+		h.Set(abi.HeaderTicket, l.ticket())
+	}
+}
+
+// Closing returns the closing message of a cohort that was opened with then, with the id and the ticket that it will have.
+func Closing(c Status, then drivers.Message) drivers.Message {
+	h := &head{ID: c.ID, Opened: c.Opened}
+	then.ID, then.Job, then.Headers = h.closingID(), c.Then, then.Headers.Clone()
+	h.life().stamp(then.Headers)
+	return then
+}
+
 // finished reports whether nothing is left to send.
 func (h *head) finished() bool { return h.End != nil && h.End.Sent && len(h.Unsent) == 0 }
 
@@ -113,10 +131,11 @@ func (s *Store) sendClosing(ctx context.Context, h *head) error {
 	m := closing.Plain()
 	m.ID = h.closingID()
 	m.Headers.Set(abi.HeaderCohortEnd, string(summary))
-	once := h.life().key("end", "") // a cohort that was deleted can open again with the same id
+	once := h.life().ticket()
 	if _, follows := tree.PlaceOf(closing.Headers); !follows {
 		m.Headers.Set(tree.Header, tree.Place{Mark: tree.Name(once)}.String())
 	}
+	h.life().stamp(m.Headers) // a released host may have opened the cohort
 	if delay, err := delayOf(m.Headers); delay > 0 && err == nil { // only a released host opens a cohort with a bad one
 		m.NotBefore = h.End.At.Add(delay)
 	}

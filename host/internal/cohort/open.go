@@ -90,7 +90,8 @@ func (s *Store) open(ctx context.Context, id string, c Settings, closing Message
 		return nil, err
 	}
 	if closing.Job != "" {
-		closing.Closes = nil
+		closing.Closes, closing.Headers = nil, closing.Headers.Clone()
+		h.life().stamp(closing.Headers)
 		if h.Closing, _, err = s.putBlob(ctx, h, closing); err != nil {
 			return nil, err
 		}

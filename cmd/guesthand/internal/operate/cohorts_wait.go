@@ -51,7 +51,7 @@ func awaitCohort(ctx context.Context, g *cli.Globals, out io.Writer, s cohortSer
 		}
 		return cli.Fail(cli.ExitUnreachable, "it goes on; see: guesthand cohorts "+c.ID, err)
 	}
-	w, noLedger := closingWaiter(ctx, s, c.Queue)
+	w, noLedger := closingWaiter(ctx, g, s, c.Queue)
 	if c.ClosingID != "" && noLedger != nil {
 		fmt.Fprintf(os.Stderr, "note: cannot wait for the closing message: %v\n", noLedger)
 	}
@@ -77,11 +77,14 @@ func awaitCohort(ctx context.Context, g *cli.Globals, out io.Writer, s cohortSer
 }
 
 // closingWaiter returns what waits for a closing message. A token that only sends may do that, although it may not list runs.
-func closingWaiter(ctx context.Context, s cohortService, queue string) (*waiter, error) {
+func closingWaiter(ctx context.Context, g *cli.Globals, s cohortService, queue string) (*waiter, error) {
 	w := &waiter{s: s, queue: queue, ledger: true}
 	_, err := s.Runs(ctx, ledger.Filter{Limit: 1})
 	if refused, ok := errors.AsType[*admin.RemoteError](err); ok && refused.Status == http.StatusForbidden {
 		w.sender, _ = s.(*admin.Client)
+		return w, nil
+	}
+	if keepsResults(g, err) {
 		return w, nil
 	}
 	return w, err

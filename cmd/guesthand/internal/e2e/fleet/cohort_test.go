@@ -172,6 +172,12 @@ func TestClosingMessageOfSend(t *testing.T) {
 	}
 }
 
+func TestClosingResultWithoutALedger(t *testing.T) {
+	t.Parallel()
+	s := newCohortSite(t, inMemory+"\n[ledger]\ndriver = 'none'", "none")
+	s.Says("send q work --payload 7 --then work --wait", 0, "done(7)")
+}
+
 // Members keep their order over queues, and a closing message can be a member.
 func TestNestedCohorts(t *testing.T) {
 	t.Parallel()
