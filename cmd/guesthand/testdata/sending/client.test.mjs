@@ -96,6 +96,11 @@ test("the fake records", async () => {
 
 const textOf = async (sending) => (await jobs.wait(await sending)).text;
 
+test("the delay of a closing message", async () => {
+  const { id } = await jobs.openCohort("q", { then: { job: "header", payload: "Guesthand-Cohort-Delay", delay: 250 } });
+  assert.equal(await textOf({ queue: "q", id: (await jobs.sealCohort(id)).closingId }), "250");
+});
+
 test("priority", async () => {
   assert.equal(await textOf(jobs.send("q", "header", "Guesthand-Priority", { priority: "low" })), "low");
 });

@@ -88,6 +88,10 @@ class Real(Both, unittest.TestCase):
         self.jobs = Client()
         self.addCleanup(self.jobs.close)
 
+    def test_delay_of_a_closing_message(self) -> None:
+        opened = self.jobs.open_cohort("q", then=Message("header", "Guesthand-Cohort-Delay", delay=0.25))
+        self.assertEqual(self.jobs.wait(Sent("q", self.jobs.seal_cohort(opened.id).closing_id)), b"250")
+
     def test_priority(self):
         self.assertEqual(self.jobs.wait(self.jobs.send("q", "header", "Guesthand-Priority", priority="low")), b"low")
 

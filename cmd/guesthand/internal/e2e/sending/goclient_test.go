@@ -76,6 +76,7 @@ func testGoClient(t *testing.T, at servers) {
 	a.testMessages()
 	a.testCohorts()
 	a.testProgress()
+	a.testClosingDelay()
 	a.testOptions()
 	a.testErrors(at)
 	a.testTransactions(at.database)
@@ -155,6 +156,15 @@ func (a application) testCohorts() {
 	if c, err = a.WaitCohort(a.ctx, c.ID); err != nil || c.State != "cancelled" {
 		a.t.Errorf("WaitCohort() = %+v, %v, want it cancelled", c, err)
 	}
+}
+
+func (a application) testClosingDelay() {
+	then := &client.Message{Job: "header", Payload: "Guesthand-Cohort-Delay", Delay: 250 * time.Millisecond}
+	c, err := a.OpenCohort(a.ctx, "q", client.CohortOptions{Then: then})
+	check(a.t, err)
+	c, err = a.SealCohort(a.ctx, c.ID)
+	check(a.t, err)
+	a.gets(client.Sent{Queue: "q", ID: c.ClosingID}, "250")
 }
 
 func (a application) testProgress() {
