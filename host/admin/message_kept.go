@@ -115,6 +115,11 @@ func (s *Server) describeUnfinished(ctx context.Context, l peers.Lookup, q quest
 	if err != nil {
 		return err
 	}
+	if len(now.Items) == 0 && m.Sent.IsZero() && !q.waits {
+		if now.Items, err = l.AtBroker(ctx, m); err != nil {
+			return err
+		}
+	}
 	if err := s.addRuns(ctx, l, q, m, f); err != nil {
 		return err
 	}

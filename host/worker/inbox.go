@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/guesthand/guesthand/host/internal/admit"
+	"github.com/guesthand/guesthand/host/internal/admit/merge"
 	"github.com/guesthand/guesthand/host/internal/capability"
 )
 
@@ -20,9 +21,9 @@ type inboxAnswer struct {
 	err   error
 }
 
-// visitInbox sets the delivery's inboxAnswer. If no seat is free, it returns a wait that does so. Unless mergedInto is "", the
+// visitInbox sets the delivery's inboxAnswer. If no seat is free, it returns a wait that does so. Unless the answer names no other message, the
 // inbox also notes that the message is merged, if no run of it has left anything.
-func (a *attempt) visitInbox(ctx context.Context, mergedInto string) *admit.Wait {
+func (a *attempt) visitInbox(ctx context.Context, answer merge.Answer) *admit.Wait {
 	d := a.d
 	at, v, _ := a.visit(d.Handler) // without a resource, merging does not ask for a visit
 	use := func(s capability.Seat) bool {
@@ -31,8 +32,8 @@ func (a *attempt) visitInbox(ctx context.Context, mergedInto string) *admit.Wait
 		}
 		defer s.Leave()
 		found, err := s.Enter(ctx, v)
-		if err == nil && mergedInto != "" && found.Found == capability.Open && found.Step == "" {
-			found, err = commitMerge(s, mergedInto)
+		if err == nil && answer.Into != "" && found.Found == capability.Open && found.Step == "" {
+			found, err = commitMerge(s, answer)
 		}
 		if err != nil {
 			err = fmt.Errorf("%s: %w", at, err)
@@ -47,8 +48,8 @@ func (a *attempt) visitInbox(ctx context.Context, mergedInto string) *admit.Wait
 		Hold: func(waiting context.Context) (admit.Place, bool) { return nil, use(at.AwaitSeat(waiting)) }}
 }
 
-func commitMerge(s capability.Seat, into string) (capability.Entry, error) {
-	text, err := json.Marshal(outcome{Format: outcomeFormat, MergedInto: into})
+func commitMerge(s capability.Seat, answer merge.Answer) (capability.Entry, error) {
+	text, err := json.Marshal(outcome{Format: outcomeFormat, MergedInto: answer.Into, MergedTicket: answer.IntoTicket})
 	if err != nil {
 		return capability.Entry{}, err
 	}

@@ -64,7 +64,7 @@ func (a *attempt) awaitMerge(ctx context.Context, why admit.Reason, c *config.Me
 			}
 			return &admit.Wait{Why: why, Own: true, Until: time.Now().Add(admit.Spread(mergeRetry))}
 		case answer.AskInbox, answer.TellInbox:
-			if wait := a.visitInbox(ctx, answer.Into); wait != nil {
+			if wait := a.visitInbox(ctx, answer); wait != nil {
 				return wait
 			}
 		case answer.Into != "":

@@ -190,7 +190,8 @@ type outcome struct {
 	Output []byte     `json:"output,omitempty"`
 	Sends  []followUp `json:"sends,omitempty"`
 	// MergedInto is the id of a newer message, if this one has had no run.
-	MergedInto string `json:"merged_into,omitempty"`
+	MergedInto   string `json:"merged_into,omitempty"`
+	MergedTicket string `json:"merged_ticket,omitempty"` // of that message, if its result is kept
 }
 
 // An outcome has format 2 if its messages open or join cohorts. An older host would send them as ordinary ones.
@@ -253,7 +254,7 @@ func (a *attempt) conclude(ctx context.Context, text []byte) {
 		}
 	}
 	if o.MergedInto != "" {
-		a.mergedInto = o.MergedInto
+		a.mergedInto, a.mergedTicket = o.MergedInto, o.MergedTicket
 		a.endMerged(ledger.Merged)
 		return
 	}

@@ -161,7 +161,7 @@ func (s *Store) write(entries []entry) error {
 	if s.away.Load() {
 		return s.o.File.put(entries, s.o.Broker)
 	}
-	if !s.waiters.watched.Load() { // only a running host copies from the file
+	if !s.o.File.create { // only a host copies from the file
 		return s.shared.put(entries, storeTime)
 	}
 	storeErr := s.shared.put(entries, hostWriteTime)

@@ -29,6 +29,8 @@ type Label struct {
 	Ref
 	Sent time.Time `json:"sent"`
 	Due  time.Time `json:"due,omitzero"`
+	// Superseded is true if the message's id was sent again for its job.
+	Superseded bool `json:"-"`
 }
 
 // Unique reports whether the message's id was made for this send, so that no other message has it.
@@ -36,6 +38,8 @@ func (r Ref) Unique() bool { return r.ID == r.Ticket }
 
 // idKey is the key of the latest send with an id. job may be "".
 func idKey(queue, job, id string) key { return keyOf("id", queue, job, id) }
+
+func ticketKey(r Ref) key { return keyOf("ticket", r.Queue, r.Job, r.Ticket) }
 
 func duplicateKey(queue, job, key string) key { return keyOf("key", queue, job, key) }
 
@@ -122,7 +126,7 @@ func (s *Store) appendLabels(entries []entry, m drivers.Message, l Label) []entr
 	}
 	entries = append(entries, entry{idKey(l.Queue, "", l.ID), text, ttl})
 	if !l.Unique() {
-		entries = append(entries, entry{idKey(l.Queue, l.Job, l.ID), text, ttl})
+		entries = append(entries, entry{idKey(l.Queue, l.Job, l.ID), text, ttl}, entry{ticketKey(l.Ref), text, ttl})
 	}
 	if key := keyOfMessage(m); key != "" && key != l.Ticket {
 		entries = append(entries, entry{duplicateKey(l.Queue, l.Job, key), text, ttl})
@@ -163,6 +167,19 @@ func (s *Store) Latest(ctx context.Context, queue, job, id string) (*Label, erro
 		return l, err
 	}
 	return s.label(ctx, queue, idKey(queue, job, id))
+}
+
+// Label returns the label of the send with r's ticket, or nil if no host has noted it or if it has expired.
+func (s *Store) Label(ctx context.Context, r Ref) (*Label, error) {
+	latest, err := s.Latest(ctx, r.Queue, r.Job, r.ID)
+	if latest == nil || latest.Ticket == r.Ticket {
+		return latest, err
+	}
+	own, err := s.label(ctx, r.Queue, ticketKey(r))
+	if own != nil {
+		own.Superseded = true
+	}
+	return own, err
 }
 
 func (s *Store) label(ctx context.Context, queue string, k key) (*Label, error) {

@@ -60,16 +60,15 @@ func (l Lookup) identify(ctx context.Context, r kept.Ref) (*kept.Label, error) {
 	if store == nil {
 		return nil, nil
 	}
-	found, err := store.Latest(ctx, r.Queue, r.Job, r.ID)
-	switch {
-	case r.Ticket == "" && err != nil && uuid.Validate(r.ID) == nil: // the ledgers cannot confuse it with another message
-		return nil, nil
-	case r.Ticket == "":
-		return found, err
-	case found != nil && found.Ticket == r.Ticket:
-		return found, nil
+	if r.Ticket != "" { // the ticket is enough to find the end, so a label that cannot be read does no harm
+		found, _ := store.Label(ctx, r)
+		return cmp.Or(found, &kept.Label{Ref: r}), nil
 	}
-	return &kept.Label{Ref: r}, nil
+	found, err := store.Latest(ctx, r.Queue, r.Job, r.ID)
+	if err != nil && uuid.Validate(r.ID) == nil { // the ledgers cannot confuse it with another message
+		return nil, nil
+	}
+	return found, err
 }
 
 // Ended returns how a message ended, or nil if it has not, or if its dead letter was replayed.
@@ -123,8 +122,8 @@ func (l Lookup) IsRunOf(m *kept.Label, r ledger.Row) bool {
 }
 
 func (l Lookup) isAbout(m *kept.Label, queue, handler string, at time.Time) bool {
-	c := l.Config().Queues[m.Queue]
-	return queue == m.Queue && handler == c.Route(m.Job) && (m.Unique() || (!m.Sent.IsZero() && !at.Before(m.Sent)))
+	sinceItsSend := !m.Sent.IsZero() && !m.Superseded && !at.Before(m.Sent)
+	return queue == m.Queue && handler == l.handlerOf(m) && (m.Unique() || sinceItsSend)
 }
 
 // Unfinished returns where a message runs or waits, as far as the hosts and its label say. It does not search the broker,
@@ -149,6 +148,12 @@ func (l Lookup) handlerOf(m *kept.Label) string {
 	return c.Route(m.Job)
 }
 
+// AtBroker searches the broker for a message that has no label, such as one that was sent in a transaction.
+func (l Lookup) AtBroker(ctx context.Context, m *kept.Label) ([]worker.Waiting, error) {
+	all, err := l.find(ctx, ledger.Filter{Queue: m.Queue, ID: m.ID, Job: l.handlerOf(m)}, nil)
+	return slices.DeleteFunc(all, func(w worker.Waiting) bool { return w.Ticket != m.Ticket }), err
+}
+
 // AsSent describes a message that still waits for its first run.
 func (l Lookup) AsSent(m *kept.Label) (worker.Waiting, error) {
 	d := &drivers.Delivery{ID: m.ID, Job: m.Job, EnqueuedAt: m.Sent, Headers: drivers.Header{abi.HeaderTicket: {m.Ticket}}}
@@ -168,6 +173,9 @@ func (l Lookup) Await(ctx context.Context, m *kept.Label, follow bool) (last *ke
 		seen[m.Ref] = true
 		if end, err = l.awaitOne(ctx, m); end == nil || end.Into == nil || !follow {
 			return m, end, err
+		}
+		if end.Into.Ticket == "" && uuid.Validate(end.Into.ID) != nil { // the id alone could lead to another message
+			return m, end, nil
 		}
 		into, err := l.Identify(ctx, *end.Into)
 		switch {

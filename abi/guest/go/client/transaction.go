@@ -85,13 +85,14 @@ func (c *Client) SendTx(ctx context.Context, tx Tx, queue string, m Message) (Se
 	if m.Priority != "" {
 		w.setHeader(headerPriority, string(m.Priority))
 	}
+	_, ticket := w.stamp()
 	headers, err := encode(w.Headers)
 	if err != nil {
 		return Sent{}, err
 	}
 	schema := `"` + strings.ReplaceAll(c.options.Schema, `"`, `""`) + `"`
-	sent := Sent{Queue: queue, ID: or(m.ID, newID())}
-	rows, err := tx(ctx, fmt.Sprintf(insertMessage, schema), m.Job, sent.ID, m.Key, string(headers),
+	sent := Sent{Queue: queue, ID: w.ID, Job: w.Job, Ticket: ticket}
+	rows, err := tx(ctx, fmt.Sprintf(insertMessage, schema), m.Job, sent.ID, w.Key, string(headers),
 		base64.StdEncoding.EncodeToString(w.Payload), strconv.FormatFloat(m.Delay.Seconds(), 'f', -1, 64), queue)
 	if err == nil && rows == 0 {
 		sent = Sent{Queue: queue, Duplicate: true}

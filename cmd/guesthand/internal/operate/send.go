@@ -274,9 +274,8 @@ func printSent(w io.Writer, asJSON bool, s drivers.Sent) error {
 	if asJSON {
 		return cli.JSONLine(w, struct {
 			ID        string `json:"id"`
-			Ticket    string `json:"ticket,omitempty"`
 			Duplicate bool   `json:"duplicate"`
-		}{s.ID, s.Ticket, s.Duplicate})
+		}{s.ID, s.Duplicate})
 	}
 	if s.ID == "" {
 		return nil

@@ -4,7 +4,7 @@
 /** @import { Message } from "./wire.cjs" */
 
 const { ClientError } = require("./errors.cjs");
-const { newId } = require("./wire.cjs");
+const { stamp } = require("./wire.cjs");
 
 /** @param {api.Transaction} transaction */
 function isKnex(transaction) {
@@ -54,7 +54,7 @@ function headersOf(wire) {
 async function insert(transaction, { schema, queue, wire, delay }) {
   refusePool(transaction);
   const quoted = `"${schema.replaceAll('"', '""')}"`;
-  const id = wire.id || newId();
+  const { id, ticket } = stamp(wire);
   // The queue is the one with this name in the tables, or else the only one with this name in a host's configuration.
   // to_jsonb reads columns that an older schema lacks.
   const theQueue = `${quoted}.queues q WHERE q.queue = m.queue OR (to_jsonb(q) ->> 'name' = m.queue AND NOT EXISTS (
@@ -66,7 +66,7 @@ async function insert(transaction, { schema, queue, wire, delay }) {
       decode($5::text, 'base64'), clock_timestamp() + greatest($6::text::float8, 0) * interval '1 ms'
     FROM (VALUES ($1::text, $7::text)) m (job, queue), ${theQueue}`;
   const values = [wire.job, id, wire.key ?? "", headersOf(wire), wire.payload_base64, String(delay), queue];
-  if (await countRows(transaction, statement, values)) return { queue, id, duplicate: false };
+  if (await countRows(transaction, statement, values)) return { queue, id, job: wire.job, ticket, duplicate: false };
   if (await countRows(transaction, `SELECT 1 FROM (VALUES ($1::text)) m (queue), ${theQueue}`, [queue])) {
     return { queue, id: "", duplicate: true };
   }

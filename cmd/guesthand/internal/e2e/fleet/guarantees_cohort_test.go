@@ -39,13 +39,13 @@ func (w *modelWorld) changeOf(id string) (*modelKey, *modelChange) {
 func (w *modelWorld) send(s *sitetest.Site, ms []drivers.Message) {
 	var others []drivers.Message
 	for _, m := range ms {
-		if k, c := w.changeOf(m.ID); !k.isMember(c) {
+		if k, c := w.changeIn(m); !k.isMember(c) {
 			others = append(others, m)
 		} else if _, err := s.Client().AddMembers(w.t.Context(), w.cohort, host.NewMembers{Key: m.ID, Messages: []drivers.Message{m}}); err != nil {
 			w.t.Fatal(err)
 		}
 	}
-	s.SendAll("q", others)
+	w.sendForResults(s, others)
 }
 
 // readCohort waits for the closing message, and moves the states of the members into the model.

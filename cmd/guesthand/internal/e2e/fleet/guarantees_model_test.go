@@ -1,6 +1,7 @@
 package fleet_test
 
 import (
+	"bytes"
 	"fmt"
 	"math/rand/v2"
 	"net/http"
@@ -8,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/ledger"
 )
 
 // This is the model of TestGuarantees. A new feature joins it with a setting in modelFeatures, with what a user can do in
@@ -39,7 +41,11 @@ var modelActions = []func(*modelKey, *modelTurn){
 }
 
 // modelPromises has what must hold for a key when the queue is empty. Each returns how it is broken.
-var modelPromises = []func(*modelKey) []string{(*modelKey).lost, (*modelKey).doubled, (*modelKey).revived, (*modelKey).miscounted}
+var modelPromises = []func(*modelKey) []string{(*modelKey).lost, (*modelKey).doubled, (*modelKey).revived, (*modelKey).miscounted,
+	(*modelKey).misanswered}
+
+// sharedID begins the ids that several changes have.
+const sharedID = "shared-"
 
 // modelMix is the settings of one handler.
 type modelMix struct {
@@ -88,6 +94,9 @@ type modelChange struct {
 	seen   int            // the newest version that a run of it has read
 
 	counted []string // its states in the cohort: that of its relay, and its own
+
+	tickets []string     // of its sends in this round, unless it is a member or is relayed
+	ends    []ledger.Row // what a wait for each of them has returned
 }
 
 // priority differs between neighbours, so that messages of a key overtake each other. model.js fails a run with another one.
@@ -125,6 +134,9 @@ func (k *modelKey) changeJob(turn *modelTurn, job string) {
 	c.Message = drivers.Message{ID: fmt.Sprintf("%d-%d", k.number, c.version), Job: job,
 		Payload: fmt.Appendf(nil, `{"key":%d,"job":%q,"version":%d,"priority":%q}`, k.number, job, c.version, c.priority())}
 	c.Priority = c.priority()
+	if !k.relayed && !k.isMember(c) && turn.IntN(3) == 0 { // other keys and jobs have this id too
+		c.ID = fmt.Sprint(sharedID, turn.IntN(3))
+	}
 	if k.relayed {
 		c.Job = "relay"
 	}
@@ -182,6 +194,9 @@ func (k *modelKey) cancelAndChange(turn *modelTurn) {
 		return
 	}
 	c := k.changes[len(k.changes)-1]
+	if strings.HasPrefix(c.ID, sharedID) { // its id would cancel the others too
+		return
+	}
 	if k.has("durable") && (c.repeated || k.relayed) { // a copy waits an hour for a half-done run
 		return
 	}
@@ -259,10 +274,32 @@ func (k *modelKey) miscounted() (broken []string) {
 	return broken
 }
 
+// misanswered checks that each send gets its own result, or with merging that of a change of the same key and job.
+func (k *modelKey) misanswered() (broken []string) {
+	anyCancelled := slices.ContainsFunc(k.changes, func(c *modelChange) bool { return c.cancelled })
+	for _, c := range k.changes {
+		for _, end := range c.ends {
+			ran := slices.IndexFunc(k.changes, func(other *modelChange) bool { return bytes.Equal(other.Payload, end.Result) })
+			var right bool
+			switch end.Outcome {
+			case "success":
+				right = ran == c.version || (!k.has("every") && ran >= 0 && k.changes[ran].job == c.job)
+			case "cancelled":
+				right = c.cancelled || (!k.has("every") && anyCancelled)
+			}
+			if !right {
+				broken = append(broken, fmt.Sprintf("a wait for version %d returns %s with %q %s", c.version, end.Outcome, end.Result, end.Error))
+			}
+		}
+	}
+	return broken
+}
+
 func (k *modelKey) endRound() {
 	k.earlier = len(k.changes)
 	k.history = append(k.history[max(0, len(k.history)-20):], "rest")
 	for _, c := range k.changes {
 		c.ended = c.writes["end"]
+		c.tickets, c.ends = nil, nil
 	}
 }

@@ -21,7 +21,8 @@ import (
 	"github.com/guesthand/guesthand/host/hosttest"
 )
 
-// Random sends, repeats, cancellations, failures, replays, follow-ups, cohorts and kills meet every mix of a handler's features. After
+// Random sends, repeats, cancellations, failures, replays, follow-ups, cohorts, repeated ids, results and kills
+// meet every mix of a handler's features. After
 // each round the database must agree with the model in guarantees_model_test.go.
 //
 // The seed decides what the test does, but not how the hosts interleave. GUESTHAND_TEST_SEED sets it.
@@ -75,6 +76,9 @@ jobs = { %s }
 sql = { database = "main", transaction = true }
 limits = [{ running = 1, key = "json:/key" }]
 send = ["q"]
+[handlers.opener]
+sql = "main"
+send = ["q"]
 %s`
 
 // modelWorld is hosts that run model.js, with their database and the model.
@@ -94,9 +98,10 @@ type modelWorld struct {
 
 // newModelWorld starts two hosts, or one if it is its own broker.
 func newModelWorld(t *testing.T, broker string, seed uint64) *modelWorld {
-	w := &modelWorld{t: t, random: rand.New(rand.NewPCG(seed, 0)), db: pgtest.Shared(t), handlers: []string{"relay"},
+	w := &modelWorld{t: t, random: rand.New(rand.NewPCG(seed, 0)), db: pgtest.Shared(t), handlers: []string{"relay", "opener"},
 		counts: map[string]int{}}
-	w.db.Exec("CREATE TABLE writes (key int, version int, step text, seen int); CREATE TABLE closed (counts text)")
+	w.db.Exec("CREATE TABLE writes (key int, version int, step text, seen int); CREATE TABLE closed (counts text); " +
+		"CREATE TABLE opened (cohort text)")
 	source := httptest.NewServer(w)
 	t.Cleanup(source.Close)
 	var routes []string
@@ -149,6 +154,7 @@ func (w *modelWorld) ServeHTTP(answer http.ResponseWriter, r *http.Request) {
 func (w *modelWorld) playRound() {
 	killAt := w.random.IntN(2 * modelTurns)
 	w.openCohort()
+	w.sendOpeners()
 	for i := range modelTurns {
 		turn, s := w.nextTurn(), w.sites[w.random.IntN(len(w.sites))]
 		w.send(s, turn.early)
@@ -250,6 +256,8 @@ func (w *modelWorld) readWrites() {
 func (w *modelWorld) check(round int) {
 	w.readCohort()
 	w.readWrites()
+	w.readResults()
+	w.checkOpeners()
 	for _, k := range w.keys {
 		for _, promise := range modelPromises {
 			for _, broken := range promise(k) {

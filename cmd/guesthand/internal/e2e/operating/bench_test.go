@@ -69,6 +69,7 @@ machine.load
 machine.memory_bytes
 machine.os
 page
+results
 size_bytes
 version
 wait_ms`
@@ -98,7 +99,7 @@ func TestBench(t *testing.T) {
 	s := &sitetest.Site{T: t, Dir: t.TempDir()} // without a configuration
 	for _, args := range [][]string{
 		{"--broker", "memory"},
-		{"--broker", "memory", "--ledger", "--page", "--instances", "reuse", "--concurrency", "3"},
+		{"--broker", "memory", "--ledger", "--results", "--page", "--instances", "reuse", "--concurrency", "3"},
 		{"--broker", "embedded"},
 	} {
 		t.Run(strings.Join(args, " "), func(t *testing.T) {

@@ -160,7 +160,7 @@ func TestStopWhileAModuleStarts(t *testing.T) {
 func TestRefusalsExitAlikeWithAndWithoutAHost(t *testing.T) {
 	t.Parallel()
 	embedded := strings.Replace(sitetest.PlainConfig, `driver = "memory"`, "driver = \"embedded\"\ndir = \"data/b\"", 1)
-	s := sitetest.New(t, embedded+"[ledger]\ndriver = \"none\"\n")
+	s := sitetest.New(t, embedded+"[ledger]\ndriver = \"none\"\n[results]\nkeep = \"off\"\n")
 	asked := map[string][]string{
 		"an unknown queue":     {"dead", "list", "nosuch"},
 		"an unknown queue too": {"send", "nosuch", "j"},

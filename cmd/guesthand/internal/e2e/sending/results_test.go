@@ -127,6 +127,11 @@ func TestResultsAreKept(t *testing.T) {
 			later := a.send("q", client.Message{Job: "alpha", ID: "7", Payload: "later", Delay: time.Hour})
 			byID := client.Sent{Queue: "q", ID: "7"}
 			a.isIn(byID, "waiting")
+			earlier := a.send("q", client.Message{Job: "alpha", ID: "8", Delay: time.Hour})
+			a.gets(a.send("q", client.Message{Job: "alpha", ID: "8", Payload: "twin"}), "alpha twin")
+			a.isIn(earlier, "waiting")
+			check(t, a.Cancel(a.ctx, earlier))
+			a.isIn(earlier, "cancelled")
 			h.Must("promote", "q", "7")
 			a.gets(byID, "alpha later")
 			a.isIn(died, "dead")

@@ -5,6 +5,7 @@
  */
 export default function (message) {
   const ended = message.endedCohort;
+  if (message.job === "opener") return open(message);
   if (ended) {
     guesthand.sql`INSERT INTO closed VALUES (${`${ended.state}: ${ended.succeeded + ended.cancelled} of ${ended.total}`})`;
     return;
@@ -22,4 +23,15 @@ export default function (message) {
   const answer = guesthand.fetch(`${guesthand.config("source")}/${key}/${version}`);
   if (answer.status === 502) throw guesthand.permanent("the test wants a dead letter");
   write("end", answer.check().json());
+  return message.text;
+}
+
+/**
+ * Opens a cohort with one member. Its closing message notes the cohort's id.
+ * @param {guesthand.Message} message
+ */
+function open(message) {
+  const next = { queue: "q", job: "opener" };
+  if (message.endedCohort) guesthand.sql`INSERT INTO opened VALUES (${message.endedCohort.id})`;
+  else if (!message.cohort) guesthand.send({ ...next, cohort: guesthand.openCohort(next) });
 }

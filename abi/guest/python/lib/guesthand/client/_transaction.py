@@ -10,7 +10,7 @@ from inspect import iscoroutinefunction
 from typing import Any, Protocol
 
 from ._errors import Invalid, NotFound
-from ._values import Sent, Wire, new_id
+from ._values import Sent, Wire, stamp
 
 # The queue is the one with this name in the tables, or else the only one with this name in a host's configuration.
 # to_jsonb reads columns that an older schema lacks.
@@ -75,7 +75,8 @@ class Insert:
 
     def __init__(self, schema: str, queue: str, wire: Wire, delay: float) -> None:
         self.schema = '"' + schema.replace('"', '""') + '"'
-        self.sent = Sent(queue, wire.get("id") or new_id())
+        _, ticket = stamp(wire)
+        self.sent = Sent(queue, wire["id"], job=wire["job"], ticket=ticket)
         # Only in this spelling does a priority count, and take the place of the job's.
         headers = {"Guesthand-Priority" if name.lower() == "guesthand-priority" else name: values
                    for name, values in wire.get("headers", {}).items()}
