@@ -2,11 +2,13 @@ package host_test
 
 import (
 	"errors"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/guesthand/guesthand/abi"
+	sdk "github.com/guesthand/guesthand/abi/guest"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/hosttest"
@@ -174,6 +176,49 @@ func TestCheckReach(t *testing.T) {
 		got := strings.Join(host.CheckReach(newRig(t, queues+settings).parse(), nil), "\n")
 		if !strings.Contains(got, want) || (want == "" && got != "") {
 			t.Errorf("CheckReach() with\n%s\n= %q, want %q", settings, got, want)
+		}
+	}
+}
+
+// A durable run repeats the sends of earlier runs without asking its outbox.
+func TestDurableRunKeepsNoOldGrant(t *testing.T) {
+	t.Parallel()
+	o := newOrder(t, `guesthand.send({ queue: "q", job: "refund" });`+charge+nap, "kv = {}", `send = ["q"]`)
+	o.next(ledger.Delayed)
+	o.reload("[queues.q]", "[queues.q]\nserves = [\"order\"]")
+	if row := o.wake(ledger.DeadLettered); !strings.Contains(row.Error, `does not serve the job "refund"`) {
+		t.Errorf("the run ended with %q, want the refusal of its follow-up message", row.Error)
+	}
+}
+
+func TestBackgroundWorkKeepsToItsGrants(t *testing.T) {
+	t.Parallel()
+	const script = `let said;
+try { guesthand.send({ queue: "q", job: guesthand.config("to") }); } catch (e) { said = e.message; }
+export default () => said ?? "sent";`
+	r := newRig(t, quick+`serves = ["free", "bound", "astray"]
+[limits]
+instances = "worker"
+start_timeout = "2m"
+[handlers.free]
+send = ["q"]
+config = { to = "bound" }
+[handlers.bound]
+send = ["q"]
+config = { to = "bound" }
+send_as_customer = true
+[handlers.astray]
+send = ["q"]
+config = { to = "refund" }
+`)
+	want := map[string]string{"free": "sent", "bound": "not granted", "astray": "not granted"}
+	for job := range want {
+		hosttest.Install(t, filepath.Join(r.dir, "plugins"), job, sdk.JavaScript("job.js", []byte(script)))
+	}
+	h := r.start()
+	for job, text := range want {
+		if row := h.end(h.send(job, ""))[0]; !strings.Contains(string(row.Result), text) {
+			t.Errorf("the start of %s got %q with the error %q, want %q", job, row.Result, row.Error, text)
 		}
 	}
 }

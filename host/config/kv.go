@@ -19,8 +19,9 @@ type KV struct {
 // maxBucketName is the longest name that every broker accepts.
 const maxBucketName = 128
 
-// hostBucket matches the names of the buckets in which hosts keep their own data, and two drivers the counts of messages.
-var hostBucket = regexp.MustCompile(`^(guesthand|sqs-tally|cf-tally)\.`)
+// hostBucket matches the names of the buckets in which hosts keep their own data, and of those with a queue's digest
+// or id, in which drivers keep the counts of messages.
+var hostBucket = regexp.MustCompile(`^guesthand\.|^[a-z]+-tally\.[0-9a-f]{24,32}$`)
 
 // OfHost reports whether the job's bucket has a name that is reserved for the hosts' own data.
 func (k KV) OfHost(job string) bool { return hostBucket.MatchString(k.BucketName(job)) }

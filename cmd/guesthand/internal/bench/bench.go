@@ -214,7 +214,7 @@ func benchConfig(g *cli.Globals, f flags, b *plan) (*config.Config, error) {
 			c.Store = config.Store{}
 		}
 	}
-	q.Name, q.Create, q.Handler, q.Jobs = b.queue, true, b.job, nil
+	q.Name, q.Create, q.Handler, q.Jobs, q.Serves = b.queue, true, b.job, nil, nil
 	if f.concurrency > 0 {
 		q.Concurrency = f.concurrency
 	}
