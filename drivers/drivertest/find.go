@@ -120,6 +120,8 @@ func promoteWaiting(s *suite) {
 		}
 		if id == "put back" {
 			s.hasCarry(d, carry)
+			s.samePlace(found[0], ds[0], "a search")
+			s.samePlace(d, ds[0], "a promotion")
 		}
 		// A later delay is kept.
 		s.settle(q, drivers.Settlement{Delivery: d, Verdict: drivers.Requeue, Carry: d.Carry, Delay: time.Hour})

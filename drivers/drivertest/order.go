@@ -11,12 +11,6 @@ func orderOfSending(s *suite) {
 	for _, id := range sent {
 		s.send(q, id)
 	}
-	place := func(d *drivers.Delivery) drivers.Order {
-		if d.Order.Series == "" {
-			return drivers.Order{Number: uint64(d.EnqueuedAt.UnixNano())}
-		}
-		return d.Order
-	}
 	var first []drivers.Order
 	for i, d := range s.takeByID(q, sent...) {
 		first = append(first, place(d))
@@ -30,5 +24,21 @@ func orderOfSending(s *suite) {
 			s.Errorf("%s had the order %v, and has %v after a Requeue", d.ID, first[i], place(d))
 		}
 		s.ack(q, d)
+	}
+}
+
+func place(d *drivers.Delivery) drivers.Order {
+	if d.Order.Series == "" {
+		return drivers.Order{Number: uint64(d.EnqueuedAt.UnixNano())}
+	}
+	return d.Order
+}
+
+// samePlace: a message must not look like another one of its series. Otherwise a durable run would not know its journal.
+func (s *suite) samePlace(d, first *drivers.Delivery, after string) {
+	s.Helper()
+	got, want := place(d), place(first)
+	if (got.Series == want.Series && got != want) || d.EnqueuedAt.UnixMilli() != first.EnqueuedAt.UnixMilli() {
+		s.Errorf("%s had the order %v and the time %v, and has %v and %v after %s", d.ID, want, first.EnqueuedAt, got, d.EnqueuedAt, after)
 	}
 }

@@ -122,6 +122,7 @@ func subqueueKeepsMessage(s *suite) {
 		s.Helper()
 		s.hasCarry(d, fullCarry())
 		s.hasHeaders(d.Headers, headers)
+		s.samePlace(d, first, "a subqueue")
 		if d.Job != "sync" || string(d.Payload) != "text" || !d.EnqueuedAt.Equal(first.EnqueuedAt) {
 			s.Errorf("got %+v, want %+v", d, first)
 		}
