@@ -9,6 +9,7 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/durable/tape"
+	"github.com/guesthand/guesthand/host/internal/tree"
 )
 
 // Released hosts name a journal after the queue, id, payload and millisecond of its message. Several messages can have all
@@ -21,6 +22,9 @@ var errOthers = errors.New("the journal belongs to another message")
 func (m *Message) owner() *tape.Owner {
 	o := &tape.Owner{Job: m.Job, Series: m.Order.Series, Number: m.Order.Number}
 	o.Ticket, _ = m.Headers.Get(abi.HeaderTicket)
+	if p, follows := tree.PlaceOf(m.Headers); follows && o.Ticket == "" {
+		o.Ticket = p.Mark
+	}
 	if o.Series == "" {
 		o.Number = uint64(m.EnqueuedAt.UnixNano())
 	}

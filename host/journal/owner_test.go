@@ -10,13 +10,17 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/tree"
 	"github.com/guesthand/guesthand/host/journal"
 )
 
 // twinsBy has the ways in which messages with the same id, payload and millisecond can differ.
 var twinsBy = map[string]func(m *journal.Message, n int){
-	"job":        func(m *journal.Message, n int) { m.Job = fmt.Sprint("job-", n) },
-	"ticket":     func(m *journal.Message, n int) { m.Headers = drivers.Header{abi.HeaderTicket: {fmt.Sprint(n)}} },
+	"job":    func(m *journal.Message, n int) { m.Job = fmt.Sprint("job-", n) },
+	"ticket": func(m *journal.Message, n int) { m.Headers = drivers.Header{abi.HeaderTicket: {fmt.Sprint(n)}} },
+	"parent": func(m *journal.Message, n int) {
+		m.Headers = drivers.Header{abi.HeaderParent: {"p"}, tree.Header: {tree.Name(fmt.Sprint(n))}}
+	},
 	"order":      func(m *journal.Message, n int) { m.Order = drivers.Order{Series: "broker", Number: uint64(n + 1)} },
 	"nanosecond": func(m *journal.Message, n int) { m.EnqueuedAt = m.EnqueuedAt.Add(time.Duration(n)) },
 }

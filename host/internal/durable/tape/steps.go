@@ -84,7 +84,7 @@ type RunStart struct {
 // Owner tells a message from others with the same id and payload.
 type Owner struct {
 	Job    string `json:",omitempty"`
-	Ticket string `json:",omitempty"`
+	Ticket string `json:",omitempty"` // or the mark of a follow-up message
 	// Series and Number are its drivers.Order. In the series "", the number is its time in nanoseconds.
 	Series string `json:",omitempty"`
 	Number uint64
