@@ -105,7 +105,7 @@ func (s *Store) add(ctx context.Context, h *head, a Addition) (Added, error) {
 	}
 	u, err := s.number(ctx, h, a, own)
 	duplicate := err == nil && u.Messages != own.Messages
-	if duplicate || Refused(err) || (err != nil && s.surelyUnnumbered(ctx, h, own)) {
+	if duplicate || Refused(err) || errors.Is(err, drivers.ErrQuota) {
 		s.dropBlob(ctx, h, own.Messages, own.Parts)
 	}
 	if err != nil {
@@ -123,12 +123,6 @@ func (s *Store) add(ctx context.Context, h *head, a Addition) (Added, error) {
 		return Added{}, fmt.Errorf("cohort %s has taken the messages, and hosts go on trying to send them: %v", h.ID, err)
 	}
 	return Added{u.First, u.Count, duplicate}, nil
-}
-
-// surelyUnnumbered reports whether an addition that has failed is not in its cohort's head.
-func (s *Store) surelyUnnumbered(ctx context.Context, known *head, own unsent) bool {
-	h, err := s.head(ctx, known.ID, time.Now())
-	return err == nil && !slices.ContainsFunc(h.Unsent, func(u unsent) bool { return u.Messages == own.Messages })
 }
 
 func checksum(ms []*Message) (sum uint32) {

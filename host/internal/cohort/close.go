@@ -135,7 +135,7 @@ func (s *Store) sendClosing(ctx context.Context, h *head) error {
 	if _, follows := tree.PlaceOf(closing.Headers); !follows {
 		m.Headers.Set(tree.Header, tree.Place{Mark: tree.Name(once)}.String())
 	}
-	h.life().stamp(m.Headers) // a released host may have opened the cohort
+	h.life().stamp(m.Headers)                                      // a released host may have opened the cohort
 	if delay, err := delayOf(m.Headers); delay > 0 && err == nil { // only a released host opens a cohort with a bad one
 		m.NotBefore = h.End.At.Add(delay)
 	}

@@ -111,7 +111,7 @@ func (s *Store) count(ctx context.Context, all []End, places []int) error {
 // countBytes is the size of details at which a part of a batch is counted.
 const countBytes = 2 << 20
 
-// note writes details, pages and head. It leaves no details that no page names.
+// note writes details, pages and head. It frees the details that surely do not count, because the store may be full.
 func (s *Store) note(ctx context.Context, h *head, ends []*End) error {
 	details, err := s.putDetails(ctx, h, ends)
 	if err != nil {
@@ -119,17 +119,15 @@ func (s *Store) note(ctx context.Context, h *head, ends []*End) error {
 		return err
 	}
 	written, err := s.writePages(ctx, h, ends, details)
-	since := time.Time{} // this host has just written the pages
-	if err != nil {
-		since = time.Now()
-	}
-	s.dropUnnamed(ctx, h, ends, details, since)
-	if err != nil {
+	if err != nil { // the details stay, because a page may name them all the same
 		return err
 	}
+	s.dropDetails(ctx, h, unnamed(details, written))
 	// Also if no page has changed: the host that changed it may have died before this step.
 	_, err = s.change(ctx, h, func(h *head) error {
-		h.takeAll(written)
+		for index, p := range written {
+			h.take(index, p.sums())
+		}
 		h.noteBusy()
 		return nil
 	})
@@ -139,17 +137,18 @@ func (s *Store) note(ctx context.Context, h *head, ends []*End) error {
 	return err
 }
 
-// dropUnnamed frees the new details that the pages do not name, as they were at some time after since.
-func (s *Store) dropUnnamed(ctx context.Context, h *head, ends []*End, details []blob, since time.Time) {
+// unnamed returns the details that no page names, because another host has counted their members first.
+func unnamed(details []blob, pages map[int]*page) []blob {
 	named := map[blob]bool{}
-	for _, e := range ends {
-		p, err := s.pages.read(ctx, e.page(), since)
-		if err != nil { // they expire with the cohort
-			return
+	for _, p := range pages {
+		last := blob(0)
+		for _, e := range &p.entries {
+			if e.details != last {
+				named[e.details], last = true, e.details
+			}
 		}
-		named[p.entries[e.number%pageSize].details] = true
 	}
-	s.dropDetails(ctx, h, slices.DeleteFunc(slices.Clone(details), func(b blob) bool { return named[b] }))
+	return slices.DeleteFunc(slices.Clone(details), func(b blob) bool { return named[b] })
 }
 
 // dropDetails frees blobs early. If that fails, they expire with their cohort.
@@ -224,14 +223,14 @@ func (s *Store) putDetails(ctx context.Context, h *head, ends []*End) ([]blob, e
 	return blobs, nil
 }
 
-// writePages returns the new sums of the pages, by index.
-func (s *Store) writePages(ctx context.Context, h *head, ends []*End, details []blob) (map[int]sums, error) {
+// writePages returns the new pages, by index.
+func (s *Store) writePages(ctx context.Context, h *head, ends []*End, details []blob) (map[int]*page, error) {
 	places := map[int][]int{}
 	for i, e := range ends {
 		places[e.number/pageSize] = append(places[e.number/pageSize], i)
 	}
 	var mu sync.Mutex
-	written := map[int]sums{}
+	written := map[int]*page{}
 	var writing errgroup.Group
 	writing.SetLimit(atOnce)
 	for index, at := range places {
@@ -249,7 +248,7 @@ func (s *Store) writePages(ctx context.Context, h *head, ends []*End, details []
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			written[index] = p.sums()
+			written[index] = p
 			return nil
 		})
 	}

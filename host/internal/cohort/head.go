@@ -82,12 +82,6 @@ func (h *head) take(index int, s sums) {
 	}
 }
 
-func (h *head) takeAll(pages map[int]sums) {
-	for index, s := range pages {
-		h.take(index, s)
-	}
-}
-
 func (h *head) listed() listed { return listed{h.ID, h.Opened.UnixMilli(), h.Deadline.UnixMilli()} }
 
 func (h *head) counts() (n Counts, letters int) {

@@ -131,7 +131,9 @@ func (s *Store) restate(ctx context.Context, h *head, state string, next func(en
 		written[index] = p.sums()
 	}
 	_, err := s.change(ctx, h, func(h *head) error {
-		h.takeAll(written)
+		for index, sums := range written {
+			h.take(index, sums)
+		}
 		return nil
 	})
 	return err

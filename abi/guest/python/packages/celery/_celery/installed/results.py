@@ -87,7 +87,7 @@ def wait(real: Any, result: Any, *args: Any, **options: Any) -> Any:
 
 
 def then(real: Any, result: Any, callback: Any, on_error: Any = None, weak: bool = False) -> Any:
-    """Each group would subscribe to its results when it is built. That needs a connection, so it is left to a task that waits."""
+    """A new group would subscribe to its results. That needs a connection, so it is left to a task that waits."""
     return result.on_ready.then(callback, on_error) if Run.current else real(result, callback, on_error, weak)
 
 
