@@ -3,6 +3,7 @@ package journal_test
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -88,7 +89,7 @@ func TestReplayedTwinsHaveTheirOwnJournals(t *testing.T) {
 		seen := map[string]bool{}
 		for n := range twins {
 			got := shown(open(t, s, twin(n, drivers.Tally{Prior: 1})).Past())
-			if seen[got] || got == "run" || (!equal && got != ownPast(n)) {
+			if seen[got] || strings.Count(got, "run") != 2 || (!equal && got != ownPast(n)) {
 				t.Errorf("the replay of message %d repeats %q, after others have repeated %v", n, got, seen)
 			}
 			seen[got] = true
