@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"testing"
+	"time"
 )
 
 const mixedConfig = slowMachine + `
@@ -38,6 +39,7 @@ func TestSideBySide(t *testing.T) {
 			t.Run("from the tree to the release", func(t *testing.T) { handOver(t, w, young, old) })
 			t.Run("short sleeps, from the tree to the release", func(t *testing.T) { handOverNaps(t, w, young, old) })
 
+			t.Run("results", func(t *testing.T) { awaitResults(t, young, old) })
 			t.Run("priorities", func(t *testing.T) { handOverPriorities(t, driver, young, old) })
 
 			young.stop(t)
@@ -125,6 +127,22 @@ func handOver(t *testing.T, w *witness, from, to *host) {
 	to.eventually(t, func() error { return equal("the other host's pause holds", to.queue(t, "held").Paused, true) })
 	to.post(t, "/v1/queues/held/resume", "")
 	from.eventually(t, func() error { return equal("the pause holds after a resume", from.queue(t, "held").Paused, false) })
+}
+
+// awaitResults waits on the tree's host for messages that the release runs, whether or not that keeps results.
+func awaitResults(t *testing.T, young, old *host) {
+	giveWork(t, old, young)
+	for range 2 {
+		sent := time.Now()
+		young.send(t, message{id: "twice", do: "get"})
+		fate := decode[struct {
+			State string
+			Runs  []struct{ Started time.Time }
+		}](t, young.call(t, request{method: "GET", path: "/v1/messages/twice?queue=work&wait=1m"}))
+		if fate.State != "succeeded" || fate.Runs[0].Started.Before(sent) {
+			t.Errorf("the wait for a message from %s returns %+v, want a success since then", sent, fate)
+		}
+	}
 }
 
 // handOverNaps lets the release continue a message that waits at the broker for many short sleeps at once. The release

@@ -21,8 +21,8 @@ type inboxAnswer struct {
 	err   error
 }
 
-// visitInbox sets the delivery's inboxAnswer. If no seat is free, it returns a wait that does so. Unless the answer names no other message, the
-// inbox also notes that the message is merged, if no run of it has left anything.
+// visitInbox sets the delivery's inboxAnswer. If no seat is free, it returns a wait that does so. If the answer merges the
+// message into another one, the inbox also notes that, unless a run of the message has left anything.
 func (a *attempt) visitInbox(ctx context.Context, answer merge.Answer) *admit.Wait {
 	d := a.d
 	at, v, _ := a.visit(d.Handler) // without a resource, merging does not ask for a visit
