@@ -2,6 +2,7 @@ package compat_test
 
 import (
 	"maps"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -45,6 +46,8 @@ var changingCommands = []commandCase{
 	{"new greet --lang typescript", 0}, {"new greet --lang typescript", 2},
 	{"build greet/handler.ts -o greet/greet.wasm", 0}, {"build config.toml", 2},
 	{"test greet/greet.wasm", 0}, {"dev greet --once", 0},
+	{"profile plugins/probe.wasm", 0}, {"sdk shop", 0},
+	{"cohorts open held", 0}, {"cohorts", 0}, {"cohorts members COHORT", 0}, {"cohorts seal COHORT", 0}, {"cohorts cancel COHORT", 0},
 	{"bench --broker memory --count 200 --rate 100 --for 200ms", 0},
 }
 
@@ -68,7 +71,12 @@ var commandsNotRun = map[string]string{
 func TestCommands(t *testing.T) {
 	t.Parallel()
 	p := startPair(t)
+	cohorts := map[*host]string{} // each has a member that waits
 	for _, h := range p.hosts {
+		cohorts[h] = decode[struct{ ID string }](t, h.post(t, "/v1/cohorts", `{"queue":"work"}`)).ID
+		h.post(t, "/v1/cohorts/"+cohorts[h]+"/messages", `{"messages":[{"job":"probe","not_before":"2199-01-01T00:00:00Z"}]}`)
+		check(t, os.Mkdir(filepath.Join(h.dir, "shop"), 0o700))
+		writeFile(t, filepath.Join(h.dir, "shop", "go.mod"), "module shop\n\ngo 1.24\n")
 		writeFile(t, filepath.Join(h.dir, "ping.wasm"), ping(t))
 		writeFile(t, filepath.Join(h.dir, "wrong.toml"), "no_such_key = 1\n")
 	}
@@ -76,7 +84,8 @@ func TestCommands(t *testing.T) {
 		t.Helper()
 		p.compare(t, question{name: "guesthand " + c.line, status: c.status, repeat: repeat, facts: shapeOf,
 			ask: func(h *host) output {
-				return h.run(t, h.dir, strings.Fields(strings.ReplaceAll(c.line, "ADDRESS", p.addresses[h])+" --json")...)
+				line := strings.NewReplacer("ADDRESS", p.addresses[h], "COHORT", cohorts[h]).Replace(c.line)
+				return h.run(t, h.dir, strings.Fields(line+" --json")...)
 			}})
 	}
 	for _, c := range lookingCommands {

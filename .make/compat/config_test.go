@@ -3,8 +3,10 @@ package compat_test
 import (
 	"crypto/x509"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"net/http/httptest"
+	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -51,12 +53,13 @@ func TestConfiguration(t *testing.T) {
 			writeFile(t, filepath.Join(dir, "client.pem"), cert)
 			writeFile(t, filepath.Join(dir, "client.key"), key)
 			writeFile(t, filepath.Join(dir, "secret.txt"), secret)
+			check(t, errors.Join(os.Mkdir(filepath.Join(dir, "tables"), 0o700), os.Mkdir(filepath.Join(dir, "uploads"), 0o700)))
 			env := map[string]bool{}
 			var lines strings.Builder
 			for _, m := range variable.FindAllStringSubmatch(c.text, -1) {
 				if !env[m[1]] {
 					env[m[1]] = true
-					fmt.Fprintf(&lines, "%s=%s\n", m[1], secret)
+					fmt.Fprintf(&lines, "%s=%s-%[1]s\n", m[1], secret) // tokens must differ
 				}
 			}
 			writeFile(t, filepath.Join(dir, ".env"), lines.String())

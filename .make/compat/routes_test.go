@@ -11,7 +11,7 @@ import (
 )
 
 // routeCase is a request, and the status that the release gives it. ENTRY stands for the entry of the oldest dead
-// letter, and BATCH for the id of the newest batch.
+// letter, and BATCH and COHORT for the id of the newest batch and cohort.
 type routeCase struct {
 	line, body string
 	status     int
@@ -49,6 +49,12 @@ var routeCases = []routeCase{
 	{"POST /v1/schedules/yearly/run", "", 200}, {"POST /v1/schedules/none/run", "", 404}, {"GET /v1/schedules", "", 200},
 	{"POST /v1/queues/work/pause?job=probe&for=10m", "", 200}, {"POST /v1/queues/work/resume", "", 200},
 	{"PUT /v1/handlers/ping", "", 403}, {"POST /v1/reload", "", 200},
+
+	{"GET /v1/token", "", 200}, {"GET /v1/openapi.json", "", 200},
+	{"POST /v1/cohorts", `{"queue":"held","name":"import","then":{"job":"probe"}}`, 200},
+	{"POST /v1/cohorts/COHORT/messages", `{"messages":[{"job":"probe"}]}`, 200}, {"POST /v1/cohorts/COHORT/seal", "", 200},
+	{"GET /v1/cohorts", "", 200}, {"GET /v1/cohorts/COHORT", "", 200}, {"GET /v1/cohorts/COHORT/members", "", 200},
+	{"POST /v1/cohorts/COHORT/cancel", "", 200}, {"GET /v1/cohorts/none", "", 404},
 }
 
 // The routes of the release answer with the same statuses and fields in the tree, and its metrics are all there.
@@ -74,9 +80,9 @@ func (p *pair) ask(t *testing.T, h *host, method, path, body, token string) outp
 	return out
 }
 
-// fillIn replaces ENTRY or BATCH in a path.
+// fillIn replaces ENTRY, BATCH or COHORT in a path.
 func fillIn(t *testing.T, h *host, path string) string {
-	for word, list := range map[string]string{"ENTRY": "/v1/queues/work/dead", "BATCH": "/v1/batches"} {
+	for word, list := range map[string]string{"ENTRY": "/v1/queues/work/dead", "BATCH": "/v1/batches", "COHORT": "/v1/cohorts"} {
 		if !strings.Contains(path, word) {
 			continue
 		}

@@ -3,6 +3,7 @@ package worker
 import (
 	"cmp"
 	"context"
+	"maps"
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
@@ -16,13 +17,21 @@ import (
 // A queue with the key results stores each task's result after its commit and its follow-up messages, and before its
 // settlement. So a crash repeats the message instead of losing the result.
 
-// headers returns the headers that the handler gets.
+// headers returns the headers that the handler gets. The ticket is between the sender and the hosts.
 func (a *attempt) headers() drivers.Header {
-	if a.q.worker.Results[a.q.name] == nil {
+	_, hasTicket := a.d.Headers[abi.HeaderTicket]
+	storesResults := a.q.worker.Results[a.q.name] != nil
+	if !hasTicket && !storesResults {
 		return a.d.Headers
 	}
-	h := a.d.Headers.Clone()
-	h.Set(results.Header, "host")
+	h := maps.Clone(a.d.Headers)
+	if h == nil {
+		h = drivers.Header{}
+	}
+	delete(h, abi.HeaderTicket)
+	if storesResults {
+		h.Set(results.Header, "host")
+	}
 	return h
 }
 
