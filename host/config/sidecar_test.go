@@ -152,7 +152,7 @@ func TestSidecarStaysWithinBucketsAndJobs(t *testing.T) {
 	}
 	for _, tt := range []struct{ job, sidecar, want string }{
 		{"guesthand.hosts", "kv = {}", "bucket guesthand.hosts is reserved"},
-		{"sqs-tally.0123456789abcdef01234567", "kv = {}", "is reserved"},
+		{"any-tally.0123456789abcdef01234567", "kv = {}", "is reserved"},
 		{"vote-tally.2026", "kv = {}", ""},
 		{"guesthand-hosts", "kv = {}", ""},
 		{"b", `send = ["q/refund"]`, `queue q does not serve the job "refund"`},
