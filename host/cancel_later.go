@@ -25,6 +25,9 @@ func (o *Operations) cancelLater(ctx context.Context, q drivers.Queue, queue str
 	if !searched && !errors.Is(notFound, drivers.ErrUnsupported) {
 		return "", notFound
 	}
+	if err := o.ticketHasEnded(ctx, queue, m.Target); err != nil {
+		return "", err
+	}
 	held, sure, err := o.heldElsewhere(ctx, queue, m.Target)
 	if err != nil {
 		return "", err
@@ -103,6 +106,29 @@ func (o *Operations) hasEnded(ctx context.Context, queue string, t Target) error
 	if err != nil {
 		return err
 	}
+	return o.endedWith(ctx, queue, t, last)
+}
+
+// ticketHasEnded returns ErrNotCancelled if the end of the message with a target's ticket is kept. Ends are kept by job.
+func (o *Operations) ticketHasEnded(ctx context.Context, queue string, t Target) error {
+	store := o.keptOf(queue)
+	if t.Ticket == "" || store == nil {
+		return nil
+	}
+	for _, job := range t.Jobs {
+		end, err := store.End(ctx, Ref{Queue: queue, Job: job, ID: t.ID, Ticket: t.Ticket})
+		if err != nil {
+			return fmt.Errorf("message %s of queue %s: %w", t.ID, queue, err)
+		}
+		if end != nil && end.Row.ID == t.ID {
+			return o.endedWith(ctx, queue, t, end.Row)
+		}
+	}
+	return nil
+}
+
+// endedWith returns ErrNotCancelled if a message is finished after its last run.
+func (o *Operations) endedWith(ctx context.Context, queue string, t Target, last ledger.Row) error {
 	switch last.Settlement {
 	case ledger.Acked, ledger.Rejected:
 		return fmt.Errorf("%w: message %s ended in %s at %s", ErrNotCancelled, t.ID, last.Outcome, last.Finished.Format(time.RFC3339))

@@ -155,3 +155,20 @@ func TestMarkWaitsForItsMessage(t *testing.T) {
 		})
 	}
 }
+
+// The broker cannot search, but the kept end says that this very message is finished. No mark is left for it.
+func TestTicketHasEnded(t *testing.T) {
+	t.Parallel()
+	r := newTwoJobs(t)
+	r.with(stub{})
+	h := r.start()
+	r.sendSame("a", "1", "0", 0)
+	if _, err := h.Await(t.Context(), host.Ref{Queue: "q", Job: "a", ID: "7", Ticket: "1"}); err != nil {
+		t.Fatal(err)
+	}
+	r.sendSame("a", "2", "0", time.Hour)
+	if state, err := h.CancelTarget(t.Context(), "q", host.Target{ID: "7", Jobs: []string{"a"}, Ticket: "1"}); !errors.Is(err, host.ErrNotCancelled) {
+		t.Errorf("CancelTarget() = %s, %v, want %v", state, err, host.ErrNotCancelled)
+	}
+	h.cancels(host.Target{Jobs: []string{"a"}, Ticket: "2"}, host.CancelledLater)
+}
