@@ -274,6 +274,12 @@ func TestResultsReachAStoreThatWasAway(t *testing.T) {
 		other.wantResult(ref("b"), []byte("cake"))
 		h.finish(ref("c"), []byte("milk"))
 		other.wantResult(ref("c"), []byte("milk"))
+
+		shared.away.Store(true) // this time the host keeps running
+		h.finish(ref("d"), []byte("salt"))
+		shared.away.Store(false)
+		time.Sleep(5 * time.Second)
+		other.wantResult(ref("d"), []byte("salt"))
 	})
 }
 

@@ -86,6 +86,12 @@ function both(jobs) {
 describe("host", () => both(jobs));
 describe("fake", () => both(fake));
 
+test("a merged message has the result of the newest", async () => {
+  const [old] = await jobs.sendMany("q", ["old", "new"].map((payload) => ({ job: "newest", payload, headers: { Topic: "js" } })));
+  assert.equal((await jobs.wait(old)).text, "new");
+  assert.equal((await jobs.status(old)).state, "merged");
+});
+
 test("the fake records", async () => {
   const fake = new FakeClient();
   await fake.sendTx(null, "q", { job: "mail", payload: { to: "Ada" }, priority: "high" });

@@ -1,6 +1,7 @@
 // Serves all jobs of the clients' tests.
 const jobs = {
   echo: (message) => message.bytes,
+  newest: (message) => message.bytes,
   small: () => "",
   header: (message) => message.header(message.text),
   fail() {

@@ -88,6 +88,11 @@ class Real(Both, unittest.TestCase):
         self.jobs = Client()
         self.addCleanup(self.jobs.close)
 
+    def test_merged(self):
+        old, _ = self.jobs.send_many("q", [Message("newest", text, headers={"Topic": "py"}) for text in ("old", "new")])
+        self.assertEqual(self.jobs.wait(old), b"new")
+        self.assertEqual(self.jobs.status(old).state, "merged")
+
     def test_delay_of_a_closing_message(self) -> None:
         opened = self.jobs.open_cohort("q", then=Message("header", "Guesthand-Cohort-Delay", delay=0.25))
         self.assertEqual(self.jobs.wait(Sent("q", self.jobs.seal_cohort(opened.id).closing_id)), b"250")
