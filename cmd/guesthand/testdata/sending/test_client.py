@@ -29,7 +29,8 @@ class Both:
         self.assertEqual([self.jobs.wait(s) for s in sent], [b"tea", b"cake"])
 
     def test_duplicate_by_header(self):
-        sent = [self.jobs.send("q", "echo", payload, headers={"guesthand-key": "py-header"}) for payload in ("tea", "cake")]
+        headers = {"guesthand-key": "py-header"}
+        sent = [self.jobs.send("q", "echo", payload, headers=headers) for payload in ("tea", "cake")]
         self.assertEqual([(s.duplicate, self.jobs.wait(s)) for s in sent], [(False, b"tea"), (True, b"tea")])
 
     def test_no_result(self):

@@ -168,8 +168,8 @@ class Client:
     ) -> Cohort:
         """Opens a cohort. Add its members, and then seal it. The same key opens the same cohort.
 
-        `then` is sent when all members have ended, and its delay counts from then. With `hold`, dead letters hold it back
-        until they are replayed.
+        `then` is sent when all members have ended, and its delay counts from then. With `hold`, dead letters hold it
+        back until they are replayed.
         """
         body: Wire = {"queue": queue, "name": name, "key": key or _values.new_id(), "hold": hold}
         if then:
