@@ -32,7 +32,7 @@ type newerParts struct {
 }
 
 func (n newerParts) Get(ctx context.Context, key []byte) ([]byte, error) {
-	if n.newer.Load() {
+	if n.newer.Load() && strings.Contains(string(key), "-") { // the key of a part ends with its number
 		return []byte{99}, nil
 	}
 	return n.Bucket.Get(ctx, key)
