@@ -32,7 +32,8 @@ func (a *attempt) appendEnd(ends []kept.End) []kept.End {
 	}
 	if a.mergedInto != "" {
 		end.Into = &kept.Ref{Job: r.Job, ID: a.mergedInto, Ticket: a.mergedTicket}
-		if a.mergedTicket == r.Ticket || (r.Unique() && a.mergedInto == r.ID) { // a copy must not replace its original's end
+		isCopy := a.mergedTicket == r.Ticket || (a.mergedTicket == "" && r.Unique() && a.mergedInto == r.ID)
+		if isCopy { // it must not replace its original's end
 			return ends
 		}
 	}

@@ -36,6 +36,9 @@ type Label struct {
 // Unique reports whether the message's id was made for this send, so that no other message has it.
 func (r Ref) Unique() bool { return r.ID == r.Ticket }
 
+// Unique is Ref.Unique, unless a sender has used that id again.
+func (l Label) Unique() bool { return l.Ref.Unique() && !l.Superseded }
+
 // idKey is the key of the latest send with an id. job may be "".
 func idKey(queue, job, id string) key { return keyOf("id", queue, job, id) }
 
@@ -169,16 +172,16 @@ func (s *Store) Latest(ctx context.Context, queue, job, id string) (*Label, erro
 	return s.label(ctx, queue, idKey(queue, job, id))
 }
 
-// Label returns the label of the send with r's ticket, or nil if no host has noted it or if it has expired.
+// Label returns the label of the send with r's ticket, or nil if no send with its id is known. If only another send with
+// the id is known, the label has no time.
 func (s *Store) Label(ctx context.Context, r Ref) (*Label, error) {
 	latest, err := s.Latest(ctx, r.Queue, r.Job, r.ID)
 	if latest == nil || latest.Ticket == r.Ticket {
 		return latest, err
 	}
 	own, err := s.label(ctx, r.Queue, ticketKey(r))
-	if own != nil {
-		own.Superseded = true
-	}
+	own = cmp.Or(own, &Label{Ref: r})
+	own.Superseded = true
 	return own, err
 }
 

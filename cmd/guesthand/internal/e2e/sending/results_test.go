@@ -170,6 +170,26 @@ func TestResultsAreKept(t *testing.T) {
 	}
 }
 
+// A sender can use an id again that guesthand has made.
+func TestGeneratedIDIsSentAgain(t *testing.T) {
+	t.Parallel()
+	h := startResultsHost(t, sitetest.EveryBroker["embedded"].Start(t), "")
+	a := connect(t, client.Options{URLs: []string{h.url}})
+	first := a.send("q", client.Message{Job: "alpha", Payload: "first", Delay: time.Hour})
+	a.gets(a.send("q", client.Message{Job: "alpha", ID: first.ID, Payload: "second"}), "alpha second")
+	a.isIn(first, "waiting")
+	h.Must("promote", "q", first.ID)
+	a.gets(first, "alpha first")
+
+	h.Must("pause", "q")
+	topic := map[string]string{"Topic": "t"}
+	old := a.send("q", client.Message{Job: "newest", Headers: topic, Payload: "old"})
+	a.send("q", client.Message{Job: "newest", ID: old.ID, Headers: topic, Payload: "new"})
+	h.Must("resume", "q")
+	a.gets(old, "newest new")
+	a.isIn(old, "merged")
+}
+
 func testResultsWithoutStore(t *testing.T, broker, config string) {
 	s := sitetest.New(t, broker+"[queues.q]\nbroker = 'b'\nlease = '10m'\n[admin]\nlisten = 'none'\n"+config)
 	s.Put("alpha.wasm", guest.JavaScript("handler.js", []byte(resultsHandler)))
