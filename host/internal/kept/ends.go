@@ -16,8 +16,12 @@ import (
 	"github.com/guesthand/guesthand/host/ledger"
 )
 
-// partSize is the most bytes of a result in one entry, because brokers limit the size of values.
-const partSize = 128 << 10
+const (
+	// partSize is the most bytes of a result in one entry, because brokers limit the size of values.
+	partSize = 128 << 10
+	// smallResult is the most bytes of a result in the entry of its end. A broker that refuses the parts still takes the end.
+	smallResult = 16 << 10
+)
 
 // Ref names one send of a message. Job is the job that the message names, whichever handler runs it.
 type Ref struct {
@@ -79,7 +83,7 @@ func (s *Store) appendEnd(entries []entry, e End) []entry {
 	switch {
 	case int64(len(result)) > s.o.Max/4:
 		h.Lost, result = true, nil
-	case len(result) > partSize:
+	case len(result) > smallResult:
 		h.Name = rand.Text()
 		for part := range slices.Chunk(result, partSize) {
 			entries = append(entries, entry{h.partKey(h.Parts), part, s.o.Keep + time.Minute})

@@ -35,6 +35,8 @@ type store struct {
 	drivers.Bucket
 	away atomic.Bool
 	gets atomic.Int64
+	// largest is the size of the largest value that it takes, if it is not 0.
+	largest int
 }
 
 var errAway = errors.New("the store is away")
@@ -49,6 +51,9 @@ func (s *store) Get(ctx context.Context, key []byte) ([]byte, error) {
 func (s *store) Put(ctx context.Context, key, value []byte, ttl time.Duration) error {
 	if s.away.Load() {
 		return errAway
+	}
+	if s.largest > 0 && len(value) > s.largest {
+		return drivers.ErrTooLarge
 	}
 	return s.Bucket.Put(ctx, key, value, ttl)
 }
@@ -281,6 +286,25 @@ func TestResultsReachAStoreThatWasAway(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		other.wantResult(ref("d"), []byte("salt"))
 	})
+}
+
+// A NATS server with a small max_payload refuses large values for good. That must not keep later results from the store.
+func TestStoreRefusesALargeValue(t *testing.T) {
+	for _, size := range []int{100_000, 300_000} {
+		t.Run(strconv.Itoa(size), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				shared := newStore(t)
+				shared.largest = 64 << 10
+				h, other := start(t, t.TempDir(), shared), start(t, t.TempDir(), shared)
+				h.finish(ref("large"), make([]byte, size))
+				h.finish(ref("small"), []byte("tea"))
+				other.wantResult(ref("small"), []byte("tea"))
+				if end := other.end(ref("large")); end == nil || !end.Lost {
+					t.Errorf("End(large) = %.200v, want an end whose result is lost", fmt.Sprint(end))
+				}
+			})
+		})
+	}
 }
 
 func TestLabelsLeadToTheLatestSend(t *testing.T) {

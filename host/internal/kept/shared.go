@@ -12,8 +12,10 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/time/rate"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/logkey"
 )
 
 // BucketName is the bucket of the store that has the entries.
@@ -37,6 +39,7 @@ type shared struct {
 	bucket, existing drivers.Bucket
 	keep             time.Duration
 	log              *slog.Logger
+	tooLarge         rate.Sometimes // limits a warning
 
 	mu       sync.Mutex
 	unlisted []listed      // written by this host, and not yet in the log
@@ -48,7 +51,7 @@ type shared struct {
 }
 
 func newShared(o Options) *shared {
-	return &shared{bucket: o.Bucket, existing: o.Existing, keep: o.Keep, log: o.Logger,
+	return &shared{bucket: o.Bucket, existing: o.Existing, keep: o.Keep, log: o.Logger, tooLarge: rate.Sometimes{Interval: time.Minute},
 		written: make(chan struct{}, 1), changing: make(chan struct{}, 1)}
 }
 
@@ -117,6 +120,8 @@ func (b *shared) putOnce(entries []entry, writeTime time.Duration) (refused []en
 			b.unlisted = append(b.unlisted, listed{e.key, crc32.ChecksumIEEE(e.value)})
 		case errors.Is(errs[i], drivers.ErrQuota):
 			refused = append(refused, e)
+		case errors.Is(errs[i], drivers.ErrTooLarge): // another try would fail too, and hold up all later entries
+			b.tooLarge.Do(func() { b.log.Warn("a result is too large for the store, and is not kept", logkey.Error, errs[i]) })
 		default:
 			err = errs[i]
 		}
