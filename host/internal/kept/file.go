@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -13,10 +14,12 @@ import (
 	"sync"
 	"time"
 
-	_ "modernc.org/sqlite" // the driver for database/sql
+	"modernc.org/sqlite"
+	sqlite3 "modernc.org/sqlite/lib"
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/stored"
+	"github.com/guesthand/guesthand/host/logkey"
 )
 
 // Rows are numbered in the order of their writes, so the oldest come first. owed names the store that is to get a row.
@@ -33,6 +36,8 @@ type File struct {
 	path   string
 	max    int64
 	create bool
+
+	writing sync.Mutex // held during a write that may replace the file
 
 	mu     sync.Mutex
 	db     *sql.DB // nil until the first use
@@ -96,6 +101,32 @@ func prepare(ctx context.Context, db *sql.DB) error {
 	return err
 }
 
+// damaged reports whether an error says that the file is damaged, or is not a database.
+func damaged(err error) bool {
+	e, ok := errors.AsType[*sqlite.Error](err)
+	if !ok {
+		return false
+	}
+	code := e.Code() & 0xff // without the extended part
+	return code == sqlite3.SQLITE_CORRUPT || code == sqlite3.SQLITE_NOTADB
+}
+
+// discard removes the file, so that the next write creates a new one.
+func (f *File) discard() error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.db != nil {
+		_ = f.db.Close() // its content is given up
+		f.db = nil
+	}
+	for _, suffix := range []string{"-wal", "-shm", ""} {
+		if err := os.Remove(f.path + suffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return nil
+}
+
 // Close closes the file for good.
 func (f *File) Close() error {
 	f.mu.Lock()
@@ -119,8 +150,24 @@ func (f *File) get(ctx context.Context, k key) (value []byte, err error) {
 	return value, err
 }
 
-// put stores entries, and drops the expired and the oldest ones. owed names the store in which they belong, or is "".
-func (f *File) put(entries []entry, owed string) error {
+// put stores entries. owed names the store in which they belong, or is "". A host replaces a damaged file, or it could
+// never keep a result again.
+func (f *File) put(entries []entry, owed string, log *slog.Logger) error {
+	f.writing.Lock()
+	defer f.writing.Unlock()
+	damage := f.insert(entries, owed)
+	if !f.create || !damaged(damage) {
+		return damage
+	}
+	if err := f.discard(); err != nil {
+		return errors.Join(damage, err)
+	}
+	log.Warn("the file of results was damaged; its results are lost, and a new file takes its place", logkey.Error, damage)
+	return f.insert(entries, owed)
+}
+
+// insert stores entries, and drops the expired and the oldest ones.
+func (f *File) insert(entries []entry, owed string) error {
 	ctx := context.Background() // the busy timeout bounds the wait, and a deadline would cost each statement a goroutine
 	db, err := f.open(ctx, f.create)
 	if db == nil {

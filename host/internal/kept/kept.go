@@ -156,10 +156,10 @@ func lastOfEach(entries []entry) []entry {
 
 func (s *Store) write(entries []entry) error {
 	if s.shared == nil {
-		return s.o.File.put(entries, "")
+		return s.o.File.put(entries, "", s.o.Logger)
 	}
 	if s.away.Load() {
-		return s.o.File.put(entries, s.o.Broker)
+		return s.o.File.put(entries, s.o.Broker, s.o.Logger)
 	}
 	if !s.o.File.create { // only a host copies from the file
 		return s.shared.put(entries, storeTime)
@@ -168,7 +168,7 @@ func (s *Store) write(entries []entry) error {
 	if storeErr == nil {
 		return nil
 	}
-	if err := s.o.File.put(entries, s.o.Broker); err != nil {
+	if err := s.o.File.put(entries, s.o.Broker, s.o.Logger); err != nil {
 		return errors.Join(storeErr, err)
 	}
 	s.warn("the store does not take the results of messages; until it does, only this host has them", storeErr)

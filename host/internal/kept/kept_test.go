@@ -307,6 +307,28 @@ func TestStoreRefusesALargeValue(t *testing.T) {
 	}
 }
 
+func TestDamagedFileIsReplaced(t *testing.T) {
+	for name, from := range map[string]int{"header": 0, "tables": 4096} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				dir := t.TempDir()
+				h := start(t, dir, nil)
+				h.finish(ref("a"), []byte("tea"))
+				h.stop()
+				path := filepath.Join(dir, "results.db")
+				content, err := os.ReadFile(path)
+				check(t, err)
+				copy(content[from:], bytes.Repeat([]byte("?"), len(content)))
+				check(t, os.WriteFile(path, content, 0o600))
+
+				h = start(t, dir, nil)
+				h.finish(ref("b"), []byte("cake"))
+				h.wantResult(ref("b"), []byte("cake"))
+			})
+		})
+	}
+}
+
 func TestLabelsLeadToTheLatestSend(t *testing.T) {
 	inBothPlaces(t, func(t *testing.T, shared *store) {
 		h := start(t, t.TempDir(), shared)
