@@ -19,7 +19,7 @@ type BulkWriter interface {
 	WriteMany(ctx context.Context, writes []BucketWrite) []error
 }
 
-// Within returns the options with the quota that an Expendable bucket has at a broker of so many bytes; 0 means any size.
+// Within limits an Expendable bucket to an eighth of brokerBytes, the broker's capacity. 0 means that the broker has no limit.
 func (o BucketOptions) Within(brokerBytes int64) BucketOptions {
 	const share, keyCost = 8, 512
 	if most := brokerBytes / share; o.Expendable && most > 0 && (o.MaxBytes == 0 || most < o.MaxBytes) {

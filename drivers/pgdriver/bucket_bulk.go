@@ -7,7 +7,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 )
 
-// A statement makes at most so many writes, and ends after so many bytes. It keeps the bucket locked until it commits.
+// These limit the writes and the bytes of one statement, because it keeps the bucket locked until it commits.
 const (
 	bulkWrites = 256
 	bulkBytes  = 4 << 20

@@ -33,7 +33,7 @@ type Fate struct {
 	ID string `json:"id"`
 	// Ticket tells the message from others with its id. It is "" unless the message's result is kept.
 	Ticket string `json:"ticket,omitempty"`
-	// State is running, waiting, succeeded, cancelled, dead, rejected or unknown. Unknown means that the
+	// State is running, waiting, succeeded, cancelled, merged, dead, rejected or unknown. Unknown means that the
 	// message waits for its first run at a broker that cannot find it, or ended too long ago.
 	State string `json:"state"`
 	// Now says where an unfinished message runs, or what it waits for. It is nil if no host knows.

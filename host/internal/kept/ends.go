@@ -56,7 +56,7 @@ type End struct {
 // head begins the entry of an end. A line break and a small result follow it.
 type head struct {
 	End
-	// A larger result is in so many further entries. Name keeps them apart from those of another run of the message.
+	// Parts is the number of further entries that hold a larger result. Name keeps them apart from those of another run.
 	Parts int    `json:"parts,omitempty"`
 	Name  string `json:"name,omitempty"`
 }

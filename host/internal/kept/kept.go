@@ -31,7 +31,8 @@ const Format = 1
 const (
 	// storeTime is how long the store or the file may take for one read or write.
 	storeTime = 10 * time.Second
-	// hostWriteTime is the same for a write of a running host. Sends and settlements wait for it, and the file is at hand.
+	// hostWriteTime is the same for a write of a running host. It is shorter, because sends and settlements wait for the
+	// write, and because a host can use its file instead.
 	hostWriteTime = 3 * time.Second
 	// copyEvery is how often a host tries to copy entries from its file to a store that was away, copyStep how many at once.
 	copyEvery = 2 * time.Second

@@ -68,7 +68,7 @@ func (b *shared) read(ctx context.Context, key []byte) ([]byte, error) {
 	return value, err
 }
 
-// put stores entries, and drops the oldest ones if there is no room. The store may take so long for each write.
+// put stores entries, and drops the oldest ones if there is no room. writeTime limits each write to the store.
 func (b *shared) put(entries []entry, writeTime time.Duration) (err error) {
 	for {
 		if entries, err = b.putOnce(entries, writeTime); err != nil {
@@ -162,7 +162,7 @@ func inParallel(n int, call func(i int) error) []error {
 	return errs
 }
 
-// makeRoom drops the oldest entries, about twice so many bytes of them. The caller holds changing.
+// makeRoom drops the oldest entries, until it has freed about twice bytes. The caller holds changing.
 func (b *shared) makeRoom(ctx context.Context, bytes int) error {
 	for freed := 0; freed < 2*bytes; {
 		oldest, page, err := b.oldest(ctx)

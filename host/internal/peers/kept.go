@@ -76,8 +76,8 @@ func (l Lookup) Ended(ctx context.Context, m *kept.Label) (*kept.End, error) {
 	return l.endOf(ctx, m, map[death]time.Time{}, true)
 }
 
-// endOf is Ended. replayed has the deaths that an earlier call has found undone, with the time of that. The ledgers are
-// asked if the message may have ended on a host that keeps no results, or with expired if its end may have expired.
+// endOf is Ended for repeated calls. replayed notes when a call has found that a dead letter was replayed. If no end is kept,
+// endOf asks the ledgers in two cases: a host runs that keeps no results, or expired is true and a unique id has no label.
 func (l Lookup) endOf(ctx context.Context, m *kept.Label, replayed map[death]time.Time, expired bool) (*kept.End, error) {
 	store := l.Kept(m.Queue)
 	end, err := store.End(ctx, m.Ref)
