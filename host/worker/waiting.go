@@ -119,7 +119,7 @@ func (w *Worker) Held(f ledger.Filter) (ids map[string]bool, all []Waiting) {
 func (q *queue) held(f ledger.Filter, ids map[string]bool) (here, back []Waiting) {
 	var received []*drivers.Delivery
 	listed := map[[2]string]bool{} // by job and id
-	q.leases.mu.Lock() // for both lists: a message moves from one to the other
+	q.leases.mu.Lock()             // for both lists: a message moves from one to the other
 	for d := q.leases.head.next; d != &q.leases.head; d = d.next {
 		ids[d.ID] = true
 		w := q.describe(d)
