@@ -90,10 +90,10 @@ func (b *bounds) load(a api.OnLoadArgs) error {
 	b.mu.Lock()
 	b.loaded[filepath.ToSlash(name)+a.Suffix] = file
 	b.mu.Unlock()
-	if a.With["type"] != "" || (b.root == "" && packageOf(file) == "") {
+	if b.root == "" && packageOf(file) == "" {
 		return nil
 	}
-	return b.checkSourceMaps(a.Path, file)
+	return b.checkSourceMaps(a.Path, file) // whatever the import's type is, a later plug-in may load the file as code
 }
 
 // virtualPath matches a path of Yarn's Plug'n'Play. The number says how many folders esbuild goes up.
@@ -131,8 +131,9 @@ func (b *bounds) checkSourceMaps(path, file string) error {
 	if err != nil && (b.root != "" || !strings.Contains(filepath.ToSlash(file), ".zip/")) { // only esbuild reads Yarn's archives
 		return err
 	}
-	if packageOf(file) == "" {
-		data, _ = saved.Text(data) // the decoder reports the error
+	if packageOf(file) == "" { // esbuild gets the decoded text of some files, and the bytes of the others
+		text, _ := saved.Text(data) // the decoder reports the error
+		data = slices.Concat(data, []byte("\n"), text)
 	}
 	for _, rest := range bytes.Split(data, []byte(" sourceMappingURL="))[1:] {
 		if bytes.HasPrefix(rest, []byte("data:")) {
