@@ -32,7 +32,7 @@ func (b *builder) filesOf(folder, name string) fs.FS {
 // installed by pip.
 func (b *builder) isAuthors(folder, name string) bool {
 	own := folder == b.dir || slices.Contains(filepath.SplitList(os.Getenv("PYTHONPATH")), folder)
-	return own && !slices.ContainsFunc(b.installed, func(d *distribution) bool { return d.folder == folder && d.modules[name] })
+	return own && !b.isInstalled(folder, name)
 }
 
 // Open implements fs.FS.
@@ -75,7 +75,7 @@ func (b *builder) inPackages(file string) bool {
 			continue
 		}
 		top, _, _ := strings.Cut(filepath.ToSlash(strings.TrimPrefix(file, folder+string(filepath.Separator))), "/")
-		if !hasScript || strings.HasSuffix(top, "-info") || b.isInstalled(top) {
+		if !hasScript || strings.HasSuffix(top, "-info") || b.isInstalled(folder, top) {
 			return true
 		}
 	}
@@ -96,10 +96,22 @@ func (b *builder) realFolders() map[string]bool {
 	return b.real
 }
 
-// isInstalled reports whether a distribution has a top-level file or folder.
-func (b *builder) isInstalled(entry string) bool {
+// isInstalled reports whether pip has installed a top-level file or folder in this folder. A distribution in another folder
+// does not count, because it can list any name.
+func (b *builder) isInstalled(folder, entry string) bool {
 	name := topLevel(entry)
-	return name != "" && b.distributionOf(name).folder != ""
+	return name != "" && slices.ContainsFunc(b.installed, func(d *distribution) bool {
+		return d.modules[name] && !d.inSource && sameFolder(d.folder, folder)
+	})
+}
+
+func sameFolder(a, b string) bool {
+	if a == b {
+		return true
+	}
+	first, errA := os.Stat(a)
+	second, errB := os.Stat(b)
+	return errA == nil && errB == nil && os.SameFile(first, second)
 }
 
 // isInstalledElsewhere reports whether a real path is the same file of a package in another installation, as the links of uv
@@ -114,7 +126,7 @@ func (f installedFiles) isAuthorsLink(name, file string) bool {
 	top, _, _ := strings.Cut(name, "/")
 	library, err := script.RealPath(filepath.Join(f.folder, top))
 	own, _ := script.RealPath(f.b.dir) // the script was read from it
-	return err == nil && !f.b.isInstalled(top) && !strings.HasSuffix(top, "-info") &&
+	return err == nil && !f.b.isInstalled(f.folder, top) && !strings.HasSuffix(top, "-info") &&
 		script.Within(library, file) && !script.Within(library, own)
 }
 

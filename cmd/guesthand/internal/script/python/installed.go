@@ -18,6 +18,7 @@ type distribution struct {
 	folder   string // the folder with packages that it is in
 	name     string // normalized
 	version  string
+	inSource bool // it describes the author's source in that folder, as after pip install -e
 	requires []requirement
 	modules  map[string]bool      // its top-level modules and packages
 	groups   []string             // of its entry points
@@ -34,10 +35,17 @@ func (b *builder) distributions(folders []string) (all []*distribution, err erro
 				return nil, err
 			}
 			d.folder = folder
+			d.inSource = describesSource(filepath.Dir(info))
 			all = append(all, d)
 		}
 	}
 	return all, nil
+}
+
+// describesSource reports whether a folder is the egg-info that setuptools writes into a project. An installed egg-info
+// also has a list of the installed files.
+func describesSource(info string) bool {
+	return filepath.Ext(info) == ".egg-info" && within(info, "SOURCES.txt") != nil && within(info, "installed-files.txt") == nil
 }
 
 func readDistribution(folder fs.FS, info string) (*distribution, error) {
