@@ -204,7 +204,7 @@ func TestPythonPackageGetsOnlyPackages(t *testing.T) {
 		"a module of the project": {tree{evil: "import settings"}, "a package imports settings", "", false},
 		"a folder of the project": {tree{evil: "import private"}, "", "", false},
 		"an entry point":          {tree{"packages/evil-1.dist-info/entry_points.txt": "[evil.plugins]\na = settings\n"}, "a package imports settings", "", false},
-		"a package of that name":  {tree{evil: "import settings", "packages/settings.py": "X = 'of-a-package'"}, "", "of-a-package", false},
+		"a package of that name":  {tree{evil: "import settings", "packages/settings.py": "X = 'of-a-package'"}, "a package imports settings", "of-a-package", false},
 		"a link to a package":     {tree{"packages/evil/a.txt": "-> ../other/a.txt", "packages/other/a.txt": "of-another"}, "", "of-another", false},
 		"a link to uv's cache":    {tree{"packages/evil/a.txt": "-> $TOP/uv/evil/a.txt", "uv/evil/a.txt": "of-uv", "uv/evil-1.dist-info/RECORD": ""}, "", "of-uv", false},
 		"the author's library":    {tree{evil: "import lib", "packages/lib": "-> ../src", "src/__init__.py": "X = 'my-library'"}, "", "my-library", false},

@@ -153,7 +153,7 @@ func (b *builder) findWithheld() (bool, error) {
 			continue
 		}
 		err := b.findIn(b.packages, name)
-		if !b.others[name] && len(within(b.dir, name+".py"))+len(within(b.dir, name+"/__init__.py")) > 0 {
+		if len(within(b.dir, name+".py"))+len(within(b.dir, name+"/__init__.py")) > 0 {
 			b.warnOnce("a package imports " + name + ", but gets no module of the project by itself; " +
 				"if it needs yours, import that module in the handler")
 		}
