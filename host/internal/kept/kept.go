@@ -245,7 +245,7 @@ func (s *Store) copySome(ctx context.Context) (more bool, err error) {
 	if len(entries) == 0 {
 		return false, nil
 	}
-	if err := s.shared.put(entries, storeTime); err != nil {
+	if err := s.shared.put(entries, hostWriteTime); err != nil {
 		return false, err
 	}
 	return true, s.o.File.remove(ctx, entries)

@@ -366,3 +366,24 @@ func TestStampRefusesAnUnknownWish(t *testing.T) {
 		t.Errorf("Stamp() = %v, want ErrInvalid", err)
 	}
 }
+
+func TestDelayedSendsLeaveRoomForResults(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		shared := newStore(t)
+		h := start(t, t.TempDir(), shared)
+		for range 5000 { // more than the bucket has keys
+			h.send(drivers.Message{Job: "job", NotBefore: time.Now().Add(100 * keep)}, drivers.Sent{})
+			time.Sleep(time.Millisecond)
+		}
+		time.Sleep(2 * keep)
+		const n = 1500
+		for i := range n {
+			h.finish(ref(strconv.Itoa(i)), nil)
+			time.Sleep(time.Millisecond)
+		}
+		other := start(t, t.TempDir(), shared)
+		for i := range n {
+			other.wantResult(ref(strconv.Itoa(i)), nil)
+		}
+	})
+}

@@ -120,7 +120,9 @@ func (s *Store) appendLabels(entries []entry, m drivers.Message, l Label) []entr
 	ttl := s.o.Keep
 	if delay := time.Until(due); delay > 0 {
 		l.Due = time.Now().Add(min(delay, maxDelay)).UTC()
-		ttl += min(delay, maxDelay)
+		if s.shared == nil { // in a bucket, an entry that outlasts its page of the log could no longer be dropped
+			ttl += min(delay, maxDelay)
+		}
 	}
 	text, err := json.Marshal(l)
 	if err != nil {

@@ -176,7 +176,8 @@ func (w *waiter) end(ctx context.Context, id string) (*ledger.Row, error) {
 				return answered(id, a), nil
 			}
 		case e := <-endings:
-			if e.err == nil || w.inbox == nil && ctx.Err() == nil {
+			lost := errors.Is(e.err, drivers.ErrTooLarge) // a reply would have come before the end
+			if e.err == nil || lost || (w.inbox == nil && ctx.Err() == nil) {
 				return e.row, e.err
 			}
 		case <-ctx.Done():
