@@ -265,8 +265,12 @@ func (s *Store) Arrive(ctx context.Context, r Ref, queue string, d *drivers.Deli
 		since = d.Received
 	}
 	h, err := s.headOf(ctx, r, since)
-	if h == nil {
+	if err != nil {
 		return Waiting, Details{}, err
+	}
+	if h == nil {
+		state, err := s.arriveWithoutHead(ctx, r, d)
+		return state, Details{}, err
 	}
 	p, err := s.pages.read(ctx, r.page(), since)
 	if err != nil {
@@ -284,9 +288,14 @@ func (s *Store) Arrive(ctx context.Context, r Ref, queue string, d *drivers.Deli
 		}
 		return e.state, all[r.number], err
 	}
-	replayedSince := r.Replays > 0 && d.EnqueuedAt.After(h.Cancelled)
-	if e.state == Withdrawn || (!h.Cancelled.IsZero() && !replayedSince) {
+	if e.state == Withdrawn || r.stoppedBy(h.Cancelled, d) {
 		return Cancelled, Details{}, err
 	}
 	return Waiting, Details{}, err
+}
+
+// stoppedBy reports whether a member must not run, if its cohort was cancelled at this time. A later replay runs.
+func (r Ref) stoppedBy(cancelled time.Time, d *drivers.Delivery) bool {
+	replayedSince := r.Replays > 0 && d.EnqueuedAt.After(cancelled)
+	return !cancelled.IsZero() && !replayedSince
 }

@@ -217,3 +217,18 @@ func TestSpilledCohortsAreListedAndExpire(t *testing.T) {
 		}
 	})
 }
+
+func TestCancelledMembersStayCancelledWhenTheIDReturns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		h := w.host()
+		h.start(cohort.Settings{}, 1)
+		must(h.Cancel(t.Context(), id))
+		w.sweep(time.Minute)
+		must(h.Delete(t.Context(), id))
+		h.start(cohort.Settings{}, 1)
+		w.arrives(0, 0, cohort.Cancelled)
+		w.arrives(0, 1, cohort.Waiting) // a replay after the cancellation runs
+		w.arrives(1, 0, cohort.Waiting)
+	})
+}

@@ -147,3 +147,32 @@ func (s *Store) removeHead(ctx context.Context, h *head) error {
 	})
 	return err
 }
+
+func (l life) markKey() []byte { return []byte(l.key("cancelled", "1")) }
+
+// moveMark stores the mark of a deleted cohort under a key of its own, before a new cohort with the same id replaces the head.
+func (s *Store) moveMark(ctx context.Context, mark *head) error {
+	text, err := mark.Cancelled.MarshalText()
+	if err != nil {
+		return err
+	}
+	return s.o.Bucket.Put(ctx, mark.life().markKey(), text, mark.ttl())
+}
+
+// arriveWithoutHead is Arrive for a member whose cohort is gone. The member runs, unless a moved mark says that it was cancelled.
+func (s *Store) arriveWithoutHead(ctx context.Context, r Ref, d *drivers.Delivery) (State, error) {
+	ctx, cancel := context.WithTimeout(ctx, readTime)
+	defer cancel()
+	text, err := s.o.Existing.Get(ctx, r.markKey())
+	if errors.Is(err, drivers.ErrNotFound) {
+		return Waiting, nil
+	}
+	var cancelled time.Time
+	if err == nil {
+		err = cancelled.UnmarshalText(text)
+	}
+	if err != nil || !r.stoppedBy(cancelled, d) {
+		return Waiting, err
+	}
+	return Cancelled, nil
+}

@@ -79,8 +79,12 @@ func (s *Store) Open(ctx context.Context, id string, c Settings, closing *Messag
 }
 
 func (s *Store) open(ctx context.Context, id string, c Settings, closing Message) (*head, error) {
-	h, err := s.head(ctx, id, time.Now())
-	if !errors.Is(err, drivers.ErrNotFound) {
+	h, err := s.headOrMark(ctx, id, time.Now())
+	if err == nil && h.Deleted {
+		if err := s.moveMark(ctx, h); err != nil {
+			return nil, err
+		}
+	} else if !errors.Is(err, drivers.ErrNotFound) {
 		return h, err
 	}
 	now := time.Now().UTC().Truncate(time.Millisecond)
