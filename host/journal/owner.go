@@ -86,7 +86,7 @@ type reading struct {
 // findOwn reads the journal that the message has had since it was sent or replayed. If there is none, the result has no
 // steps, and the row in which one can begin.
 func (s *Store) findOwn(ctx context.Context, m *Message) (reading, error) {
-	var free, bad reading
+	var free, bad, ownerless reading
 	var unreadable error
 	for _, name := range m.names("") {
 		r, err := s.load(ctx, m, name, m.is)
@@ -96,11 +96,16 @@ func (s *Store) findOwn(ctx context.Context, m *Message) (reading, error) {
 			if unreadable == nil {
 				bad, unreadable = r, err
 			}
-		case err != nil || len(r.steps) > 0:
+		case err != nil || ownerIn(r.steps) != nil:
 			return r, err
+		case len(r.steps) > 0: // a released host has stored it, and this message may have moved to a longer name
+			ownerless = r
 		case free.row == nil:
 			free = r
 		}
+	}
+	if ownerless.row != nil {
+		return ownerless, nil
 	}
 	if unreadable != nil {
 		return bad, unreadable

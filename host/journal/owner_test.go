@@ -161,3 +161,22 @@ func TestCopiesOfAnInboxShareAJournal(t *testing.T) {
 		t.Errorf("the copy repeats %q, want %q", got, ownPast(0))
 	}
 }
+
+// A journal that a released host has begun has no owner. A message that has given way to it must find its own journal again.
+func TestOwnJournalComesBeforeOneWithoutAnOwner(t *testing.T) {
+	s := newStore(t, newBucket(t), "secret")
+	ofJob := func(n int, tally drivers.Tally) *journal.Message {
+		m := message(tally)
+		m.Job, m.Digest = fmt.Sprint("job-", n), fmt.Sprint("digest-", n)
+		return m
+	}
+	released := open(t, s, ofJob(0, drivers.Tally{}))
+	released.Past()[0].Run.Owner = nil
+	add(t, released, call("POST", true), answer(0, 200))
+	add(t, open(t, s, ofJob(1, drivers.Tally{})), call("POST", true), answer(0, 201))
+	for _, n := range []int{1, 0} {
+		if got := shown(open(t, s, ofJob(n, drivers.Tally{Stalls: 1})).Past()); got != ownPast(n) {
+			t.Errorf("job %d repeats %q, want %q", n, got, ownPast(n))
+		}
+	}
+}
