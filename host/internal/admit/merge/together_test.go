@@ -112,6 +112,23 @@ func TestWithOtherFeatures(t *testing.T) {
 				}
 			}
 		},
+		"a cancellation frees only the keys of its handlers": func(t *testing.T, _ *Store) {
+			b := wholeBucket(t)
+			r := unique(New(b.(limit.Bucket)), false)
+			cancel := func(id, handler string) {
+				if err := Cancel(t.Context(), b, "q", id, handler); err != nil {
+					t.Fatal(err)
+				}
+			}
+			r.after(t, 0, message(1), "waits 1s")
+			cancel("1", "other")
+			r.after(t, 0, message(2), "into 1")
+			cancel("1", "job")
+			r.after(t, 0, message(3), "waits 1s")
+			cancel("3", "job")
+			cancel("3", "other") // the first cancellation stays in force
+			r.after(t, 0, message(4), "waits 1s")
+		},
 		"a broker's clock is behind": func(t *testing.T, s *Store) {
 			r, one, two := unique(s, true), message(1), message(2)
 			r.after(t, 30, one, "waits 1s")

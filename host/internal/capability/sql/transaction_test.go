@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgconn"
+
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/capability"
@@ -207,6 +209,43 @@ func TestInboxIsCleaned(t *testing.T) {
 	b.db.watch(t.Context())
 	if n := b.outside("SELECT count(*) FROM guesthand.inbox"); n != "1" {
 		t.Errorf("%s rows are left", n)
+	}
+}
+
+// The migration does not stay in the queue for a lock, where others would wait behind it. It leaves, and tries again.
+func TestMigrationTriesAgainForALock(t *testing.T) {
+	t.Parallel()
+	b := newBench(t, 1)
+	b.server.Exec("DROP TABLE guesthand.inbox")
+	other, err := pgconn.Connect(t.Context(), b.server.URL)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer other.Close(t.Context())
+	if err := other.Exec(t.Context(), "BEGIN; DROP SCHEMA guesthand CASCADE").Close(); err != nil {
+		t.Fatal(err)
+	}
+	done := make(chan error, 1)
+	go func() {
+		_, err := b.db.Migrate(t.Context())
+		done <- err
+	}()
+	const waiting = "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'"
+	for _, want := range []string{"1", "0"} {
+		for end := time.Now().Add(patience); b.outside(waiting) != want; time.Sleep(50 * time.Millisecond) {
+			if time.Now().After(end) {
+				t.Fatalf("the number of sessions that wait for a lock did not become %s", want)
+			}
+		}
+	}
+	if err := other.Exec(t.Context(), "ROLLBACK").Close(); err != nil {
+		t.Fatal(err)
+	}
+	if err := <-done; err != nil {
+		t.Fatalf("Migrate() = %v, want success after the lock was released", err)
+	}
+	if _, err := b.db.Check(t.Context(), true); err != nil {
+		t.Errorf("Check() = %v, want an inbox", err)
 	}
 }
 
