@@ -76,7 +76,7 @@ type fleetEntry struct {
 	HostStatus
 	Cohorts int `json:"cohorts"` // the highest format that it counts members in
 	Results int `json:"results"` // the format in which it keeps results; 0 if it keeps none
-	// Tells is true if it tells a cancelled cohort of the members that it still has.
+	// Tells is true if the host notes in a cancelled cohort that it still holds members; see cohort.Options.AllTell.
 	Tells bool `json:"tells_cohorts"`
 }
 

@@ -8,8 +8,8 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 )
 
-// deferredEvery is how soon a busy queue looks for deferred messages again after it has found too few. So a plain backlog
-// pays for only a few more claims in a second. An idle queue needs none, because ordinary claims take these messages too.
+// deferredEvery is how soon a busy queue looks for deferred messages again after it has found too few. So a backlog
+// without them costs only a few extra claims a second. An idle queue needs no extra claims: ordinary ones take these messages too.
 const deferredEvery = 200 * time.Millisecond
 
 // isDeferred returns the condition that m is a deferred message of a level. It must match the index in

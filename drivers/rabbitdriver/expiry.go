@@ -12,8 +12,8 @@ import (
 	"github.com/guesthand/guesthand/drivers/internal/records"
 )
 
-// A policy with "expires" deletes queues that are not used, with their messages, and AMQP does not show policies. Nobody
-// reads hold queues, the dead queue or a paused work queue. So a host keeps them in use.
+// A policy with "expires" deletes queues that are not used, with their messages, and AMQP does not show policies. Hold
+// queues, the dead queue and a paused work queue have no consumers. So a host keeps them in use.
 //
 // For a classic queue a passive declaration counts as use. For a quorum queue only a consumer or basic.get does, not a
 // declaration (rabbitmq-server#5894) and not a new message. Before RabbitMQ 4.0, a consumer can ask for no messages.
@@ -153,8 +153,8 @@ func (u *user) consumeNothing(ctx context.Context, name string) (tag string, con
 	return tag, <-made, nil
 }
 
-// takeOne replaces the first message of a queue by a copy, if there is one. A message that the broker returned itself
-// would count a delivery. So the end of ctx does not interrupt it.
+// takeOne replaces the first message of a queue by a copy, if there is one. The end of ctx does not interrupt takeOne,
+// because the broker would then requeue the message and count a delivery.
 func (u *user) takeOne(ctx context.Context, name string) (err error) {
 	if u.q.isBlocked() { // no copy could be stored
 		return nil

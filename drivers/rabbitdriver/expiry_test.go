@@ -13,7 +13,7 @@ import (
 )
 
 // A policy deletes unused queues. A delayed message, a retry, a dead letter and the backlog of a paused queue outlive two
-// queues that nobody uses.
+// unused queues.
 func TestExpiresLosesNothing(t *testing.T) {
 	t.Parallel()
 	n := plain.get(t)

@@ -85,7 +85,8 @@ func (q *queue) publicationOf(ctx context.Context, m drivers.Message) (*publicat
 			return nil, err
 		}
 	} else if records.OrderOfID(&drivers.Delivery{ID: m.ID, EnqueuedAt: now}).Series == "" {
-		// A producer's id may come again, and the timestamp has only seconds: too coarse to tell whether a cancellation came first.
+		// A producer may send an id again, and a cancellation applies only to earlier sends. AMQP's timestamp has only seconds,
+		// so the tally header carries the exact time.
 		r := record{Enqueued: now.UnixMilli()}
 		text, err := r.text()
 		if err != nil {

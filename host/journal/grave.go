@@ -20,7 +20,7 @@ import (
 const (
 	// graveTime is how long the store remembers that a dead letter had a journal, after the journal has expired.
 	graveTime = 365 * 24 * time.Hour
-	// maxEarlier is the length of that list. Every broker takes a value of this size.
+	// maxEarlier is the most names in the list of earlier graves. Every broker takes a value of this size.
 	maxEarlier = 10_000
 )
 

@@ -116,8 +116,8 @@ func (s *Store) findOwn(ctx context.Context, m *Message) (reading, error) {
 	return free, nil
 }
 
-// giveWay follows a first part that could not be stored, because there is one. If that is another message's, the journal
-// moves to its next name. Otherwise another run has this message, and the error is engine.ErrTaken.
+// giveWay is called if the first part could not be stored, because its key exists. If the stored part is another message's, the
+// journal moves to its next name. Otherwise another run has this message, and the error is engine.ErrTaken.
 func (j *Journal) giveWay(ctx context.Context) error {
 	from, names := j.row(), j.m.names("")
 	r, err := j.store.load(ctx, j.m, from.name, j.m.is)

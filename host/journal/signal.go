@@ -44,7 +44,7 @@ type waiters struct {
 	// Enqueued helps a broker to find a message by its id. Released hosts leave it out.
 	Enqueued map[string]time.Time `json:",omitempty"`
 	Until    time.Time            // when the last wait ends
-	// Owners tells them from other messages with their ids. Released hosts drop it.
+	// Owners distinguishes the waiting messages from others with the same ids. Released hosts drop this field.
 	Owners map[string][]waiter `json:",omitempty"`
 }
 

@@ -190,7 +190,7 @@ func (s *Store) part(ctx context.Context, row *row, n int) ([]byte, error) {
 	return part, err
 }
 
-// load reads all parts of a row. The error is errOthers unless is accepts their owner. The result always has the row.
+// load reads all parts of a row. The error is errOthers if is(owner) is false. The result always has the row.
 func (s *Store) load(ctx context.Context, m *Message, name string, is func(*tape.Owner) bool) (reading, error) {
 	r := reading{row: newRow(s.secret, name)}
 	var text []byte

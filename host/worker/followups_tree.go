@@ -15,8 +15,8 @@ import (
 )
 
 // A handler that sends messages to itself could fill a broker from one message. So each follow-up message carries how
-// many more may follow from it for free, in Guesthand-Follow-Ups: its share of what its parent had left. Nobody knows the
-// shape of a tree beforehand, so a run that needs more than its share draws the rest from its tree's counter.
+// many more may follow from it for free, in Guesthand-Follow-Ups: its share of what its parent had left. The shape of
+// a tree is not known beforehand, so a run that needs more than its share draws the rest from its tree's counter.
 
 // lineage is what the messages of a run inherit.
 type lineage struct {
@@ -41,7 +41,7 @@ func (a *attempt) place() tree.Place {
 	return tree.Place{Mark: tree.Name(a.q.name, d.Job, d.ID, ticket, in, member, ended, arrival)}
 }
 
-// arrival is how the broker tells the message from others.
+// arrival returns the message's time and order at the broker, which distinguish it from other messages with its id.
 func (d *delivery) arrival() string {
 	if d.Order.Series == "" {
 		return strconv.FormatInt(d.EnqueuedAt.UnixNano(), 10)

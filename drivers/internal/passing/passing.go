@@ -21,7 +21,7 @@ func (t *Turns) Take(n int, deferred, others func(n int) int) int {
 	if passed < n {
 		rest = others(n - passed)
 	}
-	if passed+rest < n && passed == share { // there is no backlog
+	if passed+rest < n && passed == share { // the others have run out, so deferred messages get the rest
 		t.owed = false
 		return passed + rest + deferred(n-passed-rest)
 	}

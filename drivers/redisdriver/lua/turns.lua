@@ -6,7 +6,7 @@ local function firstScore()
   return tonumber(redis.call('ZRANGE', delayed, 0, 0, 'WITHSCORES')[2] or math.huge)
 end
 
--- release makes a due message ready. It leaves one for the list to the caller, and then returns false.
+-- release makes a due message ready. It returns false for a message that the caller must push to the list.
 -- The field deferred counts only for the delivery that has set it, because older hosts do not delete it.
 local function release(id)
   local f = redis.pcall('HMGET', messages .. id, 'headers', 'deferred', 'n')

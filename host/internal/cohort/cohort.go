@@ -11,7 +11,7 @@
 //   - Closing (close.go) fixes the counts in the head, and then sends them.
 //
 // If a host dies between storing and sending, another one finds the cohort in the index (index.go) and sends the rest (sweep.go).
-// It also ends waits that would not end by themselves (stuck.go). free.go makes room in the store.
+// That sweep also ends cohorts that wait for something that may never come (stuck.go). free.go deletes cohorts and their results.
 package cohort
 
 import (
@@ -94,8 +94,9 @@ type Options struct {
 	Ready func(context.Context) error
 	// Open returns a queue, for its counts and dead letters.
 	Open func(ctx context.Context, name string) (drivers.Queue, error)
-	// Held returns the ids of the cohorts of which this host has members. AllTell reports whether all hosts tell of theirs.
-	Held    func() map[string]bool
+	// Held returns the ids of the cohorts whose members this host has received and not yet settled.
+	Held func() map[string]bool
+	// AllTell reports whether every host notes such members in the head of a cancelled cohort. Older hosts do not.
 	AllTell func(context.Context) (bool, error)
 	Logger  *slog.Logger
 }

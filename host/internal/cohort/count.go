@@ -123,7 +123,7 @@ func (s *Store) note(ctx context.Context, h *head, ends []*End) error {
 		return err
 	}
 	s.dropDetails(ctx, h, unnamed(details, written))
-	// Also if no page has changed: the host that changed it may have died before this step.
+	// Update the head even if no page has changed: the host that changed the page may have died before this step.
 	_, err = s.change(ctx, h, func(h *head) error {
 		for index, p := range written {
 			h.take(index, p.sums())

@@ -10,11 +10,11 @@ import (
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
-// The results of members can fill a store. Their ends then wait in the hosts, so that no result is lost. If nobody makes room,
-// the cohort is cancelled or its time runs out. It then gives up its results, so that it can end and the store has room again.
+// The results of members can fill a store. Hosts then keep the members that have ended and retry, so that no result is lost.
+// A cohort that is cancelled or past its deadline drops its results instead, so that it can end and the store has room again.
 
-// orShed makes a change of a cohort. If the store can be read but refuses the change twice, and givenUp says so, the cohort gives
-// up its results first.
+// orShed calls change. If that fails twice although the head can be read, the store is taken to be full. If givenUp accepts
+// the head, orShed then drops the cohort's results, and calls change once more.
 func (s *Store) orShed(ctx context.Context, known *head, givenUp func(*head) bool, change func(*head) error) error {
 	failed := change(known)
 	if failed == nil || Refused(failed) || ctx.Err() != nil {
@@ -41,7 +41,7 @@ func (h *head) givenUp() bool { return !h.Cancelled.IsZero() || time.Now().After
 
 func always(*head) bool { return true }
 
-// shed drops all results of a cohort, and those that are still to come.
+// shed drops the stored results of a cohort, and notes in the head that later results are dropped too.
 func (s *Store) shed(ctx context.Context, h *head) (*head, error) {
 	s.shedding.Lock()
 	defer s.shedding.Unlock()
@@ -78,7 +78,7 @@ func (s *Store) strip(ctx context.Context, h *head, b blob) error {
 	return s.deleteParts(ctx, h, b, parts)
 }
 
-// eachBlob calls f for the blobs with the details of a cohort's members. It skips those that are gone.
+// eachBlob calls f for the blobs with the details of a cohort's members. It skips missing blobs.
 func (s *Store) eachBlob(ctx context.Context, h *head, f func(blob) error) error {
 	for index := 0; index*pageSize < h.Total; index++ {
 		p, err := s.pages.read(ctx, pageName{h.life(), index}, time.Now())
@@ -112,7 +112,7 @@ func (s *Store) Delete(ctx context.Context, id string) (Status, error) {
 	if err := s.eachBlob(ctx, h, func(b blob) error { return s.deleteParts(ctx, h, b, 0) }); err != nil {
 		return Status{}, err
 	}
-	// A full store may have kept it from sending its closing message, which another cohort may wait for.
+	// A full store may have blocked the closing message, and another cohort may wait for that message.
 	if !h.End.Sent {
 		if err := s.sendClosing(ctx, h); err != nil {
 			return Status{}, err

@@ -57,10 +57,10 @@ type head struct {
 	Cancelled time.Time `json:"cancelled,omitzero"`
 	End       *ending   `json:"end,omitempty"`
 
-	// Released hosts drop these.
+	// Released hosts drop these fields when they rewrite the head.
 	Busy    time.Time `json:"busy,omitzero"`     // when a host last had a member, after the cancellation
-	Shed    bool      `json:"shed,omitempty"`    // it keeps no results
-	Deleted bool      `json:"deleted,omitempty"` // it only keeps its members from running
+	Shed    bool      `json:"shed,omitempty"`    // the cohort has given up its results; see free.go
+	Deleted bool      `json:"deleted,omitempty"` // the head is only a mark, so that cancelled members do not run
 }
 
 func headKey(id string) string { return id + "-head" }

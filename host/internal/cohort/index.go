@@ -21,7 +21,7 @@ import (
 const (
 	mainShards  = 8
 	spillShards = 2048
-	// A main shard takes so many cohorts that are not finished, and so many that are.
+	// A main shard lists at most mainOpen unfinished cohorts, and mainFinished finished ones.
 	mainOpen     = 25
 	mainFinished = 25
 	// spillOpen is the size of the other shards.
@@ -30,7 +30,7 @@ const (
 	MaxListed = 100
 	// usedKey exists once a cohort was opened. Hosts without cohorts read nothing else.
 	usedKey = "used"
-	// spilledKey exists while cohorts may have spilled. Each of them gives it a new value.
+	// spilledKey exists while the spill shards may list cohorts. Each cohort that spills gives the key a new value.
 	spilledKey = "spilled"
 )
 
@@ -97,7 +97,7 @@ func (s *Store) enlist(ctx context.Context, h *head) error {
 	return s.o.Bucket.Put(ctx, []byte(spilledKey), []byte(rand.Text()), 0)
 }
 
-// enlistIn adds a cohort to a shard, unless that has so many already.
+// enlistIn adds a cohort to a shard, unless the shard is full. most is its limit of unfinished cohorts.
 func (s *Store) enlistIn(ctx context.Context, n, most int, l listed) (done bool, err error) {
 	if sh, err := s.shards.read(ctx, n, time.Now().Add(-maxAge)); err != nil || len(sh.Open) >= most {
 		return false, err
@@ -176,7 +176,7 @@ func (s *Store) index(ctx context.Context) (all shard, spilled []byte, err error
 	return all, spilled, err
 }
 
-// List returns the newest cohorts. Unfinished ones come first. If there are more than a list takes, it has some of them.
+// List returns the newest cohorts. Unfinished ones come first. Of more than MaxListed cohorts, it returns a part.
 func (s *Store) List(ctx context.Context) ([]Status, error) {
 	index, spilled, err := s.index(ctx)
 	if err != nil {

@@ -11,13 +11,15 @@ import (
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
-// Two things that a cohort waits for may not come, or only much later: the delivery of a cancelled member that is delayed, and
-// the replay of a dead letter that its queue has removed. The sweeper ends both waits.
+// A cohort can get stuck in two ways. A cancelled cohort waits for a member that is delayed for a long time. Or a cohort with
+// Hold waits for the replay of a dead letter that its queue has removed. The sweeper ends both waits.
 
-// quietTime is how long nothing must have happened before that. Hosts tell of their members every busyTick.
+// quietTime is how long a cohort must be idle before the sweeper ends its wait. It is well above busyTick, the interval at
+// which hosts note that they still hold members.
 const quietTime = 10 * time.Second
 
-// patience returns how long nothing must have happened in a cohort. A member whose host has died returns only after its lease.
+// patience returns how long this cohort must be idle. That is a whole lease if its queues may have messages in flight, because
+// a member whose host has died returns only after its lease.
 func (s *Store) patience(ctx context.Context, h *head) (time.Duration, error) {
 	longest := quietTime
 	for _, name := range h.Queues {
@@ -36,7 +38,7 @@ func (s *Store) patience(ctx context.Context, h *head) (time.Duration, error) {
 	return longest, nil
 }
 
-// tellHeld keeps cancelled cohorts from ending while this host has members of them, until ctx ends.
+// tellHeld delays the end of each cancelled cohort while this host holds members of it. It runs until ctx ends.
 func (s *Store) tellHeld(ctx context.Context) {
 	tick := time.NewTicker(busyTick)
 	defer tick.Stop()
@@ -151,7 +153,7 @@ type loss struct {
 	pages pageSums // as they were then
 }
 
-// maxLosses is how many of those the sweeper remembers.
+// maxLosses is how many losses the sweeper remembers.
 const maxLosses = 10_000
 
 // releaseHold counts the dead members of a cohort as dropped, once none of them has a dead letter any more.

@@ -78,7 +78,8 @@ func (w *sweeper) sweep(ctx context.Context) error {
 	return cmp.Or(err, w.o.Ready(ctx))
 }
 
-// sweepSpilled goes on with the lap. After one that has found nothing, no host needs another, unless a cohort has spilled meanwhile.
+// sweepSpilled visits the cohorts in the next window of spill shards. If a whole lap has found none, and no cohort has spilled
+// meanwhile, it removes spilledKey, so that hosts stop reading those shards.
 func (w *sweeper) sweepSpilled(ctx context.Context, spilled []byte) error {
 	w.active.Store(true)
 	if w.window == 0 {

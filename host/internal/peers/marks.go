@@ -23,7 +23,7 @@ const (
 	// markLife is how long a mark lasts, and maxMarks how many there may be at one broker.
 	markLife = 30 * 24 * time.Hour
 	maxMarks = 1000
-	// maxDoubtful is the number of marks from which doubtful ones are refused, so that they leave room for the others.
+	// Once there are maxDoubtful marks, doubtful ones (see State.Cancel) are refused, so that the others still have room.
 	maxDoubtful = maxMarks / 2
 	// marksTick is how soon a host removes the marks of messages that ended there.
 	marksTick = time.Second

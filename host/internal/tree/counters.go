@@ -43,13 +43,13 @@ type Store interface {
 // Counters counts the messages that runs have sent beyond their shares. Its methods may be called concurrently.
 type Counters struct {
 	store  Store
-	failed atomic.Pointer[time.Time] // when the store last did
+	failed atomic.Pointer[time.Time] // when the store last failed
 	shards [shards]shard
 }
 
 // shard has this host's copies of some counters. They count in place of a store that is missing, full or away.
 type shard struct {
-	mu             sync.Mutex // also keeps the runs of one host from making each other's compare-and-swap fail
+	mu             sync.Mutex // held during requests too, so that the runs of one host do not compete at the store
 	recent, former map[string]counter
 }
 
@@ -61,8 +61,8 @@ type counter struct {
 // New returns the counters in a store. If that is nil, the host counts by itself.
 func New(s Store) *Counters { return &Counters{store: s} }
 
-// Draw counts n messages of a run, unless they exceed a bound of their place. It returns how many there was room for; they
-// count only if that is at least n. The answer also holds if the store has failed, which the error then says.
+// Draw counts n messages of a run, unless they exceed a bound of their place. It returns how many messages there was room
+// for, and counts them only if that is at least n. If the store fails, the host counts by itself: room is valid despite the error.
 func (c *Counters) Draw(ctx context.Context, p Place, run string, n int) (room int, failed error) {
 	room = math.MaxInt
 	for _, b := range slices.Backward(p.bounds) {

@@ -29,7 +29,8 @@ const (
 
 // Place is a message's place in its tree.
 type Place struct {
-	// Mark tells the message from those that follow from a second send, which have the same ids. Its copies have the same.
+	// Mark identifies the message. If a producer sends an id twice, the follow-up messages of both sends have the same ids, but
+	// different marks. Copies of a message have the same mark.
 	Mark   string
 	bounds []bound // the tightest last
 }
@@ -101,7 +102,7 @@ func (p Place) Heir(suffix string) Place {
 	return p
 }
 
-// After returns the place of a run's messages, if the run has paid for so many from its share.
+// After returns the place of a run's messages, after the run has paid for some of them from its share.
 func (p Place) After(paid int) Place {
 	p.bounds = slices.Clone(p.bounds)
 	for i := range p.bounds {
