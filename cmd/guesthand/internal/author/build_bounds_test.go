@@ -109,6 +109,8 @@ func TestNpmPackageGetsOnlyPackages(t *testing.T) {
 		"a pattern": {tree{index: `export default (x) => require("../../private/" + x + ".json");`}, refused, "", true},
 		"a pattern with a link": {tree{index: `export default (x) => require("./data/" + x + ".json");`,
 			"node_modules/evil/data/a.json": "-> ../../../secret.json"}, refused, "", true},
+		"its main file, by a path": {tree{"handler.js": `import x from "./node_modules/evil"; export default () => x;`,
+			"node_modules/evil/package.json": `{"name":"evil","main":"../../secret.json"}`}, refused, "", true},
 		"its main file": {tree{"node_modules/evil/package.json": `{"name":"evil","main":"../../secret.json"}`}, refused, "", true},
 		"a source map":  {tree{index: "export default () => 1;\n//# sourceMappingURL=../../secret%2Ejs.map"}, "outside all packages", "", true},
 		"a source map as text": {tree{index: `import x from "./a.js"` + asText,
@@ -120,6 +122,8 @@ func TestNpmPackageGetsOnlyPackages(t *testing.T) {
 		"its own pattern": {tree{index: `export default (x) => require("./data/" + x + ".json");`, "node_modules/evil/data/a.json": `"its-own"`},
 			"", "its-own", false},
 		"the author's import": {tree{"handler.js": `import x from "./a.txt"` + asText, "a.txt": "-> b.txt", "b.txt": "my-own"}, "", "my-own", false},
+		"the author's path to a workspace": {tree{"handler.js": `import x from "./node_modules/own/a.txt"` + asText,
+			"node_modules/own": "-> ../own", "own/a.txt": "my-own"}, "", "my-own", false},
 		"the author's alias": {tree{index: "", "tsconfig.json": `{"compilerOptions":{"paths":{"evil":["./shim.js"]}}}`,
 			"shim.js": `export default () => "my-shim";`}, "", "my-shim", false},
 	} {

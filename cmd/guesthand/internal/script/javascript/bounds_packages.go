@@ -85,6 +85,9 @@ func (b *bounds) blame(build api.PluginBuild, name, importer string, e edge) str
 	case isPackage || importer == "":
 		return ""
 	}
+	if imported == "" {
+		return b.packageAt(filepath.Dir(importer), e.written())
+	}
 	// The author has imported a package, whose main file is elsewhere. But a tsconfig.json can give a file the same name.
 	dir := b.npm.installed(imported, filepath.Dir(importer))
 	if packageOf(dir) == "" {
@@ -99,6 +102,18 @@ func (b *bounds) blame(build api.PluginBuild, name, importer string, e edge) str
 		}
 	}
 	return ""
+}
+
+// packageAt returns the folder of the installed package into which a path in dir points, or "".
+func (b *bounds) packageAt(dir, path string) string {
+	if !filepath.IsAbs(path) {
+		path = filepath.Join(dir, path)
+	}
+	folder := packageOf(path + "/")
+	if folder == "" || !inPackages(path+"/") || b.isAuthors(realPath(folder)+"/") {
+		return ""
+	}
+	return folder
 }
 
 // inWorkspace reports whether a file belongs to a package that a package manager has linked for the files in dir. A link
