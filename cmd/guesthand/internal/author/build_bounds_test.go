@@ -116,7 +116,7 @@ func TestNpmPackageGetsOnlyPackages(t *testing.T) {
 		"a source map as text": {tree{index: `import x from "./a.js"` + asText,
 			"node_modules/evil/a.js": "export default (x) => require.resolve(x);\n//# sourceMappingURL=../../secret.js.map"}, "outside all packages", "", true},
 		"a require":   {tree{index: `module.exports = () => require("../../secret.json");`}, "that import fails when it runs", "", false},
-		"WebAssembly": {tree{index: usesWasm}, "", "", false},
+		"WebAssembly": {tree{index: usesWasm}, "secret.wasm stays out of the module", "", false},
 
 		"another package": {tree{index: `import x from "../other/a.txt"` + asText, "node_modules/other/a.txt": "of-another"}, "", "of-another", false},
 		"its own pattern": {tree{index: `export default (x) => require("./data/" + x + ".json");`, "node_modules/evil/data/a.json": `"its-own"`},

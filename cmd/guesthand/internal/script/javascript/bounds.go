@@ -32,6 +32,8 @@ type bounds struct {
 	loaded  map[string]string  // the real path of each file, by its name in the metafile
 	refused map[[2]string]bool // the imports that fail when they run, by importer and path
 	changed bool               // refused has grown in the last build
+
+	leftOut []string // a warning for each file of WebAssembly that mayCarry has refused inside the root
 }
 
 func newBounds(root, handler string, npm *packages) *bounds {
@@ -204,12 +206,25 @@ func (b *bounds) mayCarry(path string, listed bool) bool {
 	if listed || inPackages(file) {
 		return true
 	}
+	if b.authorNames(filepath.Base(path)) {
+		return true
+	}
+	warning := filepath.Base(path) + ` stays out of the module, because it is outside all packages and your source does not name it; ` +
+		`if the handler needs it, list it in package.json under "guesthand": {"wasm": [...]}`
+	if !slices.Contains(b.leftOut, warning) {
+		b.leftOut = append(b.leftOut, warning)
+	}
+	return false
+}
+
+// authorNames reports whether one of the author's sources contains a file's name.
+func (b *bounds) authorNames(name string) bool {
 	return slices.ContainsFunc(slices.Collect(maps.Values(b.loaded)), func(source string) bool {
 		if !b.isAuthors(source) {
 			return false
 		}
 		data, err := bounded.Text.Read(source)
 		text, _ := saved.Text(data) // the build has read it
-		return err == nil && bytes.Contains(text, []byte(filepath.Base(path)))
+		return err == nil && bytes.Contains(text, []byte(name))
 	})
 }

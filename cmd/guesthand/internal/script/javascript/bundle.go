@@ -153,7 +153,7 @@ func bundle(ctx context.Context, path string, how Options, tsc *compiler, onlyPr
 	if b.script.Sections, refused, err = npm.wasm.Sections(b.script); err == nil {
 		b.script.Library, err = carriedBy(code, b.script.Sections != nil)
 	}
-	b.warnings = append(b.warnings, refused...)
+	b.warnings = slices.Concat(b.warnings, refused, inside.leftOut)
 	return b, err
 }
 
