@@ -59,7 +59,7 @@ func (s *Server) withCohort(w http.ResponseWriter, r *http.Request, f func(host.
 // allowCohort needs all queues of a cohort, because it does not know the jobs of its members.
 func (c caller) allowCohort(of host.Cohort) error {
 	if !c.covers(of.Queue, "") || slices.ContainsFunc(of.Queues, func(queue string) bool { return !c.covers(queue, "") }) {
-		return c.outside("all the queues of a cohort") // their names may be those of others
+		return c.outside("all the queues of a cohort") // the error names no queue, because some may belong to other callers
 	}
 	return nil
 }

@@ -127,7 +127,7 @@ var parameters = map[string]parameter{
 	"traceparent":      {"header", "string", "The W3C trace context"},
 	"after":            {"query", "string", "The last entry of the previous page"},
 	"before":           {"query", "string", "Only before this time, in RFC 3339"},
-	"Guesthand-Result": {"header", "string", "none, if nobody will ask for the result"},
+	"Guesthand-Result": {"header", "string", "none, if no client will ask for the result"},
 	"by":               {"query", "string", "time, queue or job, or several with commas"},
 	"cause":            {"query", "string", "The id of a cause"},
 	"customer":         {"query", "string", "Only this customer"},

@@ -9,8 +9,8 @@ import (
 	"github.com/guesthand/guesthand/host/worker"
 )
 
-// This file decides which handlers a limited caller knows of. A handler belongs to no queue, but its name, errors and grants
-// tell of those who use it.
+// This file decides which handlers a limited caller may see. A handler belongs to no queue, but its name, errors and grants
+// reveal something about the customers that use it.
 
 // handlerFinder is a Host that knows the handlers of its queues.
 type handlerFinder interface {

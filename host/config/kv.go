@@ -19,8 +19,8 @@ type KV struct {
 // maxBucketName is the longest name that every broker accepts.
 const maxBucketName = 128
 
-// hostBucket matches the names of the buckets in which hosts keep their own data, and of those with a queue's digest
-// or id, in which drivers keep the counts of messages.
+// hostBucket matches the reserved bucket names. Hosts keep their own data under guesthand.NAME. Drivers keep the counts of
+// messages under DRIVER-tally.HEX, where HEX is a queue's digest or id.
 var hostBucket = regexp.MustCompile(`^guesthand\.|^[a-z]+-tally\.[0-9a-f]{24,32}$`)
 
 // OfHost reports whether the job's bucket has a name that is reserved for the hosts' own data.

@@ -18,8 +18,8 @@ import (
 
 // This file keeps messages within the keys serves and send_as_customer.
 
-// unserved settles a message for a job that its queue does not serve, and reports whether it is one. It waits like a
-// message without a handler, because another host may already have a newer configuration.
+// unserved reports whether the queue does not serve the message's job, and then settles the message. The message is first
+// put back, like one without a handler, because another host may already have a newer configuration.
 func (a *attempt) unserved() bool {
 	c := a.q.config()
 	err := c.CheckJob(a.d.Job)
@@ -67,8 +67,8 @@ func (a *attempt) allowSend(queue string, m *drivers.Message) error {
 	return nil
 }
 
-// withinGrants fails a durable run that has sent what it may not. Its outbox is not asked while it repeats earlier runs,
-// although the module or the configuration may have changed since then.
+// withinGrants fails a durable run if allowSend refuses one of its follow-up messages. The outbox does not check the sends
+// that a run repeats from its journal, but the module or the configuration may have changed since they were made.
 func (a *attempt) withinGrants(end abi.End) abi.End {
 	if a.journal == nil || (!succeeded(end) && !a.result.KeepSends) {
 		return end
@@ -86,7 +86,8 @@ func (a *attempt) withinGrants(end abi.End) abi.End {
 type customerBond struct {
 	key      limit.Key
 	customer string
-	// needed is true if the message's way reads the key. Other queues may read it in a later follow-up message.
+	// needed is true if the parent's queue, the target queue or the top-level customer uses the key. Otherwise the message
+	// may lack the value, but must not have another one, because a later follow-up message may go to a queue with that key.
 	needed bool
 }
 

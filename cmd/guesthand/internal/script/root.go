@@ -34,7 +34,8 @@ func RealPath(path string) (string, error) {
 }
 
 // Root is a private copy of a folder with other people's source. The copy has only folders, regular files, and links that
-// stay inside. Nobody can change it during the build, and no folder above it has settings or packages of the operator.
+// stay inside. The source's author cannot change it during the build, and no folder above it
+// has settings or packages of the operator.
 type Root struct {
 	Dir     string   // the copy, without links in its path
 	LeftOut []string // the links and special files that the copy lacks, relative to it

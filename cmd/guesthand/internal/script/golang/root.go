@@ -40,7 +40,7 @@ func (o *overlay) confine(ctx context.Context) error {
 	return nil
 }
 
-// nearest returns the file of that name in the package's folder or above it, as far as the root, or "".
+// nearest returns the file of that name in the package's folder or above it, or "". It stops at the root.
 func (o *overlay) nearest(name string) string {
 	for dir := o.dir; script.Within(o.root, dir); dir = filepath.Dir(dir) {
 		if info, err := os.Stat(filepath.Join(dir, name)); err == nil && !info.IsDir() {

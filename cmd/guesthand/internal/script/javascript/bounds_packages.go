@@ -28,7 +28,7 @@ func (b *bounds) isAuthors(file string) bool {
 	return packageOf(file) == "" || packageOf(file) == packageOf(b.handler)
 }
 
-// fileOf returns the real path for a name in the metafile, or "" if it is no file.
+// fileOf returns the real path for a name in the metafile, or "" if the name is not that of a file.
 func (b *bounds) fileOf(name string) string {
 	for {
 		if file, ok := b.loaded[name]; ok {
@@ -42,8 +42,9 @@ func (b *bounds) fileOf(name string) string {
 	}
 }
 
-// checkPackages returns an error for each import that takes a package outside all packages. Some packages only try to
-// require such a file. So the next build leaves these calls to fail when they run.
+// checkPackages returns an error for each import by which a package reaches a file outside all packages. A package may
+// only be trying to require such a file. So for require and import(), it asks for another build, in which the call fails
+// when it runs.
 func (b *bounds) checkPackages(build api.PluginBuild, g *graph) (errs []api.Message) {
 	for _, name := range slices.Sorted(maps.Keys(g.Inputs)) {
 		importer := b.fileOf(name)

@@ -15,8 +15,8 @@ import (
 // esbuild follows the key extends of a tsconfig.json anywhere, and asks no plug-in. So the copy of a root gets files in which
 // that key has the full paths of files inside.
 
-// confineTSConfigs rewrites all such files below root. One of a package loses its settings if it cannot be confined, because
-// they do not apply there anyway.
+// confineTSConfigs rewrites every tsconfig.json and jsconfig.json below root. If a package's file cannot be confined, it is
+// emptied, because esbuild does not apply its settings inside node_modules anyway.
 func confineTSConfigs(root string) error {
 	var ofPackages []string
 	done := map[string]bool{}
@@ -40,7 +40,7 @@ func confineTSConfigs(root string) error {
 	return err
 }
 
-// confineTSConfig rewrites a file and those that it extends. done has the files that are rewritten or on their way to it.
+// confineTSConfig rewrites a file and the files that it extends. done has the files that are, or are being, rewritten.
 func confineTSConfig(root, file string, done map[string]bool) (err error) {
 	if file, err = filepath.EvalSymlinks(file); err != nil || done[file] {
 		return err

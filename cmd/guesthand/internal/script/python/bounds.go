@@ -130,7 +130,8 @@ func (f installedFiles) isAuthorsLink(name, file string) bool {
 		script.Within(library, file) && !script.Within(library, own)
 }
 
-// ofPackages returns those imports of installed packages that the script's folder has nothing for. It withholds the others.
+// ofPackages filters the imports of an installed package. It removes each name that the script's folder also has, and
+// notes the name in withheld for findWithheld.
 func (b *builder) ofPackages(imports []string) []string {
 	return slices.DeleteFunc(imports, func(name string) bool {
 		top := topLevel(name)
@@ -145,8 +146,8 @@ func (b *builder) ofPackages(imports []string) []string {
 	})
 }
 
-// findWithheld looks among the installed packages for one name that the author's code has not imported either. It reports
-// whether there was such a name.
+// findWithheld takes one withheld name that the author's code has not imported, and looks for it only among the installed
+// packages. It reports whether there was such a name.
 func (b *builder) findWithheld() (bool, error) {
 	for _, name := range slices.Sorted(maps.Keys(b.withheld)) {
 		if !b.withheld[name] || b.known[name] {
