@@ -21,6 +21,10 @@ import (
 const (
 	useEvery  = 2 * time.Second
 	takeEvery = 30 * time.Second
+	// A message whose copy has failed goes back with one more delivery, and the broker drops it at its delivery limit. So
+	// after maxFailedCopies in a row, the host takes no message from that queue for the time takeRest.
+	maxFailedCopies = 2
+	takeRest        = 24 * time.Hour
 )
 
 // noCredit makes a consumer that gets no messages. The broker ignores a credit that is not an int64.
@@ -32,7 +36,28 @@ type user struct {
 	s  *session
 	ch *amqp.Channel
 	// holds has the consumers without credit, by step. They stay, so that a round costs nothing for them.
-	holds map[int]<-chan amqp.Delivery
+	holds    map[int]<-chan amqp.Delivery
+	failures copyFailures
+}
+
+// copyFailures has the failed copies in a row, by queue.
+type copyFailures map[string]struct {
+	n    int
+	last time.Time
+}
+
+func (c copyFailures) note(queue string, failed bool) {
+	if !failed {
+		delete(c, queue)
+		return
+	}
+	f := c[queue]
+	f.n, f.last = f.n+1, time.Now()
+	c[queue] = f
+}
+
+func (c copyFailures) rests(queue string) bool {
+	return c[queue].n >= maxFailedCopies && time.Since(c[queue].last) < takeRest
 }
 
 // keepInUse runs until the queue is closed.
@@ -47,7 +72,7 @@ func (q *queue) keepInUse() {
 	if q.limited() {
 		every = q.d.o.takeEvery
 	}
-	u := user{q: q}
+	u := user{q: q, failures: copyFailures{}}
 	defer u.closeChannel()
 	failed := false
 	for pause(ctx, every); ctx.Err() == nil; pause(ctx, every) {
@@ -159,6 +184,9 @@ func (u *user) takeOne(ctx context.Context, name string) (err error) {
 	if u.q.isBlocked() { // no copy could be stored
 		return nil
 	}
+	if u.failures.rests(name) {
+		return fmt.Errorf("the copies of messages in queue %s have failed; the next try is within %s", name, takeRest)
+	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callWait)
 	defer cancel()
 	if name != u.q.n.dead {
@@ -186,6 +214,7 @@ func (u *user) replaceFirst(ctx context.Context, name string) error {
 		u.q.publish(ctx, []*publication{p})
 		err = p.err
 	}
+	u.failures.note(name, err != nil)
 	if err != nil {
 		u.closeChannel() // returns the message
 		return fmt.Errorf("copy the first message of queue %s: %w", name, err)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/stored"
+	"github.com/guesthand/guesthand/host/internal/durable/tape"
 )
 
 // A replay changes the time of a message, and with it the name of its journal. So a dead letter has a grave: a value with that
@@ -109,6 +110,14 @@ func (s *Store) graves(ctx context.Context, m *Message) ([]string, error) {
 // Without tickets, the dead letters of one job with the same id and payload are equal. Each replay then takes a journal that
 // no other has taken.
 func (s *Store) findBuried(ctx context.Context, m *Message) (reading, error) {
+	r, err := s.findBuriedOf(ctx, m, m.sameSend)
+	if r.row == nil && err == nil && m.Inbox { // it may have shared the journal of a copy
+		return s.findBuriedOf(ctx, m, m.is)
+	}
+	return r, err
+}
+
+func (s *Store) findBuriedOf(ctx context.Context, m *Message, owns func(*tape.Owner) bool) (reading, error) {
 	names, err := s.graves(ctx, m)
 	if err != nil {
 		return reading{}, err
@@ -116,7 +125,7 @@ func (s *Store) findBuried(ctx context.Context, m *Message) (reading, error) {
 	var free, taken reading
 	var unreadable error
 	for _, name := range names {
-		r, err := s.load(ctx, m, name, m.sameSend)
+		r, err := s.load(ctx, m, name, owns)
 		if err == nil && r.parts == 0 {
 			err = &BadError{"it has expired (durable.keep)"}
 		}

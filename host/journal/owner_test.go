@@ -157,8 +157,18 @@ func TestCopiesOfAnInboxShareAJournal(t *testing.T) {
 	twinsBy["ticket"](b, 1)
 	a.Inbox, b.Inbox = true, true
 	add(t, open(t, s, a), call("POST", true), answer(0, 200))
-	if got := shown(open(t, s, b).Past()); got != ownPast(0) {
+	j := open(t, s, b)
+	if got := shown(j.Past()); got != ownPast(0) {
 		t.Errorf("the copy repeats %q, want %q", got, ownPast(0))
+	}
+	if err := s.Bury(t.Context(), b, j); err != nil {
+		t.Fatal(err)
+	}
+	replayed := message(drivers.Tally{Prior: 2})
+	twinsBy["ticket"](replayed, 1)
+	replayed.Inbox, replayed.EnqueuedAt = true, replayed.EnqueuedAt.Add(time.Hour)
+	if got := shown(open(t, s, replayed).Past()); !strings.HasPrefix(got, ownPast(0)) {
+		t.Errorf("the copy's replay repeats %q, want %q first", got, ownPast(0))
 	}
 }
 
