@@ -258,7 +258,7 @@ func (c *Client) Await(ctx context.Context, r host.Ref) (*ledger.Row, error) {
 	}
 }
 
-// ended reports whether the first of Runs has ended the message for good.
+// ended reports whether the first of Runs has ended the message permanently.
 func (f Fate) ended(waited bool) bool {
 	if len(f.Runs) == 0 || !f.Runs[0].Final() {
 		return false

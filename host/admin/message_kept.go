@@ -145,7 +145,7 @@ func (s *Server) describeUnfinished(ctx context.Context, l peers.Lookup, q quest
 	return nil
 }
 
-// addRuns sets the runs that the ledgers have. Somebody who browses also sees those of other messages with the id.
+// addRuns sets the runs that the ledgers have. A person who browses also sees those of other messages with the id.
 func (s *Server) addRuns(ctx context.Context, l peers.Lookup, q question, m *kept.Label, f *Fate) error {
 	runs, err := s.view.AllRuns(ctx, ledger.Filter{ID: m.ID, Queue: m.Queue, Limit: maxPage})
 	if err != nil && !errors.Is(err, host.ErrNoLedger) {

@@ -20,7 +20,7 @@ func (q *queue) keepEnds(batch []settlement) {
 	}
 }
 
-// appendEnd adds the end of the attempt's message, unless nobody can wait for it or it was added before.
+// appendEnd adds the end of the attempt's message, unless no sender can wait for it or it was added before.
 func (a *attempt) appendEnd(ends []kept.End) []kept.End {
 	r, waited := kept.RefOf(a.q.name, a.d.Delivery)
 	if !waited || a.q.kept == nil || a.endKept {

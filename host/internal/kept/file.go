@@ -127,7 +127,7 @@ func (f *File) discard() error {
 	return nil
 }
 
-// Close closes the file for good.
+// Close closes the file permanently.
 func (f *File) Close() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -126,7 +126,7 @@ func (l Lookup) isAbout(m *kept.Label, queue, handler string, at time.Time) bool
 	return queue == m.Queue && handler == l.handlerOf(m) && (m.Unique() || sinceItsSend)
 }
 
-// Unfinished returns where a message runs or waits, as far as the hosts and its label say. It does not search the broker,
+// Unfinished returns where a message runs or waits, according to the hosts. It does not search the broker,
 // so it costs the same behind any backlog.
 func (l Lookup) Unfinished(ctx context.Context, m *kept.Label) (ask.Gathered[worker.Waiting], error) {
 	all, err := l.allKnown(ctx, ledger.Filter{Queue: m.Queue, ID: m.ID})

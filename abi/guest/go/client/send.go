@@ -36,7 +36,7 @@ type Message struct {
 	Priority Priority
 	Headers  map[string]string
 	ID       string // the default is a new UUID
-	NoResult bool   // nobody will wait for the result, so the hosts need not keep it
+	NoResult bool   // the application will not wait for the result, so the hosts need not keep it
 }
 
 // Sent names a message. To ask about it in another process, fill in Queue, ID, Job and Ticket. Queue and ID alone name the

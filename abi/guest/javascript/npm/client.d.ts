@@ -27,7 +27,7 @@ export interface SendOptions {
   headers?: Record<string, string>;
   /** The default is a new UUID. */
   id?: string;
-  /** If false, nobody will wait for the result, so the hosts need not keep it. */
+  /** If false, the application will not wait for the result, so the hosts need not keep it. */
   result?: boolean;
 }
 

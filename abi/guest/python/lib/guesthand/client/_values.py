@@ -37,7 +37,7 @@ class Message:
     priority: Priority | None = None
     headers: Mapping[str, str] | None = None
     id: str = ""  # the default is a new UUID
-    result: bool = True  # False: nobody will wait for the result, so the hosts need not keep it
+    result: bool = True  # False: the application will not wait for the result, so the hosts need not keep it
 
 
 @dataclass
