@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/cli"
+	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 )
 
@@ -154,6 +155,17 @@ type meteredQueue struct {
 	drivers.Queue
 	m      *meter
 	starts drivers.StartRecorder // nil if the driver records no starts
+}
+
+// Send takes the host's headers off a message that needs no result, so that it looks like one from another program.
+func (q *meteredQueue) Send(ctx context.Context, ms []drivers.Message) []drivers.Sent {
+	ms = slices.Clone(ms)
+	for i, m := range ms {
+		if _, plain := m.Headers[abi.HeaderResult]; plain && q.m.of(&drivers.Delivery{ID: m.ID}) != nil {
+			ms[i].Headers = nil
+		}
+	}
+	return q.Queue.Send(ctx, ms)
 }
 
 func (q *meteredQueue) Receive(ctx context.Context, n int) ([]*drivers.Delivery, error) {
