@@ -131,7 +131,7 @@ func (s *Server) describeUnfinished(ctx context.Context, l peers.Lookup, q quest
 		f.State, f.TimedOut = stateOf(f.Runs[0]), false
 		return nil
 	case !m.Sent.IsZero():
-		asSent, err := l.AsSent(m)
+		asSent, err := l.AsSent(m, f.Runs)
 		if err != nil {
 			return err
 		}

@@ -154,13 +154,16 @@ func (l Lookup) AtBroker(ctx context.Context, m *kept.Label) ([]worker.Waiting, 
 	return slices.DeleteFunc(all, func(w worker.Waiting) bool { return w.Ticket != m.Ticket }), err
 }
 
-// AsSent describes a message that still waits for its first run.
-func (l Lookup) AsSent(m *kept.Label) (worker.Waiting, error) {
+// AsSent describes a message that no host lists, from its label and from its runs, the newest first.
+func (l Lookup) AsSent(m *kept.Label, runs []ledger.Row) (worker.Waiting, error) {
 	d := &drivers.Delivery{ID: m.ID, Job: m.Job, EnqueuedAt: m.Sent, Headers: drivers.Header{abi.HeaderTicket: {m.Ticket}}}
 	if m.Due.After(time.Now()) {
 		d.NotBefore = m.Due
 	}
 	all := []worker.Waiting{worker.AtBroker(l.Config().Queues[m.Queue], d)}
+	if len(runs) > 0 && !runs[0].Final() && l.IsRunOf(m, runs[0]) { // its host does not list it while it settles that run
+		all[0] = l.waitingRow(runs[0])
+	}
 	err := l.block(all)
 	return all[0], err
 }
