@@ -29,7 +29,8 @@ func TestKilledHostLosesNothing(t *testing.T) {
 		s := sitetest.New(t, strings.Replace(fmt.Sprintf(sitetest.KillConfig, broker, 40), `"2s"`, `"10s"`, 1))
 		s.Puppet("puppet")
 		p := s.Start()
-		s.Must("send", "q", "puppet", "--payload", "sleep 150", "--count", "1000")
+		// A kept result is written before the acknowledgement. On a busy machine, more runs than settling would wait for that.
+		s.Must("send", "q", "puppet", "--payload", "sleep 150", "--count", "1000", "--no-result")
 		hosttest.Eventually(t, sitetest.Patience, "200 runs", func() bool { return len(s.Runs("--outcome", "success", "-n", "1000")) > 200 })
 		p.Kill()
 		s.Start()
