@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -261,16 +262,17 @@ func code(err error) int {
 }
 
 // inspect returns how many messages wait in a queue, or errNoQueue.
-func (q *queue) inspect(ctx context.Context, s *session, name string) (n int, err error) {
-	err = withChannel(ctx, s, func(ch *amqp.Channel) error {
+func (q *queue) inspect(ctx context.Context, s *session, name string) (int, error) {
+	var n atomic.Int64 // the request may outlast this function
+	err := withChannel(ctx, s, func(ch *amqp.Channel) error {
 		state, err := ch.QueueDeclarePassive(name, true, false, false, false, nil)
-		n = state.Messages
+		n.Store(int64(state.Messages))
 		return err
 	})
 	if code(err) == amqp.NotFound {
 		err = fmt.Errorf("queue %s: %w", name, errNoQueue)
 	}
-	return n, err
+	return int(n.Load()), err
 }
 
 // newborn is how long a new quorum queue is not used. RabbitMQ stores the names of such queues half a second after
