@@ -288,7 +288,7 @@ func TestResultsReachAStoreThatWasAway(t *testing.T) {
 	})
 }
 
-// A NATS server with a small max_payload refuses large values for good. That must not keep later results from the store.
+// A NATS server with a small max_payload refuses large values permanently. That must not keep later results from the store.
 func TestStoreRefusesALargeValue(t *testing.T) {
 	for _, size := range []int{100_000, 300_000} {
 		t.Run(strconv.Itoa(size), func(t *testing.T) {

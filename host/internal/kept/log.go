@@ -27,7 +27,7 @@ var headKey = []byte("head")
 
 func pageKey(n uint64) []byte { return strconv.AppendUint([]byte("page-"), n, 10) }
 
-// listed is an entry in the log. Its checksum tells whether the entry was written again.
+// listed is an entry in the log. Its checksum shows whether the entry was written again.
 type listed struct {
 	key key
 	sum uint32

@@ -68,7 +68,7 @@ func (b *shared) read(ctx context.Context, key []byte) ([]byte, error) {
 	return value, err
 }
 
-// put stores entries, and drops the oldest ones if there is no room. writeTime limits each write to the store.
+// put stores entries, and drops the oldest entries if the bucket is full. writeTime limits each write to the store.
 func (b *shared) put(entries []entry, writeTime time.Duration) (err error) {
 	for {
 		if entries, err = b.putOnce(entries, writeTime); err != nil {

@@ -265,7 +265,7 @@ func TestThousandClientsWait(t *testing.T) {
 	answered.Wait()
 }
 
-// get returns the status 0 and the error if there is no answer.
+// get returns the status 0 and the error if the request fails.
 func get(ctx context.Context, address string) (status int, body string) {
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
 	if err != nil {
