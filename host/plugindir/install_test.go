@@ -13,9 +13,6 @@ import (
 // install installs a module, and returns the change that follows.
 func (f *fixture) install(job string, module []byte) plugindir.Change {
 	f.t.Helper()
-	for len(f.changes) > 0 {
-		<-f.changes
-	}
 	if err := f.Install(job, module); err != nil {
 		f.t.Fatal(err)
 	}
@@ -41,6 +38,7 @@ func TestRefusedInstallChangesNoFile(t *testing.T) {
 			t.Parallel()
 			good := version(t, 'A')
 			f := start(t, map[string][]byte{"old.wasm": good})
+			f.await("old", plugindir.Loaded)
 			for i, job := range []string{"new", "old"} {
 				if c := f.install(job, module); c.Kind != plugindir.Refused || c.Job != job {
 					t.Fatalf("Install(%s) led to %+v, want a refusal", job, c)
