@@ -92,6 +92,37 @@ func TestFollowUpsStayWithinTheirJobs(t *testing.T) {
 	}
 }
 
+func TestFollowUpsStayWithinTheirCeleryTask(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, quick+`
+[queues.celery]
+broker = "b"
+jobs = { "shop.mail" = "shop" }
+[handlers.one]
+send = ["celery/shop.mail"]
+[handlers.shop]
+send = ["celery/shop.mail"]
+[handlers.listed]
+send = ["celery/shop.mail", "celery/shop"]
+[handlers.whole]
+send = ["celery"]
+`)
+	r.installEffects("one", "shop", "listed", "whole")
+	h := r.start()
+	for _, tt := range []struct {
+		sender, task string
+		want         int32
+	}{
+		{"one", "shop.mail", 0}, {"one", "shop.refund", abi.ErrNotGranted},
+		{"shop", "shop.refund", 0}, {"listed", "shop.refund", 0}, {"whole", "shop.refund", 0},
+	} {
+		send := hosttest.Op('s', "celery shop.mail\ntask: "+tt.task, 0, succeeds)
+		if got := codes(t, h.end(h.send(tt.sender, send))); !slices.Equal(got, []int32{tt.want}) {
+			t.Errorf("the handler %s sent the task %s as shop.mail and got %v, want %d", tt.sender, tt.task, got, tt.want)
+		}
+	}
+}
+
 func TestSendAsCustomer(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, quick+`
@@ -161,19 +192,27 @@ send_as_customer = false
 
 func TestCheckReach(t *testing.T) {
 	t.Setenv("TOKEN", strings.Repeat("t", 32))
-	const queues = quick + "[queues.listed]\nbroker = \"b\"\nserves = [\"a\"]\n[queues.one]\nbroker = \"b\"\nhandler = \"b\"\n[handlers.refund]\n"
+	const queues = quick + "[queues.listed]\nbroker = \"b\"\nserves = [\"a\"]\n[queues.one]\nbroker = \"b\"\nhandler = \"b\"\n" +
+		"[queues.celery]\nbroker = 'b'\nhandler = 'shop'\n[handlers.refund]\n"
 	const token = "[admin.tokens.shop]\ntoken = \"env:TOKEN\"\n"
 	for settings, want := range map[string]string{
-		token + "roles = ['send']\nqueues = ['q']":                    "[admin.tokens.shop] can run every handler (such as refund), because it has all of queue q",
-		token + "roles = ['read']\nqueues = ['q']":                    "[admin.tokens.shop] covers the messages of every handler",
-		token + "roles = ['send']\nqueues = ['q/a', 'listed', 'one']": "",
-		token + "roles = ['send']":                                    "",
-		token + "roles = ['deploy']\nqueues = ['q/a']":                "can replace the handler a, which also runs for queue listed;",
-		token + "roles = ['deploy']\nqueues = ['q/a', 'listed/a']":    "",
-		"[handlers.a]\nsend = ['q', 'one']":                           "handler a can run every other handler (such as refund), because its send has all of queue q",
-		"[handlers.a]\nsend = ['q/refund', 'listed', 'one']":          "",
+		token + "roles = ['send']\nqueues = ['q']":                               "[admin.tokens.shop] can run every handler (such as refund), because it has all of queue q",
+		token + "roles = ['read']\nqueues = ['q']":                               "[admin.tokens.shop] covers the messages of every handler",
+		token + "roles = ['send']\nqueues = ['q/a', 'listed', 'one']":            "",
+		token + "roles = ['send']":                                               "",
+		token + "roles = ['deploy']\nqueues = ['q/a']":                           "can replace the handler a, which also runs for queue listed;",
+		token + "roles = ['deploy']\nqueues = ['q/a', 'listed/a']":               "",
+		token + "roles = ['send']\nqueues = ['celery/shop.mail', 'celery/shop']": "can start every Celery task of the handler shop, not only celery/shop.mail",
+		token + "roles = ['read']\nqueues = ['celery/shop.mail', 'celery/shop']": "",
+		token + "roles = ['send']\nqueues = ['celery/shop', 'one/x', 'one/b']":   "",
+		"[handlers.a]\nsend = ['q', 'one']":                                      "handler a can run every other handler (such as refund), because its send has all of queue q",
+		"[handlers.a]\nsend = ['q/refund', 'listed', 'one']":                     "",
 	} {
-		got := strings.Join(host.CheckReach(newRig(t, queues+settings).parse(), nil), "\n")
+		c := newRig(t, queues+settings).parse()
+		celery := c.Queues["celery"]
+		celery.Format = "celery" // a file cannot say so for the memory broker
+		c.Queues["celery"] = celery
+		got := strings.Join(host.CheckReach(c, nil), "\n")
 		if !strings.Contains(got, want) || (want == "" && got != "") {
 			t.Errorf("CheckReach() with\n%s\n= %q, want %q", settings, got, want)
 		}
@@ -194,9 +233,10 @@ func TestDurableRunKeepsNoOldGrant(t *testing.T) {
 func TestBackgroundWorkKeepsToItsGrants(t *testing.T) {
 	t.Parallel()
 	const script = `let said;
-try { guesthand.send({ queue: "q", job: guesthand.config("to") }); } catch (e) { said = e.message; }
+try { guesthand.send({ queue: "q", job: guesthand.config("to"), headers: { task: "shop.refund" } }); } catch (e) { said = e.message; }
 export default () => said ?? "sent";`
-	r := newRig(t, quick+`serves = ["free", "bound", "astray"]
+	r := newRig(t, quick+`serves = ["free", "bound", "astray", "task"]
+jobs = { "shop.mail" = "bound" }
 [limits]
 instances = "worker"
 start_timeout = "2m"
@@ -210,8 +250,11 @@ send_as_customer = true
 [handlers.astray]
 send = ["q"]
 config = { to = "refund" }
+[handlers.task]
+send = ["q/shop.mail"]
+config = { to = "shop.mail" }
 `)
-	want := map[string]string{"free": "sent", "bound": "not granted", "astray": "not granted"}
+	want := map[string]string{"free": "sent", "bound": "not granted", "astray": "not granted", "task": "not granted"}
 	for job := range want {
 		hosttest.Install(t, filepath.Join(r.dir, "plugins"), job, sdk.JavaScript("job.js", []byte(script)))
 	}

@@ -1,6 +1,7 @@
 package host
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/capability"
 	"github.com/guesthand/guesthand/host/internal/capability/builtin"
+	"github.com/guesthand/guesthand/host/internal/onetask"
 	"github.com/guesthand/guesthand/host/logkey"
 	"github.com/guesthand/guesthand/host/metrics"
 )
@@ -24,7 +26,8 @@ func (h *Host) home(handler config.Handler) (engine.Home, error) {
 	if err != nil {
 		return home, err
 	}
-	home.Send, home.SendTotal = h.sendNow, handler.SendTotal
+	home.Send = func(ctx context.Context, s engine.Send) error { return h.sendNow(ctx, s, &handler) }
+	home.SendTotal = handler.SendTotal
 	if handler.SendAsCustomer {
 		home.Send = func(context.Context, engine.Send) error {
 			return fmt.Errorf("%w: with send_as_customer, only the run of a message can send, because background work has no customer",
@@ -47,13 +50,13 @@ func (h *Host) home(handler config.Handler) (engine.Home, error) {
 	return home, nil
 }
 
-func (h *Host) sendNow(ctx context.Context, s engine.Send) error {
+func (h *Host) sendNow(ctx context.Context, s engine.Send, sender *config.Handler) error {
 	q, err := h.metered(ctx, s.Queue)
 	if err != nil {
 		return err
 	}
 	m, to := s.Message, h.Config().Queues[s.Queue]
-	if err := to.CheckJob(m.Job); err != nil {
+	if err := cmp.Or(to.CheckJob(m.Job), onetask.Check(&to, &m, sender)); err != nil {
 		return fmt.Errorf("%w: %s", capability.ErrNotGranted, err.Error())
 	}
 	m.ID = uuid.NewString()

@@ -11,6 +11,7 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/cohort"
+	"github.com/guesthand/guesthand/host/internal/onetask"
 	"github.com/guesthand/guesthand/host/limit"
 	"github.com/guesthand/guesthand/host/logkey"
 	"github.com/guesthand/guesthand/host/policy"
@@ -53,11 +54,15 @@ func (o runOutbox) Check(queue string, m *drivers.Message) error {
 	return o.allowSend(queue, m)
 }
 
-// allowSend refuses a follow-up message for a job that its queue does not serve, or for another customer.
+// allowSend refuses a follow-up message for a job that its queue does not serve, for another Celery task, or for another
+// customer.
 func (a *attempt) allowSend(queue string, m *drivers.Message) error {
 	to := a.q.worker.Config().Queues[queue]
 	if err := to.CheckJob(m.Job); err != nil {
 		return errors.New(err.Error()) // as drivers.ErrInvalid, the handler would hear of a malformed call
+	}
+	if err := onetask.Check(&to, m, a.plugin.Handler()); err != nil {
+		return err
 	}
 	for _, b := range a.customerBonds(queue) {
 		if err := b.check(m); err != nil {

@@ -40,6 +40,10 @@ func tokenReach(c *config.Config, name string, jobs []string) (warnings []string
 		warnings = append(warnings, fmt.Sprintf("[admin.tokens.%s] %s every handler%s, because it has %s",
 			name, verb, examples(jobs), remedy(open)))
 	}
+	if place, handler := celeryTask(c, t); place != "" && slices.Contains(t.Roles, "send") {
+		warnings = append(warnings, fmt.Sprintf("[admin.tokens.%s] can start every Celery task of the handler %s, not only %s; "+
+			"build the tasks that it must not start as another handler", name, handler, place))
+	}
 	if !slices.Contains(t.Roles, "deploy") {
 		return warnings
 	}
@@ -51,6 +55,18 @@ func tokenReach(c *config.Config, name string, jobs []string) (warnings []string
 		}
 	}
 	return warnings
+}
+
+// celeryTask returns the first entry of a token that is a Celery task, and its handler. The token must also list that handler,
+// whose messages select their task by a header.
+func celeryTask(c *config.Config, t config.Token) (place, handler string) {
+	for _, place := range t.Queues {
+		queue, job, named := strings.Cut(place, "/")
+		if q := c.Queues[queue]; named && q.Format == "celery" && q.Route(job) != job {
+			return place, q.Route(job)
+		}
+	}
+	return "", ""
 }
 
 // openQueues returns the entries that are whole queues in which a message can name any handler.
