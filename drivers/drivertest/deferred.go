@@ -78,7 +78,7 @@ func deferredStarvesNothing(s *suite) {
 	s.delayUntilDue(q, ds[1:], nil)
 	got = append(got, s.drainInOrder(q, 9)...)
 	for i, id := range got {
-		if slices.Contains(polls, id) { // those that are due at the same time have no order
+		if slices.Contains(polls, id) { // messages that are due at the same time come in any order
 			got[i] = "poll"
 		}
 	}

@@ -129,7 +129,7 @@ func (s *Scheduler) lastEnded(ctx context.Context, c *Schedule, state *State) (b
 	return s.o.CohortsEnded(ctx, work.Cohorts)
 }
 
-// readNote leaves v as it is if there is no note.
+// readNote decodes the note with a key into v. If the bucket has no such note, v stays unchanged.
 func (s *Scheduler) readNote(ctx context.Context, key []byte, v any) error {
 	text, err := s.o.Bucket.Get(ctx, key)
 	if errors.Is(err, drivers.ErrNotFound) {

@@ -1,0 +1,129 @@
+package drivertest
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/internal/queuetest"
+)
+
+// These cases check a bucket's limits.
+
+func bucketMaxKeys(s *bucketSuite) {
+	const n = 5
+	b := s.open(s.kv, drivers.BucketOptions{MaxKeys: n})
+	for i := range n {
+		s.create(b, fmt.Sprint(i), "v", 0)
+	}
+	s.refused("put over the quota", b.Put(s.ctx, []byte("more"), nil, 0), drivers.ErrQuota)
+	s.refused("create over the quota", b.Create(s.ctx, []byte("more"), nil, time.Hour), drivers.ErrQuota)
+	s.refused("create of what is there", b.Create(s.ctx, []byte("0"), nil, 0), drivers.ErrExists)
+	s.put(b, "0", "replaced", 0)
+	s.get(b, "0", "replaced")
+	s.absent(b, "more")
+	if err := b.Delete(s.ctx, []byte("1")); err != nil {
+		s.Fatal(err)
+	}
+	s.put(b, "more", "v", 0)
+	s.refused("put over the quota again", b.Put(s.ctx, []byte("1"), nil, 0), drivers.ErrQuota)
+	free := s.open(s.kv, drivers.BucketOptions{Name: s.name + "-free"})
+	for i := range 2 * n {
+		s.put(free, fmt.Sprint(i), "v", 0)
+	}
+}
+
+func bucketWriteMany(s *bucketSuite) {
+	const n = 300
+	b := s.open(s.kv, drivers.BucketOptions{MaxKeys: n})
+	bulk, ok := b.(drivers.BulkWriter)
+	if !ok {
+		s.Skip("the bucket does not implement drivers.BulkWriter")
+	}
+	writes := []drivers.BucketWrite{{Key: []byte("absent"), Delete: true}}
+	for i := range n {
+		writes = append(writes, drivers.BucketWrite{Key: fmt.Append(nil, i), Value: []byte("v"), TTL: time.Hour})
+	}
+	writes = append(writes, drivers.BucketWrite{Key: []byte("more")}, drivers.BucketWrite{},
+		drivers.BucketWrite{Key: []byte("0"), Delete: true}, drivers.BucketWrite{Key: []byte("empty")})
+	want := make([]error, len(writes))
+	want[n+1], want[n+2] = drivers.ErrQuota, drivers.ErrInvalid
+	for i, err := range bulk.WriteMany(s.ctx, writes) {
+		s.refused(fmt.Sprint("write ", i), err, want[i])
+	}
+	s.absent(b, "0")
+	s.absent(b, "more")
+	s.get(b, fmt.Sprint(n-1), "v")
+	s.get(b, "empty", "")
+}
+
+func bucketMaxBytes(s *bucketSuite) {
+	value := strings.Repeat("v", 8<<10)
+	b := s.open(s.kv, drivers.BucketOptions{MaxBytes: int64(8 * len(value))})
+	stored := 0
+	for ; stored < 16; stored++ {
+		err := b.Put(s.ctx, fmt.Append(nil, stored), []byte(value), 0)
+		if errors.Is(err, drivers.ErrQuota) {
+			break
+		}
+		if err != nil {
+			s.Fatal(err)
+		}
+	}
+	// A broker may count a few bytes extra for each key.
+	if stored < 7 || stored > 12 {
+		s.Fatalf("%d values of an eighth of the quota were stored", stored)
+	}
+	s.refused("create over the quota", b.Create(s.ctx, []byte("more"), []byte(value), 0), drivers.ErrQuota)
+	s.put(b, "0", strings.Repeat("w", len(value)), 0)
+	s.put(b, "1", "small", 0)
+	s.put(b, "more", value[:4<<10], 0)
+	err := b.Put(s.ctx, []byte("0"), bytes.Repeat([]byte("w"), 20*len(value)), 0)
+	if !errors.Is(err, drivers.ErrQuota) && !errors.Is(err, drivers.ErrTooLarge) {
+		s.Fatalf("a value larger than the bucket: %v, want ErrQuota or ErrTooLarge", err)
+	}
+	s.get(b, "0", strings.Repeat("w", len(value)))
+}
+
+func bucketExpiredFrees(s *bucketSuite) {
+	b := s.open(s.kv, drivers.BucketOptions{MaxKeys: 2})
+	s.put(b, "a", "v", 500*time.Millisecond)
+	s.put(b, "b", "v", 0)
+	queuetest.Eventually(s, "the expired value makes room", func() bool {
+		err := b.Create(s.ctx, []byte("c"), []byte("v"), 0)
+		if err != nil && !errors.Is(err, drivers.ErrQuota) {
+			s.Fatal(err)
+		}
+		return err == nil
+	})
+	s.get(b, "b", "v")
+}
+
+// bucketQuotaRaised: the latest opening sets the quota.
+func bucketQuotaRaised(s *bucketSuite) {
+	small := s.open(s.kv, drivers.BucketOptions{MaxKeys: 1, MaxBytes: 1 << 20})
+	s.put(small, "a", "v", 0)
+	s.refused("put over the quota", small.Put(s.ctx, []byte("b"), nil, 0), drivers.ErrQuota)
+	large := s.open(s.kv, drivers.BucketOptions{MaxKeys: 3, MaxBytes: 2 << 20})
+	s.get(large, "a", "v")
+	s.put(large, "b", "v", 0)
+	s.put(large, "c", "v", 0)
+	s.refused("put over the quota", large.Put(s.ctx, []byte("d"), nil, 0), drivers.ErrQuota)
+}
+
+// bucketTooLarge: the error for a value that is too large for the broker is ErrTooLarge.
+func bucketTooLarge(s *bucketSuite) {
+	b := s.bucket()
+	value := bytes.Repeat([]byte("v"), 10<<20)
+	for name, err := range map[string]error{
+		"put":    b.Put(s.ctx, []byte("a"), value, 0),
+		"create": b.Create(s.ctx, []byte("b"), value, 0),
+	} {
+		if err != nil && !errors.Is(err, drivers.ErrTooLarge) {
+			s.Errorf("%s of 10 MiB: %v, want ErrTooLarge", name, err)
+		}
+	}
+}
