@@ -33,12 +33,13 @@ func (o *Operations) cancelLater(ctx context.Context, q drivers.Queue, queue str
 		return "", err
 	}
 	if held {
-		return o.mark(ctx, queue, m, false)
+		return o.mark(ctx, queue, m, peers.Terms{Strict: true})
 	}
-	ended := o.hasEnded(ctx, queue, m.Target)
-	if ended != nil && !errors.Is(ended, ErrNotCancelled) {
-		return "", ended
+	last, err := o.lastRunOf(ctx, queue, m.Target)
+	if err != nil {
+		return "", err
 	}
+	ended := o.endedWith(ctx, queue, m.Target, last)
 	// The message that has ended may be an earlier one with the same id. So it counts only if no other can be there.
 	if ended != nil && ((searched && sure) || (m.Ticket == "" && isGenerated(m.ID))) {
 		return "", ended
@@ -52,12 +53,38 @@ func (o *Operations) cancelLater(ctx context.Context, q drivers.Queue, queue str
 			return "", cmp.Or(ended, notFound)
 		}
 	}
+	// A message without a time may have been sent after the cancellation. So a mark ends one only if that message is the likely
+	// target: none with the id has ended or waits for another run, and the queue may have messages that no host has seen.
+	strict := ended != nil || last.Settlement == ledger.Retried || last.Settlement == ledger.Delayed ||
+		(sure && !searched && !isGenerated(m.ID) && nothingIsReady(ctx, q))
 	// A token that is limited to jobs must not use up the marks of all others with ids that do not exist.
-	state, err := o.mark(ctx, queue, m, ended != nil || len(m.Jobs) > 0)
-	if err != nil && ended != nil {
+	state, err := o.mark(ctx, queue, m, peers.Terms{Doubtful: ended != nil || len(m.Jobs) > 0, Strict: strict})
+	if ended == nil {
+		return state, err
+	}
+	if err != nil {
 		return "", fmt.Errorf("%w; if it was sent again since: %s", ended, err.Error())
 	}
-	return state, err
+	if !searched {
+		awaitNextSecond(ctx)
+	}
+	return state, nil
+}
+
+// nothingIsReady reports whether a queue is known to have no ready message. If its broker is down, that is not known, but a
+// mark still works.
+func nothingIsReady(ctx context.Context, q drivers.Queue) bool {
+	n, err := q.Counts(ctx)
+	return err == nil && n.Depth <= n.Delayed+n.InFlight
+}
+
+// awaitNextSecond makes sure that a message which is sent after the answer looks later than the mark, even if its time has only
+// seconds, as AMQP's timestamp does.
+func awaitNextSecond(ctx context.Context) {
+	select {
+	case <-time.After(time.Until(time.Now().Truncate(time.Second).Add(time.Second))):
+	case <-ctx.Done():
+	}
 }
 
 // mayHide reports whether a queue with these counts can have a message that this host neither holds nor found.
@@ -88,8 +115,11 @@ func (o *Operations) heldElsewhere(ctx context.Context, queue string, t Target) 
 	return slices.ContainsFunc(all, func(w worker.Waiting) bool { return t.HasHandler(&c, w.Job) }), sure, err
 }
 
-func (o *Operations) mark(ctx context.Context, queue string, m worker.Mark, doubtful bool) (Cancelled, error) {
-	err := peers.Change(ctx, o.peers.Of(queue), func(s *peers.State) error { return s.Cancel(queue, m, doubtful) })
+func (o *Operations) mark(ctx context.Context, queue string, m worker.Mark, t peers.Terms) (Cancelled, error) {
+	if t.Strict {
+		m.At = time.Now() // a host may have received the message since the cancellation began
+	}
+	err := peers.Change(ctx, o.peers.Of(queue), func(s *peers.State) error { return s.Cancel(queue, m, t) })
 	if errors.Is(err, drivers.ErrUnsupported) {
 		return "", fmt.Errorf("message %s is not in this host's hands, and the broker of queue %s cannot find it: "+
 			"name a broker in [store], so that it can be cancelled at its next delivery: %w", m.ID, queue, drivers.ErrUnsupported)
@@ -98,15 +128,6 @@ func (o *Operations) mark(ctx context.Context, queue string, m worker.Mark, doub
 		return "", fmt.Errorf("message %s of queue %s could not be marked as cancelled: %w", m.ID, queue, err)
 	}
 	return CancelledLater, nil
-}
-
-// hasEnded returns ErrNotCancelled if the last known message with the id and a job of a target is finished.
-func (o *Operations) hasEnded(ctx context.Context, queue string, t Target) error {
-	last, err := o.lastRunOf(ctx, queue, t)
-	if err != nil {
-		return err
-	}
-	return o.endedWith(ctx, queue, t, last)
 }
 
 // ticketHasEnded returns ErrNotCancelled if the end of the message with a target's ticket is kept. Ends are kept by job.

@@ -31,7 +31,7 @@ func (w *Worker) CancelTarget(queue string, t Target) []*Cancellation {
 
 // CancelMarked is Cancel for the messages that a mark is meant for.
 func (w *Worker) CancelMarked(queue string, m Mark) []*Cancellation {
-	return w.cancelIf(queue, m.cancels)
+	return w.cancelIf(queue, func(_ *config.Queue, d *drivers.Delivery) bool { return w.queues[queue].cancels(m, d) })
 }
 
 func (w *Worker) cancelIf(queue string, meant func(*config.Queue, *drivers.Delivery) bool) []*Cancellation {

@@ -46,14 +46,35 @@ type Mark struct {
 	At time.Time // when the cancellation was asked for
 }
 
-// cancels reports whether the mark is meant for a message. It is not for one that was sent or replayed after it.
-func (m Mark) cancels(q *config.Queue, d *drivers.Delivery) bool {
-	if !m.Selects(q, d) {
+// claimer is implemented by Marks that can give a mark to one delivery, as those of a host do.
+type claimer interface {
+	// Claim gives a mark to a delivery unless another one has it, and reports whether the delivery has it then.
+	Claim(queue string, m Mark, d *drivers.Delivery) bool
+	// IsStrict reports whether a mark is only for a message that is known to be earlier.
+	IsStrict(queue string, m Mark) bool
+}
+
+// cancels reports whether a mark is meant for a message. It is not for one that was sent or replayed after it. If the
+// message's time does not tell, only the first delivery can be meant: a message that waited comes before a later one.
+func (q *queue) cancels(m Mark, d *drivers.Delivery) bool {
+	if !m.Selects(q.config(), d) {
 		return false
 	}
 	sameSend := m.Ticket != "" && d.Carry.Prior == 0 // then no clock is needed
-	// Received helps if the broker's clock is ahead. A provisional time does not say when the message was sent.
-	return sameSend || d.Provisional || !d.EnqueuedAt.After(m.At) || !d.Received.After(m.At)
+	earlier := !d.EnqueuedAt.After(m.At)
+	sameSecond := d.EnqueuedAt.Equal(m.At.Truncate(time.Second)) // AMQP's timestamp has only seconds
+	// Received helps if the broker's clock is ahead.
+	sure := sameSend || (earlier && !sameSecond) || !d.Received.After(m.At)
+	marks, ok := q.marks.(claimer)
+	if !ok {
+		return sure || earlier || d.Provisional
+	}
+	// A provisional time says only that the message was not sent later than that.
+	if !sure && !earlier && (!d.Provisional || marks.IsStrict(q.name, m)) {
+		return false
+	}
+	first := marks.Claim(q.name, m, d)
+	return sure || first
 }
 
 // TargetMarks is implemented by Marks that tell messages with the same id apart.
@@ -70,7 +91,7 @@ func (q *queue) marked(d *drivers.Delivery) bool {
 		return false
 	}
 	marks, ok := q.marks.(TargetMarks)
-	return !ok || slices.ContainsFunc(marks.Of(q.name, d.ID), func(m Mark) bool { return m.cancels(q.config(), d) })
+	return !ok || slices.ContainsFunc(marks.Of(q.name, d.ID), func(m Mark) bool { return q.cancels(m, d) })
 }
 
 // unmark lets the marks of a message go that has ended.
@@ -81,7 +102,7 @@ func (q *queue) unmark(d *drivers.Delivery) {
 		return
 	}
 	for _, m := range marks.Of(q.name, d.ID) {
-		if m.cancels(q.config(), d) {
+		if q.cancels(m, d) {
 			marks.Used(q.name, m)
 		}
 	}

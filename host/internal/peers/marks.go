@@ -23,7 +23,7 @@ const (
 	// markLife is how long a mark lasts, and maxMarks how many there may be at one broker.
 	markLife = 30 * 24 * time.Hour
 	maxMarks = 1000
-	// Once there are maxDoubtful marks, doubtful ones (see State.Cancel) are refused, so that the others still have room.
+	// Once there are maxDoubtful marks, doubtful ones (see Terms) are refused, so that the others still have room.
 	maxDoubtful = maxMarks / 2
 	// marksTick is how soon a host removes the marks of messages that ended there.
 	marksTick = time.Second
@@ -36,6 +36,22 @@ type mark struct {
 	Place string    `json:"queue"`
 	ID    string    `json:"id"`
 	Until time.Time `json:"until"` // markLife after the cancellation
+	// Strict is Terms.Strict for a mark that older hosts must apply too. Other marks have strict=1 in their Place.
+	Strict bool `json:"strict,omitempty"`
+}
+
+// strictQuery cannot be a part of a job or a ticket in a Place, because their "=" is escaped.
+const strictQuery = "strict=1"
+
+func (m mark) isStrict() bool { return m.Strict || strings.Contains(m.Place, strictQuery) }
+
+// Terms say how sure a cancellation is of its message.
+type Terms struct {
+	// Doubtful says that it is likely that no such message waits. Older hosts get no doubtful marks, because they would cancel a
+	// later message with the id.
+	Doubtful bool
+	// Strict spares each message that has no time of its own, and that no host had received before the cancellation.
+	Strict bool
 }
 
 // read returns the mark's queue, and what it cancels there. A mark with an unreadable selection is for no queue.
@@ -48,22 +64,26 @@ func (m mark) read() (queue string, w worker.Mark) {
 	return queue, worker.Mark{Target: worker.Target{ID: m.ID, Jobs: values["job"], Ticket: values.Get("ticket")}, At: m.Until.Add(-markLife)}
 }
 
-// Cancel cancels a message at its next delivery. The mark is doubtful if it is likely that no such message waits. Older
-// hosts get no doubtful marks, because they would cancel a later message with the id.
-func (s *State) Cancel(queue string, w worker.Mark, doubtful bool) error {
+// Cancel cancels a message at its next delivery.
+func (s *State) Cancel(queue string, w worker.Mark, t Terms) error {
 	m := mark{Place: queue, ID: w.ID, Until: w.At.Add(markLife).UTC()}
-	if w.Narrow() || doubtful {
+	if w.Narrow() || t.Doubtful {
 		values := url.Values{"job": w.Jobs}
 		if w.Ticket != "" {
 			values.Set("ticket", w.Ticket)
 		}
+		if t.Strict {
+			values.Set("strict", "1")
+		}
 		m.Place += "?" + values.Encode()
+	} else {
+		m.Strict = t.Strict
 	}
 	now := time.Now()
 	s.Cancelled = slices.DeleteFunc(s.Cancelled, func(old mark) bool {
 		return (old.Place == m.Place && old.ID == m.ID) || now.After(old.Until)
 	})
-	if n := len(s.Cancelled); n >= maxMarks || (doubtful && n >= maxDoubtful) {
+	if n := len(s.Cancelled); n >= maxMarks || (t.Doubtful && n >= maxDoubtful) {
 		return fmt.Errorf("%d cancelled messages are still waiting for their next delivery: %w", n, drivers.ErrQuota)
 	}
 	s.Cancelled = append(s.Cancelled, m)
@@ -90,9 +110,10 @@ type Marks struct {
 	// all has the marks as they were last read. It is nil while there are none, so that a delivery costs one atomic load.
 	all atomic.Pointer[map[markedID]readMarks]
 
-	mu    sync.Mutex
-	fresh []mark        // new, not looked at yet
-	done  map[mark]bool // their messages ended here, so they must be removed
+	mu     sync.Mutex
+	fresh  []mark                     // new, not looked at yet
+	done   map[mark]bool              // their messages ended here, so they must be removed
+	claims map[mark]*drivers.Delivery // the first delivery that each has cancelled here
 }
 
 func (l *Marks) with(queue, id string) readMarks {
@@ -119,12 +140,39 @@ func (l *Marks) Of(queue, id string) []worker.Mark { return l.with(queue, id).ma
 func (l *Marks) Used(queue string, used worker.Mark) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	read := l.with(queue, used.ID)
+	for _, m := range l.storedAs(queue, used) {
+		l.done[m] = true
+	}
+}
+
+// storedAs returns the stored forms of a mark. There are none once the mark is removed.
+func (l *Marks) storedAs(queue string, w worker.Mark) (stored []mark) {
+	read := l.with(queue, w.ID)
 	for i, m := range read.marks {
-		if m.At.Equal(used.At) && m.Ticket == used.Ticket && slices.Equal(m.Jobs, used.Jobs) {
-			l.done[read.stored[i]] = true
+		if m.At.Equal(w.At) && m.Ticket == w.Ticket && slices.Equal(m.Jobs, w.Jobs) {
+			stored = append(stored, read.stored[i])
 		}
 	}
+	return stored
+}
+
+// IsStrict reports whether a mark was made with Terms.Strict.
+func (l *Marks) IsStrict(queue string, w worker.Mark) bool {
+	return slices.ContainsFunc(l.storedAs(queue, w), mark.isStrict)
+}
+
+// Claim gives a mark to a delivery unless another one has it, and reports whether the delivery has it then.
+func (l *Marks) Claim(queue string, w worker.Mark, d *drivers.Delivery) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	stored := l.storedAs(queue, w)
+	if len(stored) == 0 {
+		return false
+	}
+	if l.claims[stored[0]] == nil {
+		l.claims[stored[0]] = d
+	}
+	return l.claims[stored[0]] == d
 }
 
 // set replaces the marks.
@@ -132,7 +180,7 @@ func (l *Marks) set(list []mark) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := time.Now()
-	all := map[markedID]readMarks{}
+	all, claims := map[markedID]readMarks{}, map[mark]*drivers.Delivery{}
 	for _, m := range list {
 		if now.After(m.Until) {
 			continue
@@ -141,10 +189,12 @@ func (l *Marks) set(list []mark) {
 		queue, w := m.read()
 		key := markedID{queue, m.ID}
 		all[key] = readMarks{append(all[key].stored, m), append(all[key].marks, w)}
+		claims[m] = l.claims[m]
 		if !slices.Contains(l.with(queue, m.ID).stored, m) {
 			l.fresh = append(l.fresh, m)
 		}
 	}
+	l.claims = claims
 	if len(all) == 0 {
 		l.all.Store(nil)
 		return
@@ -162,7 +212,7 @@ func (f *Follower) removeDone(ctx context.Context) error {
 		return nil
 	}
 	err := Change(ctx, f.fleet, func(s *State) error {
-		s.Cancelled = slices.DeleteFunc(s.Cancelled, func(m mark) bool { return gone[mark{m.Place, m.ID, m.Until.UTC()}] })
+		s.Cancelled = slices.DeleteFunc(s.Cancelled, func(m mark) bool { return gone[mark{m.Place, m.ID, m.Until.UTC(), m.Strict}] })
 		return nil
 	})
 	if err != nil {

@@ -21,7 +21,7 @@ func TestStoredMarks(t *testing.T) {
 	}
 	var s State
 	for _, m := range marks {
-		if err := s.Cancel("q", m, false); err != nil {
+		if err := s.Cancel("q", m, Terms{}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -38,10 +38,49 @@ func TestStoredMarks(t *testing.T) {
 	}
 }
 
+// Older hosts drop unknown fields when they change the state. A mark that only newer hosts apply must stay strict even so.
+func TestStrictMarks(t *testing.T) {
+	w := worker.Mark{Target: worker.Target{ID: "7"}, At: time.Date(2100, 1, 1, 0, 0, 0, 0, time.UTC)}
+	for terms, want := range map[Terms]string{
+		{}:                             `[{"queue":"q","id":"7","until":"2100-01-31T00:00:00Z"}]`,
+		{Strict: true}:                 `[{"queue":"q","id":"7","until":"2100-01-31T00:00:00Z","strict":true}]`,
+		{Strict: true, Doubtful: true}: `[{"queue":"q?strict=1","id":"7","until":"2100-01-31T00:00:00Z"}]`,
+	} {
+		var s State
+		if err := s.Cancel("q", w, terms); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := json.Marshal(s.Cancelled); err != nil || string(got) != want {
+			t.Errorf("with %+v the marks are %s, %v, want %s", terms, got, err, want)
+		}
+		var read Marks
+		read.set(s.Cancelled)
+		if got := read.IsStrict("q", w); got != terms.Strict {
+			t.Errorf("with %+v IsStrict() = %t, want %t", terms, got, terms.Strict)
+		}
+	}
+}
+
+func TestClaimOutlastsAChangeOfTheState(t *testing.T) {
+	w := worker.Mark{Target: worker.Target{ID: "7"}, At: time.Now()}
+	var s State
+	if err := s.Cancel("q", w, Terms{}); err != nil {
+		t.Fatal(err)
+	}
+	var read Marks
+	first, second := &drivers.Delivery{ID: "7"}, &drivers.Delivery{ID: "7"}
+	for i, d := range []*drivers.Delivery{first, second, first} {
+		read.set(s.Cancelled)
+		if got, want := read.Claim("q", w, d), d == first; got != want {
+			t.Errorf("Claim() number %d = %t, want %t", i+1, got, want)
+		}
+	}
+}
+
 func TestDoubtfulMarksLeaveRoom(t *testing.T) {
 	var s State
 	add := func(i int, doubtful bool) error {
-		return s.Cancel("q", worker.Mark{Target: worker.Target{ID: strconv.Itoa(i)}, At: time.Now()}, doubtful)
+		return s.Cancel("q", worker.Mark{Target: worker.Target{ID: strconv.Itoa(i)}, At: time.Now()}, Terms{Doubtful: doubtful})
 	}
 	for i := range maxDoubtful {
 		if err := add(i, true); err != nil {

@@ -20,7 +20,9 @@ func NewCancel(g *cli.Globals) *cobra.Command {
 			"outcome cancelled. It is not retried and does not become a dead letter.\n\n" +
 			"If the broker cannot find a message by its id, the command leaves a mark for all hosts. A host that\n" +
 			"is running the message then stops it within a second or two. Otherwise the message ends without a\n" +
-			"run at its next delivery. The mark expires after 30 days.",
+			"run at its next delivery. The mark expires after 30 days.\n\n" +
+			"On RabbitMQ, a message without a timestamp cannot always be told from another one with its id. If a\n" +
+			"message with the id has run before, the mark does not end such a message, unless a host has received it.",
 		RunE: func(c *cobra.Command, args []string) error {
 			s, done, err := g.Connect(c.Context())
 			if err != nil {
