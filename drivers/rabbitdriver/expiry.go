@@ -211,6 +211,9 @@ func (u *user) replaceFirst(ctx context.Context, name string) error {
 	m := <-got
 	p, err := u.copyOf(ctx, name, &m)
 	if err == nil {
+		if name == u.q.n.work && p.queue == name { // the copy is not a retry, and has no delay that could end early
+			p.msg.Priority, p.msg.Expiration = m.Priority, m.Expiration
+		}
 		u.q.publish(ctx, []*publication{p})
 		err = p.err
 	}

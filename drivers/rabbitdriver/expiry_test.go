@@ -2,6 +2,7 @@ package rabbitdriver_test
 
 import (
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/internal/queuetest"
+	"github.com/guesthand/guesthand/drivers/internal/records"
 	"github.com/guesthand/guesthand/drivers/rabbitdriver"
 )
 
@@ -39,6 +41,43 @@ func TestExpiresLosesNothing(t *testing.T) {
 		if d := take(t, q, 1)[0]; d.ID != "ready" || d.Carry.Stalls != 0 {
 			t.Errorf("received %s with %d stalls, want ready with none", d.ID, d.Carry.Stalls)
 		}
+	}
+}
+
+// A full queue refuses the copies that keep it in use on RabbitMQ 4. Each try costs the first message a delivery, so the host
+// must stop trying.
+func TestFullQueueRests(t *testing.T) {
+	t.Parallel()
+	n := plain.get(t)
+	const full = `{"max-length":1,"overflow":"reject-publish"}`
+	if err := n.Ctl(t.Context(), "set_policy", "resting", "^guesthand[.]resting-", full, "--apply-to", "queues"); err != nil {
+		t.Fatal(err)
+	}
+	d := opened(t, n.URL, rabbitdriver.TakingEvery(rabbitdriver.Options{}, time.Hour))
+	q := openQueue(t, d, drivers.QueueOptions{Name: "resting-" + records.NewID(), Create: true})
+	sent := 0
+	queuetest.Eventually(t, "a full queue", func() bool { // a quorum queue takes a few more than its limit
+		err := drivers.FirstError(q.Send(t.Context(), []drivers.Message{{Job: "job"}}))
+		if err == nil {
+			sent++
+		}
+		return err != nil
+	})
+	for i, err := range rabbitdriver.TakeFirst(t.Context(), q, 5) {
+		want := "copy the first message"
+		if i >= 2 {
+			want = "the next try is within"
+		}
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("try %d in a full queue: %v, want an error with %q", i+1, err, want)
+		}
+	}
+	stalls := 0
+	for _, d := range take(t, q, sent) {
+		stalls += d.Carry.Stalls
+	}
+	if stalls > 2 {
+		t.Errorf("the %d messages have %d stalls after 5 tries, want at most 2", sent, stalls)
 	}
 }
 

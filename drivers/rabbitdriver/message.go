@@ -207,6 +207,7 @@ type token struct {
 	ownID, ownJob bool      // id or job is not in the copied properties, so the record must have it
 	notBefore     time.Time // as the producer's header says
 	enqueued      time.Time
+	undated       bool // enqueued is made up, and no Requeue has confirmed it
 	order         drivers.Order
 	stored        drivers.Verdict // the verdict whose copy or dead letter is already stored, 0 for none
 }
@@ -251,7 +252,8 @@ func (q *queue) newItem(in *intake, m *amqp.Delivery, at time.Time) (*item, erro
 	}
 	d.EnqueuedAt = t.enqueued
 	q.steer(t, m)
-	d.Provisional = rec == nil && (t.ownID || t.enqueued.Equal(at))
+	t.undated = (rec == nil && t.enqueued.Equal(at)) || (rec != nil && rec.Undated)
+	d.Provisional = t.undated || (rec == nil && t.ownID)
 	t.order = t.findOrder()
 	d.Order = t.order
 	return it, err

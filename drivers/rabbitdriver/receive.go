@@ -226,7 +226,8 @@ func (t *token) incoming() record {
 		r.Stalls += n
 		r.Unreported = 1 // earlier deliveries reported the other stalls
 	}
-	r.Enqueued = t.enqueued.UnixMilli()
+	// A cancellation must not take a made-up time for that of the send, or the driver's own copy would undo it.
+	r.Enqueued, r.Undated = t.enqueued.UnixMilli(), t.undated
 	return r
 }
 

@@ -23,6 +23,7 @@ type record struct {
 	ID         string `json:"id,omitempty"`  // if the message has no id of its own
 	Job        string `json:"job,omitempty"` // if the job was in the routing key
 	Enqueued   int64  `json:"e,omitempty"`   // Unix ms
+	Undated    bool   `json:"ud,omitempty"`  // Enqueued is only when a driver first saw the message
 	Delivered  bool   `json:"o,omitempty"`   // the message was delivered before
 	NotBefore  int64  `json:"nb,omitempty"`  // no delivery before this time, Unix ms
 	Whole      int64  `json:"w,omitempty"`   // the whole delay, ms
