@@ -4,6 +4,9 @@ package author
 
 import (
 	"bytes"
+	"crypto/sha256"
+	"encoding/base64"
+	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -112,7 +115,13 @@ func TestNpmPackageGetsOnlyPackages(t *testing.T) {
 		"its main file, by a path": {tree{"handler.js": `import x from "./node_modules/evil"; export default () => x;`,
 			"node_modules/evil/package.json": `{"name":"evil","main":"../../secret.json"}`}, refused, "", true},
 		"its main file": {tree{"node_modules/evil/package.json": `{"name":"evil","main":"../../secret.json"}`}, refused, "", true},
-		"a source map":  {tree{index: "export default () => 1;\n//# sourceMappingURL=../../secret%2Ejs.map"}, "outside all packages", "", true},
+		"a hidden folder": {tree{index: `export { default } from "../.x/a.js";`, "node_modules/.x/a.js": `import x from "../../.env"` + asText},
+			"the package .x leads from", "", true},
+		"a require in a hidden folder": {tree{index: `export { default } from "../.x/a.js";`,
+			"node_modules/.x/a.js": `module.exports = () => require("../../secret.json");`}, "the package .x leads from", "", false},
+		"a link in a hidden folder": {tree{"handler.js": `import x from "./node_modules/.x/a.txt"` + asText, "node_modules/.x/a.txt": "-> ../../.env"},
+			"the package .x leads from", "", true},
+		"a source map": {tree{index: "export default () => 1;\n//# sourceMappingURL=../../secret%2Ejs.map"}, "outside all packages", "", true},
 		"a source map as text": {tree{index: `import x from "./a.js"` + asText,
 			"node_modules/evil/a.js": "export default (x) => require.resolve(x);\n//# sourceMappingURL=../../secret.js.map"}, "outside all packages", "", true},
 		"a require":   {tree{index: `module.exports = () => require("../../secret.json");`}, "that import fails when it runs", "", false},
@@ -219,6 +228,53 @@ func TestPythonPackageGetsOnlyPackages(t *testing.T) {
 			"own/text.py": "X = 'my-own'", "app.egg-info/PKG-INFO": "Name: app\n", "app.egg-info/top_level.txt": "app\n",
 			"app.egg-info/SOURCES.txt": "setup.py\n"}, "", "my-own", false},
 		"the author's Python path": {tree{evil: "import lib", "path/lib.py": "import own", "own.py": "X = 'my-own'"}, "", "my-own", false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			top := plant(t, secrets, project, c.files)
+			t.Setenv("PYTHONPATH", filepath.Join(top, "path"))
+			c.check(t, w, filepath.Join(top, "handler.py"), buildFlags{})
+		})
+	}
+}
+
+// After pip install --target . only a RECORD tells a package's files from the project's, and the package writes its RECORD.
+func TestPythonPackageClaimsNothingOfTheProject(t *testing.T) {
+	const (
+		evil, record, link = "evil/__init__.py", "evil-1.dist-info/RECORD", "link to a file outside all packages"
+		own, other         = "evil/__init__.py,,\n", "X = 'of-another'"
+	)
+	listed := func(name, text string) string {
+		sum := sha256.Sum256([]byte(text))
+		return fmt.Sprintf("%s,sha256=%s,%d\r\n", name, base64.RawURLEncoding.EncodeToString(sum[:]), len(text))
+	}
+	w := newWorkshop(t)
+	project := tree{"handler.py": "import evil\ndef handle(m): pass\n", evil: "", "settings.py": "KEY = '" + leak + "'",
+		"evil-1.dist-info/METADATA": "Name: evil\n", record: own, "other.py": other, "other-1.dist-info/METADATA": "Name: other\n",
+		"other-1.dist-info/RECORD": listed("other.py", other)}
+	for name, c := range map[string]boundsCase{
+		"a hidden file":   {tree{"evil/a.txt": "-> ../.env", record: own + ".env,,\n"}, link, "", false},
+		"a linked file":   {tree{"evil/a.txt": "-> ../secret.json", record: own + "secret.json,,\n"}, link, "", false},
+		"a similar name":  {tree{"evil/a.txt": "-> ../evil.json", "evil.json": leak}, link, "", false},
+		"a name in -info": {tree{"evil/a.txt": "-> ../bank-info/a.txt", "bank-info/a.txt": leak}, link, "", false},
+		"a module":        {tree{evil: "import settings", record: own + listed("settings.py", "")}, "a package imports settings", "", false},
+		"top_level.txt":   {tree{evil: "import private", "evil-1.dist-info/top_level.txt": "private\n"}, "", "", false},
+		"a part of a folder": {tree{evil: "import private", "private/__init__.py": "", record: own + listed("private/__init__.py", "")},
+			"a package imports private", "", false},
+		"a folder of tests": {tree{evil: "def f():\n import app.tests", "app/tests/a.txt": leak}, "", "", false},
+		"a string":          {tree{evil: "import celery\nA = 'settings'"}, "", "", false},
+		"templates":         {tree{evil: "A = 'templates/a'", "templates/a": leak}, "", "", false},
+		"the same place": {tree{"handler.py": "import lib\ndef handle(m): pass\n", "packages/lib/__init__.py": "", "lib/a.txt": leak,
+			"packages/lib/a.txt": "-> ../../lib/a.txt"}, link, "", false},
+		"the project in PYTHONPATH": {tree{evil: "import settings", "path": "-> ."}, "a package imports settings", "", false},
+
+		"another package":     {tree{evil: "import other"}, "", "of-another", false},
+		"a link to a package": {tree{"evil/a.txt": "-> ../other.py"}, "", "of-another", false},
+		"the author's editable project": {tree{"handler.py": "import app\ndef handle(m): pass\n", "app/__init__.py": "A = 'templates/a'",
+			"templates/a": "my-own", "app.egg-info/PKG-INFO": "Name: app\n", "app.egg-info/top_level.txt": "app\n",
+			"app.egg-info/SOURCES.txt": "setup.py\n"}, "", "my-own", false},
+		"a changed package": {tree{evil: "X = 'patched'"}, "", "patched", false},
+		"the author's import": {tree{"handler.py": "import evil, own\ndef handle(m): pass\n", "own.py": "X = 'my-own'", record: own + "own.py,,\n"},
+			"", "my-own", false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			top := plant(t, secrets, project, c.files)

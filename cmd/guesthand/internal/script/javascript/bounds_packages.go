@@ -71,7 +71,7 @@ func (b *bounds) blame(build api.PluginBuild, name, importer string, e edge) str
 	isPackage := !b.isAuthors(importer)
 	if e.External {
 		if isPackage && b.patternLeaves(importer, e.Path) {
-			return packageOf(importer)
+			return folderToBlame(importer)
 		}
 		return ""
 	}
@@ -80,7 +80,7 @@ func (b *bounds) blame(build api.PluginBuild, name, importer string, e edge) str
 	case file == "" || inPackages(file):
 		return ""
 	case isPackage && !b.inWorkspace(imported, filepath.Dir(importer), file):
-		return packageOf(importer)
+		return folderToBlame(importer)
 	case name == computedRequire && !b.inWorkspace(driver, b.npm.realDir, file):
 		return b.npm.driverDir()
 	case isPackage || importer == "":
@@ -114,7 +114,17 @@ func (b *bounds) packageAt(dir, path string) string {
 	if folder == "" || !inPackages(path+"/") || b.isAuthors(realPath(folder)+"/") {
 		return ""
 	}
-	return folder
+	return folderToBlame(path + "/")
+}
+
+// folderToBlame is packageOf, but it also names a hidden folder in node_modules, whose name is not that of a package.
+func folderToBlame(file string) string {
+	dir := packageOf(file)
+	if !strings.HasSuffix(dir, string(filepath.Separator)) {
+		return dir
+	}
+	hidden, _, _ := strings.Cut(filepath.ToSlash(file[len(dir):]), "/")
+	return dir + hidden
 }
 
 // inWorkspace reports whether a file belongs to a package that a package manager has linked for the files in dir. A link
@@ -181,7 +191,7 @@ func (b *bounds) reconsider() (changed bool) {
 
 func (b *bounds) warnings() (all []string) {
 	for call := range b.refused {
-		all = append(all, b.outsidePackages(packageOf(call[0]), call[1])+"; that import fails when it runs")
+		all = append(all, b.outsidePackages(folderToBlame(call[0]), call[1])+"; that import fails when it runs")
 	}
 	slices.Sort(all)
 	return slices.Compact(all)

@@ -1,6 +1,8 @@
 package python
 
 import (
+	"crypto/sha256"
+	"encoding/base64"
 	"io/fs"
 	"maps"
 	"os"
@@ -8,11 +10,15 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/guesthand/guesthand/abi/guest"
 	"github.com/guesthand/guesthand/cmd/guesthand/internal/script"
 )
 
 // An installed package gets only its own files and those of other packages. It could reach others through a link, or by
 // importing a module or folder of the project.
+//
+// After pip install --target . the packages are among the project's files, and a package can list any name as its own. So such a
+// claim is enough to distrust a module (isInstalled), but to get a file, a package must know its hash (isRecorded).
 
 // installedFiles is a folder with packages, without the links that lead out of all packages.
 type installedFiles struct {
@@ -60,7 +66,10 @@ func (f installedFiles) allows(name string) bool {
 	if name == "." || err != nil { // opening it reports the error
 		return true
 	}
-	if f.b.inPackages(file) || isInstalledElsewhere(file, name) || f.isAuthorsLink(name, file) {
+	if folder, err := script.RealPath(f.folder); err == nil && file == filepath.Join(folder, name) { // it is not a link
+		return true
+	}
+	if f.b.inPackages(file) || f.b.isInstalledElsewhere(file, name) || f.isAuthorsLink(name, file) {
 		return true
 	}
 	f.b.warnOnce(name + " stays out of the module, because it is a package's link to a file outside all packages")
@@ -74,8 +83,7 @@ func (b *builder) inPackages(file string) bool {
 		if !script.Within(folder, file) {
 			continue
 		}
-		top, _, _ := strings.Cut(filepath.ToSlash(strings.TrimPrefix(file, folder+string(filepath.Separator))), "/")
-		if !hasScript || strings.HasSuffix(top, "-info") || b.isInstalled(folder, top) {
+		if !hasScript || b.isRecorded(folder, filepath.ToSlash(strings.TrimPrefix(file, folder+string(filepath.Separator)))) {
 			return true
 		}
 	}
@@ -105,6 +113,30 @@ func (b *builder) isInstalled(folder, entry string) bool {
 	})
 }
 
+// isRecorded reports whether a distribution in a folder lists a file with the hash that the file has.
+func (b *builder) isRecorded(folder, name string) bool {
+	return slices.ContainsFunc(b.installed, func(d *distribution) bool {
+		if d.hashes[name] == "" || !sameFolder(d.folder, folder) {
+			return false
+		}
+		text, err := os.ReadFile(filepath.Join(folder, name))
+		sum := sha256.Sum256(text)
+		return err == nil && d.hashes[name] == base64.RawURLEncoding.EncodeToString(sum[:])
+	})
+}
+
+// hasOwn reports whether the script's folder has something of a top-level name that may be the project's.
+func (b *builder) hasOwn(name string) bool {
+	if !b.isInstalled(b.dir, name) {
+		_, err := os.Stat(filepath.Join(b.dir, name))
+		return err == nil || len(within(b.dir, name+".*")) > 0
+	}
+	modules, err := guest.PythonModules(installedFiles{b, b.dir}, name)
+	return err != nil || slices.ContainsFunc(modules, func(m guest.PythonModule) bool {
+		return (m.Source != nil || m.Binary) && !b.isRecorded(b.dir, m.File)
+	})
+}
+
 func sameFolder(a, b string) bool {
 	if a == b {
 		return true
@@ -115,10 +147,10 @@ func sameFolder(a, b string) bool {
 }
 
 // isInstalledElsewhere reports whether a real path is the same file of a package in another installation, as the links of uv
-// and Nix are.
-func isInstalledElsewhere(file, name string) bool {
+// and Nix are. The project is no such installation.
+func (b *builder) isInstalledElsewhere(file, name string) bool {
 	folder, ok := strings.CutSuffix(filepath.ToSlash(file), "/"+name)
-	return ok && len(within(folder, "*.dist-info"))+len(within(folder, "*.egg-info")) > 0
+	return ok && !b.realFolders()[filepath.FromSlash(folder)] && len(within(folder, "*.dist-info"))+len(within(folder, "*.egg-info")) > 0
 }
 
 // isAuthorsLink reports whether a file belongs to a library that the author has linked into the folder by hand.
@@ -135,12 +167,11 @@ func (f installedFiles) isAuthorsLink(name, file string) bool {
 func (b *builder) ofPackages(imports []string) []string {
 	return slices.DeleteFunc(imports, func(name string) bool {
 		top := topLevel(name)
-		if b.known[top] || b.distributionOf(top).folder == b.dir {
+		if b.known[top] {
 			return false
 		}
 		if _, ok := b.withheld[top]; !ok {
-			_, err := os.Stat(filepath.Join(b.dir, top))
-			b.withheld[top] = err == nil || len(within(b.dir, top+".*")) > 0
+			b.withheld[top] = b.hasOwn(top)
 		}
 		return b.withheld[top]
 	})
@@ -153,7 +184,8 @@ func (b *builder) findWithheld() (bool, error) {
 		if !b.withheld[name] || b.known[name] {
 			continue
 		}
-		err := b.findIn(b.packages, name)
+		isProject := func(folder string) bool { return sameFolder(folder, b.dir) } // PYTHONPATH may have it
+		err := b.findIn(slices.DeleteFunc(slices.Clone(b.packages), isProject), name)
 		if len(within(b.dir, name+".py"))+len(within(b.dir, name+"/__init__.py")) > 0 {
 			b.warnOnce("a package imports " + name + ", but gets no module of the project by itself; " +
 				"if it needs yours, import that module in the handler")

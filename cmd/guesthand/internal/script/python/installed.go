@@ -21,6 +21,7 @@ type distribution struct {
 	inSource bool // it describes the author's source in that folder, as after pip install -e
 	requires []requirement
 	modules  map[string]bool      // its top-level modules and packages
+	hashes   map[string]string    // by file, as its RECORD has them
 	groups   []string             // of its entry points
 	plugins  []string             // the modules that its entry points name
 	files    []guest.PythonModule // what importlib.metadata reads; nil once the build has them
@@ -49,7 +50,7 @@ func describesSource(info string) bool {
 }
 
 func readDistribution(folder fs.FS, info string) (*distribution, error) {
-	d := &distribution{modules: map[string]bool{}}
+	d := &distribution{modules: map[string]bool{}, hashes: map[string]string{}}
 	for _, name := range []string{"METADATA", "PKG-INFO", "RECORD", "top_level.txt", "entry_points.txt"} {
 		text, err := fs.ReadFile(folder, path.Join(info, name))
 		if errors.Is(err, fs.ErrNotExist) {
@@ -62,6 +63,9 @@ func readDistribution(folder fs.FS, info string) (*distribution, error) {
 		case "RECORD", "top_level.txt":
 			for line := range strings.SplitSeq(string(text), "\n") {
 				d.modules[line[:strings.IndexAny(line+"/", "/.,")]] = true
+				if row := recordRow.FindStringSubmatch(line); row != nil {
+					d.hashes[row[1]] = row[2]
+				}
 			}
 		case "entry_points.txt":
 			d.readEntryPoints(string(text))
@@ -75,6 +79,9 @@ func readDistribution(folder fs.FS, info string) (*distribution, error) {
 	}
 	return d, nil
 }
+
+// recordRow captures the file and its SHA-256.
+var recordRow = regexp.MustCompile(`^"?(.+?)"?,sha256=([\w-]+)=?,\d*$`)
 
 var entryPoint = regexp.MustCompile(`(?m)^\s*(?:\[(.+)\]|[^=\n#]+=\s*(\w+))`)
 

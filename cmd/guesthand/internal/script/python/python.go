@@ -295,11 +295,15 @@ func (b *builder) add(folder string, modules ...guest.PythonModule) error {
 	if err := group.Wait(); err != nil {
 		return err
 	}
+	// The strings of the author's code can bring files of the project, so a package beside the script does not count.
+	isOwn := func(m guest.PythonModule) bool {
+		return folder == b.dir && m.Name != "" && !b.isInstalled(b.dir, m.Name)
+	}
 	for i, m := range modules {
 		if folder == b.dir && errs[i] != nil {
 			return errs[i]
 		}
-		if folder == b.dir && m.Name != "" {
+		if isOwn(m) {
 			b.own = append(b.own, m.Source)
 			b.byName = b.byName || slices.ContainsFunc(imports[i], func(name string) bool { return strings.HasPrefix(name+".", "celery.") })
 		}
@@ -307,7 +311,7 @@ func (b *builder) add(folder string, modules ...guest.PythonModule) error {
 	}
 	b.modules = append(b.modules, modules...)
 	for _, m := range modules {
-		if folder == b.dir && m.Name != "" {
+		if isOwn(m) {
 			if err := b.addImportedTests(m); err != nil {
 				return err
 			}
