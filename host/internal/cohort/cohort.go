@@ -110,6 +110,9 @@ type Store struct {
 	used   atomic.Bool // the bucket is known to have an index
 	active atomic.Bool // this host has read a head since the last sweep
 
+	// replays has a second page for each page of a cohort with Hold. It notes the replays that have begun (letters.go).
+	replays cells[pageName, page]
+
 	shedding sync.Mutex // held while results are given up
 }
 
@@ -118,6 +121,7 @@ func New(o Options) *Store {
 	s := &Store{o: o}
 	s.heads = cells[string, head]{o: &s.o, key: headKey, decode: decodeJSON[head], encode: encodeJSON[head]}
 	s.pages = cells[pageName, page]{o: &s.o, key: pageName.key, decode: decodePage, encode: encodePage}
+	s.replays = cells[pageName, page]{o: &s.o, key: pageName.replaysKey, decode: decodePage, encode: encodePage}
 	s.shards = cells[int, shard]{o: &s.o, key: shardKey, decode: decodeJSON[shard], encode: encodeJSON[shard]}
 	return s
 }

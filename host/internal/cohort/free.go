@@ -129,6 +129,9 @@ func (s *Store) Delete(ctx context.Context, id string) (Status, error) {
 	errs := []error{s.delist(ctx, id), s.deleteParts(ctx, h, h.Closing, 0)}
 	for index := 0; index*pageSize < h.Total; index++ {
 		errs = append(errs, s.pages.remove(ctx, pageName{h.life(), index}))
+		if h.Hold {
+			errs = append(errs, s.replays.remove(ctx, pageName{h.life(), index}))
+		}
 	}
 	return h.status(), errors.Join(errs...)
 }

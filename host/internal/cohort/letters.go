@@ -2,6 +2,8 @@ package cohort
 
 import (
 	"context"
+	"fmt"
+	"time"
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/logkey"
@@ -29,21 +31,42 @@ func (d Letters) member(ctx context.Context, entry string) (*End, error) {
 	return nil, err
 }
 
-// ReplayDead implements drivers.DeadLetters. The cohort is told last, because it must not wait for a replay that has failed.
+// ReplayDead implements drivers.DeadLetters. The member is counted last, because its cohort must not wait for a replay that has
+// failed.
 func (d Letters) ReplayDead(ctx context.Context, entry string) error {
 	m, err := d.member(ctx, entry)
 	if err != nil {
 		return err
 	}
-	if err := d.DeadLetters.ReplayDead(ctx, entry); err != nil || m == nil {
-		return err
+	if m == nil {
+		return d.DeadLetters.ReplayDead(ctx, entry)
 	}
 	m.Replays++
+	if err := d.Store.announceReplay(ctx, m.Ref); err != nil {
+		return fmt.Errorf("note the replay in cohort %s: %w", m.id, err)
+	}
+	if err := d.DeadLetters.ReplayDead(ctx, entry); err != nil {
+		return err
+	}
 	m.State, m.Error = Waiting, ""
 	if err := d.Store.Count(ctx, []End{*m})[0]; err != nil {
 		d.Store.o.Logger.Warn("a replayed member counts as dead until it is delivered", logkey.ID, m.ID, logkey.Error, err)
 	}
 	return nil
+}
+
+// announceReplay notes that a member's dead letter is about to be replayed. If the count after the replay fails, the sweeper
+// would otherwise take the letter for one that its queue has removed, and end a cohort with Hold before the member has run.
+func (s *Store) announceReplay(ctx context.Context, r Ref) error {
+	h, err := s.headOf(ctx, r, time.Time{})
+	if err != nil || h == nil || !h.Hold || h.End != nil {
+		return err
+	}
+	_, err = s.replays.update(ctx, r.page(), h.ttl(), func(p *page) error {
+		p.set(r.number, entry{replays: uint32(r.Replays)})
+		return nil
+	})
+	return err
 }
 
 // DropDead implements drivers.DeadLetters. The cohort is told first, because it must not wait for a letter that is gone.

@@ -35,6 +35,8 @@ type pageName struct {
 
 func (n pageName) key() string { return n.life.key("page", strconv.Itoa(n.index)) }
 
+func (n pageName) replaysKey() string { return n.life.key("replays", strconv.Itoa(n.index)) }
+
 func (r Ref) page() pageName { return pageName{r.life, r.number / pageSize} }
 
 // page has the states of pageSize members.

@@ -102,7 +102,7 @@ func (s *Store) cancelWaiting(ctx context.Context, h *head) error {
 	if err != nil {
 		return err
 	}
-	return s.restate(ctx, h, "waiting", func(e entry) entry {
+	return s.restate(ctx, h, "waiting", func(_ int, e entry) entry {
 		if e.state > Withdrawn {
 			return e
 		}
@@ -114,8 +114,8 @@ func (s *Store) cancelWaiting(ctx context.Context, h *head) error {
 	})
 }
 
-// restate changes the members in all pages that may have some in a state.
-func (s *Store) restate(ctx context.Context, h *head, state string, next func(entry) entry) error {
+// restate changes the members in all pages that may have some in a state. next gets the number and the entry of each.
+func (s *Store) restate(ctx context.Context, h *head, state string, next func(int, entry) entry) error {
 	written := map[int]sums{}
 	for index := 0; index*pageSize < h.Total; index++ {
 		if !h.mayHave(index, state) {
@@ -123,7 +123,7 @@ func (s *Store) restate(ctx context.Context, h *head, state string, next func(en
 		}
 		p, err := s.pages.update(ctx, pageName{h.life(), index}, h.ttl(), func(p *page) error {
 			for n := range min(pageSize, h.Total-index*pageSize) {
-				p.set(n, next(p.entries[n]))
+				p.set(n, next(index*pageSize+n, p.entries[n]))
 			}
 			return nil
 		})
@@ -156,7 +156,8 @@ type loss struct {
 // maxLosses is how many losses the sweeper remembers.
 const maxLosses = 10_000
 
-// releaseHold counts the dead members of a cohort as dropped, once none of them has a dead letter any more.
+// releaseHold counts the dead members of a cohort as dropped, once none of them has a dead letter any more. It spares
+// those whose letter is gone because of a replay.
 func (w *sweeper) releaseHold(ctx context.Context, h *head) error {
 	for _, queue := range h.Queues {
 		if found, err := w.hasLetter(ctx, queue, h.life()); found || err != nil {
@@ -176,17 +177,49 @@ func (w *sweeper) releaseHold(ctx context.Context, h *head) error {
 	if longest, err := w.patience(ctx, h); err != nil || time.Since(l.since) < longest {
 		return err
 	}
-	err := w.restate(ctx, h, "dead", func(e entry) entry {
-		if e.state == Dead {
+	replayed, err := w.uncountedReplays(ctx, h)
+	if err != nil {
+		return err
+	}
+	err = w.restate(ctx, h, "dead", func(number int, e entry) entry {
+		if e.state == Dead && !replayed[number] {
 			e.state = Dropped
 		}
 		return e
 	})
-	if err == nil {
-		delete(w.losses, h.life())
+	if err != nil {
+		return err
+	}
+	delete(w.losses, h.life())
+	if len(replayed) == 0 {
 		w.o.Logger.Warn("the dead letters that held a cohort are gone, so it ends; see dead.max and dead.keep of its queues", logkey.Cohort, h.ID)
 	}
-	return err
+	return nil
+}
+
+// uncountedReplays returns the numbers of the members that count as dead, although their replay has begun.
+func (s *Store) uncountedReplays(ctx context.Context, h *head) (map[int]bool, error) {
+	numbers := map[int]bool{}
+	for index := 0; index*pageSize < h.Total; index++ {
+		if !h.mayHave(index, "dead") {
+			continue
+		}
+		name := pageName{h.life(), index}
+		begun, err := s.replays.read(ctx, name, time.Now())
+		if err != nil {
+			return nil, err
+		}
+		p, err := s.pages.read(ctx, name, time.Now())
+		if err != nil {
+			return nil, err
+		}
+		for n, e := range &p.entries {
+			if e.state == Dead && begun.entries[n].follows(e) {
+				numbers[index*pageSize+n] = true
+			}
+		}
+	}
+	return numbers, nil
 }
 
 // survey has one dead letter of a queue for each cohort.
