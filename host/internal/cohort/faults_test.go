@@ -1,12 +1,43 @@
 package cohort_test
 
 import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/cohort"
 )
+
+// hooked passes each write through a function, which can refuse it or let something happen first.
+type hooked struct {
+	mortalBucket
+	around func(key string, write func() error) error
+}
+
+func (b hooked) Put(ctx context.Context, key, value []byte, ttl time.Duration) error {
+	return b.around(string(key), func() error { return b.mortalBucket.Put(ctx, key, value, ttl) })
+}
+
+func (b hooked) Create(ctx context.Context, key, value []byte, ttl time.Duration) error {
+	return b.around(string(key), func() error { return b.mortalBucket.Create(ctx, key, value, ttl) })
+}
+
+func (b hooked) Replace(ctx context.Context, key, old, value []byte, ttl time.Duration) error {
+	return b.around(string(key), func() error { return b.mortalBucket.Replace(ctx, key, old, value, ttl) })
+}
+
+func (w *world) hookedHost(around func(key string, write func() error) error) *host {
+	h := w.host()
+	o := h.options()
+	o.Bucket = hooked{mortalBucket{w.bucket, h}, around}
+	h.Store = cohort.New(o)
+	return h
+}
 
 // The replayed member waits behind a backlog, while the queue has no dead letter of its cohort.
 func TestHoldWaitsForAReplayThatWasNotCounted(t *testing.T) {
@@ -30,4 +61,77 @@ func TestHoldWaitsForAReplayThatWasNotCounted(t *testing.T) {
 		w.sweep(10 * time.Minute)
 		w.expect("done", cohort.Counts{Total: 2, Dead: 2}, 1)
 	})
+}
+
+func TestOutageCostsNoResults(t *testing.T) {
+	faults := map[string]func(write int, key string) error{
+		"large writes get no answer": func(write int, key string) error {
+			if write <= 8 && strings.Contains(key, "-blob-") {
+				return context.DeadlineExceeded
+			}
+			return nil
+		},
+		"large writes lose the connection": func(write int, key string) error {
+			if write <= 8 && strings.Contains(key, "-blob-") {
+				return io.EOF
+			}
+			return nil
+		},
+	}
+	for n := 1; n <= 8; n++ {
+		faults[fmt.Sprint(n, " writes are refused")] = func(write int, _ string) error {
+			if write <= n {
+				return errors.New("read-only during a failover")
+			}
+			return nil
+		}
+	}
+	for name, fault := range faults {
+		t.Run(name, func(t *testing.T) {
+			w, writes := newWorld(t), 0
+			w.host().start(cohort.Settings{}, 2)
+			w.host().end(0, 0, cohort.Succeeded, "first")
+			must(w.host().Cancel(t.Context(), id))
+			h := w.hookedHost(func(key string, write func() error) error {
+				writes++
+				if err := fault(writes, key); err != nil {
+					return err
+				}
+				return write()
+			})
+			for try := 0; ; try++ {
+				err := h.endWith(5, 1)
+				if err == nil {
+					break
+				}
+				if try > 10 {
+					t.Fatalf("Count() after the outage = %v, want nil", err)
+				}
+			}
+			for _, m := range must(h.Members(t.Context(), id, cohort.Filter{})).Items {
+				if len(m.Result) != 5 {
+					t.Errorf("after the outage, member %d has the result %q, want its 5 bytes", m.Number, m.Result)
+				}
+			}
+		})
+	}
+}
+
+// Only a quota has an error of its own. A server that is out of memory or disk answers with an ordinary error.
+func TestFullServer(t *testing.T) {
+	w := newWorldOf(t, storeSize)
+	h := w.hookedHost(func(_ string, write func() error) error {
+		err := write()
+		if errors.Is(err, drivers.ErrQuota) {
+			return errors.New("out of memory")
+		}
+		return err
+	})
+	h.start(cohort.Settings{}, 4)
+	must(0, h.endWith(500_000, 0, 1, 2))
+	must(h.Cancel(t.Context(), id))
+	if err := h.endWith(500_000, 3); err != nil || !w.hasRoom() {
+		t.Errorf("Count() in a cancelled cohort = %v, want nil and room in the store", err)
+	}
+	w.expect("cancelled", cohort.Counts{Total: 4, Succeeded: 4}, 1)
 }

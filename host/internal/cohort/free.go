@@ -3,6 +3,9 @@ package cohort
 import (
 	"context"
 	"errors"
+	"fmt"
+	"io"
+	"net"
 	"slices"
 	"time"
 
@@ -13,8 +16,14 @@ import (
 // The results of members can fill a store. Hosts then keep the members that have ended and retry, so that no result is lost.
 // A cohort that is cancelled or past its deadline drops its results instead, so that it can end and the store has room again.
 
-// orShed calls change. If that fails twice although the head can be read, the store is taken to be full. If givenUp accepts
-// the head, orShed then drops the cohort's results, and calls change once more.
+// fullRounds is how often a store must take a write that needs no room, and then refuse a change, to count as full.
+const fullRounds = 3
+
+// orShed calls change. If that fails because the store is full, and givenUp accepts the head, orShed drops the cohort's results,
+// and calls change once more.
+//
+// Only a quota has an error of its own. A server without memory or disk is told from an outage by what it does: it answers,
+// and it still takes writes that need no room.
 func (s *Store) orShed(ctx context.Context, known *head, givenUp func(*head) bool, change func(*head) error) error {
 	failed := change(known)
 	if failed == nil || Refused(failed) || ctx.Err() != nil {
@@ -27,13 +36,45 @@ func (s *Store) orShed(ctx context.Context, known *head, givenUp func(*head) boo
 	if err != nil || !givenUp(h) {
 		return failed
 	}
-	if failed = change(h); failed == nil || Refused(failed) || ctx.Err() != nil {
-		return failed
+	for range fullRounds {
+		if !errors.Is(failed, drivers.ErrQuota) {
+			if err := s.touchHead(ctx, h); err != nil {
+				return fmt.Errorf("%w; test whether the store is full: %v", failed, err) // a conflict must not read as ErrNotFound
+			}
+		}
+		if failed = change(h); failed == nil || Refused(failed) || ctx.Err() != nil || unanswered(failed) {
+			return failed
+		}
+		if errors.Is(failed, drivers.ErrQuota) {
+			break
+		}
 	}
 	if h, err = s.shed(ctx, h); err != nil {
 		return errors.Join(failed, err)
 	}
 	return change(h)
+}
+
+// unanswered reports whether a request has timed out or lost its connection.
+func unanswered(err error) bool {
+	return errors.As(err, new(net.Error)) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+}
+
+// touchHead writes a head again as it is, which needs no room.
+func (s *Store) touchHead(ctx context.Context, h *head) error {
+	c := s.heads.cell(h.ID)
+	if err := c.lock(ctx); err != nil {
+		return err
+	}
+	defer c.unlock()
+	if err := s.heads.load(ctx, h.ID, c); err != nil {
+		return err
+	}
+	v := c.last.Load()
+	if v.value.life() != h.life() {
+		return Unknown(h.ID)
+	}
+	return s.o.Bucket.Replace(ctx, []byte(headKey(h.ID)), v.text, v.text, h.ttl())
 }
 
 // givenUp reports whether the cohort is cancelled, or its time is over.
