@@ -7,6 +7,7 @@ import (
 	"io"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
@@ -134,4 +135,55 @@ func TestFullServer(t *testing.T) {
 		t.Errorf("Count() in a cancelled cohort = %v, want nil and room in the store", err)
 	}
 	w.expect("cancelled", cohort.Counts{Total: 4, Succeeded: 4}, 1)
+}
+
+// One host is slow to take a cohort out of the index. Meanwhile, another one opens a cohort with the same id.
+func TestReopenedCohortStaysInTheIndex(t *testing.T) {
+	for name, tt := range map[string]struct {
+		before, slow, meanwhile func(*host)
+		closing                 int
+	}{
+		"end": {
+			slow:      func(h *host) { must(h.Seal(h.w.t.Context(), id)) },
+			meanwhile: func(h *host) { must(h.Delete(h.w.t.Context(), id)) },
+			closing:   2,
+		},
+		"deletion": {
+			before:  func(h *host) { must(h.Seal(h.w.t.Context(), id)) },
+			slow:    func(h *host) { must(h.Delete(h.w.t.Context(), id)) },
+			closing: 2,
+		},
+		"sweep after the head has expired": {
+			before: func(*host) { time.Sleep(15 * 24 * time.Hour) },
+			slow: func(h *host) {
+				ctx, cancel := context.WithTimeout(h.w.t.Context(), 5*time.Second)
+				defer cancel()
+				h.Run(ctx)
+			},
+			closing: 1,
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w, reopened := newWorld(t), false
+				w.host().open(cohort.Settings{})
+				time.Sleep(time.Second) // cohorts with one id differ in their times
+				if tt.before != nil {
+					tt.before(w.host())
+				}
+				tt.slow(w.hookedHost(func(key string, write func() error) error {
+					if strings.HasPrefix(key, "index-") && !reopened {
+						reopened = true
+						if tt.meanwhile != nil {
+							tt.meanwhile(w.host())
+						}
+						w.host().open(cohort.Settings{Timeout: time.Minute})
+					}
+					return write()
+				}))
+				w.sweep(2 * time.Minute)
+				w.expect("expired", cohort.Counts{}, tt.closing)
+			})
+		})
+	}
 }

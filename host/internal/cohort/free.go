@@ -167,7 +167,7 @@ func (s *Store) Delete(ctx context.Context, id string) (Status, error) {
 	if err := s.removeHead(ctx, h); err != nil {
 		return Status{}, err
 	}
-	errs := []error{s.delist(ctx, id), s.deleteParts(ctx, h, h.Closing, 0)}
+	errs := []error{s.delist(ctx, h.listed()), s.deleteParts(ctx, h, h.Closing, 0)}
 	for index := 0; index*pageSize < h.Total; index++ {
 		errs = append(errs, s.pages.remove(ctx, pageName{h.life(), index}))
 		if h.Hold {

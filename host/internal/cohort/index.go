@@ -57,6 +57,13 @@ func take(list *[]listed, id string) bool {
 	return len(*list) < n
 }
 
+// takeLife is take for a cohort that has ended. It spares a cohort that has been opened with the same id since.
+func takeLife(list *[]listed, ended listed) bool {
+	n := len(*list)
+	*list = slices.DeleteFunc(*list, func(l listed) bool { return l.ID == ended.ID && l.Opened == ended.Opened })
+	return len(*list) < n
+}
+
 // everUsed reports whether a cohort was ever opened in this store.
 func (s *Store) everUsed(ctx context.Context) (bool, error) {
 	if s.used.Load() {
@@ -117,7 +124,7 @@ func (s *Store) enlistIn(ctx context.Context, n, most int, l listed) (done bool,
 func (s *Store) retire(ctx context.Context, l listed) error {
 	inMain := false
 	_, err := s.shards.update(ctx, mainShard(l.ID), 0, func(sh *shard) error {
-		inMain = take(&sh.Open, l.ID)
+		inMain = takeLife(&sh.Open, l)
 		take(&sh.Finished, l.ID)
 		sh.Finished = append(sh.Finished[max(0, len(sh.Finished)-mainFinished+1):], l)
 		return nil
@@ -125,18 +132,18 @@ func (s *Store) retire(ctx context.Context, l listed) error {
 	if err != nil || inMain {
 		return err
 	}
-	return s.delistFrom(ctx, spillShard(l.ID), l.ID)
+	return s.delistFrom(ctx, spillShard(l.ID), l)
 }
 
 // delist takes a cohort out of the index.
-func (s *Store) delist(ctx context.Context, id string) error {
-	return cmp.Or(s.delistFrom(ctx, mainShard(id), id), s.delistFrom(ctx, spillShard(id), id))
+func (s *Store) delist(ctx context.Context, l listed) error {
+	return cmp.Or(s.delistFrom(ctx, mainShard(l.ID), l), s.delistFrom(ctx, spillShard(l.ID), l))
 }
 
-func (s *Store) delistFrom(ctx context.Context, n int, id string) error {
+func (s *Store) delistFrom(ctx context.Context, n int, l listed) error {
 	_, err := s.shards.update(ctx, n, 0, func(sh *shard) error {
-		take(&sh.Open, id)
-		take(&sh.Finished, id)
+		takeLife(&sh.Open, l)
+		takeLife(&sh.Finished, l)
 		return nil
 	})
 	return err

@@ -124,7 +124,7 @@ func (w *sweeper) visit(ctx context.Context, l listed) error {
 	case missing && time.Since(time.UnixMilli(l.Opened)) < openTime:
 		return nil
 	case missing:
-		return w.delist(ctx, l.ID)
+		return w.delist(ctx, l)
 	case err != nil:
 		return err
 	case h.finished():
