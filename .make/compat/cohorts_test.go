@@ -1,39 +1,42 @@
 package compat_test
 
 import (
-	"net/http"
-	"strings"
+	"fmt"
+	"syscall"
 	"testing"
+
+	"github.com/guesthand/guesthand/drivers/redisdriver/redistest"
 )
 
-// A host without cohorts would end members without counting them. So no cohort opens or grows from outside while one runs.
-func TestCohortsBesideTheRelease(t *testing.T) {
+// The release dies after a run has opened a cohort, while it waits to send an ordinary message to a broker that does not answer.
+func TestCohortOfACrashedRun(t *testing.T) {
 	t.Parallel()
-	config := startBroker(t, "redis") + mixedConfig + newWitness(t).handler("probe")
-	young := current.start(t, newSite(t, config, probes(t, "probe")))
-	open := request{method: "POST", path: "/v1/cohorts", body: `{"queue":"held"}`}
-	id := decode[struct{ ID string }](t, young.call(t, open)).ID
-	add := request{method: "POST", path: "/v1/cohorts/" + id + "/messages", body: `{"messages":[{"job":"none"}]}`}
-
+	far := redistest.Start(t)
+	config := startBroker(t, "redis") + mixedConfig + fmt.Sprintf(`
+[brokers.far]
+driver = "redis"
+url = %q
+[queues.far]
+broker = "far"
+[queues.busy]
+broker = "main"
+lease = "5s"
+retry = { max_stalls = 100 }
+`, far.URL) + newWitness(t).handler("probe") + "send = ['work', 'far']\n"
 	old := released.start(t, newSite(t, config, probes(t, "probe")))
-	seeEachOther(t, old, young)
-	if out, err := old.try(open); err == nil && out.status == http.StatusOK {
-		t.Skip("the release has cohorts")
+	far.Pause()
+	old.send(t, message{queue: "busy", id: "crashed", do: "cohortAndFar"})
+	old.ran(t, "crashed.2", 1)
+	old.signal(t, syscall.SIGKILL)
+	far.Resume()
+
+	young := current.start(t, newSite(t, config, probes(t, "probe")))
+	id := young.result(t, "crashed")
+	type cohort struct {
+		ID    string
+		Total int
 	}
-	for _, r := range []request{open, add} {
-		if out, err := young.try(r); out.status != http.StatusUnprocessableEntity || !strings.Contains(out.stdout, "upgrade all hosts") {
-			t.Errorf("%s: %d %s %v, want a refusal that names the older host", r.path, out.status, out.stdout, err)
-		}
-	}
-	old.stop(t)
-	young.eventually(t, func() error {
-		out, err := young.try(open)
-		if err != nil {
-			return err
-		}
-		return equal("the status without the older host", out.status, http.StatusOK)
-	})
-	expect(t, "the number of the first member", decode[struct{ First int }](t, young.call(t, add)).First, 0)
+	expect(t, "the cohorts after the repeated run", fmt.Sprint(items[cohort](t, young, "/v1/cohorts")), fmt.Sprint([]cohort{{id, 2}}))
 	young.stop(t)
 }
 

@@ -3,10 +3,12 @@ package worker
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/cohort"
+	"github.com/guesthand/guesthand/host/logkey"
 )
 
 // Follow-up messages that open or join a cohort are sent by that cohort. They go before the others, because it may refuse them.
@@ -38,7 +40,7 @@ func (a *attempt) eachOrder(ctx context.Context, parcels []parcel, f func(*cohor
 	if ms == nil {
 		return nil
 	}
-	from := cohort.Sender{Key: string(a.key()), Queue: a.q.name, Headers: a.d.Headers}
+	from := cohort.Sender{Key: string(a.key()), Queue: a.q.name, Headers: a.d.Headers, MayRepeatReleased: cohort.MayRepeatReleased(a.d.Delivery)}
 	if !a.commits { // to an inbox, two members with one id and payload are the same message
 		place, _ := a.d.Headers.Get(abi.HeaderCohortMember)
 		from.Key += place
@@ -62,6 +64,35 @@ func (a *attempt) eachOrder(ctx context.Context, parcels []parcel, f func(*cohor
 		}
 	}
 	return nil
+}
+
+// releasedTime is how long a run waits to learn whether it repeats one of a released host. Most handlers open no cohorts, so a
+// store that is away must not hold them up.
+const releasedTime = 2 * time.Second
+
+// openedByReleased reports whether a released host has opened cohorts in a run that this one repeats.
+func (a *attempt) openedByReleased() bool {
+	if !cohort.MayRepeatReleased(a.d.Delivery) {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), releasedTime)
+	defer cancel()
+	asked := map[*cohort.Store]bool{nil: true}
+	for _, to := range a.q.worker.outbox {
+		if asked[to.cohorts] {
+			continue
+		}
+		asked[to.cohorts] = true
+		opened, err := to.cohorts.OpenedByReleased(ctx, a.q.name, a.job, a.d.Delivery)
+		if err != nil {
+			a.q.worker.once.warn(a.q.log, "released cohort", "could not read whether an older host has opened a cohort for a message; "+
+				"its run may open a second one", logkey.ID, a.d.ID, logkey.Error, err)
+		}
+		if opened {
+			return true
+		}
+	}
+	return false
 }
 
 // carryOrders opens cohorts and adds members.

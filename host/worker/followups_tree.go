@@ -49,9 +49,10 @@ func (d *delivery) arrival() string {
 	return fmt.Sprint(d.EnqueuedAt.UnixMilli(), d.Order)
 }
 
-// mark returns engine.Input.Mark. Only a handler that sends needs one.
+// mark returns engine.Input.Mark. Only a handler that sends needs one. A run that repeats one of a released host has none, so
+// that its cohorts get the same ids.
 func (a *attempt) mark(h *config.Handler) string {
-	if len(h.Send) == 0 {
+	if len(h.Send) == 0 || a.openedByReleased() {
 		return ""
 	}
 	return a.place().Mark

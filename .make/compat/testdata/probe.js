@@ -44,6 +44,10 @@ const actions = {
     for (const action of ["report", "delay"]) guesthand.send({ queue: "work", job: "probe", headers: { "X-Do": action }, cohort });
     return cohort;
   },
+  cohortAndFar(m) {
+    guesthand.send({ queue: "far", job: "probe", delay: hour });
+    return actions.cohort(m);
+  },
   close: (m) => `${m.endedCohort?.state} ${[...guesthand.cohortMembers(m.endedCohort?.id ?? "")].map((member) => member.state)}`,
   sleep: (m) => durable(m, () => new Promise((done) => setTimeout(() => done("slept"), hour))),
   naps: (m) =>

@@ -56,6 +56,8 @@ type Sender struct {
 	Queue   string         // of its own message
 	Headers drivers.Header // of its own message
 	Failed  bool           // the next run gets the same ids for its cohorts, so those of this one need others
+
+	MayRepeatReleased bool // see the function of this name
 }
 
 // Order is a run's request to one cohort: to start it, or to add to it.
@@ -64,6 +66,8 @@ type Order struct {
 	Queue string
 	id    string // "" for a new cohort; its closing message is then the only message
 	add   Addition
+
+	releasedKey string // the key that a released host may have used for the addition; "" if none has
 }
 
 // Opens returns the ids of the order's new cohorts, without those inside them.
@@ -90,6 +94,8 @@ func Orders(from Sender, ms []*Message) ([]*Order, error) {
 			o := &Order{Queue: m.Queue, id: joins, add: Addition{Key: from.Key + from.Mark}}
 			if isMember && self.id == joins { // its place tells it from all others
 				o.Queue, o.add.Key, o.add.byMember = from.Queue, from.Key, true
+			} else if from.MayRepeatReleased {
+				o.releasedKey = from.Key
 			}
 			orders = append(orders, o)
 			members[joins] = &o.add.Messages
@@ -147,7 +153,10 @@ func (s *Store) prepareOrder(ctx context.Context, o *Order) (*head, error) {
 	if o.add.byMember && errors.Is(err, drivers.ErrNotFound) { // a dead letter can outlive its cohort, and its work must still be done
 		return nil, s.check(ctx, o.add.Messages, 0)
 	}
-	return h, err
+	if err != nil {
+		return nil, err
+	}
+	return h, s.useReleasedKey(ctx, h, o)
 }
 
 // start opens, fills and seals the cohort that a message closes.
