@@ -65,27 +65,16 @@ func TestHoldWaitsForAReplayThatWasNotCounted(t *testing.T) {
 }
 
 func TestOutageCostsNoResults(t *testing.T) {
-	faults := map[string]func(write int, key string) error{
-		"large writes get no answer": func(write int, key string) error {
-			if write <= 8 && strings.Contains(key, "-blob-") {
-				return context.DeadlineExceeded
-			}
-			return nil
-		},
-		"large writes lose the connection": func(write int, key string) error {
-			if write <= 8 && strings.Contains(key, "-blob-") {
-				return io.EOF
-			}
-			return nil
-		},
+	type outage struct {
+		writes int    // how long it lasts
+		keys   string // a part of the keys that it affects
+		err    error
 	}
+	faults := map[string]outage{}
 	for n := 1; n <= 8; n++ {
-		faults[fmt.Sprint(n, " writes are refused")] = func(write int, _ string) error {
-			if write <= n {
-				return errors.New("read-only during a failover")
-			}
-			return nil
-		}
+		faults[fmt.Sprint("all are refused for ", n, " writes")] = outage{n, "", errors.New("read-only during a failover")}
+		faults[fmt.Sprint("results get no answer for ", n, " writes")] = outage{n, "-blob-", context.DeadlineExceeded}
+		faults[fmt.Sprint("results lose the connection for ", n, " writes")] = outage{n, "-blob-", io.EOF}
 	}
 	for name, fault := range faults {
 		t.Run(name, func(t *testing.T) {
@@ -94,9 +83,8 @@ func TestOutageCostsNoResults(t *testing.T) {
 			w.host().end(0, 0, cohort.Succeeded, "first")
 			must(w.host().Cancel(t.Context(), id))
 			h := w.hookedHost(func(key string, write func() error) error {
-				writes++
-				if err := fault(writes, key); err != nil {
-					return err
+				if writes++; writes <= fault.writes && strings.Contains(key, fault.keys) {
+					return fault.err
 				}
 				return write()
 			})
