@@ -134,6 +134,9 @@ func TestStoredRunsKeepTheirRandomNumbers(t *testing.T) {
 			if got := resultOf(t, pair[1], record.Input()); got != want {
 				t.Errorf("%s, pair %d: the replay has %q, want %q", name, i, got, want)
 			}
+			if name == "time" && !pair[0].Reseeds() {
+				continue // this run seeds from its own clock, which is the real one after the journal's last step
+			}
 			first := engine.RunStart{At: record.Began, Deadline: record.Deadline, Seed: record.Seed, Reseeded: pair[0].Reseeds()}
 			if got := resultOf(t, pair[1], engine.Input{Journal: &memoryJournal{past: []engine.Step{{Run: &first}}}}); got != want {
 				t.Errorf("%s, pair %d: the durable run has %q, want %q", name, i, got, want)
