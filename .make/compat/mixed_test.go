@@ -40,7 +40,7 @@ func TestSideBySide(t *testing.T) {
 			t.Run("short sleeps, from the tree to the release", func(t *testing.T) { handOverNaps(t, w, young, old) })
 
 			t.Run("results", func(t *testing.T) { awaitResults(t, young, old) })
-			t.Run("priorities", func(t *testing.T) { handOverPriorities(t, driver, young, old) })
+			t.Run("priorities", func(t *testing.T) { handOverPriorities(t, young, old) })
 
 			young.stop(t)
 			old.stop(t)
@@ -157,20 +157,16 @@ func handOverNaps(t *testing.T, w *witness, young, old *host) {
 	expect(t, "its requests", w.requests("naps"), 2)
 }
 
-// handOverPriorities lets the release run messages with priorities. On NATS they wait for a host of the tree.
-func handOverPriorities(t *testing.T, driver string, young, old *host) {
+// handOverPriorities lets the release run messages with priorities.
+func handOverPriorities(t *testing.T, young, old *host) {
 	giveWork(t, old, young)
-	for _, priority := range []string{"high", "low", "normal"} {
+	priorities := []string{"high", "low", "normal"}
+	for _, priority := range priorities {
 		young.send(t, message{id: priority, priority: priority})
 	}
-	old.ran(t, "normal", 1)
-	worker := old
-	if driver == "nats" {
-		worker = young
-		giveWork(t, young, old)
+	for _, priority := range priorities {
+		old.ran(t, priority, 1)
 	}
-	worker.ran(t, "high", 1)
-	worker.ran(t, "low", 1)
 }
 
 // giveWork lets only one of two hosts run the messages of the queue "work".
