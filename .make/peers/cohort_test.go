@@ -59,7 +59,7 @@ the largest memory are the host's, for sending and draining. The embedded broker
 				})
 			}
 			add("cohort", n, "--then", "sum")
-			add("plain", n)
+			add("plain", n, "--no-result") // a kept result would cost more than the cohort
 			add("tenth", n/10, "--then", "sum")
 			rates.measure()
 			p.line("| %s | %s /s | %s /s | %s | %s | %.0f MiB | %.0f MiB | %.0f MiB |", driver, number(rates.median("cohort")),
