@@ -34,7 +34,7 @@ func userWith(t *testing.T, m amqp.Publishing) *user {
 	return u
 }
 
-// The copy that keeps a queue in use is no retry. It must keep the message's place among priorities, and its time to live.
+// The copy that keeps a queue in use is not a retry. It must keep the message's place among priorities, and its time to live.
 // And a cancellation must not take the time of the copy for that of the send.
 func TestCopyInUseIsTheSameMessage(t *testing.T) {
 	t.Parallel()

@@ -1,7 +1,7 @@
 // Package onetask keeps a handler that may send to one job from starting the other Celery tasks of the job's handler.
 //
 // One module has all tasks of a Celery application, and Celery selects a task by a header, not by the message's job. A
-// message can also name tasks that follow it. The host cannot tell whether a module uses Celery, so it checks every
+// message can also name tasks that follow it. The host does not know which modules use Celery, so it checks every
 // message for a job that shares its handler.
 package onetask
 
