@@ -10,7 +10,7 @@ export CGO_ENABLED = 0
 VERSION     := $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 PACKAGES    := ./... ./.make/summary ./.make/compat ./.make/compute ./.make/packages ./.make/portable ./.make/rules ./.make/standards
-E2E         := ./cmd/guesthand/internal/e2e
+E2E         := ./host/command/internal/e2e
 WASI        := GOOS=wasip1 GOARCH=wasm
 DESCRIBE    := awk -F ':.*\#\# ' '{ printf "  make %-16s %s\n", $$1, $$2 }'
 
@@ -77,7 +77,7 @@ test-page: ## check the dashboard with axe-core from npm: in three widths, light
 		GUESTHAND_TEST_AXE=$$dir/node_modules/axe-core/axe.min.js go test -count=1 -run '^TestPageOfBadInput$$' -v $(E2E)/operating
 
 test-wasm: ## run large WebAssembly packages in a script, and fuzz inner modules for three minutes
-	@eval "$$(.make/libraries wasm)"; GUESTHAND_SOAK=1 go test -count=1 -run '^TestWebAssemblyEqualsNode$$' ./cmd/guesthand/internal/author
+	@eval "$$(.make/libraries wasm)"; GUESTHAND_SOAK=1 go test -count=1 -run '^TestWebAssemblyEqualsNode$$' ./host/command/internal/author
 	go test -run '^$$' -fuzz FuzzFrame -fuzztime 1m ./host/engine/internal/inner
 	go test -run '^$$' -fuzz FuzzSection -fuzztime 1m ./host/engine/internal/inner
 	go test -run '^$$' -fuzz FuzzLower -fuzztime 1m ./host/engine/rewrite

@@ -76,7 +76,7 @@ type drained struct{ rate, cpu, memory float64 }
 func drainLines(t *testing.T, host *measuredHost, broker string, count int, flags []string) (d drained) {
 	dir := t.TempDir()
 	defer os.RemoveAll(dir) // the rounds would add up to gigabytes
-	sum, err := os.ReadFile(filepath.Join(host.root, "cmd/guesthand/internal/bench/handlers/sum.wasm"))
+	sum, err := os.ReadFile(filepath.Join(host.root, "host/command/internal/bench/handlers/sum.wasm"))
 	err = errors.Join(err, os.Mkdir(filepath.Join(dir, "plugins"), 0o700),
 		os.WriteFile(filepath.Join(dir, "lines"), bytes.Repeat(fmt.Appendf(nil, "\"%1022d\"\n", 0), count), 0o600),
 		os.WriteFile(filepath.Join(dir, "config.toml"), []byte(broker+"[queues.q]\nbroker = 'b'\nlease = '75s'\n[admin]\nlisten = 'none'\n"), 0o600))

@@ -41,7 +41,7 @@ func micros(f func()) float64 {
 // sumWasm returns the handler of guesthand bench.
 func sumWasm(t testing.TB) []byte {
 	t.Helper()
-	b, err := os.ReadFile(filepath.Join(hosttest.Root(), "cmd/guesthand/internal/bench/handlers/sum.wasm"))
+	b, err := os.ReadFile(filepath.Join(hosttest.Root(), "host/command/internal/bench/handlers/sum.wasm"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -55,7 +55,7 @@ func goSumWasm(t testing.TB) []byte { return goWasm(t, "gosum") }
 func goWasm(t testing.TB, name string) []byte {
 	t.Helper()
 	out := filepath.Join(t.TempDir(), name+".wasm")
-	c := exec.Command("go", "build", "-buildmode=c-shared", "-o", out, "./cmd/guesthand/internal/bench/handlers/"+name)
+	c := exec.Command("go", "build", "-buildmode=c-shared", "-o", out, "./host/command/internal/bench/handlers/"+name)
 	c.Dir = hosttest.Root()
 	c.Env = append(os.Environ(), "GOOS=wasip1", "GOARCH=wasm", "CGO_ENABLED=0")
 	if text, err := c.CombinedOutput(); err != nil {

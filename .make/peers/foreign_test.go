@@ -94,7 +94,7 @@ func (h *measuredHost) drainForeign(p *natsPeer, url string, count int, cpu *[]f
 	return p.foreign(count, func(s jetstream.Stream) func() {
 		p.pullConsumer(s)
 		dir := h.t.TempDir()
-		sum, err := os.ReadFile(filepath.Join(h.root, "cmd/guesthand/internal/bench/handlers/sum.wasm"))
+		sum, err := os.ReadFile(filepath.Join(h.root, "host/command/internal/bench/handlers/sum.wasm"))
 		if err == nil {
 			err = os.Mkdir(filepath.Join(dir, "plugins"), 0o700)
 		}

@@ -38,7 +38,7 @@ type waitingHandler struct{ name, file string }
 
 // waitingHandlers builds the handler in each language. It leaves out Rust if there is no compiler.
 func waitingHandlers(t *testing.T, host *measuredHost) []waitingHandler {
-	sources := filepath.Join(host.root, "cmd/guesthand/internal/bench/handlers")
+	sources := filepath.Join(host.root, "host/command/internal/bench/handlers")
 	all := []waitingHandler{{"host, C", filepath.Join(sources, "post.wasm")}}
 	rust := filepath.Join(host.dir, "rustpost.wasm")
 	for _, rustc := range []string{"/usr/bin/rustc", "rustc"} { // either may lack the target

@@ -89,7 +89,7 @@ func moduleUsers(t *testing.T) map[string][]string {
 	}
 	code, tests := make(map[string]map[string]bool), make(map[string]bool)
 	for _, s := range sources(t) {
-		if under(s.file, "cmd/guesthand/internal/script/golang/patches") { // compiled only as a part of an application's libraries
+		if under(s.file, "host/internal/build/golang/patches") { // compiled only as a part of an application's libraries
 			continue
 		}
 		for _, imp := range s.imports {
@@ -123,7 +123,7 @@ func moduleUsers(t *testing.T) map[string][]string {
 
 // isTest reports whether a file belongs to a test or to the conformance suite, and so to no binary.
 func isTest(file string) bool {
-	return strings.HasSuffix(file, "_test.go") || underAny(file, []string{"drivers/drivertest", "cmd/guesthand/internal/e2e"})
+	return strings.HasSuffix(file, "_test.go") || underAny(file, []string{"drivers/drivertest", "host/command/internal/e2e"})
 }
 
 // moduleOf returns the required module of a package. If several match, it is the longest.

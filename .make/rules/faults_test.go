@@ -12,7 +12,7 @@ import (
 func TestFaultsAreTested(t *testing.T) {
 	faults := read(t, "drivers/FAULTS.md")
 	var code strings.Builder
-	for _, pattern := range []string{root + "/drivers/*/*.go", root + "/cmd/guesthand/internal/e2e/*/*_test.go"} {
+	for _, pattern := range []string{root + "/drivers/*/*.go", root + "/host/command/internal/e2e/*/*_test.go"} {
 		files, err := filepath.Glob(pattern)
 		if err != nil {
 			t.Fatal(err)

@@ -81,9 +81,11 @@ func TestImportRule(t *testing.T) {
 		{"host/policy/policy.go", module + "/host/engine", false},
 		{"host/policy/policy.go", "github.com/google/uuid", false},
 		{"host/engine/run.go", "github.com/tetratelabs/wazero", true},
-		{"cmd/guesthand/run.go", mem, true},
-		{"cmd/guesthand/run.go", nats, false},
-		{"cmd/guesthand/run_test.go", nats, true},
+		{"host/queue.go", module + "/" + commands, false},
+		{commands + "/run.go", module + "/host/admin", true},
+		{commands + "/run.go", mem, true},
+		{commands + "/run.go", nats, false},
+		{commands + "/run_test.go", nats, true},
 		{"plugins/examples/orders/main.go", "encoding/json", true},
 		{"plugins/examples/orders/main.go", module + "/host", false},
 		{"plugins/examples/examplestest/orders_test.go", module + "/host", true},
@@ -128,12 +130,21 @@ func TestHostNamesNoDriver(t *testing.T) {
 	named := regexp.MustCompile(`\b(` + strings.Join(names, "|") + `)\b`)
 	for _, s := range sources(t) {
 		for _, text := range s.strings {
-			if under(s.file, "host") && !under(s.file, sqlCapability) && named.MatchString(text) {
+			if inHost(s.file) && !underAny(s.file, []string{sqlCapability, builders, "host/bundle"}) && named.MatchString(text) {
 				t.Errorf("%s names a driver: %s", s.file, text)
 			}
 		}
 	}
 }
+
+// commands is the program. It is below host so that it can import host/internal, but it stands above the host.
+const commands = "host/command"
+
+// builders make modules from source code. They know the names of packages, some of which are those of brokers.
+const builders = "host/internal/build"
+
+// inHost reports whether a file or folder belongs to the host, as opposed to the program that is built on it.
+func inHost(p string) bool { return under(p, "host") && !under(p, commands) }
 
 // sqlCapability lets handlers use PostgreSQL, whatever their broker is.
 const sqlCapability = "host/internal/capability/sql"
@@ -156,7 +167,7 @@ var driverUses = map[string]string{"drivers/embeddeddriver": "drivers/natsdriver
 func importBreaks(file, imp string) string {
 	dir, test := path.Dir(file), strings.HasSuffix(file, "_test.go")
 	for client, owners := range brokerClients {
-		if strings.HasPrefix(imp, client) && !underAny(dir, owners) && !(under(dir, "cmd") && (test || path.Base(dir) == "sitetest")) {
+		if strings.HasPrefix(imp, client) && !underAny(dir, owners) && !(underAny(dir, []string{"cmd", commands}) && (test || path.Base(dir) == "sitetest")) {
 			return "only a driver's own package, and tests of the command, import its broker's client"
 		}
 	}
@@ -183,7 +194,7 @@ func importBreaks(file, imp string) string {
 	return ""
 }
 
-// ownBreaks is importBreaks for this repository's packages: cmd -> host -> {abi, contract}.
+// ownBreaks is importBreaks for this repository's packages: commands -> host -> {abi, contract}.
 func ownBreaks(dir, own string, test bool) string {
 	if strings.HasSuffix(own, "test") && !test && !strings.HasSuffix(dir, "test") {
 		return "only tests may import packages whose name ends in test"
@@ -199,11 +210,13 @@ func ownBreaks(dir, own string, test bool) string {
 		return driverBreaks(dir, own, test)
 	case under(dir, "host/policy") && !underAny(own, []string{"abi", "host/policy"}) && own != "drivers":
 		return "the policy is pure: abi, the contract and the standard library only"
-	case under(own, "host/admin") && !under(dir, "host/admin") && under(dir, "host"):
+	case under(own, commands) && inHost(dir):
+		return "the commands are built on the host, never the other way round"
+	case under(own, "host/admin") && !under(dir, "host/admin") && inHost(dir):
 		return "the API is built on the host, never the other way round"
-	case own == "host" && under(dir, "host") && dir != "host/admin" && !test:
+	case own == "host" && inHost(dir) && dir != "host/admin" && !test:
 		return "host imports the packages below it, so of these only host/admin may import host"
-	case under(dir, "host"):
+	case inHost(dir):
 		if underAny(own, []string{"abi", "host"}) || own == "drivers" ||
 			test && underAny(own, []string{"drivers/memdriver", "drivers/drivertest"}) {
 			return ""
@@ -235,7 +248,7 @@ func shapeBreaks(s source) string {
 	}
 	// In a handler, func init is the way to do something before the image of its memory is taken.
 	if s.inits > 0 && !strings.HasSuffix(s.file, "_test.go") && !strings.HasSuffix(s.file, "_wasip1.go") {
-		return "it has a func init; packages do not register themselves, cmd has the tables"
+		return "it has a func init; packages do not register themselves, the commands have the tables"
 	}
 	return ""
 }

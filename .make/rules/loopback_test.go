@@ -91,7 +91,7 @@ var bareDial = regexp.MustCompile(`net\.Dialer\{|var \w+ (?:net|tls)\.Dialer|new
 // Every dialer of the host has the barrier behind it. host/admin only dials its Unix socket.
 func TestHostDialersAreConfined(t *testing.T) {
 	for _, s := range sources(t) {
-		if !under(s.file, "host") || strings.HasSuffix(s.file, "_test.go") || underAny(s.file, []string{barrier, "host/admin"}) {
+		if !inHost(s.file) || strings.HasSuffix(s.file, "_test.go") || underAny(s.file, []string{barrier, "host/admin"}) {
 			continue
 		}
 		text := strings.ReplaceAll(read(t, s.file), "dialer.Confined(&net.Dialer{", "")

@@ -6,13 +6,9 @@
 // and 3 if a broker or host cannot be reached. run exits with 78 if the configuration is wrong.
 package main
 
-import (
-	"os"
-
-	"github.com/guesthand/guesthand/cmd/guesthand/internal/program"
-)
+import "github.com/guesthand/guesthand/host/command"
 
 // version is the tag of this build, which `make build` sets.
 var version string
 
-func main() { os.Exit(program.Run(version)) }
+func main() { command.Main(command.Options{Version: version}) }

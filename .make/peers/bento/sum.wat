@@ -1,4 +1,4 @@
-;; cmd/guesthand/internal/bench/handlers/sum.wat for Bento's processor `wasm`: it adds up the bytes of a message of at most 64 KiB.
+;; host/command/internal/bench/handlers/sum.wat for Bento's processor `wasm`: it adds up the bytes of a message of at most 64 KiB.
 (module
   ;; The result has the address in its upper half, and the length in its lower half.
   (import "bento_wasm" "v0_msg_as_bytes" (func $message (result i64)))

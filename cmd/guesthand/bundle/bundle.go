@@ -1,23 +1,18 @@
-// Package bundle joins a JavaScript or TypeScript handler, the files that it imports and npm packages into one
-// script for the runtime.
+// Package bundle is kept only for compatibility. Use package host/bundle, which has the same names.
 package bundle
 
 import (
-	"context"
-
 	"github.com/guesthand/guesthand/abi/guest"
-	"github.com/guesthand/guesthand/cmd/guesthand/internal/script/javascript"
+	"github.com/guesthand/guesthand/host/bundle"
 )
 
-// Extensions are the endings of the files that Script accepts.
-var Extensions = javascript.Extensions
+// Extensions is [bundle.Extensions].
+var Extensions = bundle.Extensions
 
-// Script returns the script of a handler. It removes types without checking them. An error has a line for each
-// mistake, with its place. A package gets its version for Node unless that cannot work. With node it always does.
-func Script(file string, node bool) (guest.Script, error) { return LambdaScript(file, "", node) }
+// Script calls [bundle.Script].
+func Script(file string, node bool) (guest.Script, error) { return bundle.Script(file, node) }
 
-// LambdaScript is Script for a handler that was written for AWS Lambda and has this name among the exports.
+// LambdaScript calls [bundle.LambdaScript].
 func LambdaScript(file, export string, node bool) (guest.Script, error) {
-	s, _, err := javascript.Build(context.Background(), file, javascript.Options{Export: export, Node: node})
-	return s, err
+	return bundle.LambdaScript(file, export, node)
 }

@@ -1,0 +1,229 @@
+package author
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/guesthand/guesthand/host/command/internal/cli"
+	"github.com/guesthand/guesthand/host/command/internal/operate"
+	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/base/bounded"
+	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/saved"
+)
+
+// devTick is the interval at which dev looks for changed files.
+const devTick = 200 * time.Millisecond
+
+// NewDev returns the command `dev`.
+func NewDev(g *cli.Globals) *cobra.Command {
+	var once, deploy, commit bool
+	c := &cobra.Command{
+		Use: "dev [DIR]", Short: "Build and test a handler whenever its files change", Args: cobra.MaximumNArgs(1),
+		Long: "Run build.sh of a project, then its sample messages like `guesthand test`, and again whenever a file\n" +
+			"changes. With --deploy, each version that passes goes to the running host, and the command also prints the\n" +
+			"job's runs there, with the logs of failed runs. Secrets can be in .env, as NAME=VALUE lines." +
+			rollBackHelp + " The host that gets a version with --deploy always commits.",
+		Example: "  guesthand dev hello\n  guesthand dev hello --deploy",
+		RunE: func(c *cobra.Command, args []string) error {
+			if err := enter(g, append(args, ".")[0]); err != nil {
+				return cli.Fail(cli.ExitUsage, "", err)
+			}
+			if _, err := os.Stat("build.sh"); err != nil {
+				return cli.Fail(cli.ExitUsage, "name the folder of a project; guesthand new creates one", err)
+			}
+			return (&devLoop{g: g, out: c.OutOrStdout(), deploy: deploy, commit: commit}).run(c.Context(), once)
+		},
+	}
+	c.Flags().BoolVar(&deploy, "deploy", false, "give each version that passes to the running host")
+	c.Flags().BoolVar(&once, "once", false, "end after the first round; the exit status is 1 if it failed")
+	commitFlag(c, &commit)
+	return c
+}
+
+// enter changes to the directory of a project. A configuration that a flag or the environment names stays the same.
+func enter(g *cli.Globals, dir string) (err error) {
+	g.Config = cmp.Or(g.Config, os.Getenv(config.EnvFile))
+	if g.Config != "" {
+		if g.Config, err = filepath.Abs(g.Config); err != nil {
+			return err
+		}
+	}
+	if err := os.Chdir(dir); err != nil {
+		return err
+	}
+	g.TokenDirs = []string{".", filepath.Dir(g.InProject().Config)}
+	return nil
+}
+
+// devLoop builds and tests the project in the current directory.
+type devLoop struct {
+	g       *cli.Globals
+	out     io.Writer
+	deploy  bool
+	commit  bool
+	follows atomic.Bool // the job's runs are being printed
+}
+
+// run repeats the round whenever a file changes, until ctx ends.
+func (d *devLoop) run(ctx context.Context, once bool) error {
+	for {
+		before, err := d.sources()
+		if err != nil {
+			return err
+		}
+		err = d.round(ctx)
+		if once || ctx.Err() != nil {
+			return errors.Join(err, ctx.Err())
+		}
+		if err != nil && err.Error() != "" {
+			fmt.Fprintf(os.Stderr, "guesthand: %s\n", cli.PrintableLines(err.Error()))
+			if _, hint := cli.Classify(err); hint != "" {
+				fmt.Fprintf(os.Stderr, "hint: %s\n", cli.Printable(hint))
+			}
+		}
+		fmt.Fprintln(os.Stderr, "waiting for changes")
+		for now := before; slices.Equal(now, before); {
+			if !cli.SleepFor(ctx, devTick) {
+				return nil
+			}
+			if now, err = d.sources(); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+// round builds the module, tests it, and deploys it if that is wanted.
+func (d *devLoop) round(ctx context.Context) error {
+	began := time.Now()
+	build := exec.CommandContext(ctx, "./build.sh")
+	build.Stdout, build.Stderr = os.Stderr, os.Stderr
+	build.Env = append(os.Environ(), config.EnvFile+"="+d.g.Config)
+	if self, err := os.Executable(); err == nil && os.Getenv("GUESTHAND") == "" {
+		build.Env = append(build.Env, "GUESTHAND="+self) // build.sh of scripts runs guesthand build
+	}
+	if err := build.Run(); err != nil {
+		return cli.Fail(cli.ExitNotFine, "", fmt.Errorf("build.sh: %w", err))
+	}
+	module, err := newestModule()
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(os.Stderr, "built %s in %s\n", module, time.Since(began).Round(10*time.Millisecond))
+	passed, err := test(ctx, d.g, d.out, module, testFlags{commit: d.commit})
+	if err != nil {
+		return err
+	}
+	if !passed {
+		return cli.ErrNotFine
+	}
+	if !d.deploy {
+		return nil
+	}
+	return d.serve(ctx, module)
+}
+
+// serve deploys the module, and begins to print the runs of the job.
+func (d *devLoop) serve(ctx context.Context, module string) error {
+	job := strings.TrimSuffix(module, ".wasm")
+	b, err := bounded.Module.Read(module)
+	if err != nil {
+		return err
+	}
+	g := d.g.InProject()
+	runs := ledger.Filter{Job: job, Since: time.Now(), Limit: operate.FollowPage}
+	s, err := operate.Deploy(ctx, g, job, bytes.NewReader(b), time.Minute)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(os.Stderr, "%s serves %s\n", job, cli.Short(s.Digest))
+	if !d.follows.CompareAndSwap(false, true) {
+		return nil
+	}
+	host, done, err := g.Connect(ctx)
+	if err != nil {
+		d.follows.Store(false)
+		return err
+	}
+	go func() {
+		defer d.follows.Store(false) // the host may have stopped; the next version finds it again
+		defer done()
+		if err := operate.Follow(ctx, g, d.out, host, runs, !g.JSON); err != nil {
+			fmt.Fprintf(os.Stderr, "guesthand: the runs of %s are no longer shown: %s\n", job, cli.Printable(err.Error()))
+		}
+	}()
+	return nil
+}
+
+// newestModule returns the module that the build has written.
+func newestModule() (newest string, err error) {
+	files, err := filepath.Glob("*.wasm")
+	if err != nil {
+		return "", err
+	}
+	var at time.Time
+	for _, file := range files {
+		if info, err := os.Stat(file); err == nil && info.ModTime().After(at) {
+			newest, at = file, info.ModTime()
+		}
+	}
+	if newest == "" {
+		return "", cli.Fail(cli.ExitNotFine, "", errors.New("build.sh has written no .wasm file"))
+	}
+	return newest, nil
+}
+
+// sources lists the project's files, the configuration and the secrets, with their sizes and times. It leaves out
+// modules, other hidden files, and what .gitignore names, because builds write such files.
+func (d *devLoop) sources() (list []string, err error) {
+	add := func(path string) {
+		if info, err := os.Stat(path); err == nil && !info.IsDir() {
+			list = append(list, fmt.Sprintf("%s %d %d", path, info.Size(), info.ModTime().UnixNano()))
+		}
+	}
+	add(config.DotEnv)
+	if file, err := config.Find(d.g.InProject().Config); err == nil {
+		add(file)
+		add(filepath.Join(filepath.Dir(file), config.DotEnv))
+	}
+	ignored := []string{".?*", "*.wasm"}
+	if b, err := bounded.Text.Lines(".gitignore"); err == nil || errors.Is(err, saved.ErrNotUTF8) {
+		for line := range strings.Lines(string(b)) {
+			ignored = append(ignored, strings.Trim(line, "/\r\n "))
+		}
+	}
+	err = filepath.WalkDir(".", func(path string, e fs.DirEntry, err error) error {
+		if errors.Is(err, fs.ErrNotExist) { // just deleted
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		for _, pattern := range ignored {
+			if is, _ := filepath.Match(pattern, e.Name()); is && path != "." { // a bad pattern matches nothing
+				if e.IsDir() {
+					return fs.SkipDir
+				}
+				return nil
+			}
+		}
+		add(path)
+		return nil
+	})
+	return list, err
+}

@@ -1,0 +1,117 @@
+package author
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"runtime"
+
+	"github.com/google/uuid"
+	"github.com/spf13/cobra"
+
+	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/host/command/internal/cli"
+	"github.com/guesthand/guesthand/host/command/internal/profiles"
+	"github.com/guesthand/guesthand/host/engine"
+	script "github.com/guesthand/guesthand/host/internal/build"
+)
+
+type profileFlags struct {
+	invokeFlags
+	runs, top int
+	start     bool
+	output    string
+}
+
+// NewProfile returns the command `profile`.
+func NewProfile(g *cli.Globals) *cobra.Command {
+	f := profileFlags{invokeFlags: invokeFlags{profile: true}}
+	c := &cobra.Command{
+		Use: "profile m.wasm", Short: "Show where a handler's time goes", Args: cobra.ExactArgs(1),
+		Long: "Run a message as invoke does, and list the time by function and by package. CPU includes what a function\n" +
+			"calls, and SELF does not. Each run makes its requests for real. If a run does not succeed, the profile ends\n" +
+			"there, and the exit status is 1." + rollBackHelp,
+		Example: `  guesthand profile plugins/orders.wasm --payload @order.json --runs 20
+  guesthand profile plugins/orders.wasm --start -o start.pprof`,
+		RunE: func(c *cobra.Command, args []string) error {
+			return profile(c.Context(), g, c.OutOrStdout(), args[0], f)
+		},
+	}
+	f.declare(c)
+	c.Flags().IntVar(&f.runs, "runs", 1, "run the message this `number` of times, and show the mean")
+	c.Flags().IntVar(&f.top, "top", 10, "the `number` of rows in each table")
+	c.Flags().BoolVar(&f.start, "start", false, "profile the module's start instead of a message")
+	c.Flags().StringVarP(&f.output, "output", "o", "", "also write a `FILE` for go tool pprof")
+	return c
+}
+
+func profile(ctx context.Context, g *cli.Globals, out io.Writer, file string, f profileFlags) error {
+	switch {
+	case f.runs < 1 || f.top < 1:
+		return cli.Fail(cli.ExitUsage, "", errors.New("--runs and --top must be at least 1"))
+	case f.start && f.runs > 1:
+		return cli.Fail(cli.ExitUsage, "", errors.New("--start profiles one start; leave out --runs"))
+	}
+	m, in, err := f.open(ctx, g, file)
+	if err != nil {
+		return err
+	}
+	defer m.close()
+	p := profiles.New(file)
+	runs, failed := f.sample(ctx, m, in, m.Profiler(p.Add))
+	if runs > 0 {
+		if err := f.show(g, out, p, runs); err != nil {
+			return err
+		}
+	}
+	if failed != nil {
+		return cli.Fail(cli.ExitNotFine, "", failed)
+	}
+	return nil
+}
+
+// sample returns the number of runs in the profile. A failed one counts, because a timeout is a good reason for a profile.
+func (f profileFlags) sample(ctx context.Context, m *localModule, in engine.Input, record func(func())) (runs int, err error) {
+	runtime.GC() // or the garbage of loading would count for the handler
+	if f.start {
+		record(func() { err = m.Start(ctx) })
+		return 1, err
+	}
+	if err := m.Start(ctx); err != nil {
+		return 0, err
+	}
+	runtime.GC()
+	m.around = record
+	for runs < f.runs {
+		r, _, err := m.run(ctx, in, f.commit)
+		if err != nil {
+			return runs, err
+		}
+		runs++
+		if r.End.Word() != abi.Success.String() {
+			return runs, fmt.Errorf("run %d ended with %s: %s", runs, r.End.Word(), runError(r.End))
+		}
+		in.ID = uuid.NewString()
+		in.Logger = slog.New(slog.DiscardHandler) // the log of the first run is enough
+	}
+	return runs, nil
+}
+
+func (f profileFlags) show(g *cli.Globals, out io.Writer, p *profiles.Profile, runs int) error {
+	if f.output != "" {
+		var file bytes.Buffer
+		if err := p.Write(&file); err != nil {
+			return err
+		}
+		if err := script.ReplaceFile(f.output, file.Bytes()); err != nil {
+			return err
+		}
+	}
+	if g.JSON {
+		return cli.JSONLine(out, p.Report(runs))
+	}
+	return p.Report(runs).Print(out, f.top)
+}

@@ -1,0 +1,376 @@
+package author
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"log/slog"
+	"maps"
+	"math/big"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+
+	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/command/internal/cli"
+	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/base/bounded"
+)
+
+// ExpectedFile says how the messages in its folder must end.
+const ExpectedFile = "expected.json"
+
+// maxSample is the size of a sample, unless the handler's limit is higher. Tests often run without the host's settings.
+const maxSample = 256 << 20
+
+type testFlags struct {
+	job        string
+	commit     bool
+	cost, warm bool
+	redact     []string
+}
+
+// NewTest returns the command `test`.
+func NewTest(g *cli.Globals) *cobra.Command {
+	var how testFlags
+	c := &cobra.Command{
+		Use: "test m.wasm", Short: "Run sample messages through a module and check the outcomes", Args: cobra.ExactArgs(1),
+		Long: "Run each file of the folder payloads, beside the module, as a message, and compare the outcome with\n" +
+			"payloads/" + ExpectedFile + ":\n\n" +
+			`  {"hello.txt": {"outcome": "success", "result": "Hello, Ada!"},` + "\n" +
+			`   "busy.txt":  {"outcome": "retry-after", "error": "asleep", "headers": {"x-try": "1"}},` + "\n" +
+			`   "tea.json":  {"result": {"total": 14}, "http": [{"url": "/prices", "body": {"price": 7}}]}}` + "\n\n" +
+			"`result` is the whole result, as text or JSON, and `error` a part of the error text. Without `outcome` and\n" +
+			"`error`, the message must succeed. The exit status is 1 if a message ends differently.\n\n" +
+			"With `http`, no server is called, and the message must make exactly the listed requests. `method`, `url` (a\n" +
+			"part of it) and `sent` (the body) describe a request; `status`, `headers` and `body` are its response.\n" +
+			"The keys " + capabilityKeys() + " all work like that, with `name` and `target` for `method` and `url`.\n" +
+			"A call with an `error`, such as \"timed out\" or, for kv, \"not found\", gets that in place of an answer.\n\n" +
+			"As with invoke, the section [handlers.JOB] of the configuration applies." + rollBackHelp + warmHelp,
+		RunE: func(c *cobra.Command, args []string) error {
+			how.cost = !g.JSON
+			passed, err := test(c.Context(), g, c.OutOrStdout(), args[0], how)
+			if err == nil && !passed {
+				return cli.ErrNotFine
+			}
+			return err
+		},
+	}
+	c.Flags().StringVar(&how.job, "job", "", "the `job`'s name (default the file's, without .wasm)")
+	c.Flags().BoolVar(&how.warm, "warm", false, "store the samples in the module, for a warm image")
+	c.Flags().StringSliceVar(&how.redact, "redact", nil, "`fields`, columns and headers whose values --warm must not store")
+	commitFlag(c, &how.commit)
+	return c
+}
+
+// expectation is how a message must end. Without an outcome and an error, it must succeed.
+type expectation struct {
+	Outcome string
+	Result  content
+	Error   string // a part of the text
+	Headers map[string]string
+	calls   map[string][]sampleCall // by capability
+}
+
+// content is a result or a body in ExpectedFile. A string stands for its text, and any other value for JSON.
+type content struct {
+	text        string
+	set, isJSON bool
+}
+
+func (c *content) UnmarshalJSON(b []byte) error {
+	c.set = true
+	if b[0] == '"' {
+		return json.Unmarshal(b, &c.text)
+	}
+	c.text = string(b)
+	c.isJSON = true
+	return nil
+}
+
+// matches reports whether b is this content. If none is set, everything matches.
+func (c content) matches(b []byte) bool {
+	if !c.isJSON {
+		return !c.set || c.text == string(b)
+	}
+	want, _ := parseJSON([]byte(c.text))
+	got, ok := parseJSON(b)
+	return ok && sameJSON(want, got)
+}
+
+// String returns the content for a report, where JSON has one line.
+func (c content) String() string {
+	var line bytes.Buffer
+	if c.isJSON && json.Compact(&line, []byte(c.text)) == nil {
+		return line.String()
+	}
+	return c.text
+}
+
+// parseJSON decodes one value. Numbers keep all their digits.
+func parseJSON(b []byte) (v any, ok bool) {
+	d := json.NewDecoder(bytes.NewReader(b))
+	d.UseNumber()
+	ok = json.Valid(b) && d.Decode(&v) == nil
+	return v, ok
+}
+
+// sameJSON compares results of parseJSON. Numbers are compared by their exact value, so 14.0 equals 14.
+func sameJSON(a, b any) bool {
+	switch a := a.(type) {
+	case map[string]any:
+		b, ok := b.(map[string]any)
+		return ok && maps.EqualFunc(a, b, sameJSON)
+	case []any:
+		b, ok := b.([]any)
+		return ok && slices.EqualFunc(a, b, sameJSON)
+	case json.Number:
+		b, _ := b.(json.Number)
+		x, okX := new(big.Rat).SetString(string(a))
+		y, okY := new(big.Rat).SetString(string(b))
+		return a == b || okX && okY && x.Cmp(y) == 0
+	}
+	return a == b
+}
+
+// unlike returns how a run differs from what is expected, or "".
+func (e expectation) unlike(v Invocation, result []byte) string {
+	switch {
+	case e.Outcome == "" && e.Error == "" && v.Outcome != abi.Success.String():
+		return "outcome success, or another one in " + ExpectedFile
+	case e.Outcome != "" && v.Outcome != e.Outcome:
+		return "outcome " + e.Outcome
+	case !e.Result.matches(result):
+		return fmt.Sprintf("result %#q, not %#q", e.Result, drivers.Abridge(string(result), shownBody))
+	case !strings.Contains(v.Error, e.Error):
+		return fmt.Sprintf("an error with %q", e.Error)
+	}
+	return ""
+}
+
+// sample is a message of the folder payloads.
+type sample struct {
+	name, file string
+	payload    []byte // read only for its run
+	want       expectation
+}
+
+// doubt says how an editor, or git on Windows, may have changed the sample.
+func (s sample) doubt() string {
+	doubt := cli.PayloadDoubt(s.name, s.payload)
+	if doubt == "" && utf8.Valid(s.payload) && bytes.Contains(s.payload, []byte("\r")) {
+		return s.name + " ends its lines with CRLF or CR, and the handler gets its bytes as they are"
+	}
+	return doubt
+}
+
+// readSamples lists the folder payloads in dir.
+func readSamples(dir string) ([]sample, error) {
+	dir = filepath.Join(dir, "payloads")
+	files, err := os.ReadDir(dir)
+	if err != nil {
+		return nil, cli.Fail(cli.ExitUsage, "put sample messages into this folder", err)
+	}
+	want, err := readExpected(filepath.Join(dir, ExpectedFile))
+	if err != nil {
+		return nil, cli.Fail(cli.ExitUsage, "see: guesthand test --help", err)
+	}
+	var samples []sample
+	for _, f := range files {
+		if f.IsDir() || f.Name() == ExpectedFile || strings.HasPrefix(f.Name(), ".") {
+			continue
+		}
+		samples = append(samples, sample{name: f.Name(), file: filepath.Join(dir, f.Name()), want: want[f.Name()]})
+		delete(want, f.Name())
+	}
+	if len(samples) == 0 {
+		return nil, cli.Fail(cli.ExitUsage, "put sample messages into this folder", fmt.Errorf("%s is empty", dir))
+	}
+	for name := range want {
+		return nil, cli.Fail(cli.ExitUsage, "", fmt.Errorf("%s names %s, which does not exist", filepath.Join(dir, ExpectedFile), name))
+	}
+	return samples, nil
+}
+
+// readExpected returns the expectations by the name of their sample. The file does not have to exist.
+func readExpected(file string) (want map[string]expectation, err error) {
+	b, err := bounded.Text.Lines(file)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	d := json.NewDecoder(bytes.NewReader(b))
+	if err := d.Decode(&want); err != nil {
+		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+			return nil, fmt.Errorf("%s is empty, or lacks a closing brace", file)
+		}
+		if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
+			file += fmt.Sprint(":", 1+bytes.Count(b[:syntax.Offset], []byte("\n")))
+		}
+		return nil, fmt.Errorf("%s: %w", file, err)
+	}
+	end := d.InputOffset()
+	if len(bytes.TrimSpace(b[end:])) > 0 {
+		return nil, fmt.Errorf("%s:%d: text follows the closing brace", file, 1+bytes.Count(b[:end], []byte("\n")))
+	}
+	for name, e := range want {
+		if words := abi.Words(); e.Outcome != "" && !slices.Contains(words, e.Outcome) {
+			return nil, fmt.Errorf("%s: %s: the outcome %q is not one of %s", file, name, e.Outcome, strings.Join(words, ", "))
+		}
+		for _, x := range slices.Concat(slices.Collect(maps.Values(e.calls))...) {
+			if x.Status != 0 && (x.Status < 200 || x.Status > 599) {
+				return nil, fmt.Errorf("%s: %s: the status %d is not between 200 and 599", file, name, x.Status)
+			}
+		}
+	}
+	return want, nil
+}
+
+// tested is what test --json prints for a message.
+type tested struct {
+	Payload string `json:"payload"` // the file
+	Passed  bool   `json:"passed"`
+	Want    string `json:"want,omitempty"` // what was expected instead
+	Note    string `json:"note,omitempty"` // how the file is saved, if that may be why it failed
+	Invocation
+}
+
+// test runs all samples and reports whether they ended as expected.
+func test(ctx context.Context, g *cli.Globals, out io.Writer, file string, how testFlags) (passed bool, err error) {
+	samples, err := readSamples(filepath.Dir(file))
+	if err != nil {
+		return false, err
+	}
+	f := invokeFlags{job: how.job, attempt: 1}
+	if f.job == "" {
+		f.job = strings.TrimSuffix(filepath.Base(file), ".wasm")
+	}
+	c, err := g.LoadIfThere()
+	if err != nil {
+		return false, err
+	}
+	handler, err := invokedHandler(c, f, file)
+	if err != nil {
+		return false, err
+	}
+	log := slog.New(plainLog{w: os.Stderr, level: slog.LevelInfo, prefix: "      "})
+	wasm, err := readTested(file, how)
+	if err != nil {
+		return false, cli.Fail(cli.ExitUsage, "", err)
+	}
+	m, err := loadModule(ctx, file, wasm, c, handler, how.commit, engineOptions(c, log))
+	if err != nil {
+		return false, err
+	}
+	defer m.close()
+	if err := m.Start(ctx); err != nil { // once for all messages, as in a host
+		return false, cli.Fail(cli.ExitNotFine, "", fmt.Errorf("%s: %w", file, err))
+	}
+	passed = true
+	var database string
+	runs := sampler{m: m, flags: how}
+	limit := bounded.Limit{Bytes: max(handler.Payload, maxSample), Of: "a sample"}
+	for _, s := range samples {
+		if s.payload, err = limit.Read(s.file); err != nil {
+			return false, cli.Fail(cli.ExitUsage, "", err)
+		}
+		f.headers = nil
+		for name, value := range s.want.Headers {
+			f.headers = append(f.headers, name+"="+value)
+		}
+		in, err := f.input(ctx, c, handler)
+		if err != nil {
+			return false, err
+		}
+		in.Payload, in.Logger = s.payload, log
+		outside := newStandIn(s.want.calls)
+		in.StandIn = outside
+		if runs.wanted() {
+			in.Record, in.Sample = new(engine.Record), true
+		}
+		r, used, err := m.run(ctx, in, how.commit)
+		if err != nil {
+			return false, err
+		}
+		runs.add(s.name, in.Record, r)
+		t := tested{Payload: s.name, Invocation: newInvocation(m.Info(), r, used)}
+		t.Want = cmp.Or(outside.unlike(), s.want.unlike(t.Invocation, r.Output))
+		if t.Passed = t.Want == ""; !t.Passed {
+			t.Note = s.doubt()
+		}
+		if passed = passed && t.Passed; used != nil {
+			database = used.Name
+		}
+		if err := printTested(g, out, t, r); err != nil {
+			return false, err
+		}
+	}
+	if database != "" && !g.JSON {
+		fmt.Fprintf(out, "database %s: %s\n", database, (&databaseUse{asked: how.commit}).fate())
+	}
+	switch {
+	case passed && how.warm:
+		err = runs.store(ctx, g, out, file, wasm)
+	case passed && how.cost:
+		err = runs.printCost(ctx, os.Stderr) // the output stays the same from run to run
+	}
+	return passed, cmp.Or(ctx.Err(), err)
+}
+
+// readTested reads a module. New samples must be recorded cold, so that they have the calls of a first message.
+func readTested(file string, how testFlags) ([]byte, error) {
+	wasm, err := bounded.Module.Read(file)
+	if err != nil || !how.warm {
+		return wasm, err
+	}
+	if wasm, err = engine.WithSamples(wasm, nil); err != nil {
+		return nil, fmt.Errorf("%s: %w", file, err)
+	}
+	return wasm, nil
+}
+
+func printTested(g *cli.Globals, out io.Writer, t tested, r engine.Result) error {
+	if g.JSON {
+		return cli.JSONLine(out, t)
+	}
+	mark := "ok    "
+	if !t.Passed {
+		mark = "FAIL  "
+	}
+	line := fmt.Sprintf("%s%s: %s", mark, t.Payload, t.Outcome)
+	if t.DelayMS > 0 {
+		line += " in " + (time.Duration(t.DelayMS) * time.Millisecond).String()
+	}
+	if t.Error != "" {
+		line += ", " + cli.Marked(t.Error)
+	}
+	if t.Result != "" {
+		line += ", " + cli.FirstLine(strings.TrimSuffix(t.Result, "\n"))
+	}
+	if !t.Passed {
+		line += "\n      want " + cli.Printable(t.Want)
+	}
+	if t.Note != "" {
+		line += "\n      note " + cli.Printable(t.Note)
+	}
+	fmt.Fprintln(out, line)
+	for call := range strings.Lines(r.Log) { // the stack of a crash
+		if strings.HasPrefix(call, "  at ") {
+			fmt.Fprintf(out, "    %s\n", cli.Printable(strings.TrimSuffix(call, "\n")))
+		}
+	}
+	return nil
+}

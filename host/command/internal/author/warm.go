@@ -1,0 +1,148 @@
+package author
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"time"
+
+	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/host/command/internal/cli"
+	"github.com/guesthand/guesthand/host/engine"
+	script "github.com/guesthand/guesthand/host/internal/build"
+	"github.com/guesthand/guesthand/host/records"
+)
+
+const warmHelp = "\n\nThe last line has what a message costs, cold and warm. --warm stores the samples that succeed in the module, with\n" +
+	"their answers. A host replays them before it takes the image, so messages find templates and caches ready."
+
+// warmth is what inspect and test --warm print about the samples of a module with --json.
+type warmth struct {
+	Samples  int     `json:"samples"`
+	ColdMS   float64 `json:"cold_ms"` // 0 if it was not measured
+	WarmMS   float64 `json:"warm_ms"`
+	Premises int     `json:"premises"` // answers that the host's database must confirm
+	Refused  string  `json:"refused"`
+}
+
+func warmthOf(w *engine.WarmInfo) *warmth {
+	if w == nil {
+		return nil
+	}
+	return &warmth{w.Samples, cli.Millis(w.Cold), cli.Millis(w.Warm), w.Premises, w.Refused}
+}
+
+// cost returns the figures that were measured, with a semicolon after them.
+func (w *warmth) cost() string {
+	switch {
+	case w.WarmMS > 0:
+		return fmt.Sprintf("%.2f ms cold, %.2f ms warm; ", w.ColdMS, w.WarmMS)
+	case w.ColdMS > 0:
+		return fmt.Sprintf("%.2f ms cold; ", w.ColdMS)
+	}
+	return ""
+}
+
+func (w *warmth) String() string {
+	if w.Refused != "" {
+		return w.cost() + "no warm image: " + cli.Printable(w.Refused)
+	}
+	text := fmt.Sprintf("%sthe module has a warm image from %d samples", w.cost(), w.Samples)
+	if w.Premises > 0 {
+		text += ", where the database has the same major version, types and tables"
+	}
+	return text
+}
+
+// sampler keeps the runs of a test from which a warm image can be made.
+type sampler struct {
+	m       *localModule
+	flags   testFlags
+	kept    []engine.Sample
+	leftOut []string // why, for each sample that has succeeded
+}
+
+// wanted reports whether the runs must be recorded.
+func (s *sampler) wanted() bool {
+	info, h := s.m.Info(), s.m.handler
+	possible := info.Dialect == engine.Native && info.Instances == engine.Fresh && info.Image != nil && h.Durable == nil && h.Record == nil
+	return s.flags.warm || (s.flags.cost && possible && info.Warm == nil)
+}
+
+// add takes a run whose record may be nil.
+func (s *sampler) add(name string, record *engine.Record, r engine.Result) {
+	switch {
+	case record == nil || r.End.Word() != abi.Success.String():
+	case record.Incomplete != "":
+		s.leftOut = append(s.leftOut, name+": "+record.Incomplete)
+	case len(s.kept) == engine.MaxSamples:
+		s.leftOut = append(s.leftOut, fmt.Sprintf("%s: a module can have %d samples", name, engine.MaxSamples))
+	default:
+		s.kept = append(s.kept, engine.Sample{Name: name, Record: records.ForSample(*record, s.m.handler, s.flags.redact), Took: r.Duration})
+	}
+}
+
+// costTime limits the time that a test without --warm spends on measuring the cost.
+const costTime = 10 * time.Second
+
+func (s *sampler) printCost(ctx context.Context, out io.Writer) error {
+	if own := warmthOf(s.m.Info().Warm); own != nil {
+		fmt.Fprintf(out, "cost  %s\n", own)
+	}
+	if len(s.kept) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeoutCause(ctx, costTime, fmt.Errorf("it was not ready in %s; --warm waits for start_timeout", costTime))
+	defer cancel()
+	info, err := s.m.TrySamples(ctx, s.kept, false)
+	switch w := warmthOf(&info); {
+	case err != nil:
+	case w.Refused != "":
+		fmt.Fprintf(out, "cost  %s\n", w)
+	default:
+		fmt.Fprintf(out, "cost  %s--warm stores the samples for a warm image\n", w.cost())
+	}
+	return err
+}
+
+// store writes the module with the samples, if they pass the checks.
+func (s *sampler) store(ctx context.Context, g *cli.Globals, out io.Writer, file string, wasm []byte) error {
+	for _, why := range s.leftOut {
+		fmt.Fprintln(os.Stderr, "note: left out", cli.Printable(why))
+	}
+	info, err := s.check(ctx)
+	if err != nil {
+		return cli.Fail(cli.ExitNotFine, file+" is unchanged; see docs/warm.md", fmt.Errorf("no warm image: %w", err))
+	}
+	if wasm, err = engine.WithSamples(wasm, s.kept); err != nil {
+		return err
+	}
+	if err := script.ReplaceFile(file, wasm); err != nil {
+		return err
+	}
+	written := built{Module: file, Size: len(wasm), Digest: fmt.Sprintf("%x", sha256.Sum256(wasm))}
+	if g.JSON {
+		return cli.JSONLine(out, struct {
+			built
+			Warm *warmth `json:"warm"`
+		}{written, warmthOf(&info)})
+	}
+	fmt.Fprintf(out, "cost  %s\n", warmthOf(&info))
+	return printBuilt(g, out, written)
+}
+
+func (s *sampler) check(ctx context.Context) (info engine.WarmInfo, err error) {
+	switch {
+	case s.m.handler.Record != nil:
+		return info, errors.New("the runs of a handler with record must repeat on other versions, which may be cold")
+	case len(s.kept) == 0:
+		return info, errors.New("it takes two samples that succeed and have different payloads")
+	}
+	if info, err = s.m.TrySamples(ctx, s.kept, true); err == nil && info.Refused != "" {
+		err = errors.New(cli.Printable(info.Refused))
+	}
+	return info, err
+}

@@ -1,0 +1,108 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host"
+	"github.com/guesthand/guesthand/host/admin"
+	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/ledger"
+)
+
+// SocketPath returns the path of the socket where a running host listens for commands.
+func SocketPath(data string) string { return filepath.Join(data, "guesthand.sock") }
+
+// Connect returns the service that carries out a command: the host at --host, or the host that runs on the
+// configured data directory. If none runs there, the command opens the brokers itself, which needs the
+// whole configuration. The caller must call done.
+func (g *Globals) Connect(ctx context.Context) (s host.Service, done func(), err error) {
+	if g.Service != nil {
+		return g.Service, func() {}, nil
+	}
+	if g.Host != "" {
+		token, err := config.Getenv("GUESTHAND_TOKEN", g.TokenDirs...)
+		if err != nil {
+			return nil, nil, Fail(ExitUsage, "", err)
+		}
+		c, err := admin.NewClient(g.Host, token)
+		if err != nil {
+			return nil, nil, Fail(ExitUsage, "", err)
+		}
+		return c, func() {}, nil
+	}
+	file, err := g.InProject().find()
+	if err != nil {
+		return nil, nil, Fail(ExitUsage, "name a file with -c FILE, or a running host with "+HostExample, err)
+	}
+	data, err := config.DataDir(file)
+	if err != nil {
+		return nil, nil, Fail(ExitUsage, "set `data` to the running host's directory, or name the host with "+HostExample, err)
+	}
+	client, err := admin.DialSocket(ctx, SocketPath(data))
+	switch {
+	case err == nil:
+		return client, func() {}, nil
+	case errors.Is(err, fs.ErrPermission):
+		return nil, nil, Fail(ExitUnreachable,
+			"run this as the host's own user (sudo -u USER guesthand ...), or name the host with "+HostExample, err)
+	}
+	c, err := config.Load(file, g.Kinds())
+	if err != nil {
+		return nil, nil, Fail(ExitUsage, "no host runs on "+data+", so the command opens the brokers itself and needs "+
+			"the whole configuration; to use a host elsewhere, name it with "+HostExample, err)
+	}
+	return local(ctx, c)
+}
+
+// RunningHost is Connect for a command that needs a running host.
+func (g *Globals) RunningHost(ctx context.Context) (*admin.Client, error) {
+	s, done, err := g.Connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if client, running := s.(*admin.Client); running { // a client has nothing to close
+		return client, nil
+	}
+	done()
+	return nil, Fail(ExitUnreachable, "start one with guesthand run, or name it with "+HostExample,
+		errors.New("no host is running here"))
+}
+
+// HostExample is an example of --host, for hints.
+const HostExample = "--host http://127.0.0.1:7070"
+
+// local opens the brokers and the ledger for one command, if no host runs.
+func local(ctx context.Context, c *config.Config) (host.Service, func(), error) {
+	log := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
+	brokers := host.NewBrokers(c, drivers.OpenOptions{Worker: host.WorkerName(), Logger: log, Visit: true}, drivers.QueueOptions{SendOnly: true})
+	l, err := readLedger(ctx, c, log)
+	if err != nil {
+		return nil, nil, err
+	}
+	o := host.NewOperations(c, brokers, l)
+	return o, func() {
+		ctx := context.WithoutCancel(ctx)
+		o.Close()
+		if err := errors.Join(brokers.Close(ctx), l.Close(ctx)); err != nil {
+			fmt.Fprintf(os.Stderr, "guesthand: close: %v\n", err)
+		}
+	}, nil
+}
+
+// readLedger opens the ledger for reading. It returns nil if there is no ledger.
+func readLedger(ctx context.Context, c *config.Config, log *slog.Logger) (*ledger.Ledger, error) {
+	if c.Ledger.Driver == "none" {
+		return nil, nil
+	}
+	if _, err := os.Stat(c.Ledger.Path); err != nil {
+		return nil, nil
+	}
+	return ledger.Open(ctx, ledger.Options{Path: c.Ledger.Path, ReadOnly: true, Logger: log})
+}

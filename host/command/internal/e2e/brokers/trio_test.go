@@ -1,0 +1,77 @@
+package brokers_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/guesthand/guesthand/drivers/embeddeddriver"
+	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
+	"github.com/guesthand/guesthand/host/hosttest"
+)
+
+// Three hosts are their own broker. Under load the leader is killed, then all of them, and then a disk is lost and
+// replaced by one command. Every message that was accepted runs.
+func TestTrio(t *testing.T) {
+	t.Parallel()
+	c := sitetest.NewTrio(t)
+	c.Start()
+	const part = 200
+	c.Send(0, part)
+	leader := c.Leader()
+	other := (leader + 1) % 3
+	c.Kill(leader)
+	killed := time.Now()
+	c.Send(part, part)
+	t.Logf("the others confirmed %d messages %s after the leader was killed", part, time.Since(killed).Round(time.Millisecond))
+	c.Start()
+
+	c.Send(2*part, part)
+	c.Kill(0)
+	c.Kill(1)
+	hosttest.Eventually(t, sitetest.Patience, "the last host to say that it is alone", func() bool {
+		text, err := c.Sites[2].Get("/readyz")
+		return err == nil && strings.Contains(text, "the cluster cannot work")
+	})
+	c.Kill(2)
+	c.Start()
+
+	c.Leader() // wait until all have everything
+	c.Kill(other)
+	if err := os.RemoveAll(filepath.Join(c.Sites[other].Dir, "data", "broker")); err != nil {
+		t.Fatal(err)
+	}
+	c.Send(3*part, part)
+	c.Start()
+	c.Any().Must("cluster", "replace", c.Peers[other], c.Peers[other])
+	if ms := sitetest.Lines[embeddeddriver.Member](t, c.Any().Must("cluster", "status", "--json", "--wait", "1m")); len(ms) != 3 {
+		t.Errorf("members after the replacement: %+v", ms)
+	}
+	hosttest.Eventually(t, 2*sitetest.Patience, "the queue to be empty", func() bool { return c.Any().Drained("q") })
+	if dead := c.Any().Dead("q"); len(dead) != 0 {
+		t.Errorf("%d dead letters, the first: %+v", len(dead), dead[0])
+	}
+	ends := c.Ended()
+	for i := range 4 * part {
+		if ends[strconv.Itoa(i)] == 0 {
+			t.Errorf("message %d was accepted and never ran", i)
+		}
+	}
+}
+
+// A secret that other users can read is refused.
+func TestClusterKeyIsPrivate(t *testing.T) {
+	t.Parallel()
+	s := sitetest.New(t, fmt.Sprintf(sitetest.TrioConfig, sitetest.TrioBroker([]string{"a.example:6222", "b.example:6222", "c.example:6222"}, 0)))
+	s.Write("cluster.key", sitetest.TrioSecret)
+	if err := os.Chmod(filepath.Join(s.Dir, "cluster.key"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	if _, talk, status := s.Do("run"); status != sitetest.ExitConfig || !strings.Contains(talk, "brokers.b.secret: can be read by other users") {
+		t.Errorf("status %d: %s", status, talk)
+	}
+}

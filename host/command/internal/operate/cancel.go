@@ -1,0 +1,57 @@
+package operate
+
+import (
+	"errors"
+	"fmt"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"github.com/guesthand/guesthand/host"
+	"github.com/guesthand/guesthand/host/command/internal/cli"
+)
+
+// NewCancel returns the command `cancel`.
+func NewCancel(g *cli.Globals) *cobra.Command {
+	var jobs []string
+	cmd := &cobra.Command{
+		Use: "cancel QUEUE ID...", Short: "Cancel messages that are running, waiting or delayed", Args: cobra.MinimumNArgs(2),
+		Long: "Cancel messages. A running message is stopped, a waiting one is dropped. It is recorded with the\n" +
+			"outcome cancelled. It is not retried and does not become a dead letter.\n\n" +
+			"If the broker cannot find a message by its id, the command leaves a mark for all hosts. A host that\n" +
+			"is running the message then stops it within a second or two. Otherwise the message ends without a\n" +
+			"run at its next delivery. The mark expires after 30 days.\n\n" +
+			"On RabbitMQ, a message without a timestamp cannot always be told from another one with its id. If a\n" +
+			"message with the id has run before, the mark does not end such a message, unless a host has received it.",
+		RunE: func(c *cobra.Command, args []string) error {
+			s, done, err := g.Connect(c.Context())
+			if err != nil {
+				return err
+			}
+			defer done()
+			var errs []error
+			n, later := 0, 0
+			for _, id := range args[1:] {
+				state, err := host.TargeterOf(s).CancelTarget(c.Context(), args[0], host.Target{ID: id, Jobs: jobs})
+				if err != nil {
+					errs = append(errs, err)
+					continue
+				}
+				if n++; state == host.CancelledLater {
+					later++
+				}
+				if g.JSON {
+					errs = append(errs, cli.JSONLine(c.OutOrStdout(), map[string]string{"id": id, "state": string(state)}))
+				}
+			}
+			fmt.Fprintf(os.Stderr, "cancelled %d of %d\n", n, len(args)-1)
+			if later > 0 {
+				fmt.Fprintf(os.Stderr, "note: %d of them may not have ended yet; "+
+					"they end within seconds if they are running, or at their next delivery\n", later)
+			}
+			return errors.Join(errs...)
+		},
+	}
+	cmd.Flags().StringArrayVar(&jobs, "job", nil, "only the messages of this `JOB`, if several jobs have the same id")
+	return cmd
+}

@@ -1,0 +1,331 @@
+package operate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/host"
+	"github.com/guesthand/guesthand/host/causes"
+	"github.com/guesthand/guesthand/host/command/internal/cli"
+	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/worker"
+)
+
+type runsFlags struct {
+	filter                            ledger.Filter
+	since, timeout                    string
+	longest                           time.Duration // the parsed timeout
+	follow, waiting, unfinished, wait bool
+	here                              bool
+}
+
+// NewRuns returns the command `runs`.
+func NewRuns(g *cli.Globals) *cobra.Command {
+	var f runsFlags
+	c := &cobra.Command{
+		Use: "runs", Short: "Show the runs of messages on all hosts, newest first", Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			if err := f.validate(); err != nil {
+				return err
+			}
+			s, done, err := g.Connect(c.Context())
+			if err != nil {
+				return err
+			}
+			defer done()
+			if f.here {
+				s = onlyHere{s}
+			}
+			switch out := c.OutOrStdout(); {
+			case f.waiting, f.unfinished:
+				return waiting(c.Context(), g, out, s, f.filter, f.unfinished)
+			case f.wait:
+				return await(c.Context(), g, out, s, f.filter.Queue, f.filter.ID, f.longest)
+			case f.follow:
+				return Follow(c.Context(), g, out, s, f.filter, false)
+			default:
+				return printRuns(c.Context(), g, out, s, f.filter)
+			}
+		},
+	}
+	fl := c.Flags()
+	fl.StringVar(&f.filter.Queue, "queue", "", "only this `queue`")
+	fl.StringVar(&f.filter.Job, "job", "", "only this `job`")
+	fl.StringVar(&f.filter.Outcome, "outcome", "", "only this `outcome`: "+strings.Join(append(abi.Words(), ledger.Merged), ", "))
+	fl.StringVar(&f.filter.ID, "id", "", "only the message with this `id`")
+	fl.StringVar(&f.since, "since", "", "only runs that ended within this `duration`, for example 10m")
+	fl.BoolVar(&f.unfinished, "unfinished", false, "messages that are running or waiting, with the reason "+
+		"(running, cancelled, paused, no-handler, delayed, retry, limit, database, turn)")
+	fl.BoolVar(&f.waiting, "waiting", false, "like --unfinished, without running messages")
+	fl.BoolVar(&f.wait, "wait", false, "wait until the message with this --id has ended, and print its result; "+
+		"the exit status is 1 unless it succeeded")
+	fl.BoolVar(&f.here, "here", false, "only what this host knows")
+	fl.StringVar(&f.timeout, "timeout", "5m", "the longest `duration` to wait")
+	fl.BoolVarP(&f.follow, "follow", "f", false, "keep printing new runs, oldest first, until Ctrl-C")
+	fl.IntVarP(&f.filter.Limit, "limit", "n", 100, "at most this `number`, up to 1000")
+	return c
+}
+
+// validate checks and parses the flags.
+func (f *runsFlags) validate() (err error) {
+	ended := f.follow || f.since != "" || f.filter.Outcome != ""
+	switch {
+	case f.filter.Limit < 1:
+		return cli.Fail(cli.ExitUsage, "", errors.New("--limit must be at least 1"))
+	case (f.waiting || f.unfinished) && (ended || f.wait):
+		return cli.Fail(cli.ExitUsage, "--unfinished and --waiting work with --queue, --job, --id and -n",
+			errors.New("unfinished messages have no outcome yet"))
+	case f.wait && (ended || f.filter.ID == ""):
+		return cli.Fail(cli.ExitUsage, "write: guesthand runs --id ID --wait",
+			errors.New("--wait needs the --id of one message, and no other filter"))
+	}
+	if err := f.filter.Validate(); err != nil {
+		return cli.Fail(cli.ExitUsage, "", err)
+	}
+	if f.since != "" {
+		d, err := cli.Positive("since", f.since)
+		if err != nil {
+			return err
+		}
+		f.filter.Since = time.Now().Add(-d)
+	}
+	f.longest, err = cli.Positive("timeout", f.timeout)
+	return err
+}
+
+func printRuns(ctx context.Context, g *cli.Globals, out io.Writer, s host.Service, f ledger.Filter) error {
+	all, err := s.AllRuns(ctx, f)
+	if err != nil {
+		return err
+	}
+	defer noteSilent(all.Silent)
+	rows := all.Items
+	if g.JSON {
+		return cli.JSONLines(out, rows)
+	}
+	defer func() {
+		for _, r := range rows {
+			if r.Log != "" {
+				fmt.Fprintf(out, "\nattempt %d: %s\n", r.Attempt, cli.Marked(r.Error))
+				cli.PrintLog(out, r.Log)
+			}
+		}
+	}()
+	heading := "FINISHED QUEUE JOB ATTEMPT FAILURES DELAYS OUTCOME CAUSE SETTLEMENT MS ID ERROR"
+	several := slices.ContainsFunc(rows, func(r ledger.Row) bool { return r.Worker != rows[0].Worker })
+	if several {
+		heading = strings.Replace(heading, "ERROR", "HOST ERROR", 1)
+	}
+	return cli.Table(out, heading, func(add func(...any)) {
+		for _, r := range rows {
+			cells := []any{cli.Clock(r.Finished), r.Queue, cli.OrDash(r.Job), r.Attempt, r.Failures, r.Delays, r.Outcome,
+				cli.OrDash(r.Cause), r.Settlement, tookMS(r), r.ID}
+			if several {
+				cells = append(cells, cli.OrDash(r.Worker))
+			}
+			add(append(cells, causes.First(r.Error))...)
+		}
+	})
+}
+
+// followTick is the interval at which --follow asks for new runs.
+const followTick = 500 * time.Millisecond
+
+// FollowPage is the number of runs in one answer. If more than followMost runs are new, --follow prints only the
+// newest.
+const (
+	FollowPage = 1000
+	followMost = 100_000
+)
+
+// shownRun identifies a run that was printed.
+type shownRun struct {
+	id       string
+	attempt  int
+	finished time.Time
+}
+
+func shown(r ledger.Row) shownRun { return shownRun{r.ID, r.Attempt, r.Finished} }
+
+// Follow prints runs in the order in which they end, until ctx ends.
+// With logs, each failed run is followed by the end of its log.
+func Follow(ctx context.Context, g *cli.Globals, out io.Writer, s host.Service, f ledger.Filter, logs bool) error {
+	seen := map[shownRun]bool{} // printed runs that the next answer may repeat
+	var silent []string
+	runs := func(ctx context.Context, f ledger.Filter) ([]ledger.Row, error) {
+		all, err := s.AllRuns(ctx, f)
+		if !slices.Equal(all.Silent, silent) {
+			silent = all.Silent
+			noteSilent(silent)
+		}
+		return all.Items, err
+	}
+	rows, err := runs(ctx, f)
+	for {
+		switch {
+		case ctx.Err() != nil:
+			return nil
+		case err != nil:
+			return err
+		}
+		now := map[shownRun]bool{}
+		for _, r := range slices.Backward(rows) {
+			at := shown(r)
+			now[at] = true
+			if seen[at] {
+				continue
+			}
+			if err := printRun(g, out, r); err != nil {
+				return err
+			}
+			if logs && r.Error != "" {
+				if err := printLogOf(ctx, out, s, r); err != nil {
+					return err
+				}
+			}
+			// Ask from a little earlier on, because hosts write runs in batches and not quite in order. The clock of
+			// the run's host may be ahead.
+			later := r.Finished.Add(-2 * followTick)
+			if latest := time.Now().Add(-2 * followTick); later.After(latest) {
+				later = latest
+			}
+			if later.After(f.Since) {
+				f.Since = later
+			}
+		}
+		seen, f.Limit = now, FollowPage
+		if !cli.SleepFor(ctx, followTick) {
+			return nil
+		}
+		rows, err = since(ctx, runs, f)
+	}
+}
+
+// printLogOf prints the log that is kept with a run. Only the runs of a single message come with their logs.
+func printLogOf(ctx context.Context, out io.Writer, s host.Service, r ledger.Row) error {
+	all, err := s.AllRuns(ctx, ledger.Filter{ID: r.ID})
+	for _, row := range all.Items {
+		if shown(row) == shown(r) {
+			cli.PrintLog(out, row.Log)
+		}
+	}
+	return err
+}
+
+// since returns all runs from f.Since on, newest first. It asks for one page after another.
+func since(ctx context.Context, runs func(context.Context, ledger.Filter) ([]ledger.Row, error), f ledger.Filter) (all []ledger.Row, err error) {
+	had := map[shownRun]bool{}
+	for {
+		page, err := runs(ctx, f)
+		if err != nil {
+			return nil, err
+		}
+		before := len(all)
+		for _, r := range page {
+			if at := shown(r); !had[at] {
+				had[at], all = true, append(all, r)
+			}
+		}
+		if len(page) < f.Limit || len(all) == before || len(all) > followMost {
+			return all, nil
+		}
+		f.Before = page[len(page)-1].Finished.Add(1) // again with the runs that ended at the same moment
+	}
+}
+
+// onlyHere leaves out what other hosts know.
+type onlyHere struct{ host.Service }
+
+// AllRuns implements host.Service.
+func (s onlyHere) AllRuns(ctx context.Context, f ledger.Filter) (all host.Gathered[ledger.Row], err error) {
+	all.Items, err = s.Runs(ctx, f)
+	return all, err
+}
+
+// AllWaiting implements host.Service.
+func (s onlyHere) AllWaiting(ctx context.Context, f ledger.Filter) (all host.Gathered[worker.Waiting], err error) {
+	all.Items, err = s.Waiting(ctx, f)
+	return all, err
+}
+
+// await waits for a message that was sent earlier and prints its end, like send --wait.
+func await(ctx context.Context, g *cli.Globals, out io.Writer, s host.Service, queue, id string, timeout time.Duration) error {
+	if _, hostless := s.(*host.Operations); hostless {
+		ended, err := hasEnded(ctx, s, ledger.Filter{ID: id, Queue: queue, Limit: 1})
+		if err != nil {
+			return err
+		}
+		if !ended {
+			return cli.Fail(cli.ExitUnreachable, "start a host with guesthand run, or name the host that runs the message with --host URL",
+				fmt.Errorf("message %s has not ended, and no host is running here", id))
+		}
+	}
+	return printFate(ctx, g, out, &waiter{s: s, queue: queue, ledger: true}, id, timeout)
+}
+
+// hasEnded reports whether the last run of a message ended it, and no replay has brought it back.
+func hasEnded(ctx context.Context, s host.Service, f ledger.Filter) (bool, error) {
+	rows, err := s.Runs(ctx, f)
+	if err != nil || len(rows) == 0 {
+		return false, err
+	}
+	if rows[0].Settlement != ledger.DeadLettered {
+		return rows[0].Final(), nil
+	}
+	again, err := s.Waiting(ctx, f)
+	return len(again) == 0, err
+}
+
+// waiting prints messages that have not finished.
+func waiting(ctx context.Context, g *cli.Globals, out io.Writer, s host.Service, f ledger.Filter, running bool) error {
+	limit := f.Limit
+	if !running { // running messages are removed below
+		f.Limit = FollowPage
+	}
+	list, err := s.AllWaiting(ctx, f)
+	if err != nil {
+		return err
+	}
+	defer noteSilent(list.Silent)
+	all := list.Items
+	if !running {
+		all = slices.DeleteFunc(all, func(w worker.Waiting) bool { return w.Why == worker.WhyRunning })
+		all = all[:min(len(all), limit)]
+	}
+	if g.JSON {
+		return cli.JSONLines(out, all)
+	}
+	return cli.Table(out, "UNTIL WHY QUEUE JOB ATTEMPT FAILURES DELAYS SINCE ID ERROR", func(add func(...any)) {
+		for _, w := range all {
+			until := "-"
+			if !w.Until.IsZero() {
+				until = cli.Clock(w.Until)
+			}
+			add(until, string(w.Why), w.Queue, cli.OrDash(w.Job), w.Attempt, w.Failures, w.Delays, cli.Clock(w.Since), w.ID, causes.First(w.Error))
+		}
+	})
+}
+
+func printRun(g *cli.Globals, out io.Writer, r ledger.Row) error {
+	if g.JSON {
+		return cli.JSONLine(out, r)
+	}
+	_, err := fmt.Fprintf(out, "%s  %s  %s  attempt %d  %s  %s  %v ms  %s  %s\n", cli.Clock(r.Finished), r.Queue, cli.Printable(cli.OrDash(r.Job)), r.Attempt,
+		r.Outcome, r.Settlement, tookMS(r), cli.Printable(r.ID), cli.Printable(causes.First(r.Error)))
+	return err
+}
+
+func tookMS(r ledger.Row) any {
+	if r.Started.IsZero() {
+		return "-"
+	}
+	return cli.Millis(r.Finished.Sub(r.Started))
+}

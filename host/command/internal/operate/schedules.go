@@ -1,0 +1,82 @@
+package operate
+
+import (
+	"fmt"
+	"io"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"github.com/guesthand/guesthand/host"
+	"github.com/guesthand/guesthand/host/command/internal/cli"
+)
+
+// NewSchedules returns the command `schedules`.
+func NewSchedules(g *cli.Globals) *cobra.Command {
+	c := &cobra.Command{
+		Use: "schedules", Short: "Show when schedules send messages, and what became of the last ones", Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			s, done, err := g.Connect(c.Context())
+			if err != nil {
+				return err
+			}
+			defer done()
+			all, err := s.Schedules(c.Context())
+			if err != nil {
+				return err
+			}
+			if err := printSchedules(c.OutOrStdout(), g.JSON, all); err != nil {
+				return err
+			}
+			for _, one := range all {
+				if one.Error != "" {
+					fmt.Fprintf(os.Stderr, "guesthand: schedule %s: %s\n", one.Schedule, one.Error)
+					err = cli.Fail(cli.ExitUnreachable, "", nil)
+				}
+			}
+			return err
+		},
+	}
+	c.AddCommand(&cobra.Command{
+		Use: "run NAME", Short: "Send the message of a schedule now", Args: cobra.ExactArgs(1),
+		Long: "Send the message of a schedule now. The schedule's own times stay as they are.",
+		RunE: func(c *cobra.Command, args []string) error {
+			s, done, err := g.Connect(c.Context())
+			if err != nil {
+				return err
+			}
+			defer done()
+			id, err := s.RunSchedule(c.Context(), args[0])
+			if err != nil {
+				return err
+			}
+			if g.JSON {
+				return cli.JSONLine(c.OutOrStdout(), map[string]string{"id": id})
+			}
+			_, err = fmt.Fprintln(c.OutOrStdout(), id)
+			return err
+		},
+	})
+	return c
+}
+
+func printSchedules(w io.Writer, asJSON bool, all []host.ScheduleStatus) error {
+	if asJSON {
+		return cli.JSONLines(w, all)
+	}
+	return cli.Table(w, "SCHEDULE TIMES QUEUE JOB NEXT LAST OUTCOME", func(add func(...any)) {
+		for _, s := range all {
+			last, next := "-", "-"
+			if !s.Last.IsZero() {
+				last = cli.Clock(s.Last)
+			}
+			if !s.Next.IsZero() {
+				next = cli.Clock(s.Next)
+			}
+			if s.Skipped > 0 {
+				last += fmt.Sprintf(" (%d skipped since)", s.Skipped)
+			}
+			add(s.Schedule, s.Times, s.Queue, s.Job, next, last, cli.OrDash(s.Outcome))
+		}
+	})
+}

@@ -1,0 +1,186 @@
+package operate
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/guesthand/guesthand/host"
+	"github.com/guesthand/guesthand/host/causes"
+	"github.com/guesthand/guesthand/host/command/internal/cli"
+	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/hint"
+)
+
+// NewStatus returns the command `status`.
+func NewStatus(g *cli.Globals) *cobra.Command {
+	return &cobra.Command{
+		Use: "status", Short: "List what is broken, since when, and what to do about it", Args: cobra.NoArgs,
+		Long: "List the problems of all hosts and of the queues: brokers and hosts that do not answer, databases that are\n" +
+			"lost or slow, modules that cannot be used, jobs that keep failing or have no handler, runs that catch a refusal\n" +
+			"or keep being interrupted, jobs that spend most of their time starting, dead letters by their cause, and\n" +
+			"pauses without an end. The exit status is 0 if there are none or only slow starts, and otherwise 1.",
+		RunE: func(c *cobra.Command, _ []string) error {
+			s, done, err := g.Connect(c.Context())
+			if err != nil {
+				return err
+			}
+			defer done()
+			problems, err := s.Problems(c.Context())
+			if err != nil {
+				return err
+			}
+			if g.JSON {
+				err = cli.JSONLines(c.OutOrStdout(), problems)
+			} else {
+				err = printProblems(c.OutOrStdout(), problems)
+			}
+			// A job that only starts slowly does its work, so it must not fail a health check.
+			if err == nil && slices.ContainsFunc(problems, func(p host.Problem) bool { return p.Kind != host.Starting }) {
+				return cli.ErrNotFine
+			}
+			return err
+		},
+	}
+}
+
+// printedProblems is the most problems that status prints for people.
+const printedProblems = 20
+
+func printProblems(w io.Writer, problems []host.Problem) error {
+	if len(problems) == 0 {
+		_, err := fmt.Fprintln(w, "no problems")
+		return err
+	}
+	for i, p := range problems {
+		if i > 0 {
+			fmt.Fprintln(w)
+		}
+		if i == printedProblems {
+			_, err := fmt.Fprintf(w, "and %d more; to list all: guesthand status --json\n", len(problems)-i)
+			return err
+		}
+		where := p.Job
+		if p.Queue != "" {
+			where = strings.TrimPrefix(p.Job+" on "+p.Queue, " on ")
+		}
+		if where != "" {
+			where += ": "
+		}
+		fmt.Fprintln(w, cli.Printable(where+p.Text))
+		for _, line := range []string{numbers(p), customers(p.Cause), advice(p)} {
+			if line == "" {
+				continue
+			}
+			if _, err := fmt.Fprintf(w, "    %s\n", cli.Printable(line)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// numbers says how many messages a problem concerns, and since when.
+func numbers(p host.Problem) string {
+	var parts []string
+	switch {
+	case p.Count == 0:
+	case p.Kind == host.DeadLetter:
+		parts = append(parts, counted(p.Count, "dead letter"))
+	case p.Kind == host.Failing:
+		parts = append(parts, counted(p.Count, "run")+" in a row failed")
+	case p.Kind == host.Refused:
+		parts = append(parts, counted(p.Count, "run"))
+	case p.Kind == host.Starting:
+		parts = append(parts, counted(p.Count, "start"))
+	case p.Kind == host.Interrupted:
+		parts = append(parts, counted(p.Count, "message"))
+	default:
+		parts = append(parts, counted(p.Count, "message")+" waiting")
+	}
+	if !p.First.IsZero() {
+		parts = append(parts, "since "+moment(p.First))
+	}
+	if p.Count > 1 && !p.Last.IsZero() {
+		parts = append(parts, "the last at "+moment(p.Last))
+	}
+	if p.Digest != "" {
+		parts = append(parts, "first with version "+cli.Short(p.Digest))
+	}
+	if !p.Loaded.IsZero() {
+		parts = append(parts, "in use since "+moment(p.Loaded))
+	}
+	if len(p.Workers) > 0 {
+		parts = append(parts, "on "+strings.Join(p.Workers, ", "))
+	}
+	return strings.Join(parts, ", ")
+}
+
+func customers(c causes.Cause) string {
+	if len(c.Customers) == 0 {
+		return ""
+	}
+	names := make([]string, len(c.Customers))
+	for i, one := range c.Customers {
+		names[i] = fmt.Sprintf("%s %d", one.Name, one.Count)
+	}
+	text := "customers: " + strings.Join(names, ", ")
+	if c.Others > 0 {
+		text += fmt.Sprintf(", and %d more", c.Others)
+	}
+	return text
+}
+
+// advice is the command that helps, or "".
+func advice(p host.Problem) string {
+	switch p.Kind {
+	case host.NoHost:
+		return "to start it: guesthand run"
+	case host.DeadLetter:
+		if p.Example == "" {
+			return "to list them: " + hint.Command("guesthand dead list", p.Queue).String()
+		}
+		return "to try one: " + hint.Command("guesthand dead replay", p.Queue).With("--cause", p.ID).With("--limit", "1").String()
+	case host.HostAway:
+		return "to list the hosts: guesthand hosts"
+	case host.Database:
+		return "to try the connection, the rights and the inbox: guesthand check"
+	case host.Failing:
+		return "to read the errors: " + hint.Command("guesthand runs").With("--job", p.Job).String()
+	case host.Refused:
+		return "to allow it: change the handler's section in the configuration"
+	case host.Interrupted:
+		return "if restarts are the cause, raise drain or make the job durable; to see the causes: " +
+			hint.Command("guesthand runs").With("--job", p.Job).String()
+	case host.Starting:
+		return "to see what the start does: " + hint.Command("guesthand profile --start", "plugins/"+p.Job+".wasm").String()
+	case host.NoHandler:
+		if !config.ValidJob(p.Job) {
+			return "no module can have this name: correct the producer, or route the name in the queue's jobs"
+		}
+		return "to add one: " + hint.Command("guesthand deploy", p.Job+".wasm").String()
+	case host.Paused:
+		return "to resume it: " + hint.Command("guesthand resume", strings.TrimSuffix(p.Queue+"/"+p.Job, "/")).String()
+	}
+	return ""
+}
+
+func counted(n int, word string) string {
+	if n != 1 {
+		word += "s"
+	}
+	return fmt.Sprintf("%d %s", n, word)
+}
+
+// moment is a local time for people, with the date unless it is today.
+func moment(t time.Time) string {
+	t = t.Local()
+	if t.Format(time.DateOnly) == time.Now().Format(time.DateOnly) {
+		return t.Format(time.TimeOnly)
+	}
+	return t.Format(time.DateTime)
+}

@@ -1,0 +1,311 @@
+// Package setup has the commands that examine and prepare an installation: check, migrate and cluster. They use the
+// configuration and the brokers directly.
+package setup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host"
+	"github.com/guesthand/guesthand/host/admin"
+	"github.com/guesthand/guesthand/host/command/internal/cli"
+	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/hint"
+	"github.com/guesthand/guesthand/host/internal/build/limits"
+	"github.com/guesthand/guesthand/host/perms"
+	"github.com/guesthand/guesthand/host/plugindir"
+)
+
+// Finding is one line of output.
+type Finding struct {
+	Kind  string `json:"kind"` // config, plugin, broker, queue, data, database
+	Name  string `json:"name"`
+	Level string `json:"level"` // ok, warning, error
+	Text  string `json:"text"`
+}
+
+// NewCheck returns the command `check`.
+func NewCheck(g *cli.Globals) *cobra.Command {
+	return &cobra.Command{
+		Use: "check", Short: "Check the configuration, the plug-ins, the brokers and the databases", Args: cobra.NoArgs,
+		Long: "Load the configuration and all plug-ins, connect to the brokers, and compare the brokers' limits with\n" +
+			"the retry policies. Connect to the databases, and try the inbox where a handler needs it.\n" +
+			"The exit status is 1 if there are errors, and 0 if there are only warnings.\n" +
+			"Like run, this creates missing queues on the brokers. It does not update the tables of PostgreSQL.",
+		RunE: func(c *cobra.Command, _ []string) error { return check(c.Context(), g, c.OutOrStdout()) },
+	}
+}
+
+func check(ctx context.Context, g *cli.Globals, out io.Writer) error {
+	fs, err := findings(ctx, g)
+	var bad *config.Error
+	if errors.As(err, &bad) && g.JSON {
+		if err := printFindings(out, true, issues(bad)); err != nil {
+			return err
+		}
+		return cli.Fail(cli.ExitUsage, "", nil)
+	}
+	if err != nil {
+		return err
+	}
+	if err := printFindings(out, g.JSON, fs); err != nil {
+		return err
+	}
+	if slices.ContainsFunc(fs, func(f Finding) bool { return f.Level == "error" }) {
+		return cli.ErrNotFine
+	}
+	return nil
+}
+
+func printFindings(w io.Writer, asJSON bool, fs []Finding) error {
+	if asJSON {
+		return cli.JSONLines(w, fs)
+	}
+	var sections []string
+	err := cli.Table(w, "LEVEL KIND NAME TEXT", func(add func(...any)) {
+		for _, f := range fs {
+			if section, ok := strings.CutPrefix(f.Text, limits.Heading); ok {
+				sections = append(sections, section)
+				f.Text = "the module needs higher limits: put the lines below into the configuration"
+			}
+			add(f.Level, f.Kind, f.Name, strings.ReplaceAll(f.Text, "\n", "; "))
+		}
+	})
+	if err == nil && len(sections) > 0 {
+		_, err = fmt.Fprintf(w, "\n%s\n", strings.Join(sections, "\n\n"))
+	}
+	return err
+}
+
+func issues(bad *config.Error) []Finding {
+	fs := make([]Finding, len(bad.Issues))
+	for i, is := range bad.Issues {
+		fs[i] = Finding{"config", is.Key, "error", is.String()}
+	}
+	return fs
+}
+
+func findings(ctx context.Context, g *cli.Globals) ([]Finding, error) {
+	c, err := g.Load()
+	if err != nil {
+		return nil, err
+	}
+	fs := []Finding{{"config", c.File, "ok", fmt.Sprintf("brokers: %d, queues: %d", len(c.Brokers), len(c.Queues))}}
+	for _, w := range c.Warnings {
+		fs = append(fs, Finding{"config", w.Key, "warning", w.String()})
+	}
+	quiet := slog.New(slog.DiscardHandler)
+	jobs, found, err := checkPlugins(ctx, c, quiet)
+	if err != nil {
+		return nil, err
+	}
+	fs = append(fs, found...)
+	fs = append(fs, checkQueues(ctx, c, jobs, quiet)...)
+	handlers := slices.AppendSeq(slices.Collect(maps.Values(jobs)), maps.Values(c.Handlers)) // also those without a module yet
+	fs = append(fs, checkDatabases(ctx, c, handlers, quiet)...)
+	for _, text := range slices.Concat(host.Exposed(c), host.CheckReach(c, jobs)) {
+		fs = append(fs, Finding{"config", c.File, "warning", text})
+	}
+	return fs, nil
+}
+
+// checkPlugins loads the plug-in directory and returns the handlers that can run, by job.
+func checkPlugins(ctx context.Context, c *config.Config, log *slog.Logger) (map[string]config.Handler, []Finding, error) {
+	resources, err := host.OpenResources(c, log)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer resources.Close()
+	home := func(h config.Handler) (engine.Home, error) { return cli.TrialHome(ctx, resources, h, false, log) }
+	e, err := engine.New(engine.Options{CacheDir: host.CacheDir(c), OtherCacheDir: cli.UserCacheDir(), Logger: log,
+		Compiler: cli.CompilerProcess})
+	if err != nil {
+		return nil, nil, err
+	}
+	defer e.Close(ctx)
+	needed := limitsCheck{engine: e, config: c}
+	d, err := plugindir.Open(plugindir.Options{Dir: c.Plugins, Load: needed.load, Config: func() *config.Config { return c },
+		Home: home, Logger: log})
+	if err != nil {
+		return nil, []Finding{{"plugin", c.Plugins, "error", err.Error()}}, nil
+	}
+	defer d.Close()
+	if err := d.Load(ctx); err != nil {
+		return nil, nil, err
+	}
+	var fs []Finding
+	if _, err := perms.PrivateDir(host.CacheDir(c)); err != nil { // the engine then works without a cache
+		fs = append(fs, Finding{"plugin", host.CacheDir(c), "warning", "compiled modules are not cached: " + err.Error()})
+	}
+	if why := engine.Slow(); why != "" {
+		fs = append(fs, Finding{"plugin", c.Plugins, "warning", why})
+	}
+	var files []string // the jobs that have one, even if it is refused
+	for _, s := range d.Status() {
+		files = append(files, s.Job)
+		switch {
+		case s.Error != "":
+			fs = append(fs, Finding{"plugin", s.File, "error", s.Error})
+		default:
+			fs = append(fs, Finding{"plugin", s.File, "ok", fmt.Sprintf("%s, %s", s.Dialect, cli.Short(s.Digest))})
+		}
+		if s.Warning != "" {
+			fs = append(fs, Finding{"plugin", s.File, "warning", s.Warning})
+		}
+		fs = append(fs, needed.of(ctx, d, s)...)
+	}
+	jobs := d.Handlers()
+	for _, note := range d.Notes() {
+		fs = append(fs, Finding{"plugin", c.Plugins, "warning", note})
+	}
+	for _, job := range slices.Sorted(maps.Keys(c.Handlers)) {
+		if !slices.Contains(files, job) {
+			fs = append(fs, Finding{"plugin", job, "warning",
+				fmt.Sprintf("[handlers.%s] is configured, but there is no %s.wasm in %s", job, job, c.Plugins)})
+		}
+	}
+	return jobs, append(fs, checkSchedules(c, jobs)...), nil
+}
+
+// checkSchedules warns of schedules whose job has no handler. A misspelt one would only show when its time comes.
+func checkSchedules(c *config.Config, jobs map[string]config.Handler) (fs []Finding) {
+	for _, name := range slices.Sorted(maps.Keys(c.Schedules)) {
+		s := c.Schedules[name]
+		q := c.Queues[s.Queue]
+		job := q.Route(s.Job)
+		if _, ok := jobs[job]; !ok {
+			fs = append(fs, Finding{"plugin", job, "warning",
+				fmt.Sprintf("[schedules.%s] needs %s.wasm, which is not in %s", name, job, c.Plugins)})
+		}
+	}
+	return fs
+}
+
+// checkQueues opens every queue and compares the broker's limits with the retry policies.
+func checkQueues(ctx context.Context, c *config.Config, jobs map[string]config.Handler, log *slog.Logger) (fs []Finding) {
+	client, err := admin.DialSocket(ctx, cli.SocketPath(c.Data))
+	running := err == nil
+	// This opens the consumers too, because they have limits of their own.
+	brokers := host.NewBrokers(c, drivers.OpenOptions{Worker: host.WorkerName(), Logger: log, Visit: true}, drivers.QueueOptions{KeepSettings: true})
+	defer func() {
+		if err := brokers.Close(context.WithoutCancel(ctx)); err != nil {
+			fs = append(fs, Finding{"broker", "", "warning", "close: " + err.Error()})
+		}
+	}()
+	for _, name := range slices.Sorted(maps.Keys(c.Queues)) {
+		q := c.Queues[name]
+		if running && needsEmbedded(c, c.Brokers[q.Broker]) {
+			fs = append(fs, Finding{"queue", name, "ok", "not checked, because the running host is using the embedded broker; " +
+				"the host checked it at its start"})
+			continue
+		}
+		dq, err := brokers.Queue(ctx, name)
+		if err != nil {
+			fs = append(fs, Finding{"queue", name, "error", err.Error()})
+			continue
+		}
+		info := dq.Info()
+		fs = append(fs, Finding{"queue", name, "ok",
+			fmt.Sprintf("broker %s, lease %s, %s", q.Broker, info.Lease, c.Policy(name, jobs[q.Handler]))})
+		warnings, err := host.CheckQueue(c, name, info, jobs)
+		for _, text := range warnings {
+			fs = append(fs, Finding{"queue", name, "warning", text})
+		}
+		if err != nil {
+			fs = append(fs, Finding{"queue", name, "error", err.Error()})
+		}
+		for _, f := range info.Findings {
+			fs = append(fs, Finding{"queue", name, levelOf(f), f.Text})
+		}
+		if c.Results.Keep > 0 && c.Brokers[c.BucketBroker(name)].NeedsStore() {
+			fs = append(fs, Finding{"queue", name, "ok",
+				"results are kept only on the host that ran the message; for several hosts, name a broker under [store]"})
+		}
+		if q.Handler != "" {
+			if _, ok := jobs[q.Handler]; !ok {
+				fs = append(fs, Finding{"queue", name, "error",
+					fmt.Sprintf("its handler %s does not exist, so the queue would receive nothing", q.Handler)})
+			}
+		}
+	}
+	fs = append(fs, checkReplicas(ctx, c, brokers)...)
+	if running { // it has the embedded broker
+		fs = append(fs, checkRefused(ctx, c, client, jobs)...)
+		return append(fs, checkData(ctx, c, nil, jobs)...)
+	}
+	return append(fs, checkData(ctx, c, brokers, jobs)...)
+}
+
+// hostWait is how long a check waits for the running host.
+const hostWait = 10 * time.Second
+
+// checkRefused names the modules that load here, but not in the running host. Only that host can tell, for example,
+// that its broker has journals whose key is missing. These are warnings, because the cause may be gone at the next reload.
+func checkRefused(ctx context.Context, c *config.Config, client *admin.Client, jobs map[string]config.Handler) (fs []Finding) {
+	ctx, cancel := context.WithTimeout(ctx, hostWait)
+	defer cancel()
+	all, err := client.Handlers(ctx)
+	if err != nil {
+		return []Finding{{"plugin", c.Plugins, "warning", "the running host does not list its handlers: " + err.Error()}}
+	}
+	for _, s := range all {
+		if _, loads := jobs[s.Job]; loads && s.Error != "" {
+			fs = append(fs, Finding{"plugin", s.File, "warning", "the running host has refused it: " + s.Error})
+		}
+	}
+	return fs
+}
+
+func levelOf(f drivers.Finding) string {
+	if f.Warning {
+		return "warning"
+	}
+	return "ok"
+}
+
+// checkData names the files of the data directory that would stop a host or its durable handlers.
+func checkData(ctx context.Context, c *config.Config, brokers *host.Brokers, jobs map[string]config.Handler) (fs []Finding) {
+	warnings, errs := host.CheckData(ctx, c, brokers, jobs)
+	for _, text := range warnings {
+		fs = append(fs, Finding{"data", c.Data, "warning", text})
+	}
+	for _, err := range errs {
+		fs = append(fs, Finding{"data", c.Data, "error", err.Error()})
+	}
+	return fs
+}
+
+// checkReplicas names what stops when one node of a cluster does.
+func checkReplicas(ctx context.Context, c *config.Config, brokers *host.Brokers) (fs []Finding) {
+	for _, name := range slices.Sorted(maps.Keys(c.Brokers)) {
+		if c.Brokers[name].Driver != "nats" {
+			continue
+		}
+		few, err := brokers.Replicate(ctx, name, true)
+		if err != nil {
+			fs = append(fs, Finding{"broker", name, "error", err.Error()})
+			continue
+		}
+		for _, r := range few {
+			fs = append(fs, Finding{"broker", name, "warning", fmt.Sprintf("stream %s has %d of %d replicas, so it stops when "+
+				"one node does; %s adds replicas", r.Name, r.Has, r.Wanted, hint.Command("guesthand migrate", name))})
+		}
+	}
+	return fs
+}
+
+// needsEmbedded reports whether a broker, or its [store], is embedded. Only one process can open such a broker.
+func needsEmbedded(c *config.Config, b config.Broker) bool {
+	return b.Driver == "embedded" || b.NeedsStore() && c.Brokers[c.Store.Broker].Driver == "embedded"
+}

@@ -1,0 +1,301 @@
+package golang
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"go/ast"
+	"go/token"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/guesthand/guesthand/host/internal/build/report"
+)
+
+// Many packages do not compile for WebAssembly because of code that no job needs. Such a package first gets its files for
+// Linux. Then each function that still does not compile is replaced by one that fails. If that is not enough, the package is
+// reported and emptied, so that the compiler goes on to the packages that import it.
+
+// maxRounds bounds the calls of the compiler, which names ten errors of a package at a time.
+const maxRounds = 100
+
+// linuxSuffix ends the name of a file that was taken from Linux.
+const linuxSuffix = "_bridged.go"
+
+type bridge struct {
+	*builder
+	packages []*pkg
+	gaps     map[string]*gap // by import path
+}
+
+// gap describes the changes to a package.
+type gap struct {
+	refused []string // its functions
+	name    string   // of the package, once it was given up
+}
+
+// bridgeGaps compiles all packages, and repairs or reports those with errors.
+func (b *builder) bridgeGaps(ctx context.Context) (err error) {
+	r := &bridge{builder: b, gaps: map[string]*gap{}}
+	for range maxRounds {
+		if r.packages, err = b.list(ctx, nil, "-deps", "-export"); err != nil {
+			return err
+		}
+		done := true
+		for _, p := range r.packages {
+			if p.Error == nil || r.givenUp(p.ImportPath) {
+				continue
+			}
+			done = false
+			if err := r.repair(ctx, p); err != nil {
+				return err
+			}
+		}
+		if done {
+			r.reportRefused()
+			return b.report.Err()
+		}
+	}
+	return fmt.Errorf("the packages still have errors after %d rounds; see them with GOOS=wasip1 GOARCH=wasm go build", maxRounds)
+}
+
+func (r *bridge) givenUp(path string) bool { return r.gaps[path] != nil && r.gaps[path].name != "" }
+
+func (r *bridge) repair(ctx context.Context, p *pkg) error {
+	first := r.gaps[p.ImportPath] == nil
+	if first {
+		r.gaps[p.ImportPath] = &gap{}
+	}
+	if err := r.open(ctx, p); err != nil {
+		return err
+	}
+	if p.ImportPath == "golang.org/x/sys/unix" { // old versions have no file for WebAssembly; newer ones are nearly empty
+		return r.empty(p, "unix")
+	}
+	if p.Dir == "" || r.patchOf(p) != nil {
+		return r.giveUp(p, firstLine(p))
+	}
+	if first {
+		if changed, err := r.takeLinuxFiles(ctx, p); changed || err != nil {
+			return err
+		}
+	}
+	files, err := r.sources(p)
+	if err != nil {
+		return err
+	}
+	faults := faultsOf(p, files)
+	if len(faults) == 0 {
+		return r.giveUp(p, firstLine(p))
+	}
+	var left []string
+	inherited := false
+	for _, f := range faults {
+		if r.followsFromImport(f) {
+			inherited = true
+		} else if !r.fix(p, f) {
+			left = append(left, f.place+": "+f.text)
+		}
+	}
+	if inherited || len(left) > 0 {
+		return r.giveUp(p, strings.Join(left, "; "))
+	}
+	return errors.Join(r.addRefusal(p), r.save(files))
+}
+
+var constraintLine = regexp.MustCompile(`(?m)^//(go:build| \+build) .*`)
+
+// takeLinuxFiles gives a package the files that it has on a 64-bit processor for which few packages have assembly.
+func (r *bridge) takeLinuxFiles(ctx context.Context, p *pkg) (changed bool, _ error) {
+	listed, err := r.list(ctx, []string{"GOOS=linux", "GOARCH=riscv64"}, "-find", p.ImportPath)
+	if err != nil {
+		return false, err
+	}
+	wanted := listed[0].GoFiles
+	for _, name := range wanted {
+		if slices.Contains(p.GoFiles, name) {
+			continue
+		}
+		changed = true
+		file := filepath.Join(p.Dir, name)
+		text, err := r.read(file)
+		if err != nil {
+			return false, err
+		}
+		if err := r.put(strings.TrimSuffix(file, ".go")+linuxSuffix, constraintLine.ReplaceAllString(text, "")); err != nil {
+			return false, err
+		}
+	}
+	for _, name := range p.GoFiles {
+		if changed && !slices.Contains(wanted, name) {
+			r.hide(filepath.Join(p.Dir, name))
+		}
+	}
+	return changed, nil
+}
+
+// fault is an error of the compiler.
+type fault struct {
+	file        *source // nil if it is unknown
+	pos         token.Pos
+	place, text string
+}
+
+var faultLine = regexp.MustCompile(`(?m)^(\S.*?\.go):(\d{1,9}):(\d{1,9}): (.*)`)
+
+func faultsOf(p *pkg, files []*source) (faults []fault) {
+	for _, m := range faultLine.FindAllStringSubmatch(p.Error.Err, -1) {
+		name := filepath.Base(m[1])
+		line, _ := strconv.Atoi(m[2]) // the pattern allows only digits
+		column, _ := strconv.Atoi(m[3])
+		f := fault{place: strings.Replace(name, linuxSuffix, ".go", 1) + ":" + m[2], text: m[4]}
+		if i := slices.Index(p.GoFiles, name); i >= 0 && line <= files[i].positions.LineCount() {
+			f.file = files[i]
+			f.pos = f.file.positions.LineStart(line) + token.Pos(column-1)
+		}
+		if f.text != "too many errors" {
+			faults = append(faults, f)
+		}
+	}
+	return faults
+}
+
+func (f fault) in(n ast.Node) bool { return n.Pos() <= f.pos && f.pos < n.End() }
+
+// followsFromImport reports whether an error is about a package that was emptied.
+func (r *bridge) followsFromImport(f fault) bool {
+	return f.file != nil && slices.ContainsFunc(f.file.Imports, func(spec *ast.ImportSpec) bool {
+		path := importPath(spec)
+		return r.givenUp(path) && strings.HasPrefix(f.text, "undefined: "+localName(spec, r.gaps[path].name)+".")
+	})
+}
+
+const syscallAlias = "guesthand_syscall"
+
+var (
+	systemName = regexp.MustCompile(`(syscall|\bunix)"?\.`)
+	// unixConstant matches signals and error numbers, which package syscall has too.
+	unixConstant = regexp.MustCompile(`^undefined: unix\.(SIG|E)[A-Z0-9]+$`)
+)
+
+// fix edits a file so that an error goes away. It leaves the author's own mistakes alone.
+func (r *bridge) fix(p *pkg, f fault) bool {
+	s := f.file
+	if s == nil {
+		return false
+	}
+	for _, spec := range s.Imports {
+		if f.in(spec) && strings.HasSuffix(f.text, " and not used") && slices.Contains(p.GoFiles, patchPrefix+"refusal.go") {
+			s.replace(spec, "_ "+spec.Path.Value)
+			return true
+		}
+	}
+	if unixConstant.MatchString(f.text) {
+		s.edits[f.pos-token.Pos(len("unix."))] = edit{f.pos, syscallAlias + "."}
+		if !strings.Contains(s.text, syscallAlias) {
+			s.replace(s.Name, s.Name.Name+"; import "+syscallAlias+` "syscall"`)
+		}
+		return true
+	}
+	if r.isOwn(p) && !systemName.MatchString(f.text) {
+		return false
+	}
+	for _, function := range s.functions() {
+		name := fullName(function)
+		if function.Body != nil && f.in(function.Body) && name != "init" && name != "main" {
+			why := fmt.Sprintf("%s of %s cannot run in WebAssembly (%s)", name, p.ImportPath, f.text)
+			s.replace(function, s.refusing(function, why))
+			r.gaps[p.ImportPath].refused = append(r.gaps[p.ImportPath].refused, name)
+			return true
+		}
+	}
+	return false
+}
+
+func (r *bridge) reportRefused() {
+	for _, p := range r.packages {
+		if g := r.gaps[p.ImportPath]; g != nil && g.name == "" && len(g.refused) > 0 {
+			slices.Sort(g.refused)
+			r.report.AddObstacle(report.Obstacle{
+				Where:  p.ImportPath,
+				What:   "these functions do not compile for WebAssembly: " + strings.Join(slices.Compact(g.refused), ", "),
+				Remedy: "none if no job needs them; a message that calls one becomes a dead letter",
+			})
+		}
+	}
+}
+
+func firstLine(p *pkg) string {
+	lines := strings.Split(strings.TrimPrefix(p.Error.Err, "# "+p.ImportPath+"\n"), "\n")
+	return strings.TrimSuffix(lines[0], "; to add it:")
+}
+
+func (r *bridge) patchOf(p *pkg) *library {
+	if i := slices.IndexFunc(r.workers, func(l *library) bool { return l.path == p.ImportPath }); i >= 0 {
+		return r.workers[i]
+	}
+	return nil
+}
+
+// giveUp reports and empties a package. cause is "" if only its imports are to blame.
+func (r *bridge) giveUp(p *pkg, cause string) error {
+	name := p.Name
+	for _, file := range p.IgnoredGoFiles {
+		text, err := r.read(filepath.Join(p.Dir, file))
+		if err != nil {
+			return err
+		}
+		if strings.Contains(text, "\nimport \"C\"") && cause != "" {
+			name = parse(file, text).Name.Name
+			cause = "it needs cgo"
+		}
+	}
+	r.gaps[p.ImportPath].name = cmp.Or(name, "unknown")
+	if cause != "" {
+		r.report.AddObstacle(report.Obstacle{
+			What: p.ImportPath + " does not compile for WebAssembly: " + cause, Remedy: r.remedy(p), Fatal: true,
+		})
+	}
+	if p.Dir == "" || p.Name == "main" {
+		return nil
+	}
+	return r.empty(p, r.gaps[p.ImportPath].name)
+}
+
+// empty leaves a package only its imports, which may have more errors.
+func (r *bridge) empty(p *pkg, name string) error {
+	for _, file := range p.GoFiles {
+		r.hide(filepath.Join(p.Dir, file))
+	}
+	text := "package " + name + "\n"
+	for _, imported := range p.Imports {
+		text += fmt.Sprintf("import _ %q\n", imported)
+	}
+	return r.put(filepath.Join(p.Dir, patchPrefix+"empty.go"), text)
+}
+
+func (r *bridge) remedy(p *pkg) string {
+	switch l := r.patchOf(p); {
+	case p.Dir == "":
+		return "run go mod tidy"
+	case l != nil:
+		return fmt.Sprintf("use %s %s, not %s", path.Base(l.path), l.versions, p.Module.Version)
+	case r.isOwn(p):
+		return "correct it, or put that code into a file with //go:build !wasip1"
+	}
+	chain := []string{p.ImportPath}
+	for _, other := range r.packages { // importers come later
+		if slices.Contains(other.Imports, chain[0]) {
+			chain = slices.Insert(chain, 0, other.ImportPath)
+			if r.isOwn(other) {
+				break
+			}
+		}
+	}
+	return "try a newer version, or put its use into a file with //go:build !wasip1: " + strings.Join(chain, " imports ")
+}

@@ -1,0 +1,170 @@
+//go:build ignore
+
+package river
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"math/rand/v2"
+	"strconv"
+	"time"
+
+	"github.com/riverqueue/river/riverdriver"
+	"github.com/riverqueue/river/rivertype"
+
+	"github.com/guesthand/guesthand/host/internal/build/golang/queueing"
+)
+
+// withoutTx marks the context of an insert that no transaction of the program can take back.
+type withoutTx struct{}
+
+func (c *Client[TTx]) Insert(ctx context.Context, args JobArgs, opts *InsertOpts) (*rivertype.JobInsertResult, error) {
+	return c.originalInsert(context.WithValue(ctx, withoutTx{}, true), args, opts)
+}
+
+func (c *Client[TTx]) InsertMany(ctx context.Context, params []InsertManyParams) ([]*rivertype.JobInsertResult, error) {
+	return c.originalInsertMany(context.WithValue(ctx, withoutTx{}, true), params)
+}
+
+func (c *Client[TTx]) InsertManyFast(ctx context.Context, params []InsertManyParams) (int, error) {
+	return c.originalInsertManyFast(context.WithValue(ctx, withoutTx{}, true), params)
+}
+
+func (*Client[TTx]) maybeNotifyInsertForQueues(context.Context, riverdriver.ExecutorTx, []string) error {
+	return nil
+}
+
+type insertFunc = func(context.Context, []*riverdriver.JobInsertFastParams) ([]*rivertype.JobInsertResult, error)
+
+// All inserts come here. The original applies hooks and middleware, and then calls its last argument.
+func (c *Client[TTx]) insertManyShared(ctx context.Context, tx riverdriver.ExecutorTx, params []*rivertype.JobInsertParams,
+	insert insertFunc) ([]*rivertype.JobInsertResult, error) {
+	return c.originalInsertManyShared(ctx, tx, params,
+		func(inner context.Context, params []*riverdriver.JobInsertFastParams) ([]*rivertype.JobInsertResult, error) {
+			var jobs []hostedJob
+			for _, p := range params {
+				if p.State == rivertype.JobStatePending {
+					return nil, queueing.Refuse("InsertOpts.Pending is not supported; insert the job when it may run")
+				}
+				jobs = append(jobs, newHostedJob(p))
+			}
+			if ctx.Value(withoutTx{}) != nil {
+				return sendJobs(jobs)
+			}
+			if err := checkPlace(inner, c.config, tx); err != nil {
+				return nil, err
+			}
+			return storeJobs(inner, c.config, jobs, insert)
+		})
+}
+
+func sendJobs(jobs []hostedJob) (results []*rivertype.JobInsertResult, _ error) {
+	for _, job := range jobs {
+		holder, err := job.send(false)
+		if err != nil {
+			return nil, err
+		}
+		results = append(results, job.result(holder))
+	}
+	return results, nil
+}
+
+// hostedJob is a job on its way to the host.
+type hostedJob struct {
+	Kind, Queue string
+	Args        []byte
+	Options     hostedOptions
+}
+
+// hostedOptions go with a message.
+type hostedOptions struct {
+	ID           int64
+	MaxAttempts  int
+	Priority     int
+	ScheduledAt  time.Time
+	Metadata     json.RawMessage `json:",omitempty"`
+	Tags         []string        `json:",omitempty"`
+	UniqueKey    []byte          `json:",omitempty"`
+	UniqueStates byte            `json:",omitempty"`
+}
+
+// maxHostedID keeps ids exact as numbers of JSON.
+const maxHostedID = 1 << 53
+
+func newHostedJob(p *riverdriver.JobInsertFastParams) hostedJob {
+	options := hostedOptions{
+		ID: rand.Int64N(maxHostedID), MaxAttempts: p.MaxAttempts, Priority: p.Priority, ScheduledAt: time.Now(),
+		Metadata: p.Metadata, Tags: p.Tags, UniqueKey: p.UniqueKey, UniqueStates: p.UniqueStates,
+	}
+	if p.ScheduledAt != nil {
+		options.ScheduledAt = *p.ScheduledAt
+	}
+	return hostedJob{Kind: p.Kind, Queue: p.Queue, Args: p.EncodedArgs, Options: options}
+}
+
+// send returns the other job's token if this one is a duplicate.
+func (j hostedJob) send(atOnce bool) (holder string, err error) {
+	o := j.Options
+	job := queueing.Job{
+		Queue: j.Queue, Name: j.Kind, Payload: j.Args, At: o.ScheduledAt, Attempts: o.MaxAttempts,
+		LowPriority: o.Priority > PriorityDefault, Options: o, Token: o.token(), AtOnce: atOnce,
+	}
+	if o.UniqueKey != nil {
+		job.Locks = []queueing.Lock{{Name: string(o.UniqueKey), TTL: queueing.MaxLock}}
+	}
+	var duplicate *queueing.Duplicate
+	if err = job.Send(); errors.As(err, &duplicate) {
+		return duplicate.Token, nil
+	}
+	return "", err
+}
+
+func (j hostedJob) row() *rivertype.JobRow {
+	o := j.Options
+	row := &rivertype.JobRow{
+		ID: o.ID, Kind: j.Kind, Queue: j.Queue, EncodedArgs: j.Args, State: rivertype.JobStateAvailable, CreatedAt: time.Now(),
+		MaxAttempts: o.MaxAttempts, Priority: o.Priority, ScheduledAt: o.ScheduledAt, Metadata: o.Metadata, Tags: o.Tags,
+		UniqueKey: o.UniqueKey,
+	}
+	if o.ScheduledAt.After(row.CreatedAt) {
+		row.State = rivertype.JobStateScheduled
+	}
+	return row
+}
+
+// result returns the answer to the program's insert. holder is the token of the job that it duplicates, or "".
+func (j hostedJob) result(holder string) *rivertype.JobInsertResult {
+	if id, err := strconv.ParseInt(holder, 10, 64); err == nil {
+		j.Options.ID = id
+	}
+	return &rivertype.JobInsertResult{Job: j.row(), UniqueSkippedAsDuplicate: holder != ""}
+}
+
+func (o hostedOptions) token() string { return strconv.FormatInt(o.ID, 10) }
+
+// release ends the lock of a unique job when River would: when it leaves the states of ByState, or its row is deleted.
+func (o hostedOptions) release(state rivertype.JobState, c *Config) {
+	if o.UniqueKey == nil {
+		return
+	}
+	// The bits are those of the column unique_states.
+	rule, ok := map[rivertype.JobState]struct {
+		bit  byte
+		kept time.Duration
+	}{
+		rivertype.JobStateCancelled: {1 << 1, c.CancelledJobRetentionPeriod},
+		rivertype.JobStateCompleted: {1 << 2, c.CompletedJobRetentionPeriod},
+		rivertype.JobStateDiscarded: {1 << 3, c.DiscardedJobRetentionPeriod},
+		rivertype.JobStateRetryable: {1 << 5, queueing.MaxLock},
+	}[state]
+	switch {
+	case !ok:
+		return
+	case o.UniqueStates&rule.bit == 0:
+		rule.kept = 0
+	case rule.kept < 0: // River would keep the row
+		rule.kept = 365 * 24 * time.Hour
+	}
+	queueing.Release(string(o.UniqueKey), o.token(), rule.kept)
+}

@@ -1,0 +1,263 @@
+//go:build ignore
+
+package river
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/riverqueue/river/riverdriver"
+	"github.com/riverqueue/river/rivertype"
+
+	guesthand "github.com/guesthand/guesthand/abi/guest/go"
+	"github.com/guesthand/guesthand/host/internal/build/golang/queueing"
+)
+
+// A job from InsertTx must run if and only if its transaction commits. So it waits as a row of river_job, in a state that
+// River's workers ignore. When the inserting job returns, its rows are sent and then deleted. A sweep sends the rest: rows of
+// background work, and of runs that have crashed.
+
+const (
+	outboxKind  = "guesthand_outbox"
+	outboxBatch = 500
+	// After an insert, the pause between sweeps grows from the first to the last.
+	firstSweep = 50 * time.Millisecond
+	lastSweep  = 10 * time.Second
+)
+
+// outboxEntry is the column args of such a row.
+type outboxEntry struct {
+	Owner string // the id of the message, if there was one
+	Job   hostedJob
+}
+
+var (
+	outboxPlaces []string      // the databases of the started clients
+	outboxClient *Config       // of the latest client that has passed checkPlace
+	outboxTables []string      // one for each schema in use
+	outboxUser   *queueing.Run // the latest run that has stored a job
+	outboxWake   = make(chan struct{}, 1)
+)
+
+func outboxTable(c *Config) string {
+	if c.Schema == "" {
+		return "river_job"
+	}
+	return `"` + c.Schema + `".river_job` // River has validated the name
+}
+
+func useOutboxTable(c *Config) {
+	if table := outboxTable(c); !slices.Contains(outboxTables, table) {
+		outboxTables = append(outboxTables, table)
+	}
+}
+
+// selectPlace identifies a database and its default schema. The answer stays the same after a failover.
+const selectPlace = `SELECT (SELECT concat_ws(' ', oid, datname, current_schema()) FROM pg_database WHERE datname = current_database())`
+
+// checkPlace refuses a transaction whose rows no sweep would read.
+func checkPlace(ctx context.Context, c *Config, tx riverdriver.ExecutorTx) error {
+	starting := len(outboxPlaces) == 0 && queueing.Current == nil
+	if starting || c == outboxClient {
+		return nil
+	}
+	var place string
+	if err := tx.QueryRow(ctx, selectPlace).Scan(&place); err != nil {
+		return err
+	}
+	if !slices.Contains(outboxPlaces, place) {
+		return queueing.Refuse("InsertTx needs a started River client with the same database and search_path; start one, or use Insert")
+	}
+	outboxClient = c
+	return nil
+}
+
+// storeJobs inserts the rows for jobs, except for known duplicates.
+func storeJobs(ctx context.Context, c *Config, jobs []hostedJob, insert insertFunc) ([]*rivertype.JobInsertResult, error) {
+	results := make([]*rivertype.JobInsertResult, len(jobs))
+	var rows []*riverdriver.JobInsertFastParams
+	var places []int // of the rows in jobs
+	for i, job := range jobs {
+		row, holder, err := outboxRow(job)
+		if err != nil {
+			return nil, err
+		}
+		results[i] = job.result(holder)
+		if row != nil {
+			rows = append(rows, row)
+			places = append(places, i)
+		}
+	}
+	if len(rows) == 0 {
+		return results, nil
+	}
+	stored, err := insert(ctx, rows)
+	if err != nil {
+		return nil, err
+	}
+	for i, row := range stored {
+		if row != nil && row.UniqueSkippedAsDuplicate { // the fast inserts return nil
+			var first outboxEntry
+			if err := json.Unmarshal(row.Job.EncodedArgs, &first); err != nil {
+				return nil, err
+			}
+			results[places[i]] = first.Job.result(first.Job.Options.token())
+		}
+	}
+	useOutboxTable(c)
+	if outboxUser = queueing.Current; outboxUser == nil {
+		select {
+		case outboxWake <- struct{}{}:
+		default:
+		}
+	}
+	return results, nil
+}
+
+// outboxRow returns the row for a job, or the token of the job that it duplicates. A sweep takes a row after its scheduled_at.
+func outboxRow(job hostedJob) (row *riverdriver.JobInsertFastParams, holder string, err error) {
+	entry := outboxEntry{Job: job}
+	due := time.Now()
+	if r := queueing.Current; r != nil {
+		entry.Owner = r.ID()
+		due = due.Add(lastSweep)
+	}
+	row = &riverdriver.JobInsertFastParams{
+		Kind: outboxKind, Queue: outboxKind, State: rivertype.JobStatePending, ScheduledAt: &due,
+		MaxAttempts: 1, Priority: PriorityDefault, Metadata: []byte("{}"), Tags: []string{},
+	}
+	if key := job.Options.UniqueKey; key != nil {
+		if holder, err := queueing.Holder(string(key)); holder != "" || err != nil {
+			return nil, holder, err
+		}
+		row.UniqueKey = append([]byte(outboxKind), key...) // River's old rows are no longer cleaned up, so they must not count
+		row.UniqueStates = job.Options.UniqueStates
+	}
+	row.EncodedArgs, err = json.Marshal(entry)
+	return row, "", err
+}
+
+type hostedOutbox struct{ exec riverdriver.Executor }
+
+// openOutbox also warns of producers inside the database.
+func openOutbox(ctx context.Context, exec riverdriver.Executor, c *Config) (*hostedOutbox, error) {
+	var exists bool
+	var place, producers string
+	err := exec.QueryRow(ctx, selectPlace+`, to_regclass($1) IS NOT NULL, coalesce(string_agg(proname, ', '), '') FROM pg_proc
+		WHERE prosrc ~* 'insert\s+into\s+\S*\mriver_job\M'`, outboxTable(c)).Scan(&place, &exists, &producers)
+	if err != nil {
+		return nil, fmt.Errorf("connect to the database: %w", err)
+	}
+	outboxPlaces = append(outboxPlaces, place)
+	if exists {
+		useOutboxTable(c)
+	}
+	if producers != "" {
+		queueing.WarnOnce("these SQL functions insert into river_job, which the host does not read; " +
+			"let them insert into guesthand.messages: " + producers)
+	}
+	return &hostedOutbox{exec}, nil
+}
+
+// sendOwn sends the rows of a run.
+func (o *hostedOutbox) sendOwn(ctx context.Context, r *queueing.Run) error {
+	if outboxUser != r {
+		return nil
+	}
+	atOnce := !queueing.InTransaction() // otherwise the host commits the deletion together with the follow-ups
+	err := o.send(ctx, `args->>'Owner' = $2`, r.ID(), atOnce)
+	if err == nil || !atOnce {
+		return err
+	}
+	if errors.Is(err, guesthand.ErrNotGranted) {
+		return queueing.Refuse(fmt.Sprintf("inserted jobs wait in river_job until the handler's send allows them: %v", err))
+	}
+	warnOfOutbox(err)
+	return nil
+}
+
+func warnOfOutbox(err error) {
+	guesthand.Logf(guesthand.LevelWarn, "inserted jobs wait in river_job for another try: %v", err)
+}
+
+// sweep runs until ctx ends.
+func (o *hostedOutbox) sweep(ctx context.Context) {
+	for pause := firstSweep; ; pause = min(2*pause, lastSweep) {
+		select {
+		case <-ctx.Done():
+			return
+		case <-outboxWake:
+			pause = firstSweep
+		case <-time.After(pause):
+		}
+		if err := o.send(context.WithoutCancel(ctx), `scheduled_at <= $2`, time.Now(), true); err != nil {
+			warnOfOutbox(err)
+		}
+	}
+}
+
+// send sends the rows that meet a condition. A row that cannot be sent stays, and does not hold up the others.
+func (o *hostedOutbox) send(ctx context.Context, condition string, value any, atOnce bool) error {
+	pass := outboxPass{condition: condition, value: value, atOnce: atOnce}
+	for _, table := range outboxTables {
+		pass.after = 0
+		for more := true; more; {
+			tx, err := o.exec.Begin(ctx)
+			if err != nil {
+				return err
+			}
+			if more, err = pass.next(ctx, tx, table); err != nil {
+				return errors.Join(err, tx.Rollback(ctx))
+			}
+			if err := tx.Commit(ctx); err != nil {
+				return err
+			}
+		}
+	}
+	return pass.unsent
+}
+
+type outboxPass struct {
+	condition string
+	value     any // its $2
+	atOnce    bool
+	after     int64 // the id of the last row that was read
+	unsent    error
+}
+
+// next sends and deletes one batch. Rows and ids are JSON, which all of River's drivers can pass.
+func (p *outboxPass) next(ctx context.Context, tx riverdriver.ExecutorTx, table string) (more bool, err error) {
+	query := fmt.Sprintf(`SELECT coalesce(json_agg(r ORDER BY id), '[]')::text FROM (SELECT id, args FROM %s
+		WHERE state = 'pending' AND queue = '%s' AND id > $1 AND %s ORDER BY id LIMIT %d FOR UPDATE SKIP LOCKED) r`,
+		table, outboxKind, p.condition, outboxBatch)
+	var text []byte
+	if err := tx.QueryRow(ctx, query, p.after, p.value).Scan(&text); err != nil {
+		return false, err
+	}
+	var rows []struct {
+		ID   int64
+		Args outboxEntry
+	}
+	if err := json.Unmarshal(text, &rows); err != nil || len(rows) == 0 {
+		return false, err
+	}
+	sent := []int64{}
+	for _, row := range rows {
+		p.after = row.ID
+		if _, err := row.Args.Job.send(p.atOnce); err != nil {
+			p.unsent = err
+			continue
+		}
+		sent = append(sent, row.ID)
+	}
+	ids, err := json.Marshal(sent)
+	if err != nil {
+		return false, err
+	}
+	err = tx.Exec(ctx, `DELETE FROM `+table+` WHERE id = ANY (ARRAY(SELECT json_array_elements_text($1::text::json)::bigint))`, string(ids))
+	return len(rows) == outboxBatch, err
+}

@@ -1,0 +1,52 @@
+package golang
+
+import (
+	"io/fs"
+	"path"
+	"strings"
+
+	"github.com/guesthand/guesthand/abi/guest"
+)
+
+const (
+	sdkPath      = "github.com/guesthand/guesthand/abi/guest/go"
+	queueingPath = "github.com/guesthand/guesthand/host/internal/build/golang/queueing"
+)
+
+// SDKFolder is where a module has its copy of the SDK.
+const SDKFolder = "guesthand"
+
+// SDK returns the files of that copy for a module, by their slash paths in the folder.
+func SDK(module string) (map[string]string, error) {
+	own := `"` + module + "/" + SDKFolder
+	return copyOf(guest.Files, "go", strings.NewReplacer(`"`+sdkPath, own, `"handler/guesthand`, own))
+}
+
+// copyOf returns the Go files below a folder, without tests, as another module can use them.
+func copyOf(from fs.FS, dir string, imports *strings.Replacer) (map[string]string, error) {
+	files := map[string]string{}
+	return files, fs.WalkDir(from, dir, func(file string, _ fs.DirEntry, err error) error {
+		if err != nil || path.Ext(file) != ".go" || strings.HasSuffix(file, "_test.go") {
+			return err
+		}
+		text, err := fs.ReadFile(from, file)
+		files[strings.TrimPrefix(file, dir+"/")] = withVersion(imports.Replace(string(text)))
+		return err
+	})
+}
+
+// withVersion sets the language version of a file, because the module's go.mod may name an older one.
+func withVersion(text string) string {
+	line := "//go:build go1.24"
+	if strings.Contains("\n"+text, "\npackage client\n") { // an application that only sends may have an older compiler
+		line = "//go:build go1.22"
+	}
+	first, rest, _ := strings.Cut(text, "\n")
+	switch tag, ok := strings.CutPrefix(first, "//go:build "); {
+	case !ok:
+		return line + "\n\n" + text
+	case tag != "ignore":
+		line += " && " + tag
+	}
+	return line + "\n" + rest
+}

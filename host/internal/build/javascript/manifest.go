@@ -1,0 +1,151 @@
+package javascript
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"strings"
+
+	"github.com/guesthand/guesthand/host/internal/base/bounded"
+	"github.com/guesthand/guesthand/host/saved"
+)
+
+// manifest is what the bundler needs to know of an npm package.
+type manifest struct {
+	Name                  string
+	Version               any
+	Main, Module, Browser any
+	Exports, Imports      json.RawMessage
+	Dependencies          map[string]any
+	OptionalDependencies  map[string]any
+	Napi, Binary          any // the settings of tools for addons
+	PeerDependencies      map[string]any
+	PeerDependenciesMeta  map[string]struct{ Optional bool }
+
+	dir       string
+	driverDir string // the folder of the driver, if the package can use it and it is installed
+}
+
+// readManifest returns nil if it cannot read dir/package.json. esbuild reports that, if it matters.
+func readManifest(dir string) *manifest {
+	m := &manifest{dir: dir}
+	text, err := bounded.Text.Read(filepath.Join(dir, "package.json"))
+	if err != nil || json.Unmarshal(bytes.TrimPrefix(text, []byte("\ufeff")), m) != nil {
+		return nil
+	}
+	if _, peer := m.PeerDependenciesMeta[driver]; peer || m.needs(driver) {
+		m.driverDir = installed(driver, dir)
+	}
+	return m
+}
+
+// hasModuleField reports whether the package has an ES module that only bundlers find.
+func (m *manifest) hasModuleField() bool { return m.Module != nil && m.Main != nil && m.Exports == nil }
+
+// hasBinaries reports whether npm installs machine code for the package.
+func (m *manifest) hasBinaries() bool {
+	for name := range m.OptionalDependencies {
+		if strings.Contains(name, "linux-x64") {
+			return true
+		}
+	}
+	return m.Napi != nil || m.Binary != nil
+}
+
+var platformCondition = regexp.MustCompile(`"(browser|workerd?|node)"\s*:`)
+
+// hasWebVersion reports whether the package has a version for the web that is of use. Those of database libraries
+// cannot connect.
+func (m *manifest) hasWebVersion() bool {
+	if m.Napi != nil && m.Browser != nil { // it needs threads
+		return false
+	}
+	return m.driverDir == "" && (m.Browser != nil || platformCondition.Match(m.Exports) || platformCondition.Match(m.Imports))
+}
+
+// replacement returns what the version for the web uses for an import: a path, false for nothing, or nil for the same.
+func (m *manifest) replacement(path string) any {
+	replaced, _ := m.Browser.(map[string]any) // a string only replaces the main file
+	return replaced[path]
+}
+
+// leavesOut reports whether the version for the web replaces one of the package's files with nothing.
+func (m *manifest) leavesOut(file string) bool {
+	path := "." + strings.TrimSuffix(filepath.ToSlash(strings.TrimPrefix(file, m.dir)), ".js")
+	return m.replacement(path) == false || m.replacement(path+".js") == false
+}
+
+// project has the author's choices, from the key "guesthand" in the nearest package.json.
+type project struct {
+	Browser []string // the packages that get their version for the web
+	Wasm    []string // see wasm.Finder.Listed
+	dir     string
+}
+
+func readProject(root, dir string) (project, error) {
+	file := nearest(root, dir, "package.json")
+	if file == "" {
+		return project{dir: dir}, nil
+	}
+	text, err := bounded.Text.Read(file)
+	if err == nil {
+		text, err = saved.Text(text)
+	}
+	all := struct{ Guesthand project }{project{dir: filepath.Dir(file)}}
+	if err == nil {
+		err = json.Unmarshal(text, &all)
+	}
+	if errors.As(err, new(*json.UnmarshalTypeError)) {
+		err = errors.New(`"guesthand" must look like { "browser": ["axios"] } or { "wasm": ["lib/*.wasm"] }`)
+	}
+	if err != nil {
+		return project{}, fmt.Errorf("%s: %w", file, err)
+	}
+	return all.Guesthand, nil
+}
+
+// needs reports whether npm installs the named package together with this one.
+func (m *manifest) needs(name string) bool {
+	return m.Dependencies[name] != nil || m.PeerDependencies[name] != nil && !m.PeerDependenciesMeta[name].Optional
+}
+
+// packageName returns the package that an import names, or "" if it names a file or has a scheme.
+func packageName(path string) string {
+	if path == "" || strings.ContainsAny(path[:1], "./#") || strings.Contains(path, ":") {
+		return ""
+	}
+	parts := strings.SplitN(path, "/", 3)
+	if path[0] == '@' && len(parts) > 1 {
+		return parts[0] + "/" + parts[1]
+	}
+	return parts[0]
+}
+
+// packageOf returns the folder of the package that contains a file, or "" if the file is the author's own.
+func packageOf(file string) string {
+	const modules = "/node_modules/"
+	file = filepath.ToSlash(file)
+	at := strings.LastIndex(file, modules)
+	if at < 0 {
+		return ""
+	}
+	at += len(modules)
+	return filepath.FromSlash(file[:at] + packageName(file[at:]))
+}
+
+// installed returns the folder of a package for the files in dir, or "". It follows links, as esbuild does.
+func installed(name, dir string) string {
+	for name != "" {
+		if folder, err := filepath.EvalSymlinks(filepath.Join(dir, "node_modules", name)); err == nil {
+			return folder
+		}
+		if dir == filepath.Dir(dir) {
+			break
+		}
+		dir = filepath.Dir(dir)
+	}
+	return ""
+}

@@ -1,0 +1,80 @@
+package javascript
+
+import (
+	"fmt"
+	"maps"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/evanw/esbuild/pkg/api"
+
+	"github.com/guesthand/guesthand/host/internal/build/report"
+)
+
+var unresolvedImport = regexp.MustCompile(`^(?:Could not resolve|handlers cannot use Node's module) "([^"]+)"$`)
+
+// missing is a plug-in for esbuild, for imports that cannot be found. If a function requires such a file, only its call fails, as
+// in Node. Other imports fail the build. A further build leaves them out, to show what else is in the way.
+type missing struct {
+	dir       string // of the handler
+	obstacles []report.Obstacle
+	paths     map[string]bool
+	lazy      sync.Map // a set of the files that functions require, each as its importer and its path
+}
+
+func (m *missing) setup(build api.PluginBuild) {
+	build.OnResolve(api.OnResolveOptions{Filter: ".*"}, func(a api.OnResolveArgs) (api.OnResolveResult, error) {
+		return api.OnResolveResult{External: m.paths[strings.TrimPrefix(a.Path, "node:")] || m.failsOnCall(build, a)}, nil
+	})
+}
+
+func (m *missing) failsOnCall(build api.PluginBuild, a api.OnResolveArgs) bool {
+	isOwn := a.Namespace == "file" && packageOf(a.Importer) == "" && strings.HasPrefix(a.Path, ".")
+	if !isOwn || a.Kind != api.ResolveJSRequireCall || a.PluginData == (again{}) {
+		return false
+	}
+	found := build.Resolve(a.Path, api.ResolveOptions{ResolveDir: a.ResolveDir, Kind: a.Kind, PluginData: again{}})
+	var files graph
+	call := edge{Original: a.Path}
+	if len(found.Errors) == 0 || files.inTry(a.Importer, call) || files.atTopLevel(a.Importer, call) {
+		return false
+	}
+	m.lazy.Store([2]string{strings.TrimPrefix(a.Importer, m.dir+string(filepath.Separator)), a.Path}, true)
+	return true
+}
+
+func (m *missing) warnings() (all []string) {
+	for key := range m.lazy.Range {
+		call := key.([2]string)
+		all = append(all, fmt.Sprintf("%s: %q is missing, so the function that requires it fails; add the file", call[0], call[1]))
+	}
+	slices.Sort(all)
+	return all
+}
+
+// leaveOut reports whether all errors are about missing imports.
+func (m *missing) leaveOut(errs []api.Message) bool {
+	m.paths = map[string]bool{}
+	for _, e := range errs {
+		found := unresolvedImport.FindStringSubmatch(e.Text)
+		if found == nil || e.Location == nil {
+			return false
+		}
+		m.paths[found[1]] = true
+		m.obstacles = append(m.obstacles, report.Obstacle{What: fmt.Sprintf("%q cannot be imported", found[1]), Fatal: true,
+			Remedy: "install or generate it, or remove the import", Where: fmt.Sprintf("%s:%d", e.Location.File, e.Location.Line)})
+	}
+	return true
+}
+
+// obstacles has the same facts as warnings.
+func (n *natives) obstacles() (all []report.Obstacle) {
+	for _, name := range slices.Sorted(maps.Keys(n.importers)) {
+		all = append(all, report.Obstacle{What: name + " needs machine code, so a message that uses it fails",
+			Remedy: n.advice(name), Where: slices.Min(n.importers[name])})
+	}
+	return all
+}

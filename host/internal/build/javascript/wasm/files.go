@@ -1,0 +1,146 @@
+package wasm
+
+import (
+	"bytes"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/guesthand/guesthand/abi/guest"
+	"github.com/guesthand/guesthand/host/internal/base/bounded"
+)
+
+// file is a module that the script can read with node:fs or fetch.
+type file struct {
+	Digest string `json:"digest"`
+	Size   int    `json:"size"`
+	Path   string `json:"path"`
+	By     string `json:"by"` // the source that names it
+}
+
+// named matches a path at the end of a text, also one that is written in parts, as in join("lib", "a.wasm").
+var named = regexp.MustCompile("[\"'`}](?:file://)?((?:[\\w@.+/-]+\", \")*[\\w@.+/-]+\\.wasm)[\"'`]$")
+
+const (
+	maxPath = 300
+	// maxSearched is the number of files among which a module is looked for by its last name.
+	maxSearched = 20_000
+)
+
+// findFiles adds the files that the code names, and those that the author has listed.
+func (f *Finder) findFiles(s guest.Script) error {
+	for _, at := range offsets(s.Code, ".wasm") {
+		end := min(at+len(`.wasm"`), len(s.Code))
+		match := named.FindSubmatch(s.Code[max(0, at-maxPath):end])
+		by := sourceAt(s, at)
+		// esbuild writes the path of an imported file as the name of a method.
+		if match == nil || f.isLeftOut(by) || bytes.HasPrefix(s.Code[end:], []byte("(")) {
+			continue
+		}
+		written := strings.ReplaceAll(string(match[1]), `", "`, "/")
+		for _, name := range f.locate(written, filepath.Join(f.Dir, by)) {
+			if err := f.addFile(name, written, by); err != nil {
+				return err
+			}
+		}
+	}
+	for _, pattern := range f.Listed {
+		if err := f.addListed(pattern); err != nil {
+			return fmt.Errorf(`package.json: "wasm": %w`, err)
+		}
+	}
+	return nil
+}
+
+func (f *Finder) addListed(pattern string) error {
+	if strings.HasPrefix(pattern, "!") {
+		return nil
+	}
+	names, err := filepath.Glob(filepath.Join(f.Project, pattern))
+	if err != nil {
+		return fmt.Errorf("%s: %w", pattern, err)
+	}
+	names = slices.DeleteFunc(names, func(name string) bool { return !f.MayCarry(name, true) })
+	if len(names) == 0 {
+		return fmt.Errorf("no file in %s matches %s", f.Project, pattern)
+	}
+	for _, name := range names {
+		if err := f.addFile(name, "", ""); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (f *Finder) addFile(name, written, by string) error {
+	wasm, err := bounded.Module.Read(name)
+	if err != nil {
+		return err
+	}
+	// A package must not get other files of this machine, and a script must not carry its own last build.
+	if _, isScript := guest.ScriptOf(wasm); isScript || !bytes.HasPrefix(wasm, []byte("\x00asm")) {
+		return nil
+	}
+	from, err := filepath.Rel(f.Project, name)
+	if err != nil {
+		return err
+	}
+	from = filepath.ToSlash(from)
+	digest := f.add(module{wasm: wasm, from: from})
+	carried := file{digest, len(wasm), path.Join("/", from), by}
+	written = path.Join("/", written)
+	if len(written) > len(carried.Path) && strings.HasSuffix(filepath.ToSlash(name), written) { // it begins above the project
+		carried.Path = written
+	}
+	if !slices.Contains(f.index.Files, carried) {
+		f.index.Files = append(f.index.Files, carried)
+	}
+	return nil
+}
+
+// locate returns the files that a source may mean. The code decides only at run time what the path is relative to.
+func (f *Finder) locate(written, source string) []string {
+	root := f.PackageOf(source)
+	if root == "" {
+		root = f.Project
+	}
+	places := []string{filepath.Dir(source), root, f.Project, filepath.Dir(f.Dir)}
+	for dir := source; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		places = append(places, filepath.Join(filepath.Dir(dir), "node_modules"))
+	}
+	if filepath.IsAbs(written) {
+		places = append(places, "")
+	}
+	for _, dir := range places {
+		name := filepath.Join(dir, written)
+		if info, err := os.Stat(name); err == nil && info.Mode().IsRegular() && f.MayCarry(name, false) {
+			return []string{name}
+		}
+	}
+	return slices.DeleteFunc(search(root, path.Base(written)), func(name string) bool { return !f.MayCarry(name, false) })
+}
+
+// search returns the files with a last name below a folder. It skips other packages, and what it cannot read.
+func search(root, last string) (found []string) {
+	seen := 0
+	visit := func(name string, entry fs.DirEntry, err error) error {
+		seen++
+		switch {
+		case seen > maxSearched:
+			return fs.SkipAll
+		case err != nil, name == root:
+		case entry.IsDir() && (entry.Name() == "node_modules" || entry.Name()[0] == '.'):
+			return fs.SkipDir
+		case entry.Name() == last && entry.Type().IsRegular():
+			found = append(found, name)
+		}
+		return nil
+	}
+	_ = filepath.WalkDir(root, visit) // visit returns no error
+	return found
+}
