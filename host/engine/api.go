@@ -14,6 +14,7 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/engine/internal/check"
+	"github.com/guesthand/guesthand/host/internal/startfail"
 )
 
 // Options configures an Engine. The zero value is usable.
@@ -130,7 +131,12 @@ type RefusedError struct {
 	Reason string // "no exported function handle: () -> i64 is needed"
 	// Temporary reports that the module may be fine: this machine lacked the memory or the time to compile it.
 	Temporary bool
+
+	causeTag
 }
+
+// causeTag lets startfail.CauseOf find the cause of an error. The alias keeps the embedded field unexported.
+type causeTag = startfail.Tag
 
 func (e *RefusedError) Error() string { return e.Reason }
 

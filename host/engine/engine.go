@@ -217,7 +217,7 @@ func describe(wasm []byte, l *check.Module) ModuleInfo {
 // refused returns a refusal as a *RefusedError, and any other error or nil as it is.
 func refused(err error) error {
 	if r, ok := errors.AsType[*check.Refusal](err); ok {
-		return (*RefusedError)(r)
+		return &RefusedError{Reason: r.Reason, Temporary: r.Temporary, causeTag: r.Tag}
 	}
 	return err
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/engine/internal/crash"
 	"github.com/guesthand/guesthand/host/internal/durable/tape"
+	"github.com/guesthand/guesthand/host/internal/startfail"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -105,6 +106,20 @@ type StartError struct {
 	Unset []string
 	// Blamed is the one of them that Text names, or "".
 	Blamed string
+
+	causeTag
+}
+
+// startCauses are the ends of a start that a limit explains. Every other end has the cause startfail.Other.
+var startCauses = map[abi.Cause]startfail.Cause{
+	abi.Memory:  startfail.Memory,
+	abi.Timeout: startfail.Timeout,
+	abi.Limit:   startfail.Limit,
+}
+
+// lateStart returns the error of a start in which a step after the guest's own initialization has used up start_timeout.
+func lateStart(err error) *StartError {
+	return &StartError{Text: err.Error(), causeTag: startfail.TagOf(startfail.Timeout)}
 }
 
 func (e *StartError) Error() string { return e.Text }

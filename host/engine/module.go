@@ -23,6 +23,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/diagnose/health"
 	"github.com/guesthand/guesthand/host/internal/durable/tape"
 	"github.com/guesthand/guesthand/host/internal/folders"
+	"github.com/guesthand/guesthand/host/internal/startfail"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -180,12 +181,13 @@ func (m *Module) Start(ctx context.Context) error {
 		if end.Cause == abi.Cancelled {
 			return ctx.Err()
 		}
-		return &StartError{Text: end.Text, Unset: c.run.unset, Blamed: crash.Named(end.Text, c.run.unset)}
+		return &StartError{Text: end.Text, Unset: c.run.unset, Blamed: crash.Named(end.Text, c.run.unset),
+			causeTag: startfail.TagOf(startCauses[end.Cause])}
 	}
 	m.recordStart(inst, &c)
 	defer m.leave(inst, true)
 	if c.run.drawing.missesImage(&m.cfg) {
-		return &StartError{Text: errLateTwin.Error()}
+		return lateStart(errLateTwin)
 	}
 	return m.useSamples(ctx)
 }

@@ -142,7 +142,7 @@ func (m *Module) useSamples(ctx context.Context) error {
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case errors.Is(err, errSlowSamples):
-		return &StartError{Text: err.Error()}
+		return lateStart(err)
 	case err != nil:
 		w.info.Refused = m.reasonOf(err)
 		m.warnOfCold(w.info.Refused)

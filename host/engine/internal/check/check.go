@@ -5,6 +5,7 @@ package check
 import (
 	"github.com/guesthand/guesthand/host/engine/rewrite"
 	"github.com/guesthand/guesthand/host/internal/base/bytesize"
+	"github.com/guesthand/guesthand/host/internal/startfail"
 )
 
 // The dialects.
@@ -78,7 +79,8 @@ func checkMemory(m *Module, s Settings) error {
 	case m.Dialect != Extism && (ex == nil || ex.Kind != rewrite.KindMemory):
 		return Refuse("the module's memory is not exported: export it under the name memory")
 	case m.Outline.Memory.Min > s.Memory:
-		return Refuse("the module needs %s of memory to start, and the limit is %s: raise memory under [handlers.JOB]",
+		return RefuseOverLimit(startfail.InitialMemory,
+			"the module needs %s of memory to start, and the limit is %s: raise memory under [handlers.JOB]",
 			bytesize.Text(m.Outline.Memory.Min), bytesize.Text(s.Memory))
 	}
 	return nil

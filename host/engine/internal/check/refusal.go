@@ -5,12 +5,14 @@ import (
 	"fmt"
 
 	"github.com/guesthand/guesthand/host/engine/rewrite"
+	"github.com/guesthand/guesthand/host/internal/startfail"
 )
 
 // Refusal says why a module cannot be loaded, and what to change. The engine returns it as a RefusedError.
 type Refusal struct {
 	Reason    string
 	Temporary bool // the module may load at a later attempt
+	startfail.Tag
 }
 
 func (r *Refusal) Error() string { return r.Reason }
@@ -18,6 +20,11 @@ func (r *Refusal) Error() string { return r.Reason }
 // Refuse returns a *Refusal that is not temporary.
 func Refuse(format string, args ...any) error {
 	return &Refusal{Reason: fmt.Sprintf(format, args...)}
+}
+
+// RefuseOverLimit returns a *Refusal for a module that needs more than a limit allows. The cause names the limit.
+func RefuseOverLimit(cause startfail.Cause, format string, args ...any) *Refusal {
+	return &Refusal{Reason: fmt.Sprintf(format, args...), Tag: startfail.TagOf(cause)}
 }
 
 // RefuseForNow refuses a module that may load at a later attempt.

@@ -15,6 +15,7 @@ import (
 	"github.com/guesthand/guesthand/host/engine/internal/sysmem"
 	"github.com/guesthand/guesthand/host/engine/rewrite"
 	"github.com/guesthand/guesthand/host/internal/base/bytesize"
+	"github.com/guesthand/guesthand/host/internal/startfail"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -72,14 +73,19 @@ func refusal(t codecache.Trial, memory uint64, cfg Settings) error {
 	const where = "under [limits] or its [handlers.JOB]"
 	switch {
 	case t.Memory > 0 && t.Memory+t.Memory/2 >= memory && memory < cfg.CompileMemory: // free memory varies
-		return check.RefuseForNow("compiling it takes more than %s of memory, which is all that this machine can spare now "+
-			"(compile_memory allows %s); give the machine or container more memory",
+		r := check.RefuseOverLimit(startfail.CompileMemory,
+			"compiling it takes more than %s of memory, which is all that this machine can spare now "+
+				"(compile_memory allows %s); give the machine or container more memory",
 			bytesize.Text(t.Memory), bytesize.Text(cfg.CompileMemory))
+		r.Temporary = true
+		return r
 	case t.Memory > 0 && t.Memory >= memory:
-		return check.Refuse("compiling it takes more than %s of memory; if you trust the module, raise compile_memory %s",
+		return check.RefuseOverLimit(startfail.CompileMemory,
+			"compiling it takes more than %s of memory; if you trust the module, raise compile_memory %s",
 			bytesize.Text(memory), where)
 	case t.Time > 0 && t.Time >= cfg.CompileTime:
-		return check.Refuse("compiling it takes more than %s of processor time; if you trust the module, raise compile_time %s",
+		return check.RefuseOverLimit(startfail.CompileTime,
+			"compiling it takes more than %s of processor time; if you trust the module, raise compile_time %s",
 			cfg.CompileTime, where)
 	}
 	return nil

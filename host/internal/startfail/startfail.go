@@ -1,0 +1,59 @@
+// Package startfail names the cause of an error from loading or starting a module, so that no caller has to search the
+// error's text. The engine sets a cause only from what the host saw itself, never from what the guest wrote.
+package startfail
+
+import "errors"
+
+// Cause says which limit, if any, kept a module from loading or starting.
+type Cause int
+
+// The causes. Engine.Load reports the last three, and Module.Start reports the others.
+const (
+	// Other is any failure that no limit explains, such as a trap or an exception in the script.
+	Other Cause = iota
+	// Memory means that the start failed after the host had refused to grow the memory beyond the handler's limit.
+	Memory
+	// Timeout means that the start took longer than start_timeout.
+	Timeout
+	// Limit means that the start exceeded another of the handler's limits, such as call_depth.
+	Limit
+	// InitialMemory means that the module declares more initial memory than the handler's limit allows.
+	InitialMemory
+	// CompileMemory means that compiling took more than compile_memory, or more than the machine could spare.
+	CompileMemory
+	// CompileTime means that compiling took longer than compile_time.
+	CompileTime
+)
+
+// Tag gives a cause to the error type that embeds it. Tag has no exported field or method, so embedding it under an
+// unexported alias adds no name to a public error type. The zero Tag has the cause Other.
+type Tag struct{ cause Cause }
+
+// TagOf returns a Tag with the given cause.
+func TagOf(cause Cause) Tag { return Tag{cause} }
+
+func (t Tag) startCause() Cause { return t.cause }
+
+type tagged interface {
+	error
+	startCause() Cause
+}
+
+// CauseOf returns the cause of the first error in err's chain that embeds a Tag. It returns Other if there is no such
+// error, or if err is nil.
+func CauseOf(err error) Cause {
+	if t, ok := errors.AsType[tagged](err); ok {
+		return t.startCause()
+	}
+	return Other
+}
+
+// New returns an error with the given cause and text.
+func New(cause Cause, text string) error { return &failure{TagOf(cause), text} }
+
+type failure struct {
+	Tag
+	text string
+}
+
+func (f *failure) Error() string { return f.text }
