@@ -21,6 +21,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/stored"
+	"github.com/guesthand/guesthand/host/internal/cas"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -308,19 +309,12 @@ func (f *Fleet) Share(ctx context.Context, edit func(state json.RawMessage) (jso
 
 // change rewrites the board. edit may be called several times, because other hosts can change the board at the same time.
 func (f *Fleet) change(ctx context.Context, edit func(context.Context, *board) error) error {
-	for {
-		err := f.rewrite(ctx, edit)
-		if !errors.Is(err, errChanged) {
-			return err
-		}
-		if sleep(ctx, rand.N(busyTick/4)); ctx.Err() != nil {
-			return ctx.Err()
-		}
+	backoff := func(int) error {
+		sleep(ctx, rand.N(busyTick/4))
+		return ctx.Err()
 	}
+	return cas.Retry(backoff, func() error { return f.rewrite(ctx, edit) })
 }
-
-// errChanged: another host has changed the board since it was read.
-var errChanged = errors.New("another host was faster")
 
 func (f *Fleet) rewrite(ctx context.Context, edit func(context.Context, *board) error) error {
 	ctx, cancel := context.WithTimeout(ctx, requestBudget)
@@ -343,18 +337,10 @@ func (f *Fleet) rewrite(ctx context.Context, edit func(context.Context, *board) 
 	if len(text) > maxBoard {
 		return fmt.Errorf("what holds for all hosts would take %d bytes, and the most is %d: %w", len(text), maxBoard, drivers.ErrQuota)
 	}
-	switch {
-	case bytes.Equal(text, old):
-	case old == nil:
-		err = f.o.Bucket.Create(ctx, []byte(boardKey), text, 0)
-	default:
-		err = f.o.Bucket.Replace(ctx, []byte(boardKey), old, text, 0)
-	}
-	if errors.Is(err, drivers.ErrExists) || errors.Is(err, drivers.ErrNotFound) {
-		return errChanged
-	}
-	if err != nil {
-		return err
+	if !bytes.Equal(text, old) {
+		if err := cas.Swap(ctx, f.o.Bucket, []byte(boardKey), old, text, 0); err != nil {
+			return err
+		}
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()

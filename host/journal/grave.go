@@ -11,6 +11,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/stored"
+	"github.com/guesthand/guesthand/host/internal/cas"
 	"github.com/guesthand/guesthand/host/internal/durable/tape"
 )
 
@@ -45,17 +46,10 @@ func (s *Store) plain(ctx context.Context, key []byte) ([]byte, error) {
 	return text, stored.Check("key "+string(key), text, plainFormat)
 }
 
-// swap replaces a value that plain has returned. It returns false if another host has changed the value meanwhile.
-func (s *Store) swap(ctx context.Context, key, old, value []byte, ttl time.Duration) (done bool, err error) {
-	if old == nil {
-		err = s.bucket.Create(ctx, key, value, ttl)
-	} else {
-		err = s.bucket.(drivers.Replacer).Replace(ctx, key, old, value, ttl)
-	}
-	if errors.Is(err, drivers.ErrExists) || errors.Is(err, drivers.ErrNotFound) {
-		return false, nil
-	}
-	return true, err
+// swap replaces the value old, which is nil if the key had none. The error is cas.ErrConflict if another host has
+// changed the value meanwhile.
+func (s *Store) swap(ctx context.Context, key, old, value []byte, ttl time.Duration) error {
+	return cas.Swap(ctx, s.bucket.(cas.Bucket), key, old, value, ttl)
 }
 
 func (s *Store) earlier(ctx context.Context, m *Message) (names []string, text []byte, err error) {
@@ -71,7 +65,7 @@ func (s *Store) earlier(ctx context.Context, m *Message) (names []string, text [
 
 // changeEarlier takes names out of the list, and adds others at its end.
 func (s *Store) changeEarlier(ctx context.Context, m *Message, remove []string, add ...string) error {
-	for {
+	return cas.Retry(cas.Immediately, func() error {
 		before, old, err := s.earlier(ctx, m)
 		if err != nil {
 			return err
@@ -85,10 +79,8 @@ func (s *Store) changeEarlier(ctx context.Context, m *Message, remove []string, 
 		if err != nil {
 			return err
 		}
-		if done, err := s.swap(ctx, earlierOf(m), old, text, m.Keep+graveTime); done {
-			return err
-		}
-	}
+		return s.swap(ctx, earlierOf(m), old, text, m.Keep+graveTime)
+	})
 }
 
 // graves returns the journals of all dead letters with a message's id and payload, the latest first.
@@ -163,7 +155,7 @@ func (s *Store) Bury(ctx context.Context, m *Message, j *Journal) error {
 	if name == "" {
 		return err
 	}
-	for {
+	return cas.Retry(cas.Immediately, func() error {
 		latest, err := s.plain(ctx, graveOf(m))
 		if err == nil && latest != nil && string(latest) != name {
 			err = s.changeEarlier(ctx, m, []string{name, string(latest)}, string(latest))
@@ -171,10 +163,8 @@ func (s *Store) Bury(ctx context.Context, m *Message, j *Journal) error {
 		if err != nil {
 			return err
 		}
-		if done, err := s.swap(ctx, graveOf(m), latest, []byte(name), m.Keep+graveTime); done {
-			return err
-		}
-	}
+		return s.swap(ctx, graveOf(m), latest, []byte(name), m.Keep+graveTime)
+	})
 }
 
 // nameToBury returns "" if the message has no journal, or one from before its last replay that it has not opened.
@@ -204,9 +194,9 @@ func (s *Store) nameToBury(ctx context.Context, m *Message, j *Journal) (string,
 func (s *Store) leaveGrave(ctx context.Context, m *Message, name string) error {
 	latest, err := s.plain(ctx, graveOf(m))
 	if err == nil && string(latest) == name {
-		_, err = s.swap(ctx, graveOf(m), latest, latest, afterEnd)
+		err = s.swap(ctx, graveOf(m), latest, latest, afterEnd)
 	}
-	if err != nil {
+	if err != nil && !errors.Is(err, cas.ErrConflict) { // after a conflict, the grave belongs to a later dead letter
 		return err
 	}
 	return s.changeEarlier(ctx, m, []string{name})

@@ -14,6 +14,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/base/stored"
+	"github.com/guesthand/guesthand/host/internal/cas"
 	"github.com/guesthand/guesthand/host/internal/durable/tape"
 	"github.com/guesthand/guesthand/host/logkey"
 )
@@ -164,20 +165,20 @@ func (j *Journal) Await(ctx context.Context, name string, timeout time.Duration)
 	if err := j.store.bucket.Put(ctx, j.noteKey(), text, timeout); err != nil {
 		return err
 	}
-	for window := 10 * time.Millisecond; ; window = min(2*window, time.Second) {
-		err := j.store.addWaiter(ctx, r.key(waitersPart), j.m, n.Until)
-		if !errors.Is(err, drivers.ErrExists) && !errors.Is(err, drivers.ErrNotFound) {
-			return err
-		}
-		select { // only one of the runs that try at the same time succeeds
+	window := 10 * time.Millisecond
+	backoff := func(int) error { // only one of the runs that try at the same time succeeds
+		select {
 		case <-time.After(rand.N(window)):
+			window = min(2*window, time.Second)
+			return nil
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}
+	return cas.Retry(backoff, func() error { return j.store.addWaiter(ctx, r.key(waitersPart), j.m, n.Until) })
 }
 
-// addWaiter adds a message to a list. The error is drivers.ErrExists or ErrNotFound if another run changed the list first.
+// addWaiter adds a message to a list. The error is cas.ErrConflict if another run changed the list first.
 func (s *Store) addWaiter(ctx context.Context, key []byte, m *Message, until time.Time) error {
 	w := waiters{Enqueued: map[string]time.Time{}, Owners: map[string][]waiter{}}
 	old, err := s.readHint(ctx, key, &w)
@@ -199,11 +200,10 @@ func (s *Store) addWaiter(ctx context.Context, key []byte, m *Message, until tim
 	if err != nil {
 		return err
 	}
-	ttl := max(time.Until(w.Until), time.Second)
-	if first {
-		return s.bucket.Create(ctx, key, text, ttl)
+	if !first && old == nil { // the key exists, with an empty value
+		old = []byte{}
 	}
-	return s.bucket.(drivers.Replacer).Replace(ctx, key, old, text, ttl)
+	return s.swap(ctx, key, old, text, max(time.Until(w.Until), time.Second))
 }
 
 // add returns false if the list is full.

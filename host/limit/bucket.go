@@ -11,6 +11,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/stored"
+	"github.com/guesthand/guesthand/host/internal/cas"
 )
 
 const (
@@ -267,12 +268,8 @@ func (l *Limiter) get(ctx context.Context, name string) ([]byte, error) {
 
 // change writes an entry in place of old, where nil stands for none. It returns false if another host was faster.
 func (l *Limiter) change(ctx context.Context, name string, old, next []byte, life time.Duration) (done bool, err error) {
-	if old == nil {
-		err = l.o.Bucket.Create(ctx, []byte(name), next, life)
-	} else {
-		err = l.o.Bucket.Replace(ctx, []byte(name), old, next, life)
-	}
-	if errors.Is(err, drivers.ErrExists) || errors.Is(err, drivers.ErrNotFound) {
+	err = cas.Swap(ctx, l.o.Bucket, []byte(name), old, next, life)
+	if errors.Is(err, cas.ErrConflict) {
 		return false, nil
 	}
 	return err == nil, err

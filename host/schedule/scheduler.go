@@ -16,6 +16,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/stored"
+	"github.com/guesthand/guesthand/host/internal/cas"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -354,12 +355,8 @@ func (s *Scheduler) write(ctx context.Context, c *Schedule, state *State) error 
 	if err != nil {
 		return err
 	}
-	if state.text == nil {
-		err = s.o.Bucket.Create(ctx, []byte(c.Name), text, 0)
-	} else {
-		err = s.o.Bucket.Replace(ctx, []byte(c.Name), state.text, text, 0)
-	}
-	if errors.Is(err, drivers.ErrExists) || errors.Is(err, drivers.ErrNotFound) {
+	err = cas.Swap(ctx, s.o.Bucket, []byte(c.Name), state.text, text, 0)
+	if errors.Is(err, cas.ErrConflict) {
 		return errBusy
 	}
 	state.text = text

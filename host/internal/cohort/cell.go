@@ -13,6 +13,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/stored"
+	"github.com/guesthand/guesthand/host/internal/cas"
 )
 
 // maxCells is how many values of one kind a host remembers.
@@ -113,9 +114,6 @@ func (cs *cells[K, T]) parse(name K, text []byte) (*T, error) {
 	return value, nil
 }
 
-// errOutdated: the value that was edited may not be the current one.
-var errOutdated = errors.New("outdated")
-
 // update changes a value, and returns the result, which the caller must not change. edit may be called several times,
 // also with a value that has its own change already. Only the last call counts.
 func (cs *cells[K, T]) update(ctx context.Context, name K, ttl time.Duration, edit func(*T) error) (*T, error) {
@@ -124,20 +122,27 @@ func (cs *cells[K, T]) update(ctx context.Context, name K, ttl time.Duration, ed
 		return nil, err
 	}
 	defer c.unlock()
-	for try := 0; ; try++ {
-		fresh := try > 0 || c.last.Load() == nil
+	fresh := c.last.Load() == nil
+	backoff := func(conflicts int) error {
+		fresh = true
+		if conflicts > 2 {
+			time.Sleep(rand.N(time.Duration(min(conflicts-1, 20)) * time.Millisecond))
+		}
+		return nil
+	}
+	var value *T
+	err := cas.Retry(backoff, func() error {
 		if fresh {
 			if err := cs.load(ctx, name, c); err != nil {
-				return nil, err
+				value = nil
+				return err
 			}
 		}
-		if err := cs.rewrite(ctx, name, c, fresh, ttl, edit); !errors.Is(err, errOutdated) {
-			return c.last.Load().value, err
-		}
-		if try > 1 {
-			time.Sleep(rand.N(time.Duration(min(try, 20)) * time.Millisecond))
-		}
-	}
+		err := cs.rewrite(ctx, name, c, fresh, ttl, edit)
+		value = c.last.Load().value
+		return err
+	})
+	return value, err
 }
 
 // rewrite edits the value that was seen last. Unless that is fresh, only a write proves that it was current.
@@ -153,19 +158,12 @@ func (cs *cells[K, T]) rewrite(ctx context.Context, name K, c *cell[T], fresh bo
 	}
 	if err != nil || bytes.Equal(text, old) {
 		if !fresh {
-			return errOutdated
+			return cas.ErrConflict
 		}
 		return err
 	}
-	asked, key := time.Now(), []byte(cs.key(name))
-	if old == nil {
-		err = cs.o.Bucket.Create(ctx, key, text, ttl)
-	} else {
-		err = cs.o.Bucket.Replace(ctx, key, old, text, ttl)
-	}
-	if errors.Is(err, drivers.ErrExists) || errors.Is(err, drivers.ErrNotFound) {
-		return errOutdated
-	}
+	asked := time.Now()
+	err = cas.Swap(ctx, cs.o.Bucket, []byte(cs.key(name)), old, text, ttl)
 	if err == nil {
 		c.last.Store(&version[T]{text, value, asked})
 	}

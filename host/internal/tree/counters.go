@@ -14,6 +14,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/stored"
+	"github.com/guesthand/guesthand/host/internal/cas"
 )
 
 // Bucket is where the counters are.
@@ -36,8 +37,7 @@ const (
 // Store is the part of a bucket that Counters needs.
 type Store interface {
 	Get(ctx context.Context, key []byte) ([]byte, error)
-	Create(ctx context.Context, key, value []byte, ttl time.Duration) error
-	drivers.Replacer
+	cas.Bucket
 }
 
 // Counters counts the messages that runs have sent beyond their shares. Its methods may be called concurrently.
@@ -97,32 +97,29 @@ func (c *Counters) draw(ctx context.Context, b bound, run string, n int) (room i
 }
 
 // drawShared changes a counter in the store. least is what this host knows to be drawn.
-func (c *Counters) drawShared(ctx context.Context, b bound, least int, run string, n int) (counter, int, error) {
+func (c *Counters) drawShared(ctx context.Context, b bound, least int, run string, n int) (shared counter, room int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, storeTime)
 	defer cancel()
 	key := []byte(b.counter)
-	for {
-		shared, old, err := c.read(ctx, key)
-		if err != nil {
-			return shared, 0, err
+	err = cas.Retry(cas.Immediately, func() (err error) {
+		var old []byte
+		room = 0
+		if shared, old, err = c.read(ctx, key); err != nil {
+			return err
 		}
 		shared.Drawn = max(shared.Drawn, least)
-		room, changed := shared.draw(b, run, n)
+		var changed bool
+		room, changed = shared.draw(b, run, n)
 		if !changed {
-			return shared, room, nil
+			return nil
 		}
 		text, err := json.Marshal(shared)
-		switch {
-		case err != nil:
-		case old == nil:
-			err = c.store.Create(ctx, key, text, keep)
-		default:
-			err = c.store.Replace(ctx, key, old, text, keep)
+		if err != nil {
+			return err
 		}
-		if !errors.Is(err, drivers.ErrExists) && !errors.Is(err, drivers.ErrNotFound) {
-			return shared, room, err
-		}
-	}
+		return cas.Swap(ctx, c.store, key, old, text, keep)
+	})
+	return shared, room, err
 }
 
 func (c *Counters) read(ctx context.Context, key []byte) (found counter, text []byte, err error) {

@@ -19,6 +19,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/stored"
+	"github.com/guesthand/guesthand/host/internal/cas"
 	"github.com/guesthand/guesthand/host/limit"
 )
 
@@ -123,7 +124,7 @@ func update[E any](ctx context.Context, s *Store, sum []byte, starts bool,
 		if keep != 0 {
 			err = s.write(ctx, key, old, entry, keep)
 		}
-		overtaken := errors.Is(err, drivers.ErrExists) || errors.Is(err, drivers.ErrNotFound)
+		overtaken := errors.Is(err, cas.ErrConflict)
 		if overtaken || copied && (keep == 0 || errors.Is(err, drivers.ErrQuota)) {
 			continue
 		}
@@ -162,10 +163,7 @@ func (s *Store) write(ctx context.Context, key, old []byte, entry any, keep time
 	if err != nil {
 		return err
 	}
-	if old == nil {
-		return s.bucket.Create(ctx, key, value, keep)
-	}
-	return s.bucket.Replace(ctx, key, old, value, keep)
+	return cas.Swap(ctx, s.bucket, key, old, value, keep)
 }
 
 // until returns the answer for a message that may run from due on. now must be the time of the decision: with a later

@@ -1,0 +1,57 @@
+// Package cas lets several hosts change one value of a bucket without a lock, by compare and swap.
+//
+// A host reads the value, computes a new one, and writes it with [Swap]. If another host has changed the value in
+// between, the write is refused, and [Retry] runs all three steps again.
+package cas
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/guesthand/guesthand/drivers"
+)
+
+// ErrConflict means that the value which the caller has read is out of date. Nothing was written.
+var ErrConflict = errors.New("another host was faster")
+
+// Bucket is the part of a driver's bucket that Swap needs.
+type Bucket interface {
+	Create(ctx context.Context, key, value []byte, ttl time.Duration) error
+	drivers.Replacer
+}
+
+// Swap stores value if the key still has the value old. A nil old means that the key had no value.
+// The error is ErrConflict if the key has changed. After any other error, value may or may not be stored.
+func Swap(ctx context.Context, b Bucket, key, old, value []byte, ttl time.Duration) error {
+	var err error
+	if old == nil {
+		err = b.Create(ctx, key, value, ttl)
+	} else {
+		err = b.Replace(ctx, key, old, value, ttl)
+	}
+	if errors.Is(err, drivers.ErrExists) || errors.Is(err, drivers.ErrNotFound) {
+		return ErrConflict
+	}
+	return err
+}
+
+// Backoff waits before the next attempt. conflicts is the number of attempts that have failed so far, from 1.
+// An error ends Retry.
+type Backoff func(conflicts int) error
+
+// Immediately is the Backoff that does not wait.
+func Immediately(int) error { return nil }
+
+// Retry calls attempt until it returns something other than ErrConflict, and returns that result. So a write whose
+// answer was lost is not repeated. Each attempt reads the value, changes it, and calls Swap.
+func Retry(backoff Backoff, attempt func() error) error {
+	for conflicts := 1; ; conflicts++ {
+		if err := attempt(); !errors.Is(err, ErrConflict) {
+			return err
+		}
+		if err := backoff(conflicts); err != nil {
+			return err
+		}
+	}
+}
