@@ -9,9 +9,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/guesthand/guesthand/drivers"
-
 	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/drivers"
 )
 
 // On a cluster, each node has a list of the messages that are delayed or in flight. A node that was killed gets the
@@ -26,23 +25,24 @@ var anchorEnd = time.Date(2100, 1, 1, 0, 0, 0, 0, time.UTC)
 
 // anchor returns the anchor's subject, or "" if all messages of the queue have the same subject. No job has it.
 func (n names) anchor() string {
-	if t := targetOf(n.subject); !t.exact && !t.none {
+	t := targetOf(n.subject)
+	if !t.exact && !t.none {
 		return t.prefix + "=anchor"
 	}
 	return ""
 }
 
 // anchored reports whether the stream can have an anchor.
-func (q *queue) anchored(s *jetstream.StreamInfo) bool {
-	return s.Config.Replicas > 1 && s.Config.Retention != jetstream.LimitsPolicy && q.n.anchor() != ""
+func (st *streamSetup) anchored(s *jetstream.StreamInfo) bool {
+	return s.Config.Replicas > 1 && s.Config.Retention != jetstream.LimitsPolicy && st.n.anchor() != ""
 }
 
 // findAnchor returns the stream's anchor, or nil if it has none.
-func (q *queue) findAnchor(ctx context.Context, s *jetstream.StreamInfo) (*storedMessage, error) {
-	if !q.anchored(s) {
+func (st *streamSetup) findAnchor(ctx context.Context, s *jetstream.StreamInfo) (*storedMessage, error) {
+	if !st.anchored(s) {
 		return nil, nil
 	}
-	m, err := q.d.rawMessage(ctx, q.n.stream, lastOf(q.n.anchor()))
+	m, err := st.d.rawMessage(ctx, st.n.stream, lastOf(st.n.anchor()))
 	if isAPIError(err, codeNoMessage) {
 		return nil, nil
 	}
@@ -51,18 +51,18 @@ func (q *queue) findAnchor(ctx context.Context, s *jetstream.StreamInfo) (*store
 
 // setAnchor stores an anchor if the stream needs one. In a stream that others made, their own readers would get it,
 // so that is left to them: see checkAnchor.
-func (q *queue) setAnchor(ctx context.Context, s *jetstream.StreamInfo) error {
-	if !q.anchored(s) || !ours(s.Config.Metadata) || !q.mayConfigure() {
+func (st *streamSetup) setAnchor(ctx context.Context, s *jetstream.StreamInfo) error {
+	if !st.anchored(s) || !ours(s.Config.Metadata) || !st.mayConfigure() {
 		return nil
 	}
-	found, err := q.findAnchor(ctx, s)
+	found, err := st.findAnchor(ctx, s)
 	if found != nil || err != nil {
 		return err
 	}
-	m := nats.NewMsg(q.n.anchor())
+	m := nats.NewMsg(st.n.anchor())
 	m.Header[abi.HeaderNotBefore] = []string{anchorEnd.Format(time.RFC3339)}
 	m.Header[headerExpectSubjectSeq] = []string{"0"}
-	_, err = q.d.publish(ctx, m)
+	_, err = st.d.publish(ctx, m)
 	if isConflict(err) { // another host was faster
 		return nil
 	}
@@ -71,31 +71,31 @@ func (q *queue) setAnchor(ctx context.Context, s *jetstream.StreamInfo) error {
 
 // checkAnchor warns of a stream that needs an anchor and does not get one from this host. A stream that keeps finished
 // messages needs none.
-func (q *queue) checkAnchor(ctx context.Context, s *jetstream.StreamInfo) {
+func (st *streamSetup) checkAnchor(ctx context.Context, s *jetstream.StreamInfo) {
 	const risk = "nats-server can lose its delayed and running messages if nodes are killed repeatedly"
 	switch {
-	case s.Config.Replicas <= 1 || q.limits:
-	case q.n.anchor() == "":
-		q.addFinding(true, "stream %s cannot have an anchor with the subject %s, so %s: use a subject that ends in .>",
-			q.n.stream, q.n.subject, risk)
-	case !ours(s.Config.Metadata) || !q.o.Create:
-		if found, err := q.findAnchor(ctx, s); err != nil {
-			q.addFinding(false, "stream %s: %v", q.n.stream, err)
+	case s.Config.Replicas <= 1 || st.keepsFinished:
+	case st.n.anchor() == "":
+		st.auditor.addFinding(true, "stream %s cannot have an anchor with the subject %s, so %s: use a subject that ends in .>",
+			st.n.stream, st.n.subject, risk)
+	case !ours(s.Config.Metadata) || !st.o.Create:
+		if found, err := st.findAnchor(ctx, s); err != nil {
+			st.auditor.addFinding(false, "stream %s: %v", st.n.stream, err)
 		} else if found == nil {
-			q.addFinding(true, "stream %s has no anchor, so %s: add one with: nats pub %s anchor",
-				q.n.stream, risk, drivers.ShellWord(q.n.anchor()))
+			st.auditor.addFinding(true, "stream %s has no anchor, so %s: add one with: nats pub %s anchor",
+				st.n.stream, risk, drivers.ShellWord(st.n.anchor()))
 		}
 	}
 }
 
-// keepAnchor removes the anchor from a batch and delays it again.
-func (q *queue) keepAnchor(ctx context.Context, batch []arrival) []arrival {
+// delayAnchor removes the anchor from a batch and delays it again.
+func (rc *receiver) delayAnchor(ctx context.Context, batch []arrival) []arrival {
 	return slices.DeleteFunc(batch, func(a arrival) bool {
-		if q.anchor == "" || a.msg.Subject != q.anchor {
+		if rc.anchor == "" || a.msg.Subject != rc.anchor {
 			return false
 		}
-		if err := q.putBack(ctx, &token{reply: a.msg.Reply}, time.Until(anchorEnd)); err != nil {
-			q.log.Debug("could not delay the anchor, it comes again after its lease", slog.Any("error", err))
+		if err := rc.d.putBack(ctx, a.msg.Reply, time.Until(anchorEnd)); err != nil {
+			rc.log.Debug("could not delay the anchor, it comes again after its lease", slog.Any("error", err))
 		}
 		return true
 	})

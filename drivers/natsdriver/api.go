@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -19,6 +20,7 @@ import (
 // Error codes of the JetStream API, from the server's errors.json.
 const (
 	codeNoMessage           = 10037
+	codeSequenceNotFound    = 10043
 	codeStreamNotFound      = 10059
 	codeDuplicateInProgress = 10158
 	codeWrongLastSequence   = 10071
@@ -49,22 +51,22 @@ func isAPIError(err error, code int) bool {
 func isConflict(err error) bool { return isAPIError(err, codeWrongLastSequence) }
 
 const (
-	// askWait is how long a question waits for a stream or consumer without a leader. A cluster elects one within 4
+	// leaderWait is how long a question waits for a stream or consumer without a leader. A cluster elects one within 4
 	// to 9 seconds.
-	askWait = 2 * requestTimeout
-	// firstAsk is how long the first try waits for its answer.
-	firstAsk = time.Second
+	leaderWait = 2 * requestTimeout
+	// firstTryWait is how long the first try waits for its answer.
+	firstTryWait = time.Second
 	// codeUnavailable: the cluster itself has no leader.
 	codeUnavailable = 10008
 )
 
-// ask repeats a question until it is answered. A leader that has died never answers, so each try has a limit and the
+// withRetries repeats a question until it is answered. A leader that has died never answers, so each try has a limit and the
 // next one reaches the new leader. The limit grows, in case the server is only slow.
-func ask[T any](ctx context.Context, question func(context.Context) (T, error)) (answer T, err error) {
-	ctx, cancel := context.WithTimeout(ctx, askWait)
+func withRetries[T any](ctx context.Context, question func(context.Context) (T, error)) (answer T, err error) {
+	ctx, cancel := context.WithTimeout(ctx, leaderWait)
 	defer cancel()
 	for began := time.Now(); ; {
-		try, end := context.WithTimeout(ctx, max(firstAsk, time.Since(began)/4))
+		try, end := context.WithTimeout(ctx, max(firstTryWait, time.Since(began)/4))
 		answer, err = question(try)
 		end()
 		switch {
@@ -72,7 +74,7 @@ func ask[T any](ctx context.Context, question func(context.Context) (T, error)) 
 			return answer, err
 		case errors.Is(err, context.DeadlineExceeded):
 		case unavailable(err):
-			if pause(ctx, firstAsk/4) != nil {
+			if pause(ctx, firstTryWait/4) != nil {
 				return answer, err
 			}
 		default:
@@ -89,12 +91,12 @@ func unavailable(err error) bool {
 // failingOver reports whether an error can come from a node that has just failed: there is no connection or no leader.
 func failingOver(err error) bool {
 	return unavailable(err) || errors.Is(err, nats.ErrNoResponders) || errors.Is(err, nats.ErrReconnectBufExceeded) ||
-		errors.Is(err, errAway) || errors.Is(err, errSevered)
+		errors.Is(err, errNoConnection) || errors.Is(err, errConnectionLost)
 }
 
 // stream asks for a stream and its state. It is an error if the stream has a newer format.
 func (d *Driver) stream(ctx context.Context, name string) (jetstream.Stream, error) {
-	s, err := ask(ctx, func(ctx context.Context) (jetstream.Stream, error) { return d.js.Stream(ctx, name) })
+	s, err := withRetries(ctx, func(ctx context.Context) (jetstream.Stream, error) { return d.js.Stream(ctx, name) })
 	if err != nil {
 		return nil, err
 	}
@@ -103,7 +105,7 @@ func (d *Driver) stream(ctx context.Context, name string) (jetstream.Stream, err
 
 // consumer asks for a consumer and its state.
 func (d *Driver) consumer(ctx context.Context, stream, name string) (jetstream.Consumer, error) {
-	return ask(ctx, func(ctx context.Context) (jetstream.Consumer, error) { return d.js.Consumer(ctx, stream, name) })
+	return withRetries(ctx, func(ctx context.Context) (jetstream.Consumer, error) { return d.js.Consumer(ctx, stream, name) })
 }
 
 // link lives as long as one connection. A request sent over one connection is never answered over the next.
@@ -117,11 +119,11 @@ func newLink() *link {
 	return &link{ctx, sever}
 }
 
-var errSevered = errors.New("the connection was lost before the answer came")
+var errConnectionLost = errors.New("the connection was lost before the answer came")
 
-// asking bounds one request by time and by the life of its connection. The caller passes the request's error
+// boundRequest bounds one request by time and by the life of its connection. The caller passes the request's error
 // through done, which names a lost or missing connection.
-func (d *Driver) asking(ctx context.Context) (bounded context.Context, done func(error) error) {
+func (d *Driver) boundRequest(ctx context.Context) (bounded context.Context, done func(error) error) {
 	l := d.link.Load()
 	bounded, cancel := context.WithTimeout(ctx, requestTimeout)
 	stop := context.AfterFunc(l.ctx, cancel)
@@ -131,9 +133,9 @@ func (d *Driver) asking(ctx context.Context) (bounded context.Context, done func
 		switch {
 		// nats.go's error for a connection that is down, since nothing is buffered
 		case errors.Is(err, nats.ErrReconnectBufExceeded):
-			return d.explain(errAway)
+			return d.explain(errNoConnection)
 		case err != nil && severed:
-			return errSevered
+			return errConnectionLost
 		}
 		return err
 	}
@@ -141,7 +143,7 @@ func (d *Driver) asking(ctx context.Context) (bounded context.Context, done func
 
 // request sends a message and waits for one answer.
 func (d *Driver) request(ctx context.Context, subject string, body []byte) (*nats.Msg, error) {
-	ctx, done := d.asking(ctx)
+	ctx, done := d.boundRequest(ctx)
 	m, err := d.nc.RequestWithContext(ctx, subject, body)
 	return m, done(err)
 }
@@ -211,7 +213,7 @@ func parseNumber(s string) (uint64, error) { return strconv.ParseUint(s, 10, 64)
 
 // rawMessage reads a message from the stream's leader, which has the latest writes.
 func (d *Driver) rawMessage(ctx context.Context, stream string, r getRequest) (*storedMessage, error) {
-	return ask(ctx, func(ctx context.Context) (*storedMessage, error) { return d.readMessage(ctx, stream, r) })
+	return withRetries(ctx, func(ctx context.Context) (*storedMessage, error) { return d.readMessage(ctx, stream, r) })
 }
 
 func (d *Driver) readMessage(ctx context.Context, stream string, r getRequest) (*storedMessage, error) {
@@ -238,7 +240,7 @@ func (d *Driver) deleteMessage(ctx context.Context, stream string, seq uint64) e
 		NoErase bool   `json:"no_erase"`
 	}{seq, true}
 	err := d.api(ctx, "STREAM.MSG.DELETE."+stream, in, nil)
-	if isAPIError(err, codeNoMessage) || isAPIError(err, 10043) {
+	if isAPIError(err, codeNoMessage) || isAPIError(err, codeSequenceNotFound) {
 		return nil
 	}
 	return err
@@ -282,14 +284,14 @@ func (d *Driver) publish(ctx context.Context, m *nats.Msg) (seq uint64, err erro
 		if !isAPIError(err, codeWriteInProgress) || time.Since(began) > requestTimeout {
 			return seq, err
 		}
-		if err := giveWay(ctx, try); err != nil {
+		if err := writeBackoff(ctx, try); err != nil {
 			return 0, err
 		}
 	}
 }
 
-// giveWay waits before the next try of a write that met another one.
-func giveWay(ctx context.Context, try int) error {
+// writeBackoff waits before the next try of a write that met another one.
+func writeBackoff(ctx context.Context, try int) error {
 	return pause(ctx, connect.Between(time.Millisecond, 50*time.Millisecond, try))
 }
 
@@ -297,7 +299,7 @@ func (d *Driver) publishOnce(ctx context.Context, m *nats.Msg) (uint64, error) {
 	if d.o.Domain != "" && strings.HasPrefix(m.Subject, "$KV.") { // these subjects do not leave their domain
 		m = &nats.Msg{Subject: d.apiSubject(m.Subject), Header: m.Header, Data: m.Data}
 	}
-	ctx, done := d.asking(ctx)
+	ctx, done := d.boundRequest(ctx)
 	answer, err := d.nc.RequestMsgWithContext(ctx, m)
 	if err = done(err); err != nil {
 		return 0, err
@@ -323,4 +325,37 @@ func inParallel(n int, f func(i int) error) error {
 		calls.Go(func() error { return f(i) })
 	}
 	return calls.Wait()
+}
+
+var errNoConnection = errors.New("no connection to the server")
+
+// wrap adds to an error what was being done; nil stays nil.
+func wrap(err error, what string) error {
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, nats.ErrReconnectBufExceeded): // nats.go's error for a connection that is down
+		err = errNoConnection
+	}
+	return fmt.Errorf("%s: %w", what, err)
+}
+
+// streamGone reports whether an error may mean that the stream was deleted. On a cluster it may also have no leader.
+func streamGone(err error) bool {
+	return errors.Is(err, jetstream.ErrStreamNotFound) || errors.Is(err, jetstream.ErrNoStreamResponse) ||
+		errors.Is(err, nats.ErrNoResponders) || isAPIError(err, codeStreamNotFound)
+}
+
+// forEach is inParallel for calls that return no error.
+func forEach(n int, f func(i int)) {
+	slots := make(chan struct{}, parallel)
+	var calls sync.WaitGroup
+	for i := range n {
+		slots <- struct{}{}
+		calls.Go(func() {
+			defer func() { <-slots }()
+			f(i)
+		})
+	}
+	calls.Wait()
 }

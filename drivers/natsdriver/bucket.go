@@ -90,7 +90,7 @@ type bucket struct {
 	swept atomic.Int64
 }
 
-func (b *bucket) wanted() jetstream.StreamConfig {
+func (b *bucket) streamConfig() jetstream.StreamConfig {
 	return jetstream.StreamConfig{
 		Name: b.stream, Subjects: []string{b.prefix + ">"},
 		Description: "values that the guesthand handler " + b.o.Name + " keeps",
@@ -107,7 +107,7 @@ func (b *bucket) setup(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	want := b.wanted()
+	want := b.streamConfig()
 	s, err := b.d.stream(ctx, b.stream)
 	if errors.Is(err, jetstream.ErrStreamNotFound) {
 		if b.o.Existing {
@@ -131,7 +131,9 @@ func (b *bucket) setup(ctx context.Context) error {
 	}
 	if ours(have.Metadata) && (have.MaxMsgsPerSubject != keyHistory || want.AllowMsgTTL && !have.AllowMsgTTL) {
 		if have.MaxMsgsPerSubject != keyHistory { // its limits are the quota of an older version
-			have.MaxMsgsPerSubject, have.MaxMsgs, have.MaxBytes = keyHistory, -1, -1
+			have.MaxMsgsPerSubject = keyHistory
+			have.MaxMsgs = -1
+			have.MaxBytes = -1
 		}
 		have.AllowMsgTTL = have.AllowMsgTTL || want.AllowMsgTTL
 		if s, err = b.d.js.UpdateStream(ctx, have); err != nil {
@@ -168,7 +170,7 @@ func (b *bucket) do(ctx context.Context, what string, key []byte, op func(subjec
 	subject := b.prefix + escapeKey(key)
 	err := op(subject)
 	for try, began := 0, time.Now(); streamGone(err); try++ {
-		if try > 0 && (!b.d.cluster || time.Since(began) > requestTimeout || giveWay(ctx, try) != nil) {
+		if try > 0 && (!b.d.cluster || time.Since(began) > requestTimeout || writeBackoff(ctx, try) != nil) {
 			break
 		}
 		if err = b.setup(ctx); err == nil {
@@ -224,7 +226,8 @@ func (b *bucket) lastDirect(ctx context.Context, subject string) (*stored, error
 	if err != nil {
 		return nil, err
 	}
-	switch status := m.Header.Get("Status"); status {
+	status := m.Header.Get("Status")
+	switch status {
 	case "":
 	case "404":
 		return nil, nil
@@ -296,7 +299,8 @@ func (b *bucket) writeOnce(ctx context.Context, subject string, value []byte, tt
 			m.Header[headerTTL] = []string{strconv.FormatInt(int64((ttl+time.Second-1)/time.Second), 10) + "s"}
 		}
 	}
-	if size := msgSize(m); size > int(b.d.nc.MaxPayload()) {
+	size := msgSize(m)
+	if size > int(b.d.nc.MaxPayload()) {
 		return fmt.Errorf("value of %d bytes, the server takes %d: %w",
 			len(value), payloadRoom(int(b.d.nc.MaxPayload())), drivers.ErrTooLarge)
 	}
@@ -331,7 +335,8 @@ const sweepEvery = 10 * time.Second
 
 // sweep removes expired values, for servers that do not. It reports whether it removed any.
 func (b *bucket) sweep(ctx context.Context) bool {
-	last, now := b.swept.Load(), time.Now().UnixNano()
+	last := b.swept.Load()
+	now := time.Now().UnixNano()
 	if now-last < int64(sweepEvery) || !b.swept.CompareAndSwap(last, now) {
 		return false
 	}
@@ -345,7 +350,8 @@ func (b *bucket) sweep(ctx context.Context) bool {
 			return swept > 0
 		}
 		seq = m.Seq
-		if s := (&stored{expires: expiry(m.Header)}); s.expired() {
+		s := (&stored{expires: expiry(m.Header)})
+		if s.expired() {
 			if removed, err := b.d.purge(ctx, b.stream, m.Subject, seq); err == nil && removed {
 				swept++
 			}

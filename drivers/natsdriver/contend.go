@@ -19,20 +19,20 @@ import (
 // errOvertaken: another writer changed the key between the read and the write.
 var errOvertaken = errors.New("other writers change the key all the time")
 
-// contend repeats a read and its write for as long as other writers come in between, at most for askWait.
-func contend(ctx context.Context, try func() error) error {
+// retryConflicts repeats a read and its write for as long as other writers come in between, at most for leaderWait.
+func retryConflicts(ctx context.Context, try func() error) error {
 	for n, began := 0, time.Now(); ; n++ {
 		err := try()
 		if !isConflict(err) && !errors.Is(err, errOvertaken) {
 			return err
 		}
-		if time.Since(began) > askWait {
-			return fmt.Errorf("%w, for %s", errOvertaken, askWait)
+		if time.Since(began) > leaderWait {
+			return fmt.Errorf("%w, for %s", errOvertaken, leaderWait)
 		}
 		if n == 0 {
 			continue
 		}
-		if err := giveWay(ctx, n-1); err != nil {
+		if err := writeBackoff(ctx, n-1); err != nil {
 			return err
 		}
 	}
@@ -45,7 +45,7 @@ func (b *bucket) Create(ctx context.Context, key, value []byte, ttl time.Duratio
 		if err := b.write(ctx, subject, value, ttl, "0"); !isConflict(err) {
 			return err
 		}
-		return contend(ctx, func() error {
+		return retryConflicts(ctx, func() error {
 			s, err := b.last(ctx, subject)
 			switch {
 			case err != nil:
@@ -63,7 +63,7 @@ func (b *bucket) Create(ctx context.Context, key, value []byte, ttl time.Duratio
 // Replace implements drivers.Replacer.
 func (b *bucket) Replace(ctx context.Context, key, old, value []byte, ttl time.Duration) error {
 	return b.do(ctx, "replace in", key, func(subject string) error {
-		return contend(ctx, func() error {
+		return retryConflicts(ctx, func() error {
 			s, err := b.last(ctx, subject)
 			if err != nil {
 				return err
@@ -79,7 +79,7 @@ func (b *bucket) Replace(ctx context.Context, key, old, value []byte, ttl time.D
 // Delete implements drivers.Bucket. It removes the message and leaves no mark.
 func (b *bucket) Delete(ctx context.Context, key []byte) error {
 	return b.do(ctx, "delete from", key, func(subject string) error {
-		return contend(ctx, func() error {
+		return retryConflicts(ctx, func() error {
 			s, err := b.last(ctx, subject)
 			if err != nil {
 				return err

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -19,41 +20,41 @@ const maxCounted = 1000
 // explainEvery is how often a queue logs why its messages wait, at most.
 const explainEvery = 30 * time.Second
 
-// Counts implements drivers.Queue. The server counts delayed messages as in flight. Their tallies tell them apart.
-// Counts reads at most the maxCounted oldest tallies, so with more of them both figures are estimates.
-func (q *queue) Counts(ctx context.Context) (drivers.Counts, error) {
-	c, err := q.counts(ctx)
-	if all := q.levels.lanes.Load(); all != nil && err == nil {
-		err = all.addCounts(ctx, &c)
-	}
-	if err != nil {
-		return drivers.Counts{}, wrap(q.d.withDenial(err), "counts of "+q.n.queue)
-	}
-	return c, nil
+// counter counts the messages of one consumer. The server counts delayed messages as in flight, so the counter reads
+// tallies to tell the two kinds apart. With more than maxCounted tallies, both figures are estimates.
+type counter struct {
+	*scope
+	streams *streamSetup
+	tally   *tally
+	// onStreamConfig gets the stream's configuration whenever the counter has read it, so that the queue notices
+	// priorities that another host has added.
+	onStreamConfig func(context.Context, jetstream.StreamConfig)
+
+	explained atomic.Int64 // when explain last logged, in Unix ns
 }
 
-func (q *queue) counts(ctx context.Context) (c drivers.Counts, err error) {
-	if q.isDone() {
+func (ct *counter) counts(ctx context.Context) (c drivers.Counts, err error) {
+	if ct.isDone() {
 		return c, drivers.ErrClosed
 	}
-	dead, err := q.d.stream(ctx, q.n.deadStream)
+	dead, err := ct.d.stream(ctx, ct.n.deadStream)
 	if err != nil && !errors.Is(err, jetstream.ErrStreamNotFound) {
 		return c, err
 	}
 	if err == nil {
 		c.Dead = int(dead.CachedInfo().State.Msgs)
 	}
-	stream, err := q.d.stream(ctx, q.n.stream)
+	stream, err := ct.d.stream(ctx, ct.n.stream)
 	if err != nil {
 		return c, err
 	}
 	s := stream.CachedInfo()
-	q.noticeLevels(ctx, s.Config)
-	anchor, err := q.findAnchor(ctx, s)
+	ct.onStreamConfig(ctx, s.Config)
+	anchor, err := ct.streams.findAnchor(ctx, s)
 	if err != nil {
 		return c, err
 	}
-	cons, err := q.d.consumer(ctx, q.n.stream, q.n.consumer)
+	cons, err := ct.d.consumer(ctx, ct.n.stream, ct.n.consumer)
 	if errors.Is(err, jetstream.ErrConsumerNotFound) {
 		c.Depth = int(s.State.Msgs)
 		if anchor != nil {
@@ -74,64 +75,66 @@ func (q *queue) counts(ctx context.Context) (c drivers.Counts, err error) {
 	default:
 		waiting = max(0, waiting-1)
 	}
-	if text := q.pauseText(info); text != "" && waiting > 0 {
-		q.explain(text)
+	text := ct.n.pauseText(info)
+	if text != "" && waiting > 0 {
+		ct.explain(text)
 	}
 	stored := int(s.State.Msgs) - c.InFlight
 	if anchor != nil {
 		stored--
 	}
 	switch {
-	case stored <= waiting || !q.owns(s):
-	case coveredBy(filtersOf(info.Config), q.n.subject): // the server confirms a message before its consumer counts it
+	case stored <= waiting || !ct.owns(s):
+	case coveredBy(filtersOf(info.Config), ct.n.subject): // the server confirms a message before its consumer counts it
 		waiting = max(waiting, min(stored, int(s.State.LastSeq)-int(info.Delivered.Stream)))
 	case anchor == nil: // no consumer reads them; they count, so that the host notices that they do not run
 		waiting = stored
-		q.explain(q.filterText(info.Config))
+		ct.explain(ct.n.filterText(info.Config))
 	}
 	c.Depth = waiting + c.InFlight
 	if c.Depth > 0 && s.Config.Retention == jetstream.WorkQueuePolicy {
-		if c.Oldest, err = q.oldest(ctx, s, anchor); err != nil {
+		if c.Oldest, err = ct.oldest(ctx, s, anchor); err != nil {
 			return c, err
 		}
 	}
 	if c.InFlight == 0 {
 		return c, nil
 	}
-	if c.Delayed, err = q.delayed(ctx, c.InFlight); err != nil {
+	if c.Delayed, err = ct.delayed(ctx, c.InFlight); err != nil {
 		return c, err
 	}
-	here := q.d.inFlight(q.n) // they are not delayed
+	here := ct.d.inFlight(ct.n) // they are not delayed
 	c.Delayed = min(c.Delayed, max(0, c.InFlight-here))
 	c.InFlight -= c.Delayed
-	if q.d.o.Journal != nil { // the only worker is this process; other messages wait to be delivered again
+	if ct.d.o.Journal != nil { // the only worker is this process; other messages wait to be delivered again
 		c.InFlight = min(c.InFlight, here)
 	}
 	return c, nil
 }
 
 // explain logs why messages wait although the server reports no error. The host takes the cause of a stop from the log.
-func (q *queue) explain(text string) {
-	last, now := q.explained.Load(), time.Now().UnixNano()
-	if !q.o.SendOnly && time.Duration(now-last) >= explainEvery && q.explained.CompareAndSwap(last, now) {
-		q.log.Warn(text)
+func (ct *counter) explain(text string) {
+	last := ct.explained.Load()
+	now := time.Now().UnixNano()
+	if !ct.o.SendOnly && time.Duration(now-last) >= explainEvery && ct.explained.CompareAndSwap(last, now) {
+		ct.log.Warn(text)
 	}
 }
 
 // owns reports whether all messages in the stream are unfinished messages of this queue.
-func (q *queue) owns(s *jetstream.StreamInfo) bool {
+func (ct *counter) owns(s *jetstream.StreamInfo) bool {
 	return s.Config.Retention == jetstream.WorkQueuePolicy && s.State.Consumers == 1 && s.Config.SubjectTransform == nil &&
-		slices.Equal(s.Config.Subjects, []string{q.n.subject})
+		slices.Equal(s.Config.Subjects, []string{ct.n.subject})
 }
 
 // oldest returns when the oldest message was stored, or the zero time if there is none.
-func (q *queue) oldest(ctx context.Context, s *jetstream.StreamInfo, anchor *storedMessage) (time.Time, error) {
-	if (anchor == nil || anchor.Seq != s.State.FirstSeq) && !q.sharesStream() {
+func (ct *counter) oldest(ctx context.Context, s *jetstream.StreamInfo, anchor *storedMessage) (time.Time, error) {
+	if (anchor == nil || anchor.Seq != s.State.FirstSeq) && !ct.sharesStream() {
 		return s.State.FirstTime, nil
 	}
-	m, err := q.d.rawMessage(ctx, q.n.stream, getRequest{Seq: s.State.FirstSeq, NextFor: q.n.subject})
-	if err == nil && m.Subject == q.anchor {
-		m, err = q.d.rawMessage(ctx, q.n.stream, getRequest{Seq: m.Seq + 1, NextFor: q.n.subject})
+	m, err := ct.d.rawMessage(ctx, ct.n.stream, getRequest{Seq: s.State.FirstSeq, NextFor: ct.n.subject})
+	if err == nil && m.Subject == ct.anchor {
+		m, err = ct.d.rawMessage(ctx, ct.n.stream, getRequest{Seq: m.Seq + 1, NextFor: ct.n.subject})
 	}
 	if isAPIError(err, codeNoMessage) {
 		return time.Time{}, nil
@@ -153,20 +156,17 @@ func (d *Driver) inFlight(n names) (total int) {
 }
 
 // delayed returns how many of the pending messages have a not-before time that is still to come.
-func (q *queue) delayed(ctx context.Context, pending int) (int, error) {
-	t := q.tally
-	if t == nil {
-		t = newTally(q.d, q.n, q.log)
-	}
-	read, waiting := 0, 0
+func (ct *counter) delayed(ctx context.Context, pending int) (int, error) {
+	read := 0
+	waiting := 0
 	now := time.Now().UnixMilli()
 	// Only levels get a filter, because the server compares it with the subjects of all tallies.
-	o := scanOptions{stream: t.stream, from: 1, headersOnly: true}
-	if q.sharesStream() {
-		o.filter = t.prefix + ">"
+	o := scanOptions{stream: ct.tally.stream, from: 1, headersOnly: true}
+	if ct.sharesStream() {
+		o.filter = ct.tally.prefix + ">"
 	}
-	err := q.d.scan(ctx, o, func(m jetstream.Msg, _ *jetstream.MsgMetadata) bool {
-		if key, ours := strings.CutPrefix(m.Subject(), t.prefix); !ours || key == "birth" {
+	err := ct.d.scan(ctx, o, func(m jetstream.Msg, _ *jetstream.MsgMetadata) bool {
+		if key, ours := strings.CutPrefix(m.Subject(), ct.tally.prefix); !ours || key == "birth" {
 			return true
 		}
 		read++

@@ -26,36 +26,33 @@ const (
 	headerDeathStamp = "Guesthand-Death-Stamp"
 )
 
-var errOtherDead = errors.New("the dead letter's place is taken by another message")
+var errDeadSubjectTaken = errors.New("the dead letter's place is taken by another message")
 
 // deadLetter stores the dead letter, then acknowledges the message.
-func (q *queue) deadLetter(ctx context.Context, t *token, s *drivers.Settlement) error {
-	err := q.dead.store(ctx, q.inc.Load().stream, t, s)
-	if errors.Is(err, errOtherDead) {
+func (se *settler) deadLetter(ctx context.Context, t *token, s *drivers.Settlement) error {
+	err := se.dead.store(ctx, se.inc.Load().stream, t, s)
+	if errors.Is(err, errDeadSubjectTaken) {
 		// The stream was deleted and made again, and its sequences start from 1. setupConsumer reads when it was
 		// made, which is part of the subject.
-		if err = q.setupConsumer(ctx, false); err == nil {
-			err = q.dead.store(ctx, q.inc.Load().stream, t, s)
+		if err = se.consumer.setupConsumer(ctx, false); err == nil {
+			err = se.dead.store(ctx, se.inc.Load().stream, t, s)
 		}
 	}
 	if err != nil {
 		return err
 	}
-	if err := q.finish(ctx, t, ackBody); err != nil {
+	if err := se.sendFinalAck(ctx, t, ackBody); err != nil {
 		return fmt.Errorf("acknowledge: %w", err)
 	}
-	q.acked.add([]*token{t}, 2*time.Duration(q.ackWait.Load()))
-	q.dropTallies(ctx, []*token{t})
-	q.dead.bounds.check(ctx, &q.dead)
+	se.acked.add([]*token{t}, 2*se.lease.length())
+	se.tally.dropTallies(ctx, []*token{t})
+	se.dead.bounds.check(ctx, se.dead)
 	return nil
 }
 
 // deadStore is the stream with a queue's dead letters. It knows their form and their limits, and nothing of the consumer.
 type deadStore struct {
-	d      *Driver
-	n      names
-	log    *slog.Logger
-	worker string
+	*scope
 	tails  string // the stream with the ends of large payloads
 	bounds deadBounds
 }
@@ -87,7 +84,7 @@ func (ds *deadStore) store(ctx context.Context, stream int64, t *token, s *drive
 	}
 	stored, err := ds.has(ctx, subject, t)
 	if err == nil && !stored {
-		err = errOtherDead
+		err = errDeadSubjectTaken
 	}
 	return err
 }
@@ -119,7 +116,7 @@ func (ds *deadStore) message(subject string, original *storedMessage, t *token,
 	}
 	enqueued := ds.n.enqueued(drivers.Header(original.Header), original.Time)
 	for name, value := range records.DeathHeaders(records.Bury(drivers.DeadLetter{
-		ID: t.messageID, Job: t.job, Queue: ds.n.queue, Enqueued: enqueued}, s, ds.worker)) {
+		ID: t.messageID, Job: t.job, Queue: ds.n.queue, Enqueued: enqueued}, s, ds.o.Worker)) {
 		m.Header[name] = []string{escapeText(fmt.Sprint(value))}
 	}
 	m.Header[headerDeathSubject] = []string{escapeText(original.Subject)}
@@ -166,7 +163,8 @@ func (ds *deadStore) shrink(m *nats.Msg) (*nats.Msg, error) {
 			return m, nil
 		}
 	}
-	if r := m.Header.Get(abi.HeaderDeathReason); r != "" {
+	r := m.Header.Get(abi.HeaderDeathReason)
+	if r != "" {
 		m.Header[abi.HeaderDeathReason] = []string{escapeText(drivers.Abridge(unescapeText(r), 256))}
 	}
 	for _, name := range drivers.Header(m.Header).Names() {
@@ -212,7 +210,8 @@ func escapeText(s string) string {
 	}
 	var b strings.Builder
 	for i := range len(s) {
-		c, edge := s[i], i == 0 || i == len(s)-1
+		c := s[i]
+		edge := i == 0 || i == len(s)-1
 		if c < ' ' || c == '%' || c == 0x7f || c == ' ' && edge {
 			b.WriteString("%" + strings.ToUpper(hex.EncodeToString([]byte{c})))
 		} else {

@@ -23,6 +23,14 @@ const (
 	scanStart = 2 * time.Second
 )
 
+// deadLetters implements drivers.DeadLetters: it lists, replays and drops the dead letters of a queue.
+type deadLetters struct {
+	*scope
+	dead       *deadStore
+	streams    *streamSetup
+	priorities *priorities
+}
+
 // entryOf returns the entry of a dead letter: its sequence, and when it was stored. The time tells apart entries of
 // a stream that was deleted and made again.
 func entryOf(seq uint64, stored time.Time) string {
@@ -41,8 +49,8 @@ func parseEntry(entry string) (seq uint64, stamp int64, err error) {
 }
 
 // ListDead implements drivers.DeadLetters.
-func (q *queue) ListDead(ctx context.Context, after string, limit int) ([]drivers.DeadLetter, error) {
-	if q.isDone() {
+func (dl *deadLetters) ListDead(ctx context.Context, after string, limit int) ([]drivers.DeadLetter, error) {
+	if dl.isDone() {
 		return nil, drivers.ErrClosed
 	}
 	from := uint64(1)
@@ -55,28 +63,28 @@ func (q *queue) ListDead(ctx context.Context, after string, limit int) ([]driver
 	}
 	var out []drivers.DeadLetter
 	for len(out) < limit {
-		m, err := q.dead.read(ctx, getRequest{Seq: from, NextFor: q.n.deadPrefix + ">"})
+		m, err := dl.dead.read(ctx, getRequest{Seq: from, NextFor: dl.n.deadPrefix + ">"})
 		if isAPIError(err, codeNoMessage) {
 			break
 		}
 		if err != nil {
-			return nil, wrap(err, "dead letters of "+q.n.queue)
+			return nil, wrap(err, "dead letters of "+dl.n.queue)
 		}
-		out = append(out, q.dead.letterOf(m))
+		out = append(out, dl.dead.letterOf(m))
 		from = m.Seq + 1
 	}
 	return out, nil
 }
 
 // GetDead implements drivers.DeadLetters. A search by id reads the headers of all dead letters.
-func (q *queue) GetDead(ctx context.Context, entryOrID string) ([]drivers.DeadLetter, error) {
-	if m, err := q.deadEntry(ctx, entryOrID); err == nil {
-		return []drivers.DeadLetter{q.dead.letterOf(m)}, nil
+func (dl *deadLetters) GetDead(ctx context.Context, entryOrID string) ([]drivers.DeadLetter, error) {
+	if m, err := dl.deadEntry(ctx, entryOrID); err == nil {
+		return []drivers.DeadLetter{dl.dead.letterOf(m)}, nil
 	} else if !errors.Is(err, drivers.ErrNotFound) {
 		return nil, err
 	}
 	var seqs []uint64
-	err := q.d.scan(ctx, scanOptions{stream: q.n.deadStream, filter: q.n.deadPrefix + ">",
+	err := dl.d.scan(ctx, scanOptions{stream: dl.n.deadStream, filter: dl.n.deadPrefix + ">",
 		from: 1, headersOnly: true}, func(m jetstream.Msg, meta *jetstream.MsgMetadata) bool {
 		if deadID(drivers.Header(m.Headers())) == entryOrID {
 			seqs = append(seqs, meta.Sequence.Stream)
@@ -84,75 +92,75 @@ func (q *queue) GetDead(ctx context.Context, entryOrID string) ([]drivers.DeadLe
 		return true
 	})
 	if err != nil {
-		return nil, fmt.Errorf("dead letters of %s: %w", q.n.queue, err)
+		return nil, fmt.Errorf("dead letters of %s: %w", dl.n.queue, err)
 	}
 	var out []drivers.DeadLetter
 	for _, seq := range seqs {
-		m, err := q.dead.read(ctx, byNumber(seq))
+		m, err := dl.dead.read(ctx, byNumber(seq))
 		if isAPIError(err, codeNoMessage) {
 			continue
 		}
 		if err != nil {
-			return nil, fmt.Errorf("dead letters of %s: %w", q.n.queue, err)
+			return nil, fmt.Errorf("dead letters of %s: %w", dl.n.queue, err)
 		}
-		out = append(out, q.dead.letterOf(m))
+		out = append(out, dl.dead.letterOf(m))
 	}
 	if len(out) == 0 {
-		return nil, fmt.Errorf("dead letter %q of %s: %w", entryOrID, q.n.queue, drivers.ErrNotFound)
+		return nil, fmt.Errorf("dead letter %q of %s: %w", entryOrID, dl.n.queue, drivers.ErrNotFound)
 	}
 	return out, nil
 }
 
 // deadEntry reads a dead letter by its entry.
-func (q *queue) deadEntry(ctx context.Context, entry string) (*storedMessage, error) {
-	if q.isDone() {
+func (dl *deadLetters) deadEntry(ctx context.Context, entry string) (*storedMessage, error) {
+	if dl.isDone() {
 		return nil, drivers.ErrClosed
 	}
 	seq, stamp, err := parseEntry(entry)
 	if err != nil {
 		return nil, err
 	}
-	m, err := q.dead.read(ctx, byNumber(seq))
+	m, err := dl.dead.read(ctx, byNumber(seq))
 	switch {
 	case isAPIError(err, codeNoMessage),
-		err == nil && (m.Time.UnixNano() != stamp || !strings.HasPrefix(m.Subject, q.n.deadPrefix)):
-		return nil, fmt.Errorf("dead letter %q of %s: %w", entry, q.n.queue, drivers.ErrNotFound)
+		err == nil && (m.Time.UnixNano() != stamp || !strings.HasPrefix(m.Subject, dl.n.deadPrefix)):
+		return nil, fmt.Errorf("dead letter %q of %s: %w", entry, dl.n.queue, drivers.ErrNotFound)
 	case err != nil:
-		return nil, fmt.Errorf("dead letter %q of %s: %w", entry, q.n.queue, err)
+		return nil, fmt.Errorf("dead letter %q of %s: %w", entry, dl.n.queue, err)
 	}
 	return m, nil
 }
 
 // DropDead implements drivers.DeadLetters.
-func (q *queue) DropDead(ctx context.Context, entry string) error {
-	m, err := q.deadEntry(ctx, entry)
+func (dl *deadLetters) DropDead(ctx context.Context, entry string) error {
+	m, err := dl.deadEntry(ctx, entry)
 	if err != nil {
 		return err
 	}
-	return wrap(q.dead.remove(ctx, m), "drop dead letter "+entry)
+	return wrap(dl.dead.remove(ctx, m), "drop dead letter "+entry)
 }
 
 // ReplayDead implements drivers.DeadLetters. If it is repeated within the stream's window for duplicates, the
 // message is not sent twice.
-func (q *queue) ReplayDead(ctx context.Context, entry string) error {
-	m, err := q.deadEntry(ctx, entry)
+func (dl *deadLetters) ReplayDead(ctx context.Context, entry string) error {
+	m, err := dl.deadEntry(ctx, entry)
 	if err != nil {
 		return err
 	}
 	if err := m.replayable(); err != nil {
 		return fmt.Errorf("replay %s: %w", entry, err)
 	}
-	d := q.dead.letterOf(m)
+	d := dl.dead.letterOf(m)
 	subject := unescapeText(m.Header.Get(headerDeathSubject))
-	if subject == "" || !covers(q.n.subject, subject) {
-		if subject, err = q.n.subjectFor(d.Job); err != nil {
+	if subject == "" || !covers(dl.n.subject, subject) {
+		if subject, err = dl.n.subjectFor(d.Job); err != nil {
 			return fmt.Errorf("replay %s: %w", entry, err)
 		}
 	}
-	if err := q.checkIntake(ctx)(subject); err != nil {
+	if err := dl.streams.checkIntake(ctx)(subject); err != nil {
 		return fmt.Errorf("replay %s: %w", entry, err)
 	}
-	if subject, err = q.atLevel(ctx, subject, d.Headers); err != nil {
+	if subject, err = dl.priorities.atLevel(ctx, subject, d.Headers); err != nil {
 		return fmt.Errorf("replay %s: %w", entry, err)
 	}
 	h := d.Headers.Clone()
@@ -162,12 +170,12 @@ func (q *queue) ReplayDead(ctx context.Context, entry string) error {
 	if d.ID != "" {
 		h.Set(abi.HeaderID, d.ID)
 	}
-	h[headerMsgID] = []string{replayNamespace + q.n.deadStream + ":" + entry}
-	h[headerExpectStream] = []string{q.n.stream}
-	if _, err := q.d.publish(ctx, &nats.Msg{Subject: subject, Header: nats.Header(h), Data: m.Data}); err != nil {
+	h[headerMsgID] = []string{replayNamespace + dl.n.deadStream + ":" + entry}
+	h[headerExpectStream] = []string{dl.n.stream}
+	if _, err := dl.d.publish(ctx, &nats.Msg{Subject: subject, Header: nats.Header(h), Data: m.Data}); err != nil {
 		return fmt.Errorf("replay %s: %w", entry, err)
 	}
-	return wrap(q.dead.remove(ctx, m), "replayed, but could not remove the dead letter "+entry)
+	return wrap(dl.dead.remove(ctx, m), "replayed, but could not remove the dead letter "+entry)
 }
 
 func deadID(h drivers.Header) string {
@@ -189,8 +197,11 @@ func (ds *deadStore) letterOf(m *storedMessage) drivers.DeadLetter {
 		ds.log.Debug("could not read the errors of a dead letter",
 			slog.String("subject", m.Subject), slog.Any("error", err))
 	}
-	d.ID, d.Entry, d.Queue = deadID(h), entryOf(m.Seq, m.Time), ds.n.queue
-	d.Payload, d.Headers = m.Data, drivers.Header{}
+	d.ID = deadID(h)
+	d.Entry = entryOf(m.Seq, m.Time)
+	d.Queue = ds.n.queue
+	d.Payload = m.Data
+	d.Headers = drivers.Header{}
 	if d.Job == "" {
 		d.Job, _ = h.Get(abi.HeaderJob)
 	}

@@ -33,28 +33,11 @@ func (d *Driver) denialOf(err error) *denial {
 
 // withDenial adds to an error the denial that may have caused it. nil stays nil.
 func (d *Driver) withDenial(err error) error {
-	if last := d.denialOf(err); last != nil {
+	last := d.denialOf(err)
+	if last != nil {
 		return fmt.Errorf("%w; the user lacks a permission, see docs/drivers/nats.md: %s", err, last.text)
 	}
 	return err
-}
-
-// permissionFindings reports the missing permissions that a host would only meet with its first message. The server
-// ignores both probes: a request without a reply subject, and progress on the sequence 0.
-func (q *queue) permissionFindings(ctx context.Context) {
-	consumer := q.n.stream + "." + q.n.consumer
-	for _, probe := range []struct{ subject, body, verb string }{
-		{q.d.apiSubject("CONSUMER.MSG.NEXT." + consumer), "", "receive"},
-		{"$JS.ACK." + consumer + ".0.0.0.0.0", "+WPI", "acknowledge"},
-	} {
-		switch denied, err := q.d.denies(ctx, probe.subject, probe.body); {
-		case err != nil:
-			q.addFinding(false, "could not test the permission to %s messages: %v", probe.verb, err)
-		case denied:
-			q.addFinding(true, "the user may not publish to %s, so hosts cannot %s messages: "+
-				"grant the permissions in docs/drivers/nats.md", probe.subject, probe.verb)
-		}
-	}
 }
 
 // denies publishes a message, and reports whether the server forbids that. A denial comes before the answer to a flush.

@@ -39,7 +39,7 @@
 // # Clusters
 //
 // A stream or consumer whose leader has died does not answer until there is a new one. So each question has a short
-// limit and is repeated, see ask. A queue with several replicas has an anchor, a message that no host runs: see
+// limit and is repeated, see withRetries. A queue with several replicas has an anchor, a message that no host runs: see
 // findAnchor.
 //
 // Dead letters go to the stream guesthand-dead_NAME. Each has its own subject, so the server refuses to store one

@@ -11,7 +11,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/google/uuid"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
@@ -257,7 +256,8 @@ func (d *Driver) where() string {
 
 // check refuses servers that would accept our settings and then ignore them.
 func (d *Driver) check(ctx context.Context) error {
-	if v := d.nc.ConnectedServerVersion(); !connect.AtLeast(v, minimumServer) {
+	v := d.nc.ConnectedServerVersion()
+	if !connect.AtLeast(v, minimumServer) {
 		return fmt.Errorf("the NATS server at %s is version %s; guesthand needs %s or newer, "+
 			"since older ones silently ignore rejections and metadata: upgrade nats-server", d.where(), v,
 			minimumServer)
@@ -265,7 +265,7 @@ func (d *Driver) check(ctx context.Context) error {
 	if !d.nc.HeadersSupported() {
 		return fmt.Errorf("the NATS server at %s does not support headers", d.where())
 	}
-	account, err := ask(ctx, d.js.AccountInfo)
+	account, err := withRetries(ctx, d.js.AccountInfo)
 	if err != nil {
 		missing := errors.Is(err, jetstream.ErrJetStreamNotEnabled) ||
 			errors.Is(err, jetstream.ErrJetStreamNotEnabledForAccount)
@@ -297,7 +297,7 @@ func (d *Driver) reconnected(nc *nats.Conn) {
 	d.outage.Store(nil)
 	d.log.Info("connection to NATS is back", slog.String("server", nc.ConnectedUrlRedacted()))
 	for _, q := range d.queues.All() {
-		q.reconnected()
+		q.pump.reconnected()
 	}
 }
 
@@ -317,11 +317,11 @@ func (d *Driver) OpenQueue(ctx context.Context, o drivers.QueueOptions) (drivers
 	if err != nil {
 		return nil, d.withDenial(err)
 	}
-	q.noticeLevels(ctx, q.config)
-	if o.Fair || q.wasFair.Load() {
+	q.priorities.noticeLevels(ctx, q.streams.config)
+	if o.Fair || q.streams.wasFair.Load() {
 		return q.withSubqueues(ctx)
 	}
-	if q.session != nil {
+	if q.inFlight.session != nil {
 		return journaledQueue{q}, nil
 	}
 	return q, nil
@@ -348,20 +348,6 @@ func (d *Driver) Ping(ctx context.Context) error {
 	return inParallel(len(qs), func(i int) error { return qs[i].ping(ctx) })
 }
 
-// ping returns nil if the consumer and the tallies have leaders.
-func (q *queue) ping(ctx context.Context) error {
-	if q.o.SendOnly {
-		return nil
-	}
-	if _, err := q.d.consumer(ctx, q.n.stream, q.n.consumer); err != nil {
-		return fmt.Errorf("queue %s cannot be read: %w", q.n.queue, err)
-	}
-	if _, _, err := q.tally.readBirth(ctx); err != nil {
-		return fmt.Errorf("queue %s cannot be read: %w", q.n.queue, err)
-	}
-	return nil
-}
-
 // Close implements drivers.Driver.
 func (d *Driver) Close(ctx context.Context) error {
 	if !d.queues.Shut() {
@@ -386,5 +372,3 @@ func (d *Driver) Abandon() {
 	d.nc.Close()
 	<-d.ended
 }
-
-func newWriter() string { return uuid.NewString()[:13] }

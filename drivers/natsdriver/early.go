@@ -26,6 +26,14 @@ const (
 
 // earlyMessages watches the first deliveries that are not due.
 type earlyMessages struct {
+	*scope
+	pump    *pump
+	decoder *decoder
+	history *history
+	tally   *tally
+	lease   *lease
+	acked   *ackedSet
+
 	recent  int // how many came, less the weight of the ready ones; only Receive uses it, like pending
 	pending int // messages that the server had not delivered yet, at the last early one
 	// behind is when the receiver last had more than a batch before it, Unix ns; 0 if it has caught up. Send reads it.
@@ -56,7 +64,8 @@ func (e *earlyMessages) extra() int {
 
 // yield lets a batch with many delayed messages wait until the receiver has caught up.
 func (e *earlyMessages) yield(ctx context.Context, ms []drivers.Message) {
-	delayed, began := 0, time.Now()
+	delayed := 0
+	began := time.Now()
 	for i := range ms {
 		if ms[i].NotBefore.After(began) {
 			delayed++
@@ -69,53 +78,54 @@ func (e *earlyMessages) yield(ctx context.Context, ms []drivers.Message) {
 	}
 }
 
-// passEarly puts back the early messages in the pump, if many have come. The others stay there.
-func (q *queue) passEarly(ctx context.Context) {
-	if q.early.recent < manyEarly {
+// putBackBatch puts back the early messages in the pump, if many have come. The others stay there.
+func (e *earlyMessages) putBackBatch(ctx context.Context, lastOrder uint64) {
+	if e.recent < manyEarly {
 		return
 	}
-	batch := q.pump.take(maxEarly)
+	batch := e.pump.take(maxEarly)
 	defer clear(batch)
 	passed := make([]bool, len(batch))
-	ctx, cancel := context.WithTimeout(ctx, time.Duration(q.ackWait.Load())/4)
+	ctx, cancel := context.WithTimeout(ctx, e.lease.length()/4)
 	defer cancel()
 	err := inParallel(len(batch), func(i int) (err error) {
-		passed[i], err = q.passOne(ctx, &batch[i])
+		passed[i], err = e.putBackOne(ctx, &batch[i], lastOrder)
 		return err
 	})
 	others := batch[:0]
 	for i, a := range batch {
 		if passed[i] {
-			q.early.noteEarly(a.msg.Reply)
+			e.noteEarly(a.msg.Reply)
 		} else {
 			others = append(others, a)
 		}
 	}
-	q.pump.putBack(others)
+	e.pump.putBack(others)
 	if err != nil {
-		q.early.recent = 0
-		q.log.Debug("could not put back a batch of delayed messages, trying each", slog.Any("error", err))
+		e.recent = 0
+		e.log.Debug("could not put back a batch of delayed messages, trying each", slog.Any("error", err))
 	}
 }
 
-// passOne puts back a first delivery that is not due, and reports whether it did. It needs one round trip. The write of the
+// putBackOne puts back a first delivery that is not due, and reports whether it did. It needs one round trip. The write of the
 // tally fails if the message has one. If the delay gets lost, the message comes early again.
-func (q *queue) passOne(ctx context.Context, a *arrival) (bool, error) {
+func (e *earlyMessages) putBackOne(ctx context.Context, a *arrival, lastOrder uint64) (bool, error) {
 	var it item
-	if err := q.fill(&it, a); err != nil {
+	if err := e.decoder.fill(&it, a); err != nil {
 		return false, err
 	}
-	t, delay := &it.t, time.Until(time.Unix(0, it.notBefore))
-	doubtful := a.late || a.seen || it.order <= q.lastOrder || q.acked.has(t.seq)
-	if delay <= minimumDelay || t.deliveries > 1 || doubtful || a.msg.Subject == q.anchor {
+	t := &it.t
+	delay := time.Until(time.Unix(0, it.notBefore))
+	doubtful := a.late || a.inspected || it.order <= lastOrder || e.acked.has(t.seq)
+	if delay <= minimumDelay || t.deliveries > 1 || doubtful || a.msg.Subject == e.anchor {
 		return false, nil
 	}
-	due := time.Now().Add(grouped(delay))
-	rec := q.newRecord(t, t.carry())
+	due := time.Now().Add(roundDelay(delay))
+	rec := e.history.newRecord(t, t.carry())
 	rec.NotBefore = due.UnixNano()
-	_, err := q.tally.put(ctx, q.tally.key(t.seq, t.stamp), rec, 0)
+	_, err := e.tally.put(ctx, e.tally.key(t.seq, t.stamp), rec, 0)
 	if err != nil {
 		return false, err
 	}
-	return true, q.d.nc.Publish(t.reply, q.delayBody(time.Until(due)))
+	return true, e.d.nc.Publish(t.reply, e.d.delayBody(time.Until(due)))
 }

@@ -62,18 +62,34 @@ func (n names) enqueued(h drivers.Header, stored time.Time) time.Time {
 	return stored
 }
 
-// asSent makes the delivery of a copy look like that of the original.
-func (q *queue) asSent(d *drivers.Delivery) {
-	d.EnqueuedAt = q.n.enqueued(d.Headers, d.EnqueuedAt)
-	for _, name := range []string{abi.HeaderEnqueued, HeaderCarried, headerMsgID, headerExpectStream} {
-		delete(d.Headers, name)
-	}
+// fairQueue is a queue with subqueues. It passes each call on to the stream that the call concerns.
+type fairQueue struct {
+	*queue // the main stream
+	*subqueues
+	narrower // searches both streams
+
+	second *queue // the stream of the subqueues
 }
 
-// fairQueue is a queue with subqueues. It passes each call on to the stream that it concerns.
-type fairQueue struct {
-	*queue
-	*subqueues
+var (
+	_ drivers.Queue         = fairQueue{}
+	_ drivers.DeadLetters   = fairQueue{}
+	_ drivers.Finder        = fairQueue{}
+	_ drivers.TimedFinder   = fairQueue{}
+	_ drivers.Narrower      = fairQueue{}
+	_ drivers.Replier       = fairQueue{}
+	_ drivers.Subqueues     = fairQueue{}
+	_ drivers.StartRecorder = journaledFairQueue{}
+)
+
+func newFairQueue(main, second *queue) fairQueue {
+	return fairQueue{
+		queue:    main,
+		second:   second,
+		narrower: narrower{finder{first: main.narrower.first, second: second.narrower.first}},
+		subqueues: &subqueues{scope: second.scope, consumer: second.consumer, lease: second.lease, pump: second.pump,
+			receiver: second.receiver, settler: second.settler, counter: second.counter},
+	}
 }
 
 // journaledFairQueue is a fairQueue that notes started messages in journals.
@@ -81,13 +97,13 @@ type journaledFairQueue struct{ fairQueue }
 
 // RecordStart implements drivers.StartRecorder. Each stream ignores the deliveries of the other.
 func (f journaledFairQueue) RecordStart(d *drivers.Delivery) {
-	journaledQueue{f.queue}.RecordStart(d)
-	journaledQueue{f.second}.RecordStart(d)
+	f.queue.inFlight.recordStart(d)
+	f.second.inFlight.recordStart(d)
 }
 
 // withSubqueues opens the second stream. If that fails, it closes q.
 func (q *queue) withSubqueues(ctx context.Context) (drivers.Queue, error) {
-	if err := q.markFair(ctx); err != nil {
+	if err := q.streams.markFair(ctx); err != nil {
 		return nil, errors.Join(err, q.Close(ctx))
 	}
 	o := q.o
@@ -97,34 +113,34 @@ func (q *queue) withSubqueues(ctx context.Context) (drivers.Queue, error) {
 	if err != nil {
 		return nil, errors.Join(err, q.Close(ctx))
 	}
-	f := fairQueue{q, &subqueues{second: second}}
-	if q.session != nil {
+	f := newFairQueue(q, second)
+	if q.inFlight.session != nil {
 		return journaledFairQueue{f}, nil
 	}
 	return f, nil
 }
 
 // markFair makes hosts without QueueOptions.Fair open the second stream too, so that no message is left there.
-func (q *queue) markFair(ctx context.Context) error {
-	if q.wasFair.Load() {
+func (st *streamSetup) markFair(ctx context.Context) error {
+	if st.wasFair.Load() {
 		return nil
 	}
-	s, err := q.d.stream(ctx, q.n.deadStream)
+	s, err := st.d.stream(ctx, st.n.deadStream)
 	if err != nil {
-		return wrap(err, "stream "+q.n.deadStream)
+		return wrap(err, "stream "+st.n.deadStream)
 	}
 	c := s.CachedInfo().Config
-	if !q.o.Create || !ours(c.Metadata) {
+	if !st.o.Create || !ours(c.Metadata) {
 		return fmt.Errorf("with fair, guesthand creates streams and consumers, also %s for dead letters: "+
-			"set create = true and name no dead_stream of your own, or remove fair", q.n.deadStream)
+			"set create = true and name no dead_stream of your own, or remove fair", st.n.deadStream)
 	}
 	c.Metadata[metaFair] = "1"
-	_, err = q.d.js.UpdateStream(ctx, c)
-	return wrap(err, "stream "+q.n.deadStream)
+	_, err = st.d.js.UpdateStream(ctx, c)
+	return wrap(err, "stream "+st.n.deadStream)
 }
 
-// divide passes the items that match to one function and the rest to another. The results are in the order of items.
-func divide[T, R any](ctx context.Context, items []T, match func(T) bool, yes, no func(context.Context, []T) []R) []R {
+// partition passes the items that match to one function and the rest to another. The results are in the order of items.
+func partition[T, R any](ctx context.Context, items []T, match func(T) bool, yes, no func(context.Context, []T) []R) []R {
 	results := make([]R, len(items))
 	for k, handle := range []func(context.Context, []T) []R{yes, no} {
 		var some []T
@@ -147,26 +163,26 @@ func divide[T, R any](ctx context.Context, items []T, match func(T) bool, yes, n
 
 // Send implements drivers.Queue.
 func (f fairQueue) Send(ctx context.Context, ms []drivers.Message) []drivers.Sent {
-	return divide(ctx, ms, func(m drivers.Message) bool { return m.Subqueue != "" }, f.second.Send, f.queue.Send)
+	return partition(ctx, ms, func(m drivers.Message) bool { return m.Subqueue != "" }, f.second.Send, f.queue.Send)
 }
 
 // Renew implements drivers.Queue.
 func (f fairQueue) Renew(ctx context.Context, ds []*drivers.Delivery) []error {
-	return divide(ctx, ds, f.handedOut, f.second.Renew, f.queue.Renew)
+	return partition(ctx, ds, f.second.inFlight.handedOut, f.second.Renew, f.queue.Renew)
 }
 
 // Settle implements drivers.Queue.
 func (f fairQueue) Settle(ctx context.Context, ss []drivers.Settlement) []error {
-	return divide(ctx, ss, func(s drivers.Settlement) bool { return f.handedOut(s.Delivery) }, f.settleCopies,
+	return partition(ctx, ss, func(s drivers.Settlement) bool { return f.second.inFlight.handedOut(s.Delivery) }, f.settleCopies,
 		func(ctx context.Context, ss []drivers.Settlement) []error {
-			return divide(ctx, ss, toSubqueue, f.setAside, f.queue.Settle)
+			return partition(ctx, ss, toSubqueue, f.moveToSubqueues, f.queue.Settle)
 		})
 }
 
 func toSubqueue(s drivers.Settlement) bool { return s.Verdict == drivers.Requeue && s.Subqueue != "" }
 
-// setAside copies messages to their subqueues, then acknowledges the originals.
-func (f fairQueue) setAside(ctx context.Context, ss []drivers.Settlement) []error {
+// moveToSubqueues copies messages to their subqueues, then acknowledges the originals.
+func (f fairQueue) moveToSubqueues(ctx context.Context, ss []drivers.Settlement) []error {
 	ctx, cancel := context.WithTimeout(ctx, sendWait)
 	defer cancel()
 	copies := make([]*outgoing, len(ss))
@@ -174,7 +190,7 @@ func (f fairQueue) setAside(ctx context.Context, ss []drivers.Settlement) []erro
 		copies[i] = &outgoing{}
 		copies[i].msg, copies[i].err = f.copyOf(s)
 	}
-	f.second.publishAll(ctx, copies)
+	f.second.sender.publishAll(ctx, copies)
 	errs := make([]error, len(ss))
 	var next []drivers.Settlement
 	var places []int
@@ -194,8 +210,9 @@ func (f fairQueue) setAside(ctx context.Context, ss []drivers.Settlement) []erro
 	for i, err := range f.queue.Settle(ctx, next) {
 		errs[places[i]] = err
 	}
-	if i := slices.IndexFunc(errs, streamGone); i >= 0 { // so that the next try finds the stream
-		errs[i] = errors.Join(errs[i], f.second.restore(ctx))
+	i := slices.IndexFunc(errs, streamGone)
+	if i >= 0 { // so that the next try finds the stream
+		errs[i] = errors.Join(errs[i], f.second.streams.restore(ctx))
 	}
 	return errs
 }
@@ -205,7 +222,7 @@ var errSettled = errors.New("the delivery is settled")
 // copyOf returns a message as its subqueue stores it. The server drops a second copy of the same message.
 func (f fairQueue) copyOf(s drivers.Settlement) (*nats.Msg, error) {
 	d := s.Delivery
-	t, err := f.token(d)
+	t, err := f.queue.inFlight.token(d)
 	switch {
 	case err != nil:
 		return nil, err
@@ -220,7 +237,7 @@ func (f fairQueue) copyOf(s drivers.Settlement) (*nats.Msg, error) {
 	if err != nil {
 		return nil, err
 	}
-	m := copied(&storedMessage{Subject: f.n.subqueueSubject(s.Subqueue), Header: nats.Header(d.Headers), Data: d.Payload})
+	m := withoutCommands(&storedMessage{Subject: f.queue.n.subqueueSubject(s.Subqueue), Header: nats.Header(d.Headers), Data: d.Payload})
 	h := drivers.Header(m.Header)
 	h.Del(abi.HeaderNotBefore) // it is over, or the message was promoted
 	h.Set(abi.HeaderID, t.messageID)
@@ -228,7 +245,7 @@ func (f fairQueue) copyOf(s drivers.Settlement) (*nats.Msg, error) {
 	h.Set(abi.HeaderEnqueued, d.EnqueuedAt.UTC().Format(time.RFC3339Nano))
 	h.Set(HeaderCarried, string(text))
 	h.Set(headerMsgID, number(t.seq)+"."+stampToken(t.stamp))
-	if !f.dead.fits(m) {
+	if !f.queue.dead.fits(m) {
 		return nil, drivers.ErrTooLarge
 	}
 	return m, nil
@@ -238,7 +255,7 @@ func (f fairQueue) copyOf(s drivers.Settlement) (*nats.Msg, error) {
 func (f fairQueue) Counts(ctx context.Context) (drivers.Counts, error) {
 	c, err := f.queue.Counts(ctx)
 	if err == nil {
-		err = wrap(f.addCounts(ctx, &c), "counts of "+f.n.queue)
+		err = wrap(f.addCounts(ctx, &c), "counts of "+f.queue.n.queue)
 	}
 	return c, err
 }

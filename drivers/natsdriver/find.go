@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	// findMost and findBytes limit what one search reads.
-	findMost  = 10_000
-	findBytes = 64 << 20
+	// maxSearched and maxSearchedBytes limit what one search reads.
+	maxSearched      = 10_000
+	maxSearchedBytes = 64 << 20
 	// findCopies is how many messages a search reads after the first hit. A producer that sent a message twice did
 	// so within a short time.
 	findCopies = 100
@@ -27,8 +27,15 @@ const (
 	findMargin = time.Second
 )
 
-// wanted is what a search looks for.
-type wanted struct {
+// searcher finds waiting messages by their id in one stream, at all priority levels. It can drop or promote them.
+type searcher struct {
+	*scope
+	streams    *streamSetup
+	priorities *priorities
+}
+
+// query is what a search looks for.
+type query struct {
 	id    string
 	sent  time.Time                    // zero if it is not known
 	match func(*drivers.Delivery) bool // nil accepts every message with the id
@@ -40,9 +47,10 @@ var errReady = fmt.Errorf("the message is not delayed: %w", drivers.ErrUnsupport
 // found is a message with the id of the search.
 type found struct {
 	item
-	rec *record // its tally, nil for none
-	rev uint64
-	due time.Time // zero: it is ready
+	tally *tally  // the tallies of the consumer that reads the message
+	rec   *record // its tally, nil for none
+	rev   uint64
+	due   time.Time // zero: it is ready
 	// shared: the message must not be deleted. Other consumers may read the stream, or it forbids deletions.
 	shared bool
 }
@@ -60,19 +68,19 @@ type position struct {
 }
 
 // findWaiting returns the messages that no worker seems to have.
-func (q *queue) findWaiting(ctx context.Context, w wanted) ([]*drivers.Delivery, error) {
-	return q.eachDelayed(ctx, "find", w, nil)
+func (sr *searcher) findWaiting(ctx context.Context, w query) ([]*drivers.Delivery, error) {
+	return sr.eachDelayed(ctx, "find", w, nil)
 }
 
 // dropWaiting deletes delayed messages. If others may read the stream, too, a message is acknowledged instead.
-func (q *queue) dropWaiting(ctx context.Context, w wanted) ([]*drivers.Delivery, error) {
-	return q.eachDelayed(ctx, "drop", w, func(f *found) error {
+func (sr *searcher) dropWaiting(ctx context.Context, w query) ([]*drivers.Delivery, error) {
+	return sr.eachDelayed(ctx, "drop", w, func(f *found) error {
 		var err error
 		switch {
 		case !f.shared:
-			err = q.d.deleteMessage(ctx, q.n.stream, f.t.seq)
+			err = sr.d.deleteMessage(ctx, sr.n.stream, f.t.seq)
 		case f.t.deliveries > 0:
-			_, err = q.d.request(ctx, f.t.reply, ackBody)
+			_, err = sr.d.request(ctx, f.t.reply, ackBody)
 		default: // it cannot be acknowledged before its first delivery
 			err = errReady
 		}
@@ -80,7 +88,7 @@ func (q *queue) dropWaiting(ctx context.Context, w wanted) ([]*drivers.Delivery,
 			return err
 		}
 		if f.rev > 0 {
-			q.tallies().drop(ctx, f.t.q.tallies().key(f.t.seq, f.t.stamp), f.rev)
+			f.tally.drop(ctx, f.tally.key(f.t.seq, f.t.stamp), f.rev)
 		}
 		return nil
 	})
@@ -88,18 +96,19 @@ func (q *queue) dropWaiting(ctx context.Context, w wanted) ([]*drivers.Delivery,
 
 // promoteWaiting first writes to the tally that earlier not-before times are void. Then it replaces the delay at the
 // server by a short one, as the message's last worker could do.
-func (q *queue) promoteWaiting(ctx context.Context, w wanted) ([]*drivers.Delivery, error) {
-	ds, err := q.eachDelayed(ctx, "promote", w, func(f *found) error {
-		rec := f.t.begin()
+func (sr *searcher) promoteWaiting(ctx context.Context, w query) ([]*drivers.Delivery, error) {
+	ds, err := sr.eachDelayed(ctx, "promote", w, func(f *found) error {
+		rec := f.t.initialRecord()
 		if f.rec != nil {
 			rec = f.rec
 		}
-		rec.NotBefore, rec.Now = 0, true
-		key := f.t.q.tallies().key(f.t.seq, f.t.stamp)
-		_, err := q.tallies().put(ctx, key, rec, f.rev)
-		if streamGone(err) && q.o.Create { // no host has read the queue yet
-			if err = q.setupTally(ctx); err == nil {
-				_, err = q.tallies().put(ctx, key, rec, f.rev)
+		rec.NotBefore = 0
+		rec.Now = true
+		key := f.tally.key(f.t.seq, f.t.stamp)
+		_, err := f.tally.put(ctx, key, rec, f.rev)
+		if streamGone(err) && sr.o.Create { // no host has read the queue yet
+			if err = sr.streams.setupTally(ctx); err == nil {
+				_, err = f.tally.put(ctx, key, rec, f.rev)
 			}
 		}
 		if err != nil {
@@ -108,7 +117,7 @@ func (q *queue) promoteWaiting(ctx context.Context, w wanted) ([]*drivers.Delive
 		if f.t.deliveries == 0 { // it has no delay at the server, which will deliver it soon
 			return nil
 		}
-		return q.putBack(ctx, &f.t, minimumDelay)
+		return sr.d.putBack(ctx, f.t.reply, minimumDelay)
 	})
 	if errors.Is(err, errReady) {
 		err = drivers.ErrNotFound
@@ -116,21 +125,13 @@ func (q *queue) promoteWaiting(ctx context.Context, w wanted) ([]*drivers.Delive
 	return ds, err
 }
 
-// tallies returns the tallies, even if the queue only sends.
-func (q *queue) tallies() *tally {
-	if q.tally != nil {
-		return q.tally
-	}
-	return newTally(q.d, q.n, q.log)
-}
-
 // eachDelayed calls then for each message with this id whose delay is not over. A worker may have the others: they
 // are ErrUnsupported, except for FindWaiting.
-func (q *queue) eachDelayed(ctx context.Context, what string, w wanted, then func(*found) error) (ds []*drivers.Delivery, err error) {
-	if q.closing.Load() {
+func (sr *searcher) eachDelayed(ctx context.Context, what string, w query, then func(*found) error) (ds []*drivers.Delivery, err error) {
+	if sr.closing.Load() {
 		return nil, drivers.ErrClosed
 	}
-	fs, err := q.search(ctx, w)
+	fs, err := sr.search(ctx, w)
 	if err != nil {
 		return nil, fmt.Errorf("%s %s: %w", what, w.id, err)
 	}
@@ -147,7 +148,8 @@ func (q *queue) eachDelayed(ctx context.Context, what string, w wanted, then fun
 		} else if f.due.IsZero() && f.t.deliveries > 0 && !f.replayed() {
 			continue // most likely a worker has the message
 		}
-		f.d.NotBefore, f.d.Token = f.due, nil
+		f.d.NotBefore = f.due
+		f.d.Token = nil
 		ds = append(ds, &f.d)
 	}
 	switch {
@@ -162,23 +164,24 @@ func (q *queue) eachDelayed(ctx context.Context, what string, w wanted, then fun
 // search looks for messages with an id in the stream. The stream has no index of ids, but a UUIDv7 tells when its
 // message was sent, and stream:sequence where it is. For other ids the caller may know the time. If not, and if that finds
 // nothing, the search starts with the oldest message.
-func (q *queue) search(ctx context.Context, w wanted) ([]*found, error) {
-	id, sent := w.id, w.sent
-	stream, err := q.d.stream(ctx, q.n.stream)
+func (sr *searcher) search(ctx context.Context, w query) ([]*found, error) {
+	id := w.id
+	sent := w.sent
+	stream, err := sr.d.stream(ctx, sr.n.stream)
 	if err != nil {
 		return nil, err
 	}
-	at, err := q.position(ctx, q.n.consumer)
+	at, err := sr.position(ctx, sr.n.consumer)
 	if err != nil {
 		return nil, err
 	}
 	c := stream.CachedInfo().Config
-	q.noticeLevels(ctx, c)
-	at.shared = (c.Retention != jetstream.WorkQueuePolicy || c.DenyDelete) && !q.n.subqueues()
+	sr.priorities.noticeLevels(ctx, c)
+	at.shared = (c.Retention != jetstream.WorkQueuePolicy || c.DenyDelete) && !sr.n.subqueues()
 	state := stream.CachedInfo().State
-	if number, ok := strings.CutPrefix(id, q.n.stream+":"); ok {
+	if number, ok := strings.CutPrefix(id, sr.n.stream+":"); ok {
 		if seq, err := parseNumber(number); err == nil {
-			fs, _, err := q.scan(ctx, w, seq, seq, at)
+			fs, _, err := sr.scan(ctx, w, seq, seq, at)
 			return fs, err
 		}
 	}
@@ -188,26 +191,34 @@ func (q *queue) search(ctx context.Context, w wanted) ([]*found, error) {
 	if !sent.IsZero() {
 		// Most clocks agree. A second of a busy queue can have more messages than a search reads.
 		for _, skew := range []time.Duration{time.Millisecond, findSkew} {
-			from, err := q.firstSince(ctx, sent.Add(-skew), state)
+			from, err := sr.firstSince(ctx, sent.Add(-skew), state)
 			if err != nil {
 				return nil, err
 			}
-			if fs, _, err := q.scan(ctx, w, from, state.LastSeq, at); err != nil || len(fs) > 0 {
+			if fs, _, err := sr.scan(ctx, w, from, state.LastSeq, at); err != nil || len(fs) > 0 {
 				return fs, err
 			}
 		}
 	}
-	fs, all, err := q.scan(ctx, w, state.FirstSeq, state.LastSeq, at)
+	fs, all, err := sr.scan(ctx, w, state.FirstSeq, state.LastSeq, at)
 	if err == nil && len(fs) == 0 && !all {
 		err = fmt.Errorf("not among the first %d messages, the most that a search reads: %w",
-			findMost, drivers.ErrUnsupported)
+			maxSearched, drivers.ErrUnsupported)
 	}
 	return fs, err
 }
 
-func (q *queue) position(ctx context.Context, consumer string) (position, error) {
+// searched returns the subjects in which to search for a message.
+func (sr *searcher) searched() string {
+	if sr.sharesStream() {
+		return subjectRoot + ">"
+	}
+	return sr.n.subject
+}
+
+func (sr *searcher) position(ctx context.Context, consumer string) (position, error) {
 	at := position{name: consumer}
-	c, err := q.d.consumer(ctx, q.n.stream, consumer)
+	c, err := sr.d.consumer(ctx, sr.n.stream, consumer)
 	switch {
 	case errors.Is(err, jetstream.ErrConsumerNotFound): // no host has read the queue yet
 		return at, nil
@@ -219,11 +230,12 @@ func (q *queue) position(ctx context.Context, consumer string) (position, error)
 }
 
 // firstSince returns the sequence of the first message stored at a time or later.
-func (q *queue) firstSince(ctx context.Context, t time.Time, state jetstream.StreamState) (uint64, error) {
-	low, high := state.FirstSeq, state.LastSeq+1
+func (sr *searcher) firstSince(ctx context.Context, t time.Time, state jetstream.StreamState) (uint64, error) {
+	low := state.FirstSeq
+	high := state.LastSeq + 1
 	for low < high {
 		middle := low + (high-low)/2
-		m, err := q.d.rawMessage(ctx, q.n.stream, getRequest{Seq: middle, NextFor: q.searched()})
+		m, err := sr.d.rawMessage(ctx, sr.n.stream, getRequest{Seq: middle, NextFor: sr.searched()})
 		switch {
 		case isAPIError(err, codeNoMessage):
 			high = middle
@@ -240,13 +252,13 @@ func (q *queue) firstSince(ctx context.Context, t time.Time, state jetstream.Str
 
 // scan reads messages from one sequence to another, within the limits of a search. all is true if it reached the
 // end.
-func (q *queue) scan(ctx context.Context, w wanted, from, to uint64, at position) (fs []*found, all bool, err error) {
+func (sr *searcher) scan(ctx context.Context, w query, from, to uint64, at position) (fs []*found, all bool, err error) {
 	size := 0
-	for left := findMost; left > 0; left-- {
+	for left := maxSearched; left > 0; left-- {
 		if from > to {
 			return fs, true, nil
 		}
-		m, err := q.d.rawMessage(ctx, q.n.stream, getRequest{Seq: from, NextFor: q.searched()})
+		m, err := sr.d.rawMessage(ctx, sr.n.stream, getRequest{Seq: from, NextFor: sr.searched()})
 		if isAPIError(err, codeNoMessage) || err == nil && m.Seq > to {
 			return fs, true, nil
 		}
@@ -254,8 +266,9 @@ func (q *queue) scan(ctx context.Context, w wanted, from, to uint64, at position
 			return nil, false, err
 		}
 		var f *found
-		if lane := q.laneOf(m.Subject); lane != nil {
-			f, err = lane.read(ctx, w.id, m, at)
+		lv := sr.priorities.levelOf(m.Subject)
+		if lv != nil {
+			f, err = sr.read(ctx, lv, w.id, m, at)
 		}
 		if err != nil {
 			return nil, false, err
@@ -266,7 +279,7 @@ func (q *queue) scan(ctx context.Context, w wanted, from, to uint64, at position
 		}
 		from = m.Seq + 1
 		size += len(m.Data)
-		if size > findBytes {
+		if size > maxSearchedBytes {
 			break
 		}
 	}
@@ -274,32 +287,32 @@ func (q *queue) scan(ctx context.Context, w wanted, from, to uint64, at position
 }
 
 // read decodes a stored message as if it had been delivered. It returns nil if the message has another id.
-func (q *queue) read(ctx context.Context, id string, m *storedMessage, at position) (*found, error) {
-	f := &found{shared: at.shared}
+func (sr *searcher) read(ctx context.Context, lv *level, id string, m *storedMessage, at position) (*found, error) {
+	f := &found{tally: lv.tally, shared: at.shared}
 	stamp := m.Time.UnixNano()
 	reply := func(deliveries uint64) string {
-		return fmt.Sprintf("$JS.ACK.%s.%s.%d.%d.%d.%d.0", q.n.stream, at.name, deliveries, m.Seq, at.Consumer,
+		return fmt.Sprintf("$JS.ACK.%s.%s.%d.%d.%d.%d.0", sr.n.stream, at.name, deliveries, m.Seq, at.Consumer,
 			stamp)
 	}
 	msg := &nats.Msg{Subject: m.Subject, Header: m.Header, Data: m.Data, Reply: reply(0)}
-	if err := q.fill(&f.item, &arrival{msg: msg, at: time.Now()}); err != nil || f.d.ID != id {
+	if err := lv.decoder.fill(&f.item, &arrival{msg: msg, at: time.Now()}); err != nil || f.d.ID != id {
 		return nil, err
 	}
-	rec, rev, err := q.tallies().get(ctx, q.tallies().key(m.Seq, stamp))
+	rec, rev, err := lv.tally.get(ctx, lv.tally.key(m.Seq, stamp))
 	if err != nil && !isAPIError(err, codeStreamNotFound) {
 		return nil, err
 	}
 	if rec != nil && rec.V > recordVersion {
 		return nil, fmt.Errorf("a newer version of guesthand wrote its tally: %w", drivers.ErrUnsupported)
 	}
-	if q.n.subqueues() {
-		q.asSent(&f.d)
-		if at, err = q.position(ctx, subqueueConsumer(subqueueOf(m.Subject))); err != nil {
+	if sr.n.subqueues() {
+		lv.decoder.restoreOriginal(&f.d)
+		if at, err = sr.position(ctx, subqueueConsumer(subqueueOf(m.Subject))); err != nil {
 			return nil, err
 		}
 	}
-	if q.levels.main != nil {
-		if at, err = q.position(ctx, q.n.consumer); err != nil {
+	if lv.isLevel {
+		if at, err = sr.position(ctx, lv.n.consumer); err != nil {
 			return nil, err
 		}
 	}

@@ -21,7 +21,7 @@ import (
 const (
 	// A probe has two such conditions: the id of the stream's last message, and a rollup. Newer clusters check only
 	// the rollup before they replicate a message, and nats-server 2.10 does not answer an invalid rollup.
-	impossible = "probe"
+	impossibleCondition = "probe"
 	// defaultWindow is the server's default for a stream's duplicate window.
 	defaultWindow = 2 * time.Minute
 	// metaKeys marks a stream whose creator sends keys with their jobs. The first version cannot have made it.
@@ -56,10 +56,10 @@ func (f *formerKeys) watch(d *drivers.Delivery) {
 	}
 }
 
-// dropFormer gives each message whose key the stream has in the former form the server's answer for a duplicate. If a
+// markFormerDuplicates gives each message whose key the stream has in the former form the server's answer for a duplicate. If a
 // probe gets no answer, its message is sent: a duplicate is better than a refusal.
-func (q *queue) dropFormer(ctx context.Context, ms []*outgoing) {
-	if !q.former.possible(q.window) {
+func (sn *sender) markFormerDuplicates(ctx context.Context, ms []*outgoing) {
+	if !sn.former.possible(sn.streams.window) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
@@ -70,12 +70,12 @@ func (q *queue) dropFormer(ctx context.Context, ms []*outgoing) {
 		if m.err != nil || m.ack != nil || key == "" {
 			continue
 		}
-		q.d.awaitConnection(ctx, requestTimeout)
-		probe, err := q.publish(ctx, &nats.Msg{Subject: m.msg.Subject,
-			Header: nats.Header{headerMsgID: {keyNamespace + key}, headerRollup: {impossible},
-				jetstream.ExpectedLastMsgIDHeader: {impossible}}})
+		sn.d.awaitConnection(ctx, requestTimeout)
+		probe, err := sn.publish(ctx, &nats.Msg{Subject: m.msg.Subject,
+			Header: nats.Header{headerMsgID: {keyNamespace + key}, headerRollup: {impossibleCondition},
+				jetstream.ExpectedLastMsgIDHeader: {impossibleCondition}}})
 		if err != nil {
-			q.logUnprobed(err)
+			sn.logUnprobed(err)
 			break
 		}
 		probes[m] = probe
@@ -84,14 +84,15 @@ func (q *queue) dropFormer(ctx context.Context, ms []*outgoing) {
 		var refused *jetstream.APIError
 		switch ack, err := confirmed(ctx, probe); {
 		case err == nil && ack.Duplicate && ack.Sequence > 0: // a cluster can answer 0 for the id of an earlier probe
-			m.ack, m.tries = ack, 1
-			q.former.note()
+			m.ack = ack
+			m.tries = 1
+			sn.former.note()
 		case err != nil && !errors.As(err, &refused):
-			q.logUnprobed(err)
+			sn.logUnprobed(err)
 		}
 	}
 }
 
-func (q *queue) logUnprobed(err error) {
-	q.log.Debug("could not look for a key of an older host", slog.Any("error", err))
+func (sn *sender) logUnprobed(err error) {
+	sn.log.Debug("could not look for a key of an older host", slog.Any("error", err))
 }

@@ -13,7 +13,7 @@ func TestGrouped(t *testing.T) {
 			ends := map[time.Time]bool{}
 			for i := range time.Duration(1000) {
 				asked := d + i*d/1000
-				got := grouped(asked)
+				got := roundDelay(asked)
 				if late := got - asked; late < 0 || late > min(max(asked/20, time.Millisecond), 1100*time.Millisecond) {
 					t.Fatalf("%s became %s", asked, got)
 				}

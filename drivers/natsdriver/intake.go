@@ -16,36 +16,37 @@ type intake struct {
 }
 
 // checkIntake returns a function that refuses a subject if the stream would not keep a new message for this queue.
-func (q *queue) checkIntake(ctx context.Context) func(subject string) error {
-	if q.intake.never != nil || !q.intake.interest {
-		return func(string) error { return q.intake.never }
+func (st *streamSetup) checkIntake(ctx context.Context) func(subject string) error {
+	if st.intake.never != nil || !st.intake.interest {
+		return func(string) error { return st.intake.never }
 	}
-	stream, filters, failed := q.ensureInterest(ctx)
+	stream, filters, failed := st.ensureInterest(ctx)
 	return func(subject string) error {
 		err := failed
-		if stored := storedAs(stream, subject); err == nil && !coveredBy(filters, stored) {
+		stored := storedAs(stream, subject)
+		if err == nil && !coveredBy(filters, stored) {
 			err = fmt.Errorf("it reads only %q: add %s to its filters", filters, stored)
 		}
-		return wrap(err, "stream "+q.n.stream+" keeps only messages that a consumer waits for (retention interest): "+
-			"consumer "+q.n.consumer)
+		return wrap(err, "stream "+st.n.stream+" keeps only messages that a consumer waits for (retention interest): "+
+			"consumer "+st.n.consumer)
 	}
 }
 
 // ensureInterest makes sure that the consumer exists, and returns the subjects that it reads. It asks each time, because
 // the consumer can be deleted or expire.
-func (q *queue) ensureInterest(ctx context.Context) (c jetstream.StreamConfig, filters []string, err error) {
-	q.d.awaitConnection(ctx, requestTimeout)
-	stream, err := q.d.stream(ctx, q.n.stream)
+func (st *streamSetup) ensureInterest(ctx context.Context) (c jetstream.StreamConfig, filters []string, err error) {
+	st.d.awaitConnection(ctx, requestTimeout)
+	stream, err := st.d.stream(ctx, st.n.stream)
 	if err != nil {
 		return c, nil, err
 	}
-	cons, err := q.d.consumer(ctx, q.n.stream, q.n.consumer)
+	cons, err := st.d.consumer(ctx, st.n.stream, st.n.consumer)
 	if errors.Is(err, jetstream.ErrConsumerNotFound) {
-		if !q.o.Create {
-			return c, nil, fmt.Errorf("%w: create it, or set create = true", errGone)
+		if !st.o.Create {
+			return c, nil, fmt.Errorf("%w: create it, or set create = true", errConsumerMissing)
 		}
-		if cons, err = q.newConsumer(ctx, stream); errors.Is(err, jetstream.ErrConsumerExists) {
-			cons, err = q.d.consumer(ctx, q.n.stream, q.n.consumer)
+		if cons, err = st.newConsumer(ctx, stream); errors.Is(err, jetstream.ErrConsumerExists) {
+			cons, err = st.d.consumer(ctx, st.n.stream, st.n.consumer)
 		}
 	}
 	if err != nil {

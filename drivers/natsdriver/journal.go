@@ -64,7 +64,8 @@ func (d *Driver) session(stream, consumer string) (*session, error) {
 	key := stream + "." + consumer
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if s := d.sessions[key]; s != nil {
+	s := d.sessions[key]
+	if s != nil {
 		s.refs++
 		return s, nil
 	}
@@ -72,7 +73,7 @@ func (d *Driver) session(stream, consumer string) (*session, error) {
 	if err != nil {
 		return nil, fmt.Errorf("journal of started messages: %w", err)
 	}
-	s := &session{key: key, journal: j, refs: 1, first: map[uint64]uint64{}}
+	s = &session{key: key, journal: j, refs: 1, first: map[uint64]uint64{}}
 	d.sessions[key] = s
 	return s, nil
 }
@@ -129,8 +130,7 @@ func (s *session) forget(seq uint64) {
 }
 
 // recover counts a stall for each message that had started when the last process died, once per session.
-func (q *queue) recover(ctx context.Context, lastSeq uint64) error {
-	s := q.session
+func (s *session) recover(ctx context.Context, tl *tally, lastSeq uint64) error {
 	s.ready.Do(func() {
 		s.mark = lastSeq
 		unclean, started := s.journal.Unclean()
@@ -138,9 +138,9 @@ func (q *queue) recover(ctx context.Context, lastSeq uint64) error {
 			return
 		}
 		s.raise = lastSeq
-		s.err = inParallel(len(started), func(i int) error { return q.addStall(ctx, started[i]) })
+		s.err = inParallel(len(started), func(i int) error { return tl.addStall(ctx, started[i]) })
 		if s.err == nil && len(started) > 0 {
-			q.log.Warn("the last process did not end cleanly, its started runs count as stalls",
+			tl.log.Warn("the last process did not end cleanly, its started runs count as stalls",
 				slog.Int("count", len(started)))
 		}
 	})
@@ -153,8 +153,7 @@ func (d *Driver) countStalls(ctx context.Context, n names, lastSeq uint64) error
 	if err != nil || s == nil {
 		return err
 	}
-	q := &queue{d: d, n: n, log: d.log, session: s, tally: newTally(d, n, d.log), writer: newWriter()}
-	if err = q.recover(ctx, lastSeq); err == nil {
+	if err = s.recover(ctx, newTally(&scope{d: d, n: n, log: d.log}), lastSeq); err == nil {
 		err = s.journal.Recovered()
 	}
 	return errors.Join(err, d.release(s))
@@ -162,22 +161,22 @@ func (d *Driver) countStalls(ctx context.Context, n names, lastSeq uint64) error
 
 // addStall counts a run that the end of the process cut off, unless the message was settled or the stall was
 // counted before.
-func (q *queue) addStall(ctx context.Context, s Started) error {
-	m, err := q.d.rawMessage(ctx, q.n.stream, byNumber(s.Seq))
+func (tl *tally) addStall(ctx context.Context, s Started) error {
+	m, err := tl.d.rawMessage(ctx, tl.n.stream, byNumber(s.Seq))
 	if isAPIError(err, codeNoMessage) || err == nil && m.Time.UnixNano() != s.Stamp {
 		return nil // it was finished
 	}
 	if err != nil {
 		return err
 	}
-	key := q.tally.key(s.Seq, s.Stamp)
+	key := tl.key(s.Seq, s.Stamp)
 	for range casTries {
-		rec, rev, err := q.tally.get(ctx, key)
+		rec, rev, err := tl.get(ctx, key)
 		if err != nil {
 			return err
 		}
 		if rec == nil {
-			rec = q.arrivedWith(&drivers.Delivery{Headers: drivers.Header(m.Header)})
+			rec = tl.carriedRecord(&drivers.Delivery{Headers: drivers.Header(m.Header)})
 		}
 		if rec == nil {
 			rec = &record{Carried: records.Carried{Prior: drivers.Header(m.Header).Count(abi.HeaderPrior)}}
@@ -187,9 +186,10 @@ func (q *queue) addStall(ctx context.Context, s Started) error {
 		}
 		rec.Stalls++
 		rec.Unreported = 1
-		rec.E, rec.N = s.Epoch, s.Delivered
-		rec.W = q.writer
-		if _, err = q.tally.put(ctx, key, rec, rev); !isConflict(err) {
+		rec.E = s.Epoch
+		rec.N = s.Delivered
+		rec.W = tl.writer
+		if _, err = tl.put(ctx, key, rec, rev); !isConflict(err) {
 			return err
 		}
 	}

@@ -25,38 +25,39 @@ type SentKey struct {
 }
 
 // keySum includes when the stream was made, because a new stream of the same name has no keys.
-func (q *queue) keySum(m *outgoing) [16]byte {
-	sum := sha256.Sum256(fmt.Appendf(nil, "%s %d %s", q.n.stream, q.inc.Load().stream, m.msg.Header.Get(headerMsgID)))
+func (sn *sender) keySum(m *outgoing) [16]byte {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%s %d %s", sn.n.stream, sn.inc.Load().stream, m.msg.Header.Get(headerMsgID)))
 	return [16]byte(sum[:])
 }
 
-// dropRemembered gives each message whose key the server has forgotten the server's answer for a duplicate.
-func (q *queue) dropRemembered(ms []*outgoing) {
-	if q.d.o.Keys == nil {
+// markKnownDuplicates gives each message whose key the server has forgotten the server's answer for a duplicate.
+func (sn *sender) markKnownDuplicates(ms []*outgoing) {
+	if sn.d.o.Keys == nil {
 		return
 	}
 	for _, m := range ms {
 		if m.err != nil || m.key == "" {
 			continue
 		}
-		if k, found := q.d.o.Keys.Earlier(q.keySum(m)); found {
-			m.ack, m.tries = &jetstream.PubAck{Duplicate: true, Sequence: k.Seq}, 1
+		if k, found := sn.d.o.Keys.Earlier(sn.keySum(m)); found {
+			m.ack = &jetstream.PubAck{Duplicate: true, Sequence: k.Seq}
+			m.tries = 1
 		}
 	}
 }
 
 // remember notes the keys of the messages that were stored.
-func (q *queue) remember(ms []*outgoing) {
-	if q.d.o.Keys == nil {
+func (sn *sender) remember(ms []*outgoing) {
+	if sn.d.o.Keys == nil {
 		return
 	}
 	var keys []SentKey
 	for _, m := range ms {
 		if m.key != "" && m.ack != nil && !m.ack.Duplicate {
-			keys = append(keys, SentKey{Sum: q.keySum(m), Seq: m.ack.Sequence, Until: time.Now().Add(q.window)})
+			keys = append(keys, SentKey{Sum: sn.keySum(m), Seq: m.ack.Sequence, Until: time.Now().Add(sn.streams.window)})
 		}
 	}
 	if len(keys) > 0 {
-		q.d.o.Keys.Remember(keys)
+		sn.d.o.Keys.Remember(keys)
 	}
 }

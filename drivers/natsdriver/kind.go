@@ -35,7 +35,9 @@ var Kind = drivers.Kind{
 		if s.Text("credentials") != "" && s.Text("user") != "" {
 			return "credentials", errors.New("cannot be used together with user and password; remove one of them")
 		}
-		switch cert, key := s.Text("cert"), s.Text("key"); {
+		cert := s.Text("cert")
+		key := s.Text("key")
+		switch {
 		case cert != "" && key == "":
 			return "cert", errors.New("needs the file with its private key; add key")
 		case cert == "" && key != "":

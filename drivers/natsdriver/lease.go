@@ -1,12 +1,14 @@
 package natsdriver
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
 	"maps"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -22,6 +24,38 @@ const metaLease = "guesthand-lease"
 
 // leaseCheck is the longest time between two checks of the consumer's lease.
 const leaseCheck = 5 * time.Second
+
+// lease knows how long the leases of a consumer's deliveries last, and changes that time to the configured one.
+type lease struct {
+	*scope
+	tally   *tally
+	session *session // nil without a journal
+
+	// The setup and the maintenance write these two durations, and all parts read them.
+	ackWait atomic.Int64 // see length
+	renewBy atomic.Int64 // see renewal
+
+	// Only the maintenance uses these fields.
+	checked   time.Time     // when the consumer was last read
+	announced time.Duration // the shorter lease that was announced then, or 0
+	since     time.Time     // when that announcement was first seen
+}
+
+func newLease(sc *scope, tally *tally, session *session) *lease {
+	ls := &lease{scope: sc, tally: tally, session: session}
+	ls.ackWait.Store(int64(sc.o.Lease))
+	return ls
+}
+
+// length returns how long the server waits for a settlement before it delivers a message again.
+func (ls *lease) length() time.Duration { return time.Duration(ls.ackWait.Load()) }
+
+// renewal returns the lease by which hosts must plan their renewals: length, or a shorter lease that a host has
+// announced. It is 0 until the consumer has been read.
+func (ls *lease) renewal() time.Duration { return time.Duration(ls.renewBy.Load()) }
+
+// reported returns the lease for drivers.Info.
+func (ls *lease) reported() time.Duration { return cmp.Or(ls.renewal(), ls.o.Lease) }
 
 // leaseOf returns the consumer's lease. If the consumer has a back-off, that is the lease.
 func leaseOf(c jetstream.ConsumerConfig) time.Duration {
@@ -44,54 +78,54 @@ func announced(c jetstream.ConsumerConfig) time.Duration {
 	return d
 }
 
-// takeLease makes the queue renew by the consumer's lease, or by a shorter one that was announced.
-func (q *queue) takeLease(c jetstream.ConsumerConfig) {
+// adopt makes the queue renew by the consumer's lease, or by a shorter one that was announced.
+func (ls *lease) adopt(c jetstream.ConsumerConfig) {
 	has := leaseOf(c)
 	renewBy := has
-	if a := announced(c); a > 0 {
+	a := announced(c)
+	if a > 0 {
 		renewBy = min(has, a)
 	}
-	q.ackWait.Store(int64(has))
-	if old := time.Duration(q.lease.Swap(int64(renewBy))); old != 0 && old != renewBy {
-		q.log.Info("the lease of this queue has changed", slog.Duration("from", old), slog.Duration("to", renewBy))
+	ls.ackWait.Store(int64(has))
+	old := time.Duration(ls.renewBy.Swap(int64(renewBy)))
+	if old != 0 && old != renewBy {
+		ls.log.Info("the lease of this queue has changed", slog.Duration("from", old), slog.Duration("to", renewBy))
 	}
 }
 
-// mayConfigure reports whether this queue may change the settings of what guesthand made earlier.
-func (q *queue) mayConfigure() bool { return q.o.Create && !q.o.SendOnly && !q.o.KeepSettings }
-
-// wantsOther reports whether the configured lease differs from the one that a consumer of ours has, or will have.
-func (q *queue) wantsOther(c jetstream.ConsumerConfig) bool {
+// needsChange reports whether the configured lease differs from the one that a consumer of ours has, or will have.
+func (ls *lease) needsChange(c jetstream.ConsumerConfig) bool {
 	has := c.AckWait
-	if a := announced(c); a > 0 {
+	a := announced(c)
+	if a > 0 {
 		has = a
 	}
-	return ours(c.Metadata) && len(c.BackOff) == 0 && has != q.o.Lease
+	return ours(c.Metadata) && len(c.BackOff) == 0 && has != ls.o.Lease
 }
 
 // setLease sets the consumer's lease to the configured one. With announce, a shorter one is only announced.
-func (q *queue) setLease(ctx context.Context, c jetstream.ConsumerConfig, announce bool,
+func (ls *lease) setLease(ctx context.Context, c jetstream.ConsumerConfig, announce bool,
 ) (*jetstream.ConsumerInfo, error) {
 	had := c.AckWait
 	c.Metadata = maps.Clone(c.Metadata)
-	if announce && q.o.Lease < c.AckWait {
-		c.Metadata[metaLease] = q.o.Lease.String()
+	if announce && ls.o.Lease < c.AckWait {
+		c.Metadata[metaLease] = ls.o.Lease.String()
 	} else {
 		delete(c.Metadata, metaLease)
-		c.AckWait = q.o.Lease
+		c.AckWait = ls.o.Lease
 	}
-	cons, err := q.d.js.UpdateConsumer(ctx, q.n.stream, c)
+	cons, err := ls.d.js.UpdateConsumer(ctx, ls.n.stream, c)
 	if err != nil {
-		return nil, fmt.Errorf("set the lease of consumer %s: %w", q.n.consumer, err)
+		return nil, fmt.Errorf("set the lease of consumer %s: %w", ls.n.consumer, err)
 	}
 	// The answer to the update may describe the consumer as it was before.
 	info, err := cons.Info(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("consumer %s: %w", q.n.consumer, err)
+		return nil, fmt.Errorf("consumer %s: %w", ls.n.consumer, err)
 	}
 	if info.NumAckPending > 0 && info.Config.AckWait != had {
-		if err := q.delayAgain(ctx, info); err != nil {
-			q.log.Warn("delayed messages may come late by the difference between the old lease and the new one",
+		if err := ls.delayAgain(ctx, info); err != nil {
+			ls.log.Warn("delayed messages may come late by the difference between the old lease and the new one",
 				slog.Duration("old", had), slog.Duration("new", info.Config.AckWait), slog.Any("error", err))
 		}
 	}
@@ -100,22 +134,23 @@ func (q *queue) setLease(ctx context.Context, c jetstream.ConsumerConfig, announ
 
 // delayAgain repeats the delay of each delayed message. The server stores a delay relative to the end of the lease,
 // so another lease moves it.
-func (q *queue) delayAgain(ctx context.Context, c *jetstream.ConsumerInfo) error {
+func (ls *lease) delayAgain(ctx context.Context, c *jetstream.ConsumerInfo) error {
 	type waiting struct {
 		reply string
 		until time.Time
 	}
 	var ws []waiting
-	now, alone := time.Now(), q.onlyReader()
-	o := scanOptions{stream: q.tally.stream, filter: q.tally.prefix + ">", from: 1, headersOnly: true}
-	err := q.d.scan(ctx, o, func(m jetstream.Msg, _ *jetstream.MsgMetadata) bool {
-		seq, stamp, isTally := strings.Cut(strings.TrimPrefix(m.Subject(), q.tally.prefix), ".")
+	now := time.Now()
+	alone := ls.isOnlyReader()
+	o := scanOptions{stream: ls.tally.stream, filter: ls.tally.prefix + ">", from: 1, headersOnly: true}
+	err := ls.d.scan(ctx, o, func(m jetstream.Msg, _ *jetstream.MsgMetadata) bool {
+		seq, stamp, isTally := strings.Cut(strings.TrimPrefix(m.Subject(), ls.tally.prefix), ".")
 		ms, err := strconv.ParseInt(m.Headers().Get(headerNotBefore), 10, 64)
 		until := time.UnixMilli(ms + 1)
 		// Messages that were put back without a delay wait, too, unless another host has them by now.
 		if isTally && (alone || err == nil && until.After(now)) {
 			// The server finds the message by its sequence. The other numbers only have to be possible.
-			reply := fmt.Sprintf("$JS.ACK.%s.%s.1.%s.%d.%s.0", q.n.stream, q.n.consumer, seq, c.Delivered.Consumer,
+			reply := fmt.Sprintf("$JS.ACK.%s.%s.1.%s.%d.%s.0", ls.n.stream, ls.n.consumer, seq, c.Delivered.Consumer,
 				stamp)
 			ws = append(ws, waiting{reply, until})
 		}
@@ -125,53 +160,48 @@ func (q *queue) delayAgain(ctx context.Context, c *jetstream.ConsumerInfo) error
 		return err
 	}
 	return inParallel(len(ws), func(i int) error {
-		return q.putBack(ctx, &token{reply: ws[i].reply}, time.Until(ws[i].until))
+		return ls.d.putBack(ctx, ws[i].reply, time.Until(ws[i].until))
 	})
 }
 
-// onlyReader reports whether no worker can have messages of this consumer: the server is in this process, this
+// isOnlyReader reports whether no worker can have messages of this consumer: the server is in this process, this
 // queue is just being opened, and no other queue uses the consumer.
-func (q *queue) onlyReader() bool {
-	if q.session == nil || q.inc.Load() != nil {
+func (ls *lease) isOnlyReader() bool {
+	if ls.session == nil || ls.inc.Load() != nil {
 		return false
 	}
-	q.d.mu.Lock()
-	defer q.d.mu.Unlock()
-	return q.session.refs == 1
-}
-
-// leaseWatch is the state of watchLease between two calls.
-type leaseWatch struct {
-	checked   time.Time
-	announced time.Duration
-	since     time.Time // when announced was first seen
+	ls.d.mu.Lock()
+	defer ls.d.mu.Unlock()
+	return ls.session.refs == 1
 }
 
 // watchLease adopts a lease that another host or a tool has set. It also sets the lease that this host announced,
 // once all hosts must have read it.
-func (q *queue) watchLease(w *leaseWatch) error {
+func (ls *lease) watchLease() error {
 	now := time.Now()
-	if now.Sub(w.checked) < min(time.Duration(q.lease.Load())/3, leaseCheck) || !q.d.nc.IsConnected() {
+	if now.Sub(ls.checked) < min(ls.renewal()/3, leaseCheck) || !ls.d.nc.IsConnected() {
 		return nil
 	}
-	w.checked = now
+	ls.checked = now
 	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
 	defer cancel()
-	cons, err := q.d.consumer(ctx, q.n.stream, q.n.consumer)
+	cons, err := ls.d.consumer(ctx, ls.n.stream, ls.n.consumer)
 	if err != nil {
 		return err
 	}
 	c := cons.CachedInfo().Config
-	q.takeLease(c)
-	if a := announced(c); a != w.announced {
-		w.announced, w.since = a, now
+	ls.adopt(c)
+	a := announced(c)
+	if a != ls.announced {
+		ls.announced = a
+		ls.since = now
 	}
-	if w.announced != q.o.Lease || !q.mayConfigure() || now.Sub(w.since) < c.AckWait {
+	if ls.announced != ls.o.Lease || !ls.mayConfigure() || now.Sub(ls.since) < c.AckWait {
 		return nil
 	}
-	info, err := q.setLease(ctx, c, false)
+	info, err := ls.setLease(ctx, c, false)
 	if err == nil {
-		q.takeLease(info.Config)
+		ls.adopt(info.Config)
 	}
 	return err
 }

@@ -1,7 +1,6 @@
 package natsdriver
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -31,14 +30,34 @@ var (
 		drivers.ErrUnsupported)
 )
 
-// levels holds a queue's state for priorities.
-type levels struct {
-	main    *queue                // for a lane, the queue that it belongs to; else nil
-	lanes   atomic.Pointer[lanes] // nil until they are open
-	opening sync.Mutex            // held while lanes are opened or closed
+// priorities opens the levels high and low of a main queue when they are needed, and divides calls among the levels.
+type priorities struct {
+	*scope
+	normal *level // the main queue's own consumer
+	// openLevel opens the consumer of the level high or low, which has the names in the options.
+	openLevel func(context.Context, drivers.QueueOptions) (*level, error)
+
+	levels  atomic.Pointer[levelSet] // nil until the levels high and low are open
+	opening sync.Mutex               // locked while the levels are opened or closed
 	warning sync.Once
 	turns   drivers.Turns // only Receive uses it
 }
+
+// level is the consumer of one priority, with the parts that read from it.
+type level struct {
+	*scope
+	streams  *streamSetup
+	tally    *tally
+	lease    *lease
+	decoder  *decoder
+	receiver *receiver
+	settler  *settler
+	counter  *counter
+	close    func(context.Context) error // nil for the level normal, which the main queue closes itself
+}
+
+// levelSet has the consumer of each priority.
+type levelSet [drivers.Levels]*level
 
 // levelSubject returns what a subject below subjectRoot is called at a level. No queue's name begins with an underscore.
 func levelSubject(subject string, l drivers.Level) string {
@@ -50,128 +69,187 @@ func hasLevels(c jetstream.StreamConfig, subject string) bool {
 	return slices.Contains(c.Subjects, levelSubject(subject, drivers.High))
 }
 
-// mayHaveLevels reports whether the queue has the default names. Lanes and subqueues do not.
-func (q *queue) mayHaveLevels() bool {
-	return cmp.Or(q.o.Names[nameStream], q.o.Names[nameSubject], q.o.Names[nameConsumer]) == ""
-}
-
-// sharesStream reports whether the queue is one of several levels.
-func (q *queue) sharesStream() bool { return q.levels.main != nil || q.levels.lanes.Load() != nil }
-
 // atLevel returns the subject for a message with these headers. It adds the levels if necessary.
-func (q *queue) atLevel(ctx context.Context, subject string, h drivers.Header) (string, error) {
+func (pr *priorities) atLevel(ctx context.Context, subject string, h drivers.Header) (string, error) {
 	l := h.Level()
-	if l == drivers.Normal || !q.info.Caps.Priorities {
+	if l == drivers.Normal || !pr.normal.streams.hasPriorities {
 		return subject, nil
 	}
-	return levelSubject(subject, l), q.openLanes(ctx)
+	return levelSubject(subject, l), pr.open(ctx)
 }
 
 // noticeLevels opens the lanes if the stream has their subjects. If that fails, the level normal still works.
-func (q *queue) noticeLevels(ctx context.Context, c jetstream.StreamConfig) {
-	if !q.mayHaveLevels() || !hasLevels(c, q.n.subject) {
+func (pr *priorities) noticeLevels(ctx context.Context, c jetstream.StreamConfig) {
+	if !pr.mayHaveLevels() || !hasLevels(c, pr.n.subject) {
 		return
 	}
-	if err := q.openLanes(ctx); err != nil && ctx.Err() == nil && !errors.Is(err, drivers.ErrClosed) {
-		q.levels.warning.Do(func() {
-			q.log.Warn("could not read the priorities high and low, retrying", slog.Any("error", err))
+	if err := pr.open(ctx); err != nil && ctx.Err() == nil && !errors.Is(err, drivers.ErrClosed) {
+		pr.warning.Do(func() {
+			pr.log.Warn("could not read the priorities high and low, retrying", slog.Any("error", err))
 		})
 	}
 }
 
-// watchLevels runs until the lanes are open or the queue is closed.
-func (q *queue) watchLevels() {
-	ctx, cancel := context.WithCancel(context.Background())
-	q.working.Go(func() {
-		<-q.done
-		cancel()
-	})
-	for q.levels.lanes.Load() == nil && pause(ctx, levelsEvery) == nil {
-		if s, err := q.d.stream(ctx, q.n.stream); err != nil {
-			q.log.Debug("could not look for priorities, retrying", slog.Any("error", err))
+// watch checks regularly whether another host has added the levels. It returns when they are open, or when ctx ends.
+func (pr *priorities) watch(ctx context.Context) {
+	for pr.levels.Load() == nil && pause(ctx, levelsEvery) == nil {
+		if s, err := pr.d.stream(ctx, pr.n.stream); err != nil {
+			pr.log.Debug("could not look for priorities, retrying", slog.Any("error", err))
 		} else {
-			q.noticeLevels(ctx, s.CachedInfo().Config)
+			pr.noticeLevels(ctx, s.CachedInfo().Config)
 		}
 	}
 }
 
-// openLanes does nothing if they are open.
-func (q *queue) openLanes(ctx context.Context) error {
-	q.levels.opening.Lock()
-	defer q.levels.opening.Unlock()
-	if q.closing.Load() {
+// open opens the levels high and low, unless they are open already.
+func (pr *priorities) open(ctx context.Context) error {
+	pr.opening.Lock()
+	defer pr.opening.Unlock()
+	if pr.closing.Load() {
 		return drivers.ErrClosed
 	}
-	if q.levels.lanes.Load() != nil {
+	if pr.levels.Load() != nil {
 		return nil
 	}
-	all := &lanes{drivers.Normal: q}
-	if err := q.fillLanes(ctx, all); err != nil {
+	all := &levelSet{drivers.Normal: pr.normal}
+	if err := pr.openOthers(ctx, all); err != nil {
 		return errors.Join(wrap(err, "set up priorities"), all.close(ctx))
 	}
-	q.levels.lanes.Store(all)
-	q.pump.signal()
+	pr.levelsOpen.Store(true)
+	pr.levels.Store(all)
+	pr.normal.receiver.pump.signal()
 	return nil
 }
 
-func (q *queue) fillLanes(ctx context.Context, all *lanes) (err error) {
-	newLane := func(ctx context.Context, o drivers.QueueOptions) (*queue, error) { return q.d.newQueueOf(ctx, o, q) }
+// openOthers adds the levels high and low to all. After an error, all has the levels that were opened.
+func (pr *priorities) openOthers(ctx context.Context, all *levelSet) (err error) {
 	for _, l := range otherLevels {
-		o := q.o
-		o.Names = map[string]string{nameSubject: levelSubject(q.n.subject, l), nameConsumer: consumerName + "-" + l.String(),
-			nameDeadStream: q.n.deadStream}
-		if all[l], err = q.d.queues.Open(ctx, o, o.Worker, newLane); err != nil {
+		o := pr.o
+		o.Names = map[string]string{nameSubject: levelSubject(pr.n.subject, l), nameConsumer: consumerName + "-" + l.String(),
+			nameDeadStream: pr.n.deadStream}
+		if all[l], err = pr.openLevel(ctx, o); err != nil {
 			return err
 		}
 	}
-	if !q.o.SendOnly {
+	if !pr.o.SendOnly {
 		return nil
 	}
-	for _, lane := range all { // Counts needs the consumers, and perhaps no host has run yet
-		if _, _, err := lane.ensureInterest(ctx); err != nil {
+	for _, lv := range all { // Counts needs the consumers, and perhaps no host has created them yet
+		if _, _, err := lv.streams.ensureInterest(ctx); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// setupLevels is setupStream with the subjects of all levels. It first limits the queue's own consumer to its subject.
-func (q *queue) setupLevels(ctx context.Context) (*jetstream.StreamInfo, error) {
-	info, err := q.setupStream(ctx)
-	if err != nil || !q.o.Create {
-		return info, err
-	}
-	cons, err := q.d.consumer(ctx, q.n.stream, q.n.consumer)
-	if err == nil {
-		if c := cons.CachedInfo().Config; c.FilterSubject == "" && len(c.FilterSubjects) == 0 {
-			c.FilterSubject = q.n.subject
-			_, err = q.d.js.UpdateConsumer(ctx, q.n.stream, c)
+// receive returns up to max deliveries from the open levels, in the order of their turns. If no level has a message, it
+// waits until there may be some, and returns none. The caller has entered the receiver of the level normal.
+func (pr *priorities) receive(ctx context.Context, max int) (ds []*drivers.Delivery) {
+	all := pr.levels.Load()
+	pr.turns.Take(max, func(l drivers.Level, n int) int {
+		receiver := all[l].receiver
+		if l != drivers.Normal {
+			receiver.enter()
+			defer receiver.leave()
 		}
+		some := receiver.poll(ctx, n)
+		ds = append(ds, some...)
+		return len(some)
+	})
+	if len(ds) == 0 {
+		pr.normal.receiver.pump.wait(ctx) // the pumps of all levels wake this one
 	}
-	if err != nil && !errors.Is(err, jetstream.ErrConsumerNotFound) {
-		return nil, wrap(err, "set the filter of consumer "+q.n.consumer)
-	}
-	return info, q.d.addLevels(ctx, &info.Config, q.n.subject)
+	return ds
 }
 
-// addLevels adds the levels of a subject to a stream, and to its configuration c.
-func (d *Driver) addLevels(ctx context.Context, c *jetstream.StreamConfig, subject string) error {
-	if hasLevels(*c, subject) {
+// addCounts adds the messages of the levels high and low to c, if these levels are open.
+func (pr *priorities) addCounts(ctx context.Context, c *drivers.Counts) error {
+	all := pr.levels.Load()
+	if all == nil {
 		return nil
 	}
 	for _, l := range otherLevels {
-		c.Subjects = append(c.Subjects, levelSubject(subject, l))
+		more, err := all[l].counter.counts(ctx)
+		if err != nil {
+			return err
+		}
+		c.Depth += more.Depth
+		c.InFlight += more.InFlight
+		c.Delayed += more.Delayed
+		if c.Oldest.IsZero() || (!more.Oldest.IsZero() && more.Oldest.Before(c.Oldest)) {
+			c.Oldest = more.Oldest
+		}
 	}
-	_, err := d.js.UpdateStream(ctx, *c)
-	return wrap(err, "add subjects to stream "+c.Name)
+	if c.Depth > 0 {
+		return nil
+	}
+	return pr.countNewest(ctx, c)
 }
 
-// closeLanes closes the lanes of a queue that is closing.
-func (q *queue) closeLanes(ctx context.Context) error {
-	q.levels.opening.Lock()
-	defer q.levels.opening.Unlock()
-	if all := q.levels.lanes.Load(); all != nil {
-		return all.close(ctx)
+// countNewest counts the stream's newest message if it is unfinished. The levels are counted one after the other, so
+// without this the queue could look empty although a message has arrived at a level that was counted earlier.
+func (pr *priorities) countNewest(ctx context.Context, c *drivers.Counts) error {
+	s, err := pr.d.stream(ctx, pr.n.stream)
+	if err != nil || s.CachedInfo().State.Msgs == 0 {
+		return err
+	}
+	m, err := pr.d.rawMessage(ctx, pr.n.stream, byNumber(s.CachedInfo().State.LastSeq))
+	if isAPIError(err, codeNoMessage) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	lv := pr.levelOf(m.Subject)
+	if lv != nil && m.Subject != lv.anchor {
+		c.Depth = 1
+		c.Oldest = m.Time
 	}
 	return nil
+}
+
+// levelOf returns the level whose consumer reads a subject, or nil if the subject belongs to no level of this queue.
+// While only the level normal is open, it returns that level for every subject.
+func (pr *priorities) levelOf(subject string) *level {
+	all := pr.levels.Load()
+	if all == nil {
+		return pr.normal
+	}
+	for _, lv := range all {
+		if covers(lv.n.subject, subject) {
+			return lv
+		}
+	}
+	return nil
+}
+
+// close closes the levels high and low. The main queue must be closing already, so that they are not opened again.
+func (pr *priorities) close(ctx context.Context) error {
+	pr.opening.Lock()
+	defer pr.opening.Unlock()
+	all := pr.levels.Load()
+	if all == nil {
+		return nil
+	}
+	return all.close(ctx)
+}
+
+// settle passes each settlement to the level that has handed out its delivery.
+func (all *levelSet) settle(ctx context.Context, ss []drivers.Settlement) []error {
+	high := all[drivers.High].settler
+	low := all[drivers.Low].settler
+	return partition(ctx, ss, high.settles, high.settle, func(ctx context.Context, ss []drivers.Settlement) []error {
+		return partition(ctx, ss, low.settles, low.settle, all[drivers.Normal].settler.settle)
+	})
+}
+
+// close closes the levels high and low, as far as they were opened.
+func (all *levelSet) close(ctx context.Context) error {
+	return inParallel(len(otherLevels), func(i int) error {
+		lv := all[otherLevels[i]]
+		if lv == nil {
+			return nil
+		}
+		return lv.close(ctx)
+	})
 }

@@ -73,7 +73,8 @@ func (d *Driver) Move(ctx context.Context, to *Driver, progress func(Moved)) err
 	}
 	for _, s := range streams {
 		m := mover{from: d, to: to, stream: s.Config.Name, filter: ">", moved: Moved{Stream: s.Config.Name}}
-		if bucket := strings.TrimPrefix(m.stream, "KV_"); strings.HasPrefix(bucket, tallyPrefix) {
+		bucket := strings.TrimPrefix(m.stream, "KV_")
+		if strings.HasPrefix(bucket, tallyPrefix) {
 			m.filter = tailPrefix(bucket) + ">" // the counts go with their messages
 			if _, err := m.next(ctx, 1); isAPIError(err, codeNoMessage) {
 				continue
@@ -153,7 +154,7 @@ func (m *mover) findTallies(ctx context.Context) error {
 	lister := s.ConsumerNames(ctx)
 	for name := range lister.Name() {
 		n := names{stream: m.stream, consumer: name, bucket: bucketOf(queue, m.stream)}
-		m.tallies = append(m.tallies, newTally(m.from, n, m.from.log))
+		m.tallies = append(m.tallies, newTally(&scope{d: m.from, n: n, log: m.from.log}))
 		if err := m.from.countStalls(ctx, n, s.CachedInfo().State.LastSeq); err != nil {
 			return err
 		}
@@ -188,8 +189,8 @@ func (m *mover) read(ctx context.Context, seq uint64, form form) (batch []*nats.
 	return batch, seq, nil
 }
 
-// copied returns a message without its commands to the server.
-func copied(s *storedMessage) *nats.Msg {
+// withoutCommands returns a message without its commands to the server.
+func withoutCommands(s *storedMessage) *nats.Msg {
 	h := maps.Clone(s.Header)
 	if h == nil {
 		h = nats.Header{}
@@ -200,7 +201,7 @@ func copied(s *storedMessage) *nats.Msg {
 
 // work gives a message its counts, and the time before which it must not run.
 func (m *mover) work(ctx context.Context, s *storedMessage) (*nats.Msg, error) {
-	out := copied(s)
+	out := withoutCommands(s)
 	rec, err := m.tallyOf(ctx, s)
 	if err != nil {
 		return nil, err
@@ -219,7 +220,8 @@ func (m *mover) work(ctx context.Context, s *storedMessage) (*nats.Msg, error) {
 			return nil, err
 		}
 		h.Set(HeaderCarried, string(text))
-		if c := rec.carry(); c.Attempt() > 1 {
+		c := rec.carry()
+		if c.Attempt() > 1 {
 			m.moved.Counted++
 		}
 	}
@@ -249,7 +251,7 @@ func (m *mover) tallyOf(ctx context.Context, s *storedMessage) (*record, error) 
 
 // dead leaves out a dead letter, or the end of one, that is there already.
 func (m *mover) dead(_ context.Context, s *storedMessage) (*nats.Msg, error) {
-	out := copied(s)
+	out := withoutCommands(s)
 	out.Header[headerExpectSubjectSeq] = []string{"0"}
 	return out, nil
 }
@@ -268,7 +270,7 @@ func (m *mover) value(ctx context.Context, s *storedMessage) (*nats.Msg, error) 
 	if err != nil || last.Seq != s.Seq {
 		return nil, err
 	}
-	out := copied(s)
+	out := withoutCommands(s)
 	out.Header[headerExpectSubjectSeq] = []string{"0"}
 	if expires != 0 {
 		out.Header[headerTTL] = []string{number(uint64((left+time.Second-1)/time.Second)) + "s"}
@@ -315,7 +317,8 @@ func (m *mover) sendOnce(ctx context.Context, batch []*nats.Msg) (left []*nats.M
 			}
 		}
 		if errs[i] != nil {
-			left, first = append(left, batch[i]), cmp.Or(first, errs[i])
+			left = append(left, batch[i])
+			first = cmp.Or(first, errs[i])
 		}
 	}
 	return left, first
@@ -331,7 +334,7 @@ func (m *mover) merge(ctx context.Context, moved *nats.Msg) error {
 		if err := b.setup(ctx); err != nil {
 			return err
 		}
-		return contend(ctx, func() error {
+		return retryConflicts(ctx, func() error {
 			present, err := b.last(ctx, moved.Subject)
 			if err != nil || !present.live() {
 				return err
@@ -344,28 +347,4 @@ func (m *mover) merge(ctx context.Context, moved *nats.Msg) error {
 		})
 	}
 	return nil
-}
-
-// arrivedWith returns the record with which a message came from another server or into a subqueue, or nil. It gives
-// the delivery the time that it had on the other server.
-func (q *queue) arrivedWith(d *drivers.Delivery) *record {
-	values := d.Headers[HeaderCarried]
-	if len(values) == 0 || !q.d.o.Moved && !q.n.subqueues() {
-		return nil
-	}
-	c := carried{Enqueued: d.EnqueuedAt}
-	if err := json.Unmarshal([]byte(values[0]), &c); err != nil {
-		q.log.Error("could not read the counts of a message from another server, they start from 0", slog.Any("error", err))
-		return nil
-	}
-	d.EnqueuedAt = c.Enqueued
-	return &record{Carried: c.Carried}
-}
-
-// begin returns the record of a message that has no tally yet.
-func (t *token) begin() *record {
-	if t.rec != nil {
-		return t.rec
-	}
-	return &record{Carried: records.Carried{Prior: t.prior}}
 }

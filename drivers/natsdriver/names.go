@@ -123,7 +123,8 @@ func validFilter(s string) bool {
 
 // covers reports whether every subject of filter matches pattern.
 func covers(pattern, filter string) bool {
-	p, f := strings.Split(pattern, "."), strings.Split(filter, ".")
+	p := strings.Split(pattern, ".")
+	f := strings.Split(filter, ".")
 	for i, t := range p {
 		switch {
 		case t == ">":
@@ -139,7 +140,8 @@ func covers(pattern, filter string) bool {
 
 // overlap reports whether some subject matches both patterns.
 func overlap(a, b string) bool {
-	p, q := strings.Split(a, "."), strings.Split(b, ".")
+	p := strings.Split(a, ".")
+	q := strings.Split(b, ".")
 	for i := range min(len(p), len(q)) {
 		switch {
 		case p[i] == ">" || q[i] == ">":
@@ -201,7 +203,8 @@ func (n names) subjectFor(job string) (string, error) {
 	if strings.HasSuffix(n.subject, "*") {
 		token = strings.ReplaceAll(token, ".", "%2E")
 	}
-	if s := t.prefix + token; len(s) <= maxSubject {
+	s := t.prefix + token
+	if len(s) <= maxSubject {
 		return s, nil
 	}
 	return "", fmt.Errorf("the job's name of %d bytes makes the subject too long", len(job))

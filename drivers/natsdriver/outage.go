@@ -31,7 +31,8 @@ type outage struct {
 // beforeReconnect returns the time until the client's next attempt. The client calls no handler if an attempt fails
 // after the dial, as with a bad certificate or password. It only keeps the error, so this is the moment to read it.
 func (d *Driver) beforeReconnect(attempts int) time.Duration {
-	if o := d.outage.Load(); o != nil {
+	o := d.outage.Load()
+	if o != nil {
 		d.reconnectFailed(o.nc.LastError())
 	}
 	return connect.Backoff(attempts)

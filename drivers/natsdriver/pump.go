@@ -2,6 +2,7 @@ package natsdriver
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"runtime"
@@ -34,15 +35,15 @@ const (
 
 // arrival is a message that the server sent.
 type arrival struct {
-	msg  *nats.Msg
-	at   time.Time // when its lease began, or shortly before
-	late bool      // it came after the end of its request
-	seen bool      // its place in the consumer's order was checked
+	msg       *nats.Msg
+	at        time.Time // when its lease began, or shortly before
+	late      bool      // it came after the end of its request
+	inspected bool      // its place in the consumer's order was checked
 }
 
 // pump keeps requests for messages open, and the messages that came until Receive takes them.
 type pump struct {
-	q     *queue
+	*scope
 	sub   *nats.Subscription
 	inbox string
 	next  string // the API subject to ask at
@@ -55,7 +56,7 @@ type pump struct {
 	outstanding int       // messages that open requests may still bring
 	deadline    time.Time // when the last request must have ended
 	rtt         time.Duration
-	most        request   // what the consumer allows
+	limits      request   // what the consumer allows
 	askedBytes  int64     // of the last request
 	oversize    bool      // the next message alone has more bytes than a request may ask for
 	verify      bool      // the consumer must be checked before the next request
@@ -78,7 +79,7 @@ type request struct {
 func (p *pump) limitTo(c jetstream.ConsumerConfig) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.most = request{c.MaxRequestBatch, int64(c.MaxRequestMaxBytes), c.MaxRequestExpires}
+	p.limits = request{c.MaxRequestBatch, int64(c.MaxRequestMaxBytes), c.MaxRequestExpires}
 }
 
 func within[T int | int64 | time.Duration](n, limit T) T {
@@ -88,39 +89,28 @@ func within[T int | int64 | time.Duration](n, limit T) T {
 	return n
 }
 
-func (q *queue) startPump() error {
-	p := &q.pump
-	p.q, p.wake = q, make(chan struct{}, 1)
-	if main := q.levels.main; main != nil {
-		p.wake = main.pump.wake
-	}
-	p.inbox = q.d.nc.NewInbox()
-	p.next = q.d.apiSubject("CONSUMER.MSG.NEXT." + q.n.stream + "." + q.n.consumer)
+// start subscribes to the inbox at which the server answers the pump's requests.
+func (p *pump) start() error {
+	p.inbox = p.d.nc.NewInbox()
+	p.next = p.d.apiSubject("CONSUMER.MSG.NEXT." + p.n.stream + "." + p.n.consumer)
 	p.left = time.Now()
 	p.measure()
-	sub, err := q.d.nc.Subscribe(p.inbox, p.arrived)
+	sub, err := p.d.nc.Subscribe(p.inbox, p.arrived)
 	if err != nil {
 		return fmt.Errorf("subscribe: %w", err)
 	}
-	// Without limits here the client never discards messages; the server would count them as delivered. The
-	// requests limit number and bytes.
+	// The client must never discard a message, because the server has counted the message as delivered. So the
+	// subscription has no limits; the pull requests limit the number of messages and their bytes.
 	if err := sub.SetPendingLimits(-1, -1); err != nil {
 		return fmt.Errorf("subscribe: %w", err)
 	}
 	p.sub = sub
-	q.working.Go(p.maintain)
-	if q.mayHaveLevels() {
-		q.working.Go(q.watchLevels)
-	}
-	if q.d.reserve.needed {
-		q.working.Go(q.keepReserve)
-	}
 	return nil
 }
 
 // measure measures the round trip. A lease may have begun that long before its message arrived.
 func (p *pump) measure() {
-	rtt, err := p.q.d.nc.RTT()
+	rtt, err := p.d.nc.RTT()
 	if err != nil {
 		rtt = 50 * time.Millisecond
 	}
@@ -147,8 +137,10 @@ func (p *pump) arrived(m *nats.Msg) {
 	a := arrival{msg: m, at: now.Add(-p.rtt)}
 	// A message that comes long after the end of its request was delayed on the way, or this process was stopped.
 	// Its lease may be as old as the request.
-	if asked := p.deadline.Add(-pullExpiry - pullGrace); now.Sub(asked) > pullExpiry+pullGrace/4 {
-		a.at, a.late = asked, true
+	asked := p.deadline.Add(-pullExpiry - pullGrace)
+	if now.Sub(asked) > pullExpiry+pullGrace/4 {
+		a.at = asked
+		a.late = true
 	}
 	p.buf = append(p.buf, a)
 	p.ended(1)
@@ -169,40 +161,67 @@ func (p *pump) ended(n int) {
 	}
 }
 
-// status handles a notice from the server about a request. Most say that the time is over.
-func (p *pump) status(m *nats.Msg) {
-	status, text := m.Header.Get("Status"), m.Header.Get("Description")
-	left, err := strconv.Atoi(m.Header.Get("Nats-Pending-Messages"))
-	known, refused := err == nil, false
-	p.mu.Lock()
-	if known {
-		p.ended(left)
+// pullEnd is the reason that the server gives in a notice about a pull request.
+type pullEnd uint8
+
+const (
+	pullHeartbeat   pullEnd = iota + 1 // the request is still open
+	pullExpired                        // the request's time is over
+	pullCompleted                      // the request has brought all its messages
+	pullOverBytes                      // the next message would exceed the request's limit of bytes
+	pullRefused                        // the consumer's limits do not allow the request
+	pullInterrupted                    // the consumer or its leader is gone
+)
+
+// pullEndOf classifies a notice. The server uses the status 409 for most reasons, so only the description can tell them
+// apart. The client library compares the same descriptions.
+func pullEndOf(status, description string) pullEnd {
+	switch {
+	case status == "100":
+		return pullHeartbeat
+	case status == "408":
+		return pullExpired
+	case strings.HasPrefix(description, "Batch Completed"):
+		return pullCompleted
+	case strings.HasPrefix(description, "Message Size Exceeds"):
+		return pullOverBytes
+	case status == "400", strings.HasPrefix(description, "Exceeded"):
+		return pullRefused
 	}
-	if strings.HasPrefix(text, "Message Size Exceeds") {
+	return pullInterrupted
+}
+
+// status handles a notice from the server about a pull request. Most notices say that the request has expired.
+func (p *pump) status(m *nats.Msg) {
+	status := m.Header.Get("Status")
+	text := m.Header.Get("Description")
+	end := pullEndOf(status, text)
+	unsent, err := strconv.Atoi(m.Header.Get("Nats-Pending-Messages"))
+	orderly := err == nil && end != pullRefused && end != pullInterrupted
+	firstRefusal := false
+	p.mu.Lock()
+	if err == nil {
+		p.ended(unsent)
+	}
+	if end == pullOverBytes {
 		p.oversize = m.Header.Get("Nats-Pending-Bytes") == strconv.FormatInt(p.askedBytes, 10)
 	}
-	switch {
-	case status == "100": // a heartbeat
-	case known && (status == "408" || strings.HasPrefix(text, "Message Size Exceeds") ||
-		strings.HasPrefix(text, "Batch Completed")):
-	default:
-		// The consumer or its leader is gone, or the request was refused.
+	if end != pullHeartbeat && !orderly {
 		p.ended(p.outstanding)
 		p.verify = true
-		refused = status == "400" || strings.HasPrefix(text, "Exceeded")
-		if !refused {
+		if end != pullRefused {
 			p.disturbed = time.Now()
 		}
-		refused = refused && p.failures == 0
+		firstRefusal = end == pullRefused && p.failures == 0
 		p.backOff()
 	}
 	p.mu.Unlock()
-	if refused { // its limits do not allow the request; others may have set them
-		p.q.log.Warn("the server refuses to hand out messages, retrying",
-			slog.String("consumer", p.q.n.consumer), slog.String("reason", text))
+	if firstRefusal { // an operator may have changed the consumer's limits
+		p.log.Warn("the server refuses to hand out messages, retrying",
+			slog.String("consumer", p.n.consumer), slog.String("reason", text))
 	}
-	if status != "408" {
-		p.q.log.Debug("pull request ended", slog.String("status", status), slog.String("text", text))
+	if end != pullExpired {
+		p.log.Debug("pull request ended", slog.String("status", status), slog.String("text", text))
 	}
 	p.signal()
 }
@@ -255,7 +274,6 @@ func (p *pump) verified() {
 	p.mu.Lock()
 	p.verify = false
 	p.mu.Unlock()
-	p.q.lastOrder = 0
 	p.measure()
 }
 
@@ -273,7 +291,8 @@ func (p *pump) enter() {
 
 func (p *pump) leave() {
 	p.mu.Lock()
-	p.receiving, p.left = false, time.Now()
+	p.receiving = false
+	p.left = time.Now()
 	p.mu.Unlock()
 }
 
@@ -281,7 +300,7 @@ func (p *pump) leave() {
 func (p *pump) take(n int) []arrival {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if len(p.buf) == 0 || time.Now().Before(p.retryAt) && p.buf[0].seen {
+	if len(p.buf) == 0 || time.Now().Before(p.retryAt) && p.buf[0].inspected {
 		return nil
 	}
 	n = min(n, len(p.buf))
@@ -313,16 +332,15 @@ func (p *pump) putBack(some []arrival) {
 }
 
 // pullBytes returns the most bytes for one request.
-func (q *queue) pullBytes() int64 {
-	return max(pullBytes/int64(max(1, q.d.queues.Len())), q.d.nc.MaxPayload()+pullRoom)
+func (p *pump) pullBytes() int64 {
+	return max(pullBytes/int64(max(1, p.d.queues.Len())), p.d.nc.MaxPayload()+pullRoom)
 }
 
 // pull sends a request, so that waiting and outstanding messages add up to n. It waits until at least half of n is
 // missing, so that each request brings many messages.
-func (q *queue) pull(n int) {
-	p := &q.pump
+func (p *pump) pull(n int) {
 	now := time.Now()
-	bytes := q.pullBytes()
+	bytes := p.pullBytes()
 	p.mu.Lock()
 	if p.outstanding > 0 && now.After(p.deadline) {
 		// The notice of the end was lost or is late, and messages may be late, too. Answers to the requests of
@@ -332,18 +350,20 @@ func (q *queue) pull(n int) {
 		p.disturbed = now
 	}
 	have := p.outstanding + len(p.buf)
-	want := within(min(n, maxPull), p.most.batch) - have
-	stuck := len(p.buf) > 0 && p.buf[0].seen // on a tally that cannot be read
-	if want <= 0 || have > n/2 || stuck || p.verify || now.Before(p.retryAt) || q.closing.Load() {
+	want := within(min(n, maxPull), p.limits.batch) - have
+	stuck := len(p.buf) > 0 && p.buf[0].inspected // on a tally that cannot be read
+	if want <= 0 || have > n/2 || stuck || p.verify || now.Before(p.retryAt) || p.closing.Load() {
 		p.mu.Unlock()
 		return
 	}
-	bytes = within(bytes, p.most.bytes)
+	bytes = within(bytes, p.limits.bytes)
 	p.askedBytes = bytes
 	if p.oversize { // it would block the queue; one message needs no limit of bytes
-		p.oversize, want, bytes = false, 1, 0
+		p.oversize = false
+		want = 1
+		bytes = 0
 	}
-	expires := within(pullExpiry, p.most.expires)
+	expires := within(pullExpiry, p.limits.expires)
 	p.outstanding += want
 	p.deadline = now.Add(pullExpiry + pullGrace)
 	p.mu.Unlock()
@@ -355,7 +375,7 @@ func (q *queue) pull(n int) {
 	body = append(body, `,"max_bytes":`...)
 	body = strconv.AppendInt(body, bytes, 10)
 	body = append(body, '}')
-	if err := q.d.nc.PublishRequest(p.next, p.inbox, body); err != nil {
+	if err := p.d.nc.PublishRequest(p.next, p.inbox, body); err != nil {
 		p.mu.Lock()
 		p.ended(want)
 		p.backOff()
@@ -363,8 +383,75 @@ func (q *queue) pull(n int) {
 	}
 }
 
+// fetch fills the pump up to n messages with what the consumer has now.
+func (p *pump) fetch(ctx context.Context, n int) {
+	p.mu.Lock()
+	n = within(min(n, maxPull), p.limits.batch) - len(p.buf)
+	skip := n <= 0 || p.outstanding > 0 || p.verify || time.Now().Before(p.retryAt)
+	bytes := within(p.pullBytes(), p.limits.bytes)
+	p.mu.Unlock()
+	if skip {
+		return
+	}
+	// The messages of an interrupted request would count as stalled.
+	arrived, err := p.pullOnce(context.WithoutCancel(ctx), p.n.consumer, n, bytes)
+	p.mu.Lock()
+	p.buf = append(p.buf, arrived...)
+	p.verify = p.verify || err != nil
+	if len(arrived) > 0 {
+		p.failures = 0
+	}
+	p.mu.Unlock()
+	if err != nil {
+		p.retryLater(ctx, err)
+	}
+}
+
+// pullOnce asks a consumer for the messages that it has now.
+func (p *pump) pullOnce(ctx context.Context, consumer string, n int, bytes int64) (arrived []arrival, err error) {
+	inbox, err := p.d.nc.SubscribeSync(p.d.nc.NewInbox())
+	if err != nil {
+		return nil, err
+	}
+	ctx, done := p.d.boundRequest(ctx)
+	defer func() { err = errors.Join(done(err), inbox.Unsubscribe()) }()
+	asked := time.Now()
+	err = p.d.nc.PublishRequest(p.d.apiSubject("CONSUMER.MSG.NEXT."+p.n.stream+"."+consumer), inbox.Subject,
+		fmt.Appendf(nil, `{"no_wait":true,"batch":%d,"max_bytes":%d}`, n, bytes))
+	if err != nil {
+		return nil, err
+	}
+	for len(arrived) < n {
+		m, err := inbox.NextMsgWithContext(ctx)
+		if err != nil {
+			return arrived, err
+		}
+		if strings.HasPrefix(m.Reply, "$JS.ACK.") {
+			arrived = append(arrived, arrival{msg: m, at: asked})
+			continue
+		}
+		// This notice ends the request. On a cluster it overtakes the messages, but it says how many will not come.
+		unsent, err := strconv.Atoi(m.Header.Get("Nats-Pending-Messages"))
+		if err != nil {
+			break
+		}
+		n -= unsent
+	}
+	return arrived, nil
+}
+
+// retryLater postpones the next request after a failure.
+func (p *pump) retryLater(ctx context.Context, err error) {
+	if ctx.Err() != nil {
+		return
+	}
+	if wait, first := p.postpone(); first {
+		p.log.Warn("could not read the queue, retrying", slog.Duration("in", wait), slog.Any("error", err))
+	}
+}
+
 // wait returns when there may be something to do.
-func (p *pump) wait(ctx context.Context, done <-chan struct{}) {
+func (p *pump) wait(ctx context.Context) {
 	p.mu.Lock()
 	now := time.Now()
 	until := now.Add(pullExpiry)
@@ -382,14 +469,14 @@ func (p *pump) wait(ctx context.Context, done <-chan struct{}) {
 		runtime.Gosched() // in a busy process more messages arrive meanwhile
 	case <-t.C:
 	case <-ctx.Done():
-	case <-done:
+	case <-p.done:
 	}
 }
 
 // drain waits until all requests have ended.
 func (p *pump) drain(ctx context.Context) {
 	p.mu.Lock()
-	if p.outstanding == 0 || !p.q.d.nc.IsConnected() {
+	if p.outstanding == 0 || !p.d.nc.IsConnected() {
 		p.mu.Unlock()
 		return
 	}
@@ -408,110 +495,58 @@ func (p *pump) drain(ctx context.Context) {
 
 func (p *pump) stop() {
 	if err := p.sub.Unsubscribe(); err != nil {
-		p.q.log.Debug("could not unsubscribe", slog.Any("error", err))
+		p.log.Debug("could not unsubscribe", slog.Any("error", err))
 	}
 }
 
-// maintain gives back messages that no Receive takes, because their lease is running and another worker may be
-// free. It also forgets lost deliveries, and watches the lease.
-func (p *pump) maintain() {
-	keep := min(pullExpiry, time.Duration(p.q.lease.Load())/3)
-	tick := time.NewTicker(max(keep/2, 10*time.Millisecond))
-	defer tick.Stop()
-	checked := time.Now()
-	watch := leaseWatch{checked: checked}
-	for {
-		select {
-		case <-p.q.done:
-			return
-		case <-tick.C:
-			p.returnUnasked(keep)
-			p.renewStuck()
-			if err := p.q.watchLease(&watch); err != nil {
-				p.q.log.Debug("could not check the consumer's lease, retrying", slog.Any("error", err))
-			}
-			if lease := time.Duration(p.q.ackWait.Load()); time.Since(checked) >= lease {
-				checked = time.Now()
-				p.q.forgetLost(checked, 2*lease)
-			}
-		}
-	}
-}
-
-// returnUnasked gives messages back that no Receive takes. What cannot be given back stays.
-func (p *pump) returnUnasked(keep time.Duration) {
+// reconnected is called after the connection was restored. The open requests are lost. The connection may now lead to
+// another server process with older delivery counts, so the consumer must be checked.
+func (p *pump) reconnected() {
 	p.mu.Lock()
-	var late []arrival
-	unused := !p.receiving && time.Since(p.left) > keep
-	// Receive may take them too slowly: it prefers another level, or they came in a batch with early messages.
-	old := len(p.buf) > 0 && !p.buf[0].seen && !p.buf[0].late && time.Since(p.buf[0].at) > time.Duration(p.q.lease.Load())/3
-	if (unused || old) && !time.Now().Before(p.retryAt) {
-		late, p.buf = p.buf, nil
-	}
+	p.outstanding = 0
+	p.verify = true
+	p.disturbed = time.Now()
+	p.retryAt = time.Time{}
 	p.mu.Unlock()
-	if len(late) == 0 {
-		return
-	}
-	q := p.q
-	ctx, cancel := context.WithTimeout(context.Background(), time.Duration(q.ackWait.Load())/2)
-	defer cancel()
-	failed := make([]bool, len(late))
-	err := inParallel(len(late), func(i int) error {
-		ts, err := q.tokensOf(late[i : i+1])
-		if err != nil {
-			return err
-		}
-		err = q.giveBack(ctx, ts[0], true)
-		failed[i] = err != nil
-		return err
-	})
-	if err == nil {
-		return
-	}
-	if _, first := p.postpone(); first {
-		q.log.Warn("could not give back unused messages, trying again", slog.Any("error", err))
-	}
-	var stuck []arrival
-	for i, a := range late {
-		if failed[i] {
-			a.seen = true
-			stuck = append(stuck, a)
-		}
-	}
-	p.putBack(stuck)
+	p.signal()
 }
 
-// renewStuck renews the leases of messages that wait because their tallies cannot be read.
-func (p *pump) renewStuck() {
-	lease := time.Duration(p.q.ackWait.Load())
-	asked := time.Now()
+// takeUnused returns all buffered messages if Receive was not called for maxIdle, or if the first message has waited for
+// maxAge. Otherwise it returns nil.
+func (p *pump) takeUnused(maxIdle, maxAge time.Duration) []arrival {
 	p.mu.Lock()
-	var due []*nats.Msg
+	defer p.mu.Unlock()
+	idle := !p.receiving && time.Since(p.left) > maxIdle
+	// Receive may take messages too slowly: it prefers another priority, or they came in a large batch with early messages.
+	old := len(p.buf) > 0 && !p.buf[0].inspected && !p.buf[0].late && time.Since(p.buf[0].at) > maxAge
+	if (!idle && !old) || time.Now().Before(p.retryAt) {
+		return nil
+	}
+	unused := p.buf
+	p.buf = nil
+	return unused
+}
+
+// dueForRenewal returns the buffered messages that are stuck on an unreadable tally, and have used a third of their lease.
+func (p *pump) dueForRenewal(now time.Time, lease time.Duration) (due []*nats.Msg) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	for _, a := range p.buf {
-		if age := asked.Sub(a.at); a.seen && age >= lease/3 && age < lease {
+		age := now.Sub(a.at)
+		if a.inspected && age >= lease/3 && age < lease {
 			due = append(due, a.msg)
 		}
 	}
-	p.mu.Unlock()
-	if len(due) == 0 {
-		return
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), lease/3)
-	defer cancel()
-	err := inParallel(len(due), func(i int) error {
-		if _, err := p.q.d.request(ctx, due[i].Reply, renewBody); err != nil {
-			return err
+	return due
+}
+
+// renewed notes when the lease of a buffered message began again.
+func (p *pump) renewed(m *nats.Msg, at time.Time) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for i := range p.buf {
+		if p.buf[i].msg == m {
+			p.buf[i].at = at
 		}
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		for k := range p.buf {
-			if p.buf[k].msg == due[i] {
-				p.buf[k].at = asked
-			}
-		}
-		return nil
-	})
-	if err != nil {
-		p.q.log.Debug("could not renew messages whose tallies cannot be read", slog.Any("error", err))
 	}
 }

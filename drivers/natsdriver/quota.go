@@ -102,7 +102,8 @@ func (b *bucket) room(ctx context.Context) (room, error) {
 	if err != nil {
 		return room{}, err
 	}
-	r, state := room{unlimited, unlimited}, s.CachedInfo().State
+	r := room{unlimited, unlimited}
+	state := s.CachedInfo().State
 	if b.quota.keys > 0 {
 		r.keys = b.quota.keys - int64(state.Msgs)
 	}

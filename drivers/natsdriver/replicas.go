@@ -110,7 +110,8 @@ func (d *Driver) replicate(ctx context.Context, name string, dry bool) (none dri
 	if err != nil {
 		return none, err
 	}
-	want, info := cmp.Or(d.o.Replicas, usualReplicas), s.CachedInfo()
+	want := cmp.Or(d.o.Replicas, usualReplicas)
+	info := s.CachedInfo()
 	if !ours(info.Config.Metadata) || !replicable(info) || filled(info) >= want {
 		return none, nil
 	}
@@ -137,7 +138,8 @@ func (d *Driver) replicate(ctx context.Context, name string, dry bool) (none dri
 // filled returns how many replicas a stream had before a change that the server is still carrying out, or else how
 // many it has.
 func filled(info *jetstream.StreamInfo) int {
-	if change := info.Cluster.Desired; change != nil && change.Origin != nil && change.Origin.Replicas > 0 {
+	change := info.Cluster.Desired
+	if change != nil && change.Origin != nil && change.Origin.Replicas > 0 {
 		return min(change.Origin.Replicas, info.Config.Replicas)
 	}
 	return info.Config.Replicas
@@ -160,7 +162,7 @@ func (d *Driver) awaitCopies(ctx context.Context, s jetstream.Stream, n int) err
 
 // missingCopy returns nil if n nodes have a stream and its consumers, and otherwise what is missing.
 func missingCopy(ctx context.Context, s jetstream.Stream, n int) error {
-	info, err := ask(ctx, func(ctx context.Context) (*jetstream.StreamInfo, error) { return s.Info(ctx) })
+	info, err := withRetries(ctx, func(ctx context.Context) (*jetstream.StreamInfo, error) { return s.Info(ctx) })
 	if err != nil {
 		return err
 	}

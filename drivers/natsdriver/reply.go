@@ -15,24 +15,24 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 )
 
-var (
-	_ drivers.Replier = (*queue)(nil)
-	_ drivers.Inboxes = (*Driver)(nil)
-)
+var _ drivers.Inboxes = (*Driver)(nil)
+
+// replier implements drivers.Replier: it sends the result of a message to the producer.
+type replier struct{ *scope }
 
 // Reply implements drivers.Replier. It publishes a core NATS message to the subject in Guesthand-Reply-To, and
 // returns when the server has it.
-func (q *queue) Reply(ctx context.Context, d *drivers.Delivery, r drivers.Reply) error {
-	if q.isDone() {
+func (rp *replier) Reply(ctx context.Context, d *drivers.Delivery, r drivers.Reply) error {
+	if rp.isDone() {
 		return drivers.ErrClosed
 	}
-	ctx, done := q.d.asking(ctx)
-	err := q.reply(ctx, d, r)
+	ctx, done := rp.d.boundRequest(ctx)
+	err := rp.reply(ctx, d, r)
 	return wrap(done(err), fmt.Sprintf("reply to %.200q", d.ReplyTo))
 }
 
-func (q *queue) reply(ctx context.Context, d *drivers.Delivery, r drivers.Reply) error {
-	if err := q.d.checkReplyTo(d.ReplyTo); err != nil {
+func (rp *replier) reply(ctx context.Context, d *drivers.Delivery, r drivers.Reply) error {
+	if err := rp.d.checkReplyTo(d.ReplyTo); err != nil {
 		return err
 	}
 	h := drivers.Header{abi.HeaderID: {d.ID}, abi.HeaderOutcome: {r.Outcome}}
@@ -40,15 +40,16 @@ func (q *queue) reply(ctx context.Context, d *drivers.Delivery, r drivers.Reply)
 		h = drivers.Header{abi.HeaderOutcome: {r.Outcome}}
 	}
 	m := &nats.Msg{Subject: d.ReplyTo, Header: nats.Header(h), Data: r.Payload}
-	if size := msgSize(m); size > int(q.d.nc.MaxPayload()) {
-		return fmt.Errorf("%d bytes, the server takes %d: %w", size, q.d.nc.MaxPayload(), drivers.ErrTooLarge)
+	size := msgSize(m)
+	if size > int(rp.d.nc.MaxPayload()) {
+		return fmt.Errorf("%d bytes, the server takes %d: %w", size, rp.d.nc.MaxPayload(), drivers.ErrTooLarge)
 	}
-	if err := q.d.nc.PublishMsg(m); err != nil {
+	if err := rp.d.nc.PublishMsg(m); err != nil {
 		return err
 	}
 	// Core NATS does not confirm messages. But it answers in order, so after an answer to a ping it has the
 	// message.
-	return q.d.nc.FlushWithContext(ctx)
+	return rp.d.nc.FlushWithContext(ctx)
 }
 
 // standardInbox is the usual prefix of clients' own addresses.
@@ -108,7 +109,7 @@ func (d *Driver) OpenInbox(ctx context.Context) (drivers.Inbox, error) {
 	if i.sub, err = d.nc.ChanSubscribe(d.o.InboxPrefix+"."+rand.Text(), i.answers); err != nil {
 		return nil, fmt.Errorf("inbox: %w", err)
 	}
-	bounded, done := d.asking(ctx)
+	bounded, done := d.boundRequest(ctx)
 	if err = done(d.nc.FlushWithContext(bounded)); err != nil {
 		return nil, fmt.Errorf("inbox: %w", errors.Join(err, i.Close()))
 	}

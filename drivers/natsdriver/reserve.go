@@ -22,9 +22,9 @@ import (
 // other programs, and a server deletes messages if the limit is lowered later.
 
 const (
-	// The reserve is one reserveShare of the account, at most reserveMost bytes, in reserveParts messages.
+	// The reserve is one reserveShare of the account, at most maxReserve bytes, in reserveParts messages.
 	reserveShare = 16
-	reserveMost  = 8 << 20
+	maxReserve   = 8 << 20
 	reserveParts = 16
 	// reserveEvery is the time between two attempts to fill the reserve.
 	reserveEvery = 15 * time.Second
@@ -109,7 +109,7 @@ func (d *Driver) useReserve(ctx context.Context, err error, write func() error) 
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	// Another write may have made room meanwhile.
-	if err = write(); !refusedWith(err, codeAccountFull) || r.denied || time.Since(r.missing) < firstAsk {
+	if err = write(); !refusedWith(err, codeAccountFull) || r.denied || time.Since(r.missing) < firstTryWait {
 		return err
 	}
 	stream, parts, findErr := d.findReserve(ctx)
@@ -132,24 +132,31 @@ func (d *Driver) useReserve(ctx context.Context, err error, write func() error) 
 	return err
 }
 
+// reserveKeeper refills the account's reserve while one queue is open. If the account has no reserve yet, the reserve
+// goes into this queue's stream of tallies.
+type reserveKeeper struct {
+	*scope
+	tally *tally
+}
+
 // keepReserve fills the reserve again and again until the queue is closed.
-func (q *queue) keepReserve() {
+func (rk *reserveKeeper) keepReserve() {
 	tick := time.NewTicker(reserveEvery / 3)
 	defer tick.Stop()
 	for {
 		select {
-		case <-q.done:
+		case <-rk.done:
 			return
 		case <-tick.C:
-			q.fillReserve(context.Background())
+			rk.fillReserve(context.Background())
 		}
 	}
 }
 
 // fillReserve adds the missing parts of the reserve, unless a queue of this driver has tried that lately.
-func (q *queue) fillReserve(ctx context.Context) {
-	r := &q.d.reserve
-	if !r.needed || !q.mayConfigure() || !r.mu.TryLock() {
+func (rk *reserveKeeper) fillReserve(ctx context.Context) {
+	r := &rk.d.reserve
+	if !r.needed || !rk.mayConfigure() || !r.mu.TryLock() {
 		return
 	}
 	defer r.mu.Unlock()
@@ -159,21 +166,21 @@ func (q *queue) fillReserve(ctx context.Context) {
 	r.filled = time.Now()
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	if err := q.addParts(ctx); err != nil {
-		q.d.noteDenial(err)
-		q.log.Debug("could not hold room back for a full account", slog.Any("error", err))
+	if err := rk.addParts(ctx); err != nil {
+		rk.d.noteDenial(err)
+		rk.log.Debug("could not hold room back for a full account", slog.Any("error", err))
 	}
 }
 
-func (q *queue) addParts(ctx context.Context) error {
-	stream, parts, err := q.d.findReserve(ctx)
+func (rk *reserveKeeper) addParts(ctx context.Context) error {
+	stream, parts, err := rk.d.findReserve(ctx)
 	if err != nil || len(parts) == reserveParts {
 		return err
 	}
 	if stream == "" {
-		stream = q.tally.stream
+		stream = rk.tally.stream
 	}
-	s, err := q.d.stream(ctx, stream)
+	s, err := rk.d.stream(ctx, stream)
 	if err != nil {
 		return err
 	}
@@ -181,7 +188,7 @@ func (q *queue) addParts(ctx context.Context) error {
 	if !ours(c.Metadata) || c.MaxBytes > 0 { // the filler would take the room of tallies
 		return nil
 	}
-	account, err := q.d.js.AccountInfo(ctx)
+	account, err := rk.d.js.AccountInfo(ctx)
 	if err != nil {
 		return err
 	}
@@ -189,15 +196,15 @@ func (q *queue) addParts(ctx context.Context) error {
 	if limit <= 0 || used > limit/4*3 {
 		return nil
 	}
-	size := min(limit/reserveShare, reserveMost) / reserveParts
-	filler := make([]byte, min(size, q.d.nc.MaxPayload()/2))
+	size := min(limit/reserveShare, maxReserve) / reserveParts
+	filler := make([]byte, min(size, rk.d.nc.MaxPayload()/2))
 	for i := range reserveParts {
 		subject := reservePrefix(stream) + strconv.Itoa(i)
 		if slices.Contains(parts, subject) {
 			continue
 		}
 		m := &nats.Msg{Subject: subject, Header: nats.Header{headerExpectSubjectSeq: {"0"}}, Data: filler}
-		if _, err := q.d.publishOnce(ctx, m); err != nil && !isConflict(err) {
+		if _, err := rk.d.publishOnce(ctx, m); err != nil && !isConflict(err) {
 			return err
 		}
 	}
@@ -211,7 +218,8 @@ func storageOf(a *jetstream.AccountInfo, replicas int) (used, limit int64) {
 	if !tiered {
 		tier = a.Tier
 	}
-	used, limit = int64(tier.Store)/int64(replicas), tier.Limits.MaxStore
+	used = int64(tier.Store) / int64(replicas)
+	limit = tier.Limits.MaxStore
 	if tiered { // the limit of a tier is for each replica
 		return used, limit
 	}

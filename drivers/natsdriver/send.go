@@ -35,65 +35,79 @@ const (
 	replayNamespace = "replay:"
 )
 
+// sender stores new messages in the queue's stream. Its methods may be called concurrently.
+type sender struct {
+	*scope
+	streams    *streamSetup
+	priorities *priorities
+	former     *formerKeys
+	early      *earlyMessages
+}
+
 // Send implements drivers.Queue.
-func (q *queue) Send(ctx context.Context, ms []drivers.Message) []drivers.Sent {
+func (sn *sender) Send(ctx context.Context, ms []drivers.Message) []drivers.Sent {
 	sent := make([]drivers.Sent, len(ms))
 	for from := 0; from < len(ms); {
-		to, bytes := from, 0
+		to := from
+		bytes := 0
 		for to < len(ms) && to-from < sendWindow && (to == from || bytes+len(ms[to].Payload) <= sendBytes) {
 			bytes += len(ms[to].Payload)
 			to++
 		}
-		q.early.yield(ctx, ms[from:to])
-		q.sendSome(ctx, ms[from:to], sent[from:to])
+		sn.early.yield(ctx, ms[from:to])
+		sn.sendSome(ctx, ms[from:to], sent[from:to])
 		from = to
 	}
 	return sent
 }
 
-func (q *queue) sendSome(ctx context.Context, ms []drivers.Message, sent []drivers.Sent) {
+func (sn *sender) sendSome(ctx context.Context, ms []drivers.Message, sent []drivers.Sent) {
 	ctx, cancel := context.WithTimeout(ctx, sendWait)
 	defer cancel()
 	out := make([]*outgoing, len(ms))
-	keeps := q.checkIntake(ctx)
+	keeps := sn.streams.checkIntake(ctx)
 	for i, m := range ms {
 		m, err := m.Outgoing(records.NewID())
 		out[i] = &outgoing{key: m.Key, err: err}
 		sent[i].ID = m.ID
 		if err == nil {
-			out[i].msg, out[i].err = q.message(ctx, m, keeps)
+			out[i].msg, out[i].err = sn.message(ctx, m, keeps)
 		}
-		if admit := q.d.o.Admit; admit != nil && out[i].err == nil {
+		admit := sn.d.o.Admit
+		if admit != nil && out[i].err == nil {
 			out[i].err = admit(msgSize(out[i].msg), records.ContinuesWork(m))
 		}
 	}
-	q.dropRemembered(out)
-	q.dropFormer(ctx, out)
-	q.publishAll(ctx, out)
-	inParallel(len(out), func(i int) error {
-		s, o := &sent[i], out[i]
+	sn.markKnownDuplicates(out)
+	sn.markFormerDuplicates(ctx, out)
+	sn.publishAll(ctx, out)
+	forEach(len(out), func(i int) {
+		s := &sent[i]
+		o := out[i]
 		if records.ContinuesWork(ms[i]) {
-			o.err = q.d.useReserve(ctx, o.err, func() error {
-				o.err, o.tries = nil, o.tries-1 // the refused try stored nothing
-				q.publishAll(ctx, out[i:i+1])
+			o.err = sn.d.useReserve(ctx, o.err, func() error {
+				o.err = nil // the refused try stored nothing
+				o.tries = o.tries - 1
+				sn.publishAll(ctx, out[i:i+1])
 				return o.err
 			})
 		}
-		s.Err = wrap(q.d.withDenial(o.err), "send to "+q.n.queue)
+		s.Err = wrap(sn.d.withDenial(o.err), "send to "+sn.n.queue)
 		if o.ack == nil || !o.ack.Duplicate {
-			return nil
+			return
 		}
-		id := q.idOf(ctx, o.ack.Sequence)
+		id := sn.idOf(ctx, o.ack.Sequence)
 		if o.tries == 1 || ms[i].Key != "" && id != s.ID { // else an earlier try had arrived
-			s.ID, s.Duplicate = id, true
+			s.ID = id
+			s.Duplicate = true
 		}
-		return nil
 	})
-	q.remember(out)
+	sn.remember(out)
 	gone := func(s drivers.Sent) bool { return streamGone(s.Err) }
 	// the caller may try again, and perhaps no host is there that would create the stream
-	if i := slices.IndexFunc(sent, gone); i >= 0 && q.o.Create {
-		sent[i].Err = errors.Join(sent[i].Err, q.restore(ctx))
+	i := slices.IndexFunc(sent, gone)
+	if i >= 0 && sn.o.Create {
+		sent[i].Err = errors.Join(sent[i].Err, sn.streams.restore(ctx))
 	}
 }
 
@@ -108,14 +122,14 @@ type outgoing struct {
 
 // publishAll sends messages and waits for the answers. On a cluster it sends those without an answer again, because
 // the leader may have died. The server recognizes them by their ids, so it stores none twice.
-func (q *queue) publishAll(ctx context.Context, ms []*outgoing) {
+func (sn *sender) publishAll(ctx context.Context, ms []*outgoing) {
 	ms = slices.DeleteFunc(slices.Clone(ms), func(m *outgoing) bool { return m.err != nil || m.ack != nil })
 	for len(ms) > 0 {
-		q.d.awaitConnection(ctx, requestTimeout)
+		sn.d.awaitConnection(ctx, requestTimeout)
 		futures := make([]jetstream.PubAckFuture, len(ms))
 		for i, m := range ms {
 			m.tries++
-			futures[i], m.err = q.publish(ctx, m.msg)
+			futures[i], m.err = sn.publish(ctx, m.msg)
 		}
 		var again []*outgoing
 		for i, m := range ms {
@@ -123,20 +137,20 @@ func (q *queue) publishAll(ctx context.Context, ms []*outgoing) {
 				continue
 			}
 			m.ack, m.err = confirmed(ctx, futures[i])
-			if q.repeats(m) {
+			if sn.mustResend(m) {
 				again = append(again, m)
 			}
 		}
 		ms = again
-		if len(ms) > 0 && pause(ctx, firstAsk/4) != nil {
+		if len(ms) > 0 && pause(ctx, firstTryWait/4) != nil {
 			return
 		}
 	}
 }
 
-// repeats reports whether a message must be sent again.
-func (q *queue) repeats(m *outgoing) bool {
-	if m.err == nil || !q.d.cluster || q.window > 0 && q.window < 2*sendWait {
+// mustResend reports whether a message must be sent again.
+func (sn *sender) mustResend(m *outgoing) bool {
+	if m.err == nil || !sn.d.cluster || sn.streams.window > 0 && sn.streams.window < 2*sendWait {
 		return false
 	}
 	if errors.Is(m.err, jetstream.ErrAsyncPublishTimeout) || errors.Is(m.err, nats.ErrDisconnected) {
@@ -149,11 +163,11 @@ func (q *queue) repeats(m *outgoing) bool {
 }
 
 // idOf returns the id of a message in the stream, or "" if the message has ended.
-func (q *queue) idOf(ctx context.Context, seq uint64) string {
-	m, err := q.d.rawMessage(ctx, q.n.stream, byNumber(seq))
+func (sn *sender) idOf(ctx context.Context, seq uint64) string {
+	m, err := sn.d.rawMessage(ctx, sn.n.stream, byNumber(seq))
 	if err != nil {
 		if !isAPIError(err, codeNoMessage) {
-			q.log.Debug("could not look up the first message with a key",
+			sn.log.Debug("could not look up the first message with a key",
 				slog.Uint64("sequence", seq), slog.Any("error", err))
 		}
 		return ""
@@ -210,35 +224,35 @@ func (d *Driver) awaitConnection(ctx context.Context, most time.Duration) {
 	}
 }
 
-func (q *queue) publish(ctx context.Context, m *nats.Msg) (jetstream.PubAckFuture, error) {
+func (sn *sender) publish(ctx context.Context, m *nats.Msg) (jetstream.PubAckFuture, error) {
 	switch {
 	case ctx.Err() != nil:
 		return nil, ctx.Err()
-	case q.isDone():
+	case sn.isDone():
 		return nil, drivers.ErrClosed
-	case !q.d.nc.IsConnected():
-		return nil, q.d.explain(nats.ErrDisconnected)
+	case !sn.d.nc.IsConnected():
+		return nil, sn.d.explain(nats.ErrDisconnected)
 	}
 	deadline, _ := ctx.Deadline() // sendSome has set one
-	return q.d.js.PublishMsgAsync(m, jetstream.WithExpectStream(q.n.stream), jetstream.WithRetryAttempts(0),
+	return sn.d.js.PublishMsgAsync(m, jetstream.WithExpectStream(sn.n.stream), jetstream.WithRetryAttempts(0),
 		jetstream.WithStallWait(max(time.Until(deadline), time.Millisecond)))
 }
 
 // message returns an outgoing message in NATS' form. keeps is the result of checkIntake.
-func (q *queue) message(ctx context.Context, m drivers.Message, keeps func(subject string) error) (*nats.Msg, error) {
-	if len(m.Payload) > q.info.MaxPayload {
+func (sn *sender) message(ctx context.Context, m drivers.Message, keeps func(subject string) error) (*nats.Msg, error) {
+	if len(m.Payload) > sn.streams.maxPayload {
 		return nil, fmt.Errorf("payload of %d bytes, the server takes %d: %w",
-			len(m.Payload), q.info.MaxPayload, drivers.ErrTooLarge)
+			len(m.Payload), sn.streams.maxPayload, drivers.ErrTooLarge)
 	}
-	if m.NeedsPriorities() && !q.info.Caps.Priorities && !q.n.subqueues() {
+	if m.NeedsPriorities() && !sn.streams.hasPriorities && !sn.n.subqueues() {
 		return nil, errNoLevels
 	}
-	subject, err := q.n.subjectOf(m)
+	subject, err := sn.n.subjectOf(m)
 	if err == nil {
 		err = keeps(subject)
 	}
 	if err == nil {
-		subject, err = q.atLevel(ctx, subject, m.Headers)
+		subject, err = sn.priorities.atLevel(ctx, subject, m.Headers)
 	}
 	if err != nil {
 		return nil, err
@@ -250,13 +264,14 @@ func (q *queue) message(ctx context.Context, m drivers.Message, keeps func(subje
 	switch {
 	case m.Key != "":
 		h[headerMsgID] = []string{keyNamespace + m.ScopedKey()}
-	case q.d.cluster:
+	case sn.d.cluster:
 		h[headerMsgID] = []string{sendNamespace + records.NewID()} // see publishAll
 	}
 	msg := &nats.Msg{Subject: subject, Header: nats.Header(h), Data: slices.Clone(m.Payload)}
-	if size := msgSize(msg); size > int(q.d.nc.MaxPayload()) {
+	size := msgSize(msg)
+	if size > int(sn.d.nc.MaxPayload()) {
 		return nil, fmt.Errorf("headers and payload of %d bytes, the server takes %d: %w",
-			size, q.d.nc.MaxPayload(), drivers.ErrTooLarge)
+			size, sn.d.nc.MaxPayload(), drivers.ErrTooLarge)
 	}
 	return msg, nil
 }

@@ -3,12 +3,9 @@ package natsdriver
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"maps"
 	"slices"
-	"strconv"
-	"strings"
 	"sync"
 	"time"
 
@@ -18,13 +15,19 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 )
 
-// subqueues reads the second stream of a fair queue; fair.go describes it.
+// subqueues implements drivers.Subqueues. It keeps a consumer for each subqueue, and uses the parts of the queue that
+// was opened for the second stream; fair.go describes that stream.
 type subqueues struct {
-	second  *queue
+	*scope
+	consumer *consumerSetup
+	lease    *lease
+	pump     *pump
+	receiver *receiver
+	settler  *settler
+	counter  *counter
+
 	readers sync.Map // a *reader for the name of each subqueue that is being read
 }
-
-var _ drivers.Subqueues = fairQueue{}
 
 // reader is what ReceiveFrom remembers about the consumer of a subqueue.
 type reader struct {
@@ -38,20 +41,19 @@ const checkEvery = 5 * time.Second
 
 // ListSubqueues implements drivers.Subqueues.
 func (s *subqueues) ListSubqueues(ctx context.Context) (names []string, err error) {
-	q := s.second
 	var info jetstream.StreamInfo
-	err = q.d.api(ctx, "STREAM.INFO."+q.n.stream, map[string]string{"subjects_filter": q.n.subject}, &info)
+	err = s.d.api(ctx, "STREAM.INFO."+s.n.stream, map[string]string{"subjects_filter": s.n.subject}, &info)
 	if isAPIError(err, codeStreamNotFound) {
-		err = q.setupAgain(ctx)
+		err = s.consumer.setupAgain(ctx)
 	}
 	if err != nil {
-		return nil, wrap(err, "subqueues of "+q.n.queue)
+		return nil, wrap(err, "subqueues of "+s.n.queue)
 	}
 	for subject := range info.State.Subjects {
 		names = append(names, subqueueOf(subject))
 	}
 	for name := range s.readers.Range {
-		if info.State.Subjects[q.n.subqueueSubject(name.(string))] == 0 {
+		if info.State.Subjects[s.n.subqueueSubject(name.(string))] == 0 {
 			s.readers.Delete(name)
 		}
 	}
@@ -60,46 +62,42 @@ func (s *subqueues) ListSubqueues(ctx context.Context) (names []string, err erro
 
 // ReceiveFrom implements drivers.Subqueues.
 func (s *subqueues) ReceiveFrom(ctx context.Context, want map[string]int) (map[string][]*drivers.Delivery, error) {
-	q := s.second
-	q.receiving.Lock()
-	defer q.receiving.Unlock()
-	if q.closing.Load() {
+	s.receiver.mu.Lock()
+	defer s.receiver.mu.Unlock()
+	if s.closing.Load() {
 		return nil, drivers.ErrClosed
 	}
-	if q.pump.mustVerify() {
-		if err := q.setupAgain(ctx); err != nil {
-			return nil, wrap(err, "receive "+q.n.queue)
-		}
-		q.pump.verified()
+	if err := s.receiver.verifyIfDue(ctx); err != nil {
+		return nil, wrap(err, "receive "+s.n.queue)
 	}
 	names := slices.Collect(maps.Keys(want))
-	bytes := max(pullBytes/int64(max(1, len(names))), q.d.nc.MaxPayload()+pullRoom)
+	bytes := max(pullBytes/int64(max(1, len(names))), s.d.nc.MaxPayload()+pullRoom)
 	batches := make([][]*drivers.Delivery, len(names))
 	err := inParallel(len(names), func(i int) (err error) {
 		arrived, failed := s.readFrom(ctx, names[i], want[names[i]], bytes)
-		batches[i], err = s.deliverCopies(ctx, arrived)
+		batches[i], err = s.receiver.deliverCopies(ctx, arrived)
 		return errors.Join(failed, err)
 	})
 	got := map[string][]*drivers.Delivery{}
 	for i, name := range names {
 		got[name] = batches[i]
 	}
-	return got, wrap(err, "receive "+q.n.queue)
+	return got, wrap(err, "receive "+s.n.queue)
 }
 
 // readFrom returns up to n messages of a subqueue. It creates the consumer if necessary.
 func (s *subqueues) readFrom(ctx context.Context, name string, n int, bytes int64) ([]arrival, error) {
-	q := s.second
 	stored, _ := s.readers.LoadOrStore(name, &reader{checked: time.Now()})
 	r := stored.(*reader)
 	for began := time.Now(); ; {
-		if lease := time.Duration(q.ackWait.Load()); r.lease != lease {
+		lease := s.lease.length()
+		if r.lease != lease {
 			if err := s.putConsumer(ctx, name, lease); err != nil {
 				return nil, err
 			}
 			r.lease = lease
 		}
-		arrived, err := q.pullOnce(ctx, subqueueConsumer(name), n, bytes)
+		arrived, err := s.pump.pullOnce(ctx, subqueueConsumer(name), n, bytes)
 		switch {
 		case len(arrived) > 0:
 			r.checked = time.Now()
@@ -108,54 +106,20 @@ func (s *subqueues) readFrom(ctx context.Context, name string, n int, bytes int6
 			return nil, s.checkConsumer(ctx, name, r)
 		}
 		r.lease = 0 // the consumer has expired, or it is new and has no leader yet
-		if !errors.Is(err, nats.ErrNoResponders) || time.Since(began) > firstAsk || pause(ctx, 10*time.Millisecond) != nil {
+		if !errors.Is(err, nats.ErrNoResponders) || time.Since(began) > firstTryWait || pause(ctx, 10*time.Millisecond) != nil {
 			return nil, err
 		}
 	}
 }
 
 func (s *subqueues) putConsumer(ctx context.Context, name string, lease time.Duration) error {
-	q := s.second
-	ctx, done := q.d.asking(ctx)
-	_, err := q.d.js.CreateOrUpdateConsumer(ctx, q.n.stream, jetstream.ConsumerConfig{
-		Durable: subqueueConsumer(name), FilterSubject: q.n.subqueueSubject(name),
+	ctx, done := s.d.boundRequest(ctx)
+	_, err := s.d.js.CreateOrUpdateConsumer(ctx, s.n.stream, jetstream.ConsumerConfig{
+		Durable: subqueueConsumer(name), FilterSubject: s.n.subqueueSubject(name),
 		AckPolicy: jetstream.AckExplicitPolicy, AckWait: lease, InactiveThreshold: lease + time.Minute,
 		MaxDeliver: -1, MaxAckPending: maxAckPending, Metadata: ourMetadata(),
 	})
-	return wrap(done(err), "create a consumer of stream "+q.n.stream)
-}
-
-// pullOnce asks a consumer for the messages that it has now.
-func (q *queue) pullOnce(ctx context.Context, consumer string, n int, bytes int64) (arrived []arrival, err error) {
-	inbox, err := q.d.nc.SubscribeSync(q.d.nc.NewInbox())
-	if err != nil {
-		return nil, err
-	}
-	ctx, done := q.d.asking(ctx)
-	defer func() { err = errors.Join(done(err), inbox.Unsubscribe()) }()
-	asked := time.Now()
-	err = q.d.nc.PublishRequest(q.d.apiSubject("CONSUMER.MSG.NEXT."+q.n.stream+"."+consumer), inbox.Subject,
-		fmt.Appendf(nil, `{"no_wait":true,"batch":%d,"max_bytes":%d}`, n, bytes))
-	if err != nil {
-		return nil, err
-	}
-	for len(arrived) < n {
-		m, err := inbox.NextMsgWithContext(ctx)
-		if err != nil {
-			return arrived, err
-		}
-		if strings.HasPrefix(m.Reply, "$JS.ACK.") {
-			arrived = append(arrived, arrival{msg: m, at: asked})
-			continue
-		}
-		// This notice ends the request. On a cluster it overtakes the messages, but it says how many will not come.
-		unsent, err := strconv.Atoi(m.Header.Get("Nats-Pending-Messages"))
-		if err != nil {
-			break
-		}
-		n -= unsent
-	}
-	return arrived, nil
+	return wrap(done(err), "create a consumer of stream "+s.n.stream)
 }
 
 // checkConsumer deletes a consumer that takes a message for finished although the stream has it. A crash of a host or a
@@ -164,13 +128,14 @@ func (s *subqueues) checkConsumer(ctx context.Context, name string, r *reader) e
 	if time.Since(r.checked) < checkEvery {
 		return nil
 	}
-	q, before := s.second, r.missed
-	r.checked, r.missed = time.Now(), 0
-	c, err := q.d.consumer(ctx, q.n.stream, subqueueConsumer(name))
+	before := r.missed
+	r.checked = time.Now()
+	r.missed = 0
+	c, err := s.d.consumer(ctx, s.n.stream, subqueueConsumer(name))
 	if err != nil || c.CachedInfo().NumAckPending > 0 {
 		return err
 	}
-	m, err := q.d.rawMessage(ctx, q.n.stream, getRequest{Seq: 1, NextFor: q.n.subqueueSubject(name)})
+	m, err := s.d.rawMessage(ctx, s.n.stream, getRequest{Seq: 1, NextFor: s.n.subqueueSubject(name)})
 	if isAPIError(err, codeNoMessage) {
 		return nil
 	}
@@ -181,57 +146,20 @@ func (s *subqueues) checkConsumer(ctx context.Context, name string, r *reader) e
 		r.missed = m.Seq
 		return nil
 	}
-	q.log.Info("a consumer has forgotten a message, creating it again", slog.String("consumer", subqueueConsumer(name)))
+	s.log.Info("a consumer has forgotten a message, creating it again", slog.String("consumer", subqueueConsumer(name)))
 	r.lease = 0
-	return q.d.js.DeleteConsumer(ctx, q.n.stream, subqueueConsumer(name))
-}
-
-// deliverCopies turns messages into deliveries. Even a first delivery may have a tally, from an earlier consumer. A
-// message whose tally cannot be read comes again after its lease.
-func (s *subqueues) deliverCopies(ctx context.Context, batch []arrival) (ds []*drivers.Delivery, err error) {
-	q := s.second
-	items, all := make([]item, len(batch)), make([]int, len(batch))
-	for i := range batch {
-		if err := q.fill(&items[i], &batch[i]); err != nil {
-			return nil, err
-		}
-		q.asSent(&items[i].d)
-		all[i] = i
-	}
-	// Hardly any have one, and a request for each would delay those for other customers.
-	var tallies older
-	if len(batch) >= fewFirsts {
-		tallies.seqs, _ = q.tally.sequences(ctx, 8*uint64(len(batch))) // after an error, each is read on its own
-	}
-	all = slices.DeleteFunc(all, func(i int) bool { return q.untallied(&items[i], &tallies) })
-	err = q.inspectEach(ctx, items, all)
-	for i := range items {
-		if items[i].state == ready {
-			ds = append(ds, &items[i].d)
-		}
-	}
-	q.inFlight.add(ds)
-	return ds, err
-}
-
-// handedOut reports whether a delivery came from a subqueue.
-func (s *subqueues) handedOut(d *drivers.Delivery) bool {
-	if d == nil {
-		return false
-	}
-	t, ok := d.Token.(*token)
-	return ok && t.q == s.second
+	return s.d.js.DeleteConsumer(ctx, s.n.stream, subqueueConsumer(name))
 }
 
 // settleCopies settles deliveries that came from subqueues.
 func (s *subqueues) settleCopies(ctx context.Context, ss []drivers.Settlement) []error {
-	return divide(ctx, ss, toSubqueue, s.returnInOrder, s.settleAndDelete)
+	return partition(ctx, ss, toSubqueue, s.returnInOrder, s.settleAndDelete)
 }
 
 // returnInOrder puts messages back one after the other, because the server hands them out again in that order.
 func (s *subqueues) returnInOrder(ctx context.Context, ss []drivers.Settlement) (errs []error) {
 	for one := range slices.Chunk(ss, 1) {
-		errs = append(errs, s.second.Settle(ctx, one)...)
+		errs = append(errs, s.settler.settle(ctx, one)...)
 	}
 	return errs
 }
@@ -240,30 +168,27 @@ func (s *subqueues) returnInOrder(ctx context.Context, ss []drivers.Settlement) 
 // crash in between leaves nothing behind. A dead letter still needs its message.
 func (s *subqueues) settleAndDelete(ctx context.Context, ss []drivers.Settlement) []error {
 	deleted := make([]bool, len(ss))
-	_ = inParallel(len(ss), func(i int) error {
+	forEach(len(ss), func(i int) {
 		t := ss[i].Delivery.Token.(*token)
 		deleted[i] = ss[i].Verdict == drivers.Ack && t.state.Load() == tokenOpen && s.deleteCopy(ctx, t) == nil
-		return nil
 	})
-	errs := s.second.Settle(ctx, ss)
-	_ = inParallel(len(ss), func(i int) error {
+	errs := s.settler.settle(ctx, ss)
+	forEach(len(ss), func(i int) {
 		if !deleted[i] && errs[i] == nil && ss[i].Verdict != drivers.Requeue {
 			errs[i] = s.deleteCopy(ctx, ss[i].Delivery.Token.(*token))
 		}
-		return nil
 	})
 	return errs
 }
 
 func (s *subqueues) deleteCopy(ctx context.Context, t *token) error {
-	q := s.second
-	if t.stream != q.inc.Load().stream { // the stream was made again, and the sequence is another message's
+	if t.stream != s.inc.Load().stream { // the stream was made again, and the sequence is another message's
 		return nil
 	}
-	err := q.d.deleteMessage(ctx, q.n.stream, t.seq)
+	err := s.d.deleteMessage(ctx, s.n.stream, t.seq)
 	var refused *apiError
 	if errors.As(err, &refused) { // servers have different errors for a message that is gone
-		if _, err := q.d.rawMessage(ctx, q.n.stream, byNumber(t.seq)); isAPIError(err, codeNoMessage) {
+		if _, err := s.d.rawMessage(ctx, s.n.stream, byNumber(t.seq)); isAPIError(err, codeNoMessage) {
 			return nil
 		}
 	}
@@ -272,8 +197,7 @@ func (s *subqueues) deleteCopy(ctx context.Context, t *token) error {
 
 // addCounts adds the messages of all subqueues to c.
 func (s *subqueues) addCounts(ctx context.Context, c *drivers.Counts) error {
-	q := s.second
-	stream, err := q.d.stream(ctx, q.n.stream)
+	stream, err := s.d.stream(ctx, s.n.stream)
 	if err != nil || stream.CachedInfo().State.Msgs == 0 {
 		return err
 	}
@@ -290,7 +214,7 @@ func (s *subqueues) addCounts(ctx context.Context, c *drivers.Counts) error {
 	if err := consumers.Err(); err != nil || pending == 0 {
 		return err
 	}
-	delayed, err := q.delayed(ctx, pending)
+	delayed, err := s.counter.delayed(ctx, pending)
 	c.Delayed += min(delayed, pending)
 	c.InFlight += max(0, pending-delayed)
 	return err

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/google/uuid"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
@@ -60,31 +61,33 @@ func (r *record) carry() drivers.Carry {
 	return r.Carried.Carry()
 }
 
-// tally is the bucket of a stream, as one of its consumers uses it.
+// tally reads and writes the tallies of one consumer's messages. All consumers of a stream share one bucket for them.
 type tally struct {
-	d      *Driver
-	stream string // KV_<bucket>
-	prefix string // $KV.<bucket>.<consumer>.
-	log    *slog.Logger
+	*scope
+	stream string // the bucket's stream: KV_<bucket>
+	prefix string // of this consumer's keys: $KV.<bucket>.<consumer>.
+	writer string // a random id, by which the queue recognizes its own records after a lost answer
 }
 
-func newTally(d *Driver, n names, log *slog.Logger) *tally {
+func newTally(sc *scope) *tally {
 	return &tally{
-		d: d, stream: "KV_" + n.bucket, log: log,
-		prefix: "$KV." + n.bucket + "." + keyToken(n.consumer) + ".",
+		scope:  sc,
+		stream: "KV_" + sc.n.bucket,
+		prefix: "$KV." + sc.n.bucket + "." + keyToken(sc.n.consumer) + ".",
+		writer: uuid.NewString()[:13],
 	}
 }
 
 // key returns the key of a message. The time stored tells apart messages with the same sequence in a stream that
 // was deleted and made again.
-func (t *tally) key(seq uint64, stamp int64) string {
-	return t.prefix + number(seq) + "." + stampToken(stamp)
+func (tl *tally) key(seq uint64, stamp int64) string {
+	return tl.prefix + number(seq) + "." + stampToken(stamp)
 }
 
 // get returns a key's record and revision, or nil and 0. If a record cannot be read, get logs an error and returns
 // an empty one, with the revision to replace it.
-func (t *tally) get(ctx context.Context, key string) (*record, uint64, error) {
-	m, err := t.d.rawMessage(ctx, t.stream, lastOf(key))
+func (tl *tally) get(ctx context.Context, key string) (*record, uint64, error) {
+	m, err := tl.d.rawMessage(ctx, tl.stream, lastOf(key))
 	if isAPIError(err, codeNoMessage) {
 		return nil, 0, nil
 	}
@@ -96,7 +99,7 @@ func (t *tally) get(ctx context.Context, key string) (*record, uint64, error) {
 	}
 	r := &record{}
 	if err := json.Unmarshal(m.Data, r); err != nil && r.V <= recordVersion {
-		t.log.Error("could not read a message's tally, its counts start from 0",
+		tl.log.Error("could not read a message's tally, its counts start from 0",
 			slog.String("key", key), slog.Any("error", err))
 		return &record{}, m.Seq, nil
 	}
@@ -104,24 +107,25 @@ func (t *tally) get(ctx context.Context, key string) (*record, uint64, error) {
 }
 
 // sequences returns the sequences of all messages that have a tally, or nil if the bucket has more than most.
-func (t *tally) sequences(ctx context.Context, most uint64) (map[uint64]bool, error) {
-	s, err := t.d.stream(ctx, t.stream)
+func (tl *tally) sequences(ctx context.Context, most uint64) (map[uint64]bool, error) {
+	s, err := tl.d.stream(ctx, tl.stream)
 	if err != nil {
-		return nil, fmt.Errorf("stream %s: %w", t.stream, err)
+		return nil, fmt.Errorf("stream %s: %w", tl.stream, err)
 	}
 	seqs := make(map[uint64]bool)
-	switch n := s.CachedInfo().State.Msgs; {
+	n := s.CachedInfo().State.Msgs
+	switch {
 	case n > most:
 		return nil, nil
 	case n < 2: // only the birth mark
 		return seqs, nil
 	}
-	info, err := s.Info(ctx, jetstream.WithSubjectFilter(t.prefix+"*.*"))
+	info, err := s.Info(ctx, jetstream.WithSubjectFilter(tl.prefix+"*.*"))
 	if err != nil {
-		return nil, fmt.Errorf("stream %s: %w", t.stream, err)
+		return nil, fmt.Errorf("stream %s: %w", tl.stream, err)
 	}
 	for key := range info.State.Subjects {
-		text, _, _ := strings.Cut(strings.TrimPrefix(key, t.prefix), ".")
+		text, _, _ := strings.Cut(strings.TrimPrefix(key, tl.prefix), ".")
 		seq, err := parseNumber(text)
 		if err != nil {
 			return nil, fmt.Errorf("tally %s: %w", key, err)
@@ -132,7 +136,7 @@ func (t *tally) sequences(ctx context.Context, most uint64) (map[uint64]bool, er
 }
 
 // put writes a record in place of the given revision, 0 for none, and returns the new revision.
-func (t *tally) put(ctx context.Context, key string, r *record, revision uint64) (uint64, error) {
+func (tl *tally) put(ctx context.Context, key string, r *record, revision uint64) (uint64, error) {
 	r.V = recordVersion
 	body, err := json.Marshal(r)
 	if err != nil {
@@ -141,14 +145,14 @@ func (t *tally) put(ctx context.Context, key string, r *record, revision uint64)
 	m := nats.NewMsg(key)
 	m.Data = body
 	m.Header[headerExpectSubjectSeq] = []string{number(revision)}
-	m.Header[headerExpectStream] = []string{t.stream}
+	m.Header[headerExpectStream] = []string{tl.stream}
 	if revision > 0 {
 		m.Header[headerRollup] = rollupSubject
 	}
 	if r.NotBefore > 0 {
 		m.Header[headerNotBefore] = []string{strconv.FormatInt(r.NotBefore/1e6, 10)}
 	}
-	rev, err := t.d.publish(ctx, m)
+	rev, err := tl.d.publish(ctx, m)
 	if err != nil {
 		return 0, fmt.Errorf("tally %s: %w", key, err)
 	}
@@ -157,11 +161,80 @@ func (t *tally) put(ctx context.Context, key string, r *record, revision uint64)
 
 // drop removes the record of a finished message. If that fails, the record does no harm, and the server removes it
 // after tallyKeep.
-func (t *tally) drop(ctx context.Context, key string, revision uint64) {
-	if _, err := t.d.purge(ctx, t.stream, key, revision); err != nil {
-		t.log.Debug("could not remove the tally of a finished message",
+func (tl *tally) drop(ctx context.Context, key string, revision uint64) {
+	if _, err := tl.d.purge(ctx, tl.stream, key, revision); err != nil {
+		tl.log.Debug("could not remove the tally of a finished message",
 			slog.Uint64("revision", revision), slog.Any("error", err))
 	}
+}
+
+// write stores a tally in place of the one that was read at the delivery. If there is another one by now, write
+// replaces it if it belongs to an earlier delivery, or if this queue wrote it for this delivery and the answer was
+// lost. Otherwise another worker has the message.
+func (tl *tally) write(ctx context.Context, t *token, rec *record) (uint64, error) {
+	key := tl.key(t.seq, t.stamp)
+	var refused error
+	for try := range casTries {
+		rev, err := tl.put(ctx, key, rec, t.rev)
+		if err == nil {
+			t.rev = rev
+			return rev, nil
+		}
+		if !isConflict(err) {
+			return 0, err
+		}
+		refused = err
+		found, rev, err := tl.get(ctx, key)
+		if err != nil {
+			return 0, err
+		}
+		if found != nil {
+			same := found.C == rec.C && found.E == rec.E
+			switch {
+			case found.V > recordVersion,
+				same && found.N > t.deliveries,
+				same && found.N == t.deliveries && found.W != tl.writer:
+				return 0, drivers.ErrLeaseLost
+			}
+		} else if t.rev > 0 && rev == 0 {
+			return 0, drivers.ErrLeaseLost // another worker finished the message
+		}
+		// Without a newer record, a cluster of an older version is still storing an earlier write.
+		if rev == t.rev && pause(ctx, connect.Between(10*time.Millisecond, 500*time.Millisecond, try)) != nil {
+			break
+		}
+		t.rev = rev
+	}
+	return 0, refused
+}
+
+// dropTallies removes the tallies of finished messages. Most have none.
+func (tl *tally) dropTallies(ctx context.Context, ts []*token) {
+	var with []*token
+	for _, t := range ts {
+		if t.rev > 0 {
+			with = append(with, t)
+		}
+	}
+	forEach(len(with), func(i int) {
+		tl.drop(ctx, tl.key(with[i].seq, with[i].stamp), with[i].rev)
+	})
+}
+
+// carriedRecord returns the record with which a message came from another server or into a subqueue, or nil. It gives
+// the delivery the time that it had on the other server.
+func (tl *tally) carriedRecord(d *drivers.Delivery) *record {
+	values := d.Headers[HeaderCarried]
+	if len(values) == 0 || !tl.d.o.Moved && !tl.n.subqueues() {
+		return nil
+	}
+	c := carried{Enqueued: d.EnqueuedAt}
+	if err := json.Unmarshal([]byte(values[0]), &c); err != nil {
+		tl.log.Error("could not read the counts of a message from another server, they start from 0", slog.Any("error", err))
+		return nil
+	}
+	d.EnqueuedAt = c.Enqueued
+	return &record{Carried: c.Carried}
 }
 
 // birth is the birth mark of a consumer: messages up to Seq may have a tally even at their first delivery.
@@ -173,8 +246,8 @@ type birth struct {
 }
 
 // readBirth returns nil if no queue has used the consumer yet.
-func (t *tally) readBirth(ctx context.Context) (*birth, uint64, error) {
-	m, err := t.d.rawMessage(ctx, t.stream, lastOf(t.prefix+"birth"))
+func (tl *tally) readBirth(ctx context.Context) (*birth, uint64, error) {
+	m, err := tl.d.rawMessage(ctx, tl.stream, lastOf(tl.prefix+"birth"))
 	if isAPIError(err, codeNoMessage) {
 		return nil, 0, nil
 	}
@@ -190,7 +263,7 @@ func (t *tally) readBirth(ctx context.Context) (*birth, uint64, error) {
 
 // updateBirth lets change modify the mark, and stores the result if change returns true. If the server refuses the
 // result, it is returned with the error.
-func (t *tally) updateBirth(ctx context.Context, change func(b *birth) bool) (birth, error) {
+func (tl *tally) updateBirth(ctx context.Context, change func(b *birth) bool) (birth, error) {
 	began := time.Now()
 	for try := range 8 * casTries {
 		if try > casTries {
@@ -198,7 +271,7 @@ func (t *tally) updateBirth(ctx context.Context, change func(b *birth) bool) (bi
 				return birth{}, err
 			}
 		}
-		b, rev, err := t.readBirth(ctx)
+		b, rev, err := tl.readBirth(ctx)
 		if err != nil {
 			return birth{}, err
 		}
@@ -212,15 +285,15 @@ func (t *tally) updateBirth(ctx context.Context, change func(b *birth) bool) (bi
 		if err != nil {
 			return birth{}, err
 		}
-		m := nats.NewMsg(t.prefix + "birth")
+		m := nats.NewMsg(tl.prefix + "birth")
 		m.Data = body
 		m.Header[headerExpectSubjectSeq] = []string{number(rev)}
 		m.Header[headerRollup] = rollupSubject
-		if _, err = t.d.publish(ctx, m); err == nil {
+		if _, err = tl.d.publish(ctx, m); err == nil {
 			return *b, nil
 		}
 		// The leader of a cluster that has just started refuses writes until others have its last ones.
-		starting := isAPIError(err, codeWriteInProgress) && time.Since(began) < askWait
+		starting := isAPIError(err, codeWriteInProgress) && time.Since(began) < leaderWait
 		if !isConflict(err) && !starting {
 			return *b, fmt.Errorf("birth mark: %w", err)
 		}

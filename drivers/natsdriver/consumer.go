@@ -1,0 +1,229 @@
+package natsdriver
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+// consumerSetup finds or creates the queue's consumer: when the queue is opened, and again whenever the consumer may
+// have been replaced. It passes what it has found on to the lease, the pump and scope.inc.
+type consumerSetup struct {
+	*scope
+	streams *streamSetup
+	auditor *auditor
+	lease   *lease
+	tally   *tally
+	session *session // nil without a journal
+	acked   *ackedSet
+	pump    *pump
+}
+
+func (cs *consumerSetup) setupAgain(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, leaderWait)
+	defer cancel()
+	if !cs.d.nc.IsConnected() {
+		return cs.d.explain(nats.ErrDisconnected)
+	}
+	if cs.isLevel { // the stream may have been made again, without the levels
+		if _, err := cs.streams.setupStream(ctx); err != nil {
+			return err
+		}
+	}
+	err := cs.setupConsumer(ctx, false)
+	if !streamGone(err) || !cs.o.Create {
+		return err
+	}
+	if err := cs.streams.restore(ctx); err != nil {
+		return err
+	}
+	return cs.setupConsumer(ctx, false)
+}
+
+// setupConsumer finds or creates the consumer and sets the birth mark. opening is false when an open queue has to
+// find its consumer again.
+func (cs *consumerSetup) setupConsumer(ctx context.Context, opening bool) error {
+	stream, err := cs.d.stream(ctx, cs.n.stream)
+	if err != nil {
+		return fmt.Errorf("stream %s: %w", cs.n.stream, err)
+	}
+	cons, err := cs.d.consumer(ctx, cs.n.stream, cs.n.consumer)
+	created := false
+	if errors.Is(err, jetstream.ErrConsumerNotFound) {
+		created = true
+		cons, err = cs.createConsumer(ctx, stream, opening)
+	}
+	if errors.Is(err, jetstream.ErrConsumerExists) { // a host with other settings was faster
+		cons, err = cs.d.consumer(ctx, cs.n.stream, cs.n.consumer)
+	}
+	if err != nil {
+		return fmt.Errorf("consumer %s of stream %s: %w", cs.n.consumer, cs.n.stream, err)
+	}
+	info := cons.CachedInfo()
+	if info, err = cs.adjustConsumer(ctx, info, opening); err != nil {
+		return err
+	}
+	if opening {
+		if err := cs.adjustFilter(ctx, info.Config, stream.CachedInfo().Config); err != nil {
+			return err
+		}
+		cs.auditor.filterFindings(info.Config, stream.CachedInfo().Config)
+	}
+	// Read the stream after the consumer: messages stored later can only have been handed out by this consumer.
+	sinfo, err := stream.Info(ctx)
+	if err != nil {
+		return fmt.Errorf("stream %s: %w", cs.n.stream, err)
+	}
+	if !created && opening && isAhead(info, sinfo) {
+		return cs.replaceStuckConsumer(ctx, stream)
+	}
+	if err := cs.streams.setAnchor(ctx, sinfo); err != nil {
+		cs.log.Warn("delayed messages may be lost if nodes of the cluster are killed", slog.Any("error", err))
+	}
+	return cs.markBirth(ctx, info, sinfo)
+}
+
+func (cs *consumerSetup) createConsumer(ctx context.Context, stream jetstream.Stream, opening bool) (jetstream.Consumer, error) {
+	known, _, err := cs.tally.readBirth(ctx)
+	if err != nil {
+		return nil, err
+	}
+	again := !opening || known != nil && known.Consumer != 0 && known.Stream == stream.CachedInfo().Created.UnixNano()
+	if again && stream.CachedInfo().Config.Retention == jetstream.LimitsPolicy && !cs.n.subqueues() {
+		return nil, fmt.Errorf("%w: it was deleted, and on a stream that keeps finished messages a new one would run "+
+			"all of them again; "+
+			"create it yourself with the start sequence you want", errConsumerMissing)
+	}
+	if !cs.o.Create {
+		return nil, fmt.Errorf("%w: create it as a durable pull consumer with explicit acknowledgement and unlimited "+
+			"deliveries, or set create = true", errConsumerMissing)
+	}
+	if again {
+		cs.log.Warn("the consumer was deleted, creating it again", slog.String("consumer", cs.n.consumer))
+	}
+	return cs.streams.newConsumer(ctx, stream)
+}
+
+// adjustFilter gives a consumer of ours a filter if it has none, and the stream no longer belongs to this queue alone.
+// Otherwise the queue would take the messages of other readers.
+func (cs *consumerSetup) adjustFilter(ctx context.Context, c jetstream.ConsumerConfig, s jetstream.StreamConfig) error {
+	filtered := c.FilterSubject != "" || len(c.FilterSubjects) > 0
+	if !ours(c.Metadata) || filtered || slices.Equal(s.Subjects, []string{cs.n.subject}) {
+		return nil
+	}
+	if !cs.mayConfigure() {
+		cs.auditor.addFinding(true, "consumer %s has no filter, so it reads all subjects %q of stream %s: "+
+			"set its filter to %s, or start a host with create = true", cs.n.consumer, s.Subjects, cs.n.stream, cs.n.subject)
+		return nil
+	}
+	cs.log.Info("the stream has other subjects too, setting the consumer's filter",
+		slog.String("stream", cs.n.stream), slog.String("filter", cs.n.subject))
+	c.FilterSubject = cs.n.subject
+	_, err := cs.d.js.UpdateConsumer(ctx, cs.n.stream, c)
+	return wrap(err, fmt.Sprintf("stream %s has the subjects %q: set the filter of consumer %s to %s",
+		cs.n.stream, s.Subjects, cs.n.consumer, cs.n.subject))
+}
+
+// errConsumerMissing: the consumer is missing, and the driver must not create it.
+var errConsumerMissing = errors.New("it does not exist")
+
+// adjustConsumer checks a consumer. When the queue is opened it also applies a changed lease to a consumer of ours,
+// and reports settings that interfere with a policy.
+func (cs *consumerSetup) adjustConsumer(ctx context.Context, info *jetstream.ConsumerInfo,
+	opening bool) (*jetstream.ConsumerInfo, error) {
+	c := info.Config
+	if err := checkConsumer(c); err != nil {
+		return nil, fmt.Errorf("consumer %s %w", cs.n.consumer, err)
+	}
+	if !opening {
+		return info, nil
+	}
+	if cs.mayConfigure() && cs.lease.needsChange(c) {
+		var err error
+		if info, err = cs.lease.setLease(ctx, c, !cs.lease.isOnlyReader()); err != nil {
+			return nil, err
+		}
+	}
+	cs.auditor.consumerFindings(info)
+	return info, nil
+}
+
+// isAhead reports whether the consumer's position is beyond the end of its stream. A power cut can leave it so. The
+// consumer would not see new messages until the stream has caught up.
+func isAhead(c *jetstream.ConsumerInfo, s *jetstream.StreamInfo) bool {
+	return c.AckFloor.Stream > s.State.LastSeq || c.Delivered.Stream > s.State.LastSeq
+}
+
+func (cs *consumerSetup) replaceStuckConsumer(ctx context.Context, stream jetstream.Stream) error {
+	if cs.streams.keepsFinished || !cs.o.Create {
+		return fmt.Errorf("consumer %s is ahead of its stream %s, as after a power cut, "+
+			"and would not see new messages: "+
+			"delete and create it with the start sequence you want", cs.n.consumer, cs.n.stream)
+	}
+	cs.log.Warn("the consumer is ahead of its stream, as after a power cut, creating it again",
+		slog.String("consumer", cs.n.consumer))
+	if err := stream.DeleteConsumer(ctx, cs.n.consumer); err != nil && !errors.Is(err, jetstream.ErrConsumerNotFound) {
+		return fmt.Errorf("consumer %s: %w", cs.n.consumer, err)
+	}
+	return cs.setupConsumer(ctx, false)
+}
+
+// markBirth reads the birth mark, and raises it if the server's delivery counts may have gone back: the consumer is
+// new, or the server process is one that was not seen before. On a cluster or in another domain, the counts are at
+// another server than the connection, so the mark is always raised.
+func (cs *consumerSetup) markBirth(ctx context.Context, c *jetstream.ConsumerInfo, s *jetstream.StreamInfo) error {
+	raise := uint64(0)
+	counted := true
+	if cs.session != nil {
+		err := cs.session.recover(ctx, cs.tally, s.State.LastSeq)
+		if err != nil && !noRoom(err) {
+			return fmt.Errorf("count stalls of the last process: %w", err)
+		}
+		counted = err == nil
+		raise = cs.session.raise
+	}
+	server := cs.d.nc.ConnectedServerId()
+	// A journal tells about the servers of earlier processes, but not about one that was restarted in this one.
+	last := cs.inc.Load()
+	restarted := last != nil && last.server != server
+	b, err := cs.tally.updateBirth(ctx, func(b *birth) bool {
+		old := *b
+		if b.Consumer != c.Created.UnixNano() || b.Stream != s.Created.UnixNano() {
+			*b = birth{Seq: s.State.LastSeq, Consumer: c.Created.UnixNano(), Stream: s.Created.UnixNano(),
+				Server: server}
+		}
+		if (b.Server != server || clustered(s) || cs.d.o.Domain != "") && cs.session == nil || restarted {
+			b.Seq = max(b.Seq, s.State.LastSeq)
+		}
+		b.Seq = max(b.Seq, raise)
+		b.Server = server
+		return *b != old
+	})
+	if err != nil && !noRoom(err) {
+		return err
+	}
+	// Only a host can empty a full server, so the queue goes on with the mark in memory. The next host finds the same
+	// reason to raise it.
+	if err != nil && cs.inc.Load() == nil {
+		cs.auditor.addFinding(true, "the server has no room left (%v): messages that succeed make room; "+
+			"until then nothing can be sent, retried or stored", err)
+	}
+	if raise > 0 && counted && err == nil {
+		if err := cs.session.journal.Recovered(); err != nil {
+			return fmt.Errorf("journal of started messages: %w", err)
+		}
+	}
+	old := cs.inc.Load()
+	if old == nil || old.stream != b.Stream {
+		cs.acked.reset(b.Stream)
+	}
+	cs.inc.Store(&incarnation{stream: b.Stream, consumer: b.Consumer, birth: b.Seq, server: server})
+	cs.lease.adopt(c.Config)
+	cs.pump.limitTo(c.Config)
+	return nil
+}

@@ -1,0 +1,266 @@
+package natsdriver
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/internal/records"
+)
+
+// history finds out what happened to a message before this delivery, by comparing the server's delivery count with the
+// message's tally. It also writes the tally of a message that returns to the server without a run.
+type history struct {
+	*scope
+	tally    *tally
+	session  *session // nil without a journal
+	acked    *ackedSet
+	inFlight *inFlight
+	lease    *lease
+	pump     *pump // knows when the server or the connection last had trouble
+}
+
+// itemState says what to do with a message.
+type itemState uint8
+
+const (
+	unknown  itemState = iota // its tally could not be read
+	ready                     // hand it out
+	early                     // its delay is not over
+	finished                  // it is finished, or left for a newer host
+)
+
+// inspect reads the tally and fills in the carry. notBefore is the producer's own time.
+func (hi *history) inspect(ctx context.Context, t *token, notBefore int64) (itemState, error) {
+	if hi.acked.has(t.seq) {
+		if again, err := hi.ackAgain(ctx, t); again || err != nil {
+			return finished, err
+		}
+	}
+	rec, rev, err := hi.tally.get(ctx, hi.tally.key(t.seq, t.stamp))
+	if err != nil {
+		return unknown, err
+	}
+	if rec != nil && rec.V > recordVersion {
+		hi.log.Error("a newer version of guesthand wrote a message's tally, leaving the message for a newer host",
+			slog.String("id", t.d.ID), slog.Int("version", rec.V))
+		return finished, hi.d.putBack(ctx, t.reply, newerTallyDelay)
+	}
+	if rec == nil && t.deliveries > 1 {
+		if ended, err := hi.isRemoved(ctx, t); ended || err != nil {
+			return finished, err
+		}
+	}
+	stalled := hi.stalls(t, rec)
+	if hi.session == nil {
+		t.gap = stalled > 0
+		// At most one of them reached a worker, see prepare. None did if the broker had trouble at that time.
+		stalled = min(stalled, 1)
+		if hi.pump.disturbedSince(t.received.Add(-hi.lease.length())) {
+			stalled = 0
+		}
+	}
+	t.rev = rev
+	told := 0
+	if rec == nil {
+		rec = t.initialRecord()
+	} else {
+		told = rec.Unreported
+	}
+	rec.NotBefore = rec.due(notBefore)
+	rec.Stalls += stalled
+	rec.Unreported = 0
+	t.rec = rec
+	t.d.Carry = records.Clone(rec.carry())
+	// The other stalls were noticed with the deliveries before this one.
+	t.d.Stalled = min(stalled, 1) + told
+	t.d.Held = stalled > 0
+	t.d.Redelivered = t.d.Redelivered || rev > 0
+	if rec.NotBefore > time.Now().Add(time.Millisecond).UnixNano() {
+		return early, nil
+	}
+	return ready, nil
+}
+
+// isRemoved reports whether the stream no longer has a message. A node that was frozen may hand out messages that have
+// ended meanwhile, until it notices that it is not the leader any more.
+func (hi *history) isRemoved(ctx context.Context, t *token) (bool, error) {
+	if !hi.d.cluster {
+		return false, nil
+	}
+	_, err := hi.d.rawMessage(ctx, hi.n.stream, byNumber(t.seq))
+	if isAPIError(err, codeNoMessage) {
+		return true, nil
+	}
+	return false, err
+}
+
+// newerTallyDelay is the delay of a message that only a newer host can read.
+const newerTallyDelay = 30 * time.Second
+
+// stalls returns how many earlier deliveries ended without a record in the tally.
+func (hi *history) stalls(t *token, rec *record) int {
+	accounted := uint64(0)
+	inc := hi.inc.Load()
+	switch {
+	case hi.session != nil:
+		if rec != nil && rec.E == hi.session.epoch() && rec.N < t.deliveries {
+			accounted = rec.N
+			break
+		}
+		accounted = hi.session.accounted(t.seq, t.deliveries)
+		t.tracked = true
+	case rec != nil && rec.C == inc.consumer && rec.N < t.deliveries:
+		accounted = rec.N
+	case rec != nil && rec.C == inc.consumer:
+		accounted = t.deliveries - 1 // the server's count went back, after a crash
+	}
+	if accounted+1 >= t.deliveries {
+		return 0
+	}
+	return int(t.deliveries - 1 - accounted)
+}
+
+// putBackEarly puts back, uncounted, a message whose delay is not over.
+func (hi *history) putBackEarly(ctx context.Context, t *token) error {
+	due := time.Now().Add(roundDelay(time.Until(time.Unix(0, t.rec.NotBefore))))
+	rec := hi.newRecord(t, t.rec.carry())
+	rec.NotBefore = due.UnixNano()
+	rec.Unreported = t.d.Stalled
+	if _, err := hi.tally.write(ctx, t, rec); err != nil {
+		if errors.Is(err, drivers.ErrLeaseLost) {
+			return nil
+		}
+		return err
+	}
+	if t.tracked {
+		hi.session.forget(t.seq)
+	}
+	return hi.d.putBack(ctx, t.reply, time.Until(due))
+}
+
+// ackAgain repeats an acknowledgement that the server has lost. It returns false if the sequence belongs to another
+// stream of the same name.
+func (hi *history) ackAgain(ctx context.Context, t *token) (bool, error) {
+	s, err := hi.d.stream(ctx, hi.n.stream)
+	if err != nil {
+		return false, fmt.Errorf("stream %s: %w", hi.n.stream, err)
+	}
+	made := s.CachedInfo().Created.UnixNano()
+	if made != hi.inc.Load().stream {
+		hi.acked.reset(made)
+		return false, nil
+	}
+	if _, err := hi.d.request(ctx, t.reply, ackBody); err != nil {
+		return false, fmt.Errorf("acknowledge again: %w", err)
+	}
+	hi.log.Debug("repeated an acknowledgement that the server had lost", slog.String("id", t.d.ID))
+	return true, nil
+}
+
+// readyWithoutTally reports whether the item is known to have no tally. Then it is ready.
+func (hi *history) readyWithoutTally(it *item, o *tallyIndex) bool {
+	hi.inFlight.markLost(&it.t)
+	if !it.first() || !o.lacks(it.t.seq) || hi.acked.has(it.t.seq) {
+		return false
+	}
+	if hi.session != nil {
+		hi.session.accounted(it.t.seq, 1)
+		it.t.tracked = true
+	}
+	it.state = ready
+	return true
+}
+
+// inspectEach reads the tallies. An item whose tally cannot be read stays unknown.
+func (hi *history) inspectEach(ctx context.Context, items []item, slow []int) error {
+	return inParallel(len(slow), func(k int) error {
+		it := &items[slow[k]]
+		v, err := hi.inspect(ctx, &it.t, it.notBefore)
+		switch {
+		case err != nil:
+			return err
+		case v == early:
+			err = hi.putBackEarly(ctx, &it.t)
+		case v == ready:
+			v, err = hi.prepare(ctx, &it.t)
+		}
+		if err == nil {
+			it.state = v
+		}
+		return err
+	})
+}
+
+// prepare makes a message ready whose tally was read. It renews a lease that has begun long ago. If earlier deliveries
+// had no record, it notes in the tally that this delivery reaches a worker: then the next one knows that deliveries
+// after it did not, and counts only this one as a stall.
+func (hi *history) prepare(ctx context.Context, t *token) (itemState, error) {
+	lease := hi.lease.length()
+	asked := time.Now()
+	age := asked.Sub(t.received)
+	switch {
+	case age >= lease:
+		return finished, nil // the server delivers it again
+	case age >= lease/3:
+		if _, err := hi.d.request(ctx, t.reply, renewBody); err != nil {
+			return unknown, fmt.Errorf("renew %s: %w", t.d.ID, err)
+		}
+		t.received = asked
+		t.d.Received = asked
+	}
+	if !t.gap {
+		return ready, nil
+	}
+	rec := hi.newRecord(t, t.rec.carry())
+	rec.N = t.deliveries - 1
+	rec.NotBefore = t.rec.NotBefore
+	_, err := hi.tally.write(ctx, t, rec)
+	if errors.Is(err, drivers.ErrLeaseLost) {
+		return finished, nil
+	}
+	return ready, err
+}
+
+// newRecord returns a tally that accounts for this delivery.
+func (hi *history) newRecord(t *token, c drivers.Carry) *record {
+	r := &record{N: t.deliveries, C: hi.inc.Load().consumer, E: hi.session.epoch(), W: hi.tally.writer}
+	r.SetCarry(c)
+	r.Now = t.rec != nil && t.rec.Now
+	return r
+}
+
+// giveBack puts a message back uncounted: the tally first accounts for this delivery. unseen is true if Receive
+// never returned the message.
+func (hi *history) giveBack(ctx context.Context, t *token, unseen bool) error {
+	if !t.state.CompareAndSwap(tokenOpen, tokenBusy) {
+		return nil
+	}
+	// The lease began at the server, some time before the message arrived here. So its last quarter counts as over.
+	if t.lost.Load() || t.expired(time.Now(), hi.lease.length()/4*3) {
+		return nil // another worker may have the message, and a NAK would take it away
+	}
+	if unseen && (t.deliveries > 1 || t.seq <= hi.inc.Load().birth) {
+		v, err := hi.inspect(ctx, t, 0)
+		if err != nil || v == finished {
+			return err
+		}
+	}
+	rec := hi.newRecord(t, t.carry())
+	if t.rec != nil {
+		rec.NotBefore = t.rec.NotBefore
+		if unseen {
+			rec.Unreported = t.d.Stalled
+		}
+	}
+	if _, err := hi.tally.write(ctx, t, rec); err != nil {
+		if errors.Is(err, drivers.ErrLeaseLost) {
+			return nil
+		}
+		return err
+	}
+	return hi.d.putBack(ctx, t.reply, minimumDelay)
+}
