@@ -14,16 +14,20 @@ import (
 )
 
 // On a cluster, each node has a list of the messages that are delayed or in flight. A node that was killed gets the
-// leader's list when it comes back. nats-server 2.15 ignores that list if it begins with an older message than the
-// node's own, which can happen, because the node may already have removed messages that ended meanwhile. Then it does
-// not know what was delivered while it was away, and if it becomes the leader, it deletes these messages as finished.
+// leader's list when it comes back. nats-server 2.15 ignores the leader's list if that list begins with an older
+// message than the node's own list. This can happen, because the node may already have removed messages that ended
+// meanwhile. The node then does not know what was delivered while it was away. If it becomes the leader, it deletes
+// these messages as finished.
 //
-// So each queue on a cluster has an anchor, a message that is delayed for ever. All lists begin with it.
+// So each queue on a cluster has an anchor: a message that is delayed for ever. The lists of all nodes begin with the
+// anchor.
 
-// anchorEnd is when the anchor's delay ends. Hosts that do not know it delay it like any other message.
+// anchorEnd is when the anchor's delay ends. An older host that knows nothing of anchors treats the anchor like any
+// other delayed message.
 var anchorEnd = time.Date(2100, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// anchor returns the anchor's subject, or "" if all messages of the queue have the same subject. No job has it.
+// anchor returns the anchor's subject, which no job can have. It returns "" if the queue's subject leaves no room for a
+// separate subject.
 func (n names) anchor() string {
 	t := targetOf(n.subject)
 	if !t.exact && !t.none {
@@ -49,8 +53,8 @@ func (st *streamSetup) findAnchor(ctx context.Context, s *jetstream.StreamInfo) 
 	return m, wrap(err, "read the anchor")
 }
 
-// setAnchor stores an anchor if the stream needs one. In a stream that others made, their own readers would get it,
-// so that is left to them: see checkAnchor.
+// setAnchor stores an anchor if the stream needs an anchor and has none. It leaves streams alone that guesthand did not
+// create, because other programs that read them would receive the anchor. checkAnchor warns about those streams.
 func (st *streamSetup) setAnchor(ctx context.Context, s *jetstream.StreamInfo) error {
 	if !st.anchored(s) || !ours(s.Config.Metadata) || !st.mayConfigure() {
 		return nil
@@ -63,14 +67,14 @@ func (st *streamSetup) setAnchor(ctx context.Context, s *jetstream.StreamInfo) e
 	m.Header[abi.HeaderNotBefore] = []string{anchorEnd.Format(time.RFC3339)}
 	m.Header[headerExpectSubjectSeq] = []string{"0"}
 	_, err = st.d.publish(ctx, m)
-	if isConflict(err) { // another host was faster
+	if isConflict(err) { // another host has stored the anchor first
 		return nil
 	}
 	return wrap(err, "store the anchor")
 }
 
-// checkAnchor warns of a stream that needs an anchor and does not get one from this host. A stream that keeps finished
-// messages needs none.
+// checkAnchor adds a warning if the stream needs an anchor and this host cannot store it. A stream that keeps finished
+// messages needs no anchor.
 func (st *streamSetup) checkAnchor(ctx context.Context, s *jetstream.StreamInfo) {
 	const risk = "nats-server can lose its delayed and running messages if nodes are killed repeatedly"
 	switch {

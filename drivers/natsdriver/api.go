@@ -27,10 +27,10 @@ const (
 	codeWriteInProgress     = 10164 // another write to the subject is not stored yet, and may still fail
 )
 
-// parallel is the most requests of one batch at a time.
+// parallel limits how many requests of one batch are in progress at the same time.
 const parallel = 32
 
-// requestTimeout is for requests whose caller has set no earlier deadline.
+// requestTimeout limits a single request, unless the caller has set an earlier deadline.
 const requestTimeout = 5 * time.Second
 
 // apiError is the server's reason for refusing a request.
@@ -47,21 +47,21 @@ func isAPIError(err error, code int) bool {
 	return errors.As(err, &e) && e.ErrCode == code
 }
 
-// isConflict reports whether a write was refused because the subject has another last message than expected.
+// isConflict reports whether the server refused a conditional write because another writer has changed the subject.
 func isConflict(err error) bool { return isAPIError(err, codeWrongLastSequence) }
 
 const (
-	// leaderWait is how long a question waits for a stream or consumer without a leader. A cluster elects one within 4
-	// to 9 seconds.
+	// leaderWait is how long a request is repeated while its stream or consumer has no leader. A cluster elects a new
+	// leader within 4 to 9 seconds.
 	leaderWait = 2 * requestTimeout
-	// firstTryWait is how long the first try waits for its answer.
+	// firstTryWait is how long the first try of a repeated request waits for its answer.
 	firstTryWait = time.Second
-	// codeUnavailable: the cluster itself has no leader.
+	// codeUnavailable is the error code for a cluster that has no leader at all.
 	codeUnavailable = 10008
 )
 
-// withRetries repeats a question until it is answered. A leader that has died never answers, so each try has a limit and the
-// next one reaches the new leader. The limit grows, in case the server is only slow.
+// withRetries repeats a read-only request until the server answers. A leader that has died never answers, so each try
+// has a timeout, and a later try reaches the new leader. The timeout grows, in case the server is only slow.
 func withRetries[T any](ctx context.Context, question func(context.Context) (T, error)) (answer T, err error) {
 	ctx, cancel := context.WithTimeout(ctx, leaderWait)
 	defer cancel()
@@ -94,7 +94,8 @@ func failingOver(err error) bool {
 		errors.Is(err, errNoConnection) || errors.Is(err, errConnectionLost)
 }
 
-// stream asks for a stream and its state. It is an error if the stream has a newer format.
+// stream reads the configuration and state of a stream. It returns an error if a newer guesthand has written the stream
+// in a newer format.
 func (d *Driver) stream(ctx context.Context, name string) (jetstream.Stream, error) {
 	s, err := withRetries(ctx, func(ctx context.Context) (jetstream.Stream, error) { return d.js.Stream(ctx, name) })
 	if err != nil {
@@ -103,12 +104,13 @@ func (d *Driver) stream(ctx context.Context, name string) (jetstream.Stream, err
 	return s, checkFormat(s.CachedInfo().Config)
 }
 
-// consumer asks for a consumer and its state.
+// consumer reads the configuration and state of a consumer.
 func (d *Driver) consumer(ctx context.Context, stream, name string) (jetstream.Consumer, error) {
 	return withRetries(ctx, func(ctx context.Context) (jetstream.Consumer, error) { return d.js.Consumer(ctx, stream, name) })
 }
 
-// link lives as long as one connection. A request sent over one connection is never answered over the next.
+// link has a context that ends when the current connection breaks. Requests stop waiting then, because a request that
+// was sent over one connection is never answered over the next connection.
 type link struct {
 	ctx   context.Context
 	sever context.CancelFunc
@@ -121,8 +123,9 @@ func newLink() *link {
 
 var errConnectionLost = errors.New("the connection was lost before the answer came")
 
-// boundRequest bounds one request by time and by the life of its connection. The caller passes the request's error
-// through done, which names a lost or missing connection.
+// boundRequest returns the context for one request. The context ends after requestTimeout, or when the connection
+// breaks. The caller must pass the request's error through done, which says in the error if the connection was lost or
+// missing.
 func (d *Driver) boundRequest(ctx context.Context) (bounded context.Context, done func(error) error) {
 	l := d.link.Load()
 	bounded, cancel := context.WithTimeout(ctx, requestTimeout)
@@ -131,7 +134,7 @@ func (d *Driver) boundRequest(ctx context.Context) (bounded context.Context, don
 		severed := !stop() && ctx.Err() == nil
 		cancel()
 		switch {
-		// nats.go's error for a connection that is down, since nothing is buffered
+		// The client returns this error while the connection is down, because the driver has turned its buffer off.
 		case errors.Is(err, nats.ErrReconnectBufExceeded):
 			return d.explain(errNoConnection)
 		case err != nil && severed:
@@ -193,15 +196,16 @@ type storedMessage struct {
 	Data    []byte    `json:"data"`
 	Time    time.Time `json:"time"`
 
-	Header nats.Header `json:"-"` // nil if the block cannot be decoded
-	tail   uint64      // for a dead letter: the sequence of the rest of its payload, 0 for none
+	Header nats.Header `json:"-"` // nil if the header block cannot be decoded
+	tail   uint64      // for a dead letter: the sequence of its tail (see tail.go); 0 if it has no tail
 }
 
 // getRequest selects one message of a stream.
 type getRequest struct {
 	Seq     uint64 `json:"seq,omitempty"`
 	LastFor string `json:"last_by_subj,omitempty"`
-	NextFor string `json:"next_by_subj,omitempty"` // the first message of the subject from Seq on
+	// Selects the first message with this subject whose sequence is at least Seq.
+	NextFor string `json:"next_by_subj,omitempty"`
 }
 
 func byNumber(seq uint64) getRequest       { return getRequest{Seq: seq} }
@@ -227,7 +231,7 @@ func (d *Driver) readMessage(ctx context.Context, stream string, r getRequest) (
 		return nil, errors.New("the server's answer has no message")
 	}
 	if len(out.Message.Hdrs) > 0 {
-		// A broken block is not an error here: the caller sees that Header is nil.
+		// A damaged header block is not an error here: the caller sees that Header is nil.
 		out.Message.Header, _ = nats.DecodeHeadersMsg(out.Message.Hdrs)
 	}
 	return out.Message, nil
@@ -246,8 +250,8 @@ func (d *Driver) deleteMessage(ctx context.Context, stream string, seq uint64) e
 	return err
 }
 
-// purge removes the messages of a subject up to a sequence, and reports whether there were any. The server stores
-// this on disk, so the messages stay away after a kill.
+// purge removes the messages of a subject up to a sequence, and reports whether there were any. The server records a
+// purge on disk, so the messages do not come back if the server is killed.
 func (d *Driver) purge(ctx context.Context, stream, subject string, upTo uint64) (removed bool, err error) {
 	in := struct {
 		Subject string `json:"filter"`
@@ -270,10 +274,11 @@ const (
 // rollupSubject makes a message replace all earlier messages of its subject.
 var rollupSubject = []string{"sub"}
 
-// publish stores one message. It returns the sequence after the server's confirmation.
+// publish stores one message, and returns its sequence after the server has confirmed it.
 //
-// A cluster refuses a conditional write while another write to its subject is on the way to the replicas. That says
-// nothing about the condition, and no read shows the other write yet. So publish waits until the server can decide.
+// A cluster refuses a conditional write while another write to the same subject is on the way to the replicas. This
+// refusal does not mean that the condition is false, and no read shows the other write yet. So publish repeats the
+// write until the server can decide.
 func (d *Driver) publish(ctx context.Context, m *nats.Msg) (seq uint64, err error) {
 	write := func() (err error) {
 		seq, err = d.publishOnce(ctx, m)
@@ -290,13 +295,14 @@ func (d *Driver) publish(ctx context.Context, m *nats.Msg) (seq uint64, err erro
 	}
 }
 
-// writeBackoff waits before the next try of a write that met another one.
+// writeBackoff waits before the next try of a write that collided with another write.
 func writeBackoff(ctx context.Context, try int) error {
 	return pause(ctx, connect.Between(time.Millisecond, 50*time.Millisecond, try))
 }
 
 func (d *Driver) publishOnce(ctx context.Context, m *nats.Msg) (uint64, error) {
-	if d.o.Domain != "" && strings.HasPrefix(m.Subject, "$KV.") { // these subjects do not leave their domain
+	if d.o.Domain != "" && strings.HasPrefix(m.Subject, "$KV.") {
+		// The server does not forward $KV subjects to another domain.
 		m = &nats.Msg{Subject: d.apiSubject(m.Subject), Header: m.Header, Data: m.Data}
 	}
 	ctx, done := d.boundRequest(ctx)
@@ -317,7 +323,8 @@ func (d *Driver) publishOnce(ctx context.Context, m *nats.Msg) (uint64, error) {
 	return ack.Seq, nil
 }
 
-// inParallel calls f for every index, at most parallel calls at a time. It waits for all and returns the first error.
+// inParallel calls f for every index below n, with a limited number of calls at a time. It waits for all calls and
+// returns the first error.
 func inParallel(n int, f func(i int) error) error {
 	var calls errgroup.Group
 	calls.SetLimit(parallel)
@@ -329,18 +336,19 @@ func inParallel(n int, f func(i int) error) error {
 
 var errNoConnection = errors.New("no connection to the server")
 
-// wrap adds to an error what was being done; nil stays nil.
+// wrap puts the name of the failed operation in front of an error. It returns nil for nil.
 func wrap(err error, what string) error {
 	switch {
 	case err == nil:
 		return nil
-	case errors.Is(err, nats.ErrReconnectBufExceeded): // nats.go's error for a connection that is down
+	case errors.Is(err, nats.ErrReconnectBufExceeded): // the client's error for a connection that is down
 		err = errNoConnection
 	}
 	return fmt.Errorf("%s: %w", what, err)
 }
 
-// streamGone reports whether an error may mean that the stream was deleted. On a cluster it may also have no leader.
+// streamGone reports whether an error may mean that the stream was deleted. On a cluster, the same errors occur while
+// the stream has no leader.
 func streamGone(err error) bool {
 	return errors.Is(err, jetstream.ErrStreamNotFound) || errors.Is(err, jetstream.ErrNoStreamResponse) ||
 		errors.Is(err, nats.ErrNoResponders) || isAPIError(err, codeStreamNotFound)

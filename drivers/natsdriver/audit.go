@@ -24,7 +24,8 @@ func (au *auditor) addFinding(warning bool, format string, args ...any) {
 }
 
 const (
-	// fewPending and fewWaiting are the limits of a consumer below which ordinary use reaches them.
+	// Ordinary use reaches a consumer's max_ack_pending if it is below fewPending, and its max_waiting if it is below
+	// fewWaiting.
 	fewPending = 10_000
 	fewWaiting = 16
 )
@@ -59,7 +60,8 @@ func (au *auditor) streamFindings(info *jetstream.StreamInfo) {
 	au.storeFindings(c, "messages")
 }
 
-// storeFindings reports settings with which a stream loses what it has confirmed. It does so only while the queue opens.
+// storeFindings reports settings with which a stream can lose messages that it has confirmed. It reports nothing once
+// the queue is open.
 func (au *auditor) storeFindings(c jetstream.StreamConfig, content string) {
 	switch {
 	case au.inc.Load() != nil:
@@ -71,7 +73,8 @@ func (au *auditor) storeFindings(c jetstream.StreamConfig, content string) {
 	}
 }
 
-// checkDeadStore is checkStore for dead letters. Retention interest is enough if another program reads them.
+// checkDeadStore refuses a stream that would not keep dead letters. Unlike checkStore, it accepts the retention policy
+// interest if the stream has a consumer.
 func (au *auditor) checkDeadStore(info *jetstream.StreamInfo) error {
 	c := info.Config
 	if c.Retention == jetstream.InterestPolicy && info.State.Consumers > 0 {
@@ -84,7 +87,7 @@ func (au *auditor) checkDeadStore(info *jetstream.StreamInfo) error {
 	return checkStore(c)
 }
 
-// filterFindings reports messages of the queue that its consumer never sees.
+// filterFindings adds a warning if the consumer's filters leave out some messages of the queue.
 func (au *auditor) filterFindings(c jetstream.ConsumerConfig, s jetstream.StreamConfig) {
 	filters := filtersOf(c)
 	t := s.SubjectTransform
@@ -109,7 +112,7 @@ func (n names) filterText(c jetstream.ConsumerConfig) string {
 		"set its filter to %[3]s, or set subject to its filter", n.consumer, filtersOf(c), n.subject)
 }
 
-// pauseText describes the pause of a consumer. It is "" if there is none.
+// pauseText returns the warning about a paused consumer, or "" if the consumer is not paused.
 func (n names) pauseText(info *jetstream.ConsumerInfo) string {
 	if !info.Paused || info.Config.PauseUntil == nil {
 		return ""
@@ -118,7 +121,7 @@ func (n names) pauseText(info *jetstream.ConsumerInfo) string {
 		info.Config.PauseUntil.UTC().Format(time.RFC3339), drivers.ShellWord(n.stream), drivers.ShellWord(n.consumer))
 }
 
-// consumerFindings reports consumer settings that stop the queue or interfere with policies.
+// consumerFindings reports consumer settings that can stop the queue, or that interfere with the host's retry policy.
 func (au *auditor) consumerFindings(info *jetstream.ConsumerInfo) {
 	c := info.Config
 	warn := func(applies bool, format string, args ...any) {
@@ -169,13 +172,15 @@ func (au *auditor) leaseFindings(c jetstream.ConsumerConfig) {
 
 const (
 	codeSizeRequired = 10113
-	// fewConsumers is the limit of an account below which the customers of a fair queue may reach it.
+	// fewConsumers is the smallest max_consumers of an account that gets no warning. A fair queue needs one consumer
+	// for each customer with a backlog.
 	fewConsumers = 100
-	// hostStreams is how many buckets the hosts themselves may need.
+	// hostStreams is how many streams the hosts may need for their own buckets.
 	hostStreams = 4
 )
 
-// accountFindings reports limits of the account that let the queue open, and stop what a host creates later.
+// accountFindings reports account limits under which the queue opens, but a host cannot create the streams or consumers
+// that it needs later.
 func (au *auditor) accountFindings(ctx context.Context) {
 	limits := au.d.account
 	if au.n.subqueues() {
@@ -208,8 +213,9 @@ func (au *auditor) accountFindings(ctx context.Context) {
 	}
 }
 
-// permissionFindings reports the missing permissions that a host would only meet with its first message. The server
-// ignores both probes: a request without a reply subject, and progress on the sequence 0.
+// permissionFindings reports missing permissions that a host would otherwise notice only at its first message. It sends
+// two probes that have no effect at the server: a pull request without a reply subject, and a lease renewal for the
+// sequence 0.
 func (au *auditor) permissionFindings(ctx context.Context) {
 	consumer := au.n.stream + "." + au.n.consumer
 	for _, probe := range []struct{ subject, body, verb string }{

@@ -21,33 +21,34 @@ import (
 
 const (
 	bucketPrefix = "guesthand-kv_"
-	// ttlServer is the first version that removes single messages after a time to live.
+	// ttlServer is the first version of nats-server that removes single messages after a time to live.
 	ttlServer = "2.11.0"
 	headerTTL = "Nats-TTL"
-	// headerOperation is on the marks of deletions.
+	// headerOperation is the header by which NATS marks a key as deleted.
 	headerOperation = "KV-Operation"
-	// headerExpires is when a value expires, Unix ms. The server's own time to live is in whole seconds, and older
-	// servers have none.
+	// headerExpires says when a value expires, in Unix ms. The driver needs its own header, because the server's time
+	// to live is in whole seconds, and older servers have no time to live.
 	headerExpires = "Guesthand-Expires"
-	// longestTTL and more mean for ever: the server's arithmetic overflows beyond 292 years from 1970.
+	// A time to live of longestTTL or more means that the value never expires. The server's arithmetic overflows beyond
+	// 292 years from 1970.
 	longestTTL = 100 * 365 * 24 * time.Hour
-	// keyHistory is the most messages that a stream may have for a key. It must be 2. A new value removes the old
-	// one by a rollup, which the server records on disk. A removal because of this limit is not recorded: after a
-	// kill the old value would be back once the newer one is gone.
+	// keyHistory is how many messages a stream may keep for one key. It must be 2, so that a new value removes the old
+	// value by a rollup, which the server records on disk. With 1, this limit would remove the old value, and the
+	// server does not record that: after a kill, the old value would be back once the new value is deleted.
 	keyHistory = 2
 )
 
 var _ drivers.KeyValue = (*Driver)(nil)
 
-// OpenBucket implements drivers.KeyValue. The stream is the bucket guesthand-kv_NAME for NATS' own tools, with DOT
-// for each dot in the name. Streams that others made keep their own limits.
+// OpenBucket implements drivers.KeyValue. NATS' own tools see the stream as the bucket guesthand-kv_NAME, with DOT for
+// each dot in the name. A stream that guesthand did not create keeps its own limits.
 func (d *Driver) OpenBucket(ctx context.Context, o drivers.BucketOptions) (drivers.Bucket, error) {
 	if err := drivers.CheckBucketName(o.Name); err != nil {
 		return nil, err
 	}
 	if o.Expendable && !o.Existing {
 		account, err := d.js.AccountInfo(ctx)
-		if err != nil { // a user may lack this permission; the quota still holds
+		if err != nil { // the user may lack the permission for this request; the configured quota still applies
 			d.log.Debug("could not read the account's limit for a bucket", slog.Any("error", err))
 		} else {
 			o = o.Within(max(0, account.Limits.MaxStore))
@@ -72,19 +73,19 @@ type bucket struct {
 	d      *Driver
 	o      drivers.BucketOptions
 	stream string
-	prefix string // of the subjects, which end with the key
+	prefix string // begins the subject of each key
 	quota  *quota
 	log    *slog.Logger
-	// own: guesthand made the stream, so the driver enforces the quota.
+	// own is true if guesthand created the stream. Only then does the driver enforce the quota.
 	own atomic.Bool
-	// rollup: the stream accepts values that replace the earlier one.
+	// rollup is true if the stream lets a new value remove the earlier value of its key.
 	rollup atomic.Bool
-	// direct: the stream answers reads itself, without the API. On a cluster its followers would answer, too, even if
-	// they do not have the latest value yet.
+	// direct is true if reads use the stream's direct get, which is faster than the API. It is false on a cluster,
+	// where a follower without the latest value could answer.
 	direct atomic.Bool
-	// replicated: writes take effect some time after the leader has checked them.
+	// replicated is true on a cluster, where a write takes effect some time after the leader has checked its condition.
 	replicated atomic.Bool
-	// ttl: the server removes expired values.
+	// ttl is true if the server removes expired values by itself.
 	ttl atomic.Bool
 	// swept is when sweep last ran, Unix ns.
 	swept atomic.Int64
@@ -102,7 +103,8 @@ func (b *bucket) streamConfig() jetstream.StreamConfig {
 	}
 }
 
-// setup finds or creates the stream, and updates one that an older version of guesthand made.
+// setup finds or creates the bucket's stream. It updates the settings of a stream that an older version of guesthand
+// created.
 func (b *bucket) setup(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -114,7 +116,8 @@ func (b *bucket) setup(ctx context.Context) error {
 			return drivers.ErrNotFound
 		}
 		s, err = b.d.createStream(ctx, want)
-		if errors.Is(err, jetstream.ErrStreamNameAlreadyInUse) { // another host, with another quota
+		if errors.Is(err, jetstream.ErrStreamNameAlreadyInUse) {
+			// Another host has just created the stream with other settings.
 			s, err = b.d.stream(ctx, b.stream)
 		}
 	}
@@ -130,7 +133,7 @@ func (b *bucket) setup(ctx context.Context) error {
 		return err
 	}
 	if ours(have.Metadata) && (have.MaxMsgsPerSubject != keyHistory || want.AllowMsgTTL && !have.AllowMsgTTL) {
-		if have.MaxMsgsPerSubject != keyHistory { // its limits are the quota of an older version
+		if have.MaxMsgsPerSubject != keyHistory { // an older version enforced its quota through these limits
 			have.MaxMsgsPerSubject = keyHistory
 			have.MaxMsgs = -1
 			have.MaxBytes = -1
@@ -149,7 +152,8 @@ func (b *bucket) setup(ctx context.Context) error {
 	return nil
 }
 
-// contractError returns drivers.ErrClosed for errors after the driver was closed.
+// contractError turns an error into what drivers.Bucket promises: after the driver was closed, every error is
+// drivers.ErrClosed.
 func (b *bucket) contractError(err error) error {
 	if err != nil && b.d.queues.Closed() {
 		return drivers.ErrClosed
@@ -188,7 +192,7 @@ type stored struct {
 	value   []byte
 	seq     uint64
 	expires int64 // Unix ms; 0: never
-	deleted bool  // it is only the mark of a deletion
+	deleted bool  // the message is a deletion marker, not a value
 }
 
 func (s *stored) expired() bool { return s.expires != 0 && time.Now().UnixMilli() >= s.expires }
@@ -220,7 +224,7 @@ func (b *bucket) last(ctx context.Context, subject string) (*stored, error) {
 	return &stored{value: m.Data, seq: m.Seq, expires: expiry(m.Header), deleted: isDeletion(m.Header)}, nil
 }
 
-// lastDirect is last without the API.
+// lastDirect returns the last message of a subject, or nil. It uses the stream's direct get in place of the API.
 func (b *bucket) lastDirect(ctx context.Context, subject string) (*stored, error) {
 	m, err := b.d.request(ctx, b.d.apiSubject("DIRECT.GET."+b.stream+"."+subject), nil)
 	if err != nil {
@@ -241,7 +245,7 @@ func (b *bucket) lastDirect(ctx context.Context, subject string) (*stored, error
 	return &stored{value: m.Data, seq: seq, expires: expiry(m.Header), deleted: isDeletion(m.Header)}, nil
 }
 
-// isDeletion reports whether the message only marks a deletion, as NATS' own tools leave it.
+// isDeletion reports whether a message is a deletion marker, which NATS' own tools store when they delete a key.
 func isDeletion(h nats.Header) bool { return h.Get(headerOperation) != "" }
 
 func expiry(h nats.Header) int64 {
@@ -275,7 +279,7 @@ func (b *bucket) Put(ctx context.Context, key, value []byte, ttl time.Duration) 
 	})
 }
 
-// write stores a value, in place of the given revision if there is one.
+// write stores a value. If revision is not empty, the server accepts the value only if the key still has that revision.
 func (b *bucket) write(ctx context.Context, subject string, value []byte, ttl time.Duration, revision string) error {
 	err := b.writeOnce(ctx, subject, value, ttl, revision)
 	if errors.Is(err, drivers.ErrQuota) && !b.ttl.Load() && b.sweep(ctx) {
@@ -333,7 +337,7 @@ func quotaError(err error) error {
 // sweepEvery is the least time between two sweeps of a full bucket.
 const sweepEvery = 10 * time.Second
 
-// sweep removes expired values, for servers that do not. It reports whether it removed any.
+// sweep removes expired values on servers that are too old to remove them. It reports whether it removed any value.
 func (b *bucket) sweep(ctx context.Context) bool {
 	last := b.swept.Load()
 	now := time.Now().UnixNano()

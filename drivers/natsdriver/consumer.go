@@ -30,7 +30,7 @@ func (cs *consumerSetup) setupAgain(ctx context.Context) error {
 	if !cs.d.nc.IsConnected() {
 		return cs.d.explain(nats.ErrDisconnected)
 	}
-	if cs.isLevel { // the stream may have been made again, without the levels
+	if cs.isLevel { // the stream may have been created again, without the subjects of the priorities
 		if _, err := cs.streams.setupStream(ctx); err != nil {
 			return err
 		}
@@ -45,8 +45,8 @@ func (cs *consumerSetup) setupAgain(ctx context.Context) error {
 	return cs.setupConsumer(ctx, false)
 }
 
-// setupConsumer finds or creates the consumer and sets the birth mark. opening is false when an open queue has to
-// find its consumer again.
+// setupConsumer finds or creates the consumer, and updates its birth mark (see the type birth). opening is false when a
+// queue that is already open has to find its consumer again.
 func (cs *consumerSetup) setupConsumer(ctx context.Context, opening bool) error {
 	stream, err := cs.d.stream(ctx, cs.n.stream)
 	if err != nil {
@@ -58,7 +58,7 @@ func (cs *consumerSetup) setupConsumer(ctx context.Context, opening bool) error 
 		created = true
 		cons, err = cs.createConsumer(ctx, stream, opening)
 	}
-	if errors.Is(err, jetstream.ErrConsumerExists) { // a host with other settings was faster
+	if errors.Is(err, jetstream.ErrConsumerExists) { // a host with other settings has created the consumer first
 		cons, err = cs.d.consumer(ctx, cs.n.stream, cs.n.consumer)
 	}
 	if err != nil {
@@ -74,7 +74,8 @@ func (cs *consumerSetup) setupConsumer(ctx context.Context, opening bool) error 
 		}
 		cs.auditor.filterFindings(info.Config, stream.CachedInfo().Config)
 	}
-	// Read the stream after the consumer: messages stored later can only have been handed out by this consumer.
+	// Read the stream's last sequence after the consumer was found. Messages with later sequences can then only have
+	// been delivered by this consumer, and not by an earlier consumer of the same name.
 	sinfo, err := stream.Info(ctx)
 	if err != nil {
 		return fmt.Errorf("stream %s: %w", cs.n.stream, err)
@@ -109,8 +110,8 @@ func (cs *consumerSetup) createConsumer(ctx context.Context, stream jetstream.St
 	return cs.streams.newConsumer(ctx, stream)
 }
 
-// adjustFilter gives a consumer of ours a filter if it has none, and the stream no longer belongs to this queue alone.
-// Otherwise the queue would take the messages of other readers.
+// adjustFilter adds a filter to a consumer that guesthand created without a filter, if the stream now has other
+// subjects too. Without the filter, the queue would take the messages of other readers.
 func (cs *consumerSetup) adjustFilter(ctx context.Context, c jetstream.ConsumerConfig, s jetstream.StreamConfig) error {
 	filtered := c.FilterSubject != "" || len(c.FilterSubjects) > 0
 	if !ours(c.Metadata) || filtered || slices.Equal(s.Subjects, []string{cs.n.subject}) {
@@ -129,11 +130,12 @@ func (cs *consumerSetup) adjustFilter(ctx context.Context, c jetstream.ConsumerC
 		cs.n.stream, s.Subjects, cs.n.consumer, cs.n.subject))
 }
 
-// errConsumerMissing: the consumer is missing, and the driver must not create it.
+// errConsumerMissing means that the consumer does not exist, and that the driver must not create it.
 var errConsumerMissing = errors.New("it does not exist")
 
-// adjustConsumer checks a consumer. When the queue is opened it also applies a changed lease to a consumer of ours,
-// and reports settings that interfere with a policy.
+// adjustConsumer refuses a consumer through which the queue cannot work. While the queue is being opened, it also
+// applies a changed lease to a consumer that guesthand created, and reports settings that interfere with the retry
+// policy.
 func (cs *consumerSetup) adjustConsumer(ctx context.Context, info *jetstream.ConsumerInfo,
 	opening bool) (*jetstream.ConsumerInfo, error) {
 	c := info.Config
@@ -153,7 +155,7 @@ func (cs *consumerSetup) adjustConsumer(ctx context.Context, info *jetstream.Con
 	return info, nil
 }
 
-// isAhead reports whether the consumer's position is beyond the end of its stream. A power cut can leave it so. The
+// isAhead reports whether the consumer's position is beyond the end of its stream, as can happen after a power cut. The
 // consumer would not see new messages until the stream has caught up.
 func isAhead(c *jetstream.ConsumerInfo, s *jetstream.StreamInfo) bool {
 	return c.AckFloor.Stream > s.State.LastSeq || c.Delivered.Stream > s.State.LastSeq
@@ -173,9 +175,10 @@ func (cs *consumerSetup) replaceStuckConsumer(ctx context.Context, stream jetstr
 	return cs.setupConsumer(ctx, false)
 }
 
-// markBirth reads the birth mark, and raises it if the server's delivery counts may have gone back: the consumer is
-// new, or the server process is one that was not seen before. On a cluster or in another domain, the counts are at
-// another server than the connection, so the mark is always raised.
+// markBirth reads the consumer's birth mark, and stores the new incarnation. It raises the mark to the end of the
+// stream if the server's delivery counts may have been reset: if the consumer is new, or the server process was not
+// seen before. On a cluster or in another domain, the driver cannot see the process that keeps the counts, so it always
+// raises the mark.
 func (cs *consumerSetup) markBirth(ctx context.Context, c *jetstream.ConsumerInfo, s *jetstream.StreamInfo) error {
 	raise := uint64(0)
 	counted := true
@@ -188,7 +191,8 @@ func (cs *consumerSetup) markBirth(ctx context.Context, c *jetstream.ConsumerInf
 		raise = cs.session.raise
 	}
 	server := cs.d.nc.ConnectedServerId()
-	// A journal tells about the servers of earlier processes, but not about one that was restarted in this one.
+	// The journal tells how the servers of earlier processes ended. It knows nothing of a server that was restarted
+	// within this process.
 	last := cs.inc.Load()
 	restarted := last != nil && last.server != server
 	b, err := cs.tally.updateBirth(ctx, func(b *birth) bool {
@@ -207,8 +211,8 @@ func (cs *consumerSetup) markBirth(ctx context.Context, c *jetstream.ConsumerInf
 	if err != nil && !noRoom(err) {
 		return err
 	}
-	// Only a host can empty a full server, so the queue goes on with the mark in memory. The next host finds the same
-	// reason to raise it.
+	// Only a working host can empty a full server, so the queue opens although the mark could not be stored, and keeps
+	// the mark in memory. The next host finds the same reason to raise the mark.
 	if err != nil && cs.inc.Load() == nil {
 		cs.auditor.addFinding(true, "the server has no room left (%v): messages that succeed make room; "+
 			"until then nothing can be sent, retried or stored", err)

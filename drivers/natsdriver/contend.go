@@ -13,13 +13,14 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 )
 
-// Create, Replace and Delete depend on what a key has. Each judges one read, and writes on the condition that the key
-// still has the revision of that very read.
+// Create, Replace and Delete depend on the key's present value. Each of them reads the key once, decides, and writes on
+// the condition that the key still has the revision that was read.
 
-// errOvertaken: another writer changed the key between the read and the write.
+// errOvertaken means that another writer changed the key between the read and the write.
 var errOvertaken = errors.New("other writers change the key all the time")
 
-// retryConflicts repeats a read and its write for as long as other writers come in between, at most for leaderWait.
+// retryConflicts repeats try, which reads and then writes, for as long as other writers change the key in between. It
+// gives up after leaderWait.
 func retryConflicts(ctx context.Context, try func() error) error {
 	for n, began := 0, time.Now(); ; n++ {
 		err := try()
@@ -76,7 +77,7 @@ func (b *bucket) Replace(ctx context.Context, key, old, value []byte, ttl time.D
 	})
 }
 
-// Delete implements drivers.Bucket. It removes the message and leaves no mark.
+// Delete implements drivers.Bucket. It removes the key's message and leaves no deletion marker.
 func (b *bucket) Delete(ctx context.Context, key []byte) error {
 	return b.do(ctx, "delete from", key, func(subject string) error {
 		return retryConflicts(ctx, func() error {
@@ -88,7 +89,8 @@ func (b *bucket) Delete(ctx context.Context, key []byte) error {
 				return drivers.ErrNotFound
 			}
 			if b.replicated.Load() && b.rollup.Load() {
-				// If the server has no room for the mark, the purge must still make some.
+				// If the server refuses the deletion marker because it is full, the purge below must still free the
+				// value's space.
 				var refused *apiError
 				if err := b.deleteByMark(ctx, subject, s.seq); isConflict(err) || !errors.As(err, &refused) {
 					return err
@@ -103,13 +105,14 @@ func (b *bucket) Delete(ctx context.Context, key []byte) error {
 	})
 }
 
-// deleteByMark replaces a value by the mark of a deletion, and then removes the mark. A cluster checks the conditions
-// of writes without regard to purges that are on their way. So with a purge alone, a Replace could succeed as well.
+// deleteByMark replaces a value by a deletion marker, and then purges the marker. A cluster checks the condition of a
+// write without regard to purges that are still being replicated. So with a purge alone, both the Delete and a
+// concurrent Replace could succeed.
 func (b *bucket) deleteByMark(ctx context.Context, subject string, revision uint64) error {
 	h := nats.Header{headerExpectStream: {b.stream}, headerExpectSubjectSeq: {number(revision)},
 		headerRollup: rollupSubject, headerOperation: {"PURGE"}}
 	if b.ttl.Load() {
-		h[headerTTL] = []string{"60s"} // in case this host dies before the purge
+		h[headerTTL] = []string{"60s"} // the server removes the marker if this host dies before the purge
 	}
 	mark, err := b.d.publish(ctx, &nats.Msg{Subject: subject, Header: h})
 	if err != nil {

@@ -17,7 +17,7 @@ import (
 // maxCounted is the most tallies that one call of Counts reads. Each costs the server about 10 µs.
 const maxCounted = 1000
 
-// explainEvery is how often a queue logs why its messages wait, at most.
+// explainEvery is the shortest time between two log lines about why the messages of a queue wait.
 const explainEvery = 30 * time.Second
 
 // counter counts the messages of one consumer. The server counts delayed messages as in flight, so the counter reads
@@ -87,7 +87,9 @@ func (ct *counter) counts(ctx context.Context) (c drivers.Counts, err error) {
 	case stored <= waiting || !ct.owns(s):
 	case coveredBy(filtersOf(info.Config), ct.n.subject): // the server confirms a message before its consumer counts it
 		waiting = max(waiting, min(stored, int(s.State.LastSeq)-int(info.Delivered.Stream)))
-	case anchor == nil: // no consumer reads them; they count, so that the host notices that they do not run
+	case anchor == nil:
+		// The consumer's filter leaves these messages out; they count as waiting, so that the host notices that they do
+		// not run.
 		waiting = stored
 		ct.explain(ct.n.filterText(info.Config))
 	}
@@ -103,7 +105,7 @@ func (ct *counter) counts(ctx context.Context) (c drivers.Counts, err error) {
 	if c.Delayed, err = ct.delayed(ctx, c.InFlight); err != nil {
 		return c, err
 	}
-	here := ct.d.inFlight(ct.n) // they are not delayed
+	here := ct.d.inFlight(ct.n) // the messages that this process holds are certainly not delayed
 	c.Delayed = min(c.Delayed, max(0, c.InFlight-here))
 	c.InFlight -= c.Delayed
 	if ct.d.o.Journal != nil { // the only worker is this process; other messages wait to be delivered again
@@ -112,7 +114,8 @@ func (ct *counter) counts(ctx context.Context) (c drivers.Counts, err error) {
 	return c, nil
 }
 
-// explain logs why messages wait although the server reports no error. The host takes the cause of a stop from the log.
+// explain logs why messages wait although the server reports no error. The host shows this log line as the cause when
+// it finds that a queue makes no progress.
 func (ct *counter) explain(text string) {
 	last := ct.explained.Load()
 	now := time.Now().UnixNano()
@@ -145,7 +148,7 @@ func (ct *counter) oldest(ctx context.Context, s *jetstream.StreamInfo, anchor *
 	return m.Time, nil
 }
 
-// inFlight returns how many messages of a consumer the queues of this process have.
+// inFlight returns how many messages of a consumer the open queues of this process hold, handed out or still buffered.
 func (d *Driver) inFlight(n names) (total int) {
 	for _, q := range d.queues.All() {
 		if q.n.stream == n.stream && q.n.consumer == n.consumer {
@@ -155,12 +158,14 @@ func (d *Driver) inFlight(n names) (total int) {
 	return total
 }
 
-// delayed returns how many of the pending messages have a not-before time that is still to come.
+// delayed returns how many of the consumer's unacknowledged messages have a not-before time in the future. pending is
+// the number of unacknowledged messages.
 func (ct *counter) delayed(ctx context.Context, pending int) (int, error) {
 	read := 0
 	waiting := 0
 	now := time.Now().UnixMilli()
-	// Only levels get a filter, because the server compares it with the subjects of all tallies.
+	// A filter makes the server compare the subjects of all tallies. So the scan has a filter only if several priority
+	// levels share the bucket.
 	o := scanOptions{stream: ct.tally.stream, from: 1, headersOnly: true}
 	if ct.sharesStream() {
 		o.filter = ct.tally.prefix + ">"
@@ -178,7 +183,7 @@ func (ct *counter) delayed(ctx context.Context, pending int) (int, error) {
 	if errors.Is(err, jetstream.ErrStreamNotFound) {
 		return 0, nil
 	}
-	if read >= maxCounted { // the others were put back later, so they wait as well
+	if read >= maxCounted { // the tallies that were not read are newer, so assume that their messages are still delayed
 		waiting += max(0, pending-read)
 	}
 	return waiting, err

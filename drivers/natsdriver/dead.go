@@ -22,7 +22,8 @@ import (
 // Headers of a dead letter that only this driver uses.
 const (
 	headerDeathSubject = "Guesthand-Death-Subject" // the message's own subject
-	// headerDeathStamp is when the stream stored the message, Unix ns; with the sequence the message's identity.
+	// headerDeathStamp says when the stream stored the message, in Unix ns. This time and the sequence together
+	// identify the message.
 	headerDeathStamp = "Guesthand-Death-Stamp"
 )
 
@@ -32,8 +33,8 @@ var errDeadSubjectTaken = errors.New("the dead letter's place is taken by anothe
 func (se *settler) deadLetter(ctx context.Context, t *token, s *drivers.Settlement) error {
 	err := se.dead.store(ctx, se.inc.Load().stream, t, s)
 	if errors.Is(err, errDeadSubjectTaken) {
-		// The stream was deleted and made again, and its sequences start from 1. setupConsumer reads when it was
-		// made, which is part of the subject.
+		// The stream was deleted and created again, and its sequences start from 1. The stream's creation time is part
+		// of a dead letter's subject, and setupConsumer reads the new time.
 		if err = se.consumer.setupConsumer(ctx, false); err == nil {
 			err = se.dead.store(ctx, se.inc.Load().stream, t, s)
 		}
@@ -50,10 +51,11 @@ func (se *settler) deadLetter(ctx context.Context, t *token, s *drivers.Settleme
 	return nil
 }
 
-// deadStore is the stream with a queue's dead letters. It knows their form and their limits, and nothing of the consumer.
+// deadStore reads and writes the stream with a queue's dead letters. It knows their format and their limits, and does
+// not use the consumer.
 type deadStore struct {
 	*scope
-	tails  string // the stream with the ends of large payloads
+	tails  string // the stream that has the tails of large payloads; see tail.go
 	bounds deadBounds
 }
 
@@ -108,8 +110,8 @@ func (ds *deadStore) message(subject string, original *storedMessage, t *token,
 	m := nats.NewMsg(subject)
 	m.Data = original.Data
 	for name, values := range original.Header {
-		// Do not copy commands to the server: they were meant for the work stream. A message id would make the dead
-		// letter a duplicate of an earlier one.
+		// Do not copy the Nats- headers: they are commands that were meant for the queue's stream. A copied message id
+		// would make the server drop the dead letter as a duplicate.
 		if !hasFoldedPrefix(name, "Nats-") && !records.IsDeathHeader(name) && name != HeaderCarried {
 			m.Header[name] = values
 		}
@@ -139,7 +141,7 @@ func (ds *deadStore) message(subject string, original *storedMessage, t *token,
 	return ds.shrink(m)
 }
 
-// maxHeaders is the size of a message's headers above which JetStream refuses it.
+// maxHeaders is the largest size of a message's headers that JetStream accepts.
 const maxHeaders = 64<<10 - 1
 
 // excess returns by how many bytes a dead letter is too large, or 0.
@@ -149,13 +151,14 @@ func (ds *deadStore) fits(m *nats.Msg) bool { return ds.excess(m) == 0 && header
 
 func headersFit(m *nats.Msg) bool { return msgSize(m)-len(m.Data) <= maxHeaders }
 
-// divisible reports whether a dead letter fits, at the latest when storeTail has cut it.
+// divisible reports whether a dead letter fits into the server's limit, either as it is or after storeTail has cut off
+// the end of its payload.
 func (ds *deadStore) divisible(m *nats.Msg) bool {
 	return ds.fits(m) || headersFit(m) && ds.excess(m)+tailRoom <= len(m.Data)
 }
 
-// shrink removes headers until the dead letter fits, the least important first. It removes the producer's own only if
-// the headers alone are too large.
+// shrink removes headers until the dead letter fits, the least important header first. It removes the producer's
+// headers only if cutting the payload would not be enough.
 func (ds *deadStore) shrink(m *nats.Msg) (*nats.Msg, error) {
 	for _, name := range []string{abi.HeaderDeathDigest, abi.HeaderDeathWorker, abi.HeaderDeathCause,
 		abi.HeaderEnqueued} {
@@ -171,7 +174,8 @@ func (ds *deadStore) shrink(m *nats.Msg) (*nats.Msg, error) {
 		if ds.divisible(m) {
 			return m, nil
 		}
-		// Without the conditions in Nats- headers, a repeated settlement would store a second dead letter.
+		// The Nats- headers must stay. They have the condition that keeps a repeated settlement from storing a second
+		// dead letter.
 		if !records.HasMeaning(name) && !hasFoldedPrefix(name, "Nats-") {
 			ds.log.Warn("a dead letter has too many headers, leaving one out",
 				slog.String("id", m.Header.Get(records.HeaderDeathID)), slog.String("header", name))
@@ -223,7 +227,7 @@ func escapeText(s string) string {
 
 func unescapeText(s string) string { return unescapeJob(s) }
 
-// deadBounds warns about dead letters that reach their limits.
+// deadBounds warns when the stream of dead letters is about to drop dead letters because of its limits.
 type deadBounds struct {
 	mu      sync.Mutex
 	checked time.Time
@@ -235,8 +239,8 @@ const (
 	boundsWarn  = 10 * time.Minute
 )
 
-// check warns if the stream of dead letters is at its limit, where each new dead letter removes an old one. It asks
-// the server only every few seconds.
+// check warns if the stream of dead letters is at its limit, where each new dead letter removes the oldest dead letter.
+// It asks the server only every few seconds.
 func (b *deadBounds) check(ctx context.Context, ds *deadStore) {
 	now := time.Now()
 	b.mu.Lock()

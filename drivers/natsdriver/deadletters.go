@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// scanBatch is the most messages that one request of a scan brings.
+	// scanBatch is the largest number of messages that a scan fetches with one request.
 	scanBatch = 256
 	// scanStart is how long a cluster may need until all nodes know the consumer of a scan.
 	scanStart = 2 * time.Second
@@ -31,8 +31,8 @@ type deadLetters struct {
 	priorities *priorities
 }
 
-// entryOf returns the entry of a dead letter: its sequence, and when it was stored. The time tells apart entries of
-// a stream that was deleted and made again.
+// entryOf returns the entry, which is the name by which callers address a dead letter. It consists of the sequence and
+// the time of storing. The time distinguishes equal sequences in a stream that was deleted and created again.
 func entryOf(seq uint64, stored time.Time) string {
 	return number(seq) + "." + stampToken(stored.UnixNano())
 }
@@ -186,7 +186,8 @@ func deadID(h drivers.Header) string {
 	return id
 }
 
-// letterOf decodes a dead letter. One that others stored has only the fields that its headers fill.
+// letterOf decodes a stored dead letter. If another program stored it, the fields for which it has no header stay
+// empty.
 func (ds *deadStore) letterOf(m *storedMessage) drivers.DeadLetter {
 	h := drivers.Header(m.Header)
 	d, err := records.ReadDeath(h, func(name string) string {
@@ -216,7 +217,7 @@ func (ds *deadStore) letterOf(m *storedMessage) drivers.DeadLetter {
 
 // scanOptions select what a scan reads.
 type scanOptions struct {
-	stream, filter string // without a filter the server need not compare subjects
+	stream, filter string // an empty filter reads all subjects, which is cheaper for the server
 	from           uint64
 	headersOnly    bool
 }

@@ -25,16 +25,16 @@ type item struct {
 	t token
 	// notBefore is the time before which the producer does not want the message to run, Unix ns, 0 for none.
 	notBefore int64
-	// order is the consumer's own number of the delivery.
+	// order is the consumer sequence: the consumer numbers all its deliveries, including redeliveries.
 	order uint64
 	state itemState
 }
 
-// first reports whether this is a first delivery without a delay. It may have a tally only because it is below the
-// birth mark.
+// first reports whether this is the first delivery of a message that was sent without a delay. Such a message can have
+// a tally only if its sequence is below the birth mark.
 func (it *item) first() bool { return it.t.deliveries == 1 && it.notBefore == 0 }
 
-// tokensOf decodes messages that will not be handed out.
+// tokensOf returns tokens for messages that will not be handed out, so that the messages can be given back.
 func (dc *decoder) tokensOf(batch []arrival) (ts []*token, err error) {
 	items := make([]item, len(batch))
 	for i := range batch {
@@ -79,7 +79,7 @@ func (dc *decoder) fill(it *item, a *arrival) error {
 		it.notBefore = due.UnixNano()
 	}
 	dc.former.watch(d)
-	if d.Headers[abi.HeaderPrior] != nil { // only hosts set it, so it has this spelling
+	if d.Headers[abi.HeaderPrior] != nil { // only hosts set this header, so other spellings need no lookup
 		t.prior = d.Headers.Count(abi.HeaderPrior)
 	}
 	d.Carry.Prior = t.prior
@@ -103,17 +103,18 @@ func brokenHeader(m *nats.Msg) bool {
 	return m.Size() > len(m.Subject)+len(m.Reply)+len(m.Data)
 }
 
-// replyMeta is what the subject for acknowledgements says about a delivery.
+// replyMeta is the information about a delivery that the server encodes in the subject for its acknowledgement.
 type replyMeta struct {
 	delivered uint64
-	seq       uint64 // in the stream
-	order     uint64 // in the consumer
+	seq       uint64 // the message's sequence in the stream
+	order     uint64 // the delivery's sequence in the consumer
 	stamp     int64
 }
 
 var errReply = errors.New("not $JS.ACK.<stream>.<consumer>.<deliveries>.<sequence>.<order>.<time>.<pending>")
 
-// parseReply reads both forms of the subject: nine tokens, or eleven and more with domain and account hash.
+// parseReply decodes the subject for an acknowledgement. The subject has nine tokens, or at least eleven if it includes
+// a domain and an account hash.
 func parseReply(s string) (m replyMeta, err error) {
 	const prefix = "$JS.ACK."
 	if !strings.HasPrefix(s, prefix) {
@@ -127,9 +128,9 @@ func parseReply(s string) (m replyMeta, err error) {
 			n++
 		}
 	}
-	at := 2 // after stream and consumer
+	at := 2 // the numbers follow the names of stream and consumer
 	if n >= 9 {
-		at = 4 // after domain, account hash, stream and consumer
+		at = 4 // the numbers follow domain, account hash, stream and consumer
 	} else if n != 7 {
 		return m, errReply
 	}
@@ -154,7 +155,8 @@ func digits(s string) (n uint64, ok bool) {
 	return n, len(s) > 0
 }
 
-// restoreOriginal makes the delivery of a copy look like that of the original.
+// restoreOriginal makes a delivery from a subqueue look like the original message. It restores the enqueue time, and
+// removes the headers that were added to the copy.
 func (dc *decoder) restoreOriginal(d *drivers.Delivery) {
 	d.EnqueuedAt = dc.n.enqueued(d.Headers, d.EnqueuedAt)
 	for _, name := range []string{abi.HeaderEnqueued, HeaderCarried, headerMsgID, headerExpectStream} {

@@ -11,14 +11,15 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// denial is the server's notice that the user lacks a permission. It belongs to the connection: the request itself just
-// gets no answer.
+// denial is the server's notice that the user lacks a permission. The server sends the notice to the connection as a
+// whole; the refused request just gets no answer.
 type denial struct {
 	text string
 	at   time.Time
 }
 
-// denialOf returns, for a timeout, a denial that came while the request may have been waiting. Otherwise it returns nil.
+// denialOf returns the denial that may have caused err: err must be a timeout, and the denial must be recent. Otherwise
+// it returns nil.
 func (d *Driver) denialOf(err error) *denial {
 	last := d.denied.Load()
 	if last == nil || time.Since(last.at) > sendWait {
@@ -31,7 +32,7 @@ func (d *Driver) denialOf(err error) *denial {
 	return last
 }
 
-// withDenial adds to an error the denial that may have caused it. nil stays nil.
+// withDenial adds to an error the text of the denial that may have caused it. It returns nil for nil.
 func (d *Driver) withDenial(err error) error {
 	last := d.denialOf(err)
 	if last != nil {
@@ -40,7 +41,8 @@ func (d *Driver) withDenial(err error) error {
 	return err
 }
 
-// denies publishes a message, and reports whether the server forbids that. A denial comes before the answer to a flush.
+// denies publishes a message, and reports whether the server forbids its subject. The server sends a denial before it
+// answers the following flush.
 func (d *Driver) denies(ctx context.Context, subject, body string) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, sendWait)
 	defer cancel()
@@ -50,6 +52,6 @@ func (d *Driver) denies(ctx context.Context, subject, body string) (bool, error)
 	if err := d.nc.FlushWithContext(ctx); err != nil {
 		return false, err
 	}
-	last := d.nc.LastError() // it may be an older one, and only its text has the subject
+	last := d.nc.LastError() // this may be an older error, and only the error's text names the subject
 	return errors.Is(last, nats.ErrPermissionViolation) && strings.Contains(last.Error(), `"`+subject+`"`), nil
 }

@@ -12,7 +12,7 @@
 //   - A message whose header block cannot be decoded is handed out as Broken.
 //
 // [QueueOptions.Names] overrides stream, subject, consumer and dead_stream. The driver does not change streams and
-// consumers that others made.
+// consumers that it did not create.
 //
 // # Delivery
 //
@@ -38,8 +38,8 @@
 //
 // # Clusters
 //
-// A stream or consumer whose leader has died does not answer until there is a new one. So each question has a short
-// limit and is repeated, see withRetries. A queue with several replicas has an anchor, a message that no host runs: see
+// A stream or consumer whose leader has died does not answer until there is a new one. So each request has a short
+// timeout and is repeated, see withRetries. A queue with several replicas has an anchor, a message that no host runs: see
 // findAnchor.
 //
 // Dead letters go to the stream guesthand-dead_NAME. Each has its own subject, so the server refuses to store one
@@ -59,6 +59,18 @@
 // stream's limits serve as the quota. NATS' own tools read the stream as a bucket. Expired values are removed by
 // servers from 2.11 on; on older servers the driver removes them when it needs the room. A reply is a core NATS
 // message to the subject in Guesthand-Reply-To. That subject must be an inbox, or begin like one of Options.Replies.
+//
+// # Structure
+//
+// The type queue only connects parts, each with one job; compose in queue.go shows which part uses which.
+//
+//   - Setup: streamSetup and consumerSetup find or create what the queue needs, and auditor reports risky settings.
+//   - Receiving: pump pulls messages, decoder makes deliveries of them, history reads their tallies, earlyMessages
+//     puts back those that are not due, and receiver hands out the rest.
+//   - After that: inFlight tracks the deliveries, lease knows how long they last, settler renews and settles them, and
+//     maintenance gives back what no caller takes.
+//   - Other calls: sender, counter, searcher, deadLetters and replier.
+//   - Several consumers: priorities and subqueues.
 //
 // # Limits
 //

@@ -25,8 +25,8 @@ const minimumServer = "2.10.4"
 
 const (
 	defaultLease = 30 * time.Second
-	// maxAckPending is -1, which means no limit of the messages in flight. Delayed messages count as in flight, so a
-	// queue would stop at any limit, such as the server's default of 1000.
+	// maxAckPending is -1, which sets no limit on the messages in flight. The server counts delayed messages as in
+	// flight, so a queue would stop at any limit, such as the server's default of 1000.
 	maxAckPending = -1
 	connectWait   = 5 * time.Second
 	closeWait     = 10 * time.Second
@@ -34,10 +34,9 @@ const (
 
 // Options say how to reach the server.
 type Options struct {
-	// URL is one or several addresses with commas between, as nats.go takes them;
-	// default nats://127.0.0.1:4222.
+	// URL is one address, or several addresses separated by commas. The default is nats://127.0.0.1:4222.
 	URL string
-	// Credentials is the path of a .creds file; User and Password are the plain way.
+	// Credentials is the path of a .creds file. User and Password are the alternative way to log in.
 	Credentials    string
 	User, Password string
 	// TLS, if set, is used for every connection in place of the system's certificates.
@@ -45,46 +44,49 @@ type Options struct {
 	// CA is the path of the authorities to trust in place of the system's. Cert and Key are the paths of a client
 	// certificate and its key. All are PEM files, and are read again for each connection.
 	CA, Cert, Key string
-	// Domain is the JetStream domain to use, as through a leaf node; empty for that of the server at URL.
+	// Domain is the JetStream domain to use, for example through a leaf node. If it is empty, the driver uses the
+	// domain of the server at URL.
 	Domain string
 	// Name is the connection's name in the server's monitoring; default guesthand.
 	Name string
 	// Worker names this host in dead letters and logs.
 	Worker string
-	// Logger takes what has no caller to go to; default none.
+	// Logger gets warnings and the errors of background work, which no caller receives. By default nothing is logged.
 	Logger *slog.Logger
 
-	// MaxDelay, if not 0, is the longest delay given to the server at once; longer ones
-	// hop. The server itself takes any.
+	// MaxDelay, if not 0, is the longest delay that the driver gives to the server at once. A message with a longer
+	// delay comes back early and is delayed again. The server itself accepts any delay.
 	MaxDelay time.Duration
-	// PingEvery is how often the connection is tried; after two tries without an answer it is
-	// given up, as one whose other end is gone without a word. Default 5 s, so that leases of 30 s
-	// outlast it.
+	// PingEvery is how often the client pings the server. After two pings without an answer, the client considers the
+	// connection dead and reconnects. The default is 5 s, so that this happens before a lease of 30 s ends.
 	PingEvery time.Duration
 	// InProcess, if set, connects to a server inside this process in place of URL.
 	InProcess nats.InProcessConnProvider
-	// InboxPrefix begins the addresses of this connection; default _INBOX.
+	// InboxPrefix begins the subjects at which this connection receives answers. The default is _INBOX.
 	InboxPrefix string
-	// Replies begin the subjects that a message may name for its answer beside inboxes.
+	// Replies lists the prefixes of further subjects that a message may name for its reply. Inboxes are always allowed.
 	Replies []string
-	// Readers, if set, returns how many clients read a subject. An answer that many would get is not sent.
+	// Readers, if set, returns how many clients subscribe to a subject. The driver does not send a reply that many
+	// clients would receive.
 	Readers func(subject string) int
 	// Replicas is how many nodes of a cluster keep each stream; default 3 if there are as many nodes, else 1.
 	Replicas int
-	// QueueSize is the most bytes of each new stream of messages, and StoreSize of each other one; 0 for no limit.
+	// QueueSize limits the bytes of each new stream of messages, and StoreSize the bytes of each other new stream. 0
+	// means no limit.
 	QueueSize, StoreSize int64
-	// Moved accepts messages with counts that Move has sent. Producers must not be able to send such messages.
+	// Moved makes the driver trust the attempt counts that Move has put into a message's header. Set it only if
+	// producers cannot send that header.
 	Moved bool
-	// Merge has, by the name of a bucket, what Move does with a key that this server has already. The function returns
-	// the new value. In other buckets the present value stays.
+	// Merge says, by the name of a bucket, how Move combines a moved value with a value that this server already has
+	// for the same key. The function returns the new value. In all other buckets the present value stays.
 	Merge map[string]func(moved, present []byte) ([]byte, error)
-	// Admit, if set, can refuse a message of that size before it is sent. continues is true if a message that is
-	// already in a queue cannot end without it.
+	// Admit, if set, is called with the size of each message before it is sent, and can refuse the message. continues
+	// is true if a message that is already in a queue cannot end unless the new message is sent.
 	Admit func(bytes int, continues bool) error
 	// Keys, if set, remembers the keys of sent messages over a restart of the server.
 	Keys Keys
-	// Journal, if set, opens the journal of a consumer's started messages: for a server
-	// that dies together with the worker.
+	// Journal, if set, opens the journal in which a consumer's started messages are noted. An embedded server needs the
+	// journal, because that server dies together with the worker.
 	Journal func(stream, consumer string) (Journal, error)
 }
 
@@ -130,7 +132,8 @@ type Driver struct {
 	nc  *nats.Conn
 	js  jetstream.JetStream
 	log *slog.Logger
-	// cluster is true if the server is a node of a cluster. The servers of another domain may be, too.
+	// cluster is true if the server is a node of a cluster. It is also true with Options.Domain, because the driver
+	// cannot see whether that domain is a cluster.
 	cluster bool
 	// link is replaced when the connection breaks; see [link].
 	link atomic.Pointer[link]
@@ -143,7 +146,7 @@ type Driver struct {
 
 	queues  queues.Set[*queue]
 	reserve reserve
-	account jetstream.AccountLimits // as they were when the driver was opened
+	account jetstream.AccountLimits // the account's limits when the driver was opened
 
 	mu       sync.Mutex
 	sessions map[string]*session
@@ -172,7 +175,7 @@ func Open(ctx context.Context, o Options) (*Driver, error) {
 
 func (d *Driver) connect(ctx context.Context) error {
 	wait := connectWait
-	if d.o.InProcess != nil { // the server is there, so it can only be slow
+	if d.o.InProcess != nil { // an embedded server cannot be unreachable, only slow
 		wait *= 6
 	}
 	if deadline, ok := ctx.Deadline(); ok {
@@ -202,7 +205,7 @@ func (d *Driver) connect(ctx context.Context) error {
 	if d.o.CA != "" {
 		opts = append(opts, nats.RootCAs(d.o.CA))
 	}
-	// With a source of authorities, the client would use TLS for plain WebSockets too.
+	// If it has certificate authorities, the client uses TLS even for ws:// addresses. So those addresses get none.
 	if d.o.TLS == nil && d.o.CA == "" && !strings.Contains(d.o.URL, "ws://") {
 		opts = append(opts, func(o *nats.Options) error {
 			o.RootCAsCB = connect.SystemRoots
@@ -242,7 +245,7 @@ func (d *Driver) connect(ctx context.Context) error {
 	return nil
 }
 
-// where returns the server's address, without secrets, for messages.
+// where returns the server's address without secrets, for error texts and logs.
 func (d *Driver) where() string {
 	if d.o.InProcess != nil {
 		return "the embedded server"
@@ -254,7 +257,8 @@ func (d *Driver) where() string {
 	return strings.Join(out, ", ")
 }
 
-// check refuses servers that would accept our settings and then ignore them.
+// check refuses a server that lacks JetStream, or that is so old that it would accept the driver's settings and then
+// ignore them. It also reads the account's limits.
 func (d *Driver) check(ctx context.Context) error {
 	v := d.nc.ConnectedServerVersion()
 	if !connect.AtLeast(v, minimumServer) {
@@ -327,8 +331,8 @@ func (d *Driver) OpenQueue(ctx context.Context, o drivers.QueueOptions) (drivers
 	return q, nil
 }
 
-// Ping implements drivers.Driver. On a cluster the node at hand may live while a queue's own nodes do not, so Ping also
-// asks for each open queue.
+// Ping implements drivers.Driver. On a cluster, the connected node may work while the nodes that keep a queue are down,
+// so Ping also checks each open queue.
 func (d *Driver) Ping(ctx context.Context) error {
 	if d.queues.Closed() {
 		return drivers.ErrClosed

@@ -10,21 +10,25 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 )
 
-// The server can delay a message only after it has delivered it. So a message that was sent with a delay comes early once,
-// and until then it stands in front of later ones. If many come, the queue puts them back in large batches, whatever the
-// number of free slots. Meanwhile this process sends no more of them than it can put back.
+// The server can delay a message only after it has delivered that message. So a message that was sent with a delay is
+// delivered once before it is due; this is called an early message. Until that delivery, it blocks the messages behind
+// it. If many early messages arrive, the queue puts them back in large batches, whatever the number of free slots.
+// Meanwhile Send slows down, so that this process does not send delayed messages faster than it can put them back.
 
 const (
-	// manyEarly is from how many early messages the queue takes batches, and maxEarly is the size of the largest.
+	// The queue switches to large batches once manyEarly early messages have arrived. maxEarly is the size of the
+	// largest batch.
 	manyEarly = 64
 	maxEarly  = 256
-	// readyWeight is how many early messages a ready one outweighs. Ready ones in a large batch must wait in this host.
+	// Each ready message cancels readyWeight early messages in the count. Large batches are bad for ready messages,
+	// which must then wait in this host for a free slot.
 	readyWeight = 4
-	// maxYield is how long one batch of delayed messages waits for the receiver.
+	// maxYield is how long Send holds back one batch of delayed messages, so that the receiver can catch up.
 	maxYield = time.Second
 )
 
-// earlyMessages watches the first deliveries that are not due.
+// earlyMessages counts the messages that are delivered before they are due, and puts them back in batches if there are
+// many.
 type earlyMessages struct {
 	*scope
 	pump    *pump
@@ -34,15 +38,17 @@ type earlyMessages struct {
 	lease   *lease
 	acked   *ackedSet
 
-	recent  int // how many came, less the weight of the ready ones; only Receive uses it, like pending
-	pending int // messages that the server had not delivered yet, at the last early one
-	// behind is when the receiver last had more than a batch before it, Unix ns; 0 if it has caught up. Send reads it.
+	recent  int // recent early messages, less readyWeight for each ready message; only Receive uses recent and pending
+	pending int // how many messages the server had not delivered yet when the last early message arrived
+	// behind is when the server last had more than maxEarly undelivered messages behind an early message, in Unix ns.
+	// It is 0 once the receiver has caught up. Receive writes it, and Send reads it.
 	behind atomic.Int64
 }
 
-// noteEarly counts a message that came early. Its subject for acknowledgements says how many are behind it.
+// noteEarly counts an early message. reply is the message's subject for acknowledgements, whose last token says how
+// many messages wait behind it.
 func (e *earlyMessages) noteEarly(reply string) {
-	pending, _ := digits(reply[strings.LastIndexByte(reply, '.')+1:]) // 0 if the subject has another end
+	pending, _ := digits(reply[strings.LastIndexByte(reply, '.')+1:]) // 0 if the last token is not a number
 	e.recent = min(e.recent+1, maxEarly)
 	e.pending = int(min(pending, 2*maxEarly))
 	if e.pending > maxEarly {
@@ -62,7 +68,8 @@ func (e *earlyMessages) extra() int {
 	return min(e.recent, e.pending)
 }
 
-// yield lets a batch with many delayed messages wait until the receiver has caught up.
+// yield makes Send wait before a batch with many delayed messages, until the receiver has put back the earlier delayed
+// messages or maxYield is over.
 func (e *earlyMessages) yield(ctx context.Context, ms []drivers.Message) {
 	delayed := 0
 	began := time.Now()
@@ -78,7 +85,9 @@ func (e *earlyMessages) yield(ctx context.Context, ms []drivers.Message) {
 	}
 }
 
-// putBackBatch puts back the early messages in the pump, if many have come. The others stay there.
+// putBackBatch puts back the early messages that are buffered in the pump, if many early messages have arrived
+// recently. All other messages stay in the pump. lastOrder is the consumer sequence of the last delivery that Receive
+// has seen.
 func (e *earlyMessages) putBackBatch(ctx context.Context, lastOrder uint64) {
 	if e.recent < manyEarly {
 		return
@@ -107,8 +116,9 @@ func (e *earlyMessages) putBackBatch(ctx context.Context, lastOrder uint64) {
 	}
 }
 
-// putBackOne puts back a first delivery that is not due, and reports whether it did. It needs one round trip. The write of the
-// tally fails if the message has one. If the delay gets lost, the message comes early again.
+// putBackOne puts back a first delivery that is not due, and reports whether it did. To need only one round trip, it
+// does not read the tally first: the write fails if the message already has a tally. Nor does it wait for the answer to
+// the delay: if the delay gets lost, the message just comes early again.
 func (e *earlyMessages) putBackOne(ctx context.Context, a *arrival, lastOrder uint64) (bool, error) {
 	var it item
 	if err := e.decoder.fill(&it, a); err != nil {

@@ -16,31 +16,31 @@ import (
 	"github.com/guesthand/guesthand/drivers/internal/records"
 )
 
-// The subqueues of a queue NAME are in a second stream, guesthand-fair_NAME. Each has a subject, and a consumer that
-// expires when it is not used any more. A message gets there as a copy with its carry in a header. It stays until it has
-// ended, also through retries.
+// The subqueues of a queue NAME are in a second stream, guesthand-fair_NAME. Each subqueue has a subject, and a
+// consumer that expires when it is not used any more. A message gets into a subqueue as a copy, with its carry in a
+// header. The copy stays there until the message has ended, also through retries.
 //
-// The stream is not a work queue: the driver itself deletes what has ended. So no fault of a consumer can lose a
-// message, and the consumers need no anchors.
+// The second stream is not a work queue: the driver itself deletes the messages that have ended. So no fault of a
+// consumer can lose a message, and the consumers need no anchors.
 //
-// The driver opens this stream as a second queue, for its tallies, leases and dead letters. That queue's own consumer
-// hands out nothing; it only has the lease on which the hosts agree.
+// The driver opens the second stream as a second queue, to reuse the code for tallies, leases and dead letters. That
+// queue's own consumer hands out nothing; it only stores the lease on which the hosts agree.
 
 const (
 	fairPrefix = "guesthand-fair_"
-	// metaFair marks a queue that has the second stream. The mark is on the stream of dead letters, which each host
-	// reads anyway, so other queues need no further request.
+	// metaFair is the metadata key that marks a queue with a second stream. The mark is on the stream of dead letters,
+	// which each host reads anyway, so queues without subqueues need no further request.
 	metaFair = "guesthand-fair"
 	// oversizeDelay is the delay of a message whose copy would be too large for the server.
 	oversizeDelay = 5 * time.Second
 )
 
-// subqueues reports whether these are the names of the second stream.
+// subqueues reports whether the names belong to the stream that has a fair queue's subqueues.
 func (n names) subqueues() bool { return strings.HasPrefix(n.stream, fairPrefix) }
 
 func (n names) subqueueSubject(name string) string { return "guesthand-fair." + n.queue + "." + name }
 
-// subqueueOf reverses subqueueSubject.
+// subqueueOf returns the name of the subqueue that a subject belongs to.
 func subqueueOf(subject string) string { return subject[strings.LastIndexByte(subject, '.')+1:] }
 
 func subqueueConsumer(name string) string { return "sub-" + name }
@@ -53,7 +53,8 @@ func (n names) subjectOf(m drivers.Message) (string, error) {
 	return n.subjectFor(m.Job)
 }
 
-// enqueued returns when the broker accepted a message, which is earlier than when a copy of it was stored.
+// enqueued returns when the broker first accepted a message. For a copy in a subqueue, that time is in a header, and is
+// earlier than stored.
 func (n names) enqueued(h drivers.Header, stored time.Time) time.Time {
 	text, _ := h.Get(abi.HeaderEnqueued)
 	if at, err := time.Parse(time.RFC3339Nano, text); err == nil && n.subqueues() {
@@ -101,7 +102,8 @@ func (f journaledFairQueue) RecordStart(d *drivers.Delivery) {
 	f.second.inFlight.recordStart(d)
 }
 
-// withSubqueues opens the second stream. If that fails, it closes q.
+// withSubqueues opens the stream of the subqueues, and returns a fair queue made of both streams. If that fails, it
+// closes q.
 func (q *queue) withSubqueues(ctx context.Context) (drivers.Queue, error) {
 	if err := q.streams.markFair(ctx); err != nil {
 		return nil, errors.Join(err, q.Close(ctx))
@@ -120,7 +122,8 @@ func (q *queue) withSubqueues(ctx context.Context) (drivers.Queue, error) {
 	return f, nil
 }
 
-// markFair makes hosts without QueueOptions.Fair open the second stream too, so that no message is left there.
+// markFair marks the queue as fair on the server. Hosts without QueueOptions.Fair then open the second stream too, so
+// that no message is left behind in a subqueue.
 func (st *streamSetup) markFair(ctx context.Context) error {
 	if st.wasFair.Load() {
 		return nil
@@ -211,7 +214,7 @@ func (f fairQueue) moveToSubqueues(ctx context.Context, ss []drivers.Settlement)
 		errs[places[i]] = err
 	}
 	i := slices.IndexFunc(errs, streamGone)
-	if i >= 0 { // so that the next try finds the stream
+	if i >= 0 { // create the stream again, so that the caller's next try finds it
 		errs[i] = errors.Join(errs[i], f.second.streams.restore(ctx))
 	}
 	return errs
@@ -219,7 +222,8 @@ func (f fairQueue) moveToSubqueues(ctx context.Context, ss []drivers.Settlement)
 
 var errSettled = errors.New("the delivery is settled")
 
-// copyOf returns a message as its subqueue stores it. The server drops a second copy of the same message.
+// copyOf returns the copy of a message that its subqueue stores. The copy has a message id, so the server drops a
+// second copy if the settlement is repeated.
 func (f fairQueue) copyOf(s drivers.Settlement) (*nats.Msg, error) {
 	d := s.Delivery
 	t, err := f.queue.inFlight.token(d)
@@ -239,7 +243,7 @@ func (f fairQueue) copyOf(s drivers.Settlement) (*nats.Msg, error) {
 	}
 	m := withoutCommands(&storedMessage{Subject: f.queue.n.subqueueSubject(s.Subqueue), Header: nats.Header(d.Headers), Data: d.Payload})
 	h := drivers.Header(m.Header)
-	h.Del(abi.HeaderNotBefore) // it is over, or the message was promoted
+	h.Del(abi.HeaderNotBefore) // the delay is over, or the message was promoted
 	h.Set(abi.HeaderID, t.messageID)
 	h.Set(abi.HeaderJob, t.job)
 	h.Set(abi.HeaderEnqueued, d.EnqueuedAt.UTC().Format(time.RFC3339Nano))

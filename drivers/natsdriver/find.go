@@ -18,12 +18,13 @@ const (
 	// maxSearched and maxSearchedBytes limit what one search reads.
 	maxSearched      = 10_000
 	maxSearchedBytes = 64 << 20
-	// findCopies is how many messages a search reads after the first hit. A producer that sent a message twice did
-	// so within a short time.
+	// findCopies is how many more messages a search reads after the first hit, to find duplicates. If a producer sent a
+	// message twice, both copies are close together.
 	findCopies = 100
 	// findSkew is how far a producer's clock may be ahead of the server's.
 	findSkew = time.Second
-	// findMargin excludes messages that are about to be delivered.
+	// findMargin is how long a message must still be delayed to be dropped or promoted. With less time left, a worker
+	// may get the message meanwhile.
 	findMargin = time.Second
 )
 
@@ -37,33 +38,35 @@ type searcher struct {
 // query is what a search looks for.
 type query struct {
 	id    string
-	sent  time.Time                    // zero if it is not known
+	sent  time.Time                    // when the message was sent; zero if that is not known
 	match func(*drivers.Delivery) bool // nil accepts every message with the id
 }
 
-// errReady: the message is ready, or a worker has it.
+// errReady means that a message cannot be dropped or promoted, because it is ready to run or a worker has it.
 var errReady = fmt.Errorf("the message is not delayed: %w", drivers.ErrUnsupported)
 
-// found is a message with the id of the search.
+// found is a stored message that has the id which the search looks for.
 type found struct {
 	item
 	tally *tally  // the tallies of the consumer that reads the message
-	rec   *record // its tally, nil for none
+	rec   *record // the message's tally; nil if it has none
 	rev   uint64
-	due   time.Time // zero: it is ready
-	// shared: the message must not be deleted. Other consumers may read the stream, or it forbids deletions.
+	due   time.Time // when the delay ends; zero if the message is ready
+	// shared is true if the message must not be deleted, because other consumers may read the stream or the stream
+	// forbids deletions.
 	shared bool
 }
 
-// replayed reports whether the message is the replay of a dead letter, and has not ended again. A search returns it even
-// if a worker may have it, since the server does not tell that from a message that was put back. If it were not found,
-// its death would count as its end.
+// replayed reports whether the message is a replayed dead letter that has not ended again. A search returns a replayed
+// message even if a worker may have it, because the server shows no difference between a running message and a message
+// that was put back. If the search found nothing, the host would take the earlier dead letter for the message's final
+// result.
 func (f *found) replayed() bool { return f.t.prior > 0 && !f.shared }
 
 // position is how far the consumer has read its stream.
 type position struct {
 	jetstream.SequenceInfo
-	name   string // of the consumer
+	name   string // the consumer's name
 	shared bool
 }
 
@@ -72,7 +75,8 @@ func (sr *searcher) findWaiting(ctx context.Context, w query) ([]*drivers.Delive
 	return sr.eachDelayed(ctx, "find", w, nil)
 }
 
-// dropWaiting deletes delayed messages. If others may read the stream, too, a message is acknowledged instead.
+// dropWaiting deletes the delayed messages that match. If other consumers may read the stream, it acknowledges the
+// messages instead.
 func (sr *searcher) dropWaiting(ctx context.Context, w query) ([]*drivers.Delivery, error) {
 	return sr.eachDelayed(ctx, "drop", w, func(f *found) error {
 		var err error
@@ -81,7 +85,7 @@ func (sr *searcher) dropWaiting(ctx context.Context, w query) ([]*drivers.Delive
 			err = sr.d.deleteMessage(ctx, sr.n.stream, f.t.seq)
 		case f.t.deliveries > 0:
 			_, err = sr.d.request(ctx, f.t.reply, ackBody)
-		default: // it cannot be acknowledged before its first delivery
+		default: // a message cannot be acknowledged before its first delivery
 			err = errReady
 		}
 		if err != nil {
@@ -94,8 +98,9 @@ func (sr *searcher) dropWaiting(ctx context.Context, w query) ([]*drivers.Delive
 	})
 }
 
-// promoteWaiting first writes to the tally that earlier not-before times are void. Then it replaces the delay at the
-// server by a short one, as the message's last worker could do.
+// promoteWaiting ends the delay of the messages that match. It first notes in the tally that all earlier not-before
+// times are void. Then it replaces the delay at the server by the shortest delay, with the same request that the
+// message's last worker could send.
 func (sr *searcher) promoteWaiting(ctx context.Context, w query) ([]*drivers.Delivery, error) {
 	ds, err := sr.eachDelayed(ctx, "promote", w, func(f *found) error {
 		rec := f.t.initialRecord()
@@ -106,7 +111,7 @@ func (sr *searcher) promoteWaiting(ctx context.Context, w query) ([]*drivers.Del
 		rec.Now = true
 		key := f.tally.key(f.t.seq, f.t.stamp)
 		_, err := f.tally.put(ctx, key, rec, f.rev)
-		if streamGone(err) && sr.o.Create { // no host has read the queue yet
+		if streamGone(err) && sr.o.Create { // the stream of tallies is missing, because no host has read the queue yet
 			if err = sr.streams.setupTally(ctx); err == nil {
 				_, err = f.tally.put(ctx, key, rec, f.rev)
 			}
@@ -114,7 +119,7 @@ func (sr *searcher) promoteWaiting(ctx context.Context, w query) ([]*drivers.Del
 		if err != nil {
 			return err
 		}
-		if f.t.deliveries == 0 { // it has no delay at the server, which will deliver it soon
+		if f.t.deliveries == 0 { // the message was never delivered, so it has no delay at the server yet
 			return nil
 		}
 		return sr.d.putBack(ctx, f.t.reply, minimumDelay)
@@ -125,8 +130,9 @@ func (sr *searcher) promoteWaiting(ctx context.Context, w query) ([]*drivers.Del
 	return ds, err
 }
 
-// eachDelayed calls then for each message with this id whose delay is not over. A worker may have the others: they
-// are ErrUnsupported, except for FindWaiting.
+// eachDelayed searches for messages, and calls the function then for each message that is still delayed. If it finds
+// only messages that are not delayed, the error is errReady, because a worker may have them. If then is nil,
+// eachDelayed only returns the messages that seem to wait, whether delayed or ready.
 func (sr *searcher) eachDelayed(ctx context.Context, what string, w query, then func(*found) error) (ds []*drivers.Delivery, err error) {
 	if sr.closing.Load() {
 		return nil, drivers.ErrClosed
@@ -161,9 +167,10 @@ func (sr *searcher) eachDelayed(ctx context.Context, what string, w query, then 
 	return nil, drivers.ErrNotFound
 }
 
-// search looks for messages with an id in the stream. The stream has no index of ids, but a UUIDv7 tells when its
-// message was sent, and stream:sequence where it is. For other ids the caller may know the time. If not, and if that finds
-// nothing, the search starts with the oldest message.
+// search looks for the messages with an id. The stream has no index of ids, so the search needs a hint where to start.
+// An id of the form stream:sequence names the place. A UUIDv7 contains the time at which its message was sent, and for
+// other ids the caller may know that time. Without a hint, or if the hint leads to nothing, the search starts with the
+// oldest message.
 func (sr *searcher) search(ctx context.Context, w query) ([]*found, error) {
 	id := w.id
 	sent := w.sent
@@ -189,7 +196,8 @@ func (sr *searcher) search(ctx context.Context, w query) ([]*found, error) {
 		sent = time.Unix(u.Time().UnixTime())
 	}
 	if !sent.IsZero() {
-		// Most clocks agree. A second of a busy queue can have more messages than a search reads.
+		// First assume that the clocks of producer and server agree, as most do. Starting a whole second earlier can
+		// fail on a busy queue, where one second has more messages than a search reads.
 		for _, skew := range []time.Duration{time.Millisecond, findSkew} {
 			from, err := sr.firstSince(ctx, sent.Add(-skew), state)
 			if err != nil {

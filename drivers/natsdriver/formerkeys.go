@@ -14,24 +14,30 @@ import (
 	"github.com/guesthand/guesthand/drivers/internal/records"
 )
 
-// The first version of guesthand sent a key without its job. NATS has no request that looks up a message id, so the
+// The first version of guesthand used a message's key without its job as the NATS message id; this is the former form.
+// To find duplicates across an upgrade, the driver must look up former ids, and NATS has no request for that. So the
 // driver publishes a probe: an empty message with the former id and a condition that cannot hold. The server looks for
-// duplicates first. So it either reports one or refuses the probe, and it never stores it.
+// duplicates before it checks conditions. So it either reports a duplicate or refuses the probe, and it never stores
+// the probe.
 
 const (
-	// A probe has two such conditions: the id of the stream's last message, and a rollup. Newer clusters check only
-	// the rollup before they replicate a message, and nats-server 2.10 does not answer an invalid rollup.
+	// impossibleCondition is the value of both conditions of a probe: the id of the stream's last message, and a
+	// rollup. Both are needed. Newer clusters check only the rollup before they replicate a message, and nats-server
+	// 2.10 does not answer an invalid rollup.
 	impossibleCondition = "probe"
 	// defaultWindow is the server's default for a stream's duplicate window.
 	defaultWindow = 2 * time.Minute
-	// metaKeys marks a stream whose creator sends keys with their jobs. The first version cannot have made it.
+	// metaKeys is the metadata key that marks a stream which was created by a version that sends keys with their jobs.
+	// Such a stream starts without keys in the former form.
 	metaKeys = "guesthand-keys"
 )
 
-// formerKeys knows how long the stream may still have keys in the former form: for one duplicate window after the
-// queue was opened, unless the stream cannot have them or is not ours, and after each later sign of an older host.
+// formerKeys decides whether Send must probe for keys in the former form. Probes are needed for one duplicate window
+// after the queue was opened, unless the setup rules former keys out. They are needed for another window whenever a
+// message shows that an older host still sends.
 type formerKeys struct {
-	seen atomic.Pointer[time.Time] // nil if there was no sign; written by newQueue, Receive and Send
+	// When a former key was last seen or suspected; nil for never; written by the setup, Receive and Send.
+	seen atomic.Pointer[time.Time]
 }
 
 func (f *formerKeys) note() {
@@ -49,15 +55,15 @@ func (f *formerKeys) possible(window time.Duration) bool {
 	return seen != nil && time.Since(*seen) < window
 }
 
-// watch notes a delivery that an older host has sent with a key.
+// watch notes the time if a delivery has a key in the former form, which shows that an older host still sends.
 func (f *formerKeys) watch(d *drivers.Delivery) {
 	if d.Key != "" && nats.Header(d.Headers).Get(headerMsgID) == keyNamespace+d.Key {
 		f.note()
 	}
 }
 
-// markFormerDuplicates gives each message whose key the stream has in the former form the server's answer for a duplicate. If a
-// probe gets no answer, its message is sent: a duplicate is better than a refusal.
+// markFormerDuplicates marks each message as a duplicate whose key the stream has in the former form, so that the
+// message is not sent. If a probe gets no answer, the message is sent: a duplicate is better than a refusal.
 func (sn *sender) markFormerDuplicates(ctx context.Context, ms []*outgoing) {
 	if !sn.former.possible(sn.streams.window) {
 		return
@@ -83,7 +89,8 @@ func (sn *sender) markFormerDuplicates(ctx context.Context, ms []*outgoing) {
 	for m, probe := range probes {
 		var refused *jetstream.APIError
 		switch ack, err := confirmed(ctx, probe); {
-		case err == nil && ack.Duplicate && ack.Sequence > 0: // a cluster can answer 0 for the id of an earlier probe
+		case err == nil && ack.Duplicate && ack.Sequence > 0:
+			// A cluster can report the id of an earlier probe as a duplicate, with the sequence 0.
 			m.ack = ack
 			m.tries = 1
 			sn.former.note()

@@ -27,13 +27,14 @@ type history struct {
 type itemState uint8
 
 const (
-	unknown  itemState = iota // its tally could not be read
-	ready                     // hand it out
-	early                     // its delay is not over
-	finished                  // it is finished, or left for a newer host
+	unknown  itemState = iota // the message's tally could not be read
+	ready                     // the message can be handed out
+	early                     // the message's delay is not over
+	finished                  // the message has ended, or is left for another worker
 )
 
-// inspect reads the tally and fills in the carry. notBefore is the producer's own time.
+// inspect reads a message's tally, fills in the delivery's carry and stalls, and decides what to do with the message.
+// notBefore is the not-before time that the producer has set.
 func (hi *history) inspect(ctx context.Context, t *token, notBefore int64) (itemState, error) {
 	if hi.acked.has(t.seq) {
 		if again, err := hi.ackAgain(ctx, t); again || err != nil {
@@ -57,7 +58,8 @@ func (hi *history) inspect(ctx context.Context, t *token, notBefore int64) (item
 	stalled := hi.stalls(t, rec)
 	if hi.session == nil {
 		t.gap = stalled > 0
-		// At most one of them reached a worker, see prepare. None did if the broker had trouble at that time.
+		// At most one of the unrecorded deliveries reached a worker; see prepare. If the broker had trouble at that
+		// time, assume that the deliveries got lost on the way, and count no stall.
 		stalled = min(stalled, 1)
 		if hi.pump.disturbedSince(t.received.Add(-hi.lease.length())) {
 			stalled = 0
@@ -75,7 +77,7 @@ func (hi *history) inspect(ctx context.Context, t *token, notBefore int64) (item
 	rec.Unreported = 0
 	t.rec = rec
 	t.d.Carry = records.Clone(rec.carry())
-	// The other stalls were noticed with the deliveries before this one.
+	// Stalled has only the stalls that no earlier delivery has reported to the host.
 	t.d.Stalled = min(stalled, 1) + told
 	t.d.Held = stalled > 0
 	t.d.Redelivered = t.d.Redelivered || rev > 0
@@ -98,7 +100,7 @@ func (hi *history) isRemoved(ctx context.Context, t *token) (bool, error) {
 	return false, err
 }
 
-// newerTallyDelay is the delay of a message that only a newer host can read.
+// newerTallyDelay is how long a message is put back if only a newer version of guesthand can read its tally.
 const newerTallyDelay = 30 * time.Second
 
 // stalls returns how many earlier deliveries ended without a record in the tally.
@@ -116,7 +118,7 @@ func (hi *history) stalls(t *token, rec *record) int {
 	case rec != nil && rec.C == inc.consumer && rec.N < t.deliveries:
 		accounted = rec.N
 	case rec != nil && rec.C == inc.consumer:
-		accounted = t.deliveries - 1 // the server's count went back, after a crash
+		accounted = t.deliveries - 1 // the server's delivery count went back, as it can after a crash
 	}
 	if accounted+1 >= t.deliveries {
 		return 0
@@ -124,7 +126,7 @@ func (hi *history) stalls(t *token, rec *record) int {
 	return int(t.deliveries - 1 - accounted)
 }
 
-// putBackEarly puts back, uncounted, a message whose delay is not over.
+// putBackEarly puts back a message whose delay is not over. The delivery counts neither as an attempt nor as a stall.
 func (hi *history) putBackEarly(ctx context.Context, t *token) error {
 	due := time.Now().Add(roundDelay(time.Until(time.Unix(0, t.rec.NotBefore))))
 	rec := hi.newRecord(t, t.rec.carry())
@@ -142,8 +144,8 @@ func (hi *history) putBackEarly(ctx context.Context, t *token) error {
 	return hi.d.putBack(ctx, t.reply, time.Until(due))
 }
 
-// ackAgain repeats an acknowledgement that the server has lost. It returns false if the sequence belongs to another
-// stream of the same name.
+// ackAgain repeats an acknowledgement that the server has lost. It returns false if the stream was deleted and created
+// again, so that the acknowledged sequence was another message's.
 func (hi *history) ackAgain(ctx context.Context, t *token) (bool, error) {
 	s, err := hi.d.stream(ctx, hi.n.stream)
 	if err != nil {
@@ -161,7 +163,8 @@ func (hi *history) ackAgain(ctx context.Context, t *token) (bool, error) {
 	return true, nil
 }
 
-// readyWithoutTally reports whether the item is known to have no tally. Then it is ready.
+// readyWithoutTally marks an item as ready and returns true if the index shows that the message has no tally. In any
+// case, it marks earlier deliveries of the same message as lost.
 func (hi *history) readyWithoutTally(it *item, o *tallyIndex) bool {
 	hi.inFlight.markLost(&it.t)
 	if !it.first() || !o.lacks(it.t.seq) || hi.acked.has(it.t.seq) {
@@ -175,7 +178,8 @@ func (hi *history) readyWithoutTally(it *item, o *tallyIndex) bool {
 	return true
 }
 
-// inspectEach reads the tallies. An item whose tally cannot be read stays unknown.
+// inspectEach reads the tallies of the items whose indexes are in slow, and sets their states. An item whose tally
+// cannot be read keeps the state unknown.
 func (hi *history) inspectEach(ctx context.Context, items []item, slow []int) error {
 	return inParallel(len(slow), func(k int) error {
 		it := &items[slow[k]]
@@ -195,16 +199,16 @@ func (hi *history) inspectEach(ctx context.Context, items []item, slow []int) er
 	})
 }
 
-// prepare makes a message ready whose tally was read. It renews a lease that has begun long ago. If earlier deliveries
-// had no record, it notes in the tally that this delivery reaches a worker: then the next one knows that deliveries
-// after it did not, and counts only this one as a stall.
+// prepare does the last steps before a message whose tally was read is handed out. It renews the lease if a third of
+// the lease is over. If earlier deliveries have no record, it stores their stall in the tally now. So a later delivery
+// does not lose that stall, although each delivery counts at most one new stall.
 func (hi *history) prepare(ctx context.Context, t *token) (itemState, error) {
 	lease := hi.lease.length()
 	asked := time.Now()
 	age := asked.Sub(t.received)
 	switch {
 	case age >= lease:
-		return finished, nil // the server delivers it again
+		return finished, nil // the lease is over, so the server delivers the message again
 	case age >= lease/3:
 		if _, err := hi.d.request(ctx, t.reply, renewBody); err != nil {
 			return unknown, fmt.Errorf("renew %s: %w", t.d.ID, err)
@@ -225,7 +229,8 @@ func (hi *history) prepare(ctx context.Context, t *token) (itemState, error) {
 	return ready, err
 }
 
-// newRecord returns a tally that accounts for this delivery.
+// newRecord returns a tally with the carry c that records this delivery, so that the next delivery does not count it as
+// a stall.
 func (hi *history) newRecord(t *token, c drivers.Carry) *record {
 	r := &record{N: t.deliveries, C: hi.inc.Load().consumer, E: hi.session.epoch(), W: hi.tally.writer}
 	r.SetCarry(c)
@@ -233,15 +238,16 @@ func (hi *history) newRecord(t *token, c drivers.Carry) *record {
 	return r
 }
 
-// giveBack puts a message back uncounted: the tally first accounts for this delivery. unseen is true if Receive
-// never returned the message.
+// giveBack returns a message to the server without a settlement. It first records the delivery in the tally, so that
+// the delivery does not count as a stall. unseen is true if Receive never returned the message.
 func (hi *history) giveBack(ctx context.Context, t *token, unseen bool) error {
 	if !t.state.CompareAndSwap(tokenOpen, tokenBusy) {
 		return nil
 	}
-	// The lease began at the server, some time before the message arrived here. So its last quarter counts as over.
+	// The lease began at the server, some time before the message arrived here. So the lease is treated as over after
+	// three quarters of its length.
 	if t.lost.Load() || t.expired(time.Now(), hi.lease.length()/4*3) {
-		return nil // another worker may have the message, and a NAK would take it away
+		return nil // another worker may have the message, and a put-back would take the message away from that worker
 	}
 	if unseen && (t.deliveries > 1 || t.seq <= hi.inc.Load().birth) {
 		v, err := hi.inspect(ctx, t, 0)

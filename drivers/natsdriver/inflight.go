@@ -24,7 +24,7 @@ func (fl *inFlight) token(d *drivers.Delivery) (*token, error) {
 	return queues.Token(d, fl.queue, fl.isOwn)
 }
 
-// isOwn reports whether the queue or one of its lanes has handed out a delivery.
+// isOwn reports whether a token came from this consumer, or from one of the other priority levels of the same queue.
 func (fl *inFlight) isOwn(t *token) bool { return t.owner == fl || t.owner.main == fl }
 
 // handedOut reports whether a delivery came from this very consumer, and not from another priority level. d may be nil.
@@ -54,7 +54,7 @@ func (fl *inFlight) settled(t *token) {
 	fl.forget(t)
 }
 
-// forget removes a delivery from the set and the journal, however it ended.
+// forget removes a delivery from the set and from the journal, whether it was settled or lost.
 func (fl *inFlight) forget(t *token) {
 	slot := t.slot.Swap(0)
 	if slot != 0 {
@@ -63,8 +63,8 @@ func (fl *inFlight) forget(t *token) {
 	fl.remove(t)
 }
 
-// forgetLost forgets deliveries that were neither settled nor renewed for that long. The caller has lost them and
-// will not mention them again.
+// forgetLost forgets the deliveries that were neither settled nor renewed for the duration since. The host has given
+// these deliveries up, and will not settle them.
 func (fl *inFlight) forgetLost(now time.Time, since time.Duration) {
 	for _, t := range fl.all() {
 		if t.expired(now, since) {
@@ -73,40 +73,40 @@ func (fl *inFlight) forgetLost(now time.Time, since time.Duration) {
 	}
 }
 
-// token is the driver's side of a delivery. Fields without a note do not change after Receive.
+// token is the driver's own data about a delivery. A field does not change after Receive unless its comment says so.
 type token struct {
 	owner *inFlight
 	d     *drivers.Delivery
 	reply string // the subject for acknowledgements
-	// Copies of the message's own, because the caller may change the delivery.
+	// messageID and job are copies of the delivery's fields, because the caller may change the delivery.
 	messageID, job string
 	seq            uint64
-	deliveries     uint64 // how often the server has delivered the message, now included
-	stream         int64  // when the stream was made, as known at the delivery
+	deliveries     uint64 // how often the server has delivered the message, including this delivery
+	stream         int64  // when the stream was created, as far as known at the delivery; Unix ns
 	stamp          int64  // when the stream stored the message, Unix ns
 	rev            uint64 // the tally's revision, 0 for none; changed by settling and giving back
 	rec            *record
 	prior          int
 	received       time.Time    // when the lease began, or shortly before
-	renewed        atomic.Int64 // the last renewal, ns after received
-	slot           atomic.Int32 // the slot in the journal, from 1; 0 for none
+	renewed        atomic.Int64 // when the lease was last renewed, in ns after received; written by Renew
+	slot           atomic.Int32 // the slot in the journal plus 1, or 0 for none; written by RecordStart and forget
 	state          atomic.Uint32
 	lost           atomic.Bool // the message was handed out again; set by Receive
-	tracked        bool        // the session remembers the first delivery
-	gap            bool        // earlier deliveries have no record; set by inspect
+	tracked        bool        // the session has an entry for this message in its map first, which must be removed at the end
+	gap            bool        // some earlier deliveries are not recorded in the tally; set by inspect
 
-	earlier *token // another delivery with this sequence in the tokenSet, whose lock guards it
+	earlier *token // the previous delivery with the same sequence in the tokenSet; guarded by the set's lock
 }
 
-// The states of a token. A settled one has settledAs plus the verdict.
+// These are the states of a token. The state of a settled token is settledAs plus the verdict.
 const (
 	tokenOpen uint32 = iota
 	tokenBusy
 	settledAs
 )
 
-// expired reports whether the lease began, or was last renewed, at least that long ago. If that is the lease
-// itself, the server may have given the message to another worker. It does not say so.
+// expired reports whether at least the duration since has passed after the lease began or was last renewed. If a whole
+// lease has passed, the server may have given the message to another worker, and sends no notice of that.
 func (t *token) expired(now time.Time, since time.Duration) bool {
 	return now.Sub(t.received)-time.Duration(t.renewed.Load()) >= since
 }
@@ -119,10 +119,10 @@ func (t *token) carry() drivers.Carry {
 	return drivers.Carry{Tally: drivers.Tally{Prior: t.prior}}
 }
 
-// tokenSet is the deliveries that were handed out and are not settled.
+// tokenSet holds the tokens of the deliveries that were handed out and are not settled.
 type tokenSet struct {
 	mu     sync.Mutex
-	latest map[uint64]*token // by sequence
+	latest map[uint64]*token // the newest token of each stream sequence
 }
 
 func (s *tokenSet) add(ds []*drivers.Delivery) {
@@ -158,8 +158,8 @@ func (s *tokenSet) remove(t *token) {
 	t.earlier = nil
 }
 
-// markLost marks earlier deliveries of the same message as lost. It cannot compare delivery counts: a server that
-// was killed may count from one again.
+// markLost marks all other deliveries of the same message as lost, because the server has delivered the message again.
+// It cannot rely on delivery counts: a server that was killed may count from one again.
 func (s *tokenSet) markLost(by *token) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -191,13 +191,14 @@ func (t *token) initialRecord() *record {
 	return &record{Carried: records.Carried{Prior: t.prior}}
 }
 
-// ackedSet remembers which sequences were acknowledged lately. The server can lose an acknowledgement; then the
-// message comes again and must not run again. Two generations of bitmaps, by blocks of 4096 sequences, bound age
-// and size.
+// ackedSet remembers which sequences were acknowledged recently. The server can lose an acknowledgement; then the
+// message comes again, and must not run again. The set has two generations of bitmaps, and drops the older generation
+// regularly to limit its memory.
 type ackedSet struct {
-	mu       sync.Mutex
-	stream   int64                  // when the stream was made, Unix ns; another stream has other sequences
-	now, old map[uint64]*[64]uint64 // by block
+	mu sync.Mutex
+	// When the stream was created, in Unix ns; a stream that is created again reuses the sequences.
+	stream   int64
+	now, old map[uint64]*[64]uint64 // the two generations; each has one bitmap for a block of 4096 sequences
 	turned   time.Time
 }
 
@@ -241,7 +242,7 @@ func (s *ackedSet) has(seq uint64) bool {
 	return false
 }
 
-// reset empties the set, for a stream that was made at another time.
+// reset empties the set after the stream was created again. stream is the new creation time.
 func (s *ackedSet) reset(stream int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -8,10 +8,11 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// intake is what the settings of a queue's stream mean for sending. It does not change after setup.
+// intake says whether a queue's stream accepts and keeps new messages. It does not change after the setup.
 type intake struct {
 	never error // why nothing can be sent, or nil
-	// interest: the stream confirms a message that no consumer waits for, and drops it.
+	// interest is true if the stream has the retention policy interest. The stream then confirms a message that no
+	// consumer waits for, but drops that message.
 	interest bool
 }
 
@@ -32,8 +33,8 @@ func (st *streamSetup) checkIntake(ctx context.Context) func(subject string) err
 	}
 }
 
-// ensureInterest makes sure that the consumer exists, and returns the subjects that it reads. It asks each time, because
-// the consumer can be deleted or expire.
+// ensureInterest creates the consumer if it is missing, and returns the subjects that the consumer reads. It asks the
+// server each time, because the consumer can be deleted or expire.
 func (st *streamSetup) ensureInterest(ctx context.Context) (c jetstream.StreamConfig, filters []string, err error) {
 	st.d.awaitConnection(ctx, requestTimeout)
 	stream, err := st.d.stream(ctx, st.n.stream)

@@ -31,28 +31,29 @@ type Journal interface {
 
 // Started is one started delivery.
 type Started struct {
-	Seq       uint64 // in the stream
-	Stamp     int64  // when the stream stored the message, Unix ns; with Seq the message's identity
+	Seq       uint64 // the message's sequence in the stream
+	Stamp     int64  // when the stream stored the message, in Unix ns; Stamp and Seq together identify the message
 	Delivered uint64 // how often the server had delivered the message
-	Epoch     uint64 // of the journal; set by the journal
+	Epoch     uint64 // the journal's epoch at the start; the journal sets this field
 }
 
-// session is shared by all open queues of one consumer in this process.
+// session is this process's use of one consumer's journal. All open queues of that consumer share the session.
 type session struct {
 	key     string
 	journal Journal
 	refs    int
 	ready   sync.Once
 	err     error
-	// raise, if not 0, is the least birth mark after a process that did not end cleanly.
+	// raise is the sequence to which the birth mark must be raised because the last process did not end cleanly. It is
+	// 0 after a clean end.
 	raise uint64
 
 	mu sync.Mutex
 	// mark is the stream's last sequence when the journal was opened. The server's counts for older messages may
 	// include deliveries by an earlier process.
 	mark uint64
-	// first has, for messages up to mark without a tally of this process, the server's count at their first
-	// delivery in this process. It has only messages in flight.
+	// first maps a message's sequence to the server's delivery count when this process first received the message. It
+	// has only messages in flight whose sequence is at most mark, and whose tally this process has not written.
 	first map[uint64]uint64
 }
 
@@ -78,7 +79,7 @@ func (d *Driver) session(stream, consumer string) (*session, error) {
 	return s, nil
 }
 
-// release ends a queue's use of a session. The last one closes the journal.
+// release ends a queue's use of a session. When the last queue releases the session, the journal is closed.
 func (d *Driver) release(s *session) error {
 	if s == nil {
 		return nil
@@ -96,7 +97,7 @@ func (d *Driver) release(s *session) error {
 	return s.journal.Close()
 }
 
-// epoch is 0 without a journal.
+// epoch returns the journal's epoch, or 0 if s is nil because there is no journal.
 func (s *session) epoch() uint64 {
 	if s == nil {
 		return 0
@@ -104,8 +105,9 @@ func (s *session) epoch() uint64 {
 	return s.journal.Epoch()
 }
 
-// accounted returns how many deliveries of a message took place before this process. n is the server's count now.
-// These deliveries are not stalls of this process. The message has no tally of this process.
+// accounted returns how many deliveries of a message took place before this process started; those deliveries do not
+// count as new stalls. n is the server's present delivery count. It is called only for messages whose tally this
+// process has not written.
 func (s *session) accounted(seq, n uint64) uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -129,7 +131,8 @@ func (s *session) forget(seq uint64) {
 	s.mu.Unlock()
 }
 
-// recover counts a stall for each message that had started when the last process died, once per session.
+// recover counts a stall for each message that was running when the last process died. Only the first call for a
+// session does the work.
 func (s *session) recover(ctx context.Context, tl *tally, lastSeq uint64) error {
 	s.ready.Do(func() {
 		s.mark = lastSeq
@@ -147,7 +150,8 @@ func (s *session) recover(ctx context.Context, tl *tally, lastSeq uint64) error 
 	return s.err
 }
 
-// countStalls counts the runs of a consumer that the end of the last process cut off. No queue may use the consumer.
+// countStalls counts a stall for each of a consumer's messages that was running when the last process died. The
+// consumer must have no open queue.
 func (d *Driver) countStalls(ctx context.Context, n names, lastSeq uint64) error {
 	s, err := d.session(n.stream, n.consumer)
 	if err != nil || s == nil {
@@ -159,12 +163,12 @@ func (d *Driver) countStalls(ctx context.Context, n names, lastSeq uint64) error
 	return errors.Join(err, d.release(s))
 }
 
-// addStall counts a run that the end of the process cut off, unless the message was settled or the stall was
-// counted before.
+// addStall adds a stall to the tally of a message that was running when the last process died. It does nothing if the
+// message has ended, or if this stall was counted before.
 func (tl *tally) addStall(ctx context.Context, s Started) error {
 	m, err := tl.d.rawMessage(ctx, tl.n.stream, byNumber(s.Seq))
 	if isAPIError(err, codeNoMessage) || err == nil && m.Time.UnixNano() != s.Stamp {
-		return nil // it was finished
+		return nil // the message has ended
 	}
 	if err != nil {
 		return err

@@ -8,8 +8,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// Keys remembers the keys of sent messages. A server that starts finds keys only in the messages that it still has, and
-// a work queue deletes finished ones. The methods may be called concurrently.
+// Keys remembers the keys of sent messages across a restart of the server. A restarted server knows only the keys of
+// the messages that it still has, and a work queue deletes finished messages. The methods may be called concurrently.
 type Keys interface {
 	// Remember notes keys that the server has just accepted.
 	Remember(keys []SentKey)
@@ -19,18 +19,20 @@ type Keys interface {
 
 // SentKey is the key of a message that the server has accepted.
 type SentKey struct {
-	Sum   [16]byte  // of the key and its stream
-	Seq   uint64    // of the message
+	Sum   [16]byte  // a digest of the key and its stream
+	Seq   uint64    // the message's sequence in the stream
 	Until time.Time // the end of the stream's duplicate window
 }
 
-// keySum includes when the stream was made, because a new stream of the same name has no keys.
+// keySum returns the digest under which a message's key is remembered. The digest includes the stream's creation time,
+// because a new stream of the same name starts without keys.
 func (sn *sender) keySum(m *outgoing) [16]byte {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%s %d %s", sn.n.stream, sn.inc.Load().stream, m.msg.Header.Get(headerMsgID)))
 	return [16]byte(sum[:])
 }
 
-// markKnownDuplicates gives each message whose key the server has forgotten the server's answer for a duplicate.
+// markKnownDuplicates marks each message as a duplicate whose key was sent before the server's last start, so that the
+// message is not sent again. The server itself may have forgotten these keys.
 func (sn *sender) markKnownDuplicates(ms []*outgoing) {
 	if sn.d.o.Keys == nil {
 		return

@@ -74,12 +74,12 @@ func checkDomain(s string) error {
 
 var sizeForm = regexp.MustCompile(`^([0-9]{1,19}) ?(|[KMGT]iB)$`)
 
-// sizeOf returns the bytes of a drivers.Size, or 0 if the text is not one.
+// sizeOf converts the text of a drivers.Size into bytes. It returns 0 if the text is not a size.
 func sizeOf(s string) int64 {
 	parts := sizeForm.FindStringSubmatch(s)
 	if parts == nil {
 		return 0
 	}
-	n, _ := digits(parts[1]) // the pattern allows nothing else
+	n, _ := digits(parts[1]) // the pattern has matched only digits
 	return int64(n) << (10 * slices.Index([]string{"", "KiB", "MiB", "GiB", "TiB"}, parts[2]))
 }

@@ -14,12 +14,12 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// A consumer has one lease for all hosts, its ack_wait. The server applies a shorter one at once, even to messages
-// that other hosts hold and have renewed by the old one. So a host that wants a shorter lease first announces it in
-// the consumer's metadata. All hosts read that several times in a lease, and renew by the shorter of the two. One
-// whole old lease later the host that wants the new one sets ack_wait.
+// A consumer has one lease for all hosts, its ack_wait. The server applies a shorter lease at once, even to messages
+// that other hosts hold and renew by the old lease. So a host that wants a shorter lease first announces the new lease
+// in the consumer's metadata. All hosts read the metadata several times during a lease, and renew by the shorter of the
+// two leases. When a whole old lease has passed, the host that wants the new lease sets ack_wait.
 
-// metaLease is the announced lease in a consumer's metadata, as a Go duration.
+// metaLease is the key of the announced lease in a consumer's metadata. The value is a Go duration.
 const metaLease = "guesthand-lease"
 
 // leaseCheck is the longest time between two checks of the consumer's lease.
@@ -57,7 +57,8 @@ func (ls *lease) renewal() time.Duration { return time.Duration(ls.renewBy.Load(
 // reported returns the lease for drivers.Info.
 func (ls *lease) reported() time.Duration { return cmp.Or(ls.renewal(), ls.o.Lease) }
 
-// leaseOf returns the consumer's lease. If the consumer has a back-off, that is the lease.
+// leaseOf returns the consumer's lease. If the consumer has back-off times, the server uses them in place of ack_wait,
+// so the shortest time counts.
 func leaseOf(c jetstream.ConsumerConfig) time.Duration {
 	lease := c.AckWait
 	for _, b := range c.BackOff {
@@ -78,7 +79,7 @@ func announced(c jetstream.ConsumerConfig) time.Duration {
 	return d
 }
 
-// adopt makes the queue renew by the consumer's lease, or by a shorter one that was announced.
+// adopt takes over the consumer's lease. If a host has announced a shorter lease, renewals follow the shorter lease.
 func (ls *lease) adopt(c jetstream.ConsumerConfig) {
 	has := leaseOf(c)
 	renewBy := has
@@ -93,7 +94,8 @@ func (ls *lease) adopt(c jetstream.ConsumerConfig) {
 	}
 }
 
-// needsChange reports whether the configured lease differs from the one that a consumer of ours has, or will have.
+// needsChange reports whether guesthand created the consumer, and the configured lease differs from the consumer's
+// present or announced lease.
 func (ls *lease) needsChange(c jetstream.ConsumerConfig) bool {
 	has := c.AckWait
 	a := announced(c)
@@ -103,7 +105,8 @@ func (ls *lease) needsChange(c jetstream.ConsumerConfig) bool {
 	return ours(c.Metadata) && len(c.BackOff) == 0 && has != ls.o.Lease
 }
 
-// setLease sets the consumer's lease to the configured one. With announce, a shorter one is only announced.
+// setLease sets the consumer's lease to the configured lease. If announce is true and the configured lease is shorter,
+// setLease only announces it.
 func (ls *lease) setLease(ctx context.Context, c jetstream.ConsumerConfig, announce bool,
 ) (*jetstream.ConsumerInfo, error) {
 	had := c.AckWait
@@ -132,8 +135,8 @@ func (ls *lease) setLease(ctx context.Context, c jetstream.ConsumerConfig, annou
 	return info, nil
 }
 
-// delayAgain repeats the delay of each delayed message. The server stores a delay relative to the end of the lease,
-// so another lease moves it.
+// delayAgain sends the delay of each delayed message again after the lease has changed. The server stores a delay
+// relative to the end of the lease, so a change of the lease shifts every delay.
 func (ls *lease) delayAgain(ctx context.Context, c *jetstream.ConsumerInfo) error {
 	type waiting struct {
 		reply string
@@ -147,9 +150,11 @@ func (ls *lease) delayAgain(ctx context.Context, c *jetstream.ConsumerInfo) erro
 		seq, stamp, isTally := strings.Cut(strings.TrimPrefix(m.Subject(), ls.tally.prefix), ".")
 		ms, err := strconv.ParseInt(m.Headers().Get(headerNotBefore), 10, 64)
 		until := time.UnixMilli(ms + 1)
-		// Messages that were put back without a delay wait, too, unless another host has them by now.
+		// A message that was put back without a delay is affected too. But another worker may have that message by now,
+		// so it is included only if there is no other worker.
 		if isTally && (alone || err == nil && until.After(now)) {
-			// The server finds the message by its sequence. The other numbers only have to be possible.
+			// The server finds the message by its stream sequence. The other numbers in the subject only have to be
+			// plausible.
 			reply := fmt.Sprintf("$JS.ACK.%s.%s.1.%s.%d.%s.0", ls.n.stream, ls.n.consumer, seq, c.Delivered.Consumer,
 				stamp)
 			ws = append(ws, waiting{reply, until})
@@ -175,8 +180,8 @@ func (ls *lease) isOnlyReader() bool {
 	return ls.session.refs == 1
 }
 
-// watchLease adopts a lease that another host or a tool has set. It also sets the lease that this host announced,
-// once all hosts must have read it.
+// watchLease adopts a lease that another host or a tool has set. It also sets the lease that this host has announced,
+// as soon as all hosts must have read the announcement.
 func (ls *lease) watchLease() error {
 	now := time.Now()
 	if now.Sub(ls.checked) < min(ls.renewal()/3, leaseCheck) || !ls.d.nc.IsConnected() {

@@ -16,11 +16,13 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 )
 
-// The levels high and low each have a subject in the queue's stream, and a consumer. So a key holds for all levels, and a
-// message stays at its level through retries. The first message with such a level adds the subjects, and other hosts
-// notice them. The driver opens each consumer as a further queue, called a lane. lanes.go passes calls on to them.
+// A priority is called a level. The levels high and low each have their own subject and their own consumer in the
+// queue's stream. Because all levels share the stream, a message's key prevents duplicates at all levels. A message
+// stays at its level through retries. The first message with the level high or low adds the subjects to the stream, and
+// other hosts notice the new subjects. The driver opens the consumers of these two levels as further queues on behalf
+// of the main queue.
 
-// levelsEvery is how often a host checks whether another one has added the levels.
+// levelsEvery is how often a host checks whether another host has added the levels high and low.
 const levelsEvery = time.Second
 
 var (
@@ -59,17 +61,19 @@ type level struct {
 // levelSet has the consumer of each priority.
 type levelSet [drivers.Levels]*level
 
-// levelSubject returns what a subject below subjectRoot is called at a level. No queue's name begins with an underscore.
+// levelSubject returns the subject at level l that corresponds to a subject of the level normal. The result cannot
+// belong to another queue, because no queue's name begins with an underscore.
 func levelSubject(subject string, l drivers.Level) string {
 	return subjectRoot + "_" + l.String() + "." + strings.TrimPrefix(subject, subjectRoot)
 }
 
-// hasLevels reports whether a stream has the levels of a subject.
+// hasLevels reports whether a stream has the subjects of the levels high and low for the queue with this subject.
 func hasLevels(c jetstream.StreamConfig, subject string) bool {
 	return slices.Contains(c.Subjects, levelSubject(subject, drivers.High))
 }
 
-// atLevel returns the subject for a message with these headers. It adds the levels if necessary.
+// atLevel returns the subject for a message with these headers, according to its priority. For the priority high or
+// low, it opens these levels if necessary.
 func (pr *priorities) atLevel(ctx context.Context, subject string, h drivers.Header) (string, error) {
 	l := h.Level()
 	if l == drivers.Normal || !pr.normal.streams.hasPriorities {
@@ -78,7 +82,8 @@ func (pr *priorities) atLevel(ctx context.Context, subject string, h drivers.Hea
 	return levelSubject(subject, l), pr.open(ctx)
 }
 
-// noticeLevels opens the lanes if the stream has their subjects. If that fails, the level normal still works.
+// noticeLevels opens the levels high and low if the stream has their subjects. If that fails, it logs a warning, and
+// the level normal still works.
 func (pr *priorities) noticeLevels(ctx context.Context, c jetstream.StreamConfig) {
 	if !pr.mayHaveLevels() || !hasLevels(c, pr.n.subject) {
 		return
@@ -157,7 +162,7 @@ func (pr *priorities) receive(ctx context.Context, max int) (ds []*drivers.Deliv
 		return len(some)
 	})
 	if len(ds) == 0 {
-		pr.normal.receiver.pump.wait(ctx) // the pumps of all levels wake this one
+		pr.normal.receiver.pump.wait(ctx) // the pumps of all levels share one channel for waking up
 	}
 	return ds
 }

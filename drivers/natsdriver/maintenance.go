@@ -108,7 +108,8 @@ func (mt *maintenance) renewStuck() {
 func (mt *maintenance) giveBackAll(ctx context.Context) error {
 	waiting, broken := mt.decoder.tokensOf(mt.pump.takeAll())
 	held := mt.inFlight.all()
-	slices.SortFunc(held, func(a, b *token) int { return cmp.Compare(a.seq, b.seq) }) // they return in this order
+	// The server delivers the messages again in the order in which they are put back.
+	slices.SortFunc(held, func(a, b *token) int { return cmp.Compare(a.seq, b.seq) })
 	all := append(waiting, held...)
 	err := inParallel(len(all), func(i int) error { return mt.history.giveBack(ctx, all[i], i < len(waiting)) })
 	for _, t := range held {

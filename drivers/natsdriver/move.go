@@ -20,7 +20,8 @@ import (
 	"github.com/guesthand/guesthand/drivers/internal/records"
 )
 
-// HeaderCarried has the counts of a message that came from another server, as JSON. A tally replaces it.
+// HeaderCarried has the counts of a message that came from another server, as JSON. Once the message has a tally on
+// this server, the header is ignored.
 const HeaderCarried = "Guesthand-Carried"
 
 // carried is the content of HeaderCarried.
@@ -30,28 +31,31 @@ type carried struct {
 	Enqueued time.Time `json:"enqueued,omitzero"`
 }
 
-// Moved says what Move has carried over of one stream.
+// Moved says how much of one stream Move has transferred.
 type Moved struct {
 	Stream   string `json:"stream"`
 	Messages int    `json:"messages"`
 	// Counted is how many of the messages had failed, been delayed or stalled before.
 	Counted int `json:"counted"`
-	// Known is how many the other server already had: dead letters of an earlier Move, and values that were written
-	// there since.
+	// Known is how many messages the other server already had: dead letters from an earlier Move, and values that were
+	// written there since.
 	Known int `json:"known"`
 }
 
 const (
-	// moveBatch and moveBytes limit what is on its way at a time. An interrupted Move repeats at most this much.
+	// moveBatch and moveBytes limit the messages and the bytes of one batch. After an interruption, Move repeats at
+	// most one batch.
 	moveBatch = 256
 	moveBytes = 16 << 20
-	// movePatience is how long a message is tried. It is less than the time in which the server notices duplicates.
+	// movePatience is how long the mover tries to send one batch. It is shorter than the server's duplicate window, so
+	// a repeated message is not stored twice.
 	movePatience = time.Minute
 )
 
-// Move carries all queues with the counts of their messages, all dead letters and all values over to another server.
-// Hosts may already work there. Messages that have arrived are removed here, so Move can be repeated after an
-// interruption. No host may use the queues here. progress is called after each batch.
+// Move transfers all queues with the counts of their messages, all dead letters and all values to another server. Hosts
+// may already work on the target server, but no host may use the queues of the source server. Messages that have
+// arrived are removed from the source, so Move can be repeated after an interruption. progress is called after each
+// batch.
 func (d *Driver) Move(ctx context.Context, to *Driver, progress func(Moved)) error {
 	var buckets, others []*jetstream.StreamInfo
 	lister := d.js.ListStreams(ctx)
@@ -65,7 +69,8 @@ func (d *Driver) Move(ctx context.Context, to *Driver, progress func(Moved)) err
 	if err := lister.Err(); err != nil {
 		return fmt.Errorf("list the streams: %w", err)
 	}
-	streams := append(buckets, others...) // a message may run at once, and must find its values and its journal
+	// Buckets come first: a moved message may run at once, and must find its values and its journal.
+	streams := append(buckets, others...)
 	for _, s := range streams {
 		if err := checkFormat(s.Config); err != nil {
 			return fmt.Errorf("stream %s: %w", s.Config.Name, err)
@@ -75,7 +80,8 @@ func (d *Driver) Move(ctx context.Context, to *Driver, progress func(Moved)) err
 		m := mover{from: d, to: to, stream: s.Config.Name, filter: ">", moved: Moved{Stream: s.Config.Name}}
 		bucket := strings.TrimPrefix(m.stream, "KV_")
 		if strings.HasPrefix(bucket, tallyPrefix) {
-			m.filter = tailPrefix(bucket) + ">" // the counts go with their messages
+			// Move only the tails of dead letters; the tallies travel in the headers of their messages.
+			m.filter = tailPrefix(bucket) + ">"
 			if _, err := m.next(ctx, 1); isAPIError(err, codeNoMessage) {
 				continue
 			}
@@ -87,14 +93,15 @@ func (d *Driver) Move(ctx context.Context, to *Driver, progress func(Moved)) err
 	return nil
 }
 
-// mover carries one stream over.
+// mover transfers one stream to another server.
 type mover struct {
 	from, to *Driver
 	stream   string
-	filter   string   // the subjects to carry over
-	removes  bool     // messages are removed when they have arrived; the others can be recognised there
-	tallies  []*tally // of the stream's consumers
-	moved    Moved
+	filter   string // the subjects to transfer
+	// Remove transferred messages from the source; the target recognizes repeated dead letters and values by itself.
+	removes bool
+	tallies []*tally // one for each consumer of the stream
+	moved   Moved
 }
 
 func (m *mover) all(ctx context.Context, c jetstream.StreamConfig, progress func(Moved)) error {
@@ -143,8 +150,8 @@ func (m *mover) next(ctx context.Context, seq uint64) (*storedMessage, error) {
 	return m.from.rawMessage(ctx, m.stream, getRequest{Seq: seq, NextFor: m.filter})
 }
 
-// findTallies finds the tallies of the stream's messages. They belong to the consumer that has read the message. If the
-// host was killed, it counts a stall for each message that was running.
+// findTallies collects the tallies of all consumers of the stream, because a message's tally belongs to the consumer
+// that has read the message. If the last host was killed, findTallies counts a stall for each message that was running.
 func (m *mover) findTallies(ctx context.Context) error {
 	s, err := m.from.js.Stream(ctx, m.stream)
 	if err != nil {
@@ -162,10 +169,12 @@ func (m *mover) findTallies(ctx context.Context) error {
 	return lister.Err()
 }
 
-// form returns a message as it is sent, or nil for one that is not.
+// form converts a stored message into the message that the mover sends. It returns nil for a message that must be left
+// out.
 type form func(ctx context.Context, s *storedMessage) (*nats.Msg, error)
 
-// read returns the next batch, and the sequence after it: the given one at the stream's end.
+// read returns the batch that begins at seq, and the sequence at which the next batch begins. At the end of the stream,
+// next equals seq.
 func (m *mover) read(ctx context.Context, seq uint64, form form) (batch []*nats.Msg, next uint64, err error) {
 	for size := 0; len(batch) < moveBatch && size < moveBytes; {
 		s, err := m.next(ctx, seq)
@@ -189,7 +198,8 @@ func (m *mover) read(ctx context.Context, seq uint64, form form) (batch []*nats.
 	return batch, seq, nil
 }
 
-// withoutCommands returns a message without its commands to the server.
+// withoutCommands returns a copy of a stored message without its Nats- headers, which the server would execute as
+// commands.
 func withoutCommands(s *storedMessage) *nats.Msg {
 	h := maps.Clone(s.Header)
 	if h == nil {
@@ -199,7 +209,7 @@ func withoutCommands(s *storedMessage) *nats.Msg {
 	return &nats.Msg{Subject: s.Subject, Header: h, Data: s.Data}
 }
 
-// work gives a message its counts, and the time before which it must not run.
+// work is the form for the messages of a queue. It adds headers with the message's counts and its not-before time.
 func (m *mover) work(ctx context.Context, s *storedMessage) (*nats.Msg, error) {
 	out := withoutCommands(s)
 	rec, err := m.tallyOf(ctx, s)
@@ -225,7 +235,7 @@ func (m *mover) work(ctx context.Context, s *storedMessage) (*nats.Msg, error) {
 			m.moved.Counted++
 		}
 	}
-	if d.Broken == "" { // otherwise the next host must find the mistake, too
+	if d.Broken == "" { // a broken header stays as it is, so that the next host finds the same mistake
 		h.Del(abi.HeaderNotBefore)
 		if time.Until(due) > 0 {
 			h.Set(abi.HeaderNotBefore, due.UTC().Format(time.RFC3339Nano))
@@ -234,7 +244,8 @@ func (m *mover) work(ctx context.Context, s *storedMessage) (*nats.Msg, error) {
 	if d.ID == "" {
 		h.Set(abi.HeaderID, m.stream+":"+number(s.Seq))
 	}
-	// A key is only compared with messages of the last minutes, and here it would drop all but one of older ones.
+	// The message id replaces the producer's key. The source server compared a key only with the messages of a few
+	// minutes. The target gets all messages at once, and would drop older messages with equal keys as duplicates.
 	h.Set(headerMsgID, "moved:"+number(s.Seq)+"."+stampToken(s.Time.UnixNano()))
 	return out, nil
 }
@@ -249,14 +260,15 @@ func (m *mover) tallyOf(ctx context.Context, s *storedMessage) (*record, error) 
 	return nil, nil
 }
 
-// dead leaves out a dead letter, or the end of one, that is there already.
+// dead is the form for dead letters and their tails. Its condition makes the target refuse a message that the target
+// already has.
 func (m *mover) dead(_ context.Context, s *storedMessage) (*nats.Msg, error) {
 	out := withoutCommands(s)
 	out.Header[headerExpectSubjectSeq] = []string{"0"}
 	return out, nil
 }
 
-// value leaves out values that have expired, been deleted or been replaced.
+// value is the form for the values of a bucket. It leaves out values that have expired, been deleted or been replaced.
 func (m *mover) value(ctx context.Context, s *storedMessage) (*nats.Msg, error) {
 	expires := expiry(s.Header)
 	left := time.Until(time.UnixMilli(expires))
@@ -264,7 +276,7 @@ func (m *mover) value(ctx context.Context, s *storedMessage) (*nats.Msg, error) 
 		return nil, nil
 	}
 	last, err := m.from.rawMessage(ctx, m.stream, lastOf(s.Subject))
-	if isAPIError(err, codeNoMessage) { // it has just expired
+	if isAPIError(err, codeNoMessage) { // the value has just expired
 		return nil, nil
 	}
 	if err != nil || last.Seq != s.Seq {
@@ -295,7 +307,7 @@ func (m *mover) send(ctx context.Context, batch []*nats.Msg) error {
 	}
 }
 
-// sendOnce returns the messages that were not confirmed, and the first reason.
+// sendOnce sends a batch. It returns the messages that were not confirmed, and the first error.
 func (m *mover) sendOnce(ctx context.Context, batch []*nats.Msg) (left []*nats.Msg, first error) {
 	futures := make([]jetstream.PubAckFuture, len(batch))
 	errs := make([]error, len(batch))
@@ -324,7 +336,8 @@ func (m *mover) sendOnce(ctx context.Context, batch []*nats.Msg) (left []*nats.M
 	return left, first
 }
 
-// merge combines a value with the one that the other server has, if Options.Merge says how.
+// merge combines a moved value with the value that the target server already has, if Options.Merge has a function for
+// the bucket.
 func (m *mover) merge(ctx context.Context, moved *nats.Msg) error {
 	for name, merge := range m.to.o.Merge {
 		b := m.to.newBucket(drivers.BucketOptions{Name: name})

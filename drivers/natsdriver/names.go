@@ -88,7 +88,8 @@ func namesOf(o drivers.QueueOptions) (names, error) {
 
 var bucketName = regexp.MustCompile(`^[a-zA-Z0-9_-]+$`)
 
-// bucketOf names the bucket of tallies after the stream. The consumers of a stream share it; their keys differ.
+// bucketOf returns the name of the bucket with a stream's tallies. All consumers of the stream share the bucket, and
+// use different keys.
 func bucketOf(queue, stream string) string {
 	switch {
 	case stream == streamPrefix+queue:
@@ -159,7 +160,7 @@ func coveredBy(patterns []string, filter string) bool {
 
 // target says where the messages of a queue are sent.
 type target struct {
-	prefix string // ends with a dot, unless exact
+	prefix string // begins each subject; it ends with a dot unless exact is true
 	exact  bool   // all jobs share one subject, which is prefix
 	none   bool   // the filter has wildcards inside, so nothing can be sent
 }

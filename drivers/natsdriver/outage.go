@@ -12,13 +12,13 @@ import (
 )
 
 const (
-	// An outage logs its first outageLines different reasons at once, and after that one every outageQuiet. Reasons with
-	// a port number in them differ each time.
+	// During an outage, the driver logs the first outageLines different reasons at once, and then one reason every
+	// outageQuiet. The limit is needed because reasons that contain a port number differ each time.
 	outageLines = 4
 	outageQuiet = time.Minute
 )
 
-// outage is the time from the loss of a connection to the next one.
+// outage is the state of the driver from the loss of a connection until the next connection.
 type outage struct {
 	nc *nats.Conn
 
@@ -28,8 +28,9 @@ type outage struct {
 	logged time.Time
 }
 
-// beforeReconnect returns the time until the client's next attempt. The client calls no handler if an attempt fails
-// after the dial, as with a bad certificate or password. It only keeps the error, so this is the moment to read it.
+// beforeReconnect returns the time until the client's next attempt. It also logs why the last attempt failed. The
+// client calls no handler if an attempt fails after the dial, as with a bad certificate or password. The client only
+// keeps the error, and this callback is the only chance to read it.
 func (d *Driver) beforeReconnect(attempts int) time.Duration {
 	o := d.outage.Load()
 	if o != nil {
@@ -38,7 +39,7 @@ func (d *Driver) beforeReconnect(attempts int) time.Duration {
 	return connect.Backoff(attempts)
 }
 
-// reconnectFailed keeps and logs the reason. err may be nil.
+// reconnectFailed stores and logs why an attempt to reconnect failed. err may be nil.
 func (d *Driver) reconnectFailed(err error) {
 	o := d.outage.Load()
 	if o == nil || err == nil || d.queues.Closed() {
@@ -55,7 +56,7 @@ func (d *Driver) reconnectFailed(err error) {
 	}
 }
 
-// explain adds to the error for a missing connection why it is still missing.
+// explain extends the error for a missing connection by the reason for which the last attempt to reconnect failed.
 func (d *Driver) explain(away error) error {
 	o := d.outage.Load()
 	if o == nil {
@@ -66,6 +67,7 @@ func (d *Driver) explain(away error) error {
 	if o.reason == nil {
 		return away
 	}
-	// Only as text: a caller must not take the reason, such as a timeout, for the fate of its own request.
+	// The reason is added as text, not wrapped. Otherwise a caller could mistake the reason, such as a timeout, for the
+	// result of its own request.
 	return fmt.Errorf("%w; the last attempt to reconnect failed: %s", away, o.reason.Error())
 }

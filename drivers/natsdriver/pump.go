@@ -19,63 +19,64 @@ import (
 )
 
 const (
-	// pullExpiry is how long a request stays open at the server. Closing a queue waits for the end, since requests
-	// are never withdrawn.
+	// pullExpiry is how long a pull request stays open at the server. Closing a queue can take this long, because the
+	// driver never withdraws a request.
 	pullExpiry = time.Second
-	// pullGrace is how much later the server's notice of the end may arrive.
+	// pullGrace is how late the server's notice about an expired request may arrive.
 	pullGrace = time.Second
 	maxPull   = 4096
-	// pullBytes limits the bytes that one request of each open queue may bring together, and so the memory for
-	// waiting messages. The server closes a connection with more than 64 MiB waiting, and all those messages would
-	// stall.
+	// pullBytes limits the bytes that the pull requests of all open queues may bring together, and so the memory for
+	// buffered messages. The server closes a connection that has more than 64 MiB waiting, and all those messages would
+	// count as stalled.
 	pullBytes = 32 << 20
 	// pullRoom is how much larger than max_payload a message can be, because of its subjects.
 	pullRoom = 8 << 10
 )
 
-// arrival is a message that the server sent.
+// arrival is a message that the server has delivered, and that Receive has not handed out yet.
 type arrival struct {
 	msg       *nats.Msg
-	at        time.Time // when its lease began, or shortly before
-	late      bool      // it came after the end of its request
-	inspected bool      // its place in the consumer's order was checked
+	at        time.Time // when the message's lease began, or shortly before
+	late      bool      // the message came after its pull request should have expired
+	inspected bool      // Receive has looked at the message before; if it is still buffered, its tally could not be read
 }
 
-// pump keeps requests for messages open, and the messages that came until Receive takes them.
+// pump keeps pull requests open at the server, and buffers the arriving messages until Receive takes them.
 type pump struct {
 	*scope
 	sub   *nats.Subscription
 	inbox string
-	next  string // the API subject to ask at
+	next  string // the API subject for pull requests
+	// wake gets a signal when a message or a notice has arrived. The pumps of all priority levels share the channel.
 	wake  chan struct{}
 	taken []arrival // only Receive uses it
 
 	// All fields below are shared by Receive, the client's callback, the maintenance and Close.
 	mu          sync.Mutex
 	buf         []arrival
-	outstanding int       // messages that open requests may still bring
+	outstanding int       // how many messages the open requests may still bring
 	deadline    time.Time // when the last request must have ended
 	rtt         time.Duration
-	limits      request   // what the consumer allows
-	askedBytes  int64     // of the last request
+	limits      request   // the largest request that the consumer allows
+	askedBytes  int64     // the byte limit of the last request
 	oversize    bool      // the next message alone has more bytes than a request may ask for
 	verify      bool      // the consumer must be checked before the next request
-	retryAt     time.Time // no request before this time
-	failures    int       // in a row
+	retryAt     time.Time // no request is sent before this time
+	failures    int       // the number of consecutive failures
 	disturbed   time.Time // when the server, the consumer or the connection last had trouble
 	receiving   bool
 	left        time.Time // when Receive last returned
 	drained     chan struct{}
 }
 
-// request is the size of a request for messages. In a limit, 0 means none.
+// request is the size of a pull request. Where it serves as a limit, a field with 0 sets no limit.
 type request struct {
 	batch   int
 	bytes   int64
 	expires time.Duration
 }
 
-// limitTo keeps later requests within the limits of a consumer. The server refuses others.
+// limitTo keeps later pull requests within the limits of a consumer, because the server refuses larger requests.
 func (p *pump) limitTo(c jetstream.ConsumerConfig) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -108,7 +109,7 @@ func (p *pump) start() error {
 	return nil
 }
 
-// measure measures the round trip. A lease may have begun that long before its message arrived.
+// measure measures the round trip time to the server. A lease may have begun that long before its message arrived.
 func (p *pump) measure() {
 	rtt, err := p.d.nc.RTT()
 	if err != nil {
@@ -135,8 +136,8 @@ func (p *pump) arrived(m *nats.Msg) {
 	now := time.Now()
 	p.mu.Lock()
 	a := arrival{msg: m, at: now.Add(-p.rtt)}
-	// A message that comes long after the end of its request was delayed on the way, or this process was stopped.
-	// Its lease may be as old as the request.
+	// If a message comes long after its request has expired, the message was held up on the way, or this process was
+	// suspended. The message's lease may then have begun when the request was sent.
 	asked := p.deadline.Add(-pullExpiry - pullGrace)
 	if now.Sub(asked) > pullExpiry+pullGrace/4 {
 		a.at = asked
@@ -152,7 +153,8 @@ func (p *pump) arrived(m *nats.Msg) {
 	}
 }
 
-// ended subtracts n messages that will not come, or have come; p.mu is held.
+// ended subtracts n from the outstanding messages, because they have arrived or will never arrive. The caller holds
+// p.mu.
 func (p *pump) ended(n int) {
 	p.outstanding = max(0, p.outstanding-n)
 	if p.outstanding == 0 && p.drained != nil {
@@ -226,7 +228,7 @@ func (p *pump) status(m *nats.Msg) {
 	p.signal()
 }
 
-// longestWait is the longest break between two tries to read the queue.
+// longestWait is the longest backoff between two tries to read the queue.
 const longestWait = time.Second
 
 // backOff postpones the next request, longer after each failure; p.mu is held.
@@ -246,11 +248,11 @@ func (p *pump) postpone() (wait time.Duration, first bool) {
 	return p.backOff(), first
 }
 
-// disturbanceNotice is how much later than a disturbance the pump may notice it.
+// disturbanceNotice is how long the pump may need to notice that the server or the connection had trouble.
 const disturbanceNotice = pullExpiry + pullGrace
 
-// disturbedSince reports whether there was trouble at that time or later. A message that was on its way may then have
-// been lost without having reached a worker.
+// disturbedSince reports whether the server, the consumer or the connection had trouble at the time t or later. If so,
+// a delivery may have been lost before it reached a worker.
 func (p *pump) disturbedSince(t time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -277,7 +279,8 @@ func (p *pump) verified() {
 	p.measure()
 }
 
-// idleLimit is the longest break between two calls of Receive after which the consumer is known to be the same.
+// idleLimit is the longest pause between two calls of Receive after which the pump still trusts that the consumer was
+// not replaced.
 const idleLimit = 3 * time.Second
 
 func (p *pump) enter() {
@@ -296,7 +299,7 @@ func (p *pump) leave() {
 	p.mu.Unlock()
 }
 
-// take returns at most n of the messages that came. The next call reuses the list.
+// take removes at most n messages from the buffer and returns them. The next call reuses the returned slice.
 func (p *pump) take(n int) []arrival {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -324,41 +327,41 @@ func (p *pump) waiting() int {
 	return len(p.buf)
 }
 
-// putBack returns messages to the front, for the next call of take.
+// putBack returns messages to the front of the buffer, for the next call of take.
 func (p *pump) putBack(some []arrival) {
 	p.mu.Lock()
 	p.buf = slices.Insert(p.buf, 0, some...)
 	p.mu.Unlock()
 }
 
-// pullBytes returns the most bytes for one request.
+// pullBytes returns the byte limit for one pull request of this queue.
 func (p *pump) pullBytes() int64 {
 	return max(pullBytes/int64(max(1, p.d.queues.Len())), p.d.nc.MaxPayload()+pullRoom)
 }
 
-// pull sends a request, so that waiting and outstanding messages add up to n. It waits until at least half of n is
-// missing, so that each request brings many messages.
+// pull sends a pull request, so that buffered and outstanding messages add up to n. It sends nothing until at least
+// half of n is missing, so that each request brings many messages.
 func (p *pump) pull(n int) {
 	now := time.Now()
 	bytes := p.pullBytes()
 	p.mu.Lock()
 	if p.outstanding > 0 && now.After(p.deadline) {
-		// The notice of the end was lost or is late, and messages may be late, too. Answers to the requests of
-		// verify come after them.
+		// The notice that the request has expired was lost or is late, and messages may be late too. Checking the
+		// consumer takes round trips over the same connection, so any late messages arrive before the check ends.
 		p.ended(p.outstanding)
 		p.verify = true
 		p.disturbed = now
 	}
 	have := p.outstanding + len(p.buf)
 	want := within(min(n, maxPull), p.limits.batch) - have
-	stuck := len(p.buf) > 0 && p.buf[0].inspected // on a tally that cannot be read
+	stuck := len(p.buf) > 0 && p.buf[0].inspected // the first message waits for a tally that cannot be read
 	if want <= 0 || have > n/2 || stuck || p.verify || now.Before(p.retryAt) || p.closing.Load() {
 		p.mu.Unlock()
 		return
 	}
 	bytes = within(bytes, p.limits.bytes)
 	p.askedBytes = bytes
-	if p.oversize { // it would block the queue; one message needs no limit of bytes
+	if p.oversize { // the oversized message would block the queue, so request that one message without a byte limit
 		p.oversize = false
 		want = 1
 		bytes = 0
@@ -383,7 +386,8 @@ func (p *pump) pull(n int) {
 	}
 }
 
-// fetch fills the pump up to n messages with what the consumer has now.
+// fetch fills the buffer up to n messages with the messages that the consumer has now. It does not wait for new
+// messages.
 func (p *pump) fetch(ctx context.Context, n int) {
 	p.mu.Lock()
 	n = within(min(n, maxPull), p.limits.batch) - len(p.buf)
@@ -393,7 +397,7 @@ func (p *pump) fetch(ctx context.Context, n int) {
 	if skip {
 		return
 	}
-	// The messages of an interrupted request would count as stalled.
+	// The request ignores the end of ctx, because the messages of an interrupted request would count as stalled.
 	arrived, err := p.pullOnce(context.WithoutCancel(ctx), p.n.consumer, n, bytes)
 	p.mu.Lock()
 	p.buf = append(p.buf, arrived...)
@@ -430,7 +434,8 @@ func (p *pump) pullOnce(ctx context.Context, consumer string, n int, bytes int64
 			arrived = append(arrived, arrival{msg: m, at: asked})
 			continue
 		}
-		// This notice ends the request. On a cluster it overtakes the messages, but it says how many will not come.
+		// This notice ends the request. On a cluster the notice can overtake the messages, so the loop goes on until
+		// all messages that the server has sent have arrived.
 		unsent, err := strconv.Atoi(m.Header.Get("Nats-Pending-Messages"))
 		if err != nil {
 			break
@@ -450,7 +455,7 @@ func (p *pump) retryLater(ctx context.Context, err error) {
 	}
 }
 
-// wait returns when there may be something to do.
+// wait blocks until a message or a notice arrives, a new request may be due, ctx ends, or the queue is closed.
 func (p *pump) wait(ctx context.Context) {
 	p.mu.Lock()
 	now := time.Now()
@@ -466,7 +471,7 @@ func (p *pump) wait(ctx context.Context) {
 	defer t.Stop()
 	select {
 	case <-p.wake:
-		runtime.Gosched() // in a busy process more messages arrive meanwhile
+		runtime.Gosched() // in a busy process, yielding lets more messages arrive, so that the batch gets larger
 	case <-t.C:
 	case <-ctx.Done():
 	case <-p.done:

@@ -16,7 +16,8 @@ import (
 // headerRoom is the part of the server's max_payload that is reserved for headers.
 const headerRoom = 16 << 10
 
-// payloadRoom returns the largest payload within a limit for payload and headers. They share a small limit evenly.
+// payloadRoom returns the largest payload that leaves room for headers within a size limit. If the limit is small,
+// payload and headers get half each.
 func payloadRoom(limit int) int { return max(1, limit-min(headerRoom, limit/2)) }
 
 // queue implements drivers.Queue for one consumer of a stream. It only connects its parts, starts them and stops them.
@@ -182,7 +183,9 @@ func (q *queue) setup(ctx context.Context) error {
 		return err
 	}
 	q.streams.adaptTo(stream)
-	// The first version had no subqueues. On the user's own subjects, other programs would get the probes.
+	// No probes for former keys are needed if a newer version created the stream, or in subqueues, which the first
+	// version did not have. On subjects that the user chose, probes must not be sent, because other programs would
+	// receive them.
 	if stream.Config.Metadata[metaKeys] != "" || q.n.subqueues() || !strings.HasPrefix(q.n.subject, subjectRoot) {
 		q.former.forget()
 	}
@@ -198,16 +201,16 @@ func (q *queue) setup(ctx context.Context) error {
 		return err
 	}
 	q.auditor.accountFindings(ctx)
-	if q.o.KeepSettings { // a host finds out by receiving
+	if q.o.KeepSettings { // only commands probe the permissions; a host notices missing permissions when it receives
 		q.auditor.permissionFindings(ctx)
 	}
 	q.reserve.fillReserve(ctx)
 	return nil
 }
 
-// mayOpenWithoutLeader reports whether a queue can be used although it could not be read. On a cluster, the nodes of one queue may
-// be away while others work. A host starts then too, and Receive sets the consumer up later. This needs a known subject,
-// and no journal.
+// mayOpenWithoutLeader reports whether the queue can be opened although its setup failed with err. On a cluster, the
+// nodes of one queue may be down while other queues work. The host must still start, and Receive sets the consumer up
+// later. This is possible only if the queue's subject is known and the queue has no journal.
 func (q *queue) mayOpenWithoutLeader(ctx context.Context, err error) bool {
 	away := errors.Is(err, context.DeadlineExceeded) || failingOver(err)
 	return away && q.d.denialOf(err) == nil && ctx.Err() == nil && q.mayConfigure() && q.n.subject != "" &&

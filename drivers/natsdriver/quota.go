@@ -13,11 +13,11 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 )
 
-// quota keeps a bucket that guesthand made within its limits. The server's own limits are not suitable: they would
-// refuse a new value for an existing key, because the old value is removed only after the new one is stored.
+// quota enforces the limits of a bucket that guesthand created. The server's own limits are not suitable: they would
+// refuse a new value for an existing key, because the old value is removed only after the new value is stored.
 //
-// The driver asks the server how full the bucket is. Half of the free space may then be used without asking again,
-// for a second at most.
+// The driver asks the server how full the bucket is. This host may then use half of the free space without asking
+// again, for at most a second. That allowance is called the grant.
 type quota struct {
 	keys, bytes int64 // the limits, 0 for none
 
@@ -31,9 +31,9 @@ type quota struct {
 }
 
 const (
-	// grantTime is how long this host may not notice the writes of other hosts.
+	// grantTime is how long a grant is valid. For this long, this host may overlook the writes of other hosts.
 	grantTime = time.Second
-	// keyCost is what a stream counts for each message besides key and value.
+	// keyCost is how many bytes a stream counts for each message in addition to its key and value.
 	keyCost   = 256
 	unlimited = 1 << 60
 )
@@ -57,7 +57,8 @@ func (q *quota) take(size int64) bool {
 // room is the free space of a bucket.
 type room struct{ keys, bytes int64 }
 
-// give grants half of the space that is left after a message of that size; q.mu is locked.
+// give sets the grant to half of the space that remains after a message of the given size. The caller holds q.mu for
+// writing.
 func (q *quota) give(r room, size int64) {
 	q.grant.keys.Store((r.keys - 1) / 2)
 	q.grant.bytes.Store((r.bytes - size) / 2)
@@ -113,7 +114,8 @@ func (b *bucket) room(ctx context.Context) (room, error) {
 	return r, nil
 }
 
-// replaces returns nil if a value fits into a full bucket because it replaces one that is not much smaller.
+// replaces decides about a write to a full bucket. It returns nil if the new value replaces an old value, and the
+// growth fits into the free bytes.
 func (b *bucket) replaces(ctx context.Context, m *nats.Msg, r room) error {
 	old, err := b.find(ctx, m.Subject)
 	if err != nil {

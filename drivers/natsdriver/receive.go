@@ -81,8 +81,8 @@ func (rc *receiver) verified() {
 	rc.pump.verified()
 }
 
-// poll returns up to n messages without waiting for new ones. If there are fewer, it leaves a request for one message
-// open. While that is open the level is known to be empty, so that a poll costs nothing.
+// poll returns up to n deliveries without waiting for new messages. If it finds fewer, it leaves a pull request for one
+// message open. While that request is open, the level is known to be empty, so the next poll needs no round trip.
 func (rc *receiver) poll(ctx context.Context, n int) []*drivers.Delivery {
 	if rc.closing.Load() {
 		return nil
@@ -98,15 +98,15 @@ func (rc *receiver) poll(ctx context.Context, n int) []*drivers.Delivery {
 	clear(batch)
 	if len(ds) < n {
 		rc.pump.pull(1)
-		if len(batch) > len(ds) { // they were not due, and more may have arrived
+		if len(batch) > len(ds) { // some messages were not due, and more may wait behind them
 			rc.pump.signal()
 		}
 	}
 	return ds
 }
 
-// verify checks after a disturbance that stream and consumer are still the same, and creates the consumer again if
-// the driver may. It returns an error only if waiting cannot help.
+// verify checks, after trouble with the server, that stream and consumer are still the same. It creates them again if
+// they are missing and the driver may create them. It returns an error only if waiting cannot help.
 func (rc *receiver) verify(ctx context.Context) error {
 	err := rc.consumer.setupAgain(ctx)
 	if err == nil {
@@ -124,8 +124,8 @@ func (rc *receiver) verify(ctx context.Context) error {
 	return nil
 }
 
-// deliver turns messages into deliveries. It reads the tally only of messages that may have one: those delivered
-// before, and those up to the birth mark, which an earlier consumer may have delivered.
+// deliver turns messages into deliveries. It reads a tally only if the message may have a tally: if the message was
+// delivered before, is not due, or has a sequence up to the birth mark.
 func (rc *receiver) deliver(ctx context.Context, batch []arrival) []*drivers.Delivery {
 	batch = rc.delayAnchor(ctx, rc.dropExpired(batch))
 	if rc.lostPayloads(ctx, batch) {
@@ -165,7 +165,7 @@ func (rc *receiver) deliver(ctx context.Context, batch []arrival) []*drivers.Del
 		rc.inspectAll(ctx, items, slow)
 	}
 	ds := make([]*drivers.Delivery, 0, len(batch))
-	var later []arrival // their tallies could not be read
+	var later []arrival // the messages whose tallies could not be read
 	for i := range items {
 		switch items[i].state {
 		case ready:
@@ -191,15 +191,15 @@ func (rc *receiver) dropExpired(batch []arrival) []arrival {
 	return slices.DeleteFunc(batch, func(a arrival) bool { return (a.late || a.inspected) && a.at.Before(began) })
 }
 
-// lostPayloads reports whether the consumer may have been changed to headers_only since it was checked. The messages
-// then come again after their leases.
+// lostPayloads reports whether the batch must be dropped, because somebody may have set headers_only on the consumer
+// since the last check. The server delivers the dropped messages again after their leases.
 func (rc *receiver) lostPayloads(ctx context.Context, batch []arrival) bool {
 	bare := func(a arrival) bool { return len(a.msg.Data) == 0 && a.msg.Header.Get(nats.MsgSize) != "" }
 	if !slices.ContainsFunc(batch, bare) {
 		return false
 	}
 	err := rc.consumer.setupAgain(ctx)
-	if err == nil { // the stream has them in this form
+	if err == nil { // the consumer is fine, so the messages were stored without payloads
 		return false
 	}
 	rc.log.Warn("messages came without their payloads, leaving them in the queue", slog.Any("error", err))
@@ -208,8 +208,8 @@ func (rc *receiver) lostPayloads(ctx context.Context, batch []arrival) bool {
 	return true
 }
 
-// sequenceWentBack reports whether the consumer's own numbers did not increase: the consumer was replaced, or its server
-// lost some of its state.
+// sequenceWentBack reports whether the consumer sequence of a delivery is not higher than the previous sequence. That
+// means that the consumer was replaced, or that its server has lost some state.
 func (rc *receiver) sequenceWentBack(batch []arrival, items []item) bool {
 	back := false
 	for i := range items {
@@ -223,8 +223,8 @@ func (rc *receiver) sequenceWentBack(batch []arrival, items []item) bool {
 	return back
 }
 
-// inspectAll sets the state of the items that may have a tally. It leaves enough of their leases to renew those whose
-// tallies could not be read.
+// inspectAll sets the state of the items that may have a tally; slow has their indexes. It takes at most half a lease,
+// so that there is time left to renew the messages whose tallies could not be read.
 func (rc *receiver) inspectAll(ctx context.Context, items []item, slow []int) {
 	half, cancel := context.WithTimeout(ctx, rc.lease.length()/2)
 	defer cancel()
@@ -243,23 +243,25 @@ func (rc *receiver) inspectAll(ctx context.Context, items []item, slow []int) {
 	}
 }
 
-// tallyIndex holds the messages below the birth mark that have a tally. After it was read, no other first delivery can have
-// one. A host only writes the tally of a message that it has received, so the next delivery is not the first.
+// tallyIndex lists the messages below the birth mark that have a tally. The list stays valid for first deliveries: a
+// host writes a tally only for a message that it has received, and that message's next delivery is not the first.
 type tallyIndex struct {
-	inc  *incarnation // whose birth mark it belongs to
+	inc  *incarnation // the incarnation for whose birth mark the list was read
 	seqs map[uint64]bool
 }
 
-// maxIndexed is the most tallies that are read in advance. If there are more, each message's tally is read on its own.
+// maxIndexed is the largest number of tallies in an index. If the bucket has more, each message's tally is read
+// separately.
 const maxIndexed = 10_000
 
-// minIndexBatch is from how many first deliveries it pays to list the tallies.
+// minIndexBatch is the number of first deliveries in a batch from which reading an index is cheaper than reading each
+// tally.
 const minIndexBatch = 4
 
 func (o *tallyIndex) lacks(seq uint64) bool { return o.seqs != nil && !o.seqs[seq] }
 
-// readTallyIndex reads which messages below the birth mark have a tally, once for each mark. A new host may find a long
-// backlog of them; this replaces one request for each message.
+// readTallyIndex reads which messages below the birth mark have a tally, once for each incarnation. A new host may find
+// a long backlog below the mark, and the index saves one request for each of those messages.
 func (rc *receiver) readTallyIndex(ctx context.Context, items []item, slow []int) error {
 	firsts := 0
 	for _, i := range slow {
@@ -278,8 +280,9 @@ func (rc *receiver) readTallyIndex(ctx context.Context, items []item, slow []int
 	return err
 }
 
-// deliverCopies turns messages into deliveries. Even a first delivery may have a tally, from an earlier consumer. A
-// message whose tally cannot be read comes again after its lease.
+// deliverCopies turns the messages of a subqueue into deliveries. Even a first delivery may have a tally, because the
+// consumers of subqueues expire and are created again. A message whose tally cannot be read comes again after its
+// lease.
 func (rc *receiver) deliverCopies(ctx context.Context, batch []arrival) (ds []*drivers.Delivery, err error) {
 	items := make([]item, len(batch))
 	all := make([]int, len(batch))
@@ -290,10 +293,12 @@ func (rc *receiver) deliverCopies(ctx context.Context, batch []arrival) (ds []*d
 		rc.decoder.restoreOriginal(&items[i].d)
 		all[i] = i
 	}
-	// Hardly any have one, and a request for each would delay those for other customers.
+	// Hardly any of the messages have a tally, and one request for each message would delay the messages of other
+	// customers. So list the tallies first.
 	var tallies tallyIndex
 	if len(batch) >= minIndexBatch {
-		tallies.seqs, _ = rc.tally.sequences(ctx, 8*uint64(len(batch))) // after an error, each is read on its own
+		// After an error the index is nil, and each tally is read separately.
+		tallies.seqs, _ = rc.tally.sequences(ctx, 8*uint64(len(batch)))
 	}
 	all = slices.DeleteFunc(all, func(i int) bool { return rc.history.readyWithoutTally(&items[i], &tallies) })
 	err = rc.history.inspectEach(ctx, items, all)

@@ -12,7 +12,7 @@ import (
 
 var _ drivers.Remover = (*Driver)(nil)
 
-// StreamOf returns the stream that OpenQueue makes for a queue of this name without Names.
+// StreamOf returns the name of the stream that OpenQueue creates for a queue, if QueueOptions.Names sets no other name.
 func StreamOf(name string) string { return streamPrefix + name }
 
 // RemoveQueue implements drivers.Remover.

@@ -31,8 +31,9 @@ const (
 
 var _ drivers.Replicator = (*Driver)(nil)
 
-// tooFewNodes reports whether the cluster can never keep that many copies: it has fewer nodes, or there is no
-// cluster. If the server gives a reason for which it passed over nodes, such as "peer offline", they may return.
+// tooFewNodes reports whether an error means that the cluster can never keep the requested number of replicas: it has
+// fewer nodes, or there is no cluster. The server uses the same error code for nodes that are only offline and may
+// return. It then adds a reason such as "peer offline" to the description, so the description has to decide.
 func tooFewNodes(err error) bool {
 	var e *jetstream.APIError
 	return errors.As(err, &e) && (e.ErrorCode == codeNotClustered ||
@@ -44,8 +45,8 @@ func awaitsNodes(err error) bool {
 	return errors.As(err, &e) && e.ErrorCode == codeNoPeers && !tooFewNodes(err)
 }
 
-// createStream creates a stream with the configured number of replicas. Without one it has three replicas if the
-// cluster has as many nodes, and otherwise one.
+// createStream creates a stream with the configured number of replicas. If no number is configured, the stream gets
+// three replicas on a cluster with at least three nodes, and otherwise one replica.
 func (d *Driver) createStream(ctx context.Context, c jetstream.StreamConfig) (jetstream.Stream, error) {
 	c.Replicas = cmp.Or(d.o.Replicas, usualReplicas)
 	for began := time.Now(); ; {
@@ -79,7 +80,7 @@ func pause(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// clustered reports whether a stream is on a cluster. A single server reports no name for it.
+// clustered reports whether a stream is on a cluster. A single server reports no cluster name.
 func clustered(info *jetstream.StreamInfo) bool {
 	return info.Cluster != nil && info.Cluster.Name != ""
 }
@@ -103,8 +104,8 @@ func (d *Driver) Replicate(ctx context.Context, dry bool) ([]drivers.Replicas, e
 	return slices.DeleteFunc(found, func(r drivers.Replicas) bool { return r.Name == "" }), err
 }
 
-// replicate adds replicas to a stream, and waits until they have its contents. The result is empty if the stream has
-// enough, or if others made it.
+// replicate adds replicas to a stream, and waits until they have the stream's contents. The result is empty if the
+// stream has enough replicas, or if guesthand did not create it.
 func (d *Driver) replicate(ctx context.Context, name string, dry bool) (none drivers.Replicas, err error) {
 	s, err := d.stream(ctx, name)
 	if err != nil {
@@ -135,8 +136,8 @@ func (d *Driver) replicate(ctx context.Context, name string, dry bool) (none dri
 	return found, nil
 }
 
-// filled returns how many replicas a stream had before a change that the server is still carrying out, or else how
-// many it has.
+// filled returns how many replicas of a stream have its contents. While the server is still adding replicas, that is
+// the number before the change.
 func filled(info *jetstream.StreamInfo) int {
 	change := info.Cluster.Desired
 	if change != nil && change.Origin != nil && change.Origin.Replicas > 0 {
@@ -150,7 +151,8 @@ func (d *Driver) awaitCopies(ctx context.Context, s jetstream.Stream, n int) err
 	ctx, cancel := context.WithTimeout(ctx, copyWait)
 	defer cancel()
 	for {
-		missing := missingCopy(ctx, s, n) // also if the cluster does not answer, since it elects leaders meanwhile
+		// A request that fails also counts as missing, because the cluster may be electing leaders.
+		missing := missingCopy(ctx, s, n)
 		if missing == nil || errors.Is(missing, jetstream.ErrStreamNotFound) {
 			return missing
 		}
@@ -173,7 +175,7 @@ func missingCopy(ctx context.Context, s jetstream.Stream, n int) error {
 	defer cancel()
 	consumers := s.ListConsumers(ctx)
 	for c := range consumers.Info() {
-		if c.Config.Replicas == 0 { // it has as many as its stream
+		if c.Config.Replicas == 0 { // 0 means that the consumer has as many replicas as its stream
 			err = cmp.Or(err, wrap(behind(c.Cluster, n), "consumer "+c.Name))
 		}
 	}
@@ -184,7 +186,8 @@ func missingCopy(ctx context.Context, s jetstream.Stream, n int) error {
 // it, so under load the others are almost never current.
 const followerLag = 32
 
-// behind returns why a stream or a consumer does not have n whole replicas yet, or nil.
+// behind returns an error that says why a stream or a consumer does not have n complete replicas yet, or nil if it has
+// them.
 func behind(c *jetstream.ClusterInfo, n int) error {
 	switch {
 	case c == nil || c.Leader == "":
@@ -203,8 +206,8 @@ func behind(c *jetstream.ClusterInfo, n int) error {
 	return nil
 }
 
-// replicable reports whether a stream is on a cluster that can have other nodes. A single leaf node reports a cluster
-// too, which is named after itself.
+// replicable reports whether a stream is on a cluster that can have other nodes. A single leaf node also reports a
+// cluster, but that cluster has the node's own name.
 func replicable(info *jetstream.StreamInfo) bool {
 	return clustered(info) && (info.Cluster.Name != info.Cluster.Leader || info.Config.Replicas > 1)
 }

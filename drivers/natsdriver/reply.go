@@ -36,7 +36,7 @@ func (rp *replier) reply(ctx context.Context, d *drivers.Delivery, r drivers.Rep
 		return err
 	}
 	h := drivers.Header{abi.HeaderID: {d.ID}, abi.HeaderOutcome: {r.Outcome}}
-	if h.Validate() != nil { // the id of another producer may not be valid here
+	if h.Validate() != nil { // an id that another program has chosen may not be a valid header value
 		h = drivers.Header{abi.HeaderOutcome: {r.Outcome}}
 	}
 	m := &nats.Msg{Subject: d.ReplyTo, Header: nats.Header(h), Data: r.Payload}
@@ -47,23 +47,23 @@ func (rp *replier) reply(ctx context.Context, d *drivers.Delivery, r drivers.Rep
 	if err := rp.d.nc.PublishMsg(m); err != nil {
 		return err
 	}
-	// Core NATS does not confirm messages. But it answers in order, so after an answer to a ping it has the
-	// message.
+	// Core NATS does not confirm messages. But the server handles a connection in order, so its answer to a ping proves
+	// that it has the message.
 	return rp.d.nc.FlushWithContext(ctx)
 }
 
-// standardInbox is the usual prefix of clients' own addresses.
+// standardInbox is the usual prefix of the subjects at which NATS clients receive answers.
 const standardInbox = "_INBOX"
 
-// maxReaders is how many clients may read one inbox. It belongs to one; a client that connected again may still
-// have its old connection.
+// maxReaders is how many clients may subscribe to an inbox that gets a reply. An inbox belongs to one client, but a
+// client that has reconnected may still have old connections.
 const maxReaders = 4
 
-// requestInbox follows the prefix in addresses for answers to the host's own requests.
+// requestInbox follows the inbox prefix in the subjects at which the host receives answers to its own requests.
 const requestInbox = ".guesthand"
 
-// checkReplyTo allows only inboxes and the subjects that the operator listed. A producer chooses the subject, and
-// may itself not be allowed to publish there.
+// checkReplyTo allows only inboxes and the subjects that the operator has listed. The producer chooses the subject, so
+// without this check a producer could make the host publish where the producer itself may not.
 func (d *Driver) checkReplyTo(subject string) error {
 	begins := func(prefix string) bool { return strings.HasPrefix(subject, prefix) }
 	allowed := append([]string{standardInbox + ".", d.o.InboxPrefix + "."}, d.o.Replies...)

@@ -15,14 +15,16 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// A backlog can fill an account to its limit. To work it off, hosts must write counts, dead letters and values. So they
-// hold some room back: filler messages in one stream of tallies, which they remove when the server refuses a write.
+// A backlog can fill an account up to its storage limit. To work the backlog off, hosts must still write tallies, dead
+// letters and values. So the hosts keep a reserve: filler messages in one stream of tallies, which they remove when the
+// server refuses a write.
 //
-// A max_bytes for each queue would need no filler. But nothing tells how to divide the account between queues and
-// other programs, and a server deletes messages if the limit is lowered later.
+// A max_bytes for each queue would need no filler. But the driver cannot know how to divide the account between queues
+// and other programs, and a server deletes messages if the limit is lowered later.
 
 const (
-	// The reserve is one reserveShare of the account, at most maxReserve bytes, in reserveParts messages.
+	// The reserve takes 1/reserveShare of the account's limit, but at most maxReserve bytes. It consists of
+	// reserveParts messages.
 	reserveShare = 16
 	maxReserve   = 8 << 20
 	reserveParts = 16
@@ -36,7 +38,8 @@ const (
 	codeServerFull  = 10023
 )
 
-// refusedWith reports whether the server answered with one of the codes, to the driver or to the client library.
+// refusedWith reports whether err is an answer of the server with one of the error codes. It recognizes both the
+// driver's and the client library's type of error.
 func refusedWith(err error, codes ...int) bool {
 	var own *apiError
 	var theirs *jetstream.APIError
@@ -49,18 +52,18 @@ func noRoom(err error) bool {
 	return refusedWith(err, codeAccountFull, codeServerFull, codeStoreFailed)
 }
 
-// reserve is a driver's part in keeping the reserve of its account.
+// reserve is what one driver knows about the reserve of its account.
 type reserve struct {
 	needed bool // the account has a storage limit; written by Open
 
 	mu      sync.Mutex // locked while the reserve is filled or used
-	filled  time.Time  // the last attempt
+	filled  time.Time  // when the driver last tried to fill the reserve
 	missing time.Time  // when the reserve was last found empty
-	denied  bool       // the user lacks a permission for it
+	denied  bool       // the user lacks a permission that the reserve needs
 }
 
-// noteDenial makes the driver do without the reserve if err comes from a missing permission. Each further request would
-// wait for its timeout. d.reserve.mu is locked.
+// noteDenial turns the reserve off for this driver if err comes from a missing permission, because each further request
+// would only wait for its timeout. The caller holds d.reserve.mu.
 func (d *Driver) noteDenial(err error) {
 	if d.denialOf(err) != nil {
 		d.reserve.denied = true
@@ -69,12 +72,14 @@ func (d *Driver) noteDenial(err error) {
 	}
 }
 
-// reservePrefix begins the subjects of the reserve in a stream of tallies. No consumer has this token.
+// reservePrefix returns the prefix of the reserve's subjects in a stream of tallies. The keys of no consumer begin with
+// this prefix.
 func reservePrefix(stream string) string {
 	return "$KV." + strings.TrimPrefix(stream, "KV_") + ".=reserve."
 }
 
-// findReserve returns the stream with the reserve, and the subjects of its parts. There may be none.
+// findReserve returns the stream with the reserve, and the subjects of the reserve's parts. Both are empty if the
+// account has no reserve.
 func (d *Driver) findReserve(ctx context.Context) (stream string, parts []string, err error) {
 	var streams []string
 	lister := d.js.StreamNames(ctx)
@@ -99,8 +104,8 @@ func (d *Driver) findReserve(ctx context.Context) (stream string, parts []string
 	return "", nil, nil
 }
 
-// useReserve takes the error of a write. If the account is full, it repeats the write, and gives up as much of the
-// reserve as that needs.
+// useReserve handles the error err of a write. If the account is full, it removes parts of the reserve and repeats the
+// write, until the write fits or the reserve is empty. It returns any other error as it is.
 func (d *Driver) useReserve(ctx context.Context, err error, write func() error) error {
 	r := &d.reserve
 	if !r.needed || !refusedWith(err, codeAccountFull) {
@@ -153,7 +158,7 @@ func (rk *reserveKeeper) keepReserve() {
 	}
 }
 
-// fillReserve adds the missing parts of the reserve, unless a queue of this driver has tried that lately.
+// fillReserve adds the missing parts of the reserve, unless some queue of this driver has tried to add them recently.
 func (rk *reserveKeeper) fillReserve(ctx context.Context) {
 	r := &rk.d.reserve
 	if !r.needed || !rk.mayConfigure() || !r.mu.TryLock() {
@@ -185,7 +190,8 @@ func (rk *reserveKeeper) addParts(ctx context.Context) error {
 		return err
 	}
 	c := s.CachedInfo().Config
-	if !ours(c.Metadata) || c.MaxBytes > 0 { // the filler would take the room of tallies
+	if !ours(c.Metadata) || c.MaxBytes > 0 {
+		// In a stream with its own size limit, the filler would take the space that tallies need.
 		return nil
 	}
 	account, err := rk.d.js.AccountInfo(ctx)
@@ -211,8 +217,8 @@ func (rk *reserveKeeper) addParts(ctx context.Context) error {
 	return nil
 }
 
-// storageOf returns how much an account has stored and may store, counted for one of that many replicas. Without a
-// limit, limit is 0 or less.
+// storageOf returns how many bytes an account has stored and may store, counted per replica for a stream with the given
+// number of replicas. If the account has no limit, limit is 0 or less.
 func storageOf(a *jetstream.AccountInfo, replicas int) (used, limit int64) {
 	tier, tiered := a.Tiers["R"+strconv.Itoa(replicas)]
 	if !tiered {

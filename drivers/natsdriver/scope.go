@@ -31,21 +31,23 @@ type scope struct {
 
 // incarnation identifies a stream and its consumer. Both may be deleted and made again under the same names.
 type incarnation struct {
-	stream, consumer int64 // when they were created, Unix ns
+	stream, consumer int64 // when the stream and the consumer were created, in Unix ns
 	// birth is the birth mark: first deliveries up to this sequence may have a tally.
 	birth  uint64
 	server string // the id of the server process
 }
 
-// mayConfigure reports whether this queue may change the settings of what guesthand made earlier.
+// mayConfigure reports whether this queue may change the settings of streams and consumers that guesthand created
+// earlier.
 func (sc *scope) mayConfigure() bool { return sc.o.Create && !sc.o.SendOnly && !sc.o.KeepSettings }
 
-// mayHaveLevels reports whether the queue has the default names. Lanes and subqueues do not.
+// mayHaveLevels reports whether the queue can have priorities, which requires the default names. The queues that the
+// driver opens for a level or for subqueues have other names.
 func (sc *scope) mayHaveLevels() bool {
 	return cmp.Or(sc.o.Names[nameStream], sc.o.Names[nameSubject], sc.o.Names[nameConsumer]) == ""
 }
 
-// sharesStream reports whether the queue is one of several levels.
+// sharesStream reports whether the consumers of several priority levels read the queue's stream.
 func (sc *scope) sharesStream() bool { return sc.isLevel || sc.levelsOpen.Load() }
 
 func (sc *scope) isDone() bool {

@@ -17,18 +17,20 @@ import (
 )
 
 const (
-	// sendWindow is the most unconfirmed messages of the whole connection at a time. sendBytes is roughly the most
-	// bytes of one Send.
+	// sendWindow limits the unconfirmed messages of the whole connection. sendBytes roughly limits the bytes that one
+	// call of Send has in flight.
 	sendWindow = 512
 	sendBytes  = 32 << 20
-	// confirmWait is how long an unanswered message counts against sendWindow. On a cluster it is repeatWait, after which
-	// the message is sent again. sendWait is longer, so that callers who wait for the window get their turn.
+	// confirmWait is how long an unanswered message counts against sendWindow. On a cluster, repeatWait applies
+	// instead, and the message is then sent again. sendWait limits the sending of one batch. It is longer than the
+	// other two, so that a caller who waits for room in the window gets its turn.
 	confirmWait = 2 * requestTimeout
 	repeatWait  = 2 * time.Second
 	sendWait    = 3 * requestTimeout
 )
 
-// Prefixes of message ids, which tell keys of producers and replayed messages apart.
+// These prefixes of NATS message ids keep three kinds of ids apart: the keys of producers, ids for resending on a
+// cluster, and replayed dead letters.
 const (
 	keyNamespace    = "key:"
 	sendNamespace   = "send:"
@@ -86,7 +88,7 @@ func (sn *sender) sendSome(ctx context.Context, ms []drivers.Message, sent []dri
 		o := out[i]
 		if records.ContinuesWork(ms[i]) {
 			o.err = sn.d.useReserve(ctx, o.err, func() error {
-				o.err = nil // the refused try stored nothing
+				o.err = nil // the refused try stored nothing, so it does not count as a try
 				o.tries = o.tries - 1
 				sn.publishAll(ctx, out[i:i+1])
 				return o.err
@@ -97,31 +99,32 @@ func (sn *sender) sendSome(ctx context.Context, ms []drivers.Message, sent []dri
 			return
 		}
 		id := sn.idOf(ctx, o.ack.Sequence)
-		if o.tries == 1 || ms[i].Key != "" && id != s.ID { // else an earlier try had arrived
+		if o.tries == 1 || ms[i].Key != "" && id != s.ID { // otherwise the duplicate is only an earlier try of this same send
 			s.ID = id
 			s.Duplicate = true
 		}
 	})
 	sn.remember(out)
 	gone := func(s drivers.Sent) bool { return streamGone(s.Err) }
-	// the caller may try again, and perhaps no host is there that would create the stream
+	// If the stream was deleted, create it again for the caller's next try. There may be no running host that would
+	// create it.
 	i := slices.IndexFunc(sent, gone)
 	if i >= 0 && sn.o.Create {
 		sent[i].Err = errors.Join(sent[i].Err, sn.streams.restore(ctx))
 	}
 }
 
-// outgoing is a message on its way, and how that ended.
+// outgoing is a message that is being sent, together with the server's answer or the error.
 type outgoing struct {
 	msg   *nats.Msg
-	key   string // the producer's
+	key   string // the producer's key for deduplication, or ""
 	tries int
 	ack   *jetstream.PubAck
 	err   error
 }
 
-// publishAll sends messages and waits for the answers. On a cluster it sends those without an answer again, because
-// the leader may have died. The server recognizes them by their ids, so it stores none twice.
+// publishAll sends messages and waits for the answers. On a cluster it sends unanswered messages again, because the
+// leader may have died. The server recognizes repeated messages by their ids, so it stores no message twice.
 func (sn *sender) publishAll(ctx context.Context, ms []*outgoing) {
 	ms = slices.DeleteFunc(slices.Clone(ms), func(m *outgoing) bool { return m.err != nil || m.ack != nil })
 	for len(ms) > 0 {
@@ -156,7 +159,7 @@ func (sn *sender) mustResend(m *outgoing) bool {
 	if errors.Is(m.err, jetstream.ErrAsyncPublishTimeout) || errors.Is(m.err, nats.ErrDisconnected) {
 		return true
 	}
-	// There may be no leader yet, or the new one is just storing the first copy.
+	// During a resend, the stream may have no leader yet, or the new leader may just be storing the first copy.
 	var refused *jetstream.APIError
 	return m.tries > 1 && (errors.Is(m.err, jetstream.ErrNoStreamResponse) ||
 		errors.As(m.err, &refused) && refused.ErrorCode == codeDuplicateInProgress)
@@ -177,8 +180,8 @@ func (sn *sender) idOf(ctx context.Context, seq uint64) string {
 	return d.ID
 }
 
-// confirmed waits for the answer to one message. An answer that came before the end of ctx still counts: earlier
-// messages may have used up the time.
+// confirmed waits for the server's answer to one message. If ctx has ended, an answer that has already arrived still
+// counts, because waiting for earlier messages may have used up the time.
 func confirmed(ctx context.Context, f jetstream.PubAckFuture) (*jetstream.PubAck, error) {
 	select {
 	case ack := <-f.Ok():
@@ -195,7 +198,8 @@ func confirmed(ctx context.Context, f jetstream.PubAckFuture) (*jetstream.PubAck
 	}
 }
 
-// refusal marks an error that another try would not change: the message is over a limit of the stream.
+// refusal turns the server's error for an oversized message into drivers.ErrTooLarge, so that the caller does not try
+// again.
 func refusal(err error) error {
 	var e *jetstream.APIError
 	if errors.As(err, &e) && e.ErrorCode == codeTooLarge {
@@ -204,8 +208,8 @@ func refusal(err error) error {
 	return err
 }
 
-// awaitConnection waits a moment for a broken connection to be restored. Nothing was sent yet, so waiting leaves no
-// doubt about what the server has.
+// awaitConnection waits a limited time for a broken connection to be restored. Callers use it before they send, when
+// waiting is safe because no request can have reached the server yet.
 func (d *Driver) awaitConnection(ctx context.Context, most time.Duration) {
 	if d.nc.IsConnected() {
 		return
@@ -233,12 +237,13 @@ func (sn *sender) publish(ctx context.Context, m *nats.Msg) (jetstream.PubAckFut
 	case !sn.d.nc.IsConnected():
 		return nil, sn.d.explain(nats.ErrDisconnected)
 	}
-	deadline, _ := ctx.Deadline() // sendSome has set one
+	deadline, _ := ctx.Deadline() // every caller has set a deadline
 	return sn.d.js.PublishMsgAsync(m, jetstream.WithExpectStream(sn.n.stream), jetstream.WithRetryAttempts(0),
 		jetstream.WithStallWait(max(time.Until(deadline), time.Millisecond)))
 }
 
-// message returns an outgoing message in NATS' form. keeps is the result of checkIntake.
+// message converts a message into the form in which NATS stores it. keeps is the function that checkIntake has
+// returned.
 func (sn *sender) message(ctx context.Context, m drivers.Message, keeps func(subject string) error) (*nats.Msg, error) {
 	if len(m.Payload) > sn.streams.maxPayload {
 		return nil, fmt.Errorf("payload of %d bytes, the server takes %d: %w",
@@ -265,7 +270,8 @@ func (sn *sender) message(ctx context.Context, m drivers.Message, keeps func(sub
 	case m.Key != "":
 		h[headerMsgID] = []string{keyNamespace + m.ScopedKey()}
 	case sn.d.cluster:
-		h[headerMsgID] = []string{sendNamespace + records.NewID()} // see publishAll
+		// The id lets publishAll resend the message without a duplicate.
+		h[headerMsgID] = []string{sendNamespace + records.NewID()}
 	}
 	msg := &nats.Msg{Subject: subject, Header: nats.Header(h), Data: slices.Clone(m.Payload)}
 	size := msgSize(msg)

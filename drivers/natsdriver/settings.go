@@ -9,8 +9,9 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// Others may have made a queue's streams and its consumer. This file judges their settings. It refuses those with which
-// the queue would lose messages or never get one, and reports those that change how it works.
+// An operator or another program may have created a queue's streams and its consumer. This file refuses the settings
+// with which the queue would lose messages or never get a message. audit.go reports the settings that only change how
+// the queue works.
 
 // unwritable says why guesthand cannot store messages in a stream, or returns "".
 func unwritable(c jetstream.StreamConfig) string {
@@ -25,7 +26,8 @@ func unwritable(c jetstream.StreamConfig) string {
 	return ""
 }
 
-// checkStore refuses a stream for dead letters, counts or values that would not keep them where they were written.
+// checkStore refuses a stream for dead letters, tallies or values if the stream would drop them, or store them under
+// other subjects.
 func checkStore(c jetstream.StreamConfig) error {
 	why := unwritable(c)
 	moved := func(s string) bool { return strings.HasPrefix(s, "$KV.") && !covers(s, storedAs(c, s)) }
@@ -41,8 +43,8 @@ func checkStore(c jetstream.StreamConfig) error {
 	return fmt.Errorf("stream %s %s, so guesthand cannot keep anything there: create it without that setting", c.Name, why)
 }
 
-// storedAs returns a pattern for the subjects under which a stream stores what is sent to a subject. If a transform
-// changes only some of them, it returns the subject.
+// storedAs returns a pattern for the subjects under which a stream stores the messages that are sent to subject. If the
+// stream's transform applies to only a part of subject, storedAs returns subject unchanged.
 func storedAs(c jetstream.StreamConfig, subject string) string {
 	t := c.SubjectTransform
 	if t == nil || t.Source != "" && !covers(t.Source, subject) {
@@ -58,17 +60,19 @@ func transformed(t *jetstream.SubjectTransformConfig, subject string) string {
 		name := strings.ToLower(token)
 		switch {
 		case strings.HasPrefix(name, "{{") && (strings.Contains(name, "split") || strings.Contains(name, "slice")):
-			return strings.Join(append(tokens[:i], ">"), ".") // any number of tokens
+			return strings.Join(append(tokens[:i], ">"), ".") // these functions can produce any number of tokens
 		case strings.HasPrefix(name, "{{"), len(name) > 1 && name[0] == '$' && strings.Trim(name[1:], "0123456789") == "":
 			tokens[i] = "*"
-		case token == ">" && (t.Source == "" || covers(t.Source, subject)): // it stands for the end of the subject
+		case token == ">" && (t.Source == "" || covers(t.Source, subject)):
+			// The wildcard stands for the remaining tokens of the original subject.
 			tokens[i] = strings.Join(strings.Split(subject, ".")[strings.Count(t.Source, "."):], ".")
 		}
 	}
 	return strings.Join(tokens, ".")
 }
 
-// checkConsumer refuses a consumer through which the queue cannot work. The error continues "consumer NAME".
+// checkConsumer refuses a consumer through which the queue cannot work. The caller puts "consumer NAME" in front of the
+// error's text.
 func checkConsumer(c jetstream.ConsumerConfig) error {
 	switch {
 	case c.AckPolicy != jetstream.AckExplicitPolicy:

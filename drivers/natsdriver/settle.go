@@ -12,11 +12,11 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 )
 
-// minimumDelay is the shortest delay of a put-back. The server stores a NAK with a delay. It forgets a bare one
-// when it restarts.
+// minimumDelay is the shortest delay of a put-back. The server stores a NAK on disk only if the NAK has a delay, and
+// forgets a NAK without a delay when it restarts.
 const minimumDelay = time.Millisecond
 
-// maxReason is the most bytes of a rejection's text.
+// maxReason limits the bytes of the reason that is sent with a rejection.
 const maxReason = 1 << 10
 
 var (
@@ -78,7 +78,7 @@ func (se *settler) settle(ctx context.Context, ss []drivers.Settlement) []error 
 	for i := range ss {
 		t, err := se.claim(&ss[i])
 		switch {
-		case err != nil || t == nil: // refused, or already settled with this verdict
+		case err != nil || t == nil: // the settlement is refused, or the delivery already has this verdict
 			errs[i] = err
 		case ss[i].Verdict == drivers.Ack:
 			acks = append(acks, t)
@@ -143,7 +143,8 @@ func (se *settler) claim(s *drivers.Settlement) (*token, error) {
 	return t, nil
 }
 
-// endClaim ends a claim, with or without success.
+// endClaim marks a claimed delivery as settled. If the settlement failed with err, it opens the delivery for another
+// try.
 func (se *settler) endClaim(t *token, v drivers.Verdict, err error) {
 	if err != nil {
 		t.state.Store(tokenOpen)
@@ -163,19 +164,21 @@ func (se *settler) applyVerdict(ctx context.Context, t *token, s *drivers.Settle
 	case drivers.Reject:
 		err = se.reject(ctx, t, s.Reason)
 	}
-	if streamGone(err) && se.o.Create { // so that the next try finds the streams
+	if streamGone(err) && se.o.Create { // create the streams again, so that the caller's next try finds them
 		err = errors.Join(err, se.streams.restore(ctx))
 	}
 	return wrap(err, s.Verdict.String()+" "+s.Delivery.ID)
 }
 
-// ack acknowledges a group. The server handles the acknowledgements of one connection in order, so the answer to
-// the last one proves them all, unless the connection broke in between. In doubt each is sent again, which is
-// harmless. The result has an error for each message that failed, or is nil.
+// ack acknowledges a group of messages. The server handles the acknowledgements of one connection in order, so the
+// answer to the last acknowledgement confirms all of them, unless the connection broke in between. In case of doubt,
+// each acknowledgement is sent again and confirmed separately, which is harmless. The result has an error for each
+// message that failed, or is nil.
 func (se *settler) ack(ctx context.Context, ts []*token) map[*token]error {
 	failed := map[*token]error(nil)
-	// Between the nodes of a cluster, a part of a group can get lost unnoticed. These messages run again, and must
-	// still have their tallies then.
+	// Between the nodes of a cluster, some acknowledgements of a group can get lost unnoticed. Those messages run
+	// again, and must still have their tallies then. So if any message has a tally, each acknowledgement is confirmed
+	// before the tallies are removed.
 	needsProof := se.d.cluster && slices.ContainsFunc(ts, func(t *token) bool { return t.rev > 0 })
 	if needsProof || se.ackGroup(ctx, ts) != nil {
 		failed = se.ackEach(ctx, ts)
@@ -224,8 +227,9 @@ func halfTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithCancel(ctx)
 }
 
-// sendFinalAck sends the final word for a delivery and waits for the answer. A server that was killed may have forgotten
-// the delivery. Then it does not answer, and delivers the message again as if for the first time.
+// sendFinalAck sends an acknowledgement or a rejection, and waits for the answer. A server that was killed may have
+// forgotten the delivery. It then does not answer, and delivers the message again as if for the first time; the error
+// is drivers.ErrLeaseLost in that case.
 func (se *settler) sendFinalAck(ctx context.Context, t *token, body []byte) error {
 	half, cancel := halfTimeout(ctx)
 	defer cancel()
@@ -268,8 +272,8 @@ func (se *settler) requeue(ctx context.Context, t *token, s *drivers.Settlement)
 	return se.d.putBack(ctx, t.reply, time.Until(due))
 }
 
-// roundDelay lengthens a delay by up to a twentieth, at most about a second, so that it ends together with others. Each
-// time at which a message is due costs the server a look at all messages that are delayed or in flight.
+// roundDelay lengthens a delay by up to a twentieth, and by at most about a second, so that many delays end at the same
+// time. At each time at which a message is due, the server goes through all messages that are delayed or in flight.
 func roundDelay(d time.Duration) time.Duration {
 	step := time.Millisecond
 	for step < time.Second && 40*step <= d {
@@ -299,7 +303,7 @@ func (d *Driver) delayBody(delay time.Duration) []byte {
 	return append(body, '}')
 }
 
-// reject ends the message by the server's own rejection.
+// reject ends a message with +TERM, which tells the server not to deliver the message again.
 func (se *settler) reject(ctx context.Context, t *token, reason string) error {
 	if err := se.sendFinalAck(ctx, t, append([]byte("+TERM "), drivers.Abridge(reason, maxReason)...)); err != nil {
 		return err

@@ -36,8 +36,9 @@ type streamSetup struct {
 	restoring sync.Mutex  // locked while deleted streams are created again
 }
 
-// Metadata of streams and consumers that guesthand made. Only those are changed when the configuration changes. The
-// value is the version of what a stream holds: messages, dead letters, values or birth marks.
+// This metadata marks the streams and consumers that guesthand created. The driver changes only marked streams and
+// consumers when the configuration changes. The value is the version of the format in which a stream holds its
+// messages, dead letters, values or birth marks.
 const (
 	metaOwner    = "guesthand"
 	metaFormat   = "1"
@@ -133,8 +134,8 @@ func (st *streamSetup) setupTally(ctx context.Context) error {
 		return fmt.Errorf("key-value bucket %s does not exist: create it (nats kv add %s --history 2), "+
 			"or set create = true", st.n.bucket, st.n.bucket)
 	}
-	// Other than a bucket made by NATS' own tools, this one allows single keys to be deleted without a trace, and
-	// only its leader answers reads: a follower may not have the latest tally yet.
+	// This bucket differs in two ways from a bucket that NATS' own tools create. Single keys can be deleted without a
+	// deletion marker. And only the leader answers reads, because a follower may not have the latest tally yet.
 	_, err = st.d.createStream(ctx, jetstream.StreamConfig{
 		Name: name, Subjects: []string{"$KV." + st.n.bucket + ".>"},
 		Description: "tallies of the guesthand queue " + st.n.queue,
@@ -148,7 +149,8 @@ func (st *streamSetup) setupTally(ctx context.Context) error {
 	return wrap(err, "create stream "+name)
 }
 
-// adjustTally checks the stream of tallies, and updates one that an older version of guesthand made.
+// adjustTally checks the settings of the stream of tallies. It updates them if an older version of guesthand created
+// the stream.
 func (st *streamSetup) adjustTally(ctx context.Context, c jetstream.StreamConfig) error {
 	if err := checkStore(c); err != nil {
 		return err
@@ -232,8 +234,9 @@ func (st *streamSetup) newConsumer(ctx context.Context, stream jetstream.Stream)
 	})
 }
 
-// filter returns the subject that a new consumer reads, or "" if the whole stream belongs to this queue. The server
-// matches a filter at each delivery and each acknowledgement. Clusters keep it, because the failover soaks ran with it.
+// filter returns the subject filter for a new consumer, or "" if the whole stream belongs to this queue. Leaving the
+// filter out saves time, because the server matches it at each delivery and each acknowledgement. On a cluster the
+// consumer always has a filter, because failover was tested only with a filter.
 func (st *streamSetup) filter(c jetstream.StreamConfig) string {
 	own := ours(c.Metadata) && c.Name == streamPrefix+st.n.queue && slices.Equal(c.Subjects, []string{st.n.subject})
 	if own && !st.d.cluster {
@@ -242,7 +245,8 @@ func (st *streamSetup) filter(c jetstream.StreamConfig) string {
 	return st.n.subject
 }
 
-// findSubject takes the queue's subject from the stream if it has none, and checks that the stream can have it.
+// findSubject takes the queue's subject from the stream's configuration if the queue has no subject configured. It also
+// checks that the stream can contain that subject.
 func (st *streamSetup) findSubject(c jetstream.StreamConfig) error {
 	if st.n.subject == "" {
 		if len(c.Subjects) != 1 {
@@ -258,7 +262,7 @@ func (st *streamSetup) findSubject(c jetstream.StreamConfig) error {
 	return nil
 }
 
-// adaptTo adapts the queue to the settings of its stream.
+// adaptTo notes what the settings of the stream mean for the queue, and reports the settings that need attention.
 func (st *streamSetup) adaptTo(info *jetstream.StreamInfo) {
 	c := info.Config
 	st.keepsFinished = c.Retention == jetstream.LimitsPolicy
@@ -285,7 +289,7 @@ func (st *streamSetup) adaptTo(info *jetstream.StreamInfo) {
 // and the caller should try again as soon as there is one.
 const restoreWait = 2 * time.Second
 
-// restore creates those streams of the queue again that were deleted. Concurrent calls return at once.
+// restore creates the queue's streams again if they were deleted. If another call is in progress, it returns at once.
 func (st *streamSetup) restore(ctx context.Context) error {
 	if !st.restoring.TryLock() {
 		return nil
@@ -306,7 +310,8 @@ func (st *streamSetup) restore(ctx context.Context) error {
 	return st.setupTally(ctx)
 }
 
-// setupLevels is setupStream with the subjects of all levels. It first limits the queue's own consumer to its subject.
+// setupLevels finds or creates the stream, and adds the subjects of the levels high and low. Before that, it gives the
+// main consumer a filter, so that the main consumer does not read the new subjects.
 func (st *streamSetup) setupLevels(ctx context.Context) (*jetstream.StreamInfo, error) {
 	info, err := st.setupStream(ctx)
 	if err != nil || !st.o.Create {
@@ -326,7 +331,8 @@ func (st *streamSetup) setupLevels(ctx context.Context) (*jetstream.StreamInfo, 
 	return info, st.d.addLevels(ctx, &info.Config, st.n.subject)
 }
 
-// addLevels adds the levels of a subject to a stream, and to its configuration c.
+// addLevels adds the subjects of the levels high and low to a stream on the server, and to the stream's configuration
+// c.
 func (d *Driver) addLevels(ctx context.Context, c *jetstream.StreamConfig, subject string) error {
 	if hasLevels(*c, subject) {
 		return nil

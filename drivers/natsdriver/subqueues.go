@@ -31,9 +31,9 @@ type subqueues struct {
 
 // reader is what ReceiveFrom remembers about the consumer of a subqueue.
 type reader struct {
-	lease   time.Duration // that this host has given it; 0: the consumer may not exist
-	checked time.Time     // when it last had messages, or was checked for forgotten ones
-	missed  uint64        // the message that it had forgotten at that check
+	lease   time.Duration // the lease that this host has set on the consumer; 0 if the consumer may not exist
+	checked time.Time     // when the consumer last had messages, or was last checked by checkConsumer
+	missed  uint64        // the sequence of a message that the consumer had forgotten at the last check; 0 for none
 }
 
 // checkEvery is the time between two checks of a consumer that hands out nothing.
@@ -122,8 +122,8 @@ func (s *subqueues) putConsumer(ctx context.Context, name string, lease time.Dur
 	return wrap(done(err), "create a consumer of stream "+s.n.stream)
 }
 
-// checkConsumer deletes a consumer that takes a message for finished although the stream has it. A crash of a host or a
-// server can leave it so. The next consumer hands the message out again.
+// checkConsumer deletes a subqueue's consumer if the consumer considers a message finished that the stream still has.
+// This can happen after a crash of a host or a server. The next consumer delivers the message again.
 func (s *subqueues) checkConsumer(ctx context.Context, name string, r *reader) error {
 	if time.Since(r.checked) < checkEvery {
 		return nil
@@ -142,7 +142,7 @@ func (s *subqueues) checkConsumer(ctx context.Context, name string, r *reader) e
 	if err != nil || m.Seq > c.CachedInfo().Delivered.Stream {
 		return err
 	}
-	if m.Seq != before { // a host may be about to delete it
+	if m.Seq != before { // wait for one more check, because a host may be about to delete the message
 		r.missed = m.Seq
 		return nil
 	}
@@ -164,8 +164,9 @@ func (s *subqueues) returnInOrder(ctx context.Context, ss []drivers.Settlement) 
 	return errs
 }
 
-// settleAndDelete settles deliveries, and deletes the messages that have ended. A success is deleted first, so that a
-// crash in between leaves nothing behind. A dead letter still needs its message.
+// settleAndDelete settles deliveries, and deletes the messages that have ended. A successful message is deleted before
+// its acknowledgement, so that a crash in between leaves nothing behind. Other messages are deleted afterwards, because
+// a dead letter is copied from the stored message.
 func (s *subqueues) settleAndDelete(ctx context.Context, ss []drivers.Settlement) []error {
 	deleted := make([]bool, len(ss))
 	forEach(len(ss), func(i int) {
@@ -182,7 +183,7 @@ func (s *subqueues) settleAndDelete(ctx context.Context, ss []drivers.Settlement
 }
 
 func (s *subqueues) deleteCopy(ctx context.Context, t *token) error {
-	if t.stream != s.inc.Load().stream { // the stream was made again, and the sequence is another message's
+	if t.stream != s.inc.Load().stream { // the stream was created again, so the sequence now belongs to another message
 		return nil
 	}
 	err := s.d.deleteMessage(ctx, s.n.stream, t.seq)

@@ -11,23 +11,23 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 )
 
-// A message may be as large as the server allows. Its dead letter has more headers, so the end of the payload, its
-// tail, is then stored among the tallies.
+// A message may be as large as the server allows, and its dead letter has additional headers. If the dead letter is too
+// large, the end of its payload is cut off and stored in the bucket of tallies. That piece is called the tail.
 
 // headerDeathTail is the length of a dead letter's tail in bytes.
 const headerDeathTail = "Guesthand-Death-Tail"
 
-// tailRoom is the size of the header itself.
+// tailRoom is how many bytes the header headerDeathTail itself adds to a dead letter.
 const tailRoom = len(headerDeathTail) + 16
 
-// tailSubject returns the subject of a dead letter's tail. No consumer's tallies have such a subject.
+// tailSubject returns the subject of a dead letter's tail. The subject cannot collide with the key of a tally.
 func (ds *deadStore) tailSubject(dead string) string {
 	return tailPrefix(ds.n.bucket) + strings.TrimPrefix(dead, ds.n.deadPrefix)
 }
 
 func tailPrefix(bucket string) string { return "$KV." + bucket + ".=tail." }
 
-// storeTail cuts a dead letter that is too large, and stores the rest. Storing it twice does no harm.
+// storeTail cuts the tail off a dead letter that is too large, and stores the tail. Storing a tail twice does no harm.
 func (ds *deadStore) storeTail(ctx context.Context, m *nats.Msg) error {
 	excess := ds.excess(m)
 	if excess == 0 {
@@ -53,7 +53,7 @@ func (ds *deadStore) read(ctx context.Context, r getRequest) (*storedMessage, er
 	}
 	tail, err := ds.d.rawMessage(ctx, ds.tails, lastOf(ds.tailSubject(m.Subject)))
 	if isAPIError(err, codeNoMessage) {
-		return m, nil // replayable refuses it
+		return m, nil // the tail has expired; replayable keeps the incomplete message from being replayed
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read the end of the payload: %w", err)

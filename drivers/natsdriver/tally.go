@@ -28,25 +28,27 @@ const (
 	// tallyKeep is the age at which the server removes a tally that was left behind. It is longer than any delay,
 	// and each return of a message writes its tally again.
 	tallyKeep = abi.MaxDelay + 35*24*time.Hour
-	// headerNotBefore has a tally's not-before time, Unix ms, so that Counts needs to read only headers.
+	// headerNotBefore has a tally's not-before time in Unix ms, so that Counts needs to read only the headers of
+	// tallies.
 	headerNotBefore = "Guesthand-Tally-Not-Before"
 )
 
-// record is a message's tally in the bucket. Its JSON names are short because every failure writes one.
+// record is a message's tally as the bucket stores it. The JSON names are short because every failed run writes a
+// record.
 type record struct {
 	V int `json:"v"`
 	records.Carried
 
-	N          uint64 `json:"n"`             // deliveries accounted for, by the server's count
-	C          int64  `json:"c,omitempty"`   // when the consumer was made, Unix ns; N is its count
+	N          uint64 `json:"n"`             // the server's delivery count up to which the record accounts for deliveries
+	C          int64  `json:"c,omitempty"`   // the creation time of the consumer that counted N, in Unix ns
 	E          uint64 `json:"e,omitempty"`   // the epoch of the journal in which N was counted, 0 without a journal
-	W          string `json:"w,omitempty"`   // the writer of the queue that wrote the record
+	W          string `json:"w,omitempty"`   // the id of the queue that wrote the record; see tally.writer
 	NotBefore  int64  `json:"nb,omitempty"`  // no delivery before this time, Unix ns
 	Unreported int    `json:"k,omitempty"`   // stalls that no delivery has reported yet
-	Now        bool   `json:"now,omitempty"` // the message was promoted, so the producer's own time is void
+	Now        bool   `json:"now,omitempty"` // the message was promoted, so the producer's not-before time no longer applies
 }
 
-// due returns when the message may run, Unix ns. producers is the producer's own time.
+// due returns when the message may run, in Unix ns. producers is the not-before time that the producer has set.
 func (r *record) due(producers int64) int64 {
 	if r.Now {
 		return r.NotBefore
@@ -78,14 +80,14 @@ func newTally(sc *scope) *tally {
 	}
 }
 
-// key returns the key of a message. The time stored tells apart messages with the same sequence in a stream that
-// was deleted and made again.
+// key returns the key of a message's tally. stamp is when the message was stored; it distinguishes messages with the
+// same sequence in a stream that was deleted and created again.
 func (tl *tally) key(seq uint64, stamp int64) string {
 	return tl.prefix + number(seq) + "." + stampToken(stamp)
 }
 
-// get returns a key's record and revision, or nil and 0. If a record cannot be read, get logs an error and returns
-// an empty one, with the revision to replace it.
+// get returns a key's record and revision, or nil and 0 if the key has no record. If the record is damaged, get logs an
+// error and returns an empty record, with the revision that is needed to replace it.
 func (tl *tally) get(ctx context.Context, key string) (*record, uint64, error) {
 	m, err := tl.d.rawMessage(ctx, tl.stream, lastOf(key))
 	if isAPIError(err, codeNoMessage) {
@@ -106,7 +108,8 @@ func (tl *tally) get(ctx context.Context, key string) (*record, uint64, error) {
 	return r, m.Seq, nil
 }
 
-// sequences returns the sequences of all messages that have a tally, or nil if the bucket has more than most.
+// sequences returns the sequences of all messages that have a tally. It returns nil if the number of entries in the
+// bucket exceeds the parameter most.
 func (tl *tally) sequences(ctx context.Context, most uint64) (map[uint64]bool, error) {
 	s, err := tl.d.stream(ctx, tl.stream)
 	if err != nil {
@@ -117,7 +120,7 @@ func (tl *tally) sequences(ctx context.Context, most uint64) (map[uint64]bool, e
 	switch {
 	case n > most:
 		return nil, nil
-	case n < 2: // only the birth mark
+	case n < 2: // the bucket has only the birth mark
 		return seqs, nil
 	}
 	info, err := s.Info(ctx, jetstream.WithSubjectFilter(tl.prefix+"*.*"))
@@ -168,9 +171,10 @@ func (tl *tally) drop(ctx context.Context, key string, revision uint64) {
 	}
 }
 
-// write stores a tally in place of the one that was read at the delivery. If there is another one by now, write
-// replaces it if it belongs to an earlier delivery, or if this queue wrote it for this delivery and the answer was
-// lost. Otherwise another worker has the message.
+// write stores the tally of a delivery, in place of the tally that was read when the message was delivered. If the
+// stored tally has changed since then, write still replaces it in two cases: it belongs to an earlier delivery, or this
+// queue wrote it for this delivery and the answer was lost. In all other cases another worker has the message, and the
+// error is drivers.ErrLeaseLost.
 func (tl *tally) write(ctx context.Context, t *token, rec *record) (uint64, error) {
 	key := tl.key(t.seq, t.stamp)
 	var refused error
@@ -199,7 +203,8 @@ func (tl *tally) write(ctx context.Context, t *token, rec *record) (uint64, erro
 		} else if t.rev > 0 && rev == 0 {
 			return 0, drivers.ErrLeaseLost // another worker finished the message
 		}
-		// Without a newer record, a cluster of an older version is still storing an earlier write.
+		// If the write was refused although the revision is unchanged, a cluster of an older server version is still
+		// storing an earlier write. So wait before the next try.
 		if rev == t.rev && pause(ctx, connect.Between(10*time.Millisecond, 500*time.Millisecond, try)) != nil {
 			break
 		}
@@ -208,7 +213,7 @@ func (tl *tally) write(ctx context.Context, t *token, rec *record) (uint64, erro
 	return 0, refused
 }
 
-// dropTallies removes the tallies of finished messages. Most have none.
+// dropTallies removes the tallies of finished messages. Most messages have no tally, and need no request.
 func (tl *tally) dropTallies(ctx context.Context, ts []*token) {
 	var with []*token
 	for _, t := range ts {
@@ -221,8 +226,9 @@ func (tl *tally) dropTallies(ctx context.Context, ts []*token) {
 	})
 }
 
-// carriedRecord returns the record with which a message came from another server or into a subqueue, or nil. It gives
-// the delivery the time that it had on the other server.
+// carriedRecord returns the counts that a message brought along in a header, from another server or into a subqueue. It
+// returns nil if the message brought none. It also sets the delivery's EnqueuedAt to the time at which the other server
+// accepted the message.
 func (tl *tally) carriedRecord(d *drivers.Delivery) *record {
 	values := d.Headers[HeaderCarried]
 	if len(values) == 0 || !tl.d.o.Moved && !tl.n.subqueues() {
@@ -237,15 +243,17 @@ func (tl *tally) carriedRecord(d *drivers.Delivery) *record {
 	return &record{Carried: c.Carried}
 }
 
-// birth is the birth mark of a consumer: messages up to Seq may have a tally even at their first delivery.
+// birth is the birth mark of a consumer: the stream's last sequence when the server's delivery counts last started
+// anew. Messages up to Seq may have a tally even if the server reports a first delivery. For later messages, a first
+// delivery needs no read of the tally.
 type birth struct {
 	Seq      uint64 `json:"seq"`
-	Consumer int64  `json:"consumer"` // when it was made, Unix ns
+	Consumer int64  `json:"consumer"` // when the consumer was created, in Unix ns
 	Stream   int64  `json:"stream"`
 	Server   string `json:"server"` // the id of the last server process seen
 }
 
-// readBirth returns nil if no queue has used the consumer yet.
+// readBirth returns the consumer's birth mark and its revision. The mark is nil if no queue has used the consumer yet.
 func (tl *tally) readBirth(ctx context.Context) (*birth, uint64, error) {
 	m, err := tl.d.rawMessage(ctx, tl.stream, lastOf(tl.prefix+"birth"))
 	if isAPIError(err, codeNoMessage) {
@@ -256,13 +264,14 @@ func (tl *tally) readBirth(ctx context.Context) (*birth, uint64, error) {
 	}
 	b := &birth{}
 	if err := json.Unmarshal(m.Data, b); err != nil {
-		return &birth{Seq: math.MaxUint64}, m.Seq, nil // unknown: read all tallies until the mark is written again
+		// The mark is damaged, so every message's tally is read until the mark is written again.
+		return &birth{Seq: math.MaxUint64}, m.Seq, nil
 	}
 	return b, m.Seq, nil
 }
 
-// updateBirth lets change modify the mark, and stores the result if change returns true. If the server refuses the
-// result, it is returned with the error.
+// updateBirth lets change modify the birth mark, and stores the new mark if change returns true. If the server refuses
+// the write, updateBirth returns the new mark together with the error.
 func (tl *tally) updateBirth(ctx context.Context, change func(b *birth) bool) (birth, error) {
 	began := time.Now()
 	for try := range 8 * casTries {
@@ -292,7 +301,7 @@ func (tl *tally) updateBirth(ctx context.Context, change func(b *birth) bool) (b
 		if _, err = tl.d.publish(ctx, m); err == nil {
 			return *b, nil
 		}
-		// The leader of a cluster that has just started refuses writes until others have its last ones.
+		// The leader of a cluster that has just started refuses writes until the other nodes have its latest writes.
 		starting := isAPIError(err, codeWriteInProgress) && time.Since(began) < leaderWait
 		if !isConflict(err) && !starting {
 			return *b, fmt.Errorf("birth mark: %w", err)
