@@ -57,7 +57,7 @@ func TestBucketOnTheServer(t *testing.T) {
 	}
 	for _, key := range []string{"order-17", "a=20b"} {
 		if e, err := kv.Get(t.Context(), key); err != nil || string(e.Value()) != "v" {
-			t.Errorf("%s: %v", key, err)
+			t.Errorf("the client's Get(%q) = %v, %v, want the value v", key, e, err)
 		}
 	}
 	if err := b.Delete(t.Context(), []byte("a b")); err != nil {
@@ -228,7 +228,7 @@ func TestBucketOfAnOlderVersion(t *testing.T) {
 	}
 	for key, want := range map[string]string{"a": "a longer one", "b": "old"} {
 		if got, err := b.Get(t.Context(), []byte(key)); err != nil || string(got) != want {
-			t.Errorf("%s: %q, %v", key, got, err)
+			t.Errorf("Get(%q) = %q, %v, want %q", key, got, err, want)
 		}
 	}
 	if err := b.Create(t.Context(), []byte("a"), make([]byte, 1000), 0); !errors.Is(err, drivers.ErrExists) {

@@ -115,7 +115,7 @@ func TestScaledBucketIsUpToDate(t *testing.T) {
 	}
 	d := openURL(t, natsdriver.Options{URL: c.URL()})
 	if few, err := d.Replicate(t.Context(), false); err != nil || len(few) != 1 {
-		t.Fatal(few, err)
+		t.Fatalf("Replicate() = %v, %v, want one stream", few, err)
 	}
 	stale := 0
 	for i, end := 0, time.Now().Add(4*time.Second); time.Now().Before(end); i++ { // followers answer after a second
@@ -151,10 +151,10 @@ func TestSearchesOnCluster(t *testing.T) {
 	}
 	for i := range 100 {
 		if _, err := q.(drivers.DeadLetters).GetDead(t.Context(), "m"); err != nil {
-			t.Fatal(i, err)
+			t.Fatalf("GetDead() number %d = %v, want no error", i, err)
 		}
 		if _, err := q.Counts(t.Context()); err != nil {
-			t.Fatal(i, err)
+			t.Fatalf("Counts() number %d = %v, want no error", i, err)
 		}
 	}
 }
@@ -249,7 +249,7 @@ func TestEachAckWithTallyIsConfirmed(t *testing.T) {
 	queuetest.SettleAll(t, q, drivers.Ack, ds...)
 	for range ds {
 		if m, err := acks.NextMsg(queuetest.Patience); err != nil || m.Reply == "" {
-			t.Fatalf("%+v, %v", m, err)
+			t.Fatalf("the next acknowledgement is %+v, %v, want one that asks for an answer", m, err)
 		}
 	}
 }
@@ -303,7 +303,7 @@ func TestLeaderDies(t *testing.T) {
 	t.Logf("new leader after %s, settled %s later, received %s later", at.Sub(killed), settled.Sub(at), time.Since(at))
 	for _, d := range both {
 		if d.ID == "held" && d.Carry.Tally != (drivers.Tally{Failures: 1}) {
-			t.Errorf("%+v", d.Carry.Tally)
+			t.Errorf("the held message has the tally %+v, want one failure", d.Carry.Tally)
 		}
 		settle(t, q, ack(d))
 	}
@@ -382,7 +382,7 @@ func TestSendOutlivesLeader(t *testing.T) {
 	}
 	for i, s := range through.Send(t.Context(), ms) {
 		if s.Err != nil || s.Duplicate || s.ID != ms[i].ID {
-			t.Errorf("%s: %+v", ms[i].ID, s)
+			t.Errorf("Send(%s) = %+v, want its id, no duplicate and no error", ms[i].ID, s)
 		}
 	}
 	leader.Resume()
@@ -467,7 +467,7 @@ func TestFailuresSurviveTheirNode(t *testing.T) {
 	c.Nodes[0].Restart()
 	for _, d := range receive(t, q, n+1) {
 		if d.Carry.Failures != 1 && d.ID != first.ID {
-			t.Errorf("%s: %+v", d.ID, d.Carry.Tally)
+			t.Errorf("message %s has the tally %+v, want one failure", d.ID, d.Carry.Tally)
 		}
 		settle(t, q, ack(d))
 	}

@@ -63,7 +63,7 @@ func TestDeadLetterIsNative(t *testing.T) {
 	}
 	if string(m.Data) != `{"a":1}` || !slices.Equal(m.Header["X-A"], []string{"1", "2"}) ||
 		!strings.HasPrefix(m.Subject, "guesthand.dead.q.") {
-		t.Errorf("%s %v %q", m.Subject, m.Header, m.Data)
+		t.Errorf("the dead letter is %s %v %q, want the message's headers and payload below guesthand.dead.q", m.Subject, m.Header, m.Data)
 	}
 	if got := m.Header.Get("Guesthand-Death-Reason"); got != "100%25 %0A bad" {
 		t.Errorf("reason %q", got)
@@ -131,7 +131,7 @@ func TestLargeDeadLetters(t *testing.T) {
 		sent, err := js.PublishMsg(t.Context(), &nats.Msg{Subject: "guesthand.q.job", Data: payload,
 			Header: nats.Header{"X-Large": {c.header}}})
 		if err != nil {
-			t.Fatal(c.name, err)
+			t.Fatalf("%s: publishing = %v, want no error", c.name, err)
 		}
 		d := receive(t, q, 1)[0]
 		settle(t, q, bury(d))
@@ -151,13 +151,13 @@ func TestLargeDeadLetters(t *testing.T) {
 		}
 		m, err := stream.GetMsg(t.Context(), stream.CachedInfo().State.LastSeq)
 		if err != nil {
-			t.Fatal(sent, err)
+			t.Fatalf("reading the last message after sending %v = %v, want no error", sent, err)
 		}
 		if _, err := js.PublishMsg(t.Context(), &nats.Msg{Subject: m.Subject, Header: m.Header}); err == nil {
 			t.Errorf("%s: the server stored a second dead letter", c.name)
 		}
 		if err := letters.DropDead(t.Context(), dead[0].Entry); err != nil {
-			t.Error(c.name, err)
+			t.Errorf("%s: DropDead() = %v, want no error", c.name, err)
 		}
 	}
 	tallies, err := js.Stream(t.Context(), "KV_guesthand-tally_q")

@@ -209,7 +209,7 @@ func TestForeignStream(t *testing.T) {
 	settle(t, q, ack(ds[0]), bury(ds[1]), requeue(ds[2], drivers.Tally{Failures: 1}))
 	again := receive(t, q, 1)[0]
 	if again.Carry.Failures != 1 || again.Job != "resize" {
-		t.Errorf("%+v", again)
+		t.Errorf("Receive() = %+v, want the job resize with one failure", again)
 	}
 	dl := q.(drivers.DeadLetters)
 	dead, err := dl.GetDead(t.Context(), "e1")
@@ -556,19 +556,19 @@ func TestBrokenHeaders(t *testing.T) {
 	raw(t, s, "guesthand.q.job", "NATS/1.0\r\nno colon here\r\n\r\n", "payload")
 	d := receive(t, q, 1)[0]
 	if d.Broken == "" || string(d.Payload) != "payload" || d.Job != "job" {
-		t.Fatalf("%+v", d)
+		t.Fatalf("Receive() = %+v, want a broken delivery with its payload and job", d)
 	}
 	settle(t, q, bury(d))
 	dead, err := q.(drivers.DeadLetters).ListDead(t.Context(), "", 10)
 	if err != nil || len(dead) != 1 || string(dead[0].Payload) != "payload" || dead[0].Job != "job" ||
 		dead[0].ID != d.ID {
-		t.Fatalf("%+v, %v", dead, err)
+		t.Fatalf("the dead letters are %+v, %v, want only %s with its payload and job", dead, err, d.ID)
 	}
 	if err := q.(drivers.DeadLetters).ReplayDead(t.Context(), dead[0].Entry); err != nil {
 		t.Fatal(err)
 	}
 	if again := receive(t, q, 1)[0]; again.Broken != "" || again.ID != d.ID || string(again.Payload) != "payload" {
-		t.Fatalf("%+v", again)
+		t.Fatalf("Receive() after the replay = %+v, want %s unbroken and with its payload", again, d.ID)
 	}
 }
 
@@ -602,7 +602,7 @@ func TestSendRefusesCommands(t *testing.T) {
 	for _, name := range []string{"Nats-Rollup", "nats-expected-stream", "NATS-Msg-Id"} {
 		err := q.Send(t.Context(), []drivers.Message{{Job: "job", Headers: drivers.Header{name: {"all"}}}})[0].Err
 		if err == nil || !strings.Contains(err.Error(), name) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("Send() with the header %s = %v, want an error that names the header", name, err)
 		}
 	}
 }
@@ -685,7 +685,7 @@ func TestForeignTallies(t *testing.T) {
 	settle(t, q, requeue(receive(t, q, 1)[0], drivers.Tally{Failures: 1}))
 	d := receive(t, q, 1)[0]
 	if d.Carry.Failures != 1 {
-		t.Errorf("%+v", d.Carry.Tally)
+		t.Errorf("the message has the tally %+v, want one failure", d.Carry.Tally)
 	}
 	settle(t, q, ack(d))
 	info, err := js.Stream(t.Context(), "KV_guesthand-tally_q")

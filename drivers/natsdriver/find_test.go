@@ -31,7 +31,7 @@ func TestDropOnAForeignStream(t *testing.T) {
 	settle(t, q, again)
 	ds, err := q.(drivers.Finder).DropWaiting(t.Context(), "ORDERS:1")
 	if err != nil || len(ds) != 1 || ds[0].Carry.Delays != 1 || string(ds[0].Payload) != "1" {
-		t.Fatalf("%+v, %v", ds, err)
+		t.Fatalf("DropWaiting() = %+v, %v, want the message 1 with one delay", ds, err)
 	}
 	stream, err := js.Stream(t.Context(), "ORDERS")
 	if err != nil || stream.CachedInfo().State.Msgs != 1 {
@@ -68,7 +68,7 @@ func TestFindBehindABacklog(t *testing.T) {
 	}
 	f := q.(drivers.Finder)
 	if ds, err := f.FindWaiting(t.Context(), id); err != nil || len(ds) != 1 || !ds[0].NotBefore.Equal(later) {
-		t.Errorf("%+v, %v", ds, err)
+		t.Errorf("FindWaiting() = %+v, %v, want one message that is due at %s", ds, err, later)
 	}
 	if ds, err := f.FindWaiting(t.Context(), "other"); !errors.Is(err, drivers.ErrUnsupported) {
 		t.Errorf("one that tells no time: %+v, %v", ds, err)
@@ -85,7 +85,7 @@ func TestPromoteBeforeTheFirstHost(t *testing.T) {
 	sender := opened(t, s, natsdriver.Options{}, drivers.QueueOptions{Create: true, SendOnly: true})
 	send(t, sender, drivers.Message{ID: "a", Job: "job", NotBefore: time.Now().Add(time.Hour)})
 	if ds, err := sender.(drivers.Finder).PromoteWaiting(t.Context(), "a"); err != nil || len(ds) != 1 {
-		t.Fatalf("%+v, %v", ds, err)
+		t.Fatalf("PromoteWaiting() = %+v, %v, want one message", ds, err)
 	}
 	host := opened(t, s, natsdriver.Options{}, drivers.QueueOptions{Create: true})
 	if d := receive(t, host, 1)[0]; d.ID != "a" {

@@ -92,7 +92,7 @@ type token struct {
 	slot           atomic.Int32 // the slot in the journal plus 1, or 0 for none; written by RecordStart and forget
 	state          atomic.Uint32
 	lost           atomic.Bool // the message was handed out again; set by Receive
-	tracked        bool        // the session has an entry for this message in its map first, which must be removed at the end
+	tracked        bool        // session.first has an entry for the message, which must be removed at the end
 	gap            bool        // some earlier deliveries are not recorded in the tally; set by inspect
 
 	earlier *token // the previous delivery with the same sequence in the tokenSet; guarded by the set's lock

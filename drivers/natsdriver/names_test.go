@@ -61,13 +61,13 @@ func TestParseReply(t *testing.T) {
 		"$JS.ACK.hub.hash.ORDERS.guesthand.3.17.20.1700000000123456789.5.token",
 	} {
 		if got, err := parseReply(s); err != nil || got != want {
-			t.Errorf("%s: %+v, %v", s, got, err)
+			t.Errorf("parseReply(%q) = %+v, %v, want %+v", s, got, err, want)
 		}
 	}
 	for _, s := range []string{"", "_INBOX.x", "$JS.ACK.", "$JS.ACK.a.b.c", "$JS.ACK.a.b.x.1.2.3.4",
 		"$JS.ACK.a.b.1.1.1.1.1.1"} {
 		if got, err := parseReply(s); err == nil {
-			t.Errorf("%q: %+v", s, got)
+			t.Errorf("parseReply(%q) = %+v, want an error", s, got)
 		}
 	}
 }

@@ -75,7 +75,7 @@ func TestDelayedMessagesDoNotStopAQueue(t *testing.T) {
 	}
 	settle(t, q, ack(d))
 	if c, err := q.Counts(t.Context()); err != nil || c.Depth != len(ms) || c.Delayed != len(ms) || c.InFlight != 0 {
-		t.Errorf("%+v, %v", c, err)
+		t.Errorf("Counts() = %+v, %v, want %d messages, all delayed", c, err, len(ms))
 	}
 	_, js := client(t, s)
 	c, err := js.Consumer(t.Context(), "guesthand_q", "guesthand")

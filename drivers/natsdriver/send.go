@@ -88,8 +88,8 @@ func (sn *sender) sendSome(ctx context.Context, ms []drivers.Message, sent []dri
 		o := out[i]
 		if records.ContinuesWork(ms[i]) {
 			o.err = sn.d.useReserve(ctx, o.err, func() error {
-				o.err = nil // the refused try stored nothing, so it does not count as a try
-				o.tries = o.tries - 1
+				o.err = nil
+				o.tries-- // the refused try stored nothing, so it does not count
 				sn.publishAll(ctx, out[i:i+1])
 				return o.err
 			})

@@ -7,7 +7,7 @@ import (
 )
 
 // Delays end together, never too early, and only a little late.
-func TestGrouped(t *testing.T) {
+func TestRoundDelay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for d := time.Duration(0); d < time.Hour; d = 2*d + 777*time.Microsecond {
 			ends := map[time.Time]bool{}
