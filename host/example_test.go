@@ -25,7 +25,7 @@ broker = "local"
 
 // A program embeds the host, deploys a handler, and waits for a message.
 //
-// Without Options.Compiler, the host compiles modules in this process and without limits, so deploy only trusted ones.
+// The host compiles each new module in a second process of this program, under limits. See Options.Compiler.
 // admin.NewServer adds the API and the dashboard.
 func Example() {
 	dir, err := os.MkdirTemp("", "guesthand")

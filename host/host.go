@@ -28,6 +28,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/outbound/resources"
 	"github.com/guesthand/guesthand/host/internal/peers"
 	"github.com/guesthand/guesthand/host/internal/peers/ask"
+	"github.com/guesthand/guesthand/host/internal/selfcompile"
 	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/limit"
 	"github.com/guesthand/guesthand/host/logkey"
@@ -47,7 +48,9 @@ type Options struct {
 	LockWait time.Duration
 	// Version is this build's, for the metrics.
 	Version string
-	// Compiler is as in engine.Options. If it is nil, modules are compiled in this process, without limits.
+	// Compiler is as in engine.Options. If it is nil, the host starts this program's own executable as the compiler, so
+	// that compile_memory and compile_time hold. That process never reaches the program's main function. If the host is
+	// not part of a Go executable, or the process cannot start, the host logs a warning and compiles without limits.
 	Compiler func() *exec.Cmd
 	// OtherCacheDir is as in engine.Options.
 	OtherCacheDir string
@@ -147,6 +150,9 @@ func (h *Host) open(ctx context.Context, o Options) (err error) {
 	}
 	if h.ledger, err = openLedger(ctx, c, h.log); err != nil {
 		return err
+	}
+	if o.Compiler == nil {
+		o.Compiler = selfcompile.Command
 	}
 	h.engine, err = engine.New(engine.Options{CacheDir: CacheDir(c), OtherCacheDir: o.OtherCacheDir, Logger: h.log,
 		Compiler: o.Compiler, Memory: c.Memory})

@@ -239,6 +239,9 @@ func driverBreaks(dir, own string, test bool) string {
 	return "a driver imports no other driver; shared code belongs in drivers/internal"
 }
 
+// selfCompiler has the one func init of the host. It must run before the main function of a program that embeds the host.
+const selfCompiler = "host/internal/selfcompile/selfcompile.go"
+
 // shapeBreaks returns the rule that a file breaks by its package's name or by a func init, or "".
 func shapeBreaks(s source) string {
 	for _, name := range append(strings.Split(path.Dir(s.file), "/"), s.pkg) {
@@ -247,7 +250,7 @@ func shapeBreaks(s source) string {
 		}
 	}
 	// In a handler, func init is the way to do something before the image of its memory is taken.
-	if s.inits > 0 && !strings.HasSuffix(s.file, "_test.go") && !strings.HasSuffix(s.file, "_wasip1.go") {
+	if s.inits > 0 && s.file != selfCompiler && !strings.HasSuffix(s.file, "_test.go") && !strings.HasSuffix(s.file, "_wasip1.go") {
 		return "it has a func init; packages do not register themselves, the commands have the tables"
 	}
 	return ""

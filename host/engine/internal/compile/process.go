@@ -57,25 +57,39 @@ func startCompiler(cmd *exec.Cmd, cache *codecache.Cache) (*compiler, error) {
 func (p *compiler) load(ctx context.Context, o order, core []byte) (reply, error) {
 	defer context.AfterFunc(ctx, func() { _ = p.cmd.Process.Kill() })() // an error means that it has already ended
 	o.Dir = p.dir
-	var got [1]byte
+	var got reply
 	err := p.orders.Encode(o)
 	if err == nil {
 		_, err = p.in.Write(core)
 	}
 	if err == nil {
-		_, err = io.ReadFull(p.out, got[:])
+		got, err = p.readReply()
 	}
-	if err == nil && reply(got[0]) == loaded {
+	if err == nil && got == loaded {
 		return loaded, nil
 	}
 	p.end()
 	if err == nil {
-		return reply(got[0]), nil
+		return got, nil
 	}
 	if why := firstLine(p.talk.String()); why != "" {
 		return 0, errors.New(why)
 	}
 	return 0, fmt.Errorf("its process ended with %s", p.cmd.ProcessState)
+}
+
+// readReply returns the next reply. It skips text, because a program that serves as its own compiler may print while its
+// packages are initialized.
+func (p *compiler) readReply() (reply, error) {
+	for {
+		var b [1]byte
+		if _, err := io.ReadFull(p.out, b[:]); err != nil {
+			return 0, err
+		}
+		if r := reply(b[0]); r >= loaded && r <= overTime {
+			return r, nil
+		}
+	}
 }
 
 // killed reports whether a signal ended the process. Call it only after end.
