@@ -22,17 +22,18 @@ type Options struct {
 	// CacheDir holds compiled code between starts. If it is "", modules are compiled again after each start.
 	// Anyone who can write to CacheDir controls the process, so it is created with mode 0700.
 	CacheDir string
-	// OtherCacheDir is the CacheDir of other engines of this user. What a Compiler has left there is copied, not compiled.
+	// OtherCacheDir is the CacheDir of other engines of this user. Code that their Compiler has left there is copied
+	// from there, and not compiled again.
 	OtherCacheDir string
 	Logger        *slog.Logger // default: slog.Default()
 	// Compiler returns a command that is not started yet, for a process that compiles new modules. The command
 	// must call ServeCompiler with its standard streams. If Compiler is nil, this process compiles, without
 	// limits.
 	Compiler func() *exec.Cmd
-	// Memory is the most that this process may use, bytes. Near it, runs wait for others to end. The default is
-	// what the process has, and three quarters of what is free.
+	// Memory is the most that this process may use, in bytes. Near that limit, new runs wait for other runs to end. The
+	// default is the memory that the process already has, plus three quarters of the machine's free memory.
 	Memory uint64
-	// Profile makes Module.Profiler work, and each call of the host slower.
+	// Profile enables Module.Profiler. It makes each call of a host function slower.
 	Profile bool
 }
 
@@ -49,9 +50,11 @@ const (
 // Instances says whether messages share the memory of an instance.
 type Instances string
 
-// The modes.
+// The kinds of instance.
 const (
+	// Fresh instances give each message the memory of a newly started instance.
 	Fresh Instances = "fresh"
+	// Reuse instances let each message find the memory as the previous message left it.
 	Reuse Instances = "reuse"
 	// Worker instances also keep their connections, and do background work between messages. See Config.Home.
 	Worker Instances = "worker"
@@ -67,7 +70,8 @@ type Input struct {
 	Payload        []byte
 	State          []byte       // left by an earlier run
 	Logger         *slog.Logger // for the guest's log lines; nil: the engine's logger
-	// Mark tells the message from others with the same id and payload, so that each opens its own cohorts. It may be "".
+	// Mark distinguishes the message from other messages with the same id and payload, so that each of them opens its own
+	// cohorts. It may be "".
 	Mark string
 	// Bucket serves the kv_* functions. If it is nil, they are not granted.
 	Bucket drivers.Bucket
@@ -81,7 +85,7 @@ type Input struct {
 	Outbox Outbox
 	// Record, if set, is filled with all that is needed to repeat the run. It is complete when Run has returned.
 	Record *Record
-	// Sample is true if Record is for a Sample. The module then needs no Config.Origin.
+	// Sample is true if Record will become a Sample for a warm image. The module then needs no Config.Origin.
 	Sample bool
 	// Replay, if set, is the record that the run repeats. The run then calls nothing outside.
 	Replay *Record
@@ -102,15 +106,16 @@ type Result struct {
 	StateWritten bool
 	// Sends are the messages to send if the run succeeded, in the order of the calls.
 	Sends []Send
-	// KeepState reports that State stands even if the run did not come to its own end, as other workers store it at once.
+	// KeepState reports that State must be stored even if the run was cut off. It is set for code that was written for
+	// another job system, where writing the state stores it at once.
 	KeepState bool
-	// KeepSends reports that the guest has returned, and wants Sends to leave whatever its outcome is.
+	// KeepSends reports that the guest has returned, and wants Sends to be sent even if its outcome is a failure.
 	KeepSends bool
 	// ToldToStop reports that the guest asked for its remaining time, learned that the host is stopping, and
 	// made no request and sent no message after that.
 	ToldToStop bool
-	// Starved reports that the run was interrupted because the host had no more memory, or could not use the journal or
-	// the handler's resource.
+	// Starved reports that the run was interrupted because the host had no more memory, could not use the journal or the
+	// handler's resource, or could not start a worker instance. An immediate retry would probably end in the same way.
 	Starved bool
 	// Memory is the size of the instance's linear memory after the run, bytes.
 	Memory   uint64
@@ -118,9 +123,9 @@ type Result struct {
 	Duration time.Duration
 	// Starting is the part of Duration in which an instance was started for this run.
 	Starting time.Duration
-	// Difference is set if a durable run asked for something else than the runs before it, and was ended for that.
+	// Difference is set if a durable run made another call than the earlier runs of its message, and was ended for that.
 	Difference *Difference
-	// Asleep is true if a durable run ended because the guest sleeps for long. The next run goes on after the sleep.
+	// Asleep is true if a durable run ended because the guest began a long sleep. The next run continues after the sleep.
 	Asleep bool
 	// Awaits is the name of the signal that ends that sleep early, or "".
 	Awaits string
@@ -159,7 +164,7 @@ type ModuleInfo struct {
 	Note    string
 	// Warning says why the module may not do what its author intends; "" if nothing looks wrong.
 	Warning string
-	// Instances is the mode in effect, and InstancesWhy the reason for it.
+	// Instances is the kind of instance in effect, and InstancesWhy is the reason for that kind.
 	Instances    Instances
 	InstancesWhy string
 	// Start describes the start of the instance that Module.Start made. It is nil before that.
@@ -176,7 +181,7 @@ type ModuleInfo struct {
 type StartInfo struct {
 	Took                  time.Duration
 	DrewRandom, ReadClock bool
-	Memory                uint64 // at its end, bytes
+	Memory                uint64 // the instance's memory at the end of the start, in bytes
 }
 
 // ImageInfo describes the memory image of a newly started instance. Every message finds exactly that memory:

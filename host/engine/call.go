@@ -1,7 +1,10 @@
 package engine
 
 import (
+	"cmp"
+	"context"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -9,8 +12,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/engine/internal/guestlog"
-	"github.com/guesthand/guesthand/host/internal/capability"
-	"github.com/guesthand/guesthand/host/internal/durable/tape"
+	"github.com/guesthand/guesthand/host/engine/internal/stop"
 )
 
 // Call is the run of one message: its input, the way to stop it, and the state that host functions work on.
@@ -21,169 +23,159 @@ import (
 type Call struct {
 	Input
 
-	// stopped is the index into stopCauses of the reason to end the run, or over.
-	stopped  atomic.Uint32
-	drainEnd atomic.Pointer[time.Time]
+	// Other goroutines than the run's use these three fields.
+	stop     stop.Signal
 	reported atomic.Pointer[Progress]
-
-	alarm alarm
+	inputMu  sync.RWMutex // a worker instance replaces Input while goroutines of open calls read its observers
 
 	seeMemory func(api.Memory) // if set, it is called at the end of the run; for tests
 
 	run run
 }
 
-// run is the state of a run in progress. Only the goroutine that runs it uses it.
+// run is the state of a run in progress. Only the goroutine that runs the guest uses it.
 type run struct {
-	m             *Module
-	instance      *instance // nil until it has started
-	unstarted     *instance // the instance while it starts
-	worker        *worker   // nil unless this is the Call of a Worker instance
-	files         *files    // the instance's, also while it starts
-	deadline      time.Time
-	memoryChecked time.Time
-	// slice is when the guest last let other goroutines use its processor.
-	slice time.Time
-	// starting is true until the instance has started. Until then most host functions answer that they are not
-	// granted.
-	starting bool
-	startUse
-	// clockBehind is how far the guest's monotonic clock is behind the host's, in ns.
-	clockBehind int64
+	m     *Module
+	scope scope
 
-	ended bool // the host decided how the run ends; end says how
-	end   abi.End
+	// These fields say where the guest is.
+	instance  *instance    // nil until the instance has started
+	unstarted *instance    // the instance while it starts
+	files     *files       // the instance's files, also while it starts
+	kernel    *kernel      // the instance's kernel, if the module is an Extism plug-in
+	function  api.Function // the guest's function that the host has called
+	starting  bool         // the instance has not finished its start, so most host functions answer "not granted"
 
-	environ   []string // made when the guest asks
-	unset     []string // the last variables that the guest looked for and did not find
-	closedFds uint8    // the streams that the guest closed, one bit each
-	log       guestlog.Log
-	trapStack string       // the calls in which the guest trapped, if the module has names
-	kernel    *kernel      // the instance's, if it is an Extism plug-in
-	function  api.Function // the guest's function that the host called
-	tape      *tape.Tape   // nil if the run is neither recorded, replayed nor durable
+	// Each of these parts has one job, and a file of its own.
+	watchdog   watchdog   // ends the run at its limits
+	ending     ending     // knows how the run has ended
+	calls      calls      // makes the guest's calls of capabilities
+	refusals   refusals   // remembers what the host has refused the guest
+	recording  recording  // records or repeats the run, and is the guest's clock
+	attributes attributes // answers the guest's questions about the message and the handler
+	streams    streams    // is the guest's stdin, stdout and stderr
+	log        guestlog.Log
 
-	progress
-	calls
-	// caller has called a capability's import, whose name is called.
-	caller api.Module
-	called string
+	output output
+	start  startReads
 }
 
-// startUse is what the guest asked for while it started. All instances made from that start share the answers.
-type startUse struct {
-	readClock, readEnvironment bool
-	readShared                 bool // start.time or start.seed
-	watched                    bool // the guest reports a draw when it gives those to its script
-	drawing                    *drawing
+// startReads is what the guest has read while it started. All instances that are made from that start share the values.
+type startReads struct {
+	clock, environment bool
+	timeOrSeed         bool // the attribute start.time or start.seed
+	// reportsUse is true if the guest's runtime tells the host whenever it passes that time or seed on to its script.
+	reportsUse bool
+	draws      *drawTracker // nil unless the memory may become an image
 }
 
-// progress is what the guest has done with its message.
-type progress struct {
-	stdin     int // how much of the payload the guest read from stdin
-	output    []byte
+// output is what the guest has produced for its message.
+type output struct {
+	result    []byte
 	state     []byte
 	stateSet  bool
 	errorText string
 	sends     []Send
-
-	// toldToStop reports that the guest learned that the host stops before the guest's deadline, and made no
+	keepSends bool // the guest has called "run_keep_sends"
+	// toldToStop is true if the guest has learned that the host stops before the guest's deadline, and has made no
 	// request and sent no message since.
 	toldToStop bool
-
-	strict      bool               // the guest has called "run_strict"
-	keepSends   bool               // the guest has called "run_keep_sends"
-	refusal     refusal            // the latest
-	worst       capability.Refusal // the first of the most severe class
-	worstLogged bool               // its capability has warned of it
 }
-
-// reset keeps the buffers of the log.
-func (r *run) reset() {
-	log := r.log
-	*r = run{}
-	r.log.Reuse(&log)
-}
-
-// over is the value of Call.stopped after the run has ended.
-const over = 1 << 16
-
-// stopCauses are the causes that Stop accepts.
-var stopCauses = [...]abi.Cause{"", abi.Interrupted, abi.LeaseLost, abi.Cancelled}
 
 // Reset prepares c for another message. No goroutine may still call Stop or SetDrainEnd for the previous one.
 func (c *Call) Reset(in Input) {
 	c.Input = in
-	c.stopped.Store(0)
-	if c.drainEnd.Load() != nil {
-		c.drainEnd.Store(nil)
-	}
-	if c.reported.Load() != nil {
+	c.stop.Reset()
+	if c.reported.Load() != nil { // a load is much cheaper than a store
 		c.reported.Store(nil)
 	}
-	c.alarm.reset()
-	c.run.reset()
+	log := c.run.log
+	c.run = run{}
+	c.run.log.Reuse(&log)
 }
 
 // Stop ends the run with abi.Interrupted, abi.LeaseLost or abi.Cancelled, or prevents it from starting. Any
 // other cause is a programming error and counts as Cancelled. Stop may be called from any goroutine at any time
 // and does not wait. The first call wins; a call after the end of the run has no effect.
-func (c *Call) Stop(cause abi.Cause) {
-	index := uint32(len(stopCauses) - 1)
-	for i, known := range stopCauses {
-		if i > 0 && known == cause {
-			index = uint32(i)
-		}
-	}
-	if c.stopped.CompareAndSwap(0, index) {
-		c.alarm.ring()
-	}
-}
+func (c *Call) Stop(cause abi.Cause) { c.stop.Stop(cause) }
 
 // SetDrainEnd sets the time at which the host stops, which the guest learns through remaining(). The zero time
 // removes it. SetDrainEnd may be called from any goroutine.
-func (c *Call) SetDrainEnd(t time.Time) {
-	if t.IsZero() {
-		c.drainEnd.Store(nil)
-		return
+func (c *Call) SetDrainEnd(t time.Time) { c.stop.SetDrainEnd(t) }
+
+// Deadline implements context.Context.
+func (c *Call) Deadline() (time.Time, bool) { return c.stop.Deadline(), !c.stop.Deadline().IsZero() }
+
+// Done implements context.Context. The channel is closed by Stop and at the deadline.
+func (c *Call) Done() <-chan struct{} { return c.stop.Done() }
+
+// Err implements context.Context. It is not nil after Done was closed.
+func (c *Call) Err() error { return c.stop.Err() }
+
+// Value implements context.Context.
+func (c *Call) Value(key any) any {
+	if _, ok := key.(callKey); ok {
+		return c
 	}
-	c.drainEnd.Store(&t)
+	return nil
 }
 
-// prepare makes c a run of m. The run has no deadline until begin.
+// callKey is the key under which a context that is derived from a Call finds the Call.
+type callKey struct{}
+
+// callOf returns the Call that a context is, or is derived from.
+func callOf(ctx context.Context) *Call {
+	if c, ok := ctx.(*Call); ok {
+		return c
+	}
+	c, _ := ctx.Value(callKey{}).(*Call)
+	return c
+}
+
+// guestContext returns the context for calling the guest's functions, which is usually the Call itself. If wazero watches
+// the context, the run needs a separate context: wazero may start its watching goroutine after the run has ended, when the
+// Call already belongs to another message.
+func (c *Call) guestContext() context.Context {
+	if c.run.m.program.code.Machine.ClosesOnDone {
+		return context.WithValue(c.run.scope.context(), callKey{}, c)
+	}
+	return c
+}
+
+// prepare makes c a run of the module, and connects the run's parts. The run has no deadline until watchdog.begin.
 func (c *Call) prepare(m *Module) {
-	if c.run.m != m { // the open calls of a worker read it
-		c.run.m = m
-	}
-	c.run.log.Begin((*logSource)(c), m.logs, m.scrub, m.cfg.Log)
+	r := &c.run
+	r.m = m
+	r.scope = (*messageScope)(c)
+	r.watchdog.c = c
+	r.ending.c = c
+	r.calls.c = c
+	r.refusals.c = c
+	r.recording.c = c
+	r.attributes.c = c
+	r.streams.c = c
+	c.beginLog()
 }
 
-// begin sets the deadline to d from now. Contexts and channels of an earlier deadline end, so nothing may still wait
-// for them.
-func (c *Call) begin(now time.Time, d time.Duration) {
-	c.run.deadline = now.Add(d)
-	c.run.slice = now
-	c.run.memoryChecked = now
-	c.alarm.reset()
-}
-
-// finish ends the run: from here on Stop has no effect. It returns the cause that Stop was given before, or "".
+// finish ends the run: Stop has no effect from here on, and the open calls are cancelled and awaited. finish returns the
+// cause of an earlier Stop, or "".
 func (c *Call) finish() abi.Cause {
-	if c.run.worker != nil { // its calls go on
-		return c.stopCause()
-	}
-	index := c.stopped.Swap(over)
-	c.alarm.release()
-	c.endCalls()
-	if index < uint32(len(stopCauses)) {
-		return stopCauses[index]
-	}
-	return ""
+	cause := c.stop.Finish()
+	c.run.calls.closeAll()
+	return cause
 }
 
-func (c *Call) logger() *slog.Logger {
-	if c.Logger != nil {
-		return c.Logger
-	}
-	return c.run.m.engine.logger
+// abort ends the run from within a host function, and does not return.
+func (c *Call) abort(cause abi.Cause, text string) {
+	c.run.ending.abort(abi.End{Cause: cause, Text: text})
 }
+
+// hasMessage is false while an instance starts, and while it does background work between messages.
+func (c *Call) hasMessage() bool { return !c.run.starting && c.run.scope.message() != nil }
+
+// isolated reports whether the guest must not reach the outside. That is so during a start whose memory all messages share.
+func (c *Call) isolated() bool { return c.run.starting && !c.run.m.kind.Background }
+
+func (c *Call) job() string { return cmp.Or(c.Job, c.run.m.cfg.Job) }
+
+func (c *Call) logger() *slog.Logger { return cmp.Or(c.Logger, c.run.m.engine.logger) }

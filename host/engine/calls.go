@@ -10,220 +10,253 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tetratelabs/wazero/api"
+
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/internal/capability"
 	"github.com/guesthand/guesthand/host/internal/durable/tape"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
-// A call's way is the same for every capability: its session admits it, the tape notes it or knows the answer, the session
-// makes it, and the guest accepts the answer.
+// calls makes a run's calls of capabilities. Every call takes the same steps: the capability's session admits the call, the
+// recording notes it or already knows its answer, the session performs it, and the guest accepts the answer.
+type calls struct {
+	c        *Call
+	sessions []session
+	// memory is charged for the bodies that sessions hold. Sessions end after the run has given up its instance, so the
+	// memory cannot be found through the instance.
+	memory *linearMemory
 
-// exchange is a call of a run. If the guest has only begun it, its id is a descriptor for WASI: poll_oneoff reports it as
-// readable when the answer is there, and fd_close cancels it.
+	open     []*exchange    // the calls that the guest has begun and not yet waited for
+	answered chan *exchange // receives each call whose goroutine has ended
+	lastID   uint32         // the id of the instance's latest call, or 0
+
+	lastAnswer    time.Time            // when the guest last got an answer
+	lastWaited    *capability.Exchange // the call of the latest call_wait
+	lastByStandIn *exchange            // the latest call that the StandIn has answered in the run's goroutine
+
+	// caller is the module that has called a capability's import, and importName is the name of that import.
+	caller     api.Module
+	importName string
+
+	computing *computing // nil until the guest calls "compute"
+}
+
+// exchange is one call with its answer. While the call is open, its id is also a file descriptor for WASI: poll_oneoff
+// reports the descriptor as readable when the answer has arrived, and fd_close cancels the call.
 type exchange struct {
 	tape.Exchange
 	session  capability.Session
 	author   author
 	standIn  StandIn            // answers in place of the session; usually nil
-	answer   Answer             // where its Answer points after a live call
-	cancel   context.CancelFunc // nil unless it has a goroutine
-	starved  bool               // the host had no memory for one of its bodies
-	accepted bool
+	answer   Answer             // the field Answer points here after a live call
+	cancel   context.CancelFunc // nil unless the call has a goroutine
+	hostFull bool               // the host had no memory for the body of the call or of its answer
+	accepted bool               // the guest has got the answer
 }
 
-// calls is the part of a run that belongs to its calls.
-type calls struct {
-	sessions []session
-	account  *linearMemory // counts what sessions hold; they end after the run has let go of its instance
-	open     []*exchange
-	answered chan *exchange       // gets each call that had a goroutine
-	lastID   uint32               // the latest that the instance got, or 0
-	waited   *capability.Exchange // by the latest call_wait
-	stepper  capability.Stepper   // has made the latest Tentative call
-	stoodIn  *exchange            // the latest one that the StandIn has answered in the run's goroutine
-
-	computing *computing // nil until the guest needs it
-}
-
+// session is one capability's state in a run.
 type session struct {
 	kind *capability.Kind
 	capability.Session
 }
 
-// session returns a capability's part in the run.
-func (c *Call) session(k *capability.Kind) capability.Session {
-	for _, s := range c.run.sessions {
+// session returns a capability's session, and begins the session when the run first needs it.
+func (cs *calls) session(k *capability.Kind) capability.Session {
+	for _, s := range cs.sessions {
 		if s.kind == k {
 			return s.Session
 		}
 	}
-	var run capability.Run = (*runner)(c)
-	if c.run.worker != nil {
-		run = workerRun{(*runner)(c)}
-	}
-	s := k.Begin(k, run, c.grant(k))
-	c.run.sessions = append(c.run.sessions, session{k, s})
+	s := k.Begin(k, cs.c.run.scope.capabilityRun(), cs.grant(k))
+	cs.sessions = append(cs.sessions, session{k, s})
 	return s
 }
 
-// admit returns the exchange for a call. If the call is refused, it has its Err.
-func (c *Call) admit(k *capability.Kind, op *capability.Op, call capability.Call, open bool) *exchange {
-	x := &exchange{session: c.session(k), author: c.takeAuthor()}
-	x.Call, x.Kind, x.Op = call, k, op
-	c.check()
-	if c.standsIn(k, op) {
-		x.standIn = c.StandIn
+// admit returns the exchange for a new call. If the call is refused, the exchange's Err is set. open is true if the guest
+// only begins the call, and waits for the answer later.
+func (cs *calls) admit(k *capability.Kind, op *capability.Op, call capability.Call, open bool) *exchange {
+	r := &cs.c.run
+	x := &exchange{session: cs.session(k), author: r.refusals.takeAuthor()}
+	x.Call = call
+	x.Kind = k
+	x.Op = op
+	r.watchdog.check()
+	if cs.usesStandIn(k, op) {
+		x.standIn = cs.c.StandIn
 	}
-	if c.sealed() && op.Optional {
+	if cs.c.isolated() && op.Optional {
 		x.Err = capability.ErrSkipped
 		return x
 	}
-	if c.sealed() && op.Effect != capability.Relays {
+	if cs.c.isolated() && op.Effect != capability.Relays {
 		x.Err = fmt.Errorf("%w while an instance starts", capability.ErrNotGranted)
-		c.run.refusal = refusal{capability.ErrNotGranted.Error(), `only with instances = "worker" can a module do that while it starts`}
+		r.refusals.explain(capability.ErrNotGranted.Error(), `only with instances = "worker" can a module do that while it starts`)
 		return x
 	}
-	if op.Concurrent || op.Effect == capability.Deferred { // with a quick call, the guest may save its state and give way
-		c.run.toldToStop = false
+	// A guest that was told to stop may still make quick calls, because it needs them to save its state.
+	if op.Concurrent || op.Effect == capability.Deferred {
+		r.output.toldToStop = false
 	}
-	if most := cmp.Or(k.MaxOpen, abi.MaxOpenRequests); open && c.openLike(k) >= most {
-		x.Err = fmt.Errorf("%w: a run can have %d requests at once; wait for one first", errTooManyOpen, most)
-	} else if x.Err = x.session.Admit(&x.Exchange.Exchange); errors.Is(x.Err, capability.ErrNotGranted) && x.standIn != nil {
-		x.Err = nil
-	}
-	if x.Err == nil && op.Optional && c.run.tape.Omits(&x.Call) {
-		x.Err = capability.ErrSkipped
-	}
+	x.Err = cs.permit(x, open)
 	if x.Err != nil {
-		c.tell(x)
+		cs.reportAnswer(x)
 		return x
 	}
-	if open || op.Concurrent { // journals contain ids, and another version of the guest may only begin this call
-		c.run.lastID = max(c.run.lastID, fdStderr) + 1
-		x.ID = c.run.lastID
+	// Journals contain the ids. So a call gets an id even if this guest waits at once: another version of the guest may
+	// only begin the same call.
+	if open || op.Concurrent {
+		cs.lastID = max(cs.lastID, fdStderr) + 1
+		x.ID = cs.lastID
 	}
 	return x
 }
 
-// openLike returns how many open calls count against the same limit as those of a capability.
-func (c *Call) openLike(k *capability.Kind) (n int) {
-	for _, x := range c.run.open {
-		if x.Kind == k || x.Kind.MaxOpen == 0 && k.MaxOpen == 0 {
+// permit returns the error with which a call is refused or skipped, or nil.
+func (cs *calls) permit(x *exchange, open bool) error {
+	limit := cmp.Or(x.Kind.MaxOpen, abi.MaxOpenRequests)
+	if open && cs.countOpen(x.Kind) >= limit {
+		return fmt.Errorf("%w: a run can have %d requests at once; wait for one first", errTooManyOpen, limit)
+	}
+	err := x.session.Admit(&x.Exchange.Exchange)
+	if errors.Is(err, capability.ErrNotGranted) && x.standIn != nil { // a stand-in needs no grant
+		err = nil
+	}
+	if err == nil && x.Op.Optional && cs.c.run.recording.omits(x) {
+		return capability.ErrSkipped
+	}
+	return err
+}
+
+// countOpen returns how many open calls count against a capability's limit. Capabilities without a limit of their own
+// share one.
+func (cs *calls) countOpen(k *capability.Kind) (n int) {
+	for _, x := range cs.open {
+		if x.Kind == k || (x.Kind.MaxOpen == 0 && k.MaxOpen == 0) {
 			n++
 		}
 	}
 	return n
 }
 
-// standsIn reports whether the StandIn answers the calls of an Op.
-func (c *Call) standsIn(k *capability.Kind, op *capability.Op) bool {
-	return c.StandIn != nil && op.Taped() && c.StandIn.Has(k.Name)
+// usesStandIn reports whether the StandIn answers the calls of an Op.
+func (cs *calls) usesStandIn(k *capability.Kind, op *capability.Op) bool {
+	return cs.c.StandIn != nil && op.Taped() && cs.c.StandIn.Has(k.Name)
 }
 
-// askStandIn returns the StandIn's answer. A guest that only asks again with a larger buffer does not use up another one.
-func (c *Call) askStandIn(x *exchange) (Answer, error) {
+// askStandIn returns the StandIn's answer. A guest that only repeats a call with a larger buffer gets the previous answer
+// again, so that the repetition does not use up the StandIn's next answer.
+func (cs *calls) askStandIn(x *exchange) (Answer, error) {
 	if !x.Op.Concurrent {
-		last := c.run.stoodIn
-		if c.run.stoodIn = x; last != nil && last.Cut && x.Op.Effect != capability.Writes && last.Same(&x.Call) {
+		last := cs.lastByStandIn
+		cs.lastByStandIn = x
+		if last != nil && last.Cut && x.Op.Effect != capability.Writes && last.Same(&x.Call) {
 			return last.answer, nil
 		}
 	}
 	return x.standIn.Answer(x.Kind.Name, &x.Call)
 }
 
-// ask notes an admitted call, and reports whether it has to be made.
-func (c *Call) ask(x *exchange) bool {
-	if t := c.run.tape; t != nil && x.Op.Taped() {
-		if x.Op.Tentative {
-			c.run.stepper = x.session.(capability.Stepper)
-		}
-		t.Ask(&x.Exchange)
-	}
-	return !x.Replayed
-}
-
 // do makes an admitted call and waits for its answer. If the run ends meanwhile, do does not return.
-func (c *Call) do(x *exchange) {
-	if x.Op.Effect == capability.Deferred { // it never waits, so it needs no context, and the guest's turn goes on
-		c.make(context.Background(), x)
-		c.accept(x)
+func (cs *calls) do(x *exchange) {
+	r := &cs.c.run
+	if x.Op.Effect == capability.Deferred { // such a call never waits, so it needs no context and no new time slice
+		cs.perform(context.Background(), x)
+		cs.accept(x)
 		return
 	}
-	if c.ask(x) {
+	if r.recording.noteCall(x) {
 		if x.Op.Concurrent {
-			c.waits()
+			cs.announceWait()
 		}
-		if c.make(c.context(), x); x.Err != nil { // if the end of the run is the cause, that is not the call's answer
-			c.resume()
+		cs.perform(r.scope.context(), x)
+		if x.Err != nil { // if the end of the run has caused the error, the error must not become the call's answer
+			r.watchdog.resume()
 		}
 	}
-	c.accept(x)
-	c.resume()
+	cs.accept(x)
+	r.watchdog.resume()
 }
 
-// make makes a call. It may run in its own goroutine.
-func (c *Call) make(ctx context.Context, x *exchange) {
+// perform lets the session or the StandIn answer a call. It may run in a goroutine of its own.
+func (cs *calls) perform(ctx context.Context, x *exchange) {
 	x.Reserve = func(size int) bool {
-		if x.starved = !c.run.account.holdBody(uint64(size)); !x.starved {
+		x.hostFull = !cs.memory.holdBody(uint64(size))
+		if !x.hostFull {
 			x.Held += uint64(size)
 		}
-		return !x.starved
+		return !x.hostFull
 	}
 	began := time.Now()
 	if x.standIn != nil {
-		x.answer, x.Err = c.askStandIn(x)
+		x.answer, x.Err = cs.askStandIn(x)
 	} else {
 		x.answer, x.Err = x.session.Do(ctx, &x.Exchange.Exchange)
 	}
-	if x.Took = time.Since(began); x.Err == nil {
-		if x.Answer = &x.answer; x.Op.Received != nil {
+	x.Took = time.Since(began)
+	if x.Err == nil {
+		x.Answer = &x.answer
+		if x.Op.Received != nil {
 			x.Op.Received(x.Answer)
 		}
 	}
-	c.observe(x, began)
+	cs.observe(x, began)
+}
+
+// observe tells the observers in the run's Input about a call that was really made.
+func (cs *calls) observe(x *exchange, began time.Time) {
+	c := cs.c
+	err := c.run.m.scrub.Err(x.Err) // the error may quote a server's answer, and spans show the error
+	c.inputMu.RLock()
+	defer c.inputMu.RUnlock()
+	if c.Observer != nil && x.Op.Taped() {
+		c.Observer.Called(x.Kind.Name, &x.Call, began, err)
+	}
+	notifyOnHTTP(&c.Input, x, began, err)
 }
 
 // start begins an admitted call. It returns when the call no longer needs the guest's memory.
-func (c *Call) start(x *exchange) {
+func (cs *calls) start(x *exchange) {
 	switch {
 	case !x.Op.Concurrent || x.Quick:
-		c.do(x)
+		cs.do(x)
 		x.Done = true
-	case c.ask(x):
-		c.makeAside(x)
+	case cs.c.run.recording.noteCall(x):
+		cs.performConcurrently(x)
 	}
-	c.run.open = append(c.run.open, x)
+	cs.open = append(cs.open, x)
 }
 
-// makeAside makes a call in a goroutine, for which finishCall waits.
-func (c *Call) makeAside(x *exchange) {
-	if c.run.answered == nil {
-		c.run.answered = make(chan *exchange, abi.MaxOpenRequests)
+// performConcurrently performs a call in a new goroutine. await waits for that goroutine.
+func (cs *calls) performConcurrently(x *exchange) {
+	if cs.answered == nil {
+		cs.answered = make(chan *exchange, abi.MaxOpenRequests)
 	}
-	answered, copied := c.run.answered, make(chan struct{})
+	m := cs.c.run.m
+	answered := cs.answered
+	copied := make(chan struct{})
 	x.Copied = sync.OnceFunc(func() { close(copied) })
-	ctx, cancel := context.WithCancel(c.context())
+	ctx, cancel := context.WithCancel(cs.c.run.scope.context())
 	x.cancel = cancel
 	go func() {
 		defer func() {
-			if p := recover(); p != nil { // a bug in the host, which Run would catch in the run's goroutine
-				c.run.m.engine.logger.Error("request panicked",
-					logkey.Job, c.run.m.cfg.Job, "panic", p, "stack", string(debug.Stack()))
-				x.Answer, x.Err = nil, fmt.Errorf("%w: host error", capability.ErrUnavailable)
+			if bug := recover(); bug != nil { // Module.Run only catches a panic of the run's own goroutine
+				m.engine.logger.Error("request panicked", logkey.Job, m.cfg.Job, "panic", bug, "stack", string(debug.Stack()))
+				x.Answer = nil
+				x.Err = fmt.Errorf("%w: host error", capability.ErrUnavailable)
 			}
 			cancel()
-			x.Copied() // a call that is refused has not done it
+			x.Copied() // a session that refuses the call has not called Copied
 			answered <- x
 		}()
 		growStack(-1)
-		c.make(ctx, x)
+		cs.perform(ctx, x)
 	}()
 	<-copied
 }
 
-// growStack gives a new goroutine the stack that a request needs. The runtime copies a stack frame by frame, so that
-// costs much less here than deep in net/http. With a negative index it does not touch the memory.
+// growStack gives a new goroutine the stack that a request needs. The Go runtime copies a growing stack frame by frame, so
+// growing costs much less here than deep in net/http. With a negative index, growStack does not touch the memory.
 //
 //go:noinline
 func growStack(i int) byte {
@@ -235,43 +268,31 @@ func growStack(i int) byte {
 }
 
 // accept gives the guest the answer to a call.
-func (c *Call) accept(x *exchange) {
+func (cs *calls) accept(x *exchange) {
 	if x.accepted {
 		return
 	}
 	x.accepted = true
-	if x.starved { // the guest would blame the other side, and a journal would repeat that
-		c.starve()
+	if x.hostFull { // the guest would blame the server for the error, and a journal would repeat the error in later runs
+		cs.c.run.watchdog.abortHostFull()
 	}
-	if t := c.run.tape; t != nil && x.Op.Taped() {
-		t.Answered(&x.Exchange)
-	}
-	c.tell(x)
+	cs.c.run.recording.noteAnswer(x)
+	cs.reportAnswer(x)
 }
 
-// tell lets the session know what the guest gets. The guest gets only the code of an error, so the run keeps the cause.
-func (c *Call) tell(x *exchange) {
+// reportAnswer tells the session which answer the guest gets. The guest gets only the code of an error, so reportAnswer
+// keeps the cause for the run's error text.
+func (cs *calls) reportAnswer(x *exchange) {
 	if x.Err != nil {
-		if answer, why := x.Kind.Explain(x.Err); why != "" {
-			c.run.refusal = refusal{answer, why}
-		}
-		switch r := x.Kind.RefusalOf(x.Err, c.grant(x.Kind) != nil); {
-		case errors.Is(x.Err, errTooManyOpen):
-		case x.Op.Piecewise: // the read of a connection serves whoever uses that next
-			c.refused(r)
-		default:
-			c.refusedTo(x.author, r)
-		}
+		cs.c.run.refusals.noteFailedCall(x, cs.grant(x.Kind) != nil)
 	}
-	if w := c.run.worker; w != nil && w.stopping {
-		w.lastCall = time.Now()
-	}
+	cs.lastAnswer = clock.now()
 	x.session.Answered(&x.Exchange.Exchange)
 }
 
-// openCall returns the open call with the given id, or nil.
-func (c *Call) openCall(id uint32) *exchange {
-	for _, x := range c.run.open {
+// find returns the open call with the given id, or nil.
+func (cs *calls) find(id uint32) *exchange {
+	for _, x := range cs.open {
 		if x.ID == id {
 			return x
 		}
@@ -279,118 +300,135 @@ func (c *Call) openCall(id uint32) *exchange {
 	return nil
 }
 
-// finishCall waits until an open call is over.
-func (c *Call) finishCall(x *tape.Exchange) {
+// await waits until an open call has its answer.
+func (cs *calls) await(x *tape.Exchange) {
 	for !x.Done && !x.Replayed {
-		c.waits()
-		(<-c.run.answered).Done = true
+		cs.announceWait()
+		(<-cs.answered).Done = true
 	}
 	x.Done = true
 }
 
-// closeCall waits until a call is over, and removes it from the open ones.
-func (c *Call) closeCall(x *exchange) {
-	c.finishCall(&x.Exchange)
-	c.run.open = slices.DeleteFunc(c.run.open, func(o *exchange) bool { return o == x })
+// close waits until a call has its answer, and removes the call from the open calls.
+func (cs *calls) close(x *exchange) {
+	cs.await(&x.Exchange)
+	cs.open = slices.DeleteFunc(cs.open, func(o *exchange) bool { return o == x })
 }
 
-// leave cancels a call whose answer the guest does not want.
-func (c *Call) leave(x *exchange) {
+// abandon cancels a call whose answer the guest does not want.
+func (cs *calls) abandon(x *exchange) {
 	if x.cancel != nil {
 		x.cancel()
 	}
-	c.closeCall(x)
-	c.release(&x.Exchange.Exchange)
-	if t := c.run.tape; t != nil && !x.accepted && x.Op.Taped() {
-		t.Left(&x.Exchange)
+	cs.close(x)
+	cs.releaseBodies(&x.Exchange.Exchange)
+	if !x.accepted {
+		cs.c.run.recording.noteAbandoned(x)
 	}
 }
 
-// release lets the run use the memory of an exchange for something else.
-func (c *Call) release(x *capability.Exchange) {
+// releaseBodies lets the run use the memory that a call has held for something else. x may be nil.
+func (cs *calls) releaseBodies(x *capability.Exchange) {
 	if x != nil && x.Held > 0 {
-		c.run.account.dropBody(x.Held)
+		cs.memory.dropBody(x.Held)
 		x.Held = 0
 	}
 }
 
-// finishWrites waits for the open calls that change something, because a success must not cut them off. If they
-// outlast the run, it does not succeed.
-func (c *Call) finishWrites() {
-	for _, x := range c.run.open {
-		if x.accepted || x.Replayed || x.Op.Effect != capability.Writes || !x.Op.Changes(&x.Call, c.run.m.cfg.Reads) {
+// awaitWrites waits for the open calls that change something outside, because a success must not cut them off. If such a
+// call outlasts the deadline, awaitWrites aborts the run.
+func (cs *calls) awaitWrites() {
+	r := &cs.c.run
+	for _, x := range cs.open {
+		if x.accepted || x.Replayed || !x.writes(r.m.cfg.Reads) {
 			continue
 		}
-		if c.finishCall(&x.Exchange); x.Err == nil {
+		cs.await(&x.Exchange)
+		if x.Err == nil {
 			continue
 		}
-		exited := c.run.ended // a command has, and check must be able to replace that end
-		c.run.ended = false
-		if x.starved {
-			c.starve()
+		// A command has already forced its end with proc_exit, and the checks below must be able to replace that end.
+		exited := r.ending.forced
+		r.ending.forced = false
+		if x.hostFull {
+			r.watchdog.abortHostFull()
 		}
-		if c.stopCause() == "" && time.Until(c.run.deadline) <= 0 {
-			c.abort(abi.Timeout, c.timeoutText()+"; the handler had returned, but its "+x.Name+" was not finished")
+		if cs.c.stop.Cause() == "" && r.watchdog.timeLeft() <= 0 {
+			cs.c.abort(abi.Timeout, r.watchdog.timeoutText()+"; the handler had returned, but its "+x.Name+" was not finished")
 		}
-		c.check()
-		c.run.ended = exited
+		r.watchdog.check()
+		r.ending.forced = exited
 		x.accepted = true
-		c.tell(x)
+		cs.reportAnswer(x)
 	}
 }
 
-// endCalls waits for the open calls at the end of a run, which has cancelled them.
-func (c *Call) endCalls() {
-	if p := c.run.computing; p != nil {
-		p.Close()
-		c.run.computing = nil
+// writes reports whether a call may change something outside. reads is Config.Reads.
+func (x *exchange) writes(reads []string) bool {
+	return x.Op.Effect == capability.Writes && x.Op.Changes(&x.Call, reads)
+}
+
+// closeAll waits for the open calls at the end of a run. The end of the run's context has already cancelled them.
+func (cs *calls) closeAll() {
+	if cs.computing != nil {
+		cs.computing.Close()
+		cs.computing = nil
 	}
-	for len(c.run.open) > 0 {
-		x := c.run.open[0]
-		if c.closeCall(x); x.Err != nil && !x.accepted {
+	for len(cs.open) > 0 {
+		x := cs.open[0]
+		cs.close(x)
+		if x.Err != nil && !x.accepted {
 			x.Err = capability.ErrLeft
-			c.tell(x)
+			cs.reportAnswer(x)
 		}
 	}
 }
 
-// shortWait is how long a guest may sleep and still keep what others wait for.
+// shortWait is how long a guest may sleep without giving up shared resources, such as a database connection.
 const shortWait = 10 * time.Millisecond
 
-// waits tells the sessions that the run is about to wait.
-func (c *Call) waits() {
-	for _, s := range c.run.sessions {
+// announceWait tells the sessions that the run is about to wait, so that they can give up shared resources meanwhile.
+func (cs *calls) announceWait() {
+	for _, s := range cs.sessions {
 		if h, ok := s.Session.(capability.Holder); ok {
 			h.Waits()
 		}
 	}
 }
 
-// endSessions tells the sessions how the guest has ended.
-func (c *Call) endSessions(inst *instance, end *abi.End) {
-	if c.run.m.reuse { // so that Kept tells sessions whether the memory lasts
-		c.run.instance = inst
-		defer func() { c.run.instance = nil }()
+// endSessions tells the sessions how the guest has ended. A session may change the end.
+func (cs *calls) endSessions(inst *instance, end *abi.End) {
+	if len(cs.sessions) == 0 {
+		return
 	}
-	for _, s := range c.run.sessions {
-		if h, ok := s.Session.(capability.Holder); ok && !h.Ends(end) && c.run.m.reuse {
-			why := "a message has left calls of " + s.kind.Name + " unfinished"
-			if spoiler, ok := h.(capability.Spoiler); ok {
-				why = spoiler.Spoiled()
-			}
-			inst.spoil(why)
+	sharesMemory := inst.m.kind.SharesMemory
+	if sharesMemory { // capabilityRun.Kept needs the instance, to tell the sessions that the guest's memory lasts
+		cs.c.run.instance = inst
+		defer func() { cs.c.run.instance = nil }()
+	}
+	for _, s := range cs.sessions {
+		h, ok := s.Session.(capability.Holder)
+		if !ok || h.Ends(end) || !sharesMemory {
+			continue
 		}
+		why := "a message has left calls of " + s.kind.Name + " unfinished"
+		if spoiler, ok := h.(capability.Spoiler); ok {
+			why = spoiler.Spoiled()
+		}
+		inst.noteLeftover(why)
 	}
 }
 
-// poll waits until poll_oneoff has an event to report. It returns true if that is the earliest clock's.
-func (c *Call) poll(p *tape.Poll) (due bool) {
-	for len(c.run.answered) > 0 {
-		(<-c.run.answered).Done = true
+// collectAnswers marks the calls whose goroutines have ended as done, without waiting.
+func (cs *calls) collectAnswers() {
+	for len(cs.answered) > 0 {
+		(<-cs.answered).Done = true
 	}
-	if w := c.run.worker; w != nil && w.awaitsBell(p) {
-		return w.poll(p)
-	}
+}
+
+// poll waits until poll_oneoff has an event to report. It returns true if the event is the earliest timer.
+func (cs *calls) poll(p *tape.Poll) (timerDue bool) {
+	cs.collectAnswers()
 	if p.Ready() {
 		return false
 	}
@@ -398,23 +436,23 @@ func (c *Call) poll(p *tape.Poll) (due bool) {
 		return true
 	}
 	if p.After < 0 || p.After >= shortWait {
-		c.waits()
+		cs.announceWait()
 	}
-	var clock <-chan time.Time
+	var due <-chan time.Time
 	if p.After > 0 {
 		timer := time.NewTimer(p.After)
 		defer timer.Stop()
-		clock = timer.C
+		due = timer.C
 	}
-	for !due && !p.Ready() {
+	for !timerDue && !p.Ready() {
 		select {
-		case x := <-c.run.answered:
+		case x := <-cs.answered:
 			x.Done = true
-		case <-clock:
-			due = true
-		case <-c.context().Done(): // calls have made it already; c.Done would start another timer
+		case <-due:
+			timerDue = true
+		case <-cs.c.run.scope.context().Done(): // open calls have made this context already; Call.Done would add a timer
 		}
-		c.resume()
+		cs.c.run.watchdog.resume()
 	}
-	return due
+	return timerDue
 }

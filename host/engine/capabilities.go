@@ -16,15 +16,15 @@ import (
 
 // Observer is told of each call that a run really makes.
 type Observer interface {
-	// Called may be called by several goroutines at once, but by none after Run has returned. It must not keep call, or read
-	// its Header and Body. call has an Answer unless there is an error.
+	// Called may be called by several goroutines at once, but by none after Run has returned. It must not keep the
+	// argument call, or read its Header and Body. That argument has an Answer unless err is set.
 	Called(capability string, call *OutsideCall, began time.Time, err error)
 }
 
-// Seat is a message's share of what its handler uses together with others, such as a database.
+// Seat is a message's lease on a resource that several handlers share, such as a connection to a database.
 type Seat = capability.Seat
 
-// StandIn answers calls in place of the outside, also if the handler lacks the grant.
+// StandIn answers a run's calls in place of real servers, as in a test. It does so even if the handler lacks the grant.
 type StandIn interface {
 	// Has reports whether the stand-in takes the calls of a capability.
 	Has(capability string) bool
@@ -32,8 +32,8 @@ type StandIn interface {
 	Answer(capability string, call *OutsideCall) (Answer, error)
 }
 
-// Capabilities returns the names of the capabilities whose calls have answers, and for each the errors that a StandIn can
-// return.
+// Capabilities returns the names of the capabilities whose calls have answers, and for each capability the errors that a
+// StandIn can return.
 func Capabilities() map[string][]error {
 	all := map[string][]error{}
 	for _, k := range builtin.All {
@@ -80,19 +80,6 @@ func ownerOf(name string) *capability.Kind {
 	return ownerInExtism[name]
 }
 
-// observe reports a call that was made.
-func (c *Call) observe(x *exchange, began time.Time) {
-	err := c.run.m.scrub.Err(x.Err)  // it may quote the other side, and spans show it
-	if w := c.run.worker; w != nil { // the call may outlast its message
-		w.mu.Lock()
-		defer w.mu.Unlock()
-	}
-	if c.Observer != nil && x.Op.Taped() {
-		c.Observer.Called(x.Kind.Name, &x.Call, began, err)
-	}
-	c.observeReleased(x, began, err)
-}
-
 // capabilityFuncs returns the functions of guesthand_v1 through which guests reach capabilities.
 func capabilityFuncs() []hostFunc {
 	funcs := []hostFunc{
@@ -106,85 +93,113 @@ func capabilityFuncs() []hostFunc {
 				params = append(params, i64)
 			}
 			funcs = append(funcs, hostFunc{im.Name, params, []api.ValueType{i32}, func(c *Call, mod api.Module, stack []uint64) {
-				c.run.caller, c.run.called = mod, im.Name
-				result(stack, im.Func(c.session(k), stack))
+				c.run.calls.caller = mod
+				c.run.calls.importName = im.Name
+				result(stack, im.Func(c.run.calls.session(k), stack))
 			}})
 		}
 	}
 	return funcs
 }
 
-// callStart begins a call of any capability, and returns its id.
+// callStart begins a call of any capability, and returns the call's id. It also handles the few calls that the engine
+// answers itself.
 func callStart(c *Call, mod api.Module, stack []uint64) {
 	name := c.slice(mod, "call_start", stack[0], stack[1])
 	target := c.slice(mod, "call_start", stack[2], stack[3])
 	body := c.slice(mod, "call_start", stack[4], stack[5])
 	switch string(name) {
 	case "inner":
-		result(stack, c.innerCall(mod, stack[6], uint32(stack[4]), uint32(stack[5])))
+		result(stack, innerCall(c, mod, stack[6], uint32(stack[4]), uint32(stack[5])))
 		return
 	case "compute":
-		result(stack, c.compute(target, body))
+		result(stack, compute(c, target, body))
 		return
 	case "run_strict":
-		c.run.strict = !c.run.starting
+		c.run.refusals.strict = !c.run.starting
 		result(stack, noticeID)
 		return
 	case "run_keep_sends":
-		c.run.keepSends = !c.run.starting
+		c.run.output.keepSends = !c.run.starting
 		result(stack, noticeID)
 		return
 	case "run_side":
-		result(stack, c.takeSide(target))
+		result(stack, setSide(c, target))
 		return
 	case "run_progress":
-		result(stack, c.takeProgress(target, body))
+		result(stack, reportProgress(c, target, body))
 		return
 	case "run_sync":
-		result(stack, c.syncFile(uint32(stack[6])))
+		result(stack, syncFile(c, uint32(stack[6])))
 		return
 	case "run_refused":
-		result(stack, c.guestRefused(target, body))
+		result(stack, c.run.refusals.noteFromGuest(target, body))
 		return
 	}
 	if len(name) == 0 || len(name)+len(target) > capability.MaxHead {
-		c.run.refusal = refusal{"malformed", "a call needs a name, which has at most " + sizeText(capability.MaxHead) + " with its target"}
+		c.run.refusals.explain(malformed, "a call needs a name, which has at most "+sizeText(capability.MaxHead)+" with its target")
 		result(stack, abi.ErrMalformed)
 		return
 	}
-	c.charge(len(name))
+	c.run.watchdog.charge(len(name))
 	k, op := builtin.Named(string(name))
 	if op == nil {
-		c.run.refusal = refusal{"malformed", fmt.Sprintf("this host has no call %.100q; a newer one may", name)}
+		c.run.refusals.explain(malformed, fmt.Sprintf("this host has no call %.100q; a newer one may", name))
 		result(stack, abi.ErrMalformed)
 		return
 	}
 	call := capability.Call{Name: op.Name, Target: string(target), Body: body, TTL: capability.Milliseconds(int64(stack[6]))}
-	id, err := (*runner)(c).Start(k, op, call)
-	if result(stack, int32(id)); err != nil {
+	id, err := (*capabilityRun)(c).Start(k, op, call)
+	if err != nil {
 		result(stack, k.Known(err).Code)
+		return
 	}
+	result(stack, int32(id))
 }
 
-// callWait waits for the answer to a call, copies as much as fits, and returns its full size. The guest can ask again until
-// it waits for another call.
+// noticeID is the id of every call whose name begins with "run_". Such a call only tells the host something, and has no
+// answer. Like computeID, this id never appears in a journal.
+const noticeID = 2
+
+// sides are the targets of "run_side".
+var sides = map[string]capability.Side{
+	"":           capability.UnknownSide,
+	"message":    capability.ForMessage,
+	"background": capability.InBackground,
+}
+
+// setSide handles "run_side", with which a guest says for whom it makes its next calls. It returns the result of call_start.
+func setSide(c *Call, target []byte) int32 {
+	c.run.watchdog.charge(len(target))
+	side, ok := sides[string(target)]
+	if !ok || !c.run.scope.setSide(side) {
+		c.run.refusals.explain(malformed, "run_side is for worker instances, and its target is message, background or empty")
+		return abi.ErrMalformed
+	}
+	return noticeID
+}
+
+// callWait waits for the answer to a call, copies as much as fits, and returns its full size. The guest can
+// read the same answer again, with a larger buffer, until it waits for another call.
 func callWait(c *Call, mod api.Module, stack []uint64) {
-	id, dst := uint32(stack[0]), c.slice(mod, "call_wait", stack[1], stack[2])
-	if id == computeID && c.run.computing != nil {
-		result(stack, c.run.computing.fill(dst))
+	id := uint32(stack[0])
+	dst := c.slice(mod, "call_wait", stack[1], stack[2])
+	if id == computeID && c.run.calls.computing != nil {
+		result(stack, c.run.calls.computing.fill(dst))
 		return
 	}
 	if id == noticeID {
 		result(stack, 0)
 		return
 	}
-	if x := c.openCall(id); x != nil && x.Op.Name != "" { // others have answers of their own form
-		c.run.waited = (*runner)(c).Wait(x.Kind, id, c.run.waited)
+	// The answers of an Op without a name have another format, and are read through the capability's own imports.
+	if x := c.run.calls.find(id); x != nil && x.Op.Name != "" {
+		c.run.calls.lastWaited = (*capabilityRun)(c).Wait(x.Kind, id, c.run.calls.lastWaited)
 	}
-	if c.run.waited == nil || c.run.waited.ID != id {
+	if c.run.calls.lastWaited == nil || c.run.calls.lastWaited.ID != id {
 		result(stack, abi.ErrAbsent)
 		return
 	}
-	c.charge(len(dst))
-	result(stack, c.run.waited.Fill(dst))
+	c.run.watchdog.charge(len(dst))
+	result(stack, c.run.calls.lastWaited.Fill(dst))
 }

@@ -21,3 +21,9 @@ func (q *quickClock) now() time.Time {
 	q.base.Store(&now)
 	return now
 }
+
+// clockStart is the zero of the guests' monotonic clock.
+var clockStart = time.Now()
+
+// nanotime returns the host's monotonic clock, in ns. It is never 0, because Go guests treat 0 as a broken clock.
+func nanotime() int64 { return int64(time.Since(clockStart)) + 1 }

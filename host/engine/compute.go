@@ -7,10 +7,12 @@ import (
 	"github.com/guesthand/guesthand/host/engine/internal/bulk"
 )
 
-// computeID is the id of every call of "compute". It takes none of the other ids, because journals contain those.
+// computeID is the id of every call of "compute". These calls must not use up the ids of other calls, because journals
+// contain those ids.
 const computeID = 1
 
-// computing is the part of a run that belongs to the call "compute". It is the bulk.Run.
+// computing is a run's state for the call "compute", with which scripts let the host hash, encrypt and compress. It
+// implements bulk.Run.
 type computing struct {
 	*bulk.Worker
 	c      *Call
@@ -18,27 +20,27 @@ type computing struct {
 	answer []byte
 }
 
-func (p *computing) Yield() { p.c.yield() }
+func (p *computing) Yield() { p.c.run.watchdog.yield() }
 
 func (p *computing) Hold(total int) {
 	switch r := &p.c.run; {
-	case r.starting || total == p.held: // a start has no account, only the Worker's limit
+	case r.starting || total == p.held: // during a start, only the limit of the bulk.Worker applies
 		return
 	case total < p.held:
-		r.account.dropBody(uint64(p.held - total))
-	case !r.account.holdBody(uint64(total - p.held)):
-		p.c.starve()
+		r.calls.memory.dropBody(uint64(p.held - total))
+	case !r.calls.memory.holdBody(uint64(total - p.held)):
+		r.watchdog.abortHostFull()
 	}
 	p.held = total
 }
 
-// compute returns the result of call_start. After an error, the answer is its text.
-func (c *Call) compute(request, body []byte) int32 {
-	p := c.run.computing
+// compute handles the call "compute", and returns the result of call_start. After an error, the answer is the error's text.
+func compute(c *Call, request, body []byte) int32 {
+	p := c.run.calls.computing
 	if p == nil {
 		p = &computing{c: c}
 		p.Worker = bulk.New(p, int(min(c.run.m.cfg.Memory, math.MaxInt32)))
-		c.run.computing = p
+		c.run.calls.computing = p
 	}
 	p.answer = nil
 	answer, err := p.Do(request, body)

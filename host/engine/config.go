@@ -9,45 +9,44 @@ import (
 	"github.com/guesthand/guesthand/host/internal/base/bytesize"
 )
 
-// Config holds one handler's settings for the engine. A zero value means the default, which the comment of each
-// field names first or after the unit.
+// Config holds one handler's settings for the engine. A zero value means the default.
 type Config struct {
 	Job       string
-	Memory    uint64            // bytes, 64 MiB; rounded down to whole 64 KiB pages
-	Timeout   time.Duration     // 30 s, without the start of an instance
-	Result    int               // bytes, 1 MiB
-	ErrorText int               // bytes, 16 KiB; longer text is cut
-	Log       int               // bytes of log text per run, 256 KiB; the rest is dropped
-	CallDepth int               // nested guest calls, 10000
-	Instances Instances         // Fresh; Reuse for JavaScript that the first release built
-	Recycle   int               // runs of one reused instance, 10000
-	Values    map[string]string // config.NAME
-	Secrets   map[string]string // secret.NAME; never logged
+	Memory    uint64            // the limit of an instance in bytes, default 64 MiB; rounded down to whole 64 KiB pages
+	Timeout   time.Duration     // the limit of a run, without the start of an instance; default 30 s
+	Result    int               // the limit of a run's output in bytes; default 1 MiB
+	ErrorText int               // an error text is cut after this many bytes; default 16 KiB
+	Log       int               // a run's log text beyond this many bytes is dropped; default 256 KiB
+	CallDepth int               // the limit of nested calls in the guest; default 10000
+	Instances Instances         // default Fresh, but Reuse for JavaScript that the first release built
+	Recycle   int               // an instance is replaced after this many runs; default 10000
+	Values    map[string]string // the guest reads these as the attributes config.NAME
+	Secrets   map[string]string // the guest reads these as the attributes secret.NAME; they are never logged
 	Hidden    map[string]string // further secrets, which the guest is not given but may meet in an answer
 	Function  string            // the entry function of an Extism plug-in; "": the only one it exports
 	Send      []string          // queues that message_send may name
-	Sends     int               // messages per run, 10000
-	SendBytes int               // bytes of heads and bodies per run, 16 MiB
-	KVBytes   int64             // size limit of the bucket, keys and values; 0: only the bucket knows it
+	Sends     int               // how many messages a run may send; default 10000
+	SendBytes int               // the limit of those messages' heads and bodies in bytes; default 16 MiB
+	KVBytes   int64             // the bucket's limit for keys and values in bytes; 0 if only the bucket knows it
 	HTTP      HTTP              // makes the handler's requests; nil: HTTP is not granted
-	HTTPCalls int               // requests per run, 10000
-	Origin    *Origin           // needed for runs with a tape; nil: the real time and new random numbers
+	HTTPCalls int               // how many requests a run may make; default 10000
+	Origin    *Origin           // the time and seed of every start, for repeatable runs; nil: real ones
 	Reads     []string          // URLs whose requests change nothing, whatever their method; for durable runs
-	Durable   bool              // the handler is; only a replay needs to be told
+	Durable   bool              // the handler is durable; only a replay, which has no journal, needs to be told
 	// Grants has the settings of the capabilities that have no field above, by their keys.
 	Grants map[string]drivers.Settings
 
-	// Home is for Worker instances.
+	// Home has what Worker instances use between messages.
 	Home Home
 
 	// SecretsAtStart lets an instance read Secrets while it starts, so they may become part of its image.
 	SecretsAtStart bool
 	// RandomAtStart names the packages and lines whose random numbers from the start all messages may share. While it is
-	// nil, durable runs find the random numbers that they would find on the hosts that do not know it.
+	// nil, a durable run gets the same random numbers as on older hosts, which do not know this setting.
 	RandomAtStart []string
-	// StartTimeout limits the start of an instance; 30 s.
+	// StartTimeout limits the start of an instance; default 30 s.
 	StartTimeout time.Duration
-	// CompileMemory (bytes, 2 GiB) and CompileTime (processor time, 2 min) limit the process of
+	// CompileMemory (bytes, default 2 GiB) and CompileTime (processor time, default 2 min) limit the process of
 	// Options.Compiler that compiles this module.
 	CompileMemory uint64
 	CompileTime   time.Duration
@@ -82,5 +81,10 @@ func setDefault[T int | time.Duration](v *T, d T) {
 	}
 }
 
-// sizeText writes a size as the configuration does.
+// sizeText formats a number of bytes in the notation of the configuration file.
 func sizeText(n uint64) string { return bytesize.Text(n) }
+
+// memoryText is the error text of a run that has reached the handler's memory limit.
+func (c *Config) memoryText() string {
+	return "memory limit of " + sizeText(c.Memory) + " reached (memory)"
+}

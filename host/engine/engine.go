@@ -9,9 +9,10 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"math"
+	"slices"
 	"sync"
-	"sync/atomic"
 
 	"github.com/tetratelabs/wazero"
 
@@ -31,10 +32,8 @@ type Engine struct {
 	codes     *compile.Store
 	compilers *compile.Processes
 	budget    *budget.Budget
+	gate      *memoryGate
 	sampler   profile.Sampler
-	waiting   atomic.Int64  // runs that wait for memory
-	freed     chan struct{} // wakes one of them
-	overdue   atomic.Int64  // runs that were first in line for overdueAfter; all others give way to them
 
 	mu      sync.Mutex
 	closed  bool
@@ -54,9 +53,9 @@ func New(o Options) (*Engine, error) {
 		logger:    logger,
 		compilers: compile.NewProcesses(o.Compiler, cache, logger),
 		budget:    budget.New(o.Memory, logger),
-		freed:     make(chan struct{}),
 		modules:   map[*Module]struct{}{},
 	}
+	e.gate = &memoryGate{budget: e.budget, closeIdle: e.closeIdle, freed: make(chan struct{})}
 	host := compile.Host{Modules: hostModules, Build: hostModule}
 	if o.Profile {
 		host.Listener = &e.sampler
@@ -65,7 +64,7 @@ func New(o Options) (*Engine, error) {
 	if e.codes, err = compile.NewStore(host, cache, logger); err != nil {
 		return nil, err
 	}
-	delete(e.codes.Metered.Imports, rewrite.InnerImports) // it is not for guests
+	delete(e.codes.Metered.Imports, rewrite.InnerImports) // only inner modules may import it
 	return e, nil
 }
 
@@ -82,7 +81,7 @@ func (e *Engine) Close(ctx context.Context) error {
 	}
 	for _, m := range open {
 		select {
-		case <-m.gone:
+		case <-m.pool.released:
 		case <-ctx.Done():
 			return fmt.Errorf("close engine: runs still in flight: %w", ctx.Err())
 		}
@@ -99,7 +98,8 @@ func (e *Engine) Inspect(wasm []byte) (ModuleInfo, error) {
 	if err != nil {
 		return info, err
 	}
-	if limit := (Config{}).withDefaults().Memory; info.MinMemory > limit {
+	limit := Config{}.withDefaults().Memory
+	if info.MinMemory > limit {
 		info.Warning = fmt.Sprintf("the module needs %s of memory to start, and the limit is %s by default: "+
 			"raise memory under [handlers.JOB]", sizeText(info.MinMemory), sizeText(limit))
 	}
@@ -160,8 +160,7 @@ func (e *Engine) load(ctx context.Context, wasm []byte, cfg Config, level rewrit
 		e.logger.Warn("plugin may not do what its author intends", logkey.Job, cfg.Job, "warning", info.Warning)
 	}
 	cfg.Instances = cmp.Or(cfg.Instances, info.Instances)
-	m := newModule(e, withLambdaVariables(cfg, l.Sections), l, info, c)
-	m.inner = carried
+	m := newModule(e, withLambdaVariables(cfg, l.Sections), newProgram(l, &info, c, carried), info)
 	e.mu.Lock()
 	closed := e.closed
 	if !closed {
@@ -169,11 +168,33 @@ func (e *Engine) load(ctx context.Context, wasm []byte, cfg Config, level rewrit
 	}
 	e.mu.Unlock()
 	if closed {
-		e.codes.Release(c)
-		e.innerLoader().Release(carried)
+		e.unload(m)
 		return nil, compile.ErrClosed
 	}
 	return m, nil
+}
+
+// unload gives up a module's compiled code, and forgets the module.
+func (e *Engine) unload(m *Module) {
+	e.codes.Release(m.program.code)
+	e.innerLoader().Release(m.program.inner)
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	delete(e.modules, m)
+}
+
+// loaded returns the modules that are not yet released.
+func (e *Engine) loaded() []*Module {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return slices.Collect(maps.Keys(e.modules))
+}
+
+// closeIdle closes the idle instances of all modules.
+func (e *Engine) closeIdle() {
+	for _, m := range e.loaded() {
+		m.pool.closeAllIdle()
+	}
 }
 
 // examine reads a module and makes all checks that need no compilation. After an error, info has what was found so far.
@@ -214,7 +235,7 @@ func describe(wasm []byte, l *check.Module) ModuleInfo {
 	return info
 }
 
-// refused returns a refusal as a *RefusedError, and any other error or nil as it is.
+// refused converts a *check.Refusal to the public *RefusedError. It returns any other error, or nil, unchanged.
 func refused(err error) error {
 	if r, ok := errors.AsType[*check.Refusal](err); ok {
 		return &RefusedError{Reason: r.Reason, Temporary: r.Temporary, causeTag: r.Tag}
@@ -226,7 +247,8 @@ func refused(err error) error {
 // after another, until in ends. The process should then exit, even if a module is still being compiled.
 func ServeCompiler(in io.Reader, out io.Writer) error { return compile.Serve(in, out, loadOnce) }
 
-// loadOnce loads a module as the host will. It ignores errors: the host will find and log them.
+// loadOnce loads a module in a compiler process, in the same way as the host will. It ignores errors, because the host
+// meets the same errors and logs them.
 func loadOnce(core []byte, dir string, s compile.Settings) {
 	e, err := New(Options{CacheDir: dir, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {

@@ -25,18 +25,18 @@ func NotUnderstood(e *Engine) {
 
 // Running returns the number of m's runs in flight.
 func Running(m *Module) int {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.running
+	m.pool.mu.Lock()
+	defer m.pool.mu.Unlock()
+	return m.pool.users
 }
 
 // WithoutCode calls run while m lacks its code, so that making an instance panics. It returns the memory that e has
 // reserved for instances afterwards.
 func WithoutCode(e *Engine, m *Module, run func()) (reserved uint64) {
-	code := m.code
-	m.code = nil
+	code := m.program.code
+	m.program.code = nil
 	run()
-	m.code = code
+	m.program.code = code
 	return e.budget.Reserved()
 }
 
@@ -60,12 +60,12 @@ func CacheEntries(e *Engine) []string {
 
 // Kept returns the memory of every idle instance, including the blocks of its Extism kernel.
 func Kept(m *Module) [][]byte {
-	m.mu.Lock()
-	defer m.mu.Unlock()
+	m.pool.mu.Lock()
+	defer m.pool.mu.Unlock()
 	var kept [][]byte
-	for _, inst := range m.idle {
-		if inst.over != nil {
-			kept = append(kept, inst.over.Bytes())
+	for _, inst := range m.pool.idle {
+		if inst.overlay != nil {
+			kept = append(kept, inst.overlay.Bytes())
 		}
 		if inst.kernel != nil {
 			kept = append(kept, inst.kernel.Bytes())
@@ -102,19 +102,19 @@ func Compiling(e *Engine) (done func()) {
 
 // Written returns how many bytes of memory the last run of an idle instance changed, or 0 if that is unknown.
 func Written(m *Module) uint64 {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if len(m.idle) == 0 || m.idle[0].over == nil {
+	m.pool.mu.Lock()
+	defer m.pool.mu.Unlock()
+	if len(m.pool.idle) == 0 || m.pool.idle[0].overlay == nil {
 		return 0
 	}
-	return m.idle[0].over.Written()
+	return m.pool.idle[0].overlay.Written()
 }
 
 // Need returns how many bytes the next run of m reserves.
-func Need(m *Module) uint64 { return m.need.Load() }
+func Need(m *Module) uint64 { return m.memory.estimate.Load() }
 
 // Waiting returns the number of runs that wait for memory.
-func Waiting(e *Engine) int { return int(e.waiting.Load()) }
+func Waiting(e *Engine) int { return int(e.gate.waiting.Load()) }
 
 // SetFree makes e believe that the machine has only so many bytes for it.
 func SetFree(e *Engine, size uint64) { e.budget.Most = size }
@@ -129,4 +129,17 @@ func Used() uint64 {
 }
 
 // Learn makes m believe that a run needed so many bytes.
-func Learn(m *Module, cost uint64) { m.learn(cost) }
+func Learn(m *Module, cost uint64) { m.memory.recordUsage(cost) }
+
+// Reserved returns the memory that e has reserved for instances.
+func Reserved(e *Engine) uint64 { return e.budget.Reserved() }
+
+// AwaitRelease waits until a closed module has stopped all its instances.
+func AwaitRelease(m *Module) { <-m.pool.released }
+
+// Idle returns the number of m's idle instances.
+func Idle(m *Module) int {
+	m.pool.mu.Lock()
+	defer m.pool.mu.Unlock()
+	return len(m.pool.idle)
+}

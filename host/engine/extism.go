@@ -28,7 +28,7 @@ type kernel struct {
 	inputMade          bool
 	output, outputSize uint64
 	failure            uint64 // the block with the error text
-	status             int32  // of the last response
+	status             int32  // the HTTP status of the last response
 
 	// vars live as long as the instance.
 	vars map[string][]byte
@@ -47,19 +47,21 @@ func (k *kernel) begin(first bool, payload int) {
 	if !first {
 		k.Reset()
 	}
-	k.input, k.inputLength = 0, uint64(payload)
+	k.input = 0
+	k.inputLength = uint64(payload)
 	k.inputMade = false
-	k.output, k.outputSize = 0, 0
+	k.output = 0
+	k.outputSize = 0
 	k.failure = 0
 	k.status = 0
 }
 
-// blank reports whether the kernel keeps nothing.
+// blank reports whether the kernel has no blocks, no variables and no error.
 func (k *kernel) blank() bool {
 	return k.Blank() && len(k.vars) == 0 && k.failure == 0
 }
 
-// restart makes the kernel blank.
+// restart drops all blocks and variables.
 func (k *kernel) restart() {
 	clear(k.vars)
 	k.Reserved = 0
@@ -116,8 +118,8 @@ func extismLength(c *Call, _ api.Module, stack []uint64) {
 	stack[0] = c.run.kernel.Length(stack[0])
 }
 
-// extismLoad8 returns 0 outside the memory, as Extism does. Loading eight bytes outside is a trap, also as in
-// Extism.
+// extismLoad8 returns 0 outside the memory, as Extism does. In contrast, extismLoad64 traps outside the
+// memory, also as in Extism.
 func extismLoad8(c *Call, _ api.Module, stack []uint64) {
 	b, ok := c.run.kernel.Slice(stack[0], 1)
 	stack[0] = 0
@@ -135,18 +137,18 @@ func extismStore8(c *Call, _ api.Module, stack []uint64) {
 func extismLoad64(c *Call, _ api.Module, stack []uint64) {
 	v, ok := c.run.kernel.Load64(stack[0])
 	if !ok {
-		c.outside("load_u64")
+		abortOutOfBounds(c, "load_u64")
 	}
 	stack[0] = v
 }
 
 func extismStore64(c *Call, _ api.Module, stack []uint64) {
 	if !c.run.kernel.Store64(stack[0], stack[1]) {
-		c.outside("store_u64")
+		abortOutOfBounds(c, "store_u64")
 	}
 }
 
-func (c *Call) outside(what string) {
+func abortOutOfBounds(c *Call, what string) {
 	c.abort(abi.Trap, "trap: out of bounds memory access in "+what)
 }
 
@@ -156,14 +158,13 @@ func extismMemoryBytes(c *Call, _ api.Module, stack []uint64) {
 
 func extismReset(c *Call, _ api.Module, _ []uint64) {
 	k := c.run.kernel
-	c.charge(len(k.Bytes()))
+	c.run.watchdog.charge(len(k.Bytes()))
 	k.begin(false, 0)
 }
 
-// inputOf returns the input: the payload, or the block that the payload was copied to. While an instance starts,
+// inputBytes returns the input: the payload, or the block that the payload was copied to. While an instance starts,
 // the input is empty.
-func (c *Call) inputOf() []byte {
-	k := c.run.kernel
+func (k *kernel) inputBytes(c *Call) []byte {
 	switch {
 	case c.run.starting:
 		return nil
@@ -175,20 +176,21 @@ func (c *Call) inputOf() []byte {
 }
 
 func extismInputLength(c *Call, _ api.Module, stack []uint64) {
-	stack[0] = uint64(len(c.inputOf()))
+	stack[0] = uint64(len(c.run.kernel.inputBytes(c)))
 }
 
 func extismInputOffset(c *Call, _ api.Module, stack []uint64) {
 	k := c.run.kernel
 	if !k.inputMade && !c.run.starting {
-		k.input = c.give(c.inputOf())
+		k.input = k.give(c, k.inputBytes(c))
 		k.inputMade = true
 	}
 	stack[0] = k.input
 }
 
 func extismInputLoad8(c *Call, _ api.Module, stack []uint64) {
-	input, at := c.inputOf(), stack[0]
+	input := c.run.kernel.inputBytes(c)
+	at := stack[0]
 	stack[0] = 0
 	if at < uint64(len(input)) {
 		stack[0] = uint64(input[at])
@@ -198,7 +200,8 @@ func extismInputLoad8(c *Call, _ api.Module, stack []uint64) {
 // extismInputLoad64 returns zeros for bytes after the end of the input, because some SDKs read the last bytes
 // this way.
 func extismInputLoad64(c *Call, _ api.Module, stack []uint64) {
-	input, at := c.inputOf(), stack[0]
+	input := c.run.kernel.inputBytes(c)
+	at := stack[0]
 	stack[0] = 0
 	if at < uint64(len(input)) {
 		input = input[at:]
@@ -215,7 +218,8 @@ func extismInputLoad64(c *Call, _ api.Module, stack []uint64) {
 func extismInputSet(c *Call, _ api.Module, stack []uint64) {
 	k := c.run.kernel
 	if _, ok := k.Slice(stack[0], stack[1]); ok && !c.run.starting {
-		k.input, k.inputLength = stack[0], stack[1]
+		k.input = stack[0]
+		k.inputLength = stack[1]
 		k.inputMade = true
 	}
 }
@@ -230,7 +234,8 @@ func extismOutputSet(c *Call, _ api.Module, stack []uint64) {
 	if limit := c.run.m.cfg.Result; stack[1] > uint64(limit) {
 		c.abort(abi.Limit, fmt.Sprintf("result limit of %s exceeded", sizeText(uint64(limit))))
 	}
-	k.output, k.outputSize = stack[0], stack[1]
+	k.output = stack[0]
+	k.outputSize = stack[1]
 }
 
 func extismOutputOffset(c *Call, _ api.Module, stack []uint64) { stack[0] = c.run.kernel.output }
@@ -246,81 +251,80 @@ func extismErrorSet(c *Call, _ api.Module, stack []uint64) {
 
 func extismErrorGet(c *Call, _ api.Module, stack []uint64) { stack[0] = c.run.kernel.failure }
 
-// collect copies the output and the error text out of the kernel after the guest has returned.
-func (c *Call) collect() {
-	k := c.run.kernel
+// collect copies the output and the error text out of the kernel after the guest has returned. k may be nil.
+func (k *kernel) collect(c *Call) {
 	if k == nil {
 		return
 	}
 	if b, ok := k.Slice(k.output, k.outputSize); ok && len(b) > 0 {
-		c.run.output = bytes.Clone(b)
+		c.run.output.result = bytes.Clone(b)
 	}
 	if b := k.Block(k.failure); len(b) > 0 {
-		c.run.errorText = c.shown(b, c.run.m.cfg.ErrorText)
+		c.run.output.errorText = c.run.m.publishable(b, c.run.m.cfg.ErrorText)
 	}
 }
 
 // give puts bytes into a new block for the guest. If the memory limit is reached, it ends the run, because the
 // guest could not distinguish a missing block from a missing value.
-func (c *Call) give(b []byte) uint64 {
-	c.charge(len(b))
-	at, ok := c.run.kernel.Put(b)
+func (k *kernel) give(c *Call, b []byte) uint64 {
+	c.run.watchdog.charge(len(b))
+	at, ok := k.Put(b)
 	if !ok {
-		c.abort(abi.Memory, c.run.m.memoryText())
+		c.abort(abi.Memory, c.run.m.cfg.memoryText())
 	}
 	return at
 }
 
-// text returns the block that a call refers to, or nothing if there is no such block. An offset beyond the
+// block returns the block at an offset that the guest has passed, or nothing if there is no such block. An offset beyond the
 // memory is a trap.
-func (c *Call) text(what string, at uint64) []byte {
-	k := c.run.kernel
+func (k *kernel) block(c *Call, what string, at uint64) []byte {
 	if at > max(k.Size(), pageSize) {
-		c.outside(what)
+		abortOutOfBounds(c, what)
 	}
 	return k.Block(at)
 }
 
 func extismConfigGet(c *Call, _ api.Module, stack []uint64) {
-	name := c.text("config_get", stack[0])
-	c.charge(len(name))
-	value, ok := c.setting(name)
+	name := c.run.kernel.block(c, "config_get", stack[0])
+	c.run.watchdog.charge(len(name))
+	value, ok := extismSetting(c, name)
 	stack[0] = 0
 	if ok {
-		stack[0] = c.give([]byte(value))
+		stack[0] = c.run.kernel.give(c, []byte(value))
 	}
 }
 
-// setting returns a value of a plug-in's configuration: the handler's own settings under their bare names, and
+// extismSetting returns a value of a plug-in's configuration: the handler's own settings under their bare names, and
 // every attribute. The handler's settings win.
-func (c *Call) setting(name []byte) (string, bool) {
-	if value, ok := c.config(name); ok {
+func extismSetting(c *Call, name []byte) (string, bool) {
+	if value, ok := c.run.recording.setting(name); ok {
 		return value, true
 	}
-	value, ok, known := c.handlerAttribute(name)
+	value, ok, known := c.run.attributes.ofHandler(name)
 	if known || c.run.starting {
 		return value, ok
 	}
-	return c.messageAttribute(name)
+	return c.run.attributes.ofMessage(name)
 }
 
 func extismVarGet(c *Call, _ api.Module, stack []uint64) {
 	k := c.run.kernel
-	name := c.text("var_get", stack[0])
-	c.charge(len(name))
+	name := k.block(c, "var_get", stack[0])
+	c.run.watchdog.charge(len(name))
 	value, ok := k.vars[string(name)]
 	k.Release(stack[0])
 	stack[0] = 0
 	if ok {
-		stack[0] = c.give(value)
+		stack[0] = k.give(c, value)
 	}
 }
 
 // extismVarSet stores a value for this instance. Without a value block it deletes the variable.
 func extismVarSet(c *Call, _ api.Module, stack []uint64) {
 	k := c.run.kernel
-	block, value := c.text("var_set", stack[0]), c.text("var_set", stack[1])
-	c.charge(len(block) + len(value))
+	block := k.block(c, "var_set", stack[0])
+	value := k.block(c, "var_set", stack[1])
+	c.run.watchdog.charge(len(block) + len(value))
 	if len(block) > maxVars {
 		c.abort(abi.Limit, varsText)
 	}
@@ -340,7 +344,7 @@ func extismVarSet(c *Call, _ api.Module, stack []uint64) {
 		c.abort(abi.Limit, varsText)
 	}
 	if !k.Reserve(size) {
-		c.abort(abi.Memory, c.run.m.memoryText())
+		c.abort(abi.Memory, c.run.m.cfg.memoryText())
 	}
 	if k.vars == nil {
 		k.vars = map[string][]byte{}
@@ -353,23 +357,23 @@ var varsText = "limit of " + sizeText(maxVars) + " for variables exceeded"
 
 func extismLog(level slog.Level) func(*Call, api.Module, []uint64) {
 	return func(c *Call, _ api.Module, stack []uint64) {
-		text := c.text("log", stack[0])
-		c.charge(min(len(text), c.run.log.Left()))
-		c.log(level, text)
+		text := c.run.kernel.block(c, "log", stack[0])
+		c.run.watchdog.charge(min(len(text), c.run.log.Left()))
+		c.run.log.Write(level, text)
 		c.run.kernel.Release(stack[0])
 	}
 }
 
 // extismLogLevel returns the lowest level that is logged, in Extism's numbers: 0 is trace, 4 is error.
 func extismLogLevel(c *Call, _ api.Module, stack []uint64) {
-	if c.run.tape != nil { // the guest must not behave differently when its log is read
+	if c.run.recording.active() { // a run must be repeatable on a host with another log level
 		result(stack, 1)
 		return
 	}
 	level := int32(math.MaxInt32)
 	logger := c.logger()
 	for i, l := range []slog.Level{slog.LevelDebug, slog.LevelDebug, slog.LevelInfo, slog.LevelWarn, slog.LevelError} {
-		if logger.Enabled(c.context(), l) {
+		if logger.Enabled(c.run.scope.context(), l) {
 			level = int32(i)
 			break
 		}

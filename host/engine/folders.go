@@ -22,29 +22,36 @@ func (f *files) mount(grant *folders.Grant) {
 
 // UsesDisk implements tmpfs.DiskOwner.
 func (o *filesOwner) UsesDisk() {
-	if o.Replay != nil || o.Journal != nil {
+	if o.run.recording.repeats() {
 		(*Call)(o).abort(abi.Limit, "a run that is repeated cannot use the handler's folders")
 	}
 }
 
 // Denied implements tmpfs.DiskOwner.
 func (o *filesOwner) Denied(why string) {
-	(*Call)(o).refused(capability.Refusal{Class: capability.NoGrant, Why: why})
+	o.run.refusals.note(capability.Refusal{Class: capability.NoGrant, Why: why})
 }
 
-// syncFile returns the result of call_start for "run_sync", which is fd_sync for guests that do not import that.
-func (c *Call) syncFile(fd uint32) int32 {
-	c.check()
-	if d := c.run.files.disk; d != nil && d.Files[fd] != nil && c.Replay == nil && d.Files[fd].Sync() != nil {
+// syncFile handles "run_sync", which replaces fd_sync for guests that do not import fd_sync. It returns the result of
+// call_start.
+func syncFile(c *Call, fd uint32) int32 {
+	c.run.watchdog.check()
+	d := c.run.files.disk
+	onDisk := d != nil && d.Files[fd] != nil && !c.run.recording.isReplay()
+	if onDisk && d.Files[fd].Sync() != nil {
 		return abi.ErrUnavailable
 	}
 	return noticeID
 }
 
-// leaveDisk follows a message. Some file systems report a failed write only when the file is closed.
+// leaveDisk closes the files that a message has left open in granted folders, unless messages share the instance. An error
+// fails a successful run, because some file systems report a failed write only when the file is closed.
 func (i *instance) leaveDisk(end *abi.End) {
 	d := i.files.disk
-	if i.m.reuse {
+	if d == nil {
+		return
+	}
+	if i.m.kind.SharesMemory {
 		i.warnOfDisk(d.Renew())
 		return
 	}
@@ -54,10 +61,11 @@ func (i *instance) leaveDisk(end *abi.End) {
 	}
 }
 
-// closeDisk leaves the files of an image to the garbage collector, which closes them after its last instance.
+// closeDisk closes the instance's files in granted folders. Files that a snapshot shares are left to the garbage collector,
+// which closes them when neither the snapshot nor any instance refers to them.
 func (i *instance) closeDisk() {
 	err := i.files.disk.Close()
-	if !i.files.imaged && i.snapshot == nil {
+	if !i.files.inImage && i.snapshot == nil {
 		err = errors.Join(err, i.files.started.Disk().Close())
 	}
 	i.warnOfDisk(err)
@@ -65,6 +73,6 @@ func (i *instance) closeDisk() {
 
 func (i *instance) warnOfDisk(err error) {
 	if err != nil {
-		i.m.engine.logger.Warn("could not close a handler's file", logkey.Job, i.m.cfg.Job, logkey.Error, err)
+		i.m.report.warn("could not close a handler's file", logkey.Error, err)
 	}
 }

@@ -6,14 +6,15 @@ import (
 	"github.com/guesthand/guesthand/host/engine/internal/guestlog"
 )
 
-// log writes a line of a run, and keeps it for the case that the run fails.
-func (c *Call) log(level slog.Level, text []byte, attrs ...slog.Attr) {
-	c.run.log.Write(level, text, attrs...)
+// beginLog gives the run's log a full budget.
+func (c *Call) beginLog() {
+	m := c.run.m
+	c.run.log.Begin((*logSource)(c), m.logs, m.scrub, m.cfg.Log)
 }
 
-// shown returns a text of the guest as it may leave the run: without secrets, and of at most limit bytes.
-func (c *Call) shown(text []byte, limit int) string {
-	return cutText(c.run.m.scrub.Head(text, limit), limit)
+// publishable returns a guest's text in the form in which it may leave the run: without secrets, and of at most limit bytes.
+func (m *Module) publishable(text []byte, limit int) string {
+	return cutText(m.scrub.Head(text, limit), limit)
 }
 
 // scrubTexts takes the secrets out of a failed run's texts. The host wrote parts of them, and may have quoted the guest.
@@ -24,14 +25,14 @@ func (m *Module) scrubTexts(r *Result) {
 	}
 }
 
-// logSource is a Call as its log sees it. It is another type so that Call gets no exported method.
+// logSource is a Call as its log sees it. It is a separate type so that Call gets no more exported methods.
 type logSource Call
 
 // Describe implements guestlog.Source.
 func (s *logSource) Describe() guestlog.Run {
 	c := (*Call)(s)
 	return guestlog.Run{
-		Logger: c.logger(), Job: c.job(), ID: c.ID, Attempt: c.Tally.Attempt(), Silent: c.run.tape.Silent(),
+		Logger: c.logger(), Job: c.job(), ID: c.ID, Attempt: c.Tally.Attempt(), Silent: c.run.recording.silent(),
 	}
 }
 

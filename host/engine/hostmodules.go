@@ -11,7 +11,6 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/engine/internal/check"
-	"github.com/guesthand/guesthand/host/engine/internal/crash"
 	"github.com/guesthand/guesthand/host/engine/internal/gohash"
 	"github.com/guesthand/guesthand/host/engine/rewrite"
 )
@@ -73,19 +72,23 @@ func export(b wazero.HostModuleBuilder, funcs []hostFunc) {
 
 // controlFuncs are called by the code that the rewriter injects.
 var controlFuncs = []hostFunc{
-	{name: rewrite.YieldName, call: func(c *Call, _ api.Module, _ []uint64) { c.yield() }},
+	{name: rewrite.YieldName, call: func(c *Call, _ api.Module, _ []uint64) { c.run.watchdog.yield() }},
 	{name: rewrite.DepthName, call: func(c *Call, mod api.Module, _ []uint64) {
-		c.siblings().TooDeep(mod)
+		c.run.siblings().TooDeep(mod)
 		c.abort(abi.Limit, fmt.Sprintf("call depth of %d exceeded", c.run.m.cfg.CallDepth))
 	}},
 	{name: rewrite.HashName, params: []api.ValueType{i32, i32, i32}, results: []api.ValueType{i32}, call: hashBlocks},
 }
 
+// hashBlocks computes the block function of one of Go's hashes on the host, where that is much faster. The result is 0 if
+// the guest must compute the blocks itself.
 func hashBlocks(c *Call, mod api.Module, stack []uint64) {
-	which, table, arguments := crypto.Hash(uint32(stack[0])), uint64(uint32(stack[1])), uint64(uint32(stack[2]))
+	which := crypto.Hash(uint32(stack[0]))
+	table := uint64(uint32(stack[1]))
+	arguments := uint64(uint32(stack[2]))
 	memory := c.slice(mod, rewrite.HashName, 0, uint64(mod.Memory().Size()))
 	result(stack, 0)
-	if gohash.Blocks(memory, which, table, arguments, c.yield) {
+	if gohash.Blocks(memory, which, table, arguments, c.run.watchdog.yield) {
 		result(stack, 1)
 	}
 }
@@ -93,7 +96,7 @@ func hashBlocks(c *Call, mod api.Module, stack []uint64) {
 // envFuncs are the functions that the runtimes of AssemblyScript and Emscripten import by default.
 var envFuncs = []hostFunc{
 	{name: "abort", params: []api.ValueType{i32, i32, i32, i32}, call: assemblyScriptAbort},
-	// Emscripten calls it after memory.grow, for hosts that keep a view of the memory.
+	// Emscripten calls this function after memory.grow, for hosts that keep a view of the memory.
 	{name: "emscripten_notify_memory_growth", params: []api.ValueType{i32}, call: func(*Call, api.Module, []uint64) {}},
 }
 
@@ -121,28 +124,5 @@ func (c *Call) slice(mod api.Module, what string, ptr, n uint64) []byte {
 	return b
 }
 
-// costly is how many bytes a host function may touch without checking the deadline.
-const costly = 16 << 10
-
-// charge checks the deadline after a host function touched that many bytes. Without it, thousands of such calls
-// could follow each other before the guest yields.
-func (c *Call) charge(bytes int) {
-	if bytes > costly {
-		c.check()
-	}
-}
-
 // result writes an i32 result to the stack.
 func result(stack []uint64, v int32) { stack[0] = uint64(uint32(v)) }
-
-// refusal is an error that the host returned to the guest. The guest gets only a number, and its SDK makes the text
-// answer of it. why is the reason, with the key that changes it.
-type refusal struct{ answer, why string }
-
-// tooLarge is an answer that several host functions give.
-const tooLarge = "too large"
-
-// explained adds the reason to the error text of a run that failed because of a refusal.
-func (c *Call) explained(text string) string {
-	return crash.Explain(text, c.run.refusal.answer, c.run.refusal.why) + c.environmentHint(text)
-}

@@ -54,7 +54,7 @@ func TestImagesCount(t *testing.T) {
 	}
 	for _, m := range modules {
 		m.Close()
-		<-m.gone
+		<-m.pool.released
 	}
 	log.Reset()
 	start()

@@ -8,8 +8,8 @@ import (
 // lambdaSection marks a module that was written for AWS Lambda.
 const lambdaSection = "guesthand.lambda"
 
-// withLambdaVariables gives such a module Lambda's variables, unless the handler sets them. It makes up no region,
-// because clients would send their requests there.
+// withLambdaVariables gives a module for AWS Lambda the environment variables that Lambda sets, unless the handler sets
+// them itself. It invents no region, because AWS clients would send their requests to that region.
 func withLambdaVariables(cfg Config, sections map[string][]byte) Config {
 	if _, ok := sections[lambdaSection]; !ok {
 		return cfg

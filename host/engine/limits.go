@@ -24,7 +24,7 @@ func LimitsFor(wasm []byte, cfg Config, start *StartInfo) (lines []string) {
 	if start == nil {
 		start = &StartInfo{}
 		if l, err := check.Read(wasm); err == nil && l.Outline.Memory != nil {
-			start.Memory = l.Outline.Memory.Min * 5 / 4 // a start adds to it
+			start.Memory = l.Outline.Memory.Min * 5 / 4 // a start usually grows the initial memory
 		}
 	}
 	if start.Memory > cfg.Memory*3/4 {
@@ -34,7 +34,7 @@ func LimitsFor(wasm []byte, cfg Config, start *StartInfo) (lines []string) {
 		duration("start_timeout", 3*start.Took)
 	}
 	memory, cpu := compile.Enough(rewrite.SizesOf(wasm))
-	memory = max(memory, 8*uint64(len(wasm))) // a plug-in directory reads no larger file
+	memory = max(memory, 8*uint64(len(wasm))) // the plug-in directory refuses a file over an eighth of compile_memory
 	if memory > cfg.CompileMemory {
 		size("compile_memory", memory, 512<<20)
 	}
@@ -46,7 +46,7 @@ func LimitsFor(wasm []byte, cfg Config, start *StartInfo) (lines []string) {
 
 func roundUp[T uint64 | time.Duration](n, step T) T { return (n + step - 1) / step * step }
 
-// withLimits adds all limits to the refusal for one of them, so that they are not found one by one.
+// withLimits adds all the limits that a module needs to a refusal, so that the operator need not find them one at a time.
 func withLimits(err error, wasm []byte, cfg Config) error {
 	if r, ok := errors.AsType[*RefusedError](err); ok {
 		if lines := LimitsFor(wasm, cfg, nil); len(lines) > 0 {

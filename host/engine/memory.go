@@ -1,47 +1,46 @@
 package engine
 
 import (
-	"fmt"
 	"sync"
 
 	"github.com/tetratelabs/wazero/experimental"
 
-	"github.com/guesthand/guesthand/abi"
-	"github.com/guesthand/guesthand/host/engine/internal/peek"
 	"github.com/guesthand/guesthand/host/engine/internal/space"
 	"github.com/guesthand/guesthand/host/engine/rewrite"
 )
 
 const pageSize = rewrite.PageSize
 
-// linearMemory provides the memory of one instance. It refuses to grow over the handler's limit and remembers
-// that. Without it the host could not tell that memory was the cause of a trap, because the guest only sees a
-// -1.
+// linearMemory provides the memory of one instance. It refuses to grow beyond the handler's limit, and remembers that it
+// has refused. Otherwise the host could not tell that memory was the cause of a trap, because the guest only sees a -1.
 //
 // An instance is never closed while a call runs on it, with one exception: a runtime with close-on-context-done
-// may mark it closed. The calling goroutine then frees the memory.
+// may mark the instance as closed. The calling goroutine then frees the memory.
 type linearMemory struct {
-	// mu guards the sizes during a run, because requests reserve memory from their own goroutines.
-	mu      sync.Mutex
-	limit   uint64 // bytes
-	size    uint64
-	beside  uint64 // what the host holds for the guest outside this memory; it counts against limit
-	files   uint64 // the part of beside that is in /tmp
-	inner   uint64 // the part of beside that inner modules take
-	onHeap  bool
-	refused bool
-	// reserved is this instance's part of the engine's budget. It grows when a message needs more. If the budget has
-	// no more, starved is true. engine is nil while the instance starts.
-	engine   *Engine
-	reserved uint64
-	starved  bool
-	wanted   uint64 // the highest cost that the run asked for, granted or not
-	bodies   uint64 // of the run's calls and their answers
-	shared   uint64 // the size of the image that the memory is mapped from
-	copied   uint64 // how much of that the last run changed, in steps of copiedStep, plus the mirror
-	// fixed, if not 0, is the size that the next Reallocate returns, whatever it is asked for.
-	fixed uint64
-	space space.Space // made by Allocate, unless it is already set
+	space  space.Space // made by Allocate, unless the instance comes from a snapshot
+	onHeap bool
+	// forcedSize, if not 0, is the size that Reallocate returns, whatever size it is asked for.
+	forcedSize uint64
+
+	// mu guards the fields below during a run, because open calls reserve memory from their own goroutines.
+	mu sync.Mutex
+
+	// These sizes, in bytes, count against the handler's limit.
+	limit     uint64
+	size      uint64 // of the guest's memory
+	external  uint64 // what the host holds for the guest outside the guest's memory
+	files     uint64 // the part of external that is in /tmp
+	inner     uint64 // the part of external that inner modules take
+	overLimit bool   // the run has asked for more than the limit
+
+	// These sizes, in bytes, count against the engine's budget.
+	gate     *memoryGate // nil while the instance starts, when its reservation does not grow
+	reserved uint64      // the instance's part of the budget; it grows when a message needs more
+	peak     uint64      // the highest cost that the run has asked for, whether or not it was granted
+	bodies   uint64      // the bodies of the run's calls and of their answers
+	shared   uint64      // the size of the image that the memory is mapped from
+	copied   uint64      // the instance's private copies of the image's pages, rounded down to a multiple of copiedStep
+	hostFull bool        // the run has asked for memory that the host does not have
 }
 
 // Allocate implements experimental.MemoryAllocator.
@@ -56,46 +55,48 @@ func (l *linearMemory) Allocate(_, most uint64) experimental.LinearMemory {
 func (l *linearMemory) Reallocate(size uint64) []byte {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.fixed != 0 {
-		l.size = l.fixed
-		return l.space.Resize(l.fixed)
+	if l.forcedSize != 0 {
+		l.size = l.forcedSize
+		return l.space.Resize(l.forcedSize)
 	}
-	if size <= l.limit && l.beside <= l.limit-size {
+	if size <= l.limit && l.external <= l.limit-size {
 		if !l.reserve(l.cost(size)) {
-			l.starved = true
+			l.hostFull = true
 			return nil
 		}
 		if b := l.space.Resize(size); b != nil {
 			l.size = size
 			return b
 		}
-		if l.engine != nil { // the system has refused, which is not the handler's fault
-			l.starved = true
+		if l.gate != nil { // the system has refused, which is not the handler's fault
+			l.hostFull = true
 			return nil
 		}
 	}
-	l.refused = true
+	l.overLimit = true
 	return nil
 }
 
-// begin precedes a run.
-func (l *linearMemory) begin(e *Engine) {
+// beginRun forgets the refusals of the previous run. From now on, growing needs room in the budget.
+func (l *linearMemory) beginRun(gate *memoryGate) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.refused, l.starved, l.engine = false, false, e
+	l.overLimit = false
+	l.hostFull = false
+	l.gate = gate
 }
 
 // cost returns how much of the host's memory the instance takes at the given size.
 func (l *linearMemory) cost(size uint64) uint64 {
-	return ownCost + l.copied + l.beside + l.bodies + size - min(size, l.shared)
+	return baseCost + l.copied + l.external + l.bodies + size - min(size, l.shared)
 }
 
-// reserve reserves need bytes of the budget in all. It reports whether there was enough.
+// reserve raises the instance's reservation to need bytes. It reports whether there was enough.
 // The caller holds mu.
 func (l *linearMemory) reserve(need uint64) bool {
-	l.wanted = max(l.wanted, need)
-	if l.engine != nil && need > l.reserved {
-		if !l.engine.grow(need-l.reserved, l.reserved) {
+	l.peak = max(l.peak, need)
+	if l.gate != nil && need > l.reserved {
+		if !l.gate.grow(need-l.reserved, l.reserved) {
 			return false
 		}
 		l.reserved = need
@@ -103,8 +104,8 @@ func (l *linearMemory) reserve(need uint64) bool {
 	return true
 }
 
-// found reserves memory that the run has taken already. It reports whether there was enough.
-func (l *linearMemory) found(unasked uint64) bool {
+// reserveImplicit reserves memory that the run has already taken without asking. It reports whether there was enough.
+func (l *linearMemory) reserveImplicit(unasked uint64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if unasked <= l.copied {
@@ -132,7 +133,7 @@ func (l *linearMemory) dropBody(size uint64) {
 	l.bodies -= size
 }
 
-// Claim sets how much the host holds for the guest outside its memory. That counts against the same limit. If
+// Claim sets how much the Extism kernel holds outside the guest's memory. That counts against the handler's limit. If
 // the limit would be exceeded, the previous claim stands and Claim returns false.
 func (l *linearMemory) Claim(total uint64) bool {
 	l.mu.Lock()
@@ -140,56 +141,50 @@ func (l *linearMemory) Claim(total uint64) bool {
 	return l.claim(total + l.files + l.inner)
 }
 
-// holdFiles is Claim for the size of /tmp.
+// holdFiles sets the size of /tmp, under the same rules as Claim.
 func (l *linearMemory) holdFiles(size uint64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.claim(l.beside - l.files + size) {
+	if !l.claim(l.external - l.files + size) {
 		return false
 	}
 	l.files = size
 	return true
 }
 
+// holdInner sets how much of the host's heap the inner modules take, under the same rules as Claim.
+func (l *linearMemory) holdInner(size uint64) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !l.claim(l.external - l.inner + size) {
+		return false
+	}
+	l.inner = size
+	return true
+}
+
+// claim sets external to total, if the limit and the budget allow that. The caller holds mu.
 func (l *linearMemory) claim(total uint64) bool {
-	if total > l.beside && (total > l.limit || total > l.limit-min(l.size, l.limit)) {
-		l.refused = true
+	if total > l.external && (total > l.limit || total > l.limit-min(l.size, l.limit)) {
+		l.overLimit = true
 		return false
 	}
-	if total > l.beside && !l.reserve(l.cost(l.size)+total-l.beside) {
-		l.starved = true
+	if total > l.external && !l.reserve(l.cost(l.size)+total-l.external) {
+		l.hostFull = true
 		return false
 	}
-	l.beside = total
+	l.external = total
 	return true
 }
 
 // Refuse implements extismmem.Guest.
-func (l *linearMemory) Refuse() { l.refused = true }
+func (l *linearMemory) Refuse() { l.overLimit = true }
 
 // Free implements experimental.LinearMemory. It may be called twice, because wazero does not free the memory of
-// an instance whose start section failed. The owner of the instance then does.
+// an instance whose start section failed. The instance's Close method then frees it.
 func (l *linearMemory) Free() {
 	if l.space != nil {
 		l.space.Free()
 		l.space = nil
-	}
-}
-
-const (
-	// stackPerCall is how much stack each call of Config.CallDepth may use on average, in bytes. wazero keeps
-	// the stack on the Go heap, outside the handler's memory, and itself stops only at 100 MB.
-	stackPerCall = 2 << 10
-	// keptStack is the size up to which a stack is always allowed, and may stay with an idle instance.
-	keptStack = 1 << 20
-)
-
-// checkStack ends a run whose calls use too much stack. It cannot check a start section: wazero calls that
-// itself, with a function that is not known here.
-func (c *Call) checkStack() {
-	c.siblings().Measure((*innerRun)(c))
-	depth := c.run.m.cfg.CallDepth
-	if c.run.function != nil && peek.StackSize(c.run.function) > max(keptStack, depth*stackPerCall) {
-		c.abort(abi.Limit, fmt.Sprintf("call depth of %d exceeded, at %s a call", depth, sizeText(stackPerCall)))
 	}
 }

@@ -1,145 +1,170 @@
 package engine
 
 import (
-	"runtime"
+	"math"
 	"slices"
+	"sync"
 	"time"
-
-	"github.com/guesthand/guesthand/host/engine/internal/peek"
 )
 
 // idleTime is how long an instance is kept although no message needs it. So a module keeps about as many
 // instances as it recently had runs at the same time.
 const idleTime = 30 * time.Second
 
-// maxStarts is the number of instances of a module that may start at the same time. Starting needs the
-// processor most of the time. If a thousand instances started at once, none would be ready in time.
-func maxStarts() int { return 2 * runtime.GOMAXPROCS(0) }
+// pool keeps a module's idle instances, and counts the users of the module's code and images. A user is a run, or anything
+// else that still has an instance to close.
+type pool struct {
+	gate     *memoryGate
+	images   *images
+	trims    bool          // instances are closed after idleTime
+	release  func()        // called after close, when the last user has left
+	released chan struct{} // closed when release has returned
 
-// enter registers a run and takes an idle instance if there is one. snap is valid until the run leaves.
-func (m *Module) enter() (inst *instance, snap *snapshot, open bool) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.closed {
-		return nil, nil, false
-	}
-	m.running++
-	if m.engine.waiting.Load() == 0 { // otherwise the runs that wait for memory go first
-		inst = m.takeIdle()
-	}
-	return inst, m.snap, true
+	mu      sync.Mutex
+	closed  bool
+	users   int
+	idle    []*instance // in the order in which they became idle
+	trimmer *time.Timer // calls trim; nil if no call is due
 }
 
-// idleInstance returns an instance that has become idle, or nil.
-func (m *Module) idleInstance() *instance {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.takeIdle()
+// enter registers a user, and takes an idle instance if there is one. open is false after close. Otherwise the caller must
+// call leave.
+func (p *pool) enter() (inst *instance, open bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.closed {
+		return nil, false
+	}
+	p.users++
+	if !p.gate.hasWaiters() { // otherwise the runs that wait for memory get the idle instances first
+		inst = p.takeLocked()
+	}
+	return inst, true
 }
 
-// takeIdle returns the instance that was used last, because its memory is still in the processor's cache, or nil. The
-// caller holds mu.
-func (m *Module) takeIdle() *instance {
-	n := len(m.idle)
+// addUser registers one more user, also after close. The caller must already be a user, and must call leave once more.
+func (p *pool) addUser() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.users++
+}
+
+// take returns an idle instance, or nil.
+func (p *pool) take() *instance {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.takeLocked()
+}
+
+// takeLocked returns the instance that was used last, because its memory may still be in the processor's cache. It returns
+// nil if no instance is idle.
+func (p *pool) takeLocked() *instance {
+	n := len(p.idle)
 	if n == 0 {
 		return nil
 	}
-	inst := m.idle[n-1]
-	m.idle[n-1] = nil
-	m.idle = m.idle[:n-1]
+	inst := p.idle[n-1]
+	p.idle[n-1] = nil
+	p.idle = p.idle[:n-1]
 	return inst
 }
 
-// leave ends a run's registration. It keeps the instance if another message may use it, and closes it
-// otherwise. Both happen before the run stops counting, because they need the image, which the last run frees.
-func (m *Module) leave(inst *instance, keep bool) {
-	keep = inst != nil && m.renew(inst, keep)
-	m.mu.Lock()
-	if keep && !m.closed && (m.spare == nil || inst.snapshot != m.spare) {
-		m.keepIdle(inst)
+// leave ends a user's registration. It keeps the instance if another message may use it, and closes it otherwise. inst may
+// be nil. The user counts until the instance is closed, because closing needs the image, which release frees.
+func (p *pool) leave(inst *instance, keep bool) {
+	keep = inst != nil && inst.lifecycle.Recycle(keep)
+	p.mu.Lock()
+	if keep && !p.closed && !p.images.isStandby(inst.snapshot) {
+		p.putLocked(inst)
 	} else if inst != nil {
-		m.mu.Unlock()
-		inst.close()
-		m.mu.Lock()
+		p.mu.Unlock()
+		inst.lifecycle.Close()
+		p.mu.Lock()
 	}
-	m.running--
-	last := m.closed && m.running == 0
-	m.mu.Unlock()
+	p.users--
+	last := p.closed && p.users == 0
+	p.mu.Unlock()
 	if inst != nil {
-		m.engine.passOn()
+		p.gate.wakeOne()
 	}
 	if last {
-		go m.release() // waits while another module is compiled; Engine.Close waits for it
+		go func() { // release waits while another module is compiled; Engine.Close waits for this goroutine
+			p.release()
+			close(p.released)
+		}()
 	}
 }
 
-// renew prepares an instance for another message if keep is true. It reports whether the instance may serve one.
-func (m *Module) renew(inst *instance, keep bool) bool {
-	if inst.worker != nil {
-		if keep {
-			inst.worker.rest()
-		}
-		return keep
-	}
-	if keep && m.reuse {
-		inst.countWritten()
-	}
-	if !keep && inst.entry != nil { // otherwise restore finds out how much of the image was changed
-		inst.memory.copied = inst.unasked()
-	}
-	if keep && peek.StackSize(inst.entry) > keptStack {
-		keep = inst.findEntry() == nil // looking the export up again makes a new, small stack
-	}
-	size := inst.memory.size
-	keep = keep && (m.reuse || inst.snapshot != nil && inst.restore()) && inst.files.end()
-	inst.memory.bodies = 0
-	m.learn(max(inst.memory.wanted, inst.memory.cost(size)))
-	inst.memory.wanted = 0
-	return keep
-}
-
-// keepIdle keeps an instance for the next message. The caller holds mu.
-func (m *Module) keepIdle(inst *instance) {
+func (p *pool) putLocked(inst *instance) {
 	inst.idleSince = nanotime()
-	m.idle = append(m.idle, inst)
-	if inst.worker != nil { // it is at work, and stays until memory is short
-		return
-	}
-	m.engine.correct(inst)
-	if m.trimmer == nil {
-		m.trimmer = time.AfterFunc(idleTime, m.trim)
+	p.idle = append(p.idle, inst)
+	if p.trims && p.trimmer == nil {
+		p.trimmer = time.AfterFunc(idleTime, p.trim)
 	}
 }
 
-// trim closes the instances that no message needed for idleTime, except one: the next message finds it ready. The
-// timer runs while there are others.
-func (m *Module) trim() {
-	m.closeIdle(nanotime()-int64(idleTime), 1)
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.trimmer = nil
-	if len(m.idle) > 1 {
-		m.trimmer = time.AfterFunc(idleTime, m.trim)
+// hasOnlyCaller reports whether the caller is the only user, and no instance is idle.
+func (p *pool) hasOnlyCaller() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.users == 1 && len(p.idle) == 0
+}
+
+// trim closes the instances that no message has needed for idleTime. It leaves one instance for the next message, and
+// runs again later if more than that one are left.
+func (p *pool) trim() {
+	p.closeIdle(nanotime()-int64(idleTime), 1)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.trimmer = nil
+	if len(p.idle) > 1 {
+		p.trimmer = time.AfterFunc(idleTime, p.trim)
 	}
 }
 
-// closeIdle closes the instances that are idle since then or longer, except for keep of them.
-func (m *Module) closeIdle(since int64, keep int) {
-	m.mu.Lock()
-	if m.closed {
-		m.mu.Unlock()
+// closeAllIdle closes every idle instance.
+func (p *pool) closeAllIdle() { p.closeIdle(math.MaxInt64, 0) }
+
+// closeIdle closes the instances that became idle at or before the given nanotime, but leaves at least keep instances.
+func (p *pool) closeIdle(since int64, keep int) {
+	p.mu.Lock()
+	if p.closed {
+		p.mu.Unlock()
 		return
 	}
 	n := 0
-	for n < len(m.idle)-keep && m.idle[n].idleSince <= since {
+	for n < len(p.idle)-keep && p.idle[n].idleSince <= since {
 		n++
 	}
-	old := slices.Clone(m.idle[:n])
-	m.idle = slices.Delete(m.idle, 0, n)
-	m.running++ // so that the image and the code are released after the instances
-	m.mu.Unlock()
-	for _, inst := range old {
-		inst.close()
+	old := slices.Clone(p.idle[:n])
+	p.idle = slices.Delete(p.idle, 0, n)
+	p.users++
+	p.mu.Unlock()
+	p.closeAndLeave(old)
+}
+
+// close closes the idle instances, and admits no more users. It may be called twice.
+func (p *pool) close() {
+	p.mu.Lock()
+	if p.closed {
+		p.mu.Unlock()
+		return
 	}
-	m.leave(nil, false)
+	p.closed = true
+	if p.trimmer != nil {
+		p.trimmer.Stop()
+	}
+	idle := p.idle
+	p.idle = nil
+	p.users++
+	p.mu.Unlock()
+	p.closeAndLeave(idle)
+}
+
+// closeAndLeave closes instances for a caller that has counted itself as a user, so that the images outlive the instances.
+func (p *pool) closeAndLeave(instances []*instance) {
+	for _, inst := range instances {
+		inst.lifecycle.Close()
+	}
+	p.leave(nil, false)
 }

@@ -13,185 +13,164 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/engine/internal/draws"
 	"github.com/guesthand/guesthand/host/engine/internal/gorandom"
-	"github.com/guesthand/guesthand/host/internal/durable/tape"
-	"github.com/guesthand/guesthand/host/logkey"
 )
 
-// drawing follows the random numbers of a start whose memory may become an image. Other runs have none.
-type drawing struct {
+// All messages that begin with one image share the random numbers that the start has drawn. This file finds those numbers
+// in the memory. It replaces them for each message, or refuses the image.
+
+// drawTracker follows the random numbers of a start whose memory may become an image.
+type drawTracker struct {
 	*draws.Log
-	again func(*draws.Log, func(memory []byte)) error
-	found *randomness // for the first image of this start
-	late  bool        // a twin has used up Config.StartTimeout
+	// controlStart starts the module again with other random numbers, and shows that instance's memory to see. Comparing
+	// the two memories shows where the random numbers are kept.
+	controlStart func(log *draws.Log, see func(memory []byte)) error
+	controlLate  bool        // the latest control start has used up Config.StartTimeout
+	cold         *randomness // what was found for the cold image; nil before that, and unless the guest is Go
 }
 
-func (m *Module) newDrawing(ctx context.Context) *drawing {
-	d := &drawing{Log: new(draws.Log)}
-	d.again = func(log *draws.Log, see func([]byte)) error {
-		err := m.startTwin(ctx, log, see)
-		d.late = errors.Is(err, errLateTwin)
+var errSlowControlStart = errors.New("a start with other random numbers takes longer than start_timeout; raise it")
+
+func newDrawTracker(ctx context.Context, m *Module) *drawTracker {
+	d := &drawTracker{Log: new(draws.Log)}
+	d.controlStart = func(log *draws.Log, see func([]byte)) error {
+		err := controlStart(ctx, m, log, see)
+		d.controlLate = errors.Is(err, errSlowControlStart)
 		return err
 	}
 	return d
 }
 
-var errLateTwin = errors.New("a start with other random numbers takes longer than start_timeout; raise it")
-
-// missesImage reports whether only a lack of time has cost an image from which other hosts begin durable runs. Without it,
-// those would go on with other random numbers.
-func (d *drawing) missesImage(cfg *Config) bool {
-	return d.late && cfg.Durable && cfg.RandomAtStart != nil
+// missesImage reports whether a durable handler has no image only because this host was too slow. Other hosts begin the
+// handler's runs from an image, and this host would continue those runs with other random numbers.
+func (d *drawTracker) missesImage(cfg *Config) bool {
+	return d.controlLate && cfg.Durable && cfg.RandomAtStart != nil
 }
 
-// startTwin starts an instance only to see its memory. A start reaches nothing outside but the log.
-func (m *Module) startTwin(ctx context.Context, log *draws.Log, see func(memory []byte)) error {
+// controlStart starts an instance only to show its memory to see. That has no effect outside, because a start can reach
+// nothing but the log.
+func controlStart(ctx context.Context, m *Module, log *draws.Log, see func(memory []byte)) error {
 	c := Call{Input: Input{Logger: slog.New(slog.DiscardHandler)}}
-	defer context.AfterFunc(ctx, func() { c.Stop(abi.Cancelled) })()
-	c.prepare(m)
-	c.run.tape = tape.Starting((*runner)(&c), m.cfg.Origin)
-	c.run.drawing = &drawing{Log: log}
-	inst, end := m.start(&c)
-	c.finish()
+	inst, end := m.supply.startWithoutMessage(ctx, &c, &drawTracker{Log: log})
 	if end.Cause == abi.Timeout {
-		return errLateTwin
+		return errSlowControlStart
 	}
 	if inst == nil {
 		return fmt.Errorf("a start with other random numbers has failed: %s", m.scrub.String(end.Text))
 	}
-	defer inst.close()
+	defer inst.lifecycle.Close()
 	see(wholeMemory(inst.guest))
 	return nil
 }
 
 func wholeMemory(memory api.Memory) []byte {
-	all, _ := memory.Read(0, memory.Size()) // is in range
+	all, _ := memory.Read(0, memory.Size()) // this range is always valid
 	return all
 }
 
 // goStack returns a function that copies the top of a Go guest's stack. Go's first global is its stack pointer.
-func (m *Module) goStack(mod api.Module) func() []byte {
+func (p *program) goStack(mod api.Module) func() []byte {
 	const size = 4 << 10
 	return func() []byte {
-		if len(m.code.Globals) == 0 {
+		if len(p.code.Globals) == 0 {
 			return nil
 		}
 		memory := wholeMemory(mod.Memory())
-		stack := memory[min(mod.ExportedGlobal(m.code.Globals[0]).Get(), uint64(len(memory))):]
+		stack := memory[min(mod.ExportedGlobal(p.code.Globals[0]).Get(), uint64(len(memory))):]
 		return bytes.Clone(stack[:min(size, len(stack))])
 	}
 }
 
-// randomness says what must differ between the messages that begin with one image. Scripts see to that themselves.
+// randomness says which parts of an image must get new random numbers for each message. The runtimes of scripts reseed
+// themselves, so the host only does that for Go.
 type randomness struct {
-	runtime  *gorandom.Generators // nil unless the guest is Go
-	packages *gorandom.Renewal    // nil unless they have random numbers too
-	// drawn is true if released hosts start an instance for each message instead. Their stored runs need that.
-	drawn bool
+	runtime  *gorandom.Generators // the generators of Go's runtime; nil unless the guest is Go
+	packages *gorandom.Renewal    // nil unless the guest's packages also keep random numbers
+	// startedPerMessage is true if released hosts use no image for this module, and start an instance for each message.
+	// A run that such a host has stored can only be repeated with a start of its own.
+	startedPerMessage bool
 }
 
-// random examines the memory of a started instance. The error names something that would be the same in every message.
-func (r *run) random(inst *instance, memory []byte) (found randomness, err error) {
-	d, allowed := r.drawing, r.m.cfg.RandomAtStart
+// findRandomness examines the memory of a started instance. The error names a value that would be the same in every message.
+func findRandomness(inst *instance, start startReads, memory []byte) (found randomness, err error) {
+	d := start.draws
+	allowed := inst.m.cfg.RandomAtStart
 	defer d.Trim()
 	if d.Overflow {
 		return found, fmt.Errorf("it draws random numbers over %d times while starting; draw them in the handler", len(d.Draws))
 	}
-	// Reused instances count on from the image, so even a time or a number of math/rand may be the prefix of their ids.
-	if r.m.reuse && (r.readClock || r.readShared) && !r.watched && !slices.Contains(allowed, draws.Unnamed) {
+	// Instances that messages share continue their counters from the image. So even a time, or a number from math/rand,
+	// may become the common prefix of ids that should be unique.
+	unobserved := (start.clock || start.timeOrSeed) && !start.reportsUse
+	if inst.m.kind.SharesMemory && unobserved && !slices.Contains(allowed, draws.Unnamed) {
 		return found, fmt.Errorf("the host cannot see whether its start keeps a time or a random number; "+
 			"if no message makes an id from one, add %q to random_at_start", draws.Unnamed)
 	}
-	if len(d.Draws) > 0 && d.Draws[0].Site == nil && len(d.Draws[0].Bytes) == len(gorandom.Seed{}) {
+	mayBeGo := len(d.Draws) > 0 && d.Draws[0].Site == nil && len(d.Draws[0].Bytes) == len(gorandom.Seed{})
+	if mayBeGo {
 		found.runtime, err = gorandom.Find(memory, gorandom.Seed(d.Draws[0].Bytes))
 	}
 	switch {
-	case err != nil && (d.found != nil || !errors.Is(err, gorandom.ErrNotGo)):
+	case err != nil && (d.cold != nil || !errors.Is(err, gorandom.ErrNotGo)):
 		return found, err
 	case found.runtime == nil:
-		return randomness{drawn: len(d.Draws) > 0}, r.refuseShared()
-	case d.found != nil:
-		found.packages, err = d.found.packages.After(memory, d.found.runtime, found.runtime)
+		return randomness{startedPerMessage: len(d.Draws) > 0}, checkNothingShared(start, allowed)
+	case d.cold != nil:
+		found.packages, err = d.cold.packages.After(memory, d.cold.runtime, found.runtime)
 	default:
-		start := gorandom.Start{Memory: memory, Runtime: found.runtime, Log: d.Log, Allowed: allowed,
-			Files: inst.files.started.Size() > 0, Again: d.again}
-		found.packages, err = start.Renewal()
-		d.found = &found
+		goStart := gorandom.Start{Memory: memory, Runtime: found.runtime, Log: d.Log, Allowed: allowed,
+			Files: inst.files.started.Size() > 0, Again: d.controlStart}
+		found.packages, err = goStart.Renewal()
+		d.cold = &found
 	}
-	found.drawn = found.packages != nil && found.packages.Needed
+	found.startedPerMessage = found.packages != nil && found.packages.Needed
 	return found, err
 }
 
-// refuseShared is for a guest in whose memory the host can renew nothing.
-func (r *run) refuseShared() error {
+// checkNothingShared is for a guest that the host cannot reseed. It returns an error if the start has read the clock, or
+// has drawn random numbers at a place that Config.RandomAtStart does not allow.
+func checkNothingShared(start startReads, allowed []string) error {
 	var sites []draws.Site
-	for _, d := range r.drawing.Draws {
+	for _, d := range start.draws.Draws {
 		sites = append(sites, d.Site)
 	}
-	if err := draws.Refuse(sites, r.m.cfg.RandomAtStart); err != nil {
+	if err := draws.Refuse(sites, allowed); err != nil {
 		return err
 	}
-	if r.readClock { // guests may also make random numbers from the time
+	if start.clock { // guests may also make random numbers from the time
 		return errors.New("it reads the clock while starting, and messages would share what it made of that")
 	}
 	return nil
 }
 
-// reseeds reports whether runs find other random numbers than on released hosts.
-func (r *randomness) reseeds() bool { return r.drawn || r.packages != nil }
-
-// renew gives an instance new random numbers.
-func (r *randomness) renew(memory api.Memory, t *tape.Tape) {
+// reseed gives an instance's memory new random numbers.
+func (r *randomness) reseed(memory api.Memory, rec *recording) {
 	if r.runtime != nil {
-		r.runtime.Reseed(memory, t.Random())
+		r.runtime.Reseed(memory, rec.random())
 	}
-	if r.packages != nil && t.Reseeded() {
-		r.packages.Apply(wholeMemory(memory), t.Random())
+	if r.packages != nil && rec.reseeded() {
+		r.packages.Apply(wholeMemory(memory), rec.random())
 	}
 }
 
-// adoptRandomness decides whether new runs are reseeded, and warns of what they lack. The caller holds mu.
-func (m *Module) adoptRandomness(r *randomness) {
-	m.reseeds = r.reseeds()
+// plan decides whether the module's new runs are reseeded, which gives them other random numbers than on released hosts.
+// If the runs need reseeding and cannot get it, plan logs and returns a warning.
+func (r *randomness) plan(m *Module) (reseeds bool, warning string) {
 	if r.runtime != nil && !r.runtime.SeedsSelect() {
-		m.engine.logger.Warn("this version of Go is unknown to the host, so select makes the same choices in every message; "+
-			"upgrade guesthand, or build the module with an older Go", logkey.Job, m.cfg.Job)
+		m.report.warn("this version of Go is unknown to the host, so select makes the same choices in every message; " +
+			"upgrade guesthand, or build the module with an older Go")
 	}
-	// A released host could not go on with such a journal. It refuses the key, so the key shows that none is left.
-	if r.reseeds() && m.cfg.Durable && m.cfg.RandomAtStart == nil {
-		m.reseeds = false
-		effect := "a generator from rand.NewPCG repeats its numbers in every message"
-		if r.drawn {
-			effect = "every message must start an instance"
-		}
-		m.info.InstancesWhy = effect + ", so that older hosts can go on with its durable run; " +
-			"when all hosts are upgraded, set random_at_start = []"
-		m.engine.logger.Warn(m.info.InstancesWhy, logkey.Job, m.cfg.Job)
+	reseeds = r.startedPerMessage || r.packages != nil
+	// A released host cannot continue the journal of a reseeded run. Such a host also refuses the key random_at_start.
+	// So if the key is set, no released host is left.
+	mayMeetReleasedHost := m.cfg.Durable && m.cfg.RandomAtStart == nil
+	if !reseeds || !mayMeetReleasedHost {
+		return reseeds, ""
 	}
-}
-
-// Reseeds reports whether a new durable run has RunStart.Reseeded.
-func (m *Module) Reseeds() bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.reseeds
-}
-
-// needsOwnStart reports whether the run repeats one that has started its instance, with its own random numbers.
-func (c *Call) needsOwnStart(inst *instance) bool {
-	return inst != nil && inst.snapshot != nil && inst.snapshot.random.drawn && !c.run.tape.Reseeded()
-}
-
-// startInstead replaces an instance from the image with a started one, which takes over its reserved memory.
-func (m *Module) startInstead(c *Call, old *instance) (*instance, abi.End) {
-	select {
-	case m.starts <- struct{}{}:
-		defer func() { <-m.starts }()
-	case <-c.Done():
+	effect := "a generator from rand.NewPCG repeats its numbers in every message"
+	if r.startedPerMessage {
+		effect = "every message must start an instance"
 	}
-	inst, end := m.start(c)
-	if inst != nil {
-		inst.memory.reserved, old.memory.reserved = old.memory.reserved, inst.memory.reserved
-	}
-	old.close()
-	return inst, end
+	warning = effect + ", so that older hosts can go on with its durable run; when all hosts are upgraded, set random_at_start = []"
+	m.report.warn(warning)
+	return false, warning
 }

@@ -18,10 +18,11 @@ import (
 	"github.com/guesthand/guesthand/host/internal/durable/tape"
 )
 
-// Released names for what lives in other packages, and the released ways to grant and to watch a capability. This is the one
-// file of the engine that knows capabilities by name. A new one needs nothing here.
+// This file keeps released API working: names whose types have moved to other packages, and the fields of Config and Input
+// that grant or observe one particular capability. It is the only file of the engine that knows capabilities by name. A new
+// capability needs nothing here.
 
-// What a run was asked and answered. See packages capability and tape.
+// These types describe a run's calls and their answers. See packages capability and tape.
 type (
 	// HTTP makes one handler's requests.
 	HTTP = web.Client
@@ -32,7 +33,7 @@ type (
 	// Answer is what an OutsideCall returned.
 	Answer = capability.Answer
 
-	// Origin is what an instance finds while it starts.
+	// Origin is the time and the random seed that an instance finds while it starts.
 	Origin = tape.Origin
 	// Wait is what the guest learned when it asked which of its calls have an answer.
 	Wait = tape.Wait
@@ -45,19 +46,19 @@ type (
 	Journal = tape.Journal
 	// Step is something that a durable run did or learned.
 	Step = tape.Step
-	// RunStart says that a run took over.
+	// RunStart marks the place in a journal where another run of the message began.
 	RunStart = tape.RunStart
-	// Sleep is a sleep for which the run ended.
+	// Sleep is a sleep that was too long to wait for, so the run ended and a later run continues.
 	Sleep = tape.Sleep
 	// StepCall is an OutsideCall without its body.
 	StepCall = tape.StepCall
 	// StepAnswer is what a call returned.
 	StepAnswer = tape.StepAnswer
-	// Difference says how a run left the path of the runs before it.
+	// Difference says how a durable run's calls differ from those of the earlier runs of its message.
 	Difference = tape.Difference
 )
 
-// Errors of a Journal.
+// A Journal returns these errors.
 var (
 	ErrTaken       = tape.ErrTaken
 	ErrJournalFull = tape.ErrJournalFull
@@ -90,7 +91,8 @@ type Outbox interface {
 	Check(queue string, m *drivers.Message) error
 }
 
-// grantsOf returns what a handler was granted, by key. A capability without a key has its name there.
+// grantsOf returns what a handler was granted, by the configuration key of each capability. A capability without a key is
+// listed under its name.
 func grantsOf(cfg *Config) map[string]any {
 	grants := map[string]any{kv.Kind.Key: kv.Grant{MaxBytes: cfg.KVBytes}}
 	if cfg.HTTP != nil {
@@ -114,40 +116,33 @@ func grantsOf(cfg *Config) map[string]any {
 	return grants
 }
 
-// grant returns what the handler has of a capability. A stand-in takes the place of servers, but the limits of requests stay.
-func (c *Call) grant(k *capability.Kind) any {
-	m := c.run.m
-	if k == web.Kind && m.cfg.HTTP == nil && c.standsIn(k, k.Ops[0]) {
+// grant returns the handler's grant for a capability, or nil. With a StandIn a handler needs no grant for requests, but the
+// limit on their number still holds.
+func (cs *calls) grant(k *capability.Kind) any {
+	m := cs.c.run.m
+	if k == web.Kind && m.cfg.HTTP == nil && cs.usesStandIn(k, k.Ops[0]) {
 		return &web.Grant{Calls: m.cfg.HTTPCalls}
 	}
-	if s := c.StandIn; k == dns.Kind && s != nil && !s.Has(k.Name) && (s.Has(web.Kind.Name) || s.Has(tcp.Kind.Name)) {
-		return nil // the test's servers need not exist
+	s := cs.c.StandIn
+	if k == dns.Kind && s != nil && !s.Has(k.Name) && (s.Has(web.Kind.Name) || s.Has(tcp.Kind.Name)) {
+		return nil // a test's servers need not exist, so their names must not be looked up
 	}
 	return m.grants[cmp.Or(k.Key, k.Name)]
 }
 
-// noteBucket tells a record whether the run has a bucket. A replay has one if the recorded run had, and never calls it.
-func (c *Call) noteBucket(r *tape.Record) {
-	if c.Replay != nil && c.Journal == nil {
-		if c.Bucket = nil; c.Replay.KV {
-			c.Bucket = struct{ drivers.Bucket }{}
-		}
-	}
-	r.KV = c.Bucket != nil
-}
-
-func (c *Call) observeReleased(x *exchange, began time.Time, err error) {
-	if c.OnHTTP == nil || x.Kind != web.Kind || !x.Op.Taped() {
+// notifyOnHTTP calls Input.OnHTTP after a request.
+func notifyOnHTTP(in *Input, x *exchange, began time.Time, err error) {
+	if in.OnHTTP == nil || x.Kind != web.Kind || !x.Op.Taped() {
 		return
 	}
 	status := 0
 	if x.Answer != nil {
 		status = x.Answer.Status
 	}
-	c.OnHTTP(x.Name, x.Target, status, began, err)
+	in.OnHTTP(x.Name, x.Target, status, began, err)
 }
 
-// extismRequestFuncs are Extism's way to a capability.
+// extismRequestFuncs are the functions through which Extism plug-ins make HTTP requests.
 var extismRequestFuncs = []hostFunc{
 	{"http_request", []api.ValueType{i64, i64}, []api.ValueType{i64}, extismRequest},
 	{"http_status_code", nil, []api.ValueType{i32}, func(c *Call, _ api.Module, stack []uint64) { result(stack, c.run.kernel.status) }},
@@ -161,20 +156,20 @@ var ownerInExtism = map[string]*capability.Kind{extismModule + ".http_request": 
 func extismRequest(c *Call, _ api.Module, stack []uint64) {
 	k := c.run.kernel
 	k.status = 0
-	a, err := web.ExtismRequest((*runner)(c), c.text("http_request", stack[0]), c.text("http_request", stack[1]))
+	a, err := web.ExtismRequest((*capabilityRun)(c), k.block(c, "http_request", stack[0]), k.block(c, "http_request", stack[1]))
 	if err != nil {
 		c.abort(abi.Trap, "http_request: "+err.Error())
 	}
 	k.Release(stack[0])
 	k.Release(stack[1])
 	k.status = int32(a.Status)
-	stack[0] = c.give(a.Body)
+	stack[0] = k.give(c, a.Body)
 }
 
 func extismHeaders(c *Call, _ api.Module, stack []uint64) {
-	b, err := web.ExtismHeaders((*runner)(c))
-	if err != nil { // cannot happen with strings
+	b, err := web.ExtismHeaders((*capabilityRun)(c))
+	if err != nil { // the headers are strings, so encoding them never fails
 		c.abort(abi.Trap, "http_headers: "+err.Error())
 	}
-	stack[0] = c.give(b)
+	stack[0] = c.run.kernel.give(c, b)
 }

@@ -17,10 +17,11 @@ const share = 1 << 40
 
 // needing returns modules without code whose runs need so many shares each. They have one engine.
 func needing(shares ...uint64) (all []*Module) {
-	e := &Engine{budget: budget.New(100*share+share/2, slog.New(slog.DiscardHandler)), freed: make(chan struct{})}
+	e := &Engine{budget: budget.New(100*share+share/2, slog.New(slog.DiscardHandler))}
+	e.gate = &memoryGate{budget: e.budget, closeIdle: e.closeIdle, freed: make(chan struct{})}
 	for _, n := range shares {
-		m := &Module{engine: e, firstInLine: make(chan struct{}, 1)}
-		m.learn(n * share)
+		m := newModule(e, Config{}, nil, ModuleInfo{})
+		m.memory.recordUsage(n * share)
 		all = append(all, m)
 	}
 	return all
@@ -28,11 +29,11 @@ func needing(shares ...uint64) (all []*Module) {
 
 // holdRoom reserves memory as a run does, and gives it back after d. It returns how much it got.
 func holdRoom(m *Module, c *Call, d time.Duration) uint64 {
-	reserved, _ := m.room(c)
+	reserved, _ := m.memory.reserve(&c.stop)
 	if reserved > 0 {
 		time.Sleep(d)
 		m.engine.budget.GiveBack(reserved)
-		m.engine.passOn()
+		m.engine.gate.wakeOne()
 	}
 	return reserved
 }
@@ -103,8 +104,8 @@ func TestGivingWayEnds(t *testing.T) {
 		}
 		stopped.Stop(abi.Cancelled)
 		drained.SetDrainEnd(time.Now().Add(time.Hour))
-		if <-got+<-got != 0 || stopped.stopCause() != abi.Cancelled || drained.stopCause() != abi.Interrupted {
-			t.Errorf("the runs ended with %q and %q", stopped.stopCause(), drained.stopCause())
+		if <-got+<-got != 0 || stopped.stop.Cause() != abi.Cancelled || drained.stop.Cause() != abi.Interrupted {
+			t.Errorf("the runs ended with %q and %q", stopped.stop.Cause(), drained.stop.Cause())
 		}
 		large.Stop(abi.Cancelled)
 		if sum := <-got + <-got; sum != share {

@@ -16,7 +16,6 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/abi/guest"
-	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/egress"
 )
 
@@ -61,7 +60,7 @@ func TestSharedInstances(t *testing.T) {
 		for range 5 {
 			got += string(m.Run(&Call{}).Output)
 		}
-		if inst := m.idle[0]; got != "12312" || inst.snapshot == nil || inst.memory.reserved < 8<<20 {
+		if inst := m.pool.idle[0]; got != "12312" || inst.snapshot == nil || inst.memory.reserved < 8<<20 {
 			t.Errorf("runs count %s, want 12312; from the image: %t; %d bytes reserved, want 8 MiB",
 				got, inst.snapshot != nil, inst.memory.reserved)
 		}
@@ -71,27 +70,9 @@ func TestSharedInstances(t *testing.T) {
 		before := e.budget.Reserved()
 		m := start(t, Config{Instances: Worker, Home: Home{Seat: func() Seat { return brokenSeat{} }}}, `export default () => {};`)
 		m.Close()
-		<-m.gone
+		<-m.pool.released
 		if left := e.budget.Reserved() - before; left != 0 {
 			t.Errorf("%d bytes stay reserved", left)
-		}
-	})
-
-	t.Run("background sends cannot multiply for ever", func(t *testing.T) {
-		const total = 5000
-		w := &worker{m: &Module{cfg: Config{Home: Home{SendTotal: total}}}}
-		queue := make([]drivers.Message, 1)
-		for i := 0; i < len(queue) && i < 2*total; i++ {
-			w.inherit(queue[i].Headers)
-			for range 2 {
-				var m drivers.Message
-				if w.share(&m) == nil {
-					queue = append(queue, m)
-				}
-			}
-		}
-		if got := len(queue) - 1; got != total {
-			t.Errorf("%d messages have followed, want %d", got, total)
 		}
 	})
 
@@ -114,7 +95,7 @@ func TestSharedInstances(t *testing.T) {
 		}
 		running.Wait()
 		m.Close()
-		<-m.gone
+		<-m.pool.released
 		if got, left := server.sum.Load(), e.budget.Reserved()-before; got != 2*slots*each || left != 0 {
 			t.Errorf("the server has got %d, want %d; %d bytes stay reserved", got, 2*slots*each, left)
 		}

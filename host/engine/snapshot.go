@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/tetratelabs/wazero/api"
-	"github.com/tetratelabs/wazero/experimental"
 
 	"github.com/guesthand/guesthand/host/engine/internal/image"
 	"github.com/guesthand/guesthand/host/engine/internal/tmpfs"
@@ -19,34 +18,34 @@ import (
 // snapshot is the state of a newly started instance: its memory and its globals. A snapshot is only taken if
 // tables and segments are as the module's bytes define them.
 //
-// Instances made from a snapshot start without running any of the guest's code. Between messages they are
-// restored to it, which takes a few microseconds.
+// An instance that is made from a snapshot is ready without running any of the guest's code. Between messages the instance
+// is restored to the snapshot, which takes a few microseconds.
 type snapshot struct {
 	image   *image.Image
 	globals []uint64   // in the order of code.Globals
 	files   *tmpfs.FS  // nil if the start did not use /tmp
-	taken   tape.Image // Clock is the host's, unless the module has an origin
+	taken   tape.Image // the guest's clock and settings at the time of the snapshot
 	random  randomness
-	use     startUse
+	start   startReads
 
-	// Only a warm image has these: what capabilities know about its memory, and the latest ids that the guest may have kept.
+	// Only a warm image has these fields. kept is what capabilities know about the image's memory. lastID and lastFD are
+	// the highest call id and file descriptor that the guest may have kept from the samples.
 	kept           map[*capability.Kind]capability.Cloner
 	lastID, lastFD uint32
 }
 
-// keeps reports whether messages find what capabilities have kept. s may be nil.
-func (s *snapshot) keeps() bool { return s != nil && s.kept != nil }
-
-// snapshot takes the state of an instance that has just started. The error says why that is not possible.
-func (m *Module) snapshot(inst *instance, run *run) (*snapshot, error) {
+// takeSnapshot takes the state of an instance between two calls of the guest. start is what the guest has read while it
+// started. The error says why a snapshot is not possible.
+func takeSnapshot(inst *instance, start startReads, taken tape.Image) (*snapshot, error) {
+	p := inst.m.program
 	switch {
-	case m.code.NoImage != "":
-		return nil, errors.New(m.code.NoImage)
+	case p.code.NoImage != "":
+		return nil, errors.New(p.code.NoImage)
 	case inst.memory.size == 0:
 		return nil, errors.New("the module has no memory of its own")
 	case inst.memory.size > math.MaxUint32: // wazero cannot report such a size
 		return nil, fmt.Errorf("its memory of %s is too large for an image", sizeText(inst.memory.size))
-	case run.readEnvironment:
+	case start.environment:
 		return nil, errors.New("it reads a message's environment while starting")
 	case inst.kernel != nil && !inst.kernel.blank():
 		return nil, errors.New("it keeps blocks or variables of Extism's while starting")
@@ -57,97 +56,90 @@ func (m *Module) snapshot(inst *instance, run *run) (*snapshot, error) {
 	if !ok {
 		return nil, errors.New("its memory cannot be read")
 	}
-	inst.files.imaged = true
-	s := &snapshot{globals: make([]uint64, len(inst.globals)), files: inst.files.started, taken: run.taken(), use: run.startUse}
+	inst.files.inImage = true
+	s := &snapshot{globals: make([]uint64, len(inst.globals)), files: inst.files.started, taken: taken, start: start}
 	for i, g := range inst.globals {
 		s.globals[i] = g.Get()
 	}
 	var err error
-	s.random, err = run.random(inst, memory)
-	if err != nil {
+	if s.random, err = findRandomness(inst, start, memory); err != nil {
 		return nil, err
 	}
 	if inst.snapshot != nil {
 		s.image, err = inst.snapshot.image.Derive(memory)
 	} else {
-		s.image, err = image.New(memory, m.mostMemory())
+		s.image, err = image.New(memory, p.maxMemory(inst.m.cfg.Memory))
 	}
-	if err == nil && s.image.Unshared() != nil { // released hosts have no image on such a system
-		s.random.drawn = true
+	if err == nil && s.image.Unshared() != nil { // on a system that cannot share an image, released hosts use none
+		s.random.startedPerMessage = true
 	}
 	return s, err
 }
 
-// begin prepares an instance for a message, with new random numbers. It returns how far the instance's
-// monotonic clock is behind the host's, in ns.
-func (s *snapshot) begin(memory api.Memory, t *tape.Tape) (clockBehind int64) {
-	s.random.renew(memory, t)
-	return nanotime() - s.taken.Clock
-}
-
-// taken is what the guest knows when the image is taken.
-func (r *run) taken() tape.Image {
-	if r.tape != nil {
-		return r.tape.Image()
+// verify makes an instance from the snapshot, and compares that instance with the instance that was started.
+func (s *snapshot) verify(c *Call, started *instance) error {
+	inst, err := s.newInstance(c)
+	if err != nil {
+		return err
 	}
-	return tape.Image{Clock: nanotime()}
-}
-
-// mostMemory is the size to which an instance's memory may grow, in bytes.
-func (m *Module) mostMemory() uint64 {
-	if own := m.outline.Memory.Max; own > 0 {
-		return min(m.cfg.Memory, own)
+	defer inst.lifecycle.Close()
+	same := s.image.Same(inst.overlay.Bytes())
+	for i, g := range inst.globals {
+		same = same && g.Get() == started.globals[i].Get()
 	}
-	return m.cfg.Memory
+	if !same {
+		return errors.New("an instance made from it differs")
+	}
+	return nil
 }
 
-// fromSnapshot makes an instance in the state of the snapshot.
-func (m *Module) fromSnapshot(c *Call, s *snapshot) (inst *instance, err error) {
-	over, err := s.image.NewSpace()
+// newInstance makes an instance of the Call's module in the state of the snapshot.
+func (s *snapshot) newInstance(c *Call) (*instance, error) {
+	overlay, err := s.image.NewSpace()
 	if err != nil {
 		return nil, err
 	}
 	began := time.Now()
-	inst = m.newInstance()
+	inst := newInstance(c.run.m)
 	inst.snapshot = s
-	inst.over = over
-	inst.memory.space = over
+	inst.overlay = overlay
+	inst.memory.space = overlay
 	inst.memory.shared = s.image.Size()
-	inst.memory.copied = over.Written()
-	defer func() {
-		// wazero panics if it gets no memory for the module's minimum size.
-		if p := recover(); p != nil {
-			err = fmt.Errorf("%v", p)
-		}
-		if err != nil {
-			inst.close()
-			inst = nil
-		}
-	}()
-	if err := m.instantiate(c, inst); err != nil {
-		return inst, err
+	inst.memory.copied = overlay.Written()
+	if err := inst.loadSnapshot(c); err != nil {
+		inst.lifecycle.Close()
+		return nil, err
 	}
-	if !inst.resizeTo(s.image.Size()) {
-		return inst, errors.New("its memory cannot be made as large as it was")
+	inst.noteStarted(began)
+	return inst, nil
+}
+
+// loadSnapshot instantiates the module over the snapshot's image.
+func (i *instance) loadSnapshot(c *Call) (err error) {
+	defer catchPanic(&err)
+	if err := i.instantiate(c); err != nil {
+		return err
 	}
-	inst.setGlobals()
-	inst.lastID = s.lastID
-	inst.files.started = s.files
-	inst.memory.holdFiles(s.files.Size()) // they have fitted during the start
-	inst.startSize = inst.size()
-	inst.startTook = time.Since(began)
-	return inst, inst.findEntry()
+	s := i.snapshot
+	if !i.resizeTo(s.image.Size()) {
+		return errors.New("its memory cannot be made as large as it was")
+	}
+	i.setGlobals()
+	i.lastID = s.lastID
+	i.files.started = s.files
+	i.memory.holdFiles(s.files.Size()) // cannot fail, because the same files fitted during the start
+	return i.findEntry()
 }
 
 // resizeTo changes the size of the memory. A guest can only make its memory larger. But wazero accepts any size
-// that the allocator returns, and passes it on to the compiled code.
+// that the allocator returns, and passes that size on to the compiled code.
 func (i *instance) resizeTo(size uint64) bool {
 	if uint64(i.guest.Size()) == size {
 		return true
 	}
-	i.memory.fixed = size
+	i.memory.forcedSize = size
 	_, ok := i.guest.Grow(1)
-	i.memory.fixed = 0
+	i.memory.forcedSize = 0
 	return ok && uint64(i.guest.Size()) == size
 }
 
@@ -157,54 +149,42 @@ func (i *instance) setGlobals() {
 	}
 }
 
-// altered reports whether the instance changed something that cannot be restored: a table or a segment.
+// altered reports whether the instance has changed something that cannot be restored: a table or a segment.
 func (i *instance) altered() bool {
 	return i.alteredGlobal != nil && i.alteredGlobal.Get() != 0
 }
 
-// restore returns the instance to the state of its snapshot, after a run that returned. If restore fails, the
-// instance must not serve another message.
+// restore returns the instance to the state of its snapshot, after a run that has returned. It returns false if the
+// instance has no snapshot or cannot be restored. The instance must then not serve another message.
 func (i *instance) restore() bool {
-	if i.altered() || !i.resizeTo(i.snapshot.image.Size()) || i.over.Restore() != nil {
+	if i.snapshot == nil || i.altered() || !i.resizeTo(i.snapshot.image.Size()) || i.overlay.Restore() != nil {
 		return false
 	}
-	i.memory.copied = i.over.Written()/copiedStep*copiedStep + i.over.Mirrored()
+	i.memory.copied = i.overlay.Written()/copiedStep*copiedStep + i.overlay.Mirrored()
 	i.setGlobals()
-	i.lastID, i.kept = i.snapshot.lastID, nil
+	i.lastID = i.snapshot.lastID
+	i.kept = nil
 	if i.kernel != nil {
 		i.kernel.restart()
 	}
 	return true
 }
 
-// findGlobals looks up the globals that a snapshot holds, and the one that shows other changes.
+// findGlobals looks up the globals that a snapshot holds, and the global that shows changes to tables and segments.
 func (i *instance) findGlobals() error {
-	for _, name := range i.m.code.Globals {
+	code := i.m.program.code
+	for _, name := range code.Globals {
 		g, ok := i.mod.ExportedGlobal(name).(api.MutableGlobal)
 		if !ok {
 			return fmt.Errorf("the global %s is missing", name)
 		}
 		i.globals = append(i.globals, g)
 	}
-	if i.m.code.Alters {
+	if code.Alters {
 		i.alteredGlobal = i.mod.ExportedGlobal(rewrite.AlteredName)
 		if i.alteredGlobal == nil {
 			return fmt.Errorf("the global %s is missing", rewrite.AlteredName)
 		}
 	}
 	return nil
-}
-
-// instantiate makes the instance's module without running any of its code.
-func (m *Module) instantiate(c *Call, inst *instance) error {
-	ctx := experimental.WithMemoryAllocator(c.guestContext(), inst.memory)
-	mod, err := m.code.Machine.Runtime.InstantiateModule(ctx, m.code.Compiled, m.guest)
-	if err != nil {
-		return err
-	}
-	inst.mod = mod
-	if m.outline.Memory != nil {
-		inst.guest = mod.Memory()
-	}
-	return inst.findGlobals()
 }

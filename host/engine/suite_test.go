@@ -145,7 +145,7 @@ func newSuiteWorld(t *testing.T, spectest []byte, throughEngine bool) *suiteWorl
 		w.engine, w.runtime = e, e.codes.Metered.Runtime
 		t.Cleanup(func() {
 			for _, inst := range w.instances {
-				inst.close()
+				inst.Close()
 			}
 			if err := e.Close(context.Background()); err != nil {
 				t.Error(err)
@@ -188,8 +188,8 @@ func (w *suiteWorld) prepare(wasm []byte) (*Module, error) {
 			info.Entry = ex.Name // any function, because an instance must have an entry
 		}
 	}
-	m := newModule(w.engine, cfg, l, info, c)
-	m.starters = nil
+	m := newModule(w.engine, cfg, newProgram(l, &info, c, nil), info)
+	m.program.initializers = nil
 	return m, nil
 }
 
@@ -203,13 +203,13 @@ func (w *suiteWorld) load(wasm []byte, name string) (api.Module, error) {
 	if err != nil {
 		return nil, err
 	}
-	m.guest = guestConfig().WithName(name)
+	m.program.wazeroConfig = m.program.wazeroConfig.WithName(name)
 	var c Call
 	c.prepare(m)
-	c.begin(time.Now(), time.Minute)
-	inst := m.newInstance()
-	if err := m.initialize(&c, inst); err != nil && err.Error() != "the export  is missing" {
-		inst.close()
+	c.run.watchdog.begin(time.Now(), time.Minute)
+	inst := newInstance(m)
+	if err := inst.initialize(&c); err != nil && err.Error() != "the export  is missing" {
+		inst.Close()
 		return nil, err
 	}
 	w.instances[inst.mod] = inst
@@ -227,7 +227,7 @@ func (w *suiteWorld) call(mod api.Module, function string, args []uint64, global
 	ctx := context.Background()
 	if inst := w.instances[mod]; inst != nil {
 		c.prepare(inst.m)
-		c.begin(time.Now(), time.Minute)
+		c.run.watchdog.begin(time.Now(), time.Minute)
 		ctx = c.guestContext()
 	}
 	results, err := f.Call(ctx, slices.Clone(args)...)
@@ -242,7 +242,7 @@ func (w *suiteWorld) call(mod api.Module, function string, args []uint64, global
 }
 
 func shown(f api.Function, results []uint64, err error, c *Call) string {
-	if c.run.ended && c.run.end.Cause == abi.Limit {
+	if c.run.ending.forced && c.run.ending.forcedEnd.Cause == abi.Limit {
 		return "stack overflow"
 	}
 	if err != nil {
@@ -401,15 +401,15 @@ func compareRestored(t *testing.T, path string, calls []suiteAction, plain, ours
 		t.Fatalf("%s: %v", path, err)
 	}
 	defer m.Close()
-	needsOthers := slices.ContainsFunc(m.outline.Imports, func(im rewrite.Import) bool {
+	needsOthers := slices.ContainsFunc(m.program.outline.Imports, func(im rewrite.Import) bool {
 		return im.Module != "spectest" || im.Kind != rewrite.KindFunction
 	})
 	if needsOthers || m.Start(t.Context()) != nil {
 		return
 	}
-	hasMemory := m.outline.Memory != nil && m.outline.Memory.Min > 0
-	if m.code.NoImage == "" && hasMemory && runtime.GOOS == "linux" && m.snap == nil {
-		t.Errorf("%s: no memory image: %s", filepath.Base(path), m.info.NoImage)
+	hasMemory := m.program.outline.Memory != nil && m.program.outline.Memory.Min > 0
+	if m.program.code.NoImage == "" && hasMemory && runtime.GOOS == "linux" && m.images.current() == nil {
+		t.Errorf("%s: no memory image: %s", filepath.Base(path), m.Info().NoImage)
 	}
 	compiled, err := plain.runtime.CompileModule(t.Context(), wasm)
 	if err != nil {
@@ -440,11 +440,11 @@ func compareRestored(t *testing.T, path string, calls []suiteAction, plain, ours
 func (w *suiteWorld) message(t *testing.T, m *Module, function string, args []uint64, globals int) string {
 	var c Call
 	c.prepare(m)
-	c.begin(time.Now(), time.Minute)
-	inst, snap, _ := m.enter()
+	c.run.watchdog.begin(time.Now(), time.Minute)
+	inst, _ := m.pool.enter()
 	if inst == nil {
 		var end abi.End
-		if inst, end = m.ready(&c, snap); inst == nil {
+		if inst, end = m.supply.reserveAndCreate(&c); inst == nil {
 			t.Fatal(end.Text)
 		}
 	}
@@ -454,6 +454,6 @@ func (w *suiteWorld) message(t *testing.T, m *Module, function string, args []ui
 	results, err := f.Call(c.guestContext(), slices.Clone(args)...)
 	text := shown(f, results, err, &c) + state(inst.mod, globals)
 	c.finish()
-	m.leave(inst, err == nil && inst.reusable(&abi.End{Cause: abi.Returned}))
+	m.pool.leave(inst, err == nil && inst.mayServeAgain(&abi.End{Cause: abi.Returned}))
 	return text
 }

@@ -17,14 +17,14 @@ import (
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
-// Sample is a run with Input.Sample that has succeeded. A module with samples gets a warm image.
+// Sample is the record of a successful run that had Input.Sample set. A module with samples gets a warm image.
 type Sample struct {
 	Name   string
-	Record Record // without secrets
+	Record Record // must not contain secrets
 	Took   time.Duration
 }
 
-// MaxSamples is the most that a module can have.
+// MaxSamples is the largest number of samples that a module can have.
 const MaxSamples = samples.Max
 
 // WarmInfo describes what has become of a module's samples.
@@ -32,13 +32,13 @@ type WarmInfo struct {
 	Samples int
 	// Cold and Warm are the mean times of a sample without its waits, or 0 if they were not measured.
 	Cold, Warm time.Duration
-	// Premises is how many answers of the samples the handler's database must confirm before messages run warm.
+	// Premises is how many answers of the samples the handler's database must confirm before messages get the warm image.
 	Premises int
 	// Refused says why messages get the cold image, or is "".
 	Refused string
 }
 
-// WithSamples returns a module that has these samples in place of its own. There may be none.
+// WithSamples returns a module that has these samples in place of its previous samples. The list may be empty.
 func WithSamples(wasm []byte, all []Sample) ([]byte, error) {
 	section, err := encodeSamples(all)
 	if err != nil {
@@ -58,58 +58,58 @@ func encodeSamples(all []Sample) ([]byte, error) {
 	return samples.Encode(kept)
 }
 
-// TrySamples returns what a host would make of samples. The module must have started, and have none of its own. If vary is
-// true, it also tries messages that differ from them, which takes longer.
+// TrySamples reports whether a host would make a warm image from the samples. The module must have started, and must have
+// no samples of its own. If vary is true, TrySamples also tries messages that differ from the samples, which takes longer.
 func (m *Module) TrySamples(ctx context.Context, all []Sample, vary bool) (WarmInfo, error) {
 	section, err := encodeSamples(all)
 	if err != nil {
 		return WarmInfo{}, err
 	}
-	idle, cold, open := m.enter()
+	idle, open := m.pool.enter()
 	if !open {
-		return WarmInfo{}, errGone
+		return WarmInfo{}, errUnloaded
 	}
-	defer m.leave(idle, false)
-	w, err := m.warmUp(ctx, cold, section)
+	defer m.pool.leave(idle, false)
+	w, err := runWarmUp(ctx, m, m.images.current(), section)
 	defer w.close()
 	if err == nil && vary {
 		err = w.vary(ctx)
 	}
-	w.info.Refused = m.reasonOf(err)
+	w.info.Refused = coldReason(m, err)
 	return w.info, nil
 }
 
 var errSlowSamples = errors.New("the samples take longer than start_timeout; raise it, or use fewer or smaller samples")
 
-// warmUp makes and checks a warm image within Config.StartTimeout. The caller must close w, also after an error.
-func (m *Module) warmUp(ctx context.Context, cold *snapshot, section []byte) (w *warming, err error) {
-	w = &warming{m: m, cold: stage{m: m, snap: cold}, warm: stage{m: m}, premises: map[samples.Question]capability.Premise{}}
+// runWarmUp makes and checks a warm image within Config.StartTimeout. The caller must close w, also after an error.
+func runWarmUp(ctx context.Context, m *Module, cold *snapshot, section []byte) (w *warmUp, err error) {
+	w = &warmUp{m: m, cold: replayer{m: m, snap: cold}, warm: replayer{m: m}, preconditions: map[samples.Question]capability.Premise{}}
 	if w.samples, err = samples.Decode(section, secrets.Of(m.cfg.Secrets)); err != nil {
 		return w, err
 	}
 	w.info.Samples = len(w.samples)
-	if err := m.mayBeWarm(cold); err != nil {
+	if err := mayBeWarm(m, cold); err != nil {
 		return w, err
 	}
 	deadline := time.Now().Add(m.cfg.StartTimeout)
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 	defer func() {
-		if p := recover(); p != nil { // as in Run; the answers of a section are not those of a real server
+		if p := recover(); p != nil { // a module's author can put any answers into the samples, also ones that no real server gives
 			err = fmt.Errorf("host error: %v", p)
 		}
 	}()
 	if err = w.run(ctx); err != nil && !time.Now().Before(deadline) {
 		err = errSlowSamples
 	}
-	w.info.Premises = len(w.premises)
+	w.info.Premises = len(w.preconditions)
 	return w, err
 }
 
-func (m *Module) mayBeWarm(cold *snapshot) error {
+func mayBeWarm(m *Module, cold *snapshot) error {
 	switch info := m.Info(); {
-	case m.dialect != Native:
-		return fmt.Errorf("it needs the native dialect, and the module's is %s", m.dialect)
+	case m.program.dialect != Native:
+		return fmt.Errorf("it needs the native dialect, and the module's is %s", m.program.dialect)
 	case info.Instances != Fresh:
 		return fmt.Errorf("it is for fresh instances, and the handler has instances = %q", info.Instances)
 	case m.cfg.Durable || m.cfg.Origin != nil:
@@ -120,8 +120,8 @@ func (m *Module) mayBeWarm(cold *snapshot) error {
 	return nil
 }
 
-// reasonOf returns an error as text without secrets, or "" for nil.
-func (m *Module) reasonOf(err error) string {
+// coldReason returns the text for WarmInfo.Refused: the error without secrets, or "" for nil.
+func coldReason(m *Module, err error) string {
 	const most = 600
 	if err == nil {
 		return ""
@@ -129,14 +129,15 @@ func (m *Module) reasonOf(err error) string {
 	return drivers.Abridge(m.scrub.Err(err).Error(), most)
 }
 
-// useSamples ends Start. Samples that cannot be used cost only speed. But a lack of time fails the start, because otherwise
-// the load of a host would decide which memory its messages find.
-func (m *Module) useSamples(ctx context.Context) error {
-	section, ok := m.sections[samples.Section]
+// useSamples is the last step of Module.Start: it gives a module with samples its warm image. Samples that cannot be used
+// cost only speed. But a lack of time fails the start, because otherwise the load on a host would decide which memory its
+// messages find.
+func useSamples(ctx context.Context, m *Module) error {
+	section, ok := m.program.sections[samples.Section]
 	if !ok {
 		return nil
 	}
-	w, err := m.warmUp(ctx, m.snap, section)
+	w, err := runWarmUp(ctx, m, m.images.current(), section)
 	defer w.close()
 	switch {
 	case ctx.Err() != nil:
@@ -144,19 +145,17 @@ func (m *Module) useSamples(ctx context.Context) error {
 	case errors.Is(err, errSlowSamples):
 		return lateStart(err)
 	case err != nil:
-		w.info.Refused = m.reasonOf(err)
-		m.warnOfCold(w.info.Refused)
+		w.info.Refused = coldReason(m, err)
+		warnOfCold(m, w.info.Refused)
 	default:
 		w.cold.close()
-		m.adoptWarm(w.warm.snap, slices.Collect(maps.Values(w.premises)))
+		m.images.addWarm(w.warm.snap, slices.Collect(maps.Values(w.preconditions)))
 		w.warm.snap = nil
 	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.info.Warm = new(w.info)
+	m.report.updateInfo(func(info *ModuleInfo) { info.Warm = new(w.info) })
 	return nil
 }
 
-func (m *Module) warnOfCold(why string) {
-	m.engine.logger.Warn("messages get no warm image, see docs/warm.md", logkey.Job, m.cfg.Job, logkey.Reason, why)
+func warnOfCold(m *Module, why string) {
+	m.report.warn("messages get no warm image, see docs/warm.md", logkey.Reason, why)
 }

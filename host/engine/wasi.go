@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"io"
@@ -24,7 +25,7 @@ var wasiFuncs = []hostFunc{
 	{"fd_renumber", []api.ValueType{i32, i32}, []api.ValueType{i32}, fdRenumber},
 }
 
-// streamFuncs answer in place of tmpfs.FileFuncs for a descriptor that is not a file's.
+// streamFuncs replace tmpfs.FileFuncs for a descriptor that belongs to a stream or an open call, and not to a file.
 var streamFuncs = map[string]func(*Call, api.Module, []uint64){
 	"fd_read":               fdRead,
 	"fd_write":              fdWrite,
@@ -67,21 +68,19 @@ func procExit(c *Call, _ api.Module, stack []uint64) {
 	switch {
 	case c.run.starting:
 		c.abort(abi.Load, fmt.Sprintf("proc_exit(%d) while starting", code))
-	case c.run.m.runsOnce():
-		if t := c.run.tape; t != nil {
-			t.CatchUp()
-		}
-		c.end(abi.End{Cause: abi.Returned, Outcome: abi.DecodeExit(code)})
+	case c.run.m.program.runsOnce():
+		c.run.recording.catchUp()
+		c.run.ending.abort(abi.End{Cause: abi.Returned, Outcome: abi.DecodeExit(code)})
 	}
 	what := "a native module"
-	if c.run.m.dialect == Extism {
+	if c.run.m.program.dialect == Extism {
 		what = "an Extism plug-in"
 	}
-	c.abort(abi.Exit, fmt.Sprintf("proc_exit(%d): %s returns its outcome from %s", code, what, c.run.m.entry))
+	c.abort(abi.Exit, fmt.Sprintf("proc_exit(%d): %s returns its outcome from %s", code, what, c.run.m.program.entry))
 }
 
 func schedYield(c *Call, _ api.Module, stack []uint64) {
-	c.check()
+	c.run.watchdog.check()
 	runtime.Gosched()
 	fail(stack, errnoSuccess)
 }
@@ -103,29 +102,23 @@ func randomGet(c *Call, mod api.Module, stack []uint64) {
 	drawn := b
 	for len(b) > 0 {
 		n := min(len(b), randomStep)
-		if _, err := io.ReadFull(c.run.tape.Random(), b[:n]); err != nil {
+		if _, err := io.ReadFull(c.run.recording.random(), b[:n]); err != nil {
 			fail(stack, errnoIO)
 			return
 		}
 		b = b[n:]
 		if len(b) > 0 {
-			c.check()
+			c.run.watchdog.check()
 		}
 	}
-	if d := c.run.drawing; d != nil {
-		d.Drew(drawn, c.run.m.goStack(mod))
+	if d := c.run.start.draws; d != nil {
+		d.Drew(drawn, c.run.m.program.goStack(mod))
 	}
 	fail(stack, errnoSuccess)
 }
 
-const (
-	fdStdin  = 0
-	fdStdout = 1
-	fdStderr = 2
-)
-
-// vectors calls do with each of the guest's buffers until do wants no more. It returns how many bytes do
-// handled.
+// vectors passes each of the guest's buffers to the function do, until that function wants no more. It returns how many
+// bytes the function has handled.
 func vectors(mod api.Module, iovs, count uint64, do func(b []byte) (n int, more bool)) (uint32, errno) {
 	if uint32(count) > maxVectors {
 		return 0, errnoInval
@@ -149,49 +142,30 @@ func vectors(mod api.Module, iovs, count uint64, do func(b []byte) (n int, more 
 
 // fdRead gives a command the payload as stdin. For other modules stdin is empty.
 func fdRead(c *Call, mod api.Module, stack []uint64) {
-	c.check()
-	if fd := uint32(stack[0]); fd != fdStdin || !c.hasOpen(fd) {
+	c.run.watchdog.check()
+	if fd := uint32(stack[0]); fd != fdStdin || !c.run.streams.isOpen(fd) {
 		fail(stack, errnoBadf)
 		return
 	}
-	n, e := vectors(mod, stack[1], stack[2], func(b []byte) (int, bool) {
-		if c.run.starting || c.run.m.dialect != Command {
-			return 0, false
-		}
-		n := copy(b, c.Payload[c.run.stdin:])
-		c.run.stdin += n
-		return n, n == len(b)
-	})
+	n, e := vectors(mod, stack[1], stack[2], c.run.streams.readStdin)
 	finishVectors(mod, stack, n, e)
 }
 
 // fdWrite adds a command's stdout to its output. Everything else goes to the log.
 func fdWrite(c *Call, mod api.Module, stack []uint64) {
-	c.check()
+	c.run.watchdog.check()
 	var write func(b []byte) (int, bool)
 	switch fd := uint32(stack[0]); {
-	case !c.hasOpen(fd) || fd == fdStdin:
+	case !c.run.streams.isOpen(fd) || fd == fdStdin:
 		fail(stack, errnoBadf)
 		return
 	case fd == fdStdout:
-		write = c.writeStdout
+		write = c.run.streams.writeStdout
 	default:
-		write = func(b []byte) (int, bool) { c.run.log.Stderr(b); return len(b), true }
+		write = c.run.streams.writeStderr
 	}
 	n, e := vectors(mod, stack[1], stack[2], write)
 	finishVectors(mod, stack, n, e)
-}
-
-func (c *Call) writeStdout(b []byte) (int, bool) {
-	if c.run.starting || c.run.m.dialect != Command {
-		c.run.log.Stdout(b)
-		return len(b), true
-	}
-	if limit := c.run.m.cfg.Result; len(b) > limit-len(c.run.output) {
-		c.abort(abi.Limit, fmt.Sprintf("result limit of %s exceeded", sizeText(uint64(limit))))
-	}
-	c.run.output = append(c.run.output, b...)
-	return len(b), true
 }
 
 func finishVectors(mod api.Module, stack []uint64, n uint32, e errno) {
@@ -201,7 +175,7 @@ func finishVectors(mod api.Module, stack []uint64, n uint32, e errno) {
 	fail(stack, e)
 }
 
-// forStreams returns a function that has one answer for the three streams.
+// forStreams returns a host function that answers with e for stdin, stdout and stderr, and with EBADF for other descriptors.
 func forStreams(e errno) func(*Call, api.Module, []uint64) {
 	return func(_ *Call, _ api.Module, stack []uint64) {
 		if uint32(stack[0]) > fdStderr {
@@ -212,7 +186,7 @@ func forStreams(e errno) func(*Call, api.Module, []uint64) {
 	}
 }
 
-// fdRenumber does nothing. wazero's own function would make a table as long as the given number.
+// fdRenumber always fails. wazero's own function would allocate a table of descriptors as long as the given number.
 func fdRenumber(_ *Call, _ api.Module, stack []uint64) {
 	if !tmpfs.IsFile(uint32(stack[0])) && max(uint32(stack[0]), uint32(stack[1])) > fdStderr {
 		fail(stack, errnoBadf)
@@ -237,7 +211,7 @@ const (
 // If the guest also asks for a stream, it does not wait, because streams are always ready. The deadline and a stop
 // end the wait, and with it the run.
 func pollOneoff(c *Call, mod api.Module, stack []uint64) {
-	c.check()
+	c.run.watchdog.check()
 	count := uint32(stack[2])
 	if count == 0 || count > maxVectors {
 		fail(stack, errnoInval)
@@ -253,7 +227,8 @@ func pollOneoff(c *Call, mod api.Module, stack []uint64) {
 	p := &tape.Poll{After: -1}
 	for i := range subs {
 		s := &subs[i]
-		switch s.read(c, in[i*subscriptionSize:]); {
+		s.read(c, in[i*subscriptionSize:])
+		switch {
 		case s.request != nil:
 			p.Calls = append(p.Calls, &s.request.Exchange)
 		case !s.isClock():
@@ -262,15 +237,10 @@ func pollOneoff(c *Call, mod api.Module, stack []uint64) {
 			p.After = s.wait
 		}
 	}
-	var due bool
-	if t := c.run.tape; t != nil {
-		due = t.Poll(p)
-	} else {
-		due = c.poll(p)
-	}
+	due := c.run.recording.poll(p)
 	n := uint32(0)
 	for _, s := range subs {
-		if s.isClock() && due && s.wait <= p.After || s.ready() {
+		if (s.isClock() && due && s.wait <= p.After) || s.ready() {
 			s.write(out[n*eventSize:])
 			n++
 		}
@@ -282,14 +252,14 @@ func pollOneoff(c *Call, mod api.Module, stack []uint64) {
 	fail(stack, errnoSuccess)
 }
 
-// subscription is a subscription of poll_oneoff. All of them are read before events are written, because the
+// subscription is a subscription of poll_oneoff. All subscriptions are read before events are written, because the
 // guest may use the same memory for both.
 type subscription struct {
 	userdata uint64
 	tag      byte
 	errno    errno
-	wait     time.Duration // of a clock
-	request  *exchange     // nil for a stream
+	wait     time.Duration // until a clock's subscription is due
+	request  *exchange     // the open call that the guest waits for; nil for a clock or a stream
 }
 
 func (s subscription) isClock() bool { return s.tag == eventClock && s.errno == errnoSuccess }
@@ -304,12 +274,11 @@ func (s *subscription) read(c *Call, b []byte) {
 	case eventClock:
 		clock := binary.LittleEndian.Uint32(b[16:])
 		timeout := binary.LittleEndian.Uint64(b[24:])
-		s.wait, s.errno = c.clockWait(clock, timeout, binary.LittleEndian.Uint16(b[40:])&flagAbsolute != 0)
+		s.wait, s.errno = clockWait(c, clock, timeout, binary.LittleEndian.Uint16(b[40:])&flagAbsolute != 0)
 	case eventFdRead, eventFdWrite:
 		fd := binary.LittleEndian.Uint32(b[16:])
-		if w := c.run.worker; w != nil && fd == bellID {
-			s.request = &w.bell
-		} else if s.request = c.openCall(fd); s.request == nil && fd > fdStderr && !tmpfs.IsFile(fd) {
+		s.request = callBehind(c, fd)
+		if s.request == nil && fd > fdStderr && !tmpfs.IsFile(fd) {
 			s.errno = errnoBadf
 		}
 	default:
@@ -317,16 +286,21 @@ func (s *subscription) read(c *Call, b []byte) {
 	}
 }
 
+// callBehind returns the open call that a file descriptor stands for, or nil.
+func callBehind(c *Call, fd uint32) *exchange {
+	return cmp.Or(c.run.scope.descriptor(fd), c.run.calls.find(fd))
+}
+
 // clockWait returns the time until a clock subscription is due. Absolute times on the monotonic clock have the
 // same zero as clock_time_get.
-func (c *Call) clockWait(clock uint32, timeout uint64, absolute bool) (time.Duration, errno) {
+func clockWait(c *Call, clock uint32, timeout uint64, absolute bool) (time.Duration, errno) {
 	wait := int64(min(timeout, uint64(1<<63-1)))
 	if absolute {
 		switch clock {
 		case clockRealtime:
-			wait -= c.walltime()
+			wait -= c.run.recording.walltime()
 		case clockMonotonic:
-			wait -= c.nanotime()
+			wait -= c.run.recording.monotonic()
 		default:
 			return 0, errnoNotsup
 		}
@@ -339,28 +313,4 @@ func (s *subscription) write(b []byte) {
 	binary.LittleEndian.PutUint64(b, s.userdata)
 	binary.LittleEndian.PutUint16(b[8:], uint16(s.errno))
 	b[10] = s.tag
-}
-
-// clockStart is the zero of the guests' monotonic clock.
-var clockStart = time.Now()
-
-// nanotime is never 0, because Go guests treat that as a broken clock.
-func nanotime() int64 { return int64(time.Since(clockStart)) + 1 }
-
-// nanotime is the guest's monotonic clock. In an instance made from an image, the clock continues from the time
-// of the image. So timers that were set during the start are due after the same time as in a newly started
-// instance.
-func (c *Call) nanotime() int64 {
-	if t := c.run.tape; t != nil {
-		return t.Monotonic()
-	}
-	return nanotime() - c.run.clockBehind
-}
-
-// walltime is the guest's clock, in Unix nanoseconds.
-func (c *Call) walltime() int64 {
-	if t := c.run.tape; t != nil {
-		return t.Now()
-	}
-	return time.Now().UnixNano()
 }

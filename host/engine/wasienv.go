@@ -2,6 +2,7 @@ package engine
 
 import (
 	"encoding/binary"
+	"strings"
 
 	"github.com/tetratelabs/wazero/api"
 
@@ -9,8 +10,8 @@ import (
 )
 
 // wasiEnvFuncs replace functions of wazero that keep arguments and environment with the instance.
-// Here they belong to the message, because an instance may serve many. clock_time_get is replaced to notice
-// guests that read the clock while they start.
+// Here both belong to the message, because an instance may serve many messages.
+// clock_time_get is replaced to notice guests that read the clock while they start.
 var wasiEnvFuncs = []hostFunc{
 	{"args_sizes_get", []api.ValueType{i32, i32}, []api.ValueType{i32}, argsSizesGet},
 	{"args_get", []api.ValueType{i32, i32}, []api.ValueType{i32}, argsGet},
@@ -19,12 +20,17 @@ var wasiEnvFuncs = []hostFunc{
 	{"clock_time_get", []api.ValueType{i32, i64, i32}, []api.ValueType{i32}, clockTimeGet},
 }
 
-func (c *Call) args() []string { return []string{argument(c.job())} }
+// args returns the guest's arguments. The only one is the name of the job, without the NUL that an argument cannot hold.
+func args(c *Call) []string { return []string{strings.ReplaceAll(c.job(), "\x00", "")} }
 
-func argsSizesGet(c *Call, mod api.Module, stack []uint64)    { stringSizes(mod, stack, c.args()) }
-func argsGet(c *Call, mod api.Module, stack []uint64)         { stringsGet(c, mod, stack, c.args()) }
-func environSizesGet(c *Call, mod api.Module, stack []uint64) { stringSizes(mod, stack, c.environ()) }
-func environGet(c *Call, mod api.Module, stack []uint64)      { stringsGet(c, mod, stack, c.environ()) }
+func argsSizesGet(c *Call, mod api.Module, stack []uint64) { stringSizes(mod, stack, args(c)) }
+func argsGet(c *Call, mod api.Module, stack []uint64)      { stringsGet(c, mod, stack, args(c)) }
+func environSizesGet(c *Call, mod api.Module, stack []uint64) {
+	stringSizes(mod, stack, c.run.attributes.environment())
+}
+func environGet(c *Call, mod api.Module, stack []uint64) {
+	stringsGet(c, mod, stack, c.run.attributes.environment())
+}
 
 // stringSizes writes the number of strings, and their total size with a NUL after each.
 func stringSizes(mod api.Module, stack []uint64, list []string) {
@@ -42,7 +48,9 @@ func stringSizes(mod api.Module, stack []uint64, list []string) {
 
 // stringsGet writes the strings one after another, and a pointer to each.
 func stringsGet(c *Call, mod api.Module, stack []uint64, list []string) {
-	mem, pointers, at := mod.Memory(), uint64(uint32(stack[0])), uint64(uint32(stack[1]))
+	mem := mod.Memory()
+	pointers := uint64(uint32(stack[0]))
+	at := uint64(uint32(stack[1]))
 	for _, s := range list {
 		b, ok := mem.Read(uint32(at), uint32(len(s)+1))
 		if !ok || at>>32 != 0 || pointers>>32 != 0 || !mem.WriteUint32Le(uint32(pointers), uint32(at)) {
@@ -50,20 +58,21 @@ func stringsGet(c *Call, mod api.Module, stack []uint64, list []string) {
 			return
 		}
 		b[copy(b, s)] = 0
-		pointers, at = pointers+4, at+uint64(len(b))
+		pointers += 4
+		at += uint64(len(b))
 	}
-	c.charge(int(at - uint64(uint32(stack[1]))))
+	c.run.watchdog.charge(int(at - uint64(uint32(stack[1]))))
 	fail(stack, errnoSuccess)
 }
 
 func clockTimeGet(c *Call, mod api.Module, stack []uint64) {
-	c.run.readClock = c.run.readClock || c.run.starting
+	c.run.start.clock = c.run.start.clock || c.run.starting
 	var now int64
 	switch uint32(stack[0]) {
 	case clockRealtime:
-		now = c.walltime()
+		now = c.run.recording.walltime()
 	case clockMonotonic:
-		now = c.nanotime()
+		now = c.run.recording.monotonic()
 	default:
 		fail(stack, errnoInval)
 		return
@@ -73,8 +82,8 @@ func clockTimeGet(c *Call, mod api.Module, stack []uint64) {
 		fail(stack, errnoFault)
 		return
 	}
-	if d := c.run.drawing; d != nil {
-		now = d.Clock(now, uint32(stack[0]) == clockRealtime, c.run.m.goStack(mod))
+	if d := c.run.start.draws; d != nil {
+		now = d.Clock(now, uint32(stack[0]) == clockRealtime, c.run.m.program.goStack(mod))
 	}
 	binary.LittleEndian.PutUint64(b, uint64(now))
 	fail(stack, errnoSuccess)
@@ -84,37 +93,40 @@ func clockTimeGet(c *Call, mod api.Module, stack []uint64) {
 // taken has no effect.
 func fdClose(c *Call, _ api.Module, stack []uint64) {
 	fd := uint32(stack[0])
-	switch x := c.openCall(fd); {
+	switch x := c.run.calls.find(fd); {
 	case x != nil:
-		c.leave(x)
-	case c.hasOpen(fd):
-		c.run.closedFds |= 1 << fd
-	case fd <= fdStderr || fd > c.run.lastID:
+		c.run.calls.abandon(x)
+	case c.run.streams.isOpen(fd):
+		c.run.streams.close(fd)
+	case fd <= fdStderr || fd > c.run.calls.lastID:
 		fail(stack, errnoBadf)
 		return
 	}
 	fail(stack, errnoSuccess)
 }
 
-// Parts of fd_fdstat_get's record.
+// These constants describe the fields of fd_fdstat_get's record.
 const (
 	fdStatSize       = 24
-	typeBlockDevice  = 1 // not a terminal
+	typeBlockDevice  = 1 // the type of the three streams; guests would take a character device for a terminal
 	typeDirectory    = 3
 	typeSocket       = 6
 	flagNonblock     = 4
 	rightsToAnything = 1<<30 - 1
 )
 
-// fdStat describes a stream or a request. A request never blocks, so that Go waits for it in
+// fdStat describes a stream or a request. It describes a request as a non-blocking socket, so that Go waits for it in
 // poll_oneoff and lets other goroutines run. A guest that is starting may already ask about its first request.
 func fdStat(c *Call, mod api.Module, stack []uint64) {
-	fd, kind, flags := uint32(stack[0]), byte(typeBlockDevice), byte(0)
-	if c.openCall(fd) != nil || (c.run.starting && fd == fdStderr+1) || (c.run.worker != nil && fd == bellID) {
-		kind, flags = typeSocket, flagNonblock
+	fd := uint32(stack[0])
+	kind := byte(typeBlockDevice)
+	var flags byte
+	if callBehind(c, fd) != nil || (c.run.starting && fd == fdStderr+1) {
+		kind = typeSocket
+		flags = flagNonblock
 	} else if fd == tmpfs.Preopened {
 		kind = typeDirectory
-	} else if !c.hasOpen(fd) {
+	} else if !c.run.streams.isOpen(fd) {
 		fail(stack, errnoBadf)
 		return
 	}
@@ -124,13 +136,14 @@ func fdStat(c *Call, mod api.Module, stack []uint64) {
 		return
 	}
 	clear(b)
-	b[0], b[2] = kind, flags
+	b[0] = kind
+	b[2] = flags
 	binary.LittleEndian.PutUint64(b[8:], rightsToAnything)
-	binary.LittleEndian.PutUint64(b[16:], rightsToAnything) // C libraries open files with what tmpfs.Preopened passes on
+	binary.LittleEndian.PutUint64(b[16:], rightsToAnything) // the inherited rights, with which C libraries open files
 	fail(stack, errnoSuccess)
 }
 
-// fdSetFlags keeps streams blocking.
+// fdSetFlags refuses to make a stream non-blocking, and ignores all other flags.
 func fdSetFlags(c *Call, mod api.Module, stack []uint64) {
 	e := errnoSuccess
 	if stack[1]&flagNonblock != 0 {
@@ -149,9 +162,4 @@ func fdFileStat(_ *Call, mod api.Module, stack []uint64) {
 	default:
 		fail(stack, errnoSuccess)
 	}
-}
-
-// hasOpen reports whether a descriptor is one of the three streams and was not closed.
-func (c *Call) hasOpen(fd uint32) bool {
-	return fd <= fdStderr && c.run.closedFds&(1<<fd) == 0
 }

@@ -13,17 +13,17 @@ import (
 // files has the /tmp and the granted folders of an instance.
 type files struct {
 	memory  *linearMemory
-	started *tmpfs.FS // as the start left it, or nil; each message begins with that
-	current *tmpfs.FS // made when the guest first uses it
-	lastFD  uint32
+	started *tmpfs.FS // the files as the start left them, or nil; each message begins with these files
+	current *tmpfs.FS // the files of the current message; nil until the guest first uses a file
+	lastFD  uint32    // the highest descriptor that earlier messages have used
 
-	disk   *folders.Disk // made with current; it lasts as long as the guest's memory
-	imaged bool          // an image shares the open files of started
+	disk    *folders.Disk // the open files in granted folders; made with current, and kept as long as the guest's memory
+	inImage bool          // a snapshot shares the open files of started, so the instance must not close them
 }
 
-// end drops what a message has done. It reports whether the files of the start still fit into the memory, which may have
-// grown in their place.
-func (f *files) end() bool {
+// discardChanges drops what a message has done to the files. It reports whether the files of the start still fit below the
+// memory limit: the message may have deleted them, and grown its memory instead.
+func (f *files) discardChanges() bool {
 	if f.current == nil {
 		return true
 	}
@@ -32,16 +32,16 @@ func (f *files) end() bool {
 	return f.memory.holdFiles(f.started.Size())
 }
 
-// filesOwner is a Call as a tmpfs.Owner.
+// filesOwner is a Call as its file system sees it. It implements tmpfs.Owner.
 type filesOwner Call
 
 func (o *filesOwner) Hold(total uint64) bool { return o.run.files.memory.holdFiles(total) }
-func (o *filesOwner) Now() int64             { return (*Call)(o).walltime() }
+func (o *filesOwner) Now() int64             { return o.run.recording.walltime() }
 
 func (o *filesOwner) Refused(answer, why string) {
-	o.run.refusal = refusal{answer, why}
+	o.run.refusals.explain(answer, why)
 	if answer == tmpfs.NoSpace {
-		(*Call)(o).refused(capability.Refusal{Class: capability.OverLimit, Why: why})
+		o.run.refusals.note(capability.Refusal{Class: capability.OverLimit, Why: why})
 	}
 }
 
@@ -52,7 +52,8 @@ func wasiWithFiles() []hostFunc {
 		all = append(all, fileFunc(fn))
 	}
 	for _, fn := range tmpfs.FileFuncs {
-		f, other := fileFunc(fn), streamFuncs[fn.Name]
+		f := fileFunc(fn)
+		other := streamFuncs[fn.Name]
 		file := f.call
 		f.call = func(c *Call, mod api.Module, stack []uint64) {
 			if tmpfs.IsFile(uint32(stack[0])) {
@@ -72,10 +73,10 @@ func fileFunc(fn tmpfs.Func) hostFunc {
 		params = append(params, map[rune]api.ValueType{'i': i32, 'I': i64}[letter])
 	}
 	return hostFunc{fn.Name, params, []api.ValueType{i32}, func(c *Call, mod api.Module, stack []uint64) {
-		c.check()
+		c.run.watchdog.check()
 		f := c.run.files
 		if f.current == nil {
-			if !c.run.m.reuse { // a run that is repeated must get the same descriptors
+			if !c.run.m.kind.SharesMemory { // a run that is repeated must get the same descriptors
 				f.lastFD = 0
 				if inst := c.run.instance; inst != nil && inst.snapshot != nil {
 					f.lastFD = inst.snapshot.lastFD

@@ -1,28 +1,39 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"sync"
 	"time"
 
 	"github.com/tetratelabs/wazero/api"
 
 	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/host/engine/internal/background"
 	"github.com/guesthand/guesthand/host/engine/internal/guestlog"
+	"github.com/guesthand/guesthand/host/engine/internal/kind"
 	"github.com/guesthand/guesthand/host/internal/capability"
-	"github.com/guesthand/guesthand/host/logkey"
 )
 
-// An instance of the kind Worker lives like a process. It has one Call of its own for its whole life, and so keeps its sessions
-// and open calls. Each message lends its input to that Call, and gets its progress back.
+// A worker instance lives like a process. It has one Call of its own for its whole life, and so keeps its sessions and its
+// open calls between messages. Each message lends its Input to that Call, and gets the guest's output back.
 //
 //	start ─▶ message ─▶ idle ─▶ message ─▶ idle ─▶ ... ─▶ stop
 //	worker.go           worker_idle.go                    worker_stop.go
 //
-// One goroutine has the instance at a time: that of its message, or else one of its own.
+// One goroutine uses the instance at a time: the goroutine of its message, or between messages a goroutine of its own.
 
-// phase is the value of the attribute "worker".
+// workerKind describes worker instances. Unlike the other kinds, this kind is in package engine, because it is also the
+// scope of a Call.
+var workerKind = &kind.Kind{
+	Name:         string(Worker),
+	Why:          "configured: messages share the memory, connections and background work",
+	SharesMemory: true,
+	Background:   true,
+	New:          func(inst kind.Instance) kind.Lifecycle { return newWorker(inst.(*instance)) },
+}
+
+// phase is the value of the attribute "worker", which tells the guest why the host has called it.
 type phase string
 
 const (
@@ -33,89 +44,104 @@ const (
 	phaseStop        phase = "stop"
 )
 
-// backgroundExport is called in the phases without a message. A guest that lacks it gets those calls at its entry.
+// backgroundExport is called in the phases without a message. If the guest lacks this export, the host calls its entry.
 const backgroundExport = "guesthand_background"
 
-// worker is what an instance of that kind has beyond others.
-type worker struct {
-	m     *Module
-	inst  *instance
-	own   Call
-	entry api.Function // for the phases without a message
-	seat  Seat         // may be nil
+// maxFailedStarts is how often a message is put back, without spending an attempt, because an instance cannot start. This
+// applies only to a module that has started before. The likely cause is then that a server which the start needs is down.
+const maxFailedStarts = 20
 
-	// ctx is the context of all its calls. A deadline or a stop ends it, because the guest cannot go on after either.
+// worker is the kind.Lifecycle of a worker instance, and the scope of that instance's own Call.
+type worker struct {
+	m       *Module
+	inst    *instance
+	own     Call
+	serving *Call        // the Call of the current message; nil between messages
+	entry   api.Function // for the phases without a message
+	seat    Seat         // the instance's own seat at the handler's resource; may be nil
+
+	// ctx is the context of all the guest's calls. A deadline or a stop ends it, because the guest cannot go on after either.
 	ctx    context.Context
 	cancel context.CancelFunc
 
-	phase phase
-	side  capability.Side
-	aware bool          // the guest has asked for its phase
-	ahead time.Duration // how far its monotonic clock was moved
-	dead  bool          // the guest cannot be called again
-	idling
+	phase      phase
+	knowsPhase bool            // the guest has read the attribute "worker", so its SDK supports this kind
+	side       capability.Side // whether the guest's next calls are for the message or for background work
+	clockAhead time.Duration   // how far the stop has moved the guest's monotonic clock
+	renewedAt  time.Time       // when the limits of a run last began again
+	dead       bool            // the guest cannot be called again
 
-	phases    int    // counts them
-	toldAside bool   // the guest has said that its next call is background work
-	warned    bool   // of a refusal, since renew
-	mayFollow int    // how many messages may still follow from background work
-	earned    int    // what was added to mayFollow since tree began
-	tree      string // the place of those messages; "" before the first
-
-	mu      sync.Mutex // lets the goroutines of calls use the observers in own
-	message *Call      // nil between messages
+	sends background.SendBudget
+	idle  idleState
 }
 
-// maxFailedStarts is how often a message is put back, without a spent attempt, for a module that has started before. A server
-// that its start needs is probably away.
-const maxFailedStarts = 20
-
-// startWorker is Module.start for this kind.
-func (m *Module) startWorker(c *Call) (*instance, abi.End) {
-	if m.cfg.Origin != nil { // a replay would make real calls
-		c.finish()
-		return nil, abi.End{Cause: abi.Load, Text: `runs cannot be repeated with instances = "worker"; set instances = "fresh"`}
-	}
-	w := &worker{m: m, mayFollow: m.cfg.Home.SendTotal}
+func newWorker(inst *instance) *worker {
+	w := &worker{m: inst.m, inst: inst, sends: background.NewSendBudget(inst.m.cfg.Home.SendTotal)}
 	w.ctx, w.cancel = context.WithCancel(context.Background())
-	w.own.Input = w.inputAfter(c)
-	w.own.prepare(m)
-	w.own.run.worker = w
-	w.own.run.lastID = bellID
-	w.enter(phaseStart)
-
-	unfollow := w.follow(c)
-	inst, end := m.startIn(&w.own)
-	unfollow()
-	c.run.unset = w.own.run.unset
-	if inst == nil {
-		c.finish()
-		c.run.log = w.own.run.log
-		if m.Info().Start != nil && c.Tally.Interruptions < maxFailedStarts && (end.Cause == abi.Load || end.Cause == abi.Timeout) {
-			end.Cause = abi.Interrupted
-		}
-	}
-	return inst, end
+	w.own.prepare(w.m)
+	w.own.run.scope = w
+	w.own.run.calls.memory = inst.memory
+	w.own.run.calls.lastID = wakeFD
+	return w
 }
 
-// adopt precedes the start of the worker's instance, which may already make calls.
-func (w *worker) adopt(inst *instance) {
-	w.inst, inst.worker = inst, w
-	w.own.run.account = inst.memory
+// Start implements kind.Lifecycle. The guest may already make calls while it starts.
+func (w *worker) Start(run context.Context) (abi.End, bool) {
+	c := callOf(run)
+	if w.m.cfg.Origin != nil { // a replay would make real calls
+		c.finish()
+		return abi.End{Cause: abi.Load, Text: `runs cannot be repeated with instances = "worker"; set instances = "fresh"`}, false
+	}
+	w.own.Input = w.inputBetweenMessages(c)
+	w.enter(phaseStart)
+	unfollow := w.follow(c)
+	end, ok := w.startGuest()
+	unfollow()
+	c.run.attributes.unset = w.own.run.attributes.unset
+	if ok {
+		w.updateReservation()
+		return end, true
+	}
+	c.finish()
+	c.run.log = w.own.run.log
+	c.run.ending.interruption = w.own.run.ending.interruption
+	mayPass := w.m.Info().Start != nil && c.Tally.Interruptions < maxFailedStarts
+	if mayPass && (end.Cause == abi.Load || end.Cause == abi.Timeout) {
+		end.Cause = abi.Interrupted
+	}
+	return end, false
+}
+
+// startGuest runs the guest's start in the worker's own Call. If the start fails, startGuest frees the instance.
+func (w *worker) startGuest() (abi.End, bool) {
+	began := time.Now()
 	if seat := w.m.cfg.Home.Seat; seat != nil {
 		w.seat = seat()
 	}
+	err := w.inst.initialize(&w.own)
+	if err == nil {
+		err = w.runStartPhase()
+	}
+	if err != nil {
+		end := w.inst.startFailure(&w.own, err, w.own.stop.Cause())
+		w.free()
+		return end, false
+	}
+	w.inst.noteStarted(began)
+	return abi.End{}, true
 }
 
-// finishStart follows the module's initializers.
-func (w *worker) finishStart() error {
-	if !w.aware || w.m.code.Machine.ClosesOnDone {
+// runStartPhase follows the module's initializers, and lets the guest finish the asynchronous part of its start.
+func (w *worker) runStartPhase() (err error) {
+	defer catchPanic(&err)
+	if !w.knowsPhase || w.m.program.code.Machine.ClosesOnDone {
 		const text = `instances = "worker" needs a module in Go, JavaScript or Python that is built with this ` +
 			`version of guesthand and its SDK; build it again, or set instances = "reuse"`
-		w.own.run.ended, w.own.run.end = true, abi.End{Cause: abi.Load, Text: text}
+		w.own.run.ending.force(abi.End{Cause: abi.Load, Text: text})
 		return errEnded
 	}
-	if w.entry = w.inst.mod.ExportedFunction(backgroundExport); w.entry == nil {
+	w.entry = w.inst.mod.ExportedFunction(backgroundExport)
+	if w.entry == nil {
 		w.entry = w.inst.entry
 	}
 	return w.callGuest()
@@ -126,20 +152,20 @@ func (w *worker) callGuest() error {
 	return callForEffect(&w.own, w.entry)
 }
 
-// follow makes the deadline and the stop of c those of the worker, until unfollow.
+// follow applies the deadline of c, and a stop of c, to the worker's own Call, until unfollow is called.
 func (w *worker) follow(c *Call) (unfollow func()) {
-	w.own.run.deadline = c.run.deadline
-	passed := make(chan struct{})
-	stop := context.AfterFunc(c.context(), func() {
-		defer close(passed)
-		if cause := c.stopCause(); cause != "" {
+	w.own.stop.MoveDeadline(c.stop.Deadline())
+	forwarded := make(chan struct{})
+	cancel := context.AfterFunc(c.stop.Context(), func() {
+		defer close(forwarded)
+		if cause := c.stop.Cause(); cause != "" {
 			w.own.Stop(cause)
 		}
 		w.cancel()
 	})
 	return func() {
-		if !stop() {
-			<-passed
+		if !cancel() {
+			<-forwarded
 		}
 	}
 }
@@ -147,95 +173,120 @@ func (w *worker) follow(c *Call) (unfollow func()) {
 // enter begins a phase.
 func (w *worker) enter(p phase) {
 	w.phase = p
-	w.phases++
-	w.side, w.toldAside = capability.UnknownSide, false
-	w.own.run.progress = progress{}
-	w.own.run.starting = p == phaseStart
-	w.own.run.slice = time.Now()
-	w.renew()
+	w.side = capability.UnknownSide
+	r := &w.own.run
+	r.starting = p == phaseStart
+	r.output = output{}
+	r.refusals.beginPhase()
+	r.watchdog.sliceBegan = time.Now()
+	w.renewLimits()
 }
 
-// renew lets the limits of a run begin again.
-func (w *worker) renew() {
-	w.renewed = time.Now()
-	w.warned = false
-	if p := w.own.run.computing; p != nil {
-		p.CloseStale()
+// renewLimits lets the limits of a run begin again: those on the log, on written files and on the calls of each capability.
+func (w *worker) renewLimits() {
+	w.renewedAt = time.Now()
+	r := &w.own.run
+	r.refusals.warnedBackground = false
+	if r.calls.computing != nil {
+		r.calls.computing.CloseStale()
 	}
-	if w.inst != nil {
-		w.inst.warnOfDisk(w.inst.files.disk.Renew())
-	}
-	w.own.run.log.Flush()
-	w.own.run.log = guestlog.Log{}
-	w.own.prepare(w.m)
-	for _, s := range w.own.run.sessions {
-		if r, ok := s.Session.(capability.Renewer); ok {
-			r.Renew()
+	w.inst.warnOfDisk(w.inst.files.disk.Renew())
+	r.log.Flush()
+	r.log = guestlog.Log{}
+	w.own.beginLog()
+	for _, s := range r.calls.sessions {
+		if renewer, ok := s.Session.(capability.Renewer); ok {
+			renewer.Renew()
 		}
 	}
 }
 
-// serve is Module.call for this kind.
-func (w *worker) serve(c *Call, end *abi.End) {
-	if cause := c.stopCause(); cause != "" {
-		c.finish()
-		*end = abi.End{Cause: cause, Text: stopText(cause)}
+// Serve implements kind.Lifecycle. Calls that the guest has begun stay open after the message.
+func (w *worker) Serve(run context.Context, end *abi.End) {
+	c := callOf(run)
+	if c.stop.Cause() != "" {
+		*end = c.run.ending.stopped(c.finish())
 		return
 	}
-	own := &w.own
 	if w.m.cfg.Home.Commits {
 		w.enter(phaseTransaction)
 	} else {
 		w.enter(phaseMessage)
 	}
-	w.inherit(c.Headers)
-	w.lend(c, c.Input)
-	defer w.lend(nil, w.inputAfter(c))
+	w.sends.Inherit(c.Headers)
+	w.setMessage(c, c.Input)
+	defer w.setMessage(nil, w.inputBetweenMessages(c))
 
-	w.dead = true // in case of a panic
+	own := &w.own
+	w.dead = true // stays set if the host panics
 	unfollow := w.follow(c)
-	returned := w.m.call(own, w.inst, end)
+	var err error
+	if w.inst.attach(own) {
+		err = w.inst.callEntry(own)
+	}
+	w.inst.detach(own, err, own.stop.Cause(), end)
 	unfollow()
 	c.finish()
-	w.dead = !returned || w.ctx.Err() != nil
+	w.dead = err != nil || own.run.ending.forced || w.ctx.Err() != nil
 
-	for _, s := range own.run.sessions {
+	for _, s := range own.run.calls.sessions {
 		if settler, ok := s.Session.(capability.Settler); ok {
-			w.inst.spoil(settler.Settle(end))
+			w.inst.noteLeftover(settler.Settle(end))
 		}
 	}
-	c.run.progress, c.run.ended, c.run.trapStack = own.run.progress, own.run.ended, own.run.trapStack
-	c.run.log, own.run.log = own.run.log, guestlog.Log{}
-	c.prepare(w.m)
-	own.prepare(w.m)
+	w.handBack(c)
 	if w.dead {
 		w.reportLoss(end.Text)
 	}
 }
 
-// inputAfter returns the Input for the time without a message. A stand-in stays, so that what a test's message has buffered
-// does not reach a real server.
-func (w *worker) inputAfter(c *Call) Input {
+// handBack gives a message's Call what the guest has produced in the worker's own Call.
+func (w *worker) handBack(c *Call) {
+	own := &w.own.run
+	c.run.output = own.output
+	c.run.refusals.refusalState = own.refusals.refusalState
+	c.run.ending.endState = own.ending.endState
+	c.run.log = own.log
+	c.beginLog()
+	own.log = guestlog.Log{}
+	w.own.beginLog()
+}
+
+// inputBetweenMessages returns the Input for the time after c. The StandIn of c stays, so that data which a test's message
+// has buffered never reaches a real server.
+func (w *worker) inputBetweenMessages(c *Call) Input {
 	home := &w.m.cfg.Home
 	return Input{Logger: c.Logger, StandIn: c.StandIn, Bucket: home.Bucket, Observer: home.Observer}
 }
 
-// lend gives the worker's Call the input of a message, or takes it back.
-func (w *worker) lend(message *Call, in Input) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.message = message
+// setMessage gives the worker's own Call another Input. message is nil between messages.
+func (w *worker) setMessage(message *Call, in Input) {
+	w.own.inputMu.Lock()
+	defer w.own.inputMu.Unlock()
+	w.serving = message
 	w.own.Input = in
 }
 
-// background runs the guest without a message. If it fails, the worker is dead.
-func (w *worker) background(p phase, deadline time.Time) {
+// Reusable implements kind.Lifecycle. A worker instance may grow further than a reused instance, because its start costs more.
+func (w *worker) Reusable(*abi.End) (bool, string) {
+	if w.dead { // reportLoss has already given the reason
+		return false, ""
+	}
+	s := w.inst.State()
+	if s.Size > s.Limit-(s.Limit-s.StartSize)/8 {
+		return false, cmp.Or(s.Leftover, s.GrowthReason())
+	}
+	return s.Leftover == "", s.Leftover
+}
+
+// runWithoutMessage calls the guest in the idle or the stop phase. If the guest fails, the worker is dead.
+func (w *worker) runWithoutMessage(p phase, deadline time.Time) {
 	if w.dead {
 		return
 	}
 	defer w.recoverBug()
 	w.enter(p)
-	w.own.run.deadline = deadline
+	w.own.stop.MoveDeadline(deadline)
 	err := w.callGuest()
 	w.own.run.log.Flush()
 	if err == nil && w.ctx.Err() == nil {
@@ -243,28 +294,16 @@ func (w *worker) background(p phase, deadline time.Time) {
 	}
 	w.dead = true
 	switch {
-	case w.own.stopCause() != "":
-		w.reportLoss(fmt.Sprintf("its background work has not paused for %s", w.patience))
-	case err == nil || w.own.run.end.Cause == abi.Timeout:
+	case w.own.stop.Cause() != "":
+		w.reportLoss(fmt.Sprintf("its background work has not paused for %s", w.idle.patience))
+	case err == nil || w.own.run.ending.forcedEnd.Cause == abi.Timeout:
 		w.reportLoss(fmt.Sprintf("it takes longer than %s to stop", stopTime))
 	default:
-		w.reportLoss("in the background: " + w.own.failed(w.inst, err, "").Text)
+		w.reportLoss("in the background: " + w.own.run.ending.ofFailure(w.inst, err, "").Text)
 	}
 }
 
-// reportLoss tells the log and `guesthand status` that the guest has ended without its stop.
+// reportLoss tells the log and `guesthand status` that the guest has ended without an orderly stop.
 func (w *worker) reportLoss(why string) {
-	const text = "a worker instance was lost, and with it what it had buffered"
-	why = w.own.shown([]byte(why), maxRefusal)
-	w.m.lostBecause.Store(&why)
-	w.m.engine.logger.Warn(text, logkey.Job, w.m.cfg.Job, logkey.Reason, why)
-	w.m.troubles.Caught(text, why)
+	w.m.report.workerLost(w.m.publishable([]byte(why), maxRefusal))
 }
-
-// hasMessage is false while an instance starts, and between the messages of a worker.
-func (c *Call) hasMessage() bool {
-	return !c.run.starting && (c.run.worker == nil || c.run.worker.message != nil)
-}
-
-// sealed reports whether the guest cannot reach the outside, because all messages will share what it does now.
-func (c *Call) sealed() bool { return c.run.starting && c.run.worker == nil }

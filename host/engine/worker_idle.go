@@ -1,208 +1,209 @@
 package engine
 
 import (
+	"context"
 	"slices"
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/host/engine/internal/background"
 	"github.com/guesthand/guesthand/host/internal/capability"
 	"github.com/guesthand/guesthand/host/internal/durable/tape"
-	"github.com/guesthand/guesthand/host/logkey"
 )
 
 const (
-	// bellID is a descriptor of each worker. It becomes readable when the guest should return from an idle phase.
-	bellID = fdStderr + 1
-	// midwayTime is how long a message waits for background work that is in the middle of a transaction.
-	midwayTime = time.Second
-	// renewEvery is for how much idle time the limits of one run count.
+	// wakeFD is a file descriptor of each worker instance. It becomes readable when the guest should return from the idle phase.
+	wakeFD = fdStderr + 1
+	// transactionTime is how long a message waits for background work that is in the middle of a transaction.
+	transactionTime = time.Second
+	// renewEvery is how often the limits of a run begin again while the instance has no message.
 	renewEvery = time.Minute
-	// Between messages a guest may compute for one part in idleShare of the time, and save up to idleBurst.
-	idleShare = 10
-	idleBurst = time.Second
 
 	forever = 100 * 365 * 24 * time.Hour
 )
 
-var bellOp = &capability.Op{Effect: capability.Relays}
+var wakeOp = &capability.Op{Effect: capability.Relays}
 
-// idling is the part of a worker that belongs to its idle phases.
-type idling struct {
-	// These two are nil unless the worker rests between messages.
-	wanted chan struct{} // closed by claim
-	rested chan struct{} // closed when the guest has returned
+// idleState is the state of a worker between messages, when a goroutine of its own runs the guest's background work.
+type idleState struct {
+	// These two channels are nil unless that goroutine was started and nobody has waited for it yet.
+	recalled chan struct{} // closed when the host wants the guest to return
+	returned chan struct{} // closed when the goroutine has ended
 
-	patience time.Duration // of the latest claim
-	bell     exchange
-	since    time.Time // when the host has begun to want the guest back; zero before that
-	stopping bool
-	renewed  time.Time
-	lastCall time.Time // when the guest has last got an answer, while it stops
+	wake       exchange      // stands behind wakeFD
+	recalledAt time.Time     // when the guest's poll first saw that the host wants it to return; zero before that
+	patience   time.Duration // how long the host has waited for a guest that did not return
+	stopping   bool          // the idle phase is a round of the stop
 
-	paidUntil time.Time // when the guest will have earned the time that it has computed
-	computes  time.Time // since when it has not been charged
+	cpu       background.CPUBudget
+	chargedAt time.Time // until when cpu has counted the guest's processor time
 }
 
-// rest lets the guest do its background work, until claim.
-func (w *worker) rest() {
-	if w.rested != nil {
-		return
-	}
-	w.reserve()
-	w.inst.memory.begin(w.m.engine)
-	w.own.run.instance = w.inst
-	w.wanted, w.rested = make(chan struct{}), make(chan struct{})
-	go func(rested chan struct{}) {
-		defer close(rested)
-		w.idle(time.Time{}, time.Now().Add(forever))
-		if w.dead { // its connections and locks must not wait for the next message
-			w.release()
-		}
-	}(w.rested)
-}
-
-// reserve makes the budget count what the instance has now. One that rests does that itself.
-func (w *worker) reserve() {
-	if w.rested != nil {
-		return
-	}
-	w.inst.memory.mu.Lock()
-	defer w.inst.memory.mu.Unlock()
-	w.m.engine.correct(w.inst)
-	w.m.learn(w.inst.memory.reserved)
-}
-
-func (w *worker) idle(wantedSince, deadline time.Time) {
-	w.bell.Op, w.bell.Done = bellOp, false
-	w.since = wantedSince
-	w.computes = time.Now()
-	w.background(phaseIdle, deadline)
-}
-
-// claim ends a rest, and reports whether the worker is alive. A guest that does not return in time is ended. If giveUp is
-// closed first, the worker goes on resting, and only another claim may follow.
-func (w *worker) claim(patience time.Duration, giveUp <-chan struct{}) bool {
-	if w.rested == nil {
-		return !w.dead
-	}
-	if !w.isWanted() {
-		close(w.wanted)
-	}
+func (s *idleState) isRecalled() bool {
 	select {
-	case <-w.rested:
-	case <-giveUp:
-		return false
-	case <-time.After(patience):
-		w.patience = patience
-		w.own.Stop(abi.Cancelled)
-		w.cancel()
-		<-w.rested
-		w.dead = true
-	}
-	w.wanted, w.rested = nil, nil
-	return !w.dead
-}
-
-func (w *worker) isWanted() bool {
-	select {
-	case <-w.wanted:
+	case <-s.recalled:
 		return true
 	default:
 		return false
 	}
 }
 
-// awaitsBell reports whether a poll is that of an idle guest which is ready to return.
-func (w *worker) awaitsBell(p *tape.Poll) bool {
-	return w.phase == phaseIdle && slices.Contains(p.Calls, &w.bell.Exchange)
-}
-
-func (w *worker) renewIfDue() {
-	if time.Since(w.renewed) > renewEvery {
-		w.renew()
-		w.earn(w.m.cfg.Home.SendTotal)
+// Recycle implements kind.Lifecycle. An instance that is kept does its background work until Acquire or Close.
+func (w *worker) Recycle(keep bool) bool {
+	if !keep || w.idle.returned != nil {
+		return keep
 	}
+	w.updateReservation()
+	w.inst.memory.beginRun(w.m.engine.gate)
+	w.own.run.instance = w.inst
+	returned := make(chan struct{})
+	w.idle.returned = returned
+	w.idle.recalled = make(chan struct{})
+	go func() {
+		defer close(returned)
+		w.runIdlePhase(time.Time{}, time.Now().Add(forever))
+		if w.dead { // a dead guest's connections and locks must not stay until the next message comes
+			w.free()
+		}
+	}()
+	return true
 }
 
-// poll is Call.poll for such a guest.
-func (w *worker) poll(p *tape.Poll) (due bool) {
-	var clock <-chan time.Time
+// updateReservation makes the memory budget count what the instance has now. The guest must not be running.
+func (w *worker) updateReservation() {
+	memory := w.inst.memory
+	memory.mu.Lock() // the goroutines of open calls also change the reservation
+	defer memory.mu.Unlock()
+	w.m.memory.settle(memory)
+	w.m.memory.recordUsage(memory.reserved)
+}
+
+func (w *worker) runIdlePhase(recalledAt, deadline time.Time) {
+	w.idle.wake.Op = wakeOp
+	w.idle.wake.Done = false
+	w.idle.recalledAt = recalledAt
+	w.runWithoutMessage(phaseIdle, deadline)
+}
+
+// Acquire implements kind.Lifecycle. It waits until the guest has returned from its background work.
+func (w *worker) Acquire(run context.Context) bool { return w.recall(w.m.cfg.Timeout, run.Done()) }
+
+// recall ends the idle phase, and reports whether the worker is alive. A guest that does not return within patience is
+// killed. If giveUp is closed first, recall returns false while the guest still runs, and only another recall may follow.
+func (w *worker) recall(patience time.Duration, giveUp <-chan struct{}) bool {
+	s := &w.idle
+	if s.returned == nil {
+		return !w.dead
+	}
+	if !s.isRecalled() {
+		close(s.recalled)
+	}
+	select {
+	case <-s.returned:
+	case <-giveUp:
+		return false
+	case <-time.After(patience):
+		s.patience = patience
+		w.own.Stop(abi.Cancelled)
+		w.cancel()
+		<-s.returned
+		w.dead = true
+	}
+	s.recalled = nil
+	s.returned = nil
+	return !w.dead
+}
+
+// poll implements scope. An idle guest shows that it is ready to return by polling wakeFD.
+func (w *worker) poll(p *tape.Poll) (timerDue bool) {
+	calls := &w.own.run.calls
+	if w.phase != phaseIdle || !slices.Contains(p.Calls, &w.idle.wake.Exchange) {
+		return calls.poll(p)
+	}
+	calls.collectAnswers()
+	var due <-chan time.Time
 	if p.After > 0 {
-		clock = time.After(p.After)
+		due = time.After(p.After)
 	}
 	for {
 		w.renewIfDue()
-		wanted := w.wanted
-		var again <-chan time.Time
-		if w.stopping || w.isWanted() {
-			if w.bell.Done = w.bell.Done || w.mayReturn(p); !w.bell.Done {
-				wanted, again = nil, time.After(shortWait)
+		recalled := w.idle.recalled
+		var askAgain <-chan time.Time
+		if w.idle.stopping || w.idle.isRecalled() {
+			w.idle.wake.Done = w.idle.wake.Done || w.mayReturn(p)
+			recalled = nil // this channel is already closed, or nil
+			if !w.idle.wake.Done {
+				askAgain = time.After(shortWait)
 			}
 		}
 		if p.Ready() || p.After == 0 {
 			return !p.Ready()
 		}
-		w.own.waits()
+		calls.announceWait()
 		select {
-		case x := <-w.own.run.answered:
+		case x := <-calls.answered:
 			x.Done = true
-		case <-clock:
-			due = true
-		case <-wanted:
-		case <-again:
+		case <-due:
+			timerDue = true
+		case <-recalled:
+		case <-askAgain:
 		case <-w.ctx.Done():
 		}
-		if w.own.resume(); due {
+		w.own.run.watchdog.resume()
+		if timerDue {
 			w.renewIfDue()
 			return true
 		}
 	}
 }
 
-// mayReturn decides about the bell, once the host wants the guest back.
-func (w *worker) mayReturn(p *tape.Poll) bool {
-	if w.since.IsZero() {
-		w.since = time.Now()
+func (w *worker) renewIfDue() {
+	if time.Since(w.renewedAt) > renewEvery {
+		w.renewLimits()
+		w.sends.Refill()
 	}
-	if w.stopping {
-		return w.isQuiet(p)
-	}
-	return !w.midway() || time.Since(w.since) > midwayTime
 }
 
-func (w *worker) midway() bool {
-	return slices.ContainsFunc(w.own.run.sessions, func(s session) bool {
+// mayReturn reports whether wakeFD should become readable now. The host already wants the guest to return.
+func (w *worker) mayReturn(p *tape.Poll) bool {
+	if w.idle.recalledAt.IsZero() {
+		w.idle.recalledAt = time.Now()
+	}
+	if w.idle.stopping {
+		return w.describeRound(p).IsOver()
+	}
+	return !w.inConversation() || time.Since(w.idle.recalledAt) > transactionTime
+}
+
+// inConversation reports whether a session is in the middle of work that takes several calls, such as a transaction.
+func (w *worker) inConversation() bool {
+	return slices.ContainsFunc(w.own.run.calls.sessions, func(s session) bool {
 		c, ok := s.Session.(capability.Conversation)
-		return ok && c.Midway(w.stopping)
+		return ok && c.Midway(w.idle.stopping)
 	})
 }
 
-// throttle charges a resting guest for what it has computed, and makes it wait if that is over its share.
+// throttle implements scope. It charges an idle guest for its processor time, and pauses a guest that is over its share.
 func (w *worker) throttle() {
-	if w.wanted == nil {
+	s := &w.idle
+	if s.recalled == nil { // the guest is starting, serving a message or stopping
 		return
 	}
 	now := time.Now()
-	if w.paidUntil.Before(now) {
-		w.paidUntil = now
-	}
-	w.paidUntil = w.paidUntil.Add(idleShare * now.Sub(w.computes))
-	w.computes = now
-	debt := w.paidUntil.Sub(now) - idleShare*idleBurst
-	if debt < shortWait {
+	computed := min(now.Sub(s.chargedAt), now.Sub(w.own.run.watchdog.sliceBegan)) // a new time slice begins after each wait
+	s.chargedAt = now
+	pause := s.cpu.Charge(now, computed)
+	if pause < shortWait {
 		return
 	}
-	if w.isWanted() { // the patience of claim bounds this time
-		w.paidUntil = w.paidUntil.Add(-debt)
+	if s.isRecalled() { // a message is waiting, and the patience of recall bounds how long the guest still computes
+		s.cpu.Waive(pause)
 		return
 	}
-	w.m.throttleWarning.Do(func() {
-		w.m.engine.logger.Warn("background work is slowed down, because it needs over a tenth of a processor between messages",
-			logkey.Job, w.m.cfg.Job)
-	})
+	w.m.report.warnOnce("background work is slowed down, because it needs over a tenth of a processor between messages")
 	select {
-	case <-time.After(debt):
-	case <-w.wanted:
+	case <-time.After(pause):
+	case <-s.recalled:
 	}
-	w.computes = time.Now()
+	s.chargedAt = time.Now()
 }

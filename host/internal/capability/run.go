@@ -7,7 +7,6 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/cohort"
 )
 
 // Run is what a capability can ask of the run that it serves. Only the run's goroutine may call it. A method that ends the
@@ -40,10 +39,11 @@ type Run interface {
 	Bucket() drivers.Bucket
 	// Defer adds a message to the run's result, if its queue would accept it.
 	Defer(x *Exchange, s Send) error
-	// Cohorts returns the store that has the cohorts of the message's queue, or nil.
-	Cohorts() *cohort.Store
-	// Identity returns a digest that is the same for all runs of the message, and another one for a second send.
-	Identity() string
+	// Outbox returns the run's engine.Outbox, which may be nil, and the name of the message's queue. A capability may look
+	// for further methods of the outbox.
+	Outbox() (outbox any, queue string)
+	// Identity returns texts that are the same in all runs of the message, and differ for a second send with the same id.
+	Identity() []string
 	// Await returns what was posted for the message's queue under the call's Target. If nothing is there yet, it ends the run
 	// with the given text, and a later run makes the call again. After the call's TTL the error is ErrNotInTime. The run must
 	// have a journal.

@@ -14,12 +14,22 @@ type Functions struct {
 	Shift   int    // the number of imports added before the module's own functions
 }
 
-// Trap describes a trap in one line: its kind, and the guest's function in which it happened. If the module has
-// names, the line also names the caller, because the function is often one of the language's library, and stack has
-// the calls, innermost first. wazero's error also contains two stack traces, which do not belong in an error text.
-func (f Functions) Trap(err error) (text, stack string) {
+// Trap describes a trap for the guest's author.
+type Trap struct {
+	// Text is one line with the kind of trap, and the guest's function in which it happened. If the module has names, the
+	// line also names the caller, because the function itself often belongs to the language's library.
+	Text string
+	// Stack has the calls, innermost first. It is "" if the module has no names.
+	Stack string
+	// Unreachable is true if the guest has executed the instruction of that name.
+	Unreachable bool
+}
+
+// Describe turns wazero's error into a Trap. wazero exports no types for its traps, so Describe must parse the error's
+// text. That text also contains two stack traces, which do not belong in an error text.
+func (f Functions) Describe(err error) Trap {
 	if err == nil {
-		return "trap", ""
+		return Trap{Text: "trap"}
 	}
 	what, frames, _ := strings.Cut(err.Error(), "\nwasm stack trace:\n")
 	what, _, _ = strings.Cut(what, "\n")
@@ -27,7 +37,7 @@ func (f Functions) Trap(err error) (text, stack string) {
 	if i := strings.Index(what, "wasm error: "); i >= 0 {
 		what = what[i+len("wasm error: "):]
 	}
-	text = "trap: " + what
+	t := Trap{Text: "trap: " + what, Unreachable: what == "unreachable"}
 	var calls []string
 	for frame := range strings.Lines(frames) {
 		name, added := f.frameName(frame)
@@ -36,13 +46,13 @@ func (f Functions) Trap(err error) (text, stack string) {
 		}
 	}
 	if len(calls) > 0 {
-		text += " in " + calls[0]
+		t.Text += " in " + calls[0]
 	}
 	if len(calls) > 1 && !isNumber(calls[0]) && !isNumber(calls[1]) {
-		text += ", called by " + calls[1]
-		stack = "  at " + strings.Join(calls, "\n  at ") + "\n"
+		t.Text += ", called by " + calls[1]
+		t.Stack = "  at " + strings.Join(calls, "\n  at ") + "\n"
 	}
-	return text, stack
+	return t
 }
 
 const numbered = "function "

@@ -176,9 +176,9 @@ func (l *Log) Summary() (text, place string, crashed bool) {
 	return text, crash.GoPlace(l.stderr.crash()), true
 }
 
-// Story is what is kept with a failed run: the end of its log, and the stack of a Go program's crash, or else of the
-// trap.
-func (l *Log) Story(trapStack string) string {
+// Tail returns the text that is kept with a failed run: the end of its log, followed by the stack of a Go program's crash,
+// or else by trapStack.
+func (l *Log) Tail(trapStack string) string {
 	stack := cmp.Or(crash.GoStack(l.stderr.crash()), trapStack)
 	return strings.TrimSuffix(l.recent.last()+stack, "\n")
 }

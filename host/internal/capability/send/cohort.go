@@ -41,7 +41,7 @@ func (s *session) enrol(op *capability.Op, m *capability.Send) (id []byte, err e
 		return nil, fmt.Errorf("%w: %w", capability.ErrMalformed, err)
 	}
 	if s.cohorts == 0 {
-		s.identity = s.run.Identity()
+		s.identity = cohort.ID(s.run.Identity()...)
 	}
 	s.cohorts++
 	name := cohort.ID(s.identity, strconv.Itoa(s.cohorts))
@@ -96,8 +96,23 @@ func (s *session) admitQuestion(x *capability.Exchange) (err error) {
 	return nil
 }
 
+// cohortFinder is the outbox of a running host.
+type cohortFinder interface {
+	Cohorts(queue string) *cohort.Store
+}
+
+// cohortStore returns the store that has the cohorts of the message's queue, or nil.
+func (s *session) cohortStore() *cohort.Store {
+	outbox, queue := s.run.Outbox()
+	if f, ok := outbox.(cohortFinder); ok {
+		return f.Cohorts(queue)
+	}
+	return nil
+}
+
 func (s *session) members(ctx context.Context, x *capability.Exchange) (a capability.Answer, err error) {
-	q, store := x.Own.(question), s.run.Cohorts()
+	q := x.Own.(question)
+	store := s.cohortStore()
 	if store == nil {
 		return a, fmt.Errorf("%w: only a running host has cohorts", capability.ErrUnavailable)
 	}

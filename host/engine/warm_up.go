@@ -7,33 +7,34 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
-	"github.com/guesthand/guesthand/host/engine/internal/check"
 	"github.com/guesthand/guesthand/host/engine/internal/samples"
 	"github.com/guesthand/guesthand/host/internal/capability"
 	"github.com/guesthand/guesthand/host/internal/durable/tape"
 )
 
-// warming makes a warm image: one that is taken after the samples have run. All messages see what the samples have left. So
-// each sample then runs from both images, and nothing outside may be able to tell these twins apart.
-type warming struct {
+// warmUp makes a warm image, which is an image that is taken after the samples have run. All messages will see what the
+// samples have left in that image. So warmUp then replays each sample from the cold and from the warm image, and refuses the
+// warm image if the two runs differ in anything that can be seen from outside.
+type warmUp struct {
 	m          *Module
 	samples    []samples.Sample
-	cold, warm stage
-	clock      time.Time // the guest's
+	cold, warm replayer
+	clock      time.Time // the guest's wall clock at the beginning of the next replay
 
-	// premises are the answers that the warm image has kept from the samples.
-	premises map[samples.Question]capability.Premise
-	info     WarmInfo
+	// preconditions check the answers that the warm image has kept from the samples, and so no longer asks for.
+	preconditions map[samples.Question]capability.Premise
+	info          WarmInfo
 }
 
-// warmRuns is after how many runs an interpreter has adapted its code. Each sample runs at least twice.
+// warmRuns is the number of runs after which an interpreter has specialized its bytecode. Each sample runs at least twice.
 const warmRuns = 8
 
-// settleExport lets a runtime collect its garbage before the image is taken. Otherwise each message might.
+// settleExport lets a runtime collect its garbage before the image is taken. Otherwise every message might
+// have to collect the same garbage.
 const settleExport = "guesthand_settle"
 
-// run leaves the warm image in w.warm, also after an error.
-func (w *warming) run(ctx context.Context) error {
+// run takes the warm image and checks it. The image is in w.warm afterwards, even if a check has failed.
+func (w *warmUp) run(ctx context.Context) error {
 	rounds := max(2, warmRuns/len(w.samples))
 	w.setClock(rounds)
 	var err error
@@ -52,8 +53,10 @@ func (w *warming) run(ctx context.Context) error {
 		}
 		const later = 400*24*time.Hour + time.Hour + time.Minute + time.Second // each part of a date changes
 		other := s.Record(w.clock.Add(later), w.m.cfg.Timeout)
-		other.ID, other.Queue = "00000000-0000-7000-8000-000000000000", "later"
-		other.Tally.Failures, other.MaxAttempts = 1, other.MaxAttempts+1
+		other.ID = "00000000-0000-7000-8000-000000000000"
+		other.Queue = "later"
+		other.Tally.Failures = 1
+		other.MaxAttempts++
 		if err := w.compare(ctx, &s, " as another message, 400 days later", other); err != nil {
 			return err
 		}
@@ -64,9 +67,10 @@ func (w *warming) run(ctx context.Context) error {
 	return err
 }
 
-// setClock chooses the samples' own time, so that their tokens never expire. But the rounds must end in the past: generators
-// of ordered ids only count up until the clock has passed the latest time that they have seen.
-func (w *warming) setClock(rounds int) {
+// setClock sets the guest's clock to the time at which the samples were recorded, so that tokens in them never expire. But
+// the last replay must end in the past, so setClock may choose an earlier time. A generator of ordered ids that has seen a
+// future time would only count up, without new random numbers, until the real clock has passed that time.
+func (w *warmUp) setClock(rounds int) {
 	w.clock = time.Now().Round(0).Add(-time.Second)
 	for _, s := range w.samples {
 		w.clock = w.clock.Add(-2 * time.Duration(rounds) * s.Took)
@@ -76,12 +80,13 @@ func (w *warming) setClock(rounds int) {
 	}
 }
 
-// measure returns the mean time of the samples. Of each it takes the best run, because the first ones fetch their pages.
-func (w *warming) measure(ctx context.Context, on *stage, when string) (time.Duration, error) {
+// measure returns the mean time of the samples. It takes the fastest run of each sample, because the first runs also pay
+// for page faults.
+func (w *warmUp) measure(ctx context.Context, on *replayer, when string) (time.Duration, error) {
 	best := make([]time.Duration, len(w.samples))
 	for n := range max(len(best), warmRuns) {
 		i := n % len(best)
-		r, err := on.rehearse(ctx, w.samples[i].Record(w.clock, w.m.cfg.Timeout))
+		r, err := on.replay(ctx, w.samples[i].Record(w.clock, w.m.cfg.Timeout))
 		if err != nil {
 			return 0, err
 		}
@@ -99,19 +104,17 @@ func (w *warming) measure(ctx context.Context, on *stage, when string) (time.Dur
 	return sum / time.Duration(len(best)), nil
 }
 
-// takeImage runs the samples in one memory, and returns its snapshot.
-func (w *warming) takeImage(ctx context.Context, rounds int) (*snapshot, error) {
+// takeImage replays all samples in one instance without restoring it, and returns that instance's snapshot.
+func (w *warmUp) takeImage(ctx context.Context, rounds int) (*snapshot, error) {
 	from := *w.cold.snap
 	from.random = randomness{} // Go's generators can only be found again by the seed of the start
 	from.kept = map[*capability.Kind]capability.Cloner{}
-	on := stage{m: w.m, snap: &from}
+	on := replayer{m: w.m, snap: &from}
 	if err := on.open(); err != nil {
 		return nil, err
 	}
 	defer on.close()
-	if w.m.reportsUnfinished {
-		on.inst.unfinished = on.inst.mod.ExportedFunction(check.UnfinishedExport)
-	}
+	on.inst.watchUnfinished()
 	for n := range rounds * len(w.samples) {
 		if err := w.advance(ctx, on.inst, &w.samples[n%len(w.samples)]); err != nil {
 			return nil, err
@@ -120,7 +123,7 @@ func (w *warming) takeImage(ctx context.Context, rounds int) (*snapshot, error) 
 	if w.clock.After(time.Now()) {
 		return nil, errors.New("the samples sleep much longer than when they were recorded")
 	}
-	if err := w.settle(ctx, on.inst); err != nil {
+	if err := w.collectGarbage(ctx, on.inst); err != nil {
 		return nil, err
 	}
 	for kind, kept := range on.inst.kept {
@@ -130,74 +133,79 @@ func (w *warming) takeImage(ctx context.Context, rounds int) (*snapshot, error) 
 			return nil, fmt.Errorf("an image cannot keep what the samples have left of %s", kind.Name)
 		}
 	}
-	s, err := w.m.snapshot(on.inst, &run{m: w.m, startUse: from.use})
+	s, err := takeSnapshot(on.inst, from.start, from.taken)
 	if err != nil {
 		return nil, fmt.Errorf("after the samples, %w", err)
 	}
-	s.taken, s.kept = from.taken, from.kept
-	s.lastID, s.lastFD = from.lastID, from.lastFD
+	s.kept = from.kept
+	s.lastID = from.lastID
+	s.lastFD = from.lastFD
 	return s, nil
 }
 
-// advance runs a sample, and lets the instance's snapshot go on from where that has ended.
-func (w *warming) advance(ctx context.Context, inst *instance, s *samples.Sample) error {
+// advance replays a sample. It then moves the clock and the ids in the instance's snapshot past the end of that replay.
+func (w *warmUp) advance(ctx context.Context, inst *instance, s *samples.Sample) error {
 	record := s.Record(w.clock, w.m.cfg.Timeout)
 	record.Seed = tape.NewOrigin().Seed
-	r, err := w.m.rehearse(ctx, inst, record)
+	r, err := replaySample(ctx, inst, record)
 	switch {
 	case err != nil:
 		return err
 	case r.fault() != "":
 		return fmt.Errorf("after other runs in the same memory, sample %q %s", s.Name, r.fault())
-	case r.leaves != "":
-		return fmt.Errorf("sample %q leaves %s; end that before the handler returns", s.Name, r.leaves)
-	case !inst.files.end():
-		return errors.New(w.m.memoryText())
+	case r.leftover != "":
+		return fmt.Errorf("sample %q leaves %s; end that before the handler returns", s.Name, r.leftover)
+	case !inst.files.discardChanges():
+		return errors.New(w.m.cfg.memoryText())
 	}
 	next := r.ended.Add(time.Millisecond)
 	inst.snapshot.taken.Clock += int64(next.Sub(w.clock))
-	inst.snapshot.lastID, inst.snapshot.lastFD = inst.lastID, inst.files.lastFD
+	inst.snapshot.lastID = inst.lastID
+	inst.snapshot.lastFD = inst.files.lastFD
 	w.clock = next
 	return nil
 }
 
-func (w *warming) settle(ctx context.Context, inst *instance) error {
+func (w *warmUp) collectGarbage(ctx context.Context, inst *instance) error {
 	settle := inst.mod.ExportedFunction(settleExport)
 	if settle == nil {
 		return nil
 	}
 	record := new(samples.Sample).Record(w.clock, w.m.cfg.Timeout)
 	record.Seed = tape.NewOrigin().Seed
-	c := w.m.rehearsalCall(&record, new(tape.Rehearsal))
+	c := newSampleCall(w.m, &record, new(tape.Rehearsal))
 	defer context.AfterFunc(ctx, func() { c.Stop(abi.Cancelled) })()
-	c.run.starting = true // so it can make no calls
-	c.run.function, c.run.files = settle, &inst.files
-	c.run.tape.Enter(c.run.deadline, &inst.snapshot.taken)
+	c.run.starting = true // like a start, the guest may make no calls now
+	c.run.function = settle
+	c.run.files = &inst.files
+	c.run.recording.enter(&inst.snapshot.taken)
 	_, err := settle.Call(c.guestContext())
-	if stopped := c.finish(); err != nil {
-		return errors.New(settleExport + ": " + c.failed(inst, err, stopped).Text)
+	stopped := c.finish()
+	if err != nil {
+		return errors.New(settleExport + ": " + c.run.ending.ofFailure(inst, err, stopped).Text)
 	}
 	return nil
 }
 
-// compare runs a record from both images. how says in what it differs from its sample.
-func (w *warming) compare(ctx context.Context, s *samples.Sample, how string, record tape.Record) error {
+// compare replays a record from both images, and returns an error if the runs differ. how says how the record differs from
+// its sample, for the error's text.
+func (w *warmUp) compare(ctx context.Context, s *samples.Sample, how string, record tape.Record) error {
 	difference, err := samples.Compare(func(seed int) (_, _ *samples.Trace, err error) {
 		record.Seed = []byte{byte(seed)}
-		cold, err := w.cold.rehearse(ctx, record)
+		cold, err := w.cold.replay(ctx, record)
 		if err != nil {
 			return nil, nil, err
 		}
-		if cold.guessed && how != "" { // the warm image may know the true answer from another sample
+		if cold.unrecordedAside && how != "" { // the warm image may know the true answer from another sample
 			return &cold.Trace, &cold.Trace, nil
 		}
-		warm, err := w.warm.rehearse(ctx, record)
+		warm, err := w.warm.replay(ctx, record)
 		if err != nil {
 			return nil, nil, err
 		}
-		for question, premise := range cold.Asides {
-			if _, again := warm.Asides[question]; !again && premise != nil {
-				w.premises[question] = premise
+		for question, check := range cold.Asides {
+			if _, again := warm.Asides[question]; !again && check != nil {
+				w.preconditions[question] = check
 			}
 		}
 		return &cold.Trace, &warm.Trace, nil
@@ -208,17 +216,17 @@ func (w *warming) compare(ctx context.Context, s *samples.Sample, how string, re
 	return err
 }
 
-// vary compares the twins of messages that differ from the samples.
-func (w *warming) vary(ctx context.Context) error {
-	isPremise := func(c *capability.Call) bool {
-		for q := range w.premises {
+// vary compares the cold and the warm run of messages that differ slightly from the samples.
+func (w *warmUp) vary(ctx context.Context) error {
+	isPrecondition := func(c *capability.Call) bool {
+		for q := range w.preconditions {
 			if q.Name == c.Name && q.Target == c.Target {
 				return true
 			}
 		}
 		return false
 	}
-	for _, v := range samples.Vary(w.samples, isPremise) {
+	for _, v := range samples.Vary(w.samples, isPrecondition) {
 		if err := w.compare(ctx, &v.Sample, " "+v.Change, v.Record(w.clock, w.m.cfg.Timeout)); err != nil {
 			return err
 		}
@@ -226,8 +234,8 @@ func (w *warming) vary(ctx context.Context) error {
 	return nil
 }
 
-// close frees the warm image too, unless the module has taken it.
-func (w *warming) close() {
+// close closes the instances. It also frees the warm image, unless the module has taken that image over.
+func (w *warmUp) close() {
 	w.cold.close()
 	w.warm.close()
 	if w.warm.snap != nil {

@@ -1,0 +1,46 @@
+package engine
+
+import (
+	"slices"
+
+	"github.com/guesthand/guesthand/host/engine/internal/check"
+	"github.com/guesthand/guesthand/host/engine/internal/kind"
+	"github.com/guesthand/guesthand/host/engine/internal/kind/fresh"
+	"github.com/guesthand/guesthand/host/engine/internal/kind/reuse"
+)
+
+// kinds are the kinds of instance.
+var kinds = []*kind.Kind{
+	fresh.Kind,
+	reuse.Kind,
+	workerKind,
+}
+
+// kindNamed returns the kind of instance with the given name. For an unknown or empty name it returns the default kind.
+func kindNamed(name Instances) *kind.Kind {
+	if i := slices.IndexFunc(kinds, func(k *kind.Kind) bool { return k.Name == string(name) }); i >= 0 {
+		return kinds[i]
+	}
+	return fresh.Kind
+}
+
+// expectedInstances returns the kind of a module's instances, and the reason for that kind, before any instance has started.
+func expectedInstances(l *check.Module, cfg Config) (Instances, string) {
+	switch {
+	case l.OldScript && cfg.Instances == "" && cfg.Origin == nil: // a repeatable run must not depend on earlier runs
+		return Reuse, "the default for JavaScript that an earlier guesthand built: messages share the memory"
+	case l.Dialect == check.Command || l.Entry == check.StartExport:
+		return Fresh, "a command always gets a new memory"
+	}
+	k := kindNamed(cfg.Instances)
+	return Instances(k.Name), k.Why
+}
+
+// effectiveKind returns the kind that runs a module. That is the expected kind, unless the configuration asks for
+// background work: a command cannot do any, and the configured kind's Start then refuses the command with a remedy.
+func effectiveKind(configured, expected Instances) *kind.Kind {
+	if k := kindNamed(configured); k.Background {
+		return k
+	}
+	return kindNamed(expected)
+}

@@ -1,0 +1,142 @@
+package engine
+
+import (
+	"fmt"
+	"runtime"
+	"time"
+
+	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/host/engine/internal/peek"
+)
+
+const (
+	// timeSlice is how long a guest computes before it lets other goroutines use its processor. Go itself would preempt
+	// the guest only after ten times as long.
+	timeSlice = time.Millisecond
+	// costlyBytes is how many bytes a host function may touch without checking the deadline.
+	costlyBytes = 16 << 10
+	// stackPerCall is how much stack each call of Config.CallDepth may use on average, in bytes. wazero keeps
+	// the stack on the Go heap, outside the handler's memory, and itself stops only at 100 MB.
+	stackPerCall = 2 << 10
+	// keptStack is the size up to which a stack is always allowed, and may stay with an idle instance.
+	keptStack = 1 << 20
+)
+
+// watchdog ends a run that was stopped, or that exceeds its deadline, its stack or the host's memory. It has no goroutine:
+// host functions and the guest's injected counters call it. A method that ends the run does not return.
+type watchdog struct {
+	c             *Call
+	sliceBegan    time.Time // when the guest last let other goroutines use its processor
+	memoryChecked time.Time
+}
+
+// begin sets the deadline to timeout after now.
+func (w *watchdog) begin(now time.Time, timeout time.Duration) {
+	w.c.stop.Begin(now.Add(timeout))
+	w.sliceBegan = now
+	w.memoryChecked = now
+}
+
+// check ends the run if it was stopped, its deadline has passed, or the host is out of memory.
+func (w *watchdog) check() {
+	w.checkMemory(w.checkTime())
+	w.c.run.scope.throttle()
+}
+
+// charge calls check if a host function has touched many bytes. Otherwise thousands of expensive calls could follow each
+// other before the guest yields.
+func (w *watchdog) charge(bytes int) {
+	if bytes > costlyBytes {
+		w.check()
+	}
+}
+
+// yield is called when the guest has computed for a while. Beyond what check does, it checks the stack, and lets other
+// goroutines run at the end of a time slice.
+func (w *watchdog) yield() {
+	now := w.checkTime()
+	w.checkStack()
+	w.checkMemory(now)
+	w.c.run.scope.throttle()
+	if now.Sub(w.sliceBegan) >= timeSlice {
+		runtime.Gosched()
+		w.sliceBegan = time.Now()
+	}
+}
+
+// resume must follow every wait. It begins a new time slice, because other goroutines had the processor, and calls check.
+func (w *watchdog) resume() {
+	w.sliceBegan = time.Now()
+	w.check()
+}
+
+// checkTime ends the run if it was stopped or its deadline has passed. Otherwise it returns the current time.
+func (w *watchdog) checkTime() time.Time {
+	if cause := w.c.stop.Cause(); cause != "" {
+		w.c.run.ending.forceStop(cause)
+		panic(errEnded)
+	}
+	left := w.timeLeft()
+	if left <= 0 {
+		w.c.abort(abi.Timeout, w.timeoutText())
+	}
+	return w.c.stop.Deadline().Add(-left) // time.Until has read one clock, and time.Now would read two
+}
+
+// checkStack ends a run whose calls use too much stack. It cannot check a start section, because wazero calls that section
+// through a function that the engine never sees.
+func (w *watchdog) checkStack() {
+	r := &w.c.run
+	r.siblings().Measure((*innerRun)(w.c))
+	depth := r.m.cfg.CallDepth
+	if r.function != nil && peek.StackSize(r.function) > max(keptStack, depth*stackPerCall) {
+		w.c.abort(abi.Limit, fmt.Sprintf("call depth of %d exceeded, at %s a call", depth, sizeText(stackPerCall)))
+	}
+}
+
+// checkMemory ends a run that has taken more memory than was reserved for it, if the process is over its limit. A guest
+// does not ask the host before it writes to the pages of its image, or before its stack grows.
+func (w *watchdog) checkMemory(now time.Time) {
+	inst := w.c.run.instance
+	if inst == nil || now.Sub(w.memoryChecked) < timeSlice {
+		return
+	}
+	w.memoryChecked = now
+	if inst.m.engine.budget.Exceeded(now) && !inst.memory.reserveImplicit(inst.implicitMemory()) {
+		w.abortHostFull()
+	}
+}
+
+// abortHostFull ends a run for which the host has no more memory.
+func (w *watchdog) abortHostFull() {
+	w.c.run.calls.memory.hostFull = true
+	w.c.abort(abi.Interrupted, w.c.run.m.engine.budget.Text())
+}
+
+func (w *watchdog) timeLeft() time.Duration { return time.Until(w.c.stop.Deadline()) }
+
+func (w *watchdog) timeoutText() string {
+	cfg := &w.c.run.m.cfg
+	if w.c.run.starting {
+		return fmt.Sprintf("an instance takes longer than %s to start (start_timeout)", cfg.StartTimeout)
+	}
+	return fmt.Sprintf("deadline of %s exceeded", cfg.Timeout)
+}
+
+// remaining returns the time that the guest has left: until its deadline, or until the host stops if that is earlier.
+func (w *watchdog) remaining() time.Duration {
+	r := &w.c.run
+	message := r.scope.message()
+	if message == nil {
+		return min(w.timeLeft(), r.m.cfg.Timeout)
+	}
+	left := r.recording.timeLeft()
+	// A durable run that is cut off continues on another host, so a stopping host must not change what the run does.
+	if drainEnd := message.stop.DrainEnd(); drainEnd != nil && !r.recording.hasJournal() {
+		if untilStop := time.Until(*drainEnd); untilStop < left {
+			r.output.toldToStop = true
+			return untilStop
+		}
+	}
+	return left
+}
