@@ -50,7 +50,7 @@ func TestMemoryOfTheHost(t *testing.T) {
 							return
 						}
 						if r.End.Cause != abi.Interrupted {
-							t.Errorf("%s: %+v", guest, r.End)
+							t.Errorf("%s: Run() = %+v, want an interruption", guest, r.End)
 							return
 						}
 					}
@@ -71,13 +71,13 @@ func TestTurnsForMemory(t *testing.T) {
 			go func() { ended <- run(other, "x") }()
 		}
 		if r := run(busy, ""); r.End.Word() != "success" {
-			t.Fatalf("%+v", r.End)
+			t.Fatalf("Run() = %+v, want success", r.End)
 		}
 	}
 	select {
 	case r := <-ended:
 		if string(r.Output) != "x" {
-			t.Errorf("%+v", r)
+			t.Errorf("Run() = %+v, want the output x", r)
 		}
 	default:
 		t.Error("9 messages of one module ran while one of another waited")
@@ -112,7 +112,7 @@ func TestMemoryAfterPanic(t *testing.T) {
 	m := load(t, e, wat(t, "echo"), engine.Config{})
 	reserved := engine.WithoutCode(e, m, func() {
 		if r := run(m, ""); !strings.Contains(r.End.Text, "host error") {
-			t.Errorf("%+v", r.End)
+			t.Errorf("Run() = %+v, want a host error", r.End)
 		}
 	})
 	if reserved != 0 {
@@ -191,7 +191,7 @@ func TestResponseNeedsMemory(t *testing.T) {
 	}
 	in := engine.Input{Payload: []byte("GET " + s.URL + "/huge")}
 	if r := m.Run(&engine.Call{Input: in}); !r.Starved {
-		t.Fatalf("%+v", r.End)
+		t.Fatalf("Run() = %+v, want a starved run", r.End)
 	}
 	next := engine.Call{Input: in}
 	ended := make(chan engine.Result, 1)
@@ -221,7 +221,7 @@ func TestAfterShortageOfMemory(t *testing.T) {
 				r := m.Run(&c)
 				giveUp.Stop()
 				if r.End.Word() != "success" {
-					t.Errorf("%+v", r.End)
+					t.Errorf("Run() = %+v, want success", r.End)
 					return
 				}
 			}
@@ -236,7 +236,7 @@ func TestMemoryOfTheMachine(t *testing.T) {
 	engine.SetFree(e, 8<<20)
 	r := run(started(t, e, wat(t, "crowd"), engine.Config{}), "")
 	if r.End.Cause != abi.Memory || !strings.Contains(r.End.Text, "8 MiB") {
-		t.Errorf("%+v", r.End)
+		t.Errorf("Run() = %+v, want the memory limit of 8 MiB", r.End)
 	}
 }
 

@@ -120,7 +120,7 @@ func TestCallStartAndWait(t *testing.T) {
 	} {
 		r := runEffects(load(t, e, calling("handle", callData, []hostCall{c}), engine.Config{}), b, "")
 		if r.End.Cause != abi.Trap || !strings.Contains(r.End.Text, "out of bounds memory access in "+c.name) {
-			t.Errorf("%v: %+v", c, r.End)
+			t.Errorf("%v: Run() = %+v, want a trap for an access out of bounds", c, r.End)
 		}
 	}
 }
@@ -194,13 +194,13 @@ func TestOnlyRefusalsAreExplained(t *testing.T) {
 	}`)), engine.Config{Origin: engine.NewOrigin()})
 	r := runEffects(m, failing{err: errors.New("kv get: no route to broker.internal")}, "get")
 	if !strings.Contains(r.End.Text, "not available") || strings.Contains(r.End.Text, "broker.internal") {
-		t.Errorf("%+v", r.End)
+		t.Errorf("Run() = %+v, want \"not available\" without the address", r.End)
 	}
 	const why = "only a handler with durable = true can wait for signals"
 	record := new(engine.Record)
 	r = m.Run(&engine.Call{Input: engine.Input{Bucket: failing{err: fmt.Errorf("get k: %w", drivers.ErrNotFound)}, Record: record}})
 	if !strings.HasSuffix(r.End.Text, "("+why+")") {
-		t.Fatalf("%+v", r.End)
+		t.Fatalf("Run() = %+v, want the reason %q", r.End, why)
 	}
 	a := record.Calls[0].Answer
 	a.Error, a.Kind = why, "" // as released hosts record it

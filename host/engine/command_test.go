@@ -103,7 +103,7 @@ func environment(t *testing.T, m *engine.Module, in engine.Input) []string {
 	in.Payload = []byte("E")
 	r := m.Run(&engine.Call{Input: in})
 	if r.End.Cause != abi.Returned || len(r.Output) == 0 {
-		t.Fatalf("%+v", r)
+		t.Fatalf("Run() = %+v, want a return with an output", r)
 	}
 	return strings.Split(string(bytes.TrimSuffix(r.Output, []byte{0})), "\x00")
 }
@@ -175,6 +175,6 @@ func TestCommandManyHeaders(t *testing.T) {
 func TestEmscriptenGrows(t *testing.T) {
 	e := newEngine(t, engine.Options{})
 	if r := run(load(t, e, wat(t, "emscripten"), engine.Config{}), ""); r.End.Word() != "success" || string(r.Output) != "grown\n" {
-		t.Errorf("%+v %q", r.End, r.Output)
+		t.Errorf("Run() = %+v with the output %q, want success with \"grown\"", r.End, r.Output)
 	}
 }

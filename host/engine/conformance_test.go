@@ -303,7 +303,7 @@ func checkSend(t *testing.T, r conformedRun) {
 	s := r.Sends[0]
 	if s.Queue != "next" || s.Message.Job != "conform" || s.Delay != 30*time.Second || s.Message.Key != "k1" ||
 		string(s.Message.Payload) != "hello" || fmt.Sprint(s.Message.Headers) != "map[X-Test:[yes]]" {
-		t.Errorf("%+v", s)
+		t.Errorf("the run has sent %+v, want the payload hello with the header X-Test", s)
 	}
 }
 

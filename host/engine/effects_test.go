@@ -27,7 +27,7 @@ func op(letter byte, a string, n int64, b string) string { return hosttest.Op(le
 func code(t *testing.T, r engine.Result) int32 {
 	t.Helper()
 	if r.End.Cause != abi.Returned || len(r.Output) < 4 {
-		t.Fatalf("%+v", r)
+		t.Fatalf("Run() = %+v, want a return with a code in the output", r)
 	}
 	return int32(binary.LittleEndian.Uint32(r.Output))
 }
@@ -107,7 +107,7 @@ func TestKVNotGranted(t *testing.T) {
 	m := load(t, newEngine(t, engine.Options{}), wat(t, "effects"), engine.Config{})
 	for _, letter := range []byte("gpcd") {
 		if got := code(t, runEffects(m, nil, op(letter, "a", 0, ""))); got != abi.ErrNotGranted {
-			t.Errorf("%c: %d", letter, got)
+			t.Errorf("operation %c = %d, want ErrNotGranted", letter, got)
 		}
 	}
 }
@@ -158,7 +158,7 @@ func TestKVWaits(t *testing.T) {
 	e := newEngine(t, engine.Options{})
 	m := load(t, e, wat(t, "effects"), engine.Config{Timeout: 200 * time.Millisecond})
 	if r := runEffects(m, troubled{hang: true}, op('g', "a", 0, "")); r.End.Cause != abi.Timeout || r.Duration > 5*time.Second {
-		t.Errorf("%+v", r)
+		t.Errorf("Run() = %+v, want a timeout within 5 s", r)
 	}
 	m = load(t, e, wat(t, "effects"), engine.Config{Timeout: time.Hour})
 	var call engine.Call
@@ -166,7 +166,7 @@ func TestKVWaits(t *testing.T) {
 		call.Reset(engine.Input{Payload: []byte(op('g', "a", 0, "")), Bucket: troubled{hang: true}})
 		timer := time.AfterFunc(20*time.Millisecond, func() { call.Stop(cause) })
 		if r := m.Run(&call); r.End.Cause != cause {
-			t.Errorf("%s: %+v", cause, r)
+			t.Errorf("after Stop(%s), Run() = %+v, want that cause", cause, r)
 		}
 		timer.Stop()
 	}

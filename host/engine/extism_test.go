@@ -84,7 +84,7 @@ func TestExtismPlugin(t *testing.T) {
 		})
 	}
 	if info := m.Info(); info.Dialect != engine.Extism || info.Entry != "handle" {
-		t.Errorf("%+v", info)
+		t.Errorf("Info() = %+v, want an Extism plug-in with the entry handle", info)
 	}
 }
 
@@ -249,7 +249,7 @@ func TestExtismReset(t *testing.T) {
 		fill := s.Set(1, size).Op('a', 0, 1).Add(2, 0, size-1).Op('B', 2, 7).Text(3, "secret")
 		look := s.Set(1, size).Op('a', 0, 1).Add(2, 0, size-1).Op('b', 2).Set(1, 6).Op('a', 3, 1).Op('t', 3).Trace()
 		if r := run(m, string(fill)); r.End.Word() != "success" {
-			t.Fatalf("%+v", r.End)
+			t.Fatalf("Run() = %+v, want success", r.End)
 		}
 		if r := run(m, string(look)); string(r.Output) != word(1)+word(0)+word(1)+block("\x00\x00\x00\x00\x00\x00") {
 			t.Errorf("%d bytes: %q", size, r.Output)
@@ -307,23 +307,23 @@ func TestExtismHTTP(t *testing.T) {
 		t.Errorf("%+v\ngot  %q\nwant %q", r.End, r.Output, want)
 	}
 	if got.Method != "POST" || got.URL != "https://example.com/a" || got.Header.Get("X-One") != "1" || string(got.Body) != "body" {
-		t.Errorf("%+v", got)
+		t.Errorf("the server has got %+v, want the POST with its header and body", got)
 	}
 	run(m, string(ask(`{"url":"https://example.com/a"}`, "")))
 	if got.Method != "GET" || len(got.Body) != 0 {
-		t.Errorf("%+v", got)
+		t.Errorf("the server has got %+v, want a GET without a body", got)
 	}
 	for request, want := range map[string]string{
 		`{"url":"https://example.com/down"}`: "http_request: not available: connection refused",
 		`{"url":`:                            "http_request: malformed: unexpected end of JSON input",
 	} {
 		if r := run(m, string(ask(request, ""))); r.End.Cause != abi.Trap || r.End.Text != want {
-			t.Errorf("%s: %+v", request, r.End)
+			t.Errorf("%s: Run() = %+v, want a trap with %q", request, r.End, want)
 		}
 	}
 	twice := append(ask(`{"url":"https://example.com"}`, ""), ask(`{"url":"https://example.com"}`, "")...)
 	if r := run(m, string(twice)); !strings.HasPrefix(r.End.Text, "http_request: too large: a run may make only 1 requests") {
-		t.Errorf("%+v", r.End)
+		t.Errorf("Run() = %+v, want the limit of 1 request", r.End)
 	}
 }
 
@@ -374,7 +374,7 @@ func TestExtismEntry(t *testing.T) {
 			}
 			defer m.Close()
 			if info := m.Info(); info.Entry != tt.entry {
-				t.Errorf("%+v", info)
+				t.Errorf("Info() = %+v, want the entry %q", info, tt.entry)
 			}
 		})
 	}
@@ -401,7 +401,7 @@ func TestExtismNotStarted(t *testing.T) {
 	e := newEngine(t, engine.Options{})
 	r := run(load(t, e, wat(t, "extism_not_started"), engine.Config{}), "")
 	if !strings.HasPrefix(r.End.Text, "trap: unreachable in run; the plug-in is built as a program, and its main function did not run") {
-		t.Errorf("%+v", r.End)
+		t.Errorf("Run() = %+v, want a trap with the hint about main", r.End)
 	}
 }
 
@@ -412,16 +412,16 @@ func TestExtismStart(t *testing.T) {
 	for range 2 {
 		// _initialize stored the setting k and the input's length, then hs_init ran.
 		if r := run(m, "hello"); string(r.Output) != "v\x00\x01\x05" {
-			t.Errorf("%+v %q", r.End, r.Output)
+			t.Errorf("Run() = %+v with the output %q, want the variable and the numbers from the start", r.End, r.Output)
 		}
 	}
 	// A function without a result succeeds, unless it sets an error.
 	m = load(t, e, wat(t, "extism_one"), engine.Config{Function: "quiet"})
 	if r := run(m, ""); r.End.Word() != "success" {
-		t.Errorf("%+v", r.End)
+		t.Errorf("Run() = %+v, want success", r.End)
 	}
 	if r := run(m, "e"); r.End.Word() != "retry" || r.End.Text != "e" {
-		t.Errorf("%+v", r.End)
+		t.Errorf("Run() = %+v, want a retry with the text e", r.End)
 	}
 }
 
@@ -432,19 +432,19 @@ func TestExtismProgram(t *testing.T) {
 	for range 2 {
 		r := run(m, "\x0c")
 		if r.End.Cause != abi.Returned || r.End.Word() != "permanent" || string(r.Output) != "\x01" {
-			t.Errorf("%+v %q", r.End, r.Output)
+			t.Errorf("Run() = %+v with the output %q, want a permanent failure with the output 1", r.End, r.Output)
 		}
 	}
 	if r := run(m, "\x00"); r.End.Word() != "success" {
-		t.Errorf("%+v", r.End)
+		t.Errorf("Run() = %+v, want success", r.End)
 	}
 	if info := m.Info(); info.Instances != engine.Fresh {
-		t.Errorf("%+v", info)
+		t.Errorf("Info() = %+v, want fresh instances", info)
 	}
 	// In other plug-ins, exiting is a failure.
 	m = load(t, e, wat(t, "extism_two"), engine.Config{Function: "second"})
 	if r := run(m, ""); r.End.Cause != abi.Exit || r.End.Text != "proc_exit(0): an Extism plug-in returns its outcome from second" {
-		t.Errorf("%+v", r.End)
+		t.Errorf("Run() = %+v, want an exit that names the entry", r.End)
 	}
 }
 
@@ -453,7 +453,7 @@ func TestExtismWithNativeCalls(t *testing.T) {
 	e := newEngine(t, engine.Options{})
 	m := load(t, e, wat(t, "extism_two"), engine.Config{Function: "first"})
 	if r := run(m, "abc"); r.End.Word() != "success" || string(r.Output) != "native" {
-		t.Errorf("%+v %q", r.End, r.Output)
+		t.Errorf("Run() = %+v with the output %q, want success with \"native\"", r.End, r.Output)
 	}
 }
 
@@ -470,7 +470,7 @@ func TestExtismSideBySide(t *testing.T) {
 					var s extismtest.Script
 					s = s.Text(0, text).Op('t', 0).Text(1, "n").Text(2, text).Op('V', 1, 2).Text(1, "n").Op('v', 3, 1).Trace()
 					if r := run(m, string(s)); string(r.Output) != block(text)+word(1)+block(text) {
-						t.Errorf("%s: %+v %q", text, r.End, r.Output)
+						t.Errorf("%s: Run() = %+v with the output %q, want this run's own text", text, r.End, r.Output)
 					}
 				}
 			})
@@ -495,7 +495,7 @@ func TestExtismUnmetered(t *testing.T) {
 		{s.Text(0, "fine").Op('t', 0).Trace(), abi.Returned},
 	} {
 		if r := run(m, string(tt.script)); r.End.Cause != tt.cause {
-			t.Errorf("%q: %+v", tt.script, r.End)
+			t.Errorf("%q: Run() = %+v, want the cause %s", tt.script, r.End, tt.cause)
 		}
 	}
 }
@@ -510,7 +510,7 @@ func FuzzExtism(f *testing.F) {
 	f.Fuzz(func(t *testing.T, script []byte) {
 		r := run(m, string(script))
 		if r.End.Cause == "" || strings.Contains(r.End.Text, "host error") || strings.Contains(r.End.Text, "runtime error") {
-			t.Errorf("%+v", r.End)
+			t.Errorf("Run() = %+v, want an end without an error of the host", r.End)
 		}
 		if r.Memory > 4<<20 {
 			t.Errorf("%d bytes of memory", r.Memory)

@@ -50,7 +50,7 @@ func TestNothingIsLeft(t *testing.T) {
 		}
 		first := run(m, "r")
 		if first.End.Word() != "success" || len(first.Output) == 0 {
-			t.Fatalf("%s: %+v", tt.guest, first)
+			t.Fatalf("%s: the first Run() = %+v, want success with an output", tt.guest, first)
 		}
 		for _, p := range tt.payloads {
 			r := run(m, string(p)+"mark")

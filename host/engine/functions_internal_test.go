@@ -417,3 +417,88 @@ func TestBackgroundWorkIsThrottled(t *testing.T) {
 		want(t, "the pause after that message", pauseAfter(0), 0)
 	})
 }
+
+func TestWASIErrors(t *testing.T) {
+	const outside, unknown, at = 1 << 30, 9, answerAt
+	r := beginRun(t, Config{Job: "job", Values: map[string]string{"A": "1"}}, Input{})
+	r.inst.guest.WriteUint64Le(512, outside|1<<32) // a vector whose buffer is outside the memory
+	for _, tc := range []struct {
+		name string
+		args []any
+		want errno
+	}{
+		{"sched_yield", []any{7}, errnoSuccess},
+		{"random_get", []any{at, 3000}, errnoSuccess},
+		{"random_get", []any{outside, 1}, errnoFault},
+		{"clock_time_get", []any{clockMonotonic, 0, at}, errnoSuccess},
+		{"clock_time_get", []any{2, 0, at}, errnoInval},
+		{"clock_time_get", []any{clockRealtime, 0, outside}, errnoFault},
+		{"args_sizes_get", []any{at, at}, errnoSuccess},
+		{"args_sizes_get", []any{at, outside}, errnoFault},
+		{"args_get", []any{at, at + 4}, errnoSuccess},
+		{"args_get", []any{outside, at}, errnoFault},
+		{"environ_sizes_get", []any{outside, at}, errnoFault},
+		{"environ_get", []any{at, outside}, errnoFault},
+		{"fd_read", []any{fdStdout, 0, 0, at}, errnoBadf},
+		{"fd_read", []any{fdStdin, 0, maxVectors + 1, at}, errnoInval},
+		{"fd_read", []any{fdStdin, 0, 0, outside}, errnoFault},
+		{"fd_write", []any{fdStdin, 0, 0, at}, errnoBadf},
+		{"fd_write", []any{fdStdout, 0, 1, at}, errnoSuccess},
+		{"fd_write", []any{fdStdout, outside, 1, at}, errnoFault},
+		{"fd_write", []any{fdStderr, 512, 1, at}, errnoFault},
+		{"fd_seek", []any{fdStderr}, errnoNosys},
+		{"fd_seek", []any{unknown}, errnoBadf},
+		{"fd_pread", []any{fdStdin}, errnoSpipe},
+		{"fd_renumber", []any{fdStdout, fdStderr}, errnoNotsup},
+		{"fd_renumber", []any{fdStdout, unknown}, errnoBadf},
+		{"fd_fdstat_set_flags", []any{fdStdout, flagNonblock}, errnoNosys},
+		{"fd_fdstat_set_flags", []any{fdStdout, 0}, errnoSuccess},
+		{"fd_fdstat_get", []any{fdStdout, at}, errnoSuccess},
+		{"fd_fdstat_get", []any{fdStdout, outside}, errnoFault},
+		{"fd_fdstat_get", []any{unknown, at}, errnoBadf},
+		{"fd_filestat_get", []any{fdStderr, at}, errnoSuccess},
+		{"fd_filestat_get", []any{fdStderr, outside}, errnoFault},
+		{"fd_filestat_get", []any{unknown, at}, errnoBadf},
+		{"poll_oneoff", []any{64, at, 0, at}, errnoInval},
+		{"poll_oneoff", []any{64, at, maxVectors + 1, at}, errnoInval},
+		{"poll_oneoff", []any{outside, at, 1, at}, errnoFault},
+		{"poll_oneoff", []any{64, outside, 1, at}, errnoFault},
+		{"poll_oneoff", []any{64, at, 1, outside}, errnoFault},
+		{"poll_oneoff", []any{64, at, 1, at}, errnoSuccess},
+		{"fd_close", []any{unknown}, errnoBadf},
+		{"fd_close", []any{fdStdout}, errnoSuccess},
+		{"fd_close", []any{fdStdout}, errnoBadf},
+		{"fd_write", []any{fdStdout, 0, 0, at}, errnoBadf},
+	} {
+		want(t, fmt.Sprint(tc.name, tc.args), r.wasi(tc.name, tc.args...), tc.want)
+	}
+}
+
+func TestPollSubscriptions(t *testing.T) {
+	r := beginRun(t, Config{}, Input{})
+	for _, tc := range []struct {
+		tag      byte
+		id       uint32 // a clock or a descriptor
+		absolute uint16
+		want     errno
+	}{
+		{eventClock, clockRealtime, flagAbsolute, errnoSuccess},
+		{eventClock, clockMonotonic, flagAbsolute, errnoSuccess},
+		{eventClock, 2, flagAbsolute, errnoNotsup},
+		{eventFdWrite, fdStderr, 0, errnoSuccess},
+		{eventFdRead, fdStderr + 1, 0, errnoBadf},
+		{3, 0, 0, errnoInval},
+	} {
+		const in, out, count = 64, 128, 192
+		mem := r.inst.guest
+		mem.WriteUint64Le(in, 77)
+		mem.WriteByte(in+8, tc.tag)
+		mem.WriteUint32Le(in+16, tc.id)
+		mem.WriteUint16Le(in+40, tc.absolute)
+		r.wasi("poll_oneoff", in, out, 1, count)
+		events, _ := mem.Read(count, 1)
+		event, _ := mem.Read(out, 11)
+		got := fmt.Sprint(events[0], event[0], event[8], event[10])
+		want(t, fmt.Sprintf("count, user data, error and tag for %+v", tc), got, fmt.Sprint(1, 77, tc.want, tc.tag))
+	}
+}

@@ -60,7 +60,7 @@ func TestGoNative(t *testing.T) {
 		t.Fatal(err)
 	}
 	if info := m.Info(); info.Instances != engine.Fresh || (info.Image != nil) != images() || info.Metered == plain {
-		t.Errorf("%s: %s, %s", info.Instances, info.InstancesWhy, info.Note)
+		t.Errorf("Info() has the instances %s (%s) and the note %q, want fresh and metered instances with an image", info.Instances, info.InstancesWhy, info.Note)
 	}
 	cfg.Timeout = 300 * time.Millisecond
 	hasty := load(t, e, goGuest(t, "native"), cfg)
@@ -146,7 +146,7 @@ func TestGoCrashIsKept(t *testing.T) {
 		isTrace := strings.Contains(line.Message, "goroutine ") || strings.HasPrefix(line.Message, "\t")
 		traced = traced || isTrace
 		if isTrace && line.Level != slog.LevelDebug {
-			t.Errorf("%s %q", line.Level, line.Message)
+			t.Errorf("a line of the stack trace has the level %s, want DEBUG: %q", line.Level, line.Message)
 		}
 	}
 	if !traced {
@@ -178,7 +178,7 @@ func TestGoCommand(t *testing.T) {
 		t.Run(tt.payload, func(t *testing.T) {
 			r := run(m, tt.payload)
 			if r.End.Cause != tt.cause || r.End.Word() != tt.word || !strings.HasPrefix(r.End.Text, tt.text) {
-				t.Errorf("%+v", r.End)
+				t.Errorf("Run() = %+v, want %s, %s and %q", r.End, tt.cause, tt.word, tt.text)
 			}
 			if r.End.Cause == abi.Returned && !strings.HasPrefix(string(r.Output), tt.output) {
 				t.Errorf("output %q", r.Output)

@@ -144,7 +144,7 @@ func TestSlowStart(t *testing.T) {
 	for range 2*runtime.GOMAXPROCS(0) + 1 {
 		wg.Go(func() {
 			if r := run(m, ""); r.End.Word() != "success" || r.Duration-r.Starting > 300*time.Millisecond {
-				t.Errorf("%+v", r)
+				t.Errorf("Run() = %+v, want success, with at most 300 ms after the start", r)
 			}
 		})
 	}
@@ -155,7 +155,7 @@ func TestAssemblyScriptAbort(t *testing.T) {
 	e := newEngine(t, engine.Options{})
 	r := run(load(t, e, wat(t, "as_abort"), engine.Config{}), "")
 	if r.End.Cause != abi.Trap || r.End.Text != "trap: abort: oops at h.ts:7:3" {
-		t.Errorf("%+v", r.End)
+		t.Errorf("Run() = %+v, want a trap with the guest's message and place", r.End)
 	}
 }
 

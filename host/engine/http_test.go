@@ -54,7 +54,7 @@ func asks(t *testing.T, m *engine.Module, in engine.Input, times byte, head, hea
 	r := m.Run(&engine.Call{Input: in})
 	a, ok := hosttest.Answered(r.Output)
 	if !ok || r.End.Cause != abi.Returned {
-		t.Fatalf("%+v", r)
+		t.Fatalf("Run() = %+v, want a return with an answer", r)
 	}
 	return a
 }
@@ -73,7 +73,7 @@ func TestHTTP(t *testing.T) {
 	} {
 		a := asks(t, m, engine.Input{}, 1, "POST https://a.example/p?q\nA: 1\r\nB:2\n\nA:  3 ", tt.name, "sent")
 		if want := (hosttest.Answer{Status: 200, HeaderSize: tt.size, Size: 5000, Header: tt.value, Body: long}); a != want {
-			t.Errorf("%q: %.60v", tt.name, a)
+			t.Errorf("header %q: the guest has got %.60v, want %.60v", tt.name, a, want)
 		}
 	}
 	want := egress.Request{Method: "POST", URL: "https://a.example/p?q", Header: http.Header{"A": {"1", "3"}, "B": {"2"}}, Body: []byte("sent")}
@@ -83,7 +83,7 @@ func TestHTTP(t *testing.T) {
 	// Without a name, the guest gets all headers.
 	if a := asks(t, m, engine.Input{}, 1, "GET https://a.example/", "", ""); a.HeaderSize != 2083 ||
 		!strings.HasPrefix(a.Header, "Set-Cookie: a=1, 2\nSet-Cookie: b=3\nX-Empty: \nX-List: a\nX-List: b\nX-Long: vvv") {
-		t.Errorf("%d, %.200q", a.HeaderSize, a.Header)
+		t.Errorf("the guest has got %d bytes of headers, %.200q; want all of them, sorted", a.HeaderSize, a.Header)
 	}
 	// If a header is longer than the guest's buffer, the guest gets the full size and the part that fits.
 	if a := asks(t, m, engine.Input{}, 1, "GET https://a.example/", "X-Long", ""); a.HeaderSize != 2000 || !strings.HasPrefix(a.Header, strings.Repeat("v", 1024)) {
@@ -133,7 +133,7 @@ func TestHTTPRetryAfter(t *testing.T) {
 	for _, junk := range []string{"", "-5", "soon", "1e3", "0x10", "1.2.3", ".", "Thu, 32 Feb 2024 00:00:30 GMT", "NaN"} {
 		w.response = &egress.Response{Status: 503, Header: http.Header{"Retry-After": {junk}}}
 		if a := asks(t, m, engine.Input{}, 1, "GET https://a.example/", "Retry-After", ""); a.Header != "" {
-			t.Errorf("%q: %q", junk, a.Header)
+			t.Errorf("for Retry-After: %q the guest has got %q, want nothing", junk, a.Header)
 		}
 	}
 }
@@ -159,7 +159,7 @@ func TestHTTPErrors(t *testing.T) {
 		w.err = tt.err
 		a := asks(t, m, engine.Input{ID: "id-1"}, 3, "GET https://a.example/path?token=secret", "X", "")
 		if a != (hosttest.Answer{Status: tt.want, HeaderSize: abi.ErrAbsent}) {
-			t.Errorf("%v: %+v", tt.err, a)
+			t.Errorf("after %v the guest has got %+v, want only the status %d", tt.err, a, tt.want)
 		}
 		line := log.String()
 		if strings.Count(line, "\n") != 1 || !strings.Contains(line, "level=WARN") || !strings.Contains(line, "host=a.example") ||
@@ -175,7 +175,7 @@ func TestHTTPHeads(t *testing.T) {
 	for _, head := range []string{"", "GET", " https://a.example", "GET\nhttps://a.example", "GET https://a.example\nno colon",
 		strings.Repeat("M", 33) + " https://a.example"} {
 		if a := asks(t, m, engine.Input{}, 1, head, "", ""); a.Status != abi.ErrMalformed {
-			t.Errorf("%.40q: %d", head, a.Status)
+			t.Errorf("the head %.40q has the status %d, want ErrMalformed", head, a.Status)
 		}
 	}
 	if len(w.asked) > 0 {
@@ -189,7 +189,7 @@ func TestHTTPNotGranted(t *testing.T) {
 	m := load(t, e, wat(t, "http"), engine.Config{})
 	want := hosttest.Answer{Status: abi.ErrNotGranted, HeaderSize: abi.ErrNotGranted, Size: abi.ErrNotGranted}
 	if a := asks(t, m, engine.Input{}, 2, "GET https://a.example/", "X", ""); a != want {
-		t.Errorf("%+v", a)
+		t.Errorf("the guest has got %+v, want %+v", a, want)
 	}
 	if n := strings.Count(log.String(), "has no http.allow"); n != 1 {
 		t.Errorf("logged %s", log.String())
@@ -210,7 +210,7 @@ func TestHTTPRefusedWithoutACopy(t *testing.T) {
 		r := m.Run(&engine.Call{Input: in})
 		runtime.ReadMemStats(&after)
 		if a, _ := hosttest.Answered(r.Output); a.Status != abi.ErrNotGranted && a.Status != abi.ErrTooLarge {
-			t.Errorf("%s: %+v", name, r)
+			t.Errorf("%s: Run() = %+v, want ErrNotGranted or ErrTooLarge", name, r)
 		}
 		if n := after.TotalAlloc - before.TotalAlloc; n > 20<<20 {
 			t.Errorf("%s: 200 refused requests of 400 KiB took %d MiB", name, n>>20)
@@ -223,7 +223,7 @@ func TestHTTPCalls(t *testing.T) {
 	m := load(t, newEngine(t, engine.Options{}), wat(t, "http"), engine.Config{HTTP: w, HTTPCalls: 3})
 	for range 2 { // each run has its own limit
 		if a := asks(t, m, engine.Input{}, 3, "GET https://a.example/", "", ""); a.Status != 200 {
-			t.Errorf("%+v", a)
+			t.Errorf("the guest has got %+v, want the status 200", a)
 		}
 	}
 	if a := asks(t, m, engine.Input{}, 4, "GET https://a.example/", "", ""); a.Status != abi.ErrTooLarge || len(w.asked) != 9 {
@@ -240,7 +240,7 @@ func TestHTTPLatest(t *testing.T) {
 		c.Reset(engine.Input{Payload: []byte(hosttest.Asking(1, head, "X", ""))})
 		a, _ := hosttest.Answered(m.Run(&c).Output)
 		if (a.Body == "body") != (a.Status == 200) || (a.HeaderSize == 1) != (a.Status == 200) {
-			t.Errorf("%s: %+v", head, a)
+			t.Errorf("%s: the guest has got %+v, want a body and a header exactly with the status 200", head, a)
 		}
 	}
 }
@@ -271,7 +271,7 @@ func TestHTTPWaits(t *testing.T) {
 	e := newEngine(t, engine.Options{})
 	m := load(t, e, wat(t, "http"), engine.Config{HTTP: client, Timeout: 200 * time.Millisecond})
 	if r := m.Run(&engine.Call{Input: engine.Input{Payload: payload}}); r.End.Cause != abi.Timeout || r.Duration > 5*time.Second {
-		t.Errorf("%+v", r)
+		t.Errorf("Run() = %+v, want a timeout within 5 s", r)
 	}
 	m = load(t, e, wat(t, "http"), engine.Config{HTTP: client, Timeout: time.Hour})
 	var call engine.Call
@@ -279,7 +279,7 @@ func TestHTTPWaits(t *testing.T) {
 		call.Reset(engine.Input{Payload: payload})
 		timer := time.AfterFunc(20*time.Millisecond, func() { call.Stop(cause) })
 		if r := m.Run(&call); r.End.Cause != cause {
-			t.Errorf("%s: %+v", cause, r)
+			t.Errorf("after Stop(%s), Run() = %+v, want that cause", cause, r)
 		}
 		timer.Stop()
 	}

@@ -55,7 +55,7 @@ func TestInfo(t *testing.T) {
 	if info.Dialect != engine.Native || info.Metered == plain || info.MinMemory != 64<<10 || info.MaxMemory != 0 ||
 		info.Sections["x"] != 3 || len(info.Imports) != 9 || info.Imports[0] != "guesthand_v1.payload_size" ||
 		strings.Join(info.Exports, " ") != "memory _initialize handle" {
-		t.Errorf("%+v", info)
+		t.Errorf("Info() = %+v, want the module's own description", info)
 	}
 }
 
@@ -73,7 +73,7 @@ func TestLoadsShareCode(t *testing.T) {
 					return
 				}
 				if r := run(m, "x"); string(r.Output) != "x" {
-					t.Errorf("%+v", r)
+					t.Errorf("Run() = %+v, want the output x", r)
 				}
 				m.Close()
 			}
@@ -84,7 +84,7 @@ func TestLoadsShareCode(t *testing.T) {
 	large := load(t, e, wasm, engine.Config{})
 	payload := strings.Repeat("x", 100)
 	if a, b := run(small, payload), run(large, payload); a.End.Word() != "permanent" || b.End.Word() != "success" {
-		t.Errorf("%+v, %+v", a.End, b.End)
+		t.Errorf("Run() = %+v with the small limit and %+v with the large one, want permanent and success", a.End, b.End)
 	}
 }
 
@@ -171,14 +171,14 @@ func TestFirstStopWins(t *testing.T) {
 	c.Stop(abi.LeaseLost)
 	c.Stop(abi.Interrupted)
 	if r := m.Run(&c); r.End.Cause != abi.LeaseLost {
-		t.Errorf("%+v", r.End)
+		t.Errorf("Run() = %+v, want a lost lease", r.End)
 	}
 	// A stop after the end has no effect. After Reset the Call can be used again.
 	c.Reset(engine.Input{Payload: []byte("T")})
 	r := m.Run(&c)
 	c.Stop(abi.Interrupted)
 	if r.End.Cause != abi.Returned {
-		t.Errorf("%+v", r.End)
+		t.Errorf("Run() = %+v, want a return", r.End)
 	}
 }
 
@@ -267,7 +267,7 @@ func TestNotMetered(t *testing.T) {
 	for _, mode := range []engine.Instances{engine.Fresh, engine.Reuse} {
 		m := load(t, e, wat(t, "hazard"), engine.Config{Timeout: 200 * time.Millisecond, Instances: mode})
 		if info := m.Info(); info.Metered || info.Note == "" {
-			t.Fatalf("%+v", info)
+			t.Fatalf("Info() = %+v, want code that is not metered, and a note", info)
 		}
 		tests := []struct {
 			payload string

@@ -28,7 +28,7 @@ export default async function (message) {
 }`
 	m := load(t, e, sdk.JavaScript("h.js", []byte(script)), engine.Config{Instances: engine.Reuse})
 	if r := run(m, "first"); r.End.Word() != "retry" {
-		t.Fatalf("%+v", r.End)
+		t.Fatalf("Run() = %+v, want a retry", r.End)
 	}
 	if r := run(m, "second"); r.End.Word() != "permanent" || r.End.Text != "second" {
 		t.Errorf("%+v, result %q", r.End, r.Output)
@@ -185,7 +185,7 @@ func TestScriptWithAResultThatCannotBeWritten(t *testing.T) {
 		`Promise.resolve("x".repeat(1 + (1 << 20)))`: "the limit of result is 1 MiB",
 	} {
 		if r := run(m, code); r.End.Word() != "permanent" || !strings.HasPrefix(r.End.Text, unusable) || !strings.Contains(r.End.Text, cause) {
-			t.Errorf("%s: %+v", code, r.End)
+			t.Errorf("%s: Run() = %+v, want a permanent failure with %q", code, r.End, cause)
 		}
 	}
 }

@@ -168,7 +168,7 @@ func TestResumeWithFewerWaits(t *testing.T) {
 	j.steps = slices.Insert(j.steps, 1, engine.Step{Wait: &engine.Wait{}})
 	in.Journal = j.next(t, 10)
 	if r := m.Run(&engine.Call{Input: in}); r.End.Word() != "success" {
-		t.Errorf("%+v", r.End)
+		t.Errorf("Run() = %+v, want success", r.End)
 	}
 }
 

@@ -213,3 +213,18 @@ func TestNeeds(t *testing.T) {
 		t.Errorf("Capabilities() = %v, want errors for kv and http", all)
 	}
 }
+
+func TestSecondStartChangesNothing(t *testing.T) {
+	m := started(t, newEngine(t, engine.Options{}), wat(t, "counter"), engine.Config{Instances: engine.Reuse})
+	first := m.Info().Start
+	run(m, "")
+	if err := m.Start(t.Context()); err != nil || m.Info().Start != first {
+		t.Errorf("the second Start() = %v with %+v, want nil and the first start", err, m.Info().Start)
+	}
+	if got := string(run(m, "").Output); got != "2" {
+		t.Errorf("the instance counts %s runs, want 2", got)
+	}
+	if got := m.Config(); got.Instances != engine.Reuse || got.Recycle != 10000 {
+		t.Errorf("Config() = %+v, want reuse and the default for Recycle", got)
+	}
+}

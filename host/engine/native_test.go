@@ -56,7 +56,7 @@ func TestAttributes(t *testing.T) {
 		in.Payload = []byte(tt.name)
 		r := m.Run(&engine.Call{Input: in})
 		if len(r.Output) < 4 {
-			t.Fatalf("%s: %+v", tt.name, r)
+			t.Fatalf("%s: Run() = %+v, want a size in the output", tt.name, r)
 		}
 		size, value := int32(binary.LittleEndian.Uint32(r.Output)), string(r.Output[4:])
 		if size == abi.ErrAbsent && value == "" {
@@ -201,6 +201,6 @@ func TestErrorTextIsCut(t *testing.T) {
 	e := newEngine(t, engine.Options{})
 	m := load(t, e, wat(t, "hazard"), engine.Config{ErrorText: 6})
 	if r := run(m, "T"); r.End.Text != "out of" {
-		t.Errorf("%+v", r.End)
+		t.Errorf("Run() = %+v, want the text \"out of\"", r.End)
 	}
 }

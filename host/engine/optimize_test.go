@@ -72,7 +72,7 @@ func TestOptimizedCodeIsKept(t *testing.T) {
 		r := run(load(t, e, wasm, cfg), "")
 		kept, err := filepath.Glob(filepath.Join(dir, "optimized", "*"))
 		if r.End.Cause != abi.Returned || err != nil {
-			t.Fatalf("%+v, %v", r.End, err)
+			t.Fatalf("Run() = %+v with the error %v, want a return and no error", r.End, err)
 		}
 		return kept
 	}

@@ -85,7 +85,7 @@ func TestGoFetchesTogether(t *testing.T) {
 		for _, requests := range []int{4, 4, 40} { // of more than 16, the SDK starts the others later
 			payload, want := s.asking("fetch", requests)
 			if r := run(m, payload); r.End.Word() != "success" || string(r.Output) != want {
-				t.Errorf("%s, %d: %+v, %.200q", mode, requests, r.End, r.Output)
+				t.Errorf("%s, %d requests: Run() = %+v with %.200q, want success with %.200q", mode, requests, r.End, r.Output, want)
 			}
 		}
 	}
@@ -98,7 +98,7 @@ func TestGoFetchStopsNoTimer(t *testing.T) {
 	for _, how := range []string{"tick", "timer", "reset"} {
 		payload, want := s.asking(how, 2)
 		if r := run(m, payload); r.End.Word() != "success" || string(r.Output) != want {
-			t.Errorf("%s: %+v, %.200q", how, r.End, r.Output)
+			t.Errorf("%s: Run() = %+v with %.200q, want success with %.200q", how, r.End, r.Output, want)
 		}
 	}
 	if r := run(m, "timeout "+s.URL+"/never"); !bytes.HasSuffix(r.Output, []byte("context deadline exceeded")) {
@@ -180,7 +180,7 @@ func TestGoClient(t *testing.T) {
 	}
 	payload, want := s.asking("", 4)
 	if r := run(m, payload); string(r.Output) != want {
-		t.Errorf("%+v, %.200q", r.End, r.Output)
+		t.Errorf("Run() = %+v with %.200q, want %.200q", r.End, r.Output, want)
 	}
 	hasty := egress.New(egress.Options{Allow: allow(t, s.URL), Private: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}, Timeout: 50 * time.Millisecond})
 	t.Cleanup(hasty.Close)
@@ -224,7 +224,7 @@ func TestRequestsEnd(t *testing.T) {
 			}
 		}()
 		if r := m.Run(&c); r.End.Cause != cause {
-			t.Errorf("%+v", r.End)
+			t.Errorf("Run() = %+v, want the cause %s", r.End, cause)
 		}
 		for range 3 {
 			<-s.gone
@@ -282,7 +282,7 @@ func TestJavaScriptFetchesTogether(t *testing.T) {
 			m := started(t, e, sdk.JavaScript("h.js", []byte(script)), engine.Config{Timeout: time.Minute, HTTP: s.client, Instances: mode})
 			payload, want := s.asking(tt.how, tt.requests)
 			if r := run(m, payload); r.End.Word() != "success" || string(r.Output) != want {
-				t.Errorf("%s, %+v: %+v, %.200q", mode, tt, r.End, r.Output)
+				t.Errorf("%s, %+v: Run() = %+v with %.200q, want success with %.200q", mode, tt, r.End, r.Output, want)
 			}
 			if r := run(m, "race "+s.URL+"/never"); string(r.Output) != "late" {
 				t.Errorf("%s: a timer: %+v, %.200q", mode, r.End, r.Output)

@@ -71,7 +71,7 @@ func TestRustDropsRequests(t *testing.T) {
 		m := started(t, e, guest{name: name}.module(t), engine.Config{HTTP: urlEcho{}, HTTPCalls: 20, Instances: engine.Reuse})
 		for range 2 {
 			if r := run(m, "drop\na"); r.End.Word() != "success" {
-				t.Errorf("%s: %s", name, r.End.Text)
+				t.Errorf("%s: Run() has failed with %q, want success", name, r.End.Text)
 			}
 		}
 	}
@@ -112,7 +112,7 @@ func TestScriptSignalFreesResponses(t *testing.T) {
 	m := started(t, cachingEngine(t, engine.Options{}), sdk.JavaScript("h.js", []byte(script)), cfg)
 	for _, signal := range []string{"null", "signal", "AbortSignal.timeout(60000)"} {
 		if r := run(m, signal); r.End.Word() != "success" {
-			t.Errorf("%s: %s", signal, r.End.Text)
+			t.Errorf("%s: Run() has failed with %q, want success", signal, r.End.Text)
 		}
 	}
 }

@@ -25,7 +25,7 @@ func TestStackIsBounded(t *testing.T) {
 	r := run(m, "")
 	runtime.ReadMemStats(&after)
 	if r.End.Cause != abi.Limit || r.End.Text != "call depth of 10000 exceeded, at 2 KiB a call" {
-		t.Errorf("%+v", r.End)
+		t.Errorf("Run() = %+v, want the limit of the call depth", r.End)
 	}
 	if n := after.TotalAlloc - before.TotalAlloc; n > 96<<20 { // without the limit it is 160 MiB
 		t.Errorf("%d MiB were allocated", n>>20)
@@ -38,6 +38,6 @@ func TestTrapInAddedFunction(t *testing.T) {
 		section(7, exported("memory", 2, 0), exported("handle", 0, 0)),
 		section(10, function(nil, []byte{opI32Const, 0, opI32Const, 0, opI32Const}, sleb(64<<20), []byte{0xfc, 11, 0, opI64Const, 0})))
 	if r := run(started(t, newEngine(t, engine.Options{}), wasm, engine.Config{}), ""); r.End.Text != "trap: out of bounds memory access in handle" {
-		t.Errorf("%+v", r.End)
+		t.Errorf("Run() = %+v, want a trap in handle", r.End)
 	}
 }

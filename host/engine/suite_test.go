@@ -398,7 +398,7 @@ func compareRestored(t *testing.T, path string, calls []suiteAction, plain, ours
 	}
 	m, err := ours.prepare(wasm)
 	if err != nil {
-		t.Fatalf("%s: %v", path, err)
+		t.Fatalf("load %s: %v", path, err)
 	}
 	defer m.Close()
 	needsOthers := slices.ContainsFunc(m.program.outline.Imports, func(im rewrite.Import) bool {

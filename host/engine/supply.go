@@ -24,7 +24,7 @@ type supplier struct {
 // from the pool, or nil. If acquire returns nil, r.End says why. Otherwise it moves r.Started past the time that the run
 // has waited, and sets r.Starting.
 func (s *supplier) acquire(c *Call, idle *instance, r *Result) *instance {
-	mayWait := idle == nil || s.m.kind.Background
+	waited := idle == nil || s.m.kind.Background
 	inst := idle
 	for {
 		if inst == nil {
@@ -42,8 +42,9 @@ func (s *supplier) acquire(c *Call, idle *instance, r *Result) *instance {
 			return nil
 		}
 		inst = s.m.pool.take()
+		waited = true
 	}
-	if mayWait { // most runs need not read the clock again
+	if waited { // most runs need not read the clock again
 		now := clock.now()
 		if inst.runs == 0 {
 			r.Starting = min(inst.startTook, now.Sub(r.Started))

@@ -26,7 +26,7 @@ func TestGuestsAreCurrent(t *testing.T) {
 		for _, text := range texts {
 			out := filepath.Join(t.TempDir(), "out.wasm")
 			if b, err := exec.Command(tool, "--enable-memory64", "--enable-threads", "--enable-exceptions", text, "-o", out).CombinedOutput(); err != nil {
-				t.Errorf("%s: %v: %s", text, err, b)
+				t.Errorf("wat2wasm %s: %v: %s", text, err, b)
 				continue
 			}
 			want, err := os.ReadFile(out)

@@ -175,3 +175,32 @@ func TestWarmTimeoutFailsTheStart(t *testing.T) {
 		t.Errorf("Start() = %v, want an error about the samples", err)
 	}
 }
+
+func TestWhoGetsNoWarmImage(t *testing.T) {
+	e := newEngine(t, engine.Options{})
+	two := samplesOf(t, started(t, e, wat(t, "echo"), engine.Config{}))
+	for guest, want := range map[string]string{
+		"command":    "it needs the native dialect, and the module's is command",
+		"init_clock": "the module has no image at all: ",
+	} {
+		info, err := started(t, e, wat(t, guest), engine.Config{}).TrySamples(t.Context(), two, false)
+		if err != nil || info.Samples != 2 || !strings.HasPrefix(info.Refused, want) {
+			t.Errorf("%s: TrySamples() = %+v, %v; want 2 samples that are refused with %q", guest, info, err, want)
+		}
+	}
+}
+
+// What a warm run sends must not depend on the samples, just like its result.
+func TestWarmRunSendsSomethingElse(t *testing.T) {
+	if !images() {
+		t.Skip("no memory images here")
+	}
+	cfg := patient
+	cfg.Send = []string{"q"}
+	script := warmScript(`guesthand.send({ queue: "q", job: "j", payload: String(runs) })`)
+	m := started(t, cachingEngine(t, engine.Options{}), script, cfg)
+	info, err := m.TrySamples(t.Context(), samplesOf(t, m), false)
+	if err != nil || !strings.Contains(info.Refused, "a message to q") {
+		t.Errorf("TrySamples() = %+v, %v; want a refusal that names the message to q", info, err)
+	}
+}
