@@ -8,10 +8,10 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/peers/ask"
+	"github.com/guesthand/guesthand/host/internal/worker"
 	"github.com/guesthand/guesthand/host/journal"
 	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/records"
-	"github.com/guesthand/guesthand/host/worker"
 )
 
 // Calls returns what the recorded and durable runs of a message asked and were answered, on all hosts, oldest first. It

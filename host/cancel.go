@@ -13,8 +13,8 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/admit/merge"
 	"github.com/guesthand/guesthand/host/internal/cohort"
+	"github.com/guesthand/guesthand/host/internal/worker"
 	"github.com/guesthand/guesthand/host/logkey"
-	"github.com/guesthand/guesthand/host/worker"
 )
 
 // Cancel implements Service.
@@ -104,7 +104,7 @@ func (o *Operations) cancelHeld(queue string, t Target) []*worker.Cancellation {
 	if o.worker == nil {
 		return nil
 	}
-	return o.worker.CancelTarget(queue, t)
+	return o.worker.Cancel(queue, t)
 }
 
 // cancelAtBroker cancels a message that this host does not hold.

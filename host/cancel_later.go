@@ -13,8 +13,8 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/hint"
 	"github.com/guesthand/guesthand/host/internal/peers"
+	"github.com/guesthand/guesthand/host/internal/worker"
 	"github.com/guesthand/guesthand/host/ledger"
-	"github.com/guesthand/guesthand/host/worker"
 )
 
 // cancelLater marks a message that was not found at its broker. The host that has the message, or gets it next,

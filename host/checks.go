@@ -7,7 +7,7 @@ import (
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/internal/diagnose/vet"
 	"github.com/guesthand/guesthand/host/internal/durable/journalkey"
-	"github.com/guesthand/guesthand/host/worker"
+	"github.com/guesthand/guesthand/host/internal/worker"
 )
 
 // CheckQueue compares the broker's own limits for a queue with the policies and timeouts of its handlers, which

@@ -21,7 +21,7 @@ import (
 	"github.com/guesthand/guesthand/host/fleet"
 	"github.com/guesthand/guesthand/host/hosttest"
 	"github.com/guesthand/guesthand/host/internal/cohort"
-	"github.com/guesthand/guesthand/host/internal/tree"
+	"github.com/guesthand/guesthand/host/internal/followup/tree"
 )
 
 // runAsReleased leaves what a released host leaves when it has run the message "same" of the job t: one member in a cohort. If

@@ -93,7 +93,11 @@ func (o *Operations) heldCohorts(broker string) map[string]bool {
 	ids := map[string]bool{}
 	for queue := range o.config().Queues {
 		if o.config().BucketBroker(queue) == broker {
-			o.worker.AddHeldCohorts(queue, ids)
+			o.worker.EachHeld(queue, func(d *drivers.Delivery) {
+				if ref, ok := cohort.RefOf(d.Headers); ok {
+					ids[ref.Cohort()] = true
+				}
+			})
 		}
 	}
 	return ids

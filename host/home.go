@@ -15,7 +15,7 @@ import (
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/capability"
 	"github.com/guesthand/guesthand/host/internal/capability/builtin"
-	"github.com/guesthand/guesthand/host/internal/onetask"
+	"github.com/guesthand/guesthand/host/internal/followup/onetask"
 	"github.com/guesthand/guesthand/host/logkey"
 	"github.com/guesthand/guesthand/host/metrics"
 )

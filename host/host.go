@@ -1,5 +1,5 @@
 // Package host opens everything that the configuration names, runs it, and closes it. It also has the operations
-// on queues and messages that commands and the API share. What happens to a message is in package worker.
+// on queues and messages that commands and the API share.
 package host
 
 import (
@@ -23,12 +23,15 @@ import (
 	"github.com/guesthand/guesthand/host/fleet"
 	"github.com/guesthand/guesthand/host/internal/admit/merge"
 	"github.com/guesthand/guesthand/host/internal/base/lazy"
+	"github.com/guesthand/guesthand/host/internal/cohort/cohortstage"
 	"github.com/guesthand/guesthand/host/internal/dead"
 	"github.com/guesthand/guesthand/host/internal/diagnose/health"
 	"github.com/guesthand/guesthand/host/internal/outbound/resources"
 	"github.com/guesthand/guesthand/host/internal/peers"
 	"github.com/guesthand/guesthand/host/internal/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/selfcompile"
+	"github.com/guesthand/guesthand/host/internal/stage/builtin"
+	"github.com/guesthand/guesthand/host/internal/worker"
 	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/limit"
 	"github.com/guesthand/guesthand/host/logkey"
@@ -37,7 +40,6 @@ import (
 	"github.com/guesthand/guesthand/host/records"
 	"github.com/guesthand/guesthand/host/schedule"
 	"github.com/guesthand/guesthand/host/tracing"
-	"github.com/guesthand/guesthand/host/worker"
 )
 
 // Options configures a Host.
@@ -176,10 +178,12 @@ func (h *Host) open(ctx context.Context, o Options) (err error) {
 		return err
 	}
 	h.records = records.Open(records.Dir(c), h.recording, h.log)
-	h.worker = worker.New(worker.Options{Name: h.name, Config: h.Config, Plugins: h.plugins, Pauses: pauses, Events: h.events,
-		Metrics: h.metrics, Ledger: h.ledger, Records: h.records, Tracer: h.tracer, Logger: h.log, Bucket: h.bucket, OnEnd: h.messageEnded,
-		Journals: h.journal, Limits: h.limitsOf, Merges: h.mergesOf, Cohorts: h.cohortsOf, Kept: h.keptOf,
-		Resources: h.resources, Results: results, Counters: newCounters(c, h.brokers), OnCohorts: h.cohortsOpened})
+	stages := builtin.Stages(builtin.Stores{Counters: newCounters(c, h.brokers), Resources: h.resources, Celery: results,
+		Cohorts: cohortstage.Cohorts{StoreOf: h.cohortsOf, Opened: h.cohortsOpened}, Journals: h.journal, Merges: h.mergesOf,
+		Records: h.records, Kept: h.keptOf})
+	h.worker = worker.New(worker.Options{Name: h.name, Config: h.Config, Plugins: h.plugins, Stages: stages, Pauses: pauses,
+		Events: h.events, Metrics: h.metrics, Ledger: h.ledger, Tracer: h.tracer, Logger: h.log, Bucket: h.bucket, Limits: h.limitsOf,
+		OnEnd: h.messageEnded})
 	if c.Store.Broker != "" {
 		if _, err := h.brokers.keyValue(ctx, c.Store.Broker); err != nil {
 			return fmt.Errorf("[store]: %w", err)

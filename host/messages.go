@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/guesthand/guesthand/host/internal/peers"
+	"github.com/guesthand/guesthand/host/internal/worker"
 	"github.com/guesthand/guesthand/host/ledger"
-	"github.com/guesthand/guesthand/host/worker"
 )
 
 // History is how runs ended over time: its Items, oldest first, and the Versions of modules that began to serve.

@@ -19,9 +19,9 @@ import (
 	"github.com/guesthand/guesthand/host/internal/kept"
 	"github.com/guesthand/guesthand/host/internal/peers"
 	"github.com/guesthand/guesthand/host/internal/peers/ask"
+	"github.com/guesthand/guesthand/host/internal/worker"
 	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/plugindir"
-	"github.com/guesthand/guesthand/host/worker"
 )
 
 // Operations implements Service on brokers and ledger, with or without a running host.
@@ -105,7 +105,7 @@ func (o *Operations) publish(ctx context.Context, queue string, ms []drivers.Mes
 		return nil, err
 	}
 	ms = admit.WithPriorities(o.config(), queue, ms)
-	subqueues, err := worker.SetAside(ctx, o.config().Queues[queue], q, ms)
+	subqueues, err := admit.SetAside(ctx, o.config().Queues[queue], q, ms)
 	if err != nil {
 		return nil, err
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/internal/peers"
-	"github.com/guesthand/guesthand/host/worker"
+	"github.com/guesthand/guesthand/host/internal/worker"
 )
 
 // Pause implements Service.

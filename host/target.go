@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/worker"
+	"github.com/guesthand/guesthand/host/internal/worker"
 )
 
 // Target selects among the messages of a queue that have the same id.

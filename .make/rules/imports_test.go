@@ -78,8 +78,8 @@ func TestImportRule(t *testing.T) {
 		{"host/queue_test.go", module + "/drivers/natsdriver", false},
 		{"host/queue_test.go", nats, false},
 		{"host/queue.go", module + "/cmd/guesthand", false},
-		{"host/policy/policy.go", module + "/host/engine", false},
-		{"host/policy/policy.go", "github.com/google/uuid", false},
+		{policy + "/policy.go", module + "/host/engine", false},
+		{policy + "/policy.go", "github.com/google/uuid", false},
 		{"host/engine/run.go", "github.com/tetratelabs/wazero", true},
 		{"host/queue.go", module + "/" + commands, false},
 		{commands + "/run.go", module + "/host/admin", true},
@@ -95,6 +95,8 @@ func TestImportRule(t *testing.T) {
 		{"host/host.go", module + "/host/worker", true},
 		{"host/host.go", module + "/host/admin", false},
 		{"host/worker/queue.go", module + "/host", false},
+		{worker + "/attempt.go", module + "/host/internal/stage", true},
+		{worker + "/attempt.go", module + "/host/internal/cohort", false},
 		{"host/admin/server.go", module + "/host", true},
 	} {
 		rule := importBreaks(tc.file, tc.imp)
@@ -139,6 +141,17 @@ func TestHostNamesNoDriver(t *testing.T) {
 
 // commands is the program. It is below host so that it can import host/internal, but it stands above the host.
 const commands = "host/command"
+
+// policy decides what becomes of a message, and worker carries that out.
+const (
+	policy = "host/internal/policy"
+	worker = "host/internal/worker"
+)
+
+// workerMayImport has the packages of the host that the worker uses. None of them is a feature: a feature is a stage.
+var workerMayImport = []string{"host/config", "host/engine", "host/events", "host/ledger", "host/limit", "host/logkey", "host/metrics",
+	"host/plugindir", "host/tracing", "host/internal/admit", "host/internal/capability/builtin", "host/internal/diagnose/health",
+	"host/internal/stage", policy}
 
 // builders make modules from source code. They know the names of packages, some of which are those of brokers.
 const builders = "host/internal/build"
@@ -186,7 +199,7 @@ func importBreaks(file, imp string) string {
 		return "abi imports the standard library only"
 	case dir == "drivers":
 		return "the contract imports abi and the standard library only"
-	case under(dir, "host/policy"):
+	case under(dir, policy):
 		return "the policy is pure: abi, the contract and the standard library only"
 	case under(dir, "plugins"):
 		return "a sample handler needs nothing but the standard library and the guest SDK"
@@ -208,8 +221,10 @@ func ownBreaks(dir, own string, test bool) string {
 		return "the contract imports abi and the standard library only"
 	case under(dir, "drivers"):
 		return driverBreaks(dir, own, test)
-	case under(dir, "host/policy") && !underAny(own, []string{"abi", "host/policy"}) && own != "drivers":
+	case under(dir, policy) && !underAny(own, []string{"abi", policy}) && own != "drivers":
 		return "the policy is pure: abi, the contract and the standard library only"
+	case dir == worker && !test && under(own, "host") && !under(own, "host/internal/base") && !slices.Contains(workerMayImport, own):
+		return "the worker knows no feature; write a stage, and list it in host/internal/stage/builtin"
 	case under(own, commands) && inHost(dir):
 		return "the commands are built on the host, never the other way round"
 	case under(own, "host/admin") && !under(dir, "host/admin") && inHost(dir):

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/guesthand/guesthand/host"
-	"github.com/guesthand/guesthand/host/worker"
+	"github.com/guesthand/guesthand/host/internal/worker"
 )
 
 // This file decides which handlers a limited caller may see. A handler belongs to no queue, but its name, errors and grants

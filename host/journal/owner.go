@@ -9,7 +9,7 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/durable/tape"
-	"github.com/guesthand/guesthand/host/internal/tree"
+	"github.com/guesthand/guesthand/host/internal/followup/tree"
 )
 
 // Released hosts name a journal after the queue, id, payload and millisecond of its message. Several messages can have all

@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/policy"
 	"github.com/guesthand/guesthand/host/limit"
 	"github.com/guesthand/guesthand/host/logkey"
-	"github.com/guesthand/guesthand/host/policy"
 )
 
 const (

@@ -13,8 +13,8 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/internal/diagnose/health"
+	"github.com/guesthand/guesthand/host/internal/policy"
 	"github.com/guesthand/guesthand/host/limit"
-	"github.com/guesthand/guesthand/host/policy"
 )
 
 // Options is what a Room needs from its queue.

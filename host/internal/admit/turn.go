@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/guesthand/guesthand/host/policy"
+	"github.com/guesthand/guesthand/host/internal/policy"
 )
 
 // turn is the rule for what a run needs from this host: the handler's concurrency and rate, a share of the queue's slots,

@@ -7,7 +7,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/tree"
+	"github.com/guesthand/guesthand/host/internal/followup/tree"
 )
 
 // Released hosts name a run's cohorts and additions without the mark of its message (see Sender). If such a run is cut short,

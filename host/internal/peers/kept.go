@@ -15,9 +15,9 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/kept"
 	"github.com/guesthand/guesthand/host/internal/peers/ask"
+	"github.com/guesthand/guesthand/host/internal/worker"
 	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/logkey"
-	"github.com/guesthand/guesthand/host/worker"
 )
 
 // This file follows one message by its ticket. Messages without a kept result are looked up by their id in the ledgers.

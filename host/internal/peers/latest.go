@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/worker"
 	"github.com/guesthand/guesthand/host/ledger"
-	"github.com/guesthand/guesthand/host/worker"
 )
 
 // An id does not name one message: two queues or jobs may have it, and so may a message that is sent after another has ended.

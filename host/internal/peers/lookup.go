@@ -8,8 +8,8 @@ import (
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/internal/kept"
 	"github.com/guesthand/guesthand/host/internal/peers/ask"
+	"github.com/guesthand/guesthand/host/internal/worker"
 	"github.com/guesthand/guesthand/host/ledger"
-	"github.com/guesthand/guesthand/host/worker"
 )
 
 // Lookup is where one host can look, or a command while no host runs.

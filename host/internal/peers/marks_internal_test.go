@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/worker"
+	"github.com/guesthand/guesthand/host/internal/worker"
 )
 
 // The release 790523ea reads and keeps only these three fields. It must not take a narrowed mark for one of its queue.

@@ -7,8 +7,8 @@ import (
 	"github.com/guesthand/guesthand/host/fleet"
 	"github.com/guesthand/guesthand/host/internal/dead"
 	"github.com/guesthand/guesthand/host/internal/diagnose/problems"
+	"github.com/guesthand/guesthand/host/internal/worker"
 	"github.com/guesthand/guesthand/host/metrics"
-	"github.com/guesthand/guesthand/host/worker"
 )
 
 // HostStatus is one line of `guesthand hosts`.

@@ -15,8 +15,8 @@ import (
 	"github.com/guesthand/guesthand/host/causes"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/internal/peers/ask"
+	"github.com/guesthand/guesthand/host/internal/worker"
 	"github.com/guesthand/guesthand/host/ledger"
-	"github.com/guesthand/guesthand/host/worker"
 )
 
 // defaultWaiting is the most messages of an answer if the caller gives no limit.

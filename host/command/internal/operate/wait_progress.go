@@ -13,8 +13,8 @@ import (
 	"github.com/guesthand/guesthand/host/admin"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/worker"
 	"github.com/guesthand/guesthand/host/ledger"
-	"github.com/guesthand/guesthand/host/worker"
 )
 
 // The shortest and the longest interval of questions about a message's progress.

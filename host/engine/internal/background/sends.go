@@ -10,7 +10,7 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/capability"
-	"github.com/guesthand/guesthand/host/internal/tree"
+	"github.com/guesthand/guesthand/host/internal/followup/tree"
 )
 
 // SendBudget bounds the messages that background work sends, together with their follow-ups. Nobody knows which message has

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/worker"
 	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/plugindir"
-	"github.com/guesthand/guesthand/host/worker"
 )
 
 // A job is failing if its last failingRuns runs failed, the last of them less than failingFor ago.

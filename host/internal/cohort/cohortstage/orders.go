@@ -1,0 +1,157 @@
+package cohortstage
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/cohort"
+	"github.com/guesthand/guesthand/host/internal/followup"
+	"github.com/guesthand/guesthand/host/internal/stage"
+	"github.com/guesthand/guesthand/host/logkey"
+)
+
+// A follow-up message that opens or joins a cohort is sent by that cohort. What a run asks of one cohort is called an order.
+// Orders are carried out before the run's other messages are sent, because a cohort may refuse them.
+
+// olderHostTimeout is how long a run waits to learn whether an older host has opened cohorts for its message. Most handlers
+// open no cohorts, so a store that is down must not hold them up for long.
+const olderHostTimeout = 2 * time.Second
+
+// prepareRun gives the run what it needs to open cohorts and to read their members.
+func (c *Cohorts) prepareRun(_ context.Context, a *stage.Attempt) *stage.Answer {
+	a.Input.Mark = c.Mark(a, a.Handler)
+	a.Input.Outbox = outbox{a.Input.Outbox, c}
+	return nil
+}
+
+// outbox is an engine.Outbox through which a run also finds the stores of cohorts.
+type outbox struct {
+	engine.Outbox
+	cohorts *Cohorts
+}
+
+// Cohorts returns the store that has the cohorts of a queue, or nil.
+func (o outbox) Cohorts(queue string) *cohort.Store { return o.cohorts.store(queue) }
+
+// Mark returns the engine.Input.Mark of a message, from which the ids of its cohorts are derived. Only a handler that may send
+// needs a mark. Older hosts derive the ids without one. So if an older host has already opened cohorts for the message, the
+// run gets no mark, and arrives at the same ids.
+func (c *Cohorts) Mark(a *stage.Attempt, h *config.Handler) string {
+	if len(h.Send) == 0 || c.openedByOlderHost(a) {
+		return ""
+	}
+	return followup.Place(a).Mark
+}
+
+// openedByOlderHost reports whether a host that knows no marks has opened cohorts in an earlier run of the message.
+func (c *Cohorts) openedByOlderHost(a *stage.Attempt) bool {
+	if !cohort.MayRepeatReleased(a.Delivery) {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), olderHostTimeout)
+	defer cancel()
+	asked := map[*cohort.Store]bool{}
+	for queue := range a.Queue.Host.Queues {
+		store := c.store(queue)
+		if store == nil || asked[store] {
+			continue
+		}
+		asked[store] = true
+		opened, err := store.OpenedByReleased(ctx, a.Queue.Name, a.Job, a.Delivery)
+		if err != nil {
+			a.Queue.Warn("released cohort", "could not read whether an older host has opened a cohort for a message; "+
+				"its run may open a second one", logkey.ID, a.ID, logkey.Error, err)
+		}
+		if opened {
+			return true
+		}
+	}
+	return false
+}
+
+func forCohort(m stage.FollowUp) bool { return cohort.Concerns(m.Headers) }
+
+// checkOrders fails a run if a cohort would refuse its messages. It asks before anything is committed or sent. It leaves
+// temporary errors to carryOrders, which is tried again.
+func (c *Cohorts) checkOrders(a *stage.Attempt) {
+	if !slices.ContainsFunc(a.FollowUps, forCohort) {
+		return
+	}
+	for _, m := range a.FollowUps {
+		if m.Delay > 0 {
+			cohort.DelayIfClosing(m.Headers, m.Delay)
+		}
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), storeTimeout)
+	defer cancel()
+	err := c.eachOrder(a, func(store *cohort.Store, o *cohort.Order) error { return store.Check(ctx, o) })
+	if cohort.Refused(err) {
+		a.Fail(stage.SendFailed(abi.Limit, err.Error()+"; no message of this run was sent"))
+	}
+}
+
+// carryOrders opens cohorts and adds members to them. Repeating it does no harm.
+func (c *Cohorts) carryOrders(ctx context.Context, a *stage.Attempt) error {
+	if !slices.ContainsFunc(a.FollowUps, forCohort) {
+		return nil
+	}
+	var opened []string
+	err := c.eachOrder(a, func(store *cohort.Store, o *cohort.Order) error {
+		opened = append(opened, o.Opens()...)
+		return store.Carry(ctx, o)
+	})
+	if err == nil && opened != nil && c.Opened != nil {
+		err = c.Opened(ctx, a.Queue.Name, a.Delivery, opened)
+	}
+	if cohort.Refused(err) {
+		return stage.Refusal{Err: err}
+	}
+	if err == nil {
+		a.FollowUps = slices.DeleteFunc(a.FollowUps, forCohort)
+	}
+	return err
+}
+
+// eachOrder calls f for each order of a run, and stops at the first error.
+func (c *Cohorts) eachOrder(a *stage.Attempt, f func(*cohort.Store, *cohort.Order) error) error {
+	var messages []*cohort.Message
+	for _, m := range a.FollowUps {
+		if forCohort(m) {
+			messages = append(messages, cohort.To(m.Queue, m.Message))
+		}
+	}
+	orders, err := cohort.Orders(senderOf(a), messages)
+	if err != nil {
+		return err
+	}
+	for _, o := range orders {
+		store := c.store(o.Queue)
+		if store == nil {
+			return cohort.NoStore(o.Queue)
+		}
+		if err := f(store, o); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// senderOf describes a run to its cohorts, so that they recognize the orders of a run that is repeated.
+func senderOf(a *stage.Attempt) cohort.Sender {
+	from := cohort.Sender{Key: string(a.Fingerprint()), Queue: a.Queue.Name, Headers: a.Headers,
+		MayRepeatReleased: cohort.MayRepeatReleased(a.Delivery)}
+	if !a.Deduplicated { // otherwise two members with the same id and payload count as one message
+		member, _ := a.Headers.Get(abi.HeaderCohortMember)
+		from.Key += member
+		from.Mark = followup.Place(a).Mark
+	}
+	if a.Result.KeepSends && !stage.Succeeded(a.Result.End) {
+		from.Key += followup.Infix(a)
+		from.Failed = true
+	}
+	return from
+}

@@ -1,0 +1,168 @@
+package followup
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strconv"
+
+	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/cohort"
+	"github.com/guesthand/guesthand/host/internal/followup/tree"
+	"github.com/guesthand/guesthand/host/internal/stage"
+	"github.com/guesthand/guesthand/host/logkey"
+)
+
+// A handler that sends messages to itself could fill a broker, starting from one message. So the setting send_total bounds
+// the tree of all messages that follow from one message.
+//
+// Each follow-up message carries its share in the header Guesthand-Follow-Ups: the number of messages that may follow from it
+// without asking the store. That number is a part of what remained of its parent's share. The shape of a tree is not known
+// beforehand, so a run that needs more than its share draws the rest from the tree's counter in the store.
+
+// inheritance is what the follow-up messages of one run get from their parent.
+type inheritance struct {
+	place tree.Place
+	share shareFunc // nil if the handler has no bound
+}
+
+// shareFunc returns the share of one follow-up message.
+type shareFunc func(*engine.Send) int
+
+// Place returns a message's place in its tree. A message that follows from no other message begins a tree.
+func Place(a *stage.Attempt) tree.Place {
+	if p, ok := tree.PlaceOf(a.Headers); ok {
+		return p
+	}
+	ticket, _ := a.Headers.Get(abi.HeaderTicket)
+	cohortID, _ := a.Headers.Get(abi.HeaderCohort)
+	member, _ := a.Headers.Get(abi.HeaderCohortMember)
+	closes, _ := a.Headers.Get(abi.HeaderCohortEnd)
+	arrived := ""
+	if cmp.Or(ticket, member, closes) == "" { // these headers identify the send, and stay the same in copies and replays
+		arrived = arrival(a.Delivery)
+	}
+	return tree.Place{Mark: tree.Name(a.Queue.Name, a.Delivery.Job, a.ID, ticket, cohortID, member, closes, arrived)}
+}
+
+// arrival returns a message's time and position at the broker, which distinguish it from other messages with the same id.
+func arrival(d *drivers.Delivery) string {
+	if d.Order.Series == "" {
+		return strconv.FormatInt(d.EnqueuedAt.UnixNano(), 10)
+	}
+	return fmt.Sprint(d.EnqueuedAt.UnixMilli(), d.Order)
+}
+
+// pay counts the follow-up messages of a run against the bound of their tree. It returns an error if they exceed the bound.
+func pay(a *stage.Attempt, counters *tree.Counters) (inheritance, error) {
+	total := a.Handler.SendTotal
+	place := Place(a)
+	if total == 0 {
+		return inheritance{place: tree.Place{Mark: place.Mark}}, nil
+	}
+	share := total
+	if _, ok := a.Headers.Get(abi.HeaderFollowUps); ok {
+		share = min(total, a.Headers.Count(abi.HeaderFollowUps))
+	}
+	n := len(a.Result.Sends)
+	place = place.Within(total).After(min(n, share))
+	if n <= share {
+		return inheritance{place, divideWithClosing(a, share-n)}, nil
+	}
+	run := tree.Name(place.Mark, a.ID, Infix(a), strconv.Itoa(n))
+	room, err := counters.Draw(context.Background(), place, run, n-share)
+	if err != nil {
+		a.Queue.Warn("trees", "could not count follow-up messages in the store; this host counts them by itself", logkey.Error, err)
+	}
+	if room < n-share {
+		return inheritance{}, fmt.Errorf("%d messages, but only %d more may follow from this one; "+
+			"send_total = 0 in [handlers.%s] lifts the bound", n, share+room, a.Job)
+	}
+	return inheritance{place, func(*engine.Send) int { return 0 }}, nil
+}
+
+// divideWithClosing is divide, except that the closing messages of cohorts get half of the remainder if they are for other
+// jobs. The next part of a workflow usually starts from a closing message.
+func divideWithClosing(a *stage.Attempt, remainder int) shareFunc {
+	closes := func(s *engine.Send) bool { return cohort.Opens(s.Message.Headers) && !sameJob(a, s) }
+	closing := count(a.Result.Sends, closes)
+	if closing == 0 {
+		return divide(a, remainder)
+	}
+	half := remainder / 2
+	base := divide(a, remainder-half)
+	return func(s *engine.Send) int {
+		if closes(s) {
+			return base(s) + half/closing
+		}
+		return base(s)
+	}
+}
+
+const (
+	// otherJobs says how little goes to the messages for other jobs: together they get one part in otherJobs of the remainder.
+	otherJobs = 1000
+	// largePage is the number of messages above which the share of a message whose handler may send stops shrinking. That
+	// share would soon be zero otherwise.
+	largePage = 100
+)
+
+// divide divides the remainder of a run's share among its follow-up messages. Messages for the run's own job continue its work,
+// and get nearly everything. Messages for other jobs get little, and a bit more if their handler may send. If all messages are
+// for the own job, or none is, they get equal shares.
+func divide(a *stage.Attempt, remainder int) shareFunc {
+	sends := a.Result.Sends
+	n := len(sends)
+	own := count(sends, func(s *engine.Send) bool { return sameJob(a, s) })
+	if own == 0 || own == n {
+		return func(*engine.Send) int { return remainder / n }
+	}
+	known := map[[2]string]bool{} // by queue and job, so that a reload does not change the answer between two calls
+	isSender := func(s *engine.Send) bool {
+		to := [2]string{s.Queue, s.Message.Job}
+		if _, ok := known[to]; !ok {
+			known[to] = !sameJob(a, s) && handlerMaySend(a.Queue.Host, s)
+		}
+		return known[to]
+	}
+	senders := count(sends, isSender)
+	small := remainder / (otherJobs * n)
+	medium := min(remainder/(otherJobs*min(n, largePage)), remainder/(2*n))
+	large := (remainder - medium*senders - small*(n-own-senders)) / own
+	return func(s *engine.Send) int {
+		switch {
+		case sameJob(a, s):
+			return large
+		case isSender(s):
+			return medium
+		}
+		return small
+	}
+}
+
+func count(sends []engine.Send, is func(*engine.Send) bool) (n int) {
+	for i := range sends {
+		if is(&sends[i]) {
+			n++
+		}
+	}
+	return n
+}
+
+// sameJob reports whether a follow-up message is for the job of its parent.
+func sameJob(a *stage.Attempt, s *engine.Send) bool {
+	return s.Message.Job == a.Job || s.Message.Job == a.Delivery.Job
+}
+
+// handlerMaySend reports whether this host has a handler for a follow-up message, and that handler may send further messages.
+func handlerMaySend(h *stage.Host, s *engine.Send) bool {
+	queue := h.Config().Queues[s.Queue]
+	p, _ := h.Plugins.Acquire(queue.Route(s.Message.Job))
+	if p == nil {
+		return false
+	}
+	defer p.Release()
+	return len(p.Handler().Send) > 0
+}

@@ -1,0 +1,95 @@
+package stage
+
+import (
+	"cmp"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/causes"
+	"github.com/guesthand/guesthand/host/ledger"
+)
+
+// Row describes an attempt that has ended, for the ledger and for the message's sender.
+func (a *Attempt) Row() ledger.Row {
+	end := a.End()
+	tally := a.Decision().Tally
+	return ledger.Row{
+		ID: a.ID, Key: a.Key, Queue: a.Queue.Name, Job: a.Job, Attempt: a.Number(),
+		Failures: tally.Failures, Delays: tally.Delays, Outcome: end.Word(),
+		Cause: end.CauseWord(), Code: end.CodeOrNone(), Delay: end.Outcome.Delay, Error: a.ErrorText(),
+		Log: a.Result.Log, Result: a.Result.Output, Started: a.Result.Started, Finished: a.finishedAt(), Settlement: a.settlement(),
+		Digest: a.Digest, Worker: a.Queue.Host.Name, Customer: a.Queue.Customer(a.Delivery), Awaits: a.awaitedSignal(),
+	}
+}
+
+// Number returns which run of the message this attempt was. If there was no run, it returns the number of the previous run.
+func (a *Attempt) Number() int {
+	n := a.Facts.Tally.Attempt()
+	if a.Result.Started.IsZero() {
+		n--
+	}
+	return n
+}
+
+// ErrorText returns the reason if the message becomes a dead letter, and otherwise the error of the run.
+func (a *Attempt) ErrorText() string {
+	decision := a.Decision()
+	if decision.Verdict == drivers.Dead && decision.Reason != "" {
+		return decision.Reason
+	}
+	return a.end.Text
+}
+
+// settlement returns the ledger's word for the verdict.
+func (a *Attempt) settlement() string {
+	switch a.Decision().Verdict {
+	case drivers.Ack:
+		return ledger.Acked
+	case drivers.Dead:
+		return ledger.DeadLettered
+	case drivers.Reject:
+		return ledger.Rejected
+	case drivers.Requeue:
+		if Failed(a.end.End) {
+			return ledger.Retried
+		}
+		return ledger.Delayed
+	}
+	return ledger.None
+}
+
+// awaitedSignal returns the name of the signal that the message waits for after this run, or "". The run's text quotes that
+// name, unless the name contains a secret. A name with a secret must not reach the ledger.
+func (a *Attempt) awaitedSignal() string {
+	if a.settlement() != ledger.Delayed || !strings.Contains(a.end.Text, strconv.Quote(a.Result.Awaits)) {
+		return ""
+	}
+	return a.Result.Awaits
+}
+
+// finishedAt returns the time of the ledger's row: now, but no later than the message's next run could begin. The next run may
+// end before the broker has confirmed this attempt's settlement, and the ledger orders runs by this time.
+func (a *Attempt) finishedAt() time.Time {
+	now := time.Now()
+	decision := a.Decision()
+	if decision.Verdict != drivers.Requeue || a.Result.Started.IsZero() {
+		return now
+	}
+	next := a.Result.Started.Add(a.Result.Duration).Add(decision.Delay)
+	if next.Before(now) {
+		return next
+	}
+	return now
+}
+
+// Customer returns the customer that a message belongs to, or "". The key of a limit does not name a customer, because its
+// value may be a secret.
+func (q *Queue) Customer(d *drivers.Delivery) string {
+	customerOf := causes.CustomerAt(cmp.Or(q.Host.Config().Customer, q.Config().Fair))
+	if customerOf == nil {
+		return ""
+	}
+	return customerOf(drivers.DeadLetter{Headers: d.Headers, Payload: d.Payload})
+}

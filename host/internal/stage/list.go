@@ -1,0 +1,136 @@
+package stage
+
+import (
+	"context"
+	"slices"
+	"time"
+)
+
+// List is the stages of a worker, in order. Each of its methods calls the function of that name in all stages.
+type List []Stage
+
+// Arrive returns the first answer of Stage.Arrive, or nil.
+func (l List) Arrive(ctx context.Context, a *Attempt) *Answer {
+	return l.ask(ctx, a, func(s *Stage) question { return s.Arrive })
+}
+
+// BeforeAdmission returns the first answer of Stage.BeforeAdmission, or nil.
+func (l List) BeforeAdmission(ctx context.Context, a *Attempt) *Answer {
+	return l.ask(ctx, a, func(s *Stage) question { return s.BeforeAdmission })
+}
+
+// BeforeRun returns the first answer of Stage.BeforeRun, or nil.
+func (l List) BeforeRun(ctx context.Context, a *Attempt) *Answer {
+	return l.ask(ctx, a, func(s *Stage) question { return s.BeforeRun })
+}
+
+// Recall returns the first answer of Stage.Recall, or nil.
+func (l List) Recall(ctx context.Context, a *Attempt) *Answer {
+	return l.ask(ctx, a, func(s *Stage) question { return s.Recall })
+}
+
+type question = func(context.Context, *Attempt) *Answer
+
+func (l List) ask(ctx context.Context, a *Attempt, of func(*Stage) question) *Answer {
+	for i := range l {
+		ask := of(&l[i])
+		if ask == nil {
+			continue
+		}
+		answer := ask(ctx, a)
+		if answer != nil {
+			return answer
+		}
+	}
+	return nil
+}
+
+// Wrap returns a Runner that passes through all stages, and then calls run.
+func (l List) Wrap(run Runner) Runner {
+	for _, s := range slices.Backward(l) {
+		if s.Run != nil {
+			run = s.Run(run)
+		}
+	}
+	return run
+}
+
+// AfterRun calls each Stage.AfterRun.
+func (l List) AfterRun(a *Attempt) {
+	for i := range l {
+		if l[i].AfterRun != nil {
+			l[i].AfterRun(a)
+		}
+	}
+}
+
+// Publish calls each Stage.Publish, the last one first, and stops at the first error.
+func (l List) Publish(ctx context.Context, a *Attempt) error {
+	for i := len(l) - 1; i >= 0; i-- {
+		if l[i].Publish == nil {
+			continue
+		}
+		if err := l[i].Publish(ctx, a); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Persist calls each Stage.Persist. If a stage fails, the End that it returns becomes the attempt's End, so the later stages
+// store what follows from the new End.
+func (l List) Persist(a *Attempt) {
+	for i := range l {
+		if l[i].Persist == nil {
+			continue
+		}
+		failure := l[i].Persist(a)
+		if failure != nil {
+			a.SetEnd(*failure)
+			a.KeepState = false
+		}
+	}
+}
+
+// PersistFinal is Persist for an End that no stage can replace. It stops at the first stage that fails, and reports whether
+// all stages have succeeded.
+func (l List) PersistFinal(a *Attempt) bool {
+	for i := range l {
+		if l[i].Persist != nil && l[i].Persist(a) != nil {
+			return false
+		}
+	}
+	return true
+}
+
+// BeforeSettle calls each Stage.BeforeSettle, and returns the errors by attempt. An attempt for which one stage has failed is
+// not shown to the later stages. The slice finishing is overwritten.
+func (l List) BeforeSettle(finishing []*Attempt, deadline time.Time) (failed map[*Attempt]error) {
+	for i := range l {
+		if l[i].BeforeSettle == nil || len(finishing) == 0 {
+			continue
+		}
+		for k, err := range l[i].BeforeSettle(finishing, deadline) {
+			if err == nil {
+				continue
+			}
+			if failed == nil {
+				failed = map[*Attempt]error{}
+			}
+			failed[finishing[k]] = err
+		}
+		if failed != nil {
+			finishing = slices.DeleteFunc(finishing, func(a *Attempt) bool { return failed[a] != nil })
+		}
+	}
+	return failed
+}
+
+// Settled calls each Stage.Settled.
+func (l List) Settled(a *Attempt) {
+	for i := range l {
+		if l[i].Settled != nil {
+			l[i].Settled(a)
+		}
+	}
+}

@@ -1,0 +1,66 @@
+// Package stage is the contract between the worker and the features that act on a message, such as cohorts or durable runs.
+//
+// A feature describes itself in one Stage, in its own folder, and has one line in the list of package builtin. The worker
+// passes each message through that list, and knows no feature by name.
+//
+// A stage never decides what becomes of a message. It reports how the attempt has ended, as an End. Package policy turns
+// the last End into the decision.
+package stage
+
+import (
+	"context"
+	"time"
+
+	"github.com/guesthand/guesthand/host/internal/admit"
+	"github.com/guesthand/guesthand/host/plugindir"
+)
+
+// Stage has the functions of one feature, in the order in which a message meets them. Each function may be nil. The worker
+// calls them concurrently for different attempts, but never for the same attempt. Most functions are called for every
+// message, so they should return at once if the message does not use the feature.
+//
+// The context of a function that returns an Answer ends when the queue stops. The first Answer that is not nil keeps the
+// message from running, and the later stages are not asked.
+type Stage struct {
+	// Arrive is called before the worker looks for the message's handler.
+	Arrive func(context.Context, *Attempt) *Answer
+	// BeforeAdmission is called when the handler is known, before the waiting room asks its rules.
+	BeforeAdmission func(context.Context, *Attempt) *Answer
+	// EarlyRule is a rule that the waiting room asks before the message takes its place under the limits. Rule is asked after that.
+	EarlyRule, Rule Rule
+	// BeforeRun is called when the waiting room has admitted the message. It may change Attempt.Input.
+	BeforeRun func(context.Context, *Attempt) *Answer
+	// Recall is called for a message that is about to end without a run; see Answer.UnlessDone. It returns nil unless an
+	// earlier delivery may have done the message's work.
+	Recall func(context.Context, *Attempt) *Answer
+	// Run wraps the run of the handler, and is called once, when the worker starts. The first stage is the outermost.
+	Run func(next Runner) Runner
+	// AfterRun is called after the run, however that has ended. It may call Attempt.Fail.
+	AfterRun func(*Attempt)
+	// Publish sends the Attempt.FollowUps that it is responsible for, and removes them from that list. The stages are
+	// called in reverse order, so that the first stage sends the messages that no later one has taken. After an error the
+	// worker starts over, unless the error is a Refusal.
+	Publish func(context.Context, *Attempt) error
+	// Persist stores what must outlast the attempt, and may read Attempt.Decision for that. If the store fails, Persist
+	// returns how the attempt ends instead. It is called again if a cancellation or the broker changes the End afterwards.
+	Persist func(*Attempt) *End
+	// BeforeSettle gets the attempts of one batch of settlements that finish their messages, just before the broker gets the
+	// batch. It returns nil, or an error for each attempt. An attempt with an error is held back and comes again in a later
+	// batch, and so does one whose settlement fails. The function should return before the deadline.
+	BeforeSettle func(finishing []*Attempt, deadline time.Time) []error
+	// Settled is called last, when the ledger has the attempt, whatever the broker has answered.
+	Settled func(*Attempt)
+}
+
+// Rule is an admit.Rule that sees the attempt.
+type Rule func(context.Context, *Attempt) (admit.Place, *admit.Wait)
+
+// Runner runs a version of the handler on Attempt.Input, and sets Attempt.Result.
+type Runner func(*Attempt, *plugindir.Plugin)
+
+// Refusal is an error of Publish that would be the same at each try. The run then counts as failed.
+type Refusal struct{ Err error }
+
+func (r Refusal) Error() string { return r.Err.Error() }
+
+func (r Refusal) Unwrap() error { return r.Err }
