@@ -233,7 +233,7 @@ func ownBreaks(dir, own string, test bool) string {
 		return "host imports the packages below it, so of these only host/admin may import host"
 	case inHost(dir):
 		if underAny(own, []string{"abi", "host"}) || own == "drivers" ||
-			test && underAny(own, []string{"drivers/memdriver", "drivers/drivertest"}) {
+			((test || strings.HasSuffix(dir, "test")) && underAny(own, []string{"drivers/memdriver", "drivers/drivertest"})) {
 			return ""
 		}
 		return "the host imports abi and the drivers' contract, and knows no driver by name (its tests: memdriver)"

@@ -28,12 +28,12 @@ func (h hung) Renew(_ context.Context, ds []*drivers.Delivery) []error {
 func TestAlive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := hung{until: make(chan struct{})}
-		q := &queue{name: "q", room: new(admit.Room), leases: newLeases(d, func(*drivers.Delivery) {}, func(int, int, error) {})}
+		q := &queue{room: new(admit.Room), leases: newLeases(d, func(*drivers.Delivery) {}, func(int, int, error) {})}
 		w := &Worker{queues: map[string]*queue{"q": q}}
 		check := func(when string, want bool) {
 			t.Helper()
 			if err := w.Alive(); (err == nil) != want {
-				t.Errorf("%s: %v", when, err)
+				t.Errorf("%s: Alive() = %v, want an error: %t", when, err, !want)
 			}
 		}
 		check("before it runs", true)

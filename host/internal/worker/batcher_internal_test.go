@@ -36,7 +36,7 @@ func newClerk(n int) (clerk, *settler, []delivery) {
 	for i := range ds {
 		ds[i] = &drivers.Delivery{ID: strconv.Itoa(i), Received: time.Now()}
 	}
-	return c, newSettler(c, l, func(settlement, error) {}), l.add(ds)
+	return c, newSettler(c, l, hooks(func(settlement, error) {})), l.add(ds)
 }
 
 func acknowledge(s *settler, hs []delivery, is ...int) {

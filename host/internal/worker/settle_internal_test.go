@@ -39,6 +39,12 @@ type desk struct {
 	when  map[string]time.Duration
 }
 
+// hooks returns hooks that only report the end of each settlement.
+func hooks(done func(settlement, error)) settleHooks {
+	return settleHooks{done: done, before: func([]settlement, time.Time) []error { return nil },
+		refused: func(s settlement, _ error) (settlement, bool) { return s, false }}
+}
+
 func newDesk(settle func(context.Context, drivers.Settlement) error) *desk {
 	b := broker{settle: settle}
 	d := &desk{l: newLeases(b, nil, nil), ended: map[string]error{}, when: map[string]time.Duration{}}
@@ -51,8 +57,7 @@ func newDesk(settle func(context.Context, drivers.Settlement) error) *desk {
 		}
 		d.ended[f.d.ID], d.when[f.d.ID] = err, time.Since(began)
 	}
-	d.settler = newSettler(b, d.l, settleHooks{done: done, before: func([]settlement, time.Time) []error { return nil },
-		refused: func(s settlement, _ error) (settlement, bool) { return s, false }})
+	d.settler = newSettler(b, d.l, hooks(done))
 	return d
 }
 
