@@ -1,9 +1,6 @@
 package rewrite
 
-import (
-	"encoding/binary"
-	"slices"
-)
+import "github.com/guesthand/guesthand/host/internal/base/wasmsection"
 
 // WithSection returns a copy of the module whose only custom section of that name has the given data. If data is nil, it
 // has none.
@@ -21,7 +18,5 @@ func WithSection(wasm []byte, name string, data []byte) ([]byte, error) {
 	if data == nil {
 		return out, nil
 	}
-	body := slices.Concat(binary.AppendUvarint(nil, uint64(len(name))), []byte(name), data)
-	out = binary.AppendUvarint(append(out, secCustom), uint64(len(body)))
-	return append(out, body...), nil
+	return wasmsection.Append(out, name, data), nil
 }
