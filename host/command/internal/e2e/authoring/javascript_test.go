@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/fstest"
 
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
 )
@@ -83,29 +84,52 @@ export default () => Object.getOwnPropertyNames(globalThis)
 	}
 }
 
-// Packages from npm work: one in CommonJS, one with a version for browsers, and one with both kinds of module. If a
-// package throws an error, the text names the author's line.
+// smallPackages have the three shapes that are usual on npm.
+var smallPackages = map[string]string{
+	// CommonJS
+	"days/package.json": `{ "name": "days", "main": "./index" }`,
+	"days/index.js": `module.exports = function (text) {
+		if (!text) throw new Error("the text is empty");
+		return parseInt(text) * 86400000;
+	};`,
+	// ES modules, with a version for browsers
+	"id/package.json": `{ "name": "id", "type": "module", "browser": { "./index.js": "./browser.js" },
+		"exports": { ".": { "browser": "./browser.js", "default": "./index.js" } } }`,
+	"id/index.js": `import { webcrypto } from "node:crypto"; import { letters } from "./letters/index.js";
+		export const id = () => Array.from(webcrypto.getRandomValues(Buffer.allocUnsafe(21)), (n) => letters[n & 3]).join("");`,
+	"id/browser.js":       `export const id = () => "for browsers";`,
+	"id/letters/index.js": `export const letters = "abcd";`,
+	// both kinds of module
+	"fill/package.json": `{ "name": "fill", "main": "fill.js", "exports": { ".": { "import": "./fill.mjs", "require": "./fill.js" } } }`,
+	"fill/fill.js":      `module.exports = { render: () => "required" };`,
+	"fill/fill.mjs":     `export default { render: (text, values) => text.replace(/{{(\w+)}}/g, (_, name) => values[name]) };`,
+}
+
+// Packages in node_modules work. If a package throws an error, the text names the author's line.
 func TestPackages(t *testing.T) {
 	t.Parallel()
 	s := sitetest.New(t, sitetest.Quiet)
-	err := os.CopyFS(filepath.Join(s.Dir, "node_modules"), os.DirFS("testdata/javascript/packages"))
-	if err != nil {
+	files := fstest.MapFS{}
+	for name, text := range smallPackages {
+		files[name] = &fstest.MapFile{Data: []byte(text)}
+	}
+	if err := os.CopyFS(filepath.Join(s.Dir, "node_modules"), files); err != nil {
 		t.Fatal(err)
 	}
-	got := result(s, t, "packages.ts", `import Mustache from "mustache";
-import { nanoid } from "nanoid";
-import ms from "ms";
+	got := result(s, t, "packages.ts", `import fill from "fill";
+import { id } from "id";
+import days from "days";
 
-const id: string = "{{id}}";
-export default () => Mustache.render("{{time}} " + id, { time: ms("2 days"), id: nanoid().length });`)
-	if got != "172800000 21" {
-		t.Errorf("the result is %s", got)
+const field: string = "{{id}}";
+export default () => fill.render("{{time}} " + field, { time: days("2 days"), id: id().length });`)
+	if want := "172800000 21"; got != want {
+		t.Errorf("the result is %s, want %s", got, want)
 	}
-	s.Write("broken.ts", "import ms from \"ms\";\n\nexport default () =>\n  ms(\"\");\n")
+	s.Write("broken.ts", "import days from \"days\";\n\nexport default () =>\n  days(\"\");\n")
 	s.Must("build", "broken.ts")
 	out, _, _ := s.Do("invoke", "broken.wasm", "--json")
 	if got := sitetest.Lines[sitetest.Invocation](t, out)[0].Error; !strings.HasSuffix(got, " at default (broken.ts:4)") {
-		t.Errorf("the error is %s", got)
+		t.Errorf("the error is %s, want the place broken.ts:4", got)
 	}
 }
 
