@@ -77,7 +77,7 @@ test-page: ## check the dashboard with axe-core from npm: in three widths, light
 		GUESTHAND_TEST_AXE=$$dir/node_modules/axe-core/axe.min.js go test -count=1 -run '^TestPageOfBadInput$$' -v $(E2E)/operating
 
 test-wasm: ## run large WebAssembly packages in a script, and fuzz inner modules for three minutes
-	@eval "$$(.make/libraries wasm)"; GUESTHAND_SOAK=1 go test -count=1 -run '^TestWebAssemblyEqualsNode$$' ./host/command/internal/author
+	@eval "$$(.make/libraries wasm)"; GUESTHAND_SOAK=1 go test -count=1 -run '^TestWebAssemblyEqualsNode$$' ./host/internal/build/javascript
 	go test -run '^$$' -fuzz FuzzFrame -fuzztime 1m ./host/engine/internal/inner
 	go test -run '^$$' -fuzz FuzzSection -fuzztime 1m ./host/engine/internal/inner
 	go test -run '^$$' -fuzz FuzzLower -fuzztime 1m ./host/engine/rewrite

@@ -9,15 +9,20 @@ import (
 	"github.com/guesthand/guesthand/host/internal/build/javascript"
 )
 
-// Extensions are the endings of the files that Script accepts.
-var Extensions = javascript.Extensions
+// Extensions are the file name extensions that Script accepts.
+var Extensions = javascript.Language.Extensions
 
-// Script returns the script of a handler. It removes types without checking them. An error has a line for each
-// mistake, with its place. A package gets its version for Node unless that cannot work. With node it always does.
+// Script bundles the handler in a file. It removes TypeScript's types without checking them. An error has a line for each
+// mistake, with the mistake's place. Each npm package gets its variant for Node unless that variant cannot work in a
+// handler. If node is true, every package gets its variant for Node.
 func Script(file string, node bool) (guest.Script, error) { return LambdaScript(file, "", node) }
 
-// LambdaScript is Script for a handler that was written for AWS Lambda and has this name among the exports.
+// LambdaScript is Script for a handler that was written for AWS Lambda. export is the name under which the file exports the
+// handler.
 func LambdaScript(file, export string, node bool) (guest.Script, error) {
-	s, _, err := javascript.Build(context.Background(), file, javascript.Options{Export: export, Node: node})
-	return s, err
+	b, err := javascript.Join(context.Background(), file, javascript.Options{Export: export, Node: node})
+	if err != nil {
+		return guest.Script{}, err
+	}
+	return b.Script, nil
 }

@@ -1,172 +1,30 @@
 package bundle_test
 
 import (
-	"os"
-	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 
-	"github.com/guesthand/guesthand/abi/guest"
 	"github.com/guesthand/guesthand/host/bundle"
+	"github.com/guesthand/guesthand/host/internal/build/buildtest"
 )
 
-func write(t *testing.T, files map[string]string) (dir string) {
-	t.Helper()
-	dir = t.TempDir()
-	for name, text := range files {
-		name = filepath.Join(dir, name)
-		if err := os.MkdirAll(filepath.Dir(name), 0o777); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(name, []byte(text), 0o666); err != nil {
-			t.Fatal(err)
-		}
-	}
-	return dir
-}
-
-// placeOf returns the file and line that the tables of a script have for the code at text.
-func placeOf(t *testing.T, s guest.Script, text string) (file string, line uint32) {
-	t.Helper()
-	at := strings.Index(string(s.Code), text)
-	if at < 0 {
-		t.Fatalf("no %q in\n%s", text, s.Code)
-	}
-	for _, l := range s.Lines {
-		if int(l.Offset) <= at {
-			line = l.Number
+func TestScript(t *testing.T) {
+	t.Chdir(buildtest.Plant(t, buildtest.Tree{
+		"h.js":                        `import "p"; export const main = () => {}; export default () => {}`,
+		"broken.js":                   `import "bullmq"; import "gone"`,
+		"node_modules/p/package.json": `{ "main": "n.js", "module": "m.js" }`,
+		"node_modules/p/n.js":         `ran("node")`,
+		"node_modules/p/m.js":         `ran("module")`,
+	}))
+	for node, want := range map[bool]string{true: `ran("node")`, false: `ran("module")`} {
+		if s, err := bundle.Script("h.js", node); err != nil || !strings.Contains(string(s.Code), want) {
+			t.Errorf("Script(node = %t) = %v, want a script with %s", node, err, want)
 		}
 	}
-	for _, f := range s.Files {
-		if f.Before < line {
-			file, at = f.Name, int(line-f.Before)
-		}
+	if s, err := bundle.LambdaScript("h.js", "main", false); err != nil || !strings.Contains(string(s.Code), "exports no function main") {
+		t.Errorf("LambdaScript() = %v, want a script that looks for the export main", err)
 	}
-	return file, uint32(at)
-}
-
-func TestPlaces(t *testing.T) {
-	t.Parallel()
-	dir := write(t, map[string]string{
-		"h.ts":                          "import { one } from \"./lib/one\";\nimport two from \"two\";\ntype T = string;\n\nexport default (m: T) => one(m) +\n  two(m, \"here\");\n",
-		"lib/one.ts":                    "\n\n/* 𝄞 */ export const one = (m: string) => \"𝄞äöü\" + (m || \"€\") + \"first\";\n",
-		"node_modules/two/package.json": `{ "main": "main.js" }`,
-		"node_modules/two/main.js":      "\n\n\n\nmodule.exports = function (a) {\n  return a + \"second\";\n};",
-	})
-	s, err := bundle.Script(filepath.Join(dir, "h.ts"), false)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for text, want := range map[string]struct {
-		file string
-		line uint32
-	}{
-		`"here"`:   {"h.ts", 6},
-		`"first"`:  {"lib/one.ts", 3},
-		`"second"`: {"node_modules/two/main.js", 6},
-	} {
-		if file, line := placeOf(t, s, text); file != want.file || line != want.line {
-			t.Errorf("%s is in %s:%d, want %+v", text, file, line, want)
-		}
-	}
-}
-
-// Every module carries the same library, so that must stay small.
-func TestSizeOfAPlainHandler(t *testing.T) {
-	t.Parallel()
-	s, err := bundle.Script(filepath.Join(write(t, map[string]string{"h.js": `export default (m) => m.text;`}), "h.js"), false)
-	if size := len(s.Module()); err != nil || size > 1_050_000 {
-		t.Errorf("%d bytes, %v", size, err)
-	}
-}
-
-func TestVersionOfPackage(t *testing.T) {
-	t.Parallel()
-	const (
-		fields   = `"main": "n.js", "browser": { "./n.js": "./b.js", "./off.js": false, "gone": false }`
-		exports  = `"exports": { "workerd": "./b.js", "default": "./n.js" }`
-		dual     = `"main": "n.js", "module": "m.js"`
-		nodeOnly = `import "undici"; export let a`
-		uses     = `import "p"`
-	)
-	for name, tc := range map[string]struct {
-		handler, manifest, node, browser, project string
-		onlyNode                                  bool
-		want                                      string
-	}{
-		"fields":        {handler: uses, manifest: fields, want: "node"},
-		"conditions":    {handler: uses, manifest: exports, want: "node"},
-		"undici":        {handler: uses, manifest: exports, node: `import "undici"`, want: "web"},
-		"flag":          {handler: uses, manifest: exports, node: `import "undici"`, onlyNode: true, want: "node"},
-		"addon":         {handler: uses, manifest: fields, node: `require("./a.node")`, browser: `import "./off"; import "gone"`, want: "web"},
-		"own files":     {handler: uses, manifest: fields, node: `fs.readFileSync(__dirname + "/a")`, want: "web"},
-		"a comment":     {handler: uses, manifest: fields, node: `/* fs.readFileSync(__dirname + "/a") */`, want: "node"},
-		"only in Node":  {handler: `import { a } from "p"; a()`, manifest: exports, node: nodeOnly, browser: `export {}`, want: "node"},
-		"its member":    {handler: `import * as p from "p"; p.a()`, manifest: exports, node: nodeOnly, browser: `export {}`, want: "node"},
-		"database":      {handler: uses, manifest: fields + `, "dependencies": { "pg": "8" }`, node: `import "undici"`, want: "node"},
-		"export of web": {handler: `import { a } from "p"; a()`, manifest: exports, node: `export {}`, browser: `export let a`, want: "web"},
-		"chosen":        {handler: uses, manifest: exports, project: `"guesthand": { "browser": ["p"] }`, want: "web"},
-		"imported":      {handler: uses, manifest: dual, want: "module"},
-		"also required": {handler: uses + `; require("p")`, manifest: dual, want: "node"},
-		"default":       {handler: `import p from "p"; p()`, manifest: dual, node: `exports.a = 1`, want: "node"},
-		"createRequire": {handler: uses, manifest: fields, node: `const r$1 = createRequire(import.meta.url); r$1("./off.js")`, want: "off node"},
-		"its export":    {handler: uses, manifest: fields, node: `const require = createRequire(import.meta.url); export { require }`, want: "node"},
-		"own require":   {handler: `const require = createRequire(import.meta.url); require("p")`, manifest: fields, want: "node"},
-	} {
-		dir := write(t, map[string]string{
-			"package.json":                 "{" + tc.project + "}",
-			"h.js":                         tc.handler + "; export default () => {}",
-			"node_modules/undici/index.js": "",
-			"node_modules/pg/index.js":     "",
-			"node_modules/p/package.json":  `{ "name": "p", ` + tc.manifest + "}",
-			"node_modules/p/n.js":          tc.node + `; ran("node")`,
-			"node_modules/p/b.js":          tc.browser + `; ran("web")`,
-			"node_modules/p/m.js":          `export {}; ran("module")`,
-			"node_modules/p/off.js":        `ran("off")`,
-			"node_modules/p/a.node":        "",
-		})
-		s, err := bundle.Script(filepath.Join(dir, "h.js"), tc.onlyNode)
-		var got []string
-		for _, m := range regexp.MustCompile(`\bran\("(\w+)`).FindAllStringSubmatch(string(s.Code), -1) {
-			got = append(got, m[1])
-		}
-		if err != nil || strings.Join(got, " ") != tc.want {
-			t.Errorf("%s: the script has %q, want %s: %v", name, got, tc.want, err)
-		}
-	}
-}
-
-// Only a package that npm would not have installed may be missing, and only if it is imported on demand.
-func TestMissingPackages(t *testing.T) {
-	t.Parallel()
-	const install = `the package "gone" is not installed: run npm install`
-	for _, tc := range []struct{ handler, manifest, code, want string }{
-		{`import "p"`, `{}`, `exports.f = () => [require("gone"), import("gone")]`, ""},
-		{`import "p"`, `{}`, `import "gone"`, install},
-		{`import "p"`, `{ "dependencies": { "gone": "1" } }`, `require("gone")`, install},
-		{`import "p"`, `{ "peerDependencies": { "gone": "1" } }`, `require("gone")`, install},
-		{`require("gone")`, `{}`, ``, install},
-		{`import "p"`, `{}`, `import "cloudflare:sockets"`, `Could not resolve "cloudflare:sockets"`},
-		{`import "p"`, `{}`, `try { require("@prisma/adapter-pg") } catch {}`, ""},
-	} {
-		dir := write(t, map[string]string{"h.js": tc.handler + "; export default () => {}",
-			"node_modules/p/package.json": tc.manifest, "node_modules/p/index.js": tc.code})
-		_, err := bundle.Script(filepath.Join(dir, "h.js"), false)
-		if (err == nil) != (tc.want == "") || err != nil && !strings.Contains(err.Error(), tc.want) {
-			t.Errorf("%+v: %v", tc, err)
-		}
-	}
-}
-
-func TestClientsOfAWSAvoidHTTP2(t *testing.T) {
-	t.Parallel()
-	dir := write(t, map[string]string{
-		"h.js": `export { default } from "@aws-sdk/client-kinesis";`,
-		"node_modules/@aws-sdk/client-kinesis/index.js": `export { NodeHttp2Handler as default } from "handlers";`,
-		"node_modules/handlers/index.js":                `export const NodeHttpHandler = () => "plain", NodeHttp2Handler = () => 2;`,
-	})
-	if s, err := bundle.Script(filepath.Join(dir, "h.js"), false); err != nil || !strings.Contains(string(s.Code), `"plain"`) {
-		t.Errorf("%v\n%s", err, s.Code)
+	if s, err := bundle.Script("broken.js", false); err == nil || s.Code != nil {
+		t.Errorf("Script() with a missing package = %d bytes, %v; want only an error", len(s.Code), err)
 	}
 }

@@ -1,39 +1,48 @@
 package build
 
 import (
-	"context"
 	"sync"
 	"sync/atomic"
 	"time"
 )
 
-// progressEvery is the time between two lines. A quicker build prints none.
-const progressEvery = 3 * time.Second
+// progressInterval is the time between two progress lines. A build that is quicker than that prints none.
+const progressInterval = 3 * time.Second
 
-type progressKey struct{}
+// Progress shows the current step of a slow build at regular intervals.
+type Progress struct {
+	step    atomic.Pointer[string]
+	stop    chan struct{}
+	showing sync.WaitGroup
+}
 
-// WithProgress tells show from time to time what a build is doing, until end is called.
-func WithProgress(ctx context.Context, show func(elapsed time.Duration, step string), first string) (_ context.Context, end func()) {
-	var step atomic.Pointer[string]
-	step.Store(&first)
-	var printing sync.WaitGroup
-	ended, began := make(chan struct{}), time.Now()
-	printing.Go(func() {
+// StartProgress calls show from another goroutine at regular intervals. The caller must call Stop.
+func StartProgress(show func(elapsed time.Duration, step string)) *Progress {
+	p := &Progress{stop: make(chan struct{})}
+	p.Step("")
+	began := time.Now()
+	p.showing.Go(func() {
 		for {
 			select {
-			case <-time.After(progressEvery):
-				show(time.Since(began).Round(time.Second), *step.Load())
-			case <-ended:
+			case <-time.After(progressInterval):
+				show(time.Since(began).Round(time.Second), *p.step.Load())
+			case <-p.stop:
 				return
 			}
 		}
 	})
-	return context.WithValue(ctx, progressKey{}, &step), func() { close(ended); printing.Wait() }
+	return p
 }
 
-// Doing names the current step of a build. Any goroutine may call it.
-func Doing(ctx context.Context, text string) {
-	if step, ok := ctx.Value(progressKey{}).(*atomic.Pointer[string]); ok {
-		step.Store(&text)
+// Step names the current step of the build. Any goroutine may call it. On a nil Progress it does nothing.
+func (p *Progress) Step(text string) {
+	if p != nil {
+		p.step.Store(&text)
 	}
+}
+
+// Stop ends the calls of show, and waits for a call that is under way.
+func (p *Progress) Stop() {
+	close(p.stop)
+	p.showing.Wait()
 }

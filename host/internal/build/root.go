@@ -12,19 +12,20 @@ import (
 	"syscall"
 )
 
-// The most that a Root copies.
+// These limits bound the size of the folder that --root names.
 const (
 	maxRootBytes = 4 << 30
 	maxRootFiles = 500_000
 )
 
-// Within reports whether a path is a folder or lies below it. It follows no links.
+// Within reports whether path is the folder itself or lies below the folder. It compares only the names, and follows no
+// links.
 func Within(folder, path string) bool {
 	relative, err := filepath.Rel(folder, path)
 	return err == nil && filepath.IsLocal(relative)
 }
 
-// RealPath returns an absolute path without links.
+// RealPath returns the absolute form of a path, with all symbolic links resolved.
 func RealPath(path string) (string, error) {
 	path, err := filepath.Abs(path)
 	if err != nil {
@@ -33,22 +34,22 @@ func RealPath(path string) (string, error) {
 	return filepath.EvalSymlinks(path)
 }
 
-// Root is a private copy of a folder with other people's source. The copy has only folders, regular files, and links that
-// stay inside. The source's author cannot change it during the build, and no folder above it
-// has settings or packages of the operator.
-type Root struct {
-	Dir     string   // the copy, without links in its path
-	LeftOut []string // the links and special files that the copy lacks, relative to it
+// rootCopy is a private copy of a folder with untrusted source. The copy has only folders, regular files, and links that
+// stay inside the copy. The source's author cannot change the copy during the build, and no folder above the copy has
+// settings or packages of the operator.
+type rootCopy struct {
+	dir     string   // the path of the copy, with links resolved
+	leftOut []string // the links and special files that were not copied, relative to dir
 
-	name   string // of the original, as the user has written it
-	source string // the original, without links in its path
-	room   int64  // bytes
-	files  int
+	name      string // the path of the original folder, as the user has written it
+	source    string // the path of the original folder, with links resolved
+	bytesLeft int64  // how many more bytes may be copied
+	files     int
 }
 
-// CopyRoot copies a folder, except what belongs to Git. The caller must call Remove.
-func CopyRoot(ctx context.Context, folder string) (_ *Root, err error) {
-	r := &Root{name: folder, room: maxRootBytes}
+// copyRoot copies a folder without its .git folders. The caller must call remove on the result.
+func copyRoot(ctx context.Context, folder string) (_ *rootCopy, err error) {
+	r := &rootCopy{name: folder, bytesLeft: maxRootBytes}
 	if r.source, err = RealPath(folder); err != nil {
 		return nil, err
 	}
@@ -68,7 +69,7 @@ func CopyRoot(ctx context.Context, folder string) (_ *Root, err error) {
 	if err != nil {
 		return nil, err
 	}
-	r.Dir = filepath.Join(temp, filepath.Base(r.source)) // in Python, it may be the name of a package
+	r.dir = filepath.Join(temp, filepath.Base(r.source)) // in Python, the folder's name may be a package's name
 	err = fs.WalkDir(from.FS(), ".", func(name string, entry fs.DirEntry, err error) error {
 		if err = errors.Join(err, ctx.Err()); err != nil {
 			return err
@@ -76,36 +77,37 @@ func CopyRoot(ctx context.Context, folder string) (_ *Root, err error) {
 		return r.copy(from, filepath.FromSlash(name), entry)
 	})
 	if err != nil {
-		return nil, errors.Join(err, r.Remove())
+		return nil, errors.Join(err, r.remove())
 	}
 	return r, nil
 }
 
-// Remove deletes the copy.
-func (r *Root) Remove() error { return os.RemoveAll(filepath.Dir(r.Dir)) }
+// remove deletes the copy.
+func (r *rootCopy) remove() error { return os.RemoveAll(filepath.Dir(r.dir)) }
 
-func (r *Root) copy(from *os.Root, name string, entry fs.DirEntry) error {
-	if r.files++; r.files > maxRootFiles {
+func (r *rootCopy) copy(from *os.Root, name string, entry fs.DirEntry) error {
+	r.files++
+	if r.files > maxRootFiles {
 		return fmt.Errorf("the folder has more than %d files", maxRootFiles)
 	}
 	switch {
 	case entry.IsDir() && entry.Name() == ".git":
 		return fs.SkipDir
 	case entry.IsDir():
-		return os.Mkdir(filepath.Join(r.Dir, name), 0o700)
+		return os.Mkdir(filepath.Join(r.dir, name), 0o700)
 	case entry.Type().IsRegular():
 		return r.copyFile(from, name)
 	case entry.Type()&fs.ModeSymlink != 0:
-		if target, err := r.Place(filepath.Join(r.source, name)); err == nil {
-			return os.Symlink(target, filepath.Join(r.Dir, name))
+		if target, err := r.locate(filepath.Join(r.source, name)); err == nil {
+			return os.Symlink(target, filepath.Join(r.dir, name))
 		}
 	}
-	r.LeftOut = append(r.LeftOut, name)
+	r.leftOut = append(r.leftOut, name)
 	return nil
 }
 
-func (r *Root) copyFile(from *os.Root, name string) error {
-	in, err := from.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0) // a pipe may have replaced the file
+func (r *rootCopy) copyFile(from *os.Root, name string) error {
+	in, err := from.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0) // a pipe, which would block, may have replaced the file
 	if err != nil {
 		return err
 	}
@@ -114,10 +116,11 @@ func (r *Root) copyFile(from *os.Root, name string) error {
 	if err != nil {
 		return err
 	}
-	if r.room -= info.Size(); r.room < 0 {
+	r.bytesLeft -= info.Size()
+	if r.bytesLeft < 0 {
 		return fmt.Errorf("the folder has more than %d GiB", maxRootBytes>>30)
 	}
-	out, err := os.OpenFile(filepath.Join(r.Dir, name), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	out, err := os.OpenFile(filepath.Join(r.dir, name), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err
 	}
@@ -125,30 +128,31 @@ func (r *Root) copyFile(from *os.Root, name string) error {
 	return errors.Join(err, out.Close())
 }
 
-// Place returns where the copy has a file or folder of the original. The error does not tell a missing file from one
-// outside.
-func (r *Root) Place(path string) (string, error) {
+// locate returns the path in the copy for a file or folder of the original. The error is the same for a missing file and for
+// a file outside the original, so it reveals nothing about the machine's other files.
+func (r *rootCopy) locate(path string) (string, error) {
 	target, err := RealPath(path)
 	if err != nil || !Within(r.source, target) {
 		return "", fmt.Errorf("%s is not inside --root %s", path, r.name)
 	}
-	return filepath.Join(r.Dir, strings.TrimPrefix(target, r.source)), nil
+	return filepath.Join(r.dir, strings.TrimPrefix(target, r.source)), nil
 }
 
-// Named is Place for a path that the user has named. If that is a link, it keeps its own name.
-func (r *Root) Named(path string) (string, error) {
-	target, err := r.Place(path)
-	if err != nil || target == r.Dir {
+// locateNamed is locate for a path from the command line. If the path is a link, the result is the link in the copy and not
+// the link's target, because the file's name matters to the build.
+func (r *rootCopy) locateNamed(path string) (string, error) {
+	target, err := r.locate(path)
+	if err != nil || target == r.dir {
 		return target, err
 	}
-	folder, err := r.Place(filepath.Dir(filepath.Clean(path)))
+	folder, err := r.locate(filepath.Dir(filepath.Clean(path)))
 	if err != nil {
 		return "", fmt.Errorf("%s is not inside --root %s", path, r.name)
 	}
 	return filepath.Join(folder, filepath.Base(path)), nil
 }
 
-// Original replaces the copy's path in a text with the name of the original.
-func (r *Root) Original(text string) string {
-	return strings.ReplaceAll(text, r.Dir, filepath.Clean(r.name))
+// withOriginalPaths replaces the path of the copy in a text with the path of the original folder.
+func (r *rootCopy) withOriginalPaths(text string) string {
+	return strings.ReplaceAll(text, r.dir, filepath.Clean(r.name))
 }

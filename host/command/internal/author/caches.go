@@ -10,7 +10,8 @@ import (
 	"github.com/guesthand/guesthand/host/engine"
 )
 
-// cacheDir returns the directory for compiled modules, so that the next command starts faster.
+// cacheDir returns the directory in which the engine caches compiled modules, so that the next command starts faster. That
+// is the host's cache if c has an existing data directory, and the user's cache otherwise.
 func cacheDir(c *config.Config) string {
 	if c != nil {
 		if _, err := os.Stat(c.Data); err == nil {
@@ -20,13 +21,13 @@ func cacheDir(c *config.Config) string {
 	return cli.UserCacheDir()
 }
 
-// engineOptions are for a command that runs a handler as the host would. c may be nil.
+// engineOptions returns the engine's options for a command that runs a handler as the host would. c may be nil.
 func engineOptions(c *config.Config, log *slog.Logger) engine.Options {
 	return engine.Options{CacheDir: cacheDir(c), OtherCacheDir: cli.UserCacheDir(), Logger: log, Compiler: cli.CompilerProcess}
 }
 
-// userEngine is for a command that writes nothing to the data directory, and also works if the configuration is wrong.
-// If g is nil, it reads no configuration.
+// userEngine returns an engine for a command that must write nothing to the data directory, and that must also work if the
+// configuration is invalid. The engine only reads the host's cache. If g is nil, userEngine reads no configuration.
 func userEngine(g *cli.Globals, log *slog.Logger) (*engine.Engine, error) {
 	o := engineOptions(nil, log)
 	if g == nil {

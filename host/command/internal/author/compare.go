@@ -79,7 +79,8 @@ func compare(ctx context.Context, g *cli.Globals, out io.Writer, file, job strin
 			return cli.Fail(cli.ExitUsage, "", fmt.Errorf("%s: %w", file, err))
 		}
 		sum.Compared++
-		if changes := records.Compare(&run.Record, did); len(changes) > 0 {
+		changes := records.Compare(&run.Record, did)
+		if len(changes) > 0 {
 			sum.Differ++
 			progress.End()
 			found := Comparison{run.ID, run.RunID, time.Unix(0, run.Began).UTC(), changes}
@@ -127,7 +128,8 @@ func printSum(g *cli.Globals, out io.Writer, sum compared) error {
 	return err
 }
 
-// replayer returns what repeats the runs of a job with a module, under the settings that a host would use.
+// replayer loads a module with the settings that a host would use, and returns what the caller needs to replay the job's
+// recorded runs with that module.
 func replayer(ctx context.Context, c *config.Config, file, job string, log *slog.Logger) (
 	p *records.Replayer, done func(), err error) {
 	wasm, err := bounded.Module.Read(file)

@@ -55,7 +55,8 @@ func NewDev(g *cli.Globals) *cobra.Command {
 	return c
 }
 
-// enter changes to the directory of a project. A configuration that a flag or the environment names stays the same.
+// enter makes a project's directory the current one. If a flag or the environment names a configuration file by a relative
+// path, that path keeps referring to the same file.
 func enter(g *cli.Globals, dir string) (err error) {
 	g.Config = cmp.Or(g.Config, os.Getenv(config.EnvFile))
 	if g.Config != "" {
@@ -76,10 +77,11 @@ type devLoop struct {
 	out     io.Writer
 	deploy  bool
 	commit  bool
-	follows atomic.Bool // the job's runs are being printed
+	follows atomic.Bool // whether a goroutine is printing the job's runs
 }
 
-// run repeats the round whenever a file changes, until ctx ends.
+// run calls round, and calls it again whenever a file changes, until ctx ends. If once is true, run returns after the first
+// round.
 func (d *devLoop) run(ctx context.Context, once bool) error {
 	for {
 		before, err := d.sources()
@@ -108,16 +110,17 @@ func (d *devLoop) run(ctx context.Context, once bool) error {
 	}
 }
 
-// round builds the module, tests it, and deploys it if that is wanted.
+// round builds the module and tests it. With --deploy, it also deploys the module.
 func (d *devLoop) round(ctx context.Context) error {
 	began := time.Now()
-	build := exec.CommandContext(ctx, "./build.sh")
-	build.Stdout, build.Stderr = os.Stderr, os.Stderr
-	build.Env = append(os.Environ(), config.EnvFile+"="+d.g.Config)
+	script := exec.CommandContext(ctx, "./build.sh")
+	script.Stdout = os.Stderr
+	script.Stderr = os.Stderr
+	script.Env = append(os.Environ(), config.EnvFile+"="+d.g.Config)
 	if self, err := os.Executable(); err == nil && os.Getenv("GUESTHAND") == "" {
-		build.Env = append(build.Env, "GUESTHAND="+self) // build.sh of scripts runs guesthand build
+		script.Env = append(script.Env, "GUESTHAND="+self) // the build.sh of a script calls guesthand build
 	}
-	if err := build.Run(); err != nil {
+	if err := script.Run(); err != nil {
 		return cli.Fail(cli.ExitNotFine, "", fmt.Errorf("build.sh: %w", err))
 	}
 	module, err := newestModule()
@@ -138,7 +141,7 @@ func (d *devLoop) round(ctx context.Context) error {
 	return d.serve(ctx, module)
 }
 
-// serve deploys the module, and begins to print the runs of the job.
+// serve deploys the module to the running host, and begins to print the job's runs.
 func (d *devLoop) serve(ctx context.Context, module string) error {
 	job := strings.TrimSuffix(module, ".wasm")
 	b, err := bounded.Module.Read(module)
@@ -161,7 +164,7 @@ func (d *devLoop) serve(ctx context.Context, module string) error {
 		return err
 	}
 	go func() {
-		defer d.follows.Store(false) // the host may have stopped; the next version finds it again
+		defer d.follows.Store(false) // the host may have stopped; the next deployment connects again
 		defer done()
 		if err := operate.Follow(ctx, g, d.out, host, runs, !g.JSON); err != nil {
 			fmt.Fprintf(os.Stderr, "guesthand: the runs of %s are no longer shown: %s\n", job, cli.Printable(err.Error()))
@@ -179,7 +182,8 @@ func newestModule() (newest string, err error) {
 	var at time.Time
 	for _, file := range files {
 		if info, err := os.Stat(file); err == nil && info.ModTime().After(at) {
-			newest, at = file, info.ModTime()
+			newest = file
+			at = info.ModTime()
 		}
 	}
 	if newest == "" {
@@ -188,8 +192,8 @@ func newestModule() (newest string, err error) {
 	return newest, nil
 }
 
-// sources lists the project's files, the configuration and the secrets, with their sizes and times. It leaves out
-// modules, other hidden files, and what .gitignore names, because builds write such files.
+// sources lists the project's files, the configuration and the .env files, each with its size and modification time. It
+// leaves out modules, other hidden files, and the files that .gitignore names, because builds write such files.
 func (d *devLoop) sources() (list []string, err error) {
 	add := func(path string) {
 		if info, err := os.Stat(path); err == nil && !info.IsDir() {
@@ -208,14 +212,15 @@ func (d *devLoop) sources() (list []string, err error) {
 		}
 	}
 	err = filepath.WalkDir(".", func(path string, e fs.DirEntry, err error) error {
-		if errors.Is(err, fs.ErrNotExist) { // just deleted
+		if errors.Is(err, fs.ErrNotExist) { // the file was deleted during the walk
 			return nil
 		}
 		if err != nil {
 			return err
 		}
 		for _, pattern := range ignored {
-			if is, _ := filepath.Match(pattern, e.Name()); is && path != "." { // a bad pattern matches nothing
+			is, _ := filepath.Match(pattern, e.Name())
+			if is && path != "." { // a bad pattern matches nothing
 				if e.IsDir() {
 					return fs.SkipDir
 				}

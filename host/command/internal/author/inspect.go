@@ -44,15 +44,15 @@ func NewInspect(g *cli.Globals) *cobra.Command {
 			}
 			var startErr error
 			if refused == nil {
-				cfg, _ := startConfig(g, args[0]) // granted reports a wrong configuration
+				cfg, _ := startConfig(g, args[0]) // the function granted reports an invalid configuration
 				if !cfg.Durable && cfg.Instances != engine.Worker {
-					cfg.Instances = "" // show the module's own default
+					cfg.Instances = "" // show the kind of instance that the module gets by default
 				}
 				info, startErr = tryStart(c.Context(), e, wasm, info, cfg)
 				if startErr != nil && c.Context().Err() != nil {
 					return startErr
 				}
-				errors.As(startErr, &refused) // some faults show up only when the module is compiled
+				errors.As(startErr, &refused) // the engine refuses some modules only when it compiles them
 			}
 			if err := printInfo(g, c.OutOrStdout(), info, wasm, granted(g, args[0]), refused, startErr); err != nil {
 				return err
@@ -74,11 +74,11 @@ func tryStart(ctx context.Context, e *engine.Engine, wasm []byte, info engine.Mo
 		return info, err
 	}
 	defer m.Close()
-	if cfg.Instances != engine.Worker { // its start needs its servers
+	if cfg.Instances != engine.Worker { // a worker instance cannot start without its servers
 		err = m.Start(ctx)
 	}
 	started := m.Info()
-	started.Warning = info.Warning // for the default limits
+	started.Warning = info.Warning // the warning must refer to the default limits
 	return started, err
 }
 
@@ -90,7 +90,7 @@ type Inspection struct {
 	Entry        string         `json:"entry"`
 	Imports      []string       `json:"imports"`
 	Needs        []string       `json:"needs"`
-	Granted      []string       `json:"granted,omitempty"` // by the configuration, to the job that has the file's name
+	Granted      []string       `json:"granted,omitempty"` // what the configuration grants to the job with the file's name
 	Exports      []string       `json:"exports"`
 	MinMemory    uint64         `json:"min_memory"`
 	MaxMemory    uint64         `json:"max_memory"`
@@ -100,18 +100,18 @@ type Inspection struct {
 	Warning      string         `json:"warning"`
 	Instances    string         `json:"instances"`
 	InstancesWhy string         `json:"instances_why"`
-	StartMS      float64        `json:"start_ms"` // 0 if it did not start
+	StartMS      float64        `json:"start_ms"` // 0 if the module did not start
 	StartError   string         `json:"start_error"`
-	StartRandom  bool           `json:"start_random"` // it read random numbers while starting
-	StartClock   bool           `json:"start_clock"`  // it read the clock while starting
+	StartRandom  bool           `json:"start_random"` // whether the module read random numbers while starting
+	StartClock   bool           `json:"start_clock"`  // whether the module read the clock while starting
 	ImageBytes   uint64         `json:"image_bytes"`  // 0 without a memory image
-	ImageKept    uint64         `json:"image_kept"`   // bytes of pages that are not blank
+	ImageKept    uint64         `json:"image_kept"`   // the bytes of the image's pages that are not all zero
 	NoImage      string         `json:"no_image"`
-	Warm         *warmth        `json:"warm,omitempty"` // if it has samples
+	Warm         *warmStats     `json:"warm,omitempty"` // nil unless the module has samples
 	Refused      string         `json:"refused"`
-	Packages     []adapted.Use  `json:"packages,omitempty"` // what its build has done to them
+	Packages     []adapted.Use  `json:"packages,omitempty"` // the changes that the module's build has made to packages
 
-	WebAssembly []scriptwasm.Use `json:"webassembly,omitempty"` // the modules that a script carries
+	WebAssembly []scriptwasm.Use `json:"webassembly,omitempty"` // the WebAssembly modules inside a script
 }
 
 func printInfo(g *cli.Globals, w io.Writer, m engine.ModuleInfo, wasm []byte, granted []string, refused *engine.RefusedError,
@@ -119,13 +119,15 @@ func printInfo(g *cli.Globals, w io.Writer, m engine.ModuleInfo, wasm []byte, gr
 	v := Inspection{Digest: m.Digest, Size: m.Size, Dialect: string(m.Dialect), Entry: m.Entry, Imports: orNone(m.Imports),
 		Needs: needs(m.Imports, wasm), Exports: orNone(m.Exports),
 		MinMemory: m.MinMemory, MaxMemory: m.MaxMemory, Sections: m.Sections, Metered: m.Metered, Note: m.Note, Warning: m.Warning,
-		Instances: string(m.Instances), InstancesWhy: m.InstancesWhy, NoImage: m.NoImage, Granted: granted, Warm: warmthOf(m.Warm)}
+		Instances: string(m.Instances), InstancesWhy: m.InstancesWhy, NoImage: m.NoImage, Granted: granted, Warm: warmStatsOf(m.Warm)}
 	if m.Start != nil {
 		v.StartMS = float64(m.Start.Took.Microseconds()) / 1000
-		v.StartRandom, v.StartClock = m.Start.DrewRandom, m.Start.ReadClock
+		v.StartRandom = m.Start.DrewRandom
+		v.StartClock = m.Start.ReadClock
 	}
 	if m.Image != nil {
-		v.ImageBytes, v.ImageKept = m.Image.Size, m.Image.Kept
+		v.ImageBytes = m.Image.Size
+		v.ImageKept = m.Image.Kept
 	}
 	if startErr != nil {
 		v.StartError = startErr.Error()
@@ -137,7 +139,7 @@ func printInfo(g *cli.Globals, w io.Writer, m engine.ModuleInfo, wasm []byte, gr
 		v.Refused = refused.Reason
 	} else {
 		v.Packages = adaptedPackages(wasm)
-		v.WebAssembly = carriedModules(wasm)
+		v.WebAssembly = innerModules(wasm)
 	}
 	if g.JSON {
 		return cli.JSONLine(w, v)
@@ -189,17 +191,20 @@ func printInfo(g *cli.Globals, w io.Writer, m engine.ModuleInfo, wasm []byte, gr
 	return err
 }
 
-// printSections prints a line for each section, or for all sections of a library, like py.json and py.logging.
+// printSections prints a line for each custom section. Sections with a common prefix, such as py.json and py.logging, share
+// one line.
 func printSections(w io.Writer, sections map[string]int) {
 	const many = 10
-	count, size := map[string]int{}, map[string]int{}
+	count := map[string]int{}
+	size := map[string]int{}
 	group := func(name string) string { return name[:strings.Index(name, ".")+1] }
 	for name, n := range sections {
 		count[group(name)]++
 		size[group(name)] += n
 	}
 	for _, name := range slices.Sorted(maps.Keys(sections)) {
-		switch g := group(name); {
+		g := group(name)
+		switch {
 		case g == "" || count[g] < many:
 			fmt.Fprintf(w, "section    %s, %d bytes\n", cli.Printable(name), sections[name])
 		case size[g] > 0:
@@ -231,7 +236,8 @@ func (v Inspection) start() string {
 	return text
 }
 
-// adaptedPackages goes on after an error, because a host does not read that part of a module.
+// adaptedPackages returns the changes that the module's build has made to packages. If that section is unreadable, it only
+// prints a note, because a host does not read the section.
 func adaptedPackages(wasm []byte) []adapted.Use {
 	uses, err := adapted.UsesOf(wasm)
 	if err != nil {
@@ -240,8 +246,8 @@ func adaptedPackages(wasm []byte) []adapted.Use {
 	return uses
 }
 
-// carriedModules goes on after an error, like adaptedPackages.
-func carriedModules(wasm []byte) []scriptwasm.Use {
+// innerModules returns the WebAssembly modules inside a script. If their index is unreadable, it only prints a note.
+func innerModules(wasm []byte) []scriptwasm.Use {
 	uses, err := scriptwasm.UsesOf(wasm)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "note: the script's WebAssembly is not shown:", cli.Printable(err.Error()))
@@ -249,14 +255,14 @@ func carriedModules(wasm []byte) []scriptwasm.Use {
 	return uses
 }
 
-// needs returns the keys of [handlers.JOB] that a module needs.
+// needs returns the keys that a module needs in its table [handlers.JOB].
 func needs(imports []string, wasm []byte) []string {
 	script, _ := guest.ScriptOf(wasm)
 	return engine.Needs(imports, wasm, script)
 }
 
-// granted returns what the configuration allows the job that has the module's name. inspect is about the module, so it goes
-// on if the configuration is wrong.
+// granted returns what the configuration grants to the job that has the module's name. An invalid configuration does not
+// fail the command, because inspect is about the module.
 func granted(g *cli.Globals, module string) []string {
 	c, err := g.LoadIfThere()
 	if c == nil && err == nil {

@@ -74,17 +74,17 @@ type Invocation struct {
 	Error        string  `json:"error"`
 	Result       string  `json:"result"`
 	ResultBase64 string  `json:"result_base64"`
-	DurationMS   float64 `json:"duration_ms"` // without the start, which a host does once
+	DurationMS   float64 `json:"duration_ms"` // excludes the start, which a host runs only once
 	StartMS      float64 `json:"start_ms"`
 	MemoryBytes  uint64  `json:"memory_bytes"`
 	Dialect      string  `json:"dialect"`
 	Digest       string  `json:"digest"`
 	// Sends are the messages that the handler sent. A host sends them only after a success.
 	Sends []invokedSend `json:"sends"`
-	// Database is nil unless the handler has one.
+	// Database is nil unless the handler has a database.
 	Database *databaseUse `json:"database,omitempty"`
 
-	sendsKept bool // they leave even after a failure
+	sendsKept bool // whether a host would send the messages even after a failure
 }
 
 func invoke(ctx context.Context, g *cli.Globals, out io.Writer, file string, f invokeFlags) error {
@@ -100,7 +100,7 @@ func invoke(ctx context.Context, g *cli.Globals, out io.Writer, file string, f i
 	return printInvocation(g, out, m.Info(), r, used)
 }
 
-// open loads the module and makes its message. The caller must close the module.
+// open loads the module, and builds the message that the flags describe. The caller must close the module.
 func (f invokeFlags) open(ctx context.Context, g *cli.Globals, file string) (m *localModule, in engine.Input, err error) {
 	if f.job == "" {
 		f.job = strings.TrimSuffix(filepath.Base(file), ".wasm")
@@ -129,7 +129,7 @@ func (f invokeFlags) open(ctx context.Context, g *cli.Globals, file string) (m *
 	return m, in, err
 }
 
-// sidecarOf returns the settings beside a module, or nil.
+// sidecarOf returns the settings in the sidecar file beside a module, or nil if there is no such file.
 func sidecarOf(c *config.Config, module string) (*config.Sidecar, error) {
 	name := strings.TrimSuffix(module, ".wasm") + ".toml"
 	b, err := bounded.Sidecar.Read(name)
@@ -163,7 +163,7 @@ func invokedHandler(c *config.Config, f invokeFlags, file string) (h config.Hand
 	}
 	h = r.Handler
 	if r.AutoInstances && h.Record == nil { // a host runs a recorded handler in fresh instances
-		h.Instances = "" // the engine knows the module's default
+		h.Instances = "" // the engine then chooses the kind of instance for the module
 	}
 	if f.timeout != "" {
 		if h.Timeout, err = cli.Positive("timeout", f.timeout); err != nil {
@@ -173,7 +173,8 @@ func invokedHandler(c *config.Config, f invokeFlags, file string) (h config.Hand
 	return h, nil
 }
 
-// routedJob returns the file's own name if a queue sends the job to that handler, and the job has no settings of its own.
+// routedJob returns the name of the handler whose settings apply to a job. That is the module file's name if a queue routes
+// the job to that handler and the job has no settings of its own. Otherwise it is the job's name.
 func routedJob(c *config.Config, job, file string) string {
 	_, configured := c.Handlers[job]
 	handler := strings.TrimSuffix(filepath.Base(file), ".wasm")
@@ -200,8 +201,11 @@ func (f invokeFlags) input(ctx context.Context, c *config.Config, h config.Handl
 		if err != nil {
 			return in, cli.Fail(cli.ExitUsage, "", err)
 		}
-		in.ID, in.Queue, in.EnqueuedAt = l.ID, l.Queue, l.Enqueued
-		in.Headers, in.Payload = l.Headers, l.Payload
+		in.ID = l.ID
+		in.Queue = l.Queue
+		in.EnqueuedAt = l.Enqueued
+		in.Headers = l.Headers
+		in.Payload = l.Payload
 		in.Tally = l.Tally.Replayed()
 		return in, nil
 	}

@@ -22,7 +22,7 @@ type invokedSend struct {
 	Key           string         `json:"key"`
 	Headers       drivers.Header `json:"headers"`
 	Payload       string         `json:"payload"`
-	PayloadBase64 string         `json:"payload_base64"` // if the payload is not UTF-8
+	PayloadBase64 string         `json:"payload_base64"` // set only if the payload is not UTF-8
 }
 
 func invokedSends(sends []engine.Send) []invokedSend {

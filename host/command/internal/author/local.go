@@ -27,10 +27,11 @@ type localModule struct {
 	handler   config.Handler
 	resources host.Resources
 	close     func()
-	around    func(run func()) // calls each run; a profile replaces it
+	around    func(run func()) // wraps each run; the command profile replaces it to record the run
 }
 
-// openModule loads a module. commit is as for run. The caller must call close.
+// openModule reads and loads a module. commit says whether the handler's database writes are kept. The caller must call
+// close on the result.
 func openModule(ctx context.Context, file string, c *config.Config, handler config.Handler,
 	commit bool, o engine.Options) (*localModule, error) {
 	wasm, err := bounded.Module.Read(file)
@@ -40,7 +41,7 @@ func openModule(ctx context.Context, file string, c *config.Config, handler conf
 	return loadModule(ctx, file, wasm, c, handler, commit, o)
 }
 
-// loadModule is openModule for a file that was read.
+// loadModule is openModule for a module whose file the caller has already read.
 func loadModule(ctx context.Context, file string, wasm []byte, c *config.Config, handler config.Handler,
 	commit bool, o engine.Options) (*localModule, error) {
 	log := o.Logger
@@ -55,7 +56,7 @@ func loadModule(ctx context.Context, file string, wasm []byte, c *config.Config,
 	}
 	granted, closeHTTP := plugindir.WithHTTP(plugindir.EngineConfig(handler), handler, nil)
 	closeAll := func() {
-		defer resources.Close() // a worker instance uses these while it stops
+		defer resources.Close() // a worker instance still uses the resources while it stops
 		defer closeHTTP()
 		if err := e.Close(context.WithoutCancel(ctx)); err != nil {
 			log.Warn("could not close the engine", logkey.Error, err)
@@ -79,10 +80,11 @@ func loadModule(ctx context.Context, file string, wasm []byte, c *config.Config,
 	return &localModule{m, handler, resources, func() { m.Close(); closeAll() }, func(run func()) { run() }}, nil
 }
 
-// run runs one message. Its stored values begin empty. What it writes to a database stays only if commit is true. used is nil
-// unless the handler has one.
+// run runs one message. The handler's key-value store begins empty. The handler's database writes are kept only if commit is
+// true. used is nil unless the handler has a database.
 func (m *localModule) run(ctx context.Context, in engine.Input, commit bool) (r engine.Result, used *databaseUse, err error) {
-	if in.Bucket = m.Config().Home.Bucket; in.Bucket == nil {
+	in.Bucket = m.Config().Home.Bucket
+	if in.Bucket == nil {
 		if in.Bucket, err = cli.MemoryBucket(ctx, m.handler); err != nil {
 			return r, nil, err
 		}
@@ -91,8 +93,9 @@ func (m *localModule) run(ctx context.Context, in engine.Input, commit bool) (r 
 	if err != nil {
 		return r, nil, err
 	}
-	seen := &statements{Observer: refusals{in.Logger, in.StandIn}}
-	in.Observer, in.Seat = seen, trial.Seat
+	seen := &statements{Observer: errorResponseLogger{in.Logger, in.StandIn}}
+	in.Observer = seen
+	in.Seat = trial.Seat
 	call := engine.Call{Input: in}
 	defer context.AfterFunc(ctx, func() { call.Stop(abi.Cancelled) })()
 	m.around(func() { r = m.Run(&call) })
@@ -103,8 +106,8 @@ func (m *localModule) run(ctx context.Context, in engine.Input, commit bool) (r 
 	return r, used, nil
 }
 
-// plainLog writes log lines for a person who tests a module: the level, the text and what else is said, but not what
-// is the same in all lines.
+// plainLog is a slog.Handler for a person who tests a module. It writes the level, the message and the attributes, but
+// leaves out the attributes that are the same in every line.
 type plainLog struct {
 	w      io.Writer
 	level  slog.Level

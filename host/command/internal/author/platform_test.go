@@ -13,6 +13,7 @@ import (
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/build/buildtest"
 )
 
 func platformEngine(t *testing.T) *engine.Engine {
@@ -26,7 +27,7 @@ func platformEngine(t *testing.T) *engine.Engine {
 	return e
 }
 
-func platformModule(t *testing.T, e *engine.Engine, file string) []byte {
+func platformModule(t *testing.T, file string) []byte {
 	var wasm []byte
 	var err error
 	if filepath.Ext(file) == ".go" {
@@ -37,7 +38,7 @@ func platformModule(t *testing.T, e *engine.Engine, file string) []byte {
 			wasm, err = os.ReadFile(out)
 		}
 	} else {
-		wasm, err = scriptModule(t.Context(), e, file, buildFlags{})
+		wasm, _ = buildtest.New(t, languages...).MustLink(file)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -67,16 +68,16 @@ func TestEnvironmentAndFiles(t *testing.T) {
 	e := platformEngine(t)
 	for _, file := range []string{"main.go", "handler.mjs", "handler.py"} {
 		t.Run(file, func(t *testing.T) {
-			wasm := platformModule(t, e, "testdata/platform/"+file)
+			wasm := platformModule(t, "testdata/platform/"+file)
 			for keys, top := range map[string]string{"secrets_at_start = true": "eu=ü sesame", "instances = 'reuse'": "eu=ü "} {
 				cfg, hint := startConfig(configured(t, withSettings+keys), "h.wasm")
 				m, err := e.Load(t.Context(), wasm, cfg)
 				if err != nil || hint != "" {
-					t.Fatal(err, hint)
+					t.Fatalf("Load() = %v with the hint %q, want neither", err, hint)
 				}
 				defer m.Close()
 				if err := m.Start(t.Context()); err != nil || runtime.GOOS == "linux" && m.Info().NoImage != "" {
-					t.Fatal(err, m.Info().NoImage)
+					t.Fatalf("Start() = %v, without an image because %q; want an image", err, m.Info().NoImage)
 				}
 				for _, step := range []struct{ name, result, failure string }{
 					{"top", top, ""},
@@ -104,6 +105,6 @@ func TestNodeAgreesAboutFiles(t *testing.T) {
 	}
 	const script = `import("./testdata/platform/files.mjs").then((m) => m.files()).then(console.log)`
 	if out, err := exec.CommandContext(t.Context(), "node", "--no-warnings", "-e", script).CombinedOutput(); string(out) != "false\n" {
-		t.Errorf("%v: %s", err, out)
+		t.Errorf("node printed %q (error %v), want false", out, err)
 	}
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/command/internal/profiles"
 	"github.com/guesthand/guesthand/host/engine"
-	script "github.com/guesthand/guesthand/host/internal/build"
+	"github.com/guesthand/guesthand/host/internal/build"
 )
 
 type profileFlags struct {
@@ -73,9 +73,10 @@ func profile(ctx context.Context, g *cli.Globals, out io.Writer, file string, f 
 	return nil
 }
 
-// sample returns the number of runs in the profile. A failed one counts, because a timeout is a good reason for a profile.
+// sample runs the message under the profiler, and returns the number of runs in the profile. A failed run counts too,
+// because a timeout is a good reason to make a profile.
 func (f profileFlags) sample(ctx context.Context, m *localModule, in engine.Input, record func(func())) (runs int, err error) {
-	runtime.GC() // or the garbage of loading would count for the handler
+	runtime.GC() // otherwise the garbage from loading the module would count against the handler
 	if f.start {
 		record(func() { err = m.Start(ctx) })
 		return 1, err
@@ -106,7 +107,7 @@ func (f profileFlags) show(g *cli.Globals, out io.Writer, p *profiles.Profile, r
 		if err := p.Write(&file); err != nil {
 			return err
 		}
-		if err := script.ReplaceFile(f.output, file.Bytes()); err != nil {
+		if err := build.ReplaceFile(f.output, file.Bytes()); err != nil {
 			return err
 		}
 	}

@@ -21,16 +21,16 @@ import (
 // sampleCall is a call that a sample message must make, and the answer that it gets.
 type sampleCall struct {
 	Name   string `json:"name"`
-	Target string `json:"target"` // a part of it
-	// Method and URL are other names for these two.
+	Target string `json:"target"` // a substring of the call's target
+	// Method and URL are alternative keys for Name and Target.
 	Method string `json:"method"`
 	URL    string `json:"url"`
 
-	Sent    content           `json:"sent"` // the call's body
+	Sent    content           `json:"sent"` // the body that the call must have
 	Status  int               `json:"status"`
 	Headers map[string]string `json:"headers"`
 	Body    content           `json:"body"`
-	Error   string            `json:"error"` // in place of an answer
+	Error   string            `json:"error"` // the error that the call gets in place of an answer
 	err     error
 }
 
@@ -52,7 +52,7 @@ func (x sampleCall) answer() engine.Answer {
 	return engine.Answer{Status: cmp.Or(x.Status, http.StatusOK), Header: header, Body: []byte(x.Body.text)}
 }
 
-// findError sets err to the one of the known errors that the sample names.
+// findError sets x.err to the known error whose text the sample gives in its key error.
 func (x *sampleCall) findError(known []error) error {
 	i := slices.IndexFunc(known, func(err error) bool { return err.Error() == x.Error })
 	switch {
@@ -64,7 +64,8 @@ func (x *sampleCall) findError(known []error) error {
 	return nil
 }
 
-// sampled returns the capabilities whose calls a sample can list, with their errors. Statements go to the real database.
+// sampled returns the capabilities whose calls a sample can list, each with its possible errors. sql is not among them,
+// because SQL statements go to the real database.
 func sampled() map[string][]error {
 	all := engine.Capabilities()
 	delete(all, sqlCapability)
@@ -90,7 +91,7 @@ func (e *expectation) UnmarshalJSON(b []byte) error {
 		case plain:
 		case isCapability:
 			into = &calls
-		default: // otherwise a misspelt key would expect nothing
+		default: // a misspelt key must be an error, or the sample would silently expect nothing
 			return fmt.Errorf("unknown field %q; a sample has outcome, result, error, headers, %s", key, capabilityKeys())
 		}
 		d := json.NewDecoder(bytes.NewReader(keys[key]))
@@ -110,11 +111,11 @@ func (e *expectation) UnmarshalJSON(b []byte) error {
 	return nil
 }
 
-// standIn answers the calls that a sample lists, in place of the outside.
+// standIn answers the calls that a sample lists, in place of the real servers.
 type standIn struct {
 	mu         sync.Mutex
-	left       map[string][]sampleCall // by capability
-	unexpected string                  // the first call that matched none
+	left       map[string][]sampleCall // the expected calls, by the name of their capability
+	unexpected string                  // the first call that matched no expected call
 }
 
 func newStandIn(calls map[string][]sampleCall) *standIn { return &standIn{left: maps.Clone(calls)} }
@@ -127,11 +128,13 @@ func (s *standIn) Has(capability string) bool {
 	return listed
 }
 
-// Answer implements engine.StandIn. It uses up the matching call with the longest target, or the first of several.
+// Answer implements engine.StandIn. Among the expected calls that match, it uses up the one with the longest target, or the
+// first one if several are equally long.
 func (s *standIn) Answer(capability string, c *engine.OutsideCall) (engine.Answer, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	left, best := s.left[capability], -1
+	left := s.left[capability]
+	best := -1
 	for i, x := range left {
 		if x.matches(c) && (best < 0 || len(x.target()) > len(left[best].target())) {
 			best = i
@@ -145,31 +148,32 @@ func (s *standIn) Answer(capability string, c *engine.OutsideCall) (engine.Answe
 	return left[best].answer(), left[best].err
 }
 
-// unlike returns what was expected instead of the calls of the run, or "".
-func (s *standIn) unlike() string {
+// mismatch returns what the sample expected instead of the calls that the run has made, or "" if the calls were as expected.
+func (s *standIn) mismatch() string {
 	if s.unexpected != "" {
 		return "no request " + s.unexpected
 	}
 	for _, capability := range slices.Sorted(maps.Keys(s.left)) {
-		if left := s.left[capability]; len(left) > 0 {
+		left := s.left[capability]
+		if len(left) > 0 {
 			return "a request " + strings.TrimSpace(left[0].name()+" "+left[0].target())
 		}
 	}
 	return ""
 }
 
-// shownBody is how much of a body the author sees, in bytes.
+// shownBody is how many bytes of a response's body the log shows to the author.
 const shownBody = 500
 
-// refusals shows the author what a server has answered, because the body usually says what is wrong.
-type refusals struct {
+// errorResponseLogger logs the body of each response with an error status, because the body usually says what is wrong.
+type errorResponseLogger struct {
 	log     *slog.Logger
 	standIn engine.StandIn // may be nil
 }
 
 // Called implements engine.Observer.
-func (r refusals) Called(capability string, c *engine.OutsideCall, _ time.Time, err error) {
-	if capability == sqlCapability { // handlers catch these, and invoke shows them
+func (r errorResponseLogger) Called(capability string, c *engine.OutsideCall, _ time.Time, err error) {
+	if capability == sqlCapability { // handlers catch SQL errors, and invoke shows them anyway
 		return
 	}
 	if err == nil && c.Answer.Status >= http.StatusBadRequest && (r.standIn == nil || !r.standIn.Has(capability)) {

@@ -22,7 +22,7 @@ func TestSampleRequests(t *testing.T) {
 		s := newStandIn(map[string][]sampleCall{"http": requests})
 		got, err := s.Answer("http", &engine.OutsideCall{Target: "https://shop.example/orders/7", Body: []byte(sent)})
 		if err != nil || string(got.Body) != want {
-			t.Errorf("%s: %+v, %v", sent, got, err)
+			t.Errorf("Answer(%s) = %q, %v; want %q", sent, got.Body, err, want)
 		}
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/guesthand/guesthand/host/records"
 )
 
-// sqlCapability is the one whose calls go to a database.
+// sqlCapability is the name of the capability whose calls go to a database.
 const sqlCapability = "sql"
 
 // rollBackHelp ends the help of the commands that have commitFlag.
@@ -29,17 +29,18 @@ func commitFlag(c *cobra.Command, commit *bool) {
 // databaseUse is what a run has done with its database.
 type databaseUse struct {
 	Name string `json:"name"`
-	// RolledBack is true if none of its writes stay.
+	// RolledBack is true if none of the run's writes were kept.
 	RolledBack bool               `json:"rolled_back"`
 	Statements []records.Exchange `json:"statements"`
-	More       int                `json:"more"` // statements that were left out
-	asked      bool               // for a commit
+	More       int                `json:"more"` // the number of statements beyond those in Statements
+	asked      bool               // whether the user has asked for a commit with --commit
 }
 
-// mostStatements is how many of a run are shown.
-const mostStatements = 100
+// maxShownStatements is the largest number of statements that the output shows for one run.
+const maxShownStatements = 100
 
-// statements is an engine.Observer that keeps the statements of a run. They come one at a time.
+// statements is an engine.Observer that keeps the SQL statements of a run. It needs no lock, because a run makes one
+// statement at a time.
 type statements struct {
 	engine.Observer
 	calls []engine.OutsideCall
@@ -51,7 +52,7 @@ func (s *statements) Called(capability string, c *engine.OutsideCall, began time
 	s.Observer.Called(capability, c, began, err)
 	switch {
 	case capability != sqlCapability || records.Incidental(c):
-	case len(s.calls) == mostStatements:
+	case len(s.calls) == maxShownStatements:
 		s.more++
 	default:
 		var answer engine.Answer
@@ -69,8 +70,8 @@ func (s *statements) shown(h config.Handler) []records.Exchange {
 	return records.Transcribe(engine.Record{Calls: s.calls}, h).Calls
 }
 
-// fate says what has become of the writes.
-func (d *databaseUse) fate() string {
+// commitStatus says whether the run's writes were committed or rolled back, and why.
+func (d *databaseUse) commitStatus() string {
 	switch {
 	case !d.asked:
 		return "rolled back; --commit keeps the writes"
@@ -80,7 +81,7 @@ func (d *databaseUse) fate() string {
 	return "what the handler has committed stays"
 }
 
-// shownLines is how much of an answer is printed for people.
+// shownLines is how many lines of a statement's answer the text output shows.
 const shownLines = 4
 
 func (d *databaseUse) print(w io.Writer) {
@@ -102,5 +103,5 @@ func (d *databaseUse) print(w io.Writer) {
 	if d.More > 0 {
 		fmt.Fprintf(w, "sql       and %d more\n", d.More)
 	}
-	fmt.Fprintf(w, "database  %s: %s\n", d.Name, d.fate())
+	fmt.Fprintf(w, "database  %s: %s\n", d.Name, d.commitStatus())
 }

@@ -28,10 +28,11 @@ import (
 	"github.com/guesthand/guesthand/host/internal/base/bounded"
 )
 
-// ExpectedFile says how the messages in its folder must end.
+// ExpectedFile is the name of the file that says how the sample messages in its folder must end.
 const ExpectedFile = "expected.json"
 
-// maxSample is the size of a sample, unless the handler's limit is higher. Tests often run without the host's settings.
+// maxSample is the largest size of a sample's payload, unless the handler's own limit is higher. It is generous because
+// tests often run without the host's settings.
 const maxSample = 256 << 20
 
 type testFlags struct {
@@ -74,16 +75,17 @@ func NewTest(g *cli.Globals) *cobra.Command {
 	return c
 }
 
-// expectation is how a message must end. Without an outcome and an error, it must succeed.
+// expectation says how a sample message must end. If it names neither an outcome nor an error, the message must succeed.
 type expectation struct {
 	Outcome string
 	Result  content
-	Error   string // a part of the text
+	Error   string // a substring of the error's text
 	Headers map[string]string
-	calls   map[string][]sampleCall // by capability
+	calls   map[string][]sampleCall // the expected calls, by the name of their capability
 }
 
-// content is a result or a body in ExpectedFile. A string stands for its text, and any other value for JSON.
+// content is an expected result or body in ExpectedFile. A JSON string stands for that very text, and any other JSON value
+// stands for an equal JSON document.
 type content struct {
 	text        string
 	set, isJSON bool
@@ -99,7 +101,7 @@ func (c *content) UnmarshalJSON(b []byte) error {
 	return nil
 }
 
-// matches reports whether b is this content. If none is set, everything matches.
+// matches reports whether b is the expected content. If no content is set, everything matches.
 func (c content) matches(b []byte) bool {
 	if !c.isJSON {
 		return !c.set || c.text == string(b)
@@ -109,7 +111,7 @@ func (c content) matches(b []byte) bool {
 	return ok && sameJSON(want, got)
 }
 
-// String returns the content for a report, where JSON has one line.
+// String returns the content for the test's output. JSON is printed on one line.
 func (c content) String() string {
 	var line bytes.Buffer
 	if c.isJSON && json.Compact(&line, []byte(c.text)) == nil {
@@ -144,8 +146,8 @@ func sameJSON(a, b any) bool {
 	return a == b
 }
 
-// unlike returns how a run differs from what is expected, or "".
-func (e expectation) unlike(v Invocation, result []byte) string {
+// mismatch returns how a run differs from the expectation, or "" if the run is as expected.
+func (e expectation) mismatch(v Invocation, result []byte) string {
 	switch {
 	case e.Outcome == "" && e.Error == "" && v.Outcome != abi.Success.String():
 		return "outcome success, or another one in " + ExpectedFile
@@ -159,20 +161,21 @@ func (e expectation) unlike(v Invocation, result []byte) string {
 	return ""
 }
 
-// sample is a message of the folder payloads.
+// sample is one message file in the folder payloads.
 type sample struct {
 	name, file string
-	payload    []byte // read only for its run
+	payload    []byte // read only just before the sample's run
 	want       expectation
 }
 
-// doubt says how an editor, or git on Windows, may have changed the sample.
-func (s sample) doubt() string {
-	doubt := cli.PayloadDoubt(s.name, s.payload)
-	if doubt == "" && utf8.Valid(s.payload) && bytes.Contains(s.payload, []byte("\r")) {
+// encodingNote says how an editor, or git on Windows, may have changed the sample's bytes. It returns "" if nothing looks
+// suspicious.
+func (s sample) encodingNote() string {
+	note := cli.PayloadDoubt(s.name, s.payload)
+	if note == "" && utf8.Valid(s.payload) && bytes.Contains(s.payload, []byte("\r")) {
 		return s.name + " ends its lines with CRLF or CR, and the handler gets its bytes as they are"
 	}
-	return doubt
+	return note
 }
 
 // readSamples lists the folder payloads in dir.
@@ -227,7 +230,8 @@ func readExpected(file string) (want map[string]expectation, err error) {
 		return nil, fmt.Errorf("%s:%d: text follows the closing brace", file, 1+bytes.Count(b[:end], []byte("\n")))
 	}
 	for name, e := range want {
-		if words := abi.Words(); e.Outcome != "" && !slices.Contains(words, e.Outcome) {
+		words := abi.Words()
+		if e.Outcome != "" && !slices.Contains(words, e.Outcome) {
 			return nil, fmt.Errorf("%s: %s: the outcome %q is not one of %s", file, name, e.Outcome, strings.Join(words, ", "))
 		}
 		for _, x := range slices.Concat(slices.Collect(maps.Values(e.calls))...) {
@@ -241,10 +245,10 @@ func readExpected(file string) (want map[string]expectation, err error) {
 
 // tested is what test --json prints for a message.
 type tested struct {
-	Payload string `json:"payload"` // the file
+	Payload string `json:"payload"` // the name of the sample's file
 	Passed  bool   `json:"passed"`
 	Want    string `json:"want,omitempty"` // what was expected instead
-	Note    string `json:"note,omitempty"` // how the file is saved, if that may be why it failed
+	Note    string `json:"note,omitempty"` // the file's encoding or line ends, if they may explain the failure
 	Invocation
 }
 
@@ -276,7 +280,7 @@ func test(ctx context.Context, g *cli.Globals, out io.Writer, file string, how t
 		return false, err
 	}
 	defer m.close()
-	if err := m.Start(ctx); err != nil { // once for all messages, as in a host
+	if err := m.Start(ctx); err != nil { // as in a host, one start serves all messages
 		return false, cli.Fail(cli.ExitNotFine, "", fmt.Errorf("%s: %w", file, err))
 	}
 	passed = true
@@ -295,11 +299,13 @@ func test(ctx context.Context, g *cli.Globals, out io.Writer, file string, how t
 		if err != nil {
 			return false, err
 		}
-		in.Payload, in.Logger = s.payload, log
+		in.Payload = s.payload
+		in.Logger = log
 		outside := newStandIn(s.want.calls)
 		in.StandIn = outside
 		if runs.wanted() {
-			in.Record, in.Sample = new(engine.Record), true
+			in.Record = new(engine.Record)
+			in.Sample = true
 		}
 		r, used, err := m.run(ctx, in, how.commit)
 		if err != nil {
@@ -307,11 +313,13 @@ func test(ctx context.Context, g *cli.Globals, out io.Writer, file string, how t
 		}
 		runs.add(s.name, in.Record, r)
 		t := tested{Payload: s.name, Invocation: newInvocation(m.Info(), r, used)}
-		t.Want = cmp.Or(outside.unlike(), s.want.unlike(t.Invocation, r.Output))
-		if t.Passed = t.Want == ""; !t.Passed {
-			t.Note = s.doubt()
+		t.Want = cmp.Or(outside.mismatch(), s.want.mismatch(t.Invocation, r.Output))
+		t.Passed = t.Want == ""
+		if !t.Passed {
+			t.Note = s.encodingNote()
 		}
-		if passed = passed && t.Passed; used != nil {
+		passed = passed && t.Passed
+		if used != nil {
 			database = used.Name
 		}
 		if err := printTested(g, out, t, r); err != nil {
@@ -319,18 +327,19 @@ func test(ctx context.Context, g *cli.Globals, out io.Writer, file string, how t
 		}
 	}
 	if database != "" && !g.JSON {
-		fmt.Fprintf(out, "database %s: %s\n", database, (&databaseUse{asked: how.commit}).fate())
+		fmt.Fprintf(out, "database %s: %s\n", database, (&databaseUse{asked: how.commit}).commitStatus())
 	}
 	switch {
 	case passed && how.warm:
 		err = runs.store(ctx, g, out, file, wasm)
 	case passed && how.cost:
-		err = runs.printCost(ctx, os.Stderr) // the output stays the same from run to run
+		err = runs.printCost(ctx, os.Stderr) // timings go to stderr, so that stdout is the same in every run
 	}
 	return passed, cmp.Or(ctx.Err(), err)
 }
 
-// readTested reads a module. New samples must be recorded cold, so that they have the calls of a first message.
+// readTested reads a module for a test. With --warm it removes the module's old samples, because new samples must be
+// recorded from the cold image to contain the calls of a first message.
 func readTested(file string, how testFlags) ([]byte, error) {
 	wasm, err := bounded.Module.Read(file)
 	if err != nil || !how.warm {
@@ -367,7 +376,7 @@ func printTested(g *cli.Globals, out io.Writer, t tested, r engine.Result) error
 		line += "\n      note " + cli.Printable(t.Note)
 	}
 	fmt.Fprintln(out, line)
-	for call := range strings.Lines(r.Log) { // the stack of a crash
+	for call := range strings.Lines(r.Log) { // show the stack trace of a crash
 		if strings.HasPrefix(call, "  at ") {
 			fmt.Fprintf(out, "    %s\n", cli.Printable(strings.TrimSuffix(call, "\n")))
 		}

@@ -12,31 +12,31 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/engine"
-	script "github.com/guesthand/guesthand/host/internal/build"
+	"github.com/guesthand/guesthand/host/internal/build"
 	"github.com/guesthand/guesthand/host/records"
 )
 
 const warmHelp = "\n\nThe last line has what a message costs, cold and warm. --warm stores the samples that succeed in the module, with\n" +
 	"their answers. A host replays them before it takes the image, so messages find templates and caches ready."
 
-// warmth is what inspect and test --warm print about the samples of a module with --json.
-type warmth struct {
+// warmStats describes the samples and the warm image of a module, in the output of inspect and test --warm with --json.
+type warmStats struct {
 	Samples  int     `json:"samples"`
-	ColdMS   float64 `json:"cold_ms"` // 0 if it was not measured
+	ColdMS   float64 `json:"cold_ms"` // the time of a run from the cold image; 0 if it was not measured
 	WarmMS   float64 `json:"warm_ms"`
-	Premises int     `json:"premises"` // answers that the host's database must confirm
+	Premises int     `json:"premises"` // how many answers the host's database must confirm
 	Refused  string  `json:"refused"`
 }
 
-func warmthOf(w *engine.WarmInfo) *warmth {
+func warmStatsOf(w *engine.WarmInfo) *warmStats {
 	if w == nil {
 		return nil
 	}
-	return &warmth{w.Samples, cli.Millis(w.Cold), cli.Millis(w.Warm), w.Premises, w.Refused}
+	return &warmStats{w.Samples, cli.Millis(w.Cold), cli.Millis(w.Warm), w.Premises, w.Refused}
 }
 
-// cost returns the figures that were measured, with a semicolon after them.
-func (w *warmth) cost() string {
+// cost returns the measured times of a run as text, with a semicolon at the end, or "" if nothing was measured.
+func (w *warmStats) cost() string {
 	switch {
 	case w.WarmMS > 0:
 		return fmt.Sprintf("%.2f ms cold, %.2f ms warm; ", w.ColdMS, w.WarmMS)
@@ -46,7 +46,7 @@ func (w *warmth) cost() string {
 	return ""
 }
 
-func (w *warmth) String() string {
+func (w *warmStats) String() string {
 	if w.Refused != "" {
 		return w.cost() + "no warm image: " + cli.Printable(w.Refused)
 	}
@@ -62,17 +62,18 @@ type sampler struct {
 	m       *localModule
 	flags   testFlags
 	kept    []engine.Sample
-	leftOut []string // why, for each sample that has succeeded
+	leftOut []string // for each successful sample that cannot be used, the reason
 }
 
-// wanted reports whether the runs must be recorded.
+// wanted reports whether the test must record its runs, either for --warm or to measure the cost of a message.
 func (s *sampler) wanted() bool {
-	info, h := s.m.Info(), s.m.handler
+	info := s.m.Info()
+	h := s.m.handler
 	possible := info.Dialect == engine.Native && info.Instances == engine.Fresh && info.Image != nil && h.Durable == nil && h.Record == nil
 	return s.flags.warm || (s.flags.cost && possible && info.Warm == nil)
 }
 
-// add takes a run whose record may be nil.
+// add keeps a successful run as a sample, if the run's record is complete. record may be nil.
 func (s *sampler) add(name string, record *engine.Record, r engine.Result) {
 	switch {
 	case record == nil || r.End.Word() != abi.Success.String():
@@ -85,11 +86,12 @@ func (s *sampler) add(name string, record *engine.Record, r engine.Result) {
 	}
 }
 
-// costTime limits the time that a test without --warm spends on measuring the cost.
+// costTime limits the time that a test without --warm spends on measuring the cost of a message.
 const costTime = 10 * time.Second
 
 func (s *sampler) printCost(ctx context.Context, out io.Writer) error {
-	if own := warmthOf(s.m.Info().Warm); own != nil {
+	own := warmStatsOf(s.m.Info().Warm)
+	if own != nil {
 		fmt.Fprintf(out, "cost  %s\n", own)
 	}
 	if len(s.kept) == 0 {
@@ -98,7 +100,8 @@ func (s *sampler) printCost(ctx context.Context, out io.Writer) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, costTime, fmt.Errorf("it was not ready in %s; --warm waits for start_timeout", costTime))
 	defer cancel()
 	info, err := s.m.TrySamples(ctx, s.kept, false)
-	switch w := warmthOf(&info); {
+	w := warmStatsOf(&info)
+	switch {
 	case err != nil:
 	case w.Refused != "":
 		fmt.Fprintf(out, "cost  %s\n", w)
@@ -108,7 +111,7 @@ func (s *sampler) printCost(ctx context.Context, out io.Writer) error {
 	return err
 }
 
-// store writes the module with the samples, if they pass the checks.
+// store adds the samples to the module and writes the module's file, if the samples pass the engine's checks.
 func (s *sampler) store(ctx context.Context, g *cli.Globals, out io.Writer, file string, wasm []byte) error {
 	for _, why := range s.leftOut {
 		fmt.Fprintln(os.Stderr, "note: left out", cli.Printable(why))
@@ -120,17 +123,17 @@ func (s *sampler) store(ctx context.Context, g *cli.Globals, out io.Writer, file
 	if wasm, err = engine.WithSamples(wasm, s.kept); err != nil {
 		return err
 	}
-	if err := script.ReplaceFile(file, wasm); err != nil {
+	if err := build.ReplaceFile(file, wasm); err != nil {
 		return err
 	}
 	written := built{Module: file, Size: len(wasm), Digest: fmt.Sprintf("%x", sha256.Sum256(wasm))}
 	if g.JSON {
 		return cli.JSONLine(out, struct {
 			built
-			Warm *warmth `json:"warm"`
-		}{written, warmthOf(&info)})
+			Warm *warmStats `json:"warm"`
+		}{written, warmStatsOf(&info)})
 	}
-	fmt.Fprintf(out, "cost  %s\n", warmthOf(&info))
+	fmt.Fprintf(out, "cost  %s\n", warmStatsOf(&info))
 	return printBuilt(g, out, written)
 }
 

@@ -12,18 +12,19 @@ import (
 	"github.com/guesthand/guesthand/host/engine"
 )
 
-// example is a project that shows more than the greeter does. Its files are in templates/examples/NAME: those of the
-// folder all, and those of the language's folder. They replace the greeter's files of the same names.
+// example is a project that shows more than the default project, the greeter. An example's files are in
+// templates/examples/NAME: the files in the folder all, and those in the language's folder. They replace the greeter's files
+// of the same names.
 type example struct {
 	languages map[string]variant
-	before    string   // what the user must do before the commands
+	before    string   // what the user must do before running the printed commands
 	prepare   []string // the arguments of guesthand commands that come before the build
 }
 
 // variant is an example in one language.
 type variant struct {
 	library string
-	needs   string // the tools for building
+	needs   string // the tools that the build needs
 }
 
 // examples are the values of --example.
@@ -42,7 +43,7 @@ var examples = map[string]example{
 
 func exampleNames() string { return strings.Join(slices.Sorted(maps.Keys(examples)), ", ") }
 
-// useExample replaces the greeter with an example.
+// useExample makes the project the named example instead of the greeter.
 func (p *Project) useExample(name string) error {
 	e, ok := examples[name]
 	if !ok {
@@ -56,7 +57,9 @@ func (p *Project) useExample(name string) error {
 	if p.dialect != engine.Native {
 		return cli.Fail(cli.ExitUsage, "leave --dialect out", fmt.Errorf("the example %s has no %s form", name, p.dialect))
 	}
-	p.example, p.library, p.lang.Needs = e, v.library, v.needs
+	p.example = e
+	p.library = v.library
+	p.lang.Needs = v.needs
 	maps.DeleteFunc(p.Files, func(file string, _ []byte) bool { return testsGreeter(file) })
 	p.Files[".gitignore"] = append(p.Files[".gitignore"], "data/\n"...)
 	for _, folder := range []string{"all", p.lang.Name} {

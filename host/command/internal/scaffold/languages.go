@@ -6,12 +6,13 @@ import "github.com/guesthand/guesthand/host/engine"
 // its SDK comes from abi/guest.
 type Language struct {
 	Name, Title string
-	commands    bool   // commands can be built too
+	commands    bool   // whether the language can also build the dialect command
 	Source      string // the handler's file
-	// sdk is the SDK's path in the project, and embedded its path in guest.Files. sdkIs describes it.
+	// sdk is the path of the SDK in the project, embedded is the SDK's path in guest.Files, and sdkIs describes the SDK to
+	// the user.
 	sdk, embedded, sdkIs string
-	Needs                string // the tools for building, then their Debian packages
-	ignore               string // lines of .gitignore beside the module
+	Needs                string // the tools that the build needs, followed by their Debian packages
+	ignore               string // the lines of .gitignore in addition to the line for the module
 }
 
 const vendored = "the guest SDK. You can replace this file with a newer version."

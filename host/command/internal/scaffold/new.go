@@ -67,8 +67,8 @@ type Project struct {
 	lang    Language
 	dialect engine.Dialect
 	example example           // the zero value for the greeter
-	library string            // the one that the example shows
-	Files   map[string][]byte // by path, with slashes
+	library string            // the library that the example demonstrates
+	Files   map[string][]byte // the contents of the files, by their paths with slashes
 }
 
 // NewProject returns the files of a project, without writing them.
@@ -98,7 +98,8 @@ func NewProject(name, lang, dialect string) (*Project, error) {
 func unknownLanguage(lang string) error {
 	known := "one of " + strings.Join(languageNames(), ", ") +
 		"; for other languages with a WASI compiler, see docs/languages.md"
-	switch near := config.Nearest(lang, languageNames()); {
+	near := config.Nearest(lang, languageNames())
+	switch {
 	case lang == "":
 		return cli.Fail(cli.ExitUsage, known, errors.New("--lang is missing"))
 	case near != "":
@@ -144,7 +145,7 @@ func (p *Project) fill() error {
 	return p.renderAll(path.Join("templates", p.lang.Name))
 }
 
-// render makes a file of the project from the template with the same path below a folder.
+// render creates one file of the project from the template that has the same path below the given folder.
 func (p *Project) render(folder, file string) error {
 	source := path.Join(folder, file)
 	text, err := templates.ReadFile(source)
@@ -191,9 +192,10 @@ func (p *Project) make() error {
 func (p *Project) list() []string { return slices.Sorted(maps.Keys(p.Files)) }
 
 func (p *Project) next() []string {
-	command, build := hint.Quote(commandFrom(p.name)), "./build.sh"
+	command := hint.Quote(commandFrom(p.name))
+	build := "./build.sh"
 	if slices.Contains([]string{"javascript", "typescript", "python"}, p.lang.Name) && command != "guesthand" {
-		build = "GUESTHAND=" + command + " " + build // build.sh needs it as the compiler
+		build = "GUESTHAND=" + command + " " + build // build.sh runs this program to build the script
 	}
 	steps := []string{hint.Command("cd", p.name).String()}
 	for _, arguments := range p.example.prepare {
@@ -206,8 +208,8 @@ func (p *Project) next() []string {
 	)
 }
 
-// commandFrom returns what to type in dir to run this program: its name if it is in the PATH, otherwise its
-// path.
+// commandFrom returns what the user must type in dir to run this program: the program's name if it is in the PATH, and
+// otherwise the program's path.
 func commandFrom(dir string) string {
 	const name = "guesthand"
 	if _, err := exec.LookPath(name); err == nil {

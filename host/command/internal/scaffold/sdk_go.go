@@ -8,7 +8,8 @@ import (
 	"github.com/guesthand/guesthand/abi/guest"
 )
 
-// addGoSDK copies the packages of the Go SDK into the project. They import the project's copy of each other.
+// addGoSDK copies the packages of the Go SDK into the project. In the copies, the imports between these packages refer to
+// the project's copies.
 func (p *Project) addGoSDK() error {
 	return fs.WalkDir(guest.Files, "go", func(file string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {

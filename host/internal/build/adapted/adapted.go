@@ -1,5 +1,6 @@
-// Package adapted reads what builds do to other people's packages. Each has a folder abi/guest/LANGUAGE/packages/NAME
-// with a package.toml and its code. docs/adapting.md describes them.
+// Package adapted reads the declarations of the changes that a build makes to third-party packages, such as patches and
+// stand-ins. Each adapted package has a folder abi/guest/LANGUAGE/packages/NAME with a package.toml and the code of the
+// changes. docs/adapting.md describes the format.
 package adapted
 
 import (
@@ -13,46 +14,47 @@ import (
 	"github.com/BurntSushi/toml"
 )
 
-// Package is a package.toml.
+// Package is the content of one package.toml.
 type Package struct {
 	Folder  string   `toml:"-"`
-	Names   []string // patterns for the names by which it is imported; default: the folder's name
+	Names   []string // patterns for the names that import the package; by default the folder's name
 	Tried   []Versions
 	Refuses []string
 	Changes []*Change `toml:"change"`
 }
 
-// Change is one thing that is done to a package.
+// Change is one adaptation that a build makes to a package.
 type Change struct {
 	Package  *Package `toml:"-"`
 	Kind     string
 	What     string
-	Names    []string // default: those of the package
-	Code     []string // files and folders beside package.toml
-	Untried  string   // what happens with a version that was not tried; "": the change does not depend on it
-	Shares   []string // where it draws random numbers at the start that messages may share
-	Instead  string   // the nearest package that works, for one that needs machine code
-	Observes string   // a package in Python whose modules import other packages only to watch them
+	Names    []string // patterns like Package.Names, which is also the default
+	Code     []string // the files and folders with the change's code, beside package.toml
+	Untried  string   // "warn" or "skip" for a version outside Package.Tried; "" if the version is irrelevant
+	Shares   []string // the places where the package draws random numbers at the start that messages may share
+	Instead  string   // a working alternative to recommend, if the package needs machine code
+	Observes string   // a Python subpackage whose modules import other packages only to instrument them
 
-	// These two are for a Library.
-	Companion  string // a package that runs with only one version of it, and is replaced with it
-	AnyVersion bool   `toml:"any_version"` // it also replaces a newer version, or one that another package insists on
+	// Companion and AnyVersion apply only to a change of the kind Library.
+	Companion  string // a package that needs an exact version of the library, and is replaced with it
+	AnyVersion bool   `toml:"any_version"` // whether to replace even a newer or a pinned version
 
-	// The others are for JavaScript.
+	// The remaining fields apply only to JavaScript.
 	Edits    []Edit `toml:"edit"`
-	Web      bool   // the package gets its version for browsers
-	Obstacle string // "all" or "some" functions of a package that imports this one cannot run
-	Error    string // ends a build in which the author imports the package
-	Warning  string // for a build in which an edit applies
+	Web      bool   // whether the package gets its variant for browsers
+	Obstacle string // whether "all" or "some" functions of a package fail if that package imports this one
+	Error    string // the error that ends the build if the author's own code imports the package
+	Warning  string // the warning to print if one of the edits applies
 }
 
 // Edit changes files of an npm package.
 type Edit struct {
-	Files *regexp.Regexp // matches their paths; nil: all
-	// Contains makes the edit apply to files with all these texts, also outside the package. It is for generated code.
+	Files *regexp.Regexp // matches the paths of the files to edit; nil means all files
+	// Contains restricts the edit to files that contain all these texts. The edit then also applies outside the package,
+	// which is useful for code that the package has generated.
 	Contains []string
-	Old, New string // New replaces each Old
-	Source   string // replaces the file; ${1} is the first group of Files
+	Old, New string // New replaces each occurrence of Old
+	Source   string // replaces the file's whole text; ${1} stands for the first group of Files
 	Append   string
 }
 
@@ -62,7 +64,7 @@ const (
 	Patch       = "patch"
 	Preparation = "preparation"
 	Refusal     = "refusal"
-	Library     = "library" // abi/guest/python/native has a folder of the same name
+	Library     = "library" // guesthand's own build of the package, from the folder of the same name in abi/guest/python/native
 )
 
 // The values of Change.Untried.
@@ -71,7 +73,8 @@ const (
 	skip = "skip"
 )
 
-// Read returns the packages of a language, for one build. files is laid out like guest.Files.
+// Read returns the adapted packages of a language. The Set records what a build does, so each build needs its own. files has
+// the same layout as guest.Files.
 func Read(files fs.FS, language string) (*Set, error) {
 	folders, err := fs.Glob(files, language+"/packages/*")
 	if err != nil {
@@ -95,7 +98,8 @@ func readPackage(files fs.FS, folder string) (*Package, error) {
 	if err != nil {
 		return nil, err
 	}
-	if unknown := meta.Undecoded(); len(unknown) > 0 {
+	unknown := meta.Undecoded()
+	if len(unknown) > 0 {
 		return nil, fmt.Errorf("unknown key %s", unknown[0])
 	}
 	for _, c := range p.Changes {
@@ -134,7 +138,7 @@ func (c *Change) validate(files fs.FS) error {
 	return nil
 }
 
-// IsFor reports whether the change is for the package that is imported by this name.
+// IsFor reports whether the change applies to the package that is imported by this name.
 func (c *Change) IsFor(name string) bool {
 	return slices.ContainsFunc(c.Names, func(pattern string) bool {
 		matches, _ := path.Match(pattern, name) // validate has checked the pattern

@@ -2,7 +2,6 @@ package adapted
 
 import (
 	"cmp"
-	"encoding/binary"
 	"encoding/json"
 	"fmt"
 	"io/fs"
@@ -12,18 +11,21 @@ import (
 	"sync"
 
 	"github.com/guesthand/guesthand/host/engine/rewrite"
+	"github.com/guesthand/guesthand/host/internal/base/wasmsection"
 )
 
-// section has a module's uses as JSON. So inspect shows what the module's own build has done.
+// section is the custom section that lists a module's Use values as JSON. From it, `inspect` shows what the module's own
+// build has done, even if a later version of guesthand would do something else.
 const section = "guesthand.packages"
 
-// sharesSection has the Shares of these uses, one on each line. The interpreters read it.
+// sharesSection is the custom section with the Shares of all changes that the build has made, one on each line. The
+// interpreters read the section.
 const sharesSection = "guesthand.shares"
 
-// Set has the packages of a language, and notes what one build does to them. It is safe for concurrent use.
+// Set holds the adapted packages of a language, and records which changes one build makes. It is safe for concurrent use.
 type Set struct {
 	Packages []*Package
-	Changes  []*Change // of all packages
+	Changes  []*Change // the changes of all Packages
 	files    fs.FS
 
 	mu       sync.Mutex
@@ -32,16 +34,16 @@ type Set struct {
 	shares   []string
 }
 
-// Use is a change to a package of a module.
+// Use records that a build has met a package for which a change is declared.
 type Use struct {
 	Package string `json:"package"`
-	Version string `json:"version"` // "" if it is unknown
+	Version string `json:"version"` // "" if the version is unknown
 	Kind    string `json:"kind"`
 	What    string `json:"what"`
 	Refuses string `json:"refuses"`
-	Untried bool   `json:"untried"` // the change depends on the version, and this one was not tried
+	Untried bool   `json:"untried"` // the change depends on the package's version, and this version was not tried
 	Skipped bool   `json:"skipped"`
-	// Installed is the version that the author has, if the module has another one.
+	// Installed is the version that the author has installed, if the module got a different version.
 	Installed string `json:"installed,omitempty"`
 }
 
@@ -71,7 +73,8 @@ func (s *Set) For(name string) (changes []*Change) {
 	return changes
 }
 
-// Use notes that the build has a package, and reports whether to make the change to this version.
+// Use records that the module contains this version of a package, and reports whether the build should make the change. It
+// adds a warning if the change was not tried with that version.
 func (s *Set) Use(c *Change, name, version string) bool {
 	u := Use{Package: name, Version: version, Kind: c.Kind, What: c.What}
 	u.Untried = c.Untried != "" && !c.Package.wasTried(version)
@@ -98,7 +101,7 @@ func (s *Set) Use(c *Change, name, version string) bool {
 	return !u.Skipped
 }
 
-// UseLibrary notes that the module has our build of a package in place of the installed one.
+// UseLibrary records that the module contains guesthand's build of a package in place of the installed version.
 func (s *Set) UseLibrary(c *Change, name, version, installed string) {
 	u := Use{Package: name, Version: version, Kind: c.Kind, What: c.What, Refuses: strings.Join(c.Package.Refuses, ", ")}
 	if name == c.Companion {
@@ -112,7 +115,7 @@ func (s *Set) UseLibrary(c *Change, name, version, installed string) {
 	s.uses = append(s.uses, u)
 }
 
-// Warn adds a warning, unless it is empty or known.
+// Warn adds a warning, unless the text is empty or was added before.
 func (s *Set) Warn(text string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -128,7 +131,7 @@ func (s *Set) Warnings() []string {
 	return slices.Sorted(slices.Values(s.warnings))
 }
 
-// Code returns a file that a change names as its code.
+// Code returns the content of a file that some change lists under the key code.
 func (s *Set) Code(file string) ([]byte, error) {
 	for _, c := range s.Changes {
 		if slices.Contains(c.Code, file) {
@@ -138,31 +141,27 @@ func (s *Set) Code(file string) ([]byte, error) {
 	return nil, fmt.Errorf("no package.toml names %s as its code", file)
 }
 
-// AppendTo adds the uses to a module, as a custom section.
+// AppendTo appends the recorded uses to a module, as custom sections.
 func (s *Set) AppendTo(wasm []byte) ([]byte, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.uses) == 0 {
 		return wasm, nil
 	}
-	slices.SortFunc(s.uses, func(a, b Use) int { return cmp.Compare(a.String(), b.String()) }) // builds are repeatable
+	// A fixed order makes builds reproducible.
+	slices.SortFunc(s.uses, func(a, b Use) int { return cmp.Compare(a.String(), b.String()) })
 	data, err := json.Marshal(s.uses)
 	if err != nil {
 		return nil, err
 	}
 	if len(s.shares) > 0 {
 		slices.Sort(s.shares)
-		wasm = appendSection(wasm, sharesSection, []byte(strings.Join(s.shares, "\n")))
+		wasm = wasmsection.Append(wasm, sharesSection, []byte(strings.Join(s.shares, "\n")))
 	}
-	return appendSection(wasm, section, data), nil
+	return wasmsection.Append(wasm, section, data), nil
 }
 
-func appendSection(wasm []byte, name string, data []byte) []byte {
-	body := slices.Concat([]byte{byte(len(name))}, []byte(name), data)
-	return append(binary.AppendUvarint(append(wasm, 0), uint64(len(body))), body...)
-}
-
-// UsesOf returns what AppendTo has added to a module.
+// UsesOf returns the uses that AppendTo has stored in a module.
 func UsesOf(wasm []byte) (uses []Use, err error) {
 	_, sections, err := rewrite.Strip(wasm)
 	if err != nil || sections[section] == nil {

@@ -7,7 +7,8 @@ import (
 	"strings"
 )
 
-// Versions is a version, or a range such as "3.2 to 3.3.11". A short version stands for all that begin with it.
+// Versions is one version, or a range such as "3.2 to 3.3.11". A short version such as "3.2" stands for all versions that
+// begin with those numbers.
 type Versions struct {
 	text        string
 	first, last []int
@@ -29,12 +30,12 @@ func (v *Versions) UnmarshalText(text []byte) error {
 func (v Versions) String() string { return v.text }
 
 func (v Versions) contains(version string) bool {
-	version, _, _ = strings.Cut(version, ".post") // it has the same code
+	version, _, _ = strings.Cut(version, ".post") // a post-release has the same code as its release
 	n := numbers(version)
 	return n != nil && slices.Compare(n, v.first) >= 0 && slices.Compare(n[:min(len(n), len(v.last))], v.last) <= 0
 }
 
-// numbers returns nil for a version with other parts, such as a release candidate.
+// numbers splits a version at its dots. It returns nil if a part is not a number, as in a release candidate.
 func numbers(version string) (all []int) {
 	for part := range strings.SplitSeq(version, ".") {
 		n, err := strconv.Atoi(part)

@@ -17,26 +17,29 @@ import (
 	"github.com/guesthand/guesthand/host/internal/build/report"
 )
 
-// Many packages do not compile for WebAssembly because of code that no job needs. Such a package first gets its files for
-// Linux. Then each function that still does not compile is replaced by one that fails. If that is not enough, the package is
-// reported and emptied, so that the compiler goes on to the packages that import it.
+// Many packages do not compile for WebAssembly because of code that no job needs. This file repairs such a package in three
+// stages. First, the package gets the files that it would have on Linux. Then each function that still does not compile is
+// replaced by a function that fails when it is called. If that is not enough, the package is reported as an obstacle and
+// emptied, so that the compiler can go on to the packages that import it. The compiler describes its errors only as text, so
+// the repairs parse that text.
 
-// maxRounds bounds the calls of the compiler, which names ten errors of a package at a time.
+// maxRounds limits how often the compiler runs. Many rounds can be necessary, because the compiler names only ten errors of
+// a package at a time.
 const maxRounds = 100
 
-// linuxSuffix ends the name of a file that was taken from Linux.
+// linuxSuffix ends the name of an added copy of a file that the package has only on Linux.
 const linuxSuffix = "_bridged.go"
 
 type bridge struct {
 	*builder
 	packages []*pkg
-	gaps     map[string]*gap // by import path
+	gaps     map[string]*gap // the changes so far, by the package's import path
 }
 
-// gap describes the changes to a package.
+// gap describes the changes to a package that did not compile.
 type gap struct {
-	refused []string // its functions
-	name    string   // of the package, once it was given up
+	refused []string // the functions that were replaced by failing ones
+	name    string   // the package's name if the package was given up and emptied; otherwise ""
 }
 
 // bridgeGaps compiles all packages, and repairs or reports those with errors.
@@ -74,7 +77,7 @@ func (r *bridge) repair(ctx context.Context, p *pkg) error {
 	if err := r.open(ctx, p); err != nil {
 		return err
 	}
-	if p.ImportPath == "golang.org/x/sys/unix" { // old versions have no file for WebAssembly; newer ones are nearly empty
+	if p.ImportPath == "golang.org/x/sys/unix" { // for WebAssembly, this package has no files or almost none
 		return r.empty(p, "unix")
 	}
 	if p.Dir == "" || r.patchOf(p) != nil {
@@ -89,13 +92,13 @@ func (r *bridge) repair(ctx context.Context, p *pkg) error {
 	if err != nil {
 		return err
 	}
-	faults := faultsOf(p, files)
-	if len(faults) == 0 {
+	compileErrors := compileErrorsOf(p, files)
+	if len(compileErrors) == 0 {
 		return r.giveUp(p, firstLine(p))
 	}
 	var left []string
 	inherited := false
-	for _, f := range faults {
+	for _, f := range compileErrors {
 		if r.followsFromImport(f) {
 			inherited = true
 		} else if !r.fix(p, f) {
@@ -110,7 +113,8 @@ func (r *bridge) repair(ctx context.Context, p *pkg) error {
 
 var constraintLine = regexp.MustCompile(`(?m)^//(go:build| \+build) .*`)
 
-// takeLinuxFiles gives a package the files that it has on a 64-bit processor for which few packages have assembly.
+// takeLinuxFiles gives a package the files that it has on Linux, and reports whether that added a file. It asks for riscv64,
+// because that is a 64-bit processor for which few packages have assembly code.
 func (r *bridge) takeLinuxFiles(ctx context.Context, p *pkg) (changed bool, _ error) {
 	listed, err := r.list(ctx, []string{"GOOS=linux", "GOARCH=riscv64"}, "-find", p.ImportPath)
 	if err != nil {
@@ -139,36 +143,37 @@ func (r *bridge) takeLinuxFiles(ctx context.Context, p *pkg) (changed bool, _ er
 	return changed, nil
 }
 
-// fault is an error of the compiler.
-type fault struct {
-	file        *source // nil if it is unknown
+// compileError is one error message of the compiler.
+type compileError struct {
+	file        *source // nil if the error is not in one of the package's Go files
 	pos         token.Pos
 	place, text string
 }
 
-var faultLine = regexp.MustCompile(`(?m)^(\S.*?\.go):(\d{1,9}):(\d{1,9}): (.*)`)
+var compileErrorLine = regexp.MustCompile(`(?m)^(\S.*?\.go):(\d{1,9}):(\d{1,9}): (.*)`)
 
-func faultsOf(p *pkg, files []*source) (faults []fault) {
-	for _, m := range faultLine.FindAllStringSubmatch(p.Error.Err, -1) {
+func compileErrorsOf(p *pkg, files []*source) (compileErrors []compileError) {
+	for _, m := range compileErrorLine.FindAllStringSubmatch(p.Error.Err, -1) {
 		name := filepath.Base(m[1])
 		line, _ := strconv.Atoi(m[2]) // the pattern allows only digits
 		column, _ := strconv.Atoi(m[3])
-		f := fault{place: strings.Replace(name, linuxSuffix, ".go", 1) + ":" + m[2], text: m[4]}
-		if i := slices.Index(p.GoFiles, name); i >= 0 && line <= files[i].positions.LineCount() {
+		f := compileError{place: strings.Replace(name, linuxSuffix, ".go", 1) + ":" + m[2], text: m[4]}
+		i := slices.Index(p.GoFiles, name)
+		if i >= 0 && line <= files[i].positions.LineCount() {
 			f.file = files[i]
 			f.pos = f.file.positions.LineStart(line) + token.Pos(column-1)
 		}
 		if f.text != "too many errors" {
-			faults = append(faults, f)
+			compileErrors = append(compileErrors, f)
 		}
 	}
-	return faults
+	return compileErrors
 }
 
-func (f fault) in(n ast.Node) bool { return n.Pos() <= f.pos && f.pos < n.End() }
+func (f compileError) in(n ast.Node) bool { return n.Pos() <= f.pos && f.pos < n.End() }
 
-// followsFromImport reports whether an error is about a package that was emptied.
-func (r *bridge) followsFromImport(f fault) bool {
+// followsFromImport reports whether an error only says that a name is missing in an imported package that was emptied.
+func (r *bridge) followsFromImport(f compileError) bool {
 	return f.file != nil && slices.ContainsFunc(f.file.Imports, func(spec *ast.ImportSpec) bool {
 		path := importPath(spec)
 		return r.givenUp(path) && strings.HasPrefix(f.text, "undefined: "+localName(spec, r.gaps[path].name)+".")
@@ -179,12 +184,14 @@ const syscallAlias = "guesthand_syscall"
 
 var (
 	systemName = regexp.MustCompile(`(syscall|\bunix)"?\.`)
-	// unixConstant matches signals and error numbers, which package syscall has too.
+	// unixConstant matches the error for a missing signal or error number of package unix. Package syscall has the same
+	// constants.
 	unixConstant = regexp.MustCompile(`^undefined: unix\.(SIG|E)[A-Z0-9]+$`)
 )
 
-// fix edits a file so that an error goes away. It leaves the author's own mistakes alone.
-func (r *bridge) fix(p *pkg, f fault) bool {
+// fix edits a file so that a compile error goes away, and reports whether it could. It does not touch the author's own
+// mistakes, which the author must see.
+func (r *bridge) fix(p *pkg, f compileError) bool {
 	s := f.file
 	if s == nil {
 		return false
@@ -219,7 +226,8 @@ func (r *bridge) fix(p *pkg, f fault) bool {
 
 func (r *bridge) reportRefused() {
 	for _, p := range r.packages {
-		if g := r.gaps[p.ImportPath]; g != nil && g.name == "" && len(g.refused) > 0 {
+		g := r.gaps[p.ImportPath]
+		if g != nil && g.name == "" && len(g.refused) > 0 {
 			slices.Sort(g.refused)
 			r.report.AddObstacle(report.Obstacle{
 				Where:  p.ImportPath,
@@ -242,7 +250,8 @@ func (r *bridge) patchOf(p *pkg) *library {
 	return nil
 }
 
-// giveUp reports and empties a package. cause is "" if only its imports are to blame.
+// giveUp reports a package as a fatal obstacle, and empties it. If cause is "", only the package's imports are to blame, and
+// the package gets no obstacle of its own.
 func (r *bridge) giveUp(p *pkg, cause string) error {
 	name := p.Name
 	for _, file := range p.IgnoredGoFiles {
@@ -267,7 +276,8 @@ func (r *bridge) giveUp(p *pkg, cause string) error {
 	return r.empty(p, r.gaps[p.ImportPath].name)
 }
 
-// empty leaves a package only its imports, which may have more errors.
+// empty replaces a package's files with one file that has only the package's imports. The compiler can then still find the
+// errors of the imported packages.
 func (r *bridge) empty(p *pkg, name string) error {
 	for _, file := range p.GoFiles {
 		r.hide(filepath.Join(p.Dir, file))
@@ -280,7 +290,8 @@ func (r *bridge) empty(p *pkg, name string) error {
 }
 
 func (r *bridge) remedy(p *pkg) string {
-	switch l := r.patchOf(p); {
+	l := r.patchOf(p)
+	switch {
 	case p.Dir == "":
 		return "run go mod tidy"
 	case l != nil:
@@ -289,7 +300,7 @@ func (r *bridge) remedy(p *pkg) string {
 		return "correct it, or put that code into a file with //go:build !wasip1"
 	}
 	chain := []string{p.ImportPath}
-	for _, other := range r.packages { // importers come later
+	for _, other := range r.packages { // go list names each package before its importers
 		if slices.Contains(other.Imports, chain[0]) {
 			chain = slices.Insert(chain, 0, other.ImportPath)
 			if r.isOwn(other) {

@@ -12,9 +12,11 @@ import (
 	"github.com/guesthand/guesthand/host/internal/build/report"
 )
 
-// Jobs and queues are guessed from the syntax, only for the report. The module has all that the program registers.
+// This file guesses a program's jobs and queues from its syntax. The guesses serve only the report: the module runs every
+// job that the program registers.
 
-// riverJobs lists the kind of each type T for which there is a river.Job[T].
+// riverJobs adds River's jobs to the report. For each type T that the program uses in river.Job[T], the job's name is what
+// T's method Kind returns.
 func (b *builder) riverJobs(p *program) {
 	worked := map[string]bool{}
 	for f, e := range nodes[*ast.IndexExpr](p) {
@@ -34,7 +36,8 @@ func (b *builder) riverJobs(p *program) {
 	}
 }
 
-// asynqJobs lists the patterns of a ServeMux, also if a function of the program passes them on.
+// asynqJobs adds asynq's jobs to the report. Their names are the patterns that the program registers with a ServeMux,
+// directly or through one of the program's own functions.
 func (b *builder) asynqJobs(p *program) {
 	registers := func(f *file, call *ast.CallExpr) bool {
 		name := f.name(call.Fun)
@@ -59,12 +62,13 @@ func (b *builder) asynqJobs(p *program) {
 var httpPattern = regexp.MustCompile(`^([A-Z]+ )?/`)
 
 func (b *builder) addJob(p *program, f *file, name ast.Expr) {
-	if text := p.text(f, name, 0); text != "" && !httpPattern.MatchString(text) {
+	text := p.text(f, name, 0)
+	if text != "" && !httpPattern.MatchString(text) {
 		b.report.AddJob(report.Job{Name: text, Where: b.where(f, name)})
 	}
 }
 
-// queues returns the host's names of the program's queues.
+// queues returns the queues that the program names, converted to the host's form of queue names.
 func (p *program) queues() []string {
 	found := map[string]bool{"default": true}
 	add := func(f *file, e ast.Expr) { found[queueing.QueueName(p.text(f, e, 0))] = true }

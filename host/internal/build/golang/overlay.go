@@ -18,10 +18,10 @@ import (
 
 // overlay runs the command go on a changed view of the project. The files on disk stay as they are.
 type overlay struct {
-	dir      string            // of the package main
-	temp     string            // for the changed files
-	root     string            // see BuildWithin
-	files    map[string]string // from a file as Go sees it to the one with its text, or to "" if it is hidden
+	dir      string            // the folder of the package main
+	temp     string            // the folder that holds the texts of the changed files
+	root     string            // see build.Request.Root
+	files    map[string]string // maps each changed path to the file that holds its text, or to "" if the path is hidden
 	written  int
 	command  string
 	env      []string
@@ -29,7 +29,7 @@ type overlay struct {
 	project  module
 }
 
-// pkg is a part of what `go list` prints.
+// pkg holds the fields that the builder needs from the output of `go list -json`.
 type pkg struct {
 	ImportPath, Name, Dir            string
 	Standard                         bool
@@ -69,7 +69,8 @@ func newOverlay(ctx context.Context, dir, temp, root string) (*overlay, error) {
 	return o, nil
 }
 
-// linkToolchain is for a toolchain that Go has downloaded, because Go refuses an overlay for its module cache.
+// linkToolchain makes a toolchain that Go has downloaded available under a path outside the module cache. The builder
+// patches the standard library, and Go refuses an overlay for files in the module cache.
 func (o *overlay) linkToolchain(from string) error {
 	root := filepath.Join(o.temp, "toolchain")
 	o.command = filepath.Join(root, "bin", "go")
@@ -80,8 +81,9 @@ func (o *overlay) linkToolchain(from string) error {
 	return nil
 }
 
-// open makes a package's files changeable. A module in Go's cache is replaced by a folder that exists only in the overlay.
-// The folder has the same name in each build, so that Go can reuse what it has compiled.
+// open prepares a package for changes. Go allows no overlay for its module cache, so open replaces the package's module with
+// a folder that exists only in the overlay. That folder has the same name in each build, so that Go can reuse what it has
+// compiled.
 func (o *overlay) open(ctx context.Context, p *pkg) error {
 	if !strings.HasPrefix(p.Dir, o.modCache) {
 		return nil
@@ -101,7 +103,7 @@ func (o *overlay) open(ctx context.Context, p *pkg) error {
 	if err != nil {
 		return err
 	}
-	o.files[filepath.Join(root, "go.mod")] = m.GoMod // old modules have none in their folder
+	o.files[filepath.Join(root, "go.mod")] = m.GoMod // old modules have no go.mod in their own folder
 	out, err := o.exec(ctx, nil, "mod", "edit", "-print", "-replace="+m.Path+"@"+m.Version+"="+root, o.actual(o.project.GoMod))
 	if err != nil {
 		return err
@@ -116,7 +118,8 @@ func (o *overlay) read(file string) (string, error) {
 	return string(text), err
 }
 
-// put adds or replaces a file. It keeps its base name, which the compiler's errors have.
+// put adds or replaces a file in the overlay. The file with the new text has the same base name, because the compiler's
+// errors name that file.
 func (o *overlay) put(file, text string) error {
 	o.written++
 	dir := filepath.Join(o.temp, strconv.Itoa(o.written))
@@ -126,7 +129,7 @@ func (o *overlay) put(file, text string) error {
 
 func (o *overlay) hide(file string) { o.files[file] = "" }
 
-// list runs `go list`. With -deps, each package follows its imports.
+// list runs `go list`. With -deps, each package comes after the packages that it imports, so the package main is last.
 func (o *overlay) list(ctx context.Context, env []string, args ...string) (packages []*pkg, _ error) {
 	const fields = "-json=ImportPath,Name,Dir,Standard,Module,GoFiles,IgnoredGoFiles,Imports,SFiles,Error"
 	out, err := o.run(ctx, env, "list", append([]string{"-e", fields}, args...)...)
@@ -146,7 +149,8 @@ func (o *overlay) list(ctx context.Context, env []string, args ...string) (packa
 	return packages, nil
 }
 
-// run runs a command of Go with the overlay.
+// run runs a subcommand of go with the overlay. Before a subcommand that compiles, it checks the packages of untrusted
+// source.
 func (o *overlay) run(ctx context.Context, env []string, verb string, args ...string) ([]byte, error) {
 	if verb == "build" || slices.Contains(args, "-export") {
 		if err := o.checkPackages(ctx); err != nil {
@@ -165,11 +169,11 @@ func (o *overlay) exec(ctx context.Context, env []string, args ...string) ([]byt
 	c := exec.CommandContext(ctx, o.command, args...)
 	c.Dir = o.dir
 	c.Env = append(append(c.Environ(), o.env...), env...)
-	var talk bytes.Buffer
-	c.Stderr = &talk
+	var stderr bytes.Buffer
+	c.Stderr = &stderr
 	out, err := c.Output()
 	if err != nil {
-		return nil, fmt.Errorf("go %s: %w\n%s", args[0], err, strings.TrimSpace(talk.String()))
+		return nil, fmt.Errorf("go %s: %w\n%s", args[0], err, strings.TrimSpace(stderr.String()))
 	}
 	return out, nil
 }

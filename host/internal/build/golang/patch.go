@@ -12,19 +12,19 @@ import (
 //go:embed patches queueing
 var guestFiles embed.FS
 
-// patch is a folder in patches, whose files are added to a package. If one declares a function F that the package has, the
-// package's own becomes originalF.
+// patch names a folder below patches, whose files are added to a package. If an added file declares a function F that the
+// package has too, the package's own function is renamed to originalF.
 type patch struct {
 	folder  string
-	refuses *regexp.Regexp // further functions, which only fail
+	refuses *regexp.Regexp // matches further functions, which are replaced by functions that fail
 }
 
-// library is a job queue whose workers can move.
+// library describes a job queue library whose workers can run as handlers.
 type library struct {
 	patch
 	path     string
-	starts   []string // a program that uses one of these functions is a worker
-	versions string   // with which the patch is known to compile
+	starts   []string // a program that calls one of these functions is a worker
+	versions string   // the versions with which the patch is known to compile
 	timeout  string
 	attempts int
 }
@@ -49,13 +49,14 @@ const (
 	patchPrefix = "guesthand_"
 )
 
-// applyPatches patches the packages of a worker.
+// applyPatches patches the job queue libraries of a worker program, and the packages for HTTP and signals that such a
+// program uses.
 func (b *builder) applyPatches(ctx context.Context, packages []*pkg) error {
 	if len(b.workers) == 0 {
 		return nil
 	}
 	patches := map[string]patch{"net/http": {folder: "http"}, "os/signal": {folder: "signal"}}
-	if b.sdk != sdkPath { // the project's go.mod may name another version
+	if b.sdk != sdkPath { // patch only the builder's own copy of the SDK, whose version is known
 		patches[b.sdk+"/guesthttp"] = patch{folder: "guesthttp"}
 		patches[b.sdk+"/internal/names"] = patch{folder: "names"}
 	}
@@ -117,7 +118,7 @@ func (change patch) edit(s *source, replaced map[string]bool) {
 	}
 }
 
-// addRefusal gives a package what the functions from source.refusing call.
+// addRefusal adds the function guesthandRefuse to a package. The functions that source.refusing generates call it.
 func (b *builder) addRefusal(p *pkg) error {
 	text, err := fs.ReadFile(guestFiles, "patches/refusal/refusal.go")
 	if err != nil {

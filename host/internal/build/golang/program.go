@@ -10,16 +10,16 @@ import (
 	"strings"
 )
 
-// program is the syntax of the author's packages, and of other modules' packages that import a library.
+// program holds the syntax trees of the author's packages, and of the dependencies that import River or asynq.
 type program struct {
 	files     []*file
-	constants map[string]constant // by PATH.NAME
+	constants map[string]constant // the package-level constants and variables, by IMPORTPATH.NAME
 }
 
 type file struct {
 	*source
 	pkg     *pkg
-	imports map[string]string // paths by their local names
+	imports map[string]string // the import paths, by the names that they have in this file
 }
 
 type constant struct {
@@ -55,7 +55,8 @@ func (b *builder) readProgram(packages []*pkg) (*program, error) {
 
 func importPath(spec *ast.ImportSpec) string { return strings.Trim(spec.Path.Value, "\"`") }
 
-// localName returns the name of an import. declared is the package's own, if it is known.
+// localName returns the name under which a file refers to an import. declared is the name in the imported package's package
+// clause, or "" if that name is unknown.
 func localName(spec *ast.ImportSpec, declared string) string {
 	switch {
 	case spec.Name != nil:
@@ -80,7 +81,7 @@ func (p *program) add(f *file) {
 	}
 }
 
-// nodes returns all nodes of one type.
+// nodes iterates over all syntax nodes of one type in the program, each with its file.
 func nodes[T ast.Node](p *program) iter.Seq2[*file, T] {
 	return func(yield func(*file, T) bool) {
 		for _, f := range p.files {
@@ -93,7 +94,8 @@ func nodes[T ast.Node](p *program) iter.Seq2[*file, T] {
 	}
 }
 
-// name returns PATH.NAME for a name of this package or an imported one. For a field or method, the path is empty.
+// name returns IMPORTPATH.NAME for an expression that names something in this package or in an imported package. For a field
+// or a method, the result is .NAME.
 func (f *file) name(e ast.Expr) string {
 	switch e := e.(type) {
 	case *ast.Ident:
@@ -106,21 +108,23 @@ func (f *file) name(e ast.Expr) string {
 	return ""
 }
 
-// maxDepth bounds a chain of constants, which may be a cycle.
+// maxDepth limits how many constants text follows, because their definitions may form a cycle.
 const maxDepth = 8
 
-// text returns the value of a string constant, or "".
+// text returns the value of a constant string expression, or "" if the value is unknown.
 func (p *program) text(f *file, e ast.Expr, depth int) string {
 	switch e := e.(type) {
 	case *ast.BasicLit:
-		text, _ := strconv.Unquote(e.Value) // "" for a number
+		text, _ := strconv.Unquote(e.Value) // a number gives ""
 		return text
 	case *ast.CallExpr:
 		if len(e.Args) == 1 && f.of(e.Fun) == "string" {
 			return p.text(f, e.Args[0], depth)
 		}
 	case *ast.BinaryExpr:
-		if x, y := p.text(f, e.X, depth), p.text(f, e.Y, depth); x != "" && y != "" {
+		x := p.text(f, e.X, depth)
+		y := p.text(f, e.Y, depth)
+		if x != "" && y != "" {
 			return x + y
 		}
 	}
@@ -134,7 +138,8 @@ func (p *program) exportsHandle() bool {
 	return slices.ContainsFunc(p.files, func(f *file) bool { return strings.Contains(f.text, "\n//go:wasmexport handle") })
 }
 
-// workers returns the libraries whose jobs the program runs. One to which it only sends keeps its own store.
+// workers returns the libraries whose jobs the program runs. A library to which the program only sends jobs is not patched,
+// and keeps using its own store.
 func (p *program) workers() (found []*library) {
 	for f, e := range nodes[*ast.SelectorExpr](p) {
 		for _, l := range libraries {

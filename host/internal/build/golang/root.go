@@ -8,21 +8,24 @@ import (
 	"path/filepath"
 	"strings"
 
-	script "github.com/guesthand/guesthand/host/internal/build"
+	"github.com/guesthand/guesthand/host/internal/build"
 )
 
-// For other people's source, Go gets no modules from the machine or the network, and starts no other toolchain and no
-// version control. This file also refuses the two ways in which a source can name a file outside: go.mod and assembly.
+// This file confines the build of untrusted source. The go command gets no modules from the machine or the network, and
+// starts neither another toolchain nor a version control program. The checks also refuse the two ways in which source can
+// name a file outside the root: a path in go.mod or go.work, and an #include in assembly.
 
 const vendorAdvice = "with --root, all packages must be inside that folder; run go mod vendor"
 
-// confine sets the environment of Go, and checks the project's modules.
+// confine restricts the environment of the go command, and checks that the project's modules lie inside the root.
 func (o *overlay) confine(ctx context.Context) error {
-	mod, work := o.nearest("go.mod"), o.nearest("go.work")
+	mod := o.nearest("go.mod")
+	work := o.nearest("go.work")
 	if mod == "" {
 		return fmt.Errorf("the folder %s is not a package of a Go module inside --root; run go mod init", o.dir)
 	}
-	top, mode := mod, "readonly"
+	top := mod
+	mode := "readonly"
 	if work != "" {
 		top = work
 	}
@@ -40,9 +43,10 @@ func (o *overlay) confine(ctx context.Context) error {
 	return nil
 }
 
-// nearest returns the file of that name in the package's folder or above it, or "". It stops at the root.
+// nearest returns the path of the named file in the main package's folder or the closest folder above, or "". The search
+// ends at the root.
 func (o *overlay) nearest(name string) string {
-	for dir := o.dir; script.Within(o.root, dir); dir = filepath.Dir(dir) {
+	for dir := o.dir; build.Within(o.root, dir); dir = filepath.Dir(dir) {
 		if info, err := os.Stat(filepath.Join(dir, name)); err == nil && !info.IsDir() {
 			return filepath.Join(dir, name)
 		}
@@ -50,7 +54,8 @@ func (o *overlay) nearest(name string) string {
 	return ""
 }
 
-// checkFolders refuses a go.mod or go.work that names a folder outside the root. With vendor, Go reads no replacement.
+// checkFolders refuses a go.mod or go.work that names a folder outside the root. In a vendored project, replace directives
+// do not matter, because Go does not follow them.
 func (o *overlay) checkFolders(ctx context.Context, file string, vendored bool) error {
 	kind := strings.TrimPrefix(filepath.Ext(file), ".")
 	out, err := o.exec(ctx, nil, kind, "edit", "-json", file)
@@ -81,20 +86,21 @@ func (o *overlay) checkFolders(ctx context.Context, file string, vendored bool) 
 	return nil
 }
 
-// folderIn returns the folder that a file names, unless it is outside the root.
+// folderIn resolves a folder path that is written in a go.mod or go.work file. It returns an error if the folder is outside
+// the root.
 func (o *overlay) folderIn(file, written string) (string, error) {
 	folder := written
 	if !filepath.IsAbs(folder) {
 		folder = filepath.Join(filepath.Dir(file), folder)
 	}
-	if !script.Within(o.root, folder) {
+	if !build.Within(o.root, folder) {
 		return "", fmt.Errorf("%s names %.200q, which is outside --root; %s", file, written, vendorAdvice)
 	}
 	return folder, nil
 }
 
-// checkPackages runs before Go compiles. It refuses packages that the root lacks, and assembly that could include any file of
-// the machine.
+// checkPackages must run before Go compiles untrusted source. It refuses packages that are missing inside the root, and
+// assembly files with an #include, which could read any file of the machine.
 func (o *overlay) checkPackages(ctx context.Context) error {
 	if o.root == "" {
 		return nil

@@ -11,12 +11,12 @@ import (
 	"strings"
 )
 
-// source is a parsed file with its pending edits. Edits keep the numbers of lines.
+// source is a parsed file with its pending edits. An edit never changes the line numbers of the code that follows.
 type source struct {
 	*ast.File
 	path, text string
 	positions  *token.File
-	edits      map[token.Pos]edit // by their start
+	edits      map[token.Pos]edit // by the position at which each edit begins
 }
 
 type edit struct {
@@ -24,7 +24,8 @@ type edit struct {
 	text string
 }
 
-// parse returns as much of a file as it can read. The compiler reports syntax errors later.
+// parse returns as much of a file's syntax tree as the parser can read. It ignores syntax errors, because the compiler
+// reports them later.
 func parse(path, text string) *source {
 	set := token.NewFileSet()
 	tree, _ := parser.ParseFile(set, path, text, parser.SkipObjectResolution)
@@ -44,7 +45,8 @@ func (o *overlay) sources(p *pkg) (all []*source, _ error) {
 	return all, nil
 }
 
-// save puts the edited files into the overlay. An edit inside another one is dropped.
+// save applies the pending edits, and puts the edited files into the overlay. An edit that lies inside another edit is
+// dropped.
 func (o *overlay) save(files []*source) error {
 	for _, s := range files {
 		if len(s.edits) == 0 {
@@ -87,7 +89,7 @@ func (s *source) functions() (all []*ast.FuncDecl) {
 	return all
 }
 
-// fullName returns NAME or TYPE.NAME.
+// fullName returns NAME for a function, and TYPE.NAME for a method.
 func fullName(f *ast.FuncDecl) string {
 	if f.Recv != nil && len(f.Recv.List) > 0 {
 		for n := range ast.Preorder(f.Recv.List[0].Type) {
@@ -99,7 +101,8 @@ func fullName(f *ast.FuncDecl) string {
 	return f.Name.Name
 }
 
-// refusing returns a function with the signature of f that fails: with an error if it returns one, or else with a panic.
+// refusing returns the source of a function that has the signature of f and always fails. The function returns an error if
+// its results include one, and panics otherwise.
 func (s *source) refusing(f *ast.FuncDecl, why string) string {
 	var results []string
 	if f.Type.Results != nil {
@@ -108,7 +111,8 @@ func (s *source) refusing(f *ast.FuncDecl, why string) string {
 		}
 	}
 	body := fmt.Sprintf("panic(guesthandRefuse(%q))", why)
-	if i := slices.Index(results, "_ error"); i >= 0 {
+	i := slices.Index(results, "_ error")
+	if i >= 0 {
 		results[i] = "guesthandError error"
 		body = fmt.Sprintf("guesthandError = guesthandRefuse(%q); return", why)
 	}

@@ -14,25 +14,26 @@ import (
 	"github.com/guesthand/guesthand/host/internal/build/adapted"
 )
 
-// adapters is a plug-in for esbuild. It lets scripts run that were written for AWS Lambda, Cloudflare Workers or
-// BullMQ. What a script exports is only certain once it runs. So it carries all adapters, and its start decides which
-// one it uses.
+// adapters is a plug-in for esbuild. It provides the code that lets scripts run which were written for AWS Lambda,
+// Cloudflare Workers or BullMQ. What a script exports is certain only once the script runs. So the bundle contains all
+// adapters, and the module's start chooses one.
 type adapters struct {
-	script    string // its path
+	script    string // the path of the handler's file
 	root      string // see Options.Root
-	export    string // the Lambda handler's name, if the author has given one
-	processor string // likewise for BullMQ
+	export    string // the name of the handler for AWS Lambda, if the author has given one
+	processor string // the name of the processor for BullMQ, if the author has given one
 
-	declared *adapted.Set // has more files
+	declared *adapted.Set // provides the adapters that belong to adapted packages
 }
 
 const workersModule = "cloudflare:workers"
 
-// entry returns the lines that import the script and export its handler.
+// entry returns the source that imports the script, wraps the script's handler in an adapter, and exports the result.
 func (a *adapters) entry() string {
 	const lambda = `require("adapter:lambda.js").default`
 	source := fmt.Sprintf("import * as script from %q;\n", a.script)
-	if name := cmp.Or(a.processor, a.export); name != "" {
+	name := cmp.Or(a.processor, a.export)
+	if name != "" {
 		adapter := lambda
 		if a.processor != "" {
 			adapter = `require("adapter:processor.js").default`
@@ -49,14 +50,15 @@ export default require("adapter:workers.js").default(main, script);
 `
 }
 
-// adapterSpace begins like the library's namespace, so that error texts name no place in an adapter.
+// adapterSpace is esbuild's namespace for the adapters. The runtime leaves files whose names begin with "guesthand:" out of
+// error texts, so an error names the author's line and not a line of an adapter.
 const adapterSpace = "guesthand:adapter"
 
-func (a *adapters) setup(build api.PluginBuild) {
+func (a *adapters) setup(bundler api.PluginBuild) {
 	resolve := func(filter, namespace string, file func(api.OnResolveArgs) string) {
 		options := api.OnResolveOptions{Filter: filter, Namespace: namespace}
-		build.OnResolve(options, func(r api.OnResolveArgs) (api.OnResolveResult, error) {
-			if r.Path == workersModule && packageOf(r.Importer) != "" { // a package may import it only to learn where it runs
+		bundler.OnResolve(options, func(r api.OnResolveArgs) (api.OnResolveResult, error) {
+			if r.Path == workersModule && packageOf(r.Importer) != "" { // a package may import the module only to detect its platform
 				return api.OnResolveResult{}, nil
 			}
 			return api.OnResolveResult{Namespace: adapterSpace, Path: file(r)}, nil
@@ -65,7 +67,7 @@ func (a *adapters) setup(build api.PluginBuild) {
 	resolve(`^adapter:`, "", func(r api.OnResolveArgs) string { return r.Path[len("adapter:"):] })
 	resolve(`^\.\.?/`, adapterSpace, func(r api.OnResolveArgs) string { return path.Base(r.Path) })
 	resolve("^"+workersModule+"$", "file", func(api.OnResolveArgs) string { return "cloudflare.js" })
-	build.OnLoad(api.OnLoadOptions{Filter: ".*", Namespace: adapterSpace}, a.load)
+	bundler.OnLoad(api.OnLoadOptions{Filter: ".*", Namespace: adapterSpace}, a.load)
 }
 
 func (a *adapters) load(l api.OnLoadArgs) (api.OnLoadResult, error) {
@@ -80,7 +82,9 @@ func (a *adapters) load(l api.OnLoadArgs) (api.OnLoadResult, error) {
 	return api.OnLoadResult{Contents: &source, Loader: api.LoaderJS}, err
 }
 
-// wranglerModule leaves an error to the start, because it matters only if the script is a Worker.
+// wranglerModule returns the source of a module that exports the project's settings for Wrangler. If the settings cannot be
+// read, the module throws the error when it is loaded. The build does not fail, because only a script for Cloudflare Workers
+// loads the module.
 func wranglerModule(root, dir string) string {
 	settings, err := wrangler(root, dir)
 	if err != nil {

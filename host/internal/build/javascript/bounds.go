@@ -17,23 +17,24 @@ import (
 	"github.com/evanw/esbuild/pkg/api"
 
 	"github.com/guesthand/guesthand/host/internal/base/bounded"
-	scripts "github.com/guesthand/guesthand/host/internal/build"
+	"github.com/guesthand/guesthand/host/internal/build"
 	"github.com/guesthand/guesthand/host/saved"
 )
 
-// bounds is a plug-in for esbuild, which by itself reads any file of the machine. It keeps a build inside its root, if it
-// has one. And it keeps packages away from files outside packages: see bounds_packages.go.
+// bounds is a plug-in for esbuild that restricts which files a bundle may contain, because esbuild by itself reads any file
+// of the machine. The plug-in keeps a build inside its root, if the build has one. It also keeps npm packages from reaching
+// files outside all packages: see bounds_packages.go.
 type bounds struct {
 	root    string // see Options.Root
-	handler string // the script's path, without links
+	handler string // the path of the handler's file, with links resolved
 	npm     *packages
 
-	mu      sync.Mutex         // esbuild loads in many goroutines
-	loaded  map[string]string  // the real path of each file, by its name in the metafile
-	refused map[[2]string]bool // the imports that fail when they run, by importer and path
-	changed bool               // refused has grown in the last build
+	mu      sync.Mutex         // esbuild loads files in many goroutines
+	loaded  map[string]string  // the resolved path of each loaded file, by its name in esbuild's metafile
+	refused map[[2]string]bool // the imports that are left to fail at run time, as pairs of importer and path
+	changed bool               // whether the last pass of esbuild has added to refused
 
-	leftOut []string // a warning for each file of WebAssembly that mayCarry has refused inside the root
+	leftOut []string // a warning for each .wasm file inside the root that mayEmbed has refused
 }
 
 func newBounds(root, handler string, npm *packages) *bounds {
@@ -42,12 +43,12 @@ func newBounds(root, handler string, npm *packages) *bounds {
 
 var errOutsideRoot = errors.New("this leads to a file outside --root; put all files and packages of the handler into that folder")
 
-func (b *bounds) setup(build api.PluginBuild) {
-	build.OnResolve(api.OnResolveOptions{Filter: ".*", Namespace: "file"}, b.resolve)
-	build.OnLoad(api.OnLoadOptions{Filter: ".*", Namespace: "file"}, func(a api.OnLoadArgs) (api.OnLoadResult, error) {
+func (b *bounds) setup(bundler api.PluginBuild) {
+	bundler.OnResolve(api.OnResolveOptions{Filter: ".*", Namespace: "file"}, b.resolve)
+	bundler.OnLoad(api.OnLoadOptions{Filter: ".*", Namespace: "file"}, func(a api.OnLoadArgs) (api.OnLoadResult, error) {
 		return api.OnLoadResult{}, b.load(a)
 	})
-	build.OnEnd(func(r *api.BuildResult) (api.OnEndResult, error) {
+	bundler.OnEnd(func(r *api.BuildResult) (api.OnEndResult, error) {
 		if len(r.Errors) > 0 {
 			r.Errors = b.withoutOutside(r.Errors)
 			return api.OnEndResult{}, nil
@@ -56,18 +57,18 @@ func (b *bounds) setup(build api.PluginBuild) {
 		if err != nil {
 			return api.OnEndResult{}, err
 		}
-		return api.OnEndResult{Errors: b.checkPackages(build, g)}, nil
+		return api.OnEndResult{Errors: b.checkPackages(bundler, g)}, nil
 	})
 }
 
-func (b *bounds) inRoot(path string) bool { return b.root == "" || scripts.Within(b.root, path) }
+func (b *bounds) inRoot(path string) bool { return b.root == "" || build.Within(b.root, path) }
 
 func (b *bounds) resolve(a api.OnResolveArgs) (api.OnResolveResult, error) {
 	path := a.Path
 	if strings.HasPrefix(path, ".") {
 		path = filepath.Join(a.ResolveDir, path)
 	}
-	if filepath.IsAbs(path) && !b.inRoot(path) { // whether it exists or not
+	if filepath.IsAbs(path) && !b.inRoot(path) { // the error must not reveal whether the file exists
 		return api.OnResolveResult{}, fmt.Errorf("%q: %w", a.Path, errOutsideRoot)
 	}
 	importer := realPath(a.Importer)
@@ -76,7 +77,8 @@ func (b *bounds) resolve(a api.OnResolveArgs) (api.OnResolveResult, error) {
 	return api.OnResolveResult{External: b.refused[[2]string{importer, a.Path}]}, nil
 }
 
-// load sees each file before anything reads it. Its errors do not name the file, because a pattern may have found it.
+// load checks and records each file before esbuild or another plug-in reads it. The errors do not name the file, because an
+// import with a wildcard may have found the file, and its name would leak.
 func (b *bounds) load(a api.OnLoadArgs) error {
 	file := realPath(a.Path)
 	if file == "" || !b.inRoot(file) {
@@ -86,7 +88,7 @@ func (b *bounds) load(a api.OnLoadArgs) error {
 		return errOutsideRoot
 	}
 	name, err := filepath.Rel(b.npm.realDir, a.Path)
-	if err != nil { // it is on another drive
+	if err != nil { // the file is on another drive
 		name = a.Path
 	}
 	b.mu.Lock()
@@ -95,13 +97,15 @@ func (b *bounds) load(a api.OnLoadArgs) error {
 	if b.root == "" && packageOf(file) == "" {
 		return nil
 	}
-	return b.checkSourceMaps(a.Path, file) // whatever the import's type is, a later plug-in may load the file as code
+	return b.checkSourceMaps(a.Path, file) // a later plug-in may load any file as code, whatever the import's type is
 }
 
-// virtualPath matches a path of Yarn's Plug'n'Play. The number says how many folders esbuild goes up.
+// virtualPath matches a virtual path of Yarn's Plug'n'Play. The number in the path says how many folders esbuild goes up
+// before it appends the rest.
 var virtualPath = regexp.MustCompile(`^([^\\]*)/(?:__virtual__|\$\$virtual)/[^/\\]+/(\d{1,2})/([^\\]*)$`)
 
-// realPath returns the file that esbuild reads for a path, or "" if that is not certain.
+// realPath returns the file that esbuild reads for a path, after links and Yarn's virtual folders are resolved. It returns
+// "" if the result is not certain.
 func realPath(path string) string {
 	switch strings.Count(path, "__virtual__") + strings.Count(path, "$$virtual") {
 	case 0:
@@ -110,7 +114,7 @@ func realPath(path string) string {
 		if parts == nil {
 			return ""
 		}
-		up, _ := strconv.Atoi(parts[2]) // it has two digits at most
+		up, _ := strconv.Atoi(parts[2]) // the pattern allows at most two digits
 		path = filepath.Join(parts[1]+"/", strings.Repeat("../", up), parts[3])
 	default:
 		return ""
@@ -124,17 +128,20 @@ func realPath(path string) string {
 	return path
 }
 
-// sourceMapURL ends at the same white space as in esbuild.
+// sourceMapURL matches the URL in a sourceMappingURL comment. The URL ends at the same white space characters as it does for
+// esbuild.
 var sourceMapURL = regexp.MustCompile(`^[^\s\v\p{Zs}\x{2028}\x{2029}\x{feff}]+`)
 
-// checkSourceMaps refuses a file that makes esbuild read a source map beyond the file's own bounds.
+// checkSourceMaps refuses a file whose sourceMappingURL comment would make esbuild read a file outside the root. It also
+// refuses a package's file whose source map lies outside all packages.
 func (b *bounds) checkSourceMaps(path, file string) error {
 	data, err := bounded.Text.Read(file)
-	if err != nil && (b.root != "" || !strings.Contains(filepath.ToSlash(file), ".zip/")) { // only esbuild reads Yarn's archives
+	// Only esbuild can read inside Yarn's archives.
+	if err != nil && (b.root != "" || !strings.Contains(filepath.ToSlash(file), ".zip/")) {
 		return err
 	}
-	if packageOf(file) == "" { // esbuild gets the decoded text of some files, and the bytes of the others
-		text, _ := saved.Text(data) // the decoder reports the error
+	if packageOf(file) == "" { // esbuild gets some of the author's files decoded and others raw, so check both
+		text, _ := saved.Text(data) // the plug-in decoder reports an encoding error
 		data = slices.Concat(data, []byte("\n"), text)
 	}
 	for _, rest := range bytes.Split(data, []byte(" sourceMappingURL="))[1:] {
@@ -144,7 +151,8 @@ func (b *bounds) checkSourceMaps(path, file string) error {
 		whole := string(sourceMapURL.Find(rest))
 		inComment, _, _ := strings.Cut(whole, "*/")
 		for _, written := range []string{whole, inComment} {
-			switch target := sourceMapFile(path, written); {
+			target := sourceMapFile(path, written)
+			switch {
 			case target == nil:
 			case !b.inRoot(*target):
 				return fmt.Errorf("the source map of %s: %w", filepath.Base(file), errOutsideRoot)
@@ -156,7 +164,8 @@ func (b *bounds) checkSourceMaps(path, file string) error {
 	return nil
 }
 
-// sourceMapFile returns the real path of the file that a comment in a source names, or nil if there is no such file.
+// sourceMapFile returns the resolved path of the source map that a comment in a source file names, or nil if there is no
+// such file.
 func sourceMapFile(source, written string) *string {
 	u, err := url.Parse(written)
 	if err != nil || (u.Scheme != "" && u.Scheme != "file") {
@@ -164,7 +173,7 @@ func sourceMapFile(source, written string) *string {
 	}
 	path := (&url.URL{Scheme: "file", Path: filepath.ToSlash(filepath.Dir(source)) + "/"}).ResolveReference(u).Path
 	if filepath.Separator != '/' {
-		path = strings.TrimPrefix(path, "/") // before the drive
+		path = strings.TrimPrefix(path, "/") // on Windows, a URL has a slash before the drive letter
 	}
 	file := realPath(filepath.FromSlash(path))
 	if info, err := os.Stat(file); file != "" && (err != nil || info.IsDir()) {
@@ -173,7 +182,8 @@ func sourceMapFile(source, written string) *string {
 	return &file
 }
 
-// withoutOutside replaces the errors about settings that esbuild has found outside the root, because they quote those files.
+// withoutOutside replaces esbuild's errors about a package.json or tsconfig.json outside the root with a general error,
+// because the original errors quote those files.
 func (b *bounds) withoutOutside(messages []api.Message) []api.Message {
 	if b.root == "" {
 		return messages
@@ -190,15 +200,15 @@ func (b *bounds) withoutOutside(messages []api.Message) []api.Message {
 			messages[i] = api.Message{Text: "a package.json or tsconfig.json: " + errOutsideRoot.Error()}
 		}
 	}
-	// A pattern has an error for each file that it finds.
+	// An import with a wildcard causes the same error for each file that it finds.
 	return slices.CompactFunc(messages, func(a, b api.Message) bool {
 		return a.Text == b.Text && strings.HasSuffix(a.Text, errOutsideRoot.Error())
 	})
 }
 
-// mayCarry reports whether the module may have a file of WebAssembly that some code names. Outside packages, one of the
-// author's sources must name it, unless the author has listed it.
-func (b *bounds) mayCarry(path string, listed bool) bool {
+// mayEmbed reports whether the module may contain a .wasm file whose name some code has. A file outside all packages is
+// allowed only if the author has listed it in package.json, or if one of the author's own sources names it.
+func (b *bounds) mayEmbed(path string, listed bool) bool {
 	file := realPath(path)
 	if file == "" || !b.inRoot(file) {
 		return false
@@ -224,7 +234,7 @@ func (b *bounds) authorNames(name string) bool {
 			return false
 		}
 		data, err := bounded.Text.Read(source)
-		text, _ := saved.Text(data) // the build has read it
+		text, _ := saved.Text(data) // the build has already reported an encoding error
 		return err == nil && bytes.Contains(text, []byte(name))
 	})
 }

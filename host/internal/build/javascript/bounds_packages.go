@@ -10,25 +10,28 @@ import (
 
 	"github.com/evanw/esbuild/pkg/api"
 
-	scripts "github.com/guesthand/guesthand/host/internal/build"
+	"github.com/guesthand/guesthand/host/internal/build"
 )
 
-// A package gets only its own files and those of other packages. Imports, links, patterns and a package.json can all lead
-// elsewhere. So this file checks where the imports of a finished build have led.
+// An npm package may bring only its own files and those of other packages into the bundle. Imports, links, wildcards and the
+// fields of a package.json can all lead elsewhere. So this file checks, after each pass of esbuild, where the imports have
+// led.
 
-// inPackages reports whether a real path belongs to an installed package. Tools keep copies of the author's files in .cache.
+// inPackages reports whether a resolved path belongs to an installed package. node_modules/.cache does not count, because
+// tools keep copies of the author's files there.
 func inPackages(path string) bool {
 	dir := packageOf(path)
 	return dir != "" && !strings.Contains(filepath.ToSlash(path), "/node_modules/.cache/")
 }
 
-// isAuthors reports whether a real path is outside packages, or in the one that has the handler. A package that is linked
-// into node_modules, as that of a workspace is, counts as the author's too.
+// isAuthors reports whether a resolved path is the author's: it lies outside all packages, or in the package that contains
+// the handler. A workspace's package is only linked into node_modules, so its resolved paths count as the author's too.
 func (b *bounds) isAuthors(file string) bool {
 	return packageOf(file) == "" || packageOf(file) == packageOf(b.handler)
 }
 
-// fileOf returns the real path for a name in the metafile, or "" if the name is not that of a file.
+// fileOf returns the resolved path for a name in esbuild's metafile, or "" if the name does not stand for a file. The name
+// may end in import attributes.
 func (b *bounds) fileOf(name string) string {
 	for {
 		if file, ok := b.loaded[name]; ok {
@@ -42,14 +45,14 @@ func (b *bounds) fileOf(name string) string {
 	}
 }
 
-// checkPackages returns an error for each import by which a package reaches a file outside all packages. A package may
-// only be trying to require such a file. So for require and import(), it asks for another build, in which the call fails
-// when it runs.
-func (b *bounds) checkPackages(build api.PluginBuild, g *graph) (errs []api.Message) {
+// checkPackages returns an error for each import by which a package reaches a file outside all packages. A package may only
+// be probing for an optional file. So for require and import(), checkPackages asks for another pass of esbuild, in which the
+// call is left to fail at run time.
+func (b *bounds) checkPackages(bundler api.PluginBuild, g *graph) (errs []api.Message) {
 	for _, name := range slices.Sorted(maps.Keys(g.Inputs)) {
 		importer := b.fileOf(name)
 		for _, e := range g.Inputs[name].Imports {
-			blamed := b.blame(build, name, importer, e)
+			blamed := b.blame(bundler, name, importer, e)
 			if blamed == "" {
 				continue
 			}
@@ -66,8 +69,9 @@ func (b *bounds) checkPackages(build api.PluginBuild, g *graph) (errs []api.Mess
 	return errs
 }
 
-// blame returns the folder of the package that has led an import outside all packages, or "".
-func (b *bounds) blame(build api.PluginBuild, name, importer string, e edge) string {
+// blame returns the folder of the package that is responsible if an import leads outside all packages. It returns "" if the
+// import is allowed.
+func (b *bounds) blame(bundler api.PluginBuild, name, importer string, e edge) string {
 	isPackage := !b.isAuthors(importer)
 	if e.External {
 		if isPackage && b.patternLeaves(importer, e.Path) {
@@ -75,28 +79,31 @@ func (b *bounds) blame(build api.PluginBuild, name, importer string, e edge) str
 		}
 		return ""
 	}
-	file, imported := b.fileOf(e.Path), packageName(e.written())
+	file := b.fileOf(e.Path)
+	imported := packageName(e.written())
 	switch {
 	case file == "" || inPackages(file):
 		return ""
 	case isPackage && !b.inWorkspace(imported, filepath.Dir(importer), file):
 		return folderToBlame(importer)
-	case name == computedRequire && !b.inWorkspace(driver, b.npm.realDir, file):
-		return b.npm.driverDir()
+	case name == computedRequire && !b.inWorkspace(pgDriver, b.npm.realDir, file):
+		return b.npm.pgDriverDir()
 	case isPackage || importer == "":
 		return ""
 	}
 	if imported == "" {
 		return b.packageAt(filepath.Dir(importer), e.written())
 	}
-	// The author has imported a package, whose main file is elsewhere. But a tsconfig.json can give a file the same name.
+	// The author has imported a package's name, and the import has led outside all packages. Either the package's own main
+	// file points there, or the author's tsconfig.json maps the name to that file. Resolving the name from inside the
+	// package tells which.
 	dir := b.npm.installed(imported, filepath.Dir(importer))
 	if packageOf(dir) == "" {
 		return ""
 	}
-	for _, resolver := range append(slices.Collect(maps.Values(b.npm.resolvers)), build) {
+	for _, resolver := range append(slices.Collect(maps.Values(b.npm.resolvers)), bundler) {
 		for _, kind := range []api.ResolveKind{api.ResolveJSImportStatement, api.ResolveJSRequireCall} {
-			found := resolver.Resolve(e.written(), api.ResolveOptions{ResolveDir: dir, Kind: kind, PluginData: again{}})
+			found := resolver.Resolve(e.written(), api.ResolveOptions{ResolveDir: dir, Kind: kind, PluginData: ownLookup{}})
 			if found.Path != "" && realPath(found.Path) == file {
 				return dir
 			}
@@ -105,7 +112,8 @@ func (b *bounds) blame(build api.PluginBuild, name, importer string, e edge) str
 	return ""
 }
 
-// packageAt returns the folder of the installed package into which a path in dir points, or "".
+// packageAt returns the folder of the installed package into which an import path points, or "". A relative path begins in
+// dir.
 func (b *bounds) packageAt(dir, path string) string {
 	if !filepath.IsAbs(path) {
 		path = filepath.Join(dir, path)
@@ -117,7 +125,8 @@ func (b *bounds) packageAt(dir, path string) string {
 	return folderToBlame(path + "/")
 }
 
-// folderToBlame is packageOf, but it also names a hidden folder in node_modules, whose name is not that of a package.
+// folderToBlame is like packageOf, but it also returns a hidden folder in node_modules, whose name is not a valid package
+// name.
 func folderToBlame(file string) string {
 	dir := packageOf(file)
 	if !strings.HasSuffix(dir, string(filepath.Separator)) {
@@ -127,8 +136,9 @@ func folderToBlame(file string) string {
 	return dir + hidden
 }
 
-// inWorkspace reports whether a file belongs to a package that a package manager has linked for the files in dir. A link
-// that a package has brought does not count. Nor do hidden files, or the handler's own project.
+// inWorkspace reports whether a file belongs to the named workspace package, which a package manager has linked into a
+// node_modules folder that dir can see. A link that a package has brought along does not count. Neither do hidden files, nor
+// the files of the handler's own project.
 func (b *bounds) inWorkspace(name, dir, file string) bool {
 	for ; name != "" && dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
 		linked, err := filepath.EvalSymlinks(filepath.Join(dir, "node_modules", name))
@@ -136,9 +146,10 @@ func (b *bounds) inWorkspace(name, dir, file string) bool {
 			continue
 		}
 		owner := packageOf(dir + "/")
-		byManager := owner == "" || filepath.Base(owner) == "node_modules" // which is the result for node_modules/.pnpm
+		// packageOf returns node_modules itself for node_modules/.pnpm.
+		byManager := owner == "" || filepath.Base(owner) == "node_modules"
 		hidden := strings.Contains(filepath.ToSlash(strings.TrimPrefix(file, linked)), "/.")
-		return byManager && scripts.Within(linked, file) && !hidden && !scripts.Within(linked, b.handler)
+		return byManager && build.Within(linked, file) && !hidden && !build.Within(linked, b.handler)
 	}
 	return false
 }
@@ -154,18 +165,19 @@ func (b *bounds) patternLeaves(importer, pattern string) bool {
 	return b.leaves(folder, map[string]bool{})
 }
 
-// leaves reports whether a path, or a link below it, leads to a file of this build outside all packages.
+// leaves reports whether a path, or a link below that path, leads to a loaded file outside all packages.
 func (b *bounds) leaves(path string, seen map[string]bool) (left bool) {
-	if path = realPath(path); path == "" || seen[path] {
+	path = realPath(path)
+	if path == "" || seen[path] {
 		return path == ""
 	}
 	seen[path] = true
 	for _, file := range b.loaded {
-		if !inPackages(file) && scripts.Within(path, file) {
+		if !inPackages(file) && build.Within(path, file) {
 			return true
 		}
 	}
-	_ = filepath.WalkDir(path, func(name string, entry fs.DirEntry, err error) error { // esbuild skips the same errors
+	_ = filepath.WalkDir(path, func(name string, entry fs.DirEntry, err error) error { // esbuild skips unreadable folders too
 		if err == nil && (entry.Type()&fs.ModeSymlink != 0 || realPathDiffers(name)) && b.leaves(name, seen) {
 			left = true
 			return fs.SkipAll
@@ -183,9 +195,10 @@ func (b *bounds) outsidePackages(dir, path string) string {
 	return fmt.Sprintf("the package %s leads from %.200q to a file outside all packages, which it may not use", b.npm.nameOf(dir), path)
 }
 
-// reconsider reports whether the script must be built again.
-func (b *bounds) reconsider() (changed bool) {
-	changed, b.changed = b.changed, false
+// needsRebuild reports whether the last pass has refused further imports, so that esbuild must run again.
+func (b *bounds) needsRebuild() (changed bool) {
+	changed = b.changed
+	b.changed = false
 	return changed
 }
 

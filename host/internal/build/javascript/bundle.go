@@ -1,5 +1,3 @@
-// Package javascript joins a JavaScript or TypeScript handler, the files that it imports and npm packages into one
-// script for the runtime.
 package javascript
 
 import (
@@ -15,26 +13,33 @@ import (
 
 	"github.com/guesthand/guesthand/abi/guest"
 	"github.com/guesthand/guesthand/host/internal/build/adapted"
-	"github.com/guesthand/guesthand/host/internal/build/javascript/survey"
 	"github.com/guesthand/guesthand/host/internal/build/report"
 )
 
-// Extensions are the endings of the files that Build accepts.
-var Extensions = []string{".js", ".mjs", ".cjs", ".ts", ".mts", ".cts"}
-
-// Options say how to read a handler.
+// Options say how Join reads a handler.
 type Options struct {
-	Export    string // the name of a handler for AWS Lambda among the exports, or ""
-	Processor string // likewise of a processor for BullMQ
-	Node      bool   // packages always get their version for Node
-	// Declared has the changes to packages, and notes which are made. The default is those that guesthand comes with.
+	Export    string // the exported function that is a handler for AWS Lambda, or ""
+	Processor string // the exported function that is a processor for BullMQ, or ""
+	Node      bool   // whether every package gets its variant for Node
+	// Declared holds the changes to npm packages, and records which of them the build makes. If it is nil, Join uses the
+	// changes that guesthand comes with.
 	Declared *adapted.Set
-	// Root is "", or the folder of a script.Root. Build then takes no file outside it, runs no tsc, and changes files in it.
+	// Root is "" for trusted source. Otherwise it is the folder of a private copy, as in build.Request. Join then takes no
+	// file outside the folder, runs no tsc, and may change files in the folder.
 	Root string
 }
 
-// Build returns the script of a handler. Each warning says how the script differs from what Node would run.
-func Build(ctx context.Context, file string, o Options) (s guest.Script, warnings []string, err error) {
+// Bundle is a handler joined with everything that the handler imports.
+type Bundle struct {
+	Script   guest.Script
+	Warnings []string // each says how the script differs from what Node would run
+
+	obstacles []report.Obstacle // the same facts as some warnings and errors, for the report of an application
+}
+
+// Join bundles the handler in a file. After an error, the script of the bundle may be incomplete or empty, and is fit only for
+// a report.
+func Join(ctx context.Context, file string, o Options) (b Bundle, err error) {
 	path, err := filepath.Abs(file)
 	if err == nil && o.Declared == nil {
 		o.Declared, err = adapted.Read(guest.Files, "javascript")
@@ -43,49 +48,27 @@ func Build(ctx context.Context, file string, o Options) (s guest.Script, warning
 		err = confineTSConfigs(o.Root)
 	}
 	if err != nil {
-		return s, nil, err
+		return b, err
 	}
 	tsc := &compiler{root: o.Root}
 	if tsc.handler, err = filepath.EvalSymlinks(path); err != nil {
-		return s, nil, err
+		return b, err
 	}
 	defer func() { err = errors.Join(err, tsc.close()) }()
-	b, anyMode := bundle(ctx, path, o, tsc, false)
-	if anyMode != nil { // code for development often imports what is not installed
+	b, allModesErr := bundle(ctx, path, o, tsc, false)
+	if allModesErr != nil { // code for development often imports packages that are not installed
 		b, err = bundle(ctx, path, o, tsc, true)
-		b.warnings = append(b.warnings, `the module starts only if NODE_ENV is "production" or not set, because the code for `+
-			"other values cannot be built: "+anyMode.Error())
+		b.Warnings = append(b.Warnings, `the module starts only if NODE_ENV is "production" or not set, because the code for `+
+			"other values cannot be built: "+allModesErr.Error())
 	}
-	b.report(report.From(ctx), o.Processor)
-	if err != nil {
-		return s, nil, err
-	}
-	return b.script, b.warnings, nil
-}
-
-// bundled is the result of a build. After an error, its script is only for the report.
-type bundled struct {
-	script    guest.Script
-	warnings  []string
-	obstacles []report.Obstacle
-}
-
-// report describes an application on BullMQ. For other scripts, the error and the warnings say all.
-func (b bundled) report(r *report.Report, processor string) {
-	if processor != "" {
-		r.AddJob(report.Job{Name: processor})
-	} else if !survey.UsesBullMQ(b.script) {
-		return
-	}
-	for _, o := range b.obstacles {
-		r.AddObstacle(o)
-	}
-	survey.Report(r, b.script)
+	return b, err
 }
 
 const nodeEnv = "process.env.NODE_ENV"
 
-func bundle(ctx context.Context, path string, how Options, tsc *compiler, onlyProduction bool) (b bundled, err error) {
+// bundle runs esbuild until the plug-ins ask for no further pass. With onlyProduction, esbuild drops the code that depends on
+// another value of NODE_ENV.
+func bundle(ctx context.Context, path string, how Options, tsc *compiler, onlyProduction bool) (b Bundle, err error) {
 	dir := filepath.Dir(path)
 	npm, free, err := newPackages(dir, how)
 	if err != nil {
@@ -97,7 +80,7 @@ func bundle(ctx context.Context, path string, how Options, tsc *compiler, onlyPr
 	o := options(dir, builtin, npm, native)
 	absent := &missing{dir: npm.realDir}
 	inside := newBounds(how.Root, tsc.handler, npm)
-	npm.wasm.MayCarry = inside.mayCarry
+	npm.wasm.MayEmbed = inside.mayEmbed
 	o.Plugins = slices.Concat([]api.Plugin{{Name: "bounds", Setup: inside.setup}, {Name: "missing", Setup: absent.setup}}, o.Plugins,
 		[]api.Plugin{decoder(ctx, o.Loader, npm, tsc)})
 	if how.Node {
@@ -107,21 +90,21 @@ func bundle(ctx context.Context, path string, how Options, tsc *compiler, onlyPr
 		o.Define[nodeEnv] = `"production"`
 		builtin.first = append(builtin.first, "adapter:production.js")
 	}
-	build, failed := api.Context(o)
+	bundler, failed := api.Context(o)
 	if failed != nil {
-		return b, mistakes(dir, failed.Errors)
+		return b, joinMessages(dir, failed.Errors)
 	}
-	defer build.Dispose()
-	result := build.Rebuild()
-	for npm.reconsider(result) || inside.reconsider() {
-		result = build.Rebuild()
+	defer bundler.Dispose()
+	result := bundler.Rebuild()
+	for npm.needsRebuild(result) || inside.needsRebuild() {
+		result = bundler.Rebuild()
 	}
-	incomplete := mistakes(dir, result.Errors)
+	incomplete := joinMessages(dir, result.Errors)
 	if incomplete != nil {
 		if !onlyProduction || !absent.leaveOut(result.Errors) {
 			return b, incomplete
 		}
-		result = build.Rebuild()
+		result = bundler.Rebuild()
 	}
 	code, _, err := outputs(dir, result)
 	if err != nil {
@@ -131,29 +114,29 @@ func bundle(ctx context.Context, path string, how Options, tsc *compiler, onlyPr
 	if tsc.failure != nil {
 		builtin.first = append(builtin.first, "adapter:decorators.js")
 	}
-	if result, err = native.rebuild(build, result, builtin.require != "" || tsc.failure != nil); err != nil {
+	if result, err = native.rebuild(bundler, result, builtin.require != "" || tsc.failure != nil); err != nil {
 		return b, err
 	}
 	code, sourceMap, err := outputs(dir, result)
 	if err != nil {
 		return b, err
 	}
-	b.warnings = slices.Concat(npm.warnings(), native.warnings(), absent.warnings(), inside.warnings())
+	b.Warnings = slices.Concat(npm.warnings(), native.warnings(), absent.warnings(), inside.warnings())
 	b.obstacles = slices.Concat(absent.obstacles, native.obstacles())
 	if tsc.failure != nil {
 		code = withDecoratorHooks(code)
 		what := noMetadata + ": " + tsc.failure.Error()
-		b.warnings = append(b.warnings, what+"; "+installCompiler)
+		b.Warnings = append(b.Warnings, what+"; "+installCompiler)
 		b.obstacles = append(b.obstacles, report.Obstacle{What: what, Remedy: installCompiler})
 	}
-	if b.script, err = script(code, sourceMap); err != nil || incomplete != nil {
+	if b.Script, err = script(code, sourceMap); err != nil || incomplete != nil {
 		return b, errors.Join(incomplete, err)
 	}
 	var refused []string
-	if b.script.Sections, refused, err = npm.wasm.Sections(b.script); err == nil {
-		b.script.Library, err = carriedBy(code, b.script.Sections != nil)
+	if b.Script.Sections, refused, err = npm.wasm.Sections(b.Script); err == nil {
+		b.Script.Library, err = libraryFor(code, b.Script.Sections != nil)
 	}
-	b.warnings = slices.Concat(b.warnings, refused, inside.leftOut)
+	b.Warnings = slices.Concat(b.Warnings, refused, inside.leftOut)
 	return b, err
 }
 
@@ -173,7 +156,7 @@ func options(dir string, builtin *library, npm *packages, native *natives) api.B
 			"import.meta.dirname": `"/"`, "import.meta.filename": `"/handler.js"`,
 		},
 		Inject:       []string{"adapter:mode.js"},
-		MinifySyntax: true, // drops code that cannot run
+		MinifySyntax: true, // drops unreachable code, and with it the imports of that code
 		Plugins: []api.Plugin{npm.declarations(), {Name: "guesthand", Setup: builtin.setup}, {Name: "natives", Setup: native.setup},
 			npm.wasm.Plugin(), {Name: "npm", Setup: npm.setup}},
 	}
@@ -181,7 +164,7 @@ func options(dir string, builtin *library, npm *packages, native *natives) api.B
 
 func outputs(dir string, r api.BuildResult) (code string, sourceMap []byte, err error) {
 	if len(r.Errors) > 0 {
-		return "", nil, mistakes(dir, r.Errors)
+		return "", nil, joinMessages(dir, r.Errors)
 	}
 	for _, f := range r.OutputFiles {
 		if strings.HasSuffix(f.Path, ".map") {
@@ -195,12 +178,16 @@ func outputs(dir string, r api.BuildResult) (code string, sourceMap []byte, err 
 
 var missingPackage = regexp.MustCompile(`^Could not resolve "([^./":][^":]*)"$`)
 
-func mistakes(dir string, messages []api.Message) error {
+// joinMessages turns the error messages of esbuild into one error with a line for each, or nil if there are none.
+func joinMessages(dir string, messages []api.Message) error {
 	var errs []error
 	for _, m := range messages {
 		text := missingPackage.ReplaceAllString(m.Text, `the package "$1" is not installed: run npm install`)
-		if l := m.Location; l != nil {
-			if form := formOfSettings(filepath.Join(dir, l.File), l.LineText); form != "" { // the other errors follow from it
+		l := m.Location
+		if l != nil {
+			// The wrong encoding is the cause of all other errors.
+			form := settingsEncoding(filepath.Join(dir, l.File), l.LineText)
+			if form != "" {
 				return fmt.Errorf("%s %s; save the file as UTF-8", l.File, form)
 			}
 			text = fmt.Sprintf("%s:%d:%d: %s", l.File, l.Line, l.Column+1, text)

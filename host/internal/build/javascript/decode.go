@@ -17,8 +17,9 @@ import (
 	"github.com/guesthand/guesthand/host/saved"
 )
 
-// decoder is a plug-in for esbuild that reads the author's files however they were saved. esbuild takes every file for
-// UTF-8, and replaces other letters in silence. more are the loaders beside its own.
+// decoder is a plug-in for esbuild that loads the author's own files. It converts them to UTF-8, because esbuild assumes
+// UTF-8 and silently replaces invalid bytes. It also makes the source changes that a bundle needs. more has the loaders for
+// the extensions that esbuild does not know by itself.
 func decoder(ctx context.Context, more map[string]api.Loader, npm *packages, tsc *compiler) api.Plugin {
 	loaders := map[string]api.Loader{".js": api.LoaderJS, ".mjs": api.LoaderJS, ".cjs": api.LoaderJS, ".jsx": api.LoaderJSX,
 		".ts": api.LoaderTS, ".mts": api.LoaderTS, ".cts": api.LoaderTS, ".tsx": api.LoaderTSX,
@@ -54,29 +55,31 @@ func decoder(ctx context.Context, more map[string]api.Loader, npm *packages, tsc
 		contents := string(text)
 		return api.OnLoadResult{Contents: &contents, Loader: api.LoaderDefault, ResolveDir: filepath.Dir(a.Path)}, nil
 	}
-	return api.Plugin{Name: "decoder", Setup: func(build api.PluginBuild) {
-		build.OnLoad(api.OnLoadOptions{Filter: ".*", Namespace: "file"}, load)
+	return api.Plugin{Name: "decoder", Setup: func(bundler api.PluginBuild) {
+		bundler.OnLoad(api.OnLoadOptions{Filter: ".*", Namespace: "file"}, load)
 	}}
 }
 
-// onlyInComments reports whether the code stays the same, whichever letters the invalid bytes stand for.
+// onlyInComments reports whether all invalid UTF-8 in a text is inside comments. That is so if the compiled code stays the
+// same whichever letter replaces the invalid bytes.
 func onlyInComments(text []byte, loader api.Loader) bool {
 	with := func(letter string) api.TransformResult {
 		return api.Transform(strings.ToValidUTF8(string(text), letter),
 			api.TransformOptions{Loader: loader, MinifyWhitespace: true, LegalComments: api.LegalCommentsNone})
 	}
-	a, b := with("ä"), with("ö")
+	a := with("ä")
+	b := with("ö")
 	return len(a.Errors) == 0 && bytes.Equal(a.Code, b.Code)
 }
 
-// formOfSettings returns the encoding of a file such as tsconfig.json, if that is why esbuild has stumbled over a line.
-// esbuild reads those files without asking the decoder.
-func formOfSettings(file, line string) string {
+// settingsEncoding describes the encoding of a file such as tsconfig.json, if a wrong encoding is why esbuild could not
+// parse a line. Otherwise it returns "". esbuild reads these files itself, without the plug-in decoder.
+func settingsEncoding(file, line string) string {
 	if filepath.Ext(file) != ".json" || (utf8.ValidString(line) && !strings.Contains(line, "\x00")) {
 		return ""
 	}
 	data, err := bounded.Text.Read(file)
-	if err != nil { // esbuild's own error stands
+	if err != nil { // the caller then reports esbuild's own error
 		return ""
 	}
 	return saved.Form(data)

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// This file is for a project with emitDecoratorMetadata whose own TypeScript cannot run.
+// This file serves a project that sets emitDecoratorMetadata, but whose own TypeScript compiler cannot run here.
 
 const (
 	noMetadata = "build cannot do what emitDecoratorMetadata in tsconfig.json asks for, so decorators see no types " +
@@ -13,13 +13,15 @@ const (
 	installCompiler = "install Node.js, and run npm install --save-dev typescript"
 )
 
-// splitHelpers cuts esbuild's output after its own helper functions. None of the author's text is among them.
+// splitHelpers splits esbuild's output into esbuild's own helper functions and the bundled files. The helpers contain none
+// of the author's text, so it is safe to search them.
 func splitHelpers(code string) (helpers, files string) {
 	at := max(0, strings.Index("\n"+code, "\n// "))
 	return code[:at], code[at:]
 }
 
-// withDecoratorHooks lets adapters/decorators.js see each decorator. Lines keep their numbers.
+// withDecoratorHooks routes esbuild's helpers for decorators through platforms/decorators.js, which then sees each use of a
+// decorator. The line numbers stay the same.
 func withDecoratorHooks(code string) string {
 	helpers, files := splitHelpers(code)
 	for _, name := range []string{"__decorateClass", "__decorateParam"} {

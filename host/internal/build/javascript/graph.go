@@ -15,7 +15,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/base/bounded"
 )
 
-// graph has the imports of a build, from esbuild's metafile. Files are named relative to dir.
+// graph holds the imports of one pass of esbuild, from its metafile. The names of files are relative to dir.
 type graph struct {
 	Inputs map[string]struct {
 		Imports []edge
@@ -24,12 +24,12 @@ type graph struct {
 	dir string
 }
 
-// edge is an import.
+// edge is one import of a file.
 type edge struct {
 	Path     string // the imported file
-	Original string // as it is written
+	Original string // the path as the import statement has it
 	Kind     string
-	External bool // it is not bundled, or Path is a pattern
+	External bool // whether the import is left out of the bundle, or Path is a wildcard pattern
 }
 
 // written returns the import's path as the source has it.
@@ -42,7 +42,8 @@ func readGraph(dir, metafile string) (*graph, error) {
 
 func (g *graph) path(file string) string { return filepath.Join(g.dir, file) }
 
-// packageOf returns "" for the author's files and for those of guesthand.
+// packageOf returns the folder of the package that contains a file of the graph. It returns "" for the author's files and
+// for guesthand's own.
 func (g *graph) packageOf(file string) string {
 	if isBuiltin(file) {
 		return ""
@@ -52,7 +53,8 @@ func (g *graph) packageOf(file string) string {
 
 func isBuiltin(file string) bool { return strings.HasPrefix(file, "guesthand:") }
 
-// unguarded returns the files whose error would stop the script, among those that lead to one of the targets.
+// unguarded returns the files that lead to one of the targets and whose failure would stop the script's start, because the
+// entry reaches them through imports that nothing can catch.
 func (g *graph) unguarded(targets []string) map[string]bool {
 	importers := map[string][]string{}
 	for file, input := range g.Inputs {
@@ -82,8 +84,8 @@ func reachable(from []string, next func(string) []string) map[string]bool {
 	return seen
 }
 
-// mayCatch reports whether something may catch the error of an import, and go on without it. A function that imports a
-// package may be called within try.
+// mayCatch reports whether code may catch the error of a failed import, and continue without the import. That includes a
+// function that imports a package, because the function may be called inside try.
 func (g *graph) mayCatch(file string, e edge) bool {
 	if e.Kind == "import-statement" {
 		return false
@@ -91,7 +93,8 @@ func (g *graph) mayCatch(file string, e edge) bool {
 	return g.inTry(file, e) || (g.packageOf(e.Path) != "" && !g.atTopLevel(file, e))
 }
 
-// source returns nothing for a file that is not on the disk.
+// source returns a file's text as the bundle has it, and the loader for the file. The text is empty for a file that is not
+// on the disk.
 func (g *graph) source(file string) ([]byte, api.Loader) {
 	loader := api.LoaderJSX
 	if strings.HasSuffix(file, "ts") {
@@ -110,7 +113,8 @@ func hasMessage(messages []api.Message, start string) bool {
 	return slices.ContainsFunc(messages, func(m api.Message) bool { return strings.HasPrefix(m.Text, start) })
 }
 
-// inTry asks esbuild, which reports no missing import within try or before .catch. Without a folder, all are missing.
+// inTry reports whether an import is inside try or is followed by .catch. It bundles the file alone, without a folder, so
+// that every import is missing. esbuild then reports all imports except the guarded ones.
 func (g *graph) inTry(file string, e edge) bool {
 	source, loader := g.source(file)
 	r := api.Build(api.BuildOptions{Stdin: &api.StdinOptions{Contents: string(source), Loader: loader},
@@ -118,12 +122,13 @@ func (g *graph) inTry(file string, e edge) bool {
 	return !hasMessage(r.Errors, fmt.Sprintf("Could not resolve %q", e.Original))
 }
 
-// atTopLevel puts await in the place of the import, and sees how esbuild complains.
+// atTopLevel reports whether a file makes an import at its top level, outside all functions. It replaces the import with an
+// await expression, and checks whether esbuild complains about a top-level await.
 func (g *graph) atTopLevel(file string, e edge) bool {
 	source, loader := g.source(file)
 	source = bytes.ReplaceAll(source, []byte("for await"), []byte("for"))
 	source = regexp.MustCompile(`\bawait\b`).ReplaceAll(source, []byte("void"))
-	source = regexp.MustCompile(`\bimport(\s+[\w$]+\s*=)`).ReplaceAll(source, []byte("const$1")) // of TypeScript
+	source = regexp.MustCompile(`\bimport(\s+[\w$]+\s*=)`).ReplaceAll(source, []byte("const$1")) // TypeScript's import x = require()
 	call := regexp.MustCompile(`\b(require|import)\s*\(\s*.` + regexp.QuoteMeta(e.Original) + `.\s*\)`)
 	return slices.ContainsFunc(call.FindAllIndex(source, -1), func(at []int) bool {
 		probe := slices.Concat(source[:at[0]], []byte("f(await 0)"), source[at[1]:])

@@ -10,39 +10,41 @@ import (
 	"github.com/guesthand/guesthand/abi/guest"
 )
 
-// built is the folder of guest.Files with parts of the web's API as globals/NAME.js, and Node's modules as node/NAME.js.
-const built = "javascript/stdlib/lib/"
+// libraryDir is the folder in guest.Files that has parts of the web's API as globals/NAME.js, and Node's modules as
+// node/NAME.js.
+const libraryDir = "javascript/stdlib/lib/"
 
-// entry is the module that imports everything else: the globals, then the handler.
+// entry is the generated module that imports everything else: first the globals, then the handler.
 const entry = "guesthand:entry"
 
-// library is a plug-in for esbuild. It provides the modules in built.
+// library is a plug-in for esbuild. It provides the entry, and the modules in libraryDir.
 type library struct {
 	adapters *adapters
 
-	handler string   // the script's path
-	first   []string // the modules that run before it
+	handler string   // the path of the handler's file
+	first   []string // the modules that must run before the handler's file
 	require string   // the source of the module computedRequire, if the script needs it
 }
 
-func (l *library) setup(build api.PluginBuild) {
-	l.adapters.setup(build)
-	build.OnResolve(api.OnResolveOptions{Filter: `^guesthand:`}, func(a api.OnResolveArgs) (api.OnResolveResult, error) {
+func (l *library) setup(bundler api.PluginBuild) {
+	l.adapters.setup(bundler)
+	bundler.OnResolve(api.OnResolveOptions{Filter: `^guesthand:`}, func(a api.OnResolveArgs) (api.OnResolveResult, error) {
 		return api.OnResolveResult{Namespace: "guesthand", Path: strings.TrimPrefix(a.Path, "guesthand:")}, nil
 	})
-	build.OnResolve(api.OnResolveOptions{Filter: `^(node:)?[a-z][a-z0-9_-]*(/[a-z0-9]+)?$`}, l.resolveNode)
-	build.OnLoad(api.OnLoadOptions{Filter: ".*", Namespace: "guesthand"}, l.load)
+	bundler.OnResolve(api.OnResolveOptions{Filter: `^(node:)?[a-z][a-z0-9_-]*(/[a-z0-9]+)?$`}, l.resolveNode)
+	bundler.OnLoad(api.OnLoadOptions{Filter: ".*", Namespace: "guesthand"}, l.load)
 }
 
-// resolveNode finds Node's modules. They come before packages of the same name, like in Node.
+// resolveNode resolves the names of Node's built-in modules. As in Node, they take precedence over packages of the same
+// name.
 func (l *library) resolveNode(a api.OnResolveArgs) (api.OnResolveResult, error) {
 	name := strings.TrimPrefix(a.Path, "node:")
 	file := "node/" + name
-	if _, err := guest.Files.Open(path.Join(built, file+".js")); err == nil {
+	if _, err := guest.Files.Open(path.Join(libraryDir, file+".js")); err == nil {
 		return api.OnResolveResult{Namespace: "guesthand", Path: file}, nil
 	}
 	if name != a.Path {
-		if packageOf(a.Importer) != "" && onDemand(a) { // it fails when it is required, as in an older Node
+		if packageOf(a.Importer) != "" && onDemand(a) { // the import then fails at run time, as in an older Node
 			return api.OnResolveResult{Path: a.Path, External: true}, nil
 		}
 		return api.OnResolveResult{}, fmt.Errorf("handlers cannot use Node's module %q", name)

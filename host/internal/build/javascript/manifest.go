@@ -13,7 +13,7 @@ import (
 	"github.com/guesthand/guesthand/host/saved"
 )
 
-// manifest is what the bundler needs to know of an npm package.
+// manifest holds the fields of an npm package's package.json that the builder needs.
 type manifest struct {
 	Name                  string
 	Version               any
@@ -21,28 +21,29 @@ type manifest struct {
 	Exports, Imports      json.RawMessage
 	Dependencies          map[string]any
 	OptionalDependencies  map[string]any
-	Napi, Binary          any // the settings of tools for addons
+	Napi, Binary          any // the settings of tools that build or download native addons
 	PeerDependencies      map[string]any
 	PeerDependenciesMeta  map[string]struct{ Optional bool }
 
-	dir       string
-	driverDir string // the folder of the driver, if the package can use it and it is installed
+	dir         string
+	pgDriverDir string // the folder of the package pg, if this package can use pg and pg is installed
 }
 
-// readManifest returns nil if it cannot read dir/package.json. esbuild reports that, if it matters.
+// readManifest reads dir/package.json. It returns nil if the file is missing or invalid, because esbuild reports an invalid
+// file where that matters.
 func readManifest(dir string) *manifest {
 	m := &manifest{dir: dir}
 	text, err := bounded.Text.Read(filepath.Join(dir, "package.json"))
 	if err != nil || json.Unmarshal(bytes.TrimPrefix(text, []byte("\ufeff")), m) != nil {
 		return nil
 	}
-	if _, peer := m.PeerDependenciesMeta[driver]; peer || m.needs(driver) {
-		m.driverDir = installed(driver, dir)
+	if _, peer := m.PeerDependenciesMeta[pgDriver]; peer || m.needs(pgDriver) {
+		m.pgDriverDir = installed(pgDriver, dir)
 	}
 	return m
 }
 
-// hasModuleField reports whether the package has an ES module that only bundlers find.
+// hasModuleField reports whether the package has an ES module in the field "module", which bundlers use and Node ignores.
 func (m *manifest) hasModuleField() bool { return m.Module != nil && m.Main != nil && m.Exports == nil }
 
 // hasBinaries reports whether npm installs machine code for the package.
@@ -57,30 +58,31 @@ func (m *manifest) hasBinaries() bool {
 
 var platformCondition = regexp.MustCompile(`"(browser|workerd?|node)"\s*:`)
 
-// hasWebVersion reports whether the package has a version for the web that is of use. Those of database libraries
-// cannot connect.
-func (m *manifest) hasWebVersion() bool {
-	if m.Napi != nil && m.Browser != nil { // it needs threads
+// hasWebVariant reports whether the package has a variant for browsers that is useful in a handler. The browser variants of
+// database libraries are not, because they cannot connect.
+func (m *manifest) hasWebVariant() bool {
+	if m.Napi != nil && m.Browser != nil { // the browser variant of such an addon needs threads
 		return false
 	}
-	return m.driverDir == "" && (m.Browser != nil || platformCondition.Match(m.Exports) || platformCondition.Match(m.Imports))
+	return m.pgDriverDir == "" && (m.Browser != nil || platformCondition.Match(m.Exports) || platformCondition.Match(m.Imports))
 }
 
-// replacement returns what the version for the web uses for an import: a path, false for nothing, or nil for the same.
+// replacement returns what the package's field "browser" puts in place of an import: another path, false for an empty
+// module, or nil if the import stays.
 func (m *manifest) replacement(path string) any {
-	replaced, _ := m.Browser.(map[string]any) // a string only replaces the main file
+	replaced, _ := m.Browser.(map[string]any) // as a string, the field only replaces the main file
 	return replaced[path]
 }
 
-// leavesOut reports whether the version for the web replaces one of the package's files with nothing.
+// leavesOut reports whether the package's field "browser" replaces one of the package's files with an empty module.
 func (m *manifest) leavesOut(file string) bool {
 	path := "." + strings.TrimSuffix(filepath.ToSlash(strings.TrimPrefix(file, m.dir)), ".js")
 	return m.replacement(path) == false || m.replacement(path+".js") == false
 }
 
-// project has the author's choices, from the key "guesthand" in the nearest package.json.
+// project holds the author's settings from the key "guesthand" in the nearest package.json.
 type project struct {
-	Browser []string // the packages that get their version for the web
+	Browser []string // the packages that get their variant for browsers
 	Wasm    []string // see wasm.Finder.Listed
 	dir     string
 }
@@ -112,7 +114,8 @@ func (m *manifest) needs(name string) bool {
 	return m.Dependencies[name] != nil || m.PeerDependencies[name] != nil && !m.PeerDependenciesMeta[name].Optional
 }
 
-// packageName returns the package that an import names, or "" if it names a file or has a scheme.
+// packageName returns the name of the package that an import path refers to. It returns "" if the path names a file or has a
+// scheme such as node:.
 func packageName(path string) string {
 	if path == "" || strings.ContainsAny(path[:1], "./#") || strings.Contains(path, ":") {
 		return ""
@@ -136,7 +139,8 @@ func packageOf(file string) string {
 	return filepath.FromSlash(file[:at] + packageName(file[at:]))
 }
 
-// installed returns the folder of a package for the files in dir, or "". It follows links, as esbuild does.
+// installed returns the folder of the named package as the files in dir would find it, or "" if the package is not
+// installed. It resolves links, as esbuild does.
 func installed(name, dir string) string {
 	for name != "" {
 		if folder, err := filepath.EvalSymlinks(filepath.Join(dir, "node_modules", name)); err == nil {

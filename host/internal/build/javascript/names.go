@@ -9,12 +9,13 @@ import (
 	"github.com/evanw/esbuild/pkg/api"
 )
 
-// classHead matches the rest of a line from a class's name on, as esbuild prints it.
+// classHead matches the head of a class as esbuild prints it, from the class's name to the end of the line.
 var classHead = regexp.MustCompile(`^([\w$]+)(?:( = class)(?: (_[\w$]+))?)?(?: extends .*[\w$)\]])? \{$`)
 
-// withClassNames gives classes their names back. esbuild renames a class that refers to itself or shares its name, and
-// many errors take their name from their class. Its option KeepNames would slow down the creation of every function.
-// The added code is at the ends of lines, so the segments stay valid.
+// withClassNames restores the property name of the classes that esbuild has renamed. esbuild renames a class that refers to
+// itself or whose name is taken, but many error classes take their name from that property. esbuild's option KeepNames would
+// slow down the creation of every function. The added code stands at the ends of lines, so the segments of the source map
+// stay valid.
 func withClassNames(code string, segments []segment, names []string) string {
 	lines := strings.Split(code, "\n")
 	for _, g := range segments {
@@ -22,7 +23,7 @@ func withClassNames(code string, segments []segment, names []string) string {
 		if !strings.HasSuffix(line, "{") || len(line)-g.column > 300 || g.column >= len(line) {
 			continue
 		}
-		if (g.column == 0 && g.name < 0) || strings.Contains(line, "`") { // the line may end within a template
+		if (g.column == 0 && g.name < 0) || strings.Contains(line, "`") { // the line may end inside a template literal
 			continue
 		}
 		if !strings.Contains(line[max(0, g.column-len("class ")):], "class ") {
@@ -35,14 +36,15 @@ func withClassNames(code string, segments []segment, names []string) string {
 		if strings.Count(head[0], "(") != strings.Count(head[0], ")") || strings.Contains(head[0], "function") {
 			continue // the brace belongs to the expression after extends
 		}
-		own, given := head[1], head[1]
+		own := head[1]
+		given := head[1]
 		if g.name >= 0 {
 			own = names[g.name]
 		}
 		if strings.HasPrefix(head[3], "_"+own) {
 			given = head[3]
 		}
-		if given != own { // a static member may be called name, too
+		if given != own { // the added code spares a static member that is called name
 			lines[g.line] += fmt.Sprintf(` static { const o = {}.constructor; `+
 				`o.getOwnPropertyDescriptor(this, "name")?.value === %q && o.defineProperty(this, "name", { value: %q }); }`, given, own)
 		}
@@ -56,12 +58,13 @@ var (
 )
 
 const (
-	maxFunctionHead = 4 << 10 // bytes up to the body
-	maxProbedBytes  = 8 << 20 // each name costs a parse of its file
+	maxFunctionHead = 4 << 10 // the most bytes between the word function and the function's body
+	maxProbedBytes  = 8 << 20 // bounds the work for one file, which is parsed once for each function
 )
 
-// withFunctionNames lets each named function expression refer to itself. esbuild drops other names, and wrappers use them, for
-// example as the key of a cache. It leaves a large generated file alone.
+// withFunctionNames makes each named function expression refer to its own name. esbuild drops the names that nothing refers
+// to, but wrappers read a function's name, for example as the key of a cache. A large file with many such functions is
+// probably generated, and stays unchanged.
 func withFunctionNames(source []byte, loader api.Loader) []byte {
 	expressions := slices.DeleteFunc(namedFunction.FindAllSubmatchIndex(source, -1), func(at []int) bool {
 		return !beforeExpression.Match(source[max(0, at[0]-80):at[0]])
@@ -70,14 +73,16 @@ func withFunctionNames(source []byte, loader api.Loader) []byte {
 		return source
 	}
 	for _, at := range slices.Backward(expressions) {
-		if body := bodyOf(source, at[0], loader); body > 0 && isCode(source, at[0], loader) {
+		body := bodyOf(source, at[0], loader)
+		if body > 0 && isCode(source, at[0], loader) {
 			source = slices.Concat(source[:body], fmt.Appendf(nil, "() => %s;", source[at[2]:at[3]]), source[body:])
 		}
 	}
 	return source
 }
 
-// bodyOf returns the offset after the brace that opens a function's body, or 0. Parameters and types have braces too.
+// bodyOf returns the offset after the brace that opens the body of the function at an offset, or 0. Parameters and types can
+// contain braces too, so bodyOf lets esbuild's parser try each brace.
 func bodyOf(source []byte, function int, loader api.Loader) int {
 	for end := function; end < min(len(source), function+maxFunctionHead); end++ {
 		if source[end] != '{' {

@@ -13,76 +13,79 @@ import (
 	"github.com/evanw/esbuild/pkg/api"
 )
 
-// natives is a plug-in for esbuild, for packages that need machine code. Loading an addon throws, so that a package
-// takes its fallback if it has one. Where nothing could catch that error, the importer gets a placeholder for the
-// package, which fails when it is used.
+// natives is a plug-in for esbuild that handles packages which need machine code. Loading a native addon throws an error, so
+// that a package can use its fallback in JavaScript if it has one. Where no code could catch that error, the importer gets a
+// placeholder for the package instead, which fails only when it is used.
 type natives struct {
 	npm *packages
-	// plan writes these between two builds.
-	wrapped   map[[2]string]string // by importer and path: the name of the file that stands between
-	sources   map[string]string    // of those files
+	// The method plan sets the following fields between two passes of esbuild.
+	wrapped   map[[2]string]string // the name of the wrapper file for each pair of importer and import path
+	sources   map[string]string    // the source of each wrapper file
 	needed    map[string]bool      // the files that load an addon outside try
-	importers map[string][]string  // by the name of a native package
+	importers map[string][]string  // the importers of each native package, by the package's name
 }
 
-// These begin like the library's namespace, so that error texts name no place in them.
+// These namespaces of esbuild begin with "guesthand:", so that the runtime leaves their files out of error texts.
 const (
 	addonSpace   = "guesthand:addon"
 	wrapperSpace = "guesthand:native"
 )
 
 var (
-	// addonLoader matches the packages that look for an addon.
+	// addonLoader matches the names of the packages that other packages use to find and load their native addon.
 	addonLoader = regexp.MustCompile(`^(bindings|node-gyp-build(-optional-packages)?|(@\w+/)?node-pre-gyp|pkg-prebuilds(/bindings)?)$`)
 	addonPath   = regexp.MustCompile(`\.node$|/build/(Release|Debug)/`)
 )
 
 var computedAddon = regexp.MustCompile("require\\([\"'`]\\.[^;\\n()]{0,100}[$+][^;\\n()]{0,100}\\.node[\"'`]\\)")
 
-// withFixedAddons replaces the computed paths of addons. esbuild would look for all files that they could mean.
+// withFixedAddons replaces each computed path of an addon with a fixed one. Otherwise esbuild would load all files that the
+// path could stand for.
 func withFixedAddons(source []byte) []byte {
 	return computedAddon.ReplaceAll(source, []byte(`require("./computed.node")`))
 }
 
-func (n *natives) setup(build api.PluginBuild) {
-	build.OnResolve(api.OnResolveOptions{Filter: ".*"}, func(a api.OnResolveArgs) (api.OnResolveResult, error) {
+func (n *natives) setup(bundler api.PluginBuild) {
+	bundler.OnResolve(api.OnResolveOptions{Filter: ".*"}, func(a api.OnResolveArgs) (api.OnResolveResult, error) {
 		if name, ok := n.wrapped[[2]string{a.Importer, a.Path}]; ok {
 			return api.OnResolveResult{Namespace: wrapperSpace, Path: name}, nil
 		}
 		if a.Namespace == wrapperSpace && n.sources[a.Path] != "" {
 			return api.OnResolveResult{Namespace: wrapperSpace, Path: a.Path}, nil
 		}
-		return n.resolveAddon(build, a), nil
+		return n.resolveAddon(bundler, a), nil
 	})
-	build.OnLoad(api.OnLoadOptions{Filter: ".*", Namespace: wrapperSpace}, func(a api.OnLoadArgs) (api.OnLoadResult, error) {
+	bundler.OnLoad(api.OnLoadOptions{Filter: ".*", Namespace: wrapperSpace}, func(a api.OnLoadArgs) (api.OnLoadResult, error) {
 		return api.OnLoadResult{Contents: new(n.sources[a.Path]), ResolveDir: n.npm.dir}, nil
 	})
-	build.OnLoad(api.OnLoadOptions{Filter: ".*", Namespace: addonSpace}, func(a api.OnLoadArgs) (api.OnLoadResult, error) {
+	bundler.OnLoad(api.OnLoadOptions{Filter: ".*", Namespace: addonSpace}, func(a api.OnLoadArgs) (api.OnLoadResult, error) {
 		return api.OnLoadResult{Contents: new(a.PluginData.(string))}, nil
 	})
 }
 
-// resolveAddon takes the place of an addon, also of one that npm has not built, and of a package that looks for one.
-func (n *natives) resolveAddon(build api.PluginBuild, a api.OnResolveArgs) api.OnResolveResult {
+// resolveAddon replaces a package's import of a native addon, or of an addon loader, with a module that throws. That also
+// works for an addon that npm has not built. For other imports, resolveAddon returns the zero value.
+func (n *natives) resolveAddon(bundler api.PluginBuild, a api.OnResolveArgs) api.OnResolveResult {
 	dir := packageOf(a.Importer)
 	function := "loader"
-	if dir == "" || a.Namespace != "file" || a.PluginData == (again{}) {
+	if dir == "" || a.Namespace != "file" || a.PluginData == (ownLookup{}) {
 		return api.OnResolveResult{}
 	}
 	if !addonLoader.MatchString(a.Path) {
 		if !addonPath.MatchString(a.Path) {
 			return api.OnResolveResult{}
 		}
-		found := build.Resolve(a.Path, api.ResolveOptions{ResolveDir: a.ResolveDir, Kind: a.Kind, PluginData: again{}})
-		if found.Path != "" && filepath.Ext(found.Path) != ".node" { // such as index.node.js
+		found := bundler.Resolve(a.Path, api.ResolveOptions{ResolveDir: a.ResolveDir, Kind: a.Kind, PluginData: ownLookup{}})
+		if found.Path != "" && filepath.Ext(found.Path) != ".node" { // the path only looks like an addon, as index.node.js does
 			return api.OnResolveResult{}
 		}
 		if found.Path != "" {
-			n.npm.toWeb(n.npm.manifest(packageOf(found.Path)), obstacle{text: "needs a native addon"})
+			n.npm.toWeb(n.npm.manifest(packageOf(found.Path)), webReason{text: "needs a native addon"})
 		}
 		function = "addon"
 	}
-	name, needed := n.npm.nameOf(dir), n.needed[a.Importer]
+	name := n.npm.nameOf(dir)
+	needed := n.needed[a.Importer]
 	source := fmt.Sprintf(`module.exports = require("adapter:native.js").%s(%q, %q, %t);`, function, name, n.advice(name), needed)
 	return api.OnResolveResult{Namespace: addonSpace, Path: fmt.Sprintf("%s/%s-%t", name, function, needed), PluginData: source}
 }
@@ -116,14 +119,15 @@ func (n *natives) find(g *graph) map[string]bool {
 			}
 		}
 		m := n.npm.manifest(dir)
-		if filepath.Ext(file) == ".node" || (m != nil && m.hasBinaries() && n.npm.versionOf(m) != web) {
+		if filepath.Ext(file) == ".node" || (m != nil && m.hasBinaries() && n.npm.variantOf(m) != web) {
 			found[dir] = true
 		}
 	}
 	return found
 }
 
-// plan learns from a build. It reports whether the script must be built again.
+// plan decides, from the imports of a finished pass, which imports of native packages get a wrapper. It reports whether
+// esbuild must run again.
 func (n *natives) plan(g *graph) bool {
 	native := n.find(g)
 	into := map[string][]edge{} // the imports of native packages, by importer
@@ -135,7 +139,9 @@ func (n *natives) plan(g *graph) bool {
 			}
 		}
 	}
-	n.wrapped, n.sources, n.importers = map[[2]string]string{}, map[string]string{}, map[string][]string{}
+	n.wrapped = map[[2]string]string{}
+	n.sources = map[string]string{}
+	n.importers = map[string][]string{}
 	unguarded := g.unguarded(slices.Collect(maps.Keys(into)))
 	for file, edges := range into {
 		from := g.packageOf(file)
@@ -144,7 +150,8 @@ func (n *natives) plan(g *graph) bool {
 			if native[from] || (!stops && (from != "" || g.inTry(file, e))) {
 				continue
 			}
-			name, importer := n.npm.nameOf(g.packageOf(e.Path)), cmp.Or(n.npm.nameOf(from), file)
+			name := n.npm.nameOf(g.packageOf(e.Path))
+			importer := cmp.Or(n.npm.nameOf(from), file)
 			n.importers[name] = append(n.importers[name], importer)
 			n.wrap(g, file, e, name, stops)
 		}
@@ -157,21 +164,21 @@ var (
 	exported = regexp.MustCompile(`\bexports\.[\w$]+|\bexports?\s*=?\s*(const\s*)?\{[^{}]*\}|\bexport\s+(async\s+)?\w+\s+[\w$]+`)
 )
 
-// wrap puts a file between an importer and a native package. If the package fails, that file exports a placeholder,
-// or throws an error that names the package.
+// wrap puts a wrapper file between an importer and a native package. If loading the package fails, the wrapper exports a
+// placeholder if that argument is true. Otherwise the wrapper throws an error that names the package.
 func (n *natives) wrap(g *graph, file string, e edge, name string, placeholder bool) {
 	members := []byte("undefined")
-	if placeholder { // code that copies the exports must find those that it may use
+	if placeholder { // code may copy the exports, so the placeholder lists all names that it may need
 		importer, _ := g.source(file)
 		main, _ := g.source(e.Path)
 		words := word.FindAllString(strings.Join(append(exported.FindAllString(string(main), -1), string(importer)), " "), -1)
 		slices.Sort(words)
-		members, _ = json.Marshal(slices.Compact(words)) // strings cannot fail
+		members, _ = json.Marshal(slices.Compact(words)) // encoding strings cannot fail
 	}
 	between := e.Original + " for " + file + "/cjs"
 	n.sources[between] = fmt.Sprintf(`module.exports = require("adapter:native.js").load(%q, %q, () => require(%q), %s);`,
 		name, n.advice(name), g.path(e.Path), members)
-	if g.Inputs[e.Path].Format == "esm" { // its default export must not become the whole module
+	if g.Inputs[e.Path].Format == "esm" { // an ES module's default export must stay apart from its other exports
 		source := fmt.Sprintf("export * from %q; export default require(%[1]q).default;", between)
 		between += "/esm"
 		n.sources[between] = source
@@ -179,13 +186,14 @@ func (n *natives) wrap(g *graph, file string, e edge, name string, placeholder b
 	n.wrapped[[2]string{g.path(file), e.Original}] = between
 }
 
-// warnings lists all native packages at once.
+// warnings returns one warning that lists all native packages with their importers, or nil if there are none.
 func (n *natives) warnings() []string {
 	var list []string
 	for _, name := range slices.Sorted(maps.Keys(n.importers)) {
 		importers := slices.Compact(slices.Sorted(slices.Values(n.importers[name])))
 		item := name + ", imported by " + strings.Join(importers, ", ")
-		if instead := n.instead(name); instead != "" {
+		instead := n.instead(name)
+		if instead != "" {
 			item += " (use " + instead + ")"
 		}
 		list = append(list, item)
@@ -196,16 +204,17 @@ func (n *natives) warnings() []string {
 	return []string{"these packages need machine code, so a message that uses them fails: " + strings.Join(list, "; ")}
 }
 
-// rebuild returns the build in which native packages stop nothing. outdated says that the first one must be repeated anyway.
-func (n *natives) rebuild(build api.BuildContext, first api.BuildResult, outdated bool) (api.BuildResult, error) {
+// rebuild runs esbuild again with the wrappers for native packages, and returns the new result. If no wrapper is needed, it
+// returns the first result, unless outdated says that esbuild must run again for another reason.
+func (n *natives) rebuild(bundler api.BuildContext, first api.BuildResult, outdated bool) (api.BuildResult, error) {
 	g, err := readGraph(n.npm.realDir, first.Metafile)
 	if err != nil || (!n.plan(g) && !outdated) {
 		return first, err
 	}
-	second := build.Rebuild()
-	if hasMessage(second.Errors, "This require call is not allowed") { // a package has await at its top level
+	second := bundler.Rebuild()
+	if hasMessage(second.Errors, "This require call is not allowed") { // a wrapper cannot require a package with a top-level await
 		n.wrapped = nil
-		return build.Rebuild(), nil
+		return bundler.Rebuild(), nil
 	}
 	return second, nil
 }

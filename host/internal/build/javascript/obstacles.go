@@ -16,27 +16,28 @@ import (
 
 var unresolvedImport = regexp.MustCompile(`^(?:Could not resolve|handlers cannot use Node's module) "([^"]+)"$`)
 
-// missing is a plug-in for esbuild, for imports that cannot be found. If a function requires such a file, only its call fails, as
-// in Node. Other imports fail the build. A further build leaves them out, to show what else is in the way.
+// missing is a plug-in for esbuild that handles imports which cannot be resolved. If one of the author's functions requires
+// a missing file, only the call of that function fails, as in Node. Other missing imports fail the build. A further pass
+// then leaves those imports out, so that the report can show the remaining obstacles.
 type missing struct {
-	dir       string // of the handler
+	dir       string // the folder of the handler's file
 	obstacles []report.Obstacle
 	paths     map[string]bool
-	lazy      sync.Map // a set of the files that functions require, each as its importer and its path
+	lazy      sync.Map // the set of missing files that functions require, as pairs of importer and path
 }
 
-func (m *missing) setup(build api.PluginBuild) {
-	build.OnResolve(api.OnResolveOptions{Filter: ".*"}, func(a api.OnResolveArgs) (api.OnResolveResult, error) {
-		return api.OnResolveResult{External: m.paths[strings.TrimPrefix(a.Path, "node:")] || m.failsOnCall(build, a)}, nil
+func (m *missing) setup(bundler api.PluginBuild) {
+	bundler.OnResolve(api.OnResolveOptions{Filter: ".*"}, func(a api.OnResolveArgs) (api.OnResolveResult, error) {
+		return api.OnResolveResult{External: m.paths[strings.TrimPrefix(a.Path, "node:")] || m.failsOnCall(bundler, a)}, nil
 	})
 }
 
-func (m *missing) failsOnCall(build api.PluginBuild, a api.OnResolveArgs) bool {
+func (m *missing) failsOnCall(bundler api.PluginBuild, a api.OnResolveArgs) bool {
 	isOwn := a.Namespace == "file" && packageOf(a.Importer) == "" && strings.HasPrefix(a.Path, ".")
-	if !isOwn || a.Kind != api.ResolveJSRequireCall || a.PluginData == (again{}) {
+	if !isOwn || a.Kind != api.ResolveJSRequireCall || a.PluginData == (ownLookup{}) {
 		return false
 	}
-	found := build.Resolve(a.Path, api.ResolveOptions{ResolveDir: a.ResolveDir, Kind: a.Kind, PluginData: again{}})
+	found := bundler.Resolve(a.Path, api.ResolveOptions{ResolveDir: a.ResolveDir, Kind: a.Kind, PluginData: ownLookup{}})
 	var files graph
 	call := edge{Original: a.Path}
 	if len(found.Errors) == 0 || files.inTry(a.Importer, call) || files.atTopLevel(a.Importer, call) {
@@ -55,7 +56,8 @@ func (m *missing) warnings() (all []string) {
 	return all
 }
 
-// leaveOut reports whether all errors are about missing imports.
+// leaveOut notes the missing imports in esbuild's errors as obstacles, so that the next pass leaves those imports out. It
+// returns false if there is also an error of another kind.
 func (m *missing) leaveOut(errs []api.Message) bool {
 	m.paths = map[string]bool{}
 	for _, e := range errs {
@@ -70,7 +72,7 @@ func (m *missing) leaveOut(errs []api.Message) bool {
 	return true
 }
 
-// obstacles has the same facts as warnings.
+// obstacles returns the facts of the method warnings in the form for a report.
 func (n *natives) obstacles() (all []report.Obstacle) {
 	for _, name := range slices.Sorted(maps.Keys(n.importers)) {
 		all = append(all, report.Obstacle{What: name + " needs machine code, so a message that uses it fails",

@@ -13,35 +13,35 @@ import (
 	"github.com/guesthand/guesthand/host/internal/build/javascript/wasm"
 )
 
-// driver is the package through which query builders and ORMs reach PostgreSQL.
-const driver = "pg"
+// pgDriver is the npm package through which query builders and ORMs reach PostgreSQL.
+const pgDriver = "pg"
 
 // packages is a plug-in for esbuild. It resolves the imports of npm packages that were not written to be bundled:
 //
-//   - A package gets the version that works in a handler: see versions.go.
-//   - A package that is required, but is neither installed nor a dependency, fails when it is required, as in Node.
-//   - A package that requires its driver by a computed name finds it.
+//   - Each package gets the variant that works in a handler: see variants.go.
+//   - If a package requires another that is neither installed nor its dependency, the call fails at run time, as in Node.
+//   - A package that requires the database driver pg by a computed name finds that driver.
 type packages struct {
-	dir       string // of the handler
-	realDir   string // dir without links; esbuild names files relative to it
+	dir       string // the folder of the handler's file
+	realDir   string // dir with links resolved; esbuild names files relative to this path
 	wasm      *wasm.Finder
 	onlyNode  bool
 	declared  *adapted.Set
-	webNames  []string // the author's choice
-	resolvers map[version]api.PluginBuild
-	versions  map[string]version // in the current build, by folder
+	webNames  []string // the packages for which the author has chosen the variant for browsers
+	resolvers map[variant]api.PluginBuild
+	variants  map[string]variant // each package's variant in the current pass, by the package's folder
 
-	// A script is built several times, and these stay the same.
-	folders sync.Map // of installed, by its arguments
-	loaded  sync.Map // of load, by path
+	// esbuild runs several times for one script. These two caches keep the results that cannot change between passes.
+	folders sync.Map // the results of the function installed, by its arguments
+	loaded  sync.Map // the results of the method load, by the file's path
 
-	mu        sync.Mutex // esbuild resolves in many goroutines
+	mu        sync.Mutex // esbuild resolves imports in many goroutines
 	manifests map[string]*manifest
-	next      map[string]version // in the next build
-	whyWeb    map[string]obstacle
+	next      map[string]variant // each package's variant in the next pass
+	whyWeb    map[string]webReason
 }
 
-// newPackages returns the plug-in for a handler in dir, and a function that frees it.
+// newPackages returns the plug-in for a handler in dir, and a function that frees the plug-in's resources.
 func newPackages(dir string, o Options) (*packages, func(), error) {
 	realDir, err := filepath.EvalSymlinks(dir)
 	if err != nil {
@@ -51,9 +51,9 @@ func newPackages(dir string, o Options) (*packages, func(), error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	p := &packages{dir: dir, onlyNode: o.Node, declared: o.Declared, webNames: own.Browser, resolvers: map[version]api.PluginBuild{},
-		versions: map[string]version{}, manifests: map[string]*manifest{}, next: map[string]version{},
-		whyWeb: map[string]obstacle{}, realDir: realDir,
+	p := &packages{dir: dir, onlyNode: o.Node, declared: o.Declared, webNames: own.Browser, resolvers: map[variant]api.PluginBuild{},
+		variants: map[string]variant{}, manifests: map[string]*manifest{}, next: map[string]variant{},
+		whyWeb: map[string]webReason{}, realDir: realDir,
 		wasm: &wasm.Finder{Dir: realDir, Project: own.dir, Listed: own.Wasm, PackageOf: packageOf}}
 	var builds []api.BuildContext
 	free := func() {
@@ -61,62 +61,68 @@ func newPackages(dir string, o Options) (*packages, func(), error) {
 			b.Dispose()
 		}
 	}
-	// The conditions of a build hold for all its packages. So other builds, which never run, resolve the other versions.
-	for v, o := range map[version]api.BuildOptions{
+	// The export conditions of an esbuild context apply to all packages. So each other variant gets a context of its own,
+	// which never builds anything and only resolves imports.
+	for v, o := range map[variant]api.BuildOptions{
 		nodeMain: {Platform: api.PlatformNode},
 		web:      {Platform: api.PlatformBrowser, Conditions: []string{"workerd", "worker", "module"}},
 	} {
-		o.AbsWorkingDir, o.Bundle, o.LogLevel = dir, true, api.LogLevelSilent
-		o.Plugins = []api.Plugin{{Name: "resolver", Setup: func(build api.PluginBuild) { p.resolvers[v] = build }}}
-		build, failed := api.Context(o)
+		o.AbsWorkingDir = dir
+		o.Bundle = true
+		o.LogLevel = api.LogLevelSilent
+		o.Plugins = []api.Plugin{{Name: "resolver", Setup: func(bundler api.PluginBuild) { p.resolvers[v] = bundler }}}
+		bundler, failed := api.Context(o)
 		if failed != nil {
 			free()
-			return nil, nil, mistakes(dir, failed.Errors)
+			return nil, nil, joinMessages(dir, failed.Errors)
 		}
-		builds = append(builds, build)
+		builds = append(builds, bundler)
 	}
 	return p, free, nil
 }
 
-// again marks a resolution that the plug-in has asked for itself.
-type again struct{}
+// ownLookup marks a call of Resolve that one of the plug-ins has made itself, so that the plug-ins do not handle the import
+// a second time.
+type ownLookup struct{}
 
-func (p *packages) setup(build api.PluginBuild) {
-	build.OnResolve(api.OnResolveOptions{Filter: ".*"}, func(a api.OnResolveArgs) (api.OnResolveResult, error) {
-		return p.resolve(build, a), nil
+func (p *packages) setup(bundler api.PluginBuild) {
+	bundler.OnResolve(api.OnResolveOptions{Filter: ".*"}, func(a api.OnResolveArgs) (api.OnResolveResult, error) {
+		return p.resolve(bundler, a), nil
 	})
-	build.OnLoad(api.OnLoadOptions{Filter: `node_modules.*\.[cm]?js$`, Namespace: "file"}, p.load)
-	build.OnLoad(api.OnLoadOptions{Filter: `\.node$`, Namespace: "file"}, func(a api.OnLoadArgs) (api.OnLoadResult, error) {
-		p.toWeb(p.manifest(packageOf(a.Path)), obstacle{text: "needs a native addon"})
+	bundler.OnLoad(api.OnLoadOptions{Filter: `node_modules.*\.[cm]?js$`, Namespace: "file"}, p.load)
+	bundler.OnLoad(api.OnLoadOptions{Filter: `\.node$`, Namespace: "file"}, func(a api.OnLoadArgs) (api.OnLoadResult, error) {
+		p.toWeb(p.manifest(packageOf(a.Path)), webReason{text: "needs a native addon"})
 		// Many packages catch this error, and go on in JavaScript.
 		source := fmt.Sprintf("throw new Error(%q);", filepath.Base(a.Path)+" is a native addon, which a handler cannot load")
 		return api.OnLoadResult{Contents: &source, Loader: api.LoaderJS}, nil
 	})
-	build.OnLoad(api.OnLoadOptions{Filter: ".*", Namespace: leftOut}, func(api.OnLoadArgs) (api.OnLoadResult, error) {
+	bundler.OnLoad(api.OnLoadOptions{Filter: ".*", Namespace: leftOut}, func(api.OnLoadArgs) (api.OnLoadResult, error) {
 		return api.OnLoadResult{Contents: new(string), Loader: api.LoaderJS}, nil
 	})
 }
 
-// leftOut is the namespace of what the version of a package for the web replaces with nothing.
+// leftOut is esbuild's namespace for the empty modules that a package's field "browser" puts in place of its imports.
 const leftOut = "left-out"
 
 func onDemand(a api.OnResolveArgs) bool {
 	return a.Kind == api.ResolveJSRequireCall || a.Kind == api.ResolveJSDynamicImport
 }
 
-// resolve returns the zero value to leave an import to esbuild.
-func (p *packages) resolve(build api.PluginBuild, a api.OnResolveArgs) api.OnResolveResult {
-	if a.PluginData == (again{}) {
+// resolve finds the file for an import in the variant that the imported package has. It returns the zero value to leave the
+// import to esbuild.
+func (p *packages) resolve(bundler api.PluginBuild, a api.OnResolveArgs) api.OnResolveResult {
+	if a.PluginData == (ownLookup{}) {
 		return api.OnResolveResult{}
 	}
-	from, name := p.manifest(packageOf(a.Importer)), packageName(a.Path)
+	from := p.manifest(packageOf(a.Importer))
+	name := packageName(a.Path)
 	target := p.manifest(p.installed(name, a.ResolveDir))
-	v := p.versionOf(target)
+	v := p.variantOf(target)
 	if a.Kind == api.ResolveJSRequireCall && target != nil && target.hasModuleField() {
 		p.move(target, nodeMain) // require expects module.exports, and the package must exist only once
-		v = max(v, nodeMain)     // so that this build already finds what that version requires
+		v = max(v, nodeMain)     // this pass then already finds the imports of that variant
 	}
-	if p.versionOf(from) == web && (target == nil || from.replacement(name) != nil) {
+	if p.variantOf(from) == web && (target == nil || from.replacement(name) != nil) {
 		v = web
 		if from.replacement(a.Path) == false {
 			return api.OnResolveResult{Namespace: leftOut, Path: a.Path}
@@ -125,15 +131,15 @@ func (p *packages) resolve(build api.PluginBuild, a api.OnResolveArgs) api.OnRes
 	resolver, other := p.resolvers[v]
 	optional := onDemand(a) && name != "" && from != nil && !from.needs(name)
 	if other {
-		build = resolver
+		bundler = resolver
 	} else if !optional {
 		return api.OnResolveResult{}
 	}
-	found := build.Resolve(a.Path, api.ResolveOptions{Importer: a.Importer, ResolveDir: a.ResolveDir, Kind: a.Kind, PluginData: again{}})
+	found := bundler.Resolve(a.Path, api.ResolveOptions{Importer: a.Importer, ResolveDir: a.ResolveDir, Kind: a.Kind, PluginData: ownLookup{}})
 	switch {
 	case optional && len(found.Errors) > 0:
 		return api.OnResolveResult{Path: a.Path, External: true}
-	case !other || len(found.Errors) > 0: // esbuild knows which errors a script catches
+	case !other || len(found.Errors) > 0: // esbuild's own lookup knows whether the script catches the error
 		return api.OnResolveResult{}
 	case v == web && from != nil && from.leavesOut(found.Path):
 		return api.OnResolveResult{Namespace: leftOut, Path: a.Path}
@@ -168,11 +174,12 @@ func (p *packages) manifest(dir string) *manifest {
 	return m
 }
 
-// driverDir returns the folder of the driver, or "" if no package uses it.
-func (p *packages) driverDir() string {
+// pgDriverDir returns the folder of the package pg, or "" if no bundled package uses pg.
+func (p *packages) pgDriverDir() string {
 	for _, dir := range slices.Sorted(maps.Keys(p.manifests)) {
-		if m := p.manifests[dir]; m != nil && m.driverDir != "" {
-			return m.driverDir
+		m := p.manifests[dir]
+		if m != nil && m.pgDriverDir != "" {
+			return m.pgDriverDir
 		}
 	}
 	return ""

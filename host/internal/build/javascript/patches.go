@@ -15,37 +15,42 @@ import (
 
 // This file makes the changes that abi/guest/javascript/packages declares.
 
-// use reports whether to make a change to the package in dir, which is "" if it is not installed.
+// use records that the bundle contains a package for which a change is declared, and reports whether to make the change. dir
+// is the package's folder, or "" if the package is not installed.
 func (p *packages) use(c *adapted.Change, name, dir string) bool {
 	var version string
-	if m := p.manifest(dir); m != nil {
+	m := p.manifest(dir)
+	if m != nil {
 		version, _ = m.Version.(string)
 	}
 	return p.declared.Use(c, name, version)
 }
 
-// prefersWeb reports whether a package offers the same in its version for the web, which is smaller.
+// prefersWeb reports whether a package is declared to offer the same features in its variant for browsers, which is smaller.
 func (p *packages) prefersWeb(m *manifest) bool {
 	return slices.ContainsFunc(p.declared.For(m.Name), func(c *adapted.Change) bool { return c.Web && p.use(c, m.Name, m.dir) })
 }
 
-// declarations is a plug-in for esbuild. It comes first, so that it sees each import of a package.
+// declarations returns a plug-in for esbuild that applies the declared stand-ins and refusals. It must come before the other
+// plug-ins that resolve packages, so that it sees each import of a package.
 func (p *packages) declarations() api.Plugin {
-	return api.Plugin{Name: "declarations", Setup: func(build api.PluginBuild) {
-		build.OnResolve(api.OnResolveOptions{Filter: "^[^./]"}, p.resolveDeclared)
+	return api.Plugin{Name: "declarations", Setup: func(bundler api.PluginBuild) {
+		bundler.OnResolve(api.OnResolveOptions{Filter: "^[^./]"}, p.resolveDeclared)
 	}}
 }
 
-// resolveDeclared returns the zero value unless the author imports a package that is refused or has a stand-in. Other
-// packages may import that one only to offer its use.
+// resolveDeclared returns a stand-in or an error if the author's own code imports a package for which one is declared.
+// Otherwise it returns the zero value. Imports in other packages are not replaced or refused, because a package may import
+// another only to offer an integration with it.
 func (p *packages) resolveDeclared(a api.OnResolveArgs) (api.OnResolveResult, error) {
-	name, importer := packageName(a.Path), packageOf(a.Importer)
+	name := packageName(a.Path)
+	importer := packageOf(a.Importer)
 	for _, c := range p.declared.For(name) {
 		dir := p.installed(name, a.ResolveDir)
 		switch {
 		case c.Obstacle != "" && a.Kind != api.ResolveJSDynamicImport && p.use(c, name, dir):
-			p.toWeb(p.manifest(importer), obstacle{text: "needs " + name, partial: c.Obstacle == "some"})
-		case c.Kind == adapted.StandIn && len(c.Code) == 0: // the library has it
+			p.toWeb(p.manifest(importer), webReason{text: "needs " + name, partial: c.Obstacle == "some"})
+		case c.Kind == adapted.StandIn && len(c.Code) == 0: // the stand-in is part of the library, and needs no replacement here
 			p.use(c, name, dir)
 		case importer != "":
 		case c.Error != "":
@@ -63,7 +68,8 @@ func (p *packages) patched(file string, source []byte) []byte {
 	name := p.nameOf(dir)
 	file = filepath.ToSlash(file)
 	for _, c := range p.declared.Changes {
-		// An untried version counts even if no edit applies, because it may have moved the file.
+		// The build warns about an untried version even if no edit applies, because that version may have moved the file
+		// that the edit is for.
 		own := len(c.Edits)+len(c.Shares) > 0 && c.IsFor(name)
 		if own && !p.use(c, name, dir) {
 			continue
@@ -78,9 +84,11 @@ func (p *packages) patched(file string, source []byte) []byte {
 	return source
 }
 
-// nameOf returns the name of the package in dir, which may be installed under another.
+// nameOf returns the name that the package in dir has in its package.json. The folder may have another name, if the package
+// is installed under an alias.
 func (p *packages) nameOf(dir string) string {
-	if m := p.manifest(dir); m != nil && m.Name != "" {
+	m := p.manifest(dir)
+	if m != nil && m.Name != "" {
 		return m.Name
 	}
 	parts := strings.Split(filepath.ToSlash(dir), "/node_modules/")

@@ -9,7 +9,8 @@ import (
 	"github.com/guesthand/guesthand/abi/guest"
 )
 
-// script adds the places of a source map (https://tc39.es/ecma426) to a script.
+// script returns the bundled code with tables that map each offset to its original file and line. The tables come from the
+// source map (https://tc39.es/ecma426).
 func script(code string, sourceMap []byte) (guest.Script, error) {
 	var m struct {
 		Sources  []string
@@ -37,22 +38,25 @@ func script(code string, sourceMap []byte) (guest.Script, error) {
 	at := cursor{rest: code}
 	for _, g := range segments {
 		number := s.Files[g.source].Before + g.sourceLine + 1
-		if n := len(s.Lines); n == 0 || s.Lines[n-1].Number != number {
+		n := len(s.Lines)
+		if n == 0 || s.Lines[n-1].Number != number {
 			s.Lines = append(s.Lines, guest.Line{Offset: at.move(g.line, g.column), Number: number})
 		}
 	}
 	return s, nil
 }
 
-// segment says where the code from a position on comes from. All numbers start at 0.
+// segment is one entry of a source map. It says from which line of which source the code at a position comes. All numbers
+// start at 0.
 type segment struct {
 	line, column       int // column counts UTF-16 units
 	source, sourceLine uint32
-	name               int // of a renamed identifier, in the map's list, or -1
+	name               int // the index of a renamed identifier's original name in the map's names, or -1
 }
 
-// decode reads the mappings of a source map. Lines are separated by semicolons, and segments by commas. A segment has
-// differences to earlier numbers: column, source, its line, its column and a name.
+// decode reads the field mappings of a source map. Semicolons separate the lines, and commas separate the segments. A
+// segment holds up to five numbers, each as the difference to the previous segment's: the column, the source, the line and
+// the column in that source, and a name.
 func decode(mappings string) ([]segment, error) {
 	var segments []segment
 	var source, sourceLine, name int
@@ -86,7 +90,8 @@ func decode(mappings string) ([]segment, error) {
 func numbers(text string) ([]int, error) {
 	const digits = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/"
 	var all []int
-	n, shift := 0, 0
+	n := 0
+	shift := 0
 	for _, c := range text {
 		digit := strings.IndexRune(digits, c)
 		if digit < 0 || shift > 30 {
@@ -102,12 +107,14 @@ func numbers(text string) ([]int, error) {
 			value = -value
 		}
 		all = append(all, value)
-		n, shift = 0, 0
+		n = 0
+		shift = 0
 	}
 	return all, nil
 }
 
-// cursor converts positions in a text to offsets. They must be in order.
+// cursor converts lines and UTF-16 columns in a text to byte offsets. It moves only forwards, so the positions must come in
+// ascending order.
 type cursor struct {
 	rest         string
 	offset       int

@@ -7,44 +7,50 @@ import (
 	"strings"
 )
 
-// This file tells the end of the start what a script will probably use. A wrong guess only costs time.
+// This file adds code to a script that tells the runtime which modules, time zones, locales and templates the script will
+// probably use. The runtime prepares them at the end of the start, once for all messages. A wrong guess only costs time.
 
 const sharedByRuntime = `guesthand[Symbol.for("guesthand.runtime")].shared`
 
-// moduleLoader matches the function that evaluates one of Node's modules, at the start of its part of a script.
+// moduleLoader matches the beginning of the part of a bundle that holds one of Node's modules, and captures the name of the
+// function that evaluates the module.
 var moduleLoader = regexp.MustCompile(`^guesthand:node/.*\nvar (require_\w+) = `)
 
-// literal matches only texts that are valid by themselves, even if it begins inside a comment or a pattern.
+// literal matches a string literal of JavaScript. Each match is a valid literal by itself, even if the match began inside a
+// comment or a regular expression, so it is safe to copy into the added code.
 var literal = regexp.MustCompile(strings.NewReplacer("ESCAPE", "\\\\[nrt\\\\'\"`$/]", "´", "`").Replace(
 	`"(?:[^"\\\r\n]|ESCAPE)*"|'(?:[^'\\\r\n]|ESCAPE)*'|´(?:[^´\\]|ESCAPE)*´`))
 
-// textKinds are the kinds of ownTexts in platforms/prepare.js.
+// textKinds describes the kinds of string literals that the runtime can prepare. The names are the keys of ownTexts in
+// platforms/prepare.js.
 var textKinds = []struct {
 	name     string
 	form     *regexp.Regexp
 	maxBytes int
-	onlyWith string // a text that the script must have
+	onlyWith string // the kind counts only if the bundle contains this text
 }{
 	{"zones", regexp.MustCompile(`^"(Africa|America|Asia|Atlantic|Australia|Europe|Indian|Pacific)/[\w/-]+"$`), 300, ""},
 	{"locales", regexp.MustCompile(`^"[a-z]{2}-[A-Z]{2}"$`), 50, ""},
 	{"templates", regexp.MustCompile(`\{[{%]`), 200 << 10, `ownTexts("templates")`},
 }
 
-// preparations returns the lines to add to a script.
+// preparations returns the lines to append to a bundle.
 func preparations(code string) string {
 	var lines strings.Builder
 	var texts []string
-	for _, part := range strings.Split(code, "\n\n// ") { // esbuild names each file in a comment
+	for _, part := range strings.Split(code, "\n\n// ") { // esbuild begins each file with a comment that names it
 		file, _, _ := strings.Cut(part, "\n")
 		if !strings.Contains(file, "guesthand:") && !strings.Contains(file, "node_modules/") {
 			texts = append(texts, literal.FindAllString(part, -1)...)
-		} else if m := moduleLoader.FindStringSubmatch(part); m != nil { // a function may require it only when it is called
+			// Without this, a module that a function requires would load in each message.
+		} else if m := moduleLoader.FindStringSubmatch(part); m != nil {
 			fmt.Fprintf(&lines, "%s.prepare(() => %s(), 0);\n", sharedByRuntime, m[1])
 		}
 	}
 	texts = slices.DeleteFunc(texts, func(text string) bool { return text[0] == '`' && hasSubstitution.MatchString(text) })
 	for _, kind := range textKinds {
-		if found := matching(texts, kind.form, kind.maxBytes); found != nil && strings.Contains(code, kind.onlyWith) {
+		found := matching(texts, kind.form, kind.maxBytes)
+		if found != nil && strings.Contains(code, kind.onlyWith) {
 			fmt.Fprintf(&lines, "%s.ownTexts.%s = [%s];\n", sharedByRuntime, kind.name, strings.Join(found, ", "))
 		}
 	}
@@ -53,7 +59,8 @@ func preparations(code string) string {
 
 var hasSubstitution = regexp.MustCompile(`[^\\](\\\\)*\$\{`)
 
-// matching returns the first different texts of a form that fit into room bytes.
+// matching returns the texts that match form, in their order and without duplicates, as far as they fit into room bytes
+// together.
 func matching(texts []string, form *regexp.Regexp, room int) (found []string) {
 	for _, text := range texts {
 		if len(text) <= room && form.MatchString(text) && !slices.Contains(found, text) {

@@ -11,17 +11,19 @@ import (
 	"github.com/guesthand/guesthand/abi/guest"
 )
 
-// computedRequire is the module that defines a global require, for the calls that esbuild cannot follow. The function
-// from createRequire uses it too.
+// computedRequire is the generated module that defines a global function require, for calls with a computed name that
+// esbuild cannot follow. The function that createRequire returns uses the global require too.
 const computedRequire = "guesthand:require"
 
-// unresolved is esbuild's helper for a require that it has not bundled.
+// unresolved is the beginning of the helper that esbuild adds to a bundle if a call of require could not be resolved.
 const unresolved = " __require = "
 
-// moduleName matches what may be the name of one of Node's modules, in a call of a require that was passed on.
+// moduleName matches a function's only argument if that string could be the name of one of Node's modules. The function
+// could be require under another name.
 var moduleName = regexp.MustCompile(`^(?:node:)?([a-z][a-z0-9_/]*)"\)`)
 
-// requireSource returns the module computedRequire for a bundle, or "" if that needs none.
+// requireSource returns the source of the module computedRequire for a bundle, or "" if the bundle does not need that
+// module.
 func requireSource(code string, npm *packages) string {
 	helpers, files := splitHelpers(code)
 	if !strings.Contains(helpers, unresolved) && !strings.Contains(files, "createRequire") {
@@ -29,14 +31,16 @@ func requireSource(code string, npm *packages) string {
 	}
 	paths := map[string]string{}
 	for argument := range strings.SplitSeq(files, `("`) {
-		if m := moduleName.FindStringSubmatch(argument); m != nil {
-			if _, err := fs.Stat(guest.Files, built+"node/"+m[1]+".js"); err == nil {
+		m := moduleName.FindStringSubmatch(argument)
+		if m != nil {
+			if _, err := fs.Stat(guest.Files, libraryDir+"node/"+m[1]+".js"); err == nil {
 				paths[m[1]] = "node:" + m[1]
 			}
 		}
 	}
-	if dir := npm.driverDir(); dir != "" {
-		paths[driver] = dir
+	dir := npm.pgDriverDir()
+	if dir != "" {
+		paths[pgDriver] = dir
 	}
 	if len(paths) == 0 {
 		return ""

@@ -17,7 +17,8 @@ import (
 	"github.com/guesthand/guesthand/host/saved"
 )
 
-// nearest returns the file of that name in dir or above it, or "". It stops at root, which may be "".
+// nearest returns the path of the named file in dir or the closest folder above, or "". Unless root is "", the search ends
+// at root.
 func nearest(root, dir, name string) string {
 	file := filepath.Join(dir, name)
 	if _, err := os.Stat(file); err == nil {
@@ -29,7 +30,7 @@ func nearest(root, dir, name string) string {
 	return nearest(root, filepath.Dir(dir), name)
 }
 
-// Both also match strings, so that they find nothing within one.
+// Both patterns also match whole strings, so that they never mistake the inside of a string for a comment or a comma.
 var (
 	jsonComment   = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|//.*|/\*(?s:.*?)\*/`)
 	trailingComma = regexp.MustCompile(`("(?:[^"\\]|\\.)*")|,(\s*[\]}])`)
@@ -73,13 +74,15 @@ func readTOML(file string, v any) error {
 	return nil
 }
 
-// wrangler returns the project's configuration for Wrangler as a JSON object. It searches from dir upwards, as far as
-// the project's package.json, or root.
+// wrangler returns the project's configuration for Wrangler, the tool of Cloudflare Workers, as a JSON object. It searches
+// from dir upwards, and stops at the first folder with a package.json, or at root.
 func wrangler(root, dir string) ([]byte, error) {
 	for _, name := range []string{"wrangler.json", "wrangler.jsonc", "wrangler.toml"} {
-		read, settings := readJSONC, any(&map[string]json.RawMessage{}) // the keys within a value keep their order
+		read := readJSONC
+		settings := any(&map[string]json.RawMessage{}) // raw values keep the order of their keys
 		if filepath.Ext(name) == ".toml" {
-			read, settings = readTOML, &map[string]any{}
+			read = readTOML
+			settings = &map[string]any{}
 		}
 		err := read(filepath.Join(dir, name), settings)
 		if err == nil {

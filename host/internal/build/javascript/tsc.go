@@ -20,24 +20,25 @@ import (
 	"github.com/guesthand/guesthand/host/internal/base/bounded"
 )
 
-// tscTimeout bounds one run of the compiler.
+// tscTimeout limits the time for one run of tsc.
 const tscTimeout = 10 * time.Minute
 
-// compiler runs the project's own TypeScript for the files that need decorator metadata. That depends on the types in
-// other files, which esbuild does not know.
+// compiler runs the project's own TypeScript compiler, tsc, for the files that need decorator metadata. The metadata depends
+// on the types in other files, which esbuild does not know.
 type compiler struct {
-	handler string // the script's path, without links
+	handler string // the path of the handler's file, with links resolved
 	root    string // see Options.Root
 
-	mu      sync.Mutex        // esbuild loads in many goroutines
-	temp    string            // has the outputs, at their sources' absolute paths
-	outputs map[string]string // the folder in temp, by tsconfig.json
-	failure error             // why esbuild compiles the decorators, without metadata
+	mu      sync.Mutex        // esbuild loads files in many goroutines
+	temp    string            // the folder with the outputs of tsc, each under the absolute path of its source
+	outputs map[string]string // the output folder below temp for each tsconfig.json
+	failure error             // why tsc could not run; esbuild then compiles the decorators without metadata
 }
 
 var decorator = regexp.MustCompile(`(?m)(?:^\s*|[;{}(,]\s*|export\s+)@[\w$]`)
 
-// prepared returns what esbuild must read to give a file in TypeScript the meaning that it has under tsc.
+// prepared returns the text that esbuild must read in place of a TypeScript file, so that the file has the same meaning as
+// under tsc.
 func (c *compiler) prepared(ctx context.Context, file string, source []byte, loader api.Loader) ([]byte, error) {
 	if !decorator.Match(source) && !namespaceImport.Match(source) {
 		return source, nil
@@ -59,7 +60,8 @@ func (c *compiler) prepared(ctx context.Context, file string, source []byte, loa
 	return source, nil
 }
 
-// compiled returns a file as JavaScript with a source map, or its source if the compiler has failed.
+// compiled returns the JavaScript that tsc makes of a file, with an inline source map. If tsc has failed, compiled returns
+// the unchanged source.
 func (c *compiler) compiled(ctx context.Context, file string, source []byte, config tsconfig) []byte {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -81,7 +83,8 @@ func (c *compiler) close() error { return os.RemoveAll(c.temp) }
 
 var compiledExtensions = map[string]string{".ts": ".js", ".tsx": ".jsx", ".mts": ".mjs", ".cts": ".cjs"}
 
-// read returns the output of an earlier run. Each run compiles all that its files import.
+// read returns what an earlier run of tsc has made of a file. A run also compiles all files that its own files import, so
+// most files need no run of their own.
 func (c *compiler) read(file string, config tsconfig) ([]byte, error) {
 	dir, ok := c.outputs[config.file]
 	if !ok {
@@ -119,14 +122,16 @@ func (c *compiler) run(ctx context.Context, file string, config tsconfig) (code 
 	ctx, cancel := context.WithTimeout(ctx, tscTimeout)
 	defer cancel()
 	said, failed := exec.CommandContext(ctx, "node", filepath.Join(dir, "bin", "tsc"), "-p", project).CombinedOutput()
-	// Errors in types fail the command, but leave its output whole. build does not check types.
+	// Type errors make tsc fail, but tsc still writes its whole output. A build does not check types, so only a missing
+	// output is an error.
 	if code, err = c.read(file, config); err != nil {
 		return nil, fmt.Errorf("tsc did not compile %s: %w %.1000s", filepath.Base(file), cmp.Or(ctx.Err(), failed, err), said)
 	}
 	return code, ctx.Err()
 }
 
-// writeProject writes a tsconfig.json that extends the author's, and leaves modules and JSX to esbuild.
+// writeProject writes a tsconfig.json for a run of tsc. The file extends the author's, and tells tsc to leave modules and
+// JSX unchanged for esbuild.
 func (c *compiler) writeProject(project, file string, config tsconfig, version string) error {
 	var major, minor int
 	if _, err := fmt.Sscanf(version, "%d.%d", &major, &minor); err != nil {
@@ -146,7 +151,8 @@ func (c *compiler) writeProject(project, file string, config tsconfig, version s
 		options["target"] = "es2020"
 	}
 	if since(5, 4) {
-		options["module"], options["moduleResolution"] = "preserve", "bundler"
+		options["module"] = "preserve"
+		options["moduleResolution"] = "bundler"
 	}
 	if since(5, 6) {
 		options["noCheck"] = true
@@ -155,7 +161,8 @@ func (c *compiler) writeProject(project, file string, config tsconfig, version s
 	if compiledExtensions[filepath.Ext(c.handler)] != "" {
 		files = append(files, c.handler)
 	}
-	if node := installed("@types/node", filepath.Dir(file)); node != "" { // for Buffer
+	node := installed("@types/node", filepath.Dir(file))
+	if node != "" { // the metadata of a Buffer needs Node's types
 		files = append(files, filepath.Join(node, "index.d.ts"))
 	}
 	text, err := json.Marshal(map[string]any{"extends": config.file, "compilerOptions": options, "files": files, "include": []string{}})

@@ -9,13 +9,14 @@ import (
 	"strings"
 )
 
-// tsconfig is a tsconfig.json with the compilerOptions that it has and inherits.
+// tsconfig describes a tsconfig.json. Its options include the compilerOptions that the file inherits.
 type tsconfig struct {
 	file    string
 	options map[string]any
 }
 
-// readTSConfig returns no options if file is "". heirs extend this one.
+// readTSConfig reads a tsconfig.json and the files that it extends. If file is "", the result has no options. heirs lists
+// the files that extend this file, to detect a cycle.
 func readTSConfig(file string, heirs ...string) (tsconfig, error) {
 	c := tsconfig{file, map[string]any{}}
 	if file == "" || slices.Contains(heirs, file) {
@@ -50,7 +51,8 @@ func (c tsconfig) word(option string) string {
 	return strings.ToLower(word)
 }
 
-// hasOldTarget reports whether tsc would replace classes or async functions, which the runtime has.
+// hasOldTarget reports whether the option target makes tsc rewrite classes or async functions, which the runtime supports
+// natively.
 func (c tsconfig) hasOldTarget() bool {
 	return slices.Contains([]string{"es3", "es5", "es6", "es2015", "es2016"}, c.word("target"))
 }
@@ -60,10 +62,13 @@ func (c tsconfig) importsByRequire() bool {
 	return c.word("module") == "commonjs" && !c.isOn("esModuleInterop")
 }
 
-// baseConfig returns the file that an "extends" in dir names, or "".
+// baseConfig returns the file that a value of the key "extends" names, or "" if the file does not exist. dir is the folder
+// of the tsconfig.json with that key.
 func baseConfig(dir, base string) string {
-	if name := packageName(base); name != "" {
-		dir, base = installed(name, dir), "."+strings.TrimPrefix(base, name)
+	name := packageName(base)
+	if name != "" {
+		dir = installed(name, dir)
+		base = "." + strings.TrimPrefix(base, name)
 	}
 	if dir == "" {
 		return ""

@@ -9,14 +9,14 @@ import (
 	"path/filepath"
 	"strings"
 
-	scripts "github.com/guesthand/guesthand/host/internal/build"
+	"github.com/guesthand/guesthand/host/internal/build"
 )
 
-// esbuild follows the key extends of a tsconfig.json anywhere, and asks no plug-in. So the copy of a root gets files in which
-// that key has the full paths of files inside.
+// esbuild follows the key "extends" of a tsconfig.json to any path, and asks no plug-in first. So for untrusted source, this
+// file rewrites that key in the private copy to checked absolute paths inside the root.
 
-// confineTSConfigs rewrites every tsconfig.json and jsconfig.json below root. If a package's file cannot be confined, it is
-// emptied, because esbuild does not apply its settings inside node_modules anyway.
+// confineTSConfigs rewrites every tsconfig.json and jsconfig.json below root. If such a file inside a package cannot be
+// confined, it is emptied. That does no harm, because esbuild does not apply these settings inside node_modules.
 func confineTSConfigs(root string) error {
 	var ofPackages []string
 	done := map[string]bool{}
@@ -40,7 +40,8 @@ func confineTSConfigs(root string) error {
 	return err
 }
 
-// confineTSConfig rewrites a file and the files that it extends. done has the files that are, or are being, rewritten.
+// confineTSConfig rewrites one file and the files that it extends. done holds the files that are already rewritten or are
+// being rewritten.
 func confineTSConfig(root, file string, done map[string]bool) (err error) {
 	if file, err = filepath.EvalSymlinks(file); err != nil || done[file] {
 		return err
@@ -74,7 +75,7 @@ func confineBases(root, file string, extends json.RawMessage, done map[string]bo
 	}
 	for i, base := range bases {
 		bases[i] = realPath(baseConfig(filepath.Dir(file), base))
-		if !scripts.Within(root, bases[i]) {
+		if !build.Within(root, bases[i]) {
 			return nil, fmt.Errorf("%s extends %.200q, which is not inside --root", file, base)
 		}
 		if err := confineTSConfig(root, bases[i], done); err != nil {

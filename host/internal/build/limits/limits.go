@@ -1,4 +1,4 @@
-// Package limits finds the limits that a module needs, for `build` and `check`.
+// Package limits finds out which limits a module needs in the configuration. The commands `build` and `check` use it.
 package limits
 
 import (
@@ -9,29 +9,35 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/startfail"
 )
 
-// Starter starts a module once.
+// Starter starts a module once with the given settings.
 type Starter func(engine.Config) (*engine.StartInfo, error)
 
-// startOverLimit matches how the host and the interpreters say that a start has reached a limit.
-var startOverLimit = regexp.MustCompile(`\((memory|start_timeout)\)|MemoryError|out of memory`)
+// Reached reports whether a start has failed because it has reached the handler's memory limit or its start_timeout.
+func Reached(failure error) bool {
+	cause := startfail.CauseOf(failure)
+	return cause == startfail.Memory || cause == startfail.Timeout
+}
 
-// Measure starts a module again with higher limits, if it has failed at one. It returns nil if that does not help.
-func Measure(cfg engine.Config, failure string, start Starter) *engine.StartInfo {
-	if !startOverLimit.MatchString(failure) {
+// Measure finds out what a start needs if the start has failed at a limit of cfg: it starts the module again with higher
+// limits. It returns nil if failure has another cause, or if the higher limits do not help.
+func Measure(cfg engine.Config, failure error, start Starter) *engine.StartInfo {
+	if !Reached(failure) {
 		return nil
 	}
 	cfg.Memory = max(4*cfg.Memory, 1<<30)
 	cfg.StartTimeout = 2*cfg.StartTimeout + 30*time.Second
 	info, err := start(cfg)
 	if err != nil {
-		return nil // the first failure stands
+		return nil // the caller reports the first failure
 	}
 	return info
 }
 
-// Section returns a handler's section of the configuration with the limits to raise, or "" if there are none.
+// Section returns a handler's TOML table with the limits that the module needs raised, or "" if the limits in cfg are
+// enough.
 func Section(wasm []byte, cfg engine.Config, start *engine.StartInfo) string {
 	lines := engine.LimitsFor(wasm, cfg, start)
 	if len(lines) == 0 {
@@ -50,10 +56,10 @@ func Table(job string) string {
 
 var bareKey = regexp.MustCompile(`^[\w-]+$`)
 
-// Heading comes before a Section.
+// Heading is the line that introduces a Section to the user.
 const Heading = "the module needs these limits in the configuration:\n"
 
-// Start loads a module and starts it once.
+// Start loads a module, starts it once, and returns the time and the memory that the start took.
 func Start(ctx context.Context, e *engine.Engine, wasm []byte, cfg engine.Config) (*engine.StartInfo, error) {
 	m, err := e.Load(ctx, wasm, cfg)
 	if err != nil {

@@ -7,33 +7,40 @@ import (
 	"github.com/guesthand/guesthand/abi/guest"
 )
 
-// oldestCelery is the first version that runs on the interpreter's Python. Older ones get the stand-in.
+// oldestCelery is the first version of Celery that runs on the interpreter's version of Python. A project with an older
+// version gets the SDK's stand-in for Celery.
 var oldestCelery = []int{5, 3}
 
-// isCeleryExtra reports whether a module's import counts only if the application has it too. Celery's command line and its
-// parts for other brokers, pools and stores would bring much of what is installed into the module.
-func (b *builder) isCeleryExtra(module, imported string) bool {
-	own, other := topLevel(module), topLevel(imported)
-	if !b.others["celery"] || !slices.Contains([]string{"celery", "kombu", "billiard"}, own) || other == "redis" {
+// isCeleryExtra reports whether to ignore an import in one of Celery's own modules, because the import serves only an
+// optional feature. Following the imports of Celery's command line and of its code for other brokers, pools and result
+// stores would bring many unused packages into the module.
+func (g *importGraph) isCeleryExtra(module, imported string) bool {
+	own := topLevel(module)
+	other := topLevel(imported)
+	if !g.installed["celery"] || !slices.Contains([]string{"celery", "kombu", "billiard"}, own) || other == "redis" {
 		return false
 	}
-	needed := b.distributionOf(other).name
-	return isWithin(module, "celery.bin") || !slices.ContainsFunc(b.distributionOf(own).requires, func(r requirement) bool {
+	needed := g.path.distributionOf(other).name
+	return isWithin(module, "celery.bin") || !slices.ContainsFunc(g.path.distributionOf(own).requires, func(r requirement) bool {
 		return r.name == needed && !strings.Contains(r.marker, "extra")
 	})
 }
 
-// hasCelery reports whether an import of celery finds an installed one that can run.
-func (b *builder) hasCelery() bool {
-	d := b.distributionOf("celery")
-	hidden := d.folder != b.dir && len(within(b.dir, "celery.py"))+len(within(b.dir, "celery/*.py")) > 0
-	return !hidden && b.hasModule("kombu") && slices.Compare(release(d.version), oldestCelery) >= 0
+// hasCelery reports whether the statement import celery finds an installed Celery that can run in a handler.
+func (p *searchPath) hasCelery() bool {
+	d := p.distributionOf("celery")
+	hidden := d.folder != p.dir && len(glob(p.dir, "celery.py"))+len(glob(p.dir, "celery/*.py")) > 0
+	return !hidden && p.hasModule("kombu") && slices.Compare(release(d.version), oldestCelery) >= 0
 }
 
-// withOneCelery takes the code for an installed Celery out of the SDK, unless the module has one. The stand-in then gets
-// another name, for a handler whose limits are too low for the real one.
-func (b *builder) withOneCelery(sdk []guest.PythonModule) []guest.PythonModule {
-	if !b.others["celery"] {
+// usesCelery reports whether the project is an application of Celery, as far as the loader has seen.
+func (g *importGraph) usesCelery() bool { return g.byName && g.reached["celery"] }
+
+// withOneCelery adjusts the SDK to the Celery that the handler uses. Without an installed Celery, it removes the SDK's
+// patches for the real Celery. With an installed Celery, it moves the SDK's stand-in below _celery, where the start can
+// still fall back to the stand-in if the handler's limits are too low for the real Celery.
+func withOneCelery(sdk []guest.PythonModule, hasInstalled bool) []guest.PythonModule {
+	if !hasInstalled {
 		return slices.DeleteFunc(sdk, func(m guest.PythonModule) bool {
 			return isWithin(m.Name, "_celery.installed") || m.Name == "_patch_celery" || m.Name == "_prepare_celery"
 		})

@@ -1,6 +1,7 @@
 package python
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
@@ -10,38 +11,45 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
+	"strings"
 	"sync"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/abi/guest"
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/base/usercache"
-	script "github.com/guesthand/guesthand/host/internal/build"
+	"github.com/guesthand/guesthand/host/internal/build"
+	"github.com/guesthand/guesthand/host/saved"
 )
 
-const maxCompiled = 64 << 20 // bytes of code from one file
+const maxCompiled = 64 << 20 // the most bytes of bytecode that one file may compile to
 
-// compiler compiles source files as guest.PythonCompiler describes, and keeps the results for later builds. It is
-// safe for concurrent use.
+// compiler compiles source files to bytecode with guest.PythonCompiler, and caches the results for later builds. It is safe
+// for concurrent use.
 type compiler struct {
-	cache  string // a folder; "": none
-	module func() (*engine.Module, error)
-	local  func() *localPython
+	cache    string // the folder of the cache, or "" if there is no cache
+	module   func() (*engine.Module, error)
+	local    func() *localPython // returns nil if this machine has no suitable Python, or the build may not use it
+	progress *build.Progress
 }
 
-// newCompiler returns a compiler that starts nothing until it is needed, and a function that ends it.
-func newCompiler(ctx context.Context, e *engine.Engine) (*compiler, func(), error) {
+// newCompiler returns a compiler, and a function that stops the compiler. The compiler starts its module and the machine's
+// Python only when a file is not in the cache.
+func newCompiler(ctx context.Context, r build.Request) (*compiler, func(), error) {
 	wasm, err := guest.PythonCompiler()
 	if err != nil {
 		return nil, nil, err
 	}
 	var module *engine.Module
 	var local *localPython
-	c := &compiler{cache: pythonCache(wasm)}
+	c := &compiler{cache: pythonCache(wasm), progress: r.Progress}
 	c.module = sync.OnceValues(func() (_ *engine.Module, err error) {
-		// A file can need more memory and time than a message usually does.
-		module, err = e.Load(ctx, wasm, engine.Config{Job: "build", Memory: 512 << 20, Result: maxCompiled,
+		// Compiling a large file needs more memory and time than a handler's default limits allow.
+		module, err = r.Engine.Load(ctx, wasm, engine.Config{Job: "build", Memory: 512 << 20, Result: maxCompiled,
 			Timeout: 5 * time.Minute, StartTimeout: time.Minute})
 		if err != nil {
 			return nil, err
@@ -49,7 +57,9 @@ func newCompiler(ctx context.Context, e *engine.Engine) (*compiler, func(), erro
 		return module, module.Start(ctx)
 	})
 	c.local = sync.OnceValue(func() *localPython {
-		local = findLocalPython(ctx)
+		if r.Root == "" { // untrusted source stays in the sandbox
+			local = findLocalPython(ctx)
+		}
 		return local
 	})
 	return c, func() {
@@ -62,13 +72,66 @@ func newCompiler(ctx context.Context, e *engine.Engine) (*compiler, func(), erro
 	}, nil
 }
 
-// compile returns the imports and the code of a file. Only a file of an installed package may go to the author's own
-// Python, so that a handler without packages builds to the same bytes on every machine.
+// compiled is the result of compileAll for one file.
+type compiled struct {
+	ok      bool     // whether the file is source code and was compiled
+	imports []string // the names in the file's import statements
+	err     error    // why the file cannot be compiled, such as a syntax error
+}
+
+// compileAll sets the code of all source modules, and shrinks large data files, several files at a time. installed says that
+// the files belong to an installed package.
+func (c *compiler) compileAll(ctx context.Context, modules []guest.PythonModule, installed bool) ([]compiled, error) {
+	results := make([]compiled, len(modules))
+	shrinks := readsPackedServices(modules)
+	var group errgroup.Group
+	group.SetLimit(min(runtime.GOMAXPROCS(0), 8))
+	for i := range modules {
+		m := &modules[i]
+		group.Go(func() error {
+			switch {
+			case ctx.Err() != nil || m.Binary:
+			case m.Name != "":
+				results[i] = c.compileModule(ctx, m, installed)
+			case shrinks:
+				return c.shrink(m)
+			}
+			return ctx.Err()
+		})
+	}
+	return results, group.Wait()
+}
+
+// compileModule converts a module's source to UTF-8, and sets the module's code.
+func (c *compiler) compileModule(ctx context.Context, m *guest.PythonModule, installed bool) compiled {
+	source, encodingErr := saved.Text(m.Source)
+	switch {
+	case encodingErr == nil:
+		m.Source = source
+	case !errors.Is(encodingErr, saved.ErrNotUTF8): // a file that is not UTF-8 may declare its encoding to Python
+		return compiled{err: fmt.Errorf("%s %w", m.File, encodingErr)}
+	}
+	c.progress.Step("compiling " + m.File)
+	output, err := c.compile(ctx, m.File, m.Source, installed)
+	if err != nil && encodingErr != nil {
+		err = fmt.Errorf("%w; %s %w", err, m.File, encodingErr)
+	}
+	if err != nil {
+		return compiled{err: err}
+	}
+	imports, code, _ := bytes.Cut(output, []byte("\n"))
+	m.Code = code
+	return compiled{ok: true, imports: strings.Fields(string(imports))}
+}
+
+// compile returns a line with a file's imports, followed by the file's bytecode. Only a file of an installed package may be
+// compiled by the machine's own Python, so that a handler without packages builds to the same bytes on every machine.
 func (c *compiler) compile(ctx context.Context, name string, source []byte, installed bool) ([]byte, error) {
 	file := append([]byte(name+"\n"), source...)
 	return c.cached(file, func() ([]byte, error) {
 		if installed && c.local() != nil {
-			if output := c.local().compile(file); len(output) > 0 {
+			output := c.local().compile(file)
+			if len(output) > 0 {
 				return output, nil
 			}
 		}
@@ -89,7 +152,8 @@ func (c *compiler) compile(ctx context.Context, name string, source []byte, inst
 	})
 }
 
-// cached returns what convert has made of this input in an earlier build, or calls it.
+// cached returns the result that convert had for this input in an earlier build. If there is none, cached calls convert and
+// stores the result.
 func (c *compiler) cached(input []byte, convert func() ([]byte, error)) ([]byte, error) {
 	if c.cache == "" {
 		return convert()
@@ -100,12 +164,12 @@ func (c *compiler) cached(input []byte, convert func() ([]byte, error)) ([]byte,
 	}
 	output, err := convert()
 	if err == nil {
-		_ = script.ReplaceFile(kept, output) // without it, the next build only takes longer
+		_ = build.ReplaceFile(kept, output) // a missing cache entry only slows the next build
 	}
 	return output, err
 }
 
-// pythonCache returns a folder for what this compiler has compiled, or "".
+// pythonCache returns the cache folder for this version of the compiler, or "" if the folder cannot be made.
 func pythonCache(compiler []byte) string {
 	dir := usercache.Dir(fmt.Sprintf("python-%.8x", sha256.Sum256(compiler)))
 	if dir == "" || os.MkdirAll(dir, 0o700) != nil {
@@ -114,8 +178,8 @@ func pythonCache(compiler []byte) string {
 	return dir
 }
 
-// localPython is the compiler's script in a CPython 3.13 of this machine, which is many times faster than the runtime.
-// Whatever fails there goes to the runtime, which reports the error.
+// localPython runs the compiler's script in a CPython 3.13 of this machine, which is many times faster than the interpreter
+// in WebAssembly. A file that fails to compile there is compiled again in WebAssembly, which reports the error.
 type localPython struct {
 	mu   sync.Mutex
 	in   io.Writer
@@ -123,10 +187,10 @@ type localPython struct {
 	stop func()
 }
 
-// findLocalPython returns nil if no program on the path suits.
+// findLocalPython starts the first suitable Python in PATH. It returns nil if there is none.
 func findLocalPython(ctx context.Context) *localPython {
 	for _, program := range []string{"python3.13", "python3", "python"} {
-		// With -I and -S, it runs nothing from the current folder or from installed packages.
+		// With -I and -S, Python runs no code from the current folder or from installed packages.
 		cmd := exec.CommandContext(ctx, program, "-I", "-S", "-c", guest.PythonCompilerScript())
 		in, inErr := cmd.StdinPipe()
 		out, outErr := cmd.StdoutPipe()
@@ -134,7 +198,7 @@ func findLocalPython(ctx context.Context) *localPython {
 			continue
 		}
 		p := &localPython{in: in, out: out, stop: func() {
-			_ = cmd.Process.Kill() // it may have ended
+			_ = cmd.Process.Kill() // the process may have ended already
 			_ = cmd.Wait()
 		}}
 		if len(p.compile([]byte("empty.py\n"))) > 0 {
@@ -145,7 +209,8 @@ func findLocalPython(ctx context.Context) *localPython {
 	return nil
 }
 
-// compile returns nothing after an error.
+// compile sends a file to the process and returns the answer. Each is preceded by its length. After any error, compile
+// returns an empty result.
 func (p *localPython) compile(file []byte) []byte {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -7,14 +7,15 @@ import (
 	"fmt"
 	"io"
 	"path"
+	"slices"
 	"strings"
 
 	"github.com/guesthand/guesthand/abi/guest"
 )
 
-// unread reports whether a data file is only for translators, browsers or documentation. With these files, a module
-// would be too large for `deploy`.
-func unread(m guest.PythonModule) bool {
+// isUnused reports whether a package's data file serves only translators, browsers or documentation. With these files, a
+// module would be too large for `deploy`.
+func isUnused(m guest.PythonModule) bool {
 	switch {
 	case m.Name != "":
 		return false
@@ -24,16 +25,24 @@ func unread(m guest.PythonModule) bool {
 	return strings.HasPrefix(m.File, "botocore/data/") && strings.HasPrefix(path.Base(m.File), "examples-")
 }
 
-// shrink packs botocore's description of a service of AWS, most of which is documentation. All services stay, because
-// a handler may choose one at run time.
-func (b *builder) shrink(m *guest.PythonModule) error {
+// readsPackedServices reports whether a package is a version of botocore that can read its service descriptions from .json.gz.
+func readsPackedServices(modules []guest.PythonModule) bool {
+	return slices.ContainsFunc(modules, func(m guest.PythonModule) bool {
+		return m.Name == "botocore.loaders" && bytes.Contains(m.Source, []byte(".json.gz"))
+	})
+}
+
+// shrink removes the documentation from botocore's description of an AWS service, and compresses the rest. It leaves other
+// files alone. The module keeps all services, because a handler may choose a service at run time.
+func (c *compiler) shrink(m *guest.PythonModule) error {
 	file, packed := strings.CutSuffix(m.File, ".gz")
 	base := path.Base(file)
-	if !b.botocoreUnzips || base != "service-2.json" && base != "endpoint-rule-set-1.json" {
+	if base != "service-2.json" && base != "endpoint-rule-set-1.json" {
 		return nil
 	}
-	// No file name has the first byte, so the cache cannot give this result for a source of Python.
-	small, err := b.compiler.cached(append([]byte{0}, m.Source...), func() ([]byte, error) {
+	// The cache key of a source file begins with the file's name. No name begins with a zero byte, so the keys cannot
+	// collide.
+	small, err := c.cached(append([]byte{0}, m.Source...), func() ([]byte, error) {
 		text := m.Source
 		if packed {
 			r, err := gzip.NewReader(bytes.NewReader(text))
@@ -58,8 +67,8 @@ func (b *builder) shrink(m *guest.PythonModule) error {
 	return nil
 }
 
-// withoutDocumentation returns JSON without its white space, and with an empty text for each "documentation". It keeps
-// the order of keys, which is the order of a request's XML.
+// withoutDocumentation returns JSON without white space, and with an empty string as the value of each key "documentation".
+// It keeps the order of the keys, because botocore writes the XML of a request in that order.
 func withoutDocumentation(text []byte) (out []byte) {
 	for i := 0; i < len(text); i++ {
 		switch text[i] {

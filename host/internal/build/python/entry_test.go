@@ -20,7 +20,7 @@ func TestPlaceOfTasks(t *testing.T) {
 		if err := os.WriteFile(file, []byte(source), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if _, script, err := pythonPlace(file); err != nil || strings.Contains(script, "/") != inPackage {
+		if _, script, err := importRoot(file); err != nil || strings.Contains(script, "/") != inPackage {
 			t.Errorf("%q is %s (%v)", source, script, err)
 		}
 	}

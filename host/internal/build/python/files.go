@@ -15,9 +15,21 @@ import (
 	"github.com/guesthand/guesthand/host/hint"
 )
 
-// A module has a project's files outside its packages if the author names them, or if they are templates or translations.
+// This file adds the project's data files that lie outside its Python packages. A module gets such a file only if the author
+// names it with --include, or if it is in a folder of templates or translations.
 
-// The most bytes of one path that the author has named, and of a folder that the build takes by itself.
+// projectFiles gathers the data files for the module.
+type projectFiles struct {
+	path    *searchPath
+	notices *notices
+
+	files        []guest.PythonModule // the data files
+	named        []string             // the paths in the module of the files and folders that were included or taken
+	includedCode []string             // the paths in the module of the Python files that --include has named
+}
+
+// maxIncluded limits the bytes of one file or folder that --include names. maxFound limits the bytes of one folder that the
+// build takes without being asked.
 const (
 	maxIncluded = 256 << 20
 	maxFound    = 32 << 20
@@ -26,9 +38,10 @@ const (
 // usualFolders are where projects keep templates and translations.
 var usualFolders = []string{"templates", "jinja2", "locale", "locales", "translations"}
 
-// include adds a file or folder of --include. The modules in it come with their packages, like imported ones.
-func (b *builder) include(file string) error {
-	root, err := filepath.Abs(b.dir)
+// include adds a file or folder that --include names. It only notes the Python files, so that the loader can add them
+// together with their packages, like imported modules.
+func (f *projectFiles) include(file string) error {
+	root, err := filepath.Abs(f.path.dir)
 	if err != nil {
 		return err
 	}
@@ -39,83 +52,94 @@ func (b *builder) include(file string) error {
 	if err != nil {
 		return err
 	}
-	// The project is the module's root, whose parent is itself. So ../data is /data, where the script will look.
+	// The project's folder is the root of the module's file system, and the parent of the root is the root. So the script
+	// finds ../data at /data.
 	place := path.Join("/", filepath.ToSlash(relative))[1:]
-	found := collector{skip: b.packages, max: maxIncluded}
+	found := collector{skip: f.path.packages, max: maxIncluded}
 	if err := found.add(file, place, nil); err != nil {
 		return err
 	}
 	for _, m := range found.files {
-		if module, ok := strings.CutSuffix(m.File, ".py"); ok {
-			b.imported = append(b.imported, strings.ReplaceAll(module, "/", "."))
-			b.includedCode = append(b.includedCode, m.File)
+		if path.Ext(m.File) == ".py" {
+			f.includedCode = append(f.includedCode, m.File)
 		} else {
-			b.files = append(b.files, m)
+			f.files = append(f.files, m)
 		}
 	}
-	b.named = append(b.named, place)
+	f.named = append(f.named, place)
 	return nil
 }
 
+// includedModules returns the names of the Python modules that --include has named, for the loader to look up.
+func (f *projectFiles) includedModules() (names []string) {
+	for _, file := range f.includedCode {
+		names = append(names, strings.ReplaceAll(strings.TrimSuffix(file, ".py"), "/", "."))
+	}
+	return names
+}
+
 // takeFolder adds a folder of templates or translations, if the project has it.
-func (b *builder) takeFolder(place string) {
-	folder := filepath.Join(b.dir, place)
-	if info, err := os.Stat(folder); err != nil || !info.IsDir() || slices.Contains(b.named, place) {
+func (f *projectFiles) takeFolder(place string) {
+	folder := filepath.Join(f.path.dir, place)
+	if info, err := os.Stat(folder); err != nil || !info.IsDir() || slices.Contains(f.named, place) {
 		return
 	}
-	b.named = append(b.named, place)
+	f.named = append(f.named, place)
 	if place == "" {
-		b.log.Warn("Django's settings name the whole project as a folder; add the files that it needs with --include")
+		f.notices.warn("Django's settings name the whole project as a folder; add the files that it needs with --include")
 		return
 	}
-	found := collector{skip: b.packages, max: maxFound}
+	found := collector{skip: f.path.packages, max: maxFound}
 	if err := found.add(folder, place, nil); err != nil {
-		b.log.Warn(fmt.Sprintf("%s stays out of the module: %s; add what the handler needs with --include", place, err))
+		f.notices.warn(fmt.Sprintf("%s stays out of the module: %s; add what the handler needs with --include", place, err))
 		return
 	}
 	for _, m := range found.files {
-		if ext := path.Ext(m.File); ext != ".po" && ext != ".py" {
-			b.files = append(b.files, m)
+		ext := path.Ext(m.File)
+		if ext != ".po" && ext != ".py" {
+			f.files = append(f.files, m)
 		}
 	}
 }
 
-// addFiles adds the files that were included or taken, unless a package has brought them.
-func (b *builder) addFiles() {
+// addTo returns modules with the gathered data files added, except for files that a package has brought already. It warns of
+// included Python files that the loader has not added.
+func (f *projectFiles) addTo(modules []guest.PythonModule) []guest.PythonModule {
 	have := map[string]bool{}
-	for _, m := range b.modules {
+	for _, m := range modules {
 		have[m.File] = true
 	}
-	for _, file := range b.includedCode {
+	for _, file := range f.includedCode {
 		if !have[file] {
-			b.log.Warn(file + " stays out of the module: it is a test, or the script cannot import it from its own folder")
+			f.notices.warn(file + " stays out of the module: it is a test, or the script cannot import it from its own folder")
 		}
 	}
-	for _, m := range b.files {
+	for _, m := range f.files {
 		if !have[m.File] {
 			have[m.File] = true
-			b.modules = append(b.modules, m)
+			modules = append(modules, m)
 		}
 	}
+	return modules
 }
 
-// takeUsualFolders leaves them out only if nothing could read them, since many handlers may share one folder.
-func (b *builder) takeUsualFolders() {
-	reads := slices.ContainsFunc([]string{"django", "jinja2", "mako", "babel"}, b.contains)
+// takeUsualFolders adds those of the usualFolders that the handler may read, because it uses a template library or its code
+// names the folder. Other folders stay out, since many handlers may share one project folder.
+func (f *projectFiles) takeUsualFolders(code *loader) {
+	reads := slices.ContainsFunc([]string{"django", "jinja2", "mako", "babel"}, code.contains)
 	for _, name := range usualFolders {
-		if reads || b.mentions(name) {
-			b.takeFolder(name)
+		if reads || code.authored.mentions(name) {
+			f.takeFolder(name)
 		}
 	}
 }
 
-func (b *builder) contains(module string) bool {
-	return slices.ContainsFunc(b.modules, func(m guest.PythonModule) bool { return m.Name == module })
-}
+// authorSources holds the text of the author's own Python files.
+type authorSources [][]byte
 
-// mentions reports whether the author's source seems to have a path with this part.
-func (b *builder) mentions(name string) bool {
-	for _, source := range b.own {
+// mentions reports whether one of the sources seems to contain a path with this file or folder name.
+func (sources authorSources) mentions(name string) bool {
+	for _, source := range sources {
 		parts := bytes.Split(source, []byte(name))
 		for i, after := range parts[1:] {
 			if aroundPath(parts[i], after) {
@@ -126,56 +150,61 @@ func (b *builder) mentions(name string) bool {
 	return false
 }
 
-// aroundPath reports whether what stands between two pieces of source is a string or a part of a path, and no key of a dict.
+// aroundPath takes the source before and after a name. It reports whether the name is a whole string or a whole part of a
+// path, and is not used as the key of a dict.
 func aroundPath(before, after []byte) bool {
 	const bounds = `"'/`
-	code, rest := bytes.TrimRight(before, bounds), bytes.TrimLeft(after, bounds)
+	code := bytes.TrimRight(before, bounds)
+	rest := bytes.TrimLeft(after, bounds)
 	return len(code) < len(before) && len(rest) < len(after) && !keyUse.Match(code[max(0, len(code)-5):]) &&
 		!bytes.HasPrefix(rest, []byte(":"))
 }
 
 var keyUse = regexp.MustCompile(`([\w)\]]\[|\.get\()$`)
 
-// reportLeftOut names what lies beside the code and stays out, if the code may miss it. Many libraries take a missing
-// file for an empty one.
-func (b *builder) reportLeftOut() error {
-	entries, err := os.ReadDir(b.dir)
+// reportLeftOut tells the author about files and folders beside the script that are not in the module, if they hold secrets
+// or the code names them. The warning matters because many libraries silently treat a missing file as empty.
+func (f *projectFiles) reportLeftOut(modules []guest.PythonModule, authored authorSources) error {
+	entries, err := os.ReadDir(f.path.dir)
 	if err != nil {
 		return err
 	}
 	have := map[string]bool{}
-	for _, m := range b.modules {
+	for _, m := range modules {
 		top, _, _ := strings.Cut(m.File, "/")
 		have[top] = true
 	}
 	for _, entry := range entries {
-		switch name := entry.Name(); {
+		name := entry.Name()
+		switch {
 		case have[name]:
 		case !entry.IsDir() && secretName(name):
-			b.reportSecret(name)
-		case b.mentions(name):
-			b.obstacle("the code names "+name+", which is not in the module",
-				"if the handler reads it, add "+hint.Command("--include", filepath.Join(b.dir, name)).String())
+			f.reportSecret(name)
+		case authored.mentions(name):
+			f.notices.obstacle("the code names "+name+", which is not in the module",
+				"if the handler reads it, add "+hint.Command("--include", filepath.Join(f.path.dir, name)).String())
 		}
 	}
 	return nil
 }
 
-// collector reads files and folders. It follows links.
+// collector reads files and folders into memory, up to a total size. It follows links.
 type collector struct {
-	skip      []string // folders of installed packages
+	skip      []string // the folders with installed packages, which the collector leaves out
 	max, size int64
 	files     []guest.PythonModule
 }
 
-// add reads a file or folder, which gets this place in the module. above are the folders that lead to it.
+// add reads a file or folder. place is its path in the module. above lists the folders that lead to it, so that add can
+// detect a cycle of links.
 func (c *collector) add(file, place string, above []fs.FileInfo) error {
 	info, err := os.Stat(file)
 	switch {
 	case err != nil:
 		return err
 	case info.Mode().IsRegular():
-		if c.size += info.Size(); c.size > c.max {
+		c.size += info.Size()
+		if c.size > c.max {
 			return fmt.Errorf("it has more than %d MiB", c.max>>20)
 		}
 		data, err := os.ReadFile(file)
@@ -183,7 +212,7 @@ func (c *collector) add(file, place string, above []fs.FileInfo) error {
 		return err
 	case !info.IsDir(), slices.ContainsFunc(above, func(a fs.FileInfo) bool { return os.SameFile(a, info) }):
 		return nil
-	case len(above) > 0 && c.ofTools(file, info):
+	case len(above) > 0 && c.belongsToTool(file, info):
 		return nil
 	}
 	entries, err := os.ReadDir(file)
@@ -192,7 +221,7 @@ func (c *collector) add(file, place string, above []fs.FileInfo) error {
 	}
 	for _, entry := range entries {
 		name := entry.Name()
-		if path.Ext(name) == ".wasm" || strings.HasPrefix(name, ".#") { // an earlier build, or an editor's lock
+		if path.Ext(name) == ".wasm" || strings.HasPrefix(name, ".#") { // the output of an earlier build, or an editor's lock file
 			continue
 		}
 		if err := c.add(filepath.Join(file, name), path.Join(place, name), append(above, info)); err != nil {
@@ -202,10 +231,10 @@ func (c *collector) add(file, place string, above []fs.FileInfo) error {
 	return nil
 }
 
-// ofTools reports whether a folder belongs to Git, pip or the like.
-func (c *collector) ofTools(folder string, info fs.FileInfo) bool {
+// belongsToTool reports whether a folder is hidden, or was made by a tool such as pip, npm or Python itself.
+func (c *collector) belongsToTool(folder string, info fs.FileInfo) bool {
 	name := filepath.Base(folder)
-	if name[0] == '.' || name == "__pycache__" || name == "node_modules" || len(within(folder, "pyvenv.cfg")) > 0 {
+	if name[0] == '.' || name == "__pycache__" || name == "node_modules" || len(glob(folder, "pyvenv.cfg")) > 0 {
 		return true
 	}
 	return slices.ContainsFunc(c.skip, func(packages string) bool {

@@ -2,6 +2,7 @@ package python
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -11,22 +12,24 @@ import (
 	"github.com/guesthand/guesthand/abi/guest"
 )
 
-// accelerated has common packages that do as well without their machine code, or that others only try. The build does
-// not warn of them.
+// accelerated lists common packages whose machine code is optional, or that other packages import only if they are
+// available. The build does not warn about their machine code.
 var accelerated = strings.Fields(`
 	_cffi_backend aiohttp bson charset_normalizer fontTools frozenlist greenlet hiredis markupsafe msgpack multidict
 	pendulum propcache psycopg_binary pymongo simplejson sqlalchemy tomli tornado websockets wrapt yaml yarl`)
 
-// noteForeign warns of all installed packages with machine code that cannot run, and tells _foreign.py of them.
-func (b *builder) noteForeign() error {
+// noteForeign warns about the installed packages whose machine code cannot run in WebAssembly. It also adds the module
+// _machine_code, from which the SDK's _foreign.py learns these packages and their alternatives.
+func (l *loader) noteForeign(ctx context.Context) error {
 	advice := map[string]string{}
-	for _, m := range b.modules {
-		if name := topLevel(m.Name); m.Binary && m.Code == nil && b.others[name] {
+	for _, m := range l.modules {
+		name := topLevel(m.Name)
+		if m.Binary && m.Code == nil && l.graph.installed[name] {
 			advice[name] = ""
 		}
 	}
-	for name := range b.others {
-		for _, c := range b.declared.For(name) {
+	for name := range l.graph.installed {
+		for _, c := range l.graph.declared.For(name) {
 			if c.Instead != "" {
 				advice[name] = c.Instead
 			}
@@ -35,29 +38,29 @@ func (b *builder) noteForeign() error {
 	if len(advice) == 0 {
 		return nil
 	}
-	b.warnOfForeign(advice)
-	values, err := json.Marshal([]any{advice, slices.Sorted(maps.Keys(b.others))}) // Python reads that too
+	l.warnOfForeign(advice)
+	values, err := json.Marshal([]any{advice, slices.Sorted(maps.Keys(l.graph.installed))}) // this JSON is also valid Python
 	if err != nil {
 		return err
 	}
-	return b.add("", guest.PythonModule{Name: "_machine_code", File: "/_machine_code.py",
+	return l.add(ctx, "", guest.PythonModule{Name: "_machine_code", File: "/_machine_code.py",
 		Source: fmt.Appendf(nil, "advice, installed = %s\n", values)})
 }
 
-func (b *builder) warnOfForeign(advice map[string]string) {
+func (l *loader) warnOfForeign(advice map[string]string) {
 	var list []string
 	for _, name := range slices.Sorted(maps.Keys(advice)) {
 		if slices.Contains(accelerated, name) {
 			continue
 		}
-		text := "imported by " + cmp.Or(b.importer[name], "its name")
+		text := "imported by " + cmp.Or(l.graph.firstImporter[name], "its name")
 		if advice[name] != "" {
 			text += "; use " + advice[name]
 		}
 		list = append(list, name+" ("+text+")")
 	}
 	if list != nil {
-		b.obstacle("these packages have machine code that a handler cannot run: "+strings.Join(list, ", "),
+		l.notices.obstacle("these packages have machine code that a handler cannot run: "+strings.Join(list, ", "),
 			"they can be imported, so replace only the ones that a job uses and that have no way in pure Python")
 	}
 }

@@ -8,9 +8,9 @@ import (
 
 var lambdaHandler = regexp.MustCompile(`(?m)^(def |from .* import .*\b)?lambda_handler\b|^def handler\(\s*\w*event`)
 
-// IsForLambda reports whether a script defines a handler under one of Lambda's usual names. Its top level needs Lambda's
-// variables, so the answer cannot wait until that has run.
-func IsForLambda(file string) (bool, error) {
+// isForLambda reports whether a script defines a handler under one of the usual names for AWS Lambda. The script's top level
+// may need Lambda's environment variables, so the build must decide from the text, before the script runs.
+func isForLambda(file string) (bool, error) {
 	source, err := bounded.Text.Read(file)
-	return lambdaHandler.Match(prose.ReplaceAll(source, nil)), err
+	return lambdaHandler.Match(commentOrString.ReplaceAll(source, nil)), err
 }

@@ -2,18 +2,16 @@ package python
 
 import (
 	"bytes"
-	"maps"
 	"os"
 	"path"
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strings"
 
 	"github.com/guesthand/guesthand/abi/guest"
 )
 
-// This file finds the code that a project loads without naming it in an import.
+// This file finds the code that a project loads without an import statement.
 
 var (
 	pathChange = regexp.MustCompile(`(?m)^[^#\n]*(?:sys\.path\.(?:insert|append)|addsitedir)\(.*`)
@@ -21,16 +19,17 @@ var (
 	sourceFile = regexp.MustCompile(`([\w*-]+\.py)["']`)
 )
 
-// addedToPath returns the project's folders that a source file adds to sys.path, as many do with a folder of apps.
-func (b *builder) addedToPath(source []byte) (names []string) {
+// addedToPath returns the names of the project's folders that a source file adds to sys.path. Many Django projects add a
+// folder of apps in that way.
+func (p *searchPath) addedToPath(source []byte) (names []string) {
 	if !bytes.Contains(source, []byte("sys.path.")) && !bytes.Contains(source, []byte("addsitedir")) {
 		return nil
 	}
 	for _, line := range pathChange.FindAll(source, -1) {
 		for _, match := range firstPart.FindAllSubmatch(line, -1) {
-			folder := filepath.Join(b.dir, string(match[1]))
+			folder := filepath.Join(p.dir, string(match[1]))
 			info, err := os.Stat(folder)
-			if err == nil && info.IsDir() && !(&collector{skip: b.packages}).ofTools(folder, info) {
+			if err == nil && info.IsDir() && !(&collector{skip: p.packages}).belongsToTool(folder, info) {
 				names = append(names, string(match[1]))
 			}
 		}
@@ -38,41 +37,31 @@ func (b *builder) addedToPath(source []byte) (names []string) {
 	return names
 }
 
-// namedInConfig returns the modules that variables such as DJANGO_SETTINGS_MODULE name.
-func (b *builder) namedInConfig() (names []string) {
-	for _, key := range slices.Sorted(maps.Keys(b.values)) {
-		if strings.HasSuffix(key, "_MODULE") {
-			names = append(names, b.namedModules(quotedModule, []byte(`"`+b.values[key]+`"`))...)
-		}
-	}
-	return names
-}
-
-// keepNamedSources lets the handler read the author's modules that a string names as files. Settings often run their
-// parts with exec.
-func (b *builder) keepNamedSources() {
+// keepNamedSources adds the author's modules as plain files too, if a string in the code names them with their extension
+// .py. Settings modules often read such files and run them with exec.
+func (l *loader) keepNamedSources() {
 	var patterns []string
-	for _, source := range b.own {
+	for _, source := range l.authored {
 		if bytes.Contains(source, []byte(`.py"`)) || bytes.Contains(source, []byte(`.py'`)) {
 			for _, match := range sourceFile.FindAllSubmatch(source, -1) {
 				patterns = append(patterns, string(match[1]))
 			}
 		}
 	}
-	for _, m := range b.ownModules() {
+	for _, m := range l.ownModules() {
 		names := func(pattern string) bool {
 			matches, _ := path.Match(pattern, path.Base(m.File)) // the pattern is valid
 			return matches
 		}
 		if slices.ContainsFunc(patterns, names) {
-			b.modules = append(b.modules, guest.PythonModule{File: m.File, Source: m.Source})
+			l.modules = append(l.modules, guest.PythonModule{File: m.File, Source: m.Source})
 		}
 	}
 }
 
-func (b *builder) ownModules() (own []guest.PythonModule) {
-	for _, m := range b.modules {
-		if m.Name != "" && m.Source != nil && !m.Binary && !path.IsAbs(m.File) && !b.others[topLevel(m.Name)] {
+func (l *loader) ownModules() (own []guest.PythonModule) {
+	for _, m := range l.modules {
+		if m.Name != "" && m.Source != nil && !m.Binary && !path.IsAbs(m.File) && !l.graph.installed[topLevel(m.Name)] {
 			own = append(own, m)
 		}
 	}

@@ -6,23 +6,24 @@ import (
 	"github.com/guesthand/guesthand/abi/guest"
 )
 
-// replaceable has the standard modules that the first release lacked. Handlers have their own files of these names.
+// replaceable lists the standard modules that the first release of guesthand lacked. Handlers may have their own files with
+// these names, and those files keep their precedence.
 var replaceable = strings.Fields(`
 	bdb bz2 cProfile cmd code codeop compileall dbm doctest ftplib getpass imaplib lzma mailbox modulefinder
 	multiprocessing nturl2path pdb pickletools poplib profile pstats pty py_compile pyclbr pydoc pydoc_data
 	rlcompleter smtplib socketserver sqlite3 symtable tabnanny this timeit trace tracemalloc tty unittest venv
 	webbrowser wsgiref xmlrpc zipapp`)
 
-// useLibrary notes what Python itself has, so that the build does not look for it.
-func (b *builder) useLibrary() (err error) {
-	b.known, err = guest.PythonLibrary()
+// standardModules returns the names of the standard modules that a build need not look for on the search path.
+func standardModules(path *searchPath) (map[string]bool, error) {
+	names, err := guest.PythonLibrary()
 	for _, name := range replaceable {
-		if b.hasModule(name) || name == "sqlite3" { // find must see that one
-			delete(b.known, name)
+		if path.hasModule(name) || name == "sqlite3" { // the loader must see an import of sqlite3, to add its part in C
+			delete(names, name)
 		}
 	}
-	return err
+	return names, err
 }
 
-// sqlite asks guest.Python for the part of sqlite3 that is in C.
+// sqlite is a placeholder module that makes guest.Python link the part of sqlite3 that is written in C.
 var sqlite = guest.PythonModule{Name: "_sqlite3", File: "_sqlite3.so", Binary: true}

@@ -4,7 +4,14 @@ import (
 	"os"
 	"testing"
 
+	"github.com/guesthand/guesthand/host/internal/build/buildtest"
 	"github.com/guesthand/guesthand/host/loopbacktest"
 )
 
 func TestMain(m *testing.M) { os.Exit(loopbacktest.Confine(m).Run()) }
+
+func newWorkshop(t testing.TB) *buildtest.Workshop { return buildtest.New(t, Language) }
+
+type tree = buildtest.Tree
+
+var message = buildtest.Message

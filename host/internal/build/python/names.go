@@ -2,13 +2,14 @@ package python
 
 import (
 	"bytes"
-	"io/fs"
-	"os"
-	"path/filepath"
+	"maps"
 	"regexp"
+	"slices"
+	"strings"
 )
 
-// moduleName matches a string that could name a module or something in it. It captures the first part and the second.
+// moduleName matches a string that could be the dotted name of a module or of a module's member. It captures the first two
+// parts of the name.
 const moduleName = `["']([A-Za-z_]\w*)(?:\.(\w+))?(?:[.:]\w+)*["']`
 
 var (
@@ -16,54 +17,34 @@ var (
 	importCall   = regexp.MustCompile(`(?:__import__|import_module)\(\s*` + moduleName)
 )
 
-// calledImports returns what a source file imports by calling a function, as SQLAlchemy does with its drivers.
-func (b *builder) calledImports(source []byte) []string {
+// calledImports returns the modules that a source file imports by calling __import__ or import_module, as SQLAlchemy does
+// with its database drivers.
+func (g *importGraph) calledImports(source []byte) []string {
 	if !bytes.Contains(source, []byte("__import__(")) && !bytes.Contains(source, []byte("import_module(")) {
-		return nil // the pattern is slow
+		return nil // this check avoids the slow regular expression for most files
 	}
-	return b.namedModules(importCall, source)
+	return g.namedModules(importCall, source)
 }
 
-// namedInStrings returns what any string in the author's files names, if Django or Celery is in use. They import their
-// settings, their apps and much else by such names. It looks at each file once.
-func (b *builder) namedInStrings() (names []string) {
-	for ; b.byName && b.searched < len(b.own); b.searched++ {
-		names = append(names, b.namedModules(quotedModule, b.own[b.searched])...)
-		names = append(names, b.addedToPath(b.own[b.searched])...)
-	}
-	return names
-}
-
-// namedModules returns the names that a pattern captures and that are modules or packages.
-func (b *builder) namedModules(pattern *regexp.Regexp, source []byte) (names []string) {
+// namedModules returns the names that a pattern captures in a source, if they name modules or packages that the loader has
+// not looked up yet.
+func (g *importGraph) namedModules(pattern *regexp.Regexp, source []byte) (names []string) {
 	for _, match := range pattern.FindAllSubmatch(source, -1) {
-		name, member := string(match[1]), string(match[2])
-		if !b.known[name] && (name == "sqlite3" || b.hasModule(name) || b.hasApp(name, member)) {
+		name := string(match[1])
+		member := string(match[2])
+		if !g.known[name] && (name == "sqlite3" || g.path.hasModule(name) || g.path.hasApp(name, member)) {
 			names = append(names, name)
 		}
 	}
 	return names
 }
 
-// hasApp reports whether a folder of the project is a package although it lacks __init__.py.
-func (b *builder) hasApp(name, member string) bool {
-	for _, file := range []string{member + ".py", member + "/__init__.py", member + "/tasks.py", "tasks/__init__.py", "apps.py", "models.py"} {
-		if _, err := os.Stat(filepath.Join(b.dir, name, file)); err == nil {
-			return true
+// namedInConfig returns the modules that variables such as DJANGO_SETTINGS_MODULE name.
+func (g *importGraph) namedInConfig(values map[string]string) (names []string) {
+	for _, key := range slices.Sorted(maps.Keys(values)) {
+		if strings.HasSuffix(key, "_MODULE") {
+			names = append(names, g.namedModules(quotedModule, []byte(`"`+values[key]+`"`))...)
 		}
 	}
-	return false
-}
-
-// hasModule reports whether there is a module or a regular package of this name. Any other folder may have the name
-// of a string by chance.
-func (b *builder) hasModule(name string) bool {
-	for _, folder := range append([]string{b.dir}, b.packages...) {
-		for _, file := range []string{name + ".py", name + "/__init__.py"} {
-			if _, err := fs.Stat(os.DirFS(folder), file); err == nil {
-				return true
-			}
-		}
-	}
-	return false
+	return names
 }

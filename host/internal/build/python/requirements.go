@@ -7,11 +7,11 @@ import (
 	"strings"
 )
 
-// requirement is a line Requires-Dist of a distribution.
+// requirement is one Requires-Dist line in a distribution's metadata.
 type requirement struct {
-	name     string // normalized
-	versions string // ">=1.2,<2"; "": any
-	marker   string // its condition, or ""
+	name     string // in the normalized form of PEP 503
+	versions string // the allowed versions, such as ">=1.2,<2"; "" allows all
+	marker   string // the condition under which the requirement applies, or ""
 }
 
 var (
@@ -21,7 +21,7 @@ var (
 	releasePart   = regexp.MustCompile(`^\d+(\.\d+)*`)
 )
 
-// readMetadata takes the headers of the file METADATA.
+// readMetadata sets the name, the version and the requirements from the headers of the file METADATA.
 func (d *distribution) readMetadata(text string) {
 	field := func(name string) string {
 		_, rest, _ := strings.Cut("\n"+text, "\n"+name+": ")
@@ -39,7 +39,8 @@ func normalized(name string) string {
 	return strings.ToLower(nameSeparator.ReplaceAllString(name, "-"))
 }
 
-// allows follows PEP 440, but takes a pre-release or post-release for its release.
+// allows reports whether a version meets the requirement. It follows PEP 440, but treats a pre-release or post-release like
+// the release itself.
 func (r requirement) allows(version string) bool {
 	have := release(version)
 	for _, clause := range versionClause.FindAllStringSubmatch(r.versions, -1) {
@@ -70,7 +71,7 @@ func release(version string) (numbers []int) {
 	return numbers
 }
 
-// compareReleases compares so many numbers. Missing ones count as zero.
+// compareReleases compares the first parts numbers of two versions. A missing number counts as zero.
 func compareReleases(a, b []int, parts int) int {
 	zeros := make([]int, parts)
 	return slices.Compare(slices.Concat(a, zeros)[:parts], slices.Concat(b, zeros)[:parts])

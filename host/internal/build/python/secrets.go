@@ -10,7 +10,7 @@ import (
 	"github.com/guesthand/guesthand/abi/guest"
 )
 
-// A module is copied to every host and into registries, so the project's secrets stay out of it.
+// A module is copied to every host and into registries, so this file keeps the project's secrets out of the module.
 
 var (
 	envFile    = regexp.MustCompile(`(?i)^\.env(rc|[._-].*)?$|\.env$`)
@@ -25,46 +25,42 @@ func secretName(name string) bool {
 }
 
 // secret reports whether one of the project's data files seems to hold secrets.
-func (b *builder) secret(m guest.PythonModule) bool {
-	if m.Name != "" || path.IsAbs(m.File) { // code, or a file of an installed package
+func (f *projectFiles) secret(m guest.PythonModule) bool {
+	if m.Name != "" || path.IsAbs(m.File) { // Python code, or a file of an installed package
 		return false
 	}
-	if target, err := filepath.EvalSymlinks(filepath.Join(b.dir, m.File)); err == nil && secretName(filepath.Base(target)) {
+	if target, err := filepath.EvalSymlinks(filepath.Join(f.path.dir, m.File)); err == nil && secretName(filepath.Base(target)) {
 		return true
 	}
 	ofHost := m.File == "config.toml" && bytes.Contains(m.Source, []byte("brokers"))
 	return ofHost || secretName(path.Base(m.File)) || privateKey.Match(m.Source)
 }
 
-// removeSecrets keeps only those that --include names one by one, and keys of a package whose code names them.
-func (b *builder) removeSecrets() {
+// removeSecrets removes the files that seem to hold secrets from the gathered data files and from modules, and returns the
+// remaining modules. A file stays, with a warning, if --include names that very file, or if it is a key inside one of the
+// author's packages and the code names it.
+func (f *projectFiles) removeSecrets(modules []guest.PythonModule, authored authorSources) []guest.PythonModule {
 	remove := func(m guest.PythonModule, inPackage bool) bool {
-		if !b.secret(m) {
+		if !f.secret(m) {
 			return false
 		}
 		name := path.Base(m.File)
-		if slices.Contains(b.named, m.File) || (inPackage && !envFile.MatchString(name) && b.mentions(name)) {
-			b.warnOnce(m.File + " seems to hold secrets, and whoever gets the module can read them; use the handler's secrets instead")
+		if slices.Contains(f.named, m.File) || (inPackage && !envFile.MatchString(name) && authored.mentions(name)) {
+			f.notices.warnOnce(m.File + " seems to hold secrets, and whoever gets the module can read them; use the handler's secrets instead")
 			return false
 		}
-		b.reportSecret(m.File)
+		f.reportSecret(m.File)
 		return true
 	}
-	b.modules = slices.DeleteFunc(b.modules, func(m guest.PythonModule) bool { return remove(m, true) })
-	b.files = slices.DeleteFunc(b.files, func(m guest.PythonModule) bool {
+	modules = slices.DeleteFunc(modules, func(m guest.PythonModule) bool { return remove(m, true) })
+	f.files = slices.DeleteFunc(f.files, func(m guest.PythonModule) bool {
 		inPackage := func(kept guest.PythonModule) bool { return kept.File == m.File }
-		return b.secret(m) && (slices.ContainsFunc(b.modules, inPackage) || remove(m, false))
+		return f.secret(m) && (slices.ContainsFunc(modules, inPackage) || remove(m, false))
 	})
+	return modules
 }
 
-func (b *builder) reportSecret(file string) {
-	b.obstacle(file+" stays out of the module, because it may hold secrets",
+func (f *projectFiles) reportSecret(file string) {
+	f.notices.obstacle(file+" stays out of the module, because it may hold secrets",
 		"give the handler its values as config and secrets in config.toml")
-}
-
-func (b *builder) warnOnce(text string) {
-	if !slices.Contains(b.warned, text) {
-		b.warned = append(b.warned, text)
-		b.log.Warn(text)
-	}
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/build/report"
 )
 
-// This file turns a survey into a configuration to start from.
+// This file turns the result of a dry run into a configuration to start from.
 
 var (
 	bareKey        = regexp.MustCompile(`^[\w-]+$`)
@@ -22,10 +22,10 @@ var (
 
 var brokerURLs = map[string]string{"rabbitmq": "amqp://127.0.0.1:5672", "redis": "redis://127.0.0.1:6379/0"}
 
-// queueKeys has each driver's key for the name of a queue on its broker.
+// queueKeys has, for each driver, the configuration key that sets a queue's name on the broker.
 var queueKeys = map[string]string{"rabbitmq": "queue", "redis": "list"}
 
-func (f *surveyed) suggest(r *report.Report, cfg engine.Config) {
+func (f *dryRunResult) suggest(r *report.Report, cfg engine.Config) {
 	if len(f.Jobs) > 0 {
 		f.suggestQueues(r)
 		f.suggestDatabase(r, cfg)
@@ -36,7 +36,7 @@ func (f *surveyed) suggest(r *report.Report, cfg engine.Config) {
 	}
 }
 
-func (f *surveyed) suggestQueues(r *report.Report) {
+func (f *dryRunResult) suggestQueues(r *report.Report) {
 	broker := "rabbitmq"
 	switch {
 	case isRedis(f.Broker):
@@ -46,7 +46,7 @@ func (f *surveyed) suggestQueues(r *report.Report) {
 			Remedy: "let the producers use RabbitMQ or Redis"})
 	}
 	r.Suggest("brokers."+broker, fmt.Sprintf("driver = %q", broker), fmt.Sprintf("url = %q # as in broker_url", brokerURLs[broker]))
-	if isRedis(f.Backend) { // it is often another database of the broker's server
+	if isRedis(f.Backend) { // the backend is often another database on the broker's server
 		r.Suggest("brokers.results", `driver = "redis"`, `url = "redis://127.0.0.1:6379/NUMBER" # as in result_backend`)
 	}
 	queues := slices.Clone(f.Queues)
@@ -56,7 +56,7 @@ func (f *surveyed) suggestQueues(r *report.Report) {
 	slices.Sort(queues)
 	var names []string
 	for _, queue := range slices.Compact(queues) {
-		name := notInQueueName.ReplaceAllString(strings.ToLower(queue), "-") // as in _celery/sending.py
+		name := notInQueueName.ReplaceAllString(strings.ToLower(queue), "-") // _celery/sending.py converts names in the same way
 		names = append(names, name)
 		table := "queues." + name
 		r.Suggest(table, fmt.Sprintf("broker = %q", broker), `format = "celery"`, `handler = "$JOB"`)
@@ -72,8 +72,9 @@ func (f *surveyed) suggestQueues(r *report.Report) {
 
 func isRedis(scheme string) bool { return strings.HasPrefix(scheme, "redis") || scheme == "sentinel" }
 
-// suggestDatabase names it after the host in the settings if it can, so that they stay as they are.
-func (f *surveyed) suggestDatabase(r *report.Report, cfg engine.Config) {
+// suggestDatabase suggests the handler's database. If possible, the database gets the name of the host in Django's settings,
+// so that the settings need no change.
+func (f *dryRunResult) suggestDatabase(r *report.Report, cfg engine.Config) {
 	if len(f.Databases) == 0 {
 		return
 	}
@@ -92,7 +93,7 @@ func (f *surveyed) suggestDatabase(r *report.Report, cfg engine.Config) {
 	}
 }
 
-func (f *surveyed) suggestGrants(r *report.Report, cfg engine.Config) {
+func (f *dryRunResult) suggestGrants(r *report.Report, cfg engine.Config) {
 	if len(f.Servers) > 0 {
 		r.Suggest(report.Handler, "tcp = { allow = "+tomlList(f.Servers)+", allow_private = [] } # add their networks")
 	}
@@ -113,7 +114,7 @@ func (f *surveyed) suggestGrants(r *report.Report, cfg engine.Config) {
 	}
 }
 
-func (f *surveyed) suggestVariables(r *report.Report) {
+func (f *dryRunResult) suggestVariables(r *report.Report) {
 	for _, name := range f.Required {
 		if secretVariable.MatchString(name) {
 			r.Suggest(report.Handler, "secrets_at_start = true")

@@ -3,7 +3,6 @@
 package report
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,7 +10,8 @@ import (
 	"github.com/guesthand/guesthand/host/internal/build/limits"
 )
 
-// Report holds the jobs and obstacles of one build. Its methods ignore repeated entries. They are not safe for concurrent use.
+// Report holds what one build has found. The zero value is an empty report. The methods ignore repeated entries, and are not
+// safe for concurrent use.
 type Report struct {
 	Jobs      []Job      `json:"jobs,omitempty"`
 	Obstacles []Obstacle `json:"obstacles,omitempty"`
@@ -24,19 +24,19 @@ type Report struct {
 type Job struct {
 	Name  string `json:"name"`
 	Queue string `json:"queue,omitempty"`
-	Where string `json:"where,omitempty"` // FILE or FILE:LINE
+	Where string `json:"where,omitempty"` // where the job is defined, as FILE or FILE:LINE
 }
 
 // Obstacle is something in the project that does not work in a handler.
 type Obstacle struct {
 	What   string   `json:"what"`
 	Remedy string   `json:"remedy"`
-	Where  string   `json:"where,omitempty"` // FILE:LINE, or a package
-	Jobs   []string `json:"jobs,omitempty"`  // the jobs that it affects, if they are known
-	Fatal  bool     `json:"fatal,omitempty"` // the build fails
+	Where  string   `json:"where,omitempty"` // where the obstacle is: FILE:LINE, or a package's name
+	Jobs   []string `json:"jobs,omitempty"`  // the jobs that the obstacle affects, if they are known
+	Fatal  bool     `json:"fatal,omitempty"` // whether the obstacle makes the build fail
 }
 
-// Handler stands for the table of the handler that is being built.
+// Handler is a placeholder for the name of the handler's own table. Config replaces it with the real name.
 const Handler = "handlers.JOB"
 
 type table struct {
@@ -44,26 +44,11 @@ type table struct {
 	lines []string
 }
 
-type key struct{}
-
-// With returns a context that has a new report.
-func With(ctx context.Context) (context.Context, *Report) {
-	r := &Report{}
-	return context.WithValue(ctx, key{}, r), r
-}
-
-// From returns the context's report. Without one, it returns a report that is never printed.
-func From(ctx context.Context) *Report {
-	if r, ok := ctx.Value(key{}).(*Report); ok {
-		return r
-	}
-	return &Report{}
-}
-
-// AddJob notes a job.
+// AddJob adds a job, unless the report has the same job already.
 func (r *Report) AddJob(j Job) { r.Jobs = add(r.Jobs, j) }
 
-// AddObstacle notes an obstacle. If the report has it already, it only adds the jobs.
+// AddObstacle adds an obstacle. If the report has an obstacle with the same text and place, AddObstacle merges the affected
+// jobs and the flag Fatal into that obstacle.
 func (r *Report) AddObstacle(o Obstacle) {
 	i := slices.IndexFunc(r.Obstacles, func(old Obstacle) bool { return old.What == o.What && old.Where == o.Where })
 	if i < 0 {
@@ -76,9 +61,20 @@ func (r *Report) AddObstacle(o Obstacle) {
 	old.Fatal = old.Fatal || o.Fatal
 }
 
-// Suggest adds lines of TOML to a table of the configuration, such as "queues.mail" or Handler. "" is the top level.
-// In a line, "$JOB" with its quotes stands for the handler's name.
+// Suggest adds lines of TOML to a table of the suggested configuration, such as "queues.mail" or Handler. The name "" means
+// the top level of the file. In a line, "$JOB" with its quotes stands for the handler's name.
 func (r *Report) Suggest(name string, lines ...string) { r.tables = extend(r.tables, name, lines) }
+
+// Merge adds the jobs, the obstacles and the suggested configuration of another report.
+func (r *Report) Merge(other Report) {
+	r.Jobs = add(r.Jobs, other.Jobs...)
+	for _, o := range other.Obstacles {
+		r.AddObstacle(o)
+	}
+	for _, t := range other.tables {
+		r.Suggest(t.name, t.lines...)
+	}
+}
 
 // SetLimits notes the limits that the handler must raise, as lines of TOML.
 func (r *Report) SetLimits(lines []string) { r.limits = lines }
@@ -93,9 +89,10 @@ func (r *Report) Err() error {
 	return nil
 }
 
-// Config returns the configuration for a handler of this name, or "". A measured limit replaces a suggested one.
+// Config returns the suggested configuration as TOML, or "" if there is nothing to suggest. handler is the handler's name.
+// If SetLimits and Suggest have set the same key, the value from SetLimits wins.
 func (r *Report) Config(handler string) string {
-	tables := []table{{}} // the top level comes first
+	tables := []table{{}} // TOML needs the keys of the top level before all tables
 	if len(r.limits) > 0 {
 		tables = extend(tables, Handler, r.limits)
 	}
@@ -165,7 +162,8 @@ func add[T comparable](list []T, values ...T) []T {
 	return list
 }
 
-// extend adds lines to a table. TOML allows each key once, so the first line of a key stays.
+// extend adds lines to the named table, and creates the table if necessary. TOML allows each key only once, so a line whose
+// key the table has already is dropped.
 func extend(tables []table, name string, lines []string) []table {
 	i := slices.IndexFunc(tables, func(t table) bool { return t.name == name })
 	if i < 0 {

@@ -1,5 +1,5 @@
 """Starts an application for `guesthand build`, and describes it. Such a module never gets a real message. Its one
-result is the JSON that script/python/survey.go reads."""
+result is the JSON that host/internal/build/python/dryrun.go reads."""
 
 import io
 import json
@@ -14,19 +14,23 @@ import _draws
 import _guesthand as host
 import guesthand
 from _null import Null
+from guesthand import _run
 
-from . import lenient, reach, settings
+from . import failure, lenient, reach, settings
 from .found import found, obstacle
 
 
 def start(load: Callable[[], object]) -> Callable[[], int]:
     """Takes the place of the start. `load` runs the top level, and finds the handler."""
     silence()
-    lenient.install()
     request = json.loads(guesthand.section("python.survey") or "")
-    if request["only_folders"]:
+    if request["find"] == "failure":
+        find_failure(load)
+    elif request["find"] == "folders":
+        lenient.install()
         find_folders(request["script"])
     else:
+        lenient.install()
         if not lenient.attempt(lambda: describe(load(), request["with_tasks"])) and _adapters.celery_worker():
             obstacle("", "the start cannot go on after these errors, so the tasks are not known",
                      "correct the errors, and build again")
@@ -39,6 +43,13 @@ def silence() -> None:
     """The real start prints the same lines."""
     host.log = lambda level, text: 0
     sys.stdout = sys.stderr = io.TextIOWrapper(Null(), "utf-8", "replace")
+
+
+def find_failure(load: Callable[[], object]) -> None:
+    try:
+        load()
+    except (Exception, SystemExit) as e:
+        found["failure"] = failure.facts(_run.chain(e))
 
 
 def find_folders(script: str) -> None:

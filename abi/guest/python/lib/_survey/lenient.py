@@ -18,6 +18,7 @@ import guesthand
 from _importer import Importer
 from guesthand import _run, _unfinished
 
+from .failure import facts
 from .found import add, found, obstacle
 
 SKIPPED = "an earlier statement has failed"
@@ -78,7 +79,7 @@ def note(error: BaseException) -> bool:
     where = "".join(f"{file}:{line}" for file, line in own_lines(error)[-1:])
     names = blamed(error, text)
     if not names:
-        obstacle(where, text, "")  # build knows the remedies for errors
+        obstacle(where, text, facts(errors))
     new = [name for name in names if name not in found["required"]]
     for name in new:
         add("required", name)

@@ -13,9 +13,10 @@ from _absent import Absent
 from _bytecode import ATTRIBUTE, CONSTANT, IMPORT, NAME, with_inner, words
 from guesthand._unfinished import is_own
 
+from .found import Remedy
 from .lenient import SKIPPED
 
-Obstacle = tuple[str, str, str]  # where, what, remedy
+Obstacle = tuple[str, str, Remedy]  # where, what, remedy
 
 HTTP = {"aiohttp", "anthropic", "boto3", "httpx", "openai", "requests", "slack_sdk", "stripe", "urllib3"}
 PROCESSES = {f"subprocess.{name}" for name in ("Popen", "call", "check_call", "check_output", "getoutput", "run")} | {
@@ -72,13 +73,13 @@ def replacement(module: str) -> str:
     return advice.get(module.partition(".")[0], "")
 
 
-def missing(module: str) -> tuple[str, str] | None:
+def missing(module: str) -> tuple[str, Remedy] | None:
     """Returns why an import cannot work, and the remedy."""
     package = module.partition(".")[0]
     if package in _library.absent:
         return _library.absent[package], ELSEWHERE
     if package not in sys.modules and package not in sys.stdlib_module_names and not _packages.exists(package):
-        return f"ModuleNotFoundError: No module named '{package}'", ""
+        return f"ModuleNotFoundError: No module named '{package}'", {"missing_module": package}
     if instead := replacement(package):
         return "it has machine code", "use " + instead
     return None
@@ -110,8 +111,8 @@ class Graph:
         loaded = list(words(code))
         local: dict[str, Any] = dict.fromkeys(code.co_varnames)
         for module in late_imports(code, loaded):
-            if lack := missing(module):
-                yield where, f"{code.co_qualname} imports {module}: {lack[0]}", lack[1]
+            if problem := missing(module):
+                yield where, f"{code.co_qualname} imports {module}: {problem[0]}", problem[1]
             for name in code.co_names:  # from module import name
                 if name in local and local[name] is None:
                     local[name] = member(sys.modules.get(module), name)

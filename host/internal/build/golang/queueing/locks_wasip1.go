@@ -13,28 +13,31 @@ import (
 	guesthand "github.com/guesthand/guesthand/abi/guest/go"
 )
 
-// Lock makes a job unique. It is a stored value of the handler, which the job releases when it ends.
+// Lock makes a job unique. A lock is a value in the handler's key-value store, and the job releases the lock when the job
+// ends.
 type Lock struct {
 	Name string
-	TTL  time.Duration // from the time when the job is due
+	TTL  time.Duration // how long the lock lasts, counted from the time when the job is due
 }
 
-// MaxLock bounds a lock for which the library has no time. A message that is cancelled cannot release its lock.
+// MaxLock is the lifetime of a lock for which the library sets none. Every lock needs a lifetime, because a cancelled
+// message cannot release its lock.
 const MaxLock = 24 * time.Hour
 
-// Duplicate is the error for a lock that another job has.
+// Duplicate is the error for a lock that another job holds.
 type Duplicate struct{ Lock, Token string }
 
 func (d *Duplicate) Error() string { return "the job is a duplicate of " + d.Token }
 
-// holder is the value of a lock.
+// holder is the stored value of a lock. It identifies the job that holds the lock.
 type holder struct {
 	Token   string
-	Parent  string `json:",omitempty"` // the message that sends the job when its run ends
+	Parent  string `json:",omitempty"` // the id of the message that sends the job at the end of its run
 	Attempt int    `json:",omitempty"`
 }
 
-// lost reports whether an earlier run of the current message has taken the lock, and may not have sent the job.
+// lost reports whether an earlier run of the current message has taken the lock. That run may have ended without sending the
+// job.
 func (h holder) lost() bool {
 	r := Current
 	return r != nil && h.Parent == r.ID() && h.Attempt != r.Attempt() && !slices.Contains(r.Past.Returned, h.Attempt)
@@ -42,7 +45,7 @@ func (h holder) lost() bool {
 
 func keyOf(lock string) string { return fmt.Sprintf("unique/%x", sha256.Sum256([]byte(lock))) }
 
-// Holder returns the token of the job that has a lock, or "".
+// Holder returns the token of the job that holds a lock, or "" if the lock is free.
 func Holder(lock string) (token string, err error) {
 	value, err := guesthand.KVGet(keyOf(lock))
 	if errors.Is(err, guesthand.ErrAbsent) {
@@ -88,7 +91,8 @@ func (j Job) holder() holder {
 	return holder{Token: j.Token}
 }
 
-// settleLocks gives the locks of a run's follow-ups their full time if these will be sent, and otherwise ends them.
+// settleLocks finishes the locks of the jobs that a run has enqueued. If the host will send those jobs, the locks get their
+// full lifetime. Otherwise the locks are released.
 func (r *Run) settleLocks(sent bool) {
 	for _, job := range r.locked {
 		for _, lock := range job.Locks {
@@ -107,7 +111,7 @@ func (j Job) take(lock Lock) error {
 		return err
 	}
 	ttl := j.lifetime(lock)
-	if j.leavesWithRun() { // a run that is cut off sends nothing, so its locks must end too
+	if j.leavesWithRun() { // an interrupted run sends nothing, so its locks must expire with the run
 		ttl = min(ttl, max(time.Until(Current.Deadline()), time.Second))
 	}
 	created, err := guesthand.KVCreate(keyOf(lock.Name), value, ttl)
@@ -127,10 +131,10 @@ func (j Job) take(lock Lock) error {
 	return guesthand.KVPut(keyOf(lock.Name), value, ttl)
 }
 
-// Release ends a lock after some time, if the job with this token has it.
+// Release lets a lock expire after the given time, if the job with this token holds the lock.
 func Release(lock, token string, after time.Duration) { holder{Token: token}.keep(lock, after) }
 
-// keep sets the time that is left of a lock. A failure must not repeat the job, so it is only logged.
+// keep sets the remaining lifetime of a lock. An error is only logged, because it must not make the job run again.
 func (h holder) keep(lock string, left time.Duration) {
 	current, err := Holder(lock)
 	switch {

@@ -13,9 +13,9 @@ import (
 	guesthand "github.com/guesthand/guesthand/abi/guest/go"
 )
 
-// Server is a started client of River or server of asynq.
+// Server is a River client or an asynq server that the program has started.
 type Server interface {
-	Queues() []string // by the library's names
+	Queues() []string // the queues that the server works on, under the library's names
 	Handles(job string) bool
 	Work(*Run) error
 }
@@ -37,7 +37,8 @@ func init() {
 	go sendInBackground()
 }
 
-// Start runs main until it has started a server. terminate sends SIGTERM, and reports whether the program handles it.
+// Start runs the program's main function until main has started a server. terminate delivers SIGTERM to the program, and
+// reports whether the program handles the signal.
 func Start(main func(), terminate func() bool) {
 	returned := make(chan struct{})
 	go func() {
@@ -63,7 +64,7 @@ func Start(main func(), terminate func() bool) {
 	})
 }
 
-// Add gives a server messages until Remove.
+// Add registers a server, which then gets messages until Remove is called.
 func Add(s Server) {
 	servers = append(servers, s)
 	lastAdd = time.Now()
@@ -73,10 +74,11 @@ func Add(s Server) {
 	}
 }
 
-// nextServer is how long after one server a program may still be starting another.
+// nextServer is the time after the start of one server during which a program may still be starting another server.
 const nextServer = 10 * time.Second
 
-// awaitServer keeps an instance's first messages from failing because the server for their job starts second.
+// awaitServer waits for a server that handles the job. Without the wait, an instance's first messages would fail if the
+// program starts their server second.
 func awaitServer(job string) {
 	for !slices.ContainsFunc(servers, func(s Server) bool { return s.Handles(job) }) {
 		select {
@@ -92,7 +94,8 @@ func Remove(s Server) {
 	servers = slices.DeleteFunc(servers, func(other Server) bool { return other == s })
 }
 
-// serverFor prefers a server with the job and the queue. Without any that has the job, the first one reports that.
+// serverFor chooses the server for a message, and prefers a server that has both the job and the queue. If no server has the
+// job, serverFor returns the first server, which then reports the unknown job.
 func serverFor(queue, job string) Server {
 	best := servers[0]
 	for _, s := range servers {
@@ -117,7 +120,8 @@ func ownName(s Server, queue string) (name string, ok bool) {
 	return queue, false
 }
 
-// Refuse returns an error for something that a handler cannot do. The message fails even if the job ignores the error.
+// Refuse returns an error for something that a handler cannot do. It also tells the host, so the message fails even if the
+// job ignores the error.
 func Refuse(why string) error {
 	_, err := guesthand.Call("run_refused", "fatal", []byte(why), 0)
 	return errors.Join(errors.New(why), err)

@@ -20,29 +20,30 @@ type Run struct {
 	*guesthand.Message
 	OwnQueue string // the library's name for the queue
 	Past     Past
-	locked   []Job // its unique follow-ups
+	locked   []Job // the unique jobs that this run has enqueued
 }
 
-// Job returns the job that the message names. Message.Job is the handler to which the queue has routed it.
+// Job returns the job name that the message carries. In contrast, Message.Job names the handler to which the queue has
+// routed the message.
 func (r *Run) Job() string {
 	return cmp.Or(r.Header("Guesthand-Job"), r.Header("ce-type"), r.Message.Job())
 }
 
-// Past is the message's state.
+// Past is what a message remembers of its earlier attempts. It is stored as the message's state.
 type Past struct {
-	Error    string          `json:",omitempty"` // the latest
+	Error    string          `json:",omitempty"` // the latest attempt's error
 	FailedAt time.Time       `json:",omitzero"`
-	Metadata json.RawMessage `json:",omitempty"` // what a job of River has added
-	Returned []int           `json:",omitempty"` // the latest attempts whose follow-ups have left
+	Metadata json.RawMessage `json:",omitempty"` // the metadata that a River job has added
+	Returned []int           `json:",omitempty"` // the numbers of the latest attempts whose enqueued jobs were sent
 }
 
-// The bounds of Past, which must fit the host's 4 KiB.
+// These limits keep Past within the 4 KiB that the host allows for a message's state.
 const (
 	maxError    = 512
 	maxReturned = 64
 )
 
-// Current is nil between messages.
+// Current is the run in progress. It is nil between messages.
 var Current *Run
 
 //go:wasmexport handle
@@ -54,7 +55,8 @@ func handle(m *guesthand.Message) error {
 	if len(servers) == 0 {
 		log.Fatal("the program has stopped its River client or asynq server") // the host starts another instance
 	}
-	// These jobs expect no refusals, and what they have enqueued stays if they fail.
+	// Jobs of River and asynq do not expect the host to refuse a call, so a refusal must fail the run. And in both
+	// libraries, the jobs that a job has enqueued stay enqueued even if that job fails.
 	for _, notice := range []string{"run_strict", "run_keep_sends"} {
 		if _, err := guesthand.Call(notice, "", nil, 0); err != nil {
 			return err
@@ -62,7 +64,8 @@ func handle(m *guesthand.Message) error {
 	}
 	server := serverFor(m.Queue(), r.Job())
 	r.OwnQueue, _ = ownName(server, m.Queue())
-	if state := m.State(); len(state) > 0 {
+	state := m.State()
+	if len(state) > 0 {
 		if err := json.Unmarshal(state, &r.Past); err != nil {
 			return guesthand.Permanent(fmt.Errorf("the message has the state of another handler: %w", err))
 		}
@@ -70,7 +73,7 @@ func handle(m *guesthand.Message) error {
 	Current = r
 	defer func() { Current = nil }()
 	outcome := server.Work(r)
-	r.settleLocks(outcome == nil || !InTransaction()) // a rollback drops the follow-ups
+	r.settleLocks(outcome == nil || !InTransaction()) // a rollback also drops the enqueued jobs
 	if outcome == nil {
 		return nil
 	}
@@ -90,13 +93,14 @@ func (r *Run) save() error {
 	return r.SetState(state)
 }
 
-// NoteError keeps the beginning of an error for the next attempt.
+// NoteError stores the beginning of an error's text, so that the next attempt can see it.
 func (r *Run) NoteError(text string) {
 	r.Past.Error = strings.ToValidUTF8(text[:min(len(text), maxError)], "")
 	r.Past.FailedAt = time.Now()
 }
 
-// Options decodes what Job.Options had. A message of another producer leaves v as it is.
+// Options decodes into v the options that the sender has set in Job.Options. For a message from another kind of producer, v
+// stays unchanged.
 func (r *Run) Options(v any) error {
 	text := r.Header(optionsHeader)
 	if text == "" {
@@ -108,27 +112,31 @@ func (r *Run) Options(v any) error {
 	return nil
 }
 
-// Attempts returns how often the job may fail. usual applies if the producer has set no limit.
+// Attempts returns how often the job may fail. The argument usual is the default for a producer that has set no limit.
 func (r *Run) Attempts(usual int) int {
 	if own, err := strconv.Atoi(r.Header(attemptsHeader)); err == nil && own > 0 {
 		usual = own
 	}
-	if limit := r.MaxAttempts(); limit > 0 {
+	limit := r.MaxAttempts()
+	if limit > 0 {
 		return min(limit, usual)
 	}
 	return usual
 }
 
-// Context ends shortly before the handler's timeout, so that the job can return before the host ends the instance.
+// Context returns a context that ends shortly before the handler's timeout, so that the job can return before the host ends
+// the instance.
 func (r *Run) Context(parent context.Context) (context.Context, context.CancelFunc) {
 	left := time.Until(r.Deadline())
 	return context.WithTimeout(parent, left-min(left/10, time.Second))
 }
 
-// Until returns a delay for an outcome. The host would replace 0 by its own backoff.
+// Until returns the time until t as the delay of an outcome. The delay is never 0, because the host would replace 0 with its
+// own backoff.
 func Until(t time.Time) time.Duration { return max(time.Until(t), time.Millisecond) }
 
-// InTransaction reports whether there is a message whose writes commit with its outcome.
+// InTransaction reports whether a message is running whose database writes the host commits together with the message's
+// outcome.
 func InTransaction() bool {
 	phase, _ := guesthand.Attribute("worker")
 	return phase == "transaction"

@@ -22,17 +22,17 @@ const (
 type Job struct {
 	Queue, Name string
 	Payload     []byte
-	At          time.Time // zero for now
+	At          time.Time // when the job is due; the zero time means now
 	Attempts    int
 	LowPriority bool
-	Options     any // for Run.Options
+	Options     any // the receiving run decodes this value with Run.Options
 
-	Token  string // differs from that of all other jobs
+	Token  string // a value that no other job has, which identifies the holder of a lock
 	Locks  []Lock
-	AtOnce bool // Send waits for the broker, instead of leaving the message to the end of the run
+	AtOnce bool // whether Send waits for the broker; otherwise the run's end sends the message
 }
 
-// Send makes the job a message. If another job has one of its locks, the error is a *Duplicate.
+// Send sends the job as a message. If another job holds one of this job's locks, the error is a *Duplicate.
 func (j Job) Send() error {
 	taken, err := j.lock()
 	if err == nil {
@@ -83,7 +83,8 @@ func (j Job) send() error {
 
 func isInvalid(err error) bool { return errors.Is(err, guesthand.ErrMalformed) }
 
-// backgroundSends go to a goroutine that belongs to no message. The host sends its messages at once.
+// backgroundSends passes work to a goroutine that belongs to no message. The host sends the messages of that goroutine at
+// once, and not at the end of a run.
 var backgroundSends = make(chan func())
 
 func sendInBackground() {

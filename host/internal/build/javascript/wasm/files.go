@@ -15,20 +15,21 @@ import (
 	"github.com/guesthand/guesthand/host/internal/base/bounded"
 )
 
-// file is a module that the script can read with node:fs or fetch.
+// file describes a .wasm file that the script can read with node:fs or fetch.
 type file struct {
 	Digest string `json:"digest"`
 	Size   int    `json:"size"`
 	Path   string `json:"path"`
-	By     string `json:"by"` // the source that names it
+	By     string `json:"by"` // the source file that names the .wasm file
 }
 
-// named matches a path at the end of a text, also one that is written in parts, as in join("lib", "a.wasm").
+// named matches the path of a .wasm file at the end of a piece of code. The path may be written in parts, as in join("lib",
+// "a.wasm").
 var named = regexp.MustCompile("[\"'`}](?:file://)?((?:[\\w@.+/-]+\", \")*[\\w@.+/-]+\\.wasm)[\"'`]$")
 
 const (
 	maxPath = 300
-	// maxSearched is the number of files among which a module is looked for by its last name.
+	// maxSearched limits how many files search visits while it looks for a base name.
 	maxSearched = 20_000
 )
 
@@ -38,7 +39,8 @@ func (f *Finder) findFiles(s guest.Script) error {
 		end := min(at+len(`.wasm"`), len(s.Code))
 		match := named.FindSubmatch(s.Code[max(0, at-maxPath):end])
 		by := sourceAt(s, at)
-		// esbuild writes the path of an imported file as the name of a method.
+		// A path before an opening parenthesis is no file name in the code: esbuild names the method that wraps an imported
+		// file after that file's path.
 		if match == nil || f.isLeftOut(by) || bytes.HasPrefix(s.Code[end:], []byte("(")) {
 			continue
 		}
@@ -65,7 +67,7 @@ func (f *Finder) addListed(pattern string) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", pattern, err)
 	}
-	names = slices.DeleteFunc(names, func(name string) bool { return !f.MayCarry(name, true) })
+	names = slices.DeleteFunc(names, func(name string) bool { return !f.MayEmbed(name, true) })
 	if len(names) == 0 {
 		return fmt.Errorf("no file in %s matches %s", f.Project, pattern)
 	}
@@ -82,7 +84,8 @@ func (f *Finder) addFile(name, written, by string) error {
 	if err != nil {
 		return err
 	}
-	// A package must not get other files of this machine, and a script must not carry its own last build.
+	// Take only real WebAssembly, so that a package cannot get other files of this machine. Also skip guesthand's script
+	// modules, so that a script does not contain its own previous build.
 	if _, isScript := guest.ScriptOf(wasm); isScript || !bytes.HasPrefix(wasm, []byte("\x00asm")) {
 		return nil
 	}
@@ -92,18 +95,20 @@ func (f *Finder) addFile(name, written, by string) error {
 	}
 	from = filepath.ToSlash(from)
 	digest := f.add(module{wasm: wasm, from: from})
-	carried := file{digest, len(wasm), path.Join("/", from), by}
+	embedded := file{digest, len(wasm), path.Join("/", from), by}
 	written = path.Join("/", written)
-	if len(written) > len(carried.Path) && strings.HasSuffix(filepath.ToSlash(name), written) { // it begins above the project
-		carried.Path = written
+	// The written path begins above the project.
+	if len(written) > len(embedded.Path) && strings.HasSuffix(filepath.ToSlash(name), written) {
+		embedded.Path = written
 	}
-	if !slices.Contains(f.index.Files, carried) {
-		f.index.Files = append(f.index.Files, carried)
+	if !slices.Contains(f.index.Files, embedded) {
+		f.index.Files = append(f.index.Files, embedded)
 	}
 	return nil
 }
 
-// locate returns the files that a source may mean. The code decides only at run time what the path is relative to.
+// locate returns the files that a path in a source file may refer to. The code decides only at run time what the path is
+// relative to, so locate tries the likely folders and then searches for the base name.
 func (f *Finder) locate(written, source string) []string {
 	root := f.PackageOf(source)
 	if root == "" {
@@ -118,14 +123,15 @@ func (f *Finder) locate(written, source string) []string {
 	}
 	for _, dir := range places {
 		name := filepath.Join(dir, written)
-		if info, err := os.Stat(name); err == nil && info.Mode().IsRegular() && f.MayCarry(name, false) {
+		if info, err := os.Stat(name); err == nil && info.Mode().IsRegular() && f.MayEmbed(name, false) {
 			return []string{name}
 		}
 	}
-	return slices.DeleteFunc(search(root, path.Base(written)), func(name string) bool { return !f.MayCarry(name, false) })
+	return slices.DeleteFunc(search(root, path.Base(written)), func(name string) bool { return !f.MayEmbed(name, false) })
 }
 
-// search returns the files with a last name below a folder. It skips other packages, and what it cannot read.
+// search returns the files with the base name last below a folder. It skips hidden folders, other packages, and folders that
+// it cannot read.
 func search(root, last string) (found []string) {
 	seen := 0
 	visit := func(name string, entry fs.DirEntry, err error) error {

@@ -14,7 +14,8 @@ import (
 	"github.com/guesthand/guesthand/host/internal/base/bounded"
 )
 
-// asInstance follows the path of a .wasm file whose exports are imported.
+// asInstance is appended to the path of a .wasm file in an import statement that wants the module's exports and not the
+// module itself.
 const asInstance = "?instance"
 
 var (
@@ -24,8 +25,8 @@ var (
 	metaResolve    = regexp.MustCompile(`import\.meta\.resolve\(\s*["']([^"'\n]+\.wasm)["']\s*\)`)
 )
 
-// Prepare changes how a source refers to .wasm files, so that it works in a bundle. isCode reports whether an offset
-// of a source is outside comments and strings.
+// Prepare rewrites the ways in which a source refers to .wasm files, so that they work in a bundle. isCode reports whether
+// an offset in a source is outside comments and strings.
 func Prepare(source []byte, isCode func(source []byte, at int) bool) []byte {
 	if !bytes.Contains(source, []byte(".wasm")) {
 		return source
@@ -47,7 +48,7 @@ func Prepare(source []byte, isCode func(source []byte, at int) bool) []byte {
 	return source
 }
 
-// Plugin lets a script import .wasm files.
+// Plugin returns the plug-in for esbuild that lets a script import .wasm files.
 func (f *Finder) Plugin() api.Plugin {
 	return api.Plugin{Name: "wasm", Setup: func(build api.PluginBuild) {
 		build.OnLoad(api.OnLoadOptions{Filter: `\.wasm$`, Namespace: "file"}, f.load)
@@ -55,16 +56,16 @@ func (f *Finder) Plugin() api.Plugin {
 	}}
 }
 
-// ticket returns a few bytes in base64 that WebAssembly.Module takes for a module. It is only for code that does
-// nothing else with them.
-func (f *Finder) ticket(wasm []byte) string {
-	ticket := []byte(rewrite.Header + digestOf(wasm))
-	f.tickets.Store(digestOf(ticket), wasm)
-	return base64.StdEncoding.EncodeToString(ticket)
+// stub returns a few bytes in base64 that stand for a module when they are passed to WebAssembly.Module. A stub keeps the
+// module's real bytes out of the script. It works only for code that does nothing else with the bytes.
+func (f *Finder) stub(wasm []byte) string {
+	stub := []byte(rewrite.Header + digestOf(wasm))
+	f.stubs.Store(digestOf(stub), wasm)
+	return base64.StdEncoding.EncodeToString(stub)
 }
 
-// load gives a default import the WebAssembly.Module, as Cloudflare Workers do. Other imports get the exports of an
-// instance, as in Node and webpack.
+// load returns the JavaScript for an imported .wasm file. A default import gets the WebAssembly.Module, as in Cloudflare
+// Workers. Other imports get the exports of an instance, as in Node and webpack.
 func (f *Finder) load(a api.OnLoadArgs) (api.OnLoadResult, error) {
 	if a.With["type"] == "bytes" {
 		return api.OnLoadResult{}, nil
@@ -73,7 +74,7 @@ func (f *Finder) load(a api.OnLoadArgs) (api.OnLoadResult, error) {
 	if err != nil {
 		return api.OnLoadResult{}, err
 	}
-	module := fmt.Sprintf("new WebAssembly.Module(Uint8Array.from(atob(%q), (c) => c.charCodeAt(0)))", f.ticket(wasm))
+	module := fmt.Sprintf("new WebAssembly.Module(Uint8Array.from(atob(%q), (c) => c.charCodeAt(0)))", f.stub(wasm))
 	source := "export default " + module
 	if a.Suffix == asInstance {
 		if source, err = instanceSource(wasm, module); err != nil {
@@ -104,14 +105,16 @@ func instanceSource(wasm []byte, module string) (string, error) {
 	return b.String(), nil
 }
 
-// loadPrisma replaces 4.5 MB of base64, which would be in the image three times.
+// loadPrisma replaces the query compiler in Prisma's generated file with a stub. The module has 4.5 MB as base64, and the
+// memory image would contain it three times.
 func (f *Finder) loadPrisma(a api.OnLoadArgs) (api.OnLoadResult, error) {
 	file, err := bounded.Text.Read(a.Path)
 	at := bytes.Index(file, []byte(base64Header))
 	if err != nil || at < 0 {
 		return api.OnLoadResult{}, err
 	}
-	before, text := string(file[:at]), string(file[at:])
-	source := before + f.ticket(fromBase64(text)) + strings.TrimLeft(text[len(digits(text)):], "=")
+	before := string(file[:at])
+	text := string(file[at:])
+	source := before + f.stub(fromBase64(text)) + strings.TrimLeft(text[len(digits(text)):], "=")
 	return api.OnLoadResult{Contents: &source, Loader: api.LoaderJS}, nil
 }

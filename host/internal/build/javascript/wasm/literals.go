@@ -17,17 +17,17 @@ import (
 	"github.com/guesthand/guesthand/host/engine/rewrite"
 )
 
-// This file finds the modules that are written into the code, as esbuild prints it.
+// This file finds the modules that the code contains as literals, in the forms in which esbuild prints literals.
 
 const (
 	base64Header = "AGFzbQEAAA"
-	// maxOptional is the size up to which a package's list of numbers is an optional module, in bytes.
+	// maxOptional is the size in bytes up to which a module that a package writes as a list of numbers counts as optional.
 	maxOptional = 512
 	maxUnpacked = 64 << 20
 )
 
-// literals has how a module may begin, and what reads the code from there. That returns nil or other bytes if it is
-// not one.
+// literals lists the texts with which a module's literal can begin, each with a function that decodes the literal from
+// there. If the literal is no module, the function returns nil or bytes without a module's header.
 var literals = []struct {
 	start string
 	read  func(code string) []byte
@@ -47,7 +47,7 @@ var (
 	gaps    = regexp.MustCompile(gap)
 )
 
-// gap is space and comments.
+// gap matches the white space and the comments between two numbers.
 const gap = `(?:\s|//.*\n|/\*(?s:.*?)\*/)*`
 
 func (f *Finder) findInCode(s guest.Script) {
@@ -56,8 +56,8 @@ func (f *Finder) findInCode(s guest.Script) {
 		if !bytes.HasPrefix(wasm, []byte(rewrite.Header)) || f.isLeftOut(from) {
 			return
 		}
-		if whole, ok := f.tickets.Load(digestOf(wasm)); ok {
-			f.index.Tickets[digestOf(wasm)] = f.add(module{wasm: whole.([]byte), from: from})
+		if whole, ok := f.stubs.Load(digestOf(wasm)); ok {
+			f.index.Stubs[digestOf(wasm)] = f.add(module{wasm: whole.([]byte), from: from})
 			return
 		}
 		isProbe := len(wasm) == len(rewrite.Header) || (inNumbers && len(wasm) <= maxOptional)
@@ -77,7 +77,7 @@ func (f *Finder) findInCode(s guest.Script) {
 	}
 }
 
-// offsets returns where a text begins in the code.
+// offsets returns the offsets of all occurrences of a text in the code.
 func offsets(code []byte, text string) (all []int) {
 	for from := 0; ; from += len(text) {
 		n := bytes.Index(code[from:], []byte(text))
@@ -89,7 +89,7 @@ func offsets(code []byte, text string) (all []int) {
 	}
 }
 
-// digits returns the beginning of the code that could be base64.
+// digits returns the longest prefix of the code that could consist of base64 or hexadecimal digits.
 func digits(code string) string {
 	rest := strings.TrimLeftFunc(code, func(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) || r == '+' || r == '/' })
 	return code[:len(code)-len(rest)]
@@ -105,7 +105,7 @@ func orNil(b []byte, err error) []byte {
 func fromBase64(code string) []byte { return orNil(base64.RawStdEncoding.DecodeString(digits(code))) }
 func fromHex(code string) []byte    { return orNil(hex.DecodeString(digits(code))) }
 
-// packed returns a function that reads a string with compressed bytes in base64.
+// packed returns a function that decodes a string literal with compressed bytes in base64. open starts the decompression.
 func packed[R io.Reader](open func(io.Reader) (R, error)) func(string) []byte {
 	return func(code string) []byte {
 		r, err := open(bytes.NewReader(fromBase64(code[1:])))
@@ -116,12 +116,14 @@ func packed[R io.Reader](open func(io.Reader) (R, error)) func(string) []byte {
 	}
 }
 
-// fromString reads a string with one character for each byte, as Emscripten writes it.
+// fromString decodes a string literal that has one character for each byte, as Emscripten writes it.
 func fromString(code string) (b []byte) {
-	quote, rest := code[0], code[1:]
+	quote := code[0]
+	rest := code[1:]
 	for len(rest) > 1 && rest[0] != quote {
-		// Go has the other escapes too.
-		if i := strings.IndexByte("0\"'`$/", rest[1]); rest[0] == '\\' && i >= 0 {
+		// Handle the escapes that only JavaScript has. strconv knows all others.
+		i := strings.IndexByte("0\"'`$/", rest[1])
+		if rest[0] == '\\' && i >= 0 {
 			b = append(b, "\x00\"'`$/"[i])
 			rest = rest[2:]
 			continue

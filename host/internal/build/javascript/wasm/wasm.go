@@ -1,5 +1,6 @@
-// Package wasm finds the WebAssembly modules that a script uses, and prepares them for its global WebAssembly. A handler
-// cannot compile, so at run time the script recognises them by their SHA-256.
+// Package wasm finds the WebAssembly modules that a script uses, and stores them in the script's module for the global
+// object WebAssembly. A handler cannot compile WebAssembly at run time. So when the script passes the bytes of a module, the
+// runtime recognises the stored module by the SHA-256 of those bytes.
 package wasm
 
 import (
@@ -23,35 +24,37 @@ import (
 	"github.com/guesthand/guesthand/host/engine/rewrite"
 )
 
-// section begins the names of the custom sections that the script reads.
+// section is the prefix of the names of the custom sections that the runtime reads.
 const section = "guesthand.webassembly."
 
-// Finder serves one build.
+// Finder finds the modules of one script. Each build needs its own Finder.
 type Finder struct {
-	Dir     string   // of the handler
-	Project string   // the folder with its package.json, or Dir
-	Listed  []string // patterns for more files, relative to Project; one that begins with ! leaves out a package
-	// PackageOf returns the folder of the package that has a file, or "".
+	Dir     string   // the folder of the handler's file
+	Project string   // the folder with the handler's package.json, or Dir if there is none
+	Listed  []string // patterns for further files, relative to Project; "!NAME" leaves out a package's modules
+	// PackageOf returns the folder of the package that contains a file, or "" for the author's files.
 	PackageOf func(file string) string
-	// MayCarry reports whether the script may have a file, which the author has listed or some code has named.
-	MayCarry func(file string, listed bool) bool
+	// MayEmbed reports whether the script may contain a file. listed is true if the author has listed the file, and false if
+	// some code only names the file.
+	MayEmbed func(file string, listed bool) bool
 
-	tickets sync.Map // the module for the digest of each ticket; esbuild writes it in many goroutines
-	found   map[string]module
-	index   index
+	stubs sync.Map // the real module for each stub's digest; esbuild's goroutines write to this map
+	found map[string]module
+	index index
 }
 
 type module struct {
 	wasm []byte
-	from string // the file that is or has it
-	// optional modules only test for a feature, or speed up a few instructions. They do not make WebAssembly defined.
+	from string // the .wasm file, or the source file that contains the module as a literal
+	// optional is true for a module that only tests for a feature or speeds up a few instructions. Such a module alone does
+	// not make the runtime define WebAssembly.
 	optional bool
 }
 
-// index is what abi/guest/javascript/stdlib/src/webassembly.cjs reads.
+// index lists the stored modules for abi/guest/javascript/stdlib/src/webassembly.cjs.
 type index struct {
-	Modules map[string]known  `json:"modules"` // by digest
-	Tickets map[string]string `json:"tickets"` // from digest to digest
+	Modules map[string]known  `json:"modules"` // by the module's SHA-256
+	Stubs   map[string]string `json:"tickets"` // from a stub's SHA-256 to that of the real module
 	Files   []file            `json:"files,omitempty"`
 }
 
@@ -72,7 +75,7 @@ func (f *Finder) add(m module) (digest string) {
 	return digest
 }
 
-// isLeftOut reports whether a file is in a package whose modules the author does not want.
+// isLeftOut reports whether a file is in a package whose modules the author has excluded with "!NAME".
 func (f *Finder) isLeftOut(name string) bool {
 	return slices.ContainsFunc(f.Listed, func(pattern string) bool {
 		pkg, ok := strings.CutPrefix(pattern, "!")
@@ -86,7 +89,7 @@ func (f *Finder) Sections(s guest.Script) (sections map[string][]byte, warnings 
 		return nil, nil, nil
 	}
 	f.found = map[string]module{}
-	f.index = index{Modules: map[string]known{}, Tickets: map[string]string{}}
+	f.index = index{Modules: map[string]known{}, Stubs: map[string]string{}}
 	f.findInCode(s)
 	if err := f.findFiles(s); err != nil {
 		return nil, nil, err
@@ -116,14 +119,14 @@ func (f *Finder) Sections(s guest.Script) (sections map[string][]byte, warnings 
 	if !wanted {
 		return nil, warnings, nil
 	}
-	for _, carried := range f.index.Files {
-		sections[section+"file."+carried.Digest] = f.found[carried.Digest].wasm
+	for _, embedded := range f.index.Files {
+		sections[section+"file."+embedded.Digest] = f.found[embedded.Digest].wasm
 	}
 	sections[section+"index"], err = json.Marshal(f.index)
 	return sections, warnings, err
 }
 
-// authorUses reports whether the author's own code uses WebAssembly without testing for it.
+// authorUses reports whether the author's own code uses WebAssembly without first testing whether it is defined.
 func (f *Finder) authorUses(s guest.Script) bool {
 	writes := func(text string) bool {
 		return slices.ContainsFunc(offsets(s.Code, text), func(at int) bool { return f.isAuthors(sourceAt(s, at)) })
@@ -135,15 +138,16 @@ func (f *Finder) isAuthors(source string) bool {
 	return !strings.HasPrefix(source, "guesthand:") && f.PackageOf("/"+source) == ""
 }
 
-// sourceAt returns the name of the file that a part of the code comes from.
+// sourceAt returns the name of the source file from which the code at an offset comes.
 func sourceAt(s guest.Script, offset int) string {
 	line := s.Lines[max(0, sort.Search(len(s.Lines), func(i int) bool { return int(s.Lines[i].Offset) > offset })-1)]
 	return s.Files[sort.Search(len(s.Files), func(i int) bool { return s.Files[i].Before >= line.Number })-1].Name
 }
 
-// lower also validates the module. A host would refuse the whole script for an invalid one, even if it is never used.
+// lower converts a module to the form in which a host runs it inside a script, and validates the module. A host would refuse
+// the whole script because of one invalid module, even if the script never uses that module.
 func lower(wasm []byte) (rewrite.Lowered, error) {
-	lowered, err := rewrite.Lower(wasm) // first, because it bounds what wazero allocates
+	lowered, err := rewrite.Lower(wasm) // Lower comes first, because its checks bound what wazero allocates
 	if feature, ok := errors.AsType[*rewrite.FeatureError](err); ok {
 		return lowered, feature
 	}
@@ -160,10 +164,10 @@ func lower(wasm []byte) (rewrite.Lowered, error) {
 	return lowered, errors.Join(err, r.Close(ctx))
 }
 
-// Use is a module that a script carries.
+// Use describes a WebAssembly module that a script contains, for `inspect`.
 type Use struct {
 	From    string `json:"from"`
-	Size    int    `json:"size"` // of its code, in bytes
+	Size    int    `json:"size"` // the size of the module's code in bytes
 	Refused string `json:"refused"`
 }
 

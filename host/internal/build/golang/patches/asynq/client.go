@@ -14,9 +14,9 @@ import (
 	"github.com/guesthand/guesthand/host/internal/build/golang/queueing"
 )
 
-// hostedOptions go with a message.
+// hostedOptions holds the library's options for a job. They travel with the job's message.
 type hostedOptions struct {
-	base.TaskMessage // without its payload
+	base.TaskMessage // the payload is left out, because it is the message's payload
 	Token, IDLock    string
 }
 
@@ -29,10 +29,10 @@ func (*Client) EnqueueContext(ctx context.Context, task *Task, opts ...Option) (
 	return c.originalEnqueueContext(ctx, task, opts...)
 }
 
-// hostedSender is a client's broker for one task.
+// hostedSender takes the place of an asynq client's Redis broker while the client enqueues one task.
 type hostedSender struct {
-	base.Broker      // nil: a client calls only the methods below
-	hasID       bool // the program has chosen the id, so it may be taken
+	base.Broker      // stays nil, because a client calls only the methods below
+	hasID       bool // whether the program has chosen the task's id, which may then be in use already
 }
 
 func (s hostedSender) Enqueue(ctx context.Context, m *base.TaskMessage) error {

@@ -22,7 +22,7 @@ import (
 
 func (srv *Server) Start(handler Handler) error {
 	if handler == nil {
-		return srv.originalStart(nil) // for its error
+		return srv.originalStart(nil) // the original method returns the library's own error for this case
 	}
 	if err := srv.start(); err != nil {
 		return err
@@ -36,7 +36,7 @@ func (srv *Server) Stop()     { queueing.Remove(hostedServer{srv.processor}) }
 func (srv *Server) Shutdown() { srv.Stop() }
 func (*Server) Ping() error   { return nil }
 
-// A scheduler in each instance would enqueue each task several times.
+// Start does not schedule anything. A scheduler in each instance would enqueue each periodic task several times.
 func (*Scheduler) Start() error {
 	queueing.WarnOnce("asynq's scheduler does not run in a handler; add its entries to [schedules]")
 	return nil
@@ -51,7 +51,7 @@ func awaitTermination() {
 	<-ctx.Done()
 }
 
-// hostedServer passes messages to asynq's own processor, which makes the context and judges the errors.
+// hostedServer passes messages to asynq's own processor, which creates the task's context and decides what an error means.
 type hostedServer struct{ p *processor }
 
 func (s hostedServer) Queues() []string { return slices.Collect(maps.Keys(s.p.queueConfig)) }
@@ -65,7 +65,7 @@ func (s hostedServer) Handles(job string) bool {
 	return pattern != ""
 }
 
-// activeTask is nil between messages.
+// activeTask is the task in progress. It is nil between messages.
 var activeTask *hostedTask
 
 func (s hostedServer) Work(r *queueing.Run) error {
@@ -92,9 +92,9 @@ func (s hostedServer) Work(r *queueing.Run) error {
 	return t.outcome
 }
 
-// hostedTask is the processor's broker for one message.
+// hostedTask takes the place of the processor's Redis broker for one message.
 type hostedTask struct {
-	base.Broker // nil: the processor calls only the methods below
+	base.Broker // stays nil, because the processor calls only the methods below
 	hostedOptions
 	run     *queueing.Run
 	result  []byte
@@ -119,11 +119,13 @@ func newHostedTask(r *queueing.Run) (*hostedTask, error) {
 	return t, nil
 }
 
-// copyHeaders goes through JSON, because a task has no such field before asynq 0.26.
+// copyHeaders copies the message's headers to the task. It goes through JSON, because tasks have no field for headers before
+// asynq 0.26.
 func copyHeaders(m *base.TaskMessage, r *queueing.Run) error {
 	headers := map[string]string{}
 	for _, name := range r.Headers() {
-		if lower := strings.ToLower(name); !strings.HasPrefix(lower, "guesthand-") && lower != "job-options" {
+		lower := strings.ToLower(name)
+		if !strings.HasPrefix(lower, "guesthand-") && lower != "job-options" {
 			headers[name] = r.Header(name)
 		}
 	}
@@ -178,7 +180,8 @@ func (t *hostedTask) Archive(_ context.Context, _ *base.TaskMessage, text string
 }
 
 func (*Inspector) GetTaskInfo(queue, id string) (*TaskInfo, error) {
-	if t := activeTask; t != nil && t.Queue == queue && t.ID == id {
+	t := activeTask
+	if t != nil && t.Queue == queue && t.ID == id {
 		return newTaskInfo(&t.TaskMessage, base.TaskStateActive, time.Time{}, t.result), nil
 	}
 	return nil, queueing.Refuse(fmt.Sprintf("Inspector.GetTaskInfo finds only the running task, not %s in queue %s; "+

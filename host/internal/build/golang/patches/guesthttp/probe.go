@@ -16,8 +16,8 @@ import (
 
 var probing sync.Mutex
 
-// checkDialer tries an application's own dial function, which may refuse addresses. In Go's in-memory network, a dial that has
-// passed all rules ends with "connection refused".
+// checkDialer calls an application's own dial function, because that function may refuse some addresses. The call uses Go's
+// in-memory network, where a dial that has passed all of the function's rules ends with "connection refused".
 func (d *diverted) checkDialer(r *http.Request) error {
 	if d.DialContext == nil || codeOf(d.DialContext) == plainDial || d.DialTLSContext != nil || d.DialTLS != nil {
 		return d.originalCheckDialer(r)
@@ -35,9 +35,9 @@ func (d *diverted) checkDialer(r *http.Request) error {
 	switch {
 	case err == nil:
 		return conn.Close()
-	case strings.Contains(err.Error(), syscall.ECONNREFUSED.Error()): // the function may not wrap its errors
+	case strings.Contains(err.Error(), syscall.ECONNREFUSED.Error()): // the function may keep only the text of the error
 		return nil
-	case errors.Is(err, syscall.ENOTSUP): // that network does not call a Control
+	case errors.Is(err, syscall.ENOTSUP): // the in-memory network cannot call a dialer's Control function
 		return d.originalCheckDialer(r)
 	}
 	return err

@@ -2,7 +2,8 @@
 
 package http
 
-// GuesthandRoundTrip is set by guesthttp, which by itself reaches only the calls through an interface.
+// GuesthandRoundTrip is set by the package guesthttp. Without this hook, guesthttp could intercept only the requests that go
+// through the interface RoundTripper, and not direct calls on a Transport.
 var GuesthandRoundTrip func(*Transport, *Request) (*Response, error)
 
 func (t *Transport) RoundTrip(r *Request) (*Response, error) {

@@ -4,7 +4,8 @@ package names
 
 import "net/netip"
 
-// Probed has the addresses of the names for which guesthttp is trying a dial function. That dial is not meant to connect.
+// Probed holds the addresses of the host names for which guesthttp is testing an application's dial function. Such a dial is
+// not meant to connect.
 var Probed = map[string][]netip.Addr{}
 
 func lookUp(name string) ([]netip.Addr, error) {

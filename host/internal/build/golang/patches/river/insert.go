@@ -16,7 +16,8 @@ import (
 	"github.com/guesthand/guesthand/host/internal/build/golang/queueing"
 )
 
-// withoutTx marks the context of an insert that no transaction of the program can take back.
+// withoutTx marks the context of an insert that is outside the program's transactions, so that no rollback can undo the
+// insert.
 type withoutTx struct{}
 
 func (c *Client[TTx]) Insert(ctx context.Context, args JobArgs, opts *InsertOpts) (*rivertype.JobInsertResult, error) {
@@ -37,7 +38,8 @@ func (*Client[TTx]) maybeNotifyInsertForQueues(context.Context, riverdriver.Exec
 
 type insertFunc = func(context.Context, []*riverdriver.JobInsertFastParams) ([]*rivertype.JobInsertResult, error)
 
-// All inserts come here. The original applies hooks and middleware, and then calls its last argument.
+// All of River's inserts pass through insertManyShared. The original method applies hooks and middleware, and then calls its
+// last argument to store the jobs.
 func (c *Client[TTx]) insertManyShared(ctx context.Context, tx riverdriver.ExecutorTx, params []*rivertype.JobInsertParams,
 	insert insertFunc) ([]*rivertype.JobInsertResult, error) {
 	return c.originalInsertManyShared(ctx, tx, params,
@@ -70,14 +72,14 @@ func sendJobs(jobs []hostedJob) (results []*rivertype.JobInsertResult, _ error) 
 	return results, nil
 }
 
-// hostedJob is a job on its way to the host.
+// hostedJob is a River job that is about to be sent to the host as a message.
 type hostedJob struct {
 	Kind, Queue string
 	Args        []byte
 	Options     hostedOptions
 }
 
-// hostedOptions go with a message.
+// hostedOptions holds the library's options for a job. They travel with the job's message.
 type hostedOptions struct {
 	ID           int64
 	MaxAttempts  int
@@ -89,7 +91,7 @@ type hostedOptions struct {
 	UniqueStates byte            `json:",omitempty"`
 }
 
-// maxHostedID keeps ids exact as numbers of JSON.
+// maxHostedID bounds the ids of jobs, so that they stay exact as JSON numbers.
 const maxHostedID = 1 << 53
 
 func newHostedJob(p *riverdriver.JobInsertFastParams) hostedJob {
@@ -103,7 +105,7 @@ func newHostedJob(p *riverdriver.JobInsertFastParams) hostedJob {
 	return hostedJob{Kind: p.Kind, Queue: p.Queue, Args: p.EncodedArgs, Options: options}
 }
 
-// send returns the other job's token if this one is a duplicate.
+// send sends the job as a message. If the job duplicates another job, send returns that other job's token instead.
 func (j hostedJob) send(atOnce bool) (holder string, err error) {
 	o := j.Options
 	job := queueing.Job{
@@ -133,7 +135,7 @@ func (j hostedJob) row() *rivertype.JobRow {
 	return row
 }
 
-// result returns the answer to the program's insert. holder is the token of the job that it duplicates, or "".
+// result returns what River's insert returns to the program. holder is the token of the job that this job duplicates, or "".
 func (j hostedJob) result(holder string) *rivertype.JobInsertResult {
 	if id, err := strconv.ParseInt(holder, 10, 64); err == nil {
 		j.Options.ID = id
@@ -143,12 +145,13 @@ func (j hostedJob) result(holder string) *rivertype.JobInsertResult {
 
 func (o hostedOptions) token() string { return strconv.FormatInt(o.ID, 10) }
 
-// release ends the lock of a unique job when River would: when it leaves the states of ByState, or its row is deleted.
+// release ends the lock of a unique job at the time when River would: when the job leaves the states in UniqueOpts.ByState,
+// or when River would delete the job's row.
 func (o hostedOptions) release(state rivertype.JobState, c *Config) {
 	if o.UniqueKey == nil {
 		return
 	}
-	// The bits are those of the column unique_states.
+	// The bits are the same as in River's column unique_states.
 	rule, ok := map[rivertype.JobState]struct {
 		bit  byte
 		kept time.Duration
@@ -163,7 +166,7 @@ func (o hostedOptions) release(state rivertype.JobState, c *Config) {
 		return
 	case o.UniqueStates&rule.bit == 0:
 		rule.kept = 0
-	case rule.kept < 0: // River would keep the row
+	case rule.kept < 0: // River would keep the row forever
 		rule.kept = 365 * 24 * time.Hour
 	}
 	queueing.Release(string(o.UniqueKey), o.token(), rule.kept)

@@ -17,28 +17,29 @@ import (
 	"github.com/guesthand/guesthand/host/internal/build/golang/queueing"
 )
 
-// A job from InsertTx must run if and only if its transaction commits. So it waits as a row of river_job, in a state that
-// River's workers ignore. When the inserting job returns, its rows are sent and then deleted. A sweep sends the rest: rows of
-// background work, and of runs that have crashed.
+// A job from InsertTx must run if and only if its transaction commits. So the job is first stored as a row of river_job, in
+// a state that River's workers ignore. These rows form an outbox. When the inserting job returns, its rows are sent as
+// messages and then deleted. A periodic sweep sends the remaining rows: those from background work, and those from runs that
+// have crashed.
 
 const (
 	outboxKind  = "guesthand_outbox"
 	outboxBatch = 500
-	// After an insert, the pause between sweeps grows from the first to the last.
+	// After an insert, the pause between two sweeps grows from the first of these values to the last.
 	firstSweep = 50 * time.Millisecond
 	lastSweep  = 10 * time.Second
 )
 
-// outboxEntry is the column args of such a row.
+// outboxEntry is the content of the column args in a row of the outbox.
 type outboxEntry struct {
-	Owner string // the id of the message, if there was one
+	Owner string // the id of the message whose run has inserted the row, or ""
 	Job   hostedJob
 }
 
 var (
 	outboxPlaces []string      // the databases of the started clients
-	outboxClient *Config       // of the latest client that has passed checkPlace
-	outboxTables []string      // one for each schema in use
+	outboxClient *Config       // the configuration of the latest client that has passed checkPlace
+	outboxTables []string      // the table river_job of each schema in use
 	outboxUser   *queueing.Run // the latest run that has stored a job
 	outboxWake   = make(chan struct{}, 1)
 )
@@ -51,15 +52,17 @@ func outboxTable(c *Config) string {
 }
 
 func useOutboxTable(c *Config) {
-	if table := outboxTable(c); !slices.Contains(outboxTables, table) {
+	table := outboxTable(c)
+	if !slices.Contains(outboxTables, table) {
 		outboxTables = append(outboxTables, table)
 	}
 }
 
-// selectPlace identifies a database and its default schema. The answer stays the same after a failover.
+// selectPlace is a query that identifies a database and its default schema. Its result stays the same after a failover.
 const selectPlace = `SELECT (SELECT concat_ws(' ', oid, datname, current_schema()) FROM pg_database WHERE datname = current_database())`
 
-// checkPlace refuses a transaction whose rows no sweep would read.
+// checkPlace refuses a transaction on a database that no started client uses, because no sweep would ever send the rows that
+// it inserts.
 func checkPlace(ctx context.Context, c *Config, tx riverdriver.ExecutorTx) error {
 	starting := len(outboxPlaces) == 0 && queueing.Current == nil
 	if starting || c == outboxClient {
@@ -76,11 +79,11 @@ func checkPlace(ctx context.Context, c *Config, tx riverdriver.ExecutorTx) error
 	return nil
 }
 
-// storeJobs inserts the rows for jobs, except for known duplicates.
+// storeJobs inserts an outbox row for each job, except for jobs that are already known to be duplicates.
 func storeJobs(ctx context.Context, c *Config, jobs []hostedJob, insert insertFunc) ([]*rivertype.JobInsertResult, error) {
 	results := make([]*rivertype.JobInsertResult, len(jobs))
 	var rows []*riverdriver.JobInsertFastParams
-	var places []int // of the rows in jobs
+	var places []int // for each row, the index of its job in jobs
 	for i, job := range jobs {
 		row, holder, err := outboxRow(job)
 		if err != nil {
@@ -100,7 +103,7 @@ func storeJobs(ctx context.Context, c *Config, jobs []hostedJob, insert insertFu
 		return nil, err
 	}
 	for i, row := range stored {
-		if row != nil && row.UniqueSkippedAsDuplicate { // the fast inserts return nil
+		if row != nil && row.UniqueSkippedAsDuplicate { // River's fast inserts return no rows
 			var first outboxEntry
 			if err := json.Unmarshal(row.Job.EncodedArgs, &first); err != nil {
 				return nil, err
@@ -109,7 +112,8 @@ func storeJobs(ctx context.Context, c *Config, jobs []hostedJob, insert insertFu
 		}
 	}
 	useOutboxTable(c)
-	if outboxUser = queueing.Current; outboxUser == nil {
+	outboxUser = queueing.Current
+	if outboxUser == nil {
 		select {
 		case outboxWake <- struct{}{}:
 		default:
@@ -118,11 +122,13 @@ func storeJobs(ctx context.Context, c *Config, jobs []hostedJob, insert insertFu
 	return results, nil
 }
 
-// outboxRow returns the row for a job, or the token of the job that it duplicates. A sweep takes a row after its scheduled_at.
+// outboxRow returns the outbox row for a job. If the job duplicates another job, outboxRow returns that job's token instead.
+// A sweep takes a row only after the row's scheduled_at.
 func outboxRow(job hostedJob) (row *riverdriver.JobInsertFastParams, holder string, err error) {
 	entry := outboxEntry{Job: job}
 	due := time.Now()
-	if r := queueing.Current; r != nil {
+	r := queueing.Current
+	if r != nil {
 		entry.Owner = r.ID()
 		due = due.Add(lastSweep)
 	}
@@ -130,11 +136,13 @@ func outboxRow(job hostedJob) (row *riverdriver.JobInsertFastParams, holder stri
 		Kind: outboxKind, Queue: outboxKind, State: rivertype.JobStatePending, ScheduledAt: &due,
 		MaxAttempts: 1, Priority: PriorityDefault, Metadata: []byte("{}"), Tags: []string{},
 	}
-	if key := job.Options.UniqueKey; key != nil {
+	key := job.Options.UniqueKey
+	if key != nil {
 		if holder, err := queueing.Holder(string(key)); holder != "" || err != nil {
 			return nil, holder, err
 		}
-		row.UniqueKey = append([]byte(outboxKind), key...) // River's old rows are no longer cleaned up, so they must not count
+		// The prefix keeps River's old rows, which nothing cleans up any more, from counting as duplicates.
+		row.UniqueKey = append([]byte(outboxKind), key...)
 		row.UniqueStates = job.Options.UniqueStates
 	}
 	row.EncodedArgs, err = json.Marshal(entry)
@@ -143,7 +151,7 @@ func outboxRow(job hostedJob) (row *riverdriver.JobInsertFastParams, holder stri
 
 type hostedOutbox struct{ exec riverdriver.Executor }
 
-// openOutbox also warns of producers inside the database.
+// openOutbox prepares the outbox of a client. It also warns about code inside the database that inserts River's jobs.
 func openOutbox(ctx context.Context, exec riverdriver.Executor, c *Config) (*hostedOutbox, error) {
 	var exists bool
 	var place, producers string
@@ -163,12 +171,12 @@ func openOutbox(ctx context.Context, exec riverdriver.Executor, c *Config) (*hos
 	return &hostedOutbox{exec}, nil
 }
 
-// sendOwn sends the rows of a run.
+// sendOwn sends the outbox rows that a run has inserted.
 func (o *hostedOutbox) sendOwn(ctx context.Context, r *queueing.Run) error {
 	if outboxUser != r {
 		return nil
 	}
-	atOnce := !queueing.InTransaction() // otherwise the host commits the deletion together with the follow-ups
+	atOnce := !queueing.InTransaction() // in a transaction, the host commits the rows' deletion together with the messages
 	err := o.send(ctx, `args->>'Owner' = $2`, r.ID(), atOnce)
 	if err == nil || !atOnce {
 		return err
@@ -184,7 +192,7 @@ func warnOfOutbox(err error) {
 	guesthand.Logf(guesthand.LevelWarn, "inserted jobs wait in river_job for another try: %v", err)
 }
 
-// sweep runs until ctx ends.
+// sweep sends the rows that are due at intervals, until ctx ends.
 func (o *hostedOutbox) sweep(ctx context.Context) {
 	for pause := firstSweep; ; pause = min(2*pause, lastSweep) {
 		select {
@@ -200,7 +208,8 @@ func (o *hostedOutbox) sweep(ctx context.Context) {
 	}
 }
 
-// send sends the rows that meet a condition. A row that cannot be sent stays, and does not hold up the others.
+// send sends the outbox rows that meet an SQL condition. A row that cannot be sent stays in the table, and does not hold up
+// the other rows.
 func (o *hostedOutbox) send(ctx context.Context, condition string, value any, atOnce bool) error {
 	pass := outboxPass{condition: condition, value: value, atOnce: atOnce}
 	for _, table := range outboxTables {
@@ -223,13 +232,14 @@ func (o *hostedOutbox) send(ctx context.Context, condition string, value any, at
 
 type outboxPass struct {
 	condition string
-	value     any // its $2
+	value     any // the value of the parameter $2 in the condition
 	atOnce    bool
 	after     int64 // the id of the last row that was read
 	unsent    error
 }
 
-// next sends and deletes one batch. Rows and ids are JSON, which all of River's drivers can pass.
+// next sends and deletes one batch of rows. It exchanges rows and ids with the database as JSON, because all of River's
+// drivers can pass JSON.
 func (p *outboxPass) next(ctx context.Context, tx riverdriver.ExecutorTx, table string) (more bool, err error) {
 	query := fmt.Sprintf(`SELECT coalesce(json_agg(r ORDER BY id), '[]')::text FROM (SELECT id, args FROM %s
 		WHERE state = 'pending' AND queue = '%s' AND id > $1 AND %s ORDER BY id LIMIT %d FOR UPDATE SKIP LOCKED) r`,

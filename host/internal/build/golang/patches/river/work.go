@@ -22,10 +22,11 @@ import (
 	"github.com/guesthand/guesthand/host/internal/build/golang/queueing"
 )
 
-// Start starts none of River's services. The host fetches, schedules and rescues.
+// Start registers the client with the host, and starts none of River's background services. The host takes over fetching,
+// scheduling and rescuing jobs.
 func (c *Client[TTx]) Start(ctx context.Context) error {
 	if !c.config.willExecuteJobs() || len(c.config.Workers.workersMap) == 0 {
-		return c.originalStart(ctx) // for its error
+		return c.originalStart(ctx) // the original method returns the library's own error for this case
 	}
 	running, shouldStart, started, stopped := c.baseStartStop.StartInit(ctx)
 	if !shouldStart {
@@ -58,7 +59,8 @@ func JobCompleteTx[TDriver riverdriver.Driver[TTx], TTx any, TArgs JobArgs](ctx 
 	if !queueing.InTransaction() {
 		queueing.WarnOnce("a job can run again after JobCompleteTx; to prevent that, set transaction = true in the handler's sql")
 	}
-	if r := queueing.Current; r != nil { // a unique job may go on to insert its successor
+	r := queueing.Current
+	if r != nil { // a completed unique job may insert its successor in the same run
 		var options hostedOptions
 		if err := r.Options(&options); err != nil {
 			return nil, err
@@ -110,11 +112,12 @@ func (s *hostedClient) Work(r *queueing.Run) error {
 	return outcome
 }
 
-// defaults returns the options for a message of another producer.
+// defaults returns the options for a message that did not come from a River client.
 func (s *hostedClient) defaults(r *queueing.Run) hostedOptions {
 	var own InsertOpts
 	args := s.config.Workers.workersMap[r.Job()].jobArgs
-	if with, ok := args.(JobArgsWithInsertOpts); ok && reflect.TypeOf(args).Kind() != reflect.Pointer { // a pointer is nil here
+	// args of a pointer type would be nil here.
+	if with, ok := args.(JobArgsWithInsertOpts); ok && reflect.TypeOf(args).Kind() != reflect.Pointer {
 		own = with.InsertOpts()
 	}
 	id := fnv.New64a()
@@ -137,7 +140,7 @@ func (s *hostedClient) rowOf(r *queueing.Run, options hostedOptions) (row *river
 	row.AttemptedAt = &now
 	row.AttemptedBy = []string{s.config.ID}
 	row.MaxAttempts = r.Attempts(options.MaxAttempts)
-	for i := range r.Failures() { // retry policies count them
+	for i := range r.Failures() { // River's retry policies count the earlier errors
 		row.Errors = append(row.Errors, rivertype.AttemptError{Attempt: i + 1, At: r.Past.FailedAt, Error: r.Past.Error})
 	}
 	fields, err := mergeObjects(options.Metadata, r.Past.Metadata)
@@ -157,7 +160,8 @@ func (s *hostedClient) execute(r *queueing.Run, row *rivertype.JobRow) *hostedEn
 	}
 	end := &hostedEnd{}
 	p.completer = end
-	// Later versions of River have more parameters, which may be nil.
+	// In later versions of River, this method has more parameters, which may be nil. Reflection lets one patch call all
+	// versions.
 	start := reflect.ValueOf(p.startNewExecutors)
 	args := []reflect.Value{reflect.ValueOf(ctx), reflect.ValueOf([]*rivertype.JobRow{row})}
 	for len(args) < start.Type().NumIn() {
@@ -177,15 +181,15 @@ func (s *hostedClient) publish(event *Event) {
 		if subscription.ListensFor(event.Kind) {
 			select {
 			case subscription.Chan <- event:
-			default: // as in River
+			default: // River also drops an event if the subscriber is not ready
 			}
 		}
 	}
 }
 
-// hostedEnd is the executor's completer for one job.
+// hostedEnd takes the place of River's job completer for one job, and records how the job has ended.
 type hostedEnd struct {
-	jobcompleter.JobCompleter // nil: the executor calls only the method below
+	jobcompleter.JobCompleter // stays nil, because the executor calls only the method below
 	params                    *riverdriver.JobSetStateIfRunningParams
 	stats                     *jobstats.JobStatistics
 }
@@ -204,7 +208,8 @@ func (e *hostedEnd) apply(r *queueing.Run, row *rivertype.JobRow) (EventKind, er
 	if err != nil {
 		return EventKindJobFailed, err
 	}
-	if lines := metadata["river:log"]; lines != nil { // of riverlog; they would not fit the state
+	lines := metadata["river:log"]
+	if lines != nil { // the lines from riverlog would not fit into the message's state
 		guesthand.Logf(guesthand.LevelInfo, "%s", lines)
 		delete(metadata, "river:log")
 	}
@@ -237,7 +242,8 @@ func (e *hostedEnd) apply(r *queueing.Run, row *rivertype.JobRow) (EventKind, er
 	return EventKindJobFailed, guesthand.RetryAfter(cause, queueing.Until(*e.params.ScheduledAt))
 }
 
-// mergeObjects returns the fields of JSON objects, which may be empty texts. The last value of a field wins.
+// mergeObjects merges the fields of several JSON objects, and skips empty inputs. If several objects have a field, the last
+// value wins.
 func mergeObjects(objects ...[]byte) (map[string]json.RawMessage, error) {
 	fields := map[string]json.RawMessage{}
 	for _, object := range objects {

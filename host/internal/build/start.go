@@ -1,0 +1,243 @@
+package build
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/base/wasmsection"
+	"github.com/guesthand/guesthand/host/internal/build/limits"
+	"github.com/guesthand/guesthand/host/internal/build/report"
+	"github.com/guesthand/guesthand/host/internal/startfail"
+	"github.com/guesthand/guesthand/host/logkey"
+)
+
+// trial starts a linked module, and decides whether a failed start fails the build. A handler's settings often exist only
+// where the host runs. So a start that merely lacks its settings leads to a warning, not to an error.
+type trial struct {
+	Request
+	builder Builder
+	module  Module
+	// start loads a module and runs its top level once. Tests replace it.
+	start func(ctx context.Context, wasm []byte, cfg engine.Config) (*engine.StartInfo, error)
+}
+
+// trialOutcome is what a trial has found. After an error, only its field measured is valid.
+type trialOutcome struct {
+	wasm      []byte            // the module to write, which may skip optional steps of its start
+	measured  *engine.StartInfo // the time and memory of a complete start, or nil if no such start has succeeded
+	obstacles []report.Obstacle
+}
+
+func newTrial(r Request, l linked) *trial {
+	start := func(ctx context.Context, wasm []byte, cfg engine.Config) (*engine.StartInfo, error) {
+		return limits.Start(ctx, r.Engine, wasm, withDatabase(cfg))
+	}
+	return &trial{Request: r, builder: l.builder, module: l.module, start: start}
+}
+
+// canStart reports whether the build may run the module's top level. A worker instance connects to its servers while it
+// starts, and a build has no servers.
+func (t *trial) canStart() bool {
+	return !t.SkipStart && t.Config.Instances != engine.Worker && !t.module.NeedsWorker
+}
+
+func (t *trial) hasSettings() bool { return len(t.Config.Values)+len(t.Config.Secrets) > 0 }
+
+func (t *trial) run(ctx context.Context) (trialOutcome, error) {
+	if !t.canStart() {
+		return trialOutcome{wasm: t.module.Wasm}, nil
+	}
+	t.Progress.Step("starting the module")
+	if t.module.IsApplication && !t.hasSettings() {
+		return t.startNewApplication(ctx)
+	}
+	measured, err := t.start(ctx, t.module.Wasm, t.Config)
+	if err == nil {
+		return trialOutcome{wasm: t.module.Wasm, measured: measured}, nil
+	}
+	measured = limits.Measure(t.Config, err, func(raised engine.Config) (*engine.StartInfo, error) {
+		t.Progress.Step("starting the module with higher limits")
+		return t.start(ctx, t.module.Wasm, raised)
+	})
+	wasm, err := t.judgeFailure(ctx, err, measured)
+	return trialOutcome{wasm: wasm, measured: measured}, err
+}
+
+// startNewApplication starts an application whose handler has no settings yet, with generous limits. Most applications
+// need their settings and servers to start, so only a mistake in the source fails the build.
+func (t *trial) startNewApplication(ctx context.Context) (trialOutcome, error) {
+	raised := t.Config
+	raised.Memory = max(raised.Memory, 1<<30)
+	raised.StartTimeout = max(raised.StartTimeout, 5*time.Minute)
+	measured, err := t.start(ctx, t.module.Wasm, raised)
+	if err == nil {
+		return trialOutcome{wasm: t.module.Wasm, measured: measured}, nil
+	}
+	_, loaded := errors.AsType[*engine.StartError](err)
+	diagnosis := t.diagnose(ctx, raised, err)
+	if !loaded || diagnosis.Mistake || diagnosis.Unsupported {
+		return trialOutcome{}, t.fail(err, "")
+	}
+	obstacle := report.Obstacle{What: "without settings and servers, " + err.Error(),
+		Remedy: "complete the configuration below, and run guesthand check"}
+	return trialOutcome{wasm: t.module.Wasm, obstacles: []report.Obstacle{obstacle}}, nil
+}
+
+// judgeFailure returns the module to write in spite of a failed start, or the error that ends the build. measured describes
+// a start that has succeeded with higher limits, or is nil.
+func (t *trial) judgeFailure(ctx context.Context, err error, measured *engine.StartInfo) ([]byte, error) {
+	if limits.Reached(err) {
+		lighter := t.withLighterStart(ctx, measured)
+		if lighter != nil {
+			return lighter, nil
+		}
+	}
+	mayDifferOnHost := t.module.OpaqueStart && !t.hasSettings()
+	if measured != nil {
+		if mayDifferOnHost { // the report has the limits, in case the host's configuration lacks them too
+			return t.module.Wasm, nil
+		}
+		return nil, t.fail(err, "set the limits above, or use --no-start")
+	}
+	diagnosis := t.diagnose(ctx, t.Config, err)
+	failure, loaded := errors.AsType[*engine.StartError](err)
+	if loaded && (mayDifferOnHost || t.lacksSettings(ctx, failure, diagnosis)) {
+		t.Log.Warn(fmt.Sprintf("the module is built, but did not start without its environment: %s\n"+
+			"on the host, give it config and secrets under [handlers.%s], with secrets_at_start = true", err, t.Config.Job))
+		return t.module.Wasm, nil
+	}
+	return nil, t.fail(err, cmp.Or(diagnosis.Hint, t.ConfigHint))
+}
+
+func (t *trial) fail(err error, hint string) error {
+	return &Error{fmt.Errorf("%s: %w", t.File, err), hint}
+}
+
+// withLighterStart returns a copy of the module that fits the handler's limits because it skips optional steps of its start,
+// or nil if skipping does not help. measured describes the complete start with higher limits, or is nil.
+func (t *trial) withLighterStart(ctx context.Context, measured *engine.StartInfo) []byte {
+	// Each section holds the memory limit from which the step runs after all, or "none" if more memory is not enough.
+	enough := "none"
+	if measured != nil && measured.Memory > t.Config.Memory && measured.Took < t.Config.StartTimeout {
+		enough = fmt.Sprint(measured.Memory * 5 / 4)
+	}
+	wasm := t.module.Wasm
+	for _, section := range t.module.SkipSections {
+		wasm = wasmsection.Append(slices.Clip(wasm), section, []byte(enough))
+		if _, err := t.start(ctx, wasm, t.Config); err == nil {
+			return wasm
+		}
+	}
+	return nil
+}
+
+// diagnose asks the interpreter about the exception with which a start under cfg has failed. It returns the zero Diagnosis
+// if no exception is to blame, or if the interpreter gives no answer.
+func (t *trial) diagnose(ctx context.Context, cfg engine.Config, failure error) Diagnosis {
+	_, loaded := errors.AsType[*engine.StartError](failure)
+	if !loaded || startfail.CauseOf(failure) != startfail.Other {
+		return Diagnosis{}
+	}
+	diagnosis, err := t.builder.Diagnose(ctx, withDatabase(cfg))
+	if err != nil { // for example, the script exits instead of throwing
+		t.Log.Debug("could not diagnose the failed start", logkey.Error, err)
+		return Diagnosis{}
+	}
+	return diagnosis
+}
+
+// placeholderHost is a host name that no server can have (RFC 2606).
+const placeholderHost = "placeholder.invalid"
+
+// lacksSettings reports whether a start has failed because the handler has no settings, and so lacks an environment variable.
+// Packages look for many variables that they do not need. So unless the engine blames one variable, lacksSettings starts
+// the module again with a placeholder in every missing variable, and sees whether the failure changes.
+func (t *trial) lacksSettings(ctx context.Context, failure *engine.StartError, diagnosis Diagnosis) bool {
+	if t.hasSettings() || len(failure.Unset) == 0 || diagnosis.Mistake {
+		return false
+	}
+	if failure.Blamed != "" {
+		return true
+	}
+	t.Log.Warn("the module did not start; trying again with placeholders for the environment variables that it looked for")
+	for _, placeholder := range []string{"https://" + placeholderHost, "1"} {
+		cfg := t.Config
+		cfg.Values = map[string]string{}
+		for _, name := range failure.Unset {
+			cfg.Values[name] = placeholder
+		}
+		_, err := t.start(ctx, t.module.Wasm, cfg)
+		if err == nil {
+			return true
+		}
+		if err.Error() == failure.Error() { // the variables make no difference
+			return false
+		}
+		next := t.diagnose(ctx, cfg, err)
+		if diagnosis.FileSystem && next.FileSystem { // another file is missing now, so a variable holds the path
+			return true
+		}
+		// A script that rejects the placeholder may have stopped before it reached the original failure.
+		rejected := next.InvalidValue || strings.Contains(err.Error(), placeholderHost)
+		if !diagnosis.FileSystem && !rejected {
+			return true
+		}
+	}
+	return !diagnosis.FileSystem
+}
+
+// withDatabase grants the capability sql if cfg lacks it. The top level can then open a connection to a database that only
+// the host's configuration names. A start contacts no database server.
+func withDatabase(cfg engine.Config) engine.Config {
+	if cfg.Grants["sql"] == nil {
+		grants := map[string]drivers.Settings{}
+		maps.Copy(grants, cfg.Grants)
+		grants["sql"] = drivers.Settings{"answer": "1MiB"}
+		cfg.Grants = grants
+	}
+	return cfg
+}
+
+// The limits of a probe. A probe gets more memory if the handler has more, and probeTime is added to twice the handler's
+// start_timeout.
+const (
+	probeMemory = 1 << 30
+	probeTime   = 2 * time.Minute
+	probeResult = 16 << 20
+)
+
+// Probe runs a variant of a module that examines its own start, for Builder.Diagnose and Builder.DryRun. It starts the
+// variant with generous limits, sends it one empty message, and decodes the message's result as JSON into answer.
+func Probe(ctx context.Context, e *engine.Engine, variant Module, cfg engine.Config, answer any) (*engine.StartInfo, error) {
+	cfg.Instances = engine.Fresh
+	cfg.Result = probeResult
+	cfg.Memory = max(cfg.Memory, probeMemory)
+	cfg.Timeout = probeTime
+	cfg.StartTimeout = 2*cfg.StartTimeout + probeTime
+	m, err := e.Load(ctx, variant.marked(), cfg)
+	if err != nil {
+		return nil, err
+	}
+	defer m.Close()
+	if err := m.Start(ctx); err != nil {
+		return nil, err
+	}
+	call := &engine.Call{Input: engine.Input{Logger: slog.New(slog.DiscardHandler)}}
+	defer context.AfterFunc(ctx, func() { call.Stop(abi.Cancelled) })()
+	result := m.Run(call)
+	if result.End.Word() != abi.Success.String() {
+		return nil, errors.New(result.End.Text)
+	}
+	return m.Info().Start, json.Unmarshal(result.Output, answer)
+}

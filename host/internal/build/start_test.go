@@ -1,0 +1,185 @@
+package build
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/build/report"
+	"github.com/guesthand/guesthand/host/internal/startfail"
+)
+
+// exception is the error of a start that has looked for these missing variables.
+func exception(text string, unset ...string) error {
+	return &engine.StartError{Text: text, Unset: unset}
+}
+
+// overLimit is the error of a start that has reached a limit.
+type overLimit struct{ cause startfail.Cause }
+
+func (e overLimit) Error() string { return "limit" }
+func (e overLimit) Unwrap() []error {
+	return []error{startfail.New(e.cause, "limit"), exception("limit")}
+}
+
+type trialCase struct {
+	module    Module
+	config    func(*engine.Config)
+	starts    []error // the results of the starts, in turn
+	took      time.Duration
+	diagnoses []Diagnosis
+
+	// calls has the starts, each with what differs from the handler's own, and the builder's calls.
+	calls string
+	// want has the module without its beginning, the error, and the short forms of the report and the warnings.
+	want string
+}
+
+func (tc trialCase) check(t *testing.T) {
+	const wasm = "wasm"
+	var log strings.Builder
+	b := &fakeBuilder{diagnoses: tc.diagnoses, dryRun: report.Report{Jobs: []report.Job{{Name: "found"}}}}
+	r := Request{File: "h", ConfigHint: "no config", Log: slog.New(slog.NewTextHandler(&log, nil)),
+		Config: engine.Config{Job: "job", Memory: 64 << 20, StartTimeout: 10 * time.Second}}
+	if tc.config != nil {
+		tc.config(&r.Config)
+	}
+	tc.module.Wasm = []byte(wasm)
+	start := func(_ context.Context, started []byte, cfg engine.Config) (*engine.StartInfo, error) {
+		call := "start"
+		if cfg.Memory != r.Config.Memory {
+			call += fmt.Sprintf(" %dMiB %s", cfg.Memory>>20, cfg.StartTimeout)
+		}
+		if value, ok := cfg.Values["A"]; ok {
+			call += " A=" + value
+		}
+		if len(started) > len(wasm) {
+			call += " lighter"
+		}
+		b.calls = append(b.calls, call)
+		if len(tc.starts) == 0 {
+			t.Fatalf("the calls are %q, want %s", b.calls, tc.calls)
+		}
+		err := tc.starts[0]
+		tc.starts = tc.starts[1:]
+		if err != nil {
+			return nil, err
+		}
+		return &engine.StartInfo{Memory: 80 << 20, Took: tc.took}, nil
+	}
+	built, findings, err := startAndReport(t.Context(), &trial{Request: r, builder: b, module: tc.module, start: start}, report.Report{})
+	got := withHint(err)
+	if err == nil {
+		got = fmt.Sprintf("%q", built)
+	}
+	for _, part := range [][2]string{
+		{"limits", `memory = "128MiB"`}, {"jobs", "found"}, {"obstacle", "without settings and servers, no db"},
+		{"placeholders", "trying again with placeholders"}, {"warning", "[handlers.job], with secrets_at_start"},
+	} {
+		if strings.Contains(findings.Text("job")+log.String(), part[1]) {
+			got += " +" + part[0]
+		}
+	}
+	equal(t, "the calls", strings.Join(b.calls, ", "), tc.calls)
+	equal(t, "the result", got, tc.want)
+}
+
+func withValue(cfg *engine.Config)  { cfg.Values = map[string]string{"B": "b"} }
+func withSecret(cfg *engine.Config) { cfg.Secrets = map[string]string{"B": "b"} }
+
+func TestTrial(t *testing.T) {
+	const (
+		raised   = "start, start 1024MiB 50s"
+		generous = "start 1024MiB 5m0s"
+		withURL  = "start, diagnose, start A=https://placeholder.invalid"
+	)
+	memory := overLimit{startfail.Memory}
+	timeout := overLimit{startfail.Timeout}
+	refused := startfail.New(startfail.InitialMemory, "refused")
+	lacksA := exception("first", "A")
+	other := exception("other")
+	application := Module{IsApplication: true}
+	opaque := Module{OpaqueStart: true}
+	steps := Module{SkipSections: []string{"a", "b"}}
+	onDisk := Diagnosis{FileSystem: true}
+	for name, tc := range map[string]trialCase{
+		"it starts":            {starts: []error{nil}, calls: "start", want: `"wasm" +limits`},
+		"it needs a dry run":   {module: Module{NeedsDryRun: true}, starts: []error{nil}, calls: "start, dry run", want: `"wasm" +limits +jobs`},
+		"a worker by its code": {module: Module{NeedsWorker: true}, want: `"wasm"`},
+		"a worker by its settings": {module: Module{NeedsDryRun: true}, config: func(cfg *engine.Config) { cfg.Instances = engine.Worker },
+			want: `"wasm"`},
+		"an exception": {starts: []error{exception("timeout")}, calls: "start, diagnose, dry run", want: "h: timeout [no config] +jobs"},
+		"an exception with a hint": {starts: []error{other}, diagnoses: []Diagnosis{{Hint: "install it"}},
+			calls: "start, diagnose, dry run", want: "h: other [install it] +jobs"},
+		"a refused module": {module: opaque, starts: []error{refused}, calls: "start", want: "h: refused [no config]"},
+
+		"limits":             {starts: []error{memory, nil}, calls: raised, want: "h: limit [set the limits above, or use --no-start] +limits"},
+		"no limit is enough": {starts: []error{timeout, timeout}, calls: raised, want: "h: limit [no config]"},
+		"a lighter start for want of memory": {module: steps, starts: []error{memory, nil, memory, nil},
+			calls: raised + ", start lighter, start lighter", want: `"wasm\x00\v\x01a104857600\x00\v\x01b104857600" +limits`},
+		"a lighter start for want of time": {module: steps, starts: []error{timeout, nil, nil}, took: 10 * time.Second,
+			calls: raised + ", start lighter", want: `"wasm\x00\x06\x01anone" +limits`},
+		"a lighter start after a slow moment": {module: steps, config: func(cfg *engine.Config) { cfg.Memory = 80 << 20 },
+			starts: []error{timeout, nil, nil}, calls: raised + ", start lighter", want: `"wasm\x00\x06\x01anone" +limits`},
+		"only a lighter start": {module: steps, starts: []error{memory, memory, nil}, calls: raised + ", start lighter", want: `"wasm\x00\x06\x01anone"`},
+		"no lighter start after an exception": {module: steps, starts: []error{exception("out of memory")},
+			calls: "start, diagnose, dry run", want: "h: out of memory [no config] +jobs"},
+
+		"opaque":               {module: opaque, starts: []error{other}, calls: "start, diagnose", want: `"wasm" +warning`},
+		"opaque with settings": {module: opaque, config: withValue, starts: []error{other}, calls: "start, diagnose, dry run", want: "h: other [no config] +jobs"},
+		"opaque over a limit":  {module: opaque, starts: []error{memory, nil}, calls: raised, want: `"wasm" +limits`},
+
+		"an application":               {module: application, starts: []error{nil}, calls: generous, want: `"wasm" +limits`},
+		"an application with settings": {module: application, config: withSecret, starts: []error{nil}, calls: "start", want: `"wasm" +limits`},
+		"an application without its servers": {module: application, starts: []error{exception("no db")},
+			calls: generous + ", diagnose", want: `"wasm" +obstacle`},
+		"an application with a mistake": {module: application, starts: []error{other}, diagnoses: []Diagnosis{{Mistake: true}},
+			calls: generous + ", diagnose, dry run", want: "h: other [] +jobs"},
+		"an application with a refused call": {module: application, starts: []error{other}, diagnoses: []Diagnosis{{Unsupported: true}},
+			calls: generous + ", diagnose, dry run", want: "h: other [] +jobs"},
+		"a refused application": {module: application, starts: []error{refused}, calls: generous, want: "h: refused []"},
+
+		"a blamed variable":       {starts: []error{&engine.StartError{Unset: []string{"A"}, Blamed: "A"}}, calls: "start, diagnose", want: `"wasm" +warning`},
+		"a variable and settings": {config: withSecret, starts: []error{lacksA}, calls: "start, diagnose, dry run", want: "h: first [no config] +jobs"},
+		"a variable and a mistake": {starts: []error{lacksA}, diagnoses: []Diagnosis{{Mistake: true}},
+			calls: "start, diagnose, dry run", want: "h: first [no config] +jobs"},
+		"a placeholder helps":           {starts: []error{lacksA, nil}, calls: withURL, want: `"wasm" +placeholders +warning`},
+		"a placeholder changes nothing": {starts: []error{lacksA, lacksA}, calls: withURL + ", dry run", want: "h: first [no config] +jobs +placeholders"},
+		"a placeholder gets further":    {starts: []error{lacksA, other}, calls: withURL + ", diagnose", want: `"wasm" +placeholders +warning`},
+		"a placeholder is invalid": {starts: []error{lacksA, other, lacksA}, diagnoses: []Diagnosis{{}, {InvalidValue: true, FileSystem: true}},
+			calls: withURL + ", diagnose, start A=1, dry run", want: "h: first [no config] +jobs +placeholders"},
+		"both placeholders are rejected": {starts: []error{lacksA, exception("bad placeholder.invalid"), other}, diagnoses: []Diagnosis{{}, {}, {InvalidValue: true}},
+			calls: withURL + ", diagnose, start A=1, diagnose", want: `"wasm" +placeholders +warning`},
+		"a variable has the path": {starts: []error{lacksA, other}, diagnoses: []Diagnosis{onDisk, onDisk},
+			calls: withURL + ", diagnose", want: `"wasm" +placeholders +warning`},
+		"a file is missing anyway": {starts: []error{lacksA, other, other}, diagnoses: []Diagnosis{onDisk},
+			calls: withURL + ", diagnose, start A=1, diagnose, dry run", want: "h: first [no config] +jobs +placeholders"},
+	} {
+		t.Run(name, tc.check)
+	}
+}
+
+func TestFailedDryRun(t *testing.T) {
+	var log strings.Builder
+	b := &fakeBuilder{dryRunErr: errors.New("trap")}
+	succeed := func(context.Context, []byte, engine.Config) (*engine.StartInfo, error) { return nil, nil }
+	tr := &trial{Request: Request{Log: slog.New(slog.NewTextHandler(&log, nil))}, builder: b, module: Module{NeedsDryRun: true}, start: succeed}
+	_, _, err := startAndReport(t.Context(), tr, report.Report{})
+	if want := "the list of jobs and obstacles is not complete: trap"; err != nil || !strings.Contains(log.String(), want) {
+		t.Errorf("startAndReport() = %v with the log %q, want only the warning %q", err, &log, want)
+	}
+}
+
+func TestWithDatabase(t *testing.T) {
+	own := engine.Config{Grants: map[string]drivers.Settings{"kv": {}}}
+	equal(t, "the grants", withDatabase(own).Grants, "map[kv:map[] sql:map[answer:1MiB]]")
+	equal(t, "the caller's grants", own.Grants, "map[kv:map[]]")
+	own.Grants["sql"] = drivers.Settings{"database": "main"}
+	equal(t, "the grants with a database", withDatabase(own).Grants["sql"], "map[database:main]")
+}
