@@ -56,6 +56,10 @@ type run struct {
 	streams    streams    // is the guest's stdin, stdout and stderr
 	log        guestlog.Log
 
+	// end is the message's end while kinds and sessions may still change it. They get a pointer to it, and a pointer into
+	// the Result would make every run allocate its Result on the heap.
+	end abi.End
+
 	output output
 	start  startReads
 }

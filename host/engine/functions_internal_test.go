@@ -18,6 +18,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/engine/internal/extismmem"
 	"github.com/guesthand/guesthand/host/engine/internal/inner"
 	"github.com/guesthand/guesthand/host/engine/internal/tmpfs"
 	"github.com/guesthand/guesthand/host/internal/capability"
@@ -501,4 +502,47 @@ func TestPollSubscriptions(t *testing.T) {
 		got := fmt.Sprint(events[0], event[0], event[8], event[10])
 		want(t, fmt.Sprintf("count, user data, error and tag for %+v", tc), got, fmt.Sprint(1, 77, tc.want, tc.tag))
 	}
+}
+
+// A host function that touches many bytes must notice a stop, because the guest's counters do not see that work.
+func TestLargeArgumentsAreCharged(t *testing.T) {
+	large := strings.Repeat("x", costlyBytes+1)
+	r := beginRun(t, Config{ErrorText: len(large), Values: map[string]string{"A": large}}, Input{Payload: []byte(large)})
+	k := &kernel{Memory: extismmem.New(r.inst.memory, 1<<20)}
+	defer k.Drop()
+	r.run.kernel = k
+	block := func() int {
+		at, _ := k.Put([]byte(large))
+		return int(at)
+	}
+	r.Stop(abi.Cancelled)
+	for name, call := range map[string]func(){
+		"payload_read":   func() { r.host(payloadRead, large, 0) },
+		"attribute_read": func() { r.host(attributeRead, large, "") },
+		"result_write":   func() { r.host(resultWrite, large) },
+		"error_write":    func() { r.host(errorWrite, large) },
+		"log_write":      func() { r.host(logWrite, 0, large) },
+		"environ_get":    func() { r.host(environGet, 0, answerAt) },
+		"random_get":     func() { r.host(randomGet, large) },
+		"call_start":     func() { r.host(callStart, large, "", "", 0) },
+		"run_side":       func() { r.host(callStart, "run_side", large, "", 0) },
+		"run_refused":    func() { r.host(callStart, "run_refused", large, "", 0) },
+		"run_progress":   func() { r.host(callStart, "run_progress", large, "", 0) },
+		"config_get":     func() { r.host(extismConfigGet, block()) },
+		"var_get":        func() { r.host(extismVarGet, block()) },
+		"var_set":        func() { r.host(extismVarSet, block(), 0) },
+		"log_info":       func() { r.host(extismLog(slog.LevelInfo), block()) },
+		"reset":          func() { r.host(extismReset, block()) },
+		"a new block":    func() { k.give(r.Call, []byte(large)) },
+	} {
+		catchAbort(call)
+		want(t, "the end after "+name, r.run.ending.forcedEnd.Cause, abi.Cancelled)
+		r.run.ending.endState = endState{}
+	}
+}
+
+func TestGrantsOfSettings(t *testing.T) {
+	grants := grantsOf(&Config{Grants: map[string]drivers.Settings{"tcp": {}, "sql": nil}})
+	want(t, "whether tcp is granted", grants["tcp"] != nil, true)
+	want(t, "whether sql is granted", grants["sql"] != nil, false)
 }

@@ -62,15 +62,19 @@ func startsFromScratch(c *Call) bool { return !c.run.recording.repeats() && len(
 // message.
 func runMessage(c *Call, inst *instance, r *Result) (keep bool) {
 	c.run.watchdog.begin(r.Started.Add(r.Starting), inst.m.cfg.Timeout)
-	inst.lifecycle.Serve(c, &r.End)
+	end := &c.run.end
+	*end = abi.End{}
+	inst.lifecycle.Serve(c, end)
 	if c.seeMemory != nil {
 		c.seeMemory(inst.guest)
 	}
 	r.Memory = inst.size()
-	inst.leaveDisk(&r.End)
-	c.run.calls.endSessions(inst, &r.End)
-	c.run.refusals.judge(&r.End)
-	return inst.mayServeAgain(&r.End)
+	inst.leaveDisk(end)
+	c.run.calls.endSessions(inst, end)
+	c.run.refusals.judge(end)
+	keep = inst.mayServeAgain(end)
+	r.End = *end
+	return keep
 }
 
 // completeResult fills in the rest of a Result whose End is set. The run's recording may still change that End.

@@ -1,6 +1,7 @@
 package engine_test
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"log/slog"
@@ -347,4 +348,16 @@ func TestWorkerStartFailsLater(t *testing.T) {
 			}
 		}
 	})
+}
+
+// A guest without the export for background work gets those calls at its entry, which counts them here.
+func TestWorkerWithoutBackgroundExport(t *testing.T) {
+	if plain {
+		t.Skip("needs metered code")
+	}
+	wasm := bytes.Replace(wat(t, "worker"), []byte("guesthand_background"), []byte("another_name_as_long"), 1)
+	m := started(t, newEngine(t, engine.Options{}), wasm, engine.Config{Instances: engine.Worker})
+	if got := string(run(m, "").Output); got != "3message" {
+		t.Errorf("after the start phase and an idle phase, the output is %q, want %q", got, "3message")
+	}
 }
