@@ -1,10 +1,12 @@
-// Package admit is the waiting room of a queue. It has each message from its receipt until its run begins.
+// Package admit is the waiting room of a queue: it decides when a received message may start. The room owns each
+// message from its receipt until its run begins.
 //
-// A slot takes the next message (room.go, fair.go) and asks each rule about it (slot.go). A rule has three answers: run
-// now, hold the message here until it is woken, or put it back to the broker until a time. The room carries out the
-// answer (wait.go), and knows why and since when each message waits (message.go, away.go).
+// A slot, which is the capacity for one concurrent run, takes the next message (room.go, fair.go) and asks each rule
+// about the message (slot.go). A rule has three answers: run now, hold the message in this host until it is woken, or
+// put it back, which returns it to the broker with a delay. The room carries out the answer (wait.go), and knows why
+// and since when each message waits (message.go, away.go).
 //
-// The rules are in pause.go, turn.go and limits.go. A new one is a function in Host.Rules.
+// The built-in rules are in pause.go, turn.go and limits.go. Other packages add their rules to Host.Rules.
 package admit
 
 import (
@@ -13,41 +15,51 @@ import (
 	"time"
 )
 
-// A Rule says whether a message may run now. If so, it returns no Wait, and the place that it took for the run, if any.
-// Slots call it concurrently before each run, so it should not allocate or wait for a message that may run. ctx ends when
-// the queue stops.
+// A Rule decides whether a message may run now. If the message may run, the rule returns a nil Wait, and the Place that
+// it has acquired for the run, if any. Slots call a rule concurrently before each run, so a rule should neither
+// allocate nor block for a message that may run. ctx ends when the queue stops.
 //
-// A message runs if all rules agree. If one does not, the message gives back the places of the others before it waits.
+// A message runs if all rules agree. If one rule does not agree, the message releases the places that it got from the
+// other rules before it starts to wait.
 type Rule func(ctx context.Context, m *Message, now time.Time) (Place, *Wait)
 
-// A Place is something that a message needs to itself while it runs. The room calls it exactly once to give it back:
-// after the run, or with ran false if there was none.
+// A Place is a resource that a message occupies while it runs, such as a share of a concurrency limit. Calling the
+// function releases the resource. The room calls it exactly once: after the run, or with ran false if no run took
+// place.
 type Place func(ran bool)
 
 // Wait is a rule's answer for a message that may not run now.
 type Wait struct {
 	Why Reason
-	// Hold keeps the message in this host, without a slot. It returns true when the rules should be asked again, and
-	// false when ctx ends. If it returns a place, the message keeps that, and this rule is not asked again.
-	// The message is put back if Hold is nil, if it returns false, or if the room is full.
+	// Hold blocks while the message waits in this host, without a slot. Hold returns true when the rules should be
+	// asked again, and false when ctx ends. If Hold returns a Place, the message keeps the place, and this rule is not
+	// asked again. The message is put back to the broker if Hold is nil, if Hold returns false, or if the room is full.
 	Hold func(ctx context.Context) (Place, bool)
 	For  time.Duration // how long Hold may take; 0 means standbyWait
-	// RunsNeedIt: runs may wait for the place that Hold returns. So the message keeps it only if a slot is free. Otherwise it
-	// would wait for the slots of runs that wait for its place.
+	// RunsNeedIt is true if running messages may also wait for the place that Hold returns. The held message then keeps
+	// the place only if a slot is free for it. Otherwise there could be a deadlock: the message waits for a slot, while
+	// the runs in all slots wait for its place.
 	RunsNeedIt bool
-	// Until is when the message returns if it is put back. If it is zero, the messages of a job return one after the other.
+	// Until is when the broker should deliver the message again if it is put back. If Until is zero, the room chooses
+	// the time, so that the messages of a job return one after the other.
 	Until time.Time
-	// Own: the reason is about this message only. Otherwise, in a fair queue, the others of its customer wait behind it.
+	// Own is true if the reason to wait concerns only this message. If Own is false, a fair queue makes the other
+	// messages of the same customer wait behind this message.
 	Own bool
-	// Needless: the message need not run at all. It is acknowledged, and Why is its outcome.
+	// Needless is true if the message need not run at all. The message is then acknowledged, with Why as its outcome.
 	Needless bool
 
-	inSlot bool                                // Hold keeps the slot
-	line   *atomic.Int64                       // where a held message is counted; nil: with the others of its rule
-	delay  func(context.Context) time.Duration // in place of Until; 0 if the queue stops
-	// aside returns when a customer that was set aside may be served again; nil: after a moment, or at Until.
-	aside      func(context.Context)
-	asideFirst bool // Hold is only for a customer that cannot be set aside
+	inSlot    bool          // the message keeps its slot while Hold blocks
+	heldCount *atomic.Int64 // counts the message while it is held; nil selects the counter of the rule
+	// delay, if set, computes the delay of a put-back and replaces Until. It returns 0 if the queue stops.
+	delay func(context.Context) time.Duration
+	// awaitResume blocks until a fair queue may serve the message's customer again, after the customer's messages were
+	// set aside in a subqueue. If awaitResume is nil, the queue waits until Until, but at least slotWait and at most
+	// standbyWait.
+	awaitResume func(context.Context)
+	// preferSubqueue is true if a fair queue should set the customer's messages aside in a subqueue, and should call
+	// Hold only if that is not possible.
+	preferSubqueue bool
 }
 
 // Reason is why a message waits, in one word.
@@ -55,22 +67,23 @@ type Reason string
 
 // The reasons of this package's rules.
 const (
-	Turn      Reason = "turn" // a slot, or its handler's own concurrency or rate
+	Turn      Reason = "turn" // the message waits for a slot, or for its handler's own concurrency or rate
 	Limit     Reason = "limit"
 	Paused    Reason = "paused"
 	NoHandler Reason = "no-handler"
 )
 
-// Host is what the rooms of one host share.
+// Host is the state that the waiting rooms of all queues on one host share.
 type Host struct {
-	// Rules are asked after those of this package. Set them before the first room is made.
+	// Rules are asked after the built-in rules of this package. Set them before the first room is made.
 	Rules []Rule
-	// Early are asked before a message takes its turn and its place under the limits.
+	// Early are rules that are asked right after the check for pauses, before a message uses up anything of its
+	// handler's concurrency, rate or shared limits.
 	Early []Rule
 
 	gates    gates
 	suspects suspects
-	bytes    atomic.Int64 // payloads of the messages that are held without a slot
+	bytes    atomic.Int64 // the total payload size of the messages that are held without a slot
 }
 
 // NewHost returns a Host without rooms.

@@ -10,7 +10,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 )
 
-// Away is a message that the room put back.
+// Away describes a message that the room has put back to the broker without running it.
 type Away struct {
 	*drivers.Delivery // without headers, payload and state
 	Status
@@ -18,28 +18,32 @@ type Away struct {
 	Customer string
 }
 
-// MaxAway is how many of them a room remembers.
+// MaxAway is how many put-back messages a room remembers.
 const MaxAway = 1000
 
-// away remembers messages that this host put back unrun, because no ledger has them and brokers do not list theirs.
+// away remembers the messages that this host has put back without running them, so that operators can list them. The
+// ledger has no row for these messages, and brokers do not list their delayed messages.
 type away struct {
-	any atomic.Bool // spares the hot path the lock while there are none
+	any atomic.Bool // true if the map has entries; lets Forget skip the lock in the common case
 	mu  sync.Mutex
 	all map[string]Away
-	// pruned is when full last looked for messages to forget. With a long backlog it finds none, so it looks rarely.
+	// pruned is when the method full last searched the map for outdated entries. With a long backlog the search finds
+	// nothing, so it is repeated at most once a second.
 	pruned time.Time
 }
 
-// awayGrace is how long after its time a message may still return here. After that another host has it.
+// awayGrace is how long after its due time a put-back message is still expected to return to this host. After that, the
+// room assumes that another host has received the message.
 const awayGrace = 10 * time.Second
 
-// remember notes that a message is put back until a time, if there is room for one more.
+// remember records that a message is put back until the given time, unless MaxAway messages are already recorded.
 func (r *Room) remember(m *Message, until time.Time) {
 	a := &r.away
 	if a.full() {
 		return
 	}
-	one := Away{Status: m.Status(), Until: until, Customer: r.o.Customer(m.Delivery), // outside the lock: it may read JSON
+	// Called outside the lock, because it may parse JSON.
+	one := Away{Status: m.Status(), Until: until, Customer: r.o.Customer(m.Delivery),
 		Delivery: &drivers.Delivery{ID: m.ID, Job: m.Job, EnqueuedAt: m.EnqueuedAt, Carry: drivers.Carry{Tally: m.Carry.Tally}}}
 	if n := len(m.Carry.Errors); n > 0 {
 		one.Carry.Errors = []drivers.RunError{{At: m.Carry.Errors[n-1].At, Text: m.Carry.Errors[n-1].Text}}
@@ -65,7 +69,7 @@ func (a *away) full() bool {
 	return len(a.all) >= MaxAway
 }
 
-// Forget forgets that a message was put back, because it has returned or is gone.
+// Forget removes a message from the list of put-back messages, because the message has returned or no longer exists.
 func (r *Room) Forget(id string) {
 	a := &r.away
 	if !a.any.Load() {
@@ -77,7 +81,7 @@ func (r *Room) Forget(id string) {
 	a.any.Store(len(a.all) > 0)
 }
 
-// prune forgets messages that did not return in time. The caller holds the lock.
+// prune forgets the put-back messages that are overdue by more than awayGrace. The caller holds the lock.
 func (a *away) prune() {
 	old := time.Now().Add(-awayGrace)
 	maps.DeleteFunc(a.all, func(_ string, w Away) bool { return w.Until.Before(old) })

@@ -14,79 +14,86 @@ import (
 	"github.com/guesthand/guesthand/host/limit"
 )
 
-// A fair queue serves its customers in turn. The host sorts the messages that it receives by customer, and gives each
-// free slot to the customer with the fewest runs. If it holds more than it can run soon, it sets the messages of the
-// largest customers aside, each in a subqueue at the broker. So it can go on receiving, and reaches the others.
-// subqueues.go gets these messages back.
+// A fair queue serves its customers in turn. The host groups the messages that it receives by customer, and gives each
+// free slot to the customer with the fewest runs. If the host holds more messages than it can run soon, it sets the
+// messages of the largest customers aside: it moves them to the broker, into one subqueue for each customer. So the
+// host can go on receiving, and reaches the messages of the other customers. subqueues.go fetches the messages from the
+// subqueues again.
 //
-// Only one message of a customer at a time is on its way to a run. So messages start in order, and if one must wait for
-// a limit, those behind it stay where they are.
+// Only one message of a customer at a time is between the fair queue and the start of its run. So a customer's messages
+// start in order, and if the first message must wait for a limit, the later messages stay where they are.
 
 const (
-	// maxSubqueues is how many subqueues a queue may have. Only half of them are for customers with few messages.
+	// maxSubqueues is how many subqueues a queue may have. A customer with few messages gets a subqueue only while less
+	// than half of this number exist.
 	maxSubqueues = 500
-	// manyMessages is from how many messages in a busy queue a customer counts as large.
+	// manyMessages is how many messages a customer must have in a busy queue to count as a large customer.
 	manyMessages = 3
 	// A host makes up to subqueueBurst new subqueues at once, and then subqueueRate a second.
-	subqueueRate, subqueueBurst = 10, 100
-	// leastWindow is how many messages a host holds at least, to have a choice of customers.
-	leastWindow = 16
+	subqueueRate  = 10
+	subqueueBurst = 100
+	// minWindow is the smallest number of messages that a fair queue prefetches, so that it has a choice of customers.
+	minWindow = 16
 )
 
-// fair is the state of a fair queue. The room's lock guards it, and also its customers.
+// fair is the state of a fair queue. The room's lock guards this struct and all its customer structs.
 type fair struct {
-	r      *Room
-	key    limit.Key // "": the queue is not fair any more, and only empties its subqueues
-	broker drivers.Subqueues
-	making *rate.Limiter // of new subqueues
-	wake   chan struct{} // there may be something to fetch
+	r            *Room
+	key          limit.Key // where a message names its customer; "" if fairness was switched off, and old subqueues are only drained
+	broker       drivers.Subqueues
+	creationRate *rate.Limiter // limits how fast new subqueues are created
+	wake         chan struct{} // tells Fetch that there may be something to fetch
 
 	customers map[string]*customer        // by the name of their subqueue
 	ready     [drivers.Levels][]*customer // customers that may have a message for a free slot
-	filled    map[*customer]bool          // those whose subqueue may have messages, so that plan need not look at all
-	seen      map[string]int              // how many messages of each came since the queue became busy
-	turns     uint64                      // given so far
+	// filled has the customers whose subqueue may have messages, so that plan need not scan all customers.
+	filled map[*customer]bool
+	// seen has how many messages each customer has received since the queue became busy, by subqueue name.
+	seen      map[string]int
+	turns     uint64 // how many messages were dispatched to slots so far
 	levels    drivers.Turns
-	started   time.Time // the last run
-	subqueues int       // at the broker, roughly
-	sweeping  bool      // messages of the last batch were set aside
-	direct    int       // held messages that did not come from a subqueue
-	leaving   int       // messages on their way to the broker
-	bytes     int       // of all messages that are held or leaving
+	started   time.Time // when the latest run began
+	subqueues int       // about how many subqueues exist at the broker
+	sweeping  bool      // true if messages were set aside when the last batch arrived
+	direct    int       // how many held messages came from the main queue, not from a subqueue
+	leaving   int       // how many messages are being returned to the broker
+	bytes     int       // the payload size of all messages that are held or being returned
 }
 
-// customer is the messages of one job and level that have the same value at the queue's key.
+// customer is the state of one customer in a fair queue. It covers the messages that have the same job, the same
+// priority level, and the same value at the queue's fairness key.
 type customer struct {
 	name    string
 	level   drivers.Level
-	held    []*Message             // in order
-	next    *Message               // it was given to a slot, but has not started
-	blocked bool                   // next waits without a slot
-	status  atomic.Pointer[Status] // why it does so; read without the lock
-	ready   bool                   // it is in fair.ready
+	held    []*Message             // the messages that wait in this host, oldest first
+	next    *Message               // the message that was dispatched to a slot but has not started; may be nil
+	blocked bool                   // true while a rule holds the message next without a slot
+	status  atomic.Pointer[Status] // why the message next is held; read without the lock
+	ready   bool                   // true while the customer is listed in fair.ready
 	running int
-	turn    uint64    // its last one
-	served  time.Time // when its last run began, or else when it appeared
-	starts  [2]int    // in this tick, and in the one before
+	turn    uint64    // the value of fair.turns when the customer last got a slot
+	served  time.Time // when the customer's last run began; before its first run, when the customer appeared
+	starts  [2]int    // how many runs began in the current tick, and in the previous tick
 
-	filled    bool // its subqueue may have messages
+	filled    bool // true if the customer's subqueue may have messages
 	fetching  bool
-	leaving   int  // messages on their way to the broker
-	returning int  // those of them that came from the subqueue
-	resting   bool // its messages cannot run here now, so they stay in the subqueue
+	leaving   int  // how many of the customer's messages are being returned to the broker
+	returning int  // how many of the leaving messages had come from the subqueue
+	suspended bool // true while the customer's messages cannot run on this host, and so stay in the subqueue
 }
 
-// aside reports whether the customer has messages in its subqueue. New ones must not overtake them.
-func (c *customer) aside() bool { return c.filled || c.fetching || c.leaving > 0 }
+// isSetAside reports whether the customer has messages in its subqueue, or on the way to or from it. Newly received
+// messages must not overtake those messages.
+func (c *customer) isSetAside() bool { return c.filled || c.fetching || c.leaving > 0 }
 
-// seat is a message's place in a fair queue.
-type seat struct {
+// fairEntry links a message in a fair queue to its customer.
+type fairEntry struct {
 	c       *customer
-	fetched bool // it came from the subqueue
+	fetched bool // true if the message came from the customer's subqueue
 }
 
 func newFair(r *Room, key limit.Key, broker drivers.Subqueues) *fair {
-	return &fair{r: r, key: key, broker: broker, making: rate.NewLimiter(subqueueRate, subqueueBurst),
+	return &fair{r: r, key: key, broker: broker, creationRate: rate.NewLimiter(subqueueRate, subqueueBurst),
 		wake: make(chan struct{}, 1), customers: map[string]*customer{}, filled: map[*customer]bool{}, seen: map[string]int{}}
 }
 
@@ -106,18 +113,19 @@ func (f *fair) customer(name string) *customer {
 	return c
 }
 
-// window returns how many messages the slots can start soon.
+// window returns how many messages the fair queue should prefetch: about as many as the slots can start soon.
 func (f *fair) window() int {
 	r := f.r
 	n := r.idle
 	if average := r.ahead.average.get(); average > 0 {
 		n += int(min(aheadWindow/average, maxHeld)) * r.o.Config().Concurrency
 	}
-	return min(max(n, leastWindow), maxHeld)
+	return min(max(n, minWindow), maxHeld)
 }
 
-// hungry reports whether this host should take more messages. If long runs have all its slots, it leaves them to others.
-func (f *fair) hungry() bool {
+// wantsMore reports whether this host should receive more messages. If long runs occupy all its slots, the host leaves
+// further messages to other hosts.
+func (f *fair) wantsMore() bool {
 	return f.bytes < maxHeldBytes && (f.r.idle > 0 || time.Since(f.started) < slotWait)
 }
 
@@ -128,13 +136,13 @@ func (f *fair) want() int {
 		return 0
 	case f.sweeping:
 		return maxHeld
-	case f.hungry():
+	case f.wantsMore():
 		return window
 	}
 	return 0
 }
 
-// sort gives received messages to their customers.
+// sort assigns newly received messages to their customers, and dispatches messages to the free slots.
 func (f *fair) sort(ms []*Message) {
 	r := f.r
 	names := make([]string, len(ms))
@@ -151,19 +159,21 @@ func (f *fair) sort(ms []*Message) {
 		f.seen[name]++
 		f.add(ms[i], f.customer(name), false)
 	}
-	f.feed()
-	f.thinOut()
+	f.dispatch()
+	f.setAsideLargest()
 	f.sweeping = f.leaving > before
 }
 
-// add puts a message behind the others of its customer.
+// add appends a message to the held messages of its customer. If the message would overtake messages that are set
+// aside, add sends it to the customer's subqueue instead.
 func (f *fair) add(m *Message, c *customer, fetched bool) {
-	if r := f.r; !r.stopped && (m.alone || m.Broken != "" || m.Owner.Cancelled()) { // it must not wait
+	if r := f.r; !r.stopped && (m.alone || m.Broken != "" || m.Owner.Cancelled()) {
+		// Suspected poison messages, broken messages and cancelled messages bypass the customer's order.
 		r.backlog = append(r.backlog, m)
 		return
 	}
-	m.seat.Store(&seat{c: c, fetched: fetched})
-	if c.resting || !fetched && c.aside() {
+	m.fairEntry.Store(&fairEntry{c: c, fetched: fetched})
+	if c.suspended || !fetched && c.isSetAside() {
 		f.giveBack(m, c.name)
 		return
 	}
@@ -172,33 +182,36 @@ func (f *fair) add(m *Message, c *customer, fetched bool) {
 	f.update(c)
 }
 
-// countHeld counts a message that joins (1) or leaves (-1) the held ones.
+// countHeld updates the counters when a message is added to (n = 1) or removed from (n = -1) a customer's held
+// messages.
 func (f *fair) countHeld(m *Message, n int) {
 	f.bytes += n * len(m.Payload)
-	if !m.seat.Load().fetched {
+	if !m.fairEntry.Load().fetched {
 		f.direct += n
 	}
 }
 
-// update follows each change of a customer. It notes that the customer wants a slot, or forgets one that has nothing.
+// update must be called after each change of a customer. It lists the customer as ready if a message needs a slot, and
+// deletes a customer that has neither messages nor runs.
 func (f *fair) update(c *customer) {
 	switch {
 	case c.ready || c.next != nil:
 	case len(c.held) > 0:
 		c.ready = true
 		f.ready[c.level] = append(f.ready[c.level], c)
-	case c.running == 0 && !c.resting && !c.aside():
+	case c.running == 0 && !c.suspended && !c.isSetAside():
 		delete(f.customers, c.name)
 	}
 }
 
-// byTurn orders customers: the first is served next.
+// byTurn sorts customers in the order in which they are served: fewest runs first, then longest without a slot.
 func byTurn(a, b *customer) int {
 	return cmp.Or(cmp.Compare(a.running, b.running), cmp.Compare(a.turn, b.turn))
 }
 
-// feed gives a message to each free slot, and asks for more. Once the queue has stopped, it gives all of them back.
-func (f *fair) feed() {
+// dispatch gives a message to each free slot, and wakes the goroutines that receive and fetch more messages. Once the
+// queue has stopped, dispatch returns all held messages to the broker instead.
+func (f *fair) dispatch() {
 	r := f.r
 	for r.stopped || len(r.backlog) < r.idle {
 		c := f.nextReady()
@@ -219,9 +232,10 @@ func (f *fair) feed() {
 			c.held = c.held[1:]
 			f.countHeld(c.next, -1)
 			r.backlog = append(r.backlog, c.next)
-			if f.key == "" && isDirect(c.next) { // it cannot get a subqueue, so it waits as in any other queue
+			if f.key == "" && isDirect(c.next) {
+				// Fairness is switched off, so the message cannot get a subqueue. It waits as in an ordinary queue.
 				f.started = time.Now()
-				f.unseat(c.next, c)
+				f.dropEntry(c.next, c)
 			}
 		}
 	}
@@ -235,15 +249,16 @@ func (f *fair) feed() {
 	}
 }
 
-// thinOut sets the largest customers aside until the queue may receive again.
-func (f *fair) thinOut() {
+// setAsideLargest moves the messages of the largest customers to their subqueues, until the host holds so few messages
+// that the queue may receive again.
+func (f *fair) setAsideLargest() {
 	window := f.window()
 	if f.direct <= window {
 		return
 	}
 	lacksSlots := f.direct > f.r.idle-len(f.r.backlog)
 	var large []*customer
-	for _, c := range f.customers { // most of them may only have runs
+	for _, c := range f.customers { // Skip the customers that have nothing to set aside, such as those with only running messages.
 		if !slices.ContainsFunc(c.held, isDirect) {
 			continue
 		}
@@ -261,11 +276,11 @@ func (f *fair) thinOut() {
 	}
 }
 
-func isDirect(m *Message) bool { return !m.seat.Load().fetched }
+func isDirect(m *Message) bool { return !m.fairEntry.Load().fetched }
 
-// hasSubqueue reports whether the customer has messages in a subqueue, or from it.
+// hasSubqueue reports whether the customer has messages in a subqueue, or holds messages that came from one.
 func (f *fair) hasSubqueue(c *customer) bool {
-	return c.aside() || c.next != nil && !isDirect(c.next) || len(c.held) > 0 && !isDirect(c.held[0])
+	return c.isSetAside() || c.next != nil && !isDirect(c.next) || len(c.held) > 0 && !isDirect(c.held[0])
 }
 
 // getSubqueue reports whether the customer has a subqueue or may get one now.
@@ -277,7 +292,7 @@ func (f *fair) getSubqueue(c *customer) bool {
 	if f.seen[c.name] < manyMessages {
 		most /= 2
 	}
-	if f.key == "" || f.r.stopped || f.subqueues >= most || !f.making.Allow() {
+	if f.key == "" || f.r.stopped || f.subqueues >= most || !f.creationRate.Allow() {
 		return false
 	}
 	f.subqueues++
@@ -292,14 +307,15 @@ func (f *fair) giveBackHeld(c *customer, subqueue string) {
 	c.held = nil
 }
 
-// giveBack returns a message to the broker, uncounted. It does not wait; want bounds how many are on their way.
+// giveBack returns a message to the broker without counting an attempt. It does not wait for the broker. The method
+// want bounds how many messages are being returned at a time.
 func (f *fair) giveBack(m *Message, subqueue string) {
 	f.countLeaving(m, 1)
 	f.r.o.Requeue(m, drivers.Settlement{Delivery: m.Delivery, Verdict: drivers.Requeue, Carry: m.Carry, Subqueue: subqueue}, true)
 }
 
 func (f *fair) countLeaving(m *Message, n int) {
-	s := m.seat.Load()
+	s := m.fairEntry.Load()
 	f.bytes += n * len(m.Payload)
 	f.leaving += n
 	s.c.leaving += n
@@ -308,12 +324,12 @@ func (f *fair) countLeaving(m *Message, n int) {
 	}
 }
 
-// The methods below are called on a message's way. They take the lock, and do nothing for a message without a seat, so f
-// may be nil.
+// The room calls the methods below as a message moves towards its run. Unless their comment says otherwise, they take
+// the room's lock. They do nothing for a message without a fairEntry, so f is nil in a queue that is not fair.
 
-// givenBack is called when the broker has answered giveBack.
+// givenBack is called when the broker has answered the settlement that giveBack has sent.
 func (f *fair) givenBack(m *Message) {
-	s := m.seat.Load()
+	s := m.fairEntry.Load()
 	if s == nil {
 		return
 	}
@@ -327,7 +343,7 @@ func (f *fair) givenBack(m *Message) {
 func (f *fair) fill(c *customer) {
 	f.setFilled(c, true)
 	f.subqueues = max(f.subqueues, 1)
-	f.feed()
+	f.dispatch()
 }
 
 func (f *fair) setFilled(c *customer, filled bool) {
@@ -339,19 +355,20 @@ func (f *fair) setFilled(c *customer, filled bool) {
 	}
 }
 
-// pass lets the customer's next message follow m, which does not run now.
+// pass removes m, which will not run now, from the fair queue, so that the customer's next message can be dispatched.
 func (f *fair) pass(m *Message) {
-	if s := m.seat.Load(); s != nil {
+	if s := m.fairEntry.Load(); s != nil {
 		f.r.mu.Lock()
 		defer f.r.mu.Unlock()
-		f.unseat(m, s.c)
-		f.feed()
+		f.dropEntry(m, s.c)
+		f.dispatch()
 	}
 }
 
-// begin lets the customer's next message follow m, which runs now. end must get the result.
+// begin records that the run of m starts, so that the customer's next message can be dispatched. The caller must pass
+// the returned customer to end when the run is over.
 func (f *fair) begin(m *Message) *customer {
-	s := m.seat.Load()
+	s := m.fairEntry.Load()
 	if s == nil {
 		return nil
 	}
@@ -361,8 +378,8 @@ func (f *fair) begin(m *Message) *customer {
 	s.c.served = f.started
 	s.c.running++
 	s.c.starts[0]++
-	f.unseat(m, s.c)
-	f.feed()
+	f.dropEntry(m, s.c)
+	f.dispatch()
 	return s.c
 }
 
@@ -375,8 +392,8 @@ func (f *fair) end(c *customer) {
 	}
 }
 
-func (f *fair) unseat(m *Message, c *customer) {
-	m.seat.Store(nil)
+func (f *fair) dropEntry(m *Message, c *customer) {
+	m.fairEntry.Store(nil)
 	c.clearNext()
 	f.update(c)
 }
@@ -387,21 +404,21 @@ func (c *customer) clearNext() {
 	c.status.Store(nil)
 }
 
-// block notes that m waits without a slot, and with it all messages of its customer.
+// block records that a rule holds m without a slot. All later messages of the same customer wait behind m.
 func (f *fair) block(m *Message) {
-	if s := m.seat.Load(); s != nil {
+	if s := m.fairEntry.Load(); s != nil {
 		f.r.mu.Lock()
 		defer f.r.mu.Unlock()
 		s.c.blocked = true
 		s.c.status.Store(m.status.Load())
-		f.thinOut()
+		f.setAsideLargest()
 	}
 }
 
-// lastServed returns since when the customer of m has waited for a run. So it keeps its place under a limit while its
-// messages are set aside.
+// lastServed returns when the customer of m last began a run. Shared limits order their waiting messages by this time,
+// so a customer keeps its position even while its messages are set aside.
 func (f *fair) lastServed(m *Message) time.Time {
-	s := m.seat.Load()
+	s := m.fairEntry.Load()
 	if s == nil {
 		return time.Now()
 	}
@@ -410,33 +427,34 @@ func (f *fair) lastServed(m *Message) time.Time {
 	return s.c.served
 }
 
-// holdsUp reports whether a limit without room for m has none for the other messages of its customer either.
+// holdsUp reports whether a limit that blocks m also blocks all other messages of m's customer.
 func (f *fair) holdsUp(m *Message, l limit.Limit) bool {
-	return m.seat.Load() != nil && (l.Key == "" || l.Key == f.key)
+	return m.fairEntry.Load() != nil && (l.Key == "" || l.Key == f.key)
 }
 
-// rest sets m and all other messages of its customer aside, and fetches none of them until wait returns. If it returns
-// false, the caller still has the message.
-func (f *fair) rest(m *Message, wait func()) bool {
-	s := m.seat.Load()
+// suspend moves m and all other held messages of its customer to the customer's subqueue, and fetches none of them
+// until wait returns. If suspend returns false, nothing was moved, and the caller still owns m.
+func (f *fair) suspend(m *Message, wait func()) bool {
+	s := m.fairEntry.Load()
 	if s == nil || m.Owner.Cancelled() {
 		return false
 	}
-	r, c := f.r, s.c
+	r := f.r
+	c := s.c
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !f.getSubqueue(c) {
 		return false
 	}
 	c.clearNext()
-	c.resting = true
+	c.suspended = true
 	f.giveBack(m, c.name)
 	f.giveBackHeld(c, c.name)
 	r.holds.Go(func() {
 		wait()
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		c.resting = false
+		c.suspended = false
 		f.fill(c)
 	})
 	return true

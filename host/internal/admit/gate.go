@@ -21,34 +21,35 @@ type gates struct {
 	m  map[string]*gate
 }
 
-// gate limits how many runs of one job start: its own concurrency, rate and pause. Its times are in ticks.
+// gate enforces a job's own concurrency, rate and pause on this host, and measures the job's runs. Its points in time
+// are values of clock.Ticks.
 type gate struct {
 	limits      atomic.Pointer[gateLimits]
-	pausedUntil atomic.Int64 // 0: open
+	pausedUntil atomic.Int64 // 0 if the job is not paused
 
 	running    atomic.Int64 // runs in progress
-	ended      atomic.Int64 // runs
-	length     atomic.Int64 // of a run, an average in nanoseconds
-	lastLong   atomic.Int64 // when a run ended last that took longer than slotWait
-	progressed atomic.Int64 // when a run ended last, or the first of those in progress began
+	ended      atomic.Int64 // how many runs have ended
+	length     atomic.Int64 // the average duration of a run, in nanoseconds
+	lastLong   atomic.Int64 // when the latest run ended that took longer than slotWait
+	progressed atomic.Int64 // when the latest run ended, or when a run began while no other was in progress
 
 	levels      [drivers.Levels]gateLevel
 	putBackRate *rate.Limiter
 
 	firstQueue atomic.Pointer[Room]
-	manyQueues atomic.Bool // messages of the job came to more queues than the first
+	manyQueues atomic.Bool // true if messages of the job have also arrived in other queues than firstQueue
 }
 
 type gateLimits struct {
 	concurrency int
 	rate        config.Rate
-	slots       chan struct{} // nil: no cap
+	slots       chan struct{} // a semaphore for the job's concurrency; nil if that is unlimited
 	handover    handover
-	tokens      *rate.Limiter // nil: no limit
+	tokens      *rate.Limiter // a token bucket for the job's rate; nil if that is unlimited
 }
 
-// of returns the job's gate with the limits now in force. New limits make new slots; runs that hold an old slot give
-// it back to the old ones.
+// of returns the gate of a handler's job, updated to the handler's current limits. Changed limits get a new semaphore.
+// Runs that are already in progress release the old semaphore.
 func (g *gates) of(h *config.Handler) *gate {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -57,7 +58,7 @@ func (g *gates) of(h *config.Handler) *gate {
 		if g.m == nil {
 			g.m = map[string]*gate{}
 		}
-		gt = &gate{putBackRate: rate.NewLimiter(passing, passing/4)}
+		gt = &gate{putBackRate: rate.NewLimiter(passRate, passRate/4)}
 		g.m[h.Job] = gt
 	}
 	if l := gt.limits.Load(); l == nil || l.concurrency != h.Concurrency || l.rate != h.Rate {
@@ -75,14 +76,14 @@ func newGateLimits(h *config.Handler) *gateLimits {
 		}
 	}
 	if h.Rate.N > 0 {
-		// One second's worth may start at once, as users of token buckets expect.
+		// The burst is the number of runs that one second allows, as users of token buckets expect.
 		perSecond := float64(h.Rate.N) / h.Rate.Per.Seconds()
 		l.tokens = rate.NewLimiter(rate.Limit(perSecond), max(1, int(perSecond)))
 	}
 	return l
 }
 
-// pause closes the gate until t. The longest pause counts.
+// pause lets no run start until t. If the job is already paused for longer, the longer pause stays.
 func (g *gate) pause(t time.Time) {
 	for {
 		old := g.pausedUntil.Load()
@@ -92,7 +93,7 @@ func (g *gate) pause(t time.Time) {
 	}
 }
 
-// Resume ends the pause that a job's handler asked for, or that of all handlers for "".
+// Resume ends the pause that a job's handler has asked for. If job is "", Resume ends the pauses of all handlers.
 func (h *Host) Resume(job string) {
 	h.gates.mu.Lock()
 	defer h.gates.mu.Unlock()
@@ -103,11 +104,12 @@ func (h *Host) Resume(job string) {
 	}
 }
 
-// Pauses returns when the pauses end that handlers asked for, by job.
+// Pauses returns the end time of each pause that a handler has asked for, by job.
 func (h *Host) Pauses() map[string]time.Time {
 	h.gates.mu.Lock()
 	defer h.gates.mu.Unlock()
-	all, now := map[string]time.Time{}, time.Now()
+	all := map[string]time.Time{}
+	now := time.Now()
 	for name, g := range h.gates.m {
 		if d := g.paused(now); d > 0 {
 			all[name] = now.Add(d)
@@ -134,14 +136,15 @@ func (g *gate) paused(now time.Time) time.Duration {
 	return 0
 }
 
-// open reports whether enter never waits. This is the common case, decided without a timer.
+// open reports whether the job has no concurrency limit, rate or pause, so that enter would never wait. This is the
+// common case, and the check needs no timer.
 func (g *gate) open() bool {
 	l := g.limits.Load()
 	return l.slots == nil && l.tokens == nil && g.pausedUntil.Load() == 0
 }
 
-// enter waits until a run may start. It gives up when ctx ends, or earlier if the rate allows no run before that. If
-// ok is true, the caller must call entered.leave.
+// enter waits until a run may start. It gives up when ctx ends, or earlier if the rate allows no run before ctx's
+// deadline. If ok is true, the caller must call entered.leave.
 func (g *gate) enter(ctx context.Context, level drivers.Level) (entered *gateLimits, ok bool) {
 	if d := g.paused(time.Now()); d > 0 && !clock.Sleep(ctx, d) {
 		return nil, false
@@ -159,7 +162,7 @@ func (g *gate) enter(ctx context.Context, level drivers.Level) (entered *gateLim
 		l.freeSlot()
 		return nil, false
 	}
-	if g.paused(time.Now()) > 0 { // by the run that had the slot before
+	if g.paused(time.Now()) > 0 { // The run that has just ended may have paused the job.
 		l.leave(false)
 		return nil, false
 	}
@@ -186,7 +189,8 @@ func (g *gate) tryEnter(now time.Time) (entered *gateLimits, ok bool) {
 	return l, true
 }
 
-// leave is the Place of a run. The rate does not count a run that does not take place.
+// leave releases what enter has acquired, and serves as the run's Place. If no run took place, leave also refunds the
+// token of the rate.
 func (l *gateLimits) leave(ran bool) {
 	if !ran && l.tokens != nil {
 		l.tokens.ReserveN(time.Now(), -1)
@@ -200,7 +204,7 @@ func (l *gateLimits) freeSlot() {
 	}
 }
 
-// begin notes the start of a run. end must follow.
+// begin records the start of a run. The caller must call end when the run is over.
 func (g *gate) begin(now time.Time) {
 	if g.running.Add(1) == 1 {
 		g.progressed.Store(clock.Ticks(now))
@@ -211,14 +215,15 @@ func (g *gate) end(began, now time.Time) {
 	g.running.Add(-1)
 	g.ended.Add(1)
 	g.progressed.Store(clock.Ticks(now))
-	took, length := int64(now.Sub(began)), g.length.Load()
+	took := int64(now.Sub(began))
+	length := g.length.Load()
 	if took > int64(slotWait) {
 		g.lastLong.Store(clock.Ticks(now))
 	}
 	switch {
 	case length == 0:
 		length = took
-	case took < length: // follow shorter runs quickly: a guess that is too long leaves the handler idle
+	case took < length: // Adapt quickly to shorter runs, because an estimate that is too long leaves the handler idle.
 		length = (length + took) / 2
 	default:
 		length += (took - length) / 16
@@ -226,7 +231,8 @@ func (g *gate) end(began, now time.Time) {
 	g.length.Store(max(1, length)) // a lost update does no harm to an average
 }
 
-// stuck returns how long no run has ended, if that is longer than slotWait; else 0.
+// stuck returns for how long runs have been in progress without any of them ending. It returns 0 unless that time is
+// longer than slotWait.
 func (g *gate) stuck(now time.Time) time.Duration {
 	if d := time.Duration(clock.Ticks(now) - g.progressed.Load()); g.running.Load() > 0 && d > slotWait {
 		return d
@@ -234,10 +240,11 @@ func (g *gate) stuck(now time.Time) time.Duration {
 	return 0
 }
 
-// longMemory is how long one long run makes a job count as long.
+// longMemory is for how long after one long run the job's next runs are expected to be long too.
 const longMemory = 10 * time.Minute
 
-// long reports whether the next run may take long: one does now, one did recently, or none has ended yet.
+// long reports whether the job's next run may take long. That is the case if a run is taking long now, if a recent run
+// took long, or if the job's first runs have not ended yet.
 func (g *gate) long(now time.Time) bool {
 	if at := g.lastLong.Load(); at > 0 && clock.Ticks(now)-at < int64(longMemory) {
 		return true
@@ -245,7 +252,8 @@ func (g *gate) long(now time.Time) bool {
 	return g.stuck(now) > 0 || g.ended.Load() == 0 && g.running.Load() > 0
 }
 
-// firstRuns are not representative of a handler's speed: they include the start of instances.
+// firstRuns is how many runs must have ended before their average duration is trusted. The first runs are slower,
+// because they include the start of instances.
 const firstRuns = 8
 
 // runLength estimates how long a run takes; 0 if too few have ended.
@@ -257,7 +265,7 @@ func (g *gate) runLength(now time.Time) time.Duration {
 	return max(length, time.Duration(g.length.Load()))
 }
 
-// perSecond estimates how many messages the handler takes each second while there are enough.
+// perSecond estimates how many messages the handler can start each second if enough messages are waiting.
 func (g *gate) perSecond(now time.Time) float64 {
 	l := g.limits.Load()
 	most := math.Inf(1)
@@ -269,13 +277,14 @@ func (g *gate) perSecond(now time.Time) float64 {
 	}
 	length := g.runLength(now)
 	if length == 0 {
-		return min(most, passing/4)
+		return min(most, passRate/4)
 	}
 	return min(most, float64(cmp.Or(int64(l.concurrency), g.running.Load()))/length.Seconds())
 }
 
-// hasEnough reports whether enough messages of a level are on standby: as many as the handler takes until others
-// return from the broker. Beside a higher level it gets only its share of that.
+// hasEnough reports whether enough messages of a priority level are on standby, which means held in this host without a
+// slot. Enough is as many as the handler can start before put-back messages return from the broker. If a higher level
+// also has messages on standby, this level gets only a fraction of that number.
 func (g *gate) hasEnough(level drivers.Level, now time.Time) bool {
 	enough := max(g.limits.Load().concurrency, int(1.5*g.perSecond(now)), 1)
 	for higher := range level {
@@ -286,7 +295,7 @@ func (g *gate) hasEnough(level drivers.Level, now time.Time) bool {
 	return g.levels[level].standby.Load() >= int64(enough)
 }
 
-// seenIn notes that a message of the job came to a queue.
+// seenIn records that a message of the job has arrived in the queue of room r.
 func (g *gate) seenIn(r *Room) {
 	if first := g.firstQueue.Load(); first == r || first == nil && g.firstQueue.CompareAndSwap(nil, r) {
 		return
@@ -296,7 +305,8 @@ func (g *gate) seenIn(r *Room) {
 	}
 }
 
-// mayComeTo reports whether messages of a job came to this queue before, or to no queue yet.
+// mayComeTo reports whether messages of a job are to be expected in the queue of room r. They are not expected if all
+// of the job's messages so far have arrived in one other queue.
 func (g *gates) mayComeTo(r *Room, job string) bool {
 	g.mu.Lock()
 	gt := g.m[job]

@@ -11,20 +11,21 @@ import (
 	"github.com/guesthand/guesthand/host/internal/base/clock"
 )
 
-// The broker hands messages out by their priorities. This file keeps that order where they wait again: in the read-ahead,
-// in a fair queue, and for a job's turn. Each level has its own lines and its own schedules of put-backs.
+// The broker delivers messages in the order of their priority levels. This file preserves that order wherever messages
+// wait again in the host: in the backlog, in a fair queue, and at a job's gate. Each level has its own count of held
+// messages, and its own schedule for put-back messages.
 
 const (
-	// levelMemory is how long a level counts as waiting after one of its messages had to.
+	// levelMemory is for how long a priority level counts as waiting after one of its messages had to wait.
 	levelMemory = time.Minute
-	// headStart is how much earlier than the next lower level a message may reserve a start under its job's rate. It is
-	// longer than the shortest put-back.
+	// headStart is how much longer than the next lower priority level a message may wait for its job's rate, and so how
+	// much earlier it can reserve a start. headStart is longer than the shortest delay of a put-back.
 	headStart = 3 * time.Second
 )
 
-// lineUp adds a message to the backlog, before lower levels. None is overtaken more than drivers.MaxAhead times. The
-// caller holds r.mu.
-func (r *Room) lineUp(m *Message) {
+// insertByPriority adds a message to the backlog, ahead of messages with a lower priority. No message is overtaken more
+// than drivers.MaxAhead times. The caller holds r.mu.
+func (r *Room) insertByPriority(m *Message) {
 	at := len(r.backlog)
 	for ; at > 0; at-- {
 		other := r.backlog[at-1]
@@ -36,14 +37,15 @@ func (r *Room) lineUp(m *Message) {
 	r.backlog = slices.Insert(r.backlog, at, m)
 }
 
-// mayPeek reports whether the queue should receive one message although its read-ahead is full. If runs have become much
-// longer, an urgent message would otherwise wait for all of it. The read-ahead still shrinks. The caller holds r.mu.
+// mayPeek reports whether the queue should receive one message although its read-ahead is full. If runs have become
+// much longer, an urgent message at the broker would otherwise wait for the whole backlog. At least two messages must
+// have left the backlog since the last receive, so the backlog still shrinks. The caller holds r.mu.
 func (r *Room) mayPeek() bool {
 	return r.o.Priorities && r.taken >= 2 && len(r.backlog) > 0 && r.ahead.average.get() > time.Millisecond &&
 		time.Since(r.backlog[0].Received) > 2*aheadWindow
 }
 
-// levelPrefixes begin the names of subqueues. The rest of a name is hexadecimal.
+// levelPrefixes has the first letter of a subqueue's name for each priority level. The rest of a name is hexadecimal.
 var levelPrefixes = [drivers.Levels]string{drivers.High: "h", drivers.Low: "l"}
 
 func levelOfSubqueue(name string) drivers.Level {
@@ -55,7 +57,8 @@ func levelOfSubqueue(name string) drivers.Level {
 	return drivers.Normal
 }
 
-// nextReady removes the customer that gets the next free slot from the ready ones. It returns nil if there is none.
+// nextReady returns the customer that gets the next free slot, and removes the customer from f.ready. It returns nil if
+// no customer is ready.
 func (f *fair) nextReady() (c *customer) {
 	f.levels.Take(1, func(l drivers.Level, _ int) int {
 		if len(f.ready[l]) == 0 {
@@ -70,12 +73,12 @@ func (f *fair) nextReady() (c *customer) {
 	return c
 }
 
-// gateLevel is the state of a job's gate for one level.
+// gateLevel is the state of a job's gate for one priority level.
 type gateLevel struct {
-	standby atomic.Int64 // messages that wait without a slot
-	returns schedule     // of messages that were put back
-	waited  atomic.Int64 // when one last had to wait, in ticks; 0: never
-	ahead   atomic.Int64 // starts under a rate since the last one of a lower level
+	standby atomic.Int64 // how many messages wait for the gate without a slot
+	returns schedule     // when the put-back messages return from the broker
+	waited  atomic.Int64 // when a message last had to wait, in ticks; 0 if none ever had to
+	ahead   atomic.Int64 // how many rate-limited runs have started since a lower level last started a run
 }
 
 func (l *gateLevel) waits(now time.Time) bool {
@@ -85,7 +88,7 @@ func (l *gateLevel) waits(now time.Time) bool {
 
 func (m *Message) gateLevel() *gateLevel { return &m.gate.levels[m.level] }
 
-// waitingBelow returns at how many lower levels messages of the same job wait.
+// waitingBelow returns how many of the priority levels below that of m have waiting messages of the same job.
 func (m *Message) waitingBelow(now time.Time) (n int) {
 	for l := m.level + 1; l < drivers.Levels; l++ {
 		if m.gate.levels[l].waits(now) {
@@ -95,8 +98,9 @@ func (m *Message) waitingBelow(now time.Time) (n int) {
 	return n
 }
 
-// standbyFor returns how long a message may wait on standby. A low rate gives its next start to the first message that
-// can wait long enough. That is one of the highest level, unless that level owes the lower ones a turn.
+// standbyFor returns how long a message may wait for its job's gate without a slot. With a low rate, the next start
+// goes to the first message that can wait long enough. So higher priority levels may wait longer, except when a level
+// has already started drivers.MaxAhead runs ahead of the lower levels.
 func (m *Message) standbyFor(now time.Time) time.Duration {
 	below := m.waitingBelow(now)
 	if below > 0 && m.gateLevel().ahead.Load() >= drivers.MaxAhead {
@@ -105,7 +109,7 @@ func (m *Message) standbyFor(now time.Time) time.Duration {
 	return standbyWait + time.Duration(below)*headStart
 }
 
-// countStart counts a run for standbyFor.
+// countStart counts a rate-limited run for its priority level, so that standbyFor can keep lower levels from starving.
 func (m *Message) countStart() {
 	if m.Handler.Rate.N == 0 {
 		return
@@ -116,14 +120,14 @@ func (m *Message) countStart() {
 	}
 }
 
-// handover passes the slots of a job's concurrency on to waiting messages, by their levels.
+// handover passes a freed unit of a job's concurrency directly to a waiting message, chosen by priority level.
 type handover struct {
-	to    [drivers.Levels]chan struct{} // without buffers
+	to    [drivers.Levels]chan struct{} // unbuffered; the waiting messages of each level receive from their level's channel
 	mu    sync.Mutex
 	turns drivers.Turns
 }
 
-// pass reports whether a message has taken the slot.
+// pass offers a freed unit of concurrency to the waiting messages, and reports whether a message has taken it.
 func (h *handover) pass() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -7,29 +7,34 @@ import (
 	"sync"
 	"time"
 
-	"github.com/guesthand/guesthand/host/internal/policy"
 	"github.com/guesthand/guesthand/host/limit"
 	"github.com/guesthand/guesthand/host/logkey"
+	"github.com/guesthand/guesthand/host/policy"
 )
 
 const (
-	// roomWait is how long a message waits in this host for room in its group.
-	roomWait = 30 * time.Second
-	// longestGroupRest is when a message returns from the broker at the latest, because its group may have become faster.
-	longestGroupRest = 5 * time.Minute
-	// slowestReturn is how many messages of a group return each second, even if its runs take longer.
+	// groupWait is how long a message is held in this host while its limit group is full.
+	groupWait = 30 * time.Second
+	// maxGroupPutBack is the longest delay for a message that is put back because its limit group is full. The bound
+	// exists because the group's runs may become faster meanwhile.
+	maxGroupPutBack = 5 * time.Minute
+	// slowestReturn is the least number of put-back messages of a limit group that return from the broker each second,
+	// even if the group starts fewer runs than that.
 	slowestReturn = 2
 )
 
-// limits is the rule for the limits that all hosts keep together. A few messages of each group are held, and the others go
-// back to the broker for about as long as those before them take. In a fair queue they stay in their subqueue instead.
+// limits is the rule for the shared limits, which all hosts enforce together. Messages with the same value at a limit's
+// key form a group. If a group is full, a few of its messages are held in this host. The others are put back for about
+// as long as the messages ahead of them will take. In a fair queue they stay in their subqueue instead.
 func (r *Room) limits(ctx context.Context, m *Message, _ time.Time) (Place, *Wait) {
 	if len(m.Handler.Limits) == 0 {
 		return nil, nil
 	}
 	c := r.claim(m)
-	full, behind := r.rests[m.level].ahead(c, time.Now())
-	if behind { // unless the group has room to spare: then each new message would keep the next one away, for ever
+	full, behind := r.groupSchedules[m.level].ahead(c, time.Now())
+	if behind {
+		// Queue behind the put-back messages only if the group really has waiting messages. If the group has spare
+		// capacity, each new put-back would cause the next one, for ever.
 		group := c.Group(full)
 		behind = group.Waiting > 0 && !m.Redelivered && !m.limited && !r.fair.holdsUp(m, group.Limit)
 	}
@@ -47,43 +52,49 @@ func (r *Room) limits(ctx context.Context, m *Message, _ time.Time) (Place, *Wai
 		}
 	}
 	m.limited = true
-	return nil, r.awaitRoom(m, full, behind)
+	return nil, r.waitForGroup(m, full, behind)
 }
 
-// awaitRoom says how a message waits whose group is full. behind: older messages of the group are away.
-func (r *Room) awaitRoom(m *Message, full int, behind bool) *Wait {
+// waitForGroup decides how a message waits whose limit group is full. full is the index of that group in the message's
+// claim. behind is true if older messages of the group have been put back and have not returned.
+func (r *Room) waitForGroup(m *Message, full int, behind bool) *Wait {
 	c := m.claim
 	group := c.Group(full)
-	w := &Wait{Why: Limit, For: roomWait, line: &r.overLimit[m.level]}
+	w := &Wait{Why: Limit, For: groupWait, heldCount: &r.overLimit[m.level]}
 	w.Hold = func(ctx context.Context) (Place, bool) {
 		woken := c.Wait(ctx, full)
-		keepsSeat := m.seat.Load() != nil && errors.Is(ctx.Err(), context.DeadlineExceeded)
-		return nil, woken || keepsSeat || w.inSlot
+		staysInFair := m.fairEntry.Load() != nil && errors.Is(ctx.Err(), context.DeadlineExceeded)
+		return nil, woken || staysInFair || w.inSlot
 	}
 	w.delay = func(ctx context.Context) time.Duration { return r.behindGroup(ctx, m, group) }
 	switch {
 	case group.Limit.Key == "" && r.o.Config().Handler != "": // no other message could use the slot
 		w.inSlot = true
 	case r.fair.holdsUp(m, group.Limit):
-		w.asideFirst = !m.staysFor(group)
-		w.aside = func(ctx context.Context) {
-			waiting, cancel := context.WithTimeout(ctx, roomWait) // the limits may change
+		w.preferSubqueue = !m.staysFor(group)
+		w.awaitResume = func(ctx context.Context) {
+			// Stop waiting now and then, because a reload may change the limits.
+			waiting, cancel := context.WithTimeout(ctx, groupWait)
 			defer cancel()
 			c.AwaitRoom(waiting)
 		}
-	case !behind && m.mayWait(group) && r.fits(w.line, m, false):
+	case !behind && m.mayWait(group) && r.fits(w.heldCount, m, false):
 		w.Own = true
 	case m.gate.putBacksLag(time.Now()):
-		w.Own, w.inSlot = true, true
+		w.Own = true
+		w.inSlot = true
 	default:
-		w.Own, w.Hold = true, nil
+		w.Own = true
+		w.Hold = nil
 	}
 	return w
 }
 
-// claim returns the message's claim under the limits in force. A reload may have changed them while it waited.
+// claim returns the message's claim under the current shared limits. It makes a new claim if a reload has changed the
+// limits while the message waited.
 func (r *Room) claim(m *Message) *limit.Claim {
-	job, limits := m.Handler.Job, m.Handler.Limits
+	job := m.Handler.Job
+	limits := m.Handler.Limits
 	if m.claim != nil {
 		if m.claim.Under(limits) {
 			return m.claim
@@ -101,100 +112,105 @@ func (r *Room) claim(m *Message) *limit.Claim {
 	return m.claim
 }
 
-// staysFor reports whether the first message of a fair queue's customer should wait in this host, and the others behind it.
-// If other hosts use up the limit, they get the messages, so that these stay in order.
+// staysFor reports whether m, the first message of a fair queue's customer, should wait in this host for the group,
+// with the customer's other messages behind it. If other hosts use up the limit, the messages go to the subqueue
+// instead, so that those hosts run them in order.
 func (m *Message) staysFor(group limit.Group) bool {
 	var patience time.Duration
 	switch l := group.Limit; {
 	case l.Running == 0:
-		patience = roomWait + 2*l.Every()
+		patience = groupWait + 2*l.Every()
 	case l.Key == "":
-		patience = roomWait
+		patience = groupWait
 	}
 	return group.Slots > 0 || time.Since(m.Received) < patience
 }
 
-// mayWait reports whether a message may wait in this host for room in its group.
+// mayWait reports whether a message may be held in this host until its limit group has capacity.
 func (m *Message) mayWait(group limit.Group) bool {
 	enough := max(1, 1.5*m.gate.startsPerSecond(group, group.Slots))
-	if m.Redelivered { // it was put back before, so messages behind it may be on their way
+	if m.Redelivered { // The message was probably put back before, so later messages of its group may already be returning.
 		enough *= 4
 	}
-	stalled := m.Redelivered && m.Held || policy.Suspect(m.Carry.Tally) // the wait could count as another stall
+	// If the host died during the wait, that would count as a further stall of this message.
+	stalled := m.Redelivered && m.Held || policy.Suspect(m.Carry.Tally)
 	return !stalled && float64(group.Waiting) < enough
 }
 
-// behindGroup waits until the message may be put back. It returns about when those before it have run; 0 if the queue stops.
+// behindGroup waits until the message may be put back, and returns the delay: about as long as the earlier messages of
+// its limit group will take. It returns 0 if the queue stops.
 func (r *Room) behindGroup(ctx context.Context, m *Message, group limit.Group) time.Duration {
 	if !m.awaitPutBack(ctx, m.gate.perSecond(time.Now())) {
 		return 0
 	}
-	longest := longestGroupRest
+	longest := maxGroupPutBack
 	if group.Limit.Running == 0 {
-		longest = longestRatedRest
+		longest = maxRatedPutBack
 	}
-	rest := r.rests[m.level].of(group.Name)
-	returns := &rest.first
-	if m.Redelivered { // it goes before messages that are away for the first time
-		returns = &rest.again
+	schedules := r.groupSchedules[m.level].of(group.Name)
+	returns := &schedules.first
+	if m.Redelivered { // A message that was put back before returns ahead of those that are put back for the first time.
+		returns = &schedules.again
 	}
 	perSecond := max(slowestReturn, 1.1*m.gate.startsPerSecond(group, group.Limit.Running))
 	return returns.next(time.Now(), time.Second, longest, perSecond)
 }
 
-// startsPerSecond estimates how many messages of a group start each second if it has so many slots.
+// startsPerSecond estimates how many messages of a limit group start each second if the group may have the given number
+// of concurrent runs.
 func (g *gate) startsPerSecond(group limit.Group, slots int) float64 {
 	if l := group.Limit; l.Running == 0 {
 		return float64(l.Starts) / l.Per.Seconds()
 	}
 	length := g.runLength(time.Now())
-	if length == 0 { // it is not known yet
-		return passing / 4
+	if length == 0 { // Too few runs have ended for an estimate.
+		return passRate / 4
 	}
-	return min(passing/2, float64(slots)/length.Seconds())
+	return min(passRate/2, float64(slots)/length.Seconds())
 }
 
-// rests knows for each group which of its messages are away, because this queue has put them back.
-type rests struct {
+// groupSchedules knows, for each limit group, when the messages that this queue has put back will return.
+type groupSchedules struct {
 	mu     sync.Mutex
-	groups map[string]*rest
+	groups map[string]*groupSchedule
 	pruned time.Time
-	others rest // for the groups that are too many
+	others groupSchedule // shared by all groups beyond maxGroupSchedules
 }
 
-// rest is when the messages of a group return.
-type rest struct {
-	first schedule // of messages that were put back once
-	again schedule // of messages that had returned too early
+// groupSchedule is when the put-back messages of one limit group return from the broker.
+type groupSchedule struct {
+	first schedule // for messages that are put back for the first time
+	again schedule // for messages that returned too early, and are put back again
 }
 
-// maxRests is how many groups have a schedule of their own.
-const maxRests = 100_000
+// maxGroupSchedules is how many limit groups can have a schedule of their own.
+const maxGroupSchedules = 100_000
 
-func (r *rests) of(group string) *rest {
+func (r *groupSchedules) of(group string) *groupSchedule {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := time.Now()
 	if now.Sub(r.pruned) > 10*time.Second {
-		maps.DeleteFunc(r.groups, func(_ string, one *rest) bool { return one.first.over(now) && one.again.over(now) })
+		maps.DeleteFunc(r.groups, func(_ string, one *groupSchedule) bool { return one.first.over(now) && one.again.over(now) })
 		r.pruned = now
 	}
 	one := r.groups[group]
 	switch {
 	case one != nil:
 		return one
-	case len(r.groups) >= maxRests:
+	case len(r.groups) >= maxGroupSchedules:
 		return &r.others
 	case r.groups == nil:
-		r.groups = map[string]*rest{}
+		r.groups = map[string]*groupSchedule{}
 	}
-	one = &rest{}
+	one = &groupSchedule{}
 	r.groups[group] = one
 	return one
 }
 
-// ahead returns a group of the claim of which older messages are away. A new message must not overtake them.
-func (r *rests) ahead(c *limit.Claim, now time.Time) (i int, some bool) {
+// ahead returns the index of a group in the claim whose older messages have been put back and have not returned. A new
+// message must not overtake those messages. some is false if the claim has no such group.
+func (r *groupSchedules) ahead(c *limit.Claim, now time.Time) (i int, some bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(r.groups) == 0 {

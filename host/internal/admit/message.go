@@ -9,37 +9,40 @@ import (
 	"github.com/guesthand/guesthand/host/limit"
 )
 
-// Message is a delivery as the room and its rules see it. One goroutine at a time has it: the receiver, a slot, or the one
-// that holds it. Others may only call Status.
+// Message is a delivery as the room and its rules see it. One goroutine at a time owns a Message: the receiver, a slot,
+// or the goroutine that holds it while it waits. Other goroutines may only call Status.
 type Message struct {
 	*drivers.Delivery
 	Owner   Owner
 	Handler *config.Handler // set before the rules are asked
 
-	gate  *gate // of its handler
+	gate  *gate // the gate of the message's job
 	level drivers.Level
-	// alone: a suspected poison message. It must run with no other suspect held, or the broker would blame
-	// the others for a crash.
+	// alone is true for a suspected poison message that must run while no other suspect is held. Otherwise the broker
+	// would also count a crash against the other suspects.
 	alone   bool
-	counted bool         // suspects counts it as waiting
-	limited bool         // a limit of all hosts had no room for it, and has had none since
-	claim   *limit.Claim // under these limits; nil if its handler has none
-	kept    *kept        // what it got while it was held; guarded by the room's lock until it leaves the backlog
-	woken   bool         // it was held before it came to the backlog; guarded by the room's lock
+	counted bool         // true while suspects.waiting counts this message
+	limited bool         // true if a shared limit has refused the message, and has not admitted it since
+	claim   *limit.Claim // the message's claim under the shared limits; nil if its handler has no such limits
+	// reserved is the place that the message acquired while it was held, or nil. The room's lock guards the field until
+	// the message leaves the backlog.
+	reserved *reservation
+	woken    bool // true if the message entered the backlog after being held; guarded by the room's lock
 
-	overtaken int // by so many of higher levels in the backlog; guarded by the room's lock
+	overtaken int // how many messages of higher priority have passed it in the backlog; guarded by the room's lock
 
-	seat   atomic.Pointer[seat]   // its place in a fair queue until it runs; nil in other queues
-	status atomic.Pointer[Status] // nil unless a rule made it wait
+	fairEntry atomic.Pointer[fairEntry] // set while the message waits in a fair queue; nil in other queues
+	status    atomic.Pointer[Status]    // nil unless a rule made it wait
 }
 
-// Owner is the worker's side of a message.
+// Owner is what the room needs from the worker's state for a message.
 type Owner interface {
 	// Cancelled reports whether an operator cancelled the message.
 	Cancelled() bool
-	// Interrupt stops its run.
+	// Interrupt stops the message's run.
 	Interrupt()
-	// OnStop has f called when the message is cancelled or its lease ends; at once if that has happened.
+	// OnStop registers f to be called when the message is cancelled or its lease ends. If that has already happened, f
+	// is called at once.
 	OnStop(f func())
 }
 
@@ -49,13 +52,14 @@ type Status struct {
 	Since time.Time
 }
 
-// Status says why a message waits. In a fair queue, the messages of a customer wait for what the first one waits for.
+// Status says why a message waits. In a fair queue, a message behind the first one of its customer reports the reason
+// of that first message.
 func (m *Message) Status() Status {
 	if own := m.status.Load(); own != nil {
 		return *own
 	}
 	status := Status{Turn, m.Received}
-	if s := m.seat.Load(); s != nil {
+	if s := m.fairEntry.Load(); s != nil {
 		if first := s.c.status.Load(); first != nil && first.Why != Turn {
 			status.Why = first.Why
 			if first.Since.After(status.Since) {
@@ -66,7 +70,7 @@ func (m *Message) Status() Status {
 	return status
 }
 
-// waits notes the answer of a rule.
+// waits records why the message waits. The start time changes only if the reason does.
 func (m *Message) waits(why Reason) {
 	status := m.Status()
 	if status.Why != why {
@@ -75,5 +79,6 @@ func (m *Message) waits(why Reason) {
 	m.status.Store(&status)
 }
 
-// PauseJob lets no run of the message's job start on this host until t. The rules must have been asked about the message.
+// PauseJob lets no run of the message's job start on this host until t. Slot.Admit must have been called for the
+// message.
 func (m *Message) PauseJob(t time.Time) { m.gate.pause(t) }

@@ -5,21 +5,23 @@ import (
 	"time"
 )
 
-// PauseCheck is how long a paused message stays away before it is looked at again, if there is no backlog. The job may
-// have been resumed by then, or another host may be free for it.
+// PauseCheck is the delay with which a message of a paused job is put back, unless a backlog lengthens it. When the
+// message returns, the job may have been resumed, or another host may be free to run it.
 const PauseCheck = 10 * time.Second
 
-// pause is the rule for the pauses of operators and handlers. The rule turn waits for the end of a handler's short one.
+// pause is the rule for pauses that an operator or a handler has asked for. It ignores a pause that ends within
+// slotWait, because the rule turn waits for the end of a handler's short pause.
 func (r *Room) pause(_ context.Context, m *Message, now time.Time) (Place, *Wait) {
 	d := max(m.gate.paused(now), r.o.Paused(m.Handler.Job, now))
 	if d <= slotWait {
 		return nil, nil
 	}
 	if r.o.Config().Handler != "" || r.o.Paused("", now) > 0 {
-		// This host does not receive. Other hosts may have the message, or this one after a resume.
+		// The whole queue is paused on this host, so the message will not bounce back here. Use a short delay: another
+		// host can run the message, or this host after a resume.
 		return nil, &Wait{Why: Paused, delay: func(context.Context) time.Duration { return Spread(0) }}
 	}
 	least := min(d, PauseCheck)
-	delay := func(ctx context.Context) time.Duration { return m.inTurn(ctx, least, 0) }
+	delay := func(ctx context.Context) time.Duration { return m.putBackDelay(ctx, least, 0) }
 	return nil, &Wait{Why: Paused, Until: now.Add(least), delay: delay}
 }

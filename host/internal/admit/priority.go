@@ -8,7 +8,8 @@ import (
 	"github.com/guesthand/guesthand/host/config"
 )
 
-// WithPriorities returns the messages for a queue, each with its job's priority unless it has its own. It does not change ms.
+// WithPriorities returns the messages to send to a queue. Each message without a priority of its own gets the priority
+// that is configured for its job. WithPriorities does not change ms.
 func WithPriorities(c *config.Config, queue string, ms []drivers.Message) []drivers.Message {
 	q := c.Queues[queue]
 	if kind := c.Brokers[q.Broker].Kind; kind == nil || !kind.Priorities {
@@ -24,7 +25,8 @@ func WithPriorities(c *config.Config, queue string, ms []drivers.Message) []driv
 			continue
 		}
 		if !copied {
-			ms, copied = slices.Clone(ms), true
+			ms = slices.Clone(ms)
+			copied = true
 		}
 		ms[i].Priority = priority
 	}

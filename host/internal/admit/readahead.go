@@ -5,18 +5,19 @@ import (
 	"time"
 )
 
-// readAhead decides how many messages may wait behind the busy slots. Short runs need some: a round trip for each
-// slot that frees up costs two thirds of the rate. Long runs must have none: another host could run the messages
-// that wait here.
+// readAhead decides how many messages the queue prefetches while all slots are busy. Short runs need prefetching: a
+// round trip to the broker for each free slot costs two thirds of the throughput. Long runs must have no prefetching,
+// because another host could run the messages that wait here.
 type readAhead struct {
 	lease    time.Duration
-	now      int     // messages; guarded by the room's lock, like disabled
-	disabled int     // for so many batches, because messages are being redelivered
-	average  average // length of runs
+	now      int     // the current size in messages; the room's lock guards this field and the next
+	disabled int     // for how many more batches prefetching stays off, because messages are being redelivered
+	average  average // the average duration of a run
 }
 
 const (
-	// maxAhead: a larger read-ahead gained nothing (measured on JetStream). It only pays with a settleBatch as large.
+	// maxAhead is the largest read-ahead, in messages. A larger one gained nothing on JetStream. A read-ahead of this
+	// size helps only if the worker's batches of settlements are as large.
 	maxAhead = 512
 	// aheadBytes limits the read-ahead of large messages.
 	aheadBytes = 32 << 20
@@ -24,12 +25,13 @@ const (
 	aheadWindow = 200 * time.Millisecond
 )
 
-// received adjusts the read-ahead to a batch of n messages with so many bytes. again is how many of them had been
-// delivered before.
+// received adjusts the read-ahead after a batch of n messages with a total payload size of bytes. again is how many
+// messages of the batch had been delivered before.
 func (r *readAhead) received(n, again, bytes int) {
 	switch {
 	case again > 0:
-		r.now, r.disabled = 0, 8
+		r.now = 0
+		r.disabled = 8
 	case r.disabled > 0:
 		r.disabled--
 	case r.now == 0:
@@ -42,7 +44,7 @@ func (r *readAhead) received(n, again, bytes int) {
 	}
 }
 
-// size returns the read-ahead for so many slots.
+// size returns how many messages to prefetch for a queue with the given number of slots.
 func (r *readAhead) size(slots int) int {
 	average := r.average.get()
 	if average == 0 || r.now == 0 {
@@ -52,7 +54,7 @@ func (r *readAhead) size(slots int) int {
 	return min(r.now, int(window/average)*slots)
 }
 
-// average is an exponentially weighted average of durations; 0 before the first.
+// average is an exponentially weighted average of durations. It is 0 until the first duration is added.
 type average struct{ nanoseconds atomic.Int64 }
 
 func (a *average) get() time.Duration { return time.Duration(a.nanoseconds.Load()) }

@@ -13,66 +13,70 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/internal/diagnose/health"
-	"github.com/guesthand/guesthand/host/internal/policy"
 	"github.com/guesthand/guesthand/host/limit"
+	"github.com/guesthand/guesthand/host/policy"
 )
 
 // Options is what a Room needs from its queue.
 type Options struct {
-	Config func() *config.Queue // in force
+	Config func() *config.Queue // returns the current configuration, which a reload may change
 	Lease  time.Duration
-	// RecordsStarts: the broker can tell a message that ran from one that was merely held.
+	// RecordsStarts is true if the broker can tell a message whose run had started from a message that was only held.
 	RecordsStarts bool
-	Priorities    bool // the broker has them
+	Priorities    bool // true if the broker supports priorities
 	Log           *slog.Logger
-	Warn          func(key, text string, args ...any) // logs rarely for each key
+	// Warn logs a warning, but suppresses frequent repetitions with the same key.
+	Warn func(key, text string, args ...any)
 
-	Paused     func(job string, now time.Time) time.Duration // how long an operator has paused a job, or the queue for ""
-	Jobs       func() iter.Seq[string]                       // that have a handler
-	Limiter    func() *limit.Limiter
-	Customer   func(*drivers.Delivery) string
-	MayReceive func(context.Context) bool // if not, it first waits for a moment
+	// Paused returns what is left of an operator's pause of a job. If job is "", it does so for the whole queue.
+	Paused   func(job string, now time.Time) time.Duration
+	Jobs     func() iter.Seq[string] // lists the jobs that have a handler
+	Limiter  func() *limit.Limiter
+	Customer func(*drivers.Delivery) string
+	// MayReceive reports whether the queue may receive now. Before it returns false, it waits for a moment.
+	MayReceive func(context.Context) bool
 
-	// Keep puts a batch under leases, and appends its messages to a list.
+	// Keep starts to renew the leases of a batch of deliveries, and appends a Message for each delivery to the list.
 	Keep func([]*Message, []*drivers.Delivery) []*Message
-	// Requeue carries out a settlement, and then calls Room.Left. If inOrder, it does not wait, and does not overtake
-	// earlier ones.
+	// Requeue sends a settlement to the broker, and then calls Room.Left. If inOrder is true, Requeue does not block,
+	// and the settlement does not overtake earlier settlements.
 	Requeue func(m *Message, s drivers.Settlement, inOrder bool)
-	// DropLost lets go of a message if its lease has ended, and reports whether it did.
+	// DropLost discards a message if its lease has ended, and reports whether it did so.
 	DropLost     func(*Message) bool
 	EndCancelled func(*Message)
 }
 
-// Room has the messages of one queue that do not run yet. Its methods may be called concurrently.
+// Room holds the received messages of one queue until they run. Its methods may be called concurrently.
 type Room struct {
-	// Lists and Fetches watch a fair queue's requests to its broker.
+	// Lists and Fetches measure the health of a fair queue's requests that list subqueues and fetch from them.
 	Lists, Fetches health.Meter
 
-	o     Options
-	host  *Host
-	rules []Rule
-	lines []atomic.Int64 // how many messages each rule holds
-	holds sync.WaitGroup // goroutines that wait for a message or a customer
-	away  away
-	fair  *fair      // nil unless the queue serves customers in turn
-	batch []*Message // Add reuses it
+	o          Options
+	host       *Host
+	rules      []Rule
+	heldCounts []atomic.Int64 // how many messages each rule holds
+	holds      sync.WaitGroup // the goroutines that wait on behalf of a held message or a suspended customer
+	away       away
+	fair       *fair      // nil unless the queue serves customers in turn
+	batch      []*Message // a buffer that Add reuses for each batch
 
-	// shared has room for all runs but one: the last slot is for short runs. It is nil if one job may have all slots.
-	shared    chan struct{}
-	unshare   Place                        // gives a shared slot back
-	overLimit [drivers.Levels]atomic.Int64 // held messages that wait for a limit of all hosts
-	rests     [drivers.Levels]rests        // of messages over such a limit
-	loading   schedule                     // for messages whose handler is being loaded
-	unserved  schedule                     // for messages without a handler
+	// shared is a semaphore for all slots but one, because the last slot is reserved for short runs. It is nil if one
+	// job may occupy all slots.
+	shared         chan struct{}
+	unshare        Place                          // releases one unit of the semaphore shared
+	overLimit      [drivers.Levels]atomic.Int64   // how many held messages wait for a shared limit, by priority level
+	groupSchedules [drivers.Levels]groupSchedules // return times of the messages that were put back because of a shared limit
+	loading        schedule                       // return times of the messages whose handler is being loaded
+	unserved       schedule                       // return times of the messages that have no working handler
 
 	mu       sync.Mutex // guards what follows
-	waiting  sync.Cond  // the backlog has a message, or the queue stops
-	slotFree sync.Cond  // a slot became idle, or the queue stops
-	backlog  []*Message // waiting for a slot
-	taken    int        // messages that slots took since the last batch came
-	idle     int        // slots without a run
-	asleep   int        // idle slots whose goroutine waits on the condition
-	waking   bool       // one of them was woken and does not run yet
+	waiting  sync.Cond  // signalled when the backlog has a message, or the queue stops
+	slotFree sync.Cond  // signalled when a slot becomes idle, or the queue stops
+	backlog  []*Message // the messages that wait for a slot
+	taken    int        // how many messages the slots have taken since the last batch arrived
+	idle     int        // how many slots have no run
+	asleep   int        // how many idle slots are blocked in waiting.Wait
+	waking   bool       // true if a blocked slot was signalled, but has not woken up yet
 	ahead    readAhead
 	stopped  bool
 }
@@ -81,8 +85,9 @@ type Room struct {
 func (h *Host) NewRoom(c config.Queue, o Options) *Room {
 	r := &Room{o: o, host: h}
 	r.rules = slices.Concat([]Rule{r.pause}, h.Early, []Rule{r.turn, r.limits}, h.Rules)
-	r.lines = make([]atomic.Int64, len(r.rules))
-	r.waiting.L, r.slotFree.L = &r.mu, &r.mu
+	r.heldCounts = make([]atomic.Int64, len(r.rules))
+	r.waiting.L = &r.mu
+	r.slotFree.L = &r.mu
 	r.ahead.lease = o.Lease
 	if c.Handler == "" && c.Concurrency > 1 {
 		r.shared = make(chan struct{}, c.Concurrency-1)
@@ -137,7 +142,7 @@ func (r *Room) Add(received []*drivers.Delivery) {
 	}
 }
 
-// arrive returns the messages of a batch, in the memory of an earlier one.
+// arrive turns a batch of deliveries into messages. It reuses the memory of the slice earlier.
 func (r *Room) arrive(earlier []*Message, received []*drivers.Delivery) []*Message {
 	ms := r.o.Keep(earlier[:0], received)
 	for _, m := range ms {
@@ -151,16 +156,19 @@ func (r *Room) arrive(earlier []*Message, received []*drivers.Delivery) []*Messa
 	return ms
 }
 
-// enqueue adds messages to the backlog and returns the ones that must go back. A message that was delivered before
-// never waits behind busy slots: if this process died meanwhile, the wait would count as a stall.
+// enqueue adds messages to the backlog, and returns the messages that must be put back instead. A suspect, or a
+// redelivered message that the broker already counts as held, never waits behind busy slots: if this process died
+// meanwhile, the wait would count as a stall.
 func (r *Room) enqueue(ms []*Message) (back []*Message, stopped bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	free, again, bytes := r.idle-len(r.backlog), 0, 0
+	free := r.idle - len(r.backlog)
+	again := 0
+	bytes := 0
 	for _, m := range ms {
 		bytes += len(m.Payload)
 		if !m.alone && (!m.Redelivered || !m.Held) {
-			r.lineUp(m)
+			r.insertByPriority(m)
 			continue
 		}
 		again++
@@ -181,15 +189,16 @@ func (r *Room) enqueue(ms []*Message) (back []*Message, stopped bool) {
 	return back, r.stopped
 }
 
-// next waits for a message; nil if the queue stops.
+// next waits for a message of the backlog and returns it. It returns nil if the queue stops.
 func (r *Room) next() *Message {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.idle++
 	if r.fair != nil {
-		r.fair.feed()
+		r.fair.dispatch()
 	}
-	// The same formula as in wantNow: goroutines that were woken still count as idle until they run.
+	// Wake the receiver if half of the read-ahead is used up, by the same formula as in wantNow. A slot that was woken
+	// still counts as idle until its goroutine runs.
 	if 2*(len(r.backlog)-r.idle) < r.ahead.now || r.mayPeek() {
 		r.slotFree.Signal()
 	}
@@ -207,15 +216,15 @@ func (r *Room) next() *Message {
 	r.backlog[0] = nil
 	r.backlog = r.backlog[1:]
 	r.taken++
-	if m.kept != nil {
-		close(m.kept.taken)
+	if m.reserved != nil {
+		close(m.reserved.taken)
 	}
 	r.wakeOne()
 	return m
 }
 
-// wakeOne wakes one goroutine if a message waits. Each that gets one wakes the next, so that a batch does not
-// wake more than are needed. The caller holds r.mu.
+// wakeOne wakes one idle slot if a message waits. Each slot that gets a message wakes the next slot, so that a batch
+// does not wake more goroutines than it needs. The caller holds r.mu.
 func (r *Room) wakeOne() {
 	if len(r.backlog) > 0 && r.asleep > 0 && !r.waking {
 		r.waking = true
@@ -230,10 +239,11 @@ func (r *Room) Backlog() int {
 	return len(r.backlog)
 }
 
-// Pass is called for a message that will not run now. In a fair queue, the next one of its customer may follow.
+// Pass must be called for a message that will not run now. A fair queue can then dispatch the next message of the same
+// customer.
 func (r *Room) Pass(m *Message) { r.fair.pass(m) }
 
-// Left is called for each message that leaves this host, after Pass or a settlement of the room.
+// Left must be called for each message that leaves this host, either after Pass or after the room's own settlement.
 func (r *Room) Left(m *Message) {
 	r.host.suspects.remove(m)
 	r.fair.givenBack(m)
@@ -242,26 +252,27 @@ func (r *Room) Left(m *Message) {
 	}
 }
 
-// Stop gives no more messages to slots. It returns the messages that waited for one: the caller puts them back. The others go back
-// by themselves once the context of Admit has ended.
+// Stop ends the dispatch of messages to slots. It returns the messages that were waiting for a slot, and the caller
+// must put those back. Messages that a rule holds are put back automatically once the context of Admit has ended.
 func (r *Room) Stop() (unstarted []*Message) {
 	r.mu.Lock()
 	r.stopped = true
-	unstarted, r.backlog = r.backlog, nil
+	unstarted = r.backlog
+	r.backlog = nil
 	if r.fair != nil {
-		r.fair.feed()
+		r.fair.dispatch()
 	}
 	r.mu.Unlock()
 	r.waiting.Broadcast()
 	r.slotFree.Broadcast()
 	for _, m := range unstarted {
-		if m.kept != nil {
-			close(m.kept.taken)
-			m.kept.place(false)
+		if m.reserved != nil {
+			close(m.reserved.taken)
+			m.reserved.place(false)
 		}
 	}
 	return unstarted
 }
 
-// Close waits until the room holds nothing. All slots must have ended.
+// Close waits until the room holds no message. The goroutines of all slots must have ended.
 func (r *Room) Close() { r.holds.Wait() }

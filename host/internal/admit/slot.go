@@ -9,11 +9,12 @@ import (
 	"github.com/guesthand/guesthand/host/internal/base/clock"
 )
 
-// Slot is room for one run. One goroutine uses it for one message after another: Next, Admit, and for a run Begin and End.
+// Slot is the capacity for one concurrent run. One goroutine uses a Slot for one message after another. It calls Next
+// and Admit, and if the message runs, also Begin and End.
 type Slot struct {
 	r        *Room
-	places   []Place // that its message has, by rule
-	ran      bool    // its run has begun
+	places   []Place // the places that the current message has acquired, by the index of the rule
+	ran      bool    // true once the run of the current message has begun
 	gate     *gate
 	customer *customer // nil unless the queue is fair
 }
@@ -23,21 +24,23 @@ type Progress int
 
 // The results of Admit.
 const (
-	Admitted Progress = iota + 1 // it may run now
-	Gone                         // it waits elsewhere: the caller must not touch it any more
-	Again                        // it has waited in the slot, and its handler may have been replaced: start over
-	Needless                     // it need not run; its Status says why
+	Admitted Progress = iota + 1 // the message may run now
+	Gone                         // the message is held or was put back; the caller must not touch it any more
+	Again                        // the message has waited in the slot; find its handler anew, and call Admit again
+	Needless                     // the message need not run; its Status says why
 )
 
 // NewSlot returns one more slot of the queue.
 func (r *Room) NewSlot() *Slot { return &Slot{r: r, places: make([]Place, len(r.rules))} }
 
-// Next gives back what the last message had, and waits for another one; nil if the queue stops.
+// Next releases the places of the slot's previous message, and waits for the next message. It returns nil if the queue
+// stops.
 func (s *Slot) Next() *Message {
 	s.release()
 	m := s.r.next()
-	if m != nil && m.kept != nil {
-		s.places[m.kept.rule], m.kept = m.kept.place, nil
+	if m != nil && m.reserved != nil {
+		s.places[m.reserved.rule] = m.reserved.place
+		m.reserved = nil
 	}
 	return m
 }
@@ -50,10 +53,11 @@ func (s *Slot) Admit(ctx context.Context, m *Message, h *config.Handler, now tim
 		r.PutBack(m, 0)
 		return Gone
 	}
-	m.Handler, m.gate = h, r.host.gates.of(h)
+	m.Handler = h
+	m.gate = r.host.gates.of(h)
 	m.gate.seenIn(r)
 	for i, rule := range r.rules {
-		if s.places[i] != nil { // it got that while it waited
+		if s.places[i] != nil { // The message acquired this rule's place while it waited.
 			continue
 		}
 		place, w := rule(ctx, m, now)
@@ -65,24 +69,25 @@ func (s *Slot) Admit(ctx context.Context, m *Message, h *config.Handler, now tim
 	}
 	m.status.Store(nil)
 	m.countStart()
-	s.gate, s.customer = m.gate, r.fair.begin(m)
+	s.gate = m.gate
+	s.customer = r.fair.begin(m)
 	return Admitted
 }
 
-// Begin notes the start of a run. End must follow.
+// Begin records the start of a run. The caller must call End when the run is over.
 func (s *Slot) Begin(now time.Time) {
 	s.ran = true
 	s.gate.begin(now)
 }
 
-// End notes the end of a run. taken is when Next returned its message.
+// End records the end of a run. taken is when Next returned the message, and began is when the run started.
 func (s *Slot) End(taken, began time.Time) {
 	ended := clock.Advance(began)
 	s.gate.end(began, ended)
 	s.r.ahead.average.add(ended.Sub(taken))
 }
 
-// release gives back all places, the last one first.
+// release releases all places of the current message, in the reverse order of the rules.
 func (s *Slot) release() {
 	s.r.fair.end(s.customer)
 	for i, place := range slices.Backward(s.places) {
@@ -91,5 +96,6 @@ func (s *Slot) release() {
 			s.places[i] = nil
 		}
 	}
-	s.ran, s.customer = false, nil
+	s.ran = false
+	s.customer = nil
 }

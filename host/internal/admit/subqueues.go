@@ -13,17 +13,19 @@ import (
 )
 
 const (
-	// fairTick is how often a fair queue looks at the messages that it holds.
+	// fairTick is how often a fair queue checks its held messages for stale and cancelled ones.
 	fairTick = 250 * time.Millisecond
-	// listEvery is how soon a host learns of the subqueues that others have filled.
+	// listEvery is how often a host lists the subqueues, to learn of those that other hosts have filled.
 	listEvery = time.Second
 	// fetchBudget is how long the broker may take to answer.
 	fetchBudget = 10 * time.Second
-	// bulk is from how many messages of one customer a batch is sent straight to the subqueue.
-	bulk = 100
+	// bulkSize is how many messages of one customer a send must have so that they go straight to the customer's
+	// subqueue.
+	bulkSize = 100
 )
 
-// OpenFair makes the queue fair if it is configured so, or if it once was and still has messages in subqueues.
+// OpenFair makes the queue fair if it is configured as fair, or if an earlier configuration has left messages in
+// subqueues.
 func (r *Room) OpenFair(ctx context.Context, c config.Queue, q drivers.Queue) error {
 	broker, ok := q.(drivers.Subqueues)
 	if !ok {
@@ -33,12 +35,13 @@ func (r *Room) OpenFair(ctx context.Context, c config.Queue, q drivers.Queue) er
 	if c.Fair == "" && len(names) == 0 {
 		return err
 	}
-	r.fair = newFair(r, c.Fair, broker) // after an error, Fetch asks again and logs it
+	// An error from the listing is ignored here, because Fetch lists the subqueues again and logs its error.
+	r.fair = newFair(r, c.Fair, broker)
 	r.fair.listed(names)
 	return nil
 }
 
-// Fetch gets the messages of a fair queue from its subqueues until ctx ends. For other queues it returns at once.
+// Fetch receives messages from the subqueues of a fair queue until ctx ends. For other queues it returns at once.
 func (r *Room) Fetch(ctx context.Context) {
 	f := r.fair
 	if f == nil {
@@ -46,7 +49,8 @@ func (r *Room) Fetch(ctx context.Context) {
 	}
 	tick := time.NewTicker(fairTick)
 	defer tick.Stop()
-	listed, failed := time.Now(), false
+	listed := time.Now()
+	failed := false
 	for {
 		select {
 		case <-ctx.Done():
@@ -94,14 +98,14 @@ func (f *fair) listed(names []string) {
 	}
 }
 
-// fetch gets messages for the customers that are about to run out of them.
+// fetch receives messages from the subqueues of the customers that have few held messages left.
 func (f *fair) fetch(ctx context.Context) error {
 	r := f.r
 	want := f.plan()
 	if len(want) == 0 {
 		return nil
 	}
-	// The messages of an interrupted request would count as stalled.
+	// Do not cancel the request when the queue stops: the messages of an interrupted request would count as stalled.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), fetchBudget)
 	defer cancel()
 	began := r.Fetches.Begin()
@@ -114,7 +118,8 @@ func (f *fair) fetch(ctx context.Context) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for name := range want {
-		c, ms := f.customers[name], leased[name]
+		c := f.customers[name]
+		ms := leased[name]
 		f.setFilled(c, c.filled || len(ms) > 0 || err != nil)
 		for _, m := range ms {
 			f.add(m, c, true)
@@ -122,22 +127,23 @@ func (f *fair) fetch(ctx context.Context) error {
 		c.fetching = false
 		f.update(c)
 	}
-	f.feed()
+	f.dispatch()
 	return err
 }
 
-// plan returns how many messages to fetch from which subqueue. A customer gets what it runs in a fraction of a tick.
+// plan returns how many messages to fetch from each subqueue, by name. A customer gets one message, plus about as many
+// as it starts in a quarter of a tick.
 func (f *fair) plan() map[string]int {
 	f.r.mu.Lock()
 	defer f.r.mu.Unlock()
-	if !f.hungry() {
+	if !f.wantsMore() {
 		return nil
 	}
 	window := f.window()
 	left := [drivers.Levels]int{window, window, window}
 	var waiting []*customer
 	for c := range f.filled {
-		if !c.resting && c.returning == 0 {
+		if !c.suspended && c.returning == 0 {
 			waiting = append(waiting, c)
 		}
 		if !c.blocked {
@@ -160,13 +166,14 @@ func (f *fair) plan() map[string]int {
 	return want
 }
 
-// tick lets go of the messages that should not stay in this host.
+// tick returns to the broker the messages that should not stay in this host: waiting suspects, cancelled messages, and
+// messages that have been held for too long.
 func (f *fair) tick() {
 	r := f.r
 	r.mu.Lock()
 	var out []*Message
 	r.backlog = slices.DeleteFunc(r.backlog, func(m *Message) bool {
-		if m.alone { // all queues wait while a suspect does
+		if m.alone { // No queue of the host receives while a suspect waits, so the suspect must not wait for long.
 			out = append(out, m)
 		}
 		return m.alone
@@ -174,7 +181,8 @@ func (f *fair) tick() {
 	for _, c := range f.customers {
 		c.starts = [2]int{0, c.starts[0]}
 		out = append(out, f.takeCancelled(c)...)
-		// Another host may have a free slot. What waits for a limit stays, or it would only come again.
+		// Return messages that have waited long, because another host may have a free slot. Fetched messages that wait
+		// for a limit stay here, because they would only be fetched again.
 		stale := len(c.held) > 0 && time.Since(c.held[0].Received) > standbyWait
 		if stale && (!c.blocked || isDirect(c.held[0]) || f.bytes >= maxHeldBytes) && f.getSubqueue(c) {
 			f.giveBackHeld(c, c.name)
@@ -184,11 +192,11 @@ func (f *fair) tick() {
 	if f.direct == 0 {
 		clear(f.seen)
 	}
-	f.thinOut()
-	f.feed()
+	f.setAsideLargest()
+	f.dispatch()
 	r.mu.Unlock()
 	for _, m := range out {
-		r.PutBack(m, fairTick) // it ends a cancelled message
+		r.PutBack(m, fairTick) // for a cancelled message, PutBack ends the message instead
 	}
 }
 
@@ -199,14 +207,14 @@ func (f *fair) takeCancelled(c *customer) (out []*Message) {
 			return false
 		}
 		f.countHeld(m, -1)
-		m.seat.Store(nil)
+		m.fairEntry.Store(nil)
 		out = append(out, m)
 		return true
 	})
 	return out
 }
 
-// KeepsBack reports whether the queue leaves messages in subqueues on purpose.
+// KeepsBack reports whether a fair queue deliberately leaves messages in subqueues, so that a backlog is not a fault.
 func (r *Room) KeepsBack() bool {
 	f := r.fair
 	if f == nil {
@@ -215,33 +223,34 @@ func (r *Room) KeepsBack() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, c := range f.customers {
-		if c.resting || c.next != nil || len(c.held) > 0 {
+		if c.suspended || c.next != nil || len(c.held) > 0 {
 			return true
 		}
 	}
-	return len(f.filled) > 0 && !f.hungry()
+	return len(f.filled) > 0 && !f.wantsMore()
 }
 
-// SetAside addresses the messages of customers with very many of them in ms to their subqueues, so that they never stand in
-// front of others. It returns these subqueues. It does nothing unless the queue is fair.
+// SetAside prepares a large send to a fair queue. If a customer has very many messages in ms, or already has a
+// subqueue, SetAside addresses the customer's messages to that subqueue, so that they never block the messages of other
+// customers. It returns the names of the subqueues that it has used. It does nothing unless the queue is fair.
 func SetAside(ctx context.Context, c config.Queue, q drivers.Queue, ms []drivers.Message) (used []string, err error) {
 	broker, ok := q.(drivers.Subqueues)
-	if !ok || c.Fair == "" || len(ms) < bulk {
+	if !ok || c.Fair == "" || len(ms) < bulkSize {
 		return nil, nil
 	}
 	have, err := broker.ListSubqueues(ctx)
 	if err != nil {
 		return nil, err
 	}
-	places := map[string][]int{}
+	indexes := map[string][]int{}
 	for i, m := range ms {
 		if out, err := m.Outgoing(""); err == nil && out.Key == "" && out.NotBefore.IsZero() {
 			name := subqueueFor(c.Fair, c.Route(m.Job), m.Headers, m.Payload, out.Headers.Level())
-			places[name] = append(places[name], i)
+			indexes[name] = append(indexes[name], i)
 		}
 	}
-	for name, some := range places {
-		if slices.Contains(have, name) || len(some) >= bulk && len(have)+len(used) < maxSubqueues {
+	for name, some := range indexes {
+		if slices.Contains(have, name) || len(some) >= bulkSize && len(have)+len(used) < maxSubqueues {
 			used = append(used, name)
 			for _, i := range some {
 				ms[i].Subqueue = name

@@ -4,11 +4,12 @@ import (
 	"context"
 	"time"
 
-	"github.com/guesthand/guesthand/host/internal/policy"
+	"github.com/guesthand/guesthand/host/policy"
 )
 
-// turn is the rule for what a run needs from this host: the handler's concurrency and rate, a share of the queue's slots,
-// and for a suspect its turn. A few messages of each job wait for that on standby, without a slot.
+// turn is the rule for the resources that a run needs on this host: the handler's concurrency and rate, a share of the
+// queue's slots, and for a suspected poison message the exclusive right to run. A few messages of each job wait for
+// these resources on standby, which means in this host but without a slot.
 func (r *Room) turn(_ context.Context, m *Message, now time.Time) (Place, *Wait) {
 	suspect := policy.Suspect(m.Carry.Tally)
 	if !suspect {
@@ -16,30 +17,36 @@ func (r *Room) turn(_ context.Context, m *Message, now time.Time) (Place, *Wait)
 			return place, nil
 		}
 	}
-	g, single, seated := m.gate, r.o.Config().Handler != "", m.seat.Load() != nil
-	w := &Wait{Why: Turn, For: m.standbyFor(now), line: &m.gateLevel().standby}
+	g := m.gate
+	single := r.o.Config().Handler != ""
+	inFair := m.fairEntry.Load() != nil
+	w := &Wait{Why: Turn, For: m.standbyFor(now), heldCount: &m.gateLevel().standby}
 	w.Hold = func(ctx context.Context) (Place, bool) {
 		place, ok := r.waitTurn(ctx, m, suspect)
-		if !ok && single && !suspect && g.paused(time.Now()) == 0 { // nothing else could use the slot, so it stays
-			<-ctx.Done() // waitTurn returns early if the rate allows no run in this time
+		if !ok && single && !suspect && g.paused(time.Now()) == 0 {
+			// The queue has a single handler, so no other job could use the slot. The message keeps waiting in it.
+			<-ctx.Done() // waitTurn returns early if the rate allows no run before the deadline, so wait for the deadline here
 			return nil, true
 		}
 		return place, ok
 	}
-	fits := r.fits(w.line, m, false)
+	fits := r.fits(w.heldCount, m, false)
 	full := !fits || g.hasEnough(m.level, now)
-	lag := !seated && g.putBacksLag(now) // a message with a seat would go to its subqueue at once
-	// The message keeps its slot if no other job needs that: the queue has a single handler, or the handler takes messages
-	// as fast as they could be put back. It also does if put-backs lag, or if it is a suspect that must be the only one held.
-	w.inSlot = single || m.alone || full && (lag || g.perSecond(now) >= passing)
-	// In a fair queue, each customer has one message on standby, so that they get their turns.
-	if !w.inSlot && full && (!seated || !fits) {
+	// Throttled put-backs do not affect a message of a fair queue, which would go to its subqueue at once.
+	lag := !inFair && g.putBacksLag(now)
+	// The message keeps its slot if no other job needs the slot: the queue has a single handler, or the handler starts
+	// messages as fast as they could be put back. The message also keeps its slot if put-backs are throttled, or if it
+	// is a suspect that must be the only one held.
+	w.inSlot = single || m.alone || full && (lag || g.perSecond(now) >= passRate)
+	// Put the message back if enough are on standby. But in a fair queue each customer may have one message on standby,
+	// so that all customers get their turn.
+	if !w.inSlot && full && (!inFair || !fits) {
 		w.Hold = nil
 	}
 	return nil, w
 }
 
-// tryTurn gets what a run needs, if it is available at once.
+// tryTurn acquires the handler's concurrency and rate and a share of the queue's slots, if all are available at once.
 func (r *Room) tryTurn(m *Message, now time.Time) (leave Place, ok bool) {
 	unshare, ok := r.tryShare(m, now)
 	if !ok || m.gate.open() {
@@ -55,7 +62,7 @@ func (r *Room) tryTurn(m *Message, now time.Time) (leave Place, ok bool) {
 	return both(entered.leave, unshare), true
 }
 
-// waitTurn waits for what a run needs, until ctx ends.
+// waitTurn waits until it has acquired all resources of the rule turn, or until ctx ends.
 func (r *Room) waitTurn(ctx context.Context, m *Message, suspect bool) (leave Place, ok bool) {
 	if !suspect {
 		return r.waitGate(ctx, m)
@@ -80,8 +87,8 @@ func (r *Room) waitTurn(ctx context.Context, m *Message, suspect bool) (leave Pl
 	return both(leaveGate, leaveSuspects), true
 }
 
-// waitGate waits for the handler's own limits and for a share of the queue's slots. While it waits for one, it does
-// not hold the other: the handler may have messages in other queues, and the queue has other jobs.
+// waitGate waits for the handler's own limits and for a share of the queue's slots. It never holds one of the two while
+// it waits for the other, because the handler may have messages in other queues, and the queue has other jobs.
 func (r *Room) waitGate(ctx context.Context, m *Message) (leave Place, ok bool) {
 	for {
 		entered, ok := m.gate.enter(ctx, m.level)
@@ -105,7 +112,7 @@ func (r *Room) waitGate(ctx context.Context, m *Message) (leave Place, ok bool) 
 	}
 }
 
-// both returns a place that gives back one and, unless it is nil, two.
+// both returns a Place that releases the places one and two. two may be nil.
 func both(one, two Place) Place {
 	if two == nil {
 		return one
@@ -113,8 +120,8 @@ func both(one, two Place) Place {
 	return func(ran bool) { one(ran); two(ran) }
 }
 
-// tryShare takes one of the slots that any job may have, which are all but the last. As long as other jobs may come, the
-// last slot is only for jobs whose runs are short or that have none.
+// tryShare takes one of the slots that any job may use, which are all slots but the last. As long as messages of other
+// jobs may arrive, the last slot is reserved for jobs whose runs are short, or that have no run in progress.
 func (r *Room) tryShare(m *Message, now time.Time) (unshare Place, ok bool) {
 	if r.shared == nil {
 		return nil, true
@@ -127,7 +134,7 @@ func (r *Room) tryShare(m *Message, now time.Time) (unshare Place, ok bool) {
 	}
 }
 
-// waitShare is tryShare until ctx ends.
+// waitShare is like tryShare, but waits for a shared slot until ctx ends.
 func (r *Room) waitShare(ctx context.Context, m *Message) (unshare Place, ok bool) {
 	if unshare, ok = r.tryShare(m, time.Now()); ok {
 		return unshare, true
@@ -140,7 +147,7 @@ func (r *Room) waitShare(ctx context.Context, m *Message) (unshare Place, ok boo
 	}
 }
 
-// othersMayCome reports whether there is another handler whose messages came to this queue, or to no queue yet.
+// othersMayCome reports whether messages of another job than the given one are to be expected in this queue.
 func (r *Room) othersMayCome(job string) bool {
 	for other := range r.o.Jobs() {
 		if other != job && r.host.gates.mayComeTo(r, other) {

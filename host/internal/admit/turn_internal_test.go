@@ -15,7 +15,7 @@ func TestScheduleSpreadsReturns(t *testing.T) {
 	now := time.Now()
 	last := time.Duration(0)
 	for i := range 1000 {
-		d := s.next(now, time.Second, longestRest, 100)
+		d := s.next(now, time.Second, maxPutBack, 100)
 		if want := time.Second + time.Duration(i)*10*time.Millisecond; d < want || d > want+returnStep {
 			t.Fatalf("message %d returns after %s, want %s", i, d, want)
 		}
@@ -25,7 +25,7 @@ func TestScheduleSpreadsReturns(t *testing.T) {
 		last = d
 	}
 	for range 100_000 {
-		if d := s.next(now, time.Second, longestRest, 100); d > longestRest+returnStep {
+		if d := s.next(now, time.Second, maxPutBack, 100); d > maxPutBack+returnStep {
 			t.Fatalf("a message rests for %s", d)
 		}
 	}
@@ -110,18 +110,18 @@ func TestWaitingToBePutBack(t *testing.T) {
 			for range n {
 				m := &Message{gate: g, claim: claim()}
 				m.claim.Wait(t.Context(), 0)
-				go m.awaitPutBack(t.Context(), passing)
+				go m.awaitPutBack(t.Context(), passRate)
 				synctest.Wait()
 				if n := claim().Group(0).Waiting; n > 0 {
 					t.Fatalf("%d messages keep their place in the line", n)
 				}
 			}
 		}
-		putBack(g.putBackRate.Burst() + returning/10)
+		putBack(g.putBackRate.Burst() + returnRate/10)
 		if g.putBacksLag(time.Now()) {
 			t.Error("put-backs lag after a tenth of a second")
 		}
-		putBack(returning)
+		putBack(returnRate)
 		if !g.putBacksLag(time.Now()) {
 			t.Error("put-backs do not lag after a second")
 		}
@@ -136,7 +136,7 @@ func TestRunInsteadOfLatePutBack(t *testing.T) {
 		g := q.host.gates.of(&q.handler)
 		running, _ := g.tryEnter(time.Now())
 		g.levels[drivers.Normal].standby.Store(maxHeld)
-		for range 2 * passing {
+		for range 2 * passRate {
 			g.putBackRate.Reserve()
 		}
 		time.AfterFunc(slotWait/2, func() { running.leave(true) })

@@ -10,31 +10,33 @@ import (
 	"github.com/guesthand/guesthand/host/internal/base/clock"
 )
 
-// A message that may not run must not occupy a slot that another one could use. A few such messages are held in this host,
-// without a slot, so that their handler is never idle. The others go back to the broker. In a fair queue they are set aside
-// there, together with the other messages of their customer.
+// A message that may not run must not occupy a slot that another message could use. A few waiting messages are held in
+// this host without a slot, so that their handler is never idle. The other waiting messages are put back to the broker.
+// A fair queue moves them to a subqueue at the broker, together with the other messages of their customer.
 
 const (
-	// slotWait is how long a message may wait in its slot if no other job needs that. A run that takes longer counts
-	// as long.
+	// slotWait is how long a message may wait in its slot if no other job needs the slot. A run that takes longer than
+	// slotWait counts as a long run.
 	slotWait = time.Second
-	// standbyWait is how long a message is held, unless its rule says otherwise. Then another host may have it.
+	// standbyWait is how long a message is held without a slot, unless its rule says otherwise. After that the message
+	// is put back, so that another host can run it.
 	standbyWait = 5 * time.Second
-	// maxHeld is the most messages that are held in one line, and the most that a fair queue sorts at a time. If the host
-	// dies, they count as stalled.
+	// maxHeld is the most messages that are held for one reason, and the most that a fair queue prefetches. The number
+	// is bounded because all held messages count as stalled if the host dies.
 	maxHeld = 256
-	// maxHeldBytes is roughly the most payload in all lines of a host together, and the most that a fair queue sorts.
+	// maxHeldBytes roughly bounds the total payload of all messages that rules hold on this host. It also bounds the
+	// payload that one fair queue prefetches.
 	maxHeldBytes = 64 << 20
 )
 
-// kept is a place that a message got while it was held.
-type kept struct {
+// reservation is a Place that a message acquired while it was held, and keeps until a slot takes the message.
+type reservation struct {
 	rule  int
 	place Place
 	taken chan struct{} // closed once a slot has the message, or the queue has stopped
 }
 
-// wait carries out the answer of a rule.
+// wait holds the message or puts it back, as the answer w of a rule says.
 func (s *Slot) wait(ctx context.Context, m *Message, rule int, w *Wait) Progress {
 	r := s.r
 	m.waits(w.Why)
@@ -57,34 +59,38 @@ func (s *Slot) wait(ctx context.Context, m *Message, rule int, w *Wait) Progress
 			s.places[rule] = place
 			return Again
 		}
-	case w.asideFirst && r.setAside(ctx, m, w), w.Hold != nil && r.hold(ctx, m, rule, w):
+	case w.preferSubqueue && r.setAside(ctx, m, w), w.Hold != nil && r.hold(ctx, m, rule, w):
 		return Gone
 	}
-	r.sendAway(ctx, m, w)
+	r.returnToBroker(ctx, m, w)
 	return Gone
 }
 
-// fits reports whether one more message may be held in a line. Each line may have one, whatever its size.
-func (r *Room) fits(line *atomic.Int64, m *Message, seated bool) bool {
-	n, most := line.Load(), int64(maxHeld)
-	if seated { // one for each customer, or some would never get their turn
+// fits reports whether one more message may be held, given the counter of the messages that are held for the same
+// reason. The first message always fits, whatever its size.
+func (r *Room) fits(heldCount *atomic.Int64, m *Message, inFair bool) bool {
+	n := heldCount.Load()
+	most := int64(maxHeld)
+	if inFair { // A fair queue must be able to hold one message of each customer, or some customers would never get their turn.
 		most += maxSubqueues
 	}
 	return n == 0 || n < most && r.host.bytes.Load()+int64(len(m.Payload)) <= maxHeldBytes
 }
 
-// hold lets a message wait without a slot. It returns false if the room is full, or the message must be alone. If it
-// returns true, the caller must not touch the message any more.
+// hold lets a message wait in this host without a slot. It returns false if the room is full, or if the message is a
+// suspect that must not be held. If hold returns true, the caller must not touch the message any more.
 func (r *Room) hold(ctx context.Context, m *Message, rule int, w *Wait) bool {
-	line, size := cmp.Or(w.line, &r.lines[rule]), int64(len(m.Payload))
-	if m.alone || !r.fits(line, m, m.seat.Load() != nil) { // the crash of another suspect would count against it
+	heldCount := cmp.Or(w.heldCount, &r.heldCounts[rule])
+	size := int64(len(m.Payload))
+	if m.alone || !r.fits(heldCount, m, m.fairEntry.Load() != nil) {
+		// If a suspect were held, the crash of another suspect would count against it.
 		return false
 	}
 	r.fair.block(m)
-	line.Add(1)
+	heldCount.Add(1)
 	r.host.bytes.Add(size)
 	r.holds.Go(func() {
-		defer line.Add(-1)
+		defer heldCount.Add(-1)
 		defer r.host.bytes.Add(-size)
 		waiting, cancel := context.WithTimeout(ctx, cmp.Or(w.For, standbyWait))
 		defer cancel()
@@ -97,18 +103,19 @@ func (r *Room) hold(ctx context.Context, m *Message, rule int, w *Wait) bool {
 			place(false)
 		}
 		if !r.o.DropLost(m) {
-			r.sendAway(ctx, m, w)
+			r.returnToBroker(ctx, m, w)
 		}
 	})
 	return true
 }
 
-// offer gives a message that was woken to the next free slot. It returns false if the queue stops. It also does if the
-// message has a place and no slot is free for long: then another queue can make better use of the place.
+// offer gives a held message that may now run to the next free slot. offer returns false if the queue stops. It also
+// returns false if the message has a place and no slot becomes free within slotWait, because another queue can then
+// make better use of the place.
 func (r *Room) offer(m *Message, rule int, place Place, runsNeedIt bool) bool {
-	var k *kept
+	var k *reservation
 	if place != nil {
-		k = &kept{rule: rule, place: place, taken: make(chan struct{})}
+		k = &reservation{rule: rule, place: place, taken: make(chan struct{})}
 	}
 	keeps, ok := r.toFront(m, k, runsNeedIt)
 	if !keeps {
@@ -124,57 +131,62 @@ func (r *Room) offer(m *Message, rule int, place Place, runsNeedIt bool) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	at := slices.Index(r.backlog, m)
-	if at < 0 || m.kept != k { // a slot took it, and it may have been held and woken once more
+	if at < 0 || m.reserved != k {
+		// A slot has taken the message. Since then the message may have been held and woken again, with another
+		// reservation.
 		return true
 	}
 	r.backlog = slices.Delete(r.backlog, at, at+1)
-	m.kept = nil
+	m.reserved = nil
 	return false
 }
 
-// toFront puts a message at the front of the backlog, unless the queue stops. Messages with a place come first, then the
-// others that were woken, each in their order. It reports whether the message keeps a place.
-func (r *Room) toFront(m *Message, k *kept, runsNeedIt bool) (keeps, ok bool) {
+// toFront inserts a woken message at the front of the backlog. Messages with a reservation come first, then the other
+// woken messages, each group in its order of arrival. keeps reports whether the message keeps its reservation. ok is
+// false if the queue stops.
+func (r *Room) toFront(m *Message, k *reservation, runsNeedIt bool) (keeps, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.stopped {
 		return false, false
 	}
 	at := 0
-	for at < len(r.backlog) && r.backlog[at].kept != nil {
+	for at < len(r.backlog) && r.backlog[at].reserved != nil {
 		at++
 	}
 	if k != nil && runsNeedIt && at >= r.idle {
-		k.place(false) // under the lock: afterwards a slot may have the message
+		k.place(false) // release the place under the lock, because a slot may take the message right afterwards
 		k = nil
 	}
 	for k == nil && at < len(r.backlog) && r.backlog[at].woken {
 		at++
 	}
-	m.kept, m.woken = k, true
+	m.reserved = k
+	m.woken = true
 	r.backlog = slices.Insert(r.backlog, at, m)
 	r.wakeOne()
 	return k != nil, true
 }
 
-// sendAway returns a message that cannot wait in this host to the broker.
-func (r *Room) sendAway(ctx context.Context, m *Message, w *Wait) {
+// returnToBroker puts back a message that cannot wait in this host, with the delay that w asks for.
+func (r *Room) returnToBroker(ctx context.Context, m *Message, w *Wait) {
 	switch {
 	case r.setAside(ctx, m, w):
 	case w.delay != nil:
 		r.PutBack(m, w.delay(ctx))
 	case w.Until.IsZero():
-		r.PutBack(m, m.inTurn(ctx, time.Second, m.gate.perSecond(time.Now())))
+		r.PutBack(m, m.putBackDelay(ctx, time.Second, m.gate.perSecond(time.Now())))
 	default:
 		r.PutBack(m, max(time.Until(w.Until), returnStep))
 	}
 }
 
-// setAside sets a message of a fair queue aside with the others of its customer, and reports whether it did.
+// setAside moves a message of a fair queue to its customer's subqueue, together with the customer's other messages. It
+// reports whether it did so.
 func (r *Room) setAside(ctx context.Context, m *Message, w *Wait) bool {
-	return r.fair != nil && r.fair.rest(m, func() {
-		if w.aside != nil {
-			w.aside(ctx)
+	return r.fair != nil && r.fair.suspend(m, func() {
+		if w.awaitResume != nil {
+			w.awaitResume(ctx)
 			return
 		}
 		clock.Sleep(ctx, min(max(time.Until(w.Until), slotWait), standbyWait))

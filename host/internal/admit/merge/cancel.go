@@ -11,11 +11,12 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 )
 
-// cancellation is the entry of a message that was cancelled. It goes by the message's id, because some brokers cannot look up
-// the payload, and so its key is not known.
+// cancellation is the bucket entry that marks a message as cancelled. Its key is derived from the message's id, because
+// some brokers cannot look up a waiting message's payload, and so the message's merge key is not known.
 type cancellation struct {
 	Token uint64 `json:"token"` // tells two cancellations of one id apart; never 0
-	// Handlers, unless it is empty, are those whose message was cancelled. Older hosts ignore it, and merge less.
+	// Handlers limits the cancellation to the messages of these handlers, unless it is empty. Older hosts ignore this
+	// field, and so merge fewer messages.
 	Handlers []string `json:"handlers,omitempty"`
 }
 
@@ -23,12 +24,13 @@ func cancellationKey(queue, id string) []byte {
 	return hex.AppendEncode(nil, digest("cancelled", queue, id))
 }
 
-// Cancel notes in the Bucket that a message was cancelled. From then on, no unique message is merged into it. With
-// handlers, the messages of other handlers with this id are not affected.
+// Cancel records in the Bucket that a message was cancelled. From then on, no unique message is merged into the
+// cancelled message. If handlers are given, messages of other handlers with the same id are not affected.
 func Cancel(ctx context.Context, b drivers.Bucket, queue, id string, handlers ...string) error {
 	if len(handlers) > 0 {
 		switch _, err := b.Get(ctx, cancellationKey(queue, id)); {
-		case err == nil: // the earlier cancellation must stay in force, whichever handler it was for
+		case err == nil:
+			// The id was cancelled before, perhaps for other handlers. Cover all handlers, so that this stays in force.
 			handlers = nil
 		case !errors.Is(err, drivers.ErrNotFound):
 			return err

@@ -6,41 +6,47 @@ import (
 	"time"
 )
 
-// A message that is sent again is no newer than it was the first time. Debounce knows two kinds of such copies: those that its
-// handler's inbox takes for one message, and the follow-up messages of a committed run. Other messages with the same id and
-// payload may well be changes of their own, as in on, off, on.
+// Debouncing runs the newest message of a key, and a duplicate must not count as newer than its original. Debounce
+// recognizes two kinds of duplicates, called copies here: messages that have the same key in their handler's inbox (its
+// idempotency table), and follow-up messages that one committed run has sent more than once. Other messages with the
+// same id and payload may well be separate changes, as in the sequence on, off, on.
 
 const (
-	// HeaderCommitted is when the run was committed that a follow-up message comes from, in RFC 3339.
+	// HeaderCommitted is a header of a follow-up message. It has the time at which the sending run was committed, in
+	// RFC 3339.
 	HeaderCommitted = "Guesthand-Committed-At"
-	// HeaderResent marks a follow-up message that was sent from the inbox. After a crash it may be the only copy.
+	// HeaderResent marks a follow-up message that was sent from the outcome stored in the inbox table, not by the run
+	// itself. After a crash, this message may be the only copy that was ever sent.
 	HeaderResent = "Guesthand-Resent"
-	// ResentForCopy is its value if the parent is a new copy. Then the parent's original has sent the message, or will.
+	// ResentForCopy is the value of HeaderResent if the resend was caused by a duplicate of the parent message. The
+	// original parent has then sent the same follow-up message, or will send it.
 	ResentForCopy = "copy"
 
-	// maxSeen is how many of a key's newest messages its entry names.
+	// maxSeen is how many of a key's newest messages the key's entry lists.
 	maxSeen = 128
 )
 
-// change is a debounced message with its place among the others.
-type change struct {
+// debounced is a debounced message, with the data that orders it among the other messages of its key.
+type debounced struct {
 	Message
 	number    uint64
-	identity  uint64 // the same for all its copies; 0 if it can have none
+	identity  uint64 // the same for all copies of the message; 0 if copies cannot be recognized
 	committed time.Time
 	resent    bool
-	isCopy    bool // number and resent are those of an earlier copy
+	isCopy    bool // true if an earlier copy was seen; number and resent are then those of the earlier copy
 }
 
-func changeOf(m Message) change {
-	c := change{Message: m, number: m.Order.Number}
+func debouncedOf(m Message) debounced {
+	c := debounced{Message: m, number: m.Order.Number}
 	if m.Order.Series == "" {
 		c.number = uint64(max(1, m.EnqueuedAt.UnixNano()))
 	}
 	_, c.resent = m.Headers.Get(HeaderResent)
 	if text, ok := m.Headers.Get(HeaderCommitted); ok {
-		if at, err := time.Parse(time.RFC3339Nano, text); err == nil { // otherwise the header is a producer's own
-			c.committed, c.identity = at, fingerprint(m.ID, text)
+		if at, err := time.Parse(time.RFC3339Nano, text); err == nil {
+			// A header that is not a time was set by a producer, not by a host, and is ignored.
+			c.committed = at
+			c.identity = fingerprint(m.ID, text)
 		}
 	}
 	if m.Once != nil {
@@ -49,58 +55,65 @@ func changeOf(m Message) change {
 	return c
 }
 
-// outlived reports whether the message only repeats one whose entry may have expired, together with all newer ones.
-func (c change) outlived(now time.Time) bool {
+// outlived reports whether the message is a copy of a message so old that the key's entry may have expired since. The
+// entry could then no longer show that newer messages have run.
+func (c debounced) outlived(now time.Time) bool {
 	why, _ := c.Headers.Get(HeaderResent)
 	return why == ResentForCopy && now.Sub(c.committed) >= keepStarted
 }
 
-// sighting is the earliest copy of a message that any host has seen.
-type sighting struct {
+// earliestCopy describes the earliest copy of a message that any host has seen.
+type earliestCopy struct {
 	Identity uint64 `json:"i"`
 	Number   uint64 `json:"n"`
 	Resent   bool   `json:"r,omitempty"`
-	Started  bool   `json:"s,omitempty"` // any of its copies
+	Started  bool   `json:"s,omitempty"` // true if any copy of the message has started a run
 }
 
-func (e *newest) find(c change) int {
-	return slices.IndexFunc(e.Seen, func(s sighting) bool { return s.Identity == c.identity })
+func (e *debounceEntry) find(c debounced) int {
+	return slices.IndexFunc(e.Seen, func(s earliestCopy) bool { return s.Identity == c.identity })
 }
 
-// see gives a copy the place of the earliest one, in whatever order they arrive. It reports whether the entry has changed.
-func (e *newest) see(c *change) (news bool) {
+// see records c in the entry. If c has copies, all of them get the order number of the earliest copy, in whatever order
+// they arrive. see reports whether the entry has changed.
+func (e *debounceEntry) see(c *debounced) (changed bool) {
 	if c.identity == 0 {
 		return false
 	}
 	if c.identity == e.Identity && c.number < e.Number {
-		e.Number, e.Sent, e.Resent = c.number, c.EnqueuedAt.UTC(), c.resent
-		news = true
+		e.Number = c.number
+		e.Sent = c.EnqueuedAt.UTC()
+		e.Resent = c.resent
+		changed = true
 	}
 	switch at := e.find(*c); {
 	case at < 0:
-		e.Seen = append(e.Seen, sighting{Identity: c.identity, Number: c.number, Resent: c.resent})
+		e.Seen = append(e.Seen, earliestCopy{Identity: c.identity, Number: c.number, Resent: c.resent})
 	case c.number < e.Seen[at].Number:
-		e.Seen[at].Number, e.Seen[at].Resent = c.number, c.resent
+		e.Seen[at].Number = c.number
+		e.Seen[at].Resent = c.resent
 	default:
 		c.isCopy = c.number > e.Seen[at].Number
-		c.number, c.resent = e.Seen[at].Number, e.Seen[at].Resent
-		return news
+		c.number = e.Seen[at].Number
+		c.resent = e.Seen[at].Resent
+		return changed
 	}
-	slices.SortFunc(e.Seen, func(a, b sighting) int {
+	slices.SortFunc(e.Seen, func(a, b earliestCopy) int {
 		return cmp.Or(cmp.Compare(a.Number, b.Number), cmp.Compare(a.Identity, b.Identity))
 	})
 	e.Seen = e.Seen[max(0, len(e.Seen)-maxSeen):]
-	return news || e.find(*c) >= 0
+	return changed || e.find(*c) >= 0
 }
 
-func (e *newest) noteStart(c change) {
+func (e *debounceEntry) noteStart(c debounced) {
 	if at := e.find(c); at >= 0 {
 		e.Seen[at].Started = true
 	}
 }
 
-// hasStarted reports whether a copy of the message may be in the middle of its work. The inbox must let that one finish.
-func (e *newest) hasStarted(c change) bool {
+// hasStarted reports whether a copy of the message has started a run, which may be unfinished. The message must then
+// not be marked as merged in the inbox, so that this run can finish.
+func (e *debounceEntry) hasStarted(c debounced) bool {
 	at := e.find(c)
 	return at >= 0 && e.Seen[at].Started
 }

@@ -9,58 +9,61 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 )
 
-// renumbered: a message that was sent so much later than one with a higher number is not older. Its broker has begun to
-// count from 1 again, for example after a restore.
+// renumbered detects a broker that has begun to number its messages from 1 again, for example after a restore. A
+// message is not taken for older than one with a higher number if it was sent at least this much later.
 const renumbered = time.Minute
 
-// newest is the entry of a debounced key: the latest of its messages that any host has seen.
-type newest struct {
+// debounceEntry is the bucket entry of a debounced key. It describes the key's newest message that any host has seen.
+type debounceEntry struct {
 	owned
 	ID     string    `json:"id"`
 	Ticket string    `json:"ticket,omitempty"`
 	Number uint64    `json:"n"`
 	Sent   time.Time `json:"sent"`
 	Due    time.Time `json:"due"`
-	Since  time.Time `json:"since,omitzero"` // the first arrival since the last start
+	Since  time.Time `json:"since,omitzero"` // when the first message arrived after the last start of a run
 
-	// These are for messages that may come twice; see copies.go.
-	Identity  uint64     `json:"identity,omitempty"`
-	Committed time.Time  `json:"committed,omitzero"`
-	Resent    bool       `json:"resent,omitempty"`
-	Seen      []sighting `json:"seen,omitempty"` // by their numbers
+	// The following fields are for messages that may have duplicates; see copies.go.
+	Identity  uint64         `json:"identity,omitempty"`
+	Committed time.Time      `json:"committed,omitzero"`
+	Resent    bool           `json:"resent,omitempty"`
+	Seen      []earliestCopy `json:"seen,omitempty"` // sorted by their order numbers
 }
 
-// Debounce lets only the newest message of a key run, once no newer one has arrived for the time wait. Unless longest is
-// 0, newer ones delay a run by no more than that.
+// Debounce lets only the newest message of a key run, once no newer message has arrived for the duration wait. Unless
+// longest is 0, newer messages delay a run by at most longest.
 //
 // Messages whose order is not known are never merged into each other, because either could be the last change.
 func (s *Store) Debounce(ctx context.Context, m Message, wait, longest time.Duration) (Answer, error) {
-	c := changeOf(m)
-	if c.resent && c.committed.IsZero() { // an older host has committed it, at a time that is not known
+	c := debouncedOf(m)
+	if c.resent && c.committed.IsZero() {
+		// A host of an older version has committed the parent, so the message's order is not known. Let it run.
 		return Answer{}, nil
 	}
 	name := []string{"debounce", m.Queue, m.Handler, m.Value, m.Order.Series}
-	answer, err := updateJob(ctx, s, m, name, func(e *newest) (Answer, time.Duration) {
+	answer, err := updateJob(ctx, s, m, name, func(e *debounceEntry) (Answer, time.Duration) {
 		return e.decide(c, time.Now().UTC(), wait, longest)
 	})
-	if errors.Is(err, drivers.ErrQuota) { // a full broker must drain
+	if errors.Is(err, drivers.ErrQuota) {
+		// Let the message run without an entry, because a full broker can only drain if messages run.
 		return Answer{Full: true}, nil
 	}
 	return answer, err
 }
 
-func (e *newest) decide(c change, now time.Time, wait, longest time.Duration) (Answer, time.Duration) {
+func (e *debounceEntry) decide(c debounced, now time.Time, wait, longest time.Duration) (Answer, time.Duration) {
 	if e.Number == 0 && c.outlived(now) {
 		return Answer{Into: c.ID, IntoTicket: c.Ticket}, 0
 	}
 	var keep time.Duration
-	news := e.see(&c)
-	if news {
+	changed := e.see(&c)
+	if changed {
 		keep = wait + keepWaiting
 	}
 	switch e.rank(c) {
 	case older:
-		if news && now.Before(e.Due) { // the newest may yet turn out to be a copy of a still older one
+		if changed && now.Before(e.Due) {
+			// Do not merge yet: the newest message may still turn out to be a copy of an even older message.
 			return Answer{Until: e.Due}, keep
 		}
 		return Answer{Into: e.ID, IntoTicket: e.Ticket, TellInbox: c.Once != nil && c.ID != e.ID && !e.hasStarted(c)}, keep
@@ -71,11 +74,17 @@ func (e *newest) decide(c change, now time.Time, wait, longest time.Duration) (A
 			return Answer{AskInbox: true}, 0
 		}
 		if !c.Starts && longest > 0 && !e.Since.IsZero() && now.Sub(e.Since) >= longest {
-			// It is noted when it starts. Otherwise, on a busy key, each would displace the one that is about to start.
+			// The key has waited for the longest time allowed. Record this message only when it starts. Otherwise, on a
+			// busy key, each new message would displace the message that is about to start.
 			return Answer{}, keep
 		}
-		e.ID, e.Ticket, e.Number, e.Sent = c.ID, c.Ticket, c.number, c.EnqueuedAt.UTC()
-		e.Identity, e.Committed, e.Resent = c.identity, c.committed, c.resent
+		e.ID = c.ID
+		e.Ticket = c.Ticket
+		e.Number = c.number
+		e.Sent = c.EnqueuedAt.UTC()
+		e.Identity = c.identity
+		e.Committed = c.committed
+		e.Resent = c.resent
 		e.postpone(now, wait, longest)
 		keep = wait + keepWaiting
 	}
@@ -87,7 +96,7 @@ func (e *newest) decide(c change, now time.Time, wait, longest time.Duration) (A
 	return until(e.Due, now), keep
 }
 
-// rank is how a message compares with the newest one.
+// rank is how a message compares in age with the newest message of its key.
 type rank int
 
 const (
@@ -97,15 +106,15 @@ const (
 	unordered
 )
 
-func (e *newest) rank(c change) rank {
+func (e *debounceEntry) rank(c debounced) rank {
 	switch {
 	case e.Number == 0:
 		return newer
 	case c.Once == nil && c.isCopy && c.identity == e.Identity && c.EnqueuedAt.After(e.Sent):
-		return older // no inbox keeps both copies from running
+		return older // the handler has no inbox that would keep both copies from running, so the later copy is merged
 	case c.number == e.Number:
 		return same
-	case c.resent || e.Resent: // its number says only when it was sent again
+	case c.resent || e.Resent: // The number of a resent message says only when it was sent again, so compare the commit times.
 		if cmp.Or(c.committed, c.EnqueuedAt).After(cmp.Or(e.Committed, e.Sent)) {
 			return newer
 		}
@@ -118,7 +127,7 @@ func (e *newest) rank(c change) rank {
 	return unordered
 }
 
-func (e *newest) postpone(now time.Time, wait, longest time.Duration) {
+func (e *debounceEntry) postpone(now time.Time, wait, longest time.Duration) {
 	if e.Since.IsZero() {
 		e.Since = now
 	}

@@ -7,24 +7,25 @@ import (
 	"time"
 )
 
-// Messages of different jobs are never merged, even if one handler has them all. But hosts of an older version name an entry
-// without the job, and hosts that use two entries for the same messages can lose one. So the first job of a key owns the
-// entry with that name. Only further jobs get entries of their own.
+// Messages of different jobs are never merged, even if one handler serves all these jobs. But hosts of an older version
+// leave the job out of an entry's key, and if two hosts used different entries for the same messages, a message could
+// be lost. So the first job that uses a merge key owns the entry whose key has no job. Only further jobs get entries of
+// their own.
 
-// owned is a part of each entry.
+// owned is embedded in each entry, and names the job that owns the entry.
 type owned struct {
-	Job string `json:"job,omitempty"` // "" if its handler has only one, or an older host wrote it
+	Job string `json:"job,omitempty"` // "" if the handler serves only one job, or if an older host wrote the entry
 }
 
 func (o *owned) owner() *string { return &o.Job }
 
-// ownedEntry is a pointer to an entry.
+// ownedEntry is the constraint for a pointer to an entry that embeds owned.
 type ownedEntry[E any] interface {
 	*E
 	owner() *string
 }
 
-// updateJob is update for the entry of a message's job.
+// updateJob is like update, but first chooses the entry that belongs to the message's job.
 func updateJob[E any, P ownedEntry[E]](ctx context.Context, s *Store, m Message, name []string,
 	decide func(*E) (Answer, time.Duration)) (Answer, error) {
 	first := digest(name...)
@@ -37,8 +38,11 @@ func updateJob[E any, P ownedEntry[E]](ctx context.Context, s *Store, m Message,
 	var readErr error
 	answer, err := update(ctx, s, first, m.Starts, func(e *E) (Answer, time.Duration) {
 		owner := P(e).owner()
-		owns, readErr = *owner == job, nil
-		if *owner == "" { // the job's own entry may have outlasted that of the first
+		owns = *owner == job
+		readErr = nil
+		if *owner == "" {
+			// The shared entry has no owner. But this job may still have its own entry, from when another job owned the
+			// shared one.
 			var value []byte
 			value, readErr = s.read(ctx, hex.AppendEncode(nil, further))
 			owns = value == nil && readErr == nil

@@ -5,12 +5,12 @@ import (
 	"time"
 )
 
-// drift is how fast two clocks may move apart: by one part in so many.
-const drift = 100
+// maxDrift is how fast two clocks are assumed to drift apart at most: by one part in maxDrift.
+const maxDrift = 100
 
-// lags knows how far the clock of each queue's broker can be behind this host's. No message arrives before it was sent, so
-// that is at most the age of the youngest one.
-type lags struct {
+// clockLags estimates how far the clock of each queue's broker can be behind this host's clock. No message arrives
+// before it was sent, so the lag is at most the smallest age that a message seemed to have at its arrival.
+type clockLags struct {
 	mu       sync.Mutex
 	youngest map[string]arrival // by queue
 }
@@ -20,14 +20,15 @@ type arrival struct {
 	age time.Duration
 }
 
-// note takes a message's time by its broker's clock, and returns how far that clock can be behind.
-func (l *lags) note(queue string, enqueued time.Time) time.Duration {
+// note records the arrival of a message that was enqueued at the given time by the broker's clock. It returns how far
+// the broker's clock can be behind this host's clock.
+func (l *clockLags) note(queue string, enqueued time.Time) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := time.Now()
 	age := now.Sub(enqueued)
 	if known, ok := l.youngest[queue]; ok {
-		age = min(age, known.age+now.Sub(known.at)/drift)
+		age = min(age, known.age+now.Sub(known.at)/maxDrift)
 	}
 	l.youngest[queue] = arrival{now, age}
 	return age

@@ -26,7 +26,7 @@ func message(n int) Message {
 
 type rule func(Message) (Answer, error)
 
-func debounced(s *Store, longest time.Duration) rule {
+func debouncedMessage(s *Store, longest time.Duration) rule {
 	return func(m Message) (Answer, error) { return s.Debounce(context.Background(), m, 30*time.Second, longest) }
 }
 
@@ -86,7 +86,7 @@ func (f *faulty) Replace(ctx context.Context, key, old, value []byte, ttl time.D
 func TestRules(t *testing.T) {
 	for name, test := range map[string]func(t *testing.T, s *Store, b *faulty){
 		"the newest runs after the wait": func(t *testing.T, s *Store, _ *faulty) {
-			r, one, two, three := debounced(s, 0), message(1), message(2), message(3)
+			r, one, two, three := debouncedMessage(s, 0), message(1), message(2), message(3)
 			r.after(t, 0, one, "waits 30s")
 			r.after(t, 10, three, "waits 30s")
 			r.after(t, 20, one, "into 3")
@@ -97,7 +97,7 @@ func TestRules(t *testing.T) {
 			r.after(t, 0, message(4), "waits 30s")
 		},
 		"a start needs no read of its own": func(t *testing.T, s *Store, b *faulty) {
-			r, one := debounced(s, 0), message(1)
+			r, one := debouncedMessage(s, 0), message(1)
 			r.after(t, 0, one, "waits 30s")
 			r.after(t, 30, one, "runs")
 			if b.reads != 2 {
@@ -105,7 +105,7 @@ func TestRules(t *testing.T) {
 			}
 		},
 		"another host writes just before the start": func(t *testing.T, s *Store, b *faulty) {
-			r, other := debounced(s, 0), debounced(New(b), 0)
+			r, other := debouncedMessage(s, 0), debouncedMessage(New(b), 0)
 			for i, wait := range []time.Duration{0, 30 * time.Second} { // by its copy, the message would wait or run
 				m, newer := message(2*i+1), message(2*i+2)
 				r.after(t, 0, m, "waits 30s")
@@ -121,7 +121,7 @@ func TestRules(t *testing.T) {
 			}
 		},
 		"a busy key runs after max": func(t *testing.T, s *Store, _ *faulty) {
-			r := debounced(s, 50*time.Second)
+			r := debouncedMessage(s, 50*time.Second)
 			r.after(t, 0, message(1), "waits 30s")
 			two := message(2)
 			r.after(t, 25, two, "waits 25s")
@@ -130,7 +130,7 @@ func TestRules(t *testing.T) {
 			r.after(t, 0, message(4), "waits 30s")
 		},
 		"no merge without an order": func(t *testing.T, s *Store, _ *faulty) {
-			r, ms := debounced(s, 0), []Message{message(9), message(4), message(3), message(2), message(1)}
+			r, ms := debouncedMessage(s, 0), []Message{message(9), message(4), message(3), message(2), message(1)}
 			ms[1].Order.Series, ms[2].Value = "another", "another"
 			ms[3].Order, ms[4].Order = drivers.Order{}, drivers.Order{} // sent at the same moment
 			for _, m := range ms {
@@ -169,7 +169,7 @@ func TestRules(t *testing.T) {
 			r.after(t, 1, delayed, "runs")
 		},
 		"a wait that ends during the decision starts nothing": func(t *testing.T, _ *Store, _ *faulty) {
-			e, m := gathering{Waiting: []uint64{1}, Due: time.Now()}, UniqueMessage{Message: message(1)}
+			e, m := uniqueEntry{Waiting: []uint64{1}, Due: time.Now()}, UniqueMessage{Message: message(1)}
 			m.Starts = true
 			if a, _ := e.decide(m, 1, e.Due.Add(-time.Nanosecond)); a.Until.IsZero() {
 				t.Errorf("the message runs, and the entry is %+v", e)
@@ -189,7 +189,7 @@ func TestRules(t *testing.T) {
 			r.after(t, 0, message(2), "waits 1s")
 		},
 		"a full store drains": func(t *testing.T, s *Store, b *faulty) {
-			u, d, one := unique(s, false), debounced(s, 0), message(1)
+			u, d, one := unique(s, false), debouncedMessage(s, 0), message(1)
 			u.after(t, 0, one, "waits 1s")
 			d.after(t, 0, one, "waits 30s")
 			b.refuse = drivers.ErrQuota
@@ -202,8 +202,8 @@ func TestRules(t *testing.T) {
 		},
 		"format 1 is read, and a newer one is not": func(t *testing.T, s *Store, b *faulty) {
 			b.value = `{"id":"7","n":7,"sent":"2000-01-01T00:00:00Z","due":"2000-01-01T00:00:20Z"}`
-			debounced(s, 0).after(t, 0, message(6), "into 7")
-			debounced(s, 0).after(t, 0, message(7), "waits 20s")
+			debouncedMessage(s, 0).after(t, 0, message(6), "into 7")
+			debouncedMessage(s, 0).after(t, 0, message(7), "waits 20s")
 			if b.key != "24d60771756a32a5c663ca46a8e210e1" {
 				t.Errorf("the entry's key is %s", b.key)
 			}
@@ -232,7 +232,7 @@ func TestLastChangeRuns(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			random, b := rand.New(rand.NewPCG(seed, 0)), &faulty{Bucket: limit.Alone()}
 			s, kind := New(b), seed%4
-			r := []rule{debounced(s, 0), debounced(s, 40*time.Second), unique(s, false), unique(s, true)}[kind]
+			r := []rule{debouncedMessage(s, 0), debouncedMessage(s, 40*time.Second), unique(s, false), unique(s, true)}[kind]
 			const last = 12
 			var queue []Message
 			done := false

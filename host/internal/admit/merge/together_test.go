@@ -58,7 +58,7 @@ func (r rule) answers(t *testing.T, m Message, want Answer) {
 func TestWithOtherFeatures(t *testing.T) {
 	for name, test := range map[string]func(t *testing.T, s *Store){
 		"jobs stay apart": func(t *testing.T, s *Store) {
-			u, d := unique(s, false), debounced(s, 0)
+			u, d := unique(s, false), debouncedMessage(s, 0)
 			u.after(t, 0, ofJob(1, "charge"), "waits 1s")
 			u.after(t, 0, ofJob(2, "ship"), "waits 1s")
 			u.after(t, 0, ofJob(3, "charge"), "into 1")
@@ -80,8 +80,8 @@ func TestWithOtherFeatures(t *testing.T) {
 			m.Unseen = false
 			unique(s, false).answers(t, m, Answer{AskInbox: true})
 			unique(s, false).after(t, 0, copyOf(2, "new"), "waits 1s")
-			debounced(s, 0).answers(t, m, Answer{AskInbox: true})
-			debounced(s, 0).after(t, 0, copyOf(2, "new"), "waits 30s")
+			debouncedMessage(s, 0).answers(t, m, Answer{AskInbox: true})
+			debouncedMessage(s, 0).after(t, 0, copyOf(2, "new"), "waits 30s")
 		},
 		"the copy of a running message stands for no other": func(t *testing.T, s *Store) {
 			r, one := unique(s, false), copyOf(1, "a")
@@ -137,7 +137,7 @@ func TestWithOtherFeatures(t *testing.T) {
 			r.after(t, 1, two, "waits 1s")
 		},
 		"a copy is as old as the original": func(t *testing.T, s *Store) {
-			r, a, b, again := debounced(s, 0), copyOf(1, "a"), copyOf(2, "b"), copyOf(3, "a")
+			r, a, b, again := debouncedMessage(s, 0), copyOf(1, "a"), copyOf(2, "b"), copyOf(3, "a")
 			r.after(t, 0, a, "waits 30s")
 			r.after(t, 0, b, "waits 30s")
 			r.answers(t, again, Answer{Into: "b", TellInbox: true})
@@ -146,7 +146,7 @@ func TestWithOtherFeatures(t *testing.T) {
 			r.answers(t, copyOf(5, "b"), Answer{Into: "c"}) // the original may still run
 		},
 		"a copy arrives before the original": func(t *testing.T, s *Store) {
-			r, a, b, again := debounced(s, 0), copyOf(1, "a"), copyOf(2, "b"), copyOf(3, "a")
+			r, a, b, again := debouncedMessage(s, 0), copyOf(1, "a"), copyOf(2, "b"), copyOf(3, "a")
 			for _, m := range []Message{again, b, a} {
 				r.after(t, 0, m, "waits 30s")
 			}
@@ -156,7 +156,7 @@ func TestWithOtherFeatures(t *testing.T) {
 			r.after(t, 30, b, "runs")
 		},
 		"a follow-up that is sent again counts from its commit": func(t *testing.T, s *Store) {
-			r, two := debounced(s, 0), followUp(1, 2, false)
+			r, two := debouncedMessage(s, 0), followUp(1, 2, false)
 			r.after(t, 0, two, "waits 30s")
 			r.after(t, 30, followUp(2, 1, true), "into edit-2")
 			r.after(t, 0, followUp(3, 2, true), "into edit-2")
@@ -168,13 +168,13 @@ func TestWithOtherFeatures(t *testing.T) {
 			r.after(t, 0, four, "runs")
 		},
 		"a follow-up that is repeated much later brings back no old state": func(t *testing.T, s *Store) {
-			r, repeated := debounced(s, 0), followUp(1, 1, true)
+			r, repeated := debouncedMessage(s, 0), followUp(1, 1, true)
 			repeated.Headers.Set(HeaderResent, ResentForCopy)
 			r.after(t, 0, repeated, "into edit-1")
 			r.after(t, 0, followUp(2, 1, true), "waits 30s") // after a crash, it may be the only one
 		},
 		"a follow-up of an older host displaces nothing": func(t *testing.T, s *Store) {
-			r, one, old := debounced(s, 0), message(1), followUp(2, 0, true)
+			r, one, old := debouncedMessage(s, 0), message(1), followUp(2, 0, true)
 			old.Headers.Del(HeaderCommitted)
 			r.after(t, 0, one, "waits 30s")
 			r.after(t, 0, old, "runs")

@@ -11,87 +11,98 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 )
 
-// A host cannot look into a queue. So the first message of a key returns to the broker for a moment. On most brokers it
-// then stands behind all that were sent before, and hosts meet those while it waits. On the others it may overtake them,
-// but these brokers tell when they accepted each message.
+// A host cannot look into a queue to find the duplicates of a unique message. So the first message of a key is put back
+// to the broker for a moment. On most brokers it then returns behind all messages that were sent before, so the hosts
+// receive and merge those messages while the first one waits. On the other brokers it may overtake them. But these
+// brokers tell when they accepted each message, so a late message can be compared with the start of the run.
 const (
-	// firstWait is that moment.
+	// firstWait is the delay with which the first message of a key is put back.
 	firstWait = time.Second
-	// window is how long other messages are merged at once into one that waits. Later ones wait beside it, because it may
-	// be gone. It is also how far the clocks of hosts may differ.
+	// window is for how long after a message began to wait other messages are merged into it at once. Later messages
+	// wait themselves, because the waiting message may have been lost. window is also how far the clocks of hosts may
+	// differ.
 	window = 5 * time.Second
-	// maxListed bounds the lists of an entry. A message that falls out of one counts as new.
+	// maxListed bounds the lists of messages in an entry. A message that is dropped from a list is treated as a new
+	// message.
 	maxListed = 256
-	// maxBegun is how many of a key's latest runs its entry names. The inbox knows the earlier ones.
+	// maxBegun is how many of a key's latest runs the key's entry lists. Earlier runs are found in the handler's inbox.
 	maxBegun = 32
 )
 
-// gathering is the entry of a unique key. Its lists hold fingerprints of messages.
-type gathering struct {
+// uniqueEntry is the bucket entry of a unique key. Its lists hold fingerprints of messages.
+type uniqueEntry struct {
 	owned
-	Waiting      []uint64  `json:"waiting,omitempty"` // the first of them to start stands for all
-	Latest       string    `json:"latest,omitempty"`  // the id of the last of them
+	// The messages that were put back; the first one to start runs for all of them.
+	Waiting      []uint64  `json:"waiting,omitempty"`
+	Latest       string    `json:"latest,omitempty"` // the id of the newest waiting message
 	LatestTicket string    `json:"latest_ticket,omitempty"`
-	Open         time.Time `json:"open,omitzero"` // the end of its window
+	Open         time.Time `json:"open,omitzero"` // until when other messages are merged into the newest waiting message
 	Due          time.Time `json:"due,omitzero"`
-	// Merged makes each merge a write. Only a write proves that the entry was current, and that nothing has started.
+	// Merged counts the merges, so that each merge writes the entry. Only a successful write proves that the entry was
+	// current, and so that the waiting message has not started yet.
 	Merged uint64 `json:"merged,omitempty"`
 
-	Started      time.Time `json:"started,omitzero"` // the last run; earlier if the broker's clock may be far behind
+	// Started is when the last run began. If the broker's clock may be far behind, the time is set earlier by that lag.
+	Started      time.Time `json:"started,omitzero"`
 	Runner       uint64    `json:"runner,omitempty"`
 	RunnerID     string    `json:"id,omitempty"`
 	RunnerTicket string    `json:"ticket,omitempty"`
-	Covered      []uint64  `json:"covered,omitempty"` // they waited when a run started
+	Covered      []uint64  `json:"covered,omitempty"` // the messages that were waiting when a run started, and so need no run
 
-	// Begun has the inbox keys of the latest runs. Such a run may commit at any time, and the inbox then skips its copies.
+	// Begun has fingerprints of the inbox keys of the latest runs. Such a run may commit at any time, and the inbox
+	// then skips all copies of its message. So nothing may be merged into these copies.
 	Begun []uint64 `json:"begun,omitempty"`
-	Freed uint64   `json:"freed,omitempty"` // the token of the last cancellation that has emptied the entry
+	Freed uint64   `json:"freed,omitempty"` // the token of the last cancellation that has reset this entry
 }
 
-// UniqueMessage is a message of a handler with the key unique.
+// UniqueMessage is a message whose handler has the setting unique.
 type UniqueMessage struct {
 	Message
-	// Begun is true if the message has run before. It then finishes its own work, and stands for no other.
+	// Begun is true if the message has run before. It then runs again to finish its own work, and no other message is
+	// merged into it.
 	Begun bool
-	// Overtakes is its broker's Caps.DueFirst.
+	// Overtakes is true if the broker delivers a delayed message that is due before older messages
+	// (drivers.Caps.DueFirst).
 	Overtakes bool
-	// SameClock is true if its broker runs inside this host.
+	// SameClock is true if the message's broker runs inside this host, and so has the host's clock.
 	SameClock bool
 
-	lag time.Duration // how far the broker's clock can be behind
+	lag time.Duration // how far the broker's clock can be behind this host's clock
 }
 
 // ready returns when the message was sent, or when its producer's delay ended.
 func (m UniqueMessage) ready() time.Time {
 	if text, delayed := m.Headers.Get(abi.HeaderNotBefore); delayed {
-		if due, err := drivers.ParseTime(text); err == nil && due.After(m.EnqueuedAt) { // the driver reports a bad one
+		if due, err := drivers.ParseTime(text); err == nil && due.After(m.EnqueuedAt) {
+			// An invalid header is ignored here, because the driver reports it.
 			return due
 		}
 	}
 	return m.EnqueuedAt
 }
 
-// Unique merges a message into one of the same key that starts after this one was ready.
+// Unique decides whether m runs, waits or is merged. m is merged only into a message with the same key whose run starts
+// after m was ready.
 func (s *Store) Unique(ctx context.Context, m UniqueMessage) (Answer, error) {
 	if m.Overtakes && !m.SameClock {
 		m.lag = s.lags.note(m.Queue, m.EnqueuedAt)
 	}
 	self := fingerprint(m.ID, strconv.FormatInt(m.EnqueuedAt.UnixMilli(), 10))
-	var closed time.Time // from then on, no host merges others into this message
+	var closed time.Time // the time after which no host merges other messages into m; zero unless m is listed as waiting
 	var cancellation, freed uint64
-	decide := func(e *gathering) (Answer, time.Duration) {
+	decide := func(e *uniqueEntry) (Answer, time.Duration) {
 		if slices.Contains(e.Waiting, self) {
 			closed = e.Open.Add(window)
 		}
 		if cancellation != 0 && cancellation != e.Freed {
-			*e = gathering{Begun: e.Begun, Freed: cancellation}
+			*e = uniqueEntry{Begun: e.Begun, Freed: cancellation}
 		}
 		freed = e.Freed
 		return e.decide(m, self, time.Now().UTC())
 	}
 	for {
 		answer, err := updateJob(ctx, s, m.Message, []string{"unique", m.Queue, m.Handler, m.Value}, decide)
-		if errors.Is(err, drivers.ErrQuota) { // a full broker must drain
+		if errors.Is(err, drivers.ErrQuota) { // Go on without an entry, because a full broker can only drain if messages run.
 			return Answer{Until: until(closed, time.Now()).Until, Full: true}, nil
 		}
 		if err != nil || answer.Into == "" {
@@ -106,16 +117,17 @@ func (s *Store) Unique(ctx context.Context, m UniqueMessage) (Answer, error) {
 	}
 }
 
-// start notes the run that stands for all messages that wait.
-func (e *gathering) start(m UniqueMessage, self uint64, now time.Time) {
+// start records that the run of m begins. This run also covers all other waiting messages of the key.
+func (e *uniqueEntry) start(m UniqueMessage, self uint64, now time.Time) {
 	covered := without(append(e.Waiting, e.Covered...), self)
-	*e = gathering{Started: now.Add(-max(0, m.lag-window)), Runner: self, RunnerID: m.ID, RunnerTicket: m.Ticket,
+	*e = uniqueEntry{Started: now.Add(-max(0, m.lag-window)), Runner: self, RunnerID: m.ID, RunnerTicket: m.Ticket,
 		Covered: covered[:min(len(covered), maxListed)], Begun: e.Begun, Freed: e.Freed}
 	e.noteBegun(m)
 }
 
-// runAlone is for a message that stands for no other. With an inbox, its copies can stand for none either from its start on.
-func (e *gathering) runAlone(m UniqueMessage, self uint64) (Answer, time.Duration) {
+// runAlone lets m run without covering any other message. If the handler has an inbox, the start is recorded. The inbox
+// may skip copies of m from then on, so no other message may be merged into these copies either.
+func (e *uniqueEntry) runAlone(m UniqueMessage, self uint64) (Answer, time.Duration) {
 	if m.Once == nil || !m.Starts {
 		return Answer{}, 0
 	}
@@ -130,7 +142,7 @@ func (e *gathering) runAlone(m UniqueMessage, self uint64) (Answer, time.Duratio
 	return Answer{}, keepStarted
 }
 
-func (e *gathering) noteBegun(m UniqueMessage) {
+func (e *uniqueEntry) noteBegun(m UniqueMessage) {
 	if m.Once != nil {
 		key := fingerprint(string(m.Once))
 		e.Begun = append(without(e.Begun, key), key)
@@ -142,7 +154,7 @@ func without(list []uint64, one uint64) []uint64 {
 	return slices.DeleteFunc(list, func(other uint64) bool { return other == one })
 }
 
-func (e *gathering) decide(m UniqueMessage, self uint64, now time.Time) (Answer, time.Duration) {
+func (e *uniqueEntry) decide(m UniqueMessage, self uint64, now time.Time) (Answer, time.Duration) {
 	waits := slices.Contains(e.Waiting, self)
 	switch {
 	case m.Once != nil && slices.Contains(e.Begun, fingerprint(string(m.Once))):
@@ -157,12 +169,15 @@ func (e *gathering) decide(m UniqueMessage, self uint64, now time.Time) (Answer,
 	case slices.Contains(e.Covered, self), m.Overtakes && !m.ready().Add(window).After(e.Started):
 		return Answer{Into: e.RunnerID, IntoTicket: e.RunnerTicket}, 0
 	case now.Before(e.Open):
-		if len(e.Waiting) == 1 && now.Before(e.Due) { // more may follow, and a later start covers them by their time
+		if len(e.Waiting) == 1 && now.Before(e.Due) {
+			// More duplicates may follow. Postpone the run, so that its later start time covers them too.
 			e.Due = e.Open
 		}
 		e.Merged++
 		return Answer{Into: e.Latest, IntoTicket: e.LatestTicket}, keepWaiting
-	case m.Provisional: // after a crash it would have another fingerprint, and be merged into itself
+	case m.Provisional:
+		// Put the message back first. After a crash, a provisional message would return with another fingerprint, and
+		// be merged into itself.
 		return Answer{Until: now}, 0
 	case m.Once != nil && !m.Unseen:
 		return Answer{AskInbox: true}, 0
@@ -170,8 +185,10 @@ func (e *gathering) decide(m UniqueMessage, self uint64, now time.Time) (Answer,
 	if len(e.Waiting) == 0 {
 		e.Due = now.Add(firstWait)
 	}
-	// The oldest stay listed, because they return first.
+	// If the list is full, the oldest messages stay in it, because they return from the broker first.
 	e.Waiting = append(e.Waiting[:min(len(e.Waiting), maxListed-1)], self)
-	e.Latest, e.LatestTicket, e.Open = m.ID, m.Ticket, now.Add(window)
+	e.Latest = m.ID
+	e.LatestTicket = m.Ticket
+	e.Open = now.Add(window)
 	return Answer{Until: now.Add(firstWait)}, keepWaiting
 }
