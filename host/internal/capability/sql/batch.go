@@ -10,16 +10,18 @@ import (
 	"github.com/guesthand/guesthand/host/internal/capability/sql/statement"
 )
 
-// run carries out the plan, and appends the answers. It stops at a COPY that has no data yet, and where a flow pauses.
+// run carries out the client's plan, and appends the responses to out. It stops early at a COPY FROM that has no data
+// yet, and at a statement whose streamed result pauses.
 func (c *client) run(out []byte, s *session) ([]byte, error) {
 	for ; len(c.plan) > 0; c.plan = c.plan[1:] {
 		switch it := c.plan[0]; {
 		case it.sync:
 			out = c.sync(out, s)
 		case c.skipping:
-		case it.work == nil:
-			out, c.skipping = append(out, it.reply...), it.fails
-		case it.execute && it.work.waitsForData():
+		case it.command == nil:
+			out = append(out, it.reply...)
+			c.skipping = it.fails
+		case it.execute && it.command.waitsForData():
 			return c.beginCopy(out), nil
 		default:
 			var done bool
@@ -31,141 +33,160 @@ func (c *client) run(out []byte, s *session) ([]byte, error) {
 			return nil, err
 		}
 	}
-	c.plan, c.planned = nil, 0
+	c.plan = nil
+	c.planned = 0
 	return out, nil
 }
 
-func (w *work) waitsForData() bool { return w.Kind == statement.CopyIn && !w.describe && !w.copy.ended }
+func (cmd *command) waitsForData() bool {
+	return cmd.Kind == statement.CopyIn && !cmd.describe && !cmd.copy.ended
+}
 
-// ahead returns the works that can go to the server in one round trip with w, which is the plan's next one.
-func (c *client) ahead(w *work) []*work {
-	all := []*work{w}
-	if len(c.plan) == 0 || c.plan[0].work != w || w.most > 0 || w.continues || w.copy.large {
+// ahead returns cmd, which is the plan's next command, and the following commands that can go to the server in the same
+// round trip.
+func (c *client) ahead(cmd *command) []*command {
+	all := []*command{cmd}
+	if len(c.plan) == 0 || c.plan[0].command != cmd || cmd.maxRows > 0 || cmd.continues || cmd.copy.large {
 		return all
 	}
-	listed := map[*work]bool{w: true}
+	listed := map[*command]bool{cmd: true}
 	for _, it := range c.plan[1:] {
-		next := it.work
+		next := it.command
 		switch {
-		case it.sync, it.fails, w.alone():
+		case it.sync, it.fails, cmd.controlsTransaction():
 			return all
-		case next != nil && (it.most > 0 || next.portal != ""):
+		case next != nil && (it.maxRows > 0 || next.portal != ""):
 			return all
 		case next == nil, next.result != nil, listed[next]:
-		case next.alone(), next.waitsForData(), !it.execute && !next.describe:
+		case next.controlsTransaction(), next.waitsForData(), !it.execute && !next.describe:
 			return all
-		case next.Kind != statement.Plain && slices.ContainsFunc(all, (*work).trusts): // a savepoint would be in the way of undoing
+		case next.Kind != statement.Plain && slices.ContainsFunc(all, (*command).reliesOnDescription):
+			// An earlier command may have to be undone because its columns have changed, and a savepoint would prevent
+			// that.
 			return all
 		default:
-			all, listed[next] = append(all, next), true
+			all = append(all, next)
+			listed[next] = true
 		}
 	}
 	return all
 }
 
-// sync answers a Sync. If a Flush has left statements without one, they are committed now.
+// sync answers a Sync message. If statements have run after a Flush and are not committed yet, sync commits them.
 func (c *client) sync(out []byte, s *session) []byte {
 	if c.unsynced && c.status == idle {
-		w := workOf("")
-		w.last = true
-		r := s.ask(c, w)
-		out = c.conclude(append(out, r.aside...), r)
+		cmd := commandOf("")
+		cmd.last = true
+		r := s.ask(c, cmd)
+		out = c.conclude(append(out, r.notices...), r)
 	}
-	if c.skipping, c.unsynced = false, false; c.status == idle {
+	c.skipping = false
+	c.unsynced = false
+	if c.status == idle {
 		clear(c.portals)
-		c.bound, c.suspended = 0, 0
+		c.bound = 0
+		c.suspended = 0
 	}
 	return put(out, &pgproto3.ReadyForQuery{TxStatus: c.status})
 }
 
-// beginCopy asks for the data without the server. See copy.go.
+// beginCopy asks the guest for the data of a COPY FROM, before the server is involved. See copy.go.
 func (c *client) beginCopy(out []byte) []byte {
 	it := &c.plan[0]
-	if !it.simple { // during COPY a Sync does not count
+	if !it.simple { // In the extended protocol, a server ignores a Sync during COPY, so drop the rest of the plan.
 		if it.describe {
 			out = put(out, &pgproto3.NoData{})
 		}
-		it.describe, c.plan = false, c.plan[:1]
-		it.work.last = true // drivers send one behind the data
+		it.describe = false
+		c.plan = c.plan[:1]
+		it.command.last = true // drivers send a Sync after the data
 	}
-	c.copying = it.work
+	c.copying = it.command
 	m := &pgproto3.CopyInResponse{}
-	if it.work.Binary {
+	if it.command.Binary {
 		m.OverallFormat = asBinary
 	}
 	return put(out, m)
 }
 
-// answer appends the answer to a Describe, an Execute or both, unless a flow pauses in it.
+// answer appends the response to a Describe, an Execute or both. done is false if the streamed result has paused, and
+// the response is not complete.
 func (c *client) answer(out []byte, it item, s *session) (_ []byte, done bool) {
 	if it.execute {
 		c.limit(s)
 	}
-	w := it.work
-	if !it.execute && !w.describe && !w.asked { // a portal, whose statement must not run yet
-		w = description(w.prepared)
+	cmd := it.command
+	if !it.execute && !cmd.describe && !cmd.asked {
+		// The guest describes a portal, whose statement must not run yet. Describe the statement instead.
+		cmd = description(cmd.prepared)
 	}
-	r := w.result
-	if !w.asked {
-		r = s.ask(c, w)
+	r := cmd.result
+	if !cmd.asked {
+		r = s.ask(c, cmd)
 	}
 	if r == nil {
 		return out, false
 	}
-	out, r.aside = append(out, r.aside...), nil
+	out = append(out, r.notices...)
+	r.notices = nil
 	if it.describe && (r.err == nil || r.table) {
 		out = it.appendDescription(out, r)
 	}
 	switch {
 	case !it.execute, r.err != nil && r.tag == "" && len(r.rows) == 0:
 		return c.conclude(out, r), true
-	case r.err == nil && w.Kind == statement.Empty:
+	case r.err == nil && cmd.Kind == statement.Empty:
 		return put(out, &pgproto3.EmptyQueryResponse{}), true
 	}
 	return c.appendRows(out, it, r), true
 }
 
-// appendRows answers an Execute. With a limit it gives a part of the rows, and the portal keeps the others.
+// appendRows appends the response to an Execute. If the Execute has a row limit, appendRows appends only that many
+// rows, and the portal keeps the rest.
 func (c *client) appendRows(out []byte, it item, r *result) []byte {
-	w := it.work
-	rows, n := r.rows[w.sent:], 0
-	if r.table && (it.most > 0 || w.sent > 0) {
-		rows, n = firstRows(rows, it.most)
+	cmd := it.command
+	rows := r.rows[cmd.sent:]
+	n := 0
+	if r.table && (it.maxRows > 0 || cmd.sent > 0) {
+		rows, n = firstRows(rows, it.maxRows)
 	}
 	out = append(out, rows...)
-	more := r.suspended || (w.portal == "" && it.most > 0 && n == it.most)
-	if more && r.err == nil { // the driver may never ask for the rest, but must learn of an error
-		if r.suspended && w.sent+len(rows) == len(r.rows) {
-			c.dropRows(w)
+	more := r.suspended || (cmd.portal == "" && it.maxRows > 0 && n == it.maxRows)
+	if more && r.err == nil {
+		// Suspend the portal only without an error: the driver may never ask for the remaining rows, but must learn of
+		// the error.
+		if r.suspended && cmd.sent+len(rows) == len(r.rows) {
+			c.dropRows(cmd)
 			return put(out, &pgproto3.PortalSuspended{})
 		}
-		if w.sent == 0 {
+		if cmd.sent == 0 {
 			c.suspended += len(r.rows)
 		}
-		w.sent += len(rows)
+		cmd.sent += len(rows)
 		return put(out, &pgproto3.PortalSuspended{})
 	}
 	tag := r.tag
-	if w.sent > 0 && strings.HasPrefix(tag, "SELECT ") { // it counts the last part
+	if cmd.sent > 0 && strings.HasPrefix(tag, "SELECT ") { // As on a real server, the tag counts only the rows of the last Execute.
 		tag = "SELECT " + strconv.Itoa(n)
 	}
-	if c.dropRows(w); tag != "" {
+	if c.dropRows(cmd); tag != "" {
 		out = frame(out, 'C', append([]byte(tag), 0))
 	}
 	return c.conclude(out, r)
 }
 
-// dropRows lets go of what a portal has left of its result.
-func (c *client) dropRows(w *work) {
-	if w.sent > 0 {
-		c.suspended = max(0, c.suspended-len(w.result.rows))
+// dropRows frees the rows that a portal still holds of its result.
+func (c *client) dropRows(cmd *command) {
+	if cmd.sent > 0 {
+		c.suspended = max(0, c.suspended-len(cmd.result.rows))
 	}
-	if w.sent = 0; w.result != nil {
-		w.result.rows = nil
+	cmd.sent = 0
+	if cmd.result != nil {
+		cmd.result.rows = nil
 	}
 }
 
-// conclude appends a result's error, if it has one.
+// conclude appends the result's error, if it has one. The client then skips all messages until the next Sync.
 func (c *client) conclude(out []byte, r *result) []byte {
 	if r.err == nil {
 		return out
@@ -175,15 +196,15 @@ func (c *client) conclude(out []byte, r *result) []byte {
 }
 
 func (it item) appendDescription(out []byte, r *result) []byte {
-	if it.work.describe {
+	if it.command.describe {
 		out = put(out, &pgproto3.ParameterDescription{ParameterOIDs: r.params})
 	}
 	switch {
 	case r.table:
-		it.work.told = digestOf(r.fields)
+		it.command.describedColumns = digestOf(r.fields)
 		fields := slices.Clone(r.fields)
 		for i := range fields {
-			fields[i].Format = formatOf(it.work.bind.ResultFormatCodes, i)
+			fields[i].Format = formatOf(it.command.bind.ResultFormatCodes, i)
 		}
 		return put(out, &pgproto3.RowDescription{Fields: fields})
 	case it.simple:
@@ -192,10 +213,11 @@ func (it item) appendDescription(out []byte, r *result) []byte {
 	return put(out, &pgproto3.NoData{})
 }
 
-// firstRows returns some rows, and their number. If most is not positive, it returns all.
-func firstRows(rows []byte, most int) (first []byte, n int) {
+// firstRows returns the first rows of a result, and their number n, which is at most maxRows. If maxRows is not
+// positive, it returns all rows.
+func firstRows(rows []byte, maxRows int) (first []byte, n int) {
 	rest := rows
-	for ; (most <= 0 || n < most) && len(rest) > 0; n++ {
+	for ; (maxRows <= 0 || n < maxRows) && len(rest) > 0; n++ {
 		_, _, rest = split(rest)
 	}
 	return rows[:len(rows)-len(rest)], n

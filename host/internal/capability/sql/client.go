@@ -12,30 +12,34 @@ import (
 	"github.com/guesthand/guesthand/host/internal/capability/sql/statement"
 )
 
-// errTooLarge means that the guest has sent, or made the host keep, more than the key answer allows.
+// errTooLarge means that the guest has sent more data, or has made the host keep more, than the setting sql.answer
+// allows.
 var errTooLarge = errors.New("too large")
 
-// client is one connection of a guest. This file turns its messages into a plan, and batch.go carries that out.
+// client is the host's side of one database connection of a guest. This file turns the guest's protocol messages into a
+// plan, which is a list of steps to answer. batch.go carries out the plan.
 type client struct {
-	in         []byte // the beginning of a message
+	in         []byte // bytes from the guest that are not handled yet, such as an incomplete message
 	statements map[string]*prepared
-	portals    map[string]*work
+	portals    map[string]*command
 	plan       []item
-	skipping   bool  // after an error, until Sync
-	copying    *work // waits for its data
+	skipping   bool     // true after an error, while messages are ignored until the next Sync
+	copying    *command // the COPY FROM that waits for its data, or nil
 	introduced bool
-	waiting    bool // for its turn
+	waiting    bool // true if the guest was told to wait before it sends; see turn.go
 	closed     bool
 	// choseReadOnly is true if the guest may have made its session read-only.
 	choseReadOnly bool
 
-	// Only in a worker.
-	intruded bool // its next statement comes from another side than its open unit
-	cutOff   bool // the server has rolled that unit back
+	// The next two fields are used only in worker instances.
+	// mixedUse is true if the next statement comes from a message while the open transaction belongs to background
+	// work, or the other way round.
+	mixedUse   bool
+	rolledBack bool // true if the server has rolled back the transaction that the guest still has open
 
-	parts  bool  // the guest takes answers in parts
-	unread spool // those that it has not got
-	flow   *flow // nil unless a statement is paused
+	parts  bool  // true if the guest accepts a response in several parts
+	unread spool // the parts of a response that the guest has not read yet
+	flow   *flow // nil unless a streaming statement is paused
 
 	// Bytes that the host keeps for the statements, for the portals, and for the plan.
 	named, bound, planned int
@@ -43,15 +47,16 @@ type client struct {
 	state
 }
 
-// item is a step of the plan. With a work it answers a Describe, an Execute or both; else it is a Sync or has a reply.
+// item is one step of a client's plan. An item with a command answers a Describe, an Execute or both. An item without a
+// command is a Sync, or has a fixed reply.
 type item struct {
-	work              *work
+	command           *command
 	describe, execute bool
-	simple            bool // it comes from a Query
-	most              int  // rows; 0: all
+	simple            bool // true if the item comes from a Query message (the simple protocol)
+	maxRows           int  // the row limit of an Execute; 0 means all rows
 
 	reply []byte
-	fails bool // the reply is an error
+	fails bool // true if the reply is an error
 	sync  bool
 }
 
@@ -59,18 +64,18 @@ type item struct {
 const entrySize = 256
 
 func newClient() *client {
-	return &client{statements: map[string]*prepared{}, portals: map[string]*work{}, state: state{status: idle}}
+	return &client{statements: map[string]*prepared{}, portals: map[string]*command{}, state: state{status: idle}}
 }
 
 func (c *client) size() int {
-	n := entrySize + len(c.in) + c.named + c.bound + c.planned + c.kept + c.suspended
-	if len(c.plan) > 0 && c.plan[0].work != nil {
-		n += c.plan[0].work.copy.size()
+	n := entrySize + len(c.in) + c.named + c.bound + c.planned + c.stateBytes + c.suspended
+	if len(c.plan) > 0 && c.plan[0].command != nil {
+		n += c.plan[0].command.copy.size()
 	}
 	return n
 }
 
-// write takes bytes of the guest, and appends what a server would answer.
+// write handles bytes that the guest has sent, and appends to out what a server would answer.
 func (c *client) write(out, data []byte, s *session) ([]byte, error) {
 	c.in = append(c.in, data...)
 	for !c.closed && !c.paused() {
@@ -78,7 +83,8 @@ func (c *client) write(out, data []byte, s *session) ([]byte, error) {
 		if errors.Is(err, errIncomplete) {
 			break
 		}
-		if c.in = rest; err == nil {
+		c.in = rest
+		if err == nil {
 			out, err = c.take(out, kind, body, s)
 		}
 		if err == nil {
@@ -88,13 +94,13 @@ func (c *client) write(out, data []byte, s *session) ([]byte, error) {
 			return nil, err
 		}
 	}
-	if len(c.in) < len(data) { // the rest of the array is not counted
+	if len(c.in) < len(data) { // Copy the remainder, so that the large array is freed. The method size counts only the remainder.
 		c.in = append([]byte(nil), c.in...)
 	}
 	return out, nil
 }
 
-// take handles one message.
+// take handles one protocol message of the guest.
 func (c *client) take(out []byte, kind byte, body []byte, s *session) (_ []byte, err error) {
 	switch {
 	case c.copying != nil:
@@ -102,14 +108,16 @@ func (c *client) take(out []byte, kind byte, body []byte, s *session) (_ []byte,
 	case kind == 'X':
 		c.closed = true
 		return out, nil
-	case kind == opening:
+	case kind == handshakeKind:
 		return c.greet(out, body, s.grant.greeting)
 	case kind == 'S':
 		c.addSync()
 		return c.run(out, s)
-	case kind == 'H' && len(c.in) == 0: // otherwise the driver does not wait here
+	case kind == 'H' && len(c.in) == 0:
+		// A Flush runs the plan only if it is the last message. Otherwise the driver does not wait for a response here.
 		return c.run(out, s)
-	case c.skipping, kind == 'H', kind == 'd', kind == 'c', kind == 'f': // the last three follow a COPY that has failed
+	case c.skipping, kind == 'H', kind == 'd', kind == 'c', kind == 'f':
+		// CopyData, CopyDone and CopyFail can arrive here after a COPY has failed, and are ignored.
 		return out, nil
 	}
 	c.planned += len(body)
@@ -121,7 +129,7 @@ func (c *client) take(out []byte, kind byte, body []byte, s *session) (_ []byte,
 	case 'P':
 		err = decoded(body, func(m *pgproto3.Parse) error { return c.parse(m, s.run.Starting()) })
 	case 'B':
-		err = decoded(slices.Clone(body), c.bind) // the parameters point into it
+		err = decoded(slices.Clone(body), c.bind) // clone the body, because the decoded parameters point into it
 	case 'D':
 		err = decoded(body, c.describe)
 	case 'E':
@@ -132,7 +140,8 @@ func (c *client) take(out []byte, kind byte, body []byte, s *session) (_ []byte,
 	return out, err
 }
 
-// decoded gives f a message. The decoders are written for the messages of servers, and some trust a length.
+// decoded decodes a protocol message and passes it to f. It recovers from panics, because pgproto3's decoders expect
+// well-formed input, and some of them trust a length field.
 func decoded[M any, P interface {
 	*M
 	Decode([]byte) error
@@ -155,29 +164,31 @@ func safely(decode func() error) (err error) {
 
 func (c *client) add(it item) {
 	if c.plan == nil {
-		c.plan = make([]item, 0, 4) // Parse, Bind, Execute and Sync
+		c.plan = make([]item, 0, 4) // the usual plan has Parse, Bind, Execute and Sync
 	}
-	c.plan, c.planned = append(c.plan, it), c.planned+entrySize
+	c.plan = append(c.plan, it)
+	c.planned = c.planned + entrySize
 }
 
-// The replies that never differ.
+// These replies are always the same, so they are encoded once.
 var (
 	parseComplete = put(nil, &pgproto3.ParseComplete{})
 	bindComplete  = put(nil, &pgproto3.BindComplete{})
 	closeComplete = put(nil, &pgproto3.CloseComplete{})
 )
 
-// refuse plans an error that also fails the transaction, as one of the server does.
+// refuse adds an error response to the plan. The error also aborts the guest's transaction, as an error from the server
+// does.
 func (c *client) refuse(code, format string, args ...any) {
-	w := workOf("?")
-	w.refusal = failure(code, format, args...)
-	c.add(item{work: w, execute: true})
+	cmd := commandOf("?")
+	cmd.refusal = failure(code, format, args...)
+	c.add(item{command: cmd, execute: true})
 }
 
 func (c *client) addSync() {
 	for _, it := range slices.Backward(c.plan) {
-		if it.work != nil && (it.work.result == nil || it.work.result.suspended) {
-			it.work.last = true
+		if it.command != nil && (it.command.result == nil || it.command.result.suspended) {
+			it.command.last = true
 			break
 		}
 	}
@@ -193,14 +204,16 @@ func (c *client) query(text string, most int) error {
 		all = []string{""}
 	}
 	for _, one := range all {
-		c.addExecute(item{work: workOf(one), describe: true, simple: true})
+		c.addExecute(item{command: commandOf(one), describe: true, simple: true})
 	}
 	c.addSync()
 	return nil
 }
 
 func (c *client) parse(m *pgproto3.Parse, starting bool) error {
-	if starting && m.Name != "" { // the image would have the name, and the host would not
+	if starting && m.Name != "" {
+		// Refuse named statements during the module's start. The memory image would remember the name, but the host
+		// would not.
 		c.add(item{reply: put(nil, errStarting), fails: true})
 		return nil
 	}
@@ -220,7 +233,7 @@ func (c *client) forget(name string) {
 	}
 }
 
-// find returns a statement, or plans an error and returns nil.
+// find returns the prepared statement with this name. If none exists, find adds an error to the plan and returns nil.
 func (c *client) find(name string) *prepared {
 	p := c.statements[name]
 	if p == nil {
@@ -235,31 +248,34 @@ func (c *client) bind(m *pgproto3.Bind) error {
 		return nil
 	}
 	name := m.DestinationPortal
-	m.DestinationPortal, m.PreparedStatement = "", ""
+	m.DestinationPortal = ""
+	m.PreparedStatement = ""
 	c.dropPortal(name)
-	c.portals[name] = &work{prepared: p, bind: *m, boundAs: name}
+	c.portals[name] = &command{prepared: p, bind: *m, boundAs: name}
 	c.bound += c.portals[name].size() + len(name)
-	c.planned += p.size() // the server gets the text each time
+	c.planned += p.size() // the host sends the statement's text to the server again for each Bind
 	c.add(item{reply: bindComplete})
 	return nil
 }
 
-// portalSize leaves room for the columns of a result, so that a guest can have some thousand portals.
+// portalSize is how many bytes a portal is assumed to cost. The number covers the column descriptions of a result, and
+// still lets a guest have a few thousand portals.
 const portalSize = 4 << 10
 
-// size counts a portal without its rows.
-func (w *work) size() int {
-	n := portalSize + w.prepared.size() + 2*(len(w.bind.ParameterFormatCodes)+len(w.bind.ResultFormatCodes))
-	for _, p := range w.bind.Parameters {
+// size returns about how many bytes the host keeps for a portal, not counting its rows.
+func (cmd *command) size() int {
+	n := portalSize + cmd.prepared.size() + 2*(len(cmd.bind.ParameterFormatCodes)+len(cmd.bind.ResultFormatCodes))
+	for _, p := range cmd.bind.Parameters {
 		n += 24 + len(p)
 	}
 	return n
 }
 
 func (c *client) dropPortal(name string) {
-	if w := c.portals[name]; w != nil {
-		if c.bound -= w.size() + len(name); w.sent > 0 && !slices.ContainsFunc(c.plan, func(it item) bool { return it.work == w }) {
-			c.dropRows(w)
+	if cmd := c.portals[name]; cmd != nil {
+		c.bound -= cmd.size() + len(name)
+		if cmd.sent > 0 && !slices.ContainsFunc(c.plan, func(it item) bool { return it.command == cmd }) {
+			c.dropRows(cmd)
 		}
 		delete(c.portals, name)
 	}
@@ -270,67 +286,74 @@ func (c *client) describe(m *pgproto3.Describe) error {
 	case 'S':
 		if p := c.find(m.Name); p != nil {
 			c.planned += p.size()
-			c.add(item{work: description(p), describe: true})
+			c.add(item{command: description(p), describe: true})
 		}
 	case 'P':
-		w := c.portals[m.Name]
-		if w == nil { // it may come from DECLARE
-			w = workOf(`FETCH "` + strings.ReplaceAll(cmp.Or(m.Name, "?"), `"`, `""`) + `"`)
+		cmd := c.portals[m.Name]
+		if cmd == nil { // The name may be that of a cursor from DECLARE. Describing a FETCH gives the cursor's columns.
+			cmd = commandOf(`FETCH "` + strings.ReplaceAll(cmp.Or(m.Name, "?"), `"`, `""`) + `"`)
 		}
-		c.planned += w.prepared.size()
-		c.add(item{work: w, describe: true})
+		c.planned += cmd.prepared.size()
+		c.add(item{command: cmd, describe: true})
 	default:
 		return fmt.Errorf("a Describe message is about S or P, not %q", m.ObjectType)
 	}
 	return nil
 }
 
-// description returns the work that describes a statement. The server is only asked about statements that can have values.
-func description(p *prepared) *work {
-	w := &work{prepared: p, describe: true}
+// description returns the command that describes a prepared statement. The server is asked only about plain statements,
+// because the other kinds have neither parameters nor rows.
+func description(p *prepared) *command {
+	cmd := &command{prepared: p, describe: true}
 	if p.Kind != statement.Plain {
-		w.result, w.asked = &result{params: p.types}, true
+		cmd.result = &result{params: p.types}
+		cmd.asked = true
 	}
-	return w
+	return cmd
 }
 
 func (c *client) execute(m *pgproto3.Execute) error {
-	w := c.portals[m.Portal]
-	if w == nil {
+	cmd := c.portals[m.Portal]
+	if cmd == nil {
 		c.refuse(codeNoPortal, "portal %.63q does not exist", m.Portal)
 		return nil
 	}
-	it := item{work: w, most: int(int32(m.MaxRows))}
-	if n := len(c.plan) - 1; n >= 0 && c.plan[n].work == w && !c.plan[n].execute { // one round trip answers both
-		it.describe, c.plan = true, c.plan[:n]
-		w.described = true
+	it := item{command: cmd, maxRows: int(int32(m.MaxRows))}
+	if n := len(c.plan) - 1; n >= 0 && c.plan[n].command == cmd && !c.plan[n].execute {
+		// Join the Execute with the Describe before it, so that one round trip answers both.
+		it.describe = true
+		c.plan = c.plan[:n]
+		cmd.described = true
 	}
 	c.addExecute(it)
 	return nil
 }
 
 func (c *client) addExecute(it item) {
-	if w := it.work; !w.asked {
-		w.refusal = unsupported(w.Statement)
-		w.result = c.ownResult(w)
-		w.asked = w.result != nil
+	if cmd := it.command; !cmd.asked {
+		cmd.refusal = unsupported(cmd.Statement)
+		cmd.result = c.ownResult(cmd)
+		cmd.asked = cmd.result != nil
 	}
 	it.execute = true
 	c.add(it)
 }
 
-// ownResult carries out a statement that is only about what the client keeps. For others it returns nil.
-func (c *client) ownResult(w *work) *result {
+// ownResult carries out a statement that only concerns the prepared statements which the host keeps for the client,
+// such as DEALLOCATE. It returns nil if the server must run the statement.
+func (c *client) ownResult(cmd *command) *result {
 	switch {
-	case w.Kind == statement.Empty:
+	case cmd.Kind == statement.Empty:
 		return &result{}
-	case w.Kind == statement.Deallocate && w.Name != "" && c.statements[w.Name] != nil:
-		c.forget(w.Name)
+	case cmd.Kind == statement.Deallocate && cmd.Name != "" && c.statements[cmd.Name] != nil:
+		c.forget(cmd.Name)
 		return &result{tag: "DEALLOCATE"}
-	case w.Kind == statement.Deallocate && w.Name == "", w.Kind == statement.DiscardAll && !c.open():
+	case cmd.Kind == statement.Deallocate && cmd.Name == "", cmd.Kind == statement.DiscardAll && !c.open():
 		clear(c.statements)
-		if c.named = 0; !c.stays && !slices.ContainsFunc(c.plan, func(it item) bool { return it.execute }) { // else the server may have more
-			return &result{tag: w.Verb + " ALL"}
+		c.named = 0
+		if !c.hasSessionState && !slices.ContainsFunc(c.plan, func(it item) bool { return it.execute }) {
+			// Answer here only if the server's session has nothing to discard either.
+			return &result{tag: cmd.Verb + " ALL"}
 		}
 	}
 	return nil
@@ -341,8 +364,8 @@ func (c *client) close(m *pgproto3.Close, s *session) error {
 	case 'S':
 		c.forget(m.Name)
 	case 'P':
-		if w := c.portals[m.Name]; w != nil {
-			s.warnOfUnread(w)
+		if cmd := c.portals[m.Name]; cmd != nil {
+			s.warnOfUnread(cmd)
 		}
 		c.dropPortal(m.Name)
 	default:

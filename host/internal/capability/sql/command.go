@@ -10,51 +10,52 @@ import (
 	"github.com/guesthand/guesthand/host/internal/capability/sql/statement"
 )
 
-// prepared is a statement as a Parse message gives it.
+// prepared is a prepared statement, as the guest's Parse message defines it.
 type prepared struct {
 	*statement.Statement
-	types []uint32 // of its parameters, if the guest has named them
-	known []uint32 // as the server has described them; nil before that
-	told  uint64   // the digest of the columns that the guest was last told of; 0 before that
+	types            []uint32 // the OIDs of the parameters' types, if the guest has named them
+	known            []uint32 // the OIDs of the parameters' types as the server has described them; nil before that
+	describedColumns uint64   // a digest of the columns that were last described to the guest; 0 before the first description
 }
 
-// work is one thing for the server to do: to run a statement, or to describe it.
-type work struct {
+// command is one request to the server: to run a statement, or to describe it. A command that a Bind has created also
+// serves as the guest's portal.
+type command struct {
 	*prepared
 	describe bool
-	bind     pgproto3.Bind // without names
+	bind     pgproto3.Bind // the guest's Bind message, with the names of its statement and portal removed
 
-	described bool // the guest gets the columns with the rows
+	described bool // true if the guest gets the column description together with the rows
 
 	copy copyIn
-	flow *flow // nil unless it may stream
+	flow *flow // nil unless the command's data may be streamed
 
-	boundAs, portal string    // the names of its portal for the guest and at the server
-	most            int       // rows; 0: all
-	continues       bool      // the server has given rows of the portal before
-	closes          []*portal // before it runs
+	boundAs, portal string    // the name of the portal for the guest, and its name at the server
+	maxRows         int       // the row limit; 0 means all rows
+	continues       bool      // true if the server has already returned rows of this portal
+	closes          []*portal // the portals that the server must close before the command runs
 
-	// last is true if a Sync follows, and no other work before that.
+	// last is true if this is the last command before a Sync.
 	last bool
-	// refusal is the error that the work gets in place of running.
+	// refusal, if set, is the error that the command gets instead of being run.
 	refusal *pgproto3.ErrorResponse
 
 	result   *result // nil until the server or a tape has answered
-	asked    bool    // the tape and the client know the result
-	reported bool    // its call has been made, if perhaps without a result yet
-	demoted  bool    // the result is an error of a server that has turned read-only
-	sent     int     // bytes of result.rows that the guest has got
+	asked    bool    // true once the result was passed to the tape and to the client's state
+	reported bool    // true once the capability call was made, even if a streamed result is still incomplete
+	demoted  bool    // true if the result is an error from a server that has turned read-only
+	sent     int     // how many bytes of result.rows the guest has received
 }
 
-// result is what the server has answered to a work.
+// result is the server's response to a command.
 type result struct {
-	aside     []byte   // notices and changes of settings, as messages
-	params    []uint32 // of a description
+	notices   []byte   // notices and changes of settings, as encoded protocol messages
+	params    []uint32 // the OIDs of the parameters' types, if the command was a description
 	fields    []pgproto3.FieldDescription
-	table     bool   // it has fields, if perhaps none
-	rows      []byte // as messages; also those of COPY TO
+	table     bool   // true if the result has a row description, even one without fields
+	rows      []byte // the rows as encoded protocol messages, or the messages of a COPY TO
 	tag       string
-	suspended bool // the portal may have more rows
+	suspended bool // true if the row limit was reached, so the portal may have more rows
 	err       *pgproto3.ErrorResponse
 }
 
@@ -72,24 +73,25 @@ const (
 	codeNoData        = "02000"
 )
 
-// failure returns an error of the host in the form of the server's.
+// failure returns an error of the host, in the form of an error from the server.
 func failure(code, format string, args ...any) *pgproto3.ErrorResponse {
 	text := "guesthand: " + strings.ReplaceAll(fmt.Sprintf(format, args...), "\x00", "")
 	return &pgproto3.ErrorResponse{Severity: "ERROR", SeverityUnlocalized: "ERROR", Code: code, Message: text}
 }
 
-// workOf returns the work for a statement without parameters.
-func workOf(text string) *work {
-	return &work{prepared: &prepared{Statement: statement.Parse(text)}}
+// commandOf returns the command that runs a statement without parameters.
+func commandOf(text string) *command {
+	return &command{prepared: &prepared{Statement: statement.Parse(text)}}
 }
 
-// alone reports whether a work goes to the server without others, because it changes the transaction.
-func (w *work) alone() bool {
-	return !w.describe && slices.Contains([]statement.Kind{statement.Begin, statement.Commit, statement.Rollback,
-		statement.SetTransaction, statement.SetCharacteristics, statement.RollbackTo}, w.Kind)
+// controlsTransaction reports whether a command begins, ends or changes the transaction. Such a command is never
+// pipelined with others.
+func (cmd *command) controlsTransaction() bool {
+	return !cmd.describe && slices.Contains([]statement.Kind{statement.Begin, statement.Commit, statement.Rollback,
+		statement.SetTransaction, statement.SetCharacteristics, statement.RollbackTo}, cmd.Kind)
 }
 
-// unsupported returns the error for a statement that the server must not get, or nil.
+// unsupported returns the error for a statement that must not be sent to the server, or nil.
 func unsupported(st *statement.Statement) *pgproto3.ErrorResponse {
 	if st.Kind == statement.Garbled {
 		return failure(codeSyntax, "syntax error in %s", st.Verb)
@@ -103,7 +105,7 @@ const (
 	asBinary = 1
 )
 
-// formatOf returns the format of the nth value. One code holds for all.
+// formatOf returns the format of the nth value, given a message's format codes. A single code applies to all values.
 func formatOf(codes []int16, n int) int16 {
 	switch {
 	case len(codes) == 1:
@@ -114,7 +116,7 @@ func formatOf(codes []int16, n int) int16 {
 	return asText
 }
 
-// typeOf returns the type of the nth parameter, or 0.
+// typeOf returns the OID of the nth parameter's type, or 0 if the type is not known.
 func (p *prepared) typeOf(n int) uint32 {
 	for _, types := range [][]uint32{p.types, p.known} {
 		if n < len(types) && types[n] != 0 {

@@ -13,14 +13,15 @@ import (
 	"github.com/guesthand/guesthand/host/internal/capability/sql/pool"
 )
 
-// A COPY FROM blocks its connection to the server until its data ends. So the host collects a small one, and sends it whole.
-// A larger one begins early, unless the guest may need that connection meanwhile. Then its data waits in a file.
+// A COPY FROM blocks its server connection until all its data has arrived. So the host collects the data of a small
+// COPY, and sends it in one piece. A large COPY starts before all data is there, unless the guest may need the same
+// server connection meanwhile. In that case the data waits in a temporary file.
 
-// copyIn is what the guest has sent for a COPY FROM, and the server has not got.
+// copyIn is the data of a COPY FROM that the guest has sent, and that the host has not passed on to the server yet.
 type copyIn struct {
 	data  spool
-	tail  []byte // follows data
-	large bool   // it is written part by part, and no record has it
+	tail  []byte // the newest bytes, which come after those in data
+	large bool   // true if the data is streamed to the server in parts, and is left out of the run's record
 	ended bool
 	fail  *pgproto3.CopyFail
 }
@@ -39,7 +40,7 @@ func (in *copyIn) whole() []byte {
 	return append(all, in.tail...)
 }
 
-// takeCopy is take while a COPY waits for its data.
+// takeCopy handles one protocol message of the guest while a COPY FROM waits for its data.
 func (c *client) takeCopy(out []byte, kind byte, body []byte, s *session) ([]byte, error) {
 	in := &c.copying.copy
 	switch kind {
@@ -72,9 +73,9 @@ func (c *client) takeCopy(out []byte, kind byte, body []byte, s *session) ([]byt
 }
 
 func (s *session) addCopyData(c *client, data []byte) error {
-	w := c.copying
-	in := &w.copy
-	if w.asked { // it has failed, which the guest learns at the end
+	cmd := c.copying
+	in := &cmd.copy
+	if cmd.asked { // The COPY has already failed. Discard the data; the guest gets the error when it ends the COPY.
 		return nil
 	}
 	if len(in.tail)+len(data) <= partSize {
@@ -90,19 +91,19 @@ func (s *session) addCopyData(c *client, data []byte) error {
 	switch {
 	case c.flow != nil:
 		in.data.keep(part)
-		s.resume(c, w)
+		s.resume(c, cmd)
 	case !in.large || in.data.held < s.grant.answer:
 		in.data.keep(part)
 	case in.data.file == nil && (len(s.clients) == 1 || s.hasConnections(c)):
 		in.data.keep(part)
-		s.ask(c, w)
+		s.ask(c, cmd)
 	default:
 		return in.data.store(part, s.spooled())
 	}
 	return nil
 }
 
-// blocked reports whether a COPY of another client has the only connection to the server.
+// blocked reports whether a streaming COPY of another client occupies the run's only server connection.
 func (s *session) blocked(c *client) bool {
 	for _, other := range s.clients {
 		if other != c && other.flow != nil && s.seat().transaction != nil {
@@ -112,11 +113,12 @@ func (s *session) blocked(c *client) bool {
 	return false
 }
 
-// sendCopy follows the Execute of a COPY FROM. If that fails, the server ignores the data.
-func sendCopy(ctx context.Context, c *pool.Conn, w *work) error {
-	in := &w.copy
+// sendCopy sends the data of a COPY FROM, right after the statement's Execute. If the Execute fails, the server ignores
+// the data.
+func sendCopy(ctx context.Context, c *pool.Conn, cmd *command) error {
+	in := &cmd.copy
 	if in.large {
-		if err := upload(ctx, c, w); err != nil {
+		if err := upload(ctx, c, cmd); err != nil {
 			return err
 		}
 	}
@@ -131,11 +133,13 @@ func sendCopy(ctx context.Context, c *pool.Conn, w *work) error {
 	return nil
 }
 
-// upload writes the parts of a large COPY as the guest brings them.
-func upload(ctx context.Context, c *pool.Conn, w *work) error {
-	in, s, held := &w.copy, w.flow.session, 0
+// upload streams a large COPY to the server. It pauses whenever it has to wait for more data from the guest.
+func upload(ctx context.Context, c *pool.Conn, cmd *command) error {
+	in := &cmd.copy
+	s := cmd.flow.session
+	held := 0
 	defer func() { s.run.Drop(held) }()
-	room := func(size int) error {
+	reserve := func(size int) error {
 		if held+size > s.grant.answer {
 			return fmt.Errorf("%w: the notices during a COPY", pool.ErrTooLarge)
 		}
@@ -145,9 +149,9 @@ func upload(ctx context.Context, c *pool.Conn, w *work) error {
 		held += size
 		return nil
 	}
-	return c.Upload(ctx, room, func() ([]byte, error) {
+	return c.Upload(ctx, reserve, func() ([]byte, error) {
 		for in.data.empty() && !in.ended {
-			if err := w.flow.pause(); err != nil {
+			if err := cmd.flow.pause(); err != nil {
 				return nil, err
 			}
 		}

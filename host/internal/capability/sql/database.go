@@ -24,21 +24,22 @@ type database struct {
 	log       *slog.Logger
 	pool      *pool.Pool
 	inbox     inbox
-	// forWorkers is the same database with a second pool, which stays empty unless worker instances use it.
+	// forWorkers is the same database with a second connection pool, for worker instances. That pool stays empty unless
+	// a handler uses worker instances.
 	forWorkers *database
 
-	claims         atomic.Bool // a run has used the inbox
-	entry, cleaned trouble
-	demoted        trouble
+	claims         atomic.Bool // true once a run has used the inbox table
+	entry, cleaned failureState
+	demoted        failureState
 	slow           slowness
-	warned         sync.Map // jobs
+	warned         sync.Map // the jobs for which warnOfWait has logged its warning
 
 	catalog   atomic.Pointer[catalog]
-	verified  atomic.Int64 // when a guard has last compared its version, in Unix nanoseconds
-	temporary atomic.Bool  // a connection has had temporary objects
-	surveyed  sync.Map     // jobs whose units have left something in a session
-	sequenced sync.Map     // jobs that have called currval or lastval; true if that has failed
-	spared    atomic.Int64 // connections that runs keep in case they do
+	verified  atomic.Int64 // when a guard query last checked the catalog's version, in Unix nanoseconds
+	temporary atomic.Bool  // true once any connection has had temporary objects
+	inspected sync.Map     // the jobs whose transactions have left something in a server session
+	sequenced sync.Map     // the jobs that have called currval or lastval; the value is true if such a call has failed
+	spared    atomic.Int64 // how many connections waiting runs keep in case they call currval or lastval
 }
 
 func openDatabase(name string, s drivers.Settings, log *slog.Logger) (capability.Resource, error) {
@@ -69,7 +70,8 @@ func (d *database) AwaitSeat(ctx context.Context) capability.Seat {
 	return &seat{db: d, places: 1}
 }
 
-// Commits implements capability.Resource. Without a transaction, a crash would leave writes that the journal does not know.
+// Commits implements capability.Resource. A durable run always gets a transaction, because otherwise a crash could
+// leave writes that the run's journal does not know of.
 func (*database) Commits(grant drivers.Settings, durable bool) bool {
 	return durable || grant["transaction"] == true
 }
@@ -80,20 +82,21 @@ func (d *database) Outcome(ctx context.Context, key []byte) (outcome []byte, err
 		outcome, err = d.inbox.outcome(ctx, c, key)
 		return err
 	})
-	return outcome, d.advised(err)
+	return outcome, d.withAdvice(err)
 }
 
-// noteEntry notes whether a run could claim its message.
+// noteEntry records, for the health report, whether a run could claim its message in the inbox table. It returns err
+// with advice.
 func (d *database) noteEntry(err error) error {
 	d.claims.Store(true)
 	if refused := (*pgconn.PgError)(nil); err == nil || errors.Is(err, context.DeadlineExceeded) || errors.As(err, &refused) && !errors.Is(err, pool.ErrLost) {
-		d.entry.note(d.advised(err))
+		d.entry.note(d.withAdvice(err))
 	}
-	return d.advised(err)
+	return d.withAdvice(err)
 }
 
-// advised adds what to do about an error of the inbox.
-func (d *database) advised(err error) error {
+// withAdvice turns a server error about the inbox table into an error that tells the operator what to do.
+func (d *database) withAdvice(err error) error {
 	var refused *pgconn.PgError
 	if !errors.As(err, &refused) {
 		return err
@@ -110,10 +113,10 @@ func (d *database) advised(err error) error {
 	return err
 }
 
-// role returns the name under which the host connects, as SQL.
+// role returns the name of the role as which the host connects, quoted for SQL.
 func (d *database) role() string {
 	c, err := pool.Config(d.url, "")
-	if err != nil { // the file of a certificate has gone
+	if err != nil { // The URL was valid at the start, so a certificate file has probably been removed. Use a placeholder.
 		return "ROLE"
 	}
 	return `"` + strings.ReplaceAll(c.User, `"`, `""`) + `"`
@@ -132,7 +135,7 @@ func (d *database) Check(ctx context.Context, commits bool) (found []drivers.Fin
 		if found, err = d.describe(ctx, c); err != nil || !commits {
 			return err
 		}
-		if _, _, err := d.inbox.look(ctx, c); err != nil {
+		if _, _, err := d.inbox.lookUp(ctx, c); err != nil {
 			return err
 		}
 		functions, err := d.catalogAt(ctx, c, "")
@@ -147,10 +150,11 @@ func (d *database) Check(ctx context.Context, commits bool) (found []drivers.Fin
 		}
 		return err
 	})
-	return found, d.advised(err)
+	return found, d.withAdvice(err)
 }
 
-// Migrate waits for a lock only briefly, because others would wait behind it. It tries migrateTries times.
+// Migrate waits for a lock only briefly, because other sessions would queue behind its request. It makes up to
+// migrateTries attempts, with migratePause between them.
 const (
 	migrateTries = 20
 	migratePause = 2 * time.Second
@@ -175,18 +179,18 @@ func (d *database) Migrate(ctx context.Context) (applied bool, err error) {
 func (d *database) migrateOnce(ctx context.Context) (applied bool, err error) {
 	err = d.pool.Use(ctx, func(c *pool.Conn) error {
 		defer c.Reset(ctx)
-		// IF NOT EXISTS fails if two do it at once.
+		// Take an advisory lock, because CREATE ... IF NOT EXISTS fails if two sessions run it at the same time.
 		_, err := c.Query(ctx, "BEGIN ISOLATION LEVEL READ COMMITTED", "SET LOCAL lock_timeout = 1000",
 			"SELECT pg_catalog.pg_advisory_xact_lock(pg_catalog.hashtext('guesthand inbox'))")
 		if err != nil {
 			return err
 		}
-		schema, table, err := d.inbox.look(ctx, c)
+		schema, table, err := d.inbox.lookUp(ctx, c)
 		if err != nil || table {
 			return err
 		}
 		steps := d.inbox.migration()
-		if schema { // IF NOT EXISTS still needs the right to make one
+		if schema { // Skip CREATE SCHEMA, which needs the right to create schemas even with IF NOT EXISTS.
 			steps = steps[1:]
 		}
 		_, err = c.Query(ctx, append(steps, "COMMIT")...)

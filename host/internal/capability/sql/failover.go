@@ -13,7 +13,8 @@ import (
 	"github.com/guesthand/guesthand/host/internal/capability/sql/statement"
 )
 
-// Follow takes the user and the password for each new connection from current. Package resources calls it.
+// Follow makes each new connection take its user and password from current, so that rotated credentials are used.
+// Package resources calls it.
 func (d *database) Follow(current func() (drivers.Settings, error)) {
 	login := func() (url, password string, err error) {
 		s, err := current()
@@ -23,7 +24,8 @@ func (d *database) Follow(current func() (drivers.Settings, error)) {
 	d.forWorkers.pool.Follow(login)
 }
 
-// errDemoted ends a run in place of the server's error, which the handler would take for its own fault.
+// errDemoted ends a run whose server has become read-only. The handler does not get the server's own error, because it
+// would treat that error as its own fault.
 var errDemoted = errors.New("the server has turned read-only, as after a switchover; the host connects again")
 
 func refusedWrite(err error) bool {
@@ -31,27 +33,31 @@ func refusedWrite(err error) bool {
 	return errors.As(err, &refused) && refused.Code == pool.CodeReadOnly
 }
 
-// checkDemotion follows a result, before the client knows it.
-func (s *session) checkDemotion(c *client, w *work) {
+// checkDemotion ends the run if a statement has failed because the server has become read-only, and the guest has not
+// chosen read-only mode itself. It must be called before the client's state takes note of the result.
+func (s *session) checkDemotion(c *client, cmd *command) {
 	const setting = "transaction_read_only"
-	sets := len(w.Configs) > 0 || w.Verb == "SET" || w.Verb == "DO"
-	if (w.Kind == statement.SetCharacteristics && w.ReadOnly) || (sets && strings.Contains(strings.ToLower(w.Text), setting)) {
+	sets := len(cmd.Configs) > 0 || cmd.Verb == "SET" || cmd.Verb == "DO"
+	if (cmd.Kind == statement.SetCharacteristics && cmd.ReadOnly) || (sets && strings.Contains(strings.ToLower(cmd.Text), setting)) {
 		c.choseReadOnly = true
 	}
-	for _, config := range w.Configs {
-		if name, _ := w.argument(config.Name); name != nil && strings.HasSuffix(*name, setting) {
+	for _, config := range cmd.Configs {
+		if name, _ := cmd.argument(config.Name); name != nil && strings.HasSuffix(*name, setting) {
 			c.choseReadOnly = true
 		}
 	}
-	if w.demoted && !c.readOnly && !c.choseReadOnly {
+	if cmd.demoted && !c.readOnly && !c.choseReadOnly {
 		s.seat().db.demoted.note(errDemoted)
-		s.fault, s.faultedAt = errDemoted, w.Shape(nil)
+		s.fault = errDemoted
+		s.faultedAt = cmd.Shape(nil)
 		s.fail()
 	}
 }
 
-// A commit that waits for a synchronous standby becomes visible when that wait is cancelled, or the server restarts. So what a
-// later run finds may be on the primary alone. The standby confirms in order: if it has a newer commit, it has that one too.
+// A commit that waits for a synchronous standby becomes visible early if that wait is cancelled, or if the server
+// restarts. So the data that a later run finds may exist only on the primary, and would be lost in a failover. The
+// standby confirms commits in order, so the functions below make a new commit: once the standby has confirmed it, the
+// standby also has all earlier commits.
 
 // hasStandby reports whether commits wait for a standby.
 func hasStandby(ctx context.Context, c *pool.Conn) (bool, error) {
@@ -59,8 +65,8 @@ func hasStandby(ctx context.Context, c *pool.Conn) (bool, error) {
 	return err == nil && string(answers[0].Rows[0][0]) == "t", err
 }
 
-// confirm returns when a synchronous standby, if there is one, has all that is committed. For that it rolls back the
-// connection's transaction, and commits a write.
+// confirm waits until the synchronous standby, if there is one, has all earlier commits. To do so, confirm rolls back
+// the connection's transaction, and commits the statement write.
 func confirm(ctx context.Context, c *pool.Conn, write string) error {
 	if has, err := hasStandby(ctx, c); !has {
 		return err
@@ -75,7 +81,9 @@ func confirm(ctx context.Context, c *pool.Conn, write string) error {
 	return nil
 }
 
-// confirmEarlier follows a repeated run without an inbox. It may have found the writes of an earlier run, and so made none.
+// confirmEarlier is called after a retry of a handler that has no inbox table. The run may have found the writes of an
+// earlier attempt, and so may have written nothing itself. confirmEarlier waits until the standby has those earlier
+// writes.
 func (s *seat) confirmEarlier(ctx context.Context) error {
 	s.mode.leave()
 	c, err := s.borrow(ctx, 0)
@@ -85,7 +93,7 @@ func (s *seat) confirmEarlier(ctx context.Context) error {
 	defer s.reset(c)
 	// This write needs no table, and logical replication does not see it.
 	err = confirm(ctx, c, "SELECT pg_catalog.lo_unlink(pg_catalog.lo_create(0))")
-	if refusedWrite(err) && !c.Demoted() { // a role that only reads
+	if refusedWrite(err) && !c.Demoted() { // The role may only read, so the handler has no earlier writes to wait for.
 		return nil
 	}
 	return err

@@ -12,14 +12,16 @@ import (
 	"github.com/guesthand/guesthand/host/internal/capability/sql/statement"
 )
 
-// describe says what handlers find at the server.
+// describe returns the findings of `guesthand check` about the server: its version, the role, and settings that can
+// cause trouble.
 func (d *database) describe(ctx context.Context, c *pool.Conn) ([]drivers.Finding, error) {
 	answers, err := c.Query(ctx, `SELECT current_setting('server_version'), current_user, rolsuper,
 		current_setting('server_version_num')::int < 150000, current_setting('synchronous_commit') = 'off' FROM pg_catalog.pg_roles WHERE rolname = current_user`)
 	if err != nil {
 		return nil, err
 	}
-	row, zone := answers[0].Rows[0], c.Setting("TimeZone")
+	row := answers[0].Rows[0]
+	zone := c.Setting("TimeZone")
 	found := []drivers.Finding{{Text: fmt.Sprintf("PostgreSQL %s, role %s, time zone %s, dates %s", row[0], row[1], zone, c.Setting("DateStyle"))}}
 	warn := func(when bool, format string, args ...any) {
 		if when {
@@ -39,7 +41,8 @@ func (d *database) describe(ctx context.Context, c *pool.Conn) ([]drivers.Findin
 // maxNamed is how many functions a warning names.
 const maxNamed = 10
 
-// warnings names the functions whose settings the run's transaction cannot follow.
+// warnings returns a finding that names the functions which compute the name of a session setting. With transaction =
+// true, the host cannot track such settings.
 func (c *catalog) warnings() []drivers.Finding {
 	names := slices.DeleteFunc(slices.Sorted(maps.Keys(c.functions)), func(name string) bool { return !c.functions[name].Session[statement.Computed] })
 	if len(names) == 0 {

@@ -8,8 +8,8 @@ import (
 	"github.com/guesthand/guesthand/host/internal/capability/sql/pool"
 )
 
-// flow is a call of mode.execute that can pause, so that the guest can take rows or bring the data of a COPY. It is a
-// coroutine: either it runs or the run's goroutine does, so they share everything without locks.
+// flow is a call of mode.execute that can pause, so that the guest can read rows or supply the data of a COPY. A flow
+// is a coroutine: it never runs at the same time as the run's goroutine, so the two share all state without locks.
 type flow struct {
 	session *session
 	next    func() (struct{}, bool)
@@ -18,27 +18,28 @@ type flow struct {
 	cancel  context.CancelFunc
 	err     error
 
-	pauseAt int        // bytes of results
-	discard bool       // nobody will read the rows
-	conn    *pool.Conn // that it has paused on
-	partial *result    // has rows for the guest; nil when it has got them
+	pauseAt int        // the flow pauses once it has read this many bytes of results
+	discard bool       // true if nobody will read the remaining rows
+	conn    *pool.Conn // the server connection on which the flow has paused
+	partial *result    // the unfinished result with rows for the guest; nil once these rows were passed on
 }
 
 var errAbandoned = errors.New("the run has ended in the middle of a stream")
 
-// newFlow does not begin yet. A flow has its own context, because it may have to be finished after the guest has returned.
-func newFlow(s *session, c *client, works []*work) *flow {
+// newFlow returns a flow that starts with the first call of client.resume. A flow has its own context, because the host
+// may have to finish the flow after the guest has returned.
+func newFlow(s *session, c *client, commands []*command) *flow {
 	ctx, cancel := context.WithCancel(context.Background())
 	f := &flow{session: s, cancel: cancel, pauseAt: s.grant.answer}
 	f.next, f.stop = iter.Pull(func(yield func(struct{}) bool) {
 		defer cancel()
 		f.yield = yield
-		f.err = s.seat().mode.execute(ctx, c, works, f.room)
+		f.err = s.seat().mode.execute(ctx, c, commands, f.reserve)
 	})
 	return f
 }
 
-// resume lets a client's flow go on until it pauses or ends. After its end the client has none.
+// resume lets the client's flow run until it pauses or ends. If the flow ends, resume sets c.flow to nil.
 func (c *client) resume(ctx context.Context) error {
 	f := c.flow
 	defer context.AfterFunc(ctx, f.cancel)()
@@ -54,16 +55,18 @@ func (f *flow) abort() {
 	f.stop()
 }
 
-// room counts a message of the server. The one that makes a flow pause may pass the limit.
-func (f *flow) room(size int) error {
+// reserve accounts for a message from the server before the message is read. The total may reach twice sql.answer,
+// because the message that makes a flow pause exceeds the limit.
+func (f *flow) reserve(size int) error {
 	if size > f.session.grant.answer {
 		return pool.ErrTooLarge
 	}
 	return f.session.count(size, 2*f.session.grant.answer)
 }
 
-// offer follows each row of a result. An answer within the key answer is read whole, so that the server and its connection
-// do not wait for a slow guest.
+// offer is called after each row of a result, and pauses the flow if the guest should read the rows now. A result
+// within the limit sql.answer is read without a pause, so that the server and its connection do not wait for a slow
+// guest.
 func (f *flow) offer(conn *pool.Conn, r *result, unwanted bool) error {
 	switch {
 	case f.discard, unwanted:

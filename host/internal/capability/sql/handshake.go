@@ -17,21 +17,22 @@ import (
 
 // The host answers the handshake without the server, so that a connected driver can be part of a module's memory image.
 
-// greeting holds unless a URL has other settings. Its version is the oldest that the host is tested with.
+// greeting has the server parameters that the host reports in a handshake, unless a URL sets other values. Its server
+// version is the oldest that the host is tested with.
 var greeting = []pgproto3.ParameterStatus{
 	{Name: "server_version", Value: "15.0"}, {Name: "server_encoding", Value: "UTF8"}, {Name: "integer_datetimes", Value: "on"},
 	{Name: "client_encoding", Value: "UTF8"}, {Name: "standard_conforming_strings", Value: "on"},
 	{Name: "DateStyle", Value: "ISO, MDY"}, {Name: "IntervalStyle", Value: "postgres"}, {Name: "TimeZone", Value: "UTC"},
 }
 
-// formats are the settings of the greeting that the host's URL may change.
+// formats are the parameters of the greeting that the database's URL in the host's configuration may change.
 var formats = []string{"timezone", "datestyle", "intervalstyle"}
 
-// inherited returns those of the formats that a database's URL has. Its handlers' grants get them, because a module that starts has
-// no seat.
+// inherited returns the settings for time zone, date style and interval style that a database's URL has. They are
+// copied into the grants of the database's handlers, because a starting module has no access to the database yet.
 func inherited(database drivers.Settings) drivers.Settings {
 	c, err := pool.Config(database.Text("url"), "")
-	if err != nil { // no connection will be made either, and that is reported
+	if err != nil { // With an invalid URL no connection can be made either, and connecting reports the error.
 		return nil
 	}
 	all := parameters([]byte("options\x00" + c.RuntimeParams["options"]))
@@ -47,19 +48,20 @@ func inherited(database drivers.Settings) drivers.Settings {
 	return found
 }
 
-// greetingOf returns the greeting for a handler. The caller must not change it.
+// greetingOf returns the server parameters that a handler gets in its handshake. The caller must not change the result.
 func greetingOf(grant drivers.Settings) []pgproto3.ParameterStatus {
 	told := greeting
 	for _, name := range formats {
 		if value := grant.Text(name); value != "" {
-			told = telling(told, name, value)
+			told = withSetting(told, name, value)
 		}
 	}
 	return told
 }
 
-// telling returns a greeting with another value for a setting, if it has that.
-func telling(told []pgproto3.ParameterStatus, name, value string) []pgproto3.ParameterStatus {
+// withSetting returns a copy of a greeting in which a parameter has another value. If the greeting has no such
+// parameter, withSetting returns the greeting unchanged.
+func withSetting(told []pgproto3.ParameterStatus, name, value string) []pgproto3.ParameterStatus {
 	if i := slices.IndexFunc(told, func(s pgproto3.ParameterStatus) bool { return strings.EqualFold(s.Name, name) }); i >= 0 {
 		if name == "datestyle" {
 			value = dateStyle(told[i].Value + "," + value)
@@ -70,17 +72,20 @@ func telling(told []pgproto3.ParameterStatus, name, value string) []pgproto3.Par
 	return told
 }
 
-// dateStyle spells a value as the server reports it. Later words count more.
+// dateStyle normalizes a value of DateStyle to the form that the server reports. Later words override earlier ones.
 func dateStyle(words string) string {
-	style, order := "ISO", "MDY"
+	style := "ISO"
+	order := "MDY"
 	for word := range strings.SplitSeq(strings.ToUpper(words), ",") {
-		switch word = strings.Trim(word, " '"); word {
+		word = strings.Trim(word, " '")
+		switch word {
 		case "ISO", "SQL":
 			style = word
 		case "POSTGRES":
 			style = "Postgres"
 		case "GERMAN":
-			style, order = "German", "DMY"
+			style = "German"
+			order = "DMY"
 		case "DMY", "EURO", "EUROPEAN":
 			order = "DMY"
 		case "MDY", "US", "NONEURO", "NONEUROPEAN":
@@ -92,9 +97,11 @@ func dateStyle(words string) string {
 	return style + ", " + order
 }
 
-// keepWord returns the statement that gives a connection the greeting's time zone, if it has another. A proxy can cause that, or
-// a new URL before the restart. Drivers choose by the greeting whether to set a zone, so a correction would come too late.
-func (g *grant) keepWord(conn *pool.Conn) []string {
+// restoreTimeZone returns the statement that gives a server connection the time zone of the greeting, or nil if the
+// connection has that zone already. The zones can differ because of a proxy, or because the URL has changed since the
+// host's start. Drivers decide from the greeting whether to set a zone, so telling them of another zone later would be
+// too late.
+func (g *grant) restoreTimeZone(conn *pool.Conn) []string {
 	for _, told := range g.greeting {
 		if told.Name == "TimeZone" && !strings.EqualFold(told.Value, conn.Setting(told.Name)) {
 			return []string{setConfig(told.Name, told.Value, false)}
@@ -103,7 +110,7 @@ func (g *grant) keepWord(conn *pool.Conn) []string {
 	return nil
 }
 
-// The codes with which the messages of the handshake begin.
+// A handshake message begins with one of these codes.
 const (
 	version3      = 3 << 16
 	cancelRequest = 80877102
@@ -111,13 +118,13 @@ const (
 	gssRequest    = 80877104
 )
 
-// maxOpening is the size of the longest message of the handshake that the server takes.
-const maxOpening = 10000
+// maxHandshake is the size of the longest handshake message that a server accepts, in bytes.
+const maxHandshake = 10000
 
 // greet answers a message of the handshake.
 func (c *client) greet(b, body []byte, told []pgproto3.ParameterStatus) ([]byte, error) {
 	switch code := binary.BigEndian.Uint32(body); {
-	case len(body) > maxOpening:
+	case len(body) > maxHandshake:
 		return nil, fmt.Errorf("a message of the handshake cannot have %d bytes", len(body))
 	case code == cancelRequest:
 		return b, nil
@@ -125,24 +132,28 @@ func (c *client) greet(b, body []byte, told []pgproto3.ParameterStatus) ([]byte,
 		return append(b, 'N'), nil
 	case code>>16 != version3>>16:
 		return nil, fmt.Errorf("the host speaks version 3 of the protocol, not %d", code>>16)
-	case code != version3: // the version that follows is 3.0, and it has no options
+	case code != version3: // The driver asks for a newer minor version. Reply with NegotiateProtocolVersion: 3.0, without options.
 		b = frame(b, 'v', binary.BigEndian.AppendUint64(nil, version3<<32))
 	}
 	var initial []setting
 	for _, p := range parameters(body[4:]) {
 		switch name, value := strings.ToLower(p.Name), strings.ToLower(strings.Trim(p.Value, "'")); {
 		case holds(name, value):
-		case name == "client_encoding", name == "standard_conforming_strings", // drivers quote values as the greeting says
+		// Refuse settings that the host cannot honour. For example, drivers quote values by the encoding and the string
+		// syntax in the greeting.
+		case name == "client_encoding", name == "standard_conforming_strings",
 			name == "replication", name == "options", strings.HasPrefix(name, "default_transaction_"):
 			e := failure(codeUnsupported, "a handler cannot connect with %.63s = %.100q; leave that out", p.Name, p.Value)
-			e.Severity, e.SeverityUnlocalized = "FATAL", "FATAL"
+			e.Severity = "FATAL"
+			e.SeverityUnlocalized = "FATAL"
 			return put(b, e), nil
 		default:
 			initial = append(initial, setting{name: name, text: setConfig(name, p.Value, false), value: p.Value})
-			told = telling(told, name, p.Value)
+			told = withSetting(told, name, p.Value)
 		}
 	}
-	// All instances share what their start has set, so one that starts later must not take it from the others.
+	// Keep a time zone that was set after an earlier handshake. All instances of a module share the settings from their
+	// start, so an instance that starts later must not remove that zone for the others.
 	if n := len(c.initial); n > 0 && c.initial[n-1].late {
 		initial = append(initial, c.initial[n-1])
 	}
@@ -163,58 +174,63 @@ func (c *client) begin(initial []setting) {
 	c.before = len(c.settings)
 }
 
-// whileStarting answers a statement of a module that starts. Drivers set their time zone as a part of connecting, so that works.
-func (c *client) whileStarting(w *work) *result {
-	zone, r := "", &result{tag: "SET"}
+// whileStarting answers a statement that a module runs during its start, when it has no database. All statements fail
+// except those that set the time zone, which drivers do as a part of connecting.
+func (c *client) whileStarting(cmd *command) *result {
+	zone := ""
+	r := &result{tag: "SET"}
 	switch {
-	case w.describe, w.refusal != nil:
-	case w.Kind == statement.Set && w.Name == "timezone":
-		zone = w.Value
-	case strings.EqualFold(w.Shape(nil), "SELECT set_config($1, $2, false)") && len(w.Configs) == 1:
-		name, _, _, known := w.config(w.Configs[0])
-		if value, _ := w.argument(w.Configs[0].Value); known && value != nil && strings.EqualFold(name, "timezone") {
+	case cmd.describe, cmd.refusal != nil:
+	case cmd.Kind == statement.Set && cmd.Name == "timezone":
+		zone = cmd.Value
+	case strings.EqualFold(cmd.Shape(nil), "SELECT set_config($1, $2, false)") && len(cmd.Configs) == 1:
+		name, _, _, known := cmd.config(cmd.Configs[0])
+		if value, _ := cmd.argument(cmd.Configs[0].Value); known && value != nil && strings.EqualFold(name, "timezone") {
 			zone = *value
 			r = &result{tag: "SELECT 1", table: true, rows: put(nil, &pgproto3.DataRow{Values: [][]byte{[]byte(zone)}}),
 				fields: []pgproto3.FieldDescription{{Name: []byte("set_config"), DataTypeOID: pgtype.TextOID, DataTypeSize: -1, TypeModifier: -1}}}
 		}
 	}
-	if zone == "" || len(zone) > maxOpening {
+	if zone == "" || len(zone) > maxHandshake {
 		return &result{err: errStarting}
 	}
 	early := slices.DeleteFunc(slices.Clone(c.initial), func(s setting) bool { return s.late })
 	c.begin(append(early, setting{name: "timezone", text: setConfig("timezone", zone, false), value: strings.Clone(zone), late: true}))
-	r.aside = put(nil, &pgproto3.ParameterStatus{Name: "TimeZone", Value: zone})
+	r.notices = put(nil, &pgproto3.ParameterStatus{Name: "TimeZone", Value: zone})
 	return r
 }
 
-// defaults returns the settings of the handshake to which a statement returns. For the server they are ordinary ones.
-func (s *state) defaults(w *work) (all []setting) {
-	if w.describe || (!w.Resets && w.Kind != statement.DiscardAll) {
+// defaults returns the handshake settings that a RESET, SET ... TO DEFAULT or DISCARD ALL must restore. The host has to
+// restore them itself, because the server knows them only as ordinary session settings.
+func (s *state) defaults(cmd *command) (all []setting) {
+	if cmd.describe || (!cmd.Resets && cmd.Kind != statement.DiscardAll) {
 		return nil
 	}
 	for _, one := range s.initial {
-		spared := w.Resets && one.name == "role" // by RESET ALL
-		if !one.late && (one.name == w.Name || (w.Name == "" && !spared)) {
+		spared := cmd.Resets && one.name == "role" // RESET ALL does not reset the role
+		if !one.late && (one.name == cmd.Name || (cmd.Name == "" && !spared)) {
 			all = append(all, one)
 		}
 	}
 	return all
 }
 
-// untilReset returns the works up to the first one that has defaults, and the statements that must follow that.
-func (s *state) untilReset(works []*work) (first []*work, after []string) {
-	for i, w := range works {
-		for _, one := range s.defaults(w) {
-			after = append(after, setConfig(one.name, one.value, w.Kind == statement.SetLocal))
+// untilReset cuts a list of commands after the first command that resets handshake settings. after has the statements
+// that restore these settings, and must run next.
+func (s *state) untilReset(commands []*command) (first []*command, after []string) {
+	for i, cmd := range commands {
+		for _, one := range s.defaults(cmd) {
+			after = append(after, setConfig(one.name, one.value, cmd.Kind == statement.SetLocal))
 		}
 		if after != nil {
-			return works[:i+1], after
+			return commands[:i+1], after
 		}
 	}
-	return works, nil
+	return commands, nil
 }
 
-// parameters returns those of a startup message. Each setting in options becomes a parameter.
+// parameters returns the parameters of a startup message. Each setting inside the parameter "options" becomes a
+// parameter of its own.
 func parameters(body []byte) (all []pgproto3.ParameterStatus) {
 	for len(body) > 1 {
 		var name, value []byte
@@ -226,7 +242,8 @@ func parameters(body []byte) (all []pgproto3.ParameterStatus) {
 		}
 		for word := range strings.FieldsSeq(strings.ReplaceAll(string(value), `\ `, "\x00")) {
 			setting, value, ok := strings.Cut(strings.ReplaceAll(word, "\x00", " "), "=")
-			if setting = strings.TrimPrefix(strings.TrimPrefix(setting, "--"), "-c"); ok {
+			setting = strings.TrimPrefix(strings.TrimPrefix(setting, "--"), "-c")
+			if ok {
 				all = append(all, pgproto3.ParameterStatus{Name: strings.ReplaceAll(setting, "-", "_"), Value: value})
 			} else if word != "-c" {
 				all = append(all, pgproto3.ParameterStatus{Name: "options", Value: word})
@@ -236,7 +253,7 @@ func parameters(body []byte) (all []pgproto3.ParameterStatus) {
 	return all
 }
 
-// holds reports whether a setting of the handshake holds anyway, or changes no result.
+// holds reports whether a handshake setting can be ignored, because it is in effect anyway or changes no result.
 func holds(name, value string) bool {
 	switch name {
 	case "user", "database":
@@ -251,8 +268,8 @@ func holds(name, value string) bool {
 	return value == ""
 }
 
-// introduce tells a guest with its first result what the greeting could not know: the database's own order of dates and
-// style of intervals, and how the server spells the zone.
+// introduce adds to the guest's first result the server parameters that the greeting could not know: the database's own
+// date order and interval style, and the server's spelling of the time zone.
 func (c *client) introduce(conn *pool.Conn, g *grant, r *result) {
 	if c.introduced {
 		return
@@ -261,12 +278,12 @@ func (c *client) introduce(conn *pool.Conn, g *grant, r *result) {
 	var first []byte
 	for _, told := range g.greeting {
 		own := slices.ContainsFunc(c.initial, func(s setting) bool { return strings.EqualFold(s.name, told.Name) })
-		own = own || (told.Name == "TimeZone" && g.keepWord(conn) != nil)
+		own = own || (told.Name == "TimeZone" && g.restoreTimeZone(conn) != nil)
 		if is := conn.Setting(told.Name); is != "" && is != told.Value && !own {
 			first = put(first, &pgproto3.ParameterStatus{Name: told.Name, Value: is})
 		}
 	}
 	if first != nil {
-		r.aside = append(first, r.aside...)
+		r.notices = append(first, r.notices...)
 	}
 }

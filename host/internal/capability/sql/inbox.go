@@ -19,14 +19,14 @@ import (
 	"github.com/guesthand/guesthand/host/internal/capability/sql/pool"
 )
 
-// inbox is the table with a row for each message whose writes are committed. A run inserts the row first, so it also keeps
-// a second run out.
+// inbox is the idempotency table: it has a row for each message whose writes are committed. A run inserts the row
+// before anything else, so the row's lock also keeps out a concurrent run of the same message.
 type inbox struct {
-	schema string // needs no escapes
+	schema string // checkSchema has made sure that the name needs no escaping in SQL
 	keep   time.Duration
 }
 
-// inboxFormat stands in the table's comment.
+// inboxFormat is the version of the table's format. It is stored in the table's comment.
 const inboxFormat = 1
 
 const inboxComment = "guesthand inbox, format "
@@ -49,8 +49,9 @@ func (b inbox) migration() []string {
 	}
 }
 
-// look reports whether the schema and the table are there. It refuses a table that is not an inbox which this host can use.
-func (b inbox) look(ctx context.Context, c *pool.Conn) (schema, table bool, err error) {
+// lookUp reports whether the schema and the table exist. It returns an error if the table is not guesthand's, or has a
+// newer format than this host knows.
+func (b inbox) lookUp(ctx context.Context, c *pool.Conn) (schema, table bool, err error) {
 	answers, err := c.Query(ctx, `SELECT t.oid, pg_catalog.obj_description(t.oid, 'pg_class') FROM pg_catalog.pg_namespace s
 		LEFT JOIN pg_catalog.pg_class t ON t.relnamespace = s.oid AND t.relname = 'inbox' WHERE s.nspname = '`+b.schema+"'")
 	if err != nil || len(answers[0].Rows) == 0 || answers[0].Rows[0][0] == nil {
@@ -77,8 +78,9 @@ func literal(b []byte) string {
 // codeLocked is the SQLSTATE of lock_timeout.
 const codeLocked = "55P03"
 
-// claim runs the statements that begin a transaction, and takes a message's row. It waits only briefly for another run.
-// What it finds of earlier runs would outlast a failover. known is a step of which that is known already.
+// claim runs the statements in begin, which start a transaction, and then locks the message's row. It waits only
+// briefly if another run has the row. If the row shows the work of an earlier run, claim makes sure that a synchronous
+// standby has that work too. known is a step for which this is already certain.
 func (b inbox) claim(ctx context.Context, c *pool.Conn, begin []string, v *capability.Visit, known string) (capability.Entry, error) {
 	e, err := b.take(ctx, c, begin, v)
 	if err != nil || e.Step == "" || e.Step == known {
@@ -90,17 +92,20 @@ func (b inbox) claim(ctx context.Context, c *pool.Conn, begin []string, v *capab
 	return b.claim(ctx, c, begin, v, e.Step)
 }
 
-// touch returns a statement that writes a row as it is.
+// touch returns a statement that rewrites a message's row without changing it.
 func (b inbox) touch(key []byte) string {
 	return "UPDATE " + b.table() + " SET at = at WHERE key = " + literal(key)
 }
 
 func (b inbox) take(ctx context.Context, c *pool.Conn, begin []string, v *capability.Visit) (e capability.Entry, err error) {
-	own, may := "NULL", "i.copy IS NOT NULL"
+	own := "NULL"
+	may := "i.copy IS NOT NULL"
 	if v.Durable {
 		own = strconv.FormatInt(v.Copy, 10)
 	}
-	if v.Durable && v.Tally.Prior == 0 { // a dead letter is another copy when it is replayed, and takes over
+	if v.Durable && v.Tally.Prior == 0 {
+		// Only the same copy of a durable message may continue its row. A replayed dead letter is exempt: it is a new
+		// copy, and takes the row over.
 		may = "i.copy = excluded.copy"
 	}
 	insert := fmt.Sprintf("INSERT INTO %s AS i (key, at, copy) VALUES (%s, pg_catalog.now(), %s) "+
@@ -122,7 +127,8 @@ func (b inbox) take(ctx context.Context, c *pool.Conn, begin []string, v *capabi
 	return e, err
 }
 
-// outcome reads the row of a message that is done. It may end the connection's transaction.
+// outcome returns the stored outcome of a message that is done, or drivers.ErrNotFound. It may end the connection's
+// transaction.
 func (b inbox) outcome(ctx context.Context, c *pool.Conn, key []byte) ([]byte, error) {
 	answers, err := c.Query(ctx, "SELECT pg_catalog.encode(outcome, 'hex') FROM "+b.table()+" WHERE copy IS NULL AND key = "+literal(key))
 	if err != nil {
@@ -137,8 +143,8 @@ func (b inbox) outcome(ctx context.Context, c *pool.Conn, key []byte) ([]byte, e
 	return hex.AppendDecode(nil, answers[0].Rows[0][0])
 }
 
-// step and done return the statements that change a row before its commit. A durable message may sleep for a year, so its
-// row is not cleaned before that.
+// step and done return the statements that update a message's row before a commit. step sets the row's time 400 days
+// ahead, because a durable message may sleep for a year, and its row must not be cleaned meanwhile.
 func (b inbox) step(key []byte, name string) string {
 	return b.change(key, "at = pg_catalog.now() + interval '400 days', step = "+pool.Quote(name))
 }
@@ -147,7 +153,8 @@ func (b inbox) done(key, outcome []byte) string {
 	return b.change(key, "at = pg_catalog.now(), copy = NULL, step = NULL, outcome = "+literal(outcome))
 }
 
-// change does not use UPDATE. That may scan a small table, and then all serializable runs conflict with each other.
+// change returns a statement that updates a message's row. It uses INSERT ... ON CONFLICT, because an UPDATE may scan a
+// small table sequentially, and then all serializable runs conflict with each other.
 func (b inbox) change(key []byte, set string) string {
 	return "INSERT INTO " + b.table() + " (key, at) VALUES (" + literal(key) + ", pg_catalog.now()) ON CONFLICT (key) DO UPDATE SET " + set
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/guesthand/guesthand/host/internal/capability/sql/statement"
 )
 
-// The seat of a worker instance lasts for days, and there may be more instances than connections. So its pooler gives a line
-// back whenever it can make the same session again on another one.
+// A worker instance lives for days, and there may be more instances than server connections. So the instance's pooler
+// returns a server connection to the pool whenever it can recreate the client's session on another connection.
 
 // WorkerSeat implements capability.Resource.
 func (d *database) WorkerSeat(v capability.Visit) capability.Seat {
@@ -18,38 +18,41 @@ func (d *database) WorkerSeat(v capability.Visit) capability.Seat {
 		s.transaction = &transaction{seat: s}
 		s.mode = s.transaction
 	} else {
-		s.mode = &pooler{seat: s, lasts: true}
+		s.mode = &pooler{seat: s, forWorker: true}
 	}
 	return s
 }
 
-// The guest stands still during a statement, so a lock of another of its connections would never be released.
+// shortLockWait limits how long a statement waits for a lock. The whole guest is blocked during a statement, so a lock
+// that another connection of the same guest holds would never be released.
 const shortLockWait = "lock_timeout = '2s'"
 
-// locksBeside reports whether another client has an open unit that may hold locks.
+// locksBeside reports whether another client than c has an open transaction that may hold locks.
 func (p *pooler) locksBeside(c *client) bool {
-	return slices.ContainsFunc(p.lines, func(l *line) bool { return l.client != c && l.Status != idle && l.client.acted })
+	return slices.ContainsFunc(p.conns, func(sc *serverConn) bool { return sc.client != c && sc.Status != idle && sc.client.acted })
 }
 
-// limitLockWait returns the statements that set shortLockWait while the instance may block itself, and that take it back later.
-func (p *pooler) limitLockWait(l *line) []string {
-	c := l.client
-	switch needed := p.impatient || p.locksBeside(c); {
-	case c.status == failed || l.Unsynced:
+// limitLockWait returns the statements that apply shortLockWait while the instance could deadlock with itself. Once
+// that danger is over, it returns the statements that restore the client's own lock_timeout.
+func (p *pooler) limitLockWait(sc *serverConn) []string {
+	c := sc.client
+	switch needed := p.limitsLockWait || p.locksBeside(c); {
+	case c.status == failed || sc.Unsynced:
 	case needed && c.status == active:
 		return []string{"SET LOCAL " + shortLockWait}
 	case needed:
-		l.limited = true
+		sc.limited = true
 		return committed("SET " + shortLockWait)
-	case l.limited && c.status == idle:
-		l.limited = false
+	case sc.limited && c.status == idle:
+		sc.limited = false
 		own := slices.DeleteFunc(slices.Clone(c.settings), func(s setting) bool { return s.name != "lock_timeout" })
 		return committed(append([]string{"RESET lock_timeout"}, repeating(own)...)...)
 	}
 	return nil
 }
 
-// sessionOf returns the statements that make a client's session again, after the settings of its handshake.
+// sessionOf returns the statements that recreate a client's session on a new server connection. They must run after the
+// settings of the client's handshake.
 func (p *pooler) sessionOf(c *client) (all []string) {
 	all = committed(repeating(c.settings)...)
 	if c.status == active {
@@ -58,74 +61,75 @@ func (p *pooler) sessionOf(c *client) (all []string) {
 	return all
 }
 
-// noteLasting follows what a statement leaves in the session, beside settings.
-func (s *state) noteLasting(w *work) {
+// noteLasting records what a statement leaves in the server's session apart from settings, such as advisory locks.
+func (s *state) noteLasting(cmd *command) {
 	switch {
-	case w.Kind == statement.SetCharacteristics, w.Verb == "PREPARE", w.Verb == "LOAD":
+	case cmd.Kind == statement.SetCharacteristics, cmd.Verb == "PREPARE", cmd.Verb == "LOAD":
 		s.unrepeatable = true
-	case w.Locks:
+	case cmd.Locks:
 		s.sessionLocks++
-	case slices.Contains(w.Calls, "pg_advisory_unlock_all"):
+	case slices.Contains(cmd.Calls, "pg_advisory_unlock_all"):
 		s.sessionLocks = 0
-	case slices.Contains(w.Calls, "pg_advisory_unlock"), slices.Contains(w.Calls, "pg_advisory_unlock_shared"):
+	case slices.Contains(cmd.Calls, "pg_advisory_unlock"), slices.Contains(cmd.Calls, "pg_advisory_unlock_shared"):
 		s.sessionLocks = max(0, s.sessionLocks-1)
 	}
 }
 
 func (p *pooler) has(c *client) bool {
-	return slices.ContainsFunc(p.lines, func(l *line) bool { return l.client == c })
+	return slices.ContainsFunc(p.conns, func(sc *serverConn) bool { return sc.client == c })
 }
 
-// loosen gives back the lines that their clients will not miss.
-func (p *pooler) loosen() {
-	p.giveBack(func(l *line) bool { return l.client.movable() && !p.pinned(l) })
-	p.keepPlaces(len(p.lines))
+// releaseMovable returns to the pool each server connection whose client can continue on another connection.
+func (p *pooler) releaseMovable() {
+	p.giveBack(func(sc *serverConn) bool { return sc.client.movable() && !p.pinned(sc) })
+	p.keepPlaces(len(p.conns))
 }
 
-// pinned reports whether a line has something that sessionOf cannot make again.
-func (p *pooler) pinned(l *line) bool {
-	c := l.client
+// pinned reports whether a server connection has session state that sessionOf cannot recreate.
+func (p *pooler) pinned(sc *serverConn) bool {
+	c := sc.client
 	if c.unrepeatable {
 		return true
 	}
-	if l.surveyed { // and nothing has acted since
-		return l.pinned
+	if sc.inspected { // The session was inspected, and no statement has changed it since.
+		return sc.pinned
 	}
 	known := p.db.recentCatalog()
-	if l.writer == nil || (!c.stays && known != nil && !lasting(known.reach(l.effects))) {
+	if sc.writer == nil || (!c.hasSessionState && known != nil && !lasting(known.reach(sc.effects))) {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), resetTime)
+	ctx, cancel := context.WithTimeout(context.Background(), resetTimeout)
 	defer cancel()
-	found, err := p.db.survey(ctx, l.Conn)
-	// After an error nobody knows. The client's next statement reports a connection that is lost.
-	l.pinned = err != nil || found.held || len(found.locks)+found.temporary > 0 || len(found.catalog.reach(l.effects).Session) > 0
-	l.surveyed = true
-	if !l.pinned {
+	found, err := p.db.inspectSession(ctx, sc.Conn)
+	// After an error the session's state is unknown, so keep the connection. If it is lost, the client's next statement
+	// reports that.
+	sc.pinned = err != nil || found.held || len(found.locks)+found.temporary > 0 || len(found.catalog.reach(sc.effects).Session) > 0
+	sc.inspected = true
+	if !sc.pinned {
 		c.sessionLocks = 0
 	}
-	c.stays = l.pinned
-	return l.pinned
+	c.hasSessionState = sc.pinned
+	return sc.pinned
 }
 
-// leavesNothing reports whether a client that is marked with stays would in fact miss nothing in the next message of a reused
-// instance. That costs a round trip, and saves the instance.
+// leavesNothing reports whether a client that may have session state in fact has none that the next message of a reused
+// instance would miss. The check costs a round trip, but can save the instance from being discarded.
 func (s *seat) leavesNothing(c *client) bool {
 	sameText := func(a, b setting) bool { return a.text == b.text }
 	if c.open() || c.midCall() || c.unrepeatable || !slices.EqualFunc(c.settings, c.initial, sameText) {
 		return false
 	}
 	if p, ok := s.mode.(*pooler); ok {
-		return !slices.ContainsFunc(p.lines, func(l *line) bool { return l.client == c && p.pinned(l) })
+		return !slices.ContainsFunc(p.conns, func(sc *serverConn) bool { return sc.client == c && p.pinned(sc) })
 	}
 	t := s.transaction
 	if t.conn == nil || t.conn.Status != active || t.conn.Unsynced || t.adopted || len(t.holds)+c.sessionLocks > 0 {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), resetTime)
+	ctx, cancel := context.WithTimeout(context.Background(), resetTimeout)
 	defer cancel()
-	found, err := s.db.survey(ctx, t.conn)
-	if err != nil { // the commit reports it
+	found, err := s.db.inspectSession(ctx, t.conn)
+	if err != nil { // The commit that follows reports the error.
 		return false
 	}
 	effects := found.catalog.reach(t.last.effects)
@@ -134,5 +138,5 @@ func (s *seat) leavesNothing(c *client) bool {
 
 // locksForUnit reports whether a client has asked for an advisory lock that ends with its transaction.
 func (c *client) locksForUnit() bool {
-	return c.stayer != nil && c.stayer.Advisory() && !c.stayer.Locks
+	return c.stateStatement != nil && c.stateStatement.Advisory() && !c.stateStatement.Locks
 }

@@ -14,41 +14,43 @@ import (
 	"github.com/guesthand/guesthand/host/internal/capability/sql/statement"
 )
 
-// leftovers is what a session of the server has, whichever statement, function or trigger has made it.
+// leftovers is the state that a server session holds, whichever statement, function or trigger has created it.
 type leftovers struct {
 	catalog     *catalog
-	synchronous string // synchronous_commit
+	synchronous string // the current value of synchronous_commit
 	locks       []lock
-	cursors     []string          // without HOLD
-	held        bool              // it has one with HOLD
-	tables      map[string]string // the names of the temporary ones, by their OIDs
-	temporary   int               // objects of any kind
+	cursors     []string          // the names of the cursors without HOLD
+	held        bool              // true if the session has a cursor WITH HOLD
+	tables      map[string]string // the names of the temporary tables, by their OIDs
+	temporary   int               // how many temporary objects of any kind exist
 }
 
-// Where the server lists them. The portals of the host itself have no name, or its own.
+// Fragments of SQL that find a session's leftovers. ownCursors leaves out the host's own portals, which are unnamed or
+// have names that begin with "guesthand".
 const (
 	ownLocks   = "pg_catalog.pg_lock_status() WHERE locktype = 'advisory' AND pid = pg_catalog.pg_backend_pid()"
 	ownCursors = "pg_catalog.pg_cursor() WHERE NOT is_holdable AND name <> '' AND name NOT LIKE 'guesthand%'"
-	// 2615 is pg_namespace. pg_class has no index that begins with the schema.
+	// 2615 is the OID of pg_namespace. The query uses pg_depend because pg_class has no index that begins with the
+	// schema.
 	ownTemporary  = "pg_catalog.pg_depend WHERE refclassid = 2615 AND refobjid = pg_catalog.pg_my_temp_schema()"
 	hasTempSchema = "pg_catalog.pg_my_temp_schema() <> '0'"
 	synchronous   = "pg_catalog.current_setting('synchronous_commit')"
 )
 
-var surveyQueries = []string{
+var inspectQueries = []string{
 	"SELECT " + catalogVersion + ", " + synchronous + ", " + hasTempSchema + ", EXISTS (SELECT FROM pg_catalog.pg_cursor() WHERE is_holdable)",
 	`SELECT CASE objsubid WHEN 1 THEN pg_catalog.format('%L::int8', classid::int8 << 32 | objid::int8)
 		ELSE pg_catalog.format('%L::int4, %L::int4', classid::int4, objid::int4) END, mode = 'ShareLock' FROM ` + ownLocks,
 	"SELECT name FROM " + ownCursors,
-	// The sequence of a serial column is a part of its table.
+	// List the temporary objects, except the sequences of serial columns, which are dropped with their tables.
 	`SELECT objid, (SELECT relname FROM pg_catalog.pg_class c WHERE c.tableoid = classid AND c.oid = objid AND relkind IN ('r', 'p')) FROM ` +
 		ownTemporary + ` AND NOT EXISTS (SELECT FROM pg_catalog.pg_depend o, pg_catalog.pg_sequence
 			WHERE o.classid = pg_depend.classid AND o.objid = pg_depend.objid AND seqrelid = o.objid AND o.deptype IN ('a', 'i'))`,
 }
 
-// survey runs statements, and then asks what the session has.
-func (d *database) survey(ctx context.Context, conn *pool.Conn, first ...string) (l leftovers, err error) {
-	answers, err := conn.Query(ctx, slices.Concat(first, surveyQueries)...)
+// inspectSession runs the statements in first, and then asks the server which leftovers the session has.
+func (d *database) inspectSession(ctx context.Context, conn *pool.Conn, first ...string) (l leftovers, err error) {
+	answers, err := conn.Query(ctx, slices.Concat(first, inspectQueries)...)
 	if err != nil {
 		return l, err
 	}
@@ -73,18 +75,19 @@ func (d *database) survey(ctx context.Context, conn *pool.Conn, first ...string)
 	return l, err
 }
 
-// none reports whether a guard would have let the session pass.
+// none reports whether the session has no leftovers, so that a guard query would have succeeded.
 func (l *leftovers) none() bool {
 	return len(l.locks)+len(l.cursors)+l.temporary == 0 && l.synchronous == l.catalog.synchronous
 }
 
-// guardText is for those who read the server's log.
+// guardText appears in the error of a guard query. It tells readers of the server's log that the error is harmless.
 const guardText = "guesthand: not a fault; the host takes a closer look at this session"
 
-// guard returns a statement that fails if the session needs a survey. The server then skips the statements behind it. So
-// those can go in the same round trip.
+// guard returns a query that fails if the session has leftovers, and so needs inspectSession. After a failure the
+// server skips the following statements, so the guest's statements can safely go in the same round trip. If verify is
+// true, the query also fails if the catalog's version has changed.
 func (d *database) guard(c *catalog, verify bool) string {
-	temporary := hasTempSchema // costs much less, but stays true for a connection's life
+	temporary := hasTempSchema // this test is much cheaper, but stays true once a connection has had a temporary object
 	if d.temporary.Load() {
 		temporary = "EXISTS (SELECT FROM " + ownTemporary + ")"
 	}
@@ -96,17 +99,18 @@ func (d *database) guard(c *catalog, verify bool) string {
 	return "SELECT (CASE WHEN " + found + " THEN '" + guardText + "' END)::int"
 }
 
-// cursor is the unit in which one was declared.
-type cursor struct {
+// unitID identifies one transaction of the guest (a unit): the client, and the number of the transaction on that
+// client.
+type unitID struct {
 	client *client
 	unit   int
 }
 
-// closeCursors returns the statements that close the cursors of units that have ended.
+// closeCursors returns the statements that close the cursors whose guest transactions have ended.
 func (t *transaction) closeCursors(names []string) (all []string) {
-	open := map[string]cursor{}
+	open := map[string]unitID{}
 	for _, name := range names {
-		of := cmp.Or(t.cursors[name], t.last.cursor)
+		of := cmp.Or(t.cursors[name], t.last.unitID)
 		if of.client.units == of.unit && !of.client.closed {
 			open[name] = of
 		} else {
@@ -117,22 +121,22 @@ func (t *transaction) closeCursors(names []string) (all []string) {
 	return all
 }
 
-// table is a temporary one.
-type table struct {
-	client *client // has created it
+// tempTable is a temporary table in the run's transaction.
+type tempTable struct {
+	client *client // the client that has created the table
 	fate   statement.Fate
 }
 
-// endTables returns the statements that do to temporary tables what a commit does. made has those that the last unit may have
-// created.
+// endTables returns the statements that drop or empty temporary tables, as a real COMMIT would by their ON COMMIT
+// clauses. made has the tables that the guest's last transaction may have created.
 func (t *transaction) endTables(l *leftovers, made map[string]statement.Fate) (all []string, err error) {
 	var dropped, emptied []string
-	left := map[string]table{}
+	left := map[string]tempTable{}
 	for _, oid := range slices.Sorted(maps.Keys(l.tables)) {
 		name := l.tables[oid]
 		one, known := t.tables[oid]
 		if !known {
-			one = table{t.last.client, cmp.Or(t.last.effects.Tables[name], made[name], made[statement.Computed], l.catalog.fateOf(name))}
+			one = tempTable{t.last.client, cmp.Or(t.last.effects.Tables[name], made[name], made[statement.Computed], l.catalog.fateOf(name))}
 		}
 		quoted := pgx.Identifier{"pg_temp", name}.Sanitize()
 		switch {
@@ -153,7 +157,9 @@ func (t *transaction) endTables(l *leftovers, made map[string]statement.Fate) (a
 	t.tables = left
 	switch len(dropped) {
 	case 0:
-	case l.temporary: // this also works for the tables of a function with SECURITY DEFINER
+	case l.temporary:
+		// All temporary objects are dropped. Unlike DROP TABLE, DISCARD TEMP also works for tables that a SECURITY
+		// DEFINER function owns.
 		all = append(all, "DISCARD TEMP")
 	default:
 		all = append(all, fmt.Sprintf("DROP TABLE %s CASCADE", strings.Join(dropped, ", ")))
@@ -164,7 +170,8 @@ func (t *transaction) endTables(l *leftovers, made map[string]statement.Fate) (a
 	return all, nil
 }
 
-// fateOf is for a temporary table that no function in reach creates. A name in EXECUTE may have led to any other.
+// fateOf returns what a commit does with a temporary table that none of the statement's known functions creates. It
+// considers all functions of the database, because dynamic SQL may have called any of them.
 func (c *catalog) fateOf(table string) (fate statement.Fate) {
 	for _, function := range c.functions {
 		fate |= function.Tables[table]

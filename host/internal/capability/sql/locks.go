@@ -11,7 +11,7 @@ import (
 
 // lock is an advisory lock.
 type lock struct {
-	key    string // the arguments of its functions
+	key    string // the arguments that identify the lock in the pg_advisory functions, as SQL
 	shared bool
 }
 
@@ -22,30 +22,32 @@ func (l lock) call(function string) string {
 	return "pg_catalog." + function + "(" + l.key + ")"
 }
 
-// count returns a query for how often the session has taken a lock that is pinned. The server tells that only to one who
-// releases it, so the query takes it again.
+// count returns a query that tells how many times the session holds a lock. The lock must be pinned (see pin). The
+// server reveals the count only by releasing the lock step by step, so the query then takes the lock again as often.
 func (l lock) count() string {
 	return fmt.Sprintf("WITH RECURSIVE r (n) AS (SELECT 0 UNION ALL SELECT n + 1 FROM r WHERE %s) "+
 		"SELECT pg_catalog.count(%s) FROM pg_catalog.generate_series(1, (SELECT pg_catalog.max(n) FROM r))",
 		l.call("pg_advisory_unlock"), l.call("pg_try_advisory_lock"))
 }
 
-// locks is what the host knows about the advisory locks in a run's transaction. The server's table of locks bounds it.
+// locks is what the host knows about the advisory locks in a run's transaction. Its size needs no limit, because the
+// server's lock table bounds the number of locks.
 type locks struct {
 	pinned    map[lock]bool
 	holds     []hold
-	uncounted *client // may have taken or released some since holds was made
+	uncounted *client // the client that may have taken or released locks since holds was updated, or nil
 }
 
-// hold says how often a client has taken a lock for its session.
+// hold says how many times a client has taken a session-level advisory lock.
 type hold struct {
 	lock
 	client *client
 	times  int
 }
 
-// pin returns the statements that take locks once more, for the server's transaction. The guest believes that its writes are
-// committed, and may release its locks. Others must not get them before they can see those writes.
+// pin returns the statements that also take the given locks at transaction level, so that they last until the run's
+// real commit. The guest believes that its writes are committed, and may release its locks. But other sessions must not
+// get the locks before they can see those writes.
 func (l *locks) pin(held []lock) (all []string) {
 	if l.pinned == nil {
 		l.pinned = map[lock]bool{}
@@ -59,12 +61,14 @@ func (l *locks) pin(held []lock) (all []string) {
 	return all
 }
 
-// mustCount reports whether it matters who has which lock before next runs a statement.
+// mustCount reports whether the host must find out which client holds which advisory lock before the client next runs a
+// statement.
 func (t *transaction) mustCount(next *client) bool {
 	return t.uncounted != nil && (t.uncounted != next || len(t.holds) > 0 || t.level == statement.RepeatableRead)
 }
 
-// countLocks finds out which client holds which lock. The server sees one session, and would give a lock to all of them.
+// countLocks finds out which client holds which advisory lock. The host must track this itself, because the server sees
+// all clients as one session, and would grant the same lock to each of them.
 func (t *transaction) countLocks(ctx context.Context, held []lock) error {
 	c := t.uncounted
 	t.uncounted = nil
@@ -92,7 +96,8 @@ func (t *transaction) countLocks(ctx context.Context, held []lock) error {
 	return nil
 }
 
-// addHold gives a client those of the session's holds of a lock that no other has.
+// addHold records how often a client holds a lock: the session's total in own.times, minus the holds of other clients.
+// It refuses the run if a real server would have made the client wait.
 func (t *transaction) addHold(own hold) error {
 	excluded := false
 	for _, other := range t.holds {
@@ -106,7 +111,7 @@ func (t *transaction) addHold(own hold) error {
 	case own.times <= 0:
 		return nil
 	case excluded:
-		return clash("two connections of this run take one advisory lock, but with transaction = true they share one session; " +
+		return refuseForNow("two connections of this run take one advisory lock, but with transaction = true they share one session; " +
 			"use pg_advisory_xact_lock in a transaction, or do one after the other")
 	case t.level == statement.RepeatableRead:
 		return refuse("an advisory lock guards nothing at repeatable read, because the run's snapshot is older than the lock; "+

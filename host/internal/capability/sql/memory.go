@@ -8,10 +8,11 @@ import (
 )
 
 const (
-	// keptAnswers times the key answer is what the host keeps for the connections of a guest: prepared statements, the data of a
-	// COPY, rows that wait in portals.
+	// keptAnswers times the setting sql.answer is the most that the host keeps for all connections of a guest. That
+	// covers prepared statements, the data of a COPY, and rows that wait in portals.
 	keptAnswers = 4
-	// holdStep is in which parts that counts against the host's memory. The first is free.
+	// holdStep is the granularity with which these bytes are reserved from the host's memory budget. Amounts are
+	// rounded down, so a run below holdStep reserves nothing.
 	holdStep = 256 << 10
 )
 
@@ -19,13 +20,13 @@ var errNoMemory = errors.New("the host has no memory for the rows or the data of
 
 // account counts what the host keeps for a run, in bytes.
 type account struct {
-	own, others int // for the current client, and for the other ones
-	unread      int // answers that the guest has not asked for yet
-	read        int // results that the current client has got in its turn
-	held        int // of the host's memory
+	own, others int // the state of the current client, and that of all other clients
+	unread      int // responses that the guest has not read yet
+	read        int // results read from the server since the client became the current one
+	held        int // what is reserved from the host's memory budget
 }
 
-// turnTo makes a client the current one.
+// turnTo makes c the current client of the memory account.
 func (s *session) turnTo(c *client) {
 	s.account = account{own: c.size(), others: -c.size(), held: s.held}
 	for _, other := range s.clients {
@@ -34,11 +35,13 @@ func (s *session) turnTo(c *client) {
 	}
 }
 
-// fits checks what the host keeps for a client, and the size of its answer so far.
+// fits returns an error if the host keeps too much for the guest's clients, or if the response so far, of answer bytes,
+// is too large.
 func (s *session) fits(c *client, answer int) error {
 	s.own = c.size()
 	switch {
-	case answer > 2*s.grant.answer: // room has seen what the server sent, but a tape or a portal gives more
+	case answer > 2*s.grant.answer:
+		// Results from the server were checked as they were read, but those from a tape or a portal were not.
 		return fmt.Errorf("%w: an answer of over %d bytes", errTooLarge, answer)
 	case s.others+s.own > keptAnswers*s.grant.answer:
 		return fmt.Errorf("%w: the host would have to keep over %d times the limit for prepared statements, a batch, the data of a COPY or unread rows",
@@ -47,8 +50,8 @@ func (s *session) fits(c *client, answer int) error {
 	return s.hold()
 }
 
-// room counts a message of the server for an answer that is read whole.
-func (s *session) room(size int) error { return s.count(size, s.grant.answer) }
+// reserve accounts for a message from the server that belongs to a result which is not streamed.
+func (s *session) reserve(size int) error { return s.count(size, s.grant.answer) }
 
 func (s *session) count(size, limit int) error {
 	s.read += size
@@ -58,7 +61,8 @@ func (s *session) count(size, limit int) error {
 	return s.hold()
 }
 
-// hold takes the host's memory for the account. What the current client sends and gets is copied once on its way.
+// hold adjusts the reservation from the host's memory budget to the account. The current client's bytes count twice,
+// because they are copied once on their way.
 func (s *session) hold() error {
 	want := (s.others + s.unread + 2*(s.own+s.read)) / holdStep * holdStep
 	switch {

@@ -17,42 +17,45 @@ import (
 	"github.com/guesthand/guesthand/host/internal/capability/sql/statement"
 )
 
-// Records and journals have statements and results as JSON. Values stand under the names of their columns, so that `redact`
-// finds them. A name may occur twice. The host's own names begin with $, so that `redact` does not find those. A value
-// without a text is {"$hex": its bytes}.
+// Records and journals store statements and results as JSON. Each value is stored under the name of its column, so that
+// the setting `redact` can match it. A name may occur twice in an object. The host's own keys begin with $, so that
+// `redact` does not match them. A value that has no text form is stored as {"$hex": its bytes}.
 
-// notedResult is a result in a tape.
+// notedResult is the JSON form of a result, as a tape stores it.
 type notedResult struct {
 	Tag  string            `json:"$tag,omitempty"`
 	Rows []json.RawMessage `json:"$rows,omitempty"`
-	// More is true if the portal has kept the other rows. No journal has that.
+	// More is true if the portal at the server has further rows. It is never set in a journal.
 	More bool `json:"$more,omitempty"`
-	// Columns has TYPE,SIZE,MODIFIER,TABLE,NUMBER,NAME for each.
+	// Columns has one text for each column, of the form TYPE,SIZE,MODIFIER,TABLE,NUMBER,NAME.
 	Columns *[]string `json:"$columns,omitempty"`
 	Params  []uint32  `json:"$parameters,omitempty"`
-	// Copy has the data of a COPY TO under a key of anyOf. Begins is its CopyOutResponse.
+	// Copy has the data of a COPY TO, under a key that anyOf has made. Begins is the body of the CopyOutResponse.
 	Copy   map[string][]json.RawMessage `json:"$copy,omitempty"`
 	Begins []byte                       `json:"$begins,omitempty"`
-	// Error and each of Aside are a message's kind, and then the texts of its body.
+	// Error is the server's error, and Aside has its notices and parameter changes. Each protocol message is stored as
+	// its kind, followed by the zero-terminated texts of its body.
 	Error []string   `json:"$error,omitempty"`
 	Aside [][]string `json:"$aside,omitempty"`
-	// Detail has that of the error, under a key of anyOf.
+	// Detail has the detail field of the error, under a key that names the columns whose values it shows; see
+	// notedDetail.
 	Detail map[string]string `json:"$detail,omitempty"`
 }
 
-// note returns the shape of a statement, and its values.
-func (w *work) note() (shape string, values []byte) {
-	b, others := []byte{'{'}, []byte{'['}
+// note returns the shape of a statement, which is its text with placeholders, and its values as JSON.
+func (cmd *command) note() (shape string, values []byte) {
+	b := []byte{'{'}
+	others := []byte{'['}
 	add := func(to []byte, v statement.Value) []byte {
 		switch i := v.Param - 1; {
 		case i < 0:
 			return appendValue(to, 0, asText, []byte(v.Constant))
-		case i < len(w.bind.Parameters):
-			return appendValue(to, w.typeOf(i), formatOf(w.bind.ParameterFormatCodes, i), w.bind.Parameters[i])
+		case i < len(cmd.bind.Parameters):
+			return appendValue(to, cmd.typeOf(i), formatOf(cmd.bind.ParameterFormatCodes, i), cmd.bind.Parameters[i])
 		}
 		return append(to, "null"...)
 	}
-	shape = w.Shape(func(v statement.Value) {
+	shape = cmd.Shape(func(v statement.Value) {
 		switch {
 		case len(b)+len(others) > maxNotedValues:
 		case v.Column != "":
@@ -61,11 +64,11 @@ func (w *work) note() (shape string, values []byte) {
 			others = append(add(others, v), ',')
 		}
 	})
-	if w.Kind == statement.CopyIn && !w.copy.large {
-		others = append(appendValue(others, 0, asText, w.copy.whole()), ',')
+	if cmd.Kind == statement.CopyIn && !cmd.copy.large {
+		others = append(appendValue(others, 0, asText, cmd.copy.whole()), ',')
 	}
 	if n := len(others) - 1; n > 0 {
-		b = append(append(appendKey(b, anyOf(w.Names())), others[:n]...), ']')
+		b = append(append(appendKey(b, anyOf(cmd.Names())), others[:n]...), ']')
 	}
 	if len(b) == 1 {
 		return shape, nil
@@ -73,10 +76,12 @@ func (w *work) note() (shape string, values []byte) {
 	return shape, append(b, '}')
 }
 
-// maxNotedValues bounds a statement that has one large parameter many times. No tape keeps that much.
+// maxNotedValues bounds the JSON of a statement's values, which could be huge if the statement uses one large parameter
+// many times. No tape keeps that many bytes anyway.
 const maxNotedValues = 64 << 20
 
-// anyOf is the key for values that may belong to any of these columns. `redact` finds each name in it.
+// anyOf returns the JSON key for values that may belong to any of these columns. The setting `redact` matches each name
+// in the key.
 func anyOf(names []string) string { return "[" + strings.Join(names, "][") + "]" }
 
 func appendKey(b []byte, name string) []byte {
@@ -90,7 +95,7 @@ func appendText(b []byte, text string) []byte {
 	buffer := bytes.NewBuffer(b)
 	e := json.NewEncoder(buffer)
 	e.SetEscapeHTML(false)
-	_ = e.Encode(text) // a string always fits, and a buffer never fails
+	_ = e.Encode(text) // encoding a string cannot fail, and neither can writing to a buffer
 	return buffer.Bytes()[:buffer.Len()-1]
 }
 
@@ -106,7 +111,8 @@ func appendValue(b []byte, oid uint32, format int16, value []byte) []byte {
 
 var jsonNumber = regexp.MustCompile(`^"-?(0|[1-9]\d*)(\.\d+)?"$`)
 
-// appendColumn is appendValue for a row, where numbers and truth values keep their type when they are redacted.
+// appendColumn is like appendValue, for a column of a result row. It writes numbers and booleans without quotes, so
+// that they keep their type when they are redacted.
 func appendColumn(b []byte, f pgproto3.FieldDescription, value []byte) []byte {
 	from := len(b)
 	b = appendValue(b, f.DataTypeOID, f.Format, value)
@@ -135,7 +141,7 @@ func messageOf(texts []string) ([]byte, error) {
 }
 
 // note returns a result as JSON.
-func (r *result) note(w *work) []byte {
+func (r *result) note(cmd *command) []byte {
 	n := notedResult{Tag: r.tag, More: r.suspended, Params: r.params}
 	if r.table {
 		n.Columns = &[]string{}
@@ -148,7 +154,8 @@ func (r *result) note(w *work) []byte {
 	for rest := r.rows; len(rest) > 0; {
 		var kind byte
 		var body []byte
-		switch kind, body, rest = split(rest); kind {
+		kind, body, rest = split(rest)
+		switch kind {
 		case 'D':
 			n.Rows = append(n.Rows, r.noteRow(body))
 		case 'H':
@@ -158,15 +165,17 @@ func (r *result) note(w *work) []byte {
 		}
 	}
 	if n.Begins != nil {
-		n.Copy = map[string][]json.RawMessage{anyOf(w.Names()): copied}
+		n.Copy = map[string][]json.RawMessage{anyOf(cmd.Names()): copied}
 	}
-	for rest := r.aside; len(rest) > 0; {
+	for rest := r.notices; len(rest) > 0; {
 		kind, body, after := split(rest)
-		n.Aside, rest = append(n.Aside, textsOf(kind, body)), after
+		n.Aside = append(n.Aside, textsOf(kind, body))
+		rest = after
 	}
 	if r.err != nil {
 		e := *r.err
-		n.Detail, e.Detail = notedDetail(e.Detail), ""
+		n.Detail = notedDetail(e.Detail)
+		e.Detail = ""
 		kind, body, _ := split(put(nil, &e))
 		n.Error = textsOf(kind, body)
 	}
@@ -180,8 +189,9 @@ func (r *result) note(w *work) []byte {
 
 var keyColumns = regexp.MustCompile(`^Key \((.*?)\)=`)
 
-// notedDetail returns the detail of an error so that `redact` finds the columns whose values it has. Of a whole row nothing is
-// noted, because the server does not name its columns.
+// notedDetail returns the detail of an error under a key that names the columns whose values it shows, so that the
+// setting `redact` can match them. The values of a whole failing row are left out, because the server does not name
+// their columns.
 func notedDetail(detail string) map[string]string {
 	switch key := keyColumns.FindStringSubmatch(detail); {
 	case detail == "":
@@ -206,38 +216,40 @@ func (r *result) noteRow(body []byte) []byte {
 	return append(b, '}')
 }
 
-// noted returns the result that an exchange has as JSON, in the formats that the work asks for.
-func noted(w *work, x *capability.Exchange) *result {
+// noted decodes the JSON result in an exchange. It returns the values in the text or binary formats that the command
+// asks for.
+func noted(cmd *command, x *capability.Exchange) *result {
 	switch {
 	case x.Err != nil:
 		return &result{err: failure(codeNoConnection, "%v", x.Err)}
 	case len(x.Answer.Body) == 0:
-		return invented(w)
+		return placeholderResult(cmd)
 	}
-	r, err := resultOf(w, x.Answer.Body)
+	r, err := resultOf(cmd, x.Answer.Body)
 	if err != nil {
 		return &result{err: failure(codeNoData, "the noted answer cannot be read: %v", err)}
 	}
 	return r
 }
 
-// invented answers a statement that the recorded run did not have. A write goes through, so that `compare` sees what follows.
-func invented(w *work) *result {
-	rows := w.Returns || w.Reads || w.Verb == "SELECT" || w.Verb == "WITH"
+// placeholderResult answers a statement of a replay that the recorded run did not have. A write seems to succeed, so
+// that `guesthand compare` can see what the handler does next. A query gets an error.
+func placeholderResult(cmd *command) *result {
+	rows := cmd.Returns || cmd.Reads || cmd.Verb == "SELECT" || cmd.Verb == "WITH"
 	switch {
-	case w.describe:
-		return &result{params: append(w.types[:len(w.types):len(w.types)], make([]uint32, max(0, w.Params-len(w.types)))...)}
+	case cmd.describe:
+		return &result{params: append(cmd.types[:len(cmd.types):len(cmd.types)], make([]uint32, max(0, cmd.Params-len(cmd.types)))...)}
 	case rows:
 		return &result{err: failure(codeNoData, "the recorded run did not ask for this")}
-	case w.Verb == "INSERT":
+	case cmd.Verb == "INSERT":
 		return &result{tag: "INSERT 0 1"}
-	case w.Verb == "UPDATE", w.Verb == "DELETE", w.Verb == "MERGE", w.Verb == "COPY":
-		return &result{tag: w.Verb + " 1"}
+	case cmd.Verb == "UPDATE", cmd.Verb == "DELETE", cmd.Verb == "MERGE", cmd.Verb == "COPY":
+		return &result{tag: cmd.Verb + " 1"}
 	}
-	return &result{tag: w.Verb}
+	return &result{tag: cmd.Verb}
 }
 
-func resultOf(w *work, text []byte) (*result, error) {
+func resultOf(cmd *command, text []byte) (*result, error) {
 	var n notedResult
 	if err := json.Unmarshal(text, &n); err != nil {
 		return nil, err
@@ -245,7 +257,7 @@ func resultOf(w *work, text []byte) (*result, error) {
 	r := &result{tag: n.Tag, suspended: n.More, params: n.Params, table: n.Columns != nil}
 	if r.table {
 		for i, column := range *n.Columns {
-			f := pgproto3.FieldDescription{Format: formatOf(w.bind.ResultFormatCodes, i)}
+			f := pgproto3.FieldDescription{Format: formatOf(cmd.bind.ResultFormatCodes, i)}
 			_, err := fmt.Sscanf(column, "%d,%d,%d,%d,%d,", &f.DataTypeOID, &f.DataTypeSize, &f.TypeModifier, &f.TableOID, &f.TableAttributeNumber)
 			if err != nil {
 				return nil, fmt.Errorf("column %q: %w", column, err)
@@ -267,7 +279,7 @@ func resultOf(w *work, text []byte) (*result, error) {
 		if err != nil {
 			return nil, err
 		}
-		r.aside = append(r.aside, m...)
+		r.notices = append(r.notices, m...)
 	}
 	if n.Error == nil {
 		return r, nil
@@ -325,10 +337,10 @@ func (r *result) addCopy(n *notedResult) error {
 	return nil
 }
 
-// redacted is what package records puts in place of a text.
+// redacted is the text that package records puts in place of a redacted value.
 const redacted = "redacted"
 
-// bytesIn is the opposite of appendColumn.
+// bytesIn decodes a value that appendColumn has encoded, and returns it in the given wire format.
 func bytesIn(value json.RawMessage, oid uint32, format int16) ([]byte, error) {
 	text := string(value)
 	switch value[0] {
@@ -347,12 +359,13 @@ func bytesIn(value json.RawMessage, oid uint32, format int16) ([]byte, error) {
 		if err := json.Unmarshal(value, &raw); err != nil {
 			return nil, err
 		}
-		if text = redacted; raw.Hex != nil {
+		text = redacted
+		if raw.Hex != nil {
 			return hex.AppendDecode([]byte{}, []byte(*raw.Hex))
 		}
 	}
 	if text == redacted {
-		text = standIn(oid, text)
+		text = placeholder(oid, text)
 	}
 	b, ok := valueOf(oid, format, text)
 	if !ok {

@@ -13,48 +13,50 @@ import (
 	"github.com/guesthand/guesthand/host/internal/capability/sql/statement"
 )
 
-// pipeline sends works of a guest in one round trip, between statements of the host, and reads their results. After an error
-// the server skips the rest, so the later works have no result.
+// pipeline sends commands of a guest to the server in one round trip, with statements of the host before and after
+// them, and reads the results. After an error the server skips the rest, so the later commands have no result.
 type pipeline struct {
 	before, after []string
-	works         []*work
-	// sync is false if the server's implicit transaction must stay open.
+	commands      []*command
+	// sync says whether the round trip ends with a Sync. It is false if the server's implicit transaction must stay
+	// open.
 	sync bool
 
-	left    []*work // nil stands for a statement of the host
-	next    result  // of left[0]
-	latest  *work   // the last one with a result
-	changed *work   // has other columns than the guest expects
+	left    []*command // the commands whose results are still to come; nil stands for a statement of the host
+	next    result     // the result of left[0], as far as it has been read
+	latest  *command   // the last command that has got a result
+	changed *command   // the first command whose columns differ from what the guest expects, or nil
 	conn    *pool.Conn
 	failed  bool
-	own     error // of a statement of the host
+	own     error // the error of a statement of the host
 }
 
-// The messages that never differ.
+// These protocol messages are always the same, so they are shared.
 var (
 	bindNothing    = &pgproto3.Bind{}
 	describePortal = &pgproto3.Describe{ObjectType: 'P'}
 	executeAll     = &pgproto3.Execute{}
-	// provoke is a syntax error, so that the server's transaction fails as the guest's does.
-	provoke = &pgproto3.Parse{Query: "refused by guesthand"}
+	// syntaxError makes the server's transaction fail. It is sent when the host has given the guest an error, so that
+	// both transactions are in the same state.
+	syntaxError = &pgproto3.Parse{Query: "refused by guesthand"}
 )
 
-func (p *pipeline) run(ctx context.Context, c *pool.Conn, room func(int) error) error {
-	p.left = make([]*work, 0, len(p.before)+len(p.works)+len(p.after))
+func (p *pipeline) run(ctx context.Context, c *pool.Conn, reserve func(int) error) error {
+	p.left = make([]*command, 0, len(p.before)+len(p.commands)+len(p.after))
 	p.conn = c
 	sync := p.sync
-	if c.Status == idle && p.mayUndo(c.Unsynced) { // the Sync would commit
+	if c.Status == idle && p.mayUndo(c.Unsynced) { // Hold back the Sync, which would commit writes that may have to be undone.
 		p.sync = false
 	}
-	queueCloses(c, p.works[0])
+	queueCloses(c, p.commands[0])
 	p.queueOwn(c, p.before)
-	for _, w := range p.works {
-		p.left = append(p.left, w)
-		if queue(c, w); w.refusal != nil {
+	for _, cmd := range p.commands {
+		p.left = append(p.left, cmd)
+		if queue(c, cmd); cmd.refusal != nil {
 			break
 		}
-		if w.Kind == statement.CopyIn && !w.describe {
-			if err := sendCopy(ctx, c, w); err != nil {
+		if cmd.Kind == statement.CopyIn && !cmd.describe {
+			if err := sendCopy(ctx, c, cmd); err != nil {
 				return err
 			}
 		}
@@ -65,18 +67,18 @@ func (p *pipeline) run(ctx context.Context, c *pool.Conn, room func(int) error) 
 	} else {
 		c.Queue(&pgproto3.Flush{})
 	}
-	err := c.Exchange(ctx, room, p.read)
+	err := c.Exchange(ctx, reserve, p.read)
 	undo := p.changed != nil && !p.failed && (c.Status != idle || c.Unsynced)
 	if undo {
-		c.Queue(provoke)
+		c.Queue(syntaxError)
 	}
 	if err == nil && (undo || (!p.sync && (sync || p.failed))) {
 		p.sync = true
 		c.Queue(&pgproto3.Sync{})
-		err = c.Exchange(ctx, room, p.read)
+		err = c.Exchange(ctx, reserve, p.read)
 	}
-	if w := p.latest; w != nil && w.result.err != nil {
-		w.demoted = w.result.err.Code == pool.CodeReadOnly && c.Demoted()
+	if cmd := p.latest; cmd != nil && cmd.result.err != nil {
+		cmd.demoted = cmd.result.err.Code == pool.CodeReadOnly && c.Demoted()
 	}
 	if p.changed != nil {
 		p.refuseChanged()
@@ -94,48 +96,51 @@ func (p *pipeline) queueOwn(c *pool.Conn, statements []string) {
 	}
 }
 
-func queue(c *pool.Conn, w *work) {
+func queue(c *pool.Conn, cmd *command) {
 	switch {
-	case w.refusal != nil:
-		c.Queue(provoke)
+	case cmd.refusal != nil:
+		c.Queue(syntaxError)
 		return
-	case w.describe:
-		c.Queue(&pgproto3.Parse{Query: w.Text, ParameterOIDs: w.types}, &pgproto3.Describe{ObjectType: 'S'})
+	case cmd.describe:
+		c.Queue(&pgproto3.Parse{Query: cmd.Text, ParameterOIDs: cmd.types}, &pgproto3.Describe{ObjectType: 'S'})
 		return
 	}
-	types := w.types
-	if len(w.known) >= len(types) && w.known != nil { // the guest has encoded its values for these, also if a table has changed since
-		types = w.known
+	types := cmd.types
+	if len(cmd.known) >= len(types) && cmd.known != nil {
+		// Use the parameter types that the server described earlier. The guest has encoded its values for these types,
+		// even if a table has changed since.
+		types = cmd.known
 	}
-	if !w.continues {
-		w.bind.DestinationPortal = w.portal
-		c.Queue(&pgproto3.Parse{Query: w.Text, ParameterOIDs: types}, &w.bind)
+	if !cmd.continues {
+		cmd.bind.DestinationPortal = cmd.portal
+		c.Queue(&pgproto3.Parse{Query: cmd.Text, ParameterOIDs: types}, &cmd.bind)
 	}
-	if w.portal == "" {
+	if cmd.portal == "" {
 		c.Queue(describePortal, executeAll)
 		return
 	}
-	c.Queue(&pgproto3.Describe{ObjectType: 'P', Name: w.portal}, &pgproto3.Execute{Portal: w.portal, MaxRows: uint32(w.most)})
+	c.Queue(&pgproto3.Describe{ObjectType: 'P', Name: cmd.portal}, &pgproto3.Execute{Portal: cmd.portal, MaxRows: uint32(cmd.maxRows)})
 }
 
-// read takes a message of the server, and reports whether it is the last.
+// read handles one message from the server, and reports whether the message ends the round trip.
 func (p *pipeline) read(kind byte, body []byte) (last bool, err error) {
-	var w *work
+	var cmd *command
 	if len(p.left) > 0 {
-		w = p.left[0]
+		cmd = p.left[0]
 	}
-	r, done := &p.next, false
+	r := &p.next
+	done := false
 	switch kind {
 	case 'Z':
-		if p.latest != nil { // the server reports changed settings last
-			p.latest.result.aside = append(p.latest.result.aside, r.aside...)
+		if p.latest != nil { // The server reports changed settings just before ReadyForQuery. Add them to the last result.
+			p.latest.result.notices = append(p.latest.result.notices, r.notices...)
 		}
 		return true, nil
 	case 'E':
-		err = p.fail(w, body)
+		err = p.fail(cmd, body)
 		return !p.sync, err
 	case 'N', 'S':
-		r.aside = frame(r.aside, kind, body)
+		r.notices = frame(r.notices, kind, body)
 	case 't':
 		var m pgproto3.ParameterDescription
 		err = m.Decode(body)
@@ -143,63 +148,69 @@ func (p *pipeline) read(kind byte, body []byte) (last bool, err error) {
 	case 'T':
 		var m pgproto3.RowDescription
 		err = m.Decode(slices.Clone(body))
-		r.fields, r.table, done = m.Fields, true, w != nil && w.describe
-		if p.changed == nil && w != nil && w.misleads(m.Fields) {
-			p.changed = w
+		r.fields = m.Fields
+		r.table = true
+		done = cmd != nil && cmd.describe
+		if p.changed == nil && cmd != nil && cmd.columnsChanged(m.Fields) {
+			p.changed = cmd
 		}
 	case 'n':
-		done = w != nil && w.describe
+		done = cmd != nil && cmd.describe
 	case 'D', 'H', 'd', 'c':
-		if len(r.rows)+len(body)+5 > cap(r.rows) { // append grows by a quarter, and would leave much garbage
+		if len(r.rows)+len(body)+5 > cap(r.rows) {
+			// Double the capacity. append would grow it by only a quarter, and leave much garbage.
 			r.rows = slices.Grow(r.rows, len(r.rows)+len(body)+5)
 		}
 		r.rows = frame(r.rows, kind, body)
-		if w != nil && w.flow != nil {
-			err = w.flow.offer(p.conn, r, p.changed != nil)
+		if cmd != nil && cmd.flow != nil {
+			err = cmd.flow.offer(p.conn, r, p.changed != nil)
 		}
 	case 's':
-		r.suspended, done = true, true
+		r.suspended = true
+		done = true
 	case 'C':
 		var m pgproto3.CommandComplete
 		err = m.Decode(body)
-		r.tag, done = string(m.CommandTag), true
+		r.tag = string(m.CommandTag)
+		done = true
 	case 'I':
 		done = true
 	case 'G', 'W':
-		if w == nil || w.Kind != statement.CopyIn {
+		if cmd == nil || cmd.Kind != statement.CopyIn {
 			err = errors.New("the server waits for data, but the statement does not look like COPY FROM STDIN")
 		}
 	}
 	if done && len(p.left) > 0 {
-		p.finish(w)
+		p.finish(cmd)
 	}
 	return !p.sync && len(p.left) == 0, err
 }
 
-func (p *pipeline) finish(w *work) {
+func (p *pipeline) finish(cmd *command) {
 	p.left = p.left[1:]
-	if w == nil {
-		p.next = result{aside: p.next.aside}
+	if cmd == nil {
+		p.next = result{notices: p.next.notices}
 		return
 	}
-	w.result = new(p.next)
-	p.latest = w
+	cmd.result = new(p.next)
+	p.latest = cmd
 	p.next = result{}
 }
 
-func (p *pipeline) fail(w *work, body []byte) error {
+func (p *pipeline) fail(cmd *command, body []byte) error {
 	e := new(pgproto3.ErrorResponse)
 	if err := e.Decode(body); err != nil {
 		return err
 	}
-	switch p.failed = true; {
-	case w != nil && w.refusal != nil:
-		p.next.err = w.refusal
-		p.finish(w)
-	case w != nil:
+	p.failed = true
+	switch {
+	case cmd != nil && cmd.refusal != nil:
+		p.next.err = cmd.refusal
+		p.finish(cmd)
+	case cmd != nil:
 		p.next.err = e
-		p.finish(w)
-	case len(p.left) == 0 && p.latest != nil: // the commit at the Sync has failed
+		p.finish(cmd)
+	case len(p.left) == 0 && p.latest != nil: // All statements have succeeded, but the implicit commit at the Sync has failed.
 		p.latest.result.err = e
 	default:
 		p.own = fmt.Errorf("a statement of the host failed: %w", pgconn.ErrorResponseToPgError(e))

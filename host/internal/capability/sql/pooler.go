@@ -8,177 +8,191 @@ import (
 	"github.com/guesthand/guesthand/host/internal/capability/sql/statement"
 )
 
-// pooler is the mode in which the guest's transactions are the server's. A connection of the guest has one of the server to
-// itself only while it has a transaction or has left something there.
+// pooler is the mode in which the guest's transactions are real transactions on the server. A client, which is a
+// connection of the guest, keeps a server connection to itself only while it has an open transaction, or has left state
+// in the server's session.
 type pooler struct {
 	*seat
-	lines []*line
-	// parted has the clients that have acted on a line which they have lost since.
-	parted map[*client]bool
+	conns []*serverConn
+	// lostConn has the clients that have written on a server connection, and have since had to give that connection up.
+	lostConn map[*client]bool
 
-	lasts     bool // it serves a worker; see lasting.go
-	impatient bool // the transaction of the worker's message may hold locks
+	forWorker      bool // true if the pooler serves a worker instance; see lasting.go
+	limitsLockWait bool // true if the transaction of the instance's current message may hold locks
 }
 
-// line is a borrowed connection.
-type line struct {
+// serverConn is a server connection that a run has borrowed from the pool.
+type serverConn struct {
 	*pool.Conn
-	client *client  // used it last
-	setup  []string // must precede its first statement
-	writer *client  // was the last to do more than to read
-	spared bool     // it counts in database.spared
-	// unsure is true if the client has acted since the server was asked what it has left. effects are those of its statements.
+	client *client  // the client that used the connection last
+	setup  []string // statements of the host that must run before the client's next statement
+	writer *client  // the last client that ran anything but a plain read on the connection
+	spared bool     // true if database.spared counts this connection
+	// unsure is true if the client may have changed the session since the host last inspected it. effects has the
+	// effects of the client's statements.
 	unsure  bool
 	effects statement.Effects
-	// pinned is what pooler.pinned has found, if surveyed is true.
-	pinned, surveyed bool
-	limited          bool // its session has shortLockWait
+	// pinned caches the result of pooler.pinned. It is valid only if inspected is true.
+	pinned, inspected bool
+	limited           bool // true while shortLockWait is set for the session
 }
 
-func (l *line) acted() bool { return l.writer == l.client }
+func (sc *serverConn) acted() bool { return sc.writer == sc.client }
 
-// taken reports whether the line's client would miss it.
-func (l *line) taken() bool { return l.Status != idle || l.Unsynced || l.client.stays }
+// taken reports whether the connection's client needs this very connection, for an open transaction or for known
+// session state.
+func (sc *serverConn) taken() bool {
+	return sc.Status != idle || sc.Unsynced || sc.client.hasSessionState
+}
 
-func (p *pooler) execute(ctx context.Context, c *client, works []*work, room func(int) error) error {
-	l, err := p.lineOf(ctx, c)
+func (p *pooler) execute(ctx context.Context, c *client, commands []*command, reserve func(int) error) error {
+	sc, err := p.connOf(ctx, c)
 	if err == nil {
-		works, err = admitted(works, func(w *work) error { return p.check(l, w) })
+		commands, err = admitted(commands, func(cmd *command) error { return p.check(sc, cmd) })
 	}
 	if err != nil {
 		return err
 	}
-	works, after := c.untilReset(works)
-	first, last := works[0], works[len(works)-1]
-	runs := l.Unsynced || slices.ContainsFunc(works, func(w *work) bool { return !w.describe })
-	turns := first.alone() && first.Kind != statement.SetTransaction && first.Kind != statement.SetCharacteristics
-	if p.lasts {
-		l.setup = append(l.setup, p.limitLockWait(l)...)
+	commands, after := c.untilReset(commands)
+	first := commands[0]
+	last := commands[len(commands)-1]
+	runs := sc.Unsynced || slices.ContainsFunc(commands, func(cmd *command) bool { return !cmd.describe })
+	turns := first.controlsTransaction() && first.Kind != statement.SetTransaction && first.Kind != statement.SetCharacteristics
+	if p.forWorker {
+		sc.setup = append(sc.setup, p.limitLockWait(sc)...)
 	}
-	line := pipeline{before: l.setup, works: works, after: after, sync: last.last || turns || c.status != idle || !runs}
+	pipe := pipeline{before: sc.setup, commands: commands, after: after, sync: last.last || turns || c.status != idle || !runs}
 	if turns && (first.Kind == statement.Begin || first.Chain) {
-		line.after = []string{p.idleLimit()}
+		pipe.after = []string{p.idleLimit()}
 	}
-	if err := line.run(ctx, l.Conn, room); err != nil {
+	if err := pipe.run(ctx, sc.Conn, reserve); err != nil {
 		return err
 	}
-	l.setup = nil
-	c.introduce(l.Conn, &p.grant, first.result)
-	for _, w := range works {
-		if !w.describe && !w.Reads && !w.alone() {
-			l.note(w)
+	sc.setup = nil
+	c.introduce(sc.Conn, &p.grant, first.result)
+	for _, cmd := range commands {
+		if !cmd.describe && !cmd.Reads && !cmd.controlsTransaction() {
+			sc.note(cmd)
 		}
 	}
-	if e := line.latest.result.err; e != nil && e.Code == codeNotYet && p.parted[c] && slices.Contains(sequenceRoutines, e.Routine) {
+	if e := pipe.latest.result.err; e != nil && e.Code == codeNotYet && p.lostConn[c] && slices.Contains(sequenceRoutines, e.Routine) {
 		return p.sequenceLost()
 	}
 	return nil
 }
 
-// codeNotYet is the SQLSTATE with which these routines of the server say that the session has not used a sequence.
+// codeNotYet is the SQLSTATE with which currval and lastval say that the session has not used a sequence yet.
+// sequenceRoutines are the server's routines that raise this error.
 const codeNotYet = "55000"
 
 var sequenceRoutines = []string{"currval_oid", "lastval"}
 
 func (p *pooler) sequenceLost() error {
 	p.db.sequenced.Store(p.visit.Job, true)
-	return clash("currval and lastval need the connection that this run has had to give up; " +
+	return refuseForNow("currval and lastval need the connection that this run has had to give up; " +
 		"the host keeps it for this job from here on, but RETURNING is safer")
 }
 
-// check refuses a statement that would mean something else on a shared line.
-func (p *pooler) check(l *line, w *work) error {
-	if w.AsksSequence() && l.writer != l.client && p.parted[l.client] {
+// check refuses a statement that would give a wrong result because clients share server connections.
+func (p *pooler) check(sc *serverConn, cmd *command) error {
+	if cmd.AsksSequence() && sc.writer != sc.client && p.lostConn[sc.client] {
 		return p.sequenceLost()
 	}
-	if w.AsksSequence() && !l.client.open() {
+	if cmd.AsksSequence() && !sc.client.open() {
 		p.db.sequenced.LoadOrStore(p.visit.Job, false)
 	}
-	return inNoMode(w)
+	return checkAnyMode(cmd)
 }
 
-func (l *line) note(w *work) {
-	l.writer, l.unsure = l.client, true
-	l.surveyed = false
-	if l.effects.Len() <= statement.MaxNames {
-		w.trace(&l.effects)
+func (sc *serverConn) note(cmd *command) {
+	sc.writer = sc.client
+	sc.unsure = true
+	sc.inspected = false
+	if sc.effects.Len() <= statement.MaxNames {
+		cmd.trace(&sc.effects)
 	}
-	if l.effects.Len() > statement.MaxNames {
-		l.client.stays, l.client.unrepeatable = true, true
+	if sc.effects.Len() > statement.MaxNames {
+		sc.client.hasSessionState = true
+		sc.client.unrepeatable = true
 	}
 }
 
-// needed reports whether a line's client would miss it, also for what functions and triggers have left there. Unless the line leaves
-// the run, it trusts a recent catalog that knows of no such function.
-func (p *pooler) needed(ctx context.Context, l *line, leaves bool) bool {
+// needed reports whether the client of sc needs this very connection, including for state that functions and triggers
+// have left in the session. leaves is true if the connection would go back to the pool. If leaves is false, and a
+// recent catalog shows that none of the functions leaves state, needed does not ask the server.
+func (p *pooler) needed(ctx context.Context, sc *serverConn, leaves bool) bool {
 	lost, sequenced := p.db.sequenced.Load(p.visit.Job)
-	if l.taken() || (l.acted() && sequenced && (leaves || lost == true)) {
+	if sc.taken() || (sc.acted() && sequenced && (leaves || lost == true)) {
 		return true
 	}
-	if known := p.db.recentCatalog(); !l.unsure || (!leaves && known != nil && !lasting(known.reach(l.effects))) {
+	if known := p.db.recentCatalog(); !sc.unsure || (!leaves && known != nil && !lasting(known.reach(sc.effects))) {
 		return false
 	}
-	l.unsure = false
-	found, err := p.db.survey(ctx, l.Conn)
-	// After an error nobody knows. The client's next statement reports a connection that is lost.
-	l.client.stays = err != nil || len(found.locks)+found.temporary > 0 || len(found.catalog.reach(l.effects).Session) > 0
-	return l.client.stays
+	sc.unsure = false
+	found, err := p.db.inspectSession(ctx, sc.Conn)
+	// After an error the session's state is unknown, so keep the connection. If it is lost, the client's next statement
+	// reports that.
+	sc.client.hasSessionState = err != nil || len(found.locks)+found.temporary > 0 || len(found.catalog.reach(sc.effects).Session) > 0
+	return sc.client.hasSessionState
 }
 
-// spare reports whether a line can stay with a run that waits, in case currval follows. The server cannot move that value to
-// another session. Half of a pool for which nobody waits may be used for this.
-func (p *pooler) spare(l *line) bool {
+// spare reports whether a run that waits may keep a server connection, in case it calls currval later. The server
+// cannot move that value to another session. Up to half of the pool may be kept in this way, and only while nobody
+// waits for a connection.
+func (p *pooler) spare(sc *serverConn) bool {
 	s := p.db.pool.State()
-	if !l.acted() || l.client.closed || s.Waiting > 0 {
+	if !sc.acted() || sc.client.closed || s.Waiting > 0 {
 		return false
 	}
-	if !l.spared {
-		l.spared = true
+	if !sc.spared {
+		sc.spared = true
 		return p.db.spared.Add(1) <= int64(s.Size/2)
 	}
 	return true
 }
 
-// part takes a line from its client.
-func (p *pooler) part(l *line) {
-	if l.acted() && !l.client.closed {
-		if p.parted == nil {
-			p.parted = map[*client]bool{}
+// detach records that the client of sc loses this server connection.
+func (p *pooler) detach(sc *serverConn) {
+	if sc.acted() && !sc.client.closed {
+		if p.lostConn == nil {
+			p.lostConn = map[*client]bool{}
 		}
-		p.parted[l.client] = true
+		p.lostConn[sc.client] = true
 	}
-	if l.spared {
+	if sc.spared {
 		p.db.spared.Add(-1)
 	}
 }
 
-// lineOf prefers the line that a client has used last, because lastval is there.
-func (p *pooler) lineOf(ctx context.Context, c *client) (*line, error) {
-	if i := slices.IndexFunc(p.lines, func(l *line) bool { return l.client == c }); i >= 0 {
-		return p.lines[i], nil
+// connOf returns a server connection for a client. It prefers the connection that the client used last, because that
+// session has the client's value of lastval.
+func (p *pooler) connOf(ctx context.Context, c *client) (*serverConn, error) {
+	if i := slices.IndexFunc(p.conns, func(sc *serverConn) bool { return sc.client == c }); i >= 0 {
+		return p.conns[i], nil
 	}
-	free := func(l *line) bool { return !p.needed(ctx, l, false) }
-	for _, l := range p.lines {
-		if !p.lasts && free(l) && slices.Equal(l.client.initial, c.initial) {
-			p.part(l)
-			*l = line{Conn: l.Conn, client: c, writer: l.writer}
-			return l, nil
+	free := func(sc *serverConn) bool { return !p.needed(ctx, sc, false) }
+	for _, sc := range p.conns {
+		if !p.forWorker && free(sc) && slices.Equal(sc.client.initial, c.initial) {
+			p.detach(sc)
+			*sc = serverConn{Conn: sc.Conn, client: c, writer: sc.writer}
+			return sc, nil
 		}
 	}
 	p.giveBack(free)
-	conn, err := p.borrow(ctx, len(p.lines))
+	conn, err := p.borrow(ctx, len(p.conns))
 	if err != nil {
 		return nil, err
 	}
-	l := &line{Conn: conn, client: c, setup: committed(append(p.grant.keepWord(conn), repeating(c.initial)...)...)}
-	if p.lasts {
-		l.setup = append(l.setup, p.sessionOf(c)...)
+	sc := &serverConn{Conn: conn, client: c, setup: committed(append(p.grant.restoreTimeZone(conn), repeating(c.initial)...)...)}
+	if p.forWorker {
+		sc.setup = append(sc.setup, p.sessionOf(c)...)
 	}
-	p.lines = append(p.lines, l)
-	return l, nil
+	p.conns = append(p.conns, sc)
+	return sc, nil
 }
 
-// committed puts statements into a transaction of their own, so that a failure later in their round trip does not undo them.
+// committed wraps statements in a transaction of their own, so that a later failure in the same round trip does not
+// undo them.
 func committed(statements ...string) []string {
 	if len(statements) == 0 {
 		return nil
@@ -187,28 +201,28 @@ func committed(statements ...string) []string {
 }
 
 func (p *pooler) drop(c *client) {
-	delete(p.parted, c)
-	p.giveBack(func(l *line) bool { return l.client == c && (l.taken() || l.acted()) })
+	delete(p.lostConn, c)
+	p.giveBack(func(sc *serverConn) bool { return sc.client == c && (sc.taken() || sc.acted()) })
 }
 
 func (p *pooler) waits() {
-	ctx, cancel := context.WithTimeout(context.Background(), resetTime)
+	ctx, cancel := context.WithTimeout(context.Background(), resetTimeout)
 	defer cancel()
-	p.giveBack(func(l *line) bool { return !l.taken() && !p.spare(l) && !p.needed(ctx, l, true) })
-	p.keepPlaces(len(p.lines))
-	if slices.ContainsFunc(p.lines, func(l *line) bool { return l.Status != idle }) {
+	p.giveBack(func(sc *serverConn) bool { return !sc.taken() && !p.spare(sc) && !p.needed(ctx, sc, true) })
+	p.keepPlaces(len(p.conns))
+	if slices.ContainsFunc(p.conns, func(sc *serverConn) bool { return sc.Status != idle }) {
 		p.db.warnOfWait(p.visit.Job)
 	}
 }
 
-func (p *pooler) leave() { p.giveBack(func(*line) bool { return true }) }
+func (p *pooler) leave() { p.giveBack(func(*serverConn) bool { return true }) }
 
-func (p *pooler) giveBack(which func(*line) bool) {
-	p.lines = slices.DeleteFunc(p.lines, func(l *line) bool {
-		gone := which(l)
+func (p *pooler) giveBack(which func(*serverConn) bool) {
+	p.conns = slices.DeleteFunc(p.conns, func(sc *serverConn) bool {
+		gone := which(sc)
 		if gone {
-			p.part(l)
-			p.reset(l.Conn)
+			p.detach(sc)
+			p.reset(sc.Conn)
 		}
 		return gone
 	})

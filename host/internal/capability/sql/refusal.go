@@ -10,8 +10,8 @@ import (
 	"github.com/guesthand/guesthand/host/internal/capability/sql/statement"
 )
 
-// refusal says that the host cannot do what a server would. It ends the run: a guest that got an error could catch it, and
-// succeed without its writes.
+// refusal is an error which says that the host cannot do what a real server would do. A refusal ends the run and is not
+// passed to the guest, because the guest could catch the error and then succeed without its writes.
 type refusal struct {
 	text  string
 	retry bool
@@ -19,39 +19,41 @@ type refusal struct {
 
 func (r *refusal) Error() string { return r.text }
 
-// refuse returns a refusal that each attempt would get.
+// refuse returns a permanent refusal, for something that would be refused in every attempt.
 func refuse(format string, args ...any) error { return &refusal{text: fmt.Sprintf(format, args...)} }
 
-// clash returns a refusal that depends on timing.
-func clash(text string) error { return &refusal{text: text, retry: true} }
+// refuseForNow returns a refusal that depends on timing, so the message is retried.
+func refuseForNow(text string) error { return &refusal{text: text, retry: true} }
 
 func (r *refusal) end(text string) abi.End {
 	outcome := abi.Outcome{Kind: abi.Permanent, Code: abi.CodePermanent, Text: text}
 	if r.retry {
-		outcome.Kind, outcome.Code = abi.Retry, abi.CodeRetry
+		outcome.Kind = abi.Retry
+		outcome.Code = abi.CodeRetry
 	}
 	return abi.End{Cause: abi.Returned, Outcome: outcome, Text: text}
 }
 
-// admitted returns the works before the first one that check refuses. If there is none, it returns the refusal.
-func admitted(works []*work, check func(*work) error) ([]*work, error) {
-	for i, w := range works {
-		if w.describe {
+// admitted returns the commands before the first one that check refuses. If check refuses the very first command,
+// admitted returns the refusal.
+func admitted(commands []*command, check func(*command) error) ([]*command, error) {
+	for i, cmd := range commands {
+		if cmd.describe {
 			continue
 		}
-		switch err := check(w); {
+		switch err := check(cmd); {
 		case err != nil && i == 0:
 			return nil, err
 		case err != nil:
-			return works[:i], nil
+			return commands[:i], nil
 		}
 	}
-	return works, nil
+	return commands, nil
 }
 
-// inNoMode refuses what works in no mode.
-func inNoMode(w *work) error {
-	switch w.Kind {
+// checkAnyMode refuses the statements that work neither with nor without transaction = true.
+func checkAnyMode(cmd *command) error {
+	switch cmd.Kind {
 	case statement.Listen:
 		return refuse("LISTEN does not work, because a connection lasts for one message; send a message instead")
 	case statement.TwoPhase:
@@ -60,32 +62,33 @@ func inNoMode(w *work) error {
 	return nil
 }
 
-// check refuses a statement that would mean something else in the run's transaction.
-func (t *transaction) check(c *client, w *work) error {
+// check refuses a statement that would behave differently inside the run's single transaction than on a connection of
+// its own.
+func (t *transaction) check(c *client, cmd *command) error {
 	level := max(t.grant.isolation, statement.ReadCommitted)
-	switch k := w.Kind; {
-	case w.Name == unit:
+	switch k := cmd.Kind; {
+	case cmd.Name == unit:
 		return refuse("the name %s is the host's; use another", unit)
-	case k == statement.SetCharacteristics && (w.Isolation > level || w.ReadOnly),
-		k == statement.Set && w.Verb == "SET" && strings.HasPrefix(w.Name, "default_transaction_"):
+	case k == statement.SetCharacteristics && (cmd.Isolation > level || cmd.ReadOnly),
+		k == statement.Set && cmd.Verb == "SET" && strings.HasPrefix(cmd.Name, "default_transaction_"):
 		return refuse("the defaults for transactions cannot change, because the run has only one; " +
 			"set sql.isolation in config.toml, or name the modes in BEGIN")
-	case w.Locks && t.visit.Durable:
+	case cmd.Locks && t.visit.Durable:
 		return errLockInStep
-	case w.AsksSequence() && t.writer != nil && t.writer != c && c.hasActed:
-		return clash("currval and lastval may have the value of another connection, because with transaction = true all share one " +
+	case cmd.AsksSequence() && t.writer != nil && t.writer != c && c.hasActed:
+		return refuseForNow("currval and lastval may have the value of another connection, because with transaction = true all share one " +
 			"session; use RETURNING, or put both statements into a transaction")
-	case t.overtaken(c, w):
-		return clash("another connection of this run has written since this transaction has read, and with transaction = true " +
+	case t.overtaken(c, cmd):
+		return refuseForNow("another connection of this run has written since this transaction has read, and with transaction = true " +
 			"they are not isolated from each other; use one connection, or do one after the other")
 	}
-	for _, config := range w.Configs {
-		if _, _, _, known := w.config(config); !known {
+	for _, config := range cmd.Configs {
+		if _, _, _, known := cmd.config(config); !known {
 			return refuse("the host must repeat a set_config that outlasts its transaction, so it needs " +
 				"constants or parameters, and no FROM, WHERE or CASE; pass true as the third one, or use SET")
 		}
 	}
-	return inNoMode(w)
+	return checkAnyMode(cmd)
 }
 
 var errLockInStep = refuse("a session's advisory lock would end with the step of a durable run; use pg_advisory_xact_lock")
@@ -98,16 +101,19 @@ const (
 	codeNewEnumValue = "55P04"
 )
 
-// blame returns an error if a statement has failed only because the guest's transactions are not the server's.
-func (t *transaction) blame(c *client, w *work) error {
-	e := w.result.err
-	if e == nil || w.refusal != nil {
+// blame returns an error that ends the run if a statement has failed only because the guest's transactions are
+// savepoints, and not real transactions.
+func (t *transaction) blame(c *client, cmd *command) error {
+	e := cmd.result.err
+	if e == nil || cmd.refusal != nil {
 		return nil
 	}
-	alone := !c.open() && w.Kind != statement.DiscardAll // pools close a connection that they cannot discard
+	// DISCARD ALL may fail without ending the run: the guest's pool then just closes the connection.
+	alone := !c.open() && cmd.Kind != statement.DiscardAll
 	switch {
-	case e.Code == codeSerialization, // the guest would try again with the same snapshot
-		t.carries && (e.Code == codeDeadlock || e.Code == codeNoLockMemory): // or with the same locks
+	case e.Code == codeSerialization, // a retry by the guest would get the same snapshot, and fail again
+		t.carries && (e.Code == codeDeadlock || e.Code == codeNoLockMemory):
+		// A retry by the guest would still hold the locks of its earlier transactions.
 		return pgconn.ErrorResponseToPgError(e)
 	case alone && (e.Code == codeActive || e.Code == codeCannotCommit), t.carries && e.Code == codeNewEnumValue:
 		return refuse("%s, because with transaction = true only the host commits; use sql = %q for this", e.Message, t.db.name)

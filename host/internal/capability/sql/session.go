@@ -21,35 +21,35 @@ import (
 const (
 	// maxClients is how many connections a guest may have at once.
 	maxClients = 100
-	// maxStarted is the highest number of a connection that is made, with settings, while the module starts.
+	// maxStarted is the highest number that a connection with handshake settings may have while the module starts.
 	maxStarted = 1000
-	// shortAnswer is room for an answer with one short row, in bytes.
+	// shortAnswer is the initial capacity of a response, in bytes. It is enough for one short row.
 	shortAnswer = 192
 )
 
 var errStarting = failure(codeNoConnection,
 	`a module may connect while it starts, but statements need a message; move this one into the handler, or set instances = "worker"`)
 
-// session is the capability's part in a run.
+// session is the state of the sql capability for one run. It implements capability.Session.
 type session struct {
 	kind    *capability.Kind
 	run     capability.Run
 	granted bool
 	grant   grant
 	clients map[uint64]*client
-	worker  *worker // nil unless the session is a part of one
+	worker  *worker // nil unless the session belongs to a worker instance
 
-	portals    []*portal // at the server
-	named      int       // portals so far
-	noted      int       // bytes of results for the tape
-	unrecorded bool      // the record is given up
+	portals     []*portal // the named portals that exist at the server
+	portalCount int       // how many named portals were created so far
+	noted       int       // how many bytes of results were encoded for the tape
+	unrecorded  bool      // true once the run's record was abandoned as too large
 	account
 
-	client *client
-	work   *work // that the tape is asked about
+	client  *client
+	command *command // the command for which the current call is made
 
-	fault     error  // ends the run
-	faultedAt string // the shape of the statement
+	fault     error  // the database error that ends the run, or nil
+	faultedAt string // the shape of the statement that caused fault
 }
 
 var (
@@ -66,16 +66,17 @@ func begin(k *capability.Kind, r capability.Run, g any) capability.Session {
 	return s
 }
 
-// seat returns nil in a run that has none: a replay.
+// seat returns the run's access to its database. It returns nil in a replay, which uses no database.
 func (s *session) seat() *seat {
 	own, _ := s.run.Seat().(*seat)
 	return own
 }
 
-// taped reports whether a tape keeps or has the results.
+// taped reports whether a tape records the run's results, or replays them.
 func (s *session) taped() bool { return s.run.Taped() && !s.unrecorded }
 
-// notes reports whether the values and results of the run's statements are needed.
+// notes reports whether the values and results of the run's statements must be encoded as JSON, for a tape or an
+// observer.
 func (s *session) notes() bool { return s.taped() || s.seat() != nil && s.seat().visit.Watched }
 
 // Admit implements capability.Session.
@@ -83,7 +84,7 @@ func (s *session) Admit(x *capability.Exchange) error {
 	switch host, _, _ := strings.Cut(x.Target, "/"); {
 	case !s.granted:
 		return fmt.Errorf(`%w: the handler has no database; in config.toml, add sql = "NAME" to its [handlers.JOB]`, capability.ErrNotGranted)
-	case x.Op.Taped() && s.work == nil:
+	case x.Op.Taped() && s.command == nil:
 		return fmt.Errorf("%w: a guest sends its statements with %s", capability.ErrMalformed, sendOp.Name)
 	case x.Op == sendOp && host != "" && s.grant.database != "" && !strings.EqualFold(host, s.grant.database):
 		return fmt.Errorf("%[1]w: the handler may only connect to its database, and not to %.100[3]q; use the host %[2]s, as in postgres://%[2]s",
@@ -100,8 +101,8 @@ func (s *session) Do(ctx context.Context, x *capability.Exchange) (capability.An
 	if x.Op == sendOp || x.Op == turnOp {
 		return s.relay(x)
 	}
-	w := s.work
-	if w.result == nil {
+	cmd := s.command
+	if cmd.result == nil {
 		if s.seat() == nil {
 			s.run.End(abi.End{Cause: abi.Load, Text: "sql: this run has no connection to database " + s.grant.database})
 		}
@@ -109,13 +110,14 @@ func (s *session) Do(ctx context.Context, x *capability.Exchange) (capability.An
 			s.run.End(abi.End{Cause: abi.Limit, Text: "sql: " + errCopyBlocks.Error()})
 		}
 		var err error
-		if works := s.client.ahead(w); s.worker != nil {
-			err = s.worker.execute(ctx, s, s.client, works)
+		if commands := s.client.ahead(cmd); s.worker != nil {
+			err = s.worker.execute(ctx, s, s.client, commands)
 		} else {
-			err = s.execute(ctx, s.client, works)
+			err = s.execute(ctx, s.client, commands)
 		}
 		if err != nil {
-			s.fault, s.faultedAt = err, x.Target
+			s.fault = err
+			s.faultedAt = x.Target
 			return capability.Answer{}, fmt.Errorf("%w: %w", capability.ErrUnavailable, err)
 		}
 	}
@@ -123,26 +125,27 @@ func (s *session) Do(ctx context.Context, x *capability.Exchange) (capability.An
 	if s.client.flow != nil || (s.noted > capability.MaxRecord && s.mayStream()) {
 		s.giveUpRecord()
 	}
-	if w.result == nil { // it streams
+	if cmd.result == nil { // The result is being streamed, and is not complete yet.
 		return a, nil
 	}
-	if w.result.err != nil {
-		a.Status, a.Code = http.StatusBadRequest, w.result.err.Code
+	if cmd.result.err != nil {
+		a.Status = http.StatusBadRequest
+		a.Code = cmd.result.err.Code
 	}
-	if s.notes() && (!s.unrecorded || len(w.result.rows) == 0) {
-		a.Body = w.result.note(w)
+	if s.notes() && (!s.unrecorded || len(cmd.result.rows) == 0) {
+		a.Body = cmd.result.note(cmd)
 		s.noted += len(a.Body)
 	}
 	return a, nil
 }
 
-// numberOf returns the number of the connection that a target names.
+// numberOf returns the connection number in a call's target, which has the form HOST/NUMBER.
 func numberOf(target string) (uint64, error) {
 	_, digits, _ := strings.Cut(target, "/")
 	return strconv.ParseUint(digits, 10, 64)
 }
 
-// relay gives bytes of the guest to their client.
+// relay passes bytes from the guest to the client of their connection, and returns the client's response.
 func (s *session) relay(x *capability.Exchange) (a capability.Answer, err error) {
 	n, err := numberOf(x.Target)
 	if err != nil {
@@ -183,7 +186,8 @@ func (s *session) relay(x *capability.Exchange) (a capability.Answer, err error)
 	return a, nil
 }
 
-// clientOf returns a guest's connection. One that the host does not know has only had its handshake.
+// clientOf returns the client for the guest's connection number n, and creates it if necessary. An unknown connection
+// may have made its handshake while the module started, and then gets the settings of that handshake.
 func (s *session) clientOf(n uint64) *client {
 	if kept := s.run.Kept(s.kind); kept != nil {
 		if *kept == nil {
@@ -205,10 +209,11 @@ func (s *session) clientOf(n uint64) *client {
 	return s.clients[n]
 }
 
-// drop ends the session of a connection.
+// drop ends a client's session, and rolls back its open transaction.
 func (s *session) drop(c *client) {
 	c.dropStreams()
-	if s.seat() != nil && s.seat().transaction == nil { // they end with its transaction
+	if s.seat() != nil && s.seat().transaction == nil {
+		// The client's portals end with its server transaction, so they need no Close.
 		s.portals = slices.DeleteFunc(s.portals, func(p *portal) bool { return p.client == c })
 	}
 	if c.open() && c.wrote && c.status != failed {
@@ -219,7 +224,7 @@ func (s *session) drop(c *client) {
 	}
 }
 
-// limitText names the key answer.
+// limitText describes the limit sql.answer for an error message.
 func (s *session) limitText() string {
 	text := "the limit is " + bytesize.Text(uint64(s.grant.answer)) + " (sql.answer)"
 	if s.run.Durable() {
@@ -228,57 +233,63 @@ func (s *session) limitText() string {
 	return text
 }
 
-// ask returns the result of a work, from the server or from a tape. If there is none, it ends the run: a guest that got an error
-// could catch it, and succeed without its writes. It returns nil while the work's flow is paused.
-func (s *session) ask(c *client, w *work) *result {
+// ask returns the result of a command, from the server or from a tape. It returns nil while the command's streamed
+// result is paused. If no result can be had, ask ends the run, because a guest that got an error could catch it, and
+// succeed without its writes.
+func (s *session) ask(c *client, cmd *command) *result {
 	if s.run.Starting() {
-		w.result = c.whileStarting(w)
-		return w.result
+		cmd.result = c.whileStarting(cmd)
+		return cmd.result
 	}
-	if c.flow != nil && w.result == nil && c.flow.partial == nil {
-		s.resume(c, w)
+	if c.flow != nil && cmd.result == nil && c.flow.partial == nil {
+		s.resume(c, cmd)
 	}
-	if !w.reported && (c.flow == nil || w.result != nil) {
-		s.report(c, w)
+	if !cmd.reported && (c.flow == nil || cmd.result != nil) {
+		s.report(c, cmd)
 	}
-	if w.result == nil {
+	if cmd.result == nil {
 		return nil
 	}
-	s.checkDemotion(c, w)
-	w.asked = true
-	w.copy.data.clear()
-	w.copy.tail = nil
-	c.note(w)
-	return w.result
+	s.checkDemotion(c, cmd)
+	cmd.asked = true
+	cmd.copy.data.clear()
+	cmd.copy.tail = nil
+	c.note(cmd)
+	return cmd.result
 }
 
-// report makes the call for a work, which the tape or Do answers.
-func (s *session) report(c *client, w *work) {
-	op, call := executeOp, capability.Call{}
-	if w.describe {
+// report makes the capability call for a command, so that tapes and traces see the statement. The tape answers the call
+// in a replay, and the method Do otherwise.
+func (s *session) report(c *client, cmd *command) {
+	op := executeOp
+	call := capability.Call{}
+	if cmd.describe {
 		op = describeOp
 	}
-	if call.Name = op.Name; s.notes() && !w.describe {
-		call.Target, call.Body = w.note()
+	call.Name = op.Name
+	if s.notes() && !cmd.describe {
+		call.Target, call.Body = cmd.note()
 	} else {
-		call.Target = w.Shape(nil)
+		call.Target = cmd.Shape(nil)
 	}
-	if w.Kind == statement.Empty {
-		call.Target = "COMMIT" // see client.sync
+	if cmd.Kind == statement.Empty {
+		call.Target = "COMMIT" // the empty statement stands for the implicit commit; see client.sync
 	}
-	s.client, s.work = c, w
+	s.client = c
+	s.command = cmd
 	x := s.run.Do(s.kind, op, call)
-	s.work = nil
+	s.command = nil
 	if s.fault != nil {
 		s.fail()
 	}
-	w.reported = true
-	if c.flow == nil && (w.result == nil || s.taped()) { // a taped run gets the very bytes that its replay will
-		w.result = noted(w, x)
+	cmd.reported = true
+	if c.flow == nil && (cmd.result == nil || s.taped()) {
+		// Decode the result from its JSON form, so that a recorded run gets exactly the bytes that its replay will get.
+		cmd.result = noted(cmd, x)
 	}
 }
 
-// fail ends the run for its fault.
+// fail ends the run because of the error in s.fault.
 func (s *session) fail() { s.run.End(s.faultEnd()) }
 
 func (s *session) faultEnd() abi.End {
@@ -294,7 +305,8 @@ func (s *session) faultEnd() abi.End {
 		return abi.End{Cause: abi.Limit, Text: text + "; " + s.limitText() + ": " + remedy}
 	}
 	seat := s.seat()
-	if s.worker != nil && s.worker.messageSeat() != nil { // it knows how often the message was excused
+	if s.worker != nil && s.worker.messageSeat() != nil {
+		// Use the message's seat, which knows how often the message was interrupted before.
 		seat = s.worker.messageSeat()
 	}
 	return seat.endFor(s.fault, text)
@@ -324,7 +336,9 @@ func (s *session) CommitStep(ctx context.Context, name string) {
 			Text: "sql: a durable handler must commit or roll back its transaction before it makes another call or sleeps"}})
 	}
 	if seat := s.seat(); seat != nil {
-		if s.fault, s.faultedAt = seat.transaction.commitStep(ctx, name), "COMMIT"; s.fault != nil {
+		s.fault = seat.transaction.commitStep(ctx, name)
+		s.faultedAt = "COMMIT"
+		if s.fault != nil {
 			s.run.Resume()
 			s.fail()
 		}
@@ -336,13 +350,13 @@ func (s *session) Ends(end *abi.End) (reusable bool) {
 	s.endTurns(end)
 	reusable = s.endStreams(end)
 	for _, c := range s.clients {
-		if c.stays && reusable && end.Cause == abi.Returned && s.seat() != nil && s.run.Kept(s.kind) != nil {
-			c.stays = !s.seat().leavesNothing(c)
+		if c.hasSessionState && reusable && end.Cause == abi.Returned && s.seat() != nil && s.run.Kept(s.kind) != nil {
+			c.hasSessionState = !s.seat().leavesNothing(c)
 		}
 		if end.Cause == abi.Returned && end.Outcome.Kind == abi.Success {
 			s.drop(c)
 		}
-		reusable = reusable && !c.open() && !c.stays && !c.skipping && len(c.in)+len(c.plan) == 0
+		reusable = reusable && !c.open() && !c.hasSessionState && !c.skipping && len(c.in)+len(c.plan) == 0
 	}
 	s.explainTimeout(end)
 	return reusable
@@ -354,9 +368,9 @@ func (s *session) Spoiled() string {
 		switch {
 		case c.open():
 			return "a transaction stays open"
-		case c.stays && c.stayer != nil:
-			return "a statement may have left something in its session: " + drivers.Abridge(c.stayer.Shape(nil), maxShown)
-		case c.stays:
+		case c.hasSessionState && c.stateStatement != nil:
+			return "a statement may have left something in its session: " + drivers.Abridge(c.stateStatement.Shape(nil), maxShown)
+		case c.hasSessionState:
 			return "a function has left a lock, a table or a setting in its session"
 		}
 	}
@@ -371,7 +385,7 @@ func (s *session) explainTimeout(end *abi.End) {
 	if s.fault != nil {
 		end.Text += " while the database worked on: " + drivers.Abridge(s.faultedAt, maxShown)
 	}
-	if cause := seat.excuse(); cause != nil {
+	if cause := seat.timeoutCause(); cause != nil {
 		*end = seat.endFor(cause, end.Text+"; "+cause.Error())
 	}
 }

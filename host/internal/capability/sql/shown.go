@@ -7,7 +7,8 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 )
 
-// shown is the Op.Shown of statements. The first line has the server's tag or error, and each further one a row.
+// shown formats a recorded result for people; see capability.Op.Shown. The first line has the server's tag or error,
+// and each further line has a row.
 func shown(body []byte) []byte {
 	var n notedResult
 	if json.Unmarshal(body, &n) != nil {

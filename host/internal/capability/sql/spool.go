@@ -15,29 +15,29 @@ const (
 	maxSpooled = 4 << 30
 )
 
-// errSpool means that a stream could neither go on nor wait.
+// errSpool means that a stream had to be buffered in a temporary file, and that this failed.
 var errSpool = errors.New("a stream has to wait in a temporary file while the handler uses another connection")
 
-// spool is a queue of the parts of a stream. The first ones are in memory, and the others in a temporary file.
+// spool is a queue of the parts of a stream. The oldest parts are in memory, and later parts are in a temporary file.
 type spool struct {
 	parts [][]byte
-	held  int // bytes of parts
+	held  int // the total size of the parts in memory
 
 	file          *os.File
-	named         bool  // the system could not remove the file while it is open
-	sizes         []int // of the parts in the file
+	named         bool  // true if the file must still be removed, because the system could not remove it while open
+	sizes         []int // the size of each part in the file
 	read, written int64
 }
 
 func (q *spool) empty() bool { return len(q.parts)+len(q.sizes) == 0 }
 
-// keep adds a part to those in memory. There must be no file.
+// keep appends a part to the queue in memory. The spool must not have a file yet, or the order would be lost.
 func (q *spool) keep(part []byte) {
 	q.parts = append(q.parts, part)
 	q.held += len(part)
 }
 
-// store adds a part to the file. used is how many bytes the run has in files.
+// store appends a part to the temporary file. used is how many bytes the run already has in such files.
 func (q *spool) store(part []byte, used int64) (err error) {
 	if used+int64(len(part)) > maxSpooled {
 		return fmt.Errorf("%w, and the limit is %s; use a cursor, or several COPY statements", errSpool, bytesize.Text(maxSpooled))
@@ -58,7 +58,7 @@ func (q *spool) store(part []byte, used int64) (err error) {
 	return nil
 }
 
-// pop removes the first part. There must be one.
+// pop removes and returns the oldest part. The spool must not be empty.
 func (q *spool) pop() ([]byte, error) {
 	if len(q.parts) > 0 {
 		part := q.parts[0]
@@ -81,10 +81,10 @@ func (q *spool) pop() ([]byte, error) {
 
 func (q *spool) clear() {
 	if q.file != nil {
-		_ = q.file.Close() // nobody wants its content
+		_ = q.file.Close() // an error does not matter, because the content is no longer needed
 	}
 	if q.named {
-		_ = os.Remove(q.file.Name()) // else the system cleans its temporary folder
+		_ = os.Remove(q.file.Name()) // if this fails, the file is left to the system's cleaning of temporary files
 	}
 	*q = spool{}
 }

@@ -1,19 +1,23 @@
 // Package sql is the capability to use PostgreSQL. To a guest's driver the host looks like a server, and to the server like a
-// pooler.
+// connection pooler.
 //
-//	guest's bytes ─▶ client ─▶ work ─▶ session ─▶ tape ─▶ seat ─▶ pooler or transaction ─▶ pool ─▶ server
-//	                 client.go         session.go         seat.go  pooler.go, transaction.go
-//	                 batch.go          noted.go                    pipeline.go, inbox.go
+//	guest's bytes ─▶ client ─▶ command ─▶ session ─▶ tape ─▶ seat ─▶ pooler or transaction ─▶ pool ─▶ server
+//	                 client.go            session.go         seat.go  pooler.go, transaction.go
+//	                 batch.go             noted.go                    pipeline.go, inbox.go
 //
-// Large answers and COPY go through stream.go and copy.go, which pause the way to the server with flow.go.
+// Large results and the data of a COPY are streamed (stream.go, copy.go). For that, flow.go lets a round trip to the server
+// pause.
 //
-// A client keeps the names of statements and portals, so the server sees only unnamed ones, each with its text. What a client
-// knows follows from the guest's bytes and the results alone. So it is the same in a run that gets the results from a tape.
+// A client is the host's side of one connection of the guest. It keeps the names of prepared statements and portals, so the
+// server sees only unnamed statements, each with its text. A client's state follows from the guest's bytes and the results
+// alone. So the state is the same in a replay, which gets its results from a tape.
 //
-// In the run's transaction, unit.go stands in for the guest's COMMIT, with leftovers.go, locks.go and catalog.go. turn.go keeps
-// the guest's connections apart, and refusal.go ends a run that would mean something else than on a server of its own.
+// With transaction = true, a whole run has one server transaction, and each transaction of the guest, called a unit, is a
+// savepoint. unit.go emulates the guest's COMMIT, with the help of leftovers.go, locks.go and catalog.go. turn.go keeps the
+// guest's connections apart, and refusal.go ends a run that would behave differently than on real connections.
 //
-// For instances = "worker", worker.go keeps background work out of a message's transaction, and lasting.go frees its connections.
+// For instances = "worker", worker.go keeps background work out of a message's transaction, and lasting.go returns the
+// instance's idle connections to the pool.
 package sql
 
 import (
@@ -57,7 +61,8 @@ var Kind = &capability.Kind{
 }
 
 var (
-	// sendOp is the one that guests call. It makes a call of the others for each statement, whose shape is the target.
+	// sendOp is the operation that guests call to send protocol bytes. For each statement in these bytes, the session
+	// makes a nested call of executeOp or describeOp, with the statement's shape as the target.
 	sendOp = &capability.Op{Name: "sql_send", Effect: capability.Relays}
 
 	executeOp = &capability.Op{Name: "sql", Effect: capability.Writes, OnlyReads: onlyReads, Tentative: true,
@@ -71,10 +76,11 @@ func onlyReads(c *capability.Call) bool {
 	return st.Reads || c.Target == "BEGIN" || st.Kind == statement.Commit || st.Kind == statement.Rollback
 }
 
-// unrecorded gives a replay an empty answer, in whose place the session makes one up.
+// unrecorded is called for a statement that a replay does not find in its record. Returning nil gives the call an empty
+// answer, which the session replaces with a placeholderResult.
 func unrecorded() error { return nil }
 
-// maxShown is how much of a statement spans and errors show, in bytes.
+// maxShown is how many bytes of a statement appear in trace spans and error messages.
 const maxShown = 2 << 10
 
 func span(c *capability.Call) []slog.Attr {
@@ -83,16 +89,16 @@ func span(c *capability.Call) []slog.Attr {
 		slog.String("db.query.text", drivers.Abridge(c.Target, maxShown))}
 }
 
-// grant is what a handler's key says.
+// grant is the parsed setting `sql` of a handler.
 type grant struct {
-	database    string // "": any, for a module that is only started
+	database    string // the database's name; "" allows any name, for a module that is started but gets no message
 	transaction bool
 	isolation   statement.Level
-	answer      int // bytes
+	answer      int // the limit sql.answer, in bytes
 	greeting    []pgproto3.ParameterStatus
 }
 
-// maxAnswer caps the key answer. No message of the protocol is larger.
+// maxAnswer caps the setting sql.answer. No message of PostgreSQL's protocol is larger.
 const maxAnswer = 1 << 30
 
 func grantOf(s drivers.Settings) grant {
@@ -119,7 +125,8 @@ func checkSchema(name string) error {
 	return nil
 }
 
-// minKeep is longer than most brokers take to deliver a message again.
+// minKeep is the shortest time for which inbox rows may be kept. It is longer than most brokers take to redeliver a
+// message.
 const minKeep = time.Minute
 
 func checkDatabase(s drivers.Settings) (key string, err error) {

@@ -9,64 +9,65 @@ import (
 	"github.com/guesthand/guesthand/host/internal/capability/sql/statement"
 )
 
-// The states of a transaction, as ReadyForQuery has them.
+// The states of a transaction, as the message ReadyForQuery reports them.
 const (
 	idle   = 'I'
 	active = 'T'
 	failed = 'E'
 )
 
-// state is the session that a guest believes its connection to have. A unit is one of its transactions: from BEGIN to its
-// end, or else the statements up to a Sync.
+// state is the server session that a guest believes its connection to have. This package calls a transaction of the
+// guest a unit, to tell it from the server's real transaction. A unit lasts from BEGIN to COMMIT or ROLLBACK. Without
+// BEGIN, it consists of the statements up to a Sync.
 type state struct {
 	status   byte
-	unsynced bool // statements have run, and no Sync has followed
+	unsynced bool // true if statements have run, and no Sync has followed yet
 	history
 
-	// These are about the current unit.
+	// The following fields describe the guest's current transaction.
 	isolation  statement.Level
 	readOnly   bool
-	acted      bool // it has done more than to read
-	changed    bool // and not only perhaps, in a function
-	wrote      bool // rows
-	ran        bool // a statement
-	declared   bool // a cursor
-	passed     bool // another client has waited for its end in vain
-	ofMessage  bool // a worker's current message has a statement in it
-	sawWrites  int  // transaction.writes after its latest statement
-	savepoints []mark
-	before     int // the number of settings when it began
+	acted      bool // true if a statement may have written or locked something, even if only in a function
+	changed    bool // true if a statement has failed, or has written or locked something directly
+	wrote      bool // true if an INSERT, UPDATE, DELETE, MERGE, TRUNCATE or COPY FROM has succeeded
+	ran        bool // true if any statement has run
+	declared   bool // true if a cursor was declared or fetched from
+	waitedFor  bool // true if another client has waited in vain for this transaction to end
+	ofMessage  bool // true if a worker instance's current message has run a statement in the transaction
+	sawWrites  int  // the value of transaction.writes after the latest statement
+	savepoints []savepoint
+	before     int // the length of settings when the transaction began
 
-	settings  []setting // for the session, in the order in which they were made
-	kept      int       // bytes of these and the savepoints
-	suspended int       // bytes of the rows of portals that the guest has not read to their end
+	settings   []setting // the session's settings, in the order in which they were made
+	stateBytes int       // the size of settings and savepoints, in bytes
+	suspended  int       // the size of the rows in portals that the guest has not read to the end, in bytes
 }
 
-// history is the part of a state that outlasts its units.
+// history is the part of a client's state that outlasts its transactions.
 type history struct {
-	initial  []setting // of the handshake
-	units    int       // that have ended
-	stays    bool      // a statement may have left something on the server's connection
-	summoned bool      // one has called a function for its own sake, perhaps for a lock
-	hasActed bool      // one has done more than to read
+	initial         []setting // the settings from the handshake
+	units           int       // how many transactions of the guest have ended
+	hasSessionState bool      // true if a statement may have left state in the server's session
+	calledForEffect bool      // true if a statement has called a function for its side effect, such as a lock
+	hasActed        bool      // true if any transaction so far may have written or locked something
 
-	stayer       *statement.Statement // the latest one that has set stays
-	unrepeatable bool                 // one has left something that neither settings nor a survey show
-	sessionLocks int                  // advisory locks that were asked for and not released
+	stateStatement *statement.Statement // the latest statement that has set hasSessionState
+	unrepeatable   bool                 // true if the session has state that the host can neither recreate nor inspect
+	sessionLocks   int                  // how many session-level advisory locks were requested and not released
 }
 
-// setting is a statement that repeats a change of a setting.
+// setting is a change of a session setting. text is a statement that makes the same change again.
 type setting struct {
 	name, text string
-	value      string // only if it is initial
-	late       bool   // it is initial, but has followed the handshake
+	value      string // set only for the settings in history.initial
+	late       bool   // true for an initial setting that a statement made during the module's start, after the handshake
 }
 
 func setConfig(name, value string, local bool) string {
 	return "SELECT pg_catalog.set_config(" + pool.Quote(name) + ", " + pool.Quote(value) + ", " + strconv.FormatBool(local) + ")"
 }
 
-// repeating returns the statements that make settings again.
+// repeating returns the statements that apply these settings again.
 func repeating(settings []setting) (texts []string) {
 	for _, s := range settings {
 		texts = append(texts, s.text)
@@ -74,98 +75,113 @@ func repeating(settings []setting) (texts []string) {
 	return texts
 }
 
-// mark is a savepoint, and the number of settings before it.
-type mark struct {
+// savepoint is a savepoint of the guest. settings is the length of state.settings when the savepoint was made.
+type savepoint struct {
 	name     string
 	settings int
 }
 
-// open reports whether a unit has begun.
+// open reports whether the guest has an open transaction, explicit or implicit.
 func (s *state) open() bool { return s.status != idle || s.unsynced }
 
-// note follows a result.
-func (s *state) note(w *work) {
-	r := w.result
+// note updates the state with the result of a command.
+func (s *state) note(cmd *command) {
+	r := cmd.result
 	switch {
-	case r.err != nil && (s.status == idle || w.Kind == statement.Commit && !w.describe):
+	case r.err != nil && (s.status == idle || cmd.Kind == statement.Commit && !cmd.describe):
 		s.endUnit(false)
 		return
 	case r.err != nil:
-		s.status, s.acted, s.changed = failed, true, true
+		s.status = failed
+		s.acted = true
+		s.changed = true
 		return
-	case w.describe:
-		w.known = r.params
-	case w.Kind == statement.Commit, w.Kind == statement.Rollback:
-		isolation, readOnly, chain := s.isolation, s.readOnly, w.Chain && s.status != idle
-		if s.endUnit(w.Kind == statement.Commit && s.status != failed); chain {
-			s.status, s.isolation, s.readOnly = active, isolation, readOnly
+	case cmd.describe:
+		cmd.known = r.params
+	case cmd.Kind == statement.Commit, cmd.Kind == statement.Rollback:
+		isolation := s.isolation
+		readOnly := s.readOnly
+		chain := cmd.Chain && s.status != idle
+		if s.endUnit(cmd.Kind == statement.Commit && s.status != failed); chain {
+			s.status = active
+			s.isolation = isolation
+			s.readOnly = readOnly
 		}
 		return
 	default:
-		s.noteStatement(w)
+		s.noteStatement(cmd)
 		s.unsynced = true
 	}
-	if w.last && s.status == idle {
+	if cmd.last && s.status == idle {
 		s.endUnit(true)
 	}
 }
 
-func (s *state) noteStatement(w *work) {
-	switch w.Kind {
+func (s *state) noteStatement(cmd *command) {
+	switch cmd.Kind {
 	case statement.Empty:
 		return
 	case statement.Begin, statement.SetTransaction:
-		if w.Kind == statement.Begin {
+		if cmd.Kind == statement.Begin {
 			s.status = active
 		}
-		s.isolation, s.readOnly = max(s.isolation, w.Isolation), s.readOnly || w.ReadOnly
+		s.isolation = max(s.isolation, cmd.Isolation)
+		s.readOnly = s.readOnly || cmd.ReadOnly
 		return
 	case statement.Savepoint:
-		s.savepoints, s.kept = append(s.savepoints, mark{strings.Clone(w.Name), len(s.settings)}), s.kept+entrySize+len(w.Name)
+		s.savepoints = append(s.savepoints, savepoint{strings.Clone(cmd.Name), len(s.settings)})
+		s.stateBytes = s.stateBytes + entrySize + len(cmd.Name)
 	case statement.Release, statement.RollbackTo:
-		s.leaveSavepoint(w)
+		s.leaveSavepoint(cmd)
 	case statement.Set:
-		if !strings.HasPrefix(w.Name, "transaction_") && w.Name != "seed" { // these must not be repeated
-			s.set(w.Name, w.Text)
+		if !strings.HasPrefix(cmd.Name, "transaction_") && cmd.Name != "seed" {
+			// The settings transaction_* and seed act only once, and must not be applied again.
+			s.set(cmd.Name, cmd.Text)
 		}
-		for _, one := range s.defaults(w) {
+		for _, one := range s.defaults(cmd) {
 			s.set(one.name, one.text)
 		}
 	}
-	for _, c := range w.Configs {
-		name, value, local, known := w.config(c)
+	for _, c := range cmd.Configs {
+		name, value, local, known := cmd.config(c)
 		s.unrepeatable = s.unrepeatable || !known
-		if s.stays = s.stays || !local; known && !local {
+		s.hasSessionState = s.hasSessionState || !local
+		if known && !local {
 			s.set(strings.ToLower(name), "SELECT pg_catalog.set_config("+pool.Quote(name)+", "+value+", false)")
 		}
 	}
-	verb, _, _ := strings.Cut(w.result.tag, " ")
-	s.wrote = s.wrote || slices.Contains([]string{"INSERT", "UPDATE", "DELETE", "MERGE", "TRUNCATE"}, verb) || w.Kind == statement.CopyIn
-	s.acted, s.stays = s.acted || !w.Reads, s.stays || w.Stays
-	if w.Stays {
-		s.stayer = w.Statement
+	verb, _, _ := strings.Cut(cmd.result.tag, " ")
+	s.wrote = s.wrote || slices.Contains([]string{"INSERT", "UPDATE", "DELETE", "MERGE", "TRUNCATE"}, verb) || cmd.Kind == statement.CopyIn
+	s.acted = s.acted || !cmd.Reads
+	s.hasSessionState = s.hasSessionState || cmd.Stays
+	if cmd.Stays {
+		s.stateStatement = cmd.Statement
 	}
-	s.noteLasting(w)
+	s.noteLasting(cmd)
 	s.ran = true
-	s.changed = s.changed || !w.Selects
-	s.declared = s.declared || w.Verb == "DECLARE" || w.Verb == "FETCH"
-	s.summoned = s.summoned || (w.Stays && len(w.Calls) > 0)
+	s.changed = s.changed || !cmd.Selects
+	s.declared = s.declared || cmd.Verb == "DECLARE" || cmd.Verb == "FETCH"
+	s.calledForEffect = s.calledForEffect || (cmd.Stays && len(cmd.Calls) > 0)
 	s.hasActed = s.hasActed || s.acted
 }
 
 func (s *state) set(name, text string) {
-	s.settings, s.kept = append(s.settings, setting{name: strings.Clone(name), text: strings.Clone(text)}), s.kept+entrySize+len(text)
+	s.settings = append(s.settings, setting{name: strings.Clone(name), text: strings.Clone(text)})
+	s.stateBytes = s.stateBytes + entrySize + len(text)
 }
 
-func (s *state) leaveSavepoint(w *work) {
+func (s *state) leaveSavepoint(cmd *command) {
 	for i, m := range slices.Backward(s.savepoints) {
-		if m.name != w.Name {
+		if m.name != cmd.Name {
 			continue
 		}
-		if w.Kind == statement.Release {
-			s.savepoints, s.kept = s.savepoints[:i], s.kept-entrySize-len(m.name)
+		if cmd.Kind == statement.Release {
+			s.savepoints = s.savepoints[:i]
+			s.stateBytes = s.stateBytes - entrySize - len(m.name)
 		} else {
-			s.savepoints, s.settings, s.status = s.savepoints[:i+1], s.settings[:m.settings], active
+			s.savepoints = s.savepoints[:i+1]
+			s.settings = s.settings[:m.settings]
+			s.status = active
 		}
 		return
 	}
@@ -179,7 +195,7 @@ func (s *state) endUnit(committed bool) {
 	s.units++
 	*s = state{status: idle, history: s.history, suspended: s.suspended}
 	seen := map[string]bool{}
-	for _, one := range slices.Backward(all) { // the latest for each name counts
+	for _, one := range slices.Backward(all) { // Keep only the latest change of each setting.
 		if !seen[one.name] {
 			seen[one.name] = true
 			s.set(one.name, one.text)
@@ -189,17 +205,18 @@ func (s *state) endUnit(committed bool) {
 	s.before = len(s.settings)
 }
 
-// config returns the arguments of a call of set_config, with the value as SQL. known is false if the host cannot tell whether the
-// call outlasts its transaction, or whether and what it then sets.
-func (w *work) config(c statement.Config) (name, value string, local, known bool) {
-	scope, known := w.argument(c.Local)
+// config returns the arguments of a call of set_config, with the value quoted as SQL. known is false if the host cannot
+// tell whether the call is local to the transaction. For a call that is not local, known is also false if the host
+// cannot tell whether the call runs, or what it sets.
+func (cmd *command) config(c statement.Config) (name, value string, local, known bool) {
+	scope, known := cmd.argument(c.Local)
 	if known && scope != nil && statement.IsTrue(*scope) {
 		return "", "", true, true
 	}
-	n, nameKnown := w.argument(c.Name)
-	v, valueKnown := w.argument(c.Value)
+	n, nameKnown := cmd.argument(c.Name)
+	v, valueKnown := cmd.argument(c.Value)
 	switch {
-	case !known || !nameKnown || !valueKnown || n == nil || w.Conditional:
+	case !known || !nameKnown || !valueKnown || n == nil || cmd.Conditional:
 		return "", "", false, false
 	case v == nil:
 		return *n, "NULL", false, true
@@ -207,15 +224,15 @@ func (w *work) config(c statement.Config) (name, value string, local, known bool
 	return *n, pool.Quote(*v), false, true
 }
 
-// argument returns a constant or a parameter as text; nil is NULL.
-func (w *work) argument(a statement.Argument) (value *string, known bool) {
-	if a.Param == 0 || a.Param > len(w.bind.Parameters) {
+// argument returns the value of a constant or a parameter as text. A nil value stands for NULL.
+func (cmd *command) argument(a statement.Argument) (value *string, known bool) {
+	if a.Param == 0 || a.Param > len(cmd.bind.Parameters) {
 		return a.Constant, a.Constant != nil
 	}
-	raw := w.bind.Parameters[a.Param-1]
+	raw := cmd.bind.Parameters[a.Param-1]
 	if raw == nil {
 		return nil, true
 	}
-	text, ok := textOf(w.typeOf(a.Param-1), formatOf(w.bind.ParameterFormatCodes, a.Param-1), raw)
+	text, ok := textOf(cmd.typeOf(a.Param-1), formatOf(cmd.bind.ParameterFormatCodes, a.Param-1), raw)
 	return &text, ok
 }

@@ -15,63 +15,67 @@ import (
 	"github.com/guesthand/guesthand/host/internal/capability/sql/statement"
 )
 
-// This file passes a large answer to the guest in parts.
+// This file streams a large response to the guest in parts.
 
 const (
-	// takesParts is the time of a call of sendOp whose guest asks again while an answer begins with moreFollows.
+	// takesParts is the TTL with which a guest's call of sendOp says that the guest accepts a response in parts. Such a
+	// guest calls again as long as the response begins with the byte moreFollows.
 	takesParts  = time.Millisecond
 	moreFollows = '+'
 )
 
-// paused reports whether the server waits until the guest has read rows.
+// paused reports whether the client's statement is paused until the guest has read rows.
 func (c *client) paused() bool { return c.flow != nil && c.copying == nil }
 
-// mayStream reports whether the run may pass on what no tape can hold.
+// mayStream reports whether the run may stream data, which no tape can hold.
 func (s *session) mayStream() bool { return s.seat() != nil && s.run.MayStream(s.kind) }
 
-// giveUpRecord also spares a recorded run the work of noting its further statements.
+// giveUpRecord abandons the run's record because the data is too large. The run's further statements are then not
+// encoded for the record.
 func (s *session) giveUpRecord() {
 	s.run.GiveUpRecord("the rows or the data of a COPY are too large for a record")
 	s.unrecorded = true
 }
 
-// execute gives works to the server, in a flow if they may stream.
-func (s *session) execute(ctx context.Context, c *client, works []*work) error {
-	s.preparePortals(c, works[0])
-	streams := slices.ContainsFunc(works, func(w *work) bool {
-		return !w.describe && ((c.parts && w.Kind == statement.Plain) || w.copy.large)
+// execute sends commands to the server. If their data may be streamed, they run in a flow, which can pause.
+func (s *session) execute(ctx context.Context, c *client, commands []*command) error {
+	s.preparePortals(c, commands[0])
+	streams := slices.ContainsFunc(commands, func(cmd *command) bool {
+		return !cmd.describe && ((c.parts && cmd.Kind == statement.Plain) || cmd.copy.large)
 	})
 	if streams && s.mayStream() {
-		c.flow = newFlow(s, c, works)
+		c.flow = newFlow(s, c, commands)
 	}
-	for _, w := range works {
-		w.flow = c.flow
+	for _, cmd := range commands {
+		cmd.flow = c.flow
 	}
 	if c.flow == nil {
-		return s.seat().mode.execute(ctx, c, works, s.room)
+		return s.seat().mode.execute(ctx, c, commands, s.reserve)
 	}
 	return c.resume(ctx)
 }
 
-// resume lets a flow go on at a work. A fault ends the run.
-func (s *session) resume(c *client, w *work) {
-	if s.fault = c.resume(s.run.Context()); s.fault != nil {
-		s.faultedAt = w.Shape(nil)
+// resume continues the client's paused flow, which is working on cmd. An error ends the run.
+func (s *session) resume(c *client, cmd *command) {
+	s.fault = c.resume(s.run.Context())
+	if s.fault != nil {
+		s.faultedAt = cmd.Shape(nil)
 		s.run.Resume()
 		s.fail()
 	}
 }
 
-// appendPart appends what a paused flow has of the plan's next result.
+// appendPart appends the rows that a paused flow has read so far for the plan's next item.
 func (c *client) appendPart(out []byte) []byte {
-	it, r := &c.plan[0], c.flow.partial
-	out = append(out, r.aside...)
+	it := &c.plan[0]
+	r := c.flow.partial
+	out = append(out, r.notices...)
 	if it.describe {
 		out = it.appendDescription(out, r)
 	}
 	out = append(out, r.rows...)
 	it.describe = false
-	r.aside = nil
+	r.notices = nil
 	r.rows = r.rows[:0]
 	if cap(r.rows) > 8*partSize {
 		r.rows = nil
@@ -80,16 +84,16 @@ func (c *client) appendPart(out []byte) []byte {
 	return out
 }
 
-// exchange gives a client bytes of the guest, and returns the answer or its next part.
+// exchange passes bytes from the guest to a client, and returns the response, or the next part of a streamed response.
 func (s *session) exchange(c *client, data []byte) (out []byte, err error) {
 	if len(data) > 0 {
-		if err := s.makeWay(c); err != nil {
+		if err := s.drainOthers(c); err != nil {
 			return nil, err
 		}
 	}
 	s.turnTo(c)
 	if c.paused() {
-		err = s.interject(c, data)
+		err = s.bufferWhilePaused(c, data)
 	} else {
 		out, err = c.write(make([]byte, 0, shortAnswer), data, s)
 	}
@@ -109,7 +113,7 @@ func (s *session) exchange(c *client, data []byte) (out []byte, err error) {
 	return out, err
 }
 
-// proceed returns what a paused client answers up to its next pause.
+// proceed continues a paused client, and returns its response up to the next pause or the end.
 func (s *session) proceed(c *client) ([]byte, error) {
 	s.turnTo(c)
 	out, err := c.run(nil, s)
@@ -119,7 +123,7 @@ func (s *session) proceed(c *client) ([]byte, error) {
 	return c.write(out, nil, s)
 }
 
-// queue keeps an answer until the guest asks for it. Each part has whole messages.
+// queue keeps a response, cut into parts, until the guest asks for them. Each part consists of whole protocol messages.
 func (s *session) queue(c *client, out []byte) error {
 	inMemory := c.unread.file == nil && c.unread.held <= s.grant.answer
 	for len(out) > 0 {
@@ -134,7 +138,7 @@ func (s *session) queue(c *client, out []byte) error {
 	return nil
 }
 
-// spooled returns how many bytes the run has in files.
+// spooled returns how many bytes the run has in temporary files.
 func (s *session) spooled() (n int64) {
 	for _, c := range s.clients {
 		n += c.unread.written
@@ -145,8 +149,9 @@ func (s *session) spooled() (n int64) {
 	return n
 }
 
-// makeWay reads the answers of other clients to their end, unless the run has another connection to the server for this one.
-func (s *session) makeWay(c *client) error {
+// drainOthers frees a server connection for client c: it reads the paused results of the other clients to their end,
+// and buffers them. It does nothing if the run can get a separate server connection for c.
+func (s *session) drainOthers(c *client) error {
 	for _, other := range s.clients {
 		if other == c || !other.paused() || s.hasConnections(c) {
 			continue
@@ -164,15 +169,17 @@ func (s *session) makeWay(c *client) error {
 	return nil
 }
 
-// hasConnections reports whether the run has a place in the pool for a client, and for each other one that keeps its
-// connection; at least two. It takes free places, but waits for none: runs that stream would wait for each other.
+// hasConnections reports whether the run has enough places in the pool: one for client c, one for each other client
+// that needs to keep its server connection, and at least two. It takes free places, but never waits for a place,
+// because runs that stream could then wait for each other.
 func (s *session) hasConnections(c *client) bool {
-	seat, need := s.seat(), 1
+	seat := s.seat()
+	need := 1
 	if seat.transaction != nil {
 		return false
 	}
 	for _, other := range s.clients {
-		if other != c && (other.flow != nil || other.open() || other.stays) {
+		if other != c && (other.flow != nil || other.open() || other.hasSessionState) {
 			need++
 		}
 	}
@@ -187,22 +194,25 @@ func (s *session) hasConnections(c *client) bool {
 // terminate is the message that ends a connection.
 var terminate = frame(nil, 'X', nil)
 
-// interject takes bytes for a paused client. They wait, but may be a reason to cancel its statement.
-func (s *session) interject(c *client, data []byte) error {
+// bufferWhilePaused keeps the bytes that the guest sends to a paused client, until the client continues. If the bytes
+// ask to cancel the statement, or close the connection without losing a write, it cancels the statement.
+func (s *session) bufferWhilePaused(c *client, data []byte) error {
 	c.in = append(c.in, data...)
 	if err := s.fits(c, 0); err != nil || len(data) == 0 {
 		return err
 	}
-	asked := len(c.in) == 16 && c.in[0] == opening && binary.BigEndian.Uint32(c.in[4:]) == cancelRequest
-	w := c.plan[0].work
-	query := !w.Returns && w.Verb != "WITH" && w.Verb != "EXECUTE" // a server would undo what its functions have done, too
-	if asked || (bytes.Equal(c.in, terminate) && c.dispensable(query || w.Reads)) {
+	asked := len(c.in) == 16 && c.in[0] == handshakeKind && binary.BigEndian.Uint32(c.in[4:]) == cancelRequest
+	cmd := c.plan[0].command
+	// A query may be cancelled even if its functions write, because a real server would undo those writes too.
+	query := !cmd.Returns && cmd.Verb != "WITH" && cmd.Verb != "EXECUTE"
+	if asked || (bytes.Equal(c.in, terminate) && c.dispensable(query || cmd.Reads)) {
 		c.flow.conn.Cancel()
 	}
 	return nil
 }
 
-// leaves reports whether Terminate is among the messages that wait. The guest then asks for no further part.
+// leaves reports whether a Terminate message is among the client's buffered bytes. The guest will then ask for no
+// further part of the response.
 func (c *client) leaves() bool {
 	if !bytes.HasSuffix(c.in, terminate) {
 		return false
@@ -216,17 +226,19 @@ func (c *client) leaves() bool {
 	}
 }
 
-// followed reports whether a paused client has planned further statements.
+// followed reports whether a paused client's plan has further statements after the paused one.
 func (c *client) followed() bool {
 	return slices.ContainsFunc(c.plan[1:], func(it item) bool { return it.execute })
 }
 
-// dispensable reports whether no write is lost if the statement of a paused client is cancelled, and its connection ends.
+// dispensable reports whether a paused client's statement can be cancelled, and its connection ended, without losing a
+// write. reads is true if the statement only reads.
 func (c *client) dispensable(reads bool) bool {
 	return !c.followed() && (c.status != idle || (reads && !c.acted))
 }
 
-// endStreams follows the guest's end, and fails a run that leaves work undone. It reports whether the guest has read all.
+// endStreams is called when the guest has returned. It turns a success into a retry if a stream has left work undone.
+// It reports whether the guest has read all responses.
 func (s *session) endStreams(end *abi.End) (read bool) {
 	read = true
 	for _, c := range s.clients {
@@ -246,7 +258,8 @@ func (s *session) endStreams(end *abi.End) (read bool) {
 	return read
 }
 
-// finishStream follows a guest that has succeeded. It returns an error if the client has work that is not done.
+// finishStream completes the client's paused statement after the guest has returned with success. It returns an error
+// if the client leaves work undone.
 func (c *client) finishStream() error {
 	switch {
 	case c.copying != nil:
@@ -256,37 +269,37 @@ func (c *client) finishStream() error {
 	case len(c.in) > 0, c.followed():
 		return errors.New("the handler has returned while statements wait behind rows that it has not read; read all rows")
 	}
-	w := c.plan[0].work
-	dispensable := c.dispensable(w.Reads)
+	cmd := c.plan[0].command
+	dispensable := c.dispensable(cmd.Reads)
 	if dispensable {
 		c.flow.conn.Cancel()
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), ownTime)
+	ctx, cancel := context.WithTimeout(context.Background(), hostStatementTimeout)
 	defer cancel()
 	c.flow.discard = true
 	err := c.resume(ctx)
 	if err != nil && ctx.Err() != nil {
-		err = fmt.Errorf("it did not end in %s; read all rows, or close the connection", ownTime)
+		err = fmt.Errorf("it did not end in %s; read all rows, or close the connection", hostStatementTimeout)
 	}
-	if err == nil && w.result.err != nil && !dispensable {
-		err = pgconn.ErrorResponseToPgError(w.result.err)
+	if err == nil && cmd.result.err != nil && !dispensable {
+		err = pgconn.ErrorResponseToPgError(cmd.result.err)
 	}
 	if err != nil {
 		return fmt.Errorf("the handler has not read all rows of a statement, which then failed: %w", err)
 	}
-	c.note(w)
+	c.note(cmd)
 	return nil
 }
 
-// dropStreams frees what a client has for streams.
+// dropStreams aborts the client's paused statement, and frees its buffers and temporary files.
 func (c *client) dropStreams() {
 	if c.flow != nil {
 		c.flow.abort()
 		c.flow = nil
 	}
 	for _, it := range c.plan {
-		if it.work != nil {
-			it.work.copy.data.clear()
+		if it.command != nil {
+			it.command.copy.data.clear()
 		}
 	}
 	c.unread.clear()

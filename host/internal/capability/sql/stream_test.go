@@ -98,7 +98,7 @@ func TestTwoStreamsAtOnce(t *testing.T) {
 	one, two := newBench(t, 1), newBench(t, 2)
 	one.server.Exec("ALTER TABLE t ADD text text")
 	two.server.Exec("ALTER TABLE t ADD text text")
-	works := func(b *bench, transaction bool) {
+	commands := func(b *bench, transaction bool) {
 		r := b.start(transaction)
 		if err := pipe(r); err != nil || r.peak.Load() > 6<<20 {
 			t.Errorf("transaction %v: %v, with %d bytes in memory", transaction, err, r.peak.Load())
@@ -106,10 +106,10 @@ func TestTwoStreamsAtOnce(t *testing.T) {
 		r.succeed()
 		b.hasCount("2000")
 	}
-	works(one, false)
-	works(two, true)
+	commands(one, false)
+	commands(two, true)
 	t.Setenv("TMPDIR", filepath.Join(t.TempDir(), "missing"))
-	works(two, false) // it has a connection for each
+	commands(two, false) // it has a connection for each
 	r := two.start(true)
 	if pipe(r) == nil {
 		t.Error("two streams have shared a connection without a file")

@@ -14,49 +14,53 @@ import (
 	"github.com/guesthand/guesthand/host/internal/capability/sql/statement"
 )
 
-// transaction is the mode in which a run has one transaction, or a durable run one for each step. Each unit of the guest is a
-// savepoint in it. What ends a unit is sent with the statements of the next, so BEGIN, COMMIT and ROLLBACK cost no round trip.
-// unit.go has that.
+// transaction is the mode in which a whole run has one server transaction, or a durable run has one for each step. Each
+// transaction of the guest, called a unit, is a savepoint in the server's transaction. The statements that end a unit
+// are sent together with those of the next unit, so the guest's BEGIN, COMMIT and ROLLBACK cost no round trip. unit.go
+// builds these statements.
 type transaction struct {
 	*seat
-	conn   *pool.Conn // nil between two steps
-	step   string     // the last one that the inbox has for this run
-	writes int        // counts the statements that have surely changed something
-	// impatient is true while background work of the same worker may hold locks.
-	impatient bool
+	conn   *pool.Conn // nil between two steps of a durable run
+	step   string     // the name of the last step that the inbox table has for this message
+	writes int        // counts the guest's statements that have certainly changed something
+	// limitsLockWait is true while background work of the same worker instance may hold locks. Statements then run with
+	// shortLockWait.
+	limitsLockWait bool
 	begun
 }
 
 // begun is what the host knows about the server's transaction.
 type begun struct {
-	level statement.Level // never Unnamed once it has begun
-	used  bool            // a statement of the guest has run
-	acted bool            // and not only read
+	level statement.Level // the isolation level; never Unnamed once the transaction has begun
+	used  bool            // true if a statement of the guest has run
+	acted bool            // true if a statement of the guest may have written or locked something
 
-	changed bool            // or left something that a new transaction would lack
-	carries bool            // a unit before the last one has acted
-	writer  *client         // has acted last
-	called  statement.Names // the functions of all statements, until changed is true
+	changed bool            // true if a statement has certainly written, or has declared a cursor
+	carries bool            // true if an earlier transaction of the guest than the latest may have written or locked something
+	writer  *client         // the last client that may have written
+	called  statement.Names // the functions that the statements have called; not updated once changed is true
 
-	owner  *client // whose unit the savepoint is for; nil if that has ended
-	marked bool    // the savepoint exists
-	undo   bool    // its unit was rolled back
+	owner  *client // the client whose transaction the savepoint stands for; nil if that transaction has ended
+	marked bool    // true while the savepoint exists at the server
+	undo   bool    // true if the guest has rolled back, and the host has not yet sent ROLLBACK TO
 	last   lastUnit
 
-	catalog    *catalog          // nil until the server has confirmed one
-	planned    statement.Effects // of all statements after PREPARE
-	cursors    map[string]cursor
-	tables     map[string]table // by their OIDs
-	durability int              // the strongest of durabilities that a unit has had
-	adopted    bool             // a function has made a setting for the session
-	opaque     *client          // has such settings whose names are unknown, so that nothing can be reset
+	catalog    *catalog          // nil until the server has confirmed the catalog's version in this transaction
+	planned    statement.Effects // the effects of all statements that were prepared with PREPARE
+	cursors    map[string]unitID
+	tables     map[string]tempTable // the temporary tables, by their OIDs
+	durability int                  // the strongest synchronous_commit that the guest has used, as an index into durabilities
+	adopted    bool                 // true if a function has changed a session setting
+	// opaque is the client that has session settings with unknown names, or nil; the host cannot reset settings then.
+	opaque *client
 	locks
 }
 
 // errTaken means that the message's row in the inbox has changed since the run began.
 var errTaken = errors.New("another run has the message")
 
-// begin opens the server's transaction, and claims the message. If another run has it, there is no transaction afterwards.
+// begin opens the server's transaction, and claims the message in the inbox table. If the message is done, or another
+// run has it, no transaction is open afterwards.
 func (t *transaction) begin(ctx context.Context, level statement.Level) (e capability.Entry, err error) {
 	if t.conn == nil {
 		if t.conn, err = t.borrow(ctx, 0); err != nil {
@@ -73,13 +77,15 @@ func (t *transaction) begin(ctx context.Context, level statement.Level) (e capab
 	} else {
 		e, err = t.db.inbox.claim(ctx, t.conn, start, &t.visit, t.step)
 	}
-	if t.begun = (begun{level: max(level, statement.ReadCommitted)}); err != nil || e.Found != capability.Open {
+	t.begun = (begun{level: max(level, statement.ReadCommitted)})
+	if err != nil || e.Found != capability.Open {
 		t.leave()
 	}
 	return e, err
 }
 
-// ensure begins in the middle of a run.
+// ensure begins a server transaction in the middle of a run, unless one is open. It returns errTaken if another run has
+// worked on the message meanwhile.
 func (t *transaction) ensure(ctx context.Context, level statement.Level) error {
 	if t.conn != nil {
 		return nil
@@ -92,60 +98,61 @@ func (t *transaction) ensure(ctx context.Context, level statement.Level) error {
 	return err
 }
 
-func (t *transaction) execute(ctx context.Context, c *client, works []*work, room func(int) error) error {
-	first := works[0]
-	if first.result = t.answer(c, first); first.result != nil {
+func (t *transaction) execute(ctx context.Context, c *client, commands []*command, reserve func(int) error) error {
+	first := commands[0]
+	first.result = t.answer(c, first)
+	if first.result != nil {
 		return nil
 	}
-	works, err := admitted(works, func(w *work) error { return t.check(c, w) })
+	commands, err := admitted(commands, func(cmd *command) error { return t.check(c, cmd) })
 	if err != nil {
 		return err
 	}
-	for _, w := range works {
-		if c.status == idle && w.needsBlock() {
-			w.refusal = failure(codeNoTransaction, "%s can only be used in transaction blocks", w.Shape(nil))
+	for _, cmd := range commands {
+		if c.status == idle && cmd.needsBlock() {
+			cmd.refusal = failure(codeNoTransaction, "%s can only be used in transaction blocks", cmd.Shape(nil))
 		}
 	}
-	if first.alone() && first.Kind != statement.RollbackTo && first.refusal == nil {
+	if first.controlsTransaction() && first.Kind != statement.RollbackTo && first.refusal == nil {
 		return t.setModes(ctx, c, first)
 	}
-	if t.readsOn(c, first) {
-		return t.readAside(ctx, first, room)
+	if t.continuesCursor(c, first) {
+		return t.fetchInOtherUnit(ctx, first, reserve)
 	}
-	if err := t.makeWay(ctx, c); err != nil {
+	if err := t.prepareFor(ctx, c); err != nil {
 		return err
 	}
-	line, err := t.send(ctx, c, works, room)
+	pipe, err := t.send(ctx, c, commands, reserve)
 	if err != nil {
 		return err
 	}
 	c.introduce(t.conn, &t.grant, first.result)
-	if t.conn.Status == idle { // no statement is known that does this
+	if t.conn.Status == idle { // This is a safety check: no statement is known that can end the transaction here.
 		return errors.New("the handler has ended the host's transaction")
 	}
 	ran := c.unsynced
-	for _, w := range line.works {
-		if !w.describe {
+	for _, cmd := range pipe.commands {
+		if !cmd.describe {
 			ran = true
-			t.noteWork(c, w)
+			t.noteCommand(c, cmd)
 		}
 	}
 	if max(t.last.effects.Len(), t.planned.Len(), len(t.called)) > statement.MaxNames {
 		return refuse("a transaction names over %d different functions, tables and settings; divide the work", statement.MaxNames)
 	}
-	if c.status == idle && (line.failed || line.latest.last || !ran) {
-		t.endUnit(line.failed)
+	if c.status == idle && (pipe.failed || pipe.latest.last || !ran) {
+		t.endUnit(pipe.failed)
 	}
-	return t.blame(c, line.latest)
+	return t.blame(c, pipe.latest)
 }
 
-func (w *work) needsBlock() bool {
-	return !w.describe && w.refusal == nil &&
-		(w.Kind == statement.Savepoint || w.Kind == statement.Release || w.Kind == statement.RollbackTo || w.Chain)
+func (cmd *command) needsBlock() bool {
+	return !cmd.describe && cmd.refusal == nil &&
+		(cmd.Kind == statement.Savepoint || cmd.Kind == statement.Release || cmd.Kind == statement.RollbackTo || cmd.Chain)
 }
 
-// makeWay makes sure that the server has a transaction in which a client can run a statement.
-func (t *transaction) makeWay(ctx context.Context, c *client) error {
+// prepareFor makes sure that the server has a transaction in which client c can run a statement.
+func (t *transaction) prepareFor(ctx context.Context, c *client) error {
 	if t.owner != nil && t.owner != c {
 		if err := t.interrupt(ctx); err != nil {
 			return err
@@ -160,12 +167,15 @@ func (t *transaction) makeWay(ctx context.Context, c *client) error {
 	return t.ensure(ctx, c.isolation)
 }
 
-// hasWritten asks whether the transaction has a lock that reading does not take, other than on the inbox in the given schema.
+// hasWritten is a query that says whether the transaction holds a lock that plain reading does not take. It ignores
+// locks on the inbox table, whose schema replaces %s.
 const hasWritten = `SELECT EXISTS (SELECT FROM pg_catalog.pg_lock_status() l LEFT JOIN pg_catalog.pg_class c ON c.oid = l.relation
 	WHERE pid = pg_catalog.pg_backend_pid() AND (locktype = 'advisory' OR locktype = 'relation' AND mode <> 'AccessShareLock'
 	AND (relname IN ('inbox', 'inbox_pkey', 'inbox_at') AND relnamespace = pg_catalog.to_regnamespace('%s')) IS NOT TRUE))`
 
-// mayRestart refuses a higher isolation level, unless the run has only read so far. Libraries ask the server about itself first.
+// mayRestart checks whether the server's transaction can be restarted with a higher isolation level. It returns a
+// refusal unless the run has only read so far. Reads are allowed because libraries query the server's properties before
+// their first transaction.
 func (t *transaction) mayRestart(ctx context.Context, c *client) error {
 	if !t.used {
 		return nil
@@ -181,54 +191,59 @@ func (t *transaction) mayRestart(ctx context.Context, c *client) error {
 		statement.Levels[t.level], statement.Levels[c.isolation])
 }
 
-// send runs works, or the first of them, in the unit of their client.
-func (t *transaction) send(ctx context.Context, c *client, works []*work, room func(int) error) (line *pipeline, err error) {
-	works, after := c.untilReset(works)
+// send runs commands inside the savepoint of their client's transaction. It may run only the first few of them; see
+// untilReset.
+func (t *transaction) send(ctx context.Context, c *client, commands []*command, reserve func(int) error) (pipe *pipeline, err error) {
+	commands, after := c.untilReset(commands)
 	opens := t.owner != c
 	try := func(careful bool) (err error) {
-		line = &pipeline{works: works, after: after, sync: true}
+		pipe = &pipeline{commands: commands, after: after, sync: true}
 		if opens {
-			if line.before, err = t.openUnit(ctx, c, careful); err != nil {
+			if pipe.before, err = t.openUnit(ctx, c, careful); err != nil {
 				return err
 			}
 		}
-		if t.impatient && c.status != failed {
-			line.before = append(line.before, "SET LOCAL "+shortLockWait)
+		if t.limitsLockWait && c.status != failed {
+			pipe.before = append(pipe.before, "SET LOCAL "+shortLockWait)
 		}
-		return line.run(ctx, t.conn, room)
+		return pipe.run(ctx, t.conn, reserve)
 	}
-	err = try(slices.ContainsFunc(works, func(w *work) bool { return w.Kind == statement.CopyIn })) // its data is sent only once
+	// A COPY gets no guard query, because its data could not be sent again after the guard has failed.
+	err = try(slices.ContainsFunc(commands, func(cmd *command) bool { return cmd.Kind == statement.CopyIn }))
 	if stoppedByGuard(err) {
-		if err = t.retreat(ctx); err == nil {
+		if err = t.undoGuard(ctx); err == nil {
 			err = try(true)
 		}
 	}
-	if err != nil && line.own != nil && opens && t.last.acted { // such as a deferred constraint
+	if err != nil && pipe.own != nil && opens && t.last.acted {
+		// The host's statements that end the previous transaction have failed, for example on a deferred constraint.
 		err = fmt.Errorf("COMMIT of the previous transaction: %w", err)
 	}
 	if opens {
 		t.carries = t.acted
-		t.last = lastUnit{cursor: cursor{c, c.units}}
+		t.last = lastUnit{unitID: unitID{c, c.units}}
 	}
-	return line, err
+	return pipe, err
 }
 
-// noteWork follows a statement that the server has got.
-func (t *transaction) noteWork(c *client, w *work) {
-	acts := (!w.Reads && w.Kind == statement.Plain) || w.Kind == statement.CopyIn
-	t.used = t.used || w.refusal == nil
+// noteCommand records the effects of a statement that was sent to the server.
+func (t *transaction) noteCommand(c *client, cmd *command) {
+	acts := (!cmd.Reads && cmd.Kind == statement.Plain) || cmd.Kind == statement.CopyIn
+	t.used = t.used || cmd.refusal == nil
 	t.last.ran = true
 	if !c.ran {
 		c.sawWrites = t.writes
 	}
-	w.trace(&t.last.effects)
+	cmd.trace(&t.last.effects)
 	if !acts {
 		return
 	}
-	t.acted, t.last.acted, t.writer = true, true, c
-	t.last.calls = t.last.calls || (w.Verb != "INSERT" && w.Verb != "UPDATE" && w.Verb != "DELETE")
-	t.last.leaves = t.last.leaves || w.Advisory()
-	if !w.Selects {
+	t.acted = true
+	t.last.acted = true
+	t.writer = c
+	t.last.calls = t.last.calls || (cmd.Verb != "INSERT" && cmd.Verb != "UPDATE" && cmd.Verb != "DELETE")
+	t.last.leaves = t.last.leaves || cmd.Advisory()
+	if !cmd.Selects {
 		t.changed = true
 		t.writes++
 		c.sawWrites++
@@ -236,11 +251,13 @@ func (t *transaction) noteWork(c *client, w *work) {
 	if !t.changed {
 		t.called.Join(t.last.effects.Calls)
 	}
-	switch w.Verb {
+	switch cmd.Verb {
 	case "DECLARE":
-		t.changed, t.last.leaves, t.last.declares = true, true, true
+		t.changed = true
+		t.last.leaves = true
+		t.last.declares = true
 	case "PREPARE":
-		w.trace(&t.planned)
+		cmd.trace(&t.planned)
 	case "EXECUTE":
 		t.last.effects.Join(t.planned)
 	case "CREATE", "ALTER", "DROP", "DO", "CALL":
@@ -248,46 +265,47 @@ func (t *transaction) noteWork(c *client, w *work) {
 	}
 }
 
-// answer returns the result of a work that needs no server, or nil.
-func (t *transaction) answer(c *client, w *work) *result {
-	ends := !w.describe && (w.Kind == statement.Commit || w.Kind == statement.Rollback)
+// answer returns the result of a command that the host can answer without the server, or nil.
+func (t *transaction) answer(c *client, cmd *command) *result {
+	ends := !cmd.describe && (cmd.Kind == statement.Commit || cmd.Kind == statement.Rollback)
 	switch {
-	case ends && w.Chain && c.status == idle:
-		return nil // see needsBlock
-	case ends, w.Kind == statement.Empty:
-		undo := w.Kind == statement.Rollback || c.status == failed
+	case ends && cmd.Chain && c.status == idle:
+		return nil // AND CHAIN outside a transaction is an error, which execute produces; see needsBlock
+	case ends, cmd.Kind == statement.Empty:
+		undo := cmd.Kind == statement.Rollback || c.status == failed
 		if t.owner == c {
 			t.endUnit(undo)
 		}
 		switch {
-		case w.Kind == statement.Empty:
+		case cmd.Kind == statement.Empty:
 			return &result{}
 		case undo:
 			return &result{tag: "ROLLBACK"}
 		}
 		return &result{tag: "COMMIT"}
-	case c.status == failed && (w.Kind != statement.RollbackTo || t.owner != c):
+	case c.status == failed && (cmd.Kind != statement.RollbackTo || t.owner != c):
 		return &result{err: &pgproto3.ErrorResponse{Severity: "ERROR", SeverityUnlocalized: "ERROR", Code: codeFailed,
 			Message: "current transaction is aborted, commands ignored until end of transaction block"}}
 	}
 	return nil
 }
 
-// setModes stands in for BEGIN and SET TRANSACTION. The client remembers the modes for the unit's first statement.
-func (t *transaction) setModes(ctx context.Context, c *client, w *work) error {
-	w.result = &result{tag: "SET"}
+// setModes emulates BEGIN and SET TRANSACTION. The client's state remembers the isolation level and the read-only mode,
+// which are applied with the transaction's first statement.
+func (t *transaction) setModes(ctx context.Context, c *client, cmd *command) error {
+	cmd.result = &result{tag: "SET"}
 	switch {
-	case w.Kind == statement.Begin && w.Verb == "START":
-		w.result.tag = "START TRANSACTION"
-	case w.Kind == statement.Begin:
-		w.result.tag = "BEGIN"
-	case c.status == idle && w.last:
+	case cmd.Kind == statement.Begin && cmd.Verb == "START":
+		cmd.result.tag = "START TRANSACTION"
+	case cmd.Kind == statement.Begin:
+		cmd.result.tag = "BEGIN"
+	case c.status == idle && cmd.last:
 		if t.owner == c {
 			t.endUnit(false)
 		}
 		return nil
 	}
-	if t.owner != c || !w.ReadOnly {
+	if t.owner != c || !cmd.ReadOnly {
 		return nil
 	}
 	_, err := t.conn.Query(ctx, "SET TRANSACTION READ ONLY")
@@ -314,7 +332,7 @@ func (t *transaction) commitStep(ctx context.Context, name string) error {
 	if err := t.ensure(ctx, statement.Unnamed); err != nil {
 		return err
 	}
-	if t.needsSurvey(nil, t.knownCatalog()) {
+	if t.needsInspection(nil, t.knownCatalog()) {
 		if _, _, err := t.inspect(ctx, nil); err != nil {
 			return err
 		}
@@ -322,7 +340,8 @@ func (t *transaction) commitStep(ctx context.Context, name string) error {
 	switch {
 	case slices.ContainsFunc(t.holds, func(h hold) bool { return !h.client.closed }):
 		return errLockInStep
-	case t.adopted: // a later run gets the function's answer from the journal, without its setting
+	case t.adopted:
+		// A later run would get the function's result from the journal, but not the setting that the function has made.
 		return refuse("a setting that a function has made for the session would end with the step of a durable run; use SET, or a local one")
 	}
 	t.step = name
@@ -335,24 +354,26 @@ func (t *transaction) commitRun(ctx context.Context, outcome []byte) error {
 		return nil
 	}
 	if t.mayHaveClashed() {
-		if _, err := t.settle(ctx, t.last.client); err != nil {
+		if _, err := t.finishUnit(ctx, t.last.client); err != nil {
 			return err
 		}
 	}
-	if t.visit.RollBack { // a trial fails where a commit would
+	if t.visit.RollBack { // A trial run is never committed. But run the deferred checks, so that it fails where a commit would.
 		_, err := t.conn.Query(ctx, append(t.closeUnit(), runDeferred)...)
 		return err
 	}
 	if err := t.ensure(ctx, statement.Unnamed); err != nil {
 		return err
 	}
-	if t.visit.Key == nil || outcome == nil && !t.visit.Durable { // the claim says it all
+	if t.visit.Key == nil || outcome == nil && !t.visit.Durable {
+		// There is no inbox row, or the row from the claim already marks the message as done.
 		return t.commit(ctx, "")
 	}
 	return t.commit(ctx, t.db.inbox.done(t.visit.Key, outcome))
 }
 
-// mayHaveClashed reports whether the last unit may have used a lock or a temporary table of another client.
+// mayHaveClashed reports whether the guest's last transaction may have used an advisory lock or a temporary table of
+// another client.
 func (t *transaction) mayHaveClashed() bool {
 	for _, one := range t.tables {
 		if one.client != t.last.client {
@@ -362,18 +383,21 @@ func (t *transaction) mayHaveClashed() bool {
 	return slices.ContainsFunc(t.holds, func(h hold) bool { return h.client != t.last.client })
 }
 
-// commit ends the server's transaction, after an update of the inbox unless that is "".
+// commit commits the server's transaction. Unless update is "", commit first runs that statement, which updates the
+// inbox table.
 func (t *transaction) commit(ctx context.Context, update string) error {
 	all := t.closeUnit()
-	if t.last.client != nil { // deferred triggers need the guest's role and settings
+	if t.last.client != nil { // Run deferred triggers now, while the guest's role and settings are still in effect.
 		all = append(all, runDeferred, t.strongestCommit())
 	}
 	if update != "" {
-		all = append(all, "SET SESSION AUTHORIZATION DEFAULT", update) // the guest may have taken another role
+		// The guest may have switched to a role that cannot write the inbox table.
+		all = append(all, "SET SESSION AUTHORIZATION DEFAULT", update)
 	}
 	all = append(all, "COMMIT")
 	conn := t.conn
-	t.conn, t.begun = nil, begun{}
+	t.conn = nil
+	t.begun = begun{}
 	defer t.db.pool.Put(conn)
 	began := time.Now()
 	answers, err := conn.End(ctx, all...)
@@ -391,5 +415,6 @@ func (t *transaction) leave() {
 	if t.conn != nil {
 		t.reset(t.conn)
 	}
-	t.conn, t.begun = nil, begun{}
+	t.conn = nil
+	t.begun = begun{}
 }

@@ -12,20 +12,22 @@ import (
 	"github.com/guesthand/guesthand/host/internal/capability/sql/statement"
 )
 
-// The connections of a run take turns. The host cannot make one wait, because the whole guest stands still during a call. So
-// a guest with several asks before it sends, and does something else meanwhile.
+// The connections of a guest take turns on the server. The host cannot block a single connection, because the whole
+// guest is blocked during a call. So a guest with several connections asks before it sends, and does other work while a
+// connection has to wait.
 
-// turnOp asks whether a connection should send the bytes that begin with the body.
+// turnOp asks whether a connection should send now. The call's body is the beginning of the bytes to be sent.
 var turnOp = &capability.Op{Name: "sql_turn", Effect: capability.Relays}
 
 // The answers to turnOp.
 const (
 	turnNow   = ""
-	turnYield = "yield" // let the others go first, as long as they have something to send
-	turnWait  = "wait"  // until another has ended its transaction
+	turnYield = "yield" // let the other connections go first, as long as they have something to send
+	turnWait  = "wait"  // wait until another connection has ended its transaction
 )
 
-// turn answers turnOp. It uses only what follows from the guest's bytes and their results, so a replay gets the same answer.
+// turn answers turnOp. The answer depends only on the guest's bytes and their results, so a replay gets the same
+// answer.
 func (s *session) turn(c *client, head []byte) string {
 	if c.changed || c.unsynced || len(c.in)+len(c.plan) > 0 || !runsStatement(head) {
 		return turnNow
@@ -34,31 +36,34 @@ func (s *session) turn(c *client, head []byte) string {
 	answer := turnNow
 	for _, other := range s.clients {
 		isolated := other.ran && c.status != idle && !c.ran && max(other.isolation, s.grant.isolation) > statement.ReadCommitted
-		busy := (other.acted || isolated) && !other.passed && !c.acted
-		reading := other.declared || other.unsynced // its rows may wait for this very statement
+		busy := (other.acted || isolated) && !other.waitedFor && !c.acted
+		// Do not wait for a client that is reading rows, because its loop may itself be waiting for this statement.
+		reading := other.declared || other.unsynced
 		switch {
 		case other == c:
 		case shared && (other.changed || (busy && !reading)):
 			return turnWait
-		case busy, other == s.client && other.summoned:
+		case busy, other == s.client && other.calledForEffect:
 			answer = turnYield
 		}
 	}
 	return answer
 }
 
-// takesTurn notes that a client sends. If it was told to wait, the open units wait for it, and will do so again.
+// takesTurn records that client c sends. If c was told to wait and sends anyway, the other open transactions must be
+// waiting for c. They are marked, so that turn does not make a client wait for them again unless they have written.
 func (s *session) takesTurn(c *client) {
 	if !c.waiting {
 		return
 	}
 	c.waiting = false
 	for _, other := range s.clients {
-		other.passed = other != c && other.open()
+		other.waitedFor = other != c && other.open()
 	}
 }
 
-// runsStatement reports whether bytes of the guest begin with a message that needs a unit. They may be cut short.
+// runsStatement reports whether the guest's bytes begin with a protocol message that needs a transaction on the server.
+// head may be only the beginning of that message.
 func runsStatement(head []byte) bool {
 	if len(head) < 5 {
 		return false
@@ -78,7 +83,7 @@ func runsStatement(head []byte) bool {
 	switch st.Kind {
 	case statement.Commit, statement.Rollback, statement.Empty:
 		return !whole
-	case statement.Begin: // in a pipeline, statements follow
+	case statement.Begin: // A BEGIN in a Parse message may be part of a pipeline, in which other statements follow.
 		return head[0] == 'P'
 	}
 	return !usesCursor(st)
@@ -99,7 +104,8 @@ func (s *session) endTurns(end *abi.End) {
 	}
 }
 
-// interrupt lets another client have the session in the middle of the owner's unit, if that has nothing to roll back.
+// interrupt checks whether another client may use the server's session in the middle of the owner's transaction. It
+// returns errNoTurn unless the owner has written nothing that it could roll back.
 func (t *transaction) interrupt(ctx context.Context) error {
 	busy := t.owner.changed
 	if !busy && len(t.last.effects.Calls) > 0 {
@@ -119,10 +125,11 @@ func usesCursor(st *statement.Statement) bool {
 	return st.Verb == "FETCH" || st.Verb == "MOVE" || st.Verb == "CLOSE"
 }
 
-// readsOn reports whether a work only goes on with a cursor, and can do so inside the unit of another client. The cursor has its own
-// snapshot, but would see that client's settings.
-func (t *transaction) readsOn(c *client, w *work) bool {
-	if t.owner == nil || t.owner == c || t.owner.status == failed || w.refusal != nil || !(w.continues || usesCursor(w.Statement)) {
+// continuesCursor reports whether a command only continues a cursor, and can safely do so inside the transaction of
+// another client. The cursor has its own snapshot, but it would see the other client's settings, so these must not
+// differ.
+func (t *transaction) continuesCursor(c *client, cmd *command) bool {
+	if t.owner == nil || t.owner == c || t.owner.status == failed || cmd.refusal != nil || !(cmd.continues || usesCursor(cmd.Statement)) {
 		return false
 	}
 	effects := t.last.effects
@@ -132,22 +139,24 @@ func (t *transaction) readsOn(c *client, w *work) bool {
 	return !changesRows(effects.Local) && !changesRows(effects.Session) && slices.Equal(c.settings, t.owner.settings)
 }
 
-// readAside runs such a work. An error would fail the other client's unit too.
-func (t *transaction) readAside(ctx context.Context, w *work, room func(int) error) error {
-	line := pipeline{works: []*work{w}, sync: true}
-	if err := line.run(ctx, t.conn, room); err != nil || !line.failed {
+// fetchInOtherUnit runs a command for which continuesCursor is true. A failure of the command ends the run, because it
+// has also aborted the other client's transaction.
+func (t *transaction) fetchInOtherUnit(ctx context.Context, cmd *command, reserve func(int) error) error {
+	pipe := pipeline{commands: []*command{cmd}, sync: true}
+	if err := pipe.run(ctx, t.conn, reserve); err != nil || !pipe.failed {
 		return err
 	}
-	return pgconn.ErrorResponseToPgError(w.result.err)
+	return pgconn.ErrorResponseToPgError(cmd.result.err)
 }
 
-// overtaken reports whether a statement relies on a snapshot that another client of the run has changed.
-func (t *transaction) overtaken(c *client, w *work) bool {
-	if !c.ran || c.sawWrites == t.writes || w.alone() {
+// overtaken reports whether a statement relies on an isolated snapshot, although another client of the run has written
+// since that snapshot was taken.
+func (t *transaction) overtaken(c *client, cmd *command) bool {
+	if !c.ran || c.sawWrites == t.writes || cmd.controlsTransaction() {
 		return false
 	}
-	if w.Selects {
-		return c.isolation > statement.ReadCommitted && !w.continues && !usesCursor(w.Statement)
+	if cmd.Selects {
+		return c.isolation > statement.ReadCommitted && !cmd.continues && !usesCursor(cmd.Statement)
 	}
 	return max(c.isolation, t.grant.isolation) > statement.ReadCommitted
 }

@@ -15,33 +15,36 @@ import (
 	"github.com/guesthand/guesthand/host/internal/capability/sql/statement"
 )
 
-// This file does between two units what a COMMIT does and the end of a savepoint does not. Deferred triggers and local settings
-// need no answer of the server. Locks, cursors and temporary tables need a survey. A guard finds out whether there are any.
+// With transaction = true, each transaction of the guest (a unit) is only a savepoint. This file emulates what a real
+// COMMIT does and releasing a savepoint does not. The host can fire deferred triggers and reset local settings without
+// waiting for the server. For advisory locks, cursors and temporary tables it must first inspect the session. A cheap
+// guard query finds out whether the session has any of these.
 
-// unit is the name of the savepoint.
+// unit is the name of the savepoint that stands for the guest's current transaction.
 const unit = "guesthand_unit"
 
 // runDeferred checks deferred constraints, and fires deferred triggers.
 const runDeferred = "SET CONSTRAINTS ALL IMMEDIATE"
 
-// lastUnit is what has happened in the latest savepoint.
+// lastUnit is what has happened in the guest's latest transaction.
 type lastUnit struct {
-	cursor
+	unitID
 	effects  statement.Effects
-	ran      bool // a statement
-	acted    bool // one that may have done more than to read
-	calls    bool // one that is not a plain write, and so may call or change functions
-	declares bool // one that makes a cursor
-	leaves   bool // one whose text shows that a guard would fail
+	ran      bool // true if any statement has run
+	acted    bool // true if a statement may have written or locked something
+	calls    bool // true if such a statement was not a plain write, and so may have called or changed functions
+	declares bool // true if a statement has declared a cursor
+	leaves   bool // true if a statement's text shows that it leaves a cursor or a lock, so that a guard query would fail
 }
 
-// openUnit returns the statements that must precede one of a client. Unless careful is true, they may have a guard.
+// openUnit returns the statements that end the guest's previous transaction, and begin a savepoint for client c. Unless
+// careful is true, these statements may include a guard query, which can fail.
 func (t *transaction) openUnit(ctx context.Context, c *client, careful bool) (all []string, err error) {
 	known := t.knownCatalog()
-	_, surveyed := t.db.surveyed.Load(t.visit.Job)
+	_, inspected := t.db.inspected.Load(t.visit.Job)
 	switch {
-	case t.needsSurvey(c, known), t.last.acted && (careful || surveyed):
-		if all, err = t.settle(ctx, c); err != nil {
+	case t.needsInspection(c, known), t.last.acted && (careful || inspected):
+		if all, err = t.finishUnit(ctx, c); err != nil {
 			return nil, err
 		}
 	case t.last.acted && !t.undo:
@@ -52,17 +55,21 @@ func (t *transaction) openUnit(ctx context.Context, c *client, careful bool) (al
 	default:
 		all = append(t.closeUnit(), t.settingsOf(c)...)
 	}
-	if all = append(all, "SAVEPOINT "+unit); c.readOnly {
-		all = append(all, "SET TRANSACTION READ ONLY") // ends with the savepoint
+	all = append(all, "SAVEPOINT "+unit)
+	if c.readOnly {
+		all = append(all, "SET TRANSACTION READ ONLY") // the read-only mode ends with the savepoint
 	}
-	t.owner, t.marked = c, true
+	t.owner = c
+	t.marked = true
 	return all, nil
 }
 
-// verifyEvery is how often plain writes make the server compare the catalog's version. That costs more than such a write.
+// verifyEvery is how often a guard query checks the catalog's version after plain writes. The check is rationed because
+// it costs more than such a write.
 const verifyEvery = 50 * time.Millisecond
 
-// verifies reports whether the next guard must confirm a catalog, and notes that it does.
+// verifies reports whether the next guard query must check the version of the catalog known. If so, it records that the
+// check is made.
 func (t *transaction) verifies(known *catalog) bool {
 	now := time.Now().UnixNano()
 	recent := time.Duration(now-t.db.verified.Load()).Abs() < verifyEvery
@@ -74,7 +81,7 @@ func (t *transaction) verifies(known *catalog) bool {
 	return true
 }
 
-// knownCatalog returns the catalog that probably holds, or nil.
+// knownCatalog returns the catalog that is probably current, or nil.
 func (t *transaction) knownCatalog() *catalog {
 	if t.catalog != nil {
 		return t.catalog
@@ -82,8 +89,9 @@ func (t *transaction) knownCatalog() *catalog {
 	return t.db.recentCatalog()
 }
 
-// needsSurvey reports whether the host knows without a guard that it has to ask the server before next runs a statement.
-func (t *transaction) needsSurvey(next *client, known *catalog) bool {
+// needsInspection reports whether the host must inspect the session before the client next runs a statement, so that a
+// guard query would be useless.
+func (t *transaction) needsInspection(next *client, known *catalog) bool {
 	if t.mustCount(next) || len(t.cursors)+len(t.tables) > 0 || t.opaque != nil {
 		return true
 	}
@@ -93,21 +101,23 @@ func (t *transaction) needsSurvey(next *client, known *catalog) bool {
 	return t.last.acted && (t.last.leaves || known == nil || lasting(known.reach(t.last.effects)))
 }
 
-// stoppedByGuard reports whether an error is that of a guard. It has no code of its own, because SQL cannot raise one.
+// stoppedByGuard reports whether an error comes from a guard query. It has to look at the error's text, because plain
+// SQL cannot raise an error with a code of its own.
 func stoppedByGuard(err error) bool {
 	var e *pgconn.PgError
 	return errors.As(err, &e) && strings.Contains(e.Message, guardText)
 }
 
-// retreat takes back an openUnit whose guard has failed.
-func (t *transaction) retreat(ctx context.Context) error {
+// undoGuard recovers the server's transaction after the guard query from openUnit has failed.
+func (t *transaction) undoGuard(ctx context.Context) error {
 	t.owner = nil
 	_, err := t.conn.Query(ctx, "ROLLBACK TO guesthand_guard")
 	return err
 }
 
-// settle ends the last unit with a survey. It returns the statements that finish this, and give next its settings.
-func (t *transaction) settle(ctx context.Context, next *client) ([]string, error) {
+// finishUnit ends the guest's last transaction, and inspects what it has left in the session. It returns the statements
+// that clean up these leftovers as a COMMIT would, and that apply the settings of the client next.
+func (t *transaction) finishUnit(ctx context.Context, next *client) ([]string, error) {
 	found, effects, err := t.inspect(ctx, next)
 	if err != nil {
 		return nil, err
@@ -137,13 +147,14 @@ func changesRows(settings statement.Names) bool {
 	return false
 }
 
-// inspect removes the savepoint, and learns what the last unit has left. next is nil before a commit.
+// inspect removes the savepoint, and learns what the guest's last transaction has left in the session. next is the
+// client that runs the next statement; it is nil before the server's commit.
 func (t *transaction) inspect(ctx context.Context, next *client) (found leftovers, effects statement.Effects, err error) {
-	if found, err = t.db.survey(ctx, t.conn, append(t.closeUnit(), runDeferred)...); err != nil {
+	if found, err = t.db.inspectSession(ctx, t.conn, append(t.closeUnit(), runDeferred)...); err != nil {
 		return found, effects, fmt.Errorf("COMMIT: %w", err)
 	}
-	if !found.none() { // each guard that fails is a line in the server's log
-		t.db.surveyed.Store(t.visit.Job, true)
+	if !found.none() { // Use no more guard queries for this job, because each one that fails writes a line to the server's log.
+		t.db.inspected.Store(t.visit.Job, true)
 	}
 	t.catalog = found.catalog
 	if found.synchronous != found.catalog.synchronous {
@@ -161,7 +172,8 @@ func (t *transaction) inspect(ctx context.Context, next *client) (found leftover
 	return found, effects, t.adoptSettings(ctx, effects)
 }
 
-// deferAgain returns the statements that take runDeferred back. SQL has none that returns to the defaults.
+// deferAgain returns the statements that undo runDeferred. They name the constraints, because SQL has no statement that
+// returns all constraints to their default modes.
 func (c *catalog) deferAgain() []string {
 	all := []string{"SET CONSTRAINTS ALL DEFERRED"}
 	if c.immediate != "" {
@@ -170,26 +182,29 @@ func (c *catalog) deferAgain() []string {
 	return all
 }
 
-// resetFor returns the statements that end local settings, and give the session those of a client. The host's own run in
-// between, with the role that it has connected as.
+// resetFor returns the statements that reset all settings, and then apply the session settings of client c. The host's
+// statements in own run in between, with the role as which the host has connected.
 func (t *transaction) resetFor(c *client, own ...string) []string {
-	if t.opaque != nil { // settle has refused local settings
+	if t.opaque != nil {
+		// Settings with unknown names could not be restored. No reset is needed either, because finishUnit has refused
+		// local settings.
 		return own
 	}
 	return slices.Concat([]string{"SET SESSION AUTHORIZATION DEFAULT", "RESET ALL"}, t.conn.Restore, own, t.settingsOf(c), []string{t.idleLimit()})
 }
 
 func (t *transaction) settingsOf(c *client) []string {
-	return append(t.grant.keepWord(t.conn), repeating(c.settings)...)
+	return append(t.grant.restoreTimeZone(t.conn), repeating(c.settings)...)
 }
 
-// adoptSettings adds the settings that functions have made for the session to those of the last unit's client. They are the ones
-// that a reset changes.
+// adoptSettings finds the session settings that functions have changed, and adds them to the settings of the client
+// whose transaction has just ended. It finds them by comparing their values before and after a reset.
 func (t *transaction) adoptSettings(ctx context.Context, effects statement.Effects) error {
 	c := t.last.client
 	if effects.Session[statement.Computed] {
 		t.opaque = c
-		t.adopted, c.stays = true, true
+		t.adopted = true
+		c.hasSessionState = true
 	}
 	if len(effects.Session) == 0 || t.opaque != nil {
 		return nil
@@ -208,22 +223,29 @@ func (t *transaction) adoptSettings(ctx context.Context, effects statement.Effec
 	for i, name := range names {
 		switch value := string(answers[0].Rows[0][i]); {
 		case value == string(answers[len(answers)-1].Rows[0][i]):
-		case named.Local[name] && !named.Session[name]: // and no trigger is known to have run
+		case named.Local[name] && !named.Session[name]:
+			// The statements set it only locally, and no trigger is known to have run, so the change ends with the
+			// transaction.
 		case effects.Local[name], effects.Local[statement.Computed]:
 			return refuse("the host cannot tell whether the setting %s ends with its transaction, because the code makes it both "+
 				"locally and for the session; keep to one of the two, or use SET", name)
 		default:
 			c.set(name, setConfig(name, value, false))
 			c.before = len(c.settings)
-			t.adopted, c.stays = true, true
+			t.adopted = true
+			c.hasSessionState = true
 		}
 	}
 	return nil
 }
 
-func (t *transaction) endUnit(undo bool) { t.owner, t.undo = nil, undo }
+func (t *transaction) endUnit(undo bool) {
+	t.owner = nil
+	t.undo = undo
+}
 
-// closeUnit returns the statements that remove the savepoint. A unit that is still open has only read.
+// closeUnit returns the statements that remove the savepoint, after a rollback to it if the guest has asked for one. If
+// the guest's transaction is still open, it has only read, so nothing is lost.
 func (t *transaction) closeUnit() (all []string) {
 	if t.undo {
 		all = append(all, "ROLLBACK TO "+unit)
@@ -231,14 +253,17 @@ func (t *transaction) closeUnit() (all []string) {
 	if t.marked {
 		all = append(all, "RELEASE "+unit)
 	}
-	t.owner, t.marked, t.undo = nil, false, false
+	t.owner = nil
+	t.marked = false
+	t.undo = false
 	return all
 }
 
 // durabilities are the values of synchronous_commit, weakest first.
 var durabilities = []string{"off", "local", "remote_write", "on", "remote_apply"}
 
-// strongestCommit returns the statement that makes the one commit as safe as the default, and as any unit has asked for.
+// strongestCommit returns the statement that sets synchronous_commit for the server's single commit. The value is the
+// strongest among the server's default and the values that the guest's transactions have used.
 func (t *transaction) strongestCommit() string {
 	const name = "synchronous_commit"
 	effects := t.last.effects

@@ -90,7 +90,7 @@ func TestCommitsAsWithTheServer(t *testing.T) {
 			b.server.Exec(hidden)
 			for _, script := range commits {
 				compareWithServer(b, true, func(c *pgx.Conn) string {
-					b.db.surveyed.Clear()
+					b.db.inspected.Clear()
 					return transcript(c, script)
 				})
 			}
@@ -127,7 +127,7 @@ func TestLockGuardsUntilTheCommit(t *testing.T) {
 		{"SELECT take()", "BEGIN; SELECT give(); ROLLBACK", "-7"},
 		{"TABLE taken", "DO 'BEGIN PERFORM give(); END'", "-7"},
 	} {
-		b.db.surveyed.Clear()
+		b.db.inspected.Clear()
 		r := b.start(true)
 		r.connect().do(tt.take, "DELETE FROM t", tt.give, "SELECT 1")
 		free := "SELECT pg_try_advisory_xact_lock(" + tt.key + ")"
@@ -238,8 +238,8 @@ func TestOrdinaryUnitsNeedNoSurvey(t *testing.T) {
 	for warm := range 2 {
 		r := b.start(true)
 		r.connect().do("DELETE FROM t", "SELECT lift()", "BEGIN; INSERT INTO late (a) VALUES (NULL); COMMIT", "TABLE t")
-		if surveyed := r.session.seat().transaction.tables != nil; surveyed != (warm == 0) {
-			t.Errorf("run %d has had a survey: %v", warm, surveyed)
+		if inspected := r.session.seat().transaction.tables != nil; inspected != (warm == 0) {
+			t.Errorf("run %d has had a survey: %v", warm, inspected)
 		}
 		r.succeed()
 	}
@@ -283,7 +283,7 @@ func TestCommitIsAsSafeAsAnyUnit(t *testing.T) {
 		CREATE FUNCTION see() RETURNS void BEGIN ATOMIC DELETE FROM seen; INSERT INTO seen VALUES (current_setting('synchronous_commit')); END`)
 	b.db = reopened(b, "&synchronous_commit=local")
 	for _, tt := range [][3]string{{"local", "off", "local"}, {"remote_apply", "off", "remote_apply"}, {"off", "on", "on"}} {
-		b.db.surveyed.Clear()
+		b.db.inspected.Clear()
 		r := b.start(true)
 		r.connect().do("BEGIN; SET LOCAL synchronous_commit = '"+tt[0]+"'; DELETE FROM t; COMMIT",
 			"BEGIN; SET LOCAL synchronous_commit = '"+tt[1]+"'; DECLARE c CURSOR WITH HOLD FOR SELECT see(); COMMIT")

@@ -9,16 +9,17 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 )
 
-// Drivers choose between a text and a binary format for each value. Tapes have the text, because people read it and `redact`
-// searches it.
+// Drivers choose between a text format and a binary format for each value. Tapes store the text format, because people
+// read tapes, and the setting `redact` searches them.
 
-// codecs has *pgtype.Map, each of which one goroutine may use.
+// codecs is a pool of *pgtype.Map, because a Map is not safe for concurrent use.
 var codecs = sync.Pool{New: func() any { return pgtype.NewMap() }}
 
 // maxConverted is the size of the largest value that is decoded, in bytes.
 const maxConverted = 64 << 10
 
-// textual reports whether both formats of a type are the same. Types that users define are taken for enums.
+// textual reports whether the text format and the binary format of a type are the same. User-defined types are assumed
+// to be enums, for which that is true.
 func textual(oid uint32) bool {
 	switch oid {
 	case 0, pgtype.TextOID, pgtype.VarcharOID, pgtype.BPCharOID, pgtype.NameOID, pgtype.JSONOID, pgtype.XMLOID, pgtype.UnknownOID:
@@ -29,10 +30,11 @@ func textual(oid uint32) bool {
 
 const firstUserType = 16384
 
-// jsonbVersion precedes the text in the binary format.
+// jsonbVersion is the byte that precedes the JSON text in the binary format of jsonb.
 const jsonbVersion = "\x01"
 
-// textOf returns a value as text, if valueOf makes the same bytes of that again.
+// textOf returns a value in its text format. ok is true only if valueOf would turn the text back into exactly the same
+// bytes.
 func textOf(oid uint32, format int16, value []byte) (text string, ok bool) {
 	switch {
 	case format == asText, textual(oid):
@@ -49,7 +51,7 @@ func textOf(oid uint32, format int16, value []byte) (text string, ok bool) {
 	return string(converted), ok && bytes.Equal(back, value)
 }
 
-// valueOf is the opposite of textOf.
+// valueOf converts a value from its text format to the given format. It is the inverse of textOf.
 func valueOf(oid uint32, format int16, text string) (value []byte, ok bool) {
 	switch {
 	case format == asText, textual(oid):
@@ -80,16 +82,16 @@ func convert(oid uint32, value []byte, from, to int16) (converted []byte, ok boo
 // small reports whether decoding a binary value takes little time and memory, whatever the guest has written into it.
 func small(t *pgtype.Type, value []byte) bool {
 	switch c := t.Codec.(type) {
-	case *pgtype.ArrayCodec: // one dimension, whose length the value can hold
+	case *pgtype.ArrayCodec: // Accept an empty array, or one dimension with fewer than 65,536 elements.
 		return len(value) == 12 && value[3] == 0 && bytes.Equal(value[:3], []byte{0, 0, 0}) ||
 			len(value) >= 20 && bytes.Equal(value[:4], []byte{0, 0, 0, 1}) && value[12] == 0 && value[13] == 0 && plain(c.ElementType)
-	case pgtype.NumericCodec: // a weight and a scale of under 256 digits
+	case pgtype.NumericCodec: // Accept only a weight and a scale that fit into one byte.
 		return len(value) >= 8 && len(value) < 256 && (value[2] == 0 || value[2] == 0xff) && value[6] == 0
 	}
 	return plain(t)
 }
 
-// plain reports whether a type's values have no counts or exponents in them.
+// plain reports whether a type's binary values contain no counts or exponents, which could make decoding expensive.
 func plain(t *pgtype.Type) bool {
 	switch t.OID {
 	case pgtype.BoolOID, pgtype.ByteaOID, pgtype.Int2OID, pgtype.Int4OID, pgtype.Int8OID, pgtype.OIDOID, pgtype.Float4OID, pgtype.Float8OID,
@@ -100,8 +102,9 @@ func plain(t *pgtype.Type) bool {
 	return false
 }
 
-// standIn returns a text that a driver can read as a value of the type, for one that was redacted.
-func standIn(oid uint32, redacted string) string {
+// placeholder returns a valid text of the given type, which replaces a redacted value so that a driver can still parse
+// it.
+func placeholder(oid uint32, redacted string) string {
 	switch oid {
 	case pgtype.JSONOID, pgtype.JSONBOID:
 		return "{}"

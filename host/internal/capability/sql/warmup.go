@@ -14,27 +14,32 @@ import (
 	"github.com/guesthand/guesthand/host/internal/capability/sql/statement"
 )
 
-// A warm image has the guest's idle connections, and what its driver has learned from the author's database: the version,
-// the ids of types, the columns of statements. Those are premises, which the host's database must confirm.
+// A warm image is a module's memory after warm-up runs with recorded samples. The image contains the guest's idle
+// connections, and what its driver has learned from the author's database: the server's version, the OIDs of types, and
+// the columns of statements. These facts are preconditions, which the host's own database must confirm before the image
+// is used.
 
 var (
 	_ capability.Rehearser = (*session)(nil)
 	_ capability.Cloner    = clients(nil)
 )
 
-// clients are the connections of one memory, by number.
+// clients are the connections of one guest instance, by their numbers.
 type clients map[uint64]*client
 
-// Clone implements capability.Cloner. The connections are idle, and no server has introduced itself to them.
+// Clone implements capability.Cloner. The copied connections are idle, and get the server's real parameters with their
+// first result.
 func (all clients) Clone() any {
 	own := make(clients, len(all))
 	for n, c := range all {
 		d := newClient()
 		d.state = c.state
-		d.initial, d.settings = slices.Clone(c.initial), slices.Clone(c.settings)
+		d.initial = slices.Clone(c.initial)
+		d.settings = slices.Clone(c.settings)
 		d.savepoints = nil
 		d.hasActed = false
-		d.named, d.choseReadOnly = c.named, c.choseReadOnly
+		d.named = c.named
+		d.choseReadOnly = c.choseReadOnly
 		for name, p := range c.statements {
 			d.statements[name] = new(*p)
 		}
@@ -48,7 +53,8 @@ var (
 		`select\s.*\sfrom\s+(pg_catalog\.)?pg_type\s)`)
 	aboutVersion = regexp.MustCompile(`(?i)version\(\)|show\s+server_version`)
 	majorVersion = regexp.MustCompile(`\d\d`)
-	// Pools send a ping only on a connection that they have used before, so no sample has its answer.
+	// ping matches the query with which pools test a connection. Pools test only connections that they have used
+	// before, so no recorded sample has the answer.
 	ping = regexp.MustCompile(`(?i)^\s*select 1[\s;]*$`)
 )
 
@@ -56,76 +62,83 @@ const pingAnswer = `{"$tag":"SELECT 1","$rows":[{"?column?":1}],"$columns":["23,
 
 // Rehearse implements capability.Rehearser.
 func (s *session) Rehearse(x *capability.Exchange) capability.Role {
-	w, role := s.work, capability.Role{Target: x.Target}
+	cmd := s.command
+	role := capability.Role{Target: x.Target}
 	if x.Err != nil {
 		return role
 	}
-	x.Answer.Body = withoutAside(x.Answer.Body)
+	x.Answer.Body = withoutNotices(x.Answer.Body)
 	switch {
-	case w.describe, aboutServer.MatchString(w.Text):
-		p := premise{asked: work{prepared: new(*w.prepared), describe: w.describe, bind: w.bind, described: true},
-			settings: repeating(slices.Concat(s.client.initial, s.client.settings)), want: noted(w, x)}
-		role.Aside, role.Premise = true, p.confirm
-	case ping.MatchString(w.Text):
+	case cmd.describe, aboutServer.MatchString(cmd.Text):
+		p := precondition{asked: command{prepared: new(*cmd.prepared), describe: cmd.describe, bind: cmd.bind, described: true},
+			settings: repeating(slices.Concat(s.client.initial, s.client.settings)), want: noted(cmd, x)}
+		role.Aside = true
+		role.Premise = p.confirm
+	case ping.MatchString(cmd.Text):
 		x.Answer.Body = []byte(pingAnswer)
-		role.Aside, role.Answered = true, true
-	case w.Kind == statement.Begin:
-		role.Opens, role.Answered = true, true
-	case w.Kind == statement.Commit, w.Kind == statement.Rollback:
-		role.Closes, role.Answered = true, true
-	case w.Kind == statement.Savepoint, w.Kind == statement.Release, w.Kind == statement.RollbackTo:
-		role = capability.Role{Target: w.Verb, Opens: w.Kind == statement.Savepoint, Closes: w.Kind == statement.Release, Answered: true}
+		role.Aside = true
+		role.Answered = true
+	case cmd.Kind == statement.Begin:
+		role.Opens = true
+		role.Answered = true
+	case cmd.Kind == statement.Commit, cmd.Kind == statement.Rollback:
+		role.Closes = true
+		role.Answered = true
+	case cmd.Kind == statement.Savepoint, cmd.Kind == statement.Release, cmd.Kind == statement.RollbackTo:
+		role = capability.Role{Target: cmd.Verb, Opens: cmd.Kind == statement.Savepoint, Closes: cmd.Kind == statement.Release, Answered: true}
 	}
 	return role
 }
 
-// withoutAside keeps the settings of the author's server, such as its time zone, from the guest.
-func withoutAside(answer []byte) []byte {
+// withoutNotices removes notices and parameter changes from a recorded result, so that the guest does not learn
+// settings of the author's server, such as its time zone.
+func withoutNotices(answer []byte) []byte {
 	var n notedResult
-	if !bytes.Contains(answer, []byte(`"$aside"`)) || json.Unmarshal(answer, &n) != nil { // noted reports the error
+	if !bytes.Contains(answer, []byte(`"$aside"`)) || json.Unmarshal(answer, &n) != nil {
+		// If the JSON is invalid, the function noted reports that later.
 		return answer
 	}
 	n.Aside = nil
-	answer, _ = json.Marshal(n) // it was JSON
+	answer, _ = json.Marshal(n) // cannot fail, because n was just decoded from JSON
 	return answer
 }
 
 // Leaves implements capability.Rehearser.
 func (s *session) Leaves() string {
 	for _, c := range s.clients {
-		if c.open() || c.stays {
+		if c.open() || c.hasSessionState {
 			return "a transaction, a setting or a lock on a connection to the database"
 		}
 	}
 	return ""
 }
 
-// premise is a question with the answer that a sample has.
-type premise struct {
-	asked    work
+// precondition is a query from a warm-up run, together with the result that the author's database gave.
+type precondition struct {
+	asked    command
 	settings []string
 	want     *result
 }
 
 // confirm implements capability.Premise.
-func (p *premise) confirm(at capability.Seat) error {
+func (p *precondition) confirm(at capability.Seat) error {
 	s, ok := at.(*seat)
 	if !ok {
 		return errors.New("the handler has no database")
 	}
-	w := p.asked
-	if err := s.askAside(&w, p.settings); err != nil {
+	cmd := p.asked
+	if err := s.runAndUndo(&cmd, p.settings); err != nil {
 		return fmt.Errorf("ask database %s: %w", s.db.name, err)
 	}
-	if !p.agrees(w.result) {
+	if !p.agrees(cmd.result) {
 		return fmt.Errorf("database %s answers %.200q differently than the database of the samples; "+
-			"run guesthand test --warm on one with the same major version, types and tables", s.db.name, w.Shape(nil))
+			"run guesthand test --warm on one with the same major version, types and tables", s.db.name, cmd.Shape(nil))
 	}
 	return nil
 }
 
-func (p *premise) agrees(got *result) bool {
-	const rowHead = 11 // the bytes of a DataRow before its first value
+func (p *precondition) agrees(got *result) bool {
+	const rowHead = 11 // the length of a DataRow's header, up to its first value
 	want := p.want
 	switch {
 	case got.err != nil || want.err != nil:
@@ -136,16 +149,17 @@ func (p *premise) agrees(got *result) bool {
 	return slices.Equal(got.params, want.params) && digestOf(got.fields) == digestOf(want.fields) && bytes.Equal(got.rows, want.rows)
 }
 
-// askAside runs a work before the guest's first one, and undoes it. It takes no further place, because a full pool would
-// never give one.
-func (s *seat) askAside(w *work, settings []string) error {
-	ctx, cancel := context.WithTimeout(context.Background(), resetTime)
+// runAndUndo runs a command before the guest's first statement, and rolls it back. It uses the pool place that the run
+// already has, because a full pool might never grant a second place.
+func (s *seat) runAndUndo(cmd *command, settings []string) error {
+	ctx, cancel := context.WithTimeout(context.Background(), resetTimeout)
 	defer cancel()
 	ask := func(conn *pool.Conn, begin string) error {
 		left := s.grant.answer
-		line := pipeline{before: slices.Concat([]string{begin}, s.grant.keepWord(conn), settings), works: []*work{w}, sync: true}
-		return line.run(ctx, conn, func(size int) error {
-			if left -= size; left < 0 {
+		pipe := pipeline{before: slices.Concat([]string{begin}, s.grant.restoreTimeZone(conn), settings), commands: []*command{cmd}, sync: true}
+		return pipe.run(ctx, conn, func(size int) error {
+			left -= size
+			if left < 0 {
 				return pool.ErrTooLarge
 			}
 			return nil

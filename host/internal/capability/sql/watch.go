@@ -13,10 +13,12 @@ import (
 )
 
 const (
-	// watchEvery is how often the host looks after a database; retryEvery holds while that cannot be reached.
+	// watchEvery is how often the host checks a database. While the database cannot be reached, retryEvery applies
+	// instead.
 	watchEvery = 5 * time.Second
 	retryEvery = 250 * time.Millisecond
-	// demotedFor is longer than an interrupted message waits.
+	// demotedFor is how long a refused write stays in the health report. It is longer than an interrupted message waits
+	// for its retry, so the problem stays visible while it lasts.
 	demotedFor = 2 * time.Minute
 )
 
@@ -46,25 +48,27 @@ func (d *database) Run(ctx context.Context) {
 	}
 }
 
-// watch pings the server, and deletes all old rows of the inbox. It lets runs have the connection between two batches.
+// watch pings the server, and deletes all expired rows of the inbox table. It returns the connection to the pool
+// between two batches of deletions, so that runs can use it.
 func (d *database) watch(ctx context.Context) {
 	took, err := d.pool.Probe(ctx)
 	if err != nil {
-		return // the pool has noted it
+		return // Probe has recorded the error in the pool's state
 	}
 	d.slow.note(took)
 	d.demoted.forget(demotedFor)
 	for more := d.claims.Load(); more && ctx.Err() == nil; {
 		err := d.pool.Use(ctx, func(c *pool.Conn) (err error) {
-			ctx, cancel := context.WithTimeout(ctx, ownTime)
+			ctx, cancel := context.WithTimeout(ctx, hostStatementTimeout)
 			defer cancel()
 			more, err = d.inbox.clean(ctx, c)
 			return err
 		})
-		if more = more && err == nil; ctx.Err() == nil {
-			d.cleaned.note(d.advised(err))
+		more = more && err == nil
+		if ctx.Err() == nil {
+			d.cleaned.note(d.withAdvice(err))
 		}
-		if err == nil { // so the inbox is there
+		if err == nil { // The inbox table works, so an old failure to claim a message is no longer a problem.
 			d.entry.forget(watchEvery * 4)
 		}
 	}
@@ -72,14 +76,16 @@ func (d *database) watch(ctx context.Context) {
 
 // State implements capability.Resource.
 func (d *database) State() capability.State {
-	s, second := d.pool.State(), d.forWorkers.pool.State()
+	s := d.pool.State()
+	second := d.forWorkers.pool.State()
 	s.InUse += second.InUse
 	s.Idle += second.Idle
 	s.Waiting += second.Waiting
-	if len(s.Problems) > 0 { // the others follow from it
+	if len(s.Problems) > 0 { // The server cannot be reached, and any other problem would only be a consequence.
 		return s
 	}
-	if s.Problems = d.entry.add(s.Problems, "cannot note messages in its inbox"); len(s.Problems) == 0 {
+	s.Problems = d.entry.add(s.Problems, "cannot note messages in its inbox")
+	if len(s.Problems) == 0 {
 		s.Problems = d.cleaned.add(s.Problems, "cannot clean its inbox")
 	}
 	if d.pool.ReadOnly() {
@@ -89,21 +95,23 @@ func (d *database) State() capability.State {
 	return s
 }
 
-// trouble is the error of the latest try of something.
-type trouble struct {
+// failureState remembers whether the latest try of an operation has failed, why, and since when. It feeds the health
+// report.
+type failureState struct {
 	failing     atomic.Bool
 	mu          sync.Mutex
 	cause       string
 	since, last time.Time
 }
 
-func (t *trouble) note(err error) {
+func (t *failureState) note(err error) {
 	if err == nil && !t.failing.Load() {
 		return
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.last = time.Now(); !t.failing.Swap(err != nil) {
+	t.last = time.Now()
+	if !t.failing.Swap(err != nil) {
 		t.since = t.last
 	}
 	if err != nil {
@@ -111,8 +119,8 @@ func (t *trouble) note(err error) {
 	}
 }
 
-// forget ends a trouble that has not shown for a while.
-func (t *trouble) forget(quiet time.Duration) {
+// forget clears the failure if no try was recorded for the duration quiet.
+func (t *failureState) forget(quiet time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if time.Since(t.last) > quiet {
@@ -120,7 +128,7 @@ func (t *trouble) forget(quiet time.Duration) {
 	}
 }
 
-func (t *trouble) add(all []capability.Problem, what string) []capability.Problem {
+func (t *failureState) add(all []capability.Problem, what string) []capability.Problem {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if !t.failing.Load() {
@@ -129,15 +137,16 @@ func (t *trouble) add(all []capability.Problem, what string) []capability.Proble
 	return append(all, capability.Problem{What: what, Cause: t.cause, Since: t.since})
 }
 
-// slowness watches what takes a healthy server milliseconds, whatever the handlers ask of it: pings and commits.
+// slowness detects a slow server. It watches pings and commits, which take a healthy server milliseconds whatever the
+// handlers do.
 type slowness struct {
-	trouble
+	failureState
 	inRow atomic.Int64
 }
 
 const (
 	slowAnswer = time.Second
-	// slowAnswers in a row are more than bad luck.
+	// slowAnswers is how many answers in a row must be slow before the server is reported as slow.
 	slowAnswers = 2
 )
 
@@ -145,8 +154,8 @@ func (s *slowness) note(took time.Duration) {
 	switch {
 	case took < slowAnswer:
 		s.inRow.Store(0)
-		s.trouble.note(nil)
+		s.failureState.note(nil)
 	case s.inRow.Add(1) >= slowAnswers:
-		s.trouble.note(fmt.Errorf("a ping or a commit took %s", took.Round(time.Millisecond)))
+		s.failureState.note(fmt.Errorf("a ping or a commit took %s", took.Round(time.Millisecond)))
 	}
 }

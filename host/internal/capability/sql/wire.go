@@ -12,23 +12,26 @@ import (
 // errIncomplete means that the rest of a message has not come yet.
 var errIncomplete = errors.New("incomplete")
 
-// opening is the kind of the messages of the handshake. They have no byte for it, and their length begins with 0.
-const opening = 0
+// handshakeKind is the kind that cut returns for the messages of the handshake. These messages have no kind byte, and
+// the first byte of their length is always 0.
+const handshakeKind = 0
 
-// cut returns the first message of b, if it has at most that many bytes.
+// cut splits off the first protocol message of b. It returns errTooLarge if the message's body has more than most
+// bytes.
 func cut(b []byte, most int) (kind byte, body, rest []byte, err error) {
 	if len(b) < 5 {
 		return 0, nil, b, errIncomplete
 	}
-	kind, head := b[0], 5
-	if kind == opening {
+	kind = b[0]
+	head := 5
+	if kind == handshakeKind {
 		head = 4
 	} else if !strings.Contains("QPBDECSHXdcf", string(kind)) {
 		return 0, nil, b, fmt.Errorf("no message that the host takes begins with %q", b[:5])
 	}
 	size := int64(binary.BigEndian.Uint32(b[head-4:])) - 4
 	switch {
-	case size < 0 || kind == opening && size < 4:
+	case size < 0 || kind == handshakeKind && size < 4:
 		return 0, nil, b, fmt.Errorf("a message cannot have %d bytes", size+4)
 	case size > int64(most):
 		return 0, nil, b, fmt.Errorf("%w: a message of %d bytes", errTooLarge, size)
@@ -39,12 +42,13 @@ func cut(b []byte, most int) (kind byte, body, rest []byte, err error) {
 	return kind, b[head:end:end], b[end:], nil
 }
 
-// frame appends a message.
+// frame appends a protocol message with the given kind and body to b.
 func frame(b []byte, kind byte, body []byte) []byte {
 	return append(binary.BigEndian.AppendUint32(append(b, kind), uint32(len(body)+4)), body...)
 }
 
-// put appends messages that the host has made, which always fit the protocol.
+// put encodes messages that the host has made, and appends them to b. It panics on an error, because such messages are
+// always valid.
 func put(b []byte, ms ...pgproto3.BackendMessage) []byte {
 	for _, m := range ms {
 		var err error
@@ -55,16 +59,16 @@ func put(b []byte, ms ...pgproto3.BackendMessage) []byte {
 	return b
 }
 
-// split returns the first of messages that are known to be whole.
+// split splits off the first protocol message of b, which must consist of complete messages.
 func split(b []byte) (kind byte, body, rest []byte) {
 	end := 1 + binary.BigEndian.Uint32(b[1:])
 	return b[0], b[5:end], b[end:]
 }
 
-// wholeMessages returns where the first messages of an answer end that have at least size bytes, or else its length.
+// wholeMessages returns the first message boundary in b that is at or after the offset size, or len(b) if b is shorter.
 func wholeMessages(b []byte, size int) (end int) {
 	for end < size {
-		if end+5 > len(b) { // the answer to a request for TLS is one byte
+		if end+5 > len(b) { // The rest is too short for a message. It can be the one-byte answer to a request for TLS.
 			return len(b)
 		}
 		end += 1 + int(min(binary.BigEndian.Uint32(b[end+1:]), maxAnswer))

@@ -16,20 +16,21 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 )
 
-// Errors of a Conn. After each of them it is Broken.
+// Errors of a Conn. After either error, the connection is closed, and Broken returns true.
 var (
 	ErrLost     = errors.New("lost the connection")
 	ErrTooLarge = errors.New("the answer is too large")
 )
 
-// Conn is a connection to the server. pgconn opens it and cancels its statements. In between the host reads the messages
-// itself, because it passes rows on as they are.
+// Conn is a connection to the server. Package pgconn opens the connection, and cancels its statements. But Conn reads
+// the protocol messages itself, because the host passes rows on to the guest without decoding them.
 type Conn struct {
-	// Status is the server's, as of the last ReadyForQuery: 'I' outside a transaction.
+	// Status is the transaction status from the server's last ReadyForQuery. It is 'I' outside a transaction.
 	Status byte
-	// Unsynced is true if the server has had messages since then.
+	// Unsynced is true if messages were sent to the server since its last ReadyForQuery.
 	Unsynced bool
-	// Restore has the statements that must follow RESET ALL. Behind a proxy, that forgets the settings of the handshake.
+	// Restore has the statements that must follow each RESET ALL. Behind a proxy, RESET ALL also forgets the settings
+	// of the handshake, and these statements set them again.
 	Restore []string
 
 	pool     *Pool
@@ -37,18 +38,18 @@ type Conn struct {
 	source   source
 	in       *bufio.Reader
 	out      []byte
-	err      error             // of encoding
-	written  chan error        // gets the result of each write
-	settings map[string]string // that the server reports, as they were at first
-	changed  map[string]bool   // the settings that differ now
+	err      error             // the first error from encoding a queued message
+	written  chan error        // receives the result of each write to the socket
+	settings map[string]string // the values that the reported settings had when the connection was opened
+	changed  map[string]bool   // the reported settings whose values now differ from those in settings
 	broken   bool
-	readOnly bool // as far as the server has told
-	refused  bool // a write, since Get
+	readOnly bool // true if the server has last reported the session as read-only
+	refused  bool // true if the server has refused a write as read-only since Get returned the connection
 	opened   time.Time
 	used     time.Time
 }
 
-// reported are the settings which decide how values look. The server reports each change.
+// reported are the settings that decide how values are formatted. The server reports each change of these settings.
 var reported = []string{"client_encoding", "DateStyle", "IntervalStyle", "TimeZone", "standard_conforming_strings"}
 
 func newConn(ctx context.Context, p *Pool, pg *pgconn.PgConn) (*Conn, error) {
@@ -78,12 +79,12 @@ func newConn(ctx context.Context, p *Pool, pg *pgconn.PgConn) (*Conn, error) {
 	return c, nil
 }
 
-// Quote returns a text as a constant, whatever standard_conforming_strings is.
+// Quote returns a text as an SQL string constant, which is valid with any value of standard_conforming_strings.
 func Quote(s string) string { return "E'" + quoter.Replace(s) + "'" }
 
 var quoter = strings.NewReplacer(`\`, `\\`, `'`, `''`)
 
-// Setting returns one of the settings that the server reports, as a new session has it.
+// Setting returns the value that one of the reported settings, such as TimeZone, has in a new session.
 func (c *Conn) Setting(name string) string { return c.settings[name] }
 
 // Broken reports whether the connection is closed.
@@ -98,19 +99,21 @@ func (c *Conn) Queue(ms ...pgproto3.FrontendMessage) {
 	}
 }
 
-// buffer is a size that a socket takes without a reader at its other end.
+// buffer is the size of the read buffer. A socket also accepts a write of this size without blocking, even if its peer
+// does not read.
 const buffer = 16 << 10
 
-// Exchange sends the queued messages. It gives each message of the server to each, until that reports the last one. A body
-// is valid until each returns. room must agree to the size of each message before it is read.
+// Exchange sends the queued messages. It then passes each message from the server to the function each, until each
+// reports the last message. A body is valid only until each returns. Before a message is read, reserve is called with
+// its size, and can refuse it.
 //
-// After an error the server has been told to cancel, and the connection is closed.
-func (c *Conn) Exchange(ctx context.Context, room func(size int) error, each func(kind byte, body []byte) (last bool, err error)) error {
+// If Exchange returns an error, it has closed the connection, and has asked the server to cancel the statement.
+func (c *Conn) Exchange(ctx context.Context, reserve func(size int) error, each func(kind byte, body []byte) (last bool, err error)) error {
 	if c.broken {
 		return ErrLost
 	}
 	socket := c.pg.Conn()
-	stop := context.AfterFunc(ctx, func() { _ = socket.Close() }) // the read reports it
+	stop := context.AfterFunc(ctx, func() { _ = socket.Close() }) // the pending read then fails, and reports the error
 	c.Unsynced = true
 	err := c.err
 	switch {
@@ -119,25 +122,28 @@ func (c *Conn) Exchange(ctx context.Context, room func(size int) error, each fun
 	case len(c.out) <= buffer:
 		c.write(c.out)
 		c.out = c.out[:0]
-	default: // the server may answer before it has read all, and then stops reading
+	default:
+		// Write concurrently. The server may answer before it has read everything, and stops reading if nobody reads
+		// its answers.
 		go c.write(c.out)
 		c.out = nil
 	}
 	for last := false; !last && err == nil; {
 		var kind byte
 		var body []byte
-		if kind, body, err = c.read(room); err == nil {
+		if kind, body, err = c.read(reserve); err == nil {
 			last, err = each(kind, body)
 		}
 	}
 	if err != nil {
-		_ = socket.Close() // ends the write
+		_ = socket.Close() // makes a concurrent write return
 	}
 	if werr := <-c.written; err == nil && werr != nil {
 		err = fmt.Errorf("%w: %w", ErrLost, werr)
 	}
 	if !stop() {
-		if c.broken = true; err != nil {
+		c.broken = true
+		if err != nil {
 			err = ctx.Err()
 		}
 	}
@@ -152,16 +158,17 @@ func (c *Conn) write(out []byte) {
 	c.written <- err
 }
 
-func (c *Conn) read(room func(int) error) (kind byte, body []byte, err error) {
+func (c *Conn) read(reserve func(int) error) (kind byte, body []byte, err error) {
 	head, err := c.in.Peek(5)
 	if err != nil {
 		return 0, nil, fmt.Errorf("%w: %w", ErrLost, err)
 	}
-	kind, size := head[0], int(int32(binary.BigEndian.Uint32(head[1:])))+1
+	kind = head[0]
+	size := int(int32(binary.BigEndian.Uint32(head[1:]))) + 1
 	if size < 5 || kind == 'Z' && size != 6 {
 		return 0, nil, fmt.Errorf("%w: the server has sent a malformed message", ErrLost)
 	}
-	if err := room(size); err != nil {
+	if err := reserve(size); err != nil {
 		return 0, nil, err
 	}
 	if size <= buffer {
@@ -178,11 +185,12 @@ func (c *Conn) read(room func(int) error) (kind byte, body []byte, err error) {
 	return kind, body[5:], c.note(kind, body[5:])
 }
 
-// note follows what the server says about the connection.
+// note tracks what a message from the server says about the connection, such as its transaction status and settings.
 func (c *Conn) note(kind byte, body []byte) error {
 	switch kind {
 	case 'Z':
-		c.Status, c.Unsynced = body[0], false
+		c.Status = body[0]
+		c.Unsynced = false
 	case 'S':
 		name, value, _ := strings.Cut(strings.TrimSuffix(string(body), "\x00"), "\x00")
 		if name == "default_transaction_read_only" || name == "in_hot_standby" {
@@ -219,64 +227,68 @@ func ErrorOf(body []byte) *pgconn.PgError {
 // cancelTime is how long the server may take to confirm that it cancels a statement.
 const cancelTime = 2 * time.Second
 
-// abort closes the connection. The server would only notice that when its statement has ended.
+// abort closes the connection, and asks the server to cancel the current statement. Without that request, the server
+// would notice the closed connection only after the statement has ended.
 func (c *Conn) abort(cause error) {
 	c.close()
 	if errors.Is(cause, ErrLost) {
-		c.pool.closeIdle(0) // they are probably lost too
+		c.pool.closeIdle(0) // the idle connections are probably lost too
 	}
-	if reason := (*pgconn.PgError)(nil); errors.As(cause, &reason) { // the server has ended the session
+	if reason := (*pgconn.PgError)(nil); errors.As(cause, &reason) {
+		// The server has ended the session itself, so there is nothing to cancel.
 		return
 	}
 	c.Cancel()
 }
 
-// Cancel asks the server to end the current statement. Without a confirmation it closes the socket, or the request could
-// hit a later statement.
+// Cancel asks the server to cancel the current statement. If the server does not confirm the request, Cancel closes the
+// socket, because the request could otherwise arrive late and cancel a later statement.
 func (c *Conn) Cancel() {
 	ctx, cancel := context.WithTimeout(context.Background(), cancelTime)
 	defer cancel()
 	if err := errors.Join(c.pg.CancelRequest(ctx), ctx.Err()); err != nil {
-		_ = c.pg.Conn().Close() // the next read reports it
+		_ = c.pg.Conn().Close() // the next read reports the closed socket
 		c.pool.noteReach(fmt.Errorf("a request to cancel a statement failed: %w", err))
 	}
 }
 
 func (c *Conn) close() {
 	c.broken = true
-	_ = c.pg.Conn().Close() // it may be closed already
+	_ = c.pg.Conn().Close() // the socket may be closed already
 }
 
-// Answer is what a statement of the host returned.
+// Answer is the result of one of the host's own statements.
 type Answer struct {
 	Tag  string
-	Rows [][][]byte // as text
+	Rows [][][]byte // the values of each row, in text format
 }
 
-// maxOwnAnswer bounds the answers to statements of the host. The largest is a message's outcome in hexadecimal digits.
+// maxOwnAnswer bounds the size of a message that answers the host's own statements. The largest such message holds a
+// stored outcome from the inbox table, in hexadecimal digits.
 const maxOwnAnswer = 1 << 30
 
-// Query runs statements of the host in one round trip, and returns the answer of each one that worked. If the server refuses
-// one, the error is a *pgconn.PgError, and the connection is not Broken.
+// Query runs the host's own statements in one round trip, and returns an Answer for each statement that succeeded. If
+// the server refuses a statement, the error is a *pgconn.PgError, and the connection stays usable.
 func (c *Conn) Query(ctx context.Context, statements ...string) (answers []Answer, err error) {
 	c.Queue(&pgproto3.Query{String: strings.Join(statements, "; ")})
 	answers = make([]Answer, 0, len(statements))
 	var rows [][][]byte
 	var refused error
-	room := func(size int) error {
+	reserve := func(size int) error {
 		if size > maxOwnAnswer {
 			return ErrTooLarge
 		}
 		return nil
 	}
-	err = c.Exchange(ctx, room, func(kind byte, body []byte) (last bool, err error) {
+	err = c.Exchange(ctx, reserve, func(kind byte, body []byte) (last bool, err error) {
 		switch kind {
 		case 'D':
 			var row pgproto3.DataRow
 			err = row.Decode(slices.Clone(body))
 			rows = append(rows, row.Values)
 		case 'C':
-			answers, rows = append(answers, Answer{strings.TrimSuffix(string(body), "\x00"), rows}), nil
+			answers = append(answers, Answer{strings.TrimSuffix(string(body), "\x00"), rows})
+			rows = nil
 		case 'E':
 			refused = ErrorOf(body)
 		}
@@ -288,12 +300,14 @@ func (c *Conn) Query(ctx context.Context, statements ...string) (answers []Answe
 	return answers, refused
 }
 
-// discard is DISCARD ALL without DISCARD PLANS, which would make the server plan each trigger and foreign key again.
+// discard has the statements of DISCARD ALL, except DISCARD PLANS, which would make the server plan each trigger and
+// foreign key again.
 var discard = []string{"CLOSE ALL", "SET SESSION AUTHORIZATION DEFAULT", "RESET ALL", "DEALLOCATE ALL", "UNLISTEN *",
 	"SELECT pg_catalog.pg_advisory_unlock_all()", "DISCARD TEMP", "DISCARD SEQUENCES"}
 
-// End runs statements that end a transaction, and then removes what the session has left. All go in one query, because a
-// proxy may give the server's connection to another client after it. The error is about the given statements alone.
+// End runs statements that end a transaction, and then clears the session's state. Both go in one query, because a
+// proxy may give the server connection to another client right after that query. The returned error concerns only the
+// given statements. If clearing the session fails, End closes the connection.
 func (c *Conn) End(ctx context.Context, statements ...string) ([]Answer, error) {
 	answers, err := c.Query(ctx, slices.Concat(statements, discard, c.Restore)...)
 	if len(answers) >= len(statements) {
@@ -306,13 +320,14 @@ func (c *Conn) End(ctx context.Context, statements ...string) ([]Answer, error) 
 	return answers, err
 }
 
-// Reset rolls back, and removes what the session has left. If that fails, it closes the connection, which does the same.
+// Reset rolls back any open transaction, and clears the session's state. If that fails, Reset closes the connection,
+// which has the same effect.
 func (c *Conn) Reset(ctx context.Context) {
 	if c.broken {
 		return
 	}
 	var first []string
-	if c.Status != 'I' || c.Unsynced { // a Sync would commit
+	if c.Status != 'I' || c.Unsynced { // Roll back explicitly, because a Sync would commit an implicit transaction.
 		first = []string{"ROLLBACK"}
 	}
 	if _, err := c.Query(ctx, slices.Concat(first, discard, c.Restore)...); err != nil || c.Status != 'I' || len(c.changed) > 0 {

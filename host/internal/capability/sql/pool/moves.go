@@ -10,15 +10,18 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// After a switchover the former primary may keep its connections, but refuses writes. Only a new connection finds the new one.
+// After a switchover, the former primary may keep its connections open, but refuses writes. Only a new connection finds
+// the new primary. This file detects such connections, so that the pool replaces them.
 
-// CodeReadOnly is the SQLSTATE of such a refusal.
+// CodeReadOnly is the SQLSTATE with which a read-only server or transaction refuses a write.
 const CodeReadOnly = "25006"
 
-// ErrUnconfirmed means that a commit's wait for a synchronous standby was cancelled. The server only warns of that.
+// ErrUnconfirmed means that a commit's wait for a synchronous standby was cancelled. The server reports this only as a
+// warning.
 var ErrUnconfirmed = errors.New("the server has committed, but its synchronous standby has not confirmed that")
 
-// sessionAttrs returns which servers a URL asks for, or "". A pgconn.Config does not tell "any" from that.
+// sessionAttrs returns the value of target_session_attrs for a URL, or "" if it is not set. It reads the URL itself,
+// because a pgconn.Config does not distinguish "any" from an unset value.
 func sessionAttrs(text string) string {
 	if u, err := url.Parse(text); err == nil && u.Query().Has("target_session_attrs") {
 		return u.Query().Get("target_session_attrs")
@@ -41,16 +44,17 @@ func (c *Conn) learnRole(ctx context.Context) error {
 	return nil
 }
 
-// ReadOnly reports whether the newest connection was read-only at first.
+// ReadOnly reports whether the pool's newest connection was read-only when it was opened.
 func (p *Pool) ReadOnly() bool { return p.readOnly.Load() }
 
 // Demoted reports whether the server has refused a write because it is read-only, although the URL has led to a primary
-// before. The caller must rule out that the session has asked for that itself. A proxy does not report the change.
+// before. The caller must rule out that the session has asked for read-only mode itself. Behind a proxy the refusal
+// alone counts, because a proxy does not report that the server has become read-only.
 func (c *Conn) Demoted() bool {
 	return c.refused && c.pool.writes.Load() && (c.readOnly || c.pool.unchecked.Load())
 }
 
-// misplaced reports whether a new connection may find a better server.
+// misplaced reports whether the connection leads to a read-only server, while a new connection might find a primary.
 func (c *Conn) misplaced() bool {
 	return c.Demoted() || (c.readOnly && (c.refused || (c.pool.writes.Load() && time.Since(c.opened) > fresh)))
 }
@@ -61,8 +65,8 @@ type Login func() (url, password string, err error)
 // Follow makes each new connection take its user and password from login.
 func (p *Pool) Follow(login Login) { p.login.Store(&login) }
 
-// config returns how to connect. If the login cannot be read, as while its file is replaced, it has the last one that could,
-// and stale says why.
+// config returns the configuration for a new connection. If the current login cannot be read, for example while its
+// file is being replaced, config uses the last login that could be read, and returns the read error as stale.
 func (p *Pool) config() (c *pgconn.Config, stale, err error) {
 	if login := p.login.Load(); login != nil {
 		var now credentials

@@ -6,39 +6,40 @@ import (
 	"errors"
 )
 
-// A place is the right to one connection. Runs that have begun get theirs before messages that wait for their run, and
-// those get none while the server cannot be reached.
+// A place is the right to use one connection of the pool. Runs in progress get places before messages that are still
+// waiting to start. Waiting messages get no place while the server cannot be reached.
 
-// ErrDeadlock means that every place belongs to a run that waits for another one.
+// ErrDeadlock means that every place belongs to a run that is waiting for a further place.
 var ErrDeadlock = errors.New("each connection belongs to a run that waits for another one")
 
 // waiter waits for a place.
 type waiter struct {
 	got  chan struct{}
 	held int
-	host bool // it is neither a message nor a run
+	host bool // true if the place is for the host's own statements, not for a message or a run
 }
 
-// TryAdmit takes a place for a message, if there is one.
+// TryAdmit takes a place for a message that wants to start, and reports whether a place was free. It does not wait.
 func (p *Pool) TryAdmit() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	ok := p.free > 0 && p.unreachable == nil // both lines are empty then
+	// nobody is overtaken: if a place is free and the server is reachable, both queues are empty
+	ok := p.free > 0 && p.unreachable == nil
 	if ok {
 		p.free--
 	}
 	return ok
 }
 
-// Admit waits for a place for a message.
+// Admit waits until it has taken a place for a message that wants to start.
 func (p *Pool) Admit(ctx context.Context) error { return p.wait(ctx, &p.messages, &waiter{}) }
 
-// Take waits for a place for a run that has begun. held is how many the caller has already.
+// Take waits until it has taken a place for a run in progress. held is how many places the run already has.
 func (p *Pool) Take(ctx context.Context, held int) error {
 	return p.wait(ctx, &p.runs, &waiter{held: held})
 }
 
-func (p *Pool) wait(ctx context.Context, line *list.List, w *waiter) error {
+func (p *Pool) wait(ctx context.Context, queue *list.List, w *waiter) error {
 	w.got = make(chan struct{})
 	p.mu.Lock()
 	if p.stuck+w.held >= p.size {
@@ -46,7 +47,7 @@ func (p *Pool) wait(ctx context.Context, line *list.List, w *waiter) error {
 		return ErrDeadlock
 	}
 	p.stuck += w.held
-	at := line.PushBack(w)
+	at := queue.PushBack(w)
 	p.handOut()
 	p.mu.Unlock()
 	select {
@@ -60,7 +61,7 @@ func (p *Pool) wait(ctx context.Context, line *list.List, w *waiter) error {
 	case <-w.got:
 		return nil
 	default:
-		line.Remove(at)
+		queue.Remove(at)
 		p.stuck -= w.held
 		return ctx.Err()
 	}
@@ -74,7 +75,7 @@ func (p *Pool) Release() {
 	p.handOut()
 }
 
-// waiting counts the messages and runs without a place. It needs the lock.
+// waiting returns how many messages and runs wait for a place. The caller holds p.mu.
 func (p *Pool) waiting() int {
 	n := p.messages.Len()
 	for at := p.runs.Front(); at != nil; at = at.Next() {
@@ -85,17 +86,17 @@ func (p *Pool) waiting() int {
 	return n
 }
 
-// handOut needs the lock.
+// handOut gives the free places to waiters, first to the runs in progress. The caller holds p.mu.
 func (p *Pool) handOut() {
 	for ; p.free > 0; p.free-- {
-		line := &p.runs
-		if line.Len() == 0 && p.unreachable == nil {
-			line = &p.messages
+		queue := &p.runs
+		if queue.Len() == 0 && p.unreachable == nil {
+			queue = &p.messages
 		}
-		if line.Len() == 0 {
+		if queue.Len() == 0 {
 			return
 		}
-		w := line.Remove(line.Front()).(*waiter)
+		w := queue.Remove(queue.Front()).(*waiter)
 		p.stuck -= w.held
 		close(w.got)
 	}

@@ -1,4 +1,4 @@
-// Package pool keeps the connections to one PostgreSQL database, and decides who gets the next one.
+// Package pool keeps the connections to one PostgreSQL database, and decides which run gets the next free connection.
 package pool
 
 import (
@@ -24,31 +24,33 @@ const (
 	// fresh is how long after its last use a connection is trusted without a ping.
 	fresh    = time.Second
 	pingTime = 5 * time.Second
-	// maxIdle and maxAge let the server's processes end now and then, and the host follow a name that has another address.
+	// maxIdle and maxAge limit how long a connection may be idle, and how long it may live. So the server's processes
+	// end now and then, and the host notices when the server's name points to a new address.
 	maxIdle = 5 * time.Minute
 	maxAge  = time.Hour
 )
 
-// Pool has at most as many connections as places. Its methods may be called concurrently.
+// Pool is a pool of connections. A caller first takes a place, which is the right to one connection (see places.go), so
+// the number of places bounds the number of connections. The methods may be called concurrently.
 type Pool struct {
 	url    string
 	login  atomic.Pointer[Login]
 	latest atomic.Pointer[credentials]
 	size   int
-	// unchecked is true if the server, or a proxy before it, has refused checkInterval.
+	// unchecked is true if the server, or a proxy in front of it, has refused the setting checkInterval.
 	unchecked atomic.Bool
-	// writes is true once the URL has led to a primary, unless it asks for other servers too.
+	// writes is true once the URL has led to a primary. It stays false if the URL also accepts standbys.
 	writes   atomic.Bool
-	readOnly atomic.Bool // the newest connection
+	readOnly atomic.Bool // true if the newest connection was read-only when it was opened
 
 	mu             sync.Mutex // guards what follows
-	free           int        // places
-	runs, messages list.List  // of *waiter
-	stuck          int        // places of runs that wait for another one
-	idle           []*Conn    // the latest last
+	free           int        // how many places are free
+	runs, messages list.List  // the queues of *waiter, for runs in progress and for messages that want to start
+	stuck          int        // how many places belong to runs that wait for a further place
+	idle           []*Conn    // the idle connections; the most recently used one is last
 	inUse          int
 	unreachable    error
-	since          time.Time // when it became unreachable
+	since          time.Time // when the server became unreachable
 }
 
 // New returns a pool without connections. password may be "".
@@ -58,10 +60,12 @@ func New(url, password string, size int) *Pool {
 	return p
 }
 
-// checkInterval makes the server end a statement whose host was killed.
+// checkInterval is the server's setting that makes it notice a dead client, and end the statement of a host that was
+// killed.
 const checkInterval = "client_connection_check_interval"
 
-// Config returns how a URL is connected to. It reads the files of certificates. Its error does not show the URL.
+// Config returns the connection configuration for a URL. It reads the certificate files that the URL names. Its error
+// does not contain the URL, which may have a password.
 func Config(url, password string) (*pgconn.Config, error) {
 	c, err := pgconn.ParseConfig(url)
 	if bad := (*pgconn.ParseConfigError)(nil); errors.As(err, &bad) {
@@ -78,7 +82,8 @@ func Config(url, password string) (*pgconn.Config, error) {
 			c.RuntimeParams[name] = value
 		}
 	}
-	c.RuntimeParams["client_encoding"], c.RuntimeParams["standard_conforming_strings"] = "UTF8", "on"
+	c.RuntimeParams["client_encoding"] = "UTF8"
+	c.RuntimeParams["standard_conforming_strings"] = "on"
 	another := func(f *pgconn.FallbackConfig) bool { return f.Host != c.Host || f.Port != c.Port }
 	if c.ValidateConnect == nil && sessionAttrs(url) == "" && slices.ContainsFunc(c.Fallbacks, another) {
 		c.ValidateConnect = pgconn.ValidateConnectTargetSessionAttrsReadWrite
@@ -136,8 +141,8 @@ func (p *Pool) connect(ctx context.Context) (*Conn, error) {
 	return newConn(ctx, p, pg)
 }
 
-// Get returns a connection for a place. Put must follow. If the server cannot be reached, the error wraps
-// capability.ErrUnreachable.
+// Get returns a connection. The caller must have a place, and must return the connection with Put. If the server cannot
+// be reached, the error wraps capability.ErrUnreachable.
 func (p *Pool) Get(ctx context.Context) (*Conn, error) {
 	for c := p.takeIdle(); c != nil; c = p.takeIdle() {
 		if (time.Since(c.used) < fresh || c.ping(ctx) == nil) && !c.misplaced() {
@@ -161,8 +166,8 @@ func (p *Pool) Get(ctx context.Context) (*Conn, error) {
 	return c, nil
 }
 
-// oneLine is for the errors of pgconn, which have a line for each address that was tried. If a server has answered, its reason
-// is the one that counts.
+// oneLine shortens an error of pgconn, which has a line for each address that was tried, to one line. If a server has
+// answered, oneLine returns only that server's reason.
 func oneLine(err error) string {
 	if refused := (*pgconn.PgError)(nil); errors.As(err, &refused) {
 		return "the server says: " + refused.Message
@@ -193,14 +198,16 @@ func (p *Pool) takeIdle() *Conn {
 	return c
 }
 
-// Put takes a connection back. It must be as Get returned it, or Broken.
+// Put returns a connection to the pool. The connection must be Broken, or its session must be as clean as when Get
+// returned it.
 func (p *Pool) Put(c *Conn) {
 	misplaced := c.misplaced()
 	if misplaced {
 		p.closeIdle(0)
 	}
 	c.refused = false
-	if c.used = time.Now(); !c.broken && (misplaced || c.Status != 'I' || c.Unsynced || c.used.Sub(c.opened) > maxAge) {
+	c.used = time.Now()
+	if !c.broken && (misplaced || c.Status != 'I' || c.Unsynced || c.used.Sub(c.opened) > maxAge) {
 		c.quit()
 	}
 	p.mu.Lock()
@@ -210,7 +217,7 @@ func (p *Pool) Put(c *Conn) {
 	}
 }
 
-// quit closes a connection so that the server does not log it.
+// quit closes a connection with a Terminate message, so that the server does not log an unexpected disconnect.
 func (c *Conn) quit() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
@@ -218,7 +225,7 @@ func (c *Conn) quit() {
 	_ = c.pg.Close(ctx) // the socket is closed in any case
 }
 
-// closeIdle closes the connections that have been idle for that long.
+// closeIdle closes the connections that have been idle for at least d.
 func (p *Pool) closeIdle(d time.Duration) {
 	p.mu.Lock()
 	n := 0
@@ -233,13 +240,13 @@ func (p *Pool) closeIdle(d time.Duration) {
 	}
 }
 
-// Trim closes the connections that have been idle for long.
+// Trim closes the connections that have been idle for at least maxIdle.
 func (p *Pool) Trim() { p.closeIdle(maxIdle) }
 
 // Close closes the idle connections. All places must have been given back.
 func (p *Pool) Close() { p.closeIdle(0) }
 
-// noteReach notes whether the server has answered.
+// noteReach records whether the server could be reached. A nil err means that it could.
 func (p *Pool) noteReach(err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -250,7 +257,7 @@ func (p *Pool) noteReach(err error) {
 	p.handOut()
 }
 
-// Use gives f a connection for statements of the host, which must leave nothing on it.
+// Use calls f with a connection for the host's own statements. f must leave no state in the connection's session.
 func (p *Pool) Use(ctx context.Context, f func(*Conn) error) error {
 	if err := p.wait(ctx, &p.runs, &waiter{host: true}); err != nil {
 		return err
@@ -264,13 +271,15 @@ func (p *Pool) Use(ctx context.Context, f func(*Conn) error) error {
 	return f(c)
 }
 
-// Probe finds out whether the server answers, and how long that takes. It also closes connections that are idle for long.
+// Probe pings the server, and returns how long the answer took. It also closes the connections that have been idle for
+// too long.
 func (p *Pool) Probe(ctx context.Context) (took time.Duration, err error) {
 	p.Trim()
 	err = p.Use(ctx, func(c *Conn) error {
 		began := time.Now()
 		err := c.ping(ctx)
-		if took = time.Since(began); ctx.Err() == nil {
+		took = time.Since(began)
+		if ctx.Err() == nil {
 			p.noteReach(err)
 		}
 		return err

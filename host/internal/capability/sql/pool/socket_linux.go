@@ -8,15 +8,16 @@ import (
 	"unsafe"
 )
 
-// socket reads and writes without telling Go's scheduler. The descriptor never blocks, but each ordinary system call
-// wakes the runtime's monitor thread, which then often hands the processor to another thread. A message makes several
-// round trips, so that adds up. Waiting, deadlines and Close are still those of package net.
+// socket is a net.Conn that reads and writes with raw system calls, which bypass Go's scheduler. The descriptor never
+// blocks, but each ordinary system call wakes the runtime's monitor thread, which then often hands the processor to
+// another thread. A message makes several round trips to the database, so this cost adds up. Waiting, deadlines and
+// Close are still those of package net.
 type socket struct {
 	net.Conn
 	raw syscall.RawConn
 }
 
-// direct returns c as a socket, or as it is if it has no descriptor.
+// direct wraps c in a socket. It returns c unchanged if c has no file descriptor.
 func direct(c net.Conn) net.Conn {
 	if system, ok := c.(syscall.Conn); ok {
 		if raw, err := system.SyscallConn(); err == nil {
@@ -27,7 +28,7 @@ func direct(c net.Conn) net.Conn {
 }
 
 func (s *socket) Read(b []byte) (int, error) {
-	if len(b) == 0 || len(b) > buffer { // copying much takes long
+	if len(b) == 0 || len(b) > buffer { // A large read takes long, so the scheduler should know of it.
 		return s.Conn.Read(b)
 	}
 	t := transfer{call: syscall.SYS_READ, b: b}
@@ -59,7 +60,7 @@ func (s *socket) Write(b []byte) (n int, err error) {
 	return n, nil
 }
 
-// failure returns the error that package net would.
+// failure returns an error of the same form as those of package net.
 func (s *socket) failure(op string, errno syscall.Errno) error {
 	return &net.OpError{Op: op, Net: s.RemoteAddr().Network(), Source: s.LocalAddr(), Addr: s.RemoteAddr(),
 		Err: os.NewSyscallError(op, errno)}
@@ -73,12 +74,13 @@ type transfer struct {
 	errno syscall.Errno
 }
 
-// try reports false if the descriptor is not ready.
+// try makes the system call, and reports false if the descriptor is not ready.
 func (t *transfer) try(fd uintptr) bool {
 	for {
 		n, _, errno := syscall.RawSyscall(t.call, fd, uintptr(unsafe.Pointer(&t.b[0])), uintptr(len(t.b)))
 		if errno != syscall.EINTR {
-			t.n, t.errno = int(n), errno
+			t.n = int(n)
+			t.errno = errno
 			return errno != syscall.EAGAIN
 		}
 	}

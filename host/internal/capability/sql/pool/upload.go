@@ -13,10 +13,10 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 )
 
-// source is what the server has sent.
+// source reads the bytes that the server sends.
 type source struct {
 	socket net.Conn
-	early  bytes.Buffer // during an Upload
+	early  bytes.Buffer // bytes that arrived during an Upload; Read returns them first
 }
 
 func (s *source) Read(b []byte) (int, error) {
@@ -27,8 +27,9 @@ func (s *source) Read(b []byte) (int, error) {
 	return s.socket.Read(b)
 }
 
-// collect reads until the socket's deadline. After an error it closes the socket, so that the writer ends too.
-func (s *source) collect(room func(size int) error) error {
+// collect reads from the socket into s.early until the socket's read deadline passes. After any other error it closes
+// the socket, so that the concurrent write ends too.
+func (s *source) collect(reserve func(size int) error) error {
 	b := make([]byte, buffer)
 	for {
 		n, err := s.socket.Read(b)
@@ -39,27 +40,29 @@ func (s *source) collect(room func(size int) error) error {
 		case err != nil:
 			err = fmt.Errorf("%w: %w", ErrLost, err)
 		default:
-			err = room(n)
+			err = reserve(n)
 		}
 		if err != nil {
-			_ = s.socket.Close() // it may be closed already
+			_ = s.socket.Close() // the socket may be closed already
 			return err
 		}
 	}
 }
 
-// Upload sends the queued messages, and then the data of a COPY until next returns io.EOF. An Exchange must follow.
+// Upload sends the queued messages, and then the data of a COPY until next returns io.EOF. The caller must call
+// Exchange afterwards.
 //
-// A server whose notices nobody reads stops reading. So another goroutine keeps them for that Exchange, if room agrees.
-// After an error the connection is closed.
-func (c *Conn) Upload(ctx context.Context, room func(size int) error, next func() ([]byte, error)) error {
+// A server stops reading if nobody reads its notices. So another goroutine buffers the server's messages for that
+// Exchange, as long as reserve accepts their size. After an error the connection is closed.
+func (c *Conn) Upload(ctx context.Context, reserve func(size int) error, next func() ([]byte, error)) error {
 	socket := c.source.socket
-	defer context.AfterFunc(ctx, func() { _ = socket.Close() })() // the write reports it
+	defer context.AfterFunc(ctx, func() { _ = socket.Close() })() // the pending write then fails, and reports the error
 	c.Unsynced = true
 	collected := make(chan error)
-	go func() { collected <- c.source.collect(room) }()
+	go func() { collected <- c.source.collect(reserve) }()
 	err := c.writeData(next)
-	_ = socket.SetReadDeadline(time.Now()) // fails only on a closed socket, whose read has ended
+	// Make collect return. Setting the deadline fails only on a closed socket, whose read has ended anyway.
+	_ = socket.SetReadDeadline(time.Now())
 	if cause := <-collected; cause != nil {
 		err = cause
 	}

@@ -5,27 +5,31 @@ import (
 	"strings"
 )
 
-// Effects is what code may do to its session. The server tells which temporary tables exist and which value a setting has, but
-// not whether a commit ends them. Only the source says that. The zero value has no effects.
+// Effects is what SQL code may do to its session, judging from its source. The source is needed because the server
+// tells which temporary tables exist and which value a setting has, but not whether a commit ends them. The zero value
+// has no effects.
 type Effects struct {
-	Calls Names // functions
-	// Session and Local are the settings that it makes for the session, and for the transaction.
+	Calls Names // the functions that the code calls
+	// Session has the settings that the code changes for the whole session, and Local those that it changes for the
+	// transaction.
 	Session, Local Names
-	Tables         map[string]Fate // the temporary ones that it creates
+	Tables         map[string]Fate // the temporary tables that the code creates, by name
 }
 
-// Computed stands for a name that the code puts together when it runs.
+// Computed stands for the name of a setting or a table that the code computes at run time.
 const Computed = ""
 
-// Names is a set.
+// Names is a set of names.
 type Names map[string]bool
 
-// Add adds a name. It does not keep the text of which the name is a part.
+// Add adds a name to the set. It stores a copy, so that the set does not keep alive the long text of which the name is
+// a substring.
 func (n *Names) Add(name string) {
 	if *n == nil {
 		*n = Names{}
 	}
-	if name = name[:min(len(name), 4*maxName)]; !(*n)[name] {
+	name = name[:min(len(name), 4*maxName)]
+	if !(*n)[name] {
 		(*n)[strings.Clone(name)] = true
 	}
 }
@@ -39,10 +43,11 @@ func (n *Names) Join(other Names) {
 	maps.Copy(*n, other)
 }
 
-// Fate is what a commit does with a temporary table. If the source leaves that open, it has several bits.
+// Fate is what a commit does with a temporary table, according to its ON COMMIT clause. If the source allows several
+// outcomes, several bits are set.
 type Fate int
 
-// The fates.
+// The values of Fate, for ON COMMIT PRESERVE ROWS, DELETE ROWS and DROP.
 const (
 	Kept Fate = 1 << iota
 	Emptied
@@ -59,10 +64,10 @@ func (e *Effects) Join(other Effects) {
 	}
 }
 
-// Len returns the number of names.
+// Len returns the total number of functions, settings and tables in e.
 func (e *Effects) Len() int { return len(e.Calls) + len(e.Session) + len(e.Local) + len(e.Tables) }
 
-// Locks reports whether the code takes or releases advisory locks of the session.
+// Locks reports whether the code takes or releases session-level advisory locks.
 func (e *Effects) Locks() bool {
 	for name := range e.Calls {
 		if isAdvisory(name) && !strings.Contains(name, "_xact_") {
@@ -83,10 +88,11 @@ func (e *Effects) addTable(name string, fate Fate) {
 	e.Tables[strings.Clone(name)] |= fate
 }
 
-// MaxNames is after how many names EffectsOf stops.
+// MaxNames bounds the size of Effects: EffectsOf stops reading once it has found more names than this.
 const MaxNames = 10000
 
-// EffectsOf reads a statement, or the body of a function. It also reads the texts in that, because EXECUTE may run them.
+// EffectsOf returns the effects of a statement, or of the body of a function. It also reads string constants as code,
+// because EXECUTE may run them.
 func EffectsOf(source string) Effects {
 	var r reader
 	r.read(lexer{source}, true, 0)
@@ -97,17 +103,17 @@ func EffectsOf(source string) Effects {
 // reader collects Effects.
 type reader struct {
 	Effects
-	table string // the latest that is created
-	fate  Fate   // of that table; 0 once its statement has ended
+	table string // the temporary table that was created last
+	fate  Fate   // the Fate of that table; 0 once its CREATE statement has ended
 }
 
-// maxQuoting is how deep texts in texts are read.
+// maxQuoting is how many levels of string constants inside string constants are read as code.
 const maxQuoting = 4
 
-// read goes through code. begins is true if its first word is that of a statement.
+// read collects the effects of the code in l. begins is true if the code's first word starts a statement.
 func (r *reader) read(l lexer, begins bool, depth int) {
 	var last token
-	executes := false // a text at this place is a statement
+	executes := false // true if a string constant at this position is run by EXECUTE
 	for t := l.next(); t.kind != end && r.Len() <= MaxNames; last, t = t, l.next() {
 		switch {
 		case t.kind == text && depth < maxQuoting:
@@ -136,7 +142,8 @@ func (r *reader) call(name string, l lexer) {
 	if name != "set_config" {
 		return
 	}
-	c, setting := configOf(l), Computed
+	c := configOf(l)
+	setting := Computed
 	if c.Name.Constant != nil && !strings.Contains(*c.Name.Constant, "%") {
 		setting = strings.ToLower(*c.Name.Constant)
 	}
@@ -173,8 +180,10 @@ func (r *reader) createTable(l lexer, temporary bool) {
 	if !l.take("PG_TEMP", ".") && !temporary {
 		return
 	}
-	r.table, r.fate = Computed, Kept
-	name, next := l.next(), l.next()
+	r.table = Computed
+	r.fate = Kept
+	name := l.next()
+	next := l.next()
 	if name.isName() && (next.is("(") || next.kind == word) {
 		r.table = name.shortName()
 	}
@@ -187,12 +196,14 @@ func (r *reader) onCommit(l lexer) {
 		fate = Dropped
 	case next.is("DELETE"):
 		fate = Emptied
-	case next.kind == word: // PRESERVE, or the prose of a message
+	case next.kind == word: // The word is PRESERVE, or "on commit" was just ordinary text, such as in an error message.
 		return
 	default:
 		fate = Kept | Emptied | Dropped
 	}
-	if r.fate == 0 { // the statement is put together in several steps
+	if r.fate == 0 {
+		// The clause stands apart from its CREATE TABLE, so the code builds the statement in steps, and may or may not
+		// add the clause.
 		r.addTable(r.table, Kept|fate)
 		return
 	}

@@ -8,7 +8,7 @@ const (
 	end tokenKind = iota
 	word
 	quoted // a name in double quotes
-	text   // a constant in single quotes or dollars
+	text   // a string constant, in single quotes or dollar quotes
 	number
 	parameter
 	symbol
@@ -20,7 +20,7 @@ type token struct {
 	text string
 }
 
-// is reports whether the token is this symbol, or this word in any case. s is upper case.
+// is reports whether the token is the symbol or the word s, ignoring case. s must be in upper case.
 func (t token) is(s string) bool {
 	return len(t.text) == len(s) && (t.kind == word || t.kind == symbol) && strings.EqualFold(t.text, s)
 }
@@ -28,7 +28,8 @@ func (t token) is(s string) bool {
 func (t token) isName() bool  { return t.kind == word || t.kind == quoted }
 func (t token) isValue() bool { return t.kind == text || t.kind == number || t.kind == parameter }
 
-// name returns a word or a quoted name as the server understands it.
+// name returns the identifier that a word or a quoted name stands for: a word in lower case, and a quoted name without
+// its quotes.
 func (t token) name() string {
 	if t.kind != quoted {
 		return strings.ToLower(t.text)
@@ -37,7 +38,8 @@ func (t token) name() string {
 	return strings.ReplaceAll(strings.TrimSuffix(inside, `"`), `""`, `"`)
 }
 
-// constant returns the value of a text or a number. exact is false if it has escapes or a prefix that are left as they are.
+// constant returns the value of a string constant or a number. exact is false if the constant has escapes or a prefix
+// that this method does not decode.
 func (t token) constant() (value string, exact bool) {
 	if t.kind != text {
 		return t.text, true
@@ -54,8 +56,9 @@ func (t token) constant() (value string, exact bool) {
 	return strings.ReplaceAll(inside, `\\`, `\`), !strings.Contains(strings.ReplaceAll(inside, `\\`, ""), `\`)
 }
 
-// lexer has what is left of a text. It follows "Lexical Structure" in PostgreSQL's manual. Where that sees an error, it
-// goes on somehow, because the server reports the error. A copy of a lexer looks ahead.
+// lexer splits SQL into tokens, and holds the text that is not read yet. It follows "Lexical Structure" in PostgreSQL's
+// manual. It tolerates invalid input, because the server reports such errors. To look ahead, read from a copy of the
+// lexer.
 type lexer struct{ rest string }
 
 func (l *lexer) next() token {
@@ -68,7 +71,7 @@ func (l *lexer) next() token {
 
 func (l lexer) peek() token { return l.next() }
 
-// take passes over these words and symbols if all of them come next.
+// take consumes the given words and symbols if they all come next, in this order, and reports whether it did.
 func (l *lexer) take(words ...string) bool {
 	ahead := *l
 	for _, w := range words {
@@ -80,13 +83,13 @@ func (l *lexer) take(words ...string) bool {
 	return true
 }
 
-// takeAlone is take for a word that is not the first part of a longer name.
+// takeAlone is like take for a single word, but does not match if a dot follows, as in a qualified name.
 func (l *lexer) takeAlone(word string) bool {
 	ahead := *l
 	return !ahead.take(word, ".") && l.take(word)
 }
 
-// atEnd reports whether only semicolons are left, and passes over those.
+// atEnd skips semicolons, and reports whether the text ends there.
 func (l *lexer) atEnd() bool {
 	for l.take(";") {
 	}
@@ -95,7 +98,8 @@ func (l *lexer) atEnd() bool {
 
 func (l *lexer) skipSpace() {
 	for {
-		switch l.rest = strings.TrimLeft(l.rest, " \t\n\r\f\v"); {
+		l.rest = strings.TrimLeft(l.rest, " \t\n\r\f\v")
+		switch {
 		case strings.HasPrefix(l.rest, "--"):
 			l.rest = l.rest[span(l.rest, 0, func(c byte) bool { return c != '\n' && c != '\r' }):]
 		case strings.HasPrefix(l.rest, "/*"):
@@ -115,9 +119,12 @@ func comment(s string) int {
 	for i, depth := 0, 0; i+1 < len(s); i++ {
 		switch s[i : i+2] {
 		case "/*":
-			depth, i = depth+1, i+1
+			depth = depth + 1
+			i = i + 1
 		case "*/":
-			if depth, i = depth-1, i+1; depth == 0 {
+			depth = depth - 1
+			i = i + 1
+			if depth == 0 {
 				return i + 1
 			}
 		}
@@ -131,7 +138,7 @@ func scan(s string) (tokenKind, int) {
 		return end, 0
 	}
 	switch c := s[0]; {
-	case strings.HasPrefix(s, "/*"): // without an end
+	case strings.HasPrefix(s, "/*"): // A block comment without an end, which skipSpace has left.
 		return symbol, len(s)
 	case c == '\'':
 		return text, closing(s, 0, false)
@@ -200,10 +207,11 @@ func dollarTag(s string) string {
 	return s[:n+1]
 }
 
-// maxName is the length of the longest name in PostgreSQL.
+// maxName is the length of the longest identifier in PostgreSQL, in bytes.
 const maxName = 63
 
-// scanOperator leaves out a sign at the end, so that a=-1 has the tokens of a = -1.
+// scanOperator returns the length of the operator with which s begins. As in PostgreSQL, a trailing + or - is usually
+// not a part of the operator, so that a=-1 has the same tokens as a = -1.
 func scanOperator(s string) int {
 	n := 1
 	for n < min(len(s), maxName) && isOperator(s[n]) && !strings.HasPrefix(s[n:], "--") && !strings.HasPrefix(s[n:], "/*") {
@@ -215,7 +223,7 @@ func scanOperator(s string) int {
 	return max(1, len(strings.TrimRight(s[:n], "+-")))
 }
 
-// closing returns the index behind the quote that closes the one at i.
+// closing returns the index after the quote that closes the quote at s[i].
 func closing(s string, i int, backslashes bool) int {
 	quote := s[i]
 	for i++; i < len(s); i++ {
@@ -243,11 +251,13 @@ func isDigit(c byte) bool    { return '0' <= c && c <= '9' }
 func isLetter(c byte) bool   { return 'a' <= c|0x20 && c|0x20 <= 'z' || c == '_' || c >= 0x80 }
 func isOperator(c byte) bool { return strings.IndexByte("+-*/<>=~!@#%^&|`?", c) >= 0 }
 
-// Split returns the statements of a text, without the empty ones. It returns false if there are more than most.
+// Split returns the statements of a text, without the empty ones. ok is false if the text has more statements than the
+// limit most.
 func Split(s string, most int) (all []string, ok bool) {
-	l, from := lexer{s}, 0
+	l := lexer{s}
+	from := 0
 	var first, last token
-	depth := 0 // of brackets, and in a function's body also of BEGIN ATOMIC and CASE
+	depth := 0 // the depth of parentheses; body is the depth of BEGIN ATOMIC and CASE in a function's body
 	body := 0
 	for {
 		t := l.next()
@@ -255,14 +265,18 @@ func Split(s string, most int) (all []string, ok bool) {
 		case t.kind == end, t.is(";") && depth <= 0 && body == 0:
 			to := len(s) - len(l.rest)
 			if first.kind != end {
-				if all = append(all, s[from:to-len(t.text)]); len(all) > most {
+				all = append(all, s[from:to-len(t.text)])
+				if len(all) > most {
 					return nil, false
 				}
 			}
 			if t.kind == end {
 				return all, true
 			}
-			from, first, last, depth = to, token{}, token{}, 0
+			from = to
+			first = token{}
+			last = token{}
+			depth = 0
 			continue
 		case t.is("("):
 			depth++
@@ -273,7 +287,8 @@ func Split(s string, most int) (all []string, ok bool) {
 		case t.is("END") && body > 0:
 			body--
 		}
-		if last = t; first.kind == end {
+		last = t
+		if first.kind == end {
 			first = t
 		}
 	}

@@ -6,17 +6,17 @@ import (
 	"sync/atomic"
 )
 
-// maxRecent is the length of the longest statement that is kept, in bytes.
+// maxRecent is the length of the longest statement that Recall caches, in bytes.
 const maxRecent = 4 << 10
 
-// recent keeps statements with parameters, because a fresh driver sends the same ones for each message. A statement
-// replaces the one whose hash leads to the same place.
+// recent caches parsed statements that have parameters, because the driver in a fresh instance sends the same
+// statements for each message. A new statement replaces the cached one that has the same hash index.
 var (
 	recent     [512]atomic.Pointer[Statement]
 	recentSeed = maphash.MakeSeed()
 )
 
-// Recall is Parse for a text that may have come before. The result is shared, so the caller must not change it.
+// Recall is like Parse, but uses a cache. The result may be shared, so the caller must not change it.
 func Recall(text string) *Statement {
 	if len(text) > maxRecent || !strings.Contains(text, "$1") {
 		return Parse(text)

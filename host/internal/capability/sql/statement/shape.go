@@ -8,15 +8,16 @@ import (
 
 // Value is a constant or a parameter of a statement.
 type Value struct {
-	// Column is the one that the value is inserted into, assigned to or compared with; "" if that is not obvious.
+	// Column is the column that the value is inserted into, assigned to or compared with. It is "" if that is not
+	// obvious.
 	Column   string
 	Constant string
-	Param    int // 0 for a constant
+	Param    int // the number of the parameter; 0 for a constant
 }
 
-// Shape returns a statement without comments, with regular spaces, and with $1, $2 and so on in place of its values. So it
-// does not matter whether a driver sends parameters or writes them into the text, and the shape is not confidential.
-// each gets the values in their order, and may be nil.
+// Shape returns the statement in a normal form: without comments, with regular spaces, and with $1, $2 and so on in
+// place of its values. So the shape is the same whether a driver sends parameters or writes the values into the text,
+// and the shape holds no confidential data. Unless the function each is nil, Shape calls it for every value, in order.
 func (st *Statement) Shape(each func(Value)) string {
 	switch {
 	case each == nil && st.shape != "":
@@ -37,7 +38,8 @@ func (st *Statement) Shape(each func(Value)) string {
 		if b.Len() > 0 && spaced(last, t) {
 			b.WriteByte(' ')
 		}
-		if last = t; each != nil {
+		last = t
+		if each != nil {
 			columns.see(t)
 		}
 		if !t.isValue() {
@@ -74,23 +76,24 @@ func spaced(last, t token) bool {
 	return true
 }
 
-// columns follows the tokens of a statement, and knows which column a value is for.
+// columns tracks the tokens of a statement, to find out which column each value belongs to.
 type columns struct {
 	last     token
 	depth    int
-	list     []string // the names in the latest brackets
-	inserted []string // the list before VALUES, while its rows last
-	level    int      // the depth of VALUES
-	nth      int      // value of the row
-	named    string   // the latest name, if no more than a cast or NOT has followed
-	compared string   // that before the latest operator
+	list     []string // the names inside the latest parentheses
+	inserted []string // the column list before VALUES, as long as the rows of VALUES are being read
+	level    int      // the depth of parentheses at which VALUES stands
+	nth      int      // the index of the current value in its row
+	named    string   // the latest name, if nothing but a cast or NOT has followed it
+	compared string   // the name before the latest operator
 }
 
 func (c *columns) see(t token) {
 	name := ""
 	switch {
 	case t.is("VALUES") && c.last.is(")"):
-		c.inserted, c.level = c.list, c.depth
+		c.inserted = c.list
+		c.level = c.depth
 	case t.is("("), t.is("["):
 		if c.depth++; c.depth == c.level+1 {
 			c.nth = 0
@@ -109,23 +112,25 @@ func (c *columns) see(t token) {
 		return
 	case t.isName() && !t.is("ANY") && !t.is("ARRAY"):
 		name = t.shortName()
-		if c.compared = ""; c.depth <= c.level {
+		c.compared = ""
+		if c.depth <= c.level {
 			c.inserted = nil
 		}
 		if len(c.list) < maxColumns {
 			c.list = append(c.list, name)
 		}
 	}
-	c.last, c.named = t, name
+	c.last = t
+	c.named = name
 }
 
-// shortName is name, cut as the server cuts it.
+// shortName is like name, but truncates the identifier to maxName bytes, as the server does.
 func (t token) shortName() string {
 	name := t.name()
 	return strings.ToValidUTF8(name[:min(len(name), maxName)], "")
 }
 
-// maxColumns is the most that a table can have.
+// maxColumns is the most columns that a PostgreSQL table can have.
 const maxColumns = 1600
 
 func (c *columns) current() string {
@@ -135,7 +140,8 @@ func (c *columns) current() string {
 	return c.compared
 }
 
-// Names returns the names in a statement, and its rarer words, each once.
+// Names returns the words of a statement that could be names of columns, each once. It leaves out the first word and
+// common keywords.
 func (st *Statement) Names() (all []string) {
 	seen := map[string]bool{}
 	l := lexer{st.Text}
@@ -145,7 +151,8 @@ func (st *Statement) Names() (all []string) {
 			continue
 		}
 		if name := t.shortName(); !seen[name] && (t.kind == quoted || !keywords[name] || name == "key") {
-			all, seen[name] = append(all, name), true
+			all = append(all, name)
+			seen[name] = true
 		}
 	}
 	return all

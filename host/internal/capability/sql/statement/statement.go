@@ -1,8 +1,9 @@
-// Package statement reads as much of PostgreSQL's SQL as a pooler must know: where a statement ends, whether it begins or ends
-// a transaction, and what it leaves on its connection.
+// Package statement parses as much of PostgreSQL's SQL as a connection pooler must know: where a statement ends,
+// whether it begins or ends a transaction, and what state it leaves in the server's session.
 //
-// The host sends each statement in a Parse message of its own, and the server refuses one that has two. So what a statement
-// does to a transaction follows from its first words alone, even if Split is wrong.
+// The host sends each statement in a Parse message of its own, and the server refuses a Parse message with two
+// statements. So a statement's effect on the transaction follows from its first words alone, even if Split makes a
+// mistake.
 package statement
 
 import (
@@ -11,10 +12,10 @@ import (
 	"strings"
 )
 
-// Kind is what a statement means to a pooler.
+// Kind classifies a statement by what a connection pooler must do about it.
 type Kind int
 
-// The kinds.
+// The kinds of statements.
 const (
 	Plain Kind = iota
 	Empty
@@ -22,18 +23,18 @@ const (
 	Commit
 	Rollback
 	SetTransaction
-	SetCharacteristics // of all later transactions
+	SetCharacteristics // SET SESSION CHARACTERISTICS, which applies to all later transactions
 	Savepoint
 	Release
 	RollbackTo
-	Set // or RESET, for the session
+	Set // SET or RESET of a session setting
 	SetLocal
-	CopyIn // from the client
+	CopyIn // COPY FROM STDIN
 	Deallocate
 	DiscardAll
 	Listen
 	TwoPhase
-	Garbled // begins like a statement that begins or ends a transaction
+	Garbled // begins like BEGIN, COMMIT or ROLLBACK, but is not valid
 )
 
 // Level is an isolation level.
@@ -54,35 +55,38 @@ var Levels = [...]string{"", "read committed", "repeatable read", "serializable"
 type Statement struct {
 	Text string
 	Kind Kind
-	Verb string // its first word, in upper case
-	Name string // of a savepoint, a setting or a prepared statement; "" for ALL
+	Verb string // the statement's first word, in upper case
+	Name string // the savepoint, setting or prepared statement that it names; "" for ALL
 
 	Isolation Level
 	ReadOnly  bool
-	Chain     bool // AND CHAIN
+	Chain     bool // true if it has AND CHAIN
 
 	Params  int  // the highest number of a parameter
-	Reads   bool // it surely changes and locks nothing
-	Returns bool // it has RETURNING
-	Binary  bool // a COPY has this format
+	Reads   bool // true if it certainly changes and locks nothing
+	Returns bool // true if it has RETURNING
+	Binary  bool // true if it is a COPY in binary format
 
-	// Stays is true if it may leave something on its connection. Locks is true if that is an advisory lock.
+	// Stays is true if the statement may leave state in the server's session. Locks is true if that state is an
+	// advisory lock.
 	Stays, Locks bool
-	// Selects is true if it changes and locks nothing, unless one of its Calls does.
+	// Selects is true if the statement changes and locks nothing, except through the functions in Calls.
 	Selects bool
-	// Calls has the names before its brackets, without those of common functions that change nothing.
+	// Calls has the names that stand before an opening parenthesis, and so may be called functions. It leaves out
+	// keywords, and common functions that change nothing.
 	Calls []string
-	// Temporary is true if it creates a temporary table.
+	// Temporary is true if the statement creates a temporary table.
 	Temporary bool
-	// Resets is true if it gives a setting its default.
+	// Resets is true if the statement returns a setting to its default.
 	Resets bool
-	// Value is that of a SET, if it is one text in quotes.
+	// Value is the value of a SET statement, if that value is a single string constant.
 	Value   string
 	Configs []Config
-	// Conditional is true if its functions may be called any number of times.
+	// Conditional is true if the statement has FROM, WHERE or CASE, so that its functions may be called any number of
+	// times.
 	Conditional bool
 
-	shape string // "" unless it comes from Recall
+	shape string // the cached result of Shape; "" unless the statement comes from Recall
 }
 
 // Config is a call of set_config.
@@ -94,12 +98,13 @@ type Argument struct {
 	Param    int
 }
 
-// maxParams is the most that the protocol can carry.
+// maxParams is the most parameters that the protocol allows for one statement.
 const maxParams = 1<<16 - 1
 
-// Parse looks at one statement.
+// Parse analyses the text of a single statement.
 func Parse(s string) *Statement {
-	st, l := &Statement{Text: s}, lexer{s}
+	st := &Statement{Text: s}
+	l := lexer{s}
 	if l.atEnd() {
 		st.Kind = Empty
 		return st
@@ -115,15 +120,17 @@ func Parse(s string) *Statement {
 	return st
 }
 
-// classify reads the words after the verb.
+// classify sets the statement's kind from its first word and the words after it, which l holds.
 func (st *Statement) classify(l lexer) {
 	switch st.Verb {
 	case "SELECT", "WITH", "VALUES", "TABLE", "SHOW":
-		st.Reads, st.Selects = true, true
+		st.Reads = true
+		st.Selects = true
 	case "FETCH", "MOVE", "CLOSE":
 		st.Selects = true
 	case "DECLARE":
-		st.Selects, st.Stays = true, true
+		st.Selects = true
+		st.Stays = true
 	case "CREATE":
 		_ = l.take("LOCAL") || l.take("GLOBAL")
 		st.Temporary = l.take("TEMP", "TABLE") || l.take("TEMPORARY", "TABLE") || l.take("TABLE", "PG_TEMP") ||
@@ -136,9 +143,11 @@ func (st *Statement) classify(l lexer) {
 	case "ROLLBACK", "ABORT":
 		st.Kind = st.ending(l, Rollback)
 	case "SAVEPOINT":
-		st.Kind, st.Name = Savepoint, l.next().name()
+		st.Kind = Savepoint
+		st.Name = l.next().name()
 	case "RELEASE":
-		st.Kind, st.Name = Release, savepoint(l)
+		st.Kind = Release
+		st.Name = savepoint(l)
 	case "SET", "RESET":
 		st.setting(l)
 	case "DEALLOCATE":
@@ -151,7 +160,8 @@ func (st *Statement) classify(l lexer) {
 			st.Kind = DiscardAll
 		}
 	case "PREPARE":
-		if st.Stays = true; l.take("TRANSACTION") && !l.take("AS") && !l.take("(") {
+		st.Stays = true
+		if l.take("TRANSACTION") && !l.take("AS") && !l.take("(") {
 			st.Kind = TwoPhase
 		}
 	case "LISTEN":
@@ -161,7 +171,8 @@ func (st *Statement) classify(l lexer) {
 	}
 }
 
-// modes reads the modes of a transaction. It returns other if anything else follows.
+// modes reads the modes of a transaction, such as its isolation level, and returns kind. It returns other if the text
+// has anything but modes.
 func (st *Statement) modes(l lexer, kind, other Kind) Kind {
 	for !l.atEnd() {
 		switch {
@@ -192,7 +203,8 @@ func (st *Statement) ending(l lexer, kind Kind) Kind {
 		st.Name = savepoint(l)
 		return RollbackTo
 	}
-	if st.Chain = l.take("AND", "CHAIN"); !st.Chain {
+	st.Chain = l.take("AND", "CHAIN")
+	if !st.Chain {
 		l.take("AND", "NO", "CHAIN")
 	}
 	if !l.atEnd() {
@@ -211,7 +223,8 @@ func savepoint(l lexer) string {
 
 func (st *Statement) setting(l lexer) {
 	if l.take("SESSION", "CHARACTERISTICS", "AS", "TRANSACTION") {
-		st.Kind, st.Stays = st.modes(l, SetCharacteristics, Plain), true
+		st.Kind = st.modes(l, SetCharacteristics, Plain)
+		st.Stays = true
 		return
 	}
 	st.Kind = Set
@@ -225,7 +238,8 @@ func (st *Statement) setting(l lexer) {
 		st.Kind = Plain
 	case l.take("ALL"):
 	case l.take("TIME", "ZONE"):
-		st.Name, st.Resets = "timezone", l.take("LOCAL")
+		st.Name = "timezone"
+		st.Resets = l.take("LOCAL")
 	case l.take("SESSION", "AUTHORIZATION"):
 		st.Name = "session_authorization"
 	case l.takeAlone("SCHEMA"):
@@ -245,11 +259,12 @@ func (st *Statement) setting(l lexer) {
 	st.Stays = st.Kind == Set
 }
 
-// search looks at all tokens.
+// search scans all tokens of the statement for parameters, function calls, and keywords that show a write.
 func (st *Statement) search(l lexer) {
-	var last, schema token // schema stands before the latest dot
-	query, calls := l, false
-	copies := st.Verb == "COPY" && !query.take("COPY", "(") // a table, and not the rows of a query
+	var last, schema token // schema is the token before the latest dot
+	query := l
+	calls := false
+	copies := st.Verb == "COPY" && !query.take("COPY", "(") // true for a COPY of a table, as opposed to a COPY of a query's rows
 	for t := l.next(); t.kind != end; last, t = t, l.next() {
 		switch {
 		case t.kind == parameter:
@@ -259,12 +274,14 @@ func (st *Statement) search(l lexer) {
 		case t.is("(") && last.isName():
 			name := last.name()
 			if st.call(name, l); !keywords[name] && !harmless[name] || schema.isName() && schema.name() != "pg_catalog" {
-				st.Reads, calls = false, calls || name != "set_config"
+				st.Reads = false
+				calls = calls || name != "set_config"
 				st.addCall(last.shortName())
 			}
 		case t.kind != word:
 		case t.is("INSERT"), t.is("UPDATE"), t.is("DELETE"), t.is("MERGE"), t.is("INTO"), t.is("SHARE"):
-			st.Reads, st.Selects = false, false
+			st.Reads = false
+			st.Selects = false
 		case t.is("RETURNING"):
 			st.Returns = true
 		case t.is("FROM"), t.is("WHERE"), t.is("CASE"):
@@ -281,11 +298,11 @@ func (st *Statement) search(l lexer) {
 			st.Binary = st.Binary || t.is("BINARY") || last.is("FORMAT") && strings.EqualFold(t.text, "'binary'")
 		}
 	}
-	// A function that is called for its own sake may well set something.
+	// A SELECT that only calls a function does so for a side effect, which may well be a session setting.
 	st.Stays = st.Stays || calls && st.Verb == "SELECT" && !st.Conditional
 }
 
-// maxCalls bounds Calls. No statement that people or libraries write has that many different ones.
+// maxCalls bounds Statement.Calls. No statement that people or libraries write calls that many different functions.
 const maxCalls = 256
 
 func (st *Statement) addCall(name string) {
@@ -298,10 +315,11 @@ func (st *Statement) addCall(name string) {
 	}
 }
 
-// Advisory reports whether it names a function for advisory locks.
+// Advisory reports whether the statement calls a function for advisory locks.
 func (st *Statement) Advisory() bool { return slices.ContainsFunc(st.Calls, isAdvisory) }
 
-// AsksSequence reports whether it asks for a value that an earlier one has taken from a sequence.
+// AsksSequence reports whether the statement uses currval or lastval to read a value that an earlier statement has
+// taken from a sequence.
 func (st *Statement) AsksSequence() bool {
 	return (slices.Contains(st.Calls, "currval") || slices.Contains(st.Calls, "lastval")) && !slices.Contains(st.Calls, "nextval")
 }
@@ -314,11 +332,13 @@ func (t token) param() int {
 	return 0
 }
 
-// call notes a name before a bracket. l is behind the bracket.
+// call records a call of a function that takes an advisory lock, or of set_config. l is positioned after the opening
+// parenthesis.
 func (st *Statement) call(name string, l lexer) {
 	switch name {
 	case "pg_advisory_lock", "pg_advisory_lock_shared", "pg_try_advisory_lock", "pg_try_advisory_lock_shared":
-		st.Stays, st.Locks = true, true
+		st.Stays = true
+		st.Locks = true
 	case "set_config":
 		if st.Verb != "CREATE" && len(st.Configs) < maxConfigs {
 			st.Configs = append(st.Configs, configOf(l))
@@ -332,11 +352,14 @@ func configOf(l lexer) Config {
 	return Config{argument(&l), argument(&l), argument(&l)}
 }
 
-// Each call of set_config may contain all the others. So only that many are looked at, and no more than that many bytes of
-// their arguments.
-const maxConfigs, maxArguments = 100, 16 << 10
+// maxConfigs is how many calls of set_config are parsed in one statement, and maxArguments how many bytes of each
+// call's arguments. Without these bounds, nested calls would take quadratic time.
+const (
+	maxConfigs   = 100
+	maxArguments = 16 << 10
+)
 
-// argument reads an argument of a function, and the comma or bracket behind it.
+// argument reads one argument of a function call, and the comma or parenthesis after it.
 func argument(l *lexer) (a Argument) {
 	first := l.next()
 	switch {
@@ -362,7 +385,7 @@ func argument(l *lexer) (a Argument) {
 	return Argument{}
 }
 
-// keywords may stand before a bracket without being a function.
+// keywords are the words that may stand before a parenthesis without being the name of a function.
 var keywords = set(`all and any array as between by case conflict distinct else except exists filter from group having in intersect
 	join key lateral like limit materialized not offset on or over references returning select set some then union using values when where with`)
 
