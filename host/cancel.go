@@ -22,7 +22,7 @@ func (o *Operations) Cancel(ctx context.Context, queue, id string) (Cancelled, e
 	return o.CancelTarget(ctx, queue, Target{ID: id})
 }
 
-// CancelTarget implements Targeter.
+// CancelTarget is Cancel for the messages that t selects. Other messages with the same id do not affect the answer.
 func (o *Operations) CancelTarget(ctx context.Context, queue string, t Target) (Cancelled, error) {
 	if len(t.Ticket) > drivers.MaxName || slices.ContainsFunc(t.Jobs, func(job string) bool { return len(job) > drivers.MaxName }) {
 		return "", fmt.Errorf("a job or a ticket has at most %d bytes: %w", drivers.MaxName, drivers.ErrInvalid)

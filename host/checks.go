@@ -21,12 +21,6 @@ func CheckQueue(c *config.Config, queue string, info drivers.Info, handlers map[
 // trusts, and modules to which the configuration grants something.
 func Exposed(c *config.Config) (warnings []string) { return vet.Exposed(c, Grants) }
 
-// CheckReach returns warnings about limited tokens and handlers that reach more than their entries seem to say. handlers
-// are listed by job.
-func CheckReach(c *config.Config, handlers map[string]config.Handler) (warnings []string) {
-	return vet.Reach(c, handlers)
-}
-
 // CheckData reads the files of the data directory that a host cannot do without. It creates none of them. It returns the
 // errors that a start would meet with these handlers. If b is nil, no broker is asked whether it needs a missing key.
 func CheckData(ctx context.Context, c *config.Config, b *Brokers, handlers map[string]config.Handler) (warnings []string, errs []error) {

@@ -67,17 +67,7 @@ type CohortService interface {
 	Members(ctx context.Context, id string, f MemberFilter) (Members, error)
 }
 
-// CohortDeleter is a CohortService that can delete cohorts. Host, Operations and the API's client implement it.
-type CohortDeleter interface {
-	// DeleteCohort removes a cohort with the results of its members, and returns what it was. If the cohort has not ended, the
-	// error is drivers.ErrInvalid.
-	DeleteCohort(ctx context.Context, id string) (Cohort, error)
-}
-
-var (
-	_ CohortService = (*Operations)(nil)
-	_ CohortDeleter = (*Operations)(nil)
-)
+var _ CohortService = (*Operations)(nil)
 
 // OpenCohort implements CohortService.
 func (o *Operations) OpenCohort(ctx context.Context, c NewCohort) (Cohort, error) {
@@ -130,7 +120,8 @@ func (o *Operations) CancelCohort(ctx context.Context, id string) (Cohort, error
 	return inStoreOf(o, id, func(s *cohort.Store) (Cohort, error) { return s.Cancel(ctx, id) })
 }
 
-// DeleteCohort implements CohortDeleter.
+// DeleteCohort removes a cohort with the results of its members, and returns what it was. If the cohort has not ended, the
+// error is drivers.ErrInvalid.
 func (o *Operations) DeleteCohort(ctx context.Context, id string) (Cohort, error) {
 	return inStoreOf(o, id, func(s *cohort.Store) (Cohort, error) { return s.Delete(ctx, id) })
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/diagnose/vet"
 	"github.com/guesthand/guesthand/host/ledger"
 )
 
@@ -212,9 +213,9 @@ func TestCheckReach(t *testing.T) {
 		celery := c.Queues["celery"]
 		celery.Format = "celery" // a file cannot say so for the memory broker
 		c.Queues["celery"] = celery
-		got := strings.Join(host.CheckReach(c, nil), "\n")
+		got := strings.Join(vet.Reach(c, nil), "\n")
 		if !strings.Contains(got, want) || (want == "" && got != "") {
-			t.Errorf("CheckReach() with\n%s\n= %q, want %q", settings, got, want)
+			t.Errorf("Reach() with\n%s\n= %q, want %q", settings, got, want)
 		}
 	}
 }

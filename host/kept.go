@@ -23,14 +23,8 @@ import (
 // that id. The job and the queue may then be "" too.
 type Ref = kept.Ref
 
-// Awaiter is implemented by a Service that keeps results for their senders.
-type Awaiter interface {
-	// Await is Service.End for one message among those with the same id. For a merged message, it waits for the one that
-	// runs in its place, and returns the last run of that one.
-	Await(ctx context.Context, r Ref) (*ledger.Row, error)
-}
-
-// Await implements Awaiter.
+// Await is Service.End for one message among those with the same id. For a merged message, it waits for the message that
+// runs in its place, and returns the last run of that message.
 func (o *Operations) Await(ctx context.Context, r Ref) (*ledger.Row, error) {
 	return o.lookup().AwaitRow(ctx, r, true)
 }

@@ -181,7 +181,7 @@ func (o *Operations) Promote(ctx context.Context, queue, id string) error {
 	return o.PromoteTarget(ctx, queue, Target{ID: id})
 }
 
-// PromoteTarget implements Targeter.
+// PromoteTarget is Promote for the messages that t selects.
 func (o *Operations) PromoteTarget(ctx context.Context, queue string, t Target) error {
 	q, err := o.brokers.Queue(ctx, queue)
 	if err != nil {

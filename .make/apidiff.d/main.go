@@ -1,4 +1,5 @@
-// Command apidiff prints the changes between two trees of a module that can break a Go program, one on each line:
+// Command apidiff prints the changes to the exported names between two trees of a module, one on each line. A line begins
+// with "-" if the change can break a Go program, and otherwise with "+":
 //
 //	apidiff OLD NEW PATTERN
 //
@@ -34,7 +35,9 @@ func main() {
 		}
 	}
 	for _, c := range apidiff.ModuleChanges(before, after).Changes {
-		if !c.Compatible {
+		if c.Compatible {
+			fmt.Println("+", c.Message)
+		} else {
 			fmt.Println("-", c.Message)
 		}
 	}

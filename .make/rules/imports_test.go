@@ -229,8 +229,8 @@ func ownBreaks(dir, own string, test bool) string {
 		return "the commands are built on the host, never the other way round"
 	case under(own, "host/admin") && !under(dir, "host/admin") && inHost(dir):
 		return "the API is built on the host, never the other way round"
-	case own == "host" && inHost(dir) && dir != "host/admin" && !test:
-		return "host imports the packages below it, so of these only host/admin may import host"
+	case own == "host" && inHost(dir) && !underAny(dir, []string{"host/admin", "host/internal/service"}) && !test:
+		return "host imports the packages below it, so of these only the API and its interfaces may import host"
 	case inHost(dir):
 		if underAny(own, []string{"abi", "host"}) || own == "drivers" ||
 			((test || strings.HasSuffix(dir, "test")) && underAny(own, []string{"drivers/memdriver", "drivers/drivertest"})) {

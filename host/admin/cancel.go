@@ -24,7 +24,7 @@ func (c *Client) Cancel(ctx context.Context, queue, id string) (host.Cancelled, 
 	return c.CancelTarget(ctx, queue, host.Target{ID: id})
 }
 
-// CancelTarget implements host.Targeter.
+// CancelTarget is the client's side of the host's method of that name.
 func (c *Client) CancelTarget(ctx context.Context, queue string, t host.Target) (host.Cancelled, error) {
 	var answer cancelResponse
 	err := c.do(ctx, http.MethodPost, targetPath(queue, t, "cancel"), nil, &answer)

@@ -11,6 +11,7 @@ import (
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/internal/cohort"
+	"github.com/guesthand/guesthand/host/internal/service"
 )
 
 // cohortRequest is the body of POST /v1/cohorts.
@@ -156,7 +157,7 @@ func (s *Server) cancelCohort(w http.ResponseWriter, r *http.Request) {
 
 func (s *Server) deleteCohort(w http.ResponseWriter, r *http.Request) {
 	s.withCohort(w, r, func(cohorts host.CohortService, c host.Cohort) (any, error) {
-		deleter, ok := cohorts.(host.CohortDeleter)
+		deleter, ok := cohorts.(service.CohortDeleter)
 		if !ok {
 			return nil, cohort.Refuse(drivers.ErrUnsupported, "this program cannot delete cohorts")
 		}

@@ -52,7 +52,7 @@ func (c *Client) CancelCohort(ctx context.Context, id string) (cancelled host.Co
 	return cancelled, err
 }
 
-// DeleteCohort implements host.CohortDeleter. It is not repeated, because the second answer would be that there is no such cohort.
+// DeleteCohort is the client's side of the host's method of that name. It is not repeated, because the second answer would be that there is no such cohort.
 func (c *Client) DeleteCohort(ctx context.Context, id string) (deleted host.Cohort, err error) {
 	err = c.do(ctx, http.MethodDelete, cohortPath(id), nil, &deleted)
 	return deleted, err

@@ -230,7 +230,7 @@ func (c *Client) End(ctx context.Context, queue, id string) (*ledger.Row, error)
 	return c.Await(ctx, host.Ref{Queue: queue, ID: id})
 }
 
-// Await implements host.Awaiter.
+// Await is the client's side of the host's method of that name.
 func (c *Client) Await(ctx context.Context, r host.Ref) (*ledger.Row, error) {
 	for wait := maxWait; ; {
 		f, err := c.fateAfter(ctx, r, wait)

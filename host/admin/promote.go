@@ -18,7 +18,7 @@ func (c *Client) Promote(ctx context.Context, queue, id string) error {
 	return c.PromoteTarget(ctx, queue, host.Target{ID: id})
 }
 
-// PromoteTarget implements host.Targeter.
+// PromoteTarget is the client's side of the host's method of that name.
 func (c *Client) PromoteTarget(ctx context.Context, queue string, t host.Target) error {
 	return c.do(ctx, http.MethodPost, targetPath(queue, t, "promote"), nil, nil)
 }

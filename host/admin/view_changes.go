@@ -11,6 +11,7 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host"
+	"github.com/guesthand/guesthand/host/internal/service"
 	"github.com/guesthand/guesthand/host/internal/worker"
 	"github.com/guesthand/guesthand/host/ledger"
 )
@@ -93,7 +94,7 @@ func (v view) Cancel(ctx context.Context, queue string, t host.Target) (host.Can
 	if err != nil {
 		return "", err
 	}
-	state, err := host.TargeterOf(v.host).CancelTarget(ctx, queue, t)
+	state, err := service.TargeterOf(v.host).CancelTarget(ctx, queue, t)
 	return state, v.refuseUnknown(ctx, queue, t, err)
 }
 
@@ -102,7 +103,7 @@ func (v view) Promote(ctx context.Context, queue string, t host.Target) error {
 	if err != nil {
 		return err
 	}
-	return v.refuseUnknown(ctx, queue, t, host.TargeterOf(v.host).PromoteTarget(ctx, queue, t))
+	return v.refuseUnknown(ctx, queue, t, service.TargeterOf(v.host).PromoteTarget(ctx, queue, t))
 }
 
 // refuseUnknown turns "not found" into a refusal if the caller is limited to jobs, and none of those has had the id.

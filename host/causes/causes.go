@@ -1,4 +1,6 @@
-// Package causes groups dead letters by their cause: the queue, the job, and the reason without what differs from
+// Package causes is kept only for compatibility: it is public, but it is an inner part of the host.
+//
+// The package groups dead letters by their cause: the queue, the job, and the reason without what differs from
 // message to message, such as ids and numbers. Hundreds of dead letters usually have a handful of causes.
 package causes
 

@@ -1,4 +1,6 @@
-// Package egress makes HTTP requests for handlers. It is net/http behind a guard: a handler can
+// Package egress is kept only for compatibility: it is public, but it is an inner part of the host.
+//
+// The package makes HTTP requests for handlers. It is net/http behind a guard: a handler can
 // only reach what the configuration allows, whatever the guest, a name server or a redirecting
 // server says.
 //

@@ -1,4 +1,6 @@
-// Package engine runs handlers. It checks and compiles a Wasm module once, and keeps or makes instances of it.
+// Package engine is kept only for compatibility: it is public, but it is an inner part of the host.
+//
+// The package runs handlers. It checks and compiles a Wasm module once, and keeps or makes instances of it.
 // Each instance works on one message at a time, under a deadline and limits. The package knows nothing about
 // brokers or policies.
 //

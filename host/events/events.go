@@ -1,4 +1,6 @@
-// Package events tells an operator's tools what happened to messages and plug-ins: it sends events to the configured
+// Package events is kept only for compatibility: it is public, but it is an inner part of the host.
+//
+// The package tells an operator's tools what happened to messages and plug-ins: it sends events to the configured
 // events queue, and dead letters to the on_dead job.
 package events
 

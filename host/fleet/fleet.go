@@ -1,4 +1,6 @@
-// Package fleet connects the hosts that share a broker: each knows the others, can ask them, and sees what holds for
+// Package fleet is kept only for compatibility: it is public, but it is an inner part of the host.
+//
+// The package connects the hosts that share a broker: each knows the others, can ask them, and sees what holds for
 // all of them. They only use a bucket on the broker. There is no leader, and no further server is needed.
 //
 // The bucket has a board: one value with the list of hosts, their latest questions, and the shared state. Each host

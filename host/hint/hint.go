@@ -1,4 +1,6 @@
-// Package hint writes the commands that errors and notes suggest. People paste them into a POSIX shell, and their
+// Package hint is kept only for compatibility: it is public, but it is an inner part of the host.
+//
+// The package writes the commands that errors and notes suggest. People paste them into a POSIX shell, and their
 // arguments may come from a producer. So each argument must arrive as one word, and never as a flag or as shell code.
 //
 // The dashboard has the same rules in the function command of host/admin/page/base.js.

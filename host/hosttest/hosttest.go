@@ -1,4 +1,6 @@
-// Package hosttest is for tests of a whole host. It has small handlers that do what their payload
+// Package hosttest is kept only for compatibility: it is public, but it only serves the tests of this repository.
+//
+// The package is for tests of a whole host. It has small handlers that do what their payload
 // says, such as the puppet, and waits for conditions.
 package hosttest
 

@@ -1,4 +1,6 @@
-// Package journal stores what durable runs did, so that the next run of a message goes on where the last one was cut
+// Package journal is kept only for compatibility: it is public, but it is an inner part of the host.
+//
+// The package stores what durable runs did, so that the next run of a message goes on where the last one was cut
 // off.
 //
 // A journal is a row of parts in a bucket. Each part is encrypted and holds some steps. A run adds a part with

@@ -1,4 +1,6 @@
-// Package ledger keeps a record of every run in a SQLite file, for people and tools to read. No
+// Package ledger is kept only for compatibility: it is public, but it is an inner part of the host.
+//
+// The package keeps a record of every run in a SQLite file, for people and tools to read. No
 // decision of the host depends on it. So it never makes a run wait, and its errors never stop the
 // host.
 //

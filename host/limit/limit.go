@@ -1,4 +1,6 @@
-// Package limit lets hosts keep limits together: how many messages of a job run at the same time, or how many start in
+// Package limit is kept only for compatibility: it is public, but it is an inner part of the host.
+//
+// The package lets hosts keep limits together: how many messages of a job run at the same time, or how many start in
 // a period. A limit can hold for each customer separately, or for any other group of messages.
 //
 // The hosts agree through a bucket of their broker. There is no leader.

@@ -1,4 +1,6 @@
-// Package logkey has the keys of structured log records, in one place so that a search for one finds every use.
+// Package logkey is kept only for compatibility: it is public, but it is an inner part of the host.
+//
+// The package has the keys of structured log records, in one place so that a search for one finds every use.
 package logkey
 
 // The keys.

@@ -1,4 +1,6 @@
-// Package loopbacktest keeps this repository's tests on loopback. Some tests ask for the metadata service of a cloud
+// Package loopbacktest is kept only for compatibility: it is public, but it only serves the tests of this repository.
+//
+// The package keeps this repository's tests on loopback. Some tests ask for the metadata service of a cloud
 // and expect a guard to refuse. If that guard breaks, the barrier here refuses instead, and fails the test run.
 //
 // The barrier shares no code with the guards. It covers:

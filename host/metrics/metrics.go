@@ -1,4 +1,6 @@
-// Package metrics counts what a host does and exports it to Prometheus. Names follow its
+// Package metrics is kept only for compatibility: it is public, but it is an inner part of the host.
+//
+// The package counts what a host does and exports it to Prometheus. Names follow its
 // conventions: base units, and _total for counters. The number of label values is bounded: queues
 // and handlers that exist, known outcomes, and "unknown" for every job without a handler, since
 // producers can send any job.

@@ -1,4 +1,6 @@
-// Package perms checks who may write to files that the host trusts: compiled code that it runs, the
+// Package perms is kept only for compatibility: it is public, but it is an inner part of the host.
+//
+// The package checks who may write to files that the host trusts: compiled code that it runs, the
 // store and socket in its data directory, and modules to which the configuration grants something.
 // On Windows file modes say nothing, so there it only creates directories and accepts everything.
 package perms

@@ -1,4 +1,6 @@
-// Package plugindir keeps the handlers of a plug-in directory loaded: as long as
+// Package plugindir is kept only for compatibility: it is public, but it is an inner part of the host.
+//
+// The package keeps the handlers of a plug-in directory loaded: as long as
 // PLUGINS/resize.wasm exists, it serves the job resize. Files that are added, replaced or removed
 // take effect while the host runs. A new version takes over completely or not at all.
 //

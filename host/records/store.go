@@ -1,4 +1,6 @@
-// Package records keeps recorded runs in files, and compares them with what another module does with the same
+// Package records is kept only for compatibility: it is public, but it is an inner part of the host.
+//
+// The package keeps recorded runs in files, and compares them with what another module does with the same
 // messages.
 //
 // Each job has a directory with files of JSON lines, one run a line, oldest first. When the files are too large or too

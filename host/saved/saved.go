@@ -1,4 +1,6 @@
-// Package saved reads text as people save it. Editors and shells add a byte order mark, write UTF-16, or end lines with
+// Package saved is kept only for compatibility: it is public, but it is an inner part of the host.
+//
+// The package reads text as people save it. Editors and shells add a byte order mark, write UTF-16, or end lines with
 // CRLF. Every reader of a file that a person wrote goes through this package, so that one rule holds for all of them.
 //
 // Errors never show the text, because it may be a secret. They continue a sentence that begins with the file's name.

@@ -1,4 +1,6 @@
-// Package schedule sends messages at set times. Every host watches the clock, and the hosts agree through a bucket on
+// Package schedule is kept only for compatibility: it is public, but it is an inner part of the host.
+//
+// The package sends messages at set times. Every host watches the clock, and the hosts agree through a bucket on
 // their broker, so that each time brings exactly one message.
 package schedule
 

@@ -1,4 +1,6 @@
-// Package tracing sends a trace of each message to an OpenTelemetry collector. It follows the semantic
+// Package tracing is kept only for compatibility: it is public, but it is an inner part of the host.
+//
+// The package sends a trace of each message to an OpenTelemetry collector. It follows the semantic
 // conventions for messaging. The span "process" lasts from receipt to settlement. Below it are "receive", "run"
 // and "settle", and below "run" the handler's calls and sent messages.
 //

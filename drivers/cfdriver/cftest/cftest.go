@@ -1,4 +1,6 @@
-// Package cftest has a server for tests of the Cloudflare driver. It was written from Cloudflare's API reference and
+// Package cftest is kept only for compatibility: it is public, but it only serves the tests of this repository.
+//
+// The package has a server for tests of the Cloudflare driver. It was written from Cloudflare's API reference and
 // documentation. It enforces the limits described there, keeps its messages when it restarts, and can be made to
 // fail. If the documentation is ambiguous, it behaves in the less convenient way.
 package cftest

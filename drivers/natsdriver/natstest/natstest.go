@@ -1,4 +1,6 @@
-// Package natstest runs nats-server as a separate process for tests, which can kill it. The server is compiled once,
+// Package natstest is kept only for compatibility: it is public, but it only serves the tests of this repository.
+//
+// The package runs nats-server as a separate process for tests, which can kill it. The server is compiled once,
 // from the version in go.mod.
 package natstest
 

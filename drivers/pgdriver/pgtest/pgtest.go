@@ -1,4 +1,6 @@
-// Package pgtest runs private PostgreSQL servers for tests, which can kill them.
+// Package pgtest is kept only for compatibility: it is public, but it only serves the tests of this repository.
+//
+// The package runs private PostgreSQL servers for tests, which can kill them.
 package pgtest
 
 import (

@@ -1,4 +1,6 @@
-// Package rabbittest runs RabbitMQ nodes as separate processes for tests, which can kill them. Each node has free
+// Package rabbittest is kept only for compatibility: it is public, but it only serves the tests of this repository.
+//
+// The package runs RabbitMQ nodes as separate processes for tests, which can kill them. Each node has free
 // loopback ports, its own data and its own Erlang port mapper.
 package rabbittest
 

@@ -1,4 +1,6 @@
-// Package redistest runs redis-server as a private process for tests, so that they can kill it.
+// Package redistest is kept only for compatibility: it is public, but it only serves the tests of this repository.
+//
+// The package runs redis-server as a private process for tests, so that they can kill it.
 package redistest
 
 import (

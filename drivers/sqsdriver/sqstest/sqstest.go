@@ -1,4 +1,6 @@
-// Package sqstest has two servers for tests of the SQS driver: an emulator in a process of its own, and a server in
+// Package sqstest is kept only for compatibility: it is public, but it only serves the tests of this repository.
+//
+// The package has two servers for tests of the SQS driver: an emulator in a process of its own, and a server in
 // Go that speaks the real protocol. The second one enforces documented limits that the emulator ignores, and can be
 // made to fail.
 package sqstest

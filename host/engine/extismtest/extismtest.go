@@ -1,4 +1,6 @@
-// Package extismtest holds Extism plug-ins for tests. build.sh builds them from the sources in plugins. One is written
+// Package extismtest is kept only for compatibility: it is public, but it only serves the tests of this repository.
+//
+// The package holds Extism plug-ins for tests. build.sh builds them from the sources in plugins. One is written
 // in AssemblyScript with Extism's own development kit. The other is written in C, and makes the kernel calls of a script.
 package extismtest
 

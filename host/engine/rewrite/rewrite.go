@@ -1,4 +1,6 @@
-// Package rewrite reads core WebAssembly modules, and edits them before they are compiled. It is the only
+// Package rewrite is kept only for compatibility: it is public, but it is an inner part of the host.
+//
+// The package reads core WebAssembly modules, and edits them before they are compiled. It is the only
 // package that reads WebAssembly's binary format. The edits have four purposes:
 //
 //   - Custom sections are removed.

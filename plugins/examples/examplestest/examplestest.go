@@ -1,4 +1,6 @@
-// Package examplestest builds the sample handlers for tests, and fetches GitHub's sample payloads.
+// Package examplestest is kept only for compatibility: it is public, but it only serves the tests of this repository.
+//
+// The package builds the sample handlers for tests, and fetches GitHub's sample payloads.
 package examplestest
 
 import (

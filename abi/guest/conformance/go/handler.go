@@ -1,4 +1,6 @@
-// Package conformance is the conformance handler in Go. The commands below build its two forms. See
+// Package conformance is kept only for compatibility: it is public, but it only serves the tests of this repository.
+//
+// The package is the conformance handler in Go. The commands below build its two forms. See
 // README.md in the parent folder.
 package conformance
 

@@ -1,9 +1,11 @@
 package cli
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
 )
 
@@ -30,5 +32,18 @@ func TestDriverSettings(t *testing.T) {
 		if tt.want == "" && err != nil || tt.want != "" && (err == nil || !strings.Contains(err.Error(), tt.want)) {
 			t.Errorf("%s\ngot %v, want %q", tt.broker, err, tt.want)
 		}
+	}
+}
+
+func TestAddedDrivers(t *testing.T) {
+	mine, memory := &drivers.Kind{Name: "mine"}, &drivers.Kind{Name: "memory"}
+	g := &Globals{Drivers: []*drivers.Kind{mine, memory}}
+	for name, want := range map[string]*drivers.Kind{"mine": mine, "memory": memory, "embedded": StandardKinds[0], "other": nil} {
+		if got := g.KindOf(name); got != want {
+			t.Errorf("KindOf(%q) = %+v, want %+v", name, got, want)
+		}
+	}
+	if got, want := len(g.Kinds()), len(StandardKinds)+1; got != want || slices.Contains(StandardKinds, memory) {
+		t.Errorf("Kinds() has %d drivers, want %d and an unchanged standard table", got, want)
 	}
 }

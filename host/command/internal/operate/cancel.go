@@ -9,6 +9,7 @@ import (
 
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
+	"github.com/guesthand/guesthand/host/internal/service"
 )
 
 // NewCancel returns the command `cancel`.
@@ -32,7 +33,7 @@ func NewCancel(g *cli.Globals) *cobra.Command {
 			var errs []error
 			n, later := 0, 0
 			for _, id := range args[1:] {
-				state, err := host.TargeterOf(s).CancelTarget(c.Context(), args[0], host.Target{ID: id, Jobs: jobs})
+				state, err := service.TargeterOf(s).CancelTarget(c.Context(), args[0], host.Target{ID: id, Jobs: jobs})
 				if err != nil {
 					errs = append(errs, err)
 					continue

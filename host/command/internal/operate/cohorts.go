@@ -13,12 +13,13 @@ import (
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/admin"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
+	"github.com/guesthand/guesthand/host/internal/service"
 )
 
 type cohortService interface {
 	host.Service
 	host.CohortService
-	host.CohortDeleter
+	service.CohortDeleter
 }
 
 func withCohorts(ctx context.Context, g *cli.Globals, f func(cohortService) error) error {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
+	"github.com/guesthand/guesthand/host/internal/service"
 )
 
 // NewPromote returns the command `promote`.
@@ -27,7 +28,7 @@ func NewPromote(g *cli.Globals) *cobra.Command {
 			var errs []error
 			n := 0
 			for _, id := range args[1:] {
-				if err := host.TargeterOf(s).PromoteTarget(c.Context(), args[0], host.Target{ID: id, Jobs: jobs}); err != nil {
+				if err := service.TargeterOf(s).PromoteTarget(c.Context(), args[0], host.Target{ID: id, Jobs: jobs}); err != nil {
 					errs = append(errs, err)
 					continue
 				}

@@ -19,6 +19,7 @@ import (
 	"github.com/guesthand/guesthand/host/admin"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/hint"
+	"github.com/guesthand/guesthand/host/internal/service"
 	"github.com/guesthand/guesthand/host/ledger"
 )
 
@@ -191,7 +192,7 @@ func (w *waiter) ref(id string) host.Ref {
 }
 
 func (w *waiter) await(ctx context.Context, id string) (*ledger.Row, error) {
-	if s, ok := w.s.(host.Awaiter); ok {
+	if s, ok := w.s.(service.Awaiter); ok {
 		return s.Await(ctx, w.ref(id))
 	}
 	return w.s.End(ctx, w.queue, id)

@@ -23,6 +23,7 @@ import (
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/hint"
 	"github.com/guesthand/guesthand/host/internal/build/limits"
+	"github.com/guesthand/guesthand/host/internal/diagnose/vet"
 	"github.com/guesthand/guesthand/host/perms"
 	"github.com/guesthand/guesthand/host/plugindir"
 )
@@ -114,7 +115,7 @@ func findings(ctx context.Context, g *cli.Globals) ([]Finding, error) {
 	fs = append(fs, checkQueues(ctx, c, jobs, quiet)...)
 	handlers := slices.AppendSeq(slices.Collect(maps.Values(jobs)), maps.Values(c.Handlers)) // also those without a module yet
 	fs = append(fs, checkDatabases(ctx, c, handlers, quiet)...)
-	for _, text := range slices.Concat(host.Exposed(c), host.CheckReach(c, jobs)) {
+	for _, text := range slices.Concat(host.Exposed(c), vet.Reach(c, jobs)) {
 		fs = append(fs, Finding{"config", c.File, "warning", text})
 	}
 	return fs, nil

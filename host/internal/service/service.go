@@ -1,0 +1,64 @@
+// Package service has the calls that the API and the commands need beyond host.Service.
+//
+// host.Service is released, so it cannot get new methods. Each later call has a small interface here. host.Operations and the API's
+// client implement all of them, but a Service of another program may not.
+package service
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host"
+	"github.com/guesthand/guesthand/host/ledger"
+)
+
+var (
+	_ Awaiter       = (*host.Operations)(nil)
+	_ CohortDeleter = (*host.Operations)(nil)
+	_ Targeter      = (*host.Operations)(nil)
+)
+
+// Awaiter is a Service that keeps results for their senders.
+type Awaiter interface {
+	Await(ctx context.Context, r host.Ref) (*ledger.Row, error)
+}
+
+// CohortDeleter is a host.CohortService that can delete cohorts.
+type CohortDeleter interface {
+	DeleteCohort(ctx context.Context, id string) (host.Cohort, error)
+}
+
+// Targeter is a Service that can tell messages with the same id apart.
+type Targeter interface {
+	CancelTarget(ctx context.Context, queue string, t host.Target) (host.Cancelled, error)
+	PromoteTarget(ctx context.Context, queue string, t host.Target) error
+}
+
+// TargeterOf returns s if it is a Targeter. Otherwise it returns a Targeter that passes on targets with only an id, and refuses
+// all other targets with drivers.ErrUnsupported.
+func TargeterOf(s host.Service) Targeter {
+	if t, ok := s.(Targeter); ok {
+		return t
+	}
+	return byID{s}
+}
+
+// byID is the Targeter of a Service that knows only ids.
+type byID struct{ s host.Service }
+
+var errOnlyIDs = fmt.Errorf("this program finds messages only by their id, not by job or ticket: %w", drivers.ErrUnsupported)
+
+func (b byID) CancelTarget(ctx context.Context, queue string, t host.Target) (host.Cancelled, error) {
+	if t.Narrow() {
+		return "", errOnlyIDs
+	}
+	return b.s.Cancel(ctx, queue, t.ID)
+}
+
+func (b byID) PromoteTarget(ctx context.Context, queue string, t host.Target) error {
+	if t.Narrow() {
+		return errOnlyIDs
+	}
+	return b.s.Promote(ctx, queue, t.ID)
+}
