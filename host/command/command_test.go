@@ -12,6 +12,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/memdriver"
+	"github.com/guesthand/guesthand/host/admin"
 	"github.com/guesthand/guesthand/host/hosttest"
 )
 
@@ -104,7 +105,7 @@ func TestProgramWithItsOwnDriver(t *testing.T) {
 		}
 	})
 	hosttest.Eventually(t, time.Minute, "the host's socket", func() bool {
-		_, err := os.Stat(filepath.Join(dir, "data", "guesthand.sock"))
+		_, err := admin.DialSocket(t.Context(), filepath.Join(dir, "data", "guesthand.sock"))
 		return err == nil
 	})
 	for args, want := range map[string]string{

@@ -98,8 +98,8 @@ func openInbox(ctx context.Context, g *cli.Globals, w *waiter, queue string) err
 	if err != nil {
 		return err
 	}
-	switch c.Brokers[c.Queues[queue].Broker].Driver {
-	case "", "embedded", "memory":
+	broker, known := c.Brokers[c.Queues[queue].Broker]
+	if !known || broker.Kind.Volatile || broker.Driver == "embedded" { // such a broker is inside the host
 		return nil
 	}
 	log := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
