@@ -139,6 +139,20 @@ func TestProgress(t *testing.T) {
 	})
 }
 
+// The command prints the report after Stop, so no progress line may follow.
+func TestStopWaitsForALine(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		shown := false
+		p := StartProgress(func(time.Duration, string) {
+			time.Sleep(2 * time.Second)
+			shown = true
+		})
+		time.Sleep(4 * time.Second)
+		p.Stop()
+		equal(t, "whether the line is complete after Stop()", shown, true)
+	})
+}
+
 func TestReplaceFile(t *testing.T) {
 	writeFiles(t, "h.wasm", "folder/file")
 	equal(t, "ReplaceFile()", ReplaceFile("h.wasm", []byte("new")), nil)

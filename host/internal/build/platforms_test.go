@@ -85,7 +85,7 @@ func TestLambda(t *testing.T) {
 				var both [2]any
 				err := json.Unmarshal(fmt.Appendf(nil, "[%s,%s]", r.Output, sqsRecord), &both)
 				if err != nil || !reflect.DeepEqual(both[0], both[1]) {
-					t.Errorf("the record is %s (%v)", r.Output, err)
+					t.Errorf("the handler got the record %s (error %v), want %s", r.Output, err, sqsRecord)
 				}
 			}
 		})
@@ -213,7 +213,7 @@ def handler(sender, task_id, **more): pass`, "retry 8"},
 		if err == nil {
 			w.Expect(m, message(`{"n":7}`), tc.want)
 		} else if !strings.Contains(err.Error(), tc.want) {
-			t.Errorf("%s: %v, want %s", tc.script, err, tc.want)
+			t.Errorf("the build and start of %s = %v, want %s", tc.script, err, tc.want)
 		}
 	}
 }

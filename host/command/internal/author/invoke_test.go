@@ -25,7 +25,7 @@ func TestLocalRunsHaveTheModeOfAHost(t *testing.T) {
 		}
 		h, err := invokedHandler(c, invokeFlags{job: "job"}, filepath.Join(c.Plugins, "job.wasm"))
 		if got := plugindir.EngineConfig(h).Instances; err != nil || got != want {
-			t.Errorf("%q: %q, %v; want %q", text, got, err, want)
+			t.Errorf("with %q, the instances are %q (error %v), want %q", text, got, err, want)
 		}
 	}
 }

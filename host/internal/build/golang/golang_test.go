@@ -129,6 +129,27 @@ func overlaid(t *testing.T, b *builder) (all string) {
 	return all
 }
 
+func TestProvideSDK(t *testing.T) {
+	const source = `package main; import ("` + awsLambda + `"; "` + sdkPath + `")`
+	for imported, sdk := range map[string]string{sdkPath: sdkPath, "os": "shop/guesthand"} {
+		b, packages := inMemory(t, tree{"main.go": source}, imported)
+		b.sdk = ""
+		b.project = module{}
+		equal(t, "provideSDK()", b.provideSDK(t.Context(), packages), nil)
+		equal(t, "the overlay", overlaid(t, b), "--- main.go\n"+`package main; import ("`+sdk+`/lambda"; "`+sdk+`")`+"\n")
+		_, copied := b.files[filepath.Join(b.dir, SDKFolder, "guesthand.go")]
+		equal(t, "whether a project that imports "+imported+" gets a copy", copied, sdk != sdkPath)
+	}
+}
+
+func TestLinkToolchain(t *testing.T) {
+	o := &overlay{temp: t.TempDir()}
+	equal(t, "linkToolchain()", o.linkToolchain(buildtest.Plant(t, tree{"bin/go": "the command"})), nil)
+	text, err := os.ReadFile(o.command)
+	equal(t, "the command", []any{string(text), err}, "[the command <nil>]")
+	equal(t, "the environment", o.env, []string{"GOROOT=" + filepath.Join(o.temp, "toolchain"), "GOTOOLCHAIN=local"})
+}
+
 func TestStartAndReport(t *testing.T) {
 	for name, tc := range map[string]struct {
 		files   tree

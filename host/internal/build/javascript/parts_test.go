@@ -303,3 +303,9 @@ func TestDecoratorHooks(t *testing.T) {
 		}
 	}
 }
+
+func TestDecoratorsWithoutTheCompiler(t *testing.T) {
+	newWorkshop(t).tryScripts(t.TempDir(), tree{
+		"tsconfig.json": `{ "compilerOptions": { "experimentalDecorators": true, "emitDecoratorMetadata": true } }`,
+	}, scriptCase{"const mark = (c) => { c.marked = 1 };\n@mark class A {}\nexport default () => A.marked", "success 1"})
+}

@@ -21,7 +21,7 @@ func TestPlaceOfTasks(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, script, err := importRoot(file); err != nil || strings.Contains(script, "/") != inPackage {
-			t.Errorf("%q is %s (%v)", source, script, err)
+			t.Errorf("importRoot() of %q = %s, %v; want a path inside a package: %t", source, script, err, inPackage)
 		}
 	}
 }

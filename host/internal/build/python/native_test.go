@@ -54,7 +54,7 @@ func TestNearest(t *testing.T) {
 		}
 		w, err := nearest(wheels, installed[0], installed)
 		if got := fmt.Sprint(w.main.version, " ", err); got != tc.want {
-			t.Errorf("%q: %s, want %s", tc.installed, got, tc.want)
+			t.Errorf("nearest() with %q installed = %s, want %s", tc.installed, got, tc.want)
 		}
 	}
 }

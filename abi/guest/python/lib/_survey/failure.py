@@ -11,10 +11,10 @@ from guesthand import _run
 def facts(errors: list[BaseException]) -> dict[str, Any]:
     """Takes an error and its causes. The result is the type `exception` in host/internal/build/python."""
     files = [e for e in errors if isinstance(e, OSError)]
-    modules = [e for e in errors if type(e) is ModuleNotFoundError]
+    modules = [e.name for e in errors if type(e) is ModuleNotFoundError and not is_unavailable(e)]
     read_only = any(e.errno == errno.EROFS for e in files)
     return {
-        "missing_module": next((e.name for e in modules if e.name and e.name != "_sqlite3" and not is_unavailable(e)), ""),
+        "missing_module": next((name for name in modules if name and name != "_sqlite3"), ""),
         "missing_file": next((str(e.filename) for e in files if isinstance(e, FileNotFoundError) and e.filename), ""),
         "read_only": read_only,
         "file_system": read_only or any(isinstance(e, (FileNotFoundError, PermissionError)) for e in files),
@@ -40,7 +40,7 @@ def is_unavailable(error: BaseException) -> bool:
 
 
 def is_mistake(error: BaseException) -> bool:
-    """Reports whether no setting can prevent an error. The two files raise a plain Exception if they find no handler."""
+    """Reports whether no setting can prevent an error. The SDK raises a plain Exception if it finds no handler."""
     if type(error) is Exception:
         return raised_in(error)[0] in ("/_main.py", "/_adapters.py")
     return type(error) in (ModuleNotFoundError, ImportError, NameError)
