@@ -14,6 +14,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/capability"
 	"github.com/guesthand/guesthand/host/internal/capability/builtin"
 	"github.com/guesthand/guesthand/host/internal/folders"
+	kinds "github.com/guesthand/guesthand/host/internal/instance/builtin"
 	"github.com/guesthand/guesthand/host/policy"
 )
 
@@ -133,7 +134,8 @@ func drawers(p *[]string) setter {
 // instances reads "auto" as "", which also stands for a key that is not written.
 func instances(p *string) setter {
 	return func(n node) {
-		if oneOf(p, "auto", "fresh", "reuse", "worker")(n); *p == "auto" {
+		oneOf(p, append([]string{"auto"}, kinds.Names()...)...)(n)
+		if *p == "auto" {
 			*p = ""
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
+	kinds "github.com/guesthand/guesthand/host/internal/instance/builtin"
 	"github.com/guesthand/guesthand/host/limit"
 	"github.com/guesthand/guesthand/host/policy"
 	"github.com/guesthand/guesthand/host/schedule"
@@ -164,7 +165,7 @@ func readHandler(n node) Handler {
 		n.fail("is not a job name; %s", jobNameRule)
 	}
 	h.given = n.table(handlerFields(&h))
-	shared := h.Instances == "reuse" || h.Instances == "worker"
+	shared := kinds.Named(h.Instances).SharesMemory
 	if h.Record != nil && shared {
 		n.key("record").fail(`does not work with instances = %q, because a run then depends on earlier ones; remove one of them`, h.Instances)
 	}

@@ -16,12 +16,12 @@ import (
 	"github.com/guesthand/guesthand/host/engine/internal/extismmem"
 	"github.com/guesthand/guesthand/host/engine/internal/image"
 	"github.com/guesthand/guesthand/host/engine/internal/inner"
-	"github.com/guesthand/guesthand/host/engine/internal/kind"
 	"github.com/guesthand/guesthand/host/engine/internal/peek"
 	"github.com/guesthand/guesthand/host/engine/internal/tmpfs"
 	"github.com/guesthand/guesthand/host/engine/rewrite"
 	"github.com/guesthand/guesthand/host/internal/capability"
 	"github.com/guesthand/guesthand/host/internal/durable/tape"
+	"github.com/guesthand/guesthand/host/internal/instance/kind"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 

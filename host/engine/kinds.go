@@ -1,28 +1,12 @@
 package engine
 
 import (
-	"slices"
-
 	"github.com/guesthand/guesthand/host/engine/internal/check"
-	"github.com/guesthand/guesthand/host/engine/internal/kind"
-	"github.com/guesthand/guesthand/host/engine/internal/kind/fresh"
-	"github.com/guesthand/guesthand/host/engine/internal/kind/reuse"
+	"github.com/guesthand/guesthand/host/internal/instance/builtin"
+	"github.com/guesthand/guesthand/host/internal/instance/kind"
 )
 
-// kinds are the kinds of instance.
-var kinds = []*kind.Kind{
-	fresh.Kind,
-	reuse.Kind,
-	workerKind,
-}
-
-// kindNamed returns the kind of instance with the given name. For an unknown or empty name it returns the default kind.
-func kindNamed(name Instances) *kind.Kind {
-	if i := slices.IndexFunc(kinds, func(k *kind.Kind) bool { return k.Name == string(name) }); i >= 0 {
-		return kinds[i]
-	}
-	return fresh.Kind
-}
+func kindNamed(name Instances) *kind.Kind { return builtin.Named(string(name)) }
 
 // expectedInstances returns the kind of a module's instances, and the reason for that kind, before any instance has started.
 func expectedInstances(l *check.Module, cfg Config) (Instances, string) {

@@ -8,10 +8,10 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/engine/internal/crash"
 	"github.com/guesthand/guesthand/host/engine/internal/guestlog"
-	"github.com/guesthand/guesthand/host/engine/internal/kind"
 	"github.com/guesthand/guesthand/host/internal/base/secrets"
 	"github.com/guesthand/guesthand/host/internal/diagnose/health"
 	"github.com/guesthand/guesthand/host/internal/folders"
+	"github.com/guesthand/guesthand/host/internal/instance/kind"
 	"github.com/guesthand/guesthand/host/internal/startfail"
 )
 

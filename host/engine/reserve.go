@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/engine/internal/budget"
-	"github.com/guesthand/guesthand/host/engine/internal/kind"
 	"github.com/guesthand/guesthand/host/engine/internal/stop"
+	"github.com/guesthand/guesthand/host/internal/instance/kind"
 )
 
 const (

@@ -11,8 +11,8 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/engine/internal/background"
 	"github.com/guesthand/guesthand/host/engine/internal/guestlog"
-	"github.com/guesthand/guesthand/host/engine/internal/kind"
 	"github.com/guesthand/guesthand/host/internal/capability"
+	"github.com/guesthand/guesthand/host/internal/instance/kind"
 )
 
 // A worker instance lives like a process. It has one Call of its own for its whole life, and so keeps its sessions and its
@@ -23,15 +23,8 @@ import (
 //
 // One goroutine uses the instance at a time: the goroutine of its message, or between messages a goroutine of its own.
 
-// workerKind describes worker instances. Unlike the other kinds, this kind is in package engine, because it is also the
-// scope of a Call.
-var workerKind = &kind.Kind{
-	Name:         string(Worker),
-	Why:          "configured: messages share the memory, connections and background work",
-	SharesMemory: true,
-	Background:   true,
-	New:          func(inst kind.Instance) kind.Lifecycle { return newWorker(inst.(*instance)) },
-}
+// InBackground implements kind.Instance.
+func (inst *instance) InBackground() kind.Lifecycle { return newWorker(inst) }
 
 // phase is the value of the attribute "worker", which tells the guest why the host has called it.
 type phase string

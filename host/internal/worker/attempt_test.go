@@ -380,10 +380,12 @@ func TestTrace(t *testing.T) {
 	if !strings.Contains(seen, traceID) || strings.Contains(seen, "b7ad6b7169203331") || !strings.Contains(seen, "k=v") {
 		t.Errorf("the run saw the headers %q, want the trace of %q with the run's own span", seen, sent)
 	}
+	r.handle(drivers.Delivery{Payload: []byte("headers"), ReplyTo: "inbox"})
+	stagetest.Equal(t, "a new trace has a state", strings.Contains(r.broker.replies[1], "tracestate"), false)
 	r.handle(script("1;the-run-failed"))
 	r.handle(drivers.Delivery{Broken: "never-ran"})
-	r.metric(`calls_total{capability="kv",handler="job",job="job",result="failed"} 2`)
-	r.metric(`call_seconds_count{capability="kv",handler="job",job="job"} 2`)
+	r.metric(`calls_total{capability="kv",handler="job",job="job",result="failed"} 3`)
+	r.metric(`call_seconds_count{capability="kv",handler="job",job="job"} 3`)
 	stagetest.OK(t, "closing the tracer", tracer.Close(t.Context()))
 	for _, want := range []string{"the-run-failed", "never-ran", "requeue", "kv", "memory"} {
 		stagetest.Equal(t, "the spans contain "+want, strings.Contains(spans.String(), want), true)

@@ -141,3 +141,21 @@ func TestAcknowledgementsDoNotWaitForStragglers(t *testing.T) {
 		s.close()
 	})
 }
+
+// The messages that a fair queue sets aside must reach the broker in their order, so only one call is in flight.
+func TestSettlementsInOrder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, s, hs := newClerk(3)
+		q := &queue{settler: s}
+		for _, i := range []int{1, 2, 0} {
+			synctest.Wait()
+			q.requeue(&hs[i].Message, drivers.Settlement{Delivery: hs[i].Delivery, Verdict: drivers.Requeue}, true)
+		}
+		c.expect(t, "1")
+		c.expect(t, "nothing")
+		c.answer <- struct{}{}
+		c.expect(t, "2", "0")
+		close(c.answer)
+		s.close()
+	})
+}

@@ -39,6 +39,7 @@ type broker struct {
 	deliveries    chan *drivers.Delivery
 	settlements   chan drivers.Settlement
 	started       atomic.Int32
+	receiving     atomic.Int32 // open calls of Receive
 
 	mu         sync.Mutex
 	fail       map[string]error // by call: "receive", "renew", "reply", or a verdict
@@ -63,6 +64,8 @@ func (b *broker) Info() drivers.Info { return b.info }
 func (b *broker) RecordStart(*drivers.Delivery) { b.started.Add(1) }
 
 func (b *broker) Receive(ctx context.Context, _ int) ([]*drivers.Delivery, error) {
+	b.receiving.Add(1)
+	defer b.receiving.Add(-1)
 	select {
 	case d := <-b.deliveries:
 		if d == nil {
@@ -126,11 +129,15 @@ type setup struct {
 	tracer     *tracing.Tracer
 	marks      worker.Marks
 	wrap       func(*broker) drivers.Queue
+	change     func(*config.Config)
 }
 
 func start(t *testing.T, s setup) *rig {
 	t.Helper()
 	site := stagetest.New(t, "events = \"events\"\n"+s.top+"\n[queues.events]\nbroker = \"b\"\nretry = {}", s.queue)
+	if s.change != nil {
+		s.change(site.Config)
+	}
 	r := &rig{Site: site, t: t, marks: &marks{}, settled: make(chan struct{}, 100), ended: make(chan string, 100),
 		broker: &broker{Queue: site.Queues["q"], deliveries: make(chan *drivers.Delivery, 100), settlements: make(chan drivers.Settlement, 100),
 			fail: map[string]error{}, info: *cmp.Or(s.info, &drivers.Info{Lease: time.Hour, Caps: drivers.Caps{Renewable: true, Fenced: true}})}}
@@ -230,14 +237,18 @@ func (r *rig) event() string {
 	return fmt.Sprintf("%s %s %d %s", e.Kind, e.ID, e.Attempt, e.Outcome)
 }
 
+func (r *rig) metrics() string {
+	page := httptest.NewRecorder()
+	r.Metrics.Handler().ServeHTTP(page, httptest.NewRequest(http.MethodGet, "/metrics", nil))
+	return page.Body.String()
+}
+
 // metric checks that the metrics have a line.
 func (r *rig) metric(line string) {
 	r.t.Helper()
-	page := httptest.NewRecorder()
-	r.Metrics.Handler().ServeHTTP(page, httptest.NewRequest(http.MethodGet, "/metrics", nil))
-	if !strings.Contains(page.Body.String(), "\nguesthand_"+line+"\n") {
+	if !strings.Contains(r.metrics(), "\nguesthand_"+line+"\n") {
 		name, _, _ := strings.Cut(line, "{")
-		r.t.Errorf("the metrics have %q, want %s", regexp.MustCompile(`(?m)^guesthand_`+name+`.*`).FindAllString(page.Body.String(), -1), line)
+		r.t.Errorf("the metrics have %q, want %s", regexp.MustCompile(`(?m)^guesthand_`+name+`.*`).FindAllString(r.metrics(), -1), line)
 	}
 }
 

@@ -48,13 +48,13 @@ func TestLeaseThatRanOutIsNotRevived(t *testing.T) {
 				stop()
 				<-done
 				if old := hs[0].Lasts(time.Now()); old != fenced || len(lost) > 0 != !fenced || q.asked["old"] > 0 != fenced {
-					t.Errorf("ours again: %t; lost %q, renewed %v", old, lost, q.asked)
+					t.Errorf("after its end, the lease lasts again: %t; lost %q and renewed %v, want it lost and not renewed", old, lost, q.asked)
 				}
 				if hs[1].Lasts(time.Now()) != fenced {
-					t.Error("a lease that ended during a settlement")
+					t.Error("a lease that ended during a settlement was revived or reported as lost")
 				}
 				if !hs[2].Lasts(time.Now()) || q.asked["new"] != 6 {
-					t.Errorf("the lease that never ended: %v", q.asked)
+					t.Errorf("the lease that never ended is lost or was not renewed; renewals: %v", q.asked)
 				}
 			})
 		})

@@ -44,6 +44,8 @@ func TestStops(t *testing.T) {
 		}
 		fail := func() {
 			q.meters.receive.Failed(time.Now(), "down")
+			q.room.Lists.Failed(time.Now(), "down")
+			q.room.Fetches.Failed(time.Now(), "down")
 			q.renewed(0, 1, down)
 			q.meters.send.Failed(time.Now(), "down")
 			q.settler.meters.note(drivers.Ack, time.Now(), drivers.ErrTooLarge)
@@ -51,7 +53,8 @@ func TestStops(t *testing.T) {
 			a.SetEnd(stage.Ordinary(abi.End{Cause: abi.Interrupted}))
 			a.noteProgress()
 		}
-		failing := []string{"cannot renew leases: down", "cannot send messages: down", "cannot reject messages: down",
+		failing := []string{"cannot list the messages that were set aside: down", "cannot receive the messages that were set aside: down",
+			"cannot renew leases: down", "cannot send messages: down", "cannot reject messages: down",
 			"jobcannot finish its messages: the host interrupts their runs"}
 		check("a queue that asks for no messages", fail, failing...)
 		q.meters.receiving.Store(true)
@@ -59,12 +62,21 @@ func TestStops(t *testing.T) {
 		check("steps that also succeed", func() {
 			fail()
 			q.meters.receive.Succeeded()
+			q.room.Lists.Succeeded()
+			q.room.Fetches.Succeeded()
 			q.renewed(1, 1, down)
 			q.meters.send.Succeeded()
 			q.settler.meters.note(drivers.Reject, time.Now(), nil)
 			a.SetEnd(stage.Success())
 			a.noteProgress()
 		})
+		q.settler.meters.calls.Begin()
+		hangs := w.Stops("q")
+		time.Sleep(time.Hour)
+		if hangs = append(hangs, w.Stops("q")...); len(hangs) != 1 || hangs[0].What != "cannot settle messages" {
+			t.Errorf("Stops() with a call that hangs = %+v, want that call after a while", hangs)
+		}
+		q.settler.meters.calls.End()
 		q.drainEnd.Store(new(time.Now()))
 		check("a queue that stops", func() { a.noteBlocked("stop") })
 	})

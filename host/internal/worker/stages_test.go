@@ -35,8 +35,11 @@ func witness(calls *stagetest.Log) stage.Stage {
 			note("AfterRun")
 			a.FollowUps = make([]stage.FollowUp, len(a.Headers["Sends"]))
 		},
-		Publish:      func(context.Context, *stage.Attempt) error { note("Publish"); return nil },
-		Persist:      func(a *stage.Attempt) *stage.End { note("Persist:" + a.End().Word()); return nil },
+		Publish: func(context.Context, *stage.Attempt) error { note("Publish"); return nil },
+		Persist: func(a *stage.Attempt) *stage.End {
+			note("Persist:" + a.End().Word() + map[bool]string{true: ",removed"}[a.Removed])
+			return nil
+		},
 		BeforeSettle: func([]*stage.Attempt, time.Time) []error { note("BeforeSettle"); return nil },
 		Settled:      func(a *stage.Attempt) { note(fmt.Sprint("Settled:", a.Finished, ".")) }}
 }
@@ -62,9 +65,10 @@ func TestOrderOfStages(t *testing.T) {
 		calls.Expect(t, tc.want)
 	}
 	r.Cancelled("q", []*drivers.Delivery{{ID: "removed", Job: "job", ReplyTo: "inbox"}})
-	stagetest.Equal(t, "the calls for a message that the broker has removed", calls.String(), "Persist:cancelled BeforeSettle Settled:true. ")
+	stagetest.Equal(t, "the calls for a message that the broker has removed", calls.String(), "Persist:cancelled,removed BeforeSettle Settled:true. ")
 	stagetest.Equal(t, "its reply", r.broker.replies, []string{"removed cancelled: "})
 	stagetest.Equal(t, "its row", r.rows("removed")[0].Outcome, "cancelled")
+	hosttest.Eventually(t, patience, "its event", func() bool { return r.event() == "cancelled removed 0 cancelled" })
 }
 
 // The worker knows no stage by name. It carries out the answer of a new one, wherever that is asked.

@@ -79,6 +79,9 @@ func TestBrokerFails(t *testing.T) {
 	r.hang(drivers.Delivery{})
 	r.broker.failWith("renew", errDown)
 	logs(`level=WARN msg="could not renew leases" queue=q count=1`)
+	r.broker.failWith("renew", nil)
+	hosttest.Eventually(t, patience, "counted renewals", func() bool { return !strings.Contains(r.metrics(), `renewals_total{queue="q"} 0`) })
+	stagetest.Equal(t, "no failed renewal is counted", strings.Contains(r.metrics(), `renewal_errors_total{queue="q"} 0`), false)
 	stagetest.Equal(t, "QueueInfo()", r.QueueInfo("q"), r.broker.info)
 }
 
@@ -129,4 +132,41 @@ func TestPauses(t *testing.T) {
 		stagetest.Equal(t, fmt.Sprintf("the error %q contains %q", err, want), strings.Contains(fmt.Sprint(err), want), true)
 	}
 	stagetest.Equal(t, "the pauses that could not be written", unwritable.Of("q"), nil)
+}
+
+// A host must not take messages from a paused queue that other programs read too.
+func TestPauseEndsTheReceiveOfASharedQueue(t *testing.T) {
+	r := start(t, setup{change: func(c *config.Config) {
+		q := c.Queues["q"]
+		q.Format = "celery"
+		c.Queues["q"] = q
+	}})
+	receives := func(want int32) {
+		t.Helper()
+		hosttest.Eventually(t, patience, fmt.Sprint(want, " open calls of Receive"), func() bool { return r.broker.receiving.Load() == want })
+	}
+	stagetest.Equal(t, "the first settlement", brief(r.handle(drivers.Delivery{})), acked)
+	stagetest.Equal(t, "the second settlement", brief(r.handle(drivers.Delivery{})), acked)
+	receives(1)
+	stagetest.OK(t, "Set", r.Pauses.Set(worker.Pause{Queue: "q"}))
+	receives(0)
+	stagetest.OK(t, "Resume", r.Pauses.Resume("q", "", time.Now()))
+	receives(1)
+	stagetest.Equal(t, "the log has an error", strings.Contains(r.Log.String(), "level=ERROR"), false)
+}
+
+// A stopping host puts back what it has received ahead, and does not run it.
+func TestStopPutsBackWaitingMessages(t *testing.T) {
+	r := start(t, setup{top: "drain = \"1ms\"\n[handlers.job]\ntimeout = \"10m\"\nconcurrency = 1"})
+	r.hang(drivers.Delivery{ID: "runs"})
+	r.deliver(drivers.Delivery{ID: "waits"})
+	r.holds(2)
+	r.stop()
+	interruptions := map[string]int{}
+	for range 2 {
+		s := r.settlement(0)
+		interruptions[s.Delivery.ID+" "+s.Verdict.String()] = s.Carry.Interruptions
+	}
+	stagetest.Equal(t, "the interruptions of each settlement", interruptions, map[string]int{"runs requeue": 1, "waits requeue": 0})
+	stagetest.Equal(t, "the number of runs", r.broker.started.Load(), 1)
 }

@@ -26,6 +26,7 @@ import (
 	"github.com/guesthand/guesthand/host/command/internal/serve"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/internal/base/bounded"
+	"github.com/guesthand/guesthand/host/internal/instance/builtin"
 )
 
 // benchHandler is the default handler. It adds up the bytes of its payload.
@@ -129,8 +130,9 @@ func planBench(ctx context.Context, g *cli.Globals, f flags, given func(flag str
 	case f.broker != "memory" && f.broker != "embedded":
 		return usage("broker: %q is neither memory nor embedded; "+
 			"for another broker, name one of its queues with --queue", f.broker)
-	case f.instances != "" && f.instances != "fresh" && f.instances != "reuse" && f.instances != "worker":
-		return usage("instances: %q is not fresh, reuse or worker", f.instances)
+	case f.instances != "" && !slices.Contains(builtin.Names(), f.instances):
+		names := builtin.Names()
+		return usage("instances: %q is not %s or %s", f.instances, strings.Join(names[:len(names)-1], ", "), names[len(names)-1])
 	case f.count < 1 || f.count > benchMost:
 		return usage("count: %d is not from 1 to %d", f.count, benchMost)
 	case f.rate < 0:

@@ -4,12 +4,12 @@ import (
 	"testing"
 
 	"github.com/guesthand/guesthand/abi"
-	"github.com/guesthand/guesthand/host/engine/internal/kind"
-	"github.com/guesthand/guesthand/host/engine/internal/kind/reuse"
+	"github.com/guesthand/guesthand/host/internal/instance/kind"
+	"github.com/guesthand/guesthand/host/internal/instance/reuse"
 )
 
 type instance struct {
-	kind.Lifecycle
+	kind.Instance
 	state kind.State
 }
 

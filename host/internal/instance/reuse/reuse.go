@@ -5,7 +5,7 @@ import (
 	"cmp"
 
 	"github.com/guesthand/guesthand/abi"
-	"github.com/guesthand/guesthand/host/engine/internal/kind"
+	"github.com/guesthand/guesthand/host/internal/instance/kind"
 )
 
 // Kind describes reused instances.

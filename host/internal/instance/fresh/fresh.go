@@ -1,7 +1,7 @@
 // Package fresh is the default kind of instance: each message finds the memory of a newly started instance.
 package fresh
 
-import "github.com/guesthand/guesthand/host/engine/internal/kind"
+import "github.com/guesthand/guesthand/host/internal/instance/kind"
 
 // Kind describes fresh instances. They take the engine's default for every step.
 var Kind = &kind.Kind{

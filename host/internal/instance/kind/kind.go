@@ -1,5 +1,5 @@
 // Package kind is the contract between the engine and the kinds of instance. A kind decides what happens to an instance
-// between its messages. To add a kind, write a package below this one, and list its Kind in the engine's kinds.go.
+// between its messages. To add a kind, write a package beside this one, and list its Kind in package builtin.
 package kind
 
 import (
@@ -57,6 +57,9 @@ type Lifecycle interface {
 type Instance interface {
 	Lifecycle
 	State() State
+	// InBackground returns other steps for the instance, with which the guest keeps its open calls from one message to the
+	// next, and also runs between messages. Only a Kind with Background may call it, and only in New.
+	InBackground() Lifecycle
 }
 
 // State describes an instance after a message.
