@@ -19,7 +19,6 @@ import (
 var released = []string{
 	"engine/released.go",
 	"engine/api.go OnHTTP", "engine/config.go HTTP", "engine/config.go HTTPCalls", "engine/config.go KVBytes",
-	`worker/followups.go "message_send: "`, // an error text
 }
 
 // The engine, the records and the worker work on what a capability says about itself. So they import none, have none of
@@ -41,7 +40,7 @@ func TestNobodyNamesACapability(t *testing.T) {
 		}
 	}
 	inText, inName := regexp.MustCompile(strings.Join(texts, "|")), regexp.MustCompile(strings.Join(names, "|"))
-	for _, dir := range []string{"engine", "records", "worker"} {
+	for _, dir := range []string{"engine", "records", "internal/worker"} {
 		files, err := filepath.Glob(filepath.Join(hosttest.Root(), "host", dir, "*.go"))
 		if err != nil || len(files) == 0 {
 			t.Fatalf("%s: no files, %v", dir, err)
