@@ -170,6 +170,7 @@ func (w *worker) enter(p phase) {
 	r := &w.own.run
 	r.starting = p == phaseStart
 	r.output = output{}
+	r.streams.stdinPos = 0
 	r.refusals.beginPhase()
 	r.watchdog.sliceBegan = time.Now()
 	w.renewLimits()

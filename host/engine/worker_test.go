@@ -361,3 +361,11 @@ func TestWorkerWithoutBackgroundExport(t *testing.T) {
 		t.Errorf("after the start phase and an idle phase, the output is %q, want %q", got, "3message")
 	}
 }
+
+// A command that runs as a worker instance finds each payload from its first byte.
+func TestWorkerCommandReadsEachPayload(t *testing.T) {
+	inBubble(t, "worker_command", engine.Config{Instances: engine.Worker}, func(t *testing.T, s *site) {
+		s.wantOutput("first", "first")
+		s.wantOutput("the second", "the second")
+	})
+}
