@@ -1,6 +1,6 @@
 // Package selfcompile lets a program that embeds the host compile modules in a second process, under limits, without any
-// code of its own. The second process is the program's own executable, started with a marker in its environment. This
-// package's init function sees the marker and serves as the compiler, so the program's main function never runs there.
+// code of its own. The second process is the program's own executable, started with a marker in its environment and its name.
+// This package's init function sees a marker and serves as the compiler, so the program's main function never runs there.
 package selfcompile
 
 import (
@@ -21,8 +21,13 @@ import (
 	"github.com/guesthand/guesthand/host/engine"
 )
 
-// marker is the environment variable that makes a process a compiler.
-const marker = "GUESTHAND_COMPILER_PROCESS"
+// Either marker makes a process a compiler. There are two, because the init functions of other packages run first, and may
+// clear the environment or rename the process. Without a marker, the process would run the program's main function, whose
+// host would start another such process, without end.
+const (
+	markerVariable = "GUESTHAND_COMPILER_PROCESS" // an environment variable
+	markerSuffix   = " (guesthand compiler)"      // the end of os.Args[0]
+)
 
 // greeting is the first output of a compiler process. It proves that the process has reached this package's init function.
 const greeting = "guesthand compiler\n"
@@ -39,7 +44,7 @@ var (
 
 func init() {
 	inPlugin = !onlyRuntimeCallers()
-	if os.Getenv(marker) == "" {
+	if os.Getenv(markerVariable) == "" && !strings.HasSuffix(programName(), markerSuffix) {
 		return
 	}
 	if err := serve(os.Stdin, os.Stdout); err != nil {
@@ -49,9 +54,17 @@ func init() {
 	os.Exit(0)
 }
 
+// programName returns os.Args[0], or "" if the process has no arguments at all.
+func programName() string {
+	if len(os.Args) == 0 {
+		return ""
+	}
+	return os.Args[0]
+}
+
 // serve compiles the modules that arrive on in, until in ends.
 func serve(in io.Reader, out io.Writer) error {
-	// The input names a directory to write to, and any user can set the marker.
+	// The input names a directory to write to, and any user can set a marker.
 	if os.Getuid() != os.Geteuid() || os.Getgid() != os.Getegid() {
 		return errors.New("a setuid or setgid program does not serve as a compiler")
 	}
@@ -89,14 +102,13 @@ func Command() *exec.Cmd {
 	return cmd
 }
 
-// command returns a command that starts this executable with the marker.
+// command returns a command that starts this executable with both markers. The process inherits the whole environment,
+// because the init functions of other packages may need it.
 func command(ctx context.Context) *exec.Cmd {
 	path, err := executable()
 	cmd := exec.CommandContext(ctx, path)
-	cmd.Env = append(os.Environ(), marker+"=1")
-	if len(os.Args) > 0 {
-		cmd.Args[0] = os.Args[0]
-	}
+	cmd.Env = append(os.Environ(), markerVariable+"=1")
+	cmd.Args[0] = programName() + markerSuffix
 	if err != nil {
 		cmd.Err = err
 	}

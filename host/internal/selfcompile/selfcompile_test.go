@@ -17,10 +17,18 @@ import (
 	"github.com/guesthand/guesthand/host/loopbacktest"
 )
 
-func TestMain(m *testing.M) { os.Exit(loopbacktest.Confine(m).Run()) }
+func TestMain(m *testing.M) {
+	if clearedEnvironment { // a compiler process has reached main, and running the tests there would start more processes
+		os.Exit(4)
+	}
+	os.Exit(loopbacktest.Confine(m).Run())
+}
 
 // earlierInit names what another package's initialization does in a compiler process.
 const earlierInit = "GUESTHAND_TEST_EARLIER_INIT"
+
+// clearedEnvironment is true in a compiler process whose earlier initialization has cleared the environment.
+var clearedEnvironment bool
 
 // Variables are initialized before the init function runs, so this one stands for another package.
 var _ = func() bool {
@@ -31,6 +39,11 @@ var _ = func() bool {
 		os.Exit(3)
 	case "exit":
 		os.Exit(0)
+	case "clear the environment":
+		os.Clearenv()
+		clearedEnvironment = true
+	case "rename the process":
+		os.Args[0] = "another name"
 	}
 	return true
 }()
@@ -67,7 +80,9 @@ func TestLimitsHold(t *testing.T) {
 }
 
 func TestEarlierInitFunctions(t *testing.T) {
-	for does, wantWarning := range map[string]string{"": "", "print": "", "fail": "exit status 3", "exit": "it ended early"} {
+	for does, wantWarning := range map[string]string{
+		"": "", "print": "", "clear the environment": "", "rename the process": "", "fail": "exit status 3", "exit": "it ended early",
+	} {
 		t.Setenv(earlierInit, does)
 		log, err := load(t, module(1), engine.Config{})
 		if err != nil {
