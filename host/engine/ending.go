@@ -20,9 +20,11 @@ var errEnded = sys.NewExitError(sys.ExitCodeContextCanceled)
 type interruption uint8
 
 const (
-	// byShortage means that the host lacked something that the run needs: memory, its journal, the handler's resource, or
-	// an instance that starts. Every interruption that does not come from Call.Stop has this cause.
-	byShortage interruption = iota
+	// byCapability means that a capability's session has interrupted the run, for example because its database is down.
+	// The engine notes every other cause itself, so this cause is the zero value.
+	byCapability interruption = iota
+	// byShortage means that the host lacked something that the run needs: memory, its journal, or an instance that starts.
+	byShortage
 	// byStop means that Call.Stop has ended the run.
 	byStop
 )
@@ -68,9 +70,16 @@ func (e *ending) stopped(cause abi.Cause) abi.End {
 	return stop.End(cause)
 }
 
-// starved returns Result.Starved for the run's final end.
+// starved returns Result.Starved for the run's final end. An interruption by a capability counts only if the run uses the
+// handler's resource: through the seat of its message, or through the seat of a worker instance.
 func (e *ending) starved(end *abi.End) bool {
-	return end.Cause == abi.Interrupted && e.interruption == byShortage
+	if end.Cause != abi.Interrupted {
+		return false
+	}
+	if e.interruption == byCapability {
+		return e.c.Seat != nil || e.c.run.m.kind.Background
+	}
+	return e.interruption == byShortage
 }
 
 // catchAbort runs a step that may abort the run while no function of the guest is running. Within a guest's function,

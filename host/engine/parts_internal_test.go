@@ -109,3 +109,28 @@ func TestLambdaVariables(t *testing.T) {
 		t.Errorf("with the section, the values are %v, want %v", got, want)
 	}
 }
+
+func TestWhichInterruptionsAreStarved(t *testing.T) {
+	seat := struct{ Seat }{}
+	for _, tc := range []struct {
+		name      string
+		instances Instances
+		seat      Seat
+		cause     abi.Cause
+		why       interruption
+		want      bool
+	}{
+		{"a shortage", Fresh, nil, abi.Interrupted, byShortage, true},
+		{"a stop", Worker, seat, abi.Interrupted, byStop, false},
+		{"a capability, with a seat", Fresh, seat, abi.Interrupted, byCapability, true},
+		{"a capability, in a worker instance", Worker, nil, abi.Interrupted, byCapability, true},
+		{"a capability, without a seat, as in a replay", Fresh, nil, abi.Interrupted, byCapability, false},
+		{"a timeout", Worker, seat, abi.Timeout, byCapability, false},
+	} {
+		c := &Call{Input: Input{Seat: tc.seat}, run: run{m: &Module{kind: kindNamed(tc.instances)}}}
+		e := ending{c: c, endState: endState{interruption: tc.why}}
+		if got := e.starved(&abi.End{Cause: tc.cause}); got != tc.want {
+			t.Errorf("after %s, starved() = %t, want %t", tc.name, got, tc.want)
+		}
+	}
+}

@@ -101,6 +101,7 @@ func (w *worker) Start(run context.Context) (abi.End, bool) {
 	mayPass := w.m.Info().Start != nil && c.Tally.Interruptions < maxFailedStarts
 	if mayPass && (end.Cause == abi.Load || end.Cause == abi.Timeout) {
 		end.Cause = abi.Interrupted
+		c.run.ending.interruption = byShortage
 	}
 	return end, false
 }
