@@ -39,10 +39,10 @@ type Options struct {
 	Profile bool
 }
 
-// Dialect is how a module speaks to the host.
+// Dialect is the calling convention through which a module gets its message and returns its outcome.
 type Dialect string
 
-// The dialects. A module's imports and exports decide which one it speaks.
+// The dialects. A module's imports and exports decide which dialect it uses.
 const (
 	Native  Dialect = check.Native
 	Command Dialect = check.Command

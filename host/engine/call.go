@@ -23,7 +23,7 @@ import (
 type Call struct {
 	Input
 
-	// Other goroutines than the run's use these three fields.
+	// These three fields are also used outside the goroutine that runs the guest.
 	stop     stop.Signal
 	reported atomic.Pointer[Progress]
 	inputMu  sync.RWMutex // a worker instance replaces Input while goroutines of open calls read its observers
@@ -38,7 +38,7 @@ type run struct {
 	m     *Module
 	scope scope
 
-	// These fields say where the guest is.
+	// These fields describe the instance that the guest runs in, and what that instance is doing.
 	instance  *instance    // nil until the instance has started
 	unstarted *instance    // the instance while it starts
 	files     *files       // the instance's files, also while it starts
@@ -56,8 +56,8 @@ type run struct {
 	streams    streams    // is the guest's stdin, stdout and stderr
 	log        guestlog.Log
 
-	// end is the message's end while kinds and sessions may still change it. They get a pointer to it, and a pointer into
-	// the Result would make every run allocate its Result on the heap.
+	// end says how the run has ended, while the instance's kind and the sessions may still change that. They get a pointer
+	// to this field, because a pointer into the Result would make every run allocate its Result on the heap.
 	end abi.End
 
 	output output
@@ -177,7 +177,8 @@ func (c *Call) abort(cause abi.Cause, text string) {
 // hasMessage is false while an instance starts, and while it does background work between messages.
 func (c *Call) hasMessage() bool { return !c.run.starting && c.run.scope.message() != nil }
 
-// isolated reports whether the guest must not reach the outside. That is so during a start whose memory all messages share.
+// isolated reports whether the guest must not call anything outside the host. The guest is isolated while it starts, because
+// all messages will share the memory of that start. Only a worker instance may make calls while it starts.
 func (c *Call) isolated() bool { return c.run.starting && !c.run.m.kind.Background }
 
 func (c *Call) job() string { return cmp.Or(c.Job, c.run.m.cfg.Job) }

@@ -39,7 +39,7 @@ func (r *capabilityRun) Release(x *capability.Exchange) { r.run.calls.releaseBod
 func (r *capabilityRun) Identity() []string {
 	member, _ := r.Header(abi.HeaderCohortMember)
 	parts := []string{r.Queue, (*Call)(r).job(), r.ID, member, string(r.Payload)}
-	if r.Mark != "" { // the journals and records of released hosts have no mark
+	if r.Mark != "" { // the journals and records of earlier releases have no mark
 		parts = append(parts, r.Mark)
 	}
 	return parts

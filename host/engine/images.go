@@ -124,8 +124,8 @@ func (im *images) swap() {
 	im.standby.Store(im.active.Swap(im.standby.Load()))
 }
 
-// confirmPreconditions precedes a run. If the checks are due, it runs them with the run's seat at the database, and chooses
-// the warm or the cold snapshot. Concurrent runs do not wait for the checks.
+// confirmPreconditions is called before each run. If the checks are due, it runs them over the run's database connection,
+// and chooses the warm or the cold snapshot. Concurrent runs do not wait for the checks.
 func (im *images) confirmPreconditions(seat Seat) {
 	p := im.preconditions.Load()
 	if p == nil || seat == nil || nanotime() < p.due.Load() || !p.checking.TryLock() {

@@ -50,7 +50,7 @@ type instance struct {
 	leftover    string // work that a message has left unfinished, so that the instance must not serve another; or ""
 	clockBehind int64  // see recording.clockBehind
 	measuredAt  int64  // the nanotime at which countWritten last searched the memory
-	idleSince   int64  // a nanotime
+	idleSince   int64  // the nanotime at which the instance became idle
 	// kept has what capabilities know about this memory, if the memory serves several messages.
 	kept map[*capability.Kind]*any
 	// lastID is the id of the latest call. The next message's calls get higher ids, because the guest may have kept this id.
@@ -260,7 +260,7 @@ func (i *instance) callEntry(c *Call) error {
 	return err
 }
 
-// detach follows attach, and sets how the message's run has ended. err is the error of callEntry, and stopCause is the
+// detach undoes attach, and sets how the message's run has ended. err is the error of callEntry, and stopCause is the
 // cause that Call.Stop was given, or "".
 func (i *instance) detach(c *Call, err error, stopCause abi.Cause, end *abi.End) {
 	c.run.instance = nil

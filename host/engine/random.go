@@ -21,8 +21,8 @@ import (
 // drawTracker follows the random numbers of a start whose memory may become an image.
 type drawTracker struct {
 	*draws.Log
-	// controlStart starts the module again with other random numbers, and shows that instance's memory to see. Comparing
-	// the two memories shows where the random numbers are kept.
+	// controlStart starts the module again with other random numbers, and passes that instance's memory to the function
+	// see. Comparing the two memories shows where the random numbers are kept.
 	controlStart func(log *draws.Log, see func(memory []byte)) error
 	controlLate  bool        // the latest control start has used up Config.StartTimeout
 	cold         *randomness // what was found for the cold image; nil before that, and unless the guest is Go
@@ -46,8 +46,8 @@ func (d *drawTracker) missesImage(cfg *Config) bool {
 	return d.controlLate && cfg.Durable && cfg.RandomAtStart != nil
 }
 
-// controlStart starts an instance only to show its memory to see. That has no effect outside, because a start can reach
-// nothing but the log.
+// controlStart starts an instance only to pass its memory to the function see. The extra start has no effect outside the
+// host, because a start can reach nothing but the log.
 func controlStart(ctx context.Context, m *Module, log *draws.Log, see func(memory []byte)) error {
 	c := Call{Input: Input{Logger: slog.New(slog.DiscardHandler)}}
 	inst, end := m.supply.startWithoutMessage(ctx, &c, &drawTracker{Log: log})
@@ -85,8 +85,8 @@ func (p *program) goStack(mod api.Module) func() []byte {
 type randomness struct {
 	runtime  *gorandom.Generators // the generators of Go's runtime; nil unless the guest is Go
 	packages *gorandom.Renewal    // nil unless the guest's packages also keep random numbers
-	// startedPerMessage is true if released hosts use no image for this module, and start an instance for each message.
-	// A run that such a host has stored can only be repeated with a start of its own.
+	// startedPerMessage is true if earlier releases of guesthand use no image for this module, and start an instance for
+	// each message. A run that such a release has stored can only be repeated in a newly started instance.
 	startedPerMessage bool
 }
 
@@ -152,7 +152,7 @@ func (r *randomness) reseed(memory api.Memory, rec *recording) {
 	}
 }
 
-// plan decides whether the module's new runs are reseeded, which gives them other random numbers than on released hosts.
+// plan decides whether the module's new runs are reseeded, which gives them other random numbers than in earlier releases.
 // If the runs need reseeding and cannot get it, plan logs and returns a warning.
 func (r *randomness) plan(m *Module) (reseeds bool, warning string) {
 	if r.runtime != nil && !r.runtime.SeedsSelect() {
@@ -160,8 +160,8 @@ func (r *randomness) plan(m *Module) (reseeds bool, warning string) {
 			"upgrade guesthand, or build the module with an older Go")
 	}
 	reseeds = r.startedPerMessage || r.packages != nil
-	// A released host cannot continue the journal of a reseeded run. Such a host also refuses the key random_at_start.
-	// So if the key is set, no released host is left.
+	// A host of an earlier release cannot continue the journal of a reseeded run. Such a host also refuses the key
+	// random_at_start. So if the key is set, all hosts have been upgraded.
 	mayMeetReleasedHost := m.cfg.Durable && m.cfg.RandomAtStart == nil
 	if !reseeds || !mayMeetReleasedHost {
 		return reseeds, ""

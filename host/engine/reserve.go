@@ -144,7 +144,7 @@ func (r *reserver) reserve(signal *stop.Signal) (reserved uint64, idle *instance
 	return r.waitInLine(signal)
 }
 
-// waitInLine is the rest of reserve for a run that has found too little memory.
+// waitInLine queues a run for which the budget has too little memory. It returns the same values as reserve.
 func (r *reserver) waitInLine(signal *stop.Signal) (reserved uint64, idle *instance) {
 	g := r.gate
 	g.waiting.Add(1)

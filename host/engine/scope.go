@@ -7,8 +7,8 @@ import (
 	"github.com/guesthand/guesthand/host/internal/durable/tape"
 )
 
-// scope is how long a Call lives: for one message, or for the whole life of an instance that does background work. Host
-// functions ask the scope wherever the two differ. messageScope is the first case, and worker is the second.
+// scope hides from host functions whether a Call lives for one message, or for the whole life of a worker instance. The
+// type messageScope implements the first lifetime, and the type worker implements the second.
 type scope interface {
 	// message returns the Call of the message that the guest serves now, or nil between messages.
 	message() *Call
@@ -20,7 +20,7 @@ type scope interface {
 	throttle()
 	// poll waits until poll_oneoff has an event to report. It returns true if the event is the earliest timer.
 	poll(p *tape.Poll) (timerDue bool)
-	// descriptor returns the exchange behind a file descriptor that belongs to the scope itself, or nil.
+	// descriptor returns the exchange behind a file descriptor that the scope itself provides, such as wakeFD, or nil.
 	descriptor(fd uint32) *exchange
 	// attribute returns an attribute that only this scope has.
 	attribute(name []byte) (value string, ok bool)

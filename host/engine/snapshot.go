@@ -70,7 +70,7 @@ func takeSnapshot(inst *instance, start startReads, taken tape.Image) (*snapshot
 	} else {
 		s.image, err = image.New(memory, p.maxMemory(inst.m.cfg.Memory))
 	}
-	if err == nil && s.image.Unshared() != nil { // on a system that cannot share an image, released hosts use none
+	if err == nil && s.image.Unshared() != nil { // on a system that cannot share an image, earlier releases use no image
 		s.random.startedPerMessage = true
 	}
 	return s, err

@@ -107,7 +107,7 @@ func (w *warmUp) measure(ctx context.Context, on *replayer, when string) (time.D
 // takeImage replays all samples in one instance without restoring it, and returns that instance's snapshot.
 func (w *warmUp) takeImage(ctx context.Context, rounds int) (*snapshot, error) {
 	from := *w.cold.snap
-	from.random = randomness{} // Go's generators can only be found again by the seed of the start
+	from.random = randomness{} // no reseeding: the snapshot finds Go's generators by the seed that the start has drawn
 	from.kept = map[*capability.Kind]capability.Cloner{}
 	on := replayer{m: w.m, snap: &from}
 	if err := on.open(); err != nil {

@@ -61,7 +61,7 @@ type worker struct {
 	knowsPhase bool            // the guest has read the attribute "worker", so its SDK supports this kind
 	side       capability.Side // whether the guest's next calls are for the message or for background work
 	clockAhead time.Duration   // how far the stop has moved the guest's monotonic clock
-	renewedAt  time.Time       // when the limits of a run last began again
+	renewedAt  time.Time       // when renewLimits last reset the per-run limits
 	dead       bool            // the guest cannot be called again
 
 	sends background.SendBudget
@@ -164,7 +164,7 @@ func (w *worker) follow(c *Call) (unfollow func()) {
 	}
 }
 
-// enter begins a phase.
+// enter begins a phase, and clears what the previous phase has read, written or been refused.
 func (w *worker) enter(p phase) {
 	w.phase = p
 	w.side = capability.UnknownSide
@@ -177,7 +177,7 @@ func (w *worker) enter(p phase) {
 	w.renewLimits()
 }
 
-// renewLimits lets the limits of a run begin again: those on the log, on written files and on the calls of each capability.
+// renewLimits resets the counters of the per-run limits: for the log, for written files and for each capability's calls.
 func (w *worker) renewLimits() {
 	w.renewedAt = time.Now()
 	r := &w.own.run

@@ -16,7 +16,7 @@ const (
 	wakeFD = fdStderr + 1
 	// transactionTime is how long a message waits for background work that is in the middle of a transaction.
 	transactionTime = time.Second
-	// renewEvery is how often the limits of a run begin again while the instance has no message.
+	// renewEvery is how often the per-run limits are reset while the instance has no message.
 	renewEvery = time.Minute
 
 	forever = 100 * 365 * 24 * time.Hour
@@ -30,7 +30,7 @@ type idleState struct {
 	recalled chan struct{} // closed when the host wants the guest to return
 	returned chan struct{} // closed when the goroutine has ended
 
-	wake       exchange      // stands behind wakeFD
+	wake       exchange      // the pseudo call behind wakeFD; its field Done makes the descriptor readable
 	recalledAt time.Time     // when the guest's poll first saw that the host wants it to return; zero before that
 	patience   time.Duration // how long the host has waited for a guest that did not return
 	stopping   bool          // the idle phase is a round of the stop
