@@ -32,8 +32,8 @@ type StandIn interface {
 	Answer(capability string, call *OutsideCall) (Answer, error)
 }
 
-// Capabilities returns the names of the capabilities whose calls have answers, and for each capability the errors that a
-// StandIn can return.
+// Capabilities lists the capabilities whose calls a StandIn can answer in place of the outside world. For each name, it has
+// the errors that the StandIn may return.
 func Capabilities() map[string][]error {
 	all := map[string][]error{}
 	for _, k := range builtin.All {

@@ -27,7 +27,7 @@ type Sample struct {
 // MaxSamples is the largest number of samples that a module can have.
 const MaxSamples = samples.Max
 
-// WarmInfo describes what has become of a module's samples.
+// WarmInfo says whether the engine could make a warm image from a module's samples, which are the recorded runs in the module.
 type WarmInfo struct {
 	Samples int
 	// Cold and Warm are the mean times of a sample without its waits, or 0 if they were not measured.

@@ -33,8 +33,8 @@ type notedResult struct {
 	// Copy has the data of a COPY TO, under a key that anyOf has made. Begins is the body of the CopyOutResponse.
 	Copy   map[string][]json.RawMessage `json:"$copy,omitempty"`
 	Begins []byte                       `json:"$begins,omitempty"`
-	// Error is the server's error, and Aside has its notices and parameter changes. Each protocol message is stored as
-	// its kind, followed by the zero-terminated texts of its body.
+	// Error is the server's error, and Aside has the notices and parameter changes that the server has sent. Each
+	// protocol message is stored as its kind, followed by the zero-terminated texts of its body.
 	Error []string   `json:"$error,omitempty"`
 	Aside [][]string `json:"$aside,omitempty"`
 	// Detail has the detail field of the error, under a key that names the columns whose values it shows; see
