@@ -49,7 +49,19 @@ func (s *Store) plain(ctx context.Context, key []byte) ([]byte, error) {
 // swap replaces the value old, which is nil if the key had none. The error is cas.ErrConflict if another host has
 // changed the value meanwhile.
 func (s *Store) swap(ctx context.Context, key, old, value []byte, ttl time.Duration) error {
-	return cas.Swap(ctx, s.bucket.(cas.Bucket), key, old, value, ttl)
+	b, ok := s.bucket.(cas.Bucket)
+	if !ok {
+		b = createOnly{s.bucket}
+	}
+	return cas.Swap(ctx, b, key, old, value, ttl)
+}
+
+// createOnly is a bucket that lacks the optional drivers.Replacer. A swap then works only for a key that has no value yet.
+type createOnly struct{ drivers.Bucket }
+
+// Replace implements drivers.Replacer.
+func (createOnly) Replace(context.Context, []byte, []byte, []byte, time.Duration) error {
+	return drivers.ErrUnsupported
 }
 
 func (s *Store) earlier(ctx context.Context, m *Message) (names []string, text []byte, err error) {
