@@ -104,8 +104,14 @@ func (a *Attempt) Clear() {
 // End returns how the attempt has ended so far. Change it only with SetEnd or Fail.
 func (a *Attempt) End() *End { return &a.end }
 
-// SetEnd replaces the attempt's End.
+// SetEnd replaces the attempt's End. NoReply and the merge of the previous End are kept, because they describe other deliveries,
+// and stay true however this attempt ends.
 func (a *Attempt) SetEnd(end End) {
+	end.NoReply = end.NoReply || a.end.NoReply
+	if end.MergedInto == "" {
+		end.MergedInto = a.end.MergedInto
+		end.MergedTicket = a.end.MergedTicket
+	}
 	a.end = end
 	a.decided = false
 }

@@ -31,7 +31,7 @@ type Stage struct {
 	// BeforeRun is called when the waiting room has admitted the message. It may change Attempt.Input.
 	BeforeRun func(context.Context, *Attempt) *Answer
 	// Recall is called for a message that is about to end without a run; see Answer.UnlessDone. It returns nil unless an
-	// earlier delivery may have done the message's work.
+	// earlier delivery may have done the message's work. For a cancelled message, the context does not end when the queue stops.
 	Recall func(context.Context, *Attempt) *Answer
 	// Run wraps the run of the handler, and is called once, when the worker starts. The first stage is the outermost.
 	Run func(next Runner) Runner

@@ -147,6 +147,9 @@ func (a *attempt) carryOut(ctx context.Context, answer *stage.Answer) (done bool
 	if answer == nil {
 		return false
 	}
+	if answer.End != nil && answer.End.Cause == abi.Cancelled { // a cancellation ends the message even while the queue stops
+		ctx = context.WithoutCancel(ctx)
+	}
 	if answer.UnlessDone && a.carryOut(ctx, a.q.worker.Stages.Recall(ctx, &a.Attempt)) {
 		return true
 	}
