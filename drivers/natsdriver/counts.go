@@ -14,7 +14,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 )
 
-// maxCounted is the most tallies that one call of Counts reads. Each costs the server about 10 µs.
+// maxCounted is the most tallies that one call of Counts reads. Reading one tally costs the server about 10 µs.
 const maxCounted = 1000
 
 // explainEvery is the shortest time between two log lines about why the messages of a queue wait.

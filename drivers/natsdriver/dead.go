@@ -104,7 +104,8 @@ func (ds *deadStore) has(ctx context.Context, subject string, t *token) (bool, e
 	return m.Header.Get(headerDeathStamp) == strconv.FormatInt(t.stamp, 10) && id == t.messageID, nil
 }
 
-// message returns the dead letter of a message. Its headers fit; its payload may be too long, see storeTail.
+// message returns the dead letter of a message. The headers fit into the server's size limit, but the payload may be too
+// long; see storeTail.
 func (ds *deadStore) message(subject string, original *storedMessage, t *token,
 	s *drivers.Settlement) (*nats.Msg, error) {
 	m := nats.NewMsg(subject)

@@ -36,7 +36,8 @@ const (
 // after the queue was opened, unless the setup rules former keys out. They are needed for another window whenever a
 // message shows that an older host still sends.
 type formerKeys struct {
-	// When a former key was last seen or suspected; nil for never; written by the setup, Receive and Send.
+	// seen is when a key in the former form was last seen or suspected, or nil if that never happened. The setup, Receive
+	// and Send write it.
 	seen atomic.Pointer[time.Time]
 }
 

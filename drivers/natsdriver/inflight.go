@@ -196,7 +196,7 @@ func (t *token) initialRecord() *record {
 // regularly to limit its memory.
 type ackedSet struct {
 	mu sync.Mutex
-	// When the stream was created, in Unix ns; a stream that is created again reuses the sequences.
+	// stream is when the stream was created, in Unix ns. A stream that is created again reuses the sequences.
 	stream   int64
 	now, old map[uint64]*[64]uint64 // the two generations; each has one bitmap for a block of 4096 sequences
 	turned   time.Time

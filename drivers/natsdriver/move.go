@@ -98,7 +98,8 @@ type mover struct {
 	from, to *Driver
 	stream   string
 	filter   string // the subjects to transfer
-	// Remove transferred messages from the source; the target recognizes repeated dead letters and values by itself.
+	// removes is true if transferred messages are removed from the source. Dead letters and values need not be removed,
+	// because the target recognizes them when they are sent again.
 	removes bool
 	tallies []*tally // one for each consumer of the stream
 	moved   Moved

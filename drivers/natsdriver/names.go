@@ -26,7 +26,8 @@ const (
 	consumerName     = "guesthand"
 	subjectRoot      = "guesthand."
 	deadRoot         = "guesthand.dead."
-	// maxSubject leaves room for a publish within the server's control line of 4096 bytes.
+	// maxSubject is the length of the longest subject. The whole publish command, with its subject, must fit into the server's
+	// limit of 4096 bytes for a line of the protocol.
 	maxSubject = 2048
 )
 

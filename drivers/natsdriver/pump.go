@@ -231,7 +231,7 @@ func (p *pump) status(m *nats.Msg) {
 // longestWait is the longest backoff between two tries to read the queue.
 const longestWait = time.Second
 
-// backOff postpones the next request, longer after each failure; p.mu is held.
+// backOff postpones the next request, by a longer time after each failure. The caller holds p.mu.
 func (p *pump) backOff() time.Duration {
 	wait := connect.Between(50*time.Millisecond, longestWait, p.failures)
 	p.failures++
@@ -522,7 +522,8 @@ func (p *pump) takeUnused(maxIdle, maxAge time.Duration) []arrival {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	idle := !p.receiving && time.Since(p.left) > maxIdle
-	// Receive may take messages too slowly: it prefers another priority, or they came in a large batch with early messages.
+	// Messages can get old although Receive is being called: Receive may prefer another priority, or the messages may have
+	// arrived in a large batch together with early messages.
 	old := len(p.buf) > 0 && !p.buf[0].inspected && !p.buf[0].late && time.Since(p.buf[0].at) > maxAge
 	if (!idle && !old) || time.Now().Before(p.retryAt) {
 		return nil

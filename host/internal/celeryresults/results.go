@@ -1,4 +1,4 @@
-// Package celeryresults is the stage for queues with the key results. It stores the results of Celery's tasks in Celery's
+// Package celeryresults is the stage for queues with the setting `results`. It stores the results of Celery's tasks in Celery's
 // result backend. A task cannot store its result itself, because its run can still fail after it has returned, and the host
 // may end a task before the task has a result.
 package celeryresults

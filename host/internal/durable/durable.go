@@ -58,7 +58,7 @@ func (j *Journals) Stage() stage.Stage {
 	return stage.Stage{BeforeAdmission: j.awaitSignal, BeforeRun: j.open, Run: withEarlierVersion, Persist: j.persist, Settled: forget}
 }
 
-// opened is the note with the journal of a run.
+// opened is the journal that was opened for a run. It is stored in Attempt.Notes.
 type opened struct {
 	*journal.Journal
 	closed bool
@@ -201,7 +201,7 @@ func (o *opened) storeLastSteps(a *stage.Attempt) {
 		a.Queue.Log.Warn("could not store the end of a journal, the next run may repeat the last request",
 			logkey.Job, a.Job, logkey.ID, a.ID, logkey.Error, err)
 	}
-	// A run that has left the path of the earlier runs names that as its cause, and needs no advice.
+	// A run that made other calls than the earlier runs already reports that difference as its error, and needs no further advice.
 	if stage.Failed(end) && a.Result.Difference == nil && o.OnlyRepeated() {
 		a.Queue.Warn("repeated "+a.Job, "a run failed although all its requests had worked before; "+
 			"if one of the answers was a failure in fact, list its URL in durable.reads",

@@ -51,7 +51,8 @@ func prepare(a *stage.Attempt, countersOf func(queue string) *tree.Counters) {
 		a.Fail(stage.SendFailed(abi.Limit, err.Error()))
 		return
 	}
-	if !stage.Succeeded(end) && a.Input.Seat != nil && a.Input.Seat.Pending() { // they might tell of writes that are rolled back
+	// The database rolls back the writes of a failed run, and the run's follow-up messages might refer to those writes.
+	if !stage.Succeeded(end) && a.Input.Seat != nil && a.Input.Seat.Pending() {
 		a.Queue.Warn("sends "+a.Job, "a run has failed, so its follow-up messages are dropped with its writes; "+
 			"to keep both, succeed and send a message for the rest of the work", logkey.Job, a.Job, logkey.ID, a.ID)
 		return

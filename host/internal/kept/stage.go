@@ -9,7 +9,8 @@ import (
 	"github.com/guesthand/guesthand/host/internal/stage"
 )
 
-// keeper is the stage that keeps the ends of messages. It returns the store of a queue, or nil if the queue keeps no results.
+// keeper is the stage that stores how messages have ended, for the senders that wait for a result.
+// The function returns the store of a queue, or nil if the queue keeps no results.
 type keeper func(queue string) *Store
 
 // Stage returns the feature's stage. storeOf returns the store of a queue, or nil. If storeOf is nil, no end is kept.
@@ -30,7 +31,7 @@ func hideTicket(_ context.Context, a *stage.Attempt) *stage.Answer {
 	return nil
 }
 
-// isKept is the note that an attempt's end was given to the store.
+// isKept is stored in Attempt.Notes when the attempt's end was given to the store.
 type isKept struct{}
 
 // keep stores the ends that senders can wait for. All attempts of a batch are from one queue.

@@ -1,4 +1,4 @@
-// Package recording is the stage for handlers with the key record. It stores some of their runs, so that an author can repeat
+// Package recording is the stage for handlers with the setting `record`. It stores some of their runs, so that an author can repeat
 // these runs, or compare them with a new version of the handler.
 package recording
 
@@ -13,7 +13,7 @@ import (
 	"github.com/guesthand/guesthand/host/records"
 )
 
-// Stage returns the feature's stage. store may be nil if no handler has the key record.
+// Stage returns the feature's stage. store may be nil if no handler has the setting `record`.
 func Stage(store *records.Store) stage.Stage {
 	return stage.Stage{Run: func(run stage.Runner) stage.Runner {
 		return func(a *stage.Attempt, p *plugindir.Plugin) {

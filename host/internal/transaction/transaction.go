@@ -56,7 +56,7 @@ func (t *Transactions) Deduplicates(h *config.Handler) bool {
 	return resource != nil && resource.Commits(grant, h.Durable != nil)
 }
 
-// seat is the note about the seat that the waiting room has taken for a delivery.
+// seat is the seat that the waiting room has taken for a delivery. It is stored in Attempt.DeliveryNotes.
 type seat struct {
 	capability.Seat
 	resource *resources.Open
@@ -97,7 +97,7 @@ func (t *Transactions) Describe(a *stage.Attempt) (*resources.Open, capability.V
 	return resource, visit, nil
 }
 
-// committedStep is the note with the name of the last step that earlier runs of a durable message have committed.
+// committedStep is the name of the last step that earlier runs of a durable message have committed. It is stored in Attempt.Notes.
 type committedStep string
 
 // CommittedStep returns the name of the last step that earlier runs of a durable message have committed, or "". It is known

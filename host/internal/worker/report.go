@@ -73,7 +73,7 @@ func (a *attempt) logUnsettled(err error) {
 }
 
 // emitEvent sends the event for a message that became a dead letter, was rejected or was cancelled. It also hands a dead letter
-// to the job that the key on_dead names. Other ends have no event.
+// to the job that the setting `on_dead` names. Other ends have no event.
 func (a *attempt) emitEvent(s drivers.Settlement) {
 	out := a.q.worker.Events
 	var kind string

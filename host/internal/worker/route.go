@@ -39,8 +39,8 @@ func (a *attempt) findHandler(ctx context.Context) bool {
 	return true
 }
 
-// unserved handles a message for a job that the queue's key serves does not list. The message is put back a few times before
-// it becomes a dead letter, because another host may already have a newer configuration.
+// unserved handles a message whose job is not listed in the queue's setting `serves`. The message is put back a few times
+// before it becomes a dead letter, because another host may already have a newer configuration.
 func (a *attempt) unserved(ctx context.Context, why error) {
 	decision := a.unrouted()
 	if decision.Verdict != drivers.Requeue {

@@ -37,7 +37,7 @@ type Waiting struct {
 	Error string    `json:"error"` // the error of the message's last run
 	// WhySince is when the message began to wait for the reason in Why. It is zero if that time is not known.
 	WhySince time.Time `json:"why_since,omitzero"`
-	// Customer is the message's value at the configuration's key customer, or else at its queue's key fair.
+	// Customer is read from the header or payload field that the setting `customer` names, or else the queue's setting `fair`.
 	Customer string `json:"customer,omitempty"`
 	// Awaits is the name of the signal that ends the wait before Until.
 	Awaits string `json:"awaits,omitempty"`

@@ -144,7 +144,9 @@ func (c *Cohorts) eachOrder(a *stage.Attempt, f func(*cohort.Store, *cohort.Orde
 func senderOf(a *stage.Attempt) cohort.Sender {
 	from := cohort.Sender{Key: string(a.Fingerprint()), Queue: a.Queue.Name, Headers: a.Headers,
 		MayRepeatReleased: cohort.MayRepeatReleased(a.Delivery)}
-	if !a.Deduplicated { // otherwise two members with the same id and payload count as one message
+	// Two members can have the same id and payload. A deduplicating database treats them as one message. Without such a
+	// database, both members run, so the key must tell them apart.
+	if !a.Deduplicated {
 		member, _ := a.Headers.Get(abi.HeaderCohortMember)
 		from.Key += member
 		from.Mark = followup.Place(a).Mark

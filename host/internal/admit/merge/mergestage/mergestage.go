@@ -1,5 +1,5 @@
-// Package mergestage is the stage for handlers with the key unique or debounce. It asks package merge whether a message needs
-// a run of its own.
+// Package mergestage is the stage for handlers with the setting `unique` or `debounce`. It asks package merge whether a message
+// needs a run of its own.
 package mergestage
 
 import (
