@@ -48,7 +48,7 @@ type fair struct {
 	ready     [drivers.Levels][]*customer // customers that may have a message for a free slot
 	// filled has the customers whose subqueue may have messages, so that plan need not scan all customers.
 	filled map[*customer]bool
-	// seen has how many messages each customer has received since the queue became busy, by subqueue name.
+	// seen counts how many messages each customer has received since the queue became busy, by subqueue name.
 	seen      map[string]int
 	turns     uint64 // how many messages were dispatched to slots so far
 	levels    drivers.Turns

@@ -32,7 +32,7 @@ const (
 // uniqueEntry is the bucket entry of a unique key. Its lists hold fingerprints of messages.
 type uniqueEntry struct {
 	owned
-	// The messages that were put back; the first one to start runs for all of them.
+	// Waiting has the messages that were put back; the first one to start runs for all of them.
 	Waiting      []uint64  `json:"waiting,omitempty"`
 	Latest       string    `json:"latest,omitempty"` // the id of the newest waiting message
 	LatestTicket string    `json:"latest_ticket,omitempty"`
