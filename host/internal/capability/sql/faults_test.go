@@ -175,7 +175,7 @@ func TestNoCommitAroundTheHost(t *testing.T) {
 				g.try(text)
 			}
 			if r.seat.Leave(); r.end != nil && r.end.Outcome.Kind != abi.Permanent {
-				t.Errorf("%s: %+v", text, r.end)
+				t.Errorf("running %s ended the run with %+v, want no end or a permanent failure", text, r.end)
 			}
 		}
 		b.hasRows("")
@@ -188,7 +188,7 @@ func TestHandshake(t *testing.T) {
 	for query, want := range map[string]string{"": "", "TimeZone=UTC&application_name=x": "", "client_encoding=latin1": codeUnsupported,
 		"options=-e": codeUnsupported, "max_protocol_version=3.2": ""} {
 		if _, err := r.dial("postgres://main?" + query); codeOf(err) != want {
-			t.Errorf("%s: %v", query, err)
+			t.Errorf("connecting with %s returned the error %v, want the code %q", query, err, want)
 		}
 	}
 	g := r.connect()

@@ -326,7 +326,7 @@ func (g guest) do(texts ...string) {
 	g.t.Helper()
 	for _, text := range texts {
 		if _, err := g.Exec(context.Background(), text); err != nil {
-			g.t.Fatalf("%s: %v", text, err)
+			g.t.Fatalf("running %s: %v", text, err)
 		}
 	}
 }
@@ -353,7 +353,7 @@ func (g guest) value(text string, args ...any) string {
 	g.t.Helper()
 	var v any
 	if err := g.QueryRow(context.Background(), text, args...).Scan(&v); err != nil {
-		g.t.Fatalf("%s: %v", text, err)
+		g.t.Fatalf("reading the value of %s: %v", text, err)
 	}
 	return fmt.Sprint(v)
 }

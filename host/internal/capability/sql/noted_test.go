@@ -30,7 +30,7 @@ func TestCallsOfDrivers(t *testing.T) {
 		n++
 		const want = `INSERT INTO orders(name, total) VALUES ($1, $2) RETURNING total {"name":"it's","total":"70"}`
 		if got := fmt.Sprintf("%s %s", c.Target, c.Body); got != want || !strings.Contains(string(c.Answer.Body), `"$rows":[{"total":70}]`) {
-			t.Errorf("%s: %s", got, c.Answer.Body)
+			t.Errorf("the recorded call is %s with the answer %s, want %s with a total of 70", got, c.Answer.Body, want)
 		}
 	}
 	if n != 3 {
@@ -55,7 +55,7 @@ func TestValuesCanBeRedacted(t *testing.T) {
 	named := regexp.MustCompile(`"(card|[^"]*\[card\][^"]*)":("[^"]*"|\[[^\]]*\])|"\$columns":\[.*?\]|"\$error":\[.*?\]`)
 	for _, c := range r.calls {
 		if rest := named.ReplaceAllString(fmt.Sprintf("%s %s %s", c.Target, c.Body, c.Answer.Body), ""); strings.Contains(rest, "41") {
-			t.Errorf("%s", rest)
+			t.Errorf("without its named values a recorded call is %s, want no 41 in it", rest)
 		}
 	}
 }
@@ -73,7 +73,7 @@ func TestReplayOfWhatIsNotThere(t *testing.T) {
 	rows, _ := g.Query(background, "TABLE x")
 	got, err := pgx.CollectOneRow(rows, pgx.RowToMap)
 	if err != nil || got["e,f"] != "redacted" || len(got) != 6 {
-		t.Errorf("%v, %v", got, err)
+		t.Errorf(`reading the redacted row = %v, %v, want 6 columns, and "redacted" in the column "e,f"`, got, err)
 	}
 	if tag, err := g.Exec(background, "UPDATE x SET a = $1", 1); err != nil || tag.RowsAffected() != 1 {
 		t.Errorf("a new write: %v, %v", tag, err)

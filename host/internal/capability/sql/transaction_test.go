@@ -52,7 +52,7 @@ func TestMessageCommitsOnce(t *testing.T) {
 	r := b.finds(v, capability.Open)
 	r.connect().do("INSERT INTO t VALUES (2)", "SET ROLE pg_monitor", "BEGIN READ ONLY", "SELECT 1", "COMMIT")
 	if end := r.seat.Commit([]byte("\x00'outcome")); end != nil {
-		t.Fatalf("%+v", end)
+		t.Fatalf("Commit() = %+v, want nil", end)
 	}
 	r.seat.Leave()
 	b.hasRows("2")
@@ -74,7 +74,7 @@ func TestDeferredConstraintFailsTheRun(t *testing.T) {
 	r := b.finds(v, capability.Open)
 	r.connect().do("INSERT INTO t VALUES (1)", "INSERT INTO d VALUES (1), (1)")
 	if end := r.seat.Commit(nil); end == nil || end.Outcome.Kind != abi.Retry || !strings.Contains(end.Text, "COMMIT: ERROR: duplicate key") {
-		t.Errorf("%+v", end)
+		t.Errorf("Commit() = %+v, want a retry for the duplicate key", end)
 	}
 	r.seat.Leave()
 	b.finds(v, capability.Open)
@@ -178,7 +178,7 @@ func TestOvertakenRunCannotCommit(t *testing.T) {
 	next.connect().do("INSERT INTO t VALUES (1)")
 	next.session.CommitStep(t.Context(), "first")
 	if end := old.seat.Commit(nil); end == nil || end.Cause != abi.Interrupted {
-		t.Errorf("%+v", end)
+		t.Errorf("Commit() of the overtaken run = %+v, want an interruption", end)
 	}
 	next.succeed()
 }
@@ -196,7 +196,7 @@ func TestSerializableRunsDoNotMeetInTheInbox(t *testing.T) {
 	}
 	for _, r := range runs {
 		if end := r.seat.Commit([]byte("outcome")); end != nil {
-			t.Errorf("%+v", end)
+			t.Errorf("Commit() = %+v, want nil", end)
 		}
 	}
 }
@@ -270,6 +270,6 @@ func TestInboxMustBeThereAndOurs(t *testing.T) {
 	defer seat.Leave()
 	_, err := seat.Enter(t.Context(), capability.Visit{Grant: grantFor(true), Key: []byte("m")})
 	if problems := b.db.State().Problems; err == nil || len(problems) != 1 || !strings.Contains(problems[0].Cause, "run guesthand migrate") {
-		t.Errorf("%v, %+v", err, problems)
+		t.Errorf("Enter() returned the error %v and left the problems %+v, want an error and the advice to migrate", err, problems)
 	}
 }

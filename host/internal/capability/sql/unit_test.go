@@ -224,7 +224,7 @@ func TestPortalBesideATransaction(t *testing.T) {
 			row, _ = m.(*pgproto3.DataRow)
 		}
 		if err != nil {
-			t.Fatalf("%v: %+v", err, r.end)
+			t.Fatalf("reading the next row failed with %v and the end %+v, want a row", err, r.end)
 		}
 		writer.do("INSERT INTO t VALUES ("+string(row.Values[0])+")", then)
 	}

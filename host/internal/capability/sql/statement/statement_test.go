@@ -23,7 +23,7 @@ func TestSplit(t *testing.T) {
 	} {
 		text := ";" + strings.Join(want, ";")
 		if got, _ := Split(text, 10); !slices.Equal(got, want) {
-			t.Errorf("%s: %q", text, got)
+			t.Errorf("Split(%q) = %q, want %q", text, got, want)
 		}
 	}
 }
@@ -50,7 +50,7 @@ func TestReads(t *testing.T) {
 		"SELECT a INTO b FROM t": false, "SELECT charge(1)": false, "SELECT cache.set(1)": false, "SELECT pg_catalog.count(t.a), max(b)": true, "SELECT nextval('s')": false, "EXPLAIN ANALYZE SELECT": false,
 	} {
 		if got := Parse(text).Reads; got != want {
-			t.Errorf("%s: %v", text, got)
+			t.Errorf("Parse(%q).Reads = %t, want %t", text, got, want)
 		}
 	}
 }
