@@ -25,31 +25,32 @@ type BatchState string
 
 // The states of a batch.
 const (
-	BatchWaits   BatchState = "waiting" // it has not begun, so that it can be undone
+	BatchWaits   BatchState = "waiting" // the batch has not begun, so it can still be undone
 	BatchRuns    BatchState = "running"
 	BatchEnded   BatchState = "ended"
-	BatchStopped BatchState = "stopped" // by a person, by an error, or because the host stopped
+	BatchStopped BatchState = "stopped" // stopped by a person, by an error, or because the host stopped
 )
 
-// Batch is a replay or drop of many dead letters. The host carries it out by itself, also if the client goes away. A
-// letter that arrives later does not belong to it.
+// Batch is a replay or a drop of many dead letters. The host carries out the batch in the background, even if the
+// client disconnects. A letter that arrives after the batch was created does not belong to the batch.
 type Batch struct {
 	ID     string     `json:"id"`
 	Worker string     `json:"worker"` // the host that carries it out
 	Verb   Verb       `json:"verb"`
 	Queue  string     `json:"queue"`
 	Cause  string     `json:"cause"`
-	Job    string     `json:"job"`  // of the cause
-	Text   string     `json:"text"` // of the cause
+	Job    string     `json:"job"`  // the job of the selected cause
+	Text   string     `json:"text"` // the text of the selected cause
 	State  BatchState `json:"state"`
 	Begins time.Time  `json:"begins"`
 	Total  int        `json:"total"`
 	Done   int        `json:"done"`    // replayed or dropped so far, including letters that were already gone
 	First  string     `json:"message"` // the id of the first message
 	Error  string     `json:"error"`   // why it stopped
-	// These are what became of the replayed messages, on all hosts. Left are not known to have ended.
+	// The following fields count what became of the replayed messages, on all hosts. Left counts the messages that are
+	// not known to have ended.
 	Succeeded int `json:"succeeded"`
-	Died      int `json:"died"` // again
+	Died      int `json:"died"` // became a dead letter again
 	Other     int `json:"other"`
 	Left      int `json:"left"`
 }
@@ -57,7 +58,7 @@ type Batch struct {
 type batch struct {
 	Batch
 	letters []chosenLetter
-	origins []ledger.Origin // of the causes that it replays
+	origins []ledger.Origin // when the causes of the replayed letters began
 	stop    context.CancelFunc
 	left    map[replayKey]int // how many of its replayed messages have not ended; ids may repeat
 	// downloads counts the calls of Letters in progress. The lock of Batches guards it.
@@ -70,8 +71,8 @@ const batchWorkers = 4
 // changeBudget is how long the broker may take to replay or drop one letter.
 const changeBudget = 20 * time.Second
 
-// carryOut waits until the batch begins, and then changes its letters until ctx ends or one cannot be changed.
-// With follow, the batch counts how the replayed messages end.
+// carryOut waits until the batch begins. It then replays or drops the batch's letters, until ctx ends or an operation
+// fails. If follow is true, the batch also counts how the replayed messages end.
 func (bs *Batches) carryOut(ctx context.Context, d drivers.DeadLetters, b *batch, follow bool) {
 	if begun, err := bs.awaitBegin(ctx, b); !begun {
 		bs.end(b, err)
@@ -89,9 +90,9 @@ func (bs *Batches) carryOut(ctx context.Context, d drivers.DeadLetters, b *batch
 		}
 		changing.Go(func() error {
 			if b.Verb == Replay && follow {
-				bs.expect(b, l.replay) // first, because the message may end before change returns
+				bs.expect(b, l.replay) // must come first, because the message may end before change returns
 			}
-			// If a stop cut a replay short, the message might be sent and its letter stay.
+			// Do not let a stop cancel a replay halfway: the message might be sent, and its dead letter stay.
 			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), changeBudget)
 			defer cancel()
 			return bs.changed(b, l.replay, change(ctx, l.entry))
@@ -106,7 +107,8 @@ const (
 	downloadTick   = 100 * time.Millisecond
 )
 
-// awaitBegin waits for the batch's time and for downloads, and reports whether the batch has begun.
+// awaitBegin waits until the batch is due and no download of its letters is in progress. It reports whether the batch
+// has begun.
 func (bs *Batches) awaitBegin(ctx context.Context, b *batch) (bool, error) {
 	for wait := time.Until(b.Begins); ; wait = downloadTick {
 		select {
@@ -151,7 +153,7 @@ func (bs *Batches) changed(b *batch, key replayKey, err error) error {
 func (bs *Batches) end(b *batch, err error) {
 	bs.mu.Lock()
 	defer bs.mu.Unlock()
-	if b.State == BatchWaits { // undone; with its planned time, it would be listed as newer than later batches
+	if b.State == BatchWaits { // The batch was undone. With its planned time, it would be listed as newer than later batches.
 		b.Begins = time.Now().UTC()
 	}
 	b.State = BatchEnded

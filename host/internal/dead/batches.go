@@ -53,7 +53,8 @@ func (bs *Batches) Start(ctx context.Context, at Site, verb Verb, s Selection, w
 	if len(b.letters) == 0 {
 		return Batch{}, fmt.Errorf("queue %s has no such dead letters: %w", s.Queue, drivers.ErrNotFound)
 	}
-	b.Begins, b.Total = time.Now().Add(wait).UTC(), len(b.letters)
+	b.Begins = time.Now().Add(wait).UTC()
+	b.Total = len(b.letters)
 	running, stop := context.WithCancel(context.WithoutCancel(ctx))
 	b.stop = stop
 	started, err := bs.start(b, func() {
@@ -80,8 +81,9 @@ func NewestFirst(all []Batch) []Batch {
 	return all
 }
 
-// Letters calls f for each dead letter of a batch that is still there. The batch does not begin meanwhile, and
-// an error stops it, so that no letter is dropped that someone wanted to save.
+// Letters calls f for each dead letter of a batch that still exists, so that a client can download the letters. The
+// batch does not begin during the download. An error stops the batch, so that no letter is dropped that someone wanted
+// to save.
 func (bs *Batches) Letters(ctx context.Context, at Site, id string, f func(drivers.DeadLetter) error) (err error) {
 	b := bs.find(id)
 	if b == nil {
@@ -145,7 +147,7 @@ func (bs *Batches) find(id string) *batch {
 	return nil
 }
 
-// start adds a batch and calls run in a goroutine. It forgets the oldest one that has ended.
+// start adds a batch, and calls run in a goroutine. If the list is full, start forgets the oldest batch that has ended.
 func (bs *Batches) start(b *batch, run func()) (Batch, error) {
 	bs.mu.Lock()
 	defer bs.mu.Unlock()

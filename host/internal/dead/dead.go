@@ -18,28 +18,30 @@ import (
 	"github.com/guesthand/guesthand/host/ledger"
 )
 
-// Site is the place where dead letters are handled: a running host, or a command while none runs.
+// Site is what this package needs from its caller, which is a running host, or a command while no host runs.
 type Site struct {
-	Name    string // of the host
-	Running bool   // a host runs, so it learns how replayed messages end
+	Name    string // the host's name
+	Running bool   // true if a host runs, and so can learn how replayed messages end
 	Config  func() *config.Config
 	Logger  *slog.Logger
 	Ledger  *ledger.Ledger
 	Peers   ask.Peers
-	// These reach a queue's dead letters, its counts, and the journals of its messages.
+	// These functions return a queue's dead letters, its counts, and the journals of its messages.
 	Open     func(ctx context.Context, queue string) (drivers.DeadLetters, error)
 	Count    func(ctx context.Context, queue string) (drivers.Counts, error)
 	Journals func(queue string) (*journal.Store, error)
 }
 
-// Dead letters are read in groups of deadChunk, or of up to mostDead while a group has less than smallDead bytes.
+// Dead letters are read deadChunk at a time. As long as a request returns less than smallDead bytes, the next request
+// asks for twice as many letters, up to mostDead.
 const (
 	deadChunk = 8
 	mostDead  = 256
 	smallDead = 64 << 10
 )
 
-// wholeSample asks for all dead letters at once. Without Caps.BrowseDead, a driver receives all of them in each call anyway.
+// wholeSample is the limit that asks for all dead letters at once. A driver without Caps.BrowseDead receives all
+// letters in each call anyway.
 const wholeSample = math.MaxInt
 
 // Read calls f for each dead letter after an entry, oldest first, as long as f returns true.

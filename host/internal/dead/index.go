@@ -11,33 +11,34 @@ import (
 	"github.com/guesthand/guesthand/host/limit"
 )
 
-// Index knows the causes of a queue's dead letters. There may be 100,000 of them, so it reads each only once, as
-// long as none is removed.
+// Index groups the dead letters of a queue by their causes. There may be 100,000 letters, so the index reads each
+// letter only once, as long as no letter is removed.
 type Index struct {
 	at    Site
 	queue string
 	known atomic.Pointer[Known]
 
 	mu      sync.Mutex
-	by      limit.Key      // names the customer in groups
-	groups  *causes.Groups // of the letters up to after
+	by      limit.Key      // the configured key that names a message's customer, as groups uses it
+	groups  *causes.Groups // the causes of all letters up to the entry in the field after
 	after   string         // the entry that was read last
-	resting time.Time      // until then, a few removed letters are no reason to read all again
+	resting time.Time      // until this time, a few removed letters are no reason to read all letters again
 }
 
 // Known are the causes of the letters that were read so far.
 type Known struct {
 	Causes   []causes.Cause
 	Letters  int
-	Complete bool  // there were no more letters
+	Complete bool  // true if all letters were read
 	Err      error // why the rest could not be read
 }
 
 const (
-	// indexStep is after how many new letters the index shows what it has found so far.
+	// indexStep is after how many newly read letters the index publishes what it has found so far.
 	indexStep = 2000
-	// After reading all letters again, the index rests indexRest times as long, so that an open page costs little while
-	// old letters expire. It can save up rest for indexBurst of reading.
+	// After the index has read all letters again, it rests for indexRest times as long as the reading took. So an open
+	// dashboard costs little while old letters expire. Unused rest is saved up, and pays for at most indexBurst of
+	// reading.
 	indexRest  = 100
 	indexBurst = time.Minute
 )
@@ -52,13 +53,15 @@ func NewIndex(at Site, queue string) *Index {
 // Known returns what the index has found. It does not wait for an update.
 func (x *Index) Known() Known { return *x.known.Load() }
 
-// Update reads the new letters, and all of them again if some were removed. A moment ago there were count letters.
-// Without exact, the index may still count some letters that are gone.
+// Update reads the new letters, and reads all letters again if some were removed. count is how many letters the broker
+// had a moment ago. Unless exact is true, the index may still count some letters that are gone.
 func (x *Index) Update(ctx context.Context, count int, exact bool) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if by := x.at.Config().Customer; by != x.by { // after a reload
-		x.by, x.groups, x.after = by, x.at.newGroups(), ""
+	if by := x.at.Config().Customer; by != x.by { // A reload has changed the key that names the customer, so start again.
+		x.by = by
+		x.groups = x.at.newGroups()
+		x.after = ""
 	}
 	if count == 0 && x.groups.Len() == 0 {
 		return nil
@@ -80,14 +83,15 @@ func (x *Index) readAgain(ctx context.Context) error {
 		return err
 	}
 	began := time.Now()
-	x.groups, x.after = x.at.newGroups(), ""
+	x.groups = x.at.newGroups()
+	x.after = ""
 	err = x.read(ctx, n.Dead)
 	saved := min(time.Since(x.resting), indexRest*indexBurst)
 	x.resting = time.Now().Add(indexRest*time.Since(began) - saved)
 	return err
 }
 
-// read reads to the end of about count letters.
+// read adds the letters after x.after to the index. count is about how many letters exist in all.
 func (x *Index) read(ctx context.Context, count int) error {
 	d, err := x.at.Open(ctx, x.queue)
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
-// ShownCauses is the most causes that an overview shows, and so the most whose origins a replay keeps.
+// ShownCauses is the most causes that an overview shows. So a replay records the origins of no more causes than that.
 const ShownCauses = 50
 
 // KeepOrigins records when causes began, because a replay gives their dead letters new times.
@@ -43,11 +43,12 @@ func (at Site) addOrigins(ctx context.Context, list []causes.Cause) error {
 	return err
 }
 
-// AddOrigin sets when a cause really began. It does nothing if all letters are from new messages since the replay:
-// then the cause has come back.
+// AddOrigin sets when a cause really began, if its dead letters were replayed since. It does nothing if all current
+// letters come from new messages after the replay, because the cause has then come back anew.
 func AddOrigin(c *causes.Cause, origins map[string]ledger.Origin) {
 	was, ok := origins[c.ID]
 	if ok && was.Began.Before(c.First) && (c.Replayed || c.First.Before(was.Replayed)) {
-		c.First, c.Digest = was.Began, was.Digest
+		c.First = was.Began
+		c.Digest = was.Digest
 	}
 }

@@ -18,7 +18,7 @@ import (
 )
 
 // Any host may run the messages that a batch has replayed. So each host keeps a log of how replayed messages ended, and
-// the host of the batch reads these logs.
+// the host that owns the batch reads these logs.
 
 // replayKey names one replay of a message. It is a hash, because ids can be long.
 type replayKey uint64
@@ -46,7 +46,8 @@ func replayEndOf(queue string, d *drivers.Delivery, outcome, settlement string) 
 	return replayEnd{keyOfReplay(queue, d.ID, n), outcome == abi.Success.String(), settlement == ledger.DeadLettered}, err == nil
 }
 
-// A ReplayLog keeps at least keptEnds ends, and twice as many at most. An answer has at most toldEnds.
+// A ReplayLog keeps the latest keptEnds entries, and at most twice as many. One answer to another host has at most
+// toldEnds entries.
 const (
 	keptEnds = 100_000
 	toldEnds = 50_000
@@ -57,7 +58,7 @@ type ReplayLog struct {
 	id string
 
 	mu      sync.Mutex
-	dropped int // how many ends came before these
+	dropped int // how many older entries were dropped
 	ends    []replayEnd
 }
 
@@ -66,12 +67,13 @@ func NewReplayLog() *ReplayLog { return &ReplayLog{id: rand.Text()} }
 
 // ReplayNews is a part of a ReplayLog.
 type ReplayNews struct {
-	Log  string      `json:"log"`  // its id
+	Log  string      `json:"log"`  // the id of the log
 	Read int         `json:"read"` // where the next part begins
 	Ends []replayEnd `json:"ends"`
 }
 
-// Ended notes the end of a message on this host, for its own batches and in the log for those of other hosts.
+// Ended records the end of a replayed message on this host. It updates this host's batches, and adds the end to the log
+// for the batches of other hosts.
 func (bs *Batches) Ended(l *ReplayLog, queue string, d *drivers.Delivery, outcome, settlement string) {
 	if end, ok := replayEndOf(queue, d, outcome, settlement); ok {
 		bs.ended(end)
@@ -134,7 +136,8 @@ func (bs *Batches) expect(b *batch, key replayKey) {
 	bs.active = time.Now()
 }
 
-// remove stops waiting for the end of a message, and reports whether the batch did. The caller holds the lock.
+// remove stops waiting for the end of a replayed message, and reports whether the batch was waiting for it. The caller
+// holds the lock of Batches.
 func (b *batch) remove(key replayKey) bool {
 	if b.left[key] == 0 {
 		return false
@@ -167,7 +170,8 @@ func (bs *Batches) ended(ends ...replayEnd) {
 	}
 }
 
-// awaited reports whether it is worth asking other hosts for results. Some never come, for example if a host died.
+// awaited reports whether it is worth asking other hosts for results. Some results never come, for example if a host
+// has died, so the asking stops after a minute without activity.
 func (bs *Batches) awaited() bool {
 	bs.mu.Lock()
 	defer bs.mu.Unlock()

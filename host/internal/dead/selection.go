@@ -43,7 +43,7 @@ func (s Selection) validate() error {
 // chosenLetter is a dead letter without its content.
 type chosenLetter struct {
 	entry  string
-	replay replayKey // of its next replay
+	replay replayKey // identifies the letter's next replay
 }
 
 // choose adds the selected dead letters to a batch, without their content.
@@ -83,7 +83,8 @@ func (at Site) choose(ctx context.Context, d drivers.DeadLetters, b *batch, s Se
 	}
 	list := groups.List()
 	if s.Cause != "" && len(list) > 0 {
-		b.Job, b.Text = list[0].Job, list[0].Text
+		b.Job = list[0].Job
+		b.Text = list[0].Text
 	}
 	if b.Verb != Replay {
 		return nil

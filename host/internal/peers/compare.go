@@ -8,10 +8,10 @@ import (
 	"time"
 )
 
-// clockTolerance is how far clocks may be apart until that is pointed out.
+// clockTolerance is how far the clocks of two hosts may differ before the difference is reported.
 const clockTolerance = time.Second
 
-// compareHosts sets what is different on most other hosts.
+// compareHosts sets Differs in each report to the ways in which that host differs from most other hosts.
 func compareHosts(all []Report) {
 	traits := make([]map[string]string, len(all))
 	votes := map[string]map[string]int{}
@@ -42,7 +42,7 @@ func compareHosts(all []Report) {
 	}
 }
 
-// traits returns what is normally the same on all hosts that have it.
+// traits returns the properties that are normally the same on all hosts: the version, the settings and the modules.
 func (r *Report) traits() map[string]string {
 	t := map[string]string{"version": r.Version}
 	for section, hash := range r.Sections {
@@ -54,7 +54,7 @@ func (r *Report) traits() map[string]string {
 	return t
 }
 
-// usualValue returns the value that most hosts have. Of several, it prefers own.
+// usualValue returns the value that most hosts have. In a tie, it prefers the value own.
 func usualValue(votes map[string]int, own string) (usual string) {
 	for _, value := range slices.Sorted(maps.Keys(votes)) {
 		if n := votes[value]; n > votes[usual] || n == votes[usual] && value == own {

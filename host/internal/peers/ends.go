@@ -23,7 +23,8 @@ type Ends struct {
 // awaited is a message that a request waits for. If queue is "", it may be in any queue.
 type awaited struct{ queue, id string }
 
-// wait returns a channel that gets the message's last run if it ends on another host, and nil if it ends on this one.
+// wait registers a request for a message. The channel receives the message's last run if the message ends on another
+// host, and nil if it ends on this host. The caller must call leave.
 func (e *Ends) wait(m awaited) (told chan *ledger.Row, leave func()) {
 	told = make(chan *ledger.Row, 1)
 	e.mu.Lock()
@@ -78,7 +79,7 @@ func (e *Ends) ids() map[string][]string {
 	return ids
 }
 
-// Watch looks for the ends of these messages on the other hosts, until ctx ends.
+// Watch regularly asks the other hosts whether the awaited messages have ended, until ctx ends.
 func (e *Ends) Watch(ctx context.Context, l Lookup) {
 	tick := time.NewTicker(2 * endTick)
 	defer tick.Stop()
@@ -88,7 +89,7 @@ func (e *Ends) Watch(ctx context.Context, l Lookup) {
 		case <-ctx.Done():
 			return
 		}
-		var asking sync.WaitGroup // together, so that a silent host delays them only once
+		var asking sync.WaitGroup // ask about all queues concurrently, so that a silent host delays them only once
 		for queue, ids := range e.ids() {
 			asking.Go(func() { e.ask(ctx, l, queue, ids) })
 		}
@@ -129,10 +130,10 @@ func (e *Ends) Await(ctx context.Context, l Lookup, queue, id string) (*ledger.R
 	}
 }
 
-// endTick is how often the ledger is read while no host runs: one may start meanwhile.
+// endTick is how often a command reads the ledger while no host runs, because a host may start meanwhile.
 const endTick = 500 * time.Millisecond
 
-// End is Await while no host runs.
+// End is like Ends.Await, for a command that waits while no host runs. It polls the ledger.
 func (l Lookup) End(ctx context.Context, queue, id string) (*ledger.Row, error) {
 	tick := time.NewTicker(endTick)
 	defer tick.Stop()

@@ -13,16 +13,17 @@ import (
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
-// Follower applies on this host what holds for all hosts at a broker.
+// Follower applies to this host the shared State of all hosts at a broker, such as cancellations and the ends of
+// pauses.
 type Follower struct {
 	broker string
 	fleet  *fleet.Fleet
 	marks  Marks
-	wake   chan struct{} // there is something new
+	wake   chan struct{} // signals that the state has changed
 
 	mu      sync.Mutex
-	seen    map[string]bool // the ids of what was resumed; nil before the first state
-	resumed []resumed       // new, not applied yet
+	seen    map[string]bool // the ids of the resumptions in the last state; nil before the first state
+	resumed []resumed       // the new resumptions that are not applied yet
 }
 
 // Host is what a Follower needs of its host.
@@ -30,7 +31,7 @@ type Host struct {
 	Worker *worker.Worker
 	Peers  ask.Peers
 	Runs   func(context.Context, ledger.Filter) ([]ledger.Row, error)
-	// Resume ends the pauses that only this host knows, if they began before a time.
+	// Resume ends the pauses that apply only to this host, if they began before the given time.
 	Resume func(queue, job string, before time.Time) error
 }
 
@@ -42,14 +43,15 @@ func NewFollower(broker string, f *fleet.Fleet) *Follower {
 // Marks returns the messages that were cancelled at the broker.
 func (f *Follower) Marks() *Marks { return &f.marks }
 
-// Changed notes a new state. Run does the part of it that takes time.
+// Changed takes a new shared state. It does not block: the slow work is left to Run.
 func (f *Follower) Changed(s State) {
 	f.marks.set(s.Cancelled)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	seen := map[string]bool{}
 	for _, r := range s.Resumed {
-		if seen[r.ID] = true; f.seen != nil && !f.seen[r.ID] {
+		seen[r.ID] = true
+		if f.seen != nil && !f.seen[r.ID] {
 			f.resumed = append(f.resumed, r)
 		}
 	}
@@ -60,16 +62,16 @@ func (f *Follower) Changed(s State) {
 	}
 }
 
-// Run applies what holds for all hosts until ctx ends.
+// Run applies the changes of the shared state until ctx ends.
 func (f *Follower) Run(ctx context.Context, h Host) {
 	failed := false
 	for ctx.Err() == nil {
 		select {
 		case <-f.wake:
-		case <-time.After(marksTick): // remove the marks of messages that ended here
+		case <-time.After(marksTick): // Wake up regularly, to remove the marks of the messages that have ended on this host.
 		case <-ctx.Done():
 		}
-		// After ctx, remove the marks of the last messages.
+		// Apply once more after ctx has ended, so that the marks of the last messages are removed too.
 		last, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*marksTick)
 		err := f.apply(last, h)
 		if err != nil && !failed {

@@ -27,7 +27,8 @@ func (l Lookup) History(ctx context.Context, f ledger.HistoryFilter) (History, e
 	if err != nil {
 		return History{}, err
 	}
-	sums, versions := ledger.Periods{}, []ledger.Version{}
+	sums := ledger.Periods{}
+	versions := []ledger.Version{}
 	for _, one := range append(others.Items, own) {
 		for _, p := range one.Items {
 			sums.Add(p)

@@ -20,22 +20,23 @@ import (
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
-// This file follows one message by its ticket. Messages without a kept result are looked up by their id in the ledgers.
+// This file finds out what became of one message by its ticket, which identifies one send. Messages without a kept
+// result are looked up by their id in the ledgers.
 
 const (
 	// maxMerges is the longest chain of merged messages that a wait follows.
 	maxMerges = 100_000
-	// olderTick is how often a wait asks the ledgers while a host runs that keeps no results.
+	// olderTick is how often a wait asks the ledgers while a host of an older version runs, which keeps no results.
 	olderTick = time.Second
-	// replayTick is how often a wait for a replayed message looks whether that was dropped after all.
+	// replayTick is how often a wait for a replayed dead letter checks whether the letter was dropped after all.
 	replayTick = time.Minute
 )
 
 // ErrResultLost means that a message has succeeded, but its result was not kept.
 var ErrResultLost = fmt.Errorf("its result was too large, or was dropped for newer ones; raise max under [results]: %w", drivers.ErrTooLarge)
 
-// Identify returns the latest send that one of refs names, or nil if no result is kept for any. If only the ticket is known
-// of a message, the label has no time.
+// Identify returns the label of the latest send that any of refs names, or nil if no result is kept for any of them. If
+// only a message's ticket is known, its label has no time.
 func (l Lookup) Identify(ctx context.Context, refs ...kept.Ref) (latest *kept.Label, err error) {
 	for _, r := range refs {
 		queues := []string{r.Queue}
@@ -60,12 +61,12 @@ func (l Lookup) identify(ctx context.Context, r kept.Ref) (*kept.Label, error) {
 	if store == nil {
 		return nil, nil
 	}
-	if r.Ticket != "" { // the ticket is enough to find the end, so a label that cannot be read does no harm
+	if r.Ticket != "" { // The ticket is enough to find the end, so an error in reading the label does no harm.
 		found, _ := store.Label(ctx, r)
 		return cmp.Or(found, &kept.Label{Ref: r}), nil
 	}
 	found, err := store.Latest(ctx, r.Queue, r.Job, r.ID)
-	if err != nil && uuid.Validate(r.ID) == nil { // the ledgers cannot confuse it with another message
+	if err != nil && uuid.Validate(r.ID) == nil { // A UUID is unique, so the caller can safely look it up in the ledgers instead.
 		return nil, nil
 	}
 	return found, err
@@ -76,8 +77,9 @@ func (l Lookup) Ended(ctx context.Context, m *kept.Label) (*kept.End, error) {
 	return l.endOf(ctx, m, map[death]time.Time{}, true)
 }
 
-// endOf is Ended for repeated calls. replayed notes when a call has found that a dead letter was replayed. If no end is kept,
-// endOf asks the ledgers in two cases: a host runs that keeps no results, or expired is true and a unique id has no label.
+// endOf implements Ended, and can be called repeatedly. replayed remembers when an earlier call has found that a dead
+// letter was replayed. If no end is kept, endOf asks the ledgers in two cases: a host runs that keeps no results, or
+// expired is true and the message has a unique id but no label.
 func (l Lookup) endOf(ctx context.Context, m *kept.Label, replayed map[death]time.Time, expired bool) (*kept.End, error) {
 	store := l.Kept(m.Queue)
 	end, err := store.End(ctx, m.Ref)
@@ -98,7 +100,7 @@ func (l Lookup) endOf(ctx context.Context, m *kept.Label, replayed map[death]tim
 		replayed[died] = time.Now()
 		return nil, err
 	}
-	later, err := store.End(ctx, m.Ref) // it may have run again meanwhile
+	later, err := store.End(ctx, m.Ref) // the message may have run again meanwhile
 	return cmp.Or(later, end), err
 }
 
@@ -115,8 +117,8 @@ func (l Lookup) endInLedgers(ctx context.Context, m *kept.Label) (*kept.End, err
 	return &kept.End{Ref: m.Ref, Row: runs.Items[i]}, nil
 }
 
-// IsRunOf reports whether a row of a ledger can be about this message. A row has no ticket. So of a message whose id may repeat,
-// only runs after its send count, and none once the id was sent again.
+// IsRunOf reports whether a ledger row can belong to this message. A row has no ticket. So if the message's id is not
+// unique, only runs after its send count, and no run counts once the id was sent again.
 func (l Lookup) IsRunOf(m *kept.Label, r ledger.Row) bool {
 	return l.isAbout(m, r.Queue, r.Job, cmp.Or(r.Started, r.Finished))
 }
@@ -154,22 +156,24 @@ func (l Lookup) AtBroker(ctx context.Context, m *kept.Label) ([]worker.Waiting, 
 	return slices.DeleteFunc(all, func(w worker.Waiting) bool { return w.Ticket != m.Ticket }), err
 }
 
-// AsSent describes a message that no host lists, from its label and from its runs, the newest first.
+// AsSent describes a message that no host lists, using its label and its runs. runs must have the newest run first.
 func (l Lookup) AsSent(m *kept.Label, runs []ledger.Row) (worker.Waiting, error) {
 	d := &drivers.Delivery{ID: m.ID, Job: m.Job, EnqueuedAt: m.Sent, Headers: drivers.Header{abi.HeaderTicket: {m.Ticket}}}
 	if m.Due.After(time.Now()) {
 		d.NotBefore = m.Due
 	}
 	all := []worker.Waiting{worker.AtBroker(l.Config().Queues[m.Queue], d)}
-	if len(runs) > 0 && !runs[0].Final() && l.IsRunOf(m, runs[0]) { // its host does not list it while it settles that run
+	if len(runs) > 0 && !runs[0].Final() && l.IsRunOf(m, runs[0]) {
+		// A host does not list a message while it settles the message's run.
 		all[0] = l.waitingRow(runs[0])
 	}
 	err := l.block(all)
 	return all[0], err
 }
 
-// Await waits until a message has ended, and returns ctx's error if ctx ends first. With follow, it goes on from a merged
-// message to the one that runs in its place. last is the message for which it has waited last.
+// Await waits until a message has ended, and returns ctx's error if ctx ends first. If follow is true and the message
+// was merged, Await goes on to wait for the message that runs in its place. last is the final message for which it has
+// waited.
 func (l Lookup) Await(ctx context.Context, m *kept.Label, follow bool) (last *kept.Label, end *kept.End, err error) {
 	seen := map[kept.Ref]bool{}
 	for {
@@ -184,7 +188,7 @@ func (l Lookup) Await(ctx context.Context, m *kept.Label, follow bool) (last *ke
 		switch {
 		case err != nil:
 			return m, nil, err
-		case into == nil: // another producer has sent it
+		case into == nil: // Another producer has sent that message, so it has no ticket.
 			row, err := l.awaitByID(ctx, m.Queue, end.Into.ID)
 			if row == nil {
 				return m, nil, err
@@ -213,7 +217,8 @@ func (l Lookup) awaitOne(ctx context.Context, m *kept.Label) (*kept.End, error) 
 			return nil, ctx.Err()
 		case errors.Is(err, drivers.ErrClosed):
 			return nil, err
-		case err != nil && l.Worker != nil: // the store may come back, and this host can keep the end without it
+		case err != nil && l.Worker != nil:
+			// Keep waiting: the store may come back, and this host can keep the end without the store.
 			l.Worker.Logger.Debug("could not read the end of a message", logkey.ID, m.ID, logkey.Error, err)
 		}
 		if l.Older(ctx, m.Queue) {
@@ -226,7 +231,7 @@ func (l Lookup) awaitOne(ctx context.Context, m *kept.Label) (*kept.End, error) 
 	}
 }
 
-// AwaitRow is Await for any message. It returns the last run.
+// AwaitRow is like Await, but also works for a message without a kept result. It returns the message's last run.
 func (l Lookup) AwaitRow(ctx context.Context, r kept.Ref, follow bool) (*ledger.Row, error) {
 	m, err := l.Identify(ctx, r)
 	if err != nil {

@@ -11,15 +11,16 @@ import (
 	"github.com/guesthand/guesthand/host/ledger"
 )
 
-// An id does not name one message: two queues or jobs may have it, and so may a message that is sent after another has ended.
+// An id alone does not identify a message. Two queues or jobs may use the same id, and so may a message that is sent
+// after an earlier one has ended.
 
-// inQueue is an id of a job in a queue.
+// inQueue identifies an unfinished message by its queue, job and id.
 type inQueue struct{ queue, job, id string }
 
 func waitingIn(w worker.Waiting) inQueue { return inQueue{w.Queue, w.Job, w.ID} }
 
-// latest removes outdated entries. A host lists each message that is to run again after a run on that host. Meanwhile,
-// another host may have run or cancelled it.
+// latest removes outdated entries from a list. A host lists each message whose last run on that host asked for another
+// run. Meanwhile, another host may have run or cancelled the message.
 func (l Lookup) latest(ctx context.Context, all []worker.Waiting) ([]worker.Waiting, error) {
 	newest := map[inQueue]worker.Waiting{}
 	var atBroker []worker.Waiting
@@ -49,15 +50,15 @@ func (l Lookup) latest(ctx context.Context, all []worker.Waiting) ([]worker.Wait
 		m := waitingIn(w)
 		kept, ok := newest[m]
 		if ok && kept == w {
-			delete(newest, m) // each message once
+			delete(newest, m) // so that each message is listed only once
 			return false
 		}
 		return true
 	}), nil
 }
 
-// sinceLastRun lets the waits of messages begin at the end of their last run, if ran has that. A message itself carries
-// only the times of its failures.
+// sinceLastRun sets Since of the messages in all to the end of their last run, if the list ran has that run. This is
+// needed because a message itself carries only the times of its failures.
 func sinceLastRun(all, ran []worker.Waiting) {
 	type run struct {
 		inQueue
@@ -76,12 +77,13 @@ func sinceLastRun(all, ran []worker.Waiting) {
 	}
 }
 
-// clockSlack is how much the clocks of two hosts may differ before their times count for more than their attempts.
+// clockSlack is how much the clocks of two hosts are assumed to differ at most. Within this margin, attempt numbers
+// decide the order of runs, not times.
 const clockSlack = 5 * time.Minute
 
-// outdates reports whether a row came after the last thing that an entry knows.
+// outdates reports whether the run r came after the latest event that the entry w knows of.
 func outdates(r ledger.Row, w worker.Waiting) bool {
-	if r.Attempt > w.Attempt { // unless it ended an earlier message with this id
+	if r.Attempt > w.Attempt { // A higher attempt is later, unless the row has ended an earlier message with the same id.
 		return !r.Final() || r.Finished.After(w.Since.Add(-clockSlack))
 	}
 	// An end without a run, such as a cancellation, has the attempt of the last run.
@@ -105,7 +107,8 @@ func (l Lookup) lastRunsOf(ctx context.Context, messages []worker.Waiting) (map[
 	if err != nil {
 		return nil, err
 	}
-	// One question is enough for most ids. But a run in another queue or job hides the one that was asked for.
+	// One question is enough for most ids. But if a host's last run of an id was in another queue or job, ask again
+	// with the right queue and job.
 	hidden := map[place][]string{}
 	for _, r := range rows {
 		for _, p := range places[r.ID] {
@@ -114,7 +117,7 @@ func (l Lookup) lastRunsOf(ctx context.Context, messages []worker.Waiting) (map[
 			}
 		}
 	}
-	var asking sync.WaitGroup // together, so that a silent host delays them only once
+	var asking sync.WaitGroup // ask concurrently, so that a silent host delays the questions only once
 	var mu sync.Mutex
 	for p, ids := range hidden {
 		asking.Go(func() {
@@ -122,7 +125,8 @@ func (l Lookup) lastRunsOf(ctx context.Context, messages []worker.Waiting) (map[
 			more, moreErr := l.lastOfEachHost(ctx, p.queue, p.job, slices.Compact(ids))
 			mu.Lock()
 			defer mu.Unlock()
-			rows, err = append(rows, more...), errors.Join(err, moreErr)
+			rows = append(rows, more...)
+			err = errors.Join(err, moreErr)
 		})
 	}
 	asking.Wait()

@@ -12,7 +12,8 @@ import (
 	"github.com/guesthand/guesthand/host/ledger"
 )
 
-// Lookup is where one host can look, or a command while no host runs.
+// Lookup finds runs and messages in the ledgers, at the brokers and on the other hosts. A running host uses it, and so
+// does a command while no host runs.
 type Lookup struct {
 	Config func() *config.Config
 	Ledger *ledger.Ledger // nil if nothing is recorded, or nothing was run yet
@@ -23,7 +24,7 @@ type Lookup struct {
 	Ends   *Ends // nil if no host runs
 	// Kept returns the store that has the results of a queue, or nil.
 	Kept func(queue string) *kept.Store
-	// Older reports whether a host takes messages of a queue that keeps no results.
+	// Older reports whether a host of an older version, which keeps no results, takes messages of the queue.
 	Older func(ctx context.Context, queue string) bool
 }
 

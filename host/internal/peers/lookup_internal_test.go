@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/internal/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/peers/ask/asktest"
 	"github.com/guesthand/guesthand/host/internal/worker"
@@ -124,6 +125,8 @@ func TestWaiting(t *testing.T) {
 		equal(t, "Waiting() without a handler", waits(s.Waiting(ctx, one)), "q/failed#2:no-handler")
 		some, whole := s.PausesOf(s.pauses, s.config.Queues["q"])
 		equal(t, "the number of pauses, and whether the whole queue is paused", fmt.Sprint(len(some), whole), "1 false")
+		_, whole = s.PausesOf(s.pauses, config.Queue{Name: "q", Handler: "mail"})
+		equal(t, "whether a queue is paused whose only handler is", whole, true)
 		is(t, "pausing the queue", s.pauses.Set(worker.Pause{Queue: "q"}), nil)
 		equal(t, "Waiting() in a paused queue", waits(s.Waiting(ctx, one)), "q/failed#2:paused")
 		_, whole = s.PausesOf(s.pauses, s.config.Queues["q"])

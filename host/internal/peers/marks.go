@@ -17,13 +17,14 @@ import (
 	"github.com/guesthand/guesthand/host/ledger"
 )
 
-// If a broker cannot find a cancelled message by its id, the message is marked for all hosts. The host that has the
-// message, or gets it next, ends it and removes the mark.
+// If a broker cannot find a cancelled message by its id, a mark for the message is stored in the state that all hosts
+// share. The host that holds the message, or receives it next, ends the message and removes the mark.
 const (
 	// markLife is how long a mark lasts, and maxMarks how many there may be at one broker.
 	markLife = 30 * 24 * time.Hour
 	maxMarks = 1000
-	// Once there are maxDoubtful marks, doubtful ones (see Terms) are refused, so that the others still have room.
+	// Once there are maxDoubtful marks, doubtful marks (see Terms) are refused, so that room is left for the other
+	// marks.
 	maxDoubtful = maxMarks / 2
 	// marksTick is how soon a host removes the marks of messages that ended there.
 	marksTick = time.Second
@@ -31,8 +32,9 @@ const (
 
 // mark names a cancelled message.
 type mark struct {
-	// Place is QUEUE, or QUEUE?job=JOB&ticket=TICKET. Older hosts take the second form for a queue that they do not have: they
-	// cancel nothing, and keep the mark. They would ignore a new field, and drop it at their next change of the state.
+	// Place is QUEUE, or QUEUE?job=JOB&ticket=TICKET. Older hosts take the second form for an unknown queue, so they
+	// cancel nothing and keep the mark. A new JSON field would not work: older hosts would ignore it, and drop it at
+	// their next change of the state.
 	Place string    `json:"queue"`
 	ID    string    `json:"id"`
 	Until time.Time `json:"until"` // markLife after the cancellation
@@ -45,16 +47,17 @@ const strictQuery = "strict=1"
 
 func (m mark) isStrict() bool { return m.Strict || strings.Contains(m.Place, strictQuery) }
 
-// Terms say how sure a cancellation is of its message.
+// Terms say how certain it is that a cancellation will hit the intended message.
 type Terms struct {
-	// Doubtful says that it is likely that no such message waits. Older hosts get no doubtful marks, because they would cancel a
-	// later message with the id.
+	// Doubtful is true if probably no such message is waiting. Doubtful marks are hidden from older hosts, which would
+	// cancel a later message with the same id.
 	Doubtful bool
-	// Strict spares each message that has no time of its own, and that no host had received before the cancellation.
+	// Strict is true if the mark must spare a message whose send time is unknown, unless a host had received that
+	// message before the cancellation.
 	Strict bool
 }
 
-// read returns the mark's queue, and what it cancels there. A mark with an unreadable selection is for no queue.
+// read returns the mark's queue, and which messages the mark cancels there. If Place cannot be parsed, the queue is "".
 func (m mark) read() (queue string, w worker.Mark) {
 	queue, query, _ := strings.Cut(m.Place, "?")
 	values, err := url.ParseQuery(query)
@@ -64,7 +67,7 @@ func (m mark) read() (queue string, w worker.Mark) {
 	return queue, worker.Mark{Target: worker.Target{ID: m.ID, Jobs: values["job"], Ticket: values.Get("ticket")}, At: m.Until.Add(-markLife)}
 }
 
-// Cancel cancels a message at its next delivery.
+// Cancel adds a mark, which cancels a message at its next delivery.
 func (s *State) Cancel(queue string, w worker.Mark, t Terms) error {
 	m := mark{Place: queue, ID: w.ID, Until: w.At.Add(markLife).UTC()}
 	if w.Narrow() || t.Doubtful {
@@ -111,9 +114,9 @@ type Marks struct {
 	all atomic.Pointer[map[markedID]readMarks]
 
 	mu     sync.Mutex
-	fresh  []mark                     // new, not looked at yet
-	done   map[mark]bool              // their messages ended here, so they must be removed
-	claims map[mark]*drivers.Delivery // the first delivery that each has cancelled here
+	fresh  []mark                     // the new marks, which are not yet compared with the held messages
+	done   map[mark]bool              // the marks whose messages have ended here, and which must be removed
+	claims map[mark]*drivers.Delivery // for each mark, the first delivery that it has cancelled here
 }
 
 func (l *Marks) with(queue, id string) readMarks {
@@ -161,7 +164,8 @@ func (l *Marks) IsStrict(queue string, w worker.Mark) bool {
 	return slices.ContainsFunc(l.storedAs(queue, w), mark.isStrict)
 }
 
-// Claim gives a mark to a delivery unless another one has it, and reports whether the delivery has it then.
+// Claim assigns a mark to a delivery, unless another delivery has already claimed the mark. It reports whether the mark
+// now belongs to d.
 func (l *Marks) Claim(queue string, w worker.Mark, d *drivers.Delivery) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -180,7 +184,8 @@ func (l *Marks) set(list []mark) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := time.Now()
-	all, claims := map[markedID]readMarks{}, map[mark]*drivers.Delivery{}
+	all := map[markedID]readMarks{}
+	claims := map[mark]*drivers.Delivery{}
 	for _, m := range list {
 		if now.After(m.Until) {
 			continue
@@ -238,10 +243,11 @@ func (f *Follower) cancelMarked(ctx context.Context, h Host) {
 	}
 }
 
-// endedSince reports whether a message ran here when it was marked, and ended before this host had read the mark.
-// Such a mark would stay for its whole life, and an older host would cancel a replay of the message.
+// endedSince reports whether a message was running here when it was marked, and ended before this host had read the
+// mark. Such a mark would otherwise stay until it expires, and an older host would cancel a replay of the message.
 func (h Host) endedSince(ctx context.Context, queue string, m worker.Mark) bool {
-	// A starting host reads all marks, and asking the ledger for each is slow. The ledger knows no tickets.
+	// Skip old marks, because a starting host reads all marks, and querying the ledger for each is slow. Skip marks
+	// with a ticket, because the ledger has no tickets.
 	if time.Since(m.At) > time.Minute || m.Ticket != "" {
 		return false
 	}

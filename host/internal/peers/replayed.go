@@ -12,10 +12,12 @@ import (
 	"github.com/guesthand/guesthand/host/ledger"
 )
 
-// A death ends a message only until its dead letter is replayed. No ledger records a replay, and a dead letter is also
-// gone after it was dropped or has expired. So a death counts as undone if its letter is gone and the message is found.
+// Becoming a dead letter ends a message only until the letter is replayed. No ledger records a replay, and a dead
+// letter is also gone after it was dropped or has expired. So a death counts as undone if its letter is gone, and the
+// message is found at the broker or on a host.
 
-// transitTime is how long a message may be on its way from the broker to a host, where neither can find it.
+// transitTime is how long a message may be on its way from the broker to a host. During that time, neither of them
+// lists the message.
 const transitTime = 500 * time.Millisecond
 
 // death identifies the run that made a message a dead letter.
@@ -27,8 +29,8 @@ type death struct {
 
 func deathOf(r *ledger.Row) death { return death{r.Queue, r.Attempt, r.Finished.UnixNano()} }
 
-// undone has the deaths of one message that a wait has passed over. A search may read all dead letters, so a wait
-// makes only one for each death.
+// undone has the deaths of one message that a wait has found to be undone. Searching for a dead letter may read all of
+// them, so a wait searches only once for each death.
 type undone map[death]bool
 
 // end returns the run that ended a message, given its last run on some host. It returns nil if the message has not
@@ -51,7 +53,7 @@ func (u undone) end(ctx context.Context, l Lookup, r *ledger.Row) (*ledger.Row, 
 	if again, err := l.waitsAgain(ctx, r, ""); again || err != nil {
 		return nil, err
 	}
-	// It was dropped, unless it has run again, possibly on another host.
+	// The letter was dropped, unless the message has already run again, possibly on another host.
 	last, err := l.AllRuns(ctx, ledger.Filter{ID: r.ID, Queue: r.Queue, Limit: 1})
 	if err != nil {
 		return nil, err
@@ -72,7 +74,8 @@ func (l Lookup) letterGone(ctx context.Context, r *ledger.Row, ticket string) (b
 		return false, err
 	}
 	letters, ok := q.(drivers.DeadLetters)
-	if !ok || !q.Info().Caps.BrowseDead { // a search would receive the letters, and could miss this one
+	if !ok || !q.Info().Caps.BrowseDead {
+		// Without browsing, a search would have to receive the letters, and could miss this letter.
 		return false, nil
 	}
 	found, err := letters.GetDead(ctx, r.ID)
@@ -85,10 +88,10 @@ func (l Lookup) letterGone(ctx context.Context, r *ledger.Row, ticket string) (b
 	}), nil
 }
 
-// waitsAgain reports whether a host or the broker has a message that died. ticket may be "".
+// waitsAgain reports whether a message that died is now held by a host, or waits at the broker. ticket may be "".
 func (l Lookup) waitsAgain(ctx context.Context, r *ledger.Row, ticket string) (bool, error) {
 	f := ledger.Filter{ID: r.ID, Queue: r.Queue}
-	// A host lists the run that died until it has settled it.
+	// Ignore the run that died, which its host lists as running until it is settled.
 	later := func(w worker.Waiting) bool {
 		other := ticket != "" && (w.Job != r.Job || (w.Ticket != "" && w.Ticket != ticket))
 		return !other && (w.Why != worker.WhyRunning || w.Attempt > r.Attempt)

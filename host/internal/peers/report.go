@@ -13,17 +13,17 @@ import (
 
 // HostStatus is one line of `guesthand hosts`.
 type HostStatus struct {
-	Worker   string            `json:"worker"` // its name
+	Worker   string            `json:"worker"` // the host's name
 	Version  string            `json:"version"`
-	Address  string            `json:"address"` // of its API; "" if it has only the socket
+	Address  string            `json:"address"` // the address of the host's API; "" if the host has only its local socket
 	Started  time.Time         `json:"started"`
 	Running  int               `json:"running"` // runs in progress
-	Unready  []string          `json:"unready"` // why it should get no work, apart from brokers
+	Unready  []string          `json:"unready"` // why the host should get no work, apart from problems with brokers
 	Queues   []HostQueue       `json:"queues"`
 	Handlers map[string]string `json:"handlers"` // the digests of the modules that serve, by job
-	// Silent: the host did not answer. The other fields are a few seconds old.
+	// Silent is true if the host did not answer. The other fields are then a few seconds old.
 	Silent bool `json:"silent"`
-	// Differs says what is different on most other hosts: settings, modules, the clock.
+	// Differs says how the host differs from most other hosts, in its settings, its modules or its clock.
 	Differs []string `json:"differs"`
 }
 
@@ -39,25 +39,28 @@ type Report struct {
 	HostStatus
 	Now      time.Time         `json:"now"`
 	Sections map[string]string `json:"sections"` // hashes of the settings
-	// Only the answer to a question for problems has these.
+	// The following fields are set only if the question has asked for problems.
 	Problems []problems.Problem        `json:"problems,omitempty"`
 	Batches  []dead.Batch              `json:"batches,omitempty"`
-	Failures map[string]worker.Failure `json:"failures,omitempty"` // the latest one of each job
+	Failures map[string]worker.Failure `json:"failures,omitempty"` // the latest failure of each job
 
-	behind, ahead time.Duration // how far its clock is wrong at least
+	behind, ahead time.Duration // how far the host's clock is at least behind, or ahead of, this host's clock
 }
 
 // ReportOf reads the answer of a host. If it gave none, the report has what the host last announced.
 func ReportOf(a fleet.Answer) (r Report, err error) {
 	if a.Value == nil {
 		err = json.Unmarshal(a.Entry, &r)
-		r.Worker, r.Silent, r.Sections = a.Name, true, nil
+		r.Worker = a.Name
+		r.Silent = true
+		r.Sections = nil
 		return r, err
 	}
 	if err := json.Unmarshal(a.Value, &r); err != nil {
 		return r, err
 	}
-	r.behind, r.ahead = a.Asked.Sub(r.Now), r.Now.Sub(a.Received)
+	r.behind = a.Asked.Sub(r.Now)
+	r.ahead = r.Now.Sub(a.Received)
 	return r, nil
 }
 

@@ -28,7 +28,7 @@ func (l Lookup) Runs(ctx context.Context, f ledger.Filter) ([]ledger.Row, error)
 	return l.Ledger.Runs(ctx, f)
 }
 
-// AllRuns is Runs for the ledgers of all hosts.
+// AllRuns is like Runs, but reads the ledgers of all hosts.
 func (l Lookup) AllRuns(ctx context.Context, f ledger.Filter) (ask.Gathered[ledger.Row], error) {
 	all, err := ask.Gather[ledger.Row](ctx, l.Peers, ask.Question{Runs: &f})
 	if err != nil {
@@ -51,13 +51,14 @@ func (l Lookup) AllRuns(ctx context.Context, f ledger.Filter) (ask.Gathered[ledg
 	return all, nil
 }
 
-// lastAttemptFirst orders the runs of a message. Attempts count before times, because the clocks of hosts may disagree.
+// lastAttemptFirst orders the runs of a message, the latest first. It compares attempt numbers before times, because
+// the clocks of hosts may disagree.
 func lastAttemptFirst(a, b ledger.Row) int {
 	return cmp.Or(cmp.Compare(b.Attempt, a.Attempt), b.Finished.Compare(a.Finished))
 }
 
-// last returns the last run on this host of each of these messages. It leaves out larger results.
-// If queue is not "", it looks only there.
+// last returns the last run on this host of each of these messages. It leaves out results that are larger than
+// maxResult. If queue or job is not "", only runs in that queue or of that job count.
 func (l Lookup) last(ctx context.Context, queue, job string, ids []string, maxResult int) (all []ledger.Row, err error) {
 	for _, id := range ids {
 		rows, err := l.Runs(ctx, ledger.Filter{ID: id, Queue: queue, Job: job, Limit: 1, MaxResult: maxResult})
@@ -85,7 +86,7 @@ func (l Lookup) lastOfEachHost(ctx context.Context, queue, job string, ids []str
 	}), nil
 }
 
-// LastRuns returns the last run of these ids on each host, the last run of all first.
+// LastRuns returns the last run of these ids on each host, sorted so that the latest run comes first.
 func (l Lookup) LastRuns(ctx context.Context, queue string, ids ...string) ([]ledger.Row, error) {
 	rows, err := l.lastOfEachHost(ctx, queue, "", ids)
 	slices.SortStableFunc(rows, lastAttemptFirst)

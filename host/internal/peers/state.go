@@ -10,14 +10,15 @@ import (
 	"github.com/guesthand/guesthand/host/internal/worker"
 )
 
-// State is what holds for all hosts at a broker.
+// State is the state that all hosts at a broker share.
 type State struct {
 	Pauses    []worker.Pause `json:"pauses,omitempty"`
 	Resumed   []resumed      `json:"resumed,omitempty"`
 	Cancelled []mark         `json:"cancelled,omitempty"`
 }
 
-// resumed tells each host to end the pauses of that host alone, and the pauses that its handlers asked for.
+// resumed records that an operator has resumed a queue or a job. Each host then ends its local pauses, and the pauses
+// that its handlers have asked for.
 type resumed struct {
 	ID    string    `json:"id"`
 	Queue string    `json:"queue"`
@@ -25,10 +26,10 @@ type resumed struct {
 	At    time.Time `json:"at"`
 }
 
-// maxResumed is how many of these are kept. Hosts read them within seconds.
+// maxResumed is how many resumptions the state keeps. A few are enough, because hosts read them within seconds.
 const maxResumed = 20
 
-// Decode reads a state. An empty one is the state before the first change.
+// Decode parses a shared state. Empty input gives the zero State, which holds before the first change.
 func Decode(state json.RawMessage) (s State, err error) {
 	if len(state) > 0 {
 		err = json.Unmarshal(state, &s)
@@ -36,7 +37,7 @@ func Decode(state json.RawMessage) (s State, err error) {
 	return s, err
 }
 
-// Change changes what holds for all hosts.
+// Change applies edit to the state that all hosts share.
 func Change(ctx context.Context, f *fleet.Fleet, edit func(*State) error) error {
 	return f.Share(ctx, func(state json.RawMessage) (json.RawMessage, error) {
 		s, err := Decode(state)

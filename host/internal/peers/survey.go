@@ -18,7 +18,8 @@ type Survey struct {
 	Rates map[string]float64 // runs a second since the survey before, by queue
 }
 
-// Take asks the other hosts for their full reports. own has the report of this one, if it is one.
+// Take asks the other hosts for their full reports. own has this host's report, and is empty if the caller is not a
+// host.
 func Take(ctx context.Context, others ask.Peers, own ...Report) *Survey {
 	all, err := reports(ctx, others, ask.Question{Report: true, Problems: true}, own...)
 	if err != nil {
@@ -59,7 +60,7 @@ func (s *Survey) Problems() (all []problems.Problem) {
 	return all
 }
 
-// Hosts asks the other hosts for their status. own has the report of this one, if it is one.
+// Hosts asks the other hosts for their status. own has this host's report, and is empty if the caller is not a host.
 func Hosts(ctx context.Context, others ask.Peers, own ...Report) (list ask.Gathered[HostStatus], err error) {
 	all, err := reports(ctx, others, ask.Question{Report: true}, own...)
 	list.Silent = all.Silent
@@ -76,7 +77,8 @@ func Hosts(ctx context.Context, others ask.Peers, own ...Report) (list ask.Gathe
 // be asked.
 func reports(ctx context.Context, others ask.Peers, q ask.Question, own ...Report) (all ask.Gathered[Report], err error) {
 	answers, errs := others.Ask(ctx, q)
-	all.Silent, all.Items = ask.Unasked(errs), own
+	all.Silent = ask.Unasked(errs)
+	all.Items = own
 	for _, a := range answers {
 		r, err := ReportOf(a)
 		if err != nil {

@@ -22,7 +22,8 @@ import (
 // defaultWaiting is the most messages of an answer if the caller gives no limit.
 const defaultWaiting = 100
 
-// Waiting lists the unfinished messages that this host knows. If the filter names another one, it asks the brokers.
+// Waiting lists the unfinished messages that this host knows. If the filter has an id that the host does not know,
+// Waiting asks the brokers.
 func (l Lookup) Waiting(ctx context.Context, f ledger.Filter) ([]worker.Waiting, error) {
 	all, err := l.known(ctx, f)
 	if err != nil || f.ID == "" || len(all) > 0 {
@@ -35,7 +36,7 @@ func (l Lookup) Waiting(ctx context.Context, f ledger.Filter) ([]worker.Waiting,
 	return l.find(ctx, f, last)
 }
 
-// allKnown is known for all hosts.
+// allKnown is like the method known, but asks all hosts.
 func (l Lookup) allKnown(ctx context.Context, f ledger.Filter) (ask.Gathered[worker.Waiting], error) {
 	all, err := ask.Gather[worker.Waiting](ctx, l.Peers, ask.Question{Waiting: &f})
 	if err != nil {
@@ -54,7 +55,7 @@ func (l Lookup) allKnown(ctx context.Context, f ledger.Filter) (ask.Gathered[wor
 	return all, err
 }
 
-// AllWaiting is Waiting for all hosts.
+// AllWaiting is like Waiting, but asks all hosts.
 func (l Lookup) AllWaiting(ctx context.Context, f ledger.Filter) (ask.Gathered[worker.Waiting], error) {
 	all, err := l.allKnown(ctx, f)
 	if err != nil {
@@ -87,7 +88,7 @@ func (l Lookup) known(ctx context.Context, f ledger.Filter) ([]worker.Waiting, e
 		f.Limit = defaultWaiting
 	}
 	f.Limit = min(f.Limit, worker.MaxWaiting)
-	var held map[string]bool // ids, in whatever queue
+	var held map[string]bool // the ids of the held messages, in any queue
 	var all []worker.Waiting
 	if l.Worker != nil {
 		held, all = l.Worker.Held(f)
@@ -106,7 +107,8 @@ func (l Lookup) known(ctx context.Context, f ledger.Filter) ([]worker.Waiting, e
 	}
 	sinceLastRun(all, ran)
 	ran = slices.DeleteFunc(ran, func(w worker.Waiting) bool {
-		return listed[waitingIn(w)] || held[w.ID] && l.Worker.Holds(w.Queue, w.ID) != nil // being settled
+		// A message that is held but not listed is being settled.
+		return listed[waitingIn(w)] || held[w.ID] && l.Worker.Holds(w.Queue, w.ID) != nil
 	})
 	all = selected(append(all, ran...), f)
 	all = all[:min(len(all), f.Limit)]
@@ -137,10 +139,11 @@ func (l Lookup) waitingRow(r ledger.Row) worker.Waiting {
 		Why: worker.WhyRetry, Since: r.Finished, Error: r.Error, Customer: r.Customer, Awaits: r.Awaits}
 	switch r.Outcome {
 	case abi.Delay.String(), abi.Pause.String():
-		w.Why, w.Until = worker.WhyDelayed, r.Finished.Add(max(r.Delay, time.Second))
+		w.Why = worker.WhyDelayed
+		w.Until = r.Finished.Add(max(r.Delay, time.Second))
 	case abi.Retry.String(), abi.RetryAfter.String():
 		c := l.Config()
-		// Rows of an earlier version have no failures. There the attempts are an upper bound.
+		// A row from an earlier version has no count of failures. Its attempt number is then used as an upper bound.
 		wait := c.Policy(r.Queue, c.Handlers[r.Job]).Wait(cmp.Or(r.Failures, r.Attempt), func() float64 { return 1 })
 		w.Until = r.Finished.Add(cmp.Or(r.Delay, wait))
 	}
@@ -148,8 +151,8 @@ func (l Lookup) waitingRow(r ledger.Row) worker.Waiting {
 	return w
 }
 
-// addSignal finds the signal of a message if only the text of its run names it: an older host ran it, or a secret was
-// taken out of the name.
+// addSignal sets w.Awaits from the text of the message's last run, if only that text names the awaited signal. That is
+// the case if an older host ran the message, or if a secret was removed from the signal's name.
 func addSignal(w *worker.Waiting) {
 	quoted, waits := strings.CutPrefix(w.Error, "the handler waits for the signal ")
 	if name, err := strconv.Unquote(quoted); waits && err == nil && w.Awaits == "" && w.Why == worker.WhyDelayed {
@@ -160,13 +163,13 @@ func addSignal(w *worker.Waiting) {
 // findBudget is how long brokers may search for one message.
 const findBudget = 3 * time.Second
 
-// find asks the brokers for a message that no host holds. last has its last run, if there is one.
+// find asks the brokers for a message that no host holds. last has the message's last run, if it has run.
 func (l Lookup) find(ctx context.Context, f ledger.Filter, last []ledger.Row) ([]worker.Waiting, error) {
 	if len(last) > 0 && last[0].Final() && (f.Queue == "" || f.Queue == last[0].Queue) {
 		if last[0].Settlement != ledger.DeadLettered {
 			return nil, nil
 		}
-		f.Queue = last[0].Queue // its dead letter may have been replayed there
+		f.Queue = last[0].Queue // the message's dead letter may have been replayed in that queue
 	}
 	ctx, cancel := context.WithTimeout(ctx, findBudget)
 	defer cancel()
@@ -207,7 +210,7 @@ func (l Lookup) findIn(ctx context.Context, c config.Queue, id string) (all []wo
 	ds, err := finder.FindWaiting(ctx, id)
 	switch {
 	case errors.Is(err, drivers.ErrNotFound), errors.Is(err, drivers.ErrUnsupported), errors.Is(err, context.DeadlineExceeded):
-		return nil, nil // it is not there, or there are too many messages to search
+		return nil, nil // the message is not there, or there are too many messages to search
 	}
 	customerOf := causes.CustomerAt(cmp.Or(l.Config().Customer, c.Fair))
 	for _, d := range ds {
@@ -220,7 +223,8 @@ func (l Lookup) findIn(ctx context.Context, c config.Queue, id string) (all []wo
 	return all, err
 }
 
-// block changes why messages wait if they could not run even now, and sorts them.
+// block overrides the reason for waiting of the messages that could not run even if they were due, because they are
+// cancelled, paused or have no handler. It also sorts the list.
 func (l Lookup) block(all []worker.Waiting) error {
 	pauses, err := l.Pauses()
 	if err != nil {
@@ -239,18 +243,23 @@ func (l Lookup) blockOne(pauses *worker.Pauses, w *worker.Waiting) {
 		return
 	}
 	if l.Worker != nil && l.Worker.IsMarked(*w) {
-		w.Why, w.WhySince = worker.WhyCancelled, time.Time{}
+		w.Why = worker.WhyCancelled
+		w.WhySince = time.Time{}
 		return
 	}
 	some, _ := l.PausesOf(pauses, q)
 	for _, p := range some {
 		if p.Job == "" || p.Job == w.Job {
-			w.Why, w.WhySince, w.Until = worker.WhyPaused, p.Since, p.Until
+			w.Why = worker.WhyPaused
+			w.WhySince = p.Since
+			w.Until = p.Until
 			return
 		}
 	}
 	if l.Worker != nil && !l.Worker.HasHandler(w.Job) {
-		w.Why, w.WhySince, w.Until = worker.WhyNoHandler, time.Time{}, time.Time{}
+		w.Why = worker.WhyNoHandler
+		w.WhySince = time.Time{}
+		w.Until = time.Time{}
 	}
 }
 

@@ -9,7 +9,8 @@ import (
 	"github.com/guesthand/guesthand/host/internal/capability"
 )
 
-// Ask notes a call before it is made. If an earlier run has the answer, it sets that, and x.Replayed.
+// Ask records a call before it is made. If an earlier run has the answer, Ask stores that answer in x, and sets
+// x.Replayed.
 func (t *Tape) Ask(x *Exchange) {
 	if t.CatchUp(); !x.Op.Tentative {
 		t.commit()
@@ -20,10 +21,12 @@ func (t *Tape) Ask(x *Exchange) {
 	}
 	if t.grow(entrySize + len(c.Target) + len(c.Body) + headerSize(c.Header)) {
 		kept := c
-		kept.Header, kept.Body = c.Header.Clone(), bytes.Clone(c.Body)
+		kept.Header = c.Header.Clone()
+		kept.Body = bytes.Clone(c.Body)
 		t.record.Calls = append(t.record.Calls, kept)
 	}
-	x.index, t.asked = t.calls, t.now
+	x.index = t.calls
+	t.asked = t.now
 	t.calls++
 	switch {
 	case t.durable != nil:
@@ -36,7 +39,8 @@ func (t *Tape) Ask(x *Exchange) {
 	}
 }
 
-// Omits reports whether the run repeats one that did not make a call of this name here. t may be nil.
+// Omits reports whether this run repeats an earlier run that did not make a call with this name at this point. t may be
+// nil.
 func (t *Tape) Omits(c *capability.Call) bool {
 	if t == nil {
 		return false
@@ -59,8 +63,8 @@ func headerSize(h map[string][]string) (n int) {
 	return n
 }
 
-// find returns the recorded call that a call repeats: the same one, or else the next one with the same name and
-// target. It returns nil if there is none.
+// find returns the recorded call that a call repeats: an identical call, or else the next call with the same name and
+// target. It returns nil if the record has neither.
 func (t *Tape) find(o *capability.Call) *capability.Call {
 	same := func(r *capability.Call) bool { return r.Name == o.Name && r.Target == o.Target }
 	i := slices.IndexFunc(t.left, func(r *capability.Call) bool { return same(r) && r.Same(o) })
@@ -75,7 +79,7 @@ func (t *Tape) find(o *capability.Call) *capability.Call {
 	return r
 }
 
-// replay answers a call as the recorded one was answered. That may be nil.
+// replay gives x the answer of a recorded call. recorded is nil if the record has no matching call.
 func (x *Exchange) replay(recorded *capability.Call) {
 	x.Replayed = true
 	switch {
@@ -86,7 +90,8 @@ func (x *Exchange) replay(recorded *capability.Call) {
 			x.Answer = &capability.Answer{}
 		}
 	case recorded.Answer == nil:
-		x.unanswered, x.Err = true, capability.ErrLeft
+		x.unanswered = true
+		x.Err = capability.ErrLeft
 	default:
 		x.recall(recorded.Answer)
 	}
@@ -94,7 +99,9 @@ func (x *Exchange) replay(recorded *capability.Call) {
 
 // recall sets the answer that an earlier run got.
 func (x *Exchange) recall(a *capability.Answer) {
-	x.Replayed, x.at, x.Answer = true, a.At, nil
+	x.Replayed = true
+	x.at = a.At
+	x.Answer = nil
 	if x.Err = x.Kind.Restore(a.Error, a.Kind); x.Err == nil {
 		x.Answer = &capability.Answer{Status: a.Status, Header: a.Header.Clone(), Body: a.Body}
 	}
@@ -108,18 +115,22 @@ func (t *Tape) Answered(x *Exchange) {
 	if x.expired != nil {
 		t.renewed(x)
 	}
-	if t.durable != nil && t.held != nil && x.write && !x.Op.Tentative && !t.run.MidStep() { // or a failure would lose this answer
+	if t.durable != nil && t.held != nil && x.write && !x.Op.Tentative && !t.run.MidStep() {
+		// Commit the held steps now, or a later failure would lose the answer to this write.
 		t.commit()
 	}
 	relays := len(t.waits) > 0 && t.waits[0].Relayed
-	if t.repeating() && !t.run.Busy() && !relays { // the guest has nothing to wait for before its next call
+	if t.repeating() && !t.run.Busy() && !relays {
+		// The guest has no open call, so it will not repeat any further wait before its next call.
 		t.skipWaits(t.calls)
 	}
 	a := new(capability.Answer)
-	if a.Error, a.Kind = x.Kind.Describe(x.Err); x.Err == nil {
+	a.Error, a.Kind = x.Kind.Describe(x.Err)
+	if x.Err == nil {
 		*a = *x.Answer
 	}
-	if a.At = x.at; !x.Replayed {
+	a.At = x.at
+	if !x.Replayed {
 		a.At = time.Now().UnixNano()
 	}
 	a.At = t.passed(a.At)
@@ -137,15 +148,17 @@ func (t *Tape) Answered(x *Exchange) {
 	}
 }
 
-// Left notes that the guest has cancelled a call. Otherwise the next durable run would make it again.
+// Left records that the guest has cancelled a call. Without this step, the next durable run would make the call again.
 func (t *Tape) Left(x *Exchange) {
 	if t.durable != nil {
-		x.Answer, x.Err = nil, capability.ErrLeft
+		x.Answer = nil
+		x.Err = capability.ErrLeft
 		t.Answered(x)
 	}
 }
 
-// Check notes or replays whether a queue would accept a message. t may be nil.
+// Check calls check to learn whether a queue would accept a message, and records a refusal. A replay returns the
+// recorded result instead. t may be nil.
 func (t *Tape) Check(k *capability.Kind, check func() error) (err error) {
 	if t == nil {
 		return check()

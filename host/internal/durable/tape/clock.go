@@ -6,20 +6,21 @@ import (
 
 // clock is the guest's time, in Unix nanoseconds.
 type clock struct {
-	still    bool // an instance starts, whose clock follows from the Origin alone
+	still    bool // true while an instance starts; its clock then depends only on the Origin
 	now      int64
-	zero     int64 // where the monotonic clock is 1
+	zero     int64 // the time at which the monotonic clock reads 1
 	deadline int64
 	asked    int64 // when the latest call was made
-	events   int   // answers and waits so far
-	reads    int   // of the clock since the last event
+	events   int   // how many answers and waits the guest has had so far
+	reads    int   // how often the guest has read the clock since the last answer or wait
 }
 
 const (
-	// lag is how far the guest's clock may fall behind while the guest computes.
+	// lag is how far the guest's clock may fall behind the real time while the guest computes.
 	lag = 100 * time.Millisecond
-	// manyReads is how often a guest may read a clock that stands still. Then each reading moves it, so that a guest that
-	// waits for a time in a loop gets there. No guest reads a clock that often within lag.
+	// manyReads is how often a guest may read a clock that stands still. After that, each reading advances the clock,
+	// so that a guest which waits for a time in a busy loop reaches that time. No guest can read a clock that often
+	// within the duration lag.
 	manyReads = 20_000_000
 )
 
@@ -40,7 +41,7 @@ func (t *Tape) Now() int64 {
 	return t.now
 }
 
-// Monotonic reads the guest's other clock.
+// Monotonic reads the guest's monotonic clock.
 func (t *Tape) Monotonic() int64 { return t.Now() - t.zero + 1 }
 
 // Deadline returns the deadline as the guest knows it.
@@ -59,27 +60,31 @@ func (k Tick) due(events, reads int) bool {
 	return k.Events < events || k.Events == events && k.Reads <= reads
 }
 
-// passed sets the clock after the guest waited for something.
+// passed advances the guest's clock to the given time after an answer or a wait, and returns the new time. The clock
+// never goes back here.
 func (t *Tape) passed(at int64) int64 {
 	at = max(t.now, at)
-	t.now, t.reads = at, 0
+	t.now = at
+	t.reads = 0
 	t.events++
 	t.followResumes()
 	return at
 }
 
-// resumeAt goes on as the next run did. While no run was at work, the guest's monotonic clock stood still. Otherwise its
-// timers and deadlines would all end now. After a long sleep that was cut short, the other clock goes back.
+// resumeAt switches to the clock, the deadline and the counts with which the next run began. The guest's monotonic
+// clock does not count the time between two runs, or all its timers would expire at once. The wall clock can go back
+// here, if a long sleep was cut short.
 func (t *Tape) resumeAt(r Resume) {
 	t.zero += r.At - t.now
-	t.now, t.deadline = r.At, r.Deadline
+	t.now = r.At
+	t.deadline = r.Deadline
 	t.run.Become(r.Tally, r.MaxAttempts)
 	if t.grow(entrySize) {
 		t.record.Resumes = append(t.record.Resumes, r)
 	}
 }
 
-// followResumes repeats the recorded changes from one run to the next that are due.
+// followResumes lets a replay switch from one recorded run to the next, at the point where the next run began.
 func (t *Tape) followResumes() {
 	for len(t.resumes) > 0 {
 		r := t.resumes[0]

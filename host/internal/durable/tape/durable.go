@@ -14,9 +14,9 @@ import (
 	"github.com/guesthand/guesthand/host/internal/capability"
 )
 
-// Difference says how a run left the path of the runs before it.
+// Difference says how a durable run has diverged from the earlier runs of its message.
 type Difference struct {
-	Digest  string // of the last module that made all earlier calls
+	Digest  string // the digest of the last module that has made all the earlier calls
 	Was, Is string
 }
 
@@ -24,15 +24,15 @@ type Difference struct {
 type durable struct {
 	journal  Journal
 	current  *RunStart   // this run
-	digest   string      // of the module that took the last step
+	digest   string      // the digest of the module that took the last recorded step
 	past     []pastCall  // calls of earlier runs that this one has not repeated yet
-	sleeps   []pastSleep // likewise
-	runs     []takeover  // runs that have not taken over yet; empty once this run is live
+	sleeps   []pastSleep // sleeps of earlier runs that this run has not repeated yet
+	runs     []takeover  // the runs whose start is not reached yet; empty once this run is live
 	waited   []int       // for each call of earlier runs, how many waits came before it
-	repeated int         // calls, answers, waits and sleeps
+	repeated int         // how many calls, answers, waits and sleeps this run has repeated
 	sums     map[callSum]int
-	ahead    bool // the guest has slept, and the host has not waited yet
-	dozed    bool // the guest has slept a part of sleeps[0]
+	ahead    bool // true if the guest's clock has skipped a sleep for which the host has not waited yet
+	dozed    bool // true if the guest has repeated a part of sleeps[0]
 
 	inputs
 	tentative
@@ -44,22 +44,26 @@ type pastCall struct {
 	by *RunStart
 }
 
-// takeover is where a run went on from the ones before it.
+// takeover is the point in a journal at which a run continued the work of the runs before it.
 type takeover struct {
-	after int // that many calls, answers, waits and sleeps
+	after int // how many calls, answers, waits and sleeps came before that point
 	run   *RunStart
 }
 
-// resume prepares a tape to repeat the past of a journal, and returns its first run.
+// resume prepares a tape to repeat the steps in a journal, and returns the start of the journal's first run.
 func (t *Tape) resume(j Journal) *RunStart {
 	d := &durable{journal: j}
 	var past Record
-	steps, ticks, refused := 0, 0, 0
+	steps := 0
+	ticks := 0
+	refused := 0
 	for _, s := range j.Past() {
 		switch {
-		case s.Run != nil: // nothing depended on what the last run learned after its last step
-			past.Ticks, past.Refused = past.Ticks[:ticks], past.Refused[:refused]
-			d.runs, d.current = append(d.runs, takeover{steps, s.Run}), s.Run
+		case s.Run != nil: // Forget the ticks and refusals after the previous run's last step, because nothing depended on them.
+			past.Ticks = past.Ticks[:ticks]
+			past.Refused = past.Refused[:refused]
+			d.runs = append(d.runs, takeover{steps, s.Run})
+			d.current = s.Run
 			continue
 		case s.Tick != nil:
 			past.Ticks = append(past.Ticks, *s.Tick)
@@ -78,7 +82,9 @@ func (t *Tape) resume(j Journal) *RunStart {
 		case s.Sleep != nil:
 			d.sleeps = append(d.sleeps, pastSleep{len(past.Calls), s.Sleep.Until})
 		}
-		steps, ticks, refused = steps+1, len(past.Ticks), len(past.Refused)
+		steps = steps + 1
+		ticks = len(past.Ticks)
+		refused = len(past.Refused)
 		d.digest = d.current.Digest
 	}
 	if len(d.runs) > 1 {
@@ -90,7 +96,9 @@ func (t *Tape) resume(j Journal) *RunStart {
 	t.begin(first.Seed, first.At)
 	t.become(first)
 	if len(d.runs) > 0 {
-		t.replay, t.ticks, t.waits = &past, past.Ticks, past.Waits
+		t.replay = &past
+		t.ticks = past.Ticks
+		t.waits = past.Waits
 	}
 	return first
 }
@@ -99,8 +107,8 @@ func (t *Tape) become(r *RunStart) {
 	t.resumeAt(Resume{Calls: t.calls, Events: t.events, At: r.At, Deadline: r.Deadline, Tally: r.Tally, MaxAttempts: r.MaxAttempts})
 }
 
-// takeOver lets the next run take over if the one that is repeated was cut off here. After the last of them, this run
-// is live.
+// takeOver switches to the next run in the journal if the run that is being repeated was cut off at this point. After
+// the last switch, this run is live: it makes its calls for real.
 func (t *Tape) takeOver() {
 	for len(t.runs) > 0 && t.runs[0].after <= t.repeated {
 		t.become(t.runs[0].run)
@@ -111,10 +119,10 @@ func (t *Tape) takeOver() {
 	}
 }
 
-// repeating reports whether a durable run still repeats earlier ones.
+// repeating reports whether a durable run is still repeating the steps of earlier runs.
 func (t *Tape) repeating() bool { return t.durable != nil && t.replay != nil }
 
-// step follows each call, answer, wait and sleep that is repeated.
+// step must be called after each repeated call, answer, wait and sleep.
 func (t *Tape) step() {
 	if t.repeating() {
 		t.repeated++
@@ -122,23 +130,25 @@ func (t *Tape) step() {
 	}
 }
 
-// note adds a step to the journal, if there is one and the step is new.
+// note adds a step to the journal, unless the run has no journal, or is only repeating the step.
 func (t *Tape) note(s Step) {
 	if t.durable != nil && t.replay == nil {
 		t.store(s, false)
 	}
 }
 
-// add adds a call or a sleep to the journal, with the settings that led to it.
+// add adds a call or a sleep to the journal, together with the settings that the guest has read since the previous call
+// or sleep.
 func (t *Tape) add(s Step) {
 	if read := t.read; len(read) > 0 {
-		s.Read, t.read = &read, nil
+		s.Read = &read
+		t.read = nil
 	}
 	t.store(s, false)
 }
 
-// meet prepares a call of a durable run. c is the call as it is noted. A call that may change something is made only when
-// everything before it is stored.
+// meet prepares a call of a durable run. c is the call in the form in which it is recorded. A call that may change
+// something is made only after all earlier steps are stored.
 func (t *Tape) meet(x *Exchange, c *capability.Call) {
 	x.write = x.Op.Changes(c, t.o.Reads)
 	target := strings.ToValidUTF8(string(t.o.Secrets.Whole([]byte(c.Target))), "\ufffd")
@@ -168,7 +178,8 @@ func (t *Tape) meet(x *Exchange, c *capability.Call) {
 	}
 }
 
-// repeatCall gives a call its earlier answer, if there is one. It returns the call as it was.
+// repeatCall checks that a call matches the next call of the earlier runs, and gives it the stored answer, if one
+// exists. It returns the stored call.
 func (t *Tape) repeatCall(x *Exchange, call *StepCall) *StepCall {
 	if len(t.past) == 0 || t.past[0].Sum != call.Sum && !t.sameButForSecrets(t.past[0], call) {
 		t.run.End(t.differ(x.index, call.String()))
@@ -182,7 +193,8 @@ func (t *Tape) repeatCall(x *Exchange, call *StepCall) *StepCall {
 	return was
 }
 
-// key returns the capability.Exchange.Key of a call. If one run makes the same call twice, the keys differ.
+// key returns the idempotency key of a call; see capability.Exchange.Key. If one run makes the same call twice, the
+// keys differ.
 func (t *Tape) key(sum callSum) string {
 	if t.sums == nil {
 		t.sums = map[callSum]int{}
@@ -193,7 +205,8 @@ func (t *Tape) key(sum callSum) string {
 	return hex.EncodeToString(mac.Sum(nil)[:16])
 }
 
-// differ returns the end of a run that does something else than the runs before it, where they made the given call.
+// differ returns the end of a run that has diverged from the earlier runs. call is the index of the call that was
+// expected next, and the text is describes what the run has done instead.
 func (t *Tape) differ(call int, is string) abi.End {
 	was := "not made"
 	switch {
@@ -211,8 +224,9 @@ func (t *Tape) diverge(what, was, is string) abi.End {
 	return permanent(fmt.Sprintf("%s was %s in version %.12s, and is %s in version %.12s", what, was, t.digest, is, t.current.Digest))
 }
 
-// judge returns how a durable run has ended. One that has not done all that the earlier ones did must not decide about
-// the message. But if the same version fails early, that has a cause which a retry can outlast.
+// judge returns how a durable run has really ended. A run that returns before it has repeated all earlier steps has
+// diverged, and its outcome must not count. The exception is a failure of the same module version, because a retry may
+// overcome its cause.
 func (t *Tape) judge(end abi.End) abi.End {
 	if t.Difference != nil || t.Asleep || cutOff(end) {
 		return end
@@ -247,11 +261,11 @@ func (t *Tape) sync() {
 	t.afterJournal(began, t.journal.Sync(t.run.Context()))
 }
 
-// slowJournal is how long a run must have waited for its journal so that a missed deadline is not the handler's failure.
-// Half of a short timeout is enough.
+// slowJournal is how long a run must have waited for a failing journal before a missed deadline is blamed on the
+// journal, not on the handler. If half of the handler's timeout is shorter, that time applies.
 const slowJournal = time.Second
 
-// afterJournal follows an operation of the journal, and ends the run if it has failed.
+// afterJournal must be called after an operation on the journal. It ends the run if the operation has failed.
 func (t *Tape) afterJournal(began time.Time, err error) {
 	if err == nil || t.run.Stopped() || time.Since(began) < min(slowJournal, t.o.Timeout/2) {
 		t.run.Resume()

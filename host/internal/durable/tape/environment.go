@@ -7,14 +7,16 @@ import (
 	"unicode/utf8"
 )
 
-// Go reads its whole environment when it starts, so the host cannot tell which settings a handler uses. If all of them
-// counted as read, any change would send every message back to its earlier version. So a run gets the current
-// environment, and notes it. Only a run that leaves the path of the earlier ones is repeated with theirs.
+// A Go guest reads its whole environment when it starts, so the host cannot tell which settings the handler uses. If
+// all of them counted as read, any change would send every unfinished message back to its earlier version. So a run
+// gets the current environment, which the journal records. Only a run that diverges from the earlier runs is repeated
+// with their environment.
 
-// EnvironmentName is the name of the whole environment among Settings. Journals store it.
+// EnvironmentName is the key under which Settings holds the whole environment. Journals store this name.
 const EnvironmentName = "=environment"
 
-// IsVariable reports whether an environment can hold a name and its value. Rust panics at one that is not UTF-8.
+// IsVariable reports whether a name and its value can be an environment variable. The value must be UTF-8, or Rust
+// guests would panic.
 func IsVariable(name, value string) bool {
 	return name != "" && !strings.ContainsAny(name, "=\x00") && !strings.Contains(value, "\x00") && utf8.ValidString(value)
 }

@@ -13,18 +13,20 @@ import (
 )
 
 // Between two runs of a message, an operator may change the handler's settings and secrets, and credentials may expire.
-// Settings stay as they were. Secrets and credentials are new, because the old ones no longer work, so they must not make
-// a call another one.
+// A later run gets the settings as they were. But it gets the new secrets and credentials, because the old ones no
+// longer work. So a call must count as the same call even if it carries a new secret.
 
-// Settings are values of the handler's config by name. nil stands for one that is not set.
+// Settings are values from the handler's configuration, by name. A nil value means that the setting is not set.
 type Settings map[string]*string
 
-// SettingsOf returns the settings that the last run of a journal must find. Unless it is strict, it leaves out those from
-// before the replay of a dead letter, because the operator may have corrected one.
+// SettingsOf returns the settings that the last run in a journal must see. Unless strict is true, it leaves out the
+// settings that were read before the message was replayed as a dead letter, because the operator may have corrected one
+// of them.
 func SettingsOf(past []Step, strict bool) Settings {
 	if strict {
 		all := readIn(past)
-		if all[EnvironmentName] == nil && past[0].Run.Secrets == "" { // a released host gave no environment
+		if all[EnvironmentName] == nil && past[0].Run.Secrets == "" {
+			// The journal is from an older version of the host, which gave guests no environment.
 			all[EnvironmentName] = new(string)
 		}
 		return all
@@ -43,7 +45,7 @@ func readIn(past []Step) Settings {
 	return all
 }
 
-// Over returns a handler's config with these settings in place of its own.
+// Over returns a copy of a handler's configuration values, in which these settings replace the handler's own.
 func (s Settings) Over(values map[string]string) map[string]string {
 	values = maps.Clone(values)
 	for name, v := range s {
@@ -59,11 +61,11 @@ func (s Settings) Over(values map[string]string) map[string]string {
 	return values
 }
 
-// inputs is what a durable run knows about the inputs of the earlier ones.
+// inputs is what a durable run knows about the settings and answers that the earlier runs got.
 type inputs struct {
-	kept    Settings     // they stay as they are
-	answers []pastAnswer // that this run has repeated
-	hint    string       // for the error text, if the run fails
+	kept    Settings     // the settings that the message has read, which must keep their values
+	answers []pastAnswer // the stored answers that this run has repeated
+	hint    string       // advice that is added to the error text if the run fails
 }
 
 type pastAnswer struct {
@@ -72,10 +74,12 @@ type pastAnswer struct {
 	*capability.Answer
 }
 
-// maxUnset is how many names a run may ask for in vain, and maxName how long they may be. Further ones are not kept.
+// maxUnset is how many missing settings a run may look up, and maxName is how long their names may be. Lookups beyond
+// these limits are not recorded.
 const maxUnset, maxName = 1000, 256
 
-// Setting returns one of the handler's values as the message knows it. t may be nil.
+// Setting returns one of the handler's configuration values. A durable message keeps the value that it has read first.
+// t may be nil.
 func (t *Tape) Setting(values map[string]string, name string) (string, bool) {
 	value, ok := values[name]
 	if t == nil || !t.still && t.durable == nil || !ok && (len(name) > maxName || len(t.read) >= maxUnset) {
@@ -91,7 +95,8 @@ func (t *Tape) Setting(values map[string]string, name string) (string, bool) {
 	return "", false
 }
 
-// Lacks reports whether the message has found a setting absent, so that it stays absent. t may be nil.
+// Lacks reports whether a durable message has found a setting missing before, so that the setting must stay missing. t
+// may be nil.
 func (t *Tape) Lacks(name string) bool {
 	if t == nil || t.durable == nil {
 		return false
@@ -100,7 +105,8 @@ func (t *Tape) Lacks(name string) bool {
 	return read && value == nil
 }
 
-// setting returns the value that the message has for a name. It notes one that the journal does not have yet.
+// setting returns the value that the message has for a name. If the message has not read the name before, setting
+// records and returns v.
 func (t *Tape) setting(name string, v *string) *string {
 	if t.durable != nil {
 		if kept, ok := t.kept[name]; ok {
@@ -118,8 +124,8 @@ func (t *Tape) setting(name string, v *string) *string {
 	return v
 }
 
-// adopt counts what an image's instance has read as read by this run. If the message knows other values, it needs an
-// instance that has started with those.
+// adopt treats the settings that were read before a memory image was taken as read by this run. If the message has read
+// other values earlier, adopt ends the run, which needs an instance that has started with those values.
 func (t *Tape) adopt(read Settings) {
 	if t.durable == nil {
 		return
@@ -133,29 +139,33 @@ func (t *Tape) adopt(read Settings) {
 	}
 }
 
-// marks finds what a secrets.Scrubber has put into a target.
+// marks matches the placeholders that a secrets.Scrubber puts into a target.
 var marks = regexp.MustCompile(`\[secret\.[^\]]*\]`)
 
-// sameButForSecrets reports whether a call repeats an earlier one although their sums differ. A sum cannot tell, because a
-// secret may stand anywhere, also in a signature. But the module that has made the earlier calls makes the same ones again
-// if only a secret has a new value.
+// sameButForSecrets reports whether a call repeats an earlier call although their checksums differ. A checksum cannot
+// show that only a secret differs, because a secret may be anywhere in a call, even in a signature. So this method
+// relies on the module: the same module makes the same calls again if only a secret has a new value.
 func (t *Tape) sameButForSecrets(was pastCall, is *StepCall) bool {
-	then, now := was.by, t.current
+	then := was.by
+	now := t.current
 	switch {
 	case t.digest != now.Digest || was.Name != is.Name:
 		return false
-	case then.Secrets == "": // released hosts noted neither secrets nor settings
+	case then.Secrets == "":
+		// An older version of the host, which recorded neither secrets nor settings, has made the earlier call.
 		return fits(was.Target, is.Target)
 	case then.Secrets != now.Secrets && then.SecretNames == now.SecretNames && (now.Strict || then.Tally.Prior == now.Tally.Prior):
 		return true
 	case then.Secrets != now.Secrets || len(now.Expired) > 0:
-		// A further secret, a corrected setting or a renewed answer can also send the handler another way.
+		// An added secret, a corrected setting or a renewed answer could also change what the handler does. So require
+		// the same target, apart from its query.
 		return withoutQuery(was.Target) == withoutQuery(is.Target)
 	}
 	return false
 }
 
-// fits reports whether a target with its secrets can be the one without them. The queries do not count.
+// fits reports whether the target plain can be the target hidden, with secrets in the places of its placeholders. It
+// ignores the queries.
 func fits(plain, hidden string) bool {
 	parts := marks.Split(withoutQuery(hidden), -1)
 	for i := range parts {
@@ -165,7 +175,8 @@ func fits(plain, hidden string) bool {
 	return err == nil && same // an error means that the target is too long to be a pattern
 }
 
-// renews reports whether a call is made again, because the credentials in its answer have expired.
+// renews reports whether a repeated call must really be made again, because the credentials in its stored answer have
+// expired.
 func (t *Tape) renews(x *Exchange, call *StepCall, a *capability.Answer) bool {
 	t.answers = append(t.answers, pastAnswer{x.index, call, a})
 	if x.write || x.Op.Tentative || t.current.Strict || !slices.Contains(t.current.Expired, x.index) {
@@ -175,20 +186,23 @@ func (t *Tape) renews(x *Exchange, call *StepCall, a *capability.Answer) bool {
 	return true
 }
 
-// renewed lets the new answer to such a call take the place of the old one, unless the call has failed.
+// renewed gives the guest the new answer to a call that renews credentials. If that call has failed, the guest gets the
+// stored answer.
 func (t *Tape) renewed(x *Exchange) {
 	fresh := x.Answer
 	x.recall(x.expired)
 	if fresh != nil && fresh.Status < http.StatusBadRequest {
-		x.Answer, x.Err = fresh, nil
+		x.Answer = fresh
+		x.Err = nil
 	}
 }
 
-// minCredential keeps a word like "no" from being found in every answer.
+// minCredential is the least length of a credential that is searched for, so that a short word such as "no" is not
+// found in every answer.
 const minCredential = 4
 
 func (a pastAnswer) has(credential string) bool {
-	escaped := strings.ReplaceAll(credential, "/", `\/`) // as PHP writes JSON
+	escaped := strings.ReplaceAll(credential, "/", `\/`) // PHP escapes slashes in JSON
 	return bytes.Contains(a.Body, []byte(credential)) || bytes.Contains(a.Body, []byte(escaped)) ||
 		strings.Contains(capability.HeaderLines(a.Header), credential)
 }

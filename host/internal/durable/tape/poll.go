@@ -10,16 +10,17 @@ import (
 // Poll is a guest's wait for the first of some events.
 type Poll struct {
 	Calls  []*Exchange
-	Stream bool          // it also waits for a stream, which is always ready
-	After  time.Duration // until its earliest timer; negative if it has none
+	Stream bool          // true if the guest also waits for a stream, which is always ready
+	After  time.Duration // the time until the guest's earliest timer; negative if it has none
 }
 
-// Ready reports whether there is an event other than a timer's.
+// Ready reports whether a stream or a call is ready, so that the guest need not wait.
 func (p *Poll) Ready() bool {
 	return p.Stream || slices.ContainsFunc(p.Calls, func(x *Exchange) bool { return x.Done })
 }
 
-// Poll notes or replays a wait. It returns true if the timer ended it.
+// Poll waits for an event and records the result, or replays a recorded wait. It returns true if the timer ended the
+// wait.
 func (t *Tape) Poll(p *Poll) (due bool) {
 	switch {
 	case len(p.Calls) == 0 && p.Stream:
@@ -51,18 +52,22 @@ func (t *Tape) keepWait(w Wait) {
 	}
 }
 
-// repeat returns from a wait for calls as the earlier run did. If the guest now waits for something else, it gets its
-// oldest call.
+// repeat ends a wait for calls in the way that the earlier run's wait ended. If the guest now waits for something else,
+// its oldest call is finished.
 func (t *Tape) repeat(p *Poll) (due bool) {
 	var w Wait
 	if t.waitsBefore(t.calls) {
-		w, t.waits = t.waits[0], t.waits[1:]
+		w = t.waits[0]
+		t.waits = t.waits[1:]
 		t.wasDue = w.Due
 		defer t.step()
-	} else if t.repeating() { // another version of the guest may poll once more before it looks at its timers
-		w.Due, t.wasDue = t.wasDue, false
-		if at, ok := t.leftAfter(p); ok { // the earlier run may have found its timer due without any poll
-			w.At, w.Due = at, true
+	} else if t.repeating() {
+		// Another version of the guest may poll once more before it looks at its timers, so report the timer again.
+		w.Due = t.wasDue
+		t.wasDue = false
+		if at, ok := t.leftAfter(p); ok { // The earlier run may have found its timer due without polling, and cancelled the call.
+			w.At = at
+			w.Due = true
 		}
 	}
 	t.keepWait(w)
@@ -72,17 +77,19 @@ func (t *Tape) repeat(p *Poll) (due bool) {
 			t.run.Finish(x)
 		}
 	}
-	if due = w.Due && p.After >= 0; !due && !p.Ready() {
+	due = w.Due && p.After >= 0
+	if !due && !p.Ready() {
 		t.run.Finish(p.Calls[0])
 	}
 	return due
 }
 
-// leftAfter returns when an earlier run cancelled one of these calls, if the timer came first. Once the clock is there, it
-// returns false, so the guest cannot poll for ever.
+// leftAfter returns the time at which an earlier run cancelled one of the polled calls, if the poll's timer expires by
+// then. ok is false once the clock has reached that time, so that the guest cannot poll for ever.
 func (t *Tape) leftAfter(p *Poll) (at int64, ok bool) {
 	for _, x := range p.Calls {
-		if !x.Replayed || x.Err == nil || x.Err.Error() != capability.ErrLeft.Error() { // a journal keeps only the text
+		if !x.Replayed || x.Err == nil || x.Err.Error() != capability.ErrLeft.Error() {
+			// Compare the texts, because a journal keeps only the text of this error.
 			continue
 		}
 		if p.After >= 0 && x.at > t.now && x.at-t.now >= int64(p.After) {
@@ -92,7 +99,8 @@ func (t *Tape) leftAfter(p *Poll) (at int64, ok bool) {
 	return 0, false
 }
 
-// waitsBefore reports whether a wait that has not been repeated came before a call. Only journals know this order.
+// waitsBefore reports whether a recorded wait that is not repeated yet came before the call with this index. Only
+// journals know that order, so for a record any remaining wait counts.
 func (t *Tape) waitsBefore(call int) bool {
 	if t.repeating() && call < len(t.waited) {
 		return len(t.replay.Waits)-len(t.waits) < t.waited[call]
@@ -100,8 +108,8 @@ func (t *Tape) waitsBefore(call int) bool {
 	return len(t.waits) > 0
 }
 
-// skipWaits passes over the waits before a call that the guest has not repeated. A new version may ask less often whether
-// its requests have an answer, and still make the same calls.
+// skipWaits skips the recorded waits before a call that the guest has not repeated. A new version of the guest may poll
+// less often for its answers, and still make the same calls.
 func (t *Tape) skipWaits(call int) {
 	t.wasDue = false
 	for t.waitsBefore(call) {

@@ -13,30 +13,30 @@ import (
 // finds the same time, random numbers and answers, and calls nothing outside. Times are Unix nanoseconds.
 type Record struct {
 	ID, Job, Queue string
-	Digest         string // of the module
+	Digest         string // the digest of the module
 	Tally          drivers.Tally
 	MaxAttempts    int
 	EnqueuedAt     time.Time
 	Headers        drivers.Header
 	Payload        []byte
-	State          []byte // left by an earlier run
+	State          []byte // the state that an earlier run has left
 	Mark           string `json:",omitempty"` // tells the message from others with its id and payload
 
-	Start           Origin // of the memory that the run began with
-	Seed            []byte // of the random numbers
+	Start           Origin // the origin of the memory that the run began with
+	Seed            []byte // the seed of the random numbers
 	Reseeded        bool   `json:",omitempty"` // see RunStart
 	Began, Deadline int64
-	KV              bool // the handler had a bucket
+	KV              bool // true if the handler had a key-value bucket
 
 	Calls   []capability.Call // in the order in which the guest made them
 	Waits   []Wait
 	Ticks   []Tick
 	Refused []RefusedSend
 
-	// Only the records of durable runs have these. Such a record begins with the message's first run.
+	// Only the records of durable runs have the following fields. Such a record begins with the message's first run.
 	Resumes []Resume        `json:",omitempty"`
-	Sleeps  []time.Duration `json:",omitempty"` // of a minute or more
-	Reads   []string        `json:"-"`          // Options.Reads
+	Sleeps  []time.Duration `json:",omitempty"` // the sleeps of a minute or more
+	Reads   []string        `json:"-"`          // a copy of Options.Reads
 
 	End          abi.End
 	Output       []byte
@@ -53,10 +53,10 @@ type Record struct {
 // Size returns about how many bytes the record takes.
 func (r *Record) Size() int { return r.size }
 
-// Origin is what an instance finds while it starts. Two instances of a module with the same origin have the same
-// memory, in every process.
+// Origin is the random seed and the time that an instance sees while it starts. Two instances of a module with the same
+// origin have the same memory, in every process.
 type Origin struct {
-	Seed []byte // of the random numbers
+	Seed []byte // the seed of the random numbers
 	Time int64
 }
 
@@ -74,28 +74,29 @@ func newSeed() []byte {
 // Wait is what the guest learned when it asked which of its requests have an answer.
 type Wait struct {
 	At    int64
-	Ready []uint32 // ids of requests
-	Due   bool     // the time to wait was over
-	// Relayed is true if the guest has waited for a call that is not noted.
+	Ready []uint32 // the ids of the calls that had an answer
+	Due   bool     // true if the guest's timer ended the wait
+	// Relayed is true if the guest has also waited for a call that tapes do not record.
 	Relayed bool `json:",omitempty"`
 }
 
-// Tick says that the guest's clock moved because it had fallen behind while the guest computed.
+// Tick records that the guest's clock has jumped forward, because it had fallen behind the real time while the guest
+// computed.
 type Tick struct {
 	At     int64
 	Events int // how many answers and waits came before
-	Reads  int // how often the clock was read since the last of them
+	Reads  int // how often the clock was read since the last answer or wait
 }
 
-// RefusedSend is a message that its queue would not accept.
+// RefusedSend records that a queue would not accept a message which the guest wanted to send.
 type RefusedSend struct {
-	Send        int // counts from 0
+	Send        int // the index of the send within the run
 	Error, Kind string
 }
 
-// Resume says that one of a message's runs began here.
+// Resume marks the point in a record at which one of the message's runs began.
 type Resume struct {
-	Calls, Events int // how many came before; see Tick
+	Calls, Events int // how many calls, and how many answers and waits, came before
 	At, Deadline  int64
 	Tally         drivers.Tally
 	MaxAttempts   int

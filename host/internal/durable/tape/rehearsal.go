@@ -12,29 +12,32 @@ import (
 	"github.com/guesthand/guesthand/host/internal/capability"
 )
 
-// Rehearsal makes a replay fit for a record from another machine, and for memories that make different first calls. Only
-// timers move the clock. The times of the answers count from the beginning of the run, and only decide their order.
+// Rehearsal configures a warm-up run. That is a lenient replay, whose record may come from another machine, and whose
+// guest may make different first calls. Only timers advance the clock. The recorded times of the answers count from the
+// beginning of the run, and only decide the order of the answers.
 type Rehearsal struct {
-	// Asked gets each call with its answer. recorded is false if the record has none.
+	// Asked is called for each call, with its answer. recorded is false if the record has no matching call.
 	Asked func(x *capability.Exchange, recorded bool)
-	Drawn int // random bytes
+	Drawn int // how many random bytes the guest has read
 
 	seed    []byte
 	streams map[int]*rand.ChaCha8
 }
 
-// Rehearse returns the tape of a rehearsal.
+// Rehearse returns the tape of a warm-up run.
 func Rehearse(run Run, replay *Record, r *Rehearsal) *Tape {
 	t := New(run, &Record{Incomplete: "the run is a rehearsal"}, Options{Replay: replay})
 	t.rehearsal = r
-	r.seed, r.streams = replay.Seed, map[int]*rand.ChaCha8{}
+	r.seed = replay.Seed
+	r.streams = map[int]*rand.ChaCha8{}
 	return t
 }
 
 // maxStreams bounds Rehearsal.streams.
 const maxStreams = 1024
 
-// Read has a stream of random bytes for each size. So a run that seeds one more generator still makes the same ids.
+// Read returns random bytes from a separate stream for each size of b. So a run that seeds one more generator still
+// makes the same ids.
 func (r *Rehearsal) Read(b []byte) (int, error) {
 	size := min(len(b), maxStreams)
 	if r.streams[size] == nil {
@@ -44,8 +47,8 @@ func (r *Rehearsal) Read(b []byte) (int, error) {
 	return r.streams[size].Read(b)
 }
 
-// cue answers a call. Addresses depend on settings and may have ids in them, so the next call of that name will do. The
-// target of a Tentative call says what it does, so that must be the same.
+// cue answers a call of a warm-up run. Targets depend on settings and may contain ids, so the next recorded call with
+// the same name is good enough. But a Tentative call needs the same target, because its target says what the call does.
 func (t *Tape) cue(x *Exchange, c *capability.Call) {
 	i := slices.IndexFunc(t.left, func(r *capability.Call) bool { return r.Name == c.Name && r.Target == c.Target })
 	if i < 0 && !x.Op.Tentative {
@@ -57,14 +60,15 @@ func (t *Tape) cue(x *Exchange, c *capability.Call) {
 		t.left = slices.Delete(t.left, i, i+1)
 	}
 	x.replay(recorded)
-	x.due, x.at = t.replay.Began+x.at, 0
+	x.due = t.replay.Began + x.at
+	x.at = 0
 	if x.unanswered {
 		x.due = math.MaxInt64
 	}
 	t.rehearsal.Asked(&x.Exchange, recorded != nil)
 }
 
-// improvise ends a wait with the earliest answer, or with the timer if that comes before.
+// improvise ends a wait of a warm-up run with the earliest answer, or with the timer if the timer is earlier.
 func (t *Tape) improvise(p *Poll) (due bool) {
 	if p.Ready() {
 		return false
@@ -78,5 +82,5 @@ func (t *Tape) improvise(p *Poll) (due bool) {
 	return false
 }
 
-// minStep lets time pass for a guest that polls without waiting.
+// minStep is the least time that a poll takes, so that the clock advances for a guest that polls without waiting.
 const minStep = 100 * time.Microsecond

@@ -10,16 +10,17 @@ import (
 	"github.com/guesthand/guesthand/host/internal/capability"
 )
 
-// maxNap is the length from which a durable run does not stay in memory for a sleep.
+// maxNap is the length from which a sleep ends a durable run, so that the message waits at the broker, not in memory.
 const maxNap = time.Minute
 
-// long is maxNap, or less for a handler with a short timeout.
+// long returns the length from which a sleep ends this run: maxNap, or the handler's timeout if that is shorter.
 func (t *Tape) long() time.Duration { return min(maxNap, t.o.Timeout) }
 
-// sleep lets time pass in which the guest waits for nothing else.
+// sleep lets time pass while the guest waits for nothing else.
 //
-// The host sees only the guest's nearest timer, which may be a heartbeat beside a sleep of days. So a durable run does not
-// wait for a short sleep at once: its clock runs ahead, until it has to catch up.
+// The host sees only the guest's nearest timer, which may be a heartbeat beside a sleep of days. So a durable run does
+// not wait for a short sleep at once. Instead the guest's clock runs ahead of the real time, until CatchUp waits for
+// the difference.
 func (t *Tape) sleep(d time.Duration) {
 	if t.o.Durable && d > abi.MaxDelay-max(0, t.lead()) {
 		t.fail(fmt.Sprintf("the handler sleeps for %s, which is over the limit of 365 days", max(d, d+t.lead()).Round(time.Second)))
@@ -49,7 +50,7 @@ func (t *Tape) sleep(d time.Duration) {
 	t.passed(until)
 }
 
-// lead returns how far the guest's clock has run ahead.
+// lead returns how far the guest's clock is ahead of the real time.
 func (t *Tape) lead() time.Duration {
 	if t.durable == nil || !t.ahead {
 		return 0
@@ -57,8 +58,9 @@ func (t *Tape) lead() time.Duration {
 	return time.Until(time.Unix(0, t.now))
 }
 
-// CatchUp waits until the real time has reached the guest's clock. It precedes whatever others could notice: a call, and
-// the end of the run. If that would leave the run too little time, the next run goes on here.
+// CatchUp waits until the real time has reached the guest's clock. It must be called before anything that others could
+// notice, which is each call and the end of the run. If the wait would leave the run too little time, CatchUp ends the
+// run, and the next run continues at this point.
 func (t *Tape) CatchUp() {
 	switch lead := t.lead(); {
 	case lead <= 0:
@@ -72,13 +74,13 @@ func (t *Tape) CatchUp() {
 	}
 }
 
-// Silent reports whether the guest's log lines are left out: an earlier run has logged them, or they are far ahead of their
-// time. t may be nil.
+// Silent reports whether the guest's log lines must be dropped, because an earlier run has already logged them, or
+// because the guest's clock is far ahead. t may be nil.
 func (t *Tape) Silent() bool {
 	return t != nil && t.durable != nil && (t.replay != nil || t.lead() >= t.long())
 }
 
-// sleepAtBroker ends the run. In the next one the sleep is over.
+// sleepAtBroker stores a sleep in the journal, and ends the run with a delay. The next run continues after the sleep.
 func (t *Tape) sleepAtBroker(until int64) {
 	t.commit()
 	t.add(Step{Sleep: &Sleep{until}})
@@ -95,11 +97,12 @@ func (t *Tape) suspend(until time.Time, text string) {
 
 // pastSleep is a sleep for which an earlier run ended.
 type pastSleep struct {
-	calls int // how many came before it
+	calls int // how many calls came before the sleep
 	until int64
 }
 
-// sleepAgain is a sleep of a guest that repeats earlier runs. It may take several to get to the end of theirs.
+// sleepAgain handles a sleep of a guest that is repeating earlier runs. The guest may need several sleeps to reach the
+// end of one stored sleep.
 func (t *Tape) sleepAgain(d time.Duration) {
 	here := len(t.sleeps) > 0 && t.sleeps[0].calls <= t.calls
 	if !here && d >= maxNap {
@@ -113,8 +116,8 @@ func (t *Tape) sleepAgain(d time.Duration) {
 	}
 }
 
-// skipSleeps passes over the sleeps before a call. A new version may sleep less. It may only leave out a sleep if the
-// earlier runs went on after it.
+// skipSleeps skips the stored sleeps before a call. A new version of the guest may sleep for a shorter time. But it may
+// leave out a sleep entirely only if the earlier runs have made calls after that sleep.
 func (t *Tape) skipSleeps(call int) {
 	for t.repeating() && len(t.sleeps) > 0 && t.sleeps[0].calls <= call && (t.dozed || len(t.past) > 0) {
 		t.endSleep()
@@ -122,14 +125,15 @@ func (t *Tape) skipSleeps(call int) {
 }
 
 func (t *Tape) endSleep() {
-	t.sleeps, t.dozed = t.sleeps[1:], false
+	t.sleeps = t.sleeps[1:]
+	t.dozed = false
 	t.step()
 }
 
 // Await implements capability.Run.Await for the latest call. If it ends the run, the journal has a call without an answer,
 // so the next run makes this call again.
 func (t *Tape) Await(x *capability.Exchange, text string) ([]byte, error) {
-	until := time.Unix(0, t.asked).Add(x.TTL) // the same in every run
+	until := time.Unix(0, t.asked).Add(x.TTL) // the guest's clock at the call is the same in every run
 	began := time.Now()
 	payload, err := t.journal.Signal(t.run.Context(), x.Target)
 	if !errors.Is(err, drivers.ErrNotFound) {

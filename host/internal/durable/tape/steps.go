@@ -15,8 +15,8 @@ import (
 	"github.com/guesthand/guesthand/host/internal/capability"
 )
 
-// Journal keeps what the runs of one message did. A run with a journal is durable: it repeats the earlier runs without
-// calling anything outside, and goes on where the last one was cut off. Only the run's goroutine calls the methods.
+// Journal stores what the runs of one message did. A run with a journal is durable: it repeats the earlier runs without
+// calling anything outside, and continues where the last run was cut off. Only the run's goroutine calls the methods.
 type Journal interface {
 	// Past returns what earlier runs did. The last step is the start of this run.
 	Past() []Step
@@ -36,8 +36,8 @@ var (
 	ErrBadSignal   = errors.New("a signal cannot be read")
 )
 
-// Step is something that a durable run did or learned. One of the fields is set, beside Read and Commit. Released hosts refuse other
-// kinds of steps, and ignore other fields of these.
+// Step is something that a durable run did or learned. Apart from Read and Commit, exactly one field is set. Older
+// versions of the host refuse unknown kinds of steps, but ignore unknown fields inside a known kind.
 type Step struct {
 	Run     *RunStart    `json:"run,omitempty"`
 	Call    *StepCall    `json:"call,omitempty"`
@@ -46,37 +46,39 @@ type Step struct {
 	Sleep   *Sleep       `json:"sleep,omitempty"`
 	Tick    *Tick        `json:"tick,omitempty"`
 	Refused *RefusedSend `json:"refused,omitempty"`
-	Verdict *Verdict     `json:"verdict,omitempty"` // only for handlers that released hosts cannot run
+	Verdict *Verdict     `json:"verdict,omitempty"` // written only for handlers that older versions of the host cannot run
 
 	// Read has the settings that the run has read since its last call or sleep.
 	Read *Settings `json:"read,omitempty"`
-	// Commit is set if the step stands only with the commit of this name.
+	// Commit, if set, is the name of a database commit. The step counts only if that commit has happened.
 	Commit string `json:"commit,omitempty"`
 }
 
-// RunStart says that a run took over. Times are Unix nanoseconds.
+// RunStart records the start of one run of the message. Times are Unix nanoseconds.
 type RunStart struct {
-	Digest       string // of the module
+	Digest       string // the digest of the module
 	At, Deadline int64
 	Tally        drivers.Tally
 	MaxAttempts  int
-	// Secrets differs between two runs if a secret of the handler does. It is "" if that is not known.
+	// Secrets is a fingerprint of the handler's secrets, which changes if any secret does. It is "" if the secrets are
+	// not known.
 	Secrets string `json:",omitempty"`
-	// SecretNames differs only if a secret was added or removed.
+	// SecretNames is a fingerprint that changes only if a secret was added or removed.
 	SecretNames string `json:",omitempty"`
 	// Expired are the calls whose answers had credentials that were refused later.
 	Expired []int `json:",omitempty"`
-	// Strict is true for the last try of a run that has left the path. It gets no new credentials.
+	// Strict is true for the last try after a run has diverged from the earlier runs. A strict run gets no new
+	// credentials.
 	Strict bool `json:",omitempty"`
-	// Owner is the run's message. Released hosts leave it out.
+	// Owner identifies the run's message. Older versions of the host leave it out.
 	Owner *Owner `json:",omitempty"`
 
-	// Only a run that starts from the beginning has these. Later runs find the same.
-	Seed       []byte    `json:",omitempty"` // of the random numbers
+	// Only the message's first run has the following fields. Later runs get the same values.
+	Seed       []byte    `json:",omitempty"` // the seed of the random numbers
 	State      []byte    `json:",omitempty"`
 	EnqueuedAt time.Time `json:",omitzero"`
-	// Reseeded is true if the run began with an image although packages had taken random numbers during the start. Without it,
-	// such a run starts its own instance.
+	// Reseeded is true if the run began with a memory image although packages had taken random numbers during the
+	// module's start. If Reseeded is false, a run of such a module starts an instance of its own.
 	Reseeded bool   `json:",omitempty"`
 	Mark     string `json:",omitempty"` // see Record
 }
@@ -84,8 +86,8 @@ type RunStart struct {
 // Owner tells a message from others with the same id and payload.
 type Owner struct {
 	Job    string `json:",omitempty"`
-	Ticket string `json:",omitempty"` // or the mark of a follow-up message
-	// Series and Number are its drivers.Order. In the series "", the number is its time in nanoseconds.
+	Ticket string `json:",omitempty"` // the message's ticket, or the mark of a follow-up message
+	// Series and Number are the message's drivers.Order. If Series is "", Number is the message's time in nanoseconds.
 	Series string `json:",omitempty"`
 	Number uint64
 }
@@ -95,9 +97,9 @@ type Sleep struct{ Until int64 }
 
 // StepCall is a call without its body. Calls are numbered from 0.
 type StepCall struct {
-	Name, Target string // without secrets
+	Name, Target string // both without secrets
 	Sum          callSum
-	Write        bool  // the call may change something
+	Write        bool  // true if the call may change something
 	At           int64 `json:",omitempty"` // the guest's clock, for a call that waits
 }
 
@@ -147,7 +149,8 @@ func sumOf(o *capability.Call) (s callSum) {
 	return s
 }
 
-// String leaves out the query, where a released host may have noted a secret.
+// String describes the call for error texts. It leaves out the query, in which an older version of the host may have
+// stored a secret.
 func (s *StepCall) String() string {
 	return fmt.Sprintf("%s %s [%x]", s.Name, withoutQuery(s.Target), s.Sum[:4])
 }

@@ -1,6 +1,6 @@
-// Package tape makes a run repeatable. It notes what the run asked and was answered, in a record or in the journal of a
-// durable run, and gives a later run the same answers. Random numbers follow from a seed. The guest's clock stands still
-// between calls, so its readings need not be noted.
+// Package tape makes a run repeatable. It records the run's calls and their answers, in a Record or in the Journal of a
+// durable run, and gives a later run the same answers. Random numbers are derived from a seed. The guest's clock stands
+// still between calls, so its readings need not be recorded.
 //
 // Only the run's goroutine uses a tape. A method may end the run, and then does not return.
 package tape
@@ -27,21 +27,21 @@ type Run interface {
 	Context() context.Context
 	// Left returns the time until the deadline.
 	Left() time.Duration
-	// Resume follows a wait. It ends the run if it was stopped or its deadline has passed.
+	// Resume must be called after a wait. It ends the run if the run was stopped, or if its deadline has passed.
 	Resume()
 	Stopped() bool
 	End(abi.End)
 	TimeOut()
-	// Become gives the guest the counts of an earlier run.
+	// Become lets the guest see the attempt counts that an earlier run had.
 	Become(t drivers.Tally, maxAttempts int)
 
-	// MidStep and CommitStep are those of the capability.Stepper that has made the latest Tentative call.
+	// MidStep and CommitStep call the methods of the capability.Stepper that has made the latest Tentative call.
 	MidStep() bool
 	CommitStep(name string)
 
 	// Busy reports whether the guest has open calls.
 	Busy() bool
-	// Poll really waits. It returns true if the time ended the wait.
+	// Poll waits in real time. It returns true if the timer ended the wait.
 	Poll(p *Poll) (due bool)
 	// Finish waits until an open call is Done.
 	Finish(x *Exchange)
@@ -49,11 +49,11 @@ type Run interface {
 
 // Options says what a tape is for.
 type Options struct {
-	Record  *Record // to be filled; may be nil
-	Replay  *Record // to be repeated; may be nil
+	Record  *Record // the record to fill; may be nil
+	Replay  *Record // the record to repeat; may be nil
 	Journal Journal // may be nil
 
-	Durable bool // the handler is, also if this run is a replay
+	Durable bool // true if the handler is durable, even if this run is a replay
 	Timeout time.Duration
 	Reads   []string // see capability.Op.Changes
 	Secrets *secrets.Scrubber
@@ -61,11 +61,11 @@ type Options struct {
 
 // Tape belongs to one run. Runs that are neither recorded, replayed nor durable have none.
 type Tape struct {
-	// These say why the tape has ended the run.
+	// These fields say why the tape has ended the run.
 	Difference *Difference
-	Asleep     bool   // the next run goes on after a sleep or a wait
+	Asleep     bool   // true if the next run continues after a sleep or a wait
 	Awaits     string // the target of the call that waits
-	NoJournal  bool   // the store of the journal has failed
+	NoJournal  bool   // true if the store of the journal has failed
 
 	run     Run
 	o       Options
@@ -73,12 +73,13 @@ type Tape struct {
 	replay  *Record // nil if this run is live; a durable run becomes live where the earlier runs were cut off
 	random  *rand.ChaCha8
 	reseeds bool
-	calls   int      // so far
-	checks  int      // of messages to send
-	size    int      // of the record
-	read    Settings // what the guest has read, and no step has yet
+	calls   int      // how many calls the guest has made
+	checks  int      // how often Check was called
+	size    int      // the size of the record, in bytes
+	read    Settings // the settings that the guest has read, and that no step has stored yet
 
-	// left are the calls of replay that the guest has not repeated yet; the others likewise.
+	// left has the calls in replay that the guest has not repeated yet. ticks, waits and resumes have the remaining
+	// entries of their kinds.
 	left    []*capability.Call
 	ticks   []Tick
 	waits   []Wait
@@ -86,28 +87,29 @@ type Tape struct {
 	// wasDue is true if a timer ended the last wait that was repeated, and no call has followed.
 	wasDue bool
 
-	rehearsal *Rehearsal // nil unless the replay is one
+	rehearsal *Rehearsal // nil unless this is a warm-up run
 
 	clock
 	*durable // nil without a journal
 }
 
-// Exchange is a call with what a tape remembers of it.
+// Exchange is a call, together with what the tape must remember about it.
 type Exchange struct {
 	capability.Exchange
-	Done     bool // the guest can have the answer without a wait
-	Replayed bool // the answer comes from an earlier run
+	Done     bool // true if the guest can have the answer without a wait
+	Replayed bool // true if the answer comes from an earlier run
 
 	index      int
 	write      bool
 	at         int64 // when the earlier run got the answer
-	due        int64 // in place of at, in a rehearsal
-	unanswered bool  // there never was one
+	due        int64 // when the answer is due in a warm-up run, which does not use the field at
+	unanswered bool  // true if the recorded run never got an answer
 	// expired is the earlier answer to a call that is made again for new credentials.
 	expired *capability.Answer
 }
 
-// Starting returns the tape of an instance that starts for all messages, or nil if o is nil.
+// Starting returns the tape for the start of an instance whose memory image will serve all messages. It returns nil if
+// o is nil.
 func Starting(run Run, o *Origin) *Tape {
 	if o == nil {
 		return nil
@@ -115,8 +117,9 @@ func Starting(run Run, o *Origin) *Tape {
 	return &Tape{run: run, random: chacha(o.Seed), clock: clock{still: true, now: o.Time, zero: o.Time}}
 }
 
-// New returns the tape of a run. given has the message, the module and its Start. The run must use the State, the Mark and
-// the EnqueuedAt that New leaves there, because a durable run finds those of the first one.
+// New returns the tape of a run. given describes the message, the module and the memory's origin. For a durable run,
+// New replaces State, Mark and EnqueuedAt in given with the values of the message's first run. The caller must pass
+// these values to the guest.
 func New(run Run, given *Record, o Options) *Tape {
 	t := &Tape{run: run, o: o, record: o.Record, replay: o.Replay}
 	t.o.Durable = o.Journal != nil || o.Replay != nil && (o.Durable || len(o.Replay.Resumes) > 0)
@@ -124,19 +127,25 @@ func New(run Run, given *Record, o Options) *Tape {
 		t.record = new(Record)
 	}
 	*t.record = *given
-	t.record.Payload, t.record.Reads = nil, o.Reads
+	t.record.Payload = nil
+	t.record.Reads = o.Reads
 	if o.Record == nil && o.Replay == nil {
 		t.giveUp("the run is only durable")
 	}
 	switch r := o.Replay; {
 	case o.Journal != nil:
 		first := t.resume(o.Journal)
-		given.State, given.EnqueuedAt, given.Mark = first.State, first.EnqueuedAt, first.Mark
+		given.State = first.State
+		given.EnqueuedAt = first.EnqueuedAt
+		given.Mark = first.Mark
 		given.Reseeded = first.Reseeded
 	case r != nil:
 		t.begin(r.Seed, r.Began)
 		given.Reseeded = r.Reseeded
-		t.deadline, t.ticks, t.waits, t.resumes = r.Deadline, r.Ticks, r.Waits, r.Resumes
+		t.deadline = r.Deadline
+		t.ticks = r.Ticks
+		t.waits = r.Waits
+		t.resumes = r.Resumes
 		if len(r.Resumes) > 0 {
 			t.resumeAt(r.Resumes[0])
 			t.resumes = r.Resumes[1:]
@@ -148,18 +157,22 @@ func New(run Run, given *Record, o Options) *Tape {
 		t.begin(newSeed(), time.Now().UnixNano())
 	}
 	t.reseeds = given.Reseeded
-	t.record.Reseeded, t.record.Mark = given.Reseeded, given.Mark
+	t.record.Reseeded = given.Reseeded
+	t.record.Mark = given.Mark
 	if t.grow(len(given.Payload)) {
-		t.record.Payload, t.record.State = bytes.Clone(given.Payload), bytes.Clone(given.State)
+		t.record.Payload = bytes.Clone(given.Payload)
+		t.record.State = bytes.Clone(given.State)
 		t.record.EnqueuedAt = given.EnqueuedAt
 	}
 	return t
 }
 
 func (t *Tape) begin(seed []byte, at int64) {
-	t.record.Seed, t.record.Began = seed, at
+	t.record.Seed = seed
+	t.record.Began = at
 	t.random = chacha(seed)
-	t.now, t.zero = at, at
+	t.now = at
+	t.zero = at
 }
 
 func chacha(seed []byte) *rand.ChaCha8 {
@@ -182,19 +195,20 @@ func (t *Tape) Random() io.Reader {
 // Reseeded returns RunStart.Reseeded of the first run. t may be nil.
 func (t *Tape) Reseeded() bool { return t == nil || t.reseeds }
 
-// Durable reports whether the run has a journal, or repeats one that had. t may be nil.
+// Durable reports whether the run has a journal, or replays a run that had a journal. t may be nil.
 func (t *Tape) Durable() bool { return t != nil && t.o.Durable }
 
 // Image is what an instance had learned when the image of its memory was taken.
 type Image struct {
-	Clock    int64 // the monotonic one
+	Clock    int64 // the reading of the monotonic clock
 	Settings Settings
 }
 
-// Image is for a tape that Starting has made.
+// Image returns what the instance has learned during its start. The tape must come from Starting.
 func (t *Tape) Image() Image { return Image{t.now - t.zero + 1, t.read} }
 
-// Enter precedes the guest's entry. from is nil if the instance was started for this run.
+// Enter must be called just before the guest's handler is called. from describes the instance's memory image, and is
+// nil if the instance was started for this run.
 func (t *Tape) Enter(deadline time.Time, from *Image) {
 	if t.durable == nil && t.replay == nil {
 		t.deadline = deadline.UnixNano()
@@ -210,7 +224,7 @@ func (t *Tape) Enter(deadline time.Time, from *Image) {
 	t.followResumes()
 }
 
-// Ending is what a run has come to.
+// Ending is how a run has ended, and what it has produced.
 type Ending struct {
 	abi.End
 	Output, State []byte
@@ -219,7 +233,8 @@ type Ending struct {
 	ToldToStop    bool
 }
 
-// Finish completes the record. It returns how the run ended, which the tape may know better.
+// Finish completes the record, and returns how the run ended. The result differs from e.End if a durable run has
+// diverged, or if the tape has advice to add.
 func (t *Tape) Finish(e Ending) abi.End {
 	if t.durable != nil {
 		e.End = t.judge(e.End)
@@ -239,11 +254,15 @@ func (t *Tape) Finish(e Ending) abi.End {
 		*r = Record{ID: r.ID, Job: r.Job, Incomplete: r.Incomplete}
 		return e.End
 	}
-	r.End, r.Output, r.Sends = e.End, e.Output, slices.Clone(e.Sends)
-	for i := range r.Sends { // the host changes the original
+	r.End = e.End
+	r.Output = e.Output
+	r.Sends = slices.Clone(e.Sends)
+	for i := range r.Sends { // Copy the headers, because the host changes the originals later.
 		r.Sends[i].Message.Headers = maps.Clone(r.Sends[i].Message.Headers)
 	}
-	r.NewState, r.StateWritten, r.size = e.State, e.StateWritten, t.size
+	r.NewState = e.State
+	r.StateWritten = e.StateWritten
+	r.size = t.size
 	return e.End
 }
 
@@ -256,14 +275,14 @@ func cutOff(end abi.End) bool {
 	return false
 }
 
-// giveUp marks the record as incomplete. The run goes on, with the clock and the random numbers it has.
+// giveUp marks the record as incomplete. The run continues with the tape's clock and random numbers.
 func (t *Tape) giveUp(why string) {
 	if t.record.Incomplete == "" {
 		t.record.Incomplete = why
 	}
 }
 
-// GiveUp is giveUp for a run that does something which no tape can repeat. t may be nil.
+// GiveUp marks the record as incomplete, because the run does something that no tape can repeat. t may be nil.
 func (t *Tape) GiveUp(why string) {
 	if t != nil {
 		t.giveUp(why)
@@ -279,4 +298,4 @@ func (t *Tape) grow(n int) bool {
 	return t.record.Incomplete == ""
 }
 
-const entrySize = 64 // of a small entry of the record, about
+const entrySize = 64 // about the size of a small entry of the record, in bytes

@@ -7,12 +7,14 @@ import (
 	"github.com/guesthand/guesthand/host/internal/base/bytesize"
 )
 
-// The effects of a Tentative call are lost in a crash until they are committed. If the journal had the call by then, the next
-// run would repeat its answer and succeed without them. So a durable run holds such steps back, with all that comes between
-// them. Before its next other call or long sleep it stores them under a name, commits under that name, and stores a Verdict.
-// If the last is missing, the next run asks the capability whether the commit has happened.
+// The effects of a Tentative call, such as an SQL statement, are lost in a crash until they are committed. If the
+// journal already had the call, the next run would repeat its answer, and succeed without the effects. So a durable run
+// holds back the steps of such calls, and all steps between them. Before its next call of another kind or its next long
+// sleep, the run stores the held steps under a name, commits under that name, and then stores a Verdict. If the Verdict
+// is missing, the next run asks the capability whether the commit has happened.
 
-// Verdict says whether the steps whose Commit has this name stand. Otherwise no run repeats them.
+// Verdict says whether the commit with this name has happened. If Stands is false, later runs ignore the steps of that
+// commit.
 type Verdict struct {
 	Commit string
 	Stands bool
@@ -20,12 +22,12 @@ type Verdict struct {
 
 // tentative has the steps that are held back.
 type tentative struct {
-	held     []Step // nil if none is
-	heldSize int    // bytes
+	held     []Step // nil if no step is held back
+	heldSize int    // the size of the held steps, in bytes
 }
 
-// maxHeld is the most that the steps of one commit may have, in bytes. The last steps of a run may have more, because they
-// are never stored.
+// maxHeld is the largest total size of the steps of one commit, in bytes. The steps at the very end of a run may be
+// larger, because they are never stored.
 const maxHeld = 64 << 20
 
 // store adds a step to the journal, or holds it back.
@@ -34,7 +36,8 @@ func (t *Tape) store(s Step, soon bool) {
 		t.journal.Add(s, soon)
 		return
 	}
-	if t.heldSize += entrySize; s.Call != nil {
+	t.heldSize += entrySize
+	if s.Call != nil {
 		t.heldSize += len(s.Call.Target)
 	} else if s.Answer != nil {
 		t.heldSize += len(s.Answer.Body)

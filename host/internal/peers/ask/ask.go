@@ -37,7 +37,7 @@ func (p Peers) Applies(broker, queue string) bool {
 	return ours && c.BucketBroker(queue) == broker
 }
 
-// Ask asks all other hosts. An error is a broker whose hosts could not be asked.
+// Ask asks all other hosts. errs has an error for each broker whose hosts could not be asked.
 func (p Peers) Ask(ctx context.Context, q Question) (answers []fleet.Answer, errs []error) {
 	var asking sync.WaitGroup
 	var mu sync.Mutex

@@ -6,7 +6,7 @@ import (
 	"github.com/guesthand/guesthand/host/ledger"
 )
 
-// Question is what hosts ask each other. One of the first fields is set.
+// Question is what hosts ask each other. Its fields select the kind of question, and only one kind is asked at a time.
 type Question struct {
 	Report  bool           `json:"report,omitempty"`
 	Runs    *ledger.Filter `json:"runs,omitempty"`
@@ -23,9 +23,10 @@ type Question struct {
 	Calls     *ledger.Filter        `json:"calls,omitempty"`
 	Batches   bool                  `json:"batches,omitempty"`
 	StopBatch string                `json:"stop_batch,omitempty"`
-	// Replayed asks how replayed messages ended. It says how many ends of each log the asking host has read.
+	// Replayed asks how replayed dead letters have ended. For the id of each host's log, it says how many entries the
+	// asking host has already read.
 	Replayed map[string]int `json:"replayed,omitzero"`
-	// Origins are for the ledgers of the other hosts.
+	// Origins tells the other hosts when causes of dead letters began, so that they record that in their ledgers.
 	Origins []ledger.Origin `json:"origins,omitempty"`
 	// Now is the time of the asking host.
 	Now time.Time `json:"now"`
@@ -34,7 +35,8 @@ type Question struct {
 // questionTime is how long a question may be on its way.
 const questionTime = 5 * time.Second
 
-// Here converts a time of the asking host to the clock of this one, if that is behind. The result may be a little early.
+// Here converts a time of the asking host to this host's clock, if this host's clock is behind. The result may be a
+// little early.
 func (q *Question) Here(t time.Time) time.Time {
 	if behind := time.Until(q.Now); behind > 0 && !t.IsZero() {
 		return t.Add(-behind - questionTime)
