@@ -182,6 +182,9 @@ func (s *site) keepResults() *kept.Store {
 
 // runs describes rows as "ID#ATTEMPT", or else the error.
 func runs(rows []ledger.Row, err error) string {
+	if errors.Is(err, context.DeadlineExceeded) { // the deadline may pass during a wait, or during a read of the ledger
+		return stillWaits
+	}
 	if err != nil {
 		return err.Error()
 	}
@@ -221,4 +224,5 @@ func soon(t *testing.T) context.Context {
 	return ctx
 }
 
-const stillWaits = "context deadline exceeded"
+// stillWaits is how runs describes a wait that its context has ended.
+const stillWaits = "it still waits"
