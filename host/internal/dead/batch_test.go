@@ -99,7 +99,7 @@ func TestBatchProgress(t *testing.T) {
 			State: BatchWaits, Begins: time.Now().Add(time.Minute).UTC(), Total: 6, First: "m1"})
 		is(t, "dropping a letter meanwhile", f.DropDead(t.Context(), "e2"), nil)
 		f.add(1, "boom", "ann")
-		f.takes = time.Second
+		f.set(time.Second, nil)
 		f.progress(time.Minute-1, BatchWaits, 0, "")
 		f.progress(1, BatchRuns, 0, "")
 		f.progress(time.Second, BatchRuns, 4, "")
@@ -115,7 +115,7 @@ func TestBatchProgress(t *testing.T) {
 	scenario(t, "a stop lets the current changes finish", func(t *testing.T, f *fixture) {
 		f.add(20, "boom", "ann")
 		b := f.start(Drop, Selection{}, time.Minute)
-		f.takes = time.Second
+		f.set(time.Second, nil)
 		f.after(time.Minute)
 		f.batches.Stop(b.ID)
 		f.progress(time.Hour, BatchStopped, batchWorkers+1, "") // one more was waiting for a worker
@@ -123,7 +123,7 @@ func TestBatchProgress(t *testing.T) {
 	scenario(t, "an error stops it", func(t *testing.T, f *fixture) {
 		f.add(2, "boom", "ann")
 		f.start(Replay, Selection{}, time.Minute)
-		f.err = errBroker
+		f.set(0, errBroker)
 		f.progress(time.Minute, BatchStopped, 0, errBroker.Error())
 		equal(t, "Left", f.after(0).Left, 0)
 	})

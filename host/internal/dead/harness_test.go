@@ -65,6 +65,8 @@ func number(entry string) int {
 
 // add adds n letters for a customer. The message of entry "e1" has the id "m1", and has died one second after the epoch.
 func (s *store) add(n int, reason, customer string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	for range n {
 		s.added++
 		s.letters = append(s.letters, drivers.DeadLetter{Entry: "e" + strconv.Itoa(s.added), ID: "m" + strconv.Itoa(s.added),
@@ -73,8 +75,23 @@ func (s *store) add(n int, reason, customer string) {
 	}
 }
 
+// set changes how long calls take and what they return, while a batch may be using the store.
+func (s *store) set(takes time.Duration, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.takes = takes
+	s.err = err
+}
+
+func (s *store) wait() {
+	s.mu.Lock()
+	takes := s.takes
+	s.mu.Unlock()
+	time.Sleep(takes)
+}
+
 func (s *store) ListDead(_ context.Context, after string, limit int) ([]drivers.DeadLetter, error) {
-	time.Sleep(s.takes)
+	s.wait()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.limits = append(s.limits, limit)
@@ -96,7 +113,7 @@ func (s *store) GetDead(_ context.Context, name string) ([]drivers.DeadLetter, e
 }
 
 func (s *store) DropDead(ctx context.Context, entry string) error {
-	time.Sleep(s.takes)
+	s.wait()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err := errors.Join(s.err, ctx.Err()); err != nil {
