@@ -94,7 +94,9 @@ func (d *database) catalogAt(ctx context.Context, conn *pool.Conn, version strin
 		c.functions[name] = effects
 	}
 	for _, row := range answers[2].Rows {
-		if name, effects := "the view "+string(row[0]), statement.EffectsOf(string(row[1])); len(effects.Session) > 0 {
+		name := "the view " + string(row[0])
+		effects := statement.EffectsOf(string(row[1]))
+		if len(effects.Session) > 0 {
 			c.functions[name] = effects
 			unnamed.Calls.Add(name)
 			inReads.Calls.Add(name)

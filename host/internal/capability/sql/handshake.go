@@ -137,7 +137,9 @@ func (c *client) greet(b, body []byte, told []pgproto3.ParameterStatus) ([]byte,
 	}
 	var initial []setting
 	for _, p := range parameters(body[4:]) {
-		switch name, value := strings.ToLower(p.Name), strings.ToLower(strings.Trim(p.Value, "'")); {
+		name := strings.ToLower(p.Name)
+		value := strings.ToLower(strings.Trim(p.Value, "'"))
+		switch {
 		case holds(name, value):
 		// Refuse settings that the host cannot honour. For example, drivers quote values by the encoding and the string
 		// syntax in the greeting.

@@ -273,7 +273,9 @@ func (w *worker) Settle(end *abi.End) (spoiled string) {
 	w.message = nil
 	w.current = w.own
 	if s == nil {
-		if seat, own := w.messageSeat(), w.own.seat(); seat != nil && own != nil {
+		seat := w.messageSeat()
+		own := w.own.seat()
+		if seat != nil && own != nil {
 			own.visit.Tally = seat.visit.Tally
 			w.own.explainTimeout(end)
 		}
