@@ -124,3 +124,19 @@ func TestRunWithRoot(t *testing.T) {
 		}
 	}
 }
+
+func TestNoWarningForACompleteCopy(t *testing.T) {
+	writeFiles(t, "up/h.py", "up/worktree/.git")
+	var log strings.Builder
+	r := Request{File: "up/worktree/.git", Root: "up", SkipStart: true, Log: slog.New(slog.NewTextHandler(&log, nil))}
+	var copied []byte
+	language := Language{New: func(r Request) Builder {
+		var err error
+		copied, err = os.ReadFile(r.File)
+		return &fakeBuilder{collectErr: err, module: Module{Wasm: []byte("wasm")}}
+	}}
+	wasm, _, err := Run(t.Context(), language, r)
+	equal(t, "Run()", fmt.Sprint(string(wasm), " ", err), "wasm <nil>")
+	equal(t, "the copy of a file with the name .git", string(copied), "up/worktree/.git")
+	equal(t, "the log", &log, "")
+}

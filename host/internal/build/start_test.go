@@ -183,3 +183,29 @@ func TestWithDatabase(t *testing.T) {
 	own.Grants["sql"] = drivers.Settings{"database": "main"}
 	equal(t, "the grants with a database", withDatabase(own).Grants["sql"], "map[database:main]")
 }
+
+func TestStepsOfATrial(t *testing.T) {
+	var steps []string
+	progress := &Progress{}
+	progress.Step("")
+	start := func(context.Context, []byte, engine.Config) (*engine.StartInfo, error) {
+		steps = append(steps, *progress.step.Load())
+		return nil, overLimit{startfail.Memory}
+	}
+	_, err := (&trial{Request: Request{File: "h", Progress: progress}, start: start}).run(t.Context())
+	equal(t, "run()", err, "h: limit")
+	equal(t, "the steps", strings.Join(steps, ", "), "starting the module, starting the module with higher limits")
+	equal(t, "the cause, through the wrapping errors", startfail.CauseOf(err), startfail.Memory)
+}
+
+func TestStoppedDryRunIsSilent(t *testing.T) {
+	var log strings.Builder
+	stopped, stop := context.WithCancel(t.Context())
+	stop()
+	b := &fakeBuilder{dryRunErr: context.Canceled, dryRun: report.Report{Obstacles: []report.Obstacle{{What: "cgo", Fatal: true}}}}
+	succeed := func(context.Context, []byte, engine.Config) (*engine.StartInfo, error) { return nil, nil }
+	tr := &trial{Request: Request{Log: slog.New(slog.NewTextHandler(&log, nil))}, builder: b, module: Module{NeedsDryRun: true}, start: succeed}
+	_, _, err := startAndReport(stopped, tr, report.Report{})
+	equal(t, "startAndReport()", err, "the module cannot be built: cgo")
+	equal(t, "the log", &log, "")
+}
