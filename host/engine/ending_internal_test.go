@@ -341,7 +341,7 @@ func TestQuickClockRenewsItsBase(t *testing.T) {
 		time.Sleep(time.Second - 1)
 		want(t, "the time since the first reading", q.now().Sub(began), time.Second-1)
 		want(t, "the base within a second", q.base.Load().Sub(began), 0)
-		time.Sleep(1)
+		time.Sleep(time.Nanosecond)
 		q.now()
 		want(t, "the base after a second", q.base.Load().Sub(began), time.Second)
 	})

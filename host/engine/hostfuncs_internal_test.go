@@ -250,7 +250,8 @@ func TestDescriptorsOfTheNextMessage(t *testing.T) {
 		return fd
 	}
 	for instances, step := range map[Instances]uint32{Fresh: 0, Reuse: 1} {
-		r := beginRun(t, Config{Instances: instances, Grants: map[string]drivers.Settings{folders.Key: {"write": []string{"/out=" + t.TempDir()}}}}, Input{})
+		grants := map[string]drivers.Settings{folders.Key: {"write": []string{"/out=" + t.TempDir()}}}
+		r := beginRun(t, Config{Instances: instances, Grants: grants}, Input{})
 		f := &r.inst.files
 		first := open(r, "tmp/a")
 		want(t, "discardChanges()", f.discardChanges(), true)
