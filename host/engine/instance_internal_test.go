@@ -328,7 +328,7 @@ func TestLinearMemoryAccounts(t *testing.T) {
 	rigWant(t, "holdBody() on a full host", l.holdBody(pageSize), false)
 	rigWant(t, "reserveImplicit() on a full host", l.reserveImplicit(pageSize), false)
 	rigWant(t, "reserveImplicit() of the same pages", l.reserveImplicit(pageSize), true)
-	rigWant(t, "a smaller claim on a full host", l.Claim(9) && l.Claim(9), true)
+	rigWant(t, "a smaller claim on a full host", []bool{l.Claim(9), l.Claim(9)}, []bool{true, true})
 	rigWant(t, "bodies, inner, size", []uint64{l.bodies, l.inner, l.size}, []uint64{40, 2, pageSize})
 	l.Refuse()
 	rigWant(t, "overLimit after Refuse", l.overLimit, true)

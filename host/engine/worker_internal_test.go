@@ -242,7 +242,7 @@ func TestWorkerBetweenMessages(t *testing.T) {
 		w.inst.memory.overLimit = true
 		w.inst.memory.external = 100
 		w.own.run.log.Stdout([]byte("half a line"))
-		rigWant(t, "Recycle(true), twice", w.Recycle(true) && w.Recycle(true), true)
+		rigWant(t, "Recycle(true), twice", []bool{w.Recycle(true), w.Recycle(true)}, []bool{true, true})
 		synctest.Wait()
 		r.wantLog("half a line", "idle 0")
 		rigWant(t, "Acquire()", w.Acquire(t.Context()), true)
