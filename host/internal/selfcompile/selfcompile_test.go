@@ -18,10 +18,11 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	tests := loopbacktest.Confine(m)
 	if clearedEnvironment { // a compiler process has reached main, and running the tests there would start more processes
 		os.Exit(4)
 	}
-	os.Exit(loopbacktest.Confine(m).Run())
+	os.Exit(tests.Run())
 }
 
 // earlierInit names what another package's initialization does in a compiler process.

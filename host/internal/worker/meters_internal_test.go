@@ -87,9 +87,9 @@ func TestWarningsAreLimited(t *testing.T) {
 		var warnings warningLimiter
 		var lines lineLimiter
 		got := []bool{warnings.due("a"), warnings.due("a"), warnings.due("b")}
-		time.Sleep(10*time.Minute - 1)
+		time.Sleep(10*time.Minute - time.Second)
 		got = append(got, warnings.due("a"))
-		time.Sleep(1)
+		time.Sleep(time.Second)
 		got = append(got, warnings.due("a"))
 		if want := []bool{true, false, true, false, true}; !slices.Equal(got, want) {
 			t.Errorf("due() = %v, want %v", got, want)
