@@ -21,6 +21,7 @@ import (
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/events"
 	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/admit"
 	"github.com/guesthand/guesthand/host/internal/stage"
 	"github.com/guesthand/guesthand/host/internal/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/worker"
@@ -138,7 +139,7 @@ func start(t *testing.T, s setup) *rig {
 	if s.change != nil {
 		s.change(site.Config)
 	}
-	r := &rig{Site: site, t: t, marks: &marks{}, settled: make(chan struct{}, 100), ended: make(chan string, 100),
+	r := &rig{Site: site, t: t, marks: &marks{}, settled: make(chan struct{}, 10_000), ended: make(chan string, 10_000),
 		broker: &broker{Queue: site.Queues["q"], deliveries: make(chan *drivers.Delivery, 100), settlements: make(chan drivers.Settlement, 100),
 			fail: map[string]error{}, info: *cmp.Or(s.info, &drivers.Info{Lease: time.Hour, Caps: drivers.Caps{Renewable: true, Fenced: true}})}}
 	log := site.Log.Logger()
@@ -262,5 +263,18 @@ func brief(s drivers.Settlement) string {
 func pretends(change func(*engine.Result)) stage.Stage {
 	return stage.Stage{Run: func(run stage.Runner) stage.Runner {
 		return func(a *stage.Attempt, p *plugindir.Plugin) { run(a, p); change(&a.Result) }
+	}}
+}
+
+// holdsBack returns a stage that keeps the message "waits" in the waiting room until the queue stops.
+func holdsBack() stage.Stage {
+	return stage.Stage{Rule: func(_ context.Context, a *stage.Attempt) (admit.Place, *admit.Wait) {
+		if a.ID != "waits" {
+			return nil, nil
+		}
+		return nil, &admit.Wait{Why: admit.Turn, For: time.Hour, Hold: func(ctx context.Context) (admit.Place, bool) {
+			<-ctx.Done()
+			return nil, false
+		}}
 	}}
 }

@@ -13,13 +13,14 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/stage"
 	"github.com/guesthand/guesthand/host/internal/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/worker"
 	"github.com/guesthand/guesthand/host/ledger"
 )
 
 func TestHeldMessages(t *testing.T) {
-	r := start(t, setup{top: "drain = \"1ms\"\n[handlers.job]\ntimeout = \"10m\"\nconcurrency = 1"})
+	r := start(t, setup{top: "drain = \"1ms\"\n[handlers.job]\ntimeout = \"10m\"", stages: stage.List{holdsBack()}})
 	failedAt := time.Now().Add(-time.Minute).UTC()
 	carry := drivers.Carry{Tally: drivers.Tally{Failures: 1, Delays: 2}, Errors: []drivers.RunError{{}, {At: failedAt, Text: "last"}}}
 	r.hang(drivers.Delivery{ID: "runs"})
@@ -77,10 +78,9 @@ func TestBrokerFails(t *testing.T) {
 	r.broker.deliveries <- nil
 	logs(`level=ERROR msg="receive failed, trying again"`)
 	r.hang(drivers.Delivery{})
+	hosttest.Eventually(t, patience, "counted renewals", func() bool { return !strings.Contains(r.metrics(), `renewals_total{queue="q"} 0`) })
 	r.broker.failWith("renew", errDown)
 	logs(`level=WARN msg="could not renew leases" queue=q count=1`)
-	r.broker.failWith("renew", nil)
-	hosttest.Eventually(t, patience, "counted renewals", func() bool { return !strings.Contains(r.metrics(), `renewals_total{queue="q"} 0`) })
 	stagetest.Equal(t, "no failed renewal is counted", strings.Contains(r.metrics(), `renewal_errors_total{queue="q"} 0`), false)
 	stagetest.Equal(t, "QueueInfo()", r.QueueInfo("q"), r.broker.info)
 }
@@ -157,7 +157,7 @@ func TestPauseEndsTheReceiveOfASharedQueue(t *testing.T) {
 
 // A stopping host puts back what it has received ahead, and does not run it.
 func TestStopPutsBackWaitingMessages(t *testing.T) {
-	r := start(t, setup{top: "drain = \"1ms\"\n[handlers.job]\ntimeout = \"10m\"\nconcurrency = 1"})
+	r := start(t, setup{top: "drain = \"1ms\"\n[handlers.job]\ntimeout = \"10m\"", stages: stage.List{holdsBack()}})
 	r.hang(drivers.Delivery{ID: "runs"})
 	r.deliver(drivers.Delivery{ID: "waits"})
 	r.holds(2)
