@@ -95,11 +95,21 @@ func onlyRuntimeCallers() bool {
 // fails with the reason. The engine then logs a warning and compiles in its own process, without limits.
 func Command() *exec.Cmd {
 	cmd := command(context.Background())
+	if clockIsSimulated() {
+		cmd.Err = errors.New("the host runs with the simulated clock of testing/synctest")
+	}
 	if cmd.Err == nil && !probed.Load() {
 		cmd.Err = probe()
 		probed.Store(cmd.Err == nil)
 	}
 	return cmd
+}
+
+// clockIsSimulated reports whether the caller runs in a bubble of testing/synctest. The clock of a bubble stands still while
+// a goroutine waits for a process, so the host would hang there. Only in a bubble does the time lack a monotonic reading.
+func clockIsSimulated() bool {
+	now := time.Now()
+	return now == now.Round(0)
 }
 
 // command returns a command that starts this executable with both markers. The process inherits the whole environment,

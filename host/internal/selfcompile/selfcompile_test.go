@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/guesthand/guesthand/host/engine"
@@ -116,5 +117,17 @@ func TestIsExecutable(t *testing.T) {
 		if got := isExecutable(info); got != want {
 			t.Errorf("isExecutable(-buildmode=%s) = %t, want %t", mode, got, want)
 		}
+	}
+}
+
+// A program's own tests may run a host with a simulated clock, which cannot wait for a process.
+func TestNoProcessWithASimulatedClock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		if err := Command().Err; !strings.Contains(fmt.Sprint(err), "simulated clock") {
+			t.Errorf("Command() in a bubble has the error %v, want one about the clock", err)
+		}
+	})
+	if err := Command().Err; err != nil {
+		t.Errorf("Command() outside a bubble has the error %v, want none", err)
 	}
 }
