@@ -212,7 +212,7 @@ func (cs *calls) observe(x *exchange, began time.Time) {
 	if c.Observer != nil && x.Op.Taped() {
 		c.Observer.Called(x.Kind.Name, &x.Call, began, err)
 	}
-	notifyOnHTTP(&c.Input, x, began, err)
+	notifyReleasedObserver(&c.Input, x, began, err)
 }
 
 // start begins an admitted call. It returns when the call no longer needs the guest's memory.

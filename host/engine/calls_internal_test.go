@@ -401,7 +401,7 @@ func TestGrantsForLookupsAndStandIns(t *testing.T) {
 		{Kind: web.Kind, Op: opRelay},
 		{Kind: tcp.Kind, Op: opQuickRead},
 	} {
-		notifyOnHTTP(in, &exchange{Exchange: tape.Exchange{Exchange: x}}, time.Time{}, nil)
+		notifyReleasedObserver(in, &exchange{Exchange: tape.Exchange{Exchange: x}}, time.Time{}, nil)
 	}
 	want(t, "the statuses that OnHTTP got", fmt.Sprint(seen), "[204 0]")
 }

@@ -90,7 +90,7 @@ func (r *capabilityRun) Defer(x *capability.Exchange, s Send) error {
 }
 
 func (r *capabilityRun) Await(x *capability.Exchange, text string) ([]byte, error) {
-	return r.run.recording.awaitSignal(x, text)
+	return r.run.recording.await(x, text)
 }
 
 func (r *capabilityRun) Memory(ptr, n uint64) []byte {

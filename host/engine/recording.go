@@ -67,19 +67,6 @@ func (rec *recording) beginSample(record *tape.Record, observer *tape.Rehearsal)
 	rec.tape = tape.Rehearse((*tapeRun)(rec.c), record, observer)
 }
 
-// noteBucket notes in a record whether the run has a bucket. A replay gets a placeholder if the recorded run had a bucket.
-// The tape answers all calls, so nothing uses the placeholder.
-func (rec *recording) noteBucket(record *tape.Record) {
-	c := rec.c
-	if rec.isReplay() && !rec.hasJournal() {
-		c.Bucket = nil
-		if c.Replay.KV {
-			c.Bucket = struct{ drivers.Bucket }{}
-		}
-	}
-	record.KV = c.Bucket != nil
-}
-
 // enter precedes the call of the guest's entry. from is nil if the instance was started, and not made from an image.
 func (rec *recording) enter(from *tape.Image) {
 	if rec.tape != nil {
@@ -186,8 +173,8 @@ func (rec *recording) checkSend(k *capability.Kind, check func() error) error {
 	return rec.tape.Check(k, check)
 }
 
-// awaitSignal implements capability.Run.Await.
-func (rec *recording) awaitSignal(x *capability.Exchange, text string) ([]byte, error) {
+// await implements capability.Run.Await.
+func (rec *recording) await(x *capability.Exchange, text string) ([]byte, error) {
 	return rec.tape.Await(x, text)
 }
 

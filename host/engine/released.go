@@ -130,8 +130,8 @@ func (cs *calls) grant(k *capability.Kind) any {
 	return m.grants[cmp.Or(k.Key, k.Name)]
 }
 
-// notifyOnHTTP calls Input.OnHTTP after a request.
-func notifyOnHTTP(in *Input, x *exchange, began time.Time, err error) {
+// notifyReleasedObserver calls Input.OnHTTP after a request.
+func notifyReleasedObserver(in *Input, x *exchange, began time.Time, err error) {
 	if in.OnHTTP == nil || x.Kind != web.Kind || !x.Op.Taped() {
 		return
 	}
@@ -172,4 +172,17 @@ func extismHeaders(c *Call, _ api.Module, stack []uint64) {
 		c.abort(abi.Trap, "http_headers: "+err.Error())
 	}
 	stack[0] = c.run.kernel.give(c, b)
+}
+
+// noteBucket notes in a record whether the run has a bucket. A replay gets a placeholder if the recorded run had a bucket.
+// The tape answers all calls, so nothing uses the placeholder.
+func (rec *recording) noteBucket(record *tape.Record) {
+	c := rec.c
+	if rec.isReplay() && !rec.hasJournal() {
+		c.Bucket = nil
+		if c.Replay.KV {
+			c.Bucket = struct{ drivers.Bucket }{}
+		}
+	}
+	record.KV = c.Bucket != nil
 }

@@ -61,9 +61,9 @@ func (g *memoryGate) grow(size, held uint64) bool {
 
 // awaitOverdue waits until no run is overdue. Otherwise small runs would take all memory that becomes free, and a large
 // run would never fit. It returns false if the run or the host is stopped first.
-func (g *memoryGate) awaitOverdue(signal *stop.Signal) bool {
+func (g *memoryGate) awaitOverdue(runStop *stop.Signal) bool {
 	for g.overdue.Load() > 0 {
-		if !signal.MayWait() {
+		if !runStop.MayWait() {
 			return false
 		}
 		time.Sleep(budget.MeasureEvery)
@@ -127,10 +127,10 @@ func (r *reserver) handOver(reserved uint64, inst *instance) {
 // reserve reserves memory for a new instance. If there is not enough, it waits until other runs have ended. If an instance
 // of the module becomes idle meanwhile, reserve returns that instance instead. If the run or the host is stopped, it
 // returns neither.
-func (r *reserver) reserve(signal *stop.Signal) (reserved uint64, idle *instance) {
+func (r *reserver) reserve(runStop *stop.Signal) (reserved uint64, idle *instance) {
 	if r.gate.hasWaiters() {
 		time.Sleep(yieldTime) // this pause must not count as waiting, or new runs would yield to each other for ever
-		if !r.gate.awaitOverdue(signal) {
+		if !r.gate.awaitOverdue(runStop) {
 			return 0, nil
 		}
 		if inst := r.topUp(r.pool.take()); inst != nil {
@@ -141,24 +141,24 @@ func (r *reserver) reserve(signal *stop.Signal) (reserved uint64, idle *instance
 	if r.gate.budget.Take(need, 0) {
 		return need, nil
 	}
-	return r.waitInLine(signal)
+	return r.waitInLine(runStop)
 }
 
 // waitInLine queues a run for which the budget has too little memory. It returns the same values as reserve.
-func (r *reserver) waitInLine(signal *stop.Signal) (reserved uint64, idle *instance) {
+func (r *reserver) waitInLine(runStop *stop.Signal) (reserved uint64, idle *instance) {
 	g := r.gate
 	g.waiting.Add(1)
 	defer g.waiting.Add(-1)
 	select {
 	case r.firstInLine <- struct{}{}:
 		defer func() { <-r.firstInLine }()
-	case <-signal.Done():
+	case <-runStop.Done():
 	}
 	tick := time.NewTicker(overdueAfter)
 	defer tick.Stop()
 	overdue := false
 	var before uint64 // what all instances had reserved at the last tick
-	for signal.MayWait() && (overdue || g.awaitOverdue(signal)) {
+	for runStop.MayWait() && (overdue || g.awaitOverdue(runStop)) {
 		if inst := r.topUp(r.pool.take()); inst != nil {
 			return 0, inst
 		}
@@ -181,7 +181,7 @@ func (r *reserver) waitInLine(signal *stop.Signal) (reserved uint64, idle *insta
 			}
 			before = now
 		case <-g.freed:
-		case <-signal.Done():
+		case <-runStop.Done():
 		}
 	}
 	return 0, nil
