@@ -66,7 +66,7 @@
 //
 //   - Setup: streamSetup and consumerSetup find or create what the queue needs, and auditor reports risky settings.
 //   - Receiving: pump pulls messages, decoder makes deliveries of them, history reads their tallies, earlyMessages
-//     puts back those that are not due, and receiver hands out the rest.
+//     puts back messages that are not due, and receiver hands out the others.
 //   - After that: inFlight tracks the deliveries, lease knows how long they last, settler renews and settles them, and
 //     maintenance gives back what no caller takes.
 //   - Other calls: sender, counter, searcher, deadLetters and replier.

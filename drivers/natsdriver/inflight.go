@@ -82,7 +82,7 @@ type token struct {
 	messageID, job string
 	seq            uint64
 	deliveries     uint64 // how often the server has delivered the message, including this delivery
-	stream         int64  // when the stream was created, as far as known at the delivery; Unix ns
+	stream         int64  // the stream's creation time that the driver knew at the delivery, Unix ns
 	stamp          int64  // when the stream stored the message, Unix ns
 	rev            uint64 // the tally's revision, 0 for none; changed by settling and giving back
 	rec            *record

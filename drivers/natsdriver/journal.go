@@ -97,7 +97,7 @@ func (d *Driver) release(s *session) error {
 	return s.journal.Close()
 }
 
-// epoch returns the journal's epoch, or 0 if s is nil because there is no journal.
+// epoch returns the journal's epoch, or 0 if s is nil. A driver without a journal has a nil session.
 func (s *session) epoch() uint64 {
 	if s == nil {
 		return 0

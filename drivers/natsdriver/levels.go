@@ -248,7 +248,7 @@ func (all *levelSet) settle(ctx context.Context, ss []drivers.Settlement) []erro
 	})
 }
 
-// close closes the levels high and low, as far as they were opened.
+// close closes the levels high and low, if they are open.
 func (all *levelSet) close(ctx context.Context) error {
 	return inParallel(len(otherLevels), func(i int) error {
 		lv := all[otherLevels[i]]

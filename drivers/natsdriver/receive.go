@@ -14,7 +14,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 )
 
-// receiver takes messages from the pump, and hands out those that may run now.
+// receiver takes messages from the pump, and hands out the messages that may run now.
 type receiver struct {
 	*scope
 	pump     *pump
@@ -191,7 +191,7 @@ func (rc *receiver) dropExpired(batch []arrival) []arrival {
 	return slices.DeleteFunc(batch, func(a arrival) bool { return (a.late || a.inspected) && a.at.Before(began) })
 }
 
-// lostPayloads reports whether the batch must be dropped, because somebody may have set headers_only on the consumer
+// lostPayloads reports whether the batch must be dropped, because an operator may have set headers_only on the consumer
 // since the last check. The server delivers the dropped messages again after their leases.
 func (rc *receiver) lostPayloads(ctx context.Context, batch []arrival) bool {
 	bare := func(a arrival) bool { return len(a.msg.Data) == 0 && a.msg.Header.Get(nats.MsgSize) != "" }

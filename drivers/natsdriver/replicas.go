@@ -32,7 +32,7 @@ const (
 var _ drivers.Replicator = (*Driver)(nil)
 
 // tooFewNodes reports whether an error means that the cluster can never keep the requested number of replicas: it has
-// fewer nodes, or there is no cluster. The server uses the same error code for nodes that are only offline and may
+// fewer nodes, or the server runs alone. The server uses the same error code for nodes that are only offline and may
 // return. It then adds a reason such as "peer offline" to the description, so the description has to decide.
 func tooFewNodes(err error) bool {
 	var e *jetstream.APIError

@@ -244,7 +244,7 @@ func (tl *tally) carriedRecord(d *drivers.Delivery) *record {
 }
 
 // birth is the birth mark of a consumer: the stream's last sequence when the server's delivery counts last started
-// anew. Messages up to Seq may have a tally even if the server reports a first delivery. For later messages, a first
+// from zero. Messages up to Seq may have a tally even if the server reports a first delivery. For later messages, a first
 // delivery needs no read of the tally.
 type birth struct {
 	Seq      uint64 `json:"seq"`

@@ -13,7 +13,7 @@ import (
 )
 
 // attributes answers the guest's questions about its message and its handler. abi/ABI.md lists the attributes. This file
-// has the attributes by name, and environment.go has those that are environment variables.
+// has the attributes by name, and environment.go has the attributes that are environment variables.
 type attributes struct {
 	c       *Call
 	environ []string // the environment as NAME=VALUE; nil until the guest asks for it

@@ -38,7 +38,7 @@ type run struct {
 	m     *Module
 	scope scope
 
-	// These fields describe the instance that the guest runs in, and what that instance is doing.
+	// These fields describe the guest's instance and its current activity.
 	instance  *instance    // nil until the instance has started
 	unstarted *instance    // the instance while it starts
 	files     *files       // the instance's files, also while it starts

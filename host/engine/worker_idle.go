@@ -26,7 +26,7 @@ var wakeOp = &capability.Op{Effect: capability.Relays}
 
 // idleState is the state of a worker between messages, when a goroutine of its own runs the guest's background work.
 type idleState struct {
-	// These two channels are nil unless that goroutine was started and nobody has waited for it yet.
+	// These two channels are nil unless that goroutine was started and the host has not waited for it yet.
 	recalled chan struct{} // closed when the host wants the guest to return
 	returned chan struct{} // closed when the goroutine has ended
 

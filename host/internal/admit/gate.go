@@ -305,7 +305,7 @@ func (g *gate) seenIn(r *Room) {
 	}
 }
 
-// mayComeTo reports whether messages of a job are to be expected in the queue of room r. They are not expected if all
+// mayComeTo reports whether messages of a job may arrive in the queue of room r. It returns false if all
 // of the job's messages so far have arrived in one other queue.
 func (g *gates) mayComeTo(r *Room, job string) bool {
 	g.mu.Lock()

@@ -109,7 +109,7 @@ func (m *Message) standbyFor(now time.Time) time.Duration {
 	return standbyWait + time.Duration(below)*headStart
 }
 
-// countStart counts a rate-limited run for its priority level, so that standbyFor can keep lower levels from starving.
+// countStart counts a rate-limited run for its priority level, so that standbyFor can give lower levels their turn.
 func (m *Message) countStart() {
 	if m.Handler.Rate.N == 0 {
 		return

@@ -149,7 +149,7 @@ func (r *Room) behindGroup(ctx context.Context, m *Message, group limit.Group) t
 	}
 	schedules := r.groupSchedules[m.level].of(group.Name)
 	returns := &schedules.first
-	if m.Redelivered { // A message that was put back before returns ahead of those that are put back for the first time.
+	if m.Redelivered { // A message that was put back before returns ahead of messages that are put back for the first time.
 		returns = &schedules.again
 	}
 	perSecond := max(slowestReturn, 1.1*m.gate.startsPerSecond(group, group.Limit.Running))

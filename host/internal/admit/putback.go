@@ -47,7 +47,7 @@ func (r *Room) putBackWith(m *Message, c drivers.Carry, delay time.Duration) {
 	r.o.Requeue(m, drivers.Settlement{Delivery: m.Delivery, Verdict: drivers.Requeue, Delay: delay, Carry: c}, false)
 }
 
-// putBackDelay waits until the message may be put back, and returns the delay to use, which is no shorter than least.
+// putBackDelay waits until the message may be put back, and returns the delay to use. least is the minimum delay.
 // It returns 0 if the queue stops. runs is how many messages of the job start each second meanwhile.
 func (m *Message) putBackDelay(ctx context.Context, least time.Duration, runs float64) time.Duration {
 	if !m.awaitPutBack(ctx, runs) {

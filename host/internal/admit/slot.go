@@ -26,7 +26,7 @@ type Progress int
 const (
 	Admitted Progress = iota + 1 // the message may run now
 	Gone                         // the message is held or was put back; the caller must not touch it any more
-	Again                        // the message has waited in the slot; find its handler anew, and call Admit again
+	Again                        // the message has waited in the slot; look up its handler again, and call Admit again
 	Needless                     // the message need not run; its Status says why
 )
 

@@ -15,7 +15,7 @@ import (
 const (
 	// fairTick is how often a fair queue checks its held messages for stale and cancelled ones.
 	fairTick = 250 * time.Millisecond
-	// listEvery is how often a host lists the subqueues, to learn of those that other hosts have filled.
+	// listEvery is how often a host lists the subqueues, to find the subqueues that other hosts have filled.
 	listEvery = time.Second
 	// fetchBudget is how long the broker may take to answer.
 	fetchBudget = 10 * time.Second

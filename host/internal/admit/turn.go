@@ -147,7 +147,7 @@ func (r *Room) waitShare(ctx context.Context, m *Message) (unshare Place, ok boo
 	}
 }
 
-// othersMayCome reports whether messages of another job than the given one are to be expected in this queue.
+// othersMayCome reports whether messages of another job than the given one may arrive in this queue.
 func (r *Room) othersMayCome(job string) bool {
 	for other := range r.o.Jobs() {
 		if other != job && r.host.gates.mayComeTo(r, other) {

@@ -16,7 +16,7 @@ func (r *Room) Loading(ctx context.Context, m *Message) {
 	r.returnToBroker(ctx, m, &Wait{delay: func(context.Context) time.Duration { return r.loading.nextSlow(slotWait) }})
 }
 
-// Broken puts back a message whose handler cannot be loaded. The delay is no shorter than least.
+// Broken puts back a message whose handler cannot be loaded. least is the minimum delay.
 func (r *Room) Broken(ctx context.Context, m *Message, least time.Duration) {
 	m.waits(NoHandler)
 	r.returnToBroker(ctx, m, &Wait{
@@ -25,7 +25,7 @@ func (r *Room) Broken(ctx context.Context, m *Message, least time.Duration) {
 	})
 }
 
-// Absent puts back a message for whose job no handler exists. The delay is no shorter than least. c is the message's
+// Absent puts back a message for whose job no handler exists. least is the minimum delay. c is the message's
 // new carry, which counts how often the handler was missing.
 func (r *Room) Absent(m *Message, c drivers.Carry, least time.Duration) {
 	m.waits(NoHandler)

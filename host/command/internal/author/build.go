@@ -130,7 +130,7 @@ func withStatus(status int, err error) error {
 }
 
 // startConfig returns the settings with which a host would start the module. Most scripts need no settings to start, and a
-// build machine often lacks the host's secrets. So an unreadable configuration is no error here: the returned hint mentions
+// build machine often lacks the host's secrets. So an unreadable configuration is not an error here: the returned hint mentions
 // it, for the case that the start fails. If g is nil, startConfig reads neither a configuration nor a sidecar.
 func startConfig(g *cli.Globals, module string) (cfg engine.Config, hint string) {
 	job := strings.TrimSuffix(filepath.Base(module), ".wasm")

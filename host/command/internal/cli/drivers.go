@@ -26,7 +26,7 @@ var StandardKinds = []*drivers.Kind{
 	&cfdriver.Kind,
 }
 
-// Kinds returns the drivers of this program: the standard ones, and then those that its main package has added.
+// Kinds returns the drivers of this program: first the standard drivers, then the drivers that its main package has added.
 func (g *Globals) Kinds() []*drivers.Kind {
 	kinds := slices.Clone(StandardKinds)
 	for _, added := range g.Drivers {

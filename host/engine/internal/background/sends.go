@@ -13,7 +13,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/followup/tree"
 )
 
-// SendBudget bounds the messages that background work sends, together with their follow-ups. Nobody knows which message has
+// SendBudget bounds the messages that background work sends, together with their follow-ups. The host cannot tell which message has
 // caused a piece of background work. So an instance has one budget, and each message that it serves adds its own allowance
 // of follow-ups to that budget. Messages that only cause each other therefore use the budget up.
 type SendBudget struct {

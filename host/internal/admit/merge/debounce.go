@@ -111,7 +111,7 @@ func (e *debounceEntry) rank(c debounced) rank {
 	case e.Number == 0:
 		return newer
 	case c.Once == nil && c.isCopy && c.identity == e.Identity && c.EnqueuedAt.After(e.Sent):
-		return older // the handler has no inbox that would keep both copies from running, so the later copy is merged
+		return older // the handler has no inbox that would stop the second run, so the later copy is merged
 	case c.number == e.Number:
 		return same
 	case c.resent || e.Resent: // The number of a resent message says only when it was sent again, so compare the commit times.
