@@ -96,7 +96,7 @@ func bundle(ctx context.Context, path string, how Options, tsc *compiler, onlyPr
 	}
 	defer bundler.Dispose()
 	result := bundler.Rebuild()
-	for npm.needsRebuild(result) || inside.needsRebuild() {
+	for npm.needsRebuild(result) || inside.needsRebuild() || absent.needsRebuild(result) {
 		result = bundler.Rebuild()
 	}
 	incomplete := joinMessages(dir, result.Errors)

@@ -16,14 +16,15 @@ import (
 
 var unresolvedImport = regexp.MustCompile(`^(?:Could not resolve|handlers cannot use Node's module) "([^"]+)"$`)
 
-// missing is a plug-in for esbuild that handles imports which cannot be resolved. If one of the author's functions requires
+// missing is a plug-in for esbuild that handles imports which cannot be resolved. If a function requires
 // a missing file, only the call of that function fails, as in Node. Other missing imports fail the build. A further pass
 // then leaves those imports out, so that the report can show the remaining obstacles.
 type missing struct {
-	dir       string // the folder of the handler's file
-	obstacles []report.Obstacle
-	paths     map[string]bool
-	lazy      sync.Map // the set of missing files that functions require, as pairs of importer and path
+	dir        string // the folder of the handler's file
+	obstacles  []report.Obstacle
+	paths      map[string]bool
+	inPackages bool     // whether to look at the files of packages too; that takes time, so it waits for a pass that has failed
+	lazy       sync.Map // the set of missing files that functions require, as pairs of importer and path
 }
 
 func (m *missing) setup(bundler api.PluginBuild) {
@@ -33,8 +34,12 @@ func (m *missing) setup(bundler api.PluginBuild) {
 }
 
 func (m *missing) failsOnCall(bundler api.PluginBuild, a api.OnResolveArgs) bool {
-	isOwn := a.Namespace == "file" && packageOf(a.Importer) == "" && strings.HasPrefix(a.Path, ".")
-	if !isOwn || a.Kind != api.ResolveJSRequireCall || a.PluginData == (ownLookup{}) {
+	if a.Namespace != "file" || a.Kind != api.ResolveJSRequireCall || a.PluginData == (ownLookup{}) {
+		return false
+	}
+	name := packageName(a.Path)
+	isFile := strings.HasPrefix(a.Path, ".") || (name != "" && name != a.Path && installed(name, a.ResolveDir) != "")
+	if !isFile || (packageOf(a.Importer) != "" && !m.inPackages) {
 		return false
 	}
 	found := bundler.Resolve(a.Path, api.ResolveOptions{ResolveDir: a.ResolveDir, Kind: a.Kind, PluginData: ownLookup{}})
@@ -44,6 +49,15 @@ func (m *missing) failsOnCall(bundler api.PluginBuild, a api.OnResolveArgs) bool
 		return false
 	}
 	m.lazy.Store([2]string{strings.TrimPrefix(a.Importer, m.dir+string(filepath.Separator)), a.Path}, true)
+	return true
+}
+
+// needsRebuild reports whether a further pass may succeed, because it allows missing files in the functions of packages.
+func (m *missing) needsRebuild(r api.BuildResult) bool {
+	if m.inPackages || len(r.Errors) == 0 {
+		return false
+	}
+	m.inPackages = true
 	return true
 }
 

@@ -238,7 +238,8 @@ func TestPlainNamespaces(t *testing.T) {
 	for source, changes := range map[string]bool{
 		`import * as a from "dual"`: true, `import * as a from "data"`: true, `import * as a from "./a.json"`: true,
 		`import * as a from "plain"; a()`: true, `import * as a from "plain"; a.b()`: false, `import * as a from "dual/part"`: false,
-		`import * as a from "./own"; f(a)`: false, `// import * as a from "dual"`: false,
+		`import * as a from "./own"; a.f()`: false, `// import * as a from "dual"`: false,
+		"import*as /* b */ a\n from'plain'; class B extends a {}": true, `import * as a from "plain"; f("a()", (a) => a(), a.b as a)`: false,
 	} {
 		got := withPlainNamespaces(dir, []byte(source), api.LoaderTS)
 		equal(t, "whether "+source+" becomes a require", bytes.HasPrefix(got, []byte(`import a = require("`)), changes)

@@ -10,7 +10,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"sync"
 	"time"
@@ -35,19 +34,14 @@ type compiler struct {
 	failure error             // why tsc could not run; esbuild then compiles the decorators without metadata
 }
 
-var decorator = regexp.MustCompile(`(?m)(?:^\s*|[;{}(,]\s*|export\s+)@[\w$]`)
-
 // prepared returns the text that esbuild must read in place of a TypeScript file, so that the file has the same meaning as
 // under tsc.
 func (c *compiler) prepared(ctx context.Context, file string, source []byte, loader api.Loader) ([]byte, error) {
-	if !decorator.Match(source) && !namespaceImport.Match(source) {
-		return source, nil
-	}
 	config, err := readTSConfig(nearest(c.root, filepath.Dir(file), "tsconfig.json"))
 	if err != nil {
 		return nil, err
 	}
-	if config.isOn("emitDecoratorMetadata") && findCode(decorator, source, loader) != nil {
+	if config.isOn("emitDecoratorMetadata") && hasDecorators(source, loader) {
 		if c.root != "" {
 			return nil, fmt.Errorf("%s needs the project's tsc for emitDecoratorMetadata, but --root runs nothing outside the sandbox; "+
 				"let its author compile the project, and build the JavaScript", filepath.Base(file))
@@ -56,6 +50,9 @@ func (c *compiler) prepared(ctx context.Context, file string, source []byte, loa
 	}
 	if config.importsByRequire() {
 		source = withPlainNamespaces(filepath.Dir(file), source, loader)
+	}
+	if config.makesCommonJS(file, nearest(c.root, filepath.Dir(file), "package.json")) {
+		return asCommonJS(file, source, loader, config)
 	}
 	return source, nil
 }

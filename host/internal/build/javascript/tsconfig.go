@@ -59,7 +59,25 @@ func (c tsconfig) hasOldTarget() bool {
 
 // importsByRequire reports whether tsc compiles import * to a plain require.
 func (c tsconfig) importsByRequire() bool {
-	return c.word("module") == "commonjs" && !c.isOn("esModuleInterop")
+	return c.moduleIsCommonJS() && !c.isOn("esModuleInterop")
+}
+
+// moduleIsCommonJS reports whether the option module is commonjs, which is also its default for the oldest targets.
+func (c tsconfig) moduleIsCommonJS() bool {
+	isDefault := c.word("module") == "" && slices.Contains([]string{"es3", "es5"}, c.word("target"))
+	return isDefault || c.word("module") == "commonjs"
+}
+
+// makesCommonJS reports whether tsc compiles a file to CommonJS. packageJSON is the nearest package.json, or "".
+func (c tsconfig) makesCommonJS(file, packageJSON string) bool {
+	switch ext := filepath.Ext(file); {
+	case ext == ".cts" || ext == ".mts":
+		return ext == ".cts"
+	case strings.HasPrefix(c.word("module"), "node"): // node16, nodenext and so on
+		var project struct{ Type string }
+		return packageJSON == "" || (readJSONC(packageJSON, &project) == nil && project.Type != "module")
+	}
+	return c.moduleIsCommonJS()
 }
 
 // baseConfig returns the file that a value of the key "extends" names, or "" if the file does not exist. dir is the folder
