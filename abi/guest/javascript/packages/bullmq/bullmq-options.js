@@ -17,6 +17,14 @@ const remedies = {
   "deduplication.keepLastIfActive": useDebounce,
 };
 
+/** Throws BullMQ's own errors for the ids that it refuses. @param {unknown} given */
+function checkJobId(given) {
+  const id = String(given);
+  if (id === "0" || id.startsWith("0:")) throw new Error("JobId cannot be '0' or start with 0:");
+  if (`${parseInt(id, 10)}` === given) throw new Error("Custom Id cannot be integers");
+  if (id.includes(":") && id.split(":").length !== 3) throw new Error("Custom Id cannot contain :");
+}
+
 /**
  * Returns a job's options in their usual form, or throws if one cannot be kept.
  * @param {Options} defaults @param {Options} [own] @returns {Options}
@@ -29,6 +37,7 @@ export function jobOptions(defaults, own) {
   for (const [path, remedy] of Object.entries(remedies)) {
     if (path.split(".").reduce((value, key) => value?.[key], opts)) unsupported(`BullMQ's option ${path}`, remedy)();
   }
+  if (opts.jobId) checkJobId(opts.jobId);
   if (opts.deduplication && !opts.deduplication.id) throw new Error("Deduplication id must be provided");
   if (opts.deduplication && opts.jobId) unsupported("BullMQ's option jobId together with deduplication", "give only one")();
   return opts;
