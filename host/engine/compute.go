@@ -1,10 +1,12 @@
 package engine
 
 import (
+	"errors"
 	"math"
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/engine/internal/bulk"
+	"github.com/guesthand/guesthand/host/internal/capability"
 )
 
 // computeID is the id of every call of "compute". These calls must not use up the ids of other calls, because journals
@@ -44,6 +46,9 @@ func compute(c *Call, request, body []byte) int32 {
 	}
 	p.answer = nil
 	answer, err := p.Do(request, body)
+	if errors.Is(err, bulk.ErrAbsent) {
+		c.run.refusals.note(capability.Refusal{Class: capability.OverLimit, Why: err.Error()})
+	}
 	if err != nil {
 		p.answer = []byte(err.Error())
 		return abi.ErrMalformed

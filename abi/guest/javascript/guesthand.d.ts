@@ -543,6 +543,13 @@ declare class CountQueuingStrategy {
 }
 declare const ReadableStreamDefaultReader: new <T>(stream: ReadableStream<T>) => ReturnType<typeof stream.getReader>;
 declare const WritableStreamDefaultWriter: new <T>(stream: WritableStream<T>) => ReturnType<typeof stream.getWriter>;
+declare const ReadableStreamBYOBReader: new (stream: ReadableStream<Uint8Array>) => object;
+// Streams make the instances of these classes.
+declare const ReadableByteStreamController: Function;
+declare const ReadableStreamBYOBRequest: Function;
+declare const ReadableStreamDefaultController: Function;
+declare const TransformStreamDefaultController: Function;
+declare const WritableStreamDefaultController: Function;
 
 declare class MessageEvent extends Event {
   readonly data: any;

@@ -18,6 +18,13 @@ static JSValue js_is_proxy(JSContext *c, JSValueConst self, int argc, JSValueCon
 	return JS_NewBool(ctx, JS_GetClassID(argv[0]) == JS_CLASS_PROXY);
 }
 
+/* ---- Hidden values: see hidden.patch */
+
+static JSValue js_hide(JSContext *c, JSValueConst self, int argc, JSValueConst *argv) {
+	JS_SetIsHTMLDDA(ctx, argv[0]);
+	return JS_DupValue(ctx, argv[0]);
+}
+
 /* ---- RegExp.$1 and the like */
 
 static void note_match(JSValueConst text, uint8_t **capture, int count) {

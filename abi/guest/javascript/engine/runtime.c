@@ -339,7 +339,7 @@ static const JSCFunctionListEntry host_functions[] = {
 	JS_CFUNC_DEF("httpCancel", 1, js_http_cancel), JS_CFUNC_DEF("pending", 0, js_pending), JS_CFUNC_DEF("when", 3, js_when),
 	JS_CFUNC_MAGIC_DEF("fulfill", 2, js_settle, false), JS_CFUNC_MAGIC_DEF("reject", 2, js_settle, true),
 	JS_CFUNC_DEF("context", 0, js_context), JS_CFUNC_DEF("setContext", 1, js_set_context),
-	JS_CFUNC_DEF("memory", 1, js_memory), JS_CFUNC_DEF("isProxy", 1, js_is_proxy),
+	JS_CFUNC_DEF("memory", 1, js_memory), JS_CFUNC_DEF("isProxy", 1, js_is_proxy), JS_CFUNC_DEF("hide", 1, js_hide),
 	JS_CFUNC_DEF("innerFunction", 4, js_inner_function), JS_CFUNC_DEF("innerMemory", 2, js_inner_memory),
 	JS_CFUNC_DEF("setZone", 1, js_set_zone), JS_CFUNC_DEF("unpack", 2, js_unpack), JS_CFUNC_DEF("file", 6, js_file),
 	JS_CFUNC_DEF("runAhead", 1, js_run_ahead), JS_CFUNC_DEF("noticed", 0, js_noticed), JS_CFUNC_DEF("unawaited", 0, js_unawaited),

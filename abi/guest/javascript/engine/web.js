@@ -198,7 +198,11 @@
     #begun = false; // a byte order mark counts only at the beginning of a stream
     constructor(label = "utf-8", { fatal = false, ignoreBOM = false } = {}) {
       const encoding = encodings[String(label).trim().toLowerCase()];
-      if (!encoding) throw new RangeError(`The encoding ${label} is not available`);
+      if (!encoding) {
+        const error = new RangeError(`The encoding ${label} is not available`);
+        shared.reportEncoding?.(String(label), error);
+        throw error;
+      }
       Object.assign(this, { encoding, fatal, ignoreBOM });
     }
     decode(data = new Uint8Array(0), { stream = false } = {}) {

@@ -103,7 +103,7 @@ func newGCM(key, iv []byte, tagSize, messageSize int) (block cipher.Block, gcm c
 	case len(iv) == 12 && tagSize >= 12:
 		gcm, err = cipher.NewGCMWithTagSize(block, tagSize)
 	default:
-		err = fmt.Errorf("AES-GCM with a tag of %d bytes and an IV of %d is not available in handlers", tagSize, len(iv))
+		err = fmt.Errorf("AES-GCM with a tag of %d bytes and an IV of %d is %w", tagSize, len(iv), ErrAbsent)
 	}
 	return block, gcm, err
 }

@@ -8,6 +8,7 @@ package bulk
 import (
 	"crypto"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"iter"
 	"slices"
@@ -22,6 +23,10 @@ const (
 	// piece is how many bytes are worked on between two checks of the deadline. AES and Base64 need a multiple of 48.
 	piece = 96 << 10
 )
+
+// ErrAbsent is for a key or a setting that OpenSSL can use and this package cannot. A guest cannot see that in advance, as
+// it can with the name of an algorithm.
+var ErrAbsent = errors.New("not available in handlers")
 
 // Run is the run for which a Worker works. Both methods end the run with a panic if it must not go on.
 type Run interface {

@@ -95,7 +95,7 @@ func writeJWK(key any) (_ []byte, err error) {
 	switch k := key.(type) {
 	case *rsa.PrivateKey:
 		if len(k.Primes) != 2 {
-			return nil, errors.New("a JWK with more than two primes is not available in handlers")
+			return nil, fmt.Errorf("a JWK with more than two primes is %w", ErrAbsent)
 		}
 		out.D, out.P, out.Q = k.D.Bytes(), k.Primes[0].Bytes(), k.Primes[1].Bytes()
 		out.DP, out.DQ, out.QI = k.Precomputed.Dp.Bytes(), k.Precomputed.Dq.Bytes(), k.Precomputed.Qinv.Bytes()

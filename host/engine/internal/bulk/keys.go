@@ -24,7 +24,7 @@ const maxRSA = 8192
 var (
 	errKey = errors.New("cannot read the key: handlers take RSA, P-256, P-384, P-521 and Ed25519, " +
 		"as PKCS #8, PKCS #1, SEC 1, SPKI, a certificate or a JWK")
-	errLargeKey = fmt.Errorf("RSA keys of over %d bits are not available in handlers", maxRSA)
+	errLargeKey = fmt.Errorf("RSA keys of over %d bits are %w", maxRSA, ErrAbsent)
 
 	curves = map[string]elliptic.Curve{"P-256": elliptic.P256(), "P-384": elliptic.P384(), "P-521": elliptic.P521()}
 )
@@ -99,7 +99,7 @@ func (w *Worker) readPEM(text []byte) (any, error) {
 	// A key in a script is often indented, and one from a variable has often lost its line breaks.
 	lines := strings.NewReplacer("-----BEGIN", "\n-----BEGIN", "-----END", "\n-----END", "KEY-----", "KEY-----\n")
 	if bytes.Contains(text, []byte("ENCRYPTED")) {
-		return nil, errors.New("a key with a passphrase is not available in handlers: decrypt it with openssl pkey")
+		return nil, fmt.Errorf("a key with a passphrase is %w: decrypt it with openssl pkey", ErrAbsent)
 	}
 	var first []byte
 	for block, rest := pem.Decode([]byte(lines.Replace(string(text)))); block != nil; block, rest = pem.Decode(rest) {
@@ -177,7 +177,7 @@ func readRaw(name string, raw []byte, secret bool) (any, error) {
 	case curve != nil:
 		return ecdsa.ParseUncompressedPublicKey(curve, raw)
 	case name != "Ed25519":
-		return nil, lacks("the curve", name)
+		return nil, fmt.Errorf("the curve %.40q is %w", name, ErrAbsent)
 	case len(raw) != ed25519.SeedSize:
 		return nil, errors.New("an Ed25519 key has 32 bytes")
 	case secret:

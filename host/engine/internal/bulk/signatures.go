@@ -26,7 +26,7 @@ func sign(_ *Worker, a []arg, body []byte) ([]byte, error) {
 			return rsa.SignPKCS1v15(nil, k, hash, body)
 		}
 		if len(salt) == 0 {
-			return nil, errors.New("RSA-PSS without a salt is not available in handlers")
+			return nil, fmt.Errorf("RSA-PSS without a salt is %w", ErrAbsent)
 		}
 		return rsa.SignPSS(bytes.NewReader(salt), k, hash, body, &rsa.PSSOptions{SaltLength: len(salt)})
 	case *ecdsa.PrivateKey:
@@ -56,7 +56,7 @@ func verify(_ *Worker, a []arg, body []byte) ([]byte, error) {
 	switch k := public(a[0].key).(type) {
 	case *rsa.PublicKey:
 		if k.N.BitLen() < 1024 { // the library's refusal would look like a wrong signature
-			return nil, errors.New("RSA keys of under 1024 bits are not available in handlers")
+			return nil, fmt.Errorf("RSA keys of under 1024 bits are %w", ErrAbsent)
 		}
 		if form == "pss" {
 			valid = rsa.VerifyPSS(k, hash, body, signature, &rsa.PSSOptions{SaltLength: saltSize}) == nil

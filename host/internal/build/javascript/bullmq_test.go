@@ -142,10 +142,50 @@ func TestReportOfAnApplication(t *testing.T) {
 	}
 	got := built.Report.Text("shop")
 	for _, want := range []string{"jobs (3)", "ship, queue neworders (h.ts:5)", "obstacles (3)", `h.ts:3: "gone" cannot be imported`,
-		"h.ts:7: a handler lacks most of child_process", "h.ts:8: BullMQ's option repeat", "[queues.neworders]", `handler = "shop"`,
+		"h.ts:7: child_process.execSync is not available", "h.ts:8: BullMQ's option repeat", "[queues.neworders]", `handler = "shop"`,
 		"max_attempts = 4", `send = ["mails"]`, `allow = ["api.shop.example"]`, "# SHIPPER"} {
 		if !strings.Contains(got, want) {
 			t.Fatalf("the report lacks %q:\n%s", want, got)
 		}
 	}
+}
+
+func TestTypeScriptAsCommonJS(t *testing.T) {
+	dir := buildtest.Plant(t, tree{
+		"tsconfig.json": `{ "compilerOptions": { "module": "commonjs", "target": "es2021" } }`,
+		"box.js":        "module.exports = class { size = 3 }",
+		"mixed.ts": `type Unused = 1;
+			const Late = (exports.Late = class extends Error {});
+			export default Late;
+			export let count = 1;
+			exports.count = exports.count + 1;
+			export const place = () => /mixed\.ts:\d+/.exec(new Error().stack)[0];`,
+		"replaced.ts":             `export const lost = 1; module.exports = { kept: 2 };`,
+		"node_modules/p/index.js": `module.exports = { n: 4, get gone() { return require("./gone") }, part: () => require("q/gone") }`,
+		"node_modules/q/index.js": "",
+	})
+	newWorkshop(t).tryScripts(dir, nil, scriptCase{`import *  as /* a class */ Box
+			from './box';
+		import Default, { Late, count, place } from "./mixed";
+		import { kept } from "./replaced";
+		import { n } from "p";
+		export default () => [new Box().size, Default === Late, count, place(), kept, n].join()`, "success 3,true,2,mixed.ts:6,2,4"})
+}
+
+func TestMetadataWithoutCompiler(t *testing.T) {
+	const reflect = `const all = new Map(), mark = () => {};
+		Object.assign(Reflect, { metadata() {}, defineMetadata: (key, value, target, name) => all.set(name, value) });`
+	newWorkshop(t).tryScripts(t.TempDir(), tree{
+		"tsconfig.json": `{ "compilerOptions": { "experimentalDecorators": true, "emitDecoratorMetadata": true } }`,
+	}, scriptCase{reflect + `class Line { /* a price */ @mark cents: number }`, "emitDecoratorMetadata, which the property cents needs"},
+		scriptCase{reflect + `class Line { @mark add(n: number) {} }
+			export default () => all.get("add")[0]`, "permanent emitDecoratorMetadata, which the method add needs..."})
+}
+
+func TestJobIDsThatBullMQRefuses(t *testing.T) {
+	w := newWorkshop(t)
+	m := w.Start(w.Write("h.js", `import { Queue } from "bullmq";
+		export default (m) => new Queue("mails").add("a", {}, { jobId: m.text }).catch((e) => e.message)`), "")
+	w.ExpectAll(m, map[string]string{"batch:7": "success Custom Id cannot contain :", "7": "success Custom Id cannot be integers",
+		"0:a:b": "success JobId cannot be '0' or start with 0:"})
 }

@@ -54,6 +54,10 @@ func (b *builder) Collect(ctx context.Context) (findings report.Report, err erro
 		var analyzed report.Report
 		analyzed, b.hasWorkers = analysis.Analyze(bundle.Script)
 		findings.Merge(analyzed)
+	} else {
+		for _, o := range analysis.AbsentCalls(bundle.Script) {
+			bundle.Warnings = append(bundle.Warnings, o.Where+": "+o.What+"; "+o.Remedy)
+		}
 	}
 	if err != nil {
 		return findings, err

@@ -89,18 +89,6 @@ func TestProcessor(t *testing.T) {
 	}
 }
 
-func TestCaughtProcessAndDatagram(t *testing.T) {
-	w := newWorkshop(t)
-	for module, function := range map[string]string{"child_process": "execSync", "dgram": "createSocket"} {
-		m := w.Start(w.Write("h.js", `import { `+function+` as use } from "node:`+module+`";
-			export const handler = async () => { try { use("udp4") } catch {} }`), "")
-		w.Expect(m, message(""), "success")
-		if got := m.Troubles(); len(got) != 1 {
-			t.Errorf("after %s, Troubles() = %+v, want one", function, got)
-		}
-	}
-}
-
 func TestUpdatedDataOutlastsATimeout(t *testing.T) {
 	w := newWorkshop(t)
 	w.Handler.Timeout = 3 * time.Second

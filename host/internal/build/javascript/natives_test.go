@@ -54,7 +54,7 @@ func TestScriptOfVMStopsNothing(t *testing.T) {
 	const made = `import { Script } from "node:vm"; const s = new Script("6 * 7"); export default () => `
 	newWorkshop(t).tryScripts(t.TempDir(), nil, []scriptCase{
 		{made + `s.runInThisContext()`, "success 42"},
-		{made + `s.runInNewContext({})`, "retry vm.Script's runInNewContext is not available..."},
+		{made + `s.runInNewContext({})`, "retry vm.Script.runInNewContext is not available..."},
 		{made + `new Script("6 *")`, "retry SyntaxError..."},
 	}...)
 }

@@ -22,6 +22,12 @@ const unresolved = " __require = "
 // could be require under another name.
 var moduleName = regexp.MustCompile(`^(?:node:)?([a-z][a-z0-9_/]*)"\)`)
 
+// fixedCall matches a call of require for a module that is missing, and computedUse matches the uses that need a search.
+var (
+	fixedCall   = regexp.MustCompile(`\b__require\(("[^"\\\n]*")\)`)
+	computedUse = regexp.MustCompile(`\b__require(?:\.resolve|\([^"])`)
+)
+
 // requireSource returns the source of the module computedRequire for a bundle, or "" if the bundle does not need that
 // module.
 func requireSource(code string, npm *packages) string {
@@ -42,8 +48,12 @@ func requireSource(code string, npm *packages) string {
 	if dir != "" {
 		paths[pgDriver] = dir
 	}
-	if len(paths) == 0 {
+	if len(paths) == 0 && !computedUse.MatchString(files) {
 		return ""
+	}
+	var fixed []string
+	for _, m := range fixedCall.FindAllStringSubmatch(files, -1) {
+		fixed = append(fixed, m[1])
 	}
 	var cases strings.Builder
 	for _, name := range slices.Sorted(maps.Keys(paths)) {
@@ -52,7 +62,7 @@ func requireSource(code string, npm *packages) string {
 	return fmt.Sprintf(`Object.defineProperty(globalThis, "require", { configurable: true, writable: true, value(name) {
   switch (String(name).replace(/^node:/, "")) {
 %s  }
-  const text = "Cannot find module '" + name + "': a handler has only the modules that it requires by a fixed name";
-  throw Object.assign(new Error(text), { code: "MODULE_NOT_FOUND" });
-} });`, &cases)
+  throw require("guesthand:absent").notFound(name, ![%s].includes(name));
+} });
+globalThis.require.resolve = require("guesthand:absent").resolve;`, &cases, strings.Join(fixed, ", "))
 }

@@ -1,4 +1,5 @@
 // Lets the host compute. abi/COMPUTE.md has its functions.
+const { report } = require("./absent.js");
 const { host } = require("./runtime.cjs");
 
 const nothing = new Uint8Array(0);
@@ -28,7 +29,7 @@ const coded = (code, text, Type = Error) => Object.assign(new Type(text), { code
 
 /** @param {string} what @returns {never} */
 function lacks(what) {
-  throw new DOMException(`${what} is not available in handlers (see docs/crypto.md)`, "NotSupportedError");
+  throw report(new DOMException(`${what} is not available in handlers (see docs/crypto.md)`, "NotSupportedError"));
 }
 
 /** Returns the same memory as bytes. @param {unknown} data @returns {Uint8Array} */

@@ -1,8 +1,8 @@
 // http.Server. A worker often starts one beside its jobs, for health checks or as a part of its framework. It gets no requests.
 const { EventEmitter } = require("node:events");
-const { host, shared } = require("./runtime.cjs");
+const { shared } = require("./runtime.cjs");
 
-const refuse = require("./absent.js")("http.Server", ["listen"]).listen;
+const { errorFor, servesMessage } = require("./absent.js");
 
 class Server extends EventEmitter {
   listening = false;
@@ -10,7 +10,7 @@ class Server extends EventEmitter {
 
   /** @param {any[]} args */
   listen(...args) {
-    if (host.attribute("id") instanceof ArrayBuffer && (shared.worker?.owns() ?? true)) refuse(); // a message would need its server
+    if (servesMessage()) throw errorFor("http.Server.listen"); // a message would need its server
     this.#port = Number(args[0]?.port ?? args[0]) || 0;
     console.warn(`the server on port ${this.#port} gets no requests: a handler cannot accept connections`);
     this.listening = true;

@@ -104,7 +104,8 @@ class Socket extends Duplex {
     this.connecting = true;
     if (path) {
       const text = `connect to ${path}: a handler has no Unix sockets; use a host and a port`;
-      nextTick(() => this.destroy(coded("ENOENT", text)));
+      const error = require("./absent.js").report(coded("ENOENT", text));
+      nextTick(() => this.destroy(error));
       return this;
     }
     this.remoteAddress = host || "localhost";

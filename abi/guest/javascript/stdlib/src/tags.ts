@@ -1,8 +1,9 @@
 // Language tags and options, for all parts of Intl.
+import absent from "./absent.js";
 
 /** Throws the error for something that Node's Intl can do, and this one cannot. */
 export function lacks(what: string): never {
-  throw new RangeError(`Intl has no data for ${what} in a handler (see docs/javascript.md)`);
+  throw absent.report(new RangeError(`Intl has no data for ${what} in a handler (see docs/javascript.md)`));
 }
 
 /** Returns an option, or its default. It must be one of the allowed values. */

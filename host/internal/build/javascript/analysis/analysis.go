@@ -27,6 +27,7 @@ func Analyze(s guest.Script) (_ report.Report, hasWorkers bool) {
 	c := readCode(s)
 	served := c.reportJobs(r)
 	c.reportObstacles(r)
+	r.Merge(report.Report{Obstacles: c.absentCalls(s.Code)})
 	c.suggestQueues(r, served)
 	hasWorkers = len(served) > 0
 	c.suggestGrants(r, hasWorkers)
@@ -89,7 +90,7 @@ func (c *code) jobNames() map[string][]string {
 	for _, s := range c.find(nameCase) {
 		body, _, _ := strings.Cut(c.text[s.offset:], "\n"+s.group+"}")
 		for _, m := range regexp.MustCompile(`\n`+s.group+`  case ("[^"]+"|[\w$.]+)`).FindAllStringSubmatch(body, -1) {
-			tests = append(tests, match{s.place, m[1]})
+			tests = append(tests, match{place: s.place, group: m[1]})
 		}
 	}
 	names := map[string][]string{}

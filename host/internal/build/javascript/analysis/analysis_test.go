@@ -56,6 +56,20 @@ func TestAnalyze(t *testing.T) {
 			globalThis.server.listen(80);
 			execSync(join(__dirname, "tool"));
 			import(globalThis.name);`},
+		"absent": {"h.ts": imports + `import dns, { promises } from "node:dns"; import * as v8 from "v8"; import "./old.cjs";
+			import { resolveTxt } from "node:dns/promises"; import { isMainThread } from "worker_threads"; import { promisify } from "util";
+			resolveTxt("a"), dns.lookup("a"), isMainThread.toString();
+			dns.resolveMx("a"), promises.reverse("a"), promisify(dns.resolveNs);
+			v8.serialize(1), process.abort(), process.stdin.on("data"), new BroadcastChannel("a");
+			process.getuid?.(), globalThis.other().process.binding();`,
+			"old.cjs": `const os = require("os"), { exec, fork: start } = require("child_process");
+			os.getPriority(), os.hostname(), exec("a"), start("a"), require("fs").statfsSync("/");`},
+		"ordinary methods": {"h.ts": imports + `class Buffered { drain() {} listen(port) {} async import(file, how = String(1)) {} }
+			class Service {
+				queue = new Buffered();
+				run(file, otherQueue) { this.queue.drain(), this.queue.import(file), this.queue.listen(file), otherQueue.drain(); }
+			}
+			new Worker("q", (job) => new Service().run(job));`},
 		"grants": {"h.ts": imports + `import "pg"; import "ioredis"; import "@redis/client";
 			const { A } = process.env;
 			fetch("https://b.example/", process.env.ONE, process.env.TWO, process.env.ONE);

@@ -54,11 +54,16 @@ func readCode(s guest.Script) *code {
 type match struct {
 	place
 	group string
+	end   int // the offset after the match
 }
 
 func (c *code) find(pattern *regexp.Regexp) (all []match) {
 	for _, at := range pattern.FindAllStringSubmatchIndex(c.text, -1) {
-		m := match{place: c.places[sort.Search(len(c.places), func(i int) bool { return c.places[i].offset > at[0] })-1]}
+		first := at[0]
+		if c.text[first] == '\n' && at[1] > first+1 { // the pattern has looked at the letter before a name
+			first++
+		}
+		m := match{place: c.places[sort.Search(len(c.places), func(i int) bool { return c.places[i].offset > first })-1], end: at[1]}
 		for i := 2; i < len(at) && m.group == ""; i += 2 {
 			if at[i] >= 0 {
 				m.group = c.text[at[i]:at[i+1]]

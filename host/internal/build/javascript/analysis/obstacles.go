@@ -2,6 +2,7 @@ package analysis
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/guesthand/guesthand/host/internal/build/report"
@@ -19,30 +20,96 @@ var obstacles = []struct{ pattern, what, remedy string }{
 	{`(FlowProducer)\d*\)?\(|\.(moveToWaitingChildren|getChildrenValues)\(`, "BullMQ's flows are refused: $1",
 		"let each job add the next one"},
 	{`(QueueEvents)(?:Listener)?\d*\)?\(|\.(waitUntilFinished)\(`, "BullMQ's $1 is refused", "listen to the Worker, or use the host's events"},
-	{`[qQ]ueue\d*\.(getJobs?|getJobCounts|get(?:Active|Waiting|Delayed|Failed|Completed)\w*|clean|obliterate|drain|remove|pause)\(`,
-		"reading or changing a queue is refused", "use the host's API (docs/api.md)"},
 	{`\blimiter: \{`, "a Worker's limiter has no effect", "set limits for the handler (docs/limits.md)"},
 	{`\bnew (?:[\w$]+\.)?Worker\d*\([^,]+,\s*(?:["\x60]|new URL|[\w$.]*(?:[pP]ath|File\b))`, "a processor in its own process is refused",
 		"import its file, and pass its function"},
 	{`\bimport_schedule\d*\.(Cron|Interval)\)`, "@$1 runs in every instance", useSchedule},
-	{`\.listen\(`, "a server gets no requests", "keep it in Node if you need it; the host has health checks and metrics"},
-	{`\bimport_(?:node_)?(child_process|cluster|dgram|http2|vm|worker_threads)\d*\.`, "a handler lacks most of $1",
-		"move that work into a service or another job (docs/packages.md)"},
 	{`(?:join|resolve)\)?\(\s*"/",|, "file:///handler\.js"\)`, "the module has no files beside the script",
 		"import the file, or grant its folder"},
-	{`\b(?:__require|import)\([\w$\x60]`, "a module with a computed name is not found", "import it by a fixed name"},
 }
 
 // reportObstacles adds each obstacle to the report, once for each file that has it.
 func (c *code) reportObstacles(r *report.Report) {
-	for _, o := range obstacles {
-		seen := map[[2]string]bool{}
-		for _, m := range c.find(regexp.MustCompile(o.pattern)) {
-			what := strings.ReplaceAll(o.what, "$1", m.group)
-			if key := [2]string{m.file, what}; !seen[key] {
-				seen[key] = true
-				r.AddObstacle(report.Obstacle{What: what, Remedy: o.remedy, Where: m.String()})
-			}
+	seen := map[[2]string]bool{}
+	add := func(m match, what, remedy string) {
+		if key := [2]string{m.file, what}; !seen[key] {
+			seen[key] = true
+			r.AddObstacle(report.Obstacle{What: what, Remedy: remedy, Where: m.String()})
 		}
 	}
+	for _, o := range obstacles {
+		for _, m := range c.find(regexp.MustCompile(o.pattern)) {
+			add(m, strings.ReplaceAll(o.what, "$1", m.group), o.remedy)
+		}
+	}
+	// Ordinary methods have the following names too, so each match needs a second look.
+	for _, m := range c.find(queueMethod) {
+		if receiver, method, _ := strings.Cut(m.group, "."); c.isCallOfBullMQ(m.file, receiver, method) {
+			add(m, "reading or changing a queue is refused", "use the host's API (docs/api.md)")
+		}
+	}
+	if !c.definesMethod("listen") {
+		for _, m := range c.find(listen) {
+			add(m, "a server gets no requests", "keep it in Node if you need it; the host has health checks and metrics")
+		}
+	}
+	for _, m := range c.find(computedImport) {
+		if !isMethodHead(c.text[m.end:]) {
+			add(m, "a module with a computed name is not found", "import it by a fixed name")
+		}
+	}
+}
+
+var (
+	queueMethod = regexp.MustCompile(`([\w$]+\.(?:getJobs?|getJobCounts|get(?:Active|Waiting|Delayed|Failed|Completed)\w*|` +
+		`clean|obliterate|drain|remove|pause))\(`)
+	queueLike      = regexp.MustCompile(`[qQ]ueue\d*$`)
+	injectedQueue  = regexp.MustCompile(`\bInjectQueue\b`)
+	listen         = regexp.MustCompile(`\.listen\([^"]`) // with a text, it is usually for a channel of a database
+	computedImport = regexp.MustCompile(`[^\w$.#](?:__require|import)\([\w$\x60]`)
+)
+
+// isCallOfBullMQ reports whether a method's receiver, which is a variable or a field in a file, most likely holds a Queue.
+func (c *code) isCallOfBullMQ(file, receiver, method string) bool {
+	made := c.find(regexp.MustCompile(`[^\w$]` + regexp.QuoteMeta(receiver) + `(?: =|:) (?:/\* @__PURE__ \*/ )?new (?:[\w$]+\.)*([\w$]+)`))
+	inFile := func(m match) bool { return m.file == file }
+	if slices.ContainsFunc(made, inFile) {
+		made = slices.DeleteFunc(made, func(m match) bool { return !inFile(m) })
+	} else if queueLike.MatchString(receiver) && slices.ContainsFunc(c.find(injectedQueue), inFile) {
+		return true
+	}
+	if len(made) == 0 {
+		return queueLike.MatchString(receiver) && !c.definesMethod(method)
+	}
+	return slices.ContainsFunc(made, func(m match) bool { return strings.TrimRight(m.group, "0123456789") == "Queue" && !c.declares(m.group) })
+}
+
+// definesMethod reports whether one of the author's classes or objects has a method of this name.
+func (c *code) definesMethod(name string) bool {
+	heads := c.find(regexp.MustCompile(`(?m)^ +(?:static )?(?:async )?` + regexp.QuoteMeta(name) + `\(`))
+	return slices.ContainsFunc(heads, func(m match) bool { return isMethodHead(c.text[m.end:]) })
+}
+
+// declares reports whether the author's code has a class, a function or a variable of this name.
+func (c *code) declares(name string) bool {
+	name = regexp.QuoteMeta(name)
+	return regexp.MustCompile(`\b(?:class|function) ` + name + `\b|[ (]` + name + ` = `).MatchString(c.text)
+}
+
+// isMethodHead reports whether the text after an opening parenthesis holds the parameters of a method, and not the
+// arguments of a call. Only parameters are followed by a brace.
+func isMethodHead(text string) bool {
+	depth := 1
+	for i, letter := range text {
+		switch letter {
+		case '(':
+			depth++
+		case ')':
+			depth--
+		}
+		if depth == 0 {
+			return strings.HasPrefix(text[i:], ") {")
+		}
+	}
+	return false
 }

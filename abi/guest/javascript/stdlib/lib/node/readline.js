@@ -5,4 +5,6 @@ var{EventEmitter}=require("node:events"),{StringDecoder}=require("node:string_de
 `).replaceAll("\r",`
 `).split(`
 `);this.#afterReturn=text.endsWith("\r"),lines[0]=this.#rest+lines[0],this.#rest=lines.pop()??"";for(let line of lines)this.emit("line",line)};#end=()=>{let line=this.#rest+this.#decoder.end();line&&this.emit("line",line),this.close()};#fail=error=>this.emit("error",error);pause(){return this.input.pause(),this}resume(){return this.input.resume(),this}close(){this.closed||(this.closed=!0,this.input.off("data",this.#read).off("end",this.#end).off("error",this.#fail).pause(),this.emit("close"))}[Symbol.asyncIterator](){return new Lines(this)}};module.exports={Interface,createInterface:options=>new Interface(options)};
-module.exports = Object.assign(require("guesthand:absent")("readline", ["Interface","clearLine","clearScreenDown","createInterface","cursorTo","emitKeypressEvents","moveCursor"]), {}, module.exports);
+module.exports = Object.assign(require("guesthand:absent").functions("readline", ["Interface","clearLine","clearScreenDown","createInterface","cursorTo","emitKeypressEvents","moveCursor"]), {}, module.exports);
+require("guesthand:absent").hide(module.exports, "readline.", "promises");
+require("guesthand:absent").hide(module.exports.Interface.prototype, "readline.Interface.", "clearLine getCursorPos getPrompt prompt question setPrompt write");

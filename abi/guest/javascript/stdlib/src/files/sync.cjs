@@ -222,7 +222,7 @@ function copyFile(from, to, mode = 0) {
 function cp(source, target, options = {}) {
   const [from, to] = [source, target].map((path) => resolve("/", nameOf(path)));
   const wanted = options.filter ? options.filter(from, to) : true;
-  if (wanted instanceof Promise) throw invalid("fs.cp: an async filter is not available");
+  if (wanted instanceof Promise) throw require("../absent.js").errorFor("fs.cp with an async filter");
   if (!wanted) return;
   if (`${to}/`.startsWith(`${from}/`)) throw failure("EINVAL", "cp", to);
   const stats = stat(from);

@@ -12,7 +12,9 @@ const globals = {
   rare: "MessageChannel MessagePort MessageEvent",
   streams:
     "ReadableStream WritableStream TransformStream TextDecoderStream TextEncoderStream " +
-    "ByteLengthQueuingStrategy CountQueuingStrategy ReadableStreamDefaultReader WritableStreamDefaultWriter",
+    "ByteLengthQueuingStrategy CountQueuingStrategy ReadableStreamDefaultReader WritableStreamDefaultWriter " +
+    "ReadableByteStreamController ReadableStreamBYOBReader ReadableStreamBYOBRequest ReadableStreamDefaultController " +
+    "TransformStreamDefaultController WritableStreamDefaultController",
 };
 
 const load = (/** @type {string} */ file) => shared.require(`globals/${file}`);
@@ -70,6 +72,12 @@ Object.assign(globalThis, {
   atob: (/** @type {unknown} */ text) => recode("atob", "latin1", text),
   btoa: (/** @type {unknown} */ text) => recode("btoa", "base64", text),
 });
+
+// Without a terminal and a debugger, most of these do nothing in Node either.
+const nothing = () => {};
+Object.assign(console, { clear: nothing, profile: nothing, profileEnd: nothing, timeStamp: nothing, dirxml: console.log });
+
+require("../absent.js").hide(globalThis, "", "require"); // for code in eval; the builder replaces it where a script needs it
 
 const zone = host.attribute("config.TZ");
 if (zone) load("intl").setLocalZone(host.text(zone));

@@ -1,4 +1,5 @@
 // Small parts of the platform that few scripts use.
+const { report } = require("../absent.js");
 const { shared } = require("../runtime.cjs");
 
 class MessageEvent extends Event {
@@ -89,7 +90,7 @@ function timeOf(/** @type {string | number | undefined} */ mark) {
 /** Reports whether a language has an i with a dot and one without. @param {unknown} locales */
 function isTurkic(locales) {
   const [language] = String([locales].flat()[0]).toLowerCase().split("-");
-  if (language === "el" || language === "lt") throw new RangeError(`handlers have no rules for case in ${language}`);
+  if (language === "el" || language === "lt") throw report(new RangeError(`handlers have no rules for case in ${language}`));
   return language === "tr" || language === "az";
 }
 

@@ -3,6 +3,8 @@ import { install } from "../install.js";
 
 const { ReadableStream, TransformStream, WritableStream, ByteLengthQueuingStrategy, CountQueuingStrategy } = streams;
 const { ReadableStreamDefaultReader, WritableStreamDefaultWriter } = streams;
+const { ReadableByteStreamController, ReadableStreamBYOBReader, ReadableStreamBYOBRequest } = streams;
+const { ReadableStreamDefaultController, TransformStreamDefaultController, WritableStreamDefaultController } = streams;
 
 // Returns the two ends of a stream that converts its chunks, and leaves out empty results.
 function converting(convert, finish) {
@@ -39,5 +41,7 @@ export * from "web-streams-polyfill";
 
 install({
   ReadableStream, TransformStream, WritableStream, TextDecoderStream, TextEncoderStream, ByteLengthQueuingStrategy,
-  CountQueuingStrategy, ReadableStreamDefaultReader, WritableStreamDefaultWriter,
+  CountQueuingStrategy, ReadableStreamDefaultReader, WritableStreamDefaultWriter, ReadableByteStreamController,
+  ReadableStreamBYOBReader, ReadableStreamBYOBRequest, ReadableStreamDefaultController, TransformStreamDefaultController,
+  WritableStreamDefaultController,
 });

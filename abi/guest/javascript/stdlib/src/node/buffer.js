@@ -1,6 +1,6 @@
 // The npm package buffer, with the encoding base64url, and with faster ways for the most frequent calls.
 const { Buffer: Base, SlowBuffer, INSPECT_MAX_BYTES, kMaxLength } = require("buffer/");
-const { compute, encode, decode, lacks, view } = require("../compute.cjs");
+const { compute, encode, decode, view } = require("../compute.cjs");
 
 const isURL = (encoding) => typeof encoding === "string" && encoding.toLowerCase() === "base64url";
 const { from, byteLength, isEncoding } = Base;
@@ -122,6 +122,10 @@ require("../shortcuts.cjs")(Base.prototype);
 
 const textOf = (data) => readText(view(data), 0, data.byteLength);
 
+for (const name of ["readBigUInt64BE", "readBigUInt64LE", "writeBigUInt64BE", "writeBigUInt64LE"]) {
+  Base.prototype[name.replace("UInt", "Uint")] = Base.prototype[name];
+}
+
 module.exports = {
   Buffer: Base,
   SlowBuffer,
@@ -131,7 +135,7 @@ module.exports = {
   btoa,
   isUtf8: (data) => textOf(data) !== undefined,
   isAscii: (data) => textOf(data)?.length === data.byteLength,
-  transcode: () => lacks("buffer.transcode"),
+  ...require("../absent.js").functions("buffer", ["transcode"]),
   constants: { MAX_LENGTH: kMaxLength, MAX_STRING_LENGTH: 2 ** 30 - 1 },
   get Blob() {
     return globalThis.Blob;

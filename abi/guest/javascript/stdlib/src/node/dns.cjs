@@ -1,4 +1,5 @@
 // dns/promises with callbacks.
+const { refuses } = require("../absent.js");
 const promises = require("node:dns/promises");
 const { nextTick } = require("node:process");
 
@@ -16,7 +17,7 @@ function withCallback(name, values = (result) => [result]) {
       (/** @type {Error} */ error) => nextTick(done, error),
     );
   }
-  return Object.assign(adapted, { [Symbol.for("nodejs.util.promisify.custom")]: call });
+  return Object.assign(adapted, { [Symbol.for("nodejs.util.promisify.custom")]: call, [refuses]: call[refuses] });
 }
 
 const queries = Object.fromEntries(Object.keys(promises.Resolver.prototype).map((name) => [name, withCallback(name)]));

@@ -1,5 +1,6 @@
 // node:fs and its promises, for /tmp. Each call does its work at once; only its answer comes later.
 const { Buffer } = require("node:buffer");
+const absent = require("../absent.js");
 const { invalid, Dirent, Stats } = require("../files/host.cjs");
 const { sync, constants, optionsOf, bytesOf, Dir } = require("../files/sync.cjs");
 const { ReadStream, WriteStream } = require("../files/streams.cjs");
@@ -85,8 +86,10 @@ class FileHandle {
   /** @param {object} [options] */
   createWriteStream(options) { return WriteStream(undefined, { ...options, fd: this }); }
   readLines() { return require("node:readline").createInterface({ input: this.createReadStream(), crlfDelay: Infinity }); }
-  readableWebStream() { return missing("FileHandle.readableWebStream"); }
 }
+Object.assign(FileHandle.prototype, absent.functions("fs.FileHandle", ["readableWebStream"]));
+absent.hide(FileHandle.prototype, "fs.FileHandle.", "addListener emit eventNames getAsyncId getMaxListeners listenerCount " +
+  "listeners off on once prependListener prependOnceListener rawListeners removeAllListeners removeListener setMaxListeners");
 
 /** @param {Path} path @returns {boolean} */
 function existsSync(path) {
@@ -100,11 +103,6 @@ function existsSync(path) {
 /** @param {Path} path @param {(there: boolean) => void} done */
 const exists = (path, done) => queueMicrotask(done.bind(null, existsSync(path)));
 
-/** @param {string} name @returns {never} */
-function missing(name) {
-  throw new Error(`fs.${name} is not available in a handler`);
-}
-
 const custom = Symbol.for("nodejs.util.promisify.custom");
 const { F_OK, R_OK, W_OK, X_OK } = constants;
 
@@ -114,13 +112,14 @@ const promises = {
   open: async (/** @type {Path} */ path, /** @type {string=} */ flags) => new FileHandle(sync.open(path, flags)),
   writeFile: writeFile.bind(null, "w"),
   appendFile: writeFile.bind(null, "a"),
-  statfs: async () => missing("statfs"),
-  watch: () => missing("watch"),
-  glob: () => missing("glob"),
+  ...absent.functions("fs/promises", ["statfs"]),
+  ...absent.functions("fs.promises", ["watch", "glob"]), // they return no promise, so they throw
 };
 
 /** @type {Record<string, unknown>} */
 const fs = {
+  ...absent.functions("fs", ["statfs", "statfsSync", "glob", "globSync"]),
+  ...require("../files/watch.cjs"),
   promises, constants, F_OK, R_OK, W_OK, X_OK, Dir, Dirent, Stats, ReadStream, WriteStream, existsSync,
   exists: Object.assign(exists, { [custom]: async (/** @type {Path} */ path) => existsSync(path) }),
   createReadStream: ReadStream.bind(null),
@@ -135,8 +134,5 @@ for (const [name, work] of Object.entries(sync)) {
   if (!takesDescriptor) promises[name] ??= promised.bind(null, name);
 }
 for (const realpath of [fs.realpath, fs.realpathSync]) Object(realpath).native = realpath;
-for (const name of ["watch", "watchFile", "unwatchFile", "statfs", "statfsSync", "glob", "globSync"]) {
-  fs[name] = () => missing(name);
-}
 
 module.exports = fs;

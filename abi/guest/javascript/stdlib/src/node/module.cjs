@@ -13,5 +13,5 @@ const bundled = Reflect.get(globalThis, "require") ?? missing;
 module.exports = {
   builtinModules,
   isBuiltin: (/** @type {string} */ name) => builtinModules.includes(name.replace(/^node:/, "")),
-  createRequire: () => Object.assign(bundled.bind(null), { resolve: missing, cache: {} }),
+  createRequire: () => Object.assign(bundled.bind(null), { resolve: require("../absent.js").resolve, cache: {} }),
 };

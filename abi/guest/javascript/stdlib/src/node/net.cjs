@@ -26,7 +26,7 @@ const absent = [
 ];
 
 module.exports = {
-  ...require("../absent.js")("net", absent),
+  ...require("../absent.js").functions("net", absent),
   Socket,
   Stream: Socket,
   connect,

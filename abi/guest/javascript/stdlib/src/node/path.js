@@ -6,7 +6,7 @@ const rest = (name) => name.slice(root(name).length).replaceAll("\\", "/");
 const absent = ["dirname", "extname", "format", "join", "relative", "resolve", "toNamespacedPath"];
 
 path.win32 = {
-  ...require("guesthand:absent")("path.win32", absent),
+  ...require("guesthand:absent").functions("path.win32", absent),
   sep: "\\",
   delimiter: ";",
   isAbsolute: (name) => /[\\/]/.test(root(name)),

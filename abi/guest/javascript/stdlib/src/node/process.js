@@ -1,6 +1,8 @@
 // Node's global object process, as far as a handler can have it.
 
 const env = require("../environment.cjs");
+const { errorFor, mark } = require("../absent.js");
+const { pid, kill } = require("../pid.cjs");
 const { host, shared } = require("../runtime.cjs");
 
 const hrtime = (earlier) => {
@@ -72,6 +74,7 @@ function memoryUsage() {
   const all = host.memory(true);
   return { rss: all, heapTotal: all, heapUsed: host.memory(false), external: 0, arrayBuffers: 0 };
 }
+memoryUsage.rss = () => host.memory(true);
 
 const process = {
   ...emitter(),
@@ -81,7 +84,11 @@ const process = {
   hrtime,
   argv: ["/guesthand", "/handler.js"],
   execArgv: [],
-  pid: 1,
+  argv0: "guesthand",
+  get pid() {
+    return pid();
+  },
+  kill,
   platform: "linux",
   arch: "wasm32",
   title: "guesthand",
@@ -95,9 +102,9 @@ const process = {
   stderr: stream(2, console.error),
   nextTick: shared.loop.nextTick,
   cwd: () => "/",
-  chdir: () => {
-    throw new Error("process.chdir is not available: use absolute paths, such as /tmp/NAME");
-  },
+  chdir: mark(() => {
+    throw errorFor("process.chdir", "use absolute paths, such as /tmp/NAME");
+  }),
   umask: () => 0o22,
   uptime: () => performance.now() / 1000,
   emitWarning: (warning) => console.warn(warning),

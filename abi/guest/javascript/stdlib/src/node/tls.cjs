@@ -1,5 +1,6 @@
 // The host does the TLS, and checks the certificate as the handler's tcp key says. So options such as ca and
 // rejectUnauthorized have no effect.
+const { errorFor, functions, isProbe, mark, report } = require("../absent.js");
 /** @type {typeof import("../socket.cjs")} */
 const { Socket } = /** @type {never} */ (require("node:net")); // the file itself would be bundled a second time
 
@@ -22,11 +23,6 @@ class TLSSocket extends Socket {
     Socket.secure(this, options.servername || "", socket);
   }
 
-  /** Only the host sees the certificate. @returns {object} */
-  getPeerCertificate() {
-    return {};
-  }
-
   /** @returns {boolean} */
   isSessionReused() {
     return false;
@@ -35,6 +31,13 @@ class TLSSocket extends Socket {
   /** @returns {undefined} */
   getSession() {}
 }
+
+// Only the host sees the certificate. Packages that can do without it get an empty one.
+const peerCertificate = "tls.TLSSocket.getPeerCertificate";
+Reflect.set(TLSSocket.prototype, "getPeerCertificate", mark(() => {
+  if (isProbe(peerCertificate)) return {};
+  throw errorFor(peerCertificate);
+}));
 
 /** @param {unknown[]} args @returns {TLSSocket} */
 function connect(...args) {
@@ -54,13 +57,13 @@ class SecureContext {}
  */
 function checkServerIdentity(name, certificate) {
   if (Object.keys(certificate).length === 0) return undefined;
-  return new Error(`tls.checkServerIdentity cannot check a certificate for ${name} in a handler`);
+  return report(new Error(`tls.checkServerIdentity cannot check a certificate for ${name} in a handler`));
 }
 
 const absent = ["convertALPNProtocols", "createSecurePair", "createServer", "getCiphers", "Server"];
 
 module.exports = {
-  ...require("../absent.js")("tls", absent),
+  ...functions("tls", absent),
   TLSSocket,
   connect,
   SecureContext,

@@ -1,4 +1,5 @@
 // The host looks up addresses. Queries for other records fail.
+const { functions, mark, report } = require("../../absent.js");
 const { addressesOf, familyOf } = require("../../lookup.cjs");
 
 let defaultOrder = "verbatim";
@@ -24,7 +25,7 @@ async function resolveFamily(family, name, options) {
 /** @param {string} syscall @param {string} hostname @returns {Promise<never>} */
 async function refuse(syscall, hostname) {
   const text = `dns.${syscall} is not available: a handler can look up only addresses`;
-  throw Object.assign(new Error(text), { code: "ENOTIMP", syscall, hostname });
+  throw report(Object.assign(new Error(text), { code: "ENOTIMP", syscall, hostname }));
 }
 
 /** @param {string} name @param {string} record @returns {Promise<unknown[]>} */
@@ -36,7 +37,7 @@ function resolve(name, record = "A") {
 const records = ["Any", "Caa", "Cname", "Mx", "Naptr", "Ns", "Ptr", "Soa", "Srv", "Txt"];
 const refused = [...records.map((record) => `resolve${record}`), "reverse", "lookupService"];
 const queries = {
-  ...Object.fromEntries(refused.map((syscall) => [syscall, refuse.bind(null, syscall)])),
+  ...Object.fromEntries(refused.map((syscall) => [syscall, mark(refuse.bind(null, syscall))])),
   resolve,
   resolve4: resolveFamily.bind(null, 4),
   resolve6: resolveFamily.bind(null, 6),
@@ -48,11 +49,16 @@ class Resolver {
 }
 Object.assign(Resolver.prototype, queries);
 
-const codes = ["NODATA", "SERVFAIL", "NOTFOUND", "NOTIMP", "REFUSED", "CONNREFUSED", "TIMEOUT", "CANCELLED"];
+const codes = [
+  "NODATA", "SERVFAIL", "NOTFOUND", "NOTIMP", "REFUSED", "CONNREFUSED", "TIMEOUT", "CANCELLED", "ADDRGETNETWORKPARAMS",
+  "BADFAMILY", "BADFLAGS", "BADHINTS", "BADNAME", "BADQUERY", "BADRESP", "BADSTR", "DESTRUCTION", "FILE", "FORMERR",
+  "LOADIPHLPAPI", "NOMEM", "NONAME", "NOTINITIALIZED",
+];
 
 module.exports = {
-  ...require("../../absent.js")("dns", ["setServers"]),
+  ...functions("dns", ["setServers"]),
   ...Object.fromEntries(codes.map((code) => [code, `E${code}`])),
+  EOF: "EOF",
   ...queries,
   lookup,
   Resolver,
