@@ -23,6 +23,7 @@ import (
 	"github.com/guesthand/guesthand/host/fleet"
 	"github.com/guesthand/guesthand/host/internal/admit/merge"
 	"github.com/guesthand/guesthand/host/internal/base/lazy"
+	"github.com/guesthand/guesthand/host/internal/celeryresults"
 	"github.com/guesthand/guesthand/host/internal/cohort/cohortstage"
 	"github.com/guesthand/guesthand/host/internal/dead"
 	"github.com/guesthand/guesthand/host/internal/diagnose/health"
@@ -177,8 +178,9 @@ func (h *Host) open(ctx context.Context, o Options) (err error) {
 	if err != nil {
 		return err
 	}
+	backends := celeryresults.New(results)
 	h.records = records.Open(records.Dir(c), h.recording, h.log)
-	stages := builtin.Stages(builtin.Stores{Counters: newCounters(c, h.brokers), Resources: h.resources, Celery: results,
+	stages := builtin.Stages(builtin.Stores{Counters: newCounters(c, h.brokers), Resources: h.resources, Celery: backends,
 		Cohorts: cohortstage.Cohorts{StoreOf: h.cohortsOf, Opened: h.cohortsOpened}, Journals: h.journal, Merges: h.mergesOf,
 		Records: h.records, Kept: h.keptOf})
 	h.worker = worker.New(worker.Options{Name: h.name, Config: h.Config, Plugins: h.plugins, Stages: stages, Pauses: pauses,
@@ -190,6 +192,9 @@ func (h *Host) open(ctx context.Context, o Options) (err error) {
 		}
 	}
 	if err := h.openQueues(ctx, c); err != nil {
+		return err
+	}
+	if err := h.attachCelery(ctx, backends); err != nil {
 		return err
 	}
 	for _, text := range Exposed(c) {

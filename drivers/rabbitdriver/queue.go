@@ -37,6 +37,7 @@ type queue struct {
 	maxStep int
 	holds   holds
 	bounds  deadBounds
+	control celeryControl
 
 	dead       *sampling.Letters[*letter]
 	lettersOut atomic.Int64 // how many dead letters a reading has, which the broker does not count
@@ -87,6 +88,10 @@ func (d *Driver) newQueue(ctx context.Context, o drivers.QueueOptions) (*queue, 
 	q.info.Caps.MaxDelay = holdTime(q.maxStep)
 	if err := q.setup(ctx); err != nil {
 		return nil, err
+	}
+	if o.Format == formatCelery && !o.SendOnly {
+		q.control.began = time.Now()
+		q.working.Go(q.listenToCelery)
 	}
 	if !o.SendOnly {
 		q.working.Go(q.manage)

@@ -40,24 +40,39 @@ const (
 
 // celeryLists are the lists of one queue of Celery.
 type celeryLists struct {
-	keys     [10]string   // by priority; 0 is the most urgent
-	name     string       // of the queue in Celery, whose workers send their retries there
-	lastTask atomic.Int64 // when the last one was taken, Unix ns
+	keys      [10]string   // by priority; 0 is the most urgent
+	name      string       // of the queue in Celery, whose workers send their retries there
+	separator string       // kombu's sep
+	lastTask  atomic.Int64 // when the last one was taken, Unix ns
+	control   celery.Control
+
+	visibility    time.Duration // from the queue's settings, or 0
+	appVisibility atomic.Pointer[func() time.Duration]
 }
 
 // newCeleryLists returns nil for a queue in guesthand's own format.
-func newCeleryLists(o drivers.QueueOptions) *celeryLists {
+func newCeleryLists(o drivers.QueueOptions) (*celeryLists, error) {
 	if o.Format != celery.Format {
-		return nil
+		return nil, nil
 	}
-	l := &celeryLists{}
+	visibility, err := visibilityOf(o.Names)
+	if err != nil {
+		return nil, err
+	}
+	l := &celeryLists{separator: cmp.Or(o.Names["separator"], "\x06\x16"), visibility: visibility}
 	l.keys[0] = cmp.Or(o.Names["list"], o.Name)
 	l.name = celeryName(l.keys[0], o.Name)
 	for priority := 1; priority < len(l.keys); priority++ {
-		l.keys[priority] = l.keys[0] + cmp.Or(o.Names["separator"], "\x06\x16") + strconv.Itoa(priority)
+		l.keys[priority] = l.keys[0] + l.separator + strconv.Itoa(priority)
 	}
-	return l
+	return l, nil
 }
+
+// globalPrefix returns kombu's global_keyprefix.
+func (l *celeryLists) globalPrefix() string { return strings.TrimSuffix(l.keys[0], l.name) }
+
+// listFor returns the list for a priority. By default, Celery's workers read only every third list.
+func (l *celeryLists) listFor(priority uint8) string { return l.keys[min(priority, 9)/3*3] }
 
 var notInName = regexp.MustCompile(`[^a-z0-9_-]`)
 
@@ -75,7 +90,8 @@ func (l *celeryLists) pollAfter() time.Duration {
 	return min(max(idle/10, celeryMinPoll), celeryMaxPoll)
 }
 
-// takeTasks turns tasks from Celery's lists into messages, until this many are ready.
+// takeTasks turns tasks from Celery's lists into messages, until this many are ready. If the host's own messages
+// are ready, the tasks get half of the places.
 func (q *queue) takeTasks(ctx context.Context, most int) error {
 	take := q.call(celeryTakeScript, most, reserveBytes)
 	for _, key := range q.celery.keys {
@@ -139,8 +155,7 @@ func (q *queue) task(m drivers.Message) ([]any, error) {
 	if err != nil {
 		return nil, err
 	}
-	step := min(celery.PriorityOf(m.Headers), 9) / 3 * 3 // by default, Celery's workers read only these lists
-	return []any{q.celery.keys[step], envelope}, q.d.server.fits("task", len(envelope))
+	return []any{q.celery.listFor(celery.PriorityOf(m.Headers)), envelope}, q.d.server.fits("task", len(envelope))
 }
 
 // countTasks returns how many tasks have not become messages yet.

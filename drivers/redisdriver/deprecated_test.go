@@ -12,7 +12,7 @@ func TestDefaultURL(t *testing.T) {
 }
 
 func TestKeysOfNames(t *testing.T) {
-	if keys := []string{NamePrefix, "list", "separator"}; !slices.Equal(keys, Kind.Names) {
+	if keys := []string{NamePrefix, "list", "separator", "visibility_timeout"}; !slices.Equal(keys, Kind.Names) {
 		t.Errorf("%q, want %q", keys, Kind.Names)
 	}
 }

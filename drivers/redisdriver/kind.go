@@ -24,7 +24,7 @@ var Kind = drivers.Kind{
 		{Name: "sentinel_password", Form: drivers.Secret},
 		{Name: "copies", Form: drivers.Integer, Most: 9},
 	},
-	Names:   []string{"prefix", "list", "separator"},
+	Names:   []string{"prefix", "list", "separator", "visibility_timeout"},
 	Formats: []string{celery.Format},
 	Results: true,
 	Check: func(s drivers.Settings) (string, error) {

@@ -64,12 +64,20 @@ func (d *Driver) newQueue(ctx context.Context, o drivers.QueueOptions) (*queue, 
 		log: d.log.With(slog.String("queue", o.Name)), held: map[*token]struct{}{},
 		info: drivers.Info{Caps: Caps(), Lease: o.Lease, MaxPayload: d.server.bulk, Findings: d.server.findings(d.o.Copies)},
 	}
-	q.celery = newCeleryLists(o)
+	if q.celery, err = newCeleryLists(o); err != nil {
+		return nil, err
+	}
 	if q.celery != nil { // its lists are not searched
 		q.info.Caps.FindReady = false
 	}
 	if err := q.setup(ctx); err != nil {
 		return nil, err
+	}
+	if q.celery != nil && !o.SendOnly {
+		if err := q.listenToCelery(ctx); err != nil {
+			return nil, err
+		}
+		q.working.Go(q.restoreUnacked)
 	}
 	if !o.SendOnly {
 		d.waker.add(ctx, q)

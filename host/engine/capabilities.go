@@ -123,6 +123,9 @@ func callStart(c *Call, mod api.Module, stack []uint64) {
 		c.run.output.keepSends = !c.run.starting
 		result(stack, noticeID)
 		return
+	case "run_declare":
+		result(stack, c.run.m.declared.add(target, body))
+		return
 	case "run_side":
 		result(stack, setSide(c, target))
 		return

@@ -35,6 +35,7 @@ type Module struct {
 	images images   // has the memory images that instances are made from
 	report reporter // tells the operator about the module
 
+	declared   declarations
 	starting   sync.Mutex // held by Start
 	startState sync.Map   // see capability.Run.Started
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/guesthand/guesthand/host/events"
 	"github.com/guesthand/guesthand/host/internal/admit"
 	"github.com/guesthand/guesthand/host/internal/admit/merge"
+	"github.com/guesthand/guesthand/host/internal/celeryresults"
 	"github.com/guesthand/guesthand/host/internal/cohort"
 	"github.com/guesthand/guesthand/host/internal/cohort/cohortstage"
 	"github.com/guesthand/guesthand/host/internal/diagnose/health"
@@ -65,7 +66,7 @@ type Worker struct {
 // New returns a worker without queues. Call Add for each queue, and then Run.
 func New(o Options) *Worker {
 	stages := builtin.Stages(builtin.Stores{Cohorts: cohortstage.Cohorts{StoreOf: o.Cohorts}, Resources: o.Resources,
-		Celery: o.Results, Journals: o.Journals, Merges: o.Merges, Records: o.Records})
+		Celery: celeryresults.New(o.Results), Journals: o.Journals, Merges: o.Merges, Records: o.Records})
 	return &Worker{o, worker.New(worker.Options{Name: o.Name, Config: o.Config, Plugins: o.Plugins, Stages: stages, Pauses: o.Pauses,
 		Events: o.Events, Metrics: o.Metrics, Ledger: o.Ledger, Tracer: o.Tracer, Logger: o.Logger, Bucket: o.Bucket, Limits: o.Limits,
 		OnEnd: o.OnEnd})}

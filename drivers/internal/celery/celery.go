@@ -39,6 +39,8 @@ const (
 	Values = "Celery-Values"
 	// Priority has Celery's number, whose meaning depends on the broker.
 	Priority = "Celery-Priority"
+	// Chord names the group of a task that a cohort counts.
+	Chord = "Celery-Chord"
 )
 
 // MaxBody is how large a compressed body may become, in bytes.

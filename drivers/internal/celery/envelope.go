@@ -38,11 +38,9 @@ func Unwrap(raw []byte) (drivers.Message, error) {
 	if priority := textOf(e.Properties["priority"]); priority != "" && priority != "0" {
 		h.Set(Priority, priority)
 	}
-	body := []byte(e.Body)
-	if textOf(e.Properties["body_encoding"]) == "base64" {
-		if body, err = base64.StdEncoding.DecodeString(e.Body); err != nil {
-			return m, fmt.Errorf("the task's body: %w", err)
-		}
+	body, err := bodyOf(&e)
+	if err != nil {
+		return m, fmt.Errorf("the task's body: %w", err)
 	}
 	m.Payload, m.NotBefore, err = Read(h, e.ContentType, body)
 	return m, err
@@ -114,4 +112,41 @@ func Wrap(m drivers.Message, queue string) ([]byte, error) {
 			"priority":       PriorityOf(m.Headers),
 		},
 	})
+}
+
+// CommandIn returns the control command in an envelope.
+func CommandIn(raw []byte) ([]byte, error) {
+	var e envelope[json.RawMessage]
+	if err := json.Unmarshal(raw, &e); err != nil {
+		return nil, err
+	}
+	return bodyOf(&e)
+}
+
+func bodyOf(e *envelope[json.RawMessage]) ([]byte, error) {
+	if textOf(e.Properties["body_encoding"]) == "base64" {
+		return base64.StdEncoding.DecodeString(e.Body)
+	}
+	return []byte(e.Body), nil
+}
+
+// Unacked is a task that one of Celery's workers has taken from Redis, and has not acknowledged.
+type Unacked struct {
+	Exchange, RoutingKey string
+	Priority             uint8
+	Envelope             []byte // marked as redelivered
+}
+
+// ReadUnacked reads an entry of kombu's hash of such tasks.
+func ReadUnacked(entry []byte) (u Unacked, err error) {
+	var e envelope[json.RawMessage]
+	if err := json.Unmarshal(entry, &[]any{&e, &u.Exchange, &u.RoutingKey}); err != nil {
+		return u, err
+	}
+	if e.Headers != nil {
+		e.Headers["redelivered"] = json.RawMessage("true")
+	}
+	u.Priority = PriorityOf(drivers.Header{Priority: {textOf(e.Properties["priority"])}})
+	u.Envelope, err = json.Marshal(e)
+	return u, err
 }

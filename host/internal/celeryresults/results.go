@@ -1,10 +1,11 @@
-// Package celeryresults is the stage for queues with the setting `results`. It stores the results of Celery's tasks in Celery's
-// result backend. A task cannot store its result itself, because its run can still fail after it has returned, and the host
+// Package celeryresults is the stage for Celery's tasks. It ends the revoked ones. For queues with the setting `results`, it stores
+// the tasks' results in Celery's result backend, and counts the chords of producers there.
+//
+// A task cannot store its result itself, because its run can still fail after it has returned, and the host
 // may end a task before the task has a result.
 package celeryresults
 
 import (
-	"cmp"
 	"encoding/json"
 	"strings"
 	"time"
@@ -37,65 +38,129 @@ type output struct {
 		Value   string `json:"value"`
 		Seconds int64  `json:"seconds"`
 	} `json:"results"`
+	Parts []part `json:"parts"`
 }
 
-// resultsOf returns the results to store for a message. written is the output of the message's run, if there was a run.
-func resultsOf(d *drivers.Delivery, state taskState, written []byte, reason string) ([]drivers.TaskResult, error) {
+// ending is what the backend gets when an attempt ends.
+type ending struct {
+	results []drivers.TaskResult
+	parts   []part
+}
+
+// writtenEnding returns what a run has written for the state. ok is false for any other output.
+func writtenEnding(written []byte, state taskState) (e ending, ok bool) {
 	var o output
-	if json.Unmarshal(written, &o) == nil && o.State == state { // any other output has no results
-		all := make([]drivers.TaskResult, len(o.Results))
-		for i, r := range o.Results {
-			all[i] = drivers.TaskResult{Key: r.Key, Value: r.Value, Keep: time.Duration(r.Seconds) * time.Second}
-		}
-		return all, nil
+	if json.Unmarshal(written, &o) != nil || o.State != state {
+		return ending{}, false
 	}
-	if ignored, _ := d.Headers.Get("ignore_result"); strings.EqualFold(ignored, "true") || state == success || state == retry {
-		return nil, nil
+	e = ending{results: make([]drivers.TaskResult, len(o.Results)), parts: o.Parts}
+	for i, r := range o.Results {
+		e.results[i] = drivers.TaskResult{Key: r.Key, Value: r.Value, Keep: seconds(r.Seconds)}
 	}
-	return errorResults(d, state, reason)
+	return e, true
 }
 
-// errorResults returns an error as the result of a task, and of the tasks that would have followed it.
-func errorResults(d *drivers.Delivery, state taskState, reason string) (all []drivers.TaskResult, err error) {
-	exception := "TaskError"
-	if state == revoked {
-		exception = "TaskRevokedError"
+// errorEnding returns an error as the result of a task that the host has ended, and of the tasks that would have followed it.
+// prefix is the backend's global_keyprefix. counts says whether the backend counts chords.
+func errorEnding(d *drivers.Delivery, prefix string, counts bool, state taskState, reason string) (e ending, err error) {
+	if counts {
+		if e.parts, err = failedParts(d, prefix, state, reason); err != nil {
+			return ending{}, err
+		}
 	}
-	own, _ := d.Headers.Get("id")
-	for _, id := range append(successors(d.Payload), cmp.Or(own, d.ID)) {
+	if ignored, _ := d.Headers.Get("ignore_result"); strings.EqualFold(ignored, "true") {
+		return e, nil
+	}
+	following := workflowOf(d.Payload)
+	successors := following.Chain
+	_, inCohort := d.Headers.Get(cohortHeader)
+	if len(e.parts) == 0 && !inCohort { // else the body fails when the chord is complete
+		successors = append(successors, signatureOf(following.Chord))
+	}
+	var ids []string
+	for _, s := range successors {
+		ids = append(ids, s.ids()...)
+	}
+	e.results, err = errorResults(append(ids, taskID(d)), prefix, state, reason)
+	return e, err
+}
+
+func errorResults(ids []string, prefix string, state taskState, reason string) (all []drivers.TaskResult, err error) {
+	for _, id := range ids {
 		value, err := json.Marshal(map[string]any{
 			"task_id": id, "status": state, "traceback": nil, "children": []any{},
 			"date_done": time.Now().UTC().Format("2006-01-02T15:04:05.000000-07:00"),
-			"result":    map[string]any{"exc_module": "celery.exceptions", "exc_type": exception, "exc_message": []string{reason}},
+			"result":    exception(state, reason),
 		})
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, drivers.TaskResult{Key: drivers.TaskResultPrefix + id, Value: string(value), Keep: expiry})
+		all = append(all, drivers.TaskResult{Key: prefix + drivers.TaskResultPrefix + id, Value: string(value), Keep: expiry})
 	}
 	return all, nil
 }
 
-type signature struct {
-	Options struct {
-		TaskID string `json:"task_id"`
-	} `json:"options"`
+// exception returns an error as Celery's backends store it.
+func exception(state taskState, reason string) map[string]any {
+	kind := "TaskError"
+	if state == revoked {
+		kind = "TaskRevokedError"
+	}
+	return map[string]any{"exc_module": "celery.exceptions", "exc_type": kind, "exc_message": []string{reason}}
 }
 
-// successors returns the ids in a task's chain, and that of its chord's body.
-func successors(payload []byte) (ids []string) {
-	var body [3]json.RawMessage
-	var embed struct {
-		Chain []signature `json:"chain"`
-		Chord signature   `json:"chord"`
+func seconds(n int64) time.Duration { return time.Duration(n) * time.Second }
+
+// signature is what the host reads of a task that follows another one.
+type signature struct {
+	Options struct {
+		TaskID string          `json:"task_id"`
+		Group  string          `json:"group_id,omitempty"`
+		Index  *int            `json:"group_index,omitempty"`
+		Chord  json.RawMessage `json:"chord,omitempty"`
+	} `json:"options"`
+	Type   string          `json:"subtask_type,omitempty"`
+	Kwargs json.RawMessage `json:"kwargs,omitempty"`
+}
+
+// signatureOf returns a signature without its arguments, or the zero value if it cannot be read.
+func signatureOf(raw json.RawMessage) (s signature) {
+	if json.Unmarshal(raw, &s) != nil {
+		return signature{}
 	}
-	if json.Unmarshal(payload, &body) != nil || json.Unmarshal(body[2], &embed) != nil {
-		return nil // the payload has only arguments, or cannot be read
+	s.Kwargs = nil
+	return s
+}
+
+// ids returns the ids under which a producer may wait for a signature. It waits for a chord under the id of the body.
+// For a group or chord that is itself a part of a chord, they include the body of that outer chord.
+func (s signature) ids() (ids []string) {
+	var chord struct {
+		Body json.RawMessage `json:"body"`
 	}
-	for _, s := range append(embed.Chain, embed.Chord) {
-		if s.Options.TaskID != "" {
-			ids = append(ids, s.Options.TaskID)
-		}
+	if s.Type == "chord" && json.Unmarshal(s.Kwargs, &chord) == nil {
+		body := signatureOf(chord.Body)
+		ids = append(body.ids(), signatureOf(body.Options.Chord).ids()...)
+	}
+	if s.Type != "" {
+		ids = append(ids, signatureOf(s.Options.Chord).ids()...)
+	}
+	if s.Options.TaskID != "" {
+		ids = append(ids, s.Options.TaskID)
 	}
 	return ids
+}
+
+// workflow is what follows a task.
+type workflow struct {
+	Chain []signature     `json:"chain"`
+	Chord json.RawMessage `json:"chord"`
+}
+
+func workflowOf(payload []byte) (w workflow) {
+	var body [3]json.RawMessage
+	if json.Unmarshal(payload, &body) != nil || json.Unmarshal(body[2], &w) != nil {
+		return workflow{} // the payload has only arguments, or cannot be read
+	}
+	return w
 }

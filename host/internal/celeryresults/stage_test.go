@@ -30,7 +30,7 @@ func (b *backend) StoreResults(_ context.Context, results []drivers.TaskResult) 
 
 func newStage(queue string) (stage.Stage, *backend) {
 	b := &backend{}
-	return celeryresults.Stage(map[string]drivers.ResultStore{queue: b}), b
+	return celeryresults.New(map[string]drivers.ResultStore{queue: b}).Stage(), b
 }
 
 func written(state string) []byte {
@@ -48,7 +48,7 @@ func TestOnlyQueuesWithABackend(t *testing.T) {
 		stagetest.Equal(t, "Persist()", results.Persist(stagetest.Ran(a, engine.Result{End: abi.End{Cause: abi.Cancelled}})), nil)
 		stagetest.Equal(t, "a result is stored for the queue "+queue, b.results != nil, queue == "q")
 	}
-	stagetest.Equal(t, "a host without backends has the stage", celeryresults.Stage(nil).Persist != nil, false)
+	stagetest.Equal(t, "a host without backends has the stage", celeryresults.New(nil).Stage().Persist != nil, false)
 }
 
 func TestWrittenResultsNeedTheSameState(t *testing.T) {
@@ -129,5 +129,38 @@ func TestBackendFails(t *testing.T) {
 		a := stagetest.Ran(s.Attempt(drivers.Delivery{}), engine.Result{End: stagetest.Returned(tc.kind)})
 		stagetest.Equal(t, fmt.Sprintf("Persist() of %s with the error %q", tc.kind, tc.err), results.Persist(a), tc.want)
 		s.Log.Expect(t, "could not be stored")
+	}
+}
+
+// counter is a backend that counts chords.
+type counter struct {
+	backend
+	counted []string
+}
+
+func (c *counter) CountChordPart(_ context.Context, p drivers.ChordPart, _ func(string, []string) error) error {
+	c.counted = append(c.counted, p.Key+" "+p.Entry)
+	return nil
+}
+
+func TestChordsFollowTheVerdict(t *testing.T) {
+	s := stagetest.New(t, "", "")
+	member := drivers.Delivery{Headers: drivers.Header{"id": {"own"}, "group": {"g"}},
+		Payload: []byte(`[[],{},{"chord":{"options":{"task_id":"body"}}}]`)}
+	output := []byte(`{"state":"SUCCESS","parts":[{"key":"k","entry":"written"}]}`)
+	for name, tc := range map[string]struct {
+		end  stage.End
+		want []string
+	}{
+		"a success":        {stage.Success(), []string{"k written"}},
+		"a commit to redo": {stage.Ordinary(stagetest.Returned(abi.Retry)), nil},
+		"a refused commit": {stage.DeadLetter("why"), []string{
+			`celery-taskset-meta-g [1,"own","FAILURE",{"exc_message":["why"],"exc_module":"celery.exceptions","exc_type":"TaskError"}]`}},
+	} {
+		c := &counter{}
+		a := stagetest.Ran(s.Attempt(member), engine.Result{End: stagetest.Returned(abi.Success), Output: output})
+		a.SetEnd(tc.end)
+		stagetest.Equal(t, "Persist()", celeryresults.New(map[string]drivers.ResultStore{"q": c}).Stage().Persist(a), nil)
+		stagetest.Equal(t, "the counts after "+name, c.counted, tc.want)
 	}
 }

@@ -29,6 +29,11 @@ func (o outbox) Check(queue string, m *drivers.Message) error {
 	case to.Info.MaxPayload > 0 && len(m.Payload) > to.Info.MaxPayload:
 		return fmt.Errorf("queue %s: %w", queue, drivers.ErrTooLarge)
 	}
+	if to.Control != nil {
+		if err := to.Control.CheckSend(m); err != nil {
+			return err
+		}
+	}
 	return checkGrants(o.attempt, queue, m)
 }
 

@@ -29,7 +29,9 @@ type Queue struct {
 	Info drivers.Info
 	// Send sends messages to the queue, as drivers.Queue.Send does.
 	Send func(context.Context, []drivers.Message) []drivers.Sent
-	Log  *slog.Logger
+	// Control is nil unless the broker can carry the commands of producers.
+	Control drivers.TaskControl
+	Log     *slog.Logger
 	// Warn logs a warning, unless a warning with the same key was logged in the last ten minutes.
 	Warn func(key, text string, args ...any)
 	// Deadline returns when work for a settlement that begins now must be given up. It comes sooner while the queue stops.

@@ -29,6 +29,11 @@ func (w *Worker) CancelMarked(queue string, m Mark) []*Cancellation {
 	return w.cancelIf(queue, func(_ *config.Queue, d *drivers.Delivery) bool { return w.queues[queue].cancels(m, d) })
 }
 
+// CancelIf is Cancel for the messages for which meant returns true. meant must return at once.
+func (w *Worker) CancelIf(queue string, meant func(*drivers.Delivery) bool) {
+	w.cancelIf(queue, func(_ *config.Queue, d *drivers.Delivery) bool { return meant(d) })
+}
+
 func (w *Worker) cancelIf(queue string, meant func(*config.Queue, *drivers.Delivery) bool) []*Cancellation {
 	q := w.queues[queue]
 	if q == nil {

@@ -47,6 +47,7 @@ func newQueue(w *Worker, c config.Queue, driver drivers.Queue, marks Marks) *que
 	q.Queue = stage.Queue{Host: &w.host, Name: c.Name, Config: q.settings, Info: driver.Info(), Send: metered{driver, q}.Send,
 		Log: w.Logger.With(logkey.Queue, c.Name), Deadline: q.settler.deadline,
 		Warn: func(key, text string, args ...any) { w.warnings.warn(q.Log, key, text, args...) }}
+	q.Control, _ = driver.(drivers.TaskControl)
 	q.openMeters()
 	q.openRoom(c)
 	return q

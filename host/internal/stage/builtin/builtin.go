@@ -2,7 +2,6 @@
 package builtin
 
 import (
-	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/admit/merge"
 	"github.com/guesthand/guesthand/host/internal/admit/merge/mergestage"
 	"github.com/guesthand/guesthand/host/internal/celeryresults"
@@ -24,7 +23,7 @@ type Stores struct {
 	Counters  func(queue string) *tree.Counters
 	Cohorts   cohortstage.Cohorts
 	Resources resources.Set
-	Celery    map[string]drivers.ResultStore
+	Celery    *celeryresults.Backends
 	Journals  func(queue string) (*journal.Store, error)
 	Merges    func(queue string) *merge.Store
 	Records   *records.Store
@@ -43,7 +42,7 @@ func Stages(s Stores) stage.List {
 		followup.Stage(s.Counters),
 		s.Cohorts.Stage(),
 		transactions.Stage(),
-		celeryresults.Stage(s.Celery),
+		s.Celery.Stage(),
 		journals.Stage(),
 		mergestage.Stage(s.Merges, transactions, journals),
 		recording.Stage(s.Records),

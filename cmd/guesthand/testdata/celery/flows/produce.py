@@ -5,6 +5,7 @@ from datetime import date
 from decimal import Decimal
 
 import tasks
+from celery import chord, group
 from tasks import app, echo
 
 PATIENCE = 180
@@ -47,6 +48,49 @@ def refused():
 def flows(*names: str) -> None:
     for name in names:
         show(name, app.AsyncResult(tasks.start.delay(name).get(PATIENCE)))
+
+
+def chords() -> None:
+    for name in "chord", "chord of chains", "chord of chords", "chord with replace", "chord that fails", "groups":
+        show(name, tasks.FLOWS[name]().delay(), words=False)
+    show("refused member", chord([tasks.careless.s("send"), echo.s(1)], echo.s()).delay(), words=False)
+    show("refused in a chain", chord([tasks.careless.s("send") | echo.s(), echo.s(1)], echo.s()).delay(), words=False)
+    before_group = tasks.careless.s("send") | group(echo.s(), echo.s())
+    show("refused before a group", chord([echo.s(1), before_group], echo.s()).delay(), words=False)
+    show("group as body", chord([tasks.fail.s(), echo.s(1)], group(echo.s(), echo.s())).delay().results[0], words=False)
+
+
+def left() -> None:
+    show("left", tasks.left.apply_async([1], headers={"dry": False}))
+    show("left in a chain", (echo.s(2) | tasks.left.s() | echo.s()).delay())
+    show("left in a chord", chord([tasks.left.s(3), echo.s(4)], echo.s()).delay())
+    show("left ends first", chord([tasks.left.s(5), echo.s(6).set(countdown=2)], echo.s()).delay())
+
+
+def revoked() -> None:
+    waiting = [echo.apply_async([n], countdown=3600) for n in range(2)]
+    app.control.revoke([result.id for result in waiting] + ["member"])
+    app.control.revoke_by_stamped_headers({"shop": [7, 8]})
+    app.control.rate_limit("tasks.echo", "1/s")
+    for result in waiting:
+        show("waiting", result)
+    stamped = echo.s(1).set(countdown=1)
+    stamped.stamp(shop=7)
+    show("stamped", stamped.delay(), words=False)
+    show("member", chord([echo.s(1).set(task_id="member"), echo.s(2)], echo.s()).delay(), words=False)
+
+
+def begin_endless() -> None:
+    tasks.endless.apply_async(task_id="endless")
+
+
+def terminate() -> None:
+    app.control.revoke("endless", terminate=True)
+    show("running", app.AsyncResult("endless"), words=False)
+
+
+def start(name: str) -> None:
+    show(name, tasks.start.delay(name))
 
 
 def gathered() -> None:

@@ -2,10 +2,11 @@
 import os
 import time
 
-from celery import Celery, chain, chord, group
+from celery import Celery, Task, chain, chord, group
 
-app = Celery("tasks", broker=os.environ["REDIS"] + "/0", backend=os.environ["REDIS"] + "/1")
-app.conf.worker_enable_remote_control = False
+app = Celery("tasks", broker=os.environ.get("BROKER") or os.environ["REDIS"] + "/0", backend=os.environ["REDIS"] + "/1")
+app.conf.worker_enable_remote_control = "BROKER" in os.environ
+app.conf.result_backend_transport_options = {"global_keyprefix": os.environ.get("PREFIX", "")}
 
 
 @app.task
@@ -73,6 +74,7 @@ FLOWS = {
     "chord in a chain": lambda: chain(add.s(1, 1), group(add.s(1), add.s(2)), add.s([0]), echo.s()),
     "chord in a member": lambda: chord([chain(echo.s(1), group(add.s(1), add.s(2)), echo.s()), echo.s(4)], echo.s()),
     "chord with replace": lambda: chord([fan.s(3), echo.s(1)], echo.s()),
+    "groups": lambda: chord([echo.s(0), echo.s(1) | group(add.s(1), add.s(2))], echo.s()),
     "chord that grows": lambda: chord([grow.s(), echo.s(1)], echo.s()),
     "chord that fails": lambda: chord([fail.s() | echo.s(), echo.s(1)], echo.s()),
     "options": lambda: request.s().set(headers={"dry": False}, priority=7, compression="zlib"),
@@ -121,3 +123,17 @@ def pickled():
 def square(self, n):
     time.sleep(0.05)  # so that a kill finds runs in flight
     return [n * n, self.request.hostname == "guesthand"]
+
+
+@app.task(bind=True)
+def left(self: Task, value: object) -> list[object]:
+    """The hosts leave this task to Celery's worker."""
+    if not self.request.retries:
+        raise self.retry(countdown=0)
+    return [value, self.request.hostname == "guesthand", self.request.get("dry")]
+
+
+@app.task(bind=True)
+def endless(self: Task) -> None:
+    print("endless has begun")
+    time.sleep(600)

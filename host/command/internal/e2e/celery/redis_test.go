@@ -19,6 +19,7 @@ import (
 // project is a folder of testdata/celery on a site.
 type project struct {
 	*sitetest.Site
+	t         *testing.T
 	libraries string
 	env       []string // for Python
 }
@@ -26,7 +27,7 @@ type project struct {
 // build copies a project to the site, and builds its tasks.py.
 func build(t *testing.T, s *sitetest.Site, name string, env ...string) project {
 	t.Helper()
-	p := project{s, sitetest.Provided(t, "GUESTHAND_TEST_CELERY"), env}
+	p := project{s, t, sitetest.Provided(t, "GUESTHAND_TEST_CELERY"), env}
 	if err := os.CopyFS(s.Dir, os.DirFS(filepath.Join("testdata", "celery", name))); err != nil {
 		t.Fatal(err)
 	}
@@ -44,7 +45,7 @@ func (p project) python(args ...string) *exec.Cmd {
 
 func (p project) celeryWorker(queues string) *sitetest.Process {
 	return p.Launch(p.python("-m", "celery", "-A", "tasks", "worker", "--pool=solo", "--queues="+queues,
-		"--loglevel=info", "--without-gossip", "--without-mingle"))
+		"--hostname="+queues, "--loglevel=info", "--without-gossip", "--without-mingle"))
 }
 
 func output(t *testing.T, c *exec.Cmd) string {
@@ -84,26 +85,73 @@ format = "celery"
 send = ["celery", "old"]
 start_timeout = "5m"
 config.REDIS = "redis://%[1]s"
+config.PREFIX = "shop"
+config.CELERY_LEAVE = "tasks.lef*=old"
 `, address, lease)
 	if tcp {
 		config += fmt.Sprintf("tcp = { allow = [%q], allow_private = ['127.0.0.1'] }\n", address)
 	}
-	return build(t, sitetest.New(t, config), "flows", "REDIS=redis://"+address)
+	return build(t, sitetest.New(t, config), "flows", "REDIS=redis://"+address, "PREFIX=shop")
 }
 
-func TestGroupsNeedNoConnection(t *testing.T) {
+func TestWithoutAConnection(t *testing.T) {
 	t.Parallel()
 	p := onRedis(t, "1m", false)
 	host := p.Start()
-	got := output(t, p.python("produce.py", "flows", "chord in a chain", "chord in a member", "chord of chords", "chord with replace"))
+	got := output(t, p.python("produce.py", "flows", "chord in a chain", "chord in a member", "chord of chords", "chord with replace", "groups"))
 	want := `chord in a chain: SUCCESS [3, 4, 0]
 chord in a member: SUCCESS [[2, 3], 4]
 chord of chords: SUCCESS [[1, 2], 3]
 chord with replace: SUCCESS [[0, 2, 4], 1]
+groups: SUCCESS [0, [2, 3]]
 `
 	if got != want {
 		t.Errorf("the results are\n%s\nwant\n%s\n%s", got, want, host.Tail())
 	}
+	p.expect(host, "chords", `chord: SUCCESS ['late', 2, None]
+chord of chains: SUCCESS [11, 12, 13]
+chord of chords: SUCCESS [[1, 2], 3]
+chord with replace: SUCCESS [[0, 2, 4], 1]
+chord that fails: FAILURE 'ChordError'
+groups: SUCCESS [0, [2, 3]]
+refused member: FAILURE 'ChordError'
+refused in a chain: FAILURE 'ChordError'
+refused before a group: FAILURE 'TaskError'
+group as body: FAILURE 'KeyError'
+`)
+	p.expectRevoked(host)
+	p.expectLeft(host)
+}
+
+// expect compares what a function of the producer prints.
+func (p project) expect(host *sitetest.Process, function, want string) {
+	p.t.Helper()
+	if got := output(p.t, p.python("produce.py", function)); got != want {
+		p.t.Errorf("the results of %s are\n%s\nwant\n%s\n%s", function, got, want, host.Tail())
+	}
+}
+
+func (p project) expectRevoked(host *sitetest.Process) {
+	p.expect(host, "revoked", `waiting: REVOKED TaskRevokedError('revoked')
+waiting: REVOKED TaskRevokedError('revoked')
+stamped: REVOKED 'TaskRevokedError'
+member: FAILURE 'ChordError'
+`)
+	host.WaitFor("set the handler's rate")
+	p.expect(host, "begin_endless", "")
+	host.WaitFor("endless has begun")
+	p.expect(host, "terminate", "running: REVOKED 'TaskRevokedError'\n")
+}
+
+// expectLeft follows the manual's recipe for tasks that stay on Celery's worker.
+func (p project) expectLeft(host *sitetest.Process) {
+	p.Must("pause", "old")
+	p.celeryWorker("old").WaitFor(" ready.")
+	p.expect(host, "left", `left: SUCCESS [1, False, False]
+left in a chain: SUCCESS [2, False, None]
+left in a chord: SUCCESS [[3, False, None], 4]
+left ends first: SUCCESS [[5, False, None], 6]
+`)
 }
 
 // A producer gets the same results from Celery's worker and from a host.

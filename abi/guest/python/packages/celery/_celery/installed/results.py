@@ -33,6 +33,12 @@ def host_stores() -> bool:
     return header("Guesthand-Results") == "host"
 
 
+def host_counts(backend: Any) -> bool:
+    """The host can count a producer's chord only in Redis, with results in JSON that is not compressed."""
+    return (header("Guesthand-Chords") == "host" and is_redis(backend) and backend.serializer == "json"
+            and isinstance(backend.encode(None), str))
+
+
 def adapt(backend: Any) -> Any:
     def store(real: Any, task_id: Any, result: Any, state: str, traceback: Any = None, request: Any = None,
               **options: Any) -> Any:
@@ -40,7 +46,8 @@ def adapt(backend: Any) -> Any:
         if run and run.resent and state == "RETRY" and host_stores():  # it could overwrite the new message's result
             return result
         # The backend reads the results of a chord that it counts itself before this run ends.
-        if run and state in ENDS and host_stores() and not (run.chord and run.group not in run.cohorts):
+        counts_itself = run and run.chord and run.group not in run.cohorts and not host_counts(backend)
+        if run and state in ENDS and host_stores() and not counts_itself:
             value = backend.encode(backend._get_result_meta(result, state, traceback, request) | {"task_id": task_id})
             seconds = getattr(backend, "failure_expires", backend.expires) if state == "FAILURE" else backend.expires
             if isinstance(value, str):  # and not compressed

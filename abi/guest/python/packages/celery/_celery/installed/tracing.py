@@ -10,7 +10,7 @@ from guesthand import Message, Permanent, _host
 
 from .. import NotSupported, named, running
 from ..wire import CHORD, encode, header, parts
-from . import Run, around, chords, plain, results, tasks
+from . import Run, around, chords, leaving, plain, results, tasks
 from .context import Context, Retries, request_of
 
 trace, exceptions = named("celery.app.trace"), named("celery.exceptions")
@@ -74,6 +74,8 @@ def retry(real: Any, task: Any, args: Any = None, kwargs: Any = None, exc: Any =
 def handle(message: Message) -> Any:
     _host.call_start(b"run_strict", b"", b"", 0)  # a task that catches a refusal of the host must not succeed
     name = header("task") or header("Guesthand-Job") or ""
+    if queue := leaving.queue_for(name):
+        return leaving.forward(message, name, queue)
     if name not in tasks:
         name = running.task_name(message, own_tasks)
     if name in refused:
@@ -92,8 +94,8 @@ def handle(message: Message) -> Any:
             value, ending = plain.call(task, run, Ending)
         result = outcome(task, run, value, ending)
     except BaseException as e:
-        if "results" in run.output:
-            message.write(encode({"state": claimed_state(run, e), "results": run.output["results"]}))
+        if for_host := {key: run.output[key] for key in ("results", "parts") if key in run.output}:
+            message.write(encode({"state": claimed_state(run, e)} | for_host))
         raise
     else:
         return encode({"state": "SUCCESS"} | run.output) if run.output or header(CHORD) else result

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from types import ModuleType
 from typing import Any
 
-from guesthand import Message, attribute
+from guesthand import Message, _host, attribute
 
 from .. import NotSupported, named, options
 from ..sending import check_serializer
@@ -51,6 +51,7 @@ def start(script: ModuleType) -> Callable[[Message], Any]:
         prepare(other)
         options.warn_of_broker(app, other, other.conf.broker_url)
     check_tasks()
+    declare_settings(app)
     return tracing.start(app)
 
 
@@ -107,6 +108,16 @@ def prepare(app: Any) -> None:
         getattr(app, name)
     for name in "router", "send_task_message":
         getattr(app.amqp, name)
+
+
+def declare_settings(app: Any) -> None:
+    """Tells the host what it needs to restore the tasks of dead workers, and to store results without a run."""
+    settings = {"visibility_timeout": (app.conf.broker_transport_options or {}).get("visibility_timeout")}
+    if results.is_redis(app.backend):
+        settings["result_prefix"] = app.backend.get_key_for_task("id").decode().partition("celery-task-meta-")[0]
+    for name, value in settings.items():
+        if value:  # an older host does not know the call, and does without
+            _host.call_start(b"run_declare", f"celery.{name}".encode(), str(value).encode(), 0)
 
 
 def check_tasks() -> None:

@@ -1,0 +1,169 @@
+package rabbitdriver
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/internal/celery"
+)
+
+const (
+	// controlExchange is where Celery's producers broadcast their control commands.
+	controlExchange = "celery.pidbox"
+	// askEvery is how often a host asks Celery's workers for their queues. A worker counts as gone after three such times.
+	askEvery = 5 * time.Second
+	// answerTime is how long Celery's own clients wait for the workers' answers.
+	answerTime = time.Second
+)
+
+// celeryControl is what a queue knows from Celery's remote control.
+type celeryControl struct {
+	celery.Control
+	began  time.Time
+	worker atomic.Pointer[celeryWorker] // the last one that has said that it reads this queue
+}
+
+type celeryWorker struct {
+	name string
+	seen time.Time
+}
+
+var _ drivers.TaskControl = (*queue)(nil)
+
+// Revoked implements drivers.TaskControl.
+func (q *queue) Revoked(d *drivers.Delivery) bool { return q.control.Revoked(d) }
+
+// OnRevoke implements drivers.TaskControl.
+func (q *queue) OnRevoke(notify func(drivers.Revocation)) { q.control.OnRevoke(notify) }
+
+// CheckSend implements drivers.TaskControl.
+func (q *queue) CheckSend(m *drivers.Message) error {
+	if _, counted := m.Headers.Get(celery.Chord); !counted {
+		return nil
+	}
+	time.Sleep(time.Until(q.control.began.Add(answerTime))) // only just after the start
+	if w := q.control.worker.Load(); w != nil && time.Since(w.seen) < 3*askEvery {
+		return fmt.Errorf("queue %s: Celery's worker %s could take the tasks of this chord, and only hosts can count them; "+
+			"stop that worker, or send the chord's tasks to a queue that only hosts read", q.o.Name, w.name)
+	}
+	return nil
+}
+
+// listenToCelery hears control commands until the queue is closed.
+func (q *queue) listenToCelery() {
+	ctx, cancel := context.WithCancel(context.Background())
+	q.working.Go(func() {
+		<-q.done
+		cancel()
+	})
+	for warned := false; ctx.Err() == nil; pause(ctx, answerTime) {
+		err := q.hearCommands(ctx)
+		var refusal *amqp.Error
+		if errors.As(err, &refusal) && refusal.Server && refusal.Recover && !warned {
+			warned = true
+			q.log.Warn("cannot hear Celery's control commands, so revoke() has no effect and Celery's workers go unnoticed; "+
+				"the user needs the exchange "+controlExchange+" and queues that the server names", slog.Any("error", err))
+		}
+	}
+}
+
+// hearCommands reads commands and the workers' answers from a queue of its own, until its channel or ctx ends.
+func (q *queue) hearCommands(ctx context.Context) error {
+	s, err := q.d.consuming.get(ctx)
+	if err != nil {
+		return err
+	}
+	ch, err := s.channel(ctx)
+	if err != nil {
+		return err
+	}
+	defer s.closeChannel(ch)
+	var inbox amqp.Queue
+	var heard <-chan amqp.Delivery
+	if err := s.call(ctx, func() (err error) {
+		if err := ch.ExchangeDeclare(controlExchange, amqp.ExchangeFanout, false, false, false, false, nil); err != nil {
+			return err
+		}
+		if inbox, err = ch.QueueDeclare("", false, true, true, false, nil); err != nil {
+			return err
+		}
+		if err := ch.QueueBind(inbox.Name, "", controlExchange, false, nil); err != nil {
+			return err
+		}
+		heard, err = ch.Consume(inbox.Name, "", true, true, false, false, nil)
+		return err
+	}); err != nil {
+		return err
+	}
+	ask := time.NewTimer(0)
+	defer ask.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-ask.C:
+			ask.Reset(askEvery)
+			if err := q.askWorkers(ctx, inbox.Name); err != nil {
+				return err
+			}
+		case d, open := <-heard:
+			switch {
+			case !open:
+				return errDisconnected
+			case d.Exchange != controlExchange:
+				q.noteWorkers(d.Body)
+			default:
+				if names := q.control.Hear(d.Body, q.log); len(names) > 0 {
+					q.log.Info("tasks are revoked; on RabbitMQ, a host forgets that when it stops", slog.Int("count", len(names)))
+				}
+			}
+		}
+	}
+}
+
+// askWorkers broadcasts Celery's question active_queues. The answers go to inbox.
+func (q *queue) askWorkers(ctx context.Context, inbox string) error {
+	question, err := json.Marshal(map[string]any{"method": "active_queues", "arguments": map[string]any{}, "ticket": inbox,
+		"reply_to": map[string]string{"exchange": "", "routing_key": inbox}})
+	if err != nil {
+		return err
+	}
+	s, err := q.d.publishing.get(ctx) // a broker that is short of memory blocks each connection that publishes
+	if err != nil || s.blocked.Load() != nil {
+		return err
+	}
+	ch, err := s.channel(ctx)
+	if err != nil {
+		return err
+	}
+	defer s.closeChannel(ch)
+	return s.call(ctx, func() error {
+		return ch.Publish(controlExchange, "", false, false,
+			amqp.Publishing{ContentType: celery.ContentType, ContentEncoding: "utf-8", Headers: amqp.Table{"clock": int32(0)}, Body: question})
+	})
+}
+
+// noteWorkers reads an answer to askWorkers.
+func (q *queue) noteWorkers(answer []byte) {
+	type named struct {
+		Name string `json:"name"`
+	}
+	var queuesOf map[string][]named
+	if err := json.Unmarshal(answer, &queuesOf); err != nil {
+		q.log.Debug("could not read the answer of one of Celery's workers", slog.Any("error", err))
+	}
+	for name, queues := range queuesOf {
+		if slices.Contains(queues, named{q.n.work}) {
+			q.control.worker.Store(&celeryWorker{name, time.Now()})
+		}
+	}
+}

@@ -1,0 +1,119 @@
+package redisdriver
+
+import (
+	"context"
+	"log/slog"
+	"strconv"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/internal/celery"
+	"github.com/guesthand/guesthand/drivers/internal/connect"
+)
+
+// Celery's producers publish their control commands, so only a subscriber hears them. Each host stores the revocations that it
+// hears, and reads those of the others whenever it has subscribed.
+
+var celeryRevokeScript = load(drains, "celery_revoke")
+
+var _ drivers.TaskControl = (*queue)(nil)
+
+// Revoked implements drivers.TaskControl.
+func (q *queue) Revoked(d *drivers.Delivery) bool {
+	return q.celery != nil && q.celery.control.Revoked(d)
+}
+
+// OnRevoke implements drivers.TaskControl.
+func (q *queue) OnRevoke(notify func(drivers.Revocation)) {
+	if q.celery != nil {
+		q.celery.control.OnRevoke(notify)
+	}
+}
+
+// CheckSend implements drivers.TaskControl. A message that needs a host never goes to Celery's lists.
+func (q *queue) CheckSend(*drivers.Message) error { return nil }
+
+// listenToCelery hears control commands until the queue is closed. It returns when the stored revocations are known.
+func (q *queue) listenToCelery(ctx context.Context) error {
+	prefix := globEscape.Replace(q.celery.globalPrefix())
+	// With Sentinels, some versions of kombu do not fill in the database. Without fanout_prefix, they leave it out.
+	sub := q.d.rdb.PSubscribe(ctx, prefix+"/"+strconv.Itoa(q.d.rdb.Options().DB)+".*.pidbox", prefix+"/{db}.*.pidbox",
+		prefix+"celery.pidbox")
+	if _, err := sub.ReceiveTimeout(ctx, q.d.o.AnswerTimeout); err != nil {
+		q.log.Warn("could not subscribe to Celery's control commands, so revoke() may have no effect; an ACL must allow all channels",
+			slog.Any("error", err))
+	}
+	if err := q.readRevoked(ctx); err != nil {
+		_ = sub.Close() // the connection is not needed any more
+		return err
+	}
+	heard := sub.ChannelWithSubscriptions(redis.WithChannelSize(10_000))
+	q.working.Go(func() {
+		<-q.done
+		_ = sub.Close() // this ends the loop below
+	})
+	q.working.Go(func() {
+		for event := range heard {
+			switch e := event.(type) {
+			case *redis.Message:
+				q.hearCommand(e.Payload)
+			case *redis.Subscription:
+				if e.Count == 1 { // the first pattern on a new connection
+					q.insist("read the revoked tasks", q.readRevoked)
+				}
+			}
+		}
+	})
+	return nil
+}
+
+func (q *queue) hearCommand(envelope string) {
+	body, err := celery.CommandIn([]byte(envelope))
+	if err != nil {
+		q.log.Warn("a control command of Celery cannot be read, and has no effect", slog.Any("error", err))
+		return
+	}
+	names := q.celery.control.Hear(body, q.log)
+	if len(names) == 0 {
+		return
+	}
+	store := &call{script: celeryRevokeScript, keys: []string{q.prefix + ":revoked"}, args: []any{celery.MaxRevoked, time.Now().UnixMilli()}}
+	for _, name := range names[max(0, len(names)-celery.MaxRevoked):] {
+		store.args = append(store.args, name)
+	}
+	q.insist("store the revoked tasks", func(ctx context.Context) error {
+		q.d.run(ctx, store)
+		return store.cmd.Err()
+	})
+}
+
+func (q *queue) readRevoked(ctx context.Context) error {
+	read := redis.NewZSliceCmd(ctx, "zrange", q.prefix+":revoked", 0, -1, "withscores")
+	q.d.do(ctx, read)
+	revoked := map[string]time.Time{}
+	for _, z := range read.Val() {
+		revoked[text(z.Member)] = time.UnixMilli(int64(z.Score))
+	}
+	q.celery.control.Remember(revoked)
+	return q.d.wrap("read the revoked tasks of "+q.o.Name, read.Err())
+}
+
+// insist repeats a call until it succeeds, the server refuses it for good, or the queue is closed.
+func (q *queue) insist(what string, call func(context.Context) error) {
+	for try := 0; ; try++ {
+		err := call(context.Background())
+		if err == nil {
+			return
+		}
+		if hopeless(err) || q.isDone() {
+			q.log.Warn("could not "+what, slog.Any("error", err))
+			return
+		}
+		select {
+		case <-q.done:
+		case <-time.After(connect.Backoff(try)):
+		}
+	}
+}

@@ -1,0 +1,145 @@
+package redisdriver
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/guesthand/guesthand/drivers/internal/celery"
+)
+
+// Celery's workers keep the tasks that they have taken in a hash. If a worker dies, the other workers return its tasks to their
+// lists after the visibility timeout. Hosts do the same, because the last worker may be gone.
+
+var celeryRestoreScript = load(drains, "celery_restore")
+
+const (
+	// defaultVisibility is kombu's default for visibility_timeout.
+	defaultVisibility = time.Hour
+	// restoreStep is how many entries one step reads, and restoreSteps how many steps follow each other without a rest.
+	restoreStep  = 100
+	restoreSteps = 100
+)
+
+// visibilityOf returns the queue's setting visibility_timeout, or 0.
+func visibilityOf(names map[string]string) (time.Duration, error) {
+	setting := names["visibility_timeout"]
+	if setting == "" {
+		return 0, nil
+	}
+	timeout, err := time.ParseDuration(setting)
+	if err != nil || timeout <= 0 {
+		return 0, fmt.Errorf(`visibility_timeout %q is not a positive duration; write Celery's value as in "1h"`, setting)
+	}
+	return timeout, nil
+}
+
+// visibility returns how long a worker may keep a task: the queue's setting, else the application's, else kombu's default.
+func (q *queue) visibility() time.Duration {
+	if q.celery.visibility > 0 {
+		return q.celery.visibility
+	}
+	if ask := q.celery.appVisibility.Load(); ask != nil {
+		if timeout := (*ask)(); timeout > 0 {
+			return timeout
+		}
+	}
+	return defaultVisibility
+}
+
+// UseVisibilityTimeout sets the function that returns the application's visibility_timeout, or 0 if that is unknown.
+func (q *queue) UseVisibilityTimeout(ask func() time.Duration) {
+	if q.celery != nil {
+		q.celery.appVisibility.Store(&ask)
+	}
+}
+
+// restoreUnacked restores overdue tasks until the queue is closed.
+func (q *queue) restoreUnacked() {
+	var skipped int
+	var warned bool
+	for {
+		select {
+		case <-q.done:
+			return
+		case <-time.After(5 * q.d.o.ReapEvery):
+		}
+		for range restoreSteps {
+			read, restored, err := q.restoreSome(context.Background(), skipped)
+			if hopeless(err) && !warned {
+				warned = true
+				q.log.Warn("could not restore the tasks of Celery's dead workers", slog.Any("error", err))
+			}
+			if restored > 0 {
+				q.log.Info("restored tasks that Celery's workers have not acknowledged in time", slog.Int("count", restored))
+				q.signal()
+			}
+			skipped += read - restored // mostly the tasks of other queues
+			if read < restoreStep || q.isDone() {
+				skipped = 0
+				break
+			}
+		}
+	}
+}
+
+// restoreSome reads overdue entries after the first skipped ones, and restores those of this queue.
+func (q *queue) restoreSome(ctx context.Context, skipped int) (read, restored int, err error) {
+	hash := q.celery.globalPrefix() + "unacked"
+	latest := float64(time.Now().Add(-q.visibility()).UnixMilli()) / 1000
+	overdue := redis.NewStringSliceCmd(ctx, "zrangebyscore", hash+"_index", 0, latest, "limit", skipped, restoreStep)
+	q.d.do(ctx, overdue)
+	tags := overdue.Val()
+	if len(tags) == 0 {
+		return 0, 0, overdue.Err()
+	}
+	args := []any{"hmget", hash}
+	for _, tag := range tags {
+		args = append(args, tag)
+	}
+	entries := redis.NewSliceCmd(ctx, args...)
+	q.d.do(ctx, entries)
+	if err := entries.Err(); err != nil {
+		return 0, 0, err
+	}
+	restore := &call{script: celeryRestoreScript, keys: []string{hash, hash + "_index", hash + "_mutex"}, args: []any{latest}}
+	for i, entry := range slices.Backward(entries.Val()) { // the oldest task ends up at the front
+		task, err := celery.ReadUnacked([]byte(text(entry)))
+		if err != nil { // it was acknowledged meanwhile, or names no queue
+			continue
+		}
+		ours, err := q.routesHere(ctx, task)
+		if err != nil {
+			return 0, 0, err
+		}
+		if ours {
+			restore.args = append(restore.args, tags[i], q.celery.listFor(task.Priority), task.Envelope)
+		}
+	}
+	q.d.run(ctx, restore)
+	restored, err = restore.cmd.Int()
+	return len(tags), restored, err
+}
+
+// routesHere reports whether kombu would return a task to this queue and to no other.
+func (q *queue) routesHere(ctx context.Context, task celery.Unacked) (bool, error) {
+	if task.Exchange == "" {
+		return task.RoutingKey == q.celery.name, nil
+	}
+	bindings := redis.NewStringSliceCmd(ctx, "smembers", q.celery.globalPrefix()+"_kombu.binding."+task.Exchange)
+	q.d.do(ctx, bindings)
+	here := false
+	for _, binding := range bindings.Val() { // routing key, pattern and queue
+		rest, matches := strings.CutPrefix(binding, task.RoutingKey+q.celery.separator)
+		if matches && !strings.HasSuffix(rest, q.celery.separator+q.celery.name) {
+			return false, nil
+		}
+		here = here || matches
+	}
+	return here, bindings.Err()
+}
