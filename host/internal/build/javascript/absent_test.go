@@ -108,7 +108,8 @@ const catching = `import dns from "node:dns"; import fs from "node:fs"; import n
 	try { process.abort() } catch {}
 	const parts = { dns, fs, net, tls, child, dgram, hashes, vm, watcher, resolve: (name) => require.resolve(name),
 		load: (name) => require(name), optional: () => require("./gone"),
-		loading: () => require("loading"), calling: () => require("calling")(), sentry: () => require("@sentry/facts")() };
+		loading: () => require("loading"), calling: () => require("calling")(), sentry: (wrapped) => require("@sentry/facts")(wrapped),
+		other: require("calling") };
 	export default async (m) => {
 		if (m.header("moved")) m.name;
 		try {
@@ -123,7 +124,7 @@ func TestCaughtAbsence(t *testing.T) {
 	w := newWorkshop(t)
 	m := w.Start(filepath.Join(buildtest.Plant(t, tree{"h.js": catching, "node_modules/loading/index.js": probe + "; module.exports = 1",
 		"node_modules/calling/index.js":       "module.exports = () => { " + probe + " }",
-		"node_modules/@sentry/facts/index.js": "module.exports = () => { " + probe + "; return 2 }"}), "h.js"), "")
+		"node_modules/@sentry/facts/index.js": "module.exports = (wrapped) => { " + probe + "; wrapped?.(); return 2 }"}), "h.js"), "")
 	for code, want := range map[string]string{
 		`dns.promises.resolveTxt("a")`:             "dns.resolveTxt is not available",
 		`dns.promises.resolve("a", "MX")`:          "dns.resolve is not available",
@@ -151,7 +152,7 @@ func TestCaughtAbsence(t *testing.T) {
 		w.Expect(m, message(code, "moved", "1"), "permanent the handler went on after a refusal, so its work is not complete: "+want+"...")
 	}
 	for code, want := range map[string]string{
-		`calling()`: "permanent...", `optional()`: "success caught...", `loading()`: "success 1", `sentry()`: "success 2", `watcher.unref().close()`: "success",
+		`calling()`: "permanent...", `optional()`: "success caught...", `sentry(other)`: "permanent...", `loading()`: "success 1", `sentry()`: "success 2", `watcher.unref().close()`: "success",
 		`new TextDecoder("nonsense")`: "success caught...", `process.kill(7, 0)`: "success true",
 		`((f) => [typeof f, !f, f == null, f === undefined, undefined !== f, f ?? 1, f?.() ?? 2, ((a = 3) => a)(f), {} instanceof f,
 			"abort" in process, Object.keys(process).includes("abort"), JSON.stringify({ f })].join())(process.abort)`: "success " +

@@ -15,12 +15,13 @@ const fallbacks = [
 
 /** Reports whether the running code is a package that only probes for a feature. */
 function isProbe(what) {
+  let caller; // the innermost file; an outer package may only wrap the call
   for (const line of String(new Error().stack).split("\n")) {
     const place = /\((.*:\d+)\)$/.exec(line)?.[1];
     if (!place || place.startsWith("guesthand:")) continue;
     if (!place.includes("node_modules/")) return false;
-    const file = place.split("node_modules/").at(-1);
-    const hasFallback = fallbacks.some((f) => what.startsWith(f.without) && f.packages.some((name) => file.startsWith(name)));
+    caller ??= place.split("node_modules/").at(-1);
+    const hasFallback = fallbacks.some((f) => what.startsWith(f.without) && f.packages.some((name) => caller.startsWith(name)));
     const isLoading = /\.[cm]?[jt]sx? \(/.test(line); // the bundle names a file's top level after the file
     if (hasFallback || isLoading) return true;
   }
