@@ -20,10 +20,18 @@ const exampleFolder = "/srv/uploads"
 func (h *Handler) grantFolders(n node) {
 	var read, write []string
 	var written uint64
+	var links []string
+	folder := func(entry string) (string, error) {
+		f, named, err := n.folder(entry)
+		if err == nil && named != f.Host {
+			links = append(links, folders.Folder{Guest: f.Guest, Host: named}.String())
+		}
+		return f.String(), err
+	}
 	before := len(n.issues)
 	n.table(fields{
-		"read":    list(&read, exampleFolder, n.folder),
-		"write":   list(&write, exampleFolder, n.folder),
+		"read":    list(&read, exampleFolder, folder),
+		"write":   list(&write, exampleFolder, folder),
 		"written": size(&written, 1<<10, 1<<60),
 	})
 	if len(n.issues) > before {
@@ -36,33 +44,37 @@ func (h *Handler) grantFolders(n node) {
 	if written > 0 {
 		settings["written"] = FormatSize(written)
 	}
+	if links != nil {
+		settings["links"] = links
+	}
 	if h.Grants == nil {
 		h.Grants = map[string]drivers.Settings{}
 	}
 	h.Grants[folders.Key] = settings
 }
 
-// folder reads PATH, or the handler's path and the machine's with "=" between them.
-func (n node) folder(entry string) (string, error) {
+// folder reads PATH, or the handler's path and the machine's with "=" between them. named is the machine's path
+// before its links are followed.
+func (n node) folder(entry string) (f folders.Folder, named string, err error) {
 	guest, host, differs := strings.Cut(entry, "=")
 	if !differs {
 		host = guest
 	}
 	guest = slashed.Join("/", filepath.ToSlash(guest))
 	if guest == "/" || host == "" || strings.ContainsAny(guest, "\n\x00") {
-		return "", errors.New(`is not a folder below the handler's root; write one such as "/srv/uploads" or "/media=/srv/uploads"`)
+		return f, "", errors.New(`is not a folder below the handler's root; write one such as "/srv/uploads" or "/media=/srv/uploads"`)
 	}
-	host, err := filepath.Abs(within(n.dir, host))
+	named, err = filepath.Abs(within(n.dir, host))
 	if err == nil {
-		host, err = filepath.EvalSymlinks(host)
+		host, err = filepath.EvalSymlinks(named)
 	}
 	if err != nil {
-		return "", fmt.Errorf("cannot be used: %w; make the folder first", err)
+		return f, "", fmt.Errorf("cannot be used: %w; make the folder first", err)
 	}
 	if info, err := os.Stat(host); err != nil || !info.IsDir() {
-		return "", errors.New("is not a folder; grant the folder that has the file")
+		return f, "", errors.New("is not a folder; grant the folder that has the file")
 	}
-	return folders.Folder{Guest: guest, Host: host}.String(), nil
+	return folders.Folder{Guest: guest, Host: host}, named, nil
 }
 
 // checkFolders refuses grants that reach the host's own files, or that another key contradicts.
@@ -78,19 +90,34 @@ func (c *Config) checkFolders(root node) {
 				"move that work to another job, and send it a message")
 		}
 		own := c.ownFiles(root.named)
+		settings := h.Grants[folders.Key]
+		if settings["links"] != nil { // runs repeat these checks when a link leads elsewhere
+			settings["own"] = own
+			settings["writable"] = c.writableFolders()
+		}
 		for i, f := range grant.Folders {
-			if at := slices.IndexFunc(own, func(name string) bool { return holds(f.Host, name) || holds(name, f.Host) }); at >= 0 {
-				n.fail("%s gives access to the host's own files (%s); grant a folder that has only the handler's", f.Host, own[at])
+			reached := folders.Overlap(f.Host, own)
+			if reached != "" {
+				n.fail("%s gives access to the host's own files (%s); grant a folder that has only the handler's", f.Host, reached)
 			}
 			for j, other := range grant.Folders {
 				if j < i && other.Guest == f.Guest {
 					n.fail("has %s twice; write includes reading", f.Guest)
-				} else if other.Guest != f.Guest && other.Writable && !f.Writable && holds(other.Host, f.Host) {
+				} else if other.Guest != f.Guest && other.Writable && !f.Writable && folders.Holds(other.Host, f.Host) {
 					n.fail("%s cannot be read-only, because the handler may write in %s; move it out", f.Host, other.Host)
 				}
 			}
 		}
 	}
+}
+
+// writableFolders returns the machine's folders in which any handler may write, both through their links and without them.
+func (c *Config) writableFolders() (paths []string) {
+	for _, h := range c.Handlers {
+		paths = append(paths, folders.GrantOf(h.Grants[folders.Key]).WritablePaths()...)
+	}
+	slices.Sort(paths)
+	return slices.Compact(paths)
 }
 
 // ownFiles returns the files and folders that hold the host's secrets, data or code. named are the configuration's paths.
@@ -106,28 +133,4 @@ func (c *Config) ownFiles(named []string) []string {
 		own = append(own, cache)
 	}
 	return own
-}
-
-// holds reports whether a path leads through a folder, as it is written or after its links. The path need not exist.
-func holds(folder, name string) bool {
-	want, err := os.Stat(folder)
-	if err != nil {
-		return false
-	}
-	name, err = filepath.Abs(name)
-	if err != nil {
-		return true // the working directory is gone, so it cannot be ruled out
-	}
-	for {
-		if info, err := os.Stat(name); err == nil && os.SameFile(info, want) {
-			return true
-		}
-		if target, err := filepath.EvalSymlinks(name); err == nil && target != name && holds(folder, target) {
-			return true
-		}
-		if filepath.Dir(name) == name {
-			return false
-		}
-		name = filepath.Dir(name)
-	}
 }

@@ -81,6 +81,17 @@ func (a *attributes) ofHandler(name []byte) (value string, ok, known bool) {
 	return value, ok, ok
 }
 
+// noteOmitted fails the run if the guest has asked for a section that the build has left out. The module then has the reason
+// in a section of its own.
+func (a *attributes) noteOmitted(section []byte) {
+	if len(section) > capability.MaxHead { // a guest may pass all of its memory as the name
+		return
+	}
+	if why, ok := a.c.run.m.program.sections["omitted."+string(section)]; ok {
+		a.c.run.refusals.note(capability.Refusal{Class: capability.Fatal, Why: string(why)})
+	}
+}
+
 // ofStart returns an attribute that only a start can read. start.time and start.seed give a guest a time and a seed that
 // all instances may share. If the guest read the real clock or drew random numbers instead, it might get no image.
 func (a *attributes) ofStart(name string) (value string, ok bool) {

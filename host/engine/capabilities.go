@@ -115,6 +115,9 @@ func callStart(c *Call, mod api.Module, stack []uint64) {
 	case "compute":
 		result(stack, compute(c, target, body))
 		return
+	case "file":
+		result(stack, controlFile(c, target, body, uint32(stack[6])))
+		return
 	case "run_strict":
 		c.run.refusals.strict = !c.run.starting
 		result(stack, noticeID)

@@ -9,6 +9,10 @@ import (
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
+// lockOfStart is the error of a start that ends with a lock. All messages would take that lock for their own.
+const lockOfStart = "the top level still holds a file lock, or has left a transaction of SQLite open; " +
+	`take the lock in the handler, or set instances = "worker"`
+
 // mount adds the granted folders to the current files. grant may be nil.
 func (f *files) mount(grant *folders.Grant) {
 	if grant == nil {
@@ -52,6 +56,9 @@ func (i *instance) leaveDisk(end *abi.End) {
 		return
 	}
 	if i.m.kind.SharesMemory {
+		if d.Locks() > i.files.startLocks { // only closing the instance ends a lock without the guest's knowledge
+			i.noteLeftover("a message has left a file locked")
+		}
 		i.warnOfDisk(d.Renew())
 		return
 	}

@@ -88,6 +88,10 @@ func (i *instance) Start(run context.Context) (abi.End, bool) {
 		i.Close()
 		return end, false
 	}
+	if i.files.disk.Locks() > 0 {
+		i.Close()
+		return abi.End{Cause: abi.Load, Text: lockOfStart}, false
+	}
 	i.files.started = i.files.current
 	i.files.discardChanges()
 	i.warnOfDisk(i.files.disk.Freeze())
@@ -98,6 +102,7 @@ func (i *instance) Start(run context.Context) (abi.End, bool) {
 
 func (i *instance) noteStarted(began time.Time) {
 	i.startSize = i.size()
+	i.files.startLocks = i.files.disk.Locks()
 	i.startTook = time.Since(began)
 }
 

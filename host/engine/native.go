@@ -58,6 +58,9 @@ func attributeRead(c *Call, mod api.Module, stack []uint64) {
 	c.run.watchdog.charge(len(name) + len(dst))
 	if rest, ok := cutPrefix(name, "section."); ok { // a section may have megabytes, so it is not converted to a string
 		section, ok := c.run.m.program.sections[string(rest)]
+		if !ok {
+			c.run.attributes.noteOmitted(rest)
+		}
 		answer(stack, dst, section, ok)
 		return
 	}

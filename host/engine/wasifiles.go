@@ -19,6 +19,8 @@ type files struct {
 
 	disk    *folders.Disk // the open files in granted folders; made with current, and kept as long as the guest's memory
 	inImage bool          // a snapshot shares the open files of started, so the instance must not close them
+
+	startLocks int // how many file locks the start of a worker instance has kept
 }
 
 // discardChanges drops what a message has done to the files. It reports whether the files of the start still fit below the
@@ -73,18 +75,36 @@ func fileFunc(fn tmpfs.Func) hostFunc {
 		params = append(params, map[rune]api.ValueType{'i': i32, 'I': i64}[letter])
 	}
 	return hostFunc{fn.Name, params, []api.ValueType{i32}, func(c *Call, mod api.Module, stack []uint64) {
-		c.run.watchdog.check()
-		f := c.run.files
-		if f.current == nil {
-			if !c.run.m.kind.SharesMemory { // a run that is repeated must get the same descriptors
-				f.lastFD = 0
-				if inst := c.run.instance; inst != nil && inst.snapshot != nil {
-					f.lastFD = inst.snapshot.lastFD
-				}
-			}
-			f.current = tmpfs.New((*filesOwner)(c), f.started, f.lastFD)
-			f.mount(c.run.m.folders)
-		}
-		fail(stack, errno(fn.Call(f.current, mod.Memory(), stack)))
+		fail(stack, errno(fn.Call(currentFiles(c), mod.Memory(), stack)))
 	}}
+}
+
+// currentFiles returns the files of the run, and makes them when the guest first uses one.
+func currentFiles(c *Call) *tmpfs.FS {
+	c.run.watchdog.check()
+	f := c.run.files
+	if f.current != nil {
+		return f.current
+	}
+	if !c.run.m.kind.SharesMemory { // a run that is repeated must get the same descriptors
+		f.lastFD = 0
+		if inst := c.run.instance; inst != nil && inst.snapshot != nil {
+			f.lastFD = inst.snapshot.lastFD
+		}
+	}
+	f.current = tmpfs.New((*filesOwner)(c), f.started, f.lastFD)
+	f.mount(c.run.m.folders)
+	return f.current
+}
+
+// firstFileError is the result of the call "file" from which the error numbers of WASI count downwards.
+const firstFileError = -100
+
+// controlFile handles the call "file", and returns the result of call_start.
+func controlFile(c *Call, path, request []byte, fd uint32) int32 {
+	answer, e := currentFiles(c).Control(request, path, fd)
+	if e != 0 {
+		return firstFileError - int32(e)
+	}
+	return answer
 }

@@ -20,7 +20,7 @@ const entryCost = 4096
 
 // RefusedError is an operation that the grant does not allow.
 type RefusedError struct {
-	Errno syscall.Errno // EROFS, ENOSPC or EIO
+	Errno syscall.Errno // EROFS, ENOSPC, EIO, EPERM or ENOLCK
 	Why   string
 }
 
@@ -32,13 +32,14 @@ type Disk struct {
 	*Grant
 	Files map[uint32]*File // by the guest's descriptor
 
-	roots   map[string]*os.Root // by Folder.Host
+	roots   map[string]*os.Root // by Folder.Guest
+	ranges  map[fileID]*rangeLocks
 	written uint64
 }
 
 // NewDisk returns a Disk with the files that the start has left open. started may be nil. Otherwise it is frozen.
 func NewDisk(g *Grant, started *Disk) *Disk {
-	d := &Disk{Grant: g, Files: map[uint32]*File{}, roots: map[string]*os.Root{}}
+	d := &Disk{Grant: g, Files: map[uint32]*File{}, roots: map[string]*os.Root{}, ranges: map[fileID]*rangeLocks{}}
 	if started != nil {
 		for fd, f := range started.Files {
 			own := *f
@@ -80,7 +81,7 @@ func (d *Disk) Freeze() (err error) {
 			f.startEnd = info.Size()
 		}
 	}
-	return errors.Join(err, d.Renew())
+	return errors.Join(err, d.closeRanges(), d.Renew())
 }
 
 // Close closes all that is open. d may be nil.
@@ -91,23 +92,28 @@ func (d *Disk) Close() (err error) {
 	for _, f := range d.Files {
 		err = errors.Join(err, f.Close())
 	}
-	return errors.Join(err, d.Renew())
+	return errors.Join(err, d.closeRanges(), d.Renew())
 }
 
 // root returns the folder of a place. If that is gone, its files must not look absent.
 func (d *Disk) root(p Place) (*os.Root, error) {
-	if d.roots[p.Host] == nil {
-		root, err := openRoot(p.Host)
+	if d.roots[p.Guest] == nil {
+		root, err := d.openRoot(p.Folder)
 		if err != nil {
 			return nil, &RefusedError{syscall.EIO, fmt.Sprintf("the folder %s is not available: %v", p.Guest, err)}
 		}
-		d.roots[p.Host] = root
+		d.roots[p.Guest] = root
 	}
-	return d.roots[p.Host], nil
+	return d.roots[p.Guest], nil
 }
 
-// openRoot refuses links, because a handler that may write above the folder could move one into its place.
-func openRoot(dir string) (*os.Root, error) {
+// openRoot follows only the links that the configuration names. A handler that may write above the folder could move another
+// link into the folder's place.
+func (d *Disk) openRoot(f Folder) (*os.Root, error) {
+	dir, err := d.target(f)
+	if err != nil {
+		return nil, err
+	}
 	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return nil, err
@@ -165,7 +171,7 @@ func (d *Disk) Readlink(p Place) (string, error) {
 }
 
 // Mkdir makes a folder.
-func (d *Disk) Mkdir(p Place) error {
+func (d *Disk) Mkdir(p Place, c Creation) error {
 	if _, err := d.Stat(p, false); err == nil { // programs make sure of their folders, also of read-only ones
 		return syscall.EEXIST
 	}
@@ -173,7 +179,10 @@ func (d *Disk) Mkdir(p Place) error {
 	if err != nil {
 		return err
 	}
-	return root.Mkdir(p.Name, 0o777)
+	if err := root.Mkdir(p.Name, c.first()); err != nil || !c.needsChmod() {
+		return err
+	}
+	return d.Chmod(p, c.Result())
 }
 
 // Remove removes a file or a link, or with dir an empty folder.
@@ -221,29 +230,29 @@ func (d *Disk) Rename(from, to Place) error {
 	if !info.Mode().IsRegular() {
 		return syscall.EXDEV
 	}
-	source, err := d.Open(from, os.O_RDONLY)
+	source, err := d.Open(from, os.O_RDONLY, Creation{})
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(d.Put(to, source.file, info.Size()), source.Close()); err != nil {
+	if err := errors.Join(d.Put(to, source.file, info.Size(), info.Mode().Perm(), info.ModTime()), source.Close()); err != nil {
 		return err
 	}
 	return root.Remove(from.Name)
 }
 
 // Put replaces a file as a whole, so that no reader sees a part of it.
-func (d *Disk) Put(p Place, content io.Reader, size int64) error {
+func (d *Disk) Put(p Place, content io.Reader, size int64, mode fs.FileMode, modified time.Time) error {
 	root, err := d.change(p, entryCost+uint64(size))
 	if err != nil {
 		return err
 	}
 	temporary := path.Join(path.Dir(p.Name), ".guesthand-"+rand.Text())
-	f, err := root.OpenFile(temporary, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666)
+	f, err := Creation{Mode: mode}.openFile(root, temporary, os.O_WRONLY|os.O_CREATE|os.O_EXCL)
 	if err != nil {
 		return err
 	}
 	_, err = io.CopyN(f, content, size)
-	if err = errors.Join(err, f.Sync(), f.Close()); err == nil {
+	if err = errors.Join(err, f.Sync(), f.Close(), root.Chtimes(temporary, time.Time{}, modified)); err == nil {
 		err = root.Rename(temporary, p.Name)
 	}
 	if err != nil {

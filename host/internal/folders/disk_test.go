@@ -25,7 +25,7 @@ func TestMessagesContinueTheLogOfTheStart(t *testing.T) {
 				must(err)
 			}
 			start := NewDisk(grant, nil)
-			start.Files[fd], err = start.Open(Place{grant.Folders[0], "log"}, mode|os.O_CREATE|os.O_TRUNC)
+			start.Files[fd], err = start.Open(Place{grant.Folders[0], "log"}, mode|os.O_CREATE|os.O_TRUNC, Creation{Mode: 0o666})
 			must(err)
 			write(start, "start ")
 			must(start.Freeze())

@@ -19,21 +19,25 @@ type File struct {
 
 	disk     *Disk
 	flags    int
+	creation Creation
 	file     *os.File // nil until it is used again, after Close
 	borrowed bool     // file belongs to the start
 	emptied  bool     // it was opened with O_TRUNC
 	startEnd int64    // its size at the end of the start
+
+	flocked    bool     // the guest holds a lock from Flock
+	flockOwner *os.File // holds that lock if the field file cannot
 
 	entries []fs.FileInfo // a part of a folder
 	first   uint64        // the index of entries[0]
 }
 
 // Open opens a file or a folder with the flags of package os. The caller closes it, or adds it to Files.
-func (d *Disk) Open(p Place, flags int) (*File, error) {
+func (d *Disk) Open(p Place, flags int, c Creation) (*File, error) {
 	if len(d.Files) >= maxOpen {
 		return nil, syscall.EMFILE
 	}
-	f := &File{Place: p, disk: d, flags: flags, emptied: flags&os.O_TRUNC != 0}
+	f := &File{Place: p, disk: d, flags: flags, creation: c, emptied: flags&os.O_TRUNC != 0}
 	if err := f.open(); err != nil {
 		return nil, err
 	}
@@ -60,7 +64,7 @@ func (f *File) open() error {
 			return err
 		}
 	}
-	file, err := root.OpenFile(f.Name, f.flags|syscall.O_NONBLOCK, 0o666) // a pipe would wait past the deadline
+	file, err := f.creation.openFile(root, f.Name, f.flags|syscall.O_NONBLOCK) // a pipe would wait past the deadline
 	if err != nil {
 		return err
 	}
@@ -78,8 +82,10 @@ func (f *File) open() error {
 // Flags returns how the file is open.
 func (f *File) Flags() int { return f.flags }
 
-// Close releases the system's file.
-func (f *File) Close() (err error) {
+// Close releases the system's file and its locks.
+func (f *File) Close() error { return errors.Join(f.unlock(), f.release()) }
+
+func (f *File) release() (err error) {
 	if f.file != nil && !f.borrowed {
 		err = f.file.Close()
 	}
@@ -172,7 +178,7 @@ func (f *File) Entries(index uint64, n int) ([]fs.FileInfo, error) {
 		return nil, syscall.ENOTDIR
 	}
 	if index == 0 {
-		if err := f.Close(); err != nil {
+		if err := f.release(); err != nil {
 			return nil, err
 		}
 	}

@@ -13,6 +13,7 @@ import (
 )
 
 // Key grants the capability. Its settings are the size written, and the lists read and write of Folder.String.
+// If a folder is named through a link, the lists links, own and writable fill the fields of Grant that have those names.
 const Key = "folders"
 
 // DefaultWritten is the default of the setting written.
@@ -21,7 +22,7 @@ const DefaultWritten = "1GiB"
 // Folder is a granted folder.
 type Folder struct {
 	Guest    string // where the handler sees it: a clean, absolute path
-	Host     string // absolute, and without links
+	Host     string // absolute, and without links; see Grant.target
 	Writable bool
 }
 
@@ -31,6 +32,10 @@ func (f Folder) String() string { return f.Guest + "=" + f.Host }
 type Grant struct {
 	Folders []Folder // inner ones first
 	Written uint64   // the most bytes in one run
+
+	links    map[string]string // by Folder.Guest, the machine's path as it is configured, if that leads through a link
+	own      []string          // the host's own files, which no link may come to reach
+	writable []string          // the folders in which any handler may write, and so move a link
 }
 
 // GrantOf returns nil if there are no settings.
@@ -45,6 +50,13 @@ func GrantOf(s drivers.Settings) *Grant {
 			g.Folders = append(g.Folders, Folder{guest, host, key == "write"})
 		}
 	}
+	g.links = map[string]string{}
+	for _, entry := range s.List("links") {
+		guest, named, _ := strings.Cut(entry, "=")
+		g.links[guest] = named
+	}
+	g.own = s.List("own")
+	g.writable = s.List("writable")
 	slices.SortStableFunc(g.Folders, func(a, b Folder) int { return len(b.Guest) - len(a.Guest) })
 	return g
 }
@@ -62,6 +74,19 @@ func (g *Grant) Lines() (lines []string) {
 		}
 	}
 	return lines
+}
+
+// WritablePaths returns the machine's paths of the writable folders, both with and without their links. g may be nil.
+func (g *Grant) WritablePaths() (paths []string) {
+	if g == nil {
+		return nil
+	}
+	for _, f := range g.Folders {
+		if f.Writable {
+			paths = append(paths, f.Host, g.named(f))
+		}
+	}
+	return paths
 }
 
 // Place is a path in a granted folder.

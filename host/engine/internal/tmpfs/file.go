@@ -1,6 +1,10 @@
 package tmpfs
 
-import "math"
+import (
+	"math"
+
+	"github.com/guesthand/guesthand/host/internal/folders"
+)
 
 const (
 	// Preopened is the descriptor of the root, as the start of a path. C libraries expect this number. In all other
@@ -25,6 +29,7 @@ type file struct {
 	offset uint64
 	rights uint64
 	flags  uint16
+	lock   folders.Lock
 }
 
 // Flags and rights of WASI.

@@ -7,6 +7,7 @@ import (
 	"path"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/guesthand/guesthand/host/internal/folders"
 )
@@ -22,11 +23,14 @@ type DiskOwner interface {
 // Mount adds granted folders to the tree. The owner must be a DiskOwner.
 func (f *FS) Mount(d *folders.Disk) {
 	f.disk = d
+	if !f.ownMask {
+		f.mask = folders.SystemMask
+	}
 	for _, folder := range d.Folders {
 		dir := f.root
 		for name := range strings.SplitSeq(folder.Guest[1:], "/") {
 			if dir.byName[name] == nil {
-				f.attach(dir, name, &node{inode: f.serial + 1, byName: map[string]*node{}, readOnly: dir.readOnly})
+				f.attach(dir, name, &node{inode: f.serial + 1, byName: map[string]*node{}, readOnly: dir.readOnly, mode: fixedMode})
 			}
 			dir = dir.byName[name]
 			dir.pinned = true
@@ -109,7 +113,8 @@ func (c call) moveToDisk(to folders.Place) error {
 		return errXdev
 	}
 	size := int64(from.node.size)
-	if err := c.disk.Put(to, io.NewSectionReader(from.node, 0, size), size); err != nil {
+	content := io.NewSectionReader(from.node, 0, size)
+	if err := c.disk.Put(to, content, size, from.node.mode, time.Unix(0, from.node.modified)); err != nil {
 		return err
 	}
 	return c.remove(from, false).err()
@@ -128,7 +133,8 @@ var errnos = []struct {
 	err   error
 	errno Errno
 }{
-	{syscall.ENOTEMPTY, errNotempty}, {fs.ErrExist, errExist}, {fs.ErrNotExist, errNoent}, {fs.ErrPermission, errAcces},
+	{syscall.ENOTEMPTY, errNotempty}, {fs.ErrExist, errExist}, {fs.ErrNotExist, errNoent},
+	{syscall.EPERM, errPerm}, {fs.ErrPermission, errAcces}, {syscall.EAGAIN, errAgain}, {syscall.ENOLCK, errNolck},
 	{syscall.EBADF, errBadf}, {syscall.EFBIG, errFbig}, {syscall.EINVAL, errInval}, {syscall.EISDIR, errIsdir},
 	{syscall.ENOTDIR, errNotdir}, {syscall.EMFILE, errMfile}, {syscall.ENAMETOOLONG, errNametoolong},
 	{syscall.ENOSPC, errNospc}, {syscall.EDQUOT, errNospc}, {syscall.EROFS, errRofs}, {syscall.EXDEV, errXdev},
@@ -144,7 +150,9 @@ func (f *FS) errnoOf(err error) Errno {
 		if refused.Errno == syscall.ENOSPC {
 			return f.full(refused.Why)
 		}
-		f.owner.(DiskOwner).Denied(refused.Why)
+		if owner, ok := f.owner.(DiskOwner); ok {
+			owner.Denied(refused.Why)
+		}
 		if refused.Errno == syscall.EROFS {
 			f.owner.Refused(readOnlyAnswer, refused.Why)
 		}

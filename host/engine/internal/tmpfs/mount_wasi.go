@@ -15,7 +15,7 @@ var diskPathFuncs = map[string]struct {
 	do   func(call, folders.Place) error
 }{
 	"path_open":               {2, diskOpen},
-	"path_create_directory":   {1, func(c call, p folders.Place) error { return c.disk.Mkdir(p) }},
+	"path_create_directory":   {1, func(c call, p folders.Place) error { return c.disk.Mkdir(p, c.creation(true)) }},
 	"path_remove_directory":   {1, func(c call, p folders.Place) error { return c.disk.Remove(p, true) }},
 	"path_unlink_file":        {1, func(c call, p folders.Place) error { return c.disk.Remove(p, false) }},
 	"path_rename":             {1, diskRename},
@@ -71,7 +71,7 @@ func diskOpen(c call, p folders.Place) error {
 			return errNotdir
 		}
 	}
-	o, err := c.disk.Open(p, flags)
+	o, err := c.disk.Open(p, flags, c.creation(false))
 	if err != nil {
 		return err
 	}

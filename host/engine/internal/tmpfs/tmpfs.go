@@ -1,12 +1,14 @@
 // Package tmpfs is a guest's /tmp. It lives in the host's memory, and never touches a real file. Paths in granted
 // folders go to package folders instead (mount.go).
 //
-// tmpfs.go has the tree, file.go the open files, and wasi.go the functions that guests import. In /tmp, all follows from
-// the guest's own calls and clock, so a run that is repeated finds the same names, order and descriptors.
+// tmpfs.go has the tree, file.go the open files, wasi.go the functions that guests import, and control.go the permissions
+// and locks. In /tmp, all follows from the guest's own calls and clock, so a run that is repeated finds
+// the same names, order and descriptors.
 package tmpfs
 
 import (
 	"cmp"
+	"io/fs"
 	"slices"
 	"strconv"
 	"strings"
@@ -28,6 +30,7 @@ func (e Errno) err() error {
 
 const (
 	errAcces       Errno = 2
+	errAgain       Errno = 6
 	errBadf        Errno = 8
 	errExist       Errno = 20
 	errFault       Errno = 21
@@ -39,10 +42,12 @@ const (
 	errMfile       Errno = 33
 	errNametoolong Errno = 37
 	errNoent       Errno = 44
+	errNolck       Errno = 46
 	errNospc       Errno = 51
 	errNotdir      Errno = 54
 	errNotempty    Errno = 55
 	errNotsup      Errno = 58
+	errPerm        Errno = 63
 	errRofs        Errno = 69
 	errXdev        Errno = 75
 )
@@ -77,6 +82,10 @@ type FS struct {
 	entries int
 	size    uint64
 	disk    *folders.Disk // nil without granted folders
+
+	mask     fs.FileMode  // the umask
+	ownMask  bool         // the guest has set the umask
+	nextMode *fs.FileMode // the mode that the guest has named for its next path_open or path_create_directory, or nil
 }
 
 // node is a file or a folder. It has one name, because links do not exist.
@@ -86,6 +95,7 @@ type node struct {
 	inode  uint64
 	place  uint64 // its order in its folder
 	opened int
+	mode   fs.FileMode
 
 	readOnly bool // a folder outside /tmp
 	pinned   bool // on the way to a granted folder
@@ -105,16 +115,18 @@ func (n *node) isDir() bool { return n.byName != nil }
 // New returns a copy of from, with its open files, or an empty /tmp if from is nil. from must not change any more. New
 // descriptors follow after lastFD, so that a guest cannot reach a file by a number that it has kept from another message.
 func New(owner Owner, from *FS, lastFD uint32) *FS {
-	f := &FS{owner: owner, files: map[uint32]*file{}, lastFD: lastFD}
+	f := &FS{owner: owner, files: map[uint32]*file{}, lastFD: lastFD, mask: usualMask}
 	if from == nil {
-		f.root = &node{inode: 1, byName: map[string]*node{}, readOnly: true}
+		f.root = &node{inode: 1, byName: map[string]*node{}, readOnly: true, mode: fixedMode}
 		f.root.parent = f.root
 		f.serial = 2
-		f.attach(f.root, "tmp", &node{inode: 2, byName: map[string]*node{}})
+		f.attach(f.root, "tmp", &node{inode: 2, byName: map[string]*node{}, mode: fs.ModeSticky | folderMode})
 		return f
 	}
 	f.lastFD = cmp.Or(lastFD, from.lastFD)
 	f.serial, f.entries, f.size = from.serial, from.entries, from.size
+	f.mask = from.mask
+	f.ownMask = from.ownMask
 	made := copies{}
 	f.root = made.of(from.root)
 	for fd, original := range from.files {
@@ -247,7 +259,7 @@ func (f *FS) create(s spot, dir bool) (*node, Errno) {
 	}
 	f.entries++
 	now := f.owner.Now()
-	n := &node{accessed: now, modified: now}
+	n := &node{accessed: now, modified: now, mode: f.creation(dir).Result()}
 	if dir {
 		n.byName = map[string]*node{}
 	}

@@ -25,6 +25,9 @@ func (fn Func) Call(f *FS, memory Memory, args []uint64) Errno {
 		}
 	}
 	c := call{f, memory, args}
+	if f.nextMode != nil && (fn.Name == "path_open" || fn.Name == "path_create_directory") {
+		defer func() { f.nextMode = nil }()
+	}
 	if f.disk != nil {
 		if do := c.onDisk(fn.Name); do != nil {
 			f.owner.(DiskOwner).UsesDisk()
