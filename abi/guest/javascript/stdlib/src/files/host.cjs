@@ -25,6 +25,7 @@ const errors = {
   ENOTDIR: [54, 20, "not a directory"],
   ENOTEMPTY: [55, 39, "directory not empty"],
   ENOTSUP: [58, 95, "operation not supported"],
+  EPERM: [63, 1, "operation not permitted"],
   EROFS: [69, 30, "read-only file system"],
   EXDEV: [75, 18, "cross-device link not permitted"],
 };
@@ -38,6 +39,9 @@ function failure(code, syscall, path) {
   const error = new Error(`${code}: ${text}, ${syscall}${path ? ` '${path}'` : ""}${outside}`);
   return Object.assign(error, { errno: -errno, code, syscall }, path ? { path } : {});
 }
+
+/** @param {number} errno WASI's @returns {string} */
+const codeOf = (errno) => Object.keys(errors).find((code) => errors[code][0] === errno) ?? "EIO";
 
 /** @param {string} text @param {string} code @returns {Error} */
 const invalid = (text, code = "ERR_INVALID_ARG_TYPE") => Object.assign(new TypeError(text), { code });
@@ -104,13 +108,15 @@ function call(name, path, bytes = "", ...numbers) {
   if (name === "unlink" || name === "rmdir" || name === "rename") checkRemoval(name, path);
   const n = shared.carriedFile?.(name, nameOf(path), bytes, numbers) ?? host.file(calls.indexOf(name), nameOf(path), bytes, ...numbers);
   if (n === -errors.ENOENT[0]) warnOfAbsence(nameOf(path));
-  if (n < 0) throw failure(Object.keys(errors).find((code) => errors[code][0] === -n) ?? "EIO", name, nameOf(path));
+  if (n < 0) throw failure(codeOf(-n), name, nameOf(path));
   return n;
 }
 
 const directory = 3;
 const regular = 4;
 const link = 7;
+/** @type {Record<number, number | undefined>} */
+const typeBits = { [directory]: 0o40000, [regular]: 0o100000, [link]: 0o120000 };
 
 class Kind {
   #type;
@@ -137,14 +143,15 @@ class Dirent extends Kind {
 
 class Stats extends Kind {
   ino = 0;
+  mode = 0;
   size = 0;
   atimeMs = 0;
   mtimeMs = 0;
 
-  /** @param {BigInt64Array} record WASI's filestat @param {boolean} [bigint] */
-  constructor([dev, ino, type, nlink, size, atime, mtime, ctime], bigint) {
+  /** @param {BigInt64Array} record WASI's filestat @param {boolean} [bigint] @param {number} [permissions] */
+  constructor([dev, ino, type, nlink, size, atime, mtime, ctime], bigint, permissions) {
     super(Number(type));
-    const mode = this.isDirectory() ? 0o40755 : 0o100644;
+    const mode = (typeBits[Number(type)] ?? 0o20000) | (permissions ?? (this.isDirectory() ? 0o755 : 0o644));
     const blocks = ((size + 4095n) / 4096n) * 8n;
     const numbers = { dev, ino, mode, nlink, uid: 0, gid: 0, rdev: 0, size, blksize: 4096, blocks };
     for (const [name, n] of Object.entries(numbers)) Reflect.set(this, name, bigint ? BigInt(n) : Number(n));
@@ -174,4 +181,4 @@ function entriesOf(fd, folder) {
   return entries.sort((x, y) => (x.name < y.name ? -1 : 1));
 }
 
-module.exports = { accessTo, syncFile, call, checkRemoval, failure, invalid, nameOf, entriesOf, Dirent, Stats };
+module.exports = { accessTo, syncFile, call, checkRemoval, codeOf, failure, invalid, nameOf, entriesOf, Dirent, Stats };

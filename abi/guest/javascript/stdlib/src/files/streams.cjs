@@ -5,10 +5,11 @@ const { sync } = require("./sync.cjs");
 
 /**
  * @typedef {import("./host.cjs").Path} Path
- * @typedef {{flags?: string, fd?: number | {fd: number, close(): unknown} | null, start?: number, end?: number,
+ * @typedef {{flags?: string, mode?: number, fd?: number | {fd: number, close(): unknown} | null, start?: number, end?: number,
  *   autoClose?: boolean, encoding?: BufferEncoding}} Options
  * @typedef {(error?: Error | null) => void} Done
- * @typedef {{fd: number, path?: Path, flags: string, pos?: number, pending: boolean, handle?: {close(): unknown}}} State
+ * @typedef {{fd: number, path?: Path, flags: string, mode?: number, pos?: number, pending: boolean,
+ *   handle?: {close(): unknown}}} State
  * @typedef {Readable & State & {end: number, bytesRead: number}} Reader
  * @typedef {Writable & State & {bytesWritten: number}} Writer
  */
@@ -28,7 +29,7 @@ const common = {
   _construct(done) {
     attempt(() => {
       if (!this.pending) return;
-      this.fd = sync.open(/** @type {Path} */ (this.path), this.flags);
+      this.fd = sync.open(/** @type {Path} */ (this.path), this.flags, this.mode);
       this.pending = false;
       this.emit("open", this.fd);
       this.emit("ready");
@@ -56,7 +57,7 @@ function streamClass(Base, flags, methods) {
     const o = typeof given === "string" ? { encoding: given } : (given ?? {});
     const handle = typeof o.fd === "object" ? o.fd : null;
     Object.assign(stream, { path, handle, fd: handle?.fd ?? o.fd ?? null, pending: o.fd == null });
-    Object.assign(stream, { flags: o.flags ?? flags, start: o.start, pos: o.start });
+    Object.assign(stream, { flags: o.flags ?? flags, mode: o.mode, start: o.start, pos: o.start });
     if (Base === Readable) stream.end = o.end ?? Infinity;
     Base.call(stream, { highWaterMark: 65536, defaultEncoding: o.encoding, autoDestroy: o.autoClose !== false, ...o });
     return stream;

@@ -2,11 +2,13 @@
 const { Buffer } = require("node:buffer");
 const { join, resolve } = require("node:path");
 const { accessTo, syncFile, call, checkRemoval, failure, invalid, nameOf, entriesOf, Stats } = require("./host.cjs");
+const { permissionsOf, chmod, creating } = require("./modes.cjs");
 
 /**
  * @typedef {import("./host.cjs").Path} Path
+ * @typedef {import("./modes.cjs").Mode} Mode
  * @typedef {Path | number | {fd: number}} File
- * @typedef {{encoding?: BufferEncoding | "buffer" | null, flag?: string | number, signal?: AbortSignal,
+ * @typedef {{encoding?: BufferEncoding | "buffer" | null, flag?: string | number, signal?: AbortSignal, mode?: Mode,
  *   recursive?: boolean, force?: boolean, withFileTypes?: boolean, bigint?: boolean, throwIfNoEntry?: boolean,
  *   errorOnExist?: boolean, preserveTimestamps?: boolean, filter?: (from: string, to: string) => unknown}} Options
  * @typedef {Options | BufferEncoding | null} Given
@@ -21,6 +23,7 @@ const constants = {
   O_DIRECTORY: 65536, O_NOFOLLOW: 131072, O_SYNC: 1052672,
   S_IFMT: 0o170000, S_IFREG: 0o100000, S_IFDIR: 0o40000, S_IFLNK: 0o120000, S_IFCHR: 0o20000, S_IFBLK: 0o60000,
   S_IFIFO: 0o10000, S_IFSOCK: 0o140000, S_IRWXU: 0o700, S_IRUSR: 0o400, S_IWUSR: 0o200, S_IXUSR: 0o100,
+  S_IRWXG: 0o70, S_IRGRP: 0o40, S_IWGRP: 0o20, S_IXGRP: 0o10, S_IRWXO: 0o7, S_IROTH: 0o4, S_IWOTH: 0o2, S_IXOTH: 0o1,
 };
 const { O_WRONLY, O_RDWR, O_CREAT, O_EXCL, O_TRUNC, O_APPEND, O_DIRECTORY } = constants;
 
@@ -39,13 +42,13 @@ function flagsOf(text) {
   return access | has("w", O_CREAT | O_TRUNC) | has("a", O_CREAT | O_APPEND) | has("x", O_EXCL);
 }
 
-/** @param {Path} path @param {string | number | null} [flags] @returns {number} */
-function open(path, flags) {
+/** @param {Path} path @param {string | number | null} [flags] @param {Mode} [mode] @returns {number} */
+function open(path, flags, mode) {
   const bits = typeof flags === "number" ? flags : flagsOf(flags ?? "r");
   const how = [O_CREAT, O_DIRECTORY, O_EXCL, O_TRUNC].reduce((all, bit, i) => (bits & bit ? all | (1 << i) : all), 0);
   const [mayRead, mayWrite] = [1 << 1, 1 << 6];
   const rights = (bits & O_WRONLY ? 0 : mayRead) | (bits & (O_WRONLY | O_RDWR) ? mayWrite : 0);
-  return call("open", path, "", how, rights, bits & O_APPEND ? 1 : 0);
+  return creating("open", path, bits & O_CREAT ? mode : null, () => call("open", path, "", how, rights, bits & O_APPEND ? 1 : 0));
 }
 
 /** @param {number} fd */
@@ -54,11 +57,14 @@ function close(fd) {
   call("close", "", "", fd);
 }
 
-/** @template T @param {File} file @param {string | number} flags @param {(fd: number) => T} use @returns {T} */
-function opened(file, flags, use) {
+/**
+ * @template T @param {File} file @param {string | number} flags @param {(fd: number) => T} use @param {Mode} [mode]
+ * @returns {T}
+ */
+function opened(file, flags, use, mode) {
   if (typeof file === "number") return use(file);
   if (file && typeof file === "object" && "fd" in file) return use(file.fd);
-  const fd = open(file, flags);
+  const fd = open(file, flags, mode);
   try {
     return use(fd);
   } finally {
@@ -116,14 +122,14 @@ const transferAll = (name, fd, all, at) =>
 function fstat(fd, options) {
   const record = new BigInt64Array(8);
   call("fstat", "", record, fd);
-  return new Stats(record, options?.bigint);
+  return new Stats(record, options?.bigint, permissionsOf(fd));
 }
 
 /** @param {Path} path @param {Options} [options] @returns {Stats} */
 function lstat(path, options) {
   const record = new BigInt64Array(8);
   call("stat", path, record);
-  return new Stats(record, options?.bigint);
+  return new Stats(record, options?.bigint, permissionsOf(path));
 }
 
 /** @param {Path} path @param {Options} [options] @returns {Stats} */
@@ -155,9 +161,9 @@ function readFile(file, given) {
 
 /** @param {string} usual The flag. @param {File} file @param {unknown} data @param {Given} [given] */
 function writeFile(usual, file, data, given) {
-  const { flag = usual, encoding } = optionsOf(given);
+  const { flag = usual, encoding, mode } = optionsOf(given);
   const bytes = bytesOf(data, encoding);
-  opened(file, flag, (fd) => write(fd, bytes));
+  opened(file, flag, (fd) => write(fd, bytes), mode);
 }
 
 /** @param {string} folder @param {boolean} [recursive] @returns {import("./host.cjs").Dirent[]} */
@@ -175,14 +181,15 @@ function readdir(path, given) {
   return withFileTypes ? entries : entries.map((e) => named(join(e.parentPath, e.name).slice(prefix), given));
 }
 
-/** @param {Path} path @param {Options} [options] @returns {string | undefined} The first folder that it made. */
-function mkdir(path, options) {
-  if (!options?.recursive) return void call("mkdir", path);
+/** @param {Path} path @param {Options | Mode} [given] @returns {string | undefined} The first folder that it made. */
+function mkdir(path, given) {
+  const options = typeof given === "object" ? given : { mode: given };
+  if (!options?.recursive) return void creating("mkdir", path, options?.mode, () => call("mkdir", path));
   const folder = resolve("/", nameOf(path));
   if (found(folder)?.isDirectory()) return undefined;
   const above = join(folder, "..");
   const first = found(above) ? folder : mkdir(above, options);
-  call("mkdir", folder);
+  mkdir(folder, options.mode);
   return first;
 }
 
@@ -190,7 +197,7 @@ function mkdir(path, options) {
 function mkdtemp(prefix, given) {
   const name = nameOf(prefix) + Math.random().toString(36).slice(2, 8).padEnd(6, "0");
   if (found(name)) return mkdtemp(prefix, given);
-  mkdir(name);
+  mkdir(name, 0o700);
   return named(name, given);
 }
 
@@ -207,14 +214,17 @@ function rm(path, options) {
 /** @param {Path} from @param {Path} to @param {number} mode */
 function copyFile(from, to, mode = 0) {
   opened(from, "r", (source) => {
-    const piece = Buffer.alloc(Math.min(fstat(source).size + 1, 1 << 20));
+    const stats = fstat(source);
+    const permissions = stats.mode & 0o777;
+    const piece = Buffer.alloc(Math.min(stats.size + 1, 1 << 20));
     let n = transfer("read", source, piece);
     // It truncates last, because both may be the same file.
     opened(to, O_WRONLY | O_CREAT | (mode & constants.COPYFILE_EXCL ? O_EXCL : 0), (target) => {
+      if ((fstat(target).mode & 0o777) !== permissions) chmod(target, permissions);
       let size = 0;
       for (; n > 0; n = transfer("read", source, piece)) size += write(target, piece.subarray(0, n));
       truncate(target, size);
-    });
+    }, permissions);
   });
 }
 
@@ -228,8 +238,10 @@ function cp(source, target, options = {}) {
   const stats = stat(from);
   if (stats.isDirectory()) {
     if (!options.recursive) throw failure("EISDIR", "cp", from);
-    mkdir(to, options);
+    mkdir(join(to, ".."), { recursive: true });
+    const made = mkdir(to, { recursive: true, mode: stats.mode | 0o700 });
     for (const { name } of list(from)) cp(join(from, name), join(to, name), options);
+    if (made) chmod(to, stats.mode);
   } else if (options.force !== false || !found(to)) {
     mkdir(join(to, ".."), { recursive: true });
     copyFile(from, to);
@@ -254,7 +266,7 @@ function truncate(file, size = 0) {
 function access(path, mode = 0) {
   const stats = stat(path);
   if (mode & constants.W_OK && accessTo(nameOf(path)) !== "write") throw failure("EROFS", "access", nameOf(path));
-  if (mode & constants.X_OK && stats.isFile()) throw failure("EACCES", "access", nameOf(path));
+  if (mode & constants.X_OK && stats.isFile() && !(stats.mode & 0o111)) throw failure("EACCES", "access", nameOf(path));
 }
 
 /** @param {Path} path @param {Given} [given] @returns {Buffer | string} */
@@ -270,11 +282,14 @@ function readlink(path) {
 
 /** @param {string} name @param {Path} path @returns {never} */
 function noLink(name, path) {
-  throw failure("ENOTSUP", name, nameOf(path));
+  throw require("../absent.js").report(failure("ENOTSUP", name, nameOf(path)));
 }
 
-/** WASI has no owners and no permissions. @param {File} file */
-const onlyCheck = (file) => void opened(file, "r", fstat);
+/** A handler has one user, and stat shows 0 for it. @param {File} file @param {number} uid @param {number} gid */
+function chown(file, uid, gid) {
+  opened(file, "r", fstat);
+  if (uid > 0 || gid > 0) throw require("../absent.js").errorFor("fs.chown to another user or group");
+}
 
 /** @param {number} fd */
 function fsync(fd) {
@@ -295,8 +310,8 @@ const sync = {
   writeFile: writeFile.bind(null, "w"), appendFile: writeFile.bind(null, "a"),
   stat: asAsked(stat), lstat: asAsked(lstat), truncate, ftruncate: truncate, utimes, futimes: utimes, lutimes: utimes,
   link: noLink.bind(null, "link"), symlink: noLink.bind(null, "symlink"),
-  fsync, fdatasync: fsync, chmod: onlyCheck, fchmod: onlyCheck,
-  chown: onlyCheck, fchown: onlyCheck, lchown: onlyCheck,
+  fsync, fdatasync: fsync, chmod, fchmod: chmod,
+  chown, fchown: chown, lchown: chown,
   unlink: (/** @type {Path} */ path) => void call("unlink", path),
   rename: (/** @type {Path} */ from, /** @type {Path} */ to) => void call("rename", from, nameOf(to)),
   opendir: (/** @type {Path} */ path, /** @type {Options=} */ options) => new Dir(nameOf(path), options?.recursive),

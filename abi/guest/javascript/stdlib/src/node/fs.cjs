@@ -52,11 +52,11 @@ function withCallback(name, ...args) {
  * @param {string | Uint8Array | AsyncIterable<unknown>} data @param {import("../files/sync.cjs").Given} [given]
  */
 async function writeFile(usual, file, data, given) {
-  const { flag = usual, encoding } = optionsOf(given);
+  const { flag = usual, encoding, mode } = optionsOf(given);
   const iterable = Symbol.asyncIterator in Object(data) || Symbol.iterator in Object(data);
   const whole = typeof data === "string" || ArrayBuffer.isView(data) || !iterable;
-  if (whole) return sync.writeFile(file, data, { flag, encoding });
-  const fd = file instanceof FileHandle ? file.fd : sync.open(file, flag);
+  if (whole) return sync.writeFile(file, data, { flag, encoding, mode });
+  const fd = file instanceof FileHandle ? file.fd : sync.open(file, flag, mode);
   try {
     for await (const chunk of data) sync.write(fd, bytesOf(chunk, encoding));
   } finally {
@@ -109,7 +109,8 @@ const { F_OK, R_OK, W_OK, X_OK } = constants;
 /** @type {Record<string, unknown>} */
 const promises = {
   constants,
-  open: async (/** @type {Path} */ path, /** @type {string=} */ flags) => new FileHandle(sync.open(path, flags)),
+  open: async (/** @type {Path} */ path, /** @type {string=} */ flags, /** @type {number=} */ mode) =>
+    new FileHandle(sync.open(path, flags, mode)),
   writeFile: writeFile.bind(null, "w"),
   appendFile: writeFile.bind(null, "a"),
   ...absent.functions("fs/promises", ["statfs"]),

@@ -105,7 +105,7 @@ const process = {
   chdir: mark(() => {
     throw errorFor("process.chdir", "use absolute paths, such as /tmp/NAME");
   }),
-  umask: () => 0o22,
+  umask: require("../files/umask.cjs"),
   uptime: () => performance.now() / 1000,
   emitWarning: (warning) => console.warn(warning),
   exit: (code) => {
