@@ -49,14 +49,16 @@ const (
 	patchPrefix = "guesthand_"
 )
 
-// applyPatches patches the job queue libraries of a worker program, and the packages for HTTP and signals that such a
-// program uses.
+// applyPatches gives every program the permissions of files. In a worker program it also patches the job queue libraries, and
+// the packages for HTTP and signals.
 func (b *builder) applyPatches(ctx context.Context, packages []*pkg) error {
-	if len(b.workers) == 0 {
-		return nil
+	patches := map[string]patch{"syscall": {folder: "syscall"}, "os": {folder: "os"}, "internal/syscall/unix": {folder: "syscallunix"}}
+	isWorker := len(b.workers) > 0
+	if isWorker {
+		patches["net/http"] = patch{folder: "http"}
+		patches["os/signal"] = patch{folder: "signal"}
 	}
-	patches := map[string]patch{"net/http": {folder: "http"}, "os/signal": {folder: "signal"}}
-	if b.sdk != sdkPath { // patch only the builder's own copy of the SDK, whose version is known
+	if isWorker && b.sdk != sdkPath { // patch only the builder's own copy of the SDK, whose version is known
 		patches[b.sdk+"/guesthttp"] = patch{folder: "guesthttp"}
 		patches[b.sdk+"/internal/names"] = patch{folder: "names"}
 	}
