@@ -33,6 +33,8 @@ type PythonModule struct {
 	Binary bool
 	Source []byte
 	Code   []byte // the compiled Source; nil: each start compiles it
+	// LeftOut says why a data file is listed without its content, or is "". Reading such a file fails the run with this text.
+	LeftOut string
 }
 
 // PythonModules returns the module or package of this name below a folder, and all that a package contains except
@@ -181,6 +183,8 @@ func Python(modules []PythonModule) ([]byte, error) {
 	for _, m := range modules {
 		if m.Name != "" {
 			wasm = appendSection(wasm, "py."+m.Name, m.section())
+		} else if m.LeftOut != "" {
+			wasm = appendSection(wasm, "omitted.file."+path.Join("/", m.File), []byte(m.LeftOut))
 		} else {
 			wasm = appendSection(wasm, "file."+path.Join("/", m.File), m.Source)
 		}

@@ -28,6 +28,7 @@ type Request struct {
 	Processor string   // the exported function that is a processor for BullMQ, or ""
 	Node      bool     // whether every npm package gets the variant that Node would load
 	Include   []string // further files and folders to put into the module
+	Exclude   []string // patterns for the files and folders to leave out of the module
 	// Root is "" for trusted source. Otherwise the build reads no file outside this folder, and runs none of the project's
 	// code outside the sandbox. A Builder gets the path of a private copy here, and may change the files in that copy.
 	Root string

@@ -17,7 +17,7 @@ import (
 type Language struct {
 	Extensions    []string // the file name extensions of handlers in this language, with the dot
 	HasProcessors bool     // whether the builder supports Request.Processor
-	HasIncludes   bool     // whether the builder supports Request.Include
+	HasIncludes   bool     // whether the builder supports Request.Include and Request.Exclude
 
 	// New returns the builder for one request.
 	New func(Request) Builder
@@ -100,6 +100,9 @@ func Choose(languages []Language, r Request) (Language, error) {
 	if len(r.Include) > 0 && !language.HasIncludes {
 		return Language{}, &Error{errors.New("--include is only for Python"),
 			`import the file, as in import text from "./mail.html"; in Go, use go:embed`}
+	}
+	if len(r.Exclude) > 0 && !language.HasIncludes {
+		return Language{}, &Error{Err: errors.New("--exclude is only for Python; other modules have only what the code imports")}
 	}
 	return language, nil
 }

@@ -59,6 +59,8 @@ func NewBuild(g *cli.Globals) *cobra.Command {
 	c.MarkFlagsMutuallyExclusive("handler", "processor")
 	c.Flags().StringArrayVar(&request.Include, "include", nil, "also put the file or folder at `PATH` into a Python "+
 		"handler's module; may be repeated")
+	c.Flags().StringArrayVar(&request.Exclude, "exclude", nil, "leave the files and folders that match `PATTERN` out of a "+
+		"Python handler's module, such as static; may be repeated")
 	c.Flags().StringVar(&request.Root, "root", "", "for other people's source: read no file outside the folder `DIR` and no "+
 		"configuration, and run none of the project's code outside the sandbox")
 	return c
@@ -90,7 +92,7 @@ func runBuild(g *cli.Globals, c *cobra.Command, request build.Request, out strin
 		return err
 	}
 	defer request.Engine.Close(ctx)
-	request.Config, request.ConfigHint = startConfig(settings, out)
+	request.Config, request.ConfigHint = startConfig(settings, out, request.Log)
 	request.Progress = build.StartProgress(func(elapsed time.Duration, step string) {
 		fmt.Fprintf(os.Stderr, "%s: %s\n", elapsed, cli.Printable(step))
 	})
@@ -130,9 +132,10 @@ func withStatus(status int, err error) error {
 }
 
 // startConfig returns the settings with which a host would start the module. Most scripts need no settings to start, and a
-// build machine often lacks the host's secrets. So an unreadable configuration is not an error here: the returned hint mentions
-// it, for the case that the start fails. If g is nil, startConfig reads neither a configuration nor a sidecar.
-func startConfig(g *cli.Globals, module string) (cfg engine.Config, hint string) {
+// build machine often lacks the host's secrets. So an unreadable configuration is not an error here, but a warning. The returned
+// hint mentions it again, for the case that the start fails. If g is nil,
+// startConfig reads neither a configuration nor a sidecar.
+func startConfig(g *cli.Globals, module string, log *slog.Logger) (cfg engine.Config, hint string) {
 	job := strings.TrimSuffix(filepath.Base(module), ".wasm")
 	if g == nil {
 		h := config.Defaults().Limits.Default
@@ -141,7 +144,9 @@ func startConfig(g *cli.Globals, module string) (cfg engine.Config, hint string)
 		return plugindir.EngineConfig(h), "with --root, the script starts without a configuration; if it needs one, use --no-start"
 	}
 	c, err := g.LoadIfThere()
-	if err == nil && c == nil {
+	if err != nil {
+		log.Warn("the configuration cannot be used, so the module starts without its settings and limits: " + err.Error())
+	} else if c == nil {
 		err = config.ErrNoFile
 	}
 	if err != nil {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"maps"
 	"os"
 	"path/filepath"
@@ -44,7 +45,7 @@ func NewInspect(g *cli.Globals) *cobra.Command {
 			}
 			var startErr error
 			if refused == nil {
-				cfg, _ := startConfig(g, args[0]) // the function granted reports an invalid configuration
+				cfg, _ := startConfig(g, args[0], slog.New(slog.DiscardHandler)) // the function granted reports an invalid configuration
 				if !cfg.Durable && cfg.Instances != engine.Worker {
 					cfg.Instances = "" // show the kind of instance that the module gets by default
 				}

@@ -70,7 +70,7 @@ func TestEnvironmentAndFiles(t *testing.T) {
 		t.Run(file, func(t *testing.T) {
 			wasm := platformModule(t, "testdata/platform/"+file)
 			for keys, top := range map[string]string{"secrets_at_start = true": "eu=ü sesame", "instances = 'reuse'": "eu=ü "} {
-				cfg, hint := startConfig(configured(t, withSettings+keys), "h.wasm")
+				cfg, hint := startConfig(configured(t, withSettings+keys), "h.wasm", slog.New(slog.DiscardHandler))
 				m, err := e.Load(t.Context(), wasm, cfg)
 				if err != nil || hint != "" {
 					t.Fatalf("Load() = %v with the hint %q, want neither", err, hint)

@@ -13,14 +13,25 @@ import (
 	"github.com/guesthand/guesthand/abi/guest"
 )
 
-// isUnused reports whether a package's data file serves only translators, browsers or documentation. With these files, a
+// withoutUnused drops the data files that no job reads. Django's files for browsers keep their names, because a job that
+// renders a page may look for one.
+func withoutUnused(modules []guest.PythonModule) []guest.PythonModule {
+	for i, m := range modules {
+		if m.Name == "" && strings.HasPrefix(m.File, "django/") && strings.Contains(m.File, "/static/") {
+			modules[i] = leftOut(m, "collect Django's static files, and grant their folder")
+		}
+	}
+	return slices.DeleteFunc(modules, isUnused)
+}
+
+// isUnused reports whether a package's data file serves only translators or documentation. With these files, a
 // module would be too large for `deploy`.
 func isUnused(m guest.PythonModule) bool {
 	switch {
 	case m.Name != "":
 		return false
 	case strings.HasPrefix(m.File, "django/"):
-		return path.Ext(m.File) == ".po" || strings.Contains(m.File, "/static/")
+		return path.Ext(m.File) == ".po"
 	}
 	return strings.HasPrefix(m.File, "botocore/data/") && strings.HasPrefix(path.Base(m.File), "examples-")
 }

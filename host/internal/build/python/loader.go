@@ -22,6 +22,7 @@ type loader struct {
 	compiler *compiler
 	native   *nativeBuilds
 	notices  *notices
+	excluded exclusions
 
 	modules  []guest.PythonModule // the code and the data files of the packages; the runtime starts the first module
 	script   string               // the script's name as a module
@@ -178,7 +179,7 @@ func (l *loader) addPackage(ctx context.Context, folder, name string, found []gu
 		l.graph.byName = true
 	}
 	l.modules = append(l.modules, l.path.takeMetadata(folder, name)...)
-	return l.add(ctx, folder, slices.DeleteFunc(found, isUnused)...)
+	return l.add(ctx, folder, withoutUnused(found)...)
 }
 
 // add compiles modules from a folder, which is "" for the modules of guesthand itself, and records their imports. A syntax
@@ -186,6 +187,9 @@ func (l *loader) addPackage(ctx context.Context, folder, name string, found []gu
 // error there shows up only if the handler imports the file.
 func (l *loader) add(ctx context.Context, folder string, modules ...guest.PythonModule) error {
 	inProject := folder == l.path.dir
+	if folder != "" {
+		l.excluded.apply(modules)
+	}
 	for i, m := range modules {
 		if !inProject && !path.IsAbs(m.File) {
 			modules[i].File = "/" + m.File // the SDK names only files with relative paths as the place of an error

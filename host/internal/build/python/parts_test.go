@@ -310,7 +310,7 @@ func TestSecretFiles(t *testing.T) {
 }
 
 func TestDataFiles(t *testing.T) {
-	for file, want := range map[string]bool{"django/a.po": true, "django/static/a.css": true, "django/a.mo": false, "shop/a.po": false,
+	for file, want := range map[string]bool{"django/a.po": true, "django/static/a.css": false, "django/a.mo": false, "shop/a.po": false,
 		"botocore/data/s3/examples-1.json": true, "botocore/data/s3/service-2.json": false, "other/examples-1.json": false} {
 		equal(t, "isUnused("+file+")", isUnused(guest.PythonModule{File: file}), want)
 	}

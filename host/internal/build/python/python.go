@@ -53,6 +53,9 @@ func (b *builder) collect(ctx context.Context, n *notices) error {
 		return err
 	}
 	code := b.code
+	if code.excluded, err = newExclusions(r.Exclude); err != nil {
+		return err
+	}
 	project := &projectFiles{path: code.path, notices: n}
 	for _, file := range r.Include {
 		if err := project.include(file); err != nil {
@@ -66,7 +69,10 @@ func (b *builder) collect(ctx context.Context, n *notices) error {
 	project.takeUsualFolders(code)
 	b.takeDjangoFolders(ctx, project)
 	code.modules = project.removeSecrets(code.modules, code.authored)
+	code.excluded.apply(project.files)
+	code.excluded.warnOfUnused(n)
 	code.modules = project.addTo(code.modules)
+	n.report.Parts = largestParts(code.modules)
 	if err := project.reportLeftOut(code.modules, code.authored); err != nil {
 		return err
 	}

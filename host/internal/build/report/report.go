@@ -15,6 +15,7 @@ import (
 type Report struct {
 	Jobs      []Job      `json:"jobs,omitempty"`
 	Obstacles []Obstacle `json:"obstacles,omitempty"`
+	Parts     []Part     `json:"parts,omitempty"` // the largest first
 
 	tables []table
 	limits []string
@@ -68,6 +69,7 @@ func (r *Report) Suggest(name string, lines ...string) { r.tables = extend(r.tab
 // Merge adds the jobs, the obstacles and the suggested configuration of another report.
 func (r *Report) Merge(other Report) {
 	r.Jobs = add(r.Jobs, other.Jobs...)
+	r.Parts = add(r.Parts, other.Parts...)
 	for _, o := range other.Obstacles {
 		r.AddObstacle(o)
 	}
@@ -128,6 +130,7 @@ func (r *Report) Text(handler string) string {
 		}
 		b.WriteString("\n")
 	}
+	b.WriteString(partsText(r.Parts))
 	heading := "a configuration to start from:\n"
 	if len(r.tables) == 0 {
 		heading = limits.Heading
