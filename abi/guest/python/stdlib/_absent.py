@@ -6,9 +6,8 @@ from dis import Bytecode
 from types import FrameType, ModuleType
 from typing import Any, NoReturn
 
-import _guesthand as host
-
-IMPORTERS = "importlib", "_frozen_importlib", "_importer", "_library", "_packages", "_survey", "_celery"
+import _refusals
+from _refusals import is_machinery, package
 
 
 class Absent(type):
@@ -22,9 +21,12 @@ class Absent(type):
     def __call__(cls, *args: object, **named: object) -> NoReturn:
         error = NotImplementedError(f"{cls.__name__} is not available: {cls.why}")
         vars(error)["absent"] = cls.why
-        if cls.__name__.partition(".")[0] not in sys.stdlib_module_names and not is_importing():
-            host.call_start("run_refused", "limit", str(error), 0)  # jobs often catch every error, and go on
-        raise error
+        is_system = cls.__name__.partition(".")[0] in sys.stdlib_module_names
+        raise _refusals.watched(error) if is_system else _refusals.counted(error)
+
+    def __ror__(cls, other: Any) -> Any:
+        """Among numbers it stands for a flag, and else for a type in an annotation."""
+        return cls() if isinstance(other, int) else type.__ror__(cls, other)
 
     def __getitem__(cls, parameters: object) -> "Absent":
         return cls
@@ -35,28 +37,17 @@ class Absent(type):
     __and__ = __rand__ = __invert__ = __call__
 
 
-def is_importing() -> bool:
-    frame: FrameType | None = sys._getframe()
-    while frame and package(frame) != "_importer":
-        frame = frame.f_back
-    return frame is not None
-
-
 def member(parent: str, name: str, why: str) -> Absent:
     if name.startswith("__") and name != "__version__":
         raise AttributeError(name)
     return Absent(f"{parent}.{name}", (Exception,), {"why": why})  # it may stand after `except`
 
 
-def package(frame: FrameType) -> str:
-    return str(frame.f_globals.get("__name__")).partition(".")[0]
-
-
 def expected(frame: FrameType | None) -> bool:
     """Reports whether the package that imports is inside a `try` or `with` of its own."""
     importer = None
     while frame:
-        if package(frame) not in IMPORTERS and not package(frame).startswith("_patch_"):
+        if not is_machinery(frame):
             importer = importer or package(frame)
             if package(frame) != importer:
                 break
@@ -71,7 +62,7 @@ def load(name: str, why: str) -> ModuleType:
     if expected(sys._getframe(1)):
         error = ModuleNotFoundError(f"{name} is not available: {why}", name=name)
         vars(error)["absent"] = why  # for _foreign, if the package has no other way after all
-        raise error
+        raise _refusals.failed_import(error, sys._getframe(1))
     return module(name, why)
 
 

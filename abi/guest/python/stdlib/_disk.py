@@ -23,6 +23,7 @@ SYSTEM = {".aws", "Modules", "bin", "dev", "etc", "lib", "lib64", "proc", "run",
 go_betweens = ["_disk.", "_files.", "os.", "genericpath.", "posixpath.", "pathlib.", "glob.", "shutil."]
 
 warned: set[str] = set()  # places
+known_absent: set[str] = set()  # the folders that the project itself lacks, with a slash at the end
 
 
 def is_outside(path: str) -> bool:
@@ -31,6 +32,13 @@ def is_outside(path: str) -> bool:
 
 def in_module(folder: str) -> bool:
     return isinstance(host.attribute(os.fsencode("section.folder." + folder)), bytes)
+
+
+def expect_absence(folder: str) -> None:
+    """Takes a folder that build would have put into the module if the project had it."""
+    folder = "/" + os.path.normpath(folder).lstrip("/")
+    if in_module(os.path.dirname(folder)):
+        known_absent.add(folder + "/")
 
 
 def by_author() -> bool:
@@ -56,7 +64,7 @@ def missed(path: str | None) -> None:
         return
     top, _, rest = path[1:].partition("/")
     probe = not rest or top in SYSTEM or in_module("/" + top) or path.endswith(".py")  # tracebacks look for sources
-    if not probe or by_author():
+    if not (probe or path.startswith(tuple(known_absent))) or by_author():
         warn(f"{path!r} was not found")
 
 

@@ -2,6 +2,7 @@
 files too. The host serves /tmp."""
 
 import builtins
+import errno
 import io
 import os
 import sys
@@ -10,6 +11,7 @@ import _disk
 import _environ
 import _folders
 import _guesthand as host
+import _modes
 from _importer import Importer, adapt
 
 
@@ -24,15 +26,16 @@ def packed_stat(path):
     if not path or _folders.has(path):
         return None
     if listing(path) is not None:
-        mode, size = 0o40555, 0
+        mode, size = 0o40755, 0
     else:
         folder, _, name = path.rpartition("/")
         _, found, rest = (listing(folder or "/") or "").partition(f"\0{name}/")
         if not found:
             return None
-        mode, size = 0o100444, int(rest.partition("\0")[0])
+        mode, size = 0o100644, int(rest.partition("\0")[0])
     time = 315619200  # zipfile refuses times before 1980
-    return os.stat_result((mode, hash(path) & 0xFFFFFFFF, 0, 1, 0, 0, size, *[time] * 6, *[time * 10**9] * 3))
+    user = _modes.USER
+    return os.stat_result((mode, hash(path) & 0xFFFFFFFF, 0, 1, user, user, size, *[time] * 6, *[time * 10**9] * 3))
 
 
 def find(path, dir_fd=None):
@@ -46,6 +49,8 @@ def read(path):
     data = host.attribute(os.fsencode("section.file." + path))
     if isinstance(data, bytes):
         return data
+    if isinstance(why := host.attribute(os.fsencode("section.omitted.file." + path)), bytes):
+        raise RuntimeError(why.decode())  # callers take an OSError for a file that does not exist
     if path.endswith(".py") and packed_stat(path):
         raise OSError(f"cannot read {path}: a handler has only the compiled form of Python's files")
 
@@ -62,6 +67,8 @@ def open_file(file, mode="r", buffering=-1, encoding=None, errors=None, newline=
         return _folders.open_to_write(file, mode, buffering, encoding, errors, newline, closefd, opener)
     data = read(path) if path and not writes and not _folders.has(path) else None
     if data is None:
+        if not writes and listing(path) is not None:
+            raise OSError(errno.EISDIR, os.strerror(errno.EISDIR), os.fspath(file))
         _disk.missed(path)
         return real_open(file, mode, buffering, encoding, errors, newline, closefd, opener)
     opened = io.BytesIO(data)
@@ -70,7 +77,7 @@ def open_file(file, mode="r", buffering=-1, encoding=None, errors=None, newline=
 
 
 def stat(path, **named):
-    return look_up(find(path, named.get("dir_fd"))) or real_stat(path, **named)
+    return look_up(find(path, named.get("dir_fd"))) or _modes.with_mode(real_stat(path, **named), path, **named)
 
 
 def lstat(path, **named):
@@ -81,7 +88,22 @@ def look_up(path):
     return packed_stat(path) or _disk.missed(path)
 
 
+def is_executable(path, dir_fd):
+    try:
+        return stat(path, dir_fd=dir_fd).st_mode & 0o111
+    except OSError:
+        return False
+
+
+def check_folder(path, folder):
+    """Takes a path that is not a folder of the module."""
+    if look_up(folder):
+        raise OSError(errno.ENOTDIR, os.strerror(errno.ENOTDIR), os.fspath(path))
+
+
 def access(path, mode, **named):
+    if mode & os.X_OK and not is_executable(path, named.get("dir_fd")):
+        return False
     if mode & os.W_OK and _folders.is_read_only(find(path, named.get("dir_fd"))):
         return False
     return not mode & os.W_OK if look_up(find(path, named.get("dir_fd"))) else real_access(path, mode, **named)
@@ -91,7 +113,7 @@ def listdir(path=None):
     folder = find("." if path is None else path)
     entries = listing(folder)
     if entries is None:
-        look_up(folder)
+        check_folder(path, folder)
         return real_listdir(path)
     names = [entry.partition("/")[0] for entry in entries.split("\0")[1:]]
     return list(map(os.fsencode, names)) if isinstance(path, bytes) else names
@@ -99,8 +121,10 @@ def listdir(path=None):
 
 def scandir(path=None):
     path = "." if path is None else path
+    if isinstance(path, int):
+        return Entries(lambda name: EntryAt(path, name), real_listdir(path))
     if listing(find(path)) is None:
-        look_up(find(path))
+        check_folder(path, find(path))
         return real_scandir(path)
     return Entries(lambda name: Entry(path, name), listdir(path))
 
@@ -137,6 +161,34 @@ class Entry:
         return False
 
     is_junction = is_symlink
+
+    def inode(self):
+        return self.stat(follow_symlinks=False).st_ino
+
+
+class EntryAt(Entry):
+    """An entry of a folder that is known only by its descriptor. os.DirEntry would not tell us that descriptor."""
+
+    def __init__(self, fd, name):
+        self.fd, self.name, self.path = fd, name, name
+
+    def stat(self, follow_symlinks=True):
+        return stat(self.name, dir_fd=self.fd, follow_symlinks=follow_symlinks)
+
+    def has_type(self, bits, follow_symlinks):
+        try:
+            return self.stat(follow_symlinks).st_mode & 0o170000 == bits
+        except FileNotFoundError:
+            return False
+
+    def is_dir(self, follow_symlinks=True):
+        return self.has_type(0o40000, follow_symlinks)
+
+    def is_file(self, follow_symlinks=True):
+        return self.has_type(0o100000, follow_symlinks)
+
+    def is_symlink(self):
+        return self.has_type(0o120000, False)
 
 
 def adapt_tempfile(tempfile):

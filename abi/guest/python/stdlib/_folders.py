@@ -56,16 +56,3 @@ def flush() -> None:
             buffered.discard(file)
         except OSError as e:
             _unfinished.failed(f"writing {file.name}", "", e, fatal=True)
-
-
-mask = 0o022
-
-
-def umask(new: int) -> int:
-    """Programs ask for it around their files. The host's own mask decides."""
-    global mask
-    old, mask = mask, new
-    return old
-
-
-vars(os).setdefault("umask", umask)

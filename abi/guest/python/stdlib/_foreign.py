@@ -6,13 +6,14 @@ nobody has one, the importer gets a module in which each use is an error."""
 import importlib.util
 import sys
 from collections.abc import Iterator
-from dis import Bytecode, opmap
+from dis import opmap
 from types import FrameType, ModuleType
 from typing import Any, NoReturn
 
 import _absent
 import _guesthand as host
 import _importer
+from _refusals import failed_import, is_in_try, is_machinery
 from guesthand import _unfinished
 
 found = __import__("_machine_code")  # build writes it
@@ -62,10 +63,6 @@ def cause(name: str, error: Exception) -> str | None:
     return None
 
 
-def is_machinery(frame: FrameType) -> bool:
-    return _absent.package(frame) in _absent.IMPORTERS or _absent.package(frame).startswith("_patch_")
-
-
 def importers(frame: FrameType) -> Iterator[FrameType]:
     """Yields the frames that wait for an import, the nearest first."""
     while caller := frame.f_back:
@@ -81,10 +78,7 @@ def is_statement(frame: FrameType) -> bool:
 def has_another_way(frame: FrameType) -> bool:
     if _absent.package(frame) in LOADERS and not is_statement(frame):
         return False
-    code: Any = Bytecode(frame.f_code)
-    # A coroutine also has an entry for its whole body, which catches nothing.
-    return any(entry.start <= frame.f_lasti < entry.end and frame.f_code.co_code[entry.target] == opmap["PUSH_EXC_INFO"]
-               for entry in code.exception_entries)
+    return is_in_try(frame)
 
 
 def is_for_a_child(load: FrameType) -> bool:
@@ -110,7 +104,7 @@ def stand_in(name: str, error: Exception) -> ModuleType | None:
     if not is_statement(waiting[0]) or any(map(has_another_way, waiting)):
         if _unfinished.is_own(file := waiting[0].f_code.co_filename):
             host.log(4, f"{file} cannot import {name}: {why}")
-        raise unavailable(why, name) from None
+        raise failed_import(unavailable(why, name), load) from None
     if module := pure_part(name):
         return module
     if package not in advice:

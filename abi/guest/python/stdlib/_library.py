@@ -7,6 +7,7 @@ from collections.abc import Callable
 from typing import Any
 
 import _guesthand as host
+import _names
 import _threads
 from _importer import LIBRARY, Importer, adapt
 
@@ -16,7 +17,7 @@ absent = {name: why for why, names in {
     "a handler has no terminal or screen": "curses pty readline termios tty tkinter turtle turtledemo idlelib",
     "a handler has no other processes": "_multiprocessing _posixshmem _posixsubprocess",
     "a handler has one interpreter": "_interpchannels _interpqueues _interpreters",
-    "a handler has no operating system to ask": "fcntl grp mmap pwd resource syslog",
+    "a handler has no operating system to ask": "grp mmap pwd resource syslog",
     "a handler cannot install packages": "ensurepip",
 }.items() for name in names.split()}
 removed = """aifc asynchat asyncore audioop cgi cgitb chunk crypt distutils imghdr imp lib2to3 mailcap nis nntplib pipes
@@ -32,6 +33,8 @@ def load(name: str, import_: Any) -> Any:
         section = host.attribute("section.py." + name)
         if not isinstance(section, bytes) or section[0] & LIBRARY:  # else the author has written one
             return __import__("_absent").load(name, why)
+    if name == "fcntl" and not isinstance(host.attribute("section.py.fcntl"), bytes):  # else the author has written one
+        return sys.modules.setdefault(name, __import__("_fcntl"))
     try:
         module = find_and_load(name, import_)
     except Exception as e:
@@ -42,6 +45,8 @@ def load(name: str, import_: Any) -> Any:
         raise
     if name in adapt and name in sys.builtin_module_names:  # the Importer adapts the others
         adapt[name](module)
+    if name in _names.MODULES:
+        _names.install(name, module)
     return module
 
 
@@ -70,7 +75,11 @@ class Folder:
         return spec
 
     def iter_modules(self, prefix: str = "") -> list[tuple[str, bool]]:
-        return [(prefix + name.removesuffix(".py"), not name.endswith(".py")) for name in os.listdir(self.path)
+        try:
+            names = [name for name in os.listdir(self.path) if "." not in name.removesuffix(".py")]
+        except (FileNotFoundError, NotADirectoryError):  # as in CPython, a missing folder has no modules
+            return []
+        return [(prefix + name.removesuffix(".py"), not name.endswith(".py")) for name in names
                 if name.endswith(".py") and name != "__init__.py" or os.path.isfile(f"{self.path}/{name}/__init__.py")]
 
 
@@ -90,7 +99,7 @@ def expanduser(path: Any, real: Callable[[Any], Any] = os.path.expanduser) -> An
 
 def later(module: str, function: str) -> Callable[..., Any]:
     """Returns a function whose module is imported at the first call."""
-    return lambda *args: getattr(__import__(module), function)(*args)
+    return lambda *args, **named: getattr(__import__(module), function)(*args, **named)
 
 
 def install() -> None:
@@ -116,7 +125,13 @@ def install() -> None:
     if isinstance(host.attribute("section.py._machine_code"), bytes):
         __import__("_foreign").install()
     vars(os.path)["expanduser"] = expanduser
-    vars(os)["system"] = later("_refusals", "process")
+    for name in "system", "execl", "execle", "execlp", "execlpe", "execvp", "execvpe":
+        vars(os)[name] = later("_refusals", "process")
+    vars(os).update(link=later("_refusals", "link"), symlink=later("_refusals", "link"))
+    vars(os)["dup"] = later("_refusals", "duplicate")
+    vars(sys.modules["builtins"]).update(exit=sys.exit, quit=sys.exit)  # the module site would add them
+    for name in _names.MODULES & sys.modules.keys():
+        _names.install(name, sys.modules[name])
     time.tzset = later("_localtime", "tzset")
     if isinstance(host.attribute("config.TZ"), bytes):
         time.tzset()

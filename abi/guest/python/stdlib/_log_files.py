@@ -7,13 +7,14 @@ from typing import Any
 import _disk
 import _files
 import _guesthand as host
+import _modes
 from _importer import adapt
 from guesthand import Message, _unfinished
 
 folders: dict[str, str] = {}  # the place that has made each
 logs: set[str] = set()
 
-real_mkdir, real_stat = os.mkdir, os.stat
+real_stat = os.stat
 
 
 def is_pretended(path: str | None) -> bool:
@@ -26,7 +27,7 @@ def mkdir(path: Any, mode: int = 0o777, *, dir_fd: int | None = None) -> None:
         folders.setdefault(folder, _unfinished.origin()[0])
         vars(os)["stat"] = stat
     else:
-        real_mkdir(path, mode, dir_fd=dir_fd)
+        _modes.mkdir(path, mode, dir_fd=dir_fd)
 
 
 def stat(path: Any, **named: Any) -> os.stat_result:

@@ -1,5 +1,6 @@
 """Looks up names through the host, for applications that check a server's address before they connect."""
 
+import os
 import sys
 from types import FrameType
 from typing import Any
@@ -37,8 +38,13 @@ def is_address(name: str) -> bool:
     return ":" in name or (name.count(".") == 3 and name.replace(".", "").isdigit())
 
 
+def own_name() -> str:
+    """Mail has it in EHLO and in Message-ID."""
+    return os.environ.get("HOSTNAME") or OWN_NAME
+
+
 def text_of(name: str | bytes | None) -> str:
-    if not name or name == OWN_NAME:
+    if not name or name == OWN_NAME or (isinstance(name, str) and "." not in name and name == own_name()):
         return "127.0.0.1"
     if isinstance(name, bytes):
         return name.decode()

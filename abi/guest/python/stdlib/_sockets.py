@@ -2,9 +2,11 @@
 first bytes say whether they carry a request of HTTP, or go to the handler's database; see _streams.py."""
 
 import errno
+import sys
 from _weakref import ref
 
 import _lookups
+import _names
 import _refusals
 import _select
 import _socket
@@ -30,6 +32,9 @@ class Socket:
         self.proto = max(proto, 0)
         self.timeout = _socket.getdefaulttimeout()
         self.sent = bytearray()
+
+    def __getattr__(self, name):
+        return _names.find("socket.socket", name, sys._getframe(1), "object of")
 
     def __enter__(self):
         return self
@@ -165,7 +170,7 @@ class Socket:
             self.stream.close()
 
     def listen(self, *args):
-        raise OSError("a handler cannot accept connections")
+        raise _refusals.watched(OSError("a handler cannot accept connections"))
 
     accept = bind = listen
 
@@ -183,7 +188,7 @@ def flush(file):
 
 
 def gethostname():
-    return _lookups.OWN_NAME
+    return _lookups.own_name()
 
 
 def getnameinfo(address, flags):

@@ -23,6 +23,19 @@ class Setting(int):
     def __getattr__(self, name):
         return Setting()
 
+    def __call__(self, *args, **named):
+        refuse()
+
+
+def refuse(*args, **named):
+    import _refusals
+    raise _refusals.watched(SSLError("this part of ssl is not available: the host does TLS, and shows no certificate"))
+
+
+get_server_certificate = get_default_verify_paths = get_protocol_name = cert_time_to_seconds = refuse
+DER_cert_to_PEM_cert = PEM_cert_to_DER_cert = RAND_add = RAND_bytes = RAND_status = refuse
+refuse.absent = "a function of ssl, but the host does TLS"  # for the report of build
+
 
 class SSLContext:
     post_handshake_auth = None

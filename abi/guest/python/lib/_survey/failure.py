@@ -32,7 +32,7 @@ def raised_in(error: BaseException) -> tuple[str, str]:
 
 def is_unavailable(error: BaseException) -> bool:
     """Reports whether the script has asked for something that no handler has."""
-    if "absent" in vars(error) or raised_in(error) == ("/_refusals.py", "refuse_process"):
+    if "absent" in vars(error) or "refusal" in vars(error) or raised_in(error) == ("/_refusals.py", "refuse_process"):
         return True
     if not isinstance(error, ModuleNotFoundError) or error.name == "_sqlite3":
         return False

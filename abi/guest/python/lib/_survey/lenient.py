@@ -68,13 +68,20 @@ def blamed(error: BaseException, text: str) -> list[str]:
     return [name for name in unset if name in words and name != "DJANGO_SETTINGS_MODULE"]
 
 
+def imports_placeholder(error: BaseException) -> bool:
+    """Reports whether the start has used the placeholder for a missing variable in the name of a module."""
+    name = error.name if isinstance(error, ModuleNotFoundError) else None
+    values = {os.environ.get(variable, "").partition(".")[0] for variable in found["required"]} - {""}
+    return any(part in values or part.rpartition("_")[2] in values for part in (name or "").split("."))
+
+
 def note(error: BaseException) -> bool:
     """Records an error. It reports whether a new placeholder makes another try worthwhile."""
     errors = _run.chain(error)
     text = ": ".join(map(_run.said, errors))
     if any(isinstance(e, MemoryError) for e in errors):
         raise error
-    if SKIPPED in text or "'Absent'" in text:
+    if SKIPPED in text or "'Absent'" in text or any(map(imports_placeholder, errors)):
         return False
     where = "".join(f"{file}:{line}" for file, line in own_lines(error)[-1:])
     names = blamed(error, text)

@@ -8,6 +8,8 @@ from typing import Any
 
 import _authored
 import _library
+import _linux
+import _names
 import _packages
 from _absent import Absent
 from _bytecode import ATTRIBUTE, CONSTANT, IMPORT, NAME, with_inner, words
@@ -36,6 +38,8 @@ def unwrap(value: Any) -> FunctionType | None:
 def member(owner: Any, name: str) -> Any:
     if type(owner) is ModuleType:
         is_stand_in = owner.__spec__ is None and "__getattr__" in vars(owner)
+        if vars(owner).get("__name__") in _names.MODULES and name not in vars(owner):
+            return _linux.refused(owner.__name__, name)
         return getattr(owner, name, None) if is_stand_in else vars(owner).get(name)
     if issubclass(type(owner), type):
         return next((vars(base)[name] for base in owner.__mro__ if name in vars(base)), None)
@@ -142,11 +146,15 @@ class Graph:
     def lack(self, name: str, value: Any) -> tuple[str, str] | None:
         if type(value) is Absent and value.why != SKIPPED:
             module = value.__name__.rpartition(".")[0]
+            if module in _names.MODULES:
+                return f"{value.__name__}, which is not available: {value.why}", ELSEWHERE
             if instead := replacement(module) or value.why.partition("; use ")[2].partition(" (")[0]:
                 return f"{module}, which needs machine code", "use " + instead
             return f"{module}, which is not available: {value.why}", ELSEWHERE
         if name in PROCESSES:
             return f"{name}, but a handler cannot start processes", ELSEWHERE
+        if type(value) is FunctionType and "absent" in vars(value):
+            return vars(value)["absent"], ELSEWHERE
         last = name.rpartition(".")[2].lstrip("_")
         if name.startswith(("celery.", "_celery.")) and last in self.refused:
             return f"Celery's {last}, which is refused", ELSEWHERE

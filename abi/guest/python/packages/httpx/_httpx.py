@@ -5,6 +5,7 @@ from contextlib import contextmanager
 from typing import Any
 
 from _exchange import TIMED_OUT, UNAVAILABLE, AsyncExchange, Exchange, Header, now
+from _refusals import counted
 from guesthand import HostError
 
 
@@ -45,8 +46,8 @@ def adapt(httpx: Any) -> None:
         def __init__(self, verify: Any = True, cert: Any = None, *others: Any, **named: Any) -> None:
             for name, value in {"cert": cert, "proxy": named.get("proxy"), "uds": named.get("uds")}.items():
                 if value:
-                    raise ValueError(f"HTTPX cannot use {name}, because the host makes the connections; "
-                                     "proxies and certificates belong in the handler's http table")
+                    raise counted(ValueError(f"HTTPX cannot use {name}, because the host makes the connections; "
+                                             "proxies and certificates belong in the handler's http table"))
 
     class HTTPTransport(Transport, httpx.BaseTransport):  # type: ignore[misc]
         def handle_request(self, request: Any) -> Any:

@@ -7,6 +7,7 @@ from typing import Any, NoReturn
 from _libpq import Escaping, PGconn, PGresult, conninfo
 from _libpq.driver import NotSupportedError, OperationalError
 from _libpq.result import FATAL_ERROR
+from _refusals import counted
 
 _MESSAGE, _POSITION, _CONTEXT = b"MPW"
 _WIDTH, _MARGIN = 60, 10  # of a statement's line in an error, and of its part behind the position
@@ -83,7 +84,7 @@ def guarded(function: Callable[..., Any]) -> Callable[..., Any]:
 
 @guarded
 def refuse(c: PGconn | None, what: str) -> NoReturn:
-    raise NotSupportedError(_absent[what])
+    raise counted(NotSupportedError(_absent[what]))
 
 
 @guarded

@@ -4,6 +4,7 @@ first part. So psycopg never has to wait."""
 from collections.abc import Callable, Sequence
 from typing import Any, NoReturn, Self
 
+from _refusals import counted, watched
 from guesthand import HostError, _wire
 
 from . import conninfo
@@ -33,7 +34,7 @@ def _option(key: bytes) -> Any:
 
 def _absent(what: str) -> Callable[..., NoReturn]:
     def refuse(*arguments: object, **named: object) -> NoReturn:
-        raise NotSupportedError(f"{what} is not available in a handler")
+        raise watched(NotSupportedError(f"{what} is not available in a handler"))
 
     return refuse
 
@@ -98,9 +99,9 @@ class PGconn(Answers):
         """Returns the first packet. The host refuses what it cannot honour, such as another encoding."""
         get = self._options.get
         if get(b"service"):
-            raise NotSupportedError("a handler has no service file; set host to the name of its database")
+            raise counted(NotSupportedError("a handler has no service file; set host to the name of its database"))
         if get(b"target_session_attrs") in (b"read-only", b"standby"):
-            raise NotSupportedError("the host chooses the server, so target_session_attrs belongs in its URL")
+            raise counted(NotSupportedError("the host chooses the server, so target_session_attrs belongs in its URL"))
         values = {b"user": self.user, b"database": self.db,
                   b"application_name": get(b"application_name") or get(b"fallback_application_name")}
         values |= {key: get(key) for key in (b"client_encoding", b"options", b"replication")}

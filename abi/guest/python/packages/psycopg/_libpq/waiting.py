@@ -6,6 +6,8 @@ from typing import Any
 
 from psycopg.errors import NotSupportedError
 
+from _refusals import counted
+
 _READ = 1  # psycopg's Wait.R; Wait and Ready have the same numbers
 
 
@@ -21,7 +23,7 @@ def wait(gen: Generator[Any, int, Any], *timing: object, **named: object) -> Any
             wanted = gen.send(int(wanted))
     except StopIteration as end:
         return end.value
-    raise NotSupportedError("a handler cannot wait for notifications: its database sends nothing unasked")
+    raise counted(NotSupportedError("a handler cannot wait for notifications: its database sends nothing unasked"))
 
 
 async def wait_async(gen: Generator[Any, int, Any], *timing: object, **named: object) -> Any:
