@@ -106,7 +106,7 @@ type Result struct {
 	// State is what the run wrote with state_write. It is valid only if StateWritten is true.
 	State        []byte
 	StateWritten bool
-	// Sends are the messages to send if the run succeeded, in the order of the calls.
+	// Sends are the run's messages, in the order of the calls. Those for which Waits is true must be sent if the run succeeded.
 	Sends []Send
 	// KeepState reports that State must be stored even if the run was cut off. It is set for code that was written for
 	// another job system, where writing the state stores it at once.

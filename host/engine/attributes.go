@@ -161,6 +161,11 @@ func (a *attributes) number(name []byte) (int64, bool) {
 			return 1, true
 		}
 		return 0, true
+	case "transaction":
+		if seat, ok := c.Seat.(capability.Transactional); ok && seat.InTransaction() {
+			return 1, true
+		}
+		return 0, true
 	case "enqueued_at":
 		return unixMilli(c.EnqueuedAt), true
 	case "deadline":

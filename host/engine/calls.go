@@ -141,7 +141,7 @@ func (cs *calls) countOpen(k *capability.Kind) (n int) {
 
 // usesStandIn reports whether the StandIn answers the calls of an Op.
 func (cs *calls) usesStandIn(k *capability.Kind, op *capability.Op) bool {
-	return cs.c.StandIn != nil && op.Taped() && cs.c.StandIn.Has(k.Name)
+	return cs.c.StandIn != nil && op.Taped() && !op.Carries && cs.c.StandIn.Has(k.Name)
 }
 
 // askStandIn returns the StandIn's answer. A guest that only repeats a call with a larger buffer gets the previous answer

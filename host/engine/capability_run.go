@@ -19,6 +19,7 @@ func (r *capabilityRun) Header(name string) (string, bool) { return r.Headers.Ge
 func (r *capabilityRun) Bucket() drivers.Bucket            { return r.Input.Bucket }
 func (r *capabilityRun) Seat() Seat                        { return r.Input.Seat }
 func (r *capabilityRun) Outbox() (any, string)             { return r.Input.Outbox, r.Queue }
+func (r *capabilityRun) Deferred() []Send                  { return r.run.output.sends }
 func (r *capabilityRun) Starting() bool                    { return (*Call)(r).isolated() }
 func (r *capabilityRun) Context() context.Context          { return r.run.scope.context() }
 

@@ -140,8 +140,12 @@ func (rec *recording) image() tape.Image {
 	return tape.Image{Clock: nanotime()}
 }
 
-// omits reports whether the run that is being repeated did not make an optional call.
-func (rec *recording) omits(x *exchange) bool { return rec.tape.Omits(&x.Call) }
+// omits reports whether an optional call is skipped: the run that is being repeated did not make it, or it would interrupt a
+// step of a durable run.
+func (rec *recording) omits(x *exchange) bool {
+	interruptsStep := x.Op.Carries && rec.durable() && rec.stepper != nil && rec.stepper.MidStep()
+	return rec.tape.Omits(&x.Call) || interruptsStep
+}
 
 // noteCall notes an admitted call. It returns false if the tape already has the answer, so that the call must not be made.
 func (rec *recording) noteCall(x *exchange) (live bool) {

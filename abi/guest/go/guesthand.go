@@ -545,7 +545,7 @@ func Call(name, target string, body []byte, d time.Duration) ([]byte, error) {
 // run before all of it is read.
 var calling sync.Mutex
 
-// Outgoing is a message that the host sends if the run succeeds.
+// Outgoing is a message for [Send] or [SendNow].
 type Outgoing struct {
 	Queue, Job string
 	Payload    []byte
@@ -568,9 +568,31 @@ const (
 
 // Send passes a message to the host. If this run succeeds, the host sends the message before it
 // acknowledges the current one. If the run fails, the message is dropped.
-func Send(o Outgoing) error {
+func Send(o Outgoing) error { return o.send(map[string]string{}) }
+
+// SendNow sends messages at once, and returns when their brokers have confirmed them. They stay sent however the run ends, so a
+// retry may send them again; a durable run does not. After an error, any of them may have left.
+func SendNow(messages ...Outgoing) error {
+	flushing.Lock()
+	defer flushing.Unlock()
+	var refused error
+	for _, o := range messages {
+		if refused = o.send(map[string]string{"Guesthand-Send": "now"}); refused != nil {
+			break
+		}
+	}
+	if _, err := Call("message_flush", "", nil, 0); refused == nil && !errors.Is(err, ErrAbsent) {
+		return err
+	}
+	return refused
+}
+
+// flushing is held during a SendNow. A flush sends the messages of all goroutines, and only one of them would get its error.
+var flushing sync.Mutex
+
+func (o *Outgoing) send(lines map[string]string) error {
 	what := "send to " + o.Queue
-	head, err := o.head(map[string]string{})
+	head, err := o.head(lines)
 	if err != nil {
 		return fmt.Errorf("%s: %w", what, err)
 	}

@@ -189,6 +189,12 @@ declare const guesthand: {
   }): void;
 
   /**
+   * Sends messages at once, and returns when their brokers have confirmed them. They stay sent however the run ends, so a retry
+   * may send them again; a durable run does not. After an error, any of them may have left.
+   */
+  sendNow(...messages: Parameters<typeof guesthand.send>[0][]): void;
+
+  /**
    * Opens a cohort if this run succeeds, and returns its id for `send`. The closing message is sent when all members have
    * ended, or after the timeout (7 days). With `hold`, it also waits until dead letters are replayed.
    */

@@ -81,14 +81,29 @@ func (x *Exchange) Keep(size int) error {
 	return nil
 }
 
-// Send is a message that is sent if the run that asked for it succeeds.
+// Send is a message that a run has asked the host to send.
 type Send struct {
 	Queue string
-	// Delay counts from the run's success.
+	// Delay counts from the time when the message leaves.
 	Delay time.Duration
 	// Message has no id and no NotBefore yet.
 	Message drivers.Message
+	Timing  Timing `json:",omitempty"`
 }
+
+// Timing says when a message leaves.
+type Timing string
+
+// The timings.
+const (
+	AtEnd   Timing = ""      // after the run, if that succeeds
+	AtFlush Timing = "flush" // with the run's next flush, or else as with AtEnd
+	Sent    Timing = "sent"  // it has left
+	GivenUp Timing = "given up"
+)
+
+// Waits reports whether the host still has to send the message.
+func (s Send) Waits() bool { return s.Timing == AtEnd || s.Timing == AtFlush }
 
 // Milliseconds converts a guest's time. One that a Duration cannot hold becomes the longest or the shortest.
 func Milliseconds(ms int64) time.Duration {

@@ -68,6 +68,9 @@ type Op struct {
 	// Optional is true if guests can do without the call. They get ErrSkipped while an instance starts, and where the run
 	// that is being repeated did not make it. So journals and records outlast a guest's SDK that adds the call.
 	Optional bool
+	// Carries is true for an Optional call that carries out Deferred calls before the run's end. No stand-in answers it. A
+	// durable run skips it in the middle of a step, because another call would end the run there.
+	Carries bool
 	// Piecewise is true if the calls for one target carry one text in pieces, as bodies or as answers. Records redact
 	// them together.
 	Piecewise bool

@@ -85,6 +85,9 @@ type Seat interface {
 	Leave()
 }
 
+// Transactional is a Seat that can tell whether all writes of its run are committed together with the outcome.
+type Transactional interface{ InTransaction() bool }
+
 // Visit describes the run that a seat is for.
 type Visit struct {
 	Job     string

@@ -39,6 +39,8 @@ type Run interface {
 	Bucket() drivers.Bucket
 	// Defer adds a message to the run's result, if its queue would accept it.
 	Defer(x *Exchange, s Send) error
+	// Deferred returns the messages that Defer has added. The caller may change their Timing.
+	Deferred() []Send
 	// Outbox returns the run's engine.Outbox, which may be nil, and the name of the message's queue. A capability may look
 	// for further methods of the outbox.
 	Outbox() (outbox any, queue string)

@@ -3,7 +3,8 @@
 // A run only collects its follow-up messages. They are sent after the run has succeeded, and the success counts only when the
 // broker has confirmed them all. Their ids are derived from the id of their parent, so a repeated run sends the same ids.
 //
-// grants.go checks which messages a handler may send, and shares.go bounds how many may follow from one message.
+// A run can also send messages at once (flush.go). grants.go checks which messages a handler may send, and shares.go bounds how
+// many may follow from one message.
 package followup
 
 import (
@@ -16,6 +17,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/followup/tree"
 	"github.com/guesthand/guesthand/host/internal/stage"
 	"github.com/guesthand/guesthand/host/logkey"
@@ -30,7 +32,7 @@ func Stage(countersOf func(queue string) *tree.Counters) stage.Stage {
 	}
 	return stage.Stage{
 		BeforeRun: func(_ context.Context, a *stage.Attempt) *stage.Answer {
-			a.Input.Outbox = outbox{a}
+			a.Input.Outbox = outbox{a, countersOf}
 			return nil
 		},
 		AfterRun: func(a *stage.Attempt) { prepare(a, countersOf) },
@@ -47,7 +49,11 @@ func prepare(a *stage.Attempt, countersOf func(queue string) *tree.Counters) {
 	if len(a.Result.Sends) == 0 || !wanted {
 		return
 	}
-	if err := checkRepeated(a); err != nil {
+	sends := slices.DeleteFunc(slices.Clone(a.Result.Sends), func(s engine.Send) bool { return !s.Waits() })
+	if len(sends) == 0 {
+		return
+	}
+	if err := checkRepeated(a, sends); err != nil {
 		a.Fail(stage.SendFailed(abi.Limit, err.Error()))
 		return
 	}
@@ -57,12 +63,13 @@ func prepare(a *stage.Attempt, countersOf func(queue string) *tree.Counters) {
 			"to keep both, succeed and send a message for the rest of the work", logkey.Job, a.Job, logkey.ID, a.ID)
 		return
 	}
-	inherited, err := pay(a, countersOf(a.Queue.Name))
+	inherited, err := pay(a, countersOf(a.Queue.Name), sends)
 	if err != nil {
 		a.Fail(stage.SendFailed(abi.Limit, err.Error()))
 		return
 	}
-	a.FollowUps = address(a, inherited, time.Now())
+	trace, _ := a.RunHeaders.Get(abi.HeaderTraceparent)
+	a.FollowUps = address(a, sends, lineage{inherited, Infix(a), trace}, time.Now())
 }
 
 // Infix returns the text between the parent's id and the number in the id of a follow-up message. Each failed run has its own
@@ -75,15 +82,20 @@ func Infix(a *stage.Attempt) string {
 	return fmt.Sprintf(".r%d.", t.Prior+t.Failures+t.Delays+1)
 }
 
+// lineage is what address needs for the messages that leave together.
+type lineage struct {
+	inheritance
+	infix string
+	trace string // the trace context of the run, or ""
+}
+
 // address gives the messages of a run their ids, and the headers that they inherit from their parent. Delays count from now.
-func address(a *stage.Attempt, inherited inheritance, now time.Time) []stage.FollowUp {
+func address(a *stage.Attempt, sends []engine.Send, inherited lineage, now time.Time) []stage.FollowUp {
 	parent := printable(a.ID)
-	infix := Infix(a)
-	trace, traced := a.RunHeaders.Get(abi.HeaderTraceparent)
-	followUps := make([]stage.FollowUp, len(a.Result.Sends))
-	for i, s := range a.Result.Sends {
+	followUps := make([]stage.FollowUp, len(sends))
+	for i, s := range sends {
 		m := s.Message
-		suffix := infix + strconv.Itoa(i)
+		suffix := inherited.infix + strconv.Itoa(i)
 		m.ID = drivers.Shorten(parent + suffix) // each generation of messages has longer ids
 		m.Headers = m.Headers.Clone()
 		m.Headers.Set(abi.HeaderParent, parent)
@@ -93,8 +105,8 @@ func address(a *stage.Attempt, inherited inheritance, now time.Time) []stage.Fol
 			m.Headers.Set(abi.HeaderFollowUps, strconv.Itoa(inherited.share(&s)))
 		}
 		_, hasOwnTrace := m.Headers.Get(abi.HeaderTraceparent)
-		if traced && !hasOwnTrace {
-			m.Headers.Set(abi.HeaderTraceparent, printable(trace))
+		if inherited.trace != "" && !hasOwnTrace {
+			m.Headers.Set(abi.HeaderTraceparent, printable(inherited.trace))
 		}
 		if s.Delay > 0 {
 			m.NotBefore = now.Add(s.Delay)

@@ -8,13 +8,18 @@ import (
 	"strings"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/followup/onetask"
+	"github.com/guesthand/guesthand/host/internal/followup/tree"
 	"github.com/guesthand/guesthand/host/internal/stage"
 	"github.com/guesthand/guesthand/host/limit"
 )
 
 // outbox checks each message when the handler asks to send it, so that the handler can react to a refusal.
-type outbox struct{ attempt *stage.Attempt }
+type outbox struct {
+	attempt    *stage.Attempt
+	countersOf func(queue string) *tree.Counters
+}
 
 // Check implements engine.Outbox.
 func (o outbox) Check(queue string, m *drivers.Message) error {
@@ -55,14 +60,14 @@ func checkGrants(a *stage.Attempt, queue string, m *drivers.Message) error {
 	return nil
 }
 
-// checkRepeated checks the grants for all messages of a durable run. The outbox does not see the sends that a run repeats from
+// checkRepeated checks the grants for messages of a durable run. The outbox does not see the sends that a run repeats from
 // its journal, and the module or the configuration may have changed since those sends were checked.
-func checkRepeated(a *stage.Attempt) error {
+func checkRepeated(a *stage.Attempt, sends []engine.Send) error {
 	if a.Input.Journal == nil {
 		return nil
 	}
-	for i := range a.Result.Sends {
-		s := &a.Result.Sends[i]
+	for i := range sends {
+		s := &sends[i]
 		if err := checkGrants(a, s.Queue, &s.Message); err != nil {
 			return err
 		}

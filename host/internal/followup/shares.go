@@ -55,44 +55,91 @@ func arrival(d *drivers.Delivery) string {
 	return fmt.Sprint(d.EnqueuedAt.UnixMilli(), d.Order)
 }
 
-// pay counts the follow-up messages of a run against the bound of their tree. It returns an error if they exceed the bound.
-func pay(a *stage.Attempt, counters *tree.Counters) (inheritance, error) {
+// account is what a run has left of its message's share.
+type account struct {
+	share int
+	place tree.Place
+	sent  int // how many messages the run has paid for
+}
+
+// accountOf returns the account of a run whose handler has a bound.
+func accountOf(a *stage.Attempt) *account {
+	if known := stage.Find[account](a.Notes); known != nil {
+		return known
+	}
 	total := a.Handler.SendTotal
-	place := Place(a)
-	if total == 0 {
-		return inheritance{place: tree.Place{Mark: place.Mark}}, nil
-	}
-	share := total
+	acc := stage.Note[account](&a.Notes)
+	acc.share = total
 	if _, ok := a.Headers.Get(abi.HeaderFollowUps); ok {
-		share = min(total, a.Headers.Count(abi.HeaderFollowUps))
+		acc.share = min(total, a.Headers.Count(abi.HeaderFollowUps))
 	}
-	n := len(a.Result.Sends)
-	place = place.Within(total).After(min(n, share))
-	if n <= share {
-		return inheritance{place, divideWithClosing(a, share-n)}, nil
+	acc.place = Place(a).Within(total)
+	return acc
+}
+
+// spend counts n messages against the bound of their tree. It returns an error if they exceed the bound. infix is that of their ids.
+func (acc *account) spend(a *stage.Attempt, counters *tree.Counters, infix string, n int) error {
+	paid := min(n, acc.share)
+	place := acc.place.After(paid)
+	if paid < n {
+		run := tree.Name(place.Mark, a.ID, infix, strconv.Itoa(n))
+		room, err := counters.Draw(context.Background(), place, run, n-paid)
+		if err != nil {
+			a.Queue.Warn("trees", "could not count follow-up messages in the store; this host counts them by itself", logkey.Error, err)
+		}
+		if room < n-paid {
+			return fmt.Errorf("%d messages, but only %d more may follow from this one; "+
+				"send_total = 0 in [handlers.%s] lifts the bound", n, paid+room, a.Job)
+		}
 	}
-	run := tree.Name(place.Mark, a.ID, Infix(a), strconv.Itoa(n))
-	room, err := counters.Draw(context.Background(), place, run, n-share)
-	if err != nil {
-		a.Queue.Warn("trees", "could not count follow-up messages in the store; this host counts them by itself", logkey.Error, err)
+	acc.place = place
+	acc.share -= paid
+	acc.sent += n
+	return nil
+}
+
+// unbounded returns the inheritance from a handler that has no bound.
+func unbounded(a *stage.Attempt) inheritance {
+	return inheritance{place: tree.Place{Mark: Place(a).Mark}}
+}
+
+// pay pays for the messages that leave after a run, and divides all that is left among them.
+func pay(a *stage.Attempt, counters *tree.Counters, sends []engine.Send) (inheritance, error) {
+	if a.Handler.SendTotal == 0 {
+		return unbounded(a), nil
 	}
-	if room < n-share {
-		return inheritance{}, fmt.Errorf("%d messages, but only %d more may follow from this one; "+
-			"send_total = 0 in [handlers.%s] lifts the bound", n, share+room, a.Job)
+	acc := accountOf(a)
+	if err := acc.spend(a, counters, Infix(a), len(sends)); err != nil {
+		return inheritance{}, err
 	}
-	return inheritance{place, func(*engine.Send) int { return 0 }}, nil
+	return inheritance{acc.place, divideWithClosing(a, sends, acc.share)}, nil
+}
+
+// payForBatch pays for n messages that leave during a run. The run may send any number of further messages, so a batch gets at
+// most a quarter of what is left, and later batches get ever smaller parts.
+func payForBatch(a *stage.Attempt, counters *tree.Counters, infix string, n int) (inheritance, error) {
+	if a.Handler.SendTotal == 0 {
+		return unbounded(a), nil
+	}
+	acc := accountOf(a)
+	if err := acc.spend(a, counters, infix, n); err != nil {
+		return inheritance{}, err
+	}
+	each := acc.share / (4 * acc.sent)
+	acc.share -= n * each
+	return inheritance{acc.place, func(*engine.Send) int { return each }}, nil
 }
 
 // divideWithClosing is divide, except that the closing messages of cohorts get half of the remainder if they are for other
 // jobs. The next part of a workflow usually starts from a closing message.
-func divideWithClosing(a *stage.Attempt, remainder int) shareFunc {
+func divideWithClosing(a *stage.Attempt, sends []engine.Send, remainder int) shareFunc {
 	closes := func(s *engine.Send) bool { return cohort.Opens(s.Message.Headers) && !sameJob(a, s) }
-	closing := count(a.Result.Sends, closes)
+	closing := count(sends, closes)
 	if closing == 0 {
-		return divide(a, remainder)
+		return divide(a, sends, remainder)
 	}
 	half := remainder / 2
-	base := divide(a, remainder-half)
+	base := divide(a, sends, remainder-half)
 	return func(s *engine.Send) int {
 		if closes(s) {
 			return base(s) + half/closing
@@ -112,8 +159,7 @@ const (
 // divide divides the remainder of a run's share among its follow-up messages. Messages for the run's own job continue its work,
 // and get nearly everything. Messages for other jobs get little, and a bit more if their handler may send. If all messages are
 // for the own job, or none is, they get equal shares.
-func divide(a *stage.Attempt, remainder int) shareFunc {
-	sends := a.Result.Sends
+func divide(a *stage.Attempt, sends []engine.Send, remainder int) shareFunc {
 	n := len(sends)
 	own := count(sends, func(s *engine.Send) bool { return sameJob(a, s) })
 	if own == 0 || own == n {

@@ -48,6 +48,8 @@ type Attempt struct {
 
 	// FollowUps are the messages that must be sent before the attempt can be settled.
 	FollowUps []FollowUp
+	// Batch is "" unless the handler is still running, and sends FollowUps at once. It then differs for each such batch.
+	Batch string
 	// KeepState is true if the next run gets the state that this run has written.
 	KeepState bool
 	// Deduplicated is true if a database lets only one of the messages with this Fingerprint succeed.

@@ -16,6 +16,7 @@ type Host struct {
 	Name    string                // of this process
 	Config  func() *config.Config // returns the configuration in force
 	Plugins *plugindir.Directory
+	Stages  List
 	Queues  map[string]*Queue
 }
 
@@ -50,7 +51,12 @@ const (
 // TryUntil repeats a call to a broker until the call succeeds, the error is permanent, the driver is closed, or the deadline
 // is near. It returns the last error.
 func TryUntil(deadline time.Time, call func(context.Context) error) error {
-	ctx, cancel := context.WithDeadline(context.Background(), deadline)
+	return TryWithin(context.Background(), deadline, call)
+}
+
+// TryWithin is TryUntil for a call that also ends with ctx.
+func TryWithin(ctx context.Context, deadline time.Time, call func(context.Context) error) error {
+	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 	for wait := FirstWait; ; wait = min(2*wait, LongestWait) {
 		err := call(ctx)
@@ -60,7 +66,11 @@ func TryUntil(deadline time.Time, call func(context.Context) error) error {
 		if !time.Now().Add(wait).Before(deadline) {
 			return err
 		}
-		time.Sleep(wait)
+		select {
+		case <-time.After(wait):
+		case <-ctx.Done():
+			return err
+		}
 	}
 }
 

@@ -39,7 +39,7 @@ type Stage struct {
 	AfterRun func(*Attempt)
 	// Publish sends the Attempt.FollowUps that it is responsible for, and removes them from that list. The stages are
 	// called in reverse order, so that the first stage sends the messages that no later one has taken. After an error the
-	// worker starts over, unless the error is a Refusal.
+	// worker starts over, unless the error is a Refusal. Publish is also called during a run; see Attempt.Batch.
 	Publish func(context.Context, *Attempt) error
 	// Persist stores what must outlast the attempt, and may read Attempt.Decision for that. If the store fails, Persist
 	// returns how the attempt ends instead. It is called again if a cancellation or the broker changes the End afterwards.

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"slices"
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
@@ -59,7 +60,7 @@ func runModule(shared *stage.Attempt, p *plugindir.Plugin) {
 // endOfRun returns the End that follows from the result of a run.
 func endOfRun(r *engine.Result, leaseLost bool) stage.End {
 	// Another worker may have a message whose lease is lost. Then this worker may only acknowledge work that is complete.
-	complete := stage.Succeeded(r.End) && len(r.Sends) == 0
+	complete := stage.Succeeded(r.End) && !slices.ContainsFunc(r.Sends, engine.Send.Waits)
 	switch {
 	case leaseLost && !complete:
 		return stage.NewEnd(policy.Ordinary, abi.LeaseLost, r.End.Text)

@@ -70,7 +70,7 @@ type Failure struct {
 // New returns a worker without queues. Call Add for each queue, and then Run.
 func New(o Options) *Worker {
 	w := &Worker{Options: o, queues: map[string]*queue{}, rooms: admit.NewHost(), runner: o.Stages.Wrap(runModule),
-		host: stage.Host{Name: o.Name, Config: o.Config, Plugins: o.Plugins, Queues: map[string]*stage.Queue{}}}
+		host: stage.Host{Name: o.Name, Config: o.Config, Plugins: o.Plugins, Stages: o.Stages, Queues: map[string]*stage.Queue{}}}
 	for _, s := range o.Stages {
 		if s.EarlyRule != nil {
 			w.rooms.Early = append(w.rooms.Early, roomRule(s.EarlyRule))

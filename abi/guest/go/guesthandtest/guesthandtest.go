@@ -76,6 +76,7 @@ type Result struct {
 	Output  string               // what the handler wrote
 	State   []byte               // what the next run of the message gets
 	Sends   []guesthand.Outgoing // the host sends them only after a success
+	SentNow []guesthand.Outgoing // the messages of SendNow, which leave whatever the outcome is
 	Log     []string             // lines such as "INFO greeting Ada"
 }
 
@@ -121,6 +122,7 @@ func Run(handle func(*guesthand.Message) error, m Message) (r Result) {
 			h.state = m.State
 		}
 		r.Error, r.Output, r.State, r.Sends, r.Log = h.failure, h.output.String(), h.state, h.sends, h.log
+		r.SentNow = h.sentNow
 	}()
 	code, delay := guesthand.RunOn(h, handle)
 	r.Outcome, r.Delay = h.decode(code, delay)
@@ -173,6 +175,7 @@ type host struct {
 	failure string
 	state   []byte
 	sends   []guesthand.Outgoing
+	sentNow []guesthand.Outgoing
 	log     []string
 }
 
@@ -382,7 +385,7 @@ func (h *host) Call(name, target string, body []byte, d time.Duration) ([]byte, 
 	switch name {
 	case "":
 		return nil, int32(guesthand.ErrMalformed)
-	case "run_progress":
+	case "run_progress", "message_flush":
 		return nil, 0
 	case "kv_get":
 		return h.KVGet(target)
@@ -446,6 +449,11 @@ func (h *host) Send(head string, body []byte) int32 {
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	if _, atOnce := out.Header["Guesthand-Send"]; atOnce {
+		delete(out.Header, "Guesthand-Send")
+		h.sentNow = append(h.sentNow, out)
+		return 0
+	}
 	h.sends = append(h.sends, out)
 	return 0
 }

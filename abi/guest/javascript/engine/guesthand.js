@@ -97,6 +97,23 @@
     check(doing, host.messageSend(headOf(doing, message), data(message.payload)));
   }
 
+  // Returns false if the host has no message to send, or sends the messages later.
+  function flush() {
+    const id = host.callStart("message_flush", "", "", 0);
+    if (id === -1) return false;
+    const answer = host.callWait(check("send at once", id));
+    if (typeof answer === "number") check("send at once", answer);
+    return true;
+  }
+
+  function sendNow(...messages) {
+    try {
+      for (const message of messages) send({ ...message, headers: { ...message.headers, "Guesthand-Send": "now" } });
+    } finally {
+      flush();
+    }
+  }
+
   function openCohort(closing, { name = "", timeout = 0, hold = false } = {}) {
     const settings = [["Cohort-Name", name], ["Cohort-Timeout", `${Math.ceil(timeout)}ms`], ["Cohort-Hold", String(Boolean(hold))]];
     return text(call("cohort_open", { target: headOf("cohort_open", closing, settings), body: closing.payload }));
@@ -215,13 +232,13 @@
       permanent: (reason, options) => new Outcome(12, reason, 0, options),
       reject: (reason, options) => new Outcome(13, reason, 0, options),
       pause: (reason, ms, options) => new Outcome(14, reason, ms, options),
-      Outcome, HostError, ResponseError, attribute, send, openCohort, cohortMembers, awaitSignal, progress, call, ...shared.deprecated,
+      Outcome, HostError, ResponseError, attribute, send, sendNow, openCohort, cohortMembers, awaitSignal, progress, call, ...shared.deprecated,
       sql: shared.sql, SQLError: shared.SQLError,
       // For Node's modules that `guesthand build` adds to a script. It is not for handlers.
       [Symbol.for("guesthand.runtime")]: {
         connectDatabase: shared.connectDatabase, askTurn: loop.askTurn, dropTurn: loop.dropTurn,
         host, shared, Message, file: host.file,
-        afterPromise,
+        afterPromise, flush,
         whenIdle(call) { idle = call; },
         startUntil(done, otherwise) { awaited = { done, otherwise }; },
         readText: host.readText, writeText: host.writeText, textSize: host.textSize, toHex: host.toHex, fromHex: host.fromHex,

@@ -1,5 +1,5 @@
 // The env of a Worker: the handler's settings and secrets, and below them what Wrangler's configuration says.
-import { hex, runtime, unsupported } from "./runtime.js";
+import { enqueue, hex, unsupported } from "./runtime.js";
 import wrangler from "./wrangler.js";
 
 // Under another name, so that inspect does not take these calls for needs of the script.
@@ -79,21 +79,20 @@ const contentTypes = { json: "application/json", text: "text/plain", bytes: "app
  * @param {string} queue
  */
 function producer(queue, job = queue, defaultDelay = 0) {
-  /** @type {(body: unknown, options?: SendOptions) => void} */
-  function send(body, { contentType = "json", delaySeconds = defaultDelay } = {}) {
+  /** @type {(body: unknown, options?: SendOptions) => Parameters<typeof guesthand.send>[0]} */
+  function messageOf(body, { contentType = "json", delaySeconds = defaultDelay } = {}) {
     if (!Object.hasOwn(contentTypes, contentType)) unsupported(`sending ${contentType}`, "use json, text or bytes")();
     if (body === undefined) throw new TypeError("the body of a message must not be undefined");
     const payload = contentType === "json" ? JSON.stringify(body) : bytesOf(body);
     const headers = { "Content-Type": contentTypes[contentType] };
-    runtime.host.callStart("run_keep_sends", "", "", 0); // at Cloudflare, a retry does not take it back
-    host.send({ queue, job, payload, headers, delay: 1000 * delaySeconds });
+    return { queue, job, payload, headers, delay: 1000 * delaySeconds };
   }
   return {
     /** @type {(body: unknown, options?: SendOptions) => Promise<void>} */
-    send: async (body, options) => send(body, options),
+    send: async (body, options) => enqueue([messageOf(body, options)]),
     /** @type {(messages: Iterable<SendOptions & { body: unknown }>, options?: SendOptions) => Promise<void>} */
     async sendBatch(messages, options) {
-      for (const { body, ...m } of messages) send(body, { ...m, delaySeconds: m.delaySeconds ?? options?.delaySeconds });
+      await enqueue([...messages].map(({ body, ...m }) => messageOf(body, { ...m, delaySeconds: m.delaySeconds ?? options?.delaySeconds })));
     },
   };
 }

@@ -1,5 +1,6 @@
-// BullMQ drops a job that is added while another has its jobId or deduplication id. A follow-up message leaves later than
-// Queue.add returns, or never, so here the receiver decides. A job is dropped only in favour of one that has run.
+// BullMQ drops a job that is added while another has its jobId or deduplication id. An added job may be rolled back
+// with its run, so here the receiver decides. A job is dropped only in favour of one that has run. The host may overrule or cut off
+// a run, so it stores what becomes of the id, after its verdict.
 import { hex } from "./runtime.js";
 
 /** @typedef {import("./members.js").Job} Job */
@@ -10,24 +11,38 @@ const host = guesthand;
 const hour = 3_600_000;
 const longestKept = 30 * 24 * hour;
 const busyDelay = 1000;
+const verdicts = /** @type {const} */ (["success", "retry", "dead"]);
+
+/** @typedef {typeof verdicts[number]} Verdict */
 
 /**
- * Returns for how many milliseconds BullMQ would keep a job after this run. A limit on the number of jobs may remove it at
+ * Returns for how many milliseconds BullMQ would keep a job after a verdict. A limit on the number of jobs may remove it at
  * any time.
- * @param {Job} job
+ * @param {Job} job @param {Verdict} verdict
  */
-function kept(job) {
-  const removal = job.failedReason === undefined ? job.opts.removeOnComplete : job.opts.removeOnFail;
-  if (!job.finishedOn) return 0;
+function kept(job, verdict) {
+  const removal = verdict === "success" ? job.opts.removeOnComplete : job.opts.removeOnFail;
+  if (verdict === "retry") return 0;
   if (removal === undefined || removal === false) return longestKept;
   return removal?.count === undefined ? Math.min(longestKept, 1000 * (removal?.age ?? 0)) : 0;
 }
 
-/** Returns the time until which added jobs are duplicates of one that has just run. @param {Job} job */
-function coveredUntil(job) {
+/** Returns the time until which added jobs are duplicates of one that has just run. @param {Job} job @param {Verdict} verdict */
+function coveredUntil(job, verdict) {
   const { deduplication } = job.opts;
   if (deduplication?.ttl) return job.timestamp + deduplication.ttl;
-  return (job.finishedOn ?? Date.now()) + (deduplication ? 0 : kept(job));
+  return (job.finishedOn ?? Date.now()) + (deduplication ? 0 : kept(job, verdict));
+}
+
+/** Tells the host what to store for the job's id after each verdict. @param {string} key @param {string} owner @param {Job} job */
+function plan(key, owner, job) {
+  const { deduplication } = job.opts;
+  const from = deduplication?.ttl ? job.timestamp - deduplication.ttl : 0;
+  for (const verdict of verdicts) {
+    const until = coveredUntil(job, verdict);
+    const ms = Math.max(0, until - Date.now()) + job.delay + hour; // its duplicates still have to arrive
+    host.call("kv_put_after", { target: `${verdict} ${key}`, body: JSON.stringify({ owner, from, until }), ms });
+  }
 }
 
 /** Lets one job with an id run at a time. @param {string} key @param {string} owner */
@@ -60,15 +75,12 @@ export function claim(message, job) {
     console.info(`the job is not run, because the message ${last.owner} had the same id`);
     return undefined;
   }
-  return () => {
-    const until = coveredUntil(job);
-    const from = deduplication?.ttl ? job.timestamp - deduplication.ttl : 0;
-    const ttl = Math.max(0, until - Date.now()) + job.delay + hour; // its duplicates still have to arrive
-    try {
-      host.kv.put(key, JSON.stringify({ owner, from, until }), { ttl });
-      host.kv.delete(running);
-    } catch (e) { // the job has run, and a failure would repeat it
-      console.error("could not store the job's id, so its duplicates may run:", e);
-    }
-  };
+  try {
+    plan(key, owner, job);
+    host.call("kv_expire_after", { target: `${verdicts} ${running}`, body: owner });
+  } catch (cause) {
+    host.kv.delete(running);
+    throw new Error("this host cannot keep the job's id; upgrade it", { cause });
+  }
+  return () => plan(key, owner, job); // with the time of the job's end
 }

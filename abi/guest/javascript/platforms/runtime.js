@@ -6,6 +6,7 @@
  *   host: { callStart(name: string, target: string, body: string, ms: number): number },
  *   startUntil(done: () => boolean, otherwise: () => string): void,
  *   shared: { worker?: object, loop: Record<string, Function> },
+ *   flush(): boolean,
  *   whenIdle(call: () => void): void,
  *   afterPromise(ifFulfilled: (value: unknown) => unknown, ifRejected?: (error: unknown) => unknown): void,
  * }}
@@ -15,8 +16,34 @@ export const runtime = Reflect.get(guesthand, Symbol.for("guesthand.runtime"));
 // Tells the host that this run's code was written for another worker, so it must not succeed after a caught refusal.
 export const strict = () => runtime.host.callStart("run_strict", "", "", 0);
 
-// Tells the host to send this run's messages even if the run fails.
-export const keepSends = () => runtime.host.callStart("run_keep_sends", "", "", 0);
+/** Whether enqueue sends at once. It does not with transaction = true, or on an older host. */
+export const sendsAtOnce = () => guesthand.attribute("transaction") === "0";
+
+/** The messages that wait for one flush. @type {{ error?: unknown } | undefined} */
+let batch;
+
+/**
+ * Sends messages as a queue's own client does: they have left when the promise is fulfilled. Calls that do not wait for each
+ * other share one round trip to the broker.
+ * @param {Parameters<typeof guesthand.send>[0][]} messages
+ */
+export async function enqueue(messages) {
+  runtime.host.callStart("run_keep_sends", "", "", 0); // for the messages that only leave with the run's end
+  const host = guesthand; // under another name, so that inspect does not take the call for a need of the script
+  if (!sendsAtOnce()) return messages.forEach((message) => host.send(message));
+  for (const message of messages) host.send({ ...message, headers: { ...message.headers, "Guesthand-Send": "now" } });
+  const own = (batch ??= {});
+  await undefined;
+  if (batch === own) {
+    batch = undefined;
+    try {
+      runtime.flush();
+    } catch (e) {
+      own.error = e;
+    }
+  }
+  if (own.error) throw own.error;
+}
 
 /**
  * Gives an object fields that are computed when they are read, so that a run pays only for what it uses. They can be

@@ -79,7 +79,7 @@ type Invocation struct {
 	MemoryBytes  uint64  `json:"memory_bytes"`
 	Dialect      string  `json:"dialect"`
 	Digest       string  `json:"digest"`
-	// Sends are the messages that the handler sent. A host sends them only after a success.
+	// Sends are the messages that the handler sent. A host sends them only after a success, unless they leave at once.
 	Sends []invokedSend `json:"sends"`
 	// Database is nil unless the handler has a database.
 	Database *databaseUse `json:"database,omitempty"`

@@ -23,12 +23,15 @@ type invokedSend struct {
 	Headers       drivers.Header `json:"headers"`
 	Payload       string         `json:"payload"`
 	PayloadBase64 string         `json:"payload_base64"` // set only if the payload is not UTF-8
+	// AtOnce is true if the message leaves during the run, whatever its outcome is.
+	AtOnce bool `json:"at_once"`
 }
 
 func invokedSends(sends []engine.Send) []invokedSend {
 	out := make([]invokedSend, len(sends))
 	for i, s := range sends {
 		v := invokedSend{Queue: s.Queue, Job: s.Message.Job, DelayMS: s.Delay.Milliseconds(), Key: s.Message.Key, Headers: s.Message.Headers.Clone()}
+		v.AtOnce = !s.Waits()
 		if utf8.Valid(s.Message.Payload) {
 			v.Payload = string(s.Message.Payload)
 		} else {
@@ -40,11 +43,11 @@ func invokedSends(sends []engine.Send) []invokedSend {
 }
 
 func printSends(w io.Writer, v Invocation) {
-	label := "send     "
-	if v.Outcome != abi.Success.String() && !v.sendsKept {
-		label = "not sent "
-	}
 	for _, s := range v.Sends {
+		label := "send     "
+		if v.Outcome != abi.Success.String() && !v.sendsKept && !s.AtOnce {
+			label = "not sent "
+		}
 		var b strings.Builder
 		fmt.Fprintf(&b, "%s %s", s.Queue, s.Job)
 		if s.DelayMS > 0 {

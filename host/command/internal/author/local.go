@@ -17,6 +17,8 @@ import (
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/base/bounded"
+	"github.com/guesthand/guesthand/host/internal/capability/kv"
+	"github.com/guesthand/guesthand/host/internal/capability/kv/kvstage"
 	"github.com/guesthand/guesthand/host/logkey"
 	"github.com/guesthand/guesthand/host/plugindir"
 )
@@ -89,6 +91,11 @@ func (m *localModule) run(ctx context.Context, in engine.Input, commit bool) (r 
 			return r, nil, err
 		}
 	}
+	bucket := &kvstage.Bucket{Bucket: in.Bucket}
+	if in.Bucket != nil { // the next message of a worker instance finds the values
+		in.Bucket = bucket
+		defer func() { err = errors.Join(err, bucket.Apply(context.WithoutCancel(ctx), verdictOf(r.End))) }()
+	}
 	trial, err := m.resources.Try(ctx, m.handler, commit)
 	if err != nil {
 		return r, nil, err
@@ -128,4 +135,12 @@ func (l plainLog) Handle(_ context.Context, r slog.Record) error {
 	})
 	_, err := fmt.Fprintln(l.w, strings.ReplaceAll(cli.PrintableLines(line), "\n", "\n  "+l.prefix))
 	return err
+}
+
+// verdictOf returns what becomes of a message that runs only once.
+func verdictOf(end abi.End) kv.Verdict {
+	if end.Word() == abi.Success.String() {
+		return kv.Success
+	}
+	return kv.Dead
 }

@@ -77,6 +77,11 @@ var calls = []struct {
 	{call: "GET|https://shop.example/||0", want: "malformed", onlyHost: true},
 	{call: "reverse|" + strings.Repeat("t", 64<<10) + "||0", want: "malformed", onlyHost: true},
 	{call: "message_send|other j||0", want: "not granted", onlyHost: true},
+	{call: "message_flush|||0", want: "absent", onlyHost: true},
+	{call: "kv_put_after|success,dead k|v|0", want: "", onlyHost: true},
+	{call: "kv_put_after|always k|v|0", want: "malformed", onlyHost: true},
+	{call: "kv_expire_after|retry|v|0", want: "malformed", onlyHost: true},
+	{call: "kv_put_after|dead k|" + long + "|0", want: "too large", onlyHost: true},
 	{call: "signal_await|go||40000000000", want: "malformed", onlyHost: true},
 }
 

@@ -17,7 +17,9 @@ import (
 
 // Kind describes the capability.
 var Kind = &capability.Kind{
-	Name: "kv", Key: "kv", Ops: []*capability.Op{get, put, create, remove}, Begin: begin, Words: capability.OfSDK("kv"),
+	Name: "kv", Key: "kv", Ops: []*capability.Op{get, put, create, remove, putAfter, expireAfter}, Begin: begin,
+	MaxOpen: abi.MaxOpenRequests, // apart from requests, so that a run with all its requests open can still store
+	Words:   capability.OfSDK("kv"),
 	Errors: []capability.Error{
 		{Err: drivers.ErrNotFound, Code: abi.ErrAbsent, Expected: true},
 		{Err: drivers.ErrExists, Code: abi.ErrAbsent, Expected: true},
@@ -60,6 +62,8 @@ type session struct {
 	run    capability.Run
 	most   int64
 	warned bool
+	// planned counts the changes that follow the verdict, and held is the memory that they take.
+	planned, held int
 }
 
 func begin(k *capability.Kind, r capability.Run, grant any) capability.Session {
@@ -68,13 +72,19 @@ func begin(k *capability.Kind, r capability.Run, grant any) capability.Session {
 }
 
 // Admit implements capability.Session.
-func (s *session) Admit(x *capability.Exchange) error {
+func (s *session) Admit(x *capability.Exchange) (err error) {
+	key := x.Target
+	if x.Op.Effect == capability.Deferred {
+		if key, err = s.admitPlan(x); err != nil {
+			return err
+		}
+	}
 	switch {
 	case x.TTL < 0:
 		return fmt.Errorf("%w: the ttl is negative", capability.ErrMalformed)
 	case s.run.Bucket() == nil:
 		return fmt.Errorf("%w: the handler has no kv", capability.ErrNotGranted)
-	case len(x.Target) == 0 || len(x.Target) > drivers.MaxKey:
+	case len(key) == 0 || len(key) > drivers.MaxKey:
 		return fmt.Errorf("%w: a key has 1 to %d bytes", capability.ErrMalformed, drivers.MaxKey)
 	case s.most > 0 && int64(len(x.Target)+len(x.Body)) > s.most && (x.Op == put || x.Op == create):
 		return drivers.ErrQuota
@@ -100,6 +110,8 @@ func (s *session) Do(ctx context.Context, x *capability.Exchange) (a capability.
 		err = b.Create(ctx, key, bytes.Clone(x.Body), x.TTL)
 	case remove:
 		err = b.Delete(ctx, key)
+	case putAfter, expireAfter:
+		err = s.plan(x)
 	}
 	if len(a.Body) > smallValue && !x.Reserve(len(a.Body)) {
 		return capability.Answer{}, capability.ErrNoMemory

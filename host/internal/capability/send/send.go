@@ -1,5 +1,5 @@
 // Package send is the capability to send follow-up messages. They are a part of the run's result: the worker sends them
-// after a success. They can open and join cohorts (cohort.go).
+// after a success, unless the run has sent them at once (flush.go). They can open and join cohorts (cohort.go).
 package send
 
 import (
@@ -21,8 +21,9 @@ import (
 
 // Kind describes the capability.
 var Kind = &capability.Kind{
-	Name: "send", Key: "send", Ops: []*capability.Op{op, openCohort, listMembers}, Begin: begin,
-	Words: capability.OfSDK("send|openCohort|open_cohort"),
+	Name: "send", Key: "send", Ops: []*capability.Op{op, openCohort, listMembers, flush}, Begin: begin,
+	MaxOpen: abi.MaxOpenRequests, // apart from requests, so that a run with all its requests open can still send
+	Words:   capability.OfSDK("send|sendNow|send_now|openCohort|open_cohort"),
 	Errors: []capability.Error{
 		{Err: drivers.ErrTooLarge, Code: abi.ErrTooLarge, Why: "a sent payload is over the limit of its queue's broker"},
 		{Err: drivers.ErrInvalid, Code: abi.ErrMalformed},
@@ -66,6 +67,7 @@ type session struct {
 	held            int    // and that of the others
 	cohorts         int    // that the run has opened
 	identity        string // of its message, once it has opened one
+	batch           []int  // the places in Run.Deferred of the messages that wait for a flush
 }
 
 func begin(k *capability.Kind, r capability.Run, grant any) capability.Session {
@@ -75,10 +77,12 @@ func begin(k *capability.Kind, r capability.Run, grant any) capability.Session {
 
 // Admit implements capability.Session.
 func (s *session) Admit(x *capability.Exchange) error {
-	if x.Op == listMembers {
+	switch {
+	case x.Op == listMembers:
 		return s.admitQuestion(x)
-	}
-	if s.grant == nil {
+	case x.Op == flush:
+		return s.admitFlush(x)
+	case s.grant == nil:
 		return fmt.Errorf("%w: the handler has no send", capability.ErrNotGranted)
 	}
 	return nil
@@ -86,8 +90,11 @@ func (s *session) Admit(x *capability.Exchange) error {
 
 // Do implements capability.Session.
 func (s *session) Do(ctx context.Context, x *capability.Exchange) (none capability.Answer, err error) {
-	if x.Op == listMembers {
+	switch x.Op {
+	case listMembers:
 		return s.members(ctx, x)
+	case flush:
+		return none, s.flush(ctx, x)
 	}
 	m, ok := parseHead(x.Target)
 	size, g := len(x.Target)+len(x.Body), s.grant
@@ -119,6 +126,9 @@ func (s *session) Do(ctx context.Context, x *capability.Exchange) (none capabili
 	case err == nil:
 		s.messages++
 		s.bytes += size
+		if m.Timing == capability.AtFlush {
+			s.batch = append(s.batch, len(s.run.Deferred())-1)
+		}
 		err = s.hold(x, size+len(m.Message.Headers)*headerCost+messageCost)
 	case errors.Is(err, drivers.ErrUnsupported) && m.Message.Headers.Level() != drivers.Normal: // the run's error then names it
 		err = fmt.Errorf("%w: %w", capability.ErrMalformed, err)
@@ -160,7 +170,12 @@ func (s *session) Renew() {
 }
 
 // Answered implements capability.Session.
-func (*session) Answered(*capability.Exchange) {}
+func (s *session) Answered(x *capability.Exchange) {
+	wasMade := x.ID != 0 && x.Op == flush // a call that is refused or skipped gets no id
+	if wasMade {
+		s.endBatch(x.Err)
+	}
+}
 
 func (s *session) send(params []uint64) int32 {
 	head, body := s.run.Memory(params[0], params[1]), s.run.Memory(params[2], params[3])
@@ -168,8 +183,8 @@ func (s *session) send(params []uint64) int32 {
 	return s.run.Do(s.kind, op, capability.Call{Name: op.Name, Target: target, Body: body}).Fill(nil)
 }
 
-// parseHead reads `QUEUE JOB` and the `Name: value` lines after it. Delay and Key are not headers of the
-// message: they say how to send it.
+// parseHead reads `QUEUE JOB` and the `Name: value` lines after it. Delay, Key and Guesthand-Send are not headers
+// of the message: they say how to send it.
 func parseHead(head string) (s capability.Send, ok bool) {
 	if !utf8.ValidString(head) {
 		return s, false
@@ -204,6 +219,9 @@ func set(s *capability.Send, name, value string) bool {
 	case strings.EqualFold(name, "Key"):
 		s.Message.Key = value
 		return value != ""
+	case strings.EqualFold(name, timingLine):
+		s.Timing = capability.AtFlush
+		return value == "now"
 	case strings.EqualFold(name, abi.HeaderPriority):
 		name = abi.HeaderPriority
 	case strings.EqualFold(name, abi.HeaderCohort):

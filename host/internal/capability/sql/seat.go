@@ -83,6 +83,9 @@ func (s *seat) Begin() {
 	}
 }
 
+// InTransaction implements capability.Transactional.
+func (s *seat) InTransaction() bool { return s.db.Commits(s.visit.Grant, false) }
+
 // Pending implements capability.Seat.
 func (s *seat) Pending() bool { return s.transaction != nil && s.transaction.acted }
 

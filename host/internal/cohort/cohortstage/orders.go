@@ -8,6 +8,7 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/capability/send"
 	"github.com/guesthand/guesthand/host/internal/cohort"
 	"github.com/guesthand/guesthand/host/internal/followup"
 	"github.com/guesthand/guesthand/host/internal/stage"
@@ -36,6 +37,11 @@ type outbox struct {
 
 // Cohorts returns the store that has the cohorts of a queue, or nil.
 func (o outbox) Cohorts(queue string) *cohort.Store { return o.cohorts.store(queue) }
+
+// Flush implements send.Flusher. Embedding does not pass this method on, because engine.Outbox lacks it.
+func (o outbox) Flush(ctx context.Context, b send.Batch) error {
+	return o.Outbox.(send.Flusher).Flush(ctx, b)
+}
 
 // Mark returns the engine.Input.Mark of a message, from which the ids of its cohorts are derived. Only a handler that may send
 // needs a mark. Older hosts derive the ids without one. So if an older host has already opened cohorts for the message, the
@@ -81,11 +87,7 @@ func (c *Cohorts) checkOrders(a *stage.Attempt) {
 	if !slices.ContainsFunc(a.FollowUps, forCohort) {
 		return
 	}
-	for _, m := range a.FollowUps {
-		if m.Delay > 0 {
-			cohort.DelayIfClosing(m.Headers, m.Delay)
-		}
-	}
+	delayClosing(a)
 	ctx, cancel := context.WithTimeout(context.Background(), storeTimeout)
 	defer cancel()
 	err := c.eachOrder(a, func(store *cohort.Store, o *cohort.Order) error { return store.Check(ctx, o) })
@@ -94,10 +96,22 @@ func (c *Cohorts) checkOrders(a *stage.Attempt) {
 	}
 }
 
+// delayClosing makes the delay of each closing message count from the end of its cohort.
+func delayClosing(a *stage.Attempt) {
+	for _, m := range a.FollowUps {
+		if m.Delay > 0 {
+			cohort.DelayIfClosing(m.Headers, m.Delay)
+		}
+	}
+}
+
 // carryOrders opens cohorts and adds members to them. Repeating it does no harm.
 func (c *Cohorts) carryOrders(ctx context.Context, a *stage.Attempt) error {
 	if !slices.ContainsFunc(a.FollowUps, forCohort) {
 		return nil
+	}
+	if a.Batch != "" { // checkOrders has not seen these messages
+		delayClosing(a)
 	}
 	var opened []string
 	err := c.eachOrder(a, func(store *cohort.Store, o *cohort.Order) error {
@@ -151,7 +165,12 @@ func senderOf(a *stage.Attempt) cohort.Sender {
 		from.Key += member
 		from.Mark = followup.Place(a).Mark
 	}
-	if a.Result.KeepSends && !stage.Succeeded(a.Result.End) {
+	switch {
+	case a.Batch != "":
+		from.Key += a.Batch
+		from.Failed = true // it may still fail
+		from.MayRepeatReleased = false
+	case a.Result.KeepSends && !stage.Succeeded(a.Result.End):
 		from.Key += followup.Infix(a)
 		from.Failed = true
 	}

@@ -4,6 +4,7 @@ package builtin
 import (
 	"github.com/guesthand/guesthand/host/internal/admit/merge"
 	"github.com/guesthand/guesthand/host/internal/admit/merge/mergestage"
+	"github.com/guesthand/guesthand/host/internal/capability/kv/kvstage"
 	"github.com/guesthand/guesthand/host/internal/celeryresults"
 	"github.com/guesthand/guesthand/host/internal/cohort/cohortstage"
 	"github.com/guesthand/guesthand/host/internal/durable"
@@ -34,7 +35,8 @@ type Stores struct {
 //   - follow-up messages have their ids, and a cohort has agreed to take them, before a database commits them;
 //   - a journal is opened when the database has said which of its steps are committed;
 //   - a journal is kept for the decision that follows from storing Celery's result;
-//   - a sender learns the end of a member only when its cohort has counted that end.
+//   - a sender learns the end of a member only when its cohort has counted that end;
+//   - stored values follow the final verdict.
 func Stages(s Stores) stage.List {
 	transactions := transaction.New(s.Resources)
 	journals := durable.New(s.Journals, transactions, s.Cohorts.Mark)
@@ -47,5 +49,6 @@ func Stages(s Stores) stage.List {
 		mergestage.Stage(s.Merges, transactions, journals),
 		recording.Stage(s.Records),
 		kept.Stage(s.Kept),
+		kvstage.Stage(),
 	}
 }

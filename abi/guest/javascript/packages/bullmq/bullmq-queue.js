@@ -1,5 +1,5 @@
 // BullMQ's Queue. An added job is a follow-up message.
-import { keepSends, strict, unsupported } from "../../platforms/runtime.js";
+import { enqueue, sendsAtOnce, strict, unsupported } from "../../platforms/runtime.js";
 import { hostQueue, workers } from "../../platforms/workers.js";
 import { QueueBase, refuseMethods } from "./bullmq-base.js";
 import { headers, jobOptions, useSchedule } from "./bullmq-options.js";
@@ -25,7 +25,7 @@ class AddedJob {
   }
 }
 refuseMethods(AddedJob, "Job", {
-  "an added job leaves when this run ends": `waitUntilFinished getState isCompleted isFailed isActive isDelayed isWaiting
+  "a handler cannot follow an added job; use the host's API (docs/api.md)": `waitUntilFinished getState isCompleted isFailed isActive isDelayed isWaiting
     remove promote retry changeDelay changePriority updateData updateProgress log`,
 });
 
@@ -41,28 +41,38 @@ function messageOf(job) {
   return { queue: hostQueue(job.queueName), job: job.name || "default", payload, delay, headers: headers(job) };
 }
 
-/** The ids that one run has added. Its messages leave together, and the first with an id must be the one that runs. */
+/** The ids that one run has added, and that are certainly still taken. The first job with an id must be the one that runs. */
 let added = { run: "", ids: new Set() };
 
-/** @param {AddedJob} job @param {ReturnType<typeof messageOf>} message */
-function sendOnce({ queueName, opts }, message) {
+/**
+ * Returns the jobs that do not repeat an id of this run. The receiver drops the other duplicates.
+ * @param {AddedJob[]} jobs @returns {{ fresh: AddedJob[], remember(): void }}
+ */
+function withoutRepeats(jobs) {
   const parent = guesthand.attribute("id");
-  if (!parent || !(opts.jobId || opts.deduplication)) return guesthand.send(message);
   const run = `${parent} ${guesthand.attribute("deadline")}`;
-  if (added.run !== run) added = { run, ids: new Set() };
-  const id = JSON.stringify([queueName, opts.jobId, opts.deduplication?.id]);
-  if (!added.ids.has(id)) guesthand.send(message);
-  added.ids.add(id);
+  if (!parent || added.run !== run) added = { run, ids: new Set() };
+  const { ids } = added;
+  /** @type {Map<string, AddedJob>} */
+  const firsts = new Map();
+  const fresh = jobs.filter((job) => {
+    if (!job.opts.jobId && !job.opts.deduplication) return true;
+    const id = JSON.stringify([job.queueName, job.opts.jobId, job.opts.deduplication?.id]);
+    return !ids.has(id) && !firsts.has(id) && firsts.set(id, job);
+  });
+  // A job that has left may end, and free its id, while this run goes on.
+  const staysTaken = (/** @type {AddedJob} */ { opts }) =>
+    !sendsAtOnce() || !(opts.deduplication || opts.removeOnComplete || opts.removeOnFail);
+  return { fresh, remember: () => firsts.forEach((job, id) => staysTaken(job) && ids.add(id)) };
 }
 
 /** Sends all jobs, or none if one is invalid. @param {Queue} queue @param {AddedJob[]} jobs */
-function send(queue, jobs) {
-  const messages = jobs.map(messageOf);
-  keepSends();
-  for (const [i, job] of jobs.entries()) {
-    sendOnce(job, messages[i]);
-    queue.emit("waiting", job);
-  }
+async function send(queue, jobs) {
+  const messages = new Map(jobs.map((job) => [job, messageOf(job)]));
+  const { fresh, remember } = withoutRepeats(jobs);
+  await enqueue(fresh.map((job) => /** @type {ReturnType<typeof messageOf>} */ (messages.get(job))));
+  remember();
+  for (const job of jobs) queue.emit("waiting", job);
   return jobs;
 }
 
@@ -82,7 +92,7 @@ export class Queue extends QueueBase {
   /** @param {string} name @param {unknown} data @param {Options} [opts] */
   async add(name, data, opts) {
     strict();
-    return send(this, [new AddedJob(this, name, data, opts)])[0];
+    return (await send(this, [new AddedJob(this, name, data, opts)]))[0];
   }
 
   /** @param {{ name: string, data: unknown, opts?: Options }[]} jobs */

@@ -400,6 +400,26 @@ def send(queue: str, job: str, payload: Any = b"", *, key: str | None = None, de
     _check(doing, _host.message_send(_head(doing, f"{queue} {job}", lines), _data(payload)))
 
 
+def send_now(queue: str, job: str, payload: Any = b"", *, key: str | None = None, delay: Seconds = 0,
+             headers: Mapping[str, str] | None = None, priority: str | None = None, cohort: str | None = None) -> None:
+    """Like `send`, but returns when the broker has confirmed the message. It stays sent however the run ends, so a
+    retry may send it again; a durable run does not."""
+    send(queue, job, payload, key=key, delay=delay, headers={**(headers or {}), "Guesthand-Send": "now"},
+         priority=priority, cohort=cohort)
+    _flush()
+
+
+def _flush() -> bool:
+    """Returns False if the host has no message to send, or sends the messages later."""
+    try:
+        call("message_flush")
+    except HostError as e:
+        if e.answer != "absent":
+            raise
+        return False
+    return True
+
+
 def open_cohort(queue: str, job: str, payload: Any = b"", *, name: str = "", timeout: Seconds = 0, hold: bool = False,
                 cohort: str | None = None, headers: Mapping[str, str] | None = None, priority: str | None = None) -> str:
     """Opens a cohort if this run succeeds, and returns its id for `send`. The arguments describe the closing message,

@@ -34,7 +34,6 @@ func init() {
 		panic(NeedsWorker)
 	}
 	os.Args = append([]string{"worker"}, strings.Fields(guesthand.Config("WORKER_ARGS"))...)
-	go sendInBackground()
 }
 
 // Start runs the program's main function until main has started a server. terminate delivers SIGTERM to the program, and

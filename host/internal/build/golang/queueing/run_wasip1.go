@@ -20,7 +20,8 @@ type Run struct {
 	*guesthand.Message
 	OwnQueue string // the library's name for the queue
 	Past     Past
-	locked   []Job // the unique jobs that this run has enqueued
+	reserved []string // the tokens of the unique jobs that leave with this run
+	held     []*Held
 }
 
 // Job returns the job name that the message carries. In contrast, Message.Job names the handler to which the queue has
@@ -34,14 +35,10 @@ type Past struct {
 	Error    string          `json:",omitempty"` // the latest attempt's error
 	FailedAt time.Time       `json:",omitzero"`
 	Metadata json.RawMessage `json:",omitempty"` // the metadata that a River job has added
-	Returned []int           `json:",omitempty"` // the numbers of the latest attempts whose enqueued jobs were sent
 }
 
-// These limits keep Past within the 4 KiB that the host allows for a message's state.
-const (
-	maxError    = 512
-	maxReturned = 64
-)
+// maxError keeps Past within the 4 KiB that the host allows for a message's state.
+const maxError = 512
 
 // Current is the run in progress. It is nil between messages.
 var Current *Run
@@ -73,8 +70,13 @@ func handle(m *guesthand.Message) error {
 	Current = r
 	defer func() { Current = nil }()
 	outcome := server.Work(r)
-	r.settleLocks(outcome == nil || !InTransaction()) // a rollback also drops the enqueued jobs
+	for _, token := range r.reserved {
+		delete(reserved, token)
+	}
 	if outcome == nil {
+		if InTransaction() {
+			r.shortenLocks()
+		}
 		return nil
 	}
 	if err := r.save(); err != nil {
@@ -84,8 +86,6 @@ func handle(m *guesthand.Message) error {
 }
 
 func (r *Run) save() error {
-	returned := append(r.Past.Returned, r.Attempt())
-	r.Past.Returned = returned[max(0, len(returned)-maxReturned):]
 	state, err := json.Marshal(r.Past)
 	if err != nil {
 		return err

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"sync"
 	"time"
 
 	guesthand "github.com/guesthand/guesthand/abi/guest/go"
@@ -27,32 +28,77 @@ type Job struct {
 	LowPriority bool
 	Options     any // the receiving run decodes this value with Run.Options
 
-	Token  string // a value that no other job has, which identifies the holder of a lock
-	Locks  []Lock
-	AtOnce bool // whether Send waits for the broker; otherwise the run's end sends the message
+	Token string // a value that no other job has, which identifies the holder of a lock
+	Locks []Lock
 }
 
-// Send sends the job as a message. If another job holds one of this job's locks, the error is a *Duplicate.
-func (j Job) Send() error {
-	taken, err := j.lock()
-	if err == nil {
-		err = j.send()
+// leavesWithRun reports whether the host sends jobs only after the current run: with its commit, or because the host is too old
+// to send them at once.
+func leavesWithRun() bool {
+	transaction, _ := guesthand.Attribute("transaction")
+	return Current != nil && transaction != "0"
+}
+
+// Send sends jobs as messages, and returns when the broker has them, unless they leave with the run. It leaves out each job whose
+// lock another job holds. duplicates has an element for each job, which is nil if the job was sent.
+func Send(jobs ...Job) (duplicates []*Duplicate, err error) {
+	duplicates = make([]*Duplicate, len(jobs))
+	var claims []*claim
+	var unique []Job
+	for i, j := range jobs {
+		c, claimErr := j.claim()
+		if errors.As(claimErr, &duplicates[i]) {
+			continue
+		}
+		if err = claimErr; err != nil {
+			break
+		}
+		unique = append(unique, j)
+		if c != nil {
+			claims = append(claims, c)
+		}
 	}
-	if err != nil {
-		j.release(taken)
-	} else if len(taken) > 0 && j.leavesWithRun() {
-		Current.locked = append(Current.locked, j)
+	withRun := leavesWithRun()
+	if err == nil {
+		err = sendAll(unique, !withRun)
+	}
+	for _, c := range claims {
+		switch {
+		case err != nil:
+			c.abandon()
+		case withRun:
+			err = c.followRun()
+		default:
+			c.confirm()
+		}
+	}
+	return duplicates, err
+}
+
+// flushing is held from the first message of a batch to its flush. A flush sends the messages of all goroutines, and only one
+// of them would get its error.
+var flushing sync.Mutex
+
+// sendAll does not use the SDK's SendNow, because the program may have an older SDK.
+func sendAll(jobs []Job, atOnce bool) (err error) {
+	flushing.Lock()
+	defer flushing.Unlock()
+	inBatch := atOnce && Current != nil // the host always sends the messages of background work at once
+	for _, j := range jobs {
+		if err = j.send(inBatch); err != nil {
+			break
+		}
+	}
+	if !inBatch {
+		return err
+	}
+	if _, failed := guesthand.Call("message_flush", "", nil, 0); !errors.Is(failed, guesthand.ErrAbsent) {
+		err = errors.Join(err, failed)
 	}
 	return err
 }
 
-func (j Job) release(locks []Lock) {
-	for _, lock := range locks {
-		Release(lock.Name, j.Token, 0)
-	}
-}
-
-func (j Job) send() error {
+func (j Job) send(inBatch bool) error {
 	options, err := json.Marshal(j.Options)
 	if err != nil {
 		return err
@@ -64,14 +110,13 @@ func (j Job) send() error {
 	if j.LowPriority {
 		out.Header[priorityHeader] = "low"
 	}
-	send := guesthand.Send
-	if j.AtOnce {
-		send = sendAtOnce
+	if inBatch {
+		out.Header["Guesthand-Send"] = "now"
 	}
-	err = send(out)
+	err = guesthand.Send(out)
 	if j.LowPriority && isInvalid(err) {
 		delete(out.Header, priorityHeader)
-		if err = send(out); err == nil {
+		if err = guesthand.Send(out); err == nil {
 			WarnOnce("priorities have no effect on the broker of queue " + out.Queue)
 		}
 	}
@@ -82,22 +127,3 @@ func (j Job) send() error {
 }
 
 func isInvalid(err error) bool { return errors.Is(err, guesthand.ErrMalformed) }
-
-// backgroundSends passes work to a goroutine that belongs to no message. The host sends the messages of that goroutine at
-// once, and not at the end of a run.
-var backgroundSends = make(chan func())
-
-func sendInBackground() {
-	for send := range backgroundSends {
-		send()
-	}
-}
-
-func sendAtOnce(out guesthand.Outgoing) error {
-	if Current != nil && Current.Traceparent() != "" {
-		out.Header["traceparent"] = Current.Traceparent()
-	}
-	sent := make(chan error)
-	backgroundSends <- func() { sent <- guesthand.Send(out) }
-	return <-sent
-}

@@ -26,6 +26,7 @@ class Context:
     callbacks = errbacks = chain = chord = reply_to = None
     retry: Any = None  # it takes place even if the task catches it
     sent = 0  # how many tasks this one has started
+    unsent = False  # some of them wait for the end of the run
     retrying = False  # Task.retry is sending the task again
     restarts = False  # the call of Task.retry has named something to change
     resent = False  # its retry is a new message

@@ -63,7 +63,7 @@ def fail(request: Any, e: BaseException) -> NoReturn:
 
 def keep_sends(request: Any, again: bool) -> None:
     """Under Celery, a task that was started is on its way, however its parent ends."""
-    if not request.sent:
+    if not request.unsent:
         return
     if again and durable() and _host.state_read() == request.state:  # the next run goes the same way, and sends again
         logging.warning("%s is durable, so only the tasks that its last run starts are sent", request.task)

@@ -6,7 +6,7 @@ from typing import Any
 
 import guesthand
 
-from . import NotSupported
+from . import NotSupported, timing
 from .request import PROTOCOL, Request
 from .wire import encode, header, header_lines, parts, seconds_until
 
@@ -16,18 +16,25 @@ not_in_name = re.compile(r"[^a-z0-9_-]")  # of one of the host's queues
 
 
 def publish(request: Request | None, queue: str, body: Any, headers: dict[str, Any], when: Any, ours: bool,
-            lines: dict[str, str] | None = None) -> None:
+            lines: dict[str, str] | None = None) -> bool:
     """`request` is that of the running task. `ours` says that this module has the new task. `lines` are headers
-    that the task does not see."""
+    that the task does not see. It returns True if the task has to wait for the end of this run."""
     queue = not_in_name.sub("-", queue.lower())
     is_retry = request is not None and request.retrying and headers["task"] == request.task and "retries" in headers
     if request and is_retry and retry_in_place(request, queue, body, headers):
-        return
+        return True
+    at_once = not is_retry and timing.at_once()
+    if at_once:
+        lines = (lines or {}) | {"Guesthand-Send": "now"}
     guesthand.send(queue, job_for(headers["task"]) if ours else headers["task"], encode(body),
                    headers=header_lines(headers) | (lines or {}), delay=max(0, seconds_until(when or 0)))
     if request:
         request.sent += 1
         request.resent |= is_retry
+        request.unsent |= not at_once
+    if at_once:
+        timing.flush(request)
+    return not at_once
 
 
 def job_for(task: str) -> str:

@@ -10,6 +10,7 @@ from uuid import NAMESPACE_OID, uuid5
 import guesthand
 from _celery import NEEDS_CELERY, NotSupported, given, named
 from _celery.sending import check_serializer, publish
+from _celery.timing import run_name
 from _celery.wire import seconds_until
 
 from . import signals
@@ -68,12 +69,12 @@ def protocol_headers(name: str, options: dict[str, Any]) -> dict[str, Any]:
 
 
 def new_id(kind: str = "") -> str:
-    """A run that is repeated after a crash gives its tasks the same ids. A retry gives them others."""
+    """A durable run that is repeated gives its tasks the same ids."""
     if not current_task:
         return uuid()
     parent = current_task.request
     retry = f"/{parent.retries}" if parent.retries else ""
-    return str(uuid5(NAMESPACE_OID, f"{parent.id}/{parent.sent + 1}{retry}{kind}"))
+    return str(uuid5(NAMESPACE_OID, f"{parent.id}/{parent.sent + 1}{retry}{kind}{run_name()}"))
 
 
 def route(routes: Any, name: str, args: Any, kwargs: Any, options: Any, task: Task | None) -> dict[str, Any]:

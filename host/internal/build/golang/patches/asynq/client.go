@@ -66,12 +66,11 @@ func (s hostedSender) ScheduleUnique(ctx context.Context, m *base.TaskMessage, a
 		options.IDLock = base.TaskKey(m.Queue, m.ID)
 		job.Locks = append(job.Locks, queueing.Lock{Name: options.IDLock, TTL: queueing.MaxLock})
 	}
-	err := job.Send()
-	var duplicate *queueing.Duplicate
+	duplicates, err := queueing.Send(job)
 	switch {
-	case !errors.As(err, &duplicate):
+	case err != nil || duplicates[0] == nil:
 		return err
-	case duplicate.Lock == options.IDLock:
+	case duplicates[0].Lock == options.IDLock:
 		return errors.ErrTaskIdConflict
 	}
 	return errors.ErrDuplicateTask

@@ -116,7 +116,19 @@ func newHostedTask(r *queueing.Run) (*hostedTask, error) {
 	m.Retried = r.Failures()
 	m.ErrorMsg = r.Past.Error
 	m.LastFailedAt = max(0, r.Past.FailedAt.Unix())
-	return t, nil
+	return t, errors.Join(t.hold(t.IDLock, time.Duration(t.Retention)*time.Second), t.hold(t.UniqueKey, 0))
+}
+
+// hold lets a lock of the task end some time after its success. As in asynq, an archived task keeps its locks.
+func (t *hostedTask) hold(lock string, kept time.Duration) error {
+	if lock == "" {
+		return nil
+	}
+	held, err := queueing.Hold(lock, t.Token)
+	if err != nil {
+		return err
+	}
+	return held.After(queueing.Success, kept)
 }
 
 // copyHeaders copies the message's headers to the task. It goes through JSON, because tasks have no field for headers before
@@ -150,12 +162,6 @@ func (t *hostedTask) WriteResult(_, _ string, data []byte) (int, error) {
 
 func (t *hostedTask) Done(context.Context, *base.TaskMessage) error {
 	t.outcome = nil
-	if t.IDLock != "" {
-		queueing.Release(t.IDLock, t.Token, time.Duration(t.Retention)*time.Second)
-	}
-	if t.UniqueKey != "" {
-		queueing.Release(t.UniqueKey, t.Token, 0)
-	}
 	return nil
 }
 
@@ -173,7 +179,6 @@ func (t *hostedTask) Retry(_ context.Context, _ *base.TaskMessage, at time.Time,
 	return nil
 }
 
-// As in asynq, an archived task keeps its locks.
 func (t *hostedTask) Archive(_ context.Context, _ *base.TaskMessage, text string) error {
 	t.outcome = guesthand.Permanent(errors.New(text))
 	return nil

@@ -5,7 +5,6 @@ package river
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"math/rand/v2"
 	"strconv"
 	"time"
@@ -61,13 +60,22 @@ func (c *Client[TTx]) insertManyShared(ctx context.Context, tx riverdriver.Execu
 		})
 }
 
-func sendJobs(jobs []hostedJob) (results []*rivertype.JobInsertResult, _ error) {
-	for _, job := range jobs {
-		holder, err := job.send(false)
-		if err != nil {
-			return nil, err
+func sendJobs(jobs []hostedJob) ([]*rivertype.JobInsertResult, error) {
+	messages := make([]queueing.Job, len(jobs))
+	for i, job := range jobs {
+		messages[i] = job.message()
+	}
+	duplicates, err := queueing.Send(messages...)
+	if err != nil {
+		return nil, err
+	}
+	results := make([]*rivertype.JobInsertResult, len(jobs))
+	for i, duplicate := range duplicates {
+		holder := ""
+		if duplicate != nil {
+			holder = duplicate.Token
 		}
-		results = append(results, job.result(holder))
+		results[i] = jobs[i].result(holder)
 	}
 	return results, nil
 }
@@ -105,21 +113,16 @@ func newHostedJob(p *riverdriver.JobInsertFastParams) hostedJob {
 	return hostedJob{Kind: p.Kind, Queue: p.Queue, Args: p.EncodedArgs, Options: options}
 }
 
-// send sends the job as a message. If the job duplicates another job, send returns that other job's token instead.
-func (j hostedJob) send(atOnce bool) (holder string, err error) {
+func (j hostedJob) message() queueing.Job {
 	o := j.Options
 	job := queueing.Job{
 		Queue: j.Queue, Name: j.Kind, Payload: j.Args, At: o.ScheduledAt, Attempts: o.MaxAttempts,
-		LowPriority: o.Priority > PriorityDefault, Options: o, Token: o.token(), AtOnce: atOnce,
+		LowPriority: o.Priority > PriorityDefault, Options: o, Token: o.token(),
 	}
 	if o.UniqueKey != nil {
 		job.Locks = []queueing.Lock{{Name: string(o.UniqueKey), TTL: queueing.MaxLock}}
 	}
-	var duplicate *queueing.Duplicate
-	if err = job.Send(); errors.As(err, &duplicate) {
-		return duplicate.Token, nil
-	}
-	return "", err
+	return job
 }
 
 func (j hostedJob) row() *rivertype.JobRow {
@@ -145,14 +148,39 @@ func (j hostedJob) result(holder string) *rivertype.JobInsertResult {
 
 func (o hostedOptions) token() string { return strconv.FormatInt(o.ID, 10) }
 
-// release ends the lock of a unique job at the time when River would: when the job leaves the states in UniqueOpts.ByState,
-// or when River would delete the job's row.
-func (o hostedOptions) release(state rivertype.JobState, c *Config) {
+// hold returns the lock of a unique job that is about to run, or nil. It tells the host what becomes of the lock if the run ends
+// in a way that River does not see.
+func (o hostedOptions) hold(c *Config) (*queueing.Held, error) {
 	if o.UniqueKey == nil {
-		return
+		return nil, nil
 	}
+	held, err := queueing.Hold(string(o.UniqueKey), o.token())
+	if err == nil {
+		err = held.After(queueing.Success, o.lockedIn(rivertype.JobStateCompleted, c))
+	}
+	if err == nil {
+		err = held.After(queueing.Dead, o.lockedIn(rivertype.JobStateDiscarded, c))
+	}
+	return held, err
+}
+
+// ended adds the two states that the host's verdict does not tell from others: a cancellation is a dead letter too, and a
+// snooze is a retry too.
+func (o hostedOptions) ended(held *queueing.Held, state rivertype.JobState, c *Config) error {
+	switch state {
+	case rivertype.JobStateCancelled:
+		return held.After(queueing.Dead, o.lockedIn(state, c))
+	case rivertype.JobStateRetryable:
+		return held.After(queueing.Retry, o.lockedIn(state, c))
+	}
+	return nil
+}
+
+// lockedIn returns how long a unique job keeps its lock in a state. As in River, the lock ends when the job leaves the states in
+// UniqueOpts.ByState, or when River would delete the job's row.
+func (o hostedOptions) lockedIn(state rivertype.JobState, c *Config) time.Duration {
 	// The bits are the same as in River's column unique_states.
-	rule, ok := map[rivertype.JobState]struct {
+	rule := map[rivertype.JobState]struct {
 		bit  byte
 		kept time.Duration
 	}{
@@ -162,12 +190,10 @@ func (o hostedOptions) release(state rivertype.JobState, c *Config) {
 		rivertype.JobStateRetryable: {1 << 5, queueing.MaxLock},
 	}[state]
 	switch {
-	case !ok:
-		return
 	case o.UniqueStates&rule.bit == 0:
-		rule.kept = 0
+		return 0
 	case rule.kept < 0: // River would keep the row forever
-		rule.kept = 365 * 24 * time.Hour
+		return 365 * 24 * time.Hour
 	}
-	queueing.Release(string(o.UniqueKey), o.token(), rule.kept)
+	return rule.kept
 }

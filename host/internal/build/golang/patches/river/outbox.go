@@ -18,9 +18,9 @@ import (
 )
 
 // A job from InsertTx must run if and only if its transaction commits. So the job is first stored as a row of river_job, in
-// a state that River's workers ignore. These rows form an outbox. When the inserting job returns, its rows are sent as
-// messages and then deleted. A periodic sweep sends the remaining rows: those from background work, and those from runs that
-// have crashed.
+// a state that River's workers ignore. These rows form an outbox. A sweep sends the committed rows as messages, and then
+// deletes them. It runs often after an insert, and seldom otherwise, for the rows of instances that have crashed. A job that
+// returns sends the rest of its rows itself, so that its success covers them.
 
 const (
 	outboxKind  = "guesthand_outbox"
@@ -28,6 +28,8 @@ const (
 	// After an insert, the pause between two sweeps grows from the first of these values to the last.
 	firstSweep = 50 * time.Millisecond
 	lastSweep  = 10 * time.Second
+	// busySweep is the longest pause while the inserting job still runs, and so may commit at any time.
+	busySweep = time.Second
 )
 
 // outboxEntry is the content of the column args in a row of the outbox.
@@ -113,7 +115,7 @@ func storeJobs(ctx context.Context, c *Config, jobs []hostedJob, insert insertFu
 	}
 	useOutboxTable(c)
 	outboxUser = queueing.Current
-	if outboxUser == nil {
+	if !queueing.InTransaction() { // otherwise the rows are deleted before the host commits
 		select {
 		case outboxWake <- struct{}{}:
 		default:
@@ -127,10 +129,8 @@ func storeJobs(ctx context.Context, c *Config, jobs []hostedJob, insert insertFu
 func outboxRow(job hostedJob) (row *riverdriver.JobInsertFastParams, holder string, err error) {
 	entry := outboxEntry{Job: job}
 	due := time.Now()
-	r := queueing.Current
-	if r != nil {
+	if r := queueing.Current; r != nil {
 		entry.Owner = r.ID()
-		due = due.Add(lastSweep)
 	}
 	row = &riverdriver.JobInsertFastParams{
 		Kind: outboxKind, Queue: outboxKind, State: rivertype.JobStatePending, ScheduledAt: &due,
@@ -176,9 +176,8 @@ func (o *hostedOutbox) sendOwn(ctx context.Context, r *queueing.Run) error {
 	if outboxUser != r {
 		return nil
 	}
-	atOnce := !queueing.InTransaction() // in a transaction, the host commits the rows' deletion together with the messages
-	err := o.send(ctx, `args->>'Owner' = $2`, r.ID(), atOnce)
-	if err == nil || !atOnce {
+	err := o.send(ctx, `args->>'Owner' = $2`, r.ID())
+	if err == nil || queueing.InTransaction() { // the host then commits the rows' deletion together with the messages
 		return err
 	}
 	if errors.Is(err, guesthand.ErrNotGranted) {
@@ -195,14 +194,18 @@ func warnOfOutbox(err error) {
 // sweep sends the rows that are due at intervals, until ctx ends.
 func (o *hostedOutbox) sweep(ctx context.Context) {
 	for pause := firstSweep; ; pause = min(2*pause, lastSweep) {
+		if outboxUser != nil && outboxUser == queueing.Current && !queueing.InTransaction() {
+			pause = min(pause, busySweep)
+		}
 		select {
 		case <-ctx.Done():
 			return
 		case <-outboxWake:
 			pause = firstSweep
+			time.Sleep(pause) // the insert is not committed yet
 		case <-time.After(pause):
 		}
-		if err := o.send(context.WithoutCancel(ctx), `scheduled_at <= $2`, time.Now(), true); err != nil {
+		if err := o.send(context.WithoutCancel(ctx), `scheduled_at <= $2`, time.Now()); err != nil {
 			warnOfOutbox(err)
 		}
 	}
@@ -210,8 +213,8 @@ func (o *hostedOutbox) sweep(ctx context.Context) {
 
 // send sends the outbox rows that meet an SQL condition. A row that cannot be sent stays in the table, and does not hold up
 // the other rows.
-func (o *hostedOutbox) send(ctx context.Context, condition string, value any, atOnce bool) error {
-	pass := outboxPass{condition: condition, value: value, atOnce: atOnce}
+func (o *hostedOutbox) send(ctx context.Context, condition string, value any) error {
+	pass := outboxPass{condition: condition, value: value}
 	for _, table := range outboxTables {
 		pass.after = 0
 		for more := true; more; {
@@ -232,8 +235,7 @@ func (o *hostedOutbox) send(ctx context.Context, condition string, value any, at
 
 type outboxPass struct {
 	condition string
-	value     any // the value of the parameter $2 in the condition
-	atOnce    bool
+	value     any   // the value of the parameter $2 in the condition
 	after     int64 // the id of the last row that was read
 	unsent    error
 }
@@ -258,7 +260,7 @@ func (p *outboxPass) next(ctx context.Context, tx riverdriver.ExecutorTx, table 
 	sent := []int64{}
 	for _, row := range rows {
 		p.after = row.ID
-		if _, err := row.Args.Job.send(p.atOnce); err != nil {
+		if _, err := queueing.Send(row.Args.Job.message()); err != nil {
 			p.unsent = err
 			continue
 		}

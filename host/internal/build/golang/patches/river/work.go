@@ -65,7 +65,9 @@ func JobCompleteTx[TDriver riverdriver.Driver[TTx], TTx any, TArgs JobArgs](ctx 
 		if err := r.Options(&options); err != nil {
 			return nil, err
 		}
-		options.release(rivertype.JobStateCompleted, ClientFromContext[TTx](ctx).config)
+		if options.UniqueKey != nil && options.lockedIn(rivertype.JobStateCompleted, ClientFromContext[TTx](ctx).config) == 0 {
+			queueing.Release(string(options.UniqueKey), options.token())
+		}
 	}
 	row := *job.JobRow
 	now := time.Now()
@@ -99,6 +101,10 @@ func (s *hostedClient) Work(r *queueing.Run) error {
 	if err != nil {
 		return guesthand.Permanent(err)
 	}
+	held, err := options.hold(s.config)
+	if err != nil {
+		return err
+	}
 	end := s.execute(r, row)
 	if err := s.outbox.sendOwn(context.WithoutCancel(s.workCtx), r); err != nil {
 		return err
@@ -106,7 +112,9 @@ func (s *hostedClient) Work(r *queueing.Run) error {
 	if end.params == nil {
 		return errors.New("River has not settled the job; its log has the cause")
 	}
-	options.release(end.params.State, s.config)
+	if err := options.ended(held, end.params.State, s.config); err != nil {
+		return err
+	}
 	kind, outcome := end.apply(r, row)
 	s.publish(&Event{Kind: kind, Job: row, JobStats: jobStatisticsFromInternal(end.stats)})
 	return outcome

@@ -9,6 +9,7 @@ from uuid import NAMESPACE_OID, uuid4, uuid5
 from guesthand import attribute
 
 from ..request import Request
+from ..timing import run_name
 
 tasks: dict[str, Any] = {}  # of all applications, since a module is one worker
 
@@ -29,14 +30,14 @@ class Run(Request):
 
 
 def new_id() -> str:
-    """A run that is repeated after a crash gives its tasks the same ids. A retry gives them others."""
+    """A durable run that is repeated gives its tasks the same ids."""
     run = Run.current
     if not run:
         return str(uuid4())
     run.ids += 1
     # A producer may use an id again, and a stored success is never replaced.
     sent = attribute("header.Guesthand-Results") and attribute("enqueued_at")
-    return str(uuid5(NAMESPACE_OID, f"{run.id}/{run.ids}/{run.retries}/{run.replaced_task_nesting}/{sent}"))
+    return str(uuid5(NAMESPACE_OID, f"{run.id}/{run.ids}/{run.retries}/{run.replaced_task_nesting}/{sent}{run_name()}"))
 
 
 def around(kind: Any, name: str, wrapper: Callable[..., Any]) -> None:

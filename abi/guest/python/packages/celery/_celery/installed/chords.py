@@ -10,7 +10,7 @@ from typing import Any
 
 import guesthand
 
-from .. import named
+from .. import named, timing
 from ..wire import CHORD, decode, encode, header
 from . import Run, around, new_id
 from .results import host_counts
@@ -82,6 +82,10 @@ def open_cohort(real: Any, header_result: Any, body: Any, **options: Any) -> Non
         return
     group, results = header_result
     headers = {"task": CLOSING_TASK, "id": new_id(), "root_id": run.root_id} | membership(None, body)
+    if timing.at_once():
+        headers["Guesthand-Send"] = "now"
+    else:
+        run.unsent = True
     job = header("Guesthand-Job") or run.task  # it leads to this module
     run.cohorts[group] = guesthand.open_cohort(run.message.queue, job, encode([[ids_of(results), body], {}]),
                                                name=f"chord for {body['task']}", headers=headers)

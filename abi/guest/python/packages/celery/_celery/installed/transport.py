@@ -4,7 +4,7 @@ import logging
 from contextlib import nullcontext
 from typing import Any, NoReturn
 
-from .. import NotSupported, named
+from .. import NotSupported, named, timing
 from ..request import PROTOCOL
 from ..sending import check_serializer, publish
 from ..wire import PRIORITY
@@ -51,10 +51,10 @@ class Producer:
             lines[PRIORITY] = str(options["priority"])
         queue = queue_for(self.app, name, exchange, routing_key, options.get("declare") or [])
         try:
-            publish(run, queue, body, needed(headers), headers.get("eta"), name in tasks, lines)
+            waits = publish(run, queue, body, needed(headers), headers.get("eta"), name in tasks, lines)
         except TypeError as e:
             raise named("kombu.exceptions.EncodeError")(e) from e
-        if run:
+        if run and waits:
             run.started.add(headers["id"])
 
 
@@ -77,6 +77,13 @@ def patch_app(module: Any) -> None:
     module.uuid = new_id
     named("celery._state")._set_task_join_will_block(True)
     logging.getLogger("celery.utils.functional").setLevel(logging.INFO)  # it logs a line of code for each task
+
+
+def patch_canvas(module: Any) -> None:
+    def in_one_batch(real: Any, *args: Any, **options: Any) -> Any:
+        return timing.together(Run.current, lambda: real(*args, **options))
+    around(module.group, "apply_async", in_one_batch)
+    around(module._chord, "run", in_one_batch)
 
 
 def patch_control(module: Any) -> None:

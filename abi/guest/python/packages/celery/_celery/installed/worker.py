@@ -10,7 +10,7 @@ from guesthand import Message, _host, attribute
 
 from .. import NotSupported, named, options
 from ..sending import check_serializer
-from . import chords, new_id, results, tasks, tracing
+from . import chords, new_id, results, tasks, tracing, transport
 
 celery, signals, state = named("celery"), named("celery.signals"), named("celery._state")
 
@@ -44,6 +44,7 @@ def start(script: ModuleType) -> Callable[[Message], Any]:
     named("celery.app.trace.setup_worker_optimizations")(app, worker.hostname)
     send_signals(worker)
     named("celery.canvas").uuid = new_id
+    transport.patch_canvas(named("celery.canvas"))
     results.install()
     chords.install(app)
     for other in *(set(state._get_active_apps()) - {app}), app:  # the last one's tasks count

@@ -1,0 +1,11 @@
+// These tests run the whole program: jobs of other workers that enqueue further jobs.
+package enqueue_test
+
+import (
+	"testing"
+
+	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
+	"github.com/guesthand/guesthand/host/loopbacktest"
+)
+
+func TestMain(m *testing.M) { sitetest.Main(loopbacktest.Confine(m)) }
