@@ -29,6 +29,7 @@ const (
 	Failing     = problems.Failing     // all recent runs of a job failed, and their messages wait for a retry
 	Interrupted = problems.Interrupted // messages start again and again, because their runs are cut off
 	Refused     = problems.Refused     // runs succeed although the host has refused a part of their work
+	Unscheduled = problems.Unscheduled // a program has a periodic job that no schedule starts
 	DeadLetter  = problems.DeadLetter  // dead letters with one cause
 	Starting    = problems.Starting    // a job spends most of its time on starting instances
 	Paused      = problems.Paused      // a person paused a queue or job, without an end

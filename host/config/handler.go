@@ -34,9 +34,10 @@ const maxConcurrency = 10000
 const maxSendTotal = 1_000_000
 
 const (
-	secretsAtStart = "secrets_at_start"
-	sendAsCustomer = "send_as_customer"
-	randomAtStart  = "random_at_start"
+	secretsAtStart     = "secrets_at_start"
+	sendAsCustomer     = "send_as_customer"
+	scheduledElsewhere = "scheduled_elsewhere"
+	randomAtStart      = "random_at_start"
 )
 
 func defaultHandler() Handler {
@@ -85,6 +86,7 @@ func handlerFields(h *Handler) fields {
 	}
 	known[folders.Key] = h.grantFolders
 	known[sendAsCustomer] = boolean(&h.SendAsCustomer)
+	known[scheduledElsewhere] = list(&h.ScheduledElsewhere, "cleanup", must(func(name string) bool { return name != "" }, "is empty"))
 	known[secretsAtStart] = boolean(&h.SecretsAtStart)
 	known[randomAtStart] = drawers(&h.RandomAtStart)
 	for _, k := range builtin.All {
@@ -164,7 +166,7 @@ var (
 	// individual are the keys, beside grants, that have no default in [limits].
 	individual = []string{"concurrency", "rate", "limits", "unique", "debounce", "priority",
 		"retry", "sha256", "function", "record", "durable",
-		folders.Key, randomAtStart}
+		folders.Key, randomAtStart, scheduledElsewhere}
 )
 
 // grants returns the keys that give a handler access to something. A sidecar may have them if it is trusted.

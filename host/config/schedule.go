@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode"
 
 	"github.com/guesthand/guesthand/host/schedule"
 )
@@ -26,7 +27,7 @@ func readSchedule(n node) schedule.Schedule {
 		"every":    durationFrom(&every, time.Second),
 		"timezone": parsed(&zone, "Europe/Paris", loadZone),
 		"queue":    text(&s.Queue, "default"),
-		"job":      jobText(&s.Job),
+		"job":      parsed(&s.Job, "report", must(isLine, "is not a job name; "+jobNameRule)),
 		"payload":  anyText(&payload),
 		"overlap":  oneOf(&overlap, "allow", "skip"),
 		"skip_for": optional(&skipFor, duration(&skipFor)),
@@ -67,6 +68,11 @@ func readSchedule(n node) schedule.Schedule {
 	return s
 }
 
+// isLine reports whether a text can be the value of a header.
+func isLine(text string) bool {
+	return text != "" && text == strings.TrimSpace(text) && !strings.ContainsFunc(text, unicode.IsControl)
+}
+
 // loadZone accepts upper and lower case. Package time does not, and it has no list of zones.
 func loadZone(name string) (*time.Location, error) {
 	name = strings.TrimSpace(name)
@@ -104,7 +110,14 @@ func (c *Config) checkSchedules(root node) {
 			continue
 		}
 		refer(n, "queues", queue, c.Queues)
-		c.referToJob(root.key("schedules", name, "job"), queue, c.Schedules[name].Job)
+		q := c.Queues[queue]
+		job := c.Schedules[name].Job
+		// If the queue chooses the handler, the job's name is the program's own affair.
+		if job != "" && !ValidJob(q.Route(job)) {
+			root.key("schedules", name, "job").fail("%q is not a job name; %s", job, jobNameRule)
+		} else {
+			c.referToJob(root.key("schedules", name, "job"), queue, job)
+		}
 		b := c.Brokers[c.BucketBroker(queue)]
 		if b.Kind != nil && !b.Kind.Values {
 			n.fail("is on broker %s, which cannot store values, so hosts cannot agree who sends the message; "+

@@ -110,6 +110,8 @@ type Handler struct {
 
 	SendAsCustomer bool // follow-up messages have the customer of their parent
 
+	ScheduledElsewhere []string // periodic jobs of its program that need no schedule; "*": all
+
 	SecretsAtStart bool     // the top level may read Secrets
 	RandomAtStart  []string // packages and lines whose random numbers from the start messages may share; nil if not written
 

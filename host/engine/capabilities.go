@@ -138,6 +138,9 @@ func callStart(c *Call, mod api.Module, stack []uint64) {
 	case "run_sync":
 		result(stack, syncFile(c, uint32(stack[6])))
 		return
+	case "run_describe":
+		result(stack, describeProgram(c, body))
+		return
 	case "run_refused":
 		result(stack, c.run.refusals.noteFromGuest(target, body))
 		return

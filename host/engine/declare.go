@@ -4,6 +4,7 @@ import (
 	"sync"
 
 	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/host/internal/declared"
 )
 
 // The bounds of what a module may declare: the number of names, and the bytes of a name or value.
@@ -38,3 +39,18 @@ func (m *Module) Declared(name string) string {
 	defer m.declared.mu.Unlock()
 	return m.declared.values[name]
 }
+
+// describeProgram handles "run_describe", with which a program names its queues and jobs. It returns the result of call_start.
+func describeProgram(c *Call, text []byte) int32 {
+	c.run.watchdog.charge(declared.MaxSize)
+	m := c.run.m
+	scrub := func(payload string) string { return string(m.scrub.Whole([]byte(payload))) }
+	if err := m.report.program.Add(text, scrub); err != nil {
+		c.run.refusals.explain(malformed, err.Error())
+		return abi.ErrMalformed
+	}
+	return noticeID
+}
+
+// Program returns the queues and jobs that the module's instances have named so far.
+func (m *Module) Program() declared.Program { return m.report.program.List() }

@@ -10,7 +10,9 @@ import (
 
 func TestDeclarationsAreBounded(t *testing.T) {
 	r := beginRun(t, Config{}, Input{})
-	declare := func(name, value string) bool { return r.host(callStart, "run_declare", name, value, 0) != abi.ErrMalformed }
+	declare := func(name, value string) bool {
+		return r.host(callStart, "run_declare", name, value, 0) != abi.ErrMalformed
+	}
 	want(t, "whether a long value is accepted", declare("long", strings.Repeat("x", maxDeclared+1)), false)
 	for i := range maxDeclarations + 1 {
 		want(t, "whether name "+strconv.Itoa(i)+" is accepted", declare(strconv.Itoa(i), "first"), i < maxDeclarations)

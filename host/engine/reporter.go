@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"github.com/guesthand/guesthand/host/internal/declared"
 	"github.com/guesthand/guesthand/host/internal/diagnose/health"
 	"github.com/guesthand/guesthand/host/logkey"
 )
@@ -15,11 +16,12 @@ import (
 // replacedEvery is the least time between two warnings that an instance of the same module was replaced.
 const replacedEvery = time.Minute
 
-// reporter tells the operator about a module: through the log, Module.Info and Module.Troubles.
+// reporter tells the operator about a module: through the log, Module.Info, Module.Program and Module.Troubles.
 type reporter struct {
 	logger *slog.Logger
 	job    string
 
+	program         declared.Set
 	troubles        health.Troubles
 	warned          sync.Map // has the texts that warnOnce has logged
 	replacedWarning rate.Sometimes

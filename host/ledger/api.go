@@ -31,6 +31,7 @@ type Row struct {
 	Key        string // against duplicates, if the producer set one
 	Queue      string
 	Job        string
+	Name       string // the job that the message names, if its queue has chosen another handler
 	Attempt    int
 	Failures   int    // of the message so far, including this run
 	Delays     int    // the same for delays
@@ -121,7 +122,7 @@ func (f Filter) matches(r *Row) bool {
 		(!f.again || r.runsAgain()) && (!f.Failed || slices.Contains(failures, r.Outcome)) &&
 		(!f.Dead || r.Settlement == DeadLettered) &&
 		(f.Customer == "" || f.Customer == r.Customer) &&
-		(f.Text == "" || contains(f.Text, r.ID, r.Key, r.Error, r.Customer, r.Awaits)) &&
+		(f.Text == "" || contains(f.Text, r.ID, r.Key, r.Error, r.Customer, r.Awaits, r.Name)) &&
 		!r.Finished.Before(f.Since) && (f.Before.IsZero() || r.Finished.Before(f.Before))
 }
 

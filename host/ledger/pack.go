@@ -23,6 +23,7 @@ import (
 //	  key (length, bytes; since version 4)
 //	only if a row has one of them: for each row the indexes of customer and signal.
 //	  Readers that do not know this part stop before it, so it needs no new version.
+//	only if a row has a name: the previous part in any case, then for each row the index of its name.
 
 const packVersion = 4
 
@@ -97,10 +98,16 @@ func pack(rows []Row) packed {
 		}
 		body = appendText(body, r.Key)
 	}
-	if slices.ContainsFunc(rows, func(r Row) bool { return r.Customer != "" || r.Awaits != "" }) {
+	named := slices.ContainsFunc(rows, func(r Row) bool { return r.Name != "" })
+	if named || slices.ContainsFunc(rows, func(r Row) bool { return r.Customer != "" || r.Awaits != "" }) {
 		for i := range rows {
 			body = binary.AppendUvarint(body, ref(rows[i].Customer))
 			body = binary.AppendUvarint(body, ref(rows[i].Awaits))
+		}
+	}
+	if named {
+		for i := range rows {
+			body = binary.AppendUvarint(body, ref(rows[i].Name))
 		}
 	}
 	p.data = binary.AppendUvarint(nil, packVersion)
@@ -179,6 +186,11 @@ func unpack(data []byte) ([]Row, error) {
 		for i := range rows {
 			rows[i].Customer = d.ref(texts)
 			rows[i].Awaits = d.ref(texts)
+		}
+	}
+	if len(d.b) > 0 {
+		for i := range rows {
+			rows[i].Name = d.ref(texts)
 		}
 	}
 	if d.err != nil {

@@ -20,7 +20,7 @@ func (r *Row) plainSuccess() bool {
 // size returns roughly how many bytes of memory a buffered row takes.
 func (r *Row) size() int {
 	const fixed = 256
-	return fixed + len(r.ID) + len(r.Key) + len(r.Error) + len(r.Log) + len(r.Result) + len(r.Customer) + len(r.Awaits)
+	return fixed + len(r.ID) + len(r.Key) + len(r.Error) + len(r.Log) + len(r.Result) + len(r.Customer) + len(r.Awaits) + len(r.Name)
 }
 
 // timeFormat is RFC 3339, always with nine digits of nanoseconds.
@@ -31,6 +31,7 @@ type rowJSON struct {
 	Key          string  `json:"key,omitempty"`
 	Queue        string  `json:"queue"`
 	Job          string  `json:"job"`
+	Name         string  `json:"name,omitempty"`
 	Attempt      int     `json:"attempt"`
 	Failures     int     `json:"failures"`
 	Delays       int     `json:"delays"`
@@ -51,11 +52,11 @@ type rowJSON struct {
 	ResultBase64 *string `json:"result_base64,omitempty"`
 }
 
-// MarshalJSON writes every field, except for an empty key, log, customer or signal. Times are in UTC, or null if unknown,
+// MarshalJSON writes every field, except for an empty key, name, log, customer or signal. Times are in UTC, or null if unknown,
 // and the delay is in milliseconds. If the result is not UTF-8, it goes into result_base64 and result is empty.
 func (r Row) MarshalJSON() ([]byte, error) {
 	j := rowJSON{
-		ID: r.ID, Key: r.Key, Queue: r.Queue, Job: r.Job,
+		ID: r.ID, Key: r.Key, Queue: r.Queue, Job: r.Job, Name: r.Name,
 		Attempt: r.Attempt, Failures: r.Failures, Delays: r.Delays,
 		Outcome: r.Outcome, Cause: r.Cause, Code: r.Code, DelayMS: r.Delay.Milliseconds(), Error: r.Error,
 		Log:     r.Log,
@@ -78,7 +79,7 @@ func (r *Row) UnmarshalJSON(b []byte) error {
 		return err
 	}
 	row := Row{
-		ID: j.ID, Key: j.Key, Queue: j.Queue, Job: j.Job,
+		ID: j.ID, Key: j.Key, Queue: j.Queue, Job: j.Job, Name: j.Name,
 		Attempt: j.Attempt, Failures: j.Failures, Delays: j.Delays,
 		Outcome: j.Outcome, Cause: j.Cause, Code: j.Code, Delay: time.Duration(j.DelayMS) * time.Millisecond, Error: j.Error,
 		Log:        j.Log,

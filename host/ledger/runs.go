@@ -98,7 +98,7 @@ func (r *reader) plain(ctx context.Context) ([]Row, error) {
 		var finished int64
 		err := rows.Scan(&row.ID, &row.Queue, &row.Job, &row.Attempt, &row.Outcome, &row.Cause, &row.Code, &row.Delay,
 			&row.Error, &row.Result, &started, &finished, &row.Settlement, &row.Digest, &row.Worker,
-			&row.Failures, &row.Delays, &row.Log, &row.Key, &row.Customer, &row.Awaits)
+			&row.Failures, &row.Delays, &row.Log, &row.Key, &row.Customer, &row.Awaits, &row.Name)
 		if err != nil {
 			return nil, err
 		}
@@ -158,7 +158,7 @@ func conditions(f Filter) (where string, args []any) {
 	}
 	if f.Text != "" {
 		var searches []string
-		for _, column := range []string{"id", "key", "error", "customer", "awaits"} {
+		for _, column := range []string{"id", "key", "error", "customer", "awaits", "name"} {
 			searches = append(searches, "instr(lower("+column+"), lower(?))")
 			args = append(args, f.Text)
 		}

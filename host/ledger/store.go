@@ -87,12 +87,9 @@ const from4 = `
 ALTER TABLE runs ADD COLUMN key TEXT NOT NULL DEFAULT '';
 `
 
-// addCustomer adds columns without a new version. Older hosts name the columns that they read and write, so they can
-// start again on such a file.
-const addCustomer = `
-ALTER TABLE runs ADD COLUMN customer TEXT NOT NULL DEFAULT '';
-ALTER TABLE runs ADD COLUMN awaits TEXT NOT NULL DEFAULT '';
-`
+// addedColumns are texts that came without a new version. Older hosts name the columns that they read and write, so they can
+// start again on a file that has them.
+var addedColumns = []string{"customer", "awaits", "name"}
 
 // indexes are the indexes of the table runs. Opening a file creates missing ones. Each serves one
 // column of a filter, newest rows first; see conditions. runs_again covers only the few rows after
@@ -110,7 +107,7 @@ CREATE INDEX IF NOT EXISTS runs_again ON runs (finished) WHERE ` + again + `;
 const again = "settlement IN ('" + Retried + "', '" + Delayed + "', '" + None + "', '" + Failed + "')"
 
 const columns = `id, queue, job, attempt, outcome, cause, code, delay, error, result, started, finished, settlement,
-	digest, worker, failures, delays, log, key, customer, awaits`
+	digest, worker, failures, delays, log, key, customer, awaits, name`
 
 // These are the columns to read, with results up to a given size. A command may read a file of
 // an earlier version before the first new host has upgraded it.
@@ -193,13 +190,17 @@ func (s *store) openReader(ctx context.Context) (err error) {
 	default:
 		return versionError(s.path, s.version)
 	}
-	has, err := hasCustomer(ctx, s.read)
-	if has {
-		s.selected += ", customer, awaits"
-	} else {
-		s.selected += ", '' AS customer, '' AS awaits"
+	for _, column := range addedColumns {
+		has, err := hasColumn(ctx, s.read, column)
+		if err != nil {
+			return err
+		}
+		if !has {
+			column = "'' AS " + column
+		}
+		s.selected += ", " + column
 	}
-	return err
+	return nil
 }
 
 func (s *store) close() error {
@@ -268,12 +269,14 @@ func (s *store) migrate(ctx context.Context) error {
 	if _, err := tx.ExecContext(ctx, upgrade+fmt.Sprintf("PRAGMA user_version = %d;", schemaVersion)+indexes+historyTables); err != nil {
 		return err
 	}
-	has, err := hasCustomer(ctx, tx)
-	if err == nil && !has {
-		_, err = tx.ExecContext(ctx, addCustomer)
-	}
-	if err != nil {
-		return err
+	for _, column := range addedColumns {
+		has, err := hasColumn(ctx, tx, column)
+		if err == nil && !has {
+			_, err = tx.ExecContext(ctx, "ALTER TABLE runs ADD COLUMN "+column+" TEXT NOT NULL DEFAULT ''")
+		}
+		if err != nil {
+			return err
+		}
 	}
 	return tx.Commit()
 }
@@ -283,8 +286,8 @@ type querier interface {
 	QueryRowContext(context.Context, string, ...any) *sql.Row
 }
 
-func hasCustomer(ctx context.Context, q querier) (has bool, err error) {
-	err = q.QueryRowContext(ctx, "SELECT count(*) FROM pragma_table_info('runs') WHERE name = 'customer'").Scan(&has)
+func hasColumn(ctx context.Context, q querier, column string) (has bool, err error) {
+	err = q.QueryRowContext(ctx, "SELECT count(*) FROM pragma_table_info('runs') WHERE name = ?", column).Scan(&has)
 	return has, err
 }
 
@@ -368,7 +371,7 @@ func values(r *Row) []any {
 	}
 	return []any{r.ID, r.Queue, r.Job, r.Attempt, r.Outcome, r.Cause, r.Code, int64(r.Delay), r.Error,
 		r.Result, started, unixNano(r.Finished), r.Settlement, r.Digest, r.Worker, r.Failures, r.Delays,
-		r.Log, r.Key, r.Customer, r.Awaits}
+		r.Log, r.Key, r.Customer, r.Awaits, r.Name}
 }
 
 func (s *store) addBlocks(ctx context.Context, tx *sql.Tx, rows []Row, successes bool) error {

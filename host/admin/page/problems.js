@@ -62,7 +62,7 @@ const batchList = (batches) => batches.length > 0 && [heading('Replays and drops
 // --- Problems -----------------------------------------------------------------------------
 
 const problemNames = {host: 'Host away', broker: 'Broker away', database: 'Database', stuck: 'Stuck', handler: 'Broken module', failing: 'Failing', 'no-handler': 'No handler',
-  interrupted: 'Interrupted', refused: 'Refused', starting: 'Slow starts', dead: 'Dead letters', paused: 'Paused'};
+  interrupted: 'Interrupted', refused: 'Refused', unscheduled: 'Not scheduled', starting: 'Slow starts', dead: 'Dead letters', paused: 'Paused'};
 const where = (x) => [clip(x.job), x.queue].filter(Boolean).join(' on ');
 const lettersOf = (p, customer) => address('#/dead/' + q(p.queue), {cause: p.example && p.id, customer});
 const small = (...c) => el('div', {class: 'muted'}, c);

@@ -22,7 +22,7 @@ function verdict(r) {
 function runRow(r, customers, filter) {
   const [word, kind] = verdict(r);
   return el('tr', {key: [r.id, r.attempt, r.finished].join()}, cell(when(r.finished)), el('td', {title: 'outcome: ' + r.outcome}, badge(word, kind)),
-    cell(clip(r.job)), customers && cell(customerLink(r.customer, '#/runs', filter)), cell(r.queue), num(r.attempt), num(took(r)), cell(messageLink(r.id, r.queue)), prose(reasonOf(r.error)));
+    cell(clip(r.name || r.job)), customers && cell(customerLink(r.customer, '#/runs', filter)), cell(r.queue), num(r.attempt), num(took(r)), cell(messageLink(r.id, r.queue)), prose(reasonOf(r.error)));
 }
 
 let pointed = 0; // when the pointer last moved

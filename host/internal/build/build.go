@@ -133,6 +133,7 @@ func startAndReport(ctx context.Context, t *trial, findings report.Report) ([]by
 		}
 		findings.Merge(more)
 	}
+	findings.AddDeclared(t.program)
 	if err = cmp.Or(err, findings.Err()); err != nil {
 		return nil, findings, err
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/base/wasmsection"
 	"github.com/guesthand/guesthand/host/internal/build/limits"
 	"github.com/guesthand/guesthand/host/internal/build/report"
+	"github.com/guesthand/guesthand/host/internal/declared"
 	"github.com/guesthand/guesthand/host/internal/startfail"
 	"github.com/guesthand/guesthand/host/logkey"
 )
@@ -30,6 +31,8 @@ type trial struct {
 	module  Module
 	// start loads a module and runs its top level once. Tests replace it.
 	start func(ctx context.Context, wasm []byte, cfg engine.Config) (*engine.StartInfo, error)
+	// program is what the module has declared in a complete start.
+	program declared.Program
 }
 
 // trialOutcome is what a trial has found. After an error, only its field measured is valid.
@@ -40,10 +43,15 @@ type trialOutcome struct {
 }
 
 func newTrial(r Request, l linked) *trial {
-	start := func(ctx context.Context, wasm []byte, cfg engine.Config) (*engine.StartInfo, error) {
-		return limits.Start(ctx, r.Engine, wasm, withDatabase(cfg))
+	t := &trial{Request: r, builder: l.builder, module: l.module}
+	t.start = func(ctx context.Context, wasm []byte, cfg engine.Config) (*engine.StartInfo, error) {
+		info, program, err := limits.StartAndAsk(ctx, r.Engine, wasm, withDatabase(cfg))
+		if err == nil {
+			t.program = program
+		}
+		return info, err
 	}
-	return &trial{Request: r, builder: l.builder, module: l.module, start: start}
+	return t
 }
 
 // canStart reports whether the build may run the module's top level. A worker instance connects to its servers while it

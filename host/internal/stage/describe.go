@@ -16,12 +16,23 @@ func (a *Attempt) Row() ledger.Row {
 	end := a.End()
 	tally := a.Decision().Tally
 	return ledger.Row{
-		ID: a.ID, Key: a.Key, Queue: a.Queue.Name, Job: a.Job, Attempt: a.Number(),
+		ID: a.ID, Key: a.Key, Queue: a.Queue.Name, Job: a.Job, Name: a.ownName(), Attempt: a.Number(),
 		Failures: tally.Failures, Delays: tally.Delays, Outcome: end.Word(),
 		Cause: end.CauseWord(), Code: end.CodeOrNone(), Delay: end.Outcome.Delay, Error: a.ErrorText(),
 		Log: a.Result.Log, Result: a.Result.Output, Started: a.Result.Started, Finished: a.finishedAt(), Settlement: a.settlement(),
 		Digest: a.Digest, Worker: a.Queue.Host.Name, Customer: a.Queue.Customer(a.Delivery), Awaits: a.awaitedSignal(),
 	}
+}
+
+// maxName is how much of the name of a message's job a row has, in bytes.
+const maxName = 256
+
+// ownName returns the job that the message names, or "" if that is its handler.
+func (a *Attempt) ownName() string {
+	if a.Delivery.Job == a.Job {
+		return ""
+	}
+	return drivers.Abridge(a.Delivery.Job, maxName)
 }
 
 // Number returns which run of the message this attempt was. If there was no run, it returns the number of the previous run.

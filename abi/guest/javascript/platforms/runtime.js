@@ -16,6 +16,9 @@ export const runtime = Reflect.get(guesthand, Symbol.for("guesthand.runtime"));
 // Tells the host that this run's code was written for another worker, so it must not succeed after a caught refusal.
 export const strict = () => runtime.host.callStart("run_strict", "", "", 0);
 
+/** Tells the host a fact about the program, as in ABI.md. Returns false on an older host. @param {object} fact */
+export const declare = (fact) => runtime.host.callStart("run_describe", "", JSON.stringify(fact), 0) >= 0;
+
 /** Whether enqueue sends at once. It does not with transaction = true, or on an older host. */
 export const sendsAtOnce = () => guesthand.attribute("transaction") === "0";
 

@@ -1,6 +1,7 @@
 package operate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -126,7 +127,7 @@ func printRuns(ctx context.Context, g *cli.Globals, out io.Writer, s host.Servic
 	}
 	return cli.Table(out, heading, func(add func(...any)) {
 		for _, r := range rows {
-			cells := []any{cli.Clock(r.Finished), r.Queue, cli.OrDash(r.Job), r.Attempt, r.Failures, r.Delays, r.Outcome,
+			cells := []any{cli.Clock(r.Finished), r.Queue, jobOf(r), r.Attempt, r.Failures, r.Delays, r.Outcome,
 				cli.OrDash(r.Cause), r.Settlement, tookMS(r), r.ID}
 			if several {
 				cells = append(cells, cli.OrDash(r.Worker))
@@ -318,10 +319,13 @@ func printRun(g *cli.Globals, out io.Writer, r ledger.Row) error {
 	if g.JSON {
 		return cli.JSONLine(out, r)
 	}
-	_, err := fmt.Fprintf(out, "%s  %s  %s  attempt %d  %s  %s  %v ms  %s  %s\n", cli.Clock(r.Finished), r.Queue, cli.Printable(cli.OrDash(r.Job)), r.Attempt,
+	_, err := fmt.Fprintf(out, "%s  %s  %s  attempt %d  %s  %s  %v ms  %s  %s\n", cli.Clock(r.Finished), r.Queue, cli.Printable(jobOf(r)), r.Attempt,
 		r.Outcome, r.Settlement, tookMS(r), cli.Printable(r.ID), cli.Printable(causes.First(r.Error)))
 	return err
 }
+
+// jobOf returns the application's own name of a job, if one handler has several.
+func jobOf(r ledger.Row) string { return cli.OrDash(cmp.Or(r.Name, r.Job)) }
 
 func tookMS(r ledger.Row) any {
 	if r.Started.IsZero() {

@@ -80,6 +80,10 @@ func printFindings(w io.Writer, asJSON bool, fs []Finding) error {
 				sections = append(sections, section)
 				f.Text = "the module needs higher limits: put the lines below into the configuration"
 			}
+			if section, ok := strings.CutPrefix(f.Text, additionsHeading); ok {
+				sections = append(sections, section)
+				f.Text = "the program needs more configuration: add the lines below"
+			}
 			add(f.Level, f.Kind, f.Name, strings.ReplaceAll(f.Text, "\n", "; "))
 		}
 	})
@@ -165,6 +169,7 @@ func checkPlugins(ctx context.Context, c *config.Config, log *slog.Logger) (map[
 			fs = append(fs, Finding{"plugin", s.File, "warning", s.Warning})
 		}
 		fs = append(fs, needed.of(ctx, d, s)...)
+		fs = append(fs, checkProgram(ctx, c, d, s)...)
 	}
 	jobs := d.Handlers()
 	for _, note := range d.Notes() {

@@ -41,7 +41,7 @@ var limitations = []struct {
 	what, remedy string
 }{
 	{regexp.MustCompile(`^(river\.NewPeriodicJob|asynq\.New(Scheduler|PeriodicTaskManager))`),
-		"periodic jobs do not run in a handler", "add them to [schedules]: see docs/schedules.md"},
+		"periodic jobs do not run in a handler", "add the [schedules] that guesthand check prints"},
 	{regexp.MustCompile(`^asynq\.NewInspector`), "an Inspector finds only the running task, and refuses all else", useTheAPI},
 	{regexp.MustCompile(`^\.(Job(Cancel|Delete|DeleteMany|Get|List|Retry|Update)|Queue(Pause|Resume))(Tx)?$`),
 		"River's client refuses to read or change stored jobs and queues", useTheAPI},
@@ -105,6 +105,7 @@ func (b *builder) findSQLProducers() error {
 func (b *builder) suggest(p *program, packages []*pkg) {
 	l := b.workers[0]
 	queues := p.queues()
+	b.report.Suggest("", "# The queues are guessed from the source. guesthand check starts the program, and prints the missing ones.")
 	b.report.Suggest("brokers.local", `driver = "embedded"`)
 	for _, queue := range queues {
 		b.report.Suggest("queues."+queue, `broker = "local"`, `handler = "$JOB"`)

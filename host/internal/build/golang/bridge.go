@@ -60,8 +60,7 @@ func (b *builder) bridgeGaps(ctx context.Context) (err error) {
 			}
 		}
 		if done {
-			r.reportRefused()
-			return b.report.Err()
+			return cmp.Or(r.reportRefused(), b.report.Err())
 		}
 	}
 	return fmt.Errorf("the packages still have errors after %d rounds; see them with GOOS=wasip1 GOARCH=wasm go build", maxRounds)
@@ -78,7 +77,11 @@ func (r *bridge) repair(ctx context.Context, p *pkg) error {
 		return err
 	}
 	if p.ImportPath == "golang.org/x/sys/unix" { // for WebAssembly, this package has no files or almost none
-		return r.empty(p, "unix")
+		standIn, err := copyOf(guestFiles, "patches/unix", r.imports())
+		if err != nil {
+			return err
+		}
+		return errors.Join(r.empty(p, "unix"), r.put(filepath.Join(p.Dir, patchPrefix+"terminal.go"), standIn["terminal.go"]))
 	}
 	if p.Dir == "" || r.patchOf(p) != nil {
 		return r.giveUp(p, firstLine(p))
@@ -221,21 +224,57 @@ func (r *bridge) fix(p *pkg, f compileError) bool {
 			return true
 		}
 	}
+	return dropValue(f)
+}
+
+// dropValue removes a constant or variable of the package whose declaration has the error, and reports whether it could. The
+// functions that use the value then do not compile, and are replaced in the next round. It leaves a declaration alone if removing
+// it could go unnoticed: one that calls a function, or one that the next constant repeats.
+func dropValue(f compileError) bool {
+	for _, declaration := range f.file.Decls {
+		group, ok := declaration.(*ast.GenDecl)
+		if !ok {
+			continue
+		}
+		for i, spec := range group.Specs {
+			value, ok := spec.(*ast.ValueSpec)
+			if !ok || !f.in(value) || len(calledNames(value)) > 0 {
+				continue
+			}
+			isRepeated := group.Tok == token.CONST && i+1 < len(group.Specs) && group.Specs[i+1].(*ast.ValueSpec).Values == nil
+			if !isRepeated {
+				f.file.replace(value, "_ = 0")
+			}
+			return !isRepeated
+		}
+	}
 	return false
 }
 
-func (r *bridge) reportRefused() {
+func (r *bridge) reportRefused() error {
 	for _, p := range r.packages {
 		g := r.gaps[p.ImportPath]
-		if g != nil && g.name == "" && len(g.refused) > 0 {
-			slices.Sort(g.refused)
-			r.report.AddObstacle(report.Obstacle{
-				Where:  p.ImportPath,
-				What:   "these functions do not compile for WebAssembly: " + strings.Join(slices.Compact(g.refused), ", "),
-				Remedy: "none if no job needs them; a message that calls one becomes a dead letter",
-			})
+		if g == nil || g.name != "" || len(g.refused) == 0 {
+			continue
 		}
+		refused := slices.Compact(slices.Sorted(slices.Values(g.refused)))
+		files, err := r.sources(p)
+		if err != nil {
+			return err
+		}
+		o := report.Obstacle{
+			Where: p.ImportPath,
+			What:  "these functions do not compile for WebAssembly: " + strings.Join(refused, ", "),
+			Remedy: "none if neither the start nor a job calls them; guesthand check tries the start, " +
+				"and a message that calls one becomes a dead letter",
+		}
+		if early := calledAtStart(files, refused); len(early) > 0 {
+			o.What += "; the package's initialization calls " + strings.Join(early, ", ") + ", so the module will probably not start"
+			o.Remedy = r.remedy(p)
+		}
+		r.report.AddObstacle(o)
 	}
+	return nil
 }
 
 func firstLine(p *pkg) string {

@@ -70,7 +70,7 @@ func Declared()
 				{ImportPath: "between", Imports: []string{"lib"}}, {ImportPath: "shop/a", Imports: []string{"between"}, Module: b.project},
 				{ImportPath: "shop", Imports: []string{"shop/a"}, Module: b.project}}}
 			equal(t, "repair()", r.repair(t.Context(), p), nil)
-			r.reportRefused()
+			equal(t, "reportRefused()", r.reportRefused(), nil)
 			got := fmt.Sprintln("given up:", r.givenUp(p.ImportPath), b.report.Obstacles)
 			for _, file := range slices.Sorted(maps.Keys(b.files)) {
 				text, err := b.read(file)

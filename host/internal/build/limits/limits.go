@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/declared"
 	"github.com/guesthand/guesthand/host/internal/startfail"
 )
 
@@ -61,11 +62,17 @@ const Heading = "the module needs these limits in the configuration:\n"
 
 // Start loads a module, starts it once, and returns the time and the memory that the start took.
 func Start(ctx context.Context, e *engine.Engine, wasm []byte, cfg engine.Config) (*engine.StartInfo, error) {
+	info, _, err := StartAndAsk(ctx, e, wasm, cfg)
+	return info, err
+}
+
+// StartAndAsk is Start that also returns what the program has declared.
+func StartAndAsk(ctx context.Context, e *engine.Engine, wasm []byte, cfg engine.Config) (*engine.StartInfo, declared.Program, error) {
 	m, err := e.Load(ctx, wasm, cfg)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	defer m.Close()
 	err = m.Start(ctx)
-	return m.Info().Start, err
+	return m.Info().Start, m.Program(), err
 }

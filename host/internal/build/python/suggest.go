@@ -50,9 +50,6 @@ func (f *dryRunResult) suggestQueues(r *report.Report) {
 		r.Suggest("brokers.results", `driver = "redis"`, `url = "redis://127.0.0.1:6379/NUMBER" # as in result_backend`)
 	}
 	queues := slices.Clone(f.Queues)
-	for _, job := range f.Jobs {
-		queues = append(queues, cmp.Or(job.Queue, "celery"))
-	}
 	slices.Sort(queues)
 	var names []string
 	for _, queue := range slices.Compact(queues) {

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/guesthand/guesthand/host/internal/build/limits"
+	"github.com/guesthand/guesthand/host/internal/declared"
 )
 
 // Report holds what one build has found. The zero value is an empty report. The methods ignore repeated entries, and are not
@@ -19,6 +20,7 @@ type Report struct {
 
 	tables []table
 	limits []string
+	sends  []string
 }
 
 // Job is a task, a processor or a worker of the project.
@@ -26,6 +28,8 @@ type Job struct {
 	Name  string `json:"name"`
 	Queue string `json:"queue,omitempty"`
 	Where string `json:"where,omitempty"` // where the job is defined, as FILE or FILE:LINE
+	// UntilStarted is true for an incomplete guess, which AddDeclared replaces.
+	UntilStarted bool `json:"-"`
 }
 
 // Obstacle is something in the project that does not work in a handler.
@@ -35,6 +39,8 @@ type Obstacle struct {
 	Where  string   `json:"where,omitempty"` // where the obstacle is: FILE:LINE, or a package's name
 	Jobs   []string `json:"jobs,omitempty"`  // the jobs that the obstacle affects, if they are known
 	Fatal  bool     `json:"fatal,omitempty"` // whether the obstacle makes the build fail
+	// UntilStarted is true if only the program's text does not show something, which AddDeclared then learns.
+	UntilStarted bool `json:"-"`
 }
 
 // Handler is a placeholder for the name of the handler's own table. Config replaces it with the real name.
@@ -70,6 +76,7 @@ func (r *Report) Suggest(name string, lines ...string) { r.tables = extend(r.tab
 func (r *Report) Merge(other Report) {
 	r.Jobs = add(r.Jobs, other.Jobs...)
 	r.Parts = add(r.Parts, other.Parts...)
+	r.AllowSends(other.sends...)
 	for _, o := range other.Obstacles {
 		r.AddObstacle(o)
 	}
@@ -100,6 +107,9 @@ func (r *Report) Config(handler string) string {
 	}
 	for _, t := range r.tables {
 		tables = extend(tables, t.name, t.lines)
+	}
+	if len(r.sends) > 0 {
+		tables = extend(tables, Handler, []string{"send = " + declared.QuoteAll(slices.Sorted(slices.Values(r.sends)))})
 	}
 	var b strings.Builder
 	for _, t := range tables {

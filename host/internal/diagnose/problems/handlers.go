@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/diagnose/vet"
 	"github.com/guesthand/guesthand/host/internal/worker"
 	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/plugindir"
@@ -69,6 +70,10 @@ func troubles(wk *worker.Worker, job string) (all []Problem) {
 		p.Count = t.Count
 		p.Last = t.Last
 		all = append(all, p)
+	}
+	for _, d := range vet.Unscheduled(wk.Config(), plugin.Handler(), plugin.Module().Program()) {
+		text := "its periodic job " + d.Name + " has no schedule, so it never runs; guesthand check prints one"
+		all = append(all, New(Unscheduled, "", job, text, time.Time{}))
 	}
 	return all
 }

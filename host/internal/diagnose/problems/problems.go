@@ -26,6 +26,7 @@ const (
 	Failing     ProblemKind = "failing"     // all recent runs of a job failed, and their messages wait for a retry
 	Interrupted ProblemKind = "interrupted" // messages start again and again, because their runs are cut off
 	Refused     ProblemKind = "refused"     // runs succeed although the host has refused a part of their work
+	Unscheduled ProblemKind = "unscheduled" // a program has a periodic job that no schedule starts
 	DeadLetter  ProblemKind = "dead"        // dead letters with one cause
 	Starting    ProblemKind = "starting"    // a job spends most of its time on starting instances
 	Paused      ProblemKind = "paused"      // a person paused a queue or job, without an end
@@ -70,7 +71,7 @@ func ByUrgency(all []Problem) []Problem {
 		}
 	}
 	// What stops messages now comes before dead letters, which may have a thousand causes.
-	order := []ProblemKind{NoHost, BrokerAway, HostAway, Database, Stuck, Broken, Failing, NoHandler, Interrupted, Refused,
+	order := []ProblemKind{NoHost, BrokerAway, HostAway, Database, Stuck, Broken, Failing, NoHandler, Unscheduled, Interrupted, Refused,
 		Starting, DeadLetter, Paused}
 	slices.SortFunc(list, func(a, b Problem) int {
 		return cmp.Or(slices.Index(order, a.Kind)-slices.Index(order, b.Kind), b.Count-a.Count, strings.Compare(a.ID, b.ID))

@@ -1,8 +1,9 @@
 // BullMQ's Queue. An added job is a follow-up message.
-import { enqueue, sendsAtOnce, strict, unsupported } from "../../platforms/runtime.js";
+import { declare, enqueue, sendsAtOnce, strict, unsupported } from "../../platforms/runtime.js";
 import { hostQueue, workers } from "../../platforms/workers.js";
 import { QueueBase, refuseMethods } from "./bullmq-base.js";
-import { headers, jobOptions, useSchedule } from "./bullmq-options.js";
+import { headers, jobOptions } from "./bullmq-options.js";
+import { addSchedulerMethods, declareScheduler } from "./bullmq-schedulers.js";
 
 /** @typedef {import("./bullmq-options.js").Options} Options */
 
@@ -80,7 +81,8 @@ export class Queue extends QueueBase {
   /** @param {string} name @param {Options} [opts] */
   constructor(name, opts) {
     super(name, opts);
-    hostQueue(name);
+    const queue = hostQueue(name);
+    if (!guesthand.attribute("id")) declare({ kind: "sends", queue, name });
     /** @type {Options} */
     this.jobsOpts = opts?.defaultJobOptions ?? {};
   }
@@ -92,6 +94,11 @@ export class Queue extends QueueBase {
   /** @param {string} name @param {unknown} data @param {Options} [opts] */
   async add(name, data, opts) {
     strict();
+    const { repeat, ...others } = opts ?? {};
+    if (repeat) {
+      declareScheduler("option repeat", this.name, repeat.key ?? others.jobId ?? name, repeat, { name, data });
+      return new AddedJob(this, name, data, others);
+    }
     return (await send(this, [new AddedJob(this, name, data, opts)]))[0];
   }
 
@@ -101,6 +108,12 @@ export class Queue extends QueueBase {
     return send(this, jobs.map(({ name, data, opts }) => new AddedJob(this, name, data, opts)));
   }
 
+  /** @param {string} id @param {Options} repeat @param {{ name?: string, data?: unknown }} [template] */
+  async upsertJobScheduler(id, repeat, template) {
+    declareScheduler("Queue.upsertJobScheduler", this.name, id, repeat, template);
+    return new AddedJob(this, template?.name ?? id, template?.data);
+  }
+
   /** @param {number} ms */
   async rateLimit(ms) {
     const worker = workers.get(hostQueue(this.name)) ??
@@ -108,9 +121,8 @@ export class Queue extends QueueBase {
     worker.limitUntil = Date.now() + ms;
   }
 }
+addSchedulerMethods(Queue);
 refuseMethods(Queue, "Queue", {
-  [useSchedule]: `upsertJobScheduler removeJobScheduler getJobScheduler getJobSchedulers getJobSchedulersCount
-    getRepeatableJobs removeRepeatable removeRepeatableByKey`,
   "set limits for the handler (docs/limits.md)": `setGlobalConcurrency getGlobalConcurrency removeGlobalConcurrency
     setGlobalRateLimit getGlobalRateLimit removeGlobalRateLimit getRateLimitTtl removeRateLimitKey isMaxed`,
   "a handler can only add to a queue; use the host's API (docs/api.md)": `getJob getJobs getJobState getJobLogs getJobCounts

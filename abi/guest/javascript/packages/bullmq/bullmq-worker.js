@@ -1,6 +1,6 @@
 // BullMQ's Worker. It takes no jobs itself: workers.js gives it the host's messages.
 import { rateLimited } from "../../platforms/processor.js";
-import { unsupported } from "../../platforms/runtime.js";
+import { declare, unsupported } from "../../platforms/runtime.js";
 import { hostQueue, workers } from "../../platforms/workers.js";
 import { QueueBase, refuseMethods } from "./bullmq-base.js";
 
@@ -47,6 +47,7 @@ export class Worker extends QueueBase {
     }
     running.add(this);
     workers.set(hostQueue(this.name), this);
+    declare({ kind: "serves", queue: hostQueue(this.name), name: this.name });
   }
 
   #twin() {

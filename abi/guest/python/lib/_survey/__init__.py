@@ -76,6 +76,7 @@ def describe(handle: object, with_tasks: dict[str, str]) -> None:
 def describe_tasks(celery: dict[str, Any]) -> None:
     found["broker"] = str(celery["broker"] or "").partition(":")[0]
     found["backend"] = str(celery["backend"] or "").partition(":")[0]
+    found["queues"] += celery["queues"]
     graph = reach.Graph(celery["refused_names"])
     for task in sorted(celery["tasks"], key=lambda task: task["name"]):
         name, function = task["name"], reach.unwrap(task["function"])

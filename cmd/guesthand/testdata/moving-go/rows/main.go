@@ -1,5 +1,5 @@
 // A worker with River or asynq, as LIBRARY says. Its job "rows" commits a row and enqueues a job for it, 200 times, and its
-// next run skips the rows that exist. locks.go has its other jobs.
+// next run skips the rows that exist. locks.go and periodic.go have its other jobs.
 package main
 
 import (
@@ -58,8 +58,8 @@ func startRiver() {
 		must(must(rivermigrate.New(riverpgxv5.New(pool), nil)).Migrate(ctx, rivermigrate.DirectionUp, nil))
 	}
 	client = must(river.NewClient(riverpgxv5.New(pool), &river.Config{Workers: workers, FetchCooldown: time.Millisecond,
-		FetchPollInterval: 20 * time.Millisecond,
-		Queues:            map[string]river.QueueConfig{"rows": {MaxWorkers: 1}, "followups": {MaxWorkers: 1}}}))
+		FetchPollInterval: 20 * time.Millisecond, PeriodicJobs: riverPeriodicJobs(),
+		Queues: map[string]river.QueueConfig{"rows": {MaxWorkers: 1}, "followups": {MaxWorkers: 1}}}))
 	if seeded {
 		must(client.Insert(ctx, Rows{}, &river.InsertOpts{Queue: "rows"}))
 	}
@@ -71,7 +71,9 @@ func startAsynq() {
 	client := asynq.NewClient(redis)
 	mux := asynq.NewServeMux()
 	mux.HandleFunc("rows", func(context.Context, *asynq.Task) error {
-		return eachNewItem(func(n int) { must(client.Enqueue(asynq.NewTask("follow", fmt.Append(nil, n)), asynq.Queue("followups"))) })
+		return eachNewItem(func(n int) {
+			must(client.Enqueue(asynq.NewTask("follow", fmt.Append(nil, n)), asynq.Queue("followups")))
+		})
 	})
 	mux.HandleFunc("follow", func(ctx context.Context, t *asynq.Task) error {
 		id, _ := asynq.GetTaskID(ctx)
@@ -83,6 +85,7 @@ func startAsynq() {
 	}
 	must(0, asynq.NewServer(redis, asynq.Config{Concurrency: 2, TaskCheckInterval: 20 * time.Millisecond,
 		Queues: map[string]int{"rows": 1, "followups": 1}}).Start(mux))
+	startAsynqScheduler(redis)
 }
 
 // eachNewItem ignores the job's context, so that only the host can end it at its timeout.

@@ -1,4 +1,4 @@
-// These tests run the whole program: jobs of other workers that enqueue further jobs.
+// These tests run the whole program: jobs of other workers that enqueue further jobs, or are periodic.
 package enqueue_test
 
 import (

@@ -238,6 +238,7 @@ func TestRiverAndAsynq(t *testing.T) {
 	for _, library := range []string{"river", "asynq"} {
 		app := application{library, filepath.Join(s.Dir, "app.wasm"), "worker", func() *exec.Cmd { return exec.Command(program) }}
 		t.Run(library+" locks", func(t *testing.T) { checkLocks(t, app) })
+		t.Run(library+" periodic jobs", func(t *testing.T) { checkPeriodic(t, app) })
 		t.Run(library+" inserts survive", func(t *testing.T) {
 			t.Parallel()
 			compare(t, app)

@@ -16,6 +16,7 @@ import (
 // Server is a River client or an asynq server that the program has started.
 type Server interface {
 	Queues() []string // the queues that the server works on, under the library's names
+	Jobs() []string   // the names or patterns of its jobs, if it knows them
 	Handles(job string) bool
 	Work(*Run) error
 }
@@ -65,6 +66,7 @@ func Start(main func(), terminate func() bool) {
 
 // Add registers a server, which then gets messages until Remove is called.
 func Add(s Server) {
+	declareServer(s)
 	servers = append(servers, s)
 	lastAdd = time.Now()
 	select {

@@ -21,15 +21,14 @@ func UsesBullMQ(s guest.Script) bool {
 }
 
 // Analyze reports a script's jobs, its obstacles and a configuration to start from. hasWorkers is true if the script starts
-// a Worker for a known queue.
+// a Worker.
 func Analyze(s guest.Script) (_ report.Report, hasWorkers bool) {
 	r := &report.Report{}
 	c := readCode(s)
-	served := c.reportJobs(r)
+	served, hasWorkers := c.reportJobs(r)
 	c.reportObstacles(r)
 	r.Merge(report.Report{Obstacles: c.absentCalls(s.Code)})
 	c.suggestQueues(r, served)
-	hasWorkers = len(served) > 0
 	c.suggestGrants(r, hasWorkers)
 	size := len(s.Code) >> 20
 	if size >= 4 { // these limits are estimates, because the script may not start here
@@ -56,8 +55,8 @@ func hostQueue(name string) string {
 	return name[:min(len(name), maxQueueName)]
 }
 
-// reportJobs adds the jobs of each Worker to the report, and returns the queues that have a Worker.
-func (c *code) reportJobs(r *report.Report) (served []string) {
+// reportJobs adds the jobs of each Worker to the report, and returns the known queues that have a Worker.
+func (c *code) reportJobs(r *report.Report) (served []string, hasWorkers bool) {
 	workers := c.find(worker)
 	names := c.jobNames()
 	for _, w := range workers {
@@ -66,10 +65,11 @@ func (c *code) reportJobs(r *report.Report) (served []string) {
 				Remedy: "start it only in Node"})
 			continue
 		}
+		hasWorkers = true
 		queue := hostQueue(c.value(w.group))
 		if queue == "" {
 			r.AddObstacle(report.Obstacle{What: "the queue of a Worker is computed: " + w.group, Where: w.String(),
-				Remedy: "add that queue to the configuration"})
+				Remedy: "guesthand check starts the program, and prints its queues", UntilStarted: true})
 		} else {
 			served = append(served, queue)
 		}
@@ -78,10 +78,10 @@ func (c *code) reportJobs(r *report.Report) (served []string) {
 			own = []string{"*"}
 		}
 		for _, name := range own {
-			r.AddJob(report.Job{Name: name, Queue: queue, Where: w.String()})
+			r.AddJob(report.Job{Name: name, Queue: queue, Where: w.String(), UntilStarted: queue == ""})
 		}
 	}
-	return served
+	return served, hasWorkers
 }
 
 // jobNames returns, for each file, the values with which the file compares job.name in conditions and switch statements.
@@ -120,9 +120,7 @@ func (c *code) suggestQueues(r *report.Report, served []string) {
 	for _, name := range served {
 		r.Suggest("queues."+name, `handler = "$JOB"`, "concurrency = 1")
 	}
-	if targets != nil {
-		r.Suggest(report.Handler, "send = "+list(targets))
-	}
+	r.AllowSends(targets...)
 }
 
 var (

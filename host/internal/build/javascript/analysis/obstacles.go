@@ -8,12 +8,16 @@ import (
 	"github.com/guesthand/guesthand/host/internal/build/report"
 )
 
-const useSchedule = "add a schedule to the configuration (docs/schedules.md)"
+const (
+	useSchedule      = "add a schedule to the configuration (docs/schedules.md)"
+	printedSchedules = "add the [schedules] that guesthand check prints"
+)
 
 // obstacles lists what an application may do but a handler cannot. In what, $1 stands for the pattern's group.
 var obstacles = []struct{ pattern, what, remedy string }{
-	{`\.((?:upsert|remove|get)JobSchedulers?|getRepeatableJobs|removeRepeatable\w*)\(`, "BullMQ's $1 is refused", useSchedule},
-	{`\brepeat: \{`, "BullMQ's option repeat is refused", useSchedule},
+	{`\.((?:upsert|remove|get)JobSchedulers?|getRepeatableJobs|removeRepeatable\w*)\(`,
+		"BullMQ's $1 schedules nothing, and is refused in a job", printedSchedules},
+	{`\brepeat: \{`, "BullMQ's option repeat schedules nothing, and is refused in a job", printedSchedules},
 	{`\blifo: !0`, "BullMQ's option lifo is refused", "use priorities"},
 	{`\bdeduplication: \{[^;]{0,200}?\b(extend|replace|keepLastIfActive): !0`, "BullMQ's option deduplication.$1 is refused",
 		"set debounce for the handler (docs/merging.md)"},
@@ -86,7 +90,7 @@ func (c *code) isCallOfBullMQ(file, receiver, method string) bool {
 
 // definesMethod reports whether one of the author's classes or objects has a method of this name.
 func (c *code) definesMethod(name string) bool {
-	heads := c.find(regexp.MustCompile(`(?m)^ +(?:static )?(?:async )?` + regexp.QuoteMeta(name) + `\(`))
+	heads := c.find(regexp.MustCompile(`(?m)(?:^ +|[{,] )(?:static )?(?:async )?` + regexp.QuoteMeta(name) + `\(`))
 	return slices.ContainsFunc(heads, func(m match) bool { return isMethodHead(c.text[m.end:]) })
 }
 

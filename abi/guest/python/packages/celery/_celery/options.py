@@ -41,15 +41,22 @@ def warn_of_broker(app: Any, other: Any, url: str | None) -> None:
 
 def describe(tasks: Iterable[Any], conf: Any, route: Callable[[Any], Any], refused: dict[str, str]) -> dict[str, Any]:
     """Returns what `build` reports."""
-    def queue(task: Any) -> str:
-        try:
-            found = route(task) or conf.task_default_queue
-        except Exception:  # the application's router needs a call's arguments
-            found = conf.task_default_queue
-        return str(getattr(found, "name", found))
+    def name_of(queue: Any) -> str:
+        return str(getattr(queue, "name", queue))
 
+    read = [name_of(queue) for queue in getattr(conf, "task_queues", None) or ()]  # a worker reads only these, if any
+
+    def queue(task: Any) -> str:
+        """Returns "" if only the callers name the task's queue."""
+        try:
+            found = name_of(route(task) or conf.task_default_queue)
+        except Exception:  # the application's router needs a call's arguments
+            found = name_of(conf.task_default_queue)
+        return "" if read and found not in read and found == conf.task_default_queue else found
+
+    described = [{"name": task.name, "queue": queue(task), "refused": refused.get(task.name, ""),
+                  "function": getattr(task, "__wrapped__", None) or getattr(task, "run", None)} for task in tasks]
     return {
-        "tasks": [{"name": task.name, "queue": queue(task), "refused": refused.get(task.name, ""),
-                   "function": getattr(task, "__wrapped__", None) or getattr(task, "run", None)} for task in tasks],
+        "tasks": described, "queues": sorted({*read, *(task["queue"] for task in described)} - {""}),
         "broker": conf.broker_url or "", "backend": conf.result_backend or "", "refused_names": [],
     }

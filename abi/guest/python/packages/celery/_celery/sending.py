@@ -15,11 +15,15 @@ MAX_STATE = 4 << 10  # bytes that a message can take along to its next run
 not_in_name = re.compile(r"[^a-z0-9_-]")  # of one of the host's queues
 
 
+def host_queue(name: str) -> str:
+    return not_in_name.sub("-", name.lower())
+
+
 def publish(request: Request | None, queue: str, body: Any, headers: dict[str, Any], when: Any, ours: bool,
             lines: dict[str, str] | None = None) -> bool:
     """`request` is that of the running task. `ours` says that this module has the new task. `lines` are headers
     that the task does not see. It returns True if the task has to wait for the end of this run."""
-    queue = not_in_name.sub("-", queue.lower())
+    queue = host_queue(queue)
     is_retry = request is not None and request.retrying and headers["task"] == request.task and "retries" in headers
     if request and is_retry and retry_in_place(request, queue, body, headers):
         return True

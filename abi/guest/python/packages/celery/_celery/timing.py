@@ -9,8 +9,8 @@ import guesthand
 
 from .request import Request
 
-# A send from these methods of Task takes the place of the running task, or changes the count of its chord.
-OUTCOMES = "retry", "replace", "add_to_chord"
+# A send from these functions takes the place of the running task, or counts for a chord, or starts a chord's body.
+OUTCOMES = {"celery.app.task": ("retry", "replace", "add_to_chord"), "_celery.installed.chords": ("close", "unlock")}
 # The tracer calls these modules to start what follows from a task's end: its chain, its callbacks, its chord's body.
 WORKFLOWS = "celery.canvas", "celery.app.amqp", "celery.backends", "_celery"
 
@@ -30,7 +30,7 @@ def follows_outcome(frame: FrameType | None) -> bool:
         module = frame.f_globals.get("__name__", "")
         if module == "celery.app.trace":
             return bool(called.startswith(WORKFLOWS))
-        if module == "celery.app.task" and frame.f_code.co_name in OUTCOMES:
+        if frame.f_code.co_name in OUTCOMES.get(module, ()):
             return True
         called = module
         frame = frame.f_back

@@ -10,7 +10,7 @@ from types import AsyncGeneratorType, CoroutineType, GeneratorType, ModuleType
 from typing import Any, cast
 
 import guesthand
-from _celery import NEEDS_CELERY, options, running
+from _celery import NEEDS_CELERY, declare, options, running
 from _celery.wire import PLAIN_END, VALUES, parts
 from guesthand import Message, Permanent, _host
 
@@ -67,6 +67,7 @@ def start(script: ModuleType) -> Callable[[Message], Any]:
         logging.warning("task_always_eager has no effect: delay sends a message; %s", NEEDS_CELERY)
     for other in apps:
         options.warn_of_broker(app, other, other.conf._changes.get("broker_url"))
+    declare.application(tasks.values(), app.conf, queue_of)
     rehearse()
     return handle
 
@@ -116,12 +117,12 @@ def rehearse() -> None:
     read, read_state, read_payload, tell = real
 
 
-def describe() -> dict[str, Any]:
-    conf = Celery.current.conf
+def queue_of(task: Task) -> Any:
+    return task.queue or route(Celery.current.conf.task_routes, task.name, (), {}, {}, task).get("queue")
 
-    def queue(task: Task) -> Any:
-        return task.queue or route(conf.task_routes, task.name, (), {}, {}, task).get("queue")
-    return options.describe(tasks.values(), conf, queue, refused) | {"refused_names": ["chain", "chord"]}
+
+def describe() -> dict[str, Any]:
+    return options.describe(tasks.values(), Celery.current.conf, queue_of, refused) | {"refused_names": ["chain", "chord"]}
 
 
 def refuse_workflow(embed: dict[str, Any]) -> None:

@@ -37,9 +37,21 @@ func (srv *Server) Shutdown() { srv.Stop() }
 func (*Server) Ping() error   { return nil }
 
 // Start does not schedule anything. A scheduler in each instance would enqueue each periodic task several times.
-func (*Scheduler) Start() error {
-	queueing.WarnOnce("asynq's scheduler does not run in a handler; add its entries to [schedules]")
-	return nil
+func (*Scheduler) Start() error { return nil }
+
+func (s *Scheduler) Register(spec string, task *Task, opts ...Option) (string, error) {
+	id, err := s.originalRegister(spec, task, opts...)
+	if err != nil || task == nil {
+		return id, err
+	}
+	p := queueing.Periodic{Queue: base.DefaultQueueName, Job: task.Type(), Payload: task.Payload(), Times: queueing.TimesOfSpec(spec, s.location)}
+	for _, o := range slices.Concat(task.opts, opts) {
+		if o != nil && o.Type() == QueueOpt {
+			p.Queue = o.Value().(string)
+		}
+	}
+	p.Declare()
+	return id, nil
 }
 
 func (*Server) waitForSignals()    { awaitTermination() }
@@ -55,6 +67,16 @@ func awaitTermination() {
 type hostedServer struct{ p *processor }
 
 func (s hostedServer) Queues() []string { return slices.Collect(maps.Keys(s.p.queueConfig)) }
+
+func (s hostedServer) Jobs() []string {
+	mux, ok := s.p.handler.(*ServeMux)
+	if !ok {
+		return nil
+	}
+	mux.mu.RLock()
+	defer mux.mu.RUnlock()
+	return slices.Collect(maps.Keys(mux.m))
+}
 
 func (s hostedServer) Handles(job string) bool {
 	mux, ok := s.p.handler.(*ServeMux)

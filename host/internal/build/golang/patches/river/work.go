@@ -40,6 +40,7 @@ func (c *Client[TTx]) Start(ctx context.Context) error {
 	}
 	s := &hostedClient{config: c.config, producers: c.producersByQueueName, subscriptions: c.subscriptionManager, outbox: box}
 	s.workCtx, c.workCancel = context.WithCancelCause(withClient(ctx, c))
+	declarePeriodicJobs()
 	queueing.Add(s)
 	started()
 	go func() {
@@ -48,11 +49,6 @@ func (c *Client[TTx]) Start(ctx context.Context) error {
 		box.sweep(running)
 	}()
 	return nil
-}
-
-func NewPeriodicJob(schedule PeriodicSchedule, constructor PeriodicJobConstructor, opts *PeriodicJobOpts) *PeriodicJob {
-	queueing.WarnOnce("River's periodic jobs do not run in a handler; add them to [schedules]")
-	return originalNewPeriodicJob(schedule, constructor, opts)
 }
 
 func JobCompleteTx[TDriver riverdriver.Driver[TTx], TTx any, TArgs JobArgs](ctx context.Context, _ TTx, job *Job[TArgs]) (*Job[TArgs], error) {
@@ -86,6 +82,8 @@ type hostedClient struct {
 }
 
 func (s *hostedClient) Queues() []string { return slices.Sorted(maps.Keys(s.producers)) }
+
+func (s *hostedClient) Jobs() []string { return slices.Sorted(maps.Keys(s.config.Workers.workersMap)) }
 
 func (s *hostedClient) Handles(kind string) bool {
 	_, ok := s.config.Workers.workersMap[kind]

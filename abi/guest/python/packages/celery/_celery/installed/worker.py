@@ -8,7 +8,7 @@ from typing import Any
 
 from guesthand import Message, _host, attribute
 
-from .. import NotSupported, named, options
+from .. import NotSupported, declare, named, options
 from ..sending import check_serializer
 from . import chords, new_id, results, tasks, tracing, transport
 
@@ -53,6 +53,7 @@ def start(script: ModuleType) -> Callable[[Message], Any]:
         options.warn_of_broker(app, other, other.conf.broker_url)
     check_tasks()
     declare_settings(app)
+    declare.application(tracing.own_tasks.values(), app.conf, queue_of)
     return tracing.start(app)
 
 
@@ -135,7 +136,9 @@ def check_tasks() -> None:
     options.warn(own, tracing.refused)
 
 
+def queue_of(task: Any) -> Any:
+    return getattr(task, "queue", None) or task.app.amqp.router.route({}, task.name, task_type=task).get("queue")
+
+
 def describe() -> dict[str, Any]:
-    def queue(task: Any) -> Any:
-        return getattr(task, "queue", None) or task.app.amqp.router.route({}, task.name, task_type=task).get("queue")
-    return options.describe(tracing.own_tasks.values(), state.get_current_app().conf, queue, tracing.refused)
+    return options.describe(tracing.own_tasks.values(), state.get_current_app().conf, queue_of, tracing.refused)

@@ -1,0 +1,57 @@
+package report
+
+import (
+	"slices"
+	"strconv"
+
+	"github.com/guesthand/guesthand/host/internal/declared"
+)
+
+// AddDeclared adds what the started program has said about itself. If the program has named its queues, that replaces the
+// guesses from its text.
+func (r *Report) AddDeclared(p declared.Program) {
+	served := p.Of(declared.Serves)
+	if len(served) > 0 {
+		r.Obstacles = slices.DeleteFunc(r.Obstacles, func(o Obstacle) bool { return o.UntilStarted })
+		r.Jobs = slices.DeleteFunc(r.Jobs, func(j Job) bool { return j.UntilStarted })
+	}
+	for _, d := range served {
+		if !r.has("queues." + d.Queue) {
+			r.Suggest("brokers.local", `driver = "embedded"`)
+			r.Suggest("queues."+d.Queue, `broker = "local"`)
+		}
+		r.Suggest("queues."+d.Queue, `handler = "$JOB"`)
+		isListed := slices.ContainsFunc(r.Jobs, func(j Job) bool { return j.Queue == d.Queue })
+		if !isListed && len(p.Of(declared.Job)) == 0 { // the program takes every job of the queue
+			r.AddJob(Job{Name: "*", Queue: d.Queue})
+		}
+	}
+	for _, d := range p.Of(declared.Sends) {
+		if !r.has("queues." + d.Queue) {
+			r.Suggest("brokers.local", `driver = "embedded"`)
+			r.Suggest("queues."+d.Queue, `broker = "local"`)
+		}
+		r.AllowSends(d.Queue)
+	}
+	r.SuggestSchedules(p.Of(declared.Periodic), nil)
+}
+
+// AllowSends adds queues to the handler's key send, unless Suggest has set that key.
+func (r *Report) AllowSends(queues ...string) { r.sends = add(r.sends, queues...) }
+
+// SuggestSchedules suggests a schedule for each periodic job. taken has the names of the schedules that exist.
+func (r *Report) SuggestSchedules(periodic declared.Program, taken []string) {
+	for _, d := range periodic {
+		name := d.ScheduleName()
+		for n := 2; slices.Contains(taken, name) || r.has("schedules."+name); n++ {
+			d := d
+			d.Name += "-" + strconv.Itoa(n)
+			name = d.ScheduleName()
+		}
+		r.Suggest("schedules."+name, d.Schedule()...)
+	}
+}
+
+func (r *Report) has(name string) bool {
+	return slices.ContainsFunc(r.tables, func(t table) bool { return t.name == name })
+}

@@ -1,0 +1,109 @@
+// Package declared keeps what a started program says about itself: its queues, its jobs and its periodic jobs. The adapters for
+// other workers make these declarations, and `build`, `check` and `status` compare them with the configuration.
+package declared
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"unicode"
+)
+
+// Kind says what a declaration is about.
+type Kind string
+
+// The kinds.
+const (
+	Serves   Kind = "serves"   // the program works on the queue
+	Sends    Kind = "sends"    // the program may enqueue jobs in the queue
+	Job      Kind = "job"      // the program has the job
+	Periodic Kind = "periodic" // under its own worker, the job would be enqueued at set times
+)
+
+// Declaration is one statement of a program. abi/ABI.md describes its JSON.
+type Declaration struct {
+	Kind  Kind   `json:"kind"`
+	Queue string `json:"queue"` // the host's name
+	Job   string `json:"job"`
+	// Name is the program's own name for the queue, or for the periodic job.
+	Name string `json:"name"`
+
+	// The other fields describe a periodic job. Cron is "" and Every is 0 if no schedule can express its times.
+	Cron     string  `json:"cron"`
+	Every    float64 `json:"every"` // in seconds
+	Timezone string  `json:"timezone"`
+	Payload  string  `json:"payload"`
+	Note     string  `json:"note"` // what a schedule would not do as the program's own scheduler does
+}
+
+// The bounds of one module's declarations: their number, and the size of each in bytes.
+const (
+	maxCount = 5000
+	MaxSize  = 16 << 10
+)
+
+// Program is the declarations of a module, in a stable order.
+type Program []Declaration
+
+// Of returns the declarations of one kind.
+func (p Program) Of(kind Kind) Program {
+	return slices.DeleteFunc(slices.Clone(p), func(d Declaration) bool { return d.Kind != kind })
+}
+
+// Set collects the declarations of all instances of a module. The zero value is empty. Its methods may be called concurrently.
+type Set struct {
+	mu  sync.Mutex
+	all map[identity]Declaration
+}
+
+// identity is what makes two declarations the same. Each instance repeats them, maybe with another payload.
+type identity struct {
+	kind             Kind
+	queue, job, name string
+}
+
+// Add reads one declaration. scrub removes secrets from its payload.
+func (s *Set) Add(text []byte, scrub func(string) string) error {
+	var d Declaration
+	if len(text) > MaxSize || json.Unmarshal(text, &d) != nil || !d.valid() {
+		return errors.New("run_describe needs a JSON object of up to 16 KiB, with a known kind and the names that this kind has")
+	}
+	d.Payload = scrub(d.Payload)
+	id := identity{d.Kind, d.Queue, d.Job, d.Name}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if _, known := s.all[id]; !known && len(s.all) >= maxCount {
+		return errors.New("a module can make 5000 different declarations")
+	}
+	if s.all == nil {
+		s.all = map[identity]Declaration{}
+	}
+	s.all[id] = d
+	return nil
+}
+
+func (d *Declaration) valid() bool {
+	if strings.ContainsFunc(d.Queue+d.Job+d.Name+d.Cron+d.Timezone+d.Note, unicode.IsControl) {
+		return false
+	}
+	switch d.Kind {
+	case Serves, Sends:
+		return d.Queue != ""
+	case Job:
+		return d.Job != ""
+	}
+	return d.Kind == Periodic && d.Name != ""
+}
+
+// List returns the declarations so far.
+func (s *Set) List() Program {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.SortedFunc(maps.Values(s.all), func(a, b Declaration) int {
+		return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Queue, b.Queue), cmp.Compare(a.Job, b.Job), cmp.Compare(a.Name, b.Name))
+	})
+}
