@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"io/fs"
 	"slices"
 
 	"github.com/tetratelabs/wazero/api"
@@ -20,7 +21,8 @@ type files struct {
 	disk    *folders.Disk // the open files in granted folders; made with current, and kept as long as the guest's memory
 	inImage bool          // a snapshot shares the open files of started, so the instance must not close them
 
-	startLocks int // how many file locks the start of a worker instance has kept
+	startLocks int          // how many file locks the start of a worker instance has kept
+	umask      *fs.FileMode // what earlier messages have set, or nil; it holds on if messages share the guest's memory
 }
 
 // discardChanges drops what a message has done to the files. It reports whether the files of the start still fit below the
@@ -30,6 +32,7 @@ func (f *files) discardChanges() bool {
 		return true
 	}
 	f.lastFD = f.current.Leave()
+	f.umask = f.current.Umask()
 	f.current = nil
 	return f.memory.holdFiles(f.started.Size())
 }
@@ -93,6 +96,9 @@ func currentFiles(c *Call) *tmpfs.FS {
 		}
 	}
 	f.current = tmpfs.New((*filesOwner)(c), f.started, f.lastFD)
+	if f.umask != nil && c.run.m.kind.SharesMemory {
+		f.current.SetUmask(*f.umask)
+	}
 	f.mount(c.run.m.folders)
 	return f.current
 }

@@ -140,6 +140,8 @@ func (r *filesRig) checkSQLite() {
 	r.Handler.Instances = string(engine.Reuse)
 	reused := r.MustLoad(r.wasm)
 	r.Handler.Instances = string(engine.Fresh)
+	r.Expect(reused, buildtest.Message("os.umask(0o027) and None"), "success ...")
+	r.Expect(reused, buildtest.Message("oct(os.umask(0o022))"), "success 0o27")
 	r.Expect(reused, buildtest.Message("count(commit=False)"), "success 7")
 	r.expect("count()", "success 7")
 

@@ -42,6 +42,20 @@ func bitsOf(mode fs.FileMode) int32 {
 	return int32(mode.Perm())
 }
 
+// Umask returns the umask that the guest has set, or nil.
+func (f *FS) Umask() *fs.FileMode {
+	if !f.ownMask {
+		return nil
+	}
+	return new(f.mask)
+}
+
+// SetUmask sets the umask, as the guest can.
+func (f *FS) SetUmask(mask fs.FileMode) {
+	f.mask = mask
+	f.ownMask = true
+}
+
 // creation returns the permissions for what the current call makes.
 func (f *FS) creation(dir bool) folders.Creation {
 	c := folders.Creation{Mode: fileMode, Mask: f.mask}
@@ -152,8 +166,7 @@ func (f *FS) setNextMode(_ subject, n []int64) (int32, error) {
 
 func (f *FS) setMask(_ subject, n []int64) (int32, error) {
 	old := f.mask
-	f.mask = modeOf(n[0]).Perm()
-	f.ownMask = true
+	f.SetUmask(modeOf(n[0]).Perm())
 	return bitsOf(old), nil
 }
 
