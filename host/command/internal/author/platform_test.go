@@ -108,3 +108,11 @@ func TestNodeAgreesAboutFiles(t *testing.T) {
 		t.Errorf("node printed %q (error %v), want false", out, err)
 	}
 }
+
+func TestBuildWarnsOfAnInvalidConfiguration(t *testing.T) {
+	var log strings.Builder
+	startConfig(configured(t, "[handlers.h]\nmemry = 1"), "h.wasm", slog.New(slog.NewTextHandler(&log, nil)))
+	if !strings.Contains(log.String(), "memry") {
+		t.Errorf("startConfig() with a misspelt key logged %q, want a warning that names the key", log.String())
+	}
+}

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	folderGrant    = `folders = { read = ["/srv/in=in"], write = ["/srv/out=out"], written = "100KiB" }`
+	folderGrant    = `folders = { read = ["/srv/in=in", "/srv/current=current"], write = ["/srv/out=out"], written = "100KiB" }`
 	folderHandlers = `
 [handlers.fresh]
 ` + folderGrant + `
@@ -36,8 +36,11 @@ func makeFolders(s *sitetest.Site, links map[string]string, folders ...string) {
 }
 
 func (o ordinary) fillFolders() {
-	links := map[string]string{"in/latest": "table", "in/leak": "../private", "out/up": "..", "out/many/link": "../kept"}
-	makeFolders(o.Site, links, "in", "out/many", "out/kept")
+	links := map[string]string{"in/latest": "table", "in/leak": "../private", "out/up": "..", "out/many/link": "../kept",
+		"current": "releases/1"}
+	makeFolders(o.Site, links, "in", "out/many", "out/kept", "releases/1", "releases/2")
+	o.Write("releases/1/price", "old")
+	o.Write("releases/2/price", "new")
 	o.Write("private", "not for handlers")
 	o.Write("in/table", "aabbcc")
 	o.Write("out/kept/file", "kept")
@@ -98,6 +101,13 @@ func (o ordinary) folders(t *testing.T) {
 		o.expect(t, job, "write /srv/out/"+job+"/unclosed 3", done)
 		o.expectFile(t, "out/"+job+"/unclosed", "xxx")
 	}
+
+	o.expect(t, "worker", "read /srv/current/price", "^old$")
+	makeFolders(o.Site, map[string]string{"next": "releases/2", "own": "plugins"})
+	o.move(t, "next", "current")
+	o.expect(t, "worker", "read /srv/current/price", "^new$")
+	o.move(t, "own", "current")
+	o.expect(t, "fresh", "read /srv/current/fresh.wasm", "the host's own files")
 
 	o.move(t, "in", "gone")
 	makeFolders(o.Site, map[string]string{"in": "."})
