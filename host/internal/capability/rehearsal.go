@@ -13,6 +13,8 @@ type Rehearser interface {
 // Role is what a call means when two runs are compared.
 type Role struct {
 	Target string // without what a library merely counts
+	// Context is what decides the call's effect beside its own content, such as a session's settings. It is never shown.
+	Context string
 	// Opens and Closes mark calls that enclose others. A pair with nothing in it does not count.
 	Opens, Closes bool
 	// Aside marks a question that a library asks for its own sake. It does not count.

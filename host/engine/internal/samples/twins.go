@@ -26,6 +26,7 @@ type Question struct{ Name, Target, Body string }
 // deed is a call, or a part of how a run has ended. Only its name may be shown.
 type deed struct {
 	name, text string
+	context    string // see capability.Role
 	opens      bool
 	digested   bool // the text has only the digest of the body
 }
@@ -63,6 +64,8 @@ func (t *Trace) Call(c *capability.Call, role capability.Role) {
 	default:
 		t.Add("the call "+c.Name+" "+role.Target, fmt.Sprintln(c.Name, role.Target, c.TTL, capability.HeaderLines(c.Header)), c.Body)
 		t.deeds[last+1].opens = role.Opens
+		t.deeds[last+1].context = role.Context
+		t.size += len(role.Context)
 	}
 }
 
@@ -91,6 +94,9 @@ func Compare(twins func(seed int) (cold, warm *Trace, err error)) (difference st
 		}
 		if seed == 0 && slices.Equal(cold.deeds, warm.deeds) {
 			return "", nil
+		}
+		if name, differs := otherContext(cold, warm); differs {
+			return "makes " + name + " under other settings", nil
 		}
 		if name, differs := otherDigest(cold, warm); differs {
 			return "changes " + name + ", which is too large to look for random parts; use a smaller sample", nil
@@ -121,6 +127,16 @@ func extraDeed(cold, warm *Trace) (string, bool) {
 		i++
 	}
 	return verb + more[i].name, true
+}
+
+// otherContext names the first call that is the same in both runs, but has another context.
+func otherContext(cold, warm *Trace) (string, bool) {
+	for i, d := range cold.deeds {
+		if d.name == warm.deeds[i].name && d.context != warm.deeds[i].context {
+			return d.name, true
+		}
+	}
+	return "", false
 }
 
 // otherDigest names the first large body that differs. One random byte changes all of a digest, and would excuse the rest.

@@ -44,6 +44,8 @@ type client struct {
 	// Bytes that the host keeps for the statements, for the portals, and for the plan.
 	named, bound, planned int
 
+	opening *opening // nil unless a warm-up run has used the connection
+
 	state
 }
 
@@ -351,6 +353,7 @@ func (c *client) ownResult(cmd *command) *result {
 	case cmd.Kind == statement.Deallocate && cmd.Name == "", cmd.Kind == statement.DiscardAll && !c.open():
 		clear(c.statements)
 		c.named = 0
+		c.hasSessionState = c.hasSessionState || (cmd.Kind == statement.DiscardAll && len(c.fromHook) > 0)
 		if !c.hasSessionState && !slices.ContainsFunc(c.plan, func(it item) bool { return it.execute }) {
 			// Answer here only if the server's session has nothing to discard either.
 			return &result{tag: cmd.Verb + " ALL"}

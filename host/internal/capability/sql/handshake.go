@@ -279,8 +279,10 @@ func (c *client) introduce(conn *pool.Conn, g *grant, r *result) {
 	c.introduced = true
 	var first []byte
 	for _, told := range g.greeting {
-		own := slices.ContainsFunc(c.initial, func(s setting) bool { return strings.EqualFold(s.name, told.Name) })
-		own = own || (told.Name == "TimeZone" && g.restoreTimeZone(conn) != nil)
+		same := func(s setting) bool { return strings.EqualFold(s.name, told.Name) }
+		own := slices.ContainsFunc(c.initial, same) || (told.Name == "TimeZone" && g.restoreTimeZone(conn) != nil)
+		// A warm image was never told what its hook has set. The server's report follows, if that differs from its default.
+		own = own && !slices.ContainsFunc(c.fromHook, same)
 		if is := conn.Setting(told.Name); is != "" && is != told.Value && !own {
 			first = put(first, &pgproto3.ParameterStatus{Name: told.Name, Value: is})
 		}

@@ -63,7 +63,7 @@ func (p *pooler) execute(ctx context.Context, c *client, commands []*command, re
 	}
 	pipe := pipeline{before: sc.setup, commands: commands, after: after, sync: last.last || turns || c.status != idle || !runs}
 	if turns && (first.Kind == statement.Begin || first.Chain) {
-		pipe.after = []string{p.idleLimit()}
+		pipe.after = append(repeating(c.pending), p.idleLimit())
 	}
 	if err := pipe.run(ctx, sc.Conn, reserve); err != nil {
 		return err

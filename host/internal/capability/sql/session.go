@@ -45,6 +45,8 @@ type session struct {
 	unrecorded  bool      // true once the run's record was abandoned as too large
 	account
 
+	phases map[*client]phase // nil unless this is a warm-up run
+
 	client  *client
 	command *command // the command for which the current call is made
 
@@ -356,7 +358,8 @@ func (s *session) Ends(end *abi.End) (reusable bool) {
 		if end.Cause == abi.Returned && end.Outcome.Kind == abi.Success {
 			s.drop(c)
 		}
-		reusable = reusable && !c.open() && !c.hasSessionState && !c.skipping && len(c.in)+len(c.plan) == 0
+		spoiled := c.hasSessionState && c.opening == nil // in a warm-up run, Leaves judges the session's state
+		reusable = reusable && !c.open() && !spoiled && !c.skipping && len(c.in)+len(c.plan) == 0
 	}
 	s.explainTimeout(end)
 	return reusable

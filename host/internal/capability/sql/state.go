@@ -54,13 +54,42 @@ type history struct {
 	stateStatement *statement.Statement // the latest statement that has set hasSessionState
 	unrepeatable   bool                 // true if the session has state that the host can neither recreate nor inspect
 	sessionLocks   int                  // how many session-level advisory locks were requested and not released
+	hasOtherState  bool                 // true if a statement may have left more in the session than settings
+
+	// The next two fields are set only for a connection from a warm image; see opening.go.
+	fromHook []setting // the settings that the host makes in place of the guest's hook
+	pending  []setting // those of them that the guest's first transaction must make
 }
 
 // setting is a change of a session setting. text is a statement that makes the same change again.
 type setting struct {
 	name, text string
 	value      string // set only for the settings in history.initial
-	late       bool   // true for an initial setting that a statement made during the module's start, after the handshake
+	late       bool   // true for an initial setting that a statement made after the handshake, in the module's start or warm-up
+}
+
+// sessionConfig returns the setting that a call of set_config makes for the session. value is quoted as SQL.
+func sessionConfig(name, value string) setting {
+	return setting{name: strings.ToLower(name), text: "SELECT pg_catalog.set_config(" + pool.Quote(name) + ", " + value + ", false)"}
+}
+
+// lasts reports whether a SET statement has a lasting effect. The settings transaction_* and seed act only once, and must
+// not be applied again.
+func (cmd *command) lasts() bool {
+	return !strings.HasPrefix(cmd.Name, "transaction_") && cmd.Name != "seed"
+}
+
+// latest returns only the latest change of each setting.
+func latest(all []setting) (kept []setting) {
+	seen := map[string]bool{}
+	for _, one := range slices.Backward(all) {
+		if !seen[one.name] {
+			seen[one.name] = true
+			kept = append(kept, one)
+		}
+	}
+	slices.Reverse(kept)
+	return kept
 }
 
 func setConfig(name, value string, local bool) string {
@@ -124,6 +153,7 @@ func (s *state) noteStatement(cmd *command) {
 	case statement.Begin, statement.SetTransaction:
 		if cmd.Kind == statement.Begin {
 			s.status = active
+			s.adoptPending()
 		}
 		s.isolation = max(s.isolation, cmd.Isolation)
 		s.readOnly = s.readOnly || cmd.ReadOnly
@@ -134,8 +164,7 @@ func (s *state) noteStatement(cmd *command) {
 	case statement.Release, statement.RollbackTo:
 		s.leaveSavepoint(cmd)
 	case statement.Set:
-		if !strings.HasPrefix(cmd.Name, "transaction_") && cmd.Name != "seed" {
-			// The settings transaction_* and seed act only once, and must not be applied again.
+		if cmd.lasts() {
 			s.set(cmd.Name, cmd.Text)
 		}
 		for _, one := range s.defaults(cmd) {
@@ -147,7 +176,8 @@ func (s *state) noteStatement(cmd *command) {
 		s.unrepeatable = s.unrepeatable || !known
 		s.hasSessionState = s.hasSessionState || !local
 		if known && !local {
-			s.set(strings.ToLower(name), "SELECT pg_catalog.set_config("+pool.Quote(name)+", "+value+", false)")
+			one := sessionConfig(name, value)
+			s.set(one.name, one.text)
 		}
 	}
 	verb, _, _ := strings.Cut(cmd.result.tag, " ")
@@ -156,6 +186,7 @@ func (s *state) noteStatement(cmd *command) {
 	s.hasSessionState = s.hasSessionState || cmd.Stays
 	if cmd.Stays {
 		s.stateStatement = cmd.Statement
+		s.hasOtherState = s.hasOtherState || cmd.Kind != statement.Set
 	}
 	s.noteLasting(cmd)
 	s.ran = true
@@ -168,6 +199,15 @@ func (s *state) noteStatement(cmd *command) {
 func (s *state) set(name, text string) {
 	s.settings = append(s.settings, setting{name: strings.Clone(name), text: strings.Clone(text)})
 	s.stateBytes = s.stateBytes + entrySize + len(text)
+}
+
+// adoptPending makes the pending settings part of the transaction that has just begun.
+func (s *state) adoptPending() {
+	for _, one := range s.pending {
+		s.set(one.name, one.text)
+		s.hasSessionState = true
+	}
+	s.pending = nil
 }
 
 func (s *state) leaveSavepoint(cmd *command) {
@@ -194,14 +234,9 @@ func (s *state) endUnit(committed bool) {
 	}
 	s.units++
 	*s = state{status: idle, history: s.history, suspended: s.suspended}
-	seen := map[string]bool{}
-	for _, one := range slices.Backward(all) { // Keep only the latest change of each setting.
-		if !seen[one.name] {
-			seen[one.name] = true
-			s.set(one.name, one.text)
-		}
+	for _, one := range latest(all) {
+		s.set(one.name, one.text)
 	}
-	slices.Reverse(s.settings)
 	s.before = len(s.settings)
 }
 

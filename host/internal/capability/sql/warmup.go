@@ -27,17 +27,17 @@ var (
 // clients are the connections of one guest instance, by their numbers.
 type clients map[uint64]*client
 
-// Clone implements capability.Cloner. The copied connections are idle, and get the server's real parameters with their
-// first result.
+// Clone implements capability.Cloner. The copied connections are idle, have only the settings of their handshakes and
+// hooks, and get the server's real parameters with their first result.
 func (all clients) Clone() any {
 	own := make(clients, len(all))
 	for n, c := range all {
 		d := newClient()
-		d.state = c.state
-		d.initial = slices.Clone(c.initial)
-		d.settings = slices.Clone(c.settings)
-		d.savepoints = nil
-		d.hasActed = false
+		d.units = c.units
+		committed, pending := c.opening.ofHook()
+		d.begin(slices.Concat(c.initial, committed))
+		d.fromHook = slices.Concat(committed, pending)
+		d.pending = pending
 		d.named = c.named
 		d.choseReadOnly = c.choseReadOnly
 		for name, p := range c.statements {
@@ -68,12 +68,17 @@ func (s *session) Rehearse(x *capability.Exchange) capability.Role {
 		return role
 	}
 	x.Answer.Body = withoutNotices(x.Answer.Body)
-	switch {
-	case cmd.describe, aboutServer.MatchString(cmd.Text):
-		p := precondition{asked: command{prepared: new(*cmd.prepared), describe: cmd.describe, bind: cmd.bind, described: true},
-			settings: repeating(slices.Concat(s.client.initial, s.client.settings)), want: noted(cmd, x)}
+	c := s.client
+	phase := s.phaseOf(c)
+	switch settings := cmd.onlySets(); {
+	case settings != nil && phase != working && noted(cmd, x).err == nil:
+		c.opening.add(settings, phase, c.status != idle)
 		role.Aside = true
-		role.Premise = p.confirm
+		role.Answered = cmd.Kind == statement.Set
+		role.Premise = s.premise(x)
+	case cmd.describe, aboutServer.MatchString(cmd.Text):
+		role.Aside = true
+		role.Premise = s.premise(x)
 	case ping.MatchString(cmd.Text):
 		x.Answer.Body = []byte(pingAnswer)
 		role.Aside = true
@@ -82,12 +87,26 @@ func (s *session) Rehearse(x *capability.Exchange) capability.Role {
 		role.Opens = true
 		role.Answered = true
 	case cmd.Kind == statement.Commit, cmd.Kind == statement.Rollback:
+		if phase == connecting {
+			c.opening.endTransaction(cmd.Kind == statement.Commit && c.status != failed)
+		}
 		role.Closes = true
 		role.Answered = true
 	case cmd.Kind == statement.Savepoint, cmd.Kind == statement.Release, cmd.Kind == statement.RollbackTo:
 		role = capability.Role{Target: cmd.Verb, Opens: cmd.Kind == statement.Savepoint, Closes: cmd.Kind == statement.Release, Answered: true}
+	default:
+		s.phases[c] = working
+		role.Context = c.inEffect()
 	}
 	return role
+}
+
+// premise returns the check that the host's database answers the current command as the sample does.
+func (s *session) premise(x *capability.Exchange) capability.Premise {
+	cmd := s.command
+	p := precondition{asked: command{prepared: new(*cmd.prepared), describe: cmd.describe, bind: cmd.bind, described: true},
+		settings: repeating(slices.Concat(s.client.initial, s.client.settings)), want: noted(cmd, x)}
+	return p.confirm
 }
 
 // withoutNotices removes notices and parameter changes from a recorded result, so that the guest does not learn
@@ -106,8 +125,8 @@ func withoutNotices(answer []byte) []byte {
 // Leaves implements capability.Rehearser.
 func (s *session) Leaves() string {
 	for _, c := range s.clients {
-		if c.open() || c.hasSessionState {
-			return "a transaction, a setting or a lock on a connection to the database"
+		if c.open() || c.hasOtherState || c.unrepeatable {
+			return "a transaction, a lock, a temporary table or a computed setting on a connection to the database"
 		}
 	}
 	return ""

@@ -107,6 +107,65 @@ func TestWarmPython(t *testing.T) {
 	wantCold(s, host, "once")
 }
 
+// A hook's settings are part of the image, and those of a message are not.
+func TestWarmSessionSettings(t *testing.T) {
+	t.Parallel()
+	jobs := []string{"warm-pooler", "warm-once", "cold-pooler", "cold-once"}
+	handlers := "pool = 1\n"
+	for _, job := range append(jobs, "author") {
+		handlers += fmt.Sprintf("[handlers.%s]\nstart_timeout = '5m'\nsql = { database = 'main', transaction = %t }\n",
+			job, strings.HasSuffix(job, "once"))
+	}
+	s, server := sitetest.NewDatabaseSite(t, "SELECT", handlers)
+	s.Write("settings.py", string(sitetest.Testdata(t, "cmd/guesthand/testdata/warm/settings.py")))
+	s.Shell("mkdir payloads; guesthand build settings.py -o author.wasm", "PYTHONPATH="+pythonLibraries(t))
+	install := func(jobs []string) {
+		wasm, err := os.ReadFile(filepath.Join(s.Dir, "author.wasm"))
+		if err != nil || t.Failed() {
+			t.Fatal("no module", err)
+		}
+		for _, job := range jobs {
+			s.Put(job+".wasm", wasm)
+		}
+	}
+	install(jobs[2:])
+	s.Write("payloads/a.json", `{"hook": "commits", "tenant": "a", "steps": ["look", "SET statement_timeout = 0", "commit"]}`)
+	for payload, want := range map[string]string{
+		`{"hook": "commits", "steps": ["SELECT pg_advisory_lock(1)"]}`:                   "leaves a transaction, a lock",
+		`{"hook": "commits", "tenant": "b", "remember": 1, "steps": ["look", "commit"]}`: "under other settings",
+	} {
+		s.Write("payloads/b.json", payload)
+		s.Says("test author.wasm --warm", sitetest.ExitNotFine, want)
+	}
+	s.Write("payloads/b.json", `{"hook": "open", "tenant": "b", "steps": ["look", "rollback"]}`)
+	s.Says("test author.wasm --warm", 0, "a warm image from 2 samples")
+	install(jobs[:2])
+
+	host := s.Start()
+	const hooked = "7s hooked pg_monitor north +0900"
+	plain := `0 "$user", public ` + server.Query("SELECT current_user") + " +0000"
+	cases := []struct{ payload, want string }{
+		{`{"hook": "commits", "steps": ["look", "rollback", "look"]}`, hooked + "; " + hooked},
+		{`{"hook": "none", "steps": ["look"]}`, plain},
+		{`{"hook": "open", "steps": ["look", "commit", "look"]}`, hooked + "; " + hooked},
+		{`{"hook": "open", "steps": ["look", "rollback", "look"]}`, hooked + "; " + plain},
+		{`{"hook": "commits", "tenant": "c", "steps": ["RESET search_path", "commit", "look"]}`, `7s "$user", public pg_monitor north c +0900`},
+		{`{"hook": "none", "steps": ["look"]}`, plain},
+	}
+	for _, job := range jobs {
+		s.AwaitLoaded(job)
+		for _, c := range cases {
+			if got := s.SendAndWait(job, c.payload); got != c.want {
+				t.Errorf("%s: %s sees %q, want %q", job, c.payload, got, c.want)
+			}
+		}
+	}
+	host.WaitForCount("earlier runs:", len(jobs)*len(cases))
+	if got, want := host.Count("earlier runs: 8"), 2*len(cases); got != want {
+		t.Errorf("%d messages ran warm, want %d\n%s", got, want, host.All())
+	}
+}
+
 // pgx keeps the columns of its statements, so a migration would fail every warm message.
 func TestWarmGo(t *testing.T) {
 	t.Parallel()
