@@ -16,8 +16,10 @@ import (
 // which the guest runs until it is quiet.
 
 const (
-	// stopTime bounds the whole stop.
+	// stopTime is how long the guest's hooks may take. The guest has the same time to return from its background work.
 	stopTime = 20 * time.Second
+	// wholeStopTime also covers the rounds. It is a little less than a host waits for its engine to close.
+	wholeStopTime = 28 * time.Second
 	// longJump makes even slow intervals due.
 	longJump = time.Hour
 	// shortJump follows longJump, for a buffer that the flush of another buffer has filled.
@@ -36,7 +38,7 @@ func (w *worker) Close() {
 }
 
 func (w *worker) stopGuest() {
-	deadline := time.Now().Add(stopTime)
+	deadline := time.Now().Add(wholeStopTime)
 	if !w.recall(stopTime, nil) {
 		return
 	}
@@ -50,11 +52,17 @@ func (w *worker) stopGuest() {
 	round(0) // the calls that are under way finish first, because a jump would also make their timeouts due
 	round(longJump)
 	round(shortJump)
-	w.runWithoutMessage(phaseStop, deadline)
+	w.runHooks(min(stopTime, time.Until(deadline)))
 	round(0)
 	if !w.dead && slices.ContainsFunc(w.own.run.calls.open, isPendingWrite) {
 		w.m.report.warn("unfinished work was dropped: a worker instance has stopped before a server had answered")
 	}
+}
+
+// runHooks calls the guest in the stop phase. The guest returns when its hooks have finished the work that they began.
+func (w *worker) runHooks(limit time.Duration) {
+	defer time.AfterFunc(limit, w.cancel).Stop()
+	w.runWithoutMessage(phaseStop, time.Now().Add(limit))
 }
 
 // describeRound describes a stopping guest that waits in the given poll.

@@ -91,8 +91,8 @@ func Main(handle func(*Message) error) {
 // onStop has the functions of OnStop.
 var onStop []func()
 
-// OnStop adds a function that runs when an instance of the kind "worker" stops, the latest first. Calls still work then.
-// Other instances never call it.
+// OnStop adds a function that runs when an instance of the kind "worker" stops, the latest first. Calls still work then,
+// and the stop also waits for the goroutines that f starts. Other instances never call it.
 func OnStop(f func()) { onStop = append(onStop, f) }
 
 // finish sends the error text to the host and returns the outcome.

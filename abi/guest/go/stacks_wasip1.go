@@ -57,6 +57,7 @@ func baseName(file string) string { return file[strings.LastIndexByte(file, '/')
 // goroutine is what a stack trace says about one.
 type goroutine struct {
 	id     int
+	parent int     // the id of the goroutine that has started it
 	state  string  // such as "sleep" or "select"
 	frames []frame // innermost first; the last one is the go statement
 }
@@ -88,6 +89,7 @@ func parseStack(stack string) (g goroutine) {
 		}
 		function, created := strings.CutPrefix(lines[i-1], "created by ")
 		if created {
+			g.parent, _ = strconv.Atoi(function[strings.LastIndexByte(function, ' ')+1:]) // 0 if the runtime has started it
 			function, _, _ = strings.Cut(function, " ")
 		} else {
 			function = function[:max(0, strings.LastIndexByte(function, '('))]

@@ -33,9 +33,32 @@ func background() {
 		}
 		runOthers() // their answers may have come at the same moment
 	case "stop":
-		for _, f := range slices.Backward(onStop) {
-			f()
+		if len(onStop) > 0 {
+			runHooks()
 		}
+	}
+}
+
+// runHooks calls the functions of OnStop, and waits for the handler's goroutines that they have started or woken. The host
+// ends a wait that takes too long, with a warning.
+func runHooks() {
+	before := map[int]goroutine{}
+	for _, g := range goroutines() {
+		before[g.id] = g
+	}
+	for _, f := range slices.Backward(onStop) {
+		f()
+	}
+	worksForHooks := func(g goroutine) bool {
+		_, own := g.called()
+		if earlier, existed := before[g.id]; existed {
+			return own && earlier.awaitsOthers() && !g.awaitsOthers()
+		}
+		_, ofBackground := before[g.parent]
+		return own && !ofBackground
+	}
+	for runOthers(); slices.ContainsFunc(goroutines(), worksForHooks); {
+		time.Sleep(20 * time.Millisecond)
 	}
 }
 
@@ -124,6 +147,11 @@ func holdBack(name string) {
 // handlerAwaitsOthers reports whether a goroutine is the handler's, and waits for neither a server nor the clock.
 func handlerAwaitsOthers(g goroutine) bool {
 	handles := slices.ContainsFunc(g.frames, func(f frame) bool { return f.function == sdkPath+".serve" })
+	return handles && g.awaitsOthers()
+}
+
+// awaitsOthers reports whether a goroutine waits for neither a server nor the end of a sleep.
+func (g goroutine) awaitsOthers() bool {
 	onNetwork := slices.ContainsFunc(g.frames, func(f frame) bool { return f.in("net") })
-	return handles && !onNetwork && !slices.Contains([]string{"sleep", "IO wait", "runnable"}, g.state)
+	return !onNetwork && !slices.Contains([]string{"sleep", "IO wait", "runnable"}, g.state)
 }

@@ -2,7 +2,8 @@
 // instances this file does nothing.
 
 /**
- * @typedef {{after: number, awaited: boolean, repeats: boolean, callback: Function, owner?: Owner}} Timer
+ * @typedef {{after: number, awaited: boolean, repeats: boolean, beats: boolean, callback: Function, owner?: object,
+ *   origin?: {package: string}}} Timer
  * @typedef {{rolledBack?: boolean}} Owner Stands for a message.
  * @typedef {{timer: Timer, at: number, index: number}} Alarm
  */
@@ -19,6 +20,8 @@
   const mostHold = 1000; // ms that timers wait for the end of one message's transaction
   const mostStraggling = 2000; // ms that a failed transaction waits for work that may be its own
   const mostSteps = 10_000; // after a handler's return, or before the bell
+  const mostStopping = 19_750; // ms for the hooks of a stop; the host allows 20 s
+  const mostReplying = 2000; // ms that hooks wait for a connection, whose reply may be for background work
 
   const key = Symbol("message"); // in the context, which follows await, then and timers
   /** @type {Owner | undefined} the current one */
@@ -41,13 +44,22 @@
   let began = 0;
   let rung = false;
 
+  // These are about the stop.
+  const stopEvents = ["SIGTERM", "beforeExit", "exit"]; // those that are still to come
+  /** @type {{promises: number, repliesEnd: number} | undefined} owns the work of the latest event's listeners */
+  let hooks;
+  let hooksEnd = 0;
+
   const owner = () => (host.context() || undefined)?.get(key);
   const owns = () => message !== undefined && owner() === message;
   const contextOf = (/** @type {object | undefined} */ whose) => new Map(host.context() || []).set(key, whose);
 
   /** Unlike in Node, an error in the background does not end the process. @param {unknown} e */
   function report(e, event = "uncaughtException", /** @type {unknown} */ detail = event) {
-    if (String(Object(e).code).startsWith("ERR_PROCESS_EXIT_") && ahead > 0) return;
+    if (String(Object(e).code).startsWith("ERR_PROCESS_EXIT_") && ahead > 0) {
+      hooks = undefined; // as in Node, nothing waits for the rest of their work
+      return;
+    }
     host.log(8, `work in the background failed: ${shared.describe(e)}`);
     try {
       shared.emit?.(event, e, detail);
@@ -125,6 +137,51 @@
     return due && (() => loop.fire(due.timer));
   }
 
+  /** Reports whether the hooks have a request, or a timer that would keep Node alive and is not a package's heartbeat. */
+  function hooksAreBusy() {
+    /** @param {Alarm} alarm */
+    const holdsWork = ({ timer, at }) => timer.owner === hooks && timer.awaited && at < hooksEnd &&
+      !finish.keepsHouse(timer) && !(timer.beats && timer.origin?.package);
+    return timers.some(holdsWork) ||
+      [...loop.watched.values()].some(({ claim }) => claim?.exchange?.owner === hooks && claim.patience(() => true) > 0);
+  }
+
+  /** Returns until when to wait for the hooks. */
+  function hooksDue() {
+    if (!hooks) return 0;
+    if (hooksAreBusy() || (hooks.promises > 0 && loop.busy())) {
+      hooks.repliesEnd = Date.now() + mostReplying;
+      return Infinity;
+    }
+    return hasWork(-1) ? hooks.repliesEnd : 0;
+  }
+
+  /** @param {string} event */
+  function emitAtStop(event) {
+    hooks = { promises: 0, repliesEnd: Date.now() + mostReplying };
+    shared.worker.as(hooks, () => {
+      if (!shared.emit?.(event, event === "SIGTERM" ? event : 0)) hooks = undefined;
+    });
+  }
+
+  /** Returns the next step of the stop phase. Each event comes when the listeners of the one before have finished. */
+  function nextAtStop() {
+    if (loop.hasTicks()) return loop.runTicks;
+    const due = hooksDue();
+    const left = Math.min(due, hooksEnd) - Date.now();
+    if (left > 0) return () => loop.advance(left);
+    if (due === Infinity || hooks?.promises) host.log(4, "unfinished work was dropped: a hook of the stop has not ended in time");
+    hooks = undefined;
+    const event = stopEvents.shift();
+    return event ? () => emitAtStop(event) : undefined;
+  }
+
+  /** Warns of a timer of the author's that will never fire, because other work may be waiting for it. */
+  function reportDropped() {
+    const timer = timers.find(({ timer }) => timer.awaited && !timer.beats && timer.origin?.package === "")?.timer;
+    if (timer) host.log(4, `unfinished work was dropped: a timer of ${Math.round(timer.after)} ms, begun at ${timer.origin}`);
+  }
+
   shared.worker = {
     owner, owns, guard, report, hasWork, tellSideOf,
     inTransaction: () => phase === "transaction",
@@ -155,6 +212,14 @@
           host.setContext(outer);
         }
       };
+    },
+
+    /** Lets the stop wait for the promise of a listener. @param {unknown} result of any listener of process */
+    awaitHook(result) {
+      const own = hooks;
+      if (!own || owner() !== own || typeof Object(result).then !== "function") return;
+      own.promises++;
+      Promise.resolve(result).catch(report).finally(() => own.promises--);
     },
 
     /** @param {Timer} timer that has not fired */
@@ -208,10 +273,7 @@
       postponed.clear();
       if (message) host.setContext(contextOf(message));
       else if (phase === "idle") beginIdle();
-      else if (phase === "stop") {
-        guard(() => shared.emit?.("SIGTERM", "SIGTERM"));
-        for (const event of ["beforeExit", "exit"]) guard(() => shared.emit?.(event, 0));
-      }
+      else if (phase === "stop") hooksEnd = Date.now() + mostStopping;
       return message !== undefined;
     },
 
@@ -220,10 +282,12 @@
      * @param {boolean} failed @returns {Function | undefined}
      */
     next(failed) {
+      if (phase === "stop") return nextAtStop();
       if (phase === "idle") {
         // Under steady load the bell rings at once, and timers must still get their turn.
         const [first] = timers;
         const step = ready(first && (first.at <= began || first.timer.after === 0) ? first : undefined);
+        if (!step && rung && hooksEnd) reportDropped();
         if (step || rung) return step;
         steps = 0;
         return loop.advance;

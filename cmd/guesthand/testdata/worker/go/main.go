@@ -46,7 +46,12 @@ func init() {
 	must(db.Exec("INSERT INTO starts VALUES ($1)", must(cache.Ping(ctx).Result())))
 	go every(100*time.Millisecond, flush)
 	go every(30*time.Minute, func() { must(cache.IncrBy(ctx, "counted", uncounted.Swap(0)).Result()) })
-	guesthand.OnStop(func() { must(db.Exec("INSERT INTO stops VALUES (1)")) })
+	guesthand.OnStop(func() {
+		go func() { // the stop must wait for this
+			time.Sleep(500 * time.Millisecond)
+			must(db.Exec("INSERT INTO stops VALUES (1)"))
+		}()
+	})
 }
 
 func every(d time.Duration, f func()) {

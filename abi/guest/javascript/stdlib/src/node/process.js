@@ -52,7 +52,10 @@ function emitter() {
     emit(name, ...args) {
       const calls = listeners(name);
       all = all.filter((l) => l.name !== name || !l.once);
-      for (const call of calls) call.apply(this, args);
+      for (const call of calls) {
+        const result = call.apply(this, args);
+        shared.worker?.awaitHook(result);
+      }
       return calls.length > 0;
     },
   };
