@@ -41,8 +41,8 @@ type raceJob struct {
 }
 
 var raceJobs = []raceJob{
-	{"common.mjs", "BullMQ", "zod, Drizzle, Handlebars", map[string]string{"fresh": "CPU 8, rate 0.9"}},
-	{"other.mjs", "BullMQ", "Joi, Kysely, Liquid", map[string]string{"samples": "CPU 10", "worker": "CPU 10"}},
+	{"common.mjs", "BullMQ", "zod, Drizzle, Handlebars", map[string]string{"fresh": "CPU 8, rate 0.9", "worker": "CPU 8"}},
+	{"other.mjs", "BullMQ", "Joi, Kysely, Liquid", map[string]string{"samples": "CPU 10", "worker": "CPU 8"}},
 	{"common.py", "Celery", "Django, requests", map[string]string{"fresh": "CPU 4.5, memory 0.25, rate 0.8", "samples": "CPU 3.3"}},
 	{"other.py", "Celery", "marshmallow, peewee, Mako", map[string]string{"samples": "CPU 4.5", "worker": "CPU 4.5"}},
 }

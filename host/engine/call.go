@@ -45,6 +45,7 @@ type run struct {
 	kernel    *kernel      // the instance's kernel, if the module is an Extism plug-in
 	function  api.Function // the guest's function that the host has called
 	starting  bool         // the instance has not finished its start, so most host functions answer "not granted"
+	needsNew  bool         // the message's previous run has met a limit that earlier work had used; see holdings.go
 
 	// Each of these parts has one job, and a file of its own.
 	watchdog   watchdog   // ends the run at its limits

@@ -30,6 +30,7 @@ type calls struct {
 	open     []*exchange    // the calls that the guest has begun and not yet waited for
 	answered chan *exchange // receives each call whose goroutine has ended
 	lastID   uint32         // the id of the instance's latest call, or 0
+	crowded  bool           // a call was refused because too many were open
 
 	lastAnswer    time.Time            // when the guest last got an answer
 	lastWaited    *capability.Exchange // the call of the latest call_wait
@@ -116,6 +117,7 @@ func (cs *calls) admit(k *capability.Kind, op *capability.Op, call capability.Ca
 func (cs *calls) permit(x *exchange, open bool) error {
 	limit := cmp.Or(x.Kind.MaxOpen, abi.MaxOpenRequests)
 	if open && cs.countOpen(x.Kind) >= limit {
+		cs.crowded = true
 		return fmt.Errorf("%w: a run can have %d requests at once; wait for one first", errTooManyOpen, limit)
 	}
 	err := x.session.Admit(&x.Exchange.Exchange)

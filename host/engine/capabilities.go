@@ -132,6 +132,9 @@ func callStart(c *Call, mod api.Module, stack []uint64) {
 	case "run_side":
 		result(stack, setSide(c, target))
 		return
+	case "run_worn":
+		result(stack, noteWorn(c, body))
+		return
 	case "run_progress":
 		result(stack, reportProgress(c, target, body))
 		return

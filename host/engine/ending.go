@@ -27,6 +27,8 @@ const (
 	byShortage
 	// byStop means that Call.Stop has ended the run.
 	byStop
+	// byWear means that the run has met a limit of its instance, of which earlier work had used a part.
+	byWear
 )
 
 // ending works out how a run has ended, from what the host has done or seen itself.

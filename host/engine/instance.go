@@ -30,6 +30,7 @@ import (
 type instance struct {
 	m         *Module
 	lifecycle kind.Lifecycle
+	own       *Call // has the calls of a worker instance; nil in other kinds
 
 	mod      api.Module
 	guest    api.Memory // the memory of mod
@@ -47,6 +48,7 @@ type instance struct {
 	unfinished api.Function
 
 	runs        int
+	holdings    holdings
 	leftover    string // work that a message has left unfinished, so that the instance must not serve another; or ""
 	clockBehind int64  // see recording.clockBehind
 	measuredAt  int64  // the nanotime at which countWritten last searched the memory
@@ -305,6 +307,10 @@ func (i *instance) mayServeAgain(end *abi.End) bool {
 		return false
 	}
 	ok, reason := i.lifecycle.Reusable(end)
+	if ok && i.holdings.worn != "" {
+		ok = false
+		reason = i.holdings.worn
+	}
 	if reason != "" {
 		i.m.report.instanceReplaced(i.m.scrub.String(reason))
 	}

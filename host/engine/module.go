@@ -30,6 +30,7 @@ type Module struct {
 
 	// Each of these parts has one job, a file of its own, and its own synchronization.
 	pool   pool     // counts the runs in flight, and keeps idle instances
+	line   line     // lets runs wait for a busy worker instance
 	supply supplier // gets an instance for a run that has found no idle instance
 	memory reserver // reserves the host's memory for instances
 	images images   // has the memory images that instances are made from
@@ -53,7 +54,8 @@ func newModule(e *Engine, cfg Config, p *program, info ModuleInfo) *Module {
 		scrub:   secrets.NewScrubber(cfg.Secrets, cfg.Hidden),
 		logs:    guestlog.NewMeter(cfg.Log),
 	}
-	m.pool = pool{gate: e.gate, images: &m.images, trims: !m.kind.Background, release: m.release, released: make(chan struct{})}
+	m.pool = pool{gate: e.gate, images: &m.images, release: m.release, released: make(chan struct{})}
+	m.line = line{idle: m.pool.countIdle, saturated: processorsSaturated, maxPatience: cfg.Timeout / 8}
 	m.supply = supplier{m: m, starts: make(chan struct{}, maxStarts())}
 	m.memory = reserver{gate: e.gate, pool: &m.pool, kind: m.kind, firstInLine: make(chan struct{}, 1)}
 	m.images.m = m

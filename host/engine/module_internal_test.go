@@ -119,7 +119,6 @@ func TestModuleAdvisesWorkersOnlyIfTheyCanRun(t *testing.T) {
 		if all := r.Troubles(); len(all) != 1 || strings.Contains(all[0].Cause, `"worker"`) != tc.want {
 			t.Errorf("%s with %q: Troubles() = %+v, want one that advises workers: %t", tc.guest, tc.cfg.Instances, all, tc.want)
 		}
-		rigWant(t, "whether the pool trims", r.pool.trims, tc.cfg.Instances != Worker)
 	}
 }
 

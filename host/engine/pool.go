@@ -16,13 +16,13 @@ const idleTime = 30 * time.Second
 type pool struct {
 	gate     *memoryGate
 	images   *images
-	trims    bool          // instances are closed after idleTime
 	release  func()        // called after close, when the last user has left
 	released chan struct{} // closed when release has returned
 
 	mu      sync.Mutex
 	closed  bool
 	users   int
+	booked  int         // the users between book and claim
 	idle    []*instance // in the order in which they became idle
 	trimmer *time.Timer // calls trim; nil if no call is due
 }
@@ -40,6 +40,35 @@ func (p *pool) enter() (inst *instance, open bool) {
 		inst = p.takeLocked()
 	}
 	return inst, true
+}
+
+// book is the first half of enter, for a run that must wait before it takes an instance. If book returns true, the caller
+// must call claim, and later leave. Until then, the pool keeps an instance for the run even after close.
+func (p *pool) book() (open bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.closed {
+		p.users++
+		p.booked++
+	}
+	return !p.closed
+}
+
+// claim is the second half of enter.
+func (p *pool) claim() *instance {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.booked--
+	if p.gate.hasWaiters() && !p.closed {
+		return nil
+	}
+	return p.takeLocked()
+}
+
+func (p *pool) countIdle() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return len(p.idle)
 }
 
 // addUser registers one more user, also after close. The caller must already be a user, and must call leave once more.
@@ -74,7 +103,8 @@ func (p *pool) takeLocked() *instance {
 func (p *pool) leave(inst *instance, keep bool) {
 	keep = inst != nil && inst.lifecycle.Recycle(keep)
 	p.mu.Lock()
-	if keep && !p.closed && !p.images.isStandby(inst.snapshot) {
+	needed := !p.closed || p.booked > len(p.idle)
+	if keep && needed && !p.images.isStandby(inst.snapshot) {
 		p.putLocked(inst)
 	} else if inst != nil {
 		p.mu.Unlock()
@@ -98,7 +128,7 @@ func (p *pool) leave(inst *instance, keep bool) {
 func (p *pool) putLocked(inst *instance) {
 	inst.idleSince = nanotime()
 	p.idle = append(p.idle, inst)
-	if p.trims && p.trimmer == nil {
+	if p.trimmer == nil && !p.closed {
 		p.trimmer = time.AfterFunc(idleTime, p.trim)
 	}
 }

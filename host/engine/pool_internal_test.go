@@ -94,9 +94,6 @@ func TestPoolTrimsAgain(t *testing.T) {
 		wantAfter(idleTime/2, 2, true)
 		wantAfter(idleTime/2, 2, true)
 		wantAfter(idleTime/2, 1, false)
-		m.pool.trims = false
-		put(1)
-		wantAfter(0, 2, false)
 		m.pool.closeAllIdle()
 		wantAfter(0, 0, false)
 	})

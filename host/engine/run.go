@@ -19,7 +19,7 @@ func (m *Module) Run(c *Call) (r Result) {
 
 	r.Started = clock.now()
 	c.prepare(m)
-	inst, open := m.pool.enter()
+	inst, open := m.enter(c)
 	if !open {
 		c.finish()
 		r.End = abi.End{Cause: abi.Load, Text: errUnloaded.Error()}
@@ -34,12 +34,16 @@ func (m *Module) Run(c *Call) (r Result) {
 			c.finish()
 		}
 		m.pool.leave(inst, keep)
+		if m.kind.Background {
+			m.line.leave()
+		}
 	}()
 	if cutOffs := c.Tally.Interruptions + c.Tally.Stalls; cutOffs >= health.OftenCutOff && startsFromScratch(c) {
 		defer m.report.troubles.StartsAgain(c.ID, cutOffs)()
 	}
 
 	c.run.recording.begin()
+	c.run.needsNew = c.Tally.Interruptions > 0 && m.supply.excused.take(c.ID)
 	inst = m.memory.topUp(inst)
 	inst = m.supply.acquire(c, inst, &r)
 	if c.run.recording.needsOwnStart(inst) {
@@ -55,6 +59,18 @@ func (m *Module) Run(c *Call) (r Result) {
 	return r
 }
 
+// enter is pool.enter for a run. A run for a worker instance first waits for its turn in the line.
+func (m *Module) enter(c *Call) (inst *instance, open bool) {
+	if !m.kind.Background {
+		return m.pool.enter()
+	}
+	if !m.pool.book() {
+		return nil, false
+	}
+	m.line.await(c)
+	return m.pool.claim(), true
+}
+
 // startsFromScratch reports whether a live run has none of the work that earlier runs of its message have done.
 func startsFromScratch(c *Call) bool { return !c.run.recording.repeats() && len(c.State) == 0 }
 
@@ -64,7 +80,14 @@ func runMessage(c *Call, inst *instance, r *Result) (keep bool) {
 	c.run.watchdog.begin(r.Started.Add(r.Starting), inst.m.cfg.Timeout)
 	end := &c.run.end
 	*end = abi.End{}
+	shared := inst.m.kind.SharesMemory
+	if shared {
+		inst.noteHoldings(c)
+	}
 	inst.lifecycle.Serve(c, end)
+	if shared {
+		inst.judgeHoldings(c, end)
+	}
 	if c.seeMemory != nil {
 		c.seeMemory(inst.guest)
 	}

@@ -18,6 +18,8 @@ func maxStarts() int { return 2 * runtime.GOMAXPROCS(0) }
 type supplier struct {
 	m      *Module
 	starts chan struct{} // holds a value for each run that is starting an instance
+
+	excused excusedMessages
 }
 
 // acquire returns an instance that is ready for the run's message. idle is the instance that the run has already taken
@@ -26,6 +28,10 @@ type supplier struct {
 func (s *supplier) acquire(c *Call, idle *instance, r *Result) *instance {
 	waited := idle == nil || s.m.kind.Background
 	inst := idle
+	if s.m.kind.Background && inst == nil && c.stop.Cause() != "" { // the run was stopped in the line, and must not start one
+		r.End = c.run.ending.stopped(c.finish())
+		return nil
+	}
 	for {
 		if inst == nil {
 			inst, r.End = s.reserveAndCreate(c)
@@ -33,7 +39,8 @@ func (s *supplier) acquire(c *Call, idle *instance, r *Result) *instance {
 		if inst == nil {
 			return nil
 		}
-		if inst.lifecycle.Acquire(c) {
+		tooOld := c.run.needsNew && inst.idleSince != 0
+		if !tooOld && inst.lifecycle.Acquire(c) {
 			break
 		}
 		inst.lifecycle.Close()
@@ -41,7 +48,7 @@ func (s *supplier) acquire(c *Call, idle *instance, r *Result) *instance {
 			r.End = c.run.ending.stopped(c.finish())
 			return nil
 		}
-		inst = s.m.pool.take()
+		inst = s.takeIdle(c)
 		waited = true
 	}
 	if waited { // most runs need not read the clock again
@@ -98,10 +105,18 @@ func (s *supplier) create(c *Call) (*instance, abi.End) {
 	if s.takeStartSlot(c) {
 		defer s.releaseStartSlot()
 	}
-	if inst := s.m.pool.take(); inst != nil {
+	if inst := s.takeIdle(c); inst != nil {
 		return inst, abi.End{}
 	}
 	return s.start(c)
+}
+
+// takeIdle returns an idle instance that may serve the run, or nil.
+func (s *supplier) takeIdle(c *Call) *instance {
+	if c.run.needsNew {
+		return nil
+	}
+	return s.m.pool.take()
 }
 
 // takeStartSlot waits until the run may start an instance. It returns false if the run is stopped first. The caller goes on

@@ -71,6 +71,7 @@ type worker struct {
 func newWorker(inst *instance) *worker {
 	w := &worker{m: inst.m, inst: inst, sends: background.NewSendBudget(inst.m.cfg.Home.SendTotal)}
 	w.ctx, w.cancel = context.WithCancel(context.Background())
+	inst.own = &w.own
 	w.own.prepare(w.m)
 	w.own.run.scope = w
 	w.own.run.calls.memory = inst.memory
@@ -122,6 +123,8 @@ func (w *worker) startGuest() (abi.End, bool) {
 		return end, false
 	}
 	w.inst.noteStarted(began)
+	w.inst.holdings.tracker.Start(w.inst.measure(&w.own, nil))
+	w.m.line.noteStart(w.inst.startTook)
 	return abi.End{}, true
 }
 

@@ -369,3 +369,34 @@ func TestWorkerCommandReadsEachPayload(t *testing.T) {
 		s.wantOutput("the second", "the second")
 	})
 }
+
+// Messages that block get an instance each. The instances that are not needed stop in order, down to one.
+func TestWorkersGrowAndShrink(t *testing.T) {
+	withWorker(t, engine.Config{}, func(t *testing.T, s *site) {
+		var runs sync.WaitGroup
+		for range 3 {
+			runs.Go(func() { run(s.Module, " w") })
+		}
+		runs.Wait()
+		synctest.Wait()
+		s.log.take()
+		if got := engine.Idle(s.Module); got != 3 {
+			t.Fatalf("after 3 runs at once, %d instances are idle, want 3", got)
+		}
+		time.Sleep(2 * time.Minute)
+		stops := slices.DeleteFunc(s.log.take(), func(line string) bool { return !strings.HasPrefix(line, "stop") })
+		if got := engine.Idle(s.Module); got != 1 || len(stops) != 2 {
+			t.Errorf("later, %d instances are idle and %d have run their hooks; want 1 and 2", got, len(stops))
+		}
+	})
+}
+
+// A run that waits in the line when the module is closed still gets the busy instance.
+func TestWorkerServesItsLineAfterClose(t *testing.T) {
+	withWorker(t, engine.Config{}, func(t *testing.T, s *site) {
+		go run(s.Module, " v")
+		synctest.Wait()
+		time.AfterFunc(time.Microsecond, s.Close)
+		s.wantOutput("", "2message")
+	})
+}

@@ -6,7 +6,7 @@
 ;;   h has a timer of 100 ms from then on; x never returns from the stop phase; m sends remaining() and payload_size().
 ;; The second byte says what the message does:
 ;;   t traps; l sleeps for ever; g grows the memory by 15 pages; f reports a fatal refusal; b does so for background work;
-;;   p reports progress; q does so for background work.
+;;   p reports progress; q does so for background work; w sleeps for a second; v for a millisecond.
 ;; The result is the number of messages that the instance has had, as a digit, and then the phase.
 (module
   (import "guesthand_v1" "payload_read" (func $payload_read (param i32 i32 i32) (result i32)))
@@ -41,8 +41,9 @@
     (drop (call $call_start (i32.const 128) (i32.const 8) (i32.const 144) (i32.const 10) (i32.const 0) (i32.const 0) (i64.const 0))))
   (func $progress
     (drop (call $call_start (i32.const 160) (i32.const 12) (i32.const 0) (i32.const 0) (i32.const 0) (i32.const 6) (i64.const 0))))
-  (func $sleep
-    (i64.store (i32.const 584) (i64.const 3600000000000000))
+  (func $sleep (call $pause (i64.const 3600000000000000)))
+  (func $pause (param $ns i64)
+    (i64.store (i32.const 584) (local.get $ns))
     (drop (call $poll_oneoff (i32.const 560) (i32.const 640) (i32.const 1) (i32.const 720))))
   ;; $await returns when descriptor 3 is readable. With two subscriptions, the second is the timer.
   (func $await (param $subscriptions i32)
@@ -96,5 +97,7 @@
     (if (i32.eq (local.get $do) (i32.const 0x66)) (then (call $refuse)))
     (if (i32.eq (local.get $do) (i32.const 0x62)) (then (call $aside) (call $refuse)))
     (if (i32.eq (local.get $do) (i32.const 0x70)) (then (call $progress)))
+    (if (i32.eq (local.get $do) (i32.const 0x77)) (then (call $pause (i64.const 1000000000))))
+    (if (i32.eq (local.get $do) (i32.const 0x76)) (then (call $pause (i64.const 1000000))))
     (if (i32.eq (local.get $do) (i32.const 0x71)) (then (call $aside) (call $progress)))
     (i64.const 0)))

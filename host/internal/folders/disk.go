@@ -35,6 +35,7 @@ type Disk struct {
 	roots   map[string]*os.Root // by Folder.Guest
 	ranges  map[fileID]*rangeLocks
 	written uint64
+	refused bool // a file was over maxOpen since the last AppendHoldings
 }
 
 // NewDisk returns a Disk with the files that the start has left open. started may be nil. Otherwise it is frozen.

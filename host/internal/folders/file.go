@@ -6,6 +6,8 @@ import (
 	"io/fs"
 	"os"
 	"syscall"
+
+	"github.com/guesthand/guesthand/host/internal/capability"
 )
 
 // maxOpen is how many files an instance can have open.
@@ -35,6 +37,7 @@ type File struct {
 // Open opens a file or a folder with the flags of package os. The caller closes it, or adds it to Files.
 func (d *Disk) Open(p Place, flags int, c Creation) (*File, error) {
 	if len(d.Files) >= maxOpen {
+		d.refused = true
 		return nil, syscall.EMFILE
 	}
 	f := &File{Place: p, disk: d, flags: flags, creation: c, emptied: flags&os.O_TRUNC != 0}
@@ -43,6 +46,16 @@ func (d *Disk) Open(p Place, flags int, c Creation) (*File, error) {
 	}
 	f.flags &^= os.O_CREATE | os.O_EXCL | os.O_TRUNC
 	return f, nil
+}
+
+// AppendHoldings is capability.Keeper's method. d may be nil.
+func (d *Disk) AppendHoldings(all []capability.Holding) []capability.Holding {
+	if d == nil {
+		return all
+	}
+	all = append(all, capability.Holding{Name: "open files in folders", Used: uint64(len(d.Files)), Limit: maxOpen, Refused: d.refused})
+	d.refused = false
+	return all
 }
 
 var errSpecial = errors.New("a handler cannot open pipes, sockets or devices")

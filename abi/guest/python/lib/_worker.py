@@ -13,6 +13,8 @@ from guesthand import _run, _side, _unfinished
 
 BELL = 3  # the descriptor that becomes readable when the host wants the instance back
 MAX_HOLD = 1.0  # seconds that background statements wait for the end of one message's transaction
+MAX_STOP = 20.0  # seconds that the host allows for the hooks of a stop
+MAX_JOIN = 10.0  # seconds that a stop waits for threads before the functions of atexit
 
 
 class Worker:
@@ -23,6 +25,7 @@ class Worker:
         self.excepthook = sys.excepthook
         self.used = False  # the message has used its transaction
         self.hold_ends = 0.0
+        self.threads = 0  # how many there were after the previous message
         _side.before_statement = self.hold_back
         tell_sides()
 
@@ -54,6 +57,15 @@ class Worker:
             _unfinished.returned = False
             for thread in _threads.waiting:
                 thread.new = thread.busy = False
+            self.count_threads()
+
+    def count_threads(self) -> None:
+        """Asks for a new instance before the threads that messages leave behind reach their limit."""
+        count = len(_threads.waiting)
+        growth = count - self.threads
+        self.threads = count
+        if growth > 0 and count + growth > _threads.MOST * 7 // 8:
+            host.call_start("run_worn", "", f"it has {count} of {_threads.MOST} threads", 0)
 
     def finish(self, error: BaseException | None) -> None:
         if error is None:
@@ -121,8 +133,43 @@ def idle() -> None:
         main.calls = ()
 
 
+def open_tasks() -> set[Any]:
+    """Returns the tasks on the loop that serves messages."""
+    loops = sys.modules.get("guesthand._loop")
+    tasks = sys.modules["asyncio"].all_tasks(loops.loop) if loops else ()
+    return set(tasks)
+
+
+def non_daemons() -> list[_threads.Handle]:
+    """Returns the threads that CPython joins at its exit. A timer may be a heartbeat, and has had its turn."""
+    threading = sys.modules.get("threading")
+    handles = [thread._handle for thread in threading.enumerate() if not thread.daemon] if threading else []
+    return [thread for thread in _threads.waiting if thread in handles and not thread.timer]
+
+
+def is_at_work(thread: _threads.Handle) -> bool:
+    """Is false for a thread that has ended, or that only waits for more work."""
+    pauses = thread.timer or thread.ready is _threads.no or (thread.waits_at and thread.deadline < _threads.NEVER)
+    return not thread.done and bool(pauses or thread.calls or thread.ready())
+
+
+def join(threads: list[_threads.Handle], timeout: float) -> None:
+    """Waits for the threads that can go on within the timeout, and warns of those that are still at work."""
+    end = monotonic() + timeout
+
+    def can_go_on(thread: _threads.Handle) -> bool:
+        return is_at_work(thread) and bool(thread.calls or thread.deadline < end or thread.ready())
+
+    _threads.wait(lambda: not any(map(can_go_on, threads)), max(0, timeout))
+    for thread in filter(is_at_work, threads):
+        _unfinished.dropped(thread.name, thread.place)
+
+
 def stop() -> None:
     _threads.exiting = True
+    end = monotonic() + MAX_STOP
+    threads = set(_threads.waiting)
+    tasks = open_tasks()
     signal = sys.modules.get("signal")
     if signal and callable(handler := signal.getsignal(signal.SIGTERM)):
         try:
@@ -131,9 +178,14 @@ def stop() -> None:
             pass  # the rest of the exit follows
         except Exception as e:
             _unfinished.failed("the handler of SIGTERM", "", e, fatal=False)
+        join(non_daemons(), MAX_JOIN)
     if signals := sys.modules.get("celery.signals"):
         signals.worker_process_shutdown.send(None, pid=os.getpid(), exitcode=0)
         signals.worker_shutdown.send(None)
     _ending.run_exits()
+    begun = [thread for thread in _threads.waiting if thread not in threads and (thread.own or thread in non_daemons())]
+    if unfinished := open_tasks() - tasks:
+        sys.modules["guesthand._loop"].loop.run_until_complete(sys.modules["asyncio"].wait(unfinished))
+    join(begun, end - monotonic())
     if logging := sys.modules.get("logging"):
         _ending.flush_handlers(logging)

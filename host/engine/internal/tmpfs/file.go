@@ -51,6 +51,7 @@ func (f *FS) open(s spot, how uint32, rights uint64, flags uint16) (fd uint32, e
 	switch create := how&openCreate != 0; {
 	case len(f.files) >= maxOpen:
 		e = errMfile
+		f.refusedOpen = true
 	case create && how&openDirectory != 0:
 		e = errInval
 	case create && (n == nil || how&openExclusive != 0):

@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/guesthand/guesthand/host/internal/capability"
 	"github.com/guesthand/guesthand/host/internal/folders"
 )
 
@@ -82,6 +83,8 @@ type FS struct {
 	entries int
 	size    uint64
 	disk    *folders.Disk // nil without granted folders
+
+	refusedOpen, refusedEntry bool // maxOpen or maxEntries was met since the last AppendHoldings
 
 	mask     fs.FileMode  // the umask
 	ownMask  bool         // the guest has set the umask
@@ -170,6 +173,19 @@ func (f *FS) Size() uint64 {
 	return f.size
 }
 
+// AppendHoldings is capability.Keeper's method. f may be nil.
+func (f *FS) AppendHoldings(all []capability.Holding) []capability.Holding {
+	if f == nil {
+		return all
+	}
+	all = append(all,
+		capability.Holding{Name: "open files", Used: uint64(len(f.files)), Limit: maxOpen, Refused: f.refusedOpen},
+		capability.Holding{Name: "files and folders in /tmp", Used: uint64(f.entries), Limit: maxEntries, Refused: f.refusedEntry})
+	f.refusedOpen = false
+	f.refusedEntry = false
+	return all
+}
+
 func (f *FS) grow(by uint64) Errno {
 	if !f.owner.Hold(f.size + by) {
 		return f.full("the files in /tmp count against the handler's limit; remove some, or raise memory")
@@ -252,6 +268,7 @@ func (f *FS) create(s spot, dir bool) (*node, Errno) {
 	case s.onlyDir && !dir:
 		return nil, errIsdir
 	case f.entries >= maxEntries:
+		f.refusedEntry = true
 		return nil, f.full("/tmp holds at most 10,000 files and folders")
 	}
 	if e := f.grow(entryCost); e != 0 {

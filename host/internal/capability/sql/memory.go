@@ -44,6 +44,7 @@ func (s *session) fits(c *client, answer int) error {
 		// Results from the server were checked as they were read, but those from a tape or a portal were not.
 		return fmt.Errorf("%w: an answer of over %d bytes", errTooLarge, answer)
 	case s.others+s.own > keptAnswers*s.grant.answer:
+		s.instanceHoldings().refusedBytes = true
 		return fmt.Errorf("%w: the host would have to keep over %d times the limit for prepared statements, a batch, the data of a COPY or unread rows",
 			errTooLarge, keptAnswers)
 	}

@@ -39,6 +39,8 @@ type session struct {
 	clients map[uint64]*client
 	worker  *worker // nil unless the session belongs to a worker instance
 
+	holdings holdings
+
 	portals     []*portal // the named portals that exist at the server
 	portalCount int       // how many named portals were created so far
 	noted       int       // how many bytes of results were encoded for the tape
@@ -201,6 +203,7 @@ func (s *session) clientOf(n uint64) *client {
 	}
 	if s.clients[n] == nil {
 		if len(s.clients) >= maxClients {
+			s.instanceHoldings().refusedClients = true
 			s.run.End(abi.End{Cause: abi.Limit, Text: fmt.Sprintf("sql: the handler has %d connections; close some, or use a pool", maxClients)})
 		}
 		s.clients[n] = newClient()

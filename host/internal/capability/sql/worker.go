@@ -265,6 +265,7 @@ func (w *worker) Midway(bool) bool {
 
 // Settle implements capability.Settler.
 func (w *worker) Settle(end *abi.End) (spoiled string) {
+	defer w.own.measureHoldings()
 	if w.failed != nil && end.Cause == abi.Returned {
 		*end = *w.failed
 	}

@@ -43,6 +43,7 @@ type session struct {
 	mu       sync.Mutex
 	open     map[string]*connection // by target
 	reserved int                    // for how many connections at once the run has memory
+	refused  bool                   // a connection was over tcp.connections since the last AppendHoldings
 }
 
 var _ capability.Holder = (*session)(nil)
@@ -186,6 +187,7 @@ func (s *session) add(x *capability.Exchange) (*connection, error) {
 	case s.open[target] != nil:
 		return nil, fmt.Errorf("%w: the connection %s is open already", capability.ErrMalformed, target)
 	case len(s.open) >= s.grant.connections:
+		s.refused = true
 		return nil, fmt.Errorf("%w: connect to %s: a run may have only %d connections at once (tcp.connections)",
 			capability.ErrTooLarge, to, s.grant.connections)
 	}

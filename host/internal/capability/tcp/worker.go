@@ -13,6 +13,7 @@ var _ interface {
 	capability.Settler
 	capability.Conversation
 	capability.Spoiler
+	capability.Keeper
 } = (*session)(nil)
 
 // replyTime is how long after a write the server may be about to reply. Some protocols have no replies.
@@ -54,4 +55,17 @@ func (s *session) Spoiled() string {
 		return "the connection to " + address + " stays open"
 	}
 	return "a TCP connection has failed, or waits for an answer"
+}
+
+// AppendHoldings implements capability.Keeper.
+func (s *session) AppendHoldings(all []capability.Holding) []capability.Holding {
+	if s.grant == nil {
+		return all
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	all = append(all, capability.Holding{Name: "connections (tcp.connections)",
+		Used: uint64(len(s.open)), Limit: uint64(s.grant.connections), Refused: s.refused})
+	s.refused = false
+	return all
 }

@@ -20,7 +20,8 @@ type Kind struct {
 	// the memory after each message.
 	SharesMemory bool
 	// Background is true if the guest also runs between messages, and may reach the outside while it starts. Such an
-	// instance has no memory image, is not closed for being idle, and keeps its own memory reservation up to date.
+	// instance has no memory image, and keeps its own memory reservation up to date. A message rather waits for a busy one
+	// than starts another.
 	Background bool
 	// New returns the Lifecycle of a new instance, before the instance has any memory.
 	New func(Instance) Lifecycle
