@@ -7,7 +7,7 @@ import (
 	"os"
 	"syscall"
 
-	"github.com/guesthand/guesthand/host/internal/capability"
+	"github.com/guesthand/guesthand/host/internal/base/holding"
 )
 
 // maxOpen is how many files an instance can have open.
@@ -49,11 +49,11 @@ func (d *Disk) Open(p Place, flags int, c Creation) (*File, error) {
 }
 
 // AppendHoldings is capability.Keeper's method. d may be nil.
-func (d *Disk) AppendHoldings(all []capability.Holding) []capability.Holding {
+func (d *Disk) AppendHoldings(all []holding.Holding) []holding.Holding {
 	if d == nil {
 		return all
 	}
-	all = append(all, capability.Holding{Name: "open files in folders", Used: uint64(len(d.Files)), Limit: maxOpen, Refused: d.refused})
+	all = append(all, holding.Holding{Name: "open files in folders", Used: uint64(len(d.Files)), Limit: maxOpen, Refused: d.refused})
 	d.refused = false
 	return all
 }

@@ -13,7 +13,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/guesthand/guesthand/host/internal/capability"
+	"github.com/guesthand/guesthand/host/internal/base/holding"
 	"github.com/guesthand/guesthand/host/internal/folders"
 )
 
@@ -174,13 +174,13 @@ func (f *FS) Size() uint64 {
 }
 
 // AppendHoldings is capability.Keeper's method. f may be nil.
-func (f *FS) AppendHoldings(all []capability.Holding) []capability.Holding {
+func (f *FS) AppendHoldings(all []holding.Holding) []holding.Holding {
 	if f == nil {
 		return all
 	}
 	all = append(all,
-		capability.Holding{Name: "open files", Used: uint64(len(f.files)), Limit: maxOpen, Refused: f.refusedOpen},
-		capability.Holding{Name: "files and folders in /tmp", Used: uint64(f.entries), Limit: maxEntries, Refused: f.refusedEntry})
+		holding.Holding{Name: "open files", Used: uint64(len(f.files)), Limit: maxOpen, Refused: f.refusedOpen},
+		holding.Holding{Name: "files and folders in /tmp", Used: uint64(f.entries), Limit: maxEntries, Refused: f.refusedEntry})
 	f.refusedOpen = false
 	f.refusedEntry = false
 	return all

@@ -5,7 +5,7 @@ package wear
 import (
 	"fmt"
 
-	"github.com/guesthand/guesthand/host/internal/capability"
+	"github.com/guesthand/guesthand/host/internal/base/holding"
 )
 
 // An instance is replaced when a leak leaves less than one part in spare of the room that the instance began with. Messages
@@ -34,14 +34,14 @@ func (t *Tracker) gauge(name string) *gauge {
 }
 
 // Start notes what the instance holds after its start.
-func (t *Tracker) Start(all []capability.Holding) {
+func (t *Tracker) Start(all []holding.Holding) {
 	for _, h := range all {
 		*t.gauge(h.Name) = gauge{name: h.Name, start: h.Used, before: h.Used, highest: h.Used}
 	}
 }
 
 // Before notes what the instance holds before a message. A holding that is missing stays as After has last seen it.
-func (t *Tracker) Before(all []capability.Holding) {
+func (t *Tracker) Before(all []holding.Holding) {
 	for _, h := range all {
 		t.gauge(h.Name).before = h.Used
 	}
@@ -56,7 +56,7 @@ type Verdict struct {
 }
 
 // After judges what the instance holds after a message.
-func (t *Tracker) After(all []capability.Holding) (v Verdict) {
+func (t *Tracker) After(all []holding.Holding) (v Verdict) {
 	for _, h := range all {
 		g := t.gauge(h.Name)
 		leaks := g.leaks(h)
@@ -74,7 +74,7 @@ func (t *Tracker) After(all []capability.Holding) (v Verdict) {
 
 // slack is how much an instance may hold beyond its start, and still count as new. A limit that is above any count of files
 // or connections is in bytes, and every instance grows by some of those.
-func slack(h capability.Holding, start uint64) uint64 {
+func slack(h holding.Holding, start uint64) uint64 {
 	const mostCounted = 1 << 16
 	if h.Limit <= mostCounted {
 		return 0
@@ -84,7 +84,7 @@ func slack(h capability.Holding, start uint64) uint64 {
 
 // leaks reports whether a holding has grown again, and one more such step would come close to its limit. The smaller of the
 // last two steps counts, so that a pool or a cache which fills once is not taken for a leak.
-func (g *gauge) leaks(h capability.Holding) bool {
+func (g *gauge) leaks(h holding.Holding) bool {
 	if h.Used <= g.highest || h.Passing {
 		return false
 	}

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/guesthand/guesthand/host/engine/internal/wear"
-	"github.com/guesthand/guesthand/host/internal/capability"
+	"github.com/guesthand/guesthand/host/internal/base/holding"
 )
 
 func TestTracker(t *testing.T) {
@@ -29,7 +29,7 @@ func TestTracker(t *testing.T) {
 		var tracker wear.Tracker
 		var got wear.Verdict
 		for i, used := range tc.used {
-			all := []capability.Holding{{Name: "things", Used: used, Limit: tc.limit, Passing: tc.passing,
+			all := []holding.Holding{{Name: "things", Used: used, Limit: tc.limit, Passing: tc.passing,
 				Refused: tc.refused && i == len(tc.used)-1}}
 			switch {
 			case got != wear.Verdict{}:
