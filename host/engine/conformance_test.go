@@ -376,6 +376,9 @@ func (row conformanceRow) run(t *testing.T, g guest, m *engine.Module) {
 		}
 	}
 	got := conformedRun{m.Run(&engine.Call{Input: in}), nil}
+	if row.cause == abi.Memory && got.End.Cause == abi.Interrupted { // earlier rows have used a shared instance's memory
+		got = conformedRun{m.Run(&engine.Call{Input: in}), nil}
+	}
 	got.log = log.take()
 	row.expect(t, g, got)
 	if row.check != nil {

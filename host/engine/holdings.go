@@ -51,14 +51,13 @@ func (i *instance) measure(c *Call, end *abi.End) []capability.Holding {
 func (cs *calls) appendHoldings(all []capability.Holding, end *abi.End) []capability.Holding {
 	failed := end != nil && (end.Cause == abi.Timeout || (cs.crowded && end.Outcome.Kind != abi.Success))
 	cs.crowded = false
-	shared := capability.Holding{Name: "open calls", Limit: abi.MaxOpenRequests, Passing: true}
 	for _, s := range cs.sessions {
-		if s.kind.MaxOpen == 0 {
-			shared.Used = uint64(cs.countOpen(s.kind))
-		}
+		used := uint64(cs.countOpen(s.kind))
+		limit := uint64(cmp.Or(s.kind.MaxOpen, abi.MaxOpenRequests))
+		all = append(all, capability.Holding{Name: "open calls of " + s.kind.Name, Used: used, Limit: limit,
+			Refused: failed && used >= limit, Passing: true})
 	}
-	shared.Refused = failed && shared.Used >= shared.Limit
-	return append(all, shared)
+	return all
 }
 
 // noteHoldings precedes a message on an instance that messages share.
