@@ -116,7 +116,11 @@ func (cs *calls) admit(k *capability.Kind, op *capability.Op, call capability.Ca
 // permit returns the error with which a call is refused or skipped, or nil.
 func (cs *calls) permit(x *exchange, open bool) error {
 	limit := cmp.Or(x.Kind.MaxOpen, abi.MaxOpenRequests)
-	if open && cs.countOpen(x.Kind) >= limit {
+	spare := 0
+	if x.Op.Carries || x.Op.Effect == capability.Deferred { // adapters make these calls while the job's own requests are open
+		spare = 1
+	}
+	if open && cs.countOpen(x.Kind) >= limit+spare {
 		cs.crowded = true
 		return fmt.Errorf("%w: a run can have %d requests at once; wait for one first", errTooManyOpen, limit)
 	}

@@ -18,8 +18,7 @@ import (
 // Kind describes the capability.
 var Kind = &capability.Kind{
 	Name: "kv", Key: "kv", Ops: []*capability.Op{get, put, create, remove, putAfter, expireAfter}, Begin: begin,
-	MaxOpen: abi.MaxOpenRequests, // apart from requests, so that a run with all its requests open can still store
-	Words:   capability.OfSDK("kv"),
+	Words: capability.OfSDK("kv"),
 	Errors: []capability.Error{
 		{Err: drivers.ErrNotFound, Code: abi.ErrAbsent, Expected: true},
 		{Err: drivers.ErrExists, Code: abi.ErrAbsent, Expected: true},

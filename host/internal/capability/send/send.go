@@ -22,8 +22,7 @@ import (
 // Kind describes the capability.
 var Kind = &capability.Kind{
 	Name: "send", Key: "send", Ops: []*capability.Op{op, openCohort, listMembers, flush}, Begin: begin,
-	MaxOpen: abi.MaxOpenRequests, // apart from requests, so that a run with all its requests open can still send
-	Words:   capability.OfSDK("send|sendNow|send_now|openCohort|open_cohort"),
+	Words: capability.OfSDK("send|sendNow|send_now|openCohort|open_cohort"),
 	Errors: []capability.Error{
 		{Err: drivers.ErrTooLarge, Code: abi.ErrTooLarge, Why: "a sent payload is over the limit of its queue's broker"},
 		{Err: drivers.ErrInvalid, Code: abi.ErrMalformed},
