@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -90,13 +91,22 @@ def second(self, n): return [n, self.request.parent_id]`)
 		t.Errorf("it ran at %s, before its eta %s", run.Started, due)
 	}
 	endsAs(s, "once", "1 retry-after/retried, 2 success/acked")
-	if run := endsAs(s, "once.0", "1 success/acked"); string(run.Result) != `[1,"once"]` {
-		t.Errorf("the second task returned %s", run.Result)
-	}
-	if runs := s.Runs("--id", "once.r1.0"); len(runs) > 0 {
-		t.Error("the durable task has also sent the second one before its retry")
-	}
 	endsAs(s, "always", "1 retry-after/retried, 2 permanent/dead")
+	var seconds []string
+	hosttest.Eventually(t, 3*sitetest.Patience, "the end of the second tasks", func() bool {
+		drained := s.Drained("celery")
+		seconds = nil
+		for _, run := range s.Runs() {
+			if run.Name == "tasks.second" {
+				seconds = append(seconds, string(run.Result))
+			}
+		}
+		return drained && len(seconds) >= 3
+	})
+	slices.Sort(seconds)
+	if got, want := strings.Join(seconds, " "), `[0,"later"] [1,"once"] [9,"always"]`; got != want {
+		t.Errorf("the second tasks have returned %s, want one for each first task: %s", got, want)
+	}
 	if run := endsAs(s, "pickle", "0 permanent/dead"); !strings.Contains(run.Error, "serialised with pickle") {
 		t.Error(run.Error)
 	}

@@ -181,7 +181,7 @@ func TestSameResults(t *testing.T) {
 		`nothing: SUCCESS 3`,
 		`send: FAILURE TaskError.*send does not list "forbidden"`,
 		`revoke: FAILURE TaskError.*control.revoke is not supported`,
-		`wait: FAILURE .*waiting for a task that this one has started`,
+		`wait: SUCCESS 3`,
 		`pickle: FAILURE TaskError.*serialised with pickle`,
 		`unknown: FAILURE TaskError.*there is no task lost`,
 	} {
