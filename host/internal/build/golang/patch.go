@@ -3,6 +3,7 @@ package golang
 import (
 	"context"
 	"embed"
+	"errors"
 	"io/fs"
 	"path/filepath"
 	"regexp"
@@ -17,6 +18,7 @@ var guestFiles embed.FS
 type patch struct {
 	folder  string
 	refuses *regexp.Regexp // matches further functions, which are replaced by functions that fail
+	why     string         // follows the name of such a function in its error
 }
 
 // library describes a job queue library whose workers can run as handlers.
@@ -31,12 +33,12 @@ type library struct {
 
 var (
 	river = &library{
-		patch: patch{"river", regexp.MustCompile(`^Client\.(Job(Cancel|Delete|Get|List|Retry|Update)|Queue[A-Z])`)},
+		patch: patch{"river", regexp.MustCompile(`^Client\.(Job(Cancel|Delete|Get|List|Retry|Update)|Queue[A-Z])`), ownStore},
 		path:  "github.com/riverqueue/river", starts: []string{"NewWorkers"},
 		versions: "0.26 to 0.51", timeout: "10m", attempts: 25,
 	}
 	asynq = &library{
-		patch: patch{"asynq", regexp.MustCompile(`^Inspector\.([ABD-Z]|Cancel|Cluster)`)},
+		patch: patch{"asynq", regexp.MustCompile(`^Inspector\.([ABD-Z]|Cancel|Cluster)`), ownStore},
 		path:  "github.com/hibiken/asynq", starts: []string{"NewServer", "NewServerFromRedisClient"},
 		versions: "0.24 to 0.26", timeout: "30m", attempts: 26,
 	}
@@ -44,19 +46,24 @@ var (
 )
 
 const (
-	ownStore    = " works on the library's own store, which does not have the host's messages"
+	ownStore    = " works on the library's own store, which does not have the host's messages; " + useTheAPI
 	useTheAPI   = "use the host's API instead: see docs/api.md"
 	patchPrefix = "guesthand_"
 )
 
+// programs makes the start of another program a refusal. A job could otherwise take the error for the program's own failure.
+var programs = patch{"exec", regexp.MustCompile(`^Cmd\.(Start|Std(in|out|err)Pipe)$`),
+	" is not available, because a handler cannot run programs; use a Go package, or call a service"}
+
 // applyPatches gives every program the permissions of files. In a worker program it also patches the job queue libraries, and
-// the packages for HTTP and signals.
+// the packages for HTTP, signals and other programs.
 func (b *builder) applyPatches(ctx context.Context, packages []*pkg) error {
 	patches := map[string]patch{"syscall": {folder: "syscall"}, "os": {folder: "os"}, "internal/syscall/unix": {folder: "syscallunix"}}
 	isWorker := len(b.workers) > 0
 	if isWorker {
 		patches["net/http"] = patch{folder: "http"}
 		patches["os/signal"] = patch{folder: "signal"}
+		patches["os/exec"] = programs
 	}
 	if isWorker && b.sdk != sdkPath { // patch only the builder's own copy of the SDK, whose version is known
 		patches[b.sdk+"/guesthttp"] = patch{folder: "guesthttp"}
@@ -80,7 +87,7 @@ func (b *builder) apply(ctx context.Context, p *pkg, change patch) error {
 		return err
 	}
 	added, err := copyOf(guestFiles, "patches/"+change.folder, b.imports())
-	if err != nil {
+	if err != nil && !errors.Is(err, fs.ErrNotExist) { // a patch that only refuses has no files
 		return err
 	}
 	replaced := map[string]bool{}
@@ -112,7 +119,7 @@ func (change patch) edit(s *source, replaced map[string]bool) {
 		name := fullName(f)
 		refused := !replaced[name] && change.refuses != nil && change.refuses.MatchString(name)
 		if refused {
-			s.insert(s.FileEnd, "\n"+s.refusing(f, change.folder+"'s "+name+ownStore+"; "+useTheAPI))
+			s.insert(s.FileEnd, "\n"+s.refusing(f, change.folder+"'s "+name+change.why))
 		}
 		if refused || replaced[name] {
 			s.replace(f.Name, "original"+strings.ToUpper(f.Name.Name[:1])+f.Name.Name[1:])

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"os/exec"
 	"time"
 
 	"github.com/hibiken/asynq"
@@ -72,7 +73,7 @@ func addRiverLockJobs(workers *river.Workers) {
 func addAsynqLockJobs(mux *asynq.ServeMux, client *asynq.Client) {
 	catchRefusal := func(wanted bool) {
 		if wanted {
-			client.Enqueue(asynq.NewTask("refused", nil), asynq.Group("g"))
+			exec.Command("convert").Run()
 		}
 	}
 	mux.HandleFunc("order", func(_ context.Context, t *asynq.Task) error {
