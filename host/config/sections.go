@@ -9,8 +9,13 @@ import (
 	"strings"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/folders"
 	"github.com/guesthand/guesthand/host/policy"
 )
+
+// laterKeys are the keys of handlers that older hosts do not know. They only count if they are set, so that old and new hosts
+// have the same hash for the same configuration.
+var laterKeys = []string{secretsAtStart, randomAtStart, sendAsCustomer, scheduledElsewhere}
 
 // Sections returns a hash for each queue, schedule and handler. Hosts with the same settings have the same hashes.
 // Secrets count only by their names.
@@ -27,8 +32,9 @@ func (c *Config) Sections(handlers map[string]Handler) map[string]string {
 	}
 	for job, h := range handlers {
 		name := "handlers." + job
+		h.Grants = withoutLinkSettings(h.Grants)
 		for _, key := range slices.Sorted(maps.Keys(handlerFields(&h))) {
-			if (key == secretsAtStart || key == randomAtStart) && h.field(key).IsZero() { // released hosts do not know them
+			if slices.Contains(laterKeys, key) && h.field(key).IsZero() {
 				continue
 			}
 			value := h.field(key).Interface()
@@ -43,6 +49,21 @@ func (c *Config) Sections(handlers map[string]Handler) map[string]string {
 		hashes[name] = hex.EncodeToString(sum[:4])
 	}
 	return hashes
+}
+
+// withoutLinkSettings leaves out what the host adds for a folder that is granted through a link. Those settings have paths of the
+// host's own installation, which may differ between hosts with the same configuration.
+func withoutLinkSettings(grants map[string]drivers.Settings) map[string]drivers.Settings {
+	if grants[folders.Key]["links"] == nil {
+		return grants
+	}
+	settings := maps.Clone(grants[folders.Key])
+	for _, key := range []string{"links", "own", "writable"} {
+		delete(settings, key)
+	}
+	grants = maps.Clone(grants)
+	grants[folders.Key] = settings
+	return grants
 }
 
 // settingText returns all of a setting as text.

@@ -1,7 +1,10 @@
 package config_test
 
 import (
+	"fmt"
 	"maps"
+	"os"
+	"path/filepath"
 	"slices"
 	"testing"
 
@@ -44,5 +47,40 @@ func TestSections(t *testing.T) {
 		if !slices.Equal(differ, []string{want}) {
 			t.Errorf("%q differ, want %s", differ, want)
 		}
+	}
+}
+
+// hashOfHandler returns the hash of a handler with these lines. Each call has another folder for the configuration.
+func hashOfHandler(t *testing.T, lines string) string {
+	t.Helper()
+	c, said := loadFiles(t, "config.toml", minimal+"[handlers.a]\n"+lines)
+	if c == nil {
+		t.Fatal(said)
+	}
+	h, err := c.Handler("a", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c.Sections(map[string]config.Handler{"a": h})["handlers.a"]
+}
+
+// Otherwise old and new hosts would report different settings during an upgrade. A new key belongs into laterKeys.
+func TestHashOfReleasedHosts(t *testing.T) {
+	const released = "82a1ae9d"
+	if got := hashOfHandler(t, ""); got != released {
+		t.Errorf("a handler without settings has the hash %s, want %s as on released hosts", got, released)
+	}
+}
+
+func TestHashOfALinkedFolder(t *testing.T) {
+	target := t.TempDir()
+	link := filepath.Join(t.TempDir(), "current")
+	if err := os.Symlink(target, link); err != nil {
+		t.Fatal(err)
+	}
+	const grant = "folders = { read = ['/in=%s'] }"
+	want := hashOfHandler(t, fmt.Sprintf(grant, target))
+	if got := hashOfHandler(t, fmt.Sprintf(grant, link)); got != want {
+		t.Errorf("the hash with a link is %s, want %s as with the link's target", got, want)
 	}
 }
