@@ -5,9 +5,10 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 )
 
-// maxLinks is how many links may lead to one another, as on Linux.
+// maxLinks is how many links one path may lead through, as on Linux.
 const maxLinks = 40
 
 // target returns where a folder is now. If the configuration names the folder through a link, a deploy tool may have pointed
@@ -24,10 +25,8 @@ func (g *Grant) target(f Folder) (string, error) {
 	if own := Overlap(dir, g.own); own != "" {
 		return "", fmt.Errorf("its link now leads to %s, which gives access to the host's own files (%s)", dir, own)
 	}
-	for _, writable := range g.writable {
-		if hasLinkIn(writable, named, maxLinks) {
-			return "", errors.New("its link has changed, and a handler may have moved it; reload the configuration if that is right")
-		}
+	if g.movable(named, dir) {
+		return "", errors.New("its link has changed, and a handler may have moved it; reload the configuration if that is right")
 	}
 	for _, other := range g.Folders {
 		readOnly, writable := dir, g.named(other)
@@ -49,26 +48,42 @@ func (g *Grant) named(f Folder) string {
 	return f.Host
 }
 
-// hasLinkIn reports whether a folder contains one of the links through which a path leads. It follows at most depth links
-// in a row.
-func hasLinkIn(folder, name string, depth int) bool {
-	for ; filepath.Dir(name) != name; name = filepath.Dir(name) {
-		target, err := os.Readlink(name)
-		if err != nil { // it is not a link
-			continue
-		}
-		dir, err := filepath.EvalSymlinks(filepath.Dir(name))
-		if err != nil || depth == 0 || Holds(folder, dir) {
-			return true
-		}
-		if !filepath.IsAbs(target) {
-			target = filepath.Join(dir, target)
-		}
-		if hasLinkIn(folder, target, depth-1) {
-			return true
-		}
+// movable reports whether a handler may have chosen that a path leads to dir. It follows the path once more, and notes each link
+// as it does so. A separate search for links could miss one that a handler has moved in and out again meanwhile.
+func (g *Grant) movable(named, dir string) bool {
+	if len(g.writable) == 0 {
+		return false
 	}
-	return false
+	var w walk
+	if w.follow(named) != dir || len(w.linkFolders) > maxLinks {
+		return true
+	}
+	return slices.ContainsFunc(g.writable, func(writable string) bool {
+		return slices.ContainsFunc(w.linkFolders, func(folder string) bool { return Holds(writable, folder) })
+	})
+}
+
+// walk follows the links of a path.
+type walk struct {
+	linkFolders []string // for each link so far, the folder that contains it
+}
+
+// follow returns an absolute path without its links. It stops following them when it has met more than maxLinks.
+func (w *walk) follow(name string) string {
+	if filepath.Dir(name) == name {
+		return name
+	}
+	dir := w.follow(filepath.Dir(name))
+	name = filepath.Join(dir, filepath.Base(name))
+	target, err := os.Readlink(name)
+	if err != nil || len(w.linkFolders) > maxLinks { // an error means that it is not a link
+		return name
+	}
+	w.linkFolders = append(w.linkFolders, dir)
+	if !filepath.IsAbs(target) {
+		target = filepath.Join(dir, target)
+	}
+	return w.follow(filepath.Clean(target))
 }
 
 // Overlap returns the first of the paths that is in a folder or contains the folder, or "".

@@ -52,3 +52,19 @@ func TestLinksAreFollowedAnew(t *testing.T) {
 		must(d.Close())
 	}
 }
+
+// A handler has moved a link into the folder's place, and has put a real folder back before the host looks for links.
+func TestLinkThatIsGoneAgain(t *testing.T) {
+	top, err := filepath.EvalSymlinks(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	named := filepath.Join(top, "current")
+	if err := os.Mkdir(named, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	g := Grant{writable: []string{top}}
+	if !g.movable(named, t.TempDir()) {
+		t.Error("movable() = false for a target to which the path no longer leads, want true")
+	}
+}
