@@ -226,6 +226,8 @@ run = testing.run(handle, sys.stdin.read(), signals=signals, calls=lambda name, 
 assert len(run.sent) == 1, run.error
 waits = testing.run(lambda m: [guesthand.await_signal(name, 1) for name in ("go", "never")], signals={"go": "yes"})
 assert waits.text == '["yes",null]', waits
+at_once = testing.run(lambda m: guesthand.send_now("q", "job"))
+assert (at_once.outcome, len(at_once.sent)) == ("success", 1), at_once
 print(run.text, end="")`, long)
 		cmd.Env = append(os.Environ(), "PYTHONPATH="+filepath.Join(hosttest.Root(), "abi", "guest", "python", "lib"))
 		cmd.Stdin, cmd.Stderr = strings.NewReader(payload), os.Stderr

@@ -34,7 +34,7 @@ class Sent:
 
     queue: str
     job: str
-    headers: dict[str, str]  # including Key and Delay
+    headers: dict[str, str]  # including Key and Delay, and Guesthand-Send after send_now
     payload: bytes
 
 
@@ -206,6 +206,8 @@ class _Host:
             answer = self.message_send(_bytes(target).decode(), body)
         elif name == "cohort_open":  # the closing message is among the sent ones
             answer = self.message_send(_bytes(target).decode(), body) or b"%024x" % len(self.run.sent)
+        elif name == "message_flush":
+            answer = b""
         elif name == "run_progress":
             self.run.progress.append((float(target) if target else None, _bytes(body).decode()))
             answer = b""
