@@ -1,16 +1,21 @@
 """Says what the author's functions mention. From that, preparations guess what messages will use."""
 
 import gc
+import sys
 from collections.abc import Iterator
 from functools import cache
 from itertools import pairwise
 from types import CodeType, FunctionType
 from typing import Any
 
-from _bytecode import ATTRIBUTE, CONSTANT, NAME, with_inner, words
+import _guesthand as host
+from _bytecode import ATTRIBUTE, CONSTANT, NAME, imported, with_inner, words
+from _importer import COMPILED, LIBRARY, PACKAGE, SOURCE, Importer
 from guesthand._unfinished import is_own
 
 Function = tuple[CodeType, dict[str, Any]]  # with its globals
+
+MAX_LATE_BYTES = 1 << 20  # of the modules that are read without being imported
 
 
 def all_functions() -> list[FunctionType]:
@@ -19,8 +24,36 @@ def all_functions() -> list[FunctionType]:
 
 @cache
 def functions() -> list[Function]:
+    """Includes the code of the author's modules that only a message will import. That code is read, but not run."""
     own = {id(f.__code__): f for f in all_functions() if is_own(f.__code__.co_filename)}
-    return [(code, f.__globals__) for f in own.values() for code in with_inner(f.__code__)]
+    found = [(code, f.__globals__) for f in own.values() for code in with_inner(f.__code__)]
+    seen = set()
+    room = MAX_LATE_BYTES
+    for function in found:  # the list grows meanwhile
+        for name, section in late_modules(function):
+            if name in seen or section[0] & (COMPILED | LIBRARY | SOURCE) or len(section) > room:
+                continue
+            seen.add(name)
+            room -= len(section)
+            top = Importer().get_code(name)
+            if is_own(top.co_filename):
+                shared = {"__package__": name if section[0] & PACKAGE else name.rpartition(".")[0]}
+                found.extend((code, shared) for code in with_inner(top))
+    return found
+
+
+def late_modules(function: Function) -> Iterator[tuple[str, bytes]]:
+    """Yields the name and the section of each module that the function imports, unless it is loaded already."""
+    code, shared = function
+    for name in imported(code, shared.get("__package__") or ""):
+        section = None if name in sys.modules else host.attribute("section.py." + name)
+        if isinstance(section, bytes):
+            yield name, section
+
+
+def late_imports(*prefixes: str) -> list[str]:
+    """Returns the modules with one of these prefixes that messages would have to import."""
+    return sorted({name for function in functions() for name, _ in late_modules(function) if name.startswith(prefixes)})
 
 
 def names() -> set[str]:

@@ -1,7 +1,7 @@
 """Reads compiled code. The module dis is many times slower."""
 
 from collections.abc import Iterator
-from opcode import opname
+from opcode import opmap, opname
 from types import CodeType
 from typing import Any
 
@@ -39,6 +39,19 @@ def words(code: CodeType) -> Iterator[tuple[int, Any]]:
             yield IMPORT, code.co_names[argument]
         elif name != "PUSH_NULL":
             yield OTHER, None
+
+
+def imported(code: CodeType, package: str) -> Iterator[str]:
+    """Yields the full names that the code imports. After `from a import b`, a.b may or may not be a module."""
+    if opmap["IMPORT_NAME"] not in code.co_code[::2]:
+        return
+    loaded = list(words(code))
+    for (_, level), (_, members), (kind, name) in zip(loaded, loaded[1:], loaded[2:], strict=False):
+        if kind == IMPORT:
+            base = package.rsplit(".", level - 1)[0] if level else ""
+            module = ".".join(filter(None, (base, name)))
+            yield module
+            yield from (f"{module}.{member}" for member in members or ())
 
 
 def with_inner(code: CodeType) -> Iterator[CodeType]:

@@ -65,6 +65,7 @@ def preload() -> None:
         host.log(4, "preparing the packages did not fit the handler's limits when it was built, so messages take "
                     "longer; raise its memory and start_timeout, and build it again")
         return
+    attempt("the packages", _authored.functions)  # first, so that the code that it reads does not use up the budget
     _rehearsal.last_block = sys.getallocatedblocks() + _rehearsal.budget()
     seen: set[str] = set()
     while names := sorted(sys.modules.keys() - seen):  # to prepare one package may import another

@@ -21,6 +21,14 @@ BACKENDS = {
     "storages.backends.s3.S3Storage": "boto3",
     "storages.backends.s3boto3.S3Boto3Storage": "boto3",
 }
+# The parts of Django that an import inside a function may load early. None of them defines a model.
+PARTS = "django.core.", "django.db.", "django.forms", "django.http", "django.template", "django.urls", "django.utils."
+# The names that lead to a validator. Its patterns take hundreds of milliseconds to compile, so the others are left out.
+VALIDATORS = {
+    "EmailValidator": {"EmailValidator", "validate_email", "clean_fields", "full_clean", "is_valid"},
+    "URLValidator": {"URLValidator", "clean_fields", "full_clean", "is_valid"},
+    "validate_domain_name": {"DomainNameValidator", "validate_domain_name"},
+}
 TEXT = "{% for a in all %}{{ a.real }} {{ text|lower }}{% if a %}.{% endif %}{% endfor %}"
 
 django: Any = sys.modules["django"]
@@ -41,7 +49,16 @@ def prepare() -> None:
     if not names.isdisjoint({"send_mail", "EmailMessage", "EmailMultiAlternatives"}):
         guess(partial(import_module, "django.core.mail.backends.smtp"), PACKAGES)
     import_backends(settings)
-    compile_patterns()
+    import_parts(names, settings)
+    compile_patterns(names)
+
+
+def import_parts(names: set[str], settings: Any) -> None:
+    for module in _authored.late_imports(*PARTS):
+        guess(partial(import_module, module), PACKAGES)
+    serializes = "django.core.serializers" in sys.modules and not names.isdisjoint({"serialize", "deserialize"})
+    if serializes and "SERIALIZATION_MODULES" not in {*names, *dir(settings)}:
+        guess(django.core.serializers.get_serializer_formats, PACKAGES + " yaml")  # it imports all serializers
 
 
 def import_backends(settings: Any) -> None:
@@ -56,9 +73,12 @@ def fill_caches(models: list[Any]) -> None:
             getattr(model._meta, name, None)
 
 
-def compile_patterns() -> None:
-    for name, module in list(sys.modules.items()):
-        for value in list(vars(module).values()) if name.startswith("django.") else ():
+def compile_patterns(names: set[str]) -> None:
+    owners: list[Any] = [module for name, module in sys.modules.items() if name.startswith("django.")]
+    validators = sys.modules.get("django.core.validators")
+    owners += [getattr(validators, name, None) for name, users in VALIDATORS.items() if not names.isdisjoint(users)]
+    for owner in filter(None, owners):
+        for value in list(vars(owner).values()):
             is_lazy = type(value) is django.utils.functional.SimpleLazyObject
             if is_lazy and getattr(vars(value)["_setupfunc"], "__module__", "") == "django.utils.regex_helper":
                 getattr(value, "pattern", None)

@@ -21,7 +21,7 @@ from sqlalchemy import orm
 
 URL = os.environ["URL"]
 PAGES = {"page.html": '{% extends "base.html" %}{% block a %}{{ a }}{% endblock %}',
-         "base.html": "[{% block a %}{% endblock %}]"}
+         "base.html": "[{% block a %}{% endblock %}]", "late.html": "late "}
 LOADER = "django.template.loaders.cached.Loader", [("django.template.loaders.locmem.Loader", PAGES)]
 
 settings.configure(
@@ -80,6 +80,11 @@ def with_clients() -> object:
 
 def with_django() -> object:
     return render_to_string("page.html", {"a": Item.objects.filter(id=7)[0].id})
+
+
+def with_late_module() -> object:
+    from late_django import describe
+    return describe(Item(id=7))
 
 
 def with_jinja() -> object:

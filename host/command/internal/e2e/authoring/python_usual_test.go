@@ -86,13 +86,14 @@ http = { allow = [%[3]q], allow_private = ["127.0.0.1"] }
 	s.PythonHandlers(usual+"prepared.py", strings.Join(folders, string(os.PathListSeparator)), "plain", "hooked")
 	host := s.Start()
 	wantResults(s, "plain", map[string]string{
-		"with_clients":    "3",
-		"with_django":     "[7]",
-		"with_sqlalchemy": "[]",
-		"with_jinja":      "[<]1!",
-		"other_settings":  "[&lt;] tokeniter",
-		"with_markdown":   `<h1 id="a">A</h1>`,
-		"with_boto3":      "('eu-west-1', True)",
+		"with_clients":     "3",
+		"with_django":      "[7]",
+		"with_late_module": `late [{"model": "shop.item", "pk": 7, "fields": {}}] late_django`,
+		"with_sqlalchemy":  "[]",
+		"with_jinja":       "[<]1!",
+		"other_settings":   "[&lt;] tokeniter",
+		"with_markdown":    `<h1 id="a">A</h1>`,
+		"with_boto3":       "('eu-west-1', True)",
 	})
 	wantResults(s, "hooked", map[string]string{"hooks": "([], None)", "late_model": "[] _do_configure_registries"})
 	if warned := host.Find(3, "must start an instance", "could not prepare"); len(warned) > 0 {
