@@ -64,35 +64,48 @@ type raceFigures struct{ cpu, memory, rate float64 }
 
 // TestRaceTable writes its own part of docs/benchmarks.md, if all rows were measured. `.make/bench race` runs it.
 func TestRaceTable(t *testing.T) {
-	file := os.Getenv(outputVariable)
-	if file == "" || os.Getenv(raceVariable) == "" || runtime.GOOS != "linux" {
-		t.Skip("it needs Linux, " + outputVariable + " and " + raceVariable + ": .make/bench runs this")
-	}
-	r := &race{host: newHost(t), db: pgtest.Start(t, "max_connections=200"), libraries: os.Getenv(raceVariable),
-		slots: scaled(2500) / 50}
-	r.round = 20 * r.slots
-	r.db.Exec(raceSchema)
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) { r.mail.Load().ServeHTTP(w, q) }))
-	defer server.Close()
-	r.mailURL = server.URL
-
+	r := newRace(t, scaled(2500)/50)
 	var p page
-	probe := r.host.bench(100, "--broker", "memory", "--rate", "0")
-	p.line("\nMeasured on %s\n", machineLine(probe, fmt.Sprintf("%d messages at once, medians of %d rounds", r.slots, raceRounds)))
+	r.describeMachine(&p)
 	p.table("job", "worker", "CPU time", "ratio", "memory", "ratio", "rate with a wait of 500 ms", "ratio", "target ratios")
 	for _, job := range raceJobs {
 		t.Run(job.file, func(t *testing.T) { r.run(t, job, &p) })
 	}
+	r.publish(t, &p, len(raceJobs)*(1+len(raceModes)), raceBegin, raceEnd)
+}
+
+// newRace starts the database and the mail service. It skips the test unless .make/bench runs it.
+func newRace(t *testing.T, slots int) *race {
+	if os.Getenv(outputVariable) == "" || os.Getenv(raceVariable) == "" || runtime.GOOS != "linux" {
+		t.Skip("it needs Linux, " + outputVariable + " and " + raceVariable + ": .make/bench runs this")
+	}
+	r := &race{host: newHost(t), db: pgtest.Start(t, "max_connections=200"), libraries: os.Getenv(raceVariable),
+		slots: slots, round: 20 * slots}
+	r.db.Exec(raceSchema)
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) { r.mail.Load().ServeHTTP(w, q) }))
+	t.Cleanup(server.Close)
+	r.mailURL = server.URL
+	return r
+}
+
+func (r *race) describeMachine(p *page) {
+	probe := r.host.bench(100, "--broker", "memory", "--rate", "0")
+	p.line("\nMeasured on %s\n", machineLine(probe, fmt.Sprintf("%d messages at once, medians of %d rounds", r.slots, raceRounds)))
+}
+
+// publish prints the table. If it has all its rows, publish also writes it between the marks in the manual.
+func (r *race) publish(t *testing.T, p *page, rows int, begin, end string) {
 	p.line("")
 	fmt.Print(p.String())
-	if !t.Failed() && r.rows == len(raceJobs)*(1+len(raceModes)) {
-		if err := replacePart(file, raceBegin, raceEnd, p.String()); err != nil {
+	if !t.Failed() && r.rows == rows {
+		if err := replacePart(os.Getenv(outputVariable), begin, end, p.String()); err != nil {
 			t.Fatal(err)
 		}
 	}
 }
 
-func (r *race) run(t *testing.T, job raceJob, p *page) {
+// folder returns a copy of the jobs, with their libraries.
+func (r *race) folder(t *testing.T) string {
 	dir := t.TempDir()
 	if err := errors.Join(os.CopyFS(dir, os.DirFS("testdata/race")), os.Mkdir(filepath.Join(dir, "plugins"), 0o700),
 		os.Rename(filepath.Join(dir, "payloads"), filepath.Join(dir, "plugins", "payloads")),
@@ -100,6 +113,11 @@ func (r *race) run(t *testing.T, job raceJob, p *page) {
 		t.Fatal(err)
 	}
 	hosttest.ShareCache(t, filepath.Join(dir, "data"))
+	return dir
+}
+
+func (r *race) run(t *testing.T, job raceJob, p *page) {
+	dir := r.folder(t)
 	var peer raceFigures
 	t.Run(job.peer, func(t *testing.T) {
 		peer = r.measure(t, r.ownWorker(t, dir, job))
@@ -125,27 +143,31 @@ func ratioText(ours, peer float64) string {
 // backlog is more messages than measure uses.
 func (r *race) backlog() string { return strconv.Itoa((raceRounds + 4) * r.round) }
 
-// ownWorker fills a queue of BullMQ or Celery, and returns the command of its worker.
-func (r *race) ownWorker(t *testing.T, dir string, job raceJob) *exec.Cmd {
+// peerCommand returns a command that runs outside guesthand, with the settings that the jobs read.
+func (r *race) peerCommand(t *testing.T, dir, broker, program string, args ...string) *exec.Cmd {
 	dbHost, dbPort, err := net.SplitHostPort(r.db.Addr)
 	if err != nil {
 		t.Fatal(err)
 	}
-	env := append(os.Environ(), "BROKER=redis://"+redistest.Start(t).Addr, "MAIL_URL="+r.mailURL, "DATABASE_URL="+r.db.URL,
+	c := exec.Command(program, args...)
+	c.Dir = dir
+	c.Env = append(os.Environ(), "BROKER="+broker, "MAIL_URL="+r.mailURL, "DATABASE_URL="+r.db.URL,
 		"DB_HOST="+dbHost, "DB_PORT="+dbPort, "DB_NAME="+r.db.Query("SELECT current_database()"), "C_FORCE_ROOT=1")
-	command := func(program string, args ...string) *exec.Cmd {
-		c := exec.Command(program, args...)
-		c.Dir, c.Env = dir, env
-		return c
-	}
+	return c
+}
+
+// ownWorker fills a queue of BullMQ or Celery, and returns the command of its worker.
+func (r *race) ownWorker(t *testing.T, dir string, job raceJob) *exec.Cmd {
+	broker := "redis://" + redistest.Start(t).Addr
+	command := func(program string, args ...string) *exec.Cmd { return r.peerCommand(t, dir, broker, program, args...) }
 	if job.peer == "BullMQ" {
 		succeed(t, command("node", "bullmq.mjs", "send", r.backlog(), racePayload))
 		return command("node", "bullmq.mjs", "work", strconv.Itoa(r.slots), job.file)
 	}
 	python := filepath.Join(r.libraries, "bin", "python")
 	succeed(t, command(python, "send.py", r.backlog(), racePayload))
-	return command(python, "-m", "celery", "-A", strings.TrimSuffix(job.file, ".py"), "worker", "-c", strconv.Itoa(r.slots),
-		"--without-mingle", "--without-gossip")
+	app := strings.ReplaceAll(strings.TrimSuffix(job.file, ".py"), "/", ".")
+	return command(python, "-m", "celery", "-A", app, "worker", "-c", strconv.Itoa(r.slots), "--without-mingle", "--without-gossip")
 }
 
 const raceConfig = `[admin]
