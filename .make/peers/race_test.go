@@ -185,6 +185,7 @@ url = %q
 instances = %q
 sql = "main"
 start_timeout = "2m"
+timeout = "2m"
 memory = "128MiB"
 http = { allow = [%q], allow_private = ["127.0.0.1"] }
 config = { DATABASE_URL = "postgres://main", DB_HOST = "main", DB_PORT = "5432", DB_NAME = "main", MAIL_URL = %[5]q }
