@@ -105,8 +105,8 @@ func TestCallStartAndWait(t *testing.T) {
 		{"names of nothing", "handle", []hostCall{{"call_start", []int32{0, 0, 7, 22, 0, 0}, abi.ErrMalformed},
 			{"call_start", []int32{0, 5, 6, 1, 0, 0}, abi.ErrMalformed}, {"call_start", []int32{0, 6, 0, 1 << 16, 0, 0}, abi.ErrMalformed},
 			startGet(3)}},
-		{"too many", "handle", append(crowd, startGet(abi.ErrTooLarge), startHTTP(19), hostCall{"fd_close", []int32{3}, 0},
-			waitCall(3, 9, abi.ErrAbsent), startGet(20))},
+		{"too many", "handle", append(crowd, startGet(abi.ErrTooLarge), startHTTP(abi.ErrTooLarge), hostCall{"fd_close", []int32{3}, 0},
+			waitCall(3, 9, abi.ErrAbsent), startGet(19))},
 		{"while starting", "_initialize", []hostCall{startGet(abi.ErrNotGranted), waitCall(3, 9, abi.ErrAbsent)}},
 	} {
 		t.Run(tt.what, func(t *testing.T) {

@@ -40,10 +40,11 @@ type Declaration struct {
 	Note     string  `json:"note"` // what a schedule would not do as the program's own scheduler does
 }
 
-// The bounds of one module's declarations: their number, and the size of each in bytes.
+// The bounds of one module's declarations: their number, and in bytes the size of each and of all together.
 const (
 	maxCount = 5000
 	MaxSize  = 16 << 10
+	maxTotal = 2 << 20
 )
 
 // Program is the declarations of a module, in a stable order.
@@ -56,8 +57,9 @@ func (p Program) Of(kind Kind) Program {
 
 // Set collects the declarations of all instances of a module. The zero value is empty. Its methods may be called concurrently.
 type Set struct {
-	mu  sync.Mutex
-	all map[identity]Declaration
+	mu   sync.Mutex
+	all  map[identity]Declaration
+	size int
 }
 
 // identity is what makes two declarations the same. Each instance repeats them, maybe with another payload.
@@ -76,14 +78,21 @@ func (s *Set) Add(text []byte, scrub func(string) string) error {
 	id := identity{d.Kind, d.Queue, d.Job, d.Name}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if _, known := s.all[id]; !known && len(s.all) >= maxCount {
-		return errors.New("a module can make 5000 different declarations")
+	old, known := s.all[id]
+	size := s.size - old.size() + d.size()
+	if size > maxTotal || (!known && len(s.all) >= maxCount) {
+		return errors.New("a module can make 5000 different declarations, with 2 MiB in all")
 	}
+	s.size = size
 	if s.all == nil {
 		s.all = map[identity]Declaration{}
 	}
 	s.all[id] = d
 	return nil
+}
+
+func (d *Declaration) size() int {
+	return len(d.Queue) + len(d.Job) + len(d.Name) + len(d.Cron) + len(d.Timezone) + len(d.Payload) + len(d.Note)
 }
 
 func (d *Declaration) valid() bool {

@@ -43,6 +43,19 @@ func TestBadDeclarationsAreRefused(t *testing.T) {
 	}
 }
 
+func TestTheSizeOfAllDeclarationsIsBounded(t *testing.T) {
+	var s Set
+	const size = 8 << 10
+	for i := range maxTotal/size + 1 {
+		for range 2 { // a repeat takes no more room
+			err := s.Add(fmt.Appendf(nil, `{"kind": "job", "job": "%0*d"}`, size, i), unchanged)
+			if (err != nil) != (i == maxTotal/size) {
+				t.Fatalf("Add() of declaration %d = %v, want an error only for the one over the bound", i, err)
+			}
+		}
+	}
+}
+
 func TestSchedule(t *testing.T) {
 	const place = `|queue = "q"|job = "j"`
 	for want, d := range map[string]Declaration{
