@@ -85,7 +85,8 @@ func TestPythonFolders(t *testing.T) {
 	}
 }
 
-// With Django, a string in the author's files can name a module. What only translators and browsers read is left out.
+// With Django, a string in the author's files can name a module. What only translators read is left out, and a static file
+// keeps only its name.
 func TestPythonModulesThatDjangoNames(t *testing.T) {
 	t.Parallel()
 	s := sitetest.New(t, sitetest.Quiet)
@@ -106,7 +107,7 @@ def handle(m):
 		"packages/django/static/app.css":  "",
 	})
 	out, talk, _ := s.Do("invoke", module, "--json")
-	if got := sitetest.Lines[sitetest.Invocation](t, out); len(got) != 1 || got[0].Result != `[["shop","plugin"],["/django/de.mo"]]` {
+	if got := sitetest.Lines[sitetest.Invocation](t, out); len(got) != 1 || got[0].Result != `[["shop","plugin"],["/django/de.mo","/django/static/app.css"]]` {
 		t.Errorf("%s%s", out, talk)
 	}
 }
