@@ -13,7 +13,7 @@ from guesthand import _run, _side, _unfinished
 
 BELL = 3  # the descriptor that becomes readable when the host wants the instance back
 MAX_HOLD = 1.0  # seconds that background statements wait for the end of one message's transaction
-MAX_STOP = 20.0  # seconds that the host allows for the hooks of a stop
+MAX_STOP = 19.5  # seconds for the hooks of a stop; the host allows 20, and the log must still be flushed
 MAX_JOIN = 10.0  # seconds that a stop waits for threads before the functions of atexit
 
 
@@ -185,7 +185,10 @@ def stop() -> None:
     _ending.run_exits()
     begun = [thread for thread in _threads.waiting if thread not in threads and (thread.own or thread in non_daemons())]
     if unfinished := open_tasks() - tasks:
-        sys.modules["guesthand._loop"].loop.run_until_complete(sys.modules["asyncio"].wait(unfinished))
+        waiting = sys.modules["asyncio"].wait(unfinished, timeout=max(0, end - monotonic()))
+        _, late = sys.modules["guesthand._loop"].loop.run_until_complete(waiting)
+        for task in late:
+            _unfinished.dropped(task.get_name(), getattr(task, "begun_at", ""))
     join(begun, end - monotonic())
     if logging := sys.modules.get("logging"):
         _ending.flush_handlers(logging)
