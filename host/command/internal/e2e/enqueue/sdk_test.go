@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/guesthand/guesthand/drivers/pgdriver/pgtest"
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
 )
 
@@ -70,5 +71,45 @@ func TestSendNowInEachSDK(t *testing.T) {
 				t.Errorf("invoke prints\n%s\nwant that only the message for the queue recorded is sent", out)
 			}
 		})
+	}
+}
+
+// Another call would end a durable run in the middle of its transaction, so the message waits for the next flush.
+func TestADurableRunSendsInsideItsTransaction(t *testing.T) {
+	t.Parallel()
+	db := pgtest.Shared(t)
+	db.Exec("CREATE TABLE items (n int)")
+	s := sitetest.New(t, fmt.Sprintf(`[admin]
+listen = "none"
+[brokers.b]
+driver = "embedded"
+[databases.main]
+url = %q
+[queues.q]
+broker = "b"
+retry = { base = "10ms" }
+[queues.later]
+broker = "b"
+[handlers.job]
+durable = true
+sql = "main"
+send = ["later"]
+`, db.URL))
+	s.Write("job.js", `export default async (m) => {
+  await guesthand.sql("BEGIN");
+  await guesthand.sql("INSERT INTO items VALUES (1)");
+  guesthand.sendNow({ queue: "later", job: "inside" });
+  await guesthand.sql("COMMIT");
+  guesthand.sendNow({ queue: "later", job: "after" });
+  if (m.attempt === 1) throw new Error("the first run fails");
+};`)
+	s.BuildFor("job.js", "job")
+	s.Must("migrate")
+	s.Start()
+	s.Must("pause", "later")
+	s.AwaitLoaded("job")
+	s.Says("send q job --wait", 0)
+	if sent, rows := s.Depth("later"), strings.TrimSpace(db.Query("SELECT count(*) FROM items")); sent != 2 || rows != "1" {
+		t.Errorf("two runs have sent %d messages and written %s rows, want 2 and 1", sent, rows)
 	}
 }
