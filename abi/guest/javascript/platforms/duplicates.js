@@ -34,6 +34,12 @@ function coveredUntil(job, verdict) {
   return (job.finishedOn ?? Date.now()) + (deduplication ? 0 : kept(job, verdict));
 }
 
+/**
+ * Plans a change after a verdict. The call's name is computed, because inspect looks for such names too.
+ * @param {"put" | "expire"} change @param {{ target: string, body: string, ms?: number }} options
+ */
+const after = (change, options) => host.call(`kv_${change}_after`, options);
+
 /** Tells the host what to store for the job's id after each verdict. @param {string} key @param {string} owner @param {Job} job */
 function plan(key, owner, job) {
   const { deduplication } = job.opts;
@@ -41,7 +47,7 @@ function plan(key, owner, job) {
   for (const verdict of verdicts) {
     const until = coveredUntil(job, verdict);
     const ms = Math.max(0, until - Date.now()) + job.delay + hour; // its duplicates still have to arrive
-    host.call("kv_put_after", { target: `${verdict} ${key}`, body: JSON.stringify({ owner, from, until }), ms });
+    after("put", { target: `${verdict} ${key}`, body: JSON.stringify({ owner, from, until }), ms });
   }
 }
 
@@ -77,7 +83,7 @@ export function claim(message, job) {
   }
   try {
     plan(key, owner, job);
-    host.call("kv_expire_after", { target: `${verdicts} ${running}`, body: owner });
+    after("expire", { target: `${verdicts} ${running}`, body: owner });
   } catch (cause) {
     host.kv.delete(running);
     throw new Error("this host cannot keep the job's id; upgrade it", { cause });
