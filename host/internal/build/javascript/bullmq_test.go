@@ -47,7 +47,7 @@ func TestNamedProcessor(t *testing.T) {
 	} {
 		how.File = w.Write("h.ts", script)
 		built := w.Link(how)
-		if got := fmt.Sprint(built.Report.Jobs, built.Err); got != "[{sweep  }] <nil>" {
+		if got := fmt.Sprint(built.Report.Jobs, built.Err); got != "[{sweep   false}] <nil>" {
 			t.Fatalf("the jobs and the error are %s, want only the job sweep", got)
 		}
 		m := w.MustLoad(built.Wasm)

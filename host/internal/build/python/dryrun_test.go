@@ -70,7 +70,7 @@ SLOW = "slow"`,
 	if built.Err == nil || strings.Contains(b.Text("h"), "hunter2") {
 		t.Errorf("want a failure, and no secret, got %v and\n%s", built.Err, b.Text("h"))
 	}
-	const jobs = "[{tasks.chart celery tasks.py:6} {tasks.fine mail tasks.py:4} {tasks.preview celery tasks.py:8}]"
+	const jobs = "[{tasks.chart celery tasks.py:6 false} {tasks.fine mail tasks.py:4 false} {tasks.preview celery tasks.py:8 false}]"
 	if got := fmt.Sprint(b.Jobs); got != jobs {
 		t.Errorf("the jobs are %s, want %s", got, jobs)
 	}

@@ -170,8 +170,8 @@ func TestSuggestedConfiguration(t *testing.T) {
 		"variables": {`{"required": ["PORT", "API_KEY", "a.b"], "optional": ["E", "D", "PORT", "C", "B", "A"]}`, engine.Config{}},
 		"redis": {`{"jobs": [{"name": "a", "queue": "Shop.mail"}, {"name": "b"}], "queues": ["celery", "slow"], "broker": "sentinel",
 			"backend": "rediss", "databases": ["db", "", "db.example"], "servers": ["a:1", "b:2"], "http": true, "written": ["/m", "/n"]}`, engine.Config{}},
-		"sqs":     {`{` + job + `"broker": "sqs", "databases": ["db.example"], "queues": ["A"]}`, engine.Config{}},
-		"granted": {`{` + job + `"broker": "pyamqp", "databases": ["db", "db.example"], "written": ["/m"], "draws": [["a", "b"], ["c", "d"]]}`, granted},
+		"sqs":     {`{` + job + `"broker": "sqs", "databases": ["db.example"], "queues": ["A", "celery"]}`, engine.Config{}},
+		"granted": {`{` + job + `"broker": "pyamqp", "queues": ["celery"], "databases": ["db", "db.example"], "written": ["/m"], "draws": [["a", "b"], ["c", "d"]]}`, granted},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var found dryRunResult

@@ -50,6 +50,11 @@ func (f *dryRunResult) suggestQueues(r *report.Report) {
 		r.Suggest("brokers.results", `driver = "redis"`, `url = "redis://127.0.0.1:6379/NUMBER" # as in result_backend`)
 	}
 	queues := slices.Clone(f.Queues)
+	for _, job := range f.Jobs {
+		if job.Queue != "" { // otherwise only the task's callers name its queue
+			queues = append(queues, job.Queue)
+		}
+	}
 	slices.Sort(queues)
 	var names []string
 	for _, queue := range slices.Compact(queues) {

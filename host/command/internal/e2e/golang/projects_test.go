@@ -103,7 +103,7 @@ func TestOneBuildNamesAllObstacles(t *testing.T) {
 		"lib/image/image.go": "package image\nimport \"C\"\nfunc Do(s string) string { return s }",
 		"lib/terminal/terminal.go": `package terminal
 			import ("syscall"; _ "example.com/lib/image")
-			var state syscall.Termios`,
+			type state syscall.Termios`,
 	})
 	out, _, status := s.Do("build", "--json", "main.go")
 	obstacles := sitetest.Lines[built](t, out)[0].Obstacles

@@ -60,8 +60,11 @@ def times(schedule: Any, conf: Any) -> dict[str, Any]:
         return {"every": every.total_seconds() if isinstance(every, timedelta) else every}
     if not hasattr(schedule, "day_of_week"):
         return {}
-    fields = {name: "*" if len(getattr(schedule, name)) == count else ",".join(map(str, sorted(getattr(schedule, name))))
-              for name, count in CRON_FIELDS}
+    fields = {name: cron_field(getattr(schedule, name), count) for name, count in CRON_FIELDS}
     if "*" not in (fields["day_of_month"], fields["day_of_week"]):  # Celery wants both days, and cron only one of them
         return {}
     return {"cron": " ".join(fields.values()), "timezone": str(conf.timezone or "")}
+
+
+def cron_field(values: set[int], possible: int) -> str:
+    return "*" if len(values) == possible else ",".join(map(str, sorted(values)))

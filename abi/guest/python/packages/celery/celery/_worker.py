@@ -122,7 +122,8 @@ def queue_of(task: Task) -> Any:
 
 
 def describe() -> dict[str, Any]:
-    return options.describe(tasks.values(), Celery.current.conf, queue_of, refused) | {"refused_names": ["chain", "chord"]}
+    conf = Celery.current.conf
+    return options.describe(tasks.values(), conf, queue_of, refused) | {"refused_names": ["chain", "chord"]}
 
 
 def refuse_workflow(embed: dict[str, Any]) -> None:
