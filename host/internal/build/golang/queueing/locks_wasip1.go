@@ -33,7 +33,17 @@ type Duplicate struct{ Lock, Token string }
 func (d *Duplicate) Error() string { return "the job is a duplicate of " + d.Token }
 
 // holder is the stored value of a lock. It identifies the job that holds the lock.
-type holder struct{ Token string }
+type holder struct {
+	Token string
+	// Modules of earlier releases have no reservations. They name the run whose end sends the job.
+	Parent  string `json:",omitempty"`
+	Attempt int    `json:",omitempty"`
+}
+
+// lost reports whether such a module has taken the lock in a run of the current message, and that run has not sent the job.
+func (h holder) lost() bool {
+	return Current != nil && h.Parent == Current.ID() && !slices.Contains(Current.Past.Returned, h.Attempt)
+}
 
 // reservation is the stored value that says that a job with locks is not sent yet.
 type reservation struct {
@@ -84,6 +94,9 @@ func Holder(lock string) (token string, err error) {
 		// A sender that gives a job up deletes the lock before the reservation, so the lock is read again after the reservation.
 		if _, err := read(keyOf(lock), &h); err != nil || h.Token == "" || h.Token == sent || reserved[h.Token] {
 			return h.Token, err
+		}
+		if h.lost() {
+			return "", nil
 		}
 		var r reservation
 		text, err := read(reservationKey(h.Token), &r)
@@ -143,7 +156,7 @@ func (j Job) reserve() (c *claim, err error) {
 		}
 	}
 	c = &claim{token: j.Token}
-	if c.value, err = json.Marshal(holder{j.Token}); err != nil {
+	if c.value, err = json.Marshal(holder{Token: j.Token}); err != nil {
 		return nil, err
 	}
 	if c.reservedAs, err = json.Marshal(r); err != nil {

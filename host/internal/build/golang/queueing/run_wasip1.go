@@ -35,6 +35,7 @@ type Past struct {
 	Error    string          `json:",omitempty"` // the latest attempt's error
 	FailedAt time.Time       `json:",omitzero"`
 	Metadata json.RawMessage `json:",omitempty"` // the metadata that a River job has added
+	Returned []int           `json:",omitempty"` // the attempts whose jobs were sent, as modules of earlier releases note them
 }
 
 // maxError keeps Past within the 4 KiB that the host allows for a message's state.
