@@ -100,7 +100,7 @@ func (q *queue) readRevoked(ctx context.Context) error {
 	return q.d.wrap("read the revoked tasks of "+q.o.Name, read.Err())
 }
 
-// insist repeats a call until it succeeds, the server refuses it for good, or the queue is closed.
+// insist repeats a call until it succeeds, the server refuses it permanently, or the queue is closed.
 func (q *queue) insist(what string, call func(context.Context) error) {
 	for try := 0; ; try++ {
 		err := call(context.Background())

@@ -49,7 +49,7 @@ func (r *filesRig) expect(payload, want string) {
 	r.Expect(r.module, buildtest.Message(payload), want)
 }
 
-// checkModes has the handler make its files, and compares their modes with those that the same code gets on Linux.
+// checkModes has the handler make its files, and compares their modes with the modes that the same code gets on Linux.
 func (r *filesRig) checkModes(payloadFormat string) {
 	want := fmt.Sprintf("changed=751 folder=700 masked=600 moved=600 opened=640 plain=%o private=600 shared=666",
 		0o666&^folders.SystemMask)

@@ -85,7 +85,7 @@ type Seat interface {
 	Leave()
 }
 
-// Transactional is a Seat that can tell whether all writes of its run are committed together with the outcome.
+// Transactional is a Seat that reports whether all writes of its run are committed together with the outcome.
 type Transactional interface{ InTransaction() bool }
 
 // Visit describes the run that a seat is for.

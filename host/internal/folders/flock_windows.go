@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// flock locks one byte far behind the file's end, because a lock on Windows also keeps others from reading its bytes.
+// flock locks one byte far behind the file's end, because a lock on Windows also blocks reads of its bytes by others.
 func flock(file *os.File, kind Lock) error {
 	err := control(file, func(fd uintptr) error {
 		at := &windows.Overlapped{OffsetHigh: math.MaxInt32}

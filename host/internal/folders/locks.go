@@ -9,7 +9,7 @@ import (
 )
 
 // This file takes the system's advisory locks for a guest, so that other processes honour them. No function waits: a lock
-// that somebody else holds gives syscall.EAGAIN. Closing a descriptor ends its locks, so none outlasts its instance.
+// that another owner holds gives syscall.EAGAIN. Closing a descriptor ends its locks, so none outlasts its instance.
 
 // Lock is a kind of lock. The numbers are those of the call "file" in abi/ABI.md.
 type Lock int
@@ -105,7 +105,7 @@ func (f *File) LockRange(kind Lock, r Range) error {
 	return nil
 }
 
-// Conflict returns the kind of another owner's lock that would keep LockRange from taking this lock, or Unlocked.
+// Conflict returns the kind of another owner's lock that would make LockRange fail for this lock, or Unlocked.
 func (f *File) Conflict(kind Lock, r Range) (Lock, error) {
 	locks, err := f.rangeLocks()
 	if err != nil {

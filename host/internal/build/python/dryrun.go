@@ -44,7 +44,7 @@ type dryRunResult struct {
 	Draws              [][]string // for each draw of random numbers, the entries of random_at_start that would allow the draw
 	Required, Optional []string   // the environment variables that the start reads and the handler lacks
 	Broker, Backend    string     // the schemes of Celery's broker_url and result_backend
-	Queues             []string   // the queues that Celery's worker would read, and those that the code names when it sends tasks
+	Queues             []string   // the queues that Celery's worker would read, and the queues that the code names when it sends tasks
 	Databases          []string   // the host names of the PostgreSQL databases in Django's settings
 	Servers            []string   // the other servers in Django's settings, as HOST:PORT
 	HTTP               bool       // whether a task makes HTTP requests

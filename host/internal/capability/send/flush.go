@@ -34,7 +34,7 @@ type Flusher interface {
 	Flush(ctx context.Context, b Batch) error
 }
 
-// admitFlush replaces the call's target and body with a description of the batch. A durable run can then tell whether a flush in
+// admitFlush replaces the call's target and body with a description of the batch. A durable run can then check whether a flush in
 // its journal has sent these messages, or others.
 func (s *session) admitFlush(x *capability.Exchange) error {
 	if len(s.batch) == 0 {

@@ -39,7 +39,7 @@ func (s *session) reportHoldings(all []capability.Holding) []capability.Holding 
 
 // AppendHoldings implements capability.Keeper.
 func (s *session) AppendHoldings(all []capability.Holding) []capability.Holding {
-	if s.clients == nil { // the run has used no connection, so it does not know those that the instance keeps
+	if s.clients == nil { // the run has used no connection, so it does not know the instance's connections
 		return all
 	}
 	s.measureHoldings()

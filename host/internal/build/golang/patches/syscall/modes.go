@@ -13,7 +13,7 @@ const (
 	guesthandReadable   = 0o044
 )
 
-// guesthandCreation keeps another goroutine from taking the mode that the host has been told for the next file.
+// guesthandCreation blocks other goroutines, which could take the mode that the host has been told for the next file.
 var guesthandCreation sync.Mutex
 
 //go:wasmimport guesthand_v1 call_start
