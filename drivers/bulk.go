@@ -19,6 +19,13 @@ type BulkWriter interface {
 	WriteMany(ctx context.Context, writes []BucketWrite) []error
 }
 
+// Clearer is implemented by buckets that can delete all their values.
+type Clearer interface {
+	// Clear deletes all values, and frees their share of the quota. The bucket stays usable, also for other hosts that have it
+	// open. A value that is written meanwhile may stay. After an error, some values may be left.
+	Clear(ctx context.Context) error
+}
+
 // Within limits an Expendable bucket to an eighth of brokerBytes, the broker's capacity. 0 means that the broker has no limit.
 func (o BucketOptions) Within(brokerBytes int64) BucketOptions {
 	const share, keyCost = 8, 512

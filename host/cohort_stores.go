@@ -14,6 +14,7 @@ import (
 	"github.com/guesthand/guesthand/host/fleet"
 	"github.com/guesthand/guesthand/host/internal/cohort"
 	"github.com/guesthand/guesthand/host/internal/kept"
+	"github.com/guesthand/guesthand/host/internal/shipping"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -74,6 +75,7 @@ func (o *Operations) cohortQueue(ctx context.Context, store, name string) (drive
 // fleetEntry describes a host to all others.
 type fleetEntry struct {
 	HostStatus
+	shipping.Peer
 	Cohorts int `json:"cohorts"` // the highest format that it counts members in
 	Results int `json:"results"` // the format in which it keeps results; 0 if it keeps none
 	// Tells is true if the host notes in a cancelled cohort that it still holds members; see cohort.Options.AllTell.
@@ -81,7 +83,7 @@ type fleetEntry struct {
 }
 
 func (h *Host) fleetEntry() fleetEntry {
-	e := fleetEntry{HostStatus: h.status(), Cohorts: cohort.Format, Tells: true}
+	e := fleetEntry{HostStatus: h.status(), Peer: h.shipping.Peer(), Cohorts: cohort.Format, Tells: true}
 	if len(h.kept.stores) > 0 {
 		e.Results = kept.Format
 	}

@@ -3,6 +3,7 @@
 package host
 
 import (
+	"bytes"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -31,6 +32,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/peers"
 	"github.com/guesthand/guesthand/host/internal/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/selfcompile"
+	"github.com/guesthand/guesthand/host/internal/shipping"
 	"github.com/guesthand/guesthand/host/internal/stage/builtin"
 	"github.com/guesthand/guesthand/host/internal/worker"
 	"github.com/guesthand/guesthand/host/ledger"
@@ -64,12 +66,14 @@ type Host struct {
 	*Operations
 	current atomic.Pointer[config.Config]
 	log     *slog.Logger
+	id      string // unique for this process
 	name    string
 	version string
 	started time.Time
 
 	engine    *engine.Engine
-	plugins   *plugindir.Directory
+	shipping  *shipping.Shipper
+	plugins   *plugindir.Directory // of shipping
 	records   *records.Store
 	buckets   buckets
 	resources resources.Set
@@ -111,8 +115,9 @@ func New(ctx context.Context, o Options) (*Host, error) {
 	if o.Logger == nil {
 		o.Logger = slog.Default()
 	}
-	h := &Host{log: o.Logger, name: WorkerName(), version: o.Version, started: time.Now(), followers: map[string]*peers.Follower{},
-		limits: map[string]*limit.Limiter{}, metrics: metrics.New(o.Version), dead: map[string]*dead.Index{},
+	h := &Host{log: o.Logger, id: rand.Text(), name: WorkerName(), version: o.Version, started: time.Now(),
+		followers: map[string]*peers.Follower{},
+		limits:    map[string]*limit.Limiter{}, metrics: metrics.New(o.Version), dead: map[string]*dead.Index{},
 		indexing: lazy.NewRefresher(), surveys: lazy.NewRefresher(), replayed: dead.NewReplayLog(),
 		intakes: map[string]*health.Intake{}}
 	h.surveyed.Store(&peers.Survey{})
@@ -120,7 +125,7 @@ func New(ctx context.Context, o Options) (*Host, error) {
 	h.scheduledEnds = make(chan scheduledEnd, maxScheduledEnds)
 	brokers := NewBrokers(o.Config, drivers.OpenOptions{Worker: h.name, Logger: o.Logger, LockWait: o.LockWait}, drivers.QueueOptions{})
 	h.Operations = &Operations{config: h.Config, brokers: brokers, peers: ask.Peers{Config: h.Config}, ends: &peers.Ends{}}
-	h.peers.Fleets = newFleets(o.Config, brokers, fleet.Options{ID: rand.Text(), Name: h.name, Logger: h.log,
+	h.peers.Fleets = newFleets(o.Config, brokers, fleet.Options{ID: h.id, Name: h.name, Logger: h.log,
 		Entry: func() any { return h.fleetEntry() }, Answer: h.answer}, h.sharedChanged)
 	for broker, f := range h.peers.Fleets {
 		h.followers[broker] = peers.NewFollower(broker, f)
@@ -165,10 +170,7 @@ func (h *Host) open(ctx context.Context, o Options) (err error) {
 	if why := engine.Slow(); why != "" {
 		h.log.Warn(why)
 	}
-	h.plugins, err = plugindir.Open(plugindir.Options{Dir: c.Plugins, Engine: h.engine, Config: h.Config, Logger: h.log,
-		OnChange: h.pluginChanged, OnHTTP: h.metrics.HTTPCall, Origin: h.journals.origin,
-		Home: h.home, Kept: filepath.Join(c.Data, "modules")})
-	if err != nil {
+	if err := h.openShipping(ctx, c); err != nil {
 		return err
 	}
 	if h.resources, err = resources.OpenAll(c, h.log); err != nil {
@@ -182,14 +184,12 @@ func (h *Host) open(ctx context.Context, o Options) (err error) {
 	h.records = records.Open(records.Dir(c), h.recording, h.log)
 	stages := builtin.Stages(builtin.Stores{Counters: newCounters(c, h.brokers), Resources: h.resources, Celery: backends,
 		Cohorts: cohortstage.Cohorts{StoreOf: h.cohortsOf, Opened: h.cohortsOpened}, Journals: h.journal, Merges: h.mergesOf,
-		Records: h.records, Kept: h.keptOf})
+		Records: h.records, Kept: h.keptOf, Canaries: &h.shipping.Canaries, Usage: &h.shipping.Usage})
 	h.worker = worker.New(worker.Options{Name: h.name, Config: h.Config, Plugins: h.plugins, Stages: stages, Pauses: pauses,
 		Events: h.events, Metrics: h.metrics, Ledger: h.ledger, Tracer: h.tracer, Logger: h.log, Bucket: h.bucket, Limits: h.limitsOf,
 		OnEnd: h.messageEnded})
-	if c.Store.Broker != "" {
-		if _, err := h.brokers.keyValue(ctx, c.Store.Broker); err != nil {
-			return fmt.Errorf("[store]: %w", err)
-		}
+	if err := h.openStore(ctx, c); err != nil {
+		return err
 	}
 	if err := h.openQueues(ctx, c); err != nil {
 		return err
@@ -301,7 +301,9 @@ func (h *Host) Config() *config.Config { return h.current.Load() }
 func (h *Host) Load(ctx context.Context) error { return h.plugins.Load(ctx) }
 
 // Deploy makes a module the newest version of a job. It returns before the module is loaded.
-func (h *Host) Deploy(job string, module []byte) error { return h.plugins.Install(job, module) }
+func (h *Host) Deploy(job string, module []byte) error {
+	return h.DeployFrom(job, bytes.NewReader(module))
+}
 
 // Run works until ctx ends. Then it drains: it stops receiving, gives back what has not started, lets runs finish
 // for the configured time, interrupts the rest and settles.
@@ -313,7 +315,7 @@ func (h *Host) Run(ctx context.Context) error {
 	var watching sync.WaitGroup
 	watchCtx, endWatch := context.WithCancel(context.WithoutCancel(ctx))
 	var watchErr error
-	watching.Go(func() { watchErr = h.plugins.Run(watchCtx) })
+	watching.Go(func() { watchErr = h.shipping.Run(watchCtx) })
 	h.readShared(ctx)
 	follows := peers.Host{Worker: h.worker, Peers: h.peers, Runs: h.Runs, Resume: h.resumeHere}
 	for broker, f := range h.peers.Fleets {
@@ -371,8 +373,8 @@ func (h *Host) Close(ctx context.Context) error {
 	defer cancel()
 	var errs []error
 	// These come first, because worker instances use brokers and databases while they stop.
-	if h.plugins != nil {
-		h.plugins.Close()
+	if h.shipping != nil {
+		h.shipping.Close()
 	}
 	if h.engine != nil {
 		errs = append(errs, h.engine.Close(ctx))

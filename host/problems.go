@@ -58,6 +58,7 @@ func (o *Operations) Problems(ctx context.Context) ([]Problem, error) {
 
 // Problems implements Service.
 func (h *Host) Problems(ctx context.Context) ([]Problem, error) {
+	h.shipping.Audit(ctx)
 	others := peers.Take(ctx, h.peers)
 	h.states.expire()
 	queues, away := h.brokerStates(ctx)
@@ -107,6 +108,9 @@ func (h *Host) ownProblems(away map[string]error) []Problem {
 	all := slices.Concat(problems.OfHandlers(h.worker, h.refusedAt), h.stuckProblems(away), problems.OfDatabases(h.resources))
 	for broker, err := range away {
 		all = append(all, problems.New(BrokerAway, "", "", fmt.Sprintf("broker %s: %v", broker, err), time.Time{}))
+	}
+	for _, t := range h.shipping.Troubles() {
+		all = append(all, problems.New(problems.Deployed, "", t.Job, t.Text, t.Since))
 	}
 	for queue := range h.Config().Queues {
 		for _, p := range h.worker.Pauses.Of(queue) {

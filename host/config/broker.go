@@ -219,7 +219,11 @@ func (c *Config) checkBrokers(root node) {
 }
 
 func (c *Config) checkStore(root node) {
-	name, n := c.Store.Broker, root.key("store", "broker")
+	n := root.key("store", "broker")
+	if c.Store.Broker == "" && c.Store.Handlers {
+		c.chooseStore(root.key("store", "handlers"))
+	}
+	name := c.Store.Broker
 	if name == "" {
 		return
 	}
@@ -229,6 +233,21 @@ func (c *Config) checkStore(root node) {
 		others := slices.DeleteFunc(slices.Clone(root.kinds), func(k *drivers.Kind) bool { return !canStore(k) })
 		n.fail("is a %s broker, which cannot store values for others; name a broker with driver %s",
 			b.Driver, strings.Join(kindNames(others), " or "))
+	}
+}
+
+// chooseStore makes the broker of the queues the store, which it is anyway if they have only one.
+func (c *Config) chooseStore(n node) {
+	used := map[string]bool{}
+	for _, q := range c.Queues {
+		used[q.Broker] = true
+	}
+	if len(used) != 1 {
+		n.fail(`needs one place for the handlers of all queues; add broker = "NAME" under [store]`)
+		return
+	}
+	for name := range used {
+		c.Store.Broker = name
 	}
 }
 

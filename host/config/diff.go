@@ -81,6 +81,8 @@ func (c *Config) settings() map[string]setting {
 			fixed(v.Field(i).Interface(), name, strings.ToLower(v.Type().Field(i).Name))
 		}
 	}
+	delete(s, "store.handlersmax")
+	fixed(c.Store.HandlersMax, "store", "handlers_max")
 	live(c.Log.Level, "log", "level")
 	for name, b := range c.Brokers {
 		fixed(true, "brokers", name)

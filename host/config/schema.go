@@ -108,8 +108,17 @@ func readStore(n node, s *Store) {
 				n.fail("is too short to be safe; use at least %d random characters", minStoreKey)
 			}
 		},
+		"handlers":     boolean(&s.Handlers),
+		"handlers_max": size(&s.HandlersMax, 1<<20, 1<<40),
 	})
-	if !given["broker"] && !given["key"] {
+	if given["handlers_max"] && !s.Handlers {
+		n.key("handlers_max").warn("has no effect without handlers = true")
+	}
+	if s.Handlers && !given["key"] {
+		n.key("handlers").fail(`needs a key, or everyone with access to the broker could run code on the hosts; ` +
+			`write a random text into a file, and add key = "file:PATH" under [store] on all hosts`)
+	}
+	if !given["broker"] && !given["key"] && !s.Handlers {
 		n.fail(`has no broker; add broker = "NAME" of a [brokers.NAME]`)
 	}
 }

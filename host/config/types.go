@@ -146,7 +146,11 @@ type Limits struct {
 // Store is [store]: where the values of all handlers are.
 type Store struct {
 	Broker string // "": each queue's own
-	Key    Secret // encrypts journals; "": a broker that only this host uses has its own
+	Key    Secret // encrypts journals, and authenticates deploys; "": a broker that only this host uses has its own for journals
+	// Handlers makes a deploy reach all hosts through Broker. It needs Key.
+	Handlers bool
+	// HandlersMax is how many bytes the deployed modules may take at Broker; 0: the default.
+	HandlersMax int64
 }
 
 // Admin is [admin].

@@ -31,6 +31,17 @@ func (s *Store) Read(ctx context.Context, m *Message, most int) ([]engine.Record
 	return runs, nil
 }
 
+// LastDigest returns the digest of the module that the last run of a message had, or "" if the message has no journal.
+func (s *Store) LastDigest(ctx context.Context, m *Message) (string, error) {
+	j := &Journal{store: s, m: m}
+	steps, err := j.find(ctx)
+	run := lastRun(steps)
+	if err != nil || run == nil {
+		return "", err
+	}
+	return run.Digest, nil
+}
+
 // lastCalls returns the calls that the last run made, or that were answered only then.
 func lastCalls(past []engine.Step) (last []engine.OutsideCall) {
 	var calls []engine.OutsideCall

@@ -58,8 +58,9 @@ const (
 	Delayed      = "delayed"
 	DeadLettered = "dead"
 	Rejected     = "rejected"
-	None         = "none"   // not settled, because the lease was lost
-	Failed       = "failed" // the broker did not confirm the verdict
+	None         = "none"      // not settled, because the lease was lost
+	Failed       = "failed"    // the broker did not confirm the verdict
+	FellBack     = "fell-back" // the run of a canary failed, and the serving version took the message in the same attempt
 )
 
 // Final reports whether the message is finished after this run.

@@ -49,7 +49,7 @@ func (d *Directory) EarlierWith(ctx context.Context, p *Plugin, digest string, v
 		old = nil
 	}
 	if old == nil {
-		module, err := d.readKept(job, digest)
+		module, err := d.readEarlier(ctx, job, digest)
 		if err != nil {
 			return nil, err
 		}
@@ -100,6 +100,19 @@ func (e *earlier) close() {
 
 func (d *Directory) keptFile(job, digest string) string {
 	return filepath.Join(d.o.Kept, job, digest+moduleExt)
+}
+
+// readEarlier returns a kept module, or else what Options.Fetch has.
+func (d *Directory) readEarlier(ctx context.Context, job, digest string) ([]byte, error) {
+	module, err := d.readKept(job, digest)
+	if err == nil || d.o.Fetch == nil {
+		return module, err
+	}
+	module, fetchErr := d.o.Fetch(ctx, job, digest)
+	if errors.Is(fetchErr, ErrNoVersion) {
+		return nil, err
+	}
+	return module, fetchErr
 }
 
 // readKept returns a kept module, if it still has its digest.

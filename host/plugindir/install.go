@@ -34,7 +34,22 @@ const (
 type upload struct {
 	file   string
 	digest string
+	Upload
+	ended chan error // has room for the result
 }
+
+// Upload is a version of a job that is to replace the job's files.
+type Upload struct {
+	Module io.Reader
+	// Sidecar replaces the job's sidecar, unless it is nil. If it is empty, the job has no sidecar afterwards.
+	Sidecar []byte
+	Note    any // for Options.OnServe
+}
+
+// ErrReplaced means that a later upload has taken the place of one that was not loaded yet.
+var ErrReplaced = errors.New("another deploy of the job has begun meanwhile, and takes the place of this one")
+
+var errStopping = errors.New("the host is stopping")
 
 // Install gives the directory a module as the newest version of a job. It returns before the module is loaded, and Status
 // tells how that ends. The job's file is replaced when the module takes over. It stays as it is if the module is refused,
@@ -45,85 +60,132 @@ func (d *Directory) Install(job string, module []byte) error {
 
 // InstallFrom is Install for a module that is still arriving. After an error, the directory is as it was.
 func (d *Directory) InstallFrom(name string, module io.Reader) error {
+	_, err := d.InstallUpload(name, Upload{Module: module})
+	return err
+}
+
+// InstallUpload is InstallFrom with more options. ended gets nil when the version serves, or the reason why it never will.
+func (d *Directory) InstallUpload(name string, u Upload) (ended <-chan error, err error) {
 	if !config.ValidJob(name) {
-		return fmt.Errorf("%q is not a valid name for a job", name)
+		return nil, fmt.Errorf("%q is not a valid name for a job", name)
 	}
 	d.removeStaleUploads()
 	file, sum := filepath.Join(d.o.Dir, uploadPrefix+rand.Text()), sha256.New()
-	if err := synced.WriteFrom(file, io.TeeReader(module, sum), 0o644); err != nil {
-		return err
+	if err := synced.WriteFrom(file, io.TeeReader(u.Module, sum), 0o644); err != nil {
+		return nil, err
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.closed {
-		return errors.Join(errors.New("the host is stopping"), os.Remove(file))
+		return nil, errors.Join(errStopping, os.Remove(file))
 	}
 	j := d.jobs[name]
 	if j == nil {
 		j = &job{name: name}
 		d.jobs[name] = j
 	}
-	d.discardUploadLocked(j)
-	j.upload, j.turns = &upload{file: file, digest: hex.EncodeToString(sum.Sum(nil))}, 0
+	d.endUploadLocked(j, ErrReplaced)
+	j.upload = &upload{file: file, digest: hex.EncodeToString(sum.Sum(nil)), Upload: u, ended: make(chan error, 1)}
+	j.turns = 0
 	if j.loading { // its version is outdated
 		j.interrupt()
 	}
 	d.publish()
 	d.signalLocked()
-	return nil
+	return j.upload.ended, nil
 }
 
 // loadUpload is load for an upload.
 func (d *Directory) loadUpload(ctx context.Context, j *job, u *upload, epoch int, serving *Plugin) {
 	defer j.interrupt()
 	s := stampWith(d.o.Dir, j.name, u.file)
-	p, _, err := d.prepare(ctx, j.name, s, serving)
-	d.conclude(j, p, func() (*Change, *Plugin) { return d.finishUpload(ctx, j, u, s, epoch, p, err) })
+	var p *Plugin
+	src, err := d.readVersion(ctx, j.name, s)
+	if u.Sidecar != nil {
+		src.sidecar = u.Sidecar
+		src.foreign = false
+	}
+	if err == nil {
+		p, err = d.loadSource(ctx, j.name, src, serving)
+	}
+	installed := false
+	finish := func() (change *Change, drop *Plugin) {
+		change, drop, installed = d.finishUpload(ctx, j, u, s, epoch, p, err)
+		return change, drop
+	}
+	d.conclude(j, p, finish, func() {
+		if installed {
+			d.o.OnServe(j.name, src.digest, src.module, src.sidecar, u.Note)
+		}
+	})
+	if installed {
+		u.ended <- nil
+	}
 }
 
 // finishUpload is finish for an upload. Nothing is tried again later, because the deployer waits for an answer.
 func (d *Directory) finishUpload(ctx context.Context, j *job, u *upload, s stamp, epoch int, p *Plugin, err error) (
-	*Change, *Plugin) {
+	change *Change, drop *Plugin, installed bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.endLoadLocked(j)
 	switch {
 	case d.closed || j.upload != u || errors.Is(err, errMoved):
-		return nil, d.unused(j, p)
+		return nil, d.unused(j, p), false
 	case err != nil && ctx.Err() != nil: // still due
 		if j.makingWay {
 			j.turns++
 		}
-		return nil, d.unused(j, p)
+		return nil, d.unused(j, p), false
 	case err == nil:
-		err = synced.Rename(u.file, filepath.Join(d.o.Dir, j.name+moduleExt))
+		err = d.replaceFiles(j.name, u)
 	}
-	d.discardUploadLocked(j)
 	if err != nil {
-		var later *retriedError
-		if errors.As(err, &later) {
-			err = later.cause
-		}
+		err = Cause(err)
+		d.endUploadLocked(j, err)
 		j.shownUntil = time.Now().Add(refusalShown)
 		d.publish()
-		return d.refuseLocked(j, u.digest, err), d.unused(j, p)
+		return d.refuseLocked(j, u.digest, err), d.unused(j, p), false
 	}
+	j.upload = nil
 	j.seen = stampOf(d.o.Dir, j.name)
 	j.tried, j.triedEpoch, j.turns, j.slowStarts, j.retryAt = stamp{}, epoch, 0, 0, time.Time{}
 	if j.seen.module.info != nil && os.SameFile(j.seen.module.info, s.module.info) { // or another writer was faster
 		j.tried = stamp{module: j.seen.module, sidecar: s.sidecar}
 	}
+	if u.Sidecar != nil { // the files are read once more, without a wait, in case another writer has changed the sidecar
+		j.since = time.Time{}
+	}
 	if p.version.unkept.Load() {
 		j.retryAt = time.Now().Add(refusedPause)
 	}
 	j.shownUntil = time.Time{}
-	return d.takeOverLocked(j, p)
+	change, drop = d.takeOverLocked(j, p)
+	return change, drop, true
 }
 
-// discardUploadLocked forgets a job's upload, if it has one.
-func (d *Directory) discardUploadLocked(j *job) {
+// replaceFiles makes an upload the job's files.
+func (d *Directory) replaceFiles(name string, u *upload) (err error) {
+	sidecar := filepath.Join(d.o.Dir, name+sidecarExt)
+	if len(u.Sidecar) > 0 {
+		// The name of a job can be too long for the temporary name that WriteFile derives from it.
+		if err = synced.WriteFile(u.file+sidecarExt, u.Sidecar, 0o644); err == nil {
+			err = synced.Rename(u.file+sidecarExt, sidecar)
+		}
+	} else if u.Sidecar != nil {
+		err = os.Remove(sidecar)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return synced.Rename(u.file, filepath.Join(d.o.Dir, name+moduleExt))
+}
+
+// endUploadLocked forgets a job's upload, if it has one, and tells the deployer why.
+func (d *Directory) endUploadLocked(j *job, why error) {
 	if j.upload != nil {
 		d.removeUpload(j.upload.file)
+		j.upload.ended <- why
 		j.upload = nil
 	}
 }

@@ -155,9 +155,12 @@ func (d *Directory) launch(ctx context.Context) (next time.Duration, ended <-cha
 		ctx, cancel := context.WithCancel(ctx)
 		j.loading, j.makingWay, j.began, j.interrupt = true, false, now, cancel
 		d.loading++
-		if j.upload != nil {
+		switch {
+		case j.upload != nil:
 			go d.loadUpload(ctx, j, j.upload, d.epoch, j.serving)
-		} else {
+		case j.seen.assigned != nil:
+			go d.loadAssigned(ctx, j, j.seen, d.epoch, j.serving)
+		default:
 			go d.load(ctx, j, j.seen, d.epoch, j.serving)
 		}
 	}
@@ -212,11 +215,20 @@ var errSlowStart = errors.New("the machine may have been busy, so a running host
 // errWorkerStart is the same for a start that can use servers.
 var errWorkerStart = errors.New("a running host tries again, in case a server was away")
 
-// retriedError is a failed start with the reason for another try: errSlowStart or errWorkerStart.
+// retriedError is a failed load with the reason for another try: errSlowStart, errWorkerStart or ErrUnread.
 type retriedError struct{ cause, reason error }
 
 func (e *retriedError) Error() string   { return e.cause.Error() + "; " + e.reason.Error() }
 func (e *retriedError) Unwrap() []error { return []error{e.cause, e.reason} }
+
+// Cause returns the error of a load without the remark that the Directory tries again.
+func Cause(err error) error {
+	var later *retriedError
+	if errors.As(err, &later) {
+		return later.cause
+	}
+	return err
+}
 
 // slowStartPause returns the time until the next try, after so many earlier ones. It doubles up to about five minutes, because
 // each try of a module that never starts takes a processor for all of start_timeout.
@@ -225,7 +237,7 @@ func slowStartPause(retries int) time.Duration { return 5 * time.Second << min(r
 // dueLocked reports whether the job's files have a version to load: a new one, or one to retry.
 func (d *Directory) dueLocked(j *job) bool {
 	retry := !j.retryAt.IsZero() && !time.Now().Before(j.retryAt)
-	file := !j.seen.module.absent() && (retry || j.triedEpoch != d.epoch || !j.tried.same(j.seen))
+	file := !j.seen.absent() && (retry || j.triedEpoch != d.epoch || !j.tried.same(j.seen))
 	return !j.loading && (file || j.upload != nil)
 }
 
@@ -233,7 +245,7 @@ func (d *Directory) dueLocked(j *job) bool {
 // being written or loaded. A version whose start was slow stays refused while it is tried again.
 func (d *Directory) pendingLocked(j *job) bool {
 	again := j.slowStarts > 0 && j.triedEpoch == d.epoch && j.tried.same(j.seen)
-	return j.upload != nil || (!again && (j.loading || d.dueLocked(j)))
+	return j.upload != nil || j.expected > 0 || (!again && (j.loading || d.dueLocked(j)))
 }
 
 // signalLocked wakes Run, Wait and Reconfigure.
@@ -258,20 +270,27 @@ func (d *Directory) waitIdle() {
 // load reads, compiles and starts one version of a job's files and lets it take over.
 func (d *Directory) load(ctx context.Context, j *job, s stamp, epoch int, serving *Plugin) {
 	defer j.interrupt()
-	p, digest, err := d.prepare(ctx, j.name, s, serving)
+	p, src, err := d.prepare(ctx, j.name, s, serving)
 	if !errors.Is(err, errMoved) {
 		err = cmp.Or(d.awaitStill(ctx, j, s), err)
 	}
-	d.conclude(j, p, func() (*Change, *Plugin) { return d.finish(ctx, j, s, epoch, p, digest, err) })
+	d.conclude(j, p, func() (*Change, *Plugin) { return d.finish(ctx, j, s, epoch, p, src.digest, err) }, func() {
+		if err == nil {
+			d.o.OnServe(j.name, src.digest, src.module, src.sidecar, nil)
+		}
+	})
 }
 
-// conclude ends the load of p with finish, and reports the change.
-func (d *Directory) conclude(j *job, p *Plugin, finish func() (*Change, *Plugin)) {
+// conclude ends the load of p with finish, and reports the change. If p serves afterwards, it calls served, which may be nil.
+func (d *Directory) conclude(j *job, p *Plugin, finish func() (*Change, *Plugin), served func()) {
 	d.report.Lock()
 	defer d.report.Unlock()
 	change, drop := finish()
 	if drop != nil {
 		drop.Release()
+	}
+	if served != nil && p != nil && (*d.table.Load())[j.name] == p {
+		defer served()
 	}
 	if change == nil {
 		return
@@ -301,32 +320,49 @@ func (d *Directory) awaitStill(ctx context.Context, j *job, s stamp) error {
 	return nil
 }
 
-// prepare loads a job's files. If nothing changed it returns the serving Plugin itself. If only
-// settings changed that the engine does not need, the new Plugin shares the serving module. The
-// digest is returned with an error too, if the file could be read.
-func (d *Directory) prepare(ctx context.Context, name string, s stamp, serving *Plugin) (*Plugin, string, error) {
-	if err := d.checkSize(name, s.module); err != nil {
-		return nil, "", err
-	}
-	src, err := read(d.o.Dir, name, s)
+// prepare reads and loads a version of a job. The source is returned with an error too, if it could be read.
+func (d *Directory) prepare(ctx context.Context, name string, s stamp, serving *Plugin) (*Plugin, source, error) {
+	src, err := d.readVersion(ctx, name, s)
 	if err != nil {
-		return nil, "", err
+		return nil, source{}, err
 	}
-	digest := digestOf(src.module)
-	r, err := d.settings(name, src.sidecar)
+	p, err := d.loadSource(ctx, name, src, serving)
+	return p, src, err
+}
+
+func (d *Directory) readVersion(ctx context.Context, name string, s stamp) (src source, err error) {
+	if s.module.info != nil {
+		if err := d.checkSize(name, uint64(s.module.info.Size())); err != nil {
+			return src, err
+		}
+	}
+	if s.assigned == nil {
+		src, err = read(d.o.Dir, name, s)
+	} else if src, err = readAssigned(ctx, s.assigned); err == nil {
+		err = d.checkSize(name, uint64(len(src.module)))
+	}
+	src.digest = digestOf(src.module)
+	return src, err
+}
+
+// loadSource returns the serving Plugin itself if nothing changed. If only settings changed that the engine does not need,
+// the new Plugin shares the serving module.
+func (d *Directory) loadSource(ctx context.Context, name string, src source, serving *Plugin) (*Plugin, error) {
+	digest := src.digest
+	r, err := d.settings(name, src)
 	h := r.Handler
 	if err != nil && src.foreign {
 		err = fmt.Errorf("%s is a link out of the plug-in directory, and its target has errors; "+
 			"they are not shown, since the file may be secret", name+sidecarExt)
 	}
 	if err != nil {
-		return nil, digest, err
+		return nil, err
 	}
 	if h.SHA256 != "" && digest == "" {
-		return nil, "", errors.New("the file is not a WebAssembly module, but the configuration requires one by its sha256")
+		return nil, errors.New("the file is not a WebAssembly module, but the configuration requires one by its sha256")
 	}
 	if h.SHA256 != "" && !strings.EqualFold(h.SHA256, digest) {
-		return nil, digest, fmt.Errorf("the file's sha256 is %s, but the configuration requires %s", digest, strings.ToLower(h.SHA256))
+		return nil, fmt.Errorf("the file's sha256 is %s, but the configuration requires %s", digest, strings.ToLower(h.SHA256))
 	}
 	ec := EngineConfig(h)
 	if r.AutoInstances {
@@ -337,16 +373,17 @@ func (d *Directory) prepare(ctx context.Context, name string, s stamp, serving *
 		reflect.DeepEqual(serving.handler.HTTP, h.HTTP) {
 		d.keep(serving.version, h, digest, src.module)
 		if reflect.DeepEqual(serving.handler, h) && slices.Equal(serving.warnings, r.Warnings) {
-			return serving, digest, nil
+			return serving, nil
 		}
-		return &Plugin{version: serving.version, handler: h, warnings: r.Warnings}, digest, nil
+		return &Plugin{version: serving.version, handler: h, warnings: r.Warnings}, nil
 	}
 	p, err := d.start(ctx, src.module, digest, h, ec)
 	if err == nil {
 		p.warnings = r.Warnings
+		p.version.closed = d.countOpen(name)
 		d.keep(p.version, h, digest, src.module)
 	}
-	return p, digest, err
+	return p, err
 }
 
 // start compiles and starts a module with the given settings.
@@ -399,12 +436,11 @@ func (d *Directory) origin(h config.Handler, digest string) (*engine.Origin, err
 // several copies of the file, some of them in this process.
 const sizeShare = 8
 
-func (d *Directory) checkSize(name string, module fileStamp) error {
+func (d *Directory) checkSize(name string, size uint64) error {
 	h, err := d.o.Config().Handler(name, nil)
-	if err != nil || module.info == nil {
+	if err != nil {
 		return err
 	}
-	size := uint64(module.info.Size())
 	limit := h.CompileMemory / sizeShare
 	if size > limit {
 		return fmt.Errorf("%s is %s and may be %s, an eighth of compile_memory; "+
@@ -425,12 +461,13 @@ func digestOf(module []byte) string {
 }
 
 // settings returns the job's effective settings under the current configuration.
-func (d *Directory) settings(name string, sidecar []byte) (config.Resolved, error) {
+func (d *Directory) settings(name string, src source) (config.Resolved, error) {
 	c := d.o.Config()
 	var s *config.Sidecar
-	if sidecar != nil {
+	if src.sidecar != nil {
 		var err error
-		if s, err = config.ParseSidecar(filepath.Join(d.o.Dir, name+sidecarExt), sidecar, c.TrustSidecars); err != nil {
+		trusted := c.TrustSidecars && !src.untrusted
+		if s, err = config.ParseSidecar(filepath.Join(d.o.Dir, name+sidecarExt), src.sidecar, trusted); err != nil {
 			return config.Resolved{}, err
 		}
 	}
@@ -470,6 +507,9 @@ func (d *Directory) finish(ctx context.Context, j *job, s stamp, epoch int, p *P
 		if errors.Is(err, errSlowStart) || errors.Is(err, errWorkerStart) {
 			j.retryAt = time.Now().Add(slowStartPause(j.slowStarts))
 			j.slowStarts++
+		}
+		if errors.Is(err, ErrUnread) {
+			j.retryAt = time.Now().Add(unreadPause)
 		}
 		if errors.As(err, &refused) && refused.Temporary || err == nil && p.version.unkept.Load() {
 			j.retryAt = time.Now().Add(refusedPause)

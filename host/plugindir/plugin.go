@@ -95,6 +95,7 @@ type version struct {
 	config engine.Config // without HTTP; see handler.HTTP
 	loaded time.Time
 	close  func()       // closes the HTTP client
+	closed func()       // is called last; may be nil
 	refs   atomic.Int64 // 1 for the directory, and 1 for each run
 	unkept atomic.Bool  // keep has failed; the job's load writes and reads it
 }
@@ -124,6 +125,9 @@ func (v *version) release() {
 	case n == 0:
 		v.module.Close()
 		v.close() // no run uses it any more
+		if v.closed != nil {
+			v.closed()
+		}
 	case n < 0:
 		panic("plugindir: released more often than acquired")
 	}

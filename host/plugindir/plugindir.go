@@ -15,6 +15,8 @@
 //
 // If any step fails, the version before keeps serving. A run in flight finishes on the version that
 // it started with.
+//
+// A version can also come from elsewhere, such as the store that all hosts share; see Assignment.
 package plugindir
 
 import (
@@ -66,6 +68,13 @@ type Options struct {
 	Home func(config.Handler) (engine.Home, error)
 	// Kept is a directory for modules of durable handlers that were replaced. If it is "", none are kept.
 	Kept string
+	// Fetch returns a module that Kept lacks, or ErrNoVersion. May be nil.
+	Fetch func(ctx context.Context, job, digest string) ([]byte, error)
+	// OnServe is called like OnChange, after a version from the directory has taken over. note is that of its Upload, or
+	// nil. May be nil.
+	OnServe func(job, digest string, module, sidecar []byte, note any)
+	// AssignedOnly makes the Directory ignore the files in Dir. It then serves only what Assign gives it.
+	AssignedOnly bool
 	// Load replaces Engine.Load, for callers that add something around it.
 	Load func(ctx context.Context, wasm []byte, c engine.Config) (*engine.Module, error)
 }
@@ -79,6 +88,9 @@ func (o Options) withDefaults() Options {
 	}
 	if o.Logger == nil {
 		o.Logger = slog.Default()
+	}
+	if o.OnServe == nil {
+		o.OnServe = func(string, string, []byte, []byte, any) {}
 	}
 	if o.Load == nil && o.Engine != nil {
 		o.Load = o.Engine.Load
@@ -108,20 +120,27 @@ type Directory struct {
 	// changed.
 	table atomic.Pointer[map[string]*Plugin]
 
+	existed atomic.Bool // a scan has read the directory
+
 	// report is held from a change of state until the change is logged and OnChange has returned,
 	// so that changes are reported in order. Lock it before mu.
 	report sync.Mutex
 
 	mu       sync.Mutex
 	jobs     map[string]*job
-	notes    map[string]*note // by file name
-	epoch    int              // goes up to have every file loaded again
-	loading  int              // running loads, at most maxLoads
-	changed  chan struct{}    // closed and replaced when a load ends, or when Run must check for work
-	scanTook time.Duration    // duration of the last scan
+	assigned map[string]*assigned // by job
+	notes    map[string]*note     // by file name
+	epoch    int                  // goes up to have every file loaded again
+	loading  int                  // running loads, at most maxLoads
+	changed  chan struct{}        // closed and replaced when a load ends, or when Run must check for work
+	scanTook time.Duration        // duration of the last scan
 	closed   bool
 
 	earlier earlier
+	open    struct {
+		sync.Mutex
+		versions map[string]int // by job, without the earlier ones
+	}
 }
 
 // job is the state of one job's files. Directory.mu guards it.
@@ -141,6 +160,7 @@ type job struct {
 	turns      int                // how often loads of this version made way for others
 
 	upload     *upload   // a deployed module that is to replace the file; nil if there is none
+	expected   int       // calls of Expect that have not ended
 	shownUntil time.Time // until when Status shows a refused upload, if the job has no file
 
 	serving *Plugin // nil: no version
@@ -151,7 +171,7 @@ type job struct {
 
 // onlyRefusal reports whether the job is known only so that Status can show why its upload was refused.
 func (j *job) onlyRefusal() bool {
-	return j.serving == nil && j.seen.module.absent() && time.Now().Before(j.shownUntil)
+	return j.serving == nil && j.seen.absent() && j.expected == 0 && time.Now().Before(j.shownUntil)
 }
 
 // Open scans the directory, which must exist. Run then loads the modules in it.
@@ -160,19 +180,27 @@ func Open(o Options) (*Directory, error) {
 		return nil, err
 	}
 	d := &Directory{
-		o:       o.withDefaults(),
-		jobs:    map[string]*job{},
-		notes:   map[string]*note{},
-		changed: make(chan struct{}),
+		o:        o.withDefaults(),
+		jobs:     map[string]*job{},
+		assigned: map[string]*assigned{},
+		notes:    map[string]*note{},
+		changed:  make(chan struct{}),
 	}
 	d.table.Store(&map[string]*Plugin{})
-	if err := checkDir(d.o.Dir); err != nil {
+	d.open.versions = map[string]int{}
+	if err := checkDir(d.o.Dir); err != nil && !d.o.AssignedOnly && !d.mayBeMissing(err) {
 		return nil, err
 	}
 	if err := d.scan(true); err != nil {
 		return nil, err
 	}
 	return d, nil
+}
+
+// mayBeMissing reports whether an error only says that there is no directory, on a host that gets its handlers from the store.
+func (d *Directory) mayBeMissing(err error) bool {
+	missing := errors.Is(err, ErrNoDirectory) || errors.Is(err, os.ErrNotExist)
+	return missing && !d.existed.Load() && d.o.Config().Store.Handlers
 }
 
 // Wait returns when Run has tried every file in the directory, or when ctx ends. It waits for files
@@ -262,8 +290,12 @@ func (d *Directory) Arrived(job string) bool {
 	if !config.ValidJob(job) {
 		return false
 	}
-	_, err := os.Stat(filepath.Join(d.o.Dir, job+moduleExt))
-	return err == nil
+	if _, err := os.Stat(filepath.Join(d.o.Dir, job+moduleExt)); err != nil {
+		return false
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.assigned[job] == nil
 }
 
 // reconfigureWait is how long Reconfigure waits for slow modules.
@@ -302,13 +334,15 @@ func (d *Directory) Close() {
 	d.mu.Unlock()
 	d.waitIdle()
 
+	d.report.Lock() // the last load may still be reporting
+	defer d.report.Unlock()
 	d.mu.Lock()
 	var gone []*Plugin
 	for name, j := range d.jobs {
 		if j.serving != nil {
 			gone = append(gone, j.serving)
 		}
-		d.discardUploadLocked(j)
+		d.endUploadLocked(j, errStopping)
 		delete(d.jobs, name)
 	}
 	d.publish()
@@ -327,7 +361,9 @@ func (d *Directory) publish() {
 		switch {
 		case j.serving == nil && d.pendingLocked(j):
 			t[name] = loading
-		case !j.onlyRefusal():
+		case j.serving != nil || !j.seen.absent():
+			t[name] = j.serving
+		case !j.since.IsZero() && !j.onlyRefusal(): // the refused file may come back
 			t[name] = j.serving
 		}
 	}

@@ -25,6 +25,9 @@ type source struct {
 	// foreign: the sidecar is a link to a file outside the directory. Errors must not show its
 	// content.
 	foreign bool
+	// untrusted: the sidecar cannot grant access, whatever trust_sidecars says.
+	untrusted bool
+	digest    string // of the module; "" if it is not one
 }
 
 // linksOut reports whether path leads to a file outside the directory. Links within it are fine;

@@ -39,6 +39,14 @@ func (d *Directory) scan(first bool) error {
 	}
 	now := time.Now()
 	d.mu.Lock()
+	for name, a := range d.assigned {
+		file := l.stamps[name].module
+		a.noteFile(file)
+		if !file.absent() {
+			l.notes[name+moduleExt] = ignoredNote(name)
+		}
+		delete(l.stamps, name)
+	}
 	for name, s := range l.stamps {
 		j, known := d.jobs[name]
 		if !known {
@@ -67,11 +75,18 @@ func (d *Directory) scan(first bool) error {
 
 // list reads the directory. It holds no lock, since that may be slow.
 func (d *Directory) list() (listing, error) {
+	l := listing{stamps: map[string]stamp{}, notes: map[string]string{}}
+	if d.o.AssignedOnly {
+		return l, nil
+	}
 	entries, err := os.ReadDir(d.o.Dir)
+	if d.mayBeMissing(err) {
+		return l, nil
+	}
 	if err != nil {
 		return listing{}, err
 	}
-	l := listing{stamps: map[string]stamp{}, notes: map[string]string{}}
+	d.existed.Store(true)
 	var sidecars []string
 	for _, e := range entries {
 		file := e.Name()
@@ -138,7 +153,8 @@ func (d *Directory) removeGone(now time.Time) {
 	d.mu.Lock()
 	var gone []*job
 	for name, j := range d.jobs {
-		if j.seen.module.absent() && now.Sub(j.since) >= d.o.Still && j.upload == nil && !j.onlyRefusal() {
+		ended := j.seen.absent() && now.Sub(j.since) >= d.o.Still
+		if ended && j.upload == nil && j.expected == 0 && !j.onlyRefusal() {
 			gone = append(gone, j)
 			delete(d.jobs, name)
 			if j.loading {

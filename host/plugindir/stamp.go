@@ -10,7 +10,8 @@ import (
 // stamp identifies a version of a job's files without reading them.
 type stamp struct {
 	module, sidecar fileStamp
-	file            string // the module's path
+	file            string      // the module's path
+	assigned        *Assignment // takes the place of the other fields
 }
 
 // fileStamp identifies the version of one file. Symbolic links are followed, so a link that points
@@ -21,7 +22,15 @@ type fileStamp struct {
 }
 
 func (s stamp) same(t stamp) bool {
-	return s.module.same(t.module) && s.sidecar.same(t.sidecar)
+	return s.assigned == t.assigned && s.module.same(t.module) && s.sidecar.same(t.sidecar)
+}
+
+// absent reports whether there is no version to load.
+func (s stamp) absent() bool {
+	if s.assigned != nil {
+		return s.assigned.Read == nil
+	}
+	return s.module.absent()
 }
 
 func (f fileStamp) absent() bool { return f.info == nil && f.err == nil }

@@ -14,7 +14,10 @@ const settle = 50 * time.Millisecond
 
 // Run watches the directory until ctx ends. Then it waits for running loads and returns nil.
 func (d *Directory) Run(ctx context.Context) error {
-	w := newWatch(d.o.Dir)
+	w := &watch{}
+	if !d.o.AssignedOnly {
+		w = newWatch(d.o.Dir)
+	}
 	defer w.close()
 	defer d.waitIdle()
 	var (

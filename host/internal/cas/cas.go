@@ -7,6 +7,7 @@ package cas
 import (
 	"context"
 	"errors"
+	"math/rand/v2"
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
@@ -19,6 +20,24 @@ var ErrConflict = errors.New("another host was faster")
 type Bucket interface {
 	Create(ctx context.Context, key, value []byte, ttl time.Duration) error
 	drivers.Replacer
+}
+
+// ReadBucket is a Bucket that can also be read and written without a condition.
+type ReadBucket interface {
+	drivers.Bucket
+	drivers.Replacer
+}
+
+// Read returns the value of a key as Swap needs it: nil if the key has none.
+func Read(ctx context.Context, b drivers.Bucket, key []byte) ([]byte, error) {
+	value, err := b.Get(ctx, key)
+	switch {
+	case errors.Is(err, drivers.ErrNotFound):
+		return nil, nil
+	case err == nil && value == nil:
+		return []byte{}, nil
+	}
+	return value, err
 }
 
 // Swap stores value if the key still has the value old. A nil old means that the key had no value.
@@ -42,6 +61,17 @@ type Backoff func(conflicts int) error
 
 // Immediately is the Backoff that does not wait.
 func Immediately(int) error { return nil }
+
+// Jitter returns the Backoff that waits for a random time, up to 5 ms for each conflict and at most 100 ms. It ends with ctx.
+func Jitter(ctx context.Context) Backoff {
+	return func(conflicts int) error {
+		select {
+		case <-time.After(rand.N(time.Duration(min(conflicts, 20)) * 5 * time.Millisecond)):
+		case <-ctx.Done():
+		}
+		return ctx.Err()
+	}
+}
 
 // Retry calls attempt until it returns something other than ErrConflict, and returns that result. So a write whose
 // answer was lost is not repeated. Each attempt reads the value, changes it, and calls Swap.

@@ -55,7 +55,8 @@ func New(storeOf func(queue string) (*journal.Store, error), t *transaction.Tran
 
 // Stage returns the feature's stage.
 func (j *Journals) Stage() stage.Stage {
-	return stage.Stage{BeforeAdmission: j.awaitSignal, BeforeRun: j.open, Run: withEarlierVersion, Persist: j.persist, Settled: forget}
+	return stage.Stage{BeforeAdmission: j.awaitSignal, BeforeRun: j.open, Run: withEarlierVersion, Discard: discard,
+		Persist: j.persist, Settled: forget}
 }
 
 // opened is the journal that was opened for a run. It is stored in Attempt.Notes.
@@ -68,7 +69,12 @@ type opened struct {
 func (j *Journals) describe(a *stage.Attempt, h *config.Handler) *journal.Message {
 	budget, _ := a.Policy.Budget(a.Facts)
 	lease := a.Lease // the journal may outlive the attempt
-	return &journal.Message{Queue: a.Queue.Name, Delivery: a.Delivery, Digest: a.Digest, Timeout: h.Timeout, MaxAttempts: budget,
+	delivery := a.Delivery
+	if a.Repeated { // only a redelivered message reads its journal
+		delivery = new(*a.Delivery)
+		delivery.Redelivered = true
+	}
+	return &journal.Message{Queue: a.Queue.Name, Delivery: delivery, Digest: a.Digest, Timeout: h.Timeout, MaxAttempts: budget,
 		Secrets: h.Secrets, Keep: h.Durable.Keep, Max: h.Durable.Max, Held: func() bool { return lease.Lasts(time.Now()) },
 		Mark: j.markOf(a, h), Inbox: j.transactions.Deduplicates(h)}
 }
@@ -162,6 +168,32 @@ func (j *Journals) HasRun(ctx context.Context, a *stage.Attempt) (bool, error) {
 		return true, nil // open reports the error
 	}
 	return len(runs) > 0, err
+}
+
+// LastVersion returns the digest of the module that a durable message last ran on, or "" if the message has no journal.
+func (j *Journals) LastVersion(ctx context.Context, a *stage.Attempt) (digest string, err error) {
+	if a.Handler.Durable == nil || a.FirstDelivery() {
+		return "", nil
+	}
+	store, err := j.storeOf(a.Queue.Name)
+	if err != nil {
+		return "", err
+	}
+	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
+	defer cancel()
+	digest, err = store.LastDigest(ctx, j.describe(a, a.Handler))
+	if errors.As(err, new(*journal.BadError)) || errors.As(err, new(*stored.NewerError)) {
+		return a.Digest, nil // open reports the error
+	}
+	return digest, err
+}
+
+// discard stores what a discarded run has done, so that the next run does not repeat it.
+func discard(a *stage.Attempt) {
+	note := stage.Find[opened](a.Notes)
+	if note != nil {
+		note.storeLastSteps(a)
+	}
 }
 
 // persist makes sure that the message's next run finds the journal, after a delay or after the replay of a dead letter.

@@ -37,6 +37,8 @@ type Attempt struct {
 	// Digest identifies the module that runs the message.
 	Digest string
 
+	// Repeated is true after a run was discarded. The next run must find what that one has left outside, as after a redelivery.
+	Repeated bool
 	// Input is what the run gets. The worker fills it before Stage.BeforeRun.
 	Input engine.Input
 	// Result is zero if there was no run. A stage that knows the output of an earlier run sets Result.Output.
@@ -97,6 +99,16 @@ func (a *Attempt) Restart() {
 	*a = Attempt{Notes: a.Notes.emptied(), DeliveryNotes: a.DeliveryNotes}
 }
 
+// forgetRun prepares the attempt for another run.
+func (a *Attempt) forgetRun() {
+	a.Repeated = true
+	a.Input = engine.Input{}
+	a.Result = engine.Result{}
+	a.KeepState = false
+	a.Notes = a.Notes.emptied()
+	a.Fail(End{})
+}
+
 // Clear forgets everything, so that the attempt can serve another delivery.
 func (a *Attempt) Clear() {
 	a.DeliveryNotes = a.DeliveryNotes.emptied()
@@ -148,8 +160,10 @@ func (a *Attempt) NeedlessAnswer(why admit.Reason) *Answer {
 	return EndAs(End{Ending: policy.Ending{Kind: policy.Needless}, Name: string(why)})
 }
 
-// FirstDelivery reports whether no host has had the message before.
-func (a *Attempt) FirstDelivery() bool { return !a.Redelivered && a.Carry.Attempt() == 1 }
+// FirstDelivery reports whether no host has had the message before, and this attempt has not discarded a run.
+func (a *Attempt) FirstDelivery() bool {
+	return !a.Redelivered && !a.Repeated && a.Carry.Attempt() == 1
+}
 
 // Settings returns Handler, or what the configuration says about the job if the handler is not known. A reload may then
 // change the settings between two calls, so a caller reads them once.

@@ -19,6 +19,16 @@ func (l List) BeforeAdmission(ctx context.Context, a *Attempt) *Answer {
 	return l.ask(ctx, a, func(s *Stage) question { return s.BeforeAdmission })
 }
 
+// Work calls Stage.Work. If no stage has that function, it runs the message on Attempt.Plugin.
+func (l List) Work(ctx context.Context, a *Attempt, steps Steps) *Answer {
+	for i := range l {
+		if l[i].Work != nil {
+			return l[i].Work(ctx, a, steps)
+		}
+	}
+	return steps.Run(ctx, a.Plugin)
+}
+
 // BeforeRun returns the first answer of Stage.BeforeRun, or nil.
 func (l List) BeforeRun(ctx context.Context, a *Attempt) *Answer {
 	return l.ask(ctx, a, func(s *Stage) question { return s.BeforeRun })
@@ -62,6 +72,16 @@ func (l List) AfterRun(a *Attempt) {
 			l[i].AfterRun(a)
 		}
 	}
+}
+
+// Discard calls each Stage.Discard, and then removes the run from the attempt.
+func (l List) Discard(a *Attempt) {
+	for i := range l {
+		if l[i].Discard != nil {
+			l[i].Discard(a)
+		}
+	}
+	a.forgetRun()
 }
 
 // Publish calls each Stage.Publish, the last one first, and stops at the first error.

@@ -28,7 +28,10 @@ type Stage struct {
 	BeforeAdmission func(context.Context, *Attempt) *Answer
 	// EarlyRule is a rule that the waiting room asks before the message takes its place under the limits. Rule is asked after that.
 	EarlyRule, Rule Rule
-	// BeforeRun is called when the waiting room has admitted the message. It may change Attempt.Input.
+	// Work is called when the waiting room has admitted the message, and chooses the version of the handler. It must call
+	// Steps.Run, unless it returns an answer of its own. Only one stage can have this function.
+	Work func(context.Context, *Attempt, Steps) *Answer
+	// BeforeRun is called before each run. It may change Attempt.Input.
 	BeforeRun func(context.Context, *Attempt) *Answer
 	// Recall is called for a message that is about to end without a run; see Answer.UnlessDone. It returns nil unless an
 	// earlier delivery may have done the message's work. For a cancelled message, the context does not end when the queue stops.
@@ -37,6 +40,9 @@ type Stage struct {
 	Run func(next Runner) Runner
 	// AfterRun is called after the run, however that has ended. It may call Attempt.Fail.
 	AfterRun func(*Attempt)
+	// Discard is called in place of all later functions for a run that does not count, because another run follows in the same
+	// attempt. Attempt.Notes are emptied afterwards.
+	Discard func(*Attempt)
 	// Publish sends the Attempt.FollowUps that it is responsible for, and removes them from that list. The stages are
 	// called in reverse order, so that the first stage sends the messages that no later one has taken. After an error the
 	// worker starts over, unless the error is a Refusal. Publish is also called during a run; see Attempt.Batch.
@@ -50,6 +56,17 @@ type Stage struct {
 	BeforeSettle func(finishing []*Attempt, deadline time.Time) []error
 	// Settled is called last, when the ledger has the attempt, whatever the broker has answered.
 	Settled func(*Attempt)
+}
+
+// Steps is what Stage.Work can do with an attempt.
+type Steps interface {
+	// Run passes the message through BeforeRun, Run and AfterRun, with a version of its handler. If a stage keeps the message
+	// from running, Run returns that answer, and Work must return it too.
+	Run(context.Context, *plugindir.Plugin) *Answer
+	// Publish sends the run's follow-up messages, which can change the End. Otherwise the worker does that after Work.
+	Publish()
+	// Discard records a run that has failed, and takes it out of the attempt. The next call must be Run.
+	Discard()
 }
 
 // Rule is an admit.Rule that sees the attempt.

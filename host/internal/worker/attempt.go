@@ -10,7 +10,6 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/admit"
-	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/policy"
 	"github.com/guesthand/guesthand/host/internal/stage"
 	"github.com/guesthand/guesthand/host/logkey"
@@ -20,8 +19,8 @@ import (
 //
 //	queue.receive    asks the broker, and starts to renew the lease   queue.go
 //	queue.work       a free slot takes the next delivery              queue.go
-//	attempt.process  finds the handler, and asks the waiting room     attempt.go   Arrive, BeforeAdmission, rules, BeforeRun
-//	attempt.run      runs the handler                                 run.go       Run, AfterRun
+//	attempt.process  finds the handler, and asks the waiting room     attempt.go   Arrive, BeforeAdmission, rules, Work
+//	attempt.Run      runs a version of the handler                    run.go       BeforeRun, Run, AfterRun
 //	attempt.finish   gets the policy's decision                       finish.go    Publish, Persist
 //	settler          hands the verdict to the broker                  settle.go    BeforeSettle
 //	queue.settled    replies, and writes ledger, metrics and log      report.go    Settled
@@ -33,7 +32,8 @@ type attempt struct {
 	stage.Attempt
 	q *queue
 	d *delivery
-	// call belongs to the slot, and began is when the run began. Both are set for the run.
+	// slot and its call are set when the message is admitted. began is when its first run began, or zero.
+	slot  *admit.Slot
 	call  *engine.Call
 	began time.Time
 }
@@ -45,6 +45,7 @@ func (a *attempt) recycle() {
 	a.Clear()
 	a.q = nil
 	a.d = nil
+	a.slot = nil
 	a.call = nil
 	attempts.Put(a)
 }
@@ -107,15 +108,17 @@ func (a *attempt) process(ctx context.Context, slot *admit.Slot, call *engine.Ca
 		a.carryOut(ctx, a.NeedlessAnswer(a.d.Status().Why))
 		return false
 	}
-	a.fillInput()
-	if a.carryOut(ctx, stages.BeforeRun(ctx, &a.Attempt)) {
-		return false
+	a.slot = slot
+	a.call = call
+	a.began = time.Time{}
+	answer := stages.Work(ctx, &a.Attempt, a)
+	began := a.began
+	if !a.carryOut(ctx, answer) {
+		a.finish()
 	}
-	began := clock.Advance(a.Now)
-	slot.Begin(began)
-	a.run(call, began)
-	a.finish()
-	slot.End(taken, began)
+	if !began.IsZero() {
+		slot.End(taken, began)
+	}
 	return false
 }
 

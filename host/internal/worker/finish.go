@@ -17,7 +17,7 @@ import (
 // The policy's decision for the last End goes to the settler. The caller must not use the attempt afterwards.
 func (a *attempt) finish() {
 	stages := a.q.worker.Stages
-	a.publish()
+	a.Publish()
 	a.obeyWaits()
 	a.q.room.Pass(&a.d.Message)
 	stages.Persist(&a.Attempt)
@@ -29,10 +29,10 @@ func (a *attempt) finish() {
 	a.settle()
 }
 
-// publish sends the attempt's follow-up messages, and tries until all are confirmed. If a message is refused for good, the
+// Publish implements stage.Steps. It tries until all follow-up messages are confirmed. If a message is refused permanently, the
 // handler has failed. If a broker is unreachable for longer than a settlement may take, the attempt is interrupted, which
 // does not count as a failure. The next run then repeats some follow-up messages, with the same ids.
-func (a *attempt) publish() {
+func (a *attempt) Publish() {
 	if len(a.FollowUps) == 0 {
 		return
 	}

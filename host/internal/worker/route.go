@@ -32,9 +32,7 @@ func (a *attempt) findHandler(ctx context.Context) bool {
 		a.unhandled(ctx, state)
 		return false
 	}
-	a.Plugin = plugin
-	a.Handler = plugin.Handler()
-	a.Digest = plugin.Digest()
+	a.use(plugin)
 	a.Policy = settings.Policy(a.Handler)
 	return true
 }

@@ -1,13 +1,17 @@
 package worker
 
 import (
+	"cmp"
+	"context"
 	"slices"
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/policy"
 	"github.com/guesthand/guesthand/host/internal/stage"
+	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/plugindir"
 )
 
@@ -22,16 +26,64 @@ func (a *attempt) fillInput() {
 	}
 }
 
-// run runs the handler through the stages, and sets the attempt's End.
-func (a *attempt) run(call *engine.Call, began time.Time) {
-	q := a.q
-	if q.starts != nil {
-		q.starts.RecordStart(a.Delivery)
+// Run implements stage.Steps. Outside the run, the attempt keeps the version that serves, whose settings have admitted it.
+func (a *attempt) Run(ctx context.Context, p *plugindir.Plugin) *stage.Answer {
+	serving := a.Plugin
+	a.use(p)
+	answer := a.prepareRun(ctx)
+	if answer == nil {
+		a.run()
+	} else {
+		a.Digest = serving.Digest()
 	}
-	a.call = call
-	a.began = began
+	a.Plugin = serving
+	a.Handler = serving.Handler()
+	return answer
+}
+
+func (a *attempt) use(p *plugindir.Plugin) {
+	a.Plugin = p
+	a.Handler = p.Handler()
+	a.Digest = p.Digest()
+}
+
+func (a *attempt) prepareRun(ctx context.Context) *stage.Answer {
+	if a.Repeated && (ctx.Err() != nil || a.q.leases.nearlyOver(a.d, a.Handler.Timeout, time.Now())) {
+		return stage.PutBack(0)
+	}
+	a.fillInput()
+	return a.q.worker.Stages.BeforeRun(ctx, &a.Attempt)
+}
+
+// Discard implements stage.Steps.
+func (a *attempt) Discard() {
+	row := a.Row()
+	row.Failures = a.Facts.Tally.Failures
+	row.Delays = a.Facts.Tally.Delays
+	row.Error = cmp.Or(a.End().Text, a.Decision().Reason)
+	row.Finished = time.Now()
+	row.Settlement = ledger.FellBack
+	a.q.worker.Ledger.Record(row)
+	a.q.worker.Stages.Discard(&a.Attempt)
+}
+
+// begin notes that the attempt's first run begins.
+func (a *attempt) begin() {
+	a.began = clock.Advance(a.Now)
+	a.slot.Begin(a.began)
+	if a.q.starts != nil {
+		a.q.starts.RecordStart(a.Delivery)
+	}
 	a.Facts.Tally.Unrouted = 0 // a handler was found
 	a.startTrace()
+}
+
+// run runs the handler through the stages, and sets the attempt's End.
+func (a *attempt) run() {
+	q := a.q
+	if !a.Repeated {
+		a.begin()
+	}
 	q.metrics.Start()
 	q.worker.runner(&a.Attempt, a.Plugin)
 	q.metrics.End()

@@ -212,6 +212,7 @@ func benchConfig(g *cli.Globals, f flags, b *plan) (*config.Config, error) {
 			return nil, err
 		}
 		c.Brokers, c.Store = benchBrokers(from, q.Broker), from.Store
+		c.Store.Handlers = false // the benchmark must not get the deployed handlers
 		if !c.Brokers[q.Broker].NeedsStore() {
 			c.Store = config.Store{}
 		}

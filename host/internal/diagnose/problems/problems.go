@@ -22,6 +22,7 @@ const (
 	Database    ProblemKind = "database"    // a database of handlers does not answer, is slow, or lacks what they need
 	Stuck       ProblemKind = "stuck"       // a broker answers, but messages do not get on
 	Broken      ProblemKind = "handler"     // the newest module of a job cannot be used
+	Deployed    ProblemKind = "deploy"      // the store has a wrong record of a deploy, or a file is ignored in favour of one
 	NoHandler   ProblemKind = "no-handler"  // messages wait for a job that has no handler
 	Failing     ProblemKind = "failing"     // all recent runs of a job failed, and their messages wait for a retry
 	Interrupted ProblemKind = "interrupted" // messages start again and again, because their runs are cut off
@@ -71,7 +72,7 @@ func ByUrgency(all []Problem) []Problem {
 		}
 	}
 	// What stops messages now comes before dead letters, which may have a thousand causes.
-	order := []ProblemKind{NoHost, BrokerAway, HostAway, Database, Stuck, Broken, Failing, NoHandler, Unscheduled, Interrupted, Refused,
+	order := []ProblemKind{NoHost, BrokerAway, HostAway, Database, Stuck, Broken, Deployed, Failing, NoHandler, Unscheduled, Interrupted, Refused,
 		Starting, DeadLetter, Paused}
 	slices.SortFunc(list, func(a, b Problem) int {
 		return cmp.Or(slices.Index(order, a.Kind)-slices.Index(order, b.Kind), b.Count-a.Count, strings.Compare(a.ID, b.ID))

@@ -13,6 +13,8 @@ import (
 	"github.com/guesthand/guesthand/host/internal/kept"
 	"github.com/guesthand/guesthand/host/internal/outbound/resources"
 	"github.com/guesthand/guesthand/host/internal/recording"
+	"github.com/guesthand/guesthand/host/internal/shipping/canary"
+	"github.com/guesthand/guesthand/host/internal/shipping/usage"
 	"github.com/guesthand/guesthand/host/internal/stage"
 	"github.com/guesthand/guesthand/host/internal/transaction"
 	"github.com/guesthand/guesthand/host/journal"
@@ -29,6 +31,8 @@ type Stores struct {
 	Merges    func(queue string) *merge.Store
 	Records   *records.Store
 	Kept      func(queue string) *kept.Store
+	Canaries  *canary.Table
+	Usage     *usage.Meter
 }
 
 // Stages returns the stages in their order. The order makes sure that:
@@ -41,6 +45,8 @@ func Stages(s Stores) stage.List {
 	transactions := transaction.New(s.Resources)
 	journals := durable.New(s.Journals, transactions, s.Cohorts.Mark)
 	return stage.List{
+		canary.Stage(s.Canaries, journals.LastVersion),
+		usage.Stage(s.Usage),
 		followup.Stage(s.Counters),
 		s.Cohorts.Stage(),
 		transactions.Stage(),

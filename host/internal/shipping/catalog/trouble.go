@@ -1,0 +1,58 @@
+package catalog
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/guesthand/guesthand/host/logkey"
+)
+
+// repairShown is how long a trouble is reported after its repair, unless the job is deployed again before.
+const repairShown = time.Hour
+
+// Trouble is something in the store that no host with this key has written there.
+type Trouble struct {
+	Job      string // "" if it concerns no single job
+	Text     string
+	Since    time.Time
+	Repaired bool // false if the store still has it
+
+	shard shard
+}
+
+// noteTroubles replaces the troubles that a shard still has. The caller holds busy.
+func (c *Catalog) noteTroubles(s shard, found map[string]Trouble) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	maps.DeleteFunc(c.troubles, func(name string, t Trouble) bool { return t.shard == s && !t.Repaired && found[name].Text == "" })
+	for name, t := range found {
+		old := c.troubles[name]
+		t.shard = s
+		t.Since = time.Now().UTC()
+		if old.Text != t.Text {
+			c.o.Logger.Error(t.Text, logkey.Job, t.Job)
+		} else if !t.Repaired {
+			t.Since = old.Since
+		}
+		c.troubles[name] = t
+	}
+}
+
+func (c *Catalog) forgetTrouble(job string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.troubles, job)
+}
+
+// Troubles returns what is wrong in the store, and what was repaired in the last hour.
+func (c *Catalog) Troubles() []Trouble {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	all := slices.DeleteFunc(slices.Collect(maps.Values(c.troubles)), func(t Trouble) bool {
+		return t.Repaired && time.Since(t.Since) > repairShown
+	})
+	slices.SortFunc(all, func(a, b Trouble) int { return strings.Compare(a.Job+a.Text, b.Job+b.Text) })
+	return all
+}

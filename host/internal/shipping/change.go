@@ -1,0 +1,225 @@
+package shipping
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
+	"github.com/guesthand/guesthand/host/internal/shipping/catalog"
+	"github.com/guesthand/guesthand/host/internal/shipping/record"
+)
+
+// Rollback makes a kept version serve. version is its number, its label, or the beginning of its digest. With "", Rollback ends
+// a running canary, or else returns to the version that served before. token is the name of the caller's token.
+func (s *Shipper) Rollback(ctx context.Context, job, version, token string) (Change, error) {
+	return s.run(ctx, job, func(ctx context.Context, r record.Record, deployed bool) (Change, error) {
+		if version == "" && r.Running() != nil {
+			return s.decideByHand(ctx, r, deployed, record.Rejected, token)
+		}
+		v, err := find(r, version)
+		if err != nil {
+			return Change{}, err
+		}
+		from := origin{reason: "a rollback by " + token + " has ended it", counts: s.knownCounts(ctx, r, deployed)}
+		if s.store == nil {
+			return s.rollBackFiles(ctx, r, v, from)
+		}
+		if err := s.checkAdoption(r, deployed); err != nil {
+			return Change{}, err
+		}
+		if err := s.try(ctx, job, func(ctx context.Context) (_, _ []byte, _ error) { return s.read(ctx, v) }); err != nil {
+			return Change{}, err
+		}
+		return s.apply(ctx, r, deployed, func(next *record.Record) {
+			now := time.Now().UTC()
+			next.EndCanary(stateAfter(next, v.Number), from.reason, from.counts, now)
+			next.Serve(next.Add(v), now)
+		})
+	})
+}
+
+// stateAfter returns how a running canary ends if a version begins to serve.
+func stateAfter(r *record.Record, serving int) record.State {
+	if c := r.Running(); c != nil && c.Version == serving {
+		return record.Accepted
+	}
+	return record.Rejected
+}
+
+func (s *Shipper) rollBackFiles(ctx context.Context, r record.Record, v record.Version, from origin) (Change, error) {
+	if err := s.restoreFiles(ctx, r.Job, v, from); err != nil {
+		return Change{}, err
+	}
+	if now := s.history.get(r.Job); now.Running() != nil { // the version was serving already
+		if err := s.decide(ctx, now, false, verdict{record.Rejected, from.reason, from.counts, catalog.Operator}); err != nil {
+			return Change{}, err
+		}
+	}
+	return changeOf(s.history.get(r.Job)), nil
+}
+
+// leastDigest is how many digits of a digest name a version.
+const leastDigest = 6
+
+// find returns the version that a user means.
+func find(r record.Record, name string) (record.Version, error) {
+	if len(r.Versions) == 0 {
+		return record.Version{}, errNoVersions(r.Job)
+	}
+	if name == "" {
+		v, ok := r.Version(r.Previous())
+		if !ok {
+			return v, fail(drivers.ErrNotFound, "no earlier version of %s has served; see: guesthand versions %[1]s", r.Job)
+		}
+		return v, nil
+	}
+	number, _ := strconv.Atoi(name) // 0 is no version's number
+	if v, ok := r.Version(number); ok {
+		return v, nil
+	}
+	var found []record.Version
+	var numbers []string
+	for _, v := range r.Versions {
+		if v.Label == name || (len(name) >= leastDigest && strings.HasPrefix(v.Digest, name)) {
+			found = append(found, v)
+			numbers = append(numbers, strconv.Itoa(v.Number))
+		}
+	}
+	switch len(found) {
+	case 0:
+		return record.Version{}, fail(drivers.ErrNotFound, "%s has no version %.100q; name a number, label or digest from: guesthand versions %[1]s", r.Job, name)
+	case 1:
+		return found[0], nil
+	}
+	return record.Version{}, fail(drivers.ErrInvalid, "%.100q fits the versions %s of %s; name one by its number", name, strings.Join(numbers, ", "), r.Job)
+}
+
+func errNoVersions(job string) error {
+	return fail(drivers.ErrNotFound, "this host has no version of a job %s; guesthand status lists the handlers", job)
+}
+
+// Decide accepts or rejects the running canary of a job. If id is not "", it must be that canary's.
+func (s *Shipper) Decide(ctx context.Context, job, id string, accept bool, token string) (Change, error) {
+	return s.run(ctx, job, func(ctx context.Context, r record.Record, deployed bool) (Change, error) {
+		switch c := r.Canary; {
+		case c == nil:
+			return Change{}, fail(drivers.ErrNotFound, "%s has no canary; begin one with: guesthand deploy FILE --canary 10%%", job)
+		case c.State != record.Running:
+			return Change{}, fail(ErrConflict, "the canary of %s has ended already, and was %s: %s", job, c.State, c.Reason)
+		case id != "" && id != c.ID:
+			return Change{}, fail(ErrConflict, "that canary of %s has ended, and another one runs now", job)
+		case accept:
+			return s.decideByHand(ctx, r, deployed, record.Accepted, token)
+		}
+		return s.decideByHand(ctx, r, deployed, record.Rejected, token)
+	})
+}
+
+func (s *Shipper) decideByHand(ctx context.Context, r record.Record, deployed bool, state record.State, token string) (Change, error) {
+	v := verdict{state: state, reason: "decided by " + token, counts: s.knownCounts(ctx, r, deployed), by: catalog.Operator}
+	if err := s.decide(ctx, r, deployed, v); err != nil {
+		return Change{}, err
+	}
+	r.EndCanary(state, v.reason, v.counts, time.Now())
+	return changeOf(r), nil
+}
+
+// Removal says what Remove removes.
+type Removal struct {
+	// Values also deletes what the handler has stored, after its last run has ended on all hosts.
+	Values bool
+	// UseFile removes only the deployed versions, so that each host serves the job's file again.
+	UseFile bool
+	Token   string // the name of the caller's token
+}
+
+// Remove ends a job. Of its versions, only those stay that durable messages may need.
+func (s *Shipper) Remove(ctx context.Context, job string, how Removal) (Change, error) {
+	if how.UseFile && how.Values {
+		return Change{}, fail(drivers.ErrInvalid, "the values cannot be deleted while the job's file goes on using them")
+	}
+	return s.run(ctx, job, func(ctx context.Context, r record.Record, deployed bool) (Change, error) {
+		if err := s.checkRemoval(r, deployed, how); err != nil {
+			return Change{}, err
+		}
+		counts := s.knownCounts(ctx, r, deployed)
+		end := func(next *record.Record) {
+			now := time.Now().UTC()
+			next.EndCanary(record.Rejected, "the job was removed by "+how.Token, counts, now)
+			next.Serve(0, now)
+			next.UsesFile = how.UseFile
+			s.trim(ctx, next, 0)
+		}
+		var err error
+		if s.store != nil {
+			_, err = s.apply(ctx, r, deployed, end)
+		} else if err = s.removeFiles(ctx, job); err == nil {
+			err = s.history.change(ctx, job, func(next *record.Record) error { end(next); return nil })
+		}
+		if err == nil && how.Values {
+			err = s.removeValues(ctx, job)
+		}
+		return Change{Job: job}, err
+	})
+}
+
+func (s *Shipper) checkRemoval(r record.Record, deployed bool, how Removal) error {
+	troubled := s.store != nil && slices.ContainsFunc(s.store.catalog.Troubles(), func(t catalog.Trouble) bool { return t.Job == r.Job })
+	_, configured := s.config().Handlers[r.Job]
+	known := r.Revision != 0 || s.hasFile(r.Job) || troubled || (configured && how.Values)
+	switch {
+	case how.UseFile && !deployed && !troubled:
+		return fail(drivers.ErrNotFound, "the store has no deployed version of %s, so its file counts already", r.Job)
+	case !known:
+		return errNoVersions(r.Job)
+	}
+	return nil
+}
+
+// drainBudget is how long the removal of values waits for the job's last runs.
+const drainBudget = time.Minute
+
+func (s *Shipper) removeValues(ctx context.Context, job string) error {
+	s.follow()
+	waiting, cancel := context.WithTimeout(ctx, drainBudget)
+	defer cancel()
+	for {
+		user, err := s.userOf(waiting, job)
+		if err == nil && user == "" {
+			break
+		}
+		if err == nil {
+			err = fail(ErrConflict, "host %s may still run it", user)
+		}
+		if !clock.Sleep(waiting, tick/2) {
+			return fmt.Errorf("%s is removed, but its values stay until you remove it again: %w", job, err)
+		}
+	}
+	if err := s.o.ClearValues(ctx, job); err != nil {
+		return fmt.Errorf("%s is removed, but not all of its values: %w", job, err)
+	}
+	return nil
+}
+
+// userOf returns a host that is reached by deploys, and has not finished with a removed job. It returns "" if there is none.
+func (s *Shipper) userOf(ctx context.Context, job string) (string, error) {
+	if s.Plugins.InUse(job) || s.canaries.InUse(job) {
+		return s.o.Name, nil
+	}
+	r, deployed := s.recordOf(job)
+	if !deployed {
+		return "", nil
+	}
+	hosts, err := s.hostStates(ctx, r, deployed)
+	for _, h := range hosts {
+		if h.State == Loading || r.Serving != 0 {
+			return h.Worker, nil
+		}
+	}
+	return "", err
+}

@@ -1,0 +1,145 @@
+package shipping
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/shipping/record"
+)
+
+// The errors of commands. They also return drivers.ErrNotFound for an unknown job or version, drivers.ErrInvalid for a wrong
+// request, and drivers.ErrQuota if the store has no room. After each of these, the version that served before still serves.
+var (
+	// ErrConflict means that another change of the job is under way, or was faster.
+	ErrConflict = errors.New("another change of the job is in the way")
+	// ErrRefused means that this host cannot use the version, or cannot write its files.
+	ErrRefused = errors.New("the host refuses the version")
+)
+
+// failure is an error of a known kind, with a text of its own.
+type failure struct {
+	kind error
+	text string
+}
+
+func (f *failure) Error() string { return f.text }
+func (f *failure) Unwrap() error { return f.kind }
+
+func fail(kind error, format string, args ...any) error {
+	return &failure{kind, fmt.Sprintf(format, args...)}
+}
+
+// Change describes what a command has done. Versions tells when all hosts have followed.
+type Change struct {
+	Job string `json:"job"`
+	// Version and Digest are those of the version that now serves, or of the new canary. They are zero after a removal.
+	Version int    `json:"version"`
+	Digest  string `json:"digest"`
+	Canary  string `json:"canary"` // the id of the canary that has begun, or ""
+}
+
+// commandBudget is how long a command may take, with the compilation of its module.
+const commandBudget = 30 * time.Minute
+
+// work is the work of a command on the job's current record.
+type work func(ctx context.Context, r record.Record, deployed bool) (Change, error)
+
+type outcome struct {
+	Change
+	err error
+}
+
+// start begins a command, which goes on even if its caller leaves. A job has one command at a time on each host.
+// last gets the command's error before the next command can begin.
+func (s *Shipper) start(job string, do work, last func(error)) (<-chan outcome, error) {
+	if err := checkJob(job); err != nil {
+		return nil, err
+	}
+	release, err := s.claim(job)
+	if err != nil {
+		return nil, err
+	}
+	ended := make(chan outcome, 1)
+	go func() {
+		ctx, cancel := context.WithTimeout(s.life, commandBudget)
+		defer cancel()
+		c, err := s.carryOut(ctx, job, do)
+		last(err)
+		release()
+		ended <- outcome{c, err}
+	}()
+	return ended, nil
+}
+
+func (s *Shipper) carryOut(ctx context.Context, job string, do work) (Change, error) {
+	if s.store != nil {
+		if err := s.store.catalog.Read(ctx, job); err != nil {
+			return Change{}, fmt.Errorf("nothing was changed, because the store does not answer: %w", err)
+		}
+	}
+	defer s.follow()
+	r, deployed := s.recordOf(job)
+	return do(ctx, r, deployed)
+}
+
+// changeOf describes a record that a command has just made.
+func changeOf(r record.Record) Change {
+	c := Change{Job: r.Job, Version: r.Serving}
+	if canary := r.Running(); canary != nil {
+		c.Version = canary.Version
+		c.Canary = canary.ID
+	}
+	v, _ := r.Version(c.Version)
+	c.Digest = v.Digest
+	return c
+}
+
+// run carries out a command, and waits for it until ctx ends.
+func (s *Shipper) run(ctx context.Context, job string, do work) (Change, error) {
+	ended, err := s.start(job, do, func(error) {})
+	if err != nil {
+		return Change{}, err
+	}
+	return await(ctx, ended)
+}
+
+func await(ctx context.Context, ended <-chan outcome) (Change, error) {
+	select {
+	case o := <-ended:
+		return o.Change, o.err
+	case <-ctx.Done():
+		return Change{}, ctx.Err()
+	}
+}
+
+// claim reserves a job for one command.
+func (s *Shipper) claim(job string) (release func(), err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case s.life.Err() != nil:
+		return nil, fail(drivers.ErrClosed, "the host is stopping")
+	case s.claimed[job]:
+		return nil, fail(ErrConflict, "another deploy or change of %s is under way; try again when it has ended", job)
+	}
+	s.claimed[job] = true
+	s.commands.Add(1)
+	return func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		delete(s.claimed, job)
+		s.commands.Done()
+	}, nil
+}
+
+func checkJob(job string) error {
+	if !config.ValidJob(job) {
+		return fail(drivers.ErrInvalid, "%.100q is not a valid name for a job; use only a-z, 0-9, dot, _ and -, "+
+			"and start with a letter or digit", job)
+	}
+	return nil
+}

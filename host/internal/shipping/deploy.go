@@ -1,0 +1,229 @@
+package shipping
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/shipping/pieces"
+	"github.com/guesthand/guesthand/host/internal/shipping/record"
+	"github.com/guesthand/guesthand/host/logkey"
+	"github.com/guesthand/guesthand/host/plugindir"
+)
+
+// Bounds and defaults of an Upload.
+const (
+	MaxLabel   = 200      // bytes
+	MaxSidecar = 64 << 10 // bytes
+	// DefaultSuccesses and DefaultFailures are for callers whose users do not name these numbers of a canary.
+	DefaultSuccesses = 100
+	DefaultFailures  = 3
+)
+
+// Upload is a new version of a job.
+type Upload struct {
+	Job    string
+	Module io.Reader
+	// Sidecar is nil if the version keeps the sidecar of the serving one, and empty if it has none. It cannot grant access.
+	Sidecar []byte
+	Token   string // the name of the deployer's token
+	Label   string
+	// Canary is nil if the version takes over at once.
+	Canary *record.Rules
+}
+
+// Validate checks all fields but Module. The error is drivers.ErrInvalid.
+func (u Upload) Validate() error {
+	switch c := u.Canary; {
+	case len(u.Label) > MaxLabel || !utf8.ValidString(u.Label) || strings.ContainsFunc(u.Label, unicode.IsControl):
+		return fail(drivers.ErrInvalid, "a label is one line of text with at most %d bytes", MaxLabel)
+	case len(u.Sidecar) > MaxSidecar:
+		return fail(drivers.ErrInvalid, "the sidecar has more than %d bytes", MaxSidecar)
+	case c != nil && !(c.Percent > 0 && c.Percent <= 100):
+		return fail(drivers.ErrInvalid, "a canary's share is more than 0%% and at most 100%%, not %v%%", c.Percent)
+	case c != nil && (c.Successes < 0 || c.Failures < 0):
+		return fail(drivers.ErrInvalid, "the successes and failures of a canary cannot be negative; 0 leaves the decision to you")
+	}
+	return checkJob(u.Job)
+}
+
+// Deploy starts a version once on this host, and then makes it serve, or makes it a canary. It returns when the change is
+// stored; Versions tells when all hosts have followed. An error of u.Module is returned as it is.
+func (s *Shipper) Deploy(ctx context.Context, u Upload) (Change, error) {
+	ended, err := s.startDeploy(u, false)
+	if err != nil {
+		return Change{}, err
+	}
+	return await(ctx, ended)
+}
+
+// DeployLater is Deploy for a version that is no canary. It returns when the module has arrived, and the Status of Plugins
+// tells how the deploy ends.
+func (s *Shipper) DeployLater(u Upload) error {
+	if s.store == nil { // a later module then takes the place of one that is still being loaded
+		_, err := s.Plugins.InstallUpload(u.Job, plugindir.Upload{Module: u.Module, Note: origin{token: u.Token, label: u.Label}})
+		return s.explainWrite(err)
+	}
+	_, err := s.startDeploy(u, true)
+	return err
+}
+
+// spooled is an upload whose module waits in a file.
+type spooled struct {
+	Upload
+	file, digest string
+}
+
+// startDeploy begins a deploy. If unattended is true, nothing else tells the deployer of an error, so Status shows each one.
+func (s *Shipper) startDeploy(u Upload, unattended bool) (<-chan outcome, error) {
+	if err := u.Validate(); err != nil {
+		return nil, err
+	}
+	up, err := s.spool(u)
+	if err != nil {
+		return nil, err
+	}
+	expected := s.Plugins.Expect(u.Job)
+	last := func(err error) {
+		s.removeSpooled(up.file)
+		var refused *refusal
+		if errors.As(err, &refused) && !refused.shown {
+			err = refused.cause
+		} else if !unattended {
+			err = nil
+		}
+		expected(up.digest, err)
+	}
+	deploy := func(ctx context.Context, r record.Record, deployed bool) (Change, error) {
+		return s.deploy(ctx, up, r, deployed)
+	}
+	ended, err := s.start(u.Job, deploy, last)
+	if err != nil {
+		last(nil)
+	}
+	return ended, err
+}
+
+func (s *Shipper) spool(u Upload) (up spooled, err error) {
+	if err := os.MkdirAll(s.disk.uploads, 0o700); err != nil {
+		return up, err
+	}
+	f, err := os.CreateTemp(s.disk.uploads, "")
+	if err != nil {
+		return up, err
+	}
+	sum := sha256.New()
+	n, err := io.Copy(io.MultiWriter(f, sum), io.LimitReader(u.Module, pieces.MaxContent+1))
+	if n > pieces.MaxContent {
+		err = fail(drivers.ErrTooLarge, "the module has more than %d bytes", pieces.MaxContent)
+	}
+	if closeErr := f.Close(); err == nil {
+		err = closeErr
+	}
+	if err != nil {
+		s.removeSpooled(f.Name())
+	}
+	return spooled{u, f.Name(), hex.EncodeToString(sum.Sum(nil))}, err
+}
+
+func (s *Shipper) removeSpooled(file string) {
+	if err := os.Remove(file); err != nil {
+		s.log.Warn("could not remove an uploaded module; the next start of the host does that", logkey.Error, err)
+	}
+}
+
+func (s *Shipper) deploy(ctx context.Context, up spooled, r record.Record, deployed bool) (Change, error) {
+	if err := checkDeploy(up, r); err != nil {
+		return Change{}, err
+	}
+	from := origin{token: up.Token, label: up.Label}
+	if s.store == nil && up.Canary == nil {
+		return s.deployFile(ctx, up, from)
+	}
+	sidecar, err := s.sidecarOf(ctx, up, r, deployed)
+	if err != nil {
+		return Change{}, err
+	}
+	if serving, _ := r.Version(r.Serving); up.Canary != nil && serving.Same(record.Version{Digest: up.digest, Sidecar: sidecarID(sidecar)}) {
+		return changeOf(r), nil // there is nothing to try, and a pipeline that runs twice must not fail
+	}
+	var module []byte
+	err = s.try(ctx, r.Job, func(context.Context) (_, _ []byte, err error) {
+		module, err = os.ReadFile(up.file)
+		return module, sidecar, err
+	})
+	if err != nil {
+		return Change{}, err
+	}
+	s.disk.inUse.RLock()
+	defer s.disk.inUse.RUnlock()
+	defer s.chores.sweepLater()
+	v, err := s.keep(ctx, up.digest, module, sidecar, from)
+	if err != nil {
+		return Change{}, fmt.Errorf("keep the version in the data directory: %w", err)
+	}
+	return s.apply(ctx, r, deployed, func(next *record.Record) {
+		now := time.Now().UTC()
+		number := next.Add(v)
+		if up.Canary == nil {
+			next.Serve(number, now)
+		} else {
+			next.Canary = &record.Canary{ID: rand.Text(), Version: number, Against: next.Serving, Rules: *up.Canary, State: record.Running, Began: now}
+		}
+		s.trim(ctx, next, record.Kept)
+	})
+}
+
+func checkDeploy(up spooled, r record.Record) error {
+	if c := r.Running(); c != nil {
+		return fail(ErrConflict, "version %d of %s runs as a canary; wait for its end, or end it with: "+
+			"guesthand canary %[2]s --accept, or --reject", c.Version, r.Job)
+	}
+	if up.Canary != nil && r.Serving == 0 {
+		return fail(ErrRefused, "%s has no serving version that could take the messages on which a canary fails; "+
+			"deploy its first version without a canary", r.Job)
+	}
+	return nil
+}
+
+// refusal says why a version cannot be loaded.
+type refusal struct {
+	job   string
+	cause error
+	shown bool // the Status of Plugins has it already
+}
+
+func (r *refusal) Error() string { return fmt.Sprintf("the host refuses %s: %v", r.job, r.cause) }
+func (r *refusal) Unwrap() error { return ErrRefused }
+
+// try loads and starts a version once. read may be called again if the load makes way for another, but never after try has
+// succeeded. The caller has claimed the job.
+func (s *Shipper) try(ctx context.Context, job string, read func(context.Context) (module, sidecar []byte, err error)) error {
+	loaded := make(chan error, 1)
+	s.trials.Assign(job, &plugindir.Assignment{Read: read, Trusted: s.store == nil, OnLoad: func(err error) {
+		select {
+		case loaded <- err:
+		default:
+		}
+	}})
+	defer s.trials.Assign(job, nil)
+	select {
+	case err := <-loaded:
+		if err != nil {
+			return &refusal{job: job, cause: plugindir.Cause(err)}
+		}
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}

@@ -1,0 +1,163 @@
+package shipping
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/shipping/record"
+)
+
+// State says how far a host has come with the latest change of a job.
+type State string
+
+// The states.
+const (
+	Ready   State = "ready"   // it serves what the record says
+	Loading State = "loading" // it has not seen the change yet, loads a version, or waits for the last runs of a removed job
+	Refused State = "refused" // it cannot load the version or the canary, and serves what it had
+	LeftOut State = "left-out"
+)
+
+// HostState is the state of one host.
+type HostState struct {
+	Worker string `json:"worker"`
+	State  State  `json:"state"`
+	Why    string `json:"why"` // "" if it is ready, or loads without trouble
+}
+
+// Peer is what a host announces for deploys. The zero value, apart from the name, is a host that is too old for them.
+type Peer struct {
+	Name string `json:"-"`
+	ID   string `json:"id"`
+	// Proof is "" without [store] handlers. Otherwise it shows which key the host has, without revealing that key.
+	Proof string `json:"deploys,omitempty"`
+}
+
+// Peer returns what this host announces.
+func (s *Shipper) Peer() Peer { return Peer{Name: s.o.Name, ID: s.o.ID, Proof: s.proof(s.o.ID)} }
+
+func (s *Shipper) proof(id string) string {
+	if s.store == nil {
+		return ""
+	}
+	sealed, _ := s.store.key.Seal("host "+id, nil) // nil can be encoded
+	return sealed.MAC
+}
+
+const (
+	// reportLife is how long the store keeps a report. Each has a key of its own, so no value grows with a host's handlers.
+	reportLife = time.Hour
+	// reportsShown is how long after a change the reports are read. It is shorter, because clocks differ.
+	reportsShown = 45 * time.Minute
+)
+
+// report is what a host tells the others about one job.
+type report struct {
+	Revision int64  `json:"revision"`
+	State    State  `json:"state"`
+	Why      string `json:"why,omitempty"`
+}
+
+func reportKey(host, job string) string { return "report." + host + "." + record.Key(job) }
+
+// reportOf returns this host's state.
+func (s *Shipper) reportOf(name string, j job) report {
+	r := report{Revision: j.record.Revision, State: Ready}
+	switch {
+	case j.main != nil && j.main.Number == 0 && (s.Plugins.InUse(name) || s.canaries.InUse(name)):
+		r.State = Loading
+	case j.main != nil && j.main.Number != 0:
+		r.State, r.Why = j.main.state()
+	}
+	if r.State == Ready && j.record.Running() != nil {
+		r.State, r.Why = j.canary.state()
+	}
+	return r
+}
+
+func (v *version) state() (state State, why string) {
+	if v.serves.Load() {
+		return Ready, ""
+	}
+	if err := v.failure(); err != nil {
+		why = drivers.Abridge(err.Error(), drivers.MaxErrorText)
+	}
+	if v.refused() {
+		return Refused, why
+	}
+	return Loading, why
+}
+
+// tell stores a report if it is news, and if a deploy may be waiting for it.
+func (s *Shipper) tell(ctx context.Context, name string, j job, r report) error {
+	seenLive := j.told.Revision != 0 // the host has seen the record change, so the clocks do not matter
+	old := time.Since(j.record.Changed) > reportLife && (!seenLive || j.told.Revision == r.Revision)
+	if !j.deployed || r == j.told || old {
+		return nil
+	}
+	key := reportKey(s.o.ID, name)
+	text, err := s.store.key.Marshal(key, r)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, requestBudget)
+	defer cancel()
+	return s.store.board.Put(ctx, []byte(key), text, reportLife)
+}
+
+// hostStates returns the state of each living host, with this one first. It is empty if the job's last change is not recent.
+func (s *Shipper) hostStates(ctx context.Context, r record.Record, deployed bool) ([]HostState, error) {
+	if time.Since(r.Changed) > reportsShown {
+		return nil, nil
+	}
+	s.follow()
+	own := report{State: Ready}
+	if j, ok := s.jobs.look(r.Job); ok {
+		own = s.reportOf(r.Job, j)
+	}
+	all := []HostState{{Worker: s.o.Name, State: own.State, Why: own.Why}}
+	ctx, cancel := context.WithTimeout(ctx, requestBudget)
+	defer cancel()
+	peers, err := s.o.Peers(ctx)
+	if err != nil {
+		return all, err
+	}
+	slices.SortFunc(peers, func(a, b Peer) int { return cmp.Compare(a.Name, b.Name) })
+	for _, p := range peers {
+		theirs, err := s.reportFrom(ctx, p, r, deployed)
+		if err != nil {
+			return all, err
+		}
+		all = append(all, HostState{Worker: p.Name, State: theirs.State, Why: theirs.Why})
+	}
+	return all, nil
+}
+
+func (s *Shipper) reportFrom(ctx context.Context, p Peer, r record.Record, deployed bool) (report, error) {
+	switch {
+	case s.store == nil:
+		return report{State: LeftOut, Why: "a deploy reaches other hosts only with handlers = true under [store]"}, nil
+	case !deployed:
+		return report{State: LeftOut, Why: "it serves the file in its own plug-in directory"}, nil
+	case p.ID == "":
+		return report{State: LeftOut, Why: "it runs an older guesthand, which takes handlers only from its plug-in directory"}, nil
+	case p.Proof == "":
+		return report{State: LeftOut, Why: "it lacks handlers = true under [store]"}, nil
+	case p.Proof != s.proof(p.ID):
+		return report{State: Refused, Why: "it has another [store] key"}, nil
+	}
+	key := reportKey(p.ID, r.Job)
+	text, err := s.store.board.Get(ctx, []byte(key))
+	if err != nil && !errors.Is(err, drivers.ErrNotFound) {
+		return report{}, err
+	}
+	var theirs report
+	if err != nil || s.store.key.Unmarshal(key, text, &theirs) != nil || theirs.Revision != r.Revision {
+		return report{State: Loading}, nil
+	}
+	return theirs, nil
+}

@@ -1,0 +1,160 @@
+package shipping
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/shipping/catalog"
+	"github.com/guesthand/guesthand/host/internal/shipping/modules"
+	"github.com/guesthand/guesthand/host/internal/shipping/pieces"
+	"github.com/guesthand/guesthand/host/internal/shipping/record"
+	"github.com/guesthand/guesthand/host/logkey"
+)
+
+// apply edits the record r, unless another change was faster. With [store] handlers, the result goes to the store, even if r
+// describes files. So a job's first deploy takes the earlier versions of this host along.
+func (s *Shipper) apply(ctx context.Context, r record.Record, deployed bool, edit func(*record.Record)) (Change, error) {
+	next := r.Clone()
+	if s.store == nil {
+		edit(&next)
+		return changeOf(next), s.history.change(ctx, r.Job, replaceWith(r.Revision, next))
+	}
+	before := r
+	if !deployed {
+		var known bool
+		before, known = s.store.catalog.Get(r.Job)
+		if known && !before.UsesFile {
+			return Change{}, errFaster(r.Job)
+		}
+		next = adopt(before, r)
+	}
+	edit(&next)
+	err := s.publish(ctx, before, &next)
+	if errors.Is(err, drivers.ErrQuota) && s.collect(ctx) == nil { // that may have made room
+		err = s.publish(ctx, before, &next)
+	}
+	s.chores.collectLater()
+	if errors.Is(err, drivers.ErrQuota) {
+		err = fail(drivers.ErrQuota, "the store has no room for this version of %s (%v); remove jobs that are not needed, raise "+
+			"handlers_max under [store], or give the broker more room, of which modules get an eighth", r.Job, err)
+	}
+	return changeOf(next), err
+}
+
+// adopt returns the record for the store of a job that files have served. stored is what the store has of earlier deploys.
+func adopt(stored, files record.Record) record.Record {
+	next := files.Clone()
+	next.Canary = nil
+	for _, v := range slices.Backward(stored.Versions) { // durable messages need these
+		if !slices.ContainsFunc(next.Versions, v.Same) {
+			next.Last++
+			v.Number = next.Last
+			next.Versions = slices.Insert(next.Versions, 0, v)
+		}
+	}
+	return next
+}
+
+func errFaster(job string) error {
+	return fail(ErrConflict, "another deploy or change of %s was faster, so this one was not made; see: guesthand versions %[1]s", job)
+}
+
+func replaceWith(revision int64, next record.Record) func(*record.Record) error {
+	return func(now *record.Record) error {
+		if now.Revision != revision {
+			return errFaster(next.Job)
+		}
+		*now = next.Clone()
+		return nil
+	}
+}
+
+// publish replaces the record before in the store. It first copies the modules there that next needs. It removes earlier versions
+// from next that it cannot copy.
+func (s *Shipper) publish(ctx context.Context, before record.Record, next *record.Record) error {
+	var required, optional, dropped []record.Version
+	for _, v := range slices.Backward(next.Versions) {
+		if c := next.Running(); v.Number == next.Serving || (c != nil && v.Number == c.Version) {
+			required = append(required, v) // also if the store should have it, so that a deploy repairs damage
+		} else if !slices.ContainsFunc(before.Versions, v.Same) {
+			optional = append(optional, v)
+		}
+	}
+	for _, v := range before.Versions {
+		if !slices.ContainsFunc(next.Versions, func(w record.Version) bool { return w.Same(v) && w.Module == v.Module }) {
+			dropped = append(dropped, v)
+		}
+	}
+	return s.store.modules.Change(ctx, record.IDs(slices.Concat(required, optional, dropped)...), func(ctx context.Context) error {
+		for _, v := range required {
+			if err := s.upload(ctx, next.Job, v); err != nil {
+				return err
+			}
+		}
+		for _, v := range optional {
+			if err := s.upload(ctx, next.Job, v); err != nil {
+				s.log.Warn("an earlier version stays on this host, and cannot be rolled back to", logkey.Job, next.Job,
+					logkey.Digest, v.Digest, logkey.Error, err)
+				next.Versions = slices.DeleteFunc(next.Versions, v.Same)
+			}
+		}
+		return s.store.catalog.Change(ctx, next.Job, catalog.Operator, replaceWith(before.Revision, *next))
+	})
+}
+
+// upload copies a version to the store.
+func (s *Shipper) upload(ctx context.Context, job string, v record.Version) error {
+	module, sidecar, err := s.read(ctx, v)
+	if err != nil {
+		return err
+	}
+	if s.checkHarmless(job, sidecar) != nil { // the error could quote a secret
+		return fail(ErrRefused, "the sidecar of version %d grants access, which a version in the store cannot do", v.Number)
+	}
+	if err := pieces.Cut(module).Put(ctx, s.source().Shared); err != nil || v.Sidecar == "" {
+		return err
+	}
+	return pieces.Cut(sidecar).Put(ctx, s.source().Shared)
+}
+
+// restore copies the versions of a record to a store that had lost the record. Other hosts may have the versions that this one lacks.
+func (s *Shipper) restore(ctx context.Context, job string) error {
+	r, _ := s.store.catalog.Get(job)
+	return s.store.modules.Change(ctx, record.IDs(r.Versions...), func(ctx context.Context) error {
+		serving, _ := r.Version(r.Serving)
+		for _, v := range slices.Backward(append(r.Versions, serving)) {
+			if v.Number == 0 {
+				continue
+			}
+			if err := s.upload(ctx, job, v); err != nil && !errors.Is(err, pieces.ErrMissing) {
+				return fmt.Errorf("write job %s back to the store: %w", job, err)
+			}
+		}
+		return nil
+	})
+}
+
+// neededInStore implements modules.Store.Needed.
+func (s *Shipper) neededInStore(ctx context.Context) (ids []string, err error) {
+	if err := s.store.catalog.Poll(ctx, false); err != nil {
+		return nil, err
+	}
+	for _, t := range s.store.catalog.Troubles() {
+		if !t.Repaired { // this host cannot know what the records need that it cannot read
+			return nil, fmt.Errorf("%w: %s", modules.ErrBusy, t.Text)
+		}
+	}
+	for _, r := range s.store.catalog.All() {
+		ids = append(ids, record.IDs(r.Versions...)...)
+	}
+	return ids, nil
+}
+
+func (s *Shipper) collect(ctx context.Context) error {
+	s.disk.inUse.RLock()
+	defer s.disk.inUse.RUnlock()
+	return s.store.modules.Collect(ctx)
+}

@@ -1,0 +1,272 @@
+// Package record describes the versions of one job, and which of them serve. It does no I/O.
+package record
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"slices"
+	"time"
+)
+
+// Format is the format of a Record, and of the other values that hosts store about deploys.
+const Format = 1
+
+const (
+	// Kept is how many versions a job keeps, apart from the ones that durable messages may need.
+	Kept = 20
+	// Most is how many versions a job keeps in all. A record must fit into a value of the store.
+	Most = 300
+)
+
+// Record is the state of one job.
+type Record struct {
+	Format int    `json:"format"`
+	Job    string `json:"job"`
+	// Revision grows with each change.
+	Revision int64     `json:"revision"`
+	Changed  time.Time `json:"changed"`
+	// Versions has the least recently used version first.
+	Versions []Version `json:"versions,omitempty"`
+	// Last is the highest number that a version has had.
+	Last int `json:"last"`
+	// Serving is the number of the version that serves, or 0 if the job has none.
+	Serving int `json:"serving,omitempty"`
+	// Canary is the latest canary, which may have ended. It is nil if there was none.
+	Canary *Canary `json:"canary,omitempty"`
+	// UsesFile is true in a shared record if the job has returned to the plug-in directory.
+	UsesFile bool `json:"uses_file,omitempty"`
+}
+
+// Version is a module with its sidecar.
+type Version struct {
+	Number int    `json:"number"`
+	Digest string `json:"digest"` // SHA-256 of the module, in hex
+	Size   int    `json:"size"`
+	// Module and Sidecar are ids of package pieces. Sidecar is "" if the version has none.
+	Module  string    `json:"module"`
+	Sidecar string    `json:"sidecar,omitempty"`
+	Added   time.Time `json:"added"`
+	Token   string    `json:"token,omitempty"` // the name of the token that has deployed it; "" for a file
+	Label   string    `json:"label,omitempty"`
+	// Served is when it last began to serve. It is zero if it has only been a canary.
+	Served time.Time `json:"served,omitzero"`
+	// Left is when it last stopped getting new messages.
+	Left time.Time `json:"left,omitzero"`
+}
+
+// Same reports whether two versions have the same module and sidecar.
+func (v Version) Same(w Version) bool { return v.Digest == w.Digest && v.Sidecar == w.Sidecar }
+
+// IDs returns the ids of the contents of some versions.
+func IDs(versions ...Version) (ids []string) {
+	for _, v := range versions {
+		ids = append(ids, v.Module)
+		if v.Sidecar != "" {
+			ids = append(ids, v.Sidecar)
+		}
+	}
+	return ids
+}
+
+// Rules say how many messages a canary gets, and when the hosts decide about it.
+type Rules struct {
+	Percent float64 `json:"percent"`
+	// The canary takes over after Successes messages, and is rolled back after Failures messages that the serving version could
+	// handle. 0 leaves that decision to an operator.
+	Successes int `json:"successes"`
+	Failures  int `json:"failures"`
+}
+
+// Counts are the messages that a canary has had.
+type Counts struct {
+	Succeeded int `json:"succeeded"`
+	// Failed counts against the canary: the serving version did not fail, or could not take over the durable message.
+	Failed int `json:"failed"`
+	// FailedBoth has failed on both versions, so the message is probably to blame.
+	FailedBoth int `json:"failed_both"`
+	// Message and Error describe the latest message that counts against the canary.
+	Message string `json:"message,omitempty"`
+	Error   string `json:"error,omitempty"`
+}
+
+// Add adds later counts.
+func (c *Counts) Add(later Counts) {
+	c.Succeeded += later.Succeeded
+	c.Failed += later.Failed
+	c.FailedBoth += later.FailedBoth
+	if later.Failed > 0 {
+		c.Message = later.Message
+		c.Error = later.Error
+	}
+}
+
+// State says whether a canary runs, or how it has ended.
+type State string
+
+// The states.
+const (
+	Running  State = "running"
+	Accepted State = "accepted"
+	Rejected State = "rejected"
+)
+
+// Judge returns the state that follows from the counts.
+func (r Rules) Judge(c Counts) State {
+	switch {
+	case r.Failures > 0 && c.Failed >= r.Failures:
+		return Rejected
+	case r.Successes > 0 && c.Succeeded >= r.Successes:
+		return Accepted
+	}
+	return Running
+}
+
+// Canary is a version that gets a share of the messages, beside the serving one.
+type Canary struct {
+	ID      string `json:"id"`
+	Version int    `json:"version"`
+	Against int    `json:"against"` // the version that served when it began
+	Rules
+	State  State     `json:"state"`
+	Began  time.Time `json:"began"`
+	Ended  time.Time `json:"ended,omitzero"`
+	Reason string    `json:"reason,omitempty"` // why it has ended
+	// Counts is zero in a Record until the canary has ended.
+	Counts
+}
+
+// Key returns a short name for a job that can be part of a key or of a file's name.
+func Key(job string) string {
+	sum := sha256.Sum256([]byte(job))
+	return hex.EncodeToString(sum[:16])
+}
+
+// Clone returns a copy that shares nothing with the record.
+func (r Record) Clone() Record {
+	r.Versions = slices.Clone(r.Versions)
+	if r.Canary != nil {
+		r.Canary = new(*r.Canary)
+	}
+	return r
+}
+
+func (r *Record) index(number int) int {
+	return slices.IndexFunc(r.Versions, func(v Version) bool { return v.Number == number })
+}
+
+// Version returns the version with a number.
+func (r *Record) Version(number int) (Version, bool) {
+	i := r.index(number)
+	if i < 0 {
+		return Version{}, false
+	}
+	return r.Versions[i], true
+}
+
+// Previous returns the number of the version that served before the serving one, or 0.
+func (r *Record) Previous() int {
+	var last Version
+	for _, v := range r.Versions {
+		if v.Number != r.Serving && v.Served.After(last.Served) {
+			last = v
+		}
+	}
+	return last.Number
+}
+
+// Running returns the canary that runs, or nil.
+func (r *Record) Running() *Canary {
+	if r.Canary == nil || r.Canary.State != Running {
+		return nil
+	}
+	return r.Canary
+}
+
+// Add makes a version the most recently used one, and returns its number. If the record has the same module and sidecar
+// already, that version keeps its number and its description.
+func (r *Record) Add(v Version) int {
+	i := slices.IndexFunc(r.Versions, v.Same)
+	if i < 0 {
+		r.Last++
+		v.Number = r.Last
+	} else {
+		known := r.Versions[i]
+		known.Module = v.Module // another release may have cut the module differently
+		v = known
+		r.Versions = slices.Delete(r.Versions, i, i+1)
+	}
+	r.Versions = append(r.Versions, v)
+	return v.Number
+}
+
+// Serve makes a version of the record serve. With 0, the job has no handler. A running canary must be ended first.
+func (r *Record) Serve(number int, now time.Time) {
+	if number == r.Serving {
+		return
+	}
+	r.leave(r.Serving, now)
+	r.Serving = number
+	i := r.index(number)
+	if i < 0 {
+		return
+	}
+	for _, v := range r.Versions { // Previous must not depend on the clocks of the hosts
+		if !now.After(v.Served) {
+			now = v.Served.Add(time.Microsecond)
+		}
+	}
+	r.Versions[i].Served = now
+}
+
+func (r *Record) leave(number int, now time.Time) {
+	if i := r.index(number); i >= 0 {
+		r.Versions[i].Left = now
+	}
+}
+
+// EndCanary ends the running canary, if there is one. If it is accepted, its version serves.
+func (r *Record) EndCanary(state State, reason string, counts Counts, now time.Time) {
+	c := r.Running()
+	if c == nil {
+		return
+	}
+	c.State = state
+	c.Reason = reason
+	c.Counts = counts
+	c.Ended = now
+	if state == Accepted {
+		r.Serve(c.Version, now)
+	} else {
+		r.leave(c.Version, now)
+	}
+}
+
+// Trim drops all but the last keep versions. The serving version and a running canary always stay, and so does the previous
+// version unless keep is 0. Versions for which needed returns true stay too, up to Most.
+func (r *Record) Trim(keep int, needed func(Version) bool) {
+	fixed := []int{r.Serving}
+	if keep > 0 {
+		fixed = append(fixed, r.Previous())
+	}
+	if c := r.Running(); c != nil {
+		fixed = append(fixed, c.Version)
+	}
+	count := 0 // of the versions that stay
+	for _, v := range r.Versions {
+		if slices.Contains(fixed, v.Number) {
+			count++
+		}
+	}
+	var stay []Version
+	for _, v := range slices.Backward(r.Versions) {
+		switch {
+		case slices.Contains(fixed, v.Number):
+			stay = append(stay, v)
+		case count < keep || (count < Most && needed(v)):
+			stay = append(stay, v)
+			count++
+		}
+	}
+	slices.Reverse(stay)
+	r.Versions = stay
+}

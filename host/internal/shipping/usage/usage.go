@@ -1,0 +1,121 @@
+// Package usage counts the runs and failures of each module, and notes how long durable messages may need it.
+package usage
+
+import (
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/stage"
+)
+
+// Usage is what one module has done.
+type Usage struct {
+	Runs     int64 `json:"runs"`
+	Failures int64 `json:"failures"`
+	// Wakes is the latest time at which a durable message that has run on the module is due again, or has become a dead letter.
+	Wakes time.Time `json:"wakes,omitzero"`
+}
+
+// Modules has the usage of a job's modules, by digest.
+type Modules map[string]Usage
+
+// Add adds the usage of one module.
+func (m Modules) Add(digest string, u Usage) {
+	sum := m[digest]
+	sum.Runs += u.Runs
+	sum.Failures += u.Failures
+	if u.Wakes.After(sum.Wakes) {
+		sum.Wakes = u.Wakes
+	}
+	m[digest] = sum
+}
+
+// AddAll adds the usage of several modules.
+func (m Modules) AddAll(other Modules) {
+	for digest, u := range other {
+		m.Add(digest, u)
+	}
+}
+
+// Meter collects the usage on this host until it is stored. Its methods may be called concurrently.
+type Meter struct {
+	jobs sync.Map // has a *pending for each job that has run
+}
+
+type pending struct {
+	mu      sync.Mutex
+	modules Modules
+}
+
+// Stage returns the stage that feeds a meter. If m is nil, nothing is counted.
+func Stage(m *Meter) stage.Stage {
+	if m == nil {
+		return stage.Stage{}
+	}
+	return stage.Stage{Discard: m.count, Settled: m.count}
+}
+
+func (m *Meter) count(a *stage.Attempt) {
+	if a.Result.Started.IsZero() {
+		return
+	}
+	decision := a.Decision()
+	u := Usage{Runs: 1}
+	if decision.Failure {
+		u.Failures = 1
+	}
+	if a.Input.Journal != nil && decision.Verdict != drivers.Ack {
+		u.Wakes = time.Now().Add(decision.Delay).UTC()
+	}
+	p := m.of(a.Job)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.modules.Add(a.Digest, u)
+}
+
+func (m *Meter) of(job string) *pending {
+	p, ok := m.jobs.Load(job)
+	if !ok {
+		p, _ = m.jobs.LoadOrStore(job, &pending{modules: Modules{}})
+	}
+	return p.(*pending)
+}
+
+// Jobs returns the jobs that have usage which is not stored yet.
+func (m *Meter) Jobs() (jobs []string) {
+	m.jobs.Range(func(job, _ any) bool {
+		if len(m.Peek(job.(string))) > 0 {
+			jobs = append(jobs, job.(string))
+		}
+		return true
+	})
+	return jobs
+}
+
+// Peek returns a copy of a job's usage that is not stored yet.
+func (m *Meter) Peek(job string) Modules {
+	p := m.of(job)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return maps.Clone(p.modules)
+}
+
+// Take is Peek, and begins to count from zero.
+func (m *Meter) Take(job string) Modules {
+	p := m.of(job)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	taken := p.modules
+	p.modules = Modules{}
+	return taken
+}
+
+// GiveBack undoes Take, if the usage could not be stored.
+func (m *Meter) GiveBack(job string, taken Modules) {
+	p := m.of(job)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.modules.AddAll(taken)
+}

@@ -1,0 +1,132 @@
+package shipping
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/guesthand/guesthand/host/internal/shipping/record"
+	"github.com/guesthand/guesthand/host/logkey"
+)
+
+// Versions describes the versions of a job. Its fields are those of /v1/handlers/JOB/versions in docs/api.md.
+type Versions struct {
+	Job string `json:"job"`
+	// Shared is true if the store decides what serves the job on all hosts, and false if this host's files do.
+	Shared   bool           `json:"shared"`
+	Serving  int            `json:"serving"`  // 0 if no version serves
+	Previous int            `json:"previous"` // what a rollback returns to by default; 0 if there is no such version
+	Versions []Version      `json:"versions"` // newest first
+	Canary   *record.Canary `json:"canary"`   // the latest one, which may have ended; nil if there was none
+	// Hosts says how far each living host has come with the job's last change. It is empty if that change is not recent.
+	Hosts []HostState `json:"hosts"`
+	// Incomplete is "", or says why the counts or the hosts are incomplete, and the rest may be out of date.
+	Incomplete string `json:"incomplete"`
+}
+
+// Version is a version with the runs of its module: on all hosts if the job is shared, and otherwise on this one.
+type Version struct {
+	Number   int       `json:"number"`
+	Digest   string    `json:"digest"`
+	Size     int       `json:"size"`
+	Sidecar  bool      `json:"sidecar"`
+	Added    time.Time `json:"added"`
+	Served   time.Time `json:"served,omitzero"` // when it last began to serve; zero if it has only been a canary
+	Token    string    `json:"token"`           // "" for a file in the plug-in directory
+	Label    string    `json:"label"`
+	Runs     int64     `json:"runs"`
+	Failures int64     `json:"failures"`
+}
+
+// viewBudget is how long Versions waits for the store. After that it answers with what this host knows.
+const viewBudget = 3 * time.Second
+
+// Versions describes a job. The error is drivers.ErrNotFound if the job has never had a version.
+func (s *Shipper) Versions(ctx context.Context, job string) (Versions, error) {
+	if err := checkJob(job); err != nil {
+		return Versions{}, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, viewBudget)
+	defer cancel()
+	var readErr error
+	if s.store != nil {
+		readErr = s.store.catalog.Read(ctx, job)
+	}
+	r, deployed := s.recordOf(job)
+	if r.Revision == 0 {
+		return Versions{}, cmp.Or(readErr, errNoVersions(job))
+	}
+	used, usageErr := s.usageOf(ctx, job)
+	if c := r.Running(); c != nil {
+		c.Counts = s.knownCounts(ctx, r, deployed)
+	}
+	hosts, hostsErr := s.hostStates(ctx, r, deployed)
+	all := Versions{Job: job, Shared: deployed, Serving: r.Serving, Previous: r.Previous(), Versions: []Version{}, Canary: r.Canary,
+		Hosts: append([]HostState{}, hosts...)}
+	if err := cmp.Or(readErr, usageErr, hostsErr); err != nil {
+		all.Incomplete = err.Error()
+	}
+	for _, v := range r.Versions {
+		all.Versions = append(all.Versions, Version{Number: v.Number, Digest: v.Digest, Size: v.Size, Sidecar: v.Sidecar != "",
+			Added: v.Added, Served: v.Served, Token: v.Token, Label: v.Label, Runs: used[v.Digest].Runs, Failures: used[v.Digest].Failures})
+	}
+	slices.SortFunc(all.Versions, func(a, b Version) int { return b.Number - a.Number })
+	return all, nil
+}
+
+// Canary returns the running canary of a job without its counts, or nil. It does not use the store.
+func (s *Shipper) Canary(job string) *record.Canary {
+	j, _ := s.jobs.look(job)
+	return j.record.Running()
+}
+
+// Trouble is something about deploys that a person should look at.
+type Trouble struct {
+	Job   string // "" if it concerns no single job
+	Text  string
+	Since time.Time // zero if that is not known
+}
+
+// Troubles lists wrong records in the store, and files that were written for a job which no longer uses them.
+func (s *Shipper) Troubles() (all []Trouble) {
+	if s.store == nil {
+		return nil
+	}
+	for _, t := range s.store.catalog.Troubles() {
+		all = append(all, Trouble{t.Job, t.Text, t.Since})
+	}
+	for job, text := range s.Plugins.Ignored() {
+		all = append(all, Trouble{Job: job, Text: text})
+	}
+	return all
+}
+
+// audit limits how often Audit reads the store.
+type audit struct {
+	sync.Mutex
+	last time.Time
+}
+
+// auditEvery is the least time between two audits, each of which takes some hundred requests.
+const auditEvery = time.Second
+
+// Audit reads all records in the store, so that Troubles also has the ones that were written there without notice.
+func (s *Shipper) Audit(ctx context.Context) {
+	if s.store == nil {
+		return
+	}
+	a := &s.store.audit
+	a.Lock()
+	defer a.Unlock()
+	if time.Since(a.last) < auditEvery {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, viewBudget)
+	defer cancel()
+	if err := s.store.catalog.Poll(ctx, true); err != nil { // a store that does not answer is a problem of its own
+		s.log.Debug("could not check the deployed handlers in the store", logkey.Error, err)
+	}
+	a.last = time.Now()
+}

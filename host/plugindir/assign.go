@@ -1,0 +1,204 @@
+package plugindir
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+)
+
+// Assignment is a version of a job that does not come from the job's files. Do not change it after Assign.
+type Assignment struct {
+	// Read returns the version's module and sidecar. It is called for each load, and again after an error. If Read is nil,
+	// the job has no handler.
+	Read func(context.Context) (module, sidecar []byte, err error)
+	// Trusted is true if the setting trust_sidecars applies to the sidecar. Otherwise the sidecar cannot grant access.
+	Trusted bool
+	// Fallback serves if this version cannot be loaded and the job has no other version. May be nil.
+	Fallback *Assignment
+	// OnLoad is called after each load, with nil if the version serves. The error wraps ErrUnread if Read has failed. OnLoad
+	// must not call the Directory. May be nil.
+	OnLoad func(error)
+}
+
+// ErrUnread is the reason for another try after Assignment.Read has failed.
+var ErrUnread = errors.New("a running host tries again")
+
+// unreadPause is the time until that try.
+const unreadPause = 2 * time.Second
+
+// assigned is a job whose files are ignored.
+type assigned struct {
+	*Assignment
+	file    fileStamp // the module's file, as the last scan saw it
+	dropped bool      // the file was written while it was ignored
+}
+
+// Assign makes a version serve a job in place of its files. It returns before the version is loaded, and the version before
+// keeps serving until then. With nil, the files count again.
+func (d *Directory) Assign(name string, a *Assignment) {
+	files := d.stampOf(name)
+	d.mu.Lock()
+	if d.closed {
+		d.mu.Unlock()
+		return
+	}
+	now := files
+	if a == nil {
+		delete(d.assigned, name)
+	} else {
+		d.assigned[name] = &assigned{Assignment: a, file: files.module}
+		now = stamp{assigned: a}
+	}
+	j := d.jobs[name]
+	if j == nil && !now.absent() {
+		j = &job{name: name}
+		d.jobs[name] = j
+	}
+	if j != nil {
+		j.seen = now
+		j.since = time.Time{} // nothing is still being written
+		j.turns = 0
+		j.shownUntil = time.Time{}
+		if j.loading {
+			j.interrupt()
+		}
+	}
+	d.publish()
+	d.signalLocked()
+	d.mu.Unlock()
+	if now.absent() {
+		d.removeGone(time.Now())
+	}
+}
+
+// stampOf returns the stamp of a job's files, unless the Directory ignores all files.
+func (d *Directory) stampOf(name string) stamp {
+	if d.o.AssignedOnly {
+		return stamp{}
+	}
+	return stampOf(d.o.Dir, name)
+}
+
+// noteFile records what a scan has found of an ignored file.
+func (a *assigned) noteFile(file fileStamp) {
+	if !a.file.same(file) {
+		a.file = file
+		a.dropped = !file.absent()
+	}
+}
+
+// ignoredNote is the remark about a file whose job has an assignment.
+func ignoredNote(name string) string {
+	return fmt.Sprintf("plugin file %q is ignored, because the store decides what serves this job; deploy the module, "+
+		"or return to the file with: guesthand remove %s --use-file", name+moduleExt, name)
+}
+
+// Ignored returns a remark for each job whose file was written after the job got its assignment.
+func (d *Directory) Ignored() map[string]string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	remarks := map[string]string{}
+	for _, name := range slices.Sorted(maps.Keys(d.assigned)) {
+		if d.assigned[name].dropped {
+			remarks[name] = ignoredNote(name)
+		}
+	}
+	return remarks
+}
+
+// readAssigned is read for an assignment.
+func readAssigned(ctx context.Context, a *Assignment) (source, error) {
+	module, sidecar, err := a.Read(ctx)
+	if err != nil {
+		return source{}, &retriedError{err, ErrUnread}
+	}
+	return source{module: module, sidecar: sidecar, untrusted: !a.Trusted}, nil
+}
+
+// loadAssigned is load for an assignment.
+func (d *Directory) loadAssigned(ctx context.Context, j *job, s stamp, epoch int, serving *Plugin) {
+	defer j.interrupt()
+	a := s.assigned
+	p, src, err := d.prepare(ctx, j.name, s, serving)
+	if err != nil && serving == nil && a.Fallback != nil && ctx.Err() == nil {
+		d.serveFallback(ctx, j, a.Fallback)
+	}
+	d.conclude(j, p, func() (*Change, *Plugin) {
+		cutOff := err != nil && ctx.Err() != nil
+		change, drop := d.finish(ctx, j, s, epoch, p, src.digest, err)
+		if a.OnLoad != nil && !cutOff {
+			a.OnLoad(err)
+		}
+		return change, drop
+	}, nil)
+}
+
+// serveFallback lets a version take over during the load of another. Its own error is only logged, because Status has the
+// error of the version that should serve.
+func (d *Directory) serveFallback(ctx context.Context, j *job, a *Assignment) {
+	p, _, err := d.prepare(ctx, j.name, stamp{assigned: a}, nil)
+	if err != nil {
+		d.o.Logger.Debug("the version that served before cannot be used either", "job", j.name, "error", err)
+		return
+	}
+	d.conclude(j, p, func() (*Change, *Plugin) {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		if d.closed || d.jobs[j.name] != j {
+			return nil, p
+		}
+		return d.takeOverLocked(j, p)
+	}, nil)
+}
+
+// Expect makes Status show that a version of the job is on its way. The caller must call end, with an error if that version
+// was refused. Status then shows the error, as for a refused upload.
+func (d *Directory) Expect(name string) (end func(digest string, err error)) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	j := d.jobs[name]
+	if j == nil {
+		j = &job{name: name}
+		d.jobs[name] = j
+	}
+	j.expected++
+	d.publish()
+	return func(digest string, err error) {
+		d.conclude(j, nil, func() (*Change, *Plugin) {
+			d.mu.Lock()
+			defer d.mu.Unlock()
+			defer d.publish()
+			j.expected--
+			if err == nil || d.jobs[name] != j {
+				return nil, nil
+			}
+			j.shownUntil = time.Now().Add(refusalShown)
+			return d.refuseLocked(j, digest, err), nil
+		}, nil)
+	}
+}
+
+// InUse reports whether a version of the job serves, or still has runs in flight.
+func (d *Directory) InUse(name string) bool {
+	d.open.Lock()
+	defer d.open.Unlock()
+	return d.open.versions[name] > 0
+}
+
+// countOpen counts a version for InUse, and returns the function that ends that.
+func (d *Directory) countOpen(name string) (closed func()) {
+	d.open.Lock()
+	defer d.open.Unlock()
+	d.open.versions[name]++
+	return func() {
+		d.open.Lock()
+		defer d.open.Unlock()
+		d.open.versions[name]--
+		if d.open.versions[name] == 0 {
+			delete(d.open.versions, name)
+		}
+	}
+}
