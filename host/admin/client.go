@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"net/url"
@@ -26,6 +27,9 @@ import (
 
 // reconnectBudget is how long a command waits for a host that has gone away.
 const reconnectBudget = 30 * time.Second
+
+// continueBudget is how long a client waits for the host to ask for a module, before it sends the module anyway.
+const continueBudget = 10 * time.Second
 
 // Client calls a running host. It implements host.Service.
 type Client struct {
@@ -63,7 +67,7 @@ func DialSocket(ctx context.Context, path string) (*Client, error) {
 		return nil, err
 	}
 	conn.Close()
-	c := &Client{base: "http://localhost", http: &http.Client{Transport: &http.Transport{DialContext: dial}}}
+	c := &Client{base: "http://localhost", http: &http.Client{Transport: &http.Transport{DialContext: dial, ExpectContinueTimeout: continueBudget}}}
 	c.met.Store(true)
 	return c, nil
 }
@@ -107,14 +111,15 @@ func (c *Client) repeat(ctx context.Context, method, path string, in, out any, h
 }
 
 func (c *Client) once(ctx context.Context, method, path string, body []byte, out any) error {
-	return c.stream(ctx, method, path, bytes.NewReader(body), out)
+	return c.stream(ctx, method, path, nil, bytes.NewReader(body), out)
 }
 
-func (c *Client) stream(ctx context.Context, method, path string, body io.Reader, out any) error {
+func (c *Client) stream(ctx context.Context, method, path string, header http.Header, body io.Reader, out any) error {
 	req, err := http.NewRequestWithContext(ctx, method, c.base+path, body)
 	if err != nil {
 		return err
 	}
+	maps.Copy(req.Header, header)
 	if c.token != "" {
 		req.Header.Set("Authorization", "Bearer "+c.token)
 	}

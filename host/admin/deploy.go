@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"sync"
 	"time"
 
 	"github.com/guesthand/guesthand/host"
+	"github.com/guesthand/guesthand/host/internal/shipping"
 )
 
 const (
@@ -21,26 +23,39 @@ const (
 var errNoDeploy = errors.New("this host takes handlers only through its plug-in directory and its socket; " +
 	"to allow it here, set deploy = true and a token under [admin], or use a token with the role deploy")
 
-// deploy handles PUT /v1/handlers/JOB. The body is the module.
-func (s *Server) deploy(w http.ResponseWriter, r *http.Request) {
-	// A handler serves all queues, so a limited token must name its job.
-	c, job := callerOf(r), r.PathValue("job")
-	if !c.anyPlace(func(_, named string) bool { return named == job }) {
-		s.fail(w, http.StatusForbidden, c.outside(fmt.Sprintf("the handler %.100q", job)))
-		return
-	}
-	defer s.deploys.Add(-1)
+// errManyDeploys answers a request beyond maxDeploys.
+var errManyDeploys = fmt.Errorf("%d modules are already arriving; try again later", maxDeploys)
+
+// admitModule makes room and time for a module to arrive. The caller must call arrived, and may do so more than once.
+func (s *Server) admitModule(w http.ResponseWriter) (arrived func(), err error) {
+	arrived = sync.OnceFunc(func() { s.deploys.Add(-1) })
 	if s.deploys.Add(1) > maxDeploys {
-		s.fail(w, http.StatusServiceUnavailable, fmt.Errorf("%d modules are already arriving; try again later", maxDeploys))
-		return
+		arrived()
+		return nil, errManyDeploys
 	}
 	// These fail only if the connection is closed or has no deadlines.
-	connection, end := http.NewResponseController(w), time.Now().Add(deployBudget)
-	_ = connection.SetReadDeadline(end)
-	_ = connection.SetWriteDeadline(end.Add(writeBudget))
+	connection := http.NewResponseController(w)
+	_ = connection.SetReadDeadline(time.Now().Add(deployBudget))
+	_ = connection.SetWriteDeadline(time.Now().Add(changeBudget))
+	return arrived, nil
+}
 
+// deploy handles PUT /v1/handlers/JOB. The body is the module.
+func (s *Server) deploy(w http.ResponseWriter, r *http.Request) {
+	c := callerOf(r)
+	job := r.PathValue("job")
+	if err := c.allowDeploy(job); err != nil {
+		s.fail(w, http.StatusForbidden, err)
+		return
+	}
+	arrived, err := s.admitModule(w)
+	if err != nil {
+		s.fail(w, http.StatusServiceUnavailable, err)
+		return
+	}
+	defer arrived()
 	module := &upload{body: http.MaxBytesReader(w, uncounted(r.Body), maxModule)}
-	switch err := s.install(job, module); {
+	switch err := s.install(job, c.name, module); {
 	case module.err != nil:
 		s.badBody(w, module.err)
 	case err != nil:
@@ -57,7 +72,10 @@ type streamingHost interface {
 
 var _ streamingHost = (*host.Host)(nil)
 
-func (s *Server) install(job string, module io.Reader) error {
+func (s *Server) install(job, token string, module io.Reader) error {
+	if h, ok := s.host.(shippingHost); ok {
+		return h.Shipping().DeployLater(shipping.Upload{Job: job, Module: module, Token: token})
+	}
 	if h, ok := s.host.(streamingHost); ok {
 		return h.DeployFrom(job, module)
 	}
@@ -86,10 +104,16 @@ func (u *upload) Read(p []byte) (int, error) {
 // Deploy gives the host a module as the newest version of a job. The host loads it afterwards; Handlers tells how that
 // ends.
 func (c *Client) Deploy(ctx context.Context, job string, module []byte) error {
-	return c.once(ctx, http.MethodPut, "/v1/handlers/"+segment(job), module, nil)
+	return c.once(ctx, http.MethodPut, handlerPath(job), module, nil)
 }
 
 // DeployFrom is Deploy for a module that need not fit into memory.
 func (c *Client) DeployFrom(ctx context.Context, job string, module io.Reader) error {
-	return c.stream(ctx, http.MethodPut, "/v1/handlers/"+segment(job), module, nil)
+	return c.stream(ctx, http.MethodPut, handlerPath(job), moduleHeader("application/wasm"), module, nil)
+}
+
+// moduleHeader returns the header of a request with a module. The client waits until the host asks for the body, because a client
+// that is still sending may miss an early refusal.
+func moduleHeader(contentType string) http.Header {
+	return http.Header{"Content-Type": {contentType}, "Expect": {"100-continue"}}
 }

@@ -24,6 +24,9 @@ type operation struct {
 // media is the type of a body that is not JSON.
 type media string
 
+// fileForm is a body of the type multipart/form-data. It lists the names of its files in their order. Only the last is required.
+type fileForm []string
+
 // parameter is a part of the query, or a header.
 type parameter struct{ in, kind, description string }
 
@@ -85,6 +88,13 @@ func (op operation) describeParameters(path string) []object {
 }
 
 func (all schemas) content(body any) object {
+	if names, ok := body.(fileForm); ok {
+		files := object{}
+		for _, name := range names {
+			files[name] = object{"type": "string", "format": "binary"}
+		}
+		return object{"multipart/form-data": object{"schema": object{"type": "object", "properties": files, "required": names[len(names)-1:]}}}
+	}
 	if kind, ok := body.(media); ok {
 		return object{string(kind): object{"schema": object{"type": "string"}}}
 	}

@@ -6,6 +6,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/causes"
+	"github.com/guesthand/guesthand/host/internal/shipping"
 	"github.com/guesthand/guesthand/host/internal/worker"
 	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/plugindir"
@@ -119,6 +120,18 @@ var operations = map[string]operation{
 		answer: list[plugindir.Status]{}},
 	"PUT /v1/handlers/{job}": {id: "deploy", summary: "Deploy a module; the host loads it after the answer",
 		body: media("application/wasm"), answer: struct{}{}, status: http.StatusAccepted},
+	"DELETE /v1/handlers/{job}": {id: "removeHandler", summary: "Remove a handler with its versions",
+		parameters: "values use_file", answer: shipping.Change{}},
+	"GET /v1/handlers/{job}/versions": {id: "listVersions", summary: "The versions of a handler, its canary, and how far each host has come",
+		answer: shipping.Versions{}},
+	"POST /v1/handlers/{job}/versions": {id: "addVersion", summary: "Deploy a version, or begin a canary; the sidecar must come before the module",
+		parameters: "label canary successes failures", body: fileForm{sidecarPart, modulePart}, answer: shipping.Change{}},
+	"POST /v1/handlers/{job}/rollback": {id: "rollback", summary: "Serve an earlier version",
+		body: rollbackRequest{}, answer: shipping.Change{}},
+	"POST /v1/handlers/{job}/canary/accept": {id: "acceptCanary", summary: "Let the running canary take over",
+		body: decisionRequest{}, answer: shipping.Change{}},
+	"POST /v1/handlers/{job}/canary/reject": {id: "rejectCanary", summary: "Roll the running canary back",
+		body: decisionRequest{}, answer: shipping.Change{}},
 }
 
 var parameters = map[string]parameter{
@@ -129,15 +142,18 @@ var parameters = map[string]parameter{
 	"before":           {"query", "string", "Only before this time, in RFC 3339"},
 	"Guesthand-Result": {"header", "string", "none, if no client will ask for the result"},
 	"by":               {"query", "string", "time, queue or job, or several with commas"},
+	"canary":           {"query", "number", "The percentage of the messages that the version gets as a canary"},
 	"cause":            {"query", "string", "The id of a cause"},
 	"customer":         {"query", "string", "Only this customer"},
 	"delay":            {"query", "string", "A duration such as 30s"},
 	"end":              {"query", "string", "failed or dead"},
+	"failures":         {"query", "integer", "The canary is rolled back after so many failed messages: 3 by default, never with 0"},
 	"for":              {"query", "string", "A duration such as 10m; without it, there is no end"},
 	"from":             {"query", "integer", "The next of the previous page"},
 	"here":             {"query", "boolean", "Only this host"},
 	"id":               {"query", "string", "Only this message"},
 	"job":              {"query", "string", "Only this job"},
+	"label":            {"query", "string", "A name for the version, of at most 200 bytes"},
 	"limit":            {"query", "integer", "The most items: 100 by default, at most 1000"},
 	"outcome":          {"query", "string", "Only this outcome"},
 	"priority":         {"query", "string", "high, normal or low"},
@@ -146,7 +162,10 @@ var parameters = map[string]parameter{
 	"state":            {"query", "string", "waiting, succeeded, dead or cancelled"},
 	"step":             {"query", "string", "minute or hour"},
 	"strict":           {"query", "boolean", "Answer 404 if this host does not have the queue"},
+	"successes":        {"query", "integer", "The canary takes over after so many successful messages: 100 by default, never with 0"},
 	"text":             {"query", "string", "A part of the id, customer, signal or error"},
 	"ticket":           {"query", "string", "Only the message with this ticket"},
+	"use_file":         {"query", "boolean", "Remove only the versions in the store, so that each host serves its file again"},
+	"values":           {"query", "boolean", "Also delete the values that the handler has stored"},
 	"wait":             {"query", "string", "How long to wait for the end, such as 30s; at most a minute"},
 }

@@ -2,10 +2,12 @@ package admin
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/guesthand/guesthand/host"
+	"github.com/guesthand/guesthand/host/internal/shipping"
 	"github.com/guesthand/guesthand/host/internal/worker"
 )
 
@@ -37,6 +39,45 @@ func (v view) ownHandlers(ctx context.Context) func(job string) bool {
 	return func(job string) bool { return !c.limited() || own[job] }
 }
 
+// allowDeploy refuses a change of a handler by a limited caller that does not name the job, because a handler serves all queues.
+func (c caller) allowDeploy(job string) error {
+	if c.anyPlace(func(_, named string) bool { return named == job }) {
+		return nil
+	}
+	return c.outsideHandler(job)
+}
+
+func (c caller) outsideHandler(job string) error {
+	return c.outside(fmt.Sprintf("the handler %.100q", job))
+}
+
+// visibleVersions takes out what the caller may not see of a job's versions.
+func (c caller) visibleVersions(all shipping.Versions) shipping.Versions {
+	// The ids and errors of runs need the role read, and a canary's failed message may come from any queue.
+	if all.Canary != nil && all.Canary.Failed > 0 && (!c.has(read) || c.limited()) {
+		all.Canary = new(*all.Canary)
+		all.Canary.Message = redacted
+		all.Canary.Error = redacted
+	}
+	if !c.limited() {
+		return all
+	}
+	// The errors of the store name brokers and their addresses.
+	if all.Incomplete != "" {
+		all.Incomplete = hiddenReasons
+	}
+	all.Hosts = slices.Clone(all.Hosts)
+	for i, h := range all.Hosts {
+		if h.State == shipping.Loading && h.Why != "" {
+			all.Hosts[i].Why = hiddenReasons
+		}
+	}
+	return all
+}
+
+// hiddenReasons takes the place of the reasons that a limited caller may not see.
+const hiddenReasons = "the reasons need a token without a limit"
+
 // withOwnPauses returns a queue without the pauses of other jobs. A handler's own pause shows in every queue.
 func (c caller) withOwnPauses(q host.QueueStatus, ownHandler func(job string) bool) host.QueueStatus {
 	q.Pauses = slices.DeleteFunc(slices.Clone(q.Pauses), func(p worker.Pause) bool {
@@ -50,5 +91,5 @@ func withoutReasons(why []string) []string {
 	if len(why) == 0 {
 		return why
 	}
-	return []string{"the reasons need a token without a limit"}
+	return []string{hiddenReasons}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host"
+	"github.com/guesthand/guesthand/host/internal/shipping"
 )
 
 // The formats that only the API uses. Everything else looks like the output of --json.
@@ -108,6 +109,9 @@ var wireCodes = map[string]error{
 	"closed":      drivers.ErrClosed,
 	"invalid":     drivers.ErrInvalid,
 	"sealed":      host.ErrCohortClosed,
+	"conflict":    shipping.ErrConflict,
+	"refused":     shipping.ErrRefused,
+	"quota":       drivers.ErrQuota,
 }
 
 func toWire(err error) *wireError {

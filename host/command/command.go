@@ -119,11 +119,13 @@ func addCommands(root *cobra.Command, g *cli.Globals) {
 		}
 		root.AddCommand(commands...)
 	}
-	group("Run a host", setup.NewInit(g), serve.NewRun(g), operate.NewReload(g), operate.NewDeploy(g),
+	group("Run a host", setup.NewInit(g), serve.NewRun(g), operate.NewReload(g),
 		setup.NewCheck(g), setup.NewMigrate(g), setup.NewCluster(g), bench.NewCommand(g))
 	group("Write a handler", scaffold.NewCommand(g), author.NewBuild(g), author.NewInvoke(g), author.NewTest(g),
 		author.NewProfile(g), author.NewDev(g), author.NewInspect(g), author.NewRecord(g), author.NewReplay(g),
 		author.NewCompare(g), scaffold.NewSDK(g))
+	group("Ship a handler", operate.NewDeploy(g), operate.NewCanary(g), operate.NewVersions(g), operate.NewRollback(g),
+		operate.NewRemove(g))
 	group("See what happens", operate.NewStatus(g), operate.NewQueues(g), operate.NewRuns(g), operate.NewHosts(g),
 		operate.NewSchedules(g), operate.NewCohorts(g))
 	group("Send and control messages", operate.NewSend(g), operate.NewSignal(g), operate.NewCancel(g),

@@ -109,9 +109,9 @@ func (s *Shipper) tell(ctx context.Context, name string, j job, r report) error 
 	return s.store.board.Put(ctx, []byte(key), text, reportLife)
 }
 
-// hostStates returns the state of each living host, with this one first. It is empty if the job's last change is not recent.
+// hostStates returns the state of each living host, with this one first. It is empty if a deployed job's last change is not recent.
 func (s *Shipper) hostStates(ctx context.Context, r record.Record, deployed bool) ([]HostState, error) {
-	if time.Since(r.Changed) > reportsShown {
+	if deployed && time.Since(r.Changed) > reportsShown {
 		return nil, nil
 	}
 	s.follow()

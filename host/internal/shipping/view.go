@@ -20,7 +20,8 @@ type Versions struct {
 	Previous int            `json:"previous"` // what a rollback returns to by default; 0 if there is no such version
 	Versions []Version      `json:"versions"` // newest first
 	Canary   *record.Canary `json:"canary"`   // the latest one, which may have ended; nil if there was none
-	// Hosts says how far each living host has come with the job's last change. It is empty if that change is not recent.
+	// Hosts says how far each living host has come with the job's last change. It is empty if the job is shared, and that
+	// change is not recent.
 	Hosts []HostState `json:"hosts"`
 	// Incomplete is "", or says why the counts or the hosts are incomplete, and the rest may be out of date.
 	Incomplete string `json:"incomplete"`

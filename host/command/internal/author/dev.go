@@ -1,7 +1,6 @@
 package author
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -144,17 +143,13 @@ func (d *devLoop) round(ctx context.Context) error {
 // serve deploys the module to the running host, and begins to print the job's runs.
 func (d *devLoop) serve(ctx context.Context, module string) error {
 	job := strings.TrimSuffix(module, ".wasm")
-	b, err := bounded.Module.Read(module)
-	if err != nil {
-		return err
-	}
 	g := d.g.InProject()
 	runs := ledger.Filter{Job: job, Since: time.Now(), Limit: operate.FollowPage}
-	s, err := operate.Deploy(ctx, g, job, bytes.NewReader(b), time.Minute)
+	digest, err := operate.Deploy(ctx, g, module)
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(os.Stderr, "%s serves %s\n", job, cli.Short(s.Digest))
+	fmt.Fprintf(os.Stderr, "%s serves %s\n", job, cli.Short(digest))
 	if !d.follows.CompareAndSwap(false, true) {
 		return nil
 	}

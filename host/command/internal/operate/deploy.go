@@ -1,109 +1,182 @@
 package operate
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"io"
 	"path/filepath"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/guesthand/guesthand/host/admin"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/internal/base/bounded"
-	"github.com/guesthand/guesthand/host/plugindir"
+	"github.com/guesthand/guesthand/host/internal/service"
+	"github.com/guesthand/guesthand/host/internal/shipping"
 )
 
-// deployTick is the interval at which deploy asks whether the new version serves.
-const deployTick = 50 * time.Millisecond
+// deployFlags are the flags of deploy.
+type deployFlags struct {
+	job, label, sidecar, timeout string
+	noSidecar                    bool
+	canary                       canaryFlags
+}
 
 // NewDeploy returns the command `deploy`.
 func NewDeploy(g *cli.Globals) *cobra.Command {
-	var job, timeout string
+	var f deployFlags
 	c := &cobra.Command{
 		Use: "deploy m.wasm", Short: "Give a module to a running host, and wait until it serves",
 		Args: cobra.ExactArgs(1),
-		Long: "Give a module to a running host as the newest version of its job, and wait until it serves. The exit status\n" +
-			"is 1 if the host refuses the module; then the old version keeps serving. A host elsewhere accepts modules\n" +
-			"only if its configuration has deploy = true under [admin].",
+		Long: "Give a module to a running host as the newest version of its job, and wait until it serves. The settings in\n" +
+			"m.toml go with it, if that file exists. With handlers = true under [store], the version reaches all hosts.\n" +
+			"The exit status is 1 if a host refuses the module; then the old version keeps serving there. A host elsewhere\n" +
+			"accepts modules only from a token with the role deploy, or with deploy = true under [admin].\n\n" +
+			"With --canary, the version first gets a share of the messages. A message that fails there goes to the old\n" +
+			"version at once. The exit status is 0 when the canary has taken over, and 1 when it is rolled back.",
 		Example: `  guesthand deploy resize.wasm
+  guesthand deploy resize.wasm --canary 10% --label v2.1
   guesthand deploy build/resize.wasm --host https://worker.example.com:7070`,
-		RunE: func(c *cobra.Command, args []string) error {
-			longest, err := cli.Positive("timeout", timeout)
-			if err != nil {
-				return err
-			}
-			if job == "" {
-				job = strings.TrimSuffix(filepath.Base(args[0]), ".wasm")
-			}
-			module, err := bounded.Module.Open(args[0])
-			if err != nil {
-				return cli.Fail(cli.ExitUsage, "", err)
-			}
-			defer module.Close() // only read from
-			s, err := Deploy(c.Context(), g.InProject(), job, module, longest)
-			if err != nil {
-				return err
-			}
-			if g.JSON {
-				return cli.JSONLine(c.OutOrStdout(), s)
-			}
-			_, err = fmt.Fprintf(c.OutOrStdout(), "%s serves %s\n", job, cli.Short(s.Digest))
-			return err
-		},
+		RunE: func(c *cobra.Command, args []string) error { return f.run(c, g, args[0]) },
 	}
-	c.Flags().StringVar(&job, "job", "", "the `job`'s name (default the file's, without .wasm)")
-	c.Flags().StringVar(&timeout, "timeout", "5m", "the longest `duration` to wait")
+	flags := c.Flags()
+	flags.StringVar(&f.job, "job", "", "the `job`'s name (default the file's, without .wasm)")
+	flags.StringVar(&f.label, "label", "", "a `text` that names the version (default the git commit)")
+	flags.StringVar(&f.sidecar, "sidecar", "", "the `file` with the module's settings (default m.toml beside m.wasm)")
+	flags.BoolVar(&f.noSidecar, "no-sidecar", false, "send no settings, so that the job keeps the ones it has")
+	flags.StringVar(&f.timeout, "timeout", "", "the longest `duration` to wait (default "+changeTimeout+", or "+canaryTimeout+" for a canary)")
+	f.canary.add(c)
 	return c
 }
 
-// Deploy returns the state of the job once the module serves it.
-func Deploy(ctx context.Context, g *cli.Globals, job string, module io.Reader, longest time.Duration) (
-	s plugindir.Status, err error) {
-	client, err := g.RunningHost(ctx)
+func (f deployFlags) run(c *cobra.Command, g *cli.Globals, file string) error {
+	u := shipping.Upload{Job: cmp.Or(f.job, jobOfFile(file)), Label: f.label}
+	module, err := bounded.Module.Open(file)
 	if err != nil {
-		return s, err
+		return cli.Fail(cli.ExitUsage, "", err)
 	}
-	sum := sha256.New()
-	if err := client.DeployFrom(ctx, job, io.TeeReader(module, sum)); err != nil {
-		return s, err
+	defer module.Close() // only read from
+	if u.Canary, err = f.canary.rules(c); err != nil {
+		return cli.Fail(cli.ExitUsage, "", err)
 	}
-	return awaitVersion(ctx, client, job, hex.EncodeToString(sum.Sum(nil)), longest)
+	sidecar, err := f.sidecarFile(g, file)
+	if err == nil && sidecar != "" {
+		u.Sidecar, err = sidecarLimit.Read(sidecar)
+	}
+	if err != nil {
+		return cli.Fail(cli.ExitUsage, "", err)
+	}
+	if !c.Flags().Changed("label") {
+		u.Label = commitOf(c.Context(), file)
+	}
+	if !c.Flags().Changed("timeout") {
+		f.timeout = changeTimeout
+		if u.Canary != nil {
+			f.timeout = canaryTimeout
+		}
+	}
+	return withRollout(c.Context(), g, u.Job, f.timeout, func(ctx context.Context, r *rollout) error {
+		if sidecar != "" {
+			r.note("sending the settings in %s", sidecar)
+		}
+		change, err := r.send(ctx, u, module)
+		switch {
+		case err != nil:
+			return err
+		case change.Canary != "":
+			err = r.followCanary(ctx, change.Canary, change.Version)
+		case change.Version != 0:
+			if u.Canary != nil {
+				r.note("this version serves already, so there is no canary")
+			}
+			err = r.awaitHosts(ctx, change.Version)
+		}
+		return r.report(ctx, g, c.OutOrStdout(), err)
+	})
 }
 
-// awaitVersion waits until the host has loaded or refused the version with this digest.
-func awaitVersion(ctx context.Context, c *admin.Client, job, digest string, longest time.Duration) (
-	s plugindir.Status, err error) {
-	for end := time.Now().Add(longest); time.Now().Before(end); {
-		all, err := c.Handlers(ctx)
-		if err != nil {
-			return s, err
+func jobOfFile(file string) string { return strings.TrimSuffix(filepath.Base(file), ".wasm") }
+
+// Deploy is the deploy of `dev`. It sends no settings, and waits only for the host that it talks to. It returns the module's
+// digest once that host serves the module.
+func Deploy(ctx context.Context, g *cli.Globals, file string) (digest string, err error) {
+	module, err := bounded.Module.Open(file)
+	if err != nil {
+		return "", err
+	}
+	defer module.Close() // only read from
+	u := shipping.Upload{Job: jobOfFile(file), Label: commitOf(ctx, file)}
+	err = withRollout(ctx, g, u.Job, changeTimeout, func(ctx context.Context, r *rollout) error {
+		r.firstHostOnly = true
+		change, err := r.send(ctx, u, module)
+		digest = change.Digest
+		if err != nil || change.Version == 0 {
+			return err
 		}
-		for _, s = range all {
+		return r.awaitHosts(ctx, change.Version)
+	})
+	return digest, err
+}
+
+// moduleFile is an open module.
+type moduleFile interface {
+	io.Reader
+	Name() string
+}
+
+// send gives a version to the host. If the host keeps no versions, send waits until the module serves there, and the Version of
+// the result is 0.
+func (r *rollout) send(ctx context.Context, u shipping.Upload, module moduleFile) (shipping.Change, error) {
+	u.Module = module
+	change, err := r.client.Shipping().Deploy(ctx, u)
+	switch {
+	case err == nil:
+		return change, nil
+	case !errors.Is(err, service.ErrNoShipping):
+		return change, r.explain(ctx, err)
+	case u.Canary != nil:
+		return change, cli.Fail(cli.ExitNotFine, "upgrade guesthand on the host, or deploy without --canary",
+			fmt.Errorf("nothing was deployed: %w, so it cannot run a canary", err))
+	}
+	if u.Label != "" || u.Sidecar != nil {
+		r.note("%v, so the label and the settings are not sent", err)
+	}
+	digest, err := r.putModule(ctx, module.Name())
+	r.seen.Versions = []shipping.Version{{Digest: digest}}
+	return shipping.Change{Job: r.job, Digest: digest}, err
+}
+
+// putModule deploys to a host that keeps no versions, and waits until the host has loaded or refused the module.
+func (r *rollout) putModule(ctx context.Context, file string) (digest string, err error) {
+	module, err := bounded.Module.Open(file) // the first request may have read a part
+	if err != nil {
+		return "", err
+	}
+	defer module.Close() // only read from
+	sum := sha256.New()
+	if err := r.client.DeployFrom(ctx, r.job, io.TeeReader(module, sum)); err != nil {
+		return "", r.explain(ctx, err)
+	}
+	digest = hex.EncodeToString(sum.Sum(nil))
+	for cli.SleepFor(ctx, deployTick) {
+		all, err := r.client.Handlers(ctx)
+		if err != nil && ctx.Err() == nil {
+			return "", err
+		}
+		for _, s := range all {
 			switch {
-			case s.Job != job || s.Pending:
+			case s.Job != r.job || s.Pending:
 			case s.Digest == digest && s.Error == "":
-				return s, nil
+				return digest, nil
 			case s.RefusedDigest == digest:
-				return s, cli.Fail(cli.ExitNotFine, keeps(s), fmt.Errorf("the host refuses %s: %s", job, s.Error))
+				return "", cli.Fail(cli.ExitNotFine, keeps(s), fmt.Errorf("the host refuses %s: %s", r.job, s.Error))
 			}
 		}
-		if !cli.SleepFor(ctx, deployTick) {
-			return s, ctx.Err()
-		}
 	}
-	return s, cli.Fail(cli.ExitNotFine, "guesthand check shows what is wrong with the plug-ins",
-		fmt.Errorf("%s does not serve %s after %s", job, cli.Short(digest), longest))
-}
-
-// keeps says which version serves after a refusal.
-func keeps(s plugindir.Status) string {
-	if s.Digest == "" {
-		return ""
-	}
-	return "the old version " + cli.Short(s.Digest) + " keeps serving"
+	return "", cli.Fail(cli.ExitNotFine, "guesthand check shows what is wrong with the plug-ins",
+		fmt.Errorf("%s did not serve %s %s", r.job, cli.Short(digest), r.stoppedWhy(ctx)))
 }

@@ -1,0 +1,101 @@
+package admin
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"mime/multipart"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/service"
+	"github.com/guesthand/guesthand/host/internal/shipping"
+)
+
+// Shipping returns the calls about versions of handlers, for the commands. Its type is internal, and may change.
+func (c *Client) Shipping() service.Shipping { return remoteShipper{c} }
+
+// remoteShipper implements service.Shipping.
+type remoteShipper struct{ c *Client }
+
+func handlerPath(job string) string { return "/v1/handlers/" + segment(job) }
+
+func (s remoteShipper) Versions(ctx context.Context, job string) (all shipping.Versions, err error) {
+	err = s.c.do(ctx, http.MethodGet, handlerPath(job)+"/versions", nil, &all)
+	return all, orNoShipping(err)
+}
+
+func (s remoteShipper) Deploy(ctx context.Context, u shipping.Upload) (done shipping.Change, err error) {
+	q := url.Values{}
+	if u.Label != "" {
+		q.Set("label", u.Label)
+	}
+	if u.Canary != nil {
+		q.Set("canary", strconv.FormatFloat(u.Canary.Percent, 'f', -1, 64))
+		q.Set("successes", strconv.Itoa(u.Canary.Successes))
+		q.Set("failures", strconv.Itoa(u.Canary.Failures))
+	}
+	form, contentType, err := formOf(u)
+	if err != nil {
+		return done, err
+	}
+	err = s.c.stream(ctx, http.MethodPost, handlerPath(u.Job)+"/versions?"+q.Encode(), moduleHeader(contentType), form, &done)
+	return done, orNoShipping(err)
+}
+
+// formOf returns the form of a new version. It reads the module only when the form is read.
+func formOf(u shipping.Upload) (form io.Reader, contentType string, err error) {
+	var frame bytes.Buffer
+	parts := multipart.NewWriter(&frame)
+	if u.Sidecar != nil {
+		if err := parts.WriteField(sidecarPart, string(u.Sidecar)); err != nil {
+			return nil, "", err
+		}
+	}
+	if _, err := parts.CreateFormFile(modulePart, "module.wasm"); err != nil {
+		return nil, "", err
+	}
+	head := strings.NewReader(frame.String())
+	frame.Reset()
+	err = parts.Close()
+	return io.MultiReader(head, u.Module, &frame), parts.FormDataContentType(), err
+}
+
+func (s remoteShipper) Rollback(ctx context.Context, job, version string) (shipping.Change, error) {
+	return s.change(ctx, http.MethodPost, handlerPath(job)+"/rollback", rollbackRequest{version})
+}
+
+func (s remoteShipper) Decide(ctx context.Context, job, id string, accept bool) (shipping.Change, error) {
+	verb := "reject"
+	if accept {
+		verb = "accept"
+	}
+	return s.change(ctx, http.MethodPost, handlerPath(job)+"/canary/"+verb, decisionRequest{id})
+}
+
+func (s remoteShipper) Remove(ctx context.Context, job string, how shipping.Removal) (shipping.Change, error) {
+	q := url.Values{"values": {strconv.FormatBool(how.Values)}, "use_file": {strconv.FormatBool(how.UseFile)}}
+	return s.change(ctx, http.MethodDelete, handlerPath(job)+"?"+q.Encode(), nil)
+}
+
+func (s remoteShipper) change(ctx context.Context, method, path string, in any) (done shipping.Change, err error) {
+	err = s.c.do(ctx, method, path, in, &done)
+	return done, orNoShipping(err)
+}
+
+// orNoShipping returns service.ErrNoShipping if an error means that the host lacks the route, and otherwise the error.
+func orNoShipping(err error) error {
+	var remote *RemoteError
+	if !errors.As(err, &remote) {
+		return err
+	}
+	unknownPath := remote.Status == http.StatusNotFound && !errors.Is(err, drivers.ErrNotFound)
+	if unknownPath || remote.Status == http.StatusMethodNotAllowed || remote.Status == http.StatusNotImplemented {
+		return service.ErrNoShipping
+	}
+	return err
+}

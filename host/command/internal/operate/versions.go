@@ -1,0 +1,93 @@
+package operate
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"github.com/guesthand/guesthand/host/admin"
+	"github.com/guesthand/guesthand/host/command/internal/cli"
+	"github.com/guesthand/guesthand/host/internal/service"
+	"github.com/guesthand/guesthand/host/internal/shipping"
+	"github.com/guesthand/guesthand/host/internal/shipping/record"
+)
+
+// NewVersions returns the command `versions`.
+func NewVersions(g *cli.Globals) *cobra.Command {
+	return &cobra.Command{
+		Use: "versions JOB", Short: "List the versions of a job's handler",
+		Args: cobra.ExactArgs(1), ValidArgsFunction: completeJob(g),
+		Long: "List the kept versions of a job's handler, newest first, with their runs and failures. TOKEN is the name of the\n" +
+			"token that has deployed a version, or [file] for a file in the plug-in directory. Below the table are the latest\n" +
+			"canary, and the hosts that have not followed the last change.",
+		Example: "  guesthand versions resize",
+		RunE: func(c *cobra.Command, args []string) error {
+			client, err := g.InProject().RunningHost(c.Context())
+			if err != nil {
+				return err
+			}
+			all, err := versionsOf(c.Context(), client, args[0])
+			if err != nil {
+				return err
+			}
+			if all.Incomplete != "" {
+				fmt.Fprintf(os.Stderr, "guesthand: the counts or the hosts are incomplete: %s\n", cli.Printable(all.Incomplete))
+			}
+			if g.JSON {
+				return cli.JSONLine(c.OutOrStdout(), all)
+			}
+			return printVersions(c.OutOrStdout(), all)
+		},
+	}
+}
+
+func versionsOf(ctx context.Context, client *admin.Client, job string) (shipping.Versions, error) {
+	all, err := client.Shipping().Versions(ctx, job)
+	if errors.Is(err, service.ErrNoShipping) {
+		return all, errOldHost
+	}
+	return all, err
+}
+
+func printVersions(w io.Writer, all shipping.Versions) error {
+	err := cli.Table(w, "VERSION STATE DIGEST LABEL TOKEN ADDED RUNS FAILURES", func(add func(...any)) {
+		for _, v := range all.Versions {
+			add(v.Number, stateOfVersion(all, v.Number), cli.Short(v.Digest), cli.OrDash(v.Label), cmp.Or(v.Token, "[file]"),
+				cli.Clock(v.Added), v.Runs, v.Failures)
+		}
+	})
+	if err != nil {
+		return err
+	}
+	below := ""
+	if all.Serving == 0 {
+		below += "no version serves\n"
+	}
+	if all.Canary != nil {
+		below += canaryLine(all.Canary) + lastFailure(all.Canary) + "\n"
+	}
+	for _, h := range all.Hosts {
+		if h.State != shipping.Ready {
+			below += cli.Printable(withWhy(fmt.Sprintf("host %s: %s", h.Worker, h.State), h.Why)) + "\n"
+		}
+	}
+	_, err = io.WriteString(w, below)
+	return err
+}
+
+func stateOfVersion(all shipping.Versions, number int) string {
+	switch {
+	case number == all.Serving:
+		return "serving"
+	case all.Canary != nil && all.Canary.State == record.Running && number == all.Canary.Version:
+		return "canary"
+	case number == all.Previous:
+		return "previous"
+	}
+	return "-"
+}
