@@ -31,6 +31,8 @@ var (
 	ErrExists = errors.New("exists already")
 	// ErrQuota: the bucket is full.
 	ErrQuota = errors.New("over the quota")
+	// ErrFull: a value was not stored, because the whole broker is full. Unlike ErrQuota, that passes when messages end.
+	ErrFull = errors.New("the broker is full")
 	// ErrUnsupported: this broker cannot do it, so trying again is pointless.
 	ErrUnsupported = errors.New("not supported by this broker")
 	// ErrTooLarge: the message exceeds the broker's own size limit.
@@ -260,6 +262,9 @@ type BucketOptions struct {
 	// Expendable: the values must never take the room of messages. If the driver knows a limit on the
 	// size of its whole broker, it lowers the quota to an eighth of that.
 	Expendable bool
+	// LeaveRoom is for large values that can wait, such as modules. A write fails with ErrQuota if the broker is nearly
+	// full, and never uses what the driver holds back to work off a backlog.
+	LeaveRoom bool
 }
 
 // Bucket is a set of keys with values. Its methods may be called concurrently and return

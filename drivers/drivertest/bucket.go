@@ -80,6 +80,8 @@ var bucketCases = []struct {
 	{"ContextEnded", bucketContextEnded},
 	{"ManyAtOnce", bucketManyAtOnce},
 	{"WriteMany", bucketWriteMany},
+	{"Clear", bucketClear},
+	{"ClearMany", bucketClearMany},
 }
 
 // bucketSuite is the state of one case: a bucket that is opened on two connections.

@@ -72,6 +72,17 @@ func (k *disk) admit(bytes int, continues bool) error {
 	return nil
 }
 
+// room implements natsdriver.Options.Space. It measures anew, because admit has not counted the caller's earlier writes.
+func (k *disk) room() (free, capacity int64) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	free, total, err := k.space(k.dir)
+	if err != nil || total == 0 { // as in measure
+		return endless, endless
+	}
+	return free - kept(total), total
+}
+
 // serverLimit returns the server's own limit for the store. After an error it is 0, the server's default. A node of a
 // cluster needs a real one, because it also stores what other hosts have admitted.
 func (k *disk) serverLimit(clustered bool) (int64, error) {

@@ -55,3 +55,18 @@ func TestNearlyFullDisk(t *testing.T) {
 	}
 	says(t, "send more than is left", errs[1], "is full")
 }
+
+func TestLeaveRoomOnDisk(t *testing.T) {
+	t.Parallel()
+	d, q := listening(t, embeddeddriver.Options{})
+	b := queuetest.LeavingRoom(t, d)
+	d.PretendFree(130 << 20)
+	if err := b.Put(t.Context(), []byte("fits"), make([]byte, 512<<10), 0); err != nil {
+		t.Errorf("Put() with 130 MiB free = %v, want nil", err)
+	}
+	d.PretendFree(128 << 20)
+	if n := queuetest.FillBucket(t, b); n != 0 {
+		t.Errorf("the bucket took %d values with 128 MiB free, want none", n)
+	}
+	queuetest.SendIDs(t, q, "1")
+}

@@ -173,6 +173,7 @@ func open(ctx context.Context, o Options) (_ *Driver, err error) {
 	client := o.client(d.secret)
 	client.URL, client.InProcess, client.Readers = "nats://embedded", d.server, d.readers
 	client.Admit = d.admit
+	client.Space = d.disk.room
 	if !o.clustered() { // the other hosts of a cluster know which messages were delivered
 		client.Journal, client.Keys = d.journal, d.keys
 	}

@@ -28,6 +28,9 @@ func (b *broker) bucket(o drivers.BucketOptions) *bucket {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	k := b.buckets[o.Name]
+	if k != nil && o.Existing && o.MaxKeys == 0 && o.MaxBytes == 0 { // whoever only looks at a bucket must not lift its quota
+		return k
+	}
 	if k == nil {
 		k = &bucket{values: map[string]entry{}}
 		b.buckets[o.Name] = k
@@ -199,5 +202,19 @@ func (h *bucketHandle) Delete(ctx context.Context, key []byte) error {
 		return drivers.ErrNotFound
 	}
 	h.b.remove(string(key), e)
+	return nil
+}
+
+var _ drivers.Clearer = (*bucketHandle)(nil)
+
+// Clear implements drivers.Clearer.
+func (h *bucketHandle) Clear(ctx context.Context) error {
+	if err := h.d.Ping(ctx); err != nil {
+		return err
+	}
+	h.b.mu.Lock()
+	defer h.b.mu.Unlock()
+	h.b.values = map[string]entry{}
+	h.b.bytes = 0
 	return nil
 }

@@ -284,13 +284,27 @@ func (d *Driver) publish(ctx context.Context, m *nats.Msg) (seq uint64, err erro
 		seq, err = d.publishOnce(ctx, m)
 		return err
 	}
+	err = untilDecided(ctx, func() error { return d.useReserve(ctx, write(), write) })
+	return seq, err
+}
+
+// publishWithoutReserve is publish for a message that must not use the account's reserve.
+func (d *Driver) publishWithoutReserve(ctx context.Context, m *nats.Msg) error {
+	return untilDecided(ctx, func() error {
+		_, err := d.publishOnce(ctx, m)
+		return err
+	})
+}
+
+// untilDecided repeats a write while another write to its subject is on the way to the replicas.
+func untilDecided(ctx context.Context, write func() error) error {
 	for try, began := 0, time.Now(); ; try++ {
-		err = d.useReserve(ctx, write(), write)
+		err := write()
 		if !isAPIError(err, codeWriteInProgress) || time.Since(began) > requestTimeout {
-			return seq, err
+			return err
 		}
 		if err := writeBackoff(ctx, try); err != nil {
-			return 0, err
+			return err
 		}
 	}
 }

@@ -46,15 +46,15 @@ func (d *Driver) OpenBucket(ctx context.Context, o drivers.BucketOptions) (drive
 	if err := drivers.CheckBucketName(o.Name); err != nil {
 		return nil, err
 	}
-	if o.Expendable && !o.Existing {
-		account, err := d.js.AccountInfo(ctx)
-		if err != nil { // the user may lack the permission for this request; the configured quota still applies
+	var capacity int64
+	if (o.Expendable || o.LeaveRoom) && !o.Existing {
+		var err error
+		if _, capacity, err = d.space(ctx); err != nil { // the user may lack the permission; the configured quota still applies
 			d.log.Debug("could not read the account's limit for a bucket", slog.Any("error", err))
-		} else {
-			o = o.Within(max(0, account.Limits.MaxStore))
 		}
 	}
-	b := d.newBucket(o)
+	b := d.newBucket(o.Within(max(0, capacity)))
+	b.keeper.blind = capacity <= 0 && d.o.StoreSize == 0
 	if err := b.setup(ctx); err != nil {
 		return nil, fmt.Errorf("bucket %s: %w", o.Name, b.contractError(err))
 	}
@@ -75,6 +75,7 @@ type bucket struct {
 	stream string
 	prefix string // begins the subject of each key
 	quota  *quota
+	keeper roomKeeper
 	log    *slog.Logger
 	// own is true if guesthand created the stream. Only then does the driver enforce the quota.
 	own atomic.Bool
@@ -158,20 +159,27 @@ func (b *bucket) contractError(err error) error {
 	if err != nil && b.d.queues.Closed() {
 		return drivers.ErrClosed
 	}
+	if brokerFull(err) {
+		return fmt.Errorf("%w: %w", drivers.ErrFull, err)
+	}
 	return b.d.withDenial(err)
 }
 
-// do runs one operation on a key. If the stream was deleted, do creates it again and repeats the operation. On a cluster
-// it goes on trying for a while: a stream that is new, or has just lost its leader, does not listen on every node yet.
+// do runs one operation on a key.
 func (b *bucket) do(ctx context.Context, what string, key []byte, op func(subject string) error) error {
 	if err := drivers.CheckKey(key); err != nil {
 		return err
 	}
+	return b.doOn(ctx, what, b.prefix+escapeKey(key), op)
+}
+
+// doOn runs one operation on a subject. If the stream was deleted, doOn creates it again and repeats the operation. On a
+// cluster it goes on trying for a while: a stream that is new, or has just lost its leader, does not listen on every node yet.
+func (b *bucket) doOn(ctx context.Context, what, subject string, op func(subject string) error) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
 	b.d.awaitConnection(ctx, requestTimeout)
-	subject := b.prefix + escapeKey(key)
 	err := op(subject)
 	for try, began := 0, time.Now(); streamGone(err); try++ {
 		if try > 0 && (!b.d.cluster || time.Since(began) > requestTimeout || writeBackoff(ctx, try) != nil) {
@@ -309,6 +317,19 @@ func (b *bucket) writeOnce(ctx context.Context, subject string, value []byte, tt
 			len(value), payloadRoom(int(b.d.nc.MaxPayload())), drivers.ErrTooLarge)
 	}
 	return b.publish(ctx, m)
+}
+
+var _ drivers.Clearer = (*bucket)(nil)
+
+// Clear implements drivers.Clearer.
+func (b *bucket) Clear(ctx context.Context) error {
+	return b.doOn(ctx, "clear", b.prefix+">", func(all string) error {
+		request := map[string]string{} // without a filter, the server drops whole files and reads no message
+		if !b.own.Load() {             // the stream may have other subjects too
+			request["filter"] = all
+		}
+		return b.d.api(ctx, "STREAM.PURGE."+b.stream, request, nil)
+	})
 }
 
 // Error codes for a full stream, and for a message over a stream's own size limit.

@@ -63,6 +63,12 @@ func TestDocumentedPermissions(t *testing.T) {
 	must(err)
 	must(b.Create(ctx, []byte("k"), nil, 0))
 	must(b.Delete(ctx, []byte("k")))
+	for _, name := range []string{"guesthand.handlers", "guesthand.modules"} {
+		b, err = d.OpenBucket(ctx, drivers.BucketOptions{Name: name, MaxBytes: 1 << 20, Expendable: true, LeaveRoom: true})
+		must(err)
+		must(b.Put(ctx, []byte("k"), nil, time.Hour))
+		must(b.(drivers.Clearer).Clear(ctx))
+	}
 	_, err = d.Replicate(ctx, true)
 	must(err)
 }

@@ -83,6 +83,8 @@ type Options struct {
 	// Admit, if set, is called with the size of each message before it is sent, and can refuse the message. continues
 	// is true if a message that is already in a queue cannot end unless the new message is sent.
 	Admit func(bytes int, continues bool) error
+	// Space, if set, returns the capacity of the server's disk in bytes, and how many of them new messages may still take.
+	Space func() (free, capacity int64)
 	// Keys, if set, remembers the keys of sent messages over a restart of the server.
 	Keys Keys
 	// Journal, if set, opens the journal in which a consumer's started messages are noted. An embedded server needs the

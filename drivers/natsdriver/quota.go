@@ -69,15 +69,13 @@ func (q *quota) give(r room, size int64) {
 func (b *bucket) publish(ctx context.Context, m *nats.Msg) error {
 	q := b.quota
 	if !b.own.Load() || q.keys == 0 && q.bytes == 0 {
-		_, err := b.d.publish(ctx, m)
-		return quotaError(err)
+		return b.store(ctx, m)
 	}
 	size := int64(msgSize(m) + len(m.Subject))
 	q.mu.RLock()
 	if q.take(size) {
 		defer q.mu.RUnlock()
-		_, err := b.d.publish(ctx, m)
-		return quotaError(err)
+		return b.store(ctx, m)
 	}
 	q.mu.RUnlock()
 	q.mu.Lock()
@@ -93,8 +91,7 @@ func (b *bucket) publish(ctx context.Context, m *nats.Msg) error {
 	} else {
 		q.give(r, size)
 	}
-	_, err = b.d.publish(ctx, m)
-	return quotaError(err)
+	return b.store(ctx, m)
 }
 
 // room asks the server for the free space.
@@ -105,11 +102,12 @@ func (b *bucket) room(ctx context.Context) (room, error) {
 	}
 	r := room{unlimited, unlimited}
 	state := s.CachedInfo().State
+	filler := b.fillerRoom()
 	if b.quota.keys > 0 {
-		r.keys = b.quota.keys - int64(state.Msgs)
+		r.keys = b.quota.keys - int64(state.Msgs) + filler.keys
 	}
 	if b.quota.bytes > 0 {
-		r.bytes = b.quota.bytes - int64(state.Bytes)
+		r.bytes = b.quota.bytes - int64(state.Bytes) + filler.bytes
 	}
 	return r, nil
 }

@@ -1,6 +1,9 @@
 package natsdriver_test
 
 import (
+	"crypto/rand"
+	"errors"
+	"strconv"
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -80,4 +83,39 @@ func TestFullAccountWithoutReserve(t *testing.T) {
 	q := opened(t, s, natsdriver.Options{}, drivers.QueueOptions{})
 	queuetest.SettleAll(t, q, drivers.Ack, receive(t, q, n)...)
 	queuetest.HasDepth(t, q, 0)
+}
+
+// After a bucket with LeaveRoom has taken all that it gets, new messages and other values still fit.
+func TestLeaveRoom(t *testing.T) {
+	t.Parallel()
+	for name, s := range map[string]*natstest.Server{
+		"account": limitedAccount(t, "max_file: 8M"),
+		"server":  natstest.StartWith(t, natstest.Options{Config: "jetstream { max_file_store: 8M, store_dir: " + strconv.Quote(t.TempDir()) + " }"}),
+	} {
+		t.Run(name, func(t *testing.T) {
+			d := open(t, s, natsdriver.Options{})
+			defer closeAll(t, d)
+			q := openQueue(t, d, drivers.QueueOptions{})
+			b := queuetest.LeavingRoom(t, d)
+			other, err := d.OpenBucket(t.Context(), drivers.BucketOptions{Name: "other"})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if n := queuetest.FillBucket(t, b); n == 0 {
+				t.Error("the bucket of an empty server took no value")
+			}
+			queuetest.FillBucket(t, b)
+			send(t, q, drivers.Message{Payload: make([]byte, 200<<10)}, drivers.Message{Payload: make([]byte, 200<<10)})
+			if err := other.Put(t.Context(), []byte("k"), nil, 0); err != nil {
+				t.Errorf("Put() into another bucket = %v, want nil", err)
+			}
+			fillAccount(t, s)
+			for err == nil { // the account has its reserve
+				err = other.Put(t.Context(), []byte(rand.Text()), make([]byte, 100<<10), 0)
+			}
+			if !errors.Is(err, drivers.ErrFull) || errors.Is(err, drivers.ErrQuota) {
+				t.Errorf("Put() into another bucket of a full server = %v, want ErrFull", err)
+			}
+		})
+	}
 }

@@ -93,7 +93,7 @@ func (b *bucket) write(ctx context.Context, key, value []byte, ttl time.Duration
 	}
 	var answer int
 	args := []any{b.o.Name, key, value, ceilMicro(min(ttl, maxTTL)), b.o.MaxKeys, b.o.MaxBytes, onlyNew}
-	err := b.row(ctx, b.d.sql.kvPut, args, &answer)
+	err := b.writeRow(ctx, b.d.sql.kvPut, args, &answer)
 	switch {
 	case err != nil:
 		return b.d.wrap("put into bucket "+b.o.Name, err)
@@ -118,7 +118,7 @@ func (b *bucket) Replace(ctx context.Context, key, old, value []byte, ttl time.D
 	}
 	var replaced int
 	args := []any{b.o.Name, key, old, value, ceilMicro(min(ttl, maxTTL)), len(value) - len(old)}
-	err := b.row(ctx, b.d.sql.kvReplace, args, &replaced)
+	err := b.writeRow(ctx, b.d.sql.kvReplace, args, &replaced)
 	if err == nil && replaced == 0 {
 		return drivers.ErrNotFound
 	}
@@ -132,6 +132,7 @@ func (b *bucket) Delete(ctx context.Context, key []byte) error {
 	}
 	var there bool
 	err := b.row(ctx, b.d.sql.kvDelete, []any{b.o.Name, key}, &there)
+	b.noteDeletion()
 	if err == nil && !there {
 		return drivers.ErrNotFound
 	}

@@ -2,7 +2,10 @@ package pgdriver
 
 import (
 	"context"
+	"errors"
 	"fmt"
+
+	"github.com/jackc/pgx/v5"
 
 	"github.com/guesthand/guesthand/drivers"
 )
@@ -42,7 +45,7 @@ func (b *bucket) WriteMany(ctx context.Context, writes []drivers.BucketWrite) []
 			break
 		}
 		var answers []int32
-		err := b.row(ctx, b.d.sql.kvWrite, []any{b.o.Name, keys, values, ttls, b.o.MaxKeys, b.o.MaxBytes}, &answers)
+		err := b.writeRow(ctx, b.d.sql.kvWrite, []any{b.o.Name, keys, values, ttls, b.o.MaxKeys, b.o.MaxBytes}, &answers)
 		for i, place := range places {
 			switch {
 			case err != nil:
@@ -53,4 +56,20 @@ func (b *bucket) WriteMany(ctx context.Context, writes []drivers.BucketWrite) []
 		}
 	}
 	return errs
+}
+
+var _ drivers.Clearer = (*bucket)(nil)
+
+// Clear implements drivers.Clearer. It deletes in steps, between which other hosts can write.
+func (b *bucket) Clear(ctx context.Context) error {
+	last := []byte{}
+	for {
+		err := b.row(ctx, b.d.sql.kvClear, []any{b.o.Name, last, bulkWrites}, &last)
+		if errors.Is(err, pgx.ErrNoRows) {
+			return nil
+		}
+		if err != nil {
+			return b.d.wrap("clear bucket "+b.o.Name, err)
+		}
+	}
 }

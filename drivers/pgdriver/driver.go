@@ -124,6 +124,7 @@ type Driver struct {
 	warning  sync.Once // of an older schema
 	hints    *hints
 	reserve  reserve
+	shrinker shrinker
 	away     atomic.Bool // the connection is lost, and the log says so
 
 	lockedOut atomic.Bool // optional steps got no locks, so further queues open without another try

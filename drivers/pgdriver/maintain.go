@@ -53,6 +53,9 @@ func (d *Driver) maintainNow() {
 
 // maintainOnce does one round. A full one also looks for what rarely happens, and deletes what has expired.
 func (d *Driver) maintainOnce(ctx context.Context, full bool) error {
+	if err := d.shrink(ctx); err != nil {
+		d.log.Warn("could not return the room of deleted values to the full disk; autovacuum does that later", slog.Any("error", err))
+	}
 	for _, q := range d.queues.All() {
 		if q.o.SendOnly {
 			continue

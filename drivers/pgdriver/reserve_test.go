@@ -2,6 +2,8 @@ package pgdriver_test
 
 import (
 	"context"
+	"crypto/rand"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -65,4 +67,29 @@ func TestFullDiskWithoutReserve(t *testing.T) {
 	if err := <-received; err != nil {
 		t.Error(err)
 	}
+}
+
+// A bucket with LeaveRoom gets nothing of the reserve, and the disk has room again soon after its values are deleted.
+func TestLeaveRoom(t *testing.T) {
+	t.Parallel()
+	s := pgtest.Start(t, "autovacuum=off")
+	s.UseSmallDisk(20 << 20)
+	d := open(t, s, pgdriver.Options{})
+	defer closeAll(t, d)
+	q := openQueue(t, d, drivers.QueueOptions{})
+	b := queuetest.LeavingRoom(t, d)
+	reserve := func() string { return s.Query("SELECT count(*) FROM pg_tables WHERE tablename LIKE 'reserve_%'") }
+	eventually(t, "a whole reserve", func() bool { return reserve() == "4" })
+	queuetest.FillBucket(t, b)
+	if got := reserve(); got != "4" {
+		t.Errorf("the reserve has %s parts after the bucket has filled the disk, want 4", got)
+	}
+	for n := range queuetest.FillKeys {
+		if err := b.Delete(t.Context(), fmt.Append(nil, n)); err != nil && !errors.Is(err, drivers.ErrNotFound) {
+			t.Fatal(err)
+		}
+	}
+	large := drivers.Message{Job: "job", Payload: make([]byte, 2<<20)}
+	rand.Read(large.Payload)
+	eventually(t, "room for a large message", func() bool { return queuetest.SendResults(t, q, large)[0] == nil })
 }

@@ -22,6 +22,7 @@ type statements struct {
 	named, found, cancel, promote             string
 	expireKeys, expireReplies, expiredBuckets string
 	kvGet, kvPut, kvReplace                   string
+	kvClear, kvVacuum                         string
 	kvDelete, kvPurge, kvWrite                string
 
 	claimLevel        [drivers.Levels]string
@@ -331,6 +332,19 @@ SELECT count(*) FROM replaced`),
 	ELSE guesthand.bucket_put($1, key, value, ttl, $5, $6, false) END)
 FROM unnest($2::bytea[], $3::bytea[], $4::bigint[]) AS w (key, value, ttl)`),
 		kvDelete: s(`SELECT guesthand.bucket_delete($1, $2)`),
+		// Deletes the values of the first $3 keys after $2, and returns the last of these keys. It locks the bucket's row first.
+		kvClear: s(`WITH step AS (
+	SELECT key FROM guesthand.bucket_values WHERE bucket = $1 AND key > $2 ORDER BY key LIMIT $3
+), gone AS (
+	DELETE FROM guesthand.bucket_values v WHERE (SELECT true FROM guesthand.buckets WHERE bucket = $1 FOR UPDATE)
+		AND v.bucket = $1 AND v.key = ANY (ARRAY(SELECT key FROM step))
+	RETURNING octet_length(v.key) + octet_length(v.value) AS size
+), freed AS (
+	UPDATE guesthand.buckets b SET keys = b.keys - t.keys, bytes = b.bytes - t.bytes
+	FROM (SELECT count(*) AS keys, sum(size) AS bytes FROM gone) t WHERE b.bucket = $1 AND t.keys > 0
+)
+SELECT key FROM step ORDER BY key DESC LIMIT 1`),
+		kvVacuum: s(`VACUUM (SKIP_LOCKED) guesthand.bucket_values`),
 		// Deletes the bucket's values among the $2 that expired first. It locks the bucket's row first, as every write
 		// does, and then checks each value again. coalesce keeps the planner from using the index for that check.
 		kvPurge: s(`WITH gone AS (

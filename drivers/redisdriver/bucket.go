@@ -3,11 +3,13 @@ package redisdriver
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/internal/headroom"
 )
 
 // bucketPrefix is the beginning of the keys of buckets, such as guesthand-kv:{NAME}:values.
@@ -22,9 +24,10 @@ const overReserve = -2
 // bucket implements drivers.Bucket with a hash of values, a sorted set of when they expire, and a
 // counter of their bytes. Scripts check the quota, so it is exact even if several hosts write.
 type bucket struct {
-	d    *Driver
-	o    drivers.BucketOptions
-	keys []string
+	d     *Driver
+	o     drivers.BucketOptions
+	keys  []string
+	guard headroom.Guard // for LeaveRoom
 }
 
 // OpenBucket implements drivers.KeyValue. It stores nothing.
@@ -111,6 +114,14 @@ func (b *bucket) write(ctx context.Context, key, value []byte, ttl time.Duration
 	if err := b.d.server.fits("value", len(value)); err != nil {
 		return err
 	}
+	store := func() error { return b.store(ctx, key, value, ttl, condition) }
+	if !b.o.LeaveRoom {
+		return store()
+	}
+	return b.guard.Write(len(value), func() (int64, int64, error) { return b.d.space(ctx) }, store)
+}
+
+func (b *bucket) store(ctx context.Context, key, value []byte, ttl time.Duration, condition []any) error {
 	if value == nil {
 		value = []byte{}
 	}
@@ -123,7 +134,9 @@ func (b *bucket) write(ctx context.Context, key, value []byte, ttl time.Duration
 		return c.Int64()
 	}
 	n, err := put(kvPutScript, 0)
-	if full := err; isFull(full) {
+	if full := err; isFull(full) && b.o.LeaveRoom {
+		err = fmt.Errorf("%w: %w", drivers.ErrQuota, full)
+	} else if isFull(full) {
 		if n, err = put(kvSpareScript, b.d.server.reserve()); n == overReserve {
 			err = b.d.server.reserveUsedUp(full)
 		}
@@ -153,4 +166,13 @@ func (b *bucket) Delete(ctx context.Context, key []byte) error {
 		return drivers.ErrNotFound
 	}
 	return nil
+}
+
+var _ drivers.Clearer = (*bucket)(nil)
+
+// Clear implements drivers.Clearer.
+func (b *bucket) Clear(ctx context.Context) error {
+	c := &call{script: kvClearScript, keys: b.keys}
+	b.d.run(ctx, c)
+	return b.d.wrap("clear bucket "+b.o.Name, c.cmd.Err())
 }

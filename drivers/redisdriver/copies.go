@@ -15,7 +15,7 @@ var touchScript = load(drains, "touch")
 func (c *call) needsCopies() bool {
 	switch c.script {
 	case sendScript, sendSpareScript, requeueScript, buryScript, replayScript, dropScript, foundScript,
-		kvPutScript, kvSpareScript, kvDeleteScript, celerySendScript, celerySendSpareScript, resultsScript,
+		kvPutScript, kvSpareScript, kvDeleteScript, kvClearScript, celerySendScript, celerySendSpareScript, resultsScript,
 		chordCountScript:
 		return true
 	}

@@ -7,6 +7,8 @@ import (
 	"strconv"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/guesthand/guesthand/drivers"
 )
 
 // To finish the messages of a full server, hosts and handlers must write values and follow-up messages. These writes
@@ -24,8 +26,21 @@ func isFull(err error) bool { return err != nil && redis.HasErrorPrefix(err, "OO
 
 // reserveUsedUp explains why a bucket refuses a value. Unlike a quota, this passes when there is room.
 func (s server) reserveUsedUp(full error) error {
-	return fmt.Errorf("the server is full, and this bucket has used up its reserve of %d MiB; raise maxmemory: %w",
-		s.reserve()>>20, full)
+	return fmt.Errorf("%w, and this bucket has used up its reserve of %d MiB; raise maxmemory: %w",
+		drivers.ErrFull, s.reserve()>>20, full)
+}
+
+// space returns the server's free memory and its limit, which is 0 if the server has none or does not tell.
+func (d *Driver) space(ctx context.Context) (free, limit int64, err error) {
+	info := redis.NewStringCmd(ctx, "info", "memory")
+	d.do(ctx, info)
+	said := fields(info.Val())
+	number := func(name string) int64 {
+		n, _ := strconv.ParseInt(said[name], 10, 64) // 0 if a hosted server does not tell
+		return n
+	}
+	limit = number("maxmemory")
+	return limit - number("used_memory") + number("mem_not_counted_for_evict"), limit, d.wrap("info", info.Err())
 }
 
 // spareScripts has the scripts that send, each with its twin that runs on a full server.

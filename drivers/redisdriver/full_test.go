@@ -47,6 +47,27 @@ func TestExpendableBucketLeavesRoom(t *testing.T) {
 	}
 }
 
+// After a bucket with LeaveRoom has taken all that it gets, new messages still fit. It gets nothing of the reserve.
+func TestLeaveRoom(t *testing.T) {
+	t.Parallel()
+	s := redistest.Start(t, "maxmemory 32mb", "appendonly no")
+	d := open(t, s, quickReap)
+	defer closeAll(t, d)
+	q := openQueue(t, d, drivers.QueueOptions{})
+	b := queuetest.LeavingRoom(t, d)
+	if n := queuetest.FillBucket(t, b); n == 0 {
+		t.Error("the bucket of an empty server took no value")
+	}
+	queuetest.Send(t, q, drivers.Message{Payload: make([]byte, 100<<10)})
+	fill(t, s)
+	if err := b.Put(t.Context(), []byte("small"), nil, 0); !errors.Is(err, drivers.ErrQuota) {
+		t.Errorf("Put() on a full server = %v, want ErrQuota", err)
+	}
+	if err := b.(drivers.Clearer).Clear(t.Context()); err != nil {
+		t.Errorf("Clear() on a full server = %v, want nil", err)
+	}
+}
+
 // A host can start on a full server, and it and its handlers can store values. Producers cannot write.
 func TestFullServerServesHosts(t *testing.T) {
 	t.Parallel()
@@ -118,7 +139,8 @@ func TestReserveIsBounded(t *testing.T) {
 	fill(t, s)
 	must("within the reserve", put("1", "2", "3"))
 	err := put("4")
-	if !strings.Contains(fmt.Sprint(err), "reserve of 16 MiB") || drivers.Refused(err) || errors.Is(err, drivers.ErrQuota) {
+	if !strings.Contains(fmt.Sprint(err), "reserve of 16 MiB") || drivers.Refused(err) || errors.Is(err, drivers.ErrQuota) ||
+		!errors.Is(err, drivers.ErrFull) {
 		t.Fatalf("beyond the reserve: %v, want an error that passes", err)
 	}
 	must("a value of the same size", put("3"))

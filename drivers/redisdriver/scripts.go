@@ -42,12 +42,13 @@ var (
 	kvSpareScript   = load(drains, "kv_common", "kv_put")
 	kvDeleteScript  = load(drains, "kv_common", "kv_delete")
 	kvPurgeScript   = load(drains, "kv_common", "kv_purge")
+	kvClearScript   = load(drains, "kv_clear")
 	markScript      = load(drains, "mark")
 )
 
 var scripts = []*script{reserveScript, renewScript, finishScript, requeueScript, giveBackScript, buryScript,
 	boundScript, reapScript, replayScript, dropScript, countsScript, findScript, foundScript, sendScript,
-	sendSpareScript, kvGetScript, kvPutScript, kvSpareScript, kvDeleteScript, kvPurgeScript, markScript}
+	sendSpareScript, kvGetScript, kvPutScript, kvSpareScript, kvDeleteScript, kvPurgeScript, kvClearScript, markScript}
 
 // loadScripts sends all scripts to the server. If the server does not allow that, each script is
 // sent in full when it is first used.
