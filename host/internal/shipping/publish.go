@@ -37,7 +37,10 @@ func (s *Shipper) apply(ctx context.Context, r record.Record, deployed bool, edi
 		err = s.publish(ctx, before, &next)
 	}
 	s.chores.collectLater()
-	if errors.Is(err, drivers.ErrQuota) {
+	if errors.Is(err, drivers.ErrQuota) || errors.Is(err, drivers.ErrFull) {
+		if err := s.collect(ctx); err != nil { // messages may need that room at once
+			s.log.Debug("could not delete the pieces of a refused version yet", logkey.Job, r.Job, logkey.Error, err)
+		}
 		err = fail(drivers.ErrQuota, "the store has no room for this version of %s (%v); remove jobs that are not needed, raise "+
 			"handlers_max under [store], or give the broker more room, of which modules get an eighth", r.Job, err)
 	}

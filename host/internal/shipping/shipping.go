@@ -171,7 +171,8 @@ func (s *Shipper) openDisk(ctx context.Context) error {
 		return err
 	}
 	st := &store{key: seal.Key(c.Store.Key), board: s.o.Bucket(drivers.BucketOptions{Name: catalog.BucketName})}
-	shared := s.o.Bucket(drivers.BucketOptions{Name: modules.BucketName, MaxBytes: cmp.Or(c.Store.HandlersMax, defaultRoom), Expendable: true})
+	shared := s.o.Bucket(drivers.BucketOptions{Name: modules.BucketName, MaxBytes: cmp.Or(c.Store.HandlersMax, defaultRoom),
+		Expendable: true, LeaveRoom: true})
 	st.modules = modules.Store{Pieces: pieces.Source{Own: s.disk.pieces, Shared: shared}, Board: st.board, Needed: s.neededInStore}
 	st.counts = counter{bucket: st.board, key: st.key}
 	var err error

@@ -212,7 +212,7 @@ func (c *Catalog) Change(ctx context.Context, job string, by Author, edit func(*
 		}
 		v.Records[job] = sealed
 		switch err := c.write(ctx, v); {
-		case errors.Is(err, cas.ErrConflict), errors.Is(err, drivers.ErrQuota), drivers.Refused(err):
+		case errors.Is(err, cas.ErrConflict), errors.Is(err, drivers.ErrQuota), errors.Is(err, drivers.ErrFull), drivers.Refused(err):
 			return err
 		case err != nil:
 			return fmt.Errorf("%w: %w", ErrUnsure, err)
