@@ -7,10 +7,13 @@
 #
 #   docker run --read-only --cap-drop=ALL --security-opt=no-new-privileges --stop-timeout=90 \
 #     -v guesthand-data:/data -v $PWD/plugins:/plugins:ro -v $PWD/config.toml:/etc/guesthand/config.toml:ro \
-#     -p 127.0.0.1:7070:7070 -e GUESTHAND_TOKEN guesthand
+#     -p 127.0.0.1:7070:7070 -e GUESTHAND_TOKEN -e STORE_KEY guesthand
 #
 # The configuration then says data = "/data", plugins = "/plugins" and, under [admin],
 # listen = "0.0.0.0:7070" with token = "env:GUESTHAND_TOKEN".
+#
+# For `guesthand deploy`, add deploy = true there, and under [store] handlers = true with
+# key = "env:STORE_KEY". The host then needs no /plugins. See docs/shipping.md.
 
 FROM golang:1.26 AS build
 WORKDIR /src

@@ -2,10 +2,13 @@
 # [brokers], and `replicas` may be any number: each host then keeps only its ledger and its
 # compiled plug-ins on its volume.
 #
-# Plug-ins come from an image of yours that holds them under /plugins (FROM scratch, COPY *.wasm
-# /plugins/): replace registry.example.com/guesthand-plugins. A new tag is a rolling update. An
-# image as a volume needs Kubernetes 1.35 or newer, or its ImageVolume feature; elsewhere put the
-# plug-ins into the host's own image, or on a volume.
+# Ship handlers with `guesthand deploy --host URL`. They are kept at the broker, so they reach all
+# replicas, also later ones. See docs/shipping.md.
+#
+# A job that was never deployed can also come from an image of yours that holds it under /plugins
+# (FROM scratch, COPY *.wasm /plugins/): replace registry.example.com/guesthand-plugins, or remove
+# the volume `plugins` and its mount. An image as a volume needs Kubernetes 1.35 or newer, or its
+# ImageVolume feature.
 #
 # A StatefulSet does not replace a pod that has never become ready. So after you have corrected a bad
 # tag, also run: kubectl delete pod guesthand-0
@@ -28,14 +31,20 @@ data:
     broker = "local"
     retry = { max_attempts = 5, base = "1s", max = "2m" }
 
+    [store]
+    handlers = true
+    key = "env:STORE_KEY"
+
     [admin]
     listen = "0.0.0.0:7070"
     token = "env:GUESTHAND_TOKEN"
+    deploy = true
 
     [ledger]
     path = "/data/ledger.db"
 ---
-# kubectl create secret generic guesthand --from-literal=token=$(openssl rand -hex 32)
+# kubectl create secret generic guesthand --from-literal=token=$(openssl rand -hex 32) \
+#   --from-literal=store-key=$(openssl rand -hex 32)
 # makes the secret that is used below.
 apiVersion: v1
 kind: Service
@@ -87,6 +96,9 @@ spec:
             - name: GUESTHAND_TOKEN
               valueFrom:
                 secretKeyRef: { name: guesthand, key: token }
+            - name: STORE_KEY
+              valueFrom:
+                secretKeyRef: { name: guesthand, key: store-key }
             # The memory limit below, less what is not Go's: guests' memory is mapped beside it.
             - name: GOMEMLIMIT
               value: 384MiB

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/hosttest"
 	"github.com/guesthand/guesthand/host/internal/admit"
@@ -196,4 +197,33 @@ func TestMergeNeedsTheLease(t *testing.T) {
 	r.deliver(drivers.Delivery{Received: time.Now().Add(-2 * time.Hour)})
 	take(t, "the end", r.settled)
 	stagetest.Equal(t, "the settlement in the ledger", r.rows("m")[0].Settlement, ledger.Failed)
+}
+
+func TestADiscardedRunDoesNotCount(t *testing.T) {
+	var calls stagetest.Log
+	s := witness(&calls)
+	s.Discard = func(a *stage.Attempt) { fmt.Fprint(&calls, "Discard:", a.End().Word(), " ") }
+	s.Work = func(ctx context.Context, a *stage.Attempt, steps stage.Steps) *stage.Answer {
+		if answer := steps.Run(ctx, a.Plugin); answer != nil {
+			return answer
+		}
+		steps.Discard()
+		if a.FirstDelivery() || len(a.FollowUps) > 0 || !a.Result.Started.IsZero() {
+			t.Errorf("after Discard, the attempt still has its first run: %+v", a)
+		}
+		a.Payload = []byte("0")
+		return steps.Run(ctx, a.Plugin)
+	}
+	r := start(t, setup{stages: stage.List{s}})
+	d := script(fmt.Sprint(abi.CodePermanent, ";bad"))
+	d.Headers = drivers.Header{"Sends": {"1"}}
+	stagetest.Equal(t, "the verdict", r.handle(d).Verdict, drivers.Ack)
+	stagetest.Equal(t, "the calls", calls.String(), "Arrive BeforeAdmission EarlyRule Rule BeforeRun Run AfterRun Discard:permanent "+
+		"BeforeRun Run AfterRun Publish Persist:success BeforeSettle Settled:true. ")
+	var rows []string
+	for _, row := range r.rows("m") {
+		rows = append(rows, fmt.Sprintf("%d %d %s %s %s", row.Attempt, row.Failures, row.Outcome, row.Settlement, row.Error))
+	}
+	stagetest.Equal(t, "the rows", rows, []string{"1 0 success acked ", "1 0 permanent fell-back bad"})
+	stagetest.Equal(t, "the recorded starts", r.broker.started.Load(), 1)
 }
