@@ -95,7 +95,7 @@ func (s *Server) describeEnd(ctx context.Context, l peers.Lookup, q question, m 
 	if end.Into != nil {
 		f.MergedInto = end.Into.ID
 	}
-	if last.Attempt > 1 || (q.browses && !m.Unique()) { // otherwise no ledger has more to tell
+	if last.Attempt > 1 || end.Repeated || (q.browses && !m.Unique()) { // otherwise no ledger has more to tell
 		if err := s.addRuns(ctx, l, q, m, f); err != nil {
 			return err
 		}

@@ -147,7 +147,11 @@ func (m *minutes) add(b batch) {
 			if key := (periodKey{row.Finished.Unix() / 60 * 60, row.Queue, row.Job}); c == nil || key != last {
 				last, c = key, m.counts(key)
 			}
-			c.Outcomes[row.Outcome]++
+			if row.Settlement == FellBack { // its outcome had no effect on the message
+				c.Outcomes[FellBack]++
+			} else {
+				c.Outcomes[row.Outcome]++
+			}
 			if row.Settlement == DeadLettered {
 				c.Dead++
 			}

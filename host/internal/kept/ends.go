@@ -51,6 +51,8 @@ type End struct {
 	Into *Ref `json:"into,omitempty"`
 	// Lost is true if Row lacks its result, because that was too large or was dropped for newer ones.
 	Lost bool `json:"lost,omitempty"`
+	// Repeated is true if the last attempt had an earlier run, on a canary.
+	Repeated bool `json:"repeated,omitempty"`
 }
 
 // head begins the entry of an end. A line break and a small result follow it.

@@ -65,7 +65,7 @@ func mergedIntoOwnCopy(end *stage.End, ref Ref) bool {
 }
 
 func endOf(a *stage.Attempt, ref Ref) End {
-	end := End{Ref: ref, Row: a.Row()}
+	end := End{Ref: ref, Row: a.Row(), Repeated: a.Repeated}
 	if end.Row.Outcome != abi.Success.String() { // a failed run may have written half of a result
 		end.Row.Result = nil
 	}

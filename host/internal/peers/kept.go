@@ -163,7 +163,8 @@ func (l Lookup) AsSent(m *kept.Label, runs []ledger.Row) (worker.Waiting, error)
 		d.NotBefore = m.Due
 	}
 	all := []worker.Waiting{worker.AtBroker(l.Config().Queues[m.Queue], d)}
-	if len(runs) > 0 && !runs[0].Final() && l.IsRunOf(m, runs[0]) {
+	runsAgain := len(runs) > 0 && !runs[0].Final() && runs[0].Settlement != ledger.FellBack // the latter is followed by no backoff
+	if runsAgain && l.IsRunOf(m, runs[0]) {
 		// A host does not list a message while it settles the message's run.
 		all[0] = l.waitingRow(runs[0])
 	}

@@ -54,7 +54,15 @@ func (l Lookup) AllRuns(ctx context.Context, f ledger.Filter) (ask.Gathered[ledg
 // lastAttemptFirst orders the runs of a message, the latest first. It compares attempt numbers before times, because
 // the clocks of hosts may disagree.
 func lastAttemptFirst(a, b ledger.Row) int {
-	return cmp.Or(cmp.Compare(b.Attempt, a.Attempt), b.Finished.Compare(a.Finished))
+	return cmp.Or(cmp.Compare(endedAttempts(b), endedAttempts(a)), b.Finished.Compare(a.Finished))
+}
+
+// endedAttempts returns how many attempts a message had ended after a run. A canary's failed run does not end its attempt.
+func endedAttempts(r ledger.Row) int {
+	if r.Settlement == ledger.FellBack {
+		return r.Attempt - 1
+	}
+	return r.Attempt
 }
 
 // last returns the last run on this host of each of these messages. It leaves out results that are larger than

@@ -115,7 +115,7 @@ func printRuns(ctx context.Context, g *cli.Globals, out io.Writer, s host.Servic
 	defer func() {
 		for _, r := range rows {
 			if r.Log != "" {
-				fmt.Fprintf(out, "\nattempt %d: %s\n", r.Attempt, cli.Marked(r.Error))
+				fmt.Fprintf(out, "\n%s: %s\n", attemptOf(r), cli.Marked(r.Error))
 				cli.PrintLog(out, r.Log)
 			}
 		}
@@ -322,6 +322,14 @@ func printRun(g *cli.Globals, out io.Writer, r ledger.Row) error {
 	_, err := fmt.Fprintf(out, "%s  %s  %s  attempt %d  %s  %s  %v ms  %s  %s\n", cli.Clock(r.Finished), r.Queue, cli.Printable(jobOf(r)), r.Attempt,
 		r.Outcome, r.Settlement, tookMS(r), cli.Printable(r.ID), cli.Printable(causes.First(r.Error)))
 	return err
+}
+
+// attemptOf names a run. A canary's failed run has the same attempt number as the run that follows it.
+func attemptOf(r ledger.Row) string {
+	if r.Settlement == ledger.FellBack {
+		return fmt.Sprintf("attempt %d, on the canary, before the serving version took the message", r.Attempt)
+	}
+	return fmt.Sprintf("attempt %d", r.Attempt)
 }
 
 // jobOf returns the application's own name of a job, if one handler has several.
