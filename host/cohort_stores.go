@@ -14,6 +14,7 @@ import (
 	"github.com/guesthand/guesthand/host/fleet"
 	"github.com/guesthand/guesthand/host/internal/cohort"
 	"github.com/guesthand/guesthand/host/internal/kept"
+	"github.com/guesthand/guesthand/host/internal/peers"
 	"github.com/guesthand/guesthand/host/internal/shipping"
 	"github.com/guesthand/guesthand/host/logkey"
 )
@@ -83,7 +84,7 @@ type fleetEntry struct {
 }
 
 func (h *Host) fleetEntry() fleetEntry {
-	e := fleetEntry{HostStatus: h.status(), Peer: h.shipping.Peer(), Cohorts: cohort.Format, Tells: true}
+	e := fleetEntry{HostStatus: peers.Brief(h.status()), Peer: h.shipping.Peer(), Cohorts: cohort.Format, Tells: true}
 	if len(h.kept.stores) > 0 {
 		e.Results = kept.Format
 	}

@@ -105,7 +105,10 @@ func (h *Host) answer(ctx context.Context, text json.RawMessage) (any, error) {
 
 // report is what this host tells others about itself.
 func (h *Host) report() peers.Report {
-	return peers.Report{HostStatus: h.status(), Now: time.Now(), Sections: h.Config().Sections(h.plugins.Handlers())}
+	r := peers.Report{HostStatus: h.status(), Sections: h.Config().Sections(h.plugins.Handlers())}
+	r.Changing = peers.Changing(h.plugins.Status()) // read after the digests, so that it covers each change in them
+	r.Now = time.Now()
+	return r
 }
 
 // pingBudget is how long brokers may take to answer while another host waits for a report.

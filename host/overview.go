@@ -68,6 +68,8 @@ type HandlerOverview struct {
 	plugindir.Status
 	LastError   string    `json:"last_error"`
 	LastErrorAt time.Time `json:"last_error_at,omitzero"`
+	// CanaryPercent is the share of the job's messages that a running canary gets, or 0.
+	CanaryPercent float64 `json:"canary_percent,omitempty"`
 }
 
 // stateCache keeps the brokers' answers for a moment, so that many open pages and scrapers cost brokers no more
@@ -155,7 +157,11 @@ func (h *Host) Overview(ctx context.Context) Overview {
 	}
 	for _, s := range h.plugins.Status() {
 		f, _ := h.worker.LastFailure(s.Job)
-		o.Handlers = append(o.Handlers, HandlerOverview{Status: s, LastError: f.Text, LastErrorAt: f.At.UTC()})
+		handler := HandlerOverview{Status: s, LastError: f.Text, LastErrorAt: f.At.UTC()}
+		if c := h.shipping.Canary(s.Job); c != nil {
+			handler.CanaryPercent = c.Percent
+		}
+		o.Handlers = append(o.Handlers, handler)
 		if s.State == plugindir.Ready {
 			o.serves(s.Job, s.Digest)
 		}

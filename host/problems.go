@@ -25,6 +25,8 @@ const (
 	Database    = problems.Database    // a database of handlers does not answer, is slow, or lacks what they need
 	Stuck       = problems.Stuck       // a broker answers, but messages do not get on
 	Broken      = problems.Broken      // the newest module of a job cannot be used
+	Deployed    = problems.Deployed    // the store has a wrong record of a deploy, or a file is ignored in favour of one
+	Split       = problems.Split       // hosts that share a queue keep serving different versions of a job
 	NoHandler   = problems.NoHandler   // messages wait for a job that has no handler
 	Failing     = problems.Failing     // all recent runs of a job failed, and their messages wait for a retry
 	Interrupted = problems.Interrupted // messages start again and again, because their runs are cut off
@@ -59,7 +61,7 @@ func (o *Operations) Problems(ctx context.Context) ([]Problem, error) {
 // Problems implements Service.
 func (h *Host) Problems(ctx context.Context) ([]Problem, error) {
 	h.shipping.Audit(ctx)
-	others := peers.Take(ctx, h.peers)
+	others := peers.Take(ctx, h.peers, h.report())
 	h.states.expire()
 	queues, away := h.brokerStates(ctx)
 	if err := h.indexDead(ctx, queues, true); err != nil {
@@ -110,7 +112,7 @@ func (h *Host) ownProblems(away map[string]error) []Problem {
 		all = append(all, problems.New(BrokerAway, "", "", fmt.Sprintf("broker %s: %v", broker, err), time.Time{}))
 	}
 	for _, t := range h.shipping.Troubles() {
-		all = append(all, problems.New(problems.Deployed, "", t.Job, t.Text, t.Since))
+		all = append(all, problems.New(Deployed, "", t.Job, t.Text, t.Since))
 	}
 	for queue := range h.Config().Queues {
 		for _, p := range h.worker.Pauses.Of(queue) {

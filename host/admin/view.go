@@ -104,7 +104,7 @@ func (v view) Overview(ctx context.Context) host.Overview {
 	}
 	o.Handlers = keep(o.Handlers, func(h host.HandlerOverview) bool { return own(h.Job) })
 	for i, h := range o.Handlers {
-		o.Handlers[i] = host.HandlerOverview{Status: h.Status} // its last error may come from another queue
+		o.Handlers[i] = host.HandlerOverview{Status: h.Status, CanaryPercent: h.CanaryPercent} // its last error may come from another queue
 	}
 	o.Serving = keep(o.Serving, func(m host.ModuleOverview) bool { return own(m.Job) })
 	o.Batches = keep(o.Batches, c.seesBatch)

@@ -137,7 +137,7 @@ func (f *Fleet) await(ctx context.Context, question string, m member) Answer {
 	maps.DeleteFunc(f.silent, func(_ string, at time.Time) bool { return time.Since(at) > silentFor })
 	if err == nil {
 		delete(f.silent, m.ID)
-	} else {
+	} else if budget == answerBudget { // or a host with large answers would never get enough time again
 		f.silent[m.ID] = a.Received
 	}
 	f.mu.Unlock()

@@ -70,7 +70,7 @@ type Options struct {
 	Existing drivers.Bucket
 	ID       string // of this process, unique
 	Name     string // for people
-	// Entry describes this host, as JSON. Others get it if this host does not answer.
+	// Entry describes this host, as JSON. Others get it if this host does not answer. It must fit into one value.
 	Entry func() any
 	// Answer answers the question of another host. If it returns an error, this host counts as silent.
 	Answer func(ctx context.Context, question json.RawMessage) (any, error)

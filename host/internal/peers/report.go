@@ -21,7 +21,7 @@ type HostStatus struct {
 	Unready  []string          `json:"unready"` // why the host should get no work, apart from problems with brokers
 	Queues   []HostQueue       `json:"queues"`
 	Handlers map[string]string `json:"handlers"` // the digests of the modules that serve, by job
-	// Silent is true if the host did not answer. The other fields are then a few seconds old.
+	// Silent is true if the host did not answer. The other fields are then a few seconds old, and may lack everything by job.
 	Silent bool `json:"silent"`
 	// Differs says how the host differs from most other hosts, in its settings, its modules or its clock.
 	Differs []string `json:"differs"`
@@ -39,6 +39,8 @@ type Report struct {
 	HostStatus
 	Now      time.Time         `json:"now"`
 	Sections map[string]string `json:"sections"` // hashes of the settings
+	// Changing has the jobs that load a version, or have begun to serve one a moment ago. It is nil for an older host.
+	Changing []string `json:"changing"`
 	// The following fields are set only if the question has asked for problems.
 	Problems []problems.Problem        `json:"problems,omitempty"`
 	Batches  []dead.Batch              `json:"batches,omitempty"`

@@ -16,6 +16,9 @@ import (
 type Survey struct {
 	ask.Gathered[Report]
 	Rates map[string]float64 // runs a second since the survey before, by queue
+
+	taken  time.Time
+	splits []problems.Problem
 }
 
 // Take asks the other hosts for their full reports. own has this host's report, and is empty if the caller is not a
@@ -25,25 +28,47 @@ func Take(ctx context.Context, others ask.Peers, own ...Report) *Survey {
 	if err != nil {
 		all.Silent = append(all.Silent, err.Error())
 	}
-	return &Survey{Gathered: all, Rates: map[string]float64{}}
+	return &Survey{Gathered: all, Rates: map[string]float64{}, taken: time.Now(), splits: splitProblems(ctx, others, all.Items)}
 }
 
-// Follow sets the rates, from what the hosts have run since an earlier survey.
+// Follow sets the rates, from what the hosts have run since an earlier survey. A silent host keeps the handlers and totals of
+// that survey if it is recent, so that the sums of all hosts do not drop.
 func (s *Survey) Follow(earlier *Survey) {
+	recent := s.taken.Sub(earlier.taken) <= lazy.OutdatedAfter
 	for _, old := range earlier.Items {
-		for _, r := range s.Items {
-			passed := r.Now.Sub(old.Now)
-			if !r.Is(old.Worker, old.Started) || passed <= 0 || passed > lazy.OutdatedAfter {
-				continue
-			}
-			for _, q := range r.Queues {
-				s.Rates[q.Queue] += float64(Ended(q)-Ended(old.Queue(q.Queue))) / passed.Seconds()
+		for i := range s.Items {
+			switch r := &s.Items[i]; {
+			case !r.Is(old.Worker, old.Started):
+			case r.Silent && recent:
+				r.keepJobsOf(&old)
+			case !r.Silent && !old.Silent:
+				s.addRates(r, &old)
 			}
 		}
 	}
 }
 
-// Problems lists the problems that other hosts reported, and the hosts that did not answer.
+func (r *Report) keepJobsOf(old *Report) {
+	if len(r.Handlers) > 0 { // an older host announces them
+		return
+	}
+	r.Handlers = old.Handlers
+	for i, q := range r.Queues {
+		r.Queues[i].Jobs = old.Queue(q.Queue).Jobs
+	}
+}
+
+func (s *Survey) addRates(r, old *Report) {
+	passed := r.Now.Sub(old.Now)
+	if passed <= 0 || passed > lazy.OutdatedAfter {
+		return
+	}
+	for _, q := range r.Queues {
+		s.Rates[q.Queue] += float64(Ended(q)-Ended(old.Queue(q.Queue))) / passed.Seconds()
+	}
+}
+
+// Problems lists the problems that other hosts reported, the hosts that did not answer, and the jobs whose versions differ.
 func (s *Survey) Problems() (all []problems.Problem) {
 	for _, text := range s.Silent {
 		all = append(all, problems.New(problems.HostAway, "", "", "cannot ask "+text, time.Time{}))
@@ -57,7 +82,7 @@ func (s *Survey) Problems() (all []problems.Problem) {
 			all = append(all, p)
 		}
 	}
-	return all
+	return append(all, s.splits...)
 }
 
 // Hosts asks the other hosts for their status. own has this host's report, and is empty if the caller is not a host.

@@ -5,6 +5,7 @@ import (
 	"io"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -49,11 +50,13 @@ func printHosts(w io.Writer, all []host.HostStatus) error {
 				queues[i] = q.Queue
 			}
 			notes := slices.Concat(h.Unready, h.Differs)
+			handlers := strconv.Itoa(len(h.Handlers))
 			if h.Silent {
+				handlers = "?"
 				notes = append([]string{"does not answer"}, notes...)
 			}
 			add(h.Worker, h.Version, cli.Clock(h.Started), cli.OrDash(h.Address), h.Running, cli.OrDash(strings.Join(queues, ",")),
-				len(h.Handlers), cli.OrDash(strings.Join(notes, "; ")))
+				handlers, cli.OrDash(strings.Join(notes, "; ")))
 		}
 	})
 }

@@ -21,9 +21,10 @@ func NewStatus(g *cli.Globals) *cobra.Command {
 	return &cobra.Command{
 		Use: "status", Short: "List what is broken, since when, and what to do about it", Args: cobra.NoArgs,
 		Long: "List the problems of all hosts and of the queues: brokers and hosts that do not answer, databases that are\n" +
-			"lost or slow, modules that cannot be used, jobs that keep failing or have no handler, runs that catch a refusal\n" +
-			"or keep being interrupted, jobs that spend most of their time starting, dead letters by their cause, and\n" +
-			"pauses without an end. The exit status is 0 if there are none or only slow starts, and otherwise 1.",
+			"lost or slow, modules that cannot be used, wrong records of deploys, hosts that keep serving different versions,\n" +
+			"jobs that keep failing or have no handler, runs that catch a refusal or keep being interrupted, jobs that spend\n" +
+			"most of their time starting, dead letters by their cause, and pauses without an end.\n" +
+			"The exit status is 0 if there are none or only slow starts, and otherwise 1.",
 		RunE: func(c *cobra.Command, _ []string) error {
 			s, done, err := g.Connect(c.Context())
 			if err != nil {
@@ -149,6 +150,13 @@ func advice(p host.Problem) string {
 		return "to list the hosts: guesthand hosts"
 	case host.Database:
 		return "to try the connection, the rights and the inbox: guesthand check"
+	case host.Deployed:
+		if p.Job == "" {
+			return "check who can write to the broker of [store], and that all hosts have the same key"
+		}
+		return "to see what serves: " + hint.Command("guesthand versions", p.Job).String()
+	case host.Split:
+		return "with handlers = true under [store], one deploy reaches every host; to compare the hosts: guesthand hosts"
 	case host.Failing:
 		return "to read the errors: " + hint.Command("guesthand runs").With("--job", p.Job).String()
 	case host.Refused:

@@ -23,6 +23,7 @@ const (
 	Stuck       ProblemKind = "stuck"       // a broker answers, but messages do not get on
 	Broken      ProblemKind = "handler"     // the newest module of a job cannot be used
 	Deployed    ProblemKind = "deploy"      // the store has a wrong record of a deploy, or a file is ignored in favour of one
+	Split       ProblemKind = "versions"    // hosts that share a queue keep serving different versions of a job
 	NoHandler   ProblemKind = "no-handler"  // messages wait for a job that has no handler
 	Failing     ProblemKind = "failing"     // all recent runs of a job failed, and their messages wait for a retry
 	Interrupted ProblemKind = "interrupted" // messages start again and again, because their runs are cut off
@@ -72,8 +73,8 @@ func ByUrgency(all []Problem) []Problem {
 		}
 	}
 	// What stops messages now comes before dead letters, which may have a thousand causes.
-	order := []ProblemKind{NoHost, BrokerAway, HostAway, Database, Stuck, Broken, Deployed, Failing, NoHandler, Unscheduled, Interrupted, Refused,
-		Starting, DeadLetter, Paused}
+	order := []ProblemKind{NoHost, BrokerAway, HostAway, Database, Stuck, Broken, Deployed, Split, Failing, NoHandler, Unscheduled,
+		Interrupted, Refused, Starting, DeadLetter, Paused}
 	slices.SortFunc(list, func(a, b Problem) int {
 		return cmp.Or(slices.Index(order, a.Kind)-slices.Index(order, b.Kind), b.Count-a.Count, strings.Compare(a.ID, b.ID))
 	})

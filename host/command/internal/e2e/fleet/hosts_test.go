@@ -30,6 +30,10 @@ func TestHosts(t *testing.T) {
 			if len(differs) != 1 || !strings.HasPrefix(differs[0], "module slow is ") {
 				t.Errorf("different are %q", differs)
 			}
+			hosttest.Eventually(t, sitetest.Patience, "status to report the different versions", func() bool {
+				out, _, status := sites[0].Do("status")
+				return status == 1 && strings.HasPrefix(out, "slow: hosts serve different versions: ")
+			})
 			odd.Kill()
 			sites[1].AwaitHosts(2)
 			if _, talk, _ := sites[1].Do("hosts"); strings.Contains(talk, "no answer") {
