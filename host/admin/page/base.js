@@ -190,7 +190,7 @@ function named(path, key, name, params = {}) {
 
 async function api(path, method = 'GET', body) {
   const sent = token;
-  const res = await ask(path, {method, body: typeof body === 'object' ? JSON.stringify(body) : body});
+  const res = await ask(path, {method, body: typeof body === 'object' && !(body instanceof FormData) ? JSON.stringify(body) : body});
   if (res.status === 401) {
     await askToken(sent);
     return api(path, method, body);
@@ -352,15 +352,16 @@ const copy = (label, text) => act(label, async () => {
   note('Copied.');
 });
 
-// sure asks for a confirmation, and returns null if the answer is no. Each choice is [value, text]. With a label,
-// it also asks for a text.
-function sure(title, what, yes, kind = 'strong', choices = [], label = '') {
+// sure asks for a confirmation, and returns null if the answer is no. Each choice is [value, text], and about names them.
+// With a label, it also asks for a text.
+function sure(title, what, yes, kind = 'strong', choices = [], label = '', about = 'How long') {
   const d = $('confirm');
   $('confirm-title').textContent = plain(title);
   $('confirm-text').textContent = plain(what);
   $('confirm-yes').textContent = yes;
   $('confirm-yes').className = kind;
   $('confirm-choice').hidden = !choices.length;
+  $('confirm-about').textContent = about;
   $('confirm-value').replaceChildren(...choices.map(([value, text]) => el('option', {value}, text)));
   $('confirm-input').hidden = !label;
   $('confirm-label').textContent = label;

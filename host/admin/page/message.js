@@ -18,7 +18,7 @@ function step(r, transcript) {
   return el('li', {key: r.attempt + r.finished, class: verdict(r)[1]},
     el('div', {}, el('strong', {}, `Attempt ${r.attempt}: ${verdict(r)[0]}`), r.cause && r.cause !== 'returned' && ` (${r.cause})`,
       r.settlement === 'failed' && el('span', {class: 'bad'}, ', and the broker did not confirm the settlement'),
-      r.awaits ? [', asked for the signal ', el('code', {}, r.awaits), ` within ${length(r.delay_ms)}`] : r.delay_ms > 0 && `, asked to wait ${length(r.delay_ms)}`),
+      r.settlement === 'fell-back' ? '. Its failure cost no attempt: the message went to the serving version.' : r.awaits ? [', asked for the signal ', el('code', {}, r.awaits), ` within ${length(r.delay_ms)}`] : r.delay_ms > 0 && `, asked to wait ${length(r.delay_ms)}`),
     el('div', {class: 'muted'}, when(r.finished), r.started && ', took ' + took(r), ', on ', r.worker, r.digest && [', version ', version(r.digest)]),
     transcript && callList(transcript), r.error && !r.awaits && pre(r.error), r.log && fold('Log', pre(r.log)),
     (r.result || r.result_base64) && fold('Result', pre(r.result || 'base64 ' + r.result_base64)));
@@ -30,14 +30,15 @@ const sentAt = (id) => (/^[0-9a-f]{8}-[0-9a-f]{4}-7/.test(id) ? parseInt(id.slic
 // life shows the runs of a message, oldest first, with the times between them.
 function life(id, runs, transcripts) {
   const items = [], left = new Map(transcripts.map((t) => [t.attempt, t]));
-  let last = sentAt(id), died = false;
+  let last = sentAt(id), died = false, fellBack = false;
   for (const r of runs) {
     const from = +new Date(r.started || r.finished), wait = from - last;
-    if (died || last && wait > 0) { // the clocks of hosts may disagree
+    if (died || last && wait > 0 && !fellBack) { // the clocks of hosts may disagree
       items.push(el('li', {key: 'before ' + r.attempt + r.finished}, muted(died ? `Replayed after ${length(wait)} as a dead letter` : `Waited ${length(wait)}`)));
     }
-    items.push(step(r, left.get(r.attempt)));
-    left.delete(r.attempt);
+    fellBack = r.settlement === 'fell-back'; // the next run has the same attempt, and its transcript
+    items.push(step(r, !fellBack && left.get(r.attempt)));
+    if (!fellBack) left.delete(r.attempt);
     [last, died] = [+new Date(r.finished), r.settlement === 'dead'];
   }
   for (const t of left.values()) items.push(el('li', {}, el('strong', {}, `Attempt ${t.attempt}`), callList(t)));

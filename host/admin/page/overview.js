@@ -68,7 +68,7 @@ function hostRow(h) {
 
 function overviewView(show, _, params) {
   const history = historyPart(params, () => draw()), byQueue = watchHistory(lastDay, {by: 'time,queue'}, () => draw());
-  const draw = () => show(problemsPart(), batchList(overview.batches.slice(0, 3)), heading('Queues'), queueTable(byQueue()), history(),
+  const draw = () => show(problemsPart(), canaryList(overview.handlers), batchList(overview.batches.slice(0, 3)), heading('Queues'), queueTable(byQueue()), history(),
     overview.hosts.length > 1 && [heading('Hosts'),
       table('Hosts', [['Host'], ['Address', 'minor'], ['Version'], ['Up', 'number'], ['Running', 'number'], ['Notes']], overview.hosts.map(hostRow))]);
   draw();

@@ -61,7 +61,8 @@ const batchList = (batches) => batches.length > 0 && [heading('Replays and drops
 
 // --- Problems -----------------------------------------------------------------------------
 
-const problemNames = {host: 'Host away', broker: 'Broker away', database: 'Database', stuck: 'Stuck', handler: 'Broken module', failing: 'Failing', 'no-handler': 'No handler',
+const problemNames = {host: 'Host away', broker: 'Broker away', database: 'Database', stuck: 'Stuck', handler: 'Broken module', deploy: 'Deploy', versions: 'Hosts differ',
+  failing: 'Failing', 'no-handler': 'No handler',
   interrupted: 'Interrupted', refused: 'Refused', unscheduled: 'Not scheduled', starting: 'Slow starts', dead: 'Dead letters', paused: 'Paused'};
 const where = (x) => [clip(x.job), x.queue].filter(Boolean).join(' on ');
 const lettersOf = (p, customer) => address('#/dead/' + q(p.queue), {cause: p.example && p.id, customer});
@@ -113,6 +114,7 @@ function problemActions(p) {
   if (p.kind === 'paused') return may('operate') && act('Resume', () => (p.workers?.some((w) => w !== overview.worker) ? resumeEverywhere : resume)(p.queue, p.job));
   if (p.kind === 'failing') return [link('See the failures', address('#/runs', {job: p.job, end: 'failed'})), steerJob(p.job)];
   if (['refused', 'interrupted', 'starting'].includes(p.kind)) return link('See the runs', address('#/runs', {job: p.job}));
+  if (p.kind === 'deploy' || p.kind === 'versions') return p.job ? link('Versions', '#/handlers/' + q(p.job)) : link('Handlers', '#/handlers');
   if (p.kind === 'stuck') return false; // the messages are at the broker, where no list has them
   if (p.kind === 'database') return p.count > 0 && link('List', address('#/waiting', {why: 'database'}));
   if (p.kind !== 'dead') return p.count > 0 && link('List', address('#/waiting', {job: p.job}));

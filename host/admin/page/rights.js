@@ -14,6 +14,12 @@ function may(role, queue, job) {
   return rights.roles.includes(role) && (!limited || rights.queues.includes(queue) || rights.queues.includes(`${queue}/${job}`));
 }
 
+/**
+ * mayDeploy reports whether the token may change a job's handler. A handler serves all queues, so a limited token must name the job.
+ * @param {string} job
+ */
+const mayDeploy = (job) => may('deploy') && (!rights.queues.length || rights.queues.some((place) => place.endsWith('/' + job)));
+
 // learnRights runs whenever the stream of overviews opens. The host ends that stream if the rights change.
 async function learnRights() {
   const before = rights;

@@ -15,6 +15,7 @@ const reasonOf = (text) => firstLine(text.replace(/^(max attempts \(\d+\) exhaus
 // outcome.
 function verdict(r) {
   if (r.settlement === 'failed') return [`${r.outcome}, not settled`, 'bad'];
+  if (r.settlement === 'fell-back') return ['canary fell back', ''];
   if (r.settlement === 'dead') return [r.outcome === 'permanent' ? 'failed for good' : 'gave up', 'bad'];
   return [{success: 'succeeded', retry: 'failed, retried', 'retry-after': 'failed, retried', reject: 'rejected', delay: 'delayed', pause: 'paused its job'}[r.outcome] || r.outcome, kinds[r.outcome]];
 }

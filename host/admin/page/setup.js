@@ -5,7 +5,7 @@ function handlerRow(h, day) {
   const [word, kind] = {ready: ['ready', 'good'], loading: ['loading', 'warn'], absent: ['on other hosts', '']}[h.state] || [h.state, 'bad'];
   const t = tally(day ? [day] : []);
   return el('tr', {key: h.job, class: kind === 'bad' ? 'bad' : h.error ? 'warn' : null},
-    cell(el('strong', {}, h.job), ' ', badge(word, kind), h.pending && h.state === 'ready' && small('a new version is loading')),
+    cell(versionsLink(h.job), ' ', badge(word, kind), ' ', canaryBadge(h), h.pending && h.state === 'ready' && small('a new version is loading')),
     el('td', {title: h.dialect && `${h.dialect}; ${h.instances_why}`}, servingOf(h.job).length > 1 ? spread(h.job) : version(h.digest)),
     num(sum(t)), num(failedLink(t, {job: h.job}) || 0), num(day?.p95_ms ? roughly(day.median_ms) : ''), num(day?.p95_ms ? roughly(day.p95_ms) : ''),
     prose(h.error && el('div', {class: 'bad'}, h.state === 'ready' ? 'The new file was refused, and the old version is still in use: ' : '', h.error),
@@ -13,6 +13,9 @@ function handlerRow(h, day) {
       h.last_error && el('div', {}, el('a', {href: '#/runs?end=failed&job=' + q(h.job)}, reasonOf(h.last_error)), ' ', muted(age(h.last_error_at), ' ago'))),
     el('td', {class: 'actions'}, steerJob(h.job)));
 }
+
+// refusalOf returns why this host cannot use the newest module of a job, if that is so.
+const refusalOf = (job) => overview.handlers.find((h) => h.job === job)?.error;
 
 // steerJob returns the button that resumes a job, or pauses it on all queues that can have it.
 function steerJob(job) {
