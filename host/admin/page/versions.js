@@ -34,11 +34,14 @@ function canaryList(handlers) {
  * @param {number} most
  * @param {string} end
  */
-const goal = (name, n, most, end) => fact(name, most > 0 && [el('progress', {max: most, value: n, 'aria-label': name}), ' '],
+const goal = (name, n, most, end) => fact(name, most > 0 && el('progress', {max: most, value: n, 'aria-label': name}),
   most > 0 ? `${count(n)} of ${count(most)}` : count(n), small(most > 0 ? `then it ${end}` : `it ${end} only by hand`));
 
-/** @param {Canary} c */
-const canaryFailure = (c) => c.message && [el('p', {}, 'The last failure was message ', messageLink(c.message, ''), ':'), pre(c.error || '')];
+/**
+ * canaryFailure shows the last message that counts against a canary, unless the host hides it from the token.
+ * @param {Canary} c
+ */
+const canaryFailure = (c) => c.message && c.message !== '[redacted]' && [el('p', {}, 'The last failure was message ', messageLink(c.message, ''), ':'), pre(c.error || '')];
 
 /**
  * @param {string} job
@@ -73,7 +76,7 @@ function lateHosts(hosts) {
     late.map((h) => el('tr', {}, cell(h.worker), cell(badge(h.state.replace('-', ' '), h.state === 'refused' ? 'bad' : 'warn')), prose(h.why))))];
 }
 
-const reach = 'Other hosts follow only with handlers = true under [store].';
+const otherHostsNote = 'Other hosts follow only with handlers = true under [store].';
 
 /**
  * @param {Versions} all
@@ -84,7 +87,7 @@ function versionRow(all, v, change) {
   const canary = all.canary?.state === 'running' ? all.canary.version : 0;
   const state = {[all.previous]: badge('previous', ''), [canary]: badge('canary', 'warn'), [all.serving]: badge('serving', 'good')}[v.number];
   const rollBack = async () => {
-    const text = [`It takes over all messages of ${all.job}.`, !v.served && 'So far it has only been a canary.', canary && 'This ends the canary.', !all.shared && reach];
+    const text = [`It takes over all messages of ${all.job}.`, !v.served && 'So far it has only been a canary.', canary && 'This ends the canary.', !all.shared && otherHostsNote];
     if (!await sure(`Roll back to version ${v.number}?`, text.filter(Boolean).join(' '), 'Roll back')) return;
     await change('/rollback', 'POST', {version: String(v.number)}, () => `Version ${v.number} takes over.`);
   };
@@ -99,7 +102,7 @@ function versionRow(all, v, change) {
  * @param {Change} change
  */
 async function removeJob(job, shared, change) {
-  const yes = await sure(`Remove ${job}?`, `Its handler and its versions are deleted, and its messages have no handler. ${shared ? '' : reach}`, 'Remove', 'danger',
+  const yes = await sure(`Remove ${job}?`, `Its handler and its versions are deleted, and its messages have no handler. ${shared ? '' : otherHostsNote}`, 'Remove', 'danger',
     [['', 'keep them'], ['true', 'delete them permanently']], '', 'Its stored values');
   if (yes) await change(address('', {values: yes.value}), 'DELETE', undefined, () => `${job} is removed` + (yes.value ? ', with its values.' : '.'));
 }
@@ -136,9 +139,10 @@ const versionParts = (all, change) => [
   all.serving ? el('p', {class: 'muted'}, all.shared ? 'The store gives these versions to all hosts. The counts are those of all hosts.' : 'These are the versions and the counts of this host.')
     : empty('No version of this job serves. It was removed, or its module cannot be used.'),
   all.incomplete && el('p', {class: 'warn'}, 'This may be incomplete or out of date: ', all.incomplete),
+  all.canary?.state === 'running' && runningCanary(all.job, all.canary, change),
   all.versions.length > 0 && table('Versions', [['Version'], ['Digest'], ['Label'], ['Token'], ['Added'], ['Runs', 'number'], ['Failures', 'number'], ['']],
     all.versions.map((v) => versionRow(all, v, change))),
-  all.canary && (all.canary.state === 'running' ? runningCanary(all.job, all.canary, change) : endedCanary(all.canary)), lateHosts(all.hosts)];
+  lateHosts(all.hosts), all.canary && all.canary.state !== 'running' && endedCanary(all.canary)];
 
 /**
  * @param {(...nodes: unknown[]) => void} show
@@ -162,7 +166,8 @@ async function versionsView(show, job) {
     show(heading('Versions of ' + clip(job), link('Runs', address('#/runs', {job})), Boolean(removable) && act('Remove', () => removeJob(job, Boolean(all?.shared), change), 'danger')),
       refusal && el('p', {class: 'bad'}, 'This host has refused the newest module: ', refusal),
       servingOf(job).length > 1 && el('div', {class: 'words'}, 'The hosts serve:', spread(job)),
-      all ? versionParts(all, change) : empty('This host has no versions of this job.'), mayDeploy(job) && deployForm(job, change));
+      all ? versionParts(all, change) : empty('This host has no versions of this job.'),
+      mayDeploy(job) && all?.canary?.state !== 'running' && deployForm(job, change));
   };
   await refresh();
   return paced(refresh, 500);

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
 	"github.com/guesthand/guesthand/host/hosttest"
 )
@@ -30,10 +31,11 @@ func TestHosts(t *testing.T) {
 			if len(differs) != 1 || !strings.HasPrefix(differs[0], "module slow is ") {
 				t.Errorf("different are %q", differs)
 			}
-			hosttest.Eventually(t, sitetest.Patience, "status to report the different versions", func() bool {
-				out, _, status := sites[0].Do("status")
-				return status == 1 && strings.HasPrefix(out, "slow: hosts serve different versions: ")
+			hosttest.Eventually(t, sitetest.Patience, "the different versions to become a problem", func() bool {
+				all, err := sites[0].Client().Problems(t.Context())
+				return err == nil && len(all) == 1 && all[0].Kind == host.Split
 			})
+			sites[0].Says("status", 1, "slow: hosts serve different versions: ", "handlers = true")
 			odd.Kill()
 			sites[1].AwaitHosts(2)
 			if _, talk, _ := sites[1].Do("hosts"); strings.Contains(talk, "no answer") {
