@@ -85,6 +85,12 @@ type Seat interface {
 	Leave()
 }
 
+// Undoer is a Seat that can serve another run of its message, which begins with Enter.
+type Undoer interface {
+	// Undo is Leave without freeing the seat.
+	Undo()
+}
+
 // Transactional is a Seat that reports whether all writes of its run are committed together with the outcome.
 type Transactional interface{ InTransaction() bool }
 

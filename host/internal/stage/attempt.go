@@ -37,6 +37,8 @@ type Attempt struct {
 	// Digest identifies the module that runs the message.
 	Digest string
 
+	// Tentative is true during a run that is discarded if it fails. Stages then keep what the next run needs.
+	Tentative bool
 	// Repeated is true after a run was discarded. The next run must find what that one has left outside, as after a redelivery.
 	Repeated bool
 	// Input is what the run gets. The worker fills it before Stage.BeforeRun.

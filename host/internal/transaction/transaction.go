@@ -171,19 +171,30 @@ func finish(a *stage.Attempt) {
 	if taken == nil {
 		return
 	}
-	defer taken.Leave()
+	defer leave(a, taken)
 	if a.Input.Journal != nil && a.Lease.Lost() { // another host may be going on with the same journal
 		a.Fail(stage.NewEnd(policy.Ordinary, abi.LeaseLost, a.End().Text))
 	}
 	if stage.Succeeded(a.End().End) {
 		commit(a, taken)
-		taken.Leave()
+		leave(a, taken)
 	}
 	// A state says how far the handler has come. That is no longer true if the handler's writes are rolled back.
 	if a.KeepState && a.Result.StateWritten && taken.Pending() {
 		a.KeepState = false
 		a.Queue.Warn("state "+a.Job, "a run has written a state, but its writes are rolled back, so the state is "+
 			"dropped too; to go on later, succeed and send a follow-up message", logkey.Job, a.Job, logkey.ID, a.ID)
+	}
+}
+
+// leave rolls back what is not committed. It keeps the seat if another run may follow at once, which must not wait behind other
+// messages. The waiting room frees that seat in any case.
+func leave(a *stage.Attempt, taken capability.Seat) {
+	undoer, ok := taken.(capability.Undoer)
+	if ok && a.Tentative && !stage.Succeeded(a.End().End) {
+		undoer.Undo()
+	} else {
+		taken.Leave()
 	}
 }
 

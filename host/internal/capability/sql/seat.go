@@ -110,11 +110,20 @@ func (s *seat) Commit(outcome []byte) *abi.End {
 }
 
 // Leave implements capability.Seat.
-func (s *seat) Leave() {
+func (s *seat) Leave() { s.endRun(0) }
+
+// Undo implements capability.Undoer.
+func (s *seat) Undo() {
+	s.endRun(1)
+	s.waited = 0
+}
+
+// endRun rolls back what is not committed, and keeps at most so many places.
+func (s *seat) endRun(places int) {
 	if s.mode != nil {
 		s.mode.leave()
 	}
-	s.keepPlaces(0)
+	s.keepPlaces(places)
 	if s.left != nil {
 		close(s.left)
 		s.left = nil

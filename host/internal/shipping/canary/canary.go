@@ -103,7 +103,10 @@ func (c *Canary) choose(ctx context.Context, a *stage.Attempt, last LastVersion)
 
 // try runs a message on the canary, and after a failure on the serving version. It returns how the message counts.
 func (c *Canary) try(ctx context.Context, a *stage.Attempt, steps stage.Steps, p *plugindir.Plugin) (record.Counts, *stage.Answer) {
-	if answer := steps.Run(ctx, p); answer != nil {
+	a.Tentative = true
+	answer := steps.Run(ctx, p)
+	a.Tentative = false
+	if answer != nil {
 		return record.Counts{}, answer
 	}
 	if !failed(a) {
