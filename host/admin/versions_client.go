@@ -43,7 +43,8 @@ func (s remoteShipper) Deploy(ctx context.Context, u shipping.Upload) (done ship
 	if err != nil {
 		return done, err
 	}
-	err = s.c.stream(ctx, http.MethodPost, handlerPath(u.Job)+"/versions?"+q.Encode(), moduleHeader(contentType), form, &done)
+	path := strings.TrimSuffix(handlerPath(u.Job)+"/versions?"+q.Encode(), "?")
+	err = s.c.stream(ctx, http.MethodPost, path, moduleHeader(contentType), form, &done)
 	return done, orNoShipping(err)
 }
 

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"path/filepath"
 	"strings"
 
@@ -48,21 +49,22 @@ func NewDeploy(g *cli.Globals) *cobra.Command {
 	flags.StringVar(&f.label, "label", "", "a `text` that names the version (default the git commit)")
 	flags.StringVar(&f.sidecar, "sidecar", "", "the `file` with the module's settings (default m.toml beside m.wasm)")
 	flags.BoolVar(&f.noSidecar, "no-sidecar", false, "send no settings, so that the job keeps the ones it has")
-	flags.StringVar(&f.timeout, "timeout", "", "the longest `duration` to wait (default "+changeTimeout+", or "+canaryTimeout+" for a canary)")
+	flags.StringVar(&f.timeout, "timeout", changeTimeout, "the longest `duration` to wait; a canary has "+canaryTimeout+" unless you set it")
 	f.canary.add(c)
 	return c
 }
 
 func (f deployFlags) run(c *cobra.Command, g *cli.Globals, file string) error {
 	u := shipping.Upload{Job: cmp.Or(f.job, jobOfFile(file)), Label: f.label}
+	var err error
+	if u.Canary, err = f.canary.rules(c); err != nil {
+		return cli.Fail(cli.ExitUsage, "", err)
+	}
 	module, err := bounded.Module.Open(file)
 	if err != nil {
 		return cli.Fail(cli.ExitUsage, "", err)
 	}
 	defer module.Close() // only read from
-	if u.Canary, err = f.canary.rules(c); err != nil {
-		return cli.Fail(cli.ExitUsage, "", err)
-	}
 	sidecar, err := f.sidecarFile(g, file)
 	if err == nil && sidecar != "" {
 		u.Sidecar, err = sidecarLimit.Read(sidecar)
@@ -73,11 +75,8 @@ func (f deployFlags) run(c *cobra.Command, g *cli.Globals, file string) error {
 	if !c.Flags().Changed("label") {
 		u.Label = commitOf(c.Context(), file)
 	}
-	if !c.Flags().Changed("timeout") {
-		f.timeout = changeTimeout
-		if u.Canary != nil {
-			f.timeout = canaryTimeout
-		}
+	if u.Canary != nil && !c.Flags().Changed("timeout") {
+		f.timeout = canaryTimeout
 	}
 	return withRollout(c.Context(), g, u.Job, f.timeout, func(ctx context.Context, r *rollout) error {
 		if sidecar != "" {
@@ -122,15 +121,9 @@ func Deploy(ctx context.Context, g *cli.Globals, file string) (digest string, er
 	return digest, err
 }
 
-// moduleFile is an open module.
-type moduleFile interface {
-	io.Reader
-	Name() string
-}
-
 // send gives a version to the host. If the host keeps no versions, send waits until the module serves there, and the Version of
 // the result is 0.
-func (r *rollout) send(ctx context.Context, u shipping.Upload, module moduleFile) (shipping.Change, error) {
+func (r *rollout) send(ctx context.Context, u shipping.Upload, module *os.File) (shipping.Change, error) {
 	u.Module = module
 	change, err := r.client.Shipping().Deploy(ctx, u)
 	switch {
@@ -146,7 +139,7 @@ func (r *rollout) send(ctx context.Context, u shipping.Upload, module moduleFile
 		r.note("%v, so the label and the settings are not sent", err)
 	}
 	digest, err := r.putModule(ctx, module.Name())
-	r.seen.Versions = []shipping.Version{{Digest: digest}}
+	r.seen.Versions = []shipping.Version{{Digest: digest}} // for the report
 	return shipping.Change{Job: r.job, Digest: digest}, err
 }
 

@@ -44,8 +44,9 @@ type rollout struct {
 	firstHostOnly bool
 
 	seen   shipping.Versions // the host's latest answer
+	away   error             // why the host has not answered since; nil if it has
 	canary *record.Canary    // the canary that the command follows, or nil
-	noted  map[string]bool
+	notes  []string          // what note has printed
 }
 
 // withRollout connects to the running host, and calls f with a context that ends after the value of --timeout.
@@ -60,14 +61,14 @@ func withRollout(ctx context.Context, g *cli.Globals, job, timeout string, f fun
 	}
 	ctx, cancel := context.WithTimeout(ctx, longest)
 	defer cancel()
-	return f(ctx, &rollout{client: client, job: job, longest: longest, noted: map[string]bool{}})
+	return f(ctx, &rollout{client: client, job: job, longest: longest})
 }
 
 // note prints a remark on standard error, unless it has been printed before.
 func (r *rollout) note(format string, args ...any) {
 	text := cli.Printable(fmt.Sprintf(format, args...))
-	if !r.noted[text] {
-		r.noted[text] = true
+	if !slices.Contains(r.notes, text) {
+		r.notes = append(r.notes, text)
 		fmt.Fprintln(os.Stderr, text)
 	}
 }
@@ -133,6 +134,7 @@ func (r *rollout) watch(ctx context.Context, done func() bool) (bool, error) {
 		switch code, _ := cli.Classify(err); {
 		case err == nil:
 			r.seen = all
+			r.away = nil
 			if done() {
 				return true, nil
 			}
@@ -141,6 +143,7 @@ func (r *rollout) watch(ctx context.Context, done func() bool) (bool, error) {
 		case code != cli.ExitUnreachable:
 			return false, err
 		default:
+			r.away = err
 			r.note("cannot ask the host, trying again: %v", err)
 		}
 		if !cli.SleepFor(ctx, min(max(deployTick, time.Since(began)/40), slowDeployTick)) {
@@ -173,6 +176,9 @@ func (r *rollout) awaitHosts(ctx context.Context, version int) error {
 	})
 	if err != nil {
 		return err
+	}
+	if r.away != nil {
+		return cli.Fail(cli.ExitUnreachable, "the change is stored; "+r.seeVersions(), r.away)
 	}
 	if ended && r.seen.Serving != version {
 		return r.errReplaced()

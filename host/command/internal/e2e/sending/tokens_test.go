@@ -206,6 +206,19 @@ var rights = []struct{ request, allowed string }{
 	{"POST /v1/reload", "operate"},
 	{"PUT /v1/handlers/mine", "deploy queue job"},
 	{"PUT /v1/handlers/theirs", "deploy"},
+	{"GET /v1/handlers/mine/versions", readers + " deploy"},
+	{"GET /v1/handlers/theirs/versions", "read operate deploy queue"},
+	{"GET /v1/handlers/unknown/versions", "read operate deploy"},
+	{"POST /v1/handlers/mine/versions", "deploy queue job"},
+	{"POST /v1/handlers/theirs/versions", "deploy"},
+	{`POST /v1/handlers/mine/rollback {"version":"1"}`, "deploy queue job"},
+	{"POST /v1/handlers/theirs/rollback", "deploy"},
+	{"POST /v1/handlers/mine/canary/accept", "deploy queue job"},
+	{"POST /v1/handlers/theirs/canary/accept", "deploy"},
+	{"POST /v1/handlers/mine/canary/reject", "deploy queue job"},
+	{"POST /v1/handlers/theirs/canary/reject", "deploy"},
+	{"DELETE /v1/handlers/mine", "deploy queue job"},
+	{"DELETE /v1/handlers/theirs", "deploy"},
 }
 
 // hidden must never appear in an answer to a token.

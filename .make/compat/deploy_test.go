@@ -1,0 +1,42 @@
+package compat_test
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// Each version's deploy works with the other version's host.
+func TestDeployAcrossVersions(t *testing.T) {
+	t.Parallel()
+	const config = "[brokers.b]\ndriver = 'memory'\n[queues.q]\nbroker = 'b'\n[admin]\nlisten = 'none'\n"
+	for command, server := range map[*version]*version{released: current, current: released} {
+		dir := newSite(t, config, nil)
+		h := server.start(t, dir)
+		writeFile(t, filepath.Join(dir, "ping.wasm"), ping(t))
+		writeFile(t, filepath.Join(dir, "ping.toml"), "timeout = '7s'\n")
+		writeFile(t, filepath.Join(dir, "bad.wasm"), "\x00asm\x01\x00\x00\x00")
+		says := func(line string, status int, want string) {
+			t.Helper()
+			out := command.run(t, dir, strings.Fields(line)...)
+			if out.status != status || !strings.Contains(out.stdout+out.stderr, want) {
+				t.Errorf("the %s's %s on the %s's host gives %+v, want status %d and %q", command.name, line, server.name, out, status, want)
+			}
+		}
+		sum := sha256.Sum256(ping(t))
+		digest := hex.EncodeToString(sum[:])
+		says("deploy ping.wasm", 0, "ping serves "+digest[:12]+"\n")
+		says("deploy ping.wasm --json", 0, `"digest":"`+digest)
+		says("deploy bad.wasm --job ping", 1, digest[:12]+" keeps serving")
+		if command == current {
+			says("deploy ping.wasm", 0, "the label and the settings are not sent")
+			says("deploy bad.wasm --job ping --canary 10%", 1, "cannot run a canary")
+			for _, name := range []string{"versions", "rollback", "remove", "canary"} {
+				says(name+" ping", 1, "need a newer guesthand")
+			}
+		}
+		h.stop(t)
+	}
+}
