@@ -158,7 +158,7 @@ func (s *Shipper) openDisk(ctx context.Context) error {
 	c := s.config()
 	in := func(name string) *filebucket.Bucket { return filebucket.New(filepath.Join(Dir(c), name)) }
 	s.disk.uploads = filepath.Join(Dir(c), "uploads")
-	s.disk.pieces = in("pieces")
+	s.disk.pieces = in(piecesDir)
 	s.disk.counts = counter{bucket: in("counts")}
 	s.disk.served = in("served")
 	if err := os.RemoveAll(s.disk.uploads); err != nil { // a crash may have left some
@@ -176,7 +176,7 @@ func (s *Shipper) openDisk(ctx context.Context) error {
 	st.modules = modules.Store{Pieces: pieces.Source{Own: s.disk.pieces, Shared: shared}, Board: st.board, Needed: s.neededInStore}
 	st.counts = counter{bucket: st.board, key: st.key}
 	var err error
-	st.catalog, err = catalog.Open(ctx, catalog.Options{Bucket: st.board, Key: st.key, Own: in("deployed"), Logger: s.log,
+	st.catalog, err = catalog.Open(ctx, catalog.Options{Bucket: st.board, Key: st.key, Own: in(deployedDir), Logger: s.log,
 		Changed: func(r record.Record) { s.jobs.mark(r.Job) }, Restored: s.chores.restoreLater})
 	s.store = st
 	return err

@@ -1,6 +1,7 @@
 package author
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -15,6 +16,7 @@ import (
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/base/bounded"
+	"github.com/guesthand/guesthand/host/internal/shipping"
 	"github.com/guesthand/guesthand/host/plugindir"
 	"github.com/guesthand/guesthand/host/records"
 )
@@ -129,14 +131,23 @@ func printSum(g *cli.Globals, out io.Writer, sum compared) error {
 }
 
 // replayer loads a module with the settings that a host would use, and returns what the caller needs to replay the job's
-// recorded runs with that module.
+// recorded runs with that module. If file is "", the module is the job's own.
 func replayer(ctx context.Context, c *config.Config, file, job string, log *slog.Logger) (
 	p *records.Replayer, done func(), err error) {
-	wasm, err := bounded.Module.Read(file)
-	if err != nil {
-		return nil, nil, cli.Fail(cli.ExitUsage, "", err)
+	own := filepath.Join(c.Plugins, job+".wasm")
+	wasm, sidecar, err := deployedVersion(ctx, c, job)
+	if err == nil && wasm == nil {
+		sidecar, err = sidecarOf(c, own)
 	}
-	h, err := invokedHandler(c, invokeFlags{job: job}, filepath.Join(c.Plugins, job+".wasm"))
+	if err != nil {
+		return nil, nil, err
+	}
+	if file != "" || wasm == nil {
+		if wasm, err = bounded.Module.Read(cmp.Or(file, own)); err != nil {
+			return nil, nil, cli.Fail(cli.ExitUsage, "", err)
+		}
+	}
+	h, err := handlerWith(c, invokeFlags{job: job}, own, sidecar)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -151,4 +162,18 @@ func replayer(ctx context.Context, c *config.Config, file, job string, log *slog
 		closeHTTP()
 		e.Close(context.WithoutCancel(ctx)) //nolint:errcheck // the command ends, and nothing runs any more
 	}, nil
+}
+
+// deployedVersion returns the version of a job that the host has from the store. The module is nil if there is none.
+func deployedVersion(ctx context.Context, c *config.Config, job string) (module []byte, sidecar *config.Sidecar, err error) {
+	all, err := shipping.Deployed(ctx, c)
+	if err != nil || all[job] == nil || all[job].Read == nil {
+		return nil, nil, err
+	}
+	module, text, err := all[job].Read(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	sidecar, err = config.ParseSidecar(job+".toml", text, false)
+	return module, sidecar, err
 }

@@ -150,6 +150,11 @@ func invokedHandler(c *config.Config, f invokeFlags, file string) (h config.Hand
 	if err != nil {
 		return h, err
 	}
+	return handlerWith(c, f, file, sidecar)
+}
+
+// handlerWith is invokedHandler for a module whose sidecar is known, or nil.
+func handlerWith(c *config.Config, f invokeFlags, file string, sidecar *config.Sidecar) (h config.Handler, err error) {
 	f.job = routedJob(c, f.job, file)
 	r, err := c.Resolve(f.job, sidecar)
 	if err != nil {

@@ -6,7 +6,6 @@ import (
 	"io"
 	"log/slog"
 	"os"
-	"path/filepath"
 
 	"github.com/spf13/cobra"
 
@@ -29,7 +28,7 @@ func NewReplay(g *cli.Globals) *cobra.Command {
 		},
 	}
 	c.Flags().StringVar(&job, "job", "", "only look at runs of this `job`")
-	c.Flags().StringVar(&module, "module", "", "run this `FILE` instead of the module in the plug-in directory")
+	c.Flags().StringVar(&module, "module", "", "run this `FILE` instead of the module that serves the job")
 	return c
 }
 
@@ -45,9 +44,6 @@ func replay(ctx context.Context, g *cli.Globals, out io.Writer, id, job, module 
 	if run == nil {
 		return cli.Fail(cli.ExitUsage, "only handlers with a record key are recorded, and old runs are deleted",
 			fmt.Errorf("no run or message %s was recorded", id))
-	}
-	if module == "" {
-		module = filepath.Join(c.Plugins, run.Job+".wasm")
 	}
 	log := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	p, done, err := replayer(ctx, c, module, run.Job, log)

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/shipping"
 )
 
 // CompleteNames lets the shell complete queues and jobs, for all commands that take them.
@@ -65,16 +66,20 @@ func directive(err error) cobra.ShellCompDirective {
 	return cobra.ShellCompDirectiveNoFileComp
 }
 
-// Jobs returns the names of the modules in the plug-in directory.
+// Jobs returns the names of the modules in the plug-in directory, and of the deployed jobs. It leaves out what it cannot read.
 func Jobs(c *config.Config) (names []string) {
-	files, err := os.ReadDir(c.Plugins)
-	if err != nil {
-		return nil
-	}
-	for _, f := range files {
-		if job, ok := strings.CutSuffix(f.Name(), ".wasm"); ok && config.ValidJob(job) {
+	deployed, _ := shipping.Deployed(context.Background(), c)
+	for job, a := range deployed {
+		if a.Read != nil {
 			names = append(names, job)
 		}
 	}
+	files, _ := os.ReadDir(c.Plugins)
+	for _, f := range files {
+		if job, ok := strings.CutSuffix(f.Name(), ".wasm"); ok && config.ValidJob(job) && deployed[job] == nil {
+			names = append(names, job)
+		}
+	}
+	slices.Sort(names)
 	return names
 }

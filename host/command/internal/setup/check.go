@@ -24,6 +24,7 @@ import (
 	"github.com/guesthand/guesthand/host/hint"
 	"github.com/guesthand/guesthand/host/internal/build/limits"
 	"github.com/guesthand/guesthand/host/internal/diagnose/vet"
+	"github.com/guesthand/guesthand/host/internal/shipping"
 	"github.com/guesthand/guesthand/host/perms"
 	"github.com/guesthand/guesthand/host/plugindir"
 )
@@ -146,10 +147,17 @@ func checkPlugins(ctx context.Context, c *config.Config, log *slog.Logger) (map[
 		return nil, []Finding{{"plugin", c.Plugins, "error", err.Error()}}, nil
 	}
 	defer d.Close()
+	var fs []Finding
+	deployed, err := shipping.Deployed(ctx, c)
+	if err != nil {
+		fs = append(fs, Finding{"plugin", shipping.Dir(c), "warning", "the deployed versions are not checked: " + err.Error()})
+	}
+	for job, a := range deployed {
+		d.Assign(job, a)
+	}
 	if err := d.Load(ctx); err != nil {
 		return nil, nil, err
 	}
-	var fs []Finding
 	if _, err := perms.PrivateDir(host.CacheDir(c)); err != nil { // the engine then works without a cache
 		fs = append(fs, Finding{"plugin", host.CacheDir(c), "warning", "compiled modules are not cached: " + err.Error()})
 	}
@@ -159,6 +167,9 @@ func checkPlugins(ctx context.Context, c *config.Config, log *slog.Logger) (map[
 	var files []string // the jobs that have one, even if it is refused
 	for _, s := range d.Status() {
 		files = append(files, s.Job)
+		if deployed[s.Job] != nil {
+			s.File = s.Job + " (deployed)"
+		}
 		switch {
 		case s.Error != "":
 			fs = append(fs, Finding{"plugin", s.File, "error", s.Error})
@@ -178,10 +189,18 @@ func checkPlugins(ctx context.Context, c *config.Config, log *slog.Logger) (map[
 	for _, job := range slices.Sorted(maps.Keys(c.Handlers)) {
 		if !slices.Contains(files, job) {
 			fs = append(fs, Finding{"plugin", job, "warning",
-				fmt.Sprintf("[handlers.%s] is configured, but there is no %s.wasm in %s", job, job, c.Plugins)})
+				fmt.Sprintf("[handlers.%s] is configured, but there is no %s.wasm in %s%s", job, job, c.Plugins, norDeployed(c))})
 		}
 	}
 	return jobs, append(fs, checkSchedules(c, jobs)...), nil
+}
+
+// norDeployed continues a text about a missing file.
+func norDeployed(c *config.Config) string {
+	if !c.Store.Handlers {
+		return ""
+	}
+	return ", and this host has not got a deployed version yet"
 }
 
 // checkSchedules warns of schedules whose job has no handler. A misspelt one would only show when its time comes.
@@ -192,7 +211,7 @@ func checkSchedules(c *config.Config, jobs map[string]config.Handler) (fs []Find
 		job := q.Route(s.Job)
 		if _, ok := jobs[job]; !ok {
 			fs = append(fs, Finding{"plugin", job, "warning",
-				fmt.Sprintf("[schedules.%s] needs %s.wasm, which is not in %s", name, job, c.Plugins)})
+				fmt.Sprintf("[schedules.%s] needs %s.wasm, which is not in %s%s", name, job, c.Plugins, norDeployed(c))})
 		}
 	}
 	return fs
@@ -238,11 +257,14 @@ func checkQueues(ctx context.Context, c *config.Config, jobs map[string]config.H
 			fs = append(fs, Finding{"queue", name, "ok",
 				"results are kept only on the host that ran the message; for several hosts, name a broker under [store]"})
 		}
-		if q.Handler != "" {
-			if _, ok := jobs[q.Handler]; !ok {
-				fs = append(fs, Finding{"queue", name, "error",
-					fmt.Sprintf("its handler %s does not exist, so the queue would receive nothing", q.Handler)})
-			}
+		switch _, exists := jobs[q.Handler]; {
+		case exists || q.Handler == "":
+		case c.Store.Handlers: // a host that has never run cannot know what the store has
+			fs = append(fs, Finding{"queue", name, "warning",
+				fmt.Sprintf("it receives nothing until this host has got its handler %s from the store", q.Handler)})
+		default:
+			fs = append(fs, Finding{"queue", name, "error",
+				fmt.Sprintf("its handler %s does not exist, so the queue would receive nothing", q.Handler)})
 		}
 	}
 	fs = append(fs, checkReplicas(ctx, c, brokers)...)

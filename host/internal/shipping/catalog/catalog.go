@@ -33,7 +33,7 @@ const BucketName = "guesthand.handlers"
 // requestBudget is how long a read, or a write with its ring of the bell, may take.
 const requestBudget = 5 * time.Second
 
-// Options configures a Catalog. All fields are required.
+// Options configures a Catalog. Open itself needs neither Bucket nor Restored.
 type Options struct {
 	Bucket cas.ReadBucket
 	Key    seal.Key

@@ -1,0 +1,42 @@
+package shipping
+
+import (
+	"context"
+	"log/slog"
+	"path/filepath"
+
+	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/shipping/catalog"
+	"github.com/guesthand/guesthand/host/internal/shipping/filebucket"
+	"github.com/guesthand/guesthand/host/internal/shipping/record"
+	"github.com/guesthand/guesthand/host/internal/shipping/seal"
+	"github.com/guesthand/guesthand/host/plugindir"
+)
+
+// The folders of Dir that commands read too.
+const (
+	piecesDir   = "pieces"
+	deployedDir = "deployed"
+)
+
+// Deployed returns the versions that a host on this data directory last got from the store, by job. They take the place of the
+// jobs' files. It changes nothing and needs no broker, so commands can call it beside a running host.
+func Deployed(ctx context.Context, c *config.Config) (map[string]*plugindir.Assignment, error) {
+	if !c.Store.Handlers {
+		return nil, nil
+	}
+	s := &Shipper{disk: disk{pieces: filebucket.New(filepath.Join(Dir(c), piecesDir))}}
+	all := map[string]*plugindir.Assignment{}
+	add := func(r record.Record) {
+		if r.UsesFile {
+			return
+		}
+		all[r.Job] = &plugindir.Assignment{}
+		if v, ok := r.Version(r.Serving); ok {
+			all[r.Job].Read = func(ctx context.Context) (module, sidecar []byte, err error) { return s.read(ctx, v) }
+		}
+	}
+	_, err := catalog.Open(ctx, catalog.Options{Key: seal.Key(c.Store.Key), Own: filebucket.New(filepath.Join(Dir(c), deployedDir)),
+		Changed: add, Logger: slog.New(slog.DiscardHandler)})
+	return all, err
+}
