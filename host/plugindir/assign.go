@@ -155,7 +155,7 @@ func (d *Directory) serveFallback(ctx context.Context, j *job, a *Assignment) {
 }
 
 // Expect makes Status show that a version of the job is on its way. The caller must call end, with an error if that version
-// was refused. Status then shows the error, as for a refused upload.
+// was refused. Status then shows the error, as for a refused upload, until the next load or call of Expect.
 func (d *Directory) Expect(name string) (end func(digest string, err error)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -164,6 +164,7 @@ func (d *Directory) Expect(name string) (end func(digest string, err error)) {
 		j = &job{name: name}
 		d.jobs[name] = j
 	}
+	j.forgetTurnedAway()
 	j.expected++
 	d.publish()
 	return func(digest string, err error) {
@@ -176,8 +177,27 @@ func (d *Directory) Expect(name string) (end func(digest string, err error)) {
 				return nil, nil
 			}
 			j.shownUntil = time.Now().Add(refusalShown)
-			return d.refuseLocked(j, digest, err), nil
+			j.forgetTurnedAway()
+			return d.refuseLocked(j, digest, &turnedAway{err, j.err, j.digest}), nil
 		}, nil)
+	}
+}
+
+// turnedAway is the error of an expected version, with what Status showed before.
+type turnedAway struct {
+	error
+	errBefore    error
+	digestBefore string
+}
+
+func (t *turnedAway) Unwrap() error { return t.error }
+
+// forgetTurnedAway ends the display of such an error. No load does that if the next version is the one that serves already.
+func (j *job) forgetTurnedAway() {
+	if t, ok := j.err.(*turnedAway); ok {
+		j.err = t.errBefore
+		j.digest = t.digestBefore
+		j.logged = ""
 	}
 }
 

@@ -44,7 +44,7 @@ func NewCanary(g *cli.Globals) *cobra.Command {
 					r.canary = r.seen.Canary
 					return r.report(ctx, g, c.OutOrStdout(), err)
 				}
-				latest, err := r.latestCanary(ctx)
+				latest, err := r.latestCanary(c.Context()) // without the timeout, whose text says that a canary runs
 				if err != nil {
 					return err
 				}

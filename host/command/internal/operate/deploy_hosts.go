@@ -122,7 +122,7 @@ func (r *rollout) status(ctx context.Context) (plugindir.Status, error) {
 	if i := slices.IndexFunc(all, func(s plugindir.Status) bool { return s.Job == r.job }); i >= 0 {
 		return all[i], nil
 	}
-	return plugindir.Status{Job: r.job}, err
+	return plugindir.Status{Job: r.job, State: plugindir.Absent}, err
 }
 
 // watch reads the job's versions into r.seen until done returns true. It outlasts a restart of the host. It returns false if ctx

@@ -92,7 +92,7 @@ func TestCanaryIsDecidedByHand(t *testing.T) {
 		deploy = s.beginCanary("B.wasm")
 		deploy.Signal(syscall.SIGINT)
 		s.expectEnd("an interrupted deploy", deploy, sitetest.ExitNotFine, "goes on", "guesthand canary hello")
-		s.Says("canary hello --timeout 1s", sitetest.ExitNotFine, "after 1s")
+		s.Says("canary hello --timeout 1ms", sitetest.ExitNotFine, "after 1ms", "goes on")
 		s.changes("canary hello --accept", 'B')
 
 		deploy = s.beginCanary("C.wasm")

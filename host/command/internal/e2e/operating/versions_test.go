@@ -251,6 +251,10 @@ func TestBadChangesLeaveTheServingVersion(t *testing.T) {
 				if all := s.versions(); len(all.Versions) != 1 || all.Canary != nil {
 					t.Errorf("after bad input, the job has %+v, want only its first version", all)
 				}
+				s.changes("deploy A.wasm --job hello", 'A')
+				if got := s.Handler("hello").Error; got != "" {
+					t.Errorf("after a deploy of the serving version, the handler still has the error %q", got)
+				}
 			})
 		})
 	}
