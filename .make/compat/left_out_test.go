@@ -1,0 +1,33 @@
+package compat_test
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// A deploy through the store names a host of the release as left out, and that host goes on serving its file.
+func TestDeployLeavesReleaseOut(t *testing.T) {
+	t.Parallel()
+	type handler struct{ Job, Digest string }
+	module := string(readFile(t, current.tree, "host", "plugindir", "testdata", "version.wasm"))
+	config := startBroker(t, "redis") + mixedConfig
+	shared := strings.Replace(config, "[store]", "[store]\nhandlers = true", 1)
+	old := released.start(t, newSite(t, config, map[string][]byte{"job": []byte(module)}))
+	name := items[struct{ Worker string }](t, old, "/v1/hosts")[0].Worker
+	before := items[handler](t, old, "/v1/handlers")[0]
+	deployer := current.start(t, newSite(t, shared, nil))
+	follower := current.start(t, newSite(t, shared, nil))
+	seeEachOther(t, old, deployer, follower)
+
+	writeFile(t, filepath.Join(deployer.dir, "job.wasm"), strings.Replace(module, "version A", "version B", 1))
+	out := current.run(t, deployer.dir, "deploy", "job.wasm")
+	want := "host " + name + " is left out: it runs an older guesthand"
+	if out.status != 0 || !strings.Contains(out.stderr, want) {
+		t.Errorf("deploy: status %d, want 0 and %q in\n%s%s", out.status, want, out.stdout, out.stderr)
+	}
+	expect(t, "the handler of the release", items[handler](t, old, "/v1/handlers")[0], before)
+	deployed := items[handler](t, follower, "/v1/handlers")[0]
+	expect(t, "the follower has the deployer's handler", deployed, items[handler](t, deployer, "/v1/handlers")[0])
+	expect(t, "the follower has the release's handler", deployed == before, false)
+}
