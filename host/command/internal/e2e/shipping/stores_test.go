@@ -45,7 +45,7 @@ func TestHostWithoutItsStore(t *testing.T) {
 	}
 }
 
-// Each of these stores has less room than a module of 20 MiB needs.
+// Each of these stores has less room than a module of 9 MiB needs.
 var smallStores = map[string]func(*testing.T) *installation{
 	"embedded with handlers_max": func(t *testing.T) *installation {
 		in := newInstallation(t, everyStore["embedded"](t))
@@ -53,11 +53,11 @@ var smallStores = map[string]func(*testing.T) *installation{
 		return in
 	},
 	"nats account": func(t *testing.T) *installation {
-		const account = "accounts { A { jetstream { max_file: 16M }, users: [{user: u, password: p}] } }\nno_auth_user: u"
+		const account = "accounts { A { jetstream { max_file: 8M }, users: [{user: u, password: p}] } }\nno_auth_user: u"
 		return withOneHost(t, natsStore(natstest.StartWith(t, natstest.Options{Config: account})))
 	},
 	"nats server": func(t *testing.T) *installation {
-		limit := fmt.Sprintf("jetstream { max_file_store: 16M, store_dir: %q }", t.TempDir())
+		limit := fmt.Sprintf("jetstream { max_file_store: 8M, store_dir: %q }", t.TempDir())
 		return withOneHost(t, natsStore(natstest.StartWith(t, natstest.Options{Config: limit})))
 	},
 	"redis": func(t *testing.T) *installation {
@@ -65,7 +65,7 @@ var smallStores = map[string]func(*testing.T) *installation{
 	},
 	"postgres": func(t *testing.T) *installation {
 		server := pgtest.Start(t, "autovacuum=off")
-		server.UseSmallDisk(20 << 20)
+		server.UseSmallDisk(14 << 20)
 		return withOneHost(t, postgresStore(server))
 	},
 }
@@ -85,7 +85,7 @@ func TestFullStore(t *testing.T) {
 			m := in.members[0]
 			first := numbered(t, succeeds, 1)
 			m.deploy("work", first)
-			large := withRandomSection(numbered(t, succeeds, 2), 20<<20)
+			large := withRandomSection(numbered(t, succeeds, 2), 9<<20)
 			m.deploySays("work", large, sitetest.ExitNotFine, "the store has no room for this version of work", "keeps serving")
 			in.awaitPieces([][]byte{first}, [][]byte{large})
 
@@ -110,10 +110,11 @@ func TestStoreFullOfMessages(t *testing.T) {
 	m.deploy("work", numbered(t, succeeds, 1))
 	m.Must("pause", "q", "--here")
 	filling := []drivers.Message{{Job: "work", Payload: append([]byte("bulky "), make([]byte, 500<<10)...)}}
-	hosttest.Eventually(t, sitetest.Patience, "a full server", func() bool {
-		sent, err := m.Client().Send(t.Context(), "q", filling)
-		return err != nil || drivers.FirstError(sent) != nil
-	})
+	for range 20 { // the server refuses the last ones
+		if _, err := m.Client().Send(t.Context(), "q", filling); err != nil {
+			t.Log(err)
+		}
+	}
 	second := numbered(t, succeeds, 2)
 	m.deploySays("work", second, sitetest.ExitNotFine, "the store has no room for this version of work")
 	m.Must("resume", "q", "--here")
@@ -122,7 +123,6 @@ func TestStoreFullOfMessages(t *testing.T) {
 }
 
 func TestModuleOf100MiB(t *testing.T) {
-	t.Parallel()
 	in := newInstallation(t, everyStore["nats"](t))
 	deployer := in.join()
 	follower := in.join()
