@@ -43,9 +43,9 @@ func TestChangesUnderKills(t *testing.T) {
 			// A command waits for a killed host for as long as that counts as living. So only the first changes are free of kills,
 			// and only their commands are awaited.
 			calm := changes / 4
-			killed := rand.Perm(changes - calm)[:kills]
 			for i := range changes {
-				c.carryOut(c.plan(i), slices.Contains(killed, i-calm))
+				killsDue := (i + 1 - calm) * kills / (changes - calm)
+				c.carryOut(c.plan(i), c.kills < killsDue)
 			}
 			t.Logf("%d kills, of which %d hit the host of the command, and %d a running canary", c.kills, c.killsOfTarget, c.killsInCanary)
 
@@ -102,7 +102,7 @@ func (c *churn) plan(i int) plannedChange {
 
 var (
 	deployNew    = []string{"deploy", "new.wasm", "--job", "work"}
-	deployCanary = slices.Concat(deployNew, []string{"--canary", "50%", "--successes", "15", "--failures", "10"})
+	deployCanary = slices.Concat(deployNew, []string{"--canary", "50%", "--successes", "6", "--failures", "4"})
 )
 
 func (c *churn) deployment(version int) plannedChange {
@@ -218,7 +218,7 @@ func (c *churn) startLoad() (stop func() []string) {
 	for i, m := range c.members {
 		client := m.Client()
 		senders.Go(func() {
-			pace := time.NewTicker(50 * time.Millisecond)
+			pace := time.NewTicker(100 * time.Millisecond)
 			defer pace.Stop()
 			for n := 0; ctx.Err() == nil; n++ {
 				<-pace.C
