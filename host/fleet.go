@@ -105,7 +105,15 @@ func (h *Host) answer(ctx context.Context, text json.RawMessage) (any, error) {
 
 // report is what this host tells others about itself.
 func (h *Host) report() peers.Report {
-	r := peers.Report{HostStatus: h.status(), Sections: h.Config().Sections(h.plugins.Handlers())}
+	sections := h.Config().Sections(h.plugins.Handlers())
+	r := h.reportWithoutSettings()
+	r.Sections = sections
+	return r
+}
+
+// reportWithoutSettings saves the hashes of the settings, which take a second for 10,000 handlers.
+func (h *Host) reportWithoutSettings() peers.Report {
+	r := peers.Report{HostStatus: h.status()}
 	r.Changing = peers.Changing(h.plugins.Status()) // read after the digests, so that it covers each change in them
 	r.Now = time.Now()
 	return r
