@@ -54,7 +54,7 @@ func (d *Driver) OpenBucket(ctx context.Context, o drivers.BucketOptions) (drive
 		}
 	}
 	b := d.newBucket(o.Within(max(0, capacity)))
-	b.keeper.blind = capacity <= 0 && d.o.StoreSize == 0
+	b.keeper.measurable = capacity > 0
 	if err := b.setup(ctx); err != nil {
 		return nil, fmt.Errorf("bucket %s: %w", o.Name, b.contractError(err))
 	}

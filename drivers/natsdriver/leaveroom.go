@@ -32,10 +32,10 @@ const (
 // roomKeeper is the state of a bucket with LeaveRoom.
 type roomKeeper struct {
 	guard headroom.Guard
-	// blind is true if the driver knows no limit of the server, and so uses filler. OpenBucket writes it.
-	blind bool
+	// measurable is true if the driver can read the broker's capacity. OpenBucket writes it.
+	measurable bool
 
-	mu     sync.Mutex // held during each write of a blind bucket, so that only one value can exceed the limit
+	mu     sync.Mutex // held during each write with filler, so that only one value can exceed the limit
 	filled time.Time  // when the filler was stored; zero if it was removed
 }
 
@@ -69,11 +69,14 @@ func (b *bucket) store(ctx context.Context, m *nats.Msg) error {
 		return quotaError(err)
 	}
 	var err error
-	if b.keeper.blind {
-		err = b.storeAfterFiller(ctx, m)
-	} else {
+	switch {
+	case b.keeper.measurable:
 		measure := func() (int64, int64, error) { return b.d.space(ctx) }
 		err = b.keeper.guard.Write(msgSize(m), measure, func() error { return b.d.publishWithoutReserve(ctx, m) })
+	case b.d.o.StoreSize > 0: // the server has set the stream's size aside
+		err = b.d.publishWithoutReserve(ctx, m)
+	default:
+		err = b.storeAfterFiller(ctx, m)
 	}
 	if brokerFull(err) {
 		return fmt.Errorf("%w: %w", drivers.ErrQuota, err)

@@ -109,7 +109,7 @@ func (b *bucket) Replace(ctx context.Context, key, old, value []byte, ttl time.D
 	return err
 }
 
-// write stores a value on a condition, which is that of the script.
+// write stores a value if the server has room for it.
 func (b *bucket) write(ctx context.Context, key, value []byte, ttl time.Duration, condition ...any) error {
 	if err := b.d.server.fits("value", len(value)); err != nil {
 		return err
@@ -121,6 +121,7 @@ func (b *bucket) write(ctx context.Context, key, value []byte, ttl time.Duration
 	return b.guard.Write(len(value), func() (int64, int64, error) { return b.d.space(ctx) }, store)
 }
 
+// store stores a value on a condition, which is that of the script.
 func (b *bucket) store(ctx context.Context, key, value []byte, ttl time.Duration, condition []any) error {
 	if value == nil {
 		value = []byte{}

@@ -179,21 +179,19 @@ func (c *churn) carryOut(p plannedChange, kill bool) {
 	}
 }
 
-// killDuring kills a host and starts it again: while the canary runs, or else at some moment of the command. Sometimes the command
-// dies too.
+// killDuring kills a host and starts it again, while the target loads the module or runs the canary. Sometimes the command dies too.
 func (c *churn) killDuring(p plannedChange, target *member, command *sitetest.Process) {
-	if p.canary {
-		hosttest.Eventually(c.t, sitetest.Patience, "the canary to begin", func() bool {
-			v, err := target.versions()
-			if err == nil && v.Canary != nil && v.Canary.State == record.Running {
-				c.killsInCanary++
-				return true
-			}
-			return hasEnded(command) || (err == nil && p.reached(v))
-		})
-	} else {
-		time.Sleep(rand.N(200 * time.Millisecond))
-	}
+	hosttest.Eventually(c.t, sitetest.Patience, "the change to begin", func() bool {
+		if hasEnded(command) || (!p.canary && target.Handler("work").Pending) {
+			return true
+		}
+		v, err := target.versions()
+		if err == nil && v.Canary != nil && v.Canary.State == record.Running {
+			c.killsInCanary++
+			return true
+		}
+		return err == nil && p.status == 0 && p.reached(v)
+	})
 	victim := target
 	if c.kills%2 == 1 {
 		victim = c.members[rand.N(len(c.members))]
