@@ -13,7 +13,7 @@ func TestDeployAcrossVersions(t *testing.T) {
 	t.Parallel()
 	const config = "[brokers.b]\ndriver = 'memory'\n[queues.q]\nbroker = 'b'\n[admin]\nlisten = 'none'\n"
 	for command, server := range map[*version]*version{released: current, current: released} {
-		dir := newSite(t, config, nil)
+		dir := newSite(t, config, map[string][]byte{"other": ping(t)}) // a host without a handler is not ready
 		h := server.start(t, dir)
 		writeFile(t, filepath.Join(dir, "ping.wasm"), ping(t))
 		writeFile(t, filepath.Join(dir, "ping.toml"), "timeout = '7s'\n")
