@@ -13,11 +13,12 @@ func TestDeployLeavesReleaseOut(t *testing.T) {
 	module := string(readFile(t, current.tree, "host", "plugindir", "testdata", "version.wasm"))
 	config := startBroker(t, "redis") + mixedConfig
 	shared := strings.Replace(config, "[store]", "[store]\nhandlers = true", 1)
-	old := released.start(t, newSite(t, config, map[string][]byte{"job": []byte(module)}))
+	files := map[string][]byte{"job": []byte(module)}
+	old := released.start(t, newSite(t, config, files))
 	name := items[struct{ Worker string }](t, old, "/v1/hosts")[0].Worker
 	before := items[handler](t, old, "/v1/handlers")[0]
-	deployer := current.start(t, newSite(t, shared, nil))
-	follower := current.start(t, newSite(t, shared, nil))
+	deployer := current.start(t, newSite(t, shared, files))
+	follower := current.start(t, newSite(t, shared, files))
 	seeEachOther(t, old, deployer, follower)
 
 	writeFile(t, filepath.Join(deployer.dir, "job.wasm"), strings.Replace(module, "version A", "version B", 1))
