@@ -22,31 +22,36 @@ func Stage() stage.Stage {
 			}
 			return nil
 		},
+		Discard: func(a *stage.Attempt) { applyPlan(a, kv.Retry) }, // the message runs again, whatever the run has asked for
 		Persist: persist,
 	}
 }
 
 // persist never changes the attempt's End. The work of the run is done or has failed, whatever becomes of its values.
 func persist(a *stage.Attempt) *stage.End {
-	b, ok := a.Input.Bucket.(*Bucket)
-	if !ok || b.planned == nil {
-		return nil
-	}
-	verdict := kv.Dead
 	switch settlement := a.Decision().Verdict; {
 	case settlement == 0: // the lease is lost, so another host decides
-		return nil
 	case settlement == drivers.Requeue:
-		verdict = kv.Retry
+		applyPlan(a, kv.Retry)
 	case stage.Succeeded(a.End().End):
-		verdict = kv.Success
+		applyPlan(a, kv.Success)
+	default:
+		applyPlan(a, kv.Dead)
+	}
+	return nil
+}
+
+// applyPlan makes the changes that the run has planned for a verdict.
+func applyPlan(a *stage.Attempt, verdict kv.Verdict) {
+	b, ok := a.Input.Bucket.(*Bucket)
+	if !ok || b.planned == nil {
+		return
 	}
 	err := stage.TryUntil(a.Queue.Deadline(), func(ctx context.Context) error { return b.Apply(ctx, verdict) })
 	if err != nil {
 		a.Queue.Warn("planned values "+a.Job, "could not change stored values after a run; a job's id or lock may last too long or too short",
 			logkey.Job, a.Job, logkey.ID, a.ID, logkey.Error, err)
 	}
-	return nil
 }
 
 // Bucket is the bucket of one run. It collects the changes that the run plans.

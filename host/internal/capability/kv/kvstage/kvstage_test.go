@@ -60,6 +60,15 @@ func TestChangesFollowTheVerdict(t *testing.T) {
 	}
 }
 
+func TestADiscardedRunCountsAsARetry(t *testing.T) {
+	_, bucket, a, planner := begin(t)
+	for _, verdict := range []kv.Verdict{kv.Success, kv.Retry, kv.Dead} {
+		planner.Plan(verdict, kv.Change{Key: "k", Value: []byte(verdict)})
+	}
+	stage.List{kvstage.Stage()}.Discard(stagetest.Ran(a, engine.Result{End: stagetest.Returned(abi.Permanent)}))
+	stagetest.Equal(t, "the value after Discard()", value(t, bucket, "k"), "retry")
+}
+
 func TestOnlyTheExpectedValueExpires(t *testing.T) {
 	_, bucket, a, planner := begin(t)
 	for key, text := range map[string]string{"deleted": "mine", "kept": "mine", "taken": "another's"} {
