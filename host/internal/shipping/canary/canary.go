@@ -119,9 +119,15 @@ func (c *Canary) try(ctx context.Context, a *stage.Attempt, steps stage.Steps, p
 		return record.Counts{}, nil
 	}
 	against := record.Counts{Failed: 1, Message: drivers.Abridge(a.ID, 200), Error: drivers.Abridge(errorOf(a), 1000)}
+	interrupted := cutOff(a)
 	steps.Discard()
 	if answer := steps.Run(ctx, a.Plugin); answer != nil {
-		return record.Counts{}, answer
+		// The failed run has committed, filled the journal or used up the lease. That must count, or such a canary could take over.
+		// After an interruption, the likelier cause is a resource that neither version can use.
+		if interrupted || ctx.Err() != nil || a.Carry.Failures > 0 {
+			return record.Counts{}, answer
+		}
+		return against, answer
 	}
 	// The journal of a durable message sends it back to the canary if the serving version makes other calls.
 	stayed := a.Digest != a.Plugin.Digest()

@@ -47,11 +47,15 @@ type steps struct {
 	a        *stage.Attempt
 	new, old func(*stage.Attempt)
 	publish  func(*stage.Attempt)
+	refusal  *stage.Answer // keeps the serving version from running
 	calls    []string
 }
 
 func (s *steps) Run(_ context.Context, p *plugindir.Plugin) *stage.Answer {
 	s.a.Digest = p.Digest()
+	if p == s.a.Plugin && s.refusal != nil {
+		return s.refusal
+	}
 	if p == s.a.Plugin {
 		s.calls = append(s.calls, "old")
 		s.old(s.a)
@@ -117,6 +121,8 @@ func TestWhatBecomesOfAMessage(t *testing.T) {
 		"a bad message":     {steps{new: returns(abi.Retry), old: returns(abi.Permanent)}, fellBack, record.Counts{FailedBoth: 1}},
 		"durable":           {steps{new: returns(abi.Retry), old: staysOnCanary}, fellBack, against("retry")},
 		"old is cut off":    {steps{new: returns(abi.Retry), old: ends(abi.Interrupted, false)}, fellBack, record.Counts{}},
+		"lease is used up":  {steps{new: ends(abi.Timeout, false), refusal: stage.PutBack(0)}, "new discard put back", against("retry: why")},
+		"database is down":  {steps{new: ends(abi.Interrupted, true), refusal: stage.PutBack(0)}, "new discard put back", record.Counts{}},
 		"delay":             {steps{new: returns(abi.Delay)}, "new publish", record.Counts{}},
 		"the host stops":    {steps{new: ends(abi.Interrupted, false)}, "new publish", record.Counts{}},
 		"cancelled":         {steps{new: ends(abi.Cancelled, false)}, "new publish", record.Counts{}},

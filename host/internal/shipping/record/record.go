@@ -80,7 +80,7 @@ type Rules struct {
 // Counts are the messages that a canary has had.
 type Counts struct {
 	Succeeded int `json:"succeeded"`
-	// Failed counts against the canary: the serving version did not fail, or could not take over the durable message.
+	// Failed counts against the canary: the serving version did not fail, or could not take over the message.
 	Failed int `json:"failed"`
 	// FailedBoth has failed on both versions, so the message is probably to blame.
 	FailedBoth int `json:"failed_both"`
