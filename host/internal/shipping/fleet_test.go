@@ -174,6 +174,37 @@ func TestANewHostFindsAnEarlierVersion(t *testing.T) {
 	wantError(t, "Earlier()", errorOf(late.Plugins.Earlier(t.Context(), p, "0000")), plugindir.ErrNoVersion, "")
 }
 
+func TestAPinnedHostFetchesNoOtherVersion(t *testing.T) {
+	const durable = "[handlers.job]\ndurable = true"
+	f := sharing(t)
+	a := f.join(durable)
+	first := a.deploy('A')
+	pinned := f.join(durable + "\nsha256 = '" + a.deploy('B').Digest + "'")
+	pinned.await('B')
+	wantError(t, "Earlier()", pinned.loadEarlier(first.Digest), plugindir.ErrNoVersion, "")
+}
+
+func TestAnEarlierVersionIsFoundAfterAReturnToTheFile(t *testing.T) {
+	h := sharing(t).join("[handlers.job]\ndurable = true")
+	h.drop('A')
+	deployed := h.deploy('B')
+	h.await('B')
+	stagetest.Must(h.Remove(t.Context(), "job", shipping.Removal{UseFile: true}))(t)
+	h.await('A')
+	stagetest.OK(t, "Earlier()", h.loadEarlier(deployed.Digest))
+}
+
+// loadEarlier loads a version as a durable message would.
+func (h *host) loadEarlier(digest string) error {
+	p, _ := h.Plugins.Acquire("job")
+	defer p.Release()
+	earlier, err := h.Plugins.Earlier(h.t.Context(), p, digest)
+	if err == nil {
+		earlier.Release()
+	}
+	return err
+}
+
 func TestDeployLaterShowsItsEndInTheStatus(t *testing.T) {
 	inBothModes(t, func(t *testing.T, f *fleet) {
 		h := f.join("")

@@ -306,8 +306,13 @@ func (s *Shipper) read(ctx context.Context, v record.Version) (module, sidecar [
 
 // earlier implements plugindir.Options.Fetch.
 func (s *Shipper) earlier(ctx context.Context, job, digest string) ([]byte, error) {
-	r, _ := s.recordOf(job)
-	for _, v := range append(r.Versions, s.history.get(job).Versions...) {
+	versions := s.history.get(job).Versions
+	// Under a pin, only modules count that this host has accepted. Otherwise a host without the pin could choose this host's code.
+	if s.store != nil && s.config().Handlers[job].SHA256 == "" {
+		deployed, _ := s.store.catalog.Get(job) // it also has versions after the job has returned to its file
+		versions = append(versions, deployed.Versions...)
+	}
+	for _, v := range versions {
 		if v.Digest == digest {
 			return s.content(ctx, v.Module)
 		}
