@@ -186,7 +186,7 @@ soak-model: ## compare random sends, cancels, replays and kills with a model of 
 soak-cohorts: ## 20,000 members of a cohort on three hosts through 30 kills, on four brokers
 	@found=$$(.make/brokers); eval "$$found"; GUESTHAND_SOAK=1 go test -count=1 -timeout 0 -run '^TestCohortUnderKills$$' -v $(E2E)/fleet
 
-soak-deploys: ## 50 deploys, rollbacks and canaries on three hosts under load, through 20 kills, on four stores (3 minutes)
+soak-deploys: ## 50 deploys, rollbacks and canaries on three hosts under load, through 20 kills, on four stores (about 4 minutes)
 	@found=$$(.make/brokers); eval "$$found"; GUESTHAND_SOAK=1 go test -count=1 -timeout 0 -run '^TestChangesUnderKills$$' -v $(E2E)/shipping
 
 soak-celery: ## send 11,000 tasks with Celery through Redis, kill the host 10 times, and read each result
