@@ -173,7 +173,8 @@ func (s *Shipper) openDisk(ctx context.Context) error {
 	st := &store{key: seal.Key(c.Store.Key), board: s.o.Bucket(drivers.BucketOptions{Name: catalog.BucketName})}
 	shared := s.o.Bucket(drivers.BucketOptions{Name: modules.BucketName, MaxBytes: cmp.Or(c.Store.HandlersMax, defaultRoom),
 		Expendable: true, LeaveRoom: true})
-	st.modules = modules.Store{Pieces: pieces.Source{Own: s.disk.pieces, Shared: shared}, Board: st.board, Needed: s.neededInStore}
+	st.modules = modules.Store{Pieces: pieces.Source{Own: s.disk.pieces, Shared: shared}, Board: st.board, Key: st.key,
+		Needed: s.neededInStore}
 	st.counts = counter{bucket: st.board, key: st.key}
 	var err error
 	st.catalog, err = catalog.Open(ctx, catalog.Options{Bucket: st.board, Key: st.key, Own: in(deployedDir), Logger: s.log,

@@ -2,10 +2,11 @@
 //
 // Modules share pieces, so a host must not delete a piece that another host has just found and means to use. A host therefore
 // announces each change in the list of loose ends, and then waits while the key "collecting" exists. A host that collects
-// creates that key, and then gives up if the list has a change that is under way. One of the two always sees the other.
+// creates that key, and then gives up if the list has changed. One of the two always sees the other.
 package modules
 
 import (
+	"bytes"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -23,6 +24,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/cas"
 	"github.com/guesthand/guesthand/host/internal/shipping/pieces"
 	"github.com/guesthand/guesthand/host/internal/shipping/record"
+	"github.com/guesthand/guesthand/host/internal/shipping/seal"
 )
 
 // BucketName is the name of the bucket of the pieces.
@@ -33,8 +35,10 @@ const (
 	collectingKey = "collecting"
 	// changeBudget is how long a change may take. It counts as under way for twice as long, because clocks differ.
 	changeBudget = 5 * time.Minute
-	// collectBudget is how long a host deletes at a time. The key "collecting" lives for three times as long.
-	collectBudget = 4 * time.Second
+	// A host deletes collectAtOnce pieces at a time, within collectBudget. The key "collecting" lives for collectingLife.
+	collectAtOnce  = 128
+	collectBudget  = 4 * time.Second
+	collectingLife = 3 * collectBudget
 	// endBudget is how long a host tries to announce that it is done.
 	endBudget = 5 * time.Second
 	// maxLoose bounds the list. If nothing is collected for so many changes, the pieces of the oldest stay in the store.
@@ -47,23 +51,31 @@ type Store struct {
 	Pieces pieces.Source
 	// Board has the list of loose ends. It is another bucket, so that pieces can be deleted when theirs is full.
 	Board cas.ReadBucket
+	Key   seal.Key
 	// Needed returns the ids of all versions in the store's current records.
 	Needed func(context.Context) (ids []string, err error)
 }
 
 // looseEnd has the ids whose pieces a change may have left behind.
 type looseEnd struct {
-	Change string    `json:"change"`
-	IDs    []string  `json:"ids"`
-	Until  time.Time `json:"until,omitzero"` // until when the change may be under way; zero if it has ended
+	Change string `json:"change"`
+	// IDs is sealed, because a collector copies the list of pieces of each id to its disk and into its memory.
+	IDs   seal.Sealed `json:"ids"`
+	Until time.Time   `json:"until,omitzero"` // until when the change may be under way; zero if it has ended
 }
+
+const idsName = "the ids of a loose end"
 
 // Change calls change, which may put pieces into the store, and then changes a record. ids has all that change may add or drop.
 func (s *Store) Change(ctx context.Context, ids []string, change func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, changeBudget)
 	defer cancel()
-	own := looseEnd{Change: rand.Text(), IDs: ids, Until: time.Now().Add(2 * changeBudget)}
-	err := s.edit(ctx, func(all []looseEnd) []looseEnd { return append(all[max(0, len(all)-maxLoose+1):], own) })
+	sealed, err := s.Key.Seal(idsName, ids)
+	if err != nil {
+		return err
+	}
+	own := looseEnd{Change: rand.Text(), IDs: sealed, Until: time.Now().Add(2 * changeBudget)}
+	err = s.edit(ctx, func(all []looseEnd) []looseEnd { return append(all[max(0, len(all)-maxLoose+1):], own) })
 	if err == nil {
 		err = s.awaitCollector(ctx)
 	}
@@ -84,8 +96,9 @@ func (s *Store) Change(ctx context.Context, ids []string, change func(context.Co
 	return err
 }
 
+// awaitCollector waits for a collector that has not seen the caller's change. A key that outlives collectingLife is not that collector's.
 func (s *Store) awaitCollector(ctx context.Context) error {
-	for {
+	for began := time.Now(); time.Since(began) < collectingLife; {
 		_, err := s.Board.Get(ctx, []byte(collectingKey))
 		if errors.Is(err, drivers.ErrNotFound) {
 			return nil
@@ -95,6 +108,7 @@ func (s *Store) awaitCollector(ctx context.Context) error {
 		}
 		clock.Sleep(ctx, 20*time.Millisecond)
 	}
+	return nil
 }
 
 func (s *Store) read(ctx context.Context) (all []looseEnd, text []byte, err error) {
@@ -122,27 +136,29 @@ func (s *Store) edit(ctx context.Context, edit func([]looseEnd) []looseEnd) erro
 	})
 }
 
-// ErrBusy means that a change or another collection is under way, so nothing was deleted.
+// ErrBusy means that a change or another collection is under way, so pieces are left.
 var ErrBusy = errors.New("another host is changing the modules")
 
 func underWay(e looseEnd) bool { return time.Now().Before(e.Until) }
 
 // Collect deletes the pieces that changes have left behind.
 func (s *Store) Collect(ctx context.Context) error {
-	all, _, err := s.read(ctx)
+	all, text, err := s.read(ctx)
 	switch {
 	case err != nil || len(all) == 0:
 		return err
 	case slices.ContainsFunc(all, underWay):
 		return ErrBusy
 	}
-	unneeded, err := s.unneeded(ctx, all) // also copies the lists to this host, so that the lock is held only briefly
+	parts, lists, err := s.unneeded(ctx, all)
 	if err != nil {
 		return err
 	}
-	if len(unneeded) > 0 {
-		if all, err = s.deleteLocked(ctx); err != nil {
-			return err
+	for _, keys := range [][]string{parts, lists} { // the lists go last, because they lead to the other pieces
+		for some := range slices.Chunk(keys, collectAtOnce) {
+			if err := s.deleteLocked(ctx, text, some); err != nil {
+				return err
+			}
 		}
 	}
 	return s.edit(ctx, func(now []looseEnd) []looseEnd {
@@ -152,69 +168,69 @@ func (s *Store) Collect(ctx context.Context) error {
 	})
 }
 
-// deleteLocked deletes pieces while no change can begin. It returns the loose ends that it has dealt with.
-func (s *Store) deleteLocked(ctx context.Context) (all []looseEnd, err error) {
+// deleteLocked deletes pieces while no change can begin, unless the list of loose ends is no longer as it was read.
+func (s *Store) deleteLocked(ctx context.Context, read []byte, keys []string) error {
 	ctx, cancel := context.WithTimeout(ctx, collectBudget)
 	defer cancel()
-	if err := s.Board.Create(ctx, []byte(collectingKey), []byte("1"), 3*collectBudget); errors.Is(err, drivers.ErrExists) {
-		return nil, ErrBusy
+	if err := s.Board.Create(ctx, []byte(collectingKey), []byte("1"), collectingLife); errors.Is(err, drivers.ErrExists) {
+		return ErrBusy
 	} else if err != nil {
-		return nil, err
+		return err
 	}
-	if all, _, err = s.read(ctx); err != nil {
-		return nil, err
+	_, now, err := s.read(ctx)
+	if err != nil {
+		return err
 	}
-	if slices.ContainsFunc(all, underWay) {
-		return nil, errors.Join(ErrBusy, s.Board.Delete(ctx, []byte(collectingKey)))
+	if !bytes.Equal(now, read) {
+		return errors.Join(ErrBusy, s.Board.Delete(ctx, []byte(collectingKey)))
 	}
 	// After an error the key stays until it expires, because a request to delete may still be on its way.
-	keys, err := s.unneeded(ctx, all)
-	if err != nil {
-		return nil, err
+	if err := s.delete(ctx, keys); err != nil {
+		return fmt.Errorf("delete the pieces of old modules: %w", err)
 	}
-	var lists []string // these go last, because they lead to the other pieces
-	for _, id := range idsIn(all) {
-		if keys[id] {
-			lists = append(lists, id)
-			delete(keys, id)
-		}
-	}
-	for _, some := range [][]string{slices.Collect(maps.Keys(keys)), lists} {
-		if err := s.delete(ctx, some); err != nil {
-			return nil, fmt.Errorf("delete the pieces of old modules: %w", err)
-		}
-	}
-	return all, s.Board.Delete(ctx, []byte(collectingKey))
+	return s.Board.Delete(ctx, []byte(collectingKey))
 }
 
-func idsIn(all []looseEnd) (ids []string) {
-	for _, e := range all {
-		ids = append(ids, slices.DeleteFunc(slices.Clone(e.IDs), func(id string) bool { return !pieces.ValidID(id) })...)
-	}
-	return ids
-}
-
-// unneeded returns the keys of the loose ends that no version has.
-func (s *Store) unneeded(ctx context.Context, all []looseEnd) (map[string]bool, error) {
+// unneeded returns the keys of the loose ends that no version has: those of the contents' parts, and those of their lists.
+func (s *Store) unneeded(ctx context.Context, all []looseEnd) (parts, lists []string, err error) {
 	needed, err := s.Needed(ctx)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	slices.Sort(needed)
-	loose := slices.DeleteFunc(idsIn(all), func(id string) bool {
-		_, found := slices.BinarySearch(needed, id)
-		return found
-	})
+	loose := map[string]bool{}
+	for _, e := range all {
+		var ids []string
+		if s.Key.Open(idsName, e.IDs, &ids) != nil { // that only leaves pieces behind
+			continue
+		}
+		for _, id := range ids {
+			loose[id] = true
+		}
+	}
+	for _, id := range needed {
+		delete(loose, id)
+	}
 	if len(loose) == 0 {
-		return nil, nil
+		return nil, nil, nil
 	}
-	keys, err := s.Pieces.Keys(ctx, loose)
+	keys, err := s.Pieces.Keys(ctx, slices.Collect(maps.Keys(loose)))
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	used, err := s.Pieces.Keys(ctx, needed)
-	maps.DeleteFunc(keys, func(key string, _ bool) bool { return used[key] })
-	return keys, err
+	if err != nil {
+		return nil, nil, err
+	}
+	for key := range keys {
+		switch {
+		case used[key]:
+		case loose[key]:
+			lists = append(lists, key)
+		default:
+			parts = append(parts, key)
+		}
+	}
+	return parts, lists, nil
 }
 
 func (s *Store) delete(ctx context.Context, keys []string) error {

@@ -24,7 +24,7 @@ type site struct {
 }
 
 func (s *site) host() *modules.Store {
-	return &modules.Store{Pieces: pieces.Source{Own: &shippingtest.Bucket{}, Shared: &s.shared}, Board: &s.board,
+	return &modules.Store{Pieces: pieces.Source{Own: &shippingtest.Bucket{}, Shared: &s.shared}, Board: &s.board, Key: []byte("key"),
 		Needed: func(context.Context) ([]string, error) {
 			s.mu.Lock()
 			defer s.mu.Unlock()
@@ -139,7 +139,10 @@ func TestAChangeWaitsForTheCollector(t *testing.T) {
 		go func() { collected <- s.host().Collect(t.Context()) }()
 		synctest.Wait()
 		s.must(s.replace(module(2)))
-		s.must(<-collected)
+		if err := <-collected; !errors.Is(err, modules.ErrBusy) {
+			t.Errorf("Collect() = %v, want ErrBusy", err)
+		}
+		s.must(s.host().Collect(t.Context()))
 		s.hasOnly(module(2))
 	})
 }
@@ -174,10 +177,34 @@ func TestCollectorSeesAChangeThatBeganBeforeItsLock(t *testing.T) {
 	})
 }
 
-// The list is not sealed, and an id becomes the name of a file on the host.
-func TestCollectIgnoresWrongIDs(t *testing.T) {
+func TestCollectIgnoresIDsOfAnotherKey(t *testing.T) {
 	s := &site{t: t}
-	s.board.Restore(map[string][]byte{"loose": []byte(`[{"change":"x","ids":["../../journal.key"]}]`)})
+	stranger := s.host()
+	stranger.Key = []byte("another key")
+	s.must(stranger.Change(t.Context(), []string{pieces.Cut(module(1)).ID}, func(context.Context) error { return nil }))
 	s.shared.Hook(func(_, key string) error { return errors.New("asked for " + key) })
 	s.must(s.host().Collect(t.Context()))
+}
+
+func TestASlowStoreLosesManyPieces(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &site{t: t}
+		large := make([]byte, 6<<20)
+		rand.NewChaCha8([32]byte{}).Read(large)
+		s.must(s.replace(large))
+		s.must(s.replace(nil))
+		s.shared.Hook(func(string, string) error { time.Sleep(300 * time.Millisecond); return nil })
+		s.must(s.host().Collect(t.Context()))
+		if s.shared.Size() != 0 {
+			t.Errorf("Collect() left %d bytes, want none", s.shared.Size())
+		}
+	})
+}
+
+func TestALockThatNeverExpiresStopsNoChange(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &site{t: t}
+		s.board.Restore(map[string][]byte{"collecting": []byte("1")})
+		s.must(s.replace(module(1)))
+	})
 }

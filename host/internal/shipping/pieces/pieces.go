@@ -26,6 +26,9 @@ const MaxContent = 256 << 20
 // format is the first byte of a stored piece. The rest is one Zstandard frame.
 const format = 1
 
+// maxFraming is how much larger than its piece a value may be. Zstandard skips padding, which would fill the disks of hosts.
+const maxFraming = 1 << 10
+
 // atOnce is how many requests are in flight together.
 const atOnce = 8
 
@@ -178,7 +181,7 @@ func (z *codec) get(ctx context.Context, b drivers.Bucket, key string) (piece, v
 	}
 	if len(value) > 0 && value[0] == format {
 		piece, err = z.decoder.DecodeAll(value[1:], nil)
-		if err == nil && keyOf(piece) == key {
+		if err == nil && keyOf(piece) == key && len(value) <= len(piece)+maxFraming {
 			return piece, value, nil
 		}
 	}
@@ -194,10 +197,4 @@ func (z *codec) put(ctx context.Context, b drivers.Bucket, key string, piece []b
 		return err
 	}
 	return b.Put(ctx, []byte(key), encoder.EncodeAll(piece, []byte{format}), 0)
-}
-
-// ValidID reports whether a text has the form of an id. An id becomes the name of a file, so check one that is not sealed.
-func ValidID(id string) bool {
-	sum, err := hex.DecodeString(id)
-	return err == nil && len(sum) == sha256.Size
 }

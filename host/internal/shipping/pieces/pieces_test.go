@@ -41,7 +41,7 @@ func roundTrip(t testing.TB, content []byte) {
 		t.Fatalf("Get() = %d bytes, %v, want the %d bytes that were put", len(got), err, len(content))
 	}
 	for key, value := range b.Snapshot() {
-		if len(value) > 600<<10 || !pieces.ValidID(key) {
+		if len(value) > 600<<10 || len(key) != 64 {
 			t.Errorf("key %q has %d bytes, want a digest with a value that NATS accepts", key, len(value))
 		}
 	}
@@ -106,6 +106,18 @@ func TestDamageIsFoundAndRepaired(t *testing.T) {
 				t.Fatalf("Put() has not repaired %s", key)
 			}
 		}
+	}
+}
+
+func TestAPaddedPieceIsNotCopied(t *testing.T) {
+	shared, own := &shippingtest.Bucket{}, &shippingtest.Bucket{}
+	id := put(t, shared, noise(1, 100))
+	all := shared.Snapshot()
+	const skippableFrame = "\x50\x2a\x4d\x18\x00\x00\x01\x00" // of 64 KiB
+	all[id] = slices.Concat(all[id], []byte(skippableFrame), make([]byte, 64<<10))
+	shared.Restore(all)
+	if _, err := (pieces.Source{Own: own, Shared: shared}).Get(t.Context(), id); !errors.Is(err, pieces.ErrMissing) || own.Size() != 0 {
+		t.Errorf("Get() failed with %v, and copied %d bytes; want ErrMissing and none", err, own.Size())
 	}
 }
 
