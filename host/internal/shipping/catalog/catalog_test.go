@@ -138,6 +138,42 @@ func TestAChangeAfterItsBellIsFound(t *testing.T) {
 	b.serves("after the next poll", "job", 1)
 }
 
+func TestAChangeIsFoundAfterFailedReads(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := &shippingtest.Bucket{}
+		a, b := join(t, store, key), join(t, store, key)
+		store.Hook(func(call, key string) error {
+			if call == "put" && key == shardKey("job") {
+				b.poll(false)
+			}
+			return nil
+		})
+		a.deploy("job", 1)
+		store.Hook(func(_, key string) error { return map[string]error{shardKey("job"): errors.New("no route")}[key] })
+		time.Sleep(time.Minute)
+		if b.Poll(t.Context(), false) == nil {
+			t.Error("Poll() has succeeded without reading the changed shard")
+		}
+		store.Hook(nil)
+		b.poll(false)
+		b.serves("when the store answers again", "job", 1)
+	})
+}
+
+func TestInventedJobsMakeFewTroubles(t *testing.T) {
+	var records []string
+	for n := 0; len(records) < 50; n++ {
+		if job := fmt.Sprint("job", n); shardKey(job) == shardKey("job") {
+			records = append(records, fmt.Sprintf("%q:{}", job))
+		}
+	}
+	store := &shippingtest.Bucket{}
+	store.Restore(map[string][]byte{shardKey("job"): []byte(`{"records":{` + strings.Join(records, ",") + `}}`)})
+	if got := len(join(t, store, key).Troubles()); got != 5 {
+		t.Errorf("50 invented jobs make %d troubles, want 4 with a name and 1 for the rest", got)
+	}
+}
+
 func TestAnIdleHostReadsLittle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := &shippingtest.Bucket{}

@@ -92,7 +92,8 @@ func (c *Catalog) Poll(ctx context.Context, all bool) error {
 	if err != nil {
 		return err
 	}
-	due := c.due(rung, time.Now())
+	now := time.Now()
+	due := c.due(rung, now)
 	if all || c.poll.bell == nil {
 		due = allShards
 	}
@@ -100,6 +101,7 @@ func (c *Catalog) Poll(ctx context.Context, all bool) error {
 		return err
 	}
 	c.poll.bell = rung
+	maps.DeleteFunc(c.poll.watched, func(_ shard, until time.Time) bool { return now.After(until) }) // that was their last read
 	return nil
 }
 
@@ -115,7 +117,6 @@ func (c *Catalog) due(rung bell, now time.Time) (due []shard) {
 		}
 	}
 	due = slices.Collect(maps.Keys(p.watched))
-	maps.DeleteFunc(p.watched, func(_ shard, until time.Time) bool { return now.After(until) }) // after one last read
 	if len(c.records) > 0 && now.Sub(p.sweptAt) >= sweepEvery {
 		used := slices.Sorted(maps.Keys(c.records))
 		next, _ := slices.BinarySearch(used, p.swept+"~")

@@ -87,6 +87,9 @@ func (c *Catalog) readShards(ctx context.Context, shards []shard) error {
 	return errors.Join(errs...)
 }
 
+// namedTroubles is how many troubles of a shard may name jobs that this host does not know. Anyone at the broker can invent those.
+const namedTroubles = 4
+
 // take accepts the newer records of a shard, and replaces the wrong ones in v. It returns an error if this host must not
 // write the shard. The caller holds busy.
 func (c *Catalog) take(ctx context.Context, v *value) error {
@@ -105,14 +108,21 @@ func (c *Catalog) take(ctx context.Context, v *value) error {
 		v.Records = map[string]seal.Sealed{}
 	}
 	v.newer = map[string]error{}
+	foreign := Trouble{Text: "key " + v.shard.key() + " of bucket " + BucketName + " has records that this host cannot use; they are ignored"}
 	jobs := slices.Concat(slices.Collect(maps.Keys(v.Records)), slices.Collect(maps.Keys(c.records[v.shard])))
 	slices.Sort(jobs)
 	for _, job := range slices.Compact(jobs) {
 		if !config.ValidJob(job) || shardOf(job) != v.shard {
-			found[v.shard.key()] = Trouble{Text: "key " + v.shard.key() + " of bucket " + BucketName + " has records that no host has written; they are ignored"}
+			found[v.shard.key()] = foreign
 			continue
 		}
-		if t := c.takeRecord(ctx, v, job); t.Text != "" {
+		t := c.takeRecord(ctx, v, job)
+		_, known := c.records[v.shard][job]
+		switch {
+		case t.Text == "":
+		case !known && len(found) >= namedTroubles:
+			found[v.shard.key()] = foreign
+		default:
 			t.Job = job
 			found[job] = t
 		}
