@@ -155,7 +155,11 @@ func (s *Shipper) deploy(ctx context.Context, up spooled, r record.Record, deplo
 		return Change{}, err
 	}
 	if serving, _ := r.Version(r.Serving); up.Canary != nil && serving.Same(record.Version{Digest: up.digest, Sidecar: sidecarID(sidecar)}) {
-		return changeOf(r), nil // there is nothing to try, and a pipeline that runs twice must not fail
+		// There is nothing to try, and a pipeline that runs twice must not fail. But other hosts may still lack the version.
+		if s.store == nil {
+			return changeOf(r), nil
+		}
+		up.Canary = nil
 	}
 	var module []byte
 	err = s.try(ctx, r.Job, func(context.Context) (_, _ []byte, err error) {

@@ -46,6 +46,15 @@ func TestADeployReachesAllHosts(t *testing.T) {
 	late.await(0)
 }
 
+func TestACanaryOfTheServingVersionReachesAllHosts(t *testing.T) {
+	f := sharing(t)
+	a, b := f.join(""), f.join("")
+	a.drop('A')
+	stagetest.Equal(t, "the canary", a.canary('A', record.Rules{Percent: 10}).Canary, "")
+	stagetest.Equal(t, "the hosts", a.settled(), "ready, ready")
+	stagetest.Equal(t, "the other host's version", b.letter(), 'A')
+}
+
 func TestOtherHostsAreLeftOutWithoutTheKey(t *testing.T) {
 	f := &fleet{t: t}
 	a := f.join("")
