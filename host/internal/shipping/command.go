@@ -80,6 +80,9 @@ func (s *Shipper) carryOut(ctx context.Context, job string, do work) (Change, er
 		if err := s.store.catalog.Read(ctx, job); err != nil {
 			return Change{}, fmt.Errorf("nothing was changed, because the store does not answer: %w", err)
 		}
+		if err := s.checkKeys(ctx, job); err != nil {
+			return Change{}, err
+		}
 	}
 	defer s.follow()
 	r, deployed := s.recordOf(job)

@@ -55,6 +55,20 @@ func TestACanaryOfTheServingVersionReachesAllHosts(t *testing.T) {
 	stagetest.Equal(t, "the other host's version", b.letter(), 'A')
 }
 
+func TestAHostWithAWrongKeyReplacesNoRecord(t *testing.T) {
+	f := sharing(t)
+	a := f.join("")
+	a.deploy('A')
+	f.key = "a mistyped key"
+	b := f.join("")
+	wantError(t, "a deploy with the wrong key", errorOf(b.try('B', shipping.Upload{})), shipping.ErrConflict, "another [store] key")
+	a.deploy('C')
+	stagetest.Equal(t, "the hosts", a.settled(), "ready, refused it has another [store] key")
+	a.stop()
+	b.deploy('B')
+	b.await('B')
+}
+
 func TestOtherHostsAreLeftOutWithoutTheKey(t *testing.T) {
 	f := &fleet{t: t}
 	a := f.join("")

@@ -2,6 +2,7 @@ package shipping_test
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -40,6 +41,7 @@ func lettered(t *testing.T, letter byte) []byte {
 type fleet struct {
 	t              *testing.T
 	shared         bool
+	key            string // of the hosts that start next; "" is the usual one
 	board, modules shippingtest.Bucket
 	mu             sync.Mutex
 	living         []*host
@@ -78,7 +80,7 @@ func (f *fleet) start(dir, settings string) *host {
 	h := &host{t: t, fleet: f, dir: dir, cleared: make(chan string, 10)}
 	text := settings + "\n[brokers.b]\ndriver = 'memory'\n[queues.q]\nbroker = 'b'\n"
 	c := stagetest.Must(config.Parse(filepath.Join(dir, "config.toml"), []byte(text), os.LookupEnv, []*drivers.Kind{&memdriver.Kind}))(t)
-	c.Store = config.Store{Key: "the key of all hosts", Handlers: f.shared}
+	c.Store = config.Store{Key: config.Secret(cmp.Or(f.key, "the key of all hosts")), Handlers: f.shared}
 	stagetest.OK(t, "making the plug-in directory", os.MkdirAll(c.Plugins, 0o700))
 	e := stagetest.Must(engine.New(engine.Options{Logger: h.log.Logger()}))(t)
 	h.Shipper = stagetest.Must(shipping.Open(t.Context(), shipping.Options{ID: rand.Text(), Name: filepath.Base(dir),

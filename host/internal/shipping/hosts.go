@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/shipping/catalog"
 	"github.com/guesthand/guesthand/host/internal/shipping/record"
 )
 
@@ -46,6 +47,24 @@ func (s *Shipper) proof(id string) string {
 	}
 	sealed, _ := s.store.key.Seal("host "+id, nil) // nil can be encoded
 	return sealed.MAC
+}
+
+// checkKeys refuses to replace a record that this host cannot authenticate while a host with another key lives. The two hosts
+// would write their records over each other without end.
+func (s *Shipper) checkKeys(ctx context.Context, job string) error {
+	if !slices.ContainsFunc(s.store.catalog.Troubles(), func(t catalog.Trouble) bool { return t.Job == job && !t.Repaired }) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, requestBudget)
+	defer cancel()
+	peers, err := s.o.Peers(ctx)
+	for _, p := range peers {
+		if p.Proof != "" && p.Proof != s.proof(p.ID) {
+			return fail(ErrConflict, "this host cannot use the store's record of %s, and host %s has another [store] key; "+
+				"give all hosts the same key first", job, p.Name)
+		}
+	}
+	return err
 }
 
 const (

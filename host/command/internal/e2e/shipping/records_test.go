@@ -43,8 +43,7 @@ func TestHostWithAnotherKey(t *testing.T) {
 
 	stranger.deploySays("fresh", sitetest.Lettered(t, 'B'), sitetest.ExitNotFine, "it has another [store] key")
 	m.awaitProblem("fresh", notAuthenticated)
-	stranger.deploySays("work", numbered(t, succeeds, 3), sitetest.ExitNotFine, "it has another [store] key")
-	m.awaitProblem("work", notAuthenticated)
+	stranger.deploySays("work", numbered(t, succeeds, 3), sitetest.ExitNotFine, "give all hosts the same key first")
 	stranger.process.Stop()
 
 	m.serves("work", second)
