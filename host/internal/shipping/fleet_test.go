@@ -140,6 +140,7 @@ func TestAHostRetriesAModuleThatItCouldNotFetch(t *testing.T) {
 	a.deploy('A')
 	whole := f.modules.Snapshot()
 	f.modules.Restore(nil)
+	f.modules.Limit(1) // so that the first host cannot write the module back
 	f.join("")
 	hosttest.Eventually(t, patience, "the host to say why it waits", func() bool {
 		return strings.Contains(fmt.Sprint(a.versions().Hosts), "loading read version 1: a part of it is missing")
@@ -159,6 +160,16 @@ func TestHostsFillAnEmptiedStore(t *testing.T) {
 	late.await('B')
 	hosttest.Eventually(t, patience, "a rollback to work", func() bool { return errorOf(late.Rollback(t.Context(), "job", "1", "")) == nil })
 	a.await('A')
+}
+
+func TestAHostWritesLostModulesBack(t *testing.T) {
+	f := sharing(t)
+	a := f.join("")
+	a.deploy('A')
+	a.stop()
+	f.modules.Restore(nil)
+	a.restart("")
+	f.join("").await('A')
 }
 
 func TestAFullStore(t *testing.T) {

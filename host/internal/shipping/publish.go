@@ -126,6 +126,7 @@ func (s *Shipper) upload(ctx context.Context, job string, v record.Version) erro
 // restore copies the versions of a record to a store that had lost the record. Other hosts may have the versions that this one lacks.
 func (s *Shipper) restore(ctx context.Context, job string) error {
 	r, _ := s.store.catalog.Get(job)
+	defer s.chores.collectLater() // or the list of loose ends would grow with each job and each try
 	return s.store.modules.Change(ctx, record.IDs(r.Versions...), func(ctx context.Context) error {
 		serving, _ := r.Version(r.Serving)
 		for _, v := range slices.Backward(append(r.Versions, serving)) {
@@ -138,6 +139,28 @@ func (s *Shipper) restore(ctx context.Context, job string) error {
 		}
 		return nil
 	})
+}
+
+// findLostModules asks for a restore of each job whose serving module the store lacks. The host that wrote the record back may have
+// died before it copied the module, or may never have had it.
+func (s *Shipper) findLostModules(ctx context.Context) {
+	if s.store == nil {
+		return
+	}
+	for _, r := range s.store.catalog.All() {
+		v, ok := r.Version(r.Serving)
+		if !ok {
+			continue
+		}
+		request, cancel := context.WithTimeout(ctx, requestBudget)
+		_, err := s.source().Shared.Get(request, []byte(v.Module))
+		cancel()
+		if errors.Is(err, drivers.ErrNotFound) {
+			s.chores.restoreLater(r)
+		} else if err != nil { // the poll reports a store that does not answer
+			return
+		}
+	}
 }
 
 // neededInStore implements modules.Store.Needed.

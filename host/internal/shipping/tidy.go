@@ -69,6 +69,7 @@ func (s *Shipper) tidy(ctx context.Context) {
 	for clock.Sleep(ctx, every) {
 		if time.Since(collected) >= collectEvery {
 			collected = time.Now()
+			s.findLostModules(ctx)
 			s.chores.collectLater()
 		}
 		err := errors.Join(s.tidyStore(ctx), s.storeAllUsage(ctx), s.sweep(ctx))
