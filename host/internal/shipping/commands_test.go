@@ -45,6 +45,8 @@ func TestVersionsAndRollbacks(t *testing.T) {
 		h = h.restart("")
 		h.await('B')
 		stagetest.Equal(t, "the versions after a restart", describe(h.versions()), "2 after 3 of: 3 ci label C, 2, 1")
+		h.deploy('B')
+		stagetest.Equal(t, "the versions after a deploy of the serving one", describe(h.versions()), "2 after 3 of: 3 ci label C, 2 ci label B, 1")
 	})
 }
 
@@ -110,6 +112,9 @@ func TestBadInputLeavesTheVersion(t *testing.T) {
 		h.canary('B', *canary.Canary)
 		for _, u := range []shipping.Upload{{}, canary} {
 			wantError(t, "a deploy beside a canary", errorOf(h.try('C', u)), shipping.ErrConflict, "runs as a canary")
+		}
+		if !f.shared { // with the store, only the status has the error
+			wantError(t, "DeployLater() beside a canary", h.DeployLater(shipping.Upload{Job: "job"}), shipping.ErrConflict, "runs as a canary")
 		}
 		wantError(t, "another canary's id", errorOf(h.Decide(ctx, "job", "old", true, "")), shipping.ErrConflict, "another one runs")
 		h.await('A')

@@ -71,6 +71,9 @@ func (s *Shipper) Deploy(ctx context.Context, u Upload) (Change, error) {
 // tells how the deploy ends.
 func (s *Shipper) DeployLater(u Upload) error {
 	if s.store == nil { // a later module then takes the place of one that is still being loaded
+		if r, _ := s.recordOf(u.Job); r.Running() != nil {
+			return checkDeploy(u, r)
+		}
 		_, err := s.Plugins.InstallUpload(u.Job, plugindir.Upload{Module: u.Module, Note: origin{token: u.Token, label: u.Label}})
 		return s.explainWrite(err)
 	}
@@ -143,7 +146,7 @@ func (s *Shipper) removeSpooled(file string) {
 }
 
 func (s *Shipper) deploy(ctx context.Context, up spooled, r record.Record, deployed bool) (Change, error) {
-	if err := checkDeploy(up, r); err != nil {
+	if err := checkDeploy(up.Upload, r); err != nil {
 		return Change{}, err
 	}
 	from := origin{token: up.Token, label: up.Label}
@@ -188,12 +191,12 @@ func (s *Shipper) deploy(ctx context.Context, up spooled, r record.Record, deplo
 	})
 }
 
-func checkDeploy(up spooled, r record.Record) error {
+func checkDeploy(u Upload, r record.Record) error {
 	if c := r.Running(); c != nil {
 		return fail(ErrConflict, "version %d of %s runs as a canary; wait for its end, or end it with: "+
 			"guesthand canary %[2]s --accept, or --reject", c.Version, r.Job)
 	}
-	if up.Canary != nil && r.Serving == 0 {
+	if u.Canary != nil && r.Serving == 0 {
 		return fail(ErrRefused, "%s has no serving version that could take the messages on which a canary fails; "+
 			"deploy its first version without a canary", r.Job)
 	}

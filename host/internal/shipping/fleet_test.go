@@ -13,6 +13,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/hosttest"
 	"github.com/guesthand/guesthand/host/internal/shipping"
+	"github.com/guesthand/guesthand/host/internal/shipping/pieces"
 	"github.com/guesthand/guesthand/host/internal/shipping/record"
 	"github.com/guesthand/guesthand/host/internal/stage/stagetest"
 	"github.com/guesthand/guesthand/host/plugindir"
@@ -257,4 +258,17 @@ func TestDeployLaterShowsItsEndInTheStatus(t *testing.T) {
 		}
 		stagetest.Equal(t, "the versions", describe(h.versions()), "1 after 0 of: 1 ci")
 	})
+}
+
+func TestAPassingErrorLosesNoEarlierVersion(t *testing.T) {
+	f := sharing(t)
+	a := f.join("")
+	a.drop('A')
+	a.drop('B')
+	oldest, away := pieces.Cut(lettered(t, 'A')).ID, errors.New("no route")
+	f.modules.Hook(func(_, key string) error { return map[string]error{oldest: away}[key] })
+	wantError(t, "the first deploy", errorOf(a.try('C', shipping.Upload{})), away, "")
+	f.modules.Hook(nil)
+	a.deploy('C')
+	stagetest.Equal(t, "the versions", describe(a.versions()), "3 after 2 of: 3 ci label C, 2, 1")
 }

@@ -97,11 +97,12 @@ type origin struct {
 func (s *Shipper) fileServes(job, digest string, module, sidecar []byte, note any) {
 	r := s.history.get(job)
 	serving, _ := r.Version(r.Serving)
-	if serving.Same(record.Version{Digest: digest, Sidecar: sidecarID(sidecar)}) {
+	from, _ := note.(origin)
+	newLabel := from.label != "" && from.label != serving.Label
+	if !newLabel && serving.Same(record.Version{Digest: digest, Sidecar: sidecarID(sidecar)}) {
 		return
 	}
 	ctx := context.Background()
-	from, _ := note.(origin)
 	if from.reason == "" {
 		from.reason = "another version has replaced the job's file"
 		from.counts = s.knownCounts(ctx, r, false)

@@ -27,7 +27,7 @@ func (s *Shipper) judge(ctx context.Context, j job) error {
 	if err != nil {
 		return err
 	}
-	v := verdict{state: record.Rejected, counts: sum, by: catalog.Rejection}
+	v := verdict{state: record.Rejected, counts: sum, by: catalog.Hosts}
 	mainWorks := j.main == nil || j.main.serves.Load()
 	switch state := j.record.Canary.Judge(sum); {
 	case !j.deployed && s.store != nil:
@@ -40,7 +40,7 @@ func (s *Shipper) judge(ctx context.Context, j job) error {
 	case state == record.Rejected:
 		v.reason = fmt.Sprintf("%s failed on it", messages(sum.Failed))
 	case state == record.Accepted:
-		v = verdict{state: state, counts: sum, by: catalog.Acceptance, reason: fmt.Sprintf("%s succeeded on it", messages(sum.Succeeded))}
+		v = verdict{state: state, counts: sum, by: catalog.Hosts, reason: fmt.Sprintf("%s succeeded on it", messages(sum.Succeeded))}
 	default:
 		return nil
 	}

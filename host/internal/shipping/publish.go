@@ -76,7 +76,7 @@ func replaceWith(revision int64, next record.Record) func(*record.Record) error 
 }
 
 // publish replaces the record before in the store. It first copies the modules there that next needs. It removes earlier versions
-// from next that it cannot copy.
+// from next that are damaged, grant access, or have no room.
 func (s *Shipper) publish(ctx context.Context, before record.Record, next *record.Record) error {
 	var required, optional, dropped []record.Version
 	for _, v := range slices.Backward(next.Versions) {
@@ -98,10 +98,13 @@ func (s *Shipper) publish(ctx context.Context, before record.Record, next *recor
 			}
 		}
 		for _, v := range optional {
-			if err := s.upload(ctx, next.Job, v); err != nil {
+			switch err := s.upload(ctx, next.Job, v); {
+			case errors.Is(err, drivers.ErrQuota), errors.Is(err, pieces.ErrMissing), errors.Is(err, ErrRefused):
 				s.log.Warn("an earlier version stays on this host, and cannot be rolled back to", logkey.Job, next.Job,
 					logkey.Digest, v.Digest, logkey.Error, err)
 				next.Versions = slices.DeleteFunc(next.Versions, v.Same)
+			case err != nil:
+				return err
 			}
 		}
 		return s.store.catalog.Change(ctx, next.Job, catalog.Operator, replaceWith(before.Revision, *next))

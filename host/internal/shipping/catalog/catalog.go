@@ -8,6 +8,7 @@
 package catalog
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -159,20 +160,26 @@ func (c *Catalog) Read(ctx context.Context, job string) error {
 // Author says who makes a change. That decides the revision, if hosts have gone on from different states of the store.
 type Author int
 
-// The authors. A decision of the hosts only adds its number to the revision. So a host that was given an old record with a running
-// canary cannot make that record the newest one, and a rejection wins over an acceptance.
+// The authors.
 const (
-	Acceptance Author = iota + 1
-	Rejection
+	// Hosts decide about a canary, which only adds one to the revision. So a host that was given an old record with a running
+	// canary cannot make that record the newest one.
+	Hosts Author = iota + 1
 	// Operator's changes have the time as their revision, so the latest one wins even if the store has lost its records.
 	Operator
 )
 
 func (a Author) revision(before int64, now time.Time) int64 {
-	if a == Operator {
-		return max(before+int64(a), now.UnixMicro())
+	if a == Hosts {
+		return before + 1
 	}
-	return before + int64(a)
+	return max(before+2, now.UnixMicro())
+}
+
+// compare is positive if the record r takes the place of the other one. Two records with one revision are two decisions about
+// the same canary, and the first one holds.
+func compare(r, other record.Record) int {
+	return cmp.Or(cmp.Compare(r.Revision, other.Revision), other.Changed.Compare(r.Changed))
 }
 
 // ErrUnsure means that a change may or may not have been stored.

@@ -279,16 +279,17 @@ func TestADecisionOnAnOldRecordLoses(t *testing.T) {
 	h := join(t, store, key)
 	h.deploy("job", 1)
 	old := store.Snapshot()
-	if err := h.change("job", catalog.Rejection, 2); err != nil {
+	if err := h.change("job", catalog.Hosts, 2); err != nil {
 		t.Fatal(err)
 	}
 	store.Restore(old)
 	fresh := join(t, store, key)
-	if err := fresh.change("job", catalog.Acceptance, 3); err != nil {
+	if err := fresh.change("job", catalog.Hosts, 3); err != nil {
 		t.Fatal(err)
 	}
 	h.poll(false)
 	fresh.poll(false)
+	h.serves("the host that has decided first", "job", 2)
 	fresh.serves("after the repair", "job", 2)
 }
 

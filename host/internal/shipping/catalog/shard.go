@@ -141,11 +141,11 @@ func (c *Catalog) takeRecord(ctx context.Context, v *value, job string) Trouble 
 	case errors.As(err, new(*stored.NewerError)):
 		v.newer[job] = err
 		return Trouble{Text: err.Error()}
-	case err == nil && (!known || own.rekeyed || there.Revision > own.Revision):
+	case err == nil && (!known || own.rekeyed || compare(there.Record, own.Record) > 0):
 		c.forgetTrouble(job)
 		c.accept(ctx, there)
 		return Trouble{}
-	case err == nil && there.Revision == own.Revision:
+	case err == nil && compare(there.Record, own.Record) == 0:
 		return Trouble{}
 	case sameValue && own.rekeyed: // the operator has changed the key
 		own.rekeyed = false

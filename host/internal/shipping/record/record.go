@@ -183,7 +183,7 @@ func (r *Record) Running() *Canary {
 }
 
 // Add makes a version the most recently used one, and returns its number. If the record has the same module and sidecar
-// already, that version keeps its number and its description.
+// already, that version keeps its number and its time, and also its label and token unless v has a label.
 func (r *Record) Add(v Version) int {
 	i := slices.IndexFunc(r.Versions, v.Same)
 	if i < 0 {
@@ -192,6 +192,10 @@ func (r *Record) Add(v Version) int {
 	} else {
 		known := r.Versions[i]
 		known.Module = v.Module // another release may have cut the module differently
+		if v.Label != "" {
+			known.Label = v.Label
+			known.Token = v.Token
+		}
 		v = known
 		r.Versions = slices.Delete(r.Versions, i, i+1)
 	}

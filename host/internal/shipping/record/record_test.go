@@ -35,11 +35,15 @@ func numbers(r record.Record) (all []int) {
 func TestAKnownVersionKeepsItsNumber(t *testing.T) {
 	r := served(3)
 	again := version(0)
-	again.Label = "second"
+	again.Label = ""
 	number := r.Add(again)
 	v, _ := r.Version(number)
 	if number != 1 || v.Label != "first" || !slices.Equal(numbers(r), []int{2, 3, 1}) {
 		t.Errorf("Add() = %d with the label %q and the order %v, want 1, first and [2 3 1]", number, v.Label, numbers(r))
+	}
+	again.Label = "second"
+	if v, _ := r.Version(r.Add(again)); v.Number != 1 || v.Label != "second" {
+		t.Errorf("Add() with a label gave version %d with the label %q, want 1 and second", v.Number, v.Label)
 	}
 	again.Sidecar = "other"
 	if number := r.Add(again); number != 4 {
