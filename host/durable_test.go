@@ -230,8 +230,10 @@ func TestDurableHostWithoutTheVersion(t *testing.T) {
 	t.Parallel()
 	o := newOrder(t, charge+nap+ship)
 	o.next(ledger.Delayed)
-	if err := os.RemoveAll(filepath.Join(o.dir, "data", "modules")); err != nil {
-		t.Fatal(err)
+	for _, dir := range []string{"modules", "versions"} {
+		if err := os.RemoveAll(filepath.Join(o.dir, "data", dir)); err != nil {
+			t.Fatal(err)
+		}
 	}
 	o.deploy(`return;`)
 	if err := o.h.Promote(t.Context(), "q", o.id); err != nil {

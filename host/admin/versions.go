@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -107,7 +108,19 @@ func statusOfChange(err error) int {
 
 // rollbackRequest is the body of a rollback.
 type rollbackRequest struct {
-	Version string `json:"version,omitempty"` // a number, a label, or the beginning of a digest
+	Version versionName `json:"version,omitempty"`
+}
+
+// versionName is a version's number, its label, or the beginning of its digest.
+type versionName string
+
+// UnmarshalJSON implements json.Unmarshaler. It also takes a number, because answers have versions as numbers.
+func (v *versionName) UnmarshalJSON(b []byte) error {
+	if _, err := strconv.Atoi(string(b)); err == nil {
+		*v = versionName(b)
+		return nil
+	}
+	return json.Unmarshal(b, (*string)(v))
 }
 
 // rollback is the changer of POST /v1/handlers/JOB/rollback.
@@ -116,7 +129,7 @@ func rollback(w http.ResponseWriter, r *http.Request, shipper *shipping.Shipper,
 	if err := readOptionalJSON(w, r, &req); err != nil {
 		return shipping.Change{}, err
 	}
-	return shipper.Rollback(r.Context(), job, req.Version, callerOf(r).name)
+	return shipper.Rollback(r.Context(), job, string(req.Version), callerOf(r).name)
 }
 
 // decisionRequest is the body of a decision about a canary.

@@ -67,7 +67,7 @@ func formOf(u shipping.Upload) (form io.Reader, contentType string, err error) {
 }
 
 func (s remoteShipper) Rollback(ctx context.Context, job, version string) (shipping.Change, error) {
-	return s.change(ctx, http.MethodPost, handlerPath(job)+"/rollback", rollbackRequest{version})
+	return s.change(ctx, http.MethodPost, handlerPath(job)+"/rollback", rollbackRequest{versionName(version)})
 }
 
 func (s remoteShipper) Decide(ctx context.Context, job, id string, accept bool) (shipping.Change, error) {

@@ -155,8 +155,8 @@ func (d *Directory) serveFallback(ctx context.Context, j *job, a *Assignment) {
 }
 
 // Expect makes Status show that a version of the job is on its way. The caller must call end, with an error if that version
-// was refused. Status then shows the error, as for a refused upload, until the next load or call of Expect.
-func (d *Directory) Expect(name string) (end func(digest string, err error)) {
+// was refused. Unless awaited is true, as in Upload, Status then shows the error until the next load or call of Expect.
+func (d *Directory) Expect(name string, awaited bool) (end func(digest string, err error)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	j := d.jobs[name]
@@ -171,10 +171,13 @@ func (d *Directory) Expect(name string) (end func(digest string, err error)) {
 		d.conclude(j, nil, func() (*Change, *Plugin) {
 			d.mu.Lock()
 			defer d.mu.Unlock()
-			defer d.publish()
+			defer d.forgetIfEmptyLocked(j)
 			j.expected--
-			if err == nil || d.jobs[name] != j {
+			switch {
+			case err == nil || d.jobs[name] != j:
 				return nil, nil
+			case awaited:
+				return j.refusal(digest, err), nil
 			}
 			j.shownUntil = time.Now().Add(refusalShown)
 			j.forgetTurnedAway()

@@ -44,6 +44,9 @@ type Upload struct {
 	// Sidecar replaces the job's sidecar, unless it is nil. If it is empty, the job has no sidecar afterwards.
 	Sidecar []byte
 	Note    any // for Options.OnServe
+	// Awaited is true if the deployer learns of a refusal from InstallUpload. Status then does not show it, because nothing is wrong
+	// with the host.
+	Awaited bool
 }
 
 // ErrReplaced means that a later upload has taken the place of one that was not loaded yet.
@@ -143,6 +146,10 @@ func (d *Directory) finishUpload(ctx context.Context, j *job, u *upload, s stamp
 	if err != nil {
 		err = Cause(err)
 		d.endUploadLocked(j, err)
+		if u.Awaited {
+			d.forgetIfEmptyLocked(j)
+			return j.refusal(u.digest, err), d.unused(j, p), false
+		}
 		j.shownUntil = time.Now().Add(refusalShown)
 		d.publish()
 		return d.refuseLocked(j, u.digest, err), d.unused(j, p), false
@@ -162,6 +169,15 @@ func (d *Directory) finishUpload(ctx context.Context, j *job, u *upload, s stamp
 	j.shownUntil = time.Time{}
 	change, drop = d.takeOverLocked(j, p)
 	return change, drop, true
+}
+
+// forgetIfEmptyLocked forgets a job that was known only for a deploy that has ended.
+func (d *Directory) forgetIfEmptyLocked(j *job) {
+	empty := j.serving == nil && j.seen.absent() && j.err == nil && j.upload == nil && j.expected == 0 && !j.loading
+	if empty && d.jobs[j.name] == j {
+		delete(d.jobs, j.name)
+	}
+	d.publish()
 }
 
 // replaceFiles makes an upload the job's files.

@@ -544,6 +544,11 @@ func (d *Directory) refuseLocked(j *job, digest string, err error) *Change {
 		return nil
 	}
 	j.logged = text
+	return j.refusal(digest, err)
+}
+
+// refusal returns the change for a refused version.
+func (j *job) refusal(digest string, err error) *Change {
 	c := &Change{Job: j.name, Kind: Refused, Digest: digest, Err: err}
 	if j.serving != nil {
 		c.Old = j.serving.Digest()

@@ -92,7 +92,8 @@ func find(r record.Record, name string) (record.Version, error) {
 	}
 	switch len(found) {
 	case 0:
-		return record.Version{}, fail(drivers.ErrNotFound, "%s has no version %.100q; name a number, label or digest from: guesthand versions %[1]s", r.Job, name)
+		return record.Version{}, fail(drivers.ErrNotFound, "%s has no version %.100q; name a number, a label,"+
+			" or at least %[3]d digits of a digest from: guesthand versions %[1]s", r.Job, name, leastDigest)
 	case 1:
 		return found[0], nil
 	}

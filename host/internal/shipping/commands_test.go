@@ -101,6 +101,10 @@ func TestBadInputLeavesTheVersion(t *testing.T) {
 			u.Job, u.Module = "job", strings.NewReader("\x00asm\x01\x00\x00\x00")
 			wantError(t, "a damaged module", errorOf(h.Deploy(ctx, u)), shipping.ErrRefused, "the host refuses job: ")
 		}
+		wantError(t, "a damaged first module", errorOf(h.Deploy(ctx, shipping.Upload{Job: "typo", Module: strings.NewReader("")})), shipping.ErrRefused, "")
+		if all := h.Plugins.Status(); len(all) != 1 || all[0].Error != "" || !strings.Contains(h.log.String(), "plugin refused") {
+			t.Errorf("after refused deploys, the status is %+v; want only the serving job, and the refusals in the log", all)
+		}
 		for _, u := range []shipping.Upload{{Label: "a\nb"}, {Canary: &record.Rules{}}, {Canary: &record.Rules{Percent: 101}},
 			{Canary: &record.Rules{Percent: 1, Failures: -1}}, {Sidecar: make([]byte, shipping.MaxSidecar+1)}} {
 			wantError(t, "a wrong upload", errorOf(h.try('B', u)), drivers.ErrInvalid, "")
@@ -182,6 +186,7 @@ func TestRemove(t *testing.T) {
 		h.drop('A')
 		h.deploy('B')
 		h.await('B')
+		h.canary('X', record.Rules{Percent: 10})
 		run, _ := h.Plugins.Acquire("job")
 		removed := make(chan error, 1)
 		go func() { removed <- errorOf(h.Remove(t.Context(), "job", shipping.Removal{Values: true})) }()
@@ -196,7 +201,8 @@ func TestRemove(t *testing.T) {
 		if _, err := os.Stat(h.file("job.wasm")); errors.Is(err, os.ErrNotExist) == f.shared || h.Plugins.Arrived("job") {
 			t.Errorf("looking for the file gave %v; want that it is removed, or else ignored", err)
 		}
-		stagetest.Equal(t, "the next version", h.deploy('C').Version, 3)
+		stagetest.Equal(t, "the next version", h.deploy('C').Version, 4)
+		stagetest.Equal(t, "its canary", h.versions().Canary, nil)
 		h.await('C')
 	})
 }

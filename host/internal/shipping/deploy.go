@@ -96,7 +96,7 @@ func (s *Shipper) startDeploy(u Upload, unattended bool) (<-chan outcome, error)
 	if err != nil {
 		return nil, err
 	}
-	expected := s.Plugins.Expect(u.Job)
+	expected := s.Plugins.Expect(u.Job, !unattended)
 	last := func(err error) {
 		s.removeSpooled(up.file)
 		var refused *refusal
@@ -207,7 +207,7 @@ func checkDeploy(u Upload, r record.Record) error {
 type refusal struct {
 	job   string
 	cause error
-	shown bool // the Status of Plugins has it already
+	shown bool // Plugins has reported it already
 }
 
 func (r *refusal) Error() string { return fmt.Sprintf("the host refuses %s: %v", r.job, r.cause) }

@@ -44,7 +44,7 @@ func (s *Shipper) ownSidecar(job string) ([]byte, error) {
 
 // checkHarmless returns an error if a sidecar is wrong, or grants access.
 func (s *Shipper) checkHarmless(job string, sidecar []byte) error {
-	_, err := config.ParseSidecar(s.fileOf(job, ".toml"), sidecar, false)
+	_, err := config.ParseSidecar(job+".toml", sidecar, false)
 	return err
 }
 
@@ -73,7 +73,7 @@ func (s *Shipper) newSidecar(up spooled) ([]byte, error) {
 }
 
 func (s *Shipper) explainSidecar(err error) error {
-	return fmt.Errorf("%w; a deployed sidecar is never trusted, and --no-sidecar keeps the one that the job has", err)
+	return fmt.Errorf("in the sidecar that was sent, which is never trusted: %w; --no-sidecar keeps the one that the job has", err)
 }
 
 // sidecarOf returns the whole sidecar of an upload that becomes a canary, or goes to the store.
@@ -173,6 +173,7 @@ func (s *Shipper) restoreFiles(ctx context.Context, job string, v record.Version
 
 // install replaces a job's files, and waits until the version serves.
 func (s *Shipper) install(ctx context.Context, job string, u plugindir.Upload) error {
+	u.Awaited = true
 	ended, err := s.Plugins.InstallUpload(job, u)
 	if err != nil {
 		return s.explainWrite(err)

@@ -208,6 +208,9 @@ func (r *Record) Serve(number int, now time.Time) {
 	if number == r.Serving {
 		return
 	}
+	if r.Serving == 0 && r.Running() == nil { // that canary belongs to the job that was removed
+		r.Canary = nil
+	}
 	r.leave(r.Serving, now)
 	r.Serving = number
 	i := r.index(number)

@@ -133,7 +133,7 @@ func TestDurableRunAndNewVersion(t *testing.T) {
 			hosttest.Install(t, filepath.Join(s.Dir, "plugins"), "order", next)
 			modules := filepath.Join(s.Dir, "data", "modules")
 			if old != "kept" {
-				if err := os.Rename(modules, modules+".away"); err != nil {
+				if err := errors.Join(os.Rename(modules, modules+".away"), os.RemoveAll(filepath.Join(s.Dir, "data", "versions"))); err != nil {
 					t.Fatal(err)
 				}
 			}
