@@ -135,7 +135,13 @@ func TestConfiguration(t *testing.T) {
 		t.Fatal(err)
 	}
 	c := exec.CommandContext(t.Context(), "go", "run", "./cmd/guesthand", "check", "-c", file)
-	c.Dir, c.Env = "../..", append(os.Environ(), "GUESTHAND_TOKEN=sesame", "CGO_ENABLED=0")
+	c.Dir = "../.."
+	c.Env = append(os.Environ(), "CGO_ENABLED=0")
+	for _, v := range m.set.Spec.Template.Spec.Containers[0].Env { // only the secrets that the pod gets
+		if v.ValueFrom != nil {
+			c.Env = append(c.Env, v.Name+"=sixteen-or-more-characters")
+		}
+	}
 	if out, err := c.CombinedOutput(); err != nil {
 		t.Errorf("guesthand check: %v\n%s", err, out)
 	}
