@@ -230,6 +230,7 @@ func TestDurableHostWithoutTheVersion(t *testing.T) {
 	t.Parallel()
 	o := newOrder(t, charge+nap+ship)
 	o.next(ledger.Delayed)
+	o.h.Shipping().Plugins.AwaitReports() // the version may still be on its way to the disk
 	for _, dir := range []string{"modules", "versions"} {
 		if err := os.RemoveAll(filepath.Join(o.dir, "data", dir)); err != nil {
 			t.Fatal(err)

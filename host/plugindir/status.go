@@ -120,6 +120,12 @@ type Change struct {
 	Err    error  // for Refused
 }
 
+// AwaitReports returns when OnChange and OnServe have returned for each version that has taken over so far. Neither may call it.
+func (d *Directory) AwaitReports() {
+	d.report.Lock()
+	defer d.report.Unlock()
+}
+
 // tell logs a change and calls OnChange. The caller holds report but not mu.
 func (d *Directory) tell(c Change) {
 	log := d.o.Logger.With("job", c.Job)

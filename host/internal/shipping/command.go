@@ -85,6 +85,7 @@ func (s *Shipper) carryOut(ctx context.Context, job string, do work) (Change, er
 		}
 	}
 	defer s.follow()
+	s.Plugins.AwaitReports() // a file serves before the history has it
 	r, deployed := s.recordOf(job)
 	return do(ctx, r, deployed)
 }

@@ -1,6 +1,7 @@
 package shipping_test
 
 import (
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"os"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/wasmsection"
 	"github.com/guesthand/guesthand/host/internal/shipping"
 	"github.com/guesthand/guesthand/host/internal/shipping/record"
 	"github.com/guesthand/guesthand/host/internal/shipping/usage"
@@ -205,4 +207,14 @@ func TestRemove(t *testing.T) {
 		stagetest.Equal(t, "its canary", h.versions().Canary, nil)
 		h.await('C')
 	})
+}
+
+// Keeping a large module takes a moment, in which it already serves.
+func TestAFileIsListedAsSoonAsItServes(t *testing.T) {
+	h := (&fleet{t: t}).join("")
+	padding := make([]byte, 16<<20)
+	rand.Read(padding)
+	hosttest.Install(t, h.file(""), "job", wasmsection.Append(lettered(t, 'A'), "padding", padding))
+	h.await('A')
+	stagetest.Equal(t, "the versions", describe(h.versions()), "1 after 0 of: 1")
 }

@@ -129,16 +129,11 @@ func (h *host) peers(context.Context) (all []shipping.Peer, err error) {
 
 func (h *host) file(name string) string { return filepath.Join(h.dir, "plugins", name) }
 
-// drop puts a module into the plug-in directory, and waits until it serves and is listed.
+// drop puts a module into the plug-in directory, and waits until it serves.
 func (h *host) drop(letter byte) {
 	h.t.Helper()
 	hosttest.Install(h.t, h.file(""), "job", lettered(h.t, letter))
 	h.await(letter)
-	hosttest.Eventually(h.t, patience, "the version to be listed", func() bool {
-		all, err := h.Versions(h.t.Context(), "job")
-		digest := h.Plugins.Status()[0].Digest
-		return err == nil && slices.ContainsFunc(all.Versions, func(v shipping.Version) bool { return v.Number == all.Serving && v.Digest == digest })
-	})
 }
 
 func (h *host) try(letter byte, u shipping.Upload) (shipping.Change, error) {

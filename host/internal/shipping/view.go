@@ -55,6 +55,7 @@ func (s *Shipper) Versions(ctx context.Context, job string) (Versions, error) {
 	if s.store != nil {
 		readErr = s.store.catalog.Read(ctx, job)
 	}
+	s.Plugins.AwaitReports() // a file serves before the history has it
 	r, deployed := s.recordOf(job)
 	if r.Revision == 0 {
 		return Versions{}, cmp.Or(readErr, errNoVersions(job))
