@@ -72,7 +72,7 @@ func (k *disk) admit(bytes int, continues bool) error {
 	return nil
 }
 
-// room implements natsdriver.Options.Space. It measures anew, because admit has not counted the caller's earlier writes.
+// room implements natsdriver.Options.Space. It measures each time, because admit has not counted the caller's earlier writes.
 func (k *disk) room() (free, capacity int64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

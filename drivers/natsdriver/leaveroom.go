@@ -18,7 +18,7 @@ import (
 // This file implements drivers.BucketOptions.LeaveRoom.
 //
 // A server does not tell its clients its own limit, max_file_store. It accepts the write that exceeds the limit, and then
-// refuses all writes, even those that hosts need in order to agree on what to delete. So a bucket that knows no limit
+// refuses all writes, even the writes that hosts need in order to agree on what to delete. So a bucket that knows no limit
 // stores some filler before its values, and removes the filler when the server is full.
 
 const (

@@ -16,7 +16,7 @@ import (
 const (
 	// shrinkAfterFull is for how long after a full disk deletions lead to a vacuum.
 	shrinkAfterFull = 15 * time.Minute
-	// shrinkRounds is how many rounds of maintenance vacuum. An open transaction can keep one vacuum from freeing the pages.
+	// shrinkRounds is how many rounds of maintenance vacuum. During an open transaction, a vacuum may not free the pages.
 	shrinkRounds = 3
 )
 

@@ -83,7 +83,7 @@ func commitOf(ctx context.Context, module string) string {
 }
 
 func askGit(ctx context.Context, dir string, args ...string) (string, error) {
-	// The options keep git from writing to the repository, and from starting a file monitor.
+	// With these options, git neither writes to the repository nor starts a file monitor.
 	git := exec.CommandContext(ctx, "git", append([]string{"--no-optional-locks", "-c", "core.fsmonitor=false"}, args...)...)
 	git.Dir = dir
 	git.WaitDelay = time.Second

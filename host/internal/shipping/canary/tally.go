@@ -15,7 +15,7 @@ type Tally struct {
 	mu      sync.Mutex
 	running list.List     // for each message in flight, oldest first: the successes that wait for it, as an int
 	pending record.Counts // not stored yet
-	stored  int           // the failures of all hosts, with those that Store is passing on
+	stored  int           // the failures of all hosts, including the failures that Store is passing on
 	closed  bool
 }
 
@@ -44,7 +44,7 @@ func (t *Tally) isOpen(r record.Rules) bool {
 	return !t.closed && r.Judge(record.Counts{Failed: t.stored + t.pending.Failed}) == record.Running
 }
 
-// Close keeps new messages away from the canary. Durable messages that have begun on it still get there.
+// Close stops giving new messages to the canary. Durable messages that have begun on it still get there.
 func (t *Tally) Close() {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -274,7 +274,7 @@ func (in *installation) runsOn(m *member, version int) {
 	}
 }
 
-// rawBucket is a bucket of the store, as somebody sees it who has access to the broker and not the key.
+// rawBucket is a bucket of the store, opened with access to the broker but without the key.
 type rawBucket struct {
 	t *testing.T
 	drivers.Bucket

@@ -207,7 +207,7 @@ func (c *churn) killDuring(p plannedChange, target *member, command *sitetest.Pr
 	victim.start()
 }
 
-// startLoad sends messages through changing hosts. stop returns the payloads of those that the broker has confirmed.
+// startLoad sends messages through changing hosts. stop returns the payloads of the confirmed messages.
 func (c *churn) startLoad() (stop func() []string) {
 	ctx, cancel := context.WithCancel(c.t.Context())
 	var mu sync.Mutex
