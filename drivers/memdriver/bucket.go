@@ -28,7 +28,7 @@ func (b *broker) bucket(o drivers.BucketOptions) *bucket {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	k := b.buckets[o.Name]
-	if k != nil && o.Existing && o.MaxKeys == 0 && o.MaxBytes == 0 { // whoever only looks at a bucket must not lift its quota
+	if k != nil && o.Existing && o.MaxKeys == 0 && o.MaxBytes == 0 { // a caller that only opens an existing bucket must not lift its quota
 		return k
 	}
 	if k == nil {

@@ -197,7 +197,7 @@ func Open(o Options) (*Directory, error) {
 	return d, nil
 }
 
-// mayBeMissing reports whether an error only says that there is no directory, on a host that gets its handlers from the store.
+// mayBeMissing reports whether an error only says that the directory is missing, on a host that gets its handlers from the store.
 func (d *Directory) mayBeMissing(err error) bool {
 	missing := errors.Is(err, ErrNoDirectory) || errors.Is(err, os.ErrNotExist)
 	return missing && !d.existed.Load() && d.o.Config().Store.Handlers

@@ -25,7 +25,7 @@ func (s stamp) same(t stamp) bool {
 	return s.assigned == t.assigned && s.module.same(t.module) && s.sidecar.same(t.sidecar)
 }
 
-// absent reports whether there is no version to load.
+// absent reports whether the job lacks a version to load.
 func (s stamp) absent() bool {
 	if s.assigned != nil {
 		return s.assigned.Read == nil

@@ -78,7 +78,7 @@ func find(r record.Record, name string) (record.Version, error) {
 		}
 		return v, nil
 	}
-	number, _ := strconv.Atoi(name) // 0 is no version's number
+	number, _ := strconv.Atoi(name) // 0 if the name is not a number; versions are numbered from 1
 	if v, ok := r.Version(number); ok {
 		return v, nil
 	}

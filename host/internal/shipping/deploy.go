@@ -67,7 +67,7 @@ func (s *Shipper) Deploy(ctx context.Context, u Upload) (Change, error) {
 	return await(ctx, ended)
 }
 
-// DeployLater is Deploy for a version that is no canary. It returns when the module has arrived, and the Status of Plugins
+// DeployLater is Deploy for a version that takes over at once. It returns when the module has arrived, and the Status of Plugins
 // tells how the deploy ends.
 func (s *Shipper) DeployLater(u Upload) error {
 	if s.store == nil { // a later module then takes the place of one that is still being loaded

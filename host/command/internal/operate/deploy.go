@@ -90,7 +90,7 @@ func (f deployFlags) run(c *cobra.Command, g *cli.Globals, file string) error {
 			err = r.followCanary(ctx, change.Canary, change.Version)
 		case change.Version != 0:
 			if u.Canary != nil {
-				r.note("this version serves already, so there is no canary")
+				r.note("this version serves already, so it does not need a canary")
 			}
 			err = r.awaitHosts(ctx, change.Version)
 		}

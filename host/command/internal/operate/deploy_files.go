@@ -50,7 +50,7 @@ func isConfiguration(g *cli.Globals, file string) bool {
 		return true
 	}
 	own, err := config.Find(g.InProject().Config)
-	if err != nil { // there is no configuration here
+	if err != nil { // the command has not found a configuration
 		return false
 	}
 	a, errA := os.Stat(own)

@@ -19,9 +19,9 @@ func NewRemove(g *cli.Globals) *cobra.Command {
 	c := &cobra.Command{
 		Use: "remove JOB", Short: "Remove a job's handler with its versions",
 		Args: cobra.ExactArgs(1), ValidArgsFunction: completeJob(g),
-		Long: "Remove a job's handler, and wait until all hosts have followed. Its versions go too, except those that durable\n" +
-			"messages may need, so a rollback cannot undo this. The job's messages stay in their queues, where unknown_job\n" +
-			"decides about them. The values that the handler has stored stay, unless you add --values.",
+		Long: "Remove a job's handler, and wait until all hosts have followed. Its versions are deleted, so a rollback cannot\n" +
+			"undo this; only versions that durable messages may need stay. The job's messages stay in their queues,\n" +
+			"where unknown_job decides about them. The values that the handler has stored stay, unless you add --values.",
 		Example: "  guesthand remove resize\n  guesthand remove resize --values",
 		RunE: func(c *cobra.Command, args []string) error {
 			if how.Values && how.UseFile {

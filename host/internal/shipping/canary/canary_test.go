@@ -47,7 +47,7 @@ type steps struct {
 	a        *stage.Attempt
 	new, old func(*stage.Attempt)
 	publish  func(*stage.Attempt)
-	refusal  *stage.Answer // keeps the serving version from running
+	refusal  *stage.Answer // is returned in place of the serving version's run
 	calls    []string
 }
 

@@ -1,7 +1,7 @@
 // Package pieces stores modules so that what they have in common, such as an interpreter, is stored once.
 //
 // Content is cut into pieces, each of which is stored under its SHA-256. The list of those digests is a piece too, and its
-// digest is the content's id. So a reader who trusts an id can trust the content, whoever may write to the bucket.
+// digest is the content's id. So a reader who trusts an id can trust the content, even if an attacker can write to the bucket.
 package pieces
 
 import (

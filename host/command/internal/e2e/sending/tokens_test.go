@@ -208,7 +208,7 @@ var rights = []struct{ request, allowed string }{
 	{"PUT /v1/handlers/theirs", "deploy"},
 	{"GET /v1/handlers/mine/versions", readers + " deploy"},
 	{"GET /v1/handlers/theirs/versions", "read operate deploy queue"},
-	{"GET /v1/handlers/nobody/versions", "read operate deploy"},
+	{"GET /v1/handlers/absent/versions", "read operate deploy"},
 	{"POST /v1/handlers/mine/versions", "deploy queue job"},
 	{"POST /v1/handlers/theirs/versions", "deploy"},
 	{`POST /v1/handlers/mine/rollback {"version":"1"}`, "deploy queue job"},
