@@ -7,6 +7,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/guesthand/guesthand/host/config"
 )
 
 // Assignment is a version of a job that does not come from the job's files. Do not change it after Assign.
@@ -16,6 +18,9 @@ type Assignment struct {
 	Read func(context.Context) (module, sidecar []byte, err error)
 	// Trusted is true if the setting trust_sidecars applies to the sidecar. Otherwise the sidecar cannot grant access.
 	Trusted bool
+	// Resolve returns the version's settings, in place of the rules for a sidecar. It is called for each load, and after each
+	// change of the configuration. It must be quick, and do no I/O. May be nil.
+	Resolve func(c *config.Config, sidecar []byte) (config.Resolved, error)
 	// Fallback serves if this version cannot be loaded and the job has no other version. May be nil.
 	Fallback *Assignment
 	// OnLoad is called after each load, with nil if the version serves. The error wraps ErrUnread if Read has failed. OnLoad
@@ -115,7 +120,7 @@ func readAssigned(ctx context.Context, a *Assignment) (source, error) {
 	if err != nil {
 		return source{}, &retriedError{err, ErrUnread}
 	}
-	return source{module: module, sidecar: sidecar, untrusted: !a.Trusted}, nil
+	return source{module: module, sidecar: sidecar, untrusted: !a.Trusted, resolve: a.Resolve}, nil
 }
 
 // loadAssigned is load for an assignment.

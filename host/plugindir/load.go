@@ -463,6 +463,9 @@ func digestOf(module []byte) string {
 // settings returns the job's effective settings under the current configuration.
 func (d *Directory) settings(name string, src source) (config.Resolved, error) {
 	c := d.o.Config()
+	if src.resolve != nil {
+		return src.resolve(c, src.sidecar)
+	}
 	var s *config.Sidecar
 	if src.sidecar != nil {
 		var err error

@@ -6,6 +6,8 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+
+	"github.com/guesthand/guesthand/host/config"
 )
 
 // errMoved: the files changed since the scan, so they are still being written.
@@ -27,7 +29,8 @@ type source struct {
 	foreign bool
 	// untrusted: the sidecar cannot grant access, whatever trust_sidecars says.
 	untrusted bool
-	digest    string // of the module; "" if it is not one
+	resolve   func(*config.Config, []byte) (config.Resolved, error) // see Assignment.Resolve
+	digest    string                                                // of the module; "" if it is not one
 }
 
 // linksOut reports whether path leads to a file outside the directory. Links within it are fine;
