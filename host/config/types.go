@@ -108,6 +108,9 @@ type Handler struct {
 	// Grants has the settings of the capabilities that have no field above, by their keys. nil: not granted.
 	Grants map[string]drivers.Settings
 
+	// Plan is the plan within which the handler was deployed, and Customer is its owner. Both are "" for other handlers.
+	Plan, Customer string
+
 	SendAsCustomer bool // follow-up messages have the customer of their parent
 
 	ScheduledElsewhere []string // periodic jobs of its program that need no schedule; "*": all
