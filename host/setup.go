@@ -91,13 +91,18 @@ func handlerSetup(c config.Handler) HandlerSetup {
 	}
 	for _, l := range c.Limits {
 		text := fmt.Sprintf("running = %d", l.Running)
-		if l.Running == 0 {
+		if l.CPU > 0 {
+			text = fmt.Sprintf(`cpu = "%s/%s"`, config.FormatDuration(l.CPU), config.FormatDuration(l.Per))
+		} else if l.Running == 0 {
 			text = fmt.Sprintf("rate = %q", config.Rate{N: l.Starts, Per: l.Per})
 		}
 		if l.Key != "" {
 			text += fmt.Sprintf(", key = %q", l.Key)
 		}
 		v.Limits = append(v.Limits, text)
+	}
+	if c.CPU > 0 {
+		v.Limits = append(v.Limits, fmt.Sprintf("cpu = %q for each run", config.FormatDuration(c.CPU)))
 	}
 	if m := c.Unique; m != nil {
 		v.Limits = append(v.Limits, fmt.Sprintf("unique by %s", cmp.Or(m.Key, "payload")))

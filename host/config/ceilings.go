@@ -28,6 +28,13 @@ func (c *Config) capped(s *Sidecar, own keys) (h Handler, warnings []Issue) {
 	if over(h.Timeout > l.Timeout, FormatDuration(h.Timeout), FormatDuration(l.Timeout), "timeout") {
 		h.Timeout = l.Timeout
 	}
+	cpu := FormatDuration(h.CPU)
+	if h.CPU == 0 {
+		cpu = `"none"`
+	}
+	if over(l.CPU > 0 && (h.CPU == 0 || h.CPU > l.CPU), cpu, FormatDuration(l.CPU), "cpu") {
+		h.CPU = l.CPU
+	}
 	if over(l.Concurrency > 0 && h.Concurrency > l.Concurrency,
 		strconv.Itoa(h.Concurrency), strconv.Itoa(l.Concurrency), "concurrency") {
 		h.Concurrency = l.Concurrency

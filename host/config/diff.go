@@ -70,6 +70,7 @@ func (c *Config) settings() map[string]setting {
 	live(c.Customer, "customer")
 	live(c.Limits.Memory, "limits", "max_memory")
 	live(c.Limits.Timeout, "limits", "max_timeout")
+	live(c.Limits.CPU, "limits", "max_cpu")
 	live(c.Limits.Concurrency, "limits", "max_concurrency")
 	live(c.Limits.Attempts, "limits", "max_attempts")
 	live(c.Limits.Stalls, "limits", "max_stalls")

@@ -52,6 +52,7 @@ func defaultHandler() Handler {
 func handlerFields(h *Handler) fields {
 	known := fields{
 		"timeout":        duration(&h.Timeout),
+		"cpu":            processorTime(&h.CPU),
 		"memory":         size(&h.Memory, page, maxMemory),
 		"concurrency":    integer(&h.Concurrency, 0, maxConcurrency),
 		"rate":           optional(&h.Rate, parsed(&h.Rate, "10/s", parseRate)),
@@ -124,6 +125,9 @@ func (h *Handler) grant(k *capability.Kind) setter {
 	}
 }
 
+// processorTime reads a limit of processor time. A run is checked about once a millisecond, so a lower limit would mislead.
+func processorTime(p *time.Duration) setter { return optional(p, durationFrom(p, time.Millisecond)) }
+
 // drawers reads a list of packages and lines. An empty list differs from none.
 func drawers(p *[]string) setter {
 	valid := func(s string) bool { return s != "" && !strings.Contains(s, "*") }
@@ -162,7 +166,7 @@ func (l *Limits) instances() string {
 
 var (
 	// harmless are the keys that every sidecar may have.
-	harmless = []string{"timeout", "memory", "concurrency", "rate", "limits", "instances", "retry"}
+	harmless = []string{"timeout", "cpu", "memory", "concurrency", "rate", "limits", "instances", "retry"}
 	// individual are the keys, beside grants, that have no default in [limits].
 	individual = []string{"concurrency", "rate", "limits", "unique", "debounce", "priority",
 		"retry", "sha256", "function", "record", "durable",
@@ -301,6 +305,9 @@ func (c *Config) Resolve(job string, s *Sidecar) (r Resolved, err error) {
 	h.overlay(&own)
 	if h.Concurrency == 0 && !own.given["concurrency"] {
 		h.Concurrency = c.Limits.Concurrency
+	}
+	if h.CPU == 0 && !own.given["cpu"] {
+		h.CPU = c.Limits.CPU
 	}
 	r.AutoInstances = h.Instances == ""
 	h.Instances = cmp.Or(h.Instances, "fresh")

@@ -158,6 +158,9 @@ func (c *Config) check(root node) {
 	if least := c.Limits.Default.Timeout; c.Limits.Timeout < least {
 		root.key("limits", "max_timeout").fail(low, FormatDuration(c.Limits.Timeout), FormatDuration(least), "timeout")
 	}
+	if least := c.Limits.Default.CPU; c.Limits.CPU > 0 && c.Limits.CPU < least {
+		root.key("limits", "max_cpu").fail(low, FormatDuration(c.Limits.CPU), FormatDuration(least), "cpu")
+	}
 }
 
 // checkEvents checks the targets of events and dead letters.

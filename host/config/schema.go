@@ -188,6 +188,7 @@ func limitFields(l *Limits) fields {
 	known := fields{
 		"max_memory":      size(&l.Memory, page, maxMemory),
 		"max_timeout":     duration(&l.Timeout),
+		"max_cpu":         processorTime(&l.CPU),
 		"max_concurrency": integer(&l.Concurrency, 0, maxConcurrency),
 		"max_attempts":    integer(&l.Attempts, 1, maxCount),
 		"max_stalls":      integer(&l.Stalls, 0, maxCount),

@@ -10,12 +10,13 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/folders"
+	"github.com/guesthand/guesthand/host/limit"
 	"github.com/guesthand/guesthand/host/policy"
 )
 
 // laterKeys are the keys of handlers that older hosts do not know. They only count if they are set, so that old and new hosts
 // have the same hash for the same configuration.
-var laterKeys = []string{secretsAtStart, randomAtStart, sendAsCustomer, scheduledElsewhere}
+var laterKeys = []string{"cpu", secretsAtStart, randomAtStart, sendAsCustomer, scheduledElsewhere}
 
 // Sections returns a hash for each queue, schedule and handler. Hosts with the same settings have the same hashes.
 // Secrets count only by their names.
@@ -71,6 +72,9 @@ func settingText(v any) string {
 	type plain policy.Policy // its String leaves out some fields
 	if p, ok := v.(*policy.Policy); ok && p != nil {
 		v = plain(*p)
+	}
+	if limits, ok := v.([]limit.Limit); ok { // older hosts do not have the field of budgets
+		return strings.ReplaceAll(fmt.Sprintf("%+v", limits), " CPU:0s}", "}")
 	}
 	return fmt.Sprintf("%+v", v)
 }

@@ -70,6 +70,10 @@ func TestHashOfReleasedHosts(t *testing.T) {
 	if got := hashOfHandler(t, ""); got != released {
 		t.Errorf("a handler without settings has the hash %s, want %s as on released hosts", got, released)
 	}
+	const withLimit = "ca46e688"
+	if got := hashOfHandler(t, "limits = [{ running = 5 }]"); got != withLimit {
+		t.Errorf("a handler with a limit has the hash %s, want %s as on released hosts", got, withLimit)
+	}
 }
 
 func TestHashOfALinkedFolder(t *testing.T) {

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -14,7 +15,7 @@ import (
 // maxLimits is the most limits of a handler. Each can cost a request to the broker for a message.
 const maxLimits = 8
 
-// sharedLimits reads limits = [{ running = 5, key = "header:Tenant" }, { rate = "100/m" }].
+// sharedLimits reads limits = [{ running = 5, key = "header:Tenant" }, { rate = "100/m" }, { cpu = "10m/h" }].
 func sharedLimits(p *[]limit.Limit) setter {
 	return func(n node) {
 		entries, ok := n.tables()
@@ -54,13 +55,19 @@ func warnOfIdleRates(n node, all []limit.Limit) {
 func readLimit(n node) (l limit.Limit, ok bool) {
 	before := len(n.issues)
 	var rate Rate
+	var allowed budget
 	given := n.table(fields{
 		"running": integer(&l.Running, 1, 1_000_000),
 		"rate":    parsed(&rate, "100/m", parseRate),
+		"cpu":     parsed(&allowed, "10m/h", parseBudget),
 		"key":     parsed(&l.Key, "header:Tenant", limit.ParseKey),
 	})
-	if l.Starts, l.Per = rate.N, rate.Per; len(n.issues) == before && given["running"] == given["rate"] {
-		n.fail(`a limit needs either running = 5, for example, or rate = "100/m"; for both, write two limits`)
+	l.Starts = rate.N
+	l.CPU = allowed.cpu
+	l.Per = cmp.Or(rate.Per, allowed.per)
+	delete(given, "key")
+	if len(n.issues) == before && len(given) != 1 {
+		n.fail(`a limit needs exactly one of running = 5, rate = "100/m" and cpu = "10m/h"; for several, write several limits`)
 	}
 	return l, len(n.issues) == before
 }

@@ -77,6 +77,7 @@ type UnknownJob struct {
 type Handler struct {
 	Job         string
 	Timeout     time.Duration
+	CPU         time.Duration // processor time of one run; 0: no limit
 	Memory      uint64
 	Concurrency int           // 0: only the queue's limit
 	Rate        Rate          // zero: no limit
@@ -136,6 +137,7 @@ type Rate struct {
 type Limits struct {
 	Memory      uint64        // max_memory
 	Timeout     time.Duration // max_timeout
+	CPU         time.Duration // max_cpu; 0: no maximum
 	Concurrency int           // max_concurrency; 0: only the queue's limit
 	Attempts    int           // max_attempts in a retry policy
 	Stalls      int           // max_stalls in a retry policy

@@ -76,6 +76,8 @@ var (
 	errLargeSize    = errors.New("is over the largest size, 16 EiB")
 	errRate         = errors.New("is not a rate; write 10/s, 100/m, 2000/d or 5/10s")
 	errLargeRate    = errors.New("is out of range; a rate is from 1/31d to 1000000/s, and its number is at most 1000000")
+	errBudget       = errors.New("is not a budget; write processor time and a period, such as 30s/m, 10m/h or 100h/30d")
+	errBudgetRange  = errors.New("is out of range; a budget has at least 1ms, for a period from 1s to 31d")
 	errMonths       = errors.New("may mean months or years, whose lengths vary; write days such as 30d, or minutes such as 5m")
 	errComma        = errors.New("has a comma; write 1.5 for one and a half, and 1500 without a separator")
 	errLetter       = errors.New("may mean powers of 1000 or of 1024; write a unit such as MB for the first, or MiB for the second")
@@ -203,6 +205,32 @@ func parseRate(s string) (Rate, error) {
 		return Rate{}, errLargeRate
 	}
 	return Rate{N: n, Per: per}, nil
+}
+
+// budget is processor time for a period.
+type budget struct{ cpu, per time.Duration }
+
+// parseBudget reads TIME/PERIOD or TIME per PERIOD. The time needs a unit, or it could be taken for a number of runs.
+func parseBudget(s string) (budget, error) {
+	used, period, _ := strings.Cut(strings.Replace(s, " per ", "/", 1), "/")
+	period = strings.TrimSpace(period)
+	if strings.Trim(used, "0123456789 ") == "" || strings.Trim(period, "0123456789") == "" {
+		return budget{}, errBudget
+	}
+	if !amount.MatchString(period) {
+		period = "1" + period
+	}
+	cpu, cpuErr := parseDuration(used)
+	per, err := parseDuration(period)
+	switch {
+	case errors.Is(err, errMonths):
+		return budget{}, err
+	case err != nil || cpuErr != nil:
+		return budget{}, errBudget
+	case cpu < time.Millisecond || per < time.Second || per > maxPer:
+		return budget{}, errBudgetRange
+	}
+	return budget{cpu, per}, nil
 }
 
 // String returns the rate as in the configuration, such as 10/s. No limit is "none".

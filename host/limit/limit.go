@@ -35,13 +35,16 @@ import (
 type Limit struct {
 	Running int           // messages that run at the same time; 0: the limit is a rate
 	Starts  int           // messages that start in Per
-	Per     time.Duration // of a rate
+	Per     time.Duration // of a rate or a budget
 	Key     Key
+	CPU     time.Duration // processor time that may be used in Per; if it is not 0, the limit is a budget
 }
 
-// Every returns the time between two starts of a rate, and 0 for a limit of running messages.
+func (l Limit) isBudget() bool { return l.CPU > 0 }
+
+// Every returns the time between two starts of a rate, and 0 for other limits.
 func (l Limit) Every() time.Duration {
-	if l.Running > 0 {
+	if l.Running > 0 || l.isBudget() {
 		return 0
 	}
 	return max(1, l.Per/time.Duration(l.Starts))
@@ -51,6 +54,9 @@ func (l Limit) Every() time.Duration {
 func (l Limit) Name() string {
 	if l.Running > 0 {
 		return "running " + string(l.Key)
+	}
+	if l.isBudget() {
+		return "cpu " + l.Per.String() + " " + string(l.Key)
 	}
 	return "rate " + l.Per.String() + " " + string(l.Key)
 }

@@ -81,14 +81,16 @@ type Group struct {
 // Claim returns the claim of a message. lost is called if another host may have taken over the message's slot, because
 // this host could not renew its lease: the run must stop.
 func (l *Limiter) Claim(job string, limits []Limit, d *drivers.Delivery, lost func()) *Claim {
-	places := make([]place, len(limits))
+	places := make([]place, 0, len(limits))
 	var missing Key
-	for i, one := range limits {
+	for _, one := range limits {
 		value := one.Key.Of(d.Headers, d.Payload)
 		if value == "" {
 			missing = cmp.Or(missing, one.Key)
 		}
-		places[i] = place{drivers.Shorten(job + " " + one.Name() + "=" + value), one}
+		if !one.isBudget() { // a run takes nothing from a budget before it starts
+			places = append(places, place{drivers.Shorten(job + " " + one.Name() + "=" + value), one})
+		}
 	}
 	// A start is lost if a later limit has no room, so the rarest one is taken last.
 	slices.SortStableFunc(places, func(a, b place) int { return cmp.Compare(a.limit.Every(), b.limit.Every()) })
@@ -100,7 +102,13 @@ func (l *Limiter) Claim(job string, limits []Limit, d *drivers.Delivery, lost fu
 // Under reports whether the claim was made for these limits.
 func (c *Claim) Under(limits []Limit) bool {
 	gone := func(p place) bool { return !slices.Contains(limits, p.limit) }
-	return len(limits) == len(c.places) && !slices.ContainsFunc(c.places, gone)
+	needed := 0
+	for _, one := range limits {
+		if !one.isBudget() {
+			needed++
+		}
+	}
+	return needed == len(c.places) && !slices.ContainsFunc(c.places, gone)
 }
 
 func (l *Limiter) newClaim(places []place, level drivers.Level, sent time.Time, lost func()) *Claim {
