@@ -35,7 +35,7 @@ func (h *Host) declared(queue, setting string) (values []string) {
 		if state != plugindir.Ready {
 			continue
 		}
-		if value := p.Module().Declared(setting); value != "" {
+		if value := p.Declared(setting); value != "" {
 			values = append(values, value)
 		}
 		p.Release()

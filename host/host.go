@@ -351,8 +351,11 @@ func (h *Host) Run(ctx context.Context) error {
 }
 
 // awaitHandlers gives the modules a second to load, and up to ten while none is ready. Without that, the first messages
-// would find their handlers still loading and be put back.
+// would find their handlers still loading and be put back. On a crowded host, the messages say which modules to load.
 func (h *Host) awaitHandlers(ctx context.Context) {
+	if h.plugins.Crowded() {
+		return
+	}
 	for range 10 {
 		loading, cancel := context.WithTimeout(ctx, time.Second)
 		h.plugins.Wait(loading)
@@ -411,7 +414,9 @@ func (h *Host) pluginChanged(c plugindir.Change) {
 	case plugindir.Loaded:
 		h.expectRuns(c.Job)
 		h.metrics.Reloaded(c.Job, true)
-		h.ledger.Loaded(ledger.Version{Job: c.Job, Digest: c.Digest, Loaded: time.Now()})
+		if !c.Recalled {
+			h.ledger.Loaded(ledger.Version{Job: c.Job, Digest: c.Digest, Loaded: time.Now()})
+		}
 	case plugindir.Refused:
 		h.metrics.Reloaded(c.Job, false)
 		h.refused.Store(c.Job, time.Now().UTC())

@@ -64,6 +64,9 @@ func (c *Config) settings() map[string]setting {
 	fixed(c.Data, "data")
 	live(c.Drain, "drain")
 	fixed(c.Memory, "memory")
+	if c.Loaded != 0 { // hosts that do not know the key have the same hash without it
+		live(c.Loaded, "loaded")
+	}
 	live(c.TrustSidecars, "trust_sidecars")
 	live(c.Events, "events")
 	live(c.OnDead, "on_dead")

@@ -71,6 +71,7 @@ func (c *Config) read(root node) {
 		"data":           path(&c.Data, "data"),
 		"drain":          duration(&c.Drain),
 		"memory":         size(&c.Memory, 64<<20, 1<<50),
+		"loaded":         integer(&c.Loaded, 1, 1_000_000),
 		"trust_sidecars": boolean(&c.TrustSidecars),
 		"brokers":        named(c.Brokers, readBroker),
 		"queues":         named(c.Queues, readQueue),

@@ -23,6 +23,7 @@ type Config struct {
 	Data          string        // sockets, ledger, caches, broker stores
 	Drain         time.Duration // how long a stopping host waits for runs
 	Memory        uint64        // the most that the host may use, bytes; 0: the engine's default
+	Loaded        int           // the most handlers that are loaded at a time; 0: the default
 	TrustSidecars bool
 	// Events is the queue for events. OnDead is the JOB or QUEUE/JOB that receives every dead letter.
 	// "" switches either off.

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"maps"
 	"sync"
 
 	"github.com/guesthand/guesthand/abi"
@@ -38,6 +39,13 @@ func (m *Module) Declared(name string) string {
 	m.declared.mu.Lock()
 	defer m.declared.mu.Unlock()
 	return m.declared.values[name]
+}
+
+// Declarations returns all settings that the module's application has declared, by name.
+func (m *Module) Declarations() map[string]string {
+	m.declared.mu.Lock()
+	defer m.declared.mu.Unlock()
+	return maps.Clone(m.declared.values)
 }
 
 // describeProgram handles "run_describe", with which a program names its queues and jobs. It returns the result of call_start.

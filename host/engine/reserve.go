@@ -23,6 +23,9 @@ const (
 	overdueAfter = time.Second
 )
 
+// MemoryShare returns how much of its memory limit the process uses, where 1 is all of it.
+func (e *Engine) MemoryShare() float64 { return e.budget.Share() }
+
 // memoryGate lets the runs of all modules take turns when the engine's memory budget is used up.
 type memoryGate struct {
 	budget    *budget.Budget

@@ -16,6 +16,10 @@ type Assignment struct {
 	// Read returns the version's module and sidecar. It is called for each load, and again after an error. If Read is nil,
 	// the job has no handler.
 	Read func(context.Context) (module, sidecar []byte, err error)
+	// Digest is the SHA-256 of the module, and Sidecar returns only the sidecar. With both, a version that has started before a
+	// restart is not read until a message needs it.
+	Digest  string
+	Sidecar func(context.Context) ([]byte, error)
 	// Trusted is true if the setting trust_sidecars applies to the sidecar. Otherwise the sidecar cannot grant access.
 	Trusted bool
 	// Resolve returns the version's settings, in place of the rules for a sidecar. It is called for each load, and after each
@@ -71,7 +75,7 @@ func (d *Directory) Assign(name string, a *Assignment) {
 			j.interrupt()
 		}
 	}
-	d.publish()
+	d.publish(name)
 	d.signalLocked()
 	d.mu.Unlock()
 	if now.absent() {
@@ -114,46 +118,37 @@ func (d *Directory) Ignored() map[string]string {
 	return remarks
 }
 
-// readAssigned is read for an assignment.
-func readAssigned(ctx context.Context, a *Assignment) (source, error) {
-	module, sidecar, err := a.Read(ctx)
-	if err != nil {
-		return source{}, &retriedError{err, ErrUnread}
-	}
-	return source{module: module, sidecar: sidecar, untrusted: !a.Trusted, resolve: a.Resolve}, nil
-}
-
 // loadAssigned is load for an assignment.
-func (d *Directory) loadAssigned(ctx context.Context, j *job, s stamp, epoch int, serving *Plugin) {
+func (d *Directory) loadAssigned(ctx context.Context, t task) {
+	j, a := t.job, t.stamp.assigned
 	defer j.interrupt()
-	a := s.assigned
-	p, src, err := d.prepare(ctx, j.name, s, serving)
-	if err != nil && serving == nil && a.Fallback != nil && ctx.Err() == nil {
+	p, src, _, err := d.prepare(ctx, t)
+	if err != nil && t.serving == nil && a.Fallback != nil && ctx.Err() == nil {
 		d.serveFallback(ctx, j, a.Fallback)
 	}
-	d.conclude(j, p, func() (*Change, *Plugin) {
+	d.conclude(j, p, func() (*Change, []*Plugin) {
 		cutOff := err != nil && ctx.Err() != nil
-		change, drop := d.finish(ctx, j, s, epoch, p, src.digest, err)
+		change, unused := d.finish(ctx, t, p, src.digest, err)
 		if a.OnLoad != nil && !cutOff {
 			a.OnLoad(err)
 		}
-		return change, drop
+		return change, unused
 	}, nil)
 }
 
 // serveFallback lets a version take over during the load of another. Its own error is only logged, because Status has the
 // error of the version that should serve.
 func (d *Directory) serveFallback(ctx context.Context, j *job, a *Assignment) {
-	p, _, err := d.prepare(ctx, j.name, stamp{assigned: a}, nil)
+	p, _, _, err := d.prepare(ctx, task{job: j, stamp: stamp{assigned: a}})
 	if err != nil {
 		d.o.Logger.Debug("the version that served before cannot be used either", "job", j.name, "error", err)
 		return
 	}
-	d.conclude(j, p, func() (*Change, *Plugin) {
+	d.conclude(j, p, func() (*Change, []*Plugin) {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		if d.closed || d.jobs[j.name] != j {
-			return nil, p
+			return nil, []*Plugin{p}
 		}
 		return d.takeOverLocked(j, p)
 	}, nil)
@@ -171,9 +166,9 @@ func (d *Directory) Expect(name string, awaited bool) (end func(digest string, e
 	}
 	j.forgetTurnedAway()
 	j.expected++
-	d.publish()
+	d.publish(name)
 	return func(digest string, err error) {
-		d.conclude(j, nil, func() (*Change, *Plugin) {
+		d.conclude(j, nil, func() (*Change, []*Plugin) {
 			d.mu.Lock()
 			defer d.mu.Unlock()
 			defer d.forgetIfEmptyLocked(j)

@@ -53,7 +53,8 @@ func (d *Directory) EarlierWith(ctx context.Context, p *Plugin, digest string, v
 		if err != nil {
 			return nil, err
 		}
-		if old, err = d.start(ctx, module, digest, h, EngineConfig(h)); err != nil {
+		old = &Plugin{handler: h}
+		if old.version, err = d.start(ctx, module, digest, h, EngineConfig(h)); err != nil {
 			return nil, err
 		}
 	}
@@ -85,6 +86,16 @@ func (e *earlier) put(job string, p *Plugin) {
 		e.loaded = map[string][]*Plugin{}
 	}
 	e.loaded[job] = all
+}
+
+// drop releases the versions of one job.
+func (e *earlier) drop(job string) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for _, p := range e.loaded[job] {
+		p.Release()
+	}
+	delete(e.loaded, job)
 }
 
 func (e *earlier) close() {

@@ -93,32 +93,33 @@ func (d *Directory) InstallUpload(name string, u Upload) (ended <-chan error, er
 	if j.loading { // its version is outdated
 		j.interrupt()
 	}
-	d.publish()
+	d.publish(name)
 	d.signalLocked()
 	return j.upload.ended, nil
 }
 
 // loadUpload is load for an upload.
-func (d *Directory) loadUpload(ctx context.Context, j *job, u *upload, epoch int, serving *Plugin) {
+func (d *Directory) loadUpload(ctx context.Context, t task, u *upload) {
+	j := t.job
 	defer j.interrupt()
-	s := stampWith(d.o.Dir, j.name, u.file)
+	t.stamp = stampWith(d.o.Dir, j.name, u.file)
 	var p *Plugin
-	src, err := d.readVersion(ctx, j.name, s)
+	src, module, err := d.readVersion(ctx, j.name, t.stamp)
 	if u.Sidecar != nil {
 		src.sidecar = u.Sidecar
 		src.foreign = false
 	}
 	if err == nil {
-		p, err = d.loadSource(ctx, j.name, src, serving)
+		p, err = d.loadSource(ctx, j.name, src, module, t.serving)
 	}
 	installed := false
-	finish := func() (change *Change, drop *Plugin) {
-		change, drop, installed = d.finishUpload(ctx, j, u, s, epoch, p, err)
-		return change, drop
+	finish := func() (change *Change, unused []*Plugin) {
+		change, unused, installed = d.finishUpload(ctx, t, u, p, err)
+		return change, unused
 	}
 	d.conclude(j, p, finish, func() {
 		if installed {
-			d.o.OnServe(j.name, src.digest, src.module, src.sidecar, u.Note)
+			d.o.OnServe(j.name, src.digest, module, src.sidecar, u.Note)
 		}
 	})
 	if installed {
@@ -127,19 +128,20 @@ func (d *Directory) loadUpload(ctx context.Context, j *job, u *upload, epoch int
 }
 
 // finishUpload is finish for an upload. Nothing is tried again later, because the deployer waits for an answer.
-func (d *Directory) finishUpload(ctx context.Context, j *job, u *upload, s stamp, epoch int, p *Plugin, err error) (
-	change *Change, drop *Plugin, installed bool) {
+func (d *Directory) finishUpload(ctx context.Context, t task, u *upload, p *Plugin, err error) (
+	change *Change, unused []*Plugin, installed bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	j, s := t.job, t.stamp
 	d.endLoadLocked(j)
 	switch {
 	case d.closed || j.upload != u || errors.Is(err, errMoved):
-		return nil, d.unused(j, p), false
+		return nil, t.unused(p), false
 	case err != nil && ctx.Err() != nil: // still due
 		if j.makingWay {
 			j.turns++
 		}
-		return nil, d.unused(j, p), false
+		return nil, t.unused(p), false
 	case err == nil:
 		err = d.replaceFiles(j.name, u)
 	}
@@ -148,17 +150,18 @@ func (d *Directory) finishUpload(ctx context.Context, j *job, u *upload, s stamp
 		d.endUploadLocked(j, err)
 		if u.Awaited {
 			d.forgetIfEmptyLocked(j)
-			return j.refusal(u.digest, err), d.unused(j, p), false
+			return j.refusal(u.digest, err), t.unused(p), false
 		}
 		j.shownUntil = time.Now().Add(refusalShown)
-		d.publish()
-		return d.refuseLocked(j, u.digest, err), d.unused(j, p), false
+		d.publish(j.name)
+		return d.refuseLocked(j, u.digest, err), t.unused(p), false
 	}
 	j.upload = nil
 	j.seen = stampOf(d.o.Dir, j.name)
-	j.tried, j.triedEpoch, j.turns, j.slowStarts, j.retryAt = stamp{}, epoch, 0, 0, time.Time{}
+	j.tried, j.triedEpoch, j.turns, j.slowStarts, j.retryAt = stamp{}, t.epoch, 0, 0, time.Time{}
 	if j.seen.module.info != nil && os.SameFile(j.seen.module.info, s.module.info) { // or another writer was faster
 		j.tried = stamp{module: j.seen.module, sidecar: s.sidecar}
+		p.source.checkKey = checkKey(j.tried, p.handler, p.version.config)
 	}
 	if u.Sidecar != nil { // the files are read once more, without a wait, in case another writer has changed the sidecar
 		j.since = time.Time{}
@@ -167,8 +170,8 @@ func (d *Directory) finishUpload(ctx context.Context, j *job, u *upload, s stamp
 		j.retryAt = time.Now().Add(refusedPause)
 	}
 	j.shownUntil = time.Time{}
-	change, drop = d.takeOverLocked(j, p)
-	return change, drop, true
+	change, unused = d.takeOverLocked(j, p)
+	return change, unused, true
 }
 
 // forgetIfEmptyLocked forgets a job that was known only for a deploy that has ended.
@@ -177,7 +180,7 @@ func (d *Directory) forgetIfEmptyLocked(j *job) {
 	if empty && d.jobs[j.name] == j {
 		delete(d.jobs, j.name)
 	}
-	d.publish()
+	d.publish(j.name)
 }
 
 // replaceFiles makes an upload the job's files.

@@ -22,10 +22,9 @@ func TestUnkeptIsTriedAgain(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			s, p := stampOf(dir, "a"), &Plugin{version: &version{}}
 			j := &job{name: "a", seen: s, loading: true, serving: p}
-			d := &Directory{o: Options{Kept: kept, Logger: slog.New(slog.DiscardHandler)}, jobs: map[string]*job{"a": j},
-				changed: make(chan struct{}), loading: 1}
+			d := directoryOf(j, Options{Kept: kept, Logger: slog.New(slog.DiscardHandler)})
 			d.keep(p.version, config.Handler{Job: "a", Durable: &config.Durable{Keep: time.Hour}}, "digest", []byte("module"))
-			d.finish(t.Context(), j, s, 0, p, "", nil)
+			d.finish(t.Context(), task{job: j, stamp: s}, p, "", nil)
 			time.Sleep(refusedPause)
 			if d.dueLocked(j) != again {
 				t.Errorf("kept in %s: due %t", kept, !again)

@@ -17,13 +17,19 @@
 // it started with.
 //
 // A version can also come from elsewhere, such as the store that all hosts share; see Assignment.
+//
+// With Options.OnDemand, a directory with many handlers is crowded. It checks each new version as above, but keeps its module only
+// while messages need it:
+//
+//	new version ──▶ backlog ──▶ check ──▶ idle ── Demand ──▶ loaded      launch.go, load.go, demand.go
+//	                   │                  ▲  ▲                  │
+//	                   └─ checked before ─┘  └───── unused ─────┘        checks.go, drop.go
 package plugindir
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"iter"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -75,6 +81,10 @@ type Options struct {
 	OnServe func(job, digest string, module, sidecar []byte, note any)
 	// AssignedOnly makes the Directory ignore the files in Dir. It then serves only what Assign gives it.
 	AssignedOnly bool
+	// OnDemand lets a directory with many handlers have idle Plugins. The setting loaded says how many.
+	OnDemand bool
+	// Checks is a file in which such a directory remembers the versions that have started, or "". They count only for the same Build.
+	Checks, Build string
 	// Load replaces Engine.Load, for callers that add something around it.
 	Load func(ctx context.Context, wasm []byte, c engine.Config) (*engine.Module, error)
 }
@@ -115,10 +125,9 @@ func (o Options) Validate() error {
 type Directory struct {
 	o Options
 
-	// table is what Acquire reads. A nil Plugin means that the file exists but no version of it
-	// works; loading means that a version is still being loaded. The map is replaced, never
-	// changed.
-	table atomic.Pointer[map[string]*Plugin]
+	table  table
+	opened time.Time
+	grown  chan struct{} // tells tend that a module was loaded; has room for one signal
 
 	existed atomic.Bool // a scan has read the directory
 
@@ -131,10 +140,19 @@ type Directory struct {
 	assigned map[string]*assigned // by job
 	notes    map[string]*note     // by file name
 	epoch    int                  // goes up to have every file loaded again
-	loading  int                  // running loads, at most maxLoads
 	changed  chan struct{}        // closed and replaced when a load ends, or when Run must check for work
 	scanTook time.Duration        // duration of the last scan
 	closed   bool
+
+	// Each job is also active, in the backlog, or at rest.
+	active  map[string]*job    // the jobs that launch and removeGone look at
+	backlog []*job             // due jobs that nothing waits for, the next one last; only the ones with inBacklog count
+	loads   []*job             // running loads, the oldest first; at most maxLoads
+	wakes   map[*job]time.Time // running wakes, with their beginning
+	demands map[string]*Demand // by job
+	loaded  map[string]*job    // the jobs that have a module
+	checks  map[string]check   // from Options.Checks, until the job has been tried
+	unsaved bool               // Options.Checks is outdated
 
 	earlier earlier
 	open    struct {
@@ -158,6 +176,12 @@ type job struct {
 	interrupt  context.CancelFunc // cancels the running load
 	makingWay  bool               // the running load was cancelled to make way for another
 	turns      int                // how often loads of this version made way for others
+	concluded  int                // how many loads have ended
+	inBacklog  bool
+
+	wakeErr     error     // why the idle version could not be loaded; nil if it could
+	wakeAt      time.Time // when to try that again
+	failedWakes int
 
 	upload     *upload   // a deployed module that is to replace the file; nil if there is none
 	expected   int       // calls of Expect that have not ended
@@ -169,6 +193,9 @@ type job struct {
 	logged  string  // the last logged error
 }
 
+func (j *job) isIdle() bool   { return j.serving != nil && j.serving.Idle() }
+func (j *job) isLoaded() bool { return j.serving != nil && !j.serving.Idle() }
+
 // onlyRefusal reports whether the job is known only so that Status can show why its upload was refused.
 func (j *job) onlyRefusal() bool {
 	return j.serving == nil && j.seen.absent() && j.expected == 0 && time.Now().Before(j.shownUntil)
@@ -179,22 +206,35 @@ func Open(o Options) (*Directory, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
-	d := &Directory{
-		o:        o.withDefaults(),
-		jobs:     map[string]*job{},
-		assigned: map[string]*assigned{},
-		notes:    map[string]*note{},
-		changed:  make(chan struct{}),
-	}
-	d.table.Store(&map[string]*Plugin{})
-	d.open.versions = map[string]int{}
+	d := newDirectory(o)
 	if err := checkDir(d.o.Dir); err != nil && !d.o.AssignedOnly && !d.mayBeMissing(err) {
 		return nil, err
 	}
 	if err := d.scan(true); err != nil {
 		return nil, err
 	}
+	if o.Checks != "" {
+		d.readChecks()
+	}
 	return d, nil
+}
+
+func newDirectory(o Options) *Directory {
+	d := &Directory{
+		o:        o.withDefaults(),
+		opened:   time.Now(),
+		grown:    make(chan struct{}, 1),
+		jobs:     map[string]*job{},
+		assigned: map[string]*assigned{},
+		notes:    map[string]*note{},
+		changed:  make(chan struct{}),
+		active:   map[string]*job{},
+		wakes:    map[*job]time.Time{},
+		demands:  map[string]*Demand{},
+		loaded:   map[string]*job{},
+	}
+	d.open.versions = map[string]int{}
+	return d
 }
 
 // mayBeMissing reports whether an error only says that the directory is missing, on a host that gets its handlers from the store.
@@ -228,11 +268,16 @@ func (d *Directory) wait(ctx context.Context, writing time.Duration) {
 func (d *Directory) busy(written bool) (ended <-chan struct{}, busy bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for _, j := range d.jobs {
-		still := time.Since(j.since) >= d.o.Still
-		busy = busy || j.loading || d.dueLocked(j) && (still || written || j.upload != nil)
+	if len(d.backlog) > 0 {
+		return d.changed, true
 	}
-	return d.changed, busy
+	for _, j := range d.active {
+		still := time.Since(j.since) >= d.o.Still
+		if j.loading || d.dueLocked(j) && (still || written || j.upload != nil) {
+			return d.changed, true
+		}
+	}
+	return d.changed, false
 }
 
 // ErrNoDirectory: the configured plug-in directory does not exist.
@@ -251,40 +296,6 @@ func checkDir(dir string) error {
 	return nil
 }
 
-// loading stands in the table for a handler whose first version is still being loaded.
-var loading = new(Plugin)
-
-// Acquire returns the plug-in that serves a job now. If the state is Ready, the Plugin stays usable
-// until its Release, even if the file is replaced or removed. It takes no lock and allocates
-// nothing.
-func (d *Directory) Acquire(job string) (*Plugin, State) {
-	for {
-		p, ok := (*d.table.Load())[job]
-		switch {
-		case !ok:
-			return nil, Absent
-		case p == nil:
-			return nil, Broken
-		case p == loading:
-			return nil, Loading
-		case p.version.acquire():
-			return p, Ready
-		}
-		// The version was closed between the two steps, so the table has changed: read it again.
-	}
-}
-
-// Jobs yields all jobs that have a handler or whose handler is loading.
-func (d *Directory) Jobs() iter.Seq[string] {
-	return func(yield func(string) bool) {
-		for job, p := range *d.table.Load() {
-			if p != nil && !yield(job) {
-				return
-			}
-		}
-	}
-}
-
 // Arrived reports whether an Absent job has a new file that no scan has seen yet.
 func (d *Directory) Arrived(job string) bool {
 	if !config.ValidJob(job) {
@@ -296,34 +307,6 @@ func (d *Directory) Arrived(job string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.assigned[job] == nil
-}
-
-// reconfigureWait is how long Reconfigure waits for slow modules.
-const reconfigureWait = 10 * time.Second
-
-// Reconfigure applies a new configuration, which Options.Config must already return. It loads
-// handlers again if their effective settings changed, and retries refused versions. Run must be
-// running.
-//
-// It returns one error for each job whose settings could not be applied; such a job keeps its old
-// settings. Loads that take longer than reconfigureWait, and files that are being written, are left
-// to Run.
-func (d *Directory) Reconfigure(ctx context.Context) []error {
-	d.mu.Lock()
-	d.epoch++
-	d.publish() // refused versions become loading ones
-	d.signalLocked()
-	d.mu.Unlock()
-	ctx, cancel := context.WithTimeout(ctx, reconfigureWait)
-	defer cancel()
-	d.wait(ctx, 0)
-	var errs []error
-	for _, s := range d.Status() {
-		if s.err != nil && !s.Pending && !s.fileless {
-			errs = append(errs, fmt.Errorf("plugin %s: %w", s.Job, s.err))
-		}
-	}
-	return errs
 }
 
 // Close removes every job. Modules are closed after the runs in flight have released them. Stop Run
@@ -344,28 +327,11 @@ func (d *Directory) Close() {
 		}
 		d.endUploadLocked(j, errStopping)
 		delete(d.jobs, name)
+		d.publish(name)
 	}
-	d.publish()
 	d.mu.Unlock()
 	for _, p := range gone {
 		p.Release()
 	}
 	d.earlier.close()
-}
-
-// publish updates the table for Acquire. The caller holds mu. Release a Plugin only after publish
-// has removed it from the table.
-func (d *Directory) publish() {
-	t := make(map[string]*Plugin, len(d.jobs))
-	for name, j := range d.jobs {
-		switch {
-		case j.serving == nil && d.pendingLocked(j):
-			t[name] = loading
-		case j.serving != nil || !j.seen.absent():
-			t[name] = j.serving
-		case !j.since.IsZero() && !j.onlyRefusal(): // the refused file may come back
-			t[name] = j.serving
-		}
-	}
-	d.table.Store(&t)
 }

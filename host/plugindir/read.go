@@ -1,13 +1,12 @@
 package plugindir
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
-
-	"github.com/guesthand/guesthand/host/config"
 )
 
 // errMoved: the files changed since the scan, so they are still being written.
@@ -20,17 +19,15 @@ type unreadableError struct{ err error }
 func (e *unreadableError) Error() string { return e.err.Error() }
 func (e *unreadableError) Unwrap() error { return e.err }
 
-// source is the content of one version of a job's files.
+// source is where a version comes from, with all that its settings need. Its fields are set before its Plugin is published.
 type source struct {
-	module  []byte
+	stamp   stamp
 	sidecar []byte // nil if there is none
 	// foreign: the sidecar is a link to a file outside the directory. Errors must not show its
 	// content.
-	foreign bool
-	// untrusted: the sidecar cannot grant access, whatever trust_sidecars says.
-	untrusted bool
-	resolve   func(*config.Config, []byte) (config.Resolved, error) // see Assignment.Resolve
-	digest    string                                                // of the module; "" if it is not one
+	foreign  bool
+	digest   string // of the module; "" if it is not one
+	checkKey string
 }
 
 // linksOut reports whether path leads to a file outside the directory. Links within it are fine;
@@ -48,22 +45,45 @@ func linksOut(dir, path string) bool {
 	return err != nil || !filepath.IsLocal(inside)
 }
 
-// read reads a job's files and checks before and after that they still match want, so that the
-// module and sidecar belong to the same version.
-func read(dir, job string, want stamp) (source, error) {
-	var s source
+// readVersion reads a version. The source is not nil, even after an error.
+func (d *Directory) readVersion(ctx context.Context, name string, s stamp) (src *source, module []byte, err error) {
+	src = &source{stamp: s}
+	if s.assigned == nil {
+		module, err = d.readFiles(name, src)
+	} else if module, src.sidecar, err = s.assigned.Read(ctx); err != nil {
+		return src, nil, &retriedError{cause: err, reason: ErrUnread}
+	} else {
+		err = d.checkSize(name, uint64(len(module)))
+	}
+	src.digest = digestOf(module)
+	return src, module, err
+}
+
+// readFiles returns a job's module, and adds its sidecar to src. It checks before and after that the files still match the stamp,
+// so that the module and sidecar belong to the same version.
+func (d *Directory) readFiles(name string, src *source) ([]byte, error) {
+	want := src.stamp
+	if want.module.info != nil {
+		if err := d.checkSize(name, uint64(want.module.info.Size())); err != nil {
+			return nil, err
+		}
+	}
 	module, err := readFile(want.file, want.module, maxModule)
 	if err == nil {
-		s.module = module
-		sidecar := filepath.Join(dir, job+sidecarExt)
-		s.sidecar, err = readFile(sidecar, want.sidecar, maxSidecar)
-		s.foreign = s.sidecar != nil && linksOut(dir, sidecar)
+		err = d.readSidecar(name, src)
 	}
 	// Check after an error too: if the file was being replaced, the error means nothing.
-	if !stampWith(dir, job, want.file).same(want) {
-		return source{}, errMoved
+	if !stampWith(d.o.Dir, name, want.file).same(want) {
+		return nil, errMoved
 	}
-	return s, err
+	return module, err
+}
+
+func (d *Directory) readSidecar(name string, src *source) (err error) {
+	file := filepath.Join(d.o.Dir, name+sidecarExt)
+	src.sidecar, err = readFile(file, src.stamp.sidecar, maxSidecar)
+	src.foreign = src.sidecar != nil && linksOut(d.o.Dir, file)
+	return err
 }
 
 // readFile reads a file that must match want. It returns nil if want is an absent file.

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/guesthand/guesthand/host/config"
 )
 
 // If a job's files change after the scan, the new content must not pass for the scanned version.
@@ -44,7 +46,7 @@ func TestReadOneVersion(t *testing.T) {
 			if err := tt.change(module, sidecar); err != nil {
 				t.Fatal(err)
 			}
-			src, err := read(dir, "job", seen)
+			src, err := readIn(dir, "job", seen)
 			if !errors.Is(err, tt.want) {
 				t.Fatalf("read %q, %v; want %v", src.module, err, tt.want)
 			}
@@ -62,13 +64,21 @@ func TestReadSidecarThatCame(t *testing.T) {
 		t.Fatal(err)
 	}
 	seen := stampOf(dir, "job")
-	if src, err := read(dir, "job", seen); err != nil || src.sidecar != nil {
+	if src, err := readIn(dir, "job", seen); err != nil || src.sidecar != nil {
 		t.Fatalf("read %+v, %v", src, err)
 	}
 	if err := os.WriteFile(filepath.Join(dir, "job.toml"), nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := read(dir, "job", seen); !errors.Is(err, errMoved) {
+	if _, err := readIn(dir, "job", seen); !errors.Is(err, errMoved) {
 		t.Errorf("read: %v", err)
 	}
+}
+
+func readIn(dir, job string, s stamp) (got struct{ module, sidecar []byte }, err error) {
+	d := newDirectory(Options{Dir: dir, Config: config.Defaults})
+	src := &source{stamp: s}
+	got.module, err = d.readFiles(job, src)
+	got.sidecar = src.sidecar
+	return got, err
 }

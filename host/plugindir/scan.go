@@ -61,9 +61,9 @@ func (d *Directory) scan(first bool) error {
 			if first {
 				j.since = lastChange(s, now)
 			}
+			d.publish(name)
 		}
 	}
-	d.publish()
 	remarks := d.updateNotes(l.notes, now)
 	d.mu.Unlock()
 	for _, text := range remarks {
@@ -120,10 +120,16 @@ func (d *Directory) list() (listing, error) {
 	return l, nil
 }
 
-func (d *Directory) known() []string {
+// known returns the jobs whose files count.
+func (d *Directory) known() (jobs []string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return slices.Collect(maps.Keys(d.jobs))
+	for name := range d.jobs {
+		if d.assigned[name] == nil {
+			jobs = append(jobs, name)
+		}
+	}
+	return jobs
 }
 
 // updateNotes records the remarks of a scan and returns those to log now. Each is logged once, and
@@ -152,7 +158,7 @@ func (d *Directory) removeGone(now time.Time) {
 	defer d.report.Unlock()
 	d.mu.Lock()
 	var gone []*job
-	for name, j := range d.jobs {
+	for name, j := range d.active {
 		ended := j.seen.absent() && now.Sub(j.since) >= d.o.Still
 		if ended && j.upload == nil && j.expected == 0 && !j.onlyRefusal() {
 			gone = append(gone, j)
@@ -161,8 +167,8 @@ func (d *Directory) removeGone(now time.Time) {
 				j.interrupt()
 			}
 		}
+		d.publish(name) // its state also changes with time
 	}
-	d.publish()
 	d.mu.Unlock()
 	for _, j := range gone {
 		c := Change{Job: j.name, Kind: Removed}

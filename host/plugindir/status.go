@@ -31,6 +31,8 @@ type Status struct {
 	Instances    engine.Instances `json:"instances"`
 	InstancesWhy string           `json:"instances_why"`
 	Warning      string           `json:"warning"` // about the module and its sidecar
+	// Idle is true while the version is not in memory. Its next message loads it.
+	Idle bool `json:"idle,omitempty"`
 
 	err      error
 	fileless bool // see job.onlyRefusal
@@ -76,11 +78,16 @@ func (d *Directory) statusLocked(j *job) Status {
 	}
 	switch {
 	case j.serving != nil:
-		v := j.serving.version
+		f := &j.serving.version.facts
 		s.State = Ready
-		s.Digest, s.Size, s.Loaded = v.info.Digest, v.info.Size, v.loaded
-		s.Dialect, s.Instances, s.InstancesWhy = v.info.Dialect, v.info.Instances, v.info.InstancesWhy
+		s.Digest, s.Size, s.Loaded = f.Digest, f.Size, f.Since
+		s.Dialect, s.Instances, s.InstancesWhy = f.Dialect, f.Instances, f.InstancesWhy
 		s.Warning = j.serving.warning()
+		s.Idle = j.isIdle()
+		if j.wakeErr != nil {
+			s.State = Broken
+			s.Error = j.wakeErr.Error()
+		}
 	case s.Pending:
 		s.State = Loading
 	}
@@ -118,6 +125,8 @@ type Change struct {
 	Digest string // of the version that took over or was refused; "" if it could not be read
 	Old    string // of the version that served before; "" if none did
 	Err    error  // for Refused
+	// Recalled is true if the version has served before the host's restart, and is not loaded yet.
+	Recalled bool
 }
 
 // AwaitReports returns when OnChange and OnServe have returned for each version that has taken over so far. Neither may call it.
@@ -136,6 +145,8 @@ func (d *Directory) tell(c Change) {
 		log.Error("plugin refused, the old version keeps serving", "error", c.Err, "digest", short(c.Digest), "old", short(c.Old))
 	case c.Kind == Refused:
 		log.Error("plugin refused", "error", c.Err, "digest", short(c.Digest))
+	case c.Recalled:
+		log.Debug("plugin was checked before", "digest", short(c.Digest))
 	case c.Old == "":
 		log.Info("plugin loaded", "digest", short(c.Digest))
 	case c.Old == c.Digest:

@@ -11,6 +11,12 @@ import (
 	"github.com/guesthand/guesthand/host/engine"
 )
 
+func directoryOf(j *job, o Options) *Directory {
+	d := newDirectory(o)
+	d.jobs[j.name] = j
+	return d
+}
+
 // A loaded file that cannot be read when a new configuration arrives is tried again, even though it
 // looks unchanged.
 func TestUnreadableIsTriedAgain(t *testing.T) {
@@ -20,8 +26,9 @@ func TestUnreadableIsTriedAgain(t *testing.T) {
 	}
 	s := stampOf(dir, "a")
 	j := &job{name: "a", seen: s, tried: s, loading: true}
-	d := &Directory{jobs: map[string]*job{"a": j}, changed: make(chan struct{}), epoch: 1, loading: 1}
-	d.finish(t.Context(), j, s, 1, nil, "", &unreadableError{errors.New("input/output error")})
+	d := directoryOf(j, Options{})
+	d.epoch = 1
+	d.finish(t.Context(), task{job: j, stamp: s, epoch: 1}, nil, "", &unreadableError{errors.New("input/output error")})
 	if !d.dueLocked(j) {
 		t.Error("it is given up")
 	}
@@ -38,8 +45,8 @@ func TestRefusedForNowIsTriedAgain(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			s := stampOf(dir, "a")
 			j := &job{name: "a", seen: s, loading: true}
-			d := &Directory{jobs: map[string]*job{"a": j}, changed: make(chan struct{}), loading: 1}
-			d.finish(t.Context(), j, s, 0, nil, "", &engine.RefusedError{Reason: "no memory", Temporary: temporary})
+			d := directoryOf(j, Options{})
+			d.finish(t.Context(), task{job: j, stamp: s}, nil, "", &engine.RefusedError{Reason: "no memory", Temporary: temporary})
 			if d.dueLocked(j) {
 				t.Error("it is tried again at once")
 			}
@@ -54,10 +61,10 @@ func TestRefusedForNowIsTriedAgain(t *testing.T) {
 func TestSlowStartsBackOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		j := &job{name: "a"}
-		d := &Directory{jobs: map[string]*job{"a": j}, changed: make(chan struct{})}
+		d := directoryOf(j, Options{})
 		for epoch := range 2 { // new settings begin anew
 			for _, seconds := range []time.Duration{5, 10, 20, 40, 80, 160, 320, 320} {
-				d.finish(t.Context(), j, stamp{}, epoch, nil, "", errSlowStart)
+				d.finish(t.Context(), task{job: j, epoch: epoch}, nil, "", errSlowStart)
 				if got := time.Until(j.retryAt); got != seconds*time.Second {
 					t.Errorf("the next try is in %s, want %s", got, seconds*time.Second)
 				}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"os"
+	"sync"
 	"time"
 
 	"github.com/fsnotify/fsnotify"
@@ -20,42 +21,54 @@ func (d *Directory) Run(ctx context.Context) error {
 	}
 	defer w.close()
 	defer d.waitIdle()
+	if d.o.OnDemand {
+		var tending sync.WaitGroup
+		defer tending.Wait()
+		tending.Go(func() { d.tend(ctx) })
+	}
 	var (
 		timer  = time.NewTimer(0)
-		soon   = true // the timer is set for a scan after an event
+		scanAt = time.Now() // when the timer ends; nothing puts that off, so that a stream of loads delays no scan
 		failed string
-		next   time.Duration
-		ended  <-chan struct{}
+		again  = time.NewTimer(time.Hour)
+		next   outlook
 	)
 	defer timer.Stop()
+	defer again.Stop()
+	scanWithin := func(wait time.Duration) {
+		if at := time.Now().Add(wait); scanAt.IsZero() || at.Before(scanAt) {
+			scanAt = at
+			timer.Reset(wait)
+		}
+	}
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-w.events():
-			if !soon {
-				soon = true
-				timer.Reset(settle)
-			}
+			scanWithin(settle + d.scanRest())
 			continue
 		case <-w.errors(): // events were lost
-			soon = true
-			timer.Reset(0)
+			scanWithin(d.scanRest())
 			continue
-		case <-ended:
-			next, ended = d.launch(ctx)
-			if !soon {
-				timer.Reset(next)
-			}
-			continue
+		case <-next.changed:
+		case <-again.C:
 		case <-timer.C:
+			scanAt = time.Time{}
 			w.follow()
 			failed = d.rescan(failed)
 		}
-		soon = false
-		next, ended = d.launch(ctx)
-		timer.Reset(next)
+		next = d.launch(ctx)
+		again.Reset(next.launch)
+		scanWithin(max(next.scan, d.scanRest()))
 	}
+}
+
+// scanRest returns the least time between two scans, so that they take at most a fifth of a processor while thousands of files arrive.
+func (d *Directory) scanRest() time.Duration {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return min(4*d.scanTook, d.o.Poll)
 }
 
 // Load tries every file in the directory once and returns. Call it before Run if handlers must be

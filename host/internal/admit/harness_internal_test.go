@@ -33,6 +33,7 @@ func newQueue(h *Host, c config.Queue) *queue {
 	q := &queue{handler: config.Handler{Job: "job"}, length: time.Millisecond, owners: map[string]*owner{},
 		needless: map[string]Reason{}, back: map[string]drivers.Settlement{}}
 	q.Room = h.NewRoom(c, Options{
+		Loaded: func(*Message, time.Time) bool { return true },
 		Config: func() *config.Queue { return &c }, Lease: time.Minute, Log: slog.New(slog.DiscardHandler),
 		Paused:   func(string, time.Time) time.Duration { return 0 },
 		Jobs:     func() iter.Seq[string] { return slices.Values([]string{"job"}) },

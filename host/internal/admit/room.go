@@ -14,6 +14,7 @@ import (
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/internal/diagnose/health"
 	"github.com/guesthand/guesthand/host/limit"
+	"github.com/guesthand/guesthand/host/plugindir"
 	"github.com/guesthand/guesthand/host/policy"
 )
 
@@ -33,6 +34,9 @@ type Options struct {
 	Jobs     func() iter.Seq[string] // lists the jobs that have a handler
 	Limiter  func() *limit.Limiter
 	Customer func(*drivers.Delivery) string
+	// Loaded reports whether the version that a message has found has its module, and then notes its use.
+	Loaded func(m *Message, now time.Time) bool
+	Demand func(job string) (*plugindir.Demand, error) // see plugindir.Directory.Demand
 	// MayReceive reports whether the queue may receive now. Before it returns false, it waits for a moment.
 	MayReceive func(context.Context) bool
 
@@ -84,7 +88,7 @@ type Room struct {
 // NewRoom returns the empty room of a queue.
 func (h *Host) NewRoom(c config.Queue, o Options) *Room {
 	r := &Room{o: o, host: h}
-	r.rules = slices.Concat([]Rule{r.pause}, h.Early, []Rule{r.turn, r.limits}, h.Rules)
+	r.rules = slices.Concat([]Rule{r.pause}, h.Early, []Rule{r.turn, r.limits, r.module}, h.Rules)
 	r.heldCounts = make([]atomic.Int64, len(r.rules))
 	r.waiting.L = &r.mu
 	r.slotFree.L = &r.mu

@@ -6,23 +6,85 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/clock"
+	"github.com/guesthand/guesthand/host/plugindir"
 )
 
-// The methods in this file put back messages that have no usable handler. No rule is asked about these messages.
+// This file is about messages whose handler has no module in memory.
 
-// Loading puts back a message whose handler is being loaded.
+// quickLoad is how long after the first demand for a module its messages wait in their slots. Most modules are loaded by then, so a
+// burst of messages keeps its order, and none of them returns to the broker.
+const quickLoad = 250 * time.Millisecond
+
+// module is the rule for a handler that is checked, but not loaded. It follows the rules for limits, so that a message which may
+// not run causes no load.
+func (r *Room) module(_ context.Context, m *Message, now time.Time) (Place, *Wait) {
+	if r.o.Loaded(m, now) {
+		return nil, nil
+	}
+	demand, err := r.o.Demand(m.Handler.Job)
+	if err != nil {
+		return nil, r.waitForRepair(r.o.Config().UnknownJob.Wait)
+	}
+	w := r.waitForLoad()
+	w.inSlot = demand == nil || time.Since(demand.Since) < quickLoad
+	w.Hold = func(ctx context.Context) (Place, bool) {
+		if w.inSlot {
+			awaitQuickLoad(ctx, demand)
+			return nil, true
+		}
+		select {
+		case <-demand.Ended:
+			return nil, true
+		case <-ctx.Done():
+			return nil, false
+		}
+	}
+	return nil, w
+}
+
+// awaitQuickLoad reports whether a demand has ended within quickLoad. A nil demand has ended.
+func awaitQuickLoad(ctx context.Context, demand *plugindir.Demand) bool {
+	if demand == nil {
+		return true
+	}
+	select {
+	case <-demand.Ended:
+		return true
+	case <-time.After(quickLoad - time.Since(demand.Since)):
+	case <-ctx.Done():
+	}
+	return false
+}
+
+func (r *Room) waitForLoad() *Wait {
+	return &Wait{Why: NoHandler, delay: func(context.Context) time.Duration { return r.loading.nextSlow(slotWait) }}
+}
+
+func (r *Room) waitForRepair(least time.Duration) *Wait {
+	return &Wait{
+		Why:         NoHandler,
+		awaitResume: func(ctx context.Context) { clock.Sleep(ctx, standbyWait) },
+		delay:       func(context.Context) time.Duration { return r.unserved.nextSlow(least) },
+	}
+}
+
+// AwaitCheck is for a message whose handler's first version is not checked yet, so that no rule can be asked. It moves that check
+// ahead of others, and reports whether the check has ended soon.
+func (r *Room) AwaitCheck(ctx context.Context, job string) bool {
+	demand, err := r.o.Demand(job)
+	return err != nil || awaitQuickLoad(ctx, demand)
+}
+
+// Loading puts back a message whose handler is being checked.
 func (r *Room) Loading(ctx context.Context, m *Message) {
 	m.waits(NoHandler)
-	r.returnToBroker(ctx, m, &Wait{delay: func(context.Context) time.Duration { return r.loading.nextSlow(slotWait) }})
+	r.returnToBroker(ctx, m, r.waitForLoad())
 }
 
 // Broken puts back a message whose handler cannot be loaded. least is the minimum delay.
 func (r *Room) Broken(ctx context.Context, m *Message, least time.Duration) {
 	m.waits(NoHandler)
-	r.returnToBroker(ctx, m, &Wait{
-		awaitResume: func(ctx context.Context) { clock.Sleep(ctx, standbyWait) },
-		delay:       func(context.Context) time.Duration { return r.unserved.nextSlow(least) },
-	})
+	r.returnToBroker(ctx, m, r.waitForRepair(least))
 }
 
 // Absent puts back a message for whose job no handler exists. least is the minimum delay. c is the message's

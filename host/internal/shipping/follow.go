@@ -140,7 +140,9 @@ func (s *Shipper) followServing(name string, j *job, changed bool) {
 
 func (s *Shipper) assignment(name string, v *version, trusted bool) *plugindir.Assignment {
 	return &plugindir.Assignment{Trusted: trusted,
-		Read: func(ctx context.Context) (module, sidecar []byte, err error) { return s.read(ctx, v.Version) },
+		Read:    func(ctx context.Context) (module, sidecar []byte, err error) { return s.read(ctx, v.Version) },
+		Digest:  v.Digest,
+		Sidecar: func(ctx context.Context) ([]byte, error) { return s.content(ctx, v.Sidecar) },
 		OnLoad: func(err error) {
 			if err == nil {
 				v.serves.Store(true)

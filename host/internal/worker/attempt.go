@@ -92,8 +92,11 @@ func (a *attempt) process(ctx context.Context, slot *admit.Slot, call *engine.Ca
 		a.endCancelled()
 		return false
 	}
-	if a.carryOut(ctx, stages.Arrive(ctx, &a.Attempt)) || !a.findHandler(ctx) {
+	if a.carryOut(ctx, stages.Arrive(ctx, &a.Attempt)) {
 		return false
+	}
+	if found, again := a.findHandler(ctx); !found {
+		return again
 	}
 	defer a.Plugin.Release()
 	if a.carryOut(ctx, a.checkRunnable()) || a.carryOut(ctx, stages.BeforeAdmission(ctx, &a.Attempt)) {

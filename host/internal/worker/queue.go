@@ -202,6 +202,7 @@ func (q *queue) mayReceive(ctx context.Context) bool {
 	// If the queue's only handler cannot run here, this host leaves the messages to other hosts.
 	p, _ := q.worker.Plugins.Acquire(job)
 	if p == nil {
+		_, _ = q.worker.Plugins.Demand(job) // only an idle handler has an error
 		clock.Sleep(ctx, 100*time.Millisecond)
 		return false
 	}

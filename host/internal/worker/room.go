@@ -19,12 +19,21 @@ func (q *queue) openRoom(c config.Queue) {
 		Jobs: w.Plugins.Jobs, Customer: q.Customer, MayReceive: q.mayReceive, Keep: q.accept, Requeue: q.requeue, Warn: q.Warn,
 		Paused:       func(job string, now time.Time) time.Duration { return w.Pauses.left(q.Name, job, now) },
 		Limiter:      func() *limit.Limiter { return w.Limits(q.Name) },
+		Loaded:       hasModule,
+		Demand:       w.Plugins.Demand,
 		DropLost:     func(m *admit.Message) bool { return q.dropLost(deliveryOf(m)) },
 		EndCancelled: func(m *admit.Message) { q.beginAttempt(deliveryOf(m), time.Now()).endCancelled() },
 	})
 }
 
 func deliveryOf(m *admit.Message) *delivery { return m.Owner.(*delivery) }
+
+// hasModule implements admit.Options.Loaded.
+func hasModule(m *admit.Message, now time.Time) bool {
+	p := deliveryOf(m).attempt.Plugin
+	p.Use(now)
+	return !p.Idle()
+}
 
 // roomRule turns the rule of a stage into a rule of the waiting room.
 func roomRule(rule stage.Rule) admit.Rule {

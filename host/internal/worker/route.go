@@ -16,25 +16,28 @@ import (
 func (q *queue) route(job string) string { return q.Config().Route(job) }
 
 // findHandler acquires the message's handler, which the caller must release. If no handler can get the message, findHandler puts
-// the message back or ends it, and returns false.
-func (a *attempt) findHandler(ctx context.Context) bool {
+// the message back or ends it. But if it has waited for the handler's load, again is true, and the attempt must begin again.
+func (a *attempt) findHandler(ctx context.Context) (found, again bool) {
 	if a.Broken != "" {
 		a.carryOut(ctx, stage.EndAs(stage.DeadLetter("undecodable message: "+a.Broken)))
-		return false
+		return false, false
 	}
 	settings := a.q.Config()
 	if err := settings.CheckJob(a.Delivery.Job); err != nil {
 		a.unserved(ctx, err)
-		return false
+		return false, false
 	}
 	plugin, state := a.q.worker.Plugins.Acquire(a.Job)
+	if state == plugindir.Loading && a.q.room.AwaitCheck(ctx, a.Job) {
+		return false, true
+	}
 	if plugin == nil {
 		a.unhandled(ctx, state)
-		return false
+		return false, false
 	}
 	a.use(plugin)
 	a.Policy = settings.Policy(a.Handler)
-	return true
+	return true, false
 }
 
 // unserved handles a message whose job is not listed in the queue's setting `serves`. The message is put back a few times

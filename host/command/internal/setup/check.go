@@ -142,7 +142,7 @@ func checkPlugins(ctx context.Context, c *config.Config, log *slog.Logger) (map[
 	defer e.Close(ctx)
 	needed := limitsCheck{engine: e, config: c}
 	d, err := plugindir.Open(plugindir.Options{Dir: c.Plugins, Load: needed.load, Config: func() *config.Config { return c },
-		Home: home, Logger: log, OnChange: needed.noteChange})
+		Home: home, Logger: log, OnChange: needed.noteChange, Engine: e, OnDemand: true})
 	if err != nil {
 		return nil, []Finding{{"plugin", c.Plugins, "error", err.Error()}}, nil
 	}

@@ -50,7 +50,7 @@ func (l *limitsCheck) of(ctx context.Context, d *plugindir.Directory, s plugindi
 		return limits.Start(ctx, l.engine, wasm, cfg)
 	})
 	if plugin, _ := d.Acquire(s.Job); plugin != nil {
-		start = plugin.Module().Info().Start
+		start = plugin.Start()
 		plugin.Release()
 	}
 	if section := limits.Section(wasm, cfg.(engine.Config), start); section != "" {

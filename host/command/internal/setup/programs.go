@@ -34,12 +34,12 @@ func checkProgram(ctx context.Context, c *config.Config, d *plugindir.Directory,
 		return nil
 	}
 	defer plugin.Release()
-	p := plugin.Module().Program()
-	mayGrow := len(p) > 0 && plugin.Module().Info().Instances == engine.Worker
+	p := plugin.Program()
+	mayGrow := len(p) > 0 && s.Instances == engine.Worker
 	for i := 0; mayGrow && i < mostQuietTimes && ctx.Err() == nil; i++ {
 		time.Sleep(quietTime)
 		before := len(p)
-		p = plugin.Module().Program()
+		p = plugin.Program()
 		mayGrow = len(p) > before
 	}
 	return programFindings(c, plugin.Handler(), s.File, p)

@@ -137,6 +137,14 @@ func (b *Budget) Exceeded(now time.Time) bool {
 	return b.resident > b.limit
 }
 
+// Share returns the part of the limit that is used or reserved.
+func (b *Budget) Share() float64 {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.measure(time.Now())
+	return float64(b.rest+b.instances) / float64(b.limit)
+}
+
 // Collect gives garbage back to the system, unless it did so a moment ago.
 func (b *Budget) Collect() {
 	b.collecting.Lock()

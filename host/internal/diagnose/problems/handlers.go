@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/diagnose/health"
 	"github.com/guesthand/guesthand/host/internal/diagnose/vet"
 	"github.com/guesthand/guesthand/host/internal/worker"
 	"github.com/guesthand/guesthand/host/ledger"
@@ -58,7 +59,11 @@ func troubles(wk *worker.Worker, job string) (all []Problem) {
 		return nil
 	}
 	defer plugin.Release()
-	for _, t := range plugin.Module().Troubles() {
+	var found []health.Trouble
+	if !plugin.Idle() {
+		found = plugin.Module().Troubles()
+	}
+	for _, t := range found {
 		kind := Refused
 		if t.CutOff {
 			kind = Interrupted
@@ -71,7 +76,7 @@ func troubles(wk *worker.Worker, job string) (all []Problem) {
 		p.Last = t.Last
 		all = append(all, p)
 	}
-	for _, d := range vet.Unscheduled(wk.Config(), plugin.Handler(), plugin.Module().Program()) {
+	for _, d := range vet.Unscheduled(wk.Config(), plugin.Handler(), plugin.Program()) {
 		text := "its periodic job " + d.Name + " has no schedule, so it never runs; guesthand check prints one"
 		all = append(all, New(Unscheduled, "", job, text, time.Time{}))
 	}

@@ -1,0 +1,124 @@
+package plugindir
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/base/synced"
+	"github.com/guesthand/guesthand/host/logkey"
+)
+
+// This file remembers which versions have started, so that a crowded host need not read their modules after a restart. The memory
+// only saves work: a version is started in any case before it gets a message, and its messages wait if that fails.
+
+// saveEvery is the least time between two writes of Options.Checks.
+const saveEvery = 10 * time.Second
+
+// checksFile is the content of Options.Checks.
+type checksFile struct {
+	Build string           `json:"build"`
+	Jobs  map[string]check `json:"jobs"`
+}
+
+// check says that a version has started.
+type check struct {
+	Key   string `json:"key"` // see checkKey
+	Facts facts  `json:"facts"`
+}
+
+// checkKey identifies a module without reading it, and the settings on which its start depends most.
+func checkKey(s stamp, h config.Handler, c engine.Config) string {
+	sum := sha256.New()
+	if s.assigned != nil {
+		fmt.Fprintln(sum, s.assigned.Digest)
+	} else if file := s.module.info; file != nil {
+		fmt.Fprintln(sum, file.Size(), file.ModTime().UnixNano(), changeTime(file).UnixNano())
+	}
+	fmt.Fprintln(sum, h.SHA256, c.Memory, c.StartTimeout, c.CompileMemory, c.CallDepth, c.Instances, c.Durable, c.SecretsAtStart)
+	fmt.Fprintf(sum, "%q %q %q %q", c.Function, c.Values, c.RandomAtStart, slices.Sorted(maps.Keys(c.Secrets)))
+	return hex.EncodeToString(sum.Sum(nil)[:16])
+}
+
+// readChecks reads Options.Checks. It ignores the checks of another build, whose engine may judge modules differently.
+func (d *Directory) readChecks() {
+	text, err := os.ReadFile(d.o.Checks)
+	var file checksFile
+	if err == nil {
+		err = json.Unmarshal(text, &file)
+	}
+	switch {
+	case err == nil && file.Build == d.o.Build:
+		d.checks = file.Jobs
+	case err != nil && !errors.Is(err, fs.ErrNotExist):
+		d.o.Logger.Warn("could not read which plugins were checked, so all are checked again", logkey.Error, err)
+	}
+}
+
+// saveChecks writes Options.Checks if the directory is crowded, and has checked a version since the last write.
+func (d *Directory) saveChecks() {
+	d.mu.Lock()
+	if d.o.Checks == "" || !d.unsaved || !d.crowdedLocked() {
+		d.mu.Unlock()
+		return
+	}
+	d.unsaved = false
+	file := checksFile{Build: d.o.Build, Jobs: make(map[string]check, len(d.jobs))}
+	for name, j := range d.jobs {
+		if j.serving != nil && j.wakeErr == nil {
+			file.Jobs[name] = check{Key: j.serving.source.checkKey, Facts: j.serving.version.facts}
+		} else if earlier, ok := d.checks[name]; ok {
+			file.Jobs[name] = earlier
+		}
+	}
+	d.mu.Unlock()
+	text, err := json.Marshal(file)
+	if err == nil {
+		err = synced.WriteFile(d.o.Checks, text, 0o600)
+	}
+	if err != nil {
+		d.o.Logger.Warn("could not note which plugins are checked, so the next start checks them again", logkey.Error, err)
+	}
+}
+
+// recall returns an idle Plugin for a version that has started before the last restart, or nil. It reads only the sidecar.
+func (d *Directory) recall(ctx context.Context, name string, s stamp) *Plugin {
+	d.mu.Lock()
+	earlier, ok := d.checks[name]
+	d.mu.Unlock()
+	src := &source{stamp: s}
+	var err error
+	switch {
+	case !ok || (s.assigned != nil && s.assigned.Sidecar == nil):
+		return nil
+	case s.assigned != nil:
+		src.sidecar, err = s.assigned.Sidecar(ctx)
+	default:
+		err = d.readSidecar(name, src)
+	}
+	if err != nil {
+		return nil // a whole load reports the error
+	}
+	r, err := d.settings(name, src)
+	if err != nil {
+		return nil
+	}
+	c := engineConfigOf(r)
+	src.digest = earlier.Facts.Digest
+	src.checkKey = checkKey(s, r.Handler, c)
+	p := &Plugin{version: &version{facts: earlier.Facts, config: c}, handler: r.Handler, warnings: r.Warnings, source: src, recalled: true}
+	if src.checkKey != earlier.Key || p.staysLoaded() {
+		return nil
+	}
+	return p
+}

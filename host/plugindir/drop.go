@@ -1,0 +1,117 @@
+package plugindir
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/guesthand/guesthand/host/internal/base/clock"
+	"github.com/guesthand/guesthand/host/logkey"
+)
+
+// This file drops the modules of handlers that have no messages.
+
+const (
+	// Without the setting loaded, a host with up to few handlers keeps all of them loaded, and any other host at most many.
+	few  = 64
+	many = 1000
+	// A module is dropped after leastPatience without a message, plus patienceFactor times as long as it takes to load. So
+	// loading a handler again and again takes at most a thousandth of a processor.
+	leastPatience  = time.Minute
+	patienceFactor = 1000
+	// scarceShare is the part of the host's memory limit from which each round drops a tenth of the modules.
+	scarceShare = 0.75
+	// firstUse is how long a module that was just loaded is safe, so that the message which has asked for it finds it.
+	firstUse = time.Second
+	// dropEvery is the time between two rounds, unless a module is loaded.
+	dropEvery = time.Second
+)
+
+// Crowded reports whether the directory has so many handlers that it loads them only for their messages.
+func (d *Directory) Crowded() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.crowdedLocked()
+}
+
+func (d *Directory) crowdedLocked() bool {
+	return d.o.OnDemand && len(d.jobs) > cmp.Or(d.o.Config().Loaded, few)
+}
+
+// tend drops modules and saves the checks, until ctx ends.
+func (d *Directory) tend(ctx context.Context) {
+	tick := time.NewTicker(dropEvery)
+	defer tick.Stop()
+	defer d.saveChecks()
+	saved := time.Now()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-d.grown:
+		case <-tick.C:
+		}
+		d.dropUnused(time.Now())
+		if time.Since(saved) >= saveEvery {
+			d.saveChecks()
+			saved = time.Now()
+		}
+	}
+}
+
+// dropUnused drops the modules that have had no message for long. If too many are loaded or memory is scarce, it also drops the
+// ones that have been unused for longest in proportion to what their load costs.
+func (d *Directory) dropUnused(now time.Time) {
+	scarce := d.o.Engine != nil && d.o.Engine.MemoryShare() > scarceShare
+	d.mu.Lock()
+	if !d.crowdedLocked() {
+		d.wakeAllLocked()
+		d.mu.Unlock()
+		return
+	}
+	excess := len(d.loaded) - cmp.Or(d.o.Config().Loaded, many)
+	if scarce {
+		excess = max(excess, 1+len(d.loaded)/10)
+	}
+	type candidate struct {
+		*job
+		score float64
+	}
+	var overdue, others []candidate
+	for _, j := range d.loaded {
+		v := j.serving.version
+		unused := time.Duration(clock.Ticks(now) - v.used.Load())
+		switch c := (candidate{j, float64(unused) / float64(max(v.facts.Cost, time.Millisecond))}); {
+		case unused <= 0 || j.loading || v.refs.Load() > 1 || j.serving.staysLoaded():
+		case unused > leastPatience+patienceFactor*v.facts.Cost:
+			overdue = append(overdue, c)
+		case excess > 0:
+			others = append(others, c)
+		}
+	}
+	slices.SortFunc(others, func(a, b candidate) int { return cmp.Compare(b.score, a.score) })
+	var dropped []*Plugin
+	for _, c := range append(overdue, others[:min(len(others), max(0, excess-len(overdue)))]...) {
+		dropped = append(dropped, c.serving)
+		c.serving = c.serving.withoutModule()
+		d.publish(c.name)
+	}
+	d.mu.Unlock()
+	for _, p := range dropped {
+		p.Release()
+		if p.handler.Durable != nil { // the lock of the earlier versions may be held for a whole start
+			d.earlier.drop(p.handler.Job)
+		}
+		d.o.Logger.Debug("unused plugin dropped", logkey.Job, p.handler.Job)
+	}
+}
+
+// wakeAllLocked asks for the modules of all idle handlers, in a directory that is no longer crowded.
+func (d *Directory) wakeAllLocked() {
+	for _, j := range d.jobs {
+		if j.isIdle() && !time.Now().Before(j.wakeAt) {
+			d.demandLocked(j)
+		}
+	}
+}
